@@ -13,7 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/api"
 	"github.com/phxsql/phxsql/internal/archive"
 	"github.com/phxsql/phxsql/internal/backup"
-	"github.com/phxsql/phxsql/internal/hint"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
 func backupCommand(io stdio) *cobra.Command {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/phxsql/phxsql/internal/telemetry"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
 func eventsCommand(io stdio) *cobra.Command {

@@ -19,8 +19,8 @@ import (
 
 	"github.com/phxsql/phxsql/internal/api"
 	"github.com/phxsql/phxsql/internal/importer"
-	"github.com/phxsql/phxsql/internal/pki"
-	"github.com/phxsql/phxsql/internal/socket"
+	"github.com/phxsql/phxsql/internal/platform/pki"
+	"github.com/phxsql/phxsql/internal/platform/socket"
 )
 
 type importOptions struct {

@@ -22,7 +22,7 @@ import (
 	"github.com/phxsql/phxsql/internal/api"
 	"github.com/phxsql/phxsql/internal/config"
 	"github.com/phxsql/phxsql/internal/golden"
-	"github.com/phxsql/phxsql/internal/identity"
+	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/paxos"
 )
 

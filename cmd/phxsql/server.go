@@ -9,8 +9,8 @@ import (
 
 	"github.com/phxsql/phxsql/internal/agent"
 	"github.com/phxsql/phxsql/internal/config"
-	"github.com/phxsql/phxsql/internal/processors"
-	"github.com/phxsql/phxsql/internal/telemetry"
+	"github.com/phxsql/phxsql/internal/platform/proc"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
 func serverCommand(io stdio) *cobra.Command {
@@ -51,12 +51,12 @@ func serve(ctx context.Context, path string, cfg config.Config, io stdio) error 
 	if err != nil {
 		return err
 	}
-	if err := processors.Relax(self.program); err != nil {
+	if err := proc.Relax(self.program); err != nil {
 		log.Debug("timers stay precise, which costs some processor time", "error", err)
 	}
 	sd := findSystemd()
 	defer context.AfterFunc(ctx, func() { sd.tell(log, "STOPPING=1") })()
-	go processors.Adapt(ctx)
+	go proc.Adapt(ctx)
 	err = agent.Run(ctx, cfg, agent.Options{
 		Logger: log, Events: events, Registry: telemetry.NewRegistry(buildVersion()), Restart: self.check, Engine: self.engine,
 		Ready: func() {

@@ -19,8 +19,8 @@ import (
 
 	"github.com/phxsql/phxsql/internal/api"
 	"github.com/phxsql/phxsql/internal/config"
-	"github.com/phxsql/phxsql/internal/datadir"
-	"github.com/phxsql/phxsql/internal/identity"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
+	"github.com/phxsql/phxsql/internal/platform/identity"
 )
 
 // unit is the service as the packages install it.

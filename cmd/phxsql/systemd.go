@@ -5,7 +5,7 @@ import (
 	"net"
 	"os"
 
-	"github.com/phxsql/phxsql/internal/telemetry"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
 const notifySocket = "NOTIFY_SOCKET"

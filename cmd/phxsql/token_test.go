@@ -8,7 +8,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/api"
 	"github.com/phxsql/phxsql/internal/config"
-	"github.com/phxsql/phxsql/internal/identity"
+	"github.com/phxsql/phxsql/internal/platform/identity"
 )
 
 // Bearer takes each token of the cluster's form for one that may look.

@@ -9,7 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/backup"
 	"github.com/phxsql/phxsql/internal/config"
 	"github.com/phxsql/phxsql/internal/peers"
-	"github.com/phxsql/phxsql/internal/telemetry"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
 )
 

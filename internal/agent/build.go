@@ -17,23 +17,23 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster"
 	"github.com/phxsql/phxsql/internal/config"
 	"github.com/phxsql/phxsql/internal/control"
-	"github.com/phxsql/phxsql/internal/datadir"
 	"github.com/phxsql/phxsql/internal/follow"
 	"github.com/phxsql/phxsql/internal/freshness"
-	"github.com/phxsql/phxsql/internal/hint"
 	"github.com/phxsql/phxsql/internal/host"
-	"github.com/phxsql/phxsql/internal/identity"
 	"github.com/phxsql/phxsql/internal/membership"
 	"github.com/phxsql/phxsql/internal/mysqld"
 	"github.com/phxsql/phxsql/internal/outcome"
 	"github.com/phxsql/phxsql/internal/peers"
-	"github.com/phxsql/phxsql/internal/procstat"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
+	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/identity"
+	"github.com/phxsql/phxsql/internal/platform/proc"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/internal/rebuild"
 	"github.com/phxsql/phxsql/internal/restart"
 	"github.com/phxsql/phxsql/internal/retention"
 	"github.com/phxsql/phxsql/internal/sessions"
-	"github.com/phxsql/phxsql/internal/telemetry"
 	"github.com/phxsql/phxsql/internal/transport"
 	"github.com/phxsql/phxsql/paxos"
 	"github.com/phxsql/phxsql/vfs"
@@ -208,7 +208,7 @@ func (a *Agent) buildPorts() error {
 		Held:    func() bool { return a.settings.Held() },
 		Outside: func() cluster.Outside { return follow.Outside(a.journal.Journal) },
 		Busy: func() (time.Duration, bool) {
-			s, err := procstat.StatOf(a.db.PID())
+			s, err := proc.StatOf(a.db.PID())
 			return s.Busy, err == nil
 		},
 		Restarting: a.db.restarting,

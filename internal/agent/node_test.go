@@ -19,9 +19,9 @@ import (
 	"github.com/phxsql/phxsql/internal/api"
 	"github.com/phxsql/phxsql/internal/config"
 	"github.com/phxsql/phxsql/internal/engine"
-	"github.com/phxsql/phxsql/internal/identity"
 	"github.com/phxsql/phxsql/internal/mysqld"
 	"github.com/phxsql/phxsql/internal/netlab"
+	"github.com/phxsql/phxsql/internal/platform/identity"
 )
 
 // realLimit bounds every wait of the test with a real server.

@@ -12,16 +12,16 @@ import (
 	"github.com/phxsql/phxsql/internal/config"
 	"github.com/phxsql/phxsql/internal/errant"
 	"github.com/phxsql/phxsql/internal/gtid"
-	"github.com/phxsql/phxsql/internal/identity"
 	"github.com/phxsql/phxsql/internal/intake"
 	"github.com/phxsql/phxsql/internal/membership"
 	"github.com/phxsql/phxsql/internal/mysqld"
+	"github.com/phxsql/phxsql/internal/platform/identity"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/internal/rebuild"
 	"github.com/phxsql/phxsql/internal/relay"
 	"github.com/phxsql/phxsql/internal/rowlog"
 	"github.com/phxsql/phxsql/internal/settings"
-	"github.com/phxsql/phxsql/internal/telemetry"
 	"github.com/phxsql/phxsql/paxos"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/api"
-	"github.com/phxsql/phxsql/internal/telemetry"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
 // longestPause is that before an event is tried again.

@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/telemetry"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
 // maxActions is how many actions wait for the disk; more are told in the node's log only.

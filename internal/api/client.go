@@ -17,7 +17,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/identity"
+	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/paxos"
 )
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/gtid"
-	"github.com/phxsql/phxsql/internal/telemetry"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
 // Follower is a node whose cluster can follow another MySQL server.

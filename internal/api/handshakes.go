@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/telemetry"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
 // The limits of what is said about refused handshakes.

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/identity"
+	"github.com/phxsql/phxsql/internal/platform/identity"
 )
 
 // lockedBuffer is a buffer for several goroutines.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/netlab"
-	"github.com/phxsql/phxsql/internal/ticks"
+	"github.com/phxsql/phxsql/internal/platform/ticks"
 )
 
 // A client that never ends its request held a connection for ever.

@@ -4,8 +4,8 @@ import (
 	"context"
 	"net"
 
-	"github.com/phxsql/phxsql/internal/identity"
-	"github.com/phxsql/phxsql/internal/telemetry"
+	"github.com/phxsql/phxsql/internal/platform/identity"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/phxsql/phxsql/internal/telemetry"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
 // statusMetrics turns the status into metrics at each scrape, so that both always

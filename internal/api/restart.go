@@ -3,7 +3,7 @@ package api
 import (
 	"context"
 
-	"github.com/phxsql/phxsql/internal/telemetry"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
 // RestartRequest has a member restart.

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/phxsql/phxsql/internal/identity"
+	"github.com/phxsql/phxsql/internal/platform/identity"
 )
 
 // protocols are what both sides name in ALPN: HTTP/1.1, so that other clients

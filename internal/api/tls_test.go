@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/identity"
+	"github.com/phxsql/phxsql/internal/platform/identity"
 )
 
 // Commands read the secret files when they are called. While the files are exchanged, that may be

@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/identity"
-	"github.com/phxsql/phxsql/internal/telemetry"
+	"github.com/phxsql/phxsql/internal/platform/identity"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/gtid"
-	"github.com/phxsql/phxsql/internal/telemetry"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
 // Undoer is a node that takes back transactions.

@@ -8,7 +8,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/hint"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
 // maxKeysFile limits a file of access keys in bytes.

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/hint"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/relay"
 	"github.com/phxsql/phxsql/paxos"
 )

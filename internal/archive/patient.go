@@ -6,7 +6,7 @@ import (
 	"iter"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/hint"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/hint"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
 // MaxObject is the largest object of an archive in bytes: it is held in memory.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/config"
-	"github.com/phxsql/phxsql/internal/telemetry"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
 // watch finds the tables that were altered since it last looked. The zero watch has not

@@ -17,8 +17,8 @@ import (
 	"github.com/phxsql/phxsql/internal/config"
 	"github.com/phxsql/phxsql/internal/engine"
 	"github.com/phxsql/phxsql/internal/events"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/restore"
-	"github.com/phxsql/phxsql/internal/telemetry"
 )
 
 // A backup that was never restored is none. So a follower restores the newest one aside now and

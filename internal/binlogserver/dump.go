@@ -12,9 +12,9 @@ import (
 	"github.com/phxsql/phxsql/internal/entry"
 	"github.com/phxsql/phxsql/internal/gtid"
 	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/relay"
 	"github.com/phxsql/phxsql/internal/semisync"
-	"github.com/phxsql/phxsql/internal/telemetry"
 )
 
 // patience is the default of Options.Patience.

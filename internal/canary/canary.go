@@ -17,7 +17,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/cluster"
 	"github.com/phxsql/phxsql/internal/config"
-	"github.com/phxsql/phxsql/internal/ticks"
+	"github.com/phxsql/phxsql/internal/platform/ticks"
 	"github.com/phxsql/phxsql/vfs"
 )
 

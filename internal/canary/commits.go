@@ -4,9 +4,9 @@ import (
 	"context"
 	"log/slog"
 
-	"github.com/phxsql/phxsql/internal/procstat"
-	"github.com/phxsql/phxsql/internal/telemetry"
-	"github.com/phxsql/phxsql/internal/ticks"
+	"github.com/phxsql/phxsql/internal/platform/proc"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/internal/platform/ticks"
 )
 
 // Commits is what is looked at to find commits that stand still.
@@ -38,7 +38,7 @@ func (c *Canaries) WatchCommits(ctx context.Context, of Commits, log *slog.Logge
 			continue // a server that does not answer is noticed elsewhere
 		}
 		bytes, flying := of.Progress()
-		_, written := procstat.IO(of.PID())
+		_, written := proc.IO(of.PID())
 		still := n > 0 && flying == 0 && bytes == got && written-wrote < commitPace
 		got, wrote = bytes, written
 		if !still {

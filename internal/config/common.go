@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysqld"
-	"github.com/phxsql/phxsql/internal/zoneinfo"
+	"github.com/phxsql/phxsql/internal/platform/zoneinfo"
 )
 
 // Some options of mysqld decide what a statement stores or returns. Were they different

@@ -9,10 +9,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/identity"
 	"github.com/phxsql/phxsql/internal/mysqld"
+	"github.com/phxsql/phxsql/internal/platform/identity"
+	"github.com/phxsql/phxsql/internal/platform/zoneinfo"
 	"github.com/phxsql/phxsql/internal/proxy"
-	"github.com/phxsql/phxsql/internal/zoneinfo"
 	"github.com/phxsql/phxsql/paxos"
 )
 

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/events"
-	"github.com/phxsql/phxsql/internal/telemetry"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
 // The marks of a failover, in the order in which they are passed.

@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/config"
-	"github.com/phxsql/phxsql/internal/identity"
+	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/paxos"
 )
 

@@ -14,13 +14,13 @@ import (
 	"sync"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/datadir"
 	"github.com/phxsql/phxsql/internal/gtid"
 	"github.com/phxsql/phxsql/internal/mysqld"
 	"github.com/phxsql/phxsql/internal/peers"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/internal/platform/ticks"
 	"github.com/phxsql/phxsql/internal/relay"
-	"github.com/phxsql/phxsql/internal/telemetry"
-	"github.com/phxsql/phxsql/internal/ticks"
 	"github.com/phxsql/phxsql/paxos"
 )
 

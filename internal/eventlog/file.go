@@ -10,8 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/datadir"
 	"github.com/phxsql/phxsql/internal/events"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
 )
 
 // maxEventLines is how many lines the file of events may have before it is written

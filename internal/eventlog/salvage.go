@@ -9,8 +9,8 @@ import (
 	"github.com/phxsql/phxsql/internal/events"
 	"github.com/phxsql/phxsql/internal/evidence"
 	"github.com/phxsql/phxsql/internal/gtid"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/semisync"
-	"github.com/phxsql/phxsql/internal/telemetry"
 	"github.com/phxsql/phxsql/paxos"
 )
 

@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysqlwire"
-	"github.com/phxsql/phxsql/internal/pki"
-	"github.com/phxsql/phxsql/internal/socket"
+	"github.com/phxsql/phxsql/internal/platform/pki"
+	"github.com/phxsql/phxsql/internal/platform/socket"
 )
 
 const (

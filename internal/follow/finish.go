@@ -14,9 +14,9 @@ import (
 	"github.com/phxsql/phxsql/internal/api"
 	"github.com/phxsql/phxsql/internal/entry"
 	"github.com/phxsql/phxsql/internal/gtid"
-	"github.com/phxsql/phxsql/internal/hint"
+	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/relay"
-	"github.com/phxsql/phxsql/internal/telemetry"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/peers"
-	"github.com/phxsql/phxsql/internal/telemetry"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
 )
 

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/phxsql/phxsql/internal/audit"
-	"github.com/phxsql/phxsql/internal/hint"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/session"
 )
 

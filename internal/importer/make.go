@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/hint"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/quote"
 	"github.com/phxsql/phxsql/internal/rewrite"
 	"github.com/phxsql/phxsql/internal/session"

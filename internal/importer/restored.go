@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/phxsql/phxsql/internal/gtid"
-	"github.com/phxsql/phxsql/internal/hint"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
 // Restored returns the moment of data that no import has brought: the cluster was restored from the

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/audit"
-	"github.com/phxsql/phxsql/internal/hint"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/quote"
 	"github.com/phxsql/phxsql/internal/session"
 )

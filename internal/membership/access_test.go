@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/api"
-	"github.com/phxsql/phxsql/internal/identity"
+	"github.com/phxsql/phxsql/internal/platform/identity"
 )
 
 // access adds a token for the admin API that is called by its secret.

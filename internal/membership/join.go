@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/api"
-	"github.com/phxsql/phxsql/internal/telemetry"
-	"github.com/phxsql/phxsql/internal/ticks"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/internal/platform/ticks"
 	"github.com/phxsql/phxsql/paxos"
 )
 

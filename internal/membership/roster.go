@@ -8,7 +8,7 @@ import (
 	"sync"
 
 	"github.com/phxsql/phxsql/internal/host"
-	"github.com/phxsql/phxsql/internal/telemetry"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/transport"
 	"github.com/phxsql/phxsql/paxos"
 )

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/entry"
-	"github.com/phxsql/phxsql/internal/identity"
+	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/relay"
 	"github.com/phxsql/phxsql/paxos"
 )

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/config"
-	"github.com/phxsql/phxsql/internal/datadir"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/vfs"
 	"github.com/phxsql/phxsql/wal"
 )

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/telemetry"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
 // localWriter writes into this server alone: past its binary log, and past super_read_only.

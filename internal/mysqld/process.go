@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/processors"
+	"github.com/phxsql/phxsql/internal/platform/proc"
 )
 
 // process is one life of a server.
@@ -34,7 +34,7 @@ func spawn(cmd *exec.Cmd) (*process, error) {
 	started := make(chan error, 1)
 	go func() {
 		runtime.LockOSThread() // never unlocked: the thread ends with the goroutine
-		processors.Tighten()
+		proc.Tighten()
 		if err := cmd.Start(); err != nil {
 			started <- err
 			return

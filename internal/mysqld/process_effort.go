@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/procstat"
+	"github.com/phxsql/phxsql/internal/platform/proc"
 )
 
 // errStandsStill ends the start of a server that neither answers nor works.
@@ -26,11 +26,11 @@ func (e effort) worked(before effort, took time.Duration) bool {
 
 // effortOf reads the effort of a process; zero when it is gone.
 func effortOf(pid int) effort {
-	s, err := procstat.StatOf(pid)
+	s, err := proc.StatOf(pid)
 	if err != nil {
 		return effort{}
 	}
-	read, written := procstat.IO(pid)
+	read, written := proc.IO(pid)
 	return effort{s.Busy, read + written}
 }
 

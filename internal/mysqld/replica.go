@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/telemetry"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/zoneinfo"
+	"github.com/phxsql/phxsql/internal/platform/zoneinfo"
 )
 
 // The tables of time zones are filled by the master and replicated like any other rows,

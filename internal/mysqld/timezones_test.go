@@ -3,7 +3,7 @@ package mysqld
 import (
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/zoneinfo"
+	"github.com/phxsql/phxsql/internal/platform/zoneinfo"
 )
 
 // Without its tables filled, CONVERT_TZ with a name is NULL in silence, and no client may

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysqlwire"
-	"github.com/phxsql/phxsql/internal/socket"
+	"github.com/phxsql/phxsql/internal/platform/socket"
 )
 
 // carry brings server bytes to the client until one of them ends or the session

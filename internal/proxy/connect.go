@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/socket"
+	"github.com/phxsql/phxsql/internal/platform/socket"
 )
 
 // connect connects the session to the server that its port leads to and returns

@@ -10,7 +10,7 @@ import (
 	"sync"
 
 	"github.com/phxsql/phxsql/internal/mysqlwire"
-	"github.com/phxsql/phxsql/internal/socket"
+	"github.com/phxsql/phxsql/internal/platform/socket"
 )
 
 // dial connects to where r leads, for a client at an address.

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/platform/socket"
 	"github.com/phxsql/phxsql/internal/rewrite"
-	"github.com/phxsql/phxsql/internal/socket"
 )
 
 // Reads says how fresh the data must be that a session of the read-only port reads.

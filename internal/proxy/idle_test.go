@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/mysqlwire"
-	"github.com/phxsql/phxsql/internal/pki"
+	"github.com/phxsql/phxsql/internal/platform/pki"
 )
 
 // TestIdleSessionsAreSmall: 5,000 of them fit into 100 MB. Nothing else of this process counts: the

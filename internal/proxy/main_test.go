@@ -21,7 +21,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/phxsql/phxsql/internal/engine"
-	"github.com/phxsql/phxsql/internal/pki"
+	"github.com/phxsql/phxsql/internal/platform/pki"
 )
 
 // testLimit bounds every wait of these tests, on a busy machine.

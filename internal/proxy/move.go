@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysqlwire"
-	"github.com/phxsql/phxsql/internal/socket"
+	"github.com/phxsql/phxsql/internal/platform/socket"
 )
 
 // A session of the read-write port can go on at another master when it is between two

@@ -18,7 +18,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/phxsql/phxsql/internal/mysqlwire"
-	"github.com/phxsql/phxsql/internal/pki"
+	"github.com/phxsql/phxsql/internal/platform/pki"
 )
 
 // doorNodes are a master whose TLS ends at the proxy, and a member that forwards to it.

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysqld"
-	"github.com/phxsql/phxsql/internal/telemetry"
-	"github.com/phxsql/phxsql/internal/ticks"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/internal/platform/ticks"
 )
 
 const (

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/api"
-	"github.com/phxsql/phxsql/internal/hint"
 	"github.com/phxsql/phxsql/internal/peers"
-	"github.com/phxsql/phxsql/internal/ticks"
+	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/ticks"
 	"github.com/phxsql/phxsql/paxos"
 )
 

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/ticks"
+	"github.com/phxsql/phxsql/internal/platform/ticks"
 )
 
 // A node that gives a copy of its data sends at most copy.rate, and less while commits

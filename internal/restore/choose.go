@@ -9,7 +9,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/archive"
 	"github.com/phxsql/phxsql/internal/gtid"
-	"github.com/phxsql/phxsql/internal/hint"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/rebuild"
 	"github.com/phxsql/phxsql/internal/relay"
 )

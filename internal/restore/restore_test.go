@@ -11,9 +11,9 @@ import (
 
 	"github.com/phxsql/phxsql/internal/archive"
 	"github.com/phxsql/phxsql/internal/config"
-	"github.com/phxsql/phxsql/internal/datadir"
 	"github.com/phxsql/phxsql/internal/engine"
 	"github.com/phxsql/phxsql/internal/gtid"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/rebuild"
 	"github.com/phxsql/phxsql/internal/relay"
 	"github.com/phxsql/phxsql/paxos"

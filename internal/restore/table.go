@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/hint"
 	"github.com/phxsql/phxsql/internal/mysqld"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/quote"
 )
 

@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/control"
-	"github.com/phxsql/phxsql/internal/telemetry"
-	"github.com/phxsql/phxsql/internal/ticks"
-	"github.com/phxsql/phxsql/internal/zoneinfo"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/internal/platform/ticks"
+	"github.com/phxsql/phxsql/internal/platform/zoneinfo"
 )
 
 // zonesKey is the key of the settings that says which release of time zones is in the

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/identity"
+	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/paxos"
 )
 

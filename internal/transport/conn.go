@@ -9,11 +9,11 @@ import (
 	"os"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/socket"
+	"github.com/phxsql/phxsql/internal/platform/socket"
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Credentials prove this node to others and others to it. internal/identity has
+// Credentials prove this node to others and others to it. internal/platform/identity has
 // them; certificates of an outside authority can take their place.
 type Credentials interface {
 	// ClientConfig is for dialing the given node, and no other.

@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/phxsql/phxsql/internal/socket"
+	"github.com/phxsql/phxsql/internal/platform/socket"
 )
 
 // direct writes to a connection without ever waiting. One goroutine uses it at a time.

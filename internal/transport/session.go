@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/ticks"
+	"github.com/phxsql/phxsql/internal/platform/ticks"
 	"github.com/phxsql/phxsql/paxos"
 )
 

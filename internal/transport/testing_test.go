@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/identity"
 	"github.com/phxsql/phxsql/internal/netlab"
+	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/paxos"
 )
 

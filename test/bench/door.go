@@ -10,7 +10,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/drill"
 	"github.com/phxsql/phxsql/internal/engine"
-	"github.com/phxsql/phxsql/internal/procstat"
+	"github.com/phxsql/phxsql/internal/platform/proc"
 )
 
 // doorTest is what runs through both: the less the server does, the more the way to it counts.
@@ -148,13 +148,13 @@ type load struct{ used, took float64 }
 
 func rate(pid int, during func() error) (load, error) {
 	start := time.Now()
-	before, err := procstat.StatOf(pid)
+	before, err := proc.StatOf(pid)
 	if err != nil {
 		return load{}, err
 	}
 	if err := during(); err != nil {
 		return load{}, err
 	}
-	after, err := procstat.StatOf(pid)
+	after, err := proc.StatOf(pid)
 	return load{(after.Busy - before.Busy).Seconds(), time.Since(start).Seconds()}, err
 }

@@ -30,7 +30,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/config"
 	"github.com/phxsql/phxsql/internal/engine"
-	"github.com/phxsql/phxsql/internal/procstat"
+	"github.com/phxsql/phxsql/internal/platform/proc"
 )
 
 type settings struct {
@@ -240,7 +240,7 @@ func timeOf(sys system) ([]time.Duration, error) {
 	used := make([]time.Duration, len(nodes))
 	for i, pids := range nodes {
 		for _, pid := range pids {
-			p, err := procstat.StatOf(pid)
+			p, err := proc.StatOf(pid)
 			if err != nil {
 				return nil, err
 			}

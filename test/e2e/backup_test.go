@@ -15,7 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/archive"
 	"github.com/phxsql/phxsql/internal/archive/s3test"
 	"github.com/phxsql/phxsql/internal/drill"
-	"github.com/phxsql/phxsql/internal/identity"
+	"github.com/phxsql/phxsql/internal/platform/identity"
 )
 
 // s3Server is a real server for TestAMomentComesBackFromS3.

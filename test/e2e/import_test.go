@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/drill"
-	"github.com/phxsql/phxsql/internal/identity"
+	"github.com/phxsql/phxsql/internal/platform/identity"
 )
 
 // TestMoveInWithOneCommand: a server moves in as the manual says, while an application writes: at

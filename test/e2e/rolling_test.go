@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/drill"
-	"github.com/phxsql/phxsql/internal/identity"
+	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/paxos"
 )
 

@@ -17,8 +17,8 @@ import (
 
 	"github.com/phxsql/phxsql/internal/api"
 	"github.com/phxsql/phxsql/internal/drill"
-	"github.com/phxsql/phxsql/internal/identity"
 	"github.com/phxsql/phxsql/internal/netlab"
+	"github.com/phxsql/phxsql/internal/platform/identity"
 )
 
 // stranger is a node that does not belong to the cluster.

@@ -7,17 +7,17 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/procstat"
+	"github.com/phxsql/phxsql/internal/platform/proc"
 )
 
 // processorTime is what this process, its children and theirs have used so far. It says more than a
 // clock on a machine that does other things, too.
 func processorTime() time.Duration {
-	all := map[int]procstat.Stat{}
+	all := map[int]proc.Stat{}
 	folders, _ := filepath.Glob("/proc/[0-9]*") // the pattern is right
 	for _, path := range folders {
 		pid, _ := strconv.Atoi(filepath.Base(path))
-		if s, err := procstat.StatOf(pid); err == nil { // else it has ended
+		if s, err := proc.StatOf(pid); err == nil { // else it has ended
 			all[pid] = s
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/procstat"
+	"github.com/phxsql/phxsql/internal/platform/proc"
 )
 
 // member is a node process of a cluster under test.
@@ -191,7 +191,7 @@ type usage struct {
 func (c *cluster) usage() usage {
 	var u usage
 	for i, m := range c.members {
-		s, _ := procstat.StatOf(m.cmd.Process.Pid) // gone: counts as nothing
+		s, _ := proc.StatOf(m.cmd.Process.Pid) // gone: counts as nothing
 		u.cpu += s.Busy
 		if i == 0 {
 			u.leader = s.Busy

@@ -1,5 +1,4 @@
-// Package procstat reads what Linux tells about a process.
-package procstat
+package proc
 
 import (
 	"bytes"

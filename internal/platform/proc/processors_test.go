@@ -1,4 +1,4 @@
-package processors
+package proc
 
 import (
 	"context"

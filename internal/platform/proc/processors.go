@@ -1,11 +1,11 @@
-// Package processors keeps the processor time low that Go takes for itself.
+// Package proc reads process statistics from /proc and limits the CPU overhead of the Go runtime.
 //
 // Adapt lets Go use as many processors as the process has work for. While one is idle, Go wakes a
 // thread for each goroutine that becomes ready. The steps of a commit follow each other, so that
 // gains them nothing, and costs an agent with little to do an eighth of its processor time. On one
 // processor the goroutine just comes next. A change stops all goroutines for a moment, so there are
 // few.
-package processors
+package proc
 
 import (
 	"context"
@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/phxsql/phxsql/internal/ticks"
+	"github.com/phxsql/phxsql/internal/platform/ticks"
 )
 
 const (
