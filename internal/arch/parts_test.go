@@ -68,7 +68,7 @@ var split = []struct {
 	parts     int // at least
 }{
 	{"internal/control", "loop", 5},
-	{"internal/host", "Group", 6},
+	{"internal/consensus/host", "Group", 6},
 	{"internal/sim", "world", 6},
 	{"paxos", "Core", 6},
 	{"paxos/node", "Node", 2},

@@ -6,7 +6,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/host"
+	"github.com/phxsql/phxsql/internal/consensus/host"
 )
 
 // driftPPM is how much too fast or too slow a clock may be, in millionths, so that the rates

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/api"
-	"github.com/phxsql/phxsql/internal/host"
+	"github.com/phxsql/phxsql/internal/consensus/host"
 	"github.com/phxsql/phxsql/internal/netlab"
 	"github.com/phxsql/phxsql/internal/powerloss"
 )

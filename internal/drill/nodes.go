@@ -7,7 +7,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/phxsql/phxsql/internal/host"
+	"github.com/phxsql/phxsql/internal/consensus/host"
 )
 
 // Nodes are some nodes of a cluster.

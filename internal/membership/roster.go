@@ -7,9 +7,9 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/phxsql/phxsql/internal/host"
+	"github.com/phxsql/phxsql/internal/consensus/host"
+	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
-	"github.com/phxsql/phxsql/internal/transport"
 	"github.com/phxsql/phxsql/paxos"
 )
 

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/transport"
+	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/paxos"
 )
 

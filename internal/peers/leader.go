@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/api"
-	"github.com/phxsql/phxsql/internal/transport"
+	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/paxos"
 )
 

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/host"
-	"github.com/phxsql/phxsql/internal/transport"
+	"github.com/phxsql/phxsql/internal/consensus/host"
+	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/paxos"
 )
 

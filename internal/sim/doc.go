@@ -48,7 +48,7 @@
 //
 // Besides the seeds there are scripts (scenarios.go): the way to one harm each.
 //
-// It is not a simulation of internal/host: the loop of a node here is its twin, with
+// It is not a simulation of internal/consensus/host: the loop of a node here is its twin, with
 // turns that take no more than their portion, and a lane for renewals of leases that
 // overtake entries in the inbox and on the wire.
 package sim

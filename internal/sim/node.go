@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/replica"
+	"github.com/phxsql/phxsql/internal/consensus/replica"
 	"github.com/phxsql/phxsql/paxos"
 	"github.com/phxsql/phxsql/vfs"
 	"github.com/phxsql/phxsql/wal"

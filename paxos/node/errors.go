@@ -3,7 +3,7 @@ package node
 import (
 	"errors"
 
-	"github.com/phxsql/phxsql/internal/host"
+	"github.com/phxsql/phxsql/internal/consensus/host"
 	"github.com/phxsql/phxsql/paxos"
 )
 

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/host"
+	"github.com/phxsql/phxsql/internal/consensus/host"
 	"github.com/phxsql/phxsql/paxos"
 	"golang.org/x/sync/semaphore"
 )

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/host"
+	"github.com/phxsql/phxsql/internal/consensus/host"
 	"github.com/phxsql/phxsql/paxos"
 )
 

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/phxsql/phxsql/internal/host"
-	"github.com/phxsql/phxsql/internal/transport"
+	"github.com/phxsql/phxsql/internal/consensus/host"
+	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/paxos"
 	"github.com/phxsql/phxsql/vfs"
 	"github.com/phxsql/phxsql/wal"

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/transport"
+	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/paxos"
 )
 

@@ -84,7 +84,7 @@ func (m Mutant) Find(ctx context.Context, root, dir string, seed uint64, limit t
 }
 
 // home is the package of Test.
-func (m Mutant) home() string { return cmp.Or(m.In, "internal/replica") }
+func (m Mutant) home() string { return cmp.Or(m.In, "internal/consensus/replica") }
 
 // runTest runs a test, which fails if it finds the mutant.
 func runTest(ctx context.Context, root, overlay, pkg, name string) (Result, error) {

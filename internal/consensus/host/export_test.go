@@ -1,7 +1,7 @@
 package host
 
 import (
-	"github.com/phxsql/phxsql/internal/replica"
+	"github.com/phxsql/phxsql/internal/consensus/replica"
 	"github.com/phxsql/phxsql/paxos"
 )
 

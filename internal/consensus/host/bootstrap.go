@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/phxsql/phxsql/internal/replica"
+	"github.com/phxsql/phxsql/internal/consensus/replica"
 	"github.com/phxsql/phxsql/paxos"
 	"github.com/phxsql/phxsql/wal"
 )

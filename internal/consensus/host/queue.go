@@ -3,7 +3,7 @@ package host
 import (
 	"slices"
 
-	"github.com/phxsql/phxsql/internal/replica"
+	"github.com/phxsql/phxsql/internal/consensus/replica"
 )
 
 // proposal is a value that waits for room in the core.

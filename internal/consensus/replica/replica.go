@@ -5,7 +5,7 @@
 //   - Messages that assert durability are sent after the log was synced.
 //   - A proposer gets its answer after the value was chosen in the term of its proposal.
 //
-// The package is synchronous: no goroutines, no clock, no sockets. internal/host runs it in
+// The package is synchronous: no goroutines, no clock, no sockets. internal/consensus/host runs it in
 // production and internal/sim in simulation.
 package replica
 
