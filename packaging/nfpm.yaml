@@ -25,7 +25,7 @@ contents:
   - {src: monitoring/phxsql.dashboard.json, dst: /usr/share/phxsql/phxsql.dashboard.json}
   - {src: ../LICENSE, dst: /usr/share/doc/phxsql/copyright}
   # 'phxsql setup' writes node.toml beside it, which no package ever touches.
-  - {src: ../internal/config/sample.toml, dst: /etc/phxsql/node.toml.sample, type: config, file_info: {mode: 0644}}
+  - {src: ../internal/admin/config/sample.toml, dst: /etc/phxsql/node.toml.sample, type: config, file_info: {mode: 0644}}
   - {dst: /etc/phxsql, type: dir, file_info: {mode: 0750, group: phxsql}}
   - {dst: /var/lib/phxsql, type: dir, file_info: {mode: 0750, owner: phxsql, group: phxsql}}
 

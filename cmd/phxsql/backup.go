@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/phxsql/phxsql/internal/api"
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/archive"
 	"github.com/phxsql/phxsql/internal/backup"
 	"github.com/phxsql/phxsql/internal/platform/hint"

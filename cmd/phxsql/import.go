@@ -17,7 +17,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 	"github.com/spf13/cobra"
 
-	"github.com/phxsql/phxsql/internal/api"
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/importer"
 	"github.com/phxsql/phxsql/internal/platform/pki"
 	"github.com/phxsql/phxsql/internal/platform/socket"

@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/phxsql/phxsql/internal/api"
+	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
 type findOptions struct {

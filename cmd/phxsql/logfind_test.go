@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/api"
+	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
 // findNode has three changes in its log, and remembers what it was asked for.

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/config"
+	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/engine"
 )
 

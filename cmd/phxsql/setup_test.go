@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/config"
+	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/paxos"
 )

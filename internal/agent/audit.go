@@ -5,10 +5,10 @@ import (
 	"database/sql"
 	"fmt"
 
-	"github.com/phxsql/phxsql/internal/api"
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/audit"
 	"github.com/phxsql/phxsql/internal/cluster"
-	"github.com/phxsql/phxsql/internal/config"
 	"github.com/phxsql/phxsql/internal/entry"
 	"github.com/phxsql/phxsql/internal/gtid"
 	"github.com/phxsql/phxsql/internal/mysqld"

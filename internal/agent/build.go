@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/accounts"
-	"github.com/phxsql/phxsql/internal/api"
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/changes"
 	"github.com/phxsql/phxsql/internal/cluster"
-	"github.com/phxsql/phxsql/internal/config"
 	"github.com/phxsql/phxsql/internal/consensus/host"
 	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/internal/control"

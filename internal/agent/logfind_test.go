@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/api"
+	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
 // makeKinds makes rows with every type of column in the schema shop.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 
-	"github.com/phxsql/phxsql/internal/api"
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster"
 	"github.com/phxsql/phxsql/internal/control"
 	"github.com/phxsql/phxsql/internal/entry"

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/api"
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 

@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/phxsql/phxsql/internal/api"
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/audit"
-	"github.com/phxsql/phxsql/internal/config"
 	"github.com/phxsql/phxsql/internal/control"
 	"github.com/phxsql/phxsql/internal/peers"
 	"github.com/phxsql/phxsql/paxos"

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/api"
+	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
 // undoing takes back transactions of a node, as a user does.

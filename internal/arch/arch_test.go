@@ -94,7 +94,7 @@ var rules = []rule{
 	{"the core has no I/O, no clock and no goroutines", []string{"paxos"}, []string{"os", "net", "net/", "sync", "sync/", "context", "log", "log/", "wal", "vfs"}, nil},
 	{"protocol packages know no consensus", []string{"internal/binlog", "internal/semisync", "internal/gtid", "internal/entry"}, []string{"paxos", "wal", "internal/consensus/host", "internal/consensus/replica"}, nil},
 	{"decisions have no I/O", []string{"internal/cluster"}, []string{"os", "os/", "net", "net/", "io", "io/", "sync", "sync/", "context", "log/", "internal/"}, nil},
-	{"events are values", []string{"internal/events"}, []string{"os", "os/", "net", "net/", "io", "io/", "sync", "sync/", "context", "log/", "internal/"}, nil},
+	{"events are values", []string{"internal/admin/events"}, []string{"os", "os/", "net", "net/", "io", "io/", "sync", "sync/", "context", "log/", "internal/"}, nil},
 	{"the simulator must own every goroutine and clock", []string{"internal/consensus/replica"}, []string{"sync", "sync/", "context", "os", "net", "net/", "internal/"}, nil},
 	{"members talk about decisions, and take none", []string{"internal/peers"}, []string{"internal/cluster", "internal/control", "internal/mysqld", "internal/relay", "internal/membership", "internal/rebuild", "wal"}, nil},
 	{"the way into the log knows neither of its ends", []string{"internal/intake"}, []string{"internal/cluster", "internal/control", "internal/mysqld", "internal/relay", "internal/consensus/host", "internal/consensus/transport", "wal"}, nil},

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/config"
+	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/phxsql/phxsql/internal/api"
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/archive"
 )
 

@@ -15,8 +15,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster"
-	"github.com/phxsql/phxsql/internal/config"
 	"github.com/phxsql/phxsql/internal/platform/ticks"
 	"github.com/phxsql/phxsql/vfs"
 )

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/admin/events"
 	"github.com/phxsql/phxsql/internal/cluster"
 	"github.com/phxsql/phxsql/internal/entry"
-	"github.com/phxsql/phxsql/internal/events"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
 )

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/api"
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/canary"
 	"github.com/phxsql/phxsql/internal/cluster"
 	"github.com/phxsql/phxsql/internal/peers"

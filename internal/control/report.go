@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/admin/events"
 	"github.com/phxsql/phxsql/internal/cluster"
-	"github.com/phxsql/phxsql/internal/events"
 	"github.com/phxsql/phxsql/internal/gtid"
 	"github.com/phxsql/phxsql/paxos"
 )

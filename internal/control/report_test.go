@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/admin/events"
 	"github.com/phxsql/phxsql/internal/cluster"
-	"github.com/phxsql/phxsql/internal/events"
 	"github.com/phxsql/phxsql/paxos"
 )
 

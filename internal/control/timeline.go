@@ -4,7 +4,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/events"
+	"github.com/phxsql/phxsql/internal/admin/events"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 

@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/api"
+	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
 // The test binary plays a node, or a process that runs a demo, when it is started

@@ -21,7 +21,7 @@ import (
 
 	mysql "github.com/go-sql-driver/mysql"
 
-	"github.com/phxsql/phxsql/internal/api"
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/consensus/host"
 	"github.com/phxsql/phxsql/internal/netlab"
 	"github.com/phxsql/phxsql/internal/platform/identity"

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/api"
+	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
 // Fault breaks a cluster and mends what does not mend itself.

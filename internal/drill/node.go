@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/api"
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/consensus/host"
 	"github.com/phxsql/phxsql/internal/netlab"
 	"github.com/phxsql/phxsql/internal/powerloss"

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/api"
+	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
 // The picture's measures, in pixels.

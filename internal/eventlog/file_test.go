@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/events"
+	"github.com/phxsql/phxsql/internal/admin/events"
 	"github.com/phxsql/phxsql/paxos"
 )
 

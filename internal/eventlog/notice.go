@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/phxsql/phxsql/internal/api"
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/events"
 	"github.com/phxsql/phxsql/internal/entry"
-	"github.com/phxsql/phxsql/internal/events"
 	"github.com/phxsql/phxsql/internal/peers"
 	"github.com/phxsql/phxsql/paxos"
 )

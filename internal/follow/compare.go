@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/api"
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/gtid"
 	"github.com/phxsql/phxsql/internal/importer"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"

@@ -3,7 +3,7 @@ package intake
 import (
 	"time"
 
-	"github.com/phxsql/phxsql/internal/api"
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/peers"
 	"github.com/phxsql/phxsql/paxos"
 )

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/api"
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/internal/entry"
 	"github.com/phxsql/phxsql/internal/platform/identity"

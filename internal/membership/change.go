@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/api"
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/consensus/host"
 	"github.com/phxsql/phxsql/internal/peers"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"

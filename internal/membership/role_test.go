@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/api"
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/paxos"
 )
 

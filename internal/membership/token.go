@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/api"
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/entry"
 	"github.com/phxsql/phxsql/internal/relay"
 )

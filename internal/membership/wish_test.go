@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/config"
+	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/vfs"
 	"github.com/phxsql/phxsql/wal"

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/api"
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/binlogserver"
 	"github.com/phxsql/phxsql/paxos"
 )

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/api"
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/binlogserver"
 	"github.com/phxsql/phxsql/paxos"
 )

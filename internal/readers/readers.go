@@ -16,10 +16,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/api"
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/events"
 	"github.com/phxsql/phxsql/internal/binlogserver"
 	"github.com/phxsql/phxsql/internal/entry"
-	"github.com/phxsql/phxsql/internal/events"
 	"github.com/phxsql/phxsql/internal/peers"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"

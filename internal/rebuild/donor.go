@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/api"
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/peers"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/ticks"

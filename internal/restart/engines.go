@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/phxsql/phxsql/internal/api"
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/peers"
 )
 

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/archive"
-	"github.com/phxsql/phxsql/internal/config"
 	"github.com/phxsql/phxsql/internal/engine"
 	"github.com/phxsql/phxsql/internal/gtid"
 	"github.com/phxsql/phxsql/internal/platform/datadir"

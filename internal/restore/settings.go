@@ -3,7 +3,7 @@ package restore
 import (
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/config"
+	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/relay"
 	"github.com/phxsql/phxsql/internal/settings"
 )

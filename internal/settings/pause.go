@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/api"
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/entry"
 	"github.com/phxsql/phxsql/internal/peers"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"

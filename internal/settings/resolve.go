@@ -1,7 +1,7 @@
 package settings
 
 import (
-	"github.com/phxsql/phxsql/internal/config"
+	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/relay"
 )
 

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/accounts"
-	"github.com/phxsql/phxsql/internal/api"
-	"github.com/phxsql/phxsql/internal/config"
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/consensus/host"
 	"github.com/phxsql/phxsql/internal/control"
 	"github.com/phxsql/phxsql/internal/engine"

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/config"
+	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/consensus/replica"
 	"github.com/phxsql/phxsql/internal/entry"
 	"github.com/phxsql/phxsql/internal/membership"

@@ -28,7 +28,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/config"
+	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/engine"
 	"github.com/phxsql/phxsql/internal/platform/proc"
 )

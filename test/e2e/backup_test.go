@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/api"
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/archive"
 	"github.com/phxsql/phxsql/internal/archive/s3test"
 	"github.com/phxsql/phxsql/internal/drill"

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/api"
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/drill"
 	"github.com/phxsql/phxsql/internal/netlab"
 	"github.com/phxsql/phxsql/internal/platform/identity"

@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/api"
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/events"
 	"github.com/phxsql/phxsql/internal/drill"
-	"github.com/phxsql/phxsql/internal/events"
 	"github.com/phxsql/phxsql/paxos"
 )
 

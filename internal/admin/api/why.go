@@ -6,7 +6,7 @@ import (
 	"net/url"
 	"strconv"
 
-	"github.com/phxsql/phxsql/internal/events"
+	"github.com/phxsql/phxsql/internal/admin/events"
 )
 
 // Historian is a node that knows what happened to the cluster.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/events"
+	"github.com/phxsql/phxsql/internal/admin/events"
 )
 
 // wholeNode has everything that a node may have, so that all routes are served. Its tokens are
