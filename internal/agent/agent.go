@@ -34,7 +34,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/internal/rebuild"
-	"github.com/phxsql/phxsql/internal/relay"
+	"github.com/phxsql/phxsql/internal/replication/relay"
 	"github.com/phxsql/phxsql/internal/restart"
 	"github.com/phxsql/phxsql/internal/retention"
 	"github.com/phxsql/phxsql/internal/sessions"

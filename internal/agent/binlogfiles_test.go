@@ -4,8 +4,8 @@ import (
 	"context"
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/entry"
-	"github.com/phxsql/phxsql/internal/relay"
+	"github.com/phxsql/phxsql/internal/replication/entry"
+	"github.com/phxsql/phxsql/internal/replication/relay"
 )
 
 // A file begins once for all members that do not know the files.

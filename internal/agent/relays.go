@@ -19,7 +19,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/internal/rebuild"
-	"github.com/phxsql/phxsql/internal/relay"
+	"github.com/phxsql/phxsql/internal/replication/relay"
 	"github.com/phxsql/phxsql/internal/rowlog"
 	"github.com/phxsql/phxsql/internal/settings"
 	"github.com/phxsql/phxsql/paxos"

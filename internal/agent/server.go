@@ -14,7 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/errant"
 	"github.com/phxsql/phxsql/internal/gtid"
 	"github.com/phxsql/phxsql/internal/mysqld"
-	"github.com/phxsql/phxsql/internal/relay"
+	"github.com/phxsql/phxsql/internal/replication/relay"
 )
 
 // localServer makes a mysqld.Server what the loop wants of a database.

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/events"
-	"github.com/phxsql/phxsql/internal/evidence"
 	"github.com/phxsql/phxsql/internal/gtid"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/internal/replication/discarded"
 	"github.com/phxsql/phxsql/internal/semisync"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -19,14 +19,14 @@ import (
 type Salvage struct {
 	events  *Log
 	acked   func() semisync.Position // what the newest tail has acknowledged; zero if it is not known
-	folder  evidence.Folder
+	folder  discarded.Folder
 	waiting atomic.Bool // there is something to judge
 	mu      sync.Mutex  // one judgement at a time
 }
 
 // NewSalvage returns what keeps evidence in a folder, and judges what lies there already.
 func NewSalvage(l *Log, dir string, acked func() semisync.Position) *Salvage {
-	s := &Salvage{events: l, acked: acked, folder: evidence.Folder{Dir: dir}}
+	s := &Salvage{events: l, acked: acked, folder: discarded.Folder{Dir: dir}}
 	if waiting, err := s.folder.Pending(); err == nil && len(waiting) > 0 {
 		s.waiting.Store(true)
 	}
@@ -35,7 +35,7 @@ func NewSalvage(l *Log, dir string, acked func() semisync.Position) *Salvage {
 
 // Keep is called before a start of the server with its newest binary log.
 func (s *Salvage) Keep(file string) error {
-	l := evidence.Life{Taken: time.Now().UTC(), Epoch: s.events.lastEpoch()}
+	l := discarded.Life{Taken: time.Now().UTC(), Epoch: s.events.lastEpoch()}
 	if p := s.acked(); p.File == filepath.Base(file) {
 		l.Acked = int64(p.Pos)
 	}
@@ -67,14 +67,14 @@ func (s *Salvage) Judge(newest uint64, through paxos.Instance, log, engine *gtid
 				s.waiting.Store(true) // taken a moment ago
 				continue
 			}
-			if err := s.judgeOne(p, through, evidence.Known{Log: log, Engine: engine}); err != nil {
+			if err := s.judgeOne(p, through, discarded.Known{Log: log, Engine: engine}); err != nil {
 				s.events.o.Logger.Warn("evidence not judged", telemetry.KeyError, err)
 			}
 		}
 	}()
 }
 
-func (s *Salvage) judgeOne(p evidence.Pending, through paxos.Instance, known evidence.Known) error {
+func (s *Salvage) judgeOne(p discarded.Pending, through paxos.Instance, known discarded.Known) error {
 	k, path, err := s.folder.Judge(p, known, uint64(through), time.Now().UTC())
 	if err != nil {
 		return err

@@ -12,7 +12,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/binlog"
 	"github.com/phxsql/phxsql/internal/gtid"
-	"github.com/phxsql/phxsql/internal/relay"
+	"github.com/phxsql/phxsql/internal/replication/relay"
 )
 
 // Types of events that are looked at here, beside those of package binlog.

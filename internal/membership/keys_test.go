@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/platform/identity"
-	"github.com/phxsql/phxsql/internal/relay"
+	"github.com/phxsql/phxsql/internal/replication/relay"
 )
 
 // A node that starts reads its log from an earlier place on. What it knew before its stop counts

@@ -16,7 +16,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/gtid"
 	"github.com/phxsql/phxsql/internal/proxy"
-	"github.com/phxsql/phxsql/internal/relay"
+	"github.com/phxsql/phxsql/internal/replication/relay"
 	"github.com/phxsql/phxsql/internal/rowlog"
 	"github.com/phxsql/phxsql/paxos"
 )

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/gtid"
-	"github.com/phxsql/phxsql/internal/relay"
+	"github.com/phxsql/phxsql/internal/replication/relay"
 )
 
 func TestBaseFileThereAndBack(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/gtid"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/rebuild"
-	"github.com/phxsql/phxsql/internal/relay"
+	"github.com/phxsql/phxsql/internal/replication/relay"
 )
 
 // chooseCluster returns the archive to restore from; name may be empty if there is only one.

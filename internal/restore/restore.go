@@ -20,7 +20,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysqld"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/hint"
-	"github.com/phxsql/phxsql/internal/relay"
+	"github.com/phxsql/phxsql/internal/replication/relay"
 	"github.com/phxsql/phxsql/internal/rowlog"
 	"github.com/phxsql/phxsql/internal/settings"
 	"github.com/phxsql/phxsql/paxos"

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/relay"
+	"github.com/phxsql/phxsql/internal/replication/relay"
 )
 
 // format makes a value readable. Its bytes have the size that the type wants.

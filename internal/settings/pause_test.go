@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/relay"
+	"github.com/phxsql/phxsql/internal/replication/relay"
 )
 
 // A pause ends by itself, also where a clock is wrong or the text is of another release.

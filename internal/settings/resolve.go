@@ -2,7 +2,7 @@ package settings
 
 import (
 	"github.com/phxsql/phxsql/internal/admin/config"
-	"github.com/phxsql/phxsql/internal/relay"
+	"github.com/phxsql/phxsql/internal/replication/relay"
 )
 
 // Resolve returns the configuration that a node with a file works by under the settings of a log.

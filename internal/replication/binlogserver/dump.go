@@ -1,0 +1,418 @@
+package binlogserver
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/binlog"
+	"github.com/phxsql/phxsql/internal/gtid"
+	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/internal/replication/entry"
+	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/semisync"
+)
+
+// patience is the default of Options.Patience.
+const patience = 15 * time.Second
+
+// begunError ends an answer of which something is sent: the error has another sequence number.
+type begunError struct {
+	seq byte
+	err error
+}
+
+func (e *begunError) Error() string { return e.err.Error() }
+func (e *begunError) Unwrap() error { return e.err }
+
+// reader is what a reader has said of itself by the variables of its session.
+type reader struct {
+	Reader
+	checksum  bool // it wants the very first event with a checksum, too
+	heartbeat time.Duration
+	semisync  bool
+}
+
+// askReader reads the variables of the session, under their names of all releases.
+func askReader(x Session, serverID uint32) (reader, error) {
+	_, rows, err := x.Query("SELECT IFNULL(@source_binlog_checksum, @master_binlog_checksum), IFNULL(@source_heartbeat_period, @master_heartbeat_period)," +
+		" IFNULL(@rpl_semi_sync_replica, @rpl_semi_sync_slave), IFNULL(@phxsql_reader, IFNULL(@replica_uuid, @slave_uuid)), CONNECTION_ID(), CURRENT_USER()")
+	if err != nil {
+		return reader{}, err
+	}
+	if len(rows) != 1 || len(rows[0]) != 6 {
+		return reader{}, errors.New("ask for the variables of a reader: unexpected answer")
+	}
+	row := rows[0]
+	if row[0] == nil {
+		return reader{}, fatal("Replica can not handle replication events with the checksum that source is configured to log" +
+			" (phxsql: SET @source_binlog_checksum = 'CRC32' before the dump)")
+	}
+	r := reader{
+		Reader:   Reader{Name: string(row[3]), Account: string(row[5]), ServerID: serverID, Since: time.Now()},
+		checksum: strings.EqualFold(string(row[0]), "CRC32"), semisync: len(row[2]) > 0 && string(row[2]) != "0",
+	}
+	if id, err := strconv.ParseUint(string(row[4]), 10, 32); err == nil {
+		r.Connection = uint32(id)
+	}
+	if ns, err := strconv.ParseFloat(string(row[1]), 64); err == nil {
+		r.heartbeat = time.Duration(ns)
+	}
+	if r.Name == "" && serverID != 0 {
+		r.Name = "server-" + strconv.FormatUint(uint64(serverID), 10)
+	}
+	return r, nil
+}
+
+// dump is one reader's stream of events.
+type dump struct {
+	s      *Server
+	r      request
+	reader reader
+	out    *eventWriter
+	from   *relay.Reader
+	file   relay.Files // the newest one that was shown
+	last   progress    // behind the newest transaction that was shown
+	beat   time.Time   // when something was sent last
+	begun  bool        // the place is reached that the reader has asked for
+	fresh  bool        // the next events are the first ones of a transaction
+	clock  binlog.Clock
+}
+
+// dump sends events until the client leaves or ctx ends; to the end of the log only if the client
+// wants no more.
+func (s *Server) dump(ctx context.Context, x Session, r request) error {
+	if err := mayRead(x); err != nil {
+		return err
+	}
+	who, err := askReader(x, r.serverID)
+	if err != nil {
+		return err
+	}
+	if !r.ends() {
+		x.Stream()
+		if _, _, err := x.Query("SET SESSION wait_timeout = 31536000"); err != nil { // the server hears nothing more
+			return err
+		}
+	}
+	from, err := s.find(ctx, &r)
+	if err != nil {
+		return err
+	}
+	f := from.Files()
+	who.Ends = r.ends()
+	d := &dump{s: s, r: r, reader: who, out: newEventWriter(x, 1), file: f, from: from}
+	d.last.set(relay.Place{File: f.Number, Pos: f.End})
+	d.last.setThrough(from.Next() - 1)
+	if who.semisync {
+		d.out.prefix = semisync.AppendHeader(nil, false) // no commit waits for this reader
+	}
+	s.readers.add(d, who.Reader)
+	defer s.readers.remove(d)
+	log := s.o.Logger.With(telemetry.KeyName, who.Name, telemetry.KeyUser, who.Account, telemetry.KeyConn, who.Connection)
+	log.Info("reader of the binary log attached", telemetry.KeyFrom, r.String())
+	err = d.run(ctx)
+	log.Info("reader of the binary log left", telemetry.KeyError, err)
+	if err == nil {
+		return nil
+	}
+	if errors.Is(err, errBetween) {
+		err = fatal("bogus data in log event: %v: %s:%d", errBetween, fileName(r.from.File), r.from.Pos)
+	}
+	return &begunError{d.out.packets.Seq, errors.Join(s.purged(&r, err), d.out.packets.W.Flush())}
+}
+
+// find returns a reader of the log that begins where the request wants it, or a little before.
+func (s *Server) find(ctx context.Context, r *request) (*relay.Reader, error) {
+	if r.executed != nil {
+		if err := s.await(ctx, func() bool { return s.knows(r.executed) }); err != nil {
+			return nil, s.ahead(err, "The reader has transactions of this cluster's servers that are not in the log")
+		}
+		from, err := s.o.Journal.ReadBehind(r.executed)
+		return from, s.purged(r, err)
+	}
+	files := s.o.Journal.Binlog().Files
+	if len(files) == 0 {
+		return nil, refusal(codeAgain, stateGeneral, "phxsql: %v; try again", relay.ErrNoFiles)
+	}
+	r.from = relay.Place{File: files[0].Number, Pos: r.pos}
+	if r.file != "" {
+		var ok bool
+		if r.from.File, ok = parseFileName(r.file); !ok {
+			return nil, fatal("%s: %q", noFile, r.file)
+		}
+	}
+	if r.pos < uint64(binlog.MagicSize) {
+		return nil, fatal("Client requested source to start replication from position < 4")
+	}
+	if err := s.await(ctx, func() bool { return s.reaches(r.from) }); err != nil {
+		return nil, s.ahead(err, fmt.Sprintf("Client requested source to start replication from position > file size (%s:%d)", fileName(r.from.File), r.from.Pos))
+	}
+	from, err := s.o.Journal.ReadAt(r.from)
+	return from, s.purged(r, err)
+}
+
+// noFile is what tools look for in the text when a file is gone.
+const noFile = "Could not find first log file name in binary log index file"
+
+// purged tells a reader in the server's words that the log does not reach back to it.
+func (s *Server) purged(r *request, err error) error {
+	var trimmed *relay.TrimmedError
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, relay.ErrNoFiles):
+		return refusal(codeAgain, stateGeneral, "phxsql: %v; try again", err)
+	case !errors.As(err, &trimmed):
+		return err
+	case r.executed == nil:
+		return fatal("%s: %s:%d is trimmed", noFile, fileName(r.from.File), r.from.Pos)
+	}
+	return fatal("Cannot replicate because the source purged required binary logs: the reader lacks %s", clip(trimmed.Missing.String()))
+}
+
+func clip(s string) string {
+	if len(s) > 300 {
+		return s[:300] + "..."
+	}
+	return s
+}
+
+// reaches reports whether the files go as far as a place.
+func (s *Server) reaches(p relay.Place) bool {
+	files := s.o.Journal.Binlog().Files
+	if len(files) == 0 {
+		return true // find says it
+	}
+	end := files[len(files)-1]
+	return p.File < end.Number || p.File == end.Number && p.Pos <= end.Size
+}
+
+// knows reports whether the log has the reader's transactions, as far as they are of servers that
+// the log knows: a replica may have its own, too.
+func (s *Server) knows(set *gtid.Set) bool {
+	executed := s.o.Journal.Binlog().Executed
+	for src, theirs := range set.Sources() {
+		for known, ours := range executed.Sources() {
+			if known == src && theirs[len(theirs)-1].Last > ours[len(ours)-1].Last {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// errAhead ends a wait for the log to come as far as a reader.
+var errAhead = errors.New("the reader is ahead of this member's log")
+
+// await waits until the log has come as far as a reader, which may have read at a member that was
+// ahead: what this one has heard of the others' logs is always a little old.
+func (s *Server) await(ctx context.Context, done func() bool) error {
+	limit := time.After(s.o.Patience)
+	for !done() {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-limit:
+			return errAhead
+		case <-time.After(min(s.o.Patience, 50*time.Millisecond)):
+		}
+	}
+	return nil
+}
+
+// ahead is what a reader is told for which await has failed. A replica stops only if this member
+// knows the whole log.
+func (s *Server) ahead(err error, reason string) error {
+	if !errors.Is(err, errAhead) {
+		return err
+	}
+	if need, known := s.o.CaughtUp(); known && s.o.Journal.Through() >= need {
+		return fatal("%s", reason)
+	}
+	return refusal(codeAgain, stateGeneral, "phxsql: %v; try again, or at another member", err)
+}
+
+func (d *dump) run(ctx context.Context) error {
+	if whole := d.file.End == d.file.Start() && d.r.from.File == d.file.Number && d.r.from.Pos < d.file.Start(); whole || d.r.executed != nil {
+		if err := d.begin(uint64(binlog.MagicSize)); err != nil {
+			return err
+		}
+	}
+	for {
+		if err := d.from.Read(ctx, d); err != nil {
+			return err
+		}
+		d.last.setThrough(d.from.Next() - 1)
+		if !d.begun {
+			if d.last.get() != d.r.from {
+				return fatal("%s: nothing is at %s:%d", noFile, fileName(d.r.from.File), d.r.from.Pos)
+			}
+			if err := d.begin(d.r.from.Pos); err != nil {
+				return err
+			}
+		}
+		if d.r.ends() {
+			return d.end()
+		}
+		if err := d.out.packets.W.Flush(); err != nil {
+			return err
+		}
+		if err := d.wait(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+// end ends a dump that was to end with the log.
+func (d *dump) end() error {
+	_, _ = d.out.packets.W.Write(mysqlwire.AppendPacket(nil, d.out.packets.Seq, appendEOF(nil, 0)))
+	return d.out.packets.W.Flush()
+}
+
+// wait waits for more and sends heartbeats meanwhile.
+func (d *dump) wait(ctx context.Context) error {
+	for {
+		limited, cancel := ctx, context.CancelFunc(func() {})
+		if d.reader.heartbeat > 0 {
+			limited, cancel = context.WithTimeout(ctx, d.reader.heartbeat)
+		}
+		err := d.from.Wait(limited)
+		cancel()
+		if err == nil || ctx.Err() != nil || !errors.Is(err, context.DeadlineExceeded) {
+			return err
+		}
+		if err := d.heartbeat(); err != nil {
+			return err
+		}
+	}
+}
+
+func (d *dump) heartbeat() error {
+	at, id := d.last.get(), d.s.o.ServerID
+	name, pos := fileName(at.File), at.Pos
+	b := binlog.AppendHeartbeatV2(nil, name, pos, id)
+	if d.r.flags&flagHeartbeatV2 == 0 {
+		b = binlog.AppendHeartbeat(nil, name, uint32(pos), id)
+	}
+	if err := d.out.event(b); err != nil {
+		return err
+	}
+	d.beat = time.Now()
+	return d.out.packets.W.Flush()
+}
+
+// begin begins to send, in the present file.
+func (d *dump) begin(pos uint64) error {
+	d.begun = true
+	return d.open(d.file, pos)
+}
+
+// open begins to send a file, from its beginning or from a position in it. The reader gets an
+// artificial rotation to it first; the format description has no position if it does not stand
+// where the reader begins.
+func (d *dump) open(f relay.Files, pos uint64) error {
+	o := &d.s.o
+	first := d.beat.IsZero()
+	b := binlog.AppendRotate(nil, fileName(f.Number), pos, o.ServerID)
+	if first && !d.reader.checksum {
+		b = withoutChecksum(b)
+	}
+	if err := d.out.event(b); err != nil {
+		return err
+	}
+	d.beat = time.Now()
+	if pos > uint64(binlog.MagicSize) {
+		d.out.pos = pos
+		return d.out.event(binlog.AppendFormatDescription(nil, o.ServerVersion, o.ServerID, time.Time{}, time.Time{}, 0, 0))
+	}
+	d.out.pos = f.Start()
+	for head := relay.FileHead(nil, o.ServerVersion, o.ServerID, f.Previous); len(head) > 0; {
+		h, err := binlog.ParseHeader(head)
+		if err != nil {
+			return err
+		}
+		if err := d.out.event(head[:h.Size]); err != nil {
+			return err
+		}
+		head = head[h.Size:]
+	}
+	return nil
+}
+
+// withoutChecksum takes the checksum off an event. The first event is for readers that have not
+// seen a format description.
+func withoutChecksum(event []byte) []byte {
+	event = event[:len(event)-binlog.ChecksumSize]
+	event[9] -= binlog.ChecksumSize // the lowest byte of the size: the event is short
+	return event
+}
+
+// File is called when another file begins.
+func (d *dump) File(f relay.Files) error {
+	want := d.r.from
+	if !d.begun && want.File == d.file.Number { // nothing but its end is left
+		if want != d.last.get() {
+			return fatal("Client requested source to start replication from position > file size")
+		}
+		if err := d.begin(want.Pos); err != nil {
+			return err
+		}
+	}
+	d.file = f
+	d.last.set(relay.Place{File: f.Number, Pos: f.Start()})
+	switch {
+	case d.begun, f.Number == want.File && want.Pos < f.Start():
+		return d.begin(uint64(binlog.MagicSize))
+	case f.Number > want.File:
+		return fatal("%s: there is no %s", noFile, fileName(want.File))
+	}
+	return nil
+}
+
+// Transaction is called for each transaction. The reader may want to begin within one.
+func (d *dump) Transaction(t *entry.Txn, at relay.Place) (bool, error) {
+	want := d.r.from
+	end := relay.Place{File: at.File, Pos: at.Pos + t.Size}
+	d.last.set(end)
+	if !d.begun && want.File == at.File && want.Pos < end.Pos {
+		d.out.from = want.Pos
+		if err := d.begin(want.Pos); err != nil {
+			return false, err
+		}
+	}
+	d.out.pos, d.fresh = at.Pos, true
+	return d.begun && (d.r.executed == nil || !d.r.executed.Contains(t.GTID)), nil
+}
+
+// Events passes on a part of a transaction.
+func (d *dump) Events(b []byte) error {
+	d.beat = time.Now()
+	if !d.fresh {
+		return d.out.transaction(b)
+	}
+	d.fresh = false
+	gtid, rest := d.clock.Next(withoutGrantor(b, d.s.o.Agent))
+	if err := d.out.transaction(gtid); err != nil {
+		return err
+	}
+	return d.out.transaction(rest)
+}
+
+// Committed is called behind each transaction. A reader that is sent nothing for long hears that
+// it is not forgotten.
+func (d *dump) Committed(t *entry.Txn) error {
+	if d.out.split.Inside() {
+		return fmt.Errorf("transaction %v ends within an event: %w", t.GTID, entry.ErrMalformed)
+	}
+	d.out.from = 0
+	d.last.setThrough(d.from.Next() - 1) // of this instance more may follow
+	if d.begun && d.reader.heartbeat > 0 && time.Since(d.beat) > d.reader.heartbeat {
+		return d.heartbeat()
+	}
+	return nil
+}

@@ -1,0 +1,191 @@
+package binlogserver
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"strconv"
+
+	"github.com/phxsql/phxsql/internal/binlog"
+	"github.com/phxsql/phxsql/internal/gtid"
+	"github.com/phxsql/phxsql/internal/replication/entry"
+	"github.com/phxsql/phxsql/internal/replication/relay"
+)
+
+// infoSize is how much of an event SHOW BINLOG EVENTS looks at.
+const infoSize = 2048
+
+// errEnough ends the listing.
+var errEnough = errors.New("nothing more is wanted")
+
+// listing writes the rows of SHOW BINLOG EVENTS.
+type listing struct {
+	t      *table
+	sel    selection
+	number uint64 // of the file; 0: of the first transaction's
+	pos    uint64
+	split  binlog.Splitter
+	head   binlog.Header
+	at     uint64 // where the event stands
+	body   []byte // its beginning
+}
+
+// showEvents lists the events of one file.
+func (s *Server) showEvents(ctx context.Context, x Session, words []string) error {
+	sel, ok := parseSelection(words)
+	if !ok {
+		return refusal(codeSyntax, stateDenied, "You have an error in your SQL syntax: SHOW BINLOG EVENTS [IN 'file'] [FROM position] [LIMIT [offset,] count]")
+	}
+	if err := mayRead(x); err != nil {
+		return err
+	}
+	var number uint64 // the first one that there is
+	r := request{file: sel.file, pos: uint64(binlog.MagicSize)}
+	from, err := s.o.Journal.ReadBehind(s.o.Journal.Binlog().Purged)
+	if sel.file != "" {
+		from, err = s.find(ctx, &r)
+		number = r.from.File
+	}
+	if err != nil {
+		return refusal(codeShow, stateGeneral, "Error when executing command SHOW BINLOG EVENTS: %v", err)
+	}
+	l := &listing{sel: sel, number: number, t: newTable(x, []column{
+		{"Log_name", false}, {"Pos", true}, {"Event_type", false}, {"Server_id", true}, {"End_log_pos", true}, {"Info", false},
+	})}
+	if f := from.Files(); f.Number == l.number || l.number == 0 && f.End == f.Start() {
+		err = l.File(f)
+	}
+	if err == nil {
+		err = from.Read(ctx, l)
+	}
+	if err != nil && !errors.Is(err, errEnough) {
+		err = refusal(codeShow, stateGeneral, "Error when executing command SHOW BINLOG EVENTS: %v", err)
+		return &begunError{l.t.seq, errors.Join(err, l.t.w.Flush())}
+	}
+	return l.t.end()
+}
+
+// File lists what stands at the beginning of a file.
+func (l *listing) File(f relay.Files) error {
+	switch {
+	case f.Number < l.number:
+		return nil
+	case l.number == 0:
+		l.number = f.Number
+	case f.Number > l.number:
+		return errEnough
+	}
+	l.pos = uint64(binlog.MagicSize)
+	return l.Events(relay.FileHead(nil, "", 0, f.Previous))
+}
+
+// Transaction is called for each transaction.
+func (l *listing) Transaction(_ *entry.Txn, at relay.Place) (bool, error) {
+	if l.number == 0 { // the log does not reach back to the file's beginning
+		l.number = at.File
+	}
+	l.pos = at.Pos
+	return at.File == l.number, nil
+}
+
+// Committed is called behind each transaction.
+func (l *listing) Committed(*entry.Txn) error { return nil }
+
+// Events lists the events of a stream.
+func (l *listing) Events(b []byte) error { return l.split.Split(b, l.begin, l.more) }
+
+func (l *listing) begin(h binlog.Header, _ []byte) error {
+	l.head, l.at, l.body = h, l.pos, l.body[:0]
+	l.pos += uint64(h.Size)
+	return nil
+}
+
+func (l *listing) more(b []byte) error {
+	if room := infoSize - len(l.body); room > 0 {
+		l.body = append(l.body, b[:min(room, len(b))]...)
+	}
+	if int(l.split.Left()) > len(b) || l.at < l.sel.from {
+		return nil
+	}
+	if l.sel.skip > 0 {
+		l.sel.skip--
+		return nil
+	}
+	if l.sel.limit == 0 {
+		return errEnough
+	}
+	l.sel.limit--
+	if end := int(l.head.Size) - binlog.HeaderSize - binlog.ChecksumSize; end >= 0 && len(l.body) > end {
+		l.body = l.body[:end]
+	}
+	l.t.row([]string{
+		fileName(l.number), strconv.FormatUint(l.at, 10), eventName(l.head.Type), strconv.FormatUint(uint64(l.head.ServerID), 10),
+		strconv.FormatUint(l.pos, 10), l.info(),
+	})
+	return nil
+}
+
+// eventNames are those that the server writes.
+var eventNames = map[binlog.Type]string{
+	binlog.Query: "Query", binlog.Rotate: "Rotate", binlog.FormatDescription: "Format_desc", binlog.XID: "Xid",
+	5: "Intvar", 13: "RAND", 14: "User var", binlog.TableMap: "Table_map", binlog.RowsQuery: "Rows_query",
+	binlog.WriteRows: "Write_rows", binlog.UpdateRows: "Update_rows", binlog.DeleteRows: "Delete_rows",
+	binlog.GTID: "Gtid", binlog.PreviousGTIDs: "Previous_gtids", binlog.XAPrepare: "XA_prepare", binlog.PartialUpdateRows: "Update_rows_partial",
+	binlog.TransactionPayload: "Transaction_payload", binlog.GTIDTagged: "Gtid_tagged",
+}
+
+func eventName(t binlog.Type) string {
+	if name := eventNames[t]; name != "" {
+		return name
+	}
+	return fmt.Sprintf("Unknown (%d)", t)
+}
+
+// info says in a few words what the event holds, as the server does.
+func (l *listing) info() string {
+	b, le := l.body, binary.LittleEndian
+	switch l.head.Type {
+	case binlog.PreviousGTIDs:
+		if set, err := gtid.DecodeSet(b); err == nil {
+			return set.String()
+		}
+	case binlog.GTID, binlog.GTIDTagged:
+		event := binlog.AppendEvent(nil, l.head, b, 0)
+		if t, err := binlog.ParseGTID(event); err == nil {
+			return "SET @@SESSION.GTID_NEXT= '" + t.GTID.String() + "'"
+		}
+	case binlog.XID:
+		if len(b) >= 8 {
+			return fmt.Sprintf("COMMIT /* xid=%d */", le.Uint64(b))
+		}
+	case binlog.Query:
+		return queryInfo(b)
+	case 19: // table map: id u48, flags u16, schema and table, each with its length before and a NUL behind
+		if len(b) > 9 && len(b) > 11+int(b[8]) {
+			n := int(b[8])
+			table := b[11+n:]
+			if m := int(b[10+n]); m <= len(table) {
+				return fmt.Sprintf("table_id: %d (%s.%s)", tableID(b), b[9:9+n], table[:m])
+			}
+		}
+	case 30, 31, 32, 39:
+		if len(b) >= 8 {
+			return fmt.Sprintf("table_id: %d", tableID(b))
+		}
+	}
+	return ""
+}
+
+// queryInfo is the statement, and the schema that it is for.
+func queryInfo(b []byte) string {
+	schema, text := queryText(b)
+	if len(schema) == 0 || string(text) == "BEGIN" || string(text) == "COMMIT" {
+		return string(text)
+	}
+	return "use `" + string(schema) + "`; " + string(text)
+}
+
+func tableID(b []byte) uint64 {
+	return uint64(binary.LittleEndian.Uint32(b)) | uint64(binary.LittleEndian.Uint16(b[4:]))<<32
+}

@@ -1,0 +1,55 @@
+package binlogserver
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+
+	"github.com/phxsql/phxsql/internal/replication/relay"
+)
+
+// A reader is listed as long as it reads, with where it is.
+func TestReadersAreListed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := busyLog()
+		s := newTestServer(t, l)
+		ctx, leave := context.WithCancel(t.Context())
+		left := make(chan error)
+		go func() {
+			command := dumpCommand("binlog.000002", 4, 0, 77)
+			left <- s.Answer(ctx, &session{grants: reads, checksum: "CRC32"}, command[0], command[1:])
+		}()
+		for range 2 {
+			synctest.Wait()
+			files := s.o.Journal.Binlog().Files
+			end := files[len(files)-1]
+			all := s.Readers()
+			if len(all) != 1 {
+				t.Fatalf("the readers are %+v", all)
+			}
+			if r := all[0]; r.Name != "server-77" || r.Account != "cdc@%" || r.Connection != 7 || r.File != fileName(end.Number) || r.Position != end.Size || r.Behind != 0 {
+				t.Errorf("behind %+v stands %+v", end, r)
+			}
+			l.commit(0, 10, 5, 8)
+			if err := s.o.Journal.WaitThrough(t.Context(), l.Chosen()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		leave()
+		if err := <-left; !errors.Is(err, context.Canceled) {
+			t.Errorf("it ends with %v", err)
+		}
+		if all := s.Readers(); len(all) != 0 {
+			t.Errorf("the readers are %+v", all)
+		}
+	})
+}
+
+func TestBehindCountsAllFiles(t *testing.T) {
+	s := newTestServer(t, busyLog())
+	files := s.o.Journal.Binlog().Files
+	if n := behind(files, relay.Place{File: 1, Pos: 4}); n != files[0].Size-4+files[1].Size+files[2].Size {
+		t.Errorf("%d bytes follow the beginning of %+v", n, files)
+	}
+}

@@ -1,0 +1,86 @@
+package binlogserver
+
+import (
+	"encoding/binary"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/gtid"
+	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/replication/relay"
+)
+
+// filePrefix is what the names of all files begin with.
+const filePrefix = "binlog."
+
+// fileName is the name of a file, as a server writes it.
+func fileName(number uint64) string { return relay.FileName(number) }
+
+// parseFileName answers false for a name that no file has.
+func parseFileName(name string) (uint64, bool) {
+	name = name[strings.LastIndexByte(name, '/')+1:] // some tools add the folder
+	digits, ok := strings.CutPrefix(name, filePrefix)
+	n, err := strconv.ParseUint(digits, 10, 63)
+	return n, ok && err == nil && n > 0
+}
+
+// Flags of a request.
+const (
+	flagNonBlock    = 1 << 0 // end where the log ends
+	flagHeartbeatV2 = 1 << 1 // the reader understands version 2 heartbeats
+)
+
+// request asks for a dump.
+type request struct {
+	flags    uint16
+	serverID uint32
+	file     string      // the first one if it is empty
+	pos      uint64      // 4 and more
+	executed *gtid.Set   // nil: by file and position
+	from     relay.Place // what file and pos come to
+}
+
+// ends reports whether the dump ends where the log ends now. mysqlbinlog has no server id then.
+func (r *request) ends() bool { return r.flags&flagNonBlock != 0 || r.serverID == 0 }
+
+// String is where the request wants to begin.
+func (r *request) String() string {
+	if r.executed != nil {
+		return "behind " + clip(r.executed.String())
+	}
+	return fmt.Sprintf("%s:%d", r.file, r.pos)
+}
+
+// parseRequest reads the argument of COM_BINLOG_DUMP or of COM_BINLOG_DUMP_GTID:
+//
+//	position u32 | flags u16 | server id u32 | file name, the rest
+//	flags u16 | server id u32 | length u32, file name | position u64 | length u32, GTID set
+func parseRequest(command byte, argument []byte) (request, error) {
+	c := mysqlwire.Cursor{Rest: argument}
+	var r request
+	if command == mysqlwire.ComBinlogDump {
+		r = request{pos: uint64(c.U32()), flags: c.U16(), serverID: c.U32()}
+		r.file = string(c.Rest)
+		c.Rest = nil
+	} else {
+		r = request{flags: c.U16(), serverID: c.U32()}
+		r.file = string(c.Bytes(int(c.U32())))
+		if pos := c.Bytes(8); pos != nil {
+			r.pos = binary.LittleEndian.Uint64(pos)
+		}
+		set := c.Bytes(int(c.U32()))
+		if c.Bad {
+			return r, errRequest
+		}
+		var err error
+		if r.executed, err = gtid.DecodeSet(set); err != nil {
+			return r, fmt.Errorf("%w: %w", errRequest, err)
+		}
+	}
+	if c.Bad {
+		return r, errRequest
+	}
+	r.file = strings.TrimRight(r.file, "\x00")
+	return r, nil
+}
