@@ -14,7 +14,7 @@ SOAK_FLAGS  ?= --faults 1000
 
 UNIT = $(shell $(GO) list ./... | grep -v /test/e2e)
 E2E  = $(shell $(GO) list ./test/e2e/... 2>/dev/null)
-SUM  = $(GO) run ./internal/tools/testsum
+SUM  = $(GO) run ./internal/harness/testsum
 
 # The linter takes minutes to build, so it lies in the user's cache folder, one for each
 # set of pinned versions.
@@ -93,7 +93,7 @@ race: ## unit tests with the race detector
 	$(GO) test -json -race -timeout 10m $(UNIT) | $(SUM)
 
 sim: ## fresh seeds of the simulator for SIM_TIME; a failure prints the command that repeats it
-	$(GO) run ./internal/sim/cmd/phxsim -for $(SIM_TIME)
+	$(GO) run ./internal/harness/sim/cmd/phxsim -for $(SIM_TIME)
 
 # A real object store, as a program of its own: nothing of it gets into this module.
 S3_VERSION = v1.8.0
@@ -116,7 +116,7 @@ soak: build ## break clusters for hours and judge them; goes on where it was int
 
 .PHONY: mutants
 mutants: ## plant every fault of the list into the protocol, one by one; each must be found
-	$(GO) run ./internal/sim/cmd/phxmutants
+	$(GO) run ./internal/harness/sim/cmd/phxmutants
 
 DISK_ROUNDS ?= 40
 DISK_SEED   ?= 1

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/demo"
+	"github.com/phxsql/phxsql/internal/harness/demo"
 )
 
 // demoStop is how long 'demo stop' waits.

@@ -19,7 +19,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/archive/s3test"
+	"github.com/phxsql/phxsql/internal/harness/s3test"
 )
 
 // s3Server is a real server for TestRealObjectStore.

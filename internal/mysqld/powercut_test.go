@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/gtid"
-	"github.com/phxsql/phxsql/internal/powerloss"
+	"github.com/phxsql/phxsql/internal/harness/powerloss"
 )
 
 var (

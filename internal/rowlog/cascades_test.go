@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/binlog"
-	"github.com/phxsql/phxsql/internal/golden"
+	"github.com/phxsql/phxsql/internal/harness/golden"
 )
 
 // cascades are the transactions that a MySQL 9.7 has written for testdata/cascades.sql, without

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/binlog"
-	"github.com/phxsql/phxsql/internal/golden"
+	"github.com/phxsql/phxsql/internal/harness/golden"
 )
 
 // lines is a Handler that writes what it is told.

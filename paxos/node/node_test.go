@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/netlab"
+	"github.com/phxsql/phxsql/internal/harness/netlab"
 	"github.com/phxsql/phxsql/paxos"
 )
 

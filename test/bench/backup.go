@@ -13,8 +13,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/drill"
 	"github.com/phxsql/phxsql/internal/engine"
+	"github.com/phxsql/phxsql/internal/harness/drill"
 )
 
 // backups measures backup and restore of one cluster's data beside mysqldump and mydumper, and what a

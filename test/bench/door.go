@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/drill"
 	"github.com/phxsql/phxsql/internal/engine"
+	"github.com/phxsql/phxsql/internal/harness/drill"
 	"github.com/phxsql/phxsql/internal/platform/proc"
 )
 

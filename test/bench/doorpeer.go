@@ -18,8 +18,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/drill"
-	"github.com/phxsql/phxsql/internal/netlab"
+	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/harness/netlab"
 )
 
 // haproxy is a system behind HAProxy.

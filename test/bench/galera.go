@@ -11,8 +11,8 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/phxsql/phxsql/internal/drill"
-	"github.com/phxsql/phxsql/internal/netlab"
+	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/harness/netlab"
 )
 
 // galera is MariaDB's Galera Cluster. A commit waits until all members have received the

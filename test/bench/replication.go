@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/drill"
-	"github.com/phxsql/phxsql/internal/netlab"
+	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/harness/netlab"
 )
 
 // semisync is lossless semi-synchronous replication: a commit waits for one replica. If it is

@@ -16,7 +16,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/drill"
+	"github.com/phxsql/phxsql/internal/harness/drill"
 )
 
 // pool is a running client and what it was told.

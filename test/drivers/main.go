@@ -31,7 +31,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/drill"
+	"github.com/phxsql/phxsql/internal/harness/drill"
 )
 
 // errDeadlock is how clients are told that their transaction is gone.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/events"
-	"github.com/phxsql/phxsql/internal/drill"
+	"github.com/phxsql/phxsql/internal/harness/drill"
 )
 
 // altered are statements that each server evaluates by itself, with its own settings. MySQL

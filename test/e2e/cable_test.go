@@ -6,7 +6,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/drill"
+	"github.com/phxsql/phxsql/internal/harness/drill"
 )
 
 // cable leads from an address to a server, until it is cut.

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/drill"
 	"github.com/phxsql/phxsql/internal/engine"
+	"github.com/phxsql/phxsql/internal/harness/drill"
 )
 
 // clientArgs lead a MySQL client program to a port.

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/drill"
-	"github.com/phxsql/phxsql/internal/powerloss"
+	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/harness/powerloss"
 )
 
 // TestDisks has one cluster bear what disks do. They forget what was not synced when

@@ -4,7 +4,7 @@ import (
 	"context"
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/drill"
+	"github.com/phxsql/phxsql/internal/harness/drill"
 )
 
 // endure breaks a cluster under load again and again, and judges it after each

@@ -19,8 +19,8 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/drill"
-	"github.com/phxsql/phxsql/internal/netlab"
+	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/harness/netlab"
 )
 
 // followedServer is a MySQL server that a cluster follows. PHXSQL_OLD_MYSQLD names the mysqld of another

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/drill"
-	"github.com/phxsql/phxsql/internal/netlab"
+	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/harness/netlab"
 )
 
 // cutMove is a move through networks that are cut: the one between the old server and the cluster, and

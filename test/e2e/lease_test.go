@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/drill"
+	"github.com/phxsql/phxsql/internal/harness/drill"
 )
 
 // TestTheLeaseIsChangedUnderLoad makes leases longer and shorter while clients write, and

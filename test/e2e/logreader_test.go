@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/drill"
+	"github.com/phxsql/phxsql/internal/harness/drill"
 )
 
 // logReader reads the cluster's binary log with mysqlbinlog as long as the cluster lives, as a program

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/drill"
 	"github.com/phxsql/phxsql/internal/engine"
+	"github.com/phxsql/phxsql/internal/harness/drill"
 )
 
 // program is the phxsql binary under test, built once.

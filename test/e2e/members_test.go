@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/drill"
+	"github.com/phxsql/phxsql/internal/harness/drill"
 )
 
 // smallLog makes a log that is trimmed as soon as the engines allow it.

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/drill"
 	"github.com/phxsql/phxsql/internal/engine"
+	"github.com/phxsql/phxsql/internal/harness/drill"
 	"github.com/phxsql/phxsql/test/mysqlsuite"
 )
 

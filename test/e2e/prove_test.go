@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/drill"
+	"github.com/phxsql/phxsql/internal/harness/drill"
 )
 
 // TestACopyOfADamagedMemberIsRepaired: a row of a follower was changed past its agent, and

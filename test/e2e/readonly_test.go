@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/drill"
+	"github.com/phxsql/phxsql/internal/harness/drill"
 )
 
 // onFollowers is what monitoring, reports and habit run on replicas. MySQL writes each of them

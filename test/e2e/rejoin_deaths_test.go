@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/drill"
+	"github.com/phxsql/phxsql/internal/harness/drill"
 )
 
 // death is a way in which a node can go away, and how it comes back: by what a machine's

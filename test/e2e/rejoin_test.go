@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/drill"
-	"github.com/phxsql/phxsql/internal/powerloss"
+	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/harness/powerloss"
 	"github.com/phxsql/phxsql/paxos"
 )
 

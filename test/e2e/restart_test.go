@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/drill"
+	"github.com/phxsql/phxsql/internal/harness/drill"
 )
 
 // TestAForgottenStatementIsNotRepeated kills a master that has executed

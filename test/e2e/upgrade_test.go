@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/drill"
 	"github.com/phxsql/phxsql/internal/engine"
+	"github.com/phxsql/phxsql/internal/harness/drill"
 )
 
 var engines = flag.String("engines", "", "folders of MySQL servers of earlier series, oldest first, with commas; see 'make upgrade'")

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/drill"
+	"github.com/phxsql/phxsql/internal/harness/drill"
 )
 
 // TestPreparedTransactionsSurvive prepares XA transactions and kills nodes before

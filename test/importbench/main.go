@@ -24,8 +24,8 @@ import (
 
 	_ "github.com/go-sql-driver/mysql"
 
-	"github.com/phxsql/phxsql/internal/drill"
 	"github.com/phxsql/phxsql/internal/engine"
+	"github.com/phxsql/phxsql/internal/harness/drill"
 	"github.com/phxsql/phxsql/test/mysqlsuite"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/engine"
-	"github.com/phxsql/phxsql/internal/netlab"
+	"github.com/phxsql/phxsql/internal/harness/netlab"
 )
 
 // StartSingle starts a server with default settings, and the options that are given, on a

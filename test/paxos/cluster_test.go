@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/netlab"
+	"github.com/phxsql/phxsql/internal/harness/netlab"
 )
 
 // waitLimit bounds every wait of these tests, on a busy machine.

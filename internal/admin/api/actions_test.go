@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/netlab"
+	"github.com/phxsql/phxsql/internal/harness/netlab"
 )
 
 // Who did what to the cluster stands in a record of its own, refusals included; who only looked,

@@ -6,7 +6,7 @@
 //   - A proposer gets its answer after the value was chosen in the term of its proposal.
 //
 // The package is synchronous: no goroutines, no clock, no sockets. internal/consensus/host runs it in
-// production and internal/sim in simulation.
+// production and internal/harness/sim in simulation.
 package replica
 
 import (

@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/powerloss"
+	"github.com/phxsql/phxsql/internal/harness/powerloss"
 )
 
 // The faults of disks. All of them need Options.Disks.

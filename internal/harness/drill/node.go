@@ -15,8 +15,8 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/consensus/host"
-	"github.com/phxsql/phxsql/internal/netlab"
-	"github.com/phxsql/phxsql/internal/powerloss"
+	"github.com/phxsql/phxsql/internal/harness/netlab"
+	"github.com/phxsql/phxsql/internal/harness/powerloss"
 )
 
 // stopLimit bounds an orderly stop of a node.

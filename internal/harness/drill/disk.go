@@ -9,7 +9,7 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/phxsql/phxsql/internal/powerloss"
+	"github.com/phxsql/phxsql/internal/harness/powerloss"
 )
 
 // The parts of a node's disk that faults of their own can have. Both are folders of

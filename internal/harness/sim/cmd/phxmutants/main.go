@@ -10,7 +10,7 @@ import (
 	"regexp"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/sim/mutants"
+	"github.com/phxsql/phxsql/internal/harness/sim/mutants"
 )
 
 func main() {

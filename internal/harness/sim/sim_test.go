@@ -43,7 +43,7 @@ func check(t *testing.T, seed uint64) Stats {
 		t.Log("\n" + strings.Join(again.Trace[max(0, len(again.Trace)-60):], "\n"))
 	}
 	what, more, _ := strings.Cut(v.Error(), "\n")
-	t.Fatalf("%s; repeat with: go run ./internal/sim/cmd/phxsim -seed %d -n 1\n%s", what, seed, more)
+	t.Fatalf("%s; repeat with: go run ./internal/harness/sim/cmd/phxsim -seed %d -n 1\n%s", what, seed, more)
 	return st
 }
 

@@ -69,7 +69,7 @@ var split = []struct {
 }{
 	{"internal/control", "loop", 5},
 	{"internal/consensus/host", "Group", 6},
-	{"internal/sim", "world", 6},
+	{"internal/harness/sim", "world", 6},
 	{"paxos", "Core", 6},
 	{"paxos/node", "Node", 2},
 	{"paxos/node", "group", 2},

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/drill/statements"
+	"github.com/phxsql/phxsql/internal/harness/drill/statements"
 )
 
 func TestStatementsAreTold(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	mysql "github.com/go-sql-driver/mysql"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/history"
+	"github.com/phxsql/phxsql/internal/harness/history"
 )
 
 func TestASeedRepeatsItsSchedule(t *testing.T) {

@@ -19,7 +19,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/sim"
+	"github.com/phxsql/phxsql/internal/harness/sim"
 )
 
 // Mutant is one planted fault.
@@ -129,7 +129,7 @@ func writeOverlay(root, dir, name string, sources map[string][]byte) (string, er
 // build builds the simulator with mutants inside.
 func build(ctx context.Context, root, dir, name, overlay string) (string, error) {
 	program := filepath.Join(dir, "phxsim-"+name)
-	cmd := exec.CommandContext(ctx, "go", "build", "-overlay", overlay, "-o", program, "./internal/sim/cmd/phxsim")
+	cmd := exec.CommandContext(ctx, "go", "build", "-overlay", overlay, "-o", program, "./internal/harness/sim/cmd/phxsim")
 	cmd.Dir = root
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build mutant %s: %w\n%s", name, err, out)

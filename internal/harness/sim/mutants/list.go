@@ -1,6 +1,6 @@
 package mutants
 
-import "github.com/phxsql/phxsql/internal/sim"
+import "github.com/phxsql/phxsql/internal/harness/sim"
 
 const (
 	acceptor = "paxos/acceptor.go"

@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/history"
+	"github.com/phxsql/phxsql/internal/harness/history"
 )
 
 // The lists. A key gets only so many values, so that lists stay short.

@@ -6,7 +6,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/netlab"
+	"github.com/phxsql/phxsql/internal/harness/netlab"
 )
 
 // shapes draws what a node's link does to what it sends and what it receives.

@@ -16,7 +16,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/sim"
+	"github.com/phxsql/phxsql/internal/harness/sim"
 )
 
 func main() {
@@ -164,5 +164,5 @@ func report(v *sim.Violation, lines int, quiet bool, after time.Duration) {
 	if again != nil {
 		printTail(again, lines)
 	}
-	fmt.Printf("phxsim: FAIL %v\nrepeat with: go run ./internal/sim/cmd/phxsim -seed %d -n 1\n", v, v.Seed)
+	fmt.Printf("phxsim: FAIL %v\nrepeat with: go run ./internal/harness/sim/cmd/phxsim -seed %d -n 1\n", v, v.Seed)
 }
