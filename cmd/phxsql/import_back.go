@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/phxsql/phxsql/internal/importer"
+	"github.com/phxsql/phxsql/internal/migration/importer"
 )
 
 func importBackCommand(io stdio) *cobra.Command {

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/importer"
+	"github.com/phxsql/phxsql/internal/migration/importer"
 )
 
 func importStatusCommand(io stdio) *cobra.Command {

@@ -24,9 +24,9 @@ import (
 	"github.com/phxsql/phxsql/internal/control"
 	"github.com/phxsql/phxsql/internal/engine"
 	"github.com/phxsql/phxsql/internal/eventlog"
-	"github.com/phxsql/phxsql/internal/follow"
 	"github.com/phxsql/phxsql/internal/intake"
 	"github.com/phxsql/phxsql/internal/membership"
+	"github.com/phxsql/phxsql/internal/migration/upstream"
 	"github.com/phxsql/phxsql/internal/peers"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/hint"
@@ -117,7 +117,7 @@ type Agent struct {
 	door door
 	own  func() config.Common // what this node says of options that change results
 
-	follower *follow.Follower
+	follower *upstream.Follower
 	changes  *changes.Rows
 	sessions *sessions.Clients
 	readers  *binlogReaders

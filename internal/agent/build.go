@@ -19,9 +19,9 @@ import (
 	"github.com/phxsql/phxsql/internal/consensus/host"
 	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/internal/control"
-	"github.com/phxsql/phxsql/internal/follow"
 	"github.com/phxsql/phxsql/internal/freshness"
 	"github.com/phxsql/phxsql/internal/membership"
+	"github.com/phxsql/phxsql/internal/migration/upstream"
 	"github.com/phxsql/phxsql/internal/mysqld"
 	"github.com/phxsql/phxsql/internal/outcome"
 	"github.com/phxsql/phxsql/internal/peers"
@@ -206,7 +206,7 @@ func (a *Agent) buildPorts() error {
 		AwaitApplied: a.progress.await, Heard: a.caughtUp, DiskFull: a.host.DiskFull, Expelled: a.peers.Expelled, Wanted: a.wish.Role,
 		Rank:    a.rank,
 		Held:    func() bool { return a.settings.Held() },
-		Outside: func() cluster.Outside { return follow.Outside(a.journal.Journal) },
+		Outside: func() cluster.Outside { return upstream.Outside(a.journal.Journal) },
 		Busy: func() (time.Duration, bool) {
 			s, err := proc.StatOf(a.db.PID())
 			return s.Busy, err == nil

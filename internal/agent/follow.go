@@ -8,13 +8,13 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster"
-	"github.com/phxsql/phxsql/internal/follow"
+	"github.com/phxsql/phxsql/internal/migration/upstream"
 )
 
 // newFollower makes what reads a server outside of the cluster.
-func newFollower(a *Agent) *follow.Follower {
+func newFollower(a *Agent) *upstream.Follower {
 	o := outsider{a}
-	return follow.New(follow.Options{
+	return upstream.New(upstream.Options{
 		Self: a.cfg.Node.ID, Dir: a.cfg.Node.DataDir, UUID: deriveUUID(a.secret, "follower"), Log: a.intake, Journal: a.journal.Journal,
 		Peers: a.peers, Secret: a.secret, Server: a.db, Audit: func() config.Audit { return a.settings.Now().Audit }, Leads: o.leads, Transfer: a.group.Transfer, Behind: func() uint64 {
 			if s := a.loop.Last(); s != nil {
@@ -55,7 +55,7 @@ func (a outsider) leads() (uint64, bool) {
 // addr is where the server is that the cluster follows; see proxy.Outside.
 func (a outsider) addr() (string, bool) {
 	s, _ := a.journal.Settings()
-	st, ok := follow.Followed(s)
+	st, ok := upstream.Followed(s)
 	return strings.Join(st.Addrs(), ","), ok && st.Host != ""
 }
 

@@ -12,7 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster"
 	"github.com/phxsql/phxsql/internal/control"
-	"github.com/phxsql/phxsql/internal/follow"
+	"github.com/phxsql/phxsql/internal/migration/upstream"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -138,7 +138,7 @@ func (a *Agent) Status(context.Context) (api.Status, error) {
 	}
 	slices.SortFunc(st.Members, func(x, y api.MemberStatus) int { return cmp.Compare(x.ID, y.ID) })
 	nameMaster(st.Members)
-	if !master && follow.Outside(a.journal.Journal) == cluster.OutsideNone {
+	if !master && upstream.Outside(a.journal.Journal) == cluster.OutsideNone {
 		st.Problems = append(st.Problems, noMaster(st.CutOff, belongs))
 	}
 	if st.CutOff != nil {

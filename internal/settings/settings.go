@@ -20,8 +20,8 @@ import (
 	"github.com/phxsql/phxsql/internal/consensus/host"
 	"github.com/phxsql/phxsql/internal/control"
 	"github.com/phxsql/phxsql/internal/engine"
-	"github.com/phxsql/phxsql/internal/follow"
 	"github.com/phxsql/phxsql/internal/membership"
+	"github.com/phxsql/phxsql/internal/migration/upstream"
 	"github.com/phxsql/phxsql/internal/mysqld"
 	"github.com/phxsql/phxsql/internal/peers"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -215,8 +215,8 @@ func (sh *Shared) SettingsHistory(context.Context) (api.SettingsHistory, error) 
 			switch {
 			case key == accounts.RotationKey, key == membership.SpoiltKey, strings.HasPrefix(key, membership.NodeKey):
 				set[key] = "new"
-			case key == follow.Key:
-				set[key] = follow.Describe(v)
+			case key == upstream.Key:
+				set[key] = upstream.Describe(v)
 			case strings.HasPrefix(key, membership.TokenKey), strings.HasPrefix(key, membership.AccessKey):
 				set[key] = membership.DescribeToken(v)
 			}

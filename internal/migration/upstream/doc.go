@@ -1,4 +1,4 @@
-// Package follow has the cluster follow a MySQL server outside of it: the leader reads that
+// Package upstream has the cluster follow a MySQL server outside of it: the leader reads that
 // server's binary log and puts its transactions into the replicated log, from where all members
 // execute them.
 //
@@ -16,4 +16,4 @@
 //     under the epoch of the node that has read them.
 //   - What no member could execute does not come into the log: see examine.
 //   - Memory is bounded whatever the size of a transaction.
-package follow
+package upstream

@@ -1,4 +1,4 @@
-package follow
+package upstream
 
 import (
 	"context"
@@ -12,7 +12,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/gtid"
-	"github.com/phxsql/phxsql/internal/importer"
+	"github.com/phxsql/phxsql/internal/migration/importer"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
