@@ -101,7 +101,7 @@ S3_SERVER  = $(CACHE)/versitygw-$(S3_VERSION)
 
 .PHONY: s3
 s3: $(S3_SERVER) ## backups in a real S3 server; the first run builds it, which takes minutes
-	$(GO) test ./internal/archive -count=1 -v -run TestRealObjectStore -args -s3 $(S3_SERVER)
+	$(GO) test ./internal/recovery/archive -count=1 -v -run TestRealObjectStore -args -s3 $(S3_SERVER)
 	$(GO) test ./test/e2e -count=1 -v -run FromS3 -args -s3 $(S3_SERVER)
 
 $(S3_SERVER):

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/phxsql/phxsql/internal/admin/config"
-	"github.com/phxsql/phxsql/internal/engine"
+	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
 func configCommand(std stdio) *cobra.Command {
@@ -60,7 +60,7 @@ func checkConfig(ctx context.Context, path string, running bool, out io.Writer) 
 		switch {
 		case errors.As(err, &some):
 			faults = append(faults, some...)
-		case errors.Is(err, engine.ErrNotFound):
+		case errors.Is(err, install.ErrNotFound):
 			noEngine = true
 		case err != nil:
 			return err

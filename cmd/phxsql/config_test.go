@@ -10,13 +10,13 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/phxsql/phxsql/internal/engine"
+	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
 // A typing mistake in engine.options was accepted, and a rolling restart took the node
 // down with it. The check beside a running node complained of the node's own ports.
 func TestConfigCheckAsksTheEngine(t *testing.T) {
-	if _, err := engine.Ensure(t.Context(), engine.Options{}); err != nil {
+	if _, err := install.Ensure(t.Context(), install.Options{}); err != nil {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()

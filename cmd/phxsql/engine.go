@@ -10,13 +10,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/phxsql/phxsql/internal/engine"
+	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
 func engineCommand(io stdio) *cobra.Command {
 	var basedir string
-	options := func() engine.Options {
-		return engine.Options{Basedir: basedir, Progress: func(line string) { fmt.Fprintln(io.err, line) }}
+	options := func() install.Options {
+		return install.Options{Basedir: basedir, Progress: func(line string) { fmt.Fprintln(io.err, line) }}
 	}
 	var update bool
 	fetch := &cobra.Command{
@@ -32,7 +32,7 @@ the nodes' user, then run 'phxsql engine upgrade' once.`,
 			if update {
 				return updateEngine(cmd.Context(), options(), io)
 			}
-			in, err := engine.Ensure(cmd.Context(), options())
+			in, err := install.Ensure(cmd.Context(), options())
 			if err != nil {
 				return err
 			}
@@ -76,8 +76,8 @@ the nodes' user, then run 'phxsql engine upgrade' once.`,
 	return g
 }
 
-func updateEngine(ctx context.Context, o engine.Options, io stdio) error {
-	in, isNew, err := engine.Update(ctx, o)
+func updateEngine(ctx context.Context, o install.Options, io stdio) error {
+	in, isNew, err := install.Update(ctx, o)
 	if err != nil {
 		return err
 	}
@@ -90,9 +90,9 @@ func updateEngine(ctx context.Context, o engine.Options, io stdio) error {
 	return nil
 }
 
-func findEngine(cmd *cobra.Command, o engine.Options) (engine.Install, error) {
-	in, err := engine.Find(cmd.Context(), o)
-	if errors.Is(err, engine.ErrNotFound) {
+func findEngine(cmd *cobra.Command, o install.Options) (install.Install, error) {
+	in, err := install.Find(cmd.Context(), o)
+	if errors.Is(err, install.ErrNotFound) {
 		return in, &hintError{err, "fetch one with 'phxsql engine fetch', or install MySQL 8.4 or newer"}
 	}
 	return in, err

@@ -13,7 +13,7 @@ import (
 	"os/signal"
 	"syscall"
 
-	"github.com/phxsql/phxsql/internal/clientaddr"
+	"github.com/phxsql/phxsql/internal/mysql/clientaddr"
 )
 
 func main() {

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/gtid"
 	"github.com/phxsql/phxsql/internal/harness/golden"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/paxos"
 	"github.com/phxsql/phxsql/vfs"

@@ -10,13 +10,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/phxsql/phxsql/internal/admin/config"
-	"github.com/phxsql/phxsql/internal/survivor"
+	"github.com/phxsql/phxsql/internal/recovery/quorumloss"
 	"github.com/phxsql/phxsql/paxos"
 )
 
 // recoverResult is what a survivor has and, if a new cluster was made, which.
 type recoverResult struct {
-	survivor.Report
+	quorumloss.Report
 	Complete bool   `json:"complete"`
 	Cluster  string `json:"new_cluster,omitempty"`
 }
@@ -85,7 +85,7 @@ func recoverNode(ctx context.Context, cfg config.Config, abandon string, lost []
 	if err := becomeOwner(cfg.Node.DataDir); err != nil {
 		return res, err
 	}
-	s, err := survivor.Open(cfg)
+	s, err := quorumloss.Open(cfg)
 	if err != nil {
 		return res, err
 	}

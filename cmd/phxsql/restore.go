@@ -12,12 +12,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/phxsql/phxsql/internal/admin/config"
-	"github.com/phxsql/phxsql/internal/archive"
-	"github.com/phxsql/phxsql/internal/engine"
-	"github.com/phxsql/phxsql/internal/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
-	"github.com/phxsql/phxsql/internal/restore"
+	"github.com/phxsql/phxsql/internal/recovery/archive"
+	"github.com/phxsql/phxsql/internal/recovery/restore"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -99,7 +99,7 @@ func (o *restoreOptions) run(ctx context.Context, io stdio) error {
 	if err != nil {
 		return err
 	}
-	in, err := engine.Ensure(ctx, engine.Options{Basedir: cfg.Engine.Basedir, Progress: func(line string) { fmt.Fprintln(io.err, line) }})
+	in, err := install.Ensure(ctx, install.Options{Basedir: cfg.Engine.Basedir, Progress: func(line string) { fmt.Fprintln(io.err, line) }})
 	if err != nil {
 		return err
 	}

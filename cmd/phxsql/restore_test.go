@@ -10,8 +10,8 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
-	"github.com/phxsql/phxsql/internal/archive"
-	"github.com/phxsql/phxsql/internal/restore"
+	"github.com/phxsql/phxsql/internal/recovery/archive"
+	"github.com/phxsql/phxsql/internal/recovery/restore"
 	"github.com/phxsql/phxsql/paxos"
 )
 

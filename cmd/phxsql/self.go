@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/config"
-	"github.com/phxsql/phxsql/internal/engine"
+	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
 // selfLimit is how long the program on the disk may take to look at a configuration.
@@ -59,6 +59,6 @@ func (s self) engine(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	in, err := engine.Find(ctx, engine.Options{Basedir: c.Engine.Basedir})
+	in, err := install.Find(ctx, install.Options{Basedir: c.Engine.Basedir})
 	return in.Version.Release(), err
 }

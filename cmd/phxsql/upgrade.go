@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/engine"
+	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -104,16 +104,16 @@ func (u *upgrade) plan(st api.Status, engines []api.MemberEngine) ([]api.MemberE
 		switch {
 		case e.Problem != "":
 			unknown = append(unknown, name+": "+e.Problem)
-		case engine.NewerSeries(e.Runs, e.Next):
+		case install.NewerSeries(e.Runs, e.Next):
 			older = append(older, fmt.Sprintf("%s runs %s, and its machine has %s", name, e.Runs, e.Next))
 		}
 		has = append(has, name+" "+e.Next)
-		if engine.NewerSeries(e.Next, newest) || newest == "" {
+		if install.NewerSeries(e.Next, newest) || newest == "" {
 			newest = e.Next
 		}
 	}
-	behind := slices.ContainsFunc(engines, func(e api.MemberEngine) bool { return engine.NewerSeries(newest, e.Next) })
-	later := slices.ContainsFunc(engines, func(e api.MemberEngine) bool { return engine.NewerSeries(e.Next, e.Runs) })
+	behind := slices.ContainsFunc(engines, func(e api.MemberEngine) bool { return install.NewerSeries(newest, e.Next) })
+	later := slices.ContainsFunc(engines, func(e api.MemberEngine) bool { return install.NewerSeries(e.Next, e.Runs) })
 	switch {
 	case len(unknown) > 0:
 		return nil, api.Refused("engine_unknown", "it is not known which MySQL members would start with: "+strings.Join(unknown, "; "), "correct that, and upgrade phxsql on all machines first")

@@ -12,33 +12,33 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/phxsql/phxsql/internal/accounts"
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
-	"github.com/phxsql/phxsql/internal/audit"
-	"github.com/phxsql/phxsql/internal/canary"
-	"github.com/phxsql/phxsql/internal/changes"
-	"github.com/phxsql/phxsql/internal/cluster"
+	"github.com/phxsql/phxsql/internal/cluster/accounts"
+	"github.com/phxsql/phxsql/internal/cluster/consistency"
+	"github.com/phxsql/phxsql/internal/cluster/control"
+	"github.com/phxsql/phxsql/internal/cluster/decide"
+	"github.com/phxsql/phxsql/internal/cluster/eventlog"
+	"github.com/phxsql/phxsql/internal/cluster/flowcontrol"
+	"github.com/phxsql/phxsql/internal/cluster/health"
+	"github.com/phxsql/phxsql/internal/cluster/membership"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/cluster/rebuild"
+	"github.com/phxsql/phxsql/internal/cluster/restart"
+	"github.com/phxsql/phxsql/internal/cluster/retention"
+	"github.com/phxsql/phxsql/internal/cluster/sessions"
+	"github.com/phxsql/phxsql/internal/cluster/settings"
 	"github.com/phxsql/phxsql/internal/consensus/host"
 	"github.com/phxsql/phxsql/internal/consensus/transport"
-	"github.com/phxsql/phxsql/internal/control"
-	"github.com/phxsql/phxsql/internal/engine"
-	"github.com/phxsql/phxsql/internal/eventlog"
-	"github.com/phxsql/phxsql/internal/intake"
-	"github.com/phxsql/phxsql/internal/membership"
 	"github.com/phxsql/phxsql/internal/migration/upstream"
-	"github.com/phxsql/phxsql/internal/peers"
+	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/proxy"
-	"github.com/phxsql/phxsql/internal/rebuild"
+	"github.com/phxsql/phxsql/internal/recovery/undo"
 	"github.com/phxsql/phxsql/internal/replication/relay"
-	"github.com/phxsql/phxsql/internal/restart"
-	"github.com/phxsql/phxsql/internal/retention"
-	"github.com/phxsql/phxsql/internal/sessions"
-	"github.com/phxsql/phxsql/internal/settings"
 	"github.com/phxsql/phxsql/paxos"
 	"github.com/phxsql/phxsql/wal"
 )
@@ -73,7 +73,7 @@ type Agent struct {
 	cfg        config.Config
 	opt        Options
 	log        *slog.Logger
-	install    engine.Install
+	install    install.Install
 	noEngine   error // why there is none; a witness goes on without
 	advertised config.Addresses
 	creds      *identity.Credentials
@@ -92,10 +92,10 @@ type Agent struct {
 	bases     rebuild.BaseStore
 	base      relay.Base // what the journal begins from
 	retention *retention.Retention
-	canaries  *canary.Canaries
+	canaries  *health.Canaries
 	events    *eventlog.Log
-	auditor   *audit.Auditor
-	intake    *intake.Intake
+	auditor   *consistency.Auditor
+	intake    *flowcontrol.Intake
 	running   context.Context // ends with the node
 	salvage   *eventlog.Salvage
 	rebuild   *rebuild.Rebuilder
@@ -118,7 +118,7 @@ type Agent struct {
 	own  func() config.Common // what this node says of options that change results
 
 	follower *upstream.Follower
-	changes  *changes.Rows
+	changes  *undo.Changes
 	sessions *sessions.Clients
 	readers  *binlogReaders
 
@@ -130,7 +130,7 @@ type Agent struct {
 // stops its server, and returns nil. Every other end is an error; see ErrRestart.
 func Run(ctx context.Context, cfg config.Config, opt Options) error {
 	a := &Agent{cfg: cfg, own: sync.OnceValue(cfg.Common), opt: opt, log: opt.Logger.With(telemetry.KeyNode, uint64(cfg.Node.ID)), boot: rand.Text()}
-	a.canaries = canary.New(time.Duration(cfg.Health.StallLimit), int64(cfg.Health.MinFree))
+	a.canaries = health.New(time.Duration(cfg.Health.StallLimit), int64(cfg.Health.MinFree))
 	var err error
 	if a.wish, err = membership.ReadWish(cfg.Node.DataDir); err != nil {
 		return err
@@ -193,9 +193,9 @@ func (a *Agent) check(ctx context.Context) error {
 	if a.creds, err = a.secret.CredentialsUnder(a.cfg.Node.ID, identity.Terms{Lifetime: a.cfg.Cluster.CertificateLifetime.D(), Key: func() *identity.Key { return a.key }}); err != nil {
 		return err
 	}
-	a.install, err = engine.Find(ctx, engine.Options{Basedir: a.cfg.Engine.Basedir})
-	if errors.Is(err, engine.ErrNotFound) {
-		a.install, a.noEngine = engine.Install{Server: "none"}, hint.Add(err, "install one, or run 'phxsql engine fetch'")
+	a.install, err = install.Find(ctx, install.Options{Basedir: a.cfg.Engine.Basedir})
+	if errors.Is(err, install.ErrNotFound) {
+		a.install, a.noEngine = install.Install{Server: "none"}, hint.Add(err, "install one, or run 'phxsql engine fetch'")
 		if a.witness() || datadir.HasLog(a.cfg.Node.DataDir) {
 			return nil // a witness needs none; whether the node is one may stand in its log
 		}
@@ -218,7 +218,7 @@ type adminNode struct {
 	*settings.Shared
 	*switchovers
 	*backups
-	*changes.Rows
+	*undo.Changes
 	api.Follower
 }
 
@@ -333,7 +333,7 @@ func (a *Agent) close() {
 // leave takes the node down. The sessions of a node that is not the master are closed
 // first, each when its client loses nothing; those of a master go with the switchover.
 func (a *Agent) leave() {
-	if s := a.loop.Last(); s != nil && s.View.Gate != cluster.GateOpen {
+	if s := a.loop.Last(); s != nil && s.View.Gate != decide.GateOpen {
 		ctx, cancel := context.WithTimeout(context.Background(), a.settings.Now().Switchover.Drain.D())
 		a.proxy.DrainAll(ctx, busySessions(a.db.Server))
 		cancel()

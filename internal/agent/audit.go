@@ -7,17 +7,17 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
-	"github.com/phxsql/phxsql/internal/audit"
-	"github.com/phxsql/phxsql/internal/cluster"
-	"github.com/phxsql/phxsql/internal/gtid"
-	"github.com/phxsql/phxsql/internal/mysqld"
-	"github.com/phxsql/phxsql/internal/peers"
+	"github.com/phxsql/phxsql/internal/cluster/consistency"
+	"github.com/phxsql/phxsql/internal/cluster/decide"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 )
 
 // buildAudits makes this member's part in audits.
 func (a *Agent) buildAudits(ctx context.Context) {
-	a.auditor = audit.New(ctx, audit.Options{
+	a.auditor = consistency.New(ctx, consistency.Options{
 		Self: a.cfg.Node.ID, Server: a.db, Log: auditLog{a}, Membership: consensusOf{a.group}, Peers: a.peers,
 		State: a.auditState, Settings: func() config.Audit { return a.settings.Now().Audit },
 		Readable: a.events.Readable, Record: a.events.Record, Logger: a.log,
@@ -35,20 +35,20 @@ func (a *Agent) serves() bool {
 }
 
 // auditState says whether this node's rows can be compared now.
-func (a *Agent) auditState() audit.State {
+func (a *Agent) auditState() consistency.State {
 	s := a.loop.Last()
 	if s == nil {
-		return audit.State{Unable: "its server does not run"}
+		return consistency.State{Unable: "its server does not run"}
 	}
 	_, reads := outsider{a}.leads()
-	st := audit.State{Master: s.State() == api.StateMaster, Unproved: s.Unverified}
+	st := consistency.State{Master: s.State() == api.StateMaster, Unproved: s.Unverified}
 	st.Proves = st.Master || reads && !st.Unproved
 	switch {
-	case s.View.Engine.State != cluster.EngineRunning:
+	case s.View.Engine.State != decide.EngineRunning:
 		st.Unable = "its server does not run"
-	case s.View.Restore.Need != cluster.NeedNothing || s.View.Restore.Ready || s.View.Engine.Errant != "":
+	case s.View.Restore.Need != decide.NeedNothing || s.View.Restore.Ready || s.View.Engine.Errant != "":
 		st.Unable = "its data are replaced"
-	case !s.View.Lead.Self && s.View.Engine.Replica != cluster.ReplicaRunning:
+	case !s.View.Lead.Self && s.View.Engine.Replica != decide.ReplicaRunning:
 		st.Unable = "it does not replicate"
 	case s.Lag > peers.NearLag:
 		st.Unable = fmt.Sprintf("what it has executed is older than %v", peers.NearLag)
@@ -56,10 +56,10 @@ func (a *Agent) auditState() audit.State {
 	return st
 }
 
-// Executed is that of audit.Server.
+// Executed is that of consistency.Server.
 func (d *localServer) Executed(ctx context.Context) (*gtid.Set, error) { return d.executed(ctx) }
 
-// Repair is that of audit.Server. The server keeps its role meanwhile.
+// Repair is that of consistency.Server. The server keeps its role meanwhile.
 func (d *localServer) Repair(ctx context.Context, f func(*sql.Conn, func([]string) error) error) error {
 	d.role.Lock()
 	defer d.role.Unlock()
@@ -69,7 +69,7 @@ func (d *localServer) Repair(ctx context.Context, f func(*sql.Conn, func([]strin
 // auditLog makes the relays what an audit wants of the log.
 type auditLog struct{ a *Agent }
 
-// Hold is that of audit.Log.
+// Hold is that of consistency.Log.
 func (l auditLog) Hold(ctx context.Context) (*gtid.Set, func(), error) {
 	executed := new(gtid.Set)
 	err := l.a.intake.ShutSettled(ctx, func(ctx context.Context) (bool, error) {
@@ -86,7 +86,7 @@ func (l auditLog) Hold(ctx context.Context) (*gtid.Set, func(), error) {
 	return executed, l.a.intake.Open, nil
 }
 
-// Place is that of audit.Log.
+// Place is that of consistency.Log.
 func (l auditLog) Place(ctx context.Context, round []byte) error {
 	return l.a.events.Place(ctx, entry.Audit, round)
 }

@@ -6,10 +6,10 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
-	"github.com/phxsql/phxsql/internal/archive"
-	"github.com/phxsql/phxsql/internal/backup"
-	"github.com/phxsql/phxsql/internal/peers"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/internal/recovery/archive"
+	"github.com/phxsql/phxsql/internal/recovery/backup"
 	"github.com/phxsql/phxsql/paxos"
 )
 

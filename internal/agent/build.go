@@ -11,18 +11,21 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/accounts"
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
-	"github.com/phxsql/phxsql/internal/changes"
-	"github.com/phxsql/phxsql/internal/cluster"
+	"github.com/phxsql/phxsql/internal/cluster/accounts"
+	"github.com/phxsql/phxsql/internal/cluster/control"
+	"github.com/phxsql/phxsql/internal/cluster/decide"
+	"github.com/phxsql/phxsql/internal/cluster/membership"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/cluster/rebuild"
+	"github.com/phxsql/phxsql/internal/cluster/restart"
+	"github.com/phxsql/phxsql/internal/cluster/retention"
+	"github.com/phxsql/phxsql/internal/cluster/sessions"
 	"github.com/phxsql/phxsql/internal/consensus/host"
 	"github.com/phxsql/phxsql/internal/consensus/transport"
-	"github.com/phxsql/phxsql/internal/control"
-	"github.com/phxsql/phxsql/internal/membership"
 	"github.com/phxsql/phxsql/internal/migration/upstream"
-	"github.com/phxsql/phxsql/internal/mysqld"
-	"github.com/phxsql/phxsql/internal/peers"
+	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/identity"
@@ -31,10 +34,7 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/internal/proxy/freshness"
 	"github.com/phxsql/phxsql/internal/proxy/outcome"
-	"github.com/phxsql/phxsql/internal/rebuild"
-	"github.com/phxsql/phxsql/internal/restart"
-	"github.com/phxsql/phxsql/internal/retention"
-	"github.com/phxsql/phxsql/internal/sessions"
+	"github.com/phxsql/phxsql/internal/recovery/undo"
 	"github.com/phxsql/phxsql/paxos"
 	"github.com/phxsql/phxsql/vfs"
 	"github.com/phxsql/phxsql/wal"
@@ -76,7 +76,7 @@ func (a *Agent) build(ctx context.Context) error {
 	}
 	a.buildAudits(ctx)
 	buildBackups(a)
-	a.changes = changes.New(changes.Options{
+	a.changes = undo.NewChanges(undo.ChangesOptions{
 		Self: a.cfg.Node.ID, Journal: a.journal.Journal, Server: a.db, ServerVersion: a.install.Version.Release(), Peers: a.peers, Serves: a.serves, Chosen: a.group.Chosen,
 	})
 	return a.buildPorts()
@@ -206,7 +206,7 @@ func (a *Agent) buildPorts() error {
 		AwaitApplied: a.progress.await, Heard: a.caughtUp, DiskFull: a.host.DiskFull, Expelled: a.peers.Expelled, Wanted: a.wish.Role,
 		Rank:    a.rank,
 		Held:    func() bool { return a.settings.Held() },
-		Outside: func() cluster.Outside { return upstream.Outside(a.journal.Journal) },
+		Outside: func() decide.Outside { return upstream.Outside(a.journal.Journal) },
 		Busy: func() (time.Duration, bool) {
 			s, err := proc.StatOf(a.db.PID())
 			return s.Busy, err == nil

@@ -3,9 +3,9 @@ package agent
 import (
 	"context"
 
-	"github.com/phxsql/phxsql/internal/cluster"
-	"github.com/phxsql/phxsql/internal/control"
-	"github.com/phxsql/phxsql/internal/rebuild"
+	"github.com/phxsql/phxsql/internal/cluster/control"
+	"github.com/phxsql/phxsql/internal/cluster/decide"
+	"github.com/phxsql/phxsql/internal/cluster/rebuild"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -20,8 +20,8 @@ func (d ownData) State() (rebuild.State, bool) {
 	}
 	v := &s.View
 	return rebuild.State{
-		State: s.State(), Behind: v.Engine.Behind, Whole: v.Restore.Need == cluster.NeedNothing && !v.Restore.Ready,
-		Witness: v.Role == paxos.Witness || v.Wants == paxos.Witness, Runs: v.Engine.State == cluster.EngineRunning, Executed: s.Seen.Executed,
+		State: s.State(), Behind: v.Engine.Behind, Whole: v.Restore.Need == decide.NeedNothing && !v.Restore.Ready,
+		Witness: v.Role == paxos.Witness || v.Wants == paxos.Witness, Runs: v.Engine.State == decide.EngineRunning, Executed: s.Seen.Executed,
 		Data: s.Data, Unverified: s.Unverified, Followed: s.Followed, FromLog: s.FromLog,
 	}, true
 }

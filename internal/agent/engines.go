@@ -1,7 +1,7 @@
 package agent
 
 import (
-	"github.com/phxsql/phxsql/internal/engine"
+	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -12,7 +12,7 @@ func (a *Agent) rank(id paxos.NodeID) int {
 	members := a.group.Leader().Members.List
 	rank, own := a.settings.Now().Switchover.Rank(id), a.engineOf(id)
 	for _, m := range members {
-		if m.Role == paxos.Voter && engine.NewerSeries(own, a.engineOf(m.ID)) {
+		if m.Role == paxos.Voter && install.NewerSeries(own, a.engineOf(m.ID)) {
 			return rank + len(members)
 		}
 	}

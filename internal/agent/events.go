@@ -6,16 +6,16 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/canary"
-	"github.com/phxsql/phxsql/internal/control"
-	"github.com/phxsql/phxsql/internal/eventlog"
+	"github.com/phxsql/phxsql/internal/cluster/control"
+	"github.com/phxsql/phxsql/internal/cluster/eventlog"
+	"github.com/phxsql/phxsql/internal/cluster/health"
 )
 
 // buildEvents makes what keeps and judges events. It comes before the loop is made.
 func (a *Agent) buildEvents() error {
 	var err error
 	var alive time.Time
-	if fi, err := os.Stat(filepath.Join(filepath.Dir(a.cfg.SocketPath()), canary.FileName)); err == nil {
+	if fi, err := os.Stat(filepath.Join(filepath.Dir(a.cfg.SocketPath()), health.FileName)); err == nil {
 		alive = fi.ModTime().UTC()
 	}
 	a.events, err = eventlog.Open(eventlog.Options{

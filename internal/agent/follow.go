@@ -7,7 +7,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
-	"github.com/phxsql/phxsql/internal/cluster"
+	"github.com/phxsql/phxsql/internal/cluster/decide"
 	"github.com/phxsql/phxsql/internal/migration/upstream"
 )
 
@@ -48,8 +48,8 @@ func (a outsider) leads() (uint64, bool) {
 		return 0, false
 	}
 	v := &s.View
-	quiet := v.Outside != cluster.OutsideNone && v.Tail == cluster.TailOff && !v.Engine.Dirty
-	return v.Epoch.Own, quiet && v.Lead.Self && v.Lead.Ready && v.Epoch.State == cluster.EpochChosen && v.Epoch.Newest == v.Epoch.Own && v.Epoch.Node == v.Self
+	quiet := v.Outside != decide.OutsideNone && v.Tail == decide.TailOff && !v.Engine.Dirty
+	return v.Epoch.Own, quiet && v.Lead.Self && v.Lead.Ready && v.Epoch.State == decide.EpochChosen && v.Epoch.Newest == v.Epoch.Own && v.Epoch.Node == v.Self
 }
 
 // addr is where the server is that the cluster follows; see proxy.Outside.

@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/cluster"
-	"github.com/phxsql/phxsql/internal/mysqld"
+	"github.com/phxsql/phxsql/internal/cluster/decide"
+	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -107,19 +107,19 @@ func (g *gates) OpenReads() {
 func (g *gates) CloseReads(reason string) { go g.proxy.SetLocal(false, reason) }
 
 // RouteTo sends new sessions to where the master is.
-func (g *gates) RouteTo(r cluster.Route) {
+func (g *gates) RouteTo(r decide.Route) {
 	led := g.leads
-	g.leads = r.Kind == cluster.RouteOutside
+	g.leads = r.Kind == decide.RouteOutside
 	switch r.Kind {
-	case cluster.RouteOutside:
+	case decide.RouteOutside:
 		if addr, ok := g.outside(); ok {
 			g.proxy.SetRoute(proxy.Outside(addr))
 			return
 		}
 		g.proxy.SetRoute(proxy.None("the server that the cluster follows is not known"))
-	case cluster.RouteLocal:
+	case decide.RouteLocal:
 		g.proxy.SetRoute(proxy.Local())
-	case cluster.RouteRemote:
+	case decide.RouteRemote:
 		if addr, ok := g.addr(r.Node); ok {
 			g.proxy.SetRoute(proxy.Remote(addr))
 			return

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
 )
 
 // Replication and clients of the read-only port can wait for each other for ever: a LOCK

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
 )
 
 func TestHoldupsAreLookedForWhenNothingIsExecuted(t *testing.T) {

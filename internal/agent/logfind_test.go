@@ -14,7 +14,7 @@ import (
 // makeKinds makes rows with every type of column in the schema shop.
 func makeKinds(t *testing.T, conn *sql.Conn) {
 	t.Helper()
-	b, err := os.ReadFile("../rowlog/testdata/kinds.sql")
+	b, err := os.ReadFile("../mysql/rowevent/testdata/kinds.sql")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -5,10 +5,10 @@ import (
 	"crypto/tls"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/cluster"
-	"github.com/phxsql/phxsql/internal/control"
-	"github.com/phxsql/phxsql/internal/membership"
-	"github.com/phxsql/phxsql/internal/peers"
+	"github.com/phxsql/phxsql/internal/cluster/control"
+	"github.com/phxsql/phxsql/internal/cluster/decide"
+	"github.com/phxsql/phxsql/internal/cluster/membership"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/relay"
 	"github.com/phxsql/phxsql/paxos"
@@ -47,7 +47,7 @@ func (a *Agent) witness() bool {
 func (a *Agent) arriving(s *control.Snapshot) bool {
 	w := a.wish.Role()
 	v := &s.View
-	return (s.Unverified || w != 0 && w != paxos.Witness) && v.Restore.Need == cluster.NeedNothing && !v.Restore.Ready && v.Engine.Replica == cluster.ReplicaRunning
+	return (s.Unverified || w != 0 && w != paxos.Witness) && v.Restore.Need == decide.NeedNothing && !v.Restore.Ready && v.Engine.Replica == decide.ReplicaRunning
 }
 
 // needsProof reports that this node's data are new: it is on its way into a cluster, or
@@ -70,7 +70,7 @@ func (n ownNode) State() membership.State {
 		return membership.State{State: api.StateBlank, Empty: true}
 	}
 	return membership.State{
-		State: s.State(), Empty: s.Seen.Executed.Empty(), Whole: s.View.Restore.Need == cluster.NeedNothing && !s.View.Restore.Ready,
+		State: s.State(), Empty: s.Seen.Executed.Empty(), Whole: s.View.Restore.Need == decide.NeedNothing && !s.View.Restore.Ready,
 		Near: s.Lag <= peers.NearLag, Proved: !s.Unverified,
 	}
 }

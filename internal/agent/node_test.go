@@ -18,9 +18,9 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
-	"github.com/phxsql/phxsql/internal/engine"
 	"github.com/phxsql/phxsql/internal/harness/netlab"
-	"github.com/phxsql/phxsql/internal/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/install"
+	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 )
 
@@ -30,7 +30,7 @@ const realLimit = 90 * time.Second
 // realConfig is that of a node on free ports of the loopback.
 func realConfig(t *testing.T) config.Config {
 	t.Helper()
-	if _, err := engine.Ensure(t.Context(), engine.Options{}); err != nil {
+	if _, err := install.Ensure(t.Context(), install.Options{}); err != nil {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()

@@ -3,7 +3,7 @@ package agent
 import (
 	"context"
 
-	"github.com/phxsql/phxsql/internal/peers"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/paxos"
 )
 

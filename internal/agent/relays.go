@@ -9,19 +9,20 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/config"
-	"github.com/phxsql/phxsql/internal/audit"
-	"github.com/phxsql/phxsql/internal/errant"
-	"github.com/phxsql/phxsql/internal/gtid"
-	"github.com/phxsql/phxsql/internal/intake"
-	"github.com/phxsql/phxsql/internal/membership"
-	"github.com/phxsql/phxsql/internal/mysqld"
+	"github.com/phxsql/phxsql/internal/cluster/consistency"
+	"github.com/phxsql/phxsql/internal/cluster/errant"
+	"github.com/phxsql/phxsql/internal/cluster/flowcontrol"
+	"github.com/phxsql/phxsql/internal/cluster/membership"
+	"github.com/phxsql/phxsql/internal/cluster/rebuild"
+	"github.com/phxsql/phxsql/internal/cluster/settings"
+	"github.com/phxsql/phxsql/internal/migration/upstream"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/rowevent"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/proxy"
-	"github.com/phxsql/phxsql/internal/rebuild"
 	"github.com/phxsql/phxsql/internal/replication/relay"
-	"github.com/phxsql/phxsql/internal/rowlog"
-	"github.com/phxsql/phxsql/internal/settings"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -73,7 +74,7 @@ func (a *Agent) buildRelays(ctx context.Context) error {
 	}
 	a.settings = settings.New(settings.Options{
 		Self: a.cfg.Node.ID, File: &a.cfg, Own: a.own, Journal: a.journal.Journal, Group: a.group, Peers: a.peers, Server: a.db.Server,
-		Install: a.install, Witness: a.witness(),
+		Install: a.install, Witness: a.witness(), Describe: map[string]func(string) string{upstream.Key: upstream.Describe},
 		Check: func(ctx context.Context, set map[string]string) error { return a.door.checkAccounts(ctx, set) }, Logger: a.log,
 	})
 	a.keys, err = membership.NewKeys(membership.KeysOptions{
@@ -84,7 +85,7 @@ func (a *Agent) buildRelays(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	a.intake = intake.New(ctx, intake.Options{
+	a.intake = flowcontrol.New(ctx, flowcontrol.Options{
 		Self: a.cfg.Node.ID, Log: a.group, Peers: a.peers.Table, Members: func() []paxos.Member { return a.group.Leader().Members.List },
 		Serves: func() bool { _, reads := outsider{a}.leads(); return reads || a.gateOpen() }, MaxLag: func() time.Duration { return a.settings.Now().Flow.MaxLag.D() }, Logger: a.log,
 	})
@@ -98,14 +99,14 @@ func (a *Agent) buildRelays(ctx context.Context) error {
 	a.source = relay.NewSource(a.group, a.journal.Journal, relay.SourceOptions{
 		User: sourceUser, Password: password,
 		ServerID: sourceServerID, ServerUUID: deriveUUID(a.secret, "log"), ServerVersion: a.install.Version.Release(),
-		Workers: mysqld.ApplierWorkers(), MendCascades: rowlog.MendCascades,
+		Workers: mysqld.ApplierWorkers(), MendCascades: rowevent.MendCascades,
 		CaughtUp: a.caughtUp, Errant: a.db.errant.Harmless, OnRefuse: a.sourceRefused, HoldForAudit: func(ctx context.Context, text []byte) { a.auditor.Hold(ctx, text) }, Logger: a.component("source"),
 	})
 	a.rebuild = rebuild.New(rebuild.Options{
 		Self: a.cfg.Node.ID, Version: a.install.Version.Release(), Admin: a.advertised.Admin, Credentials: a.creds,
 		Rate: int64(a.cfg.Copy.Rate), ReplayRate: int64(a.cfg.Copy.ReplayRate), Server: a.db.Server, Journal: a.journal.Journal, Group: a.group,
 		Base: a.bases, Peers: a.peers, Node: ownData{a}, CommitTime: a.intake.CommitTime, KeepRole: keptRole{a}.Keep,
-		Compare: func(ctx context.Context, master paxos.NodeID, from *audit.Cursor) (audit.ProveAnswer, error) {
+		Compare: func(ctx context.Context, master paxos.NodeID, from *consistency.Cursor) (consistency.ProveAnswer, error) {
 			return a.auditor.Prove(ctx, master, from)
 		},
 		Logger: a.log,

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/cluster"
-	"github.com/phxsql/phxsql/internal/engine"
-	"github.com/phxsql/phxsql/internal/gtid"
-	"github.com/phxsql/phxsql/internal/mysqld"
+	"github.com/phxsql/phxsql/internal/cluster/decide"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/install"
+	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/replication/relay"
 )
 
@@ -19,7 +19,7 @@ import (
 func TestAReplicaFirstEndsWhatWasDropped(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 4*realLimit)
 	defer cancel()
-	in, err := engine.Ensure(ctx, engine.Options{})
+	in, err := install.Ensure(ctx, install.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,7 +51,7 @@ func TestAReplicaFirstEndsWhatWasDropped(t *testing.T) {
 	}
 	follows := func(when string, grants int) {
 		t.Helper()
-		if o, err := d.Observe(ctx); err != nil || o.Replica != cluster.ReplicaRunning {
+		if o, err := d.Observe(ctx); err != nil || o.Replica != decide.ReplicaRunning {
 			t.Errorf("%s: it does not follow: %+v, %v", when, o, err)
 		}
 		if left, err := s.Repairs.UngroundedGrants(ctx); err != nil || len(left) != grants {

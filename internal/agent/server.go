@@ -9,11 +9,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/cluster"
-	"github.com/phxsql/phxsql/internal/control"
-	"github.com/phxsql/phxsql/internal/errant"
-	"github.com/phxsql/phxsql/internal/gtid"
-	"github.com/phxsql/phxsql/internal/mysqld"
+	"github.com/phxsql/phxsql/internal/cluster/control"
+	"github.com/phxsql/phxsql/internal/cluster/decide"
+	"github.com/phxsql/phxsql/internal/cluster/errant"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/replication/relay"
 )
 
@@ -270,11 +270,11 @@ func (d *localServer) Observe(ctx context.Context) (control.Observation, error) 
 	o.Lag, o.ReplicaErrno = max(0, st.Lag), st.SQLErrno
 	switch broken := st.Err(); {
 	case !st.Configured:
-		o.Replica = cluster.ReplicaOff
+		o.Replica = decide.ReplicaOff
 	case broken != nil:
-		o.Replica, o.ReplicaError = cluster.ReplicaBroken, broken.Error()
+		o.Replica, o.ReplicaError = decide.ReplicaBroken, broken.Error()
 	default:
-		o.Replica = cluster.ReplicaRunning
+		o.Replica = decide.ReplicaRunning
 		return o, errors.Join(d.endHoldup(ctx, o.Executed), d.endDroppedLater(ctx))
 	}
 	return o, nil

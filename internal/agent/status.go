@@ -10,19 +10,19 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/cluster"
-	"github.com/phxsql/phxsql/internal/control"
+	"github.com/phxsql/phxsql/internal/cluster/control"
+	"github.com/phxsql/phxsql/internal/cluster/decide"
 	"github.com/phxsql/phxsql/internal/migration/upstream"
 	"github.com/phxsql/phxsql/paxos"
 )
 
-var engineWords = map[cluster.EngineState]string{
-	cluster.EngineAbsent: "none", cluster.EngineInitialising: "initialising", cluster.EngineStopped: "stopped",
-	cluster.EngineStarting: "starting", cluster.EngineRunning: "running", cluster.EngineStopping: "stopping",
-	cluster.EngineCrashed: "crashed",
+var engineWords = map[decide.EngineState]string{
+	decide.EngineAbsent: "none", decide.EngineInitialising: "initialising", decide.EngineStopped: "stopped",
+	decide.EngineStarting: "starting", decide.EngineRunning: "running", decide.EngineStopping: "stopping",
+	decide.EngineCrashed: "crashed",
 }
 
-func apiProblems(ps []cluster.Problem) []api.Problem {
+func apiProblems(ps []decide.Problem) []api.Problem {
 	out := make([]api.Problem, 0, len(ps))
 	for _, p := range ps {
 		out = append(out, api.Problem{Name: p.Name, Reason: p.Reason, Hint: p.Hint})
@@ -46,7 +46,7 @@ func lagOf(told, seen time.Duration) time.Duration {
 // gateOpen reports that this node is the master and clients may write.
 func (a *Agent) gateOpen() bool {
 	s := a.loop.Last()
-	return s != nil && s.View.Gate == cluster.GateOpen
+	return s != nil && s.View.Gate == decide.GateOpen
 }
 
 // member is what this node says about itself.
@@ -57,7 +57,7 @@ func (a *Agent) member() api.MemberStatus {
 	}
 	m := api.MemberStatus{
 		ID: a.cfg.Node.ID, Name: a.cfg.DisplayName(), Role: api.RoleName(s.View.Role), Boot: a.boot, Alive: true,
-		State: s.State(), Master: s.View.Gate == cluster.GateOpen, Epoch: s.View.Epoch.Newest,
+		State: s.State(), Master: s.View.Gate == decide.GateOpen, Epoch: s.View.Epoch.Newest,
 		Lease:           api.Lease{Holder: s.View.Lead.Leader},
 		LagTransactions: s.View.Engine.Behind,
 		Engine: api.Engine{
@@ -138,7 +138,7 @@ func (a *Agent) Status(context.Context) (api.Status, error) {
 	}
 	slices.SortFunc(st.Members, func(x, y api.MemberStatus) int { return cmp.Compare(x.ID, y.ID) })
 	nameMaster(st.Members)
-	if !master && upstream.Outside(a.journal.Journal) == cluster.OutsideNone {
+	if !master && upstream.Outside(a.journal.Journal) == decide.OutsideNone {
 		st.Problems = append(st.Problems, noMaster(st.CutOff, belongs))
 	}
 	if st.CutOff != nil {

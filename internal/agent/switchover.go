@@ -6,9 +6,9 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
-	"github.com/phxsql/phxsql/internal/audit"
-	"github.com/phxsql/phxsql/internal/control"
-	"github.com/phxsql/phxsql/internal/peers"
+	"github.com/phxsql/phxsql/internal/cluster/consistency"
+	"github.com/phxsql/phxsql/internal/cluster/control"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -23,7 +23,7 @@ type switchoverRequest struct {
 type switchovers struct {
 	peers    *peers.Peers
 	loop     *control.Control
-	auditor  *audit.Auditor
+	auditor  *consistency.Auditor
 	settings func() *config.Config
 	members  func() []api.MemberStatus
 }

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // seenBy notes for which clients the server was dialed.
@@ -67,7 +67,7 @@ func TestLateHeader(t *testing.T) {
 	master.SetClientAddresses(true)
 	conn := dial(t, master.rw)
 	_, first := readPacket(t, conn)
-	if _, ok := mysqlwire.ParseGreeting(first); !ok {
+	if _, ok := wire.ParseGreeting(first); !ok {
 		t.Fatalf("greeting: %q", first)
 	}
 	h := testHop("192.0.2.7:40000")

@@ -3,7 +3,7 @@ package proxy
 import (
 	"encoding/binary"
 
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // Every command gets one answer of the general form, OK, ERR, or result sets, but for those
@@ -11,13 +11,13 @@ import (
 
 // hasAnswer reports whether the server answers the command at all.
 func hasAnswer(cmd byte) bool {
-	return cmd != mysqlwire.ComQuit && cmd != mysqlwire.ComStmtLongData && cmd != mysqlwire.ComStmtClose
+	return cmd != wire.ComQuit && cmd != wire.ComStmtLongData && cmd != wire.ComStmtClose
 }
 
 // isStream reports whether the command turns the connection into something that
 // is no longer a conversation of commands and answers.
 func isStream(cmd byte) bool {
-	return cmd == mysqlwire.ComBinlogDump || cmd == mysqlwire.ComBinlogDumpGTID || cmd == mysqlwire.ComTableDump || cmd == mysqlwire.ComClone
+	return cmd == wire.ComBinlogDump || cmd == wire.ComBinlogDumpGTID || cmd == wire.ComTableDump || cmd == wire.ComClone
 }
 
 // stage is how far the answer to a command has come.
@@ -78,33 +78,33 @@ func (a *answer) packet(cmd byte, head []byte, n int, caps uint32) verdict {
 }
 
 func (a *answer) first(cmd byte, head []byte, n int, caps uint32) verdict {
-	if head[0] == mysqlwire.MarkERR {
+	if head[0] == wire.MarkERR {
 		return answerEnds
 	}
 	switch cmd {
-	case mysqlwire.ComStatistics:
+	case wire.ComStatistics:
 		return answerEnds
-	case mysqlwire.ComStmtPrepare:
+	case wire.ComStmtPrepare:
 		return a.prepared(head, caps)
-	case mysqlwire.ComFieldList, mysqlwire.ComStmtFetch:
+	case wire.ComFieldList, wire.ComStmtFetch:
 		a.stage = stageRows
 		return a.row(head, n, caps)
 	}
 	switch {
-	case head[0] == mysqlwire.MarkOK && n >= 7:
+	case head[0] == wire.MarkOK && n >= 7:
 		return a.end(okStatus(head))
-	case head[0] == mysqlwire.MarkEOF && n < mysqlwire.MaxPayload:
+	case head[0] == wire.MarkEOF && n < wire.MaxPayload:
 		return a.end(endStatus(head, n, caps))
-	case head[0] == mysqlwire.MarkInfile && cmd == mysqlwire.ComQuery:
+	case head[0] == wire.MarkInfile && cmd == wire.ComQuery:
 		a.stage = stageFile
 		return answerGoesOn
-	case caps&mysqlwire.CapOptionalMetadata != 0 && head[0] != 1:
+	case caps&wire.CapOptionalMetadata != 0 && head[0] != 1:
 		return answerUnclear // a result set without its metadata
-	case head[0] == mysqlwire.MarkOK:
+	case head[0] == wire.MarkOK:
 		return answerUnclear
 	}
 	a.stage = stageColumns
-	if caps&mysqlwire.CapDeprecateEOF != 0 {
+	if caps&wire.CapDeprecateEOF != 0 {
 		a.stage = stageRows // definitions begin with 3, rows never with fe: no need to tell them apart
 	}
 	return answerGoesOn
@@ -112,13 +112,13 @@ func (a *answer) first(cmd byte, head []byte, n int, caps uint32) verdict {
 
 func (a *answer) columnPacket(head []byte, n int) verdict {
 	switch {
-	case head[0] == mysqlwire.MarkERR:
+	case head[0] == wire.MarkERR:
 		return answerEnds
-	case head[0] != mysqlwire.MarkEOF || n != 5:
+	case head[0] != wire.MarkEOF || n != 5:
 		return answerGoesOn
 	}
 	status, ok := eofStatus(head)
-	if ok && status&mysqlwire.StatusCursor != 0 {
+	if ok && status&wire.StatusCursor != 0 {
 		return a.end(status, ok)
 	}
 	a.stage = stageRows
@@ -129,11 +129,11 @@ func (a *answer) columnPacket(head []byte, n int) verdict {
 // a first column of 16 MiB or more, so its packet has the largest length.
 func (a *answer) row(head []byte, n int, caps uint32) verdict {
 	switch {
-	case head[0] == mysqlwire.MarkERR:
+	case head[0] == wire.MarkERR:
 		return answerEnds
-	case head[0] != mysqlwire.MarkEOF || n == mysqlwire.MaxPayload:
+	case head[0] != wire.MarkEOF || n == wire.MaxPayload:
 		return answerGoesOn
-	case caps&mysqlwire.CapDeprecateEOF == 0 && n != 5:
+	case caps&wire.CapDeprecateEOF == 0 && n != 5:
 		return answerUnclear
 	}
 	return a.end(endStatus(head, n, caps))
@@ -145,7 +145,7 @@ func (a *answer) end(status uint16, ok bool) verdict {
 		return answerUnclear
 	}
 	a.status = status
-	if status&mysqlwire.StatusMoreResults != 0 {
+	if status&wire.StatusMoreResults != 0 {
 		a.stage = stageFirst
 		return answerGoesOn
 	}
@@ -155,11 +155,11 @@ func (a *answer) end(status uint16, ok bool) verdict {
 // prepared reads COM_STMT_PREPARE's OK: 00, statement u32, columns u16,
 // parameters u16, 00, warnings u16, and with optional metadata a flag.
 func (a *answer) prepared(head []byte, caps uint32) verdict {
-	if head[0] != mysqlwire.MarkOK || len(head) < 12 {
+	if head[0] != wire.MarkOK || len(head) < 12 {
 		return answerUnclear
 	}
 	var extra uint32 // an EOF packet behind each list
-	if caps&mysqlwire.CapDeprecateEOF == 0 {
+	if caps&wire.CapDeprecateEOF == 0 {
 		extra = 1
 	}
 	a.left = 0
@@ -168,7 +168,7 @@ func (a *answer) prepared(head []byte, caps uint32) verdict {
 			a.left += n + extra
 		}
 	}
-	if caps&mysqlwire.CapOptionalMetadata != 0 && len(head) > 12 && head[12] == 0 {
+	if caps&wire.CapOptionalMetadata != 0 && len(head) > 12 && head[12] == 0 {
 		a.left = 0
 	}
 	if a.left == 0 {
@@ -181,7 +181,7 @@ func (a *answer) prepared(head []byte, caps uint32) verdict {
 // endStatus reads the status of the packet that ends a result: an OK packet
 // under the mark of EOF, or an old EOF packet.
 func endStatus(head []byte, n int, caps uint32) (uint16, bool) {
-	if caps&mysqlwire.CapDeprecateEOF != 0 && n >= 7 {
+	if caps&wire.CapDeprecateEOF != 0 && n >= 7 {
 		return okStatus(head)
 	}
 	return eofStatus(head)
@@ -189,7 +189,7 @@ func endStatus(head []byte, n int, caps uint32) (uint16, bool) {
 
 // okStatus reads OK: mark, affected rows lenenc, last id lenenc, status u16.
 func okStatus(head []byte) (uint16, bool) {
-	c := mysqlwire.Cursor{Rest: head}
+	c := wire.Cursor{Rest: head}
 	c.U8()
 	c.Lenenc()
 	c.Lenenc()

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"net/netip"
 
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // Aside answers some commands of clients in place of the server.
@@ -69,17 +69,17 @@ type aside struct {
 // takeAside looks at the client's command that begins at a place in b, as rewrite does. It
 // reports whether the command is not for the server, and keeps it then with what follows.
 func (t *talk) takeAside(b []byte, at int) (need int, taken bool) {
-	if t.aside.by == nil || t.fromUser.goesOn || t.waiting > 0 && t.answer.stage == stageFile || len(b)-at < mysqlwire.HeaderSize {
+	if t.aside.by == nil || t.fromUser.goesOn || t.waiting > 0 && t.answer.stage == stageFile || len(b)-at < wire.HeaderSize {
 		return 0, false
 	}
-	n, payload := mysqlwire.PayloadLen(b[at:]), b[at+mysqlwire.HeaderSize:]
+	n, payload := wire.PayloadLen(b[at:]), b[at+wire.HeaderSize:]
 	if head := min(n, AsideHead); len(payload) < head {
-		return mysqlwire.HeaderSize + head, false
-	} else if n == 0 || n == mysqlwire.MaxPayload || !t.aside.by.Takes(payload[0], payload[t.argument(payload[:head]):head]) {
+		return wire.HeaderSize + head, false
+	} else if n == 0 || n == wire.MaxPayload || !t.aside.by.Takes(payload[0], payload[t.argument(payload[:head]):head]) {
 		return 0, false
 	}
 	if len(payload) < n {
-		return mysqlwire.HeaderSize + n, false
+		return wire.HeaderSize + n, false
 	}
 	from := t.argument(payload)
 	t.aside.next = &Exchange{Command: payload[0], Argument: clone(payload[from:n]), seen: min(n, AsideHead) - from}
@@ -92,7 +92,7 @@ func (t *talk) takeAside(b []byte, at int) (need int, taken bool) {
 
 // argument returns where that of a command begins.
 func (t *talk) argument(payload []byte) int {
-	if payload[0] == mysqlwire.ComQuery {
+	if payload[0] == wire.ComQuery {
 		return max(queryText(payload, t.caps), 1)
 	}
 	return 1
@@ -123,7 +123,7 @@ func (s *session) answerAside() bool {
 	a := &s.talk.aside
 	x := a.next
 	x.s, x.answer, x.over, a.begun = s, make(chan []byte), make(chan struct{}), true
-	s.talk.queue[0], s.talk.waiting = mysqlwire.ComQuery, 1 // for a drain
+	s.talk.queue[0], s.talk.waiting = wire.ComQuery, 1 // for a drain
 	s.mu.Unlock()
 
 	ctx, cancel := context.WithCancel(context.Background())
@@ -204,11 +204,11 @@ var errAnswer = errors.New("unexpected answer of the server")
 // Query has the server carry out a statement in the session, and returns its rows. What the server
 // refuses is a *mysqlwire.Error. NULL reads as nil.
 func (x *Exchange) Query(sql string) (columns []string, rows [][][]byte, err error) {
-	payload := []byte{mysqlwire.ComQuery}
-	if x.Capabilities()&mysqlwire.CapQueryAttributes != 0 {
+	payload := []byte{wire.ComQuery}
+	if x.Capabilities()&wire.CapQueryAttributes != 0 {
 		payload = append(payload, 0, 1)
 	}
-	if _, err := x.s.server.Write(mysqlwire.AppendPacket(nil, 0, append(payload, sql...))); err != nil {
+	if _, err := x.s.server.Write(wire.AppendPacket(nil, 0, append(payload, sql...))); err != nil {
 		return nil, nil, fmt.Errorf("ask the server: %w", err)
 	}
 	var a answer
@@ -217,11 +217,11 @@ func (x *Exchange) Query(sql string) (columns []string, rows [][][]byte, err err
 		if err != nil {
 			return nil, nil, err
 		}
-		if e, ok := mysqlwire.ParseError(p); ok {
+		if e, ok := wire.ParseError(p); ok {
 			return nil, nil, e
 		}
 		stage := a.stage
-		switch a.packet(mysqlwire.ComQuery, p[:min(len(p), headSize)], len(p), x.Capabilities()) {
+		switch a.packet(wire.ComQuery, p[:min(len(p), headSize)], len(p), x.Capabilities()) {
 		case answerEnds:
 			x.s.mu.Lock()
 			x.s.talk.status = a.status
@@ -230,10 +230,10 @@ func (x *Exchange) Query(sql string) (columns []string, rows [][][]byte, err err
 		case answerUnclear:
 			return nil, nil, errAnswer
 		}
-		c := mysqlwire.Cursor{Rest: p}
+		c := wire.Cursor{Rest: p}
 		switch {
 		case stage == stageFirst:
-			if x.Capabilities()&mysqlwire.CapOptionalMetadata != 0 {
+			if x.Capabilities()&wire.CapOptionalMetadata != 0 {
 				c.U8()
 			}
 			definitions = int(c.Lenenc())
@@ -243,7 +243,7 @@ func (x *Exchange) Query(sql string) (columns []string, rows [][][]byte, err err
 			}
 			columns = append(columns, string(c.LenencBytes()))
 			definitions--
-		case mysqlwire.IsEOF(p): // behind the definitions
+		case wire.IsEOF(p): // behind the definitions
 		default:
 			row := make([][]byte, 0, len(columns))
 			for range columns {
@@ -261,11 +261,11 @@ func (x *Exchange) Query(sql string) (columns []string, rows [][][]byte, err err
 // packet returns the payload of the server's next packet.
 func (x *Exchange) packet() ([]byte, error) {
 	for {
-		if len(x.rest) >= mysqlwire.HeaderSize {
-			if end := mysqlwire.HeaderSize + mysqlwire.PayloadLen(x.rest); len(x.rest) >= end {
-				p := x.rest[mysqlwire.HeaderSize:end]
+		if len(x.rest) >= wire.HeaderSize {
+			if end := wire.HeaderSize + wire.PayloadLen(x.rest); len(x.rest) >= end {
+				p := x.rest[wire.HeaderSize:end]
 				x.rest = x.rest[end:]
-				if len(p) == 0 || len(p) == mysqlwire.MaxPayload {
+				if len(p) == 0 || len(p) == wire.MaxPayload {
 					return nil, errAnswer
 				}
 				return p, nil

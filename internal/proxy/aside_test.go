@@ -6,14 +6,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // helper answers statements that begin with HELP: with what the server says, or with a stream.
 type helper struct{ streams chan error }
 
 func (helper) Takes(command byte, argument []byte) bool {
-	return command == mysqlwire.ComQuery && strings.HasPrefix(string(argument), "HELP")
+	return command == wire.ComQuery && strings.HasPrefix(string(argument), "HELP")
 }
 
 func (h helper) Answer(ctx context.Context, x *Exchange) error {
@@ -25,12 +25,12 @@ func (h helper) Answer(ctx context.Context, x *Exchange) error {
 		return ctx.Err()
 	}
 	columns, rows, err := x.Query("SELECT " + string(x.Argument))
-	var refused *mysqlwire.Error
+	var refused *wire.Error
 	switch {
 	case errors.As(err, &refused):
-		_, err = x.Write(mysqlwire.AppendError(nil, 1, *refused))
+		_, err = x.Write(wire.AppendError(nil, 1, *refused))
 	case err == nil:
-		_, err = x.Write(mysqlwire.AppendPacket(nil, 1, []byte(strings.Join(columns, ",")+"="+string(rows[0][0]))))
+		_, err = x.Write(wire.AppendPacket(nil, 1, []byte(strings.Join(columns, ",")+"="+string(rows[0][0]))))
 	}
 	return err
 }
@@ -41,7 +41,7 @@ func TestAsideAnswersInPlaceOfTheServer(t *testing.T) {
 	n, f := fakeMaster(t, func(o *Options) { o.Aside = helper{} })
 	client, server := f.logIn(t, n.rw)
 	// All at once: the first is answered by the server, and so is the last.
-	write(t, client, concat(command(mysqlwire.ComQuery, "SELECT 1"), command(mysqlwire.ComQuery, "HELP ME"), command(mysqlwire.ComQuery, "HELP"), command(mysqlwire.ComQuery, "SELECT 2")))
+	write(t, client, concat(command(wire.ComQuery, "SELECT 1"), command(wire.ComQuery, "HELP ME"), command(wire.ComQuery, "HELP"), command(wire.ComQuery, "SELECT 2")))
 	expect := func(want string) {
 		t.Helper()
 		if _, p := readPacket(t, server); string(p[1:]) != want {
@@ -58,11 +58,11 @@ func TestAsideAnswersInPlaceOfTheServer(t *testing.T) {
 	write(t, server, okPacket(1, 0))
 	answer("\x00")
 	expect("SELECT HELP ME")
-	write(t, server, concat(mysqlwire.AppendPacket(nil, 1, []byte{1}), columnPacket(2)))
-	write(t, server, concat(mysqlwire.AppendPacket(nil, 3, []byte("\x05value")), endPacket(4, 0)))
+	write(t, server, concat(wire.AppendPacket(nil, 1, []byte{1}), columnPacket(2)))
+	write(t, server, concat(wire.AppendPacket(nil, 3, []byte("\x05value")), endPacket(4, 0)))
 	answer("v=value")
 	expect("SELECT HELP")
-	write(t, server, mysqlwire.AppendError(nil, 1, mysqlwire.Error{Code: 1064, State: "42000", Message: "no help"}))
+	write(t, server, wire.AppendError(nil, 1, wire.Error{Code: 1064, State: "42000", Message: "no help"}))
 	answer("no help")
 	expect("SELECT 2")
 	write(t, server, okPacket(1, 0))
@@ -75,7 +75,7 @@ func TestStreamEndsWithClientAndDrain(t *testing.T) {
 	n, f := fakeMaster(t, func(o *Options) { o.Aside = h })
 	for _, end := range []string{"client", "drain"} {
 		client, _ := f.logIn(t, n.rw)
-		write(t, client, command(mysqlwire.ComQuery, "HELP STREAM"))
+		write(t, client, command(wire.ComQuery, "HELP STREAM"))
 		readPacket(t, client)
 		if end == "client" {
 			_ = client.Close()

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // The benchmarks compare ways to a server that answers a point select: directly
@@ -113,10 +113,10 @@ func cpuTime(b *testing.B) int64 {
 }
 
 var (
-	pointSelect = command(mysqlwire.ComQuery, "SELECT c FROM sbtest1 WHERE id=12345")
-	pointAnswer = concat(mysqlwire.AppendPacket(nil, 1, []byte{1}), columnPacket(2), rowPacket(3, string(make([]byte, 119))), endPacket(4, 2))
+	pointSelect = command(wire.ComQuery, "SELECT c FROM sbtest1 WHERE id=12345")
+	pointAnswer = concat(wire.AppendPacket(nil, 1, []byte{1}), columnPacket(2), rowPacket(3, string(make([]byte, 119))), endPacket(4, 2))
 	bulkAnswer  = func() []byte {
-		b := concat(mysqlwire.AppendPacket(nil, 1, []byte{1}), columnPacket(2))
+		b := concat(wire.AppendPacket(nil, 1, []byte{1}), columnPacket(2))
 		for seq := byte(3); len(b) < 1<<20; seq++ {
 			b = append(b, rowPacket(seq, string(make([]byte, 119)))...)
 		}
@@ -148,7 +148,7 @@ func benchLogin(b *testing.B, network, addr string) net.Conn {
 	}
 	b.Cleanup(func() { _ = c.Close() })
 	readPacket(b, c)
-	write(b, c, loginResponse(capsNew, mysqlwire.CachingSHA2))
+	write(b, c, loginResponse(capsNew, wire.CachingSHA2))
 	readPacket(b, c)
 	return c
 }
@@ -169,7 +169,7 @@ func answeringServer(b *testing.B, answer []byte) string {
 			go func() {
 				defer c.Close()
 				buf := make([]byte, 1024)
-				_, _ = c.Write(greetingPacket(1, capsNew, mysqlwire.CachingSHA2))
+				_, _ = c.Write(greetingPacket(1, capsNew, wire.CachingSHA2))
 				_, _ = c.Read(buf)
 				_, _ = c.Write(okPacket(2, 2))
 				for {

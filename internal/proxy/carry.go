@@ -6,7 +6,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/socket"
 )
 
@@ -98,7 +98,7 @@ func (s *session) awaitLogin(greeting []byte) (awaited, login, again bool) {
 		case <-s.asked:
 			return true, true, false
 		case <-late:
-			if _, again := s.mark(); again || len(greeting) < mysqlwire.HeaderSize || len(greeting) != mysqlwire.HeaderSize+mysqlwire.PayloadLen(greeting) {
+			if _, again := s.mark(); again || len(greeting) < wire.HeaderSize || len(greeting) != wire.HeaderSize+wire.PayloadLen(greeting) {
 				return true, false, true
 			}
 			if _, err := s.client.Write(append([]byte(hopMark), greeting...)); err != nil {

@@ -11,7 +11,7 @@ import (
 	"net"
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // testClient speaks the protocol without TLS, with the full RSA exchange of
@@ -25,12 +25,12 @@ type testClient struct {
 	caps   uint32 // besides testCaps
 }
 
-const testCaps = mysqlwire.CapProtocol41 | mysqlwire.CapPluginAuth | mysqlwire.CapConnectWithDB | 1<<15
+const testCaps = wire.CapProtocol41 | wire.CapPluginAuth | wire.CapConnectWithDB | 1<<15
 
 func (c *testClient) logIn(user, password string) {
 	c.tb.Helper()
 	_, p := readPacket(c.tb, c.conn)
-	g, ok := mysqlwire.ParseGreeting(p)
+	g, ok := wire.ParseGreeting(p)
 	if !ok {
 		c.tb.Fatalf("greeting: %q", p)
 	}
@@ -39,17 +39,17 @@ func (c *testClient) logIn(user, password string) {
 	r = append(append(r, 0, 0, 0, 1, 45), make([]byte, 23)...)
 	r = append(append(r, user...), 0)
 	r = c.withAuth(r, password)
-	r = append(append(r, "t\x00"...), mysqlwire.CachingSHA2+"\x00"...)
-	write(c.tb, c.conn, mysqlwire.AppendPacket(nil, 1, r))
+	r = append(append(r, "t\x00"...), wire.CachingSHA2+"\x00"...)
+	write(c.tb, c.conn, wire.AppendPacket(nil, 1, r))
 	c.finish(password)
 }
 
 func (c *testClient) changeUser(user, password string) {
 	c.tb.Helper()
-	r := append(append([]byte{mysqlwire.ComChangeUser}, user...), 0)
+	r := append(append([]byte{wire.ComChangeUser}, user...), 0)
 	r = c.withAuth(r, password)
-	r = append(append(r, "t\x00\x2d\x00"...), mysqlwire.CachingSHA2+"\x00"...)
-	write(c.tb, c.conn, mysqlwire.AppendPacket(nil, 0, r))
+	r = append(append(r, "t\x00\x2d\x00"...), wire.CachingSHA2+"\x00"...)
+	write(c.tb, c.conn, wire.AppendPacket(nil, 0, r))
 	c.finish(password)
 }
 
@@ -78,18 +78,18 @@ func (c *testClient) finish(password string) {
 	for {
 		seq, p := readPacket(c.tb, c.conn)
 		switch {
-		case p[0] == mysqlwire.MarkOK:
+		case p[0] == wire.MarkOK:
 			return
-		case p[0] == mysqlwire.MarkEOF:
-			c.nonce = mysqlwire.TrimNUL(p[len(mysqlwire.CachingSHA2)+2:])
-			write(c.tb, c.conn, mysqlwire.AppendPacket(nil, seq+1, scramble(password, c.nonce)))
-		case p[0] == mysqlwire.MarkMore && p[1] == mysqlwire.AskFull && c.cannot:
+		case p[0] == wire.MarkEOF:
+			c.nonce = wire.TrimNUL(p[len(wire.CachingSHA2)+2:])
+			write(c.tb, c.conn, wire.AppendPacket(nil, seq+1, scramble(password, c.nonce)))
+		case p[0] == wire.MarkMore && p[1] == wire.AskFull && c.cannot:
 			c.tb.Fatal("the client was asked for its password")
-		case p[0] == mysqlwire.MarkMore && p[1] == mysqlwire.AskFull:
-			write(c.tb, c.conn, mysqlwire.AppendPacket(nil, seq+1, []byte{mysqlwire.AskKey}))
+		case p[0] == wire.MarkMore && p[1] == wire.AskFull:
+			write(c.tb, c.conn, wire.AppendPacket(nil, seq+1, []byte{wire.AskKey}))
 			seq, p = readPacket(c.tb, c.conn)
-			write(c.tb, c.conn, mysqlwire.AppendPacket(nil, seq+1, c.encrypt(p[1:], password)))
-		case p[0] == mysqlwire.MarkMore:
+			write(c.tb, c.conn, wire.AppendPacket(nil, seq+1, c.encrypt(p[1:], password)))
+		case p[0] == wire.MarkMore:
 		default:
 			c.tb.Fatalf("login: got %q", p)
 		}
@@ -125,11 +125,11 @@ func encryptPassword(tb testing.TB, k *rsa.PublicKey, password string, nonce []b
 // query returns the payload of the first row of a result with one column.
 func (c *testClient) query(q string) string {
 	c.tb.Helper()
-	write(c.tb, c.conn, command(mysqlwire.ComQuery, q))
+	write(c.tb, c.conn, command(wire.ComQuery, q))
 	var row string
 	for i := range 5 { // count, column, EOF, row, EOF
 		_, p := readPacket(c.tb, c.conn)
-		if p[0] == mysqlwire.MarkERR {
+		if p[0] == wire.MarkERR {
 			c.tb.Fatalf("query: %q", p)
 		}
 		if i == 3 {

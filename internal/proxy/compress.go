@@ -1,16 +1,16 @@
 package proxy
 
-import "github.com/phxsql/phxsql/internal/mysqlwire"
+import "github.com/phxsql/phxsql/internal/mysql/wire"
 
 // The compression of a client's session ends at the node that it is connected to, as its TLS does. The
 // server is not asked for any, and the session is followed like all others.
 
-const capsCompress = mysqlwire.CapCompress | mysqlwire.CapZstdCompress
+const capsCompress = wire.CapCompress | wire.CapZstdCompress
 
 // withoutCompression changes a login, or a request for TLS, so that the server uses none.
 func withoutCompression(packet []byte) {
-	packet[mysqlwire.HeaderSize] &^= mysqlwire.CapCompress
-	packet[mysqlwire.HeaderSize+3] &^= mysqlwire.CapZstdCompress >> 24
+	packet[wire.HeaderSize] &^= wire.CapCompress
+	packet[wire.HeaderSize+3] &^= wire.CapZstdCompress >> 24
 }
 
 // unpack makes the client's connection a compressed one when its login has asked for that. The client
@@ -20,6 +20,6 @@ func unpack(s *session) {
 	if s.talk.compression == 0 || s.talk.compressed != nil {
 		return
 	}
-	s.talk.compressed = mysqlwire.NewCompressed(s.client, s.talk.compression)
+	s.talk.compressed = wire.NewCompressed(s.client, s.talk.compression)
 	s.client = s.talk.compressed
 }

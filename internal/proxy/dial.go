@@ -9,7 +9,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/socket"
 )
 
@@ -100,16 +100,16 @@ func markedGreeting(down *source) ([]byte, error) {
 		}
 		got = append(got, b...)
 		down.release()
-		for len(got) > mysqlwire.HeaderSize || string(got) == hopMark {
-			if string(got[:mysqlwire.HeaderSize]) == hopMark {
-				if got = got[mysqlwire.HeaderSize:]; len(got) > 0 {
+		for len(got) > wire.HeaderSize || string(got) == hopMark {
+			if string(got[:wire.HeaderSize]) == hopMark {
+				if got = got[wire.HeaderSize:]; len(got) > 0 {
 					return got, nil
 				}
 				return down.next()
 			}
-			end := mysqlwire.HeaderSize + mysqlwire.PayloadLen(got)
+			end := wire.HeaderSize + wire.PayloadLen(got)
 			switch {
-			case got[mysqlwire.HeaderSize] == mysqlwire.MarkERR:
+			case got[wire.HeaderSize] == wire.MarkERR:
 				return got, nil
 			case end > maxLoginPacket:
 				return nil, fmt.Errorf("read greeting: packet of %d bytes: %w", end, errProtocol)

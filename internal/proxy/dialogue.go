@@ -10,8 +10,8 @@ import (
 	"net"
 	"slices"
 
-	"github.com/phxsql/phxsql/internal/mysqlwire"
-	"github.com/phxsql/phxsql/internal/rewrite"
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // dialogue is the proxy's own conversation with a server, in the place of a client.
@@ -25,13 +25,13 @@ type dialogue struct {
 
 // read returns the payload of the next packet.
 func (d *dialogue) read() ([]byte, error) {
-	var head [mysqlwire.HeaderSize]byte
+	var head [wire.HeaderSize]byte
 	if _, err := io.ReadFull(d.conn, head[:]); err != nil {
 		return nil, fmt.Errorf("read the new server's answer: %w", err)
 	}
-	n := mysqlwire.PayloadLen(head[:])
+	n := wire.PayloadLen(head[:])
 	if n == 0 && head[3] == markPlace { // the next one tells it, too
-		if _, err := io.CopyN(io.Discard, d.conn, markPlaceSize-mysqlwire.HeaderSize); err != nil {
+		if _, err := io.CopyN(io.Discard, d.conn, markPlaceSize-wire.HeaderSize); err != nil {
 			return nil, fmt.Errorf("read the new server's answer: %w", err)
 		}
 		return d.read()
@@ -47,8 +47,8 @@ func (d *dialogue) read() ([]byte, error) {
 	if _, err := io.ReadFull(d.conn, p); err != nil {
 		return nil, fmt.Errorf("read the new server's answer: %w", err)
 	}
-	if p[0] == mysqlwire.MarkERR {
-		if e, ok := mysqlwire.ParseError(p); ok {
+	if p[0] == wire.MarkERR {
+		if e, ok := wire.ParseError(p); ok {
 			return nil, e
 		}
 	}
@@ -56,7 +56,7 @@ func (d *dialogue) read() ([]byte, error) {
 }
 
 func (d *dialogue) write(payload []byte) error {
-	if _, err := d.conn.Write(mysqlwire.AppendPacket(nil, d.seq, payload)); err != nil {
+	if _, err := d.conn.Write(wire.AppendPacket(nil, d.seq, payload)); err != nil {
 		return fmt.Errorf("ask the new server: %w", err)
 	}
 	d.seq++
@@ -64,13 +64,13 @@ func (d *dialogue) write(payload []byte) error {
 }
 
 // greeting reads the server's first packet. The server must be able to do what the client counts on.
-func (d *dialogue) greeting() (mysqlwire.Greeting, error) {
+func (d *dialogue) greeting() (wire.Greeting, error) {
 	p, err := d.read()
 	if err != nil {
-		return mysqlwire.Greeting{}, err
+		return wire.Greeting{}, err
 	}
-	g, ok := mysqlwire.ParseGreeting(p)
-	if !ok || d.caps&^(g.Capabilities|mysqlwire.CapSSL) != 0 {
+	g, ok := wire.ParseGreeting(p)
+	if !ok || d.caps&^(g.Capabilities|wire.CapSSL) != 0 {
 		return g, fmt.Errorf("read greeting: capabilities %#x, want %#x: %w", g.Capabilities, d.caps, errProtocol)
 	}
 	return g, nil
@@ -80,7 +80,7 @@ func (d *dialogue) greeting() (mysqlwire.Greeting, error) {
 const maxLoginSteps = 8
 
 // login logs in with caching_sha2_password.
-func (d *dialogue) login(l *mysqlwire.Login, password string, nonce []byte) error {
+func (d *dialogue) login(l *wire.Login, password string, nonce []byte) error {
 	if err := d.write(l.Append(nil)); err != nil {
 		return err
 	}
@@ -90,19 +90,19 @@ func (d *dialogue) login(l *mysqlwire.Login, password string, nonce []byte) erro
 			return err
 		}
 		switch {
-		case p[0] == mysqlwire.MarkOK:
+		case p[0] == wire.MarkOK:
 			d.status, _ = okStatus(p)
 			return nil
-		case p[0] == mysqlwire.MarkEOF:
-			c := mysqlwire.Cursor{Rest: p[1:]}
-			if name := string(c.CString()); name != mysqlwire.CachingSHA2 {
+		case p[0] == wire.MarkEOF:
+			c := wire.Cursor{Rest: p[1:]}
+			if name := string(c.CString()); name != wire.CachingSHA2 {
 				return fmt.Errorf("log in: the account uses %q: %w", name, errProtocol)
 			}
-			nonce = clone(mysqlwire.TrimNUL(c.Rest))
-			err = d.write(mysqlwire.Scramble(password, nonce))
-		case p[0] != mysqlwire.MarkMore || len(p) != 2 || p[1] != mysqlwire.FastOK && p[1] != mysqlwire.AskFull:
+			nonce = clone(wire.TrimNUL(c.Rest))
+			err = d.write(wire.Scramble(password, nonce))
+		case p[0] != wire.MarkMore || len(p) != 2 || p[1] != wire.FastOK && p[1] != wire.AskFull:
 			return fmt.Errorf("log in: packet %#x: %w", p[0], errProtocol)
-		case p[1] == mysqlwire.AskFull:
+		case p[1] == wire.AskFull:
 			err = d.tellPassword(password, nonce)
 		}
 		if err != nil {
@@ -117,7 +117,7 @@ func (d *dialogue) tellPassword(password string, nonce []byte) error {
 	if d.local {
 		return d.write(append([]byte(password), 0))
 	}
-	if err := d.write([]byte{mysqlwire.AskKey}); err != nil {
+	if err := d.write([]byte{wire.AskKey}); err != nil {
 		return err
 	}
 	p, err := d.read()
@@ -136,7 +136,7 @@ func (d *dialogue) tellPassword(password string, nonce []byte) error {
 	if !ok {
 		return fmt.Errorf("log in: the server's key is not of RSA: %w", errProtocol)
 	}
-	blob, err := mysqlwire.EncryptPassword(public, []byte(password), nonce)
+	blob, err := wire.EncryptPassword(public, []byte(password), nonce)
 	if err != nil {
 		return err
 	}
@@ -146,7 +146,7 @@ func (d *dialogue) tellPassword(password string, nonce []byte) error {
 // command has the server carry out a command. It returns the first packet of the answer.
 func (d *dialogue) command(cmd byte, text string) (first []byte, err error) {
 	p := []byte{cmd}
-	if cmd == mysqlwire.ComQuery && d.caps&mysqlwire.CapQueryAttributes != 0 {
+	if cmd == wire.ComQuery && d.caps&wire.CapQueryAttributes != 0 {
 		p = append(p, 0, 1)
 	}
 	d.seq = 0
@@ -163,7 +163,7 @@ func (d *dialogue) command(cmd byte, text string) (first []byte, err error) {
 		}
 		switch a.packet(cmd, p[:min(len(p), headSize)], len(p), d.caps) {
 		case answerEnds:
-			if cmd != mysqlwire.ComStmtPrepare {
+			if cmd != wire.ComStmtPrepare {
 				d.status = a.status
 			}
 			return first, nil
@@ -176,18 +176,18 @@ func (d *dialogue) command(cmd byte, text string) (first []byte, err error) {
 // restore sets up what m says.
 func (d *dialogue) restore(m *memory) error {
 	if m.reset {
-		if _, err := d.command(mysqlwire.ComReset, ""); err != nil {
+		if _, err := d.command(wire.ComReset, ""); err != nil {
 			return err
 		}
 		if m.Schema != "" {
-			if _, err := d.command(mysqlwire.ComInitDB, m.Schema); err != nil {
+			if _, err := d.command(wire.ComInitDB, m.Schema); err != nil {
 				return err
 			}
 		}
 	}
 	var rewriter rewrite.Session
 	for _, text := range m.Settings {
-		if _, err := d.command(mysqlwire.ComQuery, string(rewriter.Statement([]byte(text)))); err != nil {
+		if _, err := d.command(wire.ComQuery, string(rewriter.Statement([]byte(text)))); err != nil {
 			return fmt.Errorf("repeat %q: %w", text, err)
 		}
 	}
@@ -205,11 +205,11 @@ func (d *dialogue) prepare(m *memory) (*numbers, error) {
 		if err := d.use(&schema, p.schema); err != nil {
 			return nil, err
 		}
-		answer, err := d.command(mysqlwire.ComStmtPrepare, p.text)
+		answer, err := d.command(wire.ComStmtPrepare, p.text)
 		if err != nil {
 			return nil, fmt.Errorf("prepare %q again: %w", p.text, err)
 		}
-		c := mysqlwire.Cursor{Rest: answer[1:]}
+		c := wire.Cursor{Rest: answer[1:]}
 		k := &kept{prepared: p, number: c.U32()}
 		c.U16() // columns
 		if parameters := int(c.U16()); c.Bad || parameters != p.parameters {
@@ -226,7 +226,7 @@ func (d *dialogue) use(now *string, schema string) error {
 		return nil
 	}
 	*now = schema
-	if _, err := d.command(mysqlwire.ComInitDB, schema); err != nil {
+	if _, err := d.command(wire.ComInitDB, schema); err != nil {
 		return fmt.Errorf("use the schema %q again: %w", schema, err)
 	}
 	return nil

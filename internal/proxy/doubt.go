@@ -6,7 +6,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // When a server is lost, the log tells what has become of the command that it has not answered. The
@@ -54,7 +54,7 @@ func (s mover) lose() bool {
 		return s.loseLogin()
 	}
 	if !t.memory.on || t.aside.next != nil || s.hopped || s.why != nil || s.away.now || !s.open || s.eof ||
-		t.last == mysqlwire.ComQuit || t.marks.chosen == nil {
+		t.last == wire.ComQuit || t.marks.chosen == nil {
 		return false
 	}
 	m := t.memory
@@ -134,7 +134,7 @@ func (s mover) endsHere() bool {
 	err := s.clear()
 	s.mu.Lock()
 	if err == nil && s.why == nil {
-		err = s.tell(s.talk.status &^ mysqlwire.StatusInTransaction)
+		err = s.tell(s.talk.status &^ wire.StatusInTransaction)
 	}
 	told := failure{}
 	if err != nil {
@@ -201,8 +201,8 @@ func (s mover) tell(status uint16) error {
 	var reply []byte
 	switch d.fate {
 	case fateOK:
-		p := mysqlwire.AppendLenenc(mysqlwire.AppendLenenc([]byte{mysqlwire.MarkOK}, d.rows), d.id)
-		reply = mysqlwire.AppendPacket(nil, seq, append(p, byte(status), byte(status>>8), 0, 0))
+		p := wire.AppendLenenc(wire.AppendLenenc([]byte{wire.MarkOK}, d.rows), d.id)
+		reply = wire.AppendPacket(nil, seq, append(p, byte(status), byte(status>>8), 0, 0))
 	case fateDone:
 		reply = appendERR(nil, seq, carriedOut)
 	default:

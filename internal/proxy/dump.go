@@ -3,8 +3,8 @@ package proxy
 import (
 	"bytes"
 
-	"github.com/phxsql/phxsql/internal/mysqlwire"
-	"github.com/phxsql/phxsql/internal/rewrite"
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // rewriter follows what a client asks, and puts something else in the place of statements
@@ -27,9 +27,9 @@ func (r *rewriter) wants(head []byte, n int, caps uint32) bool {
 		return false
 	}
 	switch head[0] {
-	case mysqlwire.ComInitDB, mysqlwire.ComReset:
+	case wire.ComInitDB, wire.ComReset:
 		return true
-	case mysqlwire.ComQuery:
+	case wire.ComQuery:
 		at := queryText(head, caps)
 		return at > 0 && r.session.Wants(head[at:])
 	}
@@ -39,11 +39,11 @@ func (r *rewriter) wants(head []byte, n int, caps uint32) bool {
 // command returns what the server is to get in place of a command: mostly the same.
 func (r *rewriter) command(payload []byte, caps uint32) []byte {
 	switch payload[0] {
-	case mysqlwire.ComInitDB:
+	case wire.ComInitDB:
 		r.session.Schema(string(payload[1:]))
-	case mysqlwire.ComReset:
+	case wire.ComReset:
 		r.session = rewrite.Session{}
-	case mysqlwire.ComQuery:
+	case wire.ComQuery:
 		at := queryText(payload, caps)
 		if at == 0 {
 			return payload
@@ -60,7 +60,7 @@ func (r *rewriter) command(payload []byte, caps uint32) []byte {
 // the number of attributes (0) and of their sets (1) if client and server have agreed on
 // them. It returns 0 if there are attributes: their clients are no tools that load dumps.
 func queryText(payload []byte, caps uint32) int {
-	if caps&mysqlwire.CapQueryAttributes == 0 {
+	if caps&wire.CapQueryAttributes == 0 {
 		return 1
 	}
 	if len(payload) < 3 || payload[1] != 0 || payload[2] != 1 {
@@ -76,20 +76,20 @@ const rewriteHead = 32
 // something else in the command's place if need be, or how many bytes must be there before
 // it can tell. Data of LOAD DATA LOCAL, and what continues a packet, are no commands.
 func (t *talk) rewrite(b []byte, at int) (with []byte, need int) {
-	if t.fromUser.goesOn || t.waiting > 0 && t.answer.stage == stageFile || len(b)-at < mysqlwire.HeaderSize {
+	if t.fromUser.goesOn || t.waiting > 0 && t.answer.stage == stageFile || len(b)-at < wire.HeaderSize {
 		return b, 0
 	}
-	n, payload := mysqlwire.PayloadLen(b[at:]), b[at+mysqlwire.HeaderSize:]
+	n, payload := wire.PayloadLen(b[at:]), b[at+wire.HeaderSize:]
 	head := min(n, rewriteHead)
 	if len(payload) < head {
-		return b, mysqlwire.HeaderSize + head
+		return b, wire.HeaderSize + head
 	}
 	if id, ok := statementOf(payload[:head]); ok {
 		return t.statement(b, at, id)
 	}
 	rewrites, notes := t.rewriter.wants(payload[:head], n, t.caps), t.memory.wants(payload, n, t.caps)
 	if (rewrites || notes) && len(payload) < n {
-		return b, mysqlwire.HeaderSize + n
+		return b, wire.HeaderSize + n
 	}
 	if notes {
 		t.memory.note(payload[:n], t.caps, t.waiting > 0)
@@ -97,22 +97,22 @@ func (t *talk) rewrite(b []byte, at int) (with []byte, need int) {
 	if !rewrites {
 		return b, 0
 	}
-	if payload[0] == mysqlwire.ComQuery {
+	if payload[0] == wire.ComQuery {
 		t.wish.says(payload[queryText(payload, t.caps):n])
-	} else if payload[0] == mysqlwire.ComReset {
+	} else if payload[0] == wire.ComReset {
 		t.wish = wish{}
 	}
 	instead := t.rewriter.command(payload[:n], t.caps)
 	if len(instead) == n && &instead[0] == &payload[0] {
 		return b, 0
 	}
-	return append(mysqlwire.AppendPacket(clone(b[:at]), b[at+3], instead), payload[n:]...), 0
+	return append(wire.AppendPacket(clone(b[:at]), b[at+3], instead), payload[n:]...), 0
 }
 
 // statement looks at a command about a prepared statement, as rewrite does.
 func (t *talk) statement(b []byte, at int, id uint32) (with []byte, need int) {
-	payload := b[at+mysqlwire.HeaderSize:]
-	payload = payload[:min(len(payload), mysqlwire.PayloadLen(b[at:]))]
+	payload := b[at+wire.HeaderSize:]
+	payload = payload[:min(len(payload), wire.PayloadLen(b[at:]))]
 	if t.numbers != nil {
 		var err error
 		if b, need, err = t.numbers.command(b, at, id, t.caps); need > 0 {

@@ -5,14 +5,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // A statement of a dump reaches the server as another one, whatever pieces it comes in,
 // and what stands around it arrives as it was sent.
 func TestStatementsOfDumps(t *testing.T) {
 	query := func(text string) []byte {
-		return mysqlwire.AppendPacket(nil, 0, append([]byte{mysqlwire.ComQuery}, text...))
+		return wire.AppendPacket(nil, 0, append([]byte{wire.ComQuery}, text...))
 	}
 	long := "INSERT INTO `user` VALUES ('" + strings.Repeat("x", 100_000) + "')"
 	sent := bytes.Join([][]byte{
@@ -21,9 +21,9 @@ func TestStatementsOfDumps(t *testing.T) {
 		query("SET @MYSQLDUMP_TEMP_LOG_BIN = @@SESSION.SQL_LOG_BIN"),
 		query("SET @@SESSION.SQL_LOG_BIN= 0"),
 		query(long),
-		mysqlwire.AppendPacket(nil, 0, append([]byte{mysqlwire.ComInitDB}, "mysql"...)),
+		wire.AppendPacket(nil, 0, append([]byte{wire.ComInitDB}, "mysql"...)),
 		query(long),
-		mysqlwire.AppendPacket(nil, 0, []byte{mysqlwire.ComReset}),
+		wire.AppendPacket(nil, 0, []byte{wire.ComReset}),
 		query(long),
 	}, nil)
 	for _, piece := range []int{1 << 30, 1, 7, 5000} {
@@ -39,8 +39,8 @@ func TestStatementsOfDumps(t *testing.T) {
 		}
 		var texts []string
 		for len(got) > 0 {
-			end := mysqlwire.HeaderSize + mysqlwire.PayloadLen(got)
-			texts, got = append(texts, string(got[mysqlwire.HeaderSize+1:end])), got[end:]
+			end := wire.HeaderSize + wire.PayloadLen(got)
+			texts, got = append(texts, string(got[wire.HeaderSize+1:end])), got[end:]
 		}
 		want := []string{"SET sql_log_bin = 0", "SELECT 1", "SET @MYSQLDUMP_TEMP_LOG_BIN", "SIGNAL SQLSTATE '01000'", long, "mysql", "SIGNAL SQLSTATE '01000'", "", long}
 		if len(texts) != len(want) {

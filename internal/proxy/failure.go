@@ -1,6 +1,6 @@
 package proxy
 
-import "github.com/phxsql/phxsql/internal/mysqlwire"
+import "github.com/phxsql/phxsql/internal/mysql/wire"
 
 // failure is an error that a client gets.
 type failure struct {
@@ -37,7 +37,7 @@ const (
 var rolledBack = failure{codeDeadlock, stateAgain, "Deadlock found when trying to get lock; try restarting transaction" +
 	" (phxsql: the master has changed, and the transaction was rolled back)"}
 
-// appendERR appends an ERR packet with f; see mysqlwire.AppendError for sequence number 0.
+// appendERR appends an ERR packet with f; see wire.AppendError for sequence number 0.
 func appendERR(b []byte, seq byte, f failure) []byte {
-	return mysqlwire.AppendError(b, seq, mysqlwire.Error{Code: f.code, State: f.state, Message: f.text})
+	return wire.AppendError(b, seq, wire.Error{Code: f.code, State: f.state, Message: f.text})
 }

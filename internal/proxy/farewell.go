@@ -6,7 +6,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // When the master's proxy ends a session that another member has forwarded, a command may be on its
@@ -55,7 +55,7 @@ func (t *talk) saysFarewell(rest []byte) bool {
 // client.
 func (t *talk) forClient(b []byte) []byte {
 	f, have := &t.farewell, t.fromSrv.have
-	if !f.possible || !f.said && f.kept == 0 && len(t.marks.cuts) == 0 && (have == 0 || have >= mysqlwire.HeaderSize) {
+	if !f.possible || !f.said && f.kept == 0 && len(t.marks.cuts) == 0 && (have == 0 || have >= wire.HeaderSize) {
 		return b
 	}
 	if f.kept > 0 {
@@ -64,9 +64,9 @@ func (t *talk) forClient(b []byte) []byte {
 	}
 	b = t.marks.without(b)
 	if f.said {
-		return b[:len(b)-mysqlwire.HeaderSize-len(f.back)]
+		return b[:len(b)-wire.HeaderSize-len(f.back)]
 	}
-	if have < mysqlwire.HeaderSize && t.atStart() && string(t.fromSrv.part[:have]) == hopMark[:have] {
+	if have < wire.HeaderSize && t.atStart() && string(t.fromSrv.part[:have]) == hopMark[:have] {
 		f.kept = have
 		b = b[:len(b)-have]
 	}

@@ -3,7 +3,7 @@ package proxy
 import (
 	"bytes"
 
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // flight is the newest command of the client, for the case that its answer never comes.
@@ -41,10 +41,10 @@ func (t *talk) decidable() bool {
 // lastSent returns the command in flight, which is the last one that was sent, and whether all of
 // it was kept.
 func (f *flight) lastSent() (payload []byte, whole bool) {
-	for b := f.sent; len(b) >= mysqlwire.HeaderSize; {
-		end := mysqlwire.HeaderSize + mysqlwire.PayloadLen(b)
+	for b := f.sent; len(b) >= wire.HeaderSize; {
+		end := wire.HeaderSize + wire.PayloadLen(b)
 		if end >= len(b) {
-			return b[mysqlwire.HeaderSize:], end == len(b) && f.size == len(f.sent)
+			return b[wire.HeaderSize:], end == len(b) && f.size == len(f.sent)
 		}
 		b = b[end:]
 	}
@@ -53,24 +53,24 @@ func (f *flight) lastSent() (payload []byte, whole bool) {
 
 // inFlight is the statement that the command in flight carries out. Other commands have no text.
 func (t *talk) inFlight() statement {
-	s := statement{begun: t.answer.begun, inTransaction: t.inTransaction(), foundRows: t.caps&mysqlwire.CapFoundRows != 0}
+	s := statement{begun: t.answer.begun, inTransaction: t.inTransaction(), foundRows: t.caps&wire.CapFoundRows != 0}
 	payload, whole := t.flight.lastSent()
 	if len(payload) == 0 {
 		return s
 	}
 	switch payload[0] {
-	case mysqlwire.ComQuery:
+	case wire.ComQuery:
 		if at := queryText(payload, t.caps); at > 0 {
 			s.text, s.whole = string(payload[at:]), whole
 		}
-	case mysqlwire.ComStmtExecute:
+	case wire.ComStmtExecute:
 		if id, ok := statementOf(payload); ok {
 			if p := t.memory.prepared[t.numbers.client(id)]; p != nil {
 				s.text, s.whole = p.text, true
 			}
 		}
 	}
-	s.several = t.caps&mysqlwire.CapMultiStatements != 0 && (!s.whole || bytes.IndexByte(bytes.TrimRight([]byte(s.text), "; \t\r\n"), ';') >= 0)
+	s.several = t.caps&wire.CapMultiStatements != 0 && (!s.whole || bytes.IndexByte(bytes.TrimRight([]byte(s.text), "; \t\r\n"), ';') >= 0)
 	return s
 }
 
@@ -88,15 +88,15 @@ const (
 
 func effectOf(payload []byte, caps uint32) effect {
 	switch payload[0] {
-	case mysqlwire.ComQuery:
+	case wire.ComQuery:
 		s := statement{text: string(payload[min(len(payload), max(queryText(payload, caps), 1)):])}
 		if w := s.words(); w[0] == "rollback" && w[1] != "to" {
 			return gives
 		}
 		return expects
-	case mysqlwire.ComStmtExecute, mysqlwire.ComStmtFetch:
+	case wire.ComStmtExecute, wire.ComStmtFetch:
 		return expects
-	case mysqlwire.ComReset, mysqlwire.ComChangeUser, mysqlwire.ComQuit:
+	case wire.ComReset, wire.ComChangeUser, wire.ComQuit:
 		return gives
 	}
 	return passes
@@ -106,19 +106,19 @@ func effectOf(payload []byte, caps uint32) effect {
 // would read what is too old. It returns b without the command if it is refused, or how many bytes must
 // be there before it can tell.
 func (t *talk) refuse(b []byte, at int) (rest []byte, need int) {
-	if !t.undone && t.stale == nil || t.fromUser.goesOn || len(b)-at < mysqlwire.HeaderSize {
+	if !t.undone && t.stale == nil || t.fromUser.goesOn || len(b)-at < wire.HeaderSize {
 		return b, 0
 	}
-	n, payload := mysqlwire.PayloadLen(b[at:]), b[at+mysqlwire.HeaderSize:]
+	n, payload := wire.PayloadLen(b[at:]), b[at+wire.HeaderSize:]
 	if head := min(n, rewriteHead); len(payload) < head {
-		return b, mysqlwire.HeaderSize + head
+		return b, wire.HeaderSize + head
 	}
 	if n == 0 {
 		return b, 0
 	}
 	f, of := rolledBack, effectOf(payload[:min(n, len(payload))], t.caps)
 	if t.stale != nil && of == expects {
-		if f = *t.stale; payload[0] == mysqlwire.ComQuery && keeps(payload[:min(n, len(payload))], n, t.caps) {
+		if f = *t.stale; payload[0] == wire.ComQuery && keeps(payload[:min(n, len(payload))], n, t.caps) {
 			return b, 0
 		}
 	}
@@ -131,7 +131,7 @@ func (t *talk) refuse(b []byte, at int) (rest []byte, need int) {
 			return b, 0
 		}
 		if len(payload) < n {
-			return b, mysqlwire.HeaderSize + n
+			return b, wire.HeaderSize + n
 		}
 		t.undone, t.stale = false, nil
 		t.refusal = appendERR(t.refusal, b[at+3]+1, f)

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/socket"
-	"github.com/phxsql/phxsql/internal/rewrite"
 )
 
 // Reads says how fresh the data must be that a session of the read-only port reads.
@@ -125,16 +125,16 @@ func within(s *session, limit time.Time) (context.Context, context.CancelFunc) {
 // mayRead reports whether the client's next bytes may begin a command that reads data.
 func mayRead(t *talk, b []byte) bool {
 	switch h := &t.fromUser; {
-	case h.have > 0, len(b) <= mysqlwire.HeaderSize:
+	case h.have > 0, len(b) <= wire.HeaderSize:
 		return true
 	case h.skip > 0 || h.goesOn:
 		return h.skip < len(b)
 	}
-	n, payload := mysqlwire.PayloadLen(b), b[mysqlwire.HeaderSize:]
-	if payload[0] == mysqlwire.ComQuery {
+	n, payload := wire.PayloadLen(b), b[wire.HeaderSize:]
+	if payload[0] == wire.ComQuery {
 		return len(payload) > n || !keeps(payload, n, t.caps)
 	}
-	return len(payload) > n || payload[0] == mysqlwire.ComStmtExecute || payload[0] == mysqlwire.ComStmtFetch
+	return len(payload) > n || payload[0] == wire.ComStmtExecute || payload[0] == wire.ComStmtFetch
 }
 
 // keeps reports whether a statement of n bytes, of which payload is the beginning, reads no data for

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 var (
@@ -79,7 +79,7 @@ func TestHopRefused(t *testing.T) {
 
 // TestHopIsNoPacket: a client's first packet is never taken for a header.
 func TestHopIsNoPacket(t *testing.T) {
-	if startsHop(loginResponse(capsNew, mysqlwire.CachingSHA2)) || startsHop([]byte{32, 0, 0, 1}) {
+	if startsHop(loginResponse(capsNew, wire.CachingSHA2)) || startsHop([]byte{32, 0, 0, 1}) {
 		t.Error("a login was taken for a hop")
 	}
 }

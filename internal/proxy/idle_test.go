@@ -8,7 +8,7 @@ import (
 	"runtime"
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/pki"
 )
 
@@ -98,20 +98,20 @@ func (f *fakeServer) logInTo(t *testing.T, addr string, number uint32, secure bo
 	}
 	caps := uint32(capsNew)
 	if secure {
-		caps |= mysqlwire.CapSSL
+		caps |= wire.CapSSL
 	}
-	write(t, server, greetingPacket(number, caps, mysqlwire.CachingSHA2))
+	write(t, server, greetingPacket(number, caps, wire.CachingSHA2))
 	readPacket(t, client)
-	login := loginResponse(caps, mysqlwire.CachingSHA2)
+	login := loginResponse(caps, wire.CachingSHA2)
 	if secure {
-		write(t, client, mysqlwire.AppendPacket(nil, 1, login[mysqlwire.HeaderSize:][:mysqlwire.TLSRequestSize]))
+		write(t, client, wire.AppendPacket(nil, 1, login[wire.HeaderSize:][:wire.TLSRequestSize]))
 		client = tls.Client(client, &tls.Config{InsecureSkipVerify: true, CurvePreferences: []tls.CurveID{tls.X25519}}) //nolint:gosec // as MySQL's clients begin, to a proxy of the test's own
 		login[3]++
 	}
 	write(t, client, login)
 	readPacket(t, server)
 	write(t, server, okPacket(2, 0))
-	if _, p := readPacket(t, client); p[0] != mysqlwire.MarkOK {
+	if _, p := readPacket(t, client); p[0] != wire.MarkOK {
 		t.Fatalf("login: got %q", p)
 	}
 	return client, server

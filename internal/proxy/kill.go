@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/mysqlwire"
-	"github.com/phxsql/phxsql/internal/rewrite"
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // Drivers cancel a statement by KILL with the number that their session had at its login. When it has
@@ -37,10 +37,10 @@ var errTaken = errors.New("the session's number is another one's")
 // take looks at the greeting for a session, and notes the number in it if its client will see that. A
 // server that gives the same number again does not count, and it stays.
 func (l *loginNumbers) take(s *session, greeting []byte, again bool) error {
-	if len(greeting) < mysqlwire.HeaderSize || len(greeting) < mysqlwire.HeaderSize+mysqlwire.PayloadLen(greeting) {
+	if len(greeting) < wire.HeaderSize || len(greeting) < wire.HeaderSize+wire.PayloadLen(greeting) {
 		return nil
 	}
-	g, ok := mysqlwire.ParseGreeting(greeting[mysqlwire.HeaderSize:])
+	g, ok := wire.ParseGreeting(greeting[wire.HeaderSize:])
 	if !ok || g.Connection == 0 {
 		return nil
 	}
@@ -115,9 +115,9 @@ func (k *Killer) Takes(command byte, argument []byte) bool {
 
 func parseKill(command byte, argument []byte) (number uint32, query, ok bool) {
 	switch {
-	case command == mysqlwire.ComKill && len(argument) == 4:
+	case command == wire.ComKill && len(argument) == 4:
 		return binary.LittleEndian.Uint32(argument), false, true
-	case command != mysqlwire.ComQuery || len(argument) > maxKill:
+	case command != wire.ComQuery || len(argument) > maxKill:
 		return 0, false, false
 	}
 	for _, c := range argument {
@@ -151,7 +151,7 @@ func (k *Killer) Answer(ctx context.Context, x *Exchange) error {
 		x.s.mu.Unlock()
 		var ok bool
 		if number, ok = meant(asker, number, known, p.Clients()); !ok {
-			_, err := x.Write(mysqlwire.AppendError(nil, 1, mysqlwire.Error{Code: codeNoSession, State: stateGeneral, Message: fmt.Sprintf(
+			_, err := x.Write(wire.AppendError(nil, 1, wire.Error{Code: codeNoSession, State: stateGeneral, Message: fmt.Sprintf(
 				"phxsql: it is not clear which session has the number %d: after a change of the master, some know theirs by an earlier one. See phxsql sessions", number)}))
 			return err
 		}
@@ -161,13 +161,13 @@ func (k *Killer) Answer(ctx context.Context, x *Exchange) error {
 		text = "KILL QUERY "
 	}
 	_, _, err := x.Query(fmt.Sprint(text, number))
-	var refused *mysqlwire.Error
+	var refused *wire.Error
 	switch {
 	case errors.As(err, &refused):
-		_, err = x.Write(mysqlwire.AppendError(nil, 1, *refused))
+		_, err = x.Write(wire.AppendError(nil, 1, *refused))
 	case err == nil:
 		status := x.Status()
-		_, err = x.Write(mysqlwire.AppendPacket(nil, 1, []byte{mysqlwire.MarkOK, 0, 0, byte(status), byte(status >> 8), 0, 0}))
+		_, err = x.Write(wire.AppendPacket(nil, 1, []byte{wire.MarkOK, 0, 0, byte(status), byte(status >> 8), 0, 0}))
 	}
 	return err
 }

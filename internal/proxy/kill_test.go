@@ -9,7 +9,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // errInterruptedQuery is what the server tells a session whose statement KILL QUERY has ended.
@@ -154,11 +154,11 @@ func TestWhoIsMeant(t *testing.T) {
 func TestWhatAKillerTakes(t *testing.T) {
 	k := &Killer{}
 	for text, want := range map[string]bool{"KILL 1": true, "  /* x */ kill query 1": true, "KILL @a": false, "SELECT 1": false, "": false} {
-		if got := k.Takes(mysqlwire.ComQuery, []byte(text)); got != want {
+		if got := k.Takes(wire.ComQuery, []byte(text)); got != want {
 			t.Errorf("%q: %v", text, got)
 		}
 	}
-	if !k.Takes(mysqlwire.ComKill, []byte{1, 0, 0, 0}) || k.Takes(mysqlwire.ComKill, nil) || k.Takes(mysqlwire.ComPing, nil) {
+	if !k.Takes(wire.ComKill, []byte{1, 0, 0, 0}) || k.Takes(wire.ComKill, nil) || k.Takes(wire.ComPing, nil) {
 		t.Error("commands are taken for others")
 	}
 }

@@ -4,7 +4,7 @@ import (
 	"crypto/rsa"
 	"fmt"
 
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // login is the state of an authentication exchange: the one that opens the
@@ -65,7 +65,7 @@ func (t *talk) serverLogin(b []byte) []byte {
 		end := &b[d-1]
 		b = b[d:]
 		if h.skip == 0 {
-			t.loginPacket(l.seen[mysqlwire.HeaderSize:], end)
+			t.loginPacket(l.seen[wire.HeaderSize:], end)
 			l.seen = l.seen[:0]
 			if t.phase == phaseCommand || t.phase == phaseOpaque {
 				return b
@@ -79,13 +79,13 @@ func (t *talk) serverLogin(b []byte) []byte {
 func (t *talk) loginHeader(b []byte) []byte {
 	h, l := &t.fromSrv, &t.login
 	for i := range b {
-		if len(l.seen) == mysqlwire.HeaderSize-1 {
+		if len(l.seen) == wire.HeaderSize-1 {
 			b[i] += l.shift
 			t.lastSeq, t.turn = b[i], server
 		}
 		l.seen = append(l.seen, b[i])
-		if len(l.seen) == mysqlwire.HeaderSize {
-			if h.skip = mysqlwire.PayloadLen(l.seen); h.skip == 0 {
+		if len(l.seen) == wire.HeaderSize {
+			if h.skip = wire.PayloadLen(l.seen); h.skip == 0 {
 				l.seen = l.seen[:0]
 			}
 			return b[i+1:]
@@ -99,7 +99,7 @@ func (t *talk) loginHeader(b []byte) []byte {
 func (t *talk) loginPacket(p []byte, end *byte) {
 	l := &t.login
 	if t.phase == phaseGreeting {
-		g, ok := mysqlwire.ParseGreeting(p)
+		g, ok := wire.ParseGreeting(p)
 		if !ok { // an ERR packet, or a protocol that is not known
 			t.phase = phaseOpaque
 			return
@@ -109,22 +109,22 @@ func (t *talk) loginPacket(p []byte, end *byte) {
 		return
 	}
 	switch p[0] {
-	case mysqlwire.MarkOK:
+	case wire.MarkOK:
 		t.loggedIn(p)
 		t.visit.loggedIn()
-	case mysqlwire.MarkERR:
+	case wire.MarkERR:
 		l.fast = false
 		t.visit.refuse(p)
-	case mysqlwire.MarkEOF, mysqlwire.MarkNextFactor:
-		c := mysqlwire.Cursor{Rest: p[1:]}
+	case wire.MarkEOF, wire.MarkNextFactor:
+		c := wire.Cursor{Rest: p[1:]}
 		if name := c.CString(); !c.Bad {
-			l.plugin, l.nonce, l.full = string(name), append([]byte(nil), mysqlwire.TrimNUL(c.Rest)...), false
+			l.plugin, l.nonce, l.full = string(name), append([]byte(nil), wire.TrimNUL(c.Rest)...), false
 		}
-	case mysqlwire.MarkMore:
-		l.fast = len(p) == 2 && p[1] == mysqlwire.FastOK
-		l.full = l.plugin == mysqlwire.CachingSHA2 && len(p) == 2 && p[1] == mysqlwire.AskFull
+	case wire.MarkMore:
+		l.fast = len(p) == 2 && p[1] == wire.FastOK
+		l.full = l.plugin == wire.CachingSHA2 && len(p) == 2 && p[1] == wire.AskFull
 		if l.full && t.tellPassword() {
-			*end = mysqlwire.FastOK
+			*end = wire.FastOK
 		}
 	}
 }
@@ -163,7 +163,7 @@ func (t *talk) loggedIn(ok []byte) {
 	if len(l.given) > 0 {
 		l.known.learn(l.user, l.given)
 	}
-	if l.plugin == mysqlwire.CachingSHA2 {
+	if l.plugin == wire.CachingSHA2 {
 		t.memory.nonce, t.memory.who.Answer = l.nonce, l.answer
 	}
 	t.login = login{key: t.login.key, known: t.login.known, nonce: t.login.nonce, in: t.login.in}
@@ -174,8 +174,8 @@ func (t *talk) loggedIn(ok []byte) {
 func (t *talk) clientLogin(b []byte) (forward, reply []byte, err error) {
 	l := &t.login
 	l.in = append(l.in, b...)
-	for len(l.in) >= mysqlwire.HeaderSize && t.phase != phaseOpaque && !t.wantsTLS {
-		end := mysqlwire.HeaderSize + mysqlwire.PayloadLen(l.in)
+	for len(l.in) >= wire.HeaderSize && t.phase != phaseOpaque && !t.wantsTLS {
+		end := wire.HeaderSize + wire.PayloadLen(l.in)
 		if end > maxLoginPacket {
 			return forward, reply, fmt.Errorf("follow login: packet of %d bytes: %w", end, errProtocol)
 		}
@@ -207,7 +207,7 @@ func (t *talk) clientLogin(b []byte) (forward, reply []byte, err error) {
 // loginAnswer takes one whole packet of the client.
 func (t *talk) loginAnswer(packet []byte) (forward, reply []byte, err error) {
 	l := &t.login
-	payload := packet[mysqlwire.HeaderSize:]
+	payload := packet[wire.HeaderSize:]
 	switch t.phase {
 	case phaseGreeting:
 		return nil, nil, fmt.Errorf("follow login: the client spoke before the server: %w", errProtocol)
@@ -215,7 +215,7 @@ func (t *talk) loginAnswer(packet []byte) (forward, reply []byte, err error) {
 		return t.opening(packet)
 	}
 	switch {
-	case l.plugin != mysqlwire.CachingSHA2:
+	case l.plugin != wire.CachingSHA2:
 		return t.pass(packet), nil, nil
 	case !l.full:
 		if len(payload) < minKeyBlob { // else it is the password, encrypted for the server of another member
@@ -223,7 +223,7 @@ func (t *talk) loginAnswer(packet []byte) (forward, reply []byte, err error) {
 		}
 		return t.pass(packet), nil, nil
 	case t.secure:
-		l.given = clone(mysqlwire.TrimNUL(payload))
+		l.given = clone(wire.TrimNUL(payload))
 		if l.key == nil {
 			return t.pass(packet), nil, nil
 		}
@@ -231,7 +231,7 @@ func (t *talk) loginAnswer(packet []byte) (forward, reply []byte, err error) {
 		return forward, nil, err
 	case l.key == nil:
 		return t.pass(packet), nil, nil
-	case len(payload) == 1 && payload[0] == mysqlwire.AskKey:
+	case len(payload) == 1 && payload[0] == wire.AskKey:
 		reply, err = t.keyPacket(packet[3] + 1)
 		l.shift += 2
 		return nil, reply, err
@@ -261,15 +261,15 @@ func (t *talk) pass(packet []byte) []byte {
 // opening takes the client's first packet: a request for TLS, a
 // HandshakeResponse41, or a COM_CHANGE_USER.
 func (t *talk) opening(packet []byte) (forward, reply []byte, err error) {
-	payload, l := packet[mysqlwire.HeaderSize:], &t.login
+	payload, l := packet[wire.HeaderSize:], &t.login
 	if l.change {
-		o := mysqlwire.ParseChangeUser(payload, t.caps)
+		o := wire.ParseChangeUser(payload, t.caps)
 		l.plugin, l.user, l.answer = o.Plugin, o.User, o.Answer
 		t.memory = memory{on: t.memory.on, who: o}
 		t.phase = phaseAuth
 		return t.pass(packet), nil, nil
 	}
-	o, ok := mysqlwire.ParseLogin(payload)
+	o, ok := wire.ParseLogin(payload)
 	switch {
 	case o.TLS && t.secure:
 		return nil, nil, fmt.Errorf("follow login: TLS is asked for twice: %w", errProtocol)
@@ -294,7 +294,7 @@ func (t *talk) opening(packet []byte) (forward, reply []byte, err error) {
 	}
 	forward = t.pass(packet)
 	if t.bare {
-		forward[mysqlwire.HeaderSize+1] &^= mysqlwire.CapSSL >> 8 // else the server would wait for TLS
+		forward[wire.HeaderSize+1] &^= wire.CapSSL >> 8 // else the server would wait for TLS
 	}
 	if t.compression != 0 {
 		withoutCompression(forward)

@@ -20,7 +20,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/phxsql/phxsql/internal/engine"
+	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/internal/platform/pki"
 )
 
@@ -40,7 +40,7 @@ func TestMain(m *testing.M) {
 
 // realServer is one mysqld on a Unix socket, shared by the tests of a run.
 type realServer struct {
-	install engine.Install
+	install install.Install
 	dir     string
 	socket  string
 	ports   *pki.Ports
@@ -60,7 +60,7 @@ func realMysqld(tb testing.TB) *realServer {
 		tb.Skip("needs a real server")
 	}
 	mysqldOnce.Do(func() { mysqldReal, mysqldErr = startServer() })
-	if errors.Is(mysqldErr, engine.ErrNotFound) {
+	if errors.Is(mysqldErr, install.ErrNotFound) {
 		tb.Skip(mysqldErr)
 	}
 	if mysqldErr != nil {
@@ -72,7 +72,7 @@ func realMysqld(tb testing.TB) *realServer {
 func startServer() (*realServer, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), startLimit)
 	defer cancel()
-	in, err := engine.Find(ctx, engine.Options{})
+	in, err := install.Find(ctx, install.Options{})
 	if err != nil {
 		return nil, err
 	}

@@ -3,7 +3,7 @@ package proxy
 import (
 	"encoding/binary"
 
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // Behind each answer, the master's proxy tells a member that has forwarded a session how far the log
@@ -16,7 +16,7 @@ import (
 // answers.
 const (
 	markPlace     = 1 // in the place of the sequence number
-	markPlaceSize = mysqlwire.HeaderSize + 8
+	markPlaceSize = wire.HeaderSize + 8
 )
 
 // marks are what is known of the log behind the answers of a session's server. The zero value
@@ -59,8 +59,8 @@ func (m *marks) packetEnds(left int) {
 
 // begins takes the header of a member's mark; left bytes are behind it.
 func (m *marks) begins(left int) {
-	m.left, m.part = markPlaceSize-mysqlwire.HeaderSize, 0
-	m.cuts = append(m.cuts, cut{left + mysqlwire.HeaderSize, left})
+	m.left, m.part = markPlaceSize-wire.HeaderSize, 0
+	m.cuts = append(m.cuts, cut{left + wire.HeaderSize, left})
 }
 
 // take takes what b has of a member's mark, and returns what is behind it.
@@ -96,7 +96,7 @@ func (m *marks) with(b []byte) []byte {
 		return b
 	}
 	mark := [markPlaceSize]byte{3: markPlace}
-	binary.BigEndian.PutUint64(mark[mysqlwire.HeaderSize:], m.now)
+	binary.BigEndian.PutUint64(mark[wire.HeaderSize:], m.now)
 	if len(m.ends) == 1 && m.ends[0] == 0 {
 		m.ends = m.ends[:0]
 		return append(b, mark[:]...)

@@ -5,9 +5,9 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"github.com/phxsql/phxsql/internal/mysqlwire"
-	"github.com/phxsql/phxsql/internal/quote"
-	"github.com/phxsql/phxsql/internal/rewrite"
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // memory is what another server must be told so that a session can go on there: who it is,
@@ -18,8 +18,8 @@ type memory struct {
 	noted bool // the statement that is being answered changed the Memory
 	got   bool // its answer was a single 1: the session has the lock that it asked for
 
-	who   mysqlwire.Login // as the client has logged in
-	nonce []byte          // what who.Answer answers
+	who   wire.Login // as the client has logged in
+	nonce []byte     // what who.Answer answers
 
 	reset    bool                 // the session was reset since its login
 	text     string               // of the statement that is being prepared
@@ -55,7 +55,7 @@ func (m *memory) wants(payload []byte, n int, caps uint32) bool {
 		return false
 	}
 	switch payload[0] {
-	case mysqlwire.ComQuery:
+	case wire.ComQuery:
 		at := queryText(payload, caps)
 		switch {
 		case at == 0, len(payload) < n && n > chunkSize:
@@ -66,15 +66,15 @@ func (m *memory) wants(payload []byte, n int, caps uint32) bool {
 		}
 		text := payload[at:n]
 		return m.counts || m.lastID || m.Notes(text)
-	case mysqlwire.ComStmtPrepare:
+	case wire.ComStmtPrepare:
 		if n > maxRewrite {
 			m.Vague = true
 			return false
 		}
 		return true
-	case mysqlwire.ComInitDB, mysqlwire.ComReset, mysqlwire.ComChangeUser:
+	case wire.ComInitDB, wire.ComReset, wire.ComChangeUser:
 		return true
-	case mysqlwire.ComSetOption:
+	case wire.ComSetOption:
 		m.Vague = true
 	}
 	return false
@@ -84,18 +84,18 @@ func (m *memory) wants(payload []byte, n int, caps uint32) bool {
 // answered yet: then it is not known which answer is whose.
 func (m *memory) note(payload []byte, caps uint32, ahead bool) {
 	switch payload[0] {
-	case mysqlwire.ComQuery:
+	case wire.ComQuery:
 		m.statement(payload[queryText(payload, caps):], ahead)
-	case mysqlwire.ComInitDB:
-		m.statement([]byte("USE "+quote.Name(string(payload[1:]))), ahead)
-	case mysqlwire.ComStmtPrepare:
+	case wire.ComInitDB:
+		m.statement([]byte("USE "+sqltext.Name(string(payload[1:]))), ahead)
+	case wire.ComStmtPrepare:
 		m.asks(payload[1:])
 		m.Prepared(payload[1:])
 		m.text = string(payload[1:])
 		m.Vague = m.Vague || ahead
-	case mysqlwire.ComReset:
+	case wire.ComReset:
 		*m = memory{on: m.on, who: m.who, nonce: m.nonce, moved: m.moved, reset: true, highest: m.highest, Memory: rewrite.Memory{Schema: m.Schema, Vague: ahead}}
-	case mysqlwire.ComChangeUser: // the client answers the nonce of a server that is gone
+	case wire.ComChangeUser: // the client answers the nonce of a server that is gone
 		m.lost = m.lost || m.moved
 	}
 }
@@ -127,10 +127,10 @@ func (m *memory) answer(cmd byte, head []byte, n int, first bool) {
 	case !first && m.Asked != "" && n == 2 && string(head[:2]) == "\x011":
 		m.got = true
 	case !first:
-	case cmd == mysqlwire.ComStmtPrepare && head[0] == mysqlwire.MarkOK && len(head) >= 12:
+	case cmd == wire.ComStmtPrepare && head[0] == wire.MarkOK && len(head) >= 12:
 		m.opened(binary.LittleEndian.Uint32(head[1:]), int(binary.LittleEndian.Uint16(head[7:])))
-	case head[0] == mysqlwire.MarkOK && n >= 7 && cmd != mysqlwire.ComStmtPrepare:
-		c := mysqlwire.Cursor{Rest: head[1:]}
+	case head[0] == wire.MarkOK && n >= 7 && cmd != wire.ComStmtPrepare:
+		c := wire.Cursor{Rest: head[1:]}
 		c.Lenenc()
 		if c.Lenenc() != 0 {
 			m.inserted, m.lastID = true, false

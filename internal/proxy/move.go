@@ -6,7 +6,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/socket"
 )
 
@@ -75,7 +75,7 @@ func (s mover) isAway() bool {
 func (s mover) leave() bool {
 	t := &s.talk
 	if !t.memory.on || t.aside.next != nil || s.hopped || s.why != nil || s.away.now || !s.open || s.eof || s.port.draining().all ||
-		!t.idle() || t.inTransaction() || t.last == mysqlwire.ComQuit || !t.memory.moves() {
+		!t.idle() || t.inTransaction() || t.last == wire.ComQuit || !t.memory.moves() {
 		return false
 	}
 	password, ok := s.password()
@@ -128,7 +128,7 @@ func (s mover) serverEnded() bool {
 		s.away.alone = true
 		return true
 	}
-	if s.talk.waiting > 0 && s.talk.marks.known && s.talk.last != mysqlwire.ComQuit { // the master's proxy leaves it to this one
+	if s.talk.waiting > 0 && s.talk.marks.known && s.talk.last != wire.ComQuit { // the master's proxy leaves it to this one
 		s.conclude(endCut)
 		s.why.failure = s.talk.lost("the connection to the master is lost")
 		return false
@@ -139,7 +139,7 @@ func (s mover) serverEnded() bool {
 		return false
 	}
 	// A client that has lost something is told, if the server has not said why it ends.
-	if t := &s.talk; t.idle() && t.last != mysqlwire.ComQuit && !t.memory.Vague && t.holds() != "" {
+	if t := &s.talk; t.idle() && t.last != wire.ComQuit && !t.memory.Vague && t.holds() != "" {
 		s.conclude(endCut)
 		s.why.failure = t.lost("its server has ended it")
 	}
@@ -165,7 +165,7 @@ func (s mover) next(old net.Conn, rest []byte) (server net.Conn, forward []byte,
 		s.mu.Lock()
 	}
 	if !s.away.now && s.server == old {
-		return nil, nil, s.why == nil && s.talk.idle() && s.talk.last != mysqlwire.ComQuit
+		return nil, nil, s.why == nil && s.talk.idle() && s.talk.last != wire.ComQuit
 	}
 	s.awaitReturn()
 	again := s.talk.again
@@ -208,7 +208,7 @@ func (s mover) sent() bool {
 	m := t.memory
 	m.Memory = m.Undone()
 	password, ok := s.password()
-	if t.aside.next == nil && !s.eof && t.phase == phaseCommand && !t.inTransaction() && t.last != mysqlwire.ComQuit && m.moves() && ok {
+	if t.aside.next == nil && !s.eof && t.phase == phaseCommand && !t.inTransaction() && t.last != wire.ComQuit && m.moves() && ok {
 		old := s.server
 		s.server = nil // it has more to say
 		s.goAway(away{password: password, old: old})
@@ -275,7 +275,7 @@ func (s mover) resume(greeting []byte) (again bool) {
 	}
 	p := s.port.proxy
 	p.log.Debug("session does not go on", "port", s.port.name, "client", s.addr(), "err", err)
-	var refused *mysqlwire.Error
+	var refused *wire.Error
 	s.mu.Lock()
 	over := s.why != nil || time.Since(s.away.since) > p.limits.Load().hold
 	if errors.Is(err, errSent) {
@@ -316,11 +316,11 @@ func (s mover) restore(greeting []byte) error {
 		return err
 	}
 	login := memory.who
-	if login.Capabilities = d.caps &^ mysqlwire.CapSSL; memory.Schema != "" {
+	if login.Capabilities = d.caps &^ wire.CapSSL; memory.Schema != "" {
 		login.Database = memory.Schema
-		login.Capabilities |= mysqlwire.CapConnectWithDB
+		login.Capabilities |= wire.CapConnectWithDB
 	}
-	login.Plugin, login.Answer = mysqlwire.CachingSHA2, mysqlwire.Scramble(password, g.Nonce)
+	login.Plugin, login.Answer = wire.CachingSHA2, wire.Scramble(password, g.Nonce)
 	inner := false
 	if secure {
 		if inner, err = s.secureServer(&d, &login); err != nil {
@@ -373,13 +373,13 @@ func (s mover) restore(greeting []byte) error {
 }
 
 // secureServer makes the connection to the server a TLS connection, if the way on needs one.
-func (s mover) secureServer(d *dialogue, login *mysqlwire.Login) (bool, error) {
-	inner, err := s.port.proxy.innerTLS(s.target, mysqlwire.AppendPacket(nil, 1, login.Append(nil)), s.certificate)
+func (s mover) secureServer(d *dialogue, login *wire.Login) (bool, error) {
+	inner, err := s.port.proxy.innerTLS(s.target, wire.AppendPacket(nil, 1, login.Append(nil)), s.certificate)
 	if inner == nil || err != nil {
 		return false, err
 	}
-	login.Capabilities |= mysqlwire.CapSSL
-	if err := d.write(login.Append(nil)[:mysqlwire.TLSRequestSize]); err != nil {
+	login.Capabilities |= wire.CapSSL
+	if err := d.write(login.Append(nil)[:wire.TLSRequestSize]); err != nil {
 		return false, err
 	}
 	server, err := tlsToServer(s.server, inner)

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"net"
 
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // numbers tells a client's numbers of prepared statements from those of a server that it was not
@@ -17,7 +17,7 @@ type numbers struct {
 	above uint32           // added to the server's numbers of new statements; no older number is higher
 	kept  map[uint32]*kept // by the client's number: those that were open when the session came
 
-	head  [mysqlwire.HeaderSize + 1]byte // of the packet that answer sees
+	head  [wire.HeaderSize + 1]byte // of the packet that answer sees
 	carry uint16
 }
 
@@ -59,17 +59,17 @@ func (m *numbers) client(server uint32) uint32 {
 //
 // A client tells the types of parameters once, and the new server has not heard them.
 func (m *numbers) command(b []byte, at int, id, caps uint32) (with []byte, need int, err error) {
-	n, payload := mysqlwire.PayloadLen(b[at:]), b[at+mysqlwire.HeaderSize:]
-	if k := m.kept[id]; k != nil && payload[0] == mysqlwire.ComStmtExecute && k.parameters > 0 && !k.told {
+	n, payload := wire.PayloadLen(b[at:]), b[at+wire.HeaderSize:]
+	if k := m.kept[id]; k != nil && payload[0] == wire.ComStmtExecute && k.parameters > 0 && !k.told {
 		payload = payload[:min(n, len(payload))]
 		e, ok := parseExecution(payload, k.parameters, caps)
 		switch {
 		case !ok && len(payload) < n && len(payload) < maxExecutionHead:
-			return b, mysqlwire.HeaderSize + min(n, maxExecutionHead), nil
-		case !ok, !e.typed && (k.types == nil || n+len(k.types) >= mysqlwire.MaxPayload):
+			return b, wire.HeaderSize + min(n, maxExecutionHead), nil
+		case !ok, !e.typed && (k.types == nil || n+len(k.types) >= wire.MaxPayload):
 			return b, 0, fmt.Errorf("execute statement %d: the types of its parameters: %w", id, errLost)
 		case !e.typed:
-			flag := at + mysqlwire.HeaderSize + e.flag
+			flag := at + wire.HeaderSize + e.flag
 			with = append(append(clone(b[:flag]), 1), k.types...)
 			b = append(with, b[flag+1:]...)
 			n += len(k.types)
@@ -77,7 +77,7 @@ func (m *numbers) command(b []byte, at int, id, caps uint32) (with []byte, need 
 		}
 		k.told = true
 	}
-	binary.LittleEndian.PutUint32(b[at+mysqlwire.HeaderSize+1:], m.server(id))
+	binary.LittleEndian.PutUint32(b[at+wire.HeaderSize+1:], m.server(id))
 	return b, 0, nil
 }
 
@@ -91,7 +91,7 @@ func (m *numbers) answer(have int, b []byte) {
 			continue
 		}
 		at -= len(m.head)
-		if at >= 4 || mysqlwire.PayloadLen(m.head[:]) == 0 || m.head[mysqlwire.HeaderSize] != mysqlwire.MarkOK {
+		if at >= 4 || wire.PayloadLen(m.head[:]) == 0 || m.head[wire.HeaderSize] != wire.MarkOK {
 			return
 		}
 		sum := uint16(b[i]) + uint16(byte(m.above>>(8*at))) + m.carry
@@ -105,7 +105,7 @@ func statementOf(payload []byte) (id uint32, ok bool) {
 		return 0, false
 	}
 	switch payload[0] {
-	case mysqlwire.ComStmtExecute, mysqlwire.ComStmtLongData, mysqlwire.ComStmtClose, mysqlwire.ComStmtReset, mysqlwire.ComStmtFetch:
+	case wire.ComStmtExecute, wire.ComStmtLongData, wire.ComStmtClose, wire.ComStmtReset, wire.ComStmtFetch:
 		return binary.LittleEndian.Uint32(payload[1:]), true
 	}
 	return 0, false
@@ -134,8 +134,8 @@ func parseExecution(payload []byte, parameters int, caps uint32) (e execution, o
 	if len(payload) < executionHead {
 		return e, false
 	}
-	named := caps&mysqlwire.CapQueryAttributes != 0
-	c := mysqlwire.Cursor{Rest: payload[executionHead:]}
+	named := caps&wire.CapQueryAttributes != 0
+	c := wire.Cursor{Rest: payload[executionHead:]}
 	if named && payload[5]&flagCounted != 0 && c.Lenenc() != uint64(parameters) {
 		return e, false
 	}
@@ -184,14 +184,14 @@ func (r *renumbered) take(b []byte) ([]byte, error) {
 		}
 		rest := b[at:]
 		head := 0
-		if len(rest) >= mysqlwire.HeaderSize && !r.goesOn {
-			head = min(mysqlwire.PayloadLen(rest), rewriteHead)
+		if len(rest) >= wire.HeaderSize && !r.goesOn {
+			head = min(wire.PayloadLen(rest), rewriteHead)
 		}
-		if len(rest) < mysqlwire.HeaderSize+head {
+		if len(rest) < wire.HeaderSize+head {
 			r.held = clone(rest)
 			return b[:at], nil
 		}
-		if id, ok := statementOf(rest[mysqlwire.HeaderSize:][:head]); ok && r.to != nil {
+		if id, ok := statementOf(rest[wire.HeaderSize:][:head]); ok && r.to != nil {
 			with, need, err := r.to.command(b, at, r.from.client(id), r.caps)
 			if need > 0 { // the client's other bytes do not come here
 				err = errLost
@@ -201,9 +201,9 @@ func (r *renumbered) take(b []byte) ([]byte, error) {
 			}
 			b = with
 		}
-		n := mysqlwire.PayloadLen(b[at:])
-		r.skip, r.goesOn = n, n == mysqlwire.MaxPayload
-		at += mysqlwire.HeaderSize
+		n := wire.PayloadLen(b[at:])
+		r.skip, r.goesOn = n, n == wire.MaxPayload
+		at += wire.HeaderSize
 	}
 	return b, nil
 }

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // logIn connects a client that counts on nothing but the protocol.
@@ -29,9 +29,9 @@ func (n *nodes) logIn(t *testing.T, addr string, caps uint32) *testClient {
 // of those.
 func (c *testClient) prepare(text string) uint32 {
 	c.tb.Helper()
-	write(c.tb, c.conn, command(mysqlwire.ComStmtPrepare, text))
+	write(c.tb, c.conn, command(wire.ComStmtPrepare, text))
 	_, p := readPacket(c.tb, c.conn)
-	if p[0] != mysqlwire.MarkOK {
+	if p[0] != wire.MarkOK {
 		c.tb.Fatalf("prepare %q: %q", text, p)
 	}
 	for _, at := range []int{5, 7} {
@@ -51,16 +51,16 @@ func about(cmd byte, id uint32, rest string) []byte {
 // execution has one parameter, a text.
 func (c *testClient) execution(id uint32, typed bool, text string) []byte {
 	flags, count, types := "\x00", "", "\x00"
-	if c.caps&mysqlwire.CapQueryAttributes != 0 {
+	if c.caps&wire.CapQueryAttributes != 0 {
 		flags, count = "\x08", "\x01"
 	}
 	if typed {
 		types = "\x01\xfd\x00"
-		if c.caps&mysqlwire.CapQueryAttributes != 0 {
+		if c.caps&wire.CapQueryAttributes != 0 {
 			types += "\x04name"
 		}
 	}
-	return about(mysqlwire.ComStmtExecute, id, flags+"\x01\x00\x00\x00"+count+"\x00"+types+string(mysqlwire.AppendString(nil, text)))
+	return about(wire.ComStmtExecute, id, flags+"\x01\x00\x00\x00"+count+"\x00"+types+string(wire.AppendString(nil, text)))
 }
 
 // row returns the only field of a result, or the error in its place.
@@ -69,7 +69,7 @@ func (c *testClient) row() string {
 	var row string
 	for i := range 5 { // count, column, EOF, row, EOF
 		_, p := readPacket(c.tb, c.conn)
-		if p[0] == mysqlwire.MarkERR {
+		if p[0] == wire.MarkERR {
 			return string(p[1:])
 		}
 		if i == 3 {
@@ -89,7 +89,7 @@ func (c *testClient) execute(id uint32, typed bool, text string) string {
 // prepared, new ones have numbers that it has never seen, and the types of parameters are known.
 func TestStatementsKeepTheirNumbers(t *testing.T) {
 	n := startNodes(t)
-	for _, caps := range []uint32{0, mysqlwire.CapQueryAttributes} {
+	for _, caps := range []uint32{0, wire.CapQueryAttributes} {
 		for _, at := range []int{0, 1, 2} {
 			c := n.logIn(t, n.all[at].rw, caps)
 			seen := map[uint32]bool{}
@@ -102,7 +102,7 @@ func TestStatementsKeepTheirNumbers(t *testing.T) {
 				return id
 			}
 			for range 300 {
-				write(t, c.conn, about(mysqlwire.ComStmtClose, prepare("DO 1"), ""))
+				write(t, c.conn, about(wire.ComStmtClose, prepare("DO 1"), ""))
 			}
 			type statement struct {
 				id   uint32
@@ -119,7 +119,7 @@ func TestStatementsKeepTheirNumbers(t *testing.T) {
 			add(" first")
 			add(" second")
 			closed := prepare("SELECT ?")
-			write(t, c.conn, about(mysqlwire.ComStmtClose, closed, ""))
+			write(t, c.conn, about(wire.ComStmtClose, closed, ""))
 			for _, name := range []string{" third", " fourth"} {
 				n.switchOver(t)
 				for _, s := range open {
@@ -146,7 +146,7 @@ func TestStatementsSentAhead(t *testing.T) {
 		c := n.logIn(t, n.all[(n.master+1)%3].rw, 0)
 		var ids [3]uint32
 		for round := range 3 {
-			write(t, c.conn, about(mysqlwire.ComStmtClose, c.prepare("DO 1"), ""))
+			write(t, c.conn, about(wire.ComStmtClose, c.prepare("DO 1"), ""))
 			ids[round] = c.prepare("SELECT CONCAT(?, '" + string(rune('a'+round)) + "')")
 			if got := c.execute(ids[round], true, "x"); !strings.HasPrefix(got, "x") {
 				t.Fatal(got)
@@ -188,13 +188,13 @@ func TestPartsOfParametersStay(t *testing.T) {
 			t.Errorf("%q: it moves: %v", b, !moves)
 		}
 	}
-	say(command(mysqlwire.ComStmtPrepare, "DO ?"), mysqlwire.AppendPacket(nil, 1, []byte{0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0}), true)
-	say(about(mysqlwire.ComStmtLongData, 1, "\x00\x00part"), nil, false)
-	say(command(mysqlwire.ComQuery, "DO 1"), okPacket(1, 2), false)
-	say(about(mysqlwire.ComStmtExecute, 1, "\x00\x01\x00\x00\x00"), nil, false)
+	say(command(wire.ComStmtPrepare, "DO ?"), wire.AppendPacket(nil, 1, []byte{0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0}), true)
+	say(about(wire.ComStmtLongData, 1, "\x00\x00part"), nil, false)
+	say(command(wire.ComQuery, "DO 1"), okPacket(1, 2), false)
+	say(about(wire.ComStmtExecute, 1, "\x00\x01\x00\x00\x00"), nil, false)
 	say(nil, okPacket(1, 2), true)
-	say(about(mysqlwire.ComStmtLongData, 1, "\x00\x00part"), nil, false)
-	say(about(mysqlwire.ComStmtClose, 1, ""), nil, true)
+	say(about(wire.ComStmtLongData, 1, "\x00\x00part"), nil, false)
+	say(about(wire.ComStmtClose, 1, ""), nil, true)
 	if len(k.memory.prepared) > 0 || k.memory.size != 0 {
 		t.Errorf("%d statements of %d bytes are left", len(k.memory.prepared), k.memory.size)
 	}
@@ -205,8 +205,8 @@ func TestNumbersInPieces(t *testing.T) {
 	for _, piece := range []int{1, 2, 5, 6, 7, 100} {
 		k := loggedInTalk(t, capsNew)
 		k.numbers = &numbers{above: 0x01fffe, kept: map[uint32]*kept{7: {prepared: &prepared{}, number: 1}}}
-		follow(t, k, user, command(mysqlwire.ComStmtPrepare, "DO 1"), piece)
-		answer := mysqlwire.AppendPacket(nil, 1, []byte{0, 3, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0})
+		follow(t, k, user, command(wire.ComStmtPrepare, "DO 1"), piece)
+		answer := wire.AppendPacket(nil, 1, []byte{0, 3, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0})
 		for rest := answer; len(rest) > 0; rest = rest[min(piece, len(rest)):] {
 			k.followServer(rest[:min(piece, len(rest))])
 		}
@@ -214,14 +214,14 @@ func TestNumbersInPieces(t *testing.T) {
 			t.Errorf("pieces of %d: the client gets number %#x", piece, got)
 		}
 		var got []byte
-		for _, b := range concat(about(mysqlwire.ComStmtReset, 7, ""), about(mysqlwire.ComStmtReset, 0x020001, "")) {
+		for _, b := range concat(about(wire.ComStmtReset, 7, ""), about(wire.ComStmtReset, 0x020001, "")) {
 			forward, _, err := k.followClient([]byte{b})
 			if err != nil {
 				t.Fatal(err)
 			}
 			got = append(got, forward...)
 		}
-		if want := concat(about(mysqlwire.ComStmtReset, 1, ""), about(mysqlwire.ComStmtReset, 3, "")); !bytes.Equal(got, want) {
+		if want := concat(about(wire.ComStmtReset, 1, ""), about(wire.ComStmtReset, 3, "")); !bytes.Equal(got, want) {
 			t.Errorf("the server gets %q, want %q", got, want)
 		}
 	}
@@ -231,8 +231,8 @@ func TestNumbersInPieces(t *testing.T) {
 func TestRenumbered(t *testing.T) {
 	same := &prepared{parameters: 1, types: []byte("\xfd\x00")}
 	from := &numbers{above: 10, kept: map[uint32]*kept{5: {prepared: same, number: 1, told: true}}}
-	said := concat(about(mysqlwire.ComStmtExecute, 1, "\x00\x01\x00\x00\x00\x00\x00\x01x"), command(mysqlwire.ComQuery, "\x17\x01\x00\x00\x00"), about(mysqlwire.ComStmtReset, 4, ""))
-	want := concat(about(mysqlwire.ComStmtExecute, 8, "\x00\x01\x00\x00\x00\x00\x01\xfd\x00\x01x"), command(mysqlwire.ComQuery, "\x17\x01\x00\x00\x00"), about(mysqlwire.ComStmtReset, 9, ""))
+	said := concat(about(wire.ComStmtExecute, 1, "\x00\x01\x00\x00\x00\x00\x00\x01x"), command(wire.ComQuery, "\x17\x01\x00\x00\x00"), about(wire.ComStmtReset, 4, ""))
+	want := concat(about(wire.ComStmtExecute, 8, "\x00\x01\x00\x00\x00\x00\x01\xfd\x00\x01x"), command(wire.ComQuery, "\x17\x01\x00\x00\x00"), about(wire.ComStmtReset, 9, ""))
 	for cut := range said {
 		r := &renumbered{from: from, to: &numbers{above: 20, kept: map[uint32]*kept{5: {prepared: same, number: 8}, 14: {prepared: &prepared{}, number: 9}}}}
 		var got []byte
@@ -253,8 +253,8 @@ func TestRenumbered(t *testing.T) {
 func TestLostBehindOtherCommands(t *testing.T) {
 	k := loggedInTalk(t, capsNew)
 	k.memory.on, k.memory.moved, k.memory.lastID = true, true, true
-	follow(t, k, user, command(mysqlwire.ComQuery, "INSERT"), 1<<30)
-	forward, reply, err := k.followClient(command(mysqlwire.ComQuery, "SELECT LAST_INSERT_ID()"))
+	follow(t, k, user, command(wire.ComQuery, "INSERT"), 1<<30)
+	forward, reply, err := k.followClient(command(wire.ComQuery, "SELECT LAST_INSERT_ID()"))
 	if len(forward)+len(reply) > 0 || !errors.Is(err, errLost) {
 		t.Errorf("the server gets %q, the client %q, %v", forward, reply, err)
 	}

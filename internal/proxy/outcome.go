@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/rewrite"
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 )
 
 // Outcomes tells what has become of a command whose answer is lost with its server.

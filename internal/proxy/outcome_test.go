@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // TestWhatAClientIsToldWhoseAnswerIsLost: one line for each case, what was sent, what the log has, and
@@ -73,10 +73,10 @@ func TestWhatATransactionThatIsGoneMeans(t *testing.T) {
 		rest string
 		want effect
 	}{
-		{mysqlwire.ComQuery, "SELECT 1", expects}, {mysqlwire.ComQuery, "COMMIT", expects},
-		{mysqlwire.ComQuery, "rollback", gives}, {mysqlwire.ComQuery, "ROLLBACK;", gives}, {mysqlwire.ComQuery, "ROLLBACK TO a", expects},
-		{mysqlwire.ComStmtExecute, "\x01\x00\x00\x00", expects}, {mysqlwire.ComPing, "", passes}, {mysqlwire.ComStmtPrepare, "SELECT 1", passes},
-		{mysqlwire.ComReset, "", gives},
+		{wire.ComQuery, "SELECT 1", expects}, {wire.ComQuery, "COMMIT", expects},
+		{wire.ComQuery, "rollback", gives}, {wire.ComQuery, "ROLLBACK;", gives}, {wire.ComQuery, "ROLLBACK TO a", expects},
+		{wire.ComStmtExecute, "\x01\x00\x00\x00", expects}, {wire.ComPing, "", passes}, {wire.ComStmtPrepare, "SELECT 1", passes},
+		{wire.ComReset, "", gives},
 	} {
 		if got := effectOf(append([]byte{c.cmd}, c.rest...), capsNew); got != c.want {
 			t.Errorf("%#x %q: %d, want %d", c.cmd, c.rest, got, c.want)
@@ -87,8 +87,8 @@ func TestWhatATransactionThatIsGoneMeans(t *testing.T) {
 // TestMarksBehindAnswers: the member gets the client's bytes as the server has sent them, and learns
 // how far the log was, wherever the network cuts what is on the way.
 func TestMarksBehindAnswers(t *testing.T) {
-	answers := concat(okPacket(1, 2), okPacket(1, 2), mysqlwire.AppendPacket(nil, 1, []byte{1}), columnPacket(2), rowPacket(3, "one"), endPacket(4, 2))
-	ask := concat(command(mysqlwire.ComQuery, "A"), command(mysqlwire.ComQuery, "B"), command(mysqlwire.ComQuery, "C"))
+	answers := concat(okPacket(1, 2), okPacket(1, 2), wire.AppendPacket(nil, 1, []byte{1}), columnPacket(2), rowPacket(3, "one"), endPacket(4, 2))
+	ask := concat(command(wire.ComQuery, "A"), command(wire.ComQuery, "B"), command(wire.ComQuery, "C"))
 	started := func() *talk {
 		c := loggedInTalk(t, capsNew)
 		if _, _, err := c.followClient(bytes.Clone(ask)); err != nil {

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 var errPassword = errors.New("password exchange failed")
@@ -19,7 +19,7 @@ func (t *talk) keyPacket(seq byte) ([]byte, error) {
 		var der []byte
 		if der, err = x509.MarshalPKIXPublicKey(&key.PublicKey); err == nil {
 			text := pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der})
-			return mysqlwire.AppendPacket(nil, seq, append([]byte{mysqlwire.MarkMore}, text...)), nil
+			return wire.AppendPacket(nil, seq, append([]byte{wire.MarkMore}, text...)), nil
 		}
 	}
 	reply := appendERR(nil, seq, failure{codeDenied, stateDenied,
@@ -31,7 +31,7 @@ func (t *talk) keyPacket(seq byte) ([]byte, error) {
 func (t *talk) password(blob []byte, seq byte) (password, reply []byte, err error) {
 	key, err := t.login.key()
 	if err == nil {
-		password, err = mysqlwire.DecryptPassword(key, blob, t.login.nonce)
+		password, err = wire.DecryptPassword(key, blob, t.login.nonce)
 	}
 	if err != nil {
 		reply = appendERR(nil, seq, failure{codeDenied, stateDenied,
@@ -45,15 +45,15 @@ func (t *talk) password(blob []byte, seq byte) (password, reply []byte, err erro
 // socket or TLS, encrypted with its own key through bare TCP.
 func (t *talk) passwordPacket(seq byte, password []byte) ([]byte, error) {
 	if !t.overTCP || t.secure && !t.bare {
-		return mysqlwire.AppendPacket(nil, seq, append(clone(password), 0)), nil
+		return wire.AppendPacket(nil, seq, append(clone(password), 0)), nil
 	}
 	key, err := t.login.key()
 	if err != nil {
 		return nil, fmt.Errorf("encrypt password: %w", err)
 	}
-	blob, err := mysqlwire.EncryptPassword(&key.PublicKey, password, t.login.nonce)
+	blob, err := wire.EncryptPassword(&key.PublicKey, password, t.login.nonce)
 	if err != nil {
 		return nil, err
 	}
-	return mysqlwire.AppendPacket(nil, seq, blob), nil
+	return wire.AppendPacket(nil, seq, blob), nil
 }

@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // Passwords lets clients log in to a server that has just become the master.
@@ -86,7 +86,7 @@ func (p *Passwords) has(user string, verifier []byte) bool {
 
 // find returns the password that a client has proved to know with its answer to a nonce.
 func (p *Passwords) find(user string, nonce, answer []byte) ([]byte, bool) {
-	if p == nil || len(answer) != sha256.Size || len(nonce) != mysqlwire.NonceSize {
+	if p == nil || len(answer) != sha256.Size || len(nonce) != wire.NonceSize {
 		return nil, false
 	}
 	p.mu.Lock()

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // prepared is an open prepared statement of a client.
@@ -58,17 +58,17 @@ func (m *memory) uses(id uint32, payload []byte, caps uint32, ahead bool) {
 		return
 	}
 	switch payload[0] {
-	case mysqlwire.ComStmtLongData:
+	case wire.ComStmtLongData:
 		p.parts = true
 		m.ended = slices.DeleteFunc(m.ended, func(other uint32) bool { return other == id })
 		return
-	case mysqlwire.ComStmtClose:
+	case wire.ComStmtClose:
 		p.closed = true
-	case mysqlwire.ComStmtExecute:
+	case wire.ComStmtExecute:
 		if p.parameters > 0 {
 			m.types(p, payload, caps, ahead)
 		}
-	case mysqlwire.ComStmtFetch:
+	case wire.ComStmtFetch:
 		return
 	}
 	if !p.parts && !p.closed {

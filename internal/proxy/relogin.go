@@ -1,7 +1,7 @@
 package proxy
 
 import (
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // A login that is under way when its server is lost goes on at the next master: pools log in at any
@@ -15,7 +15,7 @@ var notLoggedIn = failure{codeShutdown, stateLost, "phxsql: the connection to th
 // The caller holds mu.
 func (s mover) waitsForLogin() bool {
 	t, l := &s.talk, &s.talk.login
-	return t.phase == phaseAuth && !l.change && l.plugin == mysqlwire.CachingSHA2 && t.caps&capsCompress == 0 &&
+	return t.phase == phaseAuth && !l.change && l.plugin == wire.CachingSHA2 && t.caps&capsCompress == 0 &&
 		(t.turn == user || l.fast) && len(l.in)+len(l.seen) == 0 && t.fromSrv.skip == 0
 }
 
@@ -37,13 +37,13 @@ func (s mover) loseLogin() bool {
 // mu.
 func (s mover) welcome(status uint16) error {
 	t := &s.talk
-	ok := []byte{mysqlwire.MarkOK, 0, 0, byte(status), byte(status >> 8), 0, 0}
+	ok := []byte{wire.MarkOK, 0, 0, byte(status), byte(status >> 8), 0, 0}
 	seq, reply := t.lastSeq+1, []byte(nil)
 	if t.turn == user && len(t.login.answer) > 0 {
-		reply = mysqlwire.AppendPacket(nil, seq, []byte{mysqlwire.MarkMore, mysqlwire.FastOK})
+		reply = wire.AppendPacket(nil, seq, []byte{wire.MarkMore, wire.FastOK})
 		seq++
 	}
 	t.loggedIn(ok)
 	t.visit.loggedIn()
-	return s.say(mysqlwire.AppendPacket(reply, seq, ok))
+	return s.say(wire.AppendPacket(reply, seq, ok))
 }

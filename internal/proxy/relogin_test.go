@@ -8,13 +8,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // TestALoginGoesOnAtTheNextMaster: a driver that logs in when the master is lost notices nothing.
 func TestALoginGoesOnAtTheNextMaster(t *testing.T) {
 	fastOK := func(seq byte) []byte {
-		return mysqlwire.AppendPacket(nil, seq, []byte{mysqlwire.MarkMore, mysqlwire.FastOK})
+		return wire.AppendPacket(nil, seq, []byte{wire.MarkMore, wire.FastOK})
 	}
 	for _, c := range []struct {
 		when     string
@@ -46,7 +46,7 @@ func TestALoginGoesOnAtTheNextMaster(t *testing.T) {
 				got <- result{conn, err}
 			}()
 			old := f.accept(t)
-			write(t, old, greetingPacket(7, capsNew, mysqlwire.CachingSHA2))
+			write(t, old, greetingPacket(7, capsNew, wire.CachingSHA2))
 			if c.login {
 				readPacket(t, old)
 				write(t, old, c.said)
@@ -71,7 +71,7 @@ func TestALoginGoesOnAtTheNextMaster(t *testing.T) {
 			}
 			go func() {
 				_, p := readPacket(t, next)
-				if p[0] != mysqlwire.ComPing {
+				if p[0] != wire.ComPing {
 					t.Errorf("the first command is %q", p)
 				}
 				write(t, next, okPacket(1, 2))
@@ -85,13 +85,13 @@ func TestALoginGoesOnAtTheNextMaster(t *testing.T) {
 
 // hearsLogin greets, and reports whether a login comes.
 func hearsLogin(server net.Conn) bool {
-	if _, err := server.Write(greetingPacket(8, capsNew, mysqlwire.CachingSHA2)); err != nil {
+	if _, err := server.Write(greetingPacket(8, capsNew, wire.CachingSHA2)); err != nil {
 		return false
 	}
-	var head [mysqlwire.HeaderSize]byte
+	var head [wire.HeaderSize]byte
 	if _, err := io.ReadFull(server, head[:]); err != nil {
 		return false
 	}
-	_, err := io.CopyN(io.Discard, server, int64(mysqlwire.PayloadLen(head[:])))
+	_, err := io.CopyN(io.Discard, server, int64(wire.PayloadLen(head[:])))
 	return err == nil
 }

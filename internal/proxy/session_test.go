@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // fakeMaster is a master's proxy in front of a server that the test plays.
@@ -34,7 +34,7 @@ func TestClosedGateHoldsTheAnswer(t *testing.T) {
 	open.Store(true)
 	n, f := fakeMaster(t, func(o *Options) { o.Gate = open.Load })
 	client, server := f.logIn(t, n.rw)
-	write(t, client, command(mysqlwire.ComQuery, "COMMIT"))
+	write(t, client, command(wire.ComQuery, "COMMIT"))
 	readPacket(t, server)
 	open.Store(false)
 	write(t, server, okPacket(1, 0))
@@ -53,10 +53,10 @@ func TestClosedGateHoldsTheAnswer(t *testing.T) {
 func TestClosedGateDoesNotTouchTheReadOnlyPort(t *testing.T) {
 	n, f := fakeMaster(t, func(o *Options) { o.Gate = func() bool { return false } })
 	client, server := f.logIn(t, n.ro)
-	write(t, client, command(mysqlwire.ComQuery, "SELECT 1"))
+	write(t, client, command(wire.ComQuery, "SELECT 1"))
 	readPacket(t, server)
 	write(t, server, okPacket(1, 0))
-	if _, p := readPacket(t, client); p[0] != mysqlwire.MarkOK {
+	if _, p := readPacket(t, client); p[0] != wire.MarkOK {
 		t.Errorf("got %q", p)
 	}
 }
@@ -65,9 +65,9 @@ func TestClosedGateDoesNotTouchTheReadOnlyPort(t *testing.T) {
 func TestCutMidResult(t *testing.T) {
 	n, f := fakeMaster(t, nil)
 	client, server := f.logIn(t, n.rw)
-	write(t, client, command(mysqlwire.ComQuery, "SELECT"))
+	write(t, client, command(wire.ComQuery, "SELECT"))
 	readPacket(t, server)
-	begin := concat(mysqlwire.AppendPacket(nil, 1, []byte{1}), columnPacket(2), mysqlwire.AppendPacket(nil, 3, []byte("\x03one")))
+	begin := concat(wire.AppendPacket(nil, 1, []byte{1}), columnPacket(2), wire.AppendPacket(nil, 3, []byte("\x03one")))
 	write(t, server, begin)
 	for range 3 {
 		readPacket(t, client)
@@ -92,10 +92,10 @@ func TestCutIdle(t *testing.T) {
 func TestCutSlowReader(t *testing.T) {
 	n, f := fakeMaster(t, nil)
 	client, server := f.logIn(t, n.rw)
-	write(t, client, command(mysqlwire.ComQuery, "SELECT"))
+	write(t, client, command(wire.ComQuery, "SELECT"))
 	readPacket(t, server)
 	go func() {
-		row := mysqlwire.AppendPacket(nil, 2, make([]byte, 1<<20))
+		row := wire.AppendPacket(nil, 2, make([]byte, 1<<20))
 		for range 64 {
 			if _, err := server.Write(row); err != nil {
 				return
@@ -150,7 +150,7 @@ func TestNewMasterWhileConnecting(t *testing.T) {
 	}
 	defer c.Close()
 	n.SetRoute(Local())
-	write(t, f.accept(t), greetingPacket(1, capsNew, mysqlwire.CachingSHA2))
+	write(t, f.accept(t), greetingPacket(1, capsNew, wire.CachingSHA2))
 	if _, p := readPacket(t, client); p[0] != 10 {
 		t.Errorf("got %q", p)
 	}
@@ -161,7 +161,7 @@ func TestRouteChangeEndsSessionsOfTheOldMaster(t *testing.T) {
 	n, f := fakeMaster(t, nil)
 	client, server := f.logIn(t, n.rw)
 	n.SetRoute(None("the master is gone"))
-	write(t, client, command(mysqlwire.ComQuery, "SELECT"))
+	write(t, client, command(wire.ComQuery, "SELECT"))
 	readPacket(t, server)
 	n.SetRoute(Remote("127.0.0.1:1"))
 	if _, p := readPacket(t, client); errorOf(t, p) != codeShutdown {
@@ -200,7 +200,7 @@ func TestHopWaitsForItsOwnGate(t *testing.T) {
 	client := dial(t, a.rw)
 	eventually(t, "the hop waits", func() bool { return b.Stats().RW.Waiting == 1 })
 	b.SetRoute(Local())
-	write(t, master.accept(t), greetingPacket(1, capsNew, mysqlwire.CachingSHA2))
+	write(t, master.accept(t), greetingPacket(1, capsNew, wire.CachingSHA2))
 	if _, p := readPacket(t, client); p[0] != 10 {
 		t.Errorf("got %q", p)
 	}
@@ -230,11 +230,11 @@ func TestHopCarriesTheEnd(t *testing.T) {
 	n := startNode(t, testOptions("/nowhere"))
 	n.SetRoute(Remote(master.rw))
 	client, server := f.logIn(t, n.rw)
-	write(t, client, command(mysqlwire.ComQuery, "SELECT"))
+	write(t, client, command(wire.ComQuery, "SELECT"))
 	readPacket(t, server)
 	write(t, server, okPacket(1, 0))
 	_ = server.Close()
-	if _, p := readPacket(t, client); p[0] != mysqlwire.MarkOK {
+	if _, p := readPacket(t, client); p[0] != wire.MarkOK {
 		t.Errorf("got %q", p)
 	}
 	readEnd(t, client)
@@ -254,7 +254,7 @@ func TestLoginLimit(t *testing.T) {
 	n, f := fakeMaster(t, func(o *Options) { o.LoginLimit = 20 * time.Millisecond })
 	client := dial(t, n.rw)
 	// On a busy machine the limit may have passed before the client has its greeting.
-	_, _ = f.accept(t).Write(greetingPacket(1, capsNew, mysqlwire.CachingSHA2))
+	_, _ = f.accept(t).Write(greetingPacket(1, capsNew, wire.CachingSHA2))
 	_ = client.SetReadDeadline(time.Now().Add(testLimit))
 	if _, err := io.Copy(io.Discard, client); errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Error("a client that does not log in is not ended")
@@ -265,14 +265,14 @@ func TestLoginLimit(t *testing.T) {
 func TestHalfClosedClient(t *testing.T) {
 	n, f := fakeMaster(t, nil)
 	client, server := f.logIn(t, n.rw)
-	write(t, client, command(mysqlwire.ComQuery, "SELECT"))
+	write(t, client, command(wire.ComQuery, "SELECT"))
 	if err := client.(*net.TCPConn).CloseWrite(); err != nil {
 		t.Fatal(err)
 	}
 	readPacket(t, server)
 	readEnd(t, server)
 	write(t, server, okPacket(1, 0))
-	if _, p := readPacket(t, client); p[0] != mysqlwire.MarkOK {
+	if _, p := readPacket(t, client); p[0] != wire.MarkOK {
 		t.Errorf("got %q", p)
 	}
 	_ = server.Close()

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // phase is what a conversation is about.
@@ -27,7 +27,7 @@ const (
 // passes everything on: it never stops a session in phaseCommand.
 type talk struct {
 	phase    phase
-	greet    mysqlwire.Greeting
+	greet    wire.Greeting
 	caps     uint32 // what client and server have agreed on
 	endsTLS  bool   // a client's request for TLS is for the proxy, not for the server
 	wantsTLS bool   // it has come: see session.endTLS
@@ -40,7 +40,7 @@ type talk struct {
 	// of farewell.go and marks.go in what it passes on as it is.
 	passesCompression bool
 	compression       uint32 // what client and proxy have agreed on: see unpack
-	compressed        *mysqlwire.Compressed
+	compressed        *wire.Compressed
 	toServer          []byte // what the proxy itself has to say to the server
 	login             login
 	fromUser          half
@@ -92,7 +92,7 @@ type half struct {
 	skip   int  // payload bytes still to come
 	goesOn bool // the next packet continues the last one's payload
 	have   int  // bytes in part
-	part   [mysqlwire.HeaderSize + headSize]byte
+	part   [wire.HeaderSize + headSize]byte
 }
 
 // middle reports whether the stream stands inside a packet.
@@ -144,7 +144,7 @@ func (t *talk) serverPackets(b []byte) []byte {
 		if b = t.rows(b); len(b) == 0 || h.skip > 0 {
 			continue
 		}
-		if t.numbers != nil && t.waiting > 0 && t.queue[0] == mysqlwire.ComStmtPrepare && t.answer.stage == stageFirst && !h.goesOn {
+		if t.numbers != nil && t.waiting > 0 && t.queue[0] == wire.ComStmtPrepare && t.answer.stage == stageFirst && !h.goesOn {
 			t.numbers.answer(h.have, b)
 		}
 		used, head, n, ok := h.next(b)
@@ -174,16 +174,16 @@ func (t *talk) rows(b []byte) []byte {
 	if t.answer.stage != stageRows || h.have > 0 || h.goesOn || t.waiting == 0 || t.memory.Asked != "" {
 		return b
 	}
-	for len(b) > mysqlwire.HeaderSize {
-		n := mysqlwire.PayloadLen(b)
-		mark := b[mysqlwire.HeaderSize]
-		if n == 0 || n == mysqlwire.MaxPayload || mark == mysqlwire.MarkEOF || mark == mysqlwire.MarkERR {
+	for len(b) > wire.HeaderSize {
+		n := wire.PayloadLen(b)
+		mark := b[wire.HeaderSize]
+		if n == 0 || n == wire.MaxPayload || mark == wire.MarkEOF || mark == wire.MarkERR {
 			break
 		}
 		t.srvSeq = b[3]
 		t.lastSeq, t.turn = b[3], server
 		t.answer.begun = true
-		end := mysqlwire.HeaderSize + n
+		end := wire.HeaderSize + n
 		if end > len(b) {
 			h.skip = end - len(b)
 			return nil
@@ -197,10 +197,10 @@ func (t *talk) rows(b []byte) []byte {
 // payload as an answer looks at. When b does not hold it all, it keeps the bytes
 // and answers false. What it returns points into b or h.
 func (h *half) next(b []byte) (used int, packet []byte, n int, ok bool) {
-	if h.have == 0 && len(b) >= mysqlwire.HeaderSize {
-		n = mysqlwire.PayloadLen(b)
-		if end := mysqlwire.HeaderSize + min(n, headSize); len(b) >= end {
-			h.skip = mysqlwire.HeaderSize + n - end
+	if h.have == 0 && len(b) >= wire.HeaderSize {
+		n = wire.PayloadLen(b)
+		if end := wire.HeaderSize + min(n, headSize); len(b) >= end {
+			h.skip = wire.HeaderSize + n - end
 			return end, b[:end], n, true
 		}
 	}
@@ -208,13 +208,13 @@ func (h *half) next(b []byte) (used int, packet []byte, n int, ok bool) {
 		h.part[h.have] = c
 		h.have++
 		used++
-		if h.have < mysqlwire.HeaderSize {
+		if h.have < wire.HeaderSize {
 			continue
 		}
-		n = mysqlwire.PayloadLen(h.part[:])
-		if end := mysqlwire.HeaderSize + min(n, headSize); h.have == end {
+		n = wire.PayloadLen(h.part[:])
+		if end := wire.HeaderSize + min(n, headSize); h.have == end {
 			h.have = 0
-			h.skip = mysqlwire.HeaderSize + n - end
+			h.skip = wire.HeaderSize + n - end
 			return used, h.part[:end], n, true
 		}
 	}
@@ -226,7 +226,7 @@ func (t *talk) serverPacket(packet []byte, n int) {
 	h := &t.fromSrv
 	t.lastSeq, t.turn, t.srvSeq = packet[3], server, packet[3]
 	continued := h.goesOn
-	h.goesOn = n == mysqlwire.MaxPayload
+	h.goesOn = n == wire.MaxPayload
 	if continued {
 		return
 	}
@@ -235,11 +235,11 @@ func (t *talk) serverPacket(packet []byte, n int) {
 		return
 	}
 	if first := t.answer.stage == stageFirst; t.memory.on && n > 0 && (first || t.memory.Asked != "") {
-		t.memory.answer(t.queue[0], packet[mysqlwire.HeaderSize:], n, first)
+		t.memory.answer(t.queue[0], packet[wire.HeaderSize:], n, first)
 	}
-	switch t.answer.packet(t.queue[0], packet[mysqlwire.HeaderSize:], n, t.caps) {
+	switch t.answer.packet(t.queue[0], packet[wire.HeaderSize:], n, t.caps) {
 	case answerEnds:
-		t.memory.answered(packet[mysqlwire.HeaderSize] == mysqlwire.MarkERR)
+		t.memory.answered(packet[wire.HeaderSize] == wire.MarkERR)
 		t.status = t.answer.status
 		t.answer = answer{status: t.status}
 		t.marks.answered()
@@ -333,7 +333,7 @@ func (t *talk) commands(b []byte) (forward, rest []byte) {
 			h.have = copy(h.part[:], b[at:])
 			return b[:at], nil
 		}
-		at += mysqlwire.HeaderSize
+		at += wire.HeaderSize
 		h.skip = n
 	}
 	return b, nil
@@ -343,23 +343,23 @@ func (t *talk) commands(b []byte) (forward, rest []byte) {
 // length. It answers false when too few bytes are at hand.
 func (t *talk) command(b []byte) (n int, ok bool) {
 	h := &t.fromUser
-	if len(b) < mysqlwire.HeaderSize {
+	if len(b) < wire.HeaderSize {
 		return 0, false
 	}
-	n = mysqlwire.PayloadLen(b)
+	n = wire.PayloadLen(b)
 	file := t.waiting > 0 && t.answer.stage == stageFile
 	switch {
 	case file && n == 0 && !h.goesOn:
 		t.answer.stage = stageFirst
 	case file, h.goesOn, n == 0:
-	case len(b) == mysqlwire.HeaderSize:
+	case len(b) == wire.HeaderSize:
 		return 0, false
 	default:
-		if t.begin(b[mysqlwire.HeaderSize]); t.phase != phaseCommand {
+		if t.begin(b[wire.HeaderSize]); t.phase != phaseCommand {
 			return 0, false
 		}
 	}
-	h.goesOn = n == mysqlwire.MaxPayload
+	h.goesOn = n == wire.MaxPayload
 	t.lastSeq, t.turn = b[3], user
 	return n, true
 }
@@ -368,7 +368,7 @@ func (t *talk) command(b []byte) (n int, ok bool) {
 func (t *talk) begin(cmd byte) {
 	t.last = cmd
 	switch {
-	case cmd == mysqlwire.ComChangeUser:
+	case cmd == wire.ComChangeUser:
 		t.phase, t.wish = phaseLogin, wish{}
 		t.login = login{change: true, nonce: t.login.nonce, key: t.login.key, known: t.login.known}
 		return
@@ -408,14 +408,14 @@ func (t *talk) idle() bool {
 // inTransaction reports whether the session holds something that closing it
 // would destroy: an open transaction, or a cursor that the client is reading.
 func (t *talk) inTransaction() bool {
-	return t.status&(mysqlwire.StatusInTransaction|mysqlwire.StatusCursor) != 0
+	return t.status&(wire.StatusInTransaction|wire.StatusCursor) != 0
 }
 
 // restless reports whether the client is in the middle of something although
 // its commands are answered: it has logged in, prepared a statement, or sent a part of its
 // parameters, and will go on with that.
 func (t *talk) restless() bool {
-	return t.last == 0 || t.last == mysqlwire.ComStmtPrepare || t.last == mysqlwire.ComStmtLongData
+	return t.last == 0 || t.last == wire.ComStmtPrepare || t.last == wire.ComStmtLongData
 }
 
 // errorSeq returns the sequence number with which an ERR packet may be sent to

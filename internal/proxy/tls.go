@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/socket"
 )
 
@@ -67,8 +67,8 @@ func (s *session) endTLS(early []byte) ([]byte, error) {
 		s.mu.Unlock()
 		return packet, nil
 	}
-	request := mysqlwire.AppendPacket(nil, 1, packet[mysqlwire.HeaderSize:mysqlwire.HeaderSize+mysqlwire.TLSRequestSize])
-	request[mysqlwire.HeaderSize+1] |= mysqlwire.CapSSL >> 8 // MariaDB's Java driver does not say it again within TLS
+	request := wire.AppendPacket(nil, 1, packet[wire.HeaderSize:wire.HeaderSize+wire.TLSRequestSize])
+	request[wire.HeaderSize+1] |= wire.CapSSL >> 8 // MariaDB's Java driver does not say it again within TLS
 	if !forwarded {
 		withoutCompression(request) // the server believes this one, not the login
 	}
@@ -103,7 +103,7 @@ func (p *Proxy) innerTLS(r Route, packet []byte, cert *x509.Certificate) (*tls.C
 	if r.Kind == RouteRemote {
 		return opt.TLS.ToMember(cert)
 	}
-	o, ok := mysqlwire.ParseLogin(packet[mysqlwire.HeaderSize:])
+	o, ok := wire.ParseLogin(packet[wire.HeaderSize:])
 	if !ok || o.TLS {
 		return nil, fmt.Errorf("read login: %w", errProtocol)
 	}
@@ -121,9 +121,9 @@ func (p *Proxy) innerTLS(r Route, packet []byte, cert *x509.Certificate) (*tls.C
 func readLogin(c net.Conn) ([]byte, error) {
 	b := make([]byte, 0, 512)
 	for {
-		if len(b) >= mysqlwire.HeaderSize {
-			end := mysqlwire.HeaderSize + mysqlwire.PayloadLen(b)
-			if end > maxLoginPacket || end < mysqlwire.HeaderSize+mysqlwire.TLSRequestSize {
+		if len(b) >= wire.HeaderSize {
+			end := wire.HeaderSize + wire.PayloadLen(b)
+			if end > maxLoginPacket || end < wire.HeaderSize+wire.TLSRequestSize {
 				return nil, fmt.Errorf("read login: packet of %d bytes: %w", end, errProtocol)
 			}
 			if len(b) >= end {

@@ -17,7 +17,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/pki"
 )
 
@@ -77,12 +77,12 @@ func TestALoginWithinTLSNeedNotMentionIt(t *testing.T) {
 		selectOne(t, n.rw, "sha2", withTLS) // the server knows the password from now on
 		conn := dial(t, n.rw)
 		_, p := readPacket(t, conn)
-		g, _ := mysqlwire.ParseGreeting(p)
-		ask := mysqlwire.Login{Capabilities: testCaps | mysqlwire.CapSSL, TLS: true}
-		write(t, conn, mysqlwire.AppendPacket(nil, 1, ask.Append(nil)))
+		g, _ := wire.ParseGreeting(p)
+		ask := wire.Login{Capabilities: testCaps | wire.CapSSL, TLS: true}
+		write(t, conn, wire.AppendPacket(nil, 1, ask.Append(nil)))
 		secure := tls.Client(conn, &tls.Config{InsecureSkipVerify: true})
-		login := mysqlwire.Login{Capabilities: testCaps, User: "sha2", Answer: scramble("sha2", g.Nonce), Database: "t", Plugin: mysqlwire.CachingSHA2}
-		write(t, secure, mysqlwire.AppendPacket(nil, 2, login.Append(nil)))
+		login := wire.Login{Capabilities: testCaps, User: "sha2", Answer: scramble("sha2", g.Nonce), Database: "t", Plugin: wire.CachingSHA2}
+		write(t, secure, wire.AppendPacket(nil, 2, login.Append(nil)))
 		c := &testClient{tb: t, conn: secure, nonce: g.Nonce}
 		c.finish("sha2")
 		if got := c.query("SELECT 'here'"); !strings.Contains(got, "here") {

@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // Visit tells of a client: that it has logged in, was refused, or has gone. Only the member that the
@@ -55,7 +55,7 @@ func (v *visit) loggedIn() {
 // refuse takes the server's answer to a login.
 func (v *visit) refuse(packet []byte) {
 	v.refused = true
-	if e, ok := mysqlwire.ParseError(packet); ok && v.tell != nil {
+	if e, ok := wire.ParseError(packet); ok && v.tell != nil {
 		v.tell(LoginRefused, failure{e.Code, e.State, e.Message})
 	}
 }

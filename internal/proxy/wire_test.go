@@ -11,14 +11,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // Packets of tests, built by name.
 
 const (
-	capsNew = mysqlwire.CapProtocol41 | mysqlwire.CapPluginAuth | mysqlwire.CapLenencAuth | mysqlwire.CapDeprecateEOF | mysqlwire.CapConnectWithDB | 1<<15
-	capsOld = capsNew &^ mysqlwire.CapDeprecateEOF
+	capsNew = wire.CapProtocol41 | wire.CapPluginAuth | wire.CapLenencAuth | wire.CapDeprecateEOF | wire.CapConnectWithDB | 1<<15
+	capsOld = capsNew &^ wire.CapDeprecateEOF
 )
 
 func greetingPacket(id, caps uint32, plugin string) []byte {
@@ -28,7 +28,7 @@ func greetingPacket(id, caps uint32, plugin string) []byte {
 	p = append(p, byte(caps), byte(caps>>8), 255, 2, 0, byte(caps>>16), byte(caps>>24), 21)
 	p = append(p, make([]byte, 10)...)
 	p = append(p, "901234567890\x00"...)
-	return mysqlwire.AppendPacket(nil, 0, append(append(p, plugin...), 0))
+	return wire.AppendPacket(nil, 0, append(append(p, plugin...), 0))
 }
 
 const testNonce = "12345678901234567890"
@@ -39,30 +39,30 @@ func loginResponse(caps uint32, plugin string) []byte {
 	p = append(p, "user\x00"...)
 	p = append(p, 4, 1, 2, 3, 4)
 	p = append(p, "t\x00"...)
-	return mysqlwire.AppendPacket(nil, 1, append(append(p, plugin...), 0))
+	return wire.AppendPacket(nil, 1, append(append(p, plugin...), 0))
 }
 
 func okPacket(seq byte, status uint16) []byte {
-	return mysqlwire.AppendPacket(nil, seq, []byte{mysqlwire.MarkOK, 0, 0, byte(status), byte(status >> 8), 0, 0})
+	return wire.AppendPacket(nil, seq, []byte{wire.MarkOK, 0, 0, byte(status), byte(status >> 8), 0, 0})
 }
 
 // endPacket is an OK packet that ends a result set.
 func endPacket(seq byte, status uint16) []byte {
 	b := okPacket(seq, status)
-	b[mysqlwire.HeaderSize] = mysqlwire.MarkEOF
+	b[wire.HeaderSize] = wire.MarkEOF
 	return b
 }
 
 func eofPacket(seq byte, status uint16) []byte {
-	return mysqlwire.AppendPacket(nil, seq, []byte{mysqlwire.MarkEOF, 0, 0, byte(status), byte(status >> 8)})
+	return wire.AppendPacket(nil, seq, []byte{wire.MarkEOF, 0, 0, byte(status), byte(status >> 8)})
 }
 
 func command(cmd byte, rest string) []byte {
-	return mysqlwire.AppendPacket(nil, 0, append([]byte{cmd}, rest...))
+	return wire.AppendPacket(nil, 0, append([]byte{cmd}, rest...))
 }
 
 func columnPacket(seq byte) []byte {
-	return mysqlwire.AppendPacket(nil, seq, []byte("\x03def\x01t\x01k\x01k\x01v\x01v\x0c\x3f\x00\x01\x00\x00\x00\x08\x81\x00\x00\x00\x00"))
+	return wire.AppendPacket(nil, seq, []byte("\x03def\x01t\x01k\x01k\x01v\x01v\x0c\x3f\x00\x01\x00\x00\x00\x08\x81\x00\x00\x00\x00"))
 }
 
 func concat(parts ...[]byte) []byte { return bytes.Join(parts, nil) }
@@ -71,11 +71,11 @@ func concat(parts ...[]byte) []byte { return bytes.Join(parts, nil) }
 func readPacket(tb testing.TB, c net.Conn) (seq byte, payload []byte) {
 	tb.Helper()
 	_ = c.SetReadDeadline(time.Now().Add(testLimit))
-	var h [mysqlwire.HeaderSize]byte
+	var h [wire.HeaderSize]byte
 	if _, err := io.ReadFull(c, h[:]); err != nil {
 		tb.Fatalf("read packet: %v", err)
 	}
-	payload = make([]byte, mysqlwire.PayloadLen(h[:]))
+	payload = make([]byte, wire.PayloadLen(h[:]))
 	if _, err := io.ReadFull(c, payload); err != nil {
 		tb.Fatalf("read packet: %v", err)
 	}
@@ -102,7 +102,7 @@ func write(tb testing.TB, c net.Conn, b []byte) {
 // errorOf reads the code of an ERR payload.
 func errorOf(tb testing.TB, p []byte) uint16 {
 	tb.Helper()
-	if len(p) < 3 || p[0] != mysqlwire.MarkERR {
+	if len(p) < 3 || p[0] != wire.MarkERR {
 		tb.Fatalf("got packet %q, want ERR", p)
 	}
 	return binary.LittleEndian.Uint16(p[1:])
@@ -148,12 +148,12 @@ func (f *fakeServer) logIn(tb testing.TB, addr string) (client, server net.Conn)
 	client = dial(tb, addr)
 	server = f.accept(tb)
 	f.number++
-	write(tb, server, greetingPacket(f.number, capsNew, mysqlwire.CachingSHA2))
+	write(tb, server, greetingPacket(f.number, capsNew, wire.CachingSHA2))
 	readPacket(tb, client)
-	write(tb, client, loginResponse(capsNew, mysqlwire.CachingSHA2))
+	write(tb, client, loginResponse(capsNew, wire.CachingSHA2))
 	readPacket(tb, server)
 	write(tb, server, okPacket(2, 0))
-	if _, p := readPacket(tb, client); p[0] != mysqlwire.MarkOK {
+	if _, p := readPacket(tb, client); p[0] != wire.MarkOK {
 		tb.Fatalf("login: got %q", p)
 	}
 	return client, server

@@ -13,15 +13,15 @@ import (
 	"sync"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/engine"
 	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
 // backups measures backup and restore of one cluster's data beside mysqldump and mydumper, and what a
 // running backup costs those who commit.
 type backups struct {
 	dir    string
-	in     engine.Install
+	in     install.Install
 	size   int64 // of the data, in bytes
 	rounds int
 	s      *phxsql
@@ -47,7 +47,7 @@ const (
 	quietLap    = 15 * time.Second
 )
 
-func runBackups(ctx context.Context, dir string, in engine.Install, size int64, rounds int) error {
+func runBackups(ctx context.Context, dir string, in install.Install, size int64, rounds int) error {
 	b := &backups{dir: dir, in: in, rounds: rounds, times: map[string]*ways{ownTool: {}, dumpTool: {}, otherTool: {}}}
 	ctx, cancel := context.WithTimeout(ctx, backupLimit)
 	defer cancel()
@@ -306,7 +306,7 @@ func (b *backups) dump(ctx context.Context) error {
 }
 
 func (b *backups) dumpInParts(ctx context.Context) error {
-	tool, err := engine.FetchTool(ctx, otherTool)
+	tool, err := install.FetchTool(ctx, otherTool)
 	if err != nil {
 		return err
 	}

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/engine"
 	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/internal/platform/proc"
 )
 
@@ -33,7 +33,7 @@ type cost struct {
 // runDoor compares the processor time that a point select costs in a node's agent with what it costs
 // in HAProxy, which forwards TCP to a server of its own; both without TLS, and where it ends in them.
 // Then it looks at idle sessions, and at what writing loses on the way through the agent.
-func runDoor(ctx context.Context, dir string, s settings, tool engine.Tool, in engine.Install) error {
+func runDoor(ctx context.Context, dir string, s settings, tool install.Tool, in install.Install) error {
 	path, err := findHAProxy()
 	if err != nil {
 		return err

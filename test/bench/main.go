@@ -29,7 +29,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/config"
-	"github.com/phxsql/phxsql/internal/engine"
+	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/internal/platform/proc"
 )
 
@@ -65,14 +65,14 @@ func run(ctx context.Context) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	in, err := engine.Ensure(ctx, engine.Options{Progress: func(l string) { fmt.Println(l) }})
+	in, err := install.Ensure(ctx, install.Options{Progress: func(l string) { fmt.Println(l) }})
 	if err != nil {
 		return err
 	}
 	if s.backup > 0 {
 		return runBackups(ctx, dir, in, int64(s.backup), s.rounds)
 	}
-	tool, err := engine.FetchTool(ctx, "sysbench")
+	tool, err := install.FetchTool(ctx, "sysbench")
 	if err != nil {
 		return err
 	}
@@ -149,7 +149,7 @@ type sample struct {
 
 type bench struct {
 	settings
-	tool    engine.Tool
+	tool    install.Tool
 	systems []system
 	samples map[cell][]sample
 

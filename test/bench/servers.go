@@ -12,9 +12,9 @@ import (
 
 	_ "github.com/go-sql-driver/mysql"
 
-	"github.com/phxsql/phxsql/internal/engine"
 	"github.com/phxsql/phxsql/internal/harness/drill"
 	"github.com/phxsql/phxsql/internal/harness/netlab"
+	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
 // servers are plain servers: one alone, or three that replicate. Clients use the first.
@@ -57,7 +57,7 @@ type replication interface {
 }
 
 // startServers starts one server, or three if they replicate.
-func startServers(ctx context.Context, label, dir string, in engine.Install, r replication) (system, error) {
+func startServers(ctx context.Context, label, dir string, in install.Install, r replication) (system, error) {
 	s := &servers{label: label}
 	if err := s.startAll(ctx, dir, in, r); err != nil {
 		s.close()
@@ -66,7 +66,7 @@ func startServers(ctx context.Context, label, dir string, in engine.Install, r r
 	return s, nil
 }
 
-func (s *servers) startAll(ctx context.Context, dir string, in engine.Install, r replication) error {
+func (s *servers) startAll(ctx context.Context, dir string, in install.Install, r replication) error {
 	if r == nil {
 		if err := s.start(ctx, filepath.Join(dir, "1"), in, durable); err != nil {
 			return err
@@ -90,7 +90,7 @@ func (s *servers) startAll(ctx context.Context, dir string, in engine.Install, r
 }
 
 // start makes the data of a server of MySQL and starts it.
-func (s *servers) start(ctx context.Context, dir string, in engine.Install, options string) error {
+func (s *servers) start(ctx context.Context, dir string, in install.Install, options string) error {
 	data := filepath.Join(dir, "data")
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err

@@ -10,9 +10,9 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/engine"
 	"github.com/phxsql/phxsql/internal/harness/drill"
 	"github.com/phxsql/phxsql/internal/harness/netlab"
+	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
 // system is something that sysbench runs against.
@@ -28,7 +28,7 @@ type system interface {
 
 const startLimit = 2 * time.Minute
 
-func start(ctx context.Context, name, dir string, in engine.Install) (system, error) {
+func start(ctx context.Context, name, dir string, in install.Install) (system, error) {
 	ctx, cancel := context.WithTimeout(ctx, startLimit)
 	defer cancel()
 	if err := os.MkdirAll(dir, 0o700); err != nil {

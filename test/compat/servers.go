@@ -7,8 +7,8 @@ import (
 	"os/exec"
 	"path/filepath"
 
-	"github.com/phxsql/phxsql/internal/engine"
 	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/test/mysqlsuite"
 )
 
@@ -19,11 +19,11 @@ func startServers(ctx context.Context, dir string) (both []target, end func(), e
 	if out, err := exec.CommandContext(ctx, "go", "build", "-o", program, "github.com/phxsql/phxsql/cmd/phxsql").CombinedOutput(); err != nil {
 		return nil, end, fmt.Errorf("build phxsql: %w: %s", err, out)
 	}
-	install, err := engine.Ensure(ctx, engine.Options{})
+	engine, err := install.Ensure(ctx, install.Options{})
 	if err != nil {
 		return nil, end, err
 	}
-	server, endSingle, err := mysqlsuite.StartSingle(ctx, install, filepath.Join(dir, "single"))
+	server, endSingle, err := mysqlsuite.StartSingle(ctx, engine, filepath.Join(dir, "single"))
 	if err != nil {
 		return nil, endSingle, err
 	}

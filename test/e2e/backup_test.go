@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/archive"
 	"github.com/phxsql/phxsql/internal/harness/drill"
 	"github.com/phxsql/phxsql/internal/harness/s3test"
 	"github.com/phxsql/phxsql/internal/platform/identity"
+	"github.com/phxsql/phxsql/internal/recovery/archive"
 )
 
 // s3Server is a real server for TestAMomentComesBackFromS3.

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/engine"
 	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
 // clientArgs lead a MySQL client program to a port.
@@ -45,7 +45,7 @@ func pipe(t *testing.T, cmd *exec.Cmd, in string) string {
 func mysqlClient(t *testing.T, ctx context.Context, c *drill.Cluster, addr, script string, extra ...string) string {
 	t.Helper()
 	args := append(clientArgs(t, c, addr), append([]string{"--batch", "--skip-column-names"}, extra...)...)
-	return pipe(t, install.Command(ctx, "mysql", args...), script)
+	return pipe(t, engine.Command(ctx, "mysql", args...), script)
 }
 
 // settled waits until every node has everything, and that it is the same.
@@ -149,7 +149,7 @@ SELECT COUNT(*), SUM(LENGTH(v)) FROM blobs;
 // dump takes a schema out and in again.
 func dump(t *testing.T, ctx context.Context, c *drill.Cluster) {
 	args := append(clientArgs(t, c, c.Nodes[2].RW), "--single-transaction", "--routines", "--triggers", "--set-gtid-purged=OFF", "--no-tablespaces", "shop")
-	text := pipe(t, install.Command(ctx, "mysqldump", args...), "")
+	text := pipe(t, engine.Command(ctx, "mysqldump", args...), "")
 	mysqlClient(t, ctx, c, c.Nodes[0].RW, "CREATE DATABASE shop2; USE shop2;\n"+text)
 	got := mysqlClient(t, ctx, c, c.Nodes[0].RW, "SELECT (SELECT COUNT(*) FROM shop.item) = (SELECT COUNT(*) FROM shop2.item);")
 	if got != "1\n" {
@@ -159,7 +159,7 @@ func dump(t *testing.T, ctx context.Context, c *drill.Cluster) {
 }
 
 func sysbench(t *testing.T, ctx context.Context, c *drill.Cluster) {
-	tool, err := engine.FetchTool(ctx, "sysbench")
+	tool, err := install.FetchTool(ctx, "sysbench")
 	if err != nil {
 		t.Fatal(err)
 	}

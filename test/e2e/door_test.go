@@ -20,7 +20,7 @@ func login(ctx context.Context, c *drill.Cluster, addr, user, query string, args
 		return "", err
 	}
 	args = append([]string{"--no-defaults", "--protocol=tcp", "-h", host, "-P", port, "-u", user, "-N", "-B", "-e", query}, args...)
-	cmd := install.Command(ctx, "mysql", args...)
+	cmd := engine.Command(ctx, "mysql", args...)
 	cmd.Env = append(os.Environ(), "MYSQL_PWD=Xx-12345")
 	out, err := cmd.CombinedOutput()
 	return strings.TrimSpace(string(out)), err

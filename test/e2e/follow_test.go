@@ -69,7 +69,7 @@ func (o *followedServer) command(args ...string) *exec.Cmd {
 	if other := os.Getenv("PHXSQL_OLD_MYSQLD"); other != "" {
 		return exec.Command(other, args...)
 	}
-	return install.Command(context.Background(), "mysqld", args...)
+	return engine.Command(context.Background(), "mysqld", args...)
 }
 
 func (o *followedServer) start() {

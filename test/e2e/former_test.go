@@ -17,7 +17,7 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/drill"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/proxy"
-	"github.com/phxsql/phxsql/internal/survivor"
+	"github.com/phxsql/phxsql/internal/recovery/quorumloss"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -39,7 +39,7 @@ func newFormer(t *testing.T, n *drill.Node) *former {
 	if f.secret, err = identity.LoadSecret(cfg.Cluster.SecretFile); err != nil {
 		t.Fatal(err)
 	}
-	log, err := survivor.Open(cfg)
+	log, err := quorumloss.Open(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}

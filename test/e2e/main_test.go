@@ -11,15 +11,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/engine"
 	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
 // program is the phxsql binary under test, built once.
 var program string
 
-// install is the engine, for its client programs.
-var install engine.Install
+// engine is the engine, for its client programs.
+var engine install.Install
 
 func TestMain(m *testing.M) {
 	os.Exit(run(m))
@@ -39,7 +39,7 @@ func run(m *testing.M) int {
 		fmt.Fprintln(os.Stderr, "build phxsql:", err)
 		return 1
 	}
-	install, err = engine.Ensure(context.Background(), engine.Options{Progress: func(l string) { fmt.Println(l) }})
+	engine, err = install.Ensure(context.Background(), install.Options{Progress: func(l string) { fmt.Println(l) }})
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "find engine:", err)
 		return 1

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/engine"
 	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/test/mysqlsuite"
 )
 
@@ -100,7 +100,7 @@ func fewOfSuite(t *testing.T, c *drill.Cluster) {
 // clients.
 func runSuite(t *testing.T, ctx context.Context, c *drill.Cluster, dir string, wanted func(test string) bool, tell func(mysqlsuite.Result) bool) {
 	t.Helper()
-	suite, err := engine.FetchRegression(ctx, engine.Options{Progress: func(l string) { t.Log(l) }})
+	suite, err := install.FetchRegression(ctx, install.Options{Progress: func(l string) { t.Log(l) }})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -120,7 +120,7 @@ func runSuite(t *testing.T, ctx context.Context, c *drill.Cluster, dir string, w
 	seeAddresses("false")
 	defer seeAddresses("true")
 	folder := filepath.Join(t.TempDir(), "single")
-	single, end, err := mysqlsuite.StartSingle(ctx, install, folder, "--skip-name-resolve", "--log-bin-trust-function-creators") // as nodes do
+	single, end, err := mysqlsuite.StartSingle(ctx, engine, folder, "--skip-name-resolve", "--log-bin-trust-function-creators") // as nodes do
 	defer end()
 	if err != nil {
 		t.Fatal(err)

@@ -39,7 +39,7 @@ var secure = []string{"--ssl-mode=DISABLED", "--ssl-mode=REQUIRED"}
 
 func mysqldump(t *testing.T, ctx context.Context, c *drill.Cluster, args ...string) string {
 	t.Helper()
-	return pipe(t, install.Command(ctx, "mysqldump", append(clientArgs(t, c, c.Nodes[1].RW), args...)...), "")
+	return pipe(t, engine.Command(ctx, "mysqldump", append(clientArgs(t, c, c.Nodes[1].RW), args...)...), "")
 }
 
 func dumpDefaults(t *testing.T, ctx context.Context, c *drill.Cluster) {
@@ -155,7 +155,7 @@ func lostPassword(t *testing.T, ctx context.Context, c *drill.Cluster) {
 // Outside a dump, what would make members differ is refused, not left out.
 func noLocalStatements(t *testing.T, ctx context.Context, c *drill.Cluster) {
 	for _, ask := range []string{"SET sql_log_bin = 0; DROP DATABASE aaa", "SET GLOBAL gtid_purged = ''"} {
-		cmd := install.Command(ctx, "mysql", append(clientArgs(t, c, c.Nodes[0].RW), secure[0], "-e", ask)...)
+		cmd := engine.Command(ctx, "mysql", append(clientArgs(t, c, c.Nodes[0].RW), secure[0], "-e", ask)...)
 		if out, err := cmd.CombinedOutput(); err == nil || !bytes.Contains(out, []byte("1227")) {
 			t.Errorf("%s: %v: %s", ask, err, out)
 		}

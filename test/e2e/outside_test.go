@@ -46,11 +46,11 @@ func newOutside(t *testing.T, c *drill.Cluster, port string) *outside {
 	if os.Getuid() == 0 {
 		args = append(args, "--user=root")
 	}
-	if out, err := install.Command(ctx, "mysqld", append(args, "--initialize-insecure", "--innodb-redo-log-capacity=16M")...).CombinedOutput(); err != nil {
+	if out, err := engine.Command(ctx, "mysqld", append(args, "--initialize-insecure", "--innodb-redo-log-capacity=16M")...).CombinedOutput(); err != nil {
 		t.Fatalf("initialise: %v: %s", err, out)
 	}
 	socket := filepath.Join(dir, "s")
-	cmd := install.Command(context.Background(), "mysqld", append(args,
+	cmd := engine.Command(context.Background(), "mysqld", append(args,
 		"--socket="+socket, "--pid-file="+filepath.Join(dir, "pid"), "--skip-networking", "--mysqlx=OFF", "--secure-file-priv=NULL", "--server-id=777",
 		"--gtid-mode=ON", "--enforce-gtid-consistency=ON", "--skip-log-bin", "--partial-revokes=ON", "--performance-schema=OFF", "--innodb-buffer-pool-size=64M", "--sync-relay-log=0",
 		"--innodb-flush-log-at-trx-commit=0", "--replica-net-timeout=4", "--max-allowed-packet=1G")...)
@@ -252,7 +252,7 @@ func readByMysqlbinlog(t *testing.T, ctx context.Context, c *drill.Cluster) (all
 		logs := strings.Fields(mysqlClient(t, ctx, c, n.RO, "SHOW BINARY LOGS", "--user=outside", "--password=secret-1"))
 		dir := t.TempDir()
 		conf := clientArgs(t, c, n.RO)[0]
-		cmd := install.Command(ctx, "mysqlbinlog", conf, "--user=outside", "--password=secret-1", "--read-from-remote-server", "--raw", "--to-last-log",
+		cmd := engine.Command(ctx, "mysqlbinlog", conf, "--user=outside", "--password=secret-1", "--read-from-remote-server", "--raw", "--to-last-log",
 			"--result-file="+dir+"/", logs[0])
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("mysqlbinlog: %v: %s", err, out)
@@ -269,7 +269,7 @@ func readByMysqlbinlog(t *testing.T, ctx context.Context, c *drill.Cluster) (all
 		}
 		if first == nil {
 			first = content
-			text := pipe(t, install.Command(ctx, "mysqlbinlog", append([]string{"--verify-binlog-checksum", "--base64-output=DECODE-ROWS"}, files...)...), "")
+			text := pipe(t, engine.Command(ctx, "mysqlbinlog", append([]string{"--verify-binlog-checksum", "--base64-output=DECODE-ROWS"}, files...)...), "")
 			for _, m := range gtids.FindAllStringSubmatch(text, -1) {
 				all = append(all, m[1])
 			}

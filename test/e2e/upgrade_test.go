@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/engine"
 	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
 var engines = flag.String("engines", "", "folders of MySQL servers of earlier series, oldest first, with commas; see 'make upgrade'")
@@ -23,9 +23,9 @@ func TestUpgradeToNewerSeries(t *testing.T) {
 	if *engines == "" {
 		t.Skip("'make upgrade' runs it, with earlier releases of MySQL")
 	}
-	newest := install.Basedir
-	if install.Private() {
-		newest = install.Root
+	newest := engine.Basedir
+	if engine.Private() {
+		newest = engine.Root
 	}
 	steps := append(strings.Split(*engines, ","), newest)
 	machine := filepath.Join(t.TempDir(), "engine") // what all machines have installed
@@ -34,14 +34,14 @@ func TestUpgradeToNewerSeries(t *testing.T) {
 		if err := errors.Join(os.RemoveAll(machine), os.Symlink(dir, machine)); err != nil {
 			t.Fatal(err)
 		}
-		in, err := engine.Find(t.Context(), engine.Options{Basedir: dir})
+		in, err := install.Find(t.Context(), install.Options{Basedir: dir})
 		if err != nil {
 			t.Fatal(err)
 		}
 		return in.Version.Release()
 	}
 	release := use(steps[0])
-	t.Setenv(engine.EnvBasedir, machine)
+	t.Setenv(install.EnvBasedir, machine)
 	c := start(t, drill.Options{Extra: steady})
 	w := load(t, c)
 	for i, dir := range steps[1:] {

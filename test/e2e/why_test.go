@@ -139,7 +139,7 @@ func explained(t *testing.T, c *drill.Cluster, old *drill.Node, want func(events
 // readEvidence reads what was taken back with the server's own program.
 func readEvidence(t *testing.T, dir string) {
 	t.Helper()
-	out, err := install.Command(t.Context(), "mysqlbinlog", "--verbose", "--base64-output=decode-rows", filepath.Join(dir, "tail.binlog")).Output()
+	out, err := engine.Command(t.Context(), "mysqlbinlog", "--verbose", "--base64-output=decode-rows", filepath.Join(dir, "tail.binlog")).Output()
 	var exit *exec.ExitError
 	if errors.As(err, &exit) {
 		t.Fatalf("read evidence: %v: %s", err, exit.Stderr)

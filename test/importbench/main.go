@@ -24,8 +24,8 @@ import (
 
 	_ "github.com/go-sql-driver/mysql"
 
-	"github.com/phxsql/phxsql/internal/engine"
 	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/test/mysqlsuite"
 )
 
@@ -35,7 +35,7 @@ const bufferPool = "1G"
 
 type bench struct {
 	dir     string
-	install engine.Install
+	install install.Install
 	program string
 	old     mysqlsuite.Server
 	endOld  func()
@@ -74,7 +74,7 @@ func (b *bench) start(ctx context.Context, nodes, size int) (err error) {
 	if b.dir, err = os.MkdirTemp("", "phxib"); err != nil {
 		return err
 	}
-	if b.install, err = engine.Ensure(ctx, engine.Options{Progress: func(l string) { fmt.Println(l) }}); err != nil {
+	if b.install, err = install.Ensure(ctx, install.Options{Progress: func(l string) { fmt.Println(l) }}); err != nil {
 		return err
 	}
 	b.program = filepath.Join(b.dir, "phxsql")
@@ -270,7 +270,7 @@ func (b *bench) mysqldump(ctx context.Context, addr string) error {
 }
 
 func (b *bench) mydumper(ctx context.Context, addr string) error {
-	tool, err := engine.FetchTool(ctx, "mydumper")
+	tool, err := install.FetchTool(ctx, "mydumper")
 	if err != nil {
 		return err
 	}

@@ -10,13 +10,13 @@ import (
 	"sync"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/engine"
+	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
 // Compare runs tests on a cluster and on a single server, and tells the results one by one,
 // until tell returns false.
 // The outputs of those that differ stay in dir, as TEST.cluster and TEST.single.
-func Compare(ctx context.Context, suite engine.Regression, cluster, single Server, tests []Test, dir string, tell func(Result) bool) error {
+func Compare(ctx context.Context, suite install.Regression, cluster, single Server, tests []Test, dir string, tell func(Result) bool) error {
 	var sessions [2]*session
 	for i, s := range []Server{cluster, single} {
 		one, err := s.open(ctx, filepath.Join(dir, fmt.Sprintf("socket%d", i)))
@@ -49,7 +49,7 @@ func Compare(ctx context.Context, suite engine.Regression, cluster, single Serve
 
 // compare runs a test on both servers. Where they differ it runs it again, since not every
 // test says the same twice.
-func compare(ctx context.Context, suite engine.Regression, servers [2]*session, t Test, dir string) (Result, error) {
+func compare(ctx context.Context, suite install.Regression, servers [2]*session, t Test, dir string) (Result, error) {
 	first, err := both(ctx, suite, servers, t, dir)
 	if err != nil {
 		return Result{}, err
@@ -82,7 +82,7 @@ func compare(ctx context.Context, suite engine.Regression, servers [2]*session, 
 }
 
 // both runs a test on both servers at the same time.
-func both(ctx context.Context, suite engine.Regression, servers [2]*session, t Test, dir string) (outcomes [2]outcome, err error) {
+func both(ctx context.Context, suite install.Regression, servers [2]*session, t Test, dir string) (outcomes [2]outcome, err error) {
 	var errs [2]error
 	var running sync.WaitGroup
 	for i, s := range servers {

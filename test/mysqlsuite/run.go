@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/engine"
+	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
 // limit bounds a test. One that takes longer on the single server is left out.
@@ -28,7 +28,7 @@ type outcome struct {
 }
 
 // run runs a test on a server, with a folder of its own for the files that it writes.
-func (s *session) run(ctx context.Context, suite engine.Regression, t Test, dir string) (outcome, error) {
+func (s *session) run(ctx context.Context, suite install.Regression, t Test, dir string) (outcome, error) {
 	if err := s.clean(ctx); err != nil {
 		return outcome{}, fmt.Errorf("clean the %s: %w", s.Name, err)
 	}

@@ -7,14 +7,14 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/engine"
 	"github.com/phxsql/phxsql/internal/harness/netlab"
+	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
 // StartSingle starts a server with default settings, and the options that are given, on a
 // port of the loopback and on the socket DIR.sock. Its user root has no password. end ends
 // what has been started, also after an error.
-func StartSingle(ctx context.Context, install engine.Install, dir string, options ...string) (s Server, end func(), err error) {
+func StartSingle(ctx context.Context, engine install.Install, dir string, options ...string) (s Server, end func(), err error) {
 	end = func() {}
 	ports, err := netlab.FreePorts(netlab.Loopback(), 1)
 	if err != nil {
@@ -23,11 +23,11 @@ func StartSingle(ctx context.Context, install engine.Install, dir string, option
 	port := strconv.Itoa(ports[0])
 	s = Server{Name: "single server", Addr: net.JoinHostPort(netlab.Loopback(), port), User: "root"}
 	args := []string{"--no-defaults", "--datadir=" + dir, "--secure-file-priv=NULL", "--mysqlx=OFF", "--user=root", "--log-error=" + dir + ".err"}
-	if out, err := install.Command(ctx, "mysqld", append(args, "--initialize-insecure")...).CombinedOutput(); err != nil {
+	if out, err := engine.Command(ctx, "mysqld", append(args, "--initialize-insecure")...).CombinedOutput(); err != nil {
 		return s, end, fmt.Errorf("make a single server: %w: %s", err, out)
 	}
 	args = append(args, options...)
-	server := install.Command(ctx, "mysqld", append(args, "--bind-address="+netlab.Loopback(), "--port="+port, "--socket="+dir+".sock")...)
+	server := engine.Command(ctx, "mysqld", append(args, "--bind-address="+netlab.Loopback(), "--port="+port, "--socket="+dir+".sock")...)
 	if err := server.Start(); err != nil {
 		return s, end, fmt.Errorf("start a single server: %w", err)
 	}

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/paxos"
 )

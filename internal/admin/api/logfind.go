@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
 )
 
 // LogFinder is a node that finds rows in its log.

@@ -36,7 +36,7 @@ func TestStatusAsMetrics(t *testing.T) {
 
 // Every metric has its row in docs/metrics.md.
 func TestMetricsAreDocumented(t *testing.T) {
-	doc, err := os.ReadFile("../../docs/metrics.md")
+	doc, err := os.ReadFile("../../../docs/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -53,12 +53,12 @@ func TestMetricsAreDocumented(t *testing.T) {
 
 // Alerts and the dashboard ask for metrics that there are.
 func TestMonitoringAsksForMetrics(t *testing.T) {
-	doc, err := os.ReadFile("../../docs/metrics.md")
+	doc, err := os.ReadFile("../../../docs/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, file := range []string{"phxsql.rules.yml", "phxsql.dashboard.json"} {
-		text, err := os.ReadFile("../../packaging/monitoring/" + file)
+		text, err := os.ReadFile("../../../packaging/monitoring/" + file)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 

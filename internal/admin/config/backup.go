@@ -3,8 +3,6 @@ package config
 import (
 	"errors"
 	"time"
-
-	"github.com/phxsql/phxsql/internal/archive"
 )
 
 // checkBackup checks where backups go, and whom they are encrypted for.
@@ -15,11 +13,12 @@ func (c *Config) checkBackup(k *checker) {
 		k.between("backup.verify", c.Backup.Verify, time.Hour, 365*24*time.Hour)
 	}
 	if c.Backup.PublicKey != "" || c.Backup.Target != "" {
-		_, err := archive.ParseRecipients(c.Backup.PublicKey)
+		_, err := ParsePublicKeys(c.Backup.PublicKey)
 		k.fault("backup.public_key", err)
 	}
 	if c.Backup.Target != "" {
-		k.fault("backup.target", archive.CheckTarget(c.Backup.Target))
+		_, err := ParseTarget(c.Backup.Target)
+		k.fault("backup.target", err)
 	}
 }
 

@@ -8,12 +8,12 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/phxsql/phxsql/internal/engine"
-	"github.com/phxsql/phxsql/internal/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/install"
+	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 )
 
 // Server is what the node's mysqld is configured with.
-func (c *Config) Server(in engine.Install) mysqld.Config {
+func (c *Config) Server(in install.Install) mysqld.Config {
 	e := c.Engine
 	return mysqld.Config{
 		Install: in, Dir: filepath.Dir(c.SocketPath()), ServerID: uint32(c.Node.ID),
@@ -23,11 +23,11 @@ func (c *Config) Server(in engine.Install) mysqld.Config {
 }
 
 // CheckEngine has the engine itself look at the options that it would be started with.
-// It changes nothing. The error is of type Faults; engine.ErrNotFound says that there is
+// It changes nothing. The error is of type Faults; install.ErrNotFound says that there is
 // none to ask, as on a witness.
 func (c *Config) CheckEngine(ctx context.Context) error {
-	in, err := engine.Find(ctx, engine.Options{Basedir: c.Engine.Basedir})
-	if errors.Is(err, engine.ErrNotFound) {
+	in, err := install.Find(ctx, install.Options{Basedir: c.Engine.Basedir})
+	if errors.Is(err, install.ErrNotFound) {
 		return err
 	}
 	if err != nil {
@@ -42,12 +42,12 @@ func (c *Config) CheckEngine(ctx context.Context) error {
 // CheckSeries refuses an engine that cannot run on the node's data: it would have to get a copy of
 // another member's.
 func (c *Config) CheckSeries(ctx context.Context) error {
-	in, err := engine.Find(ctx, engine.Options{Basedir: c.Engine.Basedir})
+	in, err := install.Find(ctx, install.Options{Basedir: c.Engine.Basedir})
 	if err != nil {
 		return nil //nolint:nilerr // CheckEngine says it
 	}
 	by, err := mysqld.OpenedBy(filepath.Dir(c.SocketPath()))
-	if err != nil || !engine.NewerSeries(by, in.Version.Release()) {
+	if err != nil || !install.NewerSeries(by, in.Version.Release()) {
 		return err
 	}
 	return Faults{{

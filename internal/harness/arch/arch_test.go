@@ -26,7 +26,7 @@ type pkg struct {
 // any of them runs these tests again.
 func packages(t *testing.T) map[string]*pkg {
 	t.Helper()
-	const root = "../.."
+	const root = "../../.."
 	all := map[string]*pkg{}
 	err := filepath.WalkDir(root, func(name string, d fs.DirEntry, err error) error {
 		if err != nil {
@@ -92,19 +92,19 @@ type rule struct {
 var rules = []rule{
 	{"the public packages are for any program", []string{"paxos", "wal", "vfs"}, []string{"internal/", "github.com/go-mysql-org/", "github.com/go-sql-driver/"}, nil},
 	{"the core has no I/O, no clock and no goroutines", []string{"paxos"}, []string{"os", "net", "net/", "sync", "sync/", "context", "log", "log/", "wal", "vfs"}, nil},
-	{"protocol packages know no consensus", []string{"internal/binlog", "internal/semisync", "internal/gtid", "internal/replication/entry"}, []string{"paxos", "wal", "internal/consensus/host", "internal/consensus/replica"}, nil},
-	{"decisions have no I/O", []string{"internal/cluster"}, []string{"os", "os/", "net", "net/", "io", "io/", "sync", "sync/", "context", "log/", "internal/"}, nil},
+	{"protocol packages know no consensus", []string{"internal/mysql/binlog", "internal/mysql/semisync", "internal/mysql/gtid", "internal/replication/entry"}, []string{"paxos", "wal", "internal/consensus/host", "internal/consensus/replica"}, nil},
+	{"decisions have no I/O", []string{"internal/cluster/decide"}, []string{"os", "os/", "net", "net/", "io", "io/", "sync", "sync/", "context", "log/", "internal/"}, nil},
 	{"events are values", []string{"internal/admin/events"}, []string{"os", "os/", "net", "net/", "io", "io/", "sync", "sync/", "context", "log/", "internal/"}, nil},
 	{"the simulator must own every goroutine and clock", []string{"internal/consensus/replica"}, []string{"sync", "sync/", "context", "os", "net", "net/", "internal/"}, nil},
-	{"members talk about decisions, and take none", []string{"internal/peers"}, []string{"internal/cluster", "internal/control", "internal/mysqld", "internal/replication/relay", "internal/membership", "internal/rebuild", "wal"}, nil},
-	{"the way into the log knows neither of its ends", []string{"internal/intake"}, []string{"internal/cluster", "internal/control", "internal/mysqld", "internal/replication/relay", "internal/consensus/host", "internal/consensus/transport", "wal"}, nil},
-	{"who belongs to the cluster is no question of data", []string{"internal/membership"}, []string{"internal/cluster", "internal/control", "internal/mysqld", "internal/rebuild", "wal"}, nil},
-	{"a copy is fetched and given where others decide it", []string{"internal/rebuild"}, []string{"internal/cluster", "internal/control", "internal/membership"}, nil},
-	{"events are carried, whatever they are about", []string{"internal/eventlog"}, []string{"internal/cluster", "internal/control", "internal/membership", "internal/mysqld", "internal/rebuild", "wal"}, nil},
-	{"the loop declares what it needs of the world", []string{"internal/control"}, []string{
-		"os", "os/", "net", "net/", "internal/consensus/host", "internal/membership", "internal/mysqld", "internal/proxy", "internal/rebuild", "internal/replication/relay", "internal/consensus/transport", "wal",
+	{"members talk about decisions, and take none", []string{"internal/cluster/peers"}, []string{"internal/cluster/decide", "internal/cluster/control", "internal/mysql/mysqld", "internal/replication/relay", "internal/cluster/membership", "internal/cluster/rebuild", "wal"}, nil},
+	{"the way into the log knows neither of its ends", []string{"internal/cluster/flowcontrol"}, []string{"internal/cluster/decide", "internal/cluster/control", "internal/mysql/mysqld", "internal/replication/relay", "internal/consensus/host", "internal/consensus/transport", "wal"}, nil},
+	{"who belongs to the cluster is no question of data", []string{"internal/cluster/membership"}, []string{"internal/cluster/decide", "internal/cluster/control", "internal/mysql/mysqld", "internal/cluster/rebuild", "wal"}, nil},
+	{"a copy is fetched and given where others decide it", []string{"internal/cluster/rebuild"}, []string{"internal/cluster/decide", "internal/cluster/control", "internal/cluster/membership"}, nil},
+	{"events are carried, whatever they are about", []string{"internal/cluster/eventlog"}, []string{"internal/cluster/decide", "internal/cluster/control", "internal/cluster/membership", "internal/mysql/mysqld", "internal/cluster/rebuild", "wal"}, nil},
+	{"the loop declares what it needs of the world", []string{"internal/cluster/control"}, []string{
+		"os", "os/", "net", "net/", "internal/consensus/host", "internal/cluster/membership", "internal/mysql/mysqld", "internal/proxy", "internal/cluster/rebuild", "internal/replication/relay", "internal/consensus/transport", "wal",
 	}, nil},
-	{"relay and proxy declare what they need", []string{"internal/replication/relay", "internal/proxy"}, []string{"internal/consensus/host", "internal/agent", "internal/cluster", "internal/mysqld", "internal/consensus/transport", "wal"}, nil},
+	{"relay and proxy declare what they need", []string{"internal/replication/relay", "internal/proxy"}, []string{"internal/consensus/host", "internal/agent", "internal/cluster/decide", "internal/mysql/mysqld", "internal/consensus/transport", "wal"}, nil},
 }
 
 func (r rule) breaks(imp string) bool {
@@ -148,7 +148,7 @@ func TestTheAgentIsTheRoot(t *testing.T) {
 }
 
 // timeless are the packages that are told the time and never ask for it.
-var timeless = []string{"paxos", "internal/consensus/replica", "internal/cluster"}
+var timeless = []string{"paxos", "internal/consensus/replica", "internal/cluster/decide"}
 
 // TestClocks: durations are values, asking the clock is I/O.
 func TestClocks(t *testing.T) {

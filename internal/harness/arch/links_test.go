@@ -10,7 +10,7 @@ import (
 	"unicode"
 )
 
-const root = "../.."
+const root = "../../.."
 
 var (
 	mdLink  = regexp.MustCompile(`\]\(([^()\s]+)\)`)

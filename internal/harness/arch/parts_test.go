@@ -27,7 +27,7 @@ func sources(t *testing.T, root string) map[string][]*ast.File {
 		if err != nil {
 			return err
 		}
-		dir, err := filepath.Rel("../..", filepath.Dir(name))
+		dir, err := filepath.Rel("../../..", filepath.Dir(name))
 		if !ast.IsGenerated(f) {
 			all[filepath.ToSlash(dir)] = append(all[filepath.ToSlash(dir)], f)
 		}
@@ -67,7 +67,7 @@ var split = []struct {
 	dir, name string
 	parts     int // at least
 }{
-	{"internal/control", "loop", 5},
+	{"internal/cluster/control", "loop", 5},
 	{"internal/consensus/host", "Group", 6},
 	{"internal/harness/sim", "world", 6},
 	{"paxos", "Core", 6},
@@ -78,7 +78,7 @@ var split = []struct {
 
 func TestPartsOwnTheirState(t *testing.T) {
 	for _, s := range split {
-		files := sources(t, "../../"+s.dir)[s.dir]
+		files := sources(t, "../../../"+s.dir)[s.dir]
 		parts := partsOf(files, s.name)
 		if len(parts) < s.parts {
 			t.Fatalf("%s.%s has the parts %v", s.dir, s.name, parts)

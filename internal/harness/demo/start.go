@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/engine"
+	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -74,7 +74,7 @@ func prepare(ctx context.Context, o Options) error {
 	if err := l.checkMachine(); err != nil {
 		return err
 	}
-	in, err := engine.Ensure(ctx, engine.Options{Progress: func(line string) { o.Say("%s", line) }})
+	in, err := install.Ensure(ctx, install.Options{Progress: func(line string) { o.Say("%s", line) }})
 	if err != nil {
 		return err
 	}

@@ -57,7 +57,7 @@ func TestSomeAlarmsAreExplained(t *testing.T) {
 // An alarm that nobody sounds any more would never be heard.
 func TestAlarmsAreWhatAgentsSay(t *testing.T) {
 	said := map[string]bool{}
-	err := filepath.WalkDir("..", func(path string, d fs.DirEntry, err error) error {
+	err := filepath.WalkDir("../..", func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/audit"
+	"github.com/phxsql/phxsql/internal/cluster/consistency"
 )
 
 // catchUp is how long members may hold different transactions while nobody writes: the
@@ -128,7 +128,7 @@ func (c *Cluster) Portrait(ctx context.Context, n *Node) (string, error) {
 		}
 		out.WriteString(strings.Join(lines, "\n") + "\n")
 	}
-	ruled, err := audit.RuleLines(ctx, db)
+	ruled, err := consistency.RuleLines(ctx, db)
 	if err != nil {
 		return "", err
 	}

@@ -15,8 +15,8 @@ import (
 
 	mysql "github.com/go-sql-driver/mysql"
 
-	"github.com/phxsql/phxsql/internal/engine"
 	"github.com/phxsql/phxsql/internal/harness/netlab"
+	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
 // plain is one MySQL server as it comes, without PhxSQL: the control that shows what
@@ -41,7 +41,7 @@ server_id=1
 `
 
 // startPlain starts a server in an empty folder.
-func startPlain(ctx context.Context, dir string, in engine.Install) (*plain, error) {
+func startPlain(ctx context.Context, dir string, in install.Install) (*plain, error) {
 	ports, err := netlab.FreePorts(netlab.Loopback(), 1)
 	if err != nil {
 		return nil, err
@@ -116,7 +116,7 @@ func (p *plain) Exec(ctx context.Context, statements ...string) error {
 // Control puts loads on one plain server for a time, without any fault, and judges
 // them as a drill does. What it finds is MySQL's own.
 func Control(ctx context.Context, dir string, kinds []LoadKind, lasting time.Duration) (fs []Finding, err error) {
-	in, err := engine.Ensure(ctx, engine.Options{})
+	in, err := install.Ensure(ctx, install.Options{})
 	if err != nil {
 		return nil, err
 	}

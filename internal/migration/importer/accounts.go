@@ -7,7 +7,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/quote"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
 // ofServers is the condition of accounts that servers have for themselves, root among them: in a
@@ -43,7 +43,7 @@ func (o *Old) accounts(ctx context.Context, conn *sql.Conn) ([]Object, error) {
 }
 
 // account is the name as statements have it.
-func (o Object) account() string { return quote.Text(o.Name) + "@" + quote.Text(o.Schema) }
+func (o Object) account() string { return sqltext.Text(o.Name) + "@" + sqltext.Text(o.Schema) }
 
 var identified = regexp.MustCompile(` IDENTIFIED BY PASSWORD( '[^']*'| <secret>)?`)
 

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/mysqld"
-	"github.com/phxsql/phxsql/internal/session"
+	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 )
 
 // Facts are what is known of the cluster besides what its server says.
@@ -64,7 +64,7 @@ func Check(ctx context.Context, old *Old, to *Cluster, facts Facts) (Report, err
 	if err != nil {
 		return r, err
 	}
-	defer session.Discard(conn)
+	defer reconnect.Discard(conn)
 	c := &checker{old: old, conn: conn, to: to, facts: facts, report: &r}
 	if to != nil {
 		if c.variables, err = variablesOf(ctx, to.db); err != nil {

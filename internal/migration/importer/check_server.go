@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 )
 
 // different are options that differ without a difference for what is stored or returned, or that

@@ -8,8 +8,8 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/platform/hint"
-	"github.com/phxsql/phxsql/internal/session"
 )
 
 // Cluster is what is moved into, by its read-write port.
@@ -49,8 +49,8 @@ const modes = "NO_ENGINE_SUBSTITUTION,NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES"
 const clusterSession = "SET SESSION autocommit = 1, time_zone = '+00:00', foreign_key_checks = 0, unique_checks = 0, collation_connection = utf8mb4_bin, sql_mode = '" + modes + "'"
 
 // session returns one of the cluster that is opened again when it is lost.
-func (c *Cluster) session(name string) *session.Session {
-	return session.New(session.Options{
+func (c *Cluster) session(name string) *reconnect.Session {
+	return reconnect.New(reconnect.Options{
 		DB: c.db, Lock: "phxsql import " + name, Prepare: clusterSession, Lasting: isLost,
 		Busy: hint.Add(errors.New("another import into this cluster is under way"), "wait for its end, or end its command; then run the same command again"),
 	})
@@ -63,4 +63,4 @@ func isLost(err error) bool {
 }
 
 // passes reports that another attempt with the same snapshot may succeed.
-func passes(err error) bool { return !isLost(err) && session.Passes(err) }
+func passes(err error) bool { return !isLost(err) && reconnect.Passes(err) }

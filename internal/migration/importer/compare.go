@@ -15,17 +15,17 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/phxsql/phxsql/internal/audit"
+	"github.com/phxsql/phxsql/internal/cluster/consistency"
 )
 
 // same compares the rows of a piece on both sides. The servers sum them up. Where the versions may
 // write one number in two ways, what differs is looked at here.
 func (t task) same(ctx context.Context, from, conn *sql.Conn) (same bool, rows int64, err error) {
-	var there audit.Sum
+	var there consistency.Sum
 	var lost error
 	var reading sync.WaitGroup
-	reading.Go(func() { there, lost = audit.SumUp(ctx, from, t.piece) })
-	here, err := audit.SumUp(ctx, conn, t.piece)
+	reading.Go(func() { there, lost = consistency.SumUp(ctx, from, t.piece) })
+	here, err := consistency.SumUp(ctx, conn, t.piece)
 	reading.Wait()
 	if lost == nil && (there.Missing || there.Unknown != "") {
 		lost = fmt.Errorf("it was changed on the old server: %s", there.Unknown)

@@ -14,7 +14,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/phxsql/phxsql/internal/audit"
+	"github.com/phxsql/phxsql/internal/cluster/consistency"
 )
 
 // View is one moment of two servers: there is the old one, here one that follows it, and both have
@@ -34,13 +34,13 @@ type Comparison struct {
 
 	left     []comparedTable
 	listed   bool
-	at       audit.Cursor // in the first one of left
-	failures int          // at this place, in a row
+	at       consistency.Cursor // in the first one of left
+	failures int                // at this place, in a row
 }
 
 // Difference is what is not the same in a piece of a table.
 type Difference struct {
-	Table audit.Table
+	Table consistency.Table
 	// Rows is how many rows differ, and Keys names some of them. What says it where it is not rows.
 	Rows int
 	Keys []string
@@ -51,7 +51,7 @@ type Difference struct {
 }
 
 type comparedTable struct {
-	audit.Table
+	consistency.Table
 	engine string
 	size   int // rows of a piece
 }
@@ -172,7 +172,7 @@ func (c *Comparison) list(ctx context.Context, there *sql.Conn) error {
 	for _, r := range rows {
 		n, _ := strconv.ParseInt(r[3], 10, 64) // a guess anyhow
 		length, _ := strconv.ParseInt(r[4], 10, 64)
-		c.left = append(c.left, comparedTable{audit.Table{Schema: r[0], Name: r[1]}, r[2], pieceRows(length, maxCompared)})
+		c.left = append(c.left, comparedTable{consistency.Table{Schema: r[0], Name: r[1]}, r[2], pieceRows(length, maxCompared)})
 		c.About += n
 	}
 	slices.SortFunc(c.left, func(a, b comparedTable) int { return a.Compare(b.Table) })
@@ -180,17 +180,17 @@ func (c *Comparison) list(ctx context.Context, there *sql.Conn) error {
 	return nil
 }
 
-func (c *Comparison) skip(t audit.Table, why string) {
+func (c *Comparison) skip(t consistency.Table, why string) {
 	c.Skipped = append(c.Skipped, t.String()+": "+why)
 }
 
 // end goes on to the next table.
-func (c *Comparison) end() { c.left, c.at, c.failures = c.left[1:], audit.Cursor{}, 0 }
+func (c *Comparison) end() { c.left, c.at, c.failures = c.left[1:], consistency.Cursor{}, 0 }
 
 // piece compares the next piece of a table.
 func (c *Comparison) piece(ctx context.Context, v View, of comparedTable) (int64, error) {
 	c.at.Table = of.Table
-	p, ok, why, err := audit.NextOf(ctx, v.There, c.at, of.size)
+	p, ok, why, err := consistency.NextOf(ctx, v.There, c.at, of.size)
 	if err != nil {
 		return 0, err
 	}

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/session"
+	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 )
 
 // TestComparisonNamesWhatDiffers: after a copy nothing differs, whatever the tables have. What is
@@ -32,7 +32,7 @@ func TestComparisonNamesWhatDiffers(t *testing.T) {
 		t.Cleanup(end)
 		here, err := to.db.Conn(bounded(t))
 		if err == nil {
-			t.Cleanup(func() { session.Discard(here) })
+			t.Cleanup(func() { reconnect.Discard(here) })
 			err = BeginHere(bounded(t), here)
 		}
 		if err != nil {

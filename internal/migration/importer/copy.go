@@ -13,9 +13,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/phxsql/phxsql/internal/audit"
+	"github.com/phxsql/phxsql/internal/cluster/consistency"
+	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/platform/hint"
-	"github.com/phxsql/phxsql/internal/session"
 )
 
 // Options say how a copy is made.
@@ -71,7 +71,7 @@ type copier struct {
 	o      Options
 	old    *Old
 	to     *Cluster
-	main   *session.Session
+	main   *reconnect.Session
 	make   *maker
 	done   counter
 	about  atomic.Int64
@@ -267,7 +267,7 @@ func (c *copier) tell() (stop func()) {
 
 // sized is a table with about how many rows it has, and how long each is.
 type sized struct {
-	audit.Table
+	consistency.Table
 	rows, length int64
 }
 
@@ -327,7 +327,7 @@ func sizes(ctx context.Context, from queryer) ([]sized, error) {
 	}
 	var all []sized
 	for _, r := range rows {
-		s := sized{Table: audit.Table{Schema: r[0], Name: r[1]}}
+		s := sized{Table: consistency.Table{Schema: r[0], Name: r[1]}}
 		s.rows, _ = strconv.ParseInt(r[2], 10, 64) // guesses anyhow
 		s.length, _ = strconv.ParseInt(r[3], 10, 64)
 		all = append(all, s)
@@ -338,8 +338,8 @@ func sizes(ctx context.Context, from queryer) ([]sized, error) {
 
 // cut sends all pieces of the table. One without a key that can be cut is one piece.
 func (t *table) cut(ctx context.Context, from *sql.Conn, tasks chan<- task) error {
-	for at := (audit.Cursor{Table: t.Table}); ; {
-		p, ok, why, err := audit.NextOf(ctx, from, at, t.size)
+	for at := (consistency.Cursor{Table: t.Table}); ; {
+		p, ok, why, err := consistency.NextOf(ctx, from, at, t.size)
 		if err != nil {
 			return &lostError{err}
 		}
@@ -350,7 +350,7 @@ func (t *table) cut(ctx context.Context, from *sql.Conn, tasks chan<- task) erro
 			return &lostError{fmt.Errorf("%v is not there any more", t)}
 		}
 		if !ok {
-			p = audit.Piece{Table: t.Table}
+			p = consistency.Piece{Table: t.Table}
 		}
 		select {
 		case tasks <- task{t, p}:

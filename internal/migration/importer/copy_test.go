@@ -5,7 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"github.com/phxsql/phxsql/internal/session"
+	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"math/rand/v2"
 	"strings"
 	"sync"
@@ -213,7 +213,7 @@ func interrupted(t *testing.T, from *Old, to *Cluster, interrupt func(cancel fun
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer session.Discard(blocker)
+	defer reconnect.Discard(blocker)
 	if got, err := list(bounded(t), blocker, "SELECT GET_LOCK('phxsql import 2', 30)"); err != nil || got[0][0] != "1" {
 		t.Fatal(got, err)
 	}
@@ -229,7 +229,7 @@ func interrupted(t *testing.T, from *Old, to *Cluster, interrupt func(cancel fun
 		time.Sleep(10 * time.Millisecond)
 	}
 	interrupt(cancel)
-	session.Discard(blocker)
+	reconnect.Discard(blocker)
 	if err := <-ended; err != nil && !errors.Is(err, context.Canceled) {
 		t.Fatal(err)
 	}
@@ -268,7 +268,7 @@ func TestALostLockEnds(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer session.Discard(lock)
+	defer reconnect.Discard(lock)
 	if err := from.freeze(bounded(t), lock, nil); err != nil {
 		t.Fatal(err)
 	}

@@ -10,9 +10,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/mysql/reconnect"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/platform/hint"
-	"github.com/phxsql/phxsql/internal/quote"
-	"github.com/phxsql/phxsql/internal/session"
 )
 
 // Kind is what an object is.
@@ -70,7 +70,7 @@ func (o *Old) definitions(ctx context.Context) ([]Object, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer session.Discard(conn)
+	defer reconnect.Discard(conn)
 	all, err := o.schemas(ctx, conn)
 	if err != nil {
 		return nil, err
@@ -103,7 +103,7 @@ func (o *Old) schemas(ctx context.Context, conn *sql.Conn) ([]Object, error) {
 	}
 	var all []Object
 	for _, r := range rows {
-		all = append(all, Object{Kind: KindSchema, Name: r[0], Text: "CREATE DATABASE IF NOT EXISTS " + quote.Name(r[0]) + " CHARACTER SET " + r[1] + " COLLATE " + r[2]})
+		all = append(all, Object{Kind: KindSchema, Name: r[0], Text: "CREATE DATABASE IF NOT EXISTS " + sqltext.Name(r[0]) + " CHARACTER SET " + r[1] + " COLLATE " + r[2]})
 	}
 	return all, nil
 }

@@ -6,8 +6,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/phxsql/phxsql/internal/mysqld"
-	"github.com/phxsql/phxsql/internal/session"
+	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 )
 
 // Finish is called when the cluster has taken over: events run here now, and the record of the
@@ -26,7 +26,7 @@ func Finish(ctx context.Context, c *Cluster) error {
 	return forgetAll(ctx, s)
 }
 
-func forgetAll(ctx context.Context, s *session.Session) error {
+func forgetAll(ctx context.Context, s *reconnect.Session) error {
 	return s.Persist(ctx, "remove the record of the import", func(conn *sql.Conn) error {
 		_, err := conn.ExecContext(ctx, place{kind: KindSchema, name: recordSchema}.drop())
 		return err

@@ -10,15 +10,15 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/mysql/reconnect"
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/platform/hint"
-	"github.com/phxsql/phxsql/internal/quote"
-	"github.com/phxsql/phxsql/internal/rewrite"
-	"github.com/phxsql/phxsql/internal/session"
 )
 
 // maker makes in the cluster what the old server has defined.
 type maker struct {
-	to     *session.Session
+	to     *reconnect.Session
 	record *Record
 	large  map[place]bool // tables whose indexes wait for the rows
 	// failed are the objects that the cluster does not take, with its reasons.
@@ -179,8 +179,8 @@ func execute(ctx context.Context, conn *sql.Conn, o Object) error {
 		text = off(text)
 	}
 	settings := []string{
-		"USE " + quote.Name(o.Schema), "SET SESSION time_zone = " + quote.Text(cmp.Or(o.Zone, "+00:00")),
-		"SET SESSION sql_mode = " + quote.Text(modesOf(o)),
+		"USE " + sqltext.Name(o.Schema), "SET SESSION time_zone = " + sqltext.Text(cmp.Or(o.Zone, "+00:00")),
+		"SET SESSION sql_mode = " + sqltext.Text(modesOf(o)),
 	}
 	if o.Client != "" {
 		settings = append(settings, "SET SESSION character_set_client = "+o.Client, "SET SESSION collation_connection = "+o.Collation)

@@ -7,8 +7,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/phxsql/phxsql/internal/quote"
-	"github.com/phxsql/phxsql/internal/session"
+	"github.com/phxsql/phxsql/internal/mysql/reconnect"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
 // recordSchema holds, in the cluster, what an import has made there. It is removed at the end.
@@ -77,7 +77,7 @@ var recordTables = []string{
 }
 
 // write keeps the record, but for what was made.
-func (r *Record) write(ctx context.Context, s *session.Session) error {
+func (r *Record) write(ctx context.Context, s *reconnect.Session) error {
 	text, err := json.Marshal(r)
 	if err != nil {
 		return fmt.Errorf("encode the record of the import: %w", err)
@@ -115,9 +115,9 @@ func (r *Record) forget(ctx context.Context, conn *sql.Conn, p place) error {
 func (p place) drop() string {
 	switch p.kind {
 	case KindSchema:
-		return "DROP DATABASE IF EXISTS " + quote.Name(p.name)
+		return "DROP DATABASE IF EXISTS " + sqltext.Name(p.name)
 	case KindAccount:
 		return "DROP USER IF EXISTS " + Object{Schema: p.schema, Name: p.name}.account()
 	}
-	return "DROP " + string(p.kind) + " IF EXISTS " + quote.Name(p.schema) + "." + quote.Name(p.name)
+	return "DROP " + string(p.kind) + " IF EXISTS " + sqltext.Name(p.schema) + "." + sqltext.Name(p.name)
 }

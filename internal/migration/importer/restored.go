@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/phxsql/phxsql/internal/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 

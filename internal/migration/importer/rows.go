@@ -14,10 +14,10 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/phxsql/phxsql/internal/audit"
+	"github.com/phxsql/phxsql/internal/cluster/consistency"
+	"github.com/phxsql/phxsql/internal/mysql/reconnect"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/platform/hint"
-	"github.com/phxsql/phxsql/internal/quote"
-	"github.com/phxsql/phxsql/internal/session"
 )
 
 // batchBytes is about how much one transaction brings; a row that is larger has one of its own.
@@ -40,13 +40,13 @@ type column struct{ name, kind string }
 func (c column) read() string {
 	switch c.kind {
 	case "enum", "set", "bit":
-		return "CAST(" + quote.Name(c.name) + " AS UNSIGNED)"
+		return "CAST(" + sqltext.Name(c.name) + " AS UNSIGNED)"
 	case "float":
-		return quote.Name(c.name) + " + 0E0" // itself it is rounded to six digits
+		return sqltext.Name(c.name) + " + 0E0" // itself it is rounded to six digits
 	case "year":
-		return "CONCAT(" + quote.Name(c.name) + ")" // of the texts 0 and 0000 the first is 2000
+		return "CONCAT(" + sqltext.Name(c.name) + ")" // of the texts 0 and 0000 the first is 2000
 	}
-	return quote.Name(c.name)
+	return sqltext.Name(c.name)
 }
 
 // write is what makes the column's value of a variable with the text; empty: the text is it.
@@ -60,7 +60,7 @@ func (c column) write(variable string) string {
 	return ""
 }
 
-func columnsOf(ctx context.Context, db queryer, t audit.Table) ([]column, error) {
+func columnsOf(ctx context.Context, db queryer, t consistency.Table) ([]column, error) {
 	rows, err := list(ctx, db, `SELECT column_name, LOWER(data_type) FROM information_schema.columns WHERE table_schema = ? AND table_name = ?
 		AND extra NOT LIKE '%STORED GENERATED%' AND extra NOT LIKE '%VIRTUAL GENERATED%' ORDER BY ordinal_position`, t.Schema, t.Name)
 	if err != nil {
@@ -75,14 +75,14 @@ func columnsOf(ctx context.Context, db queryer, t audit.Table) ([]column, error)
 
 // table is one whose rows are copied.
 type table struct {
-	audit.Table
+	consistency.Table
 	columns []column
 	fresh   bool // the cluster had no rows of it when the round began
 	size    int  // rows of a piece, about
 }
 
 // quoted is its name in statements.
-func (t *table) quoted() string { return quote.Name(t.Schema) + "." + quote.Name(t.Name) }
+func (t *table) quoted() string { return sqltext.Name(t.Schema) + "." + sqltext.Name(t.Name) }
 
 // load is the statement that brings rows from a reader that the driver knows by a name.
 func (t *table) load(reader string) string {
@@ -90,10 +90,10 @@ func (t *table) load(reader string) string {
 	for i, c := range t.columns {
 		variable := "@c" + strconv.Itoa(i)
 		if value := c.write(variable); value != "" {
-			into, set = append(into, variable), append(set, quote.Name(c.name)+" = "+value)
+			into, set = append(into, variable), append(set, sqltext.Name(c.name)+" = "+value)
 			continue
 		}
-		into = append(into, quote.Name(c.name))
+		into = append(into, sqltext.Name(c.name))
 	}
 	q := "LOAD DATA LOCAL INFILE 'Reader::" + reader + "' INTO TABLE " + t.quoted() + " CHARACTER SET binary (" + strings.Join(into, ", ") + ")"
 	if len(set) > 0 {
@@ -105,13 +105,13 @@ func (t *table) load(reader string) string {
 // task is a piece of a table to be copied.
 type task struct {
 	*table
-	piece audit.Piece
+	piece consistency.Piece
 }
 
 // mover copies pieces, one after the other.
 type mover struct {
 	from   *sql.Conn // of the snapshot
-	to     *session.Session
+	to     *reconnect.Session
 	reader string // the name under which the driver finds what is in buf
 	buf    []byte
 	verify bool
@@ -123,7 +123,7 @@ type mover struct {
 type counter struct{ rows, bytes, same atomic.Int64 }
 
 // newMover returns one that reads in a session of a snapshot. The caller must close it.
-func newMover(from *sql.Conn, to *session.Session, done *counter) *mover {
+func newMover(from *sql.Conn, to *reconnect.Session, done *counter) *mover {
 	m := &mover{from: from, to: to, done: done, reader: fmt.Sprintf("phxsql-%p", to)}
 	mysql.RegisterReaderHandler(m.reader, func() io.Reader { return bytes.NewReader(m.buf) })
 	return m

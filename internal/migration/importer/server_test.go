@@ -14,10 +14,10 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/phxsql/phxsql/internal/engine"
-	"github.com/phxsql/phxsql/internal/mysqld"
-	"github.com/phxsql/phxsql/internal/quote"
-	"github.com/phxsql/phxsql/internal/session"
+	"github.com/phxsql/phxsql/internal/mysql/install"
+	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/reconnect"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
 // oldBase is the variable of the environment that names the folder of another MySQL, such as 5.7,
@@ -31,23 +31,23 @@ func bounded(t *testing.T) context.Context {
 	return ctx
 }
 
-func installed(t *testing.T) engine.Install {
+func installed(t *testing.T) install.Install {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("needs a server")
 	}
-	install, err := engine.Ensure(bounded(t), engine.Options{})
+	engine, err := install.Ensure(bounded(t), install.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return install
+	return engine
 }
 
 // newCluster starts a server that takes the place of a cluster's read-write port.
 func newCluster(t *testing.T) (*mysql.Config, *mysqld.Server) {
 	t.Helper()
-	install, ctx := installed(t), bounded(t)
-	s, err := mysqld.Open(mysqld.Config{Install: install, Dir: folder(t), ServerID: 1, BufferPool: 64 << 20, Options: map[string]string{"max_allowed_packet": "256M"}})
+	engine, ctx := installed(t), bounded(t)
+	s, err := mysqld.Open(mysqld.Config{Install: engine, Dir: folder(t), ServerID: 1, BufferPool: 64 << 20, Options: map[string]string{"max_allowed_packet": "256M"}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -86,8 +86,8 @@ type oldServer struct {
 
 func startOld(t *testing.T, options ...string) *oldServer {
 	t.Helper()
-	install, ctx, dir := installed(t), bounded(t), folder(t)
-	command := func(args ...string) *exec.Cmd { return install.Command(context.Background(), "mysqld", args...) }
+	engine, ctx, dir := installed(t), bounded(t), folder(t)
+	command := func(args ...string) *exec.Cmd { return engine.Command(context.Background(), "mysqld", args...) }
 	if base := os.Getenv(oldBase); base != "" {
 		command = func(args ...string) *exec.Cmd {
 			return exec.Command(filepath.Join(base, "bin/mysqld"), append(args, "--basedir="+base, "--lc-messages-dir="+filepath.Join(base, "share"))...)
@@ -191,7 +191,7 @@ func rowsOf(t *testing.T, db *sql.DB, name []string) []string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer session.Discard(conn)
+	defer reconnect.Discard(conn)
 	for _, q := range []string{"SET SESSION time_zone = '+00:00'", "SET SESSION character_set_results = binary"} {
 		if _, err := conn.ExecContext(bounded(t), q); err != nil {
 			t.Fatal(err)
@@ -205,12 +205,12 @@ func rowsOf(t *testing.T, db *sql.DB, name []string) []string {
 	for _, c := range columns {
 		switch strings.ToLower(c[1]) {
 		case "float", "double": // read as a number: old servers write some in another way
-			read = append(read, quote.Name(c[0])+" + 0E0")
+			read = append(read, sqltext.Name(c[0])+" + 0E0")
 		default:
-			read = append(read, strings.ReplaceAll("COALESCE(IF(LENGTH(?) > 1000000, CONCAT(LENGTH(?), ' ', CRC32(?)), HEX(CONCAT(?))), 'NULL')", "?", quote.Name(c[0])))
+			read = append(read, strings.ReplaceAll("COALESCE(IF(LENGTH(?) > 1000000, CONCAT(LENGTH(?), ' ', CRC32(?)), HEX(CONCAT(?))), 'NULL')", "?", sqltext.Name(c[0])))
 		}
 	}
-	rows, err := list(bounded(t), conn, "SELECT "+strings.Join(read, ", ")+" FROM "+quote.Name(name[0])+"."+quote.Name(name[1]))
+	rows, err := list(bounded(t), conn, "SELECT "+strings.Join(read, ", ")+" FROM "+sqltext.Name(name[0])+"."+sqltext.Name(name[1]))
 	if err != nil {
 		t.Fatalf("%v: %v", name, err)
 	}

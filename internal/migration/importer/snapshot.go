@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/audit"
+	"github.com/phxsql/phxsql/internal/cluster/consistency"
+	"github.com/phxsql/phxsql/internal/mysql/reconnect"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/platform/hint"
-	"github.com/phxsql/phxsql/internal/quote"
-	"github.com/phxsql/phxsql/internal/session"
 )
 
 // snapshot is one moment of the old server as several sessions see it.
@@ -23,7 +23,7 @@ type snapshot struct {
 
 func (s *snapshot) close() {
 	for _, r := range s.readers {
-		session.Discard(r)
+		reconnect.Discard(r)
 	}
 	s.readers = nil
 }
@@ -81,7 +81,7 @@ func (o *Old) begin(ctx context.Context, s *snapshot, tables []Object) error {
 	if err != nil {
 		return err
 	}
-	defer session.Discard(lock) // with it ends the lock, whatever happens
+	defer reconnect.Discard(lock) // with it ends the lock, whatever happens
 	busy, err := list(ctx, lock, `SELECT id, time, COALESCE(info, state) FROM information_schema.processlist
 		WHERE command IN ('Query', 'Execute') AND time > ? AND time < 4000000000 AND id <> CONNECTION_ID() AND user NOT IN ('system user', 'event_scheduler')
 		ORDER BY time DESC LIMIT 1`, lockWait)
@@ -143,7 +143,7 @@ func (o *Old) lockSession(ctx context.Context) (*sql.Conn, error) {
 		return nil, err
 	}
 	if _, err := conn.ExecContext(ctx, "SET SESSION wait_timeout = 5"); err != nil {
-		session.Discard(conn)
+		reconnect.Discard(conn)
 		return nil, fmt.Errorf("prepare to lock the old server: %w", err)
 	}
 	return conn, nil
@@ -197,7 +197,7 @@ func (o *Old) freeze(ctx context.Context, conn *sql.Conn, tables []Object) error
 	return nil
 }
 
-func (o Object) quoted() string { return quote.Name(o.Schema) + "." + quote.Name(o.Name) }
+func (o Object) quoted() string { return sqltext.Name(o.Schema) + "." + sqltext.Name(o.Name) }
 
 // Moment begins a snapshot in one session, which end gives up. Unlike a copy it does not wait until
 // nothing keeps the old server from being locked.
@@ -226,7 +226,7 @@ func (o *Old) Moment(ctx context.Context) (there *sql.Conn, at Position, end fun
 // BeginHere begins a snapshot in a session of a server that follows the old one. The server must
 // stand still.
 func BeginHere(ctx context.Context, here *sql.Conn) error {
-	if _, err := here.ExecContext(ctx, audit.Settings); err != nil {
+	if _, err := here.ExecContext(ctx, consistency.Settings); err != nil {
 		return fmt.Errorf("prepare to compare rows: %w", err)
 	}
 	if err := beginView(ctx, here); err != nil {

@@ -15,7 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/pki"
 	"github.com/phxsql/phxsql/internal/platform/socket"
 )
@@ -88,11 +88,11 @@ func dial(ctx context.Context, who login) (*conn, error) {
 
 // read returns the payload of the next packet; what the server refuses is an error.
 func (c *conn) read() ([]byte, error) {
-	var head [mysqlwire.HeaderSize]byte
+	var head [wire.HeaderSize]byte
 	if _, err := io.ReadFull(c.br, head[:]); err != nil {
 		return nil, fmt.Errorf("read packet: %w", err)
 	}
-	n := mysqlwire.PayloadLen(head[:])
+	n := wire.PayloadLen(head[:])
 	if n == 0 || n > maxAnswer {
 		return nil, fmt.Errorf("read packet: %d bytes: %w", n, errProtocol)
 	}
@@ -101,14 +101,14 @@ func (c *conn) read() ([]byte, error) {
 	if _, err := io.ReadFull(c.br, b); err != nil {
 		return nil, fmt.Errorf("read packet: %w", err)
 	}
-	if e, ok := mysqlwire.ParseError(b); ok {
+	if e, ok := wire.ParseError(b); ok {
 		return nil, e
 	}
 	return b, nil
 }
 
 func (c *conn) write(payload []byte) error {
-	_, err := c.Write(mysqlwire.AppendPacket(nil, c.seq, payload))
+	_, err := c.Write(wire.AppendPacket(nil, c.seq, payload))
 	c.seq++
 	return err
 }
@@ -120,30 +120,30 @@ func (c *conn) exec(command byte, body string) error {
 		return err
 	}
 	b, err := c.read()
-	if err == nil && b[0] != mysqlwire.MarkOK {
+	if err == nil && b[0] != wire.MarkOK {
 		err = errProtocol
 	}
-	if err != nil && command == mysqlwire.ComQuery {
+	if err != nil && command == wire.ComQuery {
 		return fmt.Errorf("run %q: %w", body, err)
 	}
 	return err
 }
 
-const loginCaps = mysqlwire.CapLongPassword | mysqlwire.CapLongFlag | mysqlwire.CapProtocol41 | mysqlwire.CapTransactions |
-	mysqlwire.CapSecureConnection | mysqlwire.CapPluginAuth
+const loginCaps = wire.CapLongPassword | wire.CapLongFlag | wire.CapProtocol41 | wire.CapTransactions |
+	wire.CapSecureConnection | wire.CapPluginAuth
 
 func (c *conn) login(ctx context.Context, who login) error {
 	b, err := c.read()
 	if err != nil {
 		return err
 	}
-	g, ok := mysqlwire.ParseGreeting(b)
+	g, ok := wire.ParseGreeting(b)
 	if !ok {
 		return fmt.Errorf("read greeting: %w", errProtocol)
 	}
-	l := mysqlwire.Login{Capabilities: loginCaps, PacketLimit: 1 << 30, Charset: 45, User: who.user, Plugin: g.Plugin} // utf8mb4_general_ci: 5.7 has it
-	if g.Capabilities&mysqlwire.CapSSL != 0 {
-		l.Capabilities |= mysqlwire.CapSSL
+	l := wire.Login{Capabilities: loginCaps, PacketLimit: 1 << 30, Charset: 45, User: who.user, Plugin: g.Plugin} // utf8mb4_general_ci: 5.7 has it
+	if g.Capabilities&wire.CapSSL != 0 {
+		l.Capabilities |= wire.CapSSL
 		if err := c.encrypt(ctx, l, who); err != nil {
 			return err
 		}
@@ -160,7 +160,7 @@ func (c *conn) login(ctx context.Context, who login) error {
 }
 
 // encrypt goes over to TLS.
-func (c *conn) encrypt(ctx context.Context, l mysqlwire.Login, who login) error {
+func (c *conn) encrypt(ctx context.Context, l wire.Login, who login) error {
 	conf, err := who.tls()
 	if err != nil {
 		return err
@@ -181,14 +181,14 @@ func (c *conn) encrypt(ctx context.Context, l mysqlwire.Login, who login) error 
 // answer proves the knowledge of a password to a plugin.
 func (c *conn) answer(plugin, password string, nonce []byte) ([]byte, error) {
 	switch {
-	case plugin == mysqlwire.CachingSHA2:
-		return mysqlwire.Scramble(password, nonce), nil
+	case plugin == wire.CachingSHA2:
+		return wire.Scramble(password, nonce), nil
 	case plugin == nativePassword:
 		return scrambleNative(password, nonce), nil
 	case plugin == sha256Password && c.secure:
 		return append([]byte(password), 0), nil
 	}
-	return nil, fmt.Errorf("the account's plugin %q is not supported: use %s", plugin, mysqlwire.CachingSHA2)
+	return nil, fmt.Errorf("the account's plugin %q is not supported: use %s", plugin, wire.CachingSHA2)
 }
 
 // scrambleNative is SHA1(p) XOR SHA1(nonce, SHA1(SHA1(p))).
@@ -214,16 +214,16 @@ func (c *conn) finishLogin(password string, nonce []byte) error {
 		}
 		var next []byte
 		switch {
-		case b[0] == mysqlwire.MarkOK:
+		case b[0] == wire.MarkOK:
 			return nil
-		case b[0] == mysqlwire.MarkEOF:
-			r := mysqlwire.Cursor{Rest: b[1:]}
+		case b[0] == wire.MarkEOF:
+			r := wire.Cursor{Rest: b[1:]}
 			plugin := string(r.CString())
-			nonce = append([]byte(nil), mysqlwire.TrimNUL(r.Rest)...)
+			nonce = append([]byte(nil), wire.TrimNUL(r.Rest)...)
 			next, err = c.answer(plugin, password, nonce)
-		case b[0] == mysqlwire.MarkMore && len(b) == 2 && b[1] == mysqlwire.FastOK:
+		case b[0] == wire.MarkMore && len(b) == 2 && b[1] == wire.FastOK:
 			continue
-		case b[0] == mysqlwire.MarkMore && len(b) == 2 && b[1] == mysqlwire.AskFull:
+		case b[0] == wire.MarkMore && len(b) == 2 && b[1] == wire.AskFull:
 			next, err = c.fullPassword(password, nonce)
 		default:
 			err = fmt.Errorf("packet %#x in the login: %w", b[0], errProtocol)
@@ -243,7 +243,7 @@ func (c *conn) fullPassword(password string, nonce []byte) ([]byte, error) {
 	if c.secure {
 		return append([]byte(password), 0), nil
 	}
-	if err := c.write([]byte{mysqlwire.AskKey}); err != nil {
+	if err := c.write([]byte{wire.AskKey}); err != nil {
 		return nil, err
 	}
 	b, err := c.read()
@@ -262,5 +262,5 @@ func (c *conn) fullPassword(password string, nonce []byte) ([]byte, error) {
 	if !ok {
 		return nil, fmt.Errorf("read the server's key: it is not of RSA: %w", errProtocol)
 	}
-	return mysqlwire.EncryptPassword(public, []byte(password), nonce)
+	return wire.EncryptPassword(public, []byte(password), nonce)
 }

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/gtid"
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 const (
@@ -41,14 +41,14 @@ func (c *conn) startDump(at from, uuid gtid.UUID) error {
 		"SET @master_binlog_checksum = 'NONE', @source_binlog_checksum = 'NONE'", // we know checksums, and need none; see rotated
 		fmt.Sprintf("SET @slave_uuid = '%s', @replica_uuid = '%[1]s'", uuid),
 	} {
-		if err := c.exec(mysqlwire.ComQuery, sql); err != nil {
+		if err := c.exec(wire.ComQuery, sql); err != nil {
 			return err
 		}
 	}
 	le := binary.LittleEndian
 	id := le.AppendUint32(nil, replicaID)
 	register := append(id, make([]byte, 13)...) // no host, user, password, port, rank, source's id
-	if err := c.exec(mysqlwire.ComRegisterReplica, string(register)); err != nil {
+	if err := c.exec(wire.ComRegisterReplica, string(register)); err != nil {
 		return fmt.Errorf("register as a replica: %w", err)
 	}
 	c.seq = 0
@@ -56,11 +56,11 @@ func (c *conn) startDump(at from, uuid gtid.UUID) error {
 		if at.position > 1<<32-1 {
 			return fmt.Errorf("read %s from %d: a position above 4 GiB cannot be asked for", at.file, at.position)
 		}
-		b := le.AppendUint32([]byte{mysqlwire.ComBinlogDump}, uint32(at.position))
+		b := le.AppendUint32([]byte{wire.ComBinlogDump}, uint32(at.position))
 		b = append(append(b, 0, 0), id[:4]...)
 		return c.write(append(b, at.file...))
 	}
-	b := append([]byte{mysqlwire.ComBinlogDumpGTID, 0, 0}, id[:4]...)
+	b := append([]byte{wire.ComBinlogDumpGTID, 0, 0}, id[:4]...)
 	b = le.AppendUint32(b, 0) // no file
 	b = le.AppendUint64(b, 4)
 	set := at.executed.AppendBinary(nil)
@@ -85,14 +85,14 @@ func (p *packets) next() error {
 	if _, err := io.ReadFull(p, mark[:]); err != nil {
 		return fmt.Errorf("read binary log: %w", err)
 	}
-	if mark[0] == mysqlwire.MarkOK {
+	if mark[0] == wire.MarkOK {
 		return nil
 	}
 	rest := make([]byte, min(p.left, maxAnswer))
 	if _, err := io.ReadFull(p, rest); err != nil {
 		return fmt.Errorf("read binary log: %w", err)
 	}
-	if e, ok := mysqlwire.ParseError(append(mark[:], rest...)); ok {
+	if e, ok := wire.ParseError(append(mark[:], rest...)); ok {
 		if e.Code == 1236 && (strings.Contains(e.Message, "purged") || strings.Contains(e.Message, "Could not find first log")) {
 			return fmt.Errorf("read binary log: %w: %w", ErrPurged, e)
 		}
@@ -102,12 +102,12 @@ func (p *packets) next() error {
 }
 
 func (p *packets) frame() error {
-	var head [mysqlwire.HeaderSize]byte
+	var head [wire.HeaderSize]byte
 	if _, err := io.ReadFull(p.br, head[:]); err != nil {
 		return fmt.Errorf("read binary log: %w", err)
 	}
-	p.left = mysqlwire.PayloadLen(head[:])
-	p.more = p.left == mysqlwire.MaxPayload
+	p.left = wire.PayloadLen(head[:])
+	p.more = p.left == wire.MaxPayload
 	return nil
 }
 

@@ -9,10 +9,10 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/admin/events"
-	"github.com/phxsql/phxsql/internal/audit"
-	"github.com/phxsql/phxsql/internal/cluster"
-	"github.com/phxsql/phxsql/internal/gtid"
-	"github.com/phxsql/phxsql/internal/peers"
+	"github.com/phxsql/phxsql/internal/cluster/consistency"
+	"github.com/phxsql/phxsql/internal/cluster/decide"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
@@ -40,7 +40,7 @@ type Options struct {
 	Peers   *peers.Peers
 	Secret  *identity.Secret
 	// Server is this node's own, whose rows are compared with those of the followed one.
-	Server audit.Holder
+	Server consistency.Holder
 	// Audit says how often and how fast.
 	Audit func() config.Audit
 	// Leads returns the epoch under which this node puts transactions into the log; false if it
@@ -78,16 +78,16 @@ func New(o Options) *Follower {
 }
 
 // Outside is how the cluster stands to another server, as far as this node has followed the log.
-func Outside(j *relay.Journal) cluster.Outside {
+func Outside(j *relay.Journal) decide.Outside {
 	s, _ := j.Settings()
 	st, ok := Followed(s)
 	switch {
 	case !ok:
-		return cluster.OutsideNone
+		return decide.OutsideNone
 	case st.Finishing:
-		return cluster.OutsideLeaves
+		return decide.OutsideLeaves
 	}
-	return cluster.OutsideFollowed
+	return decide.OutsideFollowed
 }
 
 // Run follows until ctx ends.

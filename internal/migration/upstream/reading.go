@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/binlog"
-	"github.com/phxsql/phxsql/internal/gtid"
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // clusterServerID is the server id in the binary log of another cluster like this one.
@@ -47,7 +47,7 @@ func (r *reading) run(ctx context.Context) error {
 	defer r.r.txn.body.reset()
 	inside := false
 	for {
-		if !inside && r.conn.br.Buffered() < mysqlwire.HeaderSize+1+binlog.HeaderSize {
+		if !inside && r.conn.br.Buffered() < wire.HeaderSize+1+binlog.HeaderSize {
 			if err := r.f.flush(); err != nil { // nothing more has arrived: they go now
 				return err
 			}

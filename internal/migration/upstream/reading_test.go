@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/binlog"
-	"github.com/phxsql/phxsql/internal/gtid"
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -44,11 +44,11 @@ func withoutSum(event []byte) []byte {
 }
 
 func (o *oldBinlog) packet(event []byte) {
-	payload := append([]byte{mysqlwire.MarkOK}, event...)
+	payload := append([]byte{wire.MarkOK}, event...)
 	for {
-		n := min(len(payload), mysqlwire.MaxPayload)
-		o.out.Write(mysqlwire.AppendPacket(nil, 0, payload[:n]))
-		if payload = payload[n:]; n < mysqlwire.MaxPayload {
+		n := min(len(payload), wire.MaxPayload)
+		o.out.Write(wire.AppendPacket(nil, 0, payload[:n]))
+		if payload = payload[n:]; n < wire.MaxPayload {
 			return
 		}
 	}

@@ -3,7 +3,7 @@ package upstream
 import (
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/replication/relay"
 )
 

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/binlog"
-	"github.com/phxsql/phxsql/internal/rewrite"
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 )
 
 // statement takes a statement. Within a transaction of rows it is one of a few that frame them;

@@ -14,7 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/paxos"
 )
 

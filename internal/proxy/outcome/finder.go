@@ -14,10 +14,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/rowevent"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/internal/replication/relay"
-	"github.com/phxsql/phxsql/internal/rowlog"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -129,15 +129,15 @@ func (f *Finder) forget(end paxos.Instance) {
 func (f *Finder) rows(ctx context.Context, g gtid.GTID, d *proxy.Done) {
 	one := &gtid.Set{}
 	one.Add(g)
-	var table, first rowlog.Change
+	var table, first rowevent.Change
 	clear := true
-	_, err := rowlog.Search(ctx, f.journal, rowlog.Query{GTIDs: one}, func(x rowlog.Found) error {
+	_, err := rowevent.Search(ctx, f.journal, rowevent.Query{GTIDs: one}, func(x rowevent.Found) error {
 		c := x.Change
 		if c == nil || table.Table != "" && (c.Schema != table.Schema || c.Table != table.Table) {
 			clear = false
 			return nil
 		}
-		table = rowlog.Change{Schema: c.Schema, Table: c.Table}
+		table = rowevent.Change{Schema: c.Schema, Table: c.Table}
 		switch {
 		case c.Before == nil:
 			if d.Inserted++; d.Inserted == 1 {
@@ -171,7 +171,7 @@ const maxExact = 1 << 53
 
 // numbered reports whether nothing that is equal to the value of the AUTO_INCREMENT column is equal
 // to that of another row.
-func numbered(c rowlog.Change, column string) bool {
+func numbered(c rowevent.Change, column string) bool {
 	if column == "" || len(c.Key) != 1 || !strings.EqualFold(c.Key[0], column) {
 		return false
 	}
@@ -180,11 +180,11 @@ func numbered(c rowlog.Change, column string) bool {
 }
 
 // generated reads the AUTO_INCREMENT column of a row.
-func generated(row rowlog.Row, column string) (uint64, error) {
+func generated(row rowevent.Row, column string) (uint64, error) {
 	if column == "" {
 		return 0, nil
 	}
-	i := slices.IndexFunc(row, func(v rowlog.Value) bool { return strings.EqualFold(v.Column, column) })
+	i := slices.IndexFunc(row, func(v rowevent.Value) bool { return strings.EqualFold(v.Column, column) })
 	if i < 0 {
 		return 0, fmt.Errorf("read column %s: the log does not have it", column)
 	}

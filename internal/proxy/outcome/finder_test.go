@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/rowevent"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/internal/replication/relay"
-	"github.com/phxsql/phxsql/internal/rowlog"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -39,7 +39,7 @@ func TestWhoseTransactionsCount(t *testing.T) {
 }
 
 func TestGeneratedValue(t *testing.T) {
-	row := rowlog.Row{{Column: "a", Text: "x"}, {Column: "Id", Text: "18446744073709551615"}}
+	row := rowevent.Row{{Column: "a", Text: "x"}, {Column: "Id", Text: "18446744073709551615"}}
 	if n, err := generated(row, "id"); n != 1<<64-1 || err != nil {
 		t.Errorf("%d, %v", n, err)
 	}
@@ -54,11 +54,11 @@ func TestGeneratedValue(t *testing.T) {
 }
 
 func TestARowThatItsNumberTells(t *testing.T) {
-	row := func(id string, key ...string) rowlog.Change {
-		return rowlog.Change{Key: key, Before: rowlog.Row{{Column: "Id", Text: id}}}
+	row := func(id string, key ...string) rowevent.Change {
+		return rowevent.Change{Key: key, Before: rowevent.Row{{Column: "Id", Text: id}}}
 	}
 	for _, c := range []struct {
-		change rowlog.Change
+		change rowevent.Change
 		column string
 		want   bool
 	}{

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // statement answers what is asked about the binary log by SQL.
@@ -124,14 +124,14 @@ type table struct {
 func newTable(x Session, columns []column) *table {
 	t := &table{x: x, w: bufio.NewWriter(x), seq: 1}
 	var count []byte
-	if x.Capabilities()&mysqlwire.CapOptionalMetadata != 0 {
+	if x.Capabilities()&wire.CapOptionalMetadata != 0 {
 		count = append(count, 1) // definitions follow
 	}
-	t.packet(mysqlwire.AppendLenenc(count, uint64(len(columns))))
+	t.packet(wire.AppendLenenc(count, uint64(len(columns))))
 	for _, c := range columns {
 		t.packet(appendColumn(nil, c))
 	}
-	if x.Capabilities()&mysqlwire.CapDeprecateEOF == 0 {
+	if x.Capabilities()&wire.CapDeprecateEOF == 0 {
 		t.packet(appendEOF(nil, x.Status()))
 	}
 	return t
@@ -142,9 +142,9 @@ func newTable(x Session, columns []column) *table {
 func appendColumn(b []byte, c column) []byte {
 	const typeNumber, typeText, binary63 = 0x08, 0xfd, 63
 	for _, text := range []string{"def", "", "", "", c.name, ""} {
-		b = mysqlwire.AppendString(b, text)
+		b = wire.AppendString(b, text)
 	}
-	kind, charset, size := byte(typeText), uint16(mysqlwire.CharsetUTF8MB4), uint32(1<<20)
+	kind, charset, size := byte(typeText), uint16(wire.CharsetUTF8MB4), uint32(1<<20)
 	if c.number {
 		kind, charset, size = typeNumber, binary63, 20
 	}
@@ -154,12 +154,12 @@ func appendColumn(b []byte, c column) []byte {
 }
 
 func appendEOF(b []byte, status uint16) []byte {
-	return binary.LittleEndian.AppendUint16(append(b, mysqlwire.MarkEOF, 0, 0), status)
+	return binary.LittleEndian.AppendUint16(append(b, wire.MarkEOF, 0, 0), status)
 }
 
 // packet writes one; what fails is told by end.
 func (t *table) packet(payload []byte) {
-	t.b = mysqlwire.AppendPacket(t.b[:0], t.seq, payload)
+	t.b = wire.AppendPacket(t.b[:0], t.seq, payload)
 	t.seq++
 	_, _ = t.w.Write(t.b)
 }
@@ -167,17 +167,17 @@ func (t *table) packet(payload []byte) {
 func (t *table) row(fields []string) {
 	var b []byte
 	for _, f := range fields {
-		b = mysqlwire.AppendString(b, f)
+		b = wire.AppendString(b, f)
 	}
 	t.packet(b)
 }
 
 // end ends the answer: with EOF, or with an OK packet under its mark.
 func (t *table) end() error {
-	if t.x.Capabilities()&mysqlwire.CapDeprecateEOF == 0 {
+	if t.x.Capabilities()&wire.CapDeprecateEOF == 0 {
 		t.packet(appendEOF(nil, t.x.Status()))
 	} else {
-		t.packet(append(binary.LittleEndian.AppendUint16([]byte{mysqlwire.MarkEOF, 0, 0}, t.x.Status()), 0, 0))
+		t.packet(append(binary.LittleEndian.AppendUint16([]byte{wire.MarkEOF, 0, 0}, t.x.Status()), 0, 0))
 	}
 	return t.w.Flush()
 }
@@ -191,7 +191,7 @@ func writeTable(x Session, columns []column, rows [][]string) error {
 }
 
 func writeOK(x Session) error {
-	b := binary.LittleEndian.AppendUint16([]byte{mysqlwire.MarkOK, 0, 0}, x.Status())
-	_, err := x.Write(mysqlwire.AppendPacket(nil, 1, append(b, 0, 0)))
+	b := binary.LittleEndian.AppendUint16([]byte{wire.MarkOK, 0, 0}, x.Status())
+	_, err := x.Write(wire.AppendPacket(nil, 1, append(b, 0, 0)))
 	return err
 }

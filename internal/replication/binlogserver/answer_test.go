@@ -6,12 +6,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/gtid"
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // table reads the rows of an answer.
-func answerOf(t *testing.T, s *Server, caps uint32, command string) (rows []string, refused *mysqlwire.Error) {
+func answerOf(t *testing.T, s *Server, caps uint32, command string) (rows []string, refused *wire.Error) {
 	t.Helper()
 	x := &session{grants: reads, caps: caps, executed: s.o.Journal.Binlog().Executed.String()}
 	if !s.Takes(command[0], []byte(command)[1:]) {
@@ -21,29 +21,29 @@ func answerOf(t *testing.T, s *Server, caps uint32, command string) (rows []stri
 		t.Fatal(err)
 	}
 	all := packets(t, x.Bytes())
-	if e, ok := mysqlwire.ParseError(all[0]); ok {
+	if e, ok := wire.ParseError(all[0]); ok {
 		return nil, e
 	}
-	c := mysqlwire.Cursor{Rest: all[0]}
-	if caps&mysqlwire.CapOptionalMetadata != 0 {
+	c := wire.Cursor{Rest: all[0]}
+	if caps&wire.CapOptionalMetadata != 0 {
 		c.U8()
 	}
 	columns := int(c.Lenenc())
 	all = all[1+columns:]
-	if caps&mysqlwire.CapDeprecateEOF == 0 {
-		if !mysqlwire.IsEOF(all[0]) {
+	if caps&wire.CapDeprecateEOF == 0 {
+		if !wire.IsEOF(all[0]) {
 			t.Fatalf("no EOF behind %d columns", columns)
 		}
 		all = all[1:]
 	}
 	for i, p := range all {
-		if p[0] == mysqlwire.MarkEOF {
+		if p[0] == wire.MarkEOF {
 			if i != len(all)-1 {
 				t.Fatal("something follows the end")
 			}
 			return rows, nil
 		}
-		c := mysqlwire.Cursor{Rest: p}
+		c := wire.Cursor{Rest: p}
 		var fields []string
 		for range columns {
 			f, _ := c.Field()
@@ -60,7 +60,7 @@ func answerOf(t *testing.T, s *Server, caps uint32, command string) (rows []stri
 
 func TestStatementsAboutTheBinaryLog(t *testing.T) {
 	s := newTestServer(t, busyLog())
-	for _, caps := range []uint32{0, mysqlwire.CapDeprecateEOF, mysqlwire.CapDeprecateEOF | mysqlwire.CapOptionalMetadata} {
+	for _, caps := range []uint32{0, wire.CapDeprecateEOF, wire.CapDeprecateEOF | wire.CapOptionalMetadata} {
 		logs, _ := answerOf(t, s, caps, "\x03SHOW BINARY LOGS;")
 		if len(logs) != 3 || !strings.HasPrefix(logs[0], "binlog.000001|") || !strings.HasSuffix(logs[2], "|No") {
 			t.Errorf("SHOW BINARY LOGS gives %q", logs)
@@ -118,10 +118,10 @@ func TestStatusIsThatOfTheServer(t *testing.T) {
 	have := &gtid.Set{}
 	for g := range s.o.Journal.Binlog().Executed.All() {
 		x := &session{grants: reads, executed: have.String()}
-		if err := s.Answer(t.Context(), x, mysqlwire.ComQuery, []byte("SHOW BINARY LOG STATUS")); err != nil {
+		if err := s.Answer(t.Context(), x, wire.ComQuery, []byte("SHOW BINARY LOG STATUS")); err != nil {
 			t.Fatal(err)
 		}
-		row := mysqlwire.Cursor{Rest: packets(t, x.Bytes())[7]}
+		row := wire.Cursor{Rest: packets(t, x.Bytes())[7]}
 		file := string(row.LenencBytes())
 		pos, err := strconv.ParseUint(string(row.LenencBytes()), 10, 32)
 		if err != nil {

@@ -8,13 +8,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/binlog"
-	"github.com/phxsql/phxsql/internal/gtid"
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/semisync"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/relay"
-	"github.com/phxsql/phxsql/internal/semisync"
 )
 
 // patience is the default of Options.Patience.
@@ -270,7 +270,7 @@ func (d *dump) run(ctx context.Context) error {
 
 // end ends a dump that was to end with the log.
 func (d *dump) end() error {
-	_, _ = d.out.packets.W.Write(mysqlwire.AppendPacket(nil, d.out.packets.Seq, appendEOF(nil, 0)))
+	_, _ = d.out.packets.W.Write(wire.AppendPacket(nil, d.out.packets.Seq, appendEOF(nil, 0)))
 	return d.out.packets.W.Flush()
 }
 

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/binlog"
-	"github.com/phxsql/phxsql/internal/gtid"
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -24,7 +24,7 @@ type session struct {
 }
 
 func (s *session) Capabilities() uint32 { return s.caps }
-func (s *session) Status() uint16       { return mysqlwire.StatusAutocommit }
+func (s *session) Status() uint16       { return wire.StatusAutocommit }
 
 func (s *session) Port() uint16 { return 3306 }
 func (s *session) Stream()      {}
@@ -50,18 +50,18 @@ func packets(t *testing.T, b []byte) [][]byte {
 	t.Helper()
 	var all [][]byte
 	for seq, goesOn := byte(1), false; len(b) > 0; seq++ {
-		n := mysqlwire.PayloadLen(b)
+		n := wire.PayloadLen(b)
 		if b[3] != seq {
 			t.Fatalf("packet %d has sequence number %d, want %d", len(all), b[3], seq)
 		}
-		payload := b[mysqlwire.HeaderSize : mysqlwire.HeaderSize+n]
+		payload := b[wire.HeaderSize : wire.HeaderSize+n]
 		if goesOn {
 			all[len(all)-1] = append(all[len(all)-1], payload...)
 		} else {
 			all = append(all, slices.Clone(payload))
 		}
-		goesOn = n == mysqlwire.MaxPayload
-		b = b[mysqlwire.HeaderSize+n:]
+		goesOn = n == wire.MaxPayload
+		b = b[wire.HeaderSize+n:]
 	}
 	return all
 }
@@ -77,10 +77,10 @@ func received(t *testing.T, s *Server, command []byte) ([]string, error) {
 	var lines []string
 	file, pos := "", uint64(0)
 	for i, p := range packets(t, x.Bytes()) {
-		if e, ok := mysqlwire.ParseError(p); ok {
+		if e, ok := wire.ParseError(p); ok {
 			return lines, e
 		}
-		if mysqlwire.IsEOF(p) {
+		if wire.IsEOF(p) {
 			return lines, nil
 		}
 		event := p[1:]
@@ -196,7 +196,7 @@ func TestDumpOfLargeEvents(t *testing.T) {
 	l := newLog()
 	l.master()
 	const head = 1 + binlog.HeaderSize + binlog.ChecksumSize
-	l.commit(1<<20, 100, mysqlwire.MaxPayload-head, mysqlwire.MaxPayload, 8)
+	l.commit(1<<20, 100, wire.MaxPayload-head, wire.MaxPayload, 8)
 	if got, err := received(t, newTestServer(t, l), dumpCommand("", 4, 0, 0)); err != nil || len(got) != 7 {
 		t.Errorf("got %v, %v", got, err)
 	}
@@ -240,7 +240,7 @@ func TestDumpWithoutAGTIDSet(t *testing.T) {
 }
 
 func refusedWith(err error) uint16 {
-	var e *mysqlwire.Error
+	var e *wire.Error
 	if errors.As(err, &e) {
 		return e.Code
 	}
@@ -265,7 +265,7 @@ func TestDumpRefusesPlacesThatAreNone(t *testing.T) {
 		if err := s.Answer(t.Context(), x, 0x12, dumpCommand("", 4, 0, 0)[1:]); err != nil {
 			t.Fatal(err)
 		}
-		if e, ok := mysqlwire.ParseError(packets(t, x.Bytes())[0]); !ok || e.Code != codeDenied {
+		if e, ok := wire.ParseError(packets(t, x.Bytes())[0]); !ok || e.Code != codeDenied {
 			t.Errorf("with %s a dump gives %v", grants, e)
 		}
 	}

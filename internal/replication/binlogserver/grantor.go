@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 	"hash/crc32"
 
-	"github.com/phxsql/phxsql/internal/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
 )
 
 // withoutGrantor returns the events of a transaction as readers can execute them. The server notes

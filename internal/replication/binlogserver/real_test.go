@@ -23,10 +23,10 @@ import (
 
 	_ "github.com/go-sql-driver/mysql"
 
-	"github.com/phxsql/phxsql/internal/binlog"
-	"github.com/phxsql/phxsql/internal/engine"
-	"github.com/phxsql/phxsql/internal/gtid"
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/install"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/pki"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/internal/replication/binlogserver"
@@ -40,14 +40,14 @@ const testLimit = 3 * time.Minute
 
 // server is a real MySQL.
 type server struct {
-	in     engine.Install
+	in     install.Install
 	dir    string
 	socket string
 	db     *sql.DB
 }
 
 // blank makes the data of a server without anything in it.
-func blank(t *testing.T, in engine.Install) string {
+func blank(t *testing.T, in install.Install) string {
 	t.Helper()
 	data := filepath.Join(t.TempDir(), "data")
 	args := append([]string{"--no-defaults", "--datadir=" + data, "--initialize-insecure", "--innodb-redo-log-capacity=16M"}, asRoot()...)
@@ -67,7 +67,7 @@ func asRoot() []string {
 	return nil
 }
 
-func startServer(t *testing.T, in engine.Install, data string, args ...string) *server {
+func startServer(t *testing.T, in install.Install, data string, args ...string) *server {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), testLimit)
 	defer cancel()
@@ -228,7 +228,7 @@ type counting struct {
 }
 
 func (c counting) Write(b []byte) (int, error) {
-	const kind = mysqlwire.HeaderSize + 1 + 4
+	const kind = wire.HeaderSize + 1 + 4
 	if len(b) > kind && (binlog.Type(b[kind]) == binlog.Heartbeat || binlog.Type(b[kind]) == binlog.HeartbeatV2) {
 		c.beats.Add(1)
 	}
@@ -251,7 +251,7 @@ func hear(t *testing.T, beats *atomic.Int64, n int64) {
 
 // A MySQL server and mysqlbinlog read the log as they would read that of a MySQL server.
 func TestRealReaders(t *testing.T) {
-	in, err := engine.Ensure(t.Context(), engine.Options{})
+	in, err := install.Ensure(t.Context(), install.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}

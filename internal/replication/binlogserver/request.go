@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/gtid"
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/replication/relay"
 )
 
@@ -57,9 +57,9 @@ func (r *request) String() string {
 //	position u32 | flags u16 | server id u32 | file name, the rest
 //	flags u16 | server id u32 | length u32, file name | position u64 | length u32, GTID set
 func parseRequest(command byte, argument []byte) (request, error) {
-	c := mysqlwire.Cursor{Rest: argument}
+	c := wire.Cursor{Rest: argument}
 	var r request
-	if command == mysqlwire.ComBinlogDump {
+	if command == wire.ComBinlogDump {
 		r = request{pos: uint64(c.U32()), flags: c.U16(), serverID: c.U32()}
 		r.file = string(c.Rest)
 		c.Rest = nil

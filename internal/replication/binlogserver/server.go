@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/replication/relay"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -67,8 +67,8 @@ var (
 )
 
 // refusal is an error that the client is told.
-func refusal(code uint16, state, format string, args ...any) *mysqlwire.Error {
-	return &mysqlwire.Error{Code: code, State: state, Message: fmt.Sprintf(format, args...)}
+func refusal(code uint16, state, format string, args ...any) *wire.Error {
+	return &wire.Error{Code: code, State: state, Message: fmt.Sprintf(format, args...)}
 }
 
 // Codes of errors, as the server has them.
@@ -85,7 +85,7 @@ const (
 )
 
 // fatal is a refusal at which a replica stops.
-func fatal(format string, args ...any) *mysqlwire.Error {
+func fatal(format string, args ...any) *wire.Error {
 	return refusal(codeFatal, stateGeneral, format, args...)
 }
 
@@ -93,9 +93,9 @@ func fatal(format string, args ...any) *mysqlwire.Error {
 // behind it.
 func (s *Server) Takes(command byte, argument []byte) bool {
 	switch command {
-	case mysqlwire.ComBinlogDump, mysqlwire.ComBinlogDumpGTID, mysqlwire.ComRegisterReplica:
+	case wire.ComBinlogDump, wire.ComBinlogDumpGTID, wire.ComRegisterReplica:
 		return true
-	case mysqlwire.ComQuery, mysqlwire.ComStmtPrepare:
+	case wire.ComQuery, wire.ComStmtPrepare:
 		return mayBeStatement(argument) && takesStatement(parseStatement(string(argument)), command)
 	}
 	return false
@@ -108,9 +108,9 @@ func takesStatement(st statement, command byte) bool {
 	case statementOther:
 		return false
 	case statementGrants:
-		return command == mysqlwire.ComQuery && !slices.Contains(st.rest, ";")
+		return command == wire.ComQuery && !slices.Contains(st.rest, ";")
 	case statementPurged, statementPort:
-		return command == mysqlwire.ComQuery && len(st.rest) == 0
+		return command == wire.ComQuery && len(st.rest) == 0
 	}
 	return true
 }
@@ -118,7 +118,7 @@ func takesStatement(st statement, command byte) bool {
 // Answer answers a command that Takes has named. An error other than a refusal ends the session.
 func (s *Server) Answer(ctx context.Context, x Session, command byte, argument []byte) error {
 	err := s.answer(ctx, x, command, argument)
-	var refused *mysqlwire.Error
+	var refused *wire.Error
 	if !errors.As(err, &refused) {
 		return err
 	}
@@ -127,20 +127,20 @@ func (s *Server) Answer(ctx context.Context, x Session, command byte, argument [
 	if errors.As(err, &begun) {
 		seq = begun.seq
 	}
-	_, err = x.Write(mysqlwire.AppendError(nil, seq, *refused))
+	_, err = x.Write(wire.AppendError(nil, seq, *refused))
 	return err
 }
 
 func (s *Server) answer(ctx context.Context, x Session, command byte, argument []byte) error {
 	switch command {
-	case mysqlwire.ComRegisterReplica:
+	case wire.ComRegisterReplica:
 		if err := mayRead(x); err != nil {
 			return err
 		}
 		return writeOK(x)
-	case mysqlwire.ComStmtPrepare:
+	case wire.ComStmtPrepare:
 		return refusal(codeNoPrepared, stateGeneral, "This command is not supported in the prepared statement protocol yet")
-	case mysqlwire.ComQuery:
+	case wire.ComQuery:
 		return s.statement(ctx, x, string(argument))
 	}
 	r, err := parseRequest(command, argument)

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/phxsql/phxsql/internal/binlog"
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // sendBuffer is how much is gathered for one write to a reader, in bytes.
@@ -15,7 +15,7 @@ const sendBuffer = 128 << 10
 // eventWriter packs events into packets, and gives each the position that it has in the cluster's
 // binlog. Events may come in pieces of any size, and one of any size needs no memory here.
 type eventWriter struct {
-	packets mysqlwire.PacketWriter
+	packets wire.PacketWriter
 	prefix  []byte // in front of each event: the header of semi-sync, or nothing
 	pos     uint64 // of the next event in its file
 	from    uint64 // events in front of this position are left out
@@ -27,7 +27,7 @@ type eventWriter struct {
 }
 
 func newEventWriter(w io.Writer, seq byte) *eventWriter {
-	return &eventWriter{packets: mysqlwire.PacketWriter{W: bufio.NewWriterSize(w, sendBuffer), Seq: seq}}
+	return &eventWriter{packets: wire.PacketWriter{W: bufio.NewWriterSize(w, sendBuffer), Seq: seq}}
 }
 
 // transaction writes a part of a transaction's events.
@@ -84,7 +84,7 @@ func (o *eventWriter) open(size int) error {
 	if err := o.packets.Begin(1 + len(o.prefix) + size); err != nil {
 		return fmt.Errorf("write to reader: %w", err)
 	}
-	if err := o.write([]byte{mysqlwire.MarkOK}); err != nil {
+	if err := o.write([]byte{wire.MarkOK}); err != nil {
 		return err
 	}
 	return o.write(o.prefix)

@@ -17,7 +17,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/phxsql/phxsql/internal/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
 )
 
 // Version is the version of the layout that this package writes and reads.

@@ -3,7 +3,7 @@ package relay
 import (
 	"bytes"
 
-	"github.com/phxsql/phxsql/internal/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
 )
 
 // maxAlterHead is how much of a statement is searched for its verb: comments may stand

@@ -11,9 +11,9 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
-	"github.com/phxsql/phxsql/internal/gtid"
-	"github.com/phxsql/phxsql/internal/mysqlwire"
-	"github.com/phxsql/phxsql/internal/semisync"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/semisync"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // loginTimeout bounds everything before the dump. A server that takes longer
@@ -36,7 +36,7 @@ func (t *Tail) attach(ctx context.Context) (connected bool, err error) {
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	defer stop()
 
-	w := newWire(conn, tailBuffer)
+	w := newFramer(conn, tailBuffer)
 	_ = conn.SetDeadline(time.Now().Add(loginTimeout))
 	if err := t.sameServer(conn.(*net.UnixConn)); err != nil {
 		return false, err
@@ -56,7 +56,7 @@ func (t *Tail) attach(ctx context.Context) (connected bool, err error) {
 }
 
 // follow reads events and sends acknowledgements until either fails.
-func (t *Tail) follow(ctx context.Context, w *wire) (attached bool, err error) {
+func (t *Tail) follow(ctx context.Context, w *framer) (attached bool, err error) {
 	s := newStream(t, w.br)
 	if err := s.first(); err != nil {
 		return false, err
@@ -71,7 +71,7 @@ func (t *Tail) follow(ctx context.Context, w *wire) (attached bool, err error) {
 		var out []byte
 		return t.acknowledge(ctx, func(p semisync.Position) error {
 			out = semisync.AppendAck(append(out[:0], 0, 0, 0, 0), p)
-			n := len(out) - mysqlwire.HeaderSize
+			n := len(out) - wire.HeaderSize
 			out[0], out[1] = byte(n), byte(n>>8)
 			if _, err := w.conn.Write(out); err != nil {
 				return fmt.Errorf("acknowledge %v: %w", p, err)
@@ -123,14 +123,14 @@ var settings = []struct{ variable, or, want, hint string }{
 // transactions are not all in the log. It returns the server's own GTID set:
 // announced in the dump, it makes the server send everything that still waits.
 // It holds only what was acknowledged before, hence chosen.
-func (t *Tail) inspect(ctx context.Context, w *wire) (*gtid.Set, error) {
+func (t *Tail) inspect(ctx context.Context, w *framer) (*gtid.Set, error) {
 	sql := "SELECT @@GLOBAL.gtid_executed"
 	for _, s := range settings {
 		sql += ", @@GLOBAL." + s.variable + s.or
 	}
 	row, err := w.row(sql)
 	if err != nil {
-		var e *mysqlwire.Error
+		var e *wire.Error
 		if errors.As(err, &e) && e.Code == 1193 { // unknown system variable
 			return nil, fmt.Errorf("%w: %w (load the plugin semisync_source)", ErrUnfit, err)
 		}
@@ -162,7 +162,7 @@ func (t *Tail) inspect(ctx context.Context, w *wire) (*gtid.Set, error) {
 
 // requestDump registers as a semi-synchronous replica and asks for everything
 // that is not in the set.
-func (t *Tail) requestDump(w *wire, executed *gtid.Set) error {
+func (t *Tail) requestDump(w *framer, executed *gtid.Set) error {
 	for _, sql := range []string{
 		fmt.Sprintf("SET @source_heartbeat_period = %d, @master_heartbeat_period = %[1]d", heartbeatPeriod),
 		"SET @source_binlog_checksum = 'CRC32', @master_binlog_checksum = 'CRC32'",
@@ -174,7 +174,7 @@ func (t *Tail) requestDump(w *wire, executed *gtid.Set) error {
 		}
 	}
 	le := binary.LittleEndian
-	b := le.AppendUint32([]byte{mysqlwire.ComRegisterReplica}, t.o.ReplicaID)
+	b := le.AppendUint32([]byte{wire.ComRegisterReplica}, t.o.ReplicaID)
 	b = append(b, 0, 0, 0, 0, 0)          // no host, user, password; port 0
 	b = append(b, 0, 0, 0, 0, 0, 0, 0, 0) // rank, source's id
 	if err := w.command(b); err != nil {
@@ -201,7 +201,7 @@ const (
 //	+-----------+-----------+---------------+------+----------+---------------+----------+
 func appendDumpRequest(b []byte, id uint32, set *gtid.Set) []byte {
 	le := binary.LittleEndian
-	b = append(b, mysqlwire.ComBinlogDumpGTID)
+	b = append(b, wire.ComBinlogDumpGTID)
 	b = le.AppendUint16(b, dumpHeartbeatV2)
 	b = le.AppendUint32(b, id)
 	b = le.AppendUint32(b, 0)
@@ -222,7 +222,7 @@ type dumpRequest struct {
 func parseDumpRequest(b []byte) (dumpRequest, error) {
 	le := binary.LittleEndian
 	fail := fmt.Errorf("parse dump request: %w", errProtocol)
-	if len(b) < 11 || b[0] != mysqlwire.ComBinlogDumpGTID {
+	if len(b) < 11 || b[0] != wire.ComBinlogDumpGTID {
 		return dumpRequest{}, fail
 	}
 	r := dumpRequest{flags: le.Uint16(b[1:]), serverID: le.Uint32(b[3:])}

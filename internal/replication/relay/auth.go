@@ -5,7 +5,7 @@ import (
 	"crypto/subtle"
 	"fmt"
 
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // This package logs in, and lets in, with caching_sha2_password alone. On a Unix socket and with
@@ -16,24 +16,24 @@ import (
 //   - This package's own server knows the password, so it can always check the
 //     answer to its nonce, which is the method's fast path.
 
-const loginCaps = mysqlwire.CapLongPassword | mysqlwire.CapLongFlag | mysqlwire.CapProtocol41 | mysqlwire.CapTransactions |
-	mysqlwire.CapSecureConnection | mysqlwire.CapPluginAuth
+const loginCaps = wire.CapLongPassword | wire.CapLongFlag | wire.CapProtocol41 | wire.CapTransactions |
+	wire.CapSecureConnection | wire.CapPluginAuth
 
 // login is the client's side of the handshake, on a Unix socket.
-func (w *wire) login(user, password string) error {
+func (w *framer) login(user, password string) error {
 	greeting, err := w.read()
 	if err != nil {
 		return fmt.Errorf("log in as %s: %w", user, err)
 	}
-	if len(greeting) > 0 && greeting[0] == mysqlwire.MarkERR {
+	if len(greeting) > 0 && greeting[0] == wire.MarkERR {
 		return fmt.Errorf("log in as %s: %w", user, parseServerError(greeting))
 	}
-	g, ok := mysqlwire.ParseGreeting(greeting)
+	g, ok := wire.ParseGreeting(greeting)
 	if !ok {
 		return fmt.Errorf("log in as %s: read greeting: %w", user, errProtocol)
 	}
-	l := mysqlwire.Login{Capabilities: loginCaps, PacketLimit: 1 << 24, Charset: mysqlwire.CharsetUTF8MB4,
-		User: user, Answer: mysqlwire.Scramble(password, g.Nonce), Plugin: mysqlwire.CachingSHA2}
+	l := wire.Login{Capabilities: loginCaps, PacketLimit: 1 << 24, Charset: wire.CharsetUTF8MB4,
+		User: user, Answer: wire.Scramble(password, g.Nonce), Plugin: wire.CachingSHA2}
 	if err := w.write(l.Append(nil)); err != nil {
 		return fmt.Errorf("log in as %s: %w", user, err)
 	}
@@ -44,7 +44,7 @@ func (w *wire) login(user, password string) error {
 }
 
 // finishLogin answers the server until it says yes or no.
-func (w *wire) finishLogin(password string) error {
+func (w *framer) finishLogin(password string) error {
 	for range 4 { // switch, more data, OK
 		b, err := w.read()
 		if err != nil {
@@ -53,23 +53,23 @@ func (w *wire) finishLogin(password string) error {
 		switch {
 		case len(b) == 0:
 			return fmt.Errorf("empty packet: %w", errProtocol)
-		case b[0] == mysqlwire.MarkOK:
+		case b[0] == wire.MarkOK:
 			return nil
-		case b[0] == mysqlwire.MarkERR:
+		case b[0] == wire.MarkERR:
 			return parseServerError(b)
-		case b[0] == mysqlwire.MarkEOF:
+		case b[0] == wire.MarkEOF:
 			plugin, nonce, _ := bytes.Cut(b[1:], []byte{0})
-			if string(plugin) != mysqlwire.CachingSHA2 {
-				return fmt.Errorf("the account uses %q, want %s: %w", plugin, mysqlwire.CachingSHA2, errProtocol)
+			if string(plugin) != wire.CachingSHA2 {
+				return fmt.Errorf("the account uses %q, want %s: %w", plugin, wire.CachingSHA2, errProtocol)
 			}
-			if err := w.write(mysqlwire.Scramble(password, bytes.TrimRight(nonce, "\x00"))); err != nil {
+			if err := w.write(wire.Scramble(password, bytes.TrimRight(nonce, "\x00"))); err != nil {
 				return err
 			}
-		case b[0] == mysqlwire.MarkMore && len(b) == 2 && b[1] == mysqlwire.AskFull:
+		case b[0] == wire.MarkMore && len(b) == 2 && b[1] == wire.AskFull:
 			if err := w.write(append([]byte(password), 0)); err != nil {
 				return err
 			}
-		case b[0] == mysqlwire.MarkMore && len(b) == 2 && b[1] == mysqlwire.FastOK:
+		case b[0] == wire.MarkMore && len(b) == 2 && b[1] == wire.FastOK:
 		default:
 			return fmt.Errorf("packet %#x in the handshake: %w", b[0], errProtocol)
 		}
@@ -79,8 +79,8 @@ func (w *wire) finishLogin(password string) error {
 
 // accept is the server's side of the handshake. It lets in the one account, with any of
 // its passwords.
-func (w *wire) accept(version, user string, passwords []string, id uint32) error {
-	nonce := mysqlwire.NewNonce()
+func (w *framer) accept(version, user string, passwords []string, id uint32) error {
+	nonce := wire.NewNonce()
 	if err := w.write(greeting(version, nonce, id).Append(nil)); err != nil {
 		return err
 	}
@@ -88,12 +88,12 @@ func (w *wire) accept(version, user string, passwords []string, id uint32) error
 	if err != nil {
 		return err
 	}
-	got, ok := mysqlwire.ParseLogin(b)
+	got, ok := wire.ParseLogin(b)
 	if !ok || got.TLS {
 		return fmt.Errorf("read login: %w", errProtocol)
 	}
-	if got.Plugin != mysqlwire.CachingSHA2 {
-		b := append([]byte{mysqlwire.MarkEOF}, mysqlwire.CachingSHA2...)
+	if got.Plugin != wire.CachingSHA2 {
+		b := append([]byte{wire.MarkEOF}, wire.CachingSHA2...)
 		if err := w.write(append(append(append(b, 0), nonce...), 0)); err != nil {
 			return err
 		}
@@ -104,31 +104,31 @@ func (w *wire) accept(version, user string, passwords []string, id uint32) error
 	known := 0
 	for _, p := range passwords {
 		if p != "" {
-			known |= subtle.ConstantTimeCompare(got.Answer, mysqlwire.Scramble(p, nonce))
+			known |= subtle.ConstantTimeCompare(got.Answer, wire.Scramble(p, nonce))
 		}
 	}
 	if known&subtle.ConstantTimeCompare([]byte(got.User), []byte(user)) != 1 {
 		_ = w.fail(1045, "28000", "Access denied for user '"+clipText(got.User)+"'")
 		return fmt.Errorf("let in %q: wrong name or password", clipText(got.User))
 	}
-	if err := w.write([]byte{mysqlwire.MarkMore, mysqlwire.FastOK}); err != nil {
+	if err := w.write([]byte{wire.MarkMore, wire.FastOK}); err != nil {
 		return err
 	}
 	return w.ok()
 }
 
-func greeting(version string, nonce []byte, id uint32) *mysqlwire.Greeting {
-	return &mysqlwire.Greeting{Version: version, Connection: id, Nonce: nonce, Plugin: mysqlwire.CachingSHA2,
-		Capabilities: loginCaps | mysqlwire.CapConnectAttrs | mysqlwire.CapLenencAuth}
+func greeting(version string, nonce []byte, id uint32) *wire.Greeting {
+	return &wire.Greeting{Version: version, Connection: id, Nonce: nonce, Plugin: wire.CachingSHA2,
+		Capabilities: loginCaps | wire.CapConnectAttrs | wire.CapLenencAuth}
 }
 
-func (w *wire) ok() error {
-	return w.write([]byte{mysqlwire.MarkOK, 0, 0, mysqlwire.StatusAutocommit, 0, 0, 0})
+func (w *framer) ok() error {
+	return w.write([]byte{wire.MarkOK, 0, 0, wire.StatusAutocommit, 0, 0, 0})
 }
 
 // fail answers with an error packet.
-func (w *wire) fail(code uint16, state, message string) error {
-	b := []byte{mysqlwire.MarkERR, byte(code), byte(code >> 8), '#'}
+func (w *framer) fail(code uint16, state, message string) error {
+	b := []byte{wire.MarkERR, byte(code), byte(code >> 8), '#'}
 	return w.write(append(append(b, state...), message...))
 }
 

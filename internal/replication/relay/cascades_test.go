@@ -1,9 +1,9 @@
 package relay_test
 
 import (
+	"github.com/phxsql/phxsql/internal/mysql/rowevent"
 	"github.com/phxsql/phxsql/internal/replication/relay"
-	"github.com/phxsql/phxsql/internal/rowlog"
 )
 
 // The package's own tests cannot import what imports the package.
-func init() { relay.MendCascades = rowlog.MendCascades }
+func init() { relay.MendCascades = rowevent.MendCascades }

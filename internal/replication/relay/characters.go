@@ -13,8 +13,8 @@ import (
 	"golang.org/x/text/encoding/simplifiedchinese"
 	"golang.org/x/text/encoding/traditionalchinese"
 
-	"github.com/phxsql/phxsql/internal/binlog"
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // characterSets are those of clients, by the ids of their collations in
@@ -194,7 +194,7 @@ func mendCharacters(event []byte) {
 		return
 	}
 	if madeByServer(string(text)) {
-		binary.LittleEndian.PutUint16(st.client, mysqlwire.CharsetUTF8MB4)
+		binary.LittleEndian.PutUint16(st.client, wire.CharsetUTF8MB4)
 	} else if !oneCharacterSet(text, binary.LittleEndian.Uint16(st.client)) {
 		return
 	}

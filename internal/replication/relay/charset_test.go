@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/binlog"
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // serverMade are statements as servers write them, with whether a server has made them.
@@ -52,13 +52,13 @@ func queryOf(text string, client byte) []byte {
 func TestMendCharactersOfServer(t *testing.T) {
 	const latin1, gbk, utf8mb3 = 8, 28, 33
 	for _, c := range serverMade {
-		for _, client := range []byte{latin1, gbk, utf8mb3, mysqlwire.CharsetUTF8MB4} {
+		for _, client := range []byte{latin1, gbk, utf8mb3, wire.CharsetUTF8MB4} {
 			before := queryOf(c.text, client)
 			got := bytes.Clone(before)
 			mendCharacters(got)
 			want := before
 			if c.want && (client == latin1 || client == gbk) {
-				want = queryOf(c.text, mysqlwire.CharsetUTF8MB4)
+				want = queryOf(c.text, wire.CharsetUTF8MB4)
 			}
 			if !bytes.Equal(got, want) || !binlog.Verify(got) {
 				t.Errorf("%q from a client of collation %d: %x, want %x", c.text, client, got, want)

@@ -3,9 +3,9 @@ package relay
 import (
 	"fmt"
 
-	"github.com/phxsql/phxsql/internal/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/semisync"
 	"github.com/phxsql/phxsql/internal/replication/entry"
-	"github.com/phxsql/phxsql/internal/semisync"
 )
 
 // beginTxn reads a GTID event and decides where its transaction goes.

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/phxsql/phxsql/internal/binlog"
-	"github.com/phxsql/phxsql/internal/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/paxos"
 )
 

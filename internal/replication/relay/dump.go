@@ -9,9 +9,9 @@ import (
 	"io"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/binlog"
-	"github.com/phxsql/phxsql/internal/gtid"
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -46,7 +46,7 @@ type dump struct {
 
 // dump streams to one replica until it leaves, the context ends or it must be
 // refused.
-func (s *Source) dump(ctx context.Context, w *wire, r dumpRequest, period time.Duration) error {
+func (s *Source) dump(ctx context.Context, w *framer, r dumpRequest, period time.Duration) error {
 	at, forgotten, proof, err := s.admit(ctx, r.executed)
 	if err != nil {
 		var diverged *DivergenceError
@@ -64,7 +64,7 @@ func (s *Source) dump(ctx context.Context, w *wire, r dumpRequest, period time.D
 		s: s, ctx: ctx, at: at, holes: newHoles(r.executed, proof, at.executed), next: at.next, fold: at.fold,
 		v2: r.flags&dumpHeartbeatV2 != 0, period: period, clock: binlog.Clock{Workers: int64(s.o.Workers)},
 	}
-	d.out = eventWriter{packets: mysqlwire.PacketWriter{W: bufio.NewWriterSize(w.conn, sendBuffer), Seq: w.seq}}
+	d.out = eventWriter{packets: wire.PacketWriter{W: bufio.NewWriterSize(w.conn, sendBuffer), Seq: w.seq}}
 	s.logger.Info("replica_attached", "server_id", r.serverID, "from", at.next)
 	s.dumps.Add(1)
 	s.replicas.Add(1)
@@ -296,7 +296,7 @@ func (d *dump) sent(t *entry.Txn) error {
 // eventWriter packs a stream of events into packets. Events may come in pieces
 // of any size, and one of any size needs no memory here.
 type eventWriter struct {
-	packets mysqlwire.PacketWriter
+	packets wire.PacketWriter
 	pos     uint64 // what a replica has counted: 4 plus the sizes of events
 
 	head  [binlog.HeaderSize]byte // of an event that is only begun
@@ -356,7 +356,7 @@ func (o *eventWriter) begin(head []byte) error {
 	return o.packets.Write(markOK)
 }
 
-var markOK = []byte{mysqlwire.MarkOK}
+var markOK = []byte{wire.MarkOK}
 
 // body writes bytes of the current event.
 func (o *eventWriter) body(b []byte) error {

@@ -5,10 +5,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/binlog"
-	"github.com/phxsql/phxsql/internal/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/semisync"
 	"github.com/phxsql/phxsql/internal/replication/entry"
-	"github.com/phxsql/phxsql/internal/semisync"
 )
 
 // A server that is read-only writes some statements into its own binary log all the same:

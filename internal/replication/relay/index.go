@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/phxsql/phxsql/internal/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/paxos"
 )
 

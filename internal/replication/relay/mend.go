@@ -1,6 +1,6 @@
 package relay
 
-import "github.com/phxsql/phxsql/internal/binlog"
+import "github.com/phxsql/phxsql/internal/mysql/binlog"
 
 // maxMended limits the transactions in chunks that are gathered in memory to be mended, in bytes. A
 // larger one is sent as it was logged.

@@ -1,6 +1,6 @@
 package relay
 
-import "github.com/phxsql/phxsql/internal/binlog"
+import "github.com/phxsql/phxsql/internal/mysql/binlog"
 
 // maxPacked limits the size of a transaction that is packed, in bytes: in a larger one its events
 // cost less than what is in them.

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/binlog"
-	"github.com/phxsql/phxsql/internal/gtid"
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // A replica whose workers are all busy spins: each transaction waits for the one that is as
@@ -38,7 +38,7 @@ func TestTransactionsWaitForAFreeWorker(t *testing.T) {
 
 			var out bytes.Buffer
 			d := &dump{clock: binlog.Clock{Workers: int64(c.workers)}}
-			d.out = eventWriter{packets: mysqlwire.PacketWriter{W: bufio.NewWriter(&out)}}
+			d.out = eventWriter{packets: wire.PacketWriter{W: bufio.NewWriter(&out)}}
 			first := len(events)
 			if c.pieces > 1 {
 				first = size / 2

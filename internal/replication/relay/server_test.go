@@ -20,9 +20,9 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/phxsql/phxsql/internal/binlog"
-	"github.com/phxsql/phxsql/internal/engine"
-	"github.com/phxsql/phxsql/internal/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
 // deadline bounds every wait of these tests.
@@ -54,8 +54,8 @@ var template = sync.OnceValues(func() (string, error) {
 	return dir, os.Remove(filepath.Join(data, "auto.cnf"))
 })
 
-var theEngine = sync.OnceValues(func() (engine.Install, error) {
-	return engine.Ensure(context.Background(), engine.Options{})
+var theEngine = sync.OnceValues(func() (install.Install, error) {
+	return install.Ensure(context.Background(), install.Options{})
 })
 
 func TestMain(m *testing.M) {

@@ -13,8 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/gtid"
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -178,7 +178,7 @@ func (s *Source) serveConn(ctx context.Context, conn net.Conn) {
 	defer conn.Close()
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	defer stop()
-	w := newWire(conn, 4096)
+	w := newFramer(conn, 4096)
 	_ = conn.SetDeadline(time.Now().Add(loginTimeout))
 	if err := w.accept(s.o.ServerVersion, s.o.User, s.accepted(), s.ids.Add(1)); err != nil {
 		s.logger.Warn("replica_refused", "error", err)
@@ -191,7 +191,7 @@ func (s *Source) serveConn(ctx context.Context, conn net.Conn) {
 }
 
 // commands answers a replica until it leaves; the dump is its last command.
-func (s *Source) commands(ctx context.Context, w *wire) error {
+func (s *Source) commands(ctx context.Context, w *framer) error {
 	var period time.Duration
 	for {
 		w.seq = 0
@@ -203,18 +203,18 @@ func (s *Source) commands(ctx context.Context, w *wire) error {
 			return fmt.Errorf("empty command: %w", errProtocol)
 		}
 		switch b[0] {
-		case mysqlwire.ComQuit:
+		case wire.ComQuit:
 			return nil
-		case mysqlwire.ComPing, mysqlwire.ComRegisterReplica:
+		case wire.ComPing, wire.ComRegisterReplica:
 			err = w.ok()
-		case mysqlwire.ComQuery:
+		case wire.ComQuery:
 			if p, ok := parseHeartbeatPeriod(string(b[1:])); ok {
 				period = p
 			}
 			err = s.query(w, string(b[1:]))
-		case mysqlwire.ComBinlogDump:
+		case wire.ComBinlogDump:
 			err = w.fail(1236, "HY000", "this source has no files: set SOURCE_AUTO_POSITION = 1")
-		case mysqlwire.ComBinlogDumpGTID:
+		case wire.ComBinlogDumpGTID:
 			r, err := parseDumpRequest(b)
 			if err != nil {
 				return err
@@ -230,7 +230,7 @@ func (s *Source) commands(ctx context.Context, w *wire) error {
 }
 
 // query answers the questions that a replica asks before it begins.
-func (s *Source) query(w *wire, sql string) error {
+func (s *Source) query(w *framer, sql string) error {
 	text := strings.ToLower(strings.TrimSpace(sql))
 	switch {
 	case strings.HasPrefix(text, "set "):

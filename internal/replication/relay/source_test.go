@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/binlog"
-	"github.com/phxsql/phxsql/internal/gtid"
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -25,13 +25,13 @@ func unpack(t testing.TB, b []byte) []byte {
 		first := true
 		for {
 			n := int(b[0]) | int(b[1])<<8 | int(b[2])<<16
-			payload := b[mysqlwire.HeaderSize : mysqlwire.HeaderSize+n]
-			b = b[mysqlwire.HeaderSize+n:]
+			payload := b[wire.HeaderSize : wire.HeaderSize+n]
+			b = b[wire.HeaderSize+n:]
 			if first {
 				payload, first = payload[1:], false
 			}
 			events = append(events, payload...)
-			if n < mysqlwire.MaxPayload {
+			if n < wire.MaxPayload {
 				break
 			}
 		}
@@ -42,10 +42,10 @@ func unpack(t testing.TB, b []byte) []byte {
 func TestEventWriterPacksAnyPieces(t *testing.T) {
 	f := newFakeServer()
 	f.txn(true, 100, 31)
-	f.txn(true, mysqlwire.MaxPayload-1, 2*mysqlwire.MaxPayload-1, mysqlwire.MaxPayload, 40)
+	f.txn(true, wire.MaxPayload-1, 2*wire.MaxPayload-1, wire.MaxPayload, 40)
 	for _, piece := range []int{1 << 30, 1 << 20, 65537, 1000} {
 		var out bytes.Buffer
-		w := eventWriter{packets: mysqlwire.PacketWriter{W: bufio.NewWriter(&out)}}
+		w := eventWriter{packets: wire.PacketWriter{W: bufio.NewWriter(&out)}}
 		for b := f.events; len(b) > 0; {
 			n := min(piece, len(b))
 			if piece == 1000 { // the first events a byte at a time
@@ -80,7 +80,7 @@ func values(t testing.TB, f *fakeServer, chunkSize int) []entry.Value {
 }
 
 // replica is the wire of a replica that has logged in.
-func dialReplica(t *testing.T, s *Source) *wire {
+func dialReplica(t *testing.T, s *Source) *framer {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -101,7 +101,7 @@ func dialReplica(t *testing.T, s *Source) *wire {
 		}
 	})
 	_ = conn.SetDeadline(time.Now().Add(deadline))
-	w := newWire(conn, 4096)
+	w := newFramer(conn, 4096)
 	if err := w.login(s.o.User, s.o.Password); err != nil {
 		t.Fatal(err)
 	}
@@ -117,13 +117,13 @@ func newTestSource(l *memLog, o SourceOptions) *Source {
 }
 
 // nextEvent reads one event of a dump, whole.
-func nextEvent(t *testing.T, w *wire) []byte {
+func nextEvent(t *testing.T, w *framer) []byte {
 	t.Helper()
 	b, err := w.read()
 	if err != nil {
 		t.Fatal(err)
 	}
-	if b[0] != mysqlwire.MarkOK {
+	if b[0] != wire.MarkOK {
 		t.Fatal(parseServerError(b))
 	}
 	if !binlog.Verify(b[1:]) {
@@ -241,7 +241,7 @@ func TestDivergenceIsJudgedOnlyWhenCaughtUp(t *testing.T) {
 		t.Errorf("refused with %v", err)
 	}
 	b, err := w.read()
-	if err != nil || b[0] != mysqlwire.MarkERR {
+	if err != nil || b[0] != wire.MarkERR {
 		t.Errorf("the replica got %x, %v", b, err)
 	}
 }
@@ -263,12 +263,12 @@ func TestSourceAnswersReplicas(t *testing.T) {
 		}
 	}
 	for _, q := range []string{"SELECT 1", "DROP TABLE t"} {
-		var e *mysqlwire.Error
+		var e *wire.Error
 		if err := w.exec(q); !errors.As(err, &e) || e.Code != 1193 {
 			t.Errorf("%s: %v", q, err)
 		}
 	}
-	if err := w.command([]byte{mysqlwire.ComBinlogDump, 0, 0, 0, 0}); err != nil {
+	if err := w.command([]byte{wire.ComBinlogDump, 0, 0, 0, 0}); err != nil {
 		t.Fatal(err)
 	}
 	if err := w.expectOK("dump by position"); err == nil {
@@ -283,11 +283,11 @@ func TestSourceRefusesStrangers(t *testing.T) {
 		client, server := net.Pipe()
 		done := make(chan error, 1)
 		go func() {
-			done <- newWire(server, 4096).accept("9.7.4", s.o.User, s.accepted(), 1)
+			done <- newFramer(server, 4096).accept("9.7.4", s.o.User, s.accepted(), 1)
 			_ = server.Close()
 		}()
-		var e *mysqlwire.Error
-		if err := newWire(client, 4096).login(c.user, c.password); !errors.As(err, &e) || e.Code != 1045 {
+		var e *wire.Error
+		if err := newFramer(client, 4096).login(c.user, c.password); !errors.As(err, &e) || e.Code != 1045 {
 			t.Errorf("%+v: %v", c, err)
 		}
 		if err := <-done; err == nil {
@@ -306,10 +306,10 @@ func TestSourceTakesTwoPasswords(t *testing.T) {
 			client, server := net.Pipe()
 			done := make(chan error, 1)
 			go func() {
-				done <- newWire(server, 4096).accept("9.7.4", s.o.User, s.accepted(), 1)
+				done <- newFramer(server, 4096).accept("9.7.4", s.o.User, s.accepted(), 1)
 				_ = server.Close()
 			}()
-			err := newWire(client, 4096).login("repl", password)
+			err := newFramer(client, 4096).login("repl", password)
 			if aerr := <-done; (err == nil) != in || (aerr == nil) != in {
 				t.Errorf("%s, password %q: %v, %v", step, password, err, aerr)
 			}
@@ -360,7 +360,7 @@ func FuzzEventWriter(f *testing.F) {
 	s.txn(true, 100, 31)
 	f.Add(s.events, 7)
 	f.Fuzz(func(t *testing.T, b []byte, piece int) {
-		w := eventWriter{packets: mysqlwire.PacketWriter{W: bufio.NewWriter(io.Discard)}}
+		w := eventWriter{packets: wire.PacketWriter{W: bufio.NewWriter(io.Discard)}}
 		piece = max(1, min(piece, 1<<20))
 		for len(b) > 0 {
 			n := min(piece, len(b))
@@ -380,7 +380,7 @@ func BenchmarkServeFraming(b *testing.B) {
 	all := values(b, f, 1<<20)
 	data := all[0].Encode()
 	d := &dump{s: newTestSource(newMemLog(b), SourceOptions{}), holes: newHoles(&gtid.Set{}, &gtid.Set{}, &gtid.Set{})}
-	d.out = eventWriter{packets: mysqlwire.PacketWriter{W: bufio.NewWriterSize(io.Discard, sendBuffer)}}
+	d.out = eventWriter{packets: wire.PacketWriter{W: bufio.NewWriterSize(io.Discard, sendBuffer)}}
 	d.holes.have.AddInterval(gtid.Source{UUID: gtid.UUID{1}}, gtid.Interval{First: 1, Last: 100})
 	b.SetBytes(int64(len(data)))
 	b.ReportAllocs()

@@ -6,17 +6,17 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/phxsql/phxsql/internal/binlog"
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/semisync"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/replication/entry"
-	"github.com/phxsql/phxsql/internal/semisync"
 )
 
 // errStreamEnded says that the server ended the dump without an error.
 var errStreamEnded = errors.New("server ended the dump")
 
 // packetHead is what stands before an event: frame, OK byte, semi-sync header.
-const packetHead = mysqlwire.HeaderSize + 1 + semisync.HeaderSize
+const packetHead = wire.HeaderSize + 1 + semisync.HeaderSize
 
 // maxControl limits the events that are read as a whole: GTID, rotate,
 // heartbeat, format description, previous GTIDs of a server with very many
@@ -117,18 +117,18 @@ func (s *stream) next() error {
 
 // header reads up to the event and looks at its header without consuming it.
 func (s *stream) header() (binlog.Header, error) {
-	b, err := s.br.Peek(mysqlwire.HeaderSize + 1)
+	b, err := s.br.Peek(wire.HeaderSize + 1)
 	if err != nil {
 		return binlog.Header{}, fmt.Errorf("read dump: %w", err)
 	}
 	n := int(b[0]) | int(b[1])<<8 | int(b[2])<<16
-	if n == 0 || b[mysqlwire.HeaderSize] != mysqlwire.MarkOK || n < packetHead-mysqlwire.HeaderSize+binlog.HeaderSize {
+	if n == 0 || b[wire.HeaderSize] != wire.MarkOK || n < packetHead-wire.HeaderSize+binlog.HeaderSize {
 		return binlog.Header{}, s.notAnEvent(n)
 	}
 	if b, err = s.br.Peek(packetHead + binlog.HeaderSize); err != nil {
 		return binlog.Header{}, fmt.Errorf("read dump: %w", err)
 	}
-	if s.need, err = semisync.ParseHeader(b[mysqlwire.HeaderSize+1:]); err != nil {
+	if s.need, err = semisync.ParseHeader(b[wire.HeaderSize+1:]); err != nil {
 		return binlog.Header{}, fmt.Errorf("read dump: %w: the server does not treat the agent as a semi-synchronous replica: %w", ErrUnfit, err)
 	}
 	h, err := binlog.ParseHeader(b[packetHead:])
@@ -136,7 +136,7 @@ func (s *stream) header() (binlog.Header, error) {
 		return binlog.Header{}, fmt.Errorf("read dump: %w", err)
 	}
 	_, _ = s.br.Discard(packetHead) // peeked: cannot fail
-	s.frame, s.more = n-(packetHead-mysqlwire.HeaderSize), n == mysqlwire.MaxPayload
+	s.frame, s.more = n-(packetHead-wire.HeaderSize), n == wire.MaxPayload
 	if !s.more && int(h.Size) != s.frame || s.more && int(h.Size) < s.frame {
 		return binlog.Header{}, fmt.Errorf("read dump: event of %d bytes in a packet of %d: %w", h.Size, n, errProtocol)
 	}
@@ -145,17 +145,17 @@ func (s *stream) header() (binlog.Header, error) {
 
 // notAnEvent reads the packet that ends a dump.
 func (s *stream) notAnEvent(n int) error {
-	b := make([]byte, mysqlwire.HeaderSize+min(n, 1024))
+	b := make([]byte, wire.HeaderSize+min(n, 1024))
 	if _, err := io.ReadFull(s.br, b); err != nil {
 		return fmt.Errorf("read dump: %w", err)
 	}
-	b = b[mysqlwire.HeaderSize:]
+	b = b[wire.HeaderSize:]
 	switch {
-	case mysqlwire.IsEOF(b):
+	case wire.IsEOF(b):
 		return errStreamEnded
-	case len(b) > 0 && b[0] == mysqlwire.MarkERR:
+	case len(b) > 0 && b[0] == wire.MarkERR:
 		err := parseServerError(b)
-		if e := (*mysqlwire.Error)(nil); errors.As(err, &e) && e.Code == 1236 {
+		if e := (*wire.Error)(nil); errors.As(err, &e) && e.Code == 1236 {
 			// Fatal by the server's own account: purged, or another
 			// connection came with this replica's UUID.
 			return fmt.Errorf("read dump: %w: %w", ErrUnfit, err)
@@ -187,12 +187,12 @@ func (s *stream) nextFrame() error {
 	if !s.more {
 		return fmt.Errorf("read dump: event goes on after its last frame: %w", errProtocol)
 	}
-	var head [mysqlwire.HeaderSize]byte
+	var head [wire.HeaderSize]byte
 	if _, err := io.ReadFull(s.br, head[:]); err != nil {
 		return fmt.Errorf("read dump: %w", err)
 	}
 	s.frame = int(head[0]) | int(head[1])<<8 | int(head[2])<<16
-	s.more = s.frame == mysqlwire.MaxPayload
+	s.more = s.frame == wire.MaxPayload
 	return nil
 }
 

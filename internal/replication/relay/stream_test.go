@@ -9,11 +9,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/binlog"
-	"github.com/phxsql/phxsql/internal/gtid"
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/semisync"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/replication/entry"
-	"github.com/phxsql/phxsql/internal/semisync"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -36,13 +36,13 @@ func newFakeServer() *fakeServer {
 }
 
 func (f *fakeServer) packet(event []byte, need bool) {
-	b := append(semisync.AppendHeader([]byte{mysqlwire.MarkOK}, need), event...)
+	b := append(semisync.AppendHeader([]byte{wire.MarkOK}, need), event...)
 	for {
-		n := min(len(b), mysqlwire.MaxPayload)
-		f.out = mysqlwire.AppendPacket(f.out, f.seq, b[:n])
+		n := min(len(b), wire.MaxPayload)
+		f.out = wire.AppendPacket(f.out, f.seq, b[:n])
 		f.seq++
 		b = b[n:]
-		if n < mysqlwire.MaxPayload {
+		if n < wire.MaxPayload {
 			return
 		}
 	}
@@ -138,11 +138,11 @@ func TestStreamKeepsEveryByte(t *testing.T) {
 	f := newFakeServer()
 	f.txn(false, 100, 31)
 	f.txn(true, 70, 31)
-	f.txn(true, 5000, 100000, 31)                  // chunks of 64 KiB
-	f.txn(true, 23, 23, 65536-93)                  // just about one chunk
-	f.txn(true, 17<<20, 31)                        // a split packet
-	f.txn(true, mysqlwire.MaxPayload-3, 31)        // a packet of exactly one full frame
-	f.txn(true, 2*mysqlwire.MaxPayload-3, 31, 200) // and of two
+	f.txn(true, 5000, 100000, 31)             // chunks of 64 KiB
+	f.txn(true, 23, 23, 65536-93)             // just about one chunk
+	f.txn(true, 17<<20, 31)                   // a split packet
+	f.txn(true, wire.MaxPayload-3, 31)        // a packet of exactly one full frame
+	f.txn(true, 2*wire.MaxPayload-3, 31, 200) // and of two
 	f.txn(true, 100, 31)
 	for _, reader := range []struct {
 		name string
@@ -296,10 +296,10 @@ func TestStreamRefuses(t *testing.T) {
 			f.send(binlog.AppendEvent(nil, binlog.Header{Type: binlog.Query}, make([]byte, 100), f.pos), false)
 		},
 		"no semi-sync header": func(f *fakeServer) {
-			f.out = mysqlwire.AppendPacket(f.out, f.seq, append([]byte{mysqlwire.MarkOK}, binlog.AppendRotate(nil, "binlog.000002", 4, 1)...))
+			f.out = wire.AppendPacket(f.out, f.seq, append([]byte{wire.MarkOK}, binlog.AppendRotate(nil, "binlog.000002", 4, 1)...))
 		},
 		"fatal error": func(f *fakeServer) {
-			f.out = mysqlwire.AppendPacket(f.out, f.seq, []byte{mysqlwire.MarkERR, 0xd4, 0x04, '#', 'H', 'Y', '0', '0', '0', 'x'})
+			f.out = wire.AppendPacket(f.out, f.seq, []byte{wire.MarkERR, 0xd4, 0x04, '#', 'H', 'Y', '0', '0', '0', 'x'})
 		},
 	} {
 		f := newFakeServer()
@@ -349,7 +349,7 @@ func TestHugeTransactionNeedsLittleMemory(t *testing.T) {
 	parts := []io.Reader{bytes.NewReader(f.out)}
 	for range events {
 		payload := semisync.HeaderSize + 1 + size
-		head := []byte{byte(payload), byte(payload >> 8), byte(payload >> 16), 0, mysqlwire.MarkOK, semisync.Magic, 0}
+		head := []byte{byte(payload), byte(payload >> 8), byte(payload >> 16), 0, wire.MarkOK, semisync.Magic, 0}
 		event := binlog.AppendEvent(nil, binlog.Header{Type: 30}, nil, 0)[:binlog.HeaderSize]
 		event[9], event[10], event[11], event[12] = 0, 0, size>>16, 0
 		parts = append(parts, &endless{head: append(head, event...), left: size - binlog.HeaderSize})
@@ -376,8 +376,8 @@ func FuzzStream(f *testing.F) {
 	s.txn(true, 5000, 31)
 	s.packet(binlog.AppendHeartbeatV2(nil, "binlog.000001", 1<<33, 1), false)
 	f.Add(s.out)
-	f.Add(mysqlwire.AppendPacket(nil, 0, []byte{mysqlwire.MarkERR, 1, 2}))
-	f.Add(mysqlwire.AppendPacket(nil, 0, []byte{mysqlwire.MarkEOF, 0, 0, 0, 0}))
+	f.Add(wire.AppendPacket(nil, 0, []byte{wire.MarkERR, 1, 2}))
+	f.Add(wire.AppendPacket(nil, 0, []byte{wire.MarkEOF, 0, 0, 0, 0}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		c := &collector{choose: true}
 		if _, err := read(t, c, &gtid.Set{}, bytes.NewReader(b), 2000, 2000); err == nil {

@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/semisync"
 	"github.com/phxsql/phxsql/internal/replication/entry"
-	"github.com/phxsql/phxsql/internal/semisync"
 	"github.com/phxsql/phxsql/paxos"
 )
 

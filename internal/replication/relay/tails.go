@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/semisync"
+	"github.com/phxsql/phxsql/internal/mysql/semisync"
 )
 
 // errDetached ends a tail that is not wanted any more.

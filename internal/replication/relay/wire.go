@@ -7,14 +7,14 @@ import (
 	"io"
 	"net"
 
-	"github.com/phxsql/phxsql/internal/mysqlwire"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/socket"
 )
 
 const (
 	// maxCommand limits a packet of the command phase, in bytes: a query, an
 	// answer, a GTID set. A larger one ends the connection.
-	maxCommand = mysqlwire.MaxPayload - 1
+	maxCommand = wire.MaxPayload - 1
 
 	tailBuffer = 128 << 10
 )
@@ -25,32 +25,32 @@ var errProtocol = errors.New("unexpected packet")
 
 // parseServerError reads the payload of an error packet.
 func parseServerError(b []byte) error {
-	if e, ok := mysqlwire.ParseError(b); ok {
+	if e, ok := wire.ParseError(b); ok {
 		return e
 	}
 	return fmt.Errorf("parse error packet: %w", errProtocol)
 }
 
-// wire is a connection in its handshake and command phase.
-type wire struct {
+// framer is a connection in its handshake and command phase.
+type framer struct {
 	conn net.Conn
 	br   *bufio.Reader
 	seq  byte // of the next packet, either way
 	out  []byte
 }
 
-func newWire(conn net.Conn, buffer int) *wire {
+func newFramer(conn net.Conn, buffer int) *framer {
 	conn = socket.Wrap(conn)
-	return &wire{conn: conn, br: bufio.NewReaderSize(conn, buffer)}
+	return &framer{conn: conn, br: bufio.NewReaderSize(conn, buffer)}
 }
 
 // read returns the payload of the next packet.
-func (w *wire) read() ([]byte, error) {
-	var head [mysqlwire.HeaderSize]byte
+func (w *framer) read() ([]byte, error) {
+	var head [wire.HeaderSize]byte
 	if _, err := io.ReadFull(w.br, head[:]); err != nil {
 		return nil, fmt.Errorf("read packet: %w", err)
 	}
-	n := mysqlwire.PayloadLen(head[:])
+	n := wire.PayloadLen(head[:])
 	if n > maxCommand {
 		return nil, fmt.Errorf("read packet: %d bytes, limit %d: %w", n, maxCommand, errProtocol)
 	}
@@ -63,11 +63,11 @@ func (w *wire) read() ([]byte, error) {
 }
 
 // write sends one packet.
-func (w *wire) write(payload []byte) error {
+func (w *framer) write(payload []byte) error {
 	if len(payload) > maxCommand {
 		return fmt.Errorf("write packet: %d bytes, limit %d: %w", len(payload), maxCommand, errProtocol)
 	}
-	w.out = mysqlwire.AppendPacket(w.out[:0], w.seq, payload)
+	w.out = wire.AppendPacket(w.out[:0], w.seq, payload)
 	w.seq++
 	if _, err := w.conn.Write(w.out); err != nil {
 		return fmt.Errorf("write packet: %w", err)
@@ -76,7 +76,7 @@ func (w *wire) write(payload []byte) error {
 }
 
 // command sends the first packet of an exchange.
-func (w *wire) command(payload []byte) error {
+func (w *framer) command(payload []byte) error {
 	w.seq = 0
 	return w.write(payload)
 }

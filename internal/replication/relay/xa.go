@@ -11,7 +11,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"github.com/phxsql/phxsql/internal/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
 )
 
 // A two-phase XA transaction stands in a binlog as two, each with a GTID:

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/binlog"
-	"github.com/phxsql/phxsql/internal/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -41,7 +41,7 @@ func transactions(t testing.TB, file string) [][]byte {
 	return list
 }
 
-const mixedFile = "../binlog/testdata/mixed-9.7.4.binlog"
+const mixedFile = "../../mysql/binlog/testdata/mixed-9.7.4.binlog"
 
 func TestXATransactionsAreRecognised(t *testing.T) {
 	var x xaReader

@@ -1,0 +1,129 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+	"net/url"
+	"path/filepath"
+	"strings"
+
+	"filippo.io/age"
+
+	"github.com/phxsql/phxsql/internal/platform/hint"
+)
+
+// schemeS3 begins the targets that are object stores.
+const schemeS3 = "s3://"
+
+// defaultEndpoint is where buckets are of which nothing else is said.
+const defaultEndpoint = "https://s3.amazonaws.com"
+
+// Bucket is a location in an S3-compatible object store.
+type Bucket struct {
+	Endpoint *url.URL
+	Name     string
+	Prefix   string // empty, or ends with a slash
+	Region   string
+}
+
+// Target is a parsed backup.target. Exactly one field is set.
+type Target struct {
+	Dir    string
+	Bucket *Bucket
+}
+
+// ParseTarget parses backup.target without accessing the target.
+func ParseTarget(target string) (Target, error) {
+	if rest, ok := strings.CutPrefix(target, schemeS3); ok {
+		b, err := parseS3(rest)
+		return Target{Bucket: b}, err
+	}
+	if scheme, _, ok := strings.Cut(target, "://"); ok {
+		return Target{}, hint.Add(fmt.Errorf("%q is no kind of target", scheme), "name a folder, or s3://BUCKET/FOLDER?endpoint=https://HOST")
+	}
+	if !filepath.IsAbs(target) {
+		return Target{}, hint.Add(fmt.Errorf("the folder %q does not begin with a slash", target), "all nodes must find it at the same place: name it in full")
+	}
+	return Target{Dir: filepath.Clean(target)}, nil
+}
+
+// parseS3 reads BUCKET/FOLDER?endpoint=URL&region=NAME.
+func parseS3(text string) (*Bucket, error) {
+	u, err := url.Parse(schemeS3 + text)
+	const form = "write s3://BUCKET/FOLDER, for other stores than Amazon's with ?endpoint=https://HOST:PORT"
+	if err != nil {
+		return nil, hint.Add(fmt.Errorf("read target: %w", err), form)
+	}
+	if u.User != nil {
+		return nil, hint.Add(errors.New("the target holds a password, which everybody would see"), "name the keys' file in backup.credentials_file")
+	}
+	q, err := query(u, "endpoint", "region")
+	if err != nil {
+		return nil, err
+	}
+	p := &Bucket{Name: u.Host, Region: q.Get("region")}
+	if p.Name == "" {
+		return nil, hint.Add(errors.New("the target names no bucket"), form)
+	}
+	if p.Prefix = strings.Trim(u.Path, "/"); p.Prefix != "" {
+		p.Prefix += "/"
+	}
+	endpoint := q.Get("endpoint")
+	if endpoint == "" {
+		endpoint = defaultEndpoint
+	}
+	if !strings.Contains(endpoint, "://") {
+		endpoint = "https://" + endpoint
+	}
+	p.Endpoint, err = url.Parse(endpoint)
+	if err != nil || p.Endpoint.Host == "" || p.Endpoint.Scheme != "http" && p.Endpoint.Scheme != "https" || strings.Trim(p.Endpoint.Path, "/") != "" {
+		return nil, hint.Add(fmt.Errorf("%q is no address of an object store", endpoint), form)
+	}
+	return p, nil
+}
+
+// query reads the options behind a target's question mark, and refuses those that nobody knows.
+func query(u *url.URL, known ...string) (url.Values, error) {
+	q, err := url.ParseQuery(u.RawQuery)
+	if err != nil {
+		return nil, fmt.Errorf("read target: %w", err)
+	}
+next:
+	for key := range q {
+		for _, k := range known {
+			if key == k {
+				continue next
+			}
+		}
+		return nil, hint.Add(fmt.Errorf("the target has an unknown option %q", key), "known are "+strings.Join(known, ", "))
+	}
+	return q, nil
+}
+
+// NoKey is what stands in the place of public keys where nothing is encrypted.
+const NoKey = "none"
+
+// SecretKeyPrefix begins secret keys.
+const SecretKeyPrefix = "AGE-SECRET-KEY-"
+
+// ParsePublicKeys parses backup.public_key: age keys, separated by commas or blanks, or NoKey.
+func ParsePublicKeys(text string) ([]age.Recipient, error) {
+	if text == NoKey {
+		return nil, nil
+	}
+	const next = "'phxsql backup key' makes a pair of keys: the public one, which begins with age1, belongs here"
+	fields := strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == ' ' })
+	if len(fields) == 0 {
+		return nil, hint.Add(errors.New("no public key is named"), next)
+	}
+	for _, f := range fields {
+		if strings.HasPrefix(strings.ToUpper(f), SecretKeyPrefix) {
+			return nil, hint.Add(errors.New("this is a secret key, which the cluster must not have"), next)
+		}
+	}
+	list, err := age.ParseRecipients(strings.NewReader(strings.Join(fields, "\n")))
+	if err != nil {
+		return nil, hint.Add(errors.New("it is no public key"), next)
+	}
+	return list, nil
+}

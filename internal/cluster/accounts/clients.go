@@ -1,0 +1,107 @@
+package accounts
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+
+	"github.com/go-sql-driver/mysql"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// callReset asks the master for another password of a client's account:
+// api.ResetRequest -> api.ResetResult.
+const callReset = "accounts_reset"
+
+// Accounts lists the accounts of clients in this node's server.
+func (a *Keeper) Accounts(ctx context.Context) (api.AccountList, error) {
+	list := api.AccountList{Accounts: []api.Account{}}
+	accounts, err := a.o.Clients.List(ctx)
+	if err != nil {
+		return list, api.Unavailable("no_server", "this node's server does not answer", "ask another node with --addr, or see phxsql status").Because(err)
+	}
+	for _, c := range accounts {
+		list.Accounts = append(list.Accounts, api.Account(c))
+	}
+	return list, nil
+}
+
+// ResetAccount gives a client's account another password, on whichever node is the master.
+func (a *Keeper) ResetAccount(ctx context.Context, req api.ResetRequest) (api.ResetResult, error) {
+	var res api.ResetResult
+	drawn := req.Password == ""
+	if drawn {
+		req.Password = rand.Text()
+	}
+	if err := a.o.Peers.AskMaster(ctx, callReset, req, &res); err != nil {
+		return api.ResetResult{}, err
+	}
+	if drawn {
+		res.Password = req.Password
+	}
+	return res, nil
+}
+
+func (a *Keeper) onReset(ctx context.Context, _ paxos.NodeID, req api.ResetRequest) (api.ResetResult, error) {
+	if !a.o.Master() {
+		return api.ResetResult{}, peers.NotMaster()
+	}
+	account, err := a.findAccount(ctx, req)
+	switch {
+	case err != nil:
+	case account == mysqld.ClientAccount{}: // an administrator that does not exist
+		user, _ := req.Name()
+		account = mysqld.ClientAccount{User: user, Host: "%", Admin: true}
+		err = a.o.Clients.Create(ctx, user, req.Password)
+	default:
+		if req.Admin {
+			account.Admin = true
+			err = a.o.Clients.MakeAdmin(ctx, account.User, account.Host)
+		}
+		if err == nil {
+			err = a.o.Clients.SetPassword(ctx, account.User, account.Host, req.Password)
+		}
+	}
+	var refused *mysql.MySQLError
+	if errors.As(err, &refused) {
+		return api.ResetResult{}, api.Refused("server_refused", "the server says: "+refused.Message, "").Because(err)
+	}
+	if err != nil {
+		return api.ResetResult{}, err
+	}
+	account.Locked = false
+	a.o.Logger.Info("account has a new password", telemetry.KeyName, account.User+"@"+account.Host, telemetry.KeyUser, req.By)
+	return api.ResetResult{Account: api.Account(account)}, nil
+}
+
+// findAccount returns the account that a request names, or none if it may be made.
+func (a *Keeper) findAccount(ctx context.Context, req api.ResetRequest) (mysqld.ClientAccount, error) {
+	var found []mysqld.ClientAccount
+	all, err := a.o.Clients.List(ctx)
+	if err != nil {
+		return mysqld.ClientAccount{}, err
+	}
+	user, host := req.Name()
+	for _, c := range all {
+		if c.User == user && (host == "" || c.Host == host) {
+			found = append(found, c)
+		}
+	}
+	switch {
+	case len(found) == 1:
+		return found[0], nil
+	case len(found) > 1:
+		return mysqld.ClientAccount{}, api.BadRequest("several_accounts", fmt.Sprintf("%d accounts have the name %s", len(found), user),
+			fmt.Sprintf("name one with its host, such as %s@%s", found[0].User, found[0].Host))
+	case req.Admin && (host == "" || host == "%"):
+		return mysqld.ClientAccount{}, mysqld.CheckUserName(user)
+	}
+	return mysqld.ClientAccount{}, api.NotFound("no_such_account", "there is no account "+req.Account,
+		"phxsql accounts list shows them; --admin makes a new administrator")
+}

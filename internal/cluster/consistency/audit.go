@@ -1,0 +1,225 @@
+// Package consistency compares what all members hold at one place of the log, and gives those
+// whose rows differ the master's.
+//
+// A pass goes over all tables in rounds. Of each round the master puts a Round into the
+// log as a notice: the place at which every member takes a snapshot, and the Pieces
+// of tables that are summed up there. Judge then holds the members' sums against the
+// master's. What differs twice is repaired in a round of its own: at its place in the log
+// a member's server stands still, and takes just the rows that differ; see Repair.
+//
+// What is compared: rows of the base tables of all schemas that are not the server's
+// own, in all columns that are stored, and the columns' names and types; accounts, what
+// is granted to them, routines and triggers. What is not: events, views, and tables
+// that have no key that can be cut into pieces and more rows than one piece may have.
+//
+// An Auditor is one member's part in all that. It knows the rest of its node by the
+// interfaces of Options.
+//
+// Invariants:
+//   - What clients were shown on the master is the truth: no number of members that hold
+//     other rows makes the master's wrong, and nothing is ever judged or changed on the
+//     master.
+//   - A piece names the same rows on every member whatever the server's settings are; what
+//     cannot be summed up, as when a statement changed the table since, is unknown and
+//     never counts as different.
+//   - A repair is one transaction of the member's server that stands in no binary log and
+//     changes no GTID set. It is committed only if the rows are then the master's.
+package consistency
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// The limits of a round.
+const (
+	PieceRows = 2000     // rows of a piece, about
+	WholeRows = 500_000  // of a table that cannot be cut into pieces; larger ones are not compared
+	MaxPieces = 100      // of a round
+	MaxRound  = 60 << 10 // bytes of an encoded round
+	maxKey    = 8        // columns of a key
+	maxValue  = 1 << 10  // bytes of a value of a key
+)
+
+// Table names a table.
+type Table struct {
+	Schema string `json:"schema"`
+	Name   string `json:"name"`
+}
+
+func (t Table) String() string { return t.Schema + "." + t.Name }
+
+// Compare orders tables.
+func (t Table) Compare(o Table) int {
+	return cmp.Or(cmp.Compare(t.Schema, o.Schema), cmp.Compare(t.Name, o.Name))
+}
+
+// Value is a value of a column of a key: exactly one field is set.
+type Value struct {
+	Int  *string `json:"int,omitempty"`  // decimal; of 64 bits, signed or not
+	Text *string `json:"text,omitempty"` // of characters, times and decimals
+	Raw  []byte  `json:"raw,omitempty"`
+}
+
+// Cursor is a place in the order of all rows: behind a key of a table, or, without one,
+// before its first row.
+type Cursor struct {
+	Table
+	Key   []string `json:"key,omitempty"` // the columns of After, in order
+	After []Value  `json:"after,omitempty"`
+}
+
+// Piece is a part of a table: the rows whose key is above After and not above
+// Through. Where they are nil the piece has no bound. A piece without Key is the
+// whole table. A piece with a Rule is what the rule chooses of the table, on a server
+// of the version Engine; its Key is none that a table could have.
+type Piece struct {
+	Table
+	Key     []string `json:"key,omitempty"` // the columns, in the order of the key
+	After   []Value  `json:"after,omitempty"`
+	Through []Value  `json:"through,omitempty"`
+	Rule    string   `json:"rule,omitempty"`
+	Engine  string   `json:"engine,omitempty"`
+}
+
+// String names the piece for people.
+func (p Piece) String() string {
+	if p.Rule != "" {
+		return p.Rule
+	}
+	if len(p.Key) == 0 || p.After == nil && p.Through == nil {
+		return "all rows"
+	}
+	return fmt.Sprintf("%v after %s through %s", p.Key, text(p.After), text(p.Through))
+}
+
+func text(key []Value) string {
+	if key == nil {
+		return "the end"
+	}
+	out := ""
+	for i, v := range key {
+		if i > 0 {
+			out += ","
+		}
+		switch {
+		case v.Int != nil:
+			out += *v.Int
+		case v.Text != nil:
+			out += strconv.Quote(*v.Text)
+		default:
+			out += fmt.Sprintf("0x%x", v.Raw)
+		}
+	}
+	return out
+}
+
+// Round is what a notice of the log says.
+type Round struct {
+	ID    string `json:"id"`    // drawn by the leader
+	Pass  uint64 `json:"pass"`  // counts the leader's passes
+	Check bool   `json:"check"` // it looks again at what differed
+	// Repair has members take the master's rows where theirs differ. A member whose release
+	// knows no repairs sums the pieces up.
+	Repair bool `json:"repair,omitempty"`
+	// Master is the member that has put the round into the log, and whose rows count.
+	Master paxos.NodeID `json:"master,omitempty"`
+	Pieces []Piece      `json:"pieces"`
+	// Executed is the set of all transactions before the place of the notice.
+	Executed string `json:"executed"`
+	// Rate is how many rows a member reads in a second, at most.
+	Rate int `json:"rate"`
+}
+
+// Encode returns the round as it stands in the log; an error says that it is too large.
+func (r *Round) Encode() ([]byte, error) {
+	b, err := json.Marshal(r)
+	if err != nil {
+		return nil, fmt.Errorf("encode round: %w", err)
+	}
+	if len(b) > MaxRound {
+		return nil, fmt.Errorf("encode round: %d bytes, the limit is %d", len(b), MaxRound)
+	}
+	return b, nil
+}
+
+// DecodeRound reads what Encode wrote.
+func DecodeRound(b []byte) (Round, error) {
+	var r Round
+	if err := json.Unmarshal(b, &r); err != nil {
+		return r, fmt.Errorf("decode round: %w", err)
+	}
+	if r.ID == "" || len(r.Pieces) > MaxPieces {
+		return r, fmt.Errorf("decode round: id %q, %d pieces", r.ID, len(r.Pieces))
+	}
+	for _, p := range r.Pieces {
+		for _, bound := range [][]Value{p.After, p.Through} {
+			if len(p.Key) > maxKey || bound != nil && len(bound) != len(p.Key) {
+				return r, fmt.Errorf("decode round: piece of %v with a key of %d columns and a bound of %d", p.Table, len(p.Key), len(bound))
+			}
+		}
+	}
+	return r, nil
+}
+
+// Sum is what a member has found in a piece. Two are equal if the rows are, but for a
+// chance of about one in four milliards.
+type Sum struct {
+	Unknown string `json:"unknown,omitempty"` // why it cannot be told
+	Missing bool   `json:"missing,omitempty"` // there is no such table
+	Shape   uint32 `json:"shape"`             // checksum of the columns' names and types
+	Rows    uint64 `json:"rows"`
+	Xor     uint64 `json:"xor"` // of the rows' checksums
+	Add     string `json:"add"` // the sum of the rows' checksums
+	// Computed is the checksum of the expressions of defaults and generated columns, behind
+	// the server's version; empty: there are none, or the member's release does not say it.
+	Computed string `json:"computed,omitempty"`
+}
+
+// same reports whether a sum is the master's. Expressions are compared between servers of
+// one version only.
+func (s Sum) same(master Sum) bool {
+	if a, _, _ := strings.Cut(s.Computed, " "); a == "" || !strings.HasPrefix(master.Computed, a+" ") {
+		s.Computed, master.Computed = "", ""
+	}
+	return s == master
+}
+
+// keyChanged is why a piece of rows is unknown whose key the table has not got.
+const keyChanged = "its key has changed"
+
+// Why says for people why the sum of a piece is unknown; empty: it is known.
+func (s Sum) Why(p Piece) string {
+	if p.Rule != "" && s.Unknown == keyChanged {
+		return "its release of phxsql does not compare that"
+	}
+	return s.Unknown
+}
+
+// Result is what one member says of a round: a sum for each piece. In a round that
+// checks, Named has the checksums of what a piece with a rule consists of, by the piece's
+// place in the round, sorted by name; too many are left out.
+type Result struct {
+	Node  paxos.NodeID    `json:"node"`
+	Sums  []Sum           `json:"sums"`
+	Named map[int][]Named `json:"named,omitempty"`
+	// Repaired tells, in a round that repairs, what became of pieces that differed, by
+	// their place in the round.
+	Repaired map[int]Repaired `json:"repaired,omitempty"`
+}
+
+// Repaired is what became of a piece whose rows were not the master's.
+type Repaired struct {
+	Rows uint64 `json:"rows,omitempty"` // taken from the master, or removed because it has none
+	// Failed is why the member cannot take the master's rows; it needs other data.
+	Failed string `json:"failed,omitempty"`
+	// Later is why it can only be tried again, as when there was no time left.
+	Later string `json:"later,omitempty"`
+	// Large says that it will be possible only in smaller pieces.
+	Large bool `json:"large,omitempty"`
+}

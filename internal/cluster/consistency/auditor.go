@@ -1,0 +1,256 @@
+package consistency
+
+import (
+	"context"
+	"database/sql"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/admin/events"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/internal/platform/ticks"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// Holder is a server whose rows are read.
+type Holder interface {
+	// Session opens a session of its own; end closes it for good.
+	Session(ctx context.Context) (session *sql.Conn, end func(), err error)
+	// Executed is the set of transactions that it holds.
+	Executed(ctx context.Context) (*gtid.Set, error)
+}
+
+// Server is the member's own server.
+type Server interface {
+	Holder
+	// Repair calls f with a session that writes past the binary log in a replica that
+	// stands still. Promise stores statements that the server executes if f, or the server,
+	// ends before it is called with none.
+	Repair(ctx context.Context, f func(s *sql.Conn, promise func(statements []string) error) error) error
+}
+
+// Log is the replicated log.
+type Log interface {
+	// Hold keeps new transactions from the log until open is called. It returns when none
+	// is on its way, with the set of all that stand in it.
+	Hold(ctx context.Context) (executed *gtid.Set, open func(), err error)
+	// Place puts a round into the log.
+	Place(ctx context.Context, round []byte) error
+}
+
+// Membership is the cluster as the consensus knows it.
+type Membership interface {
+	Leadership() paxos.Leadership
+	Members() paxos.Members
+}
+
+// State is what a member says of itself when it is asked to take part.
+type State struct {
+	Master bool // clients may write here
+	// Proves says that other members' new data are compared with this one's: it is the master, or
+	// leads while the cluster follows a server outside of it and has no master.
+	Proves bool
+	// Unproved says that its data are new and were not compared with the master's yet.
+	Unproved bool
+	// Unable is why its rows cannot be compared now; empty: they can.
+	Unable string
+}
+
+// Options are what an Auditor needs of its node. The functions are called from any
+// goroutine and return at once.
+type Options struct {
+	Self       paxos.NodeID
+	Server     Server
+	Log        Log
+	Membership Membership
+	Peers      *peers.Peers
+	State      func() State
+	Settings   func() config.Audit
+	// Readable reports that every member reads notices of the log.
+	Readable func() bool
+	// Record tells all members what happened.
+	Record func(events.Event)
+	Logger *slog.Logger
+}
+
+// The rhythm of a master's audits.
+const (
+	// tick is how often it looks whether a pass is due.
+	tick = 500 * time.Millisecond
+	// alteredAfter is how long after an ALTER TABLE its table is looked at, at first;
+	// twice as long each time that not all members could be asked.
+	alteredAfter = time.Second
+)
+
+// Auditor is one member's part in audits: it answers the master's rounds, and begins them
+// while this node is the master. It is safe for concurrent use.
+type Auditor struct {
+	o         Options
+	running   context.Context // of the node
+	member    member
+	wish      chan chan outcome  // has room for a few
+	one       chan struct{}      // holds something while a round is under way
+	settle    chan chan struct{} // has room for a few
+	soon      atomic.Bool        // a pass is due at once
+	altered   atomic.Bool        // the log has brought an ALTER TABLE
+	unsettled atomic.Bool        // altered tables are still to be looked at
+	passes    uint64             // counts them; of the goroutine of Serve
+
+	repaired  atomic.Pointer[api.Repaired]
+	recording atomic.Pointer[Recording] // nil: what is found is not recorded
+}
+
+type outcome struct {
+	res api.AuditResult
+	err error
+}
+
+// New returns the auditor of a node that runs until ctx ends, and has the peers' calls
+// answered.
+func New(ctx context.Context, o Options) *Auditor {
+	a := &Auditor{o: o, running: ctx, wish: make(chan chan outcome, 8), settle: make(chan chan struct{}, 8), one: make(chan struct{}, 1)}
+	peers.Handle(o.Peers, callPrepare, a.onPrepare)
+	peers.Handle(o.Peers, callResult, a.onResult)
+	peers.Handle(o.Peers, callRowSums, a.onRowSums)
+	peers.Handle(o.Peers, callRows, a.onRows)
+	peers.Handle(o.Peers, callNow, a.onNow)
+	peers.Handle(o.Peers, callProve, a.onProve)
+	return a
+}
+
+// Altered notes that the log has brought an ALTER TABLE. Each server has evaluated by
+// itself what it filled columns with, and a table without a key has rows in no order: the
+// master has a look at the table soon.
+func (a *Auditor) Altered() { a.altered.Store(true) }
+
+// settleLimit is how long a planned change of the master waits for a look at tables.
+const settleLimit = 10 * time.Second
+
+// Settle returns when the members hold the master's values in tables that were altered a
+// moment ago, or after settleLimit: the next master's values count from then on.
+func (a *Auditor) Settle(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, settleLimit)
+	defer cancel()
+	if !a.altered.Load() && !a.unsettled.Load() {
+		return
+	}
+	settled := make(chan struct{})
+	select {
+	case a.settle <- settled:
+	default:
+		return
+	}
+	select {
+	case <-settled:
+	case <-ctx.Done():
+	case <-a.running.Done():
+	}
+}
+
+// Repaired is what this member has taken from the master; nil if nothing.
+func (a *Auditor) Repaired() *api.Repaired { return a.repaired.Load() }
+
+// Serve runs passes while this node is the master, until ctx ends.
+func (a *Auditor) Serve(ctx context.Context) {
+	t := ticks.New(tick)
+	defer t.Stop()
+	last := time.Now()
+	var changed watch
+	for {
+		var asked chan outcome
+		select {
+		case <-ctx.Done():
+			return
+		case asked = <-a.wish:
+		case settled := <-a.settle:
+			if c := a.o.Settings(); c.Enabled && a.o.State().Master {
+				a.lookAtAltered(ctx, &changed, time.Now(), c, true)
+			}
+			close(settled)
+			continue
+		case now := <-t.C:
+			t.Again()
+			c := a.o.Settings()
+			if !a.o.State().Master {
+				last, changed = now, watch{} // a new master waits a whole interval
+				a.altered.Store(false)
+				continue
+			}
+			if !c.Enabled {
+				continue
+			}
+			if now.Sub(last) < c.Interval.D() && !a.soon.Load() {
+				a.lookAtAltered(ctx, &changed, now, c, false)
+				continue
+			}
+			a.soon.Store(false)
+		}
+		out := a.runPass(ctx, nil, a.o.Settings().Rate)
+		last = time.Now()
+		if out.err != nil {
+			a.o.Logger.Info("audit not finished", telemetry.KeyError, out.err)
+		}
+		if asked != nil {
+			asked <- out
+		}
+	}
+}
+
+// Now runs a pass at once and returns what it found; it may be asked of any member.
+func (a *Auditor) Now(ctx context.Context) (api.AuditResult, error) {
+	leader := a.o.Membership.Leadership().Leader
+	if leader == 0 {
+		return api.AuditResult{}, notMaster()
+	}
+	var res api.AuditResult
+	err := a.o.Peers.Call(ctx, leader, callNow, peers.Nothing{}, &res)
+	return res, err
+}
+
+func (a *Auditor) onNow(ctx context.Context, _ paxos.NodeID, _ peers.Nothing) (api.AuditResult, error) {
+	if !a.o.State().Master {
+		return api.AuditResult{}, notMaster()
+	}
+	out := make(chan outcome, 1)
+	select {
+	case a.wish <- out:
+	default:
+		return api.AuditResult{}, api.Refused("busy", "audits are waiting already", "ask again when they are done: phxsql why shows it")
+	}
+	select {
+	case o := <-out:
+		return o.res, o.err
+	case <-ctx.Done():
+		return api.AuditResult{}, ctx.Err()
+	case <-a.running.Done():
+		return api.AuditResult{}, context.Cause(a.running)
+	}
+}
+
+func notMaster() *api.Error {
+	return api.Unavailable("not_master", "this node is not the master", "ask again when phxsql status shows a master")
+}
+
+func errOldMembers() *api.Error {
+	return api.Refused("old_members", "not every member is known to read audits", "start all members, with this release or a newer one")
+}
+
+// rest waits.
+func rest(ctx context.Context, pause time.Duration) error {
+	if pause <= 0 {
+		return ctx.Err()
+	}
+	t := time.NewTimer(pause)
+	defer t.Stop()
+	select {
+	case <-t.C:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}

@@ -1,0 +1,108 @@
+package consistency
+
+import (
+	"context"
+	"slices"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// New data, be they a copy, made from the log, or those of a new member, are unproved
+// until all rows were compared with the master's. The node asks the master for one round
+// after the other and says where to go on: so it knows how far it is, another master goes
+// on where the last one was, and rounds of several nodes alternate. Rows that differ are
+// taken from the master. An ordinary audit follows at once, without the new data, which
+// finds the member that they were copied from. While the cluster follows a server outside
+// of it there is no master: its leader takes that part, and the audit follows when it serves.
+
+const (
+	// ProveLimit bounds a round, with the second look at what differs and its repair.
+	ProveLimit = 2 * (armFor + sumLimit)
+	// proveFailures is how often in a row the master tries a round of one request.
+	proveFailures = 3
+)
+
+// ProveRequest asks for the next rows to be compared.
+type ProveRequest struct {
+	From *Cursor `json:"from,omitempty"` // nil: from the beginning
+}
+
+// ProveAnswer is what became of them.
+type ProveAnswer struct {
+	Next  *Cursor `json:"next,omitempty"` // nil: all is compared
+	Rows  uint64  `json:"rows"`           // that this round compared
+	About int64   `json:"about"`          // rows there are, to the first request
+	// Differs is the first place where the rows are not the master's, and cannot be taken
+	// from it.
+	Differs string   `json:"differs,omitempty"`
+	Skipped []string `json:"skipped,omitempty"` // tables that cannot be compared, with reasons
+}
+
+// Prove has the master compare the next rows of this node's new data with its own.
+func (a *Auditor) Prove(ctx context.Context, master paxos.NodeID, from *Cursor) (ProveAnswer, error) {
+	ctx, cancel := context.WithTimeout(ctx, ProveLimit)
+	defer cancel()
+	var ans ProveAnswer
+	err := a.o.Peers.Call(ctx, master, callProve, ProveRequest{from}, &ans)
+	return ans, err
+}
+
+// onProve compares the next rows of a member's new data with the own ones.
+func (a *Auditor) onProve(ctx context.Context, from paxos.NodeID, req ProveRequest) (ProveAnswer, error) {
+	var ans ProveAnswer
+	switch {
+	case !a.o.State().Proves:
+		return ans, notMaster()
+	case from == a.o.Self:
+		return ans, api.BadRequest("prove_self", "a member's data are not compared with themselves", "")
+	case !a.o.Readable():
+		return ans, errOldMembers()
+	}
+	ctx, cancel := context.WithTimeout(ctx, ProveLimit)
+	defer cancel()
+	p := a.newPass(0, a.o.Settings().ProveRate)
+	p.only = from
+	end, err := p.begin(ctx)
+	if err != nil {
+		return ans, err
+	}
+	defer end()
+	if req.From == nil {
+		p.ruled = slices.DeleteFunc(p.ruled, Piece.Advisory)
+		if ans.About, err = Estimate(ctx, p.session); err != nil {
+			return ans, err
+		}
+	} else {
+		p.goOn(*req.From)
+	}
+	pieces, err := p.cut(ctx)
+	if err == nil {
+		err = p.compare(ctx, pieces)
+	}
+	if err != nil {
+		return ans, err
+	}
+	ans.Rows, ans.Skipped = p.res.Rows, p.res.Skipped
+	if v := p.found[from]; v != nil {
+		a.soon.Store(true)
+		if v.Failed != "" {
+			ans.Differs = v.Where[0].Table.String() + ", " + v.Place
+			return ans, nil
+		}
+	}
+	if p.next < len(p.tables) {
+		p.from.Table = p.tables[p.next]
+		ans.Next = &p.from
+	}
+	return ans, nil
+}
+
+// goOn begins a pass at a place. A table that is gone meanwhile is passed over.
+func (p *pass) goOn(from Cursor) {
+	next, found := slices.BinarySearchFunc(p.tables, from.Table, Table.Compare)
+	p.ruled, p.next, p.from = nil, next, Cursor{} // accounts come first
+	if found {
+		p.from = from
+	}
+}

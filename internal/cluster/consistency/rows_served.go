@@ -1,0 +1,142 @@
+package consistency
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// rowsRequest asks for rows of a piece of a round.
+type rowsRequest struct {
+	ID    string `json:"id"`
+	Piece int    `json:"piece"`
+	Sums  []byte `json:"sums,omitempty"` // u32 each, little-endian; see RowSums
+	// From is where in the encoded rows the answer begins. They are read when it is 0.
+	From int `json:"from,omitempty"`
+}
+
+// rowsAnswer is a part of what Rows returns.
+type rowsAnswer struct {
+	Data  []byte `json:"data"`
+	Size  int    `json:"size"`            // of all of it
+	Large bool   `json:"large,omitempty"` // it is too much; Data is empty
+}
+
+// answerBytes bounds the data of one answer; JSON makes a third more of it.
+const answerBytes = 2 << 20
+
+// gives is what a master shows the others of its snapshot of a round. It is safe for
+// concurrent use.
+type gives struct {
+	mu      sync.Mutex // held while the session is used
+	session Session    // nil: it is over
+	pieces  []Piece
+	rows    map[paxos.NodeID][]byte // what each member is reading now
+}
+
+func (g *gives) open(s Session, pieces []Piece) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.session, g.pieces, g.rows = s, pieces, map[paxos.NodeID][]byte{}
+}
+
+func (g *gives) close() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.session, g.rows = nil, nil
+}
+
+// piece returns the session and what is asked for; mu is held.
+func (g *gives) piece(n int) (Session, Piece, error) {
+	switch {
+	case g.session == nil:
+		return nil, Piece{}, errors.New("give rows: the round is over")
+	case n < 0 || n >= len(g.pieces) || g.pieces[n].Rule != "":
+		return nil, Piece{}, fmt.Errorf("give rows: the round has no piece %d of rows", n)
+	}
+	return g.session, g.pieces[n], nil
+}
+
+func (a *Auditor) onRowSums(ctx context.Context, _ paxos.NodeID, req rowsRequest) (RowSums, error) {
+	t, err := a.finished(ctx, req.ID)
+	if err != nil {
+		return RowSums{}, err
+	}
+	t.gives.mu.Lock()
+	defer t.gives.mu.Unlock()
+	s, p, err := t.gives.piece(req.Piece)
+	if err != nil {
+		return RowSums{}, err
+	}
+	sums, err := SumEach(ctx, s, p)
+	if err == nil && sums.Sum.Computed != "" {
+		sums.Columns, err = definitionsOf(ctx, s, p.Table)
+	}
+	return sums, err
+}
+
+func (a *Auditor) onRows(ctx context.Context, from paxos.NodeID, req rowsRequest) (rowsAnswer, error) {
+	t, err := a.finished(ctx, req.ID)
+	if err != nil {
+		return rowsAnswer{}, err
+	}
+	g := &t.gives
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if req.From == 0 {
+		s, p, err := g.piece(req.Piece)
+		if err != nil {
+			return rowsAnswer{}, err
+		}
+		sums := RowSums{Each: req.Sums}
+		b, err := Rows(ctx, s, p, sums.list())
+		if errors.Is(err, errLarge) {
+			return rowsAnswer{Large: true}, nil
+		}
+		if err != nil {
+			return rowsAnswer{}, err
+		}
+		g.rows[from] = b
+	}
+	b := g.rows[from]
+	if req.From < 0 || req.From > len(b) {
+		return rowsAnswer{}, fmt.Errorf("give rows: there are %d bytes, not %d", len(b), req.From)
+	}
+	return rowsAnswer{Data: b[req.From:min(len(b), req.From+answerBytes)], Size: len(b)}, nil
+}
+
+// remote is the master of a round as the other members read it.
+type remote struct {
+	a *Auditor
+	r *Round
+}
+
+// Sums is that of Master.
+func (m remote) Sums(ctx context.Context, piece int) (res RowSums, err error) {
+	err = m.a.o.Peers.Call(ctx, m.r.Master, callRowSums, rowsRequest{ID: m.r.ID, Piece: piece}, &res)
+	return res, err
+}
+
+// Rows is that of Master.
+func (m remote) Rows(ctx context.Context, piece int, sums []uint32) ([]byte, error) {
+	var b []byte
+	for req := (rowsRequest{ID: m.r.ID, Piece: piece, Sums: encodeSums(sums)}); ; req.Sums = nil {
+		var ans rowsAnswer
+		if err := m.a.o.Peers.Call(ctx, m.r.Master, callRows, req, &ans); err != nil {
+			return nil, err
+		}
+		if ans.Large {
+			return nil, errLarge
+		}
+		b = append(b, ans.Data...)
+		switch req.From = len(b); {
+		case len(b) >= ans.Size:
+			return b, nil
+		case len(ans.Data) == 0:
+			return nil, errors.New("read the master's rows: they end too soon")
+		}
+	}
+}

@@ -1,0 +1,355 @@
+package control
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/events"
+	"github.com/phxsql/phxsql/internal/cluster/decide"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/internal/replication/entry"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// attachLimit is how long the server may take to accept the tail.
+const attachLimit = 10 * time.Second
+
+// limits are how long slow actions may take. What takes longer has failed and
+// is tried again.
+var limits = map[decide.Kind]time.Duration{
+	decide.KindInitEngine:    5 * time.Minute,
+	decide.KindStartEngine:   7 * 24 * time.Hour, // a server that does nothing is given up by itself
+	decide.KindStopEngine:    time.Minute,
+	decide.KindStartReplica:  30 * time.Second,
+	decide.KindStopReplica:   time.Minute,
+	decide.KindAttachTail:    7 * 24 * time.Hour, // it may start the server anew; attachLimit bounds the rest
+	decide.KindDetachTail:    5 * time.Second,
+	decide.KindMakeWritable:  10 * time.Second,
+	decide.KindMakeReadOnly:  10 * time.Second,
+	decide.KindEnableEvents:  10 * time.Second,
+	decide.KindDisableEvents: 10 * time.Second,
+	decide.KindPlaceLog:      time.Minute,
+	decide.KindFetchCopy:     7 * 24 * time.Hour, // a copy that stands still ends by itself
+	decide.KindAdoptCopy:     10 * time.Minute,
+	decide.KindSetAside:      20 * time.Minute, // it makes new data and starts a server on them
+}
+
+// carry carries one action out: at once, or, a slow one, by starting it.
+func (l *loop) carry(a decide.Action) {
+	switch a := a.(type) {
+	case decide.CloseGate:
+		if a.Brief {
+			l.o.Gate.Pause(a.Reason)
+		} else {
+			l.o.Gate.Close(a.Reason)
+		}
+		l.clients.pause(a.Brief, l.lead.epoch.Own)
+		view := l.view() // in which it is still open
+		l.report.closes(&view, a.Reason)
+		l.log.Info("gate closed", telemetry.KeyReason, a.Reason)
+		l.clients.set(decide.GateClosed)
+	case decide.OpenGate:
+		if l.clients.paused != l.lead.epoch.Own {
+			l.clients.endPause(l.o.Gate, "another epoch has begun")
+		}
+		l.o.Gate.Open(l.lead.term)
+		l.clients.pause(false, 0)
+		l.clients.set(decide.GateOpen)
+		l.log.Info("gate opened", telemetry.KeyEpoch, l.lead.epoch.Own)
+		l.report.opened(l.lead.epoch.Own, time.Now())
+	case decide.Drain:
+		l.o.Gate.Drain(func() { l.post(func() {}) }) // clients wait from then on
+		l.clients.set(decide.GateDraining)
+	case decide.OpenReads:
+		l.o.Gate.OpenReads()
+		l.clients.openReads(true)
+	case decide.CloseReads:
+		l.o.Gate.CloseReads(a.Reason)
+		l.clients.openReads(false)
+	case decide.RouteTo:
+		l.o.Gate.RouteTo(a.Route)
+		l.clients.routed(a.Route)
+	case decide.SetCandidacy:
+		l.o.Consensus.SetCandidacy(a.Candidacy.Able, a.Candidacy.Delay)
+		l.lead.stand(a.Candidacy)
+	case decide.KillEngine:
+		l.kill(a.Reason)
+	case decide.ProposeEpoch:
+		l.proposeEpoch(a.Number)
+	case decide.HandOver:
+		l.handOver(a)
+	case decide.AcceptSwitchover:
+		l.log.Info("planned switchover begins", telemetry.KeyTo, uint64(a.Target))
+		l.report.asked(l.lead.epoch.Own, a.Target)
+		l.plans.accept(a.Target)
+		l.plans.switchover.begin(l.ctx, &l.o, l.inbox, l.now)
+		l.work.forget()
+	case decide.EndSwitchover:
+		l.endSwitchover(a.Problem)
+	default:
+		l.begin(a)
+	}
+}
+
+func (l *loop) kill(reason string) {
+	l.log.Warn("server is killed", telemetry.KeyReason, reason)
+	l.server.killed()
+	l.serverGone()
+	l.o.Server.Kill(func(err error) {
+		l.log.Error("server cannot be killed", telemetry.KeyError, err, telemetry.KeyHint, "see whether the disk of its data directory hangs")
+	})
+	l.work.giveUp()
+}
+
+// serverGone forgets what was true of a server that has ended or is about to.
+func (l *loop) serverGone() {
+	l.clients.endPause(l.o.Gate, "the server is gone")
+	if l.tail.view == decide.TailAttached {
+		l.tailGone()
+	}
+	l.server.gone()
+	l.plans.quiet(0)
+}
+
+// tailGone notes the end of an attached tail. Its epoch ends with it: only a new
+// one tells what of its proposals was chosen.
+func (l *loop) tailGone() {
+	l.o.Tail.Abandon()
+	l.tail.failed()
+	l.lead.spend()
+}
+
+// proposeEpoch proposes the epoch of this term. While its fate is unknown the
+// epoch counts as proposed; it is proposed again only when it was not taken.
+func (l *loop) proposeEpoch(number uint64) {
+	l.report.follows(l.lead.epoch.Node)
+	l.lead.propose(number)
+	term := l.lead.term
+	val := entry.Value{Kind: entry.Epoch, Epoch: number, Node: uint64(l.members.self), ServerUUID: l.o.Server.ServerUUID()}
+	data := val.Encode()
+	outcome := func(i paxos.Instance, err error) {
+		if !l.lead.waitsFor(term, number) {
+			return
+		}
+		if err != nil {
+			l.log.Debug("epoch not chosen", telemetry.KeyEpoch, number, telemetry.KeyError, err)
+			time.AfterFunc(tickSteady, func() {
+				l.post(func() {
+					if l.lead.waitsFor(term, number) {
+						l.lead.refused()
+					}
+				})
+			})
+			return
+		}
+		l.lead.placed(i)
+		go func() {
+			if l.o.Journal.Wait(l.ctx, i) == nil {
+				l.post(func() {}) // it can be read now
+			}
+		}()
+	}
+	go func() { // Propose blocks when the pipeline is full
+		err := l.o.Consensus.Propose(data, func(i paxos.Instance, err error) { go l.post(func() { outcome(i, err) }) })
+		if err != nil {
+			l.post(func() { outcome(0, err) })
+		}
+	}()
+}
+
+func (l *loop) handOver(a decide.HandOver) {
+	l.log.Info("leadership is handed over", telemetry.KeyTo, uint64(a.To), telemetry.KeyReason, a.Reason)
+	limit := l.now.Add(handLimit)
+	if err := l.o.Consensus.Transfer(a.To); err != nil {
+		l.log.Warn("leadership cannot be handed over", telemetry.KeyTo, uint64(a.To), telemetry.KeyError, err)
+		limit = l.now
+	}
+	l.lead.offer(a.To, limit)
+}
+
+// begin starts a slow action. There is one at a time; it is over when finished
+// was called, even if the server it was meant for is gone.
+func (l *loop) begin(a decide.Action) {
+	k := a.Kind()
+	ctx, cancel := context.WithTimeout(l.ctx, l.plans.limit(k, l.now))
+	l.work.begin(k, cancel)
+	l.server.prepare(k)
+	switch k {
+	case decide.KindAttachTail:
+		l.report.judge(l.o.Journal, nil)
+		l.report.reign(l.lead.epoch.Own, false)
+		l.tail.begin()
+	case decide.KindFetchCopy:
+		l.data.fetch(l.server.view.Errant != "")
+	}
+	run := l.server.run
+	do := l.slow(a)
+	go func() {
+		defer cancel()
+		err := do(ctx)
+		l.post(func() { l.finished(k, run, err) })
+	}()
+}
+
+// slow returns what a slow action does outside of the loop.
+func (l *loop) slow(a decide.Action) func(context.Context) error {
+	s := l.o.Server
+	switch a := a.(type) {
+	case decide.InitEngine:
+		unverified := l.data.unverified
+		return func(ctx context.Context) error { return s.Init(ctx, unverified) }
+	case decide.StartEngine:
+		run := l.server.run
+		return func(ctx context.Context) error {
+			return s.Start(ctx, func(reason string) { l.post(func() { l.exited(run, reason) }) })
+		}
+	case decide.StopEngine:
+		return s.Stop
+	case decide.StartReplica:
+		return s.StartReplica
+	case decide.StopReplica:
+		return s.StopReplica
+	case decide.AttachTail:
+		return l.attach(a.Epoch)
+	case decide.DetachTail:
+		return l.o.Tail.Detach
+	case decide.MakeWritable:
+		return s.MakeWritable
+	case decide.MakeReadOnly:
+		return s.MakeReadOnly
+	case decide.EnableEvents:
+		return s.EnableEvents
+	case decide.DisableEvents:
+		return s.DisableEvents
+	case decide.FetchCopy:
+		return l.fetchCopy
+	case decide.AdoptCopy:
+		keep := l.data.keep
+		return func(ctx context.Context) error { return l.o.Restorer.AdoptCopy(ctx, keep) }
+	case decide.SetAside:
+		return l.o.Restorer.SetAside
+	case decide.PlaceLog:
+		return l.placeLog
+	}
+	panic(fmt.Sprintf("control: unknown action %s", a))
+}
+
+// attach returns what attaches the tail. What replication has prepared in a server that nobody
+// has written to is made its own before.
+func (l *loop) attach(epoch uint64) func(context.Context) error {
+	n, quiet := l.tail.run, !l.server.view.Dirty
+	return func(ctx context.Context) error {
+		if quiet {
+			if err := l.o.Server.OwnPrepared(ctx); err != nil {
+				return err
+			}
+		}
+		ctx, cancel := context.WithTimeout(ctx, attachLimit)
+		defer cancel()
+		return l.o.Tail.Attach(ctx, epoch, func(err error) {
+			l.post(func() {
+				if l.tail.ends(n) {
+					l.log.Warn("tail ended", telemetry.KeyReason, fmt.Sprint(err))
+					l.tailGone()
+				}
+			})
+		})
+	}
+}
+
+// finished notes the end of a slow action.
+func (l *loop) finished(k decide.Kind, run int, err error) {
+	l.work.end()
+	l.now = time.Now()
+	if run != l.server.run && k != decide.KindDetachTail { // meant for a server that is gone
+		if k == decide.KindAttachTail && err == nil {
+			l.tail.failed()
+		}
+		if k == decide.KindStartEngine && err != nil {
+			l.server.killedAtStart()
+		}
+		return
+	}
+	if err != nil {
+		l.failed(k, err)
+		return
+	}
+	l.work.succeeded(k)
+	l.succeeded(k)
+}
+
+// marks are what a promotion has come to when a slow action has succeeded.
+var marks = map[decide.Kind]string{
+	decide.KindStopReplica: markStopped, decide.KindAttachTail: markAttached, decide.KindMakeWritable: markWritable,
+}
+
+func (l *loop) succeeded(k decide.Kind) {
+	if k == decide.KindStopEngine {
+		l.serverGone()
+	}
+	l.server.succeeded(k, l.now)
+	if mark := marks[k]; mark != "" {
+		l.report.time.mark(mark, l.now)
+	}
+	switch k {
+	case decide.KindStartEngine:
+		l.waitApplied()
+	case decide.KindAttachTail:
+		if !l.tail.attached() {
+			l.tailGone()
+		}
+	case decide.KindDetachTail:
+		if l.tail.view == decide.TailAttached {
+			l.tailGone() // spends the epoch
+		}
+		l.tail.detached()
+	case decide.KindMakeReadOnly:
+		l.becameQuiet()
+	case decide.KindAdoptCopy, decide.KindSetAside:
+		l.serverGone()
+		l.data.replaced()
+		l.server.replaced()
+	}
+}
+
+// failed notes a failure and when to try again. A server that does not start
+// counts as one that has crashed.
+func (l *loop) failed(k decide.Kind, err error) {
+	l.log.Warn("step failed", telemetry.KeyAction, string(k), telemetry.KeyError, err)
+	l.server.failed(k)
+	switch k {
+	case decide.KindStartEngine:
+		l.crashed(err.Error())
+		return
+	case decide.KindFetchCopy:
+		if l.data.unprefer() {
+			l.log.Info("no copy, the log is executed", telemetry.KeyError, err)
+			return
+		}
+	}
+	l.work.failed(k, err, l.now)
+}
+
+// exited notes the end of the server's process.
+func (l *loop) exited(run int, reason string) {
+	l.now = time.Now()
+	switch {
+	case l.server.view.State == decide.EngineStopping: // asked for
+		l.serverGone()
+		l.server.ended(reason)
+		l.log.Info("server ended", telemetry.KeyExit, reason)
+	case run == l.server.run:
+		l.crashed(reason)
+	}
+}
+
+func (l *loop) crashed(reason string) {
+	if l.clients.gate == decide.GateClosed { // else the end of the reign says it
+		l.report.tell(events.Event{Kind: events.Crashed, Reason: reason})
+	}
+	l.serverGone()
+	l.server.crashed(reason, l.o.Server.Crashed(), l.now)
+	l.work.giveUp()
+	l.log.Warn("server ended by itself", telemetry.KeyExit, reason, telemetry.KeyAttempt, l.server.view.Crashes)
+}

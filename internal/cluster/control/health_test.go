@@ -1,0 +1,105 @@
+package control
+
+import (
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/cluster/decide"
+)
+
+// canaries find what a test says.
+type canaries struct {
+	found atomic.Pointer[decide.Problem]
+}
+
+func (c *canaries) Limit() time.Duration { return 3 * time.Second }
+func (c *canaries) Judge(time.Duration) []decide.Problem {
+	if p := c.found.Load(); p != nil {
+		return []decide.Problem{*p}
+	}
+	return nil
+}
+
+func names(ps []decide.Problem) string {
+	text := ""
+	for _, p := range ps {
+		text += p.Name + " "
+	}
+	return text
+}
+
+// A server that does nothing and does not answer is given up sooner than one that
+// works on something.
+func TestLoopTellsHungFromBusyServers(t *testing.T) {
+	for _, c := range []struct {
+		busy time.Duration // per turn
+		want time.Duration
+	}{{0, 3 * time.Second}, {50 * time.Millisecond, stallLimit}} {
+		used := 10 * time.Second
+		h, o := &healthState{}, &Options{Canaries: &canaries{}, Busy: func() (time.Duration, bool) { used += c.busy; return used, true }}
+		silent := time.Duration(0)
+		for !h.hung(o, true, tickSteady) {
+			if silent += tickSteady; silent > time.Minute {
+				t.Fatal("never")
+			}
+		}
+		if silent < c.want || silent > c.want+2*tickSteady {
+			t.Errorf("a server that is busy for %v a turn is hung after %v, not %v", c.busy, silent, c.want)
+		}
+	}
+}
+
+// A server that is started anew within a promotion cannot answer, and is not hung while it
+// gets on; one that does nothing is.
+func TestLoopLetsAServerStart(t *testing.T) {
+	used, busy := 10*time.Second, 10*time.Millisecond
+	h, o := &healthState{}, &Options{Canaries: &canaries{}, Busy: func() (time.Duration, bool) { used += busy; return used, true }}
+	starting := true
+	o.Restarting = func() bool { return starting }
+	for range 1000 {
+		if h.hung(o, true, tickSteady) {
+			t.Fatal("it starts, and is called hung")
+		}
+	}
+	hungAfter := func() (silent time.Duration) {
+		for !h.hung(o, true, tickSteady) {
+			if silent += tickSteady; silent > time.Minute {
+				t.Fatal("never hung")
+			}
+		}
+		return silent
+	}
+	busy = 0
+	if silent := hungAfter(); silent < 3*time.Second || silent > 3*time.Second+4*tickSteady {
+		t.Errorf("its start stands still; it is hung after %v", silent)
+	}
+	h.silent, busy, starting = 0, 50*time.Millisecond, false
+	if silent := hungAfter(); silent < stallLimit || silent > stallLimit+4*tickSteady {
+		t.Errorf("it has started and does not answer; it is hung after %v", silent)
+	}
+}
+
+// Who was unfit is on probation, and says so.
+func TestLoopPutsTheIllOnProbation(t *testing.T) {
+	h, now := &healthState{}, time.Now()
+	see := func(ps ...decide.Problem) string {
+		h.list = ps
+		h.probe(now)
+		return names(h.list)
+	}
+	if got := see(); got != "" {
+		t.Errorf("who was never unfit: %s", got)
+	}
+	if got := see(decide.Problem{Name: "log_stalled", Severe: true}); got != "log_stalled " {
+		t.Errorf("who is unfit: %s", got)
+	}
+	now = now.Add(time.Second)
+	if got := see(); got != "on_probation " || !h.list[0].Wary || h.list[0].Severe {
+		t.Errorf("who was unfit: %+v", h.list)
+	}
+	now = now.Add(decide.FirstProbation)
+	if got := see(); got != "" {
+		t.Errorf("after the probation: %s", got)
+	}
+}

@@ -1,0 +1,374 @@
+package control
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/cluster/decide"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/replication/entry"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// world is everything around a loop, without processes, disks and networks. It
+// traces what the loop did: fast actions and slow ones, each in order.
+type world struct {
+	mu       sync.Mutex
+	fast     []string
+	tardy    []string
+	lead     paxos.Leadership
+	lease    bool
+	changed  chan struct{}
+	chosen   paxos.Instance
+	epoch    entry.Value
+	members  paxos.Members
+	exited   func(string)
+	ended    func(error)
+	drained  bool
+	empty    func()                   // to be called when the gate has drained
+	hold     map[string]chan struct{} // slow actions that wait
+	fail     map[string]error
+	running  bool
+	replica  bool
+	unplaced bool   // no log goes on from what the server holds
+	lacks    string // GTIDs of the log that the server never executes
+	has      string // GTIDs that the server has executed
+}
+
+func newWorld() *world {
+	w := &world{chosen: 1, changed: make(chan struct{}), hold: map[string]chan struct{}{}, fail: map[string]error{}, drained: true}
+	w.members = paxos.Members{Cluster: "c", List: []paxos.Member{{ID: 1, Role: paxos.Voter}, {ID: 2, Role: paxos.Voter}, {ID: 3, Role: paxos.Voter}}}
+	return w
+}
+
+func (w *world) did(what string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.fast = append(w.fast, what)
+}
+
+// slow notes an action, and waits while a test holds it.
+func (w *world) slow(ctx context.Context, what string) error {
+	w.mu.Lock()
+	w.tardy = append(w.tardy, what)
+	hold, err := w.hold[what], w.fail[what]
+	w.mu.Unlock()
+	if hold != nil {
+		select {
+		case <-hold:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return err
+}
+
+// take returns the trace so far and begins a new one.
+func (w *world) take() string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	s := strings.Join(w.fast, " ") + " | " + strings.Join(w.tardy, " ")
+	w.fast, w.tardy = nil, nil
+	return s
+}
+
+func (w *world) setLead(l paxos.Leadership, lease bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.lead, w.lease = l, lease
+	close(w.changed)
+	w.changed = make(chan struct{})
+}
+
+func (w *world) elect(round uint64) {
+	w.setLead(paxos.Leadership{Leader: 1, Term: paxos.Ballot{Round: round, Node: 1}, Ready: true}, true)
+}
+
+func (w *world) Propose(data []byte, done func(paxos.Instance, error)) error {
+	v, err := entry.Decode(data)
+	if err != nil {
+		return err
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.chosen++
+	w.epoch = v
+	i := w.chosen
+	go done(i, nil)
+	return nil
+}
+
+func (w *world) Leadership() paxos.Leadership { w.mu.Lock(); defer w.mu.Unlock(); return w.lead }
+func (w *world) LeaseValid() bool             { w.mu.Lock(); defer w.mu.Unlock(); return w.lease }
+func (w *world) Changed() <-chan struct{}     { w.mu.Lock(); defer w.mu.Unlock(); return w.changed }
+func (w *world) Members() paxos.Members       { w.mu.Lock(); defer w.mu.Unlock(); return w.members }
+func (w *world) Chosen() paxos.Instance       { w.mu.Lock(); defer w.mu.Unlock(); return w.chosen }
+func (w *world) SetCandidacy(able bool, _ time.Duration) {
+	w.did(map[bool]string{true: "able", false: "unable"}[able])
+}
+
+func (w *world) Transfer(to paxos.NodeID) error {
+	w.did("transfer")
+	w.setLead(paxos.Leadership{Leader: to}, false)
+	return nil
+}
+
+func (w *world) Position() (paxos.Instance, uint64, paxos.NodeID) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.chosen, w.epoch.Epoch, paxos.NodeID(w.epoch.Node)
+}
+func (w *world) Executed() *gtid.Set {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	set, err := gtid.ParseSet(w.lacks)
+	if err != nil {
+		panic(err)
+	}
+	return set
+}
+func (w *world) Wait(context.Context, paxos.Instance) error { return nil }
+
+func (w *world) ServerUUID() gtid.UUID                  { return gtid.UUID{1} }
+func (w *world) Init(ctx context.Context, _ bool) error { return w.slow(ctx, "init") }
+func (w *world) Start(ctx context.Context, exited func(string)) error {
+	err := w.slow(ctx, "start")
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.exited, w.running, w.replica = exited, err == nil, false
+	return err
+}
+func (w *world) exit(reason string) {
+	w.mu.Lock()
+	f, was := w.exited, w.running
+	w.running = false
+	w.mu.Unlock()
+	if was {
+		f(reason)
+	}
+}
+func (w *world) Stop(ctx context.Context) error {
+	err := w.slow(ctx, "stop")
+	w.exit("stopped")
+	return err
+}
+func (w *world) Kill(func(error))       { w.did("kill"); go w.exit("signal: killed") }
+func (w *world) Crashed() time.Duration { return 0 }
+func (w *world) StartReplica(ctx context.Context) error {
+	w.mu.Lock()
+	w.replica = true
+	w.mu.Unlock()
+	return w.slow(ctx, "replica")
+}
+func (w *world) OwnPrepared(context.Context) error { return nil }
+
+func (w *world) StopReplica(ctx context.Context) error {
+	w.mu.Lock()
+	w.replica = false
+	w.mu.Unlock()
+	return w.slow(ctx, "unreplica")
+}
+func (w *world) MakeWritable(ctx context.Context) error  { return w.slow(ctx, "writable") }
+func (w *world) MakeReadOnly(ctx context.Context) error  { return w.slow(ctx, "readonly") }
+func (w *world) EnableEvents(ctx context.Context) error  { return w.slow(ctx, "events") }
+func (w *world) DisableEvents(ctx context.Context) error { return w.slow(ctx, "unevents") }
+func (w *world) Observe(context.Context) (Observation, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	set, err := gtid.ParseSet(w.has)
+	if err != nil {
+		return Observation{}, err
+	}
+	o := Observation{Executed: set}
+	if w.replica {
+		o.Replica = decide.ReplicaRunning
+	}
+	return o, nil
+}
+
+// WaitExecuted returns when the server replicates: there is something to execute.
+func (w *world) WaitExecuted(ctx context.Context, _ *gtid.Set) error {
+	for ctx.Err() == nil {
+		w.mu.Lock()
+		done := w.replica && w.lacks == ""
+		w.mu.Unlock()
+		if done {
+			return nil
+		}
+		time.Sleep(time.Millisecond)
+	}
+	return ctx.Err()
+}
+
+// approach returns at once, unless a test holds it, and leaves no trace.
+func (w *world) approach(ctx context.Context, _ paxos.NodeID) bool {
+	w.mu.Lock()
+	hold, err := w.hold["approach"], w.fail["approach"]
+	w.mu.Unlock()
+	if hold != nil {
+		select {
+		case <-hold:
+		case <-ctx.Done():
+			return false
+		}
+	}
+	return err == nil
+}
+
+func (w *world) FetchCopy(ctx context.Context) (paxos.Instance, error) {
+	return 0, w.slow(ctx, "fetch")
+}
+func (w *world) AdoptCopy(ctx context.Context, _ bool) error { return w.slow(ctx, "adopt") }
+func (w *world) SetAside(ctx context.Context) error          { return w.slow(ctx, "aside") }
+func (w *world) PlaceLog(ctx context.Context) (bool, error) {
+	err := w.slow(ctx, "place")
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return !w.unplaced, err
+}
+func (w *world) Restored() { _ = w.slow(context.Background(), "restored") }
+
+func (w *world) Attach(ctx context.Context, _ uint64, ended func(error)) error {
+	w.mu.Lock()
+	w.ended = ended
+	w.mu.Unlock()
+	return w.slow(ctx, "attach")
+}
+func (w *world) Detach(ctx context.Context) error { return w.slow(ctx, "detach") }
+func (w *world) Abandon()                         {}
+
+func (w *world) Open(paxos.Ballot) { w.did("OPEN") }
+func (w *world) Close(string)      { w.did("CLOSE") }
+func (w *world) Pause(string)      { w.did("CLOSE") }
+func (w *world) Drain(done func()) { w.did("drain"); w.empty = done }
+func (w *world) Drained() bool     { w.mu.Lock(); defer w.mu.Unlock(); return w.drained }
+func (w *world) OpenReads()        {}
+func (w *world) CloseReads(string) {}
+func (w *world) RouteTo(r decide.Route) {
+	w.did("route:" + r.String())
+}
+
+// newTestLoop runs a loop in a world until the test ends.
+func newTestLoop(t *testing.T) (*world, *loop) {
+	w := newWorld()
+	l := newLoop(Options{
+		Self: 1, Consensus: w, Journal: w, Server: w, Tail: w, Gate: w, Restorer: w, Peers: peers.NewTable(), Logger: slog.New(slog.DiscardHandler),
+		Approach: w.approach, AwaitApplied: func(context.Context, paxos.NodeID, paxos.Instance) error { return nil },
+		Heard: func() (paxos.Instance, bool) { return 0, false },
+	})
+	ctx, cancel := context.WithCancel(context.Background())
+	go l.serve(ctx)
+	t.Cleanup(func() { cancel(); <-l.done })
+	return w, l
+}
+
+// settle lets virtual time pass until the loop has nothing left to do.
+func settle() {
+	time.Sleep(time.Second)
+	synctest.Wait()
+}
+
+func (l *loop) hear(id paxos.NodeID, a peers.Announcement) {
+	a.Boot = time.Now().String()
+	l.o.Peers.Put(id, a, time.Now())
+}
+
+func expect(t *testing.T, w *world, want string) {
+	t.Helper()
+	settle()
+	if got := w.take(); got != want {
+		t.Fatalf("the loop did\n  %s\nwant\n  %s", got, want)
+	}
+}
+
+// New data that always lack the newest transactions are compared all the same, once the
+// server has executed what there was when it began; one that is far behind is not.
+func TestLoopFollowsTheLogUnderLoad(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, l := newTestLoop(t)
+		w.setLead(paxos.Leadership{Leader: 2}, false)
+		settle()
+		const before = 20_000
+		followed := func(end, executed int) bool {
+			const server = "3e11fa47-71ca-11e1-9e33-c80aa9429562:1-"
+			w.mu.Lock()
+			w.chosen, w.lacks, w.has = paxos.Instance(end), server+strconv.Itoa(end), server+strconv.Itoa(executed)
+			w.mu.Unlock()
+			settle()
+			return l.last.Load().Followed
+		}
+		l.post(func() { l.succeeded(decide.KindSetAside) })
+		for n := 1; n < before; n += before / 10 {
+			if followed(before+n, n) {
+				t.Fatalf("executed %d of %d", n, before)
+			}
+		}
+		for n := 2 * before; n < 2*before+10; n++ {
+			if followed(n, n-3) {
+				return
+			}
+		}
+		t.Error("it has executed all that there was, and lacks three transactions; it is not compared")
+	})
+}
+
+// A node that is alone with its new data has nothing to compare them with.
+func TestLoopAloneIsProved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, l := newTestLoop(t)
+		l.post(func() { l.data.distrust() })
+		w.elect(1)
+		settle()
+		if s := l.last.Load(); !s.Unverified || s.View.Gate != decide.GateOpen {
+			t.Errorf("unproved %v, gate %d", s.Unverified, s.View.Gate)
+		}
+		w.mu.Lock()
+		w.members.List = w.members.List[:1]
+		w.mu.Unlock()
+		settle()
+		if s := l.last.Load(); s.Unverified {
+			t.Error("it is not proved")
+		}
+	})
+}
+
+// Clients wait from the end of a drain on: it is not found out at the next tick.
+func TestLoopClosesADrainedGateAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, l := newTestLoop(t)
+		w.elect(1)
+		settle()
+		l.hear(2, peers.Announcement{Able: true})
+		drained := func(yes bool) { w.mu.Lock(); w.drained = yes; w.mu.Unlock() }
+		drained(false)
+		go func() { _ = (&Control{l}).Switchover(t.Context(), 2, SwitchLimit, SwitchLimit) }()
+		settle()
+		time.Sleep(tickMoving / 2)
+		synctest.Wait()
+		w.take()
+		drained(true)
+		w.empty()
+		synctest.Wait()
+		if got := w.take(); !strings.Contains(got, "CLOSE") {
+			t.Errorf("the loop did %s", got)
+		}
+	})
+}
+
+func TestBackoffGrowsAndEnds(t *testing.T) {
+	var ds []time.Duration
+	for n := range 20 {
+		ds = append(ds, backoff(n))
+	}
+	if !slices.IsSorted(ds) || ds[1] != 0 || ds[19] != 15*time.Second {
+		t.Errorf("got %v", ds)
+	}
+}

@@ -1,0 +1,58 @@
+package control
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/cluster/decide"
+	"github.com/phxsql/phxsql/internal/cluster/health"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// A follower's server that stands still after its disk was full is started anew, once, when
+// there is room again and it does not go on. One that lacks nothing is left alone.
+func TestLoopStartsAStrandedServerAnew(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, l := newTestLoop(t)
+		c := &canaries{}
+		l.post(func() { l.o.Canaries = c })
+		w.setLead(paxos.Leadership{Leader: 2}, false)
+		settle()
+		w.take()
+		full := func(full bool) {
+			c.found.Store(nil)
+			if full {
+				c.found.Store(&decide.Problem{Name: health.DiskFull, Severe: true})
+			}
+		}
+		lack := func(set string) {
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			w.lacks = set
+		}
+		full(true)
+		expect(t, w, "unable | ")
+		full(false)
+		time.Sleep(2 * strandedAfter)
+		if got := w.take(); strings.Contains(got, "kill") {
+			t.Errorf("it lacks nothing: %s", got)
+		}
+		full(true)
+		lack("3e11fa47-71ca-11e1-9e33-c80aa9429562:1-500")
+		time.Sleep(2 * strandedAfter)
+		if got := w.take(); strings.Contains(got, "kill") {
+			t.Errorf("there is no room yet: %s", got)
+		}
+		full(false)
+		time.Sleep(2 * strandedAfter)
+		if got := w.take(); !strings.HasSuffix(got, "start replica") || strings.Count(got, "kill") != 1 {
+			t.Errorf("there is room: %s", got)
+		}
+		time.Sleep(strandedFor)
+		if got := w.take(); strings.Contains(got, "kill") {
+			t.Errorf("once is enough: %s", got)
+		}
+	})
+}

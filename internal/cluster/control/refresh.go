@@ -1,0 +1,178 @@
+package control
+
+import (
+	"slices"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/decide"
+	"github.com/phxsql/phxsql/internal/cluster/health"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// members is what the membership says of this node, and what the others say of themselves.
+type members struct {
+	self    paxos.NodeID
+	member  bool
+	role    paxos.Role
+	wants   paxos.Role
+	removed bool
+	peers   []decide.Peer
+}
+
+// look reads the membership. Alone says that nobody is known to lead.
+func (m *members) look(o *Options, alone bool) {
+	all := o.Consensus.Members()
+	own, ok := all.Find(m.self)
+	m.member, m.role, m.wants = ok, own.Role, 0
+	if o.Wanted != nil {
+		m.wants = o.Wanted()
+	}
+	if !ok {
+		m.role = m.wants
+	}
+	m.removed = !ok && m.role == 0 && !all.Blank() || ok && alone && o.Expelled != nil && o.Expelled()
+}
+
+// hear notes what the others say.
+func (m *members) hear(peers []decide.Peer) { m.peers = peers }
+
+// alone reports that no other member has data.
+func (m *members) alone(all paxos.Members) bool {
+	return !slices.ContainsFunc(all.List, func(o paxos.Member) bool { return o.ID != m.self && o.Role != paxos.Witness })
+}
+
+// helped reports that another member is well and has data.
+func (m *members) helped() bool {
+	v := decide.View{Peers: m.peers}
+	return v.Helped()
+}
+
+// refresh brings the parts up to date with everything that can simply be looked at. What
+// needs waiting arrives through post.
+func (l *loop) refresh(now time.Time) {
+	passed := min(now.Sub(l.turned), 4*tickSteady) // this process may have stood still itself
+	l.now, l.turned = now, now
+	l.members.look(&l.o, l.lead.view.Leader == 0)
+	if l.outside.look(l.o.Outside) {
+		l.lead.spend()
+		l.server.hasApplied(false)
+	}
+	l.refreshLead()
+	l.refreshEpoch()
+	l.members.hear(l.others())
+	l.refreshRowsDiffer()
+	var found []decide.Problem
+	if p, wrong := l.data.rowsProblem(); wrong {
+		found = append(found, p)
+	}
+	l.health.look(&l.o, l.server.view.State == decide.EngineRunning, found, passed, now)
+	l.report.unable(&l.health, l.lead.epoch.Newest)
+	l.refreshRestore()
+	l.server.look(l.health.has(health.DiskFull), l.health.silent > strandedAfter, now)
+	l.clients.look(l.o.Gate)
+}
+
+// refreshLead reads who leads. A new term of this node forgets the epoch of the
+// last one.
+func (l *loop) refreshLead() {
+	ld := l.o.Consensus.Leadership()
+	if ld.Term != l.lead.term {
+		l.newTerm(ld)
+	}
+	if before := l.lead.view.Leader; ld.Leader != before {
+		l.log.Info("leader changed", telemetry.KeyFrom, uint64(before), telemetry.KeyTo, uint64(ld.Leader))
+	}
+	ready, lease := false, false
+	if !ld.Term.IsZero() {
+		read, _, _ := l.o.Journal.Position()
+		ready, lease = ld.Ready && l.lead.knowsAll(l.o.Consensus.Chosen, read), l.o.Consensus.LeaseValid()
+	}
+	l.lead.see(ld, ready, lease, l.now)
+	if ready {
+		l.report.time.mark(markReady, l.now)
+	}
+}
+
+func (l *loop) newTerm(ld paxos.Leadership) {
+	l.lead.begin(ld.Term, l.now)
+	l.server.hasApplied(false)
+	// What failed under another leadership is tried again before this one is given
+	// up: two members that remember failures would only hand over to each other.
+	l.work.forgive()
+	if ld.Term.IsZero() {
+		l.report.time.drop()
+		return
+	}
+	l.report.elected(ld.Given, &l.lead, l.now)
+}
+
+// refreshEpoch reads the newest epoch, and notices when the own one comes back
+// from the log.
+func (l *loop) refreshEpoch() {
+	read, newest, node := l.o.Journal.Position()
+	if l.lead.readEpoch(read, newest, node, l.now) {
+		l.report.time.mark(markEpoch, l.now)
+		l.log.Info("epoch begins", telemetry.KeyEpoch, l.lead.epoch.Own, telemetry.KeyInstance, uint64(l.lead.epochAt))
+		l.waitApplied()
+	}
+	if !l.caughtUp {
+		all, known := l.o.Heard()
+		l.caughtUp = known && read >= all
+	}
+}
+
+// waitApplied has the loop told when the server has executed everything before
+// the own epoch. No other epoch can follow unnoticed, and values of older ones
+// do not count after it, so that is everything there is.
+func (l *loop) waitApplied() {
+	run, term, epoch, need := l.server.run, l.lead.term, l.lead.epoch.Own, l.o.Journal.Executed()
+	if l.server.view.State != decide.EngineRunning || l.lead.epoch.State != decide.EpochChosen || l.server.view.Applied {
+		return // asked again when it runs
+	}
+	go func() {
+		err := l.o.Server.WaitExecuted(l.ctx, need)
+		l.post(func() {
+			if run != l.server.run || term != l.lead.term || l.lead.epoch.State != decide.EpochChosen || epoch != l.lead.epoch.Own {
+				return
+			}
+			if err != nil {
+				l.log.Warn("server does not tell how far it is", telemetry.KeyError, err)
+				time.AfterFunc(observeEvery, func() { l.post(l.waitApplied) })
+				return
+			}
+			l.server.hasApplied(true)
+			l.report.time.mark(markApplied, time.Now())
+		})
+	}()
+}
+
+func (o *Options) rank(id paxos.NodeID) int {
+	if o.Rank == nil {
+		return 0
+	}
+	return o.Rank(id)
+}
+
+// others are the other members, as they say.
+func (l *loop) others() []decide.Peer {
+	var list []decide.Peer
+	for _, m := range l.o.Consensus.Members().List {
+		if m.ID == l.members.self {
+			continue
+		}
+		a, age, ok := l.o.Peers.Get(m.ID, l.now)
+		p := decide.Peer{ID: m.ID, Role: m.Role, Alive: ok && age < peers.AliveFor, Declined: l.lead.hasDeclined(m.ID, l.now)}
+		if p.Alive {
+			p.Able, p.Wary, p.Gate, p.Behind, p.Near = a.Able, a.Wary, a.Member.Master, a.Member.LagTransactions, a.Near
+			p.Rank = l.o.rank(m.ID)
+			p.Rebuilding = slices.ContainsFunc(a.Member.Problems, func(p api.Problem) bool { return p.Name == decide.Rebuilding })
+			p.Current = l.lead.epochAt != 0 && a.Counted >= l.lead.epochAt
+		}
+		p.Applied = l.plans.hasApplied(m.ID, a.Member.Log.Applied, p.Alive)
+		list = append(list, p)
+	}
+	return list
+}

@@ -1,0 +1,71 @@
+package control
+
+import (
+	"slices"
+
+	"github.com/phxsql/phxsql/internal/cluster/decide"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// rowsDiffer notes that this node's rows are not the master's, and cannot be repaired. It
+// leads only when nobody else can, until it has another member's data.
+func (l *loop) rowsDiffer(reason string) {
+	if l.clients.gate == decide.GateOpen {
+		l.log.Warn("rows that differ are ignored: the master is right", telemetry.KeyReason, reason)
+		return
+	}
+	l.log.Error("this node's rows differ", telemetry.KeyReason, reason)
+	l.data.distrustRows(reason)
+}
+
+// refreshRowsDiffer decides whether a node with wrong rows gets other data now: not while it
+// may be needed as the next master, and never of a master.
+func (l *loop) refreshRowsDiffer() {
+	d := &l.data
+	switch {
+	case d.wrong == "":
+	case l.clients.gate == decide.GateOpen:
+		l.log.Warn("this node leads with rows that differed: they are what clients see from now on", telemetry.KeyReason, d.wrong)
+		d.trustRows()
+	case d.lost == "" && l.replaceable():
+		d.differ(d.lossByAudit())
+	case d.lost == d.lossByAudit() && !d.copied && !l.members.helped():
+		d.postpone() // whoever was to give data or to lead is gone
+	}
+}
+
+// replaceable reports that this node may replace its data: there is a master, and another member
+// that could take over. Of two that want to, the one with the lower id goes first.
+func (l *loop) replaceable() bool {
+	m := &l.members
+	master := slices.ContainsFunc(m.peers, func(p decide.Peer) bool { return p.Alive && p.Gate })
+	return master && !l.lead.view.Self && (m.role != paxos.Voter || slices.ContainsFunc(m.peers, func(p decide.Peer) bool {
+		return p.Role == paxos.Voter && p.Alive && p.Able && !p.Gate && (!p.Wary || p.ID > m.self)
+	}))
+}
+
+// distrustRows notes what an audit has found about the data.
+func (d *data) distrustRows(reason string) { d.wrong = reason }
+
+// lossByAudit is why other data are needed because of that.
+func (d *data) lossByAudit() string { return "the audit found that " + d.wrong }
+
+// postpone puts the exchange of the data off.
+func (d *data) postpone() { d.lost, d.differs = "", false }
+
+// trustRows notes that the data are right from now on.
+func (d *data) trustRows() {
+	if d.lost == d.lossByAudit() {
+		d.postpone()
+	}
+	d.wrong = ""
+}
+
+// rowsProblem is shown in the status until there are other data.
+func (d *data) rowsProblem() (decide.Problem, bool) {
+	return decide.Problem{
+		Name: "rows_differ", Wary: true, Reason: d.wrong,
+		Hint: "it gets another member's data by itself when nobody needs it as the next master, its own are moved aside, to mysqld/data.old; 'phxsql why' tells more; to use another machine: 'phxsql join --replace'",
+	}, d.wrong != ""
+}

@@ -1,0 +1,193 @@
+package control
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cockroachdb/datadriven"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// story is a loop in a world, and what was asked of it.
+type story struct {
+	w      *world
+	l      *loop
+	answer chan error
+}
+
+// TestStories plays the text stories in testdata. Commands, each followed by a second in which
+// the loop comes to rest:
+//
+//	elect N              this node leads, in term N
+//	leader N             node N leads; 0: nobody does
+//	lapse                this node leads on without a lease
+//	hear N [master] [counted]
+//	                     node N says that it is able, and what else holds for it
+//	exit REASON          the server's process ends
+//	tail-ends            the tail ends by itself
+//	hold ACTION          that slow action takes until release
+//	release ACTION
+//	fail ACTION          that slow action fails from now on; without one none does
+//	set KEY=VALUE...     lacks, has: GTIDs; chosen: the log's end; unplaced
+//	switchover N [LIMIT] to node N; answer waits for its end
+//	answer
+//	stop                 the node is asked to stop, and waits for it
+//	log-begins-at N      all others have trimmed what precedes N
+//	data verified|refused|preferred [old]
+//	                     what is found out about the data, or about older ones
+//	failures             tells how often the slow action that failed last did
+//	distrust             the data are those of a node on its way into a cluster
+//
+// The answer is what the loop did at once, then the slow actions, each in order, and the state.
+func TestStories(t *testing.T) {
+	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
+		synctest.Test(t, func(t *testing.T) {
+			w, l := newTestLoop(t)
+			s := &story{w: w, l: l, answer: make(chan error, 1)}
+			settle()
+			w.take()
+			datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
+				var args []string
+				for _, a := range d.CmdArgs {
+					args = append(args, a.String())
+				}
+				said, err := s.command(d.Cmd, append(args, "", ""))
+				if err != nil {
+					t.Fatalf("%s: %v", d.Pos, err)
+				}
+				settle()
+				fast, slow, _ := strings.Cut(w.take(), " | ")
+				return fmt.Sprintf("%sat once: %s\nslowly: %s\nstate: %s\n", said, cmp.Or(fast, "-"), cmp.Or(slow, "-"), describe(l.last.Load()))
+			})
+			w.know("lacks", "") // who waits for it ends
+			settle()
+		})
+	})
+}
+
+func describe(s *Snapshot) string {
+	text := string(s.State())
+	if s.View.Epoch.Own != 0 {
+		text += fmt.Sprintf(", epoch %d", s.View.Epoch.Own)
+	}
+	if s.Unverified {
+		text += fmt.Sprintf(", data %d unverified", s.Data)
+	}
+	if s.Unverified && s.Followed {
+		text += ", followed"
+	}
+	if s.Unverified && s.FromLog {
+		text += ", from the log"
+	}
+	return text
+}
+
+func (s *story) command(what string, args []string) (said string, err error) {
+	w, l := s.w, s.l
+	n, _ := strconv.ParseUint(args[0], 10, 64)
+	id := paxos.NodeID(n)
+	switch what {
+	case "elect":
+		w.elect(n)
+	case "leader":
+		w.setLead(paxos.Leadership{Leader: id}, false)
+	case "lapse":
+		w.setLead(w.Leadership(), false)
+	case "hear":
+		a := peers.Announcement{Able: true}
+		a.Member.Master = args[1] == "master"
+		if args[1] == "counted" {
+			a.Counted = w.Chosen()
+		}
+		l.hear(id, a)
+	case "exit":
+		w.exit(strings.Trim(args[0], "()"))
+	case "tail-ends":
+		w.ended(errors.New("connection reset"))
+	case "hold":
+		w.mu.Lock()
+		w.hold[args[0]] = make(chan struct{})
+		w.mu.Unlock()
+	case "release":
+		close(w.hold[args[0]])
+	case "fail":
+		w.mu.Lock()
+		w.fail = map[string]error{args[0]: errors.New("it fails")}
+		w.mu.Unlock()
+	case "set":
+		for _, a := range args {
+			key, value, _ := strings.Cut(a, "=")
+			w.know(key, value)
+		}
+	case "switchover":
+		limit, err := time.ParseDuration(args[1])
+		if err != nil {
+			limit = SwitchLimit
+		}
+		go func() { s.answer <- (&Control{l}).Switchover(context.Background(), id, limit, limit/2) }()
+	case "answer":
+		err := <-s.answer
+		var refused *api.Error
+		if errors.As(err, &refused) {
+			return "refused: " + refused.Name + "\n", nil
+		}
+		return "done\n", err
+	case "stop":
+		began := time.Now()
+		(&Control{l}).Stop(10 * time.Second)
+		if took := time.Since(began); took > time.Second {
+			return "", fmt.Errorf("the stop took %v", took)
+		}
+	case "log-begins-at":
+		l.post(func() { l.data.lacks(paxos.Instance(n)) })
+	case "failures":
+		return fmt.Sprintln("failures:", l.last.Load().View.Failed.Times), nil
+	case "distrust":
+		l.post(func() { l.data.distrust() })
+	case "data":
+		data := l.last.Load().Data
+		if args[1] == "old" {
+			data--
+		}
+		l.post(func() {
+			switch args[0] {
+			case "verified":
+				l.verified(data, "its rows are the same")
+			case "refused":
+				l.refuse(data, "t, all rows", 2)
+			case "preferred":
+				l.data.prefer(data, "it is shorter")
+			}
+		})
+	default:
+		return "", fmt.Errorf("unknown command %q", what)
+	}
+	return "", nil
+}
+
+// know changes what the world says.
+func (w *world) know(key, value string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	switch key {
+	case "lacks":
+		w.lacks = value
+	case "has":
+		w.has = value
+	case "unplaced":
+		w.unplaced = value == "true"
+	case "chosen":
+		n, _ := strconv.ParseUint(value, 10, 64)
+		w.chosen = paxos.Instance(n)
+	}
+}

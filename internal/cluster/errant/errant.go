@@ -1,0 +1,204 @@
+// Package errant has the replicated log hold what a read-only server has written into its own binary
+// log: statements such as FLUSH STATUS, which change no data but take a GTID of that server. The log
+// gets an empty transaction of each, and all servers are equal again. What changes data is not among
+// them: that server has diverged.
+package errant
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/internal/platform/ticks"
+	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+const (
+	// fileName keeps the harmless transactions that the log lacks: a server may remember
+	// them when its binary log, which says what they were, is gone.
+	fileName = "errant.gtid"
+	// call asks the master for empty transactions.
+	call = "errant" // request
+	// askEvery is the pause before the master is asked again.
+	askEvery = time.Second
+	// maxAsked bounds one request; what is more comes with the next one.
+	maxAsked = 1000
+)
+
+type request struct {
+	Set string `json:"set"`
+}
+
+// Options are what a keeper needs.
+type Options struct {
+	Self    paxos.NodeID
+	Dir     string // the node's data directory
+	Journal *relay.Journal
+	Binlog  *mysqld.Binlog
+	Peers   *peers.Peers
+	// Server is the identity under which the local server writes.
+	Server func() gtid.UUID
+	// Master reports that the local server is the cluster's master.
+	Master func() bool
+	Logger *slog.Logger
+}
+
+// Keeper knows the harmless transactions of the local server that the log lacks. It is safe for
+// concurrent use.
+type Keeper struct {
+	o    Options
+	wake chan struct{} // has room for one
+
+	mu  sync.Mutex // held while the binary log is read, too
+	set *gtid.Set  // harmless, and not in the log
+}
+
+// New reads what is remembered, and registers what other nodes may call.
+func New(o Options) (*Keeper, error) {
+	e := &Keeper{o: o, wake: make(chan struct{}, 1), set: &gtid.Set{}}
+	peers.Handle(o.Peers, call, e.onRequest)
+	text, err := os.ReadFile(e.path())
+	if errors.Is(err, os.ErrNotExist) {
+		return e, nil
+	}
+	if err == nil {
+		e.set, err = gtid.ParseSet(string(text))
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read %s: %w", fileName, err)
+	}
+	return e, nil
+}
+
+func (e *Keeper) path() string { return filepath.Join(e.o.Dir, fileName) }
+
+// Harmless returns those of the transactions, which the server holds and the log does not,
+// that change nothing. It is a relay.ErrantFunc.
+func (e *Keeper) Harmless(ctx context.Context, extra *gtid.Set) *gtid.Set {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if !e.set.ContainsSet(extra) {
+		unknown := minus(extra, e.set)
+		found, err := e.o.Binlog.Logged(ctx, unknown, relay.ChangesNothing)
+		if err != nil {
+			e.o.Logger.Debug("binary log not read", telemetry.KeyError, err)
+		}
+		if !found.Empty() {
+			e.o.Logger.Info("the read-only server has logged statements that change nothing", telemetry.KeyGTIDs, found.String())
+			set := e.set.Clone()
+			set.Union(found)
+			e.keep(set)
+		}
+	}
+	return minus(extra, minus(extra, e.set))
+}
+
+// keep remembers a set, on the disk first; mu is held.
+func (e *Keeper) keep(set *gtid.Set) {
+	if err := datadir.WriteFile(e.path(), []byte(set.String())); err != nil {
+		e.o.Logger.Warn("harmless transactions not written down", telemetry.KeyError, err)
+	}
+	e.set = set
+	select {
+	case e.wake <- struct{}{}:
+	default:
+	}
+}
+
+// Started forgets what the server, which has just started, has forgotten: it uses these
+// GTIDs again, for other transactions.
+func (e *Keeper) Started(executed *gtid.Set) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if gone := minus(e.set, executed); !gone.Empty() {
+		e.keep(minus(e.set, gone))
+	}
+}
+
+// missing is what the log still lacks.
+func (e *Keeper) missing() *gtid.Set {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.set.Empty() {
+		return e.set
+	}
+	if left := minus(e.set, e.o.Journal.Executed()); !left.Equal(e.set) {
+		e.keep(left)
+	}
+	return e.set
+}
+
+// Run has the master write empty transactions for what the log lacks, until ctx ends. When
+// this node is the master itself, its tail has done that.
+func (e *Keeper) Run(ctx context.Context) {
+	t := ticks.New(askEvery)
+	defer t.Stop()
+	for {
+		if set := e.missing(); !set.Empty() {
+			part := &gtid.Set{}
+			for g := range set.All() {
+				if part.Add(g); part.Count() == maxAsked {
+					break
+				}
+			}
+			ask, cancel := context.WithTimeout(ctx, 5*askEvery)
+			err := e.o.Peers.CallMaster(ask, e.o.Self, call, request{part.String()}, nil)
+			cancel()
+			if err != nil {
+				e.o.Logger.Debug("the log lacks harmless transactions of this server", telemetry.KeyError, err)
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-e.wake:
+		case <-t.C:
+			t.Again()
+		}
+	}
+}
+
+// onRequest writes empty transactions for another member.
+func (e *Keeper) onRequest(ctx context.Context, _ paxos.NodeID, req request) (peers.Nothing, error) {
+	if !e.o.Master() {
+		return peers.Nothing{}, errors.New("this node is not the master")
+	}
+	set, err := gtid.ParseSet(req.Set)
+	if err != nil {
+		return peers.Nothing{}, err
+	}
+	if set.Count() > maxAsked {
+		return peers.Nothing{}, fmt.Errorf("%d transactions, limit %d", set.Count(), maxAsked)
+	}
+	own := e.o.Server()
+	for s := range set.Sources() {
+		if s.UUID == own {
+			return peers.Nothing{}, fmt.Errorf("%v is this server's own", s.UUID)
+		}
+	}
+	return peers.Nothing{}, e.o.Binlog.ExecuteEmpty(ctx, set)
+}
+
+// Without removes from what the server holds the harmless transactions that the log lacks.
+func (e *Keeper) Without(ctx context.Context, held *gtid.Set) {
+	if !e.o.Journal.Contains(held) {
+		held.Subtract(e.Harmless(ctx, minus(held, e.o.Journal.Executed())))
+	}
+}
+
+func minus(a, b *gtid.Set) *gtid.Set {
+	c := a.Clone()
+	c.Subtract(b)
+	return c
+}

@@ -1,0 +1,104 @@
+package eventlog
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/events"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/replication/entry"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// The calls between agents that carry events.
+const (
+	callNotice  = "notice"  // noticeRequest -> noticeAnswer: to the leader, puts a notice into the log
+	callHistory = "history" // nothing -> historyAnswer: the newest events that the node knows
+)
+
+type noticeRequest struct {
+	Kind entry.Kind `json:"kind"`
+	Text string     `json:"text"`
+}
+
+type noticeAnswer struct {
+	Instance paxos.Instance `json:"instance"`
+}
+
+type historyAnswer struct {
+	Events []events.Event `json:"events"`
+}
+
+// maxHistoryBytes bounds the answer to callHistory; the newest are given.
+const maxHistoryBytes = 3 << 20
+
+// Reign remembers that this node is the master of an epoch, or no longer.
+func (l *Log) Reign(epoch uint64, open bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.present = mastery{Format: 1, Epoch: epoch, Open: open, Machine: l.machine, changed: true}
+	l.poke()
+}
+
+// lastEpoch is the newest epoch in which this node was the master, in this life or
+// the one before; 0 if it is not known.
+func (l *Log) lastEpoch() uint64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return max(l.present.Epoch, l.past.Epoch)
+}
+
+// onNotice puts a notice into the log.
+func (l *Log) onNotice(ctx context.Context, from paxos.NodeID, req noticeRequest) (noticeAnswer, error) {
+	if !req.Kind.Notice() || len(req.Text) == 0 || len(req.Text) > entry.MaxNotice {
+		return noticeAnswer{}, api.BadRequest("bad_notice", fmt.Sprintf("a notice of kind %d with %d bytes", req.Kind, len(req.Text)), "")
+	}
+	v := entry.Value{Kind: req.Kind, Epoch: l.o.Journal.Epoch().Number, Node: uint64(from), Events: []byte(req.Text)}
+	type outcome struct {
+		at  paxos.Instance
+		err error
+	}
+	chosen := make(chan outcome, 1)
+	if err := l.o.Group.TryPropose(v.Encode(), func(i paxos.Instance, err error) { chosen <- outcome{i, err} }); err != nil {
+		return noticeAnswer{}, err
+	}
+	select {
+	case o := <-chosen:
+		return noticeAnswer{o.at}, o.err
+	case <-ctx.Done():
+		return noticeAnswer{}, ctx.Err()
+	}
+}
+
+func (l *Log) onHistory(context.Context, paxos.NodeID, peers.Nothing) (historyAnswer, error) {
+	list := l.Newest(0)
+	size, from := 0, len(list)
+	for from > 0 && size < maxHistoryBytes {
+		from--
+		size += len(list[from].Encode()) + 64
+	}
+	return historyAnswer{list[from:]}, nil
+}
+
+// Place puts a notice of this node into the log, if it leads.
+func (l *Log) Place(ctx context.Context, kind entry.Kind, text []byte) error {
+	_, err := l.onNotice(ctx, l.o.Self, noticeRequest{Kind: kind, Text: string(text)})
+	return err
+}
+
+// Why returns the newest events that this node knows, oldest first.
+func (l *Log) Why(_ context.Context, n int) ([]events.Event, error) { return l.Newest(n), nil }
+
+// Begin says what became of the last life of this node, if it ended as the master.
+func (l *Log) Begin() {
+	past := l.past
+	if !past.Open {
+		return
+	}
+	e := events.Event{Kind: events.Returned, Alive: l.o.Alive, Epoch: past.Epoch, Cause: events.CauseAgent, Reason: "the agent's process ended without a word while it was the master: killed, or it failed; see its own log"}
+	if now := machineBoot(); past.Machine != "" && now != "" && past.Machine != now {
+		e.Cause, e.Reason = events.CauseMachine, "the machine started anew while it was the master: power loss, a kernel panic, or a reboot that killed the agent"
+	}
+	l.Record(e)
+}

@@ -1,0 +1,149 @@
+package flowcontrol
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// executor is a log with one member that executes it at its own speed.
+type executor struct {
+	speed float64 // bytes per second
+
+	mu      sync.Mutex
+	lacks   float64
+	at      time.Time     // when it lacked so much
+	last    time.Time     // when a value came last
+	longest time.Duration // between two values
+}
+
+func (e *executor) Propose(data []byte, done func(paxos.Instance, error)) error {
+	e.mu.Lock()
+	now := time.Now()
+	e.behind(now)
+	e.lacks += float64(len(data))
+	if !e.last.IsZero() {
+		e.longest = max(e.longest, now.Sub(e.last))
+	}
+	e.last = now
+	e.mu.Unlock()
+	done(1, nil)
+	return nil
+}
+
+// behind is how long the member needs for what it lacks; mu is held.
+func (e *executor) behind(now time.Time) time.Duration {
+	e.lacks, e.at = max(0, e.lacks-e.speed*now.Sub(e.at).Seconds()), now
+	return time.Duration(e.lacks / e.speed * float64(time.Second))
+}
+
+// executed returns when the member has executed what the log holds now.
+func (e *executor) executed(ctx context.Context) error {
+	e.mu.Lock()
+	d := e.behind(time.Now())
+	e.mu.Unlock()
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// approached lets clients write at a speed for a while, then has the member approach for a
+// limited time.
+func approached(t *testing.T, write, execute float64, limit time.Duration) (near bool, took, behind, longest time.Duration) {
+	e := &executor{speed: execute, at: time.Now()}
+	ctx, cancel := context.WithCancel(t.Context())
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer cancel()
+	in := New(ctx, Options{Log: e, Peers: peers.NewTable(), Serves: func() bool { return true }, MaxLag: func() time.Duration { return 0 }})
+	wg.Go(func() { in.Run(ctx) })
+	wg.Go(func() {
+		const value = 2000
+		for ctx.Err() == nil {
+			_ = in.Propose(make([]byte, value), func(paxos.Instance, error) {})
+			time.Sleep(time.Duration(value / write * float64(time.Second)))
+		}
+	})
+	time.Sleep(2 * time.Second)
+	e.mu.Lock()
+	e.longest = 0
+	e.mu.Unlock()
+	began := time.Now()
+	until, stop := context.WithTimeout(ctx, limit)
+	defer stop()
+	near = in.Approach(until, e.executed)
+	took = time.Since(began)
+	e.mu.Lock()
+	behind, longest = e.behind(time.Now()), e.longest
+	e.mu.Unlock()
+	if in.flow.pace.rate.Load() != 0 {
+		t.Error("commits go on being slow")
+	}
+	return near, took, behind, longest
+}
+
+// However much more clients write than the next master executes, it comes near within a few times
+// what it lacked, and they write on meanwhile.
+func TestApproach(t *testing.T) {
+	const execute = 1e6
+	for _, write := range []float64{0.5e6, 1.1e6, 1.5e6, 2.5e6} {
+		synctest.Test(t, func(t *testing.T) {
+			lacked := time.Duration(max(0, write/execute-1) * float64(2*time.Second))
+			near, took, behind, longest := approached(t, write, execute, time.Minute)
+			if !near || behind > 2*approachNear || took > 4*lacked+approachNear || longest > flowHold {
+				t.Errorf("writes %.1f times what is executed: near %v after %v, %v behind, %v without a commit", write/execute, near, took, behind, longest)
+			}
+		})
+	}
+}
+
+// A member that has not come to where the log was at the beginning is far away; one that has is
+// not, though the time was too short.
+func TestApproachEnds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		if near, took, _, _ := approached(t, 2e6, 1e6, time.Second); near || took != time.Second {
+			t.Errorf("near %v after %v", near, took)
+		}
+	})
+	synctest.Test(t, func(t *testing.T) {
+		if near, took, _, _ := approached(t, 2e6, 1e6, 2500*time.Millisecond); !near || took != 2500*time.Millisecond {
+			t.Errorf("near %v after %v", near, took)
+		}
+	})
+}
+
+// A transaction that is held up when the member has come near goes on at once, and later ones are
+// held up again by what else holds them up.
+func TestApproachLetsGo(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := &executor{speed: 1e6, at: time.Now()}
+		in := New(t.Context(), Options{Log: e, Peers: peers.NewTable(), Serves: func() bool { return true }})
+		propose := func() time.Duration {
+			began := time.Now()
+			_ = in.Propose(make([]byte, 1<<20), func(paxos.Instance, error) {})
+			return time.Since(began)
+		}
+		const near = 30 * time.Millisecond
+		took := make(chan time.Duration, 1)
+		in.Approach(t.Context(), func(context.Context) error {
+			go func() { took <- propose() }()
+			time.Sleep(near)
+			return context.Canceled
+		})
+		if d := <-took; d != near {
+			t.Errorf("a transaction waited for %v, the member was near after %v", d, near)
+		}
+		in.flow.rate.Store(flowLeast)
+		if d := propose(); d < near {
+			t.Errorf("a later one waited for %v only", d)
+		}
+	})
+}

@@ -1,0 +1,47 @@
+package flowcontrol
+
+import (
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// progress is how far a follower was when it last said so.
+type progress struct {
+	id       paxos.NodeID
+	applied  paxos.Instance
+	at       time.Time // when it said so
+	able     bool      // it could be the next master
+	arriving bool      // it has new data, or waits for its role
+}
+
+// progressOf is how far those are of the members but self that could be the next master, with proved
+// data if there is one, else those that would lead rather than nobody; and of those that
+// have new data.
+func progressOf(p *peers.Table, list []paxos.Member, self paxos.NodeID, now time.Time) []progress {
+	var out []progress
+	var proving []int // of them
+	proved := false
+	for _, m := range list {
+		an, age, ok := p.Get(m.ID, now)
+		if m.ID == self || !ok || age >= peers.AliveFor {
+			continue
+		}
+		s := progress{id: m.ID, applied: an.Member.Log.Applied, at: now.Add(-age), arriving: an.Arriving}
+		switch voter := m.Role == paxos.Voter; {
+		case voter && an.Member.State == api.StateProving:
+			proving = append(proving, len(out))
+		case voter && an.Able && an.Member.Copy == nil:
+			s.able, proved = true, true
+		case !s.arriving:
+			continue
+		}
+		out = append(out, s)
+	}
+	for _, k := range proving {
+		out[k].able = !proved
+	}
+	return out
+}

@@ -1,0 +1,72 @@
+package flowcontrol
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// A server commits a group of transactions when all are acknowledged. An audit that let only the
+// first of them through held up all commits for two seconds.
+func TestShutDoesNotPartAGroup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		in := New(t.Context(), Options{Log: new(proposals)})
+		var acknowledged atomic.Int32
+		send := func() {
+			if err := in.Propose(nil, func(paxos.Instance, error) { acknowledged.Add(1) }); err != nil {
+				t.Error(err)
+			}
+		}
+		send()
+		looks := 0
+		began := time.Now()
+		err := in.ShutSettled(t.Context(), func(context.Context) (bool, error) {
+			if looks++; looks == 1 {
+				go send() // the second one of the group comes too late
+			}
+			return acknowledged.Load() == 2, nil
+		})
+		if n := acknowledged.Load(); err != nil || n != 2 {
+			t.Fatalf("%d of 2 are acknowledged, %v", n, err)
+		}
+		if d := time.Since(began); d > 100*time.Millisecond {
+			t.Errorf("the group was held up for %v", d)
+		}
+		shut := make(chan bool)
+		go func() { send(); close(shut) }()
+		synctest.Wait()
+		select {
+		case <-shut:
+			t.Error("a value got in")
+		default:
+		}
+		in.Open()
+		<-shut
+	})
+}
+
+// Commits go on after an audit that has found no moment for its round.
+func TestShutGivesUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		in := New(t.Context(), Options{Log: new(proposals)})
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		never := func(context.Context) (bool, error) { return false, nil }
+		if err := in.ShutSettled(ctx, never); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("%v", err)
+		}
+		broken := errors.New("no answer")
+		if err := in.ShutSettled(t.Context(), func(context.Context) (bool, error) { return false, broken }); !errors.Is(err, broken) {
+			t.Errorf("%v", err)
+		}
+		done := false
+		if err := in.Propose(nil, func(paxos.Instance, error) { done = true }); err != nil || !done {
+			t.Error("it stays shut", err)
+		}
+	})
+}

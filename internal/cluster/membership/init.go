@@ -1,0 +1,282 @@
+package membership
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/consensus/transport"
+	"github.com/phxsql/phxsql/internal/platform/identity"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/internal/platform/ticks"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// errStopped is returned to whoever asks a node that is going down.
+var errStopped = errors.New("this node stops")
+
+// The calls to new nodes, and to the master for the first account.
+const (
+	callJoin       = "join"        // joinRequest -> joinAnswer: get ready to be a member
+	callCreateUser = "create_user" // userRequest: to the master
+)
+
+type joinRequest struct {
+	Members []api.InitMember `json:"members"`
+	// Cluster, Role and Replace invite into a cluster that exists.
+	Cluster string       `json:"cluster,omitempty"`
+	Role    string       `json:"role,omitempty"`
+	Replace paxos.NodeID `json:"replace,omitempty"`
+}
+
+type joinAnswer struct {
+	Name    string             `json:"name"`
+	Log     string             `json:"log"`
+	Cluster string             `json:"cluster"` // not empty: it belongs to one already
+	Engine  string             `json:"engine"`
+	State   string             `json:"state"`
+	Key     identity.PublicKey `json:"key,omitempty"`
+}
+
+type userRequest struct {
+	Name     string `json:"name"`
+	Password string `json:"password"`
+}
+
+// joinLimit is how long a node may take to answer that it is ready to join.
+const joinLimit = 10 * time.Second
+
+// Init makes a cluster of blank nodes. Every node is asked first; nothing is
+// written unless all of them are up, blank and ready.
+func (s *Service) Init(ctx context.Context, req api.InitRequest) (api.InitResult, error) {
+	if !s.founding.TryLock() {
+		return api.InitResult{}, api.Refused("busy", "another init is under way", "wait until it is over")
+	}
+	defer s.founding.Unlock()
+	members := slices.Clone(req.Members)
+	slices.SortFunc(members, func(x, y api.InitMember) int { return cmp.Compare(x.ID, y.ID) })
+	if ms := s.o.Group.Leader().Members; !ms.Blank() {
+		return s.resumeInit(ctx, ms, members, req)
+	}
+	if err := s.checkInit(members); err != nil {
+		return api.InitResult{}, err
+	}
+	list, err := s.gather(ctx, members)
+	if err != nil {
+		return api.InitResult{}, err
+	}
+	ms := paxos.Members{Cluster: newClusterID(), List: list}
+	if err := s.o.Group.Bootstrap(ctx, ms); err != nil {
+		return api.InitResult{}, fmt.Errorf("write the membership: %w", err)
+	}
+	s.o.Logger.Info("cluster made", telemetry.KeyCluster, ms.Cluster, telemetry.KeyCount, len(list))
+	for i := range members {
+		members[i].Name = list[i].Name
+	}
+	return s.finishInit(ctx, ms, members, req)
+}
+
+func (s *Service) finishInit(ctx context.Context, ms paxos.Members, members []api.InitMember, req api.InitRequest) (api.InitResult, error) {
+	res := api.InitResult{Cluster: ms.Cluster, Members: members, User: req.User}
+	if err := s.waitMaster(ctx); err != nil {
+		return res, err
+	}
+	return s.firstUser(ctx, req, res)
+}
+
+// resumeInit goes on with an init that was interrupted after the membership was
+// written: without an account for clients nobody could use the cluster. The same
+// members must be named; the master refuses if there is any account.
+func (s *Service) resumeInit(ctx context.Context, ms paxos.Members, members []api.InitMember, req api.InitRequest) (api.InitResult, error) {
+	same := req.User != "" && len(members) == len(ms.List)
+	for i := 0; same && i < len(members); i++ {
+		m, ok := ms.Find(members[i].ID)
+		same = ok && m.Addr == members[i].Peer
+		members[i].Name = m.Name
+	}
+	if !same {
+		return api.InitResult{}, notBlank(ms.Cluster)
+	}
+	return s.finishInit(ctx, ms, members, req)
+}
+
+func notBlank(cluster string) *api.Error {
+	return api.Refused("not_blank", "this node belongs to cluster "+cluster+" already", "init is for new clusters only; phxsql status shows this one, and phxsql accounts reset NAME gives an account a new password")
+}
+
+// newClusterID draws the identity of a cluster.
+func newClusterID() string { return rand.Text()[:16] }
+
+func (s *Service) checkInit(members []api.InitMember) error {
+	self := slices.IndexFunc(members, func(m api.InitMember) bool { return m.ID == s.o.Self })
+	if self < 0 {
+		return api.BadRequest("self_missing", fmt.Sprintf("this node (id %d) is not among the members", s.o.Self), "name it too, or ask one of the members")
+	}
+	if !s.o.Node.State().Empty {
+		return api.Refused("not_empty", "this node's server holds transactions", "init needs blank nodes; remove the data directory if nothing in it is needed")
+	}
+	return nil
+}
+
+// gather connects to all members, and asks each for the identity of its log.
+func (s *Service) gather(ctx context.Context, members []api.InitMember) ([]paxos.Member, error) {
+	if err := s.o.Transport.SetPeers(transportPeers(members)); err != nil {
+		return nil, err
+	}
+	var list []paxos.Member
+	for _, m := range members {
+		ans, err := s.askToJoin(ctx, m, members)
+		if err != nil {
+			return nil, err
+		}
+		name := m.Name
+		if name == "" {
+			name = ans.Name
+		}
+		list = append(list, paxos.Member{ID: m.ID, Role: paxos.Voter, Log: ans.Log, Addr: m.Peer, Name: name})
+	}
+	return list, nil
+}
+
+// refusalEvery is how often it is looked whether the connection to a new node was refused.
+const refusalEvery = 50 * time.Millisecond
+
+// callNew asks a new node to join. It does not wait for one that cannot be connected
+// with for a reason that does not pass.
+func (s *Service) callNew(ctx context.Context, id paxos.NodeID, req joinRequest, ans *joinAnswer) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	began := time.Now()
+	go func() {
+		for range ticks.Every(ctx, refusalEvery) {
+			for _, p := range s.o.Transport.Status().Peers {
+				if p.ID == id && !p.Connected && p.LastErrorAt.After(began) &&
+					(p.Reason == transport.Reason(transport.ErrWrongSecret) || p.Reason == transport.Reason(transport.ErrCertificateExpired)) {
+					cancel()
+				}
+			}
+		}
+	}()
+	return s.o.Peers.Call(ctx, id, callJoin, req, ans)
+}
+
+func (s *Service) askToJoin(ctx context.Context, m api.InitMember, members []api.InitMember) (joinAnswer, error) {
+	ctx, cancel := context.WithTimeout(ctx, joinLimit)
+	defer cancel()
+	var ans joinAnswer
+	if err := s.callNew(ctx, m.ID, joinRequest{Members: members}, &ans); err != nil {
+		return ans, api.Unavailable("member_unreachable", fmt.Sprintf("node %d at %s does not answer: %s", m.ID, m.Peer, strings.ReplaceAll(err.Error(), "\n", "; ")),
+			"start it with 'phxsql server', with the same secret file, and check its peer address").Because(err)
+	}
+	if ans.Cluster != "" {
+		return ans, api.Refused("member_not_blank", fmt.Sprintf("node %d belongs to cluster %s already", m.ID, ans.Cluster),
+			"init is for new clusters only; give that node an empty data directory if nothing in it is needed")
+	}
+	return ans, nil
+}
+
+// onJoin gets a blank node ready: it connects to those who are to be its peers.
+func (s *Service) onJoin(_ context.Context, _ paxos.NodeID, req joinRequest) (joinAnswer, error) {
+	n := s.o.Node.State()
+	ans := joinAnswer{
+		Name: s.o.Name, Log: s.o.Roster.o.Log, Cluster: s.o.Group.Leader().Members.Cluster,
+		Engine: s.o.Engine, State: string(n.State), Key: s.o.Keys.o.Key.Public(),
+	}
+	if ans.Cluster != "" {
+		return ans, nil
+	}
+	if req.Cluster != "" {
+		return ans, s.accept(req, n)
+	}
+	if !n.Empty {
+		return ans, api.Refused("not_empty", fmt.Sprintf("the server of node %d holds transactions", s.o.Self),
+			"init needs blank nodes; remove its data directory if nothing in it is needed")
+	}
+	return ans, s.o.Transport.SetPeers(transportPeers(req.Members))
+}
+
+// accept takes an invitation of a cluster.
+func (s *Service) accept(req joinRequest, n State) error {
+	w, asked := s.o.Wish.Get()
+	if !asked && !n.Empty {
+		return api.Refused("not_empty", fmt.Sprintf("the server of node %d holds transactions", s.o.Self),
+			"a new member must be empty; remove its data directory if nothing in it is needed")
+	}
+	if w.Cluster != "" && w.Cluster != req.Cluster {
+		return api.Refused("other_cluster", fmt.Sprintf("node %d is on its way into cluster %s", s.o.Self, w.Cluster), "remove its data directory if nothing in it is needed")
+	}
+	w.Cluster, w.Members, w.Role, w.Replace = req.Cluster, req.Members, req.Role, req.Replace
+	if err := s.o.Wish.put(w); err != nil {
+		return err
+	}
+	if api.RoleOf(w.Role) != paxos.Witness {
+		s.o.Node.Distrust()
+	}
+	s.o.Roster.connect()
+	return nil
+}
+
+func transportPeers(members []api.InitMember) []transport.Peer {
+	var ps []transport.Peer
+	for _, m := range members {
+		ps = append(ps, transport.Peer{ID: m.ID, Addr: m.Peer})
+	}
+	return ps
+}
+
+// waitMaster returns when some member's gate is open.
+func (s *Service) waitMaster(ctx context.Context) error {
+	t := time.NewTicker(20 * time.Millisecond)
+	defer t.Stop()
+	for s.o.Peers.Master() == 0 {
+		select {
+		case <-t.C:
+		case <-ctx.Done():
+			return api.Unavailable("no_master_yet", "the cluster is made, but no member serves yet", "see the problems in phxsql status")
+		case <-s.o.Stopped:
+			return errStopped
+		}
+	}
+	return nil
+}
+
+// firstUser makes the first account for clients, through the master and the log.
+func (s *Service) firstUser(ctx context.Context, req api.InitRequest, res api.InitResult) (api.InitResult, error) {
+	if req.User == "" {
+		return res, nil
+	}
+	password := req.Password
+	if password == "" {
+		password = rand.Text()
+		res.Password = password
+	}
+	if err := s.o.Peers.Call(ctx, s.o.Peers.Master(), callCreateUser, userRequest{req.User, password}, nil); err != nil {
+		var refused *api.Error
+		if errors.As(err, &refused) {
+			return res, err
+		}
+		return res, fmt.Errorf("make account %s (the cluster itself is made; init can be repeated): %w", req.User, err)
+	}
+	return res, nil
+}
+
+// onCreateUser makes the first account for clients, on the master.
+func (s *Service) onCreateUser(ctx context.Context, _ paxos.NodeID, req userRequest) (peers.Nothing, error) {
+	if s.o.Node.State().State != api.StateMaster {
+		return peers.Nothing{}, peers.NotMaster()
+	}
+	switch has, err := s.o.Node.HasClients(ctx); {
+	case err != nil:
+		return peers.Nothing{}, err
+	case has:
+		return peers.Nothing{}, notBlank(s.o.Group.Leader().Members.Cluster)
+	}
+	return peers.Nothing{}, s.o.Node.CreateUser(ctx, req.Name, req.Password)
+}

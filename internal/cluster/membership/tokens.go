@@ -1,0 +1,186 @@
+package membership
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"fmt"
+	"log/slog"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/platform/identity"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/internal/replication/entry"
+	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// TokenOptions are what Tokens needs.
+type TokenOptions struct {
+	Self       paxos.NodeID
+	Secret     *identity.Secret
+	SecretFile string
+	Peers      *peers.Peers
+	Cluster    func() string
+	// Settings returns those of the log as far as this node has read it, and a channel that
+	// is closed when there are others.
+	Settings func() (*relay.Settings, <-chan struct{})
+	// Admit refuses a node that could not join.
+	Admit func(ctx context.Context, req api.AddRequest) error
+	// Known reports whether a node is a member.
+	Known func(id paxos.NodeID) bool
+	// Change makes a change of the settings; only the leader can. It returns when the change
+	// counts.
+	Change func(ctx context.Context, change func(now *relay.Settings) (entry.Change, error)) (*relay.Settings, error)
+	Logger *slog.Logger
+}
+
+// TokenService keeps the cluster's tokens: for joining, and for the admin API. It is safe for concurrent use.
+type TokenService struct{ o TokenOptions }
+
+// NewTokens returns the tokens of a node, and registers what other nodes may call.
+func NewTokens(o TokenOptions) *TokenService {
+	t := &TokenService{o}
+	peers.Handle(o.Peers, callAddToken, t.onAddToken)
+	peers.Handle(o.Peers, callRevokeToken, t.onRevokeToken)
+	peers.Handle(o.Peers, callRedeem, t.onRedeem)
+	peers.Handle(o.Peers, callAddAccess, t.onAddAccess)
+	peers.Handle(o.Peers, callRevokeAccess, t.onRevokeToken)
+	return t
+}
+
+// CreateToken makes a token with which one node may join, once, or one for the admin API; it may
+// be asked of any member. The secret in it is drawn here and goes nowhere else.
+func (t *TokenService) CreateToken(ctx context.Context, req api.TokenRequest) (api.TokenResult, error) {
+	if api.AccessOf(req.Role) != api.AccessOpen {
+		return t.createAccess(ctx, req)
+	}
+	life, role := cmp.Or(time.Duration(req.Lifetime), tokenLifetime), req.Role
+	switch {
+	case life < time.Second || life > maxLifetime:
+		return api.TokenResult{}, api.BadRequest("bad_lifetime", fmt.Sprintf("a token cannot live for %v", life), "give a time between a second and seven days")
+	case role != "" && api.RoleOf(role) == 0:
+		return api.TokenResult{}, api.BadRequest("bad_role", fmt.Sprintf("%q is not a role", role), "use voter, witness or learner for a machine that joins; look, operate or members for the admin API")
+	}
+	secret := rand.Text()
+	var r tokenRecord
+	if err := t.o.Peers.CallLeader(ctx, callAddToken, addTokenRequest{Hash: hashToken(secret), Role: role, Lifetime: api.Seconds(life), By: req.By}, &r); err != nil {
+		return api.TokenResult{}, err
+	}
+	token := identity.Token{Maker: uint64(t.o.Self), Secret: secret, Authority: t.o.Secret.AuthorityKey(), Role: role}
+	return api.TokenResult{ID: tokenID(r.Hash), Token: token.String(), Role: role, Expires: r.Expires.UTC()}, nil
+}
+
+func (t *TokenService) onAddToken(ctx context.Context, _ paxos.NodeID, req addTokenRequest) (tokenRecord, error) {
+	now := time.Now().UTC().Truncate(time.Second)
+	r := tokenRecord{Hash: req.Hash, Role: req.Role, Made: now, By: req.By, Expires: now.Add(time.Duration(req.Lifetime))}
+	_, err := t.o.Change(ctx, func(s *relay.Settings) (entry.Change, error) { return addToken(s, r, now) })
+	return r, err
+}
+
+// Tokens returns the tokens that this node knows of: those for joining first, the oldest first.
+func (t *TokenService) Tokens(context.Context) (api.TokenList, error) {
+	s, _ := t.o.Settings()
+	res := api.TokenList{Tokens: []api.TokenInfo{}}
+	now := time.Now()
+	for _, r := range slices.Concat(tokensOf(s), recordsOf(s, AccessKey)) {
+		res.Tokens = append(res.Tokens, r.info(now))
+	}
+	return res, nil
+}
+
+// RevokeToken makes a token void; it may be asked of any member.
+func (t *TokenService) RevokeToken(ctx context.Context, req api.RevokeRequest) (api.TokenInfo, error) {
+	var res api.TokenInfo
+	s, _ := t.o.Settings()
+	if _, access := s.Values[AccessKey+req.ID]; access {
+		err := t.o.Peers.CallLeader(ctx, callRevokeAccess, req, &res)
+		return res, knownToLeader(err)
+	}
+	return res, t.o.Peers.CallLeader(ctx, callRevokeToken, req, &res)
+}
+
+func (t *TokenService) onRevokeToken(ctx context.Context, _ paxos.NodeID, req api.RevokeRequest) (api.TokenInfo, error) {
+	now := time.Now().UTC().Truncate(time.Second)
+	var r tokenRecord
+	_, err := t.o.Change(ctx, func(s *relay.Settings) (c entry.Change, err error) {
+		r, c, err = revokeToken(s, req, now)
+		return c, err
+	})
+	return r.info(now), err
+}
+
+// Redeem exchanges a token for the cluster's secret; it may be asked of any member.
+func (t *TokenService) Redeem(ctx context.Context, req api.RedeemRequest) (api.RedeemResult, error) {
+	var res api.RedeemResult
+	token, err := identity.ParseToken(req.Token)
+	if err != nil {
+		return res, api.BadRequest("bad_token", err.Error(), "copy all of what 'phxsql token create' prints")
+	}
+	if err := t.judge(token); err != nil {
+		return res, err
+	}
+	if err := t.admit(ctx, token, req.For); err != nil {
+		return res, err
+	}
+	r := redemption{Token: req.Token}
+	if req.For != nil {
+		r.Node, r.Key = req.For.ID, req.For.Key
+	}
+	return res, t.o.Peers.CallLeader(ctx, callRedeem, r, &res)
+}
+
+// redemption is an api.RedeemRequest among members. Older ones read the token alone.
+type redemption struct {
+	Token string             `json:"token"`
+	Node  paxos.NodeID       `json:"node,omitempty"` // that wants to join, with its key
+	Key   identity.PublicKey `json:"key,omitempty"`
+}
+
+// admit refuses a node that could not join, so that its token is not spent for nothing. Only
+// those who have a token that can be used are told why.
+func (t *TokenService) admit(ctx context.Context, token identity.Token, node *api.AddRequest) error {
+	if node == nil {
+		return nil
+	}
+	s, _ := t.o.Settings()
+	if _, err := useToken(s, token.Secret, time.Now()); err != nil {
+		return err
+	}
+	return t.o.Admit(ctx, *node)
+}
+
+// judge refuses a token of another cluster.
+func (t *TokenService) judge(token identity.Token) error {
+	if t.o.Secret.Made(token.Authority) {
+		return nil
+	}
+	return refusedToken("other_cluster", "it is of another cluster", "compare --seed with where the token was made")
+}
+
+func (t *TokenService) onRedeem(ctx context.Context, _ paxos.NodeID, req redemption) (api.RedeemResult, error) {
+	token, err := identity.ParseToken(req.Token)
+	if err != nil {
+		return api.RedeemResult{}, unknownToken()
+	}
+	b, err := os.ReadFile(t.o.SecretFile)
+	if err != nil {
+		return api.RedeemResult{}, fmt.Errorf("read the cluster's secret: %w", err)
+	}
+	now := time.Now().UTC().Truncate(time.Second)
+	if _, err := t.o.Change(ctx, func(s *relay.Settings) (entry.Change, error) {
+		c, err := useToken(s, token.Secret, now)
+		if err == nil && !t.o.Known(req.Node) {
+			trustOf(s).learn(c.Set, req.Node, req.Key)
+		}
+		return c, err
+	}); err != nil {
+		return api.RedeemResult{}, err
+	}
+	t.o.Logger.Info("token used", telemetry.KeyCluster, t.o.Cluster(), telemetry.KeyName, tokenID(hashToken(token.Secret)))
+	return api.RedeemResult{Secret: string(b)}, nil
+}

@@ -1,0 +1,311 @@
+package rebuild
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/internal/platform/ticks"
+	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+const (
+	lackEvery = 500 * time.Millisecond // how often it is looked whether the log goes on
+	lackTimes = 4                      // how often in a row it must lack something that nobody has
+)
+
+// callLocate asks a member: locateRequest -> location: where does the log go on for a server?
+const callLocate = "locate"
+
+// copying is what a node knows of the copy that it gets. It is safe for concurrent use.
+type copying struct {
+	judge atomic.Uint64
+	bytes atomic.Int64
+
+	mu    sync.Mutex
+	phase string // empty: none under way
+	donor offer
+	began time.Time
+}
+
+func (c *copying) judgeFrom() paxos.Instance { return paxos.Instance(c.judge.Load()) }
+
+func (c *copying) set(phase string, o offer) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if phase == copyFetching {
+		c.began, c.donor = time.Now(), o
+		c.bytes.Store(0)
+	}
+	c.phase = phase
+}
+
+// The phases of a copy.
+const (
+	copyNone      = ""
+	copyExecuting = "executing" // there is no copy: the log is executed instead
+	copyFetching  = "copying"   // the data are on their way
+	copyApplying  = "applying"  // the log's rest is
+	copyProving   = "proving"   // the rows are compared with the master's
+)
+
+// from is whose data the copy under way is, or the last one, was of; 0: nobody's.
+func (c *copying) from() paxos.NodeID {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.donor.Node
+}
+
+// status describes the copy for people; nil when there is none.
+func (c *copying) status() *api.Copy {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.phase == copyNone {
+		return nil
+	}
+	s := &api.Copy{Phase: c.phase, Donor: c.donor.Node, Bytes: c.bytes.Load(), Total: c.donor.Bytes}
+	if took := time.Since(c.began); c.phase == copyFetching && took > 0 {
+		s.Rate = int64(float64(s.Bytes) / took.Seconds())
+		if left := s.Total - s.Bytes; s.Rate > 0 && left > 0 {
+			s.Remaining = api.Seconds(time.Duration(float64(left) / float64(s.Rate) * float64(time.Second)))
+		}
+	}
+	return s
+}
+
+// FetchCopy lays another member's data beside the own.
+func (s *Rebuilder) FetchCopy(ctx context.Context) (paxos.Instance, error) {
+	if err := s.proof.wait(time.Now()); err != nil {
+		return 0, err
+	}
+	o, err := s.awaitDonor(ctx)
+	if err != nil {
+		return 0, err
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	port, err := s.openTunnel(ctx, o)
+	if err != nil {
+		return 0, err
+	}
+	go s.watchDonor(ctx, o.Node, cancel)
+	s.copying.set(copyFetching, o)
+	s.o.Logger.Info("copy begins", telemetry.KeyFrom, uint64(o.Node), telemetry.KeyBytes, o.Bytes)
+	began := time.Now()
+	err = s.o.Server.Copies.Fetch(ctx, mysqld.Donor{Host: "127.0.0.1", Port: port, Password: o.Password, Bytes: o.Bytes})
+	var at location
+	if err == nil {
+		err = s.o.Peers.Call(ctx, o.Node, callLocate, locateRequest{Any: true}, &at)
+	}
+	if err != nil {
+		s.copying.set(copyNone, o)
+		if !errors.Is(err, mysqld.ErrGives) { // another member was quicker
+			s.donors.failed(o.Node, time.Now())
+		}
+		return 0, fmt.Errorf("copy the data of member %d: %w", o.Node, err)
+	}
+	s.donors.got()
+	s.copying.judge.Store(max(s.copying.judge.Load(), uint64(at.Chosen)))
+	s.copying.set(copyApplying, o)
+	s.o.Logger.Info("copy complete", telemetry.KeyFrom, uint64(o.Node), telemetry.KeyBytes, s.o.Server.Copies.Size(), telemetry.KeyDuration, time.Since(began))
+	return at.Chosen, nil
+}
+
+// AdoptCopy puts the copy in the place of the data.
+func (s *Rebuilder) AdoptCopy(ctx context.Context, keep bool) error {
+	return s.replaceData(func() error { return s.o.Server.Copies.Adopt(ctx, keep) })
+}
+
+// SetAside puts new data in the place of those that the server cannot run on.
+func (s *Rebuilder) SetAside(ctx context.Context) error {
+	return s.replaceData(func() error { return s.o.Server.SetAside(ctx) })
+}
+
+func (s *Rebuilder) replaceData(replace func() error) error {
+	if err := replace(); err != nil {
+		return err
+	}
+	s.o.Node.Replaced()
+	return nil
+}
+
+// Restored drops what the data have replaced, unless it is worth a look.
+func (s *Rebuilder) Restored() {
+	s.copying.set(copyNone, offer{})
+	if err := s.o.Server.Data.Prove(); err != nil {
+		s.o.Logger.Warn("replaced data not removed", telemetry.KeyError, err)
+	}
+	if path, there := s.o.Server.Data.Refused(); there {
+		s.o.Logger.Warn("refused data are kept", telemetry.KeyDir, path, telemetry.KeyHint, "a copy that was not like the master's rows; remove the folder when nobody needs it")
+	}
+	if path, keep, there := s.o.Server.Data.Replaced(); there && keep {
+		s.o.Logger.Warn("replaced data are kept", telemetry.KeyDir, path, telemetry.KeyHint, "they hold transactions that the cluster does not; remove the folder when nobody needs it")
+	}
+}
+
+// openTunnel leads a port of the loopback to the donor's server, for as long as ctx
+// lives: through a connection of its own to the donor's agent, with mutual TLS.
+func (s *Rebuilder) openTunnel(ctx context.Context, o offer) (port int, err error) {
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return 0, fmt.Errorf("listen for the copy: %w", err)
+	}
+	context.AfterFunc(ctx, func() { _ = ln.Close() })
+	go func() {
+		for {
+			c, err := ln.Accept()
+			if err != nil {
+				return
+			}
+			go func() {
+				defer c.Close()
+				stop := context.AfterFunc(ctx, func() { _ = c.Close() })
+				defer stop()
+				if err := s.pipeDonor(ctx, c, o); err != nil && ctx.Err() == nil {
+					s.o.Logger.Warn("copy interrupted", telemetry.KeyFrom, uint64(o.Node), telemetry.KeyError, err)
+				}
+			}()
+		}
+	}()
+	return ln.Addr().(*net.TCPAddr).Port, nil
+}
+
+func (s *Rebuilder) pipeDonor(ctx context.Context, c net.Conn, o offer) error {
+	d, err := api.DialCopy(ctx, o.Admin, api.ClientTLS(s.o.Credentials))
+	if err != nil {
+		return err
+	}
+	defer d.Close()
+	stop := context.AfterFunc(ctx, func() { _ = d.Close() })
+	defer stop()
+	return api.Pipe(c, d, &s.copying.bytes)
+}
+
+// CopyStream connects another member with the local server.
+func (s *Rebuilder) CopyStream(ctx context.Context) (net.Conn, error) {
+	return s.account.use(ctx, func() (net.Conn, error) {
+		if err := s.o.Server.Copies.PrepareToGive(ctx); err != nil {
+			return nil, err
+		}
+		var d net.Dialer
+		c, err := d.DialContext(ctx, "unix", s.o.Server.Socket())
+		if err != nil {
+			return nil, err
+		}
+		return s.pacer.pace(ctx, c), nil
+	})
+}
+
+// locateRequest asks where the log goes on for a server that has executed a set, or,
+// with Any, for one that has no use of it.
+type locateRequest struct {
+	Executed string `json:"executed,omitempty"`
+	Any      bool   `json:"any,omitempty"`
+}
+
+type location struct {
+	Base    *baseFile      `json:"base,omitempty"` // nil: nowhere
+	Chosen  paxos.Instance `json:"chosen"`
+	Refusal string         `json:"refusal,omitempty"`
+}
+
+// onLocate answers from the own journal.
+func (s *Rebuilder) onLocate(_ context.Context, _ paxos.NodeID, req locateRequest) (location, error) {
+	ans := location{Chosen: s.o.Group.Chosen()}
+	base := s.o.Journal.Newest()
+	if !req.Any {
+		set, err := gtid.ParseSet(req.Executed)
+		if err == nil {
+			base, err = s.o.Journal.Locate(set)
+		}
+		var trimmed *relay.TrimmedError
+		if errors.As(err, &trimmed) {
+			ans.Refusal = err.Error()
+			return ans, nil
+		}
+		if err != nil {
+			return ans, err
+		}
+	}
+	f := toBaseFile(base, "")
+	ans.Base = &f
+	return ans, nil
+}
+
+// PlaceLog makes the log begin behind what the server holds.
+func (s *Rebuilder) PlaceLog(ctx context.Context) (bool, error) {
+	req := locateRequest{Any: true}
+	if n, _ := s.o.Node.State(); !n.Witness {
+		text, err := s.o.Server.GTIDExecuted(ctx)
+		if err != nil {
+			return false, err
+		}
+		req = locateRequest{Executed: text}
+	}
+	places, failed := peers.AskOthers[location](ctx, s.o.Peers, callLocate, req)
+	var best *baseFile
+	for _, p := range places {
+		if p.Base != nil && p.Base.Next-1 > s.o.Group.Chosen() && (best == nil || p.Base.Next > best.Next) {
+			best = p.Base
+		}
+	}
+	if best == nil {
+		if len(places) == 0 {
+			return false, hint.Add(fmt.Errorf("find where the log goes on: %w", errors.Join(failed...)), "retried automatically; at least one other member must be up")
+		}
+		s.o.Logger.Info("no log goes on from what the server holds", telemetry.KeyCount, len(places))
+		return false, nil
+	}
+	return true, s.installBase(ctx, best)
+}
+
+// installBase makes the log begin at a base.
+func (s *Rebuilder) installBase(ctx context.Context, f *baseFile) error {
+	base, err := f.base()
+	if err != nil {
+		return err
+	}
+	ms, err := paxos.DecodeMembers(base.Members)
+	if err != nil {
+		return fmt.Errorf("place log: %w", err)
+	}
+	if err := s.o.Base.Write(base); err != nil {
+		return err
+	}
+	if err := s.o.Journal.Rebase(base, func() error { return s.o.Group.Install(ctx, base.Next-1, ms) }); err != nil {
+		return err
+	}
+	s.o.Logger.Info("log begins anew", telemetry.KeyInstance, uint64(base.Next))
+	return nil
+}
+
+// watchLack tells the node when the log does not go on because all others have trimmed
+// what it lacks, until ctx ends.
+func (s *Rebuilder) watchLack(ctx context.Context) {
+	var at paxos.Instance
+	times := 0
+	for range ticks.Every(ctx, lackEvery) {
+		st, err := s.o.Group.Status(ctx)
+		if err != nil {
+			continue
+		}
+		if st.Lacking == 0 || st.Chosen != at {
+			times, at = 0, st.Chosen
+			continue
+		}
+		if times++; times >= lackTimes {
+			s.o.Node.Lacks(st.Lacking)
+		}
+	}
+}

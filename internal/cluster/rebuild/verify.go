@@ -1,0 +1,235 @@
+package rebuild
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/consistency"
+	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/internal/platform/ticks"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+const (
+	proveEvery = 200 * time.Millisecond
+	// proveBackoff is how long after a round that failed the next one is asked for.
+	proveBackoff = 2 * time.Second
+	// After a switchover that failed the next one to the same member is tried after
+	// giveWayAgain, then after twice as long each time, up to giveWayMost: clients wait
+	// while one is tried.
+	giveWayAgain = 10 * time.Second
+	giveWayMost  = 2 * time.Minute
+	// After so many copies in a row that differ, each further one waits: for
+	// refusedPause first, then twice as long each time, up to refusedMost.
+	refusedFree  = 2
+	refusedPause = time.Minute
+	refusedMost  = time.Hour
+)
+
+// proof is how far the comparison of this node's new data has come. It is safe for
+// concurrent use.
+type proof struct {
+	mu      sync.Mutex
+	data    int // which data: see State.Data
+	from    *consistency.Cursor
+	began   time.Time // zero: not yet
+	rows    uint64
+	about   int64
+	skipped []string
+
+	refused  int       // copies in a row that differed
+	notUntil time.Time // when the next one may be fetched
+}
+
+// of begins anew for other data, and returns where to go on.
+func (p *proof) of(data int) *consistency.Cursor {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.began.IsZero() || p.data != data {
+		p.data, p.from, p.began, p.rows, p.about, p.skipped = data, nil, time.Now(), 0, 0, nil
+	}
+	return p.from
+}
+
+// note records what a round said.
+func (p *proof) note(ans consistency.ProveAnswer) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.from, p.rows = ans.Next, p.rows+ans.Rows
+	p.skipped = append(p.skipped, ans.Skipped...)
+	p.about = max(p.about, ans.About, int64(p.rows))
+}
+
+// refuse counts a copy that differed, and says when the next one may be fetched.
+func (p *proof) refuse(now time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.began = time.Time{}
+	if p.refused++; p.refused > refusedFree {
+		p.notUntil = now.Add(min(refusedMost, refusedPause<<min(p.refused-refusedFree-1, 10)))
+	}
+}
+
+// wait returns an error while no further copy may be fetched.
+func (p *proof) wait(now time.Time) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if left := p.notUntil.Sub(now); left > 0 {
+		return hint.Add(fmt.Errorf("%d copies in a row held other rows than the master, the next one waits for %v", p.refused, left.Round(time.Second)), "look at the memory and the disks of this machine; 'phxsql why' names the tables, 'phxsql audit now' tells whether the members that serve agree")
+	}
+	return nil
+}
+
+// done ends it, and says what was compared.
+func (p *proof) done() (rows uint64, skipped []string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.began, p.refused, p.notUntil = time.Time{}, 0, time.Time{}
+	return p.rows, p.skipped
+}
+
+// status puts the progress into that of the copy for people; nil when there is none.
+func (p *proof) status(c *api.Copy) *api.Copy {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.began.IsZero() {
+		return c
+	}
+	s := api.Copy{}
+	if c != nil {
+		s = *c
+	}
+	s.Phase, s.Rows, s.RowsTotal, s.Rate, s.Remaining = copyProving, p.rows, p.about, 0, 0
+	if took := time.Since(p.began); p.rows > 0 && p.about > int64(p.rows) {
+		s.Remaining = api.Seconds(took.Seconds() / float64(p.rows) * float64(p.about-int64(p.rows)) * float64(time.Second))
+	}
+	return &s
+}
+
+// watchProof has new data compared until ctx ends.
+func (s *Rebuilder) watchProof(ctx context.Context) {
+	var backoff handoverBackoff
+	t := time.NewTimer(ticks.Next(proveEvery))
+	defer t.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-t.C:
+		}
+		pause := proveEvery
+		n, _ := s.o.Node.State()
+		if !n.Unverified || n.State != api.StateMaster {
+			backoff = handoverBackoff{}
+		}
+		switch {
+		case !n.Unverified:
+		case n.State == api.StateMaster:
+			s.giveWay(ctx, &backoff)
+		case n.Followed && n.Whole:
+			more, err := s.proveStep(ctx, n.Data)
+			s.proofWaits(err)
+			switch {
+			case err != nil:
+				pause = proveBackoff
+			case more:
+				pause = 0
+			}
+		}
+		t.Reset(ticks.Next(pause))
+	}
+}
+
+// handoverBackoff spaces out the handovers of a master with unproved data to one member. It
+// does not hold for another member, and begins anew when the node is no master any more, or its
+// data are proved.
+type handoverBackoff struct {
+	to    paxos.NodeID
+	tries int
+	next  time.Time
+}
+
+func (b *handoverBackoff) due(to paxos.NodeID, now time.Time) bool {
+	if to != b.to {
+		*b = handoverBackoff{to: to}
+	}
+	return !now.Before(b.next)
+}
+
+func (b *handoverBackoff) failed(now time.Time) {
+	b.next = now.Add(min(giveWayMost, giveWayAgain<<min(b.tries, 10)))
+	b.tries++
+}
+
+// giveWay lets a member take over whose data are proved, if there is one: then this
+// node's can be compared with it.
+func (s *Rebuilder) giveWay(ctx context.Context, b *handoverBackoff) {
+	to := s.o.Node.Successor()
+	if to == 0 || !b.due(to, time.Now()) {
+		return
+	}
+	if err := s.o.Node.GiveWay(ctx, to); err != nil {
+		b.failed(time.Now())
+		s.o.Logger.Info("mastership not given away", telemetry.KeyTo, uint64(to), telemetry.KeyError, err, telemetry.KeyDuration, time.Until(b.next))
+	}
+}
+
+// proofWaits tells why new data are not being compared; nil: they are.
+func (s *Rebuilder) proofWaits(err error) {
+	reason := ""
+	if err != nil {
+		s.o.Logger.Debug("new data not compared", telemetry.KeyError, err)
+		reason = strings.ReplaceAll(err.Error(), "\n", "; ")
+	}
+	s.o.Node.Unverifiable(reason)
+}
+
+// model is the member whose rows new data must have: the master, or the leader while the cluster
+// follows a server outside of it. 0: there is none.
+func (s *Rebuilder) model() paxos.NodeID {
+	if master := s.o.Peers.Master(); master != 0 {
+		return master
+	}
+	leader := s.o.Group.Leader().Leader
+	if an, up := s.o.Peers.Alive(leader); up && leader != s.o.Self && an.Member.Follow != nil {
+		return leader
+	}
+	return 0
+}
+
+// proveStep has the next rows compared, and reports whether there are more.
+func (s *Rebuilder) proveStep(ctx context.Context, data int) (more bool, err error) {
+	master := s.model()
+	if master == 0 {
+		return false, errors.New("no master serves")
+	}
+	ans, err := s.o.Compare(ctx, master, s.proof.of(data))
+	if err != nil {
+		return false, err
+	}
+	switch {
+	case ans.Differs != "":
+		s.proof.refuse(time.Now())
+		s.donors.refused(s.copying.from(), time.Now()) // it gives no other copy soon
+		s.copying.set(copyNone, offer{})
+		s.o.Node.Refuse(data, ans.Differs, master)
+		return false, nil
+	case ans.Next != nil:
+		s.proof.note(ans)
+		return true, nil
+	}
+	s.proof.note(ans)
+	rows, skipped := s.proof.done()
+	how := fmt.Sprintf("its %d rows are those of the master, node %d", rows, master)
+	if len(skipped) > 0 {
+		how += fmt.Sprintf("; %d tables cannot be compared: %s", len(skipped), skipped[0])
+	}
+	s.o.Node.Verified(data, how)
+	return false, nil
+}

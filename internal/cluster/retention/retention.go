@@ -1,0 +1,299 @@
+// Package retention trims the log to what nobody needs any more, and says who keeps it long.
+package retention
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/cluster/control"
+	"github.com/phxsql/phxsql/internal/cluster/decide"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/cluster/rebuild"
+	"github.com/phxsql/phxsql/internal/consensus/host"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/internal/platform/ticks"
+	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/paxos"
+	"github.com/phxsql/phxsql/wal"
+)
+
+// The rhythm of the retention of the log.
+const (
+	retainEvery = 2 * time.Second
+	// flushEvery is how often the engine's own log is forced to the disk, so that
+	// what it has executed is not needed from the log any more.
+	flushEvery = 5 * time.Second
+	flushLimit = 30 * time.Second
+)
+
+// Retention knows what of the log is still needed. The log is trimmed to what the
+// engines of all members have on their disks, less log.keep. What an engine shows as
+// executed is not yet on its disk: only what it had executed before its last forced
+// flush counts. Readers that the log is kept for and backups hold it back as well. Above log.limit it is trimmed to what the engines of a majority, with
+// data that are proved, have on their disks; but never beyond what the own engine lacks, nor a copy under way.
+type Retention struct {
+	o Options
+
+	held    atomic.Uint64 // everything through it is on the disk of the own engine
+	flushed time.Time
+	dirty   *gtid.Set // what was executed at the last flush
+	holders atomic.Pointer[holders]
+	full    atomic.Bool // the log is near its limit and cannot be trimmed
+}
+
+// Options are what a retention needs.
+type Options struct {
+	Self    paxos.NodeID
+	Group   *host.Group
+	Journal *relay.Journal
+	Server  *mysqld.Server
+	WAL     *wal.Log
+	Bases   rebuild.BaseStore
+	Peers   *peers.Table
+	Loop    *control.Control
+	Limits  func() config.Log     // that hold now
+	Saved   func() paxos.Instance // through which everything that the log says for people is kept elsewhere
+	// Archived is through where the backups have the log. What they lack is kept, up to log.limit.
+	Archived func() paxos.Instance
+	// Readers are those of the binary log that it is kept for, up to log.limit, with the instance
+	// through which each needs nothing, nor the margin bytes before the place where it is.
+	Readers func(margin uint64) map[string]paxos.Instance
+	Logger  *slog.Logger
+}
+
+// New returns the retention of a node's log.
+func New(o Options) *Retention { return &Retention{o: o} }
+
+// Held is the instance through which everything is on the disk of the own engine; Forget says
+// that the engine has other data.
+func (r *Retention) Held() paxos.Instance { return paxos.Instance(r.held.Load()) }
+
+// Forget is described at Held.
+func (r *Retention) Forget() { r.held.Store(0) }
+
+// holders are who holds the log back.
+type holders struct {
+	members []paxos.NodeID
+	readers []string
+}
+
+// HeldBy are the members that hold the log back.
+func (r *Retention) HeldBy() []paxos.NodeID {
+	if h := r.holders.Load(); h != nil {
+		return h.members
+	}
+	return nil
+}
+
+// HeldByReaders are the readers of the binary log that hold it back.
+func (r *Retention) HeldByReaders() []string {
+	if h := r.holders.Load(); h != nil {
+		return h.readers
+	}
+	return nil
+}
+
+// Run trims the log until ctx ends.
+func (r *Retention) Run(ctx context.Context) {
+	for range ticks.Every(ctx, retainEvery) {
+		if !r.o.Group.Leader().Members.Blank() {
+			r.noteHeld(ctx)
+			r.trim()
+		}
+	}
+}
+
+// noteHeld finds out what is on the disks here.
+func (r *Retention) noteHeld(ctx context.Context) {
+	s := r.o.Loop.Last()
+	if s == nil || time.Since(r.flushed) < flushEvery {
+		return
+	}
+	held := r.o.Group.Chosen()
+	if s.View.Role != paxos.Witness {
+		if s.View.Engine.State != decide.EngineRunning || s.View.Restore.Need != decide.NeedNothing || s.View.Restore.Ready {
+			return
+		}
+		set := s.Seen.Executed
+		if set == nil || r.dirty != nil && r.dirty.Equal(set) && r.o.Journal.Held(set) <= paxos.Instance(r.held.Load()) {
+			return
+		}
+		ctx, cancel := context.WithTimeout(ctx, flushLimit)
+		defer cancel()
+		text, err := r.o.Server.Flush(ctx)
+		if err == nil {
+			set, err = gtid.ParseSet(text)
+		}
+		if err != nil {
+			r.o.Logger.Debug("engine not flushed", telemetry.KeyError, err)
+			return
+		}
+		r.dirty, held = set, r.o.Journal.Held(set)
+	}
+	r.flushed = time.Now()
+	if _, err := r.o.WAL.Sync(); err != nil { // that it is chosen is not yet durable
+		return
+	}
+	r.held.Store(uint64(held))
+}
+
+// trim gives up what nobody needs.
+func (r *Retention) trim() {
+	hs := r.holdings()
+	size, limit := r.o.WAL.Size(), int64(r.o.Limits().Limit)
+	readers := r.o.Readers(uint64(r.o.Limits().Keep))
+	through := min(lowest(hs), r.o.Archived())
+	for _, needs := range readers {
+		through = min(through, needs)
+	}
+	if size > limit {
+		through = max(lowest(hs), forced(hs))
+	}
+	through = min(through, r.o.Saved())
+	base, ok := r.o.Journal.Cut(through, uint64(r.o.Limits().Keep))
+	most, more := r.o.Journal.Cut(r.o.Group.Chosen(), uint64(r.o.Limits().Keep))
+	r.holders.Store(heldBy(hs, readers, most.Next))
+	r.full.Store(alarmed(r.full.Load(), size, limit, more, ok))
+	if !ok {
+		return
+	}
+	if err := r.o.Bases.Write(base); err != nil {
+		r.o.Logger.Error("log not trimmed", telemetry.KeyError, err)
+		return
+	}
+	r.o.WAL.TrimBelow(r.o.Bases.Group, uint64(base.Next))
+	if _, err := r.o.WAL.Sync(); err != nil {
+		return // the host says it
+	}
+	r.o.Journal.Forget(base.Next)
+	r.o.Logger.Info("log trimmed", telemetry.KeyInstance, uint64(base.Next), telemetry.KeyBytes, r.o.WAL.Size())
+}
+
+// alarmed reports that a log is so near its limit that somebody should know: more could
+// be trimmed, but for members that need it, and nothing can now. It lasts until the log is
+// smaller, or nobody keeps it: members that need a little less every time do not end it.
+func alarmed(was bool, size, limit int64, more, now bool) bool {
+	return more && size > limit/4*3 && (was || !now)
+}
+
+// holding is how far one member does without the log.
+type holding struct {
+	id      paxos.NodeID
+	self    bool
+	engine  bool // it votes and has an engine
+	witness bool // it votes and has none
+	copying bool // it is alive and its data are being filled: it needs what follows
+	// unproved says that its data are no copy yet that anybody may rely on.
+	unproved bool
+	held     paxos.Instance
+}
+
+func (r *Retention) holdings() []holding {
+	now := time.Now()
+	var hs []holding
+	for _, m := range r.o.Group.Leader().Members.List {
+		h := holding{id: m.ID, engine: m.Role == paxos.Voter, witness: m.Role == paxos.Witness, self: m.ID == r.o.Self}
+		if h.self {
+			h.held = paxos.Instance(r.held.Load())
+			s := r.o.Loop.Last()
+			h.unproved = s == nil || s.Unverified
+		} else if an, age, ok := r.o.Peers.Get(m.ID, now); ok {
+			h.held = an.Member.Log.Held
+			h.copying = age < peers.AliveFor && an.Member.Copy != nil
+			h.unproved = an.Member.Copy != nil || an.Member.State == api.StateProving
+		}
+		hs = append(hs, h)
+	}
+	return hs
+}
+
+func lowest(hs []holding) paxos.Instance {
+	if len(hs) == 0 {
+		return 0
+	}
+	return slices.MinFunc(hs, func(x, y holding) int { return cmpInstance(x.held, y.held) }).held
+}
+
+// forced is how far the log may be trimmed when it is too large: the engines of a
+// majority of all that vote must hold it, or the loss of one disk would lose what
+// was acknowledged.
+func forced(hs []holding) paxos.Instance {
+	var engines []paxos.Instance
+	bound := paxos.Instance(1<<63 - 1)
+	votes := 0
+	for _, h := range hs {
+		if h.engine && !h.unproved {
+			engines = append(engines, h.held)
+		}
+		if h.engine || h.witness {
+			votes++
+		}
+		if h.self || h.copying {
+			bound = min(bound, h.held)
+		}
+	}
+	need := votes/2 + 1
+	if len(engines) < need {
+		return 0
+	}
+	slices.SortFunc(engines, func(x, y paxos.Instance) int { return cmpInstance(y, x) })
+	return min(bound, engines[need-1])
+}
+
+func cmpInstance(x, y paxos.Instance) int {
+	switch {
+	case x < y:
+		return -1
+	case x > y:
+		return 1
+	}
+	return 0
+}
+
+// heldBy tells who holds the log back: those that need something before the instance that it could
+// be trimmed to but for them.
+func heldBy(hs []holding, readers map[string]paxos.Instance, most paxos.Instance) *holders {
+	var by holders
+	for _, h := range hs {
+		if h.held+1 < most {
+			by.members = append(by.members, h.id)
+		}
+	}
+	for name, needs := range readers {
+		if needs+1 < most {
+			by.readers = append(by.readers, name)
+		}
+	}
+	slices.Sort(by.readers)
+	return &by
+}
+
+// Problem is the alarm of a log that is near its limit and cannot be trimmed.
+func (r *Retention) Problem(l api.Log) (api.Problem, bool) {
+	if !r.full.Load() {
+		return api.Problem{}, false
+	}
+	p := api.Problem{Name: "log_large", Reason: fmt.Sprintf("the log has %v, its limit is %v", config.Size(l.Bytes), r.o.Limits().Limit)}
+	if len(l.HeldBy) > 0 || len(l.HeldByReaders) == 0 {
+		p.Reason += fmt.Sprintf("; it is needed by members %v", l.HeldBy)
+		p.Hint = "start these members or remove them; at the limit the log is trimmed all the same once a majority holds the data, and they get a copy"
+	}
+	if len(l.HeldByReaders) > 0 {
+		p.Reason += "; it is kept for the readers " + strings.Join(l.HeldByReaders, ", ")
+		p.Hint = strings.TrimPrefix(p.Hint+". Start these readers, or give one up by 'phxsql readers forget NAME'; at the limit the log is trimmed all the same, and they have to copy the tables again", ". ")
+	}
+	if at := r.o.Journal.Undecided(); at != 0 {
+		p.Reason += fmt.Sprintf("; a transaction that was prepared by XA at instance %d waits for its decision", at)
+		p.Hint = "XA RECOVER on the master lists what is prepared: XA COMMIT or XA ROLLBACK ends it. Or: " + p.Hint
+	}
+	return p, true
+}

@@ -1,0 +1,111 @@
+// Package sessions lists and ends the sessions of clients on all members: each member answers for
+// those with its own server.
+package sessions
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/proxy"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// The calls between members about their clients.
+const (
+	callSessions   = "client_sessions"    // nothing -> []api.Session: those of the called node's server
+	callEndSession = "client_session_end" // api.EndRequest -> api.EndResult
+	callKnown      = "client_known"       // uint32 -> []proxy.Client: see proxy.Proxy.Known
+)
+
+// Clients answers for the clients of the cluster. It is safe for concurrent use.
+type Clients struct {
+	self  paxos.NodeID
+	proxy *proxy.Proxy
+	db    *mysqld.Server
+	peers *peers.Peers
+}
+
+// New returns what answers on this node, and registers what other nodes may call.
+func New(self paxos.NodeID, p *proxy.Proxy, db *mysqld.Server, others *peers.Peers) *Clients {
+	c := &Clients{self: self, proxy: p, db: db, peers: others}
+	peers.Handle(others, callSessions, func(ctx context.Context, _ paxos.NodeID, _ peers.Nothing) ([]api.Session, error) { return c.own(ctx) })
+	peers.Handle(others, callEndSession, func(ctx context.Context, _ paxos.NodeID, req api.EndRequest) (api.EndResult, error) {
+		return c.end(ctx, req)
+	})
+	peers.Handle(others, callKnown, func(_ context.Context, _ paxos.NodeID, number uint32) ([]proxy.Client, error) {
+		return p.Known(number), nil
+	})
+	return c
+}
+
+// Killer answers KILL of all clients.
+func Killer(others *peers.Peers) *proxy.Killer {
+	return &proxy.Killer{Others: func(ctx context.Context, number uint32) []proxy.Client {
+		lists, _ := peers.AskOthers[[]proxy.Client](ctx, others, callKnown, number) // who is silent serves nobody, or is of an earlier release
+		return slices.Concat(lists...)
+	}}
+}
+
+// own are the sessions with this node's server, with what the server says of each.
+func (c *Clients) own(ctx context.Context) ([]api.Session, error) {
+	clients := c.proxy.Clients()
+	if len(clients) == 0 {
+		return []api.Session{}, nil
+	}
+	processes, err := c.db.Sessions.Processes(ctx)
+	if err != nil {
+		return nil, err
+	}
+	all := make([]api.Session, 0, len(clients))
+	for _, x := range clients {
+		p, ok := processes[x.Connection]
+		if !ok {
+			continue // it has ended since
+		}
+		all = append(all, api.Session{
+			Server: c.self, ID: x.Connection, Via: paxos.NodeID(x.Via), Port: x.Port, Client: x.Addr.String(), TLS: x.TLS,
+			User: p.User, Schema: p.Schema, Command: p.Command, State: p.State, Seconds: p.Seconds, Statement: p.Statement,
+		})
+	}
+	return all, nil
+}
+
+// Sessions lists the clients of all members that are up.
+func (c *Clients) Sessions(ctx context.Context) (api.SessionList, error) {
+	lists, failed := peers.AskOthers[[]api.Session](ctx, c.peers, callSessions, peers.Nothing{})
+	own, err := c.own(ctx)
+	if err != nil {
+		failed = append(failed, fmt.Errorf("member %d: %w", c.self, err))
+	}
+	list := api.SessionList{Sessions: slices.Concat(append(lists, own)...)}
+	for _, err := range failed {
+		list.Silent = append(list.Silent, err.Error())
+	}
+	slices.SortFunc(list.Sessions, func(a, b api.Session) int {
+		return cmp.Or(cmp.Compare(a.Server, b.Server), cmp.Compare(a.ID, b.ID))
+	})
+	return list, nil
+}
+
+// EndSession ends a session on whichever member it is.
+func (c *Clients) EndSession(ctx context.Context, req api.EndRequest) (api.EndResult, error) {
+	var res api.EndResult
+	return res, c.peers.Call(ctx, req.Server, callEndSession, req, &res)
+}
+
+func (c *Clients) end(ctx context.Context, req api.EndRequest) (api.EndResult, error) {
+	all, err := c.own(ctx)
+	if err != nil {
+		return api.EndResult{}, err
+	}
+	i := slices.IndexFunc(all, func(s api.Session) bool { return s.ID == req.ID })
+	if i < 0 {
+		return api.EndResult{}, api.NotFound("no_such_session", fmt.Sprintf("member %d has no client's session %d", req.Server, req.ID), "it may have ended; phxsql sessions lists them")
+	}
+	return api.EndResult{Session: all[i]}, c.db.Sessions.End(ctx, uint64(req.ID))
+}

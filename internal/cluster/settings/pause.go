@@ -1,0 +1,142 @@
+package settings
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/internal/replication/entry"
+	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// A pause keeps the master where it is for a while: no other member stands for election. It ends
+// by itself. Without a leader the log takes no change: then every member that is reached forgets
+// the pause first, and they elect one.
+
+// pauseKey is the key of the settings for that, a pause as JSON.
+const pauseKey = "switchover.pause"
+
+// maxPause bounds a pause: if the master is lost meanwhile, nobody serves until its end.
+const maxPause = 4 * time.Hour
+
+const (
+	callPause  = "pause"  // asks the leader: api.PauseRequest -> api.PauseResult
+	callHeard  = "heard"  // waits until a member knows the log through an instance: paxos.Instance -> bool
+	callResume = "resume" // tells a member to forget the pause at an instance: paxos.Instance -> bool
+)
+
+// pause is what stands in the log.
+type pause struct {
+	Master paxos.NodeID `json:"master"`
+	Until  time.Time    `json:"until"`
+}
+
+// pauseOf reads the pause of the log and where it stands; false if there is none any more.
+func pauseOf(s *relay.Settings, now time.Time) (p pause, at paxos.Instance, ok bool) {
+	v, set := s.Values[pauseKey]
+	if !set || json.Unmarshal([]byte(v.Value), &p) != nil {
+		return pause{}, 0, false
+	}
+	return p, v.Instance, now.Before(p.Until) && p.Until.Sub(now) <= maxPause
+}
+
+// Held reports that another member is to stay the master: this node must not take over.
+func (sh *Shared) Held() bool {
+	_, held := sh.heldBy()
+	return held
+}
+
+func (sh *Shared) heldBy() (pause, bool) {
+	s, _ := sh.o.Journal.Settings()
+	p, at, ok := pauseOf(s, time.Now())
+	if !ok || p.Master == sh.o.Self || uint64(at) <= sh.forgotten.Load() {
+		return p, false
+	}
+	_, member := sh.o.Group.Leader().Members.Find(p.Master)
+	return p, member
+}
+
+// Pause keeps the master where it is, or ends that. It may be asked of any member.
+func (sh *Shared) Pause(ctx context.Context, req api.PauseRequest) (api.PauseResult, error) {
+	if req.For == 0 {
+		s, _ := sh.o.Journal.Settings()
+		if _, at, ok := pauseOf(s, time.Now()); ok {
+			_, _ = sh.onResume(ctx, sh.o.Self, at)
+			peers.AskOthers[bool](ctx, sh.o.Peers, callResume, at) // those that are not reached follow the log
+		}
+	}
+	var res api.PauseResult
+	for until := time.Now().Add(settingsLimit); ; {
+		err := sh.o.Peers.CallLeader(ctx, callPause, req, &res)
+		// After the end of a pause the members may elect a leader first.
+		var named *api.Error
+		if req.For != 0 || !errors.As(err, &named) || named.Status != http.StatusServiceUnavailable || !time.Now().Before(until) {
+			return res, err
+		}
+		select {
+		case <-time.After(time.Second):
+		case <-ctx.Done():
+			return res, err
+		}
+	}
+}
+
+func (sh *Shared) onResume(_ context.Context, from paxos.NodeID, at paxos.Instance) (bool, error) {
+	if uint64(at) > sh.forgotten.Load() {
+		sh.forgotten.Store(uint64(at))
+		sh.o.Logger.Info("pause ends: this node may take over again", telemetry.KeyMember, uint64(from))
+	}
+	return true, nil
+}
+
+func (sh *Shared) onHeard(ctx context.Context, _ paxos.NodeID, at paxos.Instance) (bool, error) {
+	return true, sh.o.Journal.WaitThrough(ctx, at)
+}
+
+// onPause changes the log. Whoever leads is the master, or about to be.
+func (sh *Shared) onPause(ctx context.Context, _ paxos.NodeID, req api.PauseRequest) (api.PauseResult, error) {
+	length := time.Duration(req.For)
+	if length < 0 || length > maxPause {
+		return api.PauseResult{}, api.BadRequest("bad_pause", fmt.Sprintf("a pause of %v", length), fmt.Sprintf("use at most %v; it can be repeated", maxPause))
+	}
+	var res api.PauseResult
+	s, err := sh.Change(ctx, func(now *relay.Settings) (entry.Change, error) {
+		if length == 0 {
+			c := entry.Change{By: req.By}
+			if _, set := now.Values[pauseKey]; set {
+				c.Unset = []string{pauseKey}
+			}
+			return c, nil
+		}
+		if err := sh.refuseOld("cannot pause", func(an peers.Announcement) bool { return an.Pauses }); err != nil {
+			return entry.Change{}, err
+		}
+		res = api.PauseResult{Master: sh.o.Self, Until: time.Now().Add(length).UTC().Truncate(time.Second)}
+		text, err := json.Marshal(pause{res.Master, res.Until})
+		return entry.Change{By: req.By, Set: map[string]string{pauseKey: string(text)}}, err
+	})
+	if err == nil && length != 0 {
+		// Members hear a moment later what is chosen. If the master were lost before, they would take over.
+		peers.AskOthers[bool](ctx, sh.o.Peers, callHeard, s.Values[pauseKey].Instance)
+	}
+	return res, err
+}
+
+// pauseProblem tells people why this node does not take over.
+func (sh *Shared) pauseProblem() []api.Problem {
+	p, held := sh.heldBy()
+	if !held {
+		return nil
+	}
+	return []api.Problem{{
+		Name: "paused", Reason: fmt.Sprintf("member %d is to stay the master until %s: this node does not take over, whatever happens", p.Master, p.Until.Format(time.RFC3339)),
+		Hint: "'phxsql resume' ends the pause",
+	}}
+}

@@ -1,0 +1,437 @@
+// Package settings is what the cluster has once for all members: the settings that people change
+// while it runs, the options of mysqld that change results, and the tables of time zones. They
+// stand in the log, and go before what each node's own file says.
+package settings
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/cluster/accounts"
+	"github.com/phxsql/phxsql/internal/cluster/control"
+	"github.com/phxsql/phxsql/internal/cluster/membership"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/consensus/host"
+	"github.com/phxsql/phxsql/internal/mysql/install"
+	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/internal/replication/entry"
+	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// callSettings asks the leader for a change: settingsRequest -> api.SettingsResult.
+const callSettings = "settings"
+
+// leaseKey is the setting that members must know how to follow.
+const leaseKey = "consensus.lease"
+
+// settingsLimit is how long a change may take to be chosen.
+const settingsLimit = 30 * time.Second
+
+// Group is the replicated log; see host.Group.
+type Group interface {
+	Leader() host.View
+	Chosen() paxos.Instance
+	Propose(data []byte, done func(paxos.Instance, error)) error
+}
+
+// Options are what Shared needs.
+type Options struct {
+	Self    paxos.NodeID
+	File    *config.Config       // this node's own
+	Own     func() config.Common // what this node's file and machine say of options that change results
+	Journal *relay.Journal
+	Group   Group
+	Peers   *peers.Peers
+	Server  *mysqld.Server
+	Install install.Install // that options are tried with
+	Witness bool            // this node has no server
+	// Check refuses values that this node's server could not work with.
+	Check func(ctx context.Context, set map[string]string) error
+	// Describe renders, by key, values that the history must not show as they are stored.
+	Describe map[string]func(value string) string
+	Logger   *slog.Logger
+}
+
+// Shared are the settings of all members, as this node knows them. It is safe for concurrent
+// use.
+type Shared struct {
+	o        Options
+	changing sync.Mutex // one change at a time, on the leader
+	now      atomic.Pointer[settled]
+	// forgotten is where the newest pause stands that people have ended: see Pause.
+	forgotten atomic.Uint64
+	left      atomic.Pointer[[]string] // of the common options, what the running server does not follow yet
+}
+
+// settled is never changed.
+type settled struct {
+	config.Config
+	log *relay.Settings
+}
+
+// New returns the settings of a node, and registers what other nodes may call.
+func New(o Options) *Shared {
+	s := &Shared{o: o}
+	s.settle()
+	peers.Handle(o.Peers, callSettings, s.onSettings)
+	peers.Handle(o.Peers, callPause, s.onPause)
+	peers.Handle(o.Peers, callHeard, s.onHeard)
+	peers.Handle(o.Peers, callResume, s.onResume)
+	return s
+}
+
+// At is where the newest change stands that this node works by.
+func (sh *Shared) At() paxos.Instance { return sh.now.Load().log.At }
+
+// Now is the configuration that this node works by now. It is never changed.
+func (sh *Shared) Now() *config.Config { return &sh.now.Load().Config }
+
+// Run works by the settings of the log until ctx ends. Follow is called with the
+// configuration, at first and after each change. Loop is nil for a node without a server.
+func (sh *Shared) Run(ctx context.Context, loop *control.Control, follow func(*config.Config)) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	if loop != nil {
+		wg.Go(func() { zoneKeeper{sh, loop}.run(ctx) })
+		wg.Go(func() { optionKeeper{sh, loop}.run(ctx) })
+	}
+	for {
+		changed := sh.settle()
+		follow(sh.Now())
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// settle takes the present settings over and returns a channel that is closed when
+// there are others.
+func (sh *Shared) settle() <-chan struct{} {
+	s, changed := sh.o.Journal.Settings()
+	c, err := sh.o.File.WithCommon(commonOf(s)).Overlay(sharedValues(s))
+	if err != nil {
+		sh.o.Logger.Warn("settings do not fit this node's file", telemetry.KeyError, err)
+		c = reconciled(c)
+	}
+	sh.now.Store(&settled{c, s})
+	zone := c.Engine.TimeZone
+	if zone == "" {
+		zone = sh.o.Own()[config.ZoneOption]
+	}
+	sh.o.Server.Options.Configure(c.Engine.Options, zone)
+	sh.o.Server.Options.ForAll(config.OptionsForAll(sharedValues(s)))
+	return changed
+}
+
+// sharedValues are the values of the keys that this release knows. A newer one may
+// have set others.
+func sharedValues(s *relay.Settings) map[string]string {
+	values := map[string]string{}
+	for key, v := range s.Values {
+		if config.IsShared(key) {
+			values[key] = v.Value
+		}
+	}
+	return values
+}
+
+// reconciled makes values fit each other that come partly from the log and partly from
+// this node's file.
+func reconciled(c config.Config) config.Config {
+	c.Log.Keep = min(c.Log.Keep, c.Log.Limit/2)
+	c.Switchover.Drain = min(c.Switchover.Drain, c.Switchover.Limit/2)
+	c.Consensus.Lease = max(c.Consensus.Lease, config.LeaseBeats*c.Consensus.Heartbeat)
+	return c
+}
+
+// Settings returns the settings as this node knows them.
+func (sh *Shared) Settings(context.Context) (api.SettingsResult, error) {
+	now := sh.now.Load()
+	std := config.Default()
+	res := api.SettingsResult{At: now.log.At, Settings: []api.Setting{}, Waiting: sh.behindSettings(now.log.At)}
+	keys := append(config.SharedKeys(), now.CommonKeys()...)
+	for key := range now.log.Values {
+		if config.IsOption(key) && !slices.Contains(keys, key) {
+			keys = append(keys, key)
+		}
+	}
+	slices.Sort(keys)
+	for _, key := range keys {
+		s := api.Setting{Key: key, Value: now.SharedValue(key), Default: std.SharedValue(key), From: "default"}
+		own := sh.o.File.SharedValue(key)
+		if v, ok := now.log.Values[key]; ok {
+			s.From, s.Instance, s.Changed, s.By = "cluster", v.Instance, &v.Time, v.By
+			if own != s.Default && own != s.Value {
+				s.File = own
+			}
+		} else if v, ok := now.log.Values[commonKey]; ok && config.IsCommon(key) {
+			s.From, s.Instance, s.Changed = "members", v.Instance, &v.Time
+			if own != s.Value && own != "" {
+				s.File = own
+			}
+		} else if own != s.Default {
+			s.From = "file"
+		}
+		res.Settings = append(res.Settings, s)
+	}
+	return res, nil
+}
+
+// behindSettings are the members that are not known to work by the settings at an
+// instance.
+func (sh *Shared) behindSettings(at paxos.Instance) []paxos.NodeID {
+	ids := []paxos.NodeID{}
+	for _, m := range sh.o.Group.Leader().Members.List {
+		if m.ID == sh.o.Self {
+			continue
+		}
+		an, _, ok := sh.o.Peers.Get(m.ID, time.Now())
+		if at > 0 && (!ok || an.Member.SettingsAt == nil || *an.Member.SettingsAt < at) {
+			ids = append(ids, m.ID)
+		}
+	}
+	return ids
+}
+
+// SettingsHistory returns the newest changes, oldest first.
+func (sh *Shared) SettingsHistory(context.Context) (api.SettingsHistory, error) {
+	s, _ := sh.o.Journal.Settings()
+	res := api.SettingsHistory{Changes: []api.SettingsChange{}}
+	for _, c := range s.History {
+		set := maps.Clone(c.Set)
+		for key, v := range set { // what tells nobody anything
+			switch {
+			case key == accounts.RotationKey, key == membership.SpoiltKey, strings.HasPrefix(key, membership.NodeKey):
+				set[key] = "new"
+			case sh.o.Describe[key] != nil:
+				set[key] = sh.o.Describe[key](v)
+			case strings.HasPrefix(key, membership.TokenKey), strings.HasPrefix(key, membership.AccessKey):
+				set[key] = membership.DescribeToken(v)
+			}
+		}
+		res.Changes = append(res.Changes, api.SettingsChange{Instance: c.Instance, Time: c.Time, By: c.By, Set: set, Unset: c.Unset})
+	}
+	return res, nil
+}
+
+// ChangeSettings changes settings of the whole cluster; it may be asked of any member.
+func (sh *Shared) ChangeSettings(ctx context.Context, req api.SettingsRequest) (api.SettingsResult, error) {
+	set := map[string]string{}
+	for key, v := range req.Set {
+		set[config.FullKey(key)] = v
+	}
+	unset := make([]string, len(req.Unset))
+	for i, key := range req.Unset {
+		unset[i] = config.FullKey(key)
+	}
+	req.Set, req.Unset = set, unset
+	var res api.SettingsResult
+	return res, sh.o.Peers.CallLeader(ctx, callSettings, req, &res)
+}
+
+// onSettings checks a change, proposes it, and returns when it counts.
+func (sh *Shared) onSettings(ctx context.Context, _ paxos.NodeID, req api.SettingsRequest) (api.SettingsResult, error) {
+	_, err := sh.Change(ctx, func(now *relay.Settings) (entry.Change, error) {
+		if err := sh.checkLeases(req); err != nil {
+			return entry.Change{}, err
+		}
+		if err := sh.checkOptions(req); err != nil {
+			return entry.Change{}, err
+		}
+		if err := sh.o.Check(ctx, req.Set); err != nil {
+			return entry.Change{}, err
+		}
+		c, err := settingsChange(sh.o.File, now, req)
+		if err != nil || !changesServer(c) || sh.o.Witness {
+			return c, err
+		}
+		values := sharedValues(now)
+		maps.Copy(values, c.Set)
+		maps.DeleteFunc(values, func(key, _ string) bool { return slices.Contains(c.Unset, key) })
+		if err := sh.try(ctx, commonOf(now), values); err != nil {
+			return c, api.BadRequest("bad_setting", err.Error(), "nothing was changed")
+		}
+		return c, nil
+	})
+	if err != nil {
+		return api.SettingsResult{}, err
+	}
+	return sh.Settings(ctx)
+}
+
+// changesServer reports whether a change reaches the options of mysqld.
+func changesServer(c entry.Change) bool {
+	return slices.ContainsFunc(append(slices.Collect(maps.Keys(c.Set)), c.Unset...), config.IsOption)
+}
+
+// settingsChange is what has to change for a request. Everything that is wrong with it
+// is said at once.
+func settingsChange(file *config.Config, now *relay.Settings, req api.SettingsRequest) (entry.Change, error) {
+	c := entry.Change{By: req.By}
+	values := sharedValues(now)
+	for key, v := range req.Set {
+		values[key] = v
+	}
+	for _, key := range req.Unset {
+		if _, both := req.Set[key]; both {
+			return c, api.BadRequest("bad_setting", key+" is to be set and unset", "")
+		}
+		if !config.IsShared(key) {
+			values[key] = "" // refused below
+			continue
+		}
+		delete(values, key)
+		if _, set := now.Values[key]; set {
+			c.Unset = append(c.Unset, key)
+		}
+	}
+	overlaid, err := file.Overlay(values)
+	if err != nil {
+		return c, api.BadRequest("bad_setting", err.Error(), "nothing was changed")
+	}
+	for key := range req.Set {
+		v := overlaid.SharedValue(key) // the way it is always written
+		if old, set := now.Values[key]; !set || old.Value != v {
+			if c.Set == nil {
+				c.Set = map[string]string{}
+			}
+			c.Set[key] = v
+		}
+	}
+	slices.Sort(c.Unset)
+	return c, nil
+}
+
+// Change proposes a change of the present settings, and returns the settings
+// when it counts. A change of nothing is not proposed. Only the leader can.
+func (sh *Shared) Change(ctx context.Context, change func(now *relay.Settings) (entry.Change, error)) (*relay.Settings, error) {
+	sh.changing.Lock()
+	defer sh.changing.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, settingsLimit)
+	defer cancel()
+	if !sh.o.Group.Leader().Ready {
+		return nil, peers.LeaderMoved()
+	}
+	if err := sh.o.Journal.WaitThrough(ctx, sh.o.Group.Chosen()); err != nil {
+		return nil, err
+	}
+	if err := sh.checkReaders(); err != nil {
+		return nil, err
+	}
+	now, _ := sh.o.Journal.Settings()
+	c, err := change(now)
+	if err != nil || len(c.Set)+len(c.Unset) == 0 {
+		return now, err
+	}
+	c.After, c.At = uint64(now.At), time.Now().UTC().Truncate(time.Millisecond)
+	at, err := sh.proposeChange(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	now, _ = sh.o.Journal.Settings()
+	if !slices.ContainsFunc(now.History, func(h relay.SettingsChange) bool { return h.Instance == at }) {
+		return nil, api.Refused("other_change", "another change of the settings came first", "look at 'phxsql config show' and ask again")
+	}
+	sh.settle() // so that this node answers by it; followSettings does the rest
+	return now, nil
+}
+
+// proposeChange returns where the change stands in the log, when the journal has
+// followed it.
+func (sh *Shared) proposeChange(ctx context.Context, c entry.Change) (paxos.Instance, error) {
+	text, err := c.Encode()
+	if err != nil {
+		return 0, api.BadRequest("bad_setting", err.Error(), "change fewer settings at a time")
+	}
+	v := entry.Value{Kind: entry.Settings, Epoch: sh.o.Journal.Epoch().Number, Node: uint64(sh.o.Self), Events: text}
+	type outcome struct {
+		at  paxos.Instance
+		err error
+	}
+	done := make(chan outcome, 1)
+	if err := sh.o.Group.Propose(v.Encode(), func(i paxos.Instance, err error) { done <- outcome{i, err} }); err != nil {
+		return 0, peers.LeaderMoved().Because(err)
+	}
+	var o outcome
+	select {
+	case o = <-done:
+	case <-ctx.Done():
+		o.err = ctx.Err()
+	}
+	if o.err == nil {
+		o.err = sh.o.Journal.WaitThrough(ctx, o.at)
+	}
+	if o.err != nil {
+		return 0, api.Unavailable("unknown_outcome", "it is not known whether the change was made: "+o.err.Error(), "look at 'phxsql config history'; a majority must be up").Because(o.err)
+	}
+	return o.at, nil
+}
+
+// checkReaders refuses a change that a member could not read: it would stop.
+func (sh *Shared) checkReaders() error {
+	return sh.refuseOld("cannot read settings", func(an peers.Announcement) bool { return an.Member.SettingsAt != nil })
+}
+
+// checkLeases refuses a change of the lease while a member would not follow it: leases
+// stay safe then, but would not have the length that the settings say.
+func (sh *Shared) checkLeases(req api.SettingsRequest) error {
+	if _, set := req.Set[leaseKey]; !set && !slices.Contains(req.Unset, leaseKey) {
+		return nil
+	}
+	return sh.refuseOld("cannot change leases while it runs", func(an peers.Announcement) bool { return an.Leases })
+}
+
+// closing are keys that let fewer people in. A member that does not know them would stay open, and
+// nobody would notice.
+var closing = []string{"admin.open_metrics", "engine.options.require_secure_transport"}
+
+// checkOptions refuses what a member would not follow.
+func (sh *Shared) checkOptions(req api.SettingsRequest) error {
+	if _, set := req.Set["proxy.reads"]; set {
+		if err := sh.refuseOld("does not follow proxy.reads", func(an peers.Announcement) bool { return an.TellsPlace }); err != nil {
+			return err
+		}
+	}
+	for _, key := range closing {
+		if _, set := req.Set[key]; !set {
+			continue
+		}
+		if err := sh.refuseOld("does not follow "+key, func(an peers.Announcement) bool { return an.Closes }); err != nil {
+			return err
+		}
+	}
+	for key := range req.Set {
+		if config.IsOption(key) && !config.IsCommon(key) {
+			return sh.refuseOld("cannot take "+key+" for all members", func(an peers.Announcement) bool { return an.AnyOption || an.Member.Role == "witness" })
+		}
+	}
+	return nil
+}
+
+// refuseOld refuses what a member that is up cannot do.
+func (sh *Shared) refuseOld(what string, can func(peers.Announcement) bool) error {
+	var old []string
+	now := time.Now()
+	for _, m := range sh.o.Group.Leader().Members.List {
+		if an, age, ok := sh.o.Peers.Get(m.ID, now); ok && age < peers.AliveFor && !can(an) {
+			old = append(old, fmt.Sprint(m.ID))
+		}
+	}
+	if len(old) > 0 {
+		return api.Refused("old_release", "these members run a release that "+what+": "+strings.Join(old, ", "), "upgrade them first")
+	}
+	return nil
+}

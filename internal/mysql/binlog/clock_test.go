@@ -1,0 +1,111 @@
+package binlog
+
+import (
+	"os"
+	"testing"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+)
+
+// numbers are those of a transaction.
+type numbers struct{ last, sequence int64 }
+
+// MySQL 8.4 stopped at each failover and where the master began another binary log: the numbers of the
+// transactions began anew.
+func TestNumbersAscendAcrossLogs(t *testing.T) {
+	type step struct {
+		server    uint32
+		got, want numbers
+	}
+	for name, steps := range map[string][]step{
+		"one log": {
+			{1, numbers{0, 1}, numbers{0, 1}},
+			{1, numbers{0, 2}, numbers{0, 2}},
+			{1, numbers{2, 5}, numbers{2, 5}},
+		},
+		"the master begins another log": {
+			{1, numbers{12, 14}, numbers{12, 14}},
+			{1, numbers{0, 1}, numbers{14, 15}},
+			{1, numbers{0, 2}, numbers{14, 16}},
+			{1, numbers{2, 3}, numbers{16, 17}},
+			{1, numbers{0, 1}, numbers{17, 18}},
+		},
+		"a master of before comes back": { // its numbers ascend, and say nothing of the other one's transactions
+			{1, numbers{12, 14}, numbers{12, 14}},
+			{2, numbers{0, 1}, numbers{14, 15}},
+			{1, numbers{3, 20}, numbers{15, 16}},
+			{1, numbers{20, 21}, numbers{16, 17}},
+		},
+		"some have none": {
+			{1, numbers{12, 14}, numbers{12, 14}},
+			{3, numbers{0, 0}, numbers{0, 0}},
+			{1, numbers{13, 15}, numbers{13, 15}},
+		},
+	} {
+		var c Clock
+		for i, s := range steps {
+			event := AppendGTID(nil, Transaction{
+				GTID: gtid.GTID{Source: gtid.Source{UUID: gtid.UUID{1}}, GNO: 7}, Length: 1 << 10, LastCommitted: s.got.last, SequenceNumber: s.got.sequence,
+			}, s.server, time.Unix(1_700_000_000, 0), 0)
+			changed := c.adjust(event)
+			tx, err := ParseGTID(event)
+			if got := (numbers{tx.LastCommitted, tx.SequenceNumber}); err != nil || got != s.want || changed != (s.got != s.want) || !Verify(event) {
+				t.Errorf("%s, transaction %d: %+v (%v), want %+v", name, i+1, got, err, s.want)
+			}
+		}
+	}
+}
+
+// A replica notices damage by the checksum, which must not be made anew over it.
+func TestDamageIsNotSealed(t *testing.T) {
+	event := AppendGTID(nil, Transaction{GTID: gtid.GTID{Source: gtid.Source{UUID: gtid.UUID{1}}, GNO: 7}, Length: 1 << 10, SequenceNumber: 1}, 1, time.Unix(1, 0), 0)
+	event[HeaderSize+3] ^= 1
+	if c := (Clock{server: 1, last: 5}); c.adjust(event) || Verify(event) {
+		t.Error("a damaged event has a right checksum now")
+	}
+}
+
+// A tagged GTID has numbers of any length: those that grow too long for their place make the transaction one
+// that is executed alone.
+func TestNumbersOfTaggedTransactions(t *testing.T) {
+	file, err := os.ReadFile("testdata/mixed-9.7.4.binlog")
+	if err != nil {
+		t.Fatal(err)
+	}
+	found := 0
+	for rest := file[MagicSize:]; len(rest) > 0; {
+		h, err := ParseHeader(rest)
+		if err != nil {
+			t.Fatal(err)
+		}
+		event := rest[:h.Size]
+		rest = rest[h.Size:]
+		if h.Type != GTIDTagged {
+			continue
+		}
+		found++
+		before, err := ParseGTID(event)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, c := range []struct {
+			last int64
+			want numbers
+		}{{40, numbers{40, 41}}, {1 << 40, numbers{0, 0}}} {
+			event := append([]byte(nil), event...)
+			clock := Clock{server: h.ServerID + 1, last: c.last}
+			if !clock.adjust(event) || !Verify(event) {
+				t.Fatal("it was not changed, or its checksum was not")
+			}
+			want := before
+			want.LastCommitted, want.SequenceNumber = c.want.last, c.want.sequence
+			if got, err := ParseGTID(event); err != nil || got != want {
+				t.Errorf("behind %d: %+v (%v), want %+v", c.last, got, err, want)
+			}
+		}
+	}
+	if found == 0 {
+		t.Error("the file has no tagged GTID")
+	}
+}

@@ -1,0 +1,132 @@
+package binlog
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+)
+
+// The fields before the events of a transaction payload. Each has its id, the size of its value and
+// its value, all of them packed integers.
+const (
+	payloadEnd         = 0 // has neither size nor value
+	payloadSize        = 1
+	payloadCompression = 2
+)
+
+// How the events of a transaction payload are compressed.
+const (
+	Zstd          = 0
+	NotCompressed = 255
+)
+
+// ParsePayload reads the body of a transaction payload: how its events are compressed, and them. They
+// have no checksums.
+func ParsePayload(body []byte) (compression uint64, events []byte, err error) {
+	c := wire.Cursor{Rest: body}
+	compression = Zstd
+	for field := c.Lenenc(); field != payloadEnd && !c.Bad; field = c.Lenenc() {
+		value := wire.Cursor{Rest: c.LenencBytes()}
+		if field == payloadCompression {
+			compression = value.Lenenc()
+		}
+	}
+	if c.Bad || compression != Zstd && compression != NotCompressed {
+		return 0, nil, fmt.Errorf("read payload: compression of type %d: %w", compression, ErrMalformed)
+	}
+	return compression, c.Rest, nil
+}
+
+// Pack appends a transaction that has changed rows as two events: its GTID event, and a payload with
+// all others, which is not compressed. A replica hands each event from thread to thread, which costs
+// more than what most of them say. It appends nothing and returns false for any other transaction,
+// and for one that is not whole.
+//
+// The body of the payload:
+//
+//	+------------------+------------+---+--------------------------+
+//	| compression: 255 | size: size | 0 | events without their CRC |
+//	+------------------+------------+---+--------------------------+
+func Pack(b, gtidEvent, others []byte) ([]byte, bool) {
+	size, ok := packedSize(others)
+	if !ok {
+		return b, false
+	}
+	var fields [16]byte
+	head := appendField(fields[:0], payloadCompression, NotCompressed)
+	head = append(appendField(head, payloadSize, uint64(size)), payloadEnd)
+	begin := len(b)
+	if b, ok = AppendWithLength(b, gtidEvent, HeaderSize+len(head)+size+ChecksumSize); !ok {
+		return b, false
+	}
+	le := binary.LittleEndian
+	b, start := open(b, Header{Timestamp: le.Uint32(b[begin:]), Type: TransactionPayload, ServerID: le.Uint32(b[begin+5:])})
+	b = append(b, head...)
+	for len(others) > 0 {
+		n := le.Uint32(others[9:])
+		at := len(b)
+		b = append(b, others[:n-ChecksumSize]...)
+		le.PutUint32(b[at+9:], n-ChecksumSize)
+		others = others[n:]
+	}
+	return seal(b, start, 0), true
+}
+
+// packedSize returns the size of events without their checksums, if they are BEGIN, changes of rows
+// and a commit.
+func packedSize(events []byte) (size int, ok bool) {
+	var last Type
+	for len(events) > 0 {
+		h, err := ParseHeader(events)
+		if err != nil || int(h.Size) > len(events) || h.Size < HeaderSize+ChecksumSize {
+			return 0, false
+		}
+		switch h.Type {
+		case Query:
+			ok = size == 0
+		case TableMap, RowsQuery, WriteRows, UpdateRows, DeleteRows, PartialUpdateRows, XID:
+			ok = size > 0 && last != XID
+		default:
+			ok = false
+		}
+		if !ok {
+			return 0, false
+		}
+		last = h.Type
+		size += int(h.Size) - ChecksumSize
+		events = events[h.Size:]
+	}
+	return size, last == XID
+}
+
+func appendField(b []byte, id byte, value uint64) []byte {
+	b = append(b, id, 0)
+	n := len(b)
+	b = wire.AppendLenenc(b, value)
+	b[n-1] = byte(len(b) - n)
+	return b
+}
+
+// AppendWithLength appends a classic GTID event whose transaction has rest bytes behind it now. It
+// appends nothing and returns false for any other one.
+func AppendWithLength(b, event []byte, rest int) ([]byte, bool) {
+	if len(event) < HeaderSize+classicLeast+ChecksumSize || Type(event[4]) != GTID {
+		return b, false
+	}
+	end := len(event) - ChecksumSize
+	at := HeaderSize + lengthAt(event[HeaderSize:end])
+	c := wire.Cursor{Rest: event[at:end]}
+	if c.Lenenc(); c.Bad {
+		return b, false
+	}
+	start := len(b)
+	b = append(b, event[:at]...)
+	others := uint64(at + len(c.Rest) + ChecksumSize + rest)
+	n := uint64(1) // size of the length, which counts itself
+	for uint64(len(wire.AppendLenenc(b, others+n))-len(b)) > n {
+		n++
+	}
+	b = append(wire.AppendLenenc(b, others+n), c.Rest...)
+	return seal(b, start, 0), true
+}

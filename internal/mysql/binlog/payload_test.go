@@ -1,0 +1,110 @@
+package binlog
+
+import (
+	"bytes"
+	"encoding/binary"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+)
+
+func gtidOf(length uint64) []byte {
+	return AppendGTID(nil, Transaction{
+		GTID: gtid.GTID{Source: gtid.Source{UUID: gtid.UUID{1}}, GNO: 7}, Length: length, LastCommitted: 3, SequenceNumber: 5,
+	}, 9, time.Unix(1_700_000_000, 0), 0)
+}
+
+func eventsOf(size int, types ...Type) (b []byte) {
+	for _, t := range types {
+		b = AppendEvent(b, Header{Timestamp: 1_700_000_000, Type: t, ServerID: 9}, make([]byte, size), 0)
+	}
+	return b
+}
+
+// A replica counts the bytes of a transaction, and the length of the length is one of them: the
+// sizes are such that it grows.
+func TestPackedTransactionsHaveTheirEventsAndTheirLength(t *testing.T) {
+	for size := range 400 {
+		others := eventsOf(size, Query, TableMap, WriteRows, XID)
+		if size%2 == 1 {
+			others = eventsOf(size<<6, Query, TableMap, DeleteRows, UpdateRows, XID)
+		}
+		event := gtidOf(uint64(len(others)) + 80)
+		packed, ok := Pack([]byte("before"), event, others)
+		if !ok {
+			t.Fatalf("%d bytes each: not packed", size)
+		}
+		packed = packed[len("before"):]
+		h, err := ParseHeader(packed)
+		if err != nil {
+			t.Fatal(err)
+		}
+		tx, err := ParseGTID(packed[:h.Size])
+		if err != nil || tx.Length != uint64(len(packed)) || tx.GTID.GNO != 7 || tx.SequenceNumber != 5 || !Verify(packed[:h.Size]) {
+			t.Fatalf("%d bytes each: %+v (%v), it has %d bytes", size, tx, err, len(packed))
+		}
+		if want := event[len(event)-8 : len(event)-4]; !bytes.Equal(packed[h.Size-8:h.Size-4], want) {
+			t.Fatal("what stands behind the length is gone")
+		}
+		if got := unpacked(t, packed[h.Size:]); !bytes.Equal(got, others) {
+			t.Fatalf("%d bytes each: other events come out", size)
+		}
+	}
+}
+
+// unpacked reads a payload as a replica does, and gives its events their checksums again.
+func unpacked(t *testing.T, event []byte) (out []byte) {
+	t.Helper()
+	h, err := ParseHeader(event)
+	if err != nil || h.Type != TransactionPayload || int(h.Size) != len(event) || !Verify(event) || h.ServerID != 9 || h.Timestamp != 1_700_000_000 {
+		t.Fatalf("payload event %+v of %d bytes: %v", h, len(event), err)
+	}
+	c := wire.Cursor{Rest: event[HeaderSize : len(event)-ChecksumSize]}
+	fields := map[uint64]uint64{}
+	for id := c.Lenenc(); id != 0; id = c.Lenenc() {
+		size, before := c.Lenenc(), len(c.Rest)
+		fields[id] = c.Lenenc()
+		if c.Bad || before-len(c.Rest) != int(size) {
+			t.Fatalf("field %d does not have %d bytes", id, size)
+		}
+	}
+	if fields[1] != uint64(len(c.Rest)) || fields[2] != 255 {
+		t.Fatalf("fields %v before %d bytes", fields, len(c.Rest))
+	}
+	for b := c.Rest; len(b) > 0; {
+		h, err := ParseHeader(b)
+		if err != nil {
+			t.Fatal(err)
+		}
+		out = AppendEvent(out, h, b[HeaderSize:h.Size], 0)
+		b = b[h.Size:]
+	}
+	return out
+}
+
+func TestOtherTransactionsAreNotPacked(t *testing.T) {
+	rows := eventsOf(10, Query, TableMap, WriteRows, XID)
+	tagged := gtidOf(500)
+	tagged[4] = byte(GTIDTagged)
+	cut := slices.Clone(rows)
+	binary.LittleEndian.PutUint32(cut[9:], uint32(len(cut)+1))
+	for name, c := range map[string]struct{ event, others []byte }{
+		"a statement":                   {gtidOf(500), eventsOf(10, Query)},
+		"a table made from rows":        {gtidOf(500), eventsOf(10, Query, Query, TableMap, WriteRows, XID)},
+		"prepared by XA":                {gtidOf(500), eventsOf(10, Query, TableMap, WriteRows, Query, XAPrepare)},
+		"packed already":                {gtidOf(500), eventsOf(10, TransactionPayload)},
+		"its end is still to come":      {gtidOf(500), eventsOf(10, Query, TableMap, WriteRows)},
+		"an event is cut":               {gtidOf(500), cut},
+		"two of them":                   {gtidOf(500), append(slices.Clone(rows), rows...)},
+		"a GTID with a tag":             {tagged, rows},
+		"a GTID event without a length": {gtidOf(500)[:HeaderSize+classicFixed+7+ChecksumSize], rows},
+		"nothing":                       {gtidOf(500), nil},
+	} {
+		if b, ok := Pack([]byte("before"), c.event, c.others); ok || string(b) != "before" {
+			t.Errorf("%s: packed %v, %d bytes", name, ok, len(b))
+		}
+	}
+}

@@ -1,0 +1,96 @@
+package clientaddr
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"runtime"
+	"sync/atomic"
+	"syscall"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// launcher is the name under which this program starts itself to become the server.
+const launcher = "phxsql-launches-mysqld"
+
+// inheritedFD is where the launcher finds its end of the socket pair.
+const inheritedFD = 3
+
+// able is set in programs that call Launch first.
+var able atomic.Bool
+
+// Launch must be called first in main. In a process that was started to become the server
+// it never returns; in all others it does nothing.
+func Launch() {
+	if len(os.Args) < 3 || os.Args[0] != launcher {
+		able.Store(true)
+		return
+	}
+	path, args := os.Args[1], os.Args[2:]
+	runtime.LockOSThread() // the filter belongs to the thread, which becomes the server
+	fd, err := installFilter()
+	if err == nil {
+		err = unix.Sendmsg(inheritedFD, []byte{0}, unix.UnixRights(fd), nil, 0)
+	}
+	if err != nil {
+		_ = unix.Sendmsg(inheritedFD, []byte(err.Error()), nil, nil, 0)
+		args = append(args, "--skip-networking")
+	}
+	_ = unix.Close(inheritedFD)
+	err = syscall.Exec(path, args, os.Environ())
+	fmt.Fprintf(os.Stderr, "start %s: %v\n", path, err)
+	os.Exit(127)
+}
+
+// wrap makes cmd start through the launcher.
+func wrap(cmd *exec.Cmd, end *os.File) error {
+	if !able.Load() {
+		return errors.New("this program cannot start itself")
+	}
+	if len(cmd.ExtraFiles) > 0 || len(cmd.Args) == 0 {
+		return errors.New("the command has files or no name")
+	}
+	cmd.Args = append([]string{launcher, cmd.Path}, cmd.Args...)
+	cmd.Path = "/proc/self/exe"
+	cmd.ExtraFiles = []*os.File{end}
+	return nil
+}
+
+// installFilter filters the thread's system calls and returns the descriptor from which the
+// questions are read.
+func installFilter() (int, error) {
+	arch, ok := map[string]uint32{"amd64": unix.AUDIT_ARCH_X86_64, "arm64": unix.AUDIT_ARCH_AARCH64}[runtime.GOARCH]
+	if !ok {
+		return 0, fmt.Errorf("filter system calls: not known for %s", runtime.GOARCH)
+	}
+	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
+		return 0, fmt.Errorf("give up new privileges: %w", err)
+	}
+	const load, jumpEqual, ret = unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, unix.BPF_RET | unix.BPF_K
+	filter := []unix.SockFilter{
+		{Code: load, K: 4}, // seccomp_data.arch
+		{Code: jumpEqual, K: arch, Jf: 3},
+		{Code: load, K: 0}, // seccomp_data.nr
+		{Code: jumpEqual, K: unix.SYS_GETPEERNAME, Jf: 1},
+		{Code: ret, K: unix.SECCOMP_RET_USER_NOTIF},
+		{Code: ret, K: unix.SECCOMP_RET_ALLOW},
+	}
+	prog := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
+	fd, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER,
+		unix.SECCOMP_FILTER_FLAG_NEW_LISTENER|unix.SECCOMP_FILTER_FLAG_SPEC_ALLOW, uintptr(unsafe.Pointer(&prog)))
+	runtime.KeepAlive(filter)
+	if errno != 0 {
+		return 0, fmt.Errorf("filter system calls: %w%s", errno, reason(errno))
+	}
+	return int(fd), nil
+}
+
+func reason(errno syscall.Errno) string {
+	if errno == unix.EBUSY {
+		return " (the container's own filter has the only listener)"
+	}
+	return ""
+}

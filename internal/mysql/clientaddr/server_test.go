@@ -1,0 +1,184 @@
+package clientaddr
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/go-sql-driver/mysql"
+
+	"github.com/phxsql/phxsql/internal/mysql/install"
+)
+
+func TestMain(m *testing.M) {
+	Launch()
+	if len(os.Args) == 3 && os.Args[1] == "small-server" {
+		smallServer(os.Args[2])
+	}
+	os.Exit(m.Run())
+}
+
+// start starts a real server and returns the addresses with its Unix socket.
+func start(t *testing.T) (*Addresses, string) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("needs a real server")
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	in, err := install.Find(ctx, install.Options{})
+	if errors.Is(err, install.ErrNotFound) {
+		t.Skip(err)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	a, err := New()
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir()
+	socket := filepath.Join(dir, "s")
+	args := []string{"--no-defaults", "--datadir=" + filepath.Join(dir, "data"), "--socket=" + socket, "--mysqlx=OFF", "--secure-file-priv=NULL",
+		"--performance-schema=OFF", "--skip-log-bin", "--skip-name-resolve", "--log-error=" + filepath.Join(dir, "error.log"), "--pid-file=" + filepath.Join(dir, "pid"),
+		"--bind-address=" + a.Server().Addr().String(), fmt.Sprintf("--port=%d", a.Server().Port())}
+	if os.Getuid() == 0 {
+		args = append(args, "--user=root")
+	}
+	if out, err := in.Command(ctx, "mysqld", append(args, "--initialize-insecure")...).CombinedOutput(); err != nil {
+		t.Fatalf("initialize: %v: %s", err, out)
+	}
+	cmd := in.Command(context.Background(), "mysqld", args...)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	started := a.Wrap(cmd)
+	err = cmd.Start()
+	started()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
+	root, err := sql.Open("mysql", "root@unix("+socket+")/?multiStatements=true")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer root.Close()
+	for err = root.PingContext(ctx); err != nil || a.Err() != nil; err = root.PingContext(ctx) {
+		select {
+		case <-time.After(50 * time.Millisecond):
+		case <-ctx.Done():
+			log, _ := os.ReadFile(filepath.Join(dir, "error.log"))
+			t.Fatalf("the server does not start: %v, %v: %s", err, a.Err(), log)
+		}
+	}
+	_, err = root.ExecContext(ctx, "CREATE USER app@'203.0.113.%' IDENTIFIED BY ''; CREATE USER app@'2001:db8::7' IDENTIFIED BY ''; CREATE USER app@localhost IDENTIFIED BY ''; GRANT PROCESS ON *.* TO app@'203.0.113.%'")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return a, socket
+}
+
+// TestServerSeesTheClient: accounts are matched with the client's address, whatever it is,
+// and strangers on the same machine are refused.
+func TestServerSeesTheClient(t *testing.T) {
+	a, _ := start(t)
+	ask := func(client, query string) (string, error) {
+		db := openFor(t, a, client, "", nil)
+		var got string
+		err := db.QueryRow(query).Scan(&got)
+		return got, err
+	}
+	for client, want := range map[string]string{"203.0.113.9:51234": "app@203.0.113.9", "[2001:db8::7]:4000": "app@2001:db8::7", "[::ffff:203.0.113.9]:1": "app@203.0.113.9"} {
+		if got, err := ask(client, "SELECT USER()"); got != want {
+			t.Errorf("%s: %q, %v, want %q", client, got, err, want)
+		}
+	}
+	if got, err := ask("203.0.113.9:51234", "SELECT host FROM information_schema.processlist WHERE id = CONNECTION_ID()"); got != "203.0.113.9:51234" {
+		t.Errorf("process list: %q, %v", got, err)
+	}
+	for _, client := range []string{"198.51.100.1:5", "127.0.0.1:5", "[::1]:5"} {
+		if got, err := ask(client, "SELECT USER()"); err == nil || !strings.Contains(err.Error(), "1130") {
+			t.Errorf("%s: %q, %v", client, got, err)
+		}
+	}
+	c, err := net.Dial("tcp", a.Server().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	b := make([]byte, 256)
+	n, _ := c.Read(b)
+	if n > 5 && b[4] == 10 {
+		t.Errorf("a stranger is greeted: %q", b[:n])
+	}
+}
+
+// openFor opens a pool for a client at an address. Dialed gets its newest connection, unless it is nil.
+func openFor(t *testing.T, a *Addresses, client, tls string, dialed *net.Conn) *sql.DB {
+	t.Helper()
+	cfg := mysql.NewConfig()
+	cfg.User, cfg.Net, cfg.Addr, cfg.TLSConfig, cfg.Logger = "app", "tcp", "server", tls, &mysql.NopLogger{}
+	cfg.DialFunc = func(ctx context.Context, _, _ string) (net.Conn, error) {
+		c, err := a.Dial(ctx, netip.MustParseAddrPort(client))
+		if dialed != nil {
+			*dialed = c
+		}
+		return c, err
+	}
+	c, err := mysql.NewConnector(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	db := sql.OpenDB(c)
+	t.Cleanup(func() { _ = db.Close() })
+	return db
+}
+
+// TestTheServerTakesItForTCP uses connections in the ways that depend on what is below them.
+func TestTheServerTakesItForTCP(t *testing.T) {
+	a, _ := start(t)
+	for _, tls := range []string{"false", "skip-verify"} {
+		t.Run("tls="+tls, func(t *testing.T) {
+			var conn net.Conn
+			db := openFor(t, a, "203.0.113.9:51234", tls, &conn)
+			session := func() *sql.Conn {
+				c, err := db.Conn(t.Context())
+				if err != nil {
+					t.Fatal(err)
+				}
+				return c
+			}
+			c := session()
+			sent, got := strings.Repeat("0123456789", 2<<20), ""
+			if err := c.QueryRowContext(t.Context(), "SELECT ?", sent).Scan(&got); err != nil || got != sent {
+				t.Errorf("%d bytes of %d came back: %v", len(got), len(sent), err)
+			}
+			if _, err := c.ExecContext(t.Context(), "SET wait_timeout = 1"); err != nil {
+				t.Fatal(err)
+			}
+			_ = conn.SetReadDeadline(time.Now().Add(time.Minute))
+			if _, err := io.Copy(io.Discard, conn); err != nil {
+				t.Errorf("after wait_timeout: %v", err)
+			}
+			c, id := session(), 0
+			if err := c.QueryRowContext(t.Context(), "SELECT CONNECTION_ID()").Scan(&id); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := db.ExecContext(t.Context(), fmt.Sprintf("KILL %d", id)); err != nil {
+				t.Fatal(err)
+			}
+			if err := c.PingContext(t.Context()); err == nil {
+				t.Error("the session goes on after KILL")
+			}
+		})
+	}
+}

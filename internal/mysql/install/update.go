@@ -1,0 +1,106 @@
+package install
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// Update fetches the newest release of the engine beside the one that is there, which stays as it
+// is. Nodes take it at their next start. New reports whether there was one. An engine that was
+// installed in another way is not this package's to renew.
+func Update(ctx context.Context, o Options) (in Install, isNew bool, err error) {
+	old, err := Find(ctx, o)
+	if err != nil {
+		in, err = Ensure(ctx, o)
+		return in, err == nil, err
+	}
+	cache, err := o.cacheDir()
+	if err != nil {
+		return old, false, err
+	}
+	if filepath.Dir(old.Root) != cache {
+		return old, false, fmt.Errorf("renew %s: 'phxsql engine fetch' did not bring it (hint: update it with what installed it, such as the system's package manager, then run 'phxsql rolling-restart')", old)
+	}
+	unlock, err := lock(ctx, o, filepath.Join(cache, engineTree.name+".lock"))
+	if err != nil {
+		return old, false, err
+	}
+	defer unlock()
+	version, err := newest(ctx, o, cache)
+	if err != nil {
+		return old, false, fmt.Errorf("look for a newer engine: %w", err)
+	}
+	if root := filepath.Join(cache, engineTree.name+"-"+version); compareReleases(filepath.Base(old.Root), filepath.Base(root)) >= 0 {
+		return old, false, nil
+	}
+	root, err := engineTree.build(ctx, o, cache, func(root string) error {
+		_, err := open(ctx, root)
+		return err
+	})
+	if err != nil {
+		return old, false, fmt.Errorf("fetch engine: %w", err)
+	}
+	in, err = open(ctx, root)
+	return in, err == nil, err
+}
+
+// newest asks the mirror for the version of the engine's package.
+func newest(ctx context.Context, o Options, cache string) (string, error) {
+	work := filepath.Join(cache, ".tmp-update")
+	if err := os.RemoveAll(work); err != nil {
+		return "", fmt.Errorf("remove an unfinished look: %w", err)
+	}
+	defer os.RemoveAll(work) //nolint:errcheck // the next one removes what is left
+	a, err := newApt(ctx, work)
+	if err != nil {
+		return "", err
+	}
+	o.progress("reading the package list of Debian %s from this system's mirror", suite)
+	if err := a.run(ctx, o, "update"); err != nil {
+		return "", err
+	}
+	uris, err := a.output(ctx, "--print-uris", "download", engineTree.packages[0])
+	if err != nil {
+		return "", err
+	}
+	return offered(uris, engineTree.packages[0])
+}
+
+// offered reads the version from a line such as 'URI' NAME_VERSION_ARCH.deb SIZE HASH.
+func offered(uris, name string) (string, error) {
+	for _, field := range strings.Fields(uris) {
+		if f := strings.Split(strings.TrimSuffix(field, ".deb"), "_"); len(f) == 3 && f[0] == name {
+			return engineTree.manifest([]string{field}).Version, nil
+		}
+	}
+	return "", fmt.Errorf("read what the mirror offers: %q names no %s", firstLine([]byte(uris)), name)
+}
+
+// compareReleases orders names with numbers in them, such as engine-9.7.4-2 and engine-9.7.4-10.
+func compareReleases(a, b string) int {
+	for a != "" && b != "" {
+		na, nb := digits(a), digits(b)
+		if na == 0 || nb == 0 {
+			if a[0] != b[0] {
+				return int(a[0]) - int(b[0])
+			}
+			a, b = a[1:], b[1:]
+			continue
+		}
+		x, y := strings.TrimLeft(a[:na], "0"), strings.TrimLeft(b[:nb], "0")
+		if len(x) != len(y) {
+			return len(x) - len(y)
+		}
+		if c := strings.Compare(x, y); c != 0 {
+			return c
+		}
+		a, b = a[na:], b[nb:]
+	}
+	return len(a) - len(b)
+}
+
+// digits is the length of the number that a text begins with.
+func digits(s string) int { return len(s) - len(strings.TrimLeft(s, "0123456789")) }

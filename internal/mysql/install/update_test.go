@@ -1,0 +1,43 @@
+package install
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestReleasesAreOrderedByTheirNumbers(t *testing.T) {
+	list := []string{"engine-8.4.10-1", "engine-9.7.4-2", "engine-9.7.4-2+deb14u1", "engine-9.7.4-10", "engine-9.7.10-1", "engine-10.1.0-1"}
+	for i, a := range list {
+		for j, b := range list {
+			if got := compareReleases(a, b); got < 0 != (i < j) || got > 0 != (i > j) {
+				t.Errorf("%s to %s is %d", a, b, got)
+			}
+		}
+	}
+}
+
+func TestWhatTheMirrorOffers(t *testing.T) {
+	line := "'https://mirror.example/pool/m/mysql-server-core_9.7.5-1_amd64.deb' mysql-server-core_1%3a9.7.5-1_amd64.deb 20316248 SHA256:ab\n"
+	if v, err := offered(line, "mysql-server-core"); err != nil || v != "9.7.5-1" {
+		t.Errorf("%q, %v", v, err)
+	}
+	if v, err := offered("E: nothing", "mysql-server-core"); err == nil {
+		t.Errorf("%q is read from an error", v)
+	}
+}
+
+// An engine that somebody else installed is not renewed, and who asks is told who does.
+func TestUpdateLeavesInstalledEnginesAlone(t *testing.T) {
+	server := fakeServer(t, "/usr/sbin/mysqld  Ver 8.4.6 for Linux on x86_64 (MySQL Community Server - GPL)")
+	cache := t.TempDir()
+	in, isNew, err := Update(t.Context(), Options{Basedir: server, CacheDir: cache})
+	if err == nil || isNew || in.Version.Release() != "8.4.6" || !strings.Contains(err.Error(), "package manager") {
+		t.Errorf("%v, new %v, %v", in, isNew, err)
+	}
+	if _, err := os.Stat(filepath.Join(cache, "engine.lock")); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("something was done: %v", err)
+	}
+}

@@ -1,0 +1,433 @@
+package mysqld
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/go-sql-driver/mysql"
+
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
+)
+
+// client connects as an account of clients.
+func client(t *testing.T, s *Server, user, password string) *sql.DB {
+	t.Helper()
+	c := mysql.NewConfig()
+	c.User, c.Passwd, c.Net, c.Addr, c.Logger = user, password, "unix", s.Socket(), noLog{}
+	con, err := mysql.NewConnector(c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	db := sql.OpenDB(con)
+	t.Cleanup(func() { _ = db.Close() })
+	return db
+}
+
+// An account that an interrupted call left half made could write to the schema mysql: it stays locked,
+// and counts for nothing until it is complete.
+func TestClientAccountIsUsefulAndHarmless(t *testing.T) {
+	t.Parallel()
+	s := startServer(t, testConfig(t))
+	writable(t, s, true)
+	// As an interrupted call leaves it.
+	if _, err := s.db.ExecContext(bounded(t), "CREATE USER app@'%' IDENTIFIED BY 'lost' ACCOUNT LOCK"); err != nil {
+		t.Fatal(err)
+	}
+	if has, err := s.Accounts.Any(bounded(t)); err != nil || has {
+		t.Errorf("HasClients: %v, %v", has, err)
+	}
+	const password = `quote ' backslash \ 语`
+	if err := s.Accounts.Create(bounded(t), "app", password); err != nil {
+		t.Fatal(err)
+	}
+	if has, err := s.Accounts.Any(bounded(t)); err != nil || !has {
+		t.Errorf("HasClients: %v, %v", has, err)
+	}
+	if err := s.Accounts.Create(bounded(t), "app", "other"); !errors.Is(err, ErrUserExists) {
+		t.Errorf("made twice: %v", err)
+	}
+	db := client(t, s, "app", password)
+	for _, q := range []string{
+		"CREATE DATABASE d",
+		"CREATE TABLE d.t (a INT PRIMARY KEY)",
+		"CREATE USER reader@'%' IDENTIFIED BY 'x'",
+		"GRANT SELECT, INSERT, EXECUTE ON d.* TO reader@'%'",
+		"CREATE ROLE r",
+		"CREATE DEFINER = reader@'%' PROCEDURE d.p() INSERT INTO d.t VALUES (1)",
+		"CREATE TRIGGER d.tr BEFORE INSERT ON d.t FOR EACH ROW SET NEW.a = NEW.a + 1",
+		"CREATE EVENT d.e ON SCHEDULE EVERY 1 DAY DO CALL d.p()",
+		"CALL d.p()",
+		"CREATE TABLE d.defaults (a INT, b INT)",
+		"INSERT INTO d.defaults VALUES (), ()", // rows without any value cannot be logged as MINIMAL ones
+		"SHOW PROCESSLIST",
+		"FLUSH TABLES",
+		// What dumps and tools ask for.
+		"CREATE DEFINER = root@localhost VIEW d.v AS SELECT a FROM d.t",
+		"SELECT * FROM d.v",
+		"CREATE DEFINER = root@'%' TRIGGER d.tr2 AFTER INSERT ON d.t FOR EACH ROW SET @last = NEW.a",
+		"INSERT INTO d.t VALUES (10)",
+		"SHOW EVENTS IN mysql",
+		"SHOW ENGINE INNODB STATUS",
+		"SHOW BINARY LOG STATUS",
+		"CALL mysql.phxsql_lock_instance()",
+		"CALL mysql.phxsql_unlock_instance()",
+	} {
+		if _, err := db.ExecContext(bounded(t), q); err != nil {
+			t.Errorf("%s: %v", q, err)
+		}
+	}
+	settableVariables(t, db)
+	before := executed(t, s)
+	for _, q := range []string{
+		"SHUTDOWN", "RESTART",
+		"SET SESSION sql_log_bin = 0",
+		"SET GLOBAL super_read_only = ON",
+		"SET GLOBAL rpl_semi_sync_source_enabled = OFF",
+		"SET PERSIST max_connections = 10",
+		"SET SESSION gtid_next = 'aaaaaaaa-aaaa-aaaa-aaaa-aaaaaaaaaaaa:1'",
+		"RESET BINARY LOGS AND GTIDS",
+		"PURGE BINARY LOGS BEFORE NOW()",
+		"FLUSH BINARY LOGS",
+		"START REPLICA",
+		"CHANGE REPLICATION SOURCE TO SOURCE_HOST = 'h'",
+		"UNINSTALL PLUGIN rpl_semi_sync_source",
+		"ALTER INSTANCE DISABLE INNODB REDO_LOG",
+		"DROP USER phxsql_agent@localhost",
+		"ALTER USER phxsql_agent@localhost IDENTIFIED BY 'mine'",
+		"GRANT REPLICATION SLAVE ON *.* TO reader@'%'",
+		"GRANT SYSTEM_VARIABLES_ADMIN ON *.* TO reader@'%'",
+		"UPDATE mysql.user SET Super_priv = 'Y' WHERE user = 'app'",
+		"DROP TABLE mysql.user",
+		"INSTALL PLUGIN x SONAME 'x.so'",
+		"INSTALL COMPONENT 'file://component_validate_password'",
+		"CREATE FUNCTION x RETURNS INTEGER SONAME 'x.so'",
+		"CLONE LOCAL DATA DIRECTORY = '/tmp/never'",
+		"SELECT * FROM d.t INTO OUTFILE '/tmp/never'",
+		// The agents' accounts, and what runs in their name.
+		"GRANT phxsql_copy@localhost TO reader@'%'",
+		"CREATE USER thief DEFAULT ROLE phxsql_copy@localhost",
+		"CREATE DEFINER = phxsql_copy@localhost PROCEDURE d.steal() CLONE LOCAL DATA DIRECTORY = '/tmp/never'",
+		"ALTER USER phxsql_copy@localhost ACCOUNT LOCK",
+		"REVOKE BACKUP_ADMIN ON *.* FROM phxsql_copy@localhost",
+		"DROP PROCEDURE mysql.phxsql_lock_instance",
+		"CREATE DEFINER = root@localhost PROCEDURE mysql.p() SELECT 1",
+		"GRANT PROXY ON phxsql_agent@localhost TO reader@'%'",
+	} {
+		if _, err := db.ExecContext(bounded(t), q); err == nil {
+			t.Errorf("%s is allowed", q)
+		}
+	}
+	if got := executed(t, s); got != before {
+		t.Errorf("a refused statement left a transaction: %s, before %s", got, before)
+	}
+}
+
+// settableVariables sets what clients may set though they lack the privilege, for the session
+// and not only for the procedure that does it.
+func settableVariables(t *testing.T, db *sql.DB) {
+	t.Helper()
+	conn, err := db.Conn(bounded(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	for _, x := range [][2]string{
+		{"max_error_count = 64", "64"}, {"max_error_count = DEFAULT", "1024"},
+		{"internal_tmp_mem_storage_engine = MEMORY", "MEMORY"}, {"internal_tmp_mem_storage_engine = 'TempTable'", "TempTable"},
+	} {
+		name, _, _ := strings.Cut(x[0], " ")
+		var session rewrite.Session
+		var got string
+		_, err := conn.ExecContext(bounded(t), string(session.Statement([]byte("SET SESSION "+x[0]))))
+		if err == nil {
+			err = conn.QueryRowContext(bounded(t), "SELECT @@SESSION."+name).Scan(&got)
+		}
+		if err != nil || got != x[1] {
+			t.Errorf("SET SESSION %s: %q, %v", x[0], got, err)
+		}
+	}
+}
+
+// Whatever was granted to the agents' accounts or made of them, in this server or in the one
+// that the data came from, is gone after a start.
+func TestAgentsAccountsAreMadeAnew(t *testing.T) {
+	t.Parallel()
+	s := startServer(t, testConfig(t))
+	writable(t, s, true)
+	if err := s.Accounts.Create(bounded(t), "app", "secret-1"); err != nil {
+		t.Fatal(err)
+	}
+	for _, q := range []string{
+		"GRANT FILE ON *.* TO phxsql_copy@localhost",
+		"GRANT phxsql_copy@localhost TO app",
+		"ALTER USER phxsql_copy@localhost COMMENT 'mine'",
+	} {
+		must(t, s, q)
+	}
+	if err := s.Kill(); err != nil {
+		t.Fatal(err)
+	}
+	start(t, s)
+	var n int
+	if err := s.one(bounded(t), "count", `SELECT (SELECT COUNT(*) FROM mysql.role_edges) +
+		(SELECT COUNT(*) FROM mysql.user WHERE user = 'phxsql_copy' AND (file_priv = 'Y' OR user_attributes IS NOT NULL))`, &n); err != nil || n != 0 {
+		t.Errorf("%d traces are left: %v", n, err)
+	}
+	if err := s.Agents.accepts(bounded(t), CopyUser, s.Copies.Password()); err != nil {
+		t.Error(err)
+	}
+}
+
+// An administrator whom the release before has made gets what one made today has.
+func TestRenewAdmins(t *testing.T) {
+	t.Parallel()
+	s := startServer(t, testConfig(t))
+	writable(t, s, true)
+	for _, q := range []string{
+		"CREATE USER old@'%' IDENTIFIED BY 'secret-1'",
+		"GRANT SELECT, INSERT, CREATE, CREATE USER, EVENT, TRIGGER, LOCK TABLES, ALTER ROUTINE, SHOW DATABASES ON *.* TO old@'%' WITH GRANT OPTION",
+		"REVOKE INSERT, CREATE, ALTER ROUTINE, EVENT, TRIGGER, LOCK TABLES ON mysql.* FROM old@'%'",
+	} {
+		must(t, s, q)
+	}
+	for range 2 { // the second time finds nobody
+		if err := s.Accounts.RenewAdmins(bounded(t)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := s.Accounts.Create(bounded(t), "new", "secret-1"); err != nil {
+		t.Fatal(err)
+	}
+	if a, b := grants(t, s, "old"), grants(t, s, "new"); a != b {
+		t.Errorf("the old one has %s\nthe new one %s", a, b)
+	}
+}
+
+// grants are those of an account, without its name.
+func grants(t *testing.T, s *Server, user string) string {
+	t.Helper()
+	rows, err := s.db.QueryContext(bounded(t), "SHOW GRANTS FOR ?", user)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer rows.Close()
+	var all strings.Builder
+	for rows.Next() {
+		var g string
+		if err := rows.Scan(&g); err != nil {
+			t.Fatal(err)
+		}
+		all.WriteString(strings.ReplaceAll(g, "`"+user+"`", "") + "\n")
+	}
+	if err := rows.Err(); err != nil {
+		t.Fatal(err)
+	}
+	return all.String()
+}
+
+// Schemas that match a pattern are those that exist at the GRANT, and those made later.
+func TestGrantsOnPatterns(t *testing.T) {
+	t.Parallel()
+	s := startServer(t, testConfig(t))
+	writable(t, s, true)
+	if err := s.Accounts.Create(bounded(t), "app", "secret-1"); err != nil {
+		t.Fatal(err)
+	}
+	db := client(t, s, "app", "secret-1")
+	do := func(q string) {
+		t.Helper()
+		if _, err := db.ExecContext(bounded(t), q); err != nil {
+			t.Fatalf("%s: %v", q, err)
+		}
+	}
+	reads := func(schema string) error {
+		_, err := client(t, s, "joe", "secret-2").ExecContext(bounded(t), "SELECT * FROM "+schema+".t")
+		return err
+	}
+	var rw rewrite.Session
+	do("CREATE DATABASE joe_1")
+	do("CREATE DATABASE joex")
+	do("CREATE TABLE joe_1.t (a INT PRIMARY KEY)")
+	do("CREATE TABLE joex.t (a INT PRIMARY KEY)")
+	do("CREATE USER joe IDENTIFIED BY 'secret-2'")
+	do(string(rw.Statement([]byte("GRANT SELECT, INSERT ON `joe\\_%`.* TO joe WITH GRANT OPTION"))))
+	if err := reads("joe_1"); err != nil {
+		t.Error(err)
+	}
+	if err := reads("joex"); err == nil {
+		t.Error("a schema that does not match is open")
+	}
+	do("CREATE DATABASE joe_2")
+	do("CREATE TABLE joe_2.t (a INT PRIMARY KEY)")
+	if err := s.Accounts.GrantPatterns(bounded(t)); err != nil {
+		t.Fatal(err)
+	}
+	if err := reads("joe_2"); err != nil {
+		t.Error(err)
+	}
+	do(string(rw.Statement([]byte("REVOKE ALL ON `joe\\_%`.* FROM joe"))))
+	if err := s.Accounts.GrantPatterns(bounded(t)); err != nil {
+		t.Fatal(err)
+	}
+	if err := reads("joe_2"); err == nil {
+		t.Error("what was revoked is still there")
+	}
+	// As a release that did not know patterns has left it.
+	do("DROP USER joe")
+	do("CREATE USER joe IDENTIFIED BY 'secret-2'")
+	do("GRANT SELECT ON `joe\\_1`.* TO joe")
+	if err := s.Accounts.GrantPatterns(bounded(t)); err != nil {
+		t.Fatal(err)
+	}
+	if err := reads("joe_1"); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestLostPassword(t *testing.T) {
+	t.Parallel()
+	s := startServer(t, testConfig(t))
+	writable(t, s, true)
+	if err := s.Accounts.Create(bounded(t), "app", "secret-1"); err != nil {
+		t.Fatal(err)
+	}
+	must(t, s, "ALTER USER app ACCOUNT LOCK")
+	if err := s.Accounts.SetPassword(bounded(t), "app", "%", "it's new"); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.Agents.accepts(bounded(t), "app", "it's new"); err != nil {
+		t.Error(err)
+	}
+	got, err := s.Accounts.List(bounded(t))
+	want := []ClientAccount{{"app", "%", false, true}, {"root", "%", true, false}, {"root", "localhost", true, false}}
+	if err != nil || !slices.Equal(got, want) {
+		t.Errorf("%v, %v", got, err)
+	}
+}
+
+// A commit that slipped through would be lost silently: not even the agent can
+// unload what makes commits wait.
+func TestSemiSyncCannotBeUnloaded(t *testing.T) {
+	t.Parallel()
+	s := startServer(t, testConfig(t))
+	writable(t, s, true)
+	if _, err := s.db.ExecContext(bounded(t), "UNINSTALL PLUGIN rpl_semi_sync_source"); err == nil {
+		t.Error("the plugin was unloaded")
+	}
+}
+
+func TestReservedUserNames(t *testing.T) {
+	for _, name := range []string{"", "root", "phxsql_agent", "mysql.sys", strings.Repeat("x", 33)} {
+		if CheckUserName(name) == nil {
+			t.Errorf("%q is allowed", name)
+		}
+	}
+	if err := CheckUserName("app"); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestLockWaitersEndIfReplicationWaits(t *testing.T) {
+	t.Parallel()
+	s, db := withClient(t)
+	holder, err := db.Conn(bounded(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := holder.ExecContext(bounded(t), "LOCK TABLES d.t READ"); err != nil {
+		t.Fatal(err)
+	}
+	ended := make(chan error, 1)
+	go func() {
+		_, err := db.ExecContext(bounded(t), "LOCK TABLES d.t WRITE")
+		ended <- err
+	}()
+	eventually(t, "the other one waits", func() bool {
+		ids, err := s.ids(bounded(t), "SELECT id FROM information_schema.processlist WHERE "+waitsForLock)
+		return err == nil && len(ids) == 1
+	})
+	if n, err := s.Sessions.EndLockWaiters(bounded(t), 0); err != nil || n != 0 {
+		t.Errorf("nothing replicates, and %d sessions were ended: %v", n, err)
+	}
+	if n, err := s.Sessions.endLockWaiters(bounded(t), time.Hour, "user = 'app'"); err != nil || n != 0 {
+		t.Errorf("%d sessions that have waited for an hour were ended: %v", n, err)
+	}
+	if n, err := s.Sessions.endLockWaiters(bounded(t), 0, "user = 'app'"); err != nil || n != 1 {
+		t.Errorf("%d sessions were ended: %v", n, err)
+	}
+	if err := <-ended; err == nil {
+		t.Error("a session that was ended got its lock")
+	}
+	if err := holder.PingContext(bounded(t)); err != nil {
+		t.Errorf("who waits for nothing was ended, too: %v", err)
+	}
+}
+
+func TestOpenTransactionsAndKill(t *testing.T) {
+	t.Parallel()
+	s, db := withClient(t)
+	connect := func() (*sql.Conn, uint64) {
+		conn, err := db.Conn(bounded(t))
+		if err != nil {
+			t.Fatal(err)
+		}
+		var id uint64
+		if err := conn.QueryRowContext(bounded(t), "SELECT CONNECTION_ID()").Scan(&id); err != nil {
+			t.Fatal(err)
+		}
+		return conn, id
+	}
+	busy, busyID := connect()
+	idle, idleID := connect()
+	for _, q := range []string{"START TRANSACTION", "INSERT INTO d.t VALUES (1)"} {
+		if _, err := busy.ExecContext(bounded(t), q); err != nil {
+			t.Fatal(err)
+		}
+	}
+	eventually(t, "the transaction shows", func() bool {
+		open, err := s.Sessions.InTransaction(bounded(t))
+		return err == nil && open[busyID] && !open[idleID]
+	})
+	all := []*sql.Conn{busy, idle}
+	for _, name := range []string{"event_scheduler", "system user"} { // as the server calls its own sessions
+		must(t, s, "CREATE USER ? IDENTIFIED BY 'pw'", name)
+		conn, err := client(t, s, name, "pw").Conn(bounded(t))
+		if err != nil {
+			t.Fatal(err)
+		}
+		all = append(all, conn)
+	}
+	must(t, s, "SET GLOBAL event_scheduler = ON")
+	if n, err := s.Sessions.KillClients(bounded(t)); err != nil || n != len(all) {
+		t.Errorf("killed %d, %v", n, err)
+	}
+	if n := scan[int](t, s, "SELECT COUNT(*) FROM information_schema.processlist WHERE command = 'Daemon'"); n != 1 {
+		t.Errorf("%d event schedulers run", n)
+	}
+	for _, conn := range all {
+		if err := conn.PingContext(context.Background()); err == nil {
+			t.Error("a killed session answers")
+		}
+	}
+	if err := s.Ping(bounded(t)); err != nil {
+		t.Error(err)
+	}
+}
+
+// withClient starts a writable server with the table d.t and a client of it.
+func withClient(t *testing.T) (*Server, *sql.DB) {
+	t.Helper()
+	s := startServer(t, testConfig(t))
+	writable(t, s, true)
+	must(t, s, "CREATE DATABASE d")
+	must(t, s, "CREATE TABLE d.t (a INT PRIMARY KEY)")
+	if err := s.Accounts.Create(bounded(t), "app", "pw"); err != nil {
+		t.Fatal(err)
+	}
+	return s, client(t, s, "app", "pw")
+}

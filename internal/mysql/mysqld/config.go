@@ -1,0 +1,103 @@
+package mysqld
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"net/netip"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/install"
+)
+
+// Config describes one server. Install, Dir and ServerID must be given.
+type Config struct {
+	Install install.Install
+	// Dir is the server's folder. It is made when it is absent.
+	Dir string
+	// ServerID must differ between the members of a cluster.
+	ServerID uint32
+	// BufferPool is the size of InnoDB's buffer pool in bytes; zero means 128 MiB.
+	BufferPool int64
+	// MaxConnections limits the sessions; zero means 2000.
+	MaxConnections int
+	// PerformanceSchema costs about 300 MB of memory.
+	PerformanceSchema bool
+	// StrictFlush makes InnoDB sync its log at every commit. The cluster's log
+	// makes commits durable with or without it.
+	StrictFlush bool
+	// Options are further options of the server. Those that safety depends on
+	// are refused. An empty value stands for the name alone, but where the option
+	// holds a text, such as sql_mode.
+	Options map[string]string
+	// KeepBinlog, if not nil, is called before each start with the newest binary log,
+	// which is removed afterwards. It must return at once.
+	KeepBinlog func(file string) error
+	// Clients is where the server listens for connections that the agent makes for clients;
+	// invalid if it does not listen at all. Wrap then changes the command that starts it, and
+	// the function that it returns is called when the server runs or has failed to start.
+	Clients netip.AddrPort
+	Wrap    func(cmd *exec.Cmd) (started func())
+	// StartTimeout is for how long a server that starts may do nothing before it is killed;
+	// zero means 10 minutes. Its crash recovery may take longer while it works.
+	StartTimeout time.Duration
+	// Logger may be nil.
+	Logger *slog.Logger
+}
+
+const (
+	defaultBufferPool     = 128 << 20
+	defaultMaxConnections = 2000
+	defaultStartTimeout   = 10 * time.Minute
+	// agentConnections is what the server allows beyond MaxConnections, so
+	// that the agent gets in when clients fill the server.
+	agentConnections = 10
+	// maxSocketPath is what fits into sun_path with its final zero byte.
+	maxSocketPath = 107
+)
+
+func (c Config) withDefaults() Config {
+	if c.BufferPool == 0 {
+		c.BufferPool = defaultBufferPool
+	}
+	if c.MaxConnections == 0 {
+		c.MaxConnections = defaultMaxConnections
+	}
+	if c.StartTimeout == 0 {
+		c.StartTimeout = defaultStartTimeout
+	}
+	if c.Logger == nil {
+		c.Logger = slog.New(slog.DiscardHandler)
+	}
+	return c
+}
+
+// check reports every fault at once.
+func (c Config) check() error {
+	var errs []error
+	fault := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
+	if c.Install.Server == "" {
+		fault("configure mysqld: no engine is given")
+	}
+	if c.ServerID == 0 {
+		fault("configure mysqld: the server id must not be 0")
+	}
+	if strings.ContainsAny(c.Dir, "\"'\\\n\r") {
+		fault("configure mysqld: the folder's name %q holds a quote, backslash or line break (hint: choose another data directory)", c.Dir)
+	}
+	if p := filepath.Join(c.Dir, socketName); len(p) > maxSocketPath {
+		fault("configure mysqld: the socket's path %s has %d bytes, the system's limit is %d (hint: choose a data directory with a shorter path)",
+			p, len(p), maxSocketPath)
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.Options)) {
+		if err := CheckOption(name, c.Options[name]); err != nil {
+			errs = append(errs, err)
+		}
+	}
+	return errors.Join(errs...)
+}

@@ -1,0 +1,95 @@
+package mysqld
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/phxsql/phxsql/internal/mysql/install"
+)
+
+// withKeyring is the same engine with a keyring, which it finds beside its own program. The
+// files of each server's key are named in its data.
+func withKeyring(t *testing.T, in install.Install) install.Install {
+	t.Helper()
+	if !in.Private() {
+		t.Skip("the engine is installed: its keyring is its owner's business")
+	}
+	root := t.TempDir()
+	link := func(name string) {
+		t.Helper()
+		if err := os.Symlink(filepath.Join(in.Root, name), filepath.Join(root, name)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, dir := range []string{"usr/sbin", "usr/lib/mysql/plugin"} {
+		if err := os.MkdirAll(filepath.Join(root, dir), 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	libs, err := filepath.Glob(filepath.Join(in.Root, "usr/lib/*-linux-gnu"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	plugins, err := filepath.Glob(filepath.Join(in.Root, "usr/lib/mysql/plugin/*.so"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, f := range append(libs, plugins...) {
+		name, _ := filepath.Rel(in.Root, f)
+		link(name)
+	}
+	link("usr/share")
+	link("usr/sbin/mysqld")
+	write(t, filepath.Join(root, "usr/sbin/mysqld.my"), `{"read_local_manifest": true}`)
+	write(t, filepath.Join(root, "usr/lib/mysql/plugin/component_keyring_file.cnf"), `{"read_local_config": true}`)
+	in.Root, in.Basedir, in.Server = root, filepath.Join(root, "usr"), filepath.Join(root, "usr/sbin/mysqld")
+	return in
+}
+
+func write(t *testing.T, path, text string) {
+	t.Helper()
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// The donor does not send the keys of encrypted tables without TLS: no member could get
+// data with one. The copy has to find its keyring, too.
+func TestEncryptedTablesAreCopied(t *testing.T) {
+	server := func(id uint32) *Server {
+		cfg := testConfig(t)
+		cfg.ServerID, cfg.Install = id, withKeyring(t, cfg.Install)
+		s := openServer(t, cfg)
+		write(t, filepath.Join(cfg.Dir, dataName, "mysqld.my"), `{"components": "file://component_keyring_file"}`)
+		write(t, filepath.Join(cfg.Dir, dataName, "component_keyring_file.cnf"), fmt.Sprintf(`{"path": %q, "read_only": false}`, filepath.Join(cfg.Dir, "keyring")))
+		start(t, s)
+		return s
+	}
+	donor, other := server(7), server(8)
+	writable(t, donor, true)
+	must(t, donor, "CREATE DATABASE d")
+	must(t, donor, "CREATE TABLE d.t (id INT PRIMARY KEY) ENCRYPTION = 'Y'")
+	must(t, donor, "INSERT INTO d.t VALUES (1), (2), (3)")
+	if err := donor.Agents.AllowCopies(bounded(t), true); err != nil {
+		t.Fatal(err)
+	}
+	if err := donor.Copies.PrepareToGive(bounded(t)); err != nil {
+		t.Fatal(err)
+	}
+	at := Donor{Host: "127.0.0.1", Port: forward(t, donor).Port, Password: donor.Copies.Password(), Bytes: 64 << 20}
+	if err := other.Copies.Fetch(bounded(t), at); err != nil {
+		t.Fatal(err)
+	}
+	if err := other.Kill(); err != nil {
+		t.Fatal(err)
+	}
+	if err := other.Copies.Adopt(bounded(t), false); err != nil {
+		t.Fatal(err)
+	}
+	start(t, other)
+	if n := scan[int](t, other, "SELECT COUNT(*) FROM d.t"); n != 3 {
+		t.Errorf("the copy has %d rows", n)
+	}
+}

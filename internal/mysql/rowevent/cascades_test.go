@@ -1,0 +1,136 @@
+package rowevent
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/harness/golden"
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
+)
+
+// cascades are the transactions that a MySQL 9.7 has written for testdata/cascades.sql, without
+// their GTID events.
+func cascades(t testing.TB) (list [][]byte) {
+	t.Helper()
+	b, err := os.ReadFile("testdata/cascades.binlog")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for b = b[binlog.MagicSize:]; len(b) > 0; {
+		h, err := binlog.ParseHeader(b)
+		if err != nil {
+			t.Fatal(err)
+		}
+		switch n := len(list); {
+		case h.Type == binlog.GTID:
+			list = append(list, nil)
+		case n > 0 && h.Type != binlog.Rotate:
+			list[n-1] = append(list[n-1], b[:h.Size]...)
+		}
+		b = b[h.Size:]
+	}
+	return list
+}
+
+// changes writes each row of a transaction with the flags of its event.
+type changes struct {
+	strings.Builder
+	flags uint16
+}
+
+func (c *changes) Begin(time.Time) bool           { return true }
+func (c *changes) Statement(string, string) error { return nil }
+
+func (c *changes) Row(ch Change) error {
+	fmt.Fprintf(c, "  %#04x %s", c.flags, ch.Table)
+	for _, r := range []Row{ch.Before, ch.After} {
+		fmt.Fprint(c, " (")
+		for i, v := range r {
+			if v.Null {
+				v.Text = "NULL"
+			}
+			fmt.Fprint(c, strings.Repeat(", ", min(i, 1)), v.Text)
+		}
+		fmt.Fprint(c, ")")
+	}
+	fmt.Fprintln(c)
+	return nil
+}
+
+func (c *changes) events(t *testing.T, b []byte) {
+	d := newDecoder(c)
+	defer d.close()
+	for len(b) > 0 {
+		h, err := binlog.ParseHeader(b)
+		if err != nil || !binlog.Verify(b[:h.Size]) {
+			t.Fatalf("%v event: %v, or its checksum is wrong", h.Type, err)
+		}
+		if r, ok := readRowsHead(h.Type, b[:h.Size]); ok {
+			c.flags = r.flags
+		}
+		if err := d.write(b[:h.Size]); err != nil {
+			t.Fatal(err)
+		}
+		b = b[h.Size:]
+	}
+}
+
+// Replicas stop at what MySQL 9.7 logs of cascades and triggers. What it logs wrongly must go on
+// stopping them.
+func TestMendCascades(t *testing.T) {
+	out := &changes{}
+	for _, logged := range cascades(t) {
+		before := bytes.Clone(logged)
+		mended, ok := MendCascades(logged)
+		if !bytes.Equal(before, logged) {
+			t.Error("the log's own bytes were changed")
+		}
+		if fmt.Fprintln(out, map[bool]string{true: "mended", false: "as logged"}[ok]); !ok {
+			mended = logged
+		}
+		out.events(t, mended)
+	}
+	golden.Compare(t, "cascades.golden", out.String())
+}
+
+// Servers before 9.6 leave cascades to their replicas, which do them only while they look at
+// foreign keys.
+func TestOlderServersCascadesStay(t *testing.T) {
+	var old []byte
+	for b := cascades(t)[3]; len(b) > 0; {
+		h, err := binlog.ParseHeader(b)
+		if err != nil {
+			t.Fatal(err)
+		}
+		body := bytes.Clone(b[binlog.HeaderSize : h.Size-binlog.ChecksumSize])
+		if _, ok := readRowsHead(h.Type, b[:h.Size]); ok {
+			body[6] &^= rowsCascades
+		}
+		old, b = binlog.AppendEvent(old, h, body, 0), b[h.Size:]
+	}
+	if _, ok := MendCascades(old); ok {
+		t.Error("they were changed")
+	}
+}
+
+// FuzzMendCascades: whatever the bytes are, it returns.
+func FuzzMendCascades(f *testing.F) {
+	for _, b := range cascades(f) {
+		f.Add(b)
+	}
+	f.Fuzz(func(_ *testing.T, b []byte) {
+		var events []byte // with checksums that are right
+		for len(b) >= binlog.HeaderSize {
+			h, err := binlog.ParseHeader(b)
+			if err != nil || int(h.Size) > len(b) || h.Size < binlog.HeaderSize+binlog.ChecksumSize {
+				break
+			}
+			events, b = binlog.AppendEvent(events, h, b[binlog.HeaderSize:h.Size-binlog.ChecksumSize], 0), b[h.Size:]
+		}
+		MendCascades(events)
+	})
+}

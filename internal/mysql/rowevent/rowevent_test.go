@@ -1,0 +1,107 @@
+package rowevent
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/harness/golden"
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
+)
+
+// lines is a Handler that writes what it is told.
+type lines struct{ strings.Builder }
+
+func (l *lines) Begin(time.Time) bool { l.WriteString("transaction\n"); return true }
+
+func (l *lines) Statement(schema, text string) error {
+	fmt.Fprintf(l, "  statement in %q: %.40q\n", schema, text)
+	return nil
+}
+
+func (l *lines) Row(c Change) error {
+	fmt.Fprintf(l, "  %s.%s key=%v whole=%v named=%v\n", c.Schema, c.Table, c.Key, c.Whole, c.Named)
+	for name, row := range map[string]Row{"before": c.Before, "after": nil} {
+		l.row(name, row)
+	}
+	l.row("after", c.After)
+	return nil
+}
+
+func (l *lines) row(name string, row Row) {
+	if row == nil {
+		return
+	}
+	fmt.Fprintf(l, "    %s\n", name)
+	for _, v := range row {
+		text := fmt.Sprintf("%q", v.Text)
+		if n := len(v.Text); n > 400 {
+			text = fmt.Sprintf("%.40q and so on, %d bytes", v.Text, n)
+		}
+		if v.Null {
+			text = "NULL"
+		}
+		if v.Partial {
+			text = "partial"
+		}
+		fmt.Fprintf(l, "      %s %s\n", v.Column, text)
+	}
+}
+
+// kinds is the binary log that a MySQL 9.7 has written for testdata/kinds.sql.
+func kinds(t testing.TB) []byte {
+	t.Helper()
+	b, err := os.ReadFile("testdata/kinds.binlog")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b[binlog.MagicSize:]
+}
+
+// TestEveryKindOfColumn reads what a real server has written, in pieces of several sizes.
+func TestEveryKindOfColumn(t *testing.T) {
+	for _, size := range []int{1 << 20, 4096, 7} {
+		t.Run(fmt.Sprintf("%d bytes", size), func(t *testing.T) {
+			l := &lines{}
+			d := newDecoder(l)
+			for b := kinds(t); len(b) > 0; b = b[min(size, len(b)):] {
+				if err := d.write(b[:min(size, len(b))]); err != nil {
+					t.Fatal(err)
+				}
+			}
+			d.close()
+			golden.Compare(t, "kinds.golden", l.String())
+		})
+	}
+}
+
+// FuzzDecoder: whatever the bytes are, it returns, and keeps to its limits.
+func FuzzDecoder(f *testing.F) {
+	for b := kinds(f); len(b) > 0; {
+		h, err := binlog.ParseHeader(b)
+		if err != nil {
+			f.Fatal(err)
+		}
+		f.Add(b[:min(len(b), 4096)])
+		b = b[h.Size:]
+	}
+	f.Fuzz(func(_ *testing.T, b []byte) {
+		d := newDecoder(&lines{})
+		defer d.close()
+		_ = d.write(b)
+	})
+}
+
+// Fields that were seen to be read past their end.
+func TestDamagedValues(t *testing.T) {
+	for _, b := range [][]byte{
+		{jsonSmallObject}, {jsonSmallArray, 255, 255, 4, 0}, {jsonOpaque, typeDecimal, 2, 1, 9}, {jsonString, 255, 255, 255, 255, 255}, {jsonLiteral, 7},
+		{jsonSmallArray, 1, 0, 4, 0, jsonSmallArray, 0, 0}, // it holds itself
+	} {
+		if got := formatJSON(b); !strings.HasPrefix(got, "0x") {
+			t.Errorf("% x is read as %s", b, got)
+		}
+	}
+}

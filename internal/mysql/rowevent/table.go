@@ -1,0 +1,303 @@
+package rowevent
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+)
+
+// The types of columns, as a table map names them.
+const (
+	typeTiny       = 1
+	typeShort      = 2
+	typeLong       = 3
+	typeFloat      = 4
+	typeDouble     = 5
+	typeNull       = 6
+	typeTimestamp  = 7
+	typeLongLong   = 8
+	typeInt24      = 9
+	typeDate       = 10
+	typeTime       = 11
+	typeDateTime   = 12
+	typeYear       = 13
+	typeVarchar    = 15
+	typeBit        = 16
+	typeTimestamp2 = 17
+	typeDateTime2  = 18
+	typeTime2      = 19
+	typeVector     = 242
+	typeJSON       = 245
+	typeDecimal    = 246
+	typeEnum       = 247
+	typeSet        = 248
+	typeTinyBlob   = 249
+	typeMediumBlob = 250
+	typeLongBlob   = 251
+	typeBlob       = 252
+	typeVarString  = 253
+	typeString     = 254
+	typeGeometry   = 255
+)
+
+// binaryCollation is that of columns that hold bytes.
+const binaryCollation = 63
+
+// column is one of a table. Meta is what its type needs to be read.
+type column struct {
+	name      string
+	kind      byte
+	meta      uint16
+	unsigned  bool
+	collation uint16
+	members   []string // of ENUM and SET
+}
+
+// table is what a table map says.
+type table struct {
+	id           uint64
+	schema, name string
+	columns      []column
+	key          []int // the columns of the primary key; nil if there is none, or it is not said
+	named        bool  // the names of the columns are known
+	body         []byte
+}
+
+// The optional fields of a table map.
+const (
+	fieldSignedness         = 1
+	fieldDefaultCharset     = 2
+	fieldColumnCharset      = 3
+	fieldColumnName         = 4
+	fieldSetMembers         = 5
+	fieldEnumMembers        = 6
+	fieldPrimaryKey         = 8
+	fieldPrimaryKeyPrefix   = 9
+	fieldEnumDefaultCharset = 10
+	fieldEnumColumnCharset  = 11
+)
+
+// parseTable reads the body of a table map.
+//
+//	+--------+-----------+------------------+----------------+--------------------+-------+
+//	| id u48 | flags u16 | schema, its      | table, its     | number of columns, | types |
+//	|        |           | length before, 0 | length before, | packed             |       |
+//	|        |           | behind           | 0 behind       |                    |       |
+//	+--------+-----------+------------------+----------------+--------------------+-------+
+//	then the size of the types' metadata (packed) and the metadata, a bitmap of columns that may be
+//	NULL, and optional fields: type u8, length (packed), value
+func parseTable(body []byte) (*table, error) {
+	c := wire.Cursor{Rest: body}
+	t := &table{id: readTableID(&c), body: bytes.Clone(body)}
+	c.U16()
+	t.schema = string(c.Bytes(int(c.U8())))
+	c.U8()
+	t.name = string(c.LenencBytes())
+	c.U8()
+	types := c.LenencBytes()
+	meta := wire.Cursor{Rest: c.LenencBytes()}
+	c.Bytes((len(types) + 7) / 8)
+	t.columns = make([]column, len(types))
+	for i, kind := range types {
+		t.columns[i] = column{name: fmt.Sprintf("@%d", i+1), kind: kind, collation: binaryCollation}
+		t.columns[i].readMeta(&meta)
+	}
+	for !c.Bad && len(c.Rest) > 0 {
+		kind := c.U8()
+		value := wire.Cursor{Rest: c.LenencBytes()}
+		if t.option(kind, &value); value.Bad {
+			c.Bad = true
+		}
+	}
+	if c.Bad || meta.Bad {
+		return nil, fmt.Errorf("parse table map of %s.%s: it is cut short: %w", t.schema, t.name, binlog.ErrMalformed)
+	}
+	return t, nil
+}
+
+func readTableID(c *wire.Cursor) uint64 {
+	low := uint64(c.U32())
+	return low | uint64(c.U16())<<32
+}
+
+// readMeta reads the metadata of the column's type.
+func (col *column) readMeta(c *wire.Cursor) {
+	switch col.kind {
+	case typeTimestamp2, typeDateTime2, typeTime2:
+		if col.meta = uint16(c.U8()); col.meta > 6 {
+			c.Bad = true
+		}
+	case typeFloat, typeDouble, typeBlob, typeTinyBlob, typeMediumBlob, typeLongBlob, typeJSON, typeGeometry, typeVector:
+		col.meta = uint16(c.U8())
+	case typeVarchar, typeBit:
+		col.meta = c.U16()
+	case typeDecimal, typeEnum, typeSet, typeVarString: // two bytes
+		col.meta = uint16(c.U8())<<8 | uint16(c.U8())
+		if col.kind == typeDecimal && col.meta&0xff > col.meta>>8 {
+			c.Bad = true // more digits behind the point than there are
+		}
+	case typeString:
+		first, second := c.U8(), c.U8()
+		switch {
+		case first == typeEnum || first == typeSet:
+			col.kind, col.meta = first, uint16(second)
+		case first&0x30 != 0x30: // two bits of a length above 255 stand there, turned round
+			col.meta = uint16(second) | uint16(first&0x30^0x30)<<4
+		default:
+			col.meta = uint16(second)
+		}
+	}
+}
+
+// numeric reports whether it is said of the column if it is unsigned.
+func (col *column) numeric() bool {
+	switch col.kind {
+	case typeTiny, typeShort, typeInt24, typeLong, typeLongLong, typeFloat, typeDouble, typeDecimal, typeYear:
+		return true
+	}
+	return false
+}
+
+// text reports whether a collation is given for the column; for vectors it is, too.
+func (col *column) text() bool {
+	switch col.kind {
+	case typeVector, typeVarchar, typeString, typeVarString, typeBlob, typeTinyBlob, typeMediumBlob, typeLongBlob:
+		return true
+	}
+	return false
+}
+
+func (col *column) listed() bool { return col.kind == typeEnum || col.kind == typeSet }
+
+// option reads an optional field. Fields that are not known are passed over.
+func (t *table) option(kind byte, c *wire.Cursor) {
+	switch kind {
+	case fieldSignedness:
+		t.signedness(c.Rest)
+	case fieldDefaultCharset:
+		t.defaultCharset(c, (*column).text)
+	case fieldEnumDefaultCharset:
+		t.defaultCharset(c, (*column).listed)
+	case fieldColumnCharset:
+		t.each((*column).text, func(col *column) { col.collation = uint16(c.Lenenc()) })
+	case fieldEnumColumnCharset:
+		t.each((*column).listed, func(col *column) { col.collation = uint16(c.Lenenc()) })
+	case fieldColumnName:
+		t.named = true
+		for i := range t.columns {
+			t.columns[i].name = string(c.LenencBytes())
+		}
+	case fieldSetMembers:
+		t.each(func(col *column) bool { return col.kind == typeSet }, func(col *column) { col.readMembers(c) })
+	case fieldEnumMembers:
+		t.each(func(col *column) bool { return col.kind == typeEnum }, func(col *column) { col.readMembers(c) })
+	case fieldPrimaryKey, fieldPrimaryKeyPrefix:
+		for !c.Bad && len(c.Rest) > 0 {
+			i := c.Lenenc()
+			if kind == fieldPrimaryKeyPrefix {
+				c.Lenenc()
+			}
+			if i >= uint64(len(t.columns)) {
+				c.Bad = true
+				return
+			}
+			t.key = append(t.key, int(i))
+		}
+	}
+}
+
+func (t *table) each(which func(*column) bool, f func(*column)) {
+	for i := range t.columns {
+		if which(&t.columns[i]) {
+			f(&t.columns[i])
+		}
+	}
+}
+
+// signedness reads a bitmap of numeric columns, the highest bit first.
+func (t *table) signedness(bits []byte) {
+	n := 0
+	t.each((*column).numeric, func(col *column) {
+		if n/8 < len(bits) {
+			col.unsigned = bits[n/8]&(0x80>>(n%8)) != 0
+		}
+		n++
+	})
+}
+
+// defaultCharset reads the collation of most columns, and the others with their numbers.
+func (t *table) defaultCharset(c *wire.Cursor, which func(*column) bool) {
+	most := uint16(c.Lenenc())
+	other := map[uint64]uint16{}
+	for !c.Bad && len(c.Rest) > 0 {
+		i := c.Lenenc()
+		other[i] = uint16(c.Lenenc())
+	}
+	n := uint64(0)
+	t.each(which, func(col *column) {
+		col.collation = most
+		if id, ok := other[n]; ok {
+			col.collation = id
+		}
+		n++
+	})
+}
+
+func (col *column) readMembers(c *wire.Cursor) {
+	for n := c.Lenenc(); n > 0 && !c.Bad; n-- {
+		col.members = append(col.members, string(c.LenencBytes()))
+	}
+}
+
+// decimalSize is how many bytes so many decimal digits take.
+func decimalSize(digits int) int { return digits/9*4 + (digits%9+1)/2 }
+
+// value cuts the bytes of a value from the row.
+func (col *column) value(c *wire.Cursor) []byte {
+	switch col.kind {
+	case typeNull:
+		return nil
+	case typeTiny, typeYear:
+		return c.Bytes(1)
+	case typeShort:
+		return c.Bytes(2)
+	case typeInt24, typeDate, typeTime:
+		return c.Bytes(3)
+	case typeLong, typeFloat, typeTimestamp:
+		return c.Bytes(4)
+	case typeLongLong, typeDouble, typeDateTime:
+		return c.Bytes(8)
+	case typeTimestamp2:
+		return c.Bytes(4 + int(col.meta+1)/2)
+	case typeDateTime2:
+		return c.Bytes(5 + int(col.meta+1)/2)
+	case typeTime2:
+		return c.Bytes(3 + int(col.meta+1)/2)
+	case typeDecimal:
+		precision, scale := int(col.meta>>8), int(col.meta&0xff)
+		return c.Bytes(decimalSize(precision-scale) + decimalSize(scale))
+	case typeBit:
+		return c.Bytes((int(col.meta>>8)*8 + int(col.meta&0xff) + 7) / 8)
+	case typeEnum, typeSet:
+		return c.Bytes(int(col.meta & 0xff))
+	case typeVarchar, typeString, typeVarString:
+		if col.meta > 255 {
+			return c.Bytes(int(c.U16()))
+		}
+		return c.Bytes(int(c.U8()))
+	case typeBlob, typeTinyBlob, typeMediumBlob, typeLongBlob, typeJSON, typeGeometry, typeVector:
+		var size [8]byte
+		if col.meta > 4 {
+			break
+		}
+		copy(size[:], c.Bytes(int(col.meta)))
+		if n := binary.LittleEndian.Uint64(size[:]); n <= uint64(len(c.Rest)) {
+			return c.Bytes(int(n))
+		}
+	}
+	c.Bad = true
+	return nil
+}

@@ -1,0 +1,232 @@
+package rowevent
+
+import (
+	"encoding/binary"
+	"encoding/hex"
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/replication/relay"
+)
+
+// format makes a value readable. Its bytes have the size that the type wants.
+func (col *column) format(b []byte) string {
+	switch col.kind {
+	case typeTiny, typeShort, typeInt24, typeLong, typeLongLong:
+		return col.integer(b)
+	case typeFloat:
+		return formatFloat(float64(math.Float32frombits(binary.LittleEndian.Uint32(b))), 32)
+	case typeDouble:
+		return formatFloat(math.Float64frombits(binary.LittleEndian.Uint64(b)), 64)
+	case typeDecimal:
+		return formatDecimal(b, int(col.meta>>8), int(col.meta&0xff))
+	case typeBit:
+		return strconv.FormatUint(bigEndian(b), 10)
+	case typeEnum:
+		return col.enum(littleEndian(b))
+	case typeSet:
+		return col.set(littleEndian(b))
+	case typeYear:
+		if b[0] == 0 {
+			return "0000"
+		}
+		return strconv.Itoa(1900 + int(b[0]))
+	case typeDate, typeTime, typeDateTime, typeTimestamp, typeTimestamp2, typeDateTime2, typeTime2:
+		return col.temporal(b)
+	case typeJSON:
+		return formatJSON(b)
+	case typeVector:
+		return formatVector(b)
+	case typeGeometry:
+		return hexText(b)
+	}
+	if text, ok := relay.ReadText(b, col.collation); ok {
+		return text
+	}
+	return hexText(col.padded(b))
+}
+
+// padded puts back the zeros at the end of BINARY, which the log leaves out.
+func (col *column) padded(b []byte) []byte {
+	if col.kind != typeString || col.collation != binaryCollation || len(b) >= int(col.meta) {
+		return b
+	}
+	return append(append(make([]byte, 0, col.meta), b...), make([]byte, int(col.meta)-len(b))...)
+}
+
+// formatFloat writes the fewest digits that name the number, as a server does but for FLOAT, of
+// which that shows six.
+func formatFloat(v float64, bits int) string {
+	if a := math.Abs(v); a == 0 || a >= 1e-5 && a < 1e15 {
+		return strconv.FormatFloat(v, 'f', -1, bits)
+	}
+	text := strconv.FormatFloat(v, 'e', -1, bits)
+	return strings.NewReplacer("e+0", "e", "e+", "e", "e-0", "e-").Replace(text)
+}
+
+func hexText(b []byte) string { return "0x" + strings.ToUpper(hex.EncodeToString(b)) }
+
+func littleEndian(b []byte) uint64 {
+	var full [8]byte
+	copy(full[:], b)
+	return binary.LittleEndian.Uint64(full[:])
+}
+
+func bigEndian(b []byte) uint64 {
+	v := uint64(0)
+	for _, x := range b {
+		v = v<<8 | uint64(x)
+	}
+	return v
+}
+
+func (col *column) integer(b []byte) string {
+	v := littleEndian(b)
+	if col.unsigned {
+		return strconv.FormatUint(v, 10)
+	}
+	unused := 64 - 8*len(b)
+	return strconv.FormatInt(int64(v<<unused)>>unused, 10)
+}
+
+func (col *column) member(i int) string {
+	if i >= len(col.members) {
+		return strconv.Itoa(i + 1)
+	}
+	if text, ok := relay.ReadText([]byte(col.members[i]), col.collation); ok {
+		return text
+	}
+	return hexText([]byte(col.members[i]))
+}
+
+func (col *column) enum(v uint64) string {
+	if v == 0 || v > math.MaxUint16 {
+		return "" // what MySQL stores for a value that is none
+	}
+	return col.member(int(v) - 1)
+}
+
+func (col *column) set(v uint64) string {
+	var list []string
+	for i := range 64 {
+		if v>>i&1 != 0 {
+			list = append(list, col.member(i))
+		}
+	}
+	return strings.Join(list, ",")
+}
+
+// formatDecimal reads groups of nine digits in four bytes, big-endian; what is left of the digits
+// before and behind the point has as many bytes as it needs. The first bit is turned round, and
+// all others too if the number is negative.
+func formatDecimal(raw []byte, precision, scale int) string {
+	b := append([]byte(nil), raw...)
+	if len(b) == 0 {
+		return "0"
+	}
+	negative := b[0]&0x80 == 0
+	b[0] ^= 0x80
+	if negative {
+		for i := range b {
+			b[i] = ^b[i]
+		}
+	}
+	var digits strings.Builder
+	group := func(n int) {
+		if size := decimalSize(n); n > 0 {
+			fmt.Fprintf(&digits, "%0*d", n, bigEndian(b[:size]))
+			b = b[size:]
+		}
+	}
+	before := precision - scale
+	group(before % 9)
+	for range before / 9 {
+		group(9)
+	}
+	whole := strings.TrimLeft(digits.String(), "0")
+	digits.Reset()
+	for range scale / 9 {
+		group(9)
+	}
+	group(scale % 9)
+	text := whole
+	if text == "" {
+		text = "0"
+	}
+	if scale > 0 {
+		text += "." + digits.String()
+	}
+	if negative {
+		text = "-" + text
+	}
+	return text
+}
+
+func formatVector(b []byte) string {
+	var list []string
+	for ; len(b) >= 4; b = b[4:] {
+		list = append(list, formatFloat(float64(math.Float32frombits(binary.LittleEndian.Uint32(b))), 32))
+	}
+	return "[" + strings.Join(list, ",") + "]"
+}
+
+// temporal reads dates and times. Those of today's types are big-endian numbers whose first bit is
+// turned round, with the fraction of a second behind: a byte for two digits of it.
+func (col *column) temporal(b []byte) string {
+	digits := int(col.meta)
+	switch col.kind {
+	case typeDate:
+		v := littleEndian(b)
+		return fmt.Sprintf("%04d-%02d-%02d", v>>9, v>>5&15, v&31)
+	case typeTime: // these three are of tables from before MySQL 5.6.4
+		v := int64(littleEndian(b)<<40) >> 40
+		return fmt.Sprintf("%s%02d:%02d:%02d", sign(v < 0), abs(v)/10000, abs(v)/100%100, abs(v)%100)
+	case typeDateTime:
+		v := littleEndian(b)
+		day, clock := v/1000000, v%1000000
+		return fmt.Sprintf("%04d-%02d-%02d %02d:%02d:%02d", day/10000, day/100%100, day%100, clock/10000, clock/100%100, clock%100)
+	case typeTimestamp:
+		return formatTimestamp(littleEndian(b), "")
+	case typeTimestamp2:
+		return formatTimestamp(bigEndian(b[:4]), fraction(bigEndian(b[4:]), digits))
+	case typeDateTime2:
+		return formatPacked(bigEndian(b[:5])&^(1<<39)) + fraction(bigEndian(b[5:]), digits)
+	}
+	behind := 8 * (len(b) - 3)
+	v := int64(bigEndian(b)) - 1<<(23+behind)
+	clock, rest := abs(v)>>behind, abs(v)&(1<<behind-1)
+	return fmt.Sprintf("%s%02d:%02d:%02d", sign(v < 0), clock>>12&0x3ff, clock>>6&63, clock&63) + fraction(uint64(rest), digits)
+}
+
+func sign(negative bool) string {
+	if negative {
+		return "-"
+	}
+	return ""
+}
+
+func abs(v int64) int64 { return max(v, -v) }
+
+func formatTimestamp(seconds uint64, behind string) string {
+	if seconds == 0 {
+		return "0000-00-00 00:00:00" + behind
+	}
+	return time.Unix(int64(seconds), 0).UTC().Format(time.DateTime) + behind
+}
+
+// formatPacked writes year*13+month, day (5 bits), hour (5), minute (6) and second (6).
+func formatPacked(v uint64) string {
+	month := v >> 22
+	return fmt.Sprintf("%04d-%02d-%02d %02d:%02d:%02d", month/13, month%13, v>>17&31, v>>12&31, v>>6&63, v&63)
+}
+
+// fraction writes a fraction of a second, which is stored in an even number of digits.
+func fraction(v uint64, digits int) string {
+	if digits == 0 {
+		return ""
+	}
+	return ("." + fmt.Sprintf("%0*d", (digits+1)/2*2, v))[:digits+1]
+}

@@ -1,0 +1,111 @@
+package wire
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"math/rand/v2"
+	"net"
+	"testing"
+)
+
+// pieces is a connection whose other side says in, whatever it hears.
+type pieces struct {
+	net.Conn
+	in  io.Reader
+	out bytes.Buffer
+}
+
+func (p *pieces) Read(b []byte) (int, error)  { return p.in.Read(b) }
+func (p *pieces) Write(b []byte) (int, error) { return p.out.Write(b) }
+
+// one gives a byte at a time.
+type one struct{ io.Reader }
+
+func (r one) Read(b []byte) (int, error) { return r.Reader.Read(b[:min(len(b), 1)]) }
+
+func TestCompressionSurvivesTheWire(t *testing.T) {
+	noise := make([]byte, 100_000)
+	for i := range noise {
+		noise[i] = byte(rand.Uint32())
+	}
+	for name, capabilities := range map[string]uint32{"zlib": CapCompress | CapZstdCompress, "zstd": CapZstdCompress} {
+		from := &pieces{}
+		w := NewCompressed(from, capabilities)
+		w.LoggedIn()
+		var want []byte
+		for i, b := range [][]byte{[]byte("the end of the login"), []byte("short"), bytes.Repeat([]byte("long "), 30_000), noise, {1}} {
+			if n, err := w.Write(b); n != len(b) || err != nil {
+				t.Fatal(n, err)
+			}
+			if i > 0 {
+				want = append(want, b...)
+			}
+			if w.LoggedIn(); i == 2 && from.out.Len() > 10_000 {
+				t.Errorf("%s: %d bytes are packed into %d", name, len(want), from.out.Len())
+			}
+		}
+		rest, plain := bytes.CutPrefix(from.out.Bytes(), []byte("the end of the login"))
+		if !plain || rest[3] != 1 {
+			t.Errorf("%s: the login's end is %q", name, from.out.Bytes()[:30])
+		}
+		for _, in := range []io.Reader{bytes.NewReader(rest), one{bytes.NewReader(rest)}} {
+			r := NewCompressed(&pieces{in: in}, capabilities)
+			r.LoggedIn()
+			if got, err := io.ReadAll(r); err != nil || !bytes.Equal(got, want) {
+				t.Errorf("%s: %d bytes of %d, %v", name, len(got), len(want), err)
+			}
+		}
+	}
+}
+
+// TestCompressionBegins: a reader waits for the client when the login ends. What comes then is compressed.
+func TestCompressionBegins(t *testing.T) {
+	client, server := net.Pipe()
+	c := NewCompressed(server, CapCompress)
+	go func() {
+		_, _ = client.Write([]byte("login"))
+		_, _ = io.ReadFull(client, make([]byte, 2))
+		_, _ = client.Write([]byte("\x02\x00\x00\x00\x00\x00\x00me"))
+		_ = client.Close()
+	}()
+	b := make([]byte, 64)
+	if n, err := c.Read(b); string(b[:n]) != "login" || err != nil {
+		t.Errorf("%q, %v", b[:n], err)
+	}
+	go func() {
+		c.LoggedIn()
+		_, _ = c.Write([]byte("OK"))
+	}()
+	if got, err := io.ReadAll(c); string(got) != "me" || err != nil {
+		t.Errorf("%q, %v", got, err)
+	}
+}
+
+// FuzzCompressed: whatever a client sends, it is read or refused, and never more than its headers say.
+func FuzzCompressed(f *testing.F) {
+	for _, zstd := range []bool{false, true} {
+		p := &pieces{}
+		w := &Compressed{Conn: p, zstd: zstd, packs: true}
+		_, _ = w.Write(bytes.Repeat([]byte("packet"), 50))
+		f.Add(p.out.Bytes(), zstd)
+	}
+	f.Add([]byte("\x05\x00\x00\x00\xff\xff\xffshort"), false)
+	f.Add([]byte("\x01\x00\x00\x00\x00\x00\x00"), false)
+	f.Fuzz(func(t *testing.T, b []byte, zstd bool) {
+		c := &Compressed{Conn: &pieces{in: bytes.NewReader(b)}, zstd: zstd}
+		c.unpacks.Store(true)
+		said := int64(len(b))
+		for rest := b; len(rest) >= compressedHeader; {
+			said += int64(PayloadLen(rest[4:]))
+			rest = rest[min(len(rest), compressedHeader+PayloadLen(rest)):]
+		}
+		n, err := io.Copy(io.Discard, c)
+		if n > said {
+			t.Errorf("%d bytes, the headers say %d", n, said)
+		}
+		if err != nil && !errors.Is(err, errCompressed) && !errors.Is(err, io.ErrUnexpectedEOF) {
+			t.Error(err)
+		}
+	})
+}

@@ -1,0 +1,128 @@
+package wire
+
+import (
+	"bytes"
+	"encoding/binary"
+)
+
+// Cursor reads fields from a payload. After a field that does not fit, Bad is set and every
+// read gives zero.
+type Cursor struct {
+	Rest []byte
+	Bad  bool
+}
+
+// Bytes reads n bytes; they are a part of the payload, not a copy.
+func (c *Cursor) Bytes(n int) []byte {
+	if c.Bad || n < 0 || n > len(c.Rest) {
+		c.Bad = true
+		return nil
+	}
+	b := c.Rest[:n]
+	c.Rest = c.Rest[n:]
+	return b
+}
+
+// U8 reads a byte.
+func (c *Cursor) U8() byte {
+	if b := c.Bytes(1); b != nil {
+		return b[0]
+	}
+	return 0
+}
+
+// U16 reads two bytes.
+func (c *Cursor) U16() uint16 {
+	if b := c.Bytes(2); b != nil {
+		return binary.LittleEndian.Uint16(b)
+	}
+	return 0
+}
+
+// U32 reads four bytes.
+func (c *Cursor) U32() uint32 {
+	if b := c.Bytes(4); b != nil {
+		return binary.LittleEndian.Uint32(b)
+	}
+	return 0
+}
+
+// CString reads up to a NUL, which it drops.
+func (c *Cursor) CString() []byte {
+	i := bytes.IndexByte(c.Rest, 0)
+	if c.Bad || i < 0 {
+		c.Bad = true
+		return nil
+	}
+	return c.Bytes(i + 1)[:i]
+}
+
+// LastString reads a string that ends with a NUL or with the payload.
+func (c *Cursor) LastString() []byte {
+	if i := bytes.IndexByte(c.Rest, 0); i >= 0 {
+		return c.CString()
+	}
+	return c.Bytes(len(c.Rest))
+}
+
+// Lenenc reads a length-encoded integer: one byte up to 250, or fc, fd, fe and the number in
+// 2, 3 or 8 bytes.
+func (c *Cursor) Lenenc() uint64 {
+	first := c.U8()
+	size := 0
+	switch first {
+	case 0xfc:
+		size = 2
+	case 0xfd:
+		size = 3
+	case 0xfe:
+		size = 8
+	case 0xfb, 0xff:
+		c.Bad = true
+		return 0
+	default:
+		return uint64(first)
+	}
+	var v uint64
+	for i, x := range c.Bytes(size) {
+		v |= uint64(x) << (8 * i)
+	}
+	return v
+}
+
+// LenencBytes reads a string behind its length.
+func (c *Cursor) LenencBytes() []byte {
+	n := c.Lenenc()
+	if n > uint64(len(c.Rest)) {
+		c.Bad = true
+		return nil
+	}
+	return c.Bytes(int(n))
+}
+
+// Field reads a field of a row: ok is false for NULL.
+func (c *Cursor) Field() (value []byte, ok bool) {
+	if len(c.Rest) > 0 && c.Rest[0] == MarkNULL {
+		c.U8()
+		return nil, false
+	}
+	return c.LenencBytes(), !c.Bad
+}
+
+// AppendLenenc appends a length-encoded integer.
+func AppendLenenc(b []byte, n uint64) []byte {
+	switch {
+	case n < 0xfb:
+		return append(b, byte(n))
+	case n < 1<<16:
+		return append(b, 0xfc, byte(n), byte(n>>8))
+	case n < 1<<24:
+		return append(b, 0xfd, byte(n), byte(n>>8), byte(n>>16))
+	}
+	return binary.LittleEndian.AppendUint64(append(b, 0xfe), n)
+}
+
+// AppendString appends a string behind its length.
+func AppendString[T string | []byte](b []byte, s T) []byte {
+	return append(AppendLenenc(b, uint64(len(s))), s...)
+}

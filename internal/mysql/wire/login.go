@@ -1,0 +1,97 @@
+package wire
+
+import (
+	"bytes"
+	"encoding/binary"
+)
+
+// Login is a client's first packet, a HandshakeResponse41:
+//
+//	capabilities u32 | packet limit u32 | charset u8 | 23 bytes | user, NUL
+//	| answer (length lenenc or u8) | database, NUL if any | plugin, NUL | attributes
+type Login struct {
+	Capabilities uint32
+	PacketLimit  uint32
+	Charset      byte
+	// TLS is set if the packet asks for TLS: it then ends where the user would begin.
+	TLS      bool
+	User     string
+	Answer   []byte // to the greeting's nonce, by the plugin's rules
+	Database string
+	Plugin   string
+	// Attributes are those of the connection, and what else there is, as they came.
+	Attributes []byte
+}
+
+// TLSRequestSize is the length of a request for TLS.
+const TLSRequestSize = 32
+
+// ParseLogin answers false for anything but a whole packet. The capabilities are set as far
+// as they could be read.
+func ParseLogin(p []byte) (Login, bool) {
+	c := Cursor{Rest: p}
+	l := Login{Capabilities: c.U32(), PacketLimit: c.U32(), Charset: c.U8()}
+	c.Bytes(TLSRequestSize - 9)
+	if c.Bad || l.Capabilities&CapProtocol41 == 0 {
+		return l, false
+	}
+	if len(p) == TLSRequestSize {
+		l.TLS = l.Capabilities&CapSSL != 0
+		return l, l.TLS
+	}
+	l.User = string(c.CString())
+	if l.Capabilities&CapLenencAuth != 0 {
+		l.Answer = bytes.Clone(c.LenencBytes())
+	} else {
+		l.Answer = bytes.Clone(c.Bytes(int(c.U8())))
+	}
+	if l.Capabilities&CapConnectWithDB != 0 {
+		l.Database = string(c.CString())
+	}
+	if !c.Bad && l.Capabilities&CapPluginAuth != 0 {
+		l.Plugin = string(c.LastString())
+		l.Attributes = bytes.Clone(c.Rest)
+	}
+	return l, !c.Bad
+}
+
+// Append appends the payload.
+func (l *Login) Append(b []byte) []byte {
+	le := binary.LittleEndian
+	b = le.AppendUint32(b, l.Capabilities)
+	b = le.AppendUint32(b, l.PacketLimit)
+	b = append(append(b, l.Charset), make([]byte, TLSRequestSize-9)...)
+	if l.TLS {
+		return b
+	}
+	b = append(append(b, l.User...), 0)
+	if l.Capabilities&CapLenencAuth != 0 {
+		b = AppendString(b, l.Answer)
+	} else {
+		b = append(append(b, byte(len(l.Answer))), l.Answer...)
+	}
+	if l.Capabilities&CapConnectWithDB != 0 {
+		b = append(append(b, l.Database...), 0)
+	}
+	if l.Capabilities&CapPluginAuth != 0 {
+		b = append(append(b, l.Plugin...), 0)
+	}
+	return append(b, l.Attributes...)
+}
+
+// ParseChangeUser reads a COM_CHANGE_USER, as far as it is there, as the login that it is:
+//
+//	11 | user, NUL | answer (length u8) | database, NUL | charset u16 | plugin, NUL | attributes
+func ParseChangeUser(p []byte, capabilities uint32) Login {
+	c := Cursor{Rest: p}
+	c.U8()
+	l := Login{Capabilities: capabilities, User: string(c.CString())}
+	l.Answer = bytes.Clone(c.Bytes(int(c.U8())))
+	l.Database = string(c.CString())
+	l.Charset = byte(c.U16())
+	if !c.Bad && capabilities&CapPluginAuth != 0 {
+		l.Plugin = string(c.LastString())
+		l.Attributes = bytes.Clone(c.Rest)
+	}
+	return l
+}

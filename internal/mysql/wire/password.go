@@ -1,0 +1,89 @@
+package wire
+
+import (
+	"crypto/rand"
+	"crypto/rsa"
+	"crypto/sha1" //nolint:gosec // the protocol's OAEP uses SHA-1
+	"crypto/sha256"
+	"errors"
+	"fmt"
+)
+
+// CachingSHA2 is the authentication plugin that accounts have by default.
+//
+// The server sends a nonce, the client answers with Scramble. If the server has the account's
+// digest in its memory, it says FastOK. Else it says AskFull, and wants the password itself:
+// followed by a NUL through TLS or a Unix socket, and encrypted with its RSA key otherwise,
+// which AskKey asks for.
+const (
+	CachingSHA2 = "caching_sha2_password"
+	FastOK      = 3
+	AskFull     = 4
+	AskKey      = 2
+	NonceSize   = 20
+)
+
+// Scramble proves the knowledge of a password:
+// SHA256(p) XOR SHA256(SHA256(SHA256(p)), nonce).
+func Scramble(password string, nonce []byte) []byte {
+	if password == "" {
+		return nil
+	}
+	once := sha256.Sum256([]byte(password))
+	twice := sha256.Sum256(once[:])
+	h := sha256.New()
+	h.Write(twice[:])
+	h.Write(nonce)
+	out := h.Sum(nil)
+	for i := range out {
+		out[i] ^= once[i]
+	}
+	return out
+}
+
+// NewNonce returns random bytes that no client takes for an end of string.
+func NewNonce() []byte {
+	b := make([]byte, NonceSize)
+	_, _ = rand.Read(b) // never fails
+	for i := range b {
+		if b[i] = b[i] & 0x7f; b[i] == 0 || b[i] == '$' {
+			b[i]++
+		}
+	}
+	return b
+}
+
+// EncryptPassword is what a client sends to a server whose key it has: RSA-OAEP of the
+// password with its NUL, XOR the nonce.
+func EncryptPassword(key *rsa.PublicKey, password, nonce []byte) ([]byte, error) {
+	if len(nonce) != NonceSize {
+		return nil, fmt.Errorf("encrypt password: nonce of %d bytes, want %d", len(nonce), NonceSize)
+	}
+	plain := append(append(make([]byte, 0, len(password)+1), password...), 0)
+	for i := range plain {
+		plain[i] ^= nonce[i%NonceSize]
+	}
+	blob, err := rsa.EncryptOAEP(sha1.New(), rand.Reader, key, plain, nil) //nolint:gosec // see the import
+	if err != nil {
+		return nil, fmt.Errorf("encrypt password: %w", err)
+	}
+	return blob, nil
+}
+
+// DecryptPassword undoes EncryptPassword. The password comes without its NUL.
+func DecryptPassword(key *rsa.PrivateKey, blob, nonce []byte) ([]byte, error) {
+	if len(nonce) != NonceSize {
+		return nil, fmt.Errorf("decrypt password: nonce of %d bytes, want %d", len(nonce), NonceSize)
+	}
+	plain, err := rsa.DecryptOAEP(sha1.New(), nil, key, blob, nil) //nolint:gosec // see the import
+	if err != nil {
+		return nil, fmt.Errorf("decrypt password: %w", err)
+	}
+	for i := range plain {
+		plain[i] ^= nonce[i%NonceSize]
+	}
+	if len(plain) == 0 || plain[len(plain)-1] != 0 {
+		return nil, errors.New("decrypt password: no NUL at the end")
+	}
+	return plain[:len(plain)-1], nil
+}

@@ -1,0 +1,350 @@
+package archive
+
+import (
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/replication/entry"
+	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// script draws a log as masters write it, and knows which transactions count: those of values
+// under the newest epoch, a large one where its last chunk stands.
+type script struct {
+	entries []paxos.Entry
+	counted []counted
+	epoch   uint64
+	gno     int64
+	clock   time.Time
+}
+
+type counted struct {
+	at   paxos.Instance
+	gtid gtid.GTID
+	time time.Time
+}
+
+var began = time.Date(2026, 12, 18, 10, 0, 0, 0, time.UTC)
+
+func (s *script) next() paxos.Instance { return paxos.Instance(len(s.entries) + 1) }
+
+func (s *script) add(v entry.Value) {
+	s.entries = append(s.entries, paxos.Entry{Instance: s.next(), Kind: paxos.Normal, Data: v.Encode()})
+}
+
+// txn makes a transaction of a size, at a time that is mostly later than the last one's.
+func (s *script) txn(t *rapid.T, size int) (entry.Txn, []byte, time.Time) {
+	s.gno++
+	s.clock = s.clock.Add(time.Duration(rapid.IntRange(-300, 2000).Draw(t, "later")) * time.Millisecond)
+	g := gtid.GTID{Source: gtid.Source{UUID: gtid.UUID{0xaa}}, GNO: s.gno}
+	b := binlog.AppendGTID(nil, binlog.Transaction{GTID: g, Length: 200}, 1, s.clock, 0)
+	b = binlog.AppendEvent(b, binlog.Header{Type: binlog.Query, ServerID: 1}, make([]byte, size), 0)
+	return entry.Txn{GTID: g, Size: uint64(len(b))}, b, s.clock
+}
+
+func (s *script) step(t *rapid.T) {
+	switch kind := rapid.SampledFrom([]string{"epoch", "txns", "txns", "txns", "void", "chunks", "notice", "members"}).Draw(t, "kind"); kind {
+	case "epoch":
+		s.epoch++
+		s.add(entry.Value{Kind: entry.Epoch, Epoch: s.epoch, Node: 1, ServerUUID: gtid.UUID{1}})
+	case "txns", "void":
+		v := entry.Value{Kind: entry.Transactions, Epoch: s.epoch, Node: 1}
+		if kind == "void" {
+			v.Node = 2
+		}
+		for range rapid.IntRange(1, 4).Draw(t, "txns") {
+			x, b, at := s.txn(t, 10)
+			v.Txns, v.Events = append(v.Txns, x), append(v.Events, b...)
+			if v.Node == 1 {
+				s.counted = append(s.counted, counted{s.next(), x.GTID, at})
+			}
+		}
+		s.add(v)
+	case "chunks":
+		x, b, at := s.txn(t, 500)
+		for from := 0; from < len(b); {
+			to := min(len(b), from+rapid.IntRange(100, 400).Draw(t, "chunk"))
+			s.add(entry.Value{Kind: entry.Chunk, Epoch: s.epoch, Node: 1, Txns: []entry.Txn{x}, Offset: uint64(from), Last: to == len(b), Events: b[from:to]})
+			from = to
+		}
+		s.counted = append(s.counted, counted{s.next() - 1, x.GTID, at})
+	case "notice":
+		s.add(entry.Value{Kind: entry.Event, Epoch: s.epoch, Node: 1, Events: []byte("{}")})
+	case "members":
+		s.entries = append(s.entries, paxos.Entry{Instance: s.next(), Kind: paxos.Membership, Data: []byte("{}")})
+	}
+}
+
+func drawScript(t *rapid.T) *script {
+	s := &script{clock: began, epoch: 1}
+	s.add(entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1, ServerUUID: gtid.UUID{1}})
+	for range rapid.IntRange(1, 30).Draw(t, "steps") {
+		s.step(t)
+	}
+	return s
+}
+
+// upTo is the naive model: the transactions that count up to the first one behind the moment.
+func (s *script) upTo(m Moment) (set *gtid.Set, found bool) {
+	set = &gtid.Set{}
+	for _, c := range s.counted {
+		if m.excludes(c.gtid, c.time) {
+			return set, true
+		}
+		set.Add(c.gtid)
+	}
+	return set, false
+}
+
+// write archives the script as several writers do that do not know of each other: each goes on
+// from where it likes, if that leaves no gap.
+func (s *script) write(t *rapid.T, a *Archive, to Recipients) {
+	done := 0
+	for done < len(s.entries) {
+		from := rapid.IntRange(max(0, done-5), done).Draw(t, "from")
+		till := rapid.IntRange(from+1, min(len(s.entries), from+12)).Draw(t, "till")
+		var newest time.Time
+		for _, e := range s.entries[:till] {
+			at, err := CommitTimes(e)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if at.After(newest) {
+				newest = at
+			}
+		}
+		if _, err := a.PutLog(t.Context(), s.entries[from:till], newest, to); err != nil {
+			t.Fatal(err)
+		}
+		done = max(done, till)
+	}
+}
+
+// executed follows an archived log to its end, as the journal of a replica's source does.
+func executed(ctx context.Context, a *Archive, base relay.Base, m Moment, keys Keys) (*gtid.Set, error) {
+	l, err := a.Log(ctx, base, m, keys)
+	if err != nil {
+		return nil, err
+	}
+	end, err := l.Advance(ctx)
+	if err != nil {
+		return nil, err
+	}
+	j := relay.NewJournal(l, base, slog.New(slog.DiscardHandler))
+	if err := j.WaitThrough(ctx, end); err != nil {
+		return nil, err
+	}
+	return j.Executed(), nil
+}
+
+// The archive gives exactly the transactions that count up to the moment, whoever wrote it and
+// however its objects overlap.
+func TestArchiveGivesExactlyTheMoment(t *testing.T) {
+	to, keys := testKeys(t)
+	rapid.Check(t, func(t *rapid.T) {
+		s, a := drawScript(t), Of(newMemory(), "CLUSTER")
+		s.write(t, a, to)
+		current := Current{Through: s.next() - 1, At: s.clock.Add(time.Hour)}
+		if err := a.PutCurrent(t.Context(), current); err != nil {
+			t.Fatal(err)
+		}
+		var m Moment
+		switch rapid.IntRange(0, 2).Draw(t, "moment") {
+		case 1:
+			m.At = began.Add(time.Duration(rapid.IntRange(0, 30_000).Draw(t, "at")) * time.Millisecond)
+		case 2:
+			if len(s.counted) == 0 {
+				return
+			}
+			m.Before = rapid.SampledFrom(s.counted).Draw(t, "before").gtid
+		}
+		want, _ := s.upTo(m)
+		got, err := executed(t.Context(), a, relay.Base{Next: 1}, m, keys)
+		if err != nil || !got.Equal(want) {
+			t.Fatalf("%v: got %v, %v, want %v", m, got, err, want)
+		}
+	})
+}
+
+// Whatever object is missing or damaged, a moment behind it is refused, and one before it is had.
+func TestGapsAndDamageAreNeverRestoredOver(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		s, mem := drawScript(t), newMemory()
+		a := Of(mem, "CLUSTER")
+		for n := range s.entries { // one object each: each of them matters
+			if _, err := a.PutLog(t.Context(), s.entries[n:n+1], began, Recipients{}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		spans, err := a.Spans(t.Context(), 1)
+		if err != nil || len(spans) != len(s.entries) {
+			t.Fatalf("%d spans, %v", len(spans), err)
+		}
+		hit := rapid.SampledFrom(spans).Draw(t, "hit")
+		name := "CLUSTER/log/" + hit.name()
+		gone := rapid.Bool().Draw(t, "gone")
+		if gone {
+			delete(mem.objects, name)
+		} else {
+			mem.objects[name] = mem.objects[name][:rapid.IntRange(0, len(mem.objects[name])-1).Draw(t, "cut")]
+		}
+		for _, c := range s.counted {
+			want, _ := s.upTo(Moment{Before: c.gtid})
+			got, err := executed(t.Context(), a, relay.Base{Next: 1}, Moment{Before: c.gtid}, Keys{})
+			if c.at >= hit.First && err == nil || c.at < hit.First && (err != nil || !got.Equal(want)) {
+				t.Fatalf("before %v at %d with %d hit: got %v, %v", c.gtid, c.at, hit.First, got, err)
+			}
+		}
+		_, err = executed(t.Context(), a, relay.Base{Next: 1}, Moment{}, Keys{})
+		var gap *GapError
+		if last := hit.Last == s.next()-1; !(gone && last) && err == nil || gone && !last && !errors.As(err, &gap) {
+			t.Fatalf("to the end: %v", err)
+		}
+	})
+}
+
+// A moment behind the archive's end is refused, unless the cluster was idle since.
+func TestMomentsBehindTheEnd(t *testing.T) {
+	s, a, ctx := &script{epoch: 1}, Of(newMemory(), "CLUSTER"), t.Context()
+	s.add(entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1, ServerUUID: gtid.UUID{1}})
+	if _, err := a.PutLog(ctx, s.entries, time.Time{}, Recipients{}); err != nil {
+		t.Fatal(err)
+	}
+	at := Moment{At: began.Add(time.Minute)}
+	if _, err := executed(ctx, a, relay.Base{Next: 1}, at, Keys{}); err == nil {
+		t.Error("a moment was had that nothing is known of")
+	}
+	for through, had := range map[paxos.Instance]bool{1: true, 2: false} {
+		if err := a.PutCurrent(ctx, Current{Through: through, At: began.Add(time.Hour)}); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := executed(ctx, a, relay.Base{Next: 1}, at, Keys{}); (err == nil) != had {
+			t.Errorf("current through %d: %v", through, err)
+		}
+	}
+}
+
+// A reader goes on while a writer puts the objects that it knows into one.
+func TestObjectsAreMergedWhileTheyAreRead(t *testing.T) {
+	s, a, ctx := &script{epoch: 1}, Of(newMemory(), "CLUSTER"), t.Context()
+	for n := range 9 {
+		s.add(entry.Value{Kind: entry.Event, Events: []byte{byte(n)}})
+		if _, err := a.PutLog(ctx, s.entries[n:], began, Recipients{}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	l, err := a.Log(ctx, relay.Base{Next: 1}, Moment{}, Keys{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	spans, err := a.Spans(ctx, 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := a.PutLog(ctx, s.entries, began, Recipients{}); err != nil {
+		t.Fatal(err)
+	}
+	for _, s := range spans {
+		if err := a.DeleteLog(ctx, s); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if end, err := l.Advance(ctx); end != 9 || err != nil {
+		t.Fatalf("it ends at %d, %v", end, err)
+	}
+	for _, want := range []int{3, 8, 0} { // those behind are asked for, too
+		if e, err := l.Read(s.entries[want].Instance); err != nil || !slices.Equal(e.Data, s.entries[want].Data) {
+			t.Errorf("instance %d: got %+v, %v", want+1, e, err)
+		}
+	}
+}
+
+// Objects of another cluster, or under another's name, are refused.
+func TestObjectsAreWhatTheirNamesSay(t *testing.T) {
+	s := &script{epoch: 1}
+	for range 3 {
+		s.add(entry.Value{Kind: entry.Event, Events: []byte("{}")})
+	}
+	b := encodeLog("A", s.entries)
+	if _, err := decodeLog("A", Span{First: 1, Last: 3}, b); err != nil {
+		t.Error(err)
+	}
+	for name, try := range map[string]func() ([]paxos.Entry, error){
+		"another cluster":  func() ([]paxos.Entry, error) { return decodeLog("B", Span{First: 1, Last: 3}, b) },
+		"other instances":  func() ([]paxos.Entry, error) { return decodeLog("A", Span{First: 2, Last: 4}, b) },
+		"more than it has": func() ([]paxos.Entry, error) { return decodeLog("A", Span{First: 1, Last: 4}, b) },
+		"bytes left over": func() ([]paxos.Entry, error) {
+			return decodeLog("A", Span{First: 1, Last: 3}, append(slices.Clone(b), 0))
+		},
+	} {
+		if _, err := try(); !errors.Is(err, ErrDamaged) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+func FuzzDecodeLog(f *testing.F) {
+	f.Add(encodeLog("A", []paxos.Entry{{Instance: 1, Kind: paxos.Normal, Data: []byte("x")}}))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		if entries, err := decodeLog("A", Span{First: 1, Last: 1}, b); err == nil && len(entries) != 1 {
+			t.Error(fmt.Sprint(entries))
+		}
+	})
+}
+
+// The golden files freeze version 1: an archive outlives the program that wrote it.
+func TestGoldenObjects(t *testing.T) {
+	entries := []paxos.Entry{
+		{Instance: 4711, Kind: paxos.Noop},
+		{Instance: 4712, Kind: paxos.Normal, Data: []byte("a value")},
+		{Instance: 4713, Kind: paxos.Membership, Data: []byte("{}")},
+	}
+	const path = "testdata/log-1.hex"
+	want, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := hex.EncodeToString(encodeLog("CLUSTER", entries)); got != strings.TrimSpace(string(want)) {
+		t.Errorf("got %s, want %s", got, want)
+	}
+	at := time.Date(2026, 12, 18, 10, 42, 7, 123456000, time.UTC)
+	span := Span{First: 4711, Last: 4713, Newest: at}
+	if got := span.name(); got != "00000000000000004713-00000000000000004711-20261218T104207.123456Z" {
+		t.Error(got)
+	}
+	c := Copy{Through: 9, Next: 7, Newest: at, Bytes: 1 << 30, ID: "ABCDEFGH"}
+	if got := partName(c.name(), 3); got != "data/00000000000000000009-00000000000000000007-20261218T104207.123456Z-1073741824-ABCDEFGH.00000003" {
+		t.Error(got)
+	}
+	// What was sealed once is opened for ever.
+	key, err := os.ReadFile("testdata/sealed-1.key")
+	if err != nil {
+		t.Fatal(err)
+	}
+	keys, err := ParseKeys(key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"testdata/sealed-1.age", "testdata/sealed-1.none"} {
+		b, err := os.ReadFile(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := openLog("CLUSTER", span, b, keys); err != nil || len(got) != 3 || string(got[1].Data) != "a value" {
+			t.Errorf("%s: got %v, %v", name, got, err)
+		}
+	}
+}

@@ -1,0 +1,137 @@
+package archive
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/replication/entry"
+	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// Moment is a place between two transactions of the log. The zero Moment is the log's end.
+type Moment struct {
+	// At ends the log before the first transaction that was committed later. Zero is none.
+	At time.Time
+	// Before ends it before this transaction. The zero GTID is none.
+	Before gtid.GTID
+}
+
+func (m Moment) String() string {
+	switch {
+	case m.Before != (gtid.GTID{}):
+		return "before " + m.Before.String()
+	case !m.At.IsZero():
+		return m.At.Format("2006-01-02 15:04:05.999999 MST")
+	}
+	return "the newest one"
+}
+
+// latest reports that nothing but the end of the log ends it.
+func (m Moment) latest() bool { return m == Moment{} }
+
+// excludes reports whether a transaction that counts is the first one behind the moment.
+func (m Moment) excludes(g gtid.GTID, committed time.Time) bool {
+	return m.Before != (gtid.GTID{}) && g == m.Before || !m.At.IsZero() && committed.After(m.At)
+}
+
+// errBehind ends the reading of a value.
+var errBehind = errors.New("behind the moment")
+
+// cutter finds a moment in the log.
+type cutter struct {
+	moment Moment
+	txns   *relay.Transactions
+	newest time.Time // the latest commit time that was seen
+}
+
+// at looks at instance i, and returns how many of its transactions stand before the moment, if
+// one stands behind it.
+func (c *cutter) at(i paxos.Instance) (keep int, found bool, err error) {
+	err = c.txns.At(i, func(g gtid.GTID, events io.Reader) error {
+		committed, err := commitTime(events)
+		if err != nil {
+			return fmt.Errorf("read %v at instance %d: %w", g, i, err)
+		}
+		if c.moment.excludes(g, committed) {
+			return errBehind
+		}
+		if keep++; committed.After(c.newest) {
+			c.newest = committed
+		}
+		return nil
+	})
+	if errors.Is(err, errBehind) {
+		return keep, true, nil
+	}
+	return keep, false, err
+}
+
+// commitTime reads the event that a transaction begins with.
+func commitTime(events io.Reader) (time.Time, error) {
+	head := make([]byte, binlog.HeaderSize)
+	if _, err := io.ReadFull(events, head); err != nil {
+		return time.Time{}, err
+	}
+	h, err := binlog.ParseHeader(head)
+	if err != nil {
+		return time.Time{}, err
+	}
+	if h.Type != binlog.GTID && h.Type != binlog.GTIDTagged || h.Size > maxGTIDEvent {
+		return time.Time{}, fmt.Errorf("it begins with a %v event of %d bytes: %w", h.Type, h.Size, ErrDamaged)
+	}
+	event := make([]byte, h.Size)
+	copy(event, head)
+	if _, err := io.ReadFull(events, event[len(head):]); err != nil {
+		return time.Time{}, err
+	}
+	return binlog.CommitTime(event)
+}
+
+// maxGTIDEvent is more than any event of a GTID has, in bytes.
+const maxGTIDEvent = 4096
+
+// truncate returns an entry with only the first transactions of a value.
+func truncate(e paxos.Entry, keep int) (paxos.Entry, error) {
+	v, err := entry.Decode(e.Data)
+	if err != nil {
+		return e, err
+	}
+	size := uint64(0)
+	for _, t := range v.Txns[:keep] {
+		size += t.Size
+	}
+	v.Txns, v.Events = v.Txns[:keep], v.Events[:size]
+	e.Data = v.Encode()
+	return e, nil
+}
+
+// CommitTimes returns the latest commit time that a value names, or zero. It looks at values that
+// do not count, too: what it says is never too early.
+func CommitTimes(e paxos.Entry) (time.Time, error) {
+	var newest time.Time
+	if e.Kind != paxos.Normal {
+		return newest, nil
+	}
+	v, err := entry.Decode(e.Data)
+	if err != nil || v.Kind != entry.Transactions && (v.Kind != entry.Chunk || v.Offset != 0) {
+		return newest, err
+	}
+	rest := v.Events
+	for _, t := range v.Txns {
+		committed, err := commitTime(bytes.NewReader(rest))
+		if err != nil {
+			return newest, fmt.Errorf("read %v at instance %d: %w", t.GTID, e.Instance, err)
+		}
+		if committed.After(newest) {
+			newest = committed
+		}
+		rest = rest[min(t.Size, uint64(len(rest))):]
+	}
+	return newest, nil
+}

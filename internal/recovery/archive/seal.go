@@ -1,0 +1,230 @@
+package archive
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"crypto/subtle"
+	"errors"
+	"fmt"
+	"hash"
+	"io"
+
+	"filippo.io/age"
+	"github.com/klauspost/compress/zstd"
+
+	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/platform/hint"
+)
+
+// What an archive holds of the data and the log is sealed: compressed, with a checksum over all
+// of it, and encrypted for keys whose secret halves the cluster does not have.
+//
+//	+--------------------------+------------------------------------------------+
+//	| "phxsql sealed 1 age\n"  | age( zstd( content | SHA-256 of the content )) |
+//	| "phxsql sealed 1 none\n" | zstd( content | SHA-256 of the content )       |
+//	+--------------------------+------------------------------------------------+
+const (
+	sealedAge  = "phxsql sealed 1 age\n"
+	sealedNone = "phxsql sealed 1 none\n"
+)
+
+// ErrDamaged says that what was sealed is not whole, or was changed.
+var ErrDamaged = errors.New("it is damaged or was cut short")
+
+// ErrWrongKey says that an archive is encrypted for other keys.
+var ErrWrongKey = errors.New("none of the keys opens the archive")
+
+// Recipients are whom an archive is sealed for. The zero Recipients encrypts nothing.
+type Recipients struct{ list []age.Recipient }
+
+// ParseRecipients parses the value of backup.public_key.
+func ParseRecipients(text string) (Recipients, error) {
+	list, err := config.ParsePublicKeys(text)
+	return Recipients{list}, err
+}
+
+// Keys open what is sealed.
+type Keys struct {
+	list   []age.Identity
+	memory *Memory // nil, or it has the keys of each object
+}
+
+// ParseKeys reads a file of secret keys as NewKey writes it.
+func ParseKeys(text []byte) (Keys, error) {
+	list, err := age.ParseIdentities(bytes.NewReader(bytes.ReplaceAll(bytes.TrimPrefix(text, []byte("\ufeff")), []byte("\r\n"), []byte("\n"))))
+	if err != nil {
+		return Keys{}, hint.Add(errors.New("the file holds no secret key"), "it has a line that begins with "+config.SecretKeyPrefix)
+	}
+	return Keys{list: list}, nil
+}
+
+// NewKey draws a pair of keys. File is the text of a file that holds both.
+func NewKey() (public string, file []byte, err error) {
+	id, err := age.GenerateX25519Identity()
+	if err != nil {
+		return "", nil, fmt.Errorf("draw a key: %w", err)
+	}
+	public = id.Recipient().String()
+	return public, fmt.Appendf(nil, "# opens the backups that are made for %s\n%s\n", public, id), nil
+}
+
+// sealer writes what is sealed.
+type sealer struct {
+	z   *zstd.Encoder
+	sum hash.Hash
+	c   io.Closer // the encryption; nil if there is none
+}
+
+// Seal returns a writer of content. What it has sealed is complete when Close returns nil.
+func Seal(w io.Writer, to Recipients) (io.WriteCloser, error) {
+	s := &sealer{sum: sha256.New()}
+	head := sealedNone
+	if len(to.list) > 0 {
+		head = sealedAge
+	}
+	if _, err := io.WriteString(w, head); err != nil {
+		return nil, fmt.Errorf("seal: %w", err)
+	}
+	if len(to.list) > 0 {
+		c, err := age.Encrypt(w, to.list...)
+		if err != nil {
+			return nil, fmt.Errorf("seal: %w", err)
+		}
+		s.c, w = c, c
+	}
+	z, err := zstd.NewWriter(w, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(sealWindow))
+	if err != nil {
+		return nil, fmt.Errorf("seal: %w", err)
+	}
+	s.z = z
+	return s, nil
+}
+
+// sealWindow bounds the memory that sealing and opening take.
+const sealWindow = 1 << 20
+
+func (s *sealer) Write(b []byte) (int, error) {
+	s.sum.Write(b)
+	return s.z.Write(b)
+}
+
+func (s *sealer) Close() error {
+	_, err := s.z.Write(s.sum.Sum(nil))
+	err = errors.Join(err, s.z.Close())
+	if s.c != nil {
+		err = errors.Join(err, s.c.Close())
+	}
+	return err
+}
+
+// opener reads what is sealed.
+type opener struct {
+	z    *zstd.Decoder
+	sum  hash.Hash
+	buf  []byte
+	tail []byte // what of buf was not given out yet: at the end, the checksum
+	err  error
+}
+
+// Unseal returns a reader of the content. Only its io.EOF says that all of it was whole. It must
+// be closed.
+func Unseal(r io.Reader, keys Keys) (io.ReadCloser, error) {
+	head := make([]byte, len(sealedAge))
+	if _, err := io.ReadFull(r, head); err != nil {
+		return nil, fmt.Errorf("open sealed content: %w", damaged(err))
+	}
+	switch {
+	case string(head) == sealedAge:
+		c, err := decrypt(r, keys)
+		if err != nil {
+			return nil, err
+		}
+		r = c
+	case string(head) == sealedNone[:len(head)]:
+		if _, err := io.ReadFull(r, make([]byte, len(sealedNone)-len(head))); err != nil {
+			return nil, fmt.Errorf("open sealed content: %w", damaged(err))
+		}
+	default:
+		return nil, fmt.Errorf("open sealed content: it begins with %q (was it written by a newer version of this program?): %w", head, ErrDamaged)
+	}
+	z, err := zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(sealWindow), zstd.WithDecoderLowmem(true))
+	if err != nil {
+		return nil, fmt.Errorf("open sealed content: %w", damaged(err))
+	}
+	return &opener{z: z, sum: sha256.New(), buf: make([]byte, 64<<10)}, nil
+}
+
+func decrypt(r io.Reader, keys Keys) (io.Reader, error) {
+	const next = "name the file that 'phxsql backup key' has written, with --key"
+	if len(keys.list) == 0 {
+		return nil, hint.Add(errors.New("the archive is encrypted, and no secret key is given"), next)
+	}
+	c, err := age.Decrypt(r, keys.list...)
+	var none *age.NoIdentityMatchError
+	if errors.As(err, &none) {
+		return nil, hint.Add(ErrWrongKey, next)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("open sealed content: %w", damaged(err))
+	}
+	return c, nil
+}
+
+// damaged makes an error of a decoder one that says what it means, and leaves those of whoever
+// gives the bytes.
+func damaged(err error) error { return fmt.Errorf("%w: %w", ErrDamaged, err) }
+
+func (o *opener) Read(b []byte) (int, error) {
+	for len(o.tail) <= sha256.Size && o.err == nil {
+		held := copy(o.buf, o.tail)
+		n, err := o.z.Read(o.buf[held:])
+		o.tail, o.err = o.buf[:held+n], err
+	}
+	if n := min(len(o.tail)-sha256.Size, len(b)); n > 0 {
+		copy(b, o.tail[:n])
+		o.sum.Write(b[:n])
+		o.tail = o.tail[n:]
+		return n, nil
+	}
+	switch {
+	case o.err == nil:
+		return 0, nil // b is empty
+	case !errors.Is(o.err, io.EOF):
+		return 0, fmt.Errorf("read sealed content: %w", damaged(o.err))
+	case len(o.tail) != sha256.Size || subtle.ConstantTimeCompare(o.tail, o.sum.Sum(nil)) != 1:
+		return 0, fmt.Errorf("read sealed content: its checksum is wrong: %w", ErrDamaged)
+	}
+	return 0, io.EOF
+}
+
+func (o *opener) Close() error {
+	o.z.Close()
+	return nil
+}
+
+// sealBytes seals a small content.
+func sealBytes(content []byte, to Recipients) ([]byte, error) {
+	var out bytes.Buffer
+	w, err := Seal(&out, to)
+	if err == nil {
+		_, err = w.Write(content)
+	}
+	if err == nil {
+		err = w.Close()
+	}
+	return out.Bytes(), err
+}
+
+// unsealBytes opens a small content, of at most a size.
+func unsealBytes(b []byte, keys Keys, most int64) ([]byte, error) {
+	r, err := Unseal(bytes.NewReader(b), keys)
+	if err != nil {
+		return nil, err
+	}
+	defer r.Close() //nolint:errcheck // returns nil
+	content, err := io.ReadAll(io.LimitReader(r, most+1))
+	if err == nil && int64(len(content)) > most {
+		err = fmt.Errorf("open sealed content: it has more than %d bytes: %w", most, ErrDamaged)
+	}
+	return content, err
+}

@@ -1,0 +1,63 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/recovery/archive"
+)
+
+// NoTarget refuses what needs a target.
+func NoTarget() error {
+	return api.Refused("no_backup_target", "this cluster has no target for backups", "phxsql config set backup.target=... backup.public_key=...")
+}
+
+// Backups looks into the target; see api.BackupKeeper.
+func (b *Backup) Backups(ctx context.Context) (api.BackupList, error) {
+	c := b.o.Config()
+	list := api.BackupList{Target: c.Target}
+	if c.Target == "" {
+		return list, NoTarget()
+	}
+	store, err := archive.Open(c.Target, b.o.Keys)
+	if err != nil {
+		return list, unavailable(err)
+	}
+	list.Clusters, err = List(ctx, store, b.o.Cluster())
+	return list, unavailable(err)
+}
+
+// unavailable says that the target does not answer as it should.
+func unavailable(err error) error {
+	if err == nil {
+		return nil
+	}
+	return api.Unavailable("backup_target", err.Error(), api.HintOf(err)).Because(err)
+}
+
+// List describes what a store has, by cluster. Self names the cluster that asks, if one does.
+func List(ctx context.Context, store archive.Store, self string) ([]api.BackupCluster, error) {
+	names, err := archive.Clusters(ctx, store)
+	if err != nil {
+		return nil, err
+	}
+	list := []api.BackupCluster{}
+	for _, name := range names {
+		c, err := archive.Of(store, name).Contents(ctx)
+		if err != nil {
+			return nil, fmt.Errorf("look at the backups of cluster %s: %w", name, err)
+		}
+		e := api.BackupCluster{Cluster: name, Self: name == self, Ranges: []api.BackupRange{}, Copies: len(c.Copies), CopyBytes: c.CopyBytes, LogBytes: c.LogBytes}
+		for _, r := range c.Ranges {
+			e.Ranges = append(e.Ranges, api.BackupRange{From: r.From, To: r.To})
+		}
+		t, err := archive.Of(store, name).Trial(ctx)
+		if err != nil {
+			return nil, err
+		}
+		e.Trial = trialStatus(t)
+		list = append(list, e)
+	}
+	return list, nil
+}

@@ -1,0 +1,168 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/recovery/archive"
+	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+const (
+	// objectSize is how much of the log one object holds, before it is sealed, at least when
+	// there is as much.
+	objectSize = 8 << 20
+	// mergeCount is how many small objects are written as one.
+	mergeCount = 256
+)
+
+// logWriter sends the log to an archive. It belongs to one goroutine.
+type logWriter struct {
+	archive *archive.Archive
+	to      archive.Recipients
+	log     relay.Log
+	size    int // of the objects; see objectSize
+
+	next   paxos.Instance // the first one that the archive lacks; 0: not known
+	newest time.Time      // see archive.Span
+	small  []small        // what follows each other and was not merged yet
+}
+
+type small struct {
+	archive.Span
+	bytes int // before it was sealed, or less
+}
+
+// locate finds out where the archive's log ends, and goes on from there, or from where this node's
+// log begins if that is later: there is a gap then, see session.due.
+func (w *logWriter) locate(ctx context.Context, now time.Time) error {
+	first := w.log.First()
+	spans, err := w.archive.Spans(ctx, max(first, 2)-1)
+	if err != nil {
+		return err
+	}
+	w.small, w.newest, w.next = nil, time.Time{}, first
+	for _, s := range spans {
+		if s.Newest.After(w.newest) {
+			w.newest = s.Newest
+		}
+	}
+	list, _ := archive.Chain(spans, first)
+	for _, s := range list {
+		w.next = s.Last + 1
+		w.small = append(w.small, small{s, int(s.Size)})
+	}
+	if len(spans) == 0 {
+		// Nothing is known of what was committed before: it was before now.
+		w.newest = now
+	}
+	return nil
+}
+
+// write sends what follows, at most one object of it, and reports whether more does.
+func (w *logWriter) write(ctx context.Context) (more bool, err error) {
+	end := w.log.Chosen()
+	if end < w.next {
+		return false, nil
+	}
+	entries, size, err := w.gather(w.next, end, w.size)
+	if err != nil {
+		return false, err
+	}
+	newest := w.newest
+	for _, e := range entries {
+		at, err := archive.CommitTimes(e)
+		if err != nil {
+			return false, err
+		}
+		if at.After(newest) {
+			newest = at
+		}
+	}
+	s, err := w.archive.PutLog(ctx, entries, newest, w.to)
+	if err != nil {
+		return false, err
+	}
+	w.newest, w.next = newest, s.Last+1
+	w.small = append(w.small, small{s, size})
+	return w.next <= end, w.merge(ctx)
+}
+
+// gather reads entries until there are as many bytes as are wanted.
+func (w *logWriter) gather(from, end paxos.Instance, want int) (entries []paxos.Entry, size int, err error) {
+	for i := from; i <= end && size < want; i++ {
+		e, err := w.log.Read(i)
+		if err != nil {
+			return nil, 0, fmt.Errorf("read instance %d: %w", i, err)
+		}
+		e.Instance = i
+		entries = append(entries, e)
+		size += archive.SizeOf(e)
+	}
+	return entries, size, nil
+}
+
+// merge writes what many small objects hold as one, and deletes them. It reads this node's own
+// log: what is in the archive is sealed for others. What it cannot read stays as it is.
+func (w *logWriter) merge(ctx context.Context) error {
+	size := 0
+	for n, s := range w.small {
+		if size += s.bytes; size < w.size && n+1 < mergeCount {
+			continue
+		}
+		run := w.small[:n+1]
+		w.small = w.small[n+1:]
+		return w.mergeRun(ctx, run)
+	}
+	return nil
+}
+
+func (w *logWriter) mergeRun(ctx context.Context, run []small) error {
+	first, last := run[0].First, run[len(run)-1].Last
+	if len(run) == 1 || first < w.log.First() {
+		return nil
+	}
+	entries, _, err := w.gather(first, last, 2*w.size)
+	if err != nil || len(entries) < int(last-first)+1 {
+		return nil //nolint:nilerr // trimmed meanwhile, or larger than it seemed: they stay
+	}
+	whole, err := w.archive.PutLog(ctx, entries, run[len(run)-1].Newest, w.to)
+	if err != nil {
+		return err
+	}
+	for _, s := range run {
+		if s.First == whole.First && s.Last == whole.Last {
+			continue // the same object
+		}
+		if err := w.archive.DeleteLog(ctx, s.Span); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// resealLog writes anew what others have written of the log that a copy needs, so that this node
+// can read it back: see archive.Memory. The log after it is this node's.
+func (s *session) resealLog(ctx context.Context, next paxos.Instance) error {
+	spans, err := s.archive.Spans(ctx, next)
+	if err != nil {
+		return err
+	}
+	w := logWriter{log: s.b.o.Log}
+	list, _ := archive.Chain(spans, next)
+	for _, span := range list {
+		if s.b.memory.HasLog(span) {
+			continue
+		}
+		entries, _, err := w.gather(max(span.First, w.log.First()), span.Last, archive.MaxObject)
+		if err != nil {
+			return err
+		}
+		if _, err := s.archive.PutLog(ctx, entries, span.Newest, s.to); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,237 @@
+package backup
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"github.com/phxsql/phxsql/internal/recovery/archive"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// chosen is a log of notices that anybody may read, from first on.
+type chosen struct {
+	first, end paxos.Instance
+	size       int
+}
+
+func (c *chosen) First() paxos.Instance  { return c.first }
+func (c *chosen) Chosen() paxos.Instance { return c.end }
+func (c *chosen) WaitChosen(ctx context.Context, i paxos.Instance) error {
+	if i <= c.end {
+		return nil
+	}
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+func (c *chosen) Read(i paxos.Instance) (paxos.Entry, error) {
+	if i < c.first || i > c.end {
+		return paxos.Entry{}, errors.New("no such instance")
+	}
+	return paxos.Entry{Instance: i, Kind: paxos.Membership, Data: bytes.Repeat([]byte{byte(i)}, c.size)}, nil
+}
+
+// store is one in memory that fails when it is told to, before or after it has done what it was
+// asked: who asked cannot tell.
+type store struct {
+	objects map[string][]byte
+	fail    func() bool
+}
+
+var errRefused = errors.New("the store refuses")
+
+func (s *store) change(do func()) error {
+	if s.fail() {
+		return errRefused
+	}
+	do()
+	if s.fail() {
+		return errRefused
+	}
+	return nil
+}
+
+func (s *store) Put(_ context.Context, name string, data []byte) error {
+	return s.change(func() { s.objects[name] = bytes.Clone(data) })
+}
+
+func (s *store) Delete(_ context.Context, name string) error {
+	return s.change(func() { delete(s.objects, name) })
+}
+
+func (s *store) Get(_ context.Context, name string) ([]byte, error) {
+	if b, ok := s.objects[name]; ok {
+		return b, nil
+	}
+	return nil, archive.ErrNotFound
+}
+
+func (s *store) List(_ context.Context, folder, after string) iter.Seq2[archive.Object, error] {
+	var names []string
+	for name := range s.objects {
+		if rest, ok := strings.CutPrefix(name, folder+"/"); ok && rest > after {
+			names = append(names, rest)
+		}
+	}
+	slices.Sort(names)
+	return func(yield func(archive.Object, error) bool) {
+		for _, n := range names {
+			if s.fail() {
+				yield(archive.Object{}, errRefused)
+				return
+			}
+			if !yield(archive.Object{Name: n, Size: int64(len(s.objects[folder+"/"+n]))}, nil) {
+				return
+			}
+		}
+	}
+}
+
+// Writers that take turns, fail anywhere and merge what others wrote never leave a gap, and a
+// reader finds every instance as it was chosen.
+func TestWritersLeaveNoGap(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		mem := &store{objects: map[string][]byte{}}
+		failing := rapid.IntRange(0, 4).Draw(t, "failing")
+		mem.fail = func() bool { return rapid.IntRange(0, 99).Draw(t, "fail") < failing }
+		a := archive.Of(mem, "C")
+		log := &chosen{first: 1, size: rapid.SampledFrom([]int{1, 300}).Draw(t, "size")}
+		var writers [2]*logWriter
+		for range rapid.IntRange(5, 60).Draw(t, "steps") {
+			log.end += paxos.Instance(rapid.IntRange(0, 8).Draw(t, "chosen"))
+			n := rapid.IntRange(0, 1).Draw(t, "who")
+			if writers[n] == nil {
+				writers[n] = &logWriter{archive: a, log: log, size: 1000}
+				if err := writers[n].locate(t.Context(), time.Now()); err != nil {
+					writers[n] = nil
+					continue
+				}
+			}
+			if _, err := writers[n].write(t.Context()); err != nil {
+				writers[n] = nil // it begins anew
+			}
+		}
+		mem.fail = func() bool { return false }
+		w := &logWriter{archive: a, log: log, size: 1000}
+		if err := w.locate(t.Context(), time.Now()); err != nil {
+			t.Fatal(err)
+		}
+		for more := true; more; {
+			var err error
+			if more, err = w.write(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := whole(t.Context(), a, log); err != nil {
+			t.Fatal(err)
+		}
+	})
+}
+
+// whole looks whether the archive has the log.
+func whole(ctx context.Context, a *archive.Archive, log *chosen) error {
+	spans, err := a.Spans(ctx, 1)
+	if err != nil {
+		return err
+	}
+	list, gap := archive.Chain(spans, log.first)
+	if gap != nil {
+		return gap
+	}
+	next := log.first
+	for _, s := range list {
+		entries, err := a.ReadLog(ctx, s, archive.Keys{})
+		if err != nil {
+			return err
+		}
+		for _, e := range entries {
+			if want, _ := log.Read(e.Instance); e.Kind != want.Kind || !bytes.Equal(e.Data, want.Data) {
+				return fmt.Errorf("instance %d is another one", e.Instance)
+			}
+		}
+		next = s.Last + 1
+	}
+	if next != log.end+1 {
+		return fmt.Errorf("the archive ends at %d, the log at %d", next-1, log.end)
+	}
+	return nil
+}
+
+// Many small objects become few.
+func TestSmallObjectsAreMerged(t *testing.T) {
+	mem := &store{objects: map[string][]byte{}, fail: func() bool { return false }}
+	a, log := archive.Of(mem, "C"), &chosen{first: 1, size: 10}
+	w := &logWriter{archive: a, log: log, size: objectSize}
+	if err := w.locate(t.Context(), time.Now()); err != nil {
+		t.Fatal(err)
+	}
+	for range 3 * mergeCount {
+		log.end++
+		if _, err := w.write(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if len(mem.objects) != 3 {
+		t.Errorf("%d objects are left of %d", len(mem.objects), 3*mergeCount)
+	}
+	if err := whole(t.Context(), a, log); err != nil {
+		t.Error(err)
+	}
+}
+
+// A log that was trimmed before the archive had it goes on from where it begins now.
+func TestTrimmedLogGoesOn(t *testing.T) {
+	mem := &store{objects: map[string][]byte{}, fail: func() bool { return false }}
+	a, log := archive.Of(mem, "C"), &chosen{first: 1, end: 10}
+	for _, first := range []paxos.Instance{1, 21, 31} {
+		log.first = first
+		w := &logWriter{archive: a, log: log, size: 1000}
+		if err := w.locate(t.Context(), time.Now()); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := w.write(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		log.end += 20
+	}
+	spans, err := a.Spans(t.Context(), 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	list, gap := archive.Chain(spans, 1)
+	if gap == nil || gap.First != 11 || gap.Last != 20 || len(list) != 1 {
+		t.Errorf("got %v, %v", list, gap)
+	}
+	if list, gap := archive.Chain(spans, 21); gap != nil || list[len(list)-1].Last != 50 {
+		t.Errorf("behind the gap: %v, %v", list, gap)
+	}
+}
+
+func TestElect(t *testing.T) {
+	for _, c := range []struct {
+		what string
+		all  []Candidate
+		want paxos.NodeID
+	}{
+		{"nobody", nil, 0},
+		{"a single node", []Candidate{{ID: 1, Master: true}}, 1},
+		{"followers go first", []Candidate{{ID: 1, Master: true}, {ID: 3}, {ID: 2}}, 2},
+		{"who has it keeps it", []Candidate{{ID: 1, Master: true}, {ID: 3, Sends: true}, {ID: 2}}, 3},
+		{"two have it", []Candidate{{ID: 1}, {ID: 3, Sends: true}, {ID: 2, Sends: true}}, 2},
+		{"who became the master gives it away", []Candidate{{ID: 1, Master: true, Sends: true}, {ID: 3}}, 3},
+		{"but ends its copy", []Candidate{{ID: 1, Master: true, Sends: true, Copying: true}, {ID: 3, Sends: true}}, 1},
+	} {
+		if got := Elect(c.all); got != c.want {
+			t.Errorf("%s: got %d, want %d", c.what, got, c.want)
+		}
+	}
+}

@@ -1,0 +1,38 @@
+package backup
+
+import (
+	"testing"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/recovery/archive"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// An archive that is always behind a busy master still says how far behind.
+func TestMarksUnderLoad(t *testing.T) {
+	var m marks
+	at := func(s int) time.Time { return time.Unix(int64(s), 0) }
+	for s := 1; s <= 10*maxMarks; s++ {
+		m.add(archive.Current{Through: paxos.Instance(100 * s), At: at(s)})
+		got, ok := m.reached(paxos.Instance(max(0, 100*s-250))) // three seconds behind
+		if want := s - 3; ok != (want > 0) || ok && (!got.At.Equal(at(want)) || got.Through != paxos.Instance(100*want)) {
+			t.Fatalf("after %d seconds: got %+v, %v", s, got, ok)
+		}
+	}
+	// A target that was away for long.
+	for s := range 3 * maxMarks {
+		m.add(archive.Current{Through: paxos.Instance(1e9 + s), At: at(1e6 + s)})
+	}
+	if len(m.list) > maxMarks {
+		t.Errorf("there are %d marks", len(m.list))
+	}
+	if got, ok := m.reached(2e9); !ok || !got.At.Equal(at(1e6+3*maxMarks-1)) {
+		t.Errorf("got %+v, %v", got, ok)
+	}
+	// An idle cluster: the same instance, later and later.
+	m.add(archive.Current{Through: 3e9, At: at(2e6)})
+	m.add(archive.Current{Through: 3e9, At: at(2e6 + 9)})
+	if got, ok := m.reached(3e9); !ok || !got.At.Equal(at(2e6+9)) || len(m.list) != 0 {
+		t.Errorf("got %+v, %v", got, ok)
+	}
+}

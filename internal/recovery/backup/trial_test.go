@@ -1,0 +1,57 @@
+package backup
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/recovery/archive"
+	"github.com/phxsql/phxsql/internal/recovery/restore"
+)
+
+func TestPlanTrial(t *testing.T) {
+	now := time.Date(2026, 12, 18, 12, 0, 0, 0, time.UTC)
+	ago := func(hours int) time.Time { return now.Add(-time.Duration(hours) * time.Hour) }
+	newest := archive.Copy{ID: "B"}
+	for _, c := range []struct {
+		name      string
+		last      archive.Trial
+		opens     bool
+		try, anew bool
+	}{
+		{"there was none", archive.Trial{}, true, true, false},
+		{"there was none, and another node made the copy", archive.Trial{}, false, true, true},
+		{"the copy was tried", archive.Trial{At: ago(13), Copy: "B"}, true, false, false},
+		{"the copy was tried a day ago", archive.Trial{At: ago(24), Copy: "B"}, true, true, false},
+		{"a new copy, soon after a trial", archive.Trial{At: ago(1), Copy: "A"}, true, false, false},
+		{"a new copy, some time after a trial", archive.Trial{At: ago(23), Copy: "A"}, true, true, false},
+		{"the copy is damaged", archive.Trial{At: ago(0), Copy: "B", Wrong: "x", Failures: 1}, true, true, true},
+		{"the next one was, too", archive.Trial{At: ago(1), Copy: "B", Wrong: "x", Failures: 2}, true, false, false},
+		{"the next one was, too, a day ago", archive.Trial{At: ago(24), Copy: "B", Wrong: "x", Failures: 2}, true, true, true},
+		{"a new copy after a damaged one", archive.Trial{At: ago(0), Copy: "A", Wrong: "x", Failures: 1}, true, true, false},
+	} {
+		try, anew := planTrial(c.last, newest, c.opens, 24*time.Hour, now)
+		if try != c.try || anew != c.anew {
+			t.Errorf("%s: try %v, with a new copy %v", c.name, try, anew)
+		}
+	}
+}
+
+// What stands in the archive unsealed names nothing that clients have stored.
+func TestUnnamed(t *testing.T) {
+	for _, c := range []struct {
+		err  error
+		want string
+	}{
+		{fmt.Errorf("read instance 5: %w", archive.ErrDamaged), "read instance 5"},
+		{&restore.DifferError{Where: "shop.orders"}, "not the cluster's"},
+		{errors.New("duplicate entry 'ann'"), "could not be restored"},
+	} {
+		got := unnamed(c.err)
+		if !strings.Contains(got, c.want) || strings.Contains(got, "orders") || strings.Contains(got, "ann") {
+			t.Errorf("%v: %s", c.err, got)
+		}
+	}
+}

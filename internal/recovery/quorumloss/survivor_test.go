@@ -1,0 +1,97 @@
+package quorumloss
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/phxsql/phxsql/internal/harness/netlab"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+func voters(ids ...paxos.NodeID) paxos.Members {
+	ms := paxos.Members{Cluster: "OLD"}
+	for _, id := range ids {
+		ms.List = append(ms.List, paxos.Member{ID: id, Role: paxos.Voter, Addr: fmt.Sprintf("db%d:3308", id)})
+	}
+	return ms
+}
+
+// What people say is lost must leave no majority, by any membership that may be valid.
+func TestAMajorityIsNotGivenUp(t *testing.T) {
+	five := Report{Self: 2, Members: voters(1, 2, 3, 4, 5)}
+	grown := Report{Self: 1, Members: voters(1, 2), Changes: []paxos.Members{voters(1, 2, 3)}}
+	for _, c := range []struct {
+		r    *Report
+		lost []paxos.NodeID
+		want string // of the refusal; empty: none
+	}{
+		{&five, []paxos.NodeID{1, 3}, "members 2, 4, 5 are not lost"},
+		{&five, []paxos.NodeID{1, 3, 5}, ""},
+		{&five, []paxos.NodeID{1, 3, 4, 5}, ""},
+		{&five, []paxos.NodeID{1, 2, 3}, "node 2 is none of the other members"},
+		{&five, []paxos.NodeID{1, 3, 6}, "node 6 is none of the other members"},
+		{&five, nil, "are a majority"},
+		{&grown, []paxos.NodeID{2}, "members 1, 3 are not lost"},
+		{&grown, []paxos.NodeID{2, 3}, ""},
+	} {
+		err := c.r.refuseLost(c.lost)
+		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+			t.Errorf("node %d of %d without %v: %v, want %q", c.r.Self, len(c.r.Members.List), c.lost, err, c.want)
+		}
+	}
+}
+
+func TestWhatMayBeMissing(t *testing.T) {
+	for _, c := range []struct {
+		name string
+		r    Report
+		want bool
+	}{
+		{"one of two", Report{Self: 1, Members: voters(1, 2)}, true},
+		{"one of three", Report{Self: 1, Members: voters(1, 2, 3)}, false},
+		{"one of two that became three, perhaps", Report{Self: 1, Members: voters(1, 2), Changes: []paxos.Members{voters(1, 2, 3)}}, false},
+		{"one of two with a damaged log", Report{Self: 1, Members: voters(1, 2), Damaged: 1}, false},
+		{"a learner", Report{Self: 3, Members: voters(1, 2)}, false},
+	} {
+		if got := c.r.Complete(); got != c.want {
+			t.Errorf("%s: complete is %v", c.name, got)
+		}
+	}
+}
+
+// Whatever accepts connections may be a member, also one that hangs. Silence counts only if this
+// machine could ask.
+func TestOthersThatMayLive(t *testing.T) {
+	ln, err := net.Listen("tcp", net.JoinHostPort(netlab.Loopback(), "0"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := paxos.Member{ID: 2, Role: paxos.Voter, Addr: ln.Addr().String()}
+	if o := ask(t.Context(), m); !o.Up || refuseOthers([]Other{o}) == nil {
+		t.Errorf("a member that says nothing is %+v", o)
+	}
+	if err := ln.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if o := ask(t.Context(), m); o.Up || o.Blind || o.Reason == "" || refuseOthers([]Other{o}) != nil {
+		t.Errorf("one that is gone is %+v", o)
+	}
+	for err, want := range map[error]bool{
+		&net.OpError{Op: "dial", Err: syscall.ENETUNREACH}:   true,
+		&net.OpError{Op: "dial", Err: syscall.EHOSTUNREACH}:  false,
+		&net.DNSError{Err: "no such host", IsNotFound: true}: false,
+		&net.DNSError{Err: "server misbehaving"}:             true,
+		context.DeadlineExceeded:                             false,
+	} {
+		if blind(err) != want {
+			t.Errorf("%v: blind is %v", err, !want)
+		}
+	}
+	if refuseOthers([]Other{{ID: 2, Blind: true}}) == nil {
+		t.Error("a machine without a network goes on alone")
+	}
+}

@@ -1,0 +1,157 @@
+package restore
+
+import (
+	"io"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/cluster/rebuild"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/install"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
+	"github.com/phxsql/phxsql/internal/recovery/archive"
+	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+const server = "0f0e0d0c-0b0a-0908-0706-050403020100"
+
+var noon = time.Date(2026, 12, 18, 12, 0, 0, 0, time.UTC)
+
+// filled has copies that hold the log through 10, 20 and 30, made at 12:10, 12:20 and 12:30, and
+// the log through 25.
+func filled(t *testing.T) archive.Store {
+	t.Helper()
+	store, err := archive.Open(t.TempDir(), archive.AccessKeys{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	a, ctx := archive.Of(store, "SHOP"), t.Context()
+	if err := archive.Register(ctx, store, "SHOP"); err != nil {
+		t.Fatal(err)
+	}
+	var entries []paxos.Entry
+	for i := paxos.Instance(1); i <= 25; i++ {
+		entries = append(entries, paxos.Entry{Instance: i, Kind: paxos.Noop})
+	}
+	if _, err := a.PutLog(ctx, entries, noon.Add(25*time.Minute), archive.Recipients{}); err != nil {
+		t.Fatal(err)
+	}
+	for _, through := range []paxos.Instance{10, 20, 30} {
+		set, err := gtid.ParseSet(server + ":1-" + map[paxos.Instance]string{10: "10", 20: "20", 30: "30"}[through])
+		if err != nil {
+			t.Fatal(err)
+		}
+		base, err := rebuild.EncodeBase(relay.Base{Next: through - 2, Executed: set})
+		if err != nil {
+			t.Fatal(err)
+		}
+		c := archive.Copy{Through: through, Next: through - 2, Newest: noon.Add(time.Duration(through) * time.Minute)}
+		m := archive.Manifest{Base: base, Executed: set.String()}
+		if _, err := a.PutCopy(ctx, c, m, archive.Recipients{}, func(w io.Writer) error { _, err := w.Write([]byte("x")); return err }); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return store
+}
+
+// A restore begins with the newest copy that has nothing from behind the moment, and that the log
+// goes on from.
+func TestTheNewestCopyBeforeTheMoment(t *testing.T) {
+	store := filled(t)
+	before := func(text string) archive.Moment {
+		set, err := gtid.ParseSet(server + ":" + text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for g := range set.All() {
+			return archive.Moment{Before: g}
+		}
+		panic("no transaction")
+	}
+	for _, c := range []struct {
+		moment archive.Moment
+		want   paxos.Instance // 0: refused
+	}{
+		{archive.Moment{}, 20},
+		{archive.Moment{At: noon.Add(21 * time.Minute)}, 20},
+		{archive.Moment{At: noon.Add(20 * time.Minute)}, 20},
+		{archive.Moment{At: noon.Add(19 * time.Minute)}, 10},
+		{archive.Moment{At: noon.Add(9 * time.Minute)}, 0},
+		{before("21"), 20}, {before("20"), 10}, {before("11"), 10}, {before("10"), 0},
+	} {
+		a, err := chooseCluster(t.Context(), store, "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		r := &restorer{o: Options{Moment: c.moment}, archive: a}
+		got, err := r.choose(t.Context())
+		if (err != nil) != (c.want == 0) || got.Through != c.want {
+			t.Errorf("%v: got the copy through %d, %v, want %d", c.moment, got.Through, err, c.want)
+		}
+	}
+}
+
+func TestChooseCluster(t *testing.T) {
+	store, ctx := filled(t), t.Context()
+	if _, err := chooseCluster(ctx, store, "OTHER"); err == nil {
+		t.Error("a cluster was found that is not there")
+	}
+	if err := archive.Register(ctx, store, "BLOG"); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := chooseCluster(ctx, store, ""); err == nil || !strings.Contains(err.Error(), "BLOG, SHOP") {
+		t.Errorf("one of two was chosen: %v", err)
+	}
+	if a, err := chooseCluster(ctx, store, "SHOP"); err != nil || a.Cluster != "SHOP" {
+		t.Error(err)
+	}
+}
+
+// The data of a node are never touched; those of a restore that was interrupted are given up.
+func TestOnlyAnEmptyFolderIsFilled(t *testing.T) {
+	cfg := config.Default()
+	cfg.Node.ID, cfg.Node.DataDir = 1, filepath.Join(t.TempDir(), "data")
+	r := &restorer{o: Options{Config: cfg, Logger: slog.New(slog.DiscardHandler), Install: install.Install{Server: "mysqld"}}}
+	if err := datadir.Claim(cfg.Node.DataDir, 1); err != nil {
+		t.Fatal(err)
+	}
+	row := filepath.Join(cfg.Node.DataDir, "mysqld", "data", "row")
+	if err := os.MkdirAll(row, 0o750); err != nil {
+		t.Fatal(err)
+	}
+	if err := r.prepare(beginning{}); err == nil {
+		t.Error("the data of a node were taken for nothing")
+	}
+	if _, err := os.Stat(row); err != nil {
+		t.Error(err)
+	}
+	if err := datadir.BeginRestore(cfg.Node.DataDir); err != nil {
+		t.Fatal(err)
+	}
+	if err := r.prepare(beginning{}); err != nil {
+		t.Error(err)
+	}
+	if _, err := os.Stat(row); err == nil {
+		t.Error("half of a restore is left")
+	}
+	r.o.Config.Node.DataDir = filepath.Join(t.TempDir(), strings.Repeat("x", 100))
+	if err := r.prepare(beginning{}); err == nil || !strings.Contains(err.Error(), "shorter path") {
+		t.Errorf("a folder in which no server can start: %v", err)
+	}
+}
+
+// What an older server could not open is refused before hours of work.
+func TestDataOfANewerRelease(t *testing.T) {
+	r := &restorer{o: Options{Install: install.Install{Version: install.Version{Major: 9, Minor: 7, Flavor: "MySQL"}}}}
+	for release, fits := range map[string]bool{"8.4.3": true, "9.7.9": true, "9.8.0": false, "10.0.1": false, "": true} {
+		if err := r.checkEngine(release); (err == nil) != fits {
+			t.Errorf("%q: %v", release, err)
+		}
+	}
+}

@@ -1,0 +1,224 @@
+package restore
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"os"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/go-sql-driver/mysql"
+
+	"github.com/phxsql/phxsql/internal/cluster/consistency"
+	"github.com/phxsql/phxsql/internal/mysql/install"
+	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+)
+
+// realServer starts a server that is the one aside and the cluster at once.
+func realServer(t *testing.T) *mysqld.Server {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("needs a server")
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	engine, err := install.Ensure(ctx, install.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir, err := os.MkdirTemp("", "phxtable") // the socket's path must be short
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	s, err := mysqld.Open(mysqld.Config{Install: engine, Dir: dir, ServerID: 1, BufferPool: 32 << 20})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { s.Close() })
+	for _, step := range []func(context.Context) error{
+		func(ctx context.Context) error { return s.Initialize(ctx, false) }, s.Start, s.Binlog.ReleaseCommits,
+		func(ctx context.Context) error { return s.Binlog.SetReadOnly(ctx, false) },
+	} {
+		if err := step(ctx); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return s
+}
+
+func run(t *testing.T, conn *sql.Conn, queries ...string) {
+	t.Helper()
+	for _, q := range queries {
+		if _, err := conn.ExecContext(t.Context(), q); err != nil {
+			t.Fatalf("%.200s: %v", q, err)
+		}
+	}
+}
+
+func sum(t *testing.T, conn *sql.Conn, table TableName) consistency.Sum {
+	t.Helper()
+	got, err := consistency.SumUp(t.Context(), conn, consistency.Piece{Table: consistency.Table{Schema: table.Schema, Name: table.Name}})
+	if err != nil || got.Unknown != "" || got.Missing {
+		t.Fatalf("%v: %+v, %v", table, got, err)
+	}
+	return got
+}
+
+// mortal is a connection that ends at its write of some number: before the server gets it, or
+// after it, so that the answer is lost.
+type mortal struct {
+	net.Conn
+	left int
+	late bool
+}
+
+func (m *mortal) Write(b []byte) (int, error) {
+	if m.left--; m.left != 0 {
+		return m.Conn.Write(b)
+	}
+	if m.late {
+		_, _ = m.Conn.Write(b)
+		_ = m.SetReadDeadline(time.Now().Add(100 * time.Millisecond)) // some commands have no answer
+		one := make([]byte, 1)
+		_, _ = m.Conn.Read(one) // the server has done it
+	}
+	_ = m.Conn.Close()
+	return 0, net.ErrClosed
+}
+
+// dialer returns connections to a server, the first ones of which are mortal.
+func dialer(t *testing.T, s *mysqld.Server, deaths int) *mysql.Config {
+	c := mysql.NewConfig()
+	c.User, c.Passwd = s.Agent()
+	c.Net, c.Addr = "unix", s.Socket()
+	seed := rand.Uint64()
+	t.Logf("seed %d", seed)
+	draw := rand.New(rand.NewPCG(seed, 0))
+	var dialed atomic.Int64
+	c.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		conn, err := (&net.Dialer{}).DialContext(ctx, network, addr)
+		if n := dialed.Add(1); err != nil || int(n) > deaths {
+			return conn, err
+		}
+		return &mortal{Conn: conn, left: 3 + draw.IntN(20), late: draw.IntN(2) == 0}, nil
+	}
+	return c
+}
+
+// odd are tables with what gets lost on the way of other tools; each with a row of its own.
+var odd = []struct{ create, insert string }{
+	{"texts (id INT PRIMARY KEY AUTO_INCREMENT, g VARCHAR(9) CHARACTER SET gbk, s CHAR(9) CHARACTER SET sjis, u VARCHAR(9) CHARACTER SET ucs2, l TEXT CHARACTER SET latin1, b VARBINARY(9), e ENUM('é','ß') CHARACTER SET latin1, m SET('a','b','c'))",
+		`(0, _gbk 0x815C, _sjis 0x835C, _ucs2 0x0041, _latin1 0x8127, 0x00FF5C27, 'ß', 'a,c')`},
+	{"numbers (f FLOAT, d DOUBLE, x DECIMAL(60,30), y YEAR, b BIT(64), u BIGINT UNSIGNED, PRIMARY KEY (u))",
+		"(16777217, 1e0/3, 123456789012345678901234567890.123456789012345678901234567891, 0, b'1000000000000000000000000000000000000000000000000000000000000001', 18446744073709551615)"},
+	{"times (t TIMESTAMP(6) NULL, d DATETIME, z DATE, h TIME(3), PRIMARY KEY (d))", "('2026-10-25 00:30:00.000001', '0000-00-00 00:00:00', '2026-02-31', '-838:59:59.000')"},
+	{"others (j JSON, g GEOMETRY SRID 4326, n LONGBLOB, v VECTOR(3), i INT INVISIBLE) COMMENT 'it''s \\\\ größer'", `('{"é": [1.0, null]}', ST_GeomFromText('POINT(1 2)', 4326), REPEAT(UNHEX('FF005C27'), 700000), STRING_TO_VECTOR('[1,2.5,-3]'))`},
+	{"computed (a INT PRIMARY KEY, v INT AS (a + 1) VIRTUAL, s INT AS (a * 2) STORED, KEY (s), d VARCHAR(40) DEFAULT (UUID()), CONSTRAINT positive CHECK (a > 0)) PARTITION BY HASH (a) PARTITIONS 3", ""},
+	{"`größe ``x y` (`a``b` INT PRIMARY KEY, parent INT, KEY (parent), FOREIGN KEY (parent) REFERENCES `größe ``x y` (`a``b`))", "(1, 1)"},
+	{"`empty` (id INT PRIMARY KEY)", ""},
+}
+
+// Every value comes back as it was, through connections that are lost at any place.
+func TestATableComesBackExactly(t *testing.T) {
+	s := realServer(t)
+	conn, end, err := s.Session(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer end()
+	run(t, conn, "CREATE DATABASE shop", "CREATE DATABASE `old shop`", consistency.Settings, "SET sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES', cte_max_recursion_depth = 100000", "USE shop")
+	for _, x := range odd {
+		run(t, conn, "CREATE TABLE "+x.create)
+		if x.insert != "" {
+			run(t, conn, "INSERT INTO "+x.create[:strings.Index(x.create, " (")]+" VALUES "+x.insert)
+		}
+	}
+	run(t, conn, "INSERT INTO computed (a) WITH RECURSIVE n AS (SELECT 1 AS i UNION ALL SELECT i + 1 FROM n WHERE i < 4567) SELECT i FROM n",
+		"CREATE TRIGGER t BEFORE INSERT ON computed FOR EACH ROW SET NEW.a = NEW.a + 1")
+	for i, x := range odd {
+		name := x.create[:strings.Index(x.create, " (")]
+		from := TableName{"shop", strings.ReplaceAll(strings.Trim(name, "`"), "``", "`")}
+		into := TableName{"old shop", fmt.Sprintf("é%d", i)}
+		l, err := NewTableLoader(dialer(t, s, 4), into)
+		if err != nil {
+			t.Fatal(err)
+		}
+		l.session.Pause = time.Millisecond
+		rows, err := l.Copy(t.Context(), s, from, func(Progress) {})
+		if err != nil {
+			t.Fatalf("%v: %v", from, err)
+		}
+		want, got := sum(t, conn, from), sum(t, conn, into)
+		if want.Computed, got.Computed = "", ""; got != want || uint64(rows) != want.Rows {
+			t.Errorf("%v: %d rows, %+v, want %+v", from, rows, got, want)
+		}
+		var a, b string
+		const comment = "SELECT table_comment FROM information_schema.tables WHERE table_schema = ? AND table_name = ?"
+		if err := conn.QueryRowContext(t.Context(), comment, from.Schema, from.Name).Scan(&a); err != nil {
+			t.Fatal(err)
+		}
+		if err := conn.QueryRowContext(t.Context(), comment, into.Schema, into.Name).Scan(&b); err != nil || a != b {
+			t.Errorf("%v: comment %q, want %q, %v", from, b, a, err)
+		}
+		l.Close()
+	}
+	unwanted(t, s, conn)
+}
+
+// unwanted: what cannot be is refused, and leaves nothing; what an interrupted restore has left
+// goes, and nothing else.
+func unwanted(t *testing.T, s *mysqld.Server, conn *sql.Conn) {
+	t.Helper()
+	into := TableName{"old shop", "new"}
+	l, err := NewTableLoader(dialer(t, s, 0), into)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	run(t, conn, "CREATE TABLE "+l.temp.quoted()+" (id INT PRIMARY KEY) COMMENT = "+sqltext.Text(mark), "CREATE VIEW shop.v AS SELECT 1")
+	if err := l.Check(t.Context()); err != nil {
+		t.Error(err)
+	}
+	for name, want := range map[string]string{"none": "no table shop.none", "v": "but a view"} {
+		if _, err := l.Copy(t.Context(), s, TableName{"shop", name}, nil); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if _, err := l.Copy(ctx, s, TableName{"shop", "computed"}, nil); err == nil {
+		t.Error("nobody could interrupt it")
+	}
+	// Somebody takes the name while the rows are on their way.
+	taken := TableName{"shop", "texts"}
+	late, err := NewTableLoader(dialer(t, s, 0), taken)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer late.Close()
+	if err := late.Check(t.Context()); err == nil || !strings.Contains(err.Error(), "the cluster has a table") {
+		t.Errorf("a name that is taken: %v", err)
+	}
+	before := sum(t, conn, taken)
+	if _, err := late.Copy(t.Context(), s, TableName{"shop", "numbers"}, nil); err == nil || !strings.Contains(err.Error(), "nothing was done to it") && !strings.Contains(err.Error(), "the cluster has a table") {
+		t.Errorf("a table was replaced: %v", err)
+	}
+	if after := sum(t, conn, taken); after != before {
+		t.Errorf("%v has changed", taken)
+	}
+	var left int
+	if err := conn.QueryRowContext(t.Context(), "SELECT COUNT(*) FROM information_schema.tables WHERE table_name LIKE 'phxsql%' AND table_schema IN ('shop', 'old shop')").Scan(&left); err != nil || left != 0 {
+		t.Errorf("%d tables are left, %v", left, err)
+	}
+	run(t, conn, "CREATE TABLE "+l.temp.quoted()+" (id INT PRIMARY KEY)")
+	if err := l.Check(t.Context()); err == nil || !strings.Contains(err.Error(), "no restore has made") {
+		t.Errorf("somebody's table was taken for ours: %v", err)
+	}
+}

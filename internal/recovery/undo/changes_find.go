@@ -1,0 +1,71 @@
+package undo
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/rowevent"
+)
+
+// FindChanges is described at api.LogFinder.
+func (r *Changes) FindChanges(ctx context.Context, q api.LogQuery, f func(api.LogChange) error) error {
+	set, err := gtid.ParseSet(q.GTIDs)
+	if err != nil {
+		return err
+	}
+	query := rowevent.Query{From: q.From, To: q.To, GTIDs: set, Tables: q.Tables}
+	for _, text := range q.Keys {
+		column, value, ok := strings.Cut(text, "=")
+		if !ok {
+			column, value = "", text
+		}
+		query.Key = append(query.Key, rowevent.Match{Column: column, Text: value})
+	}
+	missing, err := rowevent.Search(ctx, r.o.Journal, query, func(x rowevent.Found) error { return f(describeFound(x)) })
+	if err != nil {
+		return err
+	}
+	if !missing.Empty() {
+		return api.NotFound("no_such_transaction", fmt.Sprintf("the log here does not have %s", missing),
+			"it is trimmed by and by, see log.keep; 'phxsql restore' brings back older moments")
+	}
+	return nil
+}
+
+func describeFound(x rowevent.Found) api.LogChange {
+	c := api.LogChange{Committed: x.At}
+	if x.GTID.GNO != 0 {
+		c.GTID = x.GTID.String()
+	}
+	switch {
+	case x.Note != "":
+		c.Kind, c.Text = api.LogNote, x.Note
+	case x.Change == nil:
+		c.Kind, c.Schema, c.Text = api.LogStatement, x.Schema, x.Statement
+	default:
+		c.Kind = api.LogUpdate
+		if x.Change.Before == nil {
+			c.Kind = api.LogInsert
+		} else if x.Change.After == nil {
+			c.Kind = api.LogDelete
+		}
+		c.Table, c.Incomplete = x.Change.Schema+"."+x.Change.Table, !x.Change.Whole
+		c.Before, c.After = describeRow(x.Change.Before), describeRow(x.Change.After)
+	}
+	return c
+}
+
+func describeRow(row rowevent.Row) []api.LogValue {
+	var list []api.LogValue
+	for i := range row {
+		v := api.LogValue{Column: row[i].Column, Partial: row[i].Partial}
+		if !row[i].Null && !row[i].Partial {
+			v.Value = &row[i].Text
+		}
+		list = append(list, v)
+	}
+	return list
+}
