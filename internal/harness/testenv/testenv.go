@@ -1,0 +1,122 @@
+// Package testenv tells a test which suite it runs in, and provides its seeds and its polling.
+//
+// There are three suites. The short one (go test -short) starts no server. The default one is the
+// gate for every change and uses fixed seeds. The long one uses fresh seeds and adds the tests that
+// take minutes each. The package imports nothing from this module, so any test can use it.
+package testenv
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+)
+
+const (
+	// EnvLong selects the long suite when it is set to 1.
+	EnvLong = "PHXSQL_TEST_LONG"
+	// EnvSeed replaces every seed that Seed returns.
+	EnvSeed = "PHXSQL_TEST_SEED"
+	// OtherSuite begins the skip message of a test that belongs to another suite. Any other skip
+	// means that the machine lacks something, and fails in CI.
+	OtherSuite = "not in this suite: "
+)
+
+// Long reports whether the long suite is running.
+func Long() bool { return os.Getenv(EnvLong) == "1" }
+
+// RunBy skips a test that only the given make target runs.
+func RunBy(t testing.TB, target string) {
+	t.Helper()
+	t.Skip(OtherSuite + "make " + target)
+}
+
+// OnlyLong skips the test outside the long suite.
+func OnlyLong(t testing.TB) {
+	t.Helper()
+	if !Long() {
+		RunBy(t, "test-long")
+	}
+}
+
+// NotShort skips the test in the short suite: it starts a server or takes several seconds.
+func NotShort(t testing.TB) {
+	t.Helper()
+	if testing.Short() {
+		RunBy(t, "test")
+	}
+}
+
+// Seed returns the value of EnvSeed if it is set, a fresh seed in the long suite, and otherwise
+// fixed. If the test fails, it logs the command that repeats the test with the same seed.
+func Seed(t testing.TB, fixed uint64) uint64 {
+	t.Helper()
+	seed := fixed
+	if text := os.Getenv(EnvSeed); text != "" {
+		var err error
+		if seed, err = strconv.ParseUint(text, 10, 64); err != nil {
+			t.Fatalf("parse %s: %v", EnvSeed, err)
+		}
+	} else if Long() {
+		seed = freshSeed
+	}
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Logf("repeat with: %s", repeatCommand(t.Name(), seed))
+		}
+	})
+	return seed
+}
+
+// freshSeed is shared by the process, so that one value of EnvSeed repeats a test that asks twice.
+var freshSeed = 1 + uint64(rand.Int32())
+
+// packageDir is read before any test can change the working directory.
+var packageDir, _ = os.Getwd()
+
+func repeatCommand(test string, seed uint64) string {
+	env := fmt.Sprintf("%s=%d", EnvSeed, seed)
+	if Long() {
+		env += " " + EnvLong + "=1"
+	}
+	top, _, _ := strings.Cut(test, "/")
+	return fmt.Sprintf("%s go test -C %q -count=1 -run '^%s$'", env, packageDir, top)
+}
+
+const (
+	// pollLimit only ends a test that has failed: it is far above what a busy machine needs.
+	pollLimit       = 2 * time.Minute
+	maxPollInterval = 20 * time.Millisecond
+)
+
+// Eventually polls until cond is true, and fails the test after two minutes.
+func Eventually(t testing.TB, what string, cond func() bool) {
+	t.Helper()
+	EventuallyNil(t, what, func() error {
+		if !cond() {
+			return errors.New("the condition is still false")
+		}
+		return nil
+	})
+}
+
+// EventuallyNil polls until check returns nil, and fails the test with its last error after two
+// minutes.
+func EventuallyNil(t testing.TB, what string, check func() error) {
+	t.Helper()
+	deadline := time.Now().Add(pollLimit)
+	for interval := time.Millisecond; ; interval = min(2*interval, maxPollInterval) {
+		err := check()
+		if err == nil {
+			return
+		}
+		if time.Now().After(deadline) {
+			t.Fatalf("timed out waiting for %s: %v", what, err)
+		}
+		time.Sleep(interval)
+	}
+}
