@@ -1,0 +1,91 @@
+// Package mysqltest starts standalone MySQL servers for tests and test programs.
+//
+// Initializing a data directory takes seconds, so each server gets a copy of a template. Templates
+// are kept in phxsql/test-templates in the user's cache directory, which can be deleted whenever no
+// test is running. A server never outlives the process that started it.
+//
+// Package managed starts servers that package mysqld supervises. It is separate so that the tests
+// of mysqld can import this package.
+package mysqltest
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"runtime"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/mysql/install"
+)
+
+const (
+	// fetchLimit bounds the download of the engine.
+	fetchLimit = 10 * time.Minute
+	// startLimit bounds one initialization or one start of a server.
+	startLimit = 3 * time.Minute
+)
+
+var ensureEngine = sync.OnceValues(func() (install.Install, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), fetchLimit)
+	defer cancel()
+	return install.Ensure(ctx, install.Options{})
+})
+
+// Engine finds or fetches MySQL, and fails the test if it cannot. It skips the test in the short
+// suite.
+func Engine(t testing.TB) install.Install {
+	t.Helper()
+	testenv.NotShort(t)
+	engine, err := ensureEngine()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return engine
+}
+
+// Dir is like t.TempDir, but the path is short enough to hold a Unix socket.
+func Dir(t testing.TB) string {
+	t.Helper()
+	dir, err := os.MkdirTemp("", "phx")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	return dir
+}
+
+// process is one run of mysqld.
+type process struct {
+	cmd    *exec.Cmd
+	exited chan struct{}
+	err    error // valid after exited is closed
+}
+
+// spawn starts cmd so that the kernel kills it when this process dies. The kernel sends that signal
+// when the forking thread ends, so a goroutine holds the thread until the child has exited.
+func spawn(cmd *exec.Cmd, wrap func(*exec.Cmd) func()) (*process, error) {
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	if wrap != nil {
+		defer wrap(cmd)()
+	}
+	p := &process{cmd: cmd, exited: make(chan struct{})}
+	started := make(chan error)
+	go func() {
+		runtime.LockOSThread()
+		defer runtime.UnlockOSThread()
+		err := cmd.Start()
+		started <- err
+		if err == nil {
+			p.err = cmd.Wait()
+			close(p.exited)
+		}
+	}()
+	if err := <-started; err != nil {
+		return nil, err
+	}
+	return p, nil
+}

@@ -1,0 +1,59 @@
+// Package managed gives tests a mysqld.Server, configured as on a node, whose data directory is a
+// copy of the default template of package mysqltest.
+package managed
+
+import (
+	"cmp"
+	"testing"
+
+	"github.com/phxsql/phxsql/internal/harness/mysqltest"
+	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+)
+
+// Open returns an initialized, stopped server that is closed when the test ends. Install, Dir,
+// ServerID and BufferPool get defaults if they are zero. It skips the test in the short suite.
+func Open(t testing.TB, cfg mysqld.Config) *mysqld.Server {
+	t.Helper()
+	cfg.Install = cmp.Or(cfg.Install, mysqltest.Engine(t))
+	cfg.ServerID = cmp.Or(cfg.ServerID, 1)
+	cfg.BufferPool = cmp.Or(cfg.BufferPool, 32<<20)
+	if cfg.Dir == "" {
+		cfg.Dir = mysqltest.Dir(t)
+	}
+	if err := (mysqltest.Template{Engine: cfg.Install}).Seed(t.Context(), cfg.Dir); err != nil {
+		t.Fatal(err)
+	}
+	s, err := mysqld.Open(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := s.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	return s
+}
+
+// Start opens and starts a server. It is read-only, and commits wait for an acknowledgement.
+func Start(t testing.TB, cfg mysqld.Config) *mysqld.Server {
+	t.Helper()
+	s := Open(t, cfg)
+	if err := s.Start(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+// StartWritable starts a server that accepts writes and commits them without an acknowledgement.
+func StartWritable(t testing.TB, cfg mysqld.Config) *mysqld.Server {
+	t.Helper()
+	s := Start(t, cfg)
+	if err := s.Binlog.ReleaseCommits(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.Binlog.SetReadOnly(t.Context(), false); err != nil {
+		t.Fatal(err)
+	}
+	return s
+}

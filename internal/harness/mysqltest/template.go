@@ -1,0 +1,214 @@
+package mysqltest
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/phxsql/phxsql/internal/mysql/install"
+)
+
+// Template selects a freshly initialized data directory, in which root@localhost has no password
+// and gtid_executed is empty. The zero value is the default engine with default options.
+type Template struct {
+	// Engine is the installation to run. If it is zero, the default engine is found or fetched.
+	Engine install.Install
+	// Program is the path of a mysqld to run instead of Engine, for releases such as 5.7.
+	Program string
+	// InitArgs are passed at initialization and at every start, for example
+	// --lower-case-table-names=1.
+	InitArgs []string
+}
+
+// Copy copies the template to the directory data, initializing the template first if necessary.
+// The copy has its own server UUID but shares the template's certificates and RSA keys. It is not
+// synced to disk.
+func (tp Template) Copy(ctx context.Context, data string) error {
+	source, err := tp.ensure(ctx)
+	if err != nil {
+		return fmt.Errorf("create data directory template: %w", err)
+	}
+	if err := copyTree(data, source); err != nil {
+		return fmt.Errorf("copy data directory template: %w", err)
+	}
+	var id [16]byte
+	_, _ = rand.Read(id[:]) // never fails
+	auto := fmt.Sprintf("[auto]\nserver-uuid=%x-%x-%x-%x-%x\n", id[:4], id[4:6], id[6:8], id[8:10], id[10:])
+	return os.WriteFile(filepath.Join(data, "auto.cnf"), []byte(auto), 0o640)
+}
+
+// Seed replaces mysqld.Server.Initialize(ctx, false) for the server whose Config.Dir is dir. It
+// copies the template and adds the marker file by which package mysqld recognizes its data.
+func (tp Template) Seed(ctx context.Context, dir string) error {
+	engine, err := tp.engine()
+	if err != nil {
+		return err
+	}
+	data := filepath.Join(dir, "data")
+	if err := tp.Copy(ctx, data); err != nil {
+		return err
+	}
+	marker := fmt.Sprintf(`{"format":1,"engine":%q,"created":%q}`+"\n", engine.Version, time.Now().UTC().Format(time.RFC3339))
+	return os.WriteFile(filepath.Join(data, "phxsql.json"), []byte(marker), 0o640)
+}
+
+// SeedNode is Seed without the template's certificates and RSA keys. Members of a real cluster do
+// not share them, and shared keys would hide the use of the wrong member's key.
+func (tp Template) SeedNode(ctx context.Context, dir string) error {
+	if err := tp.Seed(ctx, dir); err != nil {
+		return err
+	}
+	data := filepath.Join(dir, "data")
+	keys, err := fs.Glob(os.DirFS(data), "*.pem")
+	for _, name := range keys {
+		err = errors.Join(err, os.Remove(filepath.Join(data, name)))
+	}
+	return err
+}
+
+func (tp Template) engine() (install.Install, error) {
+	if tp.Engine.Server != "" {
+		return tp.Engine, nil
+	}
+	return ensureEngine()
+}
+
+// command prepares a run of mysqld that reads no option file.
+func (tp Template) command(ctx context.Context, args ...string) (*exec.Cmd, error) {
+	common := []string{"--no-defaults", "--loose-mysqlx=OFF", "--secure-file-priv=NULL"}
+	if os.Geteuid() == 0 {
+		common = append(common, "--user=root")
+	}
+	args = slices.Concat(common, args, tp.InitArgs)
+	if tp.Program != "" {
+		return exec.CommandContext(ctx, tp.Program, args...), nil
+	}
+	engine, err := tp.engine()
+	if err != nil {
+		return nil, err
+	}
+	return engine.Command(ctx, "mysqld", args...), nil
+}
+
+func (tp Template) version(ctx context.Context) (string, error) {
+	if tp.Program != "" {
+		out, err := exec.CommandContext(ctx, tp.Program, "--version").Output()
+		return string(out), err
+	}
+	engine, err := tp.engine()
+	return engine.Version.String(), err
+}
+
+// initArgs create every template. The redo log has its minimum size; a server resizes it at startup.
+var initArgs = []string{"--initialize-insecure", "--loose-innodb-redo-log-capacity=8M"}
+
+// ensure returns the template's directory. One process initializes it while the others wait.
+func (tp Template) ensure(ctx context.Context) (string, error) {
+	version, err := tp.version(ctx)
+	if err != nil {
+		return "", err
+	}
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		return "", err
+	}
+	key := sha256.Sum256(fmt.Appendf(nil, "%q %q %q", version, initArgs, tp.InitArgs))
+	dir := filepath.Join(cache, "phxsql", "test-templates", hex.EncodeToString(key[:8]))
+	if err := os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {
+		return "", err
+	}
+	lock, err := os.OpenFile(dir+".lock", os.O_CREATE|os.O_RDWR, 0o600)
+	if err != nil {
+		return "", err
+	}
+	defer lock.Close()
+	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX); err != nil {
+		return "", fmt.Errorf("lock %s: %w", lock.Name(), err)
+	}
+	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
+		return dir, err
+	}
+	return dir, tp.initialize(ctx, dir)
+}
+
+// initialize creates the template under another name first, so that dir is complete or absent.
+func (tp Template) initialize(ctx context.Context, dir string) error {
+	ctx, cancel := context.WithTimeout(ctx, startLimit)
+	defer cancel()
+	unfinished := dir + ".new"
+	if err := os.RemoveAll(unfinished); err != nil {
+		return err
+	}
+	cmd, err := tp.command(ctx, append([]string{"--datadir=" + unfinished}, initArgs...)...)
+	if err != nil {
+		return err
+	}
+	var out bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &out, &out
+	p, err := spawn(cmd, nil)
+	if err != nil {
+		return err
+	}
+	<-p.exited
+	if p.err != nil {
+		return fmt.Errorf("run mysqld --initialize: %w\n%s", p.err, &out)
+	}
+	return os.Rename(unfinished, dir)
+}
+
+func copyTree(to, from string) error {
+	return fs.WalkDir(os.DirFS(from), ".", func(name string, d fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		if d.IsDir() {
+			return os.MkdirAll(filepath.Join(to, name), 0o750)
+		}
+		return copySparse(filepath.Join(to, name), filepath.Join(from, name))
+	})
+}
+
+// copySparse leaves holes for blocks of zeros, which make up most of a new data directory.
+func copySparse(to, from string) (err error) {
+	in, err := os.Open(from)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	info, err := in.Stat()
+	if err != nil {
+		return err
+	}
+	out, err := os.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, info.Mode())
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, out.Close()) }()
+	var block, zeros [64 << 10]byte
+	for offset := int64(0); offset < info.Size(); offset += int64(len(block)) {
+		b := block[:min(int64(len(block)), info.Size()-offset)]
+		if _, err := io.ReadFull(in, b); err != nil {
+			return err
+		}
+		if bytes.Equal(b, zeros[:len(b)]) {
+			continue
+		}
+		if _, err := out.WriteAt(b, offset); err != nil {
+			return err
+		}
+	}
+	return out.Truncate(info.Size())
+}
