@@ -38,7 +38,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/internal/recovery/undo"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 	"github.com/phxsql/phxsql/wal"
 )
@@ -90,7 +90,7 @@ type Agent struct {
 	proxy     *proxy.Proxy
 	relays
 	bases     rebuild.BaseStore
-	base      relay.Base // what the journal begins from
+	base      journal.Base // what the journal begins from
 	retention *retention.Retention
 	canaries  *health.Canaries
 	events    *eventlog.Log

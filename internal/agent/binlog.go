@@ -12,7 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/internal/replication/binlogserver"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -24,7 +24,7 @@ type binlogReaders struct {
 	*binlogserver.Server
 	self     paxos.NodeID
 	peers    *peers.Peers
-	journal  *relay.Journal
+	journal  *journal.Journal
 	caughtUp func() (paxos.Instance, bool)
 	log      *slog.Logger
 	kept     *readers.Kept

@@ -10,7 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/platform/ticks"
 	"github.com/phxsql/phxsql/internal/replication/entry"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -45,19 +45,19 @@ func (b *binlogReaders) knowFiles(ctx context.Context) {
 }
 
 // changeSettings is what Shared.Change of package settings does.
-type changeSettings func(ctx context.Context, change func(now *relay.Settings) (entry.Change, error)) (*relay.Settings, error)
+type changeSettings func(ctx context.Context, change func(now *journal.Settings) (entry.Change, error)) (*journal.Settings, error)
 
 func (change changeSettings) beginFile(ctx context.Context, _ paxos.NodeID, w fileWish) (peers.Nothing, error) {
-	_, err := change(ctx, func(now *relay.Settings) (entry.Change, error) {
-		newest := now.Values[relay.FilesKey]
+	_, err := change(ctx, func(now *journal.Settings) (entry.Change, error) {
+		newest := now.Values[journal.FilesKey]
 		if newest.Instance > w.Through {
 			return entry.Change{}, nil
 		}
 		n, err := strconv.ParseUint(newest.Value, 10, 63)
 		if err != nil && newest.Value != "" {
-			return entry.Change{}, api.Refused("bad_file", "the setting "+relay.FilesKey+" is "+newest.Value, "")
+			return entry.Change{}, api.Refused("bad_file", "the setting "+journal.FilesKey+" is "+newest.Value, "")
 		}
-		return entry.Change{By: "phxsql", Set: map[string]string{relay.FilesKey: strconv.FormatUint(n+fileStep, 10)}}, nil
+		return entry.Change{By: "phxsql", Set: map[string]string{journal.FilesKey: strconv.FormatUint(n+fileStep, 10)}}, nil
 	})
 	return peers.Nothing{}, err
 }

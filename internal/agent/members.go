@@ -10,7 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/membership"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/replication/entry"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -84,7 +84,7 @@ func (n ownNode) HasClients(ctx context.Context) (bool, error) { return n.db.Acc
 // CreateUser makes the first account of a new cluster, whose servers see from the start
 // where clients come from.
 func (n ownNode) CreateUser(ctx context.Context, name, password string) error {
-	_, err := n.settings.Change(ctx, func(*relay.Settings) (entry.Change, error) {
+	_, err := n.settings.Change(ctx, func(*journal.Settings) (entry.Change, error) {
 		return entry.Change{By: "init", Set: map[string]string{addressesKey: "true"}}, nil
 	})
 	if err != nil {

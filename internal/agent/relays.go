@@ -22,6 +22,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/proxy"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/internal/replication/relay"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -45,8 +46,8 @@ type relays struct {
 	settings *settings.Shared
 }
 
-// journalOf makes a relay.Journal what the loop wants of it.
-type journalOf struct{ *relay.Journal }
+// journalOf makes a journal.Journal what the loop wants of it.
+type journalOf struct{ *journal.Journal }
 
 // Position reads the instance first: the epoch may be newer, never older.
 func (j journalOf) Position() (paxos.Instance, uint64, paxos.NodeID) {
@@ -62,7 +63,7 @@ func (j journalOf) Wait(ctx context.Context, through paxos.Instance) error {
 // buildRelays makes the journal, the source for the local server, and the tail.
 // The source listens on a port of the loopback that nobody else needs to know.
 func (a *Agent) buildRelays(ctx context.Context) error {
-	a.journal = journalOf{relay.NewJournal(a.group, a.base, a.component("journal"))}
+	a.journal = journalOf{journal.New(a.group, a.base, a.component("journal"))}
 	a.db.dropped, a.db.events.disabled = a.journal.Dropped, a.disabledEvents
 	var err error
 	a.db.errant, err = errant.New(errant.Options{
@@ -168,7 +169,7 @@ func (a *Agent) closeRelays() {
 
 // sourceRefused notes why the local server cannot replicate from the log.
 func (a *Agent) sourceRefused(err error) {
-	var trimmed *relay.TrimmedError
+	var trimmed *journal.TrimmedError
 	if errors.As(err, &trimmed) {
 		go a.loop.Refused(err.Error())
 	}

@@ -7,16 +7,17 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/mysql/queryevent"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
 // droppedRoutines finds in the log which routines a server has dropped; see
-// relay.Journal.Dropped.
-type droppedRoutines func(ctx context.Context, executed *gtid.Set) ([]relay.Routine, error)
+// journal.Journal.Dropped.
+type droppedRoutines func(ctx context.Context, executed *gtid.Set) ([]queryevent.Routine, error)
 
 // endDropped carries out what an earlier life of the server, or of the one that its data
 // are a copy of, has left undone of DROP PROCEDURE, DROP FUNCTION and DROP LIBRARY: see
-// relay.Routine. It is done once in each life, while no replication runs and before clients
+// queryevent.Routine. It is done once in each life, while no replication runs and before clients
 // write: what is made by them would be taken for a remainder. Role is held.
 func (d *localServer) endDropped(ctx context.Context) error {
 	if d.ended.Load() || d.dropped == nil {
@@ -63,7 +64,7 @@ func (d *localServer) endDroppedLater(ctx context.Context) error {
 		return err
 	}
 	switch _, err := d.dropped(ctx, executed); {
-	case errors.Is(err, relay.ErrLogShort):
+	case errors.Is(err, journal.ErrLogShort):
 		return nil
 	case err != nil:
 		return err

@@ -12,7 +12,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/mysql/queryevent"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
 // A server does not follow before what its earlier lives have left undone is done.
@@ -30,11 +31,11 @@ func TestAReplicaFirstEndsWhatWasDropped(t *testing.T) {
 	}
 	defer s.Close()
 	var asked int
-	refusal := relay.ErrLogShort
+	refusal := journal.ErrLogShort
 	d := &localServer{Server: s, source: mysqld.Source{Host: "127.0.0.1", Port: 1, User: "u", Password: "p"}}
-	d.dropped = func(context.Context, *gtid.Set) ([]relay.Routine, error) {
+	d.dropped = func(context.Context, *gtid.Set) ([]queryevent.Routine, error) {
 		asked++
-		return []relay.Routine{{Type: relay.Procedure, Schema: "d", Name: "p"}}, refusal
+		return []queryevent.Routine{{Type: queryevent.Procedure, Schema: "d", Name: "p"}}, refusal
 	}
 	if err := d.Init(ctx, false); err != nil {
 		t.Fatal(err)

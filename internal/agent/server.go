@@ -14,7 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/errant"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
 // localServer makes a mysqld.Server what the loop wants of a database.
@@ -173,7 +173,7 @@ func (d *localServer) StartReplica(ctx context.Context) error {
 	defer d.role.Unlock()
 	// A log that does not know of everything yet is no reason to wait: after an outage of
 	// all members it knows only when one of them leads, and for that it must follow first.
-	if err := d.endDropped(ctx); err != nil && !errors.Is(err, relay.ErrLogShort) {
+	if err := d.endDropped(ctx); err != nil && !errors.Is(err, journal.ErrLogShort) {
 		return err
 	}
 	d.owned.Store(false)

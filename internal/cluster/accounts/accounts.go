@@ -12,7 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/replication/entry"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -33,9 +33,9 @@ type Source interface {
 	ForgetOld()
 }
 
-// Journal is what the log says; see relay.Journal.
+// Journal is what the log says; see journal.Journal.
 type Journal interface {
-	Settings() (*relay.Settings, <-chan struct{})
+	Settings() (*journal.Settings, <-chan struct{})
 	Through() paxos.Instance
 }
 
@@ -52,7 +52,7 @@ type Options struct {
 	Members func() []paxos.Member
 	Master  func() bool // whether this node is it
 	// Change makes a change of the settings in the log; only the leader can.
-	Change  func(ctx context.Context, change func(now *relay.Settings) (entry.Change, error)) (*relay.Settings, error)
+	Change  func(ctx context.Context, change func(now *journal.Settings) (entry.Change, error)) (*journal.Settings, error)
 	Stopped <-chan struct{} // closed when this node has stopped
 	Logger  *slog.Logger
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/platform/ticks"
 	"github.com/phxsql/phxsql/internal/replication/entry"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -45,7 +45,7 @@ func (a *Keeper) Rotated() paxos.Instance { return paxos.Instance(a.done.Load())
 
 // Run carries out rotations and grants what accounts have by right, until ctx ends.
 func (a *Keeper) Run(ctx context.Context) {
-	var due relay.Setting
+	var due journal.Setting
 	var forget time.Time
 	var grants granter
 	source, sourceOf := "", paxos.Instance(0) // the next password of replication, and of which rotation it is
@@ -118,7 +118,7 @@ func (a *Keeper) RotateAccounts(ctx context.Context, req api.RotateRequest) (api
 // onRotate begins a rotation and returns when all members that are up have carried it
 // out. The others do when they are back.
 func (a *Keeper) onRotate(ctx context.Context, _ paxos.NodeID, req api.RotateRequest) (api.RotateResult, error) {
-	s, err := a.o.Change(ctx, func(*relay.Settings) (entry.Change, error) {
+	s, err := a.o.Change(ctx, func(*journal.Settings) (entry.Change, error) {
 		return entry.Change{By: req.By, Set: map[string]string{RotationKey: rand.Text()}}, nil
 	})
 	if err != nil {

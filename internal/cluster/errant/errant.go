@@ -17,10 +17,11 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/platform/ticks"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -44,7 +45,7 @@ type request struct {
 type Options struct {
 	Self    paxos.NodeID
 	Dir     string // the node's data directory
-	Journal *relay.Journal
+	Journal *journal.Journal
 	Binlog  *mysqld.Binlog
 	Peers   *peers.Peers
 	// Server is the identity under which the local server writes.
@@ -90,7 +91,7 @@ func (e *Keeper) Harmless(ctx context.Context, extra *gtid.Set) *gtid.Set {
 	defer e.mu.Unlock()
 	if !e.set.ContainsSet(extra) {
 		unknown := minus(extra, e.set)
-		found, err := e.o.Binlog.Logged(ctx, unknown, relay.ChangesNothing)
+		found, err := e.o.Binlog.Logged(ctx, unknown, queryevent.ChangesNothing)
 		if err != nil {
 			e.o.Logger.Debug("binary log not read", telemetry.KeyError, err)
 		}

@@ -20,7 +20,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/platform/ticks"
 	"github.com/phxsql/phxsql/internal/replication/entry"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -45,10 +45,10 @@ type Group interface {
 	TryPropose(data []byte, done func(paxos.Instance, error)) error
 }
 
-// Journal is what the log says so far; see relay.Journal.
+// Journal is what the log says so far; see journal.Journal.
 type Journal interface {
 	Through() paxos.Instance
-	Epoch() relay.Epoch
+	Epoch() journal.Epoch
 }
 
 // Options are what a log of events needs.
@@ -114,7 +114,7 @@ func Open(o Options) (*Log, error) {
 	return l, nil
 }
 
-// Notice takes a notice of the log in. It is a relay.Listener.
+// Notice takes a notice of the log in. It is a journal.Listener.
 func (l *Log) Notice(at paxos.Instance, kind entry.Kind, text []byte) {
 	if kind != entry.Event {
 		return // of a later release, or read where the local server is served

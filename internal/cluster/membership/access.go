@@ -14,7 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/replication/entry"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -66,7 +66,7 @@ func (t *TokenService) onAddAccess(ctx context.Context, _ paxos.NodeID, req addT
 	if r.Name == "" {
 		r.Name = tokenID(r.Hash)
 	}
-	_, err := t.o.Change(ctx, func(s *relay.Settings) (entry.Change, error) {
+	_, err := t.o.Change(ctx, func(s *journal.Settings) (entry.Change, error) {
 		same := func(o tokenRecord) bool { return o.Name == r.Name && o.state(now) == api.TokenValid }
 		if slices.ContainsFunc(recordsOf(s, AccessKey), same) {
 			return entry.Change{}, api.Refused("token_name_taken", fmt.Sprintf("there is a token with the name %q", r.Name), "choose another name, or revoke that one: phxsql token list")
@@ -91,7 +91,7 @@ func (t *TokenService) Bearer(text string) (api.Caller, error) {
 }
 
 // bearer judges the secret of a token.
-func bearer(s *relay.Settings, secret string, now time.Time) (api.Caller, error) {
+func bearer(s *journal.Settings, secret string, now time.Time) (api.Caller, error) {
 	hash := hashToken(secret)
 	var r tokenRecord
 	v, ok := s.Values[AccessKey+tokenID(hash)]

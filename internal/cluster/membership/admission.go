@@ -14,7 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -26,7 +26,7 @@ const RetiredKey = "members.retired"
 // the others may hold what its first bearer has promised.
 type ids map[paxos.NodeID]bool
 
-func idsOf(ms paxos.Members, s *relay.Settings) ids {
+func idsOf(ms paxos.Members, s *journal.Settings) ids {
 	used := retired(s)
 	for _, m := range ms.List {
 		used[m.ID] = true
@@ -35,7 +35,7 @@ func idsOf(ms paxos.Members, s *relay.Settings) ids {
 }
 
 // retired are the ids of former members, as far as they are known.
-func retired(s *relay.Settings) ids {
+func retired(s *journal.Settings) ids {
 	used := ids{}
 	for text := range strings.SplitSeq(s.Values[RetiredKey].Value, ",") {
 		if id, err := strconv.ParseUint(text, 10, 64); err == nil {
@@ -118,7 +118,7 @@ func (s *Service) alive(id paxos.NodeID) bool {
 }
 
 // admit judges a node by what the log says. One that is a member already may ask again.
-func admit(ms paxos.Members, s *relay.Settings, req api.AddRequest) (newcomer, error) {
+func admit(ms paxos.Members, s *journal.Settings, req api.AddRequest) (newcomer, error) {
 	n := newcomer{used: idsOf(ms, s)}
 	if api.RoleOf(req.Role) == 0 {
 		return n, api.BadRequest("bad_role", fmt.Sprintf("%q is not a role", req.Role), "use voter, witness or learner")
@@ -160,7 +160,7 @@ func addressTaken(id paxos.NodeID, addr string) *api.Error {
 }
 
 // replaced finds the member whose place a node takes, by name or id. It may have left already.
-func replaced(ms paxos.Members, s *relay.Settings, who string) (paxos.NodeID, error) {
+func replaced(ms paxos.Members, s *journal.Settings, who string) (paxos.NodeID, error) {
 	var found []paxos.NodeID
 	for _, m := range ms.List {
 		if who == fmt.Sprint(m.ID) {
@@ -185,7 +185,7 @@ func replaced(ms paxos.Members, s *relay.Settings, who string) (paxos.NodeID, er
 // retire writes down that the ids of members are not to be used again, and that they know the
 // cluster's secret. A member leaves all the same if that fails: Keys.Keep does it later.
 func (s *Service) retire(ctx context.Context, gone ...paxos.NodeID) bool {
-	_, err := s.o.Change(ctx, func(now *relay.Settings) (entry.Change, error) {
+	_, err := s.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		used := retired(now)
 		known := len(used)
 		for _, id := range gone {

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -16,7 +16,7 @@ func TestAdmission(t *testing.T) {
 	ms := paxos.Members{Cluster: "c", List: []paxos.Member{
 		{ID: 1, Role: paxos.Voter, Addr: "db1:3308", Name: "a"}, {ID: 2, Role: paxos.Voter, Addr: "db2:3308", Name: "b"}, {ID: 5, Role: paxos.Voter, Addr: "db5:3308", Name: "b"},
 	}}
-	s := &relay.Settings{Values: map[string]relay.Setting{RetiredKey: {Value: "3,7"}}}
+	s := &journal.Settings{Values: map[string]journal.Setting{RetiredKey: {Value: "3,7"}}}
 	for _, c := range []struct {
 		req     api.AddRequest
 		refused string // name of the refusal

@@ -22,7 +22,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/platform/ticks"
 	"github.com/phxsql/phxsql/internal/replication/entry"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -38,8 +38,8 @@ type KeysOptions struct {
 	Group      Group
 	Peers      *peers.Peers
 	// Settings and Change are as in TokenOptions.
-	Settings func() (*relay.Settings, <-chan struct{})
-	Change   func(ctx context.Context, change func(now *relay.Settings) (entry.Change, error)) (*relay.Settings, error)
+	Settings func() (*journal.Settings, <-chan struct{})
+	Change   func(ctx context.Context, change func(now *journal.Settings) (entry.Change, error)) (*journal.Settings, error)
 	Logger   *slog.Logger
 }
 
@@ -49,7 +49,7 @@ type Keys struct {
 	o KeysOptions
 
 	mu     sync.Mutex
-	read   *relay.Settings // what trust was made of
+	read   *journal.Settings // what trust was made of
 	trust  *trust
 	change api.Problem // why the secret is not exchanged yet
 
@@ -62,10 +62,10 @@ type Keys struct {
 const trustFileName = "trust.json"
 
 type trustFile struct {
-	Format   int             `json:"format"` // 1
-	Log      string          `json:"log"`    // identity of the log
-	Settings *relay.Settings `json:"settings"`
-	Shows    string          `json:"shows,omitempty"` // fingerprint of the cluster secret that the node showed last
+	Format   int               `json:"format"` // 1
+	Log      string            `json:"log"`    // identity of the log
+	Settings *journal.Settings `json:"settings"`
+	Shows    string            `json:"shows,omitempty"` // fingerprint of the cluster secret that the node showed last
 }
 
 // readTrust reads the file in a node's folder, an empty one if there is none that can be read.
@@ -85,7 +85,7 @@ func readTrust(dir string) (f trustFile, err error) {
 
 // NewKeys returns the keys of the cluster as this node knows them.
 func NewKeys(o KeysOptions) (*Keys, error) {
-	k := &Keys{o: o, read: &relay.Settings{}}
+	k := &Keys{o: o, read: &journal.Settings{}}
 	f, err := readTrust(o.Dir)
 	if err != nil {
 		return nil, err
@@ -147,10 +147,10 @@ func (k *Keys) text() string {
 	k.mu.Lock()
 	read := k.read // it is never changed
 	k.mu.Unlock()
-	s := &relay.Settings{Values: map[string]relay.Setting{}}
+	s := &journal.Settings{Values: map[string]journal.Setting{}}
 	for name, v := range read.Values {
 		if isTrust(name) {
-			s.Values[name] = relay.Setting{Value: v.Value, Instance: v.Instance}
+			s.Values[name] = journal.Setting{Value: v.Value, Instance: v.Instance}
 			s.At = max(s.At, v.Instance) // other changes since then change nothing here
 		}
 	}
@@ -199,7 +199,7 @@ func (k *Keys) Keep(ctx context.Context) {
 				said[m.ID] = a.Key
 			}
 		}
-		missing := func(now *relay.Settings) (entry.Change, error) {
+		missing := func(now *journal.Settings) (entry.Change, error) {
 			return trustOf(now).missing(now, v.Members, said, k.taken())
 		}
 		now, _ := k.o.Settings()
@@ -215,7 +215,7 @@ func (k *Keys) Keep(ctx context.Context) {
 
 // learn has the log know the key of a node that is about to be a member.
 func (k *Keys) learn(ctx context.Context, id paxos.NodeID, key identity.PublicKey) error {
-	_, err := k.o.Change(ctx, func(now *relay.Settings) (entry.Change, error) {
+	_, err := k.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		c := entry.Change{Set: map[string]string{}}
 		trustOf(now).learn(c.Set, id, key)
 		return c, nil

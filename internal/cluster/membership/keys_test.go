@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/platform/identity"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
 // A node that starts reads its log from an earlier place on. What it knew before its stop counts
@@ -25,16 +25,16 @@ func TestAStartForgetsNoFormerMember(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	now := &relay.Settings{At: 9, Values: map[string]relay.Setting{
+	now := &journal.Settings{At: 9, Values: map[string]journal.Setting{
 		NodeKey + "1": {Value: string(keyOf(t, 1)), Instance: 3},
 		RetiredKey:    {Value: "2", Instance: 7},
 		SpoiltKey:     {Value: `{"secrets":["old"],"former":[2]}`, Instance: 7},
 		"log.keep":    {Value: "1GiB", Instance: 9},
 	}}
-	open := func(log string, read *relay.Settings) *Keys {
+	open := func(log string, read *journal.Settings) *Keys {
 		t.Helper()
 		k, err := NewKeys(KeysOptions{Dir: dir, Log: log, Key: key, Secret: secret, Logger: slog.New(slog.DiscardHandler),
-			Settings: func() (*relay.Settings, <-chan struct{}) { return read, nil }})
+			Settings: func() (*journal.Settings, <-chan struct{}) { return read, nil }})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -43,16 +43,16 @@ func TestAStartForgetsNoFormerMember(t *testing.T) {
 	if k := open("A", now); !k.store() || k.store() {
 		t.Error("the file is not written once")
 	}
-	late := &relay.Settings{At: 5, Values: map[string]relay.Setting{NodeKey + "1": now.Values[NodeKey+"1"]}}
+	late := &journal.Settings{At: 5, Values: map[string]journal.Setting{NodeKey + "1": now.Values[NodeKey+"1"]}}
 	for name, c := range map[string]struct {
 		log  string
-		read *relay.Settings
+		read *journal.Settings
 		want bool // whether the former member is refused
 	}{
-		"at the start":                    {"A", &relay.Settings{}, true},
+		"at the start":                    {"A", &journal.Settings{}, true},
 		"while the log is read":           {"A", late, true},
-		"when the log says otherwise":     {"A", &relay.Settings{At: 10}, false},
-		"with a new log in the old place": {"B", &relay.Settings{}, false},
+		"when the log says otherwise":     {"A", &journal.Settings{At: 10}, false},
+		"with a new log in the old place": {"B", &journal.Settings{}, false},
 	} {
 		if got := !open(c.log, c.read).now().proves(1, by(2, "old")); got != c.want {
 			t.Errorf("%s the former member is refused: %v", name, got)
@@ -87,7 +87,7 @@ func TestAStartWithinTheChangeOfTheSecret(t *testing.T) {
 	}
 	old := write("o", "")
 	k := &Keys{o: KeysOptions{Dir: dir, Secret: old, SecretFile: file, Logger: slog.New(slog.DiscardHandler),
-		Settings: func() (*relay.Settings, <-chan struct{}) { return &relay.Settings{}, nil }}, read: &relay.Settings{}}
+		Settings: func() (*journal.Settings, <-chan struct{}) { return &journal.Settings{}, nil }}, read: &journal.Settings{}}
 	k.store()
 	before, after := old.Fingerprint(), write("n", "").Fingerprint()
 	if got, want := namesOf(write("n", "o")), (secretNames{before, after}); got != want {

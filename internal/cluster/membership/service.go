@@ -10,7 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/replication/entry"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -61,8 +61,8 @@ type Options struct {
 	Node        Node
 	Members     Members
 	// Settings and Change are as in TokenOptions.
-	Settings func() (*relay.Settings, <-chan struct{})
-	Change   func(ctx context.Context, change func(now *relay.Settings) (entry.Change, error)) (*relay.Settings, error)
+	Settings func() (*journal.Settings, <-chan struct{})
+	Change   func(ctx context.Context, change func(now *journal.Settings) (entry.Change, error)) (*journal.Settings, error)
 	Stopped  <-chan struct{} // closed when this node has stopped
 	Logger   *slog.Logger
 }

@@ -13,7 +13,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/replication/entry"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
 // Join tokens stand in the log, as settings that no file can have: all members know the
@@ -138,11 +138,11 @@ func (r tokenRecord) set(c entry.Change) (entry.Change, error) {
 }
 
 // tokensOf are the join tokens in the settings, the oldest first.
-func tokensOf(s *relay.Settings) []tokenRecord { return recordsOf(s, TokenKey) }
+func tokensOf(s *journal.Settings) []tokenRecord { return recordsOf(s, TokenKey) }
 
 // recordsOf are the tokens under a prefix, the oldest first. What a newer release has written in
 // another way is passed over.
-func recordsOf(s *relay.Settings, prefix string) []tokenRecord {
+func recordsOf(s *journal.Settings, prefix string) []tokenRecord {
 	var list []tokenRecord
 	for key, v := range s.Values {
 		var r tokenRecord
@@ -155,7 +155,7 @@ func recordsOf(s *relay.Settings, prefix string) []tokenRecord {
 }
 
 // addToken is the change that adds a token, and forgets those that need not be remembered.
-func addToken(s *relay.Settings, r tokenRecord, now time.Time) (entry.Change, error) {
+func addToken(s *journal.Settings, r tokenRecord, now time.Time) (entry.Change, error) {
 	c := entry.Change{By: r.By}
 	list := recordsOf(s, r.prefix())
 	spent := 0
@@ -184,7 +184,7 @@ func addToken(s *relay.Settings, r tokenRecord, now time.Time) (entry.Change, er
 }
 
 // useToken is the change that spends a token. A refusal says why it cannot be used.
-func useToken(s *relay.Settings, secret string, now time.Time) (entry.Change, error) {
+func useToken(s *journal.Settings, secret string, now time.Time) (entry.Change, error) {
 	want := hashToken(secret)
 	for _, r := range tokensOf(s) {
 		if subtle.ConstantTimeCompare([]byte(r.Hash), []byte(want)) != 1 {
@@ -200,7 +200,7 @@ func useToken(s *relay.Settings, secret string, now time.Time) (entry.Change, er
 }
 
 // revokeToken is the change that makes a token void, none if it cannot be used anyway.
-func revokeToken(s *relay.Settings, req api.RevokeRequest, now time.Time) (tokenRecord, entry.Change, error) {
+func revokeToken(s *journal.Settings, req api.RevokeRequest, now time.Time) (tokenRecord, entry.Change, error) {
 	list := slices.Concat(tokensOf(s), recordsOf(s, AccessKey))
 	k := slices.IndexFunc(list, func(r tokenRecord) bool { return tokenID(r.Hash) == req.ID })
 	if k < 0 {

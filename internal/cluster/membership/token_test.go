@@ -12,7 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/replication/entry"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
 // nameOf is the name of a refusal, empty for nil.
@@ -30,7 +30,7 @@ func nameOf(t *testing.T, err error) string {
 }
 
 // settingsOf applies changes to settings as the log does.
-type settingsOf struct{ relay.Settings }
+type settingsOf struct{ journal.Settings }
 
 func (s *settingsOf) take(t *testing.T, c entry.Change, err error) {
 	t.Helper()
@@ -41,10 +41,10 @@ func (s *settingsOf) take(t *testing.T, c entry.Change, err error) {
 		t.Fatal(err)
 	}
 	if s.Values == nil {
-		s.Values = map[string]relay.Setting{}
+		s.Values = map[string]journal.Setting{}
 	}
 	for key, v := range c.Set {
-		s.Values[key] = relay.Setting{Value: v}
+		s.Values[key] = journal.Setting{Value: v}
 	}
 	for _, key := range c.Unset {
 		delete(s.Values, key)
@@ -136,8 +136,8 @@ func TestTokensAreListedAndRevoked(t *testing.T) {
 	now := time.Now().UTC()
 	id := s.add(t, "secret-one", "witness", now)
 	s.add(t, "secret-two", "voter", now.Add(time.Second))
-	s.Values["token.x"] = relay.Setting{Value: "of a newer release"}
-	s.Values["log.keep"] = relay.Setting{Value: "1MiB"}
+	s.Values["token.x"] = journal.Setting{Value: "of a newer release"}
+	s.Values["log.keep"] = journal.Setting{Value: "1MiB"}
 	list := tokensOf(&s.Settings)
 	if len(list) != 2 {
 		t.Fatalf("%d tokens", len(list))

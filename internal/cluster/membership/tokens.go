@@ -15,7 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -28,14 +28,14 @@ type TokenOptions struct {
 	Cluster    func() string
 	// Settings returns those of the log as far as this node has read it, and a channel that
 	// is closed when there are others.
-	Settings func() (*relay.Settings, <-chan struct{})
+	Settings func() (*journal.Settings, <-chan struct{})
 	// Admit refuses a node that could not join.
 	Admit func(ctx context.Context, req api.AddRequest) error
 	// Known reports whether a node is a member.
 	Known func(id paxos.NodeID) bool
 	// Change makes a change of the settings; only the leader can. It returns when the change
 	// counts.
-	Change func(ctx context.Context, change func(now *relay.Settings) (entry.Change, error)) (*relay.Settings, error)
+	Change func(ctx context.Context, change func(now *journal.Settings) (entry.Change, error)) (*journal.Settings, error)
 	Logger *slog.Logger
 }
 
@@ -78,7 +78,7 @@ func (t *TokenService) CreateToken(ctx context.Context, req api.TokenRequest) (a
 func (t *TokenService) onAddToken(ctx context.Context, _ paxos.NodeID, req addTokenRequest) (tokenRecord, error) {
 	now := time.Now().UTC().Truncate(time.Second)
 	r := tokenRecord{Hash: req.Hash, Role: req.Role, Made: now, By: req.By, Expires: now.Add(time.Duration(req.Lifetime))}
-	_, err := t.o.Change(ctx, func(s *relay.Settings) (entry.Change, error) { return addToken(s, r, now) })
+	_, err := t.o.Change(ctx, func(s *journal.Settings) (entry.Change, error) { return addToken(s, r, now) })
 	return r, err
 }
 
@@ -107,7 +107,7 @@ func (t *TokenService) RevokeToken(ctx context.Context, req api.RevokeRequest) (
 func (t *TokenService) onRevokeToken(ctx context.Context, _ paxos.NodeID, req api.RevokeRequest) (api.TokenInfo, error) {
 	now := time.Now().UTC().Truncate(time.Second)
 	var r tokenRecord
-	_, err := t.o.Change(ctx, func(s *relay.Settings) (c entry.Change, err error) {
+	_, err := t.o.Change(ctx, func(s *journal.Settings) (c entry.Change, err error) {
 		r, c, err = revokeToken(s, req, now)
 		return c, err
 	})
@@ -172,7 +172,7 @@ func (t *TokenService) onRedeem(ctx context.Context, _ paxos.NodeID, req redempt
 		return api.RedeemResult{}, fmt.Errorf("read the cluster's secret: %w", err)
 	}
 	now := time.Now().UTC().Truncate(time.Second)
-	if _, err := t.o.Change(ctx, func(s *relay.Settings) (entry.Change, error) {
+	if _, err := t.o.Change(ctx, func(s *journal.Settings) (entry.Change, error) {
 		c, err := useToken(s, token.Secret, now)
 		if err == nil && !t.o.Known(req.Node) {
 			trustOf(s).learn(c.Set, req.Node, req.Key)

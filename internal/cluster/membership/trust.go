@@ -10,7 +10,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/replication/entry"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -38,7 +38,7 @@ type spoilt struct {
 	Former  []paxos.NodeID `json:"former"`  // the members that are taken into account, ascending
 }
 
-func spoiltOf(s *relay.Settings) spoilt {
+func spoiltOf(s *journal.Settings) spoilt {
 	var r spoilt
 	if json.Unmarshal([]byte(s.Values[SpoiltKey].Value), &r) != nil {
 		return spoilt{} // none yet
@@ -52,7 +52,7 @@ func isTrust(name string) bool {
 }
 
 // leave adds to a change what it means that members are former ones, who know these secrets.
-func (t *trust) leave(now *relay.Settings, set map[string]string, ms paxos.Members, former ids, secrets []string) error {
+func (t *trust) leave(now *journal.Settings, set map[string]string, ms paxos.Members, former ids, secrets []string) error {
 	r := spoiltOf(now)
 	news := false
 	for _, m := range ms.List {
@@ -88,7 +88,7 @@ type trust struct {
 	spoilt []string
 }
 
-func trustOf(s *relay.Settings) *trust {
+func trustOf(s *journal.Settings) *trust {
 	t := &trust{keys: map[paxos.NodeID]identity.PublicKey{}, former: retired(s), spoilt: spoiltOf(s).Secrets}
 	for name, v := range s.Values {
 		text, ok := strings.CutPrefix(name, NodeKey)
@@ -124,7 +124,7 @@ func (t *trust) mayAsk(ms paxos.Members, id paxos.NodeID, by identity.Proof) boo
 
 // missing is the change that brings the log up to date: with the keys that members say are theirs,
 // and the members that have left.
-func (t *trust) missing(now *relay.Settings, ms paxos.Members, said map[paxos.NodeID]identity.PublicKey, secrets []string) (entry.Change, error) {
+func (t *trust) missing(now *journal.Settings, ms paxos.Members, said map[paxos.NodeID]identity.PublicKey, secrets []string) (entry.Change, error) {
 	c := entry.Change{Set: map[string]string{}}
 	for id, key := range said {
 		t.learn(c.Set, id, key)

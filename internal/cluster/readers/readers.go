@@ -24,7 +24,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/ticks"
 	"github.com/phxsql/phxsql/internal/replication/binlogserver"
 	"github.com/phxsql/phxsql/internal/replication/entry"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -49,12 +49,12 @@ const (
 type Options struct {
 	Self    paxos.NodeID
 	Dir     string // the node's folder
-	Journal *relay.Journal
+	Journal *journal.Journal
 	First   func() paxos.Instance // of the log here
 	Members func() []paxos.Member
 	Live    func() []binlogserver.Reader // at this node
 	Peers   *peers.Peers
-	Change  func(ctx context.Context, change func(now *relay.Settings) (entry.Change, error)) (*relay.Settings, error)
+	Change  func(ctx context.Context, change func(now *journal.Settings) (entry.Change, error)) (*journal.Settings, error)
 	// Master reports that this node is the one that tells of a lost reader.
 	Master func() bool
 	Record func(events.Event)
@@ -153,7 +153,7 @@ func (k *Kept) refresh(now time.Time) {
 }
 
 // named are the readers that the log is kept for, with the instance since which it is.
-func named(s *relay.Settings) map[string]paxos.Instance {
+func named(s *journal.Settings) map[string]paxos.Instance {
 	names := map[string]paxos.Instance{}
 	for key, v := range s.Values {
 		if name, ok := strings.CutPrefix(key, Key); ok {
@@ -207,7 +207,7 @@ func (k *Kept) Needs(margin uint64) map[string]paxos.Instance {
 	needs := map[string]paxos.Instance{}
 	for name, r := range k.places {
 		if !k.lost[name] {
-			needs[name] = relay.Before(k.o.Journal, r.Through, margin)
+			needs[name] = journal.Before(k.o.Journal, r.Through, margin)
 		}
 	}
 	return needs
@@ -261,7 +261,7 @@ func (k *Kept) Forget(ctx context.Context, req api.KeepRequest) (res api.KeptRea
 }
 
 func (k *Kept) onKeep(ctx context.Context, _ paxos.NodeID, req api.KeepRequest) (api.KeptReader, error) {
-	_, err := k.o.Change(ctx, func(now *relay.Settings) (entry.Change, error) {
+	_, err := k.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		if _, ok := now.Values[Key+req.Name]; ok {
 			return entry.Change{}, nil
 		}
@@ -285,7 +285,7 @@ func (k *Kept) checkOthers() error {
 
 func (k *Kept) onForget(ctx context.Context, _ paxos.NodeID, req api.KeepRequest) (api.KeptReader, error) {
 	was := k.one(req.Name)
-	_, err := k.o.Change(ctx, func(now *relay.Settings) (entry.Change, error) {
+	_, err := k.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		if _, ok := now.Values[Key+req.Name]; !ok {
 			return entry.Change{}, api.NotFound("unknown_reader", fmt.Sprintf("the log is not kept for a reader %s", req.Name), "'phxsql readers' lists those that it is kept for")
 		}

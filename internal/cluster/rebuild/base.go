@@ -11,7 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/hint"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 	"github.com/phxsql/phxsql/wal"
 )
@@ -25,9 +25,9 @@ type baseFile struct {
 	Executed string          `json:"executed"`
 	Epoch    baseEpoch       `json:"epoch"`
 	Members  json.RawMessage `json:"members,omitempty"`
-	Settings json.RawMessage `json:"settings,omitempty"`        // see relay.Settings
-	Disabled json.RawMessage `json:"disabled_events,omitempty"` // see relay.DisabledEvents
-	Binlog   json.RawMessage `json:"binlog,omitempty"`          // see relay.Files
+	Settings json.RawMessage `json:"settings,omitempty"`        // see journal.Settings
+	Disabled json.RawMessage `json:"disabled_events,omitempty"` // see journal.DisabledEvents
+	Binlog   json.RawMessage `json:"binlog,omitempty"`          // see journal.Files
 }
 
 type baseEpoch struct {
@@ -42,7 +42,7 @@ const baseFileName = "journal.json"
 // maxBaseFile bounds what is read: a set of a million intervals fits.
 const maxBaseFile = 64 << 20
 
-func toBaseFile(b relay.Base, log string) baseFile {
+func toBaseFile(b journal.Base, log string) baseFile {
 	return baseFile{
 		Format: 1, Log: log, Next: b.Next, Executed: b.Executed.String(), Members: b.Members,
 		Epoch:    baseEpoch{b.Epoch.Number, b.Epoch.Node, b.Epoch.ServerUUID.String(), b.Epoch.Instance},
@@ -50,34 +50,34 @@ func toBaseFile(b relay.Base, log string) baseFile {
 	}
 }
 
-func (f *baseFile) base() (relay.Base, error) {
+func (f *baseFile) base() (journal.Base, error) {
 	if f.Format != 1 {
-		return relay.Base{}, fmt.Errorf("read %s: format %d (was it written by a newer version of this program?)", baseFileName, f.Format)
+		return journal.Base{}, fmt.Errorf("read %s: format %d (was it written by a newer version of this program?)", baseFileName, f.Format)
 	}
 	set, err := gtid.ParseSet(f.Executed)
 	if err != nil {
-		return relay.Base{}, fmt.Errorf("read %s: %w", baseFileName, err)
+		return journal.Base{}, fmt.Errorf("read %s: %w", baseFileName, err)
 	}
 	uuid, err := gtid.ParseUUID(f.Epoch.ServerUUID)
 	if err != nil {
-		return relay.Base{}, fmt.Errorf("read %s: %w", baseFileName, err)
+		return journal.Base{}, fmt.Errorf("read %s: %w", baseFileName, err)
 	}
-	settings, err := relay.DecodeSettings(f.Settings)
+	settings, err := journal.DecodeSettings(f.Settings)
 	if err != nil {
-		return relay.Base{}, fmt.Errorf("read %s: %w", baseFileName, err)
+		return journal.Base{}, fmt.Errorf("read %s: %w", baseFileName, err)
 	}
-	disabled, err := relay.DecodeDisabledEvents(f.Disabled)
+	disabled, err := journal.DecodeDisabledEvents(f.Disabled)
 	if err != nil {
-		return relay.Base{}, fmt.Errorf("read %s: %w", baseFileName, err)
+		return journal.Base{}, fmt.Errorf("read %s: %w", baseFileName, err)
 	}
-	files, err := relay.DecodeFiles(f.Binlog)
+	files, err := journal.DecodeFiles(f.Binlog)
 	if err != nil {
-		return relay.Base{}, fmt.Errorf("read %s: %w", baseFileName, err)
+		return journal.Base{}, fmt.Errorf("read %s: %w", baseFileName, err)
 	}
-	return relay.Base{
+	return journal.Base{
 		Disabled: disabled, Files: files,
 		Next: f.Next, Executed: set, Members: f.Members, Settings: settings,
-		Epoch: relay.Epoch{Number: f.Epoch.Number, Node: f.Epoch.Node, ServerUUID: uuid, Instance: f.Epoch.Instance},
+		Epoch: journal.Epoch{Number: f.Epoch.Number, Node: f.Epoch.Node, ServerUUID: uuid, Instance: f.Epoch.Instance},
 	}, nil
 }
 
@@ -89,7 +89,7 @@ type BaseStore struct {
 }
 
 // Write makes a base durable.
-func (s BaseStore) Write(b relay.Base) error {
+func (s BaseStore) Write(b journal.Base) error {
 	text, err := json.Marshal(toBaseFile(b, s.Log.Identity()))
 	if err != nil {
 		return fmt.Errorf("encode %s: %w", baseFileName, err)
@@ -101,7 +101,7 @@ func (s BaseStore) Write(b relay.Base) error {
 }
 
 // read returns the base of the log, the zero one for a log that is whole.
-func (s BaseStore) read() (relay.Base, error) {
+func (s BaseStore) read() (journal.Base, error) {
 	first, _ := s.Log.Bounds(s.Group)
 	path := filepath.Join(s.Dir, baseFileName)
 	lost := func(err error) error {
@@ -112,24 +112,24 @@ func (s BaseStore) read() (relay.Base, error) {
 	}
 	fi, err := os.Stat(path)
 	if errors.Is(err, os.ErrNotExist) {
-		return relay.Base{}, lost(err)
+		return journal.Base{}, lost(err)
 	}
 	if err == nil && fi.Size() > maxBaseFile {
 		err = fmt.Errorf("it has %d bytes", fi.Size())
 	}
 	if err != nil {
-		return relay.Base{}, fmt.Errorf("read %s: %w", baseFileName, err)
+		return journal.Base{}, fmt.Errorf("read %s: %w", baseFileName, err)
 	}
 	text, err := os.ReadFile(path)
 	if err != nil {
-		return relay.Base{}, fmt.Errorf("read %s: %w", baseFileName, err)
+		return journal.Base{}, fmt.Errorf("read %s: %w", baseFileName, err)
 	}
 	var f baseFile
 	if err := json.Unmarshal(text, &f); err != nil {
-		return relay.Base{}, lost(err)
+		return journal.Base{}, lost(err)
 	}
 	if f.Log != s.Log.Identity() {
-		return relay.Base{}, lost(fmt.Errorf("it is that of log %s, this is %s", f.Log, s.Log.Identity()))
+		return journal.Base{}, lost(fmt.Errorf("it is that of log %s, this is %s", f.Log, s.Log.Identity()))
 	}
 	b, err := f.base()
 	if err == nil && uint64(b.Next) < first {
@@ -140,7 +140,7 @@ func (s BaseStore) read() (relay.Base, error) {
 
 // Recover reads the base before the group starts. One that lies beyond the log is
 // that of a snapshot whose installation was interrupted: it is completed.
-func (s BaseStore) Recover() (relay.Base, error) {
+func (s BaseStore) Recover() (journal.Base, error) {
 	b, err := s.read()
 	if err != nil || b.Next <= 1 {
 		return b, err

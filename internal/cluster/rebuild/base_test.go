@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
 func TestBaseFileThereAndBack(t *testing.T) {
@@ -12,11 +12,11 @@ func TestBaseFileThereAndBack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := relay.Base{
+	want := journal.Base{
 		Next: 77, Executed: set, Members: []byte(`{"cluster":"c"}`),
-		Epoch: relay.Epoch{Number: 4, Node: 2, ServerUUID: gtid.UUID{1, 2}, Instance: 70},
+		Epoch: journal.Epoch{Number: 4, Node: 2, ServerUUID: gtid.UUID{1, 2}, Instance: 70},
 	}
-	if want.Files, err = relay.DecodeFiles([]byte(`{"number":3,"end":5000,"epoch":4,"previous":"0f0e0d0c-0b0a-0908-0706-050403020100:1-5"}`)); err != nil {
+	if want.Files, err = journal.DecodeFiles([]byte(`{"number":3,"end":5000,"epoch":4,"previous":"0f0e0d0c-0b0a-0908-0706-050403020100:1-5"}`)); err != nil {
 		t.Fatal(err)
 	}
 	f := toBaseFile(want, "log")

@@ -4,12 +4,12 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
 // EncodeBase writes what a journal begins from in the form of journal.json. It belongs to no
 // node's log.
-func EncodeBase(b relay.Base) ([]byte, error) {
+func EncodeBase(b journal.Base) ([]byte, error) {
 	text, err := json.Marshal(toBaseFile(b, ""))
 	if err != nil {
 		return nil, fmt.Errorf("encode what a journal begins from: %w", err)
@@ -18,10 +18,10 @@ func EncodeBase(b relay.Base) ([]byte, error) {
 }
 
 // DecodeBase reads what EncodeBase has written.
-func DecodeBase(text []byte) (relay.Base, error) {
+func DecodeBase(text []byte) (journal.Base, error) {
 	var f baseFile
 	if err := json.Unmarshal(text, &f); err != nil {
-		return relay.Base{}, fmt.Errorf("read what a journal begins from: %w", err)
+		return journal.Base{}, fmt.Errorf("read what a journal begins from: %w", err)
 	}
 	return f.base()
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/platform/ticks"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -229,7 +229,7 @@ func (s *Rebuilder) onLocate(_ context.Context, _ paxos.NodeID, req locateReques
 		if err == nil {
 			base, err = s.o.Journal.Locate(set)
 		}
-		var trimmed *relay.TrimmedError
+		var trimmed *journal.TrimmedError
 		if errors.As(err, &trimmed) {
 			ans.Refusal = err.Error()
 			return ans, nil

@@ -13,7 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/platform/identity"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -74,7 +74,7 @@ type Options struct {
 	Rate        int64 // bytes per second that all copies given take at most; see SetRate
 	ReplayRate  int64 // bytes of log that a server is believed to execute in a second
 	Server      *mysqld.Server
-	Journal     *relay.Journal
+	Journal     *journal.Journal
 	Group       Group
 	Base        BaseStore
 	Peers       *peers.Peers

@@ -21,7 +21,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/platform/ticks"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 	"github.com/phxsql/phxsql/wal"
 )
@@ -54,7 +54,7 @@ type Retention struct {
 type Options struct {
 	Self    paxos.NodeID
 	Group   *host.Group
-	Journal *relay.Journal
+	Journal *journal.Journal
 	Server  *mysqld.Server
 	WAL     *wal.Log
 	Bases   rebuild.BaseStore

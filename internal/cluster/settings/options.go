@@ -17,7 +17,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/ticks"
 	"github.com/phxsql/phxsql/internal/platform/zoneinfo"
 	"github.com/phxsql/phxsql/internal/replication/entry"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -45,14 +45,14 @@ type optionKeeper struct {
 
 // set gives a key a value that no person has chosen. Only the leader can.
 func (sh *Shared) set(ctx context.Context, key, value string) error {
-	_, err := sh.Change(ctx, func(*relay.Settings) (entry.Change, error) {
+	_, err := sh.Change(ctx, func(*journal.Settings) (entry.Change, error) {
 		return entry.Change{Set: map[string]string{key: value}}, nil
 	})
 	return err
 }
 
 // commonOf reads what the log says; nil if it says nothing yet.
-func commonOf(s *relay.Settings) config.Common {
+func commonOf(s *journal.Settings) config.Common {
 	v, ok := s.Values[commonKey]
 	if !ok {
 		return nil

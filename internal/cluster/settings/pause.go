@@ -12,7 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -39,7 +39,7 @@ type pause struct {
 }
 
 // pauseOf reads the pause of the log and where it stands; false if there is none any more.
-func pauseOf(s *relay.Settings, now time.Time) (p pause, at paxos.Instance, ok bool) {
+func pauseOf(s *journal.Settings, now time.Time) (p pause, at paxos.Instance, ok bool) {
 	v, set := s.Values[pauseKey]
 	if !set || json.Unmarshal([]byte(v.Value), &p) != nil {
 		return pause{}, 0, false
@@ -107,7 +107,7 @@ func (sh *Shared) onPause(ctx context.Context, _ paxos.NodeID, req api.PauseRequ
 		return api.PauseResult{}, api.BadRequest("bad_pause", fmt.Sprintf("a pause of %v", length), fmt.Sprintf("use at most %v; it can be repeated", maxPause))
 	}
 	var res api.PauseResult
-	s, err := sh.Change(ctx, func(now *relay.Settings) (entry.Change, error) {
+	s, err := sh.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		if length == 0 {
 			c := entry.Change{By: req.By}
 			if _, set := now.Values[pauseKey]; set {

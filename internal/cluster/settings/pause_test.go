@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
 // A pause ends by itself, also where a clock is wrong or the text is of another release.
@@ -16,13 +16,13 @@ func TestAPauseEnds(t *testing.T) {
 		`{"master":1,"until":"2026-12-23T12:00:00Z"}`: false,
 		`soon`: false,
 	} {
-		s := &relay.Settings{Values: map[string]relay.Setting{pauseKey: {Value: text, Instance: 7}}}
+		s := &journal.Settings{Values: map[string]journal.Setting{pauseKey: {Value: text, Instance: 7}}}
 		p, at, ok := pauseOf(s, now)
 		if ok != want || ok && (p.Master != 1 || at != 7) {
 			t.Errorf("%s: %+v at %d, %v", text, p, at, ok)
 		}
 	}
-	if _, _, ok := pauseOf(&relay.Settings{}, now); ok {
+	if _, _, ok := pauseOf(&journal.Settings{}, now); ok {
 		t.Error("nobody has asked for a pause")
 	}
 }

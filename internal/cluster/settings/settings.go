@@ -25,7 +25,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -50,7 +50,7 @@ type Options struct {
 	Self    paxos.NodeID
 	File    *config.Config       // this node's own
 	Own     func() config.Common // what this node's file and machine say of options that change results
-	Journal *relay.Journal
+	Journal *journal.Journal
 	Group   Group
 	Peers   *peers.Peers
 	Server  *mysqld.Server
@@ -77,7 +77,7 @@ type Shared struct {
 // settled is never changed.
 type settled struct {
 	config.Config
-	log *relay.Settings
+	log *journal.Settings
 }
 
 // New returns the settings of a node, and registers what other nodes may call.
@@ -138,7 +138,7 @@ func (sh *Shared) settle() <-chan struct{} {
 
 // sharedValues are the values of the keys that this release knows. A newer one may
 // have set others.
-func sharedValues(s *relay.Settings) map[string]string {
+func sharedValues(s *journal.Settings) map[string]string {
 	values := map[string]string{}
 	for key, v := range s.Values {
 		if config.IsShared(key) {
@@ -244,7 +244,7 @@ func (sh *Shared) ChangeSettings(ctx context.Context, req api.SettingsRequest) (
 
 // onSettings checks a change, proposes it, and returns when it counts.
 func (sh *Shared) onSettings(ctx context.Context, _ paxos.NodeID, req api.SettingsRequest) (api.SettingsResult, error) {
-	_, err := sh.Change(ctx, func(now *relay.Settings) (entry.Change, error) {
+	_, err := sh.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		if err := sh.checkLeases(req); err != nil {
 			return entry.Change{}, err
 		}
@@ -279,7 +279,7 @@ func changesServer(c entry.Change) bool {
 
 // settingsChange is what has to change for a request. Everything that is wrong with it
 // is said at once.
-func settingsChange(file *config.Config, now *relay.Settings, req api.SettingsRequest) (entry.Change, error) {
+func settingsChange(file *config.Config, now *journal.Settings, req api.SettingsRequest) (entry.Change, error) {
 	c := entry.Change{By: req.By}
 	values := sharedValues(now)
 	for key, v := range req.Set {
@@ -317,7 +317,7 @@ func settingsChange(file *config.Config, now *relay.Settings, req api.SettingsRe
 
 // Change proposes a change of the present settings, and returns the settings
 // when it counts. A change of nothing is not proposed. Only the leader can.
-func (sh *Shared) Change(ctx context.Context, change func(now *relay.Settings) (entry.Change, error)) (*relay.Settings, error) {
+func (sh *Shared) Change(ctx context.Context, change func(now *journal.Settings) (entry.Change, error)) (*journal.Settings, error) {
 	sh.changing.Lock()
 	defer sh.changing.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, settingsLimit)
@@ -342,7 +342,7 @@ func (sh *Shared) Change(ctx context.Context, change func(now *relay.Settings) (
 		return nil, err
 	}
 	now, _ = sh.o.Journal.Settings()
-	if !slices.ContainsFunc(now.History, func(h relay.SettingsChange) bool { return h.Instance == at }) {
+	if !slices.ContainsFunc(now.History, func(h journal.SettingsChange) bool { return h.Instance == at }) {
 		return nil, api.Refused("other_change", "another change of the settings came first", "look at 'phxsql config show' and ask again")
 	}
 	sh.settle() // so that this node answers by it; followSettings does the rest

@@ -9,12 +9,12 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
 func TestSettingsChange(t *testing.T) {
 	file := config.Default()
-	now := &relay.Settings{At: 4, Values: map[string]relay.Setting{
+	now := &journal.Settings{At: 4, Values: map[string]journal.Setting{
 		"log.keep": {Value: "1GiB"}, "proxy.max_connections": {Value: "100"},
 		"later.key": {Value: "of a newer release"},
 	}}

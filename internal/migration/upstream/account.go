@@ -10,7 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
 // account is the one that the cluster has at the followed server. Its password stands in the log, sealed
@@ -43,7 +43,7 @@ func (a *account) reseal(ctx context.Context, st State) {
 	}
 	sealed, err := a.o.Secret.Seal(Key, password)
 	if err == nil {
-		_, err = a.o.Change(ctx, func(now *relay.Settings) (entry.Change, error) {
+		_, err = a.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 			is, ok := Followed(now)
 			if !ok || !bytes.Equal(is.Password, st.Password) {
 				return entry.Change{}, nil

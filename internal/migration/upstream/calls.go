@@ -14,7 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/replication/entry"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -96,7 +96,7 @@ func (f *Follower) onStart(ctx context.Context, _ paxos.NodeID, req api.FollowSt
 	if st.byPosition() {
 		st.UUID, st.Numbers = a.uuid, newUUID().String()
 	}
-	return f.change(ctx, func(now *relay.Settings) (entry.Change, error) {
+	return f.change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		if before, ok := Followed(now); ok {
 			return entry.Change{}, api.Refused("follows_already", "the cluster follows "+before.Addr()+" already", "end that first with 'phxsql import abort'")
 		}
@@ -260,7 +260,7 @@ func (f *Follower) askLeader(ctx context.Context, call string, req any) error {
 }
 
 // change changes the settings, and returns where that stands.
-func (f *Follower) change(ctx context.Context, change func(now *relay.Settings) (entry.Change, error)) (paxos.Instance, error) {
+func (f *Follower) change(ctx context.Context, change func(now *journal.Settings) (entry.Change, error)) (paxos.Instance, error) {
 	s, err := f.o.Change(ctx, change)
 	if err != nil {
 		return 0, err
@@ -280,7 +280,7 @@ func (f *Follower) onFinish(ctx context.Context, _ paxos.NodeID, req api.FollowF
 	} else if err := f.ready(ctx, &st); err != nil {
 		return 0, err
 	}
-	return f.change(ctx, func(now *relay.Settings) (entry.Change, error) {
+	return f.change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		is, ok := Followed(now)
 		if !ok {
 			return entry.Change{}, errFollowsNobody
@@ -321,7 +321,7 @@ func (f *Follower) AbortFollow(ctx context.Context, req api.FollowAbort) (api.Fo
 }
 
 func (f *Follower) onAbort(ctx context.Context, _ paxos.NodeID, req api.FollowAbort) (paxos.Instance, error) {
-	return f.change(ctx, func(now *relay.Settings) (entry.Change, error) {
+	return f.change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		st, ok := Followed(now)
 		switch {
 		case !ok:

@@ -16,7 +16,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
 const (
@@ -123,7 +123,7 @@ func (f *Follower) letGo(ctx context.Context, src *source) error {
 	if err := src.release(ctx); err != nil {
 		return err
 	}
-	_, err := f.o.Change(ctx, func(now *relay.Settings) (entry.Change, error) {
+	_, err := f.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		st, ok := Followed(now)
 		if !ok || !st.Release {
 			return entry.Change{}, nil
@@ -189,13 +189,13 @@ func (f *Follower) conclude(ctx context.Context, st State, whole bool) error {
 	}
 	if b := f.o.Journal.Binlog(); len(b.Files) > 0 {
 		last := b.Files[len(b.Files)-1]
-		e.File, e.Position = relay.FileName(last.Number), last.Size
+		e.File, e.Position = journal.FileName(last.Number), last.Size
 	}
 	text, err := encode(e)
 	if err != nil {
 		return err
 	}
-	_, err = f.o.Change(ctx, func(now *relay.Settings) (entry.Change, error) {
+	_, err = f.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		c := entry.Change{By: "phxsql", Set: map[string]string{endedKey: text}, Unset: []string{Key}}
 		if _, ok := now.Values[MarkKey]; ok {
 			c.Unset = append(c.Unset, MarkKey)
@@ -244,7 +244,7 @@ func (f *Follower) lost(st State) string {
 // refuse has the cluster follow further, and says why it did not take over.
 func (f *Follower) refuse(ctx context.Context, why error) {
 	f.o.Logger.Warn("the cluster has not taken over", telemetry.KeyReason, why)
-	_, err := f.o.Change(ctx, func(now *relay.Settings) (entry.Change, error) {
+	_, err := f.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		st, ok := Followed(now)
 		if !ok || !st.Finishing {
 			return entry.Change{}, nil

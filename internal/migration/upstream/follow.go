@@ -16,7 +16,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -36,7 +36,7 @@ type Options struct {
 	Dir     string    // for large transactions
 	UUID    gtid.UUID // with which the cluster registers as a replica
 	Log     Proposer  // see package intake
-	Journal *relay.Journal
+	Journal *journal.Journal
 	Peers   *peers.Peers
 	Secret  *identity.Secret
 	// Server is this node's own, whose rows are compared with those of the followed one.
@@ -51,7 +51,7 @@ type Options struct {
 	// Behind is how many transactions this node's server has not executed.
 	Behind func() uint64
 	// Change changes the settings of the log; only the leader can.
-	Change func(ctx context.Context, change func(now *relay.Settings) (entry.Change, error)) (*relay.Settings, error)
+	Change func(ctx context.Context, change func(now *journal.Settings) (entry.Change, error)) (*journal.Settings, error)
 	// Able refuses while a member may not know what it means that the cluster follows a server.
 	Able func() error
 	// Own reports that a client port of a member is at an address.
@@ -78,7 +78,7 @@ func New(o Options) *Follower {
 }
 
 // Outside is how the cluster stands to another server, as far as this node has followed the log.
-func Outside(j *relay.Journal) decide.Outside {
+func Outside(j *journal.Journal) decide.Outside {
 	s, _ := j.Settings()
 	st, ok := Followed(s)
 	switch {
@@ -301,7 +301,7 @@ func (f *Follower) mark(ctx context.Context, r *reading) error {
 	if err != nil {
 		return err
 	}
-	_, err = f.o.Change(ctx, func(now *relay.Settings) (entry.Change, error) {
+	_, err = f.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		if now.Values[MarkKey].Value == text {
 			return entry.Change{}, nil
 		}

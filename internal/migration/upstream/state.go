@@ -8,14 +8,14 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
 
 // The keys of the settings that belong to this package, both JSON.
 const (
-	Key     = "follow"      // State
-	MarkKey = relay.MarkKey // Mark
+	Key     = "follow"        // State
+	MarkKey = journal.MarkKey // Mark
 )
 
 // State is what the log says of the server that the cluster follows.
@@ -64,7 +64,7 @@ type Mark struct {
 }
 
 // Followed returns whom the cluster follows; false: nobody.
-func Followed(s *relay.Settings) (State, bool) {
+func Followed(s *journal.Settings) (State, bool) {
 	v, ok := s.Values[Key]
 	if !ok {
 		return State{}, false
@@ -110,7 +110,7 @@ func (st State) sameSource(o State) bool {
 }
 
 // mark is the newest one of this following.
-func (st State) mark(s *relay.Settings) Mark {
+func (st State) mark(s *journal.Settings) Mark {
 	var m Mark
 	if v, ok := s.Values[MarkKey]; ok && json.Unmarshal([]byte(v.Value), &m) == nil && m.Numbers == st.Numbers && m.File != "" {
 		return m

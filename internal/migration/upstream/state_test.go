@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
 // Whoever leads next goes on at the newest mark of this following, not of an earlier one.
@@ -15,7 +15,7 @@ func TestMarksBelongToOneFollowing(t *testing.T) {
 		`{"numbers":"b","number":9,"file":"old.000002","position":8}`: {Numbers: "a", File: "old.000001", Position: 4},
 		`{"numbers":"a","number":9,"file":"old.000002","position":8}`: {Numbers: "a", Number: 9, File: "old.000002", Position: 8},
 	} {
-		s := &relay.Settings{Values: map[string]relay.Setting{MarkKey: {Value: text}}}
+		s := &journal.Settings{Values: map[string]journal.Setting{MarkKey: {Value: text}}}
 		if got := st.mark(s); got != want {
 			t.Errorf("%q: %+v, want %+v", text, got, want)
 		}
@@ -24,11 +24,11 @@ func TestMarksBelongToOneFollowing(t *testing.T) {
 
 // A setting that cannot be read still keeps every member from becoming the master.
 func TestAnUnreadableFollowingCounts(t *testing.T) {
-	s := &relay.Settings{Values: map[string]relay.Setting{Key: {Value: "from a newer release"}}}
+	s := &journal.Settings{Values: map[string]journal.Setting{Key: {Value: "from a newer release"}}}
 	if _, ok := Followed(s); !ok {
 		t.Error("it counts for nothing")
 	}
-	if _, ok := Followed(&relay.Settings{}); ok {
+	if _, ok := Followed(&journal.Settings{}); ok {
 		t.Error("the cluster follows nobody")
 	}
 }

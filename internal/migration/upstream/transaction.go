@@ -12,7 +12,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 )
 
 // Types of events that are looked at here, beside those of package binlog.
@@ -265,7 +265,7 @@ func (t *transaction) finish(g gtid.GTID, fresh bool) (head []byte, withBody boo
 	drop := t.empty || t.system && !t.user
 	if t.gtid != nil { // it has a tag, and stays as it is
 		if drop {
-			head, err = relay.AppendEmpty(nil, t.gtid, t.serverID, t.at)
+			head, err = queryevent.AppendEmpty(nil, t.gtid, t.serverID, t.at)
 			return head, false, err
 		}
 		if tx.Length != uint64(len(t.gtid))+t.body.size {
@@ -280,7 +280,7 @@ func (t *transaction) finish(g gtid.GTID, fresh bool) (head []byte, withBody boo
 		}
 	}
 	if drop {
-		head, err = relay.AppendEmpty(nil, head, t.serverID, t.at)
+		head, err = queryevent.AppendEmpty(nil, head, t.serverID, t.at)
 		return head, false, err
 	}
 	return head, true, nil

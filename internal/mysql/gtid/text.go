@@ -111,3 +111,13 @@ func parseNumber(s string) (int64, error) {
 	}
 	return int64(n), nil
 }
+
+// Abbreviated returns the text of the set, truncated for use in a message.
+func (s *Set) Abbreviated() string {
+	const limit = 300
+	text := s.String()
+	if len(text) > limit {
+		return text[:limit] + "..."
+	}
+	return text
+}

@@ -62,8 +62,8 @@ func (c *changes) Row(ch Change) error {
 }
 
 func (c *changes) events(t *testing.T, b []byte) {
-	d := newDecoder(c)
-	defer d.close()
+	d := NewDecoder(c)
+	defer d.Close()
 	for len(b) > 0 {
 		h, err := binlog.ParseHeader(b)
 		if err != nil || !binlog.Verify(b[:h.Size]) {
@@ -72,7 +72,7 @@ func (c *changes) events(t *testing.T, b []byte) {
 		if r, ok := readRowsHead(h.Type, b[:h.Size]); ok {
 			c.flags = r.flags
 		}
-		if err := d.write(b[:h.Size]); err != nil {
+		if err := d.Write(b[:h.Size]); err != nil {
 			t.Fatal(err)
 		}
 		b = b[h.Size:]

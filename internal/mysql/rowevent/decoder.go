@@ -35,8 +35,8 @@ type Handler interface {
 	Row(c Change) error
 }
 
-// decoder reads the events of one transaction after another, in pieces of any size.
-type decoder struct {
+// Decoder reads the events of one transaction after another, in pieces of any size.
+type Decoder struct {
 	h        Handler
 	split    binlog.Splitter
 	checksum int // bytes behind each event
@@ -46,31 +46,36 @@ type decoder struct {
 	inside   *zstd.Decoder
 }
 
-func newDecoder(h Handler) *decoder {
-	return &decoder{h: h, checksum: binlog.ChecksumSize, tables: map[uint64]*table{}}
+// NewDecoder returns a decoder that reports to h. The caller must close it.
+func NewDecoder(h Handler) *Decoder {
+	return &Decoder{h: h, checksum: binlog.ChecksumSize, tables: map[uint64]*table{}}
 }
 
-// begin goes on with another transaction.
-func (d *decoder) begin() {
+// Begin goes on with another transaction.
+func (d *Decoder) Begin() {
 	d.split, d.skip = binlog.Splitter{}, false
 	clear(d.tables)
 }
 
-func (d *decoder) close() {
+// Skip ignores the rest of the current transaction.
+func (d *Decoder) Skip() { d.skip = true }
+
+// Close releases the memory used for decompression.
+func (d *Decoder) Close() {
 	if d.inside != nil {
 		d.inside.Close()
 	}
 }
 
-// write takes the next bytes.
-func (d *decoder) write(b []byte) error {
+// Write takes the next bytes.
+func (d *Decoder) Write(b []byte) error {
 	if d.skip {
 		return nil
 	}
 	return d.split.Split(b, d.head, d.body)
 }
 
-func (d *decoder) head(h binlog.Header, head []byte) error {
+func (d *Decoder) head(h binlog.Header, head []byte) error {
 	if d.skip {
 		d.event = d.event[:0]
 		return nil
@@ -85,7 +90,7 @@ func (d *decoder) head(h binlog.Header, head []byte) error {
 	return nil
 }
 
-func (d *decoder) body(b []byte) error {
+func (d *Decoder) body(b []byte) error {
 	h, err := binlog.ParseHeader(d.event)
 	if d.skip || err != nil || !wanted(h.Type) {
 		return nil //nolint:nilerr // the header was read before; an event that was passed over has none
@@ -105,7 +110,7 @@ func wanted(t binlog.Type) bool {
 }
 
 // whole reads an event that is complete.
-func (d *decoder) whole(h binlog.Header) error {
+func (d *Decoder) whole(h binlog.Header) error {
 	end := len(d.event) - d.checksum
 	if end < binlog.HeaderSize {
 		return fmt.Errorf("read %v event: %d bytes: %w", h.Type, len(d.event), binlog.ErrMalformed)
@@ -140,7 +145,7 @@ func (d *decoder) whole(h binlog.Header) error {
 //	| thread u32 | time u32 | size of   | error u16 | size of   | status    | schema | 0 | text |
 //	|            |          | schema u8 |           | status u16| variables |        |   |      |
 //	+------------+----------+-----------+-----------+-----------+-----------+--------+---+------+
-func (d *decoder) statement(body []byte) error {
+func (d *Decoder) statement(body []byte) error {
 	c := wire.Cursor{Rest: body}
 	c.Bytes(8)
 	schema := int(c.U8())
@@ -158,7 +163,7 @@ func (d *decoder) statement(body []byte) error {
 }
 
 // payload reads the events of a compressed transaction. They have no checksums.
-func (d *decoder) payload(body []byte) error {
+func (d *Decoder) payload(body []byte) error {
 	if d.checksum == 0 {
 		return fmt.Errorf("read payload: it stands in another one: %w", binlog.ErrMalformed)
 	}
@@ -166,10 +171,10 @@ func (d *decoder) payload(body []byte) error {
 	if err != nil {
 		return err
 	}
-	in := newDecoder(d.h)
+	in := NewDecoder(d.h)
 	in.checksum = 0
 	if compression == binlog.NotCompressed {
-		return in.write(events)
+		return in.Write(events)
 	}
 	if d.inside == nil {
 		z, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxWindow(maxWindow))
@@ -181,7 +186,7 @@ func (d *decoder) payload(body []byte) error {
 	if err := d.inside.Reset(bytes.NewReader(events)); err != nil {
 		return fmt.Errorf("read payload: %w", err)
 	}
-	_, err = io.Copy(writer(in.write), d.inside)
+	_, err = io.Copy(writer(in.Write), d.inside)
 	return err
 }
 

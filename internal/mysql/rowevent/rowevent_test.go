@@ -65,13 +65,13 @@ func TestEveryKindOfColumn(t *testing.T) {
 	for _, size := range []int{1 << 20, 4096, 7} {
 		t.Run(fmt.Sprintf("%d bytes", size), func(t *testing.T) {
 			l := &lines{}
-			d := newDecoder(l)
+			d := NewDecoder(l)
 			for b := kinds(t); len(b) > 0; b = b[min(size, len(b)):] {
-				if err := d.write(b[:min(size, len(b))]); err != nil {
+				if err := d.Write(b[:min(size, len(b))]); err != nil {
 					t.Fatal(err)
 				}
 			}
-			d.close()
+			d.Close()
 			golden.Compare(t, "kinds.golden", l.String())
 		})
 	}
@@ -88,9 +88,9 @@ func FuzzDecoder(f *testing.F) {
 		b = b[h.Size:]
 	}
 	f.Fuzz(func(_ *testing.T, b []byte) {
-		d := newDecoder(&lines{})
-		defer d.close()
-		_ = d.write(b)
+		d := NewDecoder(&lines{})
+		defer d.Close()
+		_ = d.Write(b)
 	})
 }
 

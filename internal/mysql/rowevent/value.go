@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/mysql/charset"
 )
 
 // format makes a value readable. Its bytes have the size that the type wants.
@@ -43,7 +43,7 @@ func (col *column) format(b []byte) string {
 	case typeGeometry:
 		return hexText(b)
 	}
-	if text, ok := relay.ReadText(b, col.collation); ok {
+	if text, ok := charset.ReadText(b, col.collation); ok {
 		return text
 	}
 	return hexText(col.padded(b))
@@ -96,7 +96,7 @@ func (col *column) member(i int) string {
 	if i >= len(col.members) {
 		return strconv.Itoa(i + 1)
 	}
-	if text, ok := relay.ReadText([]byte(col.members[i]), col.collation); ok {
+	if text, ok := charset.ReadText([]byte(col.members[i]), col.collation); ok {
 		return text
 	}
 	return hexText([]byte(col.members[i]))

@@ -17,7 +17,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
 	"github.com/phxsql/phxsql/internal/proxy"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
+	"github.com/phxsql/phxsql/internal/replication/rowsearch"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -35,7 +36,7 @@ type Tables interface {
 
 // Finder is a proxy.Outcomes. It may be used by several goroutines.
 type Finder struct {
-	journal *relay.Journal
+	journal *journal.Journal
 	log     Log
 	tables  Tables
 
@@ -46,14 +47,14 @@ type Finder struct {
 // piece is what was read last: the transactions from one instance up to the end of an epoch.
 type piece struct {
 	from, end paxos.Instance
-	list      []relay.Commit
+	list      []journal.Commit
 }
 
 // pieceAge is for how long a piece is kept: all who need it ask soon after a failover.
 const pieceAge = time.Minute
 
 // New returns a finder that follows the journal.
-func New(j *relay.Journal, log Log, t Tables) *Finder {
+func New(j *journal.Journal, log Log, t Tables) *Finder {
 	return &Finder{journal: j, log: log, tables: t}
 }
 
@@ -65,7 +66,7 @@ var errCompressed = errors.New("the log holds compressed transactions, which do 
 
 // Find is proxy.Outcomes'.
 func (f *Finder) Find(ctx context.Context, l proxy.Lost) (proxy.Done, error) {
-	end, err := relay.EpochEnd(ctx, f.journal, paxos.Instance(l.Epoch))
+	end, err := journal.EpochEnd(ctx, f.journal, paxos.Instance(l.Epoch))
 	if err != nil {
 		return proxy.Done{}, err
 	}
@@ -89,7 +90,7 @@ func (f *Finder) Find(ctx context.Context, l proxy.Lost) (proxy.Done, error) {
 
 // of picks what a connection has committed behind an instance. A transaction may stand in the log
 // twice: a master repeats what it had proposed when it does not know the outcome.
-func of(l proxy.Lost, list []relay.Commit) ([]gtid.GTID, error) {
+func of(l proxy.Lost, list []journal.Commit) ([]gtid.GTID, error) {
 	var own []gtid.GTID
 	for _, c := range list {
 		switch {
@@ -103,11 +104,11 @@ func of(l proxy.Lost, list []relay.Commit) ([]gtid.GTID, error) {
 	return own, nil
 }
 
-func (f *Finder) commits(ctx context.Context, after, end paxos.Instance) ([]relay.Commit, error) {
+func (f *Finder) commits(ctx context.Context, after, end paxos.Instance) ([]journal.Commit, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.piece.end != end || f.piece.from > after+1 {
-		from, list, err := relay.Commits(ctx, f.journal, after, end)
+		from, list, err := journal.Commits(ctx, f.journal, after, end)
 		if err != nil {
 			return nil, err
 		}
@@ -131,7 +132,7 @@ func (f *Finder) rows(ctx context.Context, g gtid.GTID, d *proxy.Done) {
 	one.Add(g)
 	var table, first rowevent.Change
 	clear := true
-	_, err := rowevent.Search(ctx, f.journal, rowevent.Query{GTIDs: one}, func(x rowevent.Found) error {
+	_, err := rowsearch.Search(ctx, f.journal, rowsearch.Query{GTIDs: one}, func(x rowsearch.Found) error {
 		c := x.Change
 		if c == nil || table.Table != "" && (c.Schema != table.Schema || c.Table != table.Table) {
 			clear = false

@@ -8,17 +8,17 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
 	"github.com/phxsql/phxsql/internal/proxy"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
 
-func commit(at paxos.Instance, thread uint32, n int64) relay.Commit {
-	return relay.Commit{Instance: at, Thread: thread, Known: true, GTID: gtid.GTID{GNO: n}}
+func commit(at paxos.Instance, thread uint32, n int64) journal.Commit {
+	return journal.Commit{Instance: at, Thread: thread, Known: true, GTID: gtid.GTID{GNO: n}}
 }
 
 // TestWhoseTransactionsCount: those of the connection behind the last answer, each once.
 func TestWhoseTransactionsCount(t *testing.T) {
-	log := []relay.Commit{commit(5, 7, 1), commit(6, 8, 2), commit(7, 7, 3), commit(8, 7, 3), commit(9, 7, 4)}
+	log := []journal.Commit{commit(5, 7, 1), commit(6, 8, 2), commit(7, 7, 3), commit(8, 7, 3), commit(9, 7, 4)}
 	for after, want := range map[uint64]string{4: "[1 3 4]", 5: "[3 4]", 8: "[4]", 9: "[]"} {
 		own, err := of(proxy.Lost{After: after, Connection: 7}, log)
 		got := []int64{}
@@ -29,7 +29,7 @@ func TestWhoseTransactionsCount(t *testing.T) {
 			t.Errorf("behind instance %d: %v, %v, want %s", after, got, err, want)
 		}
 	}
-	hidden := append(log, relay.Commit{Instance: 10})
+	hidden := append(log, journal.Commit{Instance: 10})
 	if _, err := of(proxy.Lost{After: 9, Connection: 7}, hidden); !errors.Is(err, errCompressed) {
 		t.Errorf("a transaction that does not tell whose it is: %v", err)
 	}

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/platform/hint"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -19,11 +19,11 @@ import (
 const heldSpans = 4
 
 // Log is the chosen log up to a moment, read from an archive. Advance must run for it to go on.
-// It is a relay.Log, and safe for concurrent use.
+// It is a journal.Log, and safe for concurrent use.
 type Log struct {
 	archive *Archive
 	keys    Keys
-	base    relay.Base
+	base    journal.Base
 	moment  Moment
 	current Current
 	end     paxos.Instance // of what there is without a gap
@@ -47,7 +47,7 @@ type heldSpan struct {
 }
 
 // Log returns the log from a base on, up to a moment.
-func (a *Archive) Log(ctx context.Context, base relay.Base, m Moment, keys Keys) (*Log, error) {
+func (a *Archive) Log(ctx context.Context, base journal.Base, m Moment, keys Keys) (*Log, error) {
 	spans, err := a.Spans(ctx, base.Next)
 	if err != nil {
 		return nil, err
@@ -64,17 +64,17 @@ func (a *Archive) Log(ctx context.Context, base relay.Base, m Moment, keys Keys)
 	return l, nil
 }
 
-// First, Chosen, WaitChosen and Read are described at relay.Log.
+// First, Chosen, WaitChosen and Read are described at journal.Log.
 func (l *Log) First() paxos.Instance { return l.base.Next }
 
-// Chosen is described at relay.Log.
+// Chosen is described at journal.Log.
 func (l *Log) Chosen() paxos.Instance {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.chosen
 }
 
-// WaitChosen is described at relay.Log.
+// WaitChosen is described at journal.Log.
 func (l *Log) WaitChosen(ctx context.Context, i paxos.Instance) error {
 	for {
 		l.mu.Lock()
@@ -91,7 +91,7 @@ func (l *Log) WaitChosen(ctx context.Context, i paxos.Instance) error {
 	}
 }
 
-// Read is described at relay.Log.
+// Read is described at journal.Log.
 func (l *Log) Read(i paxos.Instance) (paxos.Entry, error) {
 	l.mu.Lock()
 	ctx, chosen, last := l.ctx, l.chosen, l.last
@@ -155,7 +155,7 @@ func (l *Log) Advance(ctx context.Context) (end paxos.Instance, err error) {
 	l.mu.Lock()
 	l.ctx = ctx
 	l.mu.Unlock()
-	c := cutter{moment: l.moment, txns: relay.NewTransactions(l.ahead(), l.base)}
+	c := cutter{moment: l.moment, txns: journal.NewTransactions(l.ahead(), l.base)}
 	for i := l.base.Next; i <= l.end; i++ {
 		if err := ctx.Err(); err != nil {
 			return 0, err
@@ -173,7 +173,7 @@ func (l *Log) Advance(ctx context.Context) (end paxos.Instance, err error) {
 }
 
 // ahead is the log as Advance reads it: it sees what nobody else does yet.
-func (l *Log) ahead() relay.Log { return unread{l} }
+func (l *Log) ahead() journal.Log { return unread{l} }
 
 type unread struct{ *Log }
 

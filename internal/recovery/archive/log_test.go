@@ -17,7 +17,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/replication/entry"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -134,7 +134,7 @@ func (s *script) write(t *rapid.T, a *Archive, to Recipients) {
 }
 
 // executed follows an archived log to its end, as the journal of a replica's source does.
-func executed(ctx context.Context, a *Archive, base relay.Base, m Moment, keys Keys) (*gtid.Set, error) {
+func executed(ctx context.Context, a *Archive, base journal.Base, m Moment, keys Keys) (*gtid.Set, error) {
 	l, err := a.Log(ctx, base, m, keys)
 	if err != nil {
 		return nil, err
@@ -143,7 +143,7 @@ func executed(ctx context.Context, a *Archive, base relay.Base, m Moment, keys K
 	if err != nil {
 		return nil, err
 	}
-	j := relay.NewJournal(l, base, slog.New(slog.DiscardHandler))
+	j := journal.New(l, base, slog.New(slog.DiscardHandler))
 	if err := j.WaitThrough(ctx, end); err != nil {
 		return nil, err
 	}
@@ -172,7 +172,7 @@ func TestArchiveGivesExactlyTheMoment(t *testing.T) {
 			m.Before = rapid.SampledFrom(s.counted).Draw(t, "before").gtid
 		}
 		want, _ := s.upTo(m)
-		got, err := executed(t.Context(), a, relay.Base{Next: 1}, m, keys)
+		got, err := executed(t.Context(), a, journal.Base{Next: 1}, m, keys)
 		if err != nil || !got.Equal(want) {
 			t.Fatalf("%v: got %v, %v, want %v", m, got, err, want)
 		}
@@ -203,12 +203,12 @@ func TestGapsAndDamageAreNeverRestoredOver(t *testing.T) {
 		}
 		for _, c := range s.counted {
 			want, _ := s.upTo(Moment{Before: c.gtid})
-			got, err := executed(t.Context(), a, relay.Base{Next: 1}, Moment{Before: c.gtid}, Keys{})
+			got, err := executed(t.Context(), a, journal.Base{Next: 1}, Moment{Before: c.gtid}, Keys{})
 			if c.at >= hit.First && err == nil || c.at < hit.First && (err != nil || !got.Equal(want)) {
 				t.Fatalf("before %v at %d with %d hit: got %v, %v", c.gtid, c.at, hit.First, got, err)
 			}
 		}
-		_, err = executed(t.Context(), a, relay.Base{Next: 1}, Moment{}, Keys{})
+		_, err = executed(t.Context(), a, journal.Base{Next: 1}, Moment{}, Keys{})
 		var gap *GapError
 		if last := hit.Last == s.next()-1; !(gone && last) && err == nil || gone && !last && !errors.As(err, &gap) {
 			t.Fatalf("to the end: %v", err)
@@ -224,14 +224,14 @@ func TestMomentsBehindTheEnd(t *testing.T) {
 		t.Fatal(err)
 	}
 	at := Moment{At: began.Add(time.Minute)}
-	if _, err := executed(ctx, a, relay.Base{Next: 1}, at, Keys{}); err == nil {
+	if _, err := executed(ctx, a, journal.Base{Next: 1}, at, Keys{}); err == nil {
 		t.Error("a moment was had that nothing is known of")
 	}
 	for through, had := range map[paxos.Instance]bool{1: true, 2: false} {
 		if err := a.PutCurrent(ctx, Current{Through: through, At: began.Add(time.Hour)}); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := executed(ctx, a, relay.Base{Next: 1}, at, Keys{}); (err == nil) != had {
+		if _, err := executed(ctx, a, journal.Base{Next: 1}, at, Keys{}); (err == nil) != had {
 			t.Errorf("current through %d: %v", through, err)
 		}
 	}
@@ -246,7 +246,7 @@ func TestObjectsAreMergedWhileTheyAreRead(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	l, err := a.Log(ctx, relay.Base{Next: 1}, Moment{}, Keys{})
+	l, err := a.Log(ctx, journal.Base{Next: 1}, Moment{}, Keys{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/replication/entry"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -46,7 +46,7 @@ var errBehind = errors.New("behind the moment")
 // cutter finds a moment in the log.
 type cutter struct {
 	moment Moment
-	txns   *relay.Transactions
+	txns   *journal.Transactions
 	newest time.Time // the latest commit time that was seen
 }
 

@@ -15,7 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/platform/ticks"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -36,9 +36,9 @@ const (
 	troubleAfter = 15 * time.Second
 )
 
-// Journal knows where the log goes on for a server; see relay.Journal.
+// Journal knows where the log goes on for a server; see journal.Journal.
 type Journal interface {
-	Locate(set *gtid.Set) (relay.Base, error)
+	Locate(set *gtid.Set) (journal.Base, error)
 }
 
 // Server is the local mysqld.
@@ -50,7 +50,7 @@ type Server interface {
 
 // Options are what a Backup needs.
 type Options struct {
-	Log     relay.Log
+	Log     journal.Log
 	Journal Journal
 	Server  Server
 	Size    func() (int64, error) // of the server's data, in bytes

@@ -15,7 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -75,7 +75,7 @@ func (s *session) makeCopy(ctx context.Context) error {
 
 // locate returns where the log goes on for what the server holds now, and so for what it holds a
 // little later, too.
-func (s *session) locate(ctx context.Context) (base relay.Base, err error) {
+func (s *session) locate(ctx context.Context) (base journal.Base, err error) {
 	text, err := s.b.o.Server.GTIDExecuted(ctx)
 	if err != nil {
 		return base, err

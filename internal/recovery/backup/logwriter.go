@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/recovery/archive"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -22,7 +22,7 @@ const (
 type logWriter struct {
 	archive *archive.Archive
 	to      archive.Recipients
-	log     relay.Log
+	log     journal.Log
 	size    int // of the objects; see objectSize
 
 	next   paxos.Instance // the first one that the archive lacks; 0: not known

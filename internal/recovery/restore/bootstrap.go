@@ -9,7 +9,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/cluster/rebuild"
 	"github.com/phxsql/phxsql/internal/consensus/replica"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 	"github.com/phxsql/phxsql/vfs"
 	"github.com/phxsql/phxsql/wal"
@@ -27,7 +27,7 @@ type bootstrapOptions struct {
 	Peer  string // its address for other members
 	// Base is what the data hold, with the settings that go on to count. Its epoch and members
 	// are those of the old cluster, and forgotten.
-	Base   relay.Base
+	Base   journal.Base
 	Logger *slog.Logger
 }
 
@@ -53,7 +53,7 @@ func bootstrap(o bootstrapOptions) (cluster string, err error) {
 	}
 	b := o.Base
 	b.Next = max(b.Next, 2) // there is something before it: what the data hold
-	b.Epoch, b.Members = relay.Epoch{}, ms.Encode()
+	b.Epoch, b.Members = journal.Epoch{}, ms.Encode()
 	store := rebuild.BaseStore{Dir: o.Dir, Log: l, Group: group}
 	if err := store.Write(b); err != nil {
 		return "", err

@@ -8,7 +8,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/rebuild"
 	"github.com/phxsql/phxsql/internal/consensus/replica"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 	"github.com/phxsql/phxsql/vfs"
 	"github.com/phxsql/phxsql/wal"
@@ -25,7 +25,7 @@ func TestFoundedLogBeginsBehindTheData(t *testing.T) {
 		dir := t.TempDir()
 		o := bootstrapOptions{
 			Dir: dir, Group: 1, Self: 3, Name: "db3", Peer: "db3:3308",
-			Base: relay.Base{Next: next, Executed: set, Epoch: relay.Epoch{Number: 77, Node: 1}, Members: []byte("{}")},
+			Base: journal.Base{Next: next, Executed: set, Epoch: journal.Epoch{Number: 77, Node: 1}, Members: []byte("{}")},
 		}
 		cluster, err := bootstrap(o)
 		if err != nil {
@@ -40,7 +40,7 @@ func TestFoundedLogBeginsBehindTheData(t *testing.T) {
 		}
 		defer l.Close()
 		base, err := rebuild.BaseStore{Dir: dir, Log: l, Group: 1}.Recover()
-		if err != nil || base.Next != max(next, 2) || !base.Executed.Equal(set) || base.Epoch != (relay.Epoch{}) {
+		if err != nil || base.Next != max(next, 2) || !base.Executed.Equal(set) || base.Epoch != (journal.Epoch{}) {
 			t.Errorf("the journal begins with %+v, %v", base, err)
 		}
 		if st, err := replica.Marks(l, 1); err != nil || st.Chosen != base.Next-1 {

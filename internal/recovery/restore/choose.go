@@ -11,7 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
 // chooseCluster returns the archive to restore from; name may be empty if there is only one.
@@ -36,7 +36,7 @@ func chooseCluster(ctx context.Context, store archive.Store, name string) (*arch
 type beginning struct {
 	archive.Copy
 	manifest archive.Manifest
-	base     relay.Base
+	base     journal.Base
 	executed *gtid.Set // no less than the data hold
 }
 

@@ -21,6 +21,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/internal/replication/relay"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -106,9 +107,9 @@ func (r *restorer) begin(ctx context.Context) (beginning, error) {
 	return from, r.prepare(from)
 }
 
-func (r *restorer) fill(ctx context.Context, from beginning) (Result, relay.Base, error) {
+func (r *restorer) fill(ctx context.Context, from beginning) (Result, journal.Base, error) {
 	if err := r.unpack(ctx, from); err != nil {
-		return Result{}, relay.Base{}, err
+		return Result{}, journal.Base{}, err
 	}
 	return r.execute(ctx, from)
 }
@@ -208,11 +209,11 @@ func (m *meter) Read(b []byte) (int, error) {
 }
 
 // execute has a server execute the log up to the moment, and stops it.
-func (r *restorer) execute(ctx context.Context, from beginning) (res Result, base relay.Base, err error) {
+func (r *restorer) execute(ctx context.Context, from beginning) (res Result, base journal.Base, err error) {
 	res.From = r.archive.Cluster
 	log, err := r.archive.Log(ctx, from.base, r.o.Moment, r.o.Keys)
 	if err != nil {
-		return res, relay.Base{}, err
+		return res, journal.Base{}, err
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -221,25 +222,25 @@ func (r *restorer) execute(ctx context.Context, from beginning) (res Result, bas
 			err = cause
 		}
 	}()
-	journal := relay.NewJournal(log, from.base, r.o.Logger)
+	j := journal.New(log, from.base, r.o.Logger)
 	server, err := mysqld.Open(r.server)
 	if err != nil {
-		return res, relay.Base{}, err
+		return res, journal.Base{}, err
 	}
 	defer server.Close() //nolint:errcheck // it was stopped, or what it holds is given up
-	p := replay{server: server, log: log, journal: journal}
+	p := replay{server: server, log: log, journal: j}
 	source, err := r.serve(ctx, &p, from, cancel)
 	if err != nil {
-		return res, relay.Base{}, err
+		return res, journal.Base{}, err
 	}
 	if err := server.Start(ctx); err != nil {
-		return res, relay.Base{}, err
+		return res, journal.Base{}, err
 	}
 	if err := errors.Join(server.Binlog.ReleaseCommits(ctx), server.Replica.Start(ctx, source)); err != nil {
-		return res, relay.Base{}, err
+		return res, journal.Base{}, err
 	}
 	end := make(chan paxos.Instance, 1)
-	go func() { _ = journal.Follow(ctx) }() // close behind, so that nothing is fetched twice
+	go func() { _ = j.Follow(ctx) }() // close behind, so that nothing is fetched twice
 	go func() {
 		i, err := log.Advance(ctx)
 		if err != nil {
@@ -249,27 +250,27 @@ func (r *restorer) execute(ctx context.Context, from beginning) (res Result, bas
 		end <- i
 	}()
 	if res.Executed, err = r.follow(ctx, &p, end); err != nil {
-		return res, relay.Base{}, err
+		return res, journal.Base{}, err
 	}
 	_, _, res.Newest = log.Progress()
 	if err := server.Replica.Stop(ctx, true); err != nil {
-		return res, relay.Base{}, err
+		return res, journal.Base{}, err
 	}
 	if r.use != nil {
-		return res, relay.Base{}, r.use(ctx, server)
+		return res, journal.Base{}, r.use(ctx, server)
 	}
 	if err := server.Shutdown(ctx); err != nil {
-		return res, relay.Base{}, err
+		return res, journal.Base{}, err
 	}
-	kept, _ := journal.Settings()
-	return res, relay.Base{Next: journal.Through() + 1, Executed: res.Executed, Settings: Inherited(kept), Disabled: journal.Disabled()}, nil
+	kept, _ := j.Settings()
+	return res, journal.Base{Next: j.Through() + 1, Executed: res.Executed, Settings: Inherited(kept), Disabled: j.Disabled()}, nil
 }
 
 // replay are the parts that execute the log.
 type replay struct {
 	server  *mysqld.Server
 	log     *archive.Log
-	journal *relay.Journal
+	journal *journal.Journal
 	source  *relay.Source
 }
 
@@ -347,7 +348,7 @@ func (r *restorer) follow(ctx context.Context, p *replay, end <-chan paxos.Insta
 }
 
 // found makes the new cluster.
-func (r *restorer) found(res *Result, base relay.Base) error {
+func (r *restorer) found(res *Result, base journal.Base) error {
 	addr, err := r.o.Config.Advertised()
 	if err != nil {
 		return err

@@ -15,7 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -47,7 +47,7 @@ func filled(t *testing.T) archive.Store {
 		if err != nil {
 			t.Fatal(err)
 		}
-		base, err := rebuild.EncodeBase(relay.Base{Next: through - 2, Executed: set})
+		base, err := rebuild.EncodeBase(journal.Base{Next: through - 2, Executed: set})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -5,13 +5,13 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/settings"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
 // Inherited are the settings that go on to count in the new cluster: not the tokens and accounts of
 // the old one, and not where its backups went, which may be gone with it, or be its own still.
-func Inherited(s *relay.Settings) *relay.Settings {
-	n := &relay.Settings{At: s.At, Values: map[string]relay.Setting{}}
+func Inherited(s *journal.Settings) *journal.Settings {
+	n := &journal.Settings{At: s.At, Values: map[string]journal.Setting{}}
 	for key, v := range s.Values {
 		if (config.IsShared(key) || key == settings.CommonKey) && !strings.HasPrefix(key, "backup.") {
 			n.Values[key] = v

@@ -5,7 +5,7 @@ import (
 	"database/sql"
 
 	"github.com/phxsql/phxsql/internal/cluster/peers"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -18,7 +18,7 @@ type Server interface {
 // ChangesOptions are what a Changes works with.
 type ChangesOptions struct {
 	Self          paxos.NodeID
-	Journal       *relay.Journal
+	Journal       *journal.Journal
 	Server        Server
 	ServerVersion string
 	Peers         *peers.Peers

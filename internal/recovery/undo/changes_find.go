@@ -8,6 +8,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
+	"github.com/phxsql/phxsql/internal/replication/rowsearch"
 )
 
 // FindChanges is described at api.LogFinder.
@@ -16,15 +17,15 @@ func (r *Changes) FindChanges(ctx context.Context, q api.LogQuery, f func(api.Lo
 	if err != nil {
 		return err
 	}
-	query := rowevent.Query{From: q.From, To: q.To, GTIDs: set, Tables: q.Tables}
+	query := rowsearch.Query{From: q.From, To: q.To, GTIDs: set, Tables: q.Tables}
 	for _, text := range q.Keys {
 		column, value, ok := strings.Cut(text, "=")
 		if !ok {
 			column, value = "", text
 		}
-		query.Key = append(query.Key, rowevent.Match{Column: column, Text: value})
+		query.Key = append(query.Key, rowsearch.Match{Column: column, Text: value})
 	}
-	missing, err := rowevent.Search(ctx, r.o.Journal, query, func(x rowevent.Found) error { return f(describeFound(x)) })
+	missing, err := rowsearch.Search(ctx, r.o.Journal, query, func(x rowsearch.Found) error { return f(describeFound(x)) })
 	if err != nil {
 		return err
 	}
@@ -35,7 +36,7 @@ func (r *Changes) FindChanges(ctx context.Context, q api.LogQuery, f func(api.Lo
 	return nil
 }
 
-func describeFound(x rowevent.Found) api.LogChange {
+func describeFound(x rowsearch.Found) api.LogChange {
 	c := api.LogChange{Committed: x.At}
 	if x.GTID.GNO != 0 {
 		c.GTID = x.GTID.String()

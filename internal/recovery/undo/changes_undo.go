@@ -11,6 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
+	"github.com/phxsql/phxsql/internal/replication/rowsearch"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -116,7 +117,7 @@ func (s *undoSteps) add(step Step) {
 		return
 	}
 	c := rowevent.Change{Schema: step.Schema, Table: step.Table, Before: step.From, After: step.To, Whole: true}
-	a := api.UndoStep{Change: describeFound(rowevent.Found{Change: &c}), Done: step.Done, Changed: step.Changed}
+	a := api.UndoStep{Change: describeFound(rowsearch.Found{Change: &c}), Done: step.Done, Changed: step.Changed}
 	for _, row := range [][]api.LogValue{a.Change.Before, a.Change.After} {
 		for i := range row {
 			if v := row[i].Value; v != nil {

@@ -6,7 +6,8 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
+	"github.com/phxsql/phxsql/internal/replication/rowsearch"
 )
 
 // Limits of what is taken back at once: it is held in memory, and its rows stay locked meanwhile.
@@ -17,10 +18,10 @@ const (
 
 // Collect reads the changes of transactions from the log, in its order. It refuses what is not
 // there, and what holds more than changes of rows.
-func Collect(ctx context.Context, j *relay.Journal, set *gtid.Set) ([]rowevent.Change, error) {
+func Collect(ctx context.Context, j *journal.Journal, set *gtid.Set) ([]rowevent.Change, error) {
 	var changes []rowevent.Change
 	bytes := 0
-	missing, err := rowevent.Search(ctx, j, rowevent.Query{GTIDs: set}, func(f rowevent.Found) error {
+	missing, err := rowsearch.Search(ctx, j, rowsearch.Query{GTIDs: set}, func(f rowsearch.Found) error {
 		switch {
 		case f.Note != "":
 			return refuse(restoreHint, "%s cannot be read whole: %s", f.GTID, f.Note)

@@ -14,7 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
 // patience is the default of Options.Patience.
@@ -74,12 +74,12 @@ type dump struct {
 	r      request
 	reader reader
 	out    *eventWriter
-	from   *relay.Reader
-	file   relay.Files // the newest one that was shown
-	last   progress    // behind the newest transaction that was shown
-	beat   time.Time   // when something was sent last
-	begun  bool        // the place is reached that the reader has asked for
-	fresh  bool        // the next events are the first ones of a transaction
+	from   *journal.Reader
+	file   journal.Files // the newest one that was shown
+	last   progress      // behind the newest transaction that was shown
+	beat   time.Time     // when something was sent last
+	begun  bool          // the place is reached that the reader has asked for
+	fresh  bool          // the next events are the first ones of a transaction
 	clock  binlog.Clock
 }
 
@@ -106,7 +106,7 @@ func (s *Server) dump(ctx context.Context, x Session, r request) error {
 	f := from.Files()
 	who.Ends = r.ends()
 	d := &dump{s: s, r: r, reader: who, out: newEventWriter(x, 1), file: f, from: from}
-	d.last.set(relay.Place{File: f.Number, Pos: f.End})
+	d.last.set(journal.Place{File: f.Number, Pos: f.End})
 	d.last.setThrough(from.Next() - 1)
 	if who.semisync {
 		d.out.prefix = semisync.AppendHeader(nil, false) // no commit waits for this reader
@@ -127,7 +127,7 @@ func (s *Server) dump(ctx context.Context, x Session, r request) error {
 }
 
 // find returns a reader of the log that begins where the request wants it, or a little before.
-func (s *Server) find(ctx context.Context, r *request) (*relay.Reader, error) {
+func (s *Server) find(ctx context.Context, r *request) (*journal.Reader, error) {
 	if r.executed != nil {
 		if err := s.await(ctx, func() bool { return s.knows(r.executed) }); err != nil {
 			return nil, s.ahead(err, "The reader has transactions of this cluster's servers that are not in the log")
@@ -137,9 +137,9 @@ func (s *Server) find(ctx context.Context, r *request) (*relay.Reader, error) {
 	}
 	files := s.o.Journal.Binlog().Files
 	if len(files) == 0 {
-		return nil, refusal(codeAgain, stateGeneral, "phxsql: %v; try again", relay.ErrNoFiles)
+		return nil, refusal(codeAgain, stateGeneral, "phxsql: %v; try again", journal.ErrNoFiles)
 	}
-	r.from = relay.Place{File: files[0].Number, Pos: r.pos}
+	r.from = journal.Place{File: files[0].Number, Pos: r.pos}
 	if r.file != "" {
 		var ok bool
 		if r.from.File, ok = parseFileName(r.file); !ok {
@@ -161,11 +161,11 @@ const noFile = "Could not find first log file name in binary log index file"
 
 // purged tells a reader in the server's words that the log does not reach back to it.
 func (s *Server) purged(r *request, err error) error {
-	var trimmed *relay.TrimmedError
+	var trimmed *journal.TrimmedError
 	switch {
 	case err == nil:
 		return nil
-	case errors.Is(err, relay.ErrNoFiles):
+	case errors.Is(err, journal.ErrNoFiles):
 		return refusal(codeAgain, stateGeneral, "phxsql: %v; try again", err)
 	case !errors.As(err, &trimmed):
 		return err
@@ -183,7 +183,7 @@ func clip(s string) string {
 }
 
 // reaches reports whether the files go as far as a place.
-func (s *Server) reaches(p relay.Place) bool {
+func (s *Server) reaches(p journal.Place) bool {
 	files := s.o.Journal.Binlog().Files
 	if len(files) == 0 {
 		return true // find says it
@@ -315,7 +315,7 @@ func (d *dump) begin(pos uint64) error {
 // open begins to send a file, from its beginning or from a position in it. The reader gets an
 // artificial rotation to it first; the format description has no position if it does not stand
 // where the reader begins.
-func (d *dump) open(f relay.Files, pos uint64) error {
+func (d *dump) open(f journal.Files, pos uint64) error {
 	o := &d.s.o
 	first := d.beat.IsZero()
 	b := binlog.AppendRotate(nil, fileName(f.Number), pos, o.ServerID)
@@ -331,7 +331,7 @@ func (d *dump) open(f relay.Files, pos uint64) error {
 		return d.out.event(binlog.AppendFormatDescription(nil, o.ServerVersion, o.ServerID, time.Time{}, time.Time{}, 0, 0))
 	}
 	d.out.pos = f.Start()
-	for head := relay.FileHead(nil, o.ServerVersion, o.ServerID, f.Previous); len(head) > 0; {
+	for head := journal.FileHead(nil, o.ServerVersion, o.ServerID, f.Previous); len(head) > 0; {
 		h, err := binlog.ParseHeader(head)
 		if err != nil {
 			return err
@@ -353,7 +353,7 @@ func withoutChecksum(event []byte) []byte {
 }
 
 // File is called when another file begins.
-func (d *dump) File(f relay.Files) error {
+func (d *dump) File(f journal.Files) error {
 	want := d.r.from
 	if !d.begun && want.File == d.file.Number { // nothing but its end is left
 		if want != d.last.get() {
@@ -364,7 +364,7 @@ func (d *dump) File(f relay.Files) error {
 		}
 	}
 	d.file = f
-	d.last.set(relay.Place{File: f.Number, Pos: f.Start()})
+	d.last.set(journal.Place{File: f.Number, Pos: f.Start()})
 	switch {
 	case d.begun, f.Number == want.File && want.Pos < f.Start():
 		return d.begin(uint64(binlog.MagicSize))
@@ -375,9 +375,9 @@ func (d *dump) File(f relay.Files) error {
 }
 
 // Transaction is called for each transaction. The reader may want to begin within one.
-func (d *dump) Transaction(t *entry.Txn, at relay.Place) (bool, error) {
+func (d *dump) Transaction(t *entry.Txn, at journal.Place) (bool, error) {
 	want := d.r.from
-	end := relay.Place{File: at.File, Pos: at.Pos + t.Size}
+	end := journal.Place{File: at.File, Pos: at.Pos + t.Size}
 	d.last.set(end)
 	if !d.begun && want.File == at.File && want.Pos < end.Pos {
 		d.out.from = want.Pos

@@ -10,7 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/replication/entry"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
 // infoSize is how much of an event SHOW BINLOG EVENTS looks at.
@@ -67,7 +67,7 @@ func (s *Server) showEvents(ctx context.Context, x Session, words []string) erro
 }
 
 // File lists what stands at the beginning of a file.
-func (l *listing) File(f relay.Files) error {
+func (l *listing) File(f journal.Files) error {
 	switch {
 	case f.Number < l.number:
 		return nil
@@ -77,11 +77,11 @@ func (l *listing) File(f relay.Files) error {
 		return errEnough
 	}
 	l.pos = uint64(binlog.MagicSize)
-	return l.Events(relay.FileHead(nil, "", 0, f.Previous))
+	return l.Events(journal.FileHead(nil, "", 0, f.Previous))
 }
 
 // Transaction is called for each transaction.
-func (l *listing) Transaction(_ *entry.Txn, at relay.Place) (bool, error) {
+func (l *listing) Transaction(_ *entry.Txn, at journal.Place) (bool, error) {
 	if l.number == 0 { // the log does not reach back to the file's beginning
 		l.number = at.File
 	}

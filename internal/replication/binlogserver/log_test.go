@@ -12,7 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/replication/entry"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -123,7 +123,7 @@ func (l *chosen) put(t entry.Txn, events []byte, chunk int) {
 // newTestServer serves a log.
 func newTestServer(t *testing.T, l *chosen) *Server {
 	t.Helper()
-	j := relay.NewJournal(l, relay.Base{}, slog.New(slog.DiscardHandler))
+	j := journal.New(l, journal.Base{}, slog.New(slog.DiscardHandler))
 	if err := j.WaitThrough(t.Context(), l.Chosen()); err != nil {
 		t.Fatal(err)
 	}

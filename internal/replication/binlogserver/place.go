@@ -6,7 +6,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/replication/entry"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
 // reached is how far a server has executed the log: behind it stands the first transaction that
@@ -14,7 +14,7 @@ import (
 // is late.
 type reached struct {
 	executed *gtid.Set
-	at       relay.Place
+	at       journal.Place
 }
 
 // reach finds where the session's server is.
@@ -35,7 +35,7 @@ func (s *Server) reach(ctx context.Context, x Session) (reached, error) {
 		return r, refusal(codeShow, stateGeneral, "Error when executing command SHOW BINARY LOG STATUS: %v; try again", err)
 	}
 	f := from.Files()
-	r.at = relay.Place{File: f.Number, Pos: f.End}
+	r.at = journal.Place{File: f.Number, Pos: f.End}
 	if err := from.Read(ctx, &r); err != nil && !errors.Is(err, errEnough) {
 		return r, err
 	}
@@ -43,14 +43,14 @@ func (s *Server) reach(ctx context.Context, x Session) (reached, error) {
 }
 
 // File is called when another file begins. It counts with its first transaction.
-func (r *reached) File(relay.Files) error { return nil }
+func (r *reached) File(journal.Files) error { return nil }
 
 // Transaction is called for each transaction.
-func (r *reached) Transaction(t *entry.Txn, at relay.Place) (bool, error) {
+func (r *reached) Transaction(t *entry.Txn, at journal.Place) (bool, error) {
 	if !r.executed.Contains(t.GTID) {
 		return false, errEnough
 	}
-	r.at = relay.Place{File: at.File, Pos: at.Pos + t.Size}
+	r.at = journal.Place{File: at.File, Pos: at.Pos + t.Size}
 	return false, nil
 }
 

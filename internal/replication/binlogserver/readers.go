@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -33,17 +33,17 @@ type Reader struct {
 // progress is how far a reader has been sent the log. It is safe for concurrent use.
 type progress struct {
 	mu      sync.Mutex
-	at      relay.Place
+	at      journal.Place
 	through paxos.Instance
 }
 
-func (p *progress) set(at relay.Place) {
+func (p *progress) set(at journal.Place) {
 	p.mu.Lock()
 	p.at = at
 	p.mu.Unlock()
 }
 
-func (p *progress) get() relay.Place {
+func (p *progress) get() journal.Place {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.at
@@ -99,13 +99,13 @@ func (s *Server) Readers() []Reader {
 }
 
 // Behind is how many bytes of the files follow a place that a Reader had.
-func Behind(files []relay.File, file string, position uint64) uint64 {
+func Behind(files []journal.File, file string, position uint64) uint64 {
 	n, _ := parseFileName(file)
-	return behind(files, relay.Place{File: n, Pos: position})
+	return behind(files, journal.Place{File: n, Pos: position})
 }
 
 // behind is how many bytes of the files follow a place.
-func behind(files []relay.File, at relay.Place) uint64 {
+func behind(files []journal.File, at journal.Place) uint64 {
 	var n uint64
 	for _, f := range files {
 		switch {

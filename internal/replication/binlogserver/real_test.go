@@ -31,7 +31,7 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/internal/replication/binlogserver"
 	"github.com/phxsql/phxsql/internal/replication/entry"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -176,7 +176,7 @@ func (s *server) transactions(t *testing.T) (list []entry.Txn, events [][]byte) 
 // the server's transactions.
 func front(t *testing.T, s *server, l *binlogserver.Chosen, beats *atomic.Int64) string {
 	t.Helper()
-	j := relay.NewJournal(l, relay.Base{}, slog.New(slog.DiscardHandler))
+	j := journal.New(l, journal.Base{}, slog.New(slog.DiscardHandler))
 	go func() { _ = j.Follow(t.Context()) }()
 	master := startNode(t, proxy.Local(), proxy.Options{
 		Node: 1, Socket: s.socket, Key: s.key, Aside: aside{binlogserver.New(binlogserver.Options{

@@ -8,14 +8,14 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
 // filePrefix is what the names of all files begin with.
 const filePrefix = "binlog."
 
 // fileName is the name of a file, as a server writes it.
-func fileName(number uint64) string { return relay.FileName(number) }
+func fileName(number uint64) string { return journal.FileName(number) }
 
 // parseFileName answers false for a name that no file has.
 func parseFileName(name string) (uint64, bool) {
@@ -35,10 +35,10 @@ const (
 type request struct {
 	flags    uint16
 	serverID uint32
-	file     string      // the first one if it is empty
-	pos      uint64      // 4 and more
-	executed *gtid.Set   // nil: by file and position
-	from     relay.Place // what file and pos come to
+	file     string        // the first one if it is empty
+	pos      uint64        // 4 and more
+	executed *gtid.Set     // nil: by file and position
+	from     journal.Place // what file and pos come to
 }
 
 // ends reports whether the dump ends where the log ends now. mysqlbinlog has no server id then.

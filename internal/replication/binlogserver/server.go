@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -32,7 +32,7 @@ type Session interface {
 
 // Options are what a Server needs.
 type Options struct {
-	Journal *relay.Journal
+	Journal *journal.Journal
 	// ServerVersion and ServerID stand in the events that are made here.
 	ServerVersion string
 	ServerID      uint32

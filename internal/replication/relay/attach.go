@@ -150,12 +150,12 @@ func (t *Tail) inspect(ctx context.Context, w *framer) (*gtid.Set, error) {
 	extra.Subtract(t.proposed)
 	harmless := t.o.Errant.harmless(ctx, extra)
 	if extra.Subtract(harmless); !extra.Empty() {
-		return nil, fmt.Errorf("%w: %s", ErrDiverged, clipSet(extra))
+		return nil, fmt.Errorf("%w: %s", ErrDiverged, extra.Abbreviated())
 	}
 	lacks := t.before.Clone()
 	lacks.Subtract(executed)
 	if !lacks.Empty() {
-		return nil, fmt.Errorf("%w: it lacks %s of the log and would use these GTIDs again", ErrUnfit, clipSet(lacks))
+		return nil, fmt.Errorf("%w: it lacks %s of the log and would use these GTIDs again", ErrUnfit, lacks.Abbreviated())
 	}
 	return executed, t.proposeEmpty(harmless)
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/mysql/semisync"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 )
@@ -91,7 +92,7 @@ func (s *stream) inside(h binlog.Header) error {
 		if err := s.read(event); err != nil {
 			return err
 		}
-		mendCharacters(event)
+		queryevent.RepairCharset(event)
 		if err := s.endEvent(h); err != nil {
 			return err
 		}

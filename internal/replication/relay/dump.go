@@ -11,9 +11,10 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/replication/entry"
-	"github.com/phxsql/phxsql/paxos"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
 // sendBuffer is how much is gathered for one write to a replica, in bytes.
@@ -28,14 +29,10 @@ const maxFilePos = 1 << 30
 type dump struct {
 	s      *Source
 	ctx    context.Context
-	at     checkpoint // where it began
-	holes  holes
+	cursor *journal.Cursor
 	lost   *gtid.Set // prepared by XA, missing and undecided; nil: not known yet
-	xa     xaReader
+	xa     queryevent.XAReader
 	out    eventWriter
-	next   paxos.Instance
-	fold   fold
-	value  entry.Value
 	v2     bool // the replica understands version 2 heartbeats
 	period time.Duration
 	beat   time.Time // when something was sent last
@@ -47,10 +44,10 @@ type dump struct {
 // dump streams to one replica until it leaves, the context ends or it must be
 // refused.
 func (s *Source) dump(ctx context.Context, w *framer, r dumpRequest, period time.Duration) error {
-	at, forgotten, proof, err := s.admit(ctx, r.executed)
+	cursor, err := s.admit(ctx, r.executed)
 	if err != nil {
 		var diverged *DivergenceError
-		var trimmed *TrimmedError
+		var trimmed *journal.TrimmedError
 		if errors.As(err, &diverged) || errors.As(err, &trimmed) {
 			s.logger.Error("replica_refused", "error", err)
 			if s.o.OnRefuse != nil {
@@ -61,37 +58,37 @@ func (s *Source) dump(ctx context.Context, w *framer, r dumpRequest, period time
 		return err
 	}
 	d := &dump{
-		s: s, ctx: ctx, at: at, holes: newHoles(r.executed, proof, at.executed), next: at.next, fold: at.fold,
+		s: s, ctx: ctx, cursor: cursor,
 		v2: r.flags&dumpHeartbeatV2 != 0, period: period, clock: binlog.Clock{Workers: int64(s.o.Workers)},
 	}
 	d.out = eventWriter{packets: wire.PacketWriter{W: bufio.NewWriterSize(w.conn, sendBuffer), Seq: w.seq}}
-	s.logger.Info("replica_attached", "server_id", r.serverID, "from", at.next)
+	s.logger.Info("replica_attached", "server_id", r.serverID, "from", cursor.Next())
 	s.dumps.Add(1)
 	s.replicas.Add(1)
 	defer s.replicas.Add(-1)
-	defer d.xa.close()
-	return d.run(forgotten)
+	defer d.xa.Close()
+	return d.run()
 }
 
 // admit judges a replica and finds where it begins.
-func (s *Source) admit(ctx context.Context, set *gtid.Set) (at checkpoint, forgotten, proof *gtid.Set, err error) {
+func (s *Source) admit(ctx context.Context, set *gtid.Set) (*journal.Cursor, error) {
 	if err := s.judge(ctx, set); err != nil {
-		return checkpoint{}, nil, nil, err
+		return nil, err
 	}
-	return s.journal.start(set)
+	return journal.Resume(s.journal, set)
 }
 
-func (d *dump) run(forgotten *gtid.Set) error {
+func (d *dump) run() error {
 	if err := d.begin(); err != nil {
 		return err
 	}
-	if err := d.remind(forgotten); err != nil {
+	if err := d.remind(d.cursor.Forgotten()); err != nil {
 		return err
 	}
 	for {
-		for end := d.s.log.Chosen(); d.next <= end; d.next++ {
-			if err := d.send(d.next); err != nil {
-				return fmt.Errorf("serve instance %d: %w", d.next, err)
+		for i, end := d.cursor.Next(), d.s.log.Chosen(); i <= end; i++ {
+			if err := d.send(); err != nil {
+				return fmt.Errorf("serve instance %d: %w", i, err)
 			}
 			if err := d.heartbeatWhenDue(); err != nil {
 				return err
@@ -100,7 +97,7 @@ func (d *dump) run(forgotten *gtid.Set) error {
 		if err := d.out.flush(); err != nil {
 			return err
 		}
-		d.s.through.Store(uint64(d.next - 1))
+		d.s.through.Store(uint64(d.cursor.Next() - 1))
 		if err := d.wait(); err != nil {
 			return err
 		}
@@ -110,11 +107,11 @@ func (d *dump) run(forgotten *gtid.Set) error {
 // wait waits for the next instance and sends heartbeats meanwhile.
 func (d *dump) wait() error {
 	if d.period <= 0 {
-		return d.s.log.WaitChosen(d.ctx, d.next)
+		return d.s.log.WaitChosen(d.ctx, d.cursor.Next())
 	}
 	for {
 		ctx, cancel := context.WithTimeout(d.ctx, d.period)
-		err := d.s.log.WaitChosen(ctx, d.next)
+		err := d.s.log.WaitChosen(ctx, d.cursor.Next())
 		cancel()
 		if err == nil || d.ctx.Err() != nil || !errors.Is(err, context.DeadlineExceeded) {
 			return err
@@ -177,31 +174,22 @@ func (d *dump) heartbeat() error {
 	return d.out.flush()
 }
 
-// send passes on what the entry at i makes visible.
-func (d *dump) send(i paxos.Instance) error {
-	e, err := d.s.log.Read(i)
-	if err != nil {
+// send passes on what the next entry makes visible.
+func (d *dump) send() error {
+	v, err := d.cursor.Read()
+	if err != nil || v == nil {
 		return err
 	}
-	if e.Kind != paxos.Normal {
-		return nil
-	}
-	v := &d.value
-	if err := v.Decode(e.Data); err != nil {
-		return err
-	}
-	switch d.fold.apply(i, v) {
-	case whole:
+	switch {
+	case v.Kind == entry.Transactions:
 		return d.sendWhole(v)
-	case completed:
-		return d.sendChunks(v.Txns[0], i)
-	case aside:
-		if v.Kind == entry.Audit && d.s.o.HoldForAudit != nil {
-			if err := d.out.flush(); err != nil {
-				return err
-			}
-			d.s.o.HoldForAudit(d.ctx, v.Events)
+	case v.Kind == entry.Chunk:
+		return d.sendChunks(v.Txns[0])
+	case v.Kind == entry.Audit && d.s.o.HoldForAudit != nil:
+		if err := d.out.flush(); err != nil {
+			return err
 		}
+		d.s.o.HoldForAudit(d.ctx, v.Events)
 	}
 	return nil
 }
@@ -212,7 +200,7 @@ func (d *dump) sendWhole(v *entry.Value) error {
 		t := &v.Txns[k]
 		events := rest[:t.Size]
 		rest = rest[t.Size:]
-		if d.holes.has(t.GTID) {
+		if d.cursor.Pass(t.GTID) {
 			continue
 		}
 		if err := d.sendEvents(t, events); err != nil {
@@ -226,7 +214,7 @@ func (d *dump) sendWhole(v *entry.Value) error {
 }
 
 func (d *dump) sendEvents(t *entry.Txn, events []byte) error {
-	if d.holes.within() {
+	if d.cursor.InGap() {
 		forgotten, err := d.forgotten(t, bytes.NewReader(events), events)
 		if err != nil {
 			return err
@@ -240,17 +228,17 @@ func (d *dump) sendEvents(t *entry.Txn, events []byte) error {
 
 // sendChunks reads the chunks of a transaction a second time, now that the last
 // one is chosen, and passes them on one at a time.
-func (d *dump) sendChunks(t entry.Txn, last paxos.Instance) error {
-	if d.holes.has(t.GTID) {
+func (d *dump) sendChunks(t entry.Txn) error {
+	if d.cursor.Pass(t.GTID) {
 		return nil
 	}
-	c := newChunks(d.s.log, d.fold, t, last)
-	events, err := c.next()
+	c := d.cursor.Chunks()
+	events, err := c.Next()
 	if err != nil {
 		return err
 	}
-	if d.holes.within() {
-		forgotten, err := d.forgotten(&t, newChunks(d.s.log, d.fold, t, last), events)
+	if d.cursor.InGap() {
+		forgotten, err := d.forgotten(&t, d.cursor.Chunks(), events)
 		if err != nil {
 			return err
 		}
@@ -266,11 +254,11 @@ func (d *dump) sendChunks(t entry.Txn, last paxos.Instance) error {
 		events = d.mend(all)
 	}
 	if err = d.writeTxn(events); err == nil {
-		events, err = c.next()
+		events, err = c.Next()
 	}
 	for err == nil {
 		if err = d.out.write(events); err == nil {
-			events, err = c.next()
+			events, err = c.Next()
 		}
 	}
 	if !errors.Is(err, io.EOF) {

@@ -2,11 +2,10 @@ package relay
 
 import (
 	"context"
-	"strings"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/mysql/semisync"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 )
@@ -18,59 +17,11 @@ import (
 // servers are equal again.
 //
 // The server that made it holds it out of the log's order. So an empty transaction is no
-// proof that a server has executed what stands before it; see holes.
+// proof that a server has executed what stands before it; see journal.Cursor.
 
 // ErrantFunc returns those of the given transactions, which a server holds and the log does
 // not, that are known to change nothing.
 type ErrantFunc func(ctx context.Context, extra *gtid.Set) *gtid.Set
-
-// ChangesNothing reports whether a statement that a read-only server has written into its
-// binary log changes no data.
-func ChangesNothing(text string) bool {
-	l := lexer{rest: text}
-	switch l.next(); {
-	case l.is("FLUSH"), l.is("ANALYZE"), l.is("OPTIMIZE"), l.is("REPAIR"), l.is("CHECK"):
-		return true
-	case l.is("CREATE"), l.is("DROP"):
-		l.next()
-		return l.is("TEMPORARY")
-	}
-	return false
-}
-
-// isEmpty reports whether a whole transaction holds nothing.
-func isEmpty(events []byte) bool {
-	const most = 1024
-	if len(events) > most {
-		return false
-	}
-	for _, want := range []string{"", "BEGIN", "COMMIT"} {
-		h, err := binlog.ParseHeader(events)
-		if err != nil || int(h.Size) > len(events) {
-			return false
-		}
-		if want != "" {
-			if sql, ok := querySQL(events); !ok || !strings.EqualFold(sql, want) {
-				return false
-			}
-		}
-		events = events[h.Size:]
-	}
-	return len(events) == 0
-}
-
-// proof is the part of what a server holds that shows how far it has executed the log; mu
-// is held.
-func (j *Journal) proof(set *gtid.Set) *gtid.Set {
-	p := set.Clone()
-	p.Subtract(j.empty)
-	if !j.executed.ContainsSet(p) {
-		errant := p.Clone()
-		errant.Subtract(j.executed)
-		p.Subtract(errant)
-	}
-	return p
-}
 
 // harmless returns those of the transactions that change nothing.
 func (f ErrantFunc) harmless(ctx context.Context, extra *gtid.Set) *gtid.Set {
@@ -93,7 +44,7 @@ func (t *Tail) proposeEmpty(set *gtid.Set) error {
 		return t.propose(data, bl.Txns(), semisync.Position{}, size)
 	}
 	for g := range set.All() {
-		events := emptyTransaction(g, t.o.ReplicaID, time.Now())
+		events := queryevent.EmptyTransaction(g, t.o.ReplicaID, time.Now())
 		if !bl.Started() {
 			bl.Start(t.o.Epoch, t.o.Node, len(events))
 		}
@@ -107,28 +58,4 @@ func (t *Tail) proposeEmpty(set *gtid.Set) error {
 		}
 	}
 	return flush()
-}
-
-// emptyTransaction makes one from nothing but its GTID. It has no logical clock: replicas
-// execute it when all before it is done.
-func emptyTransaction(g gtid.GTID, serverID uint32, now time.Time) []byte {
-	t := binlog.Transaction{GTID: g}
-	head := len(binlog.AppendGTID(nil, t, serverID, now, 0))
-	t.Length = uint64(head + len(appendQuery(appendQuery(nil, "BEGIN", serverID, now, 0), "COMMIT", serverID, now, 0)))
-	b := binlog.AppendGTID(nil, t, serverID, now, 0)
-	b = appendQuery(b, "BEGIN", serverID, now, uint32(len(b)))
-	return appendQuery(b, "COMMIT", serverID, now, uint32(len(b)))
-}
-
-// emptyOnes lists the empty transactions of a value that counts.
-func emptyOnes(v *entry.Value) []gtid.GTID {
-	var list []gtid.GTID
-	rest := v.Events
-	for k := range v.Txns {
-		if isEmpty(rest[:v.Txns[k].Size]) {
-			list = append(list, v.Txns[k].GTID)
-		}
-		rest = rest[v.Txns[k].Size:]
-	}
-	return list
 }

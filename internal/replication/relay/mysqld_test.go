@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"slices"
 	"strings"
@@ -12,8 +13,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/harness/memlog"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/queryevent"
+	"github.com/phxsql/phxsql/internal/mysql/rowevent"
 	"github.com/phxsql/phxsql/internal/replication/entry"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -21,8 +26,8 @@ import (
 type rig struct {
 	t       *testing.T
 	ctx     context.Context // of the whole test
-	log     *memLog
-	journal *Journal
+	log     *memlog.Log
+	journal *journal.Journal
 	master  *server
 	tail    *Tail
 	ended   chan error
@@ -85,10 +90,10 @@ func (r *rig) use(t *testing.T, servers ...*server) {
 
 func newRig(t *testing.T) *rig {
 	t.Helper()
-	r := &rig{t: t, ctx: t.Context(), log: newMemLog(t)}
-	r.journal = NewJournal(r.log, Base{}, testLogger(t))
+	r := &rig{t: t, ctx: t.Context(), log: memlog.New(t)}
+	r.journal = journal.New(r.log, journal.Base{}, testLogger(t))
 	r.master = newServer(t, 101, semisyncArgs()...)
-	r.log.add(&entry.Value{Kind: entry.Epoch, Epoch: testEpoch, Node: testNode})
+	r.log.Add(&entry.Value{Kind: entry.Epoch, Epoch: testEpoch, Node: testNode})
 	if err := r.journal.WaitThrough(t.Context(), 1); err != nil {
 		t.Fatal(err)
 	}
@@ -127,9 +132,6 @@ func (r *rig) pending() error {
 	}
 }
 
-// MendCascades is rowlog's; see cascades_test.go.
-var MendCascades func([]byte) ([]byte, bool)
-
 // serve starts a source of the rig's log.
 func (r *rig) serve(refused func(error)) (net.Addr, *Source) {
 	r.t.Helper()
@@ -139,7 +141,7 @@ func (r *rig) serve(refused func(error)) (net.Addr, *Source) {
 	}
 	s := NewSource(r.log, r.journal, SourceOptions{
 		User: "repl", Password: "relay-secret", ServerID: 4242, ServerUUID: gtid.UUID{0xc1, 0xc2}, ServerVersion: "9.7.4",
-		CaughtUp: func() (paxos.Instance, bool) { return r.log.Chosen(), true }, OnRefuse: refused, MendCascades: MendCascades, Logger: quiet(),
+		CaughtUp: func() (paxos.Instance, bool) { return r.log.Chosen(), true }, OnRefuse: refused, MendCascades: rowevent.MendCascades, Logger: quiet(),
 	})
 	ctx, cancel := context.WithCancel(r.ctx)
 	done := make(chan struct{})
@@ -209,10 +211,10 @@ func droppedRoutines(t *testing.T, r *rig) {
 	}
 	r.drain()
 	got, err := r.journal.Dropped(t.Context(), r.master.executed())
-	slices.SortFunc(got, func(a, b Routine) int { return strings.Compare(a.Name, b.Name) })
-	want := []Routine{{Function, "t", "f"}, {Procedure, "t", "größe"}, {Procedure, "t", "p"}}
-	if slices.ContainsFunc(got, func(r Routine) bool { return r.Type == Library }) { // a server that has none passes over it
-		want = slices.Insert(want, 2, Routine{Library, "t", "l"})
+	slices.SortFunc(got, func(a, b queryevent.Routine) int { return strings.Compare(a.Name, b.Name) })
+	want := []queryevent.Routine{{Type: queryevent.Function, Schema: "t", Name: "f"}, {Type: queryevent.Procedure, Schema: "t", Name: "größe"}, {Type: queryevent.Procedure, Schema: "t", Name: "p"}}
+	if slices.ContainsFunc(got, func(r queryevent.Routine) bool { return r.Type == queryevent.Library }) { // a server that has none passes over it
+		want = slices.Insert(want, 2, queryevent.Routine{Type: queryevent.Library, Schema: "t", Name: "l"})
 	}
 	if err != nil || !slices.Equal(got, want) {
 		t.Errorf("dropped %v, %v, want %v", got, err, want)
@@ -302,15 +304,15 @@ func (r *rig) dumpID() int {
 // values are chosen. None is lost, none stands twice in the log, none hangs.
 func tailReconnects(t *testing.T, r *rig) {
 	for round := range 3 {
-		r.log.hold(true)
+		r.log.Hold(true)
 		done := make(chan struct{})
 		go func() { defer close(done); r.writers(6, insertMany(2)) }()
-		eventually(t, "values wait", func() bool { return r.log.queuedValues() > 0 })
+		eventually(t, "values wait", func() bool { return r.log.Queued() > 0 })
 		r.killDump()
 		if round == 1 {
 			r.killDump()
 		}
-		r.log.hold(false)
+		r.log.Hold(false)
 		<-done
 	}
 	r.writers(6, func(db *sql.DB, k int) error {
@@ -379,7 +381,7 @@ func masterAgain(t *testing.T, r *rig) {
 func deposedTail(t *testing.T, r *rig) {
 	r.drain()
 	acked := r.tail.Stats().Acked
-	r.log.add(&entry.Value{Kind: entry.Epoch, Epoch: testEpoch + 1, Node: testNode + 1})
+	r.log.Add(&entry.Value{Kind: entry.Epoch, Epoch: testEpoch + 1, Node: testNode + 1})
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	commit := make(chan error, 1)
@@ -390,7 +392,7 @@ func deposedTail(t *testing.T, r *rig) {
 	}()
 	select {
 	case err := <-r.ended:
-		if !errors.Is(err, ErrSuperseded) {
+		if !errors.Is(err, journal.ErrSuperseded) {
 			t.Fatalf("tail ended with %v", err)
 		}
 	case err := <-commit:
@@ -413,11 +415,11 @@ func largeTransactions(t *testing.T, r *rig, follower *server) {
 	m.exec("INSERT INTO t.a (w, v) VALUES (1, REPEAT('abcdefgh', 5 << 20))") // 40 MB
 	m.exec("INSERT INTO t.a (w, v) WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 160) " +
 		"SELECT i, REPEAT(CHAR(64 + i % 26), 1 << 20) FROM n")
-	r.log.hold(true)
+	r.log.Hold(true)
 	done := make(chan error, 1)
 	go func() { _, err := m.db.Exec("COMMIT"); done <- err }()
-	eventually(t, "chunks wait", func() bool { return r.log.queuedValues() > 50 })
-	r.log.hold(false)
+	eventually(t, "chunks wait", func() bool { return r.log.Queued() > 50 })
+	r.log.Hold(false)
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
@@ -478,15 +480,15 @@ func divergedFollower(t *testing.T, r *rig, follower *server, addr net.Addr, ref
 
 // unfitMaster: a server whose settings would lose commits is refused before anything is read.
 func unfitMaster(t *testing.T, r *rig, plain *server) {
-	l := newMemLog(t)
+	l := memlog.New(t)
 	o := r.options()
 	o.Socket = plain.socket()
-	tail := NewTail(l, NewJournal(l, Base{}, quiet()), o)
+	tail := NewTail(l, journal.New(l, journal.Base{}, quiet()), o)
 	if err := tail.Run(t.Context()); !errors.Is(err, ErrUnfit) || !strings.Contains(err.Error(), "semisync_source") {
 		t.Errorf("tail ended with %v", err)
 	}
 	plain.exec("INSTALL PLUGIN rpl_semi_sync_source SONAME 'semisync_source.so'")
-	tail = NewTail(l, NewJournal(l, Base{}, quiet()), o)
+	tail = NewTail(l, journal.New(l, journal.Base{}, quiet()), o)
 	if err := tail.Run(t.Context()); !errors.Is(err, ErrUnfit) || !strings.Contains(err.Error(), "rpl_semi_sync_source_enabled") {
 		t.Errorf("tail ended with %v", err)
 	}
@@ -499,12 +501,12 @@ func tailNamesItsEnd(t *testing.T, r *rig) {
 	if err := <-r.ended; !errors.Is(err, context.Canceled) {
 		t.Errorf("tail ended with %v", err)
 	}
-	empty := newMemLog(t)
-	tail := NewTail(empty, NewJournal(empty, Base{}, quiet()), r.options())
+	empty := memlog.New(t)
+	tail := NewTail(empty, journal.New(empty, journal.Base{}, quiet()), r.options())
 	if err := tail.Run(t.Context()); !errors.Is(err, ErrDiverged) {
 		t.Errorf("tail ended with %v", err)
 	}
-	forgetful := NewTail(r.log, withMore{r.journal, txid(7)}, r.options())
+	forgetful := NewTail(r.log, withMore{r.journal, memlog.GTID(7)}, r.options())
 	if err := forgetful.Run(t.Context()); !errors.Is(err, ErrUnfit) || !strings.Contains(err.Error(), "lacks") {
 		t.Errorf("a server that lacks a part of the log: tail ended with %v", err)
 	}
@@ -523,7 +525,7 @@ func tailNamesItsEnd(t *testing.T, r *rig) {
 
 // withMore is a ledger of a log that holds one transaction more.
 type withMore struct {
-	*Journal
+	*journal.Journal
 	more gtid.GTID
 }
 
@@ -531,4 +533,8 @@ func (l withMore) Executed() *gtid.Set {
 	set := l.Journal.Executed()
 	set.Add(l.more)
 	return set
+}
+
+func testLogger(t testing.TB) *slog.Logger {
+	return slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug}))
 }

@@ -20,6 +20,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/phxsql/phxsql/internal/harness/memlog"
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/install"
@@ -208,7 +209,7 @@ func (s *server) one(q string) string {
 
 func (s *server) executed() *gtid.Set {
 	s.t.Helper()
-	return setOf(s.t, s.one("SELECT @@GLOBAL.gtid_executed"))
+	return memlog.Set(s.t, s.one("SELECT @@GLOBAL.gtid_executed"))
 }
 
 // replicate makes the server a replica of the source at addr.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -34,7 +35,7 @@ type DivergenceError struct {
 }
 
 func (e *DivergenceError) Error() string {
-	return fmt.Sprintf("replica holds transactions that were never chosen: %s; rebuild it from another member", clipSet(e.Extra))
+	return fmt.Sprintf("replica holds transactions that were never chosen: %s; rebuild it from another member", e.Extra.Abbreviated())
 }
 
 // SourceOptions says how a Source presents itself.
@@ -85,8 +86,8 @@ type SourceStats struct {
 
 // Source is a MySQL source whose binlog is the chosen log.
 type Source struct {
-	log     Log
-	journal *Journal
+	log     journal.Log
+	journal *journal.Journal
 	o       SourceOptions
 	logger  *slog.Logger
 
@@ -102,11 +103,11 @@ type Source struct {
 }
 
 // NewSource returns a source of the journal's log.
-func NewSource(log Log, journal *Journal, o SourceOptions) *Source {
+func NewSource(log journal.Log, j *journal.Journal, o SourceOptions) *Source {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
-	return &Source{log: log, journal: journal, o: o, logger: o.Logger, passwords: []string{o.Password}}
+	return &Source{log: log, journal: j, o: o, logger: o.Logger, passwords: []string{o.Password}}
 }
 
 // SetPassword has the source take another password too, and the present one until
@@ -275,7 +276,7 @@ func (s *Source) judge(ctx context.Context, set *gtid.Set) error {
 	ctx, cancel := context.WithTimeout(ctx, judgeTimeout)
 	defer cancel()
 	for {
-		if err := s.journal.advance(ctx); err != nil {
+		if err := s.journal.Advance(ctx); err != nil {
 			return err
 		}
 		through := s.journal.Through()
@@ -293,7 +294,7 @@ func (s *Source) judge(ctx context.Context, set *gtid.Set) error {
 		}
 		timer := time.NewTimer(200 * time.Millisecond) // CaughtUp may change alone
 		select {
-		case <-s.journal.moved(through):
+		case <-s.journal.Moved(through):
 		case <-timer.C:
 		case <-ctx.Done():
 			timer.Stop()

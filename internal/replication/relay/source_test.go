@@ -10,10 +10,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/harness/memlog"
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/replication/entry"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -108,12 +110,12 @@ func dialReplica(t *testing.T, s *Source) *framer {
 	return w
 }
 
-func newTestSource(l *memLog, o SourceOptions) *Source {
+func newTestSource(l *memlog.Log, o SourceOptions) *Source {
 	o.User, o.Password, o.ServerID, o.ServerVersion, o.Logger = "repl", "secret", 4242, "9.7.4", quiet()
 	if o.CaughtUp == nil {
 		o.CaughtUp = func() (paxos.Instance, bool) { return l.Chosen(), true }
 	}
-	return NewSource(l, NewJournal(l, Base{}, quiet()), o)
+	return NewSource(l, journal.New(l, journal.Base{}, quiet()), o)
 }
 
 // nextEvent reads one event of a dump, whole.
@@ -135,7 +137,7 @@ func nextEvent(t *testing.T, w *framer) []byte {
 // A replica gets exactly the chosen transactions that it lacks, as soon as they
 // are complete, and heartbeats with a position that it can believe.
 func TestSourceSendsWhatTheReplicaLacks(t *testing.T) {
-	l := newMemLog(t)
+	l := memlog.New(t)
 	s := newTestSource(l, SourceOptions{})
 	f := newFakeServer()
 	for range 20 {
@@ -144,17 +146,17 @@ func TestSourceSendsWhatTheReplicaLacks(t *testing.T) {
 	f.txn(true, 5000, 5000, 31) // in chunks
 	f.txn(true, 100, 31)
 	all := values(t, f, 3000)
-	l.add(&entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1})
+	l.Add(&entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1})
 	for i := range all[:len(all)-1] {
-		l.add(&all[i])
+		l.Add(&all[i])
 	}
-	l.add(txnsValue(9, 10, 77)) // void
+	l.Add(memlog.Transactions(9, 10, 77)) // void
 	w := dialReplica(t, s)
 	if err := w.exec("SET @source_heartbeat_period = 20000000"); err != nil {
 		t.Fatal(err)
 	}
 	have := &gtid.Set{}
-	have.AddInterval(txid(1).Source, gtid.Interval{First: 1, Last: 15})
+	have.AddInterval(memlog.GTID(1).Source, gtid.Interval{First: 1, Last: 15})
 	if err := w.command(appendDumpRequest(nil, 5, have)); err != nil {
 		t.Fatal(err)
 	}
@@ -177,7 +179,7 @@ func TestSourceSendsWhatTheReplicaLacks(t *testing.T) {
 			t.Fatalf("heartbeat at %d (%v) after %d bytes", pos, err, len(got))
 		}
 		if !added {
-			l.add(&all[len(all)-1])
+			l.Add(&all[len(all)-1])
 			added = true
 		}
 	}
@@ -206,7 +208,7 @@ func gtidEventOf(t *testing.T, f *fakeServer, n int64) []byte {
 
 // Before the log has caught up nobody is called diverged.
 func TestDivergenceIsJudgedOnlyWhenCaughtUp(t *testing.T) {
-	l := newMemLog(t)
+	l := memlog.New(t)
 	asked := make(chan struct{}, 100)
 	refused := make(chan error, 1)
 	s := newTestSource(l, SourceOptions{
@@ -219,11 +221,11 @@ func TestDivergenceIsJudgedOnlyWhenCaughtUp(t *testing.T) {
 		},
 		OnRefuse: func(err error) { refused <- err },
 	})
-	l.add(&entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1})
+	l.Add(&entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1})
 	w := dialReplica(t, s)
 	have := &gtid.Set{}
-	have.Add(txid(1))
-	have.Add(txid(2))
+	have.Add(memlog.GTID(1))
+	have.Add(memlog.GTID(2))
 	if err := w.command(appendDumpRequest(nil, 5, have)); err != nil {
 		t.Fatal(err)
 	}
@@ -233,11 +235,11 @@ func TestDivergenceIsJudgedOnlyWhenCaughtUp(t *testing.T) {
 		t.Fatalf("refused early: %v", err)
 	default:
 	}
-	l.add(txnsValue(1, 10, 1))
-	l.add(txnsValue(1, 10, 3))
+	l.Add(memlog.Transactions(1, 10, 1))
+	l.Add(memlog.Transactions(1, 10, 3))
 	err := <-refused
 	var d *DivergenceError
-	if !errors.As(err, &d) || d.Extra.Count() != 1 || !d.Extra.Contains(txid(2)) {
+	if !errors.As(err, &d) || d.Extra.Count() != 1 || !d.Extra.Contains(memlog.GTID(2)) {
 		t.Errorf("refused with %v", err)
 	}
 	b, err := w.read()
@@ -247,7 +249,7 @@ func TestDivergenceIsJudgedOnlyWhenCaughtUp(t *testing.T) {
 }
 
 func TestSourceAnswersReplicas(t *testing.T) {
-	l := newMemLog(t)
+	l := memlog.New(t)
 	s := newTestSource(l, SourceOptions{ServerUUID: gtid.UUID{0xab}})
 	w := dialReplica(t, s)
 	for q, want := range map[string]string{
@@ -277,7 +279,7 @@ func TestSourceAnswersReplicas(t *testing.T) {
 }
 
 func TestSourceRefusesStrangers(t *testing.T) {
-	l := newMemLog(t)
+	l := memlog.New(t)
 	s := newTestSource(l, SourceOptions{})
 	for _, c := range []struct{ user, password string }{{"repl", "wrong"}, {"repl", ""}, {"other", "secret"}} {
 		client, server := net.Pipe()
@@ -299,7 +301,7 @@ func TestSourceRefusesStrangers(t *testing.T) {
 
 // While its password is changed the source takes two, and each login is by one of them.
 func TestSourceTakesTwoPasswords(t *testing.T) {
-	s := newTestSource(newMemLog(t), SourceOptions{})
+	s := newTestSource(memlog.New(t), SourceOptions{})
 	judge := func(step string, want map[string]bool) {
 		t.Helper()
 		for password, in := range want {
@@ -379,16 +381,21 @@ func BenchmarkServeFraming(b *testing.B) {
 	}
 	all := values(b, f, 1<<20)
 	data := all[0].Encode()
-	d := &dump{s: newTestSource(newMemLog(b), SourceOptions{}), holes: newHoles(&gtid.Set{}, &gtid.Set{}, &gtid.Set{})}
+	s := newTestSource(memlog.New(b), SourceOptions{})
+	cursor, err := journal.Resume(s.journal, memlog.Set(b, gtid.UUID{1}.String()+":1-100"))
+	if err != nil {
+		b.Fatal(err)
+	}
+	d := &dump{s: s, cursor: cursor}
 	d.out = eventWriter{packets: wire.PacketWriter{W: bufio.NewWriterSize(io.Discard, sendBuffer)}}
-	d.holes.have.AddInterval(gtid.Source{UUID: gtid.UUID{1}}, gtid.Interval{First: 1, Last: 100})
+	var v entry.Value
 	b.SetBytes(int64(len(data)))
 	b.ReportAllocs()
 	for b.Loop() { // eight transactions each
-		if err := d.value.Decode(data); err != nil {
+		if err := v.Decode(data); err != nil {
 			b.Fatal(err)
 		}
-		if err := d.sendWhole(&d.value); err != nil {
+		if err := d.sendWhole(&v); err != nil {
 			b.Fatal(err)
 		}
 	}

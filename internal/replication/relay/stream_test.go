@@ -5,15 +5,18 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"log/slog"
 	"runtime"
 	"testing"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/harness/memlog"
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/semisync"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/replication/entry"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -56,7 +59,7 @@ func (f *fakeServer) txn(need bool, sizes ...int) {
 }
 
 func (f *fakeServer) again(gno int64, need bool, sizes ...int) {
-	tx := binlog.Transaction{GTID: txid(gno), Length: 1 << 60}
+	tx := binlog.Transaction{GTID: memlog.GTID(gno), Length: 1 << 60}
 	for _, size := range sizes {
 		tx.Length += uint64(size)
 	}
@@ -118,17 +121,18 @@ func read(t testing.TB, p Proposer, known *gtid.Set, in io.Reader, groupSize, ch
 // together is all events of all values, checked to be whole transactions.
 func together(t *testing.T, values []entry.Value) []byte {
 	t.Helper()
-	var f fold
-	f.apply(1, &entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1})
+	l := memlog.New(t)
+	j := journal.New(l, journal.Base{}, quiet())
+	l.Add(&entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1})
 	var all []byte
 	for i := range values {
 		v := &values[i]
-		if f.apply(paxos.Instance(i+2), v) == void {
-			t.Fatalf("value %d is void: %+v", i, v)
+		if err := j.WaitThrough(t.Context(), l.Add(v)); err != nil || j.Counts().Void > 0 {
+			t.Fatalf("value %d is void (%v): %+v", i, err, v)
 		}
 		all = append(all, v.Events...)
 	}
-	if f.open {
+	if j.Counts().Bytes != uint64(len(all)) {
 		t.Fatal("the last transaction is not complete")
 	}
 	return all
@@ -229,7 +233,7 @@ func TestStreamSkipsWhatIsKnown(t *testing.T) {
 	f.txn(true, 300000, 31) // known
 	f.txn(true, 100, 31)
 	known := &gtid.Set{}
-	known.Add(txid(2))
+	known.Add(memlog.GTID(2))
 	c := &collector{}
 	tail, err := read(t, c, known, bytes.NewReader(f.out), 1<<20, 64<<10)
 	if !errors.Is(err, io.EOF) || len(c.values) != 2 {
@@ -242,7 +246,7 @@ func TestStreamSkipsWhatIsKnown(t *testing.T) {
 	if s := tail.Stats(); s.Chosen.Pos <= uint64(first) || s.Chosen.Pos >= uint64(f.pos) {
 		t.Errorf("chosen %v after the first value", s.Chosen)
 	}
-	if !known.Contains(txid(1)) || !known.Contains(txid(3)) {
+	if !known.Contains(memlog.GTID(1)) || !known.Contains(memlog.GTID(3)) {
 		t.Error("what is proposed is not known")
 	}
 }
@@ -255,7 +259,7 @@ func TestStreamRefusesAGTIDOfTheLog(t *testing.T) {
 	f.txn(true, 100, 31)
 	c := &collector{}
 	tail := NewTail(c, nil, TailOptions{Epoch: 1, Node: 1, Logger: quiet()})
-	tail.before.Add(txid(2))
+	tail.before.Add(memlog.GTID(2))
 	err := newStream(tail, bufio.NewReader(bytes.NewReader(f.out))).run()
 	if !errors.Is(err, ErrDiverged) {
 		t.Fatalf("ended with %v", err)
@@ -291,7 +295,7 @@ func TestStreamRefuses(t *testing.T) {
 			f.send(binlog.AppendEvent(nil, binlog.Header{Type: binlog.XID}, make([]byte, 8), f.pos), false)
 		},
 		"transaction longer than said": func(f *fakeServer) {
-			tx := binlog.Transaction{GTID: txid(1), Length: 120}
+			tx := binlog.Transaction{GTID: memlog.GTID(1), Length: 120}
 			f.send(binlog.AppendGTID(nil, tx, 1, time.Unix(1, 0), f.pos), false)
 			f.send(binlog.AppendEvent(nil, binlog.Header{Type: binlog.Query}, make([]byte, 100), f.pos), false)
 		},
@@ -343,7 +347,7 @@ func (d *discardProposer) Propose(data []byte, done func(paxos.Instance, error))
 func TestHugeTransactionNeedsLittleMemory(t *testing.T) {
 	const events, size = 70, 15 << 20
 	f := newFakeServer()
-	tx := binlog.Transaction{GTID: txid(1), Length: 1 << 30}
+	tx := binlog.Transaction{GTID: memlog.GTID(1), Length: 1 << 30}
 	tx.Length = uint64(len(binlog.AppendGTID(nil, tx, 1, time.Unix(1, 0), 0)) + events*size)
 	f.send(binlog.AppendGTID(nil, tx, 1, time.Unix(1, 0), f.pos), false)
 	parts := []io.Reader{bytes.NewReader(f.out)}
@@ -434,3 +438,5 @@ func (r *repeat) Read(p []byte) (int, error) {
 	r.at = (r.at + n) % len(r.b)
 	return n, nil
 }
+
+func quiet() *slog.Logger { return slog.New(slog.DiscardHandler) }

@@ -11,6 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/semisync"
 	"github.com/phxsql/phxsql/internal/replication/entry"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -164,7 +165,7 @@ func (t *Tail) Run(ctx context.Context) error {
 
 // lasting reports whether another connection would end the same way.
 func lasting(err error) bool {
-	for _, e := range []error{ErrNotChosen, ErrServerGone, ErrUnfit, ErrDiverged, ErrSuperseded} {
+	for _, e := range []error{ErrNotChosen, ErrServerGone, ErrUnfit, ErrDiverged, journal.ErrSuperseded} {
 		if errors.Is(err, e) {
 			return true
 		}

@@ -174,7 +174,7 @@ func (r *rig) trim(f *server) {
 		r.t.Fatal("nothing can be trimmed")
 	}
 	r.t.Logf("the log is trimmed to %d of %d", b.Next, r.log.Chosen())
-	r.log.trim(b.Next)
+	r.log.Trim(b.Next)
 	r.journal.Forget(b.Next)
 }
 
@@ -191,7 +191,7 @@ func TestXAStorm(t *testing.T) {
 		before := r.journal.Executed().Count()
 		some := uint64(20 + rand.IntN(200))
 		eventually(t, "the load goes on", func() bool {
-			_ = r.journal.advance(t.Context())
+			_ = r.journal.Advance(t.Context())
 			return r.journal.Executed().Count() >= before+some
 		})
 		f.again(addr)

@@ -1,0 +1,194 @@
+// Package memlog provides an in-memory replicated log for tests, and values to fill it with.
+package memlog
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"testing"
+
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/replication/entry"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// Log is a log of one member in memory. Values are chosen in order, at once
+// or when the test says so.
+type Log struct {
+	mu      sync.Mutex
+	entries []paxos.Entry // chosen; instance i is entries[i-1]
+	first   paxos.Instance
+	queue   []queued // proposed, not chosen
+	held    bool
+	changed chan struct{}
+	work    chan struct{}
+}
+
+type queued struct {
+	data []byte
+	done func(paxos.Instance, error)
+}
+
+// New returns an empty log that runs until the test ends.
+func New(t testing.TB) *Log {
+	l := &Log{first: 1, changed: make(chan struct{}), work: make(chan struct{}, 1)}
+	ctx, cancel := context.WithCancel(context.Background())
+	var wg sync.WaitGroup
+	wg.Go(func() { l.run(ctx) })
+	t.Cleanup(func() { cancel(); wg.Wait() })
+	return l
+}
+
+// run chooses what is queued, from a goroutine of its own like a real log.
+func (l *Log) run(ctx context.Context) {
+	for {
+		select {
+		case <-l.work:
+		case <-ctx.Done():
+			return
+		}
+		for l.chooseOne() {
+		}
+	}
+}
+
+func (l *Log) chooseOne() bool {
+	l.mu.Lock()
+	if l.held || len(l.queue) == 0 {
+		l.mu.Unlock()
+		return false
+	}
+	q := l.queue[0]
+	l.queue = l.queue[1:]
+	i := l.append(paxos.Entry{Kind: paxos.Normal, Data: q.data})
+	l.mu.Unlock()
+	if q.done != nil {
+		q.done(i, nil)
+	}
+	return true
+}
+
+func (l *Log) append(e paxos.Entry) paxos.Instance {
+	e.Instance = paxos.Instance(len(l.entries) + 1)
+	l.entries = append(l.entries, e)
+	close(l.changed)
+	l.changed = make(chan struct{})
+	return e.Instance
+}
+
+// Propose queues a value and calls done when it is chosen.
+func (l *Log) Propose(data []byte, done func(paxos.Instance, error)) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.queue = append(l.queue, queued{data, done})
+	l.kick()
+	return nil
+}
+
+func (l *Log) kick() {
+	select {
+	case l.work <- struct{}{}:
+	default:
+	}
+}
+
+// Hold stops or resumes choosing.
+func (l *Log) Hold(on bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.held = on
+	l.kick()
+}
+
+// Queued is how many values wait to be chosen.
+func (l *Log) Queued() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.queue)
+}
+
+// Add chooses a value at once.
+func (l *Log) Add(v *entry.Value) paxos.Instance {
+	return l.Append(paxos.Entry{Kind: paxos.Normal, Data: v.Encode()})
+}
+
+// Append chooses an entry of any kind at once.
+func (l *Log) Append(e paxos.Entry) paxos.Instance {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.append(e)
+}
+
+// Chosen returns the latest chosen instance.
+func (l *Log) Chosen() paxos.Instance {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return paxos.Instance(len(l.entries))
+}
+
+// WaitChosen waits until instance i is chosen.
+func (l *Log) WaitChosen(ctx context.Context, i paxos.Instance) error {
+	for {
+		l.mu.Lock()
+		ok, changed := paxos.Instance(len(l.entries)) >= i, l.changed
+		l.mu.Unlock()
+		if ok {
+			return nil
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// Read returns a chosen entry that has not been trimmed.
+func (l *Log) Read(i paxos.Instance) (paxos.Entry, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if i < l.first || int(i) > len(l.entries) {
+		return paxos.Entry{}, errors.New("no such instance")
+	}
+	return l.entries[i-1], nil
+}
+
+// First returns the oldest instance that has not been trimmed.
+func (l *Log) First() paxos.Instance {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.first
+}
+
+// Trim forgets what is before i.
+func (l *Log) Trim(i paxos.Instance) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.first = i
+	clear(l.entries[:min(int(i-1), len(l.entries))])
+}
+
+// GTID returns the nth GTID of a fixed source.
+func GTID(n int64) gtid.GTID {
+	return gtid.GTID{Source: gtid.Source{UUID: gtid.UUID{0xaa}}, GNO: n}
+}
+
+// Set parses a GTID set or fails the test.
+func Set(t testing.TB, text string) *gtid.Set {
+	t.Helper()
+	s, err := gtid.ParseSet(text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+// Transactions returns a value of node 1 with one zero-filled transaction of the given size for each
+// number.
+func Transactions(epoch uint64, bytes int, gnos ...int64) *entry.Value {
+	v := &entry.Value{Kind: entry.Transactions, Epoch: epoch, Node: 1, Events: make([]byte, bytes*len(gnos))}
+	for _, n := range gnos {
+		v.Txns = append(v.Txns, entry.Txn{GTID: GTID(n), Size: uint64(bytes)})
+	}
+	return v
+}

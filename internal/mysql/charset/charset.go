@@ -1,0 +1,60 @@
+// Package charset maps MySQL collation IDs to character encodings and converts text to UTF-8. The
+// IDs are those of information_schema.collations.
+package charset
+
+import (
+	"strings"
+	"unicode/utf8"
+
+	"golang.org/x/text/encoding"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/encoding/unicode/utf32"
+)
+
+// ReadText returns in UTF-8 what is stored in a column of a collation. It reports false when its
+// characters are not known, or the bytes are no text of them.
+func ReadText(b []byte, collation uint16) (string, bool) {
+	const binary, swe7German, swe7 = 63, 10, 82 // ASCII's brackets are letters in swe7
+	e := storedSet(collation)
+	switch {
+	case collation == binary:
+		return "", false
+	case e == nil:
+		known := IsUTF8(collation) || IsASCII(b) && collation != swe7 && collation != swe7German
+		return string(b), known && utf8.Valid(b)
+	}
+	text, err := e.NewDecoder().String(string(b))
+	return text, err == nil && !strings.ContainsRune(text, utf8.RuneError)
+}
+
+// IsUTF8 reports whether a collation is one of utf8mb3 or utf8mb4.
+func IsUTF8(id uint16) bool {
+	switch id {
+	case 33, 45, 46, 76, 83, 223:
+		return true
+	}
+	return id >= 192 && id <= 215 || id >= 224 && id <= 247 || id >= 255 && id <= 323
+}
+
+// storedSet is the character set of a collation: one of clients', or one that no client can have.
+func storedSet(id uint16) encoding.Encoding {
+	switch {
+	case id == 56 || id == 62:
+		return unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM)
+	case id == 35 || id == 54 || id == 55 || id == 90 || id == 159, id >= 101 && id <= 124, id >= 128 && id <= 151:
+		return unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM) // ucs2 is a part of it
+	case id == 60 || id == 61, id >= 160 && id <= 183:
+		return utf32.UTF32(utf32.BigEndian, utf32.IgnoreBOM)
+	}
+	return characterSets[id]
+}
+
+// IsASCII reports whether text consists of 7-bit characters only.
+func IsASCII(text []byte) bool {
+	for _, b := range text {
+		if b >= utf8.RuneSelf {
+			return false
+		}
+	}
+	return true
+}

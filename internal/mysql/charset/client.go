@@ -1,0 +1,54 @@
+package charset
+
+import (
+	"golang.org/x/text/encoding"
+	"golang.org/x/text/encoding/charmap"
+	"golang.org/x/text/encoding/japanese"
+	"golang.org/x/text/encoding/korean"
+	"golang.org/x/text/encoding/simplifiedchinese"
+	"golang.org/x/text/encoding/traditionalchinese"
+)
+
+// characterSets are those of clients, by the ids of their collations in
+// information_schema.collations. Those of UTF-8 are not among them, nor a few that no
+// library knows: dec8, hp8, swe7, armscii8, geostd8, keybcs2, macce.
+var characterSets = func() map[uint16]encoding.Encoding {
+	m := map[uint16]encoding.Encoding{}
+	for _, s := range []struct {
+		encoding   encoding.Encoding
+		collations []uint16
+	}{
+		{charmap.Windows1252, []uint16{5, 8, 15, 31, 47, 48, 49, 94}}, // MySQL's latin1
+		{charmap.ISO8859_2, []uint16{2, 9, 21, 27, 77}},
+		{charmap.ISO8859_7, []uint16{25, 70}},
+		{charmap.ISO8859_8, []uint16{16, 71}},
+		{charmap.ISO8859_9, []uint16{30, 78}},
+		{charmap.ISO8859_13, []uint16{20, 41, 42, 79}},
+		{charmap.Windows1250, []uint16{26, 34, 44, 66, 99}},
+		{charmap.Windows1251, []uint16{14, 23, 50, 51, 52}},
+		{charmap.Windows1256, []uint16{57, 67}},
+		{charmap.Windows1257, []uint16{29, 58, 59}},
+		{charmap.Windows874, []uint16{18, 89}},
+		{charmap.CodePage850, []uint16{4, 80}},
+		{charmap.CodePage852, []uint16{40, 81}},
+		{charmap.CodePage866, []uint16{36, 68}},
+		{charmap.KOI8R, []uint16{7, 74}},
+		{charmap.KOI8U, []uint16{22, 75}},
+		{charmap.Macintosh, []uint16{39, 53}},
+		{simplifiedchinese.GBK, []uint16{24, 28, 86, 87}}, // gb2312 is a part of it
+		{simplifiedchinese.GB18030, []uint16{248, 249, 250}},
+		{traditionalchinese.Big5, []uint16{1, 84}},
+		{japanese.ShiftJIS, []uint16{13, 88, 95, 96}},
+		{japanese.EUCJP, []uint16{12, 91, 97, 98}},
+		{korean.EUCKR, []uint16{19, 85}},
+	} {
+		for _, id := range s.collations {
+			m[id] = s.encoding
+		}
+	}
+	return m
+}()
+
+// Client returns the encoding of a client's collation. It returns nil for UTF-8 and for unsupported
+// character sets.
+func Client(collation uint16) encoding.Encoding { return characterSets[collation] }

@@ -1,0 +1,156 @@
+package queryevent
+
+import (
+	"encoding/binary"
+	"hash/crc32"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/charset"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+)
+
+// utf8Of returns a name that a client has written, in UTF-8. It reports false when its
+// characters are not known.
+func (st queryStatus) utf8Of(name string) (string, bool) {
+	if st.readable(name) {
+		return name, true
+	}
+	if st.client == nil || st.isUTF8() {
+		return "", false
+	}
+	e := charset.Client(binary.LittleEndian.Uint16(st.client))
+	if e == nil {
+		return "", false
+	}
+	text, err := e.NewDecoder().String(name)
+	return text, err == nil && !strings.ContainsRune(text, utf8.RuneError)
+}
+
+// oneCharacterSet makes the text of a view, routine, trigger or event readable. The server
+// writes the definer, and mostly the name and the comment, in UTF-8 and what follows as the client has sent it,
+// and says of it all that it is in the client's characters: every replica gives the view
+// another name, and stops when it is dropped. What is in UTF-8 is put into the client's
+// characters, with blanks for the bytes that this saves, as the event must keep its
+// length. It reports whether it has changed something.
+func oneCharacterSet(text []byte, collation uint16) bool {
+	e := charset.Client(collation)
+	if e == nil {
+		return false
+	}
+	parts, ok := serverParts(string(text))
+	if !ok {
+		return false
+	}
+	changed := false
+	out := make([]byte, 0, len(text))
+	at := 0
+	for _, p := range parts {
+		part := string(text[p.from:p.to])
+		short, err := e.NewEncoder().String(part)
+		if err != nil || len(short) > len(part) {
+			return false // the client cannot have written it, or there is no room
+		}
+		out = append(append(out, text[at:p.from]...), short...)
+		out = append(out, strings.Repeat(" ", len(part)-len(short))...)
+		at, changed = p.to, changed || short != part
+	}
+	copy(text, append(out, text[at:]...))
+	return changed
+}
+
+// span is a part of a text that may end in blanks.
+type span struct{ from, to int }
+
+// serverParts finds what a server has made of CREATE and ALTER VIEW, CREATE PROCEDURE and
+// CREATE FUNCTION: everything before the query of a view or the parameters of a routine,
+// and a routine's comment. Of CREATE TRIGGER and CREATE EVENT it is the definer only.
+func serverParts(text string) ([]span, bool) {
+	l := lexer{rest: text}
+	l.next()
+	if !l.is("CREATE") && !l.is("ALTER") {
+		return nil, false
+	}
+	for l.next(); l.kind != tokenEnd && l.kind != tokenBroken; l.next() {
+		switch {
+		case l.is("VIEW"):
+			for l.next(); !l.is("AS"); l.next() {
+				if l.kind == tokenEnd || l.kind == tokenBroken {
+					return nil, false
+				}
+			}
+			return []span{{0, len(text) - len(l.rest) - len(" AS")}}, true
+		case l.is(Procedure), l.is(Function):
+			return routineParts(text, &l)
+		case l.is("TRIGGER"), l.is("EVENT"):
+			return []span{{0, len(text) - len(l.rest) - len(l.text) - 1}}, true
+		case l.is("TABLE"):
+			return nil, false
+		}
+	}
+	return nil, false
+}
+
+// routineParts goes on behind the type of a routine.
+func routineParts(text string, l *lexer) ([]span, bool) {
+	for l.next(); l.text != "(" || l.kind != tokenSign; l.next() {
+		if l.kind == tokenEnd || l.kind == tokenBroken {
+			return nil, false
+		}
+	}
+	parts := []span{{0, len(text) - len(l.rest) - 1}}
+	for depth := 1; depth > 0; {
+		l.next()
+		switch {
+		case l.kind == tokenEnd || l.kind == tokenBroken:
+			return nil, false
+		case l.kind == tokenSign && l.text == "(":
+			depth++
+		case l.kind == tokenSign && l.text == ")":
+			depth--
+		}
+	}
+	// The characteristics follow, each in a line that begins with four blanks.
+	const indent, comment = "\n    ", "\n    COMMENT "
+	at := len(text) - len(l.rest)
+	if end := strings.IndexByte(text[at:], '\n'); end >= 0 {
+		at += end
+	}
+	for strings.HasPrefix(text[at:], indent) {
+		end := strings.IndexByte(text[at+1:], '\n')
+		if end < 0 {
+			break
+		}
+		if strings.HasPrefix(text[at:], comment) {
+			parts = append(parts, span{at, at + 1 + end})
+		}
+		at += 1 + end
+	}
+	return parts, true
+}
+
+// RepairCharset makes an event, whole and with its checksum, say truly in which characters
+// its statement is.
+func RepairCharset(event []byte) {
+	h, err := binlog.ParseHeader(event)
+	if err != nil || h.Type != binlog.Query || int(h.Size) != len(event) || len(event) < binlog.HeaderSize+binlog.ChecksumSize {
+		return
+	}
+	end := len(event) - binlog.ChecksumSize
+	body := event[binlog.HeaderSize:end]
+	text := queryBytes(body)
+	if text == nil || charset.IsASCII(text) {
+		return
+	}
+	st := readStatus(body)
+	if st.client == nil || st.isUTF8() || !binlog.Verify(event) {
+		return
+	}
+	if madeByServer(string(text)) {
+		binary.LittleEndian.PutUint16(st.client, wire.CharsetUTF8MB4)
+	} else if !oneCharacterSet(text, binary.LittleEndian.Uint16(st.client)) {
+		return
+	}
+	binary.LittleEndian.PutUint32(event[end:], crc32.ChecksumIEEE(event[:end]))
+}

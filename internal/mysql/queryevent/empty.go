@@ -1,0 +1,76 @@
+package queryevent
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+)
+
+// IsEmpty reports whether a whole transaction holds nothing.
+func IsEmpty(events []byte) bool {
+	const most = 1024
+	if len(events) > most {
+		return false
+	}
+	for _, want := range []string{"", "BEGIN", "COMMIT"} {
+		h, err := binlog.ParseHeader(events)
+		if err != nil || int(h.Size) > len(events) {
+			return false
+		}
+		if want != "" {
+			if sql, ok := SQL(events); !ok || !strings.EqualFold(sql, want) {
+				return false
+			}
+		}
+		events = events[h.Size:]
+	}
+	return len(events) == 0
+}
+
+// EmptyTransaction builds an empty transaction. It has no logical clock: replicas
+// execute it when all before it is done.
+func EmptyTransaction(g gtid.GTID, serverID uint32, now time.Time) []byte {
+	t := binlog.Transaction{GTID: g}
+	head := len(binlog.AppendGTID(nil, t, serverID, now, 0))
+	t.Length = uint64(head + len(Append(Append(nil, "BEGIN", serverID, now, 0), "COMMIT", serverID, now, 0)))
+	b := binlog.AppendGTID(nil, t, serverID, now, 0)
+	b = Append(b, "BEGIN", serverID, now, uint32(len(b)))
+	return Append(b, "COMMIT", serverID, now, uint32(len(b)))
+}
+
+// AppendEmpty appends an empty transaction with the GTID and the logical clock of
+// the one that begins with the event.
+func AppendEmpty(b, event []byte, serverID uint32, now time.Time) ([]byte, error) {
+	h, err := binlog.ParseHeader(event)
+	if err != nil {
+		return b, err
+	}
+	if int(h.Size) > len(event) {
+		return b, fmt.Errorf("%v event of %d bytes has %d: %w", h.Type, h.Size, len(event), binlog.ErrMalformed)
+	}
+	t, err := binlog.ParseGTID(event[:h.Size])
+	if err != nil {
+		return b, err
+	}
+	size := func(b []byte) uint32 { return uint32(len(b)) }
+	begin := size(Append(nil, "BEGIN", serverID, now, 0))
+	commit := size(Append(nil, "COMMIT", serverID, now, 0))
+	if t.GTID.Tag != "" {
+		// The event passes as it is. It tells the length that was; replicas
+		// find the end of a transaction by its events.
+		b = append(b, event[:h.Size]...)
+		b = Append(b, "BEGIN", serverID, now, h.LogPos)
+		return Append(b, "COMMIT", serverID, now, h.LogPos+begin), nil
+	}
+	t.Length = 0 // of one byte in its encoding, as is the length of all this
+	head := size(binlog.AppendGTID(nil, t, serverID, now, 0))
+	t.Length = uint64(head + begin + commit)
+	// The replica shows where the events end; they end where the statement did.
+	at := max(h.LogPos, head) - head
+	b = binlog.AppendGTID(b, t, serverID, now, at)
+	b = Append(b, "BEGIN", serverID, now, at+head)
+	return Append(b, "COMMIT", serverID, now, at+head+begin), nil
+}

@@ -1,0 +1,50 @@
+package queryevent
+
+import (
+	"encoding/binary"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
+)
+
+// The body of a query event.
+//
+//	 0           4           8           9            11                 13
+//	+-----------+-----------+-----------+------------+------------------+-----------+----------+-----+
+//	| thread id | exec time | size of   | error code | size of status   | status    | database | SQL |
+//	| u32       | u32       | name u8   | u16        | variables u16    | variables | 0-ended  |     |
+//	+-----------+-----------+-----------+------------+------------------+-----------+----------+-----+
+const queryFixed = 13
+
+// SQL returns the text of a query event.
+func SQL(event []byte) (string, bool) {
+	h, err := binlog.ParseHeader(event)
+	if err != nil || h.Type != binlog.Query || int(h.Size) > len(event) || h.Size < binlog.HeaderSize+binlog.ChecksumSize {
+		return "", false
+	}
+	return queryText(event[binlog.HeaderSize : h.Size-binlog.ChecksumSize])
+}
+
+// queryText returns the text in the body of a query event.
+func queryText(body []byte) (string, bool) {
+	b := queryBytes(body)
+	return string(b), b != nil
+}
+
+// queryBytes returns the text in the body of a query event, nil if there is none.
+func queryBytes(body []byte) []byte {
+	if len(body) < queryFixed {
+		return nil
+	}
+	at := queryFixed + int(binary.LittleEndian.Uint16(body[11:])) + int(body[8]) + 1
+	if at > len(body) {
+		return nil
+	}
+	return body[at:]
+}
+
+// Append appends a query event without status variables or a default schema.
+func Append(b []byte, sql string, serverID uint32, now time.Time, position uint32) []byte {
+	body := append(make([]byte, queryFixed+1), sql...)
+	return binlog.AppendEvent(b, binlog.Header{Timestamp: uint32(now.Unix()), Type: binlog.Query, ServerID: serverID}, body, position)
+}

@@ -1,0 +1,108 @@
+package queryevent
+
+import (
+	"bytes"
+	"encoding/binary"
+	"unicode/utf8"
+
+	"github.com/phxsql/phxsql/internal/mysql/charset"
+)
+
+// The status variables of a query event each begin with their type; what follows has a
+// length that the type tells. They stand in the order of their numbers, but for a few.
+// Source: Query_event in MySQL's libs/mysql/binlog/event/statement_events.h.
+const (
+	statusCharset   = 4  // u16 collation of the client, and two more
+	statusTimeZone  = 5  // length u8, text
+	statusCatalog   = 6  // the same
+	statusInvoker   = 11 // twice the same: user, host
+	statusDatabases = 12 // count u8, 0-ended names; none if the count is above 16
+	statusXID       = 17 // u64: the statement is one transaction of the engine
+)
+
+// statusSizes are those of the others.
+var statusSizes = map[byte]int{0: 4, 1: 8, 3: 4, statusCharset: 6, 7: 2, 8: 2, 9: 8, 10: 4, 13: 3, 16: 1, statusXID: 8, 18: 2, 19: 1, 20: 1}
+
+const maxStatusDatabases = 16
+
+// queryStatus is what is needed of them.
+type queryStatus struct {
+	effective bool   // the statement has changed something in the engine
+	client    []byte // collation of the client, u16 where it stands in the event; nil if it is not told
+}
+
+// readStatus reads the status variables in the body of a query event that has a text, up to
+// one that it does not know.
+func readStatus(body []byte) queryStatus {
+	var st queryStatus
+	b := body[queryFixed : queryFixed+int(binary.LittleEndian.Uint16(body[11:]))]
+	for len(b) > 0 {
+		kind := b[0]
+		n := statusSize(b)
+		if n == 0 || n > len(b) {
+			return st
+		}
+		switch kind {
+		case statusCharset:
+			st.client = b[1:3]
+		case statusXID:
+			st.effective = true
+		}
+		b = b[n:]
+	}
+	return st
+}
+
+// statusSize is how many bytes the first variable takes, with its type; 0 if that is not
+// known.
+func statusSize(b []byte) int {
+	text := func(at int) int { // the end of a text with its length before it
+		if at == 0 || at >= len(b) {
+			return 0
+		}
+		return at + 1 + int(b[at])
+	}
+	switch b[0] {
+	case statusTimeZone, statusCatalog:
+		return text(1)
+	case statusInvoker:
+		return text(text(1))
+	case statusDatabases:
+		if len(b) < 2 {
+			return 0
+		}
+		if b[1] > maxStatusDatabases {
+			return 2
+		}
+		at := 2
+		for range b[1] {
+			end := bytes.IndexByte(b[at:], 0)
+			if end < 0 {
+				return 0
+			}
+			at += end + 1
+		}
+		return at
+	}
+	if n, ok := statusSizes[b[0]]; ok {
+		return 1 + n
+	}
+	return 0
+}
+
+// readable reports whether it is known which characters a name has: its bytes are ASCII,
+// or the client's characters are UTF-8.
+func (st queryStatus) readable(name string) bool {
+	for i := range len(name) {
+		if name[i] >= utf8.RuneSelf {
+			return utf8.ValidString(name) && st.isUTF8()
+		}
+	}
+	return true
+}
+
+// isUTF8 reports whether the client's collation is one of utf8mb3 or utf8mb4, by its id in
+// information_schema.collations.
+func (st queryStatus) isUTF8() bool {
+	return st.client != nil && charset.IsUTF8(binary.LittleEndian.Uint16(st.client))
+}

@@ -1,0 +1,79 @@
+package journal
+
+import (
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/replication/entry"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// Cursor reads the log for one replica and tracks the gaps in the replica's GTID set. It is not safe
+// for concurrent use.
+type Cursor struct {
+	log       Log
+	start     checkpoint
+	forgotten *gtid.Set
+	holes     holes
+	next      paxos.Instance
+	fold      fold
+	value     entry.Value
+}
+
+// Resume returns a cursor positioned at or before the first transaction that is missing from a
+// replica's executed set. It returns a *TrimmedError if the log no longer has what the replica needs.
+func Resume(j *Journal, executed *gtid.Set) (*Cursor, error) {
+	at, forgotten, proof, err := j.start(executed)
+	if err != nil {
+		return nil, err
+	}
+	return &Cursor{
+		log: j.log, start: at, forgotten: forgotten, holes: newHoles(executed, proof, at.executed),
+		next: at.next, fold: at.fold,
+	}, nil
+}
+
+// Forgotten returns the trimmed transactions that the replica has executed, but whose GTIDs it lost
+// in a crash.
+func (c *Cursor) Forgotten() *gtid.Set { return c.forgotten }
+
+// Next returns the instance that Read reads next.
+func (c *Cursor) Next() paxos.Instance { return c.next }
+
+// Read consumes the next instance, which must be chosen. It returns a notice, a group of transactions
+// that count, or the last chunk of such a transaction, and nil for any other entry. The value is
+// valid until the next call.
+func (c *Cursor) Read() (*entry.Value, error) {
+	i := c.next
+	e, err := c.log.Read(i)
+	if err != nil {
+		return nil, err
+	}
+	c.next++
+	if e.Kind != paxos.Normal {
+		return nil, nil
+	}
+	if err := c.value.Decode(e.Data); err != nil {
+		return nil, err
+	}
+	switch c.fold.apply(i, &c.value) {
+	case whole, completed, aside:
+		return &c.value, nil
+	}
+	return nil, nil
+}
+
+// Chunks returns all chunks of the transaction whose last chunk Read has just returned.
+func (c *Cursor) Chunks() *Chunks { return newChunks(c.log, c.fold, c.value.Txns[0], c.next-1) }
+
+// Pass reports whether the replica already has a transaction. It must be called for every
+// transaction that Read returns, in order.
+func (c *Cursor) Pass(g gtid.GTID) (has bool) { return c.holes.has(g) }
+
+// InGap reports whether the replica has executed a transaction that the cursor has not yet passed.
+// Empty and errant transactions are ignored, because a replica can hold them out of order.
+func (c *Cursor) InGap() bool { return c.holes.within() }
+
+// Undecided scans the log for the XA PREPARE transactions in the replica's gaps whose XA COMMIT or
+// XA ROLLBACK the replica also lacks. Only those may be sent again.
+func (c *Cursor) Undecided() (*gtid.Set, error) {
+	return findUndecided(c.log, c.start, c.holes.have, c.holes.proof)
+}

@@ -1,0 +1,34 @@
+// Package journal interprets the chosen Paxos log as a history of MySQL transactions.
+//
+// A Journal follows the log and maintains the state derived from it: the current epoch, the executed
+// GTID set, the replicated settings, undecided XA transactions, disabled scheduled events and the
+// cluster's binary log coordinates. A Base is a snapshot of that state, which replaces a trimmed
+// prefix of the log. Cursor reads the log for a replica, and Reader by binary log position.
+//
+// A Transactions or Chunk value counts only if its epoch and node are those of the latest Epoch
+// value before it; otherwise it is void. An Epoch value is void unless its number is higher than
+// that of the latest one. A new epoch discards an unfinished chunked transaction. These rules depend
+// only on the log, so all members derive the same state.
+//
+// The package never writes to the log and does not connect to MySQL; see package relay.
+package journal
+
+import (
+	"context"
+
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// Log is the chosen log as this package reads it.
+type Log interface {
+	// Chosen is the newest instance that is chosen and can be read.
+	Chosen() paxos.Instance
+	// WaitChosen returns when Chosen is at least i, or with the context's
+	// error.
+	WaitChosen(ctx context.Context, i paxos.Instance) error
+	// Read returns the entry at a chosen instance from First on. Its data is
+	// not changed by anyone.
+	Read(i paxos.Instance) (paxos.Entry, error)
+	// First is the oldest instance that is kept.
+	First() paxos.Instance
+}

@@ -1,0 +1,32 @@
+package journal
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/harness/memlog"
+	"github.com/phxsql/phxsql/internal/mysql/queryevent"
+	"github.com/phxsql/phxsql/internal/replication/entry"
+)
+
+// A log that is trimmed behind a replica is not taken for one that it has executed, because
+// of an errant transaction.
+func TestErrantTransactionsAreNoProof(t *testing.T) {
+	l := memlog.New(t)
+	j := New(l, Base{}, quiet())
+	l.Add(&entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1})
+	for gno := int64(1); gno <= 50; gno++ {
+		l.Add(memlog.Transactions(1, 1<<20, gno))
+	}
+	empty := queryevent.EmptyTransaction(memlog.GTID(60), 1, time.Unix(1, 0))
+	l.Add(&entry.Value{Kind: entry.Transactions, Epoch: 1, Node: 1, Txns: []entry.Txn{{GTID: memlog.GTID(60), Size: uint64(len(empty))}}, Events: empty})
+	if err := j.WaitThrough(t.Context(), l.Chosen()); err != nil {
+		t.Fatal(err)
+	}
+	l.Trim(30)
+	var trimmed *TrimmedError
+	if _, _, _, err := j.start(memlog.Set(t, memlog.GTID(1).UUID.String()+":1-3:60")); !errors.As(err, &trimmed) {
+		t.Errorf("it begins, without what is trimmed: %v", err)
+	}
+}

@@ -1,0 +1,129 @@
+package journal
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/queryevent"
+	"github.com/phxsql/phxsql/internal/replication/entry"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// A replica stores every scheduled event under one status, REPLICA_SIDE_DISABLED, whether it
+// is enabled or disabled on the master. So whoever becomes the master has to know from
+// elsewhere which ones are to run. The log tells: its statements say of each event what it
+// is, and what they come to is part of the journal's state.
+
+// DisabledEvents are the scheduled events that are disabled, through one place of the log.
+// It is the same on every member that has followed that far, and never changed. Nil has
+// none.
+type DisabledEvents struct {
+	names map[queryevent.EventName]bool
+}
+
+// Has reports whether an event is disabled. Where its schema is written with other capital
+// letters it counts, too: whether they matter is the server's setting.
+func (d *DisabledEvents) Has(schema, name string) bool {
+	if d == nil {
+		return false
+	}
+	n := queryevent.NewEventName(schema, name)
+	if d.names[n] {
+		return true
+	}
+	for k := range d.names {
+		if k.Name == n.Name && strings.EqualFold(k.Schema, schema) {
+			return true
+		}
+	}
+	return false
+}
+
+// Encode returns the events as they are kept when the log is trimmed, nil if there are none.
+func (d *DisabledEvents) Encode() []byte {
+	if d == nil || len(d.names) == 0 {
+		return nil
+	}
+	list := slices.SortedFunc(maps.Keys(d.names), func(a, b queryevent.EventName) int {
+		return strings.Compare(a.Schema+"\x00"+a.Name, b.Schema+"\x00"+b.Name)
+	})
+	b, err := json.Marshal(list)
+	if err != nil {
+		panic(fmt.Sprintf("journal: encode disabled events: %v", err)) // texts only
+	}
+	return b
+}
+
+// DecodeDisabledEvents reads what Encode has written.
+func DecodeDisabledEvents(b []byte) (*DisabledEvents, error) {
+	if len(b) == 0 {
+		return nil, nil
+	}
+	var list []queryevent.EventName
+	if err := json.Unmarshal(b, &list); err != nil {
+		return nil, fmt.Errorf("decode disabled events: %w", err)
+	}
+	d := &DisabledEvents{names: make(map[queryevent.EventName]bool, len(list))}
+	for _, n := range list {
+		d.names[n] = true
+	}
+	return d, nil
+}
+
+// with returns the events after a change.
+func (d *DisabledEvents) with(c queryevent.EventChange) *DisabledEvents {
+	old := map[queryevent.EventName]bool{}
+	if d != nil {
+		old = d.names
+	}
+	n := maps.Clone(old)
+	was := old[c.Event]
+	switch {
+	case c.Schema:
+		maps.DeleteFunc(n, func(k queryevent.EventName, _ bool) bool { return k.Schema == c.Event.Schema })
+	default:
+		delete(n, c.Event)
+		if c.Renamed != (queryevent.EventName{}) {
+			c.Event = c.Renamed
+		}
+		if !c.Dropped && (c.Status == "DISABLE" || c.Status == "" && was) {
+			n[c.Event] = true
+		}
+	}
+	if maps.Equal(n, old) {
+		return d
+	}
+	return &DisabledEvents{names: n}
+}
+
+// examineStatements finds what a value that has not been applied yet does to scheduled
+// events, and its empty transactions. Advancing is held and mu is not.
+func (j *Journal) examineStatements(i paxos.Instance, v *entry.Value) ([]queryevent.EventChange, []gtid.GTID) {
+	f := j.fold
+	verdict := f.apply(i, v)
+	if v.Kind == entry.Chunk && v.Offset == 0 {
+		j.large = nil
+		if c, ok := queryevent.ReadEventChange(v.Events); ok {
+			j.large = []queryevent.EventChange{c}
+		}
+	}
+	switch verdict {
+	case completed:
+		return j.large, nil
+	case whole:
+		var changes []queryevent.EventChange
+		rest := v.Events
+		for k := range v.Txns {
+			if c, ok := queryevent.ReadEventChange(rest[:v.Txns[k].Size]); ok {
+				changes = append(changes, c)
+			}
+			rest = rest[v.Txns[k].Size:]
+		}
+		return changes, emptyOnes(v)
+	}
+	return nil, nil
+}
