@@ -6,6 +6,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/mysql/client"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/socket"
 )
@@ -283,7 +284,8 @@ func (s mover) resume(greeting []byte) (again bool) {
 		s.finish(ending{kind: endCut, failure: lost("another node became the master, and was lost again")})
 		return false
 	}
-	if !over && !errors.As(err, &refused) && !errors.Is(err, errProtocol) && !errors.Is(err, errLost) && !errors.Is(err, errHidden) && !errors.Is(err, errUnclear) {
+	if !over && !errors.As(err, &refused) && !errors.Is(err, errProtocol) && !errors.Is(err, client.ErrProtocol) &&
+		!errors.Is(err, errLost) && !errors.Is(err, errHidden) && !errors.Is(err, errUnclear) {
 		s.dropServer()
 		s.mu.Unlock()
 		return await(nil, s.done, retryLast)
@@ -302,7 +304,7 @@ func (s mover) restore(greeting []byte) error {
 		return errInterrupted
 	}
 	_ = s.server.SetDeadline(time.Now().Add(s.port.proxy.opt.LoginLimit))
-	d := dialogue{conn: &readAhead{s.server, greeting}, caps: s.talk.caps, local: s.target.Kind == RouteLocal && !s.talk.overTCP}
+	d := newDialogue(&readAhead{s.server, greeting}, s.talk.caps, s.target.Kind == RouteLocal && !s.talk.overTCP)
 	memory, password, secure, unsent := s.talk.memory, s.away.password, s.talk.secure, s.away.unsent
 	again := &renumbered{old: s.away.old, from: s.talk.numbers, caps: d.caps}
 	s.mu.Unlock()
@@ -340,7 +342,7 @@ func (s mover) restore(greeting []byte) error {
 		return err
 	}
 	if len(unsent) > 0 {
-		if _, err := d.conn.Write(unsent); err != nil {
+		if _, err := d.conn.NetConn().Write(unsent); err != nil {
 			return fmt.Errorf("repeat what was not done: %w: %w", err, errSent)
 		}
 	}
@@ -378,17 +380,12 @@ func (s mover) secureServer(d *dialogue, login *wire.Login) (bool, error) {
 	if inner == nil || err != nil {
 		return false, err
 	}
-	login.Capabilities |= wire.CapSSL
-	if err := d.write(login.Append(nil)[:wire.TLSRequestSize]); err != nil {
+	if err := d.conn.StartTLS(login, func() (net.Conn, error) { return tlsToServer(s.server, inner) }); err != nil {
 		return false, err
 	}
-	server, err := tlsToServer(s.server, inner)
-	if err != nil {
-		return false, err
-	}
+	server := d.conn.NetConn()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.server, s.down = server, newSource(server)
-	d.conn, d.local = server, true
 	return true, nil
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/mysql/client"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
@@ -35,36 +36,35 @@ type from struct {
 }
 
 // startDump asks for the binary log. The server's events follow.
-func (c *conn) startDump(at from, uuid gtid.UUID) error {
+func startDump(c *client.Conn, at from, uuid gtid.UUID) error {
 	for _, sql := range []string{
 		fmt.Sprintf("SET @master_heartbeat_period = %d, @source_heartbeat_period = %[1]d", heartbeat.Nanoseconds()),
 		"SET @master_binlog_checksum = 'NONE', @source_binlog_checksum = 'NONE'", // we know checksums, and need none; see rotated
 		fmt.Sprintf("SET @slave_uuid = '%s', @replica_uuid = '%[1]s'", uuid),
 	} {
-		if err := c.exec(wire.ComQuery, sql); err != nil {
+		if err := c.Exec(sql); err != nil {
 			return err
 		}
 	}
 	le := binary.LittleEndian
 	id := le.AppendUint32(nil, replicaID)
 	register := append(id, make([]byte, 13)...) // no host, user, password, port, rank, source's id
-	if err := c.exec(wire.ComRegisterReplica, string(register)); err != nil {
+	if err := c.Do(append([]byte{wire.ComRegisterReplica}, register...)); err != nil {
 		return fmt.Errorf("register as a replica: %w", err)
 	}
-	c.seq = 0
 	if at.executed == nil {
 		if at.position > 1<<32-1 {
 			return fmt.Errorf("read %s from %d: a position above 4 GiB cannot be asked for", at.file, at.position)
 		}
 		b := le.AppendUint32([]byte{wire.ComBinlogDump}, uint32(at.position))
 		b = append(append(b, 0, 0), id[:4]...)
-		return c.write(append(b, at.file...))
+		return c.Send(append(b, at.file...))
 	}
 	b := append([]byte{wire.ComBinlogDumpGTID, 0, 0}, id[:4]...)
 	b = le.AppendUint32(b, 0) // no file
 	b = le.AppendUint64(b, 4)
 	set := at.executed.AppendBinary(nil)
-	return c.write(append(le.AppendUint32(b, uint32(len(set))), set...))
+	return c.Send(append(le.AppendUint32(b, uint32(len(set))), set...))
 }
 
 // packets reads the payloads of a dump, each as long as it is. It is an io.Reader of the present

@@ -235,11 +235,13 @@ func (f *Follower) dump(ctx context.Context, st State, who login, src *source) (
 		}
 		at.executed.Union(executed)
 	}
-	if r.conn, err = dial(ctx, who); err != nil {
+	c, err := dial(ctx, who)
+	if err != nil {
 		return nil, err
 	}
+	r.conn = &conn{Conn: c.NetConn(), br: c.Reader()}
 	r.r.p.br = r.conn.br
-	if err := r.conn.startDump(at, f.o.UUID); err != nil {
+	if err := startDump(c, at, f.o.UUID); err != nil {
 		_ = r.conn.Close()
 		return nil, fmt.Errorf("ask for the binary log: %w", err)
 	}

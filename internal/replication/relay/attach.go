@@ -11,9 +11,11 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
+	"github.com/phxsql/phxsql/internal/mysql/client"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/semisync"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/socket"
 )
 
 // loginTimeout bounds everything before the dump. A server that takes longer
@@ -36,35 +38,36 @@ func (t *Tail) attach(ctx context.Context) (connected bool, err error) {
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	defer stop()
 
-	w := newFramer(conn, tailBuffer)
+	c := client.New(socket.Wrap(conn), client.Options{ReadBuffer: tailBuffer, Secure: true})
 	_ = conn.SetDeadline(time.Now().Add(loginTimeout))
 	if err := t.sameServer(conn.(*net.UnixConn)); err != nil {
 		return false, err
 	}
-	if err := w.login(t.o.User, t.o.Password); err != nil {
-		return false, err
+	login := client.Config{User: t.o.User, Password: t.o.Password, Collation: wire.CharsetUTF8MB4, PacketLimit: 1 << 24}
+	if err := c.Handshake(login); err != nil {
+		return false, fmt.Errorf("log in as %s: %w", t.o.User, err)
 	}
-	executed, err := t.inspect(ctx, w)
+	executed, err := t.inspect(ctx, c)
 	if err != nil {
 		return false, err
 	}
-	if err := t.requestDump(w, executed); err != nil {
+	if err := t.requestDump(c, executed); err != nil {
 		return false, err
 	}
 	_ = conn.SetDeadline(time.Time{})
-	return t.follow(ctx, w)
+	return t.follow(ctx, c)
 }
 
 // follow reads events and sends acknowledgements until either fails.
-func (t *Tail) follow(ctx context.Context, w *framer) (attached bool, err error) {
-	s := newStream(t, w.br)
+func (t *Tail) follow(ctx context.Context, c *client.Conn) (attached bool, err error) {
+	s := newStream(t, c.Reader())
 	if err := s.first(); err != nil {
 		return false, err
 	}
 	t.attached()
 	t.logger.Info("tail_attached", "socket", t.o.Socket, "epoch", t.o.Epoch)
 	group, ctx := errgroup.WithContext(ctx)
-	stop := context.AfterFunc(ctx, func() { _ = w.conn.Close() })
+	stop := context.AfterFunc(ctx, func() { _ = c.NetConn().Close() })
 	defer stop()
 	group.Go(s.run)
 	group.Go(func() error {
@@ -73,7 +76,7 @@ func (t *Tail) follow(ctx context.Context, w *framer) (attached bool, err error)
 			out = semisync.AppendAck(append(out[:0], 0, 0, 0, 0), p)
 			n := len(out) - wire.HeaderSize
 			out[0], out[1] = byte(n), byte(n>>8)
-			if _, err := w.conn.Write(out); err != nil {
+			if _, err := c.NetConn().Write(out); err != nil {
 				return fmt.Errorf("acknowledge %v: %w", p, err)
 			}
 			return nil
@@ -123,12 +126,12 @@ var settings = []struct{ variable, or, want, hint string }{
 // transactions are not all in the log. It returns the server's own GTID set:
 // announced in the dump, it makes the server send everything that still waits.
 // It holds only what was acknowledged before, hence chosen.
-func (t *Tail) inspect(ctx context.Context, w *framer) (*gtid.Set, error) {
+func (t *Tail) inspect(ctx context.Context, c *client.Conn) (*gtid.Set, error) {
 	sql := "SELECT @@GLOBAL.gtid_executed"
 	for _, s := range settings {
 		sql += ", @@GLOBAL." + s.variable + s.or
 	}
-	row, err := w.row(sql)
+	row, err := c.QueryRow(sql)
 	if err != nil {
 		var e *wire.Error
 		if errors.As(err, &e) && e.Code == 1193 { // unknown system variable
@@ -162,14 +165,14 @@ func (t *Tail) inspect(ctx context.Context, w *framer) (*gtid.Set, error) {
 
 // requestDump registers as a semi-synchronous replica and asks for everything
 // that is not in the set.
-func (t *Tail) requestDump(w *framer, executed *gtid.Set) error {
+func (t *Tail) requestDump(c *client.Conn, executed *gtid.Set) error {
 	for _, sql := range []string{
 		fmt.Sprintf("SET @source_heartbeat_period = %d, @master_heartbeat_period = %[1]d", heartbeatPeriod),
 		"SET @source_binlog_checksum = 'CRC32', @master_binlog_checksum = 'CRC32'",
 		fmt.Sprintf("SET @replica_uuid = '%s', @slave_uuid = '%[1]s'", t.o.ReplicaUUID),
 		"SET @rpl_semi_sync_replica = 1, @rpl_semi_sync_slave = 1",
 	} {
-		if err := w.exec(sql); err != nil {
+		if err := c.Exec(sql); err != nil {
 			return fmt.Errorf("prepare dump: %w", err)
 		}
 	}
@@ -177,13 +180,10 @@ func (t *Tail) requestDump(w *framer, executed *gtid.Set) error {
 	b := le.AppendUint32([]byte{wire.ComRegisterReplica}, t.o.ReplicaID)
 	b = append(b, 0, 0, 0, 0, 0)          // no host, user, password; port 0
 	b = append(b, 0, 0, 0, 0, 0, 0, 0, 0) // rank, source's id
-	if err := w.command(b); err != nil {
+	if err := c.Do(b); err != nil {
 		return fmt.Errorf("register as replica: %w", err)
 	}
-	if err := w.expectOK("register as replica"); err != nil {
-		return err
-	}
-	return w.command(appendDumpRequest(nil, t.o.ReplicaID, executed))
+	return c.Send(appendDumpRequest(nil, t.o.ReplicaID, executed))
 }
 
 const (

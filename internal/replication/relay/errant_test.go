@@ -37,7 +37,7 @@ func TestErrantTransactionsHideNothing(t *testing.T) {
 	}
 	have := memlog.Set(t, memlog.GTID(1).UUID.String()+":1-2:5:9")
 	w := dialReplica(t, s)
-	if err := w.command(appendDumpRequest(nil, 5, have)); err != nil {
+	if err := w.Send(appendDumpRequest(nil, 5, have)); err != nil {
 		t.Fatal(err)
 	}
 	nextEvent(t, w) // rotate

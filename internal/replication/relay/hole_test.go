@@ -38,7 +38,7 @@ func TestForgottenStatementsAreNotRepeated(t *testing.T) {
 	have.Add(memlog.GTID(1))
 	have.Add(memlog.GTID(3))
 	w := dialReplica(t, s)
-	if err := w.command(appendDumpRequest(nil, 5, have)); err != nil {
+	if err := w.Send(appendDumpRequest(nil, 5, have)); err != nil {
 		t.Fatal(err)
 	}
 	nextEvent(t, w) // rotate

@@ -12,6 +12,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/harness/memlog"
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/client"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/replication/entry"
@@ -82,7 +83,7 @@ func values(t testing.TB, f *fakeServer, chunkSize int) []entry.Value {
 }
 
 // replica is the wire of a replica that has logged in.
-func dialReplica(t *testing.T, s *Source) *framer {
+func dialReplica(t *testing.T, s *Source) *client.Conn {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -103,8 +104,8 @@ func dialReplica(t *testing.T, s *Source) *framer {
 		}
 	})
 	_ = conn.SetDeadline(time.Now().Add(deadline))
-	w := newFramer(conn, 4096)
-	if err := w.login(s.o.User, s.o.Password); err != nil {
+	w := client.New(conn, client.Options{})
+	if err := w.Handshake(client.Config{User: s.o.User, Password: s.o.Password}); err != nil {
 		t.Fatal(err)
 	}
 	return w
@@ -119,9 +120,9 @@ func newTestSource(l *memlog.Log, o SourceOptions) *Source {
 }
 
 // nextEvent reads one event of a dump, whole.
-func nextEvent(t *testing.T, w *framer) []byte {
+func nextEvent(t *testing.T, w *client.Conn) []byte {
 	t.Helper()
-	b, err := w.read()
+	b, err := w.ReadPacket()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -152,12 +153,12 @@ func TestSourceSendsWhatTheReplicaLacks(t *testing.T) {
 	}
 	l.Add(memlog.Transactions(9, 10, 77)) // void
 	w := dialReplica(t, s)
-	if err := w.exec("SET @source_heartbeat_period = 20000000"); err != nil {
+	if err := w.Exec("SET @source_heartbeat_period = 20000000"); err != nil {
 		t.Fatal(err)
 	}
 	have := &gtid.Set{}
 	have.AddInterval(memlog.GTID(1).Source, gtid.Interval{First: 1, Last: 15})
-	if err := w.command(appendDumpRequest(nil, 5, have)); err != nil {
+	if err := w.Send(appendDumpRequest(nil, 5, have)); err != nil {
 		t.Fatal(err)
 	}
 	if e := nextEvent(t, w); binlog.Type(e[4]) != binlog.Rotate {
@@ -226,7 +227,7 @@ func TestDivergenceIsJudgedOnlyWhenCaughtUp(t *testing.T) {
 	have := &gtid.Set{}
 	have.Add(memlog.GTID(1))
 	have.Add(memlog.GTID(2))
-	if err := w.command(appendDumpRequest(nil, 5, have)); err != nil {
+	if err := w.Send(appendDumpRequest(nil, 5, have)); err != nil {
 		t.Fatal(err)
 	}
 	<-asked
@@ -242,8 +243,7 @@ func TestDivergenceIsJudgedOnlyWhenCaughtUp(t *testing.T) {
 	if !errors.As(err, &d) || d.Extra.Count() != 1 || !d.Extra.Contains(memlog.GTID(2)) {
 		t.Errorf("refused with %v", err)
 	}
-	b, err := w.read()
-	if err != nil || b[0] != wire.MarkERR {
+	if b, err := w.ReadPacket(); !errors.As(err, new(*wire.Error)) {
 		t.Errorf("the replica got %x, %v", b, err)
 	}
 }
@@ -259,21 +259,18 @@ func TestSourceAnswersReplicas(t *testing.T) {
 		"SELECT @source_binlog_checksum": "CRC32",
 		"SELECT @master_binlog_checksum": "CRC32",
 	} {
-		row, err := w.row(q)
+		row, err := w.QueryRow(q)
 		if err != nil || row[0] != want {
 			t.Errorf("%s: %v, %v; want %s", q, row, err, want)
 		}
 	}
 	for _, q := range []string{"SELECT 1", "DROP TABLE t"} {
 		var e *wire.Error
-		if err := w.exec(q); !errors.As(err, &e) || e.Code != 1193 {
+		if err := w.Exec(q); !errors.As(err, &e) || e.Code != 1193 {
 			t.Errorf("%s: %v", q, err)
 		}
 	}
-	if err := w.command([]byte{wire.ComBinlogDump, 0, 0, 0, 0}); err != nil {
-		t.Fatal(err)
-	}
-	if err := w.expectOK("dump by position"); err == nil {
+	if err := w.Do([]byte{wire.ComBinlogDump, 0, 0, 0, 0}); !errors.As(err, new(*wire.Error)) {
 		t.Error("a dump by position was accepted")
 	}
 }
@@ -282,20 +279,20 @@ func TestSourceRefusesStrangers(t *testing.T) {
 	l := memlog.New(t)
 	s := newTestSource(l, SourceOptions{})
 	for _, c := range []struct{ user, password string }{{"repl", "wrong"}, {"repl", ""}, {"other", "secret"}} {
-		client, server := net.Pipe()
+		conn, server := net.Pipe()
 		done := make(chan error, 1)
 		go func() {
 			done <- newFramer(server, 4096).accept("9.7.4", s.o.User, s.accepted(), 1)
 			_ = server.Close()
 		}()
 		var e *wire.Error
-		if err := newFramer(client, 4096).login(c.user, c.password); !errors.As(err, &e) || e.Code != 1045 {
+		if err := client.New(conn, client.Options{}).Handshake(client.Config{User: c.user, Password: c.password}); !errors.As(err, &e) || e.Code != 1045 {
 			t.Errorf("%+v: %v", c, err)
 		}
 		if err := <-done; err == nil {
 			t.Errorf("%+v was let in", c)
 		}
-		_ = client.Close()
+		_ = conn.Close()
 	}
 }
 
@@ -305,17 +302,17 @@ func TestSourceTakesTwoPasswords(t *testing.T) {
 	judge := func(step string, want map[string]bool) {
 		t.Helper()
 		for password, in := range want {
-			client, server := net.Pipe()
+			conn, server := net.Pipe()
 			done := make(chan error, 1)
 			go func() {
 				done <- newFramer(server, 4096).accept("9.7.4", s.o.User, s.accepted(), 1)
 				_ = server.Close()
 			}()
-			err := newFramer(client, 4096).login("repl", password)
+			err := client.New(conn, client.Options{}).Handshake(client.Config{User: "repl", Password: password})
 			if aerr := <-done; (err == nil) != in || (aerr == nil) != in {
 				t.Errorf("%s, password %q: %v, %v", step, password, err, aerr)
 			}
-			_ = client.Close()
+			_ = conn.Close()
 		}
 	}
 	judge("at first", map[string]bool{"secret": true, "two": false})
@@ -351,7 +348,6 @@ func FuzzCommands(f *testing.F) {
 		if r, err := parseDumpRequest(b); err == nil && r.executed == nil {
 			t.Fatal("a request without a set")
 		}
-		_, _ = parseRow(b, 3)
 		_ = parseServerError(b)
 		_, _ = parseHeartbeatPeriod(string(b))
 	})

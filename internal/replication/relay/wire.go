@@ -31,7 +31,7 @@ func parseServerError(b []byte) error {
 	return fmt.Errorf("parse error packet: %w", errProtocol)
 }
 
-// framer is a connection in its handshake and command phase.
+// framer is the server side of a replica's connection in its handshake and command phase.
 type framer struct {
 	conn net.Conn
 	br   *bufio.Reader
@@ -75,8 +75,29 @@ func (w *framer) write(payload []byte) error {
 	return nil
 }
 
-// command sends the first packet of an exchange.
-func (w *framer) command(payload []byte) error {
-	w.seq = 0
-	return w.write(payload)
+func (w *framer) ok() error {
+	return w.write([]byte{wire.MarkOK, 0, 0, wire.StatusAutocommit, 0, 0, 0})
+}
+
+// fail answers with an error packet.
+func (w *framer) fail(code uint16, state, message string) error {
+	b := []byte{wire.MarkERR, byte(code), byte(code >> 8), '#'}
+	return w.write(append(append(b, state...), message...))
+}
+
+// answer sends a result of one column and one row.
+func (w *framer) answer(column, value string) error {
+	const typeVarString, length = 0xfd, 1024
+	def := wire.AppendString(nil, "def")
+	for _, s := range []string{"", "", "", column, ""} { // schema, table, its name, column, its name
+		def = wire.AppendString(def, s)
+	}
+	def = append(def, 12, wire.CharsetUTF8MB4, 0, byte(length&0xff), length>>8, 0, 0, typeVarString, 0, 0, 0, 0, 0)
+	eof := []byte{wire.MarkEOF, 0, 0, wire.StatusAutocommit, 0}
+	for _, b := range [][]byte{{1}, def, eof, wire.AppendString(nil, value), eof} {
+		if err := w.write(b); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -1,0 +1,122 @@
+package client
+
+import (
+	"bytes"
+	"crypto/rsa"
+	"crypto/sha1" //nolint:gosec // required by mysql_native_password
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+)
+
+// The authentication plugins that Options.LegacyAuth permits.
+const (
+	nativePassword = "mysql_native_password"
+	sha256Password = "sha256_password"
+)
+
+// maxAuthSteps exceeds the number of server packets in any valid authentication exchange.
+const maxAuthSteps = 8
+
+// Authenticate sends login, which includes the response to the greeting's nonce, and completes the
+// authentication exchange. It returns the payload of the final OK packet.
+func (c *Conn) Authenticate(login *wire.Login, password string, nonce []byte) ([]byte, error) {
+	c.capabilities = login.Capabilities
+	if err := c.writePacket(login.Append(nil)); err != nil {
+		return nil, err
+	}
+	for range maxAuthSteps {
+		p, err := c.ReadPacket()
+		if err != nil {
+			return nil, err
+		}
+		var response []byte
+		switch {
+		case p[0] == wire.MarkOK:
+			return p, nil
+		case p[0] == wire.MarkEOF: // AuthSwitchRequest
+			plugin, data, _ := bytes.Cut(p[1:], []byte{0})
+			nonce = wire.TrimNUL(data)
+			response, err = c.authResponse(string(plugin), password, nonce)
+		case bytes.Equal(p, []byte{wire.MarkMore, wire.FastOK}):
+			continue
+		case bytes.Equal(p, []byte{wire.MarkMore, wire.AskFull}):
+			response, err = c.fullAuthResponse(password, nonce)
+		default:
+			err = fmt.Errorf("authenticate: packet %#x: %w", p[0], ErrProtocol)
+		}
+		if err == nil {
+			err = c.writePacket(response)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return nil, fmt.Errorf("authenticate: no result after %d packets: %w", maxAuthSteps, ErrProtocol)
+}
+
+// authResponse returns a plugin's response to a nonce.
+func (c *Conn) authResponse(plugin, password string, nonce []byte) ([]byte, error) {
+	switch {
+	case plugin == wire.CachingSHA2:
+		return wire.Scramble(password, nonce), nil
+	case plugin == nativePassword && c.o.LegacyAuth:
+		return scrambleNative(password, nonce), nil
+	case plugin == sha256Password && c.o.LegacyAuth && c.o.Secure:
+		return append([]byte(password), 0), nil
+	}
+	return nil, fmt.Errorf("%w: the account's plugin %q is not supported: use %s", ErrProtocol, plugin, wire.CachingSHA2)
+}
+
+// scrambleNative is SHA1(p) XOR SHA1(nonce, SHA1(SHA1(p))).
+func scrambleNative(password string, nonce []byte) []byte {
+	if password == "" {
+		return nil
+	}
+	once := sha1.Sum([]byte(password)) //nolint:gosec // see the import
+	twice := sha1.Sum(once[:])         //nolint:gosec // see the import
+	out := sha1.Sum(append(append([]byte(nil), nonce...), twice[:]...))
+	for i := range out {
+		out[i] ^= once[i]
+	}
+	return out[:]
+}
+
+// fullAuthResponse returns the password, encrypted with the server's RSA key unless the connection is
+// secure.
+func (c *Conn) fullAuthResponse(password string, nonce []byte) ([]byte, error) {
+	if c.o.Secure {
+		return append([]byte(password), 0), nil
+	}
+	if err := c.writePacket([]byte{wire.AskKey}); err != nil {
+		return nil, err
+	}
+	p, err := c.ReadPacket()
+	if err != nil {
+		return nil, err
+	}
+	key, err := parsePublicKey(p[1:])
+	if err != nil {
+		return nil, fmt.Errorf("read the server's public key: %w: %w", err, ErrProtocol)
+	}
+	return wire.EncryptPassword(key, []byte(password), nonce)
+}
+
+func parsePublicKey(text []byte) (*rsa.PublicKey, error) {
+	block, _ := pem.Decode(text)
+	if block == nil {
+		return nil, errors.New("not in PEM format")
+	}
+	key, err := x509.ParsePKIXPublicKey(block.Bytes)
+	if err != nil {
+		return nil, err
+	}
+	public, ok := key.(*rsa.PublicKey)
+	if !ok {
+		return nil, errors.New("not an RSA key")
+	}
+	return public, nil
+}

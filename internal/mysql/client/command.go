@@ -1,0 +1,113 @@
+package client
+
+import (
+	"fmt"
+
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+)
+
+// maxColumns limits the result of QueryRow; a wider one is an error.
+const maxColumns = 100
+
+// Send sends a command, whose first byte is its code. The caller reads the response.
+func (c *Conn) Send(command []byte) error {
+	c.seq = 0
+	return c.writePacket(command)
+}
+
+// SendText is like Send for a command with one text argument, such as COM_QUERY or COM_INIT_DB.
+func (c *Conn) SendText(code byte, text string) error {
+	p := []byte{code}
+	if code == wire.ComQuery && c.capabilities&wire.CapQueryAttributes != 0 {
+		p = append(p, 0, 1) // no attributes, one parameter set
+	}
+	return c.Send(append(p, text...))
+}
+
+// Do sends a command to which the server responds with OK.
+func (c *Conn) Do(command []byte) error {
+	if err := c.Send(command); err != nil {
+		return err
+	}
+	return c.readOK()
+}
+
+func (c *Conn) readOK() error {
+	p, err := c.ReadPacket()
+	if err == nil && p[0] != wire.MarkOK {
+		return fmt.Errorf("packet %#x, want OK: %w", p[0], ErrProtocol)
+	}
+	return err
+}
+
+// Exec runs a statement that returns no result set.
+func (c *Conn) Exec(sql string) error {
+	return c.query(sql, c.readOK)
+}
+
+// QueryRow runs a statement and returns its first row, with NULL as an empty string. An empty result
+// is an error. It requires the result set format that Handshake negotiates.
+func (c *Conn) QueryRow(sql string) (row []string, err error) {
+	err = c.query(sql, func() (err error) {
+		row, err = c.readFirstRow()
+		return err
+	})
+	return row, err
+}
+
+func (c *Conn) query(sql string, readResponse func() error) error {
+	err := c.SendText(wire.ComQuery, sql)
+	if err == nil {
+		err = readResponse()
+	}
+	if err != nil {
+		return fmt.Errorf("run %.120q: %w", sql, err)
+	}
+	return nil
+}
+
+// readFirstRow consumes a whole result set.
+func (c *Conn) readFirstRow() ([]string, error) {
+	p, err := c.ReadPacket()
+	if err != nil {
+		return nil, err
+	}
+	header := wire.Cursor{Rest: p}
+	columns := header.Lenenc()
+	if header.Bad || columns == 0 || columns > maxColumns {
+		return nil, fmt.Errorf("%d columns, want 1 to %d: %w", columns, maxColumns, ErrProtocol)
+	}
+	for range columns + 1 { // column definitions and EOF
+		if _, err := c.ReadPacket(); err != nil {
+			return nil, err
+		}
+	}
+	var first []string
+	for {
+		p, err := c.ReadPacket()
+		switch {
+		case err != nil:
+			return nil, err
+		case wire.IsEOF(p) && first == nil:
+			return nil, fmt.Errorf("no rows: %w", ErrProtocol)
+		case wire.IsEOF(p):
+			return first, nil
+		case first == nil:
+			if first, err = parseRow(p, int(columns)); err != nil {
+				return nil, err
+			}
+		}
+	}
+}
+
+func parseRow(b []byte, columns int) ([]string, error) {
+	row, c := make([]string, 0, columns), wire.Cursor{Rest: b}
+	for range columns {
+		v, _ := c.Field()
+		row = append(row, string(v))
+	}
+	if c.Bad {
+		return nil, fmt.Errorf("parse row: %w", ErrProtocol)
+	}
+	return row, nil
+}
