@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/memlog"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
@@ -103,7 +104,7 @@ func newRig(t *testing.T) *rig {
 
 func (r *rig) options() TailOptions {
 	return TailOptions{
-		Socket: r.master.socket(), User: agentUser, Password: agentPassword, ReplicaID: 999, ReplicaUUID: gtid.UUID{1, 2, 3},
+		Socket: r.master.Socket, User: agentUser, Password: agentPassword, ReplicaID: 999, ReplicaUUID: gtid.UUID{1, 2, 3},
 		Epoch: testEpoch, Node: testNode, Logger: quiet(),
 	}
 }
@@ -277,13 +278,13 @@ func cascadesAndTriggers(t *testing.T, r *rig, follower *server) {
 func (r *rig) killDump() {
 	r.t.Helper()
 	before := r.tail.Stats().Connections
-	eventually(r.t, "the tail is back", func() bool {
+	testenv.Eventually(r.t, "the tail is back", func() bool {
 		if s := r.tail.Stats(); s.Attached && s.Connections > before {
 			return true
 		}
 		if id := r.dumpID(); id > r.killed { // a killed one may take a while to go
 			r.killed = id
-			_, _ = r.master.db.Exec(fmt.Sprintf("KILL %d", id))
+			_, _ = r.master.DB.Exec(fmt.Sprintf("KILL %d", id))
 		}
 		return false
 	})
@@ -293,7 +294,7 @@ func (r *rig) killDump() {
 func (r *rig) dumpID() int {
 	r.t.Helper()
 	var id sql.NullInt64
-	err := r.master.db.QueryRow("SELECT MAX(id) FROM information_schema.processlist WHERE command LIKE 'Binlog Dump%'").Scan(&id)
+	err := r.master.DB.QueryRow("SELECT MAX(id) FROM information_schema.processlist WHERE command LIKE 'Binlog Dump%'").Scan(&id)
 	if err != nil {
 		r.t.Error(err)
 	}
@@ -307,7 +308,7 @@ func tailReconnects(t *testing.T, r *rig) {
 		r.log.Hold(true)
 		done := make(chan struct{})
 		go func() { defer close(done); r.writers(6, insertMany(2)) }()
-		eventually(t, "values wait", func() bool { return r.log.Queued() > 0 })
+		testenv.Eventually(t, "values wait", func() bool { return r.log.Queued() > 0 })
 		r.killDump()
 		if round == 1 {
 			r.killDump()
@@ -417,8 +418,8 @@ func largeTransactions(t *testing.T, r *rig, follower *server) {
 		"SELECT i, REPEAT(CHAR(64 + i % 26), 1 << 20) FROM n")
 	r.log.Hold(true)
 	done := make(chan error, 1)
-	go func() { _, err := m.db.Exec("COMMIT"); done <- err }()
-	eventually(t, "chunks wait", func() bool { return r.log.Queued() > 50 })
+	go func() { _, err := m.DB.Exec("COMMIT"); done <- err }()
+	testenv.Eventually(t, "chunks wait", func() bool { return r.log.Queued() > 50 })
 	r.log.Hold(false)
 	if err := <-done; err != nil {
 		t.Fatal(err)
@@ -439,7 +440,7 @@ func followerResumes(t *testing.T, r *rig, follower *server, source *Source) {
 		follower.exec("STOP REPLICA")
 		follower.exec("START REPLICA")
 	}
-	follower.kill()
+	follower.Kill()
 	follower.start()
 	follower.exec("START REPLICA")
 	<-done
@@ -452,7 +453,7 @@ func followerResumes(t *testing.T, r *rig, follower *server, source *Source) {
 	follower.exec("STOP REPLICA")
 	follower.exec("START REPLICA")
 	sum := follower.status("Last_IO_Error")
-	eventually(t, "a heartbeat after transactions", func() bool { return follower.status("Replica_IO_Running") == "Yes" })
+	testenv.Eventually(t, "a heartbeat after transactions", func() bool { return follower.status("Replica_IO_Running") == "Yes" })
 	r.writers(1, insertMany(3))
 	r.drain()
 	follower.waitFor(r.journal.Executed())
@@ -473,7 +474,7 @@ func divergedFollower(t *testing.T, r *rig, follower *server, addr net.Addr, ref
 	if !errors.As(err, &d) || !d.Extra.Equal(errant) {
 		t.Errorf("refused with %v, want the extra set %v", err, errant)
 	}
-	eventually(t, "the replica says why", func() bool {
+	testenv.Eventually(t, "the replica says why", func() bool {
 		return strings.Contains(follower.status("Last_IO_Error"), "never chosen")
 	})
 }
@@ -482,7 +483,7 @@ func divergedFollower(t *testing.T, r *rig, follower *server, addr net.Addr, ref
 func unfitMaster(t *testing.T, r *rig, plain *server) {
 	l := memlog.New(t)
 	o := r.options()
-	o.Socket = plain.socket()
+	o.Socket = plain.Socket
 	tail := NewTail(l, journal.New(l, journal.Base{}, quiet()), o)
 	if err := tail.Run(t.Context()); !errors.Is(err, ErrUnfit) || !strings.Contains(err.Error(), "semisync_source") {
 		t.Errorf("tail ended with %v", err)
@@ -515,7 +516,7 @@ func tailNamesItsEnd(t *testing.T, r *rig) {
 	// them away otherwise, and followers get them from a Source again.
 	r.master.exec("FLUSH BINARY LOGS")
 	r.drain()
-	r.master.kill()
+	r.master.Kill()
 	r.master.start()
 	if err := <-r.ended; !errors.Is(err, ErrServerGone) {
 		t.Errorf("tail ended with %v", err)

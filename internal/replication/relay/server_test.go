@@ -1,29 +1,21 @@
 package relay
 
 import (
-	"context"
 	"database/sql"
 	"errors"
 	"fmt"
-	"io"
-	"log"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
-	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
-	"github.com/go-sql-driver/mysql"
-
 	"github.com/phxsql/phxsql/internal/harness/memlog"
+	"github.com/phxsql/phxsql/internal/harness/mysqltest"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
-	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
 // deadline bounds every wait of these tests.
@@ -31,132 +23,56 @@ const deadline = 3 * time.Minute
 
 const agentUser, agentPassword = "phxsql_agent", "s3cret'; -- word"
 
-// made says that the template was asked for.
-var made atomic.Bool
-
-// template is an initialised data directory that every test server copies.
-var template = sync.OnceValues(func() (string, error) {
-	in, err := theEngine()
-	if err != nil {
-		return "", err
-	}
-	dir, err := os.MkdirTemp("", "phxsql-relay-")
-	if err != nil {
-		return "", err
-	}
-	data := filepath.Join(dir, "data")
-	ctx, cancel := context.WithTimeout(context.Background(), deadline)
-	defer cancel()
-	cmd := in.Command(ctx, "mysqld", "--no-defaults", "--initialize-insecure", "--datadir="+data,
-		"--innodb-redo-log-capacity=16M", "--user="+userName())
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return dir, fmt.Errorf("initialise: %w: %s", err, out)
-	}
-	return dir, os.Remove(filepath.Join(data, "auto.cnf"))
-})
-
-var theEngine = sync.OnceValues(func() (install.Install, error) {
-	return install.Ensure(context.Background(), install.Options{})
-})
-
-func TestMain(m *testing.M) {
-	code := m.Run()
-	if made.Load() {
-		if dir, _ := template(); dir != "" {
-			_ = os.RemoveAll(dir)
-		}
-	}
-	os.Exit(code)
-}
-
-func userName() string {
-	if os.Getuid() == 0 {
-		return "root"
-	}
-	return ""
-}
+const driverParams = "interpolateParams=true&maxAllowedPacket=0"
 
 // server is a real mysqld of a test.
 type server struct {
-	t    testing.TB
-	dir  string
-	id   int
-	args []string
-	cmd  *exec.Cmd
-	dead chan struct{}
-	db   *sql.DB
-	runs int
+	*mysqltest.Server
+	t testing.TB
 }
 
 func newServer(t testing.TB, id int, args ...string) *server {
 	t.Helper()
-	made.Store(true)
-	tmpl, err := template()
-	if err != nil {
-		t.Fatal(err)
-	}
-	dir, err := os.MkdirTemp("", "phx")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	if out, err := exec.Command("cp", "-r", filepath.Join(tmpl, "data"), dir).CombinedOutput(); err != nil {
-		t.Fatalf("copy: %v: %s", err, out)
-	}
-	s := &server{t: t, dir: dir, id: id, args: args}
-	t.Cleanup(s.kill)
-	s.start()
-	s.exec("SET sql_log_bin = 0")
-	s.exec("CREATE USER " + agentUser + "@localhost IDENTIFIED BY " + quote(agentPassword))
-	s.exec("GRANT ALL ON *.* TO " + agentUser + "@localhost WITH GRANT OPTION")
-	s.exec("SET sql_log_bin = 1")
-	return s
+	release, runs := mysqltest.Engine(t).Version.Release(), 0
+	s := mysqltest.Start(t, mysqltest.Options{
+		Params: driverParams,
+		Args: append([]string{
+			fmt.Sprintf("--server-id=%d", id), "--gtid-mode=ON", "--enforce-gtid-consistency=ON", "--log-bin=binlog",
+			"--log-replica-updates=OFF", "--replicate-same-server-id=1", "--skip-replica-start=ON", "--relay-log-recovery=ON",
+			"--innodb-redo-log-capacity=64M", "--max-allowed-packet=1G",
+		}, args...),
+		BeforeStart: func(s *mysqltest.Server) error {
+			runs++
+			return replaceBinlog(s.DataDir, runs, binlog.RestartFile(release, uint32(id), time.Now()))
+		},
+	})
+	s.DB.SetMaxOpenConns(1) // session variables persist between statements
+	s.Exec(t, "SET sql_log_bin = 0",
+		"CREATE USER "+agentUser+"@localhost IDENTIFIED BY "+quote(agentPassword),
+		"GRANT ALL ON *.* TO "+agentUser+"@localhost WITH GRANT OPTION",
+		"SET sql_log_bin = 1")
+	return &server{Server: s, t: t}
 }
 
-func (s *server) socket() string { return filepath.Join(s.dir, "s.sock") }
+// replaceBinlog replaces all binary logs with one new file, so that crash recovery rolls back the
+// transactions that were never acknowledged.
+func replaceBinlog(data string, number int, content []byte) error {
+	old, err := filepath.Glob(filepath.Join(data, "binlog.*"))
+	for _, f := range old {
+		err = errors.Join(err, os.Remove(f))
+	}
+	name := fmt.Sprintf("binlog.%06d", number)
+	return errors.Join(err,
+		os.WriteFile(filepath.Join(data, name), content, 0o640),
+		os.WriteFile(filepath.Join(data, "binlog.index"), []byte("./"+name+"\n"), 0o640))
+}
 
-// start starts the server on a fresh binlog, so that it undoes what was never
-// acknowledged.
+// start restarts the server with a fresh binary log.
 func (s *server) start() {
 	s.t.Helper()
-	in, err := theEngine()
-	if err != nil {
+	if err := s.Restart(s.t.Context()); err != nil {
 		s.t.Fatal(err)
 	}
-	data := filepath.Join(s.dir, "data")
-	old, _ := filepath.Glob(filepath.Join(data, "binlog.*"))
-	for _, f := range old {
-		_ = os.Remove(f)
-	}
-	s.runs++
-	name := fmt.Sprintf("binlog.%06d", s.runs)
-	_ = os.WriteFile(filepath.Join(data, name), binlog.RestartFile(in.Version.Release(), uint32(s.id), time.Now()), 0o640)
-	_ = os.WriteFile(filepath.Join(data, "binlog.index"), []byte("./"+name+"\n"), 0o640)
-	load := filepath.Join(s.dir, "load") // a killed replica leaves files there that stop the next one
-	if err := errors.Join(os.RemoveAll(load), os.Mkdir(load, 0o700)); err != nil {
-		s.t.Fatal(err)
-	}
-	args := append([]string{
-		"--no-defaults", "--user=" + userName(), "--datadir=" + data, "--replica-load-tmpdir=" + load, "--socket=" + s.socket(), "--log-error=" + filepath.Join(s.dir, "err"),
-		"--pid-file=" + filepath.Join(s.dir, "pid"), "--skip-networking", "--mysqlx=OFF", "--secure-file-priv=NULL",
-		fmt.Sprintf("--server-id=%d", s.id), "--gtid-mode=ON", "--enforce-gtid-consistency=ON", "--log-bin=binlog",
-		"--log-replica-updates=OFF", "--replicate-same-server-id=1", "--skip-replica-start=ON", "--relay-log-recovery=ON",
-		"--performance-schema=OFF", "--innodb-buffer-pool-size=64M", "--innodb-redo-log-capacity=64M",
-		"--sync-binlog=0", "--innodb-flush-log-at-trx-commit=2", "--max-allowed-packet=1G",
-	}, s.args...)
-	s.cmd = in.Command(context.Background(), "mysqld", args...)
-	s.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} // no orphan when a test panics
-	if err := s.cmd.Start(); err != nil {
-		s.t.Fatal(err)
-	}
-	s.dead = make(chan struct{})
-	go func(cmd *exec.Cmd, dead chan struct{}) { _ = cmd.Wait(); close(dead) }(s.cmd, s.dead)
-	_ = mysql.SetLogger(log.New(io.Discard, "", 0)) // connections to killed servers
-	if s.db, err = sql.Open("mysql", "root@unix("+s.socket()+")/?interpolateParams=true&maxAllowedPacket=0"); err != nil {
-		s.t.Fatal(err)
-	}
-	s.db.SetMaxOpenConns(1) // SET statements last
-	eventually(s.t, "server answers", func() bool { return s.db.Ping() == nil })
 }
 
 // semisyncArgs are the settings of a server that may be master.
@@ -168,19 +84,9 @@ func semisyncArgs() []string {
 	}
 }
 
-func (s *server) kill() {
-	if s.cmd != nil && s.cmd.Process != nil {
-		_ = s.cmd.Process.Kill()
-		<-s.dead
-	}
-	if s.db != nil {
-		_ = s.db.Close()
-	}
-}
-
 func (s *server) exec(q string) {
 	s.t.Helper()
-	if _, err := s.db.Exec(q); err != nil {
+	if _, err := s.DB.Exec(q); err != nil {
 		s.t.Fatalf("%s: %v", q, err)
 	}
 }
@@ -188,7 +94,7 @@ func (s *server) exec(q string) {
 // conns is a pool for many sessions at once.
 func (s *server) conns(n int) *sql.DB {
 	s.t.Helper()
-	db, err := sql.Open("mysql", "root@unix("+s.socket()+")/?interpolateParams=true&maxAllowedPacket=0")
+	db, err := s.Open(driverParams)
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -201,7 +107,7 @@ func (s *server) conns(n int) *sql.DB {
 func (s *server) one(q string) string {
 	s.t.Helper()
 	var v sql.NullString
-	if err := s.db.QueryRow(q).Scan(&v); err != nil {
+	if err := s.DB.QueryRow(q).Scan(&v); err != nil {
 		s.t.Fatalf("%s: %v", q, err)
 	}
 	return v.String
@@ -222,7 +128,7 @@ func (s *server) replicate(addr net.Addr) {
 // status is one column of SHOW REPLICA STATUS.
 func (s *server) status(column string) string {
 	s.t.Helper()
-	rows, err := s.db.Query("SHOW REPLICA STATUS")
+	rows, err := s.DB.Query("SHOW REPLICA STATUS")
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -255,7 +161,7 @@ func (s *server) status(column string) string {
 func (s *server) waitFor(set *gtid.Set) {
 	s.t.Helper()
 	complaint := ""
-	eventually(s.t, "replica has everything", func() bool {
+	testenv.Eventually(s.t, "replica has everything", func() bool {
 		if e := s.status("Last_IO_Error") + s.status("Last_SQL_Error"); e != "" && e != complaint {
 			s.t.Log("replica: " + e)
 			complaint = e
@@ -270,7 +176,7 @@ func sameTables(t testing.TB, a, b *server, tables ...string) {
 	for _, table := range tables {
 		sum := func(s *server) (sum string) {
 			var name string
-			if err := s.db.QueryRow("CHECKSUM TABLE "+table).Scan(&name, &sum); err != nil {
+			if err := s.DB.QueryRow("CHECKSUM TABLE "+table).Scan(&name, &sum); err != nil {
 				t.Fatal(err)
 			}
 			return sum
@@ -281,22 +187,6 @@ func sameTables(t testing.TB, a, b *server, tables ...string) {
 		count := "SELECT COUNT(*) FROM " + table
 		if x, y := a.one(count), b.one(count); x != y {
 			t.Errorf("table %s has %s and %s rows", table, x, y)
-		}
-	}
-}
-
-// eventually waits for a condition, looking again every few milliseconds.
-func eventually(t testing.TB, what string, cond func() bool) {
-	t.Helper()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	end := time.NewTimer(deadline)
-	defer end.Stop()
-	for !cond() {
-		select {
-		case <-tick.C:
-		case <-end.C:
-			t.Fatalf("waited in vain: %s", what)
 		}
 	}
 }

@@ -10,12 +10,14 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 // session runs statements in a session of its own. Its end leaves what it has
 // prepared to others.
 func (s *server) session(queries ...string) error {
-	db, err := sql.Open("mysql", "root@unix("+s.socket()+")/?maxAllowedPacket=0")
+	db, err := sql.Open("mysql", "root@unix("+s.Socket+")/?maxAllowedPacket=0")
 	if err != nil {
 		return err
 	}
@@ -49,7 +51,7 @@ func (s *server) prepare(id, value string, before ...string) {
 // prepared lists what waits for a decision.
 func (s *server) prepared() []string {
 	s.t.Helper()
-	rows, err := s.db.Query("XA RECOVER")
+	rows, err := s.DB.Query("XA RECOVER")
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -73,7 +75,7 @@ func (s *server) prepared() []string {
 // again kills a replica, starts it by the recipe and makes it a replica again.
 func (s *server) again(addr net.Addr) {
 	s.t.Helper()
-	s.kill()
+	s.Kill()
 	s.start()
 	s.exec("STOP REPLICA")
 	s.exec("RESET REPLICA ALL")
@@ -134,14 +136,14 @@ func TestXATransactionsSurviveKills(t *testing.T) {
 	}
 
 	r.stop()
-	m.kill()
+	m.Kill()
 	m.start()
 	<-r.ended
 	r.attach()
 	if n := len(m.prepared()); n != 5 {
 		t.Errorf("%d transactions wait for a decision on the master that was killed, want 5", n)
 	}
-	f.kill()
+	f.Kill()
 	m.run1("XA COMMIT 'early'", "XA ROLLBACK 'zap'", "XA COMMIT 'huge'", "XA ROLLBACK 'late'")
 	f.again(addr)
 	r.sameXA(f)
@@ -182,15 +184,17 @@ func (r *rig) trim(f *server) {
 func TestXAStorm(t *testing.T) {
 	r, f, addr := xaServers(t)
 	const writers, kills = 2, 3
+	seed := testenv.Seed(t, 1)
+	rng := rand.New(rand.NewPCG(writers, seed))
 	var stop atomic.Bool
 	done := make(chan error, writers)
 	for k := range writers {
-		go func() { done <- xaLoad(r.master, k, &stop) }()
+		go func() { done <- xaLoad(r.master, k, seed, &stop) }()
 	}
 	for range kills {
 		before := r.journal.Executed().Count()
-		some := uint64(20 + rand.IntN(200))
-		eventually(t, "the load goes on", func() bool {
+		some := uint64(20 + rng.IntN(200))
+		testenv.Eventually(t, "the load goes on", func() bool {
 			_ = r.journal.Advance(t.Context())
 			return r.journal.Executed().Count() >= before+some
 		})
@@ -209,8 +213,8 @@ func TestXAStorm(t *testing.T) {
 }
 
 // xaLoad prepares XA transactions and decides about most of them, some later.
-func xaLoad(m *server, k int, stop *atomic.Bool) error {
-	rng := rand.New(rand.NewPCG(uint64(k), 1))
+func xaLoad(m *server, k int, seed uint64, stop *atomic.Bool) error {
+	rng := rand.New(rand.NewPCG(uint64(k), seed))
 	var open []string
 	decide := func() error {
 		id := open[0]
