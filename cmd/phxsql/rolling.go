@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -203,7 +204,7 @@ func (r *rollingRestart) makeFollower(ctx context.Context, m api.MemberStatus) e
 		if try == switchTries {
 			return err
 		}
-		if err := pause(ctx, time.Second); err != nil {
+		if err := retry.Sleep(ctx, time.Second); err != nil {
 			return err
 		}
 	}
@@ -224,7 +225,7 @@ func (r *rollingRestart) awaitBack(ctx context.Context, was api.MemberStatus) er
 			}
 			last = fmt.Sprintf("it is %s, %d transactions behind", m.State, m.LagTransactions)
 		}
-		if pause(ctx, rollingEvery) != nil {
+		if retry.Sleep(ctx, rollingEvery) != nil {
 			return api.Unavailable("not_back", "it does not serve again: "+last, "see its log, and its problems in 'phxsql status'; then repeat this")
 		}
 	}
@@ -237,15 +238,4 @@ func newest(st api.Status) paxos.Instance {
 		i = max(i, m.Log.Chosen)
 	}
 	return i
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
@@ -51,7 +52,8 @@ func (d *localServer) EnableEvents(context.Context) error {
 }
 
 func (d *localServer) keepEnabling(ctx context.Context) {
-	for pause := time.Second; ctx.Err() == nil; pause = min(2*pause, longestPause) {
+	backoff := retry.Backoff{Min: time.Second, Max: longestPause}
+	for ctx.Err() == nil {
 		err := d.enableEvents(ctx)
 		if ctx.Err() != nil {
 			return
@@ -62,10 +64,7 @@ func (d *localServer) keepEnabling(ctx context.Context) {
 		if err == nil {
 			return
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-		}
+		_ = retry.Sleep(ctx, backoff.Next())
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/socket"
 )
 
@@ -18,7 +19,7 @@ import (
 func (s *session) connect() ([]byte, bool) {
 	hold := s.port.proxy.limits.Load().hold
 	limit := time.Now().Add(hold)
-	pause := retryFirst
+	backoff := retry.Backoff{Min: retryFirst, Max: retryLast}
 	waiting := false
 	defer func() {
 		if waiting {
@@ -57,8 +58,7 @@ func (s *session) connect() ([]byte, bool) {
 			s.port.stats.waiting.Add(1)
 		}
 		if w.route.Kind != RouteNone || w.poll {
-			left = min(left, pause)
-			pause = min(2*pause, retryLast)
+			left = min(left, backoff.Next())
 		}
 		if !await(w.changed, s.done, left) {
 			return nil, false

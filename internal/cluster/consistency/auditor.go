@@ -239,18 +239,3 @@ func notMaster() *api.Error {
 func errOldMembers() *api.Error {
 	return api.Refused("old_members", "not every member is known to read audits", "start all members, with this release or a newer one")
 }
-
-// rest waits.
-func rest(ctx context.Context, pause time.Duration) error {
-	if pause <= 0 {
-		return ctx.Err()
-	}
-	t := time.NewTimer(pause)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/events"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -236,7 +237,7 @@ func (p *pass) pace(ctx context.Context, results []Result, began time.Time) erro
 		}
 		most = max(most, n)
 	}
-	return rest(ctx, time.Duration(most)*time.Second/time.Duration(max(p.rate, 1))-time.Since(began))
+	return retry.Sleep(ctx, time.Duration(most)*time.Second/time.Duration(max(p.rate, 1))-time.Since(began))
 }
 
 // failed notes that a round has, and returns an error if the pass is given up.
@@ -252,7 +253,7 @@ func (p *pass) failed(ctx context.Context, err error) error {
 		return fmt.Errorf("audit: a round failed %d times: %w", p.failures, err)
 	}
 	p.a.o.Logger.Debug("round of an audit failed", telemetry.KeyError, err)
-	return rest(ctx, passPause)
+	return retry.Sleep(ctx, passPause)
 }
 
 // leads reports that this node's rows have counted since the pass began.

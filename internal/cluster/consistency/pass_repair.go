@@ -12,6 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/events"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -64,7 +65,7 @@ func (p *pass) repair(ctx context.Context, verdicts []Verdict) error {
 		}
 		todo = append(todo[len(batch):], again...)
 		if idle > 0 {
-			if err := rest(ctx, passPause); err != nil {
+			if err := retry.Sleep(ctx, passPause); err != nil {
 				return err
 			}
 		}

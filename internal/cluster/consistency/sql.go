@@ -14,6 +14,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
 // Session is a session of a server; it is an *sql.Conn.
@@ -465,7 +466,7 @@ func SumAll(ctx context.Context, s Session, pieces []Piece, rate int, naming boo
 		if i == len(pieces)-1 {
 			break
 		}
-		if err := rest(ctx, pause); err != nil {
+		if err := retry.Sleep(ctx, pause); err != nil {
 			return res, err
 		}
 	}

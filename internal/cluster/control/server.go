@@ -8,6 +8,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/cluster/decide"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -296,7 +297,8 @@ func backoff(n int) time.Duration {
 	if n <= 1 {
 		return 0
 	}
-	return min(15*time.Second, 50*time.Millisecond<<min(n-1, 12))
+	b := retry.Backoff{Min: 100 * time.Millisecond, Max: 15 * time.Second}
+	return b.Delay(n - 2)
 }
 
 // replicates reports that the server replicates, or should.

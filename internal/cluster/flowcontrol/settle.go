@@ -3,6 +3,8 @@ package flowcontrol
 import (
 	"context"
 	"time"
+
+	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
 const (
@@ -33,7 +35,7 @@ func (in *Intake) ShutSettled(ctx context.Context, settled func(context.Context)
 		if err != nil {
 			return err
 		}
-		if err := pause(ctx, settleRest); err != nil {
+		if err := retry.Sleep(ctx, settleRest); err != nil {
 			return err
 		}
 	}
@@ -48,19 +50,8 @@ func comesTrue(ctx context.Context, limit time.Duration, settled func(context.Co
 		if !time.Now().Before(end) {
 			return false, nil
 		}
-		if err := pause(ctx, settleLook); err != nil {
+		if err := retry.Sleep(ctx, settleLook); err != nil {
 			return false, err
 		}
-	}
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
 	}
 }

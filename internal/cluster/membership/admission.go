@@ -12,6 +12,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
@@ -86,11 +87,7 @@ func (s *Service) Admit(ctx context.Context, req api.AddRequest) error {
 		if !errors.As(err, &named) || named.Name != memberAlive {
 			return err
 		}
-		t := time.NewTimer(aliveLook)
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-			t.Stop()
+		if retry.Sleep(ctx, aliveLook) != nil {
 			return err
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/consensus/transport"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -72,11 +73,7 @@ func untilLed(ctx context.Context, ask func() error) error {
 		if !errors.As(err, &named) || !slices.Contains([]string{noLeader, leaderMoved, noMaster}, named.Name) || !time.Now().Before(until) {
 			return err
 		}
-		t := time.NewTimer(leaderLook)
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-			t.Stop()
+		if retry.Sleep(ctx, leaderLook) != nil {
 			return err
 		}
 	}

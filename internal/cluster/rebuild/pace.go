@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/ticks"
 )
 
@@ -131,12 +132,7 @@ func (c *paced) Read(b []byte) (int, error) {
 		return n, err
 	}
 	if d := c.p.wait(n, time.Now()); d > 0 {
-		t := time.NewTimer(d)
-		select {
-		case <-t.C:
-		case <-c.ctx.Done(): // the copy itself notices its end
-			t.Stop()
-		}
+		_ = retry.Sleep(c.ctx, d) // the copy itself notices its end
 	}
 	return n, err
 }

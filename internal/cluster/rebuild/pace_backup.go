@@ -3,6 +3,8 @@ package rebuild
 import (
 	"context"
 	"time"
+
+	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
 // BeginBackup tells that a copy is on its way out of the cluster, until done is called. Pace then
@@ -11,15 +13,6 @@ import (
 func (s *Rebuilder) BeginBackup() (pace func(ctx context.Context, bytes int), done func()) {
 	s.pacer.begin()
 	return func(ctx context.Context, bytes int) {
-		d := s.pacer.wait(bytes, time.Now())
-		if d <= 0 {
-			return
-		}
-		t := time.NewTimer(d)
-		defer t.Stop()
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-		}
+		_ = retry.Sleep(ctx, s.pacer.wait(bytes, time.Now()))
 	}, s.pacer.end
 }

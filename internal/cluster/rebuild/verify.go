@@ -11,6 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/consistency"
 	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/platform/ticks"
 	"github.com/phxsql/phxsql/paxos"
@@ -163,7 +164,8 @@ func (b *handoverBackoff) due(to paxos.NodeID, now time.Time) bool {
 }
 
 func (b *handoverBackoff) failed(now time.Time) {
-	b.next = now.Add(min(giveWayMost, giveWayAgain<<min(b.tries, 10)))
+	backoff := retry.Backoff{Min: giveWayAgain, Max: giveWayMost}
+	b.next = now.Add(backoff.Delay(b.tries))
 	b.tries++
 }
 

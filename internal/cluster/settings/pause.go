@@ -10,6 +10,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
@@ -80,9 +81,7 @@ func (sh *Shared) Pause(ctx context.Context, req api.PauseRequest) (api.PauseRes
 		if req.For != 0 || !errors.As(err, &named) || named.Status != http.StatusServiceUnavailable || !time.Now().Before(until) {
 			return res, err
 		}
-		select {
-		case <-time.After(time.Second):
-		case <-ctx.Done():
+		if retry.Sleep(ctx, time.Second) != nil {
 			return res, err
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -53,7 +54,8 @@ type inbound struct {
 
 // accept takes connections until the listener is closed.
 func (t *Transport) accept() {
-	for pause := time.Duration(0); ; {
+	backoff := retry.Backoff{Min: 10 * time.Millisecond, Max: time.Second}
+	for {
 		raw, err := t.opt.Listener.Accept()
 		switch {
 		case t.ctx.Err() != nil:
@@ -65,23 +67,13 @@ func (t *Transport) accept() {
 			t.log.Error("peer listener closed", "error", err)
 			return
 		case err != nil: // out of file descriptors, most likely
-			pause = min(max(2*pause, 10*time.Millisecond), time.Second)
 			t.log.Warn("accept failed", "error", err)
-			sleep(t.ctx, pause)
+			_ = retry.Sleep(t.ctx, backoff.Next())
 			continue
 		}
-		pause = 0
+		backoff.Reset()
 		g := t.lobby.enter(raw.RemoteAddr(), func() { raw.Close() })
 		t.wg.Go(func() { t.receive(raw, g) })
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -58,14 +59,8 @@ func (p *peer) run() {
 // backoff doubles from least to most, and takes away up to a quarter so that
 // nodes that lost each other together do not come back together. r is in [0, 1).
 func backoff(attempt int, least, most time.Duration, r float64) time.Duration {
-	d := least
-	for range attempt {
-		if d >= most {
-			break
-		}
-		d *= 2
-	}
-	d = min(d, most)
+	b := retry.Backoff{Min: least, Max: most}
+	d := b.Delay(attempt)
 	return d - time.Duration(r*float64(d)/4)
 }
 
@@ -73,7 +68,7 @@ func backoff(attempt int, least, most time.Duration, r float64) time.Duration {
 // nodes could keep each other busy.
 func (p *peer) wait(d time.Duration) {
 	least := min(d, p.t.opt.RetryMin/2)
-	sleep(p.ctx, least)
+	_ = retry.Sleep(p.ctx, least)
 	timer := time.NewTimer(d - least)
 	defer timer.Stop()
 	select {

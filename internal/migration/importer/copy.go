@@ -16,6 +16,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/consistency"
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
 // Options say how a copy is made.
@@ -103,9 +104,7 @@ func Copy(ctx context.Context, old *Old, to *Cluster, o Options) (Result, error)
 			return c.res, err
 		}
 		o.Say("begins another round, as the old server's snapshot was lost; rows that are there are not copied again: " + err.Error())
-		select {
-		case <-time.After(roundPause):
-		case <-ctx.Done():
+		if retry.Sleep(ctx, roundPause) != nil {
 			return c.res, context.Cause(ctx)
 		}
 	}

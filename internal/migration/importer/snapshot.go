@@ -12,6 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
 // snapshot is one moment of the old server as several sessions see it.
@@ -52,9 +53,7 @@ func (o *Old) snapshot(ctx context.Context, n int, tables []Object, tell func(st
 			return nil, err
 		}
 		tell("waits for a moment in which the old server can be locked: " + err.Error())
-		select {
-		case <-time.After(lockPause):
-		case <-ctx.Done():
+		if retry.Sleep(ctx, lockPause) != nil {
 			s.close()
 			return nil, context.Cause(ctx)
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
@@ -55,7 +56,7 @@ func (f *Follower) StartFollow(ctx context.Context, req api.FollowStart) (api.Fo
 		if err != nil || st.Connected || st.State == api.FollowNobody || time.Now().After(until) {
 			return st, err
 		}
-		if err := pause(ctx); err != nil {
+		if err := retry.Sleep(ctx, lookEvery/2); err != nil {
 			return st, err
 		}
 	}
@@ -66,17 +67,6 @@ func newUUID() (u gtid.UUID) {
 	_, _ = rand.Read(u[:]) // never fails
 	u[6], u[8] = u[6]&0x0f|0x40, u[8]&0x3f|0x80
 	return u
-}
-
-func pause(ctx context.Context) error {
-	t := time.NewTimer(lookEvery / 2)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }
 
 // onStart looks at the server, and puts into the log that it is followed.
@@ -231,7 +221,7 @@ func (f *Follower) awaitEnd(ctx context.Context) error {
 		case !st.Finishing:
 			return api.Refused("not_taken_over", st.Refused, st.Hint)
 		}
-		if err := pause(ctx); err != nil {
+		if err := retry.Sleep(ctx, lookEvery/2); err != nil {
 			return err
 		}
 	}
@@ -243,7 +233,7 @@ func (f *Follower) awaitMaster(ctx context.Context) error {
 		if time.Now().After(until) {
 			return api.Unavailable("no_master", "the cluster follows nobody any more, and no member serves yet", "see the problems in phxsql status")
 		}
-		if err := pause(ctx); err != nil {
+		if err := retry.Sleep(ctx, lookEvery/2); err != nil {
 			return err
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/migration/importer"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
@@ -155,14 +156,15 @@ func (c *comparer) run(ctx context.Context, who login) {
 			_ = c.old.Close()
 		}
 	}()
-	for wait := meetPause; ctx.Err() == nil; {
+	backoff := retry.Backoff{Min: meetPause, Max: maxMeetPause}
+	for ctx.Err() == nil {
 		if !c.due() {
-			sleep(ctx, comparePause)
+			_ = retry.Sleep(ctx, comparePause)
 			continue
 		}
 		if err := c.early(ctx); err != nil {
 			c.note(false, err)
-			sleep(ctx, comparePause)
+			_ = retry.Sleep(ctx, comparePause)
 			continue
 		}
 		var err error
@@ -175,11 +177,10 @@ func (c *comparer) run(ctx context.Context, who login) {
 		if err != nil && ctx.Err() == nil {
 			c.f.o.Logger.Debug("rows not compared with the followed server's", telemetry.KeyError, err)
 			c.note(false, err)
-			sleep(ctx, wait)
-			wait = min(2*wait, maxMeetPause)
+			_ = retry.Sleep(ctx, backoff.Next())
 			continue
 		}
-		wait = meetPause
+		backoff.Reset()
 	}
 }
 
@@ -244,7 +245,7 @@ func (c *comparer) once(ctx context.Context) error {
 			return err
 		}
 		c.note(false, nil)
-		sleep(ctx, time.Duration(rows)*time.Second/time.Duration(max(rate, 1))-time.Since(piece))
+		_ = retry.Sleep(ctx, time.Duration(rows)*time.Second/time.Duration(max(rate, 1))-time.Since(piece))
 	}
 	if more || c.rows.Doubtful() || ctx.Err() != nil {
 		return nil // in another moment

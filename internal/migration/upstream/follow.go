@@ -14,6 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/platform/identity"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
@@ -111,7 +112,7 @@ func (f *Follower) Run(ctx context.Context) {
 			f.account.reseal(ctx, st)
 			wait = f.turn(ctx, st, epoch)
 		}
-		sleep(ctx, wait)
+		_ = retry.Sleep(ctx, wait)
 	}
 }
 
@@ -134,15 +135,6 @@ func (f *Follower) turn(ctx context.Context, st State, epoch uint64) time.Durati
 		f.yield(ctx)
 	}
 	return wait
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
 }
 
 func (f *Follower) state() (State, bool) {

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
 // tree describes a private tree to fetch: its name in the cache directory, the
@@ -245,11 +247,9 @@ func lock(ctx context.Context, o Options, path string) (unlock func(), err error
 			o.progress("another process is fetching: waiting for it")
 			told = true
 		}
-		select {
-		case <-ctx.Done():
+		if retry.Sleep(ctx, lockPoll) != nil {
 			_ = f.Close()
 			return nil, fmt.Errorf("lock %s: %w", path, ctx.Err())
-		case <-time.After(lockPoll):
 		}
 	}
 }

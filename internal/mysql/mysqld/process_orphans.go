@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
 // orphanTimeout bounds the wait for a killed process to vanish. One that hangs
@@ -138,13 +140,10 @@ func (c Config) clearSocket() error {
 
 // waitUntil polls a condition, ever more slowly, until it holds or ctx ends.
 func waitUntil(ctx context.Context, cond func() bool) bool {
-	pause := 2 * time.Millisecond
+	backoff := retry.Backoff{Min: 2 * time.Millisecond, Max: 100 * time.Millisecond}
 	for !cond() {
-		select {
-		case <-ctx.Done():
+		if retry.Sleep(ctx, backoff.Next()) != nil {
 			return cond()
-		case <-time.After(pause):
-			pause = min(2*pause, 100*time.Millisecond)
 		}
 	}
 	return true

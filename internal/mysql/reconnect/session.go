@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"github.com/go-sql-driver/mysql"
+
+	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
 const (
@@ -115,9 +117,6 @@ func (s *Session) Persist(ctx context.Context, what string, f func(*sql.Conn) er
 			return fmt.Errorf("%s: %w", what, err)
 		}
 		s.Close()
-		select {
-		case <-ctx.Done():
-		case <-time.After(s.Pause):
-		}
+		_ = retry.Sleep(ctx, s.Pause)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/platform/ticks"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
@@ -159,7 +160,7 @@ func (b *Backup) open(c config.Backup, cluster string) (*session, error) {
 
 // repeat has work done again, with growing pauses, until ctx ends.
 func (b *Backup) repeat(ctx context.Context, what string, work func(context.Context) error) {
-	wait := firstWait
+	backoff := retry.Backoff{Min: firstWait, Max: longestWait}
 	for ctx.Err() == nil {
 		began := time.Now()
 		err := work(ctx)
@@ -167,17 +168,12 @@ func (b *Backup) repeat(ctx context.Context, what string, work func(context.Cont
 			return
 		}
 		if time.Since(began) > longestWait {
-			wait = firstWait
+			backoff.Reset()
 		}
+		wait := backoff.Next()
 		b.note(what, err)
 		b.o.Logger.Warn("backup interrupted", telemetry.KeyAction, what, telemetry.KeyError, err, telemetry.KeyWait, wait)
-		t := time.NewTimer(wait)
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-			t.Stop()
-		}
-		wait = min(2*wait, longestWait)
+		_ = retry.Sleep(ctx, wait)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
 	"github.com/phxsql/phxsql/paxos"
@@ -72,14 +73,7 @@ func (s *session) awaitLog(ctx context.Context, next paxos.Instance) bool {
 	if s.b.o.Log.WaitChosen(wait, next) != nil {
 		return false
 	}
-	t := time.NewTimer(gatherFor)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return retry.Sleep(ctx, gatherFor) == nil
 }
 
 // tellCurrent notes until when everything is in the archive, and tells the archive now and then.

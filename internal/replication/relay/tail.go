@@ -10,6 +10,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/semisync"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
@@ -144,7 +145,8 @@ func (t *Tail) Run(ctx context.Context) error {
 	defer cancel(nil)
 	t.cancel = cancel
 	t.before = t.ledger.Executed()
-	backoff := newBackoff()
+	backoff := retry.Backoff{Min: 20 * time.Millisecond, Max: 500 * time.Millisecond}
+	detachedAt := time.Now()
 	for {
 		connected, err := t.attach(ctx)
 		t.detached()
@@ -154,12 +156,13 @@ func (t *Tail) Run(ctx context.Context) error {
 		case lasting(err):
 			return fmt.Errorf("tail server: %w", err)
 		case connected:
-			backoff.reset()
-		case backoff.spent() > t.o.Patience:
+			backoff.Reset()
+			detachedAt = time.Now()
+		case time.Since(detachedAt) > t.o.Patience:
 			return fmt.Errorf("tail server: %w: %w", ErrServerGone, err)
 		}
 		t.logger.Warn("tail_broken", "error", err)
-		backoff.wait(ctx)
+		_ = retry.Sleep(ctx, backoff.Next())
 	}
 }
 
@@ -354,30 +357,4 @@ func (t *Tail) acknowledge(ctx context.Context, send func(semisync.Position) err
 		t.notify()
 		t.mu.Unlock()
 	}
-}
-
-// backoff spaces out attempts: 20 ms, doubled up to 500 ms.
-type backoff struct {
-	next  time.Duration
-	since time.Time
-}
-
-func newBackoff() *backoff {
-	b := &backoff{}
-	b.reset()
-	return b
-}
-
-func (b *backoff) reset() { b.next, b.since = 20*time.Millisecond, time.Now() }
-
-func (b *backoff) spent() time.Duration { return time.Since(b.since) }
-
-func (b *backoff) wait(ctx context.Context) {
-	timer := time.NewTimer(b.next)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
-	b.next = min(2*b.next, 500*time.Millisecond)
 }

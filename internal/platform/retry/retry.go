@@ -1,0 +1,51 @@
+// Package retry provides a cancelable sleep and exponential backoff. Callers decide which errors to
+// retry and when to give up.
+package retry
+
+import (
+	"context"
+	"time"
+)
+
+// Sleep waits for d, or returns ctx.Err() as soon as ctx is done. If d is not positive, it returns
+// ctx.Err() without waiting.
+func Sleep(ctx context.Context, d time.Duration) error {
+	if d <= 0 {
+		return ctx.Err()
+	}
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-t.C:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// Backoff is a sequence of delays that starts at Min and doubles up to Max. It is not safe for
+// concurrent use.
+type Backoff struct {
+	Min, Max time.Duration
+
+	attempt int
+}
+
+// Delay returns the delay with the given zero-based index, regardless of calls to Next.
+func (b *Backoff) Delay(attempt int) time.Duration {
+	attempt = max(attempt, 0)
+	if b.Min > b.Max>>attempt { // shifting Min first could overflow
+		return b.Max
+	}
+	return b.Min << attempt
+}
+
+// Next returns the next delay of the sequence.
+func (b *Backoff) Next() time.Duration {
+	d := b.Delay(b.attempt)
+	b.attempt++
+	return d
+}
+
+// Reset restarts the sequence at Min.
+func (b *Backoff) Reset() { b.attempt = 0 }
