@@ -202,7 +202,7 @@ func (x *Exchange) Stream() {
 var errAnswer = errors.New("unexpected answer of the server")
 
 // Query has the server carry out a statement in the session, and returns its rows. What the server
-// refuses is a *mysqlwire.Error. NULL reads as nil.
+// refuses is a *wire.Error. NULL reads as nil.
 func (x *Exchange) Query(sql string) (columns []string, rows [][][]byte, err error) {
 	payload := []byte{wire.ComQuery}
 	if x.Capabilities()&wire.CapQueryAttributes != 0 {

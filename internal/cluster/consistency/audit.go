@@ -1,29 +1,26 @@
-// Package consistency compares what all members hold at one place of the log, and gives those
-// whose rows differ the master's.
+// Package consistency compares the data of all members at one log position and repairs followers
+// that differ from the master. It implements the audit command.
 //
-// A pass goes over all tables in rounds. Of each round the master puts a Round into the
-// log as a notice: the place at which every member takes a snapshot, and the Pieces
-// of tables that are summed up there. Judge then holds the members' sums against the
-// master's. What differs twice is repaired in a round of its own: at its place in the log
-// a member's server stands still, and takes just the rows that differ; see Repair.
+// A pass covers all tables in rounds. For each round, the master writes a Round notice to the log.
+// Every member takes a snapshot at that position and computes the checksums of the listed table
+// chunks (Piece). Judge compares them with the master's. A chunk that differs twice is repaired in
+// a separate round, in which the follower pauses replication and copies only the differing rows;
+// see Repair.
 //
-// What is compared: rows of the base tables of all schemas that are not the server's
-// own, in all columns that are stored, and the columns' names and types; accounts, what
-// is granted to them, routines and triggers. What is not: events, views, and tables
-// that have no key that can be cut into pieces and more rows than one piece may have.
+// The check covers the stored columns of all base tables outside the system schemas, column names
+// and types, accounts, privileges, routines and triggers. It excludes events, views, and tables
+// that are larger than one chunk and have no key suitable for chunking.
 //
-// An Auditor is one member's part in all that. It knows the rest of its node by the
-// interfaces of Options.
+// Each member runs one Auditor, which accesses its node through the interfaces in Options.
 //
 // Invariants:
-//   - What clients were shown on the master is the truth: no number of members that hold
-//     other rows makes the master's wrong, and nothing is ever judged or changed on the
-//     master.
-//   - A piece names the same rows on every member whatever the server's settings are; what
-//     cannot be summed up, as when a statement changed the table since, is unknown and
-//     never counts as different.
-//   - A repair is one transaction of the member's server that stands in no binary log and
-//     changes no GTID set. It is committed only if the rows are then the master's.
+//
+//   - The master is authoritative, however many followers differ. It is never reported as
+//     inconsistent or repaired.
+//   - A chunk selects the same rows on every member, regardless of server settings. If its checksum
+//     cannot be computed, for example after DDL, the result is unknown and is not a difference.
+//   - A repair is one local transaction that is not written to the binary log and changes no GTID
+//     set. It commits only if the resulting rows match the master's.
 package consistency
 
 import (

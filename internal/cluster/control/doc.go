@@ -1,7 +1,7 @@
-// Package control runs the loop that makes a node do what package cluster decides: it looks at
+// Package control runs the loop that executes the actions that package decide returns: it looks at
 // the world, asks for decisions, carries them out, and asks again.
 //
-// It takes no decisions of its own: what is done, and in which order, is cluster.Decide's
+// It takes no decisions of its own: what is done, and in which order, is decide.Decide's
 // business, and this package only knows how each thing is done.
 //
 // One goroutine owns the loop. What the loop knows is split into parts, each in a file of its

@@ -1,27 +1,24 @@
-// Package decide takes the decisions of a node: when its server starts, whom
-// it follows, when it becomes the master, and when it must stop being it.
+// Package decide contains a node's failover logic: when to start its server, when to replicate,
+// when to be promoted to master and when to step down.
 //
-// Decide is a pure function from what a node knows (View) to what it should do
-// now (Actions). It has no clock, no I/O, no memory: durations come as values
-// in the view, and everything under way is in the view too. The shell (package
-// agent) collects the view, carries the actions out, and asks again after each
-// change. Asking twice with the same view gives the same answer.
+// Decide is a pure function from the node's state (View) to the actions to take now. It has no
+// clock, I/O or state of its own: durations and operations in progress are part of the view.
+// Package control collects the view, executes the actions and calls Decide again after every
+// change.
 //
-// It is not the consensus: who leads is decided by package paxos. A leader is
-// not yet the master. The way from one to the other is
+// Package paxos elects the leader. The leader becomes the master in these steps:
 //
-//	leader ready -> epoch value chosen -> everything before it executed
-//	  -> replica stopped -> tail attached -> writable -> events on -> gate open
+//	leader ready -> epoch value chosen -> all earlier transactions executed
+//	  -> replication stopped -> tail attached -> writable -> events enabled -> gate open
 //
-// and the gate opens last. The way back closes the gate first.
+// The gate, which admits clients, opens last on promotion and closes first on demotion.
 //
-// Invariants, kept as code in Check and tested with random views:
+// Invariants, implemented by Check and tested with random views:
 //
-//   - The gate opens only on the leader, under a lease, with the node's own
-//     epoch as the newest of the log, everything before it executed, the tail
-//     attached and the server writable.
-//   - The gate is closed before a server is killed or leadership is given away.
-//   - A server that may hold transactions of unknown fate ("dirty") is neither
-//     stopped politely, nor used as a replica, nor handed over: it is killed.
-//   - A server is never made writable while it replicates or without a tail.
+//   - The gate opens only on a leader that holds a lease, whose epoch is the latest in the log, and
+//     whose server has executed all earlier transactions, has the tail attached and is writable.
+//   - The gate closes before a server is killed or leadership is transferred.
+//   - A dirty server, which may hold transactions with an unknown outcome, is killed. It is never
+//     shut down cleanly, used as a replica or switched over.
+//   - A server never becomes writable while it replicates or has no tail.
 package decide

@@ -14,7 +14,7 @@ import (
 )
 
 // lostFileName holds the ids of members that a cluster has lost while it could not write them
-// down: see package survivor.
+// down: see package quorumloss.
 const lostFileName = "lost-members.json"
 
 // WriteLost has a node that is stopped retire the ids of lost members when it leads.

@@ -114,7 +114,7 @@ func (r *Roster) Known() []paxos.Member {
 // Cluster is the identity of the cluster that this node belongs to or will; empty: none.
 func (r *Roster) Cluster() string {
 	if w, _ := r.o.Wish.Get(); w.Cluster != "" {
-		return w.Cluster // the log of a cluster may begin in an earlier one: see package survivor
+		return w.Cluster // the log of a cluster may begin in an earlier one: see package quorumloss
 	}
 	return r.o.Group.Leader().Members.Cluster
 }

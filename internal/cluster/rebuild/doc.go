@@ -2,7 +2,7 @@
 // behind what the server holds, or gets a copy of another member's data; and it gives other
 // members copies of this node's.
 //
-// When each of these is done is decided elsewhere; see package cluster. New data, wherever they
+// When each of these is done is decided elsewhere; see package decide. New data, wherever they
 // come from, are unproved until all their rows were compared with the master's; see package
 // audit. Until then nobody reads them, the node does not vote if it is new, leads only when no
 // other member with data could, and gives no copies; what the data have replaced stays.

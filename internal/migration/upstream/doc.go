@@ -1,19 +1,18 @@
-// Package upstream has the cluster follow a MySQL server outside of it: the leader reads that
-// server's binary log and puts its transactions into the replicated log, from where all members
-// execute them.
+// Package upstream replicates from an external MySQL server into the cluster. The leader reads the
+// source server's binary log and proposes its transactions to the replicated log, from which all
+// members apply them.
 //
-// Whom the cluster follows stands in the log, as a setting; how far it is follows from the log,
-// too. Transactions that have GTIDs keep them, and the ones that the log holds are not asked for
-// again. Others are numbered in the order of the server's files: see Mark. So whoever leads next
-// goes on at exactly the next transaction.
+// The source is a replicated setting, and the replication position is derived from the log, so a
+// new leader resumes at exactly the next transaction. Transactions keep their GTIDs. Those without
+// one are numbered in binary log order; see Mark.
 //
-// The package does not decide who leads, and opens no gate: package cluster does, by the same
-// setting. It does not copy data either: it begins behind a copy.
+// Package decide reads the same setting to keep the cluster read-only. Package importer makes the
+// initial copy of the data.
 //
 // Invariants:
 //
-//   - Transactions come into the log in the order of the server's binary log, each once, whole, and
-//     under the epoch of the node that has read them.
-//   - What no member could execute does not come into the log: see examine.
-//   - Memory is bounded whatever the size of a transaction.
+//   - Transactions enter the log in binary log order, exactly once and complete, in the epoch of
+//     the node that read them.
+//   - A transaction that no member could apply does not enter the log; see examine.
+//   - Memory use is bounded regardless of transaction size.
 package upstream

@@ -1,9 +1,9 @@
-// Package reconnect keeps a session of a cluster's read-write port through the loss of its master: what
-// was interrupted is tried again in a new session, for some minutes. It is for long work that a command
-// does as a client, such as an import; nodes have no use for it.
+// Package reconnect maintains a client session on a cluster's read-write port across failovers. It
+// retries interrupted work on a new connection for several minutes. It serves long-running commands
+// such as import; nodes do not use it.
 //
-// Each session has a lock of its name. Whoever has that knows that no statement of an earlier session
-// of the same work is still under way.
+// Each session holds a named lock. Acquiring the lock guarantees that no statement from an earlier
+// connection of the same job is still running.
 package reconnect
 
 import (

@@ -1,11 +1,11 @@
-// Package rowevent reads the rows that transactions of MySQL's binary log have changed, and finds
-// some of them in the cluster's log.
+// Package rowevent decodes the row events of the MySQL binary log, builds row events that reverse a
+// change, and rewrites foreign key cascades so that replicas can apply them.
 //
-// It decodes table maps and row events of every column type, as a server writes them with
-// binlog_row_metadata=FULL. What an older event does not hold is not guessed: names of columns are
-// @1, @2 and so on then, and an image says which columns it has.
+// It decodes table maps and rows of every column type, as written with binlog_row_metadata=FULL.
+// Missing metadata is not guessed: columns are then named @1, @2 and so on, and a row image reports
+// which columns it contains. Package rowsearch applies the decoder to the replicated log.
 //
-// Invariants: a decoder never panics on any bytes and never allocates by a size that it read.
+// Invariants: no input causes a panic, and no allocation is sized by a length field of the input.
 //
 // Layouts follow the MySQL source (libs/mysql/binlog/event, sql/log_event.cc) and the manual pages
 // "Event Structures" and "Date and Time Data Type Representation".

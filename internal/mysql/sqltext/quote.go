@@ -1,4 +1,4 @@
-// Package sqltext writes names and texts into SQL.
+// Package sqltext quotes identifiers and string literals for use in SQL statements.
 package sqltext
 
 import "strings"

@@ -1,6 +1,7 @@
-// Package wire is the client/server protocol of MySQL: packets, numbers, greetings,
-// logins, and the password exchange of caching_sha2_password, as values.
+// Package wire encodes and decodes the MySQL client/server protocol: packets, compression,
+// length-encoded values, handshake messages and the caching_sha2_password exchange.
 //
-// It does no I/O. Whoever reads a connection bounds what is read before it is parsed here.
-// No input makes it panic, and nothing is allocated by a length that stands in a packet.
+// It opens no connections; package client implements the client side of a session. Callers limit
+// the size of a payload before parsing it. No input causes a panic, and the payload parsers never
+// size an allocation by a length field.
 package wire

@@ -1,10 +1,9 @@
 // Package proc reads process statistics from /proc and limits the CPU overhead of the Go runtime.
 //
-// Adapt lets Go use as many processors as the process has work for. While one is idle, Go wakes a
-// thread for each goroutine that becomes ready. The steps of a commit follow each other, so that
-// gains them nothing, and costs an agent with little to do an eighth of its processor time. On one
-// processor the goroutine just comes next. A change stops all goroutines for a moment, so there are
-// few.
+// Adapt adjusts GOMAXPROCS to the load. While a processor is idle, the runtime wakes a thread for
+// each goroutine that becomes runnable. The steps of a commit are sequential, so these wakeups gain
+// nothing, and cost a lightly loaded agent an eighth of its CPU time. Changing GOMAXPROCS briefly
+// stops all goroutines, so changes are infrequent.
 package proc
 
 import (

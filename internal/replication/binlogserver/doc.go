@@ -1,7 +1,7 @@
 // Package binlogserver answers clients that read the binary log: with the log of the cluster, not
 // with that of the server that they are connected to.
 //
-// What they get are the files and positions of relay.Files, so a reader goes on at any member
+// What they get are the files and positions of journal.Files, so a reader goes on at any member
 // where it has left another one. Nobody is sent what was not chosen or does not count, and each
 // transaction stands in the files once.
 //

@@ -19,7 +19,7 @@ import (
 type Session interface {
 	io.Writer // to the client, in packets
 	// Query has the server carry out a statement in the session. What it refuses is a
-	// *mysqlwire.Error. NULL reads as nil.
+	// *wire.Error. NULL reads as nil.
 	Query(sql string) (columns []string, rows [][][]byte, err error)
 	// Stream says that the answer has no end of its own.
 	Stream()

@@ -1,21 +1,19 @@
-// Package discarded keeps what a node takes back: the transactions at the end of a
-// server's binary log that were never chosen. The restart recipe deletes them; a
-// copy stays on the node, with the judgement whether anything of it had been
-// acknowledged.
+// Package discarded preserves the transactions at the end of a server's binary log that were never
+// chosen. The restart procedure deletes them; this package keeps a copy and records whether any of
+// them had been acknowledged.
 //
-// Life of a file: before a start of the server its newest binary log gets a second
-// name in the folder, beside a Life that says whose it is. When the node knows the
-// log again, Judge compares the two. What was chosen is dropped, the rest stays as
-// a folder of its own:
+// Before the server starts, its latest binary log is hard-linked into the directory, with a Life
+// that identifies the server run. Once the node has caught up with the replicated log, Judge
+// compares the two, drops the chosen transactions and keeps the rest in a subdirectory:
 //
-//	discarded/1-binlog.000007           waits to be judged (a link, no copy)
-//	discarded/1-binlog.000007.life      whose it is: JSON
-//	discarded/2026-11-22T20.01.02-2/    judged
+//	discarded/1-binlog.000007           hard link, not yet checked
+//	discarded/1-binlog.000007.life      its Life, as JSON
+//	discarded/2026-11-22T20.01.02-2/    checked
 //	    tail.binlog                     the transactions, readable by mysqlbinlog
-//	    evidence.json                   the judgement
+//	    evidence.json                   the result of the check
 //
-// Invariants: only whole transactions count; a file that is torn ends where it is
-// torn. The folder is bounded by MaxOne, MaxAll and MaxFolders; the oldest goes.
+// Invariants: only complete transactions count, and a torn file is read up to the damage. MaxOne,
+// MaxAll and MaxFolders limit the directory; the oldest entries are removed first.
 package discarded
 
 import (

@@ -3,7 +3,7 @@
 //
 // It is not the log and does not decide which values count. The rule for that
 // (a value counts only under the newest epoch before it) belongs to the reader,
-// see package relay.
+// see package journal.
 //
 // Invariants: decoding never panics on any bytes and allocates nothing by a
 // size that it read without checking it first; a decoded value's Events alias
@@ -38,7 +38,7 @@ const (
 	// not know its kind passes over it.
 	FirstNotice Kind = 128
 	Event       Kind = 128 // what happened and why, see package events
-	Audit       Kind = 129 // where members compare their rows, see package audit
+	Audit       Kind = 129 // where members compare their rows, see package consistency
 )
 
 // Notice reports whether values of the kind are notices.

@@ -17,7 +17,7 @@ import (
 const maxHistory = 100
 
 // MarkKey is the key of the settings that says how far a server outside of the cluster is followed;
-// see package follow. It changes often, so of several such changes in a row the history keeps the
+// see package upstream. It changes often, so of several such changes in a row the history keeps the
 // newest.
 const MarkKey = "follow.at"
 

@@ -61,7 +61,7 @@ type SourceOptions struct {
 	// hold.
 	Errant ErrantFunc
 	// MendCascades returns the events of a whole transaction, without that of its GTID, as
-	// replicas accept them; false if they may stay as they are. See rowlog.MendCascades.
+	// replicas accept them; false if they may stay as they are. See rowevent.MendCascades.
 	MendCascades func(events []byte) ([]byte, bool)
 	// OnRefuse, if set, is called when a replica is refused for good: with a
 	// *DivergenceError or a *TrimmedError. It must not block.

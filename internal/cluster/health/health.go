@@ -1,6 +1,6 @@
-// Package health watches the write path of a node: the syncs of the log, a small file beside
-// the server's data, the room on the disks, and the commits of clients. It finds what stands
-// still and takes no decisions.
+// Package health monitors a node's write path: log syncs, writes to a probe file next to the
+// server's data, free disk space and client commits. It detects stalls; package decide acts on
+// them.
 package health
 
 import (

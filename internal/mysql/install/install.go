@@ -1,15 +1,13 @@
-// Package install finds a MySQL-family server on this machine, or fetches one
-// into a private folder without installing anything.
+// Package install locates a MySQL installation on this machine, or downloads one into a private
+// directory without modifying the system.
 //
-// It looks, in this order, at an explicitly named base directory, at the
-// programs on PATH and in the usual places, and at the private folder that an
-// earlier fetch left in the user's cache directory. Fetch fills that folder
-// with Debian's own packages through the system's own apt mirror.
+// It searches an explicitly configured base directory, then PATH and the standard locations, then
+// earlier downloads in the user's cache directory. Fetch downloads Debian's packages from the
+// system's apt mirror. Package mysqld configures, starts and supervises the server.
 //
-// The package does not start, configure or supervise a server; that is package
-// mysqld. Invariants: a private tree is complete or absent (it is renamed into
-// place as a whole), nothing outside the cache directory is ever written, and
-// every package is verified by apt against Debian's archive keyring.
+// Invariants: a private installation is renamed into place, so it is either complete or absent.
+// Nothing is written outside the cache directory. Every package is verified by apt against Debian's
+// archive keyring.
 package install
 
 import (

@@ -36,7 +36,7 @@ type Options struct {
 	Self    paxos.NodeID
 	Dir     string    // for large transactions
 	UUID    gtid.UUID // with which the cluster registers as a replica
-	Log     Proposer  // see package intake
+	Log     Proposer  // see package flowcontrol
 	Journal *journal.Journal
 	Peers   *peers.Peers
 	Secret  *identity.Secret

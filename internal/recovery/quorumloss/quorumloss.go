@@ -1,8 +1,8 @@
-// Package quorumloss makes a cluster of one out of a member that has lost the others for good:
-// it tells what that member has, what may be missing, and changes its log. The node does not
-// run meanwhile.
+// Package quorumloss recovers from a permanent loss of quorum by turning a surviving member into a
+// single-member cluster. It reports what the member has and what may be lost, and then updates the
+// member's log. The node must be stopped.
 //
-// Invariant: nothing that the member has accepted is given up. See replica.Refound.
+// Invariant: no value that the member has accepted is discarded. See replica.Refound.
 package quorumloss
 
 import (

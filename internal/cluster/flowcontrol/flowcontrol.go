@@ -1,10 +1,9 @@
-// Package flowcontrol is the way of the master's transactions into the replicated log: one
-// proposer between the tail, which reads them from the server, and the consensus.
+// Package flowcontrol throttles the master's transactions between relay.Tail, which reads them from
+// the server, and the replicated log.
 //
-// It holds transactions up where others need it. The flow lets in no more, in the long run,
-// than the followers can execute; the valve keeps everything out for a moment, so that an
-// audit finds all members at the same place. It measures how long values wait for a
-// majority. It never drops, reorders or changes a value.
+// It limits the sustained write rate to what the followers can apply, and can block writes briefly
+// so that a consistency check finds all members at the same log position. It also measures how long
+// values wait for a quorum. It never drops, reorders or modifies a value.
 package flowcontrol
 
 import (
