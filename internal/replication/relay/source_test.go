@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/memlog"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/client"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
@@ -43,6 +44,7 @@ func unpack(t testing.TB, b []byte) []byte {
 }
 
 func TestEventWriterPacksAnyPieces(t *testing.T) {
+	testenv.NotShort(t)
 	f := newFakeServer()
 	f.txn(true, 100, 31)
 	f.txn(true, wire.MaxPayload-1, 2*wire.MaxPayload-1, wire.MaxPayload, 40)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/memlog"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/semisync"
@@ -345,6 +346,7 @@ func (d *discardProposer) Propose(data []byte, done func(paxos.Instance, error))
 // A transaction of 1 GB in events of 15 MB passes without more memory than a few
 // chunks.
 func TestHugeTransactionNeedsLittleMemory(t *testing.T) {
+	testenv.NotShort(t)
 	const events, size = 70, 15 << 20
 	f := newFakeServer()
 	tx := binlog.Transaction{GTID: memlog.GTID(1), Length: 1 << 30}
