@@ -8,13 +8,19 @@ import (
 	"time"
 
 	"github.com/cockroachdb/datadriven"
+
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 // TestAHandOverWaitsForNoLease: leadership goes round among three members that get all messages of
 // each other, in order, but late. A member that was behind and refused a successor did not note what
 // that one said of the lease before, and refused itself for that lease when its own turn came.
 func TestAHandOverWaitsForNoLease(t *testing.T) {
-	for seed := range uint64(500) {
+	base, count := testenv.Seed(t, 0), uint64(500)
+	if testing.Short() {
+		count = 50
+	}
+	for seed := base; seed < base+count; seed++ {
 		if err := handOvers(rand.New(rand.NewPCG(seed, 1))); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}

@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/vfs"
 )
 
@@ -136,7 +137,8 @@ func contract(t *testing.T, fsys vfs.FS, dir string) {
 func TestCrashKeepsWhatWasSynced(t *testing.T) {
 	const size = 4 * vfs.SectorSize
 	seen := map[string]int{}
-	for seed := range uint64(300) {
+	base := testenv.Seed(t, 0)
+	for seed := base; seed < base+300; seed++ {
 		m := vfs.NewMem()
 		f := create(t, m, "/d/f")
 		must(t, f.Preallocate(size))
@@ -183,7 +185,8 @@ func TestCrashKeepsWhatWasSynced(t *testing.T) {
 
 func TestCrashOfDirectory(t *testing.T) {
 	seen := map[string]bool{}
-	for seed := range uint64(100) {
+	base := testenv.Seed(t, 0)
+	for seed := base; seed < base+100; seed++ {
 		m := vfs.NewMem()
 		create(t, m, "/d/kept")
 		must(t, m.SyncDir("/d"))
@@ -207,7 +210,8 @@ func TestCrashOfDirectory(t *testing.T) {
 
 func TestKillKeepsAllButSyncsNothing(t *testing.T) {
 	lost := false
-	for seed := range uint64(20) {
+	base := testenv.Seed(t, 0)
+	for seed := base; seed < base+20; seed++ {
 		m := vfs.NewMem()
 		f := create(t, m, "/f")
 		must(t, m.SyncDir("/"))

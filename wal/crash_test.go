@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/vfs"
 	"github.com/phxsql/phxsql/wal"
 )
@@ -324,7 +325,8 @@ func TestCrash(t *testing.T) {
 		run(*crashSeed)
 		return
 	}
-	for seed := range uint64(*crashSeeds) {
+	base := testenv.Seed(t, 0)
+	for seed := base; seed < base+uint64(*crashSeeds); seed++ {
 		run(seed + 1)
 	}
 }

@@ -10,15 +10,13 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/phxsql/phxsql/internal/mysql/install"
+	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 )
 
 // A typing mistake in engine.options was accepted, and a rolling restart took the node
 // down with it. The check beside a running node complained of the node's own ports.
 func TestConfigCheckAsksTheEngine(t *testing.T) {
-	if _, err := install.Ensure(t.Context(), install.Options{}); err != nil {
-		t.Fatal(err)
-	}
+	mysqltest.Engine(t)
 	dir := t.TempDir()
 	if code, _, errOut := phxsql(t, "", "secret", "create", filepath.Join(dir, "s")); code != 0 {
 		t.Fatal(errOut)

@@ -18,8 +18,8 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/harness/netlab"
-	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 )
@@ -30,9 +30,7 @@ const realLimit = 90 * time.Second
 // realConfig is that of a node on free ports of the loopback.
 func realConfig(t *testing.T) config.Config {
 	t.Helper()
-	if _, err := install.Ensure(t.Context(), install.Options{}); err != nil {
-		t.Fatal(err)
-	}
+	mysqltest.Engine(t)
 	dir := t.TempDir()
 	c := config.Default()
 	c.Node.ID, c.Node.DataDir, c.Cluster.SecretFile = 1, filepath.Join(dir, "n"), filepath.Join(dir, "secret")
@@ -116,6 +114,7 @@ func (n *node) waitMaster(t *testing.T, beyond uint64) api.MemberStatus {
 // One node with a real server: made, written to, its server killed, stopped and
 // started again with another secret.
 func TestNode(t *testing.T) {
+	t.Parallel()
 	cfg := realConfig(t)
 	n := startNode(t, cfg)
 	if err := Run(t.Context(), cfg, Options{Logger: slog.New(slog.DiscardHandler)}); err == nil || !strings.Contains(err.Error(), "is taken by") {

@@ -4,13 +4,12 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"log/slog"
 	"slices"
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/cluster/decide"
+	"github.com/phxsql/phxsql/internal/harness/mysqltest/managed"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
-	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/replication/journal"
@@ -18,27 +17,16 @@ import (
 
 // A server does not follow before what its earlier lives have left undone is done.
 func TestAReplicaFirstEndsWhatWasDropped(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 4*realLimit)
 	defer cancel()
-	in, err := install.Ensure(ctx, install.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	s, err := mysqld.Open(mysqld.Config{Install: in, Dir: t.TempDir(), ServerID: 1, BufferPool: 32 << 20, MaxConnections: 20,
-		StartTimeout: realLimit, Logger: slog.New(slog.DiscardHandler)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer s.Close()
+	s := managed.Open(t, mysqld.Config{MaxConnections: 20})
 	var asked int
 	refusal := journal.ErrLogShort
 	d := &localServer{Server: s, source: mysqld.Source{Host: "127.0.0.1", Port: 1, User: "u", Password: "p"}}
 	d.dropped = func(context.Context, *gtid.Set) ([]queryevent.Routine, error) {
 		asked++
 		return []queryevent.Routine{{Type: queryevent.Procedure, Schema: "d", Name: "p"}}, refusal
-	}
-	if err := d.Init(ctx, false); err != nil {
-		t.Fatal(err)
 	}
 	if err := d.Start(ctx, func(string) {}); err != nil {
 		t.Fatal(err)

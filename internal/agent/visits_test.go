@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -34,12 +35,10 @@ func TestClientsAreWrittenDown(t *testing.T) {
 	}
 	go l.run(t.Context())
 	var lines []map[string]any
-	for limit := time.Now().Add(time.Minute); len(lines) < maxVisits+1; {
-		if time.Now().After(limit) {
-			t.Fatalf("only %d lines came", len(lines))
-		}
+	testenv.Eventually(t, "all lines", func() bool {
 		lines = linesOf(t, l.path)
-	}
+		return len(lines) > maxVisits
+	})
 	if got := lines[0]; got["event"] != "refused" || got["client"] != "10.1.2.3:50412" || got["session"] != "1:4711" || got["tls"] != true || got["code"] != 1045.0 ||
 		!strings.HasPrefix(got["user"].(string), "a\n?\"xx") || len(got["user"].(string)) > maxVisitText {
 		t.Errorf("%v", got)

@@ -5,6 +5,8 @@ import (
 	"net"
 	"strings"
 	"testing"
+
+	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 )
 
 // TestCompressionEndsHere: MySQL's own client gets large results and sends statements above 16 MiB, with each
@@ -21,7 +23,7 @@ func TestCompressionEndsHere(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				cmd := n.install.Command(t.Context(), "mysql", "--no-defaults", "--batch", "--skip-column-names", "--host="+host, "--port="+port, "--user=sha2", "--password=sha2",
+				cmd := mysqltest.Engine(t).Command(t.Context(), "mysql", "--no-defaults", "--batch", "--skip-column-names", "--host="+host, "--port="+port, "--user=sha2", "--password=sha2",
 					"--compression-algorithms="+algorithm, "--ssl-mode="+tls, "--get-server-public-key", "--max-allowed-packet=64M")
 				cmd.Stdin = strings.NewReader(script)
 				var out, errs bytes.Buffer

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/go-sql-driver/mysql"
+
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 // book is a log that has a fixed number of transactions of whatever is looked for.
@@ -161,7 +163,7 @@ func TestTheLastAnswerOfANodeThatStops(t *testing.T) {
 		l.awaitRunning(t, query)
 		drained := make(chan int)
 		go func() { drained <- l.other.DrainAll(t.Context(), nil) }()
-		eventually(t, "the drain has begun", func() bool { return l.other.Proxy.rw.draining().all })
+		testenv.Eventually(t, "the drain has begun", func() bool { return l.other.Proxy.rw.draining().all })
 		l.lose()
 		if err := <-done; err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("a write of which the log has %d: %v, want %q", c.found, err, c.want)
@@ -200,7 +202,7 @@ func (l *lossy) awaitRunning(t *testing.T, query string) {
 		t.Fatal(err)
 	}
 	defer db.Close()
-	eventually(t, "the statement runs", func() bool {
+	testenv.Eventually(t, "the statement runs", func() bool {
 		n := 0
 		if err := db.QueryRow("SELECT COUNT(*) FROM information_schema.processlist WHERE info = ?", query).Scan(&n); err != nil {
 			t.Fatal(err)
@@ -280,7 +282,7 @@ func TestAnswersWaitForTheLease(t *testing.T) {
 		_, err := conn.ExecContext(t.Context(), "SELECT 1")
 		done <- err
 	}()
-	eventually(t, "the answer waits", func() bool { return held.Load() > 2 })
+	testenv.Eventually(t, "the answer waits", func() bool { return held.Load() > 2 })
 	closed.Store(false)
 	if err := <-done; err != nil {
 		t.Errorf("the answer after the pause: %v", err)

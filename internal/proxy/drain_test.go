@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/go-sql-driver/mysql"
+
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 // load is a pool under load: single statements, prepared ones, transactions.
@@ -165,7 +167,7 @@ func drainUnderLoad(t *testing.T, master *node, s *realServer, addr string, paus
 	}
 	for range drains {
 		start := l.work.Load()
-		eventually(t, "work goes on", func() bool { return l.work.Load() > start+enough })
+		testenv.Eventually(t, "work goes on", func() bool { return l.work.Load() > start+enough })
 		ctx, cancel := context.WithTimeout(context.Background(), testLimit)
 		begin := time.Now()
 		left, err := master.Drain(ctx, busyByProcessList(local))
@@ -214,7 +216,7 @@ func TestDrainWaitsForTheTransaction(t *testing.T) {
 		}
 		result <- left
 	}()
-	eventually(t, "the idle session is closed", func() bool { return master.Stats().RW.Open == 1 })
+	testenv.Eventually(t, "the idle session is closed", func() bool { return master.Stats().RW.Open == 1 })
 	if err := tx.Commit(); err != nil {
 		t.Fatal(err)
 	}
@@ -259,7 +261,7 @@ func TestNewSessionsWaitForTheEndOfADrain(t *testing.T) {
 	db := openDB(t, master.rw, "sha2", nil)
 	done := make(chan error, 1)
 	go func() { done <- db.Ping() }()
-	eventually(t, "the client waits", func() bool { return master.Stats().RW.Waiting == 1 })
+	testenv.Eventually(t, "the client waits", func() bool { return master.Stats().RW.Waiting == 1 })
 	master.Resume()
 	if err := <-done; err != nil {
 		t.Error(err)
@@ -292,11 +294,11 @@ func TestDrainAllWaitsForTransactionsElsewhere(t *testing.T) {
 	}
 	result := make(chan int, 1)
 	go func() { result <- other.DrainAll(t.Context(), nil) }()
-	eventually(t, "the drain has begun", func() bool { return other.Proxy.rw.draining().all && other.Proxy.ro.draining().all })
+	testenv.Eventually(t, "the drain has begun", func() bool { return other.Proxy.rw.draining().all && other.Proxy.ro.draining().all })
 	if err := write.Commit(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the writer is let go", func() bool { return other.Stats().RW.Open == 0 })
+	testenv.Eventually(t, "the writer is let go", func() bool { return other.Stats().RW.Open == 0 })
 	if n := other.Stats().RO.Open; n != 1 {
 		t.Errorf("%d readers, want 1", n)
 	}
@@ -332,7 +334,7 @@ func TestDrainAllWaitsForWhatIsBegun(t *testing.T) {
 	}
 	result := make(chan int, 1)
 	go func() { result <- other.DrainAll(t.Context(), nil) }()
-	eventually(t, "the drain has begun", func() bool { return other.Proxy.rw.draining().all })
+	testenv.Eventually(t, "the drain has begun", func() bool { return other.Proxy.rw.draining().all })
 	time.Sleep(4 * DefaultDrainGrace)
 	if _, err := statement.Exec("prepared"); err != nil {
 		t.Errorf("what was prepared: %v", err)

@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"testing"
 
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/pki"
 )
@@ -20,7 +21,7 @@ func TestIdleSessionsAreSmall(t *testing.T) {
 		limit    = 100e6 / 5000
 	)
 	if raceEnabled {
-		t.Skip("the race detector needs memory of its own")
+		testenv.RunBy(t, "test") // the race detector distorts memory use
 	}
 	ports, err := pki.New(pki.Options{Derive: derive, Cluster: "test"})
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
@@ -64,7 +65,7 @@ func TestKillKnowsTheNumberOfTheLogin(t *testing.T) {
 	if _, err := openDB(t, n.all[0].rw, "sha2", nil).ExecContext(t.Context(), fmt.Sprint("KILL ", numberOf(t, clients[1]))); err != nil {
 		t.Error(err)
 	}
-	eventually(t, "the client notices", func() bool { return clients[1].PingContext(t.Context()) != nil })
+	testenv.Eventually(t, "the client notices", func() bool { return clients[1].PingContext(t.Context()) != nil })
 	if err := clients[0].PingContext(t.Context()); err != nil {
 		t.Error(err)
 	}
@@ -78,7 +79,7 @@ func (s *realServer) running(t *testing.T, text string) (id uint32) {
 		t.Fatal(err)
 	}
 	defer db.Close()
-	eventually(t, text+" runs", func() bool {
+	testenv.Eventually(t, text+" runs", func() bool {
 		return db.QueryRow("SELECT id FROM information_schema.processlist WHERE info LIKE ? AND id <> CONNECTION_ID()", "%"+text+"%").Scan(&id) == nil
 	})
 	return id

@@ -8,43 +8,36 @@ import (
 	"database/sql"
 	"encoding/pem"
 	"errors"
-	"fmt"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/phxsql/phxsql/internal/mysql/install"
+	"github.com/phxsql/phxsql/internal/harness/mysqltest"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/platform/pki"
 )
 
 // testLimit bounds every wait of these tests, on a busy machine.
 const testLimit = 90 * time.Second
 
-// startLimit bounds the making and the start of the real server.
-const startLimit = 3 * time.Minute
-
 func TestMain(m *testing.M) {
 	code := m.Run()
 	if mysqldErr == nil && mysqldReal != nil {
-		mysqldReal.stop()
+		mysqldReal.Close()
 	}
 	os.Exit(code)
 }
 
 // realServer is one mysqld on a Unix socket, shared by the tests of a run.
 type realServer struct {
-	install install.Install
-	dir     string
-	socket  string
-	ports   *pki.Ports
-	process *exec.Cmd
+	*mysqltest.Server
+	socket string
+	ports  *pki.Ports
 }
 
 var (
@@ -53,16 +46,11 @@ var (
 	mysqldErr  error
 )
 
-// realMysqld returns the shared mysqld. The test is skipped without an engine.
+// realMysqld returns the shared mysqld.
 func realMysqld(tb testing.TB) *realServer {
 	tb.Helper()
-	if testing.Short() {
-		tb.Skip("needs a real server")
-	}
+	testenv.NotShort(tb)
 	mysqldOnce.Do(func() { mysqldReal, mysqldErr = startServer() })
-	if errors.Is(mysqldErr, install.ErrNotFound) {
-		tb.Skip(mysqldErr)
-	}
 	if mysqldErr != nil {
 		tb.Fatal(mysqldErr)
 	}
@@ -70,43 +58,25 @@ func realMysqld(tb testing.TB) *realServer {
 }
 
 func startServer() (*realServer, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), startLimit)
-	defer cancel()
-	in, err := install.Find(ctx, install.Options{})
+	ports, err := pki.New(pki.Options{Derive: derive, Cluster: "test"})
 	if err != nil {
 		return nil, err
 	}
-	dir, err := os.MkdirTemp("", "proxy")
+	server, err := mysqltest.Launch(context.Background(), mysqltest.Options{
+		Args: []string{
+			"--ssl-ca=../tls/ca.pem", "--ssl-cert=../tls/cert.pem", "--ssl-key=../tls/key.pem", // relative to the data directory
+			"--skip-log-bin", "--max-connections=3000", "--local-infile=ON",
+		},
+		Params:      "multiStatements=true",
+		BeforeStart: func(s *mysqltest.Server) error { return ports.ServerFiles(filepath.Join(s.Dir, "tls")) },
+	})
 	if err != nil {
 		return nil, err
 	}
-	s := &realServer{install: in, dir: dir, socket: filepath.Join(dir, "s.sock")}
-	tlsDir := filepath.Join(dir, "tls")
-	if s.ports, err = pki.New(pki.Options{Derive: derive, Cluster: "test"}); err == nil {
-		err = s.ports.ServerFiles(tlsDir)
-	}
-	if err != nil {
-		return nil, err
-	}
-	args := []string{"--no-defaults", "--datadir=" + filepath.Join(dir, "data"), "--socket=" + s.socket,
-		"--skip-networking", "--mysqlx=OFF", "--secure-file-priv=NULL", "--performance-schema=OFF", "--innodb-buffer-pool-size=64M",
-		"--ssl-ca=" + tlsDir + "/ca.pem", "--ssl-cert=" + tlsDir + "/cert.pem", "--ssl-key=" + tlsDir + "/key.pem",
-		"--innodb-flush-log-at-trx-commit=2", "--skip-log-bin", "--max-connections=3000", "--local-infile=ON",
-		"--log-error=" + filepath.Join(dir, "error.log"), "--pid-file=" + filepath.Join(dir, "pid")}
-	if os.Getuid() == 0 {
-		args = append(args, "--user=root")
-	}
-	if out, err := in.Command(ctx, "mysqld", append(args, "--initialize-insecure")...).CombinedOutput(); err != nil {
-		_ = os.RemoveAll(dir)
-		return nil, fmt.Errorf("initialize: %w: %s", err, out)
-	}
-	s.process = in.Command(context.Background(), "mysqld", args...)
-	s.process.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := s.process.Start(); err != nil {
-		return nil, err
-	}
-	if err := s.prepare(ctx); err != nil {
-		s.stop()
+	server.DB.SetMaxIdleConns(0) // tests count the server's sessions
+	s := &realServer{Server: server, socket: server.Socket, ports: ports}
+	if err := s.prepare(); err != nil {
+		s.Close()
 		return nil, err
 	}
 	return s, nil
@@ -118,31 +88,9 @@ func derive(label string) []byte {
 	return b[:]
 }
 
-func (s *realServer) stop() {
-	_ = s.process.Process.Kill()
-	_ = s.process.Wait()
-	_ = os.RemoveAll(s.dir)
-}
-
-// prepare waits for the server and makes accounts: each has its name as its
-// password.
-func (s *realServer) prepare(ctx context.Context) error {
-	db, err := sql.Open("mysql", "root@unix("+s.socket+")/?multiStatements=true")
-	if err != nil {
-		return err
-	}
-	defer db.Close()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for err = db.PingContext(ctx); err != nil; err = db.PingContext(ctx) {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			log, _ := os.ReadFile(filepath.Join(s.dir, "error.log"))
-			return fmt.Errorf("server does not start: %w; its log: %s", err, log)
-		}
-	}
-	_, err = db.ExecContext(ctx, `
+// prepare creates a table and the accounts. Each password is the name of its account.
+func (s *realServer) prepare() error {
+	_, err := s.DB.Exec(`
 		CREATE DATABASE t; CREATE TABLE t.k (id BIGINT PRIMARY KEY AUTO_INCREMENT, v VARCHAR(200));
 		INSERT INTO t.k (v) VALUES ('one'), ('two');
 		CREATE USER sha2@localhost IDENTIFIED WITH caching_sha2_password BY 'sha2';
@@ -189,7 +137,7 @@ func (s *realServer) exec(tb testing.TB, query string) {
 
 // key reads the server's RSA key.
 func (s *realServer) key() (*rsa.PrivateKey, error) {
-	b, err := os.ReadFile(filepath.Join(s.dir, "data", "private_key.pem"))
+	b, err := os.ReadFile(filepath.Join(s.DataDir, "private_key.pem"))
 	if err != nil {
 		return nil, err
 	}
@@ -284,19 +232,4 @@ func openDB(tb testing.TB, addr, user string, change func(*mysql.Config)) *sql.D
 	db := sql.OpenDB(c)
 	tb.Cleanup(func() { _ = db.Close() })
 	return db
-}
-
-// eventually waits until ok answers true.
-func eventually(tb testing.TB, what string, ok func() bool) {
-	tb.Helper()
-	limit := time.After(testLimit)
-	tick := time.NewTicker(time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-tick.C:
-		case <-limit:
-			tb.Fatalf("waited too long: %s", what)
-		}
-	}
 }

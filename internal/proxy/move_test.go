@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/go-sql-driver/mysql"
+
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 // nodes are three members in front of one server, which stands for each master in turn.
@@ -171,7 +173,7 @@ func TestSwitchoversUnderLoad(t *testing.T) {
 	}
 	for range 8 {
 		start := done.Load()
-		eventually(t, "work goes on", func() bool { return done.Load() > start+30 || t.Failed() })
+		testenv.Eventually(t, "work goes on", func() bool { return done.Load() > start+30 || t.Failed() })
 		n.switchOver(t)
 	}
 	stop()
@@ -225,7 +227,7 @@ func TestWhatCannotMove(t *testing.T) {
 				left, _ := n.all[0].Drain(ctx, nil)
 				drained <- left
 			}()
-			eventually(t, "the drain has begun", func() bool { return n.all[0].Proxy.rw.drain.Load() != nil })
+			testenv.Eventually(t, "the drain has begun", func() bool { return n.all[0].Proxy.rw.drain.Load() != nil })
 			if _, err := conn.ExecContext(t.Context(), "DO 1"); err != nil {
 				t.Error(err)
 			}
@@ -271,7 +273,7 @@ func TestLocksEndWithTheirMaster(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.exec(t, "KILL "+id)
-	eventually(t, "the session is over", func() bool { return n.all[2].Stats().RW.Cut > 0 })
+	testenv.Eventually(t, "the session is over", func() bool { return n.all[2].Stats().RW.Cut > 0 })
 	if _, err = conn.ExecContext(t.Context(), "DO 1"); err == nil || !strings.Contains(err.Error(), "the lock 'mine'") {
 		t.Error(err)
 	}
@@ -387,7 +389,7 @@ func TestKilledWhileIdle(t *testing.T) {
 			t.Fatal(err)
 		}
 		n.exec(t, "KILL "+id)
-		eventually(t, "the client notices", func() bool { return conn.PingContext(t.Context()) != nil })
+		testenv.Eventually(t, "the client notices", func() bool { return conn.PingContext(t.Context()) != nil })
 	}
 }
 

@@ -11,6 +11,9 @@ import (
 	"time"
 
 	"github.com/go-sql-driver/mysql"
+
+	"github.com/phxsql/phxsql/internal/harness/mysqltest"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 func selectOne(t *testing.T, addr, user string, change func(*mysql.Config)) {
@@ -66,7 +69,7 @@ func mysqlClient(t *testing.T, s *realServer, addr, user string, args ...string)
 	ctx, cancel := context.WithTimeout(context.Background(), testLimit)
 	defer cancel()
 	args = append([]string{"--no-defaults", "-h", host, "-P", port, "-u", user, "-N", "-B"}, args...)
-	cmd := s.install.Command(ctx, "mysql", args...)
+	cmd := mysqltest.Engine(t).Command(ctx, "mysql", args...)
 	cmd.Env = append(os.Environ(), "MYSQL_PWD="+user)
 	out, err := cmd.CombinedOutput()
 	return strings.TrimSpace(string(out)), err
@@ -77,7 +80,7 @@ func TestLoginsOfTheRealClient(t *testing.T) {
 	master, s := masterNode(t, nil)
 	other := startNode(t, testOptions(s.socket))
 	other.SetRoute(Remote(master.rw))
-	keyFile := "--server-public-key-path=" + filepath.Join(s.dir, "data", "public_key.pem")
+	keyFile := "--server-public-key-path=" + filepath.Join(s.DataDir, "public_key.pem")
 	for _, args := range [][]string{
 		{"--ssl-mode=DISABLED", "--get-server-public-key"},
 		{"--ssl-mode=DISABLED", keyFile},
@@ -163,7 +166,7 @@ func TestKilledSession(t *testing.T) {
 		_, err := conn.ExecContext(t.Context(), "DO SLEEP(60)")
 		done <- err
 	}()
-	eventually(t, "the statement runs", func() bool { return master.Stats().RW.FromClient > 0 })
+	testenv.Eventually(t, "the statement runs", func() bool { return master.Stats().RW.FromClient > 0 })
 	s.exec(t, "KILL "+id)
 	if err := <-done; err == nil {
 		t.Error("no error")
@@ -182,7 +185,7 @@ func TestCutTellsTheClientThatWaits(t *testing.T) {
 		done <- err
 	}()
 	local := openDB(t, s.socket, "sha2", func(c *mysql.Config) { c.Net = "unix" })
-	eventually(t, "the statement runs", func() bool {
+	testenv.Eventually(t, "the statement runs", func() bool {
 		n := 0
 		err := local.QueryRow("SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE INFO LIKE 'DO SLEEP%'").Scan(&n)
 		return err == nil && n == 1 && master.Stats().RW.FromClient > before
@@ -200,7 +203,7 @@ func TestCutTellsTheClientThatWaits(t *testing.T) {
 // TestManyIdleSessions opens 2,000 sessions and looks at what each costs.
 func TestManyIdleSessions(t *testing.T) {
 	if raceEnabled {
-		t.Skip("memory is measured without the race detector")
+		testenv.RunBy(t, "test") // the race detector distorts memory use
 	}
 	n, f := fakeMaster(t, nil)
 	const sessions = 2000

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
@@ -85,7 +86,7 @@ func TestCutIdle(t *testing.T) {
 	n.Cut("test")
 	readEnd(t, client)
 	readEnd(t, server)
-	eventually(t, "no session is left", func() bool { return n.Stats().RW.Open == 0 })
+	testenv.Eventually(t, "no session is left", func() bool { return n.Stats().RW.Open == 0 })
 }
 
 // TestCutSlowReader: a client that does not read does not hold up Cut.
@@ -102,9 +103,9 @@ func TestCutSlowReader(t *testing.T) {
 			}
 		}
 	}()
-	eventually(t, "the proxy is stuck in the write", func() bool { return n.Stats().RW.ToClient > 1<<16 })
+	testenv.Eventually(t, "the proxy is stuck in the write", func() bool { return n.Stats().RW.ToClient > 1<<16 })
 	n.Cut("test") // waits for a limited time only
-	eventually(t, "the session ends although its client does not read", func() bool { return n.Stats().RW.Open == 0 })
+	testenv.Eventually(t, "the session ends although its client does not read", func() bool { return n.Stats().RW.Open == 0 })
 }
 
 // TestWaitForRoute: a failover looks like a slow connect.
@@ -116,7 +117,7 @@ func TestWaitForRoute(t *testing.T) {
 		defer close(done)
 		f.logIn(t, n.rw)
 	}()
-	eventually(t, "the client waits", func() bool { return n.Stats().RW.Waiting == 1 })
+	testenv.Eventually(t, "the client waits", func() bool { return n.Stats().RW.Waiting == 1 })
 	n.SetRoute(Local())
 	<-done
 	if st := n.Stats().RW; st.Waiting != 0 || st.Open != 1 {
@@ -198,7 +199,7 @@ func TestHopWaitsForItsOwnGate(t *testing.T) {
 	a.SetRoute(Remote(b.rw))
 	b.SetRoute(Remote(a.rw)) // stale
 	client := dial(t, a.rw)
-	eventually(t, "the hop waits", func() bool { return b.Stats().RW.Waiting == 1 })
+	testenv.Eventually(t, "the hop waits", func() bool { return b.Stats().RW.Waiting == 1 })
 	b.SetRoute(Local())
 	write(t, master.accept(t), greetingPacket(1, capsNew, wire.CachingSHA2))
 	if _, p := readPacket(t, client); p[0] != 10 {
@@ -287,16 +288,16 @@ func TestClientGone(t *testing.T) {
 	_ = client.Close()
 	readEnd(t, server)
 	_ = server.Close()
-	eventually(t, "no session is left", func() bool { return n.Stats().RW.Open == 0 })
+	testenv.Eventually(t, "no session is left", func() bool { return n.Stats().RW.Open == 0 })
 }
 
 // TestClientLeavesTheQueue: a waiting client that goes away frees its place.
 func TestClientLeavesTheQueue(t *testing.T) {
 	n := startNode(t, testOptions("/nowhere"))
 	client := dial(t, n.rw)
-	eventually(t, "the client waits", func() bool { return n.Stats().RW.Waiting == 1 })
+	testenv.Eventually(t, "the client waits", func() bool { return n.Stats().RW.Waiting == 1 })
 	_ = client.Close()
-	eventually(t, "nobody waits", func() bool { return n.Stats().RW.Waiting == 0 })
+	testenv.Eventually(t, "nobody waits", func() bool { return n.Stats().RW.Waiting == 0 })
 }
 
 // TestRefusedByTheServer: a server that does not let the client's host in says so and closes,

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 var full = flag.Bool("full", false, "check the large sizes, which take minutes")
@@ -20,12 +22,13 @@ const limit = 20 * time.Minute
 // run is a model with its sizes. A planted fault must be found, the protocol as
 // built must have none.
 type run struct {
-	name  string
-	model string
-	sizes string
-	fault string
-	depth string // look no further than so many steps; the first hundred or so start the processes
-	large bool
+	name   string
+	model  string
+	sizes  string
+	fault  string
+	depth  string // look no further than so many steps; the first hundred or so start the processes
+	large  bool
+	medium bool // the search takes seconds, so optimizing the verifier pays off
 }
 
 var runs = []run{
@@ -33,8 +36,8 @@ var runs = []run{
 	{name: "three ballots", model: "agreement", sizes: "BALLOTS=3 INSTANCES=1 CRASHES=0"},
 	{name: "two instances", model: "agreement", sizes: "BALLOTS=2 INSTANCES=2 CRASHES=0"},
 	{name: "membership", model: "agreement", sizes: "N=4 MEMBERSHIP CHANGE_FIRST BALLOTS=2 INSTANCES=2 CRASHES=0"},
-	{name: "damage", model: "agreement", sizes: "DAMAGE BALLOTS=2 INSTANCES=1 CRASHES=2"},
-	{name: "reads", model: "read", sizes: "TERMS=2 LOG=2 ASKS=2 RESTARTS=1"},
+	{name: "damage", model: "agreement", sizes: "DAMAGE BALLOTS=2 INSTANCES=1 CRASHES=2", medium: true},
+	{name: "reads", model: "read", sizes: "TERMS=2 LOG=2 ASKS=2 RESTARTS=1", medium: true},
 	{name: "leases", model: "lease", sizes: "BALLOTS=2 CRASHES=0 HANDOVERS=0"},
 	{name: "leases and a crash", model: "lease", sizes: "BALLOTS=2 CRASHES=2 HANDOVERS=0 SAME_RATE"},
 	{name: "leases and membership", model: "lease", sizes: "N=4 MEMBERSHIP BALLOTS=2 CRASHES=0 HANDOVERS=0 SAME_RATE", depth: "118", large: true},
@@ -71,6 +74,7 @@ var runs = []run{
 }
 
 func TestModel(t *testing.T) {
+	testenv.NotShort(t)
 	for _, tool := range []string{"spin", "gcc"} {
 		if _, err := exec.LookPath(tool); err != nil {
 			t.Skipf("%s is not installed; on Debian: apt-get install spin gcc", tool)
@@ -83,10 +87,10 @@ func TestModel(t *testing.T) {
 		}
 		t.Run(name, func(t *testing.T) {
 			if r.large && !*full {
-				t.Skip("a large size; 'make model' runs it")
+				testenv.RunBy(t, "model")
 			}
-			if d, ok := t.Deadline(); ok && time.Until(d) < 2*time.Minute {
-				t.Skip("the machine is busy and little time is left; 'make model' has more")
+			if !*full { // a large search takes gigabytes of memory
+				t.Parallel()
 			}
 			check(t, r)
 		})
@@ -109,7 +113,7 @@ func check(t *testing.T, r run) {
 	}
 	do(t, dir, "spin", append(args, src)...)
 	optimize := "-O1"
-	if r.fault != "" && !r.large {
+	if !r.medium && !r.large {
 		optimize = "-O0" // the compiler would take longer than the search
 	}
 	do(t, dir, "gcc", optimize, "-w", "-DSAFETY", "-DBFS", "-DCOLLAPSE", "-DVECTORSZ=4096", "-DMEMLIM=6000", "-o", "pan", "pan.c")

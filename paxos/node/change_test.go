@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -13,7 +14,7 @@ import (
 // leadership, which may move on a busy machine.
 func (c *trio) onLeader(change func(*Node) error) (err error) {
 	c.t.Helper()
-	until(c.t, "answer of a leader", func() bool {
+	testenv.Eventually(c.t, "answer of a leader", func() bool {
 		err = change(c.leader(0))
 		return !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrUnknown)
 	})
@@ -24,7 +25,7 @@ func (c *trio) onLeader(change func(*Node) error) (err error) {
 // on a busy machine members that are up may say so too late.
 func (c *trio) must(what string, change func(*Node) error) {
 	c.t.Helper()
-	until(c.t, what, func() bool {
+	testenv.Eventually(c.t, what, func() bool {
 		err := c.onLeader(change)
 		if err != nil && !errors.Is(err, ErrNoMajority) {
 			c.t.Fatalf("%s: %v", what, err)
@@ -40,7 +41,7 @@ func (c *trio) add(id paxos.NodeID) paxos.Member {
 	n := c.start(id, l)
 	m := paxos.Member{ID: id, Role: paxos.Learner, Addr: l.Addr().String(), Log: n.LogIdentity()}
 	c.must("add a learner", func(n *Node) error { return n.AddMember(within(c.t), 0, m) })
-	until(c.t, "learner that has caught up", func() bool {
+	testenv.Eventually(c.t, "learner that has caught up", func() bool {
 		behind, err := c.leader(0).Behind(within(c.t), 0, id)
 		return err == nil && behind == 0
 	})
@@ -63,6 +64,7 @@ func (c *trio) follower() paxos.NodeID { return c.leader(0).opt.ID%3 + 1 }
 // go, in any way. Forced, the change is made; what it does to the group is over when the
 // one that was down comes up.
 func TestChangesThatLoseTheMajorityAreRefused(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t, nil)
 	c.same(0, c.propose(0, 0, 5), seq(0, 5))
 	down := c.follower()
@@ -82,7 +84,7 @@ func TestChangesThatLoseTheMajorityAreRefused(t *testing.T) {
 	if roles := c.roles(); len(roles) != 3 || roles[up] != paxos.Voter {
 		t.Fatalf("all was refused, and members are %v", roles)
 	}
-	until(t, "forced removal", func() bool {
+	testenv.Eventually(t, "forced removal", func() bool {
 		if n := c.leading(0); n != nil { // it hands over first if it is the one
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 			defer cancel()
@@ -98,7 +100,7 @@ func TestChangesThatLoseTheMajorityAreRefused(t *testing.T) {
 		return false
 	})
 	c.restart(down)
-	until(t, "leader of those that are left", func() bool { n := c.leading(0); return n != nil && n.opt.ID != up })
+	testenv.Eventually(t, "leader of those that are left", func() bool { n := c.leading(0); return n != nil && n.opt.ID != up })
 	c.stop(up)
 	c.same(0, c.propose(0, 5, 5), seq(0, 10))
 	if roles := c.roles(); len(roles) != 2 || roles[up] != 0 {
@@ -108,6 +110,7 @@ func TestChangesThatLoseTheMajorityAreRefused(t *testing.T) {
 
 // TestTheMemberThatIsDownMayBeRemoved: that needs no force.
 func TestTheMemberThatIsDownMayBeRemoved(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t, nil)
 	down := c.follower()
 	c.stop(down)
@@ -121,6 +124,7 @@ func TestTheMemberThatIsDownMayBeRemoved(t *testing.T) {
 // TestAVoterMustHaveCaughtUp: beside the only member, a blank second voter would stop the
 // group; one that has learned the log does not.
 func TestAVoterMustHaveCaughtUp(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t, nil)
 	c.propose(0, 0, 3)
 	for len(c.nodes) > 1 {
@@ -152,6 +156,7 @@ func TestAVoterMustHaveCaughtUp(t *testing.T) {
 
 // TestTheLeaderIsReplaced: it hands over, and the new leader gives its place to a learner.
 func TestTheLeaderIsReplaced(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t, nil)
 	c.same(0, c.propose(0, 0, 5), seq(0, 5))
 	c.add(4)
@@ -169,6 +174,7 @@ func TestTheLeaderIsReplaced(t *testing.T) {
 
 // TestTheLeaderIsRemoved: it hands over, says so, and the new leader removes it.
 func TestTheLeaderIsRemoved(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t, nil)
 	c.same(0, c.propose(0, 0, 5), seq(0, 5))
 	old := c.leader(0).opt.ID
@@ -181,6 +187,7 @@ func TestTheLeaderIsRemoved(t *testing.T) {
 // TestTheLengthOfLeasesIsANodesOwn: it is changed while the group is still being founded, and
 // stays.
 func TestTheLengthOfLeasesIsANodesOwn(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t, nil)
 	if err := c.nodes[1].SetLease(0, 10*time.Millisecond); !errors.Is(err, ErrLease) {
 		t.Fatalf("a lease shorter than a heartbeat: %v", err)
@@ -190,7 +197,7 @@ func TestTheLengthOfLeasesIsANodesOwn(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	until(t, "longer lease", func() bool { return c.leader(0).LeaseRemaining(0) > time.Minute })
+	testenv.Eventually(t, "longer lease", func() bool { return c.leader(0).LeaseRemaining(0) > time.Minute })
 	for id, n := range c.nodes {
 		if st, err := n.Status(within(t), 0); err != nil || st.Length != time.Hour {
 			t.Fatalf("node %d grants %v, %v", id, st.Length, err)

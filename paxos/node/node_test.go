@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/netlab"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -158,7 +159,7 @@ func within(t *testing.T) context.Context {
 // leader waits for a node that leads a group under a lease.
 func (c *trio) leader(g paxos.Group) *Node {
 	c.t.Helper()
-	until(c.t, "a leader", func() bool { return c.leading(g) != nil })
+	testenv.Eventually(c.t, "a leader", func() bool { return c.leading(g) != nil })
 	return c.leading(g)
 }
 
@@ -169,20 +170,6 @@ func (c *trio) leading(g paxos.Group) *Node {
 		}
 	}
 	return nil
-}
-
-func until(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	deadline := time.After(limit)
-	poll := time.NewTicker(5 * time.Millisecond)
-	defer poll.Stop()
-	for !ok() {
-		select {
-		case <-poll.C:
-		case <-deadline:
-			t.Fatalf("no %s within %v", what, limit)
-		}
-	}
 }
 
 // propose has count values chosen, one after the other, and returns an instance at which all
@@ -238,6 +225,7 @@ func seq(from, count uint64) (out []uint64) {
 }
 
 func TestValuesAreAppliedOnAllNodesInOrder(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t, func(c *trio) { c.groups = 3 })
 	for g := range paxos.Group(3) {
 		c.same(g, c.propose(g, uint64(g)*1000, 50), seq(uint64(g)*1000, 50))
@@ -245,6 +233,7 @@ func TestValuesAreAppliedOnAllNodesInOrder(t *testing.T) {
 }
 
 func TestProposeReturnsWhatApplyReturned(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t, func(c *trio) { c.lease = steady })
 	n := c.leader(0)
 	var wg sync.WaitGroup
@@ -270,6 +259,7 @@ func TestProposeReturnsWhatApplyReturned(t *testing.T) {
 }
 
 func TestProposalsElsewhereAreRefusedAndNamed(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t, func(c *trio) { c.lease = steady })
 	lead := c.leader(0)
 	for _, n := range c.nodes {
@@ -279,7 +269,7 @@ func TestProposalsElsewhereAreRefusedAndNamed(t *testing.T) {
 		if _, _, err := n.Propose(within(t), 0, make([]byte, 8)); !errors.Is(err, ErrNotLeader) {
 			t.Fatalf("a follower answers %v", err)
 		}
-		until(t, "hint to the leader", func() bool { return n.Leader(0) == lead.opt.ID })
+		testenv.Eventually(t, "hint to the leader", func() bool { return n.Leader(0) == lead.opt.ID })
 		if err := n.Barrier(within(t), 0); !errors.Is(err, ErrNoLease) && !n.LeaseValid(0) {
 			t.Fatalf("barrier on a follower: %v", err)
 		}
@@ -290,13 +280,14 @@ func TestProposalsElsewhereAreRefusedAndNamed(t *testing.T) {
 	if _, _, err := lead.Propose(within(t), 7, nil); !errors.Is(err, ErrNoGroup) {
 		t.Fatalf("an unknown group: %v", err)
 	}
-	until(t, "barrier on a leader", func() bool { // a lease may lapse on a busy machine
+	testenv.Eventually(t, "barrier on a leader", func() bool { // a lease may lapse on a busy machine
 		lead := c.leading(0)
 		return lead != nil && lead.Barrier(within(t), 0) == nil
 	})
 }
 
 func TestAllNodesComeBackAfterAllWereStopped(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t, nil)
 	c.propose(0, 0, 40)
 	for id := range paxos.NodeID(3) {
@@ -309,10 +300,11 @@ func TestAllNodesComeBackAfterAllWereStopped(t *testing.T) {
 }
 
 func TestLeadershipIsTransferred(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t, nil)
 	from := c.leader(0)
 	to := from.opt.ID%3 + 1
-	until(t, "transfer", func() bool {
+	testenv.Eventually(t, "transfer", func() bool {
 		lead := c.leading(0)
 		if lead != nil && lead.opt.ID != to {
 			_ = lead.Transfer(0, to) // it may come to nothing, and the third node lead instead
@@ -326,6 +318,7 @@ func TestLeadershipIsTransferred(t *testing.T) {
 }
 
 func TestAnotherNodeLeadsAfterTheLeaderStopped(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t, nil)
 	c.propose(0, 0, 20)
 	old := c.leader(0).opt.ID
@@ -336,9 +329,10 @@ func TestAnotherNodeLeadsAfterTheLeaderStopped(t *testing.T) {
 }
 
 func TestCheckpointsTrimTheLogOfAllThatAllNodesHave(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t, func(c *trio) { c.every = 10 })
 	next := uint64(0)
-	until(t, "trim", func() bool {
+	testenv.Eventually(t, "trim", func() bool {
 		c.propose(0, next, 10)
 		next += 10
 		for _, n := range c.nodes {
@@ -378,6 +372,7 @@ func TestCheckpointsTrimTheLogOfAllThatAllNodesHave(t *testing.T) {
 }
 
 func TestANodeWithAReplacedDiskIsRefused(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t, nil)
 	c.propose(0, 0, 5)
 	gone := c.leader(0).opt.ID%3 + 1
@@ -386,7 +381,7 @@ func TestANodeWithAReplacedDiskIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	n := c.restart(gone)
-	until(t, "refusal", func() bool {
+	testenv.Eventually(t, "refusal", func() bool {
 		for _, p := range n.net.Status().Peers {
 			if p.Reason == "wrong_log" {
 				return true
@@ -401,6 +396,7 @@ func TestANodeWithAReplacedDiskIsRefused(t *testing.T) {
 }
 
 func TestMembersAreAddedAndRemoved(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t, nil)
 	c.propose(0, 0, 10)
 	l := listen(t, "127.0.0.1:0")
@@ -419,6 +415,7 @@ func TestMembersAreAddedAndRemoved(t *testing.T) {
 }
 
 func TestProposalsWithoutAMajorityHaveAnUnknownOutcome(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t, nil)
 	lead := c.leader(0)
 	for id := range paxos.NodeID(3) {
@@ -430,7 +427,7 @@ func TestProposalsWithoutAMajorityHaveAnUnknownOutcome(t *testing.T) {
 	if !errors.Is(err, ErrUnknown) && !errors.Is(err, ErrNotLeader) {
 		t.Fatalf("without a majority: %v", err)
 	}
-	until(t, "end of the lease", func() bool { return !lead.LeaseValid(0) })
+	testenv.Eventually(t, "end of the lease", func() bool { return !lead.LeaseValid(0) })
 }
 
 // A lease that is too long for a message must be refused before it is written down: the node could never be opened again.

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -81,6 +82,7 @@ func pattern(size int) []byte {
 }
 
 func TestLargeValuesAreAppliedAsAWhole(t *testing.T) {
+	t.Parallel()
 	c, all := newSums(t)
 	for _, value := range [][]byte{
 		pattern(pieceSize), pattern(pieceSize + 1), pattern(3 * pieceSize), pattern(5*pieceSize - 1),
@@ -103,6 +105,7 @@ func TestLargeValuesAreAppliedAsAWhole(t *testing.T) {
 
 // TestSmallValuesDoNotPartLargeOnes: many proposers at once.
 func TestSmallValuesDoNotPartLargeOnes(t *testing.T) {
+	t.Parallel()
 	c, all := newSums(t)
 	var wg sync.WaitGroup
 	for k := range 24 {
@@ -129,6 +132,7 @@ func TestSmallValuesDoNotPartLargeOnes(t *testing.T) {
 
 // TestAPartedValueIsVoid: pieces without the rest, and with another value between.
 func TestAPartedValueIsVoid(t *testing.T) {
+	t.Parallel()
 	c, all := newSums(t)
 	n := c.leader(0)
 	value := pattern(3 * pieceSize)
@@ -175,6 +179,7 @@ func TestAPartedValueIsVoid(t *testing.T) {
 // TestALeaderThatEndsAmidALargeValueLeavesNothing: the value is applied on all nodes
 // or on none, and its proposer knew.
 func TestALeaderThatEndsAmidALargeValueLeavesNothing(t *testing.T) {
+	t.Parallel()
 	c, all := newSums(t)
 	lead := c.leader(0)
 	value := pattern(48 * pieceSize)
@@ -183,12 +188,12 @@ func TestALeaderThatEndsAmidALargeValueLeavesNothing(t *testing.T) {
 		_, _, err := lead.Propose(within(t), 0, value)
 		done <- err
 	}()
-	until(t, "first pieces", func() bool { return lead.groups[0].log.Chosen() > 6 })
+	testenv.Eventually(t, "first pieces", func() bool { return lead.groups[0].log.Chosen() > 6 })
 	if err := lead.Transfer(0, 0); err != nil {
 		t.Fatal(err)
 	}
 	err := <-done
-	until(t, "another leader", func() bool { n := c.leading(0); return n != nil && n != lead })
+	testenv.Eventually(t, "another leader", func() bool { n := c.leading(0); return n != nil && n != lead })
 	i, _, perr := c.leader(0).Propose(within(t), 0, []byte("next"))
 	if perr != nil {
 		t.Fatal(perr)
@@ -210,9 +215,7 @@ func TestALeaderThatEndsAmidALargeValueLeavesNothing(t *testing.T) {
 
 // TestAValueOf200MiB takes what its proposer and three members need, and not much more.
 func TestAValueOf200MiB(t *testing.T) {
-	if testing.Short() {
-		t.Skip("600 MiB of log")
-	}
+	testenv.NotShort(t) // 600 MiB of log
 	c, all := newSums(t)
 	size := 200 << 20
 	if raced {

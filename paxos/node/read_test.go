@@ -11,6 +11,7 @@ import (
 // TestReadsElsewhereSeeWhatWasAnswered reads the followers' state machines after each
 // answer to a proposer.
 func TestReadsElsewhereSeeWhatWasAnswered(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t, func(c *trio) { c.lease = steady })
 	lead := c.leader(0)
 	var want []uint64

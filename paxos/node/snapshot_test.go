@@ -10,6 +10,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -86,7 +87,7 @@ func newShelved(t *testing.T) (*trio, *shelf) {
 // proposeUntilTrimmed proposes values until no running node has an instance in its log.
 func (c *trio) proposeUntilTrimmed(next *uint64, i paxos.Instance) {
 	c.t.Helper()
-	until(c.t, "trim", func() bool {
+	testenv.Eventually(c.t, "trim", func() bool {
 		c.propose(0, *next, 10)
 		*next += 10
 		for _, n := range c.nodes {
@@ -101,6 +102,7 @@ func (c *trio) proposeUntilTrimmed(next *uint64, i paxos.Instance) {
 // TestAMemberThatWasAwayForTooLongComesBackByASnapshot: the others trim what it
 // lacks and change the members meanwhile.
 func TestAMemberThatWasAwayForTooLongComesBackByASnapshot(t *testing.T) {
+	t.Parallel()
 	c, shelf := newShelved(t)
 	next := uint64(15)
 	c.same(0, c.propose(0, 0, next), seq(0, next))
@@ -138,6 +140,7 @@ func TestAMemberThatWasAwayForTooLongComesBackByASnapshot(t *testing.T) {
 // TestAMemberThatStoppedAmidARestoreComesBack: its state machine has the snapshot,
 // its log does not know.
 func TestAMemberThatStoppedAmidARestoreComesBack(t *testing.T) {
+	t.Parallel()
 	c, shelf := newShelved(t)
 	next := uint64(15)
 	c.same(0, c.propose(0, 0, next), seq(0, next))
@@ -154,6 +157,7 @@ func TestAMemberThatStoppedAmidARestoreComesBack(t *testing.T) {
 
 // TestANewMemberBeginsWithASnapshot: the log that it joins begins late.
 func TestANewMemberBeginsWithASnapshot(t *testing.T) {
+	t.Parallel()
 	c, shelf := newShelved(t)
 	next := uint64(0)
 	c.proposeUntilTrimmed(&next, 5)

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/netlab"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 // waitLimit bounds every wait of these tests, on a busy machine.
@@ -45,6 +46,7 @@ type process struct {
 
 func newCluster(t *testing.T, nodes int) *cluster {
 	t.Helper()
+	testenv.NotShort(t)
 	if os.Geteuid() != 0 {
 		t.Skip("network namespaces need root")
 	}
@@ -75,7 +77,7 @@ func (c *cluster) close() {
 	}
 	c.lab.Close()
 	if c.t.Failed() {
-		c.t.Logf("the nodes' files are in %s", c.dir)
+		c.t.Logf("the nodes' files are in %s\n%s", c.dir, c.tails())
 		return
 	}
 	os.RemoveAll(c.dir)
@@ -203,16 +205,7 @@ func (c *cluster) whole() {
 // until waits until ok.
 func (c *cluster) until(what string, ok func() error) {
 	c.t.Helper()
-	deadline := time.After(waitLimit)
-	poll := time.NewTicker(20 * time.Millisecond)
-	defer poll.Stop()
-	for err := ok(); err != nil; err = ok() {
-		select {
-		case <-poll.C:
-		case <-deadline:
-			c.t.Fatalf("no %s within %v: %v\n%s", what, waitLimit, err, c.tails())
-		}
-	}
+	testenv.EventuallyNil(c.t, what, ok)
 }
 
 func (c *cluster) tails() string {

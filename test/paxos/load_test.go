@@ -13,6 +13,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 const (
@@ -47,12 +49,14 @@ type load struct {
 func startLoad(c *cluster, query string) *load {
 	ctx, cancel := context.WithCancel(context.Background())
 	l := &load{history: history{begun: time.Now()}, query: query, cancel: cancel}
+	seed := testenv.Seed(c.t, 1)
 	for _, p := range c.nodes {
 		for k := range clientsPerNode {
 			cl := &client{load: l, id: p.id*100 + k, home: p.url(), http: &http.Client{
 				Transport:     &http.Transport{},
 				CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 			}}
+			cl.rng = rand.New(rand.NewPCG(seed, uint64(cl.id)))
 			l.wg.Go(func() { cl.run(ctx) })
 		}
 	}
@@ -69,6 +73,7 @@ func (l *load) stop() {
 type client struct {
 	*load
 	id   int
+	rng  *rand.Rand
 	home string
 	http *http.Client
 	seen [keys]string // what it read last
@@ -77,8 +82,8 @@ type client struct {
 func (c *client) run(ctx context.Context) {
 	defer c.http.CloseIdleConnections()
 	for ctx.Err() == nil {
-		k := rand.IntN(keys)
-		o := op{kind: kind(rand.IntN(3)), key: fmt.Sprintf("k%d", k)}
+		k := c.rng.IntN(keys)
+		o := op{kind: kind(c.rng.IntN(3)), key: fmt.Sprintf("k%d", k)}
 		if o.kind != get {
 			o.value, o.old = fmt.Sprint("-pc"[o.kind:o.kind+1], c.counter.Add(1)), c.seen[k]
 		}
@@ -92,7 +97,7 @@ func (c *client) run(ctx context.Context) {
 		}
 		select {
 		case <-ctx.Done():
-		case <-time.After(rand.N(pause)):
+		case <-time.After(time.Duration(c.rng.Int64N(int64(pause)))):
 		}
 	}
 }

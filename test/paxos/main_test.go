@@ -16,6 +16,7 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"github.com/phxsql/phxsql/internal/harness/netlab"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 // program is the sample under test, built once.
@@ -24,6 +25,9 @@ var program string
 func TestMain(m *testing.M) { os.Exit(run(m)) }
 
 func run(m *testing.M) int {
+	if flag.Parse(); testing.Short() {
+		return m.Run() // no short test runs the program
+	}
 	dir, err := os.MkdirTemp("", "phxkvbin")
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -147,13 +151,8 @@ func shapedAll(name string, outage bool, s netlab.Shape) fault {
 	}
 }
 
-// links asks for the test of bad links, which takes most of a minute.
-var links = flag.Bool("links", false, "run the test of bad links, which takes most of a minute")
-
 func TestHistoriesOnBadLinksAreLinearizable(t *testing.T) {
-	if !*links {
-		t.Skip("make life runs it")
-	}
+	testenv.OnlyLong(t)
 	slow, slower := netlab.Shape{Delay: 80 * time.Millisecond}, netlab.Shape{Delay: 1500 * time.Millisecond}
 	judged(t, 3,
 		shaped("the leader's link is slow", false, slow, slow),
@@ -166,16 +165,19 @@ func TestHistoriesOnBadLinksAreLinearizable(t *testing.T) {
 }
 
 func TestHistoriesOfThreeProcessesAreLinearizable(t *testing.T) {
+	t.Parallel()
 	judged(t, 3, killLeader, isolateLeader, pauseLeader, pauseLeaderForALease, killFollowerForLong, killAll)
 }
 
 func TestHistoriesOfFiveProcessesAreLinearizable(t *testing.T) {
+	t.Parallel()
 	judged(t, 5, killAndIsolate, isolateTwo, pauseAndKill, killFollowerForLong)
 }
 
 // TestStaleReadsAreFound: reads that ask nobody whether they are fresh must be seen
 // by the judge, or the judgements above say nothing.
 func TestStaleReadsAreFound(t *testing.T) {
+	t.Parallel()
 	long := isolateLeader
 	long.served = longerThanALease // the clients of the old leader read on while others write
 	c, l := broken(t, 3, "?stale", long)

@@ -19,6 +19,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
@@ -460,6 +461,8 @@ func TestSeconds(t *testing.T) {
 // A node whose process stands still accepts connections and says nothing; the next one is
 // asked, whatever the request is: the first has not got it.
 func TestANodeThatHangsIsPassedOver(t *testing.T) {
+	testenv.NotShort(t) // waits for two handshake timeouts
+	t.Parallel()
 	hung, err := net.Listen("tcp", "127.0.0.1:0") // nobody accepts
 	if err != nil {
 		t.Fatal(err)
@@ -495,6 +498,7 @@ func TestALateAnswerIsNone(t *testing.T) {
 // A node that takes the question and says nothing is passed over, too, unless it was to change
 // something: then nobody knows whether it has.
 func TestANodeThatDoesNotAnswerIsPassedOver(t *testing.T) {
+	t.Parallel()
 	silent := httptest.NewTLSServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body) // without it, the end of the client is not seen
 		<-r.Context().Done()

@@ -54,6 +54,7 @@ var typeRows = []string{
 // there is one, does not matter, nor do foreign keys, values that the present mode of
 // the server refuses, and rows whose unique keys have changed places.
 func TestRepairOfARealServer(t *testing.T) {
+	t.Parallel()
 	conn, other := server(t)
 	run(t, conn, "SET sql_mode = 'ALLOW_INVALID_DATES,NO_AUTO_VALUE_ON_ZERO', time_zone = '+00:00'")
 	numbered := "WITH RECURSIVE n AS (SELECT 1 AS i UNION ALL SELECT i + 1 FROM n WHERE i < 900) SELECT "
@@ -172,6 +173,7 @@ func repairAll(t *testing.T, conn, other *sql.Conn) ([]Piece, Result) {
 // What a server computes by settings of the session that has written a row on the master
 // is found by trying.
 func TestRepairOfComputedColumns(t *testing.T) {
+	t.Parallel()
 	conn, other := server(t)
 	for _, schema := range []string{"one", "two"} {
 		run(t, conn, "CREATE DATABASE "+schema)
@@ -204,6 +206,7 @@ func TestRepairOfComputedColumns(t *testing.T) {
 
 // What cannot be repaired is left as it is, with a reason.
 func TestRepairThatFails(t *testing.T) {
+	t.Parallel()
 	conn, other := server(t)
 	for schema, column := range map[string]string{"one": "v INT", "two": "v BIGINT"} {
 		run(t, conn, "CREATE DATABASE "+schema)

@@ -1,18 +1,15 @@
 package consistency
 
 import (
-	"context"
 	"database/sql"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/phxsql/phxsql/internal/mysql/install"
+	"github.com/phxsql/phxsql/internal/harness/mysqltest/managed"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 )
 
@@ -20,31 +17,7 @@ import (
 // as nobody confirms commits here.
 func server(t *testing.T) (one, two *sql.Conn) {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("needs a server")
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	defer cancel()
-	engine, err := install.Ensure(ctx, install.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	dir, err := os.MkdirTemp("", "phxaudit") // the socket's path must be short
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { os.RemoveAll(dir) })
-	s, err := mysqld.Open(mysqld.Config{Install: engine, Dir: dir, ServerID: 1, BufferPool: 32 << 20})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { s.Close() })
-	if err := s.Initialize(ctx, false); err != nil {
-		t.Fatal(err)
-	}
-	if err := s.Start(ctx); err != nil {
-		t.Fatal(err)
-	}
+	s := managed.Start(t, mysqld.Config{})
 	session := func() *sql.Conn {
 		conn, end, err := s.Session(t.Context())
 		if err != nil {
@@ -80,6 +53,7 @@ var tables = []struct{ create, insert, change string }{
 // Every row of a table is in exactly one of its pieces, and two tables with the same
 // rows have the same sums; one changed row is found.
 func TestPiecesOfARealServer(t *testing.T) {
+	t.Parallel()
 	conn, other := server(t)
 	const rows = 5003
 	for _, schema := range []string{"one", "two"} {

@@ -5,13 +5,15 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/paxos"
 )
 
 // While people exchange the files of the nodes, in any order and at any pace, no two nodes that are
 // up are ever left without a secret in common, and in the end the old one opens nothing.
 func TestTheSecretChangesWhileAllNodesRun(t *testing.T) {
-	for seed := range uint64(2000) {
+	base := testenv.Seed(t, 0)
+	for seed := base; seed < base+2000; seed++ {
 		r := rand.New(rand.NewPCG(seed, 1))
 		nodes := 2 + r.IntN(4)
 		now, files := make([]secretNames, nodes), make([]secretNames, nodes)

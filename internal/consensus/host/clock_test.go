@@ -39,6 +39,7 @@ func (s sent) wait(t *testing.T, match func(paxos.Message) bool) paxos.Message {
 // right after the loop has read its clock. The lease that it grants must not date
 // from before.
 func TestMessagesAreDatedAfterTheyCame(t *testing.T) {
+	t.Parallel()
 	l, err := wal.Open(wal.Options{FS: vfs.NewMem(), Dir: "/log", Inline: true})
 	if err != nil {
 		t.Fatal(err)

@@ -2,11 +2,11 @@ package host
 
 import (
 	"errors"
-	"runtime"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/paxos"
 	"github.com/phxsql/phxsql/vfs"
 	"github.com/phxsql/phxsql/wal"
@@ -15,6 +15,7 @@ import (
 // TestAFullDiskRefusesProposalsAndRecovers fills the disk of the leader: proposals are
 // refused by name, what is chosen can be read, and with room all goes on.
 func TestAFullDiskRefusesProposalsAndRecovers(t *testing.T) {
+	t.Parallel()
 	disks := map[int]*vfs.Mem{}
 	net := newNetwork(steady)
 	_, nodes := startOn(t, net, func(id int) (vfs.FS, string) {
@@ -126,21 +127,13 @@ func TestAProposerInAFullQueueHearsOfAFullDisk(t *testing.T) {
 		defer g.inbox.mu.Unlock()
 		return g.inbox.queue.bytes >= maxQueued
 	}
-	for deadline := time.Now().Add(90 * time.Second); !queued(); runtime.Gosched() {
-		if time.Now().After(deadline) {
-			t.Fatal("the queue does not fill")
-		}
-	}
+	testenv.Eventually(t, "a full queue", queued)
 	slow.verdict <- wal.ErrNoSpace
 	if err := <-refused; !errors.Is(err, ErrDiskFull) {
 		t.Fatalf("the proposer who waited got %v", err)
 	}
 	close(slow.verdict) // the sync is tried again, and succeeds
-	for deadline := time.Now().Add(90 * time.Second); h.DiskFull(); runtime.Gosched() {
-		if time.Now().After(deadline) {
-			t.Fatal("the log does not notice the room")
-		}
-	}
+	testenv.Eventually(t, "the log to notice the free space", func() bool { return !h.DiskFull() })
 	if propose(t, list[0], 0, 10) != 10 {
 		t.Error("proposals are not chosen after the disk has room again")
 	}

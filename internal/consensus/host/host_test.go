@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/paxos"
 	"github.com/phxsql/phxsql/vfs"
 	"github.com/phxsql/phxsql/wal"
@@ -107,7 +108,7 @@ func startNode(t testing.TB, net *network, id paxos.NodeID, fs vfs.FS, dir strin
 		}
 	}
 	h := New(Options{Log: l, Sender: port{net, id}, Logger: slog.New(slog.DiscardHandler)})
-	cfg := paxos.Defaults(id, rand.Int64N)
+	cfg := paxos.Defaults(id, jitter(t, id))
 	cfg.Lease, cfg.Heartbeat, cfg.Spread = steady, 100*time.Millisecond, 100*time.Millisecond
 	if net.lease > 0 {
 		cfg.Lease = net.lease
@@ -221,6 +222,7 @@ func onDisk(t testing.TB) func(int) (vfs.FS, string) {
 }
 
 func TestProposalsAreChosenOnAllMembersInOrder(t *testing.T) {
+	t.Parallel()
 	_, nodes := startThree(t, onDisk(t))
 	lead := waitLeader(t, nodes...)
 	const count = 2000
@@ -242,6 +244,7 @@ func TestProposalsAreChosenOnAllMembersInOrder(t *testing.T) {
 }
 
 func TestAnotherMemberLeadsAfterTheLeaderIsCutOff(t *testing.T) {
+	t.Parallel()
 	net, nodes := startOn(t, newNetwork(brief), onDisk(t))
 	old := waitLeader(t, nodes...)
 	// On a busy machine a brief lease may end before it should, and values be lost with it.
@@ -275,6 +278,7 @@ func TestAnotherMemberLeadsAfterTheLeaderIsCutOff(t *testing.T) {
 }
 
 func TestLeadershipIsHandedOverWithoutWaitingForTheLease(t *testing.T) {
+	t.Parallel()
 	_, nodes := startThree(t, onDisk(t))
 	lead := waitLeader(t, nodes...)
 	to := 0 // index of the heir
@@ -300,6 +304,7 @@ func TestLeadershipIsHandedOverWithoutWaitingForTheLease(t *testing.T) {
 // What was answered is there after all members were stopped. A proposer must not be told that an
 // instance is chosen before it can be read.
 func TestAllMembersComeBackAfterAllWereStopped(t *testing.T) {
+	t.Parallel()
 	place := onDisk(t)
 	_, nodes := startOn(t, newNetwork(brief), place) // whose leases are waited for
 	lead := waitLeader(t, nodes...)
@@ -357,6 +362,7 @@ func BenchmarkCommit(b *testing.B) {
 // TestTheLengthOfLeasesChangesWhileTheGroupRuns: one member after the other grants longer
 // leases, proposals go on meanwhile, and the leader's lease becomes as long.
 func TestTheLengthOfLeasesChangesWhileTheGroupRuns(t *testing.T) {
+	t.Parallel()
 	_, nodes := startThree(t, onDisk(t))
 	lead := waitLeader(t, nodes...)
 	for _, d := range []time.Duration{0, 299 * time.Millisecond, -time.Second, paxos.MaxLease + 1} {
@@ -387,4 +393,9 @@ func TestTheLengthOfLeasesChangesWhileTheGroupRuns(t *testing.T) {
 			t.Errorf("member %d grants %v, want %v", k+1, got, long)
 		}
 	}
+}
+
+// jitter returns the random source of one group, which differs between nodes.
+func jitter(t testing.TB, id paxos.NodeID) func(int64) int64 {
+	return rand.New(rand.NewPCG(testenv.Seed(t, 1), uint64(id))).Int64N
 }

@@ -33,6 +33,7 @@ func status(t *testing.T, n *node) Status {
 // member lacks; it says so, the application brings a snapshot, and it follows,
 // also after a restart.
 func TestAMemberBehindTheTrimmedLogGoesOnFromASnapshot(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	net := newNetwork(steady)
 	net.keep = 1024

@@ -3,7 +3,6 @@ package host
 import (
 	"bytes"
 	"log/slog"
-	"math/rand/v2"
 	"sync"
 	"testing"
 
@@ -28,7 +27,7 @@ func alone(t *testing.T, groups int, keep int64, wrap func(*wal.Log) Log) (*Host
 		if err := replica.Bootstrap(l, wal.Group(id), 1, threeMembers(1)); err != nil {
 			t.Fatal(err)
 		}
-		g, err := h.Start(paxos.Group(id), paxos.Defaults(1, rand.Int64N))
+		g, err := h.Start(paxos.Group(id), paxos.Defaults(1, jitter(t, 1)))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -22,6 +22,7 @@ func startInMemory(t *testing.T) (*network, []*node) { return startThree(t, inMe
 // TestReadIndexCoversWhatWasAnswered reads at all members while a proposer goes on: an
 // index must cover each value that was answered before the question.
 func TestReadIndexCoversWhatWasAnswered(t *testing.T) {
+	t.Parallel()
 	_, nodes := startInMemory(t)
 	lead := waitLeader(t, nodes...)
 	ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second)
@@ -64,6 +65,7 @@ func TestReadIndexCoversWhatWasAnswered(t *testing.T) {
 // TestReadIndexWaitsForALeader cuts the leader off: nobody gets an index from it once
 // its lease is over, others get theirs from its successor.
 func TestReadIndexWaitsForALeader(t *testing.T) {
+	t.Parallel()
 	net, nodes := startOn(t, newNetwork(brief), inMemory)
 	lead := waitLeader(t, nodes...)
 	net.mu.Lock()

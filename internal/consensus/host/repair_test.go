@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/consensus/replica"
@@ -114,7 +113,7 @@ func (r *rotting) start(t *testing.T) (*node, error) {
 	h := New(Options{Log: l, Sender: port{r.net, 3}, Logger: slog.New(slog.DiscardHandler)})
 	n := &node{host: h, log: l}
 	t.Cleanup(n.close)
-	n.group, err = h.Start(0, paxos.Defaults(3, rand.Int64N))
+	n.group, err = h.Start(0, paxos.Defaults(3, jitter(t, 3)))
 	if err == nil {
 		r.net.mu.Lock()
 		r.net.hosts[3] = h
@@ -137,6 +136,7 @@ func (r *rotting) readAll(t *testing.T, n *node) {
 }
 
 func TestBitRotIsRepairedWhenItIsRead(t *testing.T) {
+	t.Parallel()
 	r := startRotting(t)
 	n, err := r.start(t)
 	if err != nil {
@@ -157,6 +157,7 @@ func TestBitRotIsRepairedWhenItIsRead(t *testing.T) {
 }
 
 func TestBitRotIsRepairedWhenItIsFoundAtTheStart(t *testing.T) {
+	t.Parallel()
 	r := startRotting(t)
 	rot(t, r.disk, r.value(5))
 	n, err := r.start(t)
@@ -172,6 +173,7 @@ func TestBitRotIsRepairedWhenItIsFoundAtTheStart(t *testing.T) {
 // TestALostVoteIsNotRepaired: what was accepted and is not known to be chosen cannot
 // be had from others; a member that has lost it must not vote on.
 func TestALostVoteIsNotRepaired(t *testing.T) {
+	t.Parallel()
 	r := startRotting(t)
 	l, err := wal.Open(wal.Options{FS: r.disk, Dir: "/log", SegmentSize: 16 << 20})
 	if err != nil {

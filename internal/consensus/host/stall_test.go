@@ -5,12 +5,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/paxos"
 )
 
 // TestBulkDoesNotStarveTheLease proposes for several leases as much as the disks take. A
 // machine that is busy with other things may take the lease away, but not each time.
 func TestBulkDoesNotStarveTheLease(t *testing.T) {
+	testenv.NotShort(t)
 	net := newNetwork(time.Second)
 	_, nodes := startOn(t, net, onDisk(t))
 	for range 5 {

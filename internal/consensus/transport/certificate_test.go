@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -84,7 +85,7 @@ func TestAnExpiredDialerIsRefusedWithTheReason(t *testing.T) {
 	one, two := start(t, opt1), start(t, opt2)
 	two.SetPeers([]Peer{one.peer()})
 	waitReason(t, two, 1, "certificate_expired")
-	eventually(t, "the refusal on the acceptor", func() bool {
+	testenv.Eventually(t, "the refusal on the acceptor", func() bool {
 		for _, r := range one.Status().Refused {
 			if r.Reason == Reason(ErrCertificateExpired) && strings.Contains(r.Error, "phxsql node 2") && strings.Contains(r.Error, "check the clocks") {
 				return true

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -147,7 +148,7 @@ func TestASenderWritesLittle(t *testing.T) {
 // TestSendersAndTheWriterKeepTheOrder sends small and large messages, now and then with
 // pauses in which the connection is quiet, and sees them come in order.
 func TestSendersAndTheWriterKeepTheOrder(t *testing.T) {
-	rng := rand.New(rand.NewPCG(1, 1))
+	rng := rand.New(rand.NewPCG(testenv.Seed(t, 1), 1))
 	rec := newRecorder()
 	var nodes [2]*Transport
 	for i := range nodes {

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -67,7 +68,7 @@ func TestPartitionAndHeal(t *testing.T) {
 		r.freeze(false)
 		waitPeer(t, one, 2, func(s PeerStatus) bool { return s.Connected })
 		one.Send(2, 0, accepts(1, 2, 1, 20))
-		eventually(t, "a message after the partition", func() bool {
+		testenv.Eventually(t, "a message after the partition", func() bool {
 			m := two.rec.messages(t, 1)
 			return len(m[len(m)-1].Entries[0].Data) == 20
 		})

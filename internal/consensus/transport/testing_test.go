@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/netlab"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -132,21 +133,6 @@ func connect(t testing.TB, nodes ...*node) {
 	}
 }
 
-// eventually waits for a condition.
-func eventually(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	tick := time.NewTicker(2 * time.Millisecond)
-	defer tick.Stop()
-	limit := time.After(60 * time.Second)
-	for !ok() {
-		select {
-		case <-tick.C:
-		case <-limit:
-			t.Fatalf("waited in vain: %s", what)
-		}
-	}
-}
-
 func peerStatus(n *node, id paxos.NodeID) PeerStatus {
 	for _, p := range n.Status().Peers {
 		if p.ID == id {
@@ -163,7 +149,7 @@ func waitPeer(t testing.TB, n *node, id paxos.NodeID, ok func(PeerStatus) bool) 
 			t.Logf("node %d: %+v", n.opt.Node, n.Status())
 		}
 	})
-	eventually(t, fmt.Sprintf("status of node %d at node %d", id, n.opt.Node), func() bool { return ok(peerStatus(n, id)) })
+	testenv.Eventually(t, fmt.Sprintf("status of node %d at node %d", id, n.opt.Node), func() bool { return ok(peerStatus(n, id)) })
 }
 
 func waitReason(t testing.TB, n *node, id paxos.NodeID, reason string) {
@@ -173,7 +159,7 @@ func waitReason(t testing.TB, n *node, id paxos.NodeID, reason string) {
 
 func waitRefusal(t testing.TB, n *node, reason string) {
 	t.Helper()
-	eventually(t, "refusal "+reason, func() bool {
+	testenv.Eventually(t, "refusal "+reason, func() bool {
 		for _, r := range n.Status().Refused {
 			if r.Reason == reason {
 				return true
@@ -304,7 +290,7 @@ func checkLeaks(t testing.TB) {
 	t.Helper()
 	t.Cleanup(func() {
 		var stacks string
-		eventually(t, "goroutines to end", func() bool {
+		testenv.Eventually(t, "goroutines to end", func() bool {
 			buf := make([]byte, 1<<20)
 			stacks = string(buf[:runtime.Stack(buf, true)])
 			return !strings.Contains(stacks, "transport.(*Transport)") && !strings.Contains(stacks, "transport.(*peer)") &&

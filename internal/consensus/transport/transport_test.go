@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -48,7 +49,7 @@ func TestGroupsAndAnnouncements(t *testing.T) {
 		t.Errorf("huge announcement: %v", err)
 	}
 	count, app := map[paxos.Group]int{}, ""
-	eventually(t, "everything", func() bool {
+	testenv.Eventually(t, "everything", func() bool {
 		select {
 		case x := <-two.rec.ch:
 			count[x.group] += len(x.msgs)

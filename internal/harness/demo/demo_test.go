@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 // The test binary plays a node, or a process that runs a demo, when it is started
@@ -57,21 +58,6 @@ func playRunner(dir string) {
 	os.Setenv("PHXSQL_DEMO_TEST", "node")
 	s := &supervisor{l: l, program: os.Args[0], say: func(string, ...any) {}, pause: time.Millisecond}
 	s.run(ctx)
-}
-
-// eventually waits until f is true, and fails the test if it is not in time.
-func eventually(t *testing.T, what string, f func() bool) {
-	t.Helper()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	limit := time.After(90 * time.Second)
-	for !f() {
-		select {
-		case <-tick.C:
-		case <-limit:
-			t.Fatalf("waited in vain: %s", what)
-		}
-	}
 }
 
 func newLayout(t *testing.T, nodes int) Layout {
@@ -229,8 +215,8 @@ func TestDeadNodeIsStartedAgain(t *testing.T) {
 			return err == nil && pid > 0 && strings.Count(string(b), "started server --config "+l.ConfigPath(i)) == times
 		}
 	}
-	eventually(t, "node 1 starts", started(1, 1))
-	eventually(t, "node 2 starts", started(2, 1))
+	testenv.Eventually(t, "node 1 starts", started(1, 1))
+	testenv.Eventually(t, "node 2 starts", started(2, 1))
 	pid, err := l.PID(1)
 	if err != nil {
 		t.Fatal(err)
@@ -238,7 +224,7 @@ func TestDeadNodeIsStartedAgain(t *testing.T) {
 	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "node 1 starts again", started(1, 2))
+	testenv.Eventually(t, "node 1 starts again", started(1, 2))
 	cancel()
 	<-done
 	for i, want := range map[int]int{1: 1, 2: 1} {
@@ -290,7 +276,7 @@ func runner(t *testing.T, l Layout) (*os.Process, <-chan struct{}) {
 		_ = cmd.Process.Kill()
 		<-ended
 	})
-	eventually(t, "both nodes start", func() bool {
+	testenv.Eventually(t, "both nodes start", func() bool {
 		_, err1 := l.PID(1)
 		_, err2 := l.PID(2)
 		return err1 == nil && err2 == nil
@@ -333,7 +319,7 @@ func TestNoOrphansWhenTheRunnerIsKilled(t *testing.T) {
 		t.Fatal(err)
 	}
 	<-ended
-	eventually(t, "the nodes end with their runner", func() bool { return !alive(one) && !alive(two) })
+	testenv.Eventually(t, "the nodes end with their runner", func() bool { return !alive(one) && !alive(two) })
 }
 
 func TestNotServing(t *testing.T) {

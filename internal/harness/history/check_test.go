@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 // parse reads transactions, one a line: outcome, begin-end, and steps. "a1=5" appends
@@ -263,7 +265,8 @@ func database(r *rand.Rand, n int) (txns []Txn, lists map[Key][]Value) {
 }
 
 func TestACorrectDatabaseIsNotBlamed(t *testing.T) {
-	for seed := range uint64(30) {
+	base := testenv.Seed(t, 0)
+	for seed := base; seed < base+30; seed++ {
 		txns, lists := database(rand.New(rand.NewPCG(seed, 1)), 600)
 		if r := Check(txns, lists, Serializable); !r.OK() || len(r.Allowed) > 0 {
 			t.Fatalf("seed %d: %v", seed, r.Forbidden)
@@ -273,7 +276,8 @@ func TestACorrectDatabaseIsNotBlamed(t *testing.T) {
 
 // TestDamageIsFound breaks one thing in a long correct history.
 func TestDamageIsFound(t *testing.T) {
-	for seed := range uint64(60) {
+	base := testenv.Seed(t, 0)
+	for seed := base; seed < base+60; seed++ {
 		r := rand.New(rand.NewPCG(seed, 2))
 		txns, lists := database(r, 600)
 		k := Key(r.IntN(30))
@@ -301,6 +305,7 @@ func TestDamageIsFound(t *testing.T) {
 // TestFiftyThousand shows that a history of a long drill is judged in seconds, also a
 // knotted one.
 func TestFiftyThousand(t *testing.T) {
+	testenv.NotShort(t)
 	txns, lists := database(rand.New(rand.NewPCG(1, 3)), 50_000)
 	if r := Check(txns, lists, Serializable); !r.OK() {
 		t.Fatal(r.Forbidden)

@@ -1,6 +1,7 @@
 package mysqltest
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -28,6 +29,10 @@ type Options struct {
 	Args []string
 	// StockDefaults keeps MySQL's defaults for memory, flushing and the Performance Schema.
 	StockDefaults bool
+	// Dir replaces the temporary directory of the server. It must not exist; Close removes it.
+	Dir string
+	// Socket replaces the default path of the Unix socket.
+	Socket string
 	// TCP makes the server listen on a free loopback port as well.
 	TCP bool
 	// Addr makes the server listen on this host:port instead of a free one. It implies TCP.
@@ -85,16 +90,23 @@ func Start(t testing.TB, o Options) *Server {
 // Launch starts a server and waits until it accepts connections. The context bounds only the start;
 // the caller must call Close.
 func Launch(ctx context.Context, o Options) (*Server, error) {
-	dir, err := os.MkdirTemp("", "phx")
+	dir, err := o.makeDir()
 	if err != nil {
 		return nil, fmt.Errorf("create server directory: %w", err)
 	}
-	s := &Server{Dir: dir, DataDir: filepath.Join(dir, "data"), Socket: filepath.Join(dir, "s.sock"), Addr: o.Addr, options: o}
+	s := &Server{Dir: dir, DataDir: filepath.Join(dir, "data"), Socket: cmp.Or(o.Socket, filepath.Join(dir, "s.sock")), Addr: o.Addr, options: o}
 	if err := s.firstStart(ctx); err != nil {
 		s.Close()
 		return nil, err
 	}
 	return s, nil
+}
+
+func (o Options) makeDir() (string, error) {
+	if o.Dir == "" {
+		return os.MkdirTemp("", "phx")
+	}
+	return o.Dir, os.Mkdir(o.Dir, 0o700)
 }
 
 func (s *Server) firstStart(ctx context.Context) (err error) {

@@ -2,13 +2,15 @@ package netlab
 
 import (
 	"bytes"
-	"crypto/rand"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"net"
 	"os"
 	"testing"
 	"time"
+
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 // peers are two nodes that send each other datagrams.
@@ -21,6 +23,7 @@ type peers struct {
 
 func newPeers(t *testing.T) *peers {
 	t.Helper()
+	testenv.NotShort(t)
 	if os.Geteuid() != 0 {
 		t.Skip("network namespaces need root")
 	}
@@ -124,6 +127,7 @@ func TestLabsLiveBesideEachOther(t *testing.T) {
 }
 
 func TestWhatAKilledProcessLeftIsRemoved(t *testing.T) {
+	testenv.NotShort(t)
 	if os.Geteuid() != 0 {
 		t.Skip("network namespaces need root")
 	}
@@ -229,7 +233,7 @@ func (p *peers) stream(t *testing.T, from, to int) {
 	}
 	defer l.Close()
 	sent := make([]byte, 2<<20)
-	rand.Read(sent)
+	rand.NewChaCha8([32]byte{1}).Read(sent)
 	failed := make(chan error, 1)
 	go func() {
 		failed <- p.lab.Within(from, func() error {

@@ -11,7 +11,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"strconv"
 	"syscall"
 	"testing"
@@ -19,6 +18,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/vfs"
 	"github.com/phxsql/phxsql/wal"
 )
@@ -26,6 +26,7 @@ import (
 // disk mounts one for a test.
 func disk(t *testing.T, journal bool) (*Disk, string) {
 	t.Helper()
+	testenv.NotShort(t)
 	if err := Possible(); err != nil {
 		t.Skip(err)
 	}
@@ -94,12 +95,7 @@ func syncDir(t *testing.T, dir string) {
 // awaitWaiting waits until a call waits for the disk.
 func awaitWaiting(t *testing.T, d *Disk) {
 	t.Helper()
-	for end := time.Now().Add(time.Minute); d.Waiting() == 0; {
-		if time.Now().After(end) {
-			t.Fatal("nobody waits for the disk")
-		}
-		runtime.Gosched()
-	}
+	testenv.Eventually(t, "a call that waits for the disk", func() bool { return d.Waiting() > 0 })
 }
 
 func TestWhatWasNotSyncedIsGone(t *testing.T) {
@@ -187,7 +183,8 @@ func TestChance(t *testing.T) {
 	put(t, name, string(mark('a')), true)
 	syncDir(t, dir)
 	old, fresh := 0, 0
-	for seed := range uint64(20) {
+	base := testenv.Seed(t, 0)
+	for seed := base; seed < base+20; seed++ {
 		try(t, os.Truncate(name, sectors*sectorSize))
 		f, err := os.OpenFile(name, os.O_RDWR, 0)
 		try(t, err)
@@ -389,7 +386,8 @@ func writeLog(dir string) error {
 func TestTheLogOnADiskThatLosesPower(t *testing.T) {
 	d, dir := disk(t, false)
 	synced := uint64(0)
-	for seed := range uint64(6) {
+	base := testenv.Seed(t, 0)
+	for seed := base; seed < base+6; seed++ {
 		cmd := exec.Command(os.Args[0])
 		cmd.Env = append(os.Environ(), writerDir+"="+filepath.Join(dir, "log"))
 		var complaint bytes.Buffer

@@ -1,15 +1,10 @@
 package sim
 
 import (
-	"flag"
 	"strings"
 	"testing"
-	"time"
-)
 
-var (
-	simFor  = flag.Duration("sim.for", 15*time.Second, "how long to run fresh seeds")
-	simSeed = flag.Uint64("sim.seed", 0, "run this seed only")
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 // fixedSeeds are those that every run takes, and those that once found a fault.
@@ -52,6 +47,9 @@ func TestFixedSeeds(t *testing.T) {
 	for _, seed := range fixedSeeds {
 		sum.Add(check(t, seed))
 	}
+	if testing.Short() {
+		return
+	}
 	for seed := range uint64(200) {
 		sum.Add(check(t, seed+1))
 	}
@@ -63,20 +61,19 @@ func TestFixedSeeds(t *testing.T) {
 	t.Logf("%+v", sum)
 }
 
-func TestFreshSeeds(t *testing.T) {
-	if *simSeed != 0 {
-		check(t, *simSeed)
-		return
+// TestSeedRange runs consecutive seeds: always the same ones, except in the long suite. Add a seed
+// that fails to fixedSeeds.
+func TestSeedRange(t *testing.T) {
+	testenv.NotShort(t)
+	first, count := testenv.Seed(t, 1000), uint64(1000)
+	if testenv.Long() {
+		count = 20_000
 	}
-	if testing.Short() {
-		t.Skip("fresh seeds take their time")
-	}
-	start := time.Now()
 	var sum Stats
-	for seed := uint64(start.UnixNano()) >> 10; time.Since(start) < *simFor; seed++ {
-		sum.Add(check(t, seed))
+	for i := range count {
+		sum.Add(check(t, first+i))
 	}
-	t.Logf("%.0f schedules per second: %+v", float64(sum.Schedules)/time.Since(start).Seconds(), sum)
+	t.Logf("%+v", sum)
 }
 
 func TestSameSeedSameSchedule(t *testing.T) {

@@ -5,12 +5,14 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"math/rand/v2"
 	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 )
 
 // peculiar is what real servers have after ten years.
@@ -160,7 +162,11 @@ func TestInterruptedUnderWrites(t *testing.T) {
 	stop := transfers(t, old.db)
 	for _, interrupt := range []func(cancel func()){
 		func(cancel func()) { cancel() },
-		func(func()) { old.kill(); old.start() },
+		func(func()) {
+			if err := old.server.Restart(t.Context()); err != nil {
+				t.Error(err)
+			}
+		},
 	} {
 		interrupted(t, from, to, interrupt)
 	}
@@ -184,16 +190,18 @@ func TestInterruptedUnderWrites(t *testing.T) {
 // transfers moves amounts between the tables of a bank until it is stopped.
 func transfers(t *testing.T, db *sql.DB) (stop func()) {
 	ctx, cancel := context.WithCancel(bounded(t))
+	rng := rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))
 	var writers sync.WaitGroup
 	writers.Go(func() {
 		for ctx.Err() == nil {
 			tx, err := db.BeginTx(ctx, nil)
 			if err != nil {
-				continue // the server starts again
+				time.Sleep(10 * time.Millisecond) // the server is restarting
+				continue
 			}
-			_, err = tx.Exec("UPDATE bank.a SET v = v - 1 WHERE id = ?", rand.IntN(5000)+1)
+			_, err = tx.Exec("UPDATE bank.a SET v = v - 1 WHERE id = ?", rng.IntN(5000)+1)
 			if err == nil {
-				_, err = tx.Exec("UPDATE bank.b SET v = v + 1 WHERE id = ?", rand.IntN(5000)+1)
+				_, err = tx.Exec("UPDATE bank.b SET v = v + 1 WHERE id = ?", rng.IntN(5000)+1)
 			}
 			if err != nil {
 				_ = tx.Rollback()
@@ -225,9 +233,7 @@ func interrupted(t *testing.T, from *Old, to *Cluster, interrupt func(cancel fun
 		ended <- err
 	}()
 	waiting := "SELECT COUNT(*) FROM information_schema.processlist WHERE state = 'User lock'"
-	for scanText(t, to.db, waiting) == "0" {
-		time.Sleep(10 * time.Millisecond)
-	}
+	testenv.Eventually(t, "a session to wait for the lock", func() bool { return scanText(t, to.db, waiting) != "0" })
 	interrupt(cancel)
 	reconnect.Discard(blocker)
 	if err := <-ended; err != nil && !errors.Is(err, context.Canceled) {
@@ -245,9 +251,9 @@ func TestTheOldServerCanBeAltered(t *testing.T) {
 	config, _ := newCluster(t)
 	from, to := both(t, old, config)
 	interrupted(t, from, to, func(func()) {
-		for scanText(t, to.db, "SELECT (SELECT COUNT(*) FROM bank.a) + (SELECT COUNT(*) FROM bank.b)") != "2" { // one table is read
-			time.Sleep(10 * time.Millisecond)
-		}
+		testenv.Eventually(t, "one table to be copied", func() bool {
+			return scanText(t, to.db, "SELECT (SELECT COUNT(*) FROM bank.a) + (SELECT COUNT(*) FROM bank.b)") == "2"
+		})
 		run(t, old.db, "SET SESSION lock_wait_timeout = 5", "ALTER TABLE bank.a ADD w INT", "ALTER TABLE bank.b ADD w INT")
 	})
 	equal(t, old.db, to.db)

@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -14,7 +13,8 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/phxsql/phxsql/internal/mysql/install"
+	"github.com/phxsql/phxsql/internal/harness/mysqltest"
+	"github.com/phxsql/phxsql/internal/harness/mysqltest/managed"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
@@ -31,101 +31,34 @@ func bounded(t *testing.T) context.Context {
 	return ctx
 }
 
-func installed(t *testing.T) install.Install {
-	t.Helper()
-	if testing.Short() {
-		t.Skip("needs a server")
-	}
-	engine, err := install.Ensure(bounded(t), install.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return engine
-}
-
 // newCluster starts a server that takes the place of a cluster's read-write port.
 func newCluster(t *testing.T) (*mysql.Config, *mysqld.Server) {
 	t.Helper()
-	engine, ctx := installed(t), bounded(t)
-	s, err := mysqld.Open(mysqld.Config{Install: engine, Dir: folder(t), ServerID: 1, BufferPool: 64 << 20, Options: map[string]string{"max_allowed_packet": "256M"}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { s.Close() })
-	for _, step := range []func(context.Context) error{
-		func(ctx context.Context) error { return s.Initialize(ctx, false) }, s.Start, s.Binlog.ReleaseCommits,
-		func(ctx context.Context) error { return s.Binlog.SetReadOnly(ctx, false) },
-	} {
-		if err := step(ctx); err != nil {
-			t.Fatal(err)
-		}
-	}
+	s := managed.StartWritable(t, mysqld.Config{BufferPool: 64 << 20, Options: map[string]string{"max_allowed_packet": "256M"}})
 	c := mysql.NewConfig()
 	c.Net, c.Addr = "unix", s.Socket()
 	c.User, c.Passwd = s.Agent()
 	return c, s
 }
 
-func folder(t *testing.T) string {
-	t.Helper()
-	dir, err := os.MkdirTemp("", "phximp") // the socket's path must be short
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { os.RemoveAll(dir) })
-	return dir
-}
-
 // oldServer is one that people have, with nothing of ours.
 type oldServer struct {
 	*mysql.Config
-	db    *sql.DB
-	kill  func()
-	start func()
+	db     *sql.DB
+	server *mysqltest.Server
 }
 
 func startOld(t *testing.T, options ...string) *oldServer {
 	t.Helper()
-	engine, ctx, dir := installed(t), bounded(t), folder(t)
-	command := func(args ...string) *exec.Cmd { return engine.Command(context.Background(), "mysqld", args...) }
+	var template mysqltest.Template
 	if base := os.Getenv(oldBase); base != "" {
-		command = func(args ...string) *exec.Cmd {
-			return exec.Command(filepath.Join(base, "bin/mysqld"), append(args, "--basedir="+base, "--lc-messages-dir="+filepath.Join(base, "share"))...)
-		}
+		template.Program = filepath.Join(base, "bin/mysqld")
+		template.InitArgs = []string{"--basedir=" + base, "--lc-messages-dir=" + filepath.Join(base, "share")}
 	}
-	args := []string{"--no-defaults", "--datadir=" + filepath.Join(dir, "data"), "--log-error=" + filepath.Join(dir, "log")}
-	if os.Getuid() == 0 {
-		args = append(args, "--user=root")
-	}
-	if out, err := command(append(args, "--initialize-insecure")...).CombinedOutput(); err != nil {
-		log, _ := os.ReadFile(filepath.Join(dir, "log"))
-		t.Fatalf("initialise: %v: %s\n%s", err, out, log)
-	}
-	args = append(args, "--socket="+filepath.Join(dir, "s"), "--pid-file="+filepath.Join(dir, "pid"), "--skip-networking", "--server-id=7", "--log-bin=old",
-		"--innodb-flush-log-at-trx-commit=0", "--sync-binlog=0", "--max-allowed-packet=1G", "--secure-file-priv=")
-	o := &oldServer{Config: mysql.NewConfig()}
-	o.User, o.Net, o.Addr = "root", "unix", filepath.Join(dir, "s")
-	var err error
-	if o.db, err = sql.Open("mysql", o.FormatDSN()); err != nil {
-		t.Fatal(err)
-	}
-	var cmd *exec.Cmd
-	o.start = func() {
-		cmd = command(append(args, options...)...)
-		if err := cmd.Start(); err != nil {
-			t.Fatal(err)
-		}
-		for o.db.PingContext(ctx) != nil {
-			if ctx.Err() != nil {
-				log, _ := os.ReadFile(filepath.Join(dir, "log"))
-				t.Fatalf("the old server does not come up: %s", log)
-			}
-			time.Sleep(20 * time.Millisecond)
-		}
-	}
-	o.kill = func() { _ = cmd.Process.Kill(); _ = cmd.Wait() }
-	o.start()
-	t.Cleanup(func() { o.kill(); o.db.Close() })
+	args := []string{"--server-id=7", "--log-bin=old", "--max-allowed-packet=1G", "--secure-file-priv=", "--performance-schema=ON"}
+	s := mysqltest.Start(t, mysqltest.Options{Template: template, Args: append(args, options...)})
+	o := &oldServer{Config: mysql.NewConfig(), db: s.DB, server: s}
+	o.User, o.Net, o.Addr = "root", "unix", s.Socket
 	return o
 }
 

@@ -5,12 +5,14 @@ import (
 	"math/rand/v2"
 	"testing"
 	"time"
+
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 // An event that is moved is the one that is built at its new place; one that is damaged stays
 // damaged.
 func TestMovedEventKeepsItsChecksum(t *testing.T) {
-	r := rand.New(rand.NewPCG(1, 2))
+	r := rand.New(rand.NewPCG(testenv.Seed(t, 1), 2))
 	for _, n := range []int{0, 1, 3, 13, 100, 4096, 70_001, 3 << 20} {
 		body := make([]byte, n)
 		for i := range body {

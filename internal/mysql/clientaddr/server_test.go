@@ -3,21 +3,19 @@ package clientaddr
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/netip"
 	"os"
-	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/phxsql/phxsql/internal/mysql/install"
+	"github.com/phxsql/phxsql/internal/harness/mysqltest"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 func TestMain(m *testing.M) {
@@ -28,69 +26,27 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// start starts a real server and returns the addresses with its Unix socket.
-func start(t *testing.T) (*Addresses, string) {
+// start starts a real server and returns its client addresses.
+func start(t *testing.T) *Addresses {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("needs a real server")
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	defer cancel()
-	in, err := install.Find(ctx, install.Options{})
-	if errors.Is(err, install.ErrNotFound) {
-		t.Skip(err)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.NotShort(t)
 	a, err := New()
 	if err != nil {
 		t.Fatal(err)
 	}
-	dir := t.TempDir()
-	socket := filepath.Join(dir, "s")
-	args := []string{"--no-defaults", "--datadir=" + filepath.Join(dir, "data"), "--socket=" + socket, "--mysqlx=OFF", "--secure-file-priv=NULL",
-		"--performance-schema=OFF", "--skip-log-bin", "--skip-name-resolve", "--log-error=" + filepath.Join(dir, "error.log"), "--pid-file=" + filepath.Join(dir, "pid"),
-		"--bind-address=" + a.Server().Addr().String(), fmt.Sprintf("--port=%d", a.Server().Port())}
-	if os.Getuid() == 0 {
-		args = append(args, "--user=root")
-	}
-	if out, err := in.Command(ctx, "mysqld", append(args, "--initialize-insecure")...).CombinedOutput(); err != nil {
-		t.Fatalf("initialize: %v: %s", err, out)
-	}
-	cmd := in.Command(context.Background(), "mysqld", args...)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	started := a.Wrap(cmd)
-	err = cmd.Start()
-	started()
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
-	root, err := sql.Open("mysql", "root@unix("+socket+")/?multiStatements=true")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer root.Close()
-	for err = root.PingContext(ctx); err != nil || a.Err() != nil; err = root.PingContext(ctx) {
-		select {
-		case <-time.After(50 * time.Millisecond):
-		case <-ctx.Done():
-			log, _ := os.ReadFile(filepath.Join(dir, "error.log"))
-			t.Fatalf("the server does not start: %v, %v: %s", err, a.Err(), log)
-		}
-	}
-	_, err = root.ExecContext(ctx, "CREATE USER app@'203.0.113.%' IDENTIFIED BY ''; CREATE USER app@'2001:db8::7' IDENTIFIED BY ''; CREATE USER app@localhost IDENTIFIED BY ''; GRANT PROCESS ON *.* TO app@'203.0.113.%'")
-	if err != nil {
-		t.Fatal(err)
-	}
-	return a, socket
+	s := mysqltest.Start(t, mysqltest.Options{
+		Args: []string{"--skip-log-bin", "--skip-name-resolve"}, Addr: a.Server().String(), Wrap: a.Wrap, Params: "multiStatements=true",
+	})
+	testenv.EventuallyNil(t, "client addresses to be available", a.Err)
+	s.Exec(t, "CREATE USER app@'203.0.113.%' IDENTIFIED BY ''; CREATE USER app@'2001:db8::7' IDENTIFIED BY ''; CREATE USER app@localhost IDENTIFIED BY ''; GRANT PROCESS ON *.* TO app@'203.0.113.%'")
+	return a
 }
 
 // TestServerSeesTheClient: accounts are matched with the client's address, whatever it is,
 // and strangers on the same machine are refused.
 func TestServerSeesTheClient(t *testing.T) {
-	a, _ := start(t)
+	t.Parallel()
+	a := start(t)
 	ask := func(client, query string) (string, error) {
 		db := openFor(t, a, client, "", nil)
 		var got string
@@ -145,7 +101,8 @@ func openFor(t *testing.T, a *Addresses, client, tls string, dialed *net.Conn) *
 
 // TestTheServerTakesItForTCP uses connections in the ways that depend on what is below them.
 func TestTheServerTakesItForTCP(t *testing.T) {
-	a, _ := start(t)
+	t.Parallel()
+	a := start(t)
 	for _, tls := range []string{"false", "skip-verify"} {
 		t.Run("tls="+tls, func(t *testing.T) {
 			var conn net.Conn

@@ -10,12 +10,15 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 // realEngine returns the engine that tests use: an installed one or a private
 // one, fetched when there is none.
 func realEngine(t *testing.T) Install {
 	t.Helper()
+	testenv.NotShort(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	in, err := Ensure(ctx, Options{Progress: func(l string) { t.Log(l) }})

@@ -7,12 +7,12 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 func TestFetchedToolRuns(t *testing.T) {
-	if testing.Short() {
-		t.Skip("downloads packages")
-	}
+	testenv.NotShort(t) // downloads packages
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	tool, err := EnsureTool(ctx, "sysbench", Options{PrivateOnly: true, Progress: func(l string) { t.Log(l) }})
@@ -35,9 +35,7 @@ func TestUnknownToolIsRefused(t *testing.T) {
 }
 
 func TestFetchedRegressionSuiteRuns(t *testing.T) {
-	if testing.Short() {
-		t.Skip("downloads packages")
-	}
+	testenv.NotShort(t) // downloads packages
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	r, err := FetchRegression(ctx, Options{Progress: func(l string) { t.Log(l) }})

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 const (
@@ -121,7 +123,7 @@ func TestAccountsOfAReplicaThatWaits(t *testing.T) {
 		}
 	}
 	must(t, source, "ALTER TABLE d.t ADD b INT")
-	eventually(t, "the applier waits", func() bool {
+	testenv.Eventually(t, "the applier waits", func() bool {
 		return scan[int](t, replica, "SELECT COUNT(*) FROM information_schema.processlist WHERE state = 'Waiting for table metadata lock'") > 0
 	})
 	if err := replica.Agents.AllowCopies(bounded(t), true); !errors.Is(err, ErrNotNow) {
@@ -132,7 +134,7 @@ func TestAccountsOfAReplicaThatWaits(t *testing.T) {
 	}
 	caughtUp(t, source, replica)
 	for _, on := range []bool{true, false} {
-		eventually(t, "the applier rests", func() bool {
+		testenv.Eventually(t, "the applier rests", func() bool {
 			err := replica.Agents.AllowCopies(bounded(t), on)
 			if err != nil && !errors.Is(err, ErrNotNow) {
 				t.Fatal(err)

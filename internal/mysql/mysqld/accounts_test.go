@@ -11,6 +11,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 )
 
@@ -347,7 +348,7 @@ func TestLockWaitersEndIfReplicationWaits(t *testing.T) {
 		_, err := db.ExecContext(bounded(t), "LOCK TABLES d.t WRITE")
 		ended <- err
 	}()
-	eventually(t, "the other one waits", func() bool {
+	testenv.Eventually(t, "the other one waits", func() bool {
 		ids, err := s.ids(bounded(t), "SELECT id FROM information_schema.processlist WHERE "+waitsForLock)
 		return err == nil && len(ids) == 1
 	})
@@ -389,7 +390,7 @@ func TestOpenTransactionsAndKill(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, "the transaction shows", func() bool {
+	testenv.Eventually(t, "the transaction shows", func() bool {
 		open, err := s.Sessions.InTransaction(bounded(t))
 		return err == nil && open[busyID] && !open[idleID]
 	})

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 )
 
@@ -50,7 +51,7 @@ func TestReadOnlyServerWaitsForNobody(t *testing.T) {
 		t.Error(err)
 	}
 	background(t, s, "CREATE DATABASE d")
-	eventually(t, "the commit waits", func() bool { return waiting(t, s) == 1 })
+	testenv.Eventually(t, "the commit waits", func() bool { return waiting(t, s) == 1 })
 }
 
 // The log's empty transactions take the master's binary log, and rows are never harmless.

@@ -10,6 +10,7 @@ import (
 // NOW(), sql_mode and the like differed between members, so that a failover changed what
 // was stored. A running server takes over what it can, and says what needs a new start.
 func TestCommonOptionsAreFollowed(t *testing.T) {
+	t.Parallel()
 	cfg := testConfig(t)
 	cfg.Options = map[string]string{"sql-mode": "ANSI", "default_time_zone": "Europe/Zurich"}
 	s := openServer(t, cfg)

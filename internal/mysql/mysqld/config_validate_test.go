@@ -64,6 +64,7 @@ func TestHarmfulOptionsAreRefusedWithAReason(t *testing.T) {
 // What users set for their accounts and sessions must not reach the agent's: the server would
 // not start, and the agent's statements would be cut short, or never commit.
 func TestOptionsOfSessionsLeaveTheAgentAlone(t *testing.T) {
+	t.Parallel()
 	cfg := testConfig(t)
 	cfg.Options = map[string]string{
 		"password_history": "3", "password_reuse_interval": "30", "max_user_connections": "1",

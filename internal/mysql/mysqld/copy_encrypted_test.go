@@ -14,7 +14,7 @@ import (
 func withKeyring(t *testing.T, in install.Install) install.Install {
 	t.Helper()
 	if !in.Private() {
-		t.Skip("the engine is installed: its keyring is its owner's business")
+		t.Skip("needs a fetched engine: the test cannot add a keyring to an installed one")
 	}
 	root := t.TempDir()
 	link := func(name string) {
@@ -58,6 +58,7 @@ func write(t *testing.T, path, text string) {
 // The donor does not send the keys of encrypted tables without TLS: no member could get
 // data with one. The copy has to find its keyring, too.
 func TestEncryptedTablesAreCopied(t *testing.T) {
+	t.Parallel()
 	server := func(id uint32) *Server {
 		cfg := testConfig(t)
 		cfg.ServerID, cfg.Install = id, withKeyring(t, cfg.Install)

@@ -10,6 +10,7 @@ import (
 // A server gets another one's data through its socket, goes on with its own until
 // the copy takes their place, and keeps them beside it.
 func TestCopyTakesThePlaceOfTheData(t *testing.T) {
+	t.Parallel()
 	donor := startServer(t, testConfig(t))
 	writable(t, donor, true)
 	must(t, donor, "CREATE DATABASE d")

@@ -2,14 +2,18 @@ package mysqld
 
 import (
 	"bytes"
+	"context"
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 )
 
 // Data on which no server runs make way for new ones, and are kept until these have
 // proved good; not if new data do not help, and not if the new ones go in turn.
 func TestDamagedDataAreSetAside(t *testing.T) {
+	t.Parallel()
 	cfg := testConfig(t)
 	s := startServer(t, cfg)
 	if err := s.SetAside(bounded(t)); err == nil {
@@ -53,7 +57,8 @@ func TestDamagedDataAreSetAside(t *testing.T) {
 	if _, there := s.Data.Refused(); there {
 		t.Error("new data that nobody wants to look at are kept")
 	}
-	if err := s.cfg.makeFresh(bounded(t), s.runInit, true); err != nil {
+	copyTemplate := func(ctx context.Context) error { return mysqltest.Template{}.Copy(ctx, s.cfg.path(dataNewName)) }
+	if err := s.cfg.makeFresh(bounded(t), copyTemplate, true); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.cfg.exchange(dataNewName, true); err != nil {
@@ -76,7 +81,7 @@ func TestDamagedDataAreSetAside(t *testing.T) {
 // A folder of ours whose data lost their marker is damaged; one that never was ours is
 // refused.
 func TestLostMarkerIsDamage(t *testing.T) {
-	cfg := Config{Dir: t.TempDir(), ServerID: 7, Install: realEngine(t)}
+	cfg := Config{Dir: t.TempDir(), ServerID: 7, Install: mysqltest.Engine(t)}
 	data := filepath.Join(cfg.Dir, dataName)
 	if err := os.MkdirAll(data, 0o750); err != nil {
 		t.Fatal(err)

@@ -5,6 +5,7 @@ import "testing"
 // Since MySQL 9.6 a server has no MD5() and SHA1() of its own, and no client may install
 // the component that has them.
 func TestMovedFunctionsExist(t *testing.T) {
+	t.Parallel()
 	s := startServer(t, testConfig(t))
 	const sums = "SELECT CONCAT(MD5('a'), SHA1('a'), SHA('a'))"
 	const want = "0cc175b9c0f1b6a831c399e269772661" + "86f7e437faa5a7fce15d1ddcb9eaeaea377667b8" + "86f7e437faa5a7fce15d1ddcb9eaeaea377667b8"

@@ -5,86 +5,41 @@ import (
 	"database/sql"
 	"log/slog"
 	"os"
-	"path/filepath"
-	"sync"
 	"testing"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
 // deadline bounds every wait of these tests.
 const deadline = 3 * time.Minute
 
-var template struct {
-	once    sync.Once
-	dir     string
-	install install.Install
-	err     error
-}
-
-// TestMain removes the template that tests copy. When the binary is run as the
-// helper of a test, it is that helper instead.
+// TestMain runs the tests, or the supervisor process that one of them starts.
 func TestMain(m *testing.M) {
 	if dir := os.Getenv("PHXSQL_TEST_SUPERVISE"); dir != "" {
 		supervise(dir)
 		return
 	}
-	code := m.Run()
-	if template.dir != "" {
-		_ = os.RemoveAll(template.dir)
-	}
-	os.Exit(code)
+	os.Exit(m.Run())
 }
 
 // testConfig is that of a small server in a fresh folder.
 func testConfig(t *testing.T) Config {
 	t.Helper()
-	in := realEngine(t)
+	in := mysqltest.Engine(t)
 	return Config{
-		Install: in, Dir: t.TempDir(), ServerID: 7,
+		Install: in, Dir: mysqltest.Dir(t), ServerID: 7,
 		BufferPool: 32 << 20, MaxConnections: 50, Logger: slog.New(slog.DiscardHandler),
 		StartTimeout: deadline,
 	}
 }
 
-// realEngine finds or fetches an engine and initialises one data directory for
-// all tests to copy.
-func realEngine(t *testing.T) install.Install {
-	t.Helper()
-	template.once.Do(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
-		defer cancel()
-		template.install, template.err = install.Ensure(ctx, install.Options{})
-		if template.err != nil {
-			return
-		}
-		template.dir, template.err = os.MkdirTemp("", "phxsql-mysqld-")
-		if template.err != nil {
-			return
-		}
-		s, err := Open(Config{Install: template.install, Dir: template.dir, ServerID: 1, BufferPool: 32 << 20})
-		if err != nil {
-			template.err = err
-			return
-		}
-		template.err = s.Initialize(ctx, false)
-		_ = s.Close()
-	})
-	if template.err != nil {
-		t.Fatal(template.err)
-	}
-	return template.install
-}
-
 // openServer opens a server over a copy of the initialised data directory.
 func openServer(t *testing.T, cfg Config) *Server {
 	t.Helper()
-	if err := os.CopyFS(filepath.Join(cfg.Dir, dataName), os.DirFS(filepath.Join(template.dir, dataName))); err != nil {
+	if err := (mysqltest.Template{Engine: cfg.Install}).Seed(t.Context(), cfg.Dir); err != nil {
 		t.Fatal(err)
-	}
-	if err := os.Remove(filepath.Join(cfg.Dir, dataName, "auto.cnf")); err != nil && !os.IsNotExist(err) {
-		t.Fatal(err) // each server has a UUID of its own
 	}
 	s, err := Open(cfg)
 	if err != nil {
@@ -117,13 +72,6 @@ func bounded(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), deadline)
 	t.Cleanup(cancel)
 	return ctx
-}
-
-func eventually(t *testing.T, what string, cond func() bool) {
-	t.Helper()
-	if !waitUntil(bounded(t), cond) {
-		t.Fatalf("not within %v: %s", deadline, what)
-	}
 }
 
 func must(t *testing.T, s *Server, query string, args ...any) {

@@ -15,12 +15,12 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/powerloss"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 )
 
 var (
 	powerRounds = flag.Int("power-rounds", 1, "power cuts of TestPowerCuts")
-	powerSeed   = flag.Uint64("power-seed", 1, "what TestPowerCuts draws from")
 	powerMethod = flag.String("power-flush-method", "", "innodb_flush_method of TestPowerCuts; empty: that of the option file")
 )
 
@@ -36,6 +36,7 @@ const (
 // keeps any part of what was not synced. The server must start each time, on whole pages,
 // with exactly the transactions that gtid_executed names.
 func TestPowerCuts(t *testing.T) {
+	testenv.NotShort(t)
 	if err := powerloss.Possible(); err != nil {
 		t.Skip(err)
 	}
@@ -47,8 +48,9 @@ func TestPowerCuts(t *testing.T) {
 	}
 	s, disk := powerServer(t, cfg)
 	powerTables(t, s)
+	firstSeed := testenv.Seed(t, 1)
 	for round := range *powerRounds {
-		seed := *powerSeed + uint64(round)
+		seed := firstSeed + uint64(round)
 		dice := rand.New(rand.NewPCG(seed, 3))
 		powerLoad(t, s, dice, func() { cutPower(t, s, disk, dice) })
 		if err := s.Start(t.Context()); err != nil { // within cfg.StartTimeout
@@ -179,6 +181,7 @@ func powerJudge(t *testing.T, s *Server) {
 // the disk. The next one finds them in the system's memory, newer than its redo log, takes
 // them for durable and forgets that part of the log. A power cut must not undo them.
 func TestAPowerCutAfterAKill(t *testing.T) {
+	testenv.NotShort(t)
 	if err := powerloss.Possible(); err != nil {
 		t.Skip(err)
 	}

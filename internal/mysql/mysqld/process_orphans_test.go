@@ -2,12 +2,19 @@ package mysqld
 
 import (
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 // A node that started killed the servers of nodes in containers, because their paths are the same.
 func TestServersInContainersAreNotOurs(t *testing.T) {
+	testenv.NotShort(t)
+	if out, err := exec.Command("unshare", "--user", "--map-root-user", "--mount", "true").CombinedOutput(); err != nil {
+		t.Skipf("user namespaces are not available: %v: %s", err, out)
+	}
 	c := Config{Dir: t.TempDir()}
 	for _, x := range []struct {
 		name, before string
@@ -15,7 +22,7 @@ func TestServersInContainersAreNotOurs(t *testing.T) {
 	}{
 		{"beside us", "", true},
 		{"with another folder under our path", "mount -t tmpfs none " + c.Dir + " && ", false},
-		{"without our folder", "mount -t tmpfs none /tmp && ", false},
+		{"without our folder", "mount -t tmpfs none " + filepath.Dir(c.Dir) + " && ", false},
 	} {
 		// User and mount namespaces are what containers are made of.
 		cmd := exec.Command("unshare", "--user", "--map-root-user", "--mount", "sh", "-c", x.before+"echo ready && read end", "sh", "--defaults-file="+c.path(cnfName))

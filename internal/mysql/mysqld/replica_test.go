@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 // forward gives a server's socket a TCP port, as replication needs one.
@@ -196,7 +198,7 @@ func TestBrokenReplicaSaysWhy(t *testing.T) {
 	must(t, replica, "SET GLOBAL rpl_semi_sync_source_enabled = OFF")
 	must(t, replica, "CREATE DATABASE d")
 	must(t, source, "CREATE DATABASE d")
-	eventually(t, "the applier stops", func() bool {
+	testenv.Eventually(t, "the applier stops", func() bool {
 		st, err := replica.Replica.Status(bounded(t))
 		return err == nil && !st.SQL
 	})

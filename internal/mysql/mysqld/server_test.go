@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"github.com/go-sql-driver/mysql"
+
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 func mustConnector(t *testing.T, s *Server) driver.Connector {
@@ -191,7 +193,7 @@ func TestUnconfirmedTailIsRolledBack(t *testing.T) {
 			before := executed(t, s)
 			must(t, s, "SET GLOBAL rpl_semi_sync_source_enabled = ON")
 			background(t, s, tc.query)
-			eventually(t, "the commit waits", func() bool { return waiting(t, s) == 1 })
+			testenv.Eventually(t, "the commit waits", func() bool { return waiting(t, s) == 1 })
 			if got := executed(t, s); got != before {
 				t.Errorf("an unconfirmed GTID shows: %s, before %s", got, before)
 			}
@@ -219,7 +221,7 @@ func TestReadOnlyWaitsForTheTail(t *testing.T) {
 	must(t, s, "CREATE DATABASE d")
 	must(t, s, "SET GLOBAL rpl_semi_sync_source_enabled = ON")
 	background(t, s, "CREATE TABLE d.t (a INT)")
-	eventually(t, "the commit waits", func() bool { return waiting(t, s) == 1 })
+	testenv.Eventually(t, "the commit waits", func() bool { return waiting(t, s) == 1 })
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
 	if err := s.Binlog.SetReadOnly(ctx, true); !errors.Is(err, context.DeadlineExceeded) {
@@ -300,7 +302,7 @@ func TestCrashIsNoticedAndBacksOff(t *testing.T) {
 	if e, ok := s.LastExit(); !ok || e.Wanted || e.Reason != "signal: killed" {
 		t.Errorf("exit %+v, %v", e, ok)
 	}
-	eventually(t, "the crash counts", func() bool { return s.Crashes().Count == 1 })
+	testenv.Eventually(t, "the crash counts", func() bool { return s.Crashes().Count == 1 })
 	start(t, s) // the first one has no pause
 	s.mu.Lock()
 	s.crashes.Count = 10 // so that the pause outlasts this test
@@ -308,7 +310,7 @@ func TestCrashIsNoticedAndBacksOff(t *testing.T) {
 	if err := syscall.Kill(s.PID(), syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the next crash counts", func() bool { return s.Crashes().Count == 11 })
+	testenv.Eventually(t, "the next crash counts", func() bool { return s.Crashes().Count == 11 })
 	var loop *CrashLoopError
 	if err := s.Start(bounded(t)); !errors.As(err, &loop) || loop.Count != 11 || loop.Reason == "" {
 		t.Errorf("no pause in a crash loop: %v", err)
@@ -418,7 +420,7 @@ func TestServerDiesWithItsSupervisor(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = helper.Wait()
-	eventually(t, "the server is gone", func() bool { return !cfg.isOurs(pid) })
+	testenv.Eventually(t, "the server is gone", func() bool { return !cfg.isOurs(pid) })
 }
 
 func TestOrphanIsKilledBeforeTheStart(t *testing.T) {
@@ -438,7 +440,7 @@ func TestOrphanIsKilledBeforeTheStart(t *testing.T) {
 		defer close(reaped)
 		_ = orphan.Wait()
 	}()
-	eventually(t, "the orphan answers", func() bool { return s.Ping(bounded(t)) == nil })
+	testenv.Eventually(t, "the orphan answers", func() bool { return s.Ping(bounded(t)) == nil })
 	start(t, s)
 	select {
 	case <-reaped:

@@ -3,6 +3,7 @@ package mysqld
 import "testing"
 
 func TestRoutinesThatChangeSessions(t *testing.T) {
+	t.Parallel()
 	s, _ := withClient(t)
 	for _, c := range []struct {
 		sql  string

@@ -9,6 +9,7 @@ import (
 // Without its tables filled, CONVERT_TZ with a name is NULL in silence, and no client may
 // fill them.
 func TestTimeZonesAreFilled(t *testing.T) {
+	t.Parallel()
 	s := startServer(t, testConfig(t))
 	db, err := zoneinfo.Load()
 	if err != nil {

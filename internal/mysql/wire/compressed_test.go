@@ -7,6 +7,8 @@ import (
 	"math/rand/v2"
 	"net"
 	"testing"
+
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 // pieces is a connection whose other side says in, whatever it hears.
@@ -26,8 +28,9 @@ func (r one) Read(b []byte) (int, error) { return r.Reader.Read(b[:min(len(b), 1
 
 func TestCompressionSurvivesTheWire(t *testing.T) {
 	noise := make([]byte, 100_000)
+	rng := rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))
 	for i := range noise {
-		noise[i] = byte(rand.Uint32())
+		noise[i] = byte(rng.Uint32())
 	}
 	for name, capabilities := range map[string]uint32{"zlib": CapCompress | CapZstdCompress, "zstd": CapZstdCompress} {
 		from := &pieces{}

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/s3test"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 // s3Server is a real server for TestRealObjectStore.
@@ -148,7 +149,7 @@ func TestBucketStore(t *testing.T) {
 // A real server decides what is S3.
 func TestRealObjectStore(t *testing.T) {
 	if *s3Server == "" {
-		t.Skip("'make s3' runs it")
+		testenv.RunBy(t, "s3")
 	}
 	store, err := Open("s3://"+s3test.Bucket+"/some/folder?endpoint="+s3test.Start(t, *s3Server), AccessKeys{ID: s3test.ID, Secret: s3test.Secret})
 	if err != nil {

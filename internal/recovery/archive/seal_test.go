@@ -7,6 +7,8 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 func testKeys(t testing.TB) (Recipients, Keys) {
@@ -30,7 +32,7 @@ func testKeys(t testing.TB) (Recipients, Keys) {
 // its end, whether it is encrypted or not.
 func TestSealNoticesEveryCutAndEveryChange(t *testing.T) {
 	to, keys := testKeys(t)
-	rnd := rand.New(rand.NewPCG(1, 2))
+	rnd := rand.New(rand.NewPCG(testenv.Seed(t, 1), 2))
 	content := bytes.Repeat([]byte("insert into shop.orders "), 40)
 	for range 500 {
 		content = append(content, byte(rnd.Uint32()))

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
-	"os"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -15,7 +14,8 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/phxsql/phxsql/internal/cluster/consistency"
-	"github.com/phxsql/phxsql/internal/mysql/install"
+	"github.com/phxsql/phxsql/internal/harness/mysqltest/managed"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
@@ -23,34 +23,7 @@ import (
 // realServer starts a server that is the one aside and the cluster at once.
 func realServer(t *testing.T) *mysqld.Server {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("needs a server")
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	defer cancel()
-	engine, err := install.Ensure(ctx, install.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	dir, err := os.MkdirTemp("", "phxtable") // the socket's path must be short
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { os.RemoveAll(dir) })
-	s, err := mysqld.Open(mysqld.Config{Install: engine, Dir: dir, ServerID: 1, BufferPool: 32 << 20})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { s.Close() })
-	for _, step := range []func(context.Context) error{
-		func(ctx context.Context) error { return s.Initialize(ctx, false) }, s.Start, s.Binlog.ReleaseCommits,
-		func(ctx context.Context) error { return s.Binlog.SetReadOnly(ctx, false) },
-	} {
-		if err := step(ctx); err != nil {
-			t.Fatal(err)
-		}
-	}
-	return s
+	return managed.StartWritable(t, mysqld.Config{})
 }
 
 func run(t *testing.T, conn *sql.Conn, queries ...string) {
@@ -93,14 +66,13 @@ func (m *mortal) Write(b []byte) (int, error) {
 	return 0, net.ErrClosed
 }
 
-// dialer returns connections to a server, the first ones of which are mortal.
-func dialer(t *testing.T, s *mysqld.Server, deaths int) *mysql.Config {
+// dialer returns connections to a server, the first ones of which are mortal. Each stream
+// makes them fail at different writes.
+func dialer(t *testing.T, s *mysqld.Server, deaths int, stream uint64) *mysql.Config {
 	c := mysql.NewConfig()
 	c.User, c.Passwd = s.Agent()
 	c.Net, c.Addr = "unix", s.Socket()
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
-	draw := rand.New(rand.NewPCG(seed, 0))
+	draw := rand.New(rand.NewPCG(testenv.Seed(t, 1), stream))
 	var dialed atomic.Int64
 	c.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
 		conn, err := (&net.Dialer{}).DialContext(ctx, network, addr)
@@ -146,7 +118,7 @@ func TestATableComesBackExactly(t *testing.T) {
 		name := x.create[:strings.Index(x.create, " (")]
 		from := TableName{"shop", strings.ReplaceAll(strings.Trim(name, "`"), "``", "`")}
 		into := TableName{"old shop", fmt.Sprintf("é%d", i)}
-		l, err := NewTableLoader(dialer(t, s, 4), into)
+		l, err := NewTableLoader(dialer(t, s, 4, uint64(i)), into)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -177,7 +149,7 @@ func TestATableComesBackExactly(t *testing.T) {
 func unwanted(t *testing.T, s *mysqld.Server, conn *sql.Conn) {
 	t.Helper()
 	into := TableName{"old shop", "new"}
-	l, err := NewTableLoader(dialer(t, s, 0), into)
+	l, err := NewTableLoader(dialer(t, s, 0, 0), into)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -198,7 +170,7 @@ func unwanted(t *testing.T, s *mysqld.Server, conn *sql.Conn) {
 	}
 	// Somebody takes the name while the rows are on their way.
 	taken := TableName{"shop", "texts"}
-	late, err := NewTableLoader(dialer(t, s, 0), taken)
+	late, err := NewTableLoader(dialer(t, s, 0, 0), taken)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,15 +17,15 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
 	_ "github.com/go-sql-driver/mysql"
 
+	"github.com/phxsql/phxsql/internal/harness/mysqltest"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
-	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/pki"
 	"github.com/phxsql/phxsql/internal/proxy"
@@ -38,95 +38,18 @@ import (
 // testLimit bounds every wait of these tests, on a busy machine.
 const testLimit = 3 * time.Minute
 
-// server is a real MySQL.
-type server struct {
-	in     install.Install
-	dir    string
-	socket string
-	db     *sql.DB
-}
+// server is a real MySQL server.
+type server struct{ *mysqltest.Server }
 
-// blank makes the data of a server without anything in it.
-func blank(t *testing.T, in install.Install) string {
+func startServer(t *testing.T, args ...string) *server {
 	t.Helper()
-	data := filepath.Join(t.TempDir(), "data")
-	args := append([]string{"--no-defaults", "--datadir=" + data, "--initialize-insecure", "--innodb-redo-log-capacity=16M"}, asRoot()...)
-	if out, err := in.Command(t.Context(), "mysqld", args...).CombinedOutput(); err != nil {
-		t.Fatalf("initialise: %v: %s", err, out)
-	}
-	if err := os.Remove(filepath.Join(data, "auto.cnf")); err != nil { // each server makes its own UUID
-		t.Fatal(err)
-	}
-	return data
-}
-
-func asRoot() []string {
-	if os.Getuid() == 0 {
-		return []string{"--user=root"}
-	}
-	return nil
-}
-
-func startServer(t *testing.T, in install.Install, data string, args ...string) *server {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), testLimit)
-	defer cancel()
-	dir, err := os.MkdirTemp("", "phxbs") // short: it holds a socket
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	s := &server{in: in, dir: dir, socket: filepath.Join(dir, "s")}
-	if err := os.CopyFS(filepath.Join(dir, "data"), os.DirFS(data)); err != nil {
-		t.Fatal(err)
-	}
-	args = append(append([]string{
-		"--no-defaults", "--datadir=" + filepath.Join(dir, "data"), "--log-error=" + filepath.Join(dir, "log.err"),
-		"--socket=" + s.socket, "--pid-file=" + filepath.Join(dir, "pid"), "--skip-networking", "--mysqlx=OFF", "--secure-file-priv=NULL",
-		"--gtid-mode=ON", "--enforce-gtid-consistency=ON", "--performance-schema=OFF", "--innodb-buffer-pool-size=32M",
-		"--innodb-flush-log-at-trx-commit=0", "--sync-binlog=0", "--log-bin=binlog", "--max-allowed-packet=1G",
-	}, args...), asRoot()...)
-	cmd := in.Command(context.Background(), "mysqld", args...)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} // no orphan when a test panics
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = cmd.Process.Kill()
-		_ = cmd.Wait()
-		if t.Failed() {
-			t.Log(s.log())
-		}
-	})
-	if s.db, err = sql.Open("mysql", "root@unix("+s.socket+")/?multiStatements=true"); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = s.db.Close() })
-	for err = s.db.PingContext(ctx); err != nil; err = s.db.PingContext(ctx) {
-		select {
-		case <-time.After(20 * time.Millisecond):
-		case <-ctx.Done():
-			t.Fatal(err, s.log())
-		}
-	}
-	return s
-}
-
-func (s *server) log() string {
-	b, _ := os.ReadFile(filepath.Join(s.dir, "log.err"))
-	return string(b)
-}
-
-func (s *server) exec(t *testing.T, q string) {
-	t.Helper()
-	if _, err := s.db.ExecContext(t.Context(), q); err != nil {
-		t.Fatalf("%s: %v", q, err)
-	}
+	args = append([]string{"--gtid-mode=ON", "--enforce-gtid-consistency=ON", "--log-bin=binlog", "--max-allowed-packet=1G"}, args...)
+	return &server{mysqltest.Start(t, mysqltest.Options{Args: args, Params: "multiStatements=true"})}
 }
 
 // key is the one that clients without TLS encrypt their passwords with.
 func (s *server) key() (*rsa.PrivateKey, error) {
-	b, err := os.ReadFile(filepath.Join(s.dir, "data", "private_key.pem"))
+	b, err := os.ReadFile(filepath.Join(s.DataDir, "private_key.pem"))
 	if err != nil {
 		return nil, err
 	}
@@ -144,7 +67,7 @@ func (s *server) key() (*rsa.PrivateKey, error) {
 // transactions reads those that the server has written to its first binary log.
 func (s *server) transactions(t *testing.T) (list []entry.Txn, events [][]byte) {
 	t.Helper()
-	b, err := os.ReadFile(filepath.Join(s.dir, "data", "binlog.000002"))
+	b, err := os.ReadFile(filepath.Join(s.DataDir, "binlog.000002"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -179,12 +102,12 @@ func front(t *testing.T, s *server, l *binlogserver.Chosen, beats *atomic.Int64)
 	j := journal.New(l, journal.Base{}, slog.New(slog.DiscardHandler))
 	go func() { _ = j.Follow(t.Context()) }()
 	master := startNode(t, proxy.Local(), proxy.Options{
-		Node: 1, Socket: s.socket, Key: s.key, Aside: aside{binlogserver.New(binlogserver.Options{
-			Journal: j, ServerVersion: s.in.Version.Release(), ServerID: 4242, Agent: "phxsql_agent", Logger: slog.New(slog.DiscardHandler),
+		Node: 1, Socket: s.Socket, Key: s.key, Aside: aside{binlogserver.New(binlogserver.Options{
+			Journal: j, ServerVersion: mysqltest.Engine(t).Version.Release(), ServerID: 4242, Agent: "phxsql_agent", Logger: slog.New(slog.DiscardHandler),
 			CaughtUp: func() (paxos.Instance, bool) { return l.Chosen(), true },
 		}), beats},
 	})
-	return startNode(t, proxy.Remote(master), proxy.Options{Socket: s.socket, Node: 2})
+	return startNode(t, proxy.Remote(master), proxy.Options{Socket: s.Socket, Node: 2})
 }
 
 // startNode serves a port that leads somewhere.
@@ -238,35 +161,24 @@ func (c counting) Write(b []byte) (int, error) {
 // hear waits until more heartbeats have been sent.
 func hear(t *testing.T, beats *atomic.Int64, n int64) {
 	t.Helper()
-	tick, limit := time.NewTicker(time.Millisecond), time.After(testLimit)
-	defer tick.Stop()
-	for n += beats.Load(); beats.Load() < n; {
-		select {
-		case <-tick.C:
-		case <-limit:
-			t.Fatal("no heartbeat comes")
-		}
-	}
+	n += beats.Load()
+	testenv.Eventually(t, "heartbeats", func() bool { return beats.Load() >= n })
 }
 
 // A MySQL server and mysqlbinlog read the log as they would read that of a MySQL server.
 func TestRealReaders(t *testing.T) {
-	in, err := install.Ensure(t.Context(), install.Options{})
-	if err != nil {
+	source := startServer(t, "--server-id=1", "--binlog-row-metadata=FULL", "--partial-revokes=ON")
+	source.Exec(t, "CREATE USER reader@localhost IDENTIFIED BY 'secret-1'; GRANT REPLICATION CLIENT, GROUP_REPLICATION_STREAM ON *.* TO reader@localhost; FLUSH LOGS")
+	source.Exec(t, "SET sql_log_bin = 0; CREATE USER phxsql_agent@localhost IDENTIFIED BY ''; GRANT ALL ON *.* TO phxsql_agent@localhost WITH GRANT OPTION; SET sql_log_bin = 1")
+	agent := *source.Server
+	var err error
+	if agent.DB, err = sql.Open("mysql", "phxsql_agent@unix("+source.Socket+")/?multiStatements=true"); err != nil {
 		t.Fatal(err)
 	}
-	data := blank(t, in)
-	source := startServer(t, in, data, "--server-id=1", "--binlog-row-metadata=FULL", "--partial-revokes=ON")
-	source.exec(t, "CREATE USER reader@localhost IDENTIFIED BY 'secret-1'; GRANT REPLICATION CLIENT, GROUP_REPLICATION_STREAM ON *.* TO reader@localhost; FLUSH LOGS")
-	source.exec(t, "SET sql_log_bin = 0; CREATE USER phxsql_agent@localhost IDENTIFIED BY ''; GRANT ALL ON *.* TO phxsql_agent@localhost WITH GRANT OPTION; SET sql_log_bin = 1")
-	agent := *source
-	if agent.db, err = sql.Open("mysql", "phxsql_agent@unix("+source.socket+")/?multiStatements=true"); err != nil {
-		t.Fatal(err)
-	}
-	defer agent.db.Close()
-	agent.exec(t, "CREATE USER first IDENTIFIED BY 'secret-2'; GRANT SELECT, INSERT ON *.* TO first WITH GRANT OPTION; REVOKE INSERT ON mysql.* FROM first")
-	source.exec(t, "CREATE DATABASE d; CREATE TABLE d.t (a INT PRIMARY KEY, b LONGTEXT); INSERT INTO d.t VALUES (1, 'one'), (2, 'two'), (3, REPEAT('x', 20000000))")
-	source.exec(t, "BEGIN; UPDATE d.t SET b = 'zwei' WHERE a = 2; DELETE FROM d.t WHERE a = 1; COMMIT; ALTER TABLE d.t ADD c INT DEFAULT 7")
+	defer agent.DB.Close()
+	agent.Exec(t, "CREATE USER first IDENTIFIED BY 'secret-2'; GRANT SELECT, INSERT ON *.* TO first WITH GRANT OPTION; REVOKE INSERT ON mysql.* FROM first")
+	source.Exec(t, "CREATE DATABASE d; CREATE TABLE d.t (a INT PRIMARY KEY, b LONGTEXT); INSERT INTO d.t VALUES (1, 'one'), (2, 'two'), (3, REPEAT('x', 20000000))")
+	source.Exec(t, "BEGIN; UPDATE d.t SET b = 'zwei' WHERE a = 2; DELETE FROM d.t WHERE a = 1; COMMIT; ALTER TABLE d.t ADD c INT DEFAULT 7")
 	l := binlogserver.NewLog()
 	l.Master()
 	list, events := source.transactions(t)
@@ -282,8 +194,8 @@ func TestRealReaders(t *testing.T) {
 	host, port, _ := strings.Cut(addr, ":")
 
 	t.Run("a MySQL replica", func(t *testing.T) {
-		replica := startServer(t, in, data, "--server-id=2", "--skip-log-bin", "--partial-revokes=ON")
-		replica.exec(t, fmt.Sprintf("CHANGE REPLICATION SOURCE TO SOURCE_HOST='%s', SOURCE_PORT=%s, SOURCE_USER='reader', SOURCE_PASSWORD='secret-1', GET_SOURCE_PUBLIC_KEY=1,"+
+		replica := startServer(t, "--server-id=2", "--skip-log-bin", "--partial-revokes=ON")
+		replica.Exec(t, fmt.Sprintf("CHANGE REPLICATION SOURCE TO SOURCE_HOST='%s', SOURCE_PORT=%s, SOURCE_USER='reader', SOURCE_PASSWORD='secret-1', GET_SOURCE_PUBLIC_KEY=1,"+
 			" SOURCE_AUTO_POSITION=1, SOURCE_HEARTBEAT_PERIOD=0.05; START REPLICA", host, port))
 		for i := n; i < len(list); i++ { // it hears that nothing is new, and then that something is
 			hear(t, &beats, 2)
@@ -291,9 +203,9 @@ func TestRealReaders(t *testing.T) {
 			case n + 1:
 				l.Master()
 			case n + 2:
-				replica.exec(t, "STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_AUTO_POSITION=0; START REPLICA") // from where it is
+				replica.Exec(t, "STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_AUTO_POSITION=0; START REPLICA") // from where it is
 			case n + 3:
-				replica.exec(t, "STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_AUTO_POSITION=1; START REPLICA")
+				replica.Exec(t, "STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_AUTO_POSITION=1; START REPLICA")
 			}
 			commit(i, i+1)
 		}
@@ -302,24 +214,24 @@ func TestRealReaders(t *testing.T) {
 		for _, x := range list {
 			all.Add(x.GTID)
 		}
-		if err := replica.db.QueryRowContext(t.Context(), "SELECT WAIT_FOR_EXECUTED_GTID_SET(?, 100)", all.String()).Scan(&late); err != nil || late.Int64 != 0 || !late.Valid {
-			t.Fatalf("it waits for %v: %v, %v\n%s", all, late, err, replica.log())
+		if err := replica.DB.QueryRowContext(t.Context(), "SELECT WAIT_FOR_EXECUTED_GTID_SET(?, 100)", all.String()).Scan(&late); err != nil || late.Int64 != 0 || !late.Valid {
+			t.Fatalf("it waits for %v: %v, %v\n%s", all, late, err, replica.Log())
 		}
 		var here, there int64
-		if err := errors.Join(replica.db.QueryRow("CHECKSUM TABLE d.t").Scan(new(string), &here), source.db.QueryRow("CHECKSUM TABLE d.t").Scan(new(string), &there)); err != nil || here != there {
+		if err := errors.Join(replica.DB.QueryRow("CHECKSUM TABLE d.t").Scan(new(string), &here), source.DB.QueryRow("CHECKSUM TABLE d.t").Scan(new(string), &there)); err != nil || here != there {
 			t.Errorf("the rows differ: %d, %d, %v", here, there, err)
 		}
 	})
 	t.Run("mysqlbinlog", func(t *testing.T) {
 		dir := t.TempDir()
-		cmd := source.in.Command(t.Context(), "mysqlbinlog", "--no-defaults", "--host="+host, "--port="+port, "--user=reader", "--password=secret-1", "--get-server-public-key", "--compression-algorithms=zstd",
+		cmd := mysqltest.Engine(t).Command(t.Context(), "mysqlbinlog", "--no-defaults", "--host="+host, "--port="+port, "--user=reader", "--password=secret-1", "--get-server-public-key", "--compression-algorithms=zstd",
 			"--read-from-remote-server", "--raw", "--to-last-log", "--result-file="+dir+"/", "binlog.000001")
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}
 		var text bytes.Buffer
 		for _, name := range []string{"binlog.000001", "binlog.000002"} {
-			out, err := source.in.Command(t.Context(), "mysqlbinlog", "--verify-binlog-checksum", "-v", filepath.Join(dir, name)).CombinedOutput()
+			out, err := mysqltest.Engine(t).Command(t.Context(), "mysqlbinlog", "--verify-binlog-checksum", "-v", filepath.Join(dir, name)).CombinedOutput()
 			if err != nil {
 				t.Fatalf("%v: %.2000s", err, out)
 			}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"testing"
 	"time"
+
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 // TestTextsAreInTheSource keeps mutants from rotting.
@@ -30,9 +32,7 @@ func TestTextsAreInTheSource(t *testing.T) {
 // TestClassicFaultsAreFound builds the simulator with the classic faults, all in
 // one program, and wakes one after the other.
 func TestClassicFaultsAreFound(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds a program")
-	}
+	testenv.NotShort(t) // builds a program
 	root, err := Root()
 	if err != nil {
 		t.Fatal(err)
@@ -51,7 +51,7 @@ func TestClassicFaultsAreFound(t *testing.T) {
 	}
 	for _, m := range classics {
 		t.Run(m.Name, func(t *testing.T) {
-			r, err := m.Hunt(ctx, program, 1, time.Minute)
+			r, err := m.Hunt(ctx, program, 1, 10*time.Minute) // the seeds are fixed, and the search ends at the first failure
 			if err != nil {
 				t.Fatal(err)
 			}
