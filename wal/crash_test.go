@@ -325,8 +325,11 @@ func TestCrash(t *testing.T) {
 		run(*crashSeed)
 		return
 	}
-	base := testenv.Seed(t, 0)
-	for seed := base; seed < base+uint64(*crashSeeds); seed++ {
+	base, count := testenv.Seed(t, 0), uint64(*crashSeeds)
+	if testing.Short() {
+		count /= 15
+	}
+	for seed := base; seed < base+count; seed++ {
 		run(seed + 1)
 	}
 }

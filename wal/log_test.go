@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/vfs"
 	"github.com/phxsql/phxsql/wal"
 )
@@ -189,6 +190,7 @@ func TestRollKeepsStatesAndTrimsSegments(t *testing.T) {
 }
 
 func TestLargeRecordsAndBatches(t *testing.T) {
+	testenv.NotShort(t)
 	opt := wal.Options{FS: vfs.NewMem(), Inline: true, SegmentSize: 8 << 10}
 	l := open(t, opt)
 	big := string(bytes.Repeat([]byte("x"), 100_000))

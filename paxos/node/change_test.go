@@ -64,6 +64,7 @@ func (c *trio) follower() paxos.NodeID { return c.leader(0).opt.ID%3 + 1 }
 // go, in any way. Forced, the change is made; what it does to the group is over when the
 // one that was down comes up.
 func TestChangesThatLoseTheMajorityAreRefused(t *testing.T) {
+	testenv.NotShort(t)
 	t.Parallel()
 	c := newTrio(t, nil)
 	c.same(0, c.propose(0, 0, 5), seq(0, 5))
@@ -124,6 +125,7 @@ func TestTheMemberThatIsDownMayBeRemoved(t *testing.T) {
 // TestAVoterMustHaveCaughtUp: beside the only member, a blank second voter would stop the
 // group; one that has learned the log does not.
 func TestAVoterMustHaveCaughtUp(t *testing.T) {
+	testenv.NotShort(t)
 	t.Parallel()
 	c := newTrio(t, nil)
 	c.propose(0, 0, 3)
@@ -187,6 +189,7 @@ func TestTheLeaderIsRemoved(t *testing.T) {
 // TestTheLengthOfLeasesIsANodesOwn: it is changed while the group is still being founded, and
 // stays.
 func TestTheLengthOfLeasesIsANodesOwn(t *testing.T) {
+	testenv.NotShort(t)
 	t.Parallel()
 	c := newTrio(t, nil)
 	if err := c.nodes[1].SetLease(0, 10*time.Millisecond); !errors.Is(err, ErrLease) {

@@ -233,6 +233,7 @@ func TestValuesAreAppliedOnAllNodesInOrder(t *testing.T) {
 }
 
 func TestProposeReturnsWhatApplyReturned(t *testing.T) {
+	testenv.NotShort(t)
 	t.Parallel()
 	c := newTrio(t, func(c *trio) { c.lease = steady })
 	n := c.leader(0)
@@ -259,6 +260,7 @@ func TestProposeReturnsWhatApplyReturned(t *testing.T) {
 }
 
 func TestProposalsElsewhereAreRefusedAndNamed(t *testing.T) {
+	testenv.NotShort(t)
 	t.Parallel()
 	c := newTrio(t, func(c *trio) { c.lease = steady })
 	lead := c.leader(0)
@@ -415,6 +417,7 @@ func TestMembersAreAddedAndRemoved(t *testing.T) {
 }
 
 func TestProposalsWithoutAMajorityHaveAnUnknownOutcome(t *testing.T) {
+	testenv.NotShort(t)
 	t.Parallel()
 	c := newTrio(t, nil)
 	lead := c.leader(0)

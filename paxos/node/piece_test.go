@@ -82,6 +82,7 @@ func pattern(size int) []byte {
 }
 
 func TestLargeValuesAreAppliedAsAWhole(t *testing.T) {
+	testenv.NotShort(t)
 	t.Parallel()
 	c, all := newSums(t)
 	for _, value := range [][]byte{
@@ -105,6 +106,7 @@ func TestLargeValuesAreAppliedAsAWhole(t *testing.T) {
 
 // TestSmallValuesDoNotPartLargeOnes: many proposers at once.
 func TestSmallValuesDoNotPartLargeOnes(t *testing.T) {
+	testenv.NotShort(t)
 	t.Parallel()
 	c, all := newSums(t)
 	var wg sync.WaitGroup
@@ -132,6 +134,7 @@ func TestSmallValuesDoNotPartLargeOnes(t *testing.T) {
 
 // TestAPartedValueIsVoid: pieces without the rest, and with another value between.
 func TestAPartedValueIsVoid(t *testing.T) {
+	testenv.NotShort(t)
 	t.Parallel()
 	c, all := newSums(t)
 	n := c.leader(0)
@@ -179,6 +182,7 @@ func TestAPartedValueIsVoid(t *testing.T) {
 // TestALeaderThatEndsAmidALargeValueLeavesNothing: the value is applied on all nodes
 // or on none, and its proposer knew.
 func TestALeaderThatEndsAmidALargeValueLeavesNothing(t *testing.T) {
+	testenv.NotShort(t)
 	t.Parallel()
 	c, all := newSums(t)
 	lead := c.leader(0)

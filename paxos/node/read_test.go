@@ -5,12 +5,14 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/paxos"
 )
 
 // TestReadsElsewhereSeeWhatWasAnswered reads the followers' state machines after each
 // answer to a proposer.
 func TestReadsElsewhereSeeWhatWasAnswered(t *testing.T) {
+	testenv.NotShort(t)
 	t.Parallel()
 	c := newTrio(t, func(c *trio) { c.lease = steady })
 	lead := c.leader(0)

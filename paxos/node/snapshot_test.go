@@ -102,6 +102,7 @@ func (c *trio) proposeUntilTrimmed(next *uint64, i paxos.Instance) {
 // TestAMemberThatWasAwayForTooLongComesBackByASnapshot: the others trim what it
 // lacks and change the members meanwhile.
 func TestAMemberThatWasAwayForTooLongComesBackByASnapshot(t *testing.T) {
+	testenv.NotShort(t)
 	t.Parallel()
 	c, shelf := newShelved(t)
 	next := uint64(15)
@@ -140,6 +141,7 @@ func TestAMemberThatWasAwayForTooLongComesBackByASnapshot(t *testing.T) {
 // TestAMemberThatStoppedAmidARestoreComesBack: its state machine has the snapshot,
 // its log does not know.
 func TestAMemberThatStoppedAmidARestoreComesBack(t *testing.T) {
+	testenv.NotShort(t)
 	t.Parallel()
 	c, shelf := newShelved(t)
 	next := uint64(15)

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/samples/internal/run"
 	"github.com/phxsql/phxsql/samples/internal/runtest"
 )
@@ -113,6 +114,7 @@ func TestKeysAreReplicatedAndSurviveARestart(t *testing.T) {
 // TestANodeThatWasAwayFetchesASnapshot: each node is a sample of its own; the log that
 // one of them lacks is trimmed meanwhile.
 func TestANodeThatWasAwayFetchesASnapshot(t *testing.T) {
+	testenv.NotShort(t)
 	all := open3(t)
 	value := strings.Repeat("v", 200<<10) // what is in memory of the log is soon gone
 	put := func(from, to int) {

@@ -19,9 +19,6 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// waitLimit bounds every wait of these tests, on a busy machine.
-const waitLimit = 90 * time.Second
-
 // Ports of every node, in its namespace.
 const (
 	peerPort   = 7400

@@ -278,6 +278,7 @@ func TestAnotherMemberLeadsAfterTheLeaderIsCutOff(t *testing.T) {
 }
 
 func TestLeadershipIsHandedOverWithoutWaitingForTheLease(t *testing.T) {
+	testenv.NotShort(t)
 	t.Parallel()
 	_, nodes := startThree(t, onDisk(t))
 	lead := waitLeader(t, nodes...)
@@ -293,9 +294,7 @@ func TestLeadershipIsHandedOverWithoutWaitingForTheLease(t *testing.T) {
 		if err := lead.group.Transfer(paxos.NodeID(to + 1)); err != nil && !errors.Is(err, ErrNotLeader) {
 			t.Fatal(err)
 		}
-		for v := lead.group.Leader(); v.Leader == lead.group.cfg.Self; v = lead.group.Leader() {
-			<-lead.group.Changed()
-		}
+		testenv.Eventually(t, "the leader to step down", func() bool { return lead.group.Leader().Leader != lead.group.cfg.Self })
 		lead = waitLeader(t, nodes...)
 	}
 	t.Logf("handed over in %v", time.Since(start))

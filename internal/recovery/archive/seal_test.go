@@ -31,6 +31,7 @@ func testKeys(t testing.TB) (Recipients, Keys) {
 // A sealed content comes back as it was; cut at any byte, or changed at any, it is refused before
 // its end, whether it is encrypted or not.
 func TestSealNoticesEveryCutAndEveryChange(t *testing.T) {
+	testenv.NotShort(t)
 	to, keys := testKeys(t)
 	rnd := rand.New(rand.NewPCG(testenv.Seed(t, 1), 2))
 	content := bytes.Repeat([]byte("insert into shop.orders "), 40)
