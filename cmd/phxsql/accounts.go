@@ -13,7 +13,7 @@ import (
 )
 
 func accountsCommand(io stdio) *cobra.Command {
-	return group("accounts", "Accounts of clients, and the agents' own",
+	return group("accounts", "Manage client accounts and the agents' passwords",
 		accountsListCommand(io), accountsResetCommand(io), accountsRotateCommand(io))
 }
 

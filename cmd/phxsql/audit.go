@@ -11,7 +11,7 @@ import (
 )
 
 func auditCommand(io stdio) *cobra.Command {
-	return group("audit", "Compare the rows and accounts of all members", auditNowCommand(io))
+	return group("audit", "Check that rows and accounts are consistent on all members", auditNowCommand(io))
 }
 
 func auditNowCommand(io stdio) *cobra.Command {

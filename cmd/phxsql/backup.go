@@ -17,7 +17,7 @@ import (
 )
 
 func backupCommand(io stdio) *cobra.Command {
-	return group("backup", "Backups: what can be restored, a copy now, keys", backupListCommand(io), backupCheckCommand(io), backupNowCommand(io), backupVerifyCommand(io), backupKeyCommand(io))
+	return group("backup", "Create, list and verify backups, and generate their keys", backupListCommand(io), backupCheckCommand(io), backupNowCommand(io), backupVerifyCommand(io), backupKeyCommand(io))
 }
 
 // backupTarget names a target on the command line, for when no cluster can be asked.

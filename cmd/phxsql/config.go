@@ -35,7 +35,7 @@ is asked about. It may be run beside the node.`,
 		},
 	}
 	check.Flags().BoolVar(&running, "running", false, "do not ask for free ports; without it, that is seen from the lock of a running node")
-	return group("config", "Show and change settings of the cluster; print a sample of a node's file, or check one",
+	return group("config", "Show or change cluster settings; print or check a configuration file",
 		append(settingsCommands(std), sample, check)...)
 }
 

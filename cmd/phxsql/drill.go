@@ -46,7 +46,7 @@ func drillCommand(io stdio) *cobra.Command {
 		Args:  noArgs,
 		RunE:  func(*cobra.Command, []string) error { return listDrill(io) },
 	}
-	cmd := group("drill", "Break a cluster on purpose, under load, and judge what it kept", list, soakCommand(io), controlCommand(io))
+	cmd := group("drill", "Inject faults into a cluster under load and verify its guarantees", list, soakCommand(io), controlCommand(io))
 	cmd.Long = `Start a cluster of its own on this machine, put load on it through the client ports,
 break it again and again by a schedule drawn from a seed, and judge what clients were
 told against what every node holds. It touches no other cluster.

@@ -18,7 +18,7 @@ func eventsCommand(io stdio) *cobra.Command {
 	var follow bool
 	cmd := &cobra.Command{
 		Use:   "events",
-		Short: "Show what happened on a node lately",
+		Short: "Show a node's recent events",
 		Args:  noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := checkOutput(output); err != nil {

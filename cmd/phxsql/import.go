@@ -45,7 +45,7 @@ func importCommand(io stdio) *cobra.Command {
 	var o importOptions
 	cmd := &cobra.Command{
 		Use:   "import --from USER@HOST:PORT",
-		Short: "Move in from a running MySQL server, which serves until the cluster takes over",
+		Short: "Migrate from a running MySQL server, which serves until the cut-over",
 		Long: `Move in from a running MySQL server (5.7 or newer), which serves until the cluster takes over.
 
 The command looks at the old server and lists what matters for the move, and what to do about it.

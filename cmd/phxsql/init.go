@@ -28,7 +28,7 @@ func initCommand(io stdio) *cobra.Command {
 	var o initOptions
 	cmd := &cobra.Command{
 		Use:   "init --members ID=HOST:PORT,...",
-		Short: "Make a cluster of blank nodes",
+		Short: "Create a cluster from blank nodes",
 		Long: `Make a cluster of nodes that belong to none yet. All of them must be running; ask any
 one of them, once. A member is written ID=HOST:PORT with its node.id and the address
 of its peer port; without a port it is ` + defaultPeerPort + `, without ids the members are 1, 2, 3, ... in

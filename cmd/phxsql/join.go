@@ -33,7 +33,7 @@ func joinCommand(io stdio) *cobra.Command {
 	var o joinOptions
 	cmd := &cobra.Command{
 		Use:   "join --config FILE --seed HOST:PORT --token-file FILE",
-		Short: "Make this machine a member of a cluster that exists, and run it",
+		Short: "Add this machine to an existing cluster and run its node",
 		Long: `Make this machine a member of a cluster that exists, and run it until SIGTERM or
 Ctrl-C. The configuration names a node.id that was never used and an empty
 node.data_dir. The token comes from 'phxsql token create' on a member; it is exchanged

@@ -53,7 +53,7 @@ prints the entries in the order in which they were written, with what is damaged
 	dump.Flags().Uint64Var(&o.from, "from", 0, "first instance; without it the oldest kept")
 	dump.Flags().Uint64Var(&o.to, "to", 0, "last instance; without it the newest chosen")
 	dump.Flags().StringVar(&o.dir, "dir", "", "data directory (node.data_dir) to read the files of")
-	return group("log", "Look into the replicated log", dump, logFindCommand(io))
+	return group("log", "Inspect and search the replicated log", dump, logFindCommand(io))
 }
 
 func (o *dumpOptions) dump(cmd *cobra.Command, f func(api.LogEntry) error) error {

@@ -15,7 +15,7 @@ func pauseCommand(std stdio) *cobra.Command {
 	var length time.Duration
 	cmd := asked(&cobra.Command{
 		Use:   "pause [--for 10m]",
-		Short: "Keep the master where it is for a while, such as during work on the network",
+		Short: "Suspend automatic failover, for example during network maintenance",
 		Long: `Keep the master where it is for a while: no other member takes over, whatever happens. A master
 that is cut off from the others takes no writes, and goes on when it reaches them again. If it is
 lost for good meanwhile, nobody serves until the pause ends, or 'phxsql resume' ends it.`,
@@ -36,7 +36,7 @@ lost for good meanwhile, nobody serves until the pause ends, or 'phxsql resume' 
 func resumeCommand(std stdio) *cobra.Command {
 	return asked(&cobra.Command{
 		Use:   "resume",
-		Short: "End a pause: any member may become the master again",
+		Short: "Resume automatic failover",
 		Args:  noArgs,
 	}, std.out, func(ctx context.Context, c *api.Client, _ []string) (api.PauseResult, error) {
 		return c.Pause(ctx, api.PauseRequest{By: whoAsks()})

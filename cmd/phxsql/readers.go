@@ -15,7 +15,7 @@ import (
 func readersCommand(io stdio) *cobra.Command {
 	cmd := asked(&cobra.Command{
 		Use:   "readers",
-		Short: "List who reads the cluster's binary log, and how far each is",
+		Short: "List the readers of the binary log and their positions",
 		Long: `List who reads the cluster's binary log: replicas, and tools that follow changes. AT is the place
 that a reader has been sent, in the files that all members show; BEHIND is how much follows it. A
 reader's session ends like every other one, by 'phxsql sessions end SESSION'.

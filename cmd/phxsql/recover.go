@@ -26,7 +26,7 @@ func recoverCommand(io stdio) *cobra.Command {
 	var lost []uint
 	cmd := &cobra.Command{
 		Use:   "recover [--abandon-cluster ID --lost MEMBER,...]",
-		Short: "When a majority is gone for good: make a new cluster of the one member that is left",
+		Short: "Create a new cluster from one survivor after permanent loss of quorum",
 		Long: `When a majority of the members is gone for good, nobody can tell whether what is left has
 everything. This command, on a member that is stopped, says what it has and what may be
 missing. With --abandon-cluster and the identity of the cluster, and --lost and the ids of the

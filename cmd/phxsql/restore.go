@@ -37,7 +37,7 @@ func restoreCommand(io stdio) *cobra.Command {
 	var o restoreOptions
 	cmd := &cobra.Command{
 		Use:   "restore --from TARGET (--latest | --at TIME | --before GTID) --key FILE (--dir DIR | --config FILE)",
-		Short: "Make a new cluster of any moment that the backups have, or bring one table back",
+		Short: "Restore a cluster or one table from backups to a point in time",
 		Long: `Make a new cluster of any moment that the backups have: all rows, accounts, routines and events
 as they were between two transactions. No other node is needed, and none is asked.
 

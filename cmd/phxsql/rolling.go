@@ -46,7 +46,7 @@ func rollingRestartCommand(io stdio) *cobra.Command {
 	var limit time.Duration
 	cmd := &cobra.Command{
 		Use:   "rolling-restart",
-		Short: "Restart all nodes one after another, the master last, without a pause in service",
+		Short: "Restart all nodes in turn, the master last, without downtime",
 		Long: `Restart all nodes one after another, the master last. Each node first lets its clients
 finish their transactions and closes their connections, then stops its mysqld, and starts
 again: the program as it lies on the disk then, with the configuration file as it is then.

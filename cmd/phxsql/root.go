@@ -108,15 +108,24 @@ Try it:  phxsql demo`,
 		Args:          noArgs,
 		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	root.AddCommand(rollingRestartCommand(io), accountsCommand(io), sessionsCommand(io), readersCommand(io), undoCommand(io), backupCommand(io), restoreCommand(io), importCommand(io))
 	root.CompletionOptions.HiddenDefaultCmd = true
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		return &usageError{err.Error(), "see '" + cmd.CommandPath() + " --help'"}
 	})
-	root.AddCommand(
-		setupCommand(io), serverCommand(io), initCommand(io), statusCommand(io), switchoverCommand(io), pauseCommand(io), resumeCommand(io), joinCommand(io), memberCommand(io), tokenCommand(io), logCommand(io),
-		whyCommand(io), recoverCommand(io), auditCommand(io), eventsCommand(io), demoCommand(io), drillCommand(io), configCommand(io), engineCommand(io), secretCommand(io), versionCommand(io), manCommand(io),
-	)
+	group := func(title string, commands ...*cobra.Command) {
+		root.AddGroup(&cobra.Group{ID: title, Title: title + ":"})
+		for _, cmd := range commands {
+			cmd.GroupID = title
+			root.AddCommand(cmd)
+		}
+	}
+	group("Evaluation", demoCommand(io), drillCommand(io))
+	group("Installation", setupCommand(io), engineCommand(io), serverCommand(io), initCommand(io), joinCommand(io))
+	group("Monitoring", statusCommand(io), whyCommand(io), eventsCommand(io), sessionsCommand(io), readersCommand(io), auditCommand(io))
+	group("Cluster administration", switchoverCommand(io), memberCommand(io), configCommand(io), rollingRestartCommand(io), pauseCommand(io), resumeCommand(io))
+	group("Security", accountsCommand(io), tokenCommand(io), secretCommand(io))
+	group("Backup, recovery and migration", backupCommand(io), restoreCommand(io), logCommand(io), undoCommand(io), recoverCommand(io), importCommand(io))
+	root.AddCommand(versionCommand(io), manCommand(io))
 	return root
 }
 

@@ -40,7 +40,7 @@ func secretCommand(io stdio) *cobra.Command {
 		st, err := c.Status(ctx)
 		return secretsIn(st), err
 	}, renderSecrets)
-	return group("secret", "Make the secret that all members of a cluster share, and follow its change", create, status)
+	return group("secret", "Create the cluster secret and monitor its rotation", create, status)
 }
 
 // secretStatus is how far a change of the cluster's secret is.

@@ -19,7 +19,7 @@ import (
 func sessionsCommand(io stdio) *cobra.Command {
 	cmd := asked(&cobra.Command{
 		Use:   "sessions",
-		Short: "List the clients of all members, with what they run",
+		Short: "List client sessions and their statements on all members",
 		Long: `List the clients of all members, with what they run. SESSION is the member whose server has
 it, and its CONNECTION_ID() there. VIA is the member that the client is connected to.`,
 		Example: `  phxsql sessions

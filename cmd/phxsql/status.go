@@ -27,7 +27,7 @@ func statusCommand(io stdio) *cobra.Command {
 	var o statusOptions
 	cmd := &cobra.Command{
 		Use:   "status",
-		Short: "Show the members, who is master, the log, and whatever is not well",
+		Short: "Show the members, the master, the log and any problems",
 		Args:  noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := checkOutput(o.output); err != nil {

@@ -15,7 +15,7 @@ func undoCommand(io stdio) *cobra.Command {
 	var yes, overwrite bool
 	cmd := asked(&cobra.Command{
 		Use:   "undo GTID...",
-		Short: "Take back what chosen transactions did to rows, by a new transaction",
+		Short: "Revert the row changes of selected transactions in a new transaction",
 		Long: `Take back what chosen transactions did to rows, by a new transaction. Without --yes it only
 shows what would be done: everything is tried on the master, and rolled back.
 

@@ -15,7 +15,7 @@ func whyCommand(io stdio) *cobra.Command {
 	var last int
 	cmd := &cobra.Command{
 		Use:   "why [--last N]",
-		Short: "Show why the master changed, and what became of what it had not confirmed",
+		Short: "Explain each change of master and its unacknowledged transactions",
 		Long: `Show the last changes of the master: who lost it when and why, how long each step
 took until clients were served again, and what the old master took back, with the
 proof that nothing acknowledged was among it.`,
