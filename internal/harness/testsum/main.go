@@ -4,6 +4,9 @@
 // sees the end of the output only knows what went wrong. A failed test that writes a line with
 // "repeat with: " and a command has this line behind the counts.
 //
+// Tests that belong to another suite (see package testenv) are counted by their make target. Any
+// other skipped test is listed at the end with its reason; with -strict it counts as failed.
+//
 // It ends with 1 if anything failed, if a package did not build, or if there was
 // no test at all. Subtests count; a package that fails without a failing test
 // counts as one failure.
@@ -16,8 +19,13 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"maps"
 	"os"
+	"path"
+	"slices"
 	"strings"
+
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 // event is one line of "go test -json", see "go doc test2json" and the build
@@ -34,13 +42,19 @@ type event struct {
 // maxKept limits the output that is kept of one test; the oldest goes first.
 const maxKept = 1 << 20
 
+// slowTest is the duration in seconds from which a test that passed is reported, to show progress.
+const slowTest = 5
+
 // maxLine limits one line of the input.
 const maxLine = 16 << 20
 
 type summary struct {
 	w                       io.Writer
 	show                    string // packages whose output is written as it comes
+	strict                  bool   // a skipped test fails
 	passed, failed, skipped int
+	skips                   []string            // with their reasons
+	otherSuites             map[string]int      // tests left to other suites, by command
 	output                  map[string][]string // by test
 	kept                    map[string]int
 	failures                map[string]int // failed tests by package
@@ -50,8 +64,10 @@ type summary struct {
 
 func main() {
 	show := flag.String("show", "", "write the output of packages whose path contains this as it comes")
+	strict := flag.Bool("strict", false, "count a skipped test as failed, unless it belongs to another suite")
 	flag.Parse()
 	s := newSummary(os.Stdout, *show)
+	s.strict = *strict
 	if err := s.read(os.Stdin); err != nil {
 		fmt.Fprintln(os.Stderr, "error:", err)
 		os.Exit(1)
@@ -62,7 +78,7 @@ func main() {
 }
 
 func newSummary(w io.Writer, show string) *summary {
-	return &summary{w: w, show: show, output: map[string][]string{}, kept: map[string]int{}, failures: map[string]int{}}
+	return &summary{w: w, show: show, output: map[string][]string{}, kept: map[string]int{}, failures: map[string]int{}, otherSuites: map[string]int{}}
 }
 
 func (s *summary) read(r io.Reader) error {
@@ -132,9 +148,11 @@ func (s *summary) endTest(key string, e event) {
 	switch e.Action {
 	case "pass":
 		s.passed++
+		if e.Elapsed >= slowTest && !strings.Contains(e.Test, "/") && !s.shown(e) {
+			fmt.Fprintf(s.w, "      %s %s %.1fs\n", path.Base(e.Package), e.Test, e.Elapsed)
+		}
 	case "skip":
-		s.skipped++
-		fmt.Fprintf(s.w, "SKIP  %s %s\n%s", e.Package, e.Test, strings.Join(reasons(s.output[key]), ""))
+		s.skip(e, strings.Join(reasons(s.output[key]), ""))
 	case "fail":
 		s.failed++
 		s.failures[e.Package]++
@@ -144,6 +162,21 @@ func (s *summary) endTest(key string, e event) {
 			return
 		}
 		fmt.Fprintf(s.w, "FAIL  %s %s\n%s", e.Package, e.Test, strings.Join(s.output[key], ""))
+	}
+}
+
+func (s *summary) skip(e event, reason string) {
+	_, rest, other := strings.Cut(reason, testenv.OtherSuite)
+	switch {
+	case other:
+		command, _, _ := strings.Cut(rest, "\n")
+		s.otherSuites[command]++
+	case s.strict:
+		s.failed++
+		s.again = append(s.again, fmt.Sprintf("FAILED  %s %s: unexpected skip\n%s", e.Package, e.Test, reason))
+	default:
+		s.skipped++
+		s.skips = append(s.skips, fmt.Sprintf("SKIP  %s %s\n%s", e.Package, e.Test, reason))
 	}
 }
 
@@ -227,7 +260,10 @@ func (s *summary) finish() bool {
 	if s.passed+s.failed == 0 {
 		fmt.Fprintln(s.w, "no test has run")
 	}
-	fmt.Fprint(s.w, strings.Join(s.again, ""))
+	for _, command := range slices.Sorted(maps.Keys(s.otherSuites)) {
+		fmt.Fprintf(s.w, "left to '%s': %d\n", command, s.otherSuites[command])
+	}
+	fmt.Fprint(s.w, strings.Join(s.skips, ""), strings.Join(s.again, ""))
 	fmt.Fprintf(s.w, "%d passed, %d failed, %d skipped", s.passed, s.failed, s.skipped)
 	if len(s.repeats) > 0 {
 		fmt.Fprintf(s.w, "; %s", s.repeats[0])

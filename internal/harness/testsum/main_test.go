@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 func sum(t *testing.T, show, input string) (string, bool) {
@@ -30,7 +32,7 @@ const good = `{"Action":"start","Package":"p"}
 
 func TestGood(t *testing.T) {
 	out, ok := sum(t, "", good)
-	want := "SKIP  p TestB\n    b_test.go:1: no namespace here\nok    p 0.5s\n1 passed, 0 failed, 1 skipped\n"
+	want := "ok    p 0.5s\nSKIP  p TestB\n    b_test.go:1: no namespace here\n1 passed, 0 failed, 1 skipped\n"
 	if !ok || out != want {
 		t.Errorf("%v\n%s", ok, out)
 	}
@@ -92,7 +94,7 @@ func TestFailuresStandAtTheEnd(t *testing.T) {
 `
 	for _, show := range []string{"", "q"} {
 		out, ok := sum(t, show, in)
-		_, end, found := strings.Cut(out, "FAIL  q 0.2s\nFAILED  q TestC\nline 0\n")
+		_, end, found := strings.Cut(out, "FAIL  q 0.2s\nSKIP  p TestB\n    b_test.go:1: no namespace here\nFAILED  q TestC\nline 0\n")
 		if ok || !found || !strings.Contains(end, "line 11\n    ... 76 more lines above\nline 88\n") ||
 			!strings.HasSuffix(end, "line 99\n2 passed, 1 failed, 1 skipped\n") || strings.Count(out, "line 50\n") != 1 {
 			t.Errorf("shown %q: %s", show, out)
@@ -108,5 +110,27 @@ func TestOutputIsBounded(t *testing.T) {
 	}
 	if n := s.kept["p T"]; n > maxKept {
 		t.Errorf("%d bytes kept", n)
+	}
+}
+
+func TestSkips(t *testing.T) {
+	for _, c := range []struct {
+		reason     string
+		strict, ok bool
+		want       string
+	}{
+		{"needs root", false, true, "SKIP  p TestB\nneeds root\n1 passed, 0 failed, 1 skipped\n"},
+		{"needs root", true, false, "FAILED  p TestB: unexpected skip\nneeds root\n1 passed, 1 failed, 0 skipped\n"},
+		{testenv.OtherSuite + "make s3", true, true, "left to 'make s3': 1\n1 passed, 0 failed, 0 skipped\n"},
+	} {
+		var out strings.Builder
+		s := newSummary(&out, "")
+		s.strict = c.strict
+		s.line(`{"Action":"pass","Package":"p","Test":"TestA"}`)
+		s.line(`{"Action":"output","Package":"p","Test":"TestB","Output":"` + c.reason + `\n"}`)
+		s.line(`{"Action":"skip","Package":"p","Test":"TestB"}`)
+		if ok := s.finish(); ok != c.ok || out.String() != c.want {
+			t.Errorf("%q, strict %v: ok is %v, output:\n%s", c.reason, c.strict, ok, out.String())
+		}
 	}
 }
