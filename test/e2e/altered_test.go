@@ -23,6 +23,7 @@ var altered = []string{
 // them, and after the loss of each master; nobody gets all data anew for it, and there is
 // always a master. Members once waited for each other's data for good after that.
 func TestEachServerEvaluatesDDL(t *testing.T) {
+	t.Parallel()
 	c := start(t, drill.Options{Extra: steady})
 	ctx := limit(t, 8*time.Minute)
 	shown := map[string]string{}
@@ -115,24 +116,4 @@ func agreed(t *testing.T, c *drill.Cluster, ctx context.Context) {
 		t.Fatalf("%v\n%s", err, text)
 	}
 	t.Logf("all members agree after %v", time.Since(began).Round(time.Millisecond))
-}
-
-// TestTablesAreWhatClientsMake: no column, key or number that a client has not asked for.
-// An invisible primary key once broke partitioned tables, schemas of ORMs and LAST_INSERT_ID.
-func TestTablesAreWhatClientsMake(t *testing.T) {
-	c := start(t, drill.Options{})
-	ctx := limit(t, 4*time.Minute)
-	out := mysqlClient(t, ctx, c, c.Nodes[0].RW, `CREATE DATABASE shop; USE shop;
-		CREATE TABLE plain (a INT); INSERT INTO plain VALUES (7); SELECT LAST_INSERT_ID();
-		SELECT GROUP_CONCAT(column_name) FROM information_schema.columns WHERE table_schema = 'shop';
-		CREATE TABLE a (id SERIAL, name VARCHAR(20)); CREATE TABLE b (id INT AUTO_INCREMENT, name VARCHAR(20), KEY (id));
-		CREATE TABLE c (id VARCHAR(20), v INT); ALTER TABLE c ADD PRIMARY KEY (id);
-		CREATE TABLE d (name VARCHAR(20)); ALTER TABLE d ADD id INT NOT NULL AUTO_INCREMENT PRIMARY KEY;
-		CREATE TABLE e (d DATE, v INT) PARTITION BY RANGE (YEAR(d)) (PARTITION p0 VALUES LESS THAN (2020), PARTITION p1 VALUES LESS THAN MAXVALUE);
-		CREATE TABLE f (id INT NOT NULL); ALTER TABLE f ADD PRIMARY KEY (id), MODIFY id INT NOT NULL AUTO_INCREMENT;
-		CREATE TABLE g (my_row_id INT, a INT);`)
-	if out != "0\na\n" {
-		t.Errorf("the client gets %q", out)
-	}
-	settled(t, c)
 }

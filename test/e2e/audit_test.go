@@ -28,6 +28,7 @@ import (
 // node with the account gets the data anew while the other one could take over. What
 // clients do to accounts and grants through the log is no difference.
 func TestAudit(t *testing.T) {
+	t.Parallel()
 	c := start(t, drill.Options{Extra: steady + "[audit]\nrate = 50000\n[logging]\nlevel = \"debug\""})
 	ctx := limit(t, 8*time.Minute)
 	if err := c.Exec(ctx, "CREATE DATABASE shop",

@@ -14,11 +14,12 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/harness/drill"
 	"github.com/phxsql/phxsql/internal/harness/s3test"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
 )
 
-// s3Server is a real server for TestAMomentComesBackFromS3.
+// s3Server is a real server for TestPointInTimeRecoveryFromS3.
 var s3Server = flag.String("s3", "", "the `program` versitygw; 'make s3' builds it")
 
 // saved is a cluster with backups, and what it held at a moment.
@@ -82,8 +83,11 @@ func (s *saved) await(t *testing.T) {
 	t.Log(out)
 }
 
+// afterRestore uses the only node of a restored cluster.
+type afterRestore func(*saved, *testing.T, *drill.Node)
+
 // restore makes a new cluster beside the old one, and holds it against what was noted.
-func (s *saved) restore(t *testing.T, id int) {
+func (s *saved) restore(t *testing.T, id int, then afterRestore) {
 	t.Helper()
 	ctx := limit(t, 3*time.Minute)
 	n, err := s.c.Add(id)
@@ -125,18 +129,14 @@ func (s *saved) restore(t *testing.T, id int) {
 	if err != nil {
 		t.Fatalf("%v\n%s", err, n.LogTail())
 	}
-	if *long {
-		s.grow(t, n, id+1)
-	} else {
-		s.secondSite(t, n)
-	}
+	then(s, t, n)
 }
 
 // secondSite has the restored cluster follow the old one, without another copy of the data.
 func (s *saved) secondSite(t *testing.T, n *drill.Node) {
 	t.Helper()
 	ctx := limit(t, time.Minute)
-	t.Setenv("PHXSQL_IMPORT_PASSWORD", s.c.Password)
+	importPassword(s.c, s.c.Password)
 	if out, err := s.c.Run(ctx, "import", "--config", n.Config(), "--from", s.c.User+"@"+s.c.Nodes[0].RW, "--no-copy"); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
@@ -276,7 +276,7 @@ func damage(t *testing.T, store archive.Store, folder string) {
 }
 
 // grow ends the old cluster, and has a new machine join the restored one as any other.
-func (s *saved) grow(t *testing.T, first *drill.Node, id int) {
+func (s *saved) grow(t *testing.T, first *drill.Node) {
 	t.Helper()
 	for _, n := range s.c.Nodes {
 		if n == first {
@@ -291,7 +291,7 @@ func (s *saved) grow(t *testing.T, first *drill.Node, id int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n, err := s.c.Add(id)
+	n, err := s.c.Add(first.ID + 1)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -315,9 +315,9 @@ func (s *saved) grow(t *testing.T, first *drill.Node, id int) {
 	}
 }
 
-// comesBack has a cluster make backups while its masters are killed, and restores a moment from
+// pointInTimeRecovery has a cluster make backups while its masters are killed, and restores a moment from
 // before the last change.
-func comesBack(t *testing.T, c *drill.Cluster, target string, kills int) {
+func pointInTimeRecovery(t *testing.T, c *drill.Cluster, target string, kills int, then afterRestore) *saved {
 	t.Helper()
 	s := backUp(t, c, target)
 	endure(t, c, drill.KillMaster, kills)
@@ -328,20 +328,25 @@ func comesBack(t *testing.T, c *drill.Cluster, target string, kills int) {
 	}
 	s.await(t)
 	s.oneTable(t)
-	s.restore(t, 4)
-	s.tryDamaged(t)
+	s.restore(t, 4, then)
+	return s
 }
 
-func TestAMomentComesBackAfterManyKills(t *testing.T) {
-	onlyLong(t)
-	comesBack(t, start(t, drill.Options{}), t.TempDir(), 10)
+func TestPointInTimeRecovery(t *testing.T) {
+	t.Parallel()
+	pointInTimeRecovery(t, start(t, drill.Options{}), t.TempDir(), 1, (*saved).secondSite).tryDamaged(t)
 }
 
-func TestAMomentComesBackFromS3(t *testing.T) {
+func TestPointInTimeRecoveryAfterManyKills(t *testing.T) {
+	testenv.OnlyLong(t)
+	pointInTimeRecovery(t, start(t, drill.Options{}), t.TempDir(), 10, (*saved).grow)
+}
+
+func TestPointInTimeRecoveryFromS3(t *testing.T) {
 	if *s3Server == "" {
-		t.Skip("'make s3' runs it")
+		testenv.RunBy(t, "s3")
 	}
 	t.Setenv("AWS_ACCESS_KEY_ID", s3test.ID) // the nodes get it, too
 	t.Setenv("AWS_SECRET_ACCESS_KEY", s3test.Secret)
-	comesBack(t, start(t, drill.Options{}), "s3://"+s3test.Bucket+"/shop?endpoint="+s3test.Start(t, *s3Server), 2)
+	pointInTimeRecovery(t, start(t, drill.Options{}), "s3://"+s3test.Bucket+"/shop?endpoint="+s3test.Start(t, *s3Server), 2, (*saved).secondSite).tryDamaged(t)
 }

@@ -8,15 +8,17 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 // TestLocksHoldUpNothing has clients of the read-only ports hold locks
 // on every follower, so that replication waits for them, and then kills the
 // master. A reader's lock must not decide whether there is a master.
 func TestLocksHoldUpNothing(t *testing.T) {
-	c := start(t, drill.Options{})
-	t.Run("of readers, a failover", func(t *testing.T) { readersAndFailover(t, c) })
-	t.Run("of clients, a switchover", func(t *testing.T) { clientsAndSwitchover(t, c) })
+	t.Parallel()
+	s := share(t, drill.Options{})
+	s.run("of readers, a failover", readersAndFailover)
+	s.run("of clients, a switchover", clientsAndSwitchover)
 }
 
 func readersAndFailover(t *testing.T, c *drill.Cluster) {
@@ -71,7 +73,7 @@ func heldUp(t *testing.T, ctx context.Context, c *drill.Cluster, lock []string) 
 // prepared XA transaction keeps locked, with another table locked already, and go away. The
 // follower must execute what needs that one, and the decision behind it.
 func TestALockThatIsWaitedForStopsNoReplica(t *testing.T) {
-	onlyLong(t) // it takes as long as such a client may wait
+	testenv.OnlyLong(t) // it takes as long as such a client may wait
 	c := start(t, drill.Options{})
 	ctx := limit(t, 4*time.Minute)
 	if err := c.Exec(ctx, "CREATE DATABASE w", "CREATE TABLE w.a (id INT PRIMARY KEY)", "CREATE TABLE w.b (id INT PRIMARY KEY)"); err != nil {
@@ -161,6 +163,7 @@ func limitOf(t *testing.T, ctx context.Context, d time.Duration) context.Context
 // TestAHungServerIsReplaced stops the master's mysqld, as a hanging disk does:
 // the process is there, its agent is well, and nothing is answered.
 func TestAHungServerIsReplaced(t *testing.T) {
+	t.Parallel()
 	c := start(t, drill.Options{})
 	endure(t, c, drill.PauseMasterServer, 1)
 }

@@ -62,6 +62,7 @@ func settled(t *testing.T, c *drill.Cluster) {
 
 // What ordinary clients and their tools do. A transaction of 200 MB must not starve the heartbeats of the lease.
 func TestOrdinaryClients(t *testing.T) {
+	t.Parallel()
 	c := start(t, drill.Options{})
 	ctx := limit(t, 5*time.Minute)
 	// No client may lose its connection here. A lease that bulk starves is starved for the

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 // slowCopy gives a test the time to break a copy.
@@ -56,7 +57,7 @@ func donorOf(t *testing.T, c *drill.Cluster, n *drill.Node, not ...*drill.Node) 
 // the donor with its agent, then the node that gets it. With no other follower the
 // master gives its data.
 func TestACopyThatIsInterrupted(t *testing.T) {
-	onlyLong(t)
+	testenv.OnlyLong(t)
 	c := start(t, drill.Options{Extra: slowCopy})
 	ctx := limit(t, 5*time.Minute)
 	w := load(t, c)

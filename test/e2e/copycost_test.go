@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 // stopwatch commits small transactions on the master, one after the other on each of a
@@ -174,7 +175,7 @@ func why(t *testing.T, n *drill.Node) {
 // PHX_COPY_ROUNDS is how often (3), PHX_COPY_MB the size of the data besides the server's
 // own (200), PHX_COPY_RATE what the donor may give ("16MiB").
 func TestCopyCost(t *testing.T) {
-	onlyLong(t)
+	testenv.OnlyLong(t)
 	o := copyCostOf(t)
 	c := start(t, drill.Options{Extra: smallLog + fmt.Sprintf("[copy]\nrate = %q\n", o.rate)})
 	ctx := limit(t, 10*time.Minute+time.Duration(o.rounds)*3*time.Minute)

@@ -6,13 +6,14 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 // TestCopiesKnowWhatIsPrepared: XA transactions are prepared and undecided when a node
 // gets a copy of the data, once of the master, once of a follower; the log before them is
 // trimmed, and the nodes are killed before the application decides. All hold the same.
 func TestCopiesKnowWhatIsPrepared(t *testing.T) {
-	onlyLong(t)
+	testenv.OnlyLong(t)
 	c := start(t, drill.Options{Nodes: 1, Extra: smallLog})
 	ctx := limit(t, 5*time.Minute)
 	w := load(t, c)

@@ -12,22 +12,17 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/harness/drill"
-	"github.com/phxsql/phxsql/internal/harness/powerloss"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 // TestDisks has one cluster bear what disks do. They forget what was not synced when
 // the power fails; what was acknowledged is there all the same. They stick and fill up;
 // then somebody else is master, and the old one says why.
 func TestDisks(t *testing.T) {
-	if err := powerloss.Possible(); err != nil {
-		t.Skip(err)
-	}
-	c := start(t, drill.Options{Disks: true})
+	t.Parallel()
+	s := share(t, drill.Options{Disks: true})
 	for _, f := range []drill.Fault{drill.MasterLosesPower, drill.AllLosePower} {
-		t.Run(f.Name, func(t *testing.T) { endure(t, c, f, 1) })
-		if t.Failed() {
-			return
-		}
+		s.run(f.Name, func(t *testing.T, c *drill.Cluster) { endure(t, c, f, 1) })
 	}
 	for _, k := range []struct {
 		fault   drill.Fault
@@ -38,10 +33,7 @@ func TestDisks(t *testing.T) {
 		{drill.MasterDataFills, "data_disk_full"},
 		{drill.MasterLogFills, "disk_low"}, // it gives way before its log is full
 	} {
-		t.Run(k.fault.Name, func(t *testing.T) { yields(t, c, k.fault, k.problem) })
-		if t.Failed() {
-			return
-		}
+		s.run(k.fault.Name, func(t *testing.T, c *drill.Cluster) { yields(t, c, k.fault, k.problem) })
 	}
 }
 
@@ -93,7 +85,7 @@ func says(ctx context.Context, n *drill.Node, problem string) error {
 }
 
 var (
-	diskRounds = flag.Int("disk-rounds", 0, "rounds of TestPowerCuts; none without it")
+	diskRounds = flag.Int("disk-rounds", 0, "rounds of TestPowerCuts; without it, four in the long suite")
 	diskSeed   = flag.Uint64("disk-seed", 1, "what TestPowerCuts draws its first round from")
 )
 
@@ -101,19 +93,15 @@ var (
 // of what was not synced survives, by chance. They come back in every order; any majority
 // serves before the last one is there, the old master or not, and nothing is lost.
 func TestPowerCuts(t *testing.T) {
-	if *diskRounds == 0 {
-		t.Skip("it takes long: make soak-disk")
+	rounds, first := *diskRounds, *diskSeed
+	if rounds == 0 {
+		testenv.OnlyLong(t)
+		rounds, first = 4, testenv.Seed(t, first)
 	}
-	if err := powerloss.Possible(); err != nil {
-		t.Skip(err)
-	}
-	c := start(t, drill.Options{Disks: true})
-	for i := range *diskRounds {
-		seed := *diskSeed + uint64(i)
-		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) { powerCut(t, c, rand.New(rand.NewPCG(seed, 7)), i) })
-		if t.Failed() {
-			return
-		}
+	s := share(t, drill.Options{Disks: true})
+	for i := range rounds {
+		seed := first + uint64(i)
+		s.run(fmt.Sprintf("seed %d", seed), func(t *testing.T, c *drill.Cluster) { powerCut(t, c, rand.New(rand.NewPCG(seed, 7)), i) })
 	}
 }
 

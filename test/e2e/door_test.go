@@ -29,6 +29,7 @@ func login(ctx context.Context, c *drill.Cluster, addr, user, query string, args
 // TestFrontDoor: accounts mean what they say at every port, one CA file verifies all nodes,
 // and a client that cannot give its whole password gets in after each change of the servers.
 func TestFrontDoor(t *testing.T) {
+	t.Parallel()
 	c := start(t, drill.Options{Extra: steady + smallLog})
 	ctx := limit(t, 4*time.Minute)
 	if err := c.Exec(ctx, "CREATE USER near@'127.0.0.%' IDENTIFIED BY 'Xx-12345'", "CREATE USER far@'10.9.%' IDENTIFIED BY 'Xx-12345'",

@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -12,6 +11,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 // drillFaults and drillLoads are what the short drill of every test run is made of: faults
@@ -20,21 +20,33 @@ const (
 	drillFaults = "kill-master,kill-master-agent,kill-master-mysqld,kill-follower,kill-majority,kill-all,kill-new-master,kill-while-starting," +
 		"pause-master,pause-master-node,pause-follower,stutter-master,hang-master-mysqld,hang-follower-mysqld,partition,restart-master,switchover"
 	drillLoads = "set,bank,lists,serializable,registers,ddl"
-	drillTime  = 50 * time.Second
 )
 
-// TestDrill runs the command that breaks a cluster and judges it, for two minutes with all
-// that belongs to it: once with a seed that stays and once with a new one. Disks have tests
-// of their own.
+// drillSeeds are the fault schedules of every test run. Add the seed of each drill that finds a bug.
+var drillSeeds = []uint64{
+	4,
+	1750505289, // a COMMIT loses its answer, and no master is elected within proxy.connect_timeout
+}
+
+// drillLength is the number of faults of each drill.
+const drillLength = 8
+
+// TestDrill runs the drill command. Disk faults have tests of their own.
 func TestDrill(t *testing.T) {
-	for _, d := range []struct {
-		name string
-		seed uint32
-	}{{"the same faults each time", 4}, {"new faults", rand.Uint32()}} {
-		t.Run(d.name, func(t *testing.T) {
-			out := filepath.Join(t.TempDir(), "report")
-			cmd := exec.CommandContext(limit(t, drillTime+10*time.Minute), program, "drill", "--seed", strconv.Itoa(int(d.seed)), "--for", drillTime.String(),
-				"--faults-of", drillFaults, "--workloads", drillLoads, "--dir", out)
+	t.Parallel()
+	seeds := drillSeeds
+	if other := testenv.Seed(t, seeds[0]); other != seeds[0] {
+		seeds = []uint64{other}
+	}
+	faults := drillFaults
+	if os.Geteuid() != 0 {
+		faults = strings.Replace(faults, "partition,", "", 1)
+		t.Run("partitions", func(t *testing.T) { t.Skip("network namespaces need root") })
+	}
+	for _, seed := range seeds {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			cmd := exec.CommandContext(limit(t, 15*time.Minute), program, "drill", "--seed", fmt.Sprint(seed), "--faults", strconv.Itoa(drillLength),
+				"--faults-of", faults, "--workloads", drillLoads, "--dir", filepath.Join(keptOnFailure(t), "report"))
 			said, err := cmd.CombinedOutput()
 			t.Logf("%s", said)
 			if err != nil {
@@ -46,7 +58,7 @@ func TestDrill(t *testing.T) {
 
 // TestAStageIsDrilled runs the drill of a cluster that runs already, by commands.
 func TestAStageIsDrilled(t *testing.T) {
-	onlyLong(t)
+	testenv.OnlyLong(t)
 	c := start(t, drill.Options{})
 	dir := t.TempDir()
 	text := "user = \"" + c.User + "\"\npassword_file = \"word\"\n"

@@ -27,15 +27,21 @@ func endure(t *testing.T, c *drill.Cluster, f drill.Fault, times int) {
 	judge(t, c, w)
 }
 
+// TestNothingAcknowledgedIsLost injects each kind of process fault under load. An external replica
+// and mysqlbinlog read the binary log throughout.
 func TestNothingAcknowledgedIsLost(t *testing.T) {
-	c := start(t, drill.Options{})
-	o := newOutside(t, c, c.Nodes[1].RW)
-	r := startLogReader(t, c)
+	t.Parallel()
+	var replica *outside
+	var reader *logReader
+	s := share(t, drill.Options{})
+	s.setUp = func(t testing.TB, c *drill.Cluster) {
+		replica, reader = newOutside(t, c, c.Nodes[1].RW), startLogReader(t, c)
+	}
 	for _, k := range []struct {
 		fault drill.Fault
 		times int
 	}{
-		{drill.KillMaster, 6},
+		{drill.KillMaster, 5},
 		{drill.KillMasterServer, 3},
 		{drill.KillMasterAgent, 1},
 		{drill.PauseMaster, 1},
@@ -43,18 +49,16 @@ func TestNothingAcknowledgedIsLost(t *testing.T) {
 		{drill.KillAll, 1},
 		{drill.Switchover, 10},
 	} {
-		t.Run(k.fault.Name, func(t *testing.T) { endure(t, c, k.fault, k.times) })
-		if t.Failed() {
-			return // what follows would only fail on what is broken already
-		}
+		s.run(k.fault.Name, func(t *testing.T, c *drill.Cluster) { endure(t, c, k.fault, k.times) })
 	}
-	t.Run("outcomes are known", func(t *testing.T) { knownOutcomes(t, c, 1) })
-	t.Run("fresh reads", func(t *testing.T) { freshReads(t, c, 0) })
-	t.Run("readers of the binary log", func(t *testing.T) { binlogReaders(t, c, o, r) })
-	t.Run("a moment comes back", func(t *testing.T) { comesBack(t, c, t.TempDir(), 1) })
+	s.run("readers of the binary log", func(t *testing.T, c *drill.Cluster) {
+		endure(t, c, drill.KillMaster, 1) // there is a failover to read across, also on a new cluster
+		binlogReaders(t, c, replica, reader)
+	})
 }
 
 func TestAnIsolatedMasterServesNobodyAndLosesNothing(t *testing.T) {
+	t.Parallel()
 	c := start(t, drill.Options{Namespaces: true})
 	endure(t, c, drill.IsolateMaster, 2)
 }

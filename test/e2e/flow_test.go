@@ -10,13 +10,14 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 // TestFlowHoldsCommitsUp has the servers of both followers run for a twentieth of the
 // time: the master's commits become slower, go on, and are let go when the followers
 // keep up again.
 func TestFlowHoldsCommitsUp(t *testing.T) {
-	onlyLong(t)
+	testenv.OnlyLong(t)
 	c := start(t, drill.Options{Extra: "[flow]\nmax_lag = \"2s\"\n"})
 	w := load(t, c)
 	ctx := limit(t, 4*time.Minute)
@@ -94,7 +95,7 @@ func slow(pids func() []int, run, rest time.Duration, end <-chan struct{}) {
 // server can execute, which runs for a part of the time only. It gets its data, they are
 // compared, and it gets its vote; all that while commits go on.
 func TestFlowLetsANewNodeCatchUp(t *testing.T) {
-	onlyLong(t)
+	testenv.OnlyLong(t)
 	c := start(t, drill.Options{Nodes: 1})
 	w := load(t, c)
 	first := c.Nodes[0]

@@ -6,13 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
@@ -20,89 +19,47 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/harness/netlab"
 )
 
 // followedServer is a MySQL server that a cluster follows. PHXSQL_OLD_MYSQLD names the mysqld of another
 // release to try; without it the engine itself is one.
 type followedServer struct {
+	*mysqltest.Server
 	t    *testing.T
-	dir  string
 	port int
-	args []string
-	cmd  *exec.Cmd
-	db   *sql.DB
-}
-
-func newFollowedServer(t *testing.T, args ...string) *followedServer {
-	t.Helper()
-	dir, err := os.MkdirTemp("", "phxold") // short: it holds a socket
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	ports, err := netlab.FreePorts(netlab.Loopback(), 1)
-	if err != nil {
-		t.Fatal(err)
-	}
-	o := &followedServer{t: t, dir: dir, port: ports[0], args: []string{"--defaults-file=/dev/null", "--datadir=" + filepath.Join(dir, "data"), "--log-error=" + filepath.Join(dir, "log.err")}}
-	if os.Getuid() == 0 {
-		o.args = append(o.args, "--user=root")
-	}
-	if out, err := o.command(append(o.args, "--initialize-insecure")...).CombinedOutput(); err != nil {
-		t.Fatalf("initialise: %v: %s", err, out)
-	}
-	o.args = append(o.args, "--socket="+filepath.Join(dir, "s"), "--pid-file="+filepath.Join(dir, "pid"), "--port="+strconv.Itoa(o.port), "--bind-address=127.0.0.1",
-		"--server-id=77", "--log-bin=old", "--binlog-format=ROW", "--performance-schema=OFF", "--innodb-buffer-pool-size=64M", "--secure-file-priv=NULL", "--max-allowed-packet=1G")
-	o.args = append(o.args, args...)
-	if o.db, err = sql.Open("mysql", "root@unix("+filepath.Join(dir, "s")+")/"); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = o.db.Close() })
-	t.Cleanup(o.kill)
-	o.start()
-	o.exec("CREATE USER mover IDENTIFIED BY 'secret-1'", "GRANT ALL ON *.* TO mover")
-	return o
-}
-
-func (o *followedServer) command(args ...string) *exec.Cmd {
-	if other := os.Getenv("PHXSQL_OLD_MYSQLD"); other != "" {
-		return exec.Command(other, args...)
-	}
-	return engine.Command(context.Background(), "mysqld", args...)
-}
-
-func (o *followedServer) start() {
-	o.t.Helper()
-	o.cmd = o.command(o.args...)
-	o.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} // no orphan when a test panics
-	if err := o.cmd.Start(); err != nil {
-		o.t.Fatal(err)
-	}
-	if err := drill.Eventually(limit(o.t, time.Minute), o.db.Ping); err != nil {
-		log, _ := os.ReadFile(filepath.Join(o.dir, "log.err"))
-		o.t.Fatalf("%v\n%s", err, log)
-	}
-}
-
-func (o *followedServer) kill() {
-	_ = o.cmd.Process.Kill()
-	_ = o.cmd.Wait()
 }
 
 func (o *followedServer) exec(statements ...string) {
 	o.t.Helper()
-	for _, q := range statements {
-		if _, err := o.db.ExecContext(limit(o.t, time.Minute), q); err != nil {
-			o.t.Fatalf("%s: %v", q, err)
-		}
+	o.Exec(o.t, statements...)
+}
+
+func (o *followedServer) start() {
+	o.t.Helper()
+	if err := o.Restart(o.t.Context()); err != nil {
+		o.t.Fatal(err)
 	}
+}
+
+func newFollowedServer(t *testing.T, args ...string) *followedServer {
+	t.Helper()
+	s := mysqltest.Start(t, mysqltest.Options{
+		Template: mysqltest.Template{Program: os.Getenv("PHXSQL_OLD_MYSQLD")}, TCP: true,
+		Args: append([]string{
+			"--server-id=77", "--log-bin=old", "--binlog-format=ROW", "--max-allowed-packet=1G", "--sync-binlog=1", "--innodb-flush-log-at-trx-commit=1",
+		}, args...),
+	})
+	o := &followedServer{Server: s, t: t, port: int(netip.MustParseAddrPort(s.Addr).Port())}
+	o.exec("CREATE USER mover IDENTIFIED BY 'secret-1'", "GRANT ALL ON *.* TO mover")
+	return o
 }
 
 func (o *followedServer) isReadOnly(when string) {
 	o.t.Helper()
 	var is bool
-	if err := o.db.QueryRowContext(limit(o.t, time.Minute), "SELECT @@GLOBAL.super_read_only").Scan(&is); err != nil || !is {
+	if err := o.DB.QueryRowContext(limit(o.t, time.Minute), "SELECT @@GLOBAL.super_read_only").Scan(&is); err != nil || !is {
 		o.t.Errorf("the old server takes writes %s: %v", when, err)
 	}
 }
@@ -112,7 +69,7 @@ func (o *followedServer) isReadOnly(when string) {
 func (o *followedServer) follow(port string, from api.FollowResult) bool {
 	o.t.Helper()
 	var version string
-	if err := o.db.QueryRow("SELECT VERSION()").Scan(&version); err != nil {
+	if err := o.DB.QueryRow("SELECT VERSION()").Scan(&version); err != nil {
 		o.t.Fatal(err)
 	}
 	if strings.HasPrefix(version, "5.") {
@@ -130,7 +87,7 @@ func (o *followedServer) follow(port string, from api.FollowResult) bool {
 
 // followed is what a cluster is told to follow the server from the beginning of its first file.
 func (o *followedServer) followed() api.FollowStart {
-	return api.FollowStart{Host: "127.0.0.1", Port: o.port, User: "mover", Password: "secret-1", File: "old.000001", Position: 4}
+	return api.FollowStart{Host: netlab.Loopback(), Port: o.port, User: "mover", Password: "secret-1", File: "old.000001", Position: 4}
 }
 
 // writer writes through an address as applications do: it connects anew when it must. It counts
@@ -184,6 +141,7 @@ func countOrders(ctx context.Context, db *sql.DB) (rows, different int64, err er
 // through the cluster all the time, and takes over from it. The leader and the old server are
 // killed meanwhile. No acknowledged row is lost, and none is there twice.
 func TestMoveInFromAnOldServer(t *testing.T) {
+	t.Parallel()
 	c := start(t, drill.Options{Extra: steady})
 	old := newFollowedServer(t, "--gtid-mode=OFF", "--enforce-gtid-consistency=OFF")
 	old.exec("CREATE DATABASE shop", "CREATE TABLE shop.orders (id INT PRIMARY KEY AUTO_INCREMENT, n INT, text TEXT)",
@@ -245,12 +203,12 @@ func TestMoveInFromAnOldServer(t *testing.T) {
 	if err := leader.Start(); err != nil {
 		t.Fatal(err)
 	}
-	old.kill()
+	old.Kill()
 	old.start()
 	reached("after two deaths")
 
 	// A lock keeps the old server from becoming read-only: it serves on, and so does the following.
-	lock, err := old.db.Conn(ctx)
+	lock, err := old.DB.Conn(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -301,7 +259,7 @@ func TestMoveInFromAnOldServer(t *testing.T) {
 	}
 	if back {
 		if err := drill.Eventually(ctx, func() error {
-			if has, _, err := countOrders(ctx, old.db); err != nil || has != rows {
+			if has, _, err := countOrders(ctx, old.DB); err != nil || has != rows {
 				return fmt.Errorf("the old server has %d rows of %d: %w", has, rows, err)
 			}
 			return nil
@@ -326,7 +284,7 @@ func TestMoveInFromAnOldServer(t *testing.T) {
 func finishedThroughKills(t *testing.T, ctx context.Context, c *drill.Cluster, old *followedServer) api.FollowResult {
 	t.Helper()
 	following := c.API().Following()
-	lock, err := old.db.Conn(ctx)
+	lock, err := old.DB.Conn(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -348,7 +306,7 @@ func finishedThroughKills(t *testing.T, ctx context.Context, c *drill.Cluster, o
 	}); err != nil {
 		t.Fatal(err)
 	}
-	old.kill()
+	old.Kill()
 	if err := errors.Join(leader.KillAll(), leader.Start()); err != nil {
 		t.Fatal(err)
 	}
@@ -374,12 +332,13 @@ func finishedThroughKills(t *testing.T, ctx context.Context, c *drill.Cluster, o
 // The old server dies while the cluster follows it. The cluster takes over without it, and says where to
 // look for what may be missing.
 func TestTheOldServerIsLost(t *testing.T) {
+	t.Parallel()
 	old := newFollowedServer(t, "--gtid-mode=OFF", "--enforce-gtid-consistency=OFF")
 	old.exec("CREATE DATABASE shop", "CREATE TABLE shop.orders (id INT PRIMARY KEY AUTO_INCREMENT, n INT, text TEXT)", "INSERT INTO shop.orders (n) VALUES (1)")
 	c := start(t, drill.Options{Nodes: 1, Extra: steady})
 	ctx := limit(t, 3*time.Minute)
-	t.Setenv("PHXSQL_IMPORT_PASSWORD", "secret-1")
-	if out, err := c.Run(ctx, "import", "--from", fmt.Sprintf("mover@127.0.0.1:%d", old.port)); err != nil {
+	importPassword(c, "secret-1")
+	if out, err := c.Run(ctx, "import", "--from", "mover@"+old.Addr); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	old.exec("INSERT INTO shop.orders (n) VALUES (2), (3)")
@@ -400,7 +359,7 @@ func TestTheOldServerIsLost(t *testing.T) {
 		}
 	}
 	rows(3)
-	old.kill()
+	old.Kill()
 	if out, err := c.Run(ctx, "import", "finish"); err == nil || !strings.Contains(err.Error(), "--force") {
 		t.Errorf("taken over without the old server: %v\n%s", err, out)
 	}
@@ -436,6 +395,7 @@ func leaderOf(t *testing.T, c *drill.Cluster) *drill.Node {
 // A second cluster follows the first one. When that is lost it takes over, and the first one comes
 // back as its follower without a new copy, if it has nothing that the other lacks.
 func TestSecondSite(t *testing.T) {
+	t.Parallel()
 	first, second := start(t, drill.Options{Nodes: 1}), start(t, drill.Options{Nodes: 1})
 	ctx := limit(t, 5*time.Minute)
 	executed := func(c *drill.Cluster) (set string) {
@@ -505,7 +465,7 @@ func TestSecondSite(t *testing.T) {
 		"CREATE DATABASE shop", "CREATE TABLE shop.t (id INT PRIMARY KEY)", "INSERT INTO shop.t VALUES (1)"); err != nil {
 		t.Fatal(err)
 	}
-	t.Setenv("PHXSQL_IMPORT_PASSWORD", "secret-1")
+	importPassword(second, "secret-1")
 	if out, err := second.Run(ctx, "import", "--from", "site@"+first.Nodes[0].RW, "--tls-ca", filepath.Join(first.Nodes[0].Dir(), "mysqld", "data", "ca.pem")); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
@@ -562,12 +522,13 @@ func TestSecondSite(t *testing.T) {
 
 // The second site follows a cluster, not one of its members: that is lost, and the next one is read.
 func TestSecondSiteOutlivesAMember(t *testing.T) {
+	t.Parallel()
 	first, second := start(t, drill.Options{}), start(t, drill.Options{Nodes: 1, Extra: steady})
 	ctx := limit(t, 3*time.Minute)
 	if err := first.Exec(ctx, "CREATE DATABASE shop", "CREATE TABLE shop.t (id INT PRIMARY KEY)", "INSERT INTO shop.t VALUES (1)"); err != nil {
 		t.Fatal(err)
 	}
-	t.Setenv("PHXSQL_IMPORT_PASSWORD", first.Password)
+	importPassword(second, first.Password)
 	master := master(t, first, ctx)
 	from := first.User + "@" + master.RW
 	for _, n := range first.Nodes {

@@ -17,12 +17,12 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/drill"
 )
 
-// TestLifeFreshReads: a client that writes through one node and reads at once from another always
+// TestFreshReads: a client that writes through one node and reads at once from another always
 // sees its write, also while masters die.
-func TestLifeFreshReads(t *testing.T) {
-	onlyLong(t)
+func TestFreshReads(t *testing.T) {
+	t.Parallel()
 	c := start(t, drill.Options{})
-	freshReads(t, c, 5)
+	freshReads(t, c, size(2, 5))
 	noStaleAnswer(limit(t, 5*time.Minute), t, c)
 }
 
@@ -36,7 +36,7 @@ func freshReads(t *testing.T, c *drill.Cluster, kills int) {
 	}
 	patient(ctx, t, c)
 	wish := func(c *mysql.Config) { c.Params = map[string]string{"@phxsql_reads": "'fresh'"} }
-	for round := range max(1, kills) {
+	for range kills {
 		if err := c.WaitHealthy(ctx); err != nil {
 			t.Fatal(err)
 		}
@@ -94,19 +94,15 @@ func freshReads(t *testing.T, c *drill.Cluster, kills int) {
 			}
 		}
 		wait(200)
-		if round < kills {
-			if err := master.KillAll(); err != nil {
-				t.Fatal(err)
-			}
-			wait(seen.Load() + 200)
+		if err := master.KillAll(); err != nil {
+			t.Fatal(err)
 		}
+		wait(seen.Load() + 200)
 		close(stop)
 		running.Wait()
 		t.Logf("%d reads saw the last write, %d failed", seen.Load(), late.Load())
-		if round < kills {
-			if err := master.Start(); err != nil {
-				t.Fatal(err)
-			}
+		if err := master.Start(); err != nil {
+			t.Fatal(err)
 		}
 	}
 }

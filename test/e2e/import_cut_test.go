@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -34,13 +36,13 @@ func newCutMove(t *testing.T) *cutMove {
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := fmt.Sprintf("127.0.0.1:%d", m.old.port)
-	m.addr = fmt.Sprintf("127.0.0.1:%d", ports[0])
+	server := m.old.Addr
+	m.addr = net.JoinHostPort(netlab.Loopback(), strconv.Itoa(ports[0]))
 	m.here = newCable(t, nil, m.addr, server)
 	for _, n := range m.c.Nodes {
 		m.ways[n.ID] = newCable(t, n, m.addr, server)
 	}
-	t.Setenv("PHXSQL_IMPORT_PASSWORD", "secret-1")
+	importPassword(m.c, "secret-1")
 	m.ctx = limit(t, 6*time.Minute)
 	m.client = startWriter(t, server)
 	return m
@@ -101,6 +103,7 @@ const lasting = 2 * time.Second
 // by 'import abort'; the old server serves an application until the cluster does, and nothing that it
 // has acknowledged is lost.
 func TestMoveInThroughACutNetwork(t *testing.T) {
+	t.Parallel()
 	m := newCutMove(t)
 	m.copied(true, func() error {
 		time.Sleep(lasting)
@@ -169,7 +172,7 @@ func (m *cutMove) takeOver(leader *drill.Node) {
 	mended := make(chan error, 1)
 	go func() {
 		for only := false; !only && m.ctx.Err() == nil; {
-			_ = m.old.db.QueryRowContext(m.ctx, "SELECT @@GLOBAL.super_read_only").Scan(&only)
+			_ = m.old.DB.QueryRowContext(m.ctx, "SELECT @@GLOBAL.super_read_only").Scan(&only)
 		}
 		m.cut(true)
 		err := leader.Isolate()

@@ -19,22 +19,23 @@ import (
 // first to the server, then through the cluster's port. Nothing that was acknowledged is lost, and
 // nothing of the command stays.
 func TestMoveInWithOneCommand(t *testing.T) {
+	t.Parallel()
 	old := newFollowedServer(t, "--gtid-mode=ON", "--enforce-gtid-consistency=ON")
 	old.exec("CREATE DATABASE shop", "CREATE TABLE shop.orders (id INT PRIMARY KEY AUTO_INCREMENT, n INT, text TEXT)", "CREATE TABLE shop.ticks (id INT PRIMARY KEY AUTO_INCREMENT)",
 		"INSERT INTO shop.orders (n) SELECT -1 FROM information_schema.columns LIMIT 900",
 		"CREATE EVENT shop.tick ON SCHEDULE EVERY 1 SECOND DO INSERT INTO shop.ticks VALUES ()",
 		"CREATE USER joe IDENTIFIED BY 'secret-2'", "GRANT SELECT ON shop.* TO joe")
 	c := start(t, drill.Options{Nodes: 1, Extra: steady + "[audit]\ninterval = \"1s\"\n"})
-	t.Setenv("PHXSQL_IMPORT_PASSWORD", "secret-1")
+	importPassword(c, "secret-1")
 	ctx := limit(t, 4*time.Minute)
-	from := fmt.Sprintf("mover@127.0.0.1:%d", old.port)
+	from := "mover@" + old.Addr
 	run := func(want string, args ...string) {
 		t.Helper()
 		if out, err := c.Run(ctx, args...); err != nil || !strings.Contains(out, want) || strings.Contains(out, "secret-") {
 			t.Fatalf("phxsql %v: %v\n%s", args, err, out)
 		}
 	}
-	w := startWriter(t, fmt.Sprintf("127.0.0.1:%d", old.port))
+	w := startWriter(t, old.Addr)
 	run(`"name": "fewer_privileges"`, "import", "--from", from, "--check", "-o", "json")
 	run("phxsql import finish", "import", "--from", from)
 	run("following", "import", "status")
@@ -64,7 +65,7 @@ func TestMoveInWithOneCommand(t *testing.T) {
 	run("has taken over", "import", "finish", "--force")
 	w.end()
 	old.isReadOnly("after --force")
-	old.kill()
+	old.Kill()
 	old.start()
 	old.isReadOnly("after a restart")
 	joe, err := sql.Open("mysql", "joe:secret-2@tcp("+c.Nodes[0].RW+")/shop")

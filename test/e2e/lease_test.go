@@ -14,6 +14,7 @@ import (
 // kills the master under each length: nothing acknowledged is lost, and nobody takes over
 // before a long lease is over.
 func TestTheLeaseIsChangedUnderLoad(t *testing.T) {
+	t.Parallel()
 	c := start(t, drill.Options{})
 	w := load(t, c)
 	ctx := limit(t, 3*time.Minute)

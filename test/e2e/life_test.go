@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -17,16 +16,6 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/harness/drill"
 )
-
-// long asks for the tests that take minutes.
-var long = flag.Bool("life", false, "run the tests of the whole life of a cluster, which take minutes")
-
-func onlyLong(t *testing.T) {
-	t.Helper()
-	if !*long {
-		t.Skip("make life runs it")
-	}
-}
 
 // bring adds a new machine by the one command, and waits until the members are as
 // wanted: ids with roles.
@@ -102,12 +91,13 @@ func members(c *drill.Cluster) (string, error) {
 // machine died, and one is removed while it is the master and reaches nothing any more; all under
 // load.
 func TestTheLifeOfACluster(t *testing.T) {
+	t.Parallel()
 	c := start(t, drill.Options{Nodes: 1, Extra: smallLog})
 	w := load(t, c)
 	ctx := limit(t, 5*time.Minute)
 	fill(t, c, 8)
 	// The new ones cannot get it from the log, nor from its memory.
-	if err := c.Nodes[0].KillAll(); err != nil {
+	if err := w.Surge(ctx, c.Nodes[0].KillAll); err != nil {
 		t.Fatal(err)
 	}
 	if err := c.Nodes[0].Start(); err != nil {
@@ -142,7 +132,7 @@ func TestTheLifeOfACluster(t *testing.T) {
 	if out, err := c.Run(ctx, "member", "remove", fmt.Sprint(master.ID)); err != nil {
 		t.Fatal(out, err)
 	}
-	if err := master.KillAll(); err != nil {
+	if err := w.Surge(ctx, master.KillAll); err != nil {
 		t.Fatal(err)
 	}
 	reachesNothing(t, c, master)
@@ -313,6 +303,7 @@ func tokens(t *testing.T, c *drill.Cluster) {
 // TestTwoWithDataAndAWitness survive the loss of each of the three: of the master, of the
 // witness, and of the other one, which is the master by then.
 func TestTwoWithDataAndAWitness(t *testing.T) {
+	t.Parallel()
 	c := start(t, drill.Options{Nodes: 2})
 	w := load(t, c)
 	ctx := limit(t, 3*time.Minute)
@@ -325,26 +316,17 @@ func TestTwoWithDataAndAWitness(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cache, err := os.UserCacheDir()
-	if err != nil {
-		t.Fatal(err)
-	}
+	witness.Env = []string{"XDG_CACHE_HOME=" + t.TempDir()} // it restarts without a MySQL installation
 	for _, n := range []*drill.Node{master, witness, other(c, master, witness)} {
 		began := time.Now()
-		if err := n.KillAll(); err != nil {
+		if err := w.Surge(ctx, n.KillAll); err != nil {
 			t.Fatal(err)
 		}
 		if err := w.WaitAck(ctx, time.Now().Add(time.Second)); err != nil {
 			t.Fatal(err)
 		}
 		t.Logf("node %d killed: %v without an acknowledgement", n.ID, w.Pause(began).Round(10*time.Millisecond))
-		if n == witness { // it has no MySQL
-			t.Setenv("XDG_CACHE_HOME", t.TempDir())
-		}
 		if err := n.Start(); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.Setenv("XDG_CACHE_HOME", cache); err != nil {
 			t.Fatal(err)
 		}
 		serving(t, c)
@@ -366,7 +348,7 @@ func staysPaused(t *testing.T, c *drill.Cluster, w *drill.Workload) {
 	if out, err := c.Run(ctx, "pause", "--for", "10m"); err != nil || !strings.Contains(out, fmt.Sprintf("member %d stays the master", master.ID)) {
 		t.Fatal(out, err)
 	}
-	if err := master.KillAll(); err != nil {
+	if err := w.Surge(ctx, master.KillAll); err != nil {
 		t.Fatal(err)
 	}
 	short, cancel := context.WithTimeout(ctx, 4*time.Second) // others take over in about one

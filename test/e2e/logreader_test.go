@@ -36,7 +36,7 @@ type logReader struct {
 }
 
 // startLogReader begins with the oldest file. The account is that of newOutside.
-func startLogReader(t *testing.T, c *drill.Cluster) *logReader {
+func startLogReader(t testing.TB, c *drill.Cluster) *logReader {
 	t.Helper()
 	ctx, stop := context.WithCancel(context.Background())
 	r := &logReader{c: c, stop: stop, ended: make(chan struct{}), file: "binlog.000001", position: "4"}

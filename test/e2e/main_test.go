@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -12,16 +13,20 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
 // program is the phxsql binary under test, built once.
 var program string
 
-// engine is the engine, for its client programs.
+// engine is the MySQL installation, for its client programs.
 var engine install.Install
 
 func TestMain(m *testing.M) {
+	if flag.Parse(); testing.Short() {
+		return // every test here starts servers
+	}
 	os.Exit(run(m))
 }
 
@@ -47,50 +52,42 @@ func run(m *testing.M) int {
 	return m.Run()
 }
 
-// start brings up a cluster that serves, and ends it with the test. The folder of
-// a failed test is kept and named.
-func start(t *testing.T, opt drill.Options) *drill.Cluster {
-	t.Helper()
-	dir, err := os.MkdirTemp("", "phx")
-	if err != nil {
-		t.Fatal(err)
-	}
-	opt.Dir, opt.Program, opt.Say = dir, program, t.Logf
-	if opt.Nodes == 0 {
-		opt.Nodes = 3
-	}
-	c, err := drill.New(opt)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		c.Close()
-		if t.Failed() {
-			t.Logf("the nodes' files are in %s", dir)
-			return
-		}
-		os.RemoveAll(dir)
-	})
-	if err := c.Start(limit(t, 2*time.Minute)); err != nil {
-		t.Fatal(err)
-	}
-	return c
-}
-
 // steady is for tests in which masters hardly fail: a lease that does not end for want of a
 // processor.
 const steady = "[consensus]\nlease = \"3s\"\n"
 
-func limit(t *testing.T, d time.Duration) context.Context {
+func limit(t testing.TB, d time.Duration) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), d)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-// load starts the checker's workload.
+// size returns the amount of work for the suite that is running.
+func size[T any](gate, long T) T {
+	if testenv.Long() {
+		return long
+	}
+	return gate
+}
+
+// importPassword sets the source server's password for later import commands.
+func importPassword(c *drill.Cluster, password string) {
+	c.Env = append(c.Env, "PHXSQL_IMPORT_PASSWORD="+password)
+}
+
+// load starts the checked workload. Outside the long suite it is paced, which leaves CPU time for
+// other tests; inject faults through Endure or Surge, which suspend the pacing.
 func load(t *testing.T, c *drill.Cluster) *drill.Workload {
 	t.Helper()
-	w, err := c.StartWorkload(context.Background())
+	return loadAt(t, c, size(30*time.Millisecond, fullSpeed))
+}
+
+// fullSpeed is the pace for tests that need commits in flight all the time.
+const fullSpeed = 0
+
+func loadAt(t *testing.T, c *drill.Cluster, pace time.Duration) *drill.Workload {
+	t.Helper()
+	w, err := c.StartWorkload(context.Background(), pace)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/test/mysqlsuite"
 )
@@ -28,7 +29,7 @@ var (
 // these tests each time.
 func TestMySQLSuite(t *testing.T) {
 	if *suiteTests == "" {
-		t.Skip("make mysql-suite runs it")
+		testenv.RunBy(t, "mysql-suite")
 	}
 	wanted, err := regexp.Compile(*suiteTests)
 	if err != nil {

@@ -16,6 +16,7 @@ import (
 // TestNewcomers is what people bring when they come from another MySQL: their dumps, the
 // accounts that guides of tools ask for, and lost passwords.
 func TestNewcomers(t *testing.T) {
+	t.Parallel()
 	c := start(t, drill.Options{Extra: steady})
 	ctx := limit(t, 4*time.Minute)
 	for _, x := range []struct {
@@ -28,6 +29,7 @@ func TestNewcomers(t *testing.T) {
 		{"accounts as guides of tools make them", toolAccounts},
 		{"a lost password", lostPassword},
 		{"nobody keeps a statement from other members", noLocalStatements},
+		{"tables have no implicit keys", noImplicitKeys},
 	} {
 		t.Run(x.name, func(t *testing.T) { x.f(t, ctx, c) })
 	}
@@ -160,4 +162,22 @@ func noLocalStatements(t *testing.T, ctx context.Context, c *drill.Cluster) {
 			t.Errorf("%s: %v: %s", ask, err, out)
 		}
 	}
+}
+
+// noImplicitKeys: no column, key or number that a client has not asked for.
+// An invisible primary key would break partitioned tables, schemas of ORMs and LAST_INSERT_ID.
+func noImplicitKeys(t *testing.T, ctx context.Context, c *drill.Cluster) {
+	out := mysqlClient(t, ctx, c, c.Nodes[0].RW, `CREATE DATABASE shop; USE shop;
+		CREATE TABLE plain (a INT); INSERT INTO plain VALUES (7); SELECT LAST_INSERT_ID();
+		SELECT GROUP_CONCAT(column_name) FROM information_schema.columns WHERE table_schema = 'shop';
+		CREATE TABLE a (id SERIAL, name VARCHAR(20)); CREATE TABLE b (id INT AUTO_INCREMENT, name VARCHAR(20), KEY (id));
+		CREATE TABLE c (id VARCHAR(20), v INT); ALTER TABLE c ADD PRIMARY KEY (id);
+		CREATE TABLE d (name VARCHAR(20)); ALTER TABLE d ADD id INT NOT NULL AUTO_INCREMENT PRIMARY KEY;
+		CREATE TABLE e (d DATE, v INT) PARTITION BY RANGE (YEAR(d)) (PARTITION p0 VALUES LESS THAN (2020), PARTITION p1 VALUES LESS THAN MAXVALUE);
+		CREATE TABLE f (id INT NOT NULL); ALTER TABLE f ADD PRIMARY KEY (id), MODIFY id INT NOT NULL AUTO_INCREMENT;
+		CREATE TABLE g (my_row_id INT, a INT);`)
+	if out != "0\na\n" {
+		t.Errorf("the client gets %q", out)
+	}
+	settled(t, c)
 }

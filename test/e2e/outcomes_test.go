@@ -14,13 +14,14 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// TestLifeOutcomesAreKnown: whoever is connected to a living node learns what has become of each
+// TestOutcomesAreKnown: whoever is connected to a living node learns what has become of each
 // write when the master dies.
-func TestLifeOutcomesAreKnown(t *testing.T) {
-	onlyLong(t)
-	knownOutcomes(t, start(t, drill.Options{}), 20)
+func TestOutcomesAreKnown(t *testing.T) {
+	t.Parallel()
+	knownOutcomes(t, start(t, drill.Options{}), size(2, 20))
 }
 
 // What clients are told for certain: their transaction is gone; they got no connection.
@@ -45,6 +46,7 @@ func patient(ctx context.Context, t *testing.T, c *drill.Cluster) {
 // writers write rows with unique numbers through the ports of some nodes, and keep what they were told.
 type writers struct {
 	t       *testing.T
+	random  *rand.Rand
 	next    atomic.Int64
 	stop    chan struct{}
 	running sync.WaitGroup
@@ -62,7 +64,7 @@ func knownOutcomes(t *testing.T, c *drill.Cluster, kills int) {
 		t.Fatal(err)
 	}
 	patient(ctx, t, c)
-	w := &writers{t: t}
+	w := &writers{t: t, random: rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))}
 	for range kills {
 		if err := c.WaitHealthy(ctx); err != nil {
 			t.Fatal(err)
@@ -110,7 +112,7 @@ func (w *writers) survive(ctx context.Context, c *drill.Cluster, master *drill.N
 			w.t.Fatal(err)
 		}
 	}
-	written(w.acknowledged() + 100 + rand.IntN(100))
+	written(w.acknowledged() + 100 + w.random.IntN(100))
 	if err := master.KillAll(); err != nil {
 		w.t.Fatal(err)
 	}

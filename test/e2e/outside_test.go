@@ -12,89 +12,55 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 )
 
 // outside is a MySQL server that is no member, and replicates from the cluster as from any
 // other server.
 type outside struct {
-	c   *drill.Cluster
-	db  *sql.DB
-	log string // its file
+	*mysqltest.Server
+	c *drill.Cluster
 }
 
 const readerAccount = `CREATE USER IF NOT EXISTS outside IDENTIFIED BY 'secret-1'; GRANT REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO outside`
 
 // newOutside starts a server that has nothing yet, and follows a port of the cluster.
-func newOutside(t *testing.T, c *drill.Cluster, port string) *outside {
+func newOutside(t testing.TB, c *drill.Cluster, port string) *outside {
 	t.Helper()
 	ctx := limit(t, time.Minute)
 	if err := c.Exec(ctx, strings.Split(readerAccount, "; ")...); err != nil {
 		t.Fatal(err)
 	}
-	dir, err := os.MkdirTemp("", "phxout") // short: it holds a socket
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	args := []string{"--no-defaults", "--datadir=" + filepath.Join(dir, "data"), "--log-error=" + filepath.Join(dir, "log.err")}
-	if os.Getuid() == 0 {
-		args = append(args, "--user=root")
-	}
-	if out, err := engine.Command(ctx, "mysqld", append(args, "--initialize-insecure", "--innodb-redo-log-capacity=16M")...).CombinedOutput(); err != nil {
-		t.Fatalf("initialise: %v: %s", err, out)
-	}
-	socket := filepath.Join(dir, "s")
-	cmd := engine.Command(context.Background(), "mysqld", append(args,
-		"--socket="+socket, "--pid-file="+filepath.Join(dir, "pid"), "--skip-networking", "--mysqlx=OFF", "--secure-file-priv=NULL", "--server-id=777",
-		"--gtid-mode=ON", "--enforce-gtid-consistency=ON", "--skip-log-bin", "--partial-revokes=ON", "--performance-schema=OFF", "--innodb-buffer-pool-size=64M", "--sync-relay-log=0",
-		"--innodb-flush-log-at-trx-commit=0", "--replica-net-timeout=4", "--max-allowed-packet=1G")...)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} // no orphan when a test panics
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
-	o := &outside{c: c, log: filepath.Join(dir, "log.err")}
-	if o.db, err = sql.Open("mysql", "root@unix("+socket+")/"); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = o.db.Close() })
-	if err := drill.Eventually(ctx, o.db.Ping); err != nil {
-		t.Fatal(err)
-	}
+	o := &outside{c: c, Server: mysqltest.Start(t, mysqltest.Options{Args: []string{
+		"--server-id=777", "--gtid-mode=ON", "--enforce-gtid-consistency=ON", "--skip-log-bin", "--partial-revokes=ON", "--sync-relay-log=0",
+		"--innodb-flush-log-at-trx-commit=0", "--replica-net-timeout=4", "--max-allowed-packet=1G",
+	}})}
 	o.follow(t, port, "SOURCE_AUTO_POSITION=1")
 	return o
 }
 
 // follow lets the server read from a port of the cluster, from a place on.
-func (o *outside) follow(t *testing.T, port, place string) {
+func (o *outside) follow(t testing.TB, port, place string) {
 	t.Helper()
 	host, number, err := net.SplitHostPort(port)
 	if err != nil {
 		t.Fatal(err)
 	}
-	o.exec(t, "STOP REPLICA")
-	o.exec(t, fmt.Sprintf("CHANGE REPLICATION SOURCE TO SOURCE_HOST='%s', SOURCE_PORT=%s, SOURCE_USER='outside', SOURCE_PASSWORD='secret-1',"+
+	o.Exec(t, "STOP REPLICA")
+	o.Exec(t, fmt.Sprintf("CHANGE REPLICATION SOURCE TO SOURCE_HOST='%s', SOURCE_PORT=%s, SOURCE_USER='outside', SOURCE_PASSWORD='secret-1',"+
 		" GET_SOURCE_PUBLIC_KEY=1, SOURCE_CONNECT_RETRY=1, SOURCE_RETRY_COUNT=1000, %s", host, number, place))
-	o.exec(t, "START REPLICA")
-}
-
-func (o *outside) exec(t *testing.T, q string) {
-	t.Helper()
-	if _, err := o.db.ExecContext(limit(t, time.Minute), q); err != nil {
-		t.Fatalf("%s: %v", q, err)
-	}
+	o.Exec(t, "START REPLICA")
 }
 
 // status is a row of SHOW REPLICA STATUS.
 func (o *outside) status(t *testing.T) map[string]string {
 	t.Helper()
-	rows, err := o.db.QueryContext(limit(t, time.Minute), "SHOW REPLICA STATUS")
+	rows, err := o.DB.QueryContext(limit(t, time.Minute), "SHOW REPLICA STATUS")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -132,9 +98,8 @@ func (o *outside) judge(t *testing.T) {
 		t.Fatal(err)
 	}
 	var late sql.NullInt64
-	if err := o.db.QueryRowContext(ctx, "SELECT WAIT_FOR_EXECUTED_GTID_SET(?, 60)", executed).Scan(&late); err != nil || late.Int64 != 0 || !late.Valid {
-		says, _ := os.ReadFile(o.log)
-		t.Fatalf("the outside replica has not got everything: %v, %v\n%s", err, o.status(t), says)
+	if err := o.DB.QueryRowContext(ctx, "SELECT WAIT_FOR_EXECUTED_GTID_SET(?, 60)", executed).Scan(&late); err != nil || late.Int64 != 0 || !late.Valid {
+		t.Fatalf("the outside replica has not got everything: %v, %v\n%s", err, o.status(t), o.Log())
 	}
 	var tables []string
 	rows, err := source.QueryContext(ctx, "SELECT CONCAT('`', table_schema, '`.`', table_name, '`') FROM information_schema.tables"+
@@ -157,7 +122,7 @@ func (o *outside) judge(t *testing.T) {
 		if err := source.QueryRowContext(ctx, "CHECKSUM TABLE "+name).Scan(new(string), &there); err != nil {
 			t.Fatal(err)
 		}
-		if err := o.db.QueryRowContext(ctx, "CHECKSUM TABLE "+name).Scan(new(string), &here); err != nil || here != there || !here.Valid {
+		if err := o.DB.QueryRowContext(ctx, "CHECKSUM TABLE "+name).Scan(new(string), &here); err != nil || here != there || !here.Valid {
 			t.Errorf("%s has checksum %v in the cluster, %v outside, %v", name, there, here, err)
 		}
 	}
@@ -176,7 +141,7 @@ func binlogReaders(t *testing.T, c *drill.Cluster, o *outside, r *logReader) {
 	}
 	for _, n := range c.Nodes {
 		o.judge(t)
-		o.exec(t, "STOP REPLICA")
+		o.Exec(t, "STOP REPLICA")
 		if err := c.Exec(ctx, fmt.Sprintf("INSERT INTO positions.t VALUES (%d)", n.ID)); err != nil {
 			t.Fatal(err)
 		}
@@ -220,7 +185,7 @@ func keptReader(t *testing.T, c *drill.Cluster, o *outside) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	o.exec(t, "STOP REPLICA")
+	o.Exec(t, "STOP REPLICA")
 	if err := c.Exec(ctx, append([]string{"CREATE TABLE positions.large (a INT PRIMARY KEY, b LONGTEXT)"}, largeInserts(5)...)...); err != nil {
 		t.Fatal(err)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 // TestACopyOfADamagedMemberIsRepaired: a row of a follower was changed past its agent, and
@@ -19,6 +20,7 @@ import (
 // them: the node takes that row from the master. The audit that follows at once does the
 // same for the damaged follower.
 func TestACopyOfADamagedMemberIsRepaired(t *testing.T) {
+	t.Parallel()
 	c := start(t, drill.Options{Extra: smallLog})
 	ctx := limit(t, 4*time.Minute)
 	w := load(t, c)
@@ -126,7 +128,7 @@ func watchReads(t *testing.T, c *drill.Cluster, n *drill.Node) func() int {
 // gone. It waits, says so, shows nothing, and leads when there is a majority without the
 // other one. That one comes back, leads again, and the new data are compared.
 func TestNewDataWaitForTheMaster(t *testing.T) {
-	onlyLong(t)
+	testenv.OnlyLong(t)
 	c := start(t, drill.Options{Nodes: 2, Extra: smallLog + "[audit]\nprove_rate = 100\n"}) // some forty seconds
 	ctx := limit(t, 6*time.Minute)
 	w := load(t, c)
@@ -191,7 +193,7 @@ func expectState(t *testing.T, n *drill.Node, want api.State) {
 // TestAJoinTakesTheShorterWay: the log is whole. A node that believes to execute it
 // slowly gets a copy, one that believes to be quick executes it. Both hold the same.
 func TestAJoinTakesTheShorterWay(t *testing.T) {
-	onlyLong(t)
+	testenv.OnlyLong(t)
 	c := start(t, drill.Options{Nodes: 1, Extra: "[copy]\nreplay_rate = \"16KiB\"\n"})
 	ctx := limit(t, 5*time.Minute)
 	w := load(t, c)

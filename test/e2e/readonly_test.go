@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 // onFollowers is what monitoring, reports and habit run on replicas. MySQL writes each of them
@@ -21,6 +22,7 @@ var onFollowers = []string{
 // No statement on a read-only port takes a follower out of service, nor the node that leads
 // next; and scheduled events are after each change of the master what they were before.
 func TestReadOnlyPortsAndEvents(t *testing.T) {
+	t.Parallel()
 	c := start(t, drill.Options{Extra: steady})
 	ctx := limit(t, 4*time.Minute)
 	if err := c.Exec(ctx, "CREATE DATABASE ro", "CREATE TABLE ro.t (id INT PRIMARY KEY AUTO_INCREMENT, v INT)", "INSERT INTO ro.t (v) VALUES (1), (2)",
@@ -60,15 +62,15 @@ func TestReadOnlyPortsAndEvents(t *testing.T) {
 		}
 		settled(t, c)
 		sameTransactions(t, c)
-		eventually(t, ctx, "the events are what they were", func() string {
+		testenv.EventuallyNil(t, "the events to have their former state", func() error {
 			m, err := c.Master(ctx)
 			if err != nil {
-				return err.Error()
+				return err
 			}
 			if got := mysqlClient(t, ctx, c, m.RW, list); got != want {
-				return got
+				return errors.New(got)
 			}
-			return ""
+			return nil
 		})
 	}
 }
@@ -90,32 +92,18 @@ func flushFollowers(t *testing.T, ctx context.Context, c *drill.Cluster, master 
 func sameTransactions(t *testing.T, c *drill.Cluster) {
 	t.Helper()
 	ctx := limit(t, time.Minute)
-	eventually(t, ctx, "all servers hold the same transactions", func() string {
+	testenv.EventuallyNil(t, "all servers to hold the same transactions", func() error {
 		sets := map[string]bool{}
 		for _, n := range c.Nodes {
 			sets[mysqlClient(t, ctx, c, n.RO, "SELECT @@GLOBAL.gtid_executed;")] = true
 		}
 		if len(sets) == 1 {
-			return ""
+			return nil
 		}
 		var list []string
 		for s := range sets {
 			list = append(list, s)
 		}
-		return strings.Join(list, "\nand ")
+		return errors.New(strings.Join(list, "\nand "))
 	})
-}
-
-// eventually waits until f returns nothing; what it returns says why not yet.
-func eventually(t *testing.T, ctx context.Context, what string, f func() string) {
-	t.Helper()
-	err := drill.Eventually(ctx, func() error {
-		if why := f(); why != "" {
-			return errors.New(why)
-		}
-		return nil
-	})
-	if err != nil {
-		t.Fatalf("%s: %v", what, err)
-	}
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 // behindTheBack executes statements on a node's server through its socket, as the
@@ -70,6 +71,7 @@ func restored(t *testing.T, what string, n *drill.Node, times int) {
 // back, one whose system tablespace is overwritten, one that lost a row, and one that
 // lost files. Nobody helps them.
 func TestADamagedMemberIsRebuilt(t *testing.T) {
+	t.Parallel()
 	c := start(t, drill.Options{Extra: steady})
 	ctx := limit(t, 4*time.Minute)
 	w := load(t, c)
@@ -93,7 +95,7 @@ func TestADamagedMemberIsRebuilt(t *testing.T) {
 	}
 	gone(t, ctx, filepath.Join(b.Dir(), "mysqld", "data.old"))
 	serving(t, c)
-	if *long {
+	if testenv.Long() {
 		damagedAgain(t, ctx, c, a, b)
 	}
 	judge(t, c, w)
@@ -102,6 +104,7 @@ func TestADamagedMemberIsRebuilt(t *testing.T) {
 // TestBothFollowersAreRebuilt: they need new data at the same time. Neither may wait for the other's,
 // while the master's are the only good ones.
 func TestBothFollowersAreRebuilt(t *testing.T) {
+	t.Parallel()
 	c := start(t, drill.Options{Extra: steady})
 	ctx := limit(t, 4*time.Minute)
 	master, err := c.Master(ctx)

@@ -6,14 +6,16 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 // TestReadsAreLinearizable reads and writes single rows through all read-write
 // ports while masters are deposed with their clients attached: an answer that
 // was true under a lease that has ended must not reach anybody.
 func TestReadsAreLinearizable(t *testing.T) {
+	t.Parallel()
 	c := start(t, drill.Options{Namespaces: true})
-	r, err := c.StartRegisters(context.Background())
+	r, err := c.StartRegisters(context.Background(), testenv.Seed(t, 1))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/drill"
-	"github.com/phxsql/phxsql/internal/harness/powerloss"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -46,35 +46,27 @@ type outcome struct {
 
 // TestNodesRejoin is a part of the rejoin matrix: three of its cells.
 func TestNodesRejoin(t *testing.T) {
-	if err := powerloss.Possible(); err != nil {
-		t.Skip(err)
-	}
-	c := start(t, drill.Options{Namespaces: true, Disks: true})
+	t.Parallel()
+	s := share(t, drill.Options{Namespaces: true, Disks: true})
 	for _, x := range []cell{
 		{asMaster, manyGroups, powerLoss},
 		{asMaster, tableDDL, killBoth},
 		{asFollower, xaFlight, cutOff},
 	} {
-		t.Run(x.String(), func(t *testing.T) {
+		s.run(x.String(), func(t *testing.T, c *drill.Cluster) {
 			o := rejoin(t, c, x, 0)
 			t.Logf("well after %.2f s; in flight at try %d", o.Back, o.Tries)
 			if o.Copied {
 				t.Error("it took another node's data, though the log has everything")
 			}
 		})
-		if t.Failed() {
-			return
-		}
 	}
 }
 
 // TestRejoinMatrix is all of it, on one cluster for each way in which engines flush.
 func TestRejoinMatrix(t *testing.T) {
 	if *rejoinState == "" {
-		t.Skip("it takes long: make rejoin-matrix")
-	}
-	if err := powerloss.Possible(); err != nil {
-		t.Skip(err)
+		testenv.RunBy(t, "rejoin-matrix")
 	}
 	m := openMatrix(t, *rejoinState)
 	end := time.Now().Add(*rejoinLimit)

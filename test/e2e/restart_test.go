@@ -13,6 +13,7 @@ import (
 // asks for them again when it comes back; by then a DROP TABLE IF EXISTS that
 // dropped nothing would drop what was made after it.
 func TestAForgottenStatementIsNotRepeated(t *testing.T) {
+	t.Parallel()
 	c := start(t, drill.Options{})
 	ctx := limit(t, 4*time.Minute)
 	if err := c.Exec(ctx, "DROP DATABASE IF EXISTS n", "CREATE DATABASE n",

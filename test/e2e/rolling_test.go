@@ -28,8 +28,9 @@ import (
 // over it, and no client is told anything but that its connection has ended between two
 // statements. Then the cluster changes its secret, without a restart.
 func TestTheWholeClusterIsRestartedUnderLoad(t *testing.T) {
+	t.Parallel()
 	c := start(t, drill.Options{Extra: steady})
-	w := load(t, c)
+	w := loadAt(t, c, fullSpeed)
 	ctx := limit(t, 4*time.Minute)
 	if _, err := c.Run(ctx, "config", "set", "log.keep", "16MiB", "switchover.drain", "3s"); err != nil {
 		t.Fatal(err)

@@ -167,6 +167,7 @@ func logged(t *testing.T, path string, parts ...string) {
 // both sides say why and what to do about it. The cluster goes on meanwhile. Its
 // certificates live for half a minute, so that they are renewed on the way.
 func TestStrangers(t *testing.T) {
+	t.Parallel()
 	c := start(t, drill.Options{Nodes: 1})
 	first := c.Nodes[0]
 	ctx := limit(t, 4*time.Minute)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 // commits knows the longest time without a commit of any client.
@@ -77,7 +78,7 @@ func startCommits(t *testing.T, c *drill.Cluster, clients int) (w *commits, stop
 // 16 and with 64 clients: the median, what 9 of 10 do not exceed, and the longest. It
 // judges nothing. PHX_SWITCHOVERS is how often (50).
 func TestSwitchoverPause(t *testing.T) {
-	onlyLong(t)
+	testenv.OnlyLong(t)
 	times := 50
 	if text := os.Getenv("PHX_SWITCHOVERS"); text != "" {
 		var err error

@@ -13,7 +13,8 @@ import (
 
 // TestOperators has one cluster bear what operators and careless clients do to it.
 func TestOperators(t *testing.T) {
-	c := start(t, drill.Options{Extra: "max_connections = 20\n"})
+	t.Parallel()
+	s := share(t, drill.Options{Extra: "max_connections = 20\n"})
 	for _, part := range []struct {
 		name string
 		run  func(*testing.T, *drill.Cluster)
@@ -23,17 +24,14 @@ func TestOperators(t *testing.T) {
 		{"clients take all connections", fullServers},
 		{"members stay equal", equalMembers},
 	} {
-		t.Run(part.name, func(t *testing.T) { part.run(t, c) })
-		if t.Failed() {
-			return
-		}
+		s.run(part.name, part.run)
 	}
 }
 
 // chase kills each node a moment after it has become master, and starts it again
 // at once: a majority is there all the time.
 func chase(t *testing.T, c *drill.Cluster) {
-	w := load(t, c)
+	w := loadAt(t, c, fullSpeed)
 	ctx := limit(t, 3*time.Minute)
 	for range 8 {
 		m, err := c.Master(ctx)
@@ -54,7 +52,7 @@ func chase(t *testing.T, c *drill.Cluster) {
 }
 
 func stopAll(t *testing.T, c *drill.Cluster) {
-	w := load(t, c)
+	w := loadAt(t, c, fullSpeed)
 	ctx := limit(t, 4*time.Minute)
 	for round := range 2 {
 		var wg sync.WaitGroup
@@ -173,6 +171,7 @@ func equalMembers(t *testing.T, c *drill.Cluster) {
 
 // TestLargeTransactionsAndKills kills nodes while a transaction of 100 MB passes.
 func TestLargeTransactionsAndKills(t *testing.T) {
+	t.Parallel()
 	c := start(t, drill.Options{})
 	ctx := limit(t, 5*time.Minute)
 	if err := c.Exec(ctx, "CREATE DATABASE big", "CREATE TABLE big.b (id INT AUTO_INCREMENT PRIMARY KEY, v LONGBLOB)"); err != nil {

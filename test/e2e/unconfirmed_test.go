@@ -12,11 +12,14 @@ import (
 // DDL that nobody else has. MySQL has executed it already; when the node comes
 // back as a follower nothing of it may be left, and nothing may be copied for it.
 func TestUnconfirmedDDLIsUndone(t *testing.T) {
-	c := start(t, drill.Options{Namespaces: true})
-	if err := c.Exec(limit(t, time.Minute),
-		"CREATE DATABASE ddl", "CREATE TABLE ddl.a (id INT PRIMARY KEY, v VARCHAR(20)) ", "CREATE TABLE ddl.b (id INT PRIMARY KEY)",
-		"INSERT INTO ddl.a VALUES (1, 'one'), (2, 'two'), (3, 'three')", "INSERT INTO ddl.b VALUES (1), (2)"); err != nil {
-		t.Fatal(err)
+	t.Parallel()
+	s := share(t, drill.Options{Namespaces: true})
+	s.setUp = func(t testing.TB, c *drill.Cluster) {
+		if err := c.Exec(limit(t, time.Minute),
+			"CREATE DATABASE ddl", "CREATE TABLE ddl.a (id INT PRIMARY KEY, v VARCHAR(20)) ", "CREATE TABLE ddl.b (id INT PRIMARY KEY)",
+			"INSERT INTO ddl.a VALUES (1, 'one'), (2, 'two'), (3, 'three')", "INSERT INTO ddl.b VALUES (1), (2)"); err != nil {
+			t.Fatal(err)
+		}
 	}
 	for _, ddl := range []string{
 		"CREATE TABLE ddl.c AS SELECT * FROM ddl.a",
@@ -30,10 +33,7 @@ func TestUnconfirmedDDLIsUndone(t *testing.T) {
 		"DROP DATABASE ddl",
 		"UPDATE ddl.a SET v = 'lost'",
 	} {
-		t.Run(ddl, func(t *testing.T) { undone(t, c, ddl) })
-		if t.Failed() {
-			return
-		}
+		s.run(ddl, func(t *testing.T, c *drill.Cluster) { undone(t, c, ddl) })
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
@@ -21,8 +22,9 @@ var engines = flag.String("engines", "", "folders of MySQL servers of earlier se
 // by node, under load. At each step one follower goes first, and back again.
 func TestUpgradeToNewerSeries(t *testing.T) {
 	if *engines == "" {
-		t.Skip("'make upgrade' runs it, with earlier releases of MySQL")
+		testenv.RunBy(t, "upgrade")
 	}
+	testenv.OnlyLong(t) // nodes must initialize their data with the old series
 	newest := engine.Basedir
 	if engine.Private() {
 		newest = engine.Root

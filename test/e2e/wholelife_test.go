@@ -12,6 +12,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 // pauseLimit is far more than a failover takes, on a machine that does nothing else.
@@ -326,7 +327,7 @@ func (l *life) shrink(left int) {
 // TestTheWholeLifeOfACluster: 1 node, 3, 5, each replaced by a new one, 3, 1; with kills
 // of the one that joins, of the donor, and of the leader in the middle of joins.
 func TestTheWholeLifeOfACluster(t *testing.T) {
-	onlyLong(t)
+	testenv.OnlyLong(t)
 	c := start(t, drill.Options{Nodes: 1, Extra: slowCopy})
 	l := &life{t: t, c: c, w: startNomads(t, c), ctx: limit(t, 40*time.Minute), ids: []int{1}}
 	fill(t, c, 8)
@@ -346,7 +347,7 @@ func TestTheWholeLifeOfACluster(t *testing.T) {
 
 // TestTheLifeOfThree: three, each replaced by a new one, and one in the end.
 func TestTheLifeOfThree(t *testing.T) {
-	onlyLong(t)
+	testenv.OnlyLong(t)
 	c := start(t, drill.Options{Nodes: 3, Extra: slowCopy})
 	l := &life{t: t, c: c, w: startNomads(t, c), ctx: limit(t, 20*time.Minute), ids: []int{1, 2, 3}}
 	fill(t, c, 8)

@@ -16,6 +16,7 @@ import (
 // Whoever is master then, the application connects again, finds what is prepared
 // and decides; no node needs help to come back, and all hold the same.
 func TestPreparedTransactionsSurvive(t *testing.T) {
+	t.Parallel()
 	c := start(t, drill.Options{})
 	ctx := limit(t, 5*time.Minute)
 	if err := c.Exec(ctx, "CREATE DATABASE xa", "CREATE TABLE xa.t (id INT PRIMARY KEY AUTO_INCREMENT, v VARCHAR(40))"); err != nil {

@@ -25,8 +25,9 @@ const (
 // Auditors add up all accounts on every port, the read-only ports included.
 type bank struct {
 	*crew
-	site Site
-	next atomic.Int64
+	site   Site
+	random *rand.Rand
+	next   atomic.Int64
 
 	mu     sync.Mutex
 	moves  map[int64]Outcome
@@ -50,7 +51,7 @@ func startBank(ctx context.Context, s Site) (Load, error) {
 	if err := prepare(ctx, s.Target, append(statements, "INSERT IGNORE INTO bank.accounts VALUES "+values)...); err != nil {
 		return nil, err
 	}
-	b := &bank{crew: newCrew(ctx), site: s, moves: map[int64]Outcome{}}
+	b := &bank{crew: newCrew(ctx), site: s, random: s.random("bank"), moves: map[int64]Outcome{}}
 	for _, p := range s.Target.Ports() {
 		for range 2 {
 			if err := b.client(s, p.RW, bankSchema, bankPause, b.move); err != nil {
@@ -69,8 +70,8 @@ func startBank(ctx context.Context, s Site) (Load, error) {
 
 // move is one transfer.
 func (b *bank) move(conn *sql.Conn) error {
-	id, from := b.next.Add(1), rand.IntN(accounts)
-	to, amount := (from+1+rand.IntN(accounts-1))%accounts, 1+rand.IntN(50)
+	id, from := b.next.Add(1), b.random.IntN(accounts)
+	to, amount := (from+1+b.random.IntN(accounts-1))%accounts, 1+b.random.IntN(50)
 	begin := b.site.Rec.Now()
 	o, err := transaction(conn, func(ctx context.Context) error {
 		for _, q := range []string{

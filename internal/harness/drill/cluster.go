@@ -60,6 +60,7 @@ type Cluster struct {
 	Nodes    Nodes
 	User     string
 	Password string
+	Env      []string // added to the environment of the commands of Run
 	client   *api.Client
 	net      *netlab.Lab
 }
@@ -231,7 +232,7 @@ func (c *Cluster) Close() {
 // Run runs a phxsql command against the cluster and returns what it prints.
 func (c *Cluster) Run(ctx context.Context, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, c.opt.Program, args...)
-	cmd.Env = append(os.Environ(), "PHXSQL_CONFIG="+c.opt.Dir)
+	cmd.Env = slices.Concat(os.Environ(), c.Env, []string{"PHXSQL_CONFIG=" + c.opt.Dir})
 	var out, errs bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &errs
 	if err := cmd.Run(); err != nil {

@@ -161,8 +161,11 @@ func (w *Workload) Endure(ctx context.Context, f Fault) (Result, error) {
 		return Result{}, fmt.Errorf("%s: %w", f.Name, err)
 	}
 	c.opt.Say("%s (master is node %d)", f.Name, master.ID)
-	start := time.Now()
-	if err := f.Break(ctx, c, master); err != nil {
+	var start time.Time
+	if err := w.Surge(ctx, func() error {
+		start = time.Now()
+		return f.Break(ctx, c, master)
+	}); err != nil {
 		return Result{}, fmt.Errorf("%s: %w", f.Name, err)
 	}
 	hold := time.After(f.Hold)

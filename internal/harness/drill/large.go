@@ -31,7 +31,8 @@ const (
 // Readers of every port must see all rows of a transaction, or none.
 type large struct {
 	*crew
-	site Site
+	site   Site
+	random *mrand.Rand
 
 	mu       sync.Mutex
 	rows     map[int64]int64   // of each transaction
@@ -56,9 +57,9 @@ func startLarge(ctx context.Context, s Site) (Load, error) {
 	if size == 0 {
 		size = DefaultLarge
 	}
-	l := &large{crew: newCrew(ctx), site: s, rows: map[int64]int64{}, written: map[int64]Outcome{}, deleted: map[int64]Outcome{}, oldest: 1, mostRows: max(1, size/largeRow)}
+	l := &large{crew: newCrew(ctx), site: s, random: s.random("large"), rows: map[int64]int64{}, written: map[int64]Outcome{}, deleted: map[int64]Outcome{}, oldest: 1, mostRows: max(1, size/largeRow)}
 	ports := s.Target.Ports()
-	if err := l.client(s, ports[mrand.IntN(len(ports))].RW, largeSchema, lookPause, l.write); err != nil {
+	if err := l.client(s, ports[l.random.IntN(len(ports))].RW, largeSchema, lookPause, l.write); err != nil {
 		return nil, err
 	}
 	for _, p := range ports {
@@ -95,7 +96,7 @@ func (l *large) write(conn *sql.Conn) error {
 func (l *large) insert(conn *sql.Conn) error {
 	l.mu.Lock()
 	l.next++
-	id, n := l.next, l.mostRows/4+mrand.Int64N(l.mostRows-l.mostRows/4+1)
+	id, n := l.next, l.mostRows/4+l.random.Int64N(l.mostRows-l.mostRows/4+1)
 	n = max(1, n)
 	l.rows[id], l.written[id] = n, Unknown // readers may see it from now on
 	l.mu.Unlock()

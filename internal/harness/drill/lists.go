@@ -38,10 +38,11 @@ var (
 // lists runs transactions that append unique values to lists and read lists.
 type lists struct {
 	*crew
-	site Site
-	at   listLevel
-	next atomic.Int64
-	ids  atomic.Int64 // of connections
+	site   Site
+	random *rand.Rand
+	at     listLevel
+	next   atomic.Int64
+	ids    atomic.Int64 // of connections
 
 	mu   sync.Mutex
 	txns []history.Txn
@@ -54,7 +55,7 @@ func startListsAt(at listLevel) func(context.Context, Site) (Load, error) {
 		if err != nil {
 			return nil, err
 		}
-		l := &lists{crew: newCrew(ctx), site: s, at: at}
+		l := &lists{crew: newCrew(ctx), site: s, random: s.random("lists"), at: at}
 		for _, p := range s.Target.Ports() {
 			for range clientsOfLists {
 				if err := l.start(p); err != nil {
@@ -91,7 +92,7 @@ func (l *lists) start(p Ports) error {
 func (l *lists) one(conn *sql.Conn, client int) error {
 	t := history.Txn{Client: client, Begin: l.site.Rec.Now()}
 	o, err := transaction(conn, func(ctx context.Context) error {
-		for range 1 + rand.IntN(4) {
+		for range 1 + l.random.IntN(4) {
 			op, err := l.step(ctx, conn)
 			if op.Append != 0 || err == nil {
 				t.Ops = append(t.Ops, op)
@@ -114,8 +115,8 @@ func (l *lists) one(conn *sql.Conn, client int) error {
 // step appends or reads.
 func (l *lists) step(ctx context.Context, conn *sql.Conn) (history.Op, error) {
 	era := l.next.Load() / valuesPerEra
-	key := era*listKeys + rand.Int64N(listKeys)
-	if rand.IntN(2) == 0 {
+	key := era*listKeys + l.random.Int64N(listKeys)
+	if l.random.IntN(2) == 0 {
 		v := l.next.Add(1)
 		_, err := conn.ExecContext(ctx, fmt.Sprintf("INSERT INTO %s VALUES (%d, '%d') ON DUPLICATE KEY UPDATE v = CONCAT(v, ',%d')", l.at.table, key, v, v))
 		return history.Op{Key: history.Key(key), Append: history.Value(v)}, err

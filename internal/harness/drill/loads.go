@@ -88,7 +88,7 @@ func listWrong(node int, what string, found map[string][]int64) []string {
 
 // startRegisters starts the Registers as one of several loads.
 func startRegisters(ctx context.Context, s Site) (Load, error) {
-	r, err := startRegistersOf(ctx, &Registers{target: s.Target, rec: s.Rec, dir: s.Dir, era: registersEra, pause: registersPause, turns: s.Pace, idlers: registersIdle, staleReads: s.StaleReads}, registersPorts)
+	r, err := startRegistersOf(ctx, &Registers{target: s.Target, random: s.random("registers"), rec: s.Rec, dir: s.Dir, era: registersEra, pause: registersPause, turns: s.Pace, idlers: registersIdle, staleReads: s.StaleReads}, registersPorts)
 	if err != nil {
 		return nil, err
 	}

@@ -26,7 +26,8 @@ const stopLimit = 40 * time.Second
 type Node struct {
 	ID                  int
 	RW, RO, Peer, Admin string
-	Witness             bool // it has no server; set by who makes it one
+	Witness             bool     // it has no server; set by who makes it one
+	Env                 []string // added to the environment of the agent
 
 	cluster *Cluster
 	config  string
@@ -92,8 +93,9 @@ func (n *Node) run(args ...string) error {
 		}
 		cmd.Stdout, cmd.Stderr = pipe.in, pipe.in
 	}
+	cmd.Env = append(os.Environ(), n.Env...)
 	if n.cluster.opt.Clocks {
-		cmd.Env = append(os.Environ(), host.EnvSkew+"="+n.clock.path)
+		cmd.Env = append(cmd.Env, host.EnvSkew+"="+n.clock.path)
 	}
 	// A node does not outlive the drill, however that ends.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}

@@ -34,6 +34,7 @@ const (
 type Registers struct {
 	*crew
 	target     Target
+	random     *rand.Rand
 	dir        string        // for the picture
 	rec        *Recorder     // nil: nobody keeps the history
 	era        time.Duration // how long a set of registers is used; 0: for ever
@@ -67,8 +68,8 @@ type registerOp struct {
 }
 
 // StartRegisters makes the registers and starts the clients.
-func (c *Cluster) StartRegisters(ctx context.Context) (*Registers, error) {
-	return startRegistersOf(ctx, &Registers{target: c, dir: c.opt.Dir, pause: registerPause}, clientsPerPort)
+func (c *Cluster) StartRegisters(ctx context.Context, seed uint64) (*Registers, error) {
+	return startRegistersOf(ctx, &Registers{target: c, random: Site{Seed: seed}.random("registers"), dir: c.opt.Dir, pause: registerPause}, clientsPerPort)
 }
 
 func startRegistersOf(ctx context.Context, r *Registers, clients int) (*Registers, error) {
@@ -101,7 +102,7 @@ func startRegistersOf(ctx context.Context, r *Registers, clients int) (*Register
 
 // draw chooses an operation; two thirds are reads.
 func (r *Registers) draw() registerOp {
-	op := registerOp{key: r.base() + rand.IntN(registers), write: rand.IntN(3) == 0}
+	op := registerOp{key: r.base() + r.random.IntN(registers), write: r.random.IntN(3) == 0}
 	if op.write {
 		op.value = r.next.Add(1)
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	mysql "github.com/go-sql-driver/mysql"
@@ -30,12 +31,13 @@ const schema = "drill"
 // Workload writes rows through the read-write ports, reconnecting after every
 // error, and keeps what it was told.
 type Workload struct {
-	target Target
-	rec    *Recorder     // nil: nobody keeps the history
-	pace   time.Duration // longest wait between two writes of a client
-	turns  *pacer        // with the clients of other loads; nil: none
-	cancel context.CancelFunc
-	wg     sync.WaitGroup
+	target  Target
+	rec     *Recorder     // nil: nobody keeps the history
+	pace    time.Duration // longest wait between two writes of a client
+	turns   *pacer        // with the clients of other loads; nil: none
+	surging atomic.Bool   // pace is ignored
+	cancel  context.CancelFunc
+	wg      sync.WaitGroup
 
 	mu       sync.Mutex
 	outcomes map[int64]Outcome
@@ -58,9 +60,21 @@ const (
 	saysNothing = "nothing was done"
 )
 
-// StartWorkload makes the table and starts one writer per node and port.
-func (c *Cluster) StartWorkload(ctx context.Context) (*Workload, error) {
-	return startWorkload(ctx, &Workload{target: c})
+// StartWorkload makes the table and starts one writer per node and port. Each waits up to pace
+// between two writes.
+func (c *Cluster) StartWorkload(ctx context.Context, pace time.Duration) (*Workload, error) {
+	return startWorkload(ctx, &Workload{target: c, pace: pace})
+}
+
+// surgeLead is how long writers run at full speed before a fault.
+const surgeLead = 250 * time.Millisecond
+
+// Surge runs a fault while the writers ignore their pace, so that it hits commits in flight.
+func (w *Workload) Surge(ctx context.Context, fault func() error) error {
+	w.surging.Store(true)
+	defer w.surging.Store(false)
+	wait(ctx, surgeLead)
+	return fault()
 }
 
 func startWorkload(ctx context.Context, w *Workload) (*Workload, error) {
@@ -121,7 +135,7 @@ func (w *Workload) write(ctx context.Context, db *sql.DB, node int, id int64) {
 			_ = conn.Raw(func(any) error { return errBad }) // takes the connection out of the pool
 		}
 		conn.Close()
-		if w.pace > 0 {
+		if w.pace > 0 && !w.surging.Load() {
 			wait(ctx, rand.N(w.pace))
 		}
 	}

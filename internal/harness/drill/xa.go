@@ -45,8 +45,9 @@ func (t *xaTxn) name() string { return fmt.Sprintf("'%s%d'", xaPrefix, t.id) }
 // seconds later, on whatever port, when the master may be another.
 type xa struct {
 	*crew
-	site Site
-	next atomic.Int64
+	site   Site
+	random *rand.Rand
+	next   atomic.Int64
 
 	mu      sync.Mutex
 	txns    map[int64]*xaTxn
@@ -60,7 +61,7 @@ func startXA(ctx context.Context, s Site) (Load, error) {
 	if err != nil {
 		return nil, err
 	}
-	x := &xa{crew: newCrew(ctx), site: s, txns: map[int64]*xaTxn{}}
+	x := &xa{crew: newCrew(ctx), site: s, random: s.random("xa"), txns: map[int64]*xaTxn{}}
 	for _, p := range s.Target.Ports() {
 		for _, one := range []func(*sql.Conn) error{x.prepare, x.decide} {
 			if err := x.client(s, p.RW, xaSchema, xaPause, one); err != nil {
@@ -76,7 +77,7 @@ func startXA(ctx context.Context, s Site) (Load, error) {
 func (x *xa) prepare(conn *sql.Conn) error {
 	ctx, cancel := context.WithTimeout(context.Background(), xaLimit)
 	defer cancel()
-	t := &xaTxn{id: x.next.Add(1), prepared: Refused, commit: rand.IntN(3) > 0, due: time.Now().Add(rand.N(xaPatient))}
+	t := &xaTxn{id: x.next.Add(1), prepared: Refused, commit: x.random.IntN(3) > 0, due: time.Now().Add(rand.N(xaPatient))}
 	name := t.name()
 	begin := x.site.Rec.Now()
 	steps := []string{"XA START " + name}
