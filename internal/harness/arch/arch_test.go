@@ -26,7 +26,6 @@ type pkg struct {
 // any of them runs these tests again.
 func packages(t *testing.T) map[string]*pkg {
 	t.Helper()
-	const root = "../../.."
 	all := map[string]*pkg{}
 	err := filepath.WalkDir(root, func(name string, d fs.DirEntry, err error) error {
 		if err != nil {
@@ -96,15 +95,15 @@ var rules = []rule{
 	{"decisions have no I/O", []string{"internal/cluster/decide"}, []string{"os", "os/", "net", "net/", "io", "io/", "sync", "sync/", "context", "log/", "internal/"}, nil},
 	{"events are values", []string{"internal/admin/events"}, []string{"os", "os/", "net", "net/", "io", "io/", "sync", "sync/", "context", "log/", "internal/"}, nil},
 	{"the simulator must own every goroutine and clock", []string{"internal/consensus/replica"}, []string{"sync", "sync/", "context", "os", "net", "net/", "internal/"}, nil},
-	{"members talk about decisions, and take none", []string{"internal/cluster/peers"}, []string{"internal/cluster/decide", "internal/cluster/control", "internal/mysql/mysqld", "internal/replication/relay", "internal/cluster/membership", "internal/cluster/rebuild", "wal"}, nil},
-	{"the way into the log knows neither of its ends", []string{"internal/cluster/flowcontrol"}, []string{"internal/cluster/decide", "internal/cluster/control", "internal/mysql/mysqld", "internal/replication/relay", "internal/consensus/host", "internal/consensus/transport", "wal"}, nil},
+	{"members talk about decisions, and take none", []string{"internal/cluster/peers"}, []string{"internal/cluster/decide", "internal/cluster/control", "internal/mysql/mysqld", "internal/replication/relay", "internal/replication/journal", "internal/cluster/membership", "internal/cluster/rebuild", "wal"}, nil},
+	{"the way into the log knows neither of its ends", []string{"internal/cluster/flowcontrol"}, []string{"internal/cluster/decide", "internal/cluster/control", "internal/mysql/mysqld", "internal/replication/relay", "internal/replication/journal", "internal/consensus/host", "internal/consensus/transport", "wal"}, nil},
 	{"who belongs to the cluster is no question of data", []string{"internal/cluster/membership"}, []string{"internal/cluster/decide", "internal/cluster/control", "internal/mysql/mysqld", "internal/cluster/rebuild", "wal"}, nil},
 	{"a copy is fetched and given where others decide it", []string{"internal/cluster/rebuild"}, []string{"internal/cluster/decide", "internal/cluster/control", "internal/cluster/membership"}, nil},
 	{"events are carried, whatever they are about", []string{"internal/cluster/eventlog"}, []string{"internal/cluster/decide", "internal/cluster/control", "internal/cluster/membership", "internal/mysql/mysqld", "internal/cluster/rebuild", "wal"}, nil},
 	{"the loop declares what it needs of the world", []string{"internal/cluster/control"}, []string{
-		"os", "os/", "net", "net/", "internal/consensus/host", "internal/cluster/membership", "internal/mysql/mysqld", "internal/proxy", "internal/cluster/rebuild", "internal/replication/relay", "internal/consensus/transport", "wal",
+		"os", "os/", "net", "net/", "internal/consensus/host", "internal/cluster/membership", "internal/mysql/mysqld", "internal/proxy", "internal/cluster/rebuild", "internal/replication/relay", "internal/replication/journal", "internal/consensus/transport", "wal",
 	}, nil},
-	{"relay and proxy declare what they need", []string{"internal/replication/relay", "internal/proxy"}, []string{"internal/consensus/host", "internal/agent", "internal/cluster/decide", "internal/mysql/mysqld", "internal/consensus/transport", "wal"}, nil},
+	{"relay and proxy declare what they need", []string{"internal/replication/relay", "internal/replication/journal", "internal/proxy"}, []string{"internal/consensus/host", "internal/agent", "internal/cluster/decide", "internal/mysql/mysqld", "internal/consensus/transport", "wal"}, nil},
 }
 
 func (r rule) breaks(imp string) bool {

@@ -10,7 +10,7 @@ const mostMethods = 40
 
 func TestTypesHaveFewMethods(t *testing.T) {
 	count := map[string]int{}
-	for dir, files := range sources(t, "../../..") {
+	for dir, files := range sources(t, root) {
 		for _, f := range files {
 			for _, d := range f.Decls {
 				if f, ok := d.(*ast.FuncDecl); ok && f.Recv != nil {

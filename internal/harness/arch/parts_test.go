@@ -11,14 +11,14 @@ import (
 )
 
 // sources reads the files below a folder that are neither tests nor generated.
-func sources(t *testing.T, root string) map[string][]*ast.File {
+func sources(t *testing.T, top string) map[string][]*ast.File {
 	t.Helper()
 	all := map[string][]*ast.File{}
-	err := filepath.WalkDir(root, func(name string, d fs.DirEntry, err error) error {
+	err := filepath.WalkDir(top, func(name string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
 			return err
-		case d.IsDir() && (d.Name() == "testdata" || strings.HasPrefix(d.Name(), ".") && name != root):
+		case d.IsDir() && (d.Name() == "testdata" || strings.HasPrefix(d.Name(), ".") && name != top):
 			return fs.SkipDir
 		case !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go"):
 			return nil
@@ -27,7 +27,7 @@ func sources(t *testing.T, root string) map[string][]*ast.File {
 		if err != nil {
 			return err
 		}
-		dir, err := filepath.Rel("../../..", filepath.Dir(name))
+		dir, err := filepath.Rel(root, filepath.Dir(name))
 		if !ast.IsGenerated(f) {
 			all[filepath.ToSlash(dir)] = append(all[filepath.ToSlash(dir)], f)
 		}
@@ -78,7 +78,7 @@ var split = []struct {
 
 func TestPartsOwnTheirState(t *testing.T) {
 	for _, s := range split {
-		files := sources(t, "../../../"+s.dir)[s.dir]
+		files := sources(t, root+"/"+s.dir)[s.dir]
 		parts := partsOf(files, s.name)
 		if len(parts) < s.parts {
 			t.Fatalf("%s.%s has the parts %v", s.dir, s.name, parts)
