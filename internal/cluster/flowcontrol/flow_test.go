@@ -10,6 +10,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -98,6 +99,7 @@ func (r *flowRun) rate(d time.Duration) float64 {
 // A master that could write faster than its follower executes comes down to what the
 // follower can, and the follower stays within the limit.
 func TestFlowKeepsTheBestFollowerClose(t *testing.T) {
+	testenv.NotShort(t)
 	for _, limit := range []time.Duration{2 * time.Second, 5 * time.Second, 30 * time.Second} {
 		for _, times := range []float64{1.2, 3, 20} {
 			r := newFlowRun(limit)
@@ -163,6 +165,7 @@ func TestFlowFollows(t *testing.T) {
 // Under a load that never lulls a member with new data comes near, from as far as a copy or
 // the whole log leaves it behind, and stays there; commits get at least what is promised.
 func TestFlowLetsNewDataCatchUp(t *testing.T) {
+	testenv.NotShort(t)
 	for name, c := range map[string]struct {
 		follower, arriving, demand float64 // bytes per second
 		behind                     time.Duration
@@ -225,6 +228,7 @@ func TestFlowDoesNotWaitForSlowNewData(t *testing.T) {
 // slower and slower, and when what the follower says is so old that it seems to have
 // something to execute all the time.
 func TestFlowKeepsItsBoundForNewDataThatGetSlower(t *testing.T) {
+	testenv.NotShort(t)
 	for _, late := range []time.Duration{0, 1200 * time.Millisecond} {
 		for _, demand := range []float64{5e6, 20e6} {
 			r := newFlowRun(5 * time.Second)

@@ -98,7 +98,11 @@ func threeMembers(n int) paxos.Members {
 
 func startNode(t testing.TB, net *network, id paxos.NodeID, fs vfs.FS, dir string, boot *paxos.Members) *node {
 	t.Helper()
-	l, err := wal.Open(wal.Options{FS: fs, Dir: dir, SegmentSize: 16 << 20})
+	opt := wal.Options{FS: fs, Dir: dir, SegmentSize: 16 << 20}
+	if testing.Short() {
+		opt.SegmentSize = 1 << 20 // preparing segments is slow under the race detector
+	}
+	l, err := wal.Open(opt)
 	if err != nil {
 		t.Fatal(err)
 	}

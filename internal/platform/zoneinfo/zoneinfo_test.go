@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 func find(t *testing.T, db Database, name string) Zone {
@@ -80,6 +82,7 @@ func TestZonesTellTheTime(t *testing.T) {
 
 // What MySQL makes of the tables is what package time says, all through the years.
 func TestTransitionsAreComplete(t *testing.T) {
+	testenv.NotShort(t)
 	db, err := loadBuiltIn()
 	if err != nil {
 		t.Fatal(err)
