@@ -86,9 +86,10 @@ func (tp Template) engine() (install.Install, error) {
 	return ensureEngine()
 }
 
-// command prepares a run of mysqld that reads no option file.
+// command prepares a run of mysqld that reads no option file. It avoids --no-defaults, which would
+// also ignore the variables saved by SET PERSIST.
 func (tp Template) command(ctx context.Context, args ...string) (*exec.Cmd, error) {
-	common := []string{"--no-defaults", "--loose-mysqlx=OFF", "--secure-file-priv=NULL"}
+	common := []string{"--defaults-file=/dev/null", "--loose-mysqlx=OFF", "--secure-file-priv=NULL"}
 	if os.Geteuid() == 0 {
 		common = append(common, "--user=root")
 	}

@@ -65,7 +65,7 @@ func TestFixedSeeds(t *testing.T) {
 // that fails to fixedSeeds.
 func TestSeedRange(t *testing.T) {
 	testenv.NotShort(t)
-	first, count := testenv.Seed(t, 1000), uint64(1000)
+	first, count := testenv.Seed(t, 1000), uint64(5000)
 	if testenv.Long() {
 		count = 20_000
 	}
