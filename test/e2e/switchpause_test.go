@@ -6,6 +6,7 @@ import (
 	"os"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -94,7 +95,8 @@ func TestSwitchoverPause(t *testing.T) {
 	for _, clients := range []int{16, 64} {
 		w, stop := startCommits(t, c, clients)
 		var pauses []time.Duration
-		for range times {
+		refused := 0
+		for len(pauses) < times {
 			if err := c.WaitRoles(ctx); err != nil {
 				t.Fatal(err)
 			}
@@ -103,7 +105,16 @@ func TestSwitchoverPause(t *testing.T) {
 				t.Fatal(err)
 			}
 			w.lap()
-			if _, err := c.Run(ctx, "switchover", "--to", strconv.Itoa(other(c, master).ID)); err != nil {
+			_, err = c.Run(ctx, "switchover", "--to", strconv.Itoa(other(c, master).ID))
+			if err != nil && strings.Contains(err.Error(), "has not executed enough") && refused < times/5 {
+				// On a busy machine the clients outrun the followers, and the refusal is correct.
+				refused++
+				stop()
+				settled(t, c)
+				w, stop = startCommits(t, c, clients)
+				continue
+			}
+			if err != nil {
 				t.Fatal(err)
 			}
 			done := time.Now()
@@ -114,6 +125,6 @@ func TestSwitchoverPause(t *testing.T) {
 		}
 		stop()
 		slices.Sort(pauses)
-		t.Logf("%d clients: median %v, 9 of 10 %v, longest %v", clients, pauses[times/2], pauses[times*9/10-1], pauses[times-1])
+		t.Logf("%d clients: median %v, 9 of 10 %v, longest %v; %d refused for replication lag", clients, pauses[times/2], pauses[times*9/10-1], pauses[times-1], refused)
 	}
 }
