@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"syscall"
 
 	"github.com/spf13/cobra"
 
 	"github.com/phxsql/phxsql/internal/mysql/install"
+	"github.com/phxsql/phxsql/internal/platform/proc"
 )
 
 func engineCommand(io stdio) *cobra.Command {
@@ -116,7 +116,7 @@ func become(cmd *exec.Cmd, name string, io stdio) error {
 		if env == nil {
 			env = os.Environ()
 		}
-		return fmt.Errorf("run %s: %w", name, syscall.Exec(cmd.Path, cmd.Args, env))
+		return fmt.Errorf("run %s: %w", name, proc.Exec(cmd.Path, cmd.Args, env))
 	}
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = io.in, io.out, io.err
 	err := cmd.Run()

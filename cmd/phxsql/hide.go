@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+
+	"github.com/phxsql/phxsql/internal/platform/proc"
 )
 
 // A token on the command line stands in the process list for as long as the process
@@ -61,7 +63,7 @@ func hideToken(args []string) error {
 	if err := syscall.Close(pipe[1]); err != nil {
 		return fmt.Errorf("hide token: %w", err)
 	}
-	return fmt.Errorf("hide token: %w", syscall.Exec(program, rest, os.Environ()))
+	return fmt.Errorf("hide token: %w", proc.Exec(program, rest, os.Environ()))
 }
 
 // maxPiped is what fits into a pipe at once, whatever its size.

@@ -7,11 +7,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"syscall"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/mysql/install"
+	"github.com/phxsql/phxsql/internal/platform/proc"
 )
 
 // selfLimit is how long the program on the disk may take to look at a configuration.
@@ -49,7 +49,7 @@ func (s self) check(ctx context.Context) error {
 // replace runs that program in the place of this process, which keeps its number: who
 // watches over it notices nothing. It returns only if that fails.
 func (s self) replace(sd systemd) error {
-	err := syscall.Exec(s.program, []string{s.program, "server", "--config", s.config}, sd.environ())
+	err := proc.Exec(s.program, []string{s.program, "server", "--config", s.config}, sd.environ())
 	return fmt.Errorf("start %s again: %w (hint: start the node's service; nothing is lost)", s.program, err)
 }
 

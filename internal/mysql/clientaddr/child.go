@@ -11,6 +11,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/phxsql/phxsql/internal/platform/proc"
 )
 
 // launcher is the name under which this program starts itself to become the server.
@@ -40,7 +42,7 @@ func Launch() {
 		args = append(args, "--skip-networking")
 	}
 	_ = unix.Close(inheritedFD)
-	err = syscall.Exec(path, args, os.Environ())
+	err = proc.Exec(path, args, os.Environ())
 	fmt.Fprintf(os.Stderr, "start %s: %v\n", path, err)
 	os.Exit(127)
 }

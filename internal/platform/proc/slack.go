@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"runtime"
-	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -37,7 +36,7 @@ func Relax(program string) error {
 	if err := setSlack(agentSlack); err != nil {
 		return err
 	}
-	return fmt.Errorf("execute %s anew: %w", program, syscall.Exec(program, os.Args, os.Environ()))
+	return fmt.Errorf("execute %s anew: %w", program, Exec(program, os.Args, os.Environ()))
 }
 
 // Tighten gives the timers of the calling thread, and of the processes that it starts, the kernel's

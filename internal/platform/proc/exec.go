@@ -1,0 +1,32 @@
+package proc
+
+import (
+	"fmt"
+	"runtime"
+	"syscall"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// parentDeathSignal is the signal that this process receives when its parent dies, or zero. Only the
+// main thread has the setting, and package initialization runs on that thread.
+var parentDeathSignal = currentParentDeathSignal()
+
+func currentParentDeathSignal() (signal int32) {
+	_, _, _ = unix.Syscall(unix.SYS_PRCTL, unix.PR_GET_PDEATHSIG, uintptr(unsafe.Pointer(&signal)), 0) // zero on failure
+	return signal
+}
+
+// Exec replaces this process like syscall.Exec, and keeps its parent-death signal. With syscall.Exec
+// the new program outlives its parent unless the caller happens to run on the main thread.
+func Exec(program string, args, env []string) error {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	if parentDeathSignal != 0 {
+		if err := unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(parentDeathSignal), 0, 0, 0); err != nil {
+			return fmt.Errorf("set parent-death signal: %w", err)
+		}
+	}
+	return syscall.Exec(program, args, env)
+}
