@@ -119,6 +119,8 @@ func (x *XAReader) event(br *bufio.Reader, h binlog.Header, checksum int) (more 
 		}
 		sql, _ := queryText(body[:size-checksum])
 		return x.query(sql), nil
+	case h.Type == binlog.XAPrepare && x.id == "":
+		return false, errors.New("XA_PREPARE event without XA START")
 	case h.Type == binlog.XAPrepare && size > checksum:
 		onePhase, err := br.ReadByte()
 		x.kind = XAPrepared
