@@ -48,15 +48,17 @@ function work(mysqli $db, string $client, int $id): void
 for ($id = 1; file_exists($env['RUN']); $id++) {
     do {
         $again = false;
+        $db = null;
         try {
             $db = connect($env);
             work($db, $env['CLIENT'], $id);
             echo "done $id\n";
         } catch (mysqli_sql_exception $err) {
             $again = $err->getCode() === 1213;
-            echo $again ? "again $id\n" : "failed $id {$err->getCode()} {$err->getMessage()}\n";
+            $outcome = $db ? '' : ' (while connecting: nothing was done)';
+            echo $again ? "again $id\n" : "failed $id {$err->getCode()} {$err->getMessage()}$outcome\n";
         }
-        $db->close();
+        $db?->close();
     } while ($again);
     usleep(1000 * (int) $env['PAUSE']);
 }

@@ -61,7 +61,8 @@ for ($id = 1; file_exists($env['RUN']); $id++) {
         } catch (PDOException $err) {
             $code = $err->errorInfo[1] ?? 0;
             $again = $code === 1213;
-            echo $again ? "again $id\n" : "failed $id $code {$err->getMessage()}\n";
+            $outcome = $db ? '' : ' (while connecting: nothing was done)';
+            echo $again ? "again $id\n" : "failed $id $code {$err->getMessage()}$outcome\n";
             if ($db?->inTransaction()) {
                 $db->rollBack();
             }
