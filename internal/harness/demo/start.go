@@ -17,6 +17,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/internal/platform/identity"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -63,12 +64,19 @@ func (o Options) claim() (*lock, error) {
 	return o.Layout.takeLock()
 }
 
+// readyFile tells Detach that the runner has finished starting the demo. The nodes serve earlier,
+// before the client account exists.
+const readyFile = "runner.ready"
+
 func prepare(ctx context.Context, o Options) error {
 	l := o.Layout
 	if err := l.checkPorts(); err != nil {
 		return err
 	}
 	if err := l.write(); err != nil {
+		return err
+	}
+	if err := os.RemoveAll(l.path(readyFile)); err != nil {
 		return err
 	}
 	if err := l.checkMachine(); err != nil {
@@ -145,6 +153,9 @@ func Detach(ctx context.Context, o Options, args []string) error {
 	go func() {
 		st, err := waitServing(wait, o, true)
 		if err == nil {
+			err = waitReady(wait, o.Layout)
+		}
+		if err == nil {
 			o.Ready(st)
 		}
 		up <- err
@@ -158,6 +169,18 @@ func Detach(ctx context.Context, o Options, args []string) error {
 		return err
 	case err := <-gone:
 		return &Error{fmt.Sprintf("the demo's runner ended: %v", err), "see " + path}
+	}
+}
+
+// waitReady waits for readyFile. The runner exits if it fails to start the demo, which ends ctx.
+func waitReady(ctx context.Context, l Layout) error {
+	for {
+		if _, err := os.Stat(l.path(readyFile)); !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		if err := retry.Sleep(ctx, 20*time.Millisecond); err != nil {
+			return err
+		}
 	}
 }
 
@@ -176,6 +199,9 @@ func bringUp(ctx context.Context, o Options) error {
 		if st, err = waitServing(ctx, o, true); err != nil {
 			return err
 		}
+	}
+	if err := os.WriteFile(o.Layout.path(readyFile), nil, 0o600); err != nil {
+		return err
 	}
 	o.Ready(st)
 	return nil
