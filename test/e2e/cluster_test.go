@@ -102,7 +102,7 @@ func (s *sharedCluster) run(name string, test func(*testing.T, *drill.Cluster)) 
 		}
 		test(t, s.cluster)
 	})
-	s.scope.TB = s.parent
+	s.scope.TB, s.scope.failed = s.parent, !passed
 	if !passed {
 		s.scope.end()
 		s.cluster = nil
@@ -113,7 +113,10 @@ func (s *sharedCluster) run(name string, test func(*testing.T, *drill.Cluster)) 
 type scope struct {
 	testing.TB
 	cleanups []func()
+	failed   bool // the last subtest has failed
 }
+
+func (s *scope) Failed() bool { return s.failed }
 
 func (s *scope) Cleanup(f func()) { s.cleanups = append(s.cleanups, f) }
 

@@ -12,7 +12,7 @@ var (
 	testName   = regexp.MustCompile(`\b(?:Test|Fuzz|Benchmark)[A-Z]\w*`)
 	testFunc   = regexp.MustCompile(`(?ms)^func (` + testName.String() + `)\((?:[^\n]*\}$|.*?^\})`)
 	otherSuite = regexp.MustCompile(`testenv\.(OnlyLong|RunBy)\(`)
-	sourcePath = regexp.MustCompile("(?:[ `(]|\\./)((?:internal|cmd|test)/[\\w/.-]*\\w)")
+	sourcePath = regexp.MustCompile("(?:[ `(]|\\./)((?:internal|cmd|test|paxos|wal|vfs|samples|packaging|tools)/[\\w/.-]*\\w)")
 	makeTarget = regexp.MustCompile("(?m)(?:`|^)make ([a-z][\\w-]*)(?:`|$| +[#A-Z])")
 	guarantee  = regexp.MustCompile(`(?m)^\| (\d+) \|.*\|(.*)\|$`)
 )

@@ -193,7 +193,16 @@ func (c *Cluster) Start(ctx context.Context) error {
 // init makes the cluster by the command that a user types.
 func (c *Cluster) init(ctx context.Context) error {
 	for _, n := range c.Nodes {
-		if err := Eventually(ctx, func() error { _, err := n.client.Status(ctx); return err }); err != nil {
+		up, giveUp := context.WithCancel(ctx)
+		err := Eventually(up, func() error {
+			if !n.Running() {
+				giveUp()
+			}
+			_, err := n.client.Status(ctx)
+			return err
+		})
+		giveUp()
+		if err != nil {
 			return fmt.Errorf("wait for node %d to come up: %w\n%s", n.ID, err, n.LogTail())
 		}
 	}

@@ -9,7 +9,7 @@ import (
 // idled starts an idler's wait for its next operation, on a port that answered last at a
 // time, and returns the wait's end.
 func idled(t *testing.T, heard time.Duration) (*Registers, <-chan registerOp) {
-	r := &Registers{crew: newCrew(t.Context()), begun: time.Now(), heard: map[string]int64{"one": int64(heard)}, acked: ackedWrite{began: int64(heard)}}
+	r := &Registers{crew: newCrew(t.Context()), random: Site{}.random("registers"), begun: time.Now(), heard: map[string]int64{"one": int64(heard)}, acked: ackedWrite{began: int64(heard)}}
 	got := make(chan registerOp, 1)
 	r.wg.Go(func() { got <- r.idle("one") })
 	t.Cleanup(r.Stop)

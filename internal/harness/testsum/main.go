@@ -57,7 +57,7 @@ type summary struct {
 	otherSuites             map[string]int      // tests left to other suites, by command
 	output                  map[string][]string // by test
 	kept                    map[string]int
-	failures                map[string]int // failed tests by package
+	passes, failures        map[string]int // by package
 	repeats                 []string       // lines of failed tests that say how to repeat them
 	again                   []string       // what failed, in short, for the end
 }
@@ -78,7 +78,7 @@ func main() {
 }
 
 func newSummary(w io.Writer, show string) *summary {
-	return &summary{w: w, show: show, output: map[string][]string{}, kept: map[string]int{}, failures: map[string]int{}, otherSuites: map[string]int{}}
+	return &summary{w: w, show: show, output: map[string][]string{}, kept: map[string]int{}, passes: map[string]int{}, failures: map[string]int{}, otherSuites: map[string]int{}}
 }
 
 func (s *summary) read(r io.Reader) error {
@@ -148,6 +148,7 @@ func (s *summary) endTest(key string, e event) {
 	switch e.Action {
 	case "pass":
 		s.passed++
+		s.passes[e.Package]++
 		if e.Elapsed >= slowTest && !strings.Contains(e.Test, "/") && !s.shown(e) {
 			fmt.Fprintf(s.w, "      %s %s %.1fs\n", path.Base(e.Package), e.Test, e.Elapsed)
 		}
@@ -210,13 +211,16 @@ func reasons(lines []string) []string {
 func (s *summary) endPackage(e event) {
 	switch e.Action {
 	case "pass":
+		if strings.Contains(strings.Join(s.output[e.Package+" "], ""), "no tests to run") {
+			s.passed -= s.passes[e.Package] // -run has matched tests, but none of their subtests
+		}
 		fmt.Fprintf(s.w, "ok    %s %.1fs\n", e.Package, e.Elapsed)
 	case "fail":
 		if s.failures[e.Package] == 0 { // it did not build, panicked, or timed out
 			s.failed++
 			fmt.Fprint(s.w, strings.Join(s.output[e.Package+" "], ""))
-			s.unfinished(e.Package)
 		}
+		s.unfinished(e.Package)
 		fmt.Fprintf(s.w, "FAIL  %s %.1fs\n", e.Package, e.Elapsed)
 	}
 }
@@ -226,6 +230,7 @@ func (s *summary) unfinished(pkg string) {
 	for key, lines := range s.output {
 		if strings.HasPrefix(key, pkg+" ") && key != pkg+" " {
 			fmt.Fprintf(s.w, "UNFINISHED  %s\n%s", key, strings.Join(lines, ""))
+			s.again = append(s.again, "UNFINISHED  "+key+"\n")
 		}
 	}
 }

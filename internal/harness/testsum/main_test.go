@@ -134,3 +134,23 @@ func TestSkips(t *testing.T) {
 		}
 	}
 }
+
+func TestFailureDoesNotHideTimeout(t *testing.T) {
+	out, ok := sum(t, "", `{"Action":"fail","Package":"p","Test":"TestA"}
+{"Action":"output","Package":"p","Test":"TestHang","Output":"panic: test timed out\n"}
+{"Action":"fail","Package":"p"}
+`)
+	if ok || !strings.Contains(out, "UNFINISHED  p TestHang\npanic: test timed out") {
+		t.Error(out)
+	}
+}
+
+func TestUnmatchedSubtestFails(t *testing.T) {
+	out, ok := sum(t, "", `{"Action":"pass","Package":"p","Test":"TestA"}
+{"Action":"output","Package":"p","Output":"testing: warning: no tests to run\n"}
+{"Action":"pass","Package":"p"}
+`)
+	if ok || !strings.Contains(out, "no test has run") {
+		t.Error(out)
+	}
+}
