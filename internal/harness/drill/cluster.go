@@ -317,6 +317,9 @@ func (c *Cluster) unhealthy(ctx context.Context, lagging bool) error {
 		switch {
 		case err != nil:
 			return err
+		case n.killed != 0 && m.State != api.StateWitness && (m.Engine.PID == n.killed || m.Engine.PID == 0):
+			// An agent reports its former role until the killed process has exited.
+			return fmt.Errorf("node %d has not restarted its killed server", n.ID)
 		case m.Master && master != nil:
 			return fmt.Errorf("nodes %d and %d are both master", master.ID, m.ID)
 		case m.Master:

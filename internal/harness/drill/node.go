@@ -38,6 +38,7 @@ type Node struct {
 	exited  chan struct{}
 	paused  bool
 	hung    bool // its server is stopped where it is
+	killed  int  // process ID of the last server that KillServer ended
 	clock   clock
 	bare    bool // its data were removed, and the cluster was not well since
 	log     *os.File
@@ -189,6 +190,7 @@ func (n *Node) KillServer() error {
 	if err != nil {
 		return err
 	}
+	n.killed = pid
 	return syscall.Kill(pid, syscall.SIGKILL)
 }
 
