@@ -35,6 +35,7 @@ type Node struct {
 	disk    *powerloss.Disk // of dir; nil: that of the machine
 	client  *api.Client
 	cmd     *exec.Cmd
+	started time.Time // of cmd
 	exited  chan struct{}
 	paused  bool
 	hung    bool // its server is stopped where it is
@@ -110,7 +111,7 @@ func (n *Node) run(args ...string) error {
 		return fmt.Errorf("start node %d: %w", n.ID, err)
 	}
 	n.cmd, n.log, n.pipe, n.exited, n.paused = cmd, log, pipe, make(chan struct{}), false
-	n.hung = false
+	n.hung, n.started = false, time.Now()
 	go func(done chan struct{}) {
 		cmd.Wait()
 		pipe.close()
