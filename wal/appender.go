@@ -50,7 +50,7 @@ func (a *appender) encode(b *batch, r *Record) place {
 	b.add(r)
 	b.seg.end = b.end()
 	a.waiting += b.end() - off
-	return place{segment: uint32(b.seg.number), position: uint32(off / align), length: uint32(r.length())}
+	return b.seg.place(off, r.length())
 }
 
 // room returns an open batch with room for a record of this size. It starts a new batch or segment

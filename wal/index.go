@@ -31,6 +31,11 @@ const (
 	maxIndex = 1 << 62
 )
 
+// place returns the place of the record at an offset of the segment.
+func (s *segment) place(offset int64, length int) place {
+	return place{segment: uint32(s.number), position: uint32(offset / align), length: uint32(length)}
+}
+
 // page has the places of consecutive entries.
 type page struct {
 	places *[pageSize]place // nil if all are zero
