@@ -67,6 +67,9 @@ root runs the node as the service user.`,
 }
 
 func (o *joinOptions) run(ctx context.Context, io stdio) error {
+	if program, err := os.Executable(); err == nil && !o.prepare {
+		_ = proc.Relax(program) // it repeats this command, so the token must still be unused; serve reports errors
+	}
 	cfg, err := o.prepareNode(ctx)
 	service := serviceOwner(o.config, cfg.Node.DataDir)
 	if cfg.Node.DataDir != "" && rootFor(service) { // also after an error: some files may exist
@@ -74,9 +77,6 @@ func (o *joinOptions) run(ctx context.Context, io stdio) error {
 	}
 	if err != nil {
 		return err
-	}
-	if program, err := os.Executable(); err == nil && !o.prepare && rootFor(service) {
-		_ = proc.Relax(program) // it repeats this command, which only root may be able to do; serve reports errors
 	}
 	if err := service.become(); err != nil {
 		return err
