@@ -222,7 +222,7 @@ bench-large: build ## the same with data of four times the buffer pool and limit
 	done
 
 bench-takeover: build ## throughput after a switchover and a restart, on a slow disk; needs root, cgroup v1
-	$(GO) run ./test/bench -takeover -rows 140000 -threads 16 -read-iops 300 \
+	$(GO) run ./test/bench -takeover -tables 4 -rows 140000 -threads 16 -read-iops 150 \
 	  -systems phxsql,phxsql:innodb_buffer_pool_load_at_startup=OFF $(BENCH_FLAGS)
 
 bench-backup: build ## backup and restore of BACKUP_SIZE against mysqldump and mydumper

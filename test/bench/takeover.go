@@ -1,10 +1,14 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/drill"
@@ -41,6 +45,9 @@ func (e *environment) takeOver(ctx context.Context, name string) error {
 	if !ok || len(s.dbs) < 2 {
 		return errors.New("-takeover needs a PhxSQL cluster with a follower")
 	}
+	if err := e.refill(ctx, s); err != nil {
+		return err
+	}
 	load := func(d time.Duration) ([]float64, error) {
 		// The last interval is reported only if the run outlasts it.
 		r, err := e.runSysbench(ctx, s, takeoverTest, e.threads[0], timeFlag(d+time.Second), "--report-interval=1", "--table-size="+strconv.Itoa(e.rows/2))
@@ -71,24 +78,62 @@ func (e *environment) takeOver(ctx context.Context, name string) error {
 	if err := measure("switchover", s.others()[0]); err != nil {
 		return err
 	}
-	if err := e.reboot(ctx, s, first); err != nil {
+	if err := e.reboot(ctx, s, drill.Nodes{first}, false); err != nil {
 		return err
 	}
 	return measure("restart", first)
 }
 
-// reboot restarts a node with an empty page cache.
-func (e *environment) reboot(ctx context.Context, s *phxsql, n *drill.Node) error {
+// refill replaces the cloned rows by concurrent inserts, which put them on different pages of each
+// server, and restarts the cluster with nothing cached.
+func (e *environment) refill(ctx context.Context, s *phxsql) error {
+	const clients, batch = 16, 50
+	for table := 1; table <= e.tables; table++ {
+		name := fmt.Sprintf("%s.sbtest%d", database, table)
+		if err := execAll(ctx, s.dbs[0], "TRUNCATE "+name); err != nil {
+			return err
+		}
+		errs := make([]error, clients)
+		var wg sync.WaitGroup
+		for client := range clients {
+			wg.Go(func() {
+				for first := 1 + client*batch; first <= e.rows && errs[client] == nil; first += clients * batch {
+					errs[client] = execAll(ctx, s.dbs[0], fmt.Sprintf(`INSERT INTO %s WITH RECURSIVE n (id) AS
+						(SELECT %d UNION ALL SELECT id + 1 FROM n WHERE id < %d) SELECT id, id, '', '' FROM n`, name, first, min(first+batch-1, e.rows)))
+				}
+			})
+		}
+		wg.Wait()
+		if err := cmp.Or(errs...); err != nil {
+			return err
+		}
+	}
+	if err := s.drain(ctx); err != nil {
+		return err
+	}
+	if err := e.reboot(ctx, s, s.c.Nodes, true); err != nil {
+		return err
+	}
+	return s.connect(ctx)
+}
+
+// reboot restarts nodes with an empty page cache. With cold, they also lose their lists of pages.
+func (e *environment) reboot(ctx context.Context, s *phxsql, nodes drill.Nodes, cold bool) error {
 	ctx, cancel := context.WithTimeout(ctx, startLimit)
 	defer cancel()
-	if err := n.Stop(ctx); err != nil {
-		return err
+	for _, n := range nodes {
+		err := n.Stop(ctx)
+		if err == nil && cold {
+			err = os.RemoveAll(filepath.Join(dataDir(n), "ib_buffer_pool"))
+		}
+		if err := errors.Join(err, evict(dataDir(n))); err != nil {
+			return err
+		}
 	}
-	if err := evict(dataDir(n)); err != nil {
-		return err
-	}
-	if err := e.limits[s.name()].within(n.Start); err != nil {
-		return err
+	for _, n := range nodes {
+		if err := e.limits[s.name()].within(n.Start); err != nil {
+			return err
+		}
 	}
 	return s.c.WaitHealthy(ctx)
 }

@@ -18,34 +18,40 @@ const (
 	// chunkBytes keeps a response within the transport's limit for calls.
 	chunkBytes = 1 << 20
 	// maxEncoded limits a snapshot, compressed or not. It allows for base64 and for names.
-	maxEncoded = 2 * mysqld.MaxPageSetBytes
+	maxEncoded = 2 * (mysqld.MaxPageSetBytes + mysqld.MaxRangeBytes)
 	fetchLimit = time.Minute
 )
 
-// snapshot is a set of pages as compressed JSON. Equal sets have the same version.
+// snapshot is a working set as two compressed JSON documents: the pages and the key ranges. Earlier
+// releases write and read only the first. Equal sets have the same version.
 type snapshot struct {
 	version string
 	data    []byte
 }
 
-func encode(pages mysqld.PageSet) (*snapshot, error) {
+func encode(set mysqld.WorkingSet) (*snapshot, error) {
 	var data bytes.Buffer
 	compressor := gzip.NewWriter(&data)
-	if err := errors.Join(json.NewEncoder(compressor).Encode(pages), compressor.Close()); err != nil {
+	documents := json.NewEncoder(compressor)
+	if err := errors.Join(documents.Encode(set.Pages), documents.Encode(set.Ranges), compressor.Close()); err != nil {
 		return nil, fmt.Errorf("encode page set: %w", err)
 	}
 	return &snapshot{fmt.Sprintf("%x", sha256.Sum256(data.Bytes())), data.Bytes()}, nil
 }
 
-func (s *snapshot) decode() (pages mysqld.PageSet, err error) {
+func (s *snapshot) decode() (set mysqld.WorkingSet, err error) {
 	text, err := gzip.NewReader(bytes.NewReader(s.data))
-	if err == nil {
-		err = json.NewDecoder(io.LimitReader(text, maxEncoded)).Decode(&pages)
+	if err != nil {
+		return set, fmt.Errorf("decode page set: %w", err)
+	}
+	documents := json.NewDecoder(io.LimitReader(text, maxEncoded))
+	if err = documents.Decode(&set.Pages); err == nil && documents.More() {
+		err = documents.Decode(&set.Ranges)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("decode page set: %w", err)
+		return set, fmt.Errorf("decode page set: %w", err)
 	}
-	return pages, nil
+	return set, nil
 }
 
 // Request asks for a part of the master's snapshot, unless that has the version Known.

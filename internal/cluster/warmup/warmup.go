@@ -2,8 +2,7 @@
 //
 // Replication brings only the pages that are written into a follower's memory. So that a new master
 // can also serve the previous one's reads at full speed, the master periodically lists its cached
-// pages, and the voters load the pages with the same numbers. Page numbers agree for cloned data.
-// Rows from concurrent inserts can be on other pages of a follower; a wrong page costs one read.
+// pages, and the voters load their own pages with the same keys. A wrong page costs one read.
 //
 // Every server is left with a list that it loads after a restart. Nothing here affects data, and
 // every failure only delays the next attempt.
@@ -33,7 +32,8 @@ type Pool interface {
 	Available(ctx context.Context) (bool, error)
 	Turnover(ctx context.Context) (uint64, error)
 	Save(ctx context.Context) (mysqld.PageSet, error)
-	Load(ctx context.Context, pages mysqld.PageSet) error
+	Describe(ctx context.Context, pages mysqld.PageSet) (mysqld.WorkingSet, error)
+	Load(ctx context.Context, set mysqld.WorkingSet) error
 }
 
 // Options are the dependencies of a Warmer.
@@ -101,7 +101,11 @@ func (w *Warmer) save(ctx context.Context) error {
 		return err
 	}
 	if w.latest != nil {
-		s, err := encode(intersect(w.latest, pages))
+		set, err := w.o.Pool.Describe(ctx, intersect(w.latest, pages))
+		if err != nil {
+			return err
+		}
+		s, err := encode(set)
 		if err != nil {
 			return err
 		}
@@ -114,13 +118,8 @@ func (w *Warmer) save(ctx context.Context) error {
 
 func intersect(a, b mysqld.PageSet) mysqld.PageSet {
 	both := mysqld.PageSet{}
-	for name, first := range a {
-		second := b[name]
-		bitmap := make([]byte, min(len(first), len(second)))
-		for i := range bitmap {
-			bitmap[i] = first[i] & second[i]
-		}
-		both[name] = bitmap
+	for name, pages := range a {
+		both[name] = pages.Intersect(b[name])
 	}
 	return both
 }
@@ -130,11 +129,11 @@ func (w *Warmer) follow(ctx context.Context) error {
 	if err != nil || s == nil {
 		return err
 	}
-	pages, err := s.decode()
+	set, err := s.decode()
 	if err != nil {
 		return err
 	}
-	if err := w.o.Pool.Load(ctx, pages); err != nil {
+	if err := w.o.Pool.Load(ctx, set); err != nil {
 		return err
 	}
 	w.loaded = s.version

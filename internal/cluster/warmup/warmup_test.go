@@ -1,6 +1,8 @@
 package warmup
 
 import (
+	"bytes"
+	"compress/gzip"
 	"context"
 	"errors"
 	"log/slog"
@@ -11,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/mysql/innodb"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
@@ -50,8 +53,12 @@ func (p *fakePool) Save(context.Context) (pages mysqld.PageSet, _ error) {
 	return pages, nil
 }
 
-func (p *fakePool) Load(ctx context.Context, pages mysqld.PageSet) error {
-	p.with(func() { p.pages, p.loads = pages, p.loads+1 })
+func (p *fakePool) Describe(_ context.Context, pages mysqld.PageSet) (mysqld.WorkingSet, error) {
+	return mysqld.WorkingSet{Pages: pages}, nil
+}
+
+func (p *fakePool) Load(ctx context.Context, set mysqld.WorkingSet) error {
+	p.with(func() { p.pages, p.loads = set.Pages, p.loads+1 })
 	return retry.Sleep(ctx, p.loadTime)
 }
 
@@ -145,6 +152,28 @@ func TestTransientPagesAreNotLoaded(t *testing.T) {
 	}
 	if want := (mysqld.PageSet{"shop/orders": {0b010}}); target.loads != 1 || !reflect.DeepEqual(target.pages, want) {
 		t.Errorf("%d loads, of %v; want one, of %v", target.loads, target.pages, want)
+	}
+}
+
+func TestSnapshotsWithAndWithoutKeyRanges(t *testing.T) {
+	want := mysqld.WorkingSet{
+		Pages:  mysqld.PageSet{"shop/orders": {3}},
+		Ranges: map[string][]innodb.IndexRanges{"shop/orders": {{Position: 1, Order: "binary", Ranges: []innodb.Range{{From: []byte{0x80, 0}}}}}},
+	}
+	s, err := encode(want)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := s.decode(); err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("got %v, %v; want %v", got, err, want)
+	}
+	var earlier bytes.Buffer
+	compressor := gzip.NewWriter(&earlier)
+	compressor.Write([]byte(`{"shop/orders":"Aw=="}` + "\n"))
+	compressor.Close()
+	want.Ranges = nil
+	if got, err := (&snapshot{data: earlier.Bytes()}).decode(); err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("from an earlier release: got %v, %v; want %v", got, err, want)
 	}
 }
 

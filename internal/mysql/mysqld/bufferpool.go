@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/mysql/innodb"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
@@ -30,9 +31,8 @@ const (
 	bufferPoolPoll = 100 * time.Millisecond
 )
 
-// PageSet maps tablespace names to bitmaps: bit n%8 of byte n/8 stands for page n. Unlike tablespace
-// IDs, the names are the same on all members.
-type PageSet map[string][]byte
+// PageSet maps tablespace names to pages. Unlike tablespace IDs, the names are the same on all members.
+type PageSet map[string]innodb.Bitmap
 
 // BufferPool saves and loads the set of pages that a server caches. Its methods must not be called
 // concurrently.
@@ -45,9 +45,9 @@ func (s *Server) BufferPool() BufferPool { return BufferPool{s.agentClient} }
 // replace the list while it is being loaded or cloned.
 func (b BufferPool) Available(ctx context.Context) (bool, error) {
 	var available bool
-	err := b.inspect(ctx, "check the buffer pool options", `SELECT @@innodb_buffer_pool_load_at_startup AND @@innodb_buffer_pool_filename = '`+bufferPoolName+`'
+	err := b.one(ctx, "check the buffer pool options", `SELECT @@innodb_buffer_pool_load_at_startup AND @@innodb_buffer_pool_filename = '`+bufferPoolName+`'
 		AND NOT EXISTS (SELECT 1 FROM information_schema.processlist WHERE user = '`+CopyUser+`' OR info LIKE 'CLONE %')`,
-		nil, func(row *sql.Rows) error { return row.Scan(&available) })
+		&available)
 	if err != nil || !available {
 		return false, err
 	}
@@ -85,7 +85,7 @@ func (b BufferPool) Save(ctx context.Context) (PageSet, error) {
 			return nil, fmt.Errorf("wait for the buffer pool dump: %w", err)
 		}
 	}
-	names, err := b.tablespaces(ctx)
+	spaces, err := b.tablespaces(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -94,13 +94,17 @@ func (b BufferPool) Save(ctx context.Context) (PageSet, error) {
 		return nil, fmt.Errorf("read the buffer pool dump: %w", err)
 	}
 	defer list.Close()
-	return readPageList(list, names)
+	return readPageList(list, spaces)
 }
 
-// Load reads pages into the buffer pool, now and after the next start. They enter the old end of the
-// LRU list, so they do not displace pages that are in frequent use.
-func (b BufferPool) Load(ctx context.Context, pages PageSet) error {
-	names, err := b.tablespaces(ctx)
+// Load reads a working set into the buffer pool, now and after the next start. Its pages enter the old
+// end of the LRU list, so they do not displace pages that are in frequent use.
+func (b BufferPool) Load(ctx context.Context, set WorkingSet) error {
+	spaces, err := b.tablespaces(ctx)
+	if err != nil {
+		return err
+	}
+	pages, err := set.locate(ctx, spaces)
 	if err != nil {
 		return err
 	}
@@ -108,7 +112,7 @@ func (b BufferPool) Load(ctx context.Context, pages PageSet) error {
 	list, err := os.OpenFile(b.listPath()+".new", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o640)
 	if err == nil {
 		defer os.Remove(list.Name())
-		err = errors.Join(writePageList(list, pages, names), list.Close())
+		err = errors.Join(writePageList(list, pages, spaces), list.Close())
 	}
 	if err == nil {
 		err = os.Rename(list.Name(), b.listPath())
@@ -125,21 +129,26 @@ func (b BufferPool) Load(ctx context.Context, pages PageSet) error {
 	return err
 }
 
-// tablespaces returns the names of the user tablespaces by ID. The query opens none of their files.
-func (b BufferPool) tablespaces(ctx context.Context) (map[uint64]string, error) {
-	names := map[uint64]string{}
-	err := b.inspect(ctx, "list tablespaces", "SELECT space, name FROM information_schema.innodb_tablespaces_brief WHERE path LIKE '%.ibd' AND name <> 'mysql'", nil, func(row *sql.Rows) error {
+type tablespace struct{ name, path string }
+
+// tablespaces returns the user tablespaces by ID. The query opens none of their files.
+func (b BufferPool) tablespaces(ctx context.Context) (map[uint64]tablespace, error) {
+	spaces := map[uint64]tablespace{}
+	err := b.inspect(ctx, "list tablespaces", "SELECT space, name, path FROM information_schema.innodb_tablespaces_brief WHERE path LIKE '%.ibd' AND name <> 'mysql'", nil, func(row *sql.Rows) error {
 		var id uint64
-		var name string
-		err := row.Scan(&id, &name)
-		names[id] = name
+		var space tablespace
+		err := row.Scan(&id, &space.name, &space.path)
+		if !filepath.IsAbs(space.path) {
+			space.path = filepath.Join(b.cfg.path(dataName), space.path)
+		}
+		spaces[id] = space
 		return err
 	})
-	return names, err
+	return spaces, err
 }
 
-// readPageList returns the listed pages of the named tablespaces.
-func readPageList(r io.Reader, names map[uint64]string) (PageSet, error) {
+// readPageList returns the listed pages of the given tablespaces.
+func readPageList(r io.Reader, spaces map[uint64]tablespace) (PageSet, error) {
 	pages, free := PageSet{}, MaxPageSetBytes
 	lines := bufio.NewScanner(r)
 	for lines.Scan() {
@@ -149,29 +158,22 @@ func readPageList(r io.Reader, names map[uint64]string) (PageSet, error) {
 		if err := errors.Join(idErr, pageErr); err != nil {
 			return nil, fmt.Errorf("parse the buffer pool dump: %w", err)
 		}
-		name, ok := names[id]
-		missing := int(page/8) + 1 - len(pages[name])
-		if !ok || missing > free {
-			continue
+		space, ok := spaces[id]
+		bitmap := pages[space.name]
+		if growth := bitmap.Growth(uint32(page)); ok && growth <= free {
+			bitmap.Add(uint32(page))
+			pages[space.name], free = bitmap, free-growth
 		}
-		if missing > 0 {
-			pages[name], free = append(pages[name], make([]byte, missing)...), free-missing
-		}
-		pages[name][page/8] |= 1 << (page % 8)
 	}
 	return pages, lines.Err()
 }
 
-// writePageList lists the pages of the named tablespaces.
-func writePageList(w io.Writer, pages PageSet, names map[uint64]string) error {
+// writePageList lists the pages of the given tablespaces.
+func writePageList(w io.Writer, pages PageSet, spaces map[uint64]tablespace) error {
 	out := bufio.NewWriter(w)
-	for id, name := range names {
-		for i, bits := range pages[name] {
-			for page := 8 * i; bits != 0; page, bits = page+1, bits>>1 {
-				if bits&1 != 0 {
-					fmt.Fprintf(out, "%d,%d\n", id, page)
-				}
-			}
+	for id, space := range spaces {
+		for page := range pages[space.name].All() {
+			fmt.Fprintf(out, "%d,%d\n", id, page)
 		}
 	}
 	return out.Flush()

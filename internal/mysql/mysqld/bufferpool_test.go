@@ -12,13 +12,13 @@ import (
 )
 
 func TestPageLists(t *testing.T) {
-	names := map[uint64]string{7: "a/b", 8: "a/huge"}
+	names := map[uint64]tablespace{7: {name: "a/b"}, 8: {name: "a/huge"}}
 	pages, err := readPageList(strings.NewReader("7,9\n4294967294,1\n7,0\n8,4000000000\n"), names)
 	if want := (PageSet{"a/b": {1, 2}}); err != nil || !reflect.DeepEqual(pages, want) {
 		t.Fatalf("got %v, %v; want %v", pages, err, want)
 	}
 	var list strings.Builder
-	if err := writePageList(&list, pages, map[uint64]string{12: "a/b", 13: "a/c"}); err != nil || list.String() != "12,0\n12,9\n" {
+	if err := writePageList(&list, pages, map[uint64]tablespace{12: {name: "a/b"}, 13: {name: "a/c"}}); err != nil || list.String() != "12,0\n12,9\n" {
 		t.Errorf("got %q, %v", &list, err)
 	}
 	if _, err := readPageList(strings.NewReader("7,9\n7"), names); err == nil {
@@ -49,7 +49,7 @@ func TestBufferPoolLoadsPagesByTablespaceName(t *testing.T) {
 	pages["shop/dropped"] = []byte{0xff}
 	restartWith := func(list PageSet) {
 		t.Helper()
-		if err := errors.Join(pool.Load(ctx, list), s.Shutdown(ctx)); err != nil {
+		if err := errors.Join(pool.Load(ctx, WorkingSet{Pages: list}), s.Shutdown(ctx)); err != nil {
 			t.Fatal(err)
 		}
 		start(t, s)
@@ -70,7 +70,7 @@ func TestBufferPoolLoadsPagesByTablespaceName(t *testing.T) {
 	if n := cached(); n >= 60 {
 		t.Fatalf("%d pages are cached without a list", n)
 	}
-	if err := pool.Load(ctx, pages); err != nil {
+	if err := pool.Load(ctx, WorkingSet{Pages: pages}); err != nil {
 		t.Fatal(err)
 	}
 	awaitWarm()

@@ -1,0 +1,107 @@
+package innodb
+
+import (
+	"encoding/binary"
+	"slices"
+)
+
+// page is a page of a tablespace. All numbers are big-endian. An index page has these fields:
+//
+//	24      40       42      44     64    66       74        99      112      120
+//	+------+--------+-------+------+-----+--------+---------+-------+--------+---------+
+//	| type |heap top|compact| free |level|index ID|segment, |infimum|supremum| heap of |
+//	|      |        |(bit 7)| list |     |        |if a root|       |        | records |
+//	+------+--------+-------+------+-----+--------+---------+-------+--------+---------+
+//
+// A record of a non-leaf page is addressed by its origin, where the key begins:
+//
+//	+--------------------------+-------------+---------+----------+-----+----------------+
+//	| length of each variable- | null bitmap | 3 bytes | distance | key | child page     |
+//	| length column            |             |         | to next  |     | (4 bytes)      |
+//	+--------------------------+-------------+---------+----------+-----+----------------+
+type page []byte
+
+const (
+	offsetType    = 24
+	offsetHeapTop = 40
+	offsetCompact = 42
+	offsetFree    = 44
+	offsetLevel   = 64
+	offsetIndexID = 66
+	offsetSegment = 74
+	infimum       = 99
+	heapStart     = 120
+
+	typeIndex    = 17855
+	recordHeader = 5
+	childBytes   = 4
+)
+
+func (p page) u16(offset int) int    { return int(binary.BigEndian.Uint16(p[offset:])) }
+func (p page) u32(offset int) uint32 { return binary.BigEndian.Uint32(p[offset:]) }
+
+func (p page) isIndex() bool   { return p.u16(offsetType) == typeIndex && p[offsetCompact]&0x80 != 0 }
+func (p page) isRoot() bool    { return p.isIndex() && p.u32(offsetSegment) != 0 }
+func (p page) level() int      { return p.u16(offsetLevel) }
+func (p page) indexID() uint64 { return binary.BigEndian.Uint64(p[offsetIndexID:]) }
+
+// next returns the origin of the following record in a list, or 0.
+func (p page) next(origin int) int {
+	if distance := p.u16(origin - 2); distance != 0 {
+		return (origin + distance) % len(p)
+	}
+	return 0
+}
+
+// list returns the origins of a linked list of records. It ends at the first one outside the heap.
+func (p page) list(origin, top int) (origins []int) {
+	for ; origin >= heapStart+recordHeader && origin < top && len(origins) < len(p)/recordHeader; origin = p.next(origin) {
+		origins = append(origins, origin)
+	}
+	return origins
+}
+
+// pointer refers to the child page whose keys begin at key.
+type pointer struct {
+	key   []byte
+	child uint32
+}
+
+// pointers returns the records of a non-leaf page in key order.
+//
+// Their size is inferred. The first record of the heap shows how many bytes precede a header. Those
+// bytes add up to the variable part of a key. The fixed part is the most frequent remainder of the
+// space between records. This fails for columns longer than 127 bytes and for some NULL values.
+func (p page) pointers() (pointers []pointer) {
+	top := min(p.u16(offsetHeapTop), len(p))
+	live := p.list(p.next(infimum), top)
+	if len(live) == 0 {
+		return nil
+	}
+	heap := slices.Concat(live, p.list(p.u16(offsetFree), top))
+	slices.Sort(heap)
+	prefix := heap[0] - heapStart
+	variable := func(origin int) (sum int) {
+		for _, length := range p[origin-prefix : origin-recordHeader] {
+			sum += int(length)
+		}
+		return sum
+	}
+	fixed, counts := 0, map[int]int{}
+	for i, origin := range heap {
+		end := top
+		if i+1 < len(heap) {
+			end = heap[i+1] - prefix
+		}
+		remainder := end - origin - variable(origin)
+		if counts[remainder]++; counts[remainder] > counts[fixed] {
+			fixed = remainder
+		}
+	}
+	for _, origin := range live {
+		if end := origin + fixed + variable(origin) - childBytes; end >= origin && end+childBytes <= top {
+			pointers = append(pointers, pointer{p[origin:end], p.u32(end)})
+		}
+	}
+	return pointers
+}
