@@ -16,6 +16,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
 	"github.com/phxsql/phxsql/internal/recovery/backup"
+	"github.com/phxsql/phxsql/internal/recovery/restore"
 )
 
 func backupCommand(io stdio) *cobra.Command {
@@ -301,6 +302,9 @@ func backupLine(st api.Status, b api.Backup) string {
 		return s + "; there is no full backup yet"
 	}
 	s += fmt.Sprintf("; the latest full backup is %s old", shortTime(max(0, st.Time.Sub(b.Copied))))
+	if b.TrialProgress != nil {
+		return s + "; a trial restore is running, " + restoreLine(restore.Progress(*b.TrialProgress))
+	}
 	if b.Trying {
 		return s + "; a trial restore is running"
 	}

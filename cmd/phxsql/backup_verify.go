@@ -11,6 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/retry"
+	"github.com/phxsql/phxsql/internal/recovery/restore"
 )
 
 const (
@@ -61,9 +62,13 @@ trial could not be completed.`,
 }
 
 func verifyAndWait(ctx context.Context, c *api.Client, std stdio, output string) error {
-	v, err := verifyOnce(ctx, c)
+	show := showRestore(std.err)
+	if output == "json" {
+		show = func(restore.Progress) {}
+	}
+	v, err := verifyOnce(ctx, c, show)
 	for n := 1; n < verifyAttempts && errors.Is(err, errVerifyLost); n++ {
-		v, err = verifyOnce(ctx, c)
+		v, err = verifyOnce(ctx, c, show)
 	}
 	switch {
 	case err != nil:
@@ -84,7 +89,7 @@ func verifyAndWait(ctx context.Context, c *api.Client, std stdio, output string)
 }
 
 // verifyOnce requests a trial restore and polls the status for its result.
-func verifyOnce(ctx context.Context, c *api.Client) (*api.BackupVerification, error) {
+func verifyOnce(ctx context.Context, c *api.Client, show func(restore.Progress)) (*api.BackupVerification, error) {
 	request, err := c.VerifyBackup(ctx, api.BackupRequest{By: whoAsks()})
 	if err != nil {
 		return nil, err
@@ -108,6 +113,11 @@ func verifyOnce(ctx context.Context, c *api.Client) (*api.BackupVerification, er
 			return v, err
 		}
 		seen = time.Now()
+		for _, m := range st.Members {
+			if m.ID == request.Member && m.Backup != nil && m.Backup.TrialProgress != nil {
+				show(restore.Progress(*m.Backup.TrialProgress))
+			}
+		}
 	}
 	return nil, errVerifyLost
 }

@@ -73,12 +73,25 @@ func lagText(m api.MemberStatus) string {
 	return ", lag " + lag(m)
 }
 
+// progressPrinter prints the first line of each step, and then a changed line every progressPace.
+type progressPrinter struct {
+	w          io.Writer
+	step, line string
+	at         time.Time
+}
+
+func (p *progressPrinter) print(step, line string) {
+	if step != p.step || line != p.line && time.Since(p.at) >= progressPace {
+		fmt.Fprintln(p.w, line)
+		p.step, p.line, p.at = step, line, time.Now()
+	}
+}
+
 // showProgress writes how far a node is until it has arrived or ctx ends.
 func showProgress(ctx context.Context, w io.Writer, c *api.Client, id paxos.NodeID, role string) error {
 	t := time.NewTicker(progressEvery)
 	defer t.Stop()
-	var said progress
-	var at time.Time
+	printer := &progressPrinter{w: w}
 	for {
 		select {
 		case <-ctx.Done():
@@ -93,11 +106,7 @@ func showProgress(ctx context.Context, w io.Writer, c *api.Client, id paxos.Node
 		if p.refused.Name != "" {
 			return &refusedError{p.refused}
 		}
-		if p.step != said.step || p.line != said.line && time.Since(at) >= progressPace {
-			fmt.Fprintln(w, p.line)
-			said, at = p, time.Now()
-		}
-		if p.done {
+		if printer.print(p.step, p.line); p.done {
 			return nil
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"time"
@@ -117,7 +118,7 @@ func (o *restoreOptions) run(ctx context.Context, io stdio) error {
 	began := time.Now()
 	options := restore.Options{
 		Store: store, Cluster: o.cluster, Moment: m, AllowInexact: o.inexact, Keys: keys, Config: cfg, Group: paxos.Group(dataGroup), Install: in, Upgrade: o.series != "",
-		Tell: func(p restore.Progress) { fmt.Fprintln(io.err, restoreLine(p)) }, Logger: log,
+		Tell: showRestore(io.err), Logger: log,
 	}
 	if loader != nil {
 		return o.bring(ctx, io, options, loader)
@@ -244,6 +245,12 @@ func (o *restoreOptions) node() (string, error) {
 		return "", fmt.Errorf("write configuration: %w", err)
 	}
 	return path, nil
+}
+
+// showRestore returns a function that prints the progress of a restore.
+func showRestore(w io.Writer) func(restore.Progress) {
+	printer := &progressPrinter{w: w}
+	return func(p restore.Progress) { printer.print(p.Phase, restoreLine(p)) }
 }
 
 func restoreLine(p restore.Progress) string {

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -46,6 +47,64 @@ func TestAuditCoversEveryTable(t *testing.T) {
 	same(t, c, ctx)
 }
 
+// A check that loses its only follower appears in the history, and so does its result after a resumption.
+func TestAuditInterrupted(t *testing.T) {
+	testenv.OnlyLong(t)
+	t.Parallel()
+	c := start(t, drill.Options{Nodes: 2, Extra: steady + "[audit]\nrate = 1000\n"})
+	ctx := limit(t, 8*time.Minute)
+	bring(t, c, 3, "1 voter, 2 voter, 3 witness", "--role", "witness").Witness = true
+	if err := c.Exec(ctx, "CREATE DATABASE shop", "CREATE TABLE shop.t (i INT PRIMARY KEY)", "INSERT INTO shop.t "+sequence(30)); err != nil {
+		t.Fatal(err)
+	}
+	m := master(t, c, ctx)
+	follower := other(c, m)
+	failed := make(chan error, 1)
+	go func() {
+		_, err := c.Run(ctx, "audit", "now")
+		failed <- err
+	}()
+	awaitHalfOfCheck(t, ctx, c)
+	if err := follower.Stop(ctx); err != nil {
+		t.Fatal(err)
+	}
+	if err := <-failed; err == nil {
+		t.Fatal("the check passed without a follower")
+	}
+	if err := follower.Start(); err != nil {
+		t.Fatal(err)
+	}
+	awaitEvent(t, ctx, c, func(e events.Event) bool { return e.Kind == events.AuditInterrupted && e.Reason != "" })
+	awaitEvent(t, ctx, c, func(e events.Event) bool { return e.Kind == events.Audited && e.Audit.Rows == 30_000 })
+}
+
+func awaitHalfOfCheck(t *testing.T, ctx context.Context, c *drill.Cluster) {
+	t.Helper()
+	testenv.EventuallyNil(t, "half of the check", func() error {
+		out, err := c.Run(ctx, "status", "-o", "json")
+		var status api.Status
+		err = errors.Join(err, json.Unmarshal([]byte(out), &status))
+		if slices.ContainsFunc(status.Members, func(m api.MemberStatus) bool { return m.Audit != nil && m.Audit.Rows >= 14_000 }) {
+			return nil
+		}
+		return errors.Join(errors.New(out), err)
+	})
+}
+
+func awaitEvent(t *testing.T, ctx context.Context, c *drill.Cluster, wanted func(events.Event) bool) {
+	t.Helper()
+	err := drill.Eventually(ctx, func() error {
+		list, err := history(ctx, c, c.Nodes[0])
+		if slices.ContainsFunc(list, wanted) {
+			return nil
+		}
+		return errors.Join(fmt.Errorf("the event is not in %+v", list), err)
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
 // A check shows its progress, and the next master finishes it although every node has restarted.
 func TestAuditResumes(t *testing.T) {
 	testenv.OnlyLong(t)
@@ -60,15 +119,7 @@ func TestAuditResumes(t *testing.T) {
 		out, err := c.Run(ctx, "audit", "now")
 		output <- fmt.Sprint(out, err)
 	}()
-	testenv.EventuallyNil(t, "half of the check", func() error {
-		out, err := c.Run(ctx, "status", "-o", "json")
-		var status api.Status
-		err = errors.Join(err, json.Unmarshal([]byte(out), &status))
-		if slices.ContainsFunc(status.Members, func(m api.MemberStatus) bool { return m.Audit != nil && m.Audit.Rows >= 14_000 }) {
-			return nil
-		}
-		return errors.Join(errors.New(out), err)
-	})
+	awaitHalfOfCheck(t, ctx, c)
 	for _, n := range c.Nodes {
 		if err := n.KillAll(); err != nil {
 			t.Fatal(err)
@@ -82,16 +133,7 @@ func TestAuditResumes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	err := drill.Eventually(ctx, func() error {
-		list, err := history(ctx, c, c.Nodes[0])
-		if slices.ContainsFunc(list, func(e events.Event) bool { return e.Kind == events.Audited && e.Audit.Rows == 30_000 }) {
-			return nil
-		}
-		return errors.Join(fmt.Errorf("no finished check in %+v", list), err)
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	awaitEvent(t, ctx, c, func(e events.Event) bool { return e.Kind == events.Audited && e.Audit.Rows == 30_000 })
 	log, err := os.ReadFile(master(t, c, ctx).Log())
 	if err != nil || !strings.Contains(string(log), "audit resumed") {
 		t.Errorf("the check was not resumed: %v", err)

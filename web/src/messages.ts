@@ -389,6 +389,7 @@ const groups = {
     unfit: ["Cannot be master", "无法成为主库"],
     rebuilt: ["Rebuilt", "已重建"],
     audited: ["Consistency check", "一致性校验"],
+    audit_interrupted: ["Consistency check interrupted", "一致性校验中断"],
     diverged: ["Rows differ", "数据不一致"],
     repaired: ["Rows repaired", "数据已修复"],
     reader_lost: ["Log purged for a reader", "订阅方所需日志已清理"],

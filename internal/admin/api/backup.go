@@ -30,6 +30,8 @@ type Backup struct {
 	// one is running.
 	Trial  *BackupTrial `json:"trial,omitempty"`
 	Trying bool         `json:"trying,omitempty"`
+	// TrialProgress is present once a running trial has begun to restore.
+	TrialProgress *RestoreProgress `json:"trial_progress,omitempty"`
 	// Verification is the newest trial restore that was requested from this member.
 	Verification *BackupVerification `json:"verification,omitempty"`
 }
@@ -104,6 +106,16 @@ func (s *Status) BackupTried() time.Time {
 type BackupCopy struct {
 	Bytes int64 `json:"bytes"`
 	Total int64 `json:"total"`
+}
+
+// RestoreProgress is the progress of a restore.
+type RestoreProgress struct {
+	// Phase is "copy", "log" or "table", in which Done and Total count bytes, log entries and rows.
+	Phase string `json:"phase"`
+	Done  int64  `json:"done"`
+	Total int64  `json:"total"`
+	// At is the commit time that the log has reached; zero if it is unknown.
+	At time.Time `json:"at,omitzero"`
 }
 
 // BackupKeeper is a node that knows the backups of the cluster.

@@ -46,6 +46,8 @@ const (
 	// Audited: a consistency check ran. Diverged: a member's rows differ.
 	Audited  Kind = "audited"
 	Diverged Kind = "diverged"
+	// AuditInterrupted: a consistency check stopped for Reason, at a position from which it can resume.
+	AuditInterrupted Kind = "audit_interrupted"
 	// Repaired: Peer's rows differed from the master's, and were replaced with them.
 	Repaired Kind = "repaired"
 	// ReaderLost: the log was purged beyond the position of a reader for which it was retained.

@@ -79,6 +79,7 @@ func (a *Auditor) runPass(ctx context.Context, from *checkpoint) outcome {
 	err := p.run(ctx, from)
 	if err != nil && p.stored && p.leads() && ctx.Err() == nil {
 		a.o.Logger.Warn("audit interrupted", telemetry.KeyError, err, telemetry.KeyHint, api.AuditResumesHint)
+		a.o.Record(events.Event{Kind: events.AuditInterrupted, Took: time.Since(p.began), Reason: err.Error()})
 	}
 	began := p.began
 	p.noteMembers()

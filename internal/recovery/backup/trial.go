@@ -114,7 +114,7 @@ func (s *session) try(ctx context.Context, newest archive.Copy) trialResult {
 	o, began := &s.b.o, time.Now()
 	o.Logger.Info("trial restore started", telemetry.KeyBytes, newest.Bytes)
 	s.b.set(func(st *api.Backup) { st.Trying = true })
-	defer s.b.set(func(st *api.Backup) { st.Trying = false })
+	defer s.b.set(func(st *api.Backup) { st.Trying, st.TrialProgress = false, nil })
 	r := s.restoreAside(ctx, newest)
 	if r.err == nil {
 		if err := s.saveTrial(ctx, newest, r.wrong); err != nil {
@@ -233,7 +233,10 @@ func (s *session) restoreAgainst(ctx context.Context, backup archive.Copy, want 
 	rows, err := restore.Try(ctx, restore.Options{
 		Store: store, Cluster: s.archive.Cluster, Backup: backup.ID, Keys: s.b.memory.Keys(),
 		Config: restore.TrialConfig(*o.Trials.Config(), s.b.trialDir()), Group: o.Trials.Group, Install: o.Trials.Install,
-		Tell: func(restore.Progress) {}, Logger: o.Logger,
+		Logger: o.Logger,
+		Tell: func(p restore.Progress) {
+			s.b.set(func(st *api.Backup) { st.TrialProgress = new(api.RestoreProgress(p)) })
+		},
 	}, restore.Trial{Want: want, Serve: o.Trials.Serve})
 	if r := (trialResult{err: cmp.Or(context.Cause(ctx), err)}); err != nil && (ctx.Err() != nil || store.fails.Load() || r.interrupted()) {
 		return r
