@@ -17,8 +17,9 @@ import (
 const (
 	// takeoverTest only reads, so replication brings none of its pages into the followers' memory.
 	takeoverTest = "oltp_point_select"
-	// takeoverLead is how long the first master serves the load.
-	takeoverLead = 35 * time.Second
+	// takeoverLead is how long the first master serves the load. At the make target's disk speed, three
+	// servers need 35 s to read the pages.
+	takeoverLead = 50 * time.Second
 	// baselineSeconds at the end of that time give the earlier rate.
 	baselineSeconds = 5
 )

@@ -25,12 +25,16 @@ const (
 	// restFactor is the pause after a refresh, as a multiple of its duration. It limits the cost for
 	// any size of buffer pool and any speed of disk.
 	restFactor = 20
+	// fillingPercent is the growth of the buffer pool during a load after which there is no pause. Such
+	// reads are not repeated, and the master may have been filling its own pool when it made the list.
+	fillingPercent = 1
 )
 
 // Pool is the local server's buffer pool; see mysqld.BufferPool.
 type Pool interface {
 	Available(ctx context.Context) (bool, error)
 	Turnover(ctx context.Context) (uint64, error)
+	Size(ctx context.Context) (uint64, error)
 	Save(ctx context.Context) (mysqld.PageSet, error)
 	Describe(ctx context.Context, pages mysqld.PageSet) (mysqld.WorkingSet, error)
 	Load(ctx context.Context, set mysqld.WorkingSet) error
@@ -57,6 +61,7 @@ type Warmer struct {
 	turnover uint64         // of the local pool at that time
 	settled  bool           // no page entered the pool between the last two saves
 	loaded   string         // version of the master's snapshot that was loaded last
+	filling  bool           // the last refresh made the local pool grow
 }
 
 // New returns a Warmer that does nothing until Run.
@@ -65,18 +70,22 @@ func New(o Options) *Warmer { return &Warmer{o: o} }
 // Run refreshes the list until ctx ends. It blocks while the disk hangs.
 func (w *Warmer) Run(ctx context.Context) {
 	var restUntil time.Time
-	for now := range ticks.Every(ctx, period) {
+	for range ticks.Every(ctx, period) {
+		now := time.Now() // a tick can be as old as the previous refresh
 		if now.Before(restUntil) || !w.o.Running() {
 			continue
 		}
 		if err := w.refresh(ctx); err != nil && ctx.Err() == nil {
 			w.o.Logger.Debug("buffer pool list not refreshed", telemetry.KeyError, err)
 		}
-		restUntil = time.Now().Add(restFactor * time.Since(now))
+		if !w.filling {
+			restUntil = time.Now().Add(restFactor * time.Since(now))
+		}
 	}
 }
 
 func (w *Warmer) refresh(ctx context.Context) error {
+	w.filling = false
 	if available, err := w.o.Pool.Available(ctx); err != nil || !available {
 		return err
 	}
@@ -133,9 +142,14 @@ func (w *Warmer) follow(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	before, err := w.o.Pool.Size(ctx)
+	if err != nil {
+		return err
+	}
 	if err := w.o.Pool.Load(ctx, set); err != nil {
 		return err
 	}
-	w.loaded = s.version
-	return nil
+	after, err := w.o.Pool.Size(ctx)
+	w.loaded, w.filling = s.version, 100*after > (100+fillingPercent)*before
+	return err
 }

@@ -23,6 +23,7 @@ type fakePool struct {
 	mu           sync.Mutex
 	pages        mysqld.PageSet
 	turnover     uint64
+	size, growth uint64 // growth is added by each load
 	unavailable  bool
 	loadTime     time.Duration
 	saves, loads int
@@ -48,6 +49,11 @@ func (p *fakePool) Turnover(context.Context) (n uint64, _ error) {
 	return n, nil
 }
 
+func (p *fakePool) Size(context.Context) (n uint64, _ error) {
+	p.with(func() { n = p.size })
+	return n, nil
+}
+
 func (p *fakePool) Save(context.Context) (pages mysqld.PageSet, _ error) {
 	p.with(func() { pages, p.saves = p.pages, p.saves+1 })
 	return pages, nil
@@ -58,7 +64,7 @@ func (p *fakePool) Describe(_ context.Context, pages mysqld.PageSet) (mysqld.Wor
 }
 
 func (p *fakePool) Load(ctx context.Context, set mysqld.WorkingSet) error {
-	p.with(func() { p.pages, p.loads = set.Pages, p.loads+1 })
+	p.with(func() { p.pages, p.loads, p.size = set.Pages, p.loads+1, p.size+p.growth })
 	return retry.Sleep(ctx, p.loadTime)
 }
 
@@ -110,6 +116,28 @@ func TestFollowersLoadChangesWithinTheirTimeBudget(t *testing.T) {
 				t.Errorf("loaded %v, want %v", slow.pages, source.pages)
 			}
 		})
+	})
+}
+
+func TestAFillingPoolDoesNotPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		source := &fakePool{}
+		master := warmer(source, nil)
+		go master.Run(t.Context())
+		filling, full := &fakePool{loadTime: time.Minute, size: 1000, growth: 500}, &fakePool{loadTime: time.Minute, size: 1000, growth: 5}
+		go warmer(filling, master.Answer).Run(t.Context())
+		go warmer(full, master.Answer).Run(t.Context())
+		for _, pages := range []byte{1, 3, 7} {
+			source.set(mysqld.PageSet{"shop/orders": {pages}})
+			<-time.After(2 * time.Minute)
+		}
+		for pool, want := range map[*fakePool]int{filling: 3, full: 1} {
+			pool.with(func() {
+				if pool.loads != want {
+					t.Errorf("%d loads of a pool that grows by %d pages, want %d", pool.loads, pool.growth, want)
+				}
+			})
+		}
 	})
 }
 

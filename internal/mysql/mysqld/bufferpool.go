@@ -67,6 +67,13 @@ func (b BufferPool) Turnover(ctx context.Context) (uint64, error) {
 	return uint64(counters["Innodb_pages_read"] + counters["Innodb_pages_created"]), err
 }
 
+// Size returns the number of pages in the buffer pool.
+func (b BufferPool) Size(ctx context.Context) (uint64, error) {
+	const name = "Innodb_buffer_pool_pages_data"
+	counters, err := (&Sessions{b.agentClient}).Counters(ctx, name)
+	return uint64(counters[name]), err
+}
+
 func (b BufferPool) listPath() string { return filepath.Join(b.cfg.path(dataName), bufferPoolName) }
 
 // Save has the server write the list for its next start, and returns the listed pages of user tables.
