@@ -90,7 +90,7 @@ func (w *window) fill(opt *Options, seg *segment) error {
 	w.places = make([]place, windowSize)
 	add := func(r foundRecord) {
 		if h := r.head; h.kind == KindEntry && h.group == w.key.group && h.index/windowSize == w.key.number {
-			w.places[h.index%windowSize] = seg.place(r.off, int(h.length))
+			w.places[h.index%windowSize] = seg.place(r.off, h.length)
 		}
 	}
 	if x, _ := readIndex(opt, seg); x != nil {

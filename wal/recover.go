@@ -274,7 +274,7 @@ func (r *recovery) apply(seg *segment, f foundRecord) {
 		}
 		return
 	}
-	r.groups.note(seg, &rec, seg.place(f.off, int(f.head.length)))
+	r.groups.note(seg, &rec, seg.place(f.off, f.head.length))
 	seg.used = true
 }
 
