@@ -28,13 +28,14 @@ func generateAlter(r *rand.Rand, round int, inPlace bool, rows int) alterCase {
 	if r.IntN(5) == 0 {
 		partitions = " PARTITION BY HASH (id) PARTITIONS 2"
 	}
+	id := []string{"id INT NOT NULL", "id INT NOT NULL AUTO_INCREMENT"}[round%2] // copying the latter changes sql_mode
 	child := "CREATE TABLE alt.child (id INT PRIMARY KEY AUTO_INCREMENT, parent INT)"
 	if partitions == "" && r.IntN(4) > 0 {
 		child = "CREATE TABLE alt.child (id INT PRIMARY KEY AUTO_INCREMENT, parent INT, FOREIGN KEY (parent) REFERENCES alt." + a.table + " (id))"
 	}
 	a.create = []string{
 		"DROP DATABASE IF EXISTS alt", "CREATE DATABASE alt",
-		"CREATE TABLE alt." + a.table + " (id INT NOT NULL, k INT, at TIMESTAMP NULL, c VARCHAR(600) COLLATE utf8mb4_unicode_ci" + key + ")" + partitions, child,
+		"CREATE TABLE alt." + a.table + " (" + id + ", k INT, at TIMESTAMP NULL, c VARCHAR(600) COLLATE utf8mb4_unicode_ci" + key + ")" + partitions, child,
 		"SET cte_max_recursion_depth = 10000000",
 		fmt.Sprintf("INSERT INTO alt.%s WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < %d) "+
 			"SELECT i, i %% 7, FROM_UNIXTIME(1000000000 + i), CONCAT(REPEAT('x', 560), CRC32(i)) FROM n", a.table, rows),

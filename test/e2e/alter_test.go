@@ -129,6 +129,14 @@ func TestConcurrentAlter(t *testing.T) {
 	rig.until(false, succeeds, false, phaseCommitted, alterFaults["kill follower"])
 	rig.until(false, succeeds, false, phaseHeld, alterFaults["kill master"])
 
+	// The session has another sql_mode while it copies an AUTO_INCREMENT column, here for seconds.
+	slow := generateAlter(rig.random, 1, false, 200)
+	slow.session = []string{"USE alt"}
+	slow.text = "ALTER TABLE " + slow.table + " ADD " + slow.tag + " CHAR(128) AS (SHA2(REPEAT(c, 3000), 512)) STORED"
+	if r, _ := rig.run(slow, false, phaseHeld, nil); !r.committedConcurrently() {
+		t.Errorf("a follower abandoned the copy of an AUTO_INCREMENT column\n%s", r.follower.LogTail())
+	}
+
 	ctx := limit(t, time.Minute)
 	if out := mysqlClient(t, ctx, c, master(t, c, ctx).RW, "SHOW REPLICA STATUS"); out != "" {
 		t.Errorf("the master looks like a replica: %s", out)

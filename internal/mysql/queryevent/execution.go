@@ -2,6 +2,7 @@ package queryevent
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
@@ -206,6 +207,11 @@ func (l Logged) Difference(e *Execution) string {
 	if v := logged[statusCharset]; v != nil && slices.Contains(e.ClientCollations, binary.LittleEndian.Uint16(v)) {
 		logged[statusCharset] = append(binary.LittleEndian.AppendUint16(nil, e.Collations[0]), v[2:]...)
 	}
+	// While it copies an AUTO_INCREMENT column, the server sets NO_AUTO_VALUE_ON_ZERO in the session.
+	// The mode affects nothing but that copy, and is restored before the statement is logged.
+	if bytes.Equal(logged[statusSQLMode], binary.LittleEndian.AppendUint64(nil, e.SQLMode&^(1<<sqlModeBits["NO_AUTO_VALUE_ON_ZERO"]))) {
+		logged[statusSQLMode] = binary.LittleEndian.AppendUint64(nil, e.SQLMode)
+	}
 	delete(logged, statusXID)
 	delete(logged, statusDatabases) // a scheduling hint
 	for _, s := range e.settings() {
@@ -221,4 +227,13 @@ func (l Logged) Difference(e *Execution) string {
 	return ""
 }
 
-func statusName(kind byte) string { return fmt.Sprintf("status variable %d", kind) }
+var statusNames = map[byte]string{
+	statusOptions: "foreign_key_checks, unique_checks or sql_auto_is_null", statusSQLMode: "sql_mode", statusCharset: "character set",
+	statusTimeZone: "time_zone", statusMicroseconds: "start time", statusExplicitDefaults: "explicit_defaults_for_timestamp",
+	statusUTF8MB4Collation: "default_collation_for_utf8mb4", statusRequirePrimaryKey: "sql_require_primary_key",
+	statusDefaultEncryption: "default_table_encryption", statusAutoIncrement: "auto_increment_increment or auto_increment_offset",
+}
+
+func statusName(kind byte) string {
+	return cmp.Or(statusNames[kind], fmt.Sprintf("status variable %d", kind))
+}

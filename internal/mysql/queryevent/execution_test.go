@@ -3,6 +3,7 @@ package queryevent
 import (
 	"encoding/hex"
 	"reflect"
+	"strings"
 	"testing"
 	"time"
 
@@ -61,6 +62,14 @@ func TestEveryLoggedSettingMustMatch(t *testing.T) {
 		if d := logged.Difference(&other); (d == "") != unused {
 			t.Errorf("another %s: the difference is %q", field.Name, d)
 		}
+	}
+	copying := loggedExecution()
+	copying.SQLMode |= 1 << sqlModeBits["NO_AUTO_VALUE_ON_ZERO"]
+	if d := logged.Difference(&copying); d != "" {
+		t.Errorf("the mode that the server sets during a copy differs in %s", d)
+	}
+	if d := parse(strings.Replace(loggedBody, "2000a045", "2000a845", 1)).Difference(&e); d != "sql_mode" {
+		t.Errorf("with NO_AUTO_VALUE_ON_ZERO only in the log, the difference is %q", d)
 	}
 	for name, variable := range map[string]string{"unknown": "630000", "lc_time_names": "070500"} {
 		body := "0b000000030000000100003b00" + loggedBody[26:len(loggedBody)-4] + variable + "6100"
