@@ -1,9 +1,6 @@
 package innodb
 
-import (
-	"encoding/binary"
-	"slices"
-)
+import "encoding/binary"
 
 // page is a page of a tablespace. All numbers are big-endian. An index page has these fields:
 //
@@ -59,49 +56,4 @@ func (p page) list(origin, top int) (origins []int) {
 		origins = append(origins, origin)
 	}
 	return origins
-}
-
-// pointer refers to the child page whose keys begin at key.
-type pointer struct {
-	key   []byte
-	child uint32
-}
-
-// pointers returns the records of a non-leaf page in key order.
-//
-// Their size is inferred. The first record of the heap shows how many bytes precede a header. Those
-// bytes add up to the variable part of a key. The fixed part is the most frequent remainder of the
-// space between records. This fails for columns longer than 127 bytes and for some NULL values.
-func (p page) pointers() (pointers []pointer) {
-	top := min(p.u16(offsetHeapTop), len(p))
-	live := p.list(p.next(infimum), top)
-	if len(live) == 0 {
-		return nil
-	}
-	heap := slices.Concat(live, p.list(p.u16(offsetFree), top))
-	slices.Sort(heap)
-	prefix := heap[0] - heapStart
-	variable := func(origin int) (sum int) {
-		for _, length := range p[origin-prefix : origin-recordHeader] {
-			sum += int(length)
-		}
-		return sum
-	}
-	fixed, counts := 0, map[int]int{}
-	for i, origin := range heap {
-		end := top
-		if i+1 < len(heap) {
-			end = heap[i+1] - prefix
-		}
-		remainder := end - origin - variable(origin)
-		if counts[remainder]++; counts[remainder] > counts[fixed] {
-			fixed = remainder
-		}
-	}
-	for _, origin := range live {
-		if end := origin + fixed + variable(origin) - childBytes; end >= origin && end+childBytes <= top {
-			pointers = append(pointers, pointer{p[origin:end], p.u32(end)})
-		}
-	}
-	return pointers
 }

@@ -72,7 +72,7 @@ func (t *Tablespace) findRoots(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if header.isRoot() {
+		if header.isRoot() && int64(number) < t.pages {
 			t.roots = append(t.roots, node{number: number, level: header.level(), index: header.indexID()})
 		}
 	}
@@ -95,7 +95,7 @@ func (t *Tablespace) walk(ctx context.Context, root node, visit func(node) bool)
 	var seen Bitmap
 	var descend func(node) error
 	descend = func(n node) error {
-		if int64(n.number) >= t.pages || seen.Has(n.number) || !visit(n) || n.level == 0 {
+		if seen.Has(n.number) || !visit(n) || n.level == 0 {
 			return nil
 		}
 		seen.Add(n.number)
@@ -103,7 +103,7 @@ func (t *Tablespace) walk(ctx context.Context, root node, visit func(node) bool)
 		if err != nil {
 			return err
 		}
-		for _, child := range n.children(p) {
+		for _, child := range n.children(p, t.pages) {
 			if err := descend(child); err != nil {
 				return err
 			}
@@ -114,11 +114,11 @@ func (t *Tablespace) walk(ctx context.Context, root node, visit func(node) bool)
 }
 
 // children returns those of a non-leaf node, or none if its page now holds something else.
-func (n node) children(p page) (children []node) {
+func (n node) children(p page, pages int64) (children []node) {
 	if !p.isIndex() || p.indexID() != n.index || p.level() != n.level {
 		return nil
 	}
-	for i, pointer := range p.pointers() {
+	for i, pointer := range p.pointers(pages) {
 		children = append(children, node{pointer.child, n.level - 1, n.index, n.keys})
 		if i > 0 { // the first key of a level is not a lower bound
 			children[i-1].keys.To, children[i].keys.From = pointer.key, pointer.key

@@ -30,6 +30,8 @@ func TestWorkingSetFindsTheSameRowsOnOtherPages(t *testing.T) {
 		"mixedcase":  {definition: "k VARCHAR(100) PRIMARY KEY", key: "IF(i % 2, UPPER(" + text + "), " + text + ")"},
 		"threelevel": {definition: "k BINARY(255) PRIMARY KEY", key: "SHA2(i, 256)"},
 		"secondary":  {definition: "k VARCHAR(100), c BINARY(250) DEFAULT '', PRIMARY KEY (n), KEY (k, c)", key: text},
+		"nulls":      {definition: "k VARCHAR(100), c BINARY(250) DEFAULT '', PRIMARY KEY (n), KEY (k, c)", key: "IF(i % 10, " + text + ", NULL)"},
+		"long":       {definition: "k VARCHAR(255) PRIMARY KEY", key: "RPAD(SHA2(i, 256), 100 + i % 100, 'x')"},
 		"parted":     {definition: "k INT PRIMARY KEY", key: "i", options: "PARTITION BY HASH (k) PARTITIONS 2"},
 	}
 	cfg := testConfig(t)
@@ -51,7 +53,7 @@ func TestWorkingSetFindsTheSameRowsOnOtherPages(t *testing.T) {
 	random := rand.New(rand.NewPCG(seed, 0))
 	for _, name := range slices.Sorted(maps.Keys(tables)) {
 		for range 3 {
-			from := scan[string](t, s, fmt.Sprintf("SELECT HEX(CAST(k AS BINARY)) FROM master.%s ORDER BY k LIMIT 1 OFFSET %d", name, random.IntN(rows*9/10)))
+			from := scan[string](t, s, fmt.Sprintf("SELECT HEX(CAST(k AS BINARY)) FROM master.%s WHERE k IS NOT NULL ORDER BY k LIMIT 1 OFFSET %d", name, random.IntN(rows*8/10)))
 			condition := fmt.Sprintf(cmp.Or(tables[name].condition, "k >= _utf8mb4 x'%s'"), from)
 			reads = append(reads, fmt.Sprintf("SELECT COUNT(*) FROM (SELECT k FROM %%s.%s WHERE %s ORDER BY k LIMIT %d) x", name, condition, rows/20))
 		}
