@@ -153,6 +153,9 @@ func (a *Account) measured(word Event) {
 			a.Phases = a.Phases[1:] // see inferred
 		}
 	}
+	if total(a.Phases) > a.Took+aliveEvery { // a re-elected master counts from when another node last led
+		a.Phases = lastPhases(a.Phases, a.Took)
+	}
 	if word.Kind == Ended && word.Took > 0 {
 		a.Took, a.Phases = a.Took+word.Took, slices.Concat([]Phase{{phaseStalled, word.Took}}, a.Phases)
 	}
@@ -177,6 +180,14 @@ func (a *Account) inferred(word Event) {
 	if word.Kind == Ended && len(a.Phases) > 0 && a.Phases[0].Name == phaseDetected && gap < a.Took-a.Phases[0].Took/2 {
 		a.Took, a.Phases = a.Took-a.Phases[0].Took, a.Phases[1:]
 	}
+}
+
+// lastPhases returns the final part of phases that together last longer than d.
+func lastPhases(phases []Phase, d time.Duration) []Phase {
+	for len(phases) > 1 && total(phases[1:]) >= d {
+		phases = phases[1:]
+	}
+	return slices.Concat([]Phase{{phases[0].Name, d - total(phases[1:])}}, phases[1:])
 }
 
 func total(phases []Phase) (sum time.Duration) {
@@ -267,7 +278,11 @@ func (a *Account) undone(line func(key, format string, args ...any)) {
 			line("evidence", "node %d: %s", u.Node, u.Discard.Evidence)
 		}
 	}
-	if len(a.Undone) == 0 && a.Old != 0 && a.Cause != CauseSwitchover {
+	switch {
+	case len(a.Undone) > 0 || a.Old == 0 || a.Cause == CauseSwitchover:
+	case a.By == a.Old:
+		line("undone", "node %d has reported no rollback", a.Old)
+	default:
 		line("undone", "node %d has not reported yet: it has not returned, or it wrote nothing", a.Old)
 	}
 }

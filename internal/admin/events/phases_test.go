@@ -1,0 +1,22 @@
+package events
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestPhasesOfAReelectedMasterFitTheOutage(t *testing.T) {
+	began := Event{
+		Kind: Began, Node: 2, Peer: 2, Epoch: 3, LastEpoch: 2, At: time.Unix(1000, 0), Took: 18 * time.Second,
+		Phases: []Phase{{"detected", time.Second}, {"elected", 110 * time.Second}, {"gate_open", time.Second}},
+	}
+	a := account(began, Event{Node: 2, Epoch: 2}, nil, map[string]bool{})
+	if want := []Phase{{"elected", 17 * time.Second}, {"gate_open", time.Second}}; !slices.Equal(a.Phases, want) {
+		t.Errorf("got %v, want %v", a.Phases, want)
+	}
+	if text := a.Text(); strings.Contains(text, "has not returned") {
+		t.Errorf("the master is described as absent:\n%s", text)
+	}
+}
