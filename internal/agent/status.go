@@ -93,6 +93,9 @@ func (a *Agent) member() api.MemberStatus {
 	if m.Engine.GTIDExecuted != "" && a.arriving(s) {
 		m.Log.Applied = max(m.Log.Applied, a.journal.Held(s.Seen.Executed)) // what it had to execute first is known in one step only
 	}
+	if master, alive := a.peers.Alive(a.peers.Master()); alive {
+		backlog.AddUnfetched(&m, master.Member)
+	}
 	m.Log.HeldBy, m.Log.HeldByReaders = a.retention.HeldBy(), a.retention.HeldByReaders()
 	m.Problems = append(m.Problems, a.readers.kept.Problems()...)
 	var disk unix.Statfs_t
