@@ -319,7 +319,7 @@ func trialText(t *api.BackupTrial, when func(time.Time) string) string {
 	case t.Wrong == "":
 		return "restored on trial " + when(t.At) + ", and all rows were right"
 	case t.Good.IsZero():
-		return "restored on trial " + when(t.At) + ": " + t.Wrong
+		return "restored on trial " + when(t.At) + ": " + string(t.Wrong)
 	}
-	return "restored on trial " + when(t.At) + ": " + t.Wrong + "; the last successful trial ended " + when(t.Good)
+	return "restored on trial " + when(t.At) + ": " + string(t.Wrong) + "; the last successful trial ended " + when(t.Good)
 }

@@ -67,7 +67,7 @@ func importResumeCommand(io stdio, action string, cmd *cobra.Command) *cobra.Com
 			req.GTID = before.Paused.GTID
 		}
 		if st, err = c.Following().ResumeFollow(ctx, req); err == nil && st.Paused != nil && st.Paused.GTID == req.GTID {
-			err = &hintError{errors.New("the transaction failed again: " + wholeLine(st.Paused.Reason)), "the import is still paused; see 'phxsql import status'"}
+			err = &hintError{errors.New("the transaction failed again: " + wholeLine(string(st.Paused.Reason))), "the import is still paused; see 'phxsql import status'"}
 		}
 		return st, err
 	}, renderFollow)

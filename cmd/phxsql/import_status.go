@@ -45,7 +45,7 @@ func renderFollow(w io.Writer, st api.FollowStatus) error {
 	if len(st.Skipped) > 0 {
 		fmt.Fprintln(w, "not applied as on the source:")
 		for _, s := range st.Skipped {
-			fmt.Fprintf(w, "  %s\n", wholeLine(s))
+			fmt.Fprintf(w, "  %s\n", wholeLine(string(s)))
 		}
 	}
 	renderNotices(w, st.Notices)
@@ -74,13 +74,13 @@ func renderPause(w io.Writer, p *api.FollowPause) {
 		name += " (numbered by the cluster)"
 	}
 	fmt.Fprintf(w, "paused at transaction %s, committed on the source at %s\n", name, p.Committed.Local().Format(time.DateTime))
-	fmt.Fprintf(w, "  reason: %s\n", wholeLine(p.Reason))
+	fmt.Fprintf(w, "  reason: %s\n", wholeLine(string(p.Reason)))
 	if p.Schema != "" {
 		fmt.Fprintf(w, "  default database: %s\n", wholeLine(p.Schema))
 	}
 	if p.Statement != "" {
 		fmt.Fprintln(w, "  statement:")
-		for line := range strings.Lines(p.Statement) {
+		for line := range strings.Lines(string(p.Statement)) {
 			fmt.Fprintf(w, "    %s\n", strings.TrimRight(line, "\r\n"))
 		}
 	}
@@ -112,12 +112,12 @@ func renderCompared(w io.Writer, c *api.FollowCompared) {
 	}
 	fmt.Fprintf(w, "rows: %s\n", done)
 	if c.Problem != "" {
-		fmt.Fprintf(w, "  retrying: %s\n", wholeLine(c.Problem))
+		fmt.Fprintf(w, "  retrying: %s\n", wholeLine(string(c.Problem)))
 	}
 	for _, d := range c.Differ {
 		fmt.Fprintf(w, "  differs: %s\n", wholeLine(d))
 	}
 	for _, s := range c.Skipped {
-		fmt.Fprintf(w, "  not compared: %s\n", wholeLine(s))
+		fmt.Fprintf(w, "  not compared: %s\n", wholeLine(string(s)))
 	}
 }

@@ -73,7 +73,7 @@ func renderSessions(w io.Writer, list api.SessionList) error {
 			state = strings.ToLower(s.Command)
 		}
 		fmt.Fprintf(t, "%s\t%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", s.Name(), s.Client, s.Via, s.Port, tls, orDash(oneLine(s.User)), orDash(oneLine(s.Schema)),
-			shortTime(time.Duration(s.Seconds)*time.Second), oneLine(state), orDash(oneLine(s.Statement)))
+			shortTime(time.Duration(s.Seconds)*time.Second), oneLine(state), orDash(oneLine(string(s.Statement))))
 	}
 	if err := t.Flush(); err != nil {
 		return err

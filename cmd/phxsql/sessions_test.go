@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/rowdata"
 )
 
 // busyNode has a client that runs a statement of several lines.
@@ -14,7 +15,7 @@ type busyNode struct{ *fakeNode }
 func (busyNode) Sessions(context.Context) (api.SessionList, error) {
 	return api.SessionList{Sessions: []api.Session{{
 		Server: 1, ID: 4711, Via: 2, Port: "rw", Client: "10.0.0.7:51234", TLS: true, User: "app", Schema: "shop",
-		Command: "Query", State: "executing", Seconds: 3, Statement: "SELECT *\n\x1b[31mFROM t WHERE " + strings.Repeat("a", 100),
+		Command: "Query", State: "executing", Seconds: 3, Statement: rowdata.Value("SELECT *\n\x1b[31mFROM t WHERE " + strings.Repeat("a", 100)),
 	}}, Silent: []string{"member 3 is silent"}}, nil
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/rowdata"
 )
 
 type topOptions struct {
@@ -109,9 +110,9 @@ func renderActiveSessions(w io.Writer, list []api.ActiveSession) {
 		}
 		statement := s.Statement
 		if statement == "" {
-			statement = s.Normalized
+			statement = rowdata.Value(s.Normalized)
 		}
-		fmt.Fprintf(w, "%s%s\t%s\t%s\t%s\t%s\n", header, s.Name(), orDash(oneLine(s.User)), shortTime(time.Duration(s.Seconds)*time.Second), wholeLine(state), orDash(oneLine(statement)))
+		fmt.Fprintf(w, "%s%s\t%s\t%s\t%s\t%s\n", header, s.Name(), orDash(oneLine(s.User)), shortTime(time.Duration(s.Seconds)*time.Second), wholeLine(state), orDash(oneLine(string(statement))))
 		header = ""
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/control"
 	"github.com/phxsql/phxsql/internal/cluster/decide"
 	"github.com/phxsql/phxsql/internal/migration/upstream"
+	"github.com/phxsql/phxsql/internal/platform/rowdata"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -63,10 +64,10 @@ func (a *Agent) member() api.MemberStatus {
 		LagTransactions: s.View.Engine.Behind,
 		Engine: api.Engine{
 			State: engineWords[s.View.Engine.State], Version: a.install.Version.Release(),
-			Reason: s.View.Engine.Reason, PID: a.db.PID(),
+			Reason: rowdata.Message(s.View.Engine.Reason), PID: a.db.PID(),
 		},
 		RWAddr: a.advertised.RW, ROAddr: a.advertised.RO, PeerAddr: a.advertised.Peer, AdminAddr: a.advertised.Admin,
-		Problems: apiProblems(s.Problems), Ineligible: s.View.Ineligible(),
+		Problems: apiProblems(s.Problems), Ineligible: rowdata.Message(s.View.Ineligible()),
 	}
 	if i, why := slices.IndexFunc(m.Problems, func(p api.Problem) bool { return p.Name == decide.RowsDiffer }), a.auditor.Eligibility.RecheckWaits(); i >= 0 && why != "" {
 		m.Problems[i].Reason += "; the repair is waiting: " + why

@@ -67,7 +67,7 @@ func TestAudit(t *testing.T) {
 		node          *drill.Node
 		tables, where string
 	}{{rows, "shop.pairs", ""}, {accounts, "mysql.user mysql.db information_schema.ROUTINES shop.days shop.words", "'errant'@'%'"}} {
-		if d := found[paxos.NodeID(want.node.ID)]; d.Audit == nil || strings.Join(d.Audit.Differ, " ") != want.tables || !strings.Contains(d.Audit.Range, want.where) {
+		if d := found[paxos.NodeID(want.node.ID)]; d.Audit == nil || strings.Join(d.Audit.Differ, " ") != want.tables || !strings.Contains(string(d.Audit.Range), want.where) {
 			t.Fatalf("%s differ on node %d, and the history says %+v", want.tables, want.node.ID, found)
 		}
 	}

@@ -233,7 +233,7 @@ func (s *saved) tryDamaged(t *testing.T) {
 	if exit, ok := errors.AsType[*exec.ExitError](err); !ok || exit.ExitCode() != 4 {
 		t.Fatalf("verify --wait with a damaged backup: %v\n%s", err, out)
 	}
-	if trial := s.awaitTrial(t, since); !strings.Contains(trial.Wrong, archive.ErrDamaged.Error()) {
+	if trial := s.awaitTrial(t, since); !strings.Contains(string(trial.Wrong), archive.ErrDamaged.Error()) {
 		t.Errorf("a damaged copy was tried: %+v", trial)
 	}
 	out, _ = s.c.Run(limit(t, time.Minute), "backup", "list")

@@ -50,7 +50,7 @@ func (m importing) paused(text string) (st api.FollowStatus) {
 	m.t.Helper()
 	testenv.EventuallyNil(m.t, "a pause at "+text, func() (err error) {
 		st, err = m.c.API().Following().FollowStatus(m.t.Context())
-		if err != nil || st.Paused == nil || !strings.Contains(st.Paused.Statement+st.Paused.Reason, text) {
+		if err != nil || st.Paused == nil || !strings.Contains(string(st.Paused.Statement)+string(st.Paused.Reason), text) {
 			return fmt.Errorf("%+v, %+v, %+v: %w", st, st.Paused, st.Problem, err)
 		}
 		return nil

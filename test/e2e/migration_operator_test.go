@@ -213,7 +213,7 @@ func (m *migration) catchUp() {
 // that the binary log does not carry.
 func (m *migration) pausedAtComputedRows() bool {
 	p := m.settledStatus().Paused
-	computed := func(table string) bool { return strings.Contains(p.Reason, "Can't find record in '"+table) }
+	computed := func(table string) bool { return strings.Contains(string(p.Reason), "Can't find record in '"+table) }
 	return m.reimports < 2 && p != nil && p.RowsDiffer && (computed(statements.Evaluated) || slices.ContainsFunc(m.load.divided, computed))
 }
 

@@ -164,9 +164,3 @@ func (s *Server) caller(r *http.Request) (Caller, error) {
 	}
 	return guard.Bearer(strings.TrimSpace(token))
 }
-
-// mayOperate reports whether the caller may do more than look.
-func mayOperate(ctx context.Context) bool {
-	c, _ := ctx.Value(callerKey{}).(Caller)
-	return c.Role >= AccessOperate
-}

@@ -10,7 +10,6 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/admin/events"
-	"github.com/phxsql/phxsql/paxos"
 )
 
 // wholeNode has everything that a node may have, so that all routes are served. Its tokens are
@@ -50,13 +49,13 @@ func (*wholeNode) BackupNow(context.Context, BackupRequest) (BackupResult, error
 }
 
 func (*wholeNode) Sessions(context.Context) (SessionList, error) {
-	return SessionList{Sessions: []Session{{User: "app", Statement: "SELECT 'private'"}}}, nil
+	return SessionList{}, nil
 }
 
 func (*wholeNode) History(TimeRange) History                { return History{} }
 func (*wholeNode) TopSQL(context.Context, TimeRange) TopSQL { return TopSQL{} }
 func (*wholeNode) ActiveSessions(context.Context, SessionQuery) ActiveSessions {
-	return ActiveSessions{Sessions: []ActiveSession{{Session: Session{User: "app", Statement: "SELECT 'private'"}}}}
+	return ActiveSessions{}
 }
 
 func (*wholeNode) EndSession(context.Context, EndRequest) (EndResult, error) { return EndResult{}, nil }
@@ -65,18 +64,7 @@ func (*wholeNode) StartFollow(context.Context, FollowStart) (FollowStatus, error
 	return FollowStatus{}, nil
 }
 
-func (*wholeNode) FollowStatus(context.Context) (FollowStatus, error) { return privateImport, nil }
-
-var privateImport = FollowStatus{
-	Source: "app", Paused: &FollowPause{Statement: "DO 'private'"}, Skipped: []string{"DO 'private'"},
-	Compared: &FollowCompared{ // the second one is in the form of an earlier release
-		Differ: []string{"a.t: 1 row: id = private", "a.u: 2 rows: id = private"}, Differences: []RowDifference{{"a.t: 1 row", "id = private"}},
-	},
-}
-
-func (*wholeNode) LogDump(_ context.Context, _, _ paxos.Instance, f func(LogEntry) error) error {
-	return f(LogEntry{Kind: "app", Detail: "private"})
-}
+func (*wholeNode) FollowStatus(context.Context) (FollowStatus, error) { return FollowStatus{}, nil }
 
 func (*wholeNode) FinishFollow(context.Context, FollowFinish) (FollowResult, error) {
 	return FollowResult{}, nil
@@ -154,21 +142,6 @@ func TestMetricsCanBeClosed(t *testing.T) {
 		open = c.open
 		if w := askAs(s, "GET /metrics", c.token, true); w.Code != c.want || (c.want == 200) != strings.Contains(w.Body.String(), "phxsql_node_state") {
 			t.Errorf("open %v, with the token %q: %d", c.open, c.token, w.Code)
-		}
-	}
-}
-
-// Statements hold data: monitoring does not see them.
-func TestWhoLooksSeesNoStatements(t *testing.T) {
-	n := &wholeNode{}
-	n.status = Status{Members: []MemberStatus{{Follow: &privateImport}}}
-	s := NewServer(ServerOptions{Node: n})
-	for _, route := range []string{"GET /v1/sessions", "GET /v1/sessions/active", "GET /v1/log", "GET /v1/follow", "GET /v1/status"} {
-		for _, token := range []string{"look", "operate"} {
-			body := askAs(s, route, token, true).Body.String()
-			if !strings.Contains(body, `"app"`) || strings.Contains(body, "private") != (token == "operate") {
-				t.Errorf("%s: %s gets %s", route, token, body)
-			}
 		}
 	}
 }

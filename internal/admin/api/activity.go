@@ -167,7 +167,7 @@ func activityRoutes(s *Server, route func(method, path string, h http.HandlerFun
 				s.fail(w, r, err)
 				return
 			}
-			writeJSON(w, http.StatusOK, get(r.Context(), span))
+			writeJSON(w, r, http.StatusOK, get(r.Context(), span))
 		})
 	}
 	ranged(loadHistoryPath, func(_ context.Context, span TimeRange) any { return k.History(span) })
@@ -182,12 +182,7 @@ func activityRoutes(s *Server, route func(method, path string, h http.HandlerFun
 			limit = MaxActiveSessions
 		}
 		list := k.ActiveSessions(r.Context(), SessionQuery{Filter: r.URL.Query().Get("filter"), Limit: int(limit)})
-		if !mayOperate(r.Context()) {
-			for i := range list.Sessions {
-				list.Sessions[i].Statement = "" // it holds data
-			}
-		}
-		writeJSON(w, http.StatusOK, list)
+		writeJSON(w, r, http.StatusOK, list)
 	})
 }
 

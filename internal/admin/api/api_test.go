@@ -504,7 +504,7 @@ func TestANodeThatDoesNotAnswerIsPassedOver(t *testing.T) {
 		<-r.Context().Done()
 	}))
 	defer silent.Close()
-	well := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, 200, Status{Self: 2}) }))
+	well := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { writeJSON(w, r, 200, Status{Self: 2}) }))
 	defer well.Close()
 	c := NewClient([]string{silent.Listener.Addr().String(), well.Listener.Addr().String()}, &tls.Config{InsecureSkipVerify: true})
 	defer c.Close()

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/platform/rowdata"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -41,11 +42,11 @@ const ProblemBackupStopped = "backup_stopped"
 
 // BackupVerification is a requested trial restore. It succeeded if it ended without Wrong or Error.
 type BackupVerification struct {
-	Requested time.Time `json:"requested"`
-	Ended     time.Time `json:"ended,omitzero"`
-	Rows      uint64    `json:"rows"`            // compared
-	Wrong     string    `json:"wrong,omitempty"` // why the backup cannot be restored
-	Error     string    `json:"error,omitempty"` // why the trial was not completed
+	Requested time.Time       `json:"requested"`
+	Ended     time.Time       `json:"ended,omitzero"`
+	Rows      uint64          `json:"rows"`            // compared
+	Wrong     rowdata.Message `json:"wrong,omitempty"` // why the backup cannot be restored
+	Error     rowdata.Message `json:"error,omitempty"` // why the trial was not completed
 }
 
 // BackupRestorable reports whether backups are running, their end can be restored and the last trial
@@ -72,7 +73,7 @@ type BackupTrial struct {
 	// Good is the end of the last successful trial; zero if there was none.
 	Good time.Time `json:"good,omitzero"`
 	// Wrong describes the defect; empty if there was none.
-	Wrong string `json:"wrong,omitempty"`
+	Wrong rowdata.Message `json:"wrong,omitempty"`
 }
 
 // BackupAt returns the newest point in time that can be restored, or zero if no member knows one.

@@ -11,7 +11,7 @@ func (s *Server) balancerRoutes(route func(method, path string, h http.HandlerFu
 	route("GET", "/primary", func(w http.ResponseWriter, r *http.Request) {
 		m := s.self(r)
 		// The port of whoever reads a server that the cluster follows leads there.
-		suits(w, m, m.Master || m.Follow != nil && m.Follow.Connected && m.Follow.State == FollowRuns)
+		suits(w, r, m, m.Master || m.Follow != nil && m.Follow.Connected && m.Follow.State == FollowRuns)
 	})
 	route("GET", "/replica", func(w http.ResponseWriter, r *http.Request) {
 		limit, err := maxLag(r)
@@ -20,16 +20,16 @@ func (s *Server) balancerRoutes(route func(method, path string, h http.HandlerFu
 			return
 		}
 		m := s.self(r)
-		suits(w, m, m.State == StateFollower && !m.Hangs() && (limit == 0 || fresh(m, limit)))
+		suits(w, r, m, m.State == StateFollower && !m.Hangs() && (limit == 0 || fresh(m, limit)))
 	})
 }
 
-func suits(w http.ResponseWriter, m MemberStatus, ok bool) {
+func suits(w http.ResponseWriter, r *http.Request, m MemberStatus, ok bool) {
 	code := http.StatusOK
 	if !ok {
 		code = http.StatusServiceUnavailable
 	}
-	writeJSON(w, code, Health{OK: ok, State: m.State})
+	writeJSON(w, r, code, Health{OK: ok, State: m.State})
 }
 
 // maxLag reads how old the rows of a follower may be; 0 is no limit.

@@ -20,7 +20,7 @@ type CallerInfo struct {
 func consoleRoutes(s *Server, route func(method, path string, h http.HandlerFunc)) {
 	route("GET", "/v1/caller", func(w http.ResponseWriter, r *http.Request) {
 		c, _ := r.Context().Value(callerKey{}).(Caller)
-		writeJSON(w, http.StatusOK, CallerInfo{c.Name, c.Role.String()})
+		writeJSON(w, r, http.StatusOK, CallerInfo{c.Name, c.Role.String()})
 	})
 	if s.o.Console != nil {
 		route("GET", ConsolePath, s.o.Console.ServeHTTP)
@@ -53,4 +53,4 @@ func Forward(ctx context.Context, c *Client, addrs []string, method string, u *u
 }
 
 // WriteError answers a request as the admin API does when it fails.
-func WriteError(w http.ResponseWriter, err error) { writeError(w, toError(err)) }
+func WriteError(w http.ResponseWriter, r *http.Request, err error) { writeError(w, r, toError(err)) }

@@ -79,13 +79,13 @@ func (s *Server) discoveryRoutes(route func(method, path string, h http.HandlerF
 func discoveryHandler(report func() (Discovery, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if r.TLS == nil || len(r.TLS.VerifiedChains) == 0 {
-			writeError(w, Unauthenticated("unauthenticated", "this route requires a cluster certificate", "it is used only by nodes"))
+			writeError(w, r, Unauthenticated("unauthenticated", "this route requires a cluster certificate", "it is used only by nodes"))
 			return
 		}
 		if d, err := report(); err != nil {
-			writeError(w, toError(err))
+			writeError(w, r, toError(err))
 		} else {
-			writeJSON(w, http.StatusOK, d)
+			writeJSON(w, r, http.StatusOK, d)
 		}
 	}
 }
@@ -95,17 +95,17 @@ func discoveryHandler(report func() (Discovery, error)) http.HandlerFunc {
 func NewBootstrapServer(t func() *tls.Config, log *slog.Logger, report Discovery, waiting func() Problem) *Server {
 	s := &Server{o: ServerOptions{TLS: t}, log: log, mux: http.NewServeMux(), body: bodyLimit}
 	s.mux.HandleFunc("GET /livez", live)
-	s.mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) {
-		writeJSON(w, http.StatusOK, Health{OK: true, State: StateBlank})
+	s.mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, r *http.Request) {
+		writeJSON(w, r, http.StatusOK, Health{OK: true, State: StateBlank})
 	})
-	s.mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) { writeProbe(w, waiting().Name) })
+	s.mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) { writeProbe(w, r, waiting().Name) })
 	s.mux.HandleFunc("GET "+discoveryPath, discoveryHandler(func() (Discovery, error) { return report, nil }))
 	s.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		p := waiting()
 		if r.TLS == nil || len(r.TLS.VerifiedChains) == 0 {
 			p.Reason, p.Hint = "this node does not belong to a cluster yet", "see its log"
 		}
-		writeError(w, Unavailable(p.Name, p.Reason, p.Hint))
+		writeError(w, r, Unavailable(p.Name, p.Reason, p.Hint))
 	})
 	return s
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/platform/rowdata"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
@@ -90,7 +91,7 @@ type FollowStatus struct {
 	Notices []Problem `json:"notices,omitempty"`
 	// Skipped are statements that no member can execute, newest last. They are omitted, and must be
 	// run manually if they matter.
-	Skipped []string `json:"skipped,omitempty"`
+	Skipped []rowdata.Value `json:"skipped,omitempty"`
 	// SourceGTIDs is what the server had when it was last asked.
 	SourceGTIDs string `json:"source_gtids,omitempty"`
 	// Compared is the result of comparing rows with the source; empty until a comparison has begun.
@@ -103,14 +104,14 @@ type FollowStatus struct {
 // FollowPause describes a transaction of the source that the cluster cannot apply.
 type FollowPause struct {
 	// GTID is the source's, or the one that the cluster gave the transaction if the source has none.
-	GTID      string    `json:"gtid"`
-	Numbered  bool      `json:"numbered,omitempty"` // the source has no GTIDs
-	Committed time.Time `json:"committed"`          // on the source
-	Since     time.Time `json:"since"`
-	Reason    string    `json:"reason"`
+	GTID      string          `json:"gtid"`
+	Numbered  bool            `json:"numbered,omitempty"` // the source has no GTIDs
+	Committed time.Time       `json:"committed"`          // on the source
+	Since     time.Time       `json:"since"`
+	Reason    rowdata.Message `json:"reason"`
 	// Statement is empty for changes of rows. Schema is its default database.
-	Statement string `json:"statement,omitempty"`
-	Schema    string `json:"schema,omitempty"`
+	Statement rowdata.Value `json:"statement,omitempty"`
+	Schema    string        `json:"schema,omitempty"`
 	// Truncated means that Statement is only its beginning.
 	Truncated bool `json:"truncated,omitempty"`
 	// Replaceable means that ResumeReplace is possible.
@@ -163,22 +164,22 @@ type FollowCompared struct {
 	// Differences are the same with their keys apart. Earlier releases send only Differ.
 	Differences []RowDifference `json:"differences,omitempty"`
 	// Skipped are tables that cannot be compared, with reasons.
-	Skipped []string `json:"skipped,omitempty"`
+	Skipped []rowdata.Message `json:"skipped,omitempty"`
 	// Problem is why the comparison is not running; it is retried.
-	Problem string `json:"problem,omitempty"`
+	Problem rowdata.Message `json:"problem,omitempty"`
 }
 
 // RowDifference describes rows of one table that differ.
 type RowDifference struct {
-	Summary string `json:"summary"`        // has no values of rows
-	Keys    string `json:"keys,omitempty"` // of some of the rows
+	Summary string        `json:"summary"`        // has no values of rows
+	Keys    rowdata.Value `json:"keys,omitempty"` // of some of the rows
 }
 
 func (d RowDifference) String() string {
 	if d.Keys == "" {
 		return d.Summary
 	}
-	return d.Summary + ": " + d.Keys
+	return d.Summary + ": " + string(d.Keys)
 }
 
 // SetDifferences sets Differences and Differ.
@@ -193,7 +194,7 @@ func (c *FollowCompared) SetDifferences(list []RowDifference) {
 func (c *FollowCompared) AllDifferences() []RowDifference {
 	list := append([]RowDifference(nil), c.Differences...)
 	for _, text := range c.Differ[min(len(list), len(c.Differ)):] {
-		list = append(list, RowDifference{Summary: "a table", Keys: text})
+		list = append(list, RowDifference{Summary: "a table", Keys: rowdata.Value(text)})
 	}
 	return list
 }
@@ -288,9 +289,6 @@ func (s *Server) followRoutes(route func(method, path string, h http.HandlerFunc
 		ctx, cancel := context.WithTimeout(r.Context(), statusTimeout)
 		defer cancel()
 		st, err := k.FollowStatus(ctx)
-		if !mayOperate(ctx) {
-			st = *st.redacted()
-		}
 		s.answer(w, r, st, err)
 	})
 	route("POST", followStartPath, post(s, "import requested", switchTimeout, k.StartFollow))

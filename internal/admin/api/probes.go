@@ -22,17 +22,17 @@ type Probe struct {
 func probeRoutes(node Node, route func(method, path string, h http.HandlerFunc)) {
 	route("GET", "/livez", live)
 	if n, ok := node.(ReadinessReporter); ok {
-		route("GET", "/readyz", func(w http.ResponseWriter, r *http.Request) { writeProbe(w, n.NotReady(r.Context())) })
+		route("GET", "/readyz", func(w http.ResponseWriter, r *http.Request) { writeProbe(w, r, n.NotReady(r.Context())) })
 	}
 }
 
 // live does not depend on mysqld or on other members: a restart of the node would repair neither.
-func live(w http.ResponseWriter, _ *http.Request) { writeProbe(w, "") }
+func live(w http.ResponseWriter, r *http.Request) { writeProbe(w, r, "") }
 
-func writeProbe(w http.ResponseWriter, reason string) {
+func writeProbe(w http.ResponseWriter, r *http.Request, reason string) {
 	code := http.StatusOK
 	if reason != "" {
 		code = http.StatusServiceUnavailable
 	}
-	writeJSON(w, code, Probe{OK: reason == "", Reason: reason})
+	writeJSON(w, r, code, Probe{OK: reason == "", Reason: reason})
 }

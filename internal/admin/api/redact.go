@@ -1,46 +1,134 @@
 package api
 
 import (
+	"context"
+	"net/http"
+	"reflect"
 	"slices"
 
+	"github.com/phxsql/phxsql/internal/admin/events"
+	"github.com/phxsql/phxsql/internal/platform/rowdata"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// The role look sees no statements and no key values. These methods remove them from answers.
+// The role look sees no row data. Every response passes through visibleTo, which finds the fields to
+// redact by their types, at any depth. The text of problems, events and log records is built from
+// errors, so it is redacted unless it is listed here as never quoting one of mysqld.
+var (
+	publicProblems = []string{
+		"address_taken", "address_unreachable", "blank", "certificate_expired", "client_addresses", "commit_stalled", "cut_off",
+		"data_disk_fails", "data_disk_full", "data_stalled", "disk_low", "diverged", "duplicate_node", "engine_stalled", "id_taken",
+		"joining", "log_disk_full", "log_large", "log_stalled", "member_alive", "member_unreachable", "no_leader", "no_lease",
+		"no_master", "other_cluster", "other_secret", "paused", "reader_lost", "removed", "replication_stands", "secret_changes",
+		"time_zone_missing", "too_many_members", "unreachable", "wrong_cluster", "wrong_key", "wrong_log", "wrong_secret", "wrong_series",
+	}
+	publicKinds  = []events.Kind{events.Repaired, events.Outvoted, events.ReaderLost}
+	publicCauses = []events.Cause{
+		events.CauseSwitchover, events.CauseStop, events.CauseLease, events.CauseAgent, events.CauseMachine, events.CauseSilent,
+		events.CauseRefused, events.CauseCutOff, events.CauseFirst, events.CauseUnknown, events.CauseGaveAway,
+	}
+	publicLogKeys = []string{
+		telemetry.KeyAddr, telemetry.KeyAttempt, telemetry.KeyBallot, telemetry.KeyBytes, telemetry.KeyClient, telemetry.KeyCluster,
+		telemetry.KeyComponent, telemetry.KeyConn, telemetry.KeyCount, telemetry.KeyDir, telemetry.KeyDuration, telemetry.KeyEngine,
+		telemetry.KeyEpoch, telemetry.KeyFile, telemetry.KeyFrom, telemetry.KeyGTIDs, telemetry.KeyHint, telemetry.KeyInstance,
+		telemetry.KeyLeader, telemetry.KeyLeftOut, telemetry.KeyMember, telemetry.KeyMembers, telemetry.KeyName, telemetry.KeyNode,
+		telemetry.KeyOffset, telemetry.KeyPID, telemetry.KeyProblem, telemetry.KeyQuietTill, telemetry.KeySegment, telemetry.KeyServerUUID,
+		telemetry.KeyState, telemetry.KeyTo, telemetry.KeyUser, telemetry.KeyVersion, telemetry.KeyWait,
+	}
+)
 
-// redact keeps only the details that Describer has written itself. Others quote the entry, which can
-// hold the key range of a consistency check or a statement.
-func (e *LogEntry) redact() {
-	if e.Kind != paxos.Membership.String() && e.Kind != entry.Chunk.String() {
-		e.Detail = ""
+// visibleTo returns a response as the caller of a request may see it. It does not modify the response,
+// which can share memory with the node's state.
+func visibleTo(ctx context.Context, response any) any {
+	if c, _ := ctx.Value(callerKey{}).(Caller); c.Role != AccessLook {
+		return response
+	}
+	v := reflect.ValueOf(&response).Elem()
+	redact(v)
+	return response
+}
+
+// redact changes an addressable value in place. It first copies whatever the value refers to.
+func redact(v reflect.Value) {
+	if redactByType(v.Addr().Interface()) || v.IsZero() {
+		return
+	}
+	switch v.Kind() {
+	case reflect.Struct:
+		for field, value := range v.Fields() {
+			if field.IsExported() {
+				redact(value)
+			}
+		}
+	case reflect.Pointer:
+		v.Set(redactedCopy(v.Elem()).Addr())
+	case reflect.Interface:
+		v.Set(redactedCopy(v.Elem()))
+	case reflect.Slice:
+		v.Set(reflect.AppendSlice(reflect.MakeSlice(v.Type(), 0, v.Len()), v))
+		fallthrough
+	case reflect.Array:
+		for i := range v.Len() {
+			redact(v.Index(i))
+		}
+	case reflect.Map:
+		m := reflect.MakeMapWithSize(v.Type(), v.Len())
+		for key, value := range v.Seq2() {
+			m.SetMapIndex(key, redactedCopy(value))
+		}
+		v.Set(m)
+	default:
 	}
 }
 
-// redacted returns a copy of the status, or nil for nil.
-func (s *FollowStatus) redacted() *FollowStatus {
-	if s == nil {
-		return nil
-	}
-	out := *s
-	if out.Skipped = nil; s.Paused != nil {
-		paused := *s.Paused
-		paused.Statement, out.Paused = "", &paused
-	}
-	if s.Compared != nil {
-		compared, list := *s.Compared, s.Compared.AllDifferences()
+func redactedCopy(v reflect.Value) reflect.Value {
+	c := reflect.New(v.Type()).Elem()
+	c.Set(v)
+	redact(c)
+	return c
+}
+
+// redactByType has the rule for each type that can hold row data. It reports whether the fields of the
+// value need no further redaction.
+func redactByType(pointer any) (done bool) {
+	switch v := pointer.(type) {
+	case *rowdata.Value:
+		*v = ""
+	case *[]rowdata.Value:
+		*v = nil
+	case *rowdata.Message:
+		redactUnless(false, v)
+	case *Problem:
+		redactUnless(slices.Contains(publicProblems, v.Name), &v.Reason)
+	case *Error: // a refusal describes the request
+		redactUnless(v.Status < http.StatusInternalServerError || slices.Contains(publicProblems, v.Name), &v.Reason)
+		return true
+	case *events.Event:
+		redactUnless(slices.Contains(publicKinds, v.Kind) || slices.Contains(publicCauses, v.Cause), &v.Reason)
+	case *events.Account:
+		public := slices.Contains(publicCauses, v.Cause)
+		redactUnless(public, &v.Why)
+		redactUnless(public || v.Old != v.New, &v.Seen) // a master that succeeds itself repeats why it ended
+	case *telemetry.EventAttr:
+		redactUnless(slices.Contains(publicLogKeys, v.Key), &v.Value)
+	case *LogEntry: // Describer writes the details of these kinds; the others quote the entry
+		if v.Kind != paxos.Membership.String() && v.Kind != entry.Chunk.String() {
+			v.Detail = ""
+		}
+	case *FollowCompared:
+		list := v.AllDifferences()
 		for i := range list {
 			list[i].Keys = ""
 		}
-		compared.SetDifferences(list)
-		out.Compared = &compared
+		v.SetDifferences(list)
 	}
-	return &out
+	return false
 }
 
-func (s *Status) redact() {
-	s.Members = slices.Clone(s.Members)
-	for i := range s.Members {
-		s.Members[i].Follow = s.Members[i].Follow.redacted()
+func redactUnless[T ~string](public bool, text *T) {
+	if !public && *text != "" {
+		*text = rowdata.Redacted
 	}
 }

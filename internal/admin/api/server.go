@@ -206,9 +206,6 @@ func (s *Server) status(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), statusTimeout)
 	defer cancel()
 	st, err := s.o.Node.Status(ctx)
-	if !mayOperate(ctx) {
-		st.redact()
-	}
 	s.answer(w, r, st, err)
 }
 
@@ -221,7 +218,7 @@ func (s *Server) health(w http.ResponseWriter, r *http.Request) {
 	if !h.OK {
 		code = http.StatusServiceUnavailable
 	}
-	writeJSON(w, code, h)
+	writeJSON(w, r, code, h)
 }
 
 // self is this node's own line of the status; its state is unknown if there is none in time.
@@ -243,7 +240,7 @@ func (s *Server) answer(w http.ResponseWriter, r *http.Request, v any, err error
 		s.fail(w, r, err)
 		return
 	}
-	writeJSON(w, http.StatusOK, v)
+	writeJSON(w, r, http.StatusOK, v)
 }
 
 func (s *Server) fail(w http.ResponseWriter, r *http.Request, err error) {
@@ -256,7 +253,7 @@ func (s *Server) fail(w http.ResponseWriter, r *http.Request, err error) {
 		s.log.Debug("request refused", telemetry.KeyClient, r.RemoteAddr, telemetry.KeyName, r.URL.Path,
 			telemetry.KeyProblem, e.Name, telemetry.KeyReason, e.Reason)
 	}
-	writeError(w, e)
+	writeError(w, r, e)
 }
 
 // errorBody is the answer to a request that failed.
@@ -264,10 +261,12 @@ type errorBody struct {
 	Error *Error `json:"error"`
 }
 
-func writeError(w http.ResponseWriter, e *Error) { writeJSON(w, e.Status, errorBody{e}) }
+func writeError(w http.ResponseWriter, r *http.Request, e *Error) {
+	writeJSON(w, r, e.Status, errorBody{e})
+}
 
-func writeJSON(w http.ResponseWriter, code int, v any) {
-	b, err := json.Marshal(v)
+func writeJSON(w http.ResponseWriter, r *http.Request, code int, v any) {
+	b, err := json.Marshal(visibleTo(r.Context(), v))
 	if err != nil {
 		panic(fmt.Sprintf("api: encode answer: %v", err)) // our own types: cannot fail
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 
+	"github.com/phxsql/phxsql/internal/platform/rowdata"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -31,10 +32,10 @@ type Session struct {
 	User   string       `json:"user"`
 	Schema string       `json:"schema"`
 	// Command, State, Seconds and Statement are what the server's process list says.
-	Command   string `json:"command"`
-	State     string `json:"state"`
-	Seconds   int64  `json:"seconds"`
-	Statement string `json:"statement,omitempty"`
+	Command   string        `json:"command"`
+	State     string        `json:"state"`
+	Seconds   int64         `json:"seconds"`
+	Statement rowdata.Value `json:"statement,omitempty"`
 }
 
 // SessionList are the sessions of all members that are up.
@@ -83,11 +84,6 @@ func (s *Server) sessionRoutes(route func(method, path string, h http.HandlerFun
 		defer cancel()
 		list, err := k.Sessions(ctx)
 		eachInOneLine(list.Silent)
-		if !mayOperate(r.Context()) {
-			for i := range list.Sessions {
-				list.Sessions[i].Statement = "" // it holds data
-			}
-		}
 		s.answer(w, r, list, err)
 	})
 	route("POST", endSessionPath, post(s, "session termination requested", tokenTimeout, func(ctx context.Context, req EndRequest) (EndResult, error) {

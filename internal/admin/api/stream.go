@@ -35,7 +35,7 @@ func (s *Server) events(w http.ResponseWriter, r *http.Request) {
 	}
 	res := EventsResult{Events: []telemetry.Event{}, Last: after}
 	if s.o.Events == nil {
-		writeJSON(w, http.StatusOK, res)
+		writeJSON(w, r, http.StatusOK, res)
 		return
 	}
 	timer := time.NewTimer(wait)
@@ -53,7 +53,7 @@ func (s *Server) events(w http.ResponseWriter, r *http.Request) {
 			case <-r.Context().Done():
 			}
 		}
-		writeJSON(w, http.StatusOK, res)
+		writeJSON(w, r, http.StatusOK, res)
 		return
 	}
 }
@@ -127,12 +127,9 @@ func (s *Server) logDump(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Content-Type", "application/x-ndjson")
 		}
 		_ = rc.SetWriteDeadline(time.Now().Add(streamWrite)) // not there in tests without a connection
-		return enc.Encode(l)
+		return enc.Encode(visibleTo(r.Context(), l))
 	}
 	err = s.o.Node.LogDump(r.Context(), paxos.Instance(from), paxos.Instance(to), func(e LogEntry) error {
-		if !mayOperate(r.Context()) {
-			e.redact()
-		}
 		return line(logLine{Entry: &e})
 	})
 	switch {

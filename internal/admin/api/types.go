@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/platform/rowdata"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -128,7 +129,7 @@ type MemberStatus struct {
 	// Follow is present while the cluster replicates from an external server.
 	Follow *FollowStatus `json:"follow,omitempty"`
 	// Ineligible is why the member is not promoted automatically: its data differs or is unverified.
-	Ineligible string `json:"ineligible,omitempty"`
+	Ineligible rowdata.Message `json:"ineligible,omitempty"`
 	// Repaired is present if rows of the member differed from the master's.
 	Repaired *Repaired `json:"repaired,omitempty"`
 	// Audit is present on the master while it runs a consistency check.
@@ -189,8 +190,8 @@ type Engine struct {
 	Version      string `json:"version"`
 	GTIDExecuted string `json:"gtid_executed"`
 	// Reason says why it is not running; empty while it is.
-	Reason string `json:"reason,omitempty"`
-	PID    int    `json:"pid,omitempty"`
+	Reason rowdata.Message `json:"reason,omitempty"`
+	PID    int             `json:"pid,omitempty"`
 }
 
 // Flow describes how a master throttles commits so that the best follower, or a member with new

@@ -107,7 +107,7 @@ func (g *Gateway) signIn(w http.ResponseWriter, r *http.Request) {
 	}
 	g.mu.Unlock()
 	if !valid {
-		api.WriteError(w, errSignIn("this link has been used or has expired"))
+		api.WriteError(w, r, errSignIn("this link has been used or has expired"))
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
@@ -116,20 +116,20 @@ func (g *Gateway) signIn(w http.ResponseWriter, r *http.Request) {
 
 func (g *Gateway) forward(w http.ResponseWriter, r *http.Request) {
 	if !presents(r, g.key) {
-		api.WriteError(w, errSignIn("this browser is not signed in"))
+		api.WriteError(w, r, errSignIn("this browser is not signed in"))
 		return
 	}
 	var body any
 	if r.Method == http.MethodPost {
 		b, err := io.ReadAll(r.Body)
 		if body = json.RawMessage(b); err != nil || !json.Valid(b) {
-			api.WriteError(w, api.BadRequest("bad_request", "the request is not JSON of at most 1 MiB", ""))
+			api.WriteError(w, r, api.BadRequest("bad_request", "the request is not JSON of at most 1 MiB", ""))
 			return
 		}
 	}
 	resp, err := g.members.send(r, body)
 	if err != nil {
-		api.WriteError(w, api.Unavailable("unreachable", err.Error(), api.HintOf(err)))
+		api.WriteError(w, r, api.Unavailable("unreachable", err.Error(), api.HintOf(err)))
 		return
 	}
 	defer resp.Body.Close()

@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/platform/rowdata"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -134,7 +135,7 @@ type Audit struct {
 	Rows   uint64         `json:"rows"`
 	// Table and Range locate the first difference.
 	Table  string         `json:"table,omitempty"`
-	Range  string         `json:"range,omitempty"`
+	Range  rowdata.Value  `json:"range,omitempty"`
 	Differ []string       `json:"differ,omitempty"`
 	Nodes  []paxos.NodeID `json:"nodes,omitempty"` // that answered, or that differ
 	// Kept is the file on the repaired node that holds its previous rows.
@@ -224,7 +225,7 @@ func Decode(text []byte, at paxos.Instance) (Event, error) {
 	return e, nil
 }
 
-func clip(s string, n int) string {
+func clip[T ~string](s T, n int) T {
 	if len(s) <= n {
 		return s
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/sessions"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/platform/rowdata"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -122,7 +123,7 @@ func (c *sessionCache) addStatements(ctx context.Context, list []api.ActiveSessi
 	for i := range list {
 		s, now := &list[i], current[list[i].ID]
 		if s.Normalized = now.Normalized; len(now.Text) > len(s.Statement) {
-			s.Statement = now.Text
+			s.Statement = rowdata.Value(now.Text)
 		}
 		if now.Estimated > 0 {
 			s.Progress = new(min(1, float64(now.Completed)/float64(now.Estimated)))

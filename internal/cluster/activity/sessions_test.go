@@ -110,7 +110,7 @@ func TestBlockersOnARealServer(t *testing.T) {
 		waiter := c.start(x.wait)
 		list := c.await(1).Sessions
 		if first, second := list[0], list[1]; first.ID != holder || first.Blocks != 1 || second.ID != waiter || second.Lock != x.lock ||
-			!slices.Equal(second.BlockedBy, []uint32{holder}) || second.Statement != x.wait {
+			!slices.Equal(second.BlockedBy, []uint32{holder}) || string(second.Statement) != x.wait {
 			t.Errorf("%+v: %+v", x, list)
 		}
 		c.end()

@@ -15,6 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/platform/retry"
+	"github.com/phxsql/phxsql/internal/platform/rowdata"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -242,7 +243,7 @@ func (p *pass) verdicts() {
 
 func (p *pass) report(v *Verdict) {
 	differ := map[string]bool{}
-	e := &events.Audit{Round: p.n, Rows: v.Repaired, Table: v.Where[0].Table.String(), Range: v.Place, Nodes: v.Right, Kept: v.Kept}
+	e := &events.Audit{Round: p.n, Rows: v.Repaired, Table: v.Where[0].Table.String(), Range: rowdata.Value(v.Place), Nodes: v.Right, Kept: v.Kept}
 	for _, w := range v.Where {
 		if t := w.Table.String(); !differ[t] {
 			differ[t] = true
@@ -265,8 +266,8 @@ func (p *pass) tell(v *Verdict, e *events.Audit) {
 	case v.Repaired == 0 && v.answered && len(v.deferred) == 0:
 		return // it differed for a moment
 	case v.Repaired == 0:
-		log("rows differ", telemetry.KeyMember, uint64(v.Node), telemetry.KeyReason, e.Table+", "+e.Range+": not repaired yet", telemetry.KeyHint, "the repair is retried automatically")
-		p.res.Diverged = append(p.res.Diverged, api.AuditDivergence{Node: v.Node, Undecided: true, Tables: e.Differ, Where: e.Range})
+		log("rows differ", telemetry.KeyMember, uint64(v.Node), telemetry.KeyReason, e.Table+", "+v.Place+": not repaired yet", telemetry.KeyHint, "the repair is retried automatically")
+		p.res.Diverged = append(p.res.Diverged, api.AuditDivergence{Node: v.Node, Undecided: true, Tables: e.Differ, Where: string(e.Range)})
 		return
 	default:
 		ev.Reason = fmt.Sprintf("node %d has repaired %d rows that differed from the master, in %s", v.Node, v.Repaired, strings.Join(e.Differ, ", "))
@@ -279,5 +280,5 @@ func (p *pass) tell(v *Verdict, e *events.Audit) {
 	}
 	log("rows differ", telemetry.KeyMember, uint64(v.Node), telemetry.KeyReason, ev.Reason, telemetry.KeyHint, hint)
 	p.a.o.Record(ev)
-	p.res.Diverged = append(p.res.Diverged, api.AuditDivergence{Node: v.Node, Tables: e.Differ, Where: e.Range, Repaired: v.Repaired, Failed: v.Failed, Kept: v.Kept})
+	p.res.Diverged = append(p.res.Diverged, api.AuditDivergence{Node: v.Node, Tables: e.Differ, Where: string(e.Range), Repaired: v.Repaired, Failed: v.Failed, Kept: v.Kept})
 }

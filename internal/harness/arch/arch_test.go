@@ -93,7 +93,7 @@ var rules = []rule{
 	{"the core has no I/O, no clock and no goroutines", []string{"paxos"}, []string{"os", "net", "net/", "sync", "sync/", "context", "log", "log/", "wal", "vfs"}, nil},
 	{"protocol packages know no consensus", []string{"internal/mysql/binlog", "internal/mysql/semisync", "internal/mysql/gtid", "internal/replication/entry"}, []string{"paxos", "wal", "internal/consensus/host", "internal/consensus/replica"}, nil},
 	{"decisions have no I/O", []string{"internal/cluster/decide"}, []string{"os", "os/", "net", "net/", "io", "io/", "sync", "sync/", "context", "log/", "internal/"}, nil},
-	{"events are values", []string{"internal/admin/events"}, []string{"os", "os/", "net", "net/", "io", "io/", "sync", "sync/", "context", "log/", "internal/"}, nil},
+	{"events are values", []string{"internal/admin/events"}, []string{"os", "os/", "net", "net/", "io", "io/", "sync", "sync/", "context", "log/", "internal/"}, []string{"internal/platform/rowdata"}},
 	{"the simulator must own every goroutine and clock", []string{"internal/consensus/replica"}, []string{"sync", "sync/", "context", "os", "net", "net/", "internal/"}, nil},
 	{"members talk about decisions, and take none", []string{"internal/cluster/peers"}, []string{"internal/cluster/decide", "internal/cluster/control", "internal/mysql/mysqld", "internal/replication/relay", "internal/replication/journal", "internal/cluster/membership", "internal/cluster/rebuild", "wal"}, nil},
 	{"the way into the log knows neither of its ends", []string{"internal/cluster/flowcontrol"}, []string{"internal/cluster/decide", "internal/cluster/control", "internal/mysql/mysqld", "internal/replication/relay", "internal/replication/journal", "internal/consensus/host", "internal/consensus/transport", "wal"}, nil},

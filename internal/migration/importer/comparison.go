@@ -13,6 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/consistency"
 	"github.com/phxsql/phxsql/internal/mysql/errcode"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/platform/rowdata"
 )
 
 // View holds snapshots of the source server (There) and of a server that replicates from it (Here),
@@ -86,7 +87,7 @@ func (d Difference) Report() api.RowDifference {
 	if d.What != "" {
 		return api.RowDifference{Summary: d.Table.String() + ": " + d.What}
 	}
-	r := api.RowDifference{Summary: fmt.Sprintf("%v: %d rows", d.Table, d.Rows), Keys: strings.Join(d.Keys, "; ")}
+	r := api.RowDifference{Summary: fmt.Sprintf("%v: %d rows", d.Table, d.Rows), Keys: rowdata.Value(strings.Join(d.Keys, "; "))}
 	if d.Rows == 1 {
 		r.Summary = d.Table.String() + ": 1 row"
 	}

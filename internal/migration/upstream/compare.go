@@ -14,6 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/migration/importer"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/platform/retry"
+	"github.com/phxsql/phxsql/internal/platform/rowdata"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
@@ -122,10 +123,10 @@ func (c *comparison) note(done bool, problem error) {
 	s := &c.status
 	s.Rows, s.About, s.Tables = c.rows.Rows, max(c.rows.Rows, c.rows.About), c.rows.Tables
 	if s.Problem = ""; problem != nil {
-		s.Problem = problem.Error()
+		s.Problem = rowdata.Message(problem.Error())
 	}
 	if done {
-		s.Skipped, s.Done, c.before = c.rows.Skipped, time.Now().UTC(), nil
+		s.Skipped, s.Done, c.before = rowdata.Messages(c.rows.Skipped), time.Now().UTC(), nil
 		c.covered, c.began = c.began, time.Time{}
 	}
 	list := slices.Clone(c.before)

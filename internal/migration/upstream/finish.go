@@ -332,5 +332,5 @@ func (c *cutover) finishPaused(ctx context.Context, st State, epoch uint64, p *a
 }
 
 func errPaused(p *api.FollowPause) error {
-	return api.Refused(problemPaused, "the import is paused at a transaction that cannot be applied: "+p.Reason, pausedHint)
+	return api.Refused(problemPaused, "the import is paused at a transaction that cannot be applied: "+string(p.Reason), pausedHint)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/platform/rowdata"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
@@ -26,7 +27,7 @@ const pausedHint = "'phxsql import status' shows the transaction; continue with 
 type pauseError struct{ api.FollowPause }
 
 func (e *pauseError) Error() string {
-	return "transaction " + e.GTID + " cannot be applied: " + e.Reason
+	return "transaction " + e.GTID + " cannot be applied: " + string(e.Reason)
 }
 
 // decision is what the operator has decided about the transaction at which the import paused.
@@ -54,14 +55,14 @@ func (n *node) paused() *api.FollowPause {
 }
 
 func pausedProblem(p *api.FollowPause) *api.Problem {
-	return &api.Problem{Name: problemPaused, Reason: "a transaction of the source cannot be applied: " + p.Reason, Hint: pausedHint}
+	return &api.Problem{Name: problemPaused, Reason: string("a transaction of the source cannot be applied: " + p.Reason), Hint: pausedHint}
 }
 
 // pauseAt describes a statement that cannot be applied. The query may be the zero value.
 func pauseAt(q query, reason string) *api.FollowPause {
-	p := &api.FollowPause{Reason: reason}
+	p := &api.FollowPause{Reason: rowdata.Message(reason)}
 	if q.event != nil {
-		p.Statement, p.Schema, p.Replaceable = q.shown(), q.Schema, isDefinition(q.s)
+		p.Statement, p.Schema, p.Replaceable = rowdata.Value(q.shown()), q.Schema, isDefinition(q.s)
 	}
 	return p
 }
@@ -107,7 +108,7 @@ func (n *node) pause(ctx context.Context, p api.FollowPause) error {
 	}
 	st, _ := n.state()
 	for p.Numbered = st.byPosition(); !fitsSetting(p); {
-		p.Statement, p.Truncated = strings.ToValidUTF8(p.Statement[:len(p.Statement)*3/4], ""), true
+		p.Statement, p.Truncated = rowdata.Value(strings.ToValidUTF8(string(p.Statement[:len(p.Statement)*3/4]), "")), true
 	}
 	if err := n.store(ctx, pausedKey, p); err != nil {
 		return fmt.Errorf("pause the import: %w", err)
@@ -168,9 +169,9 @@ func (f *Follower) onResume(ctx context.Context, _ paxos.NodeID, req api.FollowR
 	if err == nil && req.Action != api.ResumeRetry {
 		what := p.Statement
 		if what == "" {
-			what = "the rows of transaction " + p.GTID
+			what = rowdata.Value("the rows of transaction " + p.GTID)
 		}
-		f.skipped(what, map[string]string{api.ResumeSkip: "skipped", api.ResumeReplace: "replaced"}[req.Action]+" by the operator")
+		f.skipped(string(what), map[string]string{api.ResumeSkip: "skipped", api.ResumeReplace: "replaced"}[req.Action]+" by the operator")
 	}
 	return at, err
 }
@@ -205,6 +206,6 @@ func (f *Follower) skipped(statement, why string) {
 	f.o.Record(events.Event{Kind: events.LeftOut, Reason: why + ": " + statement})
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	list := append(f.status.Skipped, statement+" ("+why+")")
+	list := append(f.status.Skipped, rowdata.Value(statement+" ("+why+")"))
 	f.status.Skipped = list[max(0, len(list)-maxSkipped):]
 }

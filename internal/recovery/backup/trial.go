@@ -16,6 +16,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/events"
 	"github.com/phxsql/phxsql/internal/cluster/consistency"
 	"github.com/phxsql/phxsql/internal/mysql/install"
+	"github.com/phxsql/phxsql/internal/platform/rowdata"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
 	"github.com/phxsql/phxsql/internal/recovery/restore"
@@ -182,7 +183,7 @@ func trialStatus(t archive.Trial) *api.BackupTrial {
 	if t.At.IsZero() {
 		return nil
 	}
-	return &api.BackupTrial{At: t.At, Good: t.Good, Wrong: t.Wrong}
+	return &api.BackupTrial{At: t.At, Good: t.Good, Wrong: rowdata.Message(t.Wrong)}
 }
 
 // unnamed says what is wrong without what clients have stored: the archive has it unsealed.

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/rowdata"
 )
 
 // maxRestarts limits how often a requested trial starts again after an interruption.
@@ -58,7 +59,7 @@ func (s *session) answer(request *api.BackupVerification, r trialResult) {
 	s.restarts = 0
 	s.b.set(func(st *api.Backup) {
 		if st.Verification == request { // a newer request needs a newer trial
-			st.Verification = &api.BackupVerification{Requested: request.Requested, Ended: time.Now(), Rows: r.rows, Wrong: errorText(r.wrong), Error: errorText(r.err)}
+			st.Verification = &api.BackupVerification{Requested: request.Requested, Ended: time.Now(), Rows: r.rows, Wrong: rowdata.Message(errorText(r.wrong)), Error: rowdata.Message(errorText(r.err))}
 		}
 	})
 }
