@@ -6,9 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
+	"slices"
 
 	"github.com/spf13/cobra"
 
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/mysql/install"
 )
@@ -29,14 +32,15 @@ func configCommand(std stdio) *cobra.Command {
 		Short: "Validate a configuration file",
 		Long: `Validate a configuration file and report all errors, without changing anything. The command
 checks the file, the machine (directories, secret, ports) and the mysqld options, which the
-installed MySQL validates. It can be run while the node is running. Environment variables
-apply as they do for the node; if FILE is "", only they are checked.`,
+installed MySQL validates. It fails if the node would not start or could not create its cluster,
+and if a key or a PHXSQL_ variable would have no effect. It can be run while the node is running.
+Environment variables apply as they do for the node; if FILE is "", only they are checked.`,
 		Args: oneArg,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return checkConfig(cmd.Context(), args[0], running, std.out)
 		},
 	}
-	check.Flags().BoolVar(&running, "running", false, "check for a restart of a running node: do not require free ports (a running node is also detected by its lock file)")
+	check.Flags().BoolVar(&running, "running", false, "check for a restart of a running node: do not require free ports, and only warn of what has no effect")
 	return group("config", "Show or change cluster settings; print or check a configuration file",
 		append(settingsCommands(std), sample, check)...)
 }
@@ -48,13 +52,24 @@ func checkConfig(ctx context.Context, path string, running bool, out io.Writer) 
 		return err
 	}
 	path = cmp.Or(path, "the environment")
-	c.Node.ID = cmp.Or(c.Node.ID, 1) // with bootstrap.members, it may have none yet
+	faults := config.CheckStart(&c)
+	forming := c.Node.ID == 0 && !running // with bootstrap.members, it may have no ID yet
+	if forming {
+		faults = slices.Concat(faults, config.CheckListed(&c), checkCreation(c))
+	}
+	for _, f := range config.Ineffective(&c, os.Environ()) {
+		if running { // the node runs in spite of it, so it must not block a restart or an upgrade
+			fmt.Fprintln(out, "warning:", f)
+		} else {
+			faults = append(faults, f)
+		}
+	}
+	c.Node.ID = cmp.Or(c.Node.ID, 1)
 	look := c.CheckMachine
 	if running || c.Running() {
 		look = c.CheckFiles
 	}
 	noEngine := false
-	var faults config.Faults
 	errs := []error{look(), c.CheckEngine(ctx)}
 	if running { // a restart is asked for; a start by hand is the way back to an older series
 		errs = append(errs, c.CheckSeries(ctx))
@@ -64,6 +79,8 @@ func checkConfig(ctx context.Context, path string, running bool, out io.Writer) 
 		switch {
 		case errors.As(err, &some):
 			faults = append(faults, some...)
+		case errors.Is(err, install.ErrNotFound) && forming: // it cannot become a witness
+			faults = append(faults, config.Fault{Key: "engine.basedir", Reason: "MySQL is not installed", Hint: "run 'phxsql engine fetch'"})
 		case errors.Is(err, install.ErrNotFound):
 			noEngine = true
 		case err != nil:
@@ -78,4 +95,25 @@ func checkConfig(ctx context.Context, path string, running bool, out io.Writer) 
 	}
 	fmt.Fprintf(out, "%s: fine\n", path)
 	return nil
+}
+
+// checkCreation returns what would keep a node from creating its cluster, as far as that needs no network.
+func checkCreation(c config.Config) (faults config.Faults) {
+	add := func(key string, err error) {
+		if err != nil {
+			faults = append(faults, config.Fault{Key: key, Reason: err.Error(), Hint: api.HintOf(err)})
+		}
+	}
+	switch b := c.Bootstrap; {
+	case !b.Create:
+	case b.RestoreFrom != "":
+		_, err := readKey(b.RestoreKeyFile)
+		add("bootstrap.restore_key_file", err)
+	case api.CheckAccount(b.User, "") != nil:
+		add("bootstrap.user", api.CheckAccount(b.User, ""))
+	default:
+		_, err := origin{cfg: c}.password()
+		add("bootstrap.password_file", err)
+	}
+	return faults
 }

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
 )
 
 // A typing mistake in engine.options was accepted, and a rolling restart took the node
@@ -43,6 +44,9 @@ func TestConfigCheckAsksTheEngine(t *testing.T) {
 	if err := os.MkdirAll(filepath.Join(dir, "data", "mysqld"), 0o700); err != nil {
 		t.Fatal(err)
 	}
+	if err := datadir.Mark(filepath.Join(dir, "data"), 1); err != nil {
+		t.Fatal(err)
+	}
 	lock, err := os.Create(filepath.Join(dir, "data", "mysqld", "lock"))
 	if err != nil {
 		t.Fatal(err)
@@ -53,5 +57,63 @@ func TestConfigCheckAsksTheEngine(t *testing.T) {
 	}
 	if code, out, errOut := phxsql(t, "", "config", "check", file); code != 0 || !strings.HasSuffix(out, "node.toml: fine\n") {
 		t.Errorf("beside a running node: exit %d: %s", code, errOut)
+	}
+}
+
+func TestConfigCheckRefusesWhatWouldNotWork(t *testing.T) {
+	mysqltest.Engine(t)
+	t.Chdir(t.TempDir())
+	if code, _, errOut := phxsql(t, "", "secret", "create", "secret"); code != 0 {
+		t.Fatal(errOut)
+	}
+	for name, text := range map[string]string{"password": "\ufeffFirst-12345 \r\n", "short": "abc\n", "blank": strings.Repeat(" ", 40)} {
+		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	setenv := func(t *testing.T, variables string) {
+		for variable := range strings.FieldsSeq(variables) {
+			name, value, _ := strings.Cut(variable, "=")
+			t.Setenv("PHXSQL_"+name, value)
+		}
+	}
+	setenv(t, `NODE_DATA_DIR=data CLUSTER_SECRET_FILE=secret BOOTSTRAP_PASSWORD_FILE=password BOOTSTRAP_MEMBERS=db1,db2,db3 ADVERTISE_HOST=db1
+		LISTEN_RW=127.0.0.1:0 LISTEN_RO=127.0.0.1:0 LISTEN_PEER=127.0.0.1:0 LISTEN_ADMIN=127.0.0.1:0 SERVICE_HOST=10.0.0.1 READ_PORT=tcp://10.0.0.1:3306`)
+	if code, _, errOut := phxsql(t, "", "config", "check", ""); code != 0 {
+		t.Fatal(errOut)
+	}
+	t.Run("restart", func(t *testing.T) {
+		setenv(t, "BAKUP_TARGET=/b BOOTSTRAP_PASSWORD_FILE=deleted")
+		if code, out, errOut := phxsql(t, "", "config", "check", "--running", ""); code != 0 || !strings.HasPrefix(out, "warning: PHXSQL_BAKUP_TARGET") {
+			t.Errorf("exit %d: %s%s", code, out, errOut)
+		}
+	})
+	t.Setenv("PHXSQL_ENGINE_BASEDIR", "missing") // so that mysqld does not run for each case
+	for variables, want := range map[string]string{
+		"BAKUP_TARGET=/b":                                        "did you mean PHXSQL_BACKUP_TARGET?",
+		"DATA_DIR=/d":                                            "did you mean PHXSQL_NODE_DATA_DIR?",
+		"LOGGING=debug":                                          "PHXSQL_LOGGING: this variable has no effect",
+		"ADVERTISE_HOST=db4":                                     "bootstrap.members: does not contain",
+		"BOOTSTRAP_PASSWORD_FILE=missing":                        "bootstrap.password_file: read password",
+		"BOOTSTRAP_PASSWORD_FILE=short":                          "bootstrap.password_file: the password has 3 characters",
+		"BOOTSTRAP_USER=root":                                    "bootstrap.user",
+		"BOOTSTRAP_RESTORE_CLUSTER=c":                            "no effect without bootstrap.restore_from",
+		"BOOTSTRAP_MEMBERS= NODE_ID=1":                           "no effect without bootstrap.members",
+		"NODE_ID=1 BOOTSTRAP_MEMBERS=":                           "advertise.host: has no effect",
+		"ENGINE_BUFFER_POOL_SIZE=100TiB":                         "engine.buffer_pool_size",
+		"NODE_DATA_DIR=.":                                        "not empty",
+		"CLUSTER_SECRET_FILE=blank":                              "cluster.secret_file",
+		"BACKUP_CREDENTIALS_FILE=missing":                        "backup.credentials_file",
+		"PROXY_TLS_CERT=short PROXY_TLS_KEY=short":               "proxy.tls_cert",
+		"ENGINE_OPTIONS_SSL_CA=missing":                          "proxy.tls_client_ca",
+		"PROXY_TLS_CLIENT_CA=a ENGINE_OPTIONS_SSL_CRL=b":         "makes mysqld terminate TLS",
+		"BOOTSTRAP_RESTORE_FROM=/b BOOTSTRAP_RESTORE_KEY_FILE=k": "bootstrap.restore_key_file",
+	} {
+		t.Run(variables, func(t *testing.T) {
+			setenv(t, variables)
+			if code, _, errOut := phxsql(t, "", "config", "check", ""); code != exitUsage || !strings.Contains(errOut, want) {
+				t.Errorf("exit %d, want %q: %s", code, want, errOut)
+			}
+		})
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/platform/identity"
+	"github.com/phxsql/phxsql/internal/platform/textfile"
 )
 
 // envConfig names the configuration that commands use without --config.
@@ -158,11 +159,11 @@ func (t *target) openWithToken() (*api.Client, error) {
 	case len(t.addrs) == 0:
 		return nil, &usageError{"a token does not contain the address of the cluster", "specify a member's admin address: --addr db1:3309"}
 	}
-	b, err := os.ReadFile(t.token)
+	text, err := textfile.Read(t.token)
 	if err != nil {
 		return nil, &usageError{err.Error(), "specify a file that contains a token"}
 	}
-	token, err := identity.ParseAccess(string(b))
+	token, err := identity.ParseAccess(textfile.Trim(text))
 	if err != nil {
 		return nil, &usageError{t.token + ": " + err.Error(), "create one on a member with 'phxsql token create --role look'"}
 	}

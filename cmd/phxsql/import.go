@@ -25,6 +25,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/pki"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/socket"
+	"github.com/phxsql/phxsql/internal/platform/textfile"
 )
 
 type importOptions struct {
@@ -190,15 +191,15 @@ func (o *importOptions) source(ctx context.Context, io stdio) (*mysql.Config, er
 
 // trust reads the CA.
 func (o *importOptions) trust() (*tls.Config, error) {
-	b, err := os.ReadFile(o.ca)
+	text, err := textfile.Read(o.ca)
 	if err != nil {
 		return nil, fmt.Errorf("read --tls-ca: %w", err)
 	}
-	t, err := pki.SignedBy(b)
+	t, err := pki.SignedBy([]byte(text))
 	if err != nil {
 		return nil, &usageError{"--tls-ca " + o.ca + ": " + err.Error(), "specify the ca.pem in the source server's data directory; a cluster's is in mysqld/data of each node"}
 	}
-	o.pem = string(b)
+	o.pem = text
 	return t, nil
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/platform/proc"
+	"github.com/phxsql/phxsql/internal/platform/textfile"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -257,12 +258,12 @@ func (o *joinOptions) readToken() (string, error) {
 	if path == "-" {
 		path = "/dev/stdin"
 	}
-	b, err := os.ReadFile(path)
+	text, err := textfile.Read(path)
 	if err != nil {
 		return "", fmt.Errorf("read token: %w", err)
 	}
-	if len(b) > 4096 {
+	if len(text) > 4096 {
 		return "", errors.New("read token: the file is too large (hint: it must contain a single line)")
 	}
-	return string(b), nil
+	return textfile.Trim(text), nil
 }

@@ -7,9 +7,12 @@ import (
 	"io"
 	"os"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
+
+	"github.com/phxsql/phxsql/internal/platform/textfile"
 )
 
 // passwordSource says where a command reads the password of a client's account.
@@ -26,7 +29,8 @@ func (p *passwordSource) flags(cmd *cobra.Command) {
 // maxPassword limits what is read as a password.
 const maxPassword = 1024
 
-// read returns the password, or "" if one is to be drawn.
+// read returns the password, or "" if one is to be generated. Editors add white space, so that
+// is removed from a file. Only a pipe can supply a password that begins or ends with a space.
 func (p *passwordSource) read(in io.Reader) (string, error) {
 	switch {
 	case p.file != "" && p.stdin:
@@ -41,15 +45,30 @@ func (p *passwordSource) read(in io.Reader) (string, error) {
 	case !p.stdin:
 		return "", nil
 	}
-	b, err := io.ReadAll(io.LimitReader(in, maxPassword+1))
+	b, err := io.ReadAll(io.LimitReader(in, 4*maxPassword))
 	if err != nil {
 		return "", fmt.Errorf("read password: %w", err)
 	}
-	text := strings.TrimRight(string(b), "\r\n")
-	if text == "" || len(text) > maxPassword || strings.ContainsAny(text, "\r\n\x00") {
+	text := strings.TrimRight(textfile.Decode(b), "\n")
+	if p.file != "" || isRegularFile(in) {
+		text = textfile.Trim(text)
+	}
+	switch {
+	case !utf8.ValidString(text) || strings.Contains(text, "\x00"):
+		return "", &usageError{"the password is not UTF-8 text", "save it in the encoding UTF-8"}
+	case text == "" || len(text) > maxPassword || len(b) == 4*maxPassword || strings.Contains(text, "\n"):
 		return "", &usageError{"the password is empty, too long, or more than one line", ""}
 	}
 	return text, nil
+}
+
+func isRegularFile(r io.Reader) bool {
+	f, ok := r.(*os.File)
+	if !ok {
+		return false
+	}
+	info, err := f.Stat()
+	return err == nil && info.Mode().IsRegular()
 }
 
 // askPassword asks for a password on the terminal, which does not show it. Without a terminal there

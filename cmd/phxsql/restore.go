@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -17,6 +18,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/internal/platform/textfile"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
 	"github.com/phxsql/phxsql/internal/recovery/restore"
 	"github.com/phxsql/phxsql/paxos"
@@ -167,11 +169,15 @@ func readKey(path string) (archive.Keys, error) {
 	if path == "" {
 		return archive.Keys{}, nil
 	}
-	text, err := os.ReadFile(path)
+	text, err := textfile.Read(path)
 	if err != nil {
 		return archive.Keys{}, fmt.Errorf("read the key: %w", err)
 	}
-	return archive.ParseKeys(text)
+	var lines []byte
+	for line := range strings.Lines(text) {
+		lines = append(lines, textfile.Trim(line)+"\n"...)
+	}
+	return archive.ParseKeys(lines)
 }
 
 // moment reads which one is asked for.

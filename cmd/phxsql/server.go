@@ -50,6 +50,9 @@ func serve(ctx context.Context, path string, cfg config.Config, io stdio) error 
 	if err != nil {
 		return err
 	}
+	for _, f := range config.Ineffective(&cfg, os.Environ()) {
+		log.Warn("setting is ignored or cannot be honored", telemetry.KeyName, f.Key, telemetry.KeyReason, f.Reason, telemetry.KeyHint, f.Hint)
+	}
 	self, err := findSelf(path)
 	if err != nil {
 		return err

@@ -6,6 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/platform/proc"
 )
 
 const (
@@ -21,10 +22,7 @@ type machine struct{ memory, freeDisk config.Size }
 
 // measureMachine returns the memory, and the free space where a directory is or will be created.
 func measureMachine(dir string) (m machine) {
-	var info unix.Sysinfo_t
-	if unix.Sysinfo(&info) == nil {
-		m.memory = config.Size(info.Totalram) * config.Size(info.Unit)
-	}
+	m.memory = config.Size(proc.Memory())
 	var st unix.Statfs_t
 	for unix.Statfs(dir, &st) != nil {
 		if dir == filepath.Dir(dir) {

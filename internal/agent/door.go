@@ -7,7 +7,6 @@ import (
 	"errors"
 	"io/fs"
 	"log/slog"
-	"maps"
 	"net"
 	"os"
 	"path/filepath"
@@ -100,30 +99,14 @@ const tlsFolder = "tls"
 // lists of revoked certificates, TLS goes through to the server as it is.
 func (d *door) openTLS(advertised config.Addresses, witness bool) error {
 	dir := filepath.Dir(d.cfg.SocketPath())
-	options, _ := mysqld.SplitSecureTransport(d.cfg.Engine.Options) // see follow
-	d.options = maps.Clone(options)
-	own := map[string]string{"ssl_cert": d.cfg.Proxy.TLSCert, "ssl_key": d.cfg.Proxy.TLSKey, "ssl_ca": d.cfg.Proxy.TLSClientCA}
+	t := config.ClientTLSOf(d.cfg)
+	if d.options = t.Options; t.ServerOption != "" {
+		d.log.Info("client TLS is terminated by the server", telemetry.KeyReason, "engine.options."+t.ServerOption+" is set")
+		return withdrawAuthority(dir)
+	}
 	var lowest, highest uint16
-	for name, v := range options {
-		plain := mysqld.NormalizeOption(name)
-		path, known := own[plain]
-		switch {
-		case known:
-			if path == "" && v != "" {
-				if !filepath.IsAbs(v) {
-					v = filepath.Join(dir, "data", v)
-				}
-				own[plain] = v
-			}
-			delete(d.options, name)
-		case plain == "tls_version":
-			lowest, highest = versions(v)
-			delete(d.options, name)
-		case strings.HasPrefix(plain, "ssl") || strings.HasPrefix(plain, "tls"), plain == "skip_ssl":
-			d.log.Info("client TLS is terminated by the server", telemetry.KeyReason, "engine.options."+name+" is set")
-			d.options = options
-			return withdrawAuthority(dir)
-		}
+	if t.Versions != nil {
+		lowest, highest = versions(*t.Versions)
 	}
 	hosts := []string{"localhost", "127.0.0.1", "::1"}
 	for _, addr := range []string{advertised.RW, advertised.RO} {
@@ -136,7 +119,7 @@ func (d *door) openTLS(advertised config.Addresses, witness bool) error {
 	}
 	ports, err := pki.New(pki.Options{
 		Derive: d.secret.Derive, Cluster: d.secret.Fingerprint(), Accepted: accepted(d.secret), Hosts: unique(hosts),
-		Lowest: lowest, Highest: highest, Cert: own["ssl_cert"], Key: own["ssl_key"], ClientCA: own["ssl_ca"], Made: filepath.Join(dir, "data"),
+		Lowest: lowest, Highest: highest, Cert: t.Cert, Key: t.Key, ClientCA: t.ClientCA, Made: filepath.Join(dir, "data"),
 	})
 	if err != nil {
 		return hint.Add(err, "see proxy.tls_cert, proxy.tls_key and proxy.tls_client_ca")

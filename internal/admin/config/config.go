@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/platform/identity"
+	"github.com/phxsql/phxsql/internal/platform/textfile"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -287,15 +289,15 @@ func Load(path string) (Config, error) {
 
 // load applies variables to a file. Without a file, a memory limit sizes the buffer pool.
 func load(path string, environ []string, memory Size) (Config, error) {
-	var data []byte
+	var text string
 	var err error
 	defaults := Default()
 	if path == "" {
 		defaults.Engine.BufferPoolSize = bufferPoolWithin(memory)
-	} else if data, err = readLimited(path); err != nil {
+	} else if text, err = textfile.Read(path); err != nil {
 		return Config{}, fmt.Errorf("read configuration: %w", err)
 	}
-	c, err := parse(defaults, data, environ)
+	c, err := parse(defaults, []byte(text), environ)
 	if err != nil {
 		return Config{}, fmt.Errorf("check configuration %s: %w", cmp.Or(path, "in the environment"), err)
 	}
@@ -312,20 +314,6 @@ func load(path string, environ []string, memory Size) (Config, error) {
 		}
 	}
 	return c, nil
-}
-
-// maxFile limits the size of a configuration file.
-const maxFile = 1 << 20
-
-func readLimited(path string) ([]byte, error) {
-	fi, err := os.Stat(path)
-	if err != nil {
-		return nil, err
-	}
-	if fi.Size() > maxFile {
-		return nil, fmt.Errorf("%s has %d bytes, the limit is %d", path, fi.Size(), maxFile)
-	}
-	return os.ReadFile(path)
 }
 
 // DisplayName is the node's name, or "node" and its id.
@@ -346,12 +334,15 @@ func (c *Config) SocketPath() string {
 func (c *Config) Advertised() (Addresses, error) {
 	var err error
 	host := c.Advertise.Host
+	// With bootstrap.members, a node that listens on an unlisted address has its listed name.
+	hosts, bound := c.Bootstrap.Hosts(), hostOf(c.Listen.Peer)
+	named := slices.Contains(hosts, host) && !slices.Contains(hosts, bound)
 	pick := func(listen, whole string) string {
 		if whole != "" {
 			return whole
 		}
 		h, port, ok := splitAddr(listen)
-		if !ok || !isWildcard(h) {
+		if !ok || !isWildcard(h) && (!named || h != bound) {
 			return listen
 		}
 		if host == "" && err == nil {

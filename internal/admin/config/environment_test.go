@@ -84,3 +84,12 @@ func TestNodeFindsItselfInTheList(t *testing.T) {
 		t.Errorf("the host is %q, want %q", c.Advertise.Host, own)
 	}
 }
+
+func TestListedNameIsAdvertisedForAnUnlistedAddress(t *testing.T) {
+	for members, want := range map[string]string{"db1,db2": "db1", "10.0.0.1,10.0.0.2": "10.0.0.1", "": "10.0.0.1"} {
+		c := Config{Listen: Addresses{RO: "127.0.0.1:2", Peer: "10.0.0.1:3", Admin: "10.0.0.1:4"}, Advertise: Advertise{Host: "db1"}, Bootstrap: Bootstrap{Members: members}}
+		if got, err := c.Advertised(); err != nil || got != (Addresses{RO: "127.0.0.1:2", Peer: want + ":3", Admin: want + ":4"}) {
+			t.Errorf("members %q: %+v, %v", members, got, err)
+		}
+	}
+}

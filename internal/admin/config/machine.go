@@ -11,7 +11,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/identity"
+	"github.com/phxsql/phxsql/internal/platform/pki"
+	"github.com/phxsql/phxsql/internal/platform/textfile"
 )
 
 // The limits of the secret file's length in bytes.
@@ -40,6 +43,8 @@ func (c *Config) checkFiles() Faults {
 	}
 	if why, hint := SecretFault(c.Cluster.SecretFile); why != "" {
 		faults = append(faults, Fault{"cluster.secret_file", why, hint})
+	} else if _, err := identity.LoadSecret(c.Cluster.SecretFile); errors.Is(err, identity.ErrSecretSize) {
+		faults = append(faults, Fault{Key: "cluster.secret_file", Reason: err.Error()})
 	}
 	second := c.Cluster.SecretFile + identity.SecondSuffix
 	if _, err := os.Lstat(second); err == nil {
@@ -53,6 +58,33 @@ func (c *Config) checkFiles() Faults {
 		}
 	}
 	return faults
+}
+
+// CheckStart returns the reasons for which the node would fail later in its start than CheckMachine.
+func CheckStart(c *Config) Faults {
+	k := &checker{}
+	t := ClientTLSOf(c)
+	k.fault("proxy.tls_cert", pki.CheckPair(t.Cert, t.Key))
+	k.fault("proxy.tls_client_ca", pki.CheckAuthorities(t.ClientCA))
+	if why, _ := dataDirFault(c.Node.DataDir); why == "" {
+		k.fault("node.data_dir", datadir.CheckClaim(c.Node.DataDir, c.Node.ID, c.Bootstrap.Members != ""))
+	}
+	return k.faults
+}
+
+// CheckListed returns a fault if the node's host is not in bootstrap.members.
+func CheckListed(c *Config) Faults {
+	at, err := c.Advertised()
+	k := &checker{}
+	k.fault("advertise.host", err)
+	k.add(err != nil || slices.Contains(c.Bootstrap.Hosts(), hostOf(at.Peer)), "bootstrap.members",
+		"does not contain this node's host "+hostOf(at.Peer), "add it to the list, or set advertise.host to its name there")
+	return k.faults
+}
+
+func readable(path string) error {
+	_, err := textfile.Read(path)
+	return err
 }
 
 // dataDirFault says why the data directory cannot be used. One that does not

@@ -13,6 +13,7 @@ import (
 	"github.com/BurntSushi/toml"
 
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/platform/textfile"
 )
 
 // Fault is one thing that is wrong with a configuration.
@@ -64,7 +65,7 @@ func Parse(data []byte) (Config, error) { return parse(Default(), data, nil) }
 // parse applies a file and then variables to c.
 func parse(c Config, data []byte, environ []string) (Config, error) {
 	var tree map[string]any
-	text := plainText(data)
+	text := textfile.Decode(data)
 	if _, err := toml.Decode(text, &tree); err != nil {
 		return Config{}, Faults{syntaxFault(text, err)}
 	}

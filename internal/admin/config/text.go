@@ -1,31 +1,9 @@
 package config
 
 import (
-	"bytes"
-	"encoding/binary"
 	"fmt"
 	"strings"
-	"unicode/utf16"
 )
-
-// plainText is a file as TOML wants it: some editors save UTF-16, or end lines with a carriage
-// return alone. Neither leaves a doubt about what is meant.
-func plainText(data []byte) string {
-	text := string(data)
-	for mark, order := range map[string]binary.ByteOrder{"\xff\xfe": binary.LittleEndian, "\xfe\xff": binary.BigEndian} {
-		if rest, ok := bytes.CutPrefix(data, []byte(mark)); ok && len(rest)%2 == 0 {
-			units := make([]uint16, len(rest)/2)
-			for i := range units {
-				units[i] = order.Uint16(rest[2*i:])
-			}
-			text = string(utf16.Decode(units))
-		}
-	}
-	if strings.Contains(text, "\r") && !strings.Contains(text, "\n") {
-		text = strings.ReplaceAll(text, "\r", "\n")
-	}
-	return text
-}
 
 // lookalikes are letters that documents and web pages put in the place of others, and what to
 // write.

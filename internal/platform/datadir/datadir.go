@@ -35,7 +35,7 @@ var ErrOtherNode = errors.New("the directory belongs to another node")
 // node is refused (ErrOtherNode), and so is a folder with things in it that are not ours, or with half of a backup.
 // A node that has promised nothing to anybody may change its id.
 func Claim(dir string, node paxos.NodeID) error {
-	if err := checkRestored(dir); err != nil {
+	if err := CheckClaim(dir, node, false); err != nil {
 		return err
 	}
 	owner, err := Owner(dir)
@@ -45,10 +45,7 @@ func Claim(dir string, node paxos.NodeID) error {
 	case owner == 0:
 		return makeDir(dir, node)
 	}
-	if blank, err := Blank(dir); err == nil && blank {
-		return Mark(dir, node)
-	}
-	return hint.Add(fmt.Errorf("open data directory %s: it belongs to node %d, not to node %d: %w", dir, owner, node, ErrOtherNode), "correct node.id or node.data_dir; two nodes must not share a directory")
+	return Mark(dir, node)
 }
 
 // Owner returns the node that has claimed a data directory, or 0.
@@ -86,9 +83,6 @@ func checkUnused(dir string) error {
 }
 
 func makeDir(dir string, node paxos.NodeID) error {
-	if err := checkUnused(dir); err != nil {
-		return err
-	}
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return fmt.Errorf("create data directory: %w", err)
 	}

@@ -15,6 +15,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/phxsql/phxsql/internal/platform/textfile"
 )
 
 // innerName is what members and servers are called in the certificates that they show
@@ -385,7 +387,7 @@ func (p *pair) read(cert, key string) error {
 		if err != nil {
 			return fmt.Errorf("read the certificate for clients: %w", err)
 		}
-		text[i] = b
+		text[i] = []byte(textfile.Decode(b))
 	}
 	if p.cert != nil && bytes.Equal(text[0], p.text[0]) && bytes.Equal(text[1], p.text[1]) {
 		return nil
@@ -403,6 +405,7 @@ func (b *bundle) read(path string) error {
 	if err != nil {
 		return fmt.Errorf("read the client CA certificates: %w", err)
 	}
+	text = []byte(textfile.Decode(text))
 	if b.pool != nil && bytes.Equal(text, b.text) {
 		return nil
 	}
@@ -412,4 +415,20 @@ func (b *bundle) read(path string) error {
 	}
 	b.text, b.pool = text, pool
 	return nil
+}
+
+// CheckPair returns the error with which New would refuse Options.Cert and Options.Key.
+func CheckPair(cert, key string) error {
+	if cert == "" {
+		return nil
+	}
+	return new(pair).read(cert, key)
+}
+
+// CheckAuthorities returns the error with which New would refuse Options.ClientCA.
+func CheckAuthorities(path string) error {
+	if path == "" {
+		return nil
+	}
+	return new(bundle).read(path)
 }

@@ -1,6 +1,7 @@
 package proc
 
 import (
+	"fmt"
 	"io/fs"
 	"os"
 	"runtime"
@@ -16,6 +17,19 @@ func CPUs() int { return cpus }
 
 // MemoryLimit returns the memory limit of the container in bytes, or 0 if there is none.
 func MemoryLimit() int64 { return memoryLimit(os.DirFS("/sys/fs/cgroup")) }
+
+// Memory returns the memory that this process and its children can use in bytes, or 0 if that is
+// unknown. System containers virtualize /proc/meminfo, whereas sysinfo(2) reports the host.
+func Memory() int64 { return memory(os.DirFS("/proc"), MemoryLimit()) }
+
+func memory(proc fs.FS, limit int64) int64 {
+	b, _ := fs.ReadFile(proc, "meminfo") // without it, only the limit is known
+	var kib int64
+	if _, err := fmt.Sscanf(string(b), "MemTotal: %d kB", &kib); err != nil || limit > 0 && limit < kib<<10 {
+		return limit
+	}
+	return kib << 10
+}
 
 // noMemoryLimit is below the value with which cgroup v1 says that there is no limit.
 const noMemoryLimit = 1 << 60

@@ -20,3 +20,12 @@ func TestMemoryLimit(t *testing.T) {
 		}
 	}
 }
+
+func TestMemoryIsTheSmallerOfMachineAndLimit(t *testing.T) {
+	proc := fstest.MapFS{"meminfo": {Data: []byte("MemTotal:        4194304 kB\nMemFree:         1024 kB\n")}}
+	for limit, want := range map[int64]int64{0: 4 << 30, 1 << 30: 1 << 30, 8 << 30: 4 << 30} {
+		if got := memory(proc, limit); got != want {
+			t.Errorf("with the limit %d: %d", limit, got)
+		}
+	}
+}

@@ -125,7 +125,13 @@ spec:
         - {name: secret, mountPath: /etc/phxsql, readOnly: true}
         - {name: data, mountPath: /var/lib/phxsql}
         - {name: tmp, mountPath: /tmp}
+        {{- if and .env .root.Values.tls.existingSecret }}
+        - {name: tls, mountPath: /etc/phxsql-tls, readOnly: true}
+        {{- end }}
   volumes:
+    {{- if and .env .root.Values.tls.existingSecret }}
+    - {name: tls, secret: {secretName: {{ quote .root.Values.tls.existingSecret }}, defaultMode: 288}}
+    {{- end }}
     - {name: tmp, emptyDir: {}}
     - {{ include "phxsql.secretVolume" .root }}
     {{- if hasKey . "ordinal" }}

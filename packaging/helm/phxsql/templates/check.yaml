@@ -13,4 +13,4 @@ spec:
   backoffLimit: 0
   activeDeadlineSeconds: 270
   template:
-    {{- include "phxsql.jobPod" (dict "root" . "args" (list "config" "check" "") "env" true) | nindent 4 }}
+    {{- include "phxsql.jobPod" (dict "root" . "args" (list "config" "check" "--running" "") "env" true) | nindent 4 }}

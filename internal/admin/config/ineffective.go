@@ -1,0 +1,99 @@
+package config
+
+import (
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/platform/proc"
+)
+
+// Ineffective returns the settings and variables that the node ignores or cannot honor. It starts in
+// spite of them.
+func Ineffective(c *Config, environ []string) Faults {
+	k := &checker{faults: ignoredVariables(environ)}
+	b, defaults := c.Bootstrap, Default().Bootstrap
+	requires := func(other string, present bool, set map[string]bool) {
+		for _, key := range slices.Sorted(maps.Keys(set)) {
+			k.add(present || !set[key], key, "has no effect without "+other, "set that too, or remove this key")
+		}
+	}
+	requires("bootstrap.members", b.Members != "", map[string]bool{
+		"bootstrap.user": b.User != defaults.User, "bootstrap.password_file": b.PasswordFile != "",
+	})
+	requires("bootstrap.restore_from", b.RestoreFrom != "", map[string]bool{
+		"bootstrap.restore_key_file": b.RestoreKeyFile != "", "bootstrap.restore_at": b.RestoreAt != "", "bootstrap.restore_cluster": b.RestoreCluster != "",
+	})
+	if at, err := c.Advertised(); err == nil && c.Advertise.Host != "" && b.Members == "" {
+		used := slices.ContainsFunc(at.named(""), func(a namedAddress) bool { return hostOf(a.addr) == c.Advertise.Host })
+		k.add(used, "advertise.host", "has no effect, because every address already has a host", "remove it, or set advertise.peer and the other addresses")
+	}
+	if option := ClientTLSOf(c).ServerOption; option != "" {
+		for key, path := range map[string]string{"proxy.tls_cert": c.Proxy.TLSCert, "proxy.tls_client_ca": c.Proxy.TLSClientCA} {
+			k.add(path == "", key, "has no effect, because engine.options."+option+" makes mysqld terminate TLS", "use mysqld's options ssl_cert, ssl_key and ssl_ca, or remove that option")
+		}
+	}
+	if path := c.Backup.CredentialsFile; path != "" {
+		k.fault("backup.credentials_file", readable(path))
+	}
+	memory := Size(proc.Memory())
+	k.add(memory == 0 || c.Engine.BufferPoolSize < memory, "engine.buffer_pool_size",
+		fmt.Sprintf("is %v, but only %v of memory are available", c.Engine.BufferPoolSize, memory>>20<<20), "use about half of the memory")
+	return k.faults
+}
+
+// otherVariables are not configuration keys, but have a meaning for the program or its tests.
+var otherVariables = []string{"CONFIG", "ENGINE", "IMPORT_PASSWORD", "DEMO_DIR", "DRILL_CLOCK", "OLD_MYSQLD"}
+
+// ignoredVariables returns the variables that are meant for PhxSQL, but name no section. An unknown
+// key in a known section is already refused by the binder.
+func ignoredVariables(environ []string) (faults Faults) {
+	tables, _ := fieldsOf(reflect.ValueOf(new(Config)).Elem())
+	for _, variable := range environ {
+		name, value, _ := strings.Cut(variable, "=")
+		rest, meant := strings.CutPrefix(strings.ToUpper(name), envPrefix)
+		if !meant || value == "" || serviceLink.MatchString(variable) {
+			continue
+		}
+		section, key, _ := strings.Cut(strings.ToLower(rest), "_")
+		_, known := tables[section]
+		used := known && key != "" || slices.Contains(otherVariables, rest) || section == "test"
+		if !used || !strings.HasPrefix(name, envPrefix) {
+			faults = append(faults, Fault{name, "this variable has no effect", suggestVariable(rest)})
+		}
+	}
+	return faults
+}
+
+// suggestVariable names the variable that is spelled most like one without its prefix, or that only
+// adds a section to it.
+func suggestVariable(given string) string {
+	best, least := "", len(given)/4+2
+	consider := func(name string, d int) {
+		if d < least {
+			best, least = name, d
+		}
+	}
+	for _, name := range otherVariables {
+		consider(name, distance(given, name))
+	}
+	tables, sections := fieldsOf(reflect.ValueOf(new(Config)).Elem())
+	for _, section := range sections {
+		_, keys := fieldsOf(tables[section])
+		for _, key := range keys {
+			name := strings.ToUpper(section + "_" + key)
+			consider(name, min(distance(given, name), distance(given, strings.ToUpper(key))))
+		}
+	}
+	if best == "" {
+		return "variables have the form " + envPrefix + "SECTION_KEY; see 'phxsql config sample' for all keys"
+	}
+	return "did you mean " + envPrefix + best + "?"
+}
+
+func hostOf(addr string) string {
+	host, _, _ := splitAddr(addr)
+	return host
+}

@@ -1,0 +1,49 @@
+package config
+
+import (
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+)
+
+// ClientTLS describes how the TLS connections of clients are terminated.
+type ClientTLS struct {
+	// ServerOption names an option that the proxy cannot implement, such as a revocation list. If it is
+	// set, mysqld terminates TLS, and only Options applies.
+	ServerOption string
+	// Cert, Key and ClientCA are the proxy's files. Each may be empty.
+	Cert, Key, ClientCA string
+	// Versions is the option tls_version; nil if it is not set.
+	Versions *string
+	// Options are the options that remain for mysqld.
+	Options map[string]string
+}
+
+// ClientTLSOf moves mysqld's options for the TLS of clients to the proxy, if it can implement all of them.
+func ClientTLSOf(c *Config) ClientTLS {
+	options, _ := mysqld.SplitSecureTransport(c.Engine.Options)
+	t := ClientTLS{Cert: c.Proxy.TLSCert, Key: c.Proxy.TLSKey, ClientCA: c.Proxy.TLSClientCA, Options: maps.Clone(options)}
+	files := map[string]*string{"ssl_cert": &t.Cert, "ssl_key": &t.Key, "ssl_ca": &t.ClientCA}
+	for _, name := range slices.Sorted(maps.Keys(options)) {
+		plain, value := mysqld.NormalizeOption(name), options[name]
+		switch path := files[plain]; {
+		case path != nil:
+			if *path == "" && value != "" {
+				if *path = value; !filepath.IsAbs(value) {
+					*path = filepath.Join(filepath.Dir(c.SocketPath()), "data", value)
+				}
+			}
+		case plain == "tls_version":
+			t.Versions = &value
+		case strings.HasPrefix(plain, "ssl") || strings.HasPrefix(plain, "tls"), plain == "skip_ssl":
+			return ClientTLS{ServerOption: name, Options: options}
+		default:
+			continue
+		}
+		delete(t.Options, name)
+	}
+	return t
+}

@@ -1,0 +1,31 @@
+package datadir
+
+import (
+	"fmt"
+
+	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// CheckClaim returns the reason for which a node could not start with a directory, without changing
+// it. With automatic membership the rules are those of Settle, and otherwise those of Claim.
+func CheckClaim(dir string, node paxos.NodeID, automatic bool) error {
+	if !automatic {
+		if err := checkRestored(dir); err != nil {
+			return err
+		}
+	}
+	owner, err := Owner(dir)
+	switch {
+	case err != nil || automatic && has(dir, discardName):
+		return err
+	case owner == 0:
+		return checkUnused(dir)
+	case owner == node:
+		return nil
+	}
+	if blank, err := Blank(dir); err == nil && blank {
+		return nil
+	}
+	return hint.Add(fmt.Errorf("open data directory %s: it belongs to node %d, not to node %d: %w", dir, owner, node, ErrOtherNode), "correct node.id or node.data_dir; two nodes must not share a directory")
+}

@@ -1,0 +1,58 @@
+// Package textfile decodes the small text files that people write with an editor, such as
+// configurations, passwords, tokens and keys.
+package textfile
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"unicode"
+	"unicode/utf16"
+)
+
+// maxSize limits a file in bytes.
+const maxSize = 1 << 20
+
+// Read returns the decoded content of a file, which may be a pipe.
+func Read(path string) (string, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return "", err
+	}
+	defer f.Close()
+	data, err := io.ReadAll(io.LimitReader(f, maxSize+1))
+	if err != nil {
+		return "", err
+	}
+	if len(data) > maxSize {
+		return "", fmt.Errorf("%s is too large: the limit is %d bytes", path, maxSize)
+	}
+	return Decode(data), nil
+}
+
+// Decode converts UTF-16 with a byte order mark to UTF-8, removes the mark, and ends lines with a line
+// feed. It leaves other bytes as they are.
+func Decode(data []byte) string {
+	text := string(data)
+	for mark, order := range map[string]binary.ByteOrder{"\xff\xfe": binary.LittleEndian, "\xfe\xff": binary.BigEndian} {
+		if rest, ok := bytes.CutPrefix(data, []byte(mark)); ok && len(rest)%2 == 0 {
+			units := make([]uint16, len(rest)/2)
+			for i := range units {
+				units[i] = order.Uint16(rest[2*i:])
+			}
+			text = string(utf16.Decode(units))
+		}
+	}
+	return lineEnds.Replace(strings.TrimLeft(text, "\ufeff"))
+}
+
+var lineEnds = strings.NewReplacer("\r\r\n", "\n", "\r\n", "\n", "\r", "\n")
+
+// Trim removes the white space and the invisible characters around a value, including the end-of-file
+// mark of DOS.
+func Trim(text string) string {
+	return strings.TrimFunc(text, func(r rune) bool { return unicode.IsSpace(r) || unicode.Is(unicode.Cf, r) || r == 0x1a })
+}
