@@ -11,15 +11,26 @@ tests:
     alert_rule_test:
       - {eval_time: 4m, alertname: PhxSQLNoMaster, exp_alerts: []}
       - {eval_time: 4m, alertname: PhxSQLNodeDown, exp_alerts: []}
-  - name: no master
+  - name: a standby cluster, which loses the connection to its primary
     interval: 10s
     input_series:
       - {series: 'phxsql_node_master{job="phxsql",instance="db1"}', values: '0x30'}
+      - {series: 'phxsql_node_master{job="phxsql",instance="db2"}', values: '0x30'}
+      - {series: 'phxsql_follow_leader{job="phxsql",instance="db1"}', values: '1x30'}
+      - {series: 'phxsql_follow_connected{job="phxsql",instance="db1"}', values: '1x10 0x20'}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: PhxSQLNoMaster, exp_alerts: []}
+      - {eval_time: 4m, alertname: PhxSQLNoMaster, exp_alerts: []}
+  - name: no master
+    interval: 10s
+    input_series:
+      - {series: 'phxsql_node_master{job="phxsql",namespace="shop",instance="db1"}', values: '0x30'}
+      - {series: 'phxsql_follow_leader{job="phxsql",namespace="shop",instance="db1"}', values: '0x30'}
     alert_rule_test:
       - eval_time: 1m
         alertname: PhxSQLNoMaster
         exp_alerts:
-          - exp_labels: {severity: critical}
+          - exp_labels: {severity: critical, job: phxsql, namespace: shop}
             exp_annotations:
               summary: No member accepts writes, or no node is reachable
               description: Run 'phxsql status' on a member, then 'phxsql why'.
@@ -62,14 +73,14 @@ tests:
       - eval_time: 1m
         alertname: PhxSQLSlowFailover
         exp_alerts:
-          - exp_labels: {severity: warning}
+          - exp_labels: {severity: warning, job: phxsql}
             exp_annotations:
               summary: A failover would take 1m 30s
               description: "Cause: statement ALTER TABLE shop.orders, 25% done. See 'phxsql status'."
       - eval_time: 3m
         alertname: PhxSQLFailoverTimeUnknown
         exp_alerts:
-          - exp_labels: {severity: warning}
+          - exp_labels: {severity: warning, job: phxsql}
             exp_annotations:
               summary: All failover candidates have a backlog of unknown duration
               description: "'phxsql status' shows what they are applying."

@@ -3,8 +3,12 @@ groups:
   - name: phxsql
     rules:
       - alert: PhxSQLNoMaster
-        # Without any series, sum() is empty and would not fire.
-        expr: sum(phxsql_node_master{job="phxsql"}) != 1 or absent(phxsql_node_master{job="phxsql"})
+        # A standby cluster, or one that imports, has a leader instead of a master. Older releases
+        # report only its connection. Without any series, sum() is empty and would not fire.
+        expr: >-
+          sum by (job, namespace) (
+          phxsql_follow_leader{job="phxsql"} == 1 or phxsql_follow_connected{job="phxsql"} == 1 or phxsql_node_master{job="phxsql"}
+          ) != 1 or absent(phxsql_node_master{job="phxsql"})
         for: 10s
         labels: {severity: critical}
         annotations:
@@ -33,7 +37,7 @@ groups:
           description: Its reads are stale by this replication lag, and a failover to it would take about as long.
       - alert: PhxSQLSlowFailover
         # All nodes report the same estimate. The cause is not a label, because a change would reset "for".
-        expr: max(phxsql_failover_estimate_seconds{job="phxsql"}) > 10
+        expr: max by (job, namespace) (phxsql_failover_estimate_seconds{job="phxsql"}) > 10
         for: 30s
         labels: {severity: warning}
         annotations:
@@ -44,7 +48,7 @@ groups:
             {{- with query `phxsql_failover_cause_progress_ratio{job="phxsql"}` }},
             {{ first . | value | humanizePercentage }} done{{ end }}. See 'phxsql status'.
       - alert: PhxSQLFailoverTimeUnknown
-        expr: max(phxsql_failover_estimate_complete{job="phxsql"}) == 0
+        expr: max by (job, namespace) (phxsql_failover_estimate_complete{job="phxsql"}) == 0
         for: 30s
         labels: {severity: warning}
         annotations:

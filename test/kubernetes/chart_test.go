@@ -55,11 +55,13 @@ func TestChart(t *testing.T) {
 		"mysqld.slow_query_log=true":          `PHXSQL_ENGINE_OPTIONS_SLOW_QUERY_LOG, value: "ON"`,
 		"config.audit.enabled=false":          `PHXSQL_AUDIT_ENABLED, value: "false"`,
 		"auth.existingSecret=mine":            `secretName: "mine"`,
-		"resources.limits.memory=1Gi":         `"limits":{"memory":"1Gi"}`,
+		"resources.limits.memory=1Gi":         `{"limits":{"memory":"1Gi"},"requests":{"cpu":"500m","memory":"1Gi"}}`,
+		"resources.requests.memory=1Gi":       `{"limits":{"memory":"2Gi"},"requests":{"cpu":"500m","memory":"1Gi"}}`,
+		"spread.nodes=DoNotSchedule":          "minDomains: 3",
 		"resources=null":                      "resources: null",
 		"podLabels.team=a":                    `"app.kubernetes.io/name":"phxsql","team":"a"`,
 		"metrics.podMonitor=true":             "kind: PodMonitor",
-		"metrics.alerts=true":                 `up{job="shop/db-phxsql"}`,
+		"metrics.alerts=true":                 `absent(phxsql_node_master{job="shop/db-phxsql",namespace="shop"})`,
 		"image.pullSecrets={a},podLabels.b=c,nodeSelector.d=e,storage.className=f": `storageClassName: "f"`,
 	} {
 		run(t, "helm", "lint", "--strict", chart, "--set", values)
@@ -68,12 +70,18 @@ func TestChart(t *testing.T) {
 		}
 	}
 	for _, values := range []string{
-		"replicas=2", "replica=3", "auth.user=root", "backup.target=s3://b/f", "config.node.id=1", "image.tag=0.1+2",
+		"replicas=2", "replica=3", "backup.target=s3://b/f", "config.node.id=1", "image.tag=0.1+2",
 		"resources.limits.memory=512Mi", "resources.limits.memory=0.5Gi", "resources.limits.memory=2048", "resources.limits.memory=2000m",
 	} {
 		if _, err := render("db", values); err == nil {
 			t.Errorf("%s is accepted", values)
 		}
+	}
+	if _, err := render("db", "auth.user=root"); err == nil || !strings.Contains(err.Error(), "reserved account") {
+		t.Errorf("the user root: %v", err)
+	}
+	if out, err := render("db", "spread.nodes=ScheduleAnyway,spread.zones=DoNotSchedule"); err != nil || strings.Contains(out, "minDomains") {
+		t.Errorf("Kubernetes refuses minDomains with ScheduleAnyway: %v", err)
 	}
 	// Helm accepts these names of releases, but a Service cannot have them.
 	for _, release := range []string{"123", "shop.db", strings.Repeat("a", 53)} {

@@ -34,7 +34,7 @@ func TestKubernetes(t *testing.T) {
 
 	began := time.Now()
 	helm(t, "fullnameOverride=db", "image.pullPolicy=Never", "resources.requests.cpu=100m", "resources.requests.memory=512Mi",
-		"tls.existingSecret=tls", "tls.required=true",
+		"spread.nodes=ScheduleAnyway", "tls.existingSecret=tls", "tls.required=true",
 		"backup.target="+backupTarget("first"), "backup.publicKey="+publicKey, "backup.credentialsSecret=store", "backup.caConfigMap=ca")
 	db := connect(t, "db", roots)
 	l := startLoad(t, db)

@@ -51,6 +51,7 @@ func newStatusMetrics(n Node) prometheus.Gatherer {
 		{"phxsql_flow_rate_bytes", "On the master: flow control limit in bytes per second; 0 means no limit.", nil},
 		{"phxsql_flow_waited_seconds", "Total time for which flow control has delayed log entries on this node since it started.", nil},
 		{"phxsql_repaired_rows", "Rows that this node has repaired from the master since it started.", nil},
+		{"phxsql_follow_leader", "1 while this node leads a cluster that imports or is a standby, and therefore has no master.", nil},
 		{"phxsql_follow_connected", "1 while this node replicates from the source server of an import.", nil},
 		{"phxsql_follow_lag_seconds", "Replication lag of this node's data behind the source server of an import.", nil},
 		{"phxsql_follow_differences", "Table chunks in which this node has found rows that differ from the source server.", nil},
@@ -133,6 +134,7 @@ func self(s MemberStatus, gauge func(name string, v float64, labels ...string)) 
 	if s.Follow != nil {
 		follow = *s.Follow
 	}
+	gauge("phxsql_follow_leader", truth(follow.Leading))
 	gauge("phxsql_follow_connected", truth(follow.Connected))
 	gauge("phxsql_follow_lag_seconds", time.Duration(follow.Lag).Seconds())
 	differences := 0

@@ -53,9 +53,9 @@ config: {}
 # Options of mysqld, such as {long_query_time: 0.5}.
 mysqld: {}
 
-# The memory limit sizes the buffer pool. It must be at least 1Gi.
+# The memory limit sizes the buffer pool. It must be at least 1Gi, and is the default request.
 resources:
-  requests: {cpu: 500m, memory: 2Gi}
+  requests: {cpu: 500m}
   limits: {memory: 2Gi}
 
 storage:
@@ -69,6 +69,7 @@ service:
   annotations: {}
 
 # What the scheduler does if it cannot spread the members evenly: DoNotSchedule or ScheduleAnyway.
+# DoNotSchedule needs three nodes. For a trial on fewer, set nodes to ScheduleAnyway.
 spread:
   nodes: DoNotSchedule
   zones: ScheduleAnyway

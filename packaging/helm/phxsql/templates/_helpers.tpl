@@ -34,6 +34,9 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{/* The variables for all configuration keys except bootstrap.members. */}}
 {{- define "phxsql.env" -}}
 {{- $v := .Values -}}
+{{- if regexMatch "^(root$|mysql[.]|phxsql)" $v.auth.user -}}
+{{- fail (printf "auth.user is %s, which is a reserved account: choose another name, such as app" $v.auth.user) -}}
+{{- end -}}
 {{- $restore := $v.bootstrap.restore -}}
 {{- $keys := dict
   "cluster_trust_secret" true
@@ -141,7 +144,28 @@ spec:
     {{- end }}
 {{- end -}}
 
-{{/* The members' resources. A member needs about 500 MiB, and a trial restore starts a second mysqld. */}}
+{{/*
+Not empty if an installed StatefulSet without minDomains has members that share one or two nodes.
+Requiring three nodes would leave the first restarted member pending.
+*/}}
+{{- define "phxsql.colocated" -}}
+{{- $name := include "phxsql.name" . -}}
+{{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
+{{- if and $set (not (contains "minDomains" (toJson $set.spec.template.spec.topologySpreadConstraints))) -}}
+{{- $nodes := list -}}
+{{- range $i := until (int $set.spec.replicas) -}}
+{{- with dig "spec" "nodeName" "" (lookup "v1" "Pod" $.Release.Namespace (printf "%s-%d" $name $i)) -}}
+{{- $nodes = append $nodes . -}}
+{{- end -}}
+{{- end -}}
+{{- if lt (len (uniq $nodes)) (min 3 (len $nodes)) }}true{{ end -}}
+{{- end -}}
+{{- end -}}
+
+{{/*
+The members' resources. A member needs about 500 MiB, and a trial restore starts a second mysqld.
+The buffer pool is sized from the memory limit, so that is also the default request.
+*/}}
 {{- define "phxsql.resources" -}}
 {{- $limit := dig "limits" "memory" "" (.Values.resources | default dict) | toString -}}
 {{- $number := regexFind "^[0-9.]+(e[+]?[0-9]+)?" $limit -}}
@@ -149,5 +173,13 @@ spec:
 {{- if and $number $unit (lt (mulf $number $unit) 1073741824.0) -}}
 {{- fail (printf "resources.limits.memory is %s, but a member needs at least 1Gi" $limit) -}}
 {{- end -}}
-{{- toJson .Values.resources -}}
+{{- $resources := .Values.resources -}}
+{{- if $resources -}}
+{{- $resources = deepCopy $resources -}}
+{{- $_ := set $resources "requests" (merge (dict) ($resources.requests | default dict)) -}}
+{{- if not (hasKey $resources.requests "memory") -}}
+{{- $_ := set $resources.requests "memory" ($limit | default "2Gi") -}}
+{{- end -}}
+{{- end -}}
+{{- toJson $resources -}}
 {{- end -}}

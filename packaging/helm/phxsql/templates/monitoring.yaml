@@ -15,12 +15,13 @@ spec:
 {{- end }}
 {{- if .Values.metrics.alerts }}
 ---
-# The job of a PodMonitor is NAMESPACE/NAME.
+# The job of a PodMonitor is NAMESPACE/NAME. The namespace matcher gives absent() the label by which
+# an AlertmanagerConfig routes alerts.
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
   name: {{ $name }}
   labels: {{ toJson $labels }}
 spec:
-  {{- .Files.Get "rules.yml" | replace `job="phxsql"` (printf `job="%s/%s"` .Release.Namespace $name) | nindent 2 }}
+  {{- .Files.Get "rules.yml" | replace `job="phxsql"` (printf `job="%s/%s",namespace="%s"` .Release.Namespace $name .Release.Namespace) | nindent 2 }}
 {{- end }}

@@ -33,6 +33,10 @@ spec:
         - topologyKey: {{ $key }}
           maxSkew: 1
           whenUnsatisfiable: {{ $policy }}
+          {{- if and (eq $key "kubernetes.io/hostname") (eq $policy "DoNotSchedule") (not (include "phxsql.colocated" $)) }}
+          # Without it, the skew counts only the available nodes, and two members could share one.
+          minDomains: 3
+          {{- end }}
           nodeTaintsPolicy: Honor
           labelSelector:
             matchLabels: {{- include "phxsql.selector" $ | nindent 14 }}
