@@ -32,6 +32,8 @@ func (s *Server) statement(ctx context.Context, x Session, text string) error {
 		return writeTable(x, []column{{st.column, true}}, [][]string{{strconv.Itoa(int(x.Port()))}})
 	case statementServerID, statementGTIDMode:
 		return s.showHandshake(x, st)
+	case statementSnapshot: // as MySQL answers; the position would be one in mysqld's own binary log
+		return writeTable(x, []column{{"Variable_name", false}, {"Value", false}}, nil)
 	case statementCutover:
 		return s.showCutover(x, st.column)
 	case statementReplicas, statementSlaveHosts:

@@ -138,3 +138,18 @@ func TestStatusIsThatOfTheServer(t *testing.T) {
 		have.Add(g)
 	}
 }
+
+// Without rows, Percona's mysqldump locks the tables and uses SHOW BINARY LOG STATUS.
+func TestSnapshotPositionOfPerconaServerIsHidden(t *testing.T) {
+	s := newTestServer(t, busyLog())
+	for _, text := range []string{"SHOW STATUS LIKE 'binlog_snapshot_%'", `show session status like "Binlog\_snapshot\_file";`} {
+		if rows, refused := answerOf(t, s, 0, "\x03"+text); len(rows) > 0 || refused != nil {
+			t.Errorf("%s: %q, %v", text, rows, refused)
+		}
+	}
+	for _, text := range []string{"SHOW STATUS LIKE 'Binlog_snapshot_gtid_executed'", "SHOW STATUS LIKE", "SHOW TABLE STATUS LIKE 'binlog_snapshot_%'"} {
+		if s.Takes(wire.ComQuery, []byte(text)) {
+			t.Errorf("%s does not reach the server", text)
+		}
+	}
+}

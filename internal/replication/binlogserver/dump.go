@@ -53,7 +53,7 @@ func askReader(x Session, serverID uint32) (reader, error) {
 			" (phxsql: SET @source_binlog_checksum = 'CRC32' before the dump)")
 	}
 	r := reader{
-		Reader:   Reader{Name: string(row[3]), Account: string(row[5]), ServerID: serverID, Since: time.Now()},
+		Reader:   Reader{Name: readerName(row[3]), Account: string(row[5]), ServerID: serverID, Since: time.Now()},
 		checksum: strings.EqualFold(string(row[0]), "CRC32"), semisync: len(row[2]) > 0 && string(row[2]) != "0",
 	}
 	if id, err := strconv.ParseUint(string(row[4]), 10, 32); err == nil {
@@ -66,6 +66,17 @@ func askReader(x Session, serverID uint32) (reader, error) {
 		r.Name = "server-" + strconv.FormatUint(uint64(serverID), 10)
 	}
 	return r, nil
+}
+
+// maxName limits a reader's name in bytes. It exceeds the limit for the name of a reader whose log is
+// retained, so a truncated name never matches one of those.
+const maxName = 200
+
+func readerName(given []byte) string {
+	if len(given) <= maxName {
+		return string(given)
+	}
+	return strings.ToValidUTF8(string(given[:maxName]), "?") + "..."
 }
 
 // dump is one reader's stream of events.

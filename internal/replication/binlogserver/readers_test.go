@@ -3,8 +3,10 @@ package binlogserver
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"testing/synctest"
+	"unicode/utf8"
 
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
@@ -51,5 +53,11 @@ func TestBehindCountsAllFiles(t *testing.T) {
 	files := s.o.Journal.Binlog().Files
 	if n := behind(files, journal.Place{File: 1, Pos: 4}); n != files[0].Size-4+files[1].Size+files[2].Size {
 		t.Errorf("%d bytes follow the beginning of %+v", n, files)
+	}
+}
+
+func TestReaderNameIsLimited(t *testing.T) {
+	if name := readerName([]byte(strings.Repeat("表", 1<<20))); len(name) > 2*maxName || !utf8.ValidString(name) {
+		t.Errorf("the name has %d bytes, and begins with %.300q", len(name), name)
 	}
 }

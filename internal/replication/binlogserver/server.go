@@ -113,7 +113,7 @@ func (s *Server) takesStatement(st statement, command byte) bool {
 		return false
 	case statementGrants:
 		return command == wire.ComQuery && st.alone()
-	case statementPurged, statementPort, statementCutover:
+	case statementPurged, statementPort, statementCutover, statementSnapshot:
 		return command == wire.ComQuery && len(st.rest) == 0
 	case statementServerID, statementGTIDMode:
 		return command == wire.ComQuery && len(st.rest) == 0 && s.formerSource() != nil

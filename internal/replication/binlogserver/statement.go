@@ -2,6 +2,7 @@ package binlogserver
 
 import (
 	"math"
+	"regexp"
 	"strconv"
 
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
@@ -22,6 +23,7 @@ const (
 	statementServerID
 	statementGTIDMode
 	statementCutover
+	statementSnapshot
 )
 
 // statement is one that is answered here.
@@ -83,8 +85,16 @@ func parseStatement(text string) statement {
 			return statement{kind: b.kind, rest: s[n:], column: text[s[1].From:s[n-1].To()]}
 		}
 	}
+	if n := s.Find(1, "like"); n > 1 && n < 4 && s.Is(0, "show") && s.Is(n-1, "status") && (n == 2 || s.Is(1, "global", "session", "local")) &&
+		s.At(n+1).Kind == sqltext.String && snapshotPattern.MatchString(s[n+1].Value()) {
+		return statement{kind: statementSnapshot, rest: s[n+2:]}
+	}
 	return statement{}
 }
+
+// snapshotPattern matches the patterns with which tools ask Percona Server for the binary log position
+// of their snapshot. The status variable with its GTID set is valid in a cluster.
+var snapshotPattern = regexp.MustCompile(`(?i)^binlog\\?_snapshot(\\?_)?(%|file|position)$`)
 
 // alone reports that no other statement follows.
 func (s statement) alone() bool { return s.rest.Find(0, ";") < 0 }
