@@ -289,7 +289,7 @@ func (in Install) identify(ctx context.Context) (Install, error) {
 		err = cmd.Wait()
 	}
 	if err != nil {
-		return Install{}, fmt.Errorf("run %s --version: %w: %s", in.Server, err, firstLine(out.Bytes()))
+		return Install{}, fmt.Errorf("run %s --version: %w: %s%s", in.Server, err, firstLine(out.Bytes()), thisSystem().libraryHint(out.String()))
 	}
 	if in.Version, err = parseVersion(out.String()); err != nil {
 		return Install{}, err

@@ -66,6 +66,22 @@ func (s system) micromambaHint(arch string) string {
 	return fmt.Sprintf("run these commands, then repeat this one:\n  %s\nAlternatively, %s", strings.Join(commands, "\n  "), tarballHint)
 }
 
+// libraryHint returns the remedy, in the form of a suffix, for an error of the dynamic loader about
+// a library that the generic tarball needs. It is empty for other errors.
+func (s system) libraryHint(output string) string {
+	aio, numa := strings.Contains(output, "libaio.so.1: cannot open"), strings.Contains(output, "libnuma.so.1: cannot open")
+	switch {
+	case !aio && !numa:
+		return ""
+	case !s.like("debian", "ubuntu"):
+		return " (hint: install the packages libaio and numactl-libs)"
+	case numa:
+		return " (hint: sudo apt-get install libnuma1)"
+	}
+	return " (hint: install the package libaio1. Since Ubuntu 24.04 and Debian 13, install libaio1t64 and run:" +
+		" sudo ln -s libaio.so.1t64 /usr/lib/$(uname -m)-linux-gnu/libaio.so.1)"
+}
+
 // confinement returns the AppArmor profile that a child process entered when it was executed, given
 // the contents of /proc/PID/attr/current for it and for its parent. It returns "" if the profile is
 // inherited, as in a container, or is not enforced.

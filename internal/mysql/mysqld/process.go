@@ -15,12 +15,13 @@ import (
 
 // process is one life of a server.
 type process struct {
-	pid    int
-	start  time.Time
-	wanted atomic.Bool   // this package asked for the end
-	exited chan struct{} // closed when the process is gone and reaped
-	err    error         // what Wait said; valid after exited
-	end    time.Time     // valid after exited
+	pid      int
+	start    time.Time
+	wanted   atomic.Bool   // this package asked for the end
+	exited   chan struct{} // closed when the process is gone and reaped
+	err      error         // what Wait said; valid after exited
+	end      time.Time     // valid after exited
+	oomKills uint64        // of the cgroup, before the start
 }
 
 // spawn starts cmd so that the kernel kills it when this process dies. The
@@ -30,7 +31,7 @@ type process struct {
 // does not reach it: SIGINT would release commits that wait.
 func spawn(cmd *exec.Cmd) (*process, error) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
-	p := &process{start: time.Now(), exited: make(chan struct{})}
+	p := &process{start: time.Now(), oomKills: proc.OOMKills(), exited: make(chan struct{})}
 	started := make(chan error, 1)
 	go func() {
 		runtime.LockOSThread() // never unlocked: the thread ends with the goroutine
@@ -98,6 +99,22 @@ func (p *process) reason() string {
 		return exit.String() // "signal: killed", "exit status 1"
 	}
 	return p.err.Error()
+}
+
+// crashReason explains an unexpected end. A killed server logs nothing, so its error log, which begins
+// at offset, would only mislead.
+func (p *process) crashReason(errorLog string, offset int64) string {
+	var status syscall.WaitStatus
+	if exit, ok := errors.AsType[*exec.ExitError](p.err); ok {
+		status, _ = exit.Sys().(syscall.WaitStatus)
+	}
+	switch {
+	case status.Signal() != syscall.SIGKILL:
+		return p.reason() + ": " + lastErrors(errorLog, offset)
+	case proc.OOMKills() > p.oomKills:
+		return p.reason() + ": out of memory; raise the memory limit, or lower engine.buffer_pool_size or engine.max_connections"
+	}
+	return p.reason() + ": by another process, or by the kernel for lack of memory"
 }
 
 // openErrorLog opens the file that takes what the server prints before it opens

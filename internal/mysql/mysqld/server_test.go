@@ -303,6 +303,9 @@ func TestCrashIsNoticedAndBacksOff(t *testing.T) {
 		t.Errorf("exit %+v, %v", e, ok)
 	}
 	testenv.Eventually(t, "the crash counts", func() bool { return s.Crashes().Count == 1 })
+	if reason := s.Crashes().Reason; !strings.HasPrefix(reason, "signal: killed: by another process") {
+		t.Errorf("the reason is %q", reason)
+	}
 	start(t, s) // the first one has no pause
 	s.mu.Lock()
 	s.crashes.Count = 10 // so that the pause outlasts this test

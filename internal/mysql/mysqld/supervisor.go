@@ -106,7 +106,7 @@ func (s *supervisor) watch(p *process, offset int64) {
 	if p.wanted.Load() {
 		return
 	}
-	reason := p.reason() + ": " + lastErrors(s.errorLog, offset)
+	reason := p.crashReason(s.errorLog, offset)
 	s.mu.Lock()
 	s.crashes = s.crashes.add(p.end, p.end.Sub(p.start), reason)
 	count := s.crashes.Count

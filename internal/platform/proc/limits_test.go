@@ -29,3 +29,17 @@ func TestMemoryIsTheSmallerOfMachineAndLimit(t *testing.T) {
 		}
 	}
 }
+
+func TestOOMKills(t *testing.T) {
+	const v1, v2 = "oom_kill_disable 0\nunder_oom 0\noom_kill 3\n", "low 0\noom 7\noom_kill 3\noom_group_kill 0\n"
+	for _, c := range []struct{ membership, file, text string }{
+		{"0::/system.slice/phxsql.service\n", "system.slice/phxsql.service/memory.events", v2},
+		{"0::/\n", "memory.events", v2},
+		{"5:cpu:/a\n4:memory:/a\n0::/\n", "memory/a/memory.oom_control", v1},
+		{"4:memory:/docker/a\n", "memory/memory.oom_control", v1},
+	} {
+		if got := oomKills(fstest.MapFS{c.file: {Data: []byte(c.text)}}, c.membership); got != 3 {
+			t.Errorf("%s: %d", c.file, got)
+		}
+	}
+}

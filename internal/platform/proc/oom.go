@@ -1,0 +1,37 @@
+package proc
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"strings"
+)
+
+// OOMKills returns how many processes of this process's cgroup the kernel has killed for lack of
+// memory, or 0 if that is unknown.
+func OOMKills() uint64 {
+	membership, _ := os.ReadFile("/proc/self/cgroup") // without it, only the root is read
+	return oomKills(os.DirFS("/sys/fs/cgroup"), string(membership))
+}
+
+// oomKills falls back to the root of the file system, which in a container is its own cgroup.
+func oomKills(cgroup fs.FS, membership string) (n uint64) {
+	var files []string
+	for line := range strings.Lines(membership) {
+		if dir, ok := strings.CutPrefix(strings.TrimSpace(line), "0::/"); ok {
+			files = append(files, path.Join(dir, "memory.events"))
+		} else if _, dir, ok := strings.Cut(strings.TrimSpace(line), ":memory:"); ok {
+			files = append(files, path.Join("memory", dir, "memory.oom_control"))
+		}
+	}
+	for _, name := range append(files, "memory.events", "memory/memory.oom_control") {
+		b, _ := fs.ReadFile(cgroup, name) // each version of cgroups has one of the files
+		for line := range strings.Lines(string(b)) {
+			if _, err := fmt.Sscanf(line, "oom_kill %d", &n); err == nil {
+				return n
+			}
+		}
+	}
+	return 0
+}
