@@ -307,15 +307,19 @@ func phases(ps []Phase) string {
 
 // Line formats an event on one line, without its time.
 func (e *Event) Line() string {
-	s := fmt.Sprintf("node %d %s", e.Node, strings.ReplaceAll(string(e.Kind), "_", " "))
+	kind, cause := string(e.Kind), string(e.Cause)
+	if e.Cause == CauseJoined {
+		kind, cause = cause, ""
+	}
+	s := fmt.Sprintf("node %d %s", e.Node, strings.ReplaceAll(kind, "_", " "))
 	if e.Epoch != 0 {
 		s += fmt.Sprintf(" (epoch %d)", e.Epoch)
 	}
 	if e.Kind == Resumed {
 		s += " after " + round(e.Took) + " without writes"
 	}
-	if e.Cause != "" {
-		s += ": " + string(e.Cause)
+	if cause != "" {
+		s += ": " + cause
 	}
 	if e.Reason != "" {
 		s += ": " + e.Reason

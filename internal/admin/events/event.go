@@ -96,6 +96,9 @@ const (
 	CauseGaveAway   Cause = "gave_leadership" // observed by others: it named its successor
 )
 
+// CauseJoined marks a Rebuilt event as the first data of a new member.
+const CauseJoined Cause = "joined"
+
 // Phase is one step of a failover or switchover.
 type Phase struct {
 	Name string        `json:"name"`

@@ -20,3 +20,10 @@ func TestPhasesOfAReelectedMasterFitTheOutage(t *testing.T) {
 		t.Errorf("the master is described as absent:\n%s", text)
 	}
 }
+
+func TestFirstJoinIsNotCalledARebuild(t *testing.T) {
+	e := Event{Node: 4, Kind: Rebuilt, Cause: CauseJoined, Reason: "verified", Instance: 1}
+	if got := e.Line(); got != "node 4 joined: verified" {
+		t.Error(got)
+	}
+}

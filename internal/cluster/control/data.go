@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/events"
@@ -41,7 +42,7 @@ type data struct {
 	findings  string         // the differences that are being repaired; empty: none
 	accepted  bool           // see decide.Restore
 	gap       string         // describes a transaction that the server has skipped; empty: none
-	cause     events.Cause   // of the rebuild in progress; CauseDiverged if the log could not be applied
+	cause     events.Cause   // of the rebuild in progress; CauseJoined on a new member, CauseDiverged if the log could not be applied
 }
 
 // errant notes whether the server holds what the log does not.
@@ -63,6 +64,7 @@ func (d *data) replaced() {
 func (d *data) distrust() {
 	if !d.unverified {
 		d.unverified, d.inherited, d.fromLog, d.followed, d.goal = true, true, true, false, 0
+		d.cause = cmp.Or(d.cause, events.CauseJoined)
 		d.count++
 	}
 }
