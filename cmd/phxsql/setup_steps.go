@@ -32,6 +32,7 @@ const (
 	packagedConfig  = "/etc/phxsql/node.toml"
 	packagedUnit    = "/usr/lib/systemd/system/phxsql.service"
 	ownUnit         = "/etc/systemd/system/phxsql.service"
+	dataDropIn      = ownUnit + ".d/data-dir.conf"
 )
 
 // setup makes this machine a node, step by step. Each step keeps what is there.
@@ -227,6 +228,20 @@ func (s *setup) startService(ctx context.Context) error {
 
 // writeUnit writes the service where no package has, or where it must say something else.
 func (s *setup) writeUnit() error {
+	c, err := config.Load(s.join.config)
+	if err != nil {
+		return err
+	}
+	dir, err := filepath.EvalSymlinks(c.Node.DataDir)
+	if err == nil {
+		err = os.MkdirAll(filepath.Dir(dataDropIn), 0o755)
+	}
+	if err == nil {
+		err = os.WriteFile(dataDropIn, []byte(dataDirSettings(dir)), 0o644)
+	}
+	if err != nil {
+		return fmt.Errorf("write service: %w", err)
+	}
 	text := serviceOf(s.program, s.join.config, s.user, s.home, s.dataDir)
 	if text == unit && exists(packagedUnit) {
 		return nil
@@ -235,6 +250,24 @@ func (s *setup) writeUnit() error {
 		return fmt.Errorf("write service: %w", err)
 	}
 	return nil
+}
+
+// dataDirSettings returns the drop-in that makes the service wait for the disk of a data directory,
+// and exempts the directory from the sandbox.
+func dataDirSettings(dir string) string {
+	text := fmt.Sprintf(`# Written by 'phxsql setup' for node.data_dir.
+[Unit]
+RequiresMountsFor="%[1]s"
+
+[Service]
+ReadWritePaths="-%[1]s"
+`, strings.ReplaceAll(dir, "%", "%%"))
+	for parent, setting := range map[string]string{"/home/": "ProtectHome", "/root/": "ProtectHome", "/run/user/": "ProtectHome", "/tmp/": "PrivateTmp", "/var/tmp/": "PrivateTmp"} {
+		if strings.HasPrefix(dir, parent) {
+			text += setting + "=no\n"
+		}
+	}
+	return text
 }
 
 // serviceOf is the unit for another program, configuration or user. Homes are hidden from the

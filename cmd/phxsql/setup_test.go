@@ -182,3 +182,15 @@ func TestServiceOfAnotherProgram(t *testing.T) {
 		t.Error("the service cannot reach its user's home")
 	}
 }
+
+func TestServiceReachesItsDataDirectory(t *testing.T) {
+	for dir, want := range map[string]string{
+		"/usr/local/mysql/data": "ReadWritePaths=\"-/usr/local/mysql/data\"\n",
+		"/mnt/disk 1/100%":      "RequiresMountsFor=\"/mnt/disk 1/100%%\"\n",
+		"/var/tmp/data":         "PrivateTmp=no\n",
+	} {
+		if got := dataDirSettings(dir); !strings.Contains(got, want) {
+			t.Errorf("no %s in\n%s", want, got)
+		}
+	}
+}
