@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/platform/identity"
@@ -180,17 +181,25 @@ func (c *Client) send(ctx context.Context, method, path string, q url.Values, in
 	}
 	var failed []error
 	for _, addr := range c.addrs {
-		u := url.URL{Scheme: "https", Host: addr, Path: path, RawQuery: q.Encode()}
+		u := url.URL{Scheme: "https", Host: withPort(addr), Path: path, RawQuery: q.Encode()}
 		resp, err := c.try(ctx, method, u.String(), body, c.patience(method, q))
 		if err == nil {
 			return resp, nil
 		}
-		failed = append(failed, fmt.Errorf("ask %s: %w", addr, cause(err)))
+		failed = append(failed, fmt.Errorf("ask %s: %w", withPort(addr), cause(err)))
 		if !neverSent(err) && !errors.Is(err, errSilent) || ctx.Err() != nil {
 			break
 		}
 	}
 	return nil, unreachable(failed)
+}
+
+// withPort adds the default admin port to an address that has no port.
+func withPort(addr string) string {
+	if _, _, err := net.SplitHostPort(addr); err == nil {
+		return addr
+	}
+	return net.JoinHostPort(strings.Trim(addr, "[]"), "3309")
 }
 
 // errSilent says that a node has taken a question and does not answer.
@@ -319,6 +328,8 @@ func unreachable(failed []error) error {
 		e.Name, e.Hint = "another_secret", "that node has a different cluster secret: compare cluster.secret_file on both machines"
 	case hangs(err), errors.Is(err, errSilent):
 		e.Hint = "the node accepts connections but does not respond: check its log and its disk, then restart it; " + elsewhere
+	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET):
+		e.Hint = fmt.Sprintf("the node closed the connection: it has stopped, or this machine has %d requests in progress there; %s", maxConns, elsewhere)
 	case errors.Is(err, context.DeadlineExceeded):
 		e.Name, e.Hint = "timeout", "the node did not respond in time; the outcome is unknown"
 	case errors.Is(err, context.Canceled):

@@ -1,15 +1,18 @@
 package api
 
 import (
+	"crypto/tls"
 	"net"
 	"net/http"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
 // Limits of what one client can hold.
 const (
-	maxConns  = 128              // connections from one address; more are closed at once
+	maxConns  = 128              // connections from one address; see sharedListener
 	bodyLimit = 10 * time.Second // for the body of a request
 )
 
@@ -24,50 +27,70 @@ func timedBodies(next http.Handler, limit time.Duration) http.Handler {
 	})
 }
 
-// sharedListener lets no address hold more than maxConns connections.
+// sharedListener lets no address hold more than maxConns connections. At the limit, a new one replaces
+// the oldest one without a request in progress; if there is none, it is closed.
 type sharedListener struct {
 	net.Listener
 	mu   sync.Mutex
-	held map[string]int
+	held map[string][]*sharedConn // by address, oldest first
 }
 
 // Accept waits for a connection from an address that has room for it.
 func (l *sharedListener) Accept() (net.Conn, error) {
 	for {
-		c, err := l.Listener.Accept()
+		raw, err := l.Listener.Accept()
 		if err != nil {
 			return nil, err
 		}
-		host, _, err := net.SplitHostPort(c.RemoteAddr().String())
-		if err != nil {
-			host = c.RemoteAddr().String()
+		c := &sharedConn{Conn: raw, listener: l}
+		if c.host, _, err = net.SplitHostPort(raw.RemoteAddr().String()); err != nil {
+			c.host = raw.RemoteAddr().String()
 		}
-		if l.take(host, 1) {
-			return &sharedConn{Conn: c, free: sync.OnceFunc(func() { l.take(host, -1) })}, nil
+		excess := l.add(c)
+		if excess != nil {
+			_ = excess.Close()
 		}
-		_ = c.Close()
+		if excess != c {
+			return c, nil
+		}
 	}
 }
 
-func (l *sharedListener) take(host string, n int) bool {
+// add returns the connection to close if the address is now above its limit. That may be the new one.
+func (l *sharedListener) add(c *sharedConn) *sharedConn {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if n > 0 && l.held[host] >= maxConns {
-		return false
+	list := append(l.held[c.host], c)
+	if l.held[c.host] = list; len(list) <= maxConns {
+		return nil
 	}
-	if l.held[host] += n; l.held[host] == 0 {
-		delete(l.held, host)
+	return list[slices.IndexFunc(list, func(c *sharedConn) bool { return !c.busy.Load() })]
+}
+
+// trackRequests is the ConnState hook of the HTTP server.
+func trackRequests(c net.Conn, state http.ConnState) {
+	if secure, ok := c.(*tls.Conn); ok {
+		c = secure.NetConn()
 	}
-	return true
+	if shared, ok := c.(*sharedConn); ok {
+		shared.busy.Store(state == http.StateActive || state == http.StateHijacked)
+	}
 }
 
 type sharedConn struct {
 	net.Conn
-	free func()
+	listener *sharedListener
+	host     string
+	busy     atomic.Bool
 }
 
 // Close ends the connection and gives its room back.
 func (c *sharedConn) Close() error {
-	defer c.free()
+	l := c.listener
+	l.mu.Lock()
+	if l.held[c.host] = slices.DeleteFunc(l.held[c.host], func(other *sharedConn) bool { return other == c }); len(l.held[c.host]) == 0 {
+		delete(l.held, c.host)
+	}
+	l.mu.Unlock()
 	return c.Conn.Close()
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -55,20 +56,37 @@ func TestABodyThatTricklesIsGivenUp(t *testing.T) {
 	}
 }
 
-// One address cannot take all connections; others still get through.
-func TestOneAddressHoldsSoManyConnections(t *testing.T) {
-	l := &sharedListener{held: map[string]int{}}
-	for range maxConns {
-		if !l.take("203.0.113.9", 1) {
-			t.Fatal("refused too early")
+func TestConnectionLimitClosesIdleConnectionsFirst(t *testing.T) {
+	l := &sharedListener{held: map[string][]*sharedConn{}}
+	open := func(host string, state http.ConnState) (c, excess *sharedConn) {
+		pipe, _ := net.Pipe()
+		c = &sharedConn{Conn: pipe, listener: l, host: host}
+		if excess = l.add(c); excess != nil {
+			excess.Close()
 		}
+		trackRequests(tls.Server(c, nil), state)
+		return c, excess
 	}
-	if l.take("203.0.113.9", 1) || !l.take("192.0.2.1", 1) {
-		t.Error("the limit is not that of one address")
+	for range maxConns - 1 {
+		open("a", http.StateActive)
 	}
-	l.take("203.0.113.9", -1)
-	l.take("192.0.2.1", -1)
-	if !l.take("203.0.113.9", 1) || len(l.held) != 1 {
-		t.Errorf("room is not given back: %v", l.held)
+	idle, _ := open("a", http.StateIdle)
+	if _, excess := open("a", http.StateHijacked); excess != idle {
+		t.Error("the idle connection is not replaced")
+	}
+	if c, excess := open("a", http.StateNew); excess != c {
+		t.Error("the limit is exceeded, or a request is interrupted")
+	}
+	other, excess := open("b", http.StateNew)
+	if other.Close(); excess != nil || len(l.held) != 1 {
+		t.Errorf("another address is refused or not released: %v", l.held)
+	}
+}
+
+func TestAddressWithoutPortUsesTheAdminPort(t *testing.T) {
+	for addr, want := range map[string]string{"db1": "db1:3309", "db1:1": "db1:1", "::1": "[::1]:3309", "[::1]": "[::1]:3309", "[::1]:1": "[::1]:1"} {
+		if got := withPort(addr); got != want {
+			t.Errorf("%s becomes %s", addr, got)
+		}
 	}
 }

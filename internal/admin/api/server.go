@@ -168,9 +168,10 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 		IdleTimeout:       2 * time.Minute,
 		MaxHeaderBytes:    64 << 10,
 		ErrorLog:          log.New(&handshakes{log: s.log}, "", 0),
+		ConnState:         trackRequests,
 		BaseContext:       func(net.Listener) context.Context { return ctx },
 	}
-	l = &sharedListener{Listener: l, held: map[string]int{}}
+	l = &sharedListener{Listener: l, held: map[string][]*sharedConn{}}
 	if s.o.TLS != nil {
 		l = tls.NewListener(l, s.o.TLS())
 	}
