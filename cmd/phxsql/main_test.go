@@ -327,6 +327,7 @@ func TestUsageErrors(t *testing.T) {
 		{"init", "--config", cfg, "--members", "a", "--password-stdin", "--password-file", "x"},
 		{"log", "dump", "--from", "9", "--to", "3"}, {"log", "tail"}, {"config", "check"},
 		{"engine", "exec"}, {"status", "--config", t.TempDir()},
+		{"status", "--json"}, {"config", "get", "log.keep"}, {"stop"}, {"logs"}, {"switchover", "node2"},
 	} {
 		code, out, errOut := phxsql(t, "", args...)
 		if code != exitUsage || out != "" {

@@ -103,6 +103,7 @@ func newRoot(io stdio) *cobra.Command {
 durable on a majority of the members before it is acknowledged, and failover is automatic.
 
 To try it, run 'phxsql demo'.`,
+		Version:       versionLine(),
 		SilenceErrors: true,
 		SilenceUsage:  true,
 		Args:          noArgs,
@@ -110,8 +111,12 @@ To try it, run 'phxsql demo'.`,
 	}
 	root.CompletionOptions.HiddenDefaultCmd = true
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
+		if err.Error() == "unknown flag: --json" && cmd.Flags().Lookup("output") != nil {
+			return &usageError{err.Error(), "use -o json"}
+		}
 		return &usageError{err.Error(), "see '" + cmd.CommandPath() + " --help'"}
 	})
+	root.SetVersionTemplate("{{.Version}}\n")
 	group := func(title string, commands ...*cobra.Command) {
 		root.AddGroup(&cobra.Group{ID: title, Title: title + ":"})
 		for _, cmd := range commands {
@@ -129,6 +134,17 @@ To try it, run 'phxsql demo'.`,
 	return root
 }
 
+// missingCommands are hints for commands that users expect, and whose nearest spelling means something
+// else.
+var missingCommands = map[string]string{
+	"phxsql config get":  "did you mean 'phxsql config show'?",
+	"phxsql config list": "did you mean 'phxsql config show'?",
+	"phxsql logs":        "'phxsql events' shows a node's recent messages, and 'journalctl -u phxsql' all of them",
+	"phxsql start":       "start a node with 'systemctl start phxsql' or 'phxsql server', and the demo with 'phxsql demo'",
+	"phxsql stop":        "stop a node with 'systemctl stop phxsql', and the demo with 'phxsql demo stop'",
+	"phxsql restart":     "did you mean 'phxsql rolling-restart'?",
+}
+
 // noArgs refuses arguments; it names them, and the command that may be meant.
 func noArgs(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
@@ -138,6 +154,12 @@ func noArgs(cmd *cobra.Command, args []string) error {
 	hint := "see '" + cmd.CommandPath() + " --help'"
 	if s := cmd.SuggestionsFor(args[0]); len(s) > 0 {
 		hint = "did you mean '" + cmd.CommandPath() + " " + s[0] + "'?"
+	}
+	if known, ok := missingCommands[cmd.CommandPath()+" "+args[0]]; ok {
+		hint = known
+	}
+	if cmd.Name() == "switchover" {
+		hint = "did you mean '" + cmd.CommandPath() + " --to " + args[0] + "'?"
 	}
 	if cmd.HasSubCommands() {
 		return &usageError{fmt.Sprintf("%s has no command %q", cmd.CommandPath(), args[0]), hint}

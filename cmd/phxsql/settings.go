@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"os/user"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/config"
 )
 
 // settingsCommands are those of "config" that speak to the cluster.
@@ -56,6 +58,7 @@ members' configuration files, and "file" is that node's configuration file.`,
 }
 
 func configSetCommand(io stdio) *cobra.Command {
+	var keys []string
 	return asked(&cobra.Command{
 		Use:   "set KEY VALUE [KEY VALUE]... | KEY=VALUE...",
 		Short: "Change cluster-wide settings at run time",
@@ -72,8 +75,9 @@ configuration files. 'phxsql config show' lists the keys.`,
 		if err != nil {
 			return api.SettingsResult{}, err
 		}
+		keys = slices.Collect(maps.Keys(set))
 		return c.ChangeSettings(ctx, api.SettingsRequest{Set: set, By: whoAsks()})
-	}, renderSettings)
+	}, renderChanged(&keys))
 }
 
 // settingPairs reads KEY VALUE pairs, or KEY=VALUE. No key holds an equals sign.
@@ -103,13 +107,15 @@ func settingPairs(args []string) (map[string]string, error) {
 }
 
 func configUnsetCommand(io stdio) *cobra.Command {
+	var keys []string
 	return asked(&cobra.Command{
 		Use:   "unset KEY...",
 		Short: "Remove cluster-wide settings, so that each member's configuration file applies",
 		Args:  cobra.MinimumNArgs(1),
 	}, io.out, func(ctx context.Context, c *api.Client, args []string) (api.SettingsResult, error) {
+		keys = args
 		return c.ChangeSettings(ctx, api.SettingsRequest{Unset: args, By: whoAsks()})
-	}, renderSettings)
+	}, renderChanged(&keys))
 }
 
 func configHistoryCommand(io stdio) *cobra.Command {
@@ -131,6 +137,23 @@ func whoAsks() string {
 		name += "@" + host
 	}
 	return name[:min(len(name), 200)]
+}
+
+// renderChanged prints only the settings with the given keys. An option of mysqld that is no longer
+// set anywhere is absent from the result.
+func renderChanged(keys *[]string) func(io.Writer, api.SettingsResult) error {
+	return func(w io.Writer, res api.SettingsResult) error {
+		all := res.Settings
+		res.Settings = nil
+		for _, key := range slices.Sorted(slices.Values(*keys)) {
+			s := api.Setting{Key: config.FullKey(key), From: "default"}
+			if i := slices.IndexFunc(all, func(other api.Setting) bool { return other.Key == s.Key }); i >= 0 {
+				s = all[i]
+			}
+			res.Settings = append(res.Settings, s)
+		}
+		return renderSettings(w, res)
+	}
 }
 
 func renderSettings(w io.Writer, res api.SettingsResult) error {

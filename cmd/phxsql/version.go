@@ -46,13 +46,17 @@ func recordedVersion(bi *debug.BuildInfo) string {
 	return rev + dirty
 }
 
+func versionLine() string {
+	return fmt.Sprintf("phxsql %s (%s, %s/%s)", buildVersion(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
+}
+
 func versionCommand(io stdio) *cobra.Command {
 	return &cobra.Command{
 		Use:   "version",
 		Short: "Print the version",
 		Args:  noArgs,
 		RunE: func(*cobra.Command, []string) error {
-			_, err := fmt.Fprintf(io.out, "phxsql %s (%s, %s/%s)\n", buildVersion(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
+			_, err := fmt.Fprintln(io.out, versionLine())
 			return err
 		},
 	}

@@ -18,3 +18,10 @@ func TestRecordedVersion(t *testing.T) {
 		}
 	}
 }
+
+func TestVersionFlag(t *testing.T) {
+	_, want, _ := phxsql(t, "", "version")
+	if code, out, errOut := phxsql(t, "", "--version"); code != exitDone || out != want {
+		t.Errorf("exit %d: %s%s", code, out, errOut)
+	}
+}
