@@ -21,11 +21,12 @@ tests:
     alert_rule_test:
       - {eval_time: 1m, alertname: PhxSQLNoMaster, exp_alerts: []}
       - {eval_time: 4m, alertname: PhxSQLNoMaster, exp_alerts: []}
-  - name: no master
+  - name: no master, and a leader without a quorum
     interval: 10s
     input_series:
       - {series: 'phxsql_node_master{job="phxsql",namespace="shop",instance="db1"}', values: '0x30'}
-      - {series: 'phxsql_follow_leader{job="phxsql",namespace="shop",instance="db1"}', values: '0x30'}
+      - {series: 'phxsql_follow_leader{job="phxsql",namespace="shop",instance="db1"}', values: '1x30'}
+      - {series: 'phxsql_lease_remaining_seconds{job="phxsql",namespace="shop",instance="db1"}', values: '0x30'}
     alert_rule_test:
       - eval_time: 1m
         alertname: PhxSQLNoMaster

@@ -7,7 +7,9 @@ groups:
         # report only its connection. Without any series, sum() is empty and would not fire.
         expr: >-
           sum by (job, namespace) (
-          phxsql_follow_leader{job="phxsql"} == 1 or phxsql_follow_connected{job="phxsql"} == 1 or phxsql_node_master{job="phxsql"}
+          ((phxsql_follow_leader{job="phxsql"} == 1 or phxsql_follow_connected{job="phxsql"} == 1)
+          unless phxsql_lease_remaining_seconds{job="phxsql"} == 0)
+          or phxsql_node_master{job="phxsql"}
           ) != 1 or absent(phxsql_node_master{job="phxsql"})
         for: 10s
         labels: {severity: critical}
