@@ -51,7 +51,7 @@ func serve(ctx context.Context, path string, cfg config.Config, io stdio) error 
 		return err
 	}
 	for _, f := range config.Ineffective(&cfg, os.Environ()) {
-		log.Warn("setting is ignored or cannot be honored", telemetry.KeyName, f.Key, telemetry.KeyReason, f.Reason, telemetry.KeyHint, f.Hint)
+		log.Warn("setting is ineffective or harmful", telemetry.KeyName, f.Key, telemetry.KeyReason, f.Reason, telemetry.KeyHint, f.Hint)
 	}
 	self, err := findSelf(path)
 	if err != nil {

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
@@ -78,4 +79,23 @@ func nextConfig(a *Agent) func() (config.Config, error) {
 		return a.opt.Reload
 	}
 	return func() (config.Config, error) { return a.cfg, nil }
+}
+
+// mixedVendors reports members with data whose servers come from different vendors.
+func mixedVendors(members []api.MemberStatus) []api.Problem {
+	var first *api.MemberStatus
+	for _, m := range members {
+		switch {
+		case m.Engine.Vendor == "" || api.RoleOf(m.Role) == paxos.Witness:
+		case first == nil:
+			first = &m
+		case m.Engine.Vendor != first.Engine.Vendor:
+			return []api.Problem{{
+				Name:   "mixed_vendors",
+				Reason: fmt.Sprintf("node %d runs %s and node %d runs %s, so their accounts are not compared, and cloning may fail", first.ID, first.Engine.Vendor, m.ID, m.Engine.Vendor),
+				Hint:   "install the same server on all members, then run 'phxsql rolling-restart'",
+			}}
+		}
+	}
+	return nil
 }

@@ -63,7 +63,7 @@ func (a *Agent) member() api.MemberStatus {
 		Lease:           api.Lease{Holder: s.View.Lead.Leader},
 		LagTransactions: s.View.Engine.Behind,
 		Engine: api.Engine{
-			State: engineWords[s.View.Engine.State], Version: a.install.Version.Release(),
+			State: engineWords[s.View.Engine.State], Version: a.install.Version.Release(), Vendor: a.install.Version.Flavor,
 			Reason: rowdata.Message(s.View.Engine.Reason), PID: a.db.PID(),
 		},
 		RWAddr: a.advertised.RW, ROAddr: a.advertised.RO, PeerAddr: a.advertised.Peer, AdminAddr: a.advertised.Admin,
@@ -165,6 +165,7 @@ func (a *Agent) Status(context.Context) (api.Status, error) {
 			Members: st.Members, Quorum: members.Quorum(), Lease: a.settings.Now().Consensus.Lease.D(), Paused: a.settings.Paused(),
 		})
 	}
+	st.Problems = append(st.Problems, mixedVendors(st.Members)...)
 	st.ReadOnly = a.settings.ReadOnly()
 	st.KeylessTables = a.progress.readiness.keyless.Tables()
 	if st.CutOff != nil {

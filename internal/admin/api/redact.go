@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"reflect"
+	"regexp"
 	"slices"
 
 	"github.com/phxsql/phxsql/internal/admin/events"
@@ -20,7 +21,7 @@ var (
 	publicProblems = []string{
 		"address_taken", "address_unreachable", "blank", "certificate_expired", "client_addresses", "commit_stalled", "cut_off",
 		"data_disk_fails", "data_disk_full", "data_stalled", "disk_low", "diverged", "duplicate_node", "engine_stalled", "id_taken",
-		"joining", "log_disk_full", "log_large", "log_stalled", "member_alive", "member_unreachable", "no_leader", "no_lease",
+		"joining", "log_disk_full", "log_large", "log_stalled", "member_alive", "member_unreachable", "mixed_vendors", "no_leader", "no_lease",
 		"no_master", "other_cluster", "other_secret", "paused", "reader_lost", "removed", "replication_stands", "secret_changes",
 		"time_zone_missing", "too_many_members", "unreachable", "wrong_cluster", "wrong_key", "wrong_log", "wrong_secret", "wrong_series",
 	}
@@ -38,6 +39,10 @@ var (
 		telemetry.KeyState, telemetry.KeyTo, telemetry.KeyUser, telemetry.KeyVersion, telemetry.KeyWait,
 	}
 )
+
+// endpointCredentials matches access keys in the endpoint of a backup target, which earlier releases
+// accepted.
+var endpointCredentials = regexp.MustCompile(`(?i)(endpoint=(?:https?(?:://|%3A%2F%2F))?)[^&\s]*(?:@|%40)`)
 
 // visibleTo returns a response as the caller of a request may see it. It does not modify the response,
 // which can share memory with the node's state.
@@ -94,6 +99,8 @@ func redactedCopy(v reflect.Value) reflect.Value {
 // value need no further redaction.
 func redactByType(pointer any) (done bool) {
 	switch v := pointer.(type) {
+	case *string:
+		*v = endpointCredentials.ReplaceAllString(*v, "$1")
 	case *rowdata.Value:
 		*v = ""
 	case *[]rowdata.Value:

@@ -80,7 +80,7 @@ func TestLookSeesNoRowData(t *testing.T) {
 		"FollowPause.Statement", "FollowPause.Reason", "FollowStatus.Skipped", "FollowCompared.Differ", "FollowCompared.Skipped",
 		"FollowCompared.Problem", "RowDifference.Keys", "BackupTrial.Wrong", "BackupVerification.Wrong", "BackupVerification.Error",
 		"crash report", "repeated crash report", "omitted statement", "key range", "internal error", "stream error",
-		"log error", "log reason", "log statement", "log exit", "log unknown", "earlier release",
+		"log error", "log reason", "log statement", "log exit", "log unknown", "earlier release", "access-key",
 	}
 	public := []string{
 		"Session.User", "Audit.Table", "Problem.Name", "Problem.Hint", "RowDifference.Summary", "FollowPause.GTID", "first master", "log name", "no lease",
@@ -88,6 +88,7 @@ func TestLookSeesNoRowData(t *testing.T) {
 	n := &plantedNode{follow: planted[FollowStatus]()}
 	n.follow.Compared.Differ = append(n.follow.Compared.Differ, "[earlier release]")
 	n.status = planted[Status]()
+	n.status.Members[0].Backup.Target = "s3://b/f?endpoint=http://id:[access-key]@store.invalid"
 	n.status.Problems = append(n.status.Problems, Problem{Name: "no_lease", Reason: "[no lease]"})
 	ring := telemetry.NewEvents(0)
 	log, err := telemetry.NewLogger(t.Output(), telemetry.LogOptions{Level: "error", Events: ring})

@@ -189,6 +189,8 @@ type Engine struct {
 	State        string `json:"state"`
 	Version      string `json:"version"`
 	GTIDExecuted string `json:"gtid_executed"`
+	// Vendor is "MySQL" or "Percona Server". Witnesses and older releases omit it.
+	Vendor string `json:"vendor,omitempty"`
 	// Reason says why it is not running; empty while it is.
 	Reason rowdata.Message `json:"reason,omitempty"`
 	PID    int             `json:"pid,omitempty"`

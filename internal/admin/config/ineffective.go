@@ -7,11 +7,12 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/platform/proc"
 )
 
-// Ineffective returns the settings and variables that the node ignores or cannot honor. It starts in
-// spite of them.
+// Ineffective returns the settings and variables that the node ignores or cannot honor, and those
+// that Discouraged returns. It starts in spite of them.
 func Ineffective(c *Config, environ []string) Faults {
 	k := &checker{faults: ignoredVariables(environ)}
 	b, defaults := c.Bootstrap, Default().Bootstrap
@@ -41,7 +42,27 @@ func Ineffective(c *Config, environ []string) Faults {
 	memory := Size(proc.Memory())
 	k.add(memory == 0 || c.Engine.BufferPoolSize < memory, "engine.buffer_pool_size",
 		fmt.Sprintf("is %v, but only %v of memory are available", c.Engine.BufferPoolSize, memory>>20<<20), "use about half of the memory")
-	return k.faults
+	values := map[string]string{"backup.target": c.Backup.Target, "bootstrap.restore_from": b.RestoreFrom}
+	for name, value := range c.Engine.Options {
+		values[optionPrefix+name] = value
+	}
+	return append(k.faults, Discouraged(values)...)
+}
+
+// Discouraged returns the values that are refused in a change of settings, but tolerated where they
+// are already set.
+func Discouraged(values map[string]string) (faults Faults) {
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		if name, isOption := strings.CutPrefix(key, optionPrefix); isOption {
+			if err := mysqld.CheckNewOption(name); err != nil {
+				why, hint := splitHint(strings.TrimPrefix(err.Error(), "set option "+name+": "))
+				faults = append(faults, Fault{key, why, hint})
+			}
+		} else if t, _ := ParseTarget(values[key]); t.Bucket != nil && t.Bucket.Endpoint.User != nil {
+			faults = append(faults, Fault{key, "the endpoint contains credentials, which are not used and would be displayed", "specify a file with the access keys in backup.credentials_file"})
+		}
+	}
+	return faults
 }
 
 // otherVariables are not configuration keys, but have a meaning for the program or its tests.

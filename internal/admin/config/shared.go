@@ -137,6 +137,9 @@ func unshared(key string) (why, hint string) {
 	if isOption || hasKey(reflect.TypeFor[Config](), "", key) {
 		return "is a per-node setting", "change the node's configuration file, then run 'phxsql rolling-restart'"
 	}
+	if !strings.Contains(key, ".") {
+		return "unknown key", qualify(key)
+	}
 	best, dist := "", len(key)/3+2
 	for _, n := range SharedKeys() {
 		if d := distance(key, n); d < dist {
@@ -147,6 +150,26 @@ func unshared(key string) (why, hint string) {
 		return "unknown key", "did you mean \"" + best + "\"?"
 	}
 	return "unknown key", "'phxsql config show' lists the keys"
+}
+
+// qualify suggests the keys that a name without a section can mean.
+func qualify(name string) string {
+	var keys []string
+	tables, sections := fieldsOf(reflect.ValueOf(new(Config)).Elem())
+	for _, section := range sections {
+		fields, _ := fieldsOf(tables[section])
+		if key := strings.TrimPrefix(name, section+"_"); fields[key].IsValid() {
+			keys = append(keys, strconv.Quote(section+"."+key))
+		}
+	}
+	option, _ := mysqld.CommonOption(name)
+	if key, dedicated := ownKeys[option]; dedicated && len(keys) == 0 {
+		keys = append(keys, strconv.Quote(key))
+	}
+	if len(keys) == 0 {
+		return "for an option of mysqld, write " + optionPrefix + option + "; 'phxsql config show' lists the other keys"
+	}
+	return "did you mean " + strings.Join(keys, " or ") + "?"
 }
 
 // hasKey reports whether there is a key of this full name.

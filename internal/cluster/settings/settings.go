@@ -298,6 +298,9 @@ func settingsChange(file *config.Config, now *journal.Settings, req api.Settings
 			c.Unset = append(c.Unset, key)
 		}
 	}
+	if faults := config.Discouraged(req.Set); len(faults) > 0 {
+		return c, api.BadRequest("bad_setting", faults.Error(), "nothing was changed")
+	}
 	overlaid, err := file.Overlay(values)
 	if err != nil {
 		return c, api.BadRequest("bad_setting", err.Error(), "nothing was changed")

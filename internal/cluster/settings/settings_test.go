@@ -32,13 +32,17 @@ func TestSettingsChange(t *testing.T) {
 		t.Errorf("unset %v", c.Unset)
 	}
 	for name, req := range map[string]api.SettingsRequest{
-		"log.limit":            {Set: map[string]string{"log.keep": "5GiB"}},
-		"set and":              {Set: map[string]string{"log.keep": "1GiB"}, Unset: []string{"log.keep"}},
-		"per-node setting":     {Unset: []string{"node.id"}},
-		"three heartbeats":     {Set: map[string]string{"consensus.lease": "200ms"}},
-		"between 100ms and 1m": {Set: map[string]string{"consensus.lease": "2m"}},
-		"while the cluster":    {Set: map[string]string{"consensus.heartbeat": "50ms"}},
-		"did you mean":         {Set: map[string]string{"log.limt": "2GiB"}},
+		"log.limit":                      {Set: map[string]string{"log.keep": "5GiB"}},
+		"set and":                        {Set: map[string]string{"log.keep": "1GiB"}, Unset: []string{"log.keep"}},
+		"per-node setting":               {Unset: []string{"node.id"}},
+		"three heartbeats":               {Set: map[string]string{"consensus.lease": "200ms"}},
+		"between 100ms and 1m":           {Set: map[string]string{"consensus.lease": "2m"}},
+		"while the cluster":              {Set: map[string]string{"consensus.heartbeat": "50ms"}},
+		"contains credentials":           {Set: map[string]string{"backup.target": "s3://b/f?endpoint=http://KEY:SECRET@store.invalid", "backup.public_key": "none"}},
+		"purge binary logs":              {Set: map[string]string{"engine.options.binlog_space_limit": "1G"}},
+		"engine.options.long_query_time": {Set: map[string]string{"long_query_time": "1"}},
+		`"engine.max_connections" or "proxy.max_connections"`: {Set: map[string]string{"max_connections": "1"}},
+		"did you mean": {Set: map[string]string{"log.limt": "2GiB"}},
 	} {
 		_, err := settingsChange(&file, now, req)
 		var refused *api.Error

@@ -215,6 +215,26 @@ func CheckOption(name, value string) error {
 	return nil
 }
 
+// harmfulOptions are tolerated in a configuration that already has them.
+var harmfulOptions = map[string]refusal{
+	"binlog_space_limit":      {"Percona Server would purge binary logs that the node still reads", "remove it; log.limit bounds the replicated log"},
+	"proxy_protocol_networks": {"Percona Server would reject connections that the node forwards without a PROXY header", "use proxy.trusted_proxies"},
+}
+
+// CheckNewOption returns the reason against an option that CheckOption accepts only so that existing
+// nodes keep starting.
+func CheckNewOption(name string) error {
+	base := canonical(name)
+	// mysqld accepts this prefix before a plugin's option, where it would bypass the checks by name.
+	if plain, ok := strings.CutPrefix(base, "plugin_"); ok && plain != "load_add" {
+		return refusal{"options with the prefix plugin_ are not checked for safety", "write " + plain}.of(name)
+	}
+	if r, harmful := harmfulOptions[base]; harmful {
+		return r.of(name)
+	}
+	return nil
+}
+
 // isAmbiguous reports whether name is a proper beginning of an option that may not be
 // set: mysqld accepts unambiguous beginnings of option names.
 func isAmbiguous(name string) bool {
