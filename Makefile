@@ -20,6 +20,8 @@ SOAK_FLAGS    ?= --faults 1000
 RESTORE_FLAGS ?= --restores 200 --faults 20
 DISK_ROUNDS   ?= 40
 DISK_SEED     ?= 1
+PREVIOUS      ?=
+MIXED_TESTS   ?= DuringUpgrade
 SUITE_TESTS   ?= ^main[.]
 BENCH_FLAGS   ?=
 BACKUP_SIZE   ?= 1GiB
@@ -126,7 +128,7 @@ lint: ## run golangci-lint; the first run builds it, which takes minutes
 
 ##@ Long tests
 
-LONG_PARTS ?= test-fresh test-mysql84 sim fuzz s3 upgrade drivers sessions
+LONG_PARTS ?= test-fresh test-mysql84 sim fuzz s3 upgrade test-mixed drivers sessions
 
 test-long: export SESSIONS = 12000
 test-long: ## all targets of this group; continues after a failure
@@ -138,6 +140,9 @@ test-fresh: ## 'test' with fresh seeds, full load and the long scenarios, on dis
 
 test-mysql84: ## 'test-e2e' with MySQL 8.4 as the engine; needs micromamba
 	test/run e2e -engine-series 8.4 $(TEST_FLAGS)
+
+test-mixed: ## clusters that mix this release with the previous one, which is built from the git history
+	previous=$$(test/previous $(PREVIOUS)); test/run e2e -run '$(MIXED_TESTS)' -previous "$$previous" $(TEST_FLAGS)
 
 # Deprecated name.
 life: test-fresh

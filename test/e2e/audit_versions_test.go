@@ -44,7 +44,7 @@ func requireAudit(t *testing.T, c *drill.Cluster, repaired uint64) {
 // Once all are upgraded, they find what the older checksum misses.
 func TestAuditDuringUpgrade(t *testing.T) {
 	if *previousRelease == "" {
-		testenv.RunBy(t, "test-e2e TEST_FLAGS='-run TestAuditDuringUpgrade -previous PHXSQL'")
+		testenv.RunBy(t, "test-mixed")
 	}
 	link := filepath.Join(t.TempDir(), "phxsql")
 	if err := os.Symlink(*previousRelease, link); err != nil {

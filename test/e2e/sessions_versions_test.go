@@ -17,7 +17,7 @@ import (
 // Busy sessions on members of two releases keep their state, whichever release the master has.
 func TestSessionsDuringUpgrade(t *testing.T) {
 	if *previousRelease == "" {
-		testenv.RunBy(t, "test-e2e TEST_FLAGS='-run DuringUpgrade -previous PHXSQL'")
+		testenv.RunBy(t, "test-mixed")
 	}
 	link := filepath.Join(t.TempDir(), "phxsql")
 	if err := os.Symlink(*previousRelease, link); err != nil {
