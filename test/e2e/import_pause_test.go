@@ -169,9 +169,11 @@ func TestImportPausesAndResumes(t *testing.T) {
 	m.has("SELECT SUM(LENGTH(x)) FROM shop.large", "3000000")
 
 	// A statement in place of rows never enters the log.
-	source.exec("DROP TABLE shop.page", "SET binlog_format = STATEMENT", "UPDATE shop.t SET note = 'c'", "SET binlog_format = ROW", "DROP TRIGGER shop.copy", "DROP TABLE shop.excluded, shop.large")
-	m.paused("UPDATE shop.t SET note = 'c'")
+	source.exec("DROP TABLE shop.page", "SET binlog_format = STATEMENT", "UPDATE shop.t SET note = 'planted-value'", "SET binlog_format = ROW", "DROP TRIGGER shop.copy", "DROP TABLE shop.excluded, shop.large")
+	m.paused("UPDATE shop.t SET note = 'planted-value'")
+	requireHiddenFromLook(t, c, "planted-value")
 	m.run("import", "skip")
+	requireHiddenFromLook(t, c, "planted-value")
 	m.refused("shop.t", "import", "finish")
 	m.sourceIsWritable()
 	source.exec("UPDATE shop.t SET note = 'd'")

@@ -2,11 +2,13 @@ package api
 
 import (
 	"context"
+	"maps"
 	"net/http"
 	"reflect"
 	"regexp"
 	"slices"
 
+	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/admin/events"
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -36,7 +38,7 @@ var (
 		telemetry.KeyEpoch, telemetry.KeyFile, telemetry.KeyFrom, telemetry.KeyGTIDs, telemetry.KeyHint, telemetry.KeyInstance,
 		telemetry.KeyLeader, telemetry.KeyLeftOut, telemetry.KeyMember, telemetry.KeyMembers, telemetry.KeyName, telemetry.KeyNode,
 		telemetry.KeyOffset, telemetry.KeyPID, telemetry.KeyProblem, telemetry.KeyQuietTill, telemetry.KeySegment, telemetry.KeyServerUUID,
-		telemetry.KeyState, telemetry.KeyTo, telemetry.KeyUser, telemetry.KeyVersion, telemetry.KeyWait,
+		telemetry.KeyState, telemetry.KeyTo, telemetry.KeyUser, telemetry.KeyVersion, telemetry.KeyWait, "by", "crashes", "port", "took",
 	}
 )
 
@@ -123,6 +125,13 @@ func redactByType(pointer any) (done bool) {
 	case *LogEntry: // Describer writes the details of these kinds; the others quote the entry
 		if v.Kind != paxos.Membership.String() && v.Kind != entry.Chunk.String() {
 			v.Detail = ""
+		}
+	case *SettingsChange: // internal keys hold state, such as the statement at which an import is paused
+		v.Set = maps.Clone(v.Set)
+		for key := range v.Set {
+			if !config.IsShared(key) {
+				v.Set[key] = rowdata.Redacted
+			}
 		}
 	case *FollowCompared:
 		list := v.AllDifferences()

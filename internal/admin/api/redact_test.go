@@ -55,6 +55,10 @@ func (*plantedNode) Readers(context.Context) (ReaderList, error) {
 	return ReaderList{}, errors.New("[internal error]")
 }
 
+func (*plantedNode) SettingsHistory(context.Context) (SettingsHistory, error) {
+	return SettingsHistory{Changes: []SettingsChange{{Set: map[string]string{"follow.paused": "[internal state]", "log.keep": "[setting]"}}}}, nil
+}
+
 func (*plantedNode) ActiveSessions(context.Context, SessionQuery) ActiveSessions {
 	return planted[ActiveSessions]()
 }
@@ -80,10 +84,10 @@ func TestLookSeesNoRowData(t *testing.T) {
 		"FollowPause.Statement", "FollowPause.Reason", "FollowStatus.Skipped", "FollowCompared.Differ", "FollowCompared.Skipped",
 		"FollowCompared.Problem", "RowDifference.Keys", "BackupTrial.Wrong", "BackupVerification.Wrong", "BackupVerification.Error",
 		"crash report", "repeated crash report", "omitted statement", "key range", "internal error", "stream error",
-		"log error", "log reason", "log statement", "log exit", "log unknown", "earlier release", "access-key",
+		"log error", "log reason", "log statement", "log exit", "log unknown", "earlier release", "access-key", "internal state",
 	}
 	public := []string{
-		"Session.User", "Audit.Table", "Problem.Name", "Problem.Hint", "RowDifference.Summary", "FollowPause.GTID", "first master", "log name", "no lease",
+		"Session.User", "Audit.Table", "Problem.Name", "Problem.Hint", "RowDifference.Summary", "FollowPause.GTID", "first master", "log name", "no lease", "setting",
 	}
 	n := &plantedNode{follow: planted[FollowStatus]()}
 	n.follow.Compared.Differ = append(n.follow.Compared.Differ, "[earlier release]")
