@@ -82,6 +82,9 @@ func runComparison(ctx context.Context, e *environment) error {
 				return err
 			}
 		}
+		if err := e.limitCPU(sys); err != nil {
+			return err
+		}
 		if _, own := sys.(*phxsql); e.haproxy && !own {
 			if sys, err = behindHAProxy(ctx, sys, e.dir); err != nil {
 				return err
@@ -162,9 +165,12 @@ func (b *bench) one(ctx context.Context, sys system, test string, threads int) (
 	if err != nil {
 		return s, err
 	}
-	if test == tpccTest {
+	switch {
+	case b.backlog > 0:
+		s.result, err = b.runPaused(ctx, sys, test, threads, pids[len(pids)-1])
+	case test == tpccTest:
 		s.result, err = b.runTPCC(ctx, sys, threads)
-	} else {
+	default:
 		s.result, err = b.runSysbench(ctx, sys, test, threads, timeFlag(b.time))
 	}
 	if err != nil {
@@ -175,7 +181,9 @@ func (b *bench) one(ctx context.Context, sys system, test string, threads int) (
 		return s, fmt.Errorf("drain %s: %w", sys.name(), err)
 	}
 	s.backlog = time.Since(ended).Seconds()
-	s.drained = s.transactions / (s.transactions/s.tps + s.backlog)
+	if s.drained = s.transactions / (s.transactions/s.tps + s.backlog); b.backlog > 0 {
+		s.drained = s.transactions / s.backlog
+	}
 	drained, err := usageOf(pids)
 	if err != nil {
 		return s, err

@@ -74,8 +74,11 @@ func (e *environment) startGalera(ctx context.Context, label, dir string) (syste
 
 // startAll starts the first member on a copy of the data set. The others get their data from it.
 func (s *galera) startAll(ctx context.Context, e *environment, dir string) error {
-	ports, err := netlab.FreePorts("127.0.0.1", 3*replicas)
+	ports, err := netlab.FreePorts(loopback, 3*replicas)
 	if err != nil {
+		return err
+	}
+	if err := s.separate(e.roundTrip); err != nil {
 		return err
 	}
 	var seeds []string
@@ -92,7 +95,8 @@ func (s *galera) startAll(ctx context.Context, e *environment, dir string) error
 		if err := s.member(ctx, at, e.memoryOptions(), own, seeds); err != nil {
 			return err
 		}
-		seeds = append(seeds, fmt.Sprintf("127.0.0.1:%d", own[0]))
+		_, host := s.hosts(i)
+		seeds = append(seeds, fmt.Sprintf("%s:%d", host, own[0]))
 	}
 	return nil
 }
@@ -108,21 +112,23 @@ func emptyData(dir string) error {
 
 // member starts a member and waits until it is in sync with the others.
 func (s *galera) member(ctx context.Context, dir, options string, ports []int, seeds []string) error {
+	_, host := s.hosts(len(seeds))
 	options += fmt.Sprintf(`innodb_flush_log_at_trx_commit=1
 innodb_autoinc_lock_mode=2
 binlog_format=ROW
 performance_schema=ON
 max_connections=2000
+max_prepared_stmt_count=1000000
 wsrep_on=ON
 wsrep_provider=%s
 wsrep_cluster_name=bench
 wsrep_cluster_address=gcomm://%s
-wsrep_node_address=127.0.0.1
+wsrep_node_address=%[3]s
 wsrep_slave_threads=4
 wsrep_sst_method=rsync
-wsrep_sst_receive_address=127.0.0.1:%d
-wsrep_provider_options="base_host=127.0.0.1;base_port=%d;gmcast.listen_addr=tcp://127.0.0.1:%d;ist.recv_addr=127.0.0.1:%d"
-`, s.maria.provider, strings.Join(seeds, ","), ports[1], ports[0], ports[0], ports[2])
+wsrep_sst_receive_address=%[3]s:%[4]d
+wsrep_provider_options="base_host=%[3]s;base_port=%[5]d;gmcast.listen_addr=tcp://%[3]s:%[5]d;ist.recv_addr=%[3]s:%[6]d"
+`, s.maria.provider, strings.Join(seeds, ","), host, ports[1], ports[0], ports[2])
 	for line := range strings.Lines(mysqld.LeanPerformanceSchemaOptions) {
 		options += "loose_" + line // MariaDB lacks some of them
 	}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -32,18 +33,7 @@ type cgroups []string
 
 // limit creates the control groups for a system with the given number of database servers.
 func (e *environment) limit(name string, servers int) (cgroups, error) {
-	add := func(controller, file, value string) error {
-		parent, err := ownCgroup(controller)
-		if err != nil {
-			return err
-		}
-		dir, err := os.MkdirTemp(parent, "phxbench")
-		if err != nil {
-			return fmt.Errorf("create control group: %w", err)
-		}
-		e.limits[name] = append(e.limits[name], dir)
-		return os.WriteFile(filepath.Join(dir, file), []byte(value), 0o644)
-	}
+	add := func(controller, file, value string) error { return e.addCgroup(name, controller, file, value) }
 	if e.memory > 0 {
 		if err := add("memory", "memory.limit_in_bytes", strconv.FormatInt(int64(e.memory)*int64(servers), 10)); err != nil {
 			return nil, err
@@ -59,6 +49,42 @@ func (e *environment) limit(name string, servers int) (cgroups, error) {
 		}
 	}
 	return e.limits[name], nil
+}
+
+// limitCPU moves each node of a running system into a group of its own.
+func (e *environment) limitCPU(sys system) error {
+	if e.cores == 0 {
+		return nil
+	}
+	nodes, err := sys.pids()
+	const period = 10_000 // microseconds; the default would stall a node for tens of milliseconds
+	for _, pids := range nodes {
+		writes := []string{"cpu.cfs_period_us", strconv.Itoa(period), "cpu.cfs_quota_us", strconv.Itoa(int(e.cores * period))}
+		for _, pid := range pids {
+			writes = append(writes, "cgroup.procs", strconv.Itoa(pid))
+		}
+		err = errors.Join(err, e.addCgroup(sys.name(), "cpu", writes...))
+	}
+	return err
+}
+
+// addCgroup creates a group for a system, and writes to its files; names and values alternate.
+func (e *environment) addCgroup(name, controller string, writes ...string) error {
+	parent, err := ownCgroup(controller)
+	if err != nil {
+		return err
+	}
+	dir, err := os.MkdirTemp(parent, "phxbench")
+	if err != nil {
+		return fmt.Errorf("create control group: %w", err)
+	}
+	e.limits[name] = append(e.limits[name], dir)
+	for pair := range slices.Chunk(writes, 2) {
+		if err := os.WriteFile(filepath.Join(dir, pair[0]), []byte(pair[1]), 0o644); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func ownCgroup(controller string) (string, error) {

@@ -4,6 +4,7 @@
 // It runs sysbench and TPC-C against each system in turn, for several rounds, and prints medians and
 // ratios. Only the ratios within one run are meaningful.
 //
+//	make bench BENCH_FLAGS="-preset distant"
 //	make bench BENCH_FLAGS="-tests tpcc -systems phxsql,witness,semisync-lax,galera"
 //
 // Three flags select other benchmarks. -takeover measures the throughput after a switchover. -backup
@@ -44,6 +45,10 @@ type settings struct {
 	takeover   bool
 	door       bool
 	haproxy    bool
+	syncDelay  time.Duration
+	roundTrip  time.Duration
+	cores      float64
+	backlog    int
 }
 
 // environment is what all systems of a run share.
@@ -96,6 +101,11 @@ func run(ctx context.Context) (err error) {
 	if err := e.prepareData(ctx); err != nil {
 		return err
 	}
+	if e.syncDelay > 0 {
+		if err := delaySyncs(e.syncDelay); err != nil {
+			return err
+		}
+	}
 	return benchmark(ctx, e)
 }
 
@@ -115,7 +125,7 @@ func readFlags() (settings, error) {
 	flag.StringVar(&s.dataCache, "data", "", "directory in which loaded data sets are kept for later runs")
 	flag.DurationVar(&s.time, "time", 7*time.Second, "length of one measurement, in whole seconds")
 	flag.IntVar(&s.rounds, "rounds", 3, "rounds; medians are printed")
-	flag.IntVar(&s.tables, "tables", 8, "sysbench tables; with 200 threads, more than 8 exceed the server's limit of prepared statements")
+	flag.IntVar(&s.tables, "tables", 8, "sysbench tables")
 	flag.IntVar(&s.rows, "rows", 20000, "rows of each sysbench table")
 	flag.IntVar(&s.warehouses, "warehouses", 3, "TPC-C warehouses")
 	flag.TextVar(&s.bufferPool, "buffer-pool", config.Size(512<<20), "buffer pool of each server")
@@ -125,7 +135,16 @@ func readFlags() (settings, error) {
 	flag.BoolVar(&s.takeover, "takeover", false, "only measure the throughput of PhxSQL after a switchover and after a restart")
 	flag.TextVar(&s.backup, "backup", config.Size(0), "only compare backups of this much data, such as 1GiB; needs six times as much disk space")
 	flag.BoolVar(&s.door, "door", false, "only compare the cost of a point select in the proxy and in HAProxy")
-	flag.Parse()
+	flag.DurationVar(&s.syncDelay, "sync-delay", 0, "add this much time to each sync of every system; needs root and Linux 5.19")
+	flag.DurationVar(&s.roundTrip, "round-trip", 0, "put the nodes of every system this far apart, in network namespaces; needs root")
+	flag.Float64Var(&s.cores, "cores", 0, "limit each node to this much CPU time, in cores; needs root and cgroup v1")
+	flag.IntVar(&s.backlog, "backlog", 0, "stop one follower during this many transactions; the drained rate is then that of its catch-up")
+	preset := flag.String("preset", "", presetHelp)
+	if flag.Parse(); *preset != "" {
+		if err := applyPreset(*preset); err != nil {
+			return s, err
+		}
+	}
 	for t := range strings.SplitSeq(*threads, ",") {
 		n, err := strconv.Atoi(t)
 		if err != nil || n < 1 {

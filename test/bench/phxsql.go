@@ -31,6 +31,7 @@ var variants = map[string]variant{
 	"witness":   {Options: drill.Options{Nodes: 2}, witness: true},
 	"alone":     {Options: drill.Options{Nodes: 1}},
 	"unbounded": {Options: drill.Options{Nodes: 3, Extra: "[flow]\nmax_lag = \"0s\"\n"}},
+	"unbatched": {Options: drill.Options{Nodes: 3, Extra: "[replication]\nbatched_apply = false\n"}},
 	"pfs-off":   {Options: drill.Options{Nodes: 3, Extra: "performance_schema = false\n"}},
 	"pfs-full":  {Options: drill.Options{Nodes: 3, Extra: "performance_schema = true\n"}},
 	// Shaped links cost CPU time even without a delay.
@@ -47,7 +48,7 @@ func parseVariant(text string) (variant, error) {
 		return v, fmt.Errorf("unknown system %q", parts[0])
 	}
 	v.Program = program
-	v.Extra += "[engine.options]\n"
+	v.Extra += "[engine.options]\nmax_prepared_stmt_count = \"1000000\"\n"
 	for _, option := range parts[1:] {
 		name, value, _ := strings.Cut(option, "=")
 		v.Extra += fmt.Sprintf("%s = %q\n", name, value)
@@ -66,6 +67,9 @@ type phxsql struct {
 
 func (e *environment) startPhxSQL(ctx context.Context, label, dir string, v variant) (*phxsql, error) {
 	v.Dir, v.Program, v.BufferPool = dir, cmp.Or(v.Program, e.program), e.bufferPool.String()
+	if e.roundTrip > 0 {
+		v.Namespaces, v.delay = true, e.roundTrip/2
+	}
 	c, err := drill.New(v.Options)
 	if err != nil {
 		return nil, err

@@ -21,7 +21,7 @@ const (
 	replicaSemisync = "plugin_load_add=semisync_replica.so\nrpl_semi_sync_replica_enabled=ON\nsuper_read_only=ON\n"
 )
 
-func (r semisync) options(i int) (string, error) {
+func (r semisync) options(_ *servers, i int) (string, error) {
 	switch {
 	case i == 0:
 		return replicaOptions + durable + sourceSemisync, nil
@@ -32,9 +32,11 @@ func (r semisync) options(i int) (string, error) {
 }
 
 func (semisync) join(ctx context.Context, s *servers) error {
+	_, source := s.hosts(0)
 	for _, db := range s.dbs[1:] {
 		if err := execAll(ctx, db,
-			fmt.Sprintf("CHANGE REPLICATION SOURCE TO SOURCE_HOST='127.0.0.1', SOURCE_PORT=%d, SOURCE_USER='%s', SOURCE_PASSWORD='%s', SOURCE_AUTO_POSITION=1, GET_SOURCE_PUBLIC_KEY=1", s.ports[0], account, secret),
+			fmt.Sprintf("CHANGE REPLICATION SOURCE TO SOURCE_HOST='%s', SOURCE_PORT=%d, SOURCE_USER='%s', SOURCE_PASSWORD='%s', SOURCE_AUTO_POSITION=1, GET_SOURCE_PUBLIC_KEY=1",
+				source, s.ports[0], account, secret),
 			"START REPLICA"); err != nil {
 			return err
 		}
@@ -56,27 +58,29 @@ func (semisync) join(ctx context.Context, s *servers) error {
 // the transaction in memory.
 type group struct{ ports []int }
 
-func (g *group) options(i int) (string, error) {
+func (g *group) options(s *servers, i int) (string, error) {
 	if g.ports == nil {
 		var err error
-		if g.ports, err = netlab.FreePorts("127.0.0.1", replicas); err != nil {
+		if g.ports, err = netlab.FreePorts(loopback, replicas); err != nil {
 			return "", err
 		}
 	}
 	var seeds []string
-	for _, p := range g.ports {
-		seeds = append(seeds, fmt.Sprintf("127.0.0.1:%d", p))
+	for n, p := range g.ports {
+		_, host := s.hosts(n)
+		seeds = append(seeds, fmt.Sprintf("%s:%d", host, p))
 	}
+	_, host := s.hosts(i)
 	return replicaOptions + durable + fmt.Sprintf(`plugin_load_add=group_replication.so
-report_host=127.0.0.1
+report_host=%[1]s
 group_replication_group_name=aaaaaaaa-1111-4222-8333-aaaaaaaaaaaa
 group_replication_start_on_boot=OFF
 group_replication_single_primary_mode=ON
-group_replication_ip_allowlist=127.0.0.1
+group_replication_ip_allowlist=%[1]s/24
 group_replication_recovery_get_public_key=ON
 group_replication_local_address=%s
 group_replication_group_seeds=%s
-`, seeds[i], strings.Join(seeds, ",")), nil
+`, host, seeds[i], strings.Join(seeds, ",")), nil
 }
 
 func (g *group) join(ctx context.Context, s *servers) error {

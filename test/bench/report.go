@@ -26,11 +26,12 @@ func (b *bench) report(w io.Writer) {
 			if sys == first {
 				return text
 			}
-			var ratios []float64
+			var client, drained []float64
 			for round, s := range b.samples[cell{test, threads, first.name()}] {
-				ratios = append(ratios, s.drained/own[round].drained)
+				client, drained = append(client, s.tps/own[round].tps), append(drained, s.drained/own[round].drained)
 			}
-			return text + fmt.Sprintf(" x%.2f [%.2f-%.2f]", median(ratios, func(r float64) float64 { return r }), slices.Min(ratios), slices.Max(ratios))
+			same := func(r float64) float64 { return r }
+			return text + fmt.Sprintf(" x%.2f (x%.2f [%.2f-%.2f])", median(client, same), median(drained, same), slices.Min(drained), slices.Max(drained))
 		})
 		b.table(w, test+", p95 in ms; CPU us per transaction on all nodes, and the busiest; KiB read from disk", func(sys system, threads int) string {
 			own := b.samples[cell{test, threads, sys.name()}]
@@ -51,7 +52,7 @@ func (b *bench) report(w io.Writer) {
 		})
 	}
 	if len(b.systems) > 1 {
-		fmt.Fprintf(w, "\nx: the drained rate of %s divided by that of the row in the same round; median [range]\n", first.name())
+		fmt.Fprintf(w, "\nx: the rate of %s divided by that of the row in the same round; median [range]\n", first.name())
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"syscall"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/drill"
 	"github.com/phxsql/phxsql/internal/harness/netlab"
@@ -19,7 +20,8 @@ import (
 // servers are plain servers: one alone, or three that replicate. Clients use the first.
 type servers struct {
 	label string
-	dir   string // removed by close, unless it is empty
+	dir   string      // removed by close, unless it is empty
+	lab   *netlab.Lab // nil: the servers use the loopback
 	ports []int
 	cmds  []*exec.Cmd
 	dbs   []*sql.DB
@@ -42,6 +44,7 @@ log_bin=binlog
 binlog_row_image=FULL
 binlog_row_metadata=FULL
 max_connections=2000
+max_prepared_stmt_count=1000000
 mysqlx=OFF
 secure_file_priv=NULL
 ` + mysqld.LeanPerformanceSchemaOptions
@@ -52,7 +55,7 @@ const durable = "sync_binlog=1\ninnodb_flush_log_at_trx_commit=1\n"
 // replication is a way for MySQL servers to replicate.
 type replication interface {
 	// options are those of server i of the option file.
-	options(i int) (string, error)
+	options(s *servers, i int) (string, error)
 	// join has the servers replicate. It is called when all of them run.
 	join(ctx context.Context, s *servers) error
 }
@@ -71,8 +74,11 @@ func (s *servers) startAll(ctx context.Context, e *environment, dir string, r re
 	if r == nil {
 		return s.start(ctx, e, filepath.Join(dir, "1"), durable)
 	}
+	if err := s.separate(e.roundTrip); err != nil {
+		return err
+	}
 	for i := range replicas {
-		options, err := r.options(i)
+		options, err := r.options(s, i)
 		if err != nil {
 			return err
 		}
@@ -81,6 +87,30 @@ func (s *servers) startAll(ctx context.Context, e *environment, dir string, r re
 		}
 	}
 	return r.join(ctx, s)
+}
+
+// separate gives each server a network namespace, on links like those of a PhxSQL cluster.
+func (s *servers) separate(roundTrip time.Duration) (err error) {
+	if roundTrip == 0 {
+		return nil
+	}
+	if s.lab, err = netlab.New(replicas); err != nil {
+		return err
+	}
+	for i := range replicas {
+		err = errors.Join(err, s.lab.ShapeLink(i+1, netlab.Shape{Delay: roundTrip / 2}, netlab.Shape{}))
+	}
+	return err
+}
+
+const loopback = "127.0.0.1"
+
+// hosts returns the addresses at which clients and the other servers reach server i.
+func (s *servers) hosts(i int) (forClients, forPeers string) {
+	if s.lab == nil {
+		return loopback, loopback
+	}
+	return s.lab.ClientAddr(i + 1), s.lab.PeerAddr(i + 1)
 }
 
 // start runs a MySQL server on a copy of the data set.
@@ -97,7 +127,12 @@ func (s *servers) run(ctx context.Context, dir, options string, engine engine) e
 	if err != nil {
 		return err
 	}
-	options += fmt.Sprintf("user=root\nserver_id=%d\nport=%d\nbind_address=127.0.0.1\nsocket=%s\ndatadir=%s\n", len(s.cmds)+1, port, filepath.Join(dir, "s"), filepath.Join(dir, "data"))
+	i, bind := len(s.cmds), loopback
+	if s.lab != nil {
+		bind = "0.0.0.0" // within its namespace
+	}
+	options += fmt.Sprintf("user=root\nserver_id=%d\nport=%d\nbind_address=%s\nskip_name_resolve\nsocket=%s\ndatadir=%s\n",
+		i+1, port, bind, filepath.Join(dir, "s"), filepath.Join(dir, "data"))
 	file := filepath.Join(dir, "my.cnf")
 	if err := os.WriteFile(file, []byte("[mysqld]\n"+options), 0o600); err != nil {
 		return err
@@ -110,11 +145,17 @@ func (s *servers) run(ctx context.Context, dir, options string, engine engine) e
 	}
 	defer log.Close()
 	cmd.Stdout, cmd.Stderr = log, log
-	if err := cmd.Start(); err != nil {
+	if s.lab != nil {
+		err = s.lab.Within(i+1, cmd.Start)
+	} else {
+		err = cmd.Start()
+	}
+	if err != nil {
 		return err
 	}
 	s.cmds, s.ports = append(s.cmds, cmd), append(s.ports, port)
-	db, err := connect(fmt.Sprintf("127.0.0.1:%d", port), account, secret)
+	host, _ := s.hosts(i)
+	db, err := connect(fmt.Sprintf("%s:%d", host, port), account, secret)
 	if err != nil {
 		return err
 	}
@@ -127,7 +168,7 @@ func (s *servers) run(ctx context.Context, dir, options string, engine engine) e
 }
 
 func freePort() (int, error) {
-	ports, err := netlab.FreePorts("127.0.0.1", 1)
+	ports, err := netlab.FreePorts(loopback, 1)
 	if err != nil {
 		return 0, err
 	}
@@ -137,7 +178,8 @@ func freePort() (int, error) {
 func (s *servers) name() string { return s.label }
 
 func (s *servers) address() (host, port, user, password string) {
-	return "127.0.0.1", strconv.Itoa(s.ports[0]), account, secret
+	host, _ = s.hosts(0)
+	return host, strconv.Itoa(s.ports[0]), account, secret
 }
 
 func (s *servers) pids() ([][]int, error) {
@@ -177,6 +219,9 @@ func (s *servers) close() {
 	for _, c := range s.cmds {
 		c.Process.Kill()
 		c.Wait()
+	}
+	if s.lab != nil {
+		s.lab.Close()
 	}
 	os.RemoveAll(s.dir)
 }

@@ -31,6 +31,7 @@ const systemsHelp = `systems to compare; ratios are relative to the first:
   witness       two data nodes and a witness
   alone         one node
   unbounded     three nodes without flow control
+  unbatched     three nodes without batched apply
   pfs-off       three nodes without the Performance Schema; pfs-full has MySQL's defaults
   near, far     three nodes on links with no delay and with 1.5 ms each way; needs root
   standalone    one server that syncs every commit
