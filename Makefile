@@ -31,6 +31,8 @@ SCALE_TABLES  ?= 4
 ALTER_FAULTS  ?= 500
 ALTER_FLAGS   ?=
 
+BATCH_FAULTS ?= 1000
+
 FAILOVERS        ?= 500
 FOLLOWER_SEED    ?= 1
 FOLLOWER_SERIES  ?=
@@ -185,6 +187,9 @@ alter-drill: ## inject ALTER_FAULTS faults into generated ALTER TABLE statements
 follower-drill: ## FAILOVERS failovers under generated workloads from seed FOLLOWER_SEED on; compares all members
 	PHXSQL_TEST_SEED=$(FOLLOWER_SEED) $(GO_ENV) $(GO) test ./test/e2e -count=1 -v -timeout 6h -run TestFollowersMatchMaster \
 	  -follower-failovers $(FAILOVERS) -engine-series '$(FOLLOWER_SERIES)' -follower-program '$(abspath $(FOLLOWER_PROGRAM))' $(FOLLOWER_FLAGS)
+
+batch-drill: ## BATCH_FAULTS faults of a follower that applies batches; checks its rows and GTIDs after each
+	$(LONG) $(GO_ENV) $(GO) test ./internal/replication/relay -count=1 -v -timeout 6h -run TestBatchedApply -batch-faults $(BATCH_FAULTS)
 
 migration-drill: ## MIGRATION_RUNS generated migrations from seed MIGRATION_SEED on; needs micromamba
 	$(GO_ENV) $(GO) test ./test/e2e -count=1 -v -timeout 6h -parallel $(MIGRATION_PARALLEL) -run TestGeneratedMigrations -migration-runs $(MIGRATION_RUNS) -migration-seed $(MIGRATION_SEED)

@@ -317,7 +317,7 @@ func (a *Agent) start(ctx context.Context) {
 	}
 	so.OpenMetrics = func() bool { return a.settings.Now().Admin.OpenMetrics }
 	if a.opt.Registry != nil {
-		own := &nodeMetrics{clients: a.proxy.Stats, readers: a.readers.kept.List, counters: a.db.Sessions.Counters, disks: map[string]string{
+		own := &nodeMetrics{clients: a.proxy.Stats, readers: a.readers.kept.List, source: a.source.Stats, counters: a.db.Sessions.Counters, disks: map[string]string{
 			"log": datadir.LogDir(a.cfg.Node.DataDir), "data": filepath.Dir(a.cfg.SocketPath()),
 		}}
 		so.Metrics = prometheus.Gatherers{a.opt.Registry, own.gatherer()}

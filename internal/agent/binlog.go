@@ -34,7 +34,7 @@ func newBinlogReaders(a *Agent) *binlogReaders {
 	b := &binlogReaders{self: a.cfg.Node.ID, peers: a.peers, journal: a.journal.Journal, caughtUp: a.caughtUp, log: a.component("binlog")}
 	b.Server = binlogserver.New(binlogserver.Options{
 		Journal: b.journal, ServerVersion: a.install.Version.Release(), ServerID: sourceServerID, Agent: mysqld.AgentUser, CaughtUp: b.caughtUp, Logger: b.log,
-		FormerSource: a.failback.FormerSource,
+		FormerSource: a.failback.FormerSource, SettleGTIDs: a.db.Batches.Settle,
 	})
 	b.kept = readers.New(readers.Options{
 		Self: b.self, Dir: a.cfg.Node.DataDir, Journal: b.journal, First: a.group.First, Members: func() []paxos.Member { return a.group.Leader().Members.List },

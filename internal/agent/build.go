@@ -193,7 +193,7 @@ func (a *Agent) buildPorts() error {
 	a.readers = newBinlogReaders(a)
 	po.Aside = proxy.Asides{a.readers, sessions.Killer(a.peers)}
 	a.door.complete(&po)
-	po.Fresh = freshness.New(a.group, a.journal, a.db).Wait
+	po.Fresh, po.SettleGTIDs = freshness.New(a.group, a.journal, a.db).Wait, a.db.Batches.Settle
 	po.Outcomes = outcome.New(a.journal.Journal, a.group, a.db.Tables, a.db.AwaitExecuted)
 	a.programs = newPrograms(a)
 	po.Programs, po.Revocations, po.Guard = a.programs, a.revocations, a.inputs

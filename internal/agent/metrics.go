@@ -11,6 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/internal/proxy/state"
+	"github.com/phxsql/phxsql/internal/replication/relay"
 )
 
 // countersLimit is how long mysqld may take to tell its numbers; then a scrape goes without them.
@@ -21,6 +22,7 @@ type nodeMetrics struct {
 	disks    map[string]string // label -> folder
 	clients  func() proxy.Stats
 	readers  func() []api.KeptReader
+	source   func() relay.SourceStats
 	counters func(ctx context.Context, names ...string) (map[string]float64, error)
 	telemetry.Descriptions
 }
@@ -57,6 +59,9 @@ func (m *nodeMetrics) gatherer() prometheus.Gatherer {
 		{"phxsql_client_bytes_total", "Bytes received from and sent to clients.", []string{"port", "direction"}},
 		{"phxsql_reader_behind_bytes", "Size of the binary log after the position of a registered reader.", []string{"reader"}},
 		{"phxsql_reader_reads", "1 while the registered reader is connected to any member.", []string{"reader"}},
+		{"phxsql_relay_transactions_total", "Transactions that this node has sent to its own mysqld to apply.", nil},
+		{"phxsql_relay_batched_transactions_total", "Those of them that were part of a batch.", nil},
+		{"phxsql_relay_batches_total", "Batches that this node has sent to its own mysqld.", nil},
 		{"phxsql_mysql_queries_total", "Statements that mysqld has executed for clients since it started.", nil},
 		{"phxsql_mysql_slow_queries_total", "Statements that took longer than long_query_time.", nil},
 		{"phxsql_mysql_threads_running", "Sessions currently executing a statement.", nil},
@@ -109,6 +114,10 @@ func (m *nodeMetrics) Collect(ch chan<- prometheus.Metric) {
 			send("phxsql_reader_behind_bytes", prometheus.GaugeValue, float64(r.Behind), r.Name)
 		}
 	}
+	sent := m.source()
+	send("phxsql_relay_transactions_total", prometheus.CounterValue, float64(sent.Transactions))
+	send("phxsql_relay_batched_transactions_total", prometheus.CounterValue, float64(sent.Batched))
+	send("phxsql_relay_batches_total", prometheus.CounterValue, float64(sent.Batches))
 	ctx, cancel := context.WithTimeout(context.Background(), countersLimit)
 	defer cancel()
 	names := make([]string, len(serverCounters))

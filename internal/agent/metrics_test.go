@@ -10,6 +10,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/proxy"
+	"github.com/phxsql/phxsql/internal/replication/relay"
 )
 
 // Disks, clients and statements have metrics, each with its row in docs/metrics.md. A server
@@ -19,6 +20,7 @@ func TestNodeMetrics(t *testing.T) {
 	m := &nodeMetrics{
 		disks:   map[string]string{"log": t.TempDir()},
 		clients: func() proxy.Stats { return proxy.Stats{RW: proxy.PortStats{Open: 3, Cut: 2}} },
+		source:  func() relay.SourceStats { return relay.SourceStats{Transactions: 9, Batched: 8, Batches: 2} },
 		readers: func() []api.KeptReader { return []api.KeptReader{{Name: "cdc", File: "binlog.000001", Behind: 7}} },
 		counters: func(_ context.Context, names ...string) (map[string]float64, error) {
 			return map[string]float64{names[0]: 70}, down

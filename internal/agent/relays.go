@@ -134,6 +134,7 @@ func (a *Agent) buildRelays(ctx context.Context) error {
 		User: sourceUser, Password: password,
 		ServerID: sourceServerID, ServerUUID: deriveUUID(a.secret, "log"), ServerVersion: a.install.Version.Release(),
 		Workers: a.db.Parallelism(), MendCascades: rowevent.MendCascades, Alters: a.db.alters, SpatialIndexes: a.db.Spatial,
+		Batches: a.db.Batches, BatchedApply: func() bool { return a.settings.Now().Replication.BatchedApply },
 		Variables: a.db.Variables, ZonedColumns: a.db.Replica.ZonedColumns,
 		OmitSkipped: func() bool { s := a.loop.Last(); return s != nil && s.View.Restore.Accepted },
 		CaughtUp:    a.caughtUp, Errant: a.db.errant.Harmless, OnRefuse: a.sourceRefused, HoldForAudit: func(ctx context.Context, text []byte) { a.auditor.Hold(ctx, text) }, Logger: a.component("source"),

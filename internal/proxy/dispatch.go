@@ -115,6 +115,9 @@ func (d *dispatcher) dispatch(draining bool) error {
 	if err == nil {
 		err = d.reads.await(s, c)
 	}
+	if err == nil {
+		err = settleGTIDs(s, c)
+	}
 	if refusal, ok := errors.AsType[*wire.Error](err); ok && len(payload) < wire.MaxPayload {
 		return d.refuse(refusal, d.packet[3]+1)
 	}

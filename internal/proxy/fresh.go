@@ -85,6 +85,21 @@ func (p *readPolicy) await(s *session, c *state.Command) error {
 	return nil
 }
 
+// settleGTIDs lets a command of the read-only port see a GTID set without the gaps of batched apply.
+func settleGTIDs(s *session, c *state.Command) error {
+	settle := s.port.proxy.opt.SettleGTIDs
+	if s.port.rw || settle == nil || c.Analysis.Effects&statement.ReadsGTIDs == 0 {
+		return nil
+	}
+	socket.Leave(s.socket)
+	ctx, cancel := s.context(s.port.proxy.limits.Load().hold)
+	defer cancel()
+	if err := settle(ctx); err != nil {
+		return new(failure(codeTimeout, stateGeneral, "this node cannot report its GTID set now: "+err.Error()))
+	}
+	return nil
+}
+
 func readsData(c *state.Command) bool {
 	code := c.Code()
 	return c.Analysis.Effects&statement.ReadsData != 0 || code == wire.ComStmtPrepare || code == wire.ComInitDB || code == wire.ComFieldList

@@ -53,6 +53,8 @@ type Options struct {
 	// Fresh waits until the local server has what was acknowledged to any client before the call, or,
 	// with a lag, before a moment that is at most so long ago. Without it, reads never wait.
 	Fresh func(ctx context.Context, lag time.Duration) error
+	// SettleGTIDs, if set, precedes a statement that reads the GTID set of a follower.
+	SettleGTIDs func(ctx context.Context) error
 	// DialServer connects to the local server for a client, so that the server sees the
 	// client's own address. It is used when SetClientAddresses asks for it. Without it, and
 	// until then, every client is 'user'@'localhost' for the server.

@@ -22,6 +22,7 @@ import (
 func TestFreshReads(t *testing.T) {
 	t.Parallel()
 	c := start(t, drill.Options{})
+	snapshotsOfBatchedFollower(t, c)
 	freshReads(t, c, size(2, 5))
 	noStaleAnswer(limit(t, 5*time.Minute), t, c)
 }

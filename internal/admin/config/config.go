@@ -227,6 +227,8 @@ type Flow struct {
 
 // Replication configures how followers apply the log.
 type Replication struct {
+	// BatchedApply has a follower apply consecutive transactions as one.
+	BatchedApply bool `toml:"batched_apply"`
 	// ConcurrentAlter has followers execute a long ALTER TABLE at the same time as the master.
 	ConcurrentAlter bool `toml:"concurrent_alter"`
 }
@@ -268,7 +270,7 @@ func Default() Config {
 		Log:         Log{Keep: 256 << 20, Limit: 8 << 30},
 		Copy:        Copy{Rate: 100 << 20, ReplayRate: 8 << 20},
 		Flow:        Flow{MaxLag: Duration(5 * time.Second)},
-		Replication: Replication{ConcurrentAlter: true},
+		Replication: Replication{BatchedApply: true, ConcurrentAlter: true},
 		Proxy:       Proxy{MaxConnections: 4000, ConnectTimeout: Duration(10 * time.Second), Reads: "any", KeepPasswords: true},
 		Switchover:  Switchover{Limit: Duration(15 * time.Second), Drain: Duration(2 * time.Second)},
 		Audit:       Audit{Enabled: true, Interval: Duration(time.Hour), Rate: 5000, ProveRate: 50000, MaxRate: 500000},

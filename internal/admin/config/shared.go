@@ -45,6 +45,7 @@ var shared = map[string]func(*Config) any{
 	"proxy.log_clients":            func(c *Config) any { return &c.Proxy.LogClients },
 	"proxy.reads":                  func(c *Config) any { return &c.Proxy.Reads },
 	"proxy.require_tls":            func(c *Config) any { return &c.Proxy.RequireTLS },
+	"replication.batched_apply":    func(c *Config) any { return &c.Replication.BatchedApply },
 	"replication.concurrent_alter": func(c *Config) any { return &c.Replication.ConcurrentAlter },
 	"switchover.limit":             func(c *Config) any { return &c.Switchover.Limit },
 	"switchover.prefer":            func(c *Config) any { return &c.Switchover.Prefer },

@@ -1,6 +1,9 @@
 package binlog
 
 import (
+	"bytes"
+	"cmp"
+	"math/rand/v2"
 	"os"
 	"testing"
 	"time"
@@ -10,6 +13,14 @@ import (
 
 // numbers are those of a transaction.
 type numbers struct{ last, sequence int64 }
+
+// renumber gives a GTID event its numbers for the replica, and reports whether they differ.
+func renumber(c *Clock, event []byte) bool {
+	next, _ := c.Next(event)
+	changed := !bytes.Equal(next, event)
+	copy(event, next)
+	return changed
+}
 
 // MySQL 8.4 stopped at each failover and where the master began another binary log: the numbers of the
 // transactions began anew.
@@ -48,7 +59,7 @@ func TestNumbersAscendAcrossLogs(t *testing.T) {
 			event := AppendGTID(nil, Transaction{
 				GTID: gtid.GTID{Source: gtid.Source{UUID: gtid.UUID{1}}, GNO: 7}, Length: 1 << 10, LastCommitted: s.got.last, SequenceNumber: s.got.sequence,
 			}, s.server, time.Unix(1_700_000_000, 0), 0)
-			changed := c.adjust(event, false)
+			changed := renumber(&c, event)
 			tx, err := ParseGTID(event)
 			if got := (numbers{tx.LastCommitted, tx.SequenceNumber}); err != nil || got != s.want || changed != (s.got != s.want) || !Verify(event) {
 				t.Errorf("%s, transaction %d: %+v (%v), want %+v", name, i+1, got, err, s.want)
@@ -63,7 +74,7 @@ func TestStatementsAreAppliedAlone(t *testing.T) {
 		event := AppendGTID(nil, Transaction{
 			GTID: gtid.GTID{Source: gtid.Source{UUID: gtid.UUID{1}}, GNO: 7}, Length: 1 << 10, SequenceNumber: int64(i + 1), Statements: i == 2,
 		}, 1, time.Unix(1_700_000_000, 0), 0)
-		c.adjust(event, false)
+		renumber(&c, event)
 		if tx, err := ParseGTID(event); err != nil || tx.LastCommitted != want {
 			t.Errorf("transaction %d depends on %d (%v), want %d", i+1, tx.LastCommitted, err, want)
 		}
@@ -74,7 +85,7 @@ func TestStatementsAreAppliedAlone(t *testing.T) {
 func TestDamageIsNotSealed(t *testing.T) {
 	event := AppendGTID(nil, Transaction{GTID: gtid.GTID{Source: gtid.Source{UUID: gtid.UUID{1}}, GNO: 7}, Length: 1 << 10, SequenceNumber: 1}, 1, time.Unix(1, 0), 0)
 	event[HeaderSize+3] ^= 1
-	if c := (Clock{server: 1, last: 5}); c.adjust(event, false) || Verify(event) {
+	if c := (Clock{server: 1, last: 5}); renumber(&c, event) || Verify(event) {
 		t.Error("a damaged event has a right checksum now")
 	}
 }
@@ -108,7 +119,7 @@ func TestNumbersOfTaggedTransactions(t *testing.T) {
 		}{{40, numbers{40, 41}}, {1 << 40, numbers{0, 0}}} {
 			event := append([]byte(nil), event...)
 			clock := Clock{server: h.ServerID + 1, last: c.last}
-			if !clock.adjust(event, false) || !Verify(event) {
+			if !renumber(&clock, event) || !Verify(event) {
 				t.Fatal("it was not changed, or its checksum was not")
 			}
 			want := before
@@ -120,5 +131,34 @@ func TestNumbersOfTaggedTransactions(t *testing.T) {
 	}
 	if found == 0 {
 		t.Error("the file has no tagged GTID")
+	}
+}
+
+// However transactions are merged, the numbers have no gaps, and each waits for all that it depends on.
+func TestMergedTransactionsKeepTheirDependencies(t *testing.T) {
+	for seed := range uint64(200) {
+		rng := rand.New(rand.NewPCG(seed, 0))
+		c := Clock{Workers: int64(rng.IntN(33))}
+		numberOf := []int64{0} // for the replica, by the master's number
+		for unit := int64(1); unit <= 150; unit++ {
+			var orders []Order
+			var event []byte
+			var needed int64
+			for range 1 + rng.IntN(2)*rng.IntN(20) {
+				sequence := int64(len(numberOf))
+				after := max(0, sequence-1-rng.Int64N(1<<rng.IntN(11)))
+				event = AppendGTID(nil, Transaction{
+					GTID: gtid.GTID{Source: gtid.Source{UUID: gtid.UUID{1}}, GNO: sequence}, Length: 1 << 10, LastCommitted: after, SequenceNumber: sequence,
+				}, 1, time.Unix(1, 0), 0)
+				orders, numberOf = append(orders, c.Read(event)), append(numberOf, unit)
+				needed = max(needed, min(numberOf[after], unit-1))
+			}
+			got, err := ParseGTID(c.Write(event, false, orders...))
+			// Only the limits of the workers and of the remembered transactions may add a dependency.
+			most := max(needed, unit-cmp.Or(c.Workers, int64(len(c.recent))+1))
+			if err != nil || got.SequenceNumber != unit || got.LastCommitted < needed || got.LastCommitted > most {
+				t.Fatalf("seed %d: transaction %d has %+v (%v), and needs %d", seed, unit, got, err, needed)
+			}
+		}
 	}
 }

@@ -1,5 +1,7 @@
 package binlog
 
+import "iter"
+
 // Splitter finds the events in a stream of whole ones that comes in pieces of any size.
 type Splitter struct {
 	head  [HeaderSize]byte // of an event that is only begun
@@ -46,4 +48,17 @@ func (s *Splitter) Split(b []byte, begin func(h Header, head []byte) error, body
 // Skip advances over b without reporting its events.
 func (s *Splitter) Skip(b []byte) error {
 	return s.Split(b, func(Header, []byte) error { return nil }, func([]byte) error { return nil })
+}
+
+// Events yields the complete events with which b begins.
+func Events(b []byte) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		for len(b) > 0 {
+			h, err := ParseHeader(b)
+			if err != nil || int(h.Size) > len(b) || !yield(b[:h.Size]) {
+				return
+			}
+			b = b[h.Size:]
+		}
+	}
 }

@@ -29,7 +29,9 @@ type AgentAccounts struct {
 	replica *Replica
 
 	twoPasswords atomic.Bool // the server takes the old passwords as well: see Rotate
-	copies       atomic.Bool // CopyUser can log in
+	// copies is set while CopyUser can log in, to the function that resumes batches. A member of an
+	// earlier release could not complete the GTID set of a clone that contains one.
+	copies atomic.Pointer[func()]
 
 	mu     sync.Mutex
 	secret string // password of AgentUser
@@ -91,17 +93,27 @@ func (a *AgentAccounts) ForgetOld(ctx context.Context) error {
 }
 
 // CopiesAllowed reports whether CopyUser can log in.
-func (a *AgentAccounts) CopiesAllowed() bool { return a.copies.Load() }
+func (a *AgentAccounts) CopiesAllowed() bool { return a.copies.Load() != nil }
+
+func (a *AgentAccounts) endCopies() {
+	if resume := a.copies.Swap(nil); resume != nil {
+		(*resume)()
+	}
+}
 
 // AllowCopies unlocks CopyUser, or locks it: at each start it is locked. What is said of Rotate
 // holds here, too.
 func (a *AgentAccounts) AllowCopies(ctx context.Context, on bool) error {
-	if a.copies.Load() == on {
+	if a.CopiesAllowed() == on {
 		return nil
 	}
 	lock := "LOCK"
 	if on {
 		lock = "UNLOCK"
+		defer a.batches.Suspend()()
+		if drained, err := a.replica.batched.drain(ctx); err != nil || !drained {
+			return firstOf(err, ErrNotNow)
+		}
 	}
 	return a.change(ctx, "allow copies", func(conn *sql.Conn) error {
 		if conn == nil {
@@ -114,7 +126,9 @@ func (a *AgentAccounts) AllowCopies(ctx context.Context, on bool) error {
 		if err != nil {
 			return err
 		}
-		a.copies.Store(on)
+		if a.endCopies(); on {
+			a.copies.Store(new(a.batches.Suspend()))
+		}
 		return nil
 	})
 }

@@ -3,6 +3,7 @@ package mysqld
 import (
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/mysql/batch"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 )
 
@@ -22,6 +23,7 @@ func accounts(secret string) string {
 	lines := []string{"SET SESSION sql_log_bin = 0", "SET SESSION sql_mode = ''"}
 	lines = append(lines, agentAccounts(secret)...)
 	lines = append(lines, rootAsDefiner()...)
+	lines = append(lines, batch.StartStatements()...)
 	const end = "$$\n" // the server knows this delimiter and the semicolon
 	return "delimiter " + end + strings.Join(append(lines, procedures()...), end) + end
 }

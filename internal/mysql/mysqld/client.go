@@ -5,12 +5,13 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/phxsql/phxsql/internal/mysql/batch"
 	"github.com/phxsql/phxsql/internal/mysql/errcode"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
 )
 
 const (
@@ -69,6 +70,8 @@ func (noLog) Print(...any) {}
 type agentClient struct {
 	cfg Config
 	db  *sql.DB // of the agent's account
+
+	batches batch.Ledger
 }
 
 // Socket is the path of the server's Unix socket.
@@ -120,11 +123,23 @@ func (c *agentClient) Ping(ctx context.Context) error {
 }
 
 // GTIDExecuted returns the set of transactions that the engine holds, in
-// MySQL's text form without blanks.
+// MySQL's text form without blanks. It includes those of batches that gtid_executed still lacks.
 func (c *agentClient) GTIDExecuted(ctx context.Context) (string, error) {
-	var set string
-	err := c.one(ctx, "read gtid_executed", "SELECT @@GLOBAL.gtid_executed", &set)
-	return strings.Join(strings.Fields(set), ""), err
+	set, _, err := c.executed(ctx)
+	if err != nil {
+		return "", err
+	}
+	return set.String(), nil
+}
+
+func (c *agentClient) executed(ctx context.Context) (all, missing *gtid.Set, err error) {
+	return c.batches.Executed(func() (*gtid.Set, error) {
+		var text string
+		if err := c.one(ctx, "read gtid_executed", "SELECT @@GLOBAL.gtid_executed", &text); err != nil {
+			return nil, err
+		}
+		return gtid.ParseSet(text)
+	})
 }
 
 // ServerUUID returns the server's own UUID, under which it writes GTIDs.

@@ -24,21 +24,21 @@ func applierWorkers() int { return min(4*cpuBoundWorkers(), 32) }
 // Parallelism returns a function that tells how many transactions the server should apply at a time:
 // one per core, and as many as it has workers while it reads from the disk. The function is cheap, and
 // safe for concurrent use.
-func (s *Server) Parallelism() func() int {
+func (s *Server) Parallelism() func() (workers int, diskBound bool) {
 	return parallelism(func() (uint64, error) { return proc.DiskRead(s.PID()) })
 }
 
-func parallelism(diskRead func() (uint64, error)) func() int {
+func parallelism(diskRead func() (uint64, error)) func() (int, bool) {
 	var mu sync.Mutex
 	var sampled time.Time
 	var before uint64
 	var workers int
-	return func() int {
+	return func() (int, bool) {
 		mu.Lock()
 		defer mu.Unlock()
 		elapsed := time.Since(sampled)
 		if elapsed < diskSampling {
-			return workers
+			return workers, workers > cpuBoundWorkers()
 		}
 		read, err := diskRead()
 		workers = cpuBoundWorkers()
@@ -47,6 +47,6 @@ func parallelism(diskRead func() (uint64, error)) func() int {
 			workers = applierWorkers()
 		}
 		sampled, before = time.Now(), read
-		return workers
+		return workers, workers > cpuBoundWorkers()
 	}
 }

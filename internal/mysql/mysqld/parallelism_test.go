@@ -35,7 +35,7 @@ func TestParallelismFollowsDiskReads(t *testing.T) {
 		} {
 			<-time.After(step.after)
 			read, err = step.read, step.err
-			if got := workers(); got != step.want {
+			if got, diskBound := workers(); got != step.want || diskBound != (step.want == all) {
 				t.Errorf("%s: %d workers, want %d", step.name, got, step.want)
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
@@ -37,6 +38,8 @@ type Replica struct {
 	sessions  *Sessions
 	spatial   *SpatialIndexes
 	variables *ApplierVariables
+	batched   *Batches
+	source    Source // of the last start or login; variables.mu guards it
 }
 
 // Start makes the server a replica of the source, by GTID, and starts
@@ -49,7 +52,34 @@ func (r *Replica) Start(ctx context.Context, src Source) error {
 	if err := r.Stop(ctx, true); err != nil {
 		return err
 	}
-	return r.variables.start(ctx, func(ctx context.Context) error { return r.startChannel(ctx, "", src) })
+	return r.variables.start(ctx, func(ctx context.Context) error {
+		r.source = src
+		return r.startChannel(ctx, "", src)
+	})
+}
+
+// restart discards the relay logs and starts replication again, if its state is as wanted. Status does not
+// show the interruption. Before, if not nil, is called first.
+func (r *Replica) restart(ctx context.Context, wanted func(ReplicaStatus) bool, before func(ReplicaStatus)) error {
+	v := r.variables
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	st, err := r.status(ctx)
+	if err != nil || !wanted(st) {
+		return err
+	}
+	v.restarting.Lock()
+	defer v.restarting.Unlock()
+	if before != nil {
+		before(st)
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), gapLimit)
+	defer cancel()
+	err = r.exec(ctx, "stop replication", "STOP REPLICA FOR CHANNEL ''")
+	if err == nil {
+		err = r.exec(ctx, "discard the relay logs", "RESET REPLICA FOR CHANNEL ''")
+	}
+	return errors.Join(err, v.startLocked(ctx, nil, func(ctx context.Context) error { return r.startThreads(ctx, "", r.source) }))
 }
 
 // startChannel configures and starts a replication channel. Every statement about replication must
@@ -63,6 +93,10 @@ func (r *agentClient) startChannel(ctx context.Context, channel string, src Sour
 	if err != nil {
 		return err
 	}
+	return r.startThreads(ctx, channel, src)
+}
+
+func (r *agentClient) startThreads(ctx context.Context, channel string, src Source) error {
 	return r.exec(ctx, "start replication", "START REPLICA USER = ? PASSWORD = ? FOR CHANNEL ?", src.User, src.Password, channel)
 }
 
@@ -71,6 +105,9 @@ func (r *agentClient) startChannel(ctx context.Context, channel string, src Sour
 // is no replica, or whose receiver does not run, needs nothing. A caller that gives up does not
 // leave a receiver stopped.
 func (r *Replica) Login(ctx context.Context, src Source) error {
+	r.variables.mu.Lock()
+	defer r.variables.mu.Unlock()
+	r.source = src
 	st, err := r.Status(ctx)
 	if err != nil || !st.Configured || st.IOState == "No" {
 		return err
@@ -96,7 +133,9 @@ func (r *Replica) removeLeftovers(ctx context.Context) error {
 
 // WithoutApplier calls f while the applier stands still between two transactions.
 func (r *Replica) WithoutApplier(ctx context.Context, f func(context.Context) error) (err error) {
-	if err := r.exec(ctx, "stop the applier", "STOP REPLICA SQL_THREAD FOR CHANNEL ''"); err != nil {
+	r.variables.mu.Lock()
+	err = r.exec(ctx, "stop the applier", "STOP REPLICA SQL_THREAD FOR CHANNEL ''")
+	if r.variables.mu.Unlock(); err != nil {
 		return err
 	}
 	defer func() {
@@ -113,7 +152,7 @@ func (r *Replica) Stop(ctx context.Context, reset bool) error {
 	if err := r.variables.stop(ctx, func() error { return r.exec(ctx, "stop replication", "STOP REPLICA FOR CHANNEL ''") }); err != nil {
 		return err
 	}
-	if err := r.spatial.showAtStop(ctx); err != nil || !reset {
+	if err := errors.Join(r.batched.store(ctx), r.spatial.showAtStop(ctx)); err != nil || !reset {
 		return err
 	}
 	return r.Reset(ctx)
@@ -122,7 +161,11 @@ func (r *Replica) Stop(ctx context.Context, reset bool) error {
 // Reset removes the configuration and the relay logs of stopped replication. SHOW REPLICA STATUS is
 // then empty, by which tools recognize a master.
 func (r *Replica) Reset(ctx context.Context) error {
-	return r.exec(ctx, "reset replication", "RESET REPLICA ALL FOR CHANNEL ''")
+	if err := r.exec(ctx, "reset replication", "RESET REPLICA ALL FOR CHANNEL ''"); err != nil {
+		return err
+	}
+	_, err := r.batched.Attach(ctx, &gtid.Set{}) // the batches in the relay logs are lost
+	return err
 }
 
 // ReplicaStatus is the state of replication.
@@ -160,6 +203,14 @@ func (r ReplicaStatus) Err() error {
 func (r *Replica) Status(ctx context.Context) (ReplicaStatus, error) {
 	r.variables.restarting.RLock()
 	defer r.variables.restarting.RUnlock()
+	st, err := r.status(ctx)
+	if r.batched.mayHaveFailed(st) {
+		st.SQL, st.SQLErrno, st.SQLError = true, 0, ""
+	}
+	return st, err
+}
+
+func (r *Replica) status(ctx context.Context) (ReplicaStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	row, err := r.namedRow(ctx, "SHOW REPLICA STATUS FOR CHANNEL ''")
@@ -217,13 +268,8 @@ func (r *Replica) WaitForExecuted(ctx context.Context, set string) error {
 			r.cfg.Logger.Warn("sessions terminated: they blocked replication", telemetry.KeyCount, ended)
 		}
 		before = now
-		var late int
-		row := r.db.QueryRowContext(ctx, "SELECT WAIT_FOR_EXECUTED_GTID_SET(?, ?)", set, waitStep.Seconds())
-		if err := row.Scan(&late); err != nil {
-			return fmt.Errorf("wait until the server has executed a GTID set: %w", err)
-		}
-		if late == 0 {
-			return nil
+		if late, err := r.waitFor(ctx, set); err != nil || !late {
+			return err
 		}
 	}
 }
@@ -232,12 +278,21 @@ func (r *Replica) WaitForExecuted(ctx context.Context, set string) error {
 // error. Unlike WaitForExecuted it ends nobody's session.
 func (r *Replica) AwaitExecuted(ctx context.Context, set string) error {
 	for {
-		var late int
-		if err := r.db.QueryRowContext(ctx, "SELECT WAIT_FOR_EXECUTED_GTID_SET(?, ?)", set, waitStep.Seconds()).Scan(&late); err != nil {
-			return fmt.Errorf("wait until the server has executed a GTID set: %w", err)
-		}
-		if late == 0 {
-			return nil
+		if late, err := r.waitFor(ctx, set); err != nil || !late {
+			return err
 		}
 	}
+}
+
+// waitFor waits for one step, during which nothing is held back for a batch.
+func (r *Replica) waitFor(ctx context.Context, set string) (late bool, err error) {
+	defer r.batches.Hurry()()
+	return r.waitOnce(ctx, set, waitStep)
+}
+
+func (r *Replica) waitOnce(ctx context.Context, set string, limit time.Duration) (late bool, err error) {
+	if err := r.db.QueryRowContext(ctx, "SELECT WAIT_FOR_EXECUTED_GTID_SET(?, ?)", set, limit.Seconds()).Scan(&late); err != nil {
+		return false, fmt.Errorf("wait until the server has executed a GTID set: %w", err)
+	}
+	return late, nil
 }

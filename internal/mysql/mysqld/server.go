@@ -50,6 +50,7 @@ type Server struct {
 	Alters    *Alters         // ALTER TABLE statements that run on the master and its followers at once
 	Spatial   *SpatialIndexes // those that replication must not search
 	Logs      *Logs
+	Batches   *Batches          // transactions that replication applies as one
 	Variables *ApplierVariables // the session variables of replication
 }
 
@@ -118,7 +119,8 @@ func open(cfg Config) (*Server, error) {
 	s.Spatial = &SpatialIndexes{server: s}
 	s.Replica = &Replica{agentClient: c, sessions: s.Sessions, spatial: s.Spatial}
 	s.Variables = &ApplierVariables{replica: s.Replica}
-	s.Replica.variables = s.Variables
+	s.Batches = &Batches{replica: s.Replica}
+	s.Replica.variables, s.Replica.batched = s.Variables, s.Batches
 	agents.agentClient, agents.life, agents.local, agents.replica = c, life, s.local, s.Replica
 	s.Copies = &Copies{agentClient: c, life: life, data: s.Data, agents: agents}
 	s.Repairs = &Repairs{agentClient: c, life: life, local: s.local, replica: s.Replica}
@@ -218,7 +220,7 @@ func (s *Server) launch(ctx context.Context, args ...string) (p *process, offset
 	p, err = s.spawn(ctx, cmd)
 	if err == nil {
 		s.Binlog.begin()
-		s.Agents.copies.Store(false)
+		s.Agents.endCopies()
 		s.evicted.Store(false)
 	}
 	return p, offset, err
@@ -273,6 +275,7 @@ func (s *Server) run(ctx context.Context, args ...string) error {
 		return err
 	}
 	s.answered()
+	s.Batches.silenceGTIDMessages(ctx)
 	s.cfg.Logger.Info("mysqld started", "pid", p.pid, "took", time.Since(p.start).Round(time.Millisecond))
 	return nil
 }

@@ -45,6 +45,9 @@ func (s *Server) prepareShutdown(ctx context.Context, p *process) (context.Conte
 	if fenced, err := s.ReadOnly(ctx); err != nil || !fenced {
 		return context.WithTimeout(ctx, unfencedGrace)
 	}
+	settle, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	_ = s.Batches.Settle(settle) // for an earlier release; this one completes the GTID set at the start
 	s.endDumps(ctx)
 	return whileWorking(ctx, shutdownPatience, func() effort { return effortOf(p.pid) })
 }

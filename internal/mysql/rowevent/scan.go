@@ -1,16 +1,18 @@
 package rowevent
 
-import "github.com/phxsql/phxsql/internal/mysql/binlog"
+import (
+	"slices"
+
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
+)
 
 // ScanDetector recognizes transactions for which a replica scans a table or an index range: those that
 // update or delete rows of a table without a key. The zero value is ready.
-type ScanDetector struct {
-	keyed map[string]bool // by table map without its ID and flags
-	size  int             // of the keys
-}
+type ScanDetector struct{ tables tableTraits }
 
 // MayScan takes the events of a transaction that follow its GTID event. It reports true if they are
-// incomplete or cannot be read, and for a table whose map does not say whether it has a key.
+// incomplete or cannot be read, and for a table whose map does not say whether it has a key. So it does
+// for a table with an FTS_DOC_ID column, whose values InnoDB compares with the last committed one.
 func (d *ScanDetector) MayScan(events []byte) bool {
 	var keyless []uint64
 	last := binlog.Type(0)
@@ -21,8 +23,14 @@ func (d *ScanDetector) MayScan(events []byte) bool {
 		}
 		event := events[:h.Size]
 		events, last = events[h.Size:], h.Type
-		if m, ok := ReadMapHead(event); ok && !d.hasKey(event) {
-			keyless = append(keyless, m.ID)
+		if m, ok := ReadMapHead(event); ok {
+			traits := d.tables.of(event)
+			if traits.documentID {
+				return true
+			}
+			if !traits.keyed {
+				keyless = append(keyless, m.ID)
+			}
 		}
 		if r, ok := readRowsHead(h.Type, event); ok && h.Type != binlog.WriteRows {
 			for _, id := range keyless {
@@ -35,19 +43,33 @@ func (d *ScanDetector) MayScan(events []byte) bool {
 	return last != binlog.XID && last != binlog.Query && last != binlog.XAPrepare
 }
 
-func (d *ScanDetector) hasKey(tableMap []byte) bool {
+// traits are the properties of a table that decide how its changes are sent.
+type traits struct {
+	keyed      bool
+	named      bool // the map has the names of its columns
+	documentID bool // one of them is FTS_DOC_ID
+}
+
+// tableTraits caches them.
+type tableTraits struct {
+	known map[string]traits // by table map without its ID and flags
+	size  int               // of the keys
+}
+
+func (c *tableTraits) of(tableMap []byte) traits {
 	signature := tableMap[rowsHeadEnd : len(tableMap)-binlog.ChecksumSize]
-	keyed, known := d.keyed[string(signature)]
+	found, known := c.known[string(signature)]
 	if known {
-		return keyed
+		return found
 	}
-	if d.size += len(signature); d.keyed == nil || d.size > maxKnownMaps {
-		d.keyed, d.size = map[string]bool{}, len(signature)
+	if c.size += len(signature); c.known == nil || c.size > maxKnownMaps {
+		c.known, c.size = map[string]traits{}, len(signature)
 	}
-	t, err := parseTable(tableMap[binlog.HeaderSize : len(tableMap)-binlog.ChecksumSize])
-	keyed = err == nil && t.key != nil
-	d.keyed[string(signature)] = keyed
-	return keyed
+	if t, err := parseTable(eventBody(tableMap)); err == nil {
+		found = traits{keyed: t.key != nil, named: t.Named, documentID: slices.ContainsFunc(t.Columns, isDocumentID)}
+	}
+	c.known[string(signature)] = found
+	return found
 }
 
 // Uncompressed returns the events in a transaction payload, with checksums. It returns events

@@ -248,6 +248,8 @@ func (s *scanner) function() {
 		}
 	case name.Is("row_count"):
 		*e |= ReadsRowCount
+	case name.Is("wait_for_executed_gtid_set"):
+		*e |= ReadsGTIDs
 	case name.Is("found_rows"):
 		*e |= ReadsFoundRows
 	case name.Is("get_lock", "service_get_read_locks", "service_get_write_locks"):
@@ -283,6 +285,8 @@ func variableReads(name string) Effects {
 		return ReadsInsertID
 	case "warning_count", "error_count":
 		return ReadsDiagnostics
+	case "gtid_executed", "gtid_purged":
+		return ReadsGTIDs
 	}
 	return 0
 }

@@ -88,6 +88,7 @@ func (r *restorer) serve(ctx context.Context, p *replay, fail func(error)) (mysq
 	options := relay.SourceOptions{
 		User: src.User, Password: src.Password, ServerID: 1<<32 - 2, ServerUUID: sourceUUID, ServerVersion: r.o.Install.Version.Release(),
 		Workers: p.server.Parallelism(), MendCascades: rowevent.MendCascades, SpatialIndexes: p.server.Spatial, Variables: p.server.Variables, ZonedColumns: p.server.Replica.ZonedColumns,
+		Batches: p.server.Batches, BatchedApply: func() bool { return r.batched },
 		Logger:   r.o.Logger,
 		CaughtUp: func() (paxos.Instance, bool) { return p.from.Through, true },
 		// What the copied server held beyond the log were statements without changes, of its own.

@@ -73,6 +73,7 @@ type restorer struct {
 	archive   *archive.Archive
 	inventory *archive.Inventory
 	server    mysqld.Config
+	batched   bool // replication.batched_apply
 	temporary bool // no node will start from Options.Config
 }
 
@@ -122,7 +123,7 @@ func (r *restorer) prepare(ctx context.Context, from beginning) error {
 	if err != nil {
 		r.o.Logger.Warn("settings of the old cluster conflict with this node's configuration file", "error", err)
 	}
-	r.server = c.Server(r.o.Install)
+	r.server, r.batched = c.Server(r.o.Install), c.Replication.BatchedApply
 	r.server.Logger = r.o.Logger
 	r.server.Options = map[string]string{}
 	maps.Copy(r.server.Options, c.Engine.Options)

@@ -19,6 +19,11 @@ type reached struct {
 
 // reach finds where the session's server is.
 func (s *Server) reach(ctx context.Context, x Session) (reached, error) {
+	if s.o.SettleGTIDs != nil {
+		if err := s.o.SettleGTIDs(ctx); err != nil {
+			return reached{}, err
+		}
+	}
 	_, rows, err := x.Query("SELECT @@GLOBAL.gtid_executed")
 	if err != nil {
 		return reached{}, err

@@ -45,6 +45,8 @@ type Options struct {
 	CaughtUp func() (paxos.Instance, bool)
 	// FormerSource returns the server that the cluster was migrated from, or nil. It may be nil.
 	FormerSource func() *FormerSource
+	// SettleGTIDs, if set, precedes a query of the server's GTID set.
+	SettleGTIDs func(ctx context.Context) error
 	// Patience is how long a reader that is ahead of this member's log waits for it; 0 is the default.
 	Patience time.Duration
 	Logger   *slog.Logger

@@ -32,6 +32,9 @@ func (d *dump) appliedEarly(t *entry.Txn, events []byte) (bool, error) {
 	if d.s.o.Alters == nil || !queryevent.IsStatement(events) {
 		return false, nil
 	}
+	if err := d.flush(); err != nil {
+		return false, err
+	}
 	if done := d.s.o.Alters.Statement(t.GTID, events, d.given); done != nil {
 		if err := d.idleUntil(done); err != nil {
 			return false, err
@@ -48,7 +51,7 @@ func (d *dump) idleUntil(done <-chan struct{}) error {
 		defer t.Stop()
 		beat = t.C
 	}
-	err := d.out.flush()
+	err := d.flush()
 	for err == nil {
 		select {
 		case <-done:

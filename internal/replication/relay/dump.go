@@ -9,6 +9,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/mysql/batch"
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
@@ -39,7 +40,7 @@ type dump struct {
 	beat   time.Time // when something was sent last
 	file   int
 	clock  binlog.Clock
-	packed []byte    // scratch of writeTxn
+	packed []byte    // result of pack
 	given  *gtid.Set // what the replica has, or has been sent
 
 	scans   rowevent.ScanDetector
@@ -48,11 +49,19 @@ type dump struct {
 	defined *gtid.Set // what was given up to the last statement or XA transaction; never changed
 	defines bool      // the current transaction is one
 	spatial spatialGuard
+	batcher batcher
 }
 
 // dump streams to one replica until it leaves, the context ends or it must be
 // refused.
 func (s *Source) dump(ctx context.Context, w *framer, r dumpRequest, period time.Duration) error {
+	var stream batch.Stream
+	if s.o.Batches != nil {
+		var err error
+		if stream, err = s.o.Batches.Attach(ctx, r.executed); err != nil {
+			return err
+		}
+	}
 	cursor, err := s.admit(ctx, r.executed)
 	if err != nil {
 		var diverged *DivergenceError
@@ -68,6 +77,7 @@ func (s *Source) dump(ctx context.Context, w *framer, r dumpRequest, period time
 	}
 	d := s.newDump(ctx, w, r, period)
 	d.omitter, d.defined = rowevent.NewColumnOmitter(d.out.write, d.zonedColumns), r.executed.Clone()
+	d.batcher.stream = stream
 	s.defined.Store(d.defined)
 	d.cursor, d.keyless = cursor, rowevent.NewKeylessRewriter(d.omitter.Write, s.o.ServerVersion)
 	defer d.keyless.Close()
@@ -111,17 +121,18 @@ func (d *dump) run() error {
 			if err := d.send(); err != nil {
 				return fmt.Errorf("serve instance %d: %w", i, err)
 			}
-			if err := d.heartbeatWhenDue(); err != nil {
+			if err := errors.Join(d.heartbeatWhenDue(), d.renewWhenDue()); err != nil {
 				return err
 			}
 		}
-		if err := errors.Join(d.out.flush(), d.showIndexes()); err != nil {
+		if err := errors.Join(d.flush(), d.showIndexes()); err != nil {
 			return err
 		}
 		d.s.through.Store(uint64(d.cursor.Next() - 1))
 		if err := d.wait(); err != nil {
 			return err
 		}
+		d.gatherMore()
 	}
 }
 
@@ -202,7 +213,7 @@ func (d *dump) send() error {
 		return err
 	}
 	if v.Kind == entry.Audit || v.Kind == entry.Alter {
-		if err := errors.Join(d.showIndexes(), d.setVariables(nil)); err != nil {
+		if err := errors.Join(d.flush(), d.showIndexes(), d.setVariables(nil)); err != nil {
 			return err
 		}
 	}
@@ -212,9 +223,6 @@ func (d *dump) send() error {
 	case v.Kind == entry.Chunk:
 		return d.sendChunks(v.Txns[0])
 	case v.Kind == entry.Audit && d.s.o.HoldForAudit != nil:
-		if err := d.out.flush(); err != nil {
-			return err
-		}
 		d.s.o.HoldForAudit(d.ctx, v.Events)
 	case v.Kind == entry.Alter && d.s.o.Alters != nil:
 		d.s.o.Alters.Notice(d.cursor.Next()-1, v.Events, d.given)
@@ -270,7 +278,13 @@ func (d *dump) sendEvents(t *entry.Txn, events []byte) error {
 	if applied {
 		return d.sendEmpty(events)
 	}
-	return d.writeTxn(d.mend(events))
+	if events = d.mend(events); !d.gather(events) {
+		return d.writeTxn(events)
+	}
+	if d.batcher.window.Full() {
+		return d.writeGathered()
+	}
+	return nil
 }
 
 // sendChunks reads the chunks of a transaction a second time, now that the last

@@ -19,24 +19,36 @@ const maxPacked = 32 << 10
 //
 // A small transaction is packed, which saves the replica a tenth of its processor time.
 func (d *dump) writeTxn(events []byte) error {
-	if workers := d.s.o.Workers; workers != nil {
-		d.clock.Workers = int64(workers())
+	if err := d.writeGathered(); err != nil {
+		return err
 	}
+	d.limitWorkers()
 	next := d.clock.Next
 	if d.scans.MayScan(afterGTID(events)) {
 		next = d.clock.NextAlone
 	}
 	gtid, rest := next(events)
-	if gtid != nil && len(rest) <= maxPacked && !d.keyless.MayRewrite(rest) {
-		var ok bool
-		if d.packed, ok = binlog.Pack(d.packed[:0], gtid, rest); ok {
-			return d.out.write(d.packed)
-		}
+	if gtid != nil && len(rest) <= maxPacked && !d.keyless.MayRewrite(rest) && d.pack(gtid, rest) {
+		return d.out.write(d.packed)
 	}
 	if err := d.out.write(gtid); err != nil {
 		return err
 	}
 	return d.keyless.Write(rest)
+}
+
+func (d *dump) pack(gtidEvent, rest []byte) (ok bool) {
+	d.packed, ok = binlog.Pack(d.packed[:0], gtidEvent, rest)
+	return ok
+}
+
+func (d *dump) limitWorkers() (diskBound bool) {
+	if d.s.o.Workers != nil {
+		var n int
+		n, diskBound = d.s.o.Workers()
+		d.clock.Workers = int64(n)
+	}
+	return diskBound
 }
 
 // afterGTID returns what follows the first event, or nil if that is incomplete.

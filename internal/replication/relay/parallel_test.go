@@ -38,7 +38,7 @@ func TestTransactionsWaitForAFreeWorker(t *testing.T) {
 			before := slices.Clone(events)
 
 			var out bytes.Buffer
-			d := &dump{s: &Source{o: SourceOptions{Workers: func() int { return c.workers }}}}
+			d := &dump{s: &Source{o: SourceOptions{Workers: func() (int, bool) { return c.workers, false }}}}
 			d.out = eventWriter{packets: wire.PacketWriter{W: bufio.NewWriter(&out)}}
 			d.keyless = rowevent.NewKeylessRewriter(d.out.write, "9.7.4")
 			first := len(events)

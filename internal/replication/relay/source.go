@@ -53,7 +53,10 @@ type SourceOptions struct {
 
 	// Workers, if not nil, returns how many transactions the replica may apply at a time. That must
 	// not exceed its worker threads; see writeTxn.
-	Workers func() int
+	Workers func() (n int, diskBound bool)
+	// Batches, if set, lets the source send consecutive transactions as one while BatchedApply reports true.
+	Batches      Batches
+	BatchedApply func() bool
 
 	// CaughtUp returns the instance that the journal must have followed before
 	// a replica can be judged to hold what was never chosen, and false
@@ -94,17 +97,20 @@ type SourceStats struct {
 	Replicas     int    // dumps that run now
 	Dumps        uint64 // dumps that began
 	Transactions uint64
+	Batched      uint64 // transactions that were sent as part of a batch
+	Batches      uint64
 	Bytes        uint64 // of events
 	Through      paxos.Instance
 }
 
 // Source is a MySQL source whose binlog is the chosen log.
 type Source struct {
-	log     journal.Log
-	journal *journal.Journal
-	o       SourceOptions
-	logger  *slog.Logger
-	only    []byte // the transaction that is served instead of the log; see ServeTransaction
+	log        journal.Log
+	journal    *journal.Journal
+	o          SourceOptions
+	logger     *slog.Logger
+	only       []byte // the transaction that is served instead of the log; see ServeTransaction
+	renewAfter int    // the constant, except in tests
 
 	mu        sync.Mutex
 	passwords []string // that are taken, the newest first; at most two
@@ -117,6 +123,8 @@ type Source struct {
 	replicas atomic.Int64
 	dumps    atomic.Uint64
 	txns     atomic.Uint64
+	batched  atomic.Uint64
+	batches  atomic.Uint64
 	bytes    atomic.Uint64
 	through  atomic.Uint64
 }
@@ -126,7 +134,7 @@ func NewSource(log journal.Log, j *journal.Journal, o SourceOptions) *Source {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
-	return &Source{log: log, journal: j, o: o, logger: o.Logger, passwords: []string{o.Password}}
+	return &Source{log: log, journal: j, o: o, logger: o.Logger, passwords: []string{o.Password}, renewAfter: renewAfter}
 }
 
 // SetPassword has the source take another password too, and the present one until
@@ -157,7 +165,7 @@ func (s *Source) accepted() []string {
 func (s *Source) Stats() SourceStats {
 	return SourceStats{
 		Replicas: int(s.replicas.Load()), Dumps: s.dumps.Load(), Transactions: s.txns.Load(), Bytes: s.bytes.Load(),
-		Through: paxos.Instance(s.through.Load()),
+		Batched: s.batched.Load(), Batches: s.batches.Load(), Through: paxos.Instance(s.through.Load()),
 	}
 }
 
@@ -170,6 +178,9 @@ func (s *Source) Serve(ctx context.Context, ln net.Listener) error {
 	defer stop()
 	var conns sync.WaitGroup
 	defer conns.Wait()
+	if s.o.Batches != nil {
+		conns.Go(func() { s.o.Batches.Run(ctx) })
+	}
 	slots := make(chan struct{}, maxReplicas)
 	for {
 		conn, err := ln.Accept()
@@ -205,7 +216,7 @@ func (s *Source) serveConn(ctx context.Context, conn net.Conn) {
 		return
 	}
 	_ = conn.SetDeadline(time.Time{})
-	if err := s.commands(ctx, w); err != nil && ctx.Err() == nil {
+	if err := s.commands(ctx, w); err != nil && ctx.Err() == nil && !errors.Is(err, errRenewed) {
 		s.logger.Info("replica_left", "error", err)
 	}
 }

@@ -1,0 +1,278 @@
+package batch
+
+import (
+	"errors"
+	"math/bits"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+)
+
+const (
+	// behindAfter is the age of an uncommitted batch from which the applier counts as behind.
+	behindAfter = 500 * time.Millisecond
+	// urgentFor is how long the source does not gather after somebody has waited for the replica.
+	urgentFor = 100 * time.Millisecond
+)
+
+var (
+	// ErrFull means that all rows of Table are in use. Changed reports when to try again.
+	ErrFull = errors.New("too many batches are in progress")
+	// ErrSuspended means that transactions must be sent separately.
+	ErrSuspended = errors.New("batches are suspended")
+)
+
+// Stream identifies one connection of the replica to its source.
+type Stream uint64
+
+// pending is a batch that has been sent, and whose GTIDs the server may lack.
+type pending struct {
+	label gtid.GTID
+	all   *gtid.Set
+	slot  int
+	sent  time.Time
+}
+
+// Ledger tracks the pending batches of one server. It is safe for concurrent use.
+//
+// Invariant: the server's data contains exactly the transactions of its gtid_executed, and those of the
+// pending batches whose label is in that set. A row of Table is reused only after the server has stored its
+// GTIDs, so the same follows from Table after a crash.
+type Ledger struct {
+	// reading is held from a query of gtid_executed until its result is completed; see Executed.
+	reading sync.RWMutex
+
+	mu      sync.Mutex
+	pending []pending // in the order of the log
+	stored  []pending // no longer pending, but a running query may have missed that
+	used    uint64    // the slots of pending
+	stream  Stream
+	changed chan struct{}
+
+	suspended   int       // calls of Suspend that have not ended
+	failed      *gtid.Set // transactions to apply separately
+	serialUntil time.Time
+	waiters     int
+	urgentUntil time.Time
+	wake        chan struct{}
+}
+
+// Changed returns a channel that is closed when a batch is added or removed, or somebody begins to wait.
+func (l *Ledger) Changed() <-chan struct{} {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.changed == nil {
+		l.changed = make(chan struct{})
+	}
+	return l.changed
+}
+
+func signal(c *chan struct{}) {
+	if *c != nil {
+		close(*c)
+		*c = nil
+	}
+}
+
+// Attach begins a new stream for a replica that has executed or received a set, and ends all earlier
+// ones. It adds the transactions of the replica's batches to the set, and forgets the batches that are lost.
+func (l *Ledger) Attach(received *gtid.Set) Stream {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.stream++
+	l.remove(func(p pending) bool { return !received.Contains(p.label) })
+	l.complete(received)
+	return l.stream
+}
+
+// remove deletes pending batches. The caller holds mu.
+func (l *Ledger) remove(which func(pending) bool) {
+	l.pending, l.used = slices.DeleteFunc(l.pending, which), 0
+	for _, p := range l.pending {
+		l.used |= 1 << p.slot
+	}
+	signal(&l.changed)
+}
+
+// complete adds the transactions of the batches whose label is in a set. The caller holds mu.
+func (l *Ledger) complete(set *gtid.Set) {
+	for _, list := range [][]pending{l.stored, l.pending} {
+		for _, p := range list {
+			if set.Contains(p.label) {
+				set.Union(p.all)
+			}
+		}
+	}
+}
+
+// Reserve records a batch before it is sent, and returns its row of Table.
+func (l *Ledger) Reserve(s Stream, label gtid.GTID, all *gtid.Set) (slot int, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if s != l.stream || l.suspended > 0 || l.failed != nil {
+		return 0, ErrSuspended
+	}
+	if slot = bits.TrailingZeros64(^l.used); slot == slots {
+		return 0, ErrFull
+	}
+	l.pending, l.used = append(l.pending, pending{label, all, slot, time.Now()}), l.used|1<<slot
+	signal(&l.changed)
+	return slot, nil
+}
+
+// Executed calls query for the server's gtid_executed. It returns the transactions that the data contains,
+// and those of them that the server's set lacks.
+func (l *Ledger) Executed(query func() (*gtid.Set, error)) (all, missing *gtid.Set, err error) {
+	l.reading.RLock()
+	defer l.reading.RUnlock()
+	known, err := query()
+	if err != nil {
+		return nil, nil, err
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	all = known.Clone()
+	l.complete(all)
+	missing = all.Clone()
+	missing.Subtract(known)
+	return all, missing, nil
+}
+
+// Stored reports that the server's gtid_executed contains a result of Executed.
+func (l *Ledger) Stored(executed *gtid.Set) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.remove(func(p pending) bool {
+		done := executed.Contains(p.label)
+		if done {
+			l.stored = append(l.stored, p)
+		}
+		return done
+	})
+	if l.reading.TryLock() {
+		l.stored = nil
+		l.reading.Unlock()
+	}
+	if l.failed != nil && executed.ContainsSet(l.failed) {
+		l.failed = nil
+	}
+}
+
+// Next returns the label to wait for before storing GTIDs, and false if no batch is pending.
+func (l *Ledger) Next() (label gtid.GTID, ok bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch {
+	case len(l.pending) >= slots/2 && !l.urgent():
+		return l.pending[slots/4].label, true
+	case len(l.pending) > 0:
+		return l.pending[0].label, true
+	}
+	return gtid.GTID{}, false
+}
+
+// Pressed reports whether GTIDs should be stored without a pause: somebody waits for them, or the source
+// will soon run out of rows.
+func (l *Ledger) Pressed() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.pending) >= slots/2 || len(l.pending) > 0 && l.urgent()
+}
+
+// Stream returns the current stream.
+func (l *Ledger) Stream() Stream {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.stream
+}
+
+// Pending returns the number of pending batches.
+func (l *Ledger) Pending() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.pending)
+}
+
+// Suspend has transactions sent separately until resume is called.
+func (l *Ledger) Suspend() (resume func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.suspended++
+	signal(&l.changed)
+	return sync.OnceFunc(func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.suspended--
+	})
+}
+
+// Fail reports that the applier has stopped with an error. There are no batches until it has executed
+// the transactions of the pending ones, so the next error names the transaction that causes it.
+func (l *Ledger) Fail() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, p := range l.pending {
+		if l.failed == nil {
+			l.failed = &gtid.Set{}
+		}
+		l.failed.Union(p.all)
+	}
+}
+
+// Failed reports whether the effect of Fail lasts.
+func (l *Ledger) Failed() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.failed != nil
+}
+
+// Serialize keeps batches from overlapping with other transactions for some time.
+func (l *Ledger) Serialize(d time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.serialUntil = time.Now().Add(d)
+}
+
+// Hurry reports that somebody waits for the replica until done is called. The source then sends what it
+// has gathered, and GTIDs are stored as soon as their batch is committed.
+func (l *Ledger) Hurry() (done func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.waiters++
+	signal(&l.wake)
+	signal(&l.changed)
+	return func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.waiters--
+		l.urgentUntil = time.Now().Add(urgentFor)
+	}
+}
+
+func (l *Ledger) urgent() bool { return l.waiters > 0 || time.Now().Before(l.urgentUntil) }
+
+// Urgent returns a channel that is closed by the next call of Hurry, and nil if waiting for more
+// transactions has no use now.
+func (l *Ledger) Urgent() <-chan struct{} {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.urgent() || l.suspended > 0 || l.failed != nil {
+		return nil
+	}
+	if l.wake == nil {
+		l.wake = make(chan struct{})
+	}
+	return l.wake
+}
+
+// Applier describes the replica, except for its workers.
+func (l *Ledger) Applier() Applier {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return Applier{
+		Behind: len(l.pending) >= slots/2 || len(l.pending) > 0 && time.Since(l.pending[0].sent) > behindAfter,
+		Urgent: l.urgent(), Serial: time.Now().Before(l.serialUntil),
+	}
+}

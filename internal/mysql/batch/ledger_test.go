@@ -1,0 +1,63 @@
+package batch
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+)
+
+var source = gtid.Source{UUID: gtid.UUID{1}}
+
+func span(first, last int64) *gtid.Set {
+	set := &gtid.Set{}
+	set.AddInterval(source, gtid.Interval{First: first, Last: last})
+	return set
+}
+
+func reserve(l *Ledger, s Stream, first, last int64) (int, error) {
+	return l.Reserve(s, gtid.GTID{Source: source, GNO: last}, span(first, last))
+}
+
+// A set with gaps would be taken for a follower that has skipped transactions.
+func TestQueryThatOverlapsStoringHasNoGaps(t *testing.T) {
+	var l Ledger
+	if _, err := reserve(&l, l.Attach(&gtid.Set{}), 1, 10); err != nil {
+		t.Fatal(err)
+	}
+	all, missing, err := l.Executed(func() (*gtid.Set, error) {
+		l.Stored(span(1, 10))
+		return span(10, 10), nil
+	})
+	if err != nil || !all.Equal(span(1, 10)) || !missing.Equal(span(1, 9)) {
+		t.Errorf("executed %v, missing %v, %v", all, missing, err)
+	}
+}
+
+func TestRowIsReusedOnlyAfterItsBatchIsStoredOrLost(t *testing.T) {
+	var l Ledger
+	old := l.Attach(&gtid.Set{})
+	for i := range int64(slots) {
+		if slot, err := reserve(&l, old, 10*i+1, 10*i+10); err != nil || slot != int(i) {
+			t.Fatalf("batch %d: row %d, %v", i, slot, err)
+		}
+	}
+	if _, err := reserve(&l, old, 1001, 1010); !errors.Is(err, ErrFull) {
+		t.Fatalf("one batch too many: %v", err)
+	}
+	received := span(10, 10)
+	received.Union(span(20, 20))
+	current := l.Attach(received)
+	if !received.Equal(span(1, 20)) {
+		t.Errorf("the replica has received %v", received)
+	}
+	if _, err := reserve(&l, old, 21, 30); !errors.Is(err, ErrSuspended) {
+		t.Errorf("batch of an ended stream: %v", err)
+	}
+	l.Stored(span(1, 10))
+	for i, want := range []int{0, 2} {
+		if slot, err := reserve(&l, current, int64(21+10*i), int64(30+10*i)); err != nil || slot != want {
+			t.Errorf("row %d, %v; want %d", slot, err, want)
+		}
+	}
+}

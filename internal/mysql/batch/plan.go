@@ -1,0 +1,120 @@
+package batch
+
+import (
+	"bytes"
+	"slices"
+)
+
+const (
+	// maxTransactions and maxBytes limit a batch. Larger ones save nothing more.
+	maxTransactions = 256
+	maxBytes        = 512 << 10
+	// minTransactions is the size from which a batch saves more than its GTID bookkeeping costs. If
+	// somebody waits, that is done for each batch, and minUrgent applies.
+	minTransactions = 4
+	minUrgent       = 16
+)
+
+// The applier's costs in microseconds. Only their proportions matter.
+const (
+	commitCost    = 200
+	recordCost    = 100 // of a batch's row in Table
+	statementCost = 15  // per row event that is not part of a batch
+	eventCost     = 25
+	bytesPerCost  = 20
+	diskReadCost  = 500 // per row event
+)
+
+// Applier describes the replica for which transactions are divided.
+type Applier struct {
+	Workers   int  // transactions that it applies at a time
+	DiskBound bool // it reads rows from the disk
+	Behind    bool // it has not kept up with the batches so far
+	Urgent    bool // somebody waits for it
+	Serial    bool // batches must not overlap with other transactions
+}
+
+// unit is a batch, or a single transaction: the transactions from one index up to another.
+type unit struct{ from, to int }
+
+// plan divides transactions into units. Large batches need the least CPU time, but are more likely to
+// depend on each other. So an applier that needs its parallelism gets the largest size that is not
+// clearly slower than another, down to single transactions.
+func plan(txns []transaction, a Applier) []unit {
+	least := minTransactions
+	if a.Urgent {
+		least = minUrgent
+	}
+	best := divide(txns, least, maxTransactions)
+	if !a.Behind && !a.DiskBound {
+		return best
+	}
+	shortest := duration(txns, best, a)
+	for _, size := range []int{64, 16, 1} {
+		units := divide(txns, least, size)
+		if d := duration(txns, units, a); d < shortest*4/5 {
+			best, shortest = units, d
+		}
+	}
+	return best
+}
+
+// divide returns units of either one transaction, or least to most.
+func divide(txns []transaction, least, most int) []unit {
+	var units []unit
+	for from := 0; from < len(txns); {
+		to, size, zone := from+1, len(txns[from].statements), txns[from].session.TimeZone
+		for ; to < min(len(txns), from+most) && size < maxBytes; to++ {
+			s := txns[to].session
+			if zone == nil {
+				zone = s.TimeZone
+			}
+			if s.Settings != txns[from].session.Settings || s.TimeZone != nil && !bytes.Equal(s.TimeZone, zone) {
+				break
+			}
+			size += len(txns[to].statements)
+		}
+		if to-from < least {
+			to = from + 1
+		}
+		units = append(units, unit{from, to})
+		from = to
+	}
+	return units
+}
+
+// duration estimates when the applier commits the last unit. It starts and commits them in order.
+func duration(txns []transaction, units []unit, a Applier) int {
+	committed := make([]int, len(units))
+	committedAt := func(i int) int {
+		if i < 0 {
+			return 0
+		}
+		return committed[i]
+	}
+	start, barrier := 0, -1
+	for i, u := range units {
+		cost, after, isBatch := commitCost, int64(0), u.to-u.from > 1
+		perEvent := eventCost + statementCost
+		if isBatch {
+			cost, perEvent = cost+recordCost, eventCost
+		}
+		if a.DiskBound {
+			perEvent += diskReadCost
+		}
+		for _, t := range txns[u.from:u.to] {
+			cost += t.rowEvents*perEvent + len(t.statements)/bytesPerCost
+			after = max(after, t.order.After)
+		}
+		// The number of earlier units that contain a transaction up to after.
+		needed, _ := slices.BinarySearchFunc(units[:i], after+1, func(u unit, sequence int64) int {
+			return int(txns[u.from].order.Sequence - sequence)
+		})
+		start = max(start, committedAt(needed-1), committedAt(i-max(1, a.Workers)), committedAt(barrier))
+		if isBatch && a.Serial {
+			start, barrier = committedAt(i-1), i
+		}
+		committed[i] = max(start+cost, committedAt(i-1))
+	}
+	return committedAt(len(units) - 1)
+}

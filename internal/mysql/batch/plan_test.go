@@ -1,0 +1,52 @@
+package batch
+
+import (
+	"testing"
+
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
+)
+
+// chain returns transactions of which each depends on the one a distance before it.
+func chain(n int, distance int64) []transaction {
+	txns := make([]transaction, n)
+	for i := range txns {
+		sequence := int64(i + 1)
+		txns[i] = transaction{statements: make([]byte, 500), rowEvents: 4, order: binlog.Order{After: max(0, sequence-distance), Sequence: sequence}}
+	}
+	return txns
+}
+
+func TestPlanKeepsParallelismWhereItIsNeeded(t *testing.T) {
+	for _, c := range []struct {
+		name     string
+		distance int64
+		applier  Applier
+		want     int
+	}{
+		{"keeps up", 16, Applier{Workers: 16}, 256},
+		{"independent", 1 << 20, Applier{Workers: 16, Behind: true}, 256},
+		{"all depend on each other", 1, Applier{Workers: 16, Behind: true}, 256},
+		{"few conflicts, many cores", 256, Applier{Workers: 16, Behind: true}, 16},
+		{"many conflicts, many cores", 16, Applier{Workers: 16, Behind: true}, 1},
+		{"many conflicts, two cores", 16, Applier{Workers: 2, Behind: true}, 256},
+		{"many conflicts, data on disk", 16, Applier{Workers: 8, DiskBound: true}, 1},
+		{"batches deadlock", 1 << 20, Applier{Workers: 16, Behind: true, Serial: true}, 1},
+	} {
+		if first := plan(chain(windowTransactions, c.distance), c.applier)[0]; first.to != c.want {
+			t.Errorf("%s: batches of %d, want %d", c.name, first.to, c.want)
+		}
+	}
+}
+
+func TestBatchHasOneSession(t *testing.T) {
+	txns := chain(20, 1)
+	txns[2].session.TimeZone, txns[6].session.TimeZone, txns[9].session.TimeZone = []byte("UTC"), []byte("UTC"), []byte("+09:00")
+	txns[15].session.Settings = "other"
+	want := []unit{{0, 9}, {9, 15}, {15, 16}, {16, 20}}
+	got := plan(txns, Applier{})
+	for i := range want {
+		if len(got) != len(want) || got[i] != want[i] {
+			t.Fatalf("units %v, want %v", got, want)
+		}
+	}
+}

@@ -1,0 +1,158 @@
+package batch
+
+import (
+	"encoding/binary"
+
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/queryevent"
+	"github.com/phxsql/phxsql/internal/mysql/rowevent"
+)
+
+// A window holds enough batches to plan for many workers.
+const (
+	windowTransactions = 16 * maxTransactions
+	windowBytes        = 8 * maxBytes
+)
+
+// transaction is a transaction of a window. Its parts follow each other in memory.
+type transaction struct {
+	gtid                           gtid.GTID
+	gtidEvent, rest                []byte
+	begin, statements, commitEvent []byte // the parts of rest
+	session                        queryevent.RowSession
+	rowEvents                      int
+	order                          binlog.Order
+}
+
+// Window gathers consecutive transactions that can be part of a batch. The zero value is empty.
+type Window struct {
+	txns     []transaction
+	block    []byte // where the next transaction is copied to
+	size     int
+	sessions queryevent.RowSessions
+	merger   rowevent.Merger
+	merged   []byte
+}
+
+// Len returns the number of transactions.
+func (w *Window) Len() int { return len(w.txns) }
+
+// Full reports whether the window should be written now.
+func (w *Window) Full() bool { return len(w.txns) >= windowTransactions || w.size >= windowBytes }
+
+// Add copies a complete transaction into the window, and reports false if it cannot be part of a batch.
+// It must consist of an untagged GTID, BEGIN, row changes that can be merged, and the commit of InnoDB.
+func (w *Window) Add(events []byte) bool {
+	const blockSize = 256 << 10
+	if cap(w.block)-len(w.block) < len(events) {
+		w.block = make([]byte, 0, max(blockSize, len(events)))
+	}
+	block := append(w.block, events...)
+	t, ok := w.parse(block[len(w.block):])
+	if ok {
+		w.txns, w.block, w.size = append(w.txns, t), block, w.size+len(events)
+	}
+	return ok
+}
+
+func (w *Window) parse(events []byte) (t transaction, ok bool) {
+	const commitSize = binlog.HeaderSize + 8 + binlog.ChecksumSize
+	if t.gtidEvent, t.rest, ok = cutEvent(events, binlog.GTID); !ok {
+		return t, false
+	}
+	head, err := binlog.ParseGTID(t.gtidEvent)
+	if err != nil || head.SequenceNumber <= 0 || binlog.HasStatements(t.gtidEvent) {
+		return t, false
+	}
+	if t.begin, t.statements, ok = cutEvent(t.rest, binlog.Query); !ok || len(t.statements) < commitSize {
+		return t, false
+	}
+	end := len(t.statements) - commitSize
+	t.gtid, t.statements, t.commitEvent = head.GTID, t.statements[:end], t.statements[end:]
+	if t.rowEvents, ok = w.merger.Check(t.statements); !ok {
+		return t, false
+	}
+	if _, _, ok = cutEvent(t.commitEvent, binlog.XID); !ok {
+		return t, false
+	}
+	t.session, ok = w.sessions.Read(t.begin)
+	return t, ok
+}
+
+func cutEvent(events []byte, kind binlog.Type) (event, rest []byte, ok bool) {
+	h, err := binlog.ParseHeader(events)
+	if err != nil || h.Type != kind || int(h.Size) > len(events) {
+		return nil, nil, false
+	}
+	return events[:h.Size], events[h.Size:], true
+}
+
+// Output receives the transactions of a window.
+type Output interface {
+	// Reserve returns the row of Table for a batch. If it reports false, the batch's transactions are
+	// written separately.
+	Reserve(label gtid.GTID, all *gtid.Set) (slot int, ok bool, err error)
+	// Write takes a transaction whose GTID event has its final numbers. Both parts are valid only
+	// during the call.
+	Write(gtidEvent, rest []byte) error
+}
+
+// Flush empties the window into out, in order. The window is empty before out is first called.
+func (w *Window) Flush(clock *binlog.Clock, a Applier, out Output) error {
+	txns := w.txns
+	w.txns, w.block, w.size = nil, w.block[:0], 0
+	for i := range txns {
+		txns[i].order = clock.Read(txns[i].gtidEvent)
+	}
+	for _, u := range plan(txns, a) {
+		if err := w.write(txns[u.from:u.to], clock, a.Serial, out); err != nil {
+			return err
+		}
+	}
+	clear(txns)
+	w.txns = txns[:0]
+	return nil
+}
+
+func (w *Window) write(txns []transaction, clock *binlog.Clock, serial bool, out Output) error {
+	if last := &txns[len(txns)-1]; len(txns) > 1 {
+		all, orders := &gtid.Set{}, make([]binlog.Order, len(txns))
+		for i := range txns {
+			all.Add(txns[i].gtid)
+			orders[i] = txns[i].order
+		}
+		slot, ok, err := out.Reserve(last.gtid, all)
+		if err != nil {
+			return err
+		}
+		if ok {
+			return out.Write(clock.Write(last.gtidEvent, serial, orders...), w.merge(txns, slot, all))
+		}
+	}
+	for i := range txns {
+		if err := out.Write(clock.Write(txns[i].gtidEvent, false, txns[i].order), txns[i].rest); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// merge returns the events of a batch that follow its GTID event.
+func (w *Window) merge(txns []transaction, slot int, all *gtid.Set) []byte {
+	last := &txns[len(txns)-1]
+	begin := last.begin
+	for i := range txns {
+		if txns[i].session.TimeZone != nil {
+			begin = txns[i].begin
+		}
+	}
+	b := append(w.merged[:0], begin...)
+	for i := range txns {
+		b = w.merger.Add(b, txns[i].statements)
+	}
+	le := binary.LittleEndian
+	h := binlog.Header{Timestamp: le.Uint32(last.commitEvent), ServerID: le.Uint32(last.commitEvent[5:])}
+	w.merged = append(appendRecord(w.merger.End(b), h, slot, all), last.commitEvent...)
+	return w.merged
+}

@@ -1,0 +1,152 @@
+package rowevent
+
+import (
+	"bytes"
+	"encoding/binary"
+	"hash/crc32"
+	"slices"
+
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
+)
+
+// maxMergedTables limits the tables of a merged statement. A replica searches their list for each event.
+const maxMergedTables = 32
+
+// Merger joins consecutive row-based statements, so that a replica opens and locks their tables once.
+// The row events keep their order. The zero value is ready.
+type Merger struct {
+	tables tableTraits
+
+	// The statement that is being built.
+	maps    [][]byte
+	rows    []byte
+	lastRow int // where its last event begins
+	flags   uint16
+	closed  bool // it has events with different flags
+}
+
+// Check reports whether events are complete statements that may share a transaction with others, and
+// counts their row events. That excludes searches in tables without a key, partial JSON updates, and tables
+// with an FTS_DOC_ID column: InnoDB limits the distance of its values from the last committed one.
+func (m *Merger) Check(events []byte) (rowEvents int, ok bool) {
+	var keyless []uint64
+	ended := false
+	for len(events) > 0 {
+		h, err := binlog.ParseHeader(events)
+		if err != nil || int(h.Size) > len(events) {
+			return 0, false
+		}
+		event := events[:h.Size]
+		events = events[h.Size:]
+		if head, ok := ReadMapHead(event); ok {
+			traits := m.tables.of(event)
+			if ended = false; traits.documentID || !traits.named {
+				return 0, false
+			}
+			if !traits.keyed {
+				keyless = append(keyless, head.ID)
+			}
+		} else if r, ok := readRowsHead(h.Type, event); ok && h.Type != binlog.PartialUpdateRows {
+			if h.Type != binlog.WriteRows && slices.Contains(keyless, r.table) {
+				return 0, false
+			}
+			rowEvents, ended = rowEvents+1, r.flags&rowsEnd != 0
+		} else if h.Type != binlog.RowsQuery {
+			return 0, false
+		}
+	}
+	return rowEvents, ended
+}
+
+// Add takes events that have passed Check, and appends any statements that are finished to b. The events
+// must not change before End.
+func (m *Merger) Add(b, events []byte) []byte {
+	for len(events) > 0 {
+		size, fits := m.examine(events)
+		if !fits {
+			b = m.End(b)
+		}
+		for event := range binlog.Events(events[:size]) {
+			m.add(event)
+		}
+		events = events[size:]
+	}
+	return b
+}
+
+// examine returns the size of the first statement, and whether it can join the current one.
+func (m *Merger) examine(events []byte) (size int, fits bool) {
+	fits = !m.closed && len(m.maps) < maxMergedTables
+	for event := range binlog.Events(events) {
+		size += len(event)
+		if head, ok := ReadMapHead(event); ok {
+			known := m.mapOf(head)
+			fits = fits && (known == nil || bytes.Equal(eventBody(known), eventBody(event)))
+		} else if r, ok := readRowsHead(binlog.Type(event[4]), event); ok {
+			if fits = fits && mergedFlags(r.flags) == m.flags; r.flags&rowsEnd != 0 {
+				break
+			}
+		}
+	}
+	return size, fits
+}
+
+// mapOf returns a table map of the current statement with the same ID or name. The master gives a table a
+// new ID when it opens it again, and another master uses the same IDs for other tables.
+func (m *Merger) mapOf(head MapHead) []byte {
+	for _, event := range m.maps {
+		if known, _ := ReadMapHead(event); known.ID == head.ID || bytes.Equal(known.Name, head.Name) && bytes.Equal(known.Schema, head.Schema) {
+			return event
+		}
+	}
+	return nil
+}
+
+func (m *Merger) add(event []byte) {
+	if binlog.Type(event[4]) == binlog.TableMap {
+		if !slices.ContainsFunc(m.maps, func(known []byte) bool { return bytes.Equal(eventBody(known), eventBody(event)) }) {
+			m.maps = append(m.maps, event)
+		}
+		return
+	}
+	if r, ok := readRowsHead(binlog.Type(event[4]), event); ok {
+		flags := mergedFlags(r.flags)
+		m.closed = m.closed || len(m.rows) > 0 && flags != m.flags
+		m.lastRow, m.flags = len(m.rows), flags
+		m.rows = append(m.rows, event...)
+		setFlags(m.rows[m.lastRow:], flags)
+	}
+}
+
+// End appends the current statement to b.
+func (m *Merger) End(b []byte) []byte {
+	if len(m.rows) > 0 {
+		setFlags(m.rows[m.lastRow:], m.flags|rowsEnd)
+		for _, event := range m.maps {
+			b = append(b, event...)
+		}
+		b = append(b, m.rows...)
+	}
+	clear(m.maps)
+	m.maps, m.rows, m.closed = m.maps[:0], m.rows[:0], false
+	return b
+}
+
+// mergedFlags returns the flags of an event within a merged statement. If the master logs its cascades,
+// foreign keys are disabled for deletions (see DeleteMarker), so they are disabled for all events.
+func mergedFlags(flags uint16) uint16 {
+	if flags&rowsCascades != 0 {
+		flags |= rowsNoForeignKeys
+	}
+	return flags &^ rowsEnd
+}
+
+func setFlags(event []byte, flags uint16) {
+	le, end := binary.LittleEndian, len(event)-binlog.ChecksumSize
+	le.PutUint16(event[rowsFlagsAt:], flags)
+	le.PutUint32(event[end:], crc32.ChecksumIEEE(event[:end]))
+}
+
+func eventBody(event []byte) []byte {
+	return event[binlog.HeaderSize : len(event)-binlog.ChecksumSize]
+}

@@ -1,0 +1,135 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/batch"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/internal/replication/entry"
+)
+
+const (
+	// gatherTime is how long a busy source lets transactions accumulate.
+	gatherTime = 50 * time.Millisecond
+	// A source is busy once it has exceeded one transaction per idleSpacing by idleBurst transactions.
+	idleSpacing = 5 * time.Millisecond
+	idleBurst   = 64
+	// renewAfter is the number of batches after which replication is restarted; see Batches.
+	renewAfter = 2000
+)
+
+// Batches keeps the GTID set of a replica that applies batches complete; see mysqld.Batches.
+type Batches interface {
+	Ledger() *batch.Ledger
+	// Attach begins a stream, and adds the other transactions of the replica's batches to its set.
+	Attach(ctx context.Context, announced *gtid.Set) (batch.Stream, error)
+	// Renew restarts replication, to discard what the replica records for each batch, once it has
+	// executed the set.
+	Renew(ctx context.Context, executed string) error
+	// Run completes the replica's set until ctx ends.
+	Run(ctx context.Context)
+}
+
+// batcher is the state with which a dump forms batches.
+type batcher struct {
+	stream batch.Stream
+	window batch.Window
+	sent   int // batches since the last renewal
+	// due is when the transactions so far would have arrived at the rate of an idle source.
+	due time.Time
+}
+
+// errRenewed ends a dump whose replica connects again.
+var errRenewed = errors.New("replication was restarted to discard its relay logs")
+
+// gather keeps a complete transaction for a batch, if that is possible.
+func (d *dump) gather(events []byte) bool {
+	o := &d.s.o
+	return o.Batches != nil && len(events) <= maxPacked && !d.cursor.InGap() && o.BatchedApply() && d.batcher.window.Add(events)
+}
+
+// gatherMore delays a busy source, unless somebody waits for the replica.
+func (d *dump) gatherMore() {
+	if time.Until(d.batcher.due) < idleBurst*idleSpacing {
+		return
+	}
+	if urgent := d.s.o.Batches.Ledger().Urgent(); urgent != nil {
+		t := time.NewTimer(gatherTime)
+		defer t.Stop()
+		select {
+		case <-t.C:
+		case <-urgent:
+		case <-d.ctx.Done():
+		}
+	}
+}
+
+// flush sends everything that is gathered or buffered.
+func (d *dump) flush() error {
+	if err := d.writeGathered(); err != nil {
+		return err
+	}
+	return d.out.flush()
+}
+
+func (d *dump) writeGathered() error {
+	b := &d.batcher
+	if b.window.Len() == 0 {
+		return nil
+	}
+	const most = idleBurst*idleSpacing + 2*gatherTime
+	b.due = time.Now().Add(min(most, max(0, time.Until(b.due))+time.Duration(b.window.Len())*idleSpacing))
+	applier := d.s.o.Batches.Ledger().Applier()
+	applier.DiskBound = d.limitWorkers()
+	applier.Workers = int(d.clock.Workers)
+	return b.window.Flush(&d.clock, applier, batchOutput{d})
+}
+
+// batchOutput implements batch.Output.
+type batchOutput struct{ *dump }
+
+// Reserve waits while too many batches are in progress.
+func (d batchOutput) Reserve(label gtid.GTID, all *gtid.Set) (slot int, ok bool, err error) {
+	for ledger := d.s.o.Batches.Ledger(); ; {
+		changed := ledger.Changed()
+		switch slot, err = ledger.Reserve(d.batcher.stream, label, all); {
+		case err == nil:
+			d.batcher.sent++
+			d.s.batches.Add(1)
+			d.s.batched.Add(all.Count())
+			return slot, true, nil
+		case errors.Is(err, batch.ErrSuspended):
+			return 0, false, nil
+		}
+		if err := d.idleUntil(changed); err != nil {
+			return 0, false, err
+		}
+	}
+}
+
+func (d batchOutput) Write(gtidEvent, rest []byte) error {
+	if !d.pack(gtidEvent, rest) {
+		return fmt.Errorf("pack a transaction: %w", entry.ErrMalformed)
+	}
+	return d.out.write(d.packed)
+}
+
+// renewWhenDue is called between two entries of the log.
+func (d *dump) renewWhenDue() error {
+	if d.batcher.sent < d.s.renewAfter {
+		return nil
+	}
+	d.batcher.sent = 0
+	failed, err := d.whileIdle(d.s.o.Batches.Renew)
+	switch {
+	case failed == nil:
+		return errRenewed
+	case err == nil: // as while a client holds the backup lock
+		d.s.logger.Warn("replication_not_renewed", telemetry.KeyError, failed)
+	}
+	return err
+}

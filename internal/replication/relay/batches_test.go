@@ -1,0 +1,319 @@
+package relay
+
+import (
+	"bytes"
+	"context"
+	"database/sql"
+	"flag"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"net"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/phxsql/phxsql/internal/harness/memlog"
+	"github.com/phxsql/phxsql/internal/harness/mysqltest"
+	"github.com/phxsql/phxsql/internal/harness/mysqltest/managed"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/rowevent"
+	"github.com/phxsql/phxsql/internal/replication/entry"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+var batchFaults = flag.Int("batch-faults", 6, "number of faults in TestBatchedApply")
+
+// batchRig is a follower, configured as on a node, of a rig's master.
+type batchRig struct {
+	*rig
+	follower *mysqld.Server
+	dir      string
+	source   *Source
+	from     mysqld.Source
+	enabled  atomic.Bool
+	rng      *rand.Rand
+
+	marked  []gtid.GTID // the transactions that insert into b.marks, in the order of the log
+	scanned paxos.Instance
+	gaps    int // faults that met a gtid_executed with gaps
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TestBatchedApply checks at each fault that the follower's rows are those of its gtid_executed, and that
+// this is a prefix of the log. The oracles are the master and a row that each transaction inserts.
+func TestBatchedApply(t *testing.T) {
+	b := newBatchRig(t)
+	faults := []func(){b.kill, b.stop, b.reconnect, b.readUnderLock, b.kill, b.restartReplication}
+	for i := range *batchFaults {
+		b.interrupt(faults[i%len(faults)])
+		if i%50 == 49 {
+			b.compare()
+			t.Logf("%d faults, %d with gaps; %+v", i+1, b.gaps, b.source.Stats())
+		}
+	}
+	b.compare()
+	stats := b.source.Stats()
+	if t.Logf("%d faults, %d with gaps; %+v", *batchFaults, b.gaps, stats); stats.Batched < stats.Transactions/4 {
+		t.Error("too few transactions were batched")
+	}
+	b.checkBounds()
+	b.checkSetting()
+	b.checkFailure()
+}
+
+func newBatchRig(t *testing.T) *batchRig {
+	b := &batchRig{rig: newRig(t, "--innodb-flush-log-at-trx-commit=2", "--sync-binlog=0"), dir: mysqltest.Dir(t), rng: rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))}
+	b.follower = managed.Start(t, mysqld.Config{Dir: b.dir, ServerID: 102, Logger: slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))})
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	b.from = mysqld.Source{Host: "127.0.0.1", Port: ln.Addr().(*net.TCPAddr).Port, User: "repl", Password: "relay-secret"}
+	b.enabled.Store(true)
+	b.source = NewSource(b.log, b.journal, SourceOptions{
+		User: b.from.User, Password: b.from.Password, ServerID: 4242, ServerUUID: gtid.UUID{0xc1}, ServerVersion: mysqltest.Engine(t).Version.Release(),
+		CaughtUp: func() (paxos.Instance, bool) { return b.log.Chosen(), true }, MendCascades: rowevent.MendCascades, Logger: quiet(),
+		OnRefuse: func(err error) { t.Errorf("the follower was refused: %v", err) },
+		Workers:  func() (int, bool) { return 4, b.source.Stats().Dumps%3 == 0 }, Batches: b.follower.Batches, BatchedApply: b.enabled.Load,
+	})
+	b.source.renewAfter = 40
+	ctx, cancel := context.WithCancel(b.ctx)
+	done := make(chan struct{})
+	go func() { _ = b.source.Serve(ctx, ln); close(done) }()
+	t.Cleanup(func() { cancel(); <-done })
+
+	b.master.exec("CREATE DATABASE b")
+	b.master.exec("USE b")
+	for _, table := range batchTables {
+		b.master.exec("CREATE TABLE " + table.name + " " + table.definition)
+	}
+	b.master.exec("CREATE TRIGGER removed AFTER DELETE ON plain FOR EACH ROW INSERT INTO history (old) VALUES (OLD.k)")
+	b.restartReplication()
+	b.catchUp()
+	return b
+}
+
+func (b *batchRig) write(transactions int) {
+	const sessions = 4
+	seed := b.rng.Uint64()
+	b.writers(sessions, func(db *sql.DB, k int) error {
+		db.SetMaxIdleConns(0)
+		conn, err := db.Conn(b.ctx)
+		if err != nil {
+			return err
+		}
+		defer conn.Close()
+		w := batchWriter{conn: conn, rng: rand.New(rand.NewPCG(seed, uint64(k))), id: k}
+		for err = w.exec(b.ctx, "USE b"); err == nil && w.steps < transactions/sessions; w.steps++ {
+			err = w.step(b.ctx)
+		}
+		return err
+	})
+	b.drain()
+}
+
+// interrupt gives the follower a backlog, and injects a fault while it applies that.
+func (b *batchRig) interrupt(fault func()) {
+	const backlog = 400
+	release := b.restartReplication
+	if b.rng.IntN(4) == 0 { // the backlog is in the relay log
+		release = b.lock("LOCK TABLES b.marks READ")
+	} else {
+		must(b.t, b.follower.Replica.Stop(b.ctx, false))
+	}
+	b.write(backlog)
+	target := b.journal.Executed().Count() - uint64(b.rng.IntN(backlog*3/4))
+	release()
+	// This polls without a pause and without hurrying the source, to catch the applier at work.
+	ctx, cancel := context.WithTimeout(b.ctx, deadline)
+	defer cancel()
+	for {
+		text, err := b.follower.GTIDExecuted(ctx)
+		if err != nil {
+			status, _ := b.follower.Replica.Status(b.ctx)
+			b.t.Fatalf("%v; replication: %v", err, status.Err())
+		}
+		if memlog.Set(b.t, text).Count() >= target {
+			break
+		}
+	}
+	if memlog.Set(b.t, b.one("SELECT @@GLOBAL.gtid_executed")).Intervals() > 1 {
+		b.gaps++
+	}
+	fault()
+}
+
+func (b *batchRig) lock(statement string) (release func()) {
+	conn, end, err := b.follower.Session(b.ctx)
+	must(b.t, err)
+	_, err = conn.ExecContext(b.ctx, statement)
+	must(b.t, err)
+	return end
+}
+
+func (b *batchRig) kill() {
+	must(b.t, b.follower.Kill())
+	must(b.t, b.follower.Start(b.ctx))
+	b.checkPrefix("after a crash")
+	b.restartReplication()
+}
+
+func (b *batchRig) stop() {
+	must(b.t, b.follower.Replica.Stop(b.ctx, false))
+	b.checkPrefix("after a stop")
+	b.restartReplication()
+}
+
+func (b *batchRig) reconnect() { must(b.t, b.follower.Replica.Login(b.ctx, b.from)) }
+
+// readUnderLock does what mysqldump does.
+func (b *batchRig) readUnderLock() {
+	defer b.lock("FLUSH TABLES WITH READ LOCK")()
+	must(b.t, b.follower.Batches.Settle(b.ctx))
+	b.checkPrefix("under the global read lock")
+}
+
+func (b *batchRig) restartReplication() {
+	must(b.t, b.follower.Binlog.ReleaseCommits(b.ctx))
+	must(b.t, b.follower.Replica.Start(b.ctx, b.from))
+}
+
+func (b *batchRig) one(query string) string {
+	b.t.Helper()
+	conn, end, err := b.follower.Session(b.ctx)
+	must(b.t, err)
+	defer end()
+	var name, value sql.NullString
+	into := []any{&value}
+	if strings.HasPrefix(query, "CHECKSUM") {
+		into = []any{&name, &value}
+	}
+	must(b.t, conn.QueryRowContext(b.ctx, query).Scan(into...))
+	return value.String
+}
+
+// checkPrefix compares the server's own gtid_executed with its rows and the log.
+func (b *batchRig) checkPrefix(when string) {
+	b.t.Helper()
+	for ; b.scanned < b.log.Chosen(); b.scanned++ {
+		e, err := b.log.Read(b.scanned + 1)
+		must(b.t, err)
+		var v entry.Value
+		must(b.t, v.Decode(e.Data))
+		for _, t := range v.Txns {
+			if bytes.Contains(v.Events[:t.Size], []byte("\x05marks\x00")) {
+				b.marked = append(b.marked, t.GTID)
+			}
+			v.Events = v.Events[t.Size:]
+		}
+	}
+	executed := memlog.Set(b.t, b.one("SELECT @@GLOBAL.gtid_executed"))
+	rows, err := strconv.Atoi(b.one("SELECT COUNT(*) FROM b.marks"))
+	must(b.t, err)
+	for i, g := range b.marked {
+		if executed.Contains(g) != (i < rows) {
+			b.t.Fatalf("%s: the follower has the rows of %d transactions; number %d is %v, and its set is %v", when, rows, i+1, g, executed)
+		}
+	}
+}
+
+func (b *batchRig) catchUp() {
+	b.t.Helper()
+	b.drain()
+	testenv.Eventually(b.t, "the follower has executed the log", func() bool {
+		status, err := b.follower.Replica.Status(b.ctx)
+		must(b.t, err)
+		must(b.t, status.Err())
+		return memlog.Set(b.t, b.one("SELECT @@GLOBAL.gtid_executed")).Equal(b.journal.Executed())
+	})
+}
+
+func (b *batchRig) compare() {
+	b.t.Helper()
+	b.catchUp()
+	b.checkPrefix("at the end of the log")
+	for _, table := range batchTables {
+		var name, want string
+		must(b.t, b.master.DB.QueryRow("CHECKSUM TABLE b."+table.name).Scan(&name, &want))
+		if got := b.one("CHECKSUM TABLE b." + table.name); got != want {
+			b.t.Fatalf("table %s has the checksum %s, on the master %s", table.name, got, want)
+		}
+	}
+	for _, query := range indexQueries {
+		if got, want := b.one(query), b.master.one(query); got != want {
+			b.t.Fatalf("%s: %s, on the master %s", query, got, want)
+		}
+	}
+}
+
+// checkBounds looks at what each batch would leave behind.
+func (b *batchRig) checkBounds() {
+	status, err := b.follower.Replica.Status(b.ctx)
+	must(b.t, err)
+	if n := memlog.Set(b.t, status.Retrieved).Intervals(); n > 2*b.source.renewAfter {
+		b.t.Errorf("Retrieved_Gtid_Set has %d intervals", n)
+	}
+	log, err := os.ReadFile(filepath.Join(b.dir, "error.log"))
+	must(b.t, err)
+	if messages, starts := bytes.Count(log, []byte("GTID_PURGED was changed")), bytes.Count(log, []byte("ready for connections")); messages > starts {
+		b.t.Errorf("the error log has %d messages about gtid_purged after %d starts", messages, starts)
+	}
+}
+
+func (b *batchRig) checkSetting() {
+	b.enabled.Store(false)
+	defer b.enabled.Store(true)
+	before := b.source.Stats().Batches
+	must(b.t, b.follower.Replica.Stop(b.ctx, true))
+	b.write(40)
+	b.restartReplication()
+	if b.compare(); b.source.Stats().Batches != before {
+		b.t.Error("batches were sent although they are turned off")
+	}
+}
+
+// checkFailure gives the follower a row that the master inserts later. Replication must stop exactly there.
+func (b *batchRig) checkFailure() {
+	must(b.t, b.follower.Replica.Stop(b.ctx, true))
+	var culprit gtid.GTID
+	var before *gtid.Set
+	for id := 1000; id < 1040; id++ {
+		if id == 1020 {
+			before = b.master.executed()
+		}
+		if b.master.exec(fmt.Sprintf("INSERT INTO b.parent VALUES (%d, 0)", id)); id == 1020 {
+			added := b.master.executed()
+			added.Subtract(before)
+			for culprit = range added.All() {
+			}
+		}
+	}
+	b.drain()
+	conn, end, err := b.follower.Session(b.ctx)
+	must(b.t, err)
+	defer end()
+	for _, q := range []string{"SET sql_log_bin = 0", "SET GLOBAL super_read_only = OFF", "INSERT INTO b.parent VALUES (1020, 1)", "SET GLOBAL super_read_only = ON"} {
+		_, err := conn.ExecContext(b.ctx, q)
+		must(b.t, err)
+	}
+	b.restartReplication()
+	var status mysqld.ReplicaStatus
+	testenv.Eventually(b.t, "replication stops", func() bool {
+		status, err = b.follower.Replica.Status(b.ctx)
+		must(b.t, err)
+		return status.SQLErrno != 0
+	})
+	if got := memlog.Set(b.t, b.one("SELECT @@GLOBAL.gtid_executed")); !got.Equal(before) || !strings.Contains(status.SQLError, culprit.String()) {
+		b.t.Errorf("the follower has executed %v, want %v; its error should name %v: %s", got, before, culprit, status.SQLError)
+	}
+}

@@ -1,0 +1,115 @@
+package relay
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/errcode"
+)
+
+// batchTables have every property for which a replica might treat a merged statement differently.
+var batchTables = []struct{ name, definition string }{
+	{"marks", "(id BIGINT PRIMARY KEY AUTO_INCREMENT)"},
+	{"plain", "(id INT PRIMARY KEY, k INT, v VARCHAR(200), KEY (k))"},
+	{"uniq", "(id INT PRIMARY KEY AUTO_INCREMENT, u INT NOT NULL UNIQUE, v INT)"},
+	{"parent", "(id INT PRIMARY KEY, v INT)"},
+	{"child", "(id INT PRIMARY KEY, p INT, FOREIGN KEY (p) REFERENCES parent (id) ON DELETE CASCADE ON UPDATE CASCADE)"},
+	{"history", "(id INT PRIMARY KEY AUTO_INCREMENT, old INT)"},
+	{"keyless", "(k INT, v INT)"},
+	{"parts", "(id INT PRIMARY KEY, k INT, v INT AS (k * 2) VIRTUAL, KEY (v)) PARTITION BY HASH (id) PARTITIONS 3"},
+	{"docs", "(id INT PRIMARY KEY, j JSON, b LONGBLOB)"},
+	{"words", "(id INT PRIMARY KEY, s TEXT, FULLTEXT (s))"},
+	{"numbered", "(FTS_DOC_ID BIGINT UNSIGNED NOT NULL PRIMARY KEY, s TEXT, FULLTEXT (s))"},
+	{"zoned", "(id INT PRIMARY KEY, ts TIMESTAMP, KEY day ((DATE(ts))))"},
+}
+
+// indexQueries read what CHECKSUM TABLE does not.
+var indexQueries = []string{
+	"SELECT SUM(CRC32(CONCAT(id, '/', k))) FROM b.plain FORCE INDEX (k)",
+	"SELECT SUM(CRC32(CONCAT(id, '/', u))) FROM b.uniq FORCE INDEX (u)",
+	"SELECT SUM(CRC32(CONCAT(id, '/', v))) FROM b.parts FORCE INDEX (v) WHERE v >= 0",
+	"SELECT SUM(CRC32(id)) FROM b.zoned FORCE INDEX (day) WHERE DATE(ts) = '2020-01-01'",
+}
+
+var sessionChanges = []string{
+	"SET time_zone = '+09:00'", "SET time_zone = '-07:00'", "SET time_zone = DEFAULT", "SET NAMES latin1", "SET NAMES utf8mb4",
+	"SET sql_mode = ''", "SET sql_mode = DEFAULT", "SET unique_checks = 1", "SET binlog_rows_query_log_events = ON",
+	"SET binlog_rows_query_log_events = OFF", "SET binlog_row_value_options = PARTIAL_JSON", "SET binlog_row_value_options = ''",
+}
+
+// batchWriter is one session. Each of its ordinary transactions inserts one row into b.marks.
+type batchWriter struct {
+	conn  *sql.Conn
+	rng   *rand.Rand
+	id    int
+	steps int
+}
+
+func (w *batchWriter) exec(ctx context.Context, statements ...string) error {
+	for _, q := range statements {
+		if _, err := w.conn.ExecContext(ctx, q); err != nil {
+			return fmt.Errorf("%s: %w", q, err)
+		}
+	}
+	return nil
+}
+
+func (w *batchWriter) change() string {
+	a, b := w.rng.IntN(300), w.rng.IntN(300)
+	common := []string{
+		"REPLACE INTO plain VALUES (%[1]d, %[2]d, REPEAT('x', %[2]d DIV 2))", "UPDATE plain SET k = k + 1 WHERE id BETWEEN %[1]d AND %[1]d + 3",
+		"DELETE FROM plain WHERE id = %[1]d", "REPLACE INTO uniq (u, v) VALUES (%[1]d, %[2]d)", "UPDATE uniq SET u = %[2]d WHERE u = %[1]d",
+		"INSERT INTO parent VALUES (%[1]d DIV 5, 0) ON DUPLICATE KEY UPDATE v = v + 1", "INSERT INTO child VALUES (%[1]d, %[2]d DIV 5)",
+		"DELETE FROM parent WHERE id = %[1]d", "UPDATE parent SET id = %[2]d DIV 5 WHERE id = %[1]d", "INSERT INTO keyless VALUES (%[1]d DIV 9, %[2]d)",
+		"REPLACE INTO parts (id, k) VALUES (%[1]d, %[2]d)", "UPDATE parts SET id = %[2]d WHERE id = %[1]d",
+		"REPLACE INTO docs VALUES (%[1]d DIV 9, JSON_OBJECT('a', %[2]d, 'b', REPEAT('y', 99)), REPEAT('z', %[2]d * 30))",
+		"REPLACE INTO words VALUES (%[1]d DIV 9, 'word%[2]d')",
+	}
+	rare := []string{
+		"DELETE FROM keyless WHERE k = %[1]d DIV 9", "UPDATE docs SET j = JSON_SET(j, '$.a', %[2]d) WHERE id = %[1]d DIV 9", "SAVEPOINT s%[1]d",
+		"UPDATE plain SET v = REPEAT('w', 200), k = %[2]d", "INSERT /*+ SET_VAR(foreign_key_checks = 0) */ INTO child VALUES (%[1]d, 1000)",
+	}
+	if w.rng.IntN(100) == 0 {
+		common = rare
+	}
+	return fmt.Sprintf(common[w.rng.IntN(len(common))], a, b)
+}
+
+// step runs one transaction or changes the session. Conflicts with other sessions roll it back.
+func (w *batchWriter) step(ctx context.Context) error {
+	const mark = "INSERT INTO marks VALUES ()"
+	var statements []string
+	switch n := w.rng.IntN(1000); {
+	case n < 5 && w.id%2 == 0:
+		statements = []string{sessionChanges[w.rng.IntN(len(sessionChanges))]}
+	case n < 20 && w.id == 0:
+		statements = []string{"SET time_zone = DEFAULT", "SET NAMES utf8mb4", "SET sql_mode = DEFAULT"}
+	case n == 20:
+		statements = []string{fmt.Sprintf("ALTER TABLE plain COMMENT '%d'", w.rng.Int())}
+	case n == 21:
+		statements = []string{"FLUSH LOCAL TABLES parent"} // it gets another ID
+	case n == 22:
+		x := fmt.Sprintf(" 'x%d'", w.id)
+		statements = []string{"XA START" + x, "INSERT INTO history (old) VALUES (0)", "XA END" + x, "XA PREPARE" + x, "XA COMMIT" + x}
+	case n < 60 && w.id == 1: // InnoDB refuses a distance of 65,535 from the last committed value
+		statements = []string{"BEGIN", "INSERT INTO numbered SELECT COALESCE(MAX(FTS_DOC_ID), 0) + 40000, 'text' FROM numbered", mark, "COMMIT"}
+	case n >= 900: // each time zone has its own rows: MySQL crashes if it misses a row in the index
+		statements = []string{"BEGIN", fmt.Sprintf("REPLACE INTO zoned VALUES (%d + TIMESTAMPDIFF(MINUTE, UTC_TIMESTAMP(), NOW()), FROM_UNIXTIME(%d))",
+			w.rng.IntN(100), 1577836800+w.rng.IntN(86400)), mark, "COMMIT"}
+	default:
+		statements = []string{"BEGIN"}
+		for range 1 + w.rng.IntN(3) {
+			statements = append(statements, w.change())
+		}
+		statements = append(statements, mark, "COMMIT")
+	}
+	const duplicate, deadlock, noParent = 1062, 1213, 1452
+	err := w.exec(ctx, statements...)
+	if errcode.Is(err, duplicate, deadlock, noParent) && !strings.HasPrefix(statements[0], "XA") {
+		return w.exec(ctx, "ROLLBACK")
+	}
+	return err
+}

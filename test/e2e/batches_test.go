@@ -1,0 +1,85 @@
+package e2e
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+)
+
+// snapshotsOfBatchedFollower takes snapshots as dump tools do while a follower applies a backlog in batches.
+// The GTID set of a snapshot must have no gaps.
+func snapshotsOfBatchedFollower(t *testing.T, c *drill.Cluster) {
+	t.Helper()
+	ctx := limit(t, 5*time.Minute)
+	noError(t, c.Exec(ctx, "CREATE DATABASE batched", "CREATE TABLE batched.t (id INT PRIMARY KEY AUTO_INCREMENT)"))
+	noError(t, c.WaitHealthy(ctx))
+	master, err := c.Master(ctx)
+	noError(t, err)
+	follower := other(c, master, master)
+	write, err := c.Open(master.RW, "batched")
+	noError(t, err)
+	defer write.Close()
+	read, err := c.Open(follower.RO, "")
+	noError(t, err)
+	defer read.Close()
+
+	const writers, each = 8, 25
+	for round, query := range []string{"SELECT @@GLOBAL.GTID_EXECUTED", "SHOW BINARY LOG STATUS", "SHOW GLOBAL VARIABLES LIKE 'gtid_executed'"} {
+		noError(t, follower.Pause())
+		var wg sync.WaitGroup
+		errs := make([]error, writers)
+		for w := range writers {
+			wg.Go(func() {
+				for i := 0; i < each && errs[w] == nil; i++ {
+					_, errs[w] = write.ExecContext(ctx, "INSERT INTO t VALUES ()")
+				}
+			})
+		}
+		wg.Wait()
+		var written string
+		errs = append(errs, write.QueryRowContext(ctx, "SELECT @@GLOBAL.gtid_executed").Scan(&written))
+		noError(t, errors.Join(follower.Resume(), errors.Join(errs...)))
+		for rows := 0; rows < (round+1)*writers*each; { // no pause: the gaps last for a moment only
+			noError(t, read.QueryRowContext(ctx, "SELECT COUNT(*) FROM batched.t").Scan(&rows))
+		}
+		noError(t, checkSnapshot(ctx, read, query, written))
+	}
+	if !regexp.MustCompile(`(?m)^phxsql_relay_batches_total [1-9]`).Match(metrics(t, follower)) {
+		t.Errorf("node %d has applied its backlogs without a batch", follower.ID)
+	}
+}
+
+func checkSnapshot(ctx context.Context, db *sql.DB, query, written string) error {
+	conn, err := db.Conn(ctx)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	if _, err := conn.ExecContext(ctx, "FLUSH TABLES WITH READ LOCK"); err != nil {
+		return err
+	}
+	var text string
+	into := []any{&text}
+	if strings.Contains(query, "STATUS") {
+		into = []any{new(any), new(any), new(any), new(any), &text}
+	} else if strings.Contains(query, "VARIABLES") {
+		into = []any{new(any), &text}
+	}
+	err = conn.QueryRowContext(ctx, query).Scan(into...)
+	_, unlock := conn.ExecContext(ctx, "UNLOCK TABLES")
+	now, bad := gtid.ParseSet(text)
+	want, worse := gtid.ParseSet(written)
+	if err = errors.Join(err, unlock, bad, worse); err == nil && now.Intervals() != want.Intervals() {
+		err = fmt.Errorf("%s: the set is %v, that of the master %v", query, now, want)
+	}
+	return err
+}
