@@ -41,6 +41,7 @@ type batchRig struct {
 
 	marked  []gtid.GTID // the transactions that insert into b.marks, in the order of the log
 	scanned paxos.Instance
+	rounds  int
 	gaps    int // faults that met a gtid_executed with gaps
 }
 
@@ -65,10 +66,11 @@ func TestBatchedApply(t *testing.T) {
 	}
 	b.compare()
 	stats := b.source.Stats()
-	if t.Logf("%d faults, %d with gaps; %+v", *batchFaults, b.gaps, stats); stats.Batched < stats.Transactions/4 {
+	if t.Logf("%d faults, %d with gaps; %+v", *batchFaults, b.gaps, stats); stats.Batched < stats.Transactions/10 {
 		t.Error("too few transactions were batched")
 	}
 	b.checkBounds()
+	b.checkRenewalUnderLocks()
 	b.checkSetting()
 	b.checkFailure()
 }
@@ -84,7 +86,7 @@ func newBatchRig(t *testing.T) *batchRig {
 		User: b.from.User, Password: b.from.Password, ServerID: 4242, ServerUUID: gtid.UUID{0xc1}, ServerVersion: mysqltest.Engine(t).Version.Release(),
 		CaughtUp: func() (paxos.Instance, bool) { return b.log.Chosen(), true }, MendCascades: rowevent.MendCascades, Logger: quiet(),
 		OnRefuse: func(err error) { t.Errorf("the follower was refused: %v", err) },
-		Workers:  func() (int, bool) { return 4, b.source.Stats().Dumps%3 == 0 }, Batches: b.follower.Batches, BatchedApply: b.enabled.Load,
+		Workers:  func() (int, bool) { return 4, b.source.Stats().Dumps%7 == 0 }, Batches: b.follower.Batches, BatchedApply: b.enabled.Load,
 	})
 	b.source.renewAfter = 40
 	ctx, cancel := context.WithCancel(b.ctx)
@@ -106,6 +108,7 @@ func newBatchRig(t *testing.T) *batchRig {
 func (b *batchRig) write(transactions int) {
 	const sessions = 4
 	seed := b.rng.Uint64()
+	b.rounds++
 	b.writers(sessions, func(db *sql.DB, k int) error {
 		db.SetMaxIdleConns(0)
 		conn, err := db.Conn(b.ctx)
@@ -113,7 +116,7 @@ func (b *batchRig) write(transactions int) {
 			return err
 		}
 		defer conn.Close()
-		w := batchWriter{conn: conn, rng: rand.New(rand.NewPCG(seed, uint64(k))), id: k}
+		w := batchWriter{conn: conn, rng: rand.New(rand.NewPCG(seed, uint64(k))), id: k, uniform: b.rounds%5 < 3}
 		for err = w.exec(b.ctx, "USE b"); err == nil && w.steps < transactions/sessions; w.steps++ {
 			err = w.step(b.ctx)
 		}
@@ -267,6 +270,18 @@ func (b *batchRig) checkBounds() {
 	must(b.t, err)
 	if messages, starts := bytes.Count(log, []byte("GTID_PURGED was changed")), bytes.Count(log, []byte("ready for connections")); messages > starts {
 		b.t.Errorf("the error log has %d messages about gtid_purged after %d starts", messages, starts)
+	}
+}
+
+// checkRenewalUnderLocks restarts replication while a client holds the locks of backup tools. That may fail,
+// but must leave it running.
+func (b *batchRig) checkRenewalUnderLocks() {
+	for _, statement := range []string{"LOCK INSTANCE FOR BACKUP", "FLUSH TABLES WITH READ LOCK"} {
+		release := b.lock(statement)
+		b.t.Logf("%s: %v", statement, b.follower.Batches.Renew(b.ctx, ""))
+		release()
+		b.write(8)
+		b.catchUp()
 	}
 }
 

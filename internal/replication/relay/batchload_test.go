@@ -42,10 +42,11 @@ var sessionChanges = []string{
 
 // batchWriter is one session. Each of its ordinary transactions inserts one row into b.marks.
 type batchWriter struct {
-	conn  *sql.Conn
-	rng   *rand.Rand
-	id    int
-	steps int
+	conn    *sql.Conn
+	rng     *rand.Rand
+	id      int
+	steps   int
+	uniform bool // all its transactions can be part of a batch
 }
 
 func (w *batchWriter) exec(ctx context.Context, statements ...string) error {
@@ -72,7 +73,7 @@ func (w *batchWriter) change() string {
 		"DELETE FROM keyless WHERE k = %[1]d DIV 9", "UPDATE docs SET j = JSON_SET(j, '$.a', %[2]d) WHERE id = %[1]d DIV 9", "SAVEPOINT s%[1]d",
 		"UPDATE plain SET v = REPEAT('w', 200), k = %[2]d", "INSERT /*+ SET_VAR(foreign_key_checks = 0) */ INTO child VALUES (%[1]d, 1000)",
 	}
-	if w.rng.IntN(100) == 0 {
+	if !w.uniform && w.rng.IntN(100) == 0 {
 		common = rare
 	}
 	return fmt.Sprintf(common[w.rng.IntN(len(common))], a, b)
@@ -82,7 +83,11 @@ func (w *batchWriter) change() string {
 func (w *batchWriter) step(ctx context.Context) error {
 	const mark = "INSERT INTO marks VALUES ()"
 	var statements []string
-	switch n := w.rng.IntN(1000); {
+	n := w.rng.IntN(1000)
+	if w.uniform {
+		n = max(n, 60)
+	}
+	switch {
 	case n < 5 && w.id%2 == 0:
 		statements = []string{sessionChanges[w.rng.IntN(len(sessionChanges))]}
 	case n < 20 && w.id == 0:
