@@ -8,7 +8,6 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/admin/events"
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -129,7 +128,7 @@ func redactByType(pointer any) (done bool) {
 	case *SettingsChange: // internal keys hold state, such as the statement at which an import is paused
 		v.Set = maps.Clone(v.Set)
 		for key := range v.Set {
-			if !config.IsShared(key) {
+			if !slices.Contains(v.Public, key) {
 				v.Set[key] = rowdata.Redacted
 			}
 		}

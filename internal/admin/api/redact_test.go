@@ -56,7 +56,7 @@ func (*plantedNode) Readers(context.Context) (ReaderList, error) {
 }
 
 func (*plantedNode) SettingsHistory(context.Context) (SettingsHistory, error) {
-	return SettingsHistory{Changes: []SettingsChange{{Set: map[string]string{"follow.paused": "[internal state]", "log.keep": "[setting]"}}}}, nil
+	return SettingsHistory{Changes: []SettingsChange{{Set: map[string]string{"follow.paused": "[internal state]", "log.keep": "[setting]"}, Public: []string{"log.keep"}}}}, nil
 }
 
 func (*plantedNode) ActiveSessions(context.Context, SessionQuery) ActiveSessions {

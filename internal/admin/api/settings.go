@@ -55,6 +55,9 @@ type SettingsChange struct {
 	By       string            `json:"by,omitempty"`
 	Set      map[string]string `json:"set,omitempty"`
 	Unset    []string          `json:"unset,omitempty"`
+	// Public are the keys of Set that are settings rather than internal state. The role look sees only
+	// their values.
+	Public []string `json:"-"`
 }
 
 // SettingsHistory are the newest changes, oldest first.

@@ -212,8 +212,11 @@ func (sh *Shared) SettingsHistory(context.Context) (api.SettingsHistory, error) 
 	res := api.SettingsHistory{Changes: []api.SettingsChange{}}
 	for _, c := range s.History {
 		set := maps.Clone(c.Set)
+		var public []string
 		for key, v := range set { // what tells nobody anything
 			switch {
+			case config.IsShared(key):
+				public = append(public, key)
 			case key == accounts.RotationKey, key == membership.SpoiltKey, strings.HasPrefix(key, membership.NodeKey):
 				set[key] = "new"
 			case sh.o.Describe[key] != nil:
@@ -222,7 +225,7 @@ func (sh *Shared) SettingsHistory(context.Context) (api.SettingsHistory, error) 
 				set[key] = membership.DescribeToken(v)
 			}
 		}
-		res.Changes = append(res.Changes, api.SettingsChange{Instance: c.Instance, Time: c.Time, By: c.By, Set: set, Unset: c.Unset})
+		res.Changes = append(res.Changes, api.SettingsChange{Instance: c.Instance, Time: c.Time, By: c.By, Set: set, Unset: c.Unset, Public: public})
 	}
 	return res, nil
 }
