@@ -12,6 +12,8 @@ DEMO_FLAGS    ?=
 TEST_FLAGS    ?=
 SIM_TIME      ?= 60s
 FUZZ_TIME     ?= 10s
+SNAPSHOT_SCHEDULES ?= 1000000
+SNAPSHOT_FAULTS    ?= 100
 DRIVERS_FLAGS ?=
 SESSIONS      ?= 100000
 SESSION_FLAGS ?=
@@ -176,6 +178,12 @@ sessions: ## compare SESSIONS generated sessions with a stock server across swit
 
 soak: build ## run drills for hours; resumes after an interruption
 	./$(BIN) drill soak --dir .soak $(SOAK_FLAGS)
+
+snapshot-sim: ## simulate SNAPSHOT_SCHEDULES schedules with reverted and duplicated disks
+	$(GO) run ./internal/harness/sim/cmd/phxsim -seed 17 -step 17 -n $(SNAPSHOT_SCHEDULES) -j $$(nproc)
+
+snapshot-drill: build ## revert and duplicate the disks of real nodes SNAPSHOT_FAULTS times
+	./$(BIN) drill --loopback --faults-of snapshot --faults $(SNAPSHOT_FAULTS)
 
 restore-drill: build ## back up under faults, then restore and verify 200 points in time
 	./$(BIN) drill --loopback --rate 100 --workloads set,bank,xa,ddl \

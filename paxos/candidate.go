@@ -12,6 +12,7 @@ type candidate struct {
 	log      *log
 	grants   *grants
 	able     bool          // this member may lead
+	abstains bool          // this member neither leads nor votes
 	delay    time.Duration // that others are let go first
 	at       Time          // of the next campaign
 	patience time.Duration // of the next attempt with those it asks; 0: the least
@@ -55,7 +56,7 @@ func (d *candidate) set(able bool, delay time.Duration) { d.able, d.delay = able
 // mayLead reports whether this member is fit to lead, and one whose role allows it.
 func (d *candidate) mayLead() bool {
 	me, ok := d.log.members.Find(d.env.cfg.Self)
-	return ok && me.Role == Voter && d.able
+	return ok && me.Role == Voter && d.able && !d.abstains
 }
 
 // postpone sets the time of the next campaign: not before t, and after the

@@ -129,7 +129,7 @@ func TestLeasesOutOfRangeAreMalformed(t *testing.T) {
 
 // TestMessagesOfNewerKindsAreNamed: a receiver must tell them from broken ones.
 func TestMessagesOfNewerKindsAreNamed(t *testing.T) {
-	m := Message{Kind: MsgReadAt + 1, From: 1, To: 2}
+	m := Message{Kind: MsgHistory + 1, From: 1, To: 2}
 	if _, err := DecodeMessage(m.AppendTo(nil)); !errors.Is(err, ErrUnknownKind) || !errors.Is(err, ErrMalformed) {
 		t.Errorf("kind %d: %v", m.Kind, err)
 	}

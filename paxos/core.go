@@ -119,6 +119,11 @@ const (
 	EventFetched   EventKind = 7 // To: a Fetch has been answered; Through is the last instance sent, 0 for none
 	EventReadIndex EventKind = 8 // Token: asks for a ReadIndex with this token, which may never come
 	EventLease     EventKind = 9 // Lease: grant leases of this length from now on; nothing happens unless it is in (0, MaxLease]
+	// EventAbstain makes a member that has lost promises or votes stop voting and leading. It only
+	// learns chosen entries. EventResume is safe once it has learned a membership that was proposed
+	// after EventAbstain: votes from before a membership do not count after it.
+	EventAbstain EventKind = 10
+	EventResume  EventKind = 11
 )
 
 // Event is one input of Step.
@@ -189,8 +194,19 @@ func (c *Core) Step(now Time, ev Event) {
 		c.readIndex(ev.Token)
 	case EventLease:
 		c.grants.setLength(ev.Lease)
+	case EventAbstain:
+		c.abstain()
+	case EventResume:
+		c.candidate.abstains = false
 	}
 	c.lead.proposeMembers()
+}
+
+func (c *Core) abstain() {
+	c.stepDown()
+	c.leader, c.candidate.abstains = 0, true
+	c.candidate.abandon()
+	c.acceptor.dropAck()
 }
 
 func (c *Core) receive(m *Message) {
@@ -202,6 +218,9 @@ func (c *Core) receive(m *Message) {
 		if m.Ballot.Node != m.From {
 			return // a ballot has one owner
 		}
+	}
+	if c.candidate.abstains && m.Kind != MsgLearn && m.Kind != MsgAsk && m.From != c.env.cfg.Self {
+		return
 	}
 	switch m.Kind {
 	case MsgCanvass:

@@ -27,6 +27,9 @@ type Member struct {
 	Addr string `json:"addr,omitempty"`
 	// Name is for people.
 	Name string `json:"name,omitempty"`
+	// Recovery is the token with which the member last asked to vote again after it had lost
+	// state; see EventAbstain.
+	Recovery uint64 `json:"recovery,omitempty"`
 }
 
 // Votes reports whether the member counts for quorums.

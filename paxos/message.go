@@ -30,6 +30,8 @@ const (
 	// MsgReadIndex and its answer let any member read its own state; see ReadIndex.
 	MsgReadIndex MessageKind = 12 // asks the leader what is chosen; Sent is the asker's token
 	MsgReadAt    MessageKind = 13 // everything answered to anybody before the question is within Chosen; Sent is echoed
+	// MsgHistory is for the shells, which compare their logs with it. A Core ignores it.
+	MsgHistory MessageKind = 14 // the data of the only entry is the sender's report
 )
 
 // saysLease reports whether messages of this kind may carry the length of a lease, in
@@ -38,7 +40,7 @@ func (k MessageKind) saysLease() bool {
 	return k == MsgAccept || k == MsgAccepted || k == MsgRenew || k == MsgRenewed
 }
 
-var messageNames = [...]string{"", "canvass", "opinion", "prepare", "promise", "accept", "accepted", "handover", "learn", "ask", "renew", "renewed", "readindex", "readat"}
+var messageNames = [...]string{"", "canvass", "opinion", "prepare", "promise", "accept", "accepted", "handover", "learn", "ask", "renew", "renewed", "readindex", "readat", "history"}
 
 func (k MessageKind) String() string {
 	if int(k) < len(messageNames) && k > 0 {
@@ -75,6 +77,7 @@ type Message struct {
 	Kind     MessageKind
 	Reject   Reject
 	Able     bool // Accepted, Opinion: the sender could lead (its application is healthy)
+	Guarded  bool // the sender's shell answers MsgHistory
 	From, To NodeID
 	Ballot   Ballot   // the ballot spoken about
 	Promised Ballot   // refusals: what the sender promised
@@ -94,7 +97,7 @@ type Message struct {
 
 // Wire layout of a message; all integers are little-endian.
 //
-//	 0  kind u8 | reject u8 | flags u8 (bit 0 able, bit 1 lease) | version u8
+//	 0  kind u8 | reject u8 | flags u8 (bit 0 able, bit 1 lease, bit 2 guarded) | version u8
 //	 4  number of entries u32
 //	 8  from u64 | to u64
 //	24  ballot (round u64, node u64) | promised | consent; with flag bit 1, in kinds that
@@ -106,8 +109,9 @@ const (
 	entryHeader   = 32
 
 	// The flags of a message.
-	flagAble  = 1
-	flagLease = 2
+	flagAble    = 1
+	flagLease   = 2
+	flagGuarded = 4
 
 	// WireVersion is the version of the message layout.
 	WireVersion = 1
@@ -167,6 +171,9 @@ func (m *Message) appendHead(b []byte) []byte {
 	if m.Able {
 		flags |= flagAble
 	}
+	if m.Guarded {
+		flags |= flagGuarded
+	}
 	consent := m.Consent
 	if m.Lease > 0 && m.Kind.saysLease() {
 		flags |= flagLease
@@ -214,7 +221,7 @@ func DecodeMessage(b []byte) (Message, error) {
 	u := func(at int) uint64 { return le.Uint64(b[at:]) }
 	bal := func(at int) Ballot { return Ballot{Round: u(at), Node: NodeID(u(at + 8))} }
 	m := Message{
-		Kind: MessageKind(b[0]), Reject: Reject(b[1]), Able: b[2]&flagAble != 0,
+		Kind: MessageKind(b[0]), Reject: Reject(b[1]), Able: b[2]&flagAble != 0, Guarded: b[2]&flagGuarded != 0,
 		From: NodeID(u(8)), To: NodeID(u(16)),
 		Ballot: bal(24), Promised: bal(40), Consent: bal(56),
 		First: Instance(u(72)), Through: Instance(u(80)), Received: Instance(u(88)), Chosen: Instance(u(96)),
@@ -231,7 +238,7 @@ func DecodeMessage(b []byte) (Message, error) {
 	if n > MaxMessageEntries || int(n) > len(rest)/entryHeader {
 		return Message{}, fmt.Errorf("decode message: %d entries in %d bytes: %w", n, len(rest), ErrMalformed)
 	}
-	if m.Kind > MsgReadAt {
+	if m.Kind > MsgHistory {
 		return Message{}, fmt.Errorf("decode message: %w %d: %w", ErrUnknownKind, b[0], ErrMalformed)
 	}
 	if m.Kind < MsgCanvass {

@@ -279,6 +279,7 @@ func (a *Agent) start(ctx context.Context) {
 	a.startEvents(ctx)
 	a.wg.Go(func() { a.loop.Run(ctx) })
 	a.wg.Go(func() { a.roster.Follow(ctx) })
+	a.wg.Go(func() { a.must(a.roster.WatchIntegrity(ctx)) })
 	a.wg.Go(func() { a.keys.Follow(ctx, a.transport.Recheck) })
 	a.wg.Go(func() { a.keys.Keep(ctx) })
 	a.wg.Go(func() { a.keys.FollowSecret(ctx, a.door.renew) })

@@ -121,7 +121,8 @@ func (a *Agent) buildLog() error {
 	}
 	a.transport, err = transport.New(transport.Options{
 		Node: a.cfg.Node.ID, Listener: a.listeners[2], Self: func() transport.Hello { return a.roster.Hello() }, Credentials: a.creds, Logger: a.component("transport"),
-		Locate: func(id paxos.NodeID) string { return a.peers.Locate(id) },
+		Accepted: func(id paxos.NodeID) { a.group.Reconnected(id) },
+		Locate:   func(id paxos.NodeID) string { return a.peers.Locate(id) },
 		Admit: func(h transport.Hello) error { // who it is, and whether that is true
 			if err := a.roster.Admit(h); err != nil {
 				return err
@@ -141,7 +142,7 @@ func (a *Agent) buildLog() error {
 		return err
 	}
 	a.host = host.New(host.Options{
-		Log: a.wal, Clock: clock, Sender: a.transport, Logger: a.component("host"),
+		Log: a.wal, Clock: clock, Sender: a.transport, Logger: a.component("host"), Guard: true,
 		Failed: func(err error) { a.fatal(fmt.Errorf("the log has failed: %w", err)) },
 	})
 	pc := paxos.Defaults(a.cfg.Node.ID, randBelow)
@@ -177,7 +178,7 @@ func (a *Agent) checkMembership() error {
 	if ok && m.Log != "" && m.Log != a.wal.Identity() {
 		return hint.Add(fmt.Errorf("open log: member %d of cluster %s has log %s, but this log is %s", m.ID, ms.Cluster, m.Log, a.wal.Identity()), "this may be a copy of another node's data directory; each node needs its own")
 	}
-	return nil
+	return a.roster.Fenced()
 }
 
 func (a *Agent) buildPorts() error {

@@ -87,6 +87,7 @@ func (a *Agent) member() api.MemberStatus {
 		m.Lease.Remaining = api.Seconds(a.group.LeaseRemaining())
 	}
 	m.Problems = slices.Insert(m.Problems, 0, a.peers.Refused()...)
+	m.Problems = slices.Insert(m.Problems, 0, a.roster.Problems()...)
 	m.Problems = append(m.Problems, a.door.problems()...)
 	m.Problems = append(m.Problems, a.addresses.Problems()...)
 	m.Problems = append(m.Problems, a.settings.Problems(s.Serves())...)

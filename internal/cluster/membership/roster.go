@@ -63,7 +63,11 @@ func (r *Roster) Admit(h transport.Hello) error {
 	r.mu.Lock()
 	_, guest := r.guests[h.Node]
 	r.mu.Unlock()
-	ms := r.o.Group.Leader().Members
+	view := r.o.Group.Leader()
+	if err := conflictWith(view, h.Node); err != nil {
+		return err
+	}
+	ms := view.Members
 	if joins && ms.Cluster != w.Cluster {
 		ms = paxos.Members{} // the log has not come to the members of this cluster yet
 	}

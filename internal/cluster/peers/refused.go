@@ -17,6 +17,9 @@ import (
 // another one: it has forgotten what it promised.
 const lostLogHint = "restore its original data directory, or replace it with a machine that has a new node.id: phxsql join --replace"
 
+// ConflictHint is what to do about members whose logs have different histories.
+const ConflictHint = "both histories are kept; delete no data directory before you have chosen one: see docs/operating/snapshots.md"
+
 // refusalHints are the reasons for which nodes refuse each other that do not pass by
 // themselves, and what to do about them.
 var refusalHints = map[string]string{
@@ -25,6 +28,7 @@ var refusalHints = map[string]string{
 	transport.Reason(transport.ErrWrongCluster):       "a machine of another or an earlier cluster uses an address of this one: check the addresses, or stop it",
 	transport.Reason(transport.ErrCertificateExpired): "correct the clocks of both machines",
 	transport.Reason(transport.ErrWrongKey):           "an unknown machine uses the ID of a member: stop it. If it is the member, and its " + identity.KeyFile + " is lost, replace it: phxsql join --replace",
+	transport.Reason(transport.ErrHistoryConflict):    ConflictHint,
 	transport.Reason(transport.ErrDuplicateNode):      "two machines run with this node.id: stop the duplicate, and let it join with its own ID and data directory",
 }
 

@@ -38,7 +38,7 @@ func (g *Group) install(through paxos.Instance, ms paxos.Members) error {
 	}
 	g.rep = r
 	g.recent.reset()
-	g.lead(g.view.Load(), &View{Leadership: r.Core().Leadership(), Members: r.Core().Members()})
+	g.lead(g.view.Load(), &View{Leadership: r.Core().Leadership(), Members: r.Core().Members(), Integrity: r.Integrity()})
 	g.chosen.Store(uint64(through))
 	g.chosenAdvanced.Send()
 	for i := range answers {
@@ -58,7 +58,7 @@ func (g *Group) bootstrap(ms paxos.Members) error {
 		return err
 	}
 	now := g.host.opt.Clock()
-	r, err := replica.Open(g.host.opt.Log, wal.Group(g.id), g.cfg, now)
+	r, err := g.host.open(g.id, g.cfg, now)
 	if err != nil {
 		return err
 	}

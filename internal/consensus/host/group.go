@@ -53,7 +53,8 @@ type Group struct {
 // View is the leadership and the membership of a group, as this member knows them.
 type View struct {
 	paxos.Leadership
-	Members paxos.Members
+	Members   paxos.Members
+	Integrity replica.Integrity
 }
 
 // Progress is a leader's knowledge of one member.
@@ -78,7 +79,7 @@ func newGroup(h *Host, id paxos.Group, cfg paxos.Config, r *replica.Replica) *Gr
 		host: h, id: id, cfg: cfg, rep: r, signal: make(chan struct{}, 1), reads: reads{token: drawToken()},
 	}
 	g.inbox.init(h.DiskFull)
-	g.view.Store(&View{Members: r.Core().Members()})
+	g.view.Store(&View{Members: r.Core().Members(), Integrity: r.Integrity()})
 	g.barred.Store(int64(r.Core().BarredUntil()))
 	g.chosen.Store(uint64(r.Core().Chosen()))
 	return g
@@ -92,6 +93,12 @@ func (g *Group) tick() {
 func (g *Group) receive(msgs []paxos.Message) {
 	g.inbox.receive(msgs)
 	g.runTurns()
+}
+
+// Reconnected reports a new connection from a node, before any of its messages.
+func (g *Group) Reconnected(id paxos.NodeID) {
+	g.inbox.reconnect(id)
+	g.wake()
 }
 
 func (g *Group) command(ev paxos.Event) {
@@ -216,6 +223,9 @@ func (g *Group) turn() error {
 }
 
 func (g *Group) stepInbox(now paxos.Time, in *input) {
+	for _, id := range in.reconnected {
+		g.rep.Reconnected(id)
+	}
 	for i := range in.urgent {
 		g.rep.Step(now, paxos.Event{Kind: paxos.EventMessage, Message: &in.urgent[i]})
 	}
@@ -287,8 +297,11 @@ func (g *Group) publish(out *replica.Output) {
 	g.lease.Store(int64(out.Lease))
 	g.barred.Store(int64(g.rep.Core().BarredUntil())) // Install replaces the core
 	old := g.view.Load()
-	if old.Leadership != out.Leadership || out.Members != nil {
-		v := &View{Leadership: out.Leadership, Members: old.Members}
+	if old.Leadership != out.Leadership || out.Members != nil || out.Integrity != nil {
+		v := &View{Leadership: out.Leadership, Members: old.Members, Integrity: old.Integrity}
+		if out.Integrity != nil {
+			v.Integrity = *out.Integrity
+		}
 		if out.Members != nil {
 			v.Members = *out.Members
 		}
@@ -401,7 +414,7 @@ func (g *Group) Status(ctx context.Context) (Status, error) {
 	return during(ctx, g, "read status of", func(c *paxos.Core) Status {
 		return Status{
 			// Not the published view: that is from before this turn.
-			View: View{Leadership: c.Leadership(), Members: c.Members()}, Chosen: c.Chosen(), Proposed: c.LastProposed(), Heard: c.Heard(), Lacking: c.Lacking(), Promised: c.Promised(),
+			View: View{Leadership: c.Leadership(), Members: c.Members(), Integrity: g.rep.Integrity()}, Chosen: c.Chosen(), Proposed: c.LastProposed(), Heard: c.Heard(), Lacking: c.Lacking(), Promised: c.Promised(),
 			Lease: g.LeaseRemaining(), Length: c.LeaseLength(), First: g.First(), Progress: c.Progress(),
 		}
 	})

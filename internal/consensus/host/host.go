@@ -58,6 +58,8 @@ type Options struct {
 	// Failed is called once, in its own goroutine, when the log has failed. The process must then
 	// exit: only a new one can find out what is durable.
 	Failed func(error)
+	// Guard makes members detect lost state and conflicting histories; see replica.Guard.
+	Guard bool
 
 	tickClock func() paxos.Time // of the ticker; default Clock
 }
@@ -117,7 +119,7 @@ func (h *Host) StartObserved(id paxos.Group, cfg paxos.Config, advanced func(pax
 	if err != nil {
 		return nil, err
 	}
-	r, err := replica.Open(h.opt.Log, wal.Group(id), cfg, h.opt.Clock())
+	r, err := h.open(id, cfg, h.opt.Clock())
 	if err != nil {
 		return nil, err
 	}
@@ -135,6 +137,14 @@ func (h *Host) StartObserved(id paxos.Group, cfg paxos.Config, advanced func(pax
 	go g.run()
 	h.retime(0)
 	return g, nil
+}
+
+func (h *Host) open(id paxos.Group, cfg paxos.Config, now paxos.Time) (*replica.Replica, error) {
+	r, err := replica.Open(h.opt.Log, wal.Group(id), cfg, now)
+	if err == nil && h.opt.Guard {
+		err = r.Guard(now, cfg.Rand)
+	}
+	return r, err
 }
 
 // HandleMessages receives messages from the transport.

@@ -23,6 +23,7 @@ type inbox struct {
 
 // input is what a turn takes from the inbox.
 type input struct {
+	reconnected []paxos.NodeID
 	urgent      []paxos.Message // of leases, which do not wait behind entries
 	msgs        []paxos.Message
 	events      []paxos.Event
@@ -44,6 +45,12 @@ func (in *inbox) receive(msgs []paxos.Message) {
 		}
 		in.next.msgs = append(in.next.msgs, msgs[i])
 	}
+}
+
+func (in *inbox) reconnect(id paxos.NodeID) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.next.reconnected = append(in.next.reconnected, id)
 }
 
 func (in *inbox) tick() {

@@ -202,6 +202,9 @@ func (r *Replica) Install(log SyncedLog, cfg paxos.Config, through paxos.Instanc
 		return nil, nil, err
 	}
 	next.Step(now, paxos.Event{Kind: paxos.EventLease, Lease: r.core.LeaseLength()})
+	if r.guard != nil {
+		r.guard.attach(next, now)
+	}
 	return next, r.Abandon(), nil
 }
 

@@ -41,6 +41,8 @@ func Refound(log SyncedLog, group wal.Group, ms paxos.Members) error {
 	put(paxos.Entry{Instance: last + 1, Ballot: ballot, Kind: paxos.Membership, Data: data})
 	// The state comes last: if a crash cuts the log before it, the old membership is still valid.
 	recs = append(recs, wal.Record{Group: group, Kind: wal.KindState, Key: stateMembers, Head: binary.LittleEndian.AppendUint64(nil, uint64(st.Chosen)), Payload: data})
+	// What the member knew about itself and the others concerns the old members only.
+	recs = append(recs, new(guardRecord).record(group))
 	if _, err := log.Append(recs...); err != nil {
 		return fmt.Errorf("found group %d again: %w", group, err)
 	}

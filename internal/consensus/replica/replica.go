@@ -51,6 +51,7 @@ const (
 	stateMembers  = 3 // newest valid membership: instance at which it was chosen u64, paxos.Members as JSON
 	stateSnapshot = 4 // newest snapshot installed: last instance it covers u64, paxos.Members valid after it as JSON
 	stateLease    = 5 // longest lease that may have been granted: nanoseconds u64
+	stateGuard    = 6 // see guardRecord
 )
 
 // Done is called once for a proposed value: with the instance at which it was
@@ -74,6 +75,7 @@ type Replica struct {
 	self  paxos.NodeID
 	log   Log
 	core  *paxos.Core
+	guard *guard // nil without Guard
 
 	damaged      map[paxos.Instance]bool // chosen entries that cannot be read from the log
 	damagedAsked paxos.Time              // when other members were last asked for one
@@ -114,6 +116,7 @@ type Output struct {
 	Leadership paxos.Leadership
 	Lease      paxos.Time // end of this member's own lease, 0 for none
 	Members    *paxos.Members
+	Integrity  *Integrity // set when it has changed
 }
 
 // Bootstrap writes the first membership into the log of an empty group. It is only accepted
@@ -151,6 +154,9 @@ func (r *Replica) Deadline() paxos.Time { return r.core.Deadline() }
 
 // Step processes an event. The next Flush carries out its effects.
 func (r *Replica) Step(now paxos.Time, ev paxos.Event) {
+	if r.guard != nil && ev.Kind == paxos.EventMessage && !r.guard.admit(now, ev.Message) {
+		return
+	}
 	if len(r.damaged) > 0 {
 		r.stepRepair(now, &ev)
 	}
@@ -195,6 +201,11 @@ func (r *Replica) Flush(now paxos.Time) (Output, error) {
 			break
 		}
 		if err := r.carryOut(now, &eff); err != nil {
+			return Output{}, err
+		}
+	}
+	if r.guard != nil {
+		if err := r.guard.flush(now); err != nil {
 			return Output{}, err
 		}
 	}
@@ -257,6 +268,9 @@ func (r *Replica) carryOut(now paxos.Time, eff *paxos.Effects) error {
 	r.out.Chosen = append(r.out.Chosen, eff.Chosen...)
 	for i := range eff.Chosen {
 		r.answer(eff.Chosen[i].Instance)
+		if r.guard != nil {
+			r.guard.history.add(&eff.Chosen[i])
+		}
 	}
 	r.out.Reads = append(r.out.Reads, eff.Reads...)
 	if eff.Members != nil {

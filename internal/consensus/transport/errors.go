@@ -30,6 +30,8 @@ var (
 	// ErrWrongKey says that a node has not proved who it is with the key that the cluster knows
 	// it by, and that a former member knows the secret which it has proved it with.
 	ErrWrongKey = errors.New("key differs from the member's")
+	// ErrHistoryConflict says that the two nodes have chosen different values at one instance.
+	ErrHistoryConflict = errors.New("the logs have different histories")
 	// ErrDuplicateNode says that two running machines use one node id.
 	ErrDuplicateNode = errors.New("node id used by two machines")
 	// ErrNotMember says that the cluster knows no such node.
@@ -75,6 +77,7 @@ var reasons = []struct {
 	{"wrong_cluster", ErrWrongCluster},
 	{"wrong_log", ErrWrongLog},
 	{"wrong_key", ErrWrongKey},
+	{"history_conflict", ErrHistoryConflict},
 	{"duplicate_node", ErrDuplicateNode},
 	{"not_member", ErrNotMember},
 	{"version", ErrVersion},

@@ -195,6 +195,9 @@ func (in *inbound) serve() error {
 	var running sync.WaitGroup
 	err := in.welcome()
 	if err == nil {
+		if accepted := in.t.opt.Accepted; accepted != nil {
+			accepted(in.hello.Node)
+		}
 		running.Go(in.answer)
 		if p := (*in.t.peers.Load())[in.hello.Node]; p != nil {
 			p.hurry()

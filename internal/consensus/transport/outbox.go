@@ -77,7 +77,7 @@ func newOutbox(limit int, joint bool) *outbox {
 // entries may not: it names the next instance, and would look like a gap. A
 // MsgHandover should be the last word of its leader.
 func urgentMessage(m *paxos.Message) bool {
-	return len(m.Entries) == 0 && m.Kind != paxos.MsgAccept && m.Kind != paxos.MsgHandover
+	return m.Kind == paxos.MsgHistory || len(m.Entries) == 0 && m.Kind != paxos.MsgAccept && m.Kind != paxos.MsgHandover
 }
 
 // putMessages queues messages and returns how many it took, and how many bytes.

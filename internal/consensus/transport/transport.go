@@ -58,6 +58,9 @@ type Options struct {
 	// Locate, if set, returns an IP address at which others have reached a node, or "". It is tried
 	// when the node's name does not lead to it. It must not block.
 	Locate func(paxos.NodeID) string
+	// Accepted, if set, is called for each accepted connection before its first message is handled.
+	// It must not block.
+	Accepted func(paxos.NodeID)
 
 	QueueBytes       int           // limit of what waits for one peer, 32 MiB
 	PingEvery        time.Duration // 500 ms

@@ -17,15 +17,28 @@ var alarms = []string{
 	"rows taken from the master", // repaired by an audit, but why did they differ?
 	"new data refused",
 	"replication has stopped",
+	"histories conflict",
 	alarmRestored,
+	alarmLostState,
 }
 
-// alarmRestored is the only alarm that faults can explain.
-const alarmRestored = "node is restored" // with another one's data
+// The alarms that faults can explain.
+const (
+	alarmRestored  = "node is restored" // with another one's data
+	alarmLostState = "this node has lost state"
+)
 
 // explained reports that an alarm is expected in this drill.
 func (r *run) explained(alarm string) bool {
-	return alarm == alarmRestored && slices.ContainsFunc(r.verdict.Bouts, func(b Bout) bool { return b.Family == familyData || b.Family == familyDisk })
+	return slices.ContainsFunc(r.verdict.Bouts, func(b Bout) bool {
+		switch b.Family {
+		case familyData, familyDisk:
+			return alarm == alarmRestored
+		case familySnapshot:
+			return alarm == alarmRestored || alarm == alarmLostState
+		}
+		return false
+	})
 }
 
 // crashes begin the last words of a process whose invariant was broken.

@@ -26,6 +26,8 @@ type Kind struct {
 	// Beyond says which assumption of the cluster it does not keep. Such a kind is drawn
 	// only when it is asked for by its own name, and old answers are noted then, not wrong.
 	Beyond string
+	// OnRequest says that it is drawn only when it or its family is asked for.
+	OnRequest bool
 	// Make makes one such fault. Whom it hits is decided by the dice alone, and by who
 	// is master when it breaks. It must bear that nodes are down or paused already: faults
 	// overlap.
@@ -52,7 +54,7 @@ func needsNamespaces(o Options) string {
 func FindKinds(names []string, o Options) ([]Kind, error) {
 	var out []Kind
 	for _, k := range Kinds {
-		if k.Beyond == "" && (len(names) == 0 || slices.Contains(names, k.Family)) {
+		if k.Beyond == "" && (len(names) == 0 && !k.OnRequest || slices.Contains(names, k.Family)) {
 			if k.unfit(o) == "" {
 				out = append(out, k)
 			}
@@ -81,7 +83,7 @@ func FindKinds(names []string, o Options) ([]Kind, error) {
 func FamiliesWithoutDisks() []string {
 	var out []string
 	for _, k := range Kinds {
-		if k.Family != familyDisk && !slices.Contains(out, k.Family) {
+		if k.Family != familyDisk && !k.OnRequest && !slices.Contains(out, k.Family) {
 			out = append(out, k.Family)
 		}
 	}

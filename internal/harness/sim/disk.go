@@ -136,10 +136,10 @@ func (t *trouble) founded(without *node) bool {
 	return true
 }
 
-// survivable reports whether the members can go on without the node whose disk rots.
+// survivable reports whether the members can go on without the node whose disk rots or is restored.
 func (t *trouble) survivable(ms paxos.Members) bool {
 	w := t.w
-	if !w.p.rot {
+	if !w.p.rot && w.p.restore == noRestore {
 		return true
 	}
 	votes, voters := 0, 0

@@ -25,6 +25,9 @@
 //   - entries that are repaired from other members are the chosen ones, and a node that may have
 //     lost a vote or a promise does not run;
 //   - a node's log begins no later than where its application's state ends;
+//   - all of this holds if a disk goes back to a state that the other members know to be outdated;
+//     if they cannot know, two histories never pass for one (restore.go);
+//   - no member abstains or reports a conflict unless a disk was restored;
 //   - after all faults are healed, there is a leader, new proposals are chosen and learned
 //     everywhere, and the logs are equal.
 //

@@ -30,6 +30,10 @@ type judge struct {
 	values    []proposed // by number of proposal
 	wanted    map[uint64]bool
 	answered  paxos.Instance // newest instance that somebody outside knows of
+	forgotten []ledger       // disks of the victim that were replaced by a copy
+	// suspended says that a disk was restored behind the back of the others. Paxos promises nothing
+	// then, and only compareBranches judges.
+	suspended bool
 }
 
 func newJudge(w *world, first paxos.Members) *judge {
@@ -56,6 +60,12 @@ func (j *judge) declared(n *node, e *paxos.Entry) {
 	}
 	n.declared = e.Instance
 	sum := sumOf(e.Kind, e.Data)
+	if j.w.p.restore != noRestore {
+		n.noteValue(e.Instance, sum)
+	}
+	if j.suspended {
+		return
+	}
 	if e.Instance > paxos.Instance(len(j.decisions)) {
 		j.w.fail("order", "node %d declares instance %d chosen, nobody knows %d", n.id, e.Instance, len(j.decisions))
 	}
@@ -76,13 +86,13 @@ func (j *judge) decide(n *node, e *paxos.Entry, sum uint64) {
 			j.w.fail("invented", "node %d: instance %d has a value that nobody proposed: %x", n.id, e.Instance, e.Data)
 		}
 	case paxos.Membership:
-		if !j.wanted[sum] {
+		if !j.wanted[sum] && !j.recovery(e.Data) {
 			j.w.fail("invented", "node %d: instance %d has a membership that nobody proposed: %s", n.id, e.Instance, e.Data)
 		}
 	}
 	votes, quorum := 0, j.members[j.current].Quorum()
 	for _, m := range j.members[j.current].List {
-		if m.Votes() && j.w.node(m.ID).disk.holds(e.Instance, sum) {
+		if m.Votes() && j.held(j.w.node(m.ID), e.Instance, sum) {
 			votes++
 		}
 	}
@@ -109,7 +119,7 @@ func (j *judge) told(n *node, id uint64, i paxos.Instance, err error) {
 	if err != nil {
 		return // unknown: both outcomes are right
 	}
-	if i >= paxos.Instance(len(j.decisions)) || j.decisions[i].kind != paxos.Normal || j.decisions[i].sum != id {
+	if !j.suspended && (i >= paxos.Instance(len(j.decisions)) || j.decisions[i].kind != paxos.Normal || j.decisions[i].sum != id) {
 		j.w.fail("told", "node %d tells a proposer that value %d is chosen at instance %d, which it is not", n.id, id, i)
 	}
 	if j.values[id].told != 0 {
@@ -122,7 +132,7 @@ func (j *judge) told(n *node, id uint64, i paxos.Instance, err error) {
 
 // lease checks that nobody else holds a lease when this node does.
 func (j *judge) lease(n *node) {
-	if !n.holdsLease() {
+	if !n.holdsLease() || j.suspended {
 		return
 	}
 	for _, o := range j.w.nodes {
@@ -158,6 +168,9 @@ func (j *judge) restarted(n *node, r *replica.Replica) {
 		j.w.fail("chosen-shrinks", "node %d knows of %d chosen instances after its restart, of %d before", n.id, c, n.disk.chosen)
 	}
 	n.declared = r.Core().Chosen()
+	if j.suspended {
+		return
+	}
 	if n.declared >= paxos.Instance(len(j.decisions)) {
 		j.w.fail("invented", "node %d knows after its restart that instance %d is chosen; nobody knew", n.id, n.declared)
 	}
@@ -178,7 +191,7 @@ func (j *judge) membersAfter(i paxos.Instance) int {
 
 // membersFit checks that a node's membership is that of what it knows to be chosen.
 func (j *judge) membersFit(n *node, ms paxos.Members, when string) {
-	if n.declared == 0 {
+	if n.declared == 0 || j.suspended {
 		return // blank, or the bootstrap's, before it is chosen
 	}
 	want := j.membersAfter(n.declared)
@@ -189,6 +202,10 @@ func (j *judge) membersFit(n *node, ms paxos.Members, when string) {
 
 // compareLogs checks all that the nodes have in their logs against the decisions.
 func (j *judge) compareLogs() {
+	if j.suspended {
+		j.compareBranches()
+		return
+	}
 	for _, n := range j.w.nodes {
 		if n.gone {
 			continue

@@ -76,10 +76,12 @@ type node struct {
 	brought *snapshot // to be installed with the next turn
 
 	// What the node shows to others in its process.
-	lead     paxos.Leadership
-	lease    paxos.Time
-	declared paxos.Instance
-	reads    map[uint64]question // by token
+	lead      paxos.Leadership
+	lease     paxos.Time
+	declared  paxos.Instance
+	values    []uint64 // what it has declared chosen, by instance; only in schedules that restore disks
+	integrity replica.Integrity
+	reads     map[uint64]question // by token
 }
 
 func (n *node) now() paxos.Time { return n.clock.read(n.w.now) }
@@ -135,6 +137,9 @@ func (n *node) start() {
 		}
 	}
 	rep, err := replica.Open(&n.disk, 0, w.config(n.id), n.now())
+	if err == nil && w.p.guard && !w.unguarded && !n.old {
+		err = rep.Guard(n.now(), w.rng.Int64N)
+	}
 	if err != nil {
 		n.cannotStart("start", err)
 		return
@@ -328,6 +333,9 @@ func (n *node) publish(out *replica.Output) {
 	}
 	if out.Members != nil {
 		n.w.judge.membersFit(n, *out.Members, "now")
+	}
+	if out.Integrity != nil {
+		n.w.judge.integrity(n, *out.Integrity)
 	}
 	for _, i := range out.Repaired {
 		n.w.judge.repaired(n, i)

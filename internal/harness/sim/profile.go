@@ -35,6 +35,8 @@ type profile struct {
 	always                  bool // ticks come whether due or not
 	reads                   bool // nodes ask for read indexes
 	rot                     bool // bits flip on the disk of one node
+	guard                   bool // members detect lost state and conflicting histories
+	restore                 restoreKind
 	codec                   bool // messages are encoded and decoded on their way
 	length                  time.Duration
 	every                   time.Duration // mean time between troubles
@@ -51,8 +53,8 @@ func between(rng *rand.Rand, a, b time.Duration) time.Duration {
 func oneOf[T any](rng *rand.Rand, list ...T) T { return list[rng.IntN(len(list))] }
 
 // The seed of a schedule decides what it tests. Seeds that are multiples of one of these numbers
-// test one thing; where several divide the seed, Far and Lengths come first, then Reshuffle, Forget
-// and Disk. Reads go with any of them.
+// test one thing; where several divide the seed, Restore comes first, then Far, Lengths,
+// Reshuffle, Forget and Disk. Reads go with any of them.
 const (
 	Disk      = 4  // disks whose bits flip, that run full, and whose syncs fail
 	Forget    = 5  // members that are away until the others have trimmed the log, and need snapshots
@@ -60,6 +62,7 @@ const (
 	Reads     = 7  // reads by index and under the lease; porcupine judges the history
 	Lengths   = 11 // leases of different lengths, some with members of an older release
 	Far       = 13 // links with a delay of 130 ms and more
+	Restore   = 17 // a disk that is reverted to a snapshot, or exchanged with a copy; see restore.go
 )
 
 // draw makes a profile. Most have some trouble of each kind; some have one kind
@@ -102,7 +105,11 @@ func draw(seed uint64, rng *rand.Rand) profile {
 	if p.rot = rng.IntN(4) == 0; !p.rot {
 		p.weights[troubleRot] = 0
 	}
+	// The agent runs its members with a guard, and package node without.
+	p.guard = seed%19 >= 9
 	switch {
+	case seed%Restore == 0:
+		p.makeRestore(rng)
 	case seed%Far == 0:
 		p.makeFar(rng)
 	case seed%Lengths == 0:

@@ -23,6 +23,7 @@ const (
 	itemEnd  // of a process whose disk has failed
 	itemRoom // on a full disk
 	itemCopied
+	itemWitnessed
 )
 
 // item is something that will happen.

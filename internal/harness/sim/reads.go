@@ -73,6 +73,9 @@ func (n *node) readHere() {
 // read judges a read at instance i that began when everything through began was
 // answered to somebody.
 func (j *judge) read(n *node, began, i paxos.Instance, how string) {
+	if j.suspended {
+		return
+	}
 	if i < began {
 		j.w.fail("stale-read", "node %d reads %s at instance %d; %d was answered to somebody before", n.id, how, i, began)
 	}

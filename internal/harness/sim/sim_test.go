@@ -55,7 +55,7 @@ func TestFixedSeeds(t *testing.T) {
 	}
 	// A simulator that does nothing finds nothing.
 	if sum.Chosen < 5000 || sum.Told < 4000 || sum.Terms < 200 || sum.Crashes < 500 || sum.Members < 100 || sum.Snapshots < 30 || sum.Refused < 5 ||
-		sum.Flips < 50 || sum.Repaired < 3 || sum.Gone < 3 || sum.Full < 20 || sum.SyncFails < 20 || sum.Ops < 1000 {
+		sum.Flips < 50 || sum.Repaired < 3 || sum.Gone < 3 || sum.Full < 20 || sum.SyncFails < 20 || sum.Ops < 1000 || sum.Abstained < 3 {
 		t.Errorf("the schedules are too tame: %+v", sum)
 	}
 	t.Logf("%+v", sum)
@@ -74,6 +74,29 @@ func TestSeedRange(t *testing.T) {
 		sum.Add(check(t, first+i))
 	}
 	t.Logf("%+v", sum)
+}
+
+// TestRestoredDisks also runs its schedules without the guard, to show that the rules can fail.
+func TestRestoredDisks(t *testing.T) {
+	testenv.NotShort(t)
+	var sum Stats
+	broken := map[string]int{}
+	for k := range uint64(60) {
+		seed := (k + 1) * Restore
+		sum.Add(check(t, seed))
+		w := newWorld(seed, false)
+		w.unguarded = true
+		if _, v := run(w); v != nil {
+			broken[v.Rule]++
+		}
+	}
+	if sum.Abstained < 20 || sum.Conflicts < 3 {
+		t.Errorf("the schedules are too tame: %+v", sum)
+	}
+	if broken["silent-branch"] == 0 || broken["two-values"]+broken["two-leases"] == 0 {
+		t.Errorf("without the guard, only these rules are broken: %v", broken)
+	}
+	t.Log(sum.Abstained, sum.Conflicts, broken)
 }
 
 func TestSameSeedSameSchedule(t *testing.T) {

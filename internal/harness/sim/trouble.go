@@ -30,16 +30,19 @@ const (
 	troubleFull
 	troubleSyncError
 	troubleLength
+	troubleRestore
+	troubleReconnect
 	troubles
 )
 
 // trouble is what goes wrong in a schedule, and what one kind of it keeps in mind.
 type trouble struct {
-	w      *world
-	victim *node         // whose disk rots
-	truce  moment        // nothing happens before
-	duel   *node         // the leader that a duel waits for
-	asked  paxos.Members // the membership that was asked for last
+	w       *world
+	victim  *node         // whose disk rots
+	truce   moment        // nothing happens before
+	duel    *node         // the leader that a duel waits for
+	asked   paxos.Members // the membership that was asked for last
+	restore restorer
 }
 
 func (t *trouble) choose(victim *node) { t.victim = victim }
@@ -110,6 +113,10 @@ func (t *trouble) strike() {
 		t.fill(n)
 	case troubleSyncError:
 		n.sick = n.up
+	case troubleRestore:
+		t.restoreStep()
+	case troubleReconnect:
+		n.reconnect(w.nodes[w.rng.IntN(len(w.nodes))])
 	case troubleLength:
 		if !n.old {
 			n.command(paxos.Event{Kind: paxos.EventLease, Lease: w.p.lengthOfLease(w.rng)})
@@ -204,6 +211,11 @@ func (n *node) restart() {
 		w.tracef("-- n%d starts", n.id)
 	}
 	n.start()
+	if w.p.restore != noRestore {
+		for _, o := range w.nodes {
+			o.reconnect(n)
+		}
+	}
 	if w.tracing && n.up {
 		w.tracef("-- n%d remembers promise %v, chosen %d, members %s", n.id, n.rep.Core().Promised(), n.declared, n.rep.Core().Members().Encode())
 	}
@@ -298,7 +310,7 @@ func (t *trouble) changeOne(ms *paxos.Members, was paxos.Members) {
 // trim lets a node forget what all others have on disk as chosen.
 func (t *trouble) trim(n *node) {
 	w := t.w
-	if !n.up {
+	if !n.up || w.judge.suspended {
 		return
 	}
 	if w.p.forget {
@@ -366,13 +378,18 @@ func (w *world) heal() {
 // members know that it was chosen.
 func (f *final) look(w *world) {
 	if w.now > f.deadline {
+		w.judge.compareBranches()
 		w.fail("liveness", "%v after all was healed %s", patience, w.standing())
 	}
 	w.later(lookEvery, itemJudge)
+	if w.judge.suspended && w.conflictReported() {
+		f.done = true
+		return
+	}
 	if f.asked != 0 {
 		at := w.judge.values[f.asked].told
 		if at != 0 {
-			f.done = w.allKnow(at) && w.allRepaired()
+			f.done = w.allKnow(at) && w.allRepaired() && w.settled()
 			return
 		}
 		if n := w.leader(); n != nil && n.lead.Term.Round == f.sum {

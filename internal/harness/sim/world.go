@@ -45,6 +45,9 @@ type Stats struct {
 	Gone      int // nodes that refused to run on what was left of their logs
 	Full      int // disks that ran out of space
 	SyncFails int // syncs that failed
+	Restores  int // disks that were reverted, or exchanged with a copy
+	Abstained int // members that found out that they had lost state
+	Conflicts int // schedules that ended with a reported conflict of histories
 	Histories int // judged by porcupine
 	Ops       int // in them
 }
@@ -66,6 +69,9 @@ func (s *Stats) Add(o Stats) {
 	s.Gone += o.Gone
 	s.Full += o.Full
 	s.SyncFails += o.SyncFails
+	s.Restores += o.Restores
+	s.Abstained += o.Abstained
+	s.Conflicts += o.Conflicts
 	s.Histories += o.Histories
 	s.Ops += o.Ops
 }
@@ -95,6 +101,8 @@ type world struct {
 
 	script *stage // nil but for scenarios
 	blind  bool   // judges that see a fault before it does harm look away
+
+	unguarded bool // no member has a guard, whatever the profile says
 
 	tracing bool
 	trace   []string
@@ -290,6 +298,9 @@ func (w *world) step(it *item) {
 			}
 			w.later(w.between(0, 200*time.Millisecond), itemPropose)
 		}
+		return
+	case itemWitnessed:
+		w.trouble.restore.witnessed = w.trouble.restore.watching
 		return
 	case itemHeal:
 		w.heal()

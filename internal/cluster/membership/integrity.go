@@ -1,0 +1,105 @@
+package membership
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/consensus/host"
+	"github.com/phxsql/phxsql/internal/consensus/replica"
+	"github.com/phxsql/phxsql/internal/consensus/transport"
+	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/retry"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// verdictDelay lets the other side of a conflict hear of it before the connections are closed.
+const verdictDelay = 500 * time.Millisecond
+
+func lostReason(by paxos.NodeID) string {
+	return fmt.Sprintf("this node's disk is older than member %d remembers, as after the restore of a snapshot", by)
+}
+
+func conflictError(c replica.Conflict) error {
+	return fmt.Errorf("the log of member %d differs at or before instance %d, because a disk was reverted or duplicated: %w",
+		c.Member, c.Instance, transport.ErrHistoryConflict)
+}
+
+func conflictWith(v host.View, id paxos.NodeID) error {
+	for _, c := range v.Integrity.Conflicts {
+		if c.Member == id {
+			return conflictError(c)
+		}
+	}
+	return nil
+}
+
+// Fenced returns an error if the members that do not conflict with this node are not a quorum. The node
+// must not run then: its data is all that is left of its history.
+func (r *Roster) Fenced() error {
+	v := r.o.Group.Leader()
+	votes := 0
+	for _, m := range v.Members.List {
+		if m.Votes() && conflictWith(v, m.ID) == nil {
+			votes++
+		}
+	}
+	if len(v.Integrity.Conflicts) == 0 || votes >= v.Members.Quorum() {
+		return nil
+	}
+	return hint.Add(fmt.Errorf("this node is fenced: %w", conflictError(v.Integrity.Conflicts[0])), peers.ConflictHint)
+}
+
+// Problems reports that this node has lost state, and the members whose history differs from its own.
+func (r *Roster) Problems() []api.Problem {
+	var ps []api.Problem
+	in := r.o.Group.Leader().Integrity
+	if in.LostBy != 0 {
+		ps = append(ps, api.Problem{
+			Name:   "lost_state",
+			Reason: lostReason(in.LostBy) + "; the node does not vote",
+			Hint:   "it votes again once the other members have a quorum without it; start them, or see docs/operating/snapshots.md",
+		})
+	}
+	for _, c := range in.Conflicts {
+		ps = append(ps, api.Problem{Name: transport.Reason(transport.ErrHistoryConflict), Reason: conflictError(c).Error(), Hint: peers.ConflictHint})
+	}
+	return ps
+}
+
+// WatchIntegrity logs the findings about lost state and conflicts, and disconnects from conflicting
+// members, until ctx ends. It returns the error of Fenced.
+func (r *Roster) WatchIntegrity(ctx context.Context) error {
+	var was replica.Integrity
+	for {
+		changed := r.o.Group.Changed()
+		now := r.o.Group.Leader().Integrity
+		switch {
+		case now.LostBy != 0 && was.LostBy == 0:
+			r.o.Logger.Warn("this node has lost state and does not vote", telemetry.KeyReason, lostReason(now.LostBy))
+		case now.LostBy == 0 && was.LostBy != 0:
+			r.o.Logger.Info("this node has recovered its lost state and votes again")
+		}
+		for _, c := range now.Conflicts {
+			if !slices.Contains(was.Conflicts, c) {
+				r.o.Logger.Error("histories conflict", telemetry.KeyError, conflictError(c), telemetry.KeyHint, peers.ConflictHint)
+			}
+		}
+		if len(now.Conflicts) > len(was.Conflicts) && retry.Sleep(ctx, verdictDelay) == nil {
+			r.Connect()
+		}
+		if err := r.Fenced(); err != nil {
+			return err
+		}
+		was = now
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}

@@ -1,0 +1,406 @@
+package replica
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/phxsql/phxsql/paxos"
+	"github.com/phxsql/phxsql/wal"
+)
+
+// Paxos assumes that a disk never goes back in time. The guard detects where one did, as after the
+// restore of a snapshot. docs/paxos.md has the argument.
+//
+//   - Each member remembers a mark of every other one: the most that it is known to have had on
+//     disk. A member that is shown a mark which it does not cover has lost state. It abstains until
+//     it has learned a membership that the others chose after that.
+//   - Members compare their histories. Two that differ ignore each other from then on.
+//   - After a start or a new connection, a member ignores a peer until that peer has answered its
+//     report, so both checks precede any vote between the two.
+
+const (
+	// reportEvery is the interval of reports, and of saving what has changed.
+	reportEvery = 500 * time.Millisecond
+	// askEvery is the least interval of reports to a peer whose messages are being ignored.
+	askEvery = 20 * time.Millisecond
+	// maxStarts limits the own starts that a member remembers. An older one is not verified.
+	maxStarts = 64
+	// maxReplay limits the entries that a start reads to complete the history. Beyond it, the history
+	// begins again.
+	maxReplay = 1 << 16
+)
+
+// Integrity is what a guarded member has found out about the logs of its group.
+type Integrity struct {
+	// LostBy is the member that has proved that this one lost state, or 0. Until this member has
+	// recovered, it does not vote.
+	LostBy    paxos.NodeID
+	Conflicts []Conflict
+}
+
+// Conflict is a member that has chosen another value than this one, at or before Instance.
+type Conflict struct {
+	Member   paxos.NodeID
+	Instance paxos.Instance
+}
+
+// mark describes the durable state of a member. On an intact disk no part of it decreases.
+type mark struct {
+	recovered paxos.Instance // where the member last resumed voting; that voids all earlier marks
+	start     uint64         // number of its latest start; 0 if it is unknown
+	startID   uint64         // drawn at that start
+	promised  paxos.Ballot
+	last      paxos.Instance // the end of its log
+}
+
+func (m *mark) raise(promised paxos.Ballot, last paxos.Instance) {
+	if m.promised.Less(promised) {
+		m.promised = promised
+	}
+	m.last = max(m.last, last)
+}
+
+// merge takes in a mark that the member has reported. Reports can arrive out of order.
+func (m *mark) merge(o mark) {
+	switch {
+	case o.recovered > m.recovered:
+		*m = o
+	case o.recovered == m.recovered:
+		if o.start > m.start {
+			m.start, m.startID = o.start, o.startID
+		}
+		m.raise(o.promised, o.last)
+	}
+}
+
+// peerRecord is what a member saves about another one.
+type peerRecord struct {
+	id       paxos.NodeID
+	mark     mark
+	conflict paxos.Instance
+}
+
+type peer struct {
+	peerRecord
+	challenge uint64 // drawn for each connection
+	echo      uint64 // the peer's latest challenge
+	verified  bool   // it has answered challenge
+	unguarded bool   // by its latest message; it gets no reports
+	sentAt    paxos.Time
+}
+
+type guard struct {
+	ownRecord
+	r     *Replica
+	rand  func(n int64) int64
+	peers []*peer
+
+	started bool   // this start is in starts
+	token   uint64 // names this abstention; never saved, because a disk with it could be restored too
+
+	durable    mark // what this member may report about itself
+	pending    mark // becomes durable with pendingLSN
+	pendingLSN wal.LSN
+
+	dueAt    paxos.Time // of the next reports
+	unsaved  bool
+	urgent   bool // the next flush saves and syncs
+	changed  bool // Integrity has to be published
+	recorded paxos.Instance
+}
+
+// Guard makes the member detect lost state and conflicting histories. Call it before the first Step.
+// Members without a guard are trusted.
+func (r *Replica) Guard(now paxos.Time, rand func(n int64) int64) error {
+	rec := guardRecord{ownRecord: ownRecord{history: historyAfter(0)}}
+	if b, ok := r.log.State(r.group, stateGuard); ok {
+		if err := rec.decode(b); err != nil {
+			return fmt.Errorf("recover group %d: %w", r.group, err)
+		}
+	}
+	g := &guard{ownRecord: rec.ownRecord, rand: rand, recorded: rec.history.through, changed: true}
+	for _, p := range rec.peers {
+		g.peer(p.id).peerRecord = p
+	}
+	g.token = g.draw()
+	g.attach(r, now)
+	return nil
+}
+
+// attach makes g the guard of a replica that was just opened.
+func (g *guard) attach(r *Replica, now paxos.Time) {
+	g.r, r.guard = r, g
+	if g.lostBy != 0 {
+		r.core.Step(now, paxos.Event{Kind: paxos.EventAbstain})
+	}
+	h, chosen := &g.history, r.core.Chosen()
+	if h.through+maxReplay < chosen || h.through == 0 && chosen > 0 {
+		*h = historyAfter(chosen - 1)
+	}
+	for h.through < chosen {
+		e, err := r.Read(h.through + 1)
+		if err != nil { // trimmed or damaged
+			*h = historyAfter(chosen)
+			break
+		}
+		h.add(&e)
+	}
+}
+
+// Reconnected reports a new connection from a peer. Either side may have been restored in between,
+// together with its memory.
+func (r *Replica) Reconnected(id paxos.NodeID) {
+	if g := r.guard; g != nil {
+		p := g.peer(id)
+		p.challenge, p.verified, p.sentAt, g.dueAt = g.draw(), false, 0, 0
+	}
+}
+
+// Integrity returns the findings of the guard.
+func (r *Replica) Integrity() Integrity {
+	var in Integrity
+	if g := r.guard; g != nil {
+		in.LostBy = g.lostBy
+		for _, p := range g.peers {
+			if p.conflict != 0 {
+				in.Conflicts = append(in.Conflicts, Conflict{p.id, p.conflict})
+			}
+		}
+	}
+	return in
+}
+
+func (g *guard) draw() uint64 { return uint64(g.rand(math.MaxInt64)) + 1 }
+
+func (g *guard) peer(id paxos.NodeID) *peer {
+	for _, p := range g.peers {
+		if p.id == id {
+			return p
+		}
+	}
+	p := &peer{peerRecord: peerRecord{id: id}, challenge: g.draw()}
+	g.peers = append(g.peers, p)
+	return p
+}
+
+// admit reports whether the core may see a message of another member.
+func (g *guard) admit(now paxos.Time, m *paxos.Message) bool {
+	p := g.peer(m.From)
+	p.unguarded = !m.Guarded
+	switch {
+	case m.Kind == paxos.MsgHistory:
+		var rep report
+		if len(m.Entries) == 1 && rep.decode(m.Entries[0].Data) == nil {
+			g.onReport(now, p, &rep)
+		}
+		return false
+	case p.conflict != 0:
+		return false
+	case m.Guarded && !p.verified:
+		if now >= p.sentAt.Add(askEvery) {
+			g.send(now, p)
+		}
+		return false
+	}
+	// A member without a guard is not tracked: it could never recover.
+	if m.Guarded && m.Reject == paxos.RejectNone && (m.Kind == paxos.MsgAccepted || m.Kind == paxos.MsgPromise) {
+		was := p.mark
+		p.mark.raise(m.Ballot, m.Through)
+		g.unsaved = g.unsaved || p.mark != was
+	}
+	return true
+}
+
+func (g *guard) onReport(now paxos.Time, p *peer, rep *report) {
+	p.echo = rep.challenge
+	if p.conflict == 0 {
+		if p.conflict = rep.conflict; p.conflict == 0 {
+			p.conflict = g.compare(&rep.history)
+		}
+		if p.conflict != 0 {
+			g.urgent, g.changed = true, true
+		}
+	}
+	if p.conflict != 0 { // its marks are about another history
+		if rep.conflict == 0 {
+			g.send(now, p)
+		}
+		return
+	}
+	if g.lostBy == 0 && !g.covers(rep.receiver) {
+		g.abstain(now, p.id)
+	}
+	was := p.mark
+	p.mark.merge(rep.sender)
+	g.unsaved = g.unsaved || p.mark != was
+	g.urgent = g.urgent || p.mark.startID != was.startID
+	answered := !p.verified && rep.echo == p.challenge
+	p.verified = p.verified || answered
+	if answered || rep.asks {
+		g.send(now, p)
+	}
+	if rep.token != 0 {
+		g.proposeRecovery(now, p.id, rep.token)
+	}
+}
+
+// compare returns an instance at or before which a peer's history differs, or 0. The member that is
+// ahead also verifies the other's last entry, if it can still read its own.
+func (g *guard) compare(h *history) paxos.Instance {
+	if i := g.history.conflict(h); i != 0 || h.tail == 0 || h.through > g.r.core.Chosen() {
+		return i
+	}
+	e, ok := g.r.core.Accepted(h.through)
+	if !ok {
+		var err error
+		e, err = g.r.Read(h.through)
+		ok = err == nil
+	}
+	if ok && checksum(&e) != h.tail {
+		return h.through
+	}
+	return 0
+}
+
+// current returns this member's mark, including what is not durable yet.
+func (g *guard) current() mark {
+	_, last := g.r.log.Bounds(g.r.group)
+	m := mark{recovered: g.recovered, start: g.start, promised: g.r.core.Promised(), last: max(paxos.Instance(last), g.r.core.Chosen())}
+	if n := len(g.startIDs); n > 0 {
+		m.startID = g.startIDs[n-1]
+	}
+	return m
+}
+
+// covers reports whether this member still has everything that a mark says it had.
+func (g *guard) covers(m mark) bool {
+	own := g.current()
+	switch {
+	case m.recovered != own.recovered:
+		return m.recovered < own.recovered
+	case own.promised.Less(m.promised) || own.last < m.last || own.start < m.start:
+		return false
+	}
+	age, n := own.start-m.start, uint64(len(g.startIDs))
+	return age >= n || g.startIDs[n-1-age] == m.startID
+}
+
+func (g *guard) abstain(now paxos.Time, by paxos.NodeID) {
+	g.lostBy, g.token = by, g.draw()
+	g.durable, g.pending = mark{}, mark{}
+	g.urgent, g.changed, g.dueAt = true, true, 0
+	g.r.core.Step(now, paxos.Event{Kind: paxos.EventAbstain})
+}
+
+// proposeRecovery has a leader propose the membership after which an abstaining member votes again.
+func (g *guard) proposeRecovery(now paxos.Time, id paxos.NodeID, token uint64) {
+	was := g.r.core.Members()
+	k := slices.IndexFunc(was.List, func(m paxos.Member) bool { return m.ID == id })
+	if k < 0 || was.List[k].Recovery == token || !g.r.core.Room() {
+		return
+	}
+	ms := paxos.Members{Cluster: was.Cluster, List: slices.Clone(was.List)}
+	ms.List[k].Recovery = token
+	g.r.core.Step(now, paxos.Event{Kind: paxos.EventMembers, Members: &ms, Was: &was})
+}
+
+func (g *guard) send(now paxos.Time, p *peer) {
+	rep := report{challenge: p.challenge, echo: p.echo, asks: !p.verified, conflict: p.conflict, receiver: p.mark, history: g.history}
+	if g.lostBy != 0 {
+		rep.token = g.token
+	}
+	if p.verified { // an earlier report would replace the peer's evidence before this member has seen it
+		rep.sender = g.durable
+	}
+	p.sentAt = now
+	g.r.out.Messages = append(g.r.out.Messages, paxos.Message{
+		Kind: paxos.MsgHistory, From: g.r.self, To: p.id, Entries: []paxos.Entry{{Kind: paxos.Normal, Data: rep.encode()}},
+	})
+}
+
+// flush runs after the effects of the core were carried out.
+func (g *guard) flush(now paxos.Time) error {
+	// A node without members writes nothing: its log stays blank.
+	if ms := g.r.core.Members(); !ms.Blank() {
+		if err := g.maintain(now, ms); err != nil {
+			return err
+		}
+	}
+	for i := range g.r.out.Messages {
+		g.r.out.Messages[i].Guarded = true
+	}
+	if g.changed {
+		g.changed, g.r.out.Integrity = false, new(g.r.Integrity())
+	}
+	return nil
+}
+
+func (g *guard) maintain(now paxos.Time, ms paxos.Members) error {
+	r := g.r
+	if !g.started {
+		g.start++
+		g.startIDs = append(g.startIDs[max(0, len(g.startIDs)+1-maxStarts):], g.draw())
+		g.started, g.urgent = true, true
+	}
+	if g.lostBy != 0 {
+		if self, _ := ms.Find(r.self); self.Recovery == g.token {
+			g.lostBy, g.recovered, g.urgent, g.changed = 0, r.core.Chosen(), true, true
+			r.core.Step(now, paxos.Event{Kind: paxos.EventResume})
+		}
+	}
+	due := now >= g.dueAt
+	if due {
+		g.forgetFormer(ms)
+	}
+	if g.urgent || due && (g.unsaved || g.recorded != g.history.through) {
+		if err := g.save(); err != nil {
+			return err
+		}
+	}
+	if g.pendingLSN <= r.durable {
+		due = due || g.pending.startID != g.durable.startID // the others learn of a start at once
+		g.durable = g.pending
+		if g.lostBy == 0 {
+			g.pending, g.pendingLSN = g.current(), r.appended
+		}
+	}
+	if due {
+		g.dueAt = now.Add(reportEvery)
+		for _, m := range ms.List {
+			if m.ID != r.self && !g.peer(m.ID).unguarded {
+				g.send(now, g.peer(m.ID))
+			}
+		}
+	}
+	return nil
+}
+
+// forgetFormer drops what is saved about nodes that are not members.
+func (g *guard) forgetFormer(ms paxos.Members) {
+	for _, p := range g.peers {
+		if _, ok := ms.Find(p.id); !ok && p.peerRecord != (peerRecord{id: p.id}) {
+			if p.conflict != 0 {
+				p.challenge, p.verified, g.changed = g.draw(), false, true
+			}
+			p.peerRecord, g.unsaved = peerRecord{id: p.id}, true
+		}
+	}
+}
+
+func (g *guard) save() error {
+	rec := guardRecord{ownRecord: g.ownRecord}
+	for _, p := range g.peers {
+		if p.peerRecord != (peerRecord{id: p.id}) {
+			rec.peers = append(rec.peers, p.peerRecord)
+		}
+	}
+	lsn, err := g.r.log.Append(rec.record(g.r.group))
+	if err != nil {
+		return fmt.Errorf("persist marks of group %d: %w", g.r.group, err)
+	}
+	g.r.appended, g.r.out.Sync = lsn, g.r.out.Sync || g.urgent
+	g.unsaved, g.urgent, g.recorded = false, false, g.history.through
+	return nil
+}

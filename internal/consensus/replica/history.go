@@ -1,0 +1,99 @@
+package replica
+
+import (
+	"hash/crc32"
+	"slices"
+
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// maxCheckpoints limits the checkpoints of a history. An election adds two; the oldest are dropped.
+const maxCheckpoints = 64
+
+// history is a running checksum of the chosen entries. It outlives the trimming of the log.
+//
+// Members begin to sum at different instances, so only differences between sums are comparable. A
+// checkpoint is kept at each no-op and at the entry after it: every term begins with a no-op, so
+// that is where histories branch.
+type history struct {
+	from        paxos.Instance // checkpoints are complete from here on
+	through     paxos.Instance // the last entry in sum
+	sum         uint64
+	tail        uint64 // checksum of the entry at through; 0 if it is unknown
+	afterNoop   bool   // the entry at through is a no-op
+	checkpoints []checkpoint
+}
+
+type checkpoint struct {
+	instance paxos.Instance
+	sum      uint64
+}
+
+// historyAfter returns a history that knows nothing through an instance.
+func historyAfter(i paxos.Instance) history { return history{from: i + 2, through: i} }
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// checksum covers the position and the value of an entry, and is never 0. The ballot is left out,
+// because members can hold one chosen value under different ballots.
+func checksum(e *paxos.Entry) uint64 {
+	content := uint64(crc32.Checksum(e.Data, castagnoli))<<32 | uint64(len(e.Data))<<2 | uint64(e.Kind)
+	return mix(mix(uint64(e.Instance))^content) | 1
+}
+
+// mix spreads each bit over the result, so that differences do not cancel out in a sum.
+func mix(x uint64) uint64 {
+	const odd = 0x9e3779b97f4a7c15
+	x = (x ^ x>>32) * odd
+	x = (x ^ x>>29) * odd
+	return x ^ x>>32
+}
+
+// add sums the next chosen entry. After a restart, entries can be reported again.
+func (h *history) add(e *paxos.Entry) {
+	if e.Instance <= h.through {
+		return
+	}
+	h.through, h.tail = e.Instance, checksum(e)
+	h.sum += h.tail
+	if e.Kind == paxos.Noop || h.afterNoop {
+		if len(h.checkpoints) == maxCheckpoints {
+			h.from = h.checkpoints[0].instance + 1
+			h.checkpoints = slices.Delete(h.checkpoints, 0, 1)
+		}
+		h.checkpoints = append(h.checkpoints, checkpoint{e.Instance, h.sum})
+	}
+	h.afterNoop = e.Kind == paxos.Noop
+}
+
+// conflict returns an instance at or before which two histories differ, or 0 if the checkpoints
+// that both cover agree.
+func (h *history) conflict(o *history) paxos.Instance {
+	from, through := max(h.from, o.from), min(h.through, o.through)
+	a, b := h.within(from, through), o.within(from, through)
+	for k := range min(len(a), len(b)) {
+		if a[k].instance != b[k].instance || a[k].sum-a[0].sum != b[k].sum-b[0].sum {
+			return min(a[k].instance, b[k].instance)
+		}
+	}
+	switch {
+	case len(a) > len(b):
+		return a[len(b)].instance
+	case len(b) > len(a):
+		return b[len(a)].instance
+	case len(a) > 0 && h.through == o.through && h.sum-a[0].sum != o.sum-b[0].sum:
+		return through
+	}
+	return 0
+}
+
+func (h *history) within(from, through paxos.Instance) []checkpoint {
+	list := h.checkpoints
+	for len(list) > 0 && list[0].instance < from {
+		list = list[1:]
+	}
+	for len(list) > 0 && list[len(list)-1].instance > through {
+		list = list[:len(list)-1]
+	}
+	return list
+}

@@ -1,0 +1,176 @@
+package drill
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"time"
+)
+
+// familySnapshot are the faults in which a node starts from an older copy of its disk.
+const familySnapshot = "snapshot"
+
+// witnessTime is how long the cluster stays healthy so that all members record a node's start.
+const witnessTime = 2 * time.Second
+
+// copyDir replaces the content of a directory with that of another one. The directory itself stays,
+// because it can be a mount point.
+func copyDir(ctx context.Context, from, to string) error {
+	entries, err := os.ReadDir(to)
+	if errors.Is(err, os.ErrNotExist) {
+		err = os.Mkdir(to, 0o750)
+	}
+	for _, e := range entries {
+		err = errors.Join(err, removeAll(filepath.Join(to, e.Name())))
+	}
+	if err != nil {
+		return fmt.Errorf("empty %s: %w", to, err)
+	}
+	if out, err := exec.CommandContext(ctx, "cp", "-a", "--sparse=always", from+"/.", to).CombinedOutput(); err != nil {
+		return fmt.Errorf("copy %s: %w: %s", from, err, out)
+	}
+	return nil
+}
+
+// SaveDisk kills the node and copies its data directory to a new directory.
+func (n *Node) SaveDisk(ctx context.Context, to string) error {
+	if err := n.killAndWait(ctx); err != nil {
+		return err
+	}
+	return copyDir(ctx, n.dir, to)
+}
+
+// RevertDisk kills the node and replaces its data directory with a copy from SaveDisk.
+func (n *Node) RevertDisk(ctx context.Context, from string) error {
+	if err := n.killAndWait(ctx); err != nil {
+		return err
+	}
+	return copyDir(ctx, from, n.dir)
+}
+
+// killAndWait is KillAll that also waits until the server has stopped writing.
+func (n *Node) killAndWait(ctx context.Context) error {
+	pid, serverErr := n.ServerPID()
+	if err := n.KillAll(); err != nil || serverErr != nil {
+		return err
+	}
+	return Eventually(ctx, func() error {
+		if open, _ := os.ReadDir(fmt.Sprintf("/proc/%d/fd", pid)); len(open) > 0 {
+			return fmt.Errorf("the server of node %d has not exited", n.ID)
+		}
+		return nil
+	})
+}
+
+// witness starts all nodes, and returns when all vote and have recorded each other's starts.
+func (c *Cluster) witness(ctx context.Context) error {
+	if err := c.Heal(); err != nil {
+		return err
+	}
+	if err := c.WaitServing(ctx); err != nil {
+		return err
+	}
+	wait(ctx, witnessTime)
+	return nil
+}
+
+// diskFault is a node with a snapshot of its disk that all members know to be outdated.
+type diskFault struct {
+	c      *Cluster
+	victim *Node
+	saved  []string
+}
+
+func (f *diskFault) save(ctx context.Context) error {
+	dir := fmt.Sprintf("%s.copy%d", f.victim.dir, len(f.saved))
+	f.saved = append(f.saved, dir)
+	return f.victim.SaveDisk(ctx, dir)
+}
+
+// revertToMinority has writes committed that a minority lacks. It then kills all nodes, and starts
+// only that minority and the victim with a snapshot: a quorum without those writes.
+func (f *diskFault) revertToMinority(ctx context.Context, dice *rand.Rand, snapshot string) error {
+	others := slices.DeleteFunc(slices.Clone(f.c.Nodes), func(n *Node) bool { return n == f.victim })
+	dice.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
+	behind := Nodes(others[:len(f.c.Nodes)/2])
+	if err := behind.each((*Node).KillAll); err != nil {
+		return err
+	}
+	wait(ctx, 2*witnessTime)
+	if err := errors.Join(Nodes(others).each((*Node).KillAll), f.victim.RevertDisk(ctx, snapshot)); err != nil {
+		return err
+	}
+	return errors.Join(behind.each((*Node).Heal), f.victim.Heal())
+}
+
+// withSnapshot makes a fault that takes a snapshot of a node, lets the node go on, and then strikes.
+func withSnapshot(name string, strike func(context.Context, *diskFault, *rand.Rand) error) func(*rand.Rand) Fault {
+	return func(dice *rand.Rand) Fault {
+		f := &diskFault{}
+		return Fault{
+			Name: name, Outage: true,
+			Break: func(ctx context.Context, c *Cluster, _ *Node) error {
+				f.c, f.victim = c, c.Nodes[dice.IntN(len(c.Nodes))]
+				if err := c.witness(ctx); err != nil { // only one disk at a time may be outdated
+					return err
+				}
+				if err := f.save(ctx); err != nil {
+					return err
+				}
+				if err := c.witness(ctx); err != nil {
+					return err
+				}
+				return strike(ctx, f, dice)
+			},
+			Mend: func(_ context.Context, c *Cluster, _ *Node) error {
+				err := c.Heal()
+				for _, dir := range f.saved {
+					err = errors.Join(err, removeAll(dir))
+				}
+				return err
+			},
+		}
+	}
+}
+
+func revertDisk(ctx context.Context, f *diskFault, dice *rand.Rand) error {
+	return f.revertToMinority(ctx, dice, f.saved[0])
+}
+
+// duplicateDisk runs the snapshot as the member until it votes, and then the original disk again.
+func duplicateDisk(ctx context.Context, f *diskFault, dice *rand.Rand) error {
+	if err := f.save(ctx); err != nil {
+		return err
+	}
+	if err := f.victim.RevertDisk(ctx, f.saved[0]); err != nil {
+		return err
+	}
+	if err := f.c.witness(ctx); err != nil {
+		return err
+	}
+	return f.revertToMinority(ctx, dice, f.saved[1])
+}
+
+func init() {
+	unfit := func(o Options) string {
+		if o.Nodes < 3 {
+			return "it needs a quorum without the node"
+		}
+		return ""
+	}
+	Kinds = append(Kinds,
+		Kind{
+			Name: "revert-disk", Family: familySnapshot, Weight: 2, Hold: seconds(4, 8), Unfit: unfit, OnRequest: true,
+			Make: withSnapshot("a node returns with an older disk while the newest writes are only on stopped nodes", revertDisk),
+		},
+		Kind{
+			Name: "duplicate-disk", Family: familySnapshot, Weight: 2, Hold: seconds(4, 8), Unfit: unfit, OnRequest: true,
+			Make: withSnapshot("two copies of a node's disk take turns", duplicateDisk),
+		},
+	)
+}

@@ -1,0 +1,257 @@
+package sim
+
+import (
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/consensus/replica"
+	"github.com/phxsql/phxsql/paxos"
+	"github.com/phxsql/phxsql/vfs"
+)
+
+// The victim's disk is copied at some moment, as by the snapshot of a volume. Later the node starts
+// from a copy of that snapshot (a revert), or the two disks change places (a duplicate, each of which
+// runs in turn under one identity).
+
+type restoreKind uint8
+
+const (
+	noRestore restoreKind = iota
+	// witnessed: between the snapshot and the restore, the victim restarts and all nodes are
+	// connected for a while. Everybody can know that the snapshot is outdated, so all rules hold.
+	witnessed
+	// unwitnessed: the disk is restored at any time. Values can be lost, but not silently.
+	unwitnessed
+)
+
+// witnessTime is how long the nodes are connected for a restore to count as witnessed.
+const witnessTime = 2 * time.Second
+
+// diskCopy is everything that a node has on its disk.
+type diskCopy struct {
+	mem    *vfs.Mem
+	disk   ledger
+	app    snapshot
+	values []uint64
+}
+
+type restorer struct {
+	copy      *diskCopy
+	witnessed bool // all nodes have seen the victim vote after copy was taken
+	behind    side // see leaveBehind
+	watching  bool // the truce in which they see it has begun, and the victim has not abstained since
+}
+
+// makeRestore makes a schedule in which a disk goes back in time, while others crash and are cut off.
+func (p *profile) makeRestore(rng *rand.Rand) {
+	p.guard, p.restore = true, oneOf(rng, witnessed, unwitnessed)
+	p.spares, p.rot, p.loss, p.stale, p.syncSlow = 0, false, 0, 0, 0
+	p.weights = [troubles]int{
+		troubleRestore: 10, troublePartition: 5, troubleIsolateLeader: 4, troubleHealNet: 4, troubleCrash: 4, troubleCrashLeader: 3,
+		troubleRestart: 2, troubleTransfer: 1, troublePause: 1, troubleTrim: 2, troubleReconnect: 1,
+	}
+	p.every = oneOf(rng, 80*time.Millisecond, 200*time.Millisecond)
+	p.length = between(rng, 5*time.Second, 11*time.Second)
+	switch {
+	case p.restore == unwitnessed:
+		p.weights[troubleRestore] = 30
+		p.forget, p.reads, p.weights[troubleTrim] = false, false, 0
+	case rng.IntN(3) == 0:
+		p.reshuffle, p.members, p.weights[troubleMembers] = true, 5, 3
+	}
+}
+
+// restoreStep takes the next step: copy the disk, let the others witness, restore it.
+func (t *trouble) restoreStep() {
+	w, r, n := t.w, &t.restore, t.victim
+	switch {
+	case r.copy == nil:
+		if n.up && t.founded(nil) {
+			r.copy = n.copyDisk()
+			t.leaveBehind(w.p.restore == unwitnessed)
+		}
+	case w.p.restore == witnessed && !r.witnessed:
+		t.witness()
+	case r.behind == nil && t.leaveBehind(w.rng.IntN(2) == 0):
+	default:
+		t.restoreDisk()
+	}
+}
+
+// leaveBehind cuts a minority off, so that values are chosen only with the victim's vote. After the
+// restore, the victim is with that minority. It reports whether it has done so.
+func (t *trouble) leaveBehind(wanted bool) bool {
+	w, r := t.w, &t.restore
+	if !wanted || w.rng.IntN(4) == 0 {
+		return false
+	}
+	r.behind = side{}
+	for _, k := range w.rng.Perm(len(w.nodes)) {
+		if n := w.nodes[k]; n != t.victim && len(r.behind) < len(w.nodes)/2 {
+			r.behind[n.id] = true
+		}
+	}
+	t.separateBehind()
+	return true
+}
+
+func (t *trouble) separateBehind() {
+	w, behind := t.w, t.restore.behind
+	w.net.divide(func(from, to *node) bool { return behind[from.id] != behind[to.id] })
+	t.truce = w.now + moment(w.between(200*time.Millisecond, 3*time.Second))
+}
+
+// witness restarts the victim, and leaves all nodes running and connected for witnessTime.
+func (t *trouble) witness() {
+	w := t.w
+	w.net.join()
+	t.victim.stop(false)
+	for _, n := range w.nodes {
+		if n.paused = false; !n.up {
+			n.restart()
+		}
+		n.wake()
+	}
+	t.truce, t.restore.watching = w.now+moment(witnessTime), true
+	w.later(witnessTime, itemWitnessed)
+}
+
+func (t *trouble) restoreDisk() {
+	w, r, n := t.w, &t.restore, t.victim
+	n.stop(true)
+	back, current := r.copy, n.copyDisk()
+	w.judge.forgotten = append(w.judge.forgotten, current.disk)
+	if w.rng.IntN(3) == 0 {
+		r.copy, r.witnessed = current, false
+	}
+	n.mem, n.disk, n.app, n.values = back.mem.CrashClone(w.rng), back.disk, back.app, slices.Clone(back.values)
+	n.disk.copies = slices.Clone(n.disk.copies)
+	w.judge.suspended = w.p.restore == unwitnessed
+	w.stats.Restores++
+	if r.behind != nil {
+		r.behind[n.id] = true
+		t.separateBehind()
+		r.behind = nil
+	}
+	if w.tracing {
+		w.tracef("-- n%d gets another disk", n.id)
+	}
+	w.queue.push(item{at: w.now + moment(w.between(0, 300*time.Millisecond)), kind: itemRestart, node: n.index, life: n.life})
+}
+
+// copyDisk returns what a power cut would leave of the disk now.
+func (n *node) copyDisk() *diskCopy {
+	c := &diskCopy{mem: n.mem.CrashClone(n.w.rng), disk: n.disk, app: n.app, values: slices.Clone(n.values)}
+	c.disk.copies = slices.Clone(c.disk.copies)
+	if n.up {
+		c.disk.lost()
+	}
+	return c
+}
+
+// reconnect gives a node a new connection from another one.
+func (n *node) reconnect(from *node) {
+	if n.up && n != from {
+		n.rep.Reconnected(from.id)
+		n.wake()
+	}
+}
+
+func (n *node) noteValue(i paxos.Instance, sum uint64) {
+	for paxos.Instance(len(n.values)) <= i {
+		n.values = append(n.values, 0)
+	}
+	n.values[i] = sum
+}
+
+// held reports whether a node has a value on disk, or had it on a disk that was taken from it.
+func (j *judge) held(n *node, i paxos.Instance, sum uint64) bool {
+	return n.disk.holds(i, sum) || n == j.w.trouble.victim && slices.ContainsFunc(j.forgotten, func(l ledger) bool { return l.holds(i, sum) })
+}
+
+// recovery reports whether a membership is the current one with a new token of the victim.
+func (j *judge) recovery(data []byte) bool {
+	ms, err := paxos.DecodeMembers(data)
+	return err == nil && j.w.stats.Restores > 0 && slices.EqualFunc(ms.List, j.members[j.current].List, func(a, b paxos.Member) bool {
+		if a.ID == j.w.trouble.victim.id {
+			a.Recovery = b.Recovery
+		}
+		return a == b
+	})
+}
+
+// integrity judges what a guard reports: an intact disk is never suspected.
+func (j *judge) integrity(n *node, in replica.Integrity) {
+	t := &j.w.trouble
+	if in.LostBy != 0 {
+		if n != t.victim || j.w.stats.Restores == 0 {
+			j.w.fail("false-alarm", "node %d abstains because of node %d, although its disk was never restored", n.id, in.LostBy)
+		}
+		if t.restore.watching = false; n.integrity.LostBy == 0 {
+			j.w.stats.Abstained++
+		}
+	}
+	if len(in.Conflicts) > 0 && !j.suspended {
+		j.w.fail("false-alarm", "node %d reports the conflicts %v in a single history", n.id, in.Conflicts)
+	}
+	if j.w.tracing {
+		j.w.tracef("n%d integrity %+v", n.id, in)
+	}
+	n.integrity = in
+}
+
+// settled reports that no member abstains any more, and that no conflict waits to be found.
+func (w *world) settled() bool {
+	if w.judge.suspended {
+		if a, _ := w.silentBranch(); a != nil {
+			return false
+		}
+	}
+	return w.trouble.victim.integrity.LostBy == 0
+}
+
+// branch returns the first instance that two nodes have declared with different values, or 0.
+func branch(a, b *node) paxos.Instance {
+	for i := paxos.Instance(1); i <= min(a.declared, b.declared); i++ {
+		if a.values[i] != b.values[i] {
+			return i
+		}
+	}
+	return 0
+}
+
+func (n *node) refuses(o *node) bool {
+	return slices.ContainsFunc(n.integrity.Conflicts, func(c replica.Conflict) bool { return c.Member == o.id })
+}
+
+// silentBranch returns two nodes with different histories, of which the first does not report that.
+func (w *world) silentBranch() (a, b *node) {
+	for _, a := range w.nodes {
+		for _, b := range w.nodes {
+			if branch(a, b) != 0 && !a.refuses(b) {
+				return a, b
+			}
+		}
+	}
+	return nil, nil
+}
+
+// conflictReported reports that histories conflict, and that all nodes concerned say so.
+func (w *world) conflictReported() bool {
+	if a, _ := w.silentBranch(); a != nil || !slices.ContainsFunc(w.nodes, func(n *node) bool { return len(n.integrity.Conflicts) > 0 }) {
+		return false
+	}
+	w.stats.Conflicts = 1
+	return true
+}
+
+// compareBranches fails if two histories pass for one.
+func (j *judge) compareBranches() {
+	if !j.suspended {
+		return
+	}
+	if a, b := j.w.silentBranch(); a != nil {
+		j.w.fail("silent-branch", "nodes %d and %d have chosen different values at instance %d, and node %d reports no conflict", a.id, b.id, branch(a, b), a.id)
+	}
+}
