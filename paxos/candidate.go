@@ -53,6 +53,11 @@ type position struct {
 
 func (d *candidate) set(able bool, delay time.Duration) { d.able, d.delay = able, delay }
 
+// abstain ends an attempt, and keeps this member from leading and voting until resume.
+func (d *candidate) abstain() { d.abstains, d.try = true, attempt{} }
+
+func (d *candidate) resume() { d.abstains = false }
+
 // mayLead reports whether this member is fit to lead, and one whose role allows it.
 func (d *candidate) mayLead() bool {
 	me, ok := d.log.members.Find(d.env.cfg.Self)

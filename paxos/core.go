@@ -195,18 +195,14 @@ func (c *Core) Step(now Time, ev Event) {
 	case EventLease:
 		c.grants.setLength(ev.Lease)
 	case EventAbstain:
-		c.abstain()
+		c.stepDown()
+		c.leader = 0
+		c.candidate.abstain()
+		c.acceptor.dropAck()
 	case EventResume:
-		c.candidate.abstains = false
+		c.candidate.resume()
 	}
 	c.lead.proposeMembers()
-}
-
-func (c *Core) abstain() {
-	c.stepDown()
-	c.leader, c.candidate.abstains = 0, true
-	c.candidate.abandon()
-	c.acceptor.dropAck()
 }
 
 func (c *Core) receive(m *Message) {

@@ -27,6 +27,8 @@ type Member struct {
 	Addr string `json:"addr,omitempty"`
 	// Name is for people.
 	Name string `json:"name,omitempty"`
+	// Moves counts the changes of Addr. It tells the member from a disk that it has left behind.
+	Moves uint64 `json:"moves,omitempty"`
 	// Recovery is the token with which the member last asked to vote again after it had lost
 	// state; see EventAbstain.
 	Recovery uint64 `json:"recovery,omitempty"`

@@ -35,7 +35,13 @@ func (o origin) Check(ctx context.Context) error {
 	if !o.cfg.Bootstrap.Create {
 		return &hintError{errors.New("all hosts are empty, and bootstrap.create is false"), "attach the members' disks, or set it to true to start over"}
 	}
-	if o.cfg.Bootstrap.RestoreFrom == "" {
+	if b := o.cfg.Bootstrap; b.RestoreFrom == "" {
+		if b.CreationExpired(time.Now()) {
+			return &hintError{
+				fmt.Errorf("all hosts are empty, and bootstrap.create_until has passed (%s)", b.CreateUntil),
+				"attach the members' disks, or set bootstrap.restore_from; to start over without the data, remove that limit (in the Helm chart: bootstrap.create=true)",
+			}
+		}
 		if _, err := o.password(); err != nil {
 			return err
 		}

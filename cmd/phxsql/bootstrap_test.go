@@ -24,6 +24,10 @@ func TestOriginRefusesANewCluster(t *testing.T) {
 	check("at least 8")
 	os.WriteFile(cfg.Bootstrap.PasswordFile, []byte("long enough\n"), 0o600)
 	check("")
+	cfg.Bootstrap.CreateUntil = "2001-01-01T00:00:00Z"
+	check("create_until has passed")
+	cfg.Bootstrap.CreateUntil = "9001-01-01T00:00:00Z"
+	check("")
 
 	store, err := archive.Open(cfg.Backup.Target, archive.Options{})
 	if err == nil {

@@ -12,8 +12,8 @@ import (
 )
 
 func memberCommand(io stdio) *cobra.Command {
-	return group("member", "List, add, replace and remove members, and change their roles",
-		memberListCommand(io), memberAddCommand(io), memberReplaceCommand(io), memberRemoveCommand(io), memberRoleCommand(io), memberSetCommand(io))
+	return group("member", "List, add, replace, move and remove members, and change their roles",
+		memberListCommand(io), memberAddCommand(io), memberReplaceCommand(io), memberRemoveCommand(io), memberRoleCommand(io), memberSetCommand(io), memberMoveCommand(io))
 }
 
 func memberListCommand(io stdio) *cobra.Command {

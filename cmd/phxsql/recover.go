@@ -51,14 +51,7 @@ members behind a network partition: to avoid split-brain, make sure that they ar
 			if (abandon == "") != (len(lost) == 0) {
 				return &usageError{"--abandon-cluster and --lost must be used together", "run 'phxsql recover' without them first, and review its report"}
 			}
-			files, err := (&target{config: path}).files()
-			if err != nil {
-				return err
-			}
-			if len(files) != 1 {
-				return &usageError{fmt.Sprintf("the directory contains the configurations of %d nodes", len(files)), "select one with --config FILE"}
-			}
-			cfg, err := config.LoadNode(files[0])
+			cfg, file, err := loadStoppedNode(path)
 			if err != nil {
 				return err
 			}
@@ -69,7 +62,7 @@ members behind a network partition: to avoid split-brain, make sure that they ar
 			if output == "json" {
 				return printJSON(io.out, res)
 			}
-			renderRecover(io.out, res, files[0])
+			renderRecover(io.out, res, file)
 			return nil
 		},
 	}
@@ -78,6 +71,19 @@ members behind a network partition: to avoid split-brain, make sure that they ar
 	cmd.Flags().UintSliceVar(&lost, "lost", nil, "IDs of the members that are known to be permanently lost")
 	outputFlag(cmd, &output)
 	return cmd
+}
+
+// loadStoppedNode returns the configuration of the one node that --config selects, and its file.
+func loadStoppedNode(path string) (cfg config.Config, file string, err error) {
+	files, err := (&target{config: path}).files()
+	if err != nil {
+		return cfg, "", err
+	}
+	if len(files) != 1 {
+		return cfg, "", &usageError{fmt.Sprintf("the directory contains the configurations of %d nodes", len(files)), "select one with --config FILE"}
+	}
+	cfg, err = config.LoadNode(files[0])
+	return cfg, files[0], err
 }
 
 // recoverNode looks into the log of a node that is stopped, and makes a cluster of it if the

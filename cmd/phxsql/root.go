@@ -129,7 +129,7 @@ To try it, run 'phxsql demo'.`,
 	group("Monitoring", statusCommand(io), consoleCommand(io), topCommand(io), whyCommand(io), eventsCommand(io), sessionsCommand(io), readersCommand(io), auditCommand(io))
 	group("Cluster administration", switchoverCommand(io), promoteCommand(io), memberCommand(io), configCommand(io), rollingRestartCommand(io), pauseCommand(io), resumeCommand(io), readOnlyCommand(io))
 	group("Security", accountsCommand(io), tokenCommand(io), secretCommand(io))
-	group("Backup, recovery and migration", backupCommand(io), restoreCommand(io), logCommand(io), undoCommand(io), recoverCommand(io), importCommand(io), failbackCommand(io))
+	group("Backup, recovery and migration", backupCommand(io), restoreCommand(io), logCommand(io), undoCommand(io), recoverCommand(io), forkCommand(io), importCommand(io), failbackCommand(io))
 	root.AddCommand(versionCommand(io), manCommand(io))
 	return root
 }

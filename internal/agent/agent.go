@@ -43,6 +43,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/internal/proxy/programs"
+	"github.com/phxsql/phxsql/internal/recovery/diskcopy"
 	"github.com/phxsql/phxsql/internal/recovery/undo"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
@@ -126,6 +127,7 @@ type Agent struct {
 
 	restart *restart.Restarter
 	backups *backups
+	fork    *diskcopy.Keeper
 
 	switchovers *switchovers
 	warmer      *warmup.Warmer
@@ -287,6 +289,7 @@ func (a *Agent) start(ctx context.Context) {
 	a.wg.Go(func() { a.retention.Run(ctx) })
 	a.wg.Go(func() { a.host.Scrub(ctx, a.group) })
 	a.wg.Go(func() { a.backups.Run(ctx) })
+	a.wg.Go(func() { a.fork.Run(ctx) })
 	a.wg.Go(func() { a.follower.Run(ctx) })
 	a.wg.Go(func() { a.accounts.Run(ctx) })
 	a.wg.Go(func() { a.db.errant.Run(ctx) })

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/recovery/backup"
 	"github.com/phxsql/phxsql/paxos"
@@ -29,7 +28,7 @@ func buildBackups(a *Agent) {
 	a.backups = &backups{a: a}
 	a.backups.Backup = backup.New(backup.Options{
 		Log: a.group, Journal: a.journal.Journal, Server: a.db.Server, Size: a.db.Data.Size, Engine: a.install.Version.Release(), Cluster: a.roster.Cluster,
-		Config: func() config.Backup { return a.settings.Now().Backup }, Elected: a.backups.elected, Chosen: a.backups.chosen,
+		Config: a.backups.config, Elected: a.backups.sends, Chosen: a.backups.chosen,
 		Self: a.cfg.Node.ID, CredentialsFile: a.cfg.Backup.CredentialsFile, UsedByOthers: a.backups.usedByOthers, Repaired: a.backups.repaired,
 		Settle: a.db.alters.Settle, Pace: a.rebuild.BeginBackup, Logger: a.component("backup"),
 		Trials: backup.Trials{

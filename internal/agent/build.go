@@ -76,6 +76,9 @@ func (a *Agent) build(ctx context.Context) error {
 		return err
 	}
 	a.buildAudits(ctx)
+	if a.fork, err = newForkKeeper(a); err != nil {
+		return err
+	}
 	buildBackups(a)
 	a.changes = undo.NewChanges(undo.ChangesOptions{
 		Self: a.cfg.Node.ID, Journal: a.journal.Journal, Server: a.db, ServerVersion: a.install.Version.Release(), Peers: a.peers, Serves: a.serves, Chosen: a.group.Chosen,
@@ -121,13 +124,17 @@ func (a *Agent) buildLog() error {
 	}
 	a.transport, err = transport.New(transport.Options{
 		Node: a.cfg.Node.ID, Listener: a.listeners[2], Self: func() transport.Hello { return a.roster.Hello() }, Credentials: a.creds, Logger: a.component("transport"),
-		Accepted: func(id paxos.NodeID) { a.group.Reconnected(id) },
+		Accepted: func(id paxos.NodeID) { a.host.Reconnected(id) },
 		Locate:   func(id paxos.NodeID) string { return a.peers.Locate(id) },
 		Admit: func(h transport.Hello) error { // who it is, and whether that is true
 			if err := a.roster.Admit(h); err != nil {
 				return err
 			}
-			return a.keys.Admit(h)
+			if err := a.keys.Admit(h); err != nil {
+				return err
+			}
+			a.roster.NoteMove(h)
+			return nil
 		},
 	})
 	if err != nil {
@@ -150,7 +157,11 @@ func (a *Agent) buildLog() error {
 	if a.group, err = a.host.Start(dataGroup, pc); err != nil {
 		return err
 	}
-	a.roster = membership.NewRoster(membership.RosterOptions{Log: a.wal.Identity(), Group: a.group, Transport: a.transport, Wish: a.wish, Logger: a.log})
+	binding, err := membership.Bind(a.cfg.Node.DataDir, a.group.Leader().Members, a.cfg.Node.ID, a.advertised.Peer, a.cfg.Bootstrap.Members != "")
+	if err != nil {
+		return err
+	}
+	a.roster = membership.NewRoster(membership.RosterOptions{Self: a.cfg.Node.ID, Binding: binding, Log: a.wal.Identity(), Group: a.group, Transport: a.transport, Wish: a.wish, Logger: a.log})
 	a.peers = peers.New(peers.Options{
 		Self: a.cfg.Node.ID, Boot: a.boot, Transport: a.transport, Group: a.group, Known: a.roster.Known, Cluster: a.roster.Cluster,
 		Describe: a.announcement, Serves: a.serves, Changed: func() { go a.loop.Wake() }, Logger: a.log,
@@ -247,12 +258,12 @@ func (a *Agent) buildMembers() {
 		Self: a.cfg.Node.ID, Name: a.cfg.DisplayName(), Peer: a.advertised.Peer, Engine: a.install.Version.Release(), Credentials: a.creds,
 		Group: a.group, Transport: a.transport, Roster: a.roster, Keys: a.keys, Wish: a.wish, Peers: a.peers, Node: ownNode{a}, Members: otherNodes{a},
 		Settings: a.journal.Settings, Change: a.settings.Change, Stopped: a.loop.Done(), Logger: a.log,
-		AdmitEngine: admitEngine(a),
+		AdmitEngine: admitEngine(a), Moving: func(ctx context.Context, from, to string) error { return a.bootstrap.ReplaceHost(ctx, from, to) },
 	})
 	a.bootstrap = bootstrap.NewManager(bootstrap.Options{
 		Config: &a.cfg, Peer: a.advertised.Peer, Boot: a.boot, Log: a.wal.Identity(), Credentials: a.creds, Group: a.group, Leading: ownNode{a}.leading,
 		Roster: a.roster, Wish: a.wish, Members: a.members, Node: ownNode{a}, Peers: a.peers,
-		Settings: a.journal.Settings, Change: a.settings.Change, Password: a.opt.Password, Logger: a.log,
+		Settings: a.journal.Settings, Change: a.settings.Change, Password: a.opt.Password, Reload: a.opt.Reload, Paused: a.fork.Pending, Logger: a.log,
 	})
 	a.tokens = membership.NewTokens(membership.TokenOptions{
 		Self: a.cfg.Node.ID, Secret: a.secret, SecretFile: a.cfg.Cluster.SecretFile, Peers: a.peers, Cluster: a.roster.Cluster,

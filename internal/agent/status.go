@@ -120,8 +120,9 @@ func (a *Agent) member() api.MemberStatus {
 	}
 	m.Backup = a.backups.Status()
 	m.Problems = append(m.Problems, a.backups.Problems()...)
+	m.Problems = append(m.Problems, a.bootstrap.Risks()...)
 	m.Secrets = a.keys.Secrets()
-	for _, problem := range []func() (api.Problem, bool){a.wish.Problem, a.keys.Problem, a.bootstrap.Problem, a.auditor.Eligibility.Problem} {
+	for _, problem := range []func() (api.Problem, bool){a.wish.Problem, a.keys.Problem, a.bootstrap.Problem, a.fork.Problem, a.auditor.Eligibility.Problem} {
 		if p, ok := problem(); ok {
 			m.Problems = append(m.Problems, p)
 		}

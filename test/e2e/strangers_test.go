@@ -318,6 +318,8 @@ func clone(t *testing.T, c *drill.Cluster, n *drill.Node) {
 	if err := c.WaitServing(ctx); err != nil {
 		t.Fatal(err)
 	}
+	// The copy stands for a machine with the same name, which its binding does not stop.
+	noError(t, os.Remove(filepath.Join(dir, "address.json")))
 	s := newStranger(t, n.ID, dir, filepath.Join(filepath.Dir(n.Config()), "cluster.secret"))
 	end := s.run(t, "server")
 	mustSay(t, "the clone", s.problems, "duplicate_node", "is connected under that id")

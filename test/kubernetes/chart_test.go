@@ -62,6 +62,10 @@ func TestChart(t *testing.T) {
 		"podLabels.team=a":                    `"app.kubernetes.io/name":"phxsql","team":"a"`,
 		"metrics.podMonitor=true":             "kind: PodMonitor",
 		"metrics.alerts=true":                 `absent(phxsql_node_master{job="shop/db-phxsql",namespace="shop"})`,
+		"fork.from=X,fork.ordinal=1":          `["fork","--from","X","--keep","db-phxsql-1.shop.svc"]`,
+		"move.fromNamespace=old":              `["member","move","--from","db-phxsql-$(POD_INDEX).old.svc"]`,
+		"bootstrap.create=auto":               `PHXSQL_BOOTSTRAP_CREATE_UNTIL: "2`,
+		"bootstrap.create=true":               `PHXSQL_BOOTSTRAP_CREATE_UNTIL: ""`,
 		"image.pullSecrets={a},podLabels.b=c,nodeSelector.d=e,storage.className=f": `storageClassName: "f"`,
 	} {
 		run(t, "helm", "lint", "--strict", chart, "--set", values)
@@ -71,6 +75,7 @@ func TestChart(t *testing.T) {
 	}
 	for _, values := range []string{
 		"replicas=2", "replica=3", "backup.target=s3://b/f", "config.node.id=1", "image.tag=0.1+2",
+		"fork.from=X,move.fromName=a", "fork.from=X,fork.ordinal=3", "bootstrap.create=once",
 		"resources.limits.memory=512Mi", "resources.limits.memory=0.5Gi", "resources.limits.memory=2048", "resources.limits.memory=2000m",
 	} {
 		if _, err := render("db", values); err == nil {

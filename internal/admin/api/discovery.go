@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"log/slog"
 	"net/http"
+	"net/url"
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -24,6 +25,11 @@ type Discovery struct {
 	Boot string `json:"boot"`
 	// Hosts are the intended members.
 	Hosts []string `json:"hosts"`
+	// Known are the hosts of the members that the node knows of, whether or not they are in Hosts.
+	Known []string `json:"known,omitempty"`
+	// Former is a cluster that this empty host has been a member of, and Trace the file that says so.
+	Former string `json:"former,omitempty"`
+	Trace  string `json:"trace,omitempty"`
 	// Empty is set while the node has no ID, and no trace of any cluster.
 	Empty bool `json:"empty,omitempty"`
 	// ID is 0 until the node has chosen one. Log is the identity of its log.
@@ -33,6 +39,8 @@ type Discovery struct {
 	Cluster string `json:"cluster,omitempty"`
 	// Joining is set until the node has its final role.
 	Joining bool `json:"joining,omitempty"`
+	// Moved is set if the node's data directory was moved to this host.
+	Moved bool `json:"moved,omitempty"`
 	// Leader is present only on a leader that holds the lease.
 	Leader *Membership `json:"leader,omitempty"`
 }
@@ -70,19 +78,19 @@ type Discoverer interface {
 
 func (s *Server) discoveryRoutes(route func(method, path string, h http.HandlerFunc)) {
 	if n, ok := s.o.Node.(Discoverer); ok {
-		route("GET", discoveryPath, discoveryHandler(n.Discovery))
+		route("GET", discoveryPath, discoveryHandler(func([]string) (Discovery, error) { return n.Discovery() }))
 		route("POST", hostsPath, post(s, "member list change requested", tokenTimeout, n.SetHosts))
 	}
 }
 
 // discoveryHandler requires the cluster secret, but no member's key: a node with a new disk has none.
-func discoveryHandler(report func() (Discovery, error)) http.HandlerFunc {
+func discoveryHandler(report func(known []string) (Discovery, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if r.TLS == nil || len(r.TLS.VerifiedChains) == 0 {
 			writeError(w, r, Unauthenticated("unauthenticated", "this route requires a cluster certificate", "it is used only by nodes"))
 			return
 		}
-		if d, err := report(); err != nil {
+		if d, err := report(r.URL.Query()["known"]); err != nil {
 			writeError(w, r, toError(err))
 		} else {
 			writeJSON(w, r, http.StatusOK, d)
@@ -91,15 +99,16 @@ func discoveryHandler(report func() (Discovery, error)) http.HandlerFunc {
 }
 
 // NewBootstrapServer returns the server of a node that has no ID yet. It answers probes and
-// discovery, and refuses all other requests with the problem that waiting returns.
-func NewBootstrapServer(t func() *tls.Config, log *slog.Logger, report Discovery, waiting func() Problem) *Server {
+// discovery, and refuses all other requests with the problem that waiting returns. report gets the
+// hosts that the caller of Discover has named.
+func NewBootstrapServer(t func() *tls.Config, log *slog.Logger, report func(known []string) Discovery, waiting func() Problem) *Server {
 	s := &Server{o: ServerOptions{TLS: t}, log: log, mux: http.NewServeMux(), body: bodyLimit}
 	s.mux.HandleFunc("GET /livez", live)
 	s.mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, r *http.Request) {
 		writeJSON(w, r, http.StatusOK, Health{OK: true, State: StateBlank})
 	})
 	s.mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) { writeProbe(w, r, waiting().Name) })
-	s.mux.HandleFunc("GET "+discoveryPath, discoveryHandler(func() (Discovery, error) { return report, nil }))
+	s.mux.HandleFunc("GET "+discoveryPath, discoveryHandler(func(known []string) (Discovery, error) { return report(known), nil }))
 	s.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		p := waiting()
 		if r.TLS == nil || len(r.TLS.VerifiedChains) == 0 {
@@ -110,10 +119,11 @@ func NewBootstrapServer(t func() *tls.Config, log *slog.Logger, report Discovery
 	return s
 }
 
-// Discover asks a node for its report.
-func Discover(ctx context.Context, c *Client) (Discovery, error) {
+// Discover asks a node for its report. A member names the hosts of its cluster, so that a node with an
+// empty disk learns of them.
+func Discover(ctx context.Context, c *Client, known []string) (Discovery, error) {
 	var d Discovery
-	err := c.do(ctx, "GET", discoveryPath, nil, nil, &d)
+	err := c.do(ctx, "GET", discoveryPath, url.Values{"known": known}, nil, &d)
 	return d, err
 }
 

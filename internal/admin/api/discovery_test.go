@@ -35,7 +35,7 @@ func TestDiscoveryRequiresTheSecretButNoKey(t *testing.T) {
 }
 
 func TestBootstrapServer(t *testing.T) {
-	s := NewBootstrapServer(nil, NewServer(ServerOptions{Node: &wholeNode{}}).log, Discovery{}, func() Problem {
+	s := NewBootstrapServer(nil, NewServer(ServerOptions{Node: &wholeNode{}}).log, func([]string) Discovery { return Discovery{} }, func() Problem {
 		return Problem{Name: "members_silent", Reason: "db2 does not respond"}
 	})
 	for path, want := range map[string]int{"/livez": 200, "/healthz": 200, "/readyz": 503, "/v1/status": 503, discoveryPath: 401} {

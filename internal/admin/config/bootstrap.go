@@ -19,6 +19,10 @@ type Bootstrap struct {
 	Members string `toml:"members"`
 	// Create allows a new cluster when all hosts are empty.
 	Create bool `toml:"create"`
+	// CreateUntil is a time in RFC 3339 format after which Create allows only a restore; empty is never.
+	CreateUntil string `toml:"create_until"`
+	// ReportOutdated makes it a problem if Members are not the cluster's hosts.
+	ReportOutdated bool `toml:"report_outdated"`
 	// User and PasswordFile define the first client account.
 	User         string `toml:"user"`
 	PasswordFile string `toml:"password_file"`
@@ -39,6 +43,12 @@ func (b Bootstrap) RestoreTime() (time.Time, error) {
 		return time.Time{}, nil
 	}
 	return time.Parse(time.RFC3339, b.RestoreAt)
+}
+
+// CreationExpired reports whether CreateUntil has passed.
+func (b Bootstrap) CreationExpired(now time.Time) bool {
+	until, err := time.Parse(time.RFC3339, b.CreateUntil)
+	return err == nil && now.After(until)
 }
 
 // SplitHosts splits a list at commas and spaces.
@@ -78,7 +88,9 @@ func (c *Config) checkBootstrap(k *checker) {
 		_, err := ParseTarget(b.RestoreFrom)
 		k.fault("bootstrap.restore_from", err)
 	}
-	_, err := b.RestoreTime()
+	_, err := time.Parse(time.RFC3339, b.CreateUntil)
+	k.add(err == nil || b.CreateUntil == "", "bootstrap.create_until", fmt.Sprintf("%q is not a time", b.CreateUntil), "use RFC 3339, such as 2026-12-18T10:42:07Z")
+	_, err = b.RestoreTime()
 	k.add(err == nil, "bootstrap.restore_at", fmt.Sprintf("%q is not a time", b.RestoreAt), "use RFC 3339, such as 2026-12-18T10:42:07Z")
 }
 

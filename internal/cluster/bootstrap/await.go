@@ -25,8 +25,13 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// vetoPause is the wait after Origin.Check has refused.
-const vetoPause = 5 * time.Second
+const (
+	// vetoPause is the wait after Origin.Check has refused.
+	vetoPause = 5 * time.Second
+	// listenFor is how long a node listens before it creates a cluster. In that time, running members
+	// that it has not listed contact it: see Manager.step.
+	listenFor = surveyLimit + 3*manageEvery
+)
 
 // Origin provides the content of a new cluster.
 type Origin interface {
@@ -52,7 +57,7 @@ func Await(ctx context.Context, cfg config.Config, origin Origin, log *slog.Logg
 	if err != nil {
 		return 0, fmt.Errorf("listen: %w", err)
 	}
-	server := api.NewBootstrapServer(func() *tls.Config { return api.ServerTLS(w.creds) }, log, w.self, func() api.Problem { return *w.problem.Load() })
+	server := api.NewBootstrapServer(func() *tls.Config { return api.ServerTLS(w.creds) }, log, w.learn, func() api.Problem { return *w.problem.Load() })
 	ctx, stop := context.WithCancelCause(ctx)
 	var serving sync.WaitGroup
 	defer serving.Wait()
@@ -66,14 +71,36 @@ func Await(ctx context.Context, cfg config.Config, origin Origin, log *slog.Logg
 	return p.ID, w.prepare(ctx, p)
 }
 
+var starting = api.Problem{Name: "starting", Reason: "this node is asking the other hosts"}
+
 // waiter is a node without an ID.
 type waiter struct {
 	cfg     config.Config
 	origin  Origin
 	log     *slog.Logger
 	creds   *identity.Credentials
-	self    api.Discovery
 	problem atomic.Pointer[api.Problem]
+
+	mu   sync.Mutex
+	self api.Discovery
+}
+
+// learn notes hosts on which a cluster has members, and returns this node's report.
+func (w *waiter) learn(hosts []string) api.Discovery {
+	var former string
+	if w.cfg.Bootstrap.RestoreFrom == "" { // with it, the operator has asked for a new cluster
+		former = readTrace(&w.cfg, w.self.Host)
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if known := union(w.self.Known, hosts); config.CheckHosts(known) == nil {
+		w.self.Known = known
+	}
+	self := w.self
+	if former != "" {
+		self.Former, self.Trace = former, tracePath(&w.cfg, self.Host)
+	}
+	return self
 }
 
 func newWaiter(cfg config.Config, origin Origin, log *slog.Logger) (*waiter, error) {
@@ -87,7 +114,7 @@ func newWaiter(cfg config.Config, origin Origin, log *slog.Logger) (*waiter, err
 	w := &waiter{cfg: cfg, origin: origin, log: log, self: api.Discovery{
 		Host: HostOf(at.Peer), Boot: rand.Text(), Hosts: cfg.Bootstrap.Hosts(), Empty: !datadir.HasFormer(cfg.Node.DataDir),
 	}}
-	w.problem.Store(&api.Problem{Name: "starting", Reason: "this node is asking the other hosts"})
+	w.problem.Store(&starting)
 	index := slices.Index(w.self.Hosts, w.self.Host)
 	if index < 0 {
 		return nil, hint.Add(fmt.Errorf("bootstrap: this node's host %s is not in bootstrap.members", w.self.Host), "add it to the list, or set advertise.host to its name there")
@@ -104,11 +131,20 @@ func (w *waiter) wait(ctx context.Context) (Plan, error) {
 	c := api.NewClient(nil, api.ClientTLS(w.creds))
 	defer c.Close()
 	var before reports
-	for {
-		now, failures := survey(ctx, c, &w.cfg, w.self)
-		p, problem := plan(w.self, before, now)
+	for began := time.Now(); ; {
+		listened := time.Since(began) >= listenFor
+		now, failures := survey(ctx, c, &w.cfg, w.learn(nil))
+		for _, r := range now {
+			if r.ID != 0 {
+				w.learn(r.Known)
+			}
+		}
+		p, problem := plan(w.learn(nil), before, now)
 		before = now
 		pause := surveyEvery
+		if p.ID != 0 && p.Cluster == "" && !listened {
+			p, problem = Plan{}, starting
+		}
 		if p.ID != 0 && p.Cluster == "" {
 			if err := w.origin.Check(ctx); err != nil {
 				p, problem, pause = Plan{}, api.Problem{Name: "creation_refused", Reason: err.Error(), Hint: api.HintOf(err)}, vetoPause

@@ -32,7 +32,7 @@ type Plan struct {
 // plan decides for a node without an ID, from two consecutive surveys. If the node must wait, the ID
 // is 0 and the problem says why.
 func plan(self api.Discovery, before, now reports) (Plan, api.Problem) {
-	leaders := now.leaders(self.Hosts)
+	leaders := now.leaders(union(self.Hosts, self.Known))
 	if len(leaders) == 0 {
 		if p := obstacle(self, before, now); p.Name != "" {
 			return Plan{}, p
@@ -59,13 +59,16 @@ func plan(self api.Discovery, before, now reports) (Plan, api.Problem) {
 // in both surveys was empty in between, so all hosts were empty at the instant between the surveys.
 func obstacle(self api.Discovery, before, now reports) api.Problem {
 	var used, silent, differing, changed []string
-	for _, h := range self.Hosts {
+	var former api.Discovery
+	for _, h := range union(self.Hosts, self.Known) {
 		r, ok := now[h]
 		switch {
 		case !ok:
 			silent = append(silent, h)
 		case !r.Empty:
 			used = append(used, h)
+		case r.Former != "":
+			former = r
 		case !slices.Equal(r.Hosts, self.Hosts):
 			differing = append(differing, h)
 		case before[h].Boot != r.Boot:
@@ -82,6 +85,11 @@ func obstacle(self api.Discovery, before, now reports) api.Problem {
 		return api.Problem{
 			Name: "hosts_unreachable", Reason: "waiting for " + strings.Join(silent, ", "),
 			Hint: "a cluster is created only when all hosts in bootstrap.members respond and are empty",
+		}
+	case former.Former != "":
+		return api.Problem{
+			Name: "creation_refused", Reason: fmt.Sprintf("all hosts are empty, but %s has been a member of cluster %s", former.Host, former.Former),
+			Hint: fmt.Sprintf("attach the members' disks, or set bootstrap.restore_from; to start over without the data, delete %s there, and that file on the other hosts", former.Trace),
 		}
 	case len(differing) > 0:
 		return api.Problem{

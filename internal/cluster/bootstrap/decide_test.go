@@ -2,9 +2,11 @@ package bootstrap
 
 import (
 	"maps"
+	"os"
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -29,25 +31,60 @@ func TestPlan(t *testing.T) {
 		want    Plan
 		problem string
 	}{
-		"all are empty":            {"a", three, nil, Plan{ID: 1}, ""},
-		"only the first creates":   {"b", three, nil, Plan{}, "not_created"},
-		"one is unreachable":       {"a", three, reports{"c": {}}, Plan{}, "hosts_unreachable"},
-		"two of three disks lost":  {"a", three, reports{"c": {Host: "c", Cluster: "X"}}, Plan{}, "no_leader"},
-		"three of five are empty":  {"a", allHosts, reports{"d": {}, "e": {}}, Plan{}, "hosts_unreachable"},
-		"one has another list":     {"a", three, reports{"b": emptyHosts(allHosts)["b"]}, Plan{}, "lists_differ"},
-		"one restarted in between": {"a", three, reports{"b": {Host: "b", Boot: "2", Hosts: three, Empty: true}}, Plan{}, "not_created"},
-		"the first lost its disk":  {"a", three, reports{"b": leader("b", "X", three, founders)}, Plan{101, "X"}, ""},
-		"a new host":               {"d", allHosts, reports{"b": leader("b", "X", allHosts, founders)}, Plan{4, "X"}, ""},
-		"an unlisted host":         {"d", allHosts, reports{"b": leader("b", "X", three, founders)}, Plan{}, "not_listed"},
-		"two clusters":             {"a", three, reports{"b": leader("b", "X", three, founders), "c": leader("c", "Y", three, founders)}, Plan{}, "several_clusters"},
-		"a retired ID":             {"b", three, reports{"a": leader("a", "X", three, api.Membership{Retired: []paxos.NodeID{102, 2}})}, Plan{202, "X"}, ""},
-		"an ID with a key":         {"b", three, reports{"a": leader("a", "X", three, api.Membership{Registered: []paxos.NodeID{2}})}, Plan{102, "X"}, ""},
+		"all are empty":              {"a", three, nil, Plan{ID: 1}, ""},
+		"only the first creates":     {"b", three, nil, Plan{}, "not_created"},
+		"one is unreachable":         {"a", three, reports{"c": {}}, Plan{}, "hosts_unreachable"},
+		"two of three disks lost":    {"a", three, reports{"c": {Host: "c", Cluster: "X"}}, Plan{}, "no_leader"},
+		"three of five are empty":    {"a", allHosts, reports{"d": {}, "e": {}}, Plan{}, "hosts_unreachable"},
+		"one has another list":       {"a", three, reports{"b": emptyHosts(allHosts)["b"]}, Plan{}, "lists_differ"},
+		"one restarted in between":   {"a", three, reports{"b": {Host: "b", Boot: "2", Hosts: three, Empty: true}}, Plan{}, "not_created"},
+		"the first lost its disk":    {"a", three, reports{"b": leader("b", "X", three, founders)}, Plan{101, "X"}, ""},
+		"a new host":                 {"d", allHosts, reports{"b": leader("b", "X", allHosts, founders)}, Plan{4, "X"}, ""},
+		"an unlisted host":           {"d", allHosts, reports{"b": leader("b", "X", three, founders)}, Plan{}, "not_listed"},
+		"two clusters":               {"a", three, reports{"b": leader("b", "X", three, founders), "c": leader("c", "Y", three, founders)}, Plan{}, "several_clusters"},
+		"all disks lost":             {"a", three, reports{"c": {Host: "c", Boot: "1", Hosts: three, Empty: true, Former: "X"}}, Plan{}, "creation_refused"},
+		"an unlisted member is down": {"a", three, reports{"a": {Host: "a", Boot: "1", Hosts: three, Empty: true, Known: []string{"d"}}}, Plan{}, "hosts_unreachable"},
+		"an unlisted member leads": {
+			"a", three, reports{"a": {Host: "a", Boot: "1", Hosts: three, Empty: true, Known: []string{"d"}}, "d": leader("d", "X", allHosts, founders)}, Plan{101, "X"}, "",
+		},
+		"a retired ID":     {"b", three, reports{"a": leader("a", "X", three, api.Membership{Retired: []paxos.NodeID{102, 2}})}, Plan{202, "X"}, ""},
+		"an ID with a key": {"b", three, reports{"a": leader("a", "X", three, api.Membership{Registered: []paxos.NodeID{2}})}, Plan{102, "X"}, ""},
 	} {
 		before, now := emptyHosts(c.hosts), emptyHosts(c.hosts)
 		maps.Copy(now, c.others)
 		maps.DeleteFunc(now, func(_ string, r api.Discovery) bool { return r.Host == "" })
 		if got, problem := plan(now[c.self], before, now); got != c.want || problem.Name != c.problem {
 			t.Errorf("%s: %+v, %+v", name, got, problem)
+		}
+	}
+}
+
+func TestRisks(t *testing.T) {
+	for name, c := range map[string]struct {
+		listed, members string
+		committed       bool
+		traceErr        error
+		want            string
+	}{
+		"current":                 {"a,b,c", "c,b,a", true, nil, ""},
+		"a host has yet to join":  {"a,b,c", "a,b", false, nil, ""},
+		"a member is missing":     {"a", "a,b,c", false, nil, "outdated_member_list"},
+		"a host was removed":      {"a,b,c", "a,b", true, nil, "outdated_member_list"},
+		"no trace":                {"a,b,c", "a,b,c", false, os.ErrPermission, "creation_allowed"},
+		"no trace, but not first": {"b,a,c", "a,b,c", false, os.ErrPermission, ""},
+	} {
+		cfg := config.Default()
+		cfg.Bootstrap.Members = c.listed
+		self := api.Discovery{Host: "a", Hosts: cfg.Bootstrap.Hosts(), Known: config.SplitHosts(c.members)}
+		if c.committed {
+			self.Hosts = self.Known
+		}
+		got := ""
+		for _, p := range risks(&cfg, self, c.committed, c.traceErr) {
+			got += p.Name
+		}
+		if got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}
 }

@@ -8,7 +8,8 @@
 //
 //   - A cluster is created only by the first listed host, and only if there was an instant at which
 //     all listed hosts were empty and had the same list. A host that does not respond may hold a
-//     cluster, so no timeout ends the wait.
+//     cluster, so no timeout ends the wait. Hosts that a member has named count as listed, and a host
+//     that has been a member does not count as empty (trace.go).
 //   - Every other node gets its ID from the report of a leader, and enters the cluster as a learner
 //     with that new ID. No log is ever opened under the ID of a log that has voted.
 //   - Only a leader changes the membership, so nothing changes without a quorum.

@@ -25,8 +25,8 @@ import (
 
 // Settings in the replicated log. No file can have them, and older releases ignore them.
 const (
-	// hostsKey is the list from 'phxsql member set'. It overrides bootstrap.members.
-	hostsKey = "members.hosts"
+	// HostsKey is the list from 'phxsql member set'. It overrides bootstrap.members.
+	HostsKey = "members.hosts"
 	// completeKey is set once the cluster is replicated and has its first account.
 	completeKey = "members.bootstrapped"
 )
@@ -34,6 +34,7 @@ const (
 const (
 	callSetHosts = "member_set" // api.HostsRequest -> api.HostsRequest, to the leader
 	manageEvery  = 500 * time.Millisecond
+	assessEvery  = 2 * time.Second
 	stepLimit    = 30 * time.Second
 )
 
@@ -59,15 +60,21 @@ type Options struct {
 	Change   func(ctx context.Context, change func(now *journal.Settings) (entry.Change, error)) (*journal.Settings, error)
 	// Password reads the password of the first account.
 	Password func() (string, error)
-	Logger   *slog.Logger
+	// Reload, if not nil, reads the configuration that a restart would use.
+	Reload func() (config.Config, error)
+	// Paused reports that Settings are still those of the cluster that this one was forked from.
+	Paused func() bool
+	Logger *slog.Logger
 }
 
 // Manager keeps the membership equal to the list of hosts. Without bootstrap.members it does
 // nothing. It is safe for concurrent use.
 type Manager struct {
-	o       Options
-	problem atomic.Pointer[api.Problem]
-	tidied  bool // for Run alone
+	o        Options
+	problem  atomic.Pointer[api.Problem]
+	risks    atomic.Pointer[[]api.Problem]
+	tidied   bool      // for Run alone
+	assessed time.Time // likewise
 }
 
 // NewManager returns the manager of a node, and registers what other nodes may call.
@@ -94,10 +101,16 @@ func (m *Manager) report() api.Discovery {
 	_, joining := m.o.Wish.Get()
 	d := api.Discovery{
 		Host: HostOf(m.o.Peer), Boot: m.o.Boot, Hosts: m.o.Config.Bootstrap.Hosts(),
-		ID: m.o.Config.Node.ID, Log: m.o.Log, Cluster: m.o.Roster.Cluster(), Joining: joining,
+		ID: m.o.Config.Node.ID, Log: m.o.Log, Cluster: m.o.Roster.Cluster(), Joining: joining, Moved: m.o.Roster.Hello().Moves > 0,
 	}
-	if list := s.Values[hostsKey].Value; list != "" {
+	if m.o.Paused() || view.Members.Cluster != d.Cluster {
+		return d // the settings or the members are those of another cluster
+	}
+	if list := s.Values[HostsKey].Value; list != "" {
 		d.Hosts = strings.Split(list, ",")
+	}
+	for _, x := range view.Members.List {
+		d.Known = append(d.Known, HostOf(x.Addr))
 	}
 	if leading {
 		d.Leader = &api.Membership{}
@@ -121,7 +134,23 @@ func (m *Manager) onSetHosts(ctx context.Context, _ paxos.NodeID, req api.HostsR
 	if err := config.CheckHosts(req.Hosts); err != nil {
 		return req, api.BadRequest("bad_member", err.Error(), "specify host names without ports, separated by commas")
 	}
-	return req, m.set(ctx, hostsKey, strings.Join(req.Hosts, ","))
+	return req, m.set(ctx, HostsKey, strings.Join(req.Hosts, ","))
+}
+
+// ReplaceHost follows the move of a member in the committed list, if there is one.
+func (m *Manager) ReplaceHost(ctx context.Context, from, to string) error {
+	s, _ := m.o.Settings()
+	hosts := config.SplitHosts(s.Values[HostsKey].Value)
+	i := slices.Index(hosts, from)
+	switch {
+	case i < 0 || from == to:
+		return nil
+	case slices.Contains(hosts, to):
+		hosts = slices.Delete(hosts, i, i+1)
+	default:
+		hosts[i] = to
+	}
+	return m.set(ctx, HostsKey, strings.Join(hosts, ","))
 }
 
 func (m *Manager) set(ctx context.Context, key, value string) error {
@@ -148,6 +177,30 @@ func (m *Manager) Problem() (api.Problem, bool) {
 		return *p, true
 	}
 	return api.Problem{}, false
+}
+
+// Risks lists what in this node's configuration would mislead it after the loss of its disk.
+func (m *Manager) Risks() []api.Problem {
+	if ps := m.risks.Load(); ps != nil {
+		return *ps
+	}
+	return nil
+}
+
+// assess records that this host is a member of a complete cluster, and updates Risks.
+func (m *Manager) assess(self api.Discovery) {
+	if time.Since(m.assessed) < assessEvery || m.Forming() || self.Joining {
+		return
+	}
+	m.assessed = time.Now()
+	traceErr := writeTrace(m.o.Config, self.Host, self.Cluster)
+	ps := risks(m.o.Config, self, m.has(HostsKey), traceErr)
+	if len(ps) > 0 && m.o.Reload != nil {
+		if next, err := m.o.Reload(); err == nil {
+			ps = risks(&next, self, m.has(HostsKey), traceErr)
+		}
+	}
+	m.risks.Store(&ps)
 }
 
 // Run manages the membership until ctx ends. Its only error is ErrSuperseded.
@@ -178,6 +231,12 @@ func (m *Manager) step(ctx context.Context, c *api.Client) error {
 	defer cancel()
 	self, view, dir := m.report(), m.o.Group.Leader(), m.o.Config.Node.DataDir
 	_, member := view.Members.Find(self.ID)
+	if m.o.Paused() {
+		return nil
+	}
+	if member {
+		m.assess(self)
+	}
 	switch {
 	case self.Cluster == "" && datadir.Creating(dir):
 		return m.o.Members.CreateAlone(ctx)
@@ -186,8 +245,14 @@ func (m *Manager) step(ctx context.Context, c *api.Client) error {
 	case member && view.Leader != 0 && m.o.Peers.Reaches(view.Leader):
 		return m.tidy(self)
 	}
-	self.Hosts = slices.Compact(slices.Sorted(slices.Values(slices.Concat(self.Hosts, m.o.Config.Bootstrap.Hosts())))) // its log may be outdated
-	if now, _ := survey(ctx, c, m.o.Config, self); !superseded(self, now) {
+	self.Hosts = union(self.Hosts, m.o.Config.Bootstrap.Hosts()) // its log may be outdated
+	now, _ := survey(ctx, c, m.o.Config, self)
+	for _, r := range now {
+		if r.Moved && r.Cluster == self.Cluster {
+			m.o.Roster.Suggest(r.ID, onHost(r.Host, m.o.Config.Listen.Peer))
+		}
+	}
+	if !superseded(self, now) {
 		return nil
 	}
 	if err := datadir.Discard(dir); err != nil {
@@ -209,8 +274,8 @@ func (m *Manager) tidy(self api.Discovery) error {
 
 // reconcile takes the leader's next step toward the intended members.
 func (m *Manager) reconcile(ctx context.Context, c *api.Client, self api.Discovery) error {
-	shrink := m.has(hostsKey) && slices.ContainsFunc(self.Leader.Members, func(x api.HostMember) bool { return !slices.Contains(self.Hosts, x.Host) })
-	vacant := slices.ContainsFunc(self.Hosts, func(h string) bool {
+	shrink := m.has(HostsKey) && slices.ContainsFunc(self.Leader.Members, func(x api.HostMember) bool { return !slices.Contains(self.Hosts, x.Host) })
+	vacant := slices.ContainsFunc(union(self.Hosts, self.Known), func(h string) bool {
 		x, ok := memberOn(self.Leader, h)
 		return !ok || !m.o.Peers.Reaches(x.ID)
 	})

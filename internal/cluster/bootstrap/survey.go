@@ -18,23 +18,28 @@ const (
 	surveyLimit = 1500 * time.Millisecond
 )
 
-// survey asks the other hosts in self.Hosts for their reports, and adds self. The error describes
+// survey asks the other hosts in self.Hosts and self.Known for their reports, and adds self. The error describes
 // those that did not respond.
 func survey(ctx context.Context, c *api.Client, cfg *config.Config, self api.Discovery) (reports, error) {
 	ctx, cancel := context.WithTimeout(ctx, surveyLimit)
 	defer cancel()
-	got, errs := make([]api.Discovery, len(self.Hosts)), make([]error, len(self.Hosts))
+	var known []string
+	if self.ID != 0 {
+		known = self.Known
+	}
+	hosts := union(self.Hosts, self.Known)
+	got, errs := make([]api.Discovery, len(hosts)), make([]error, len(hosts))
 	var wg sync.WaitGroup
-	for i, h := range self.Hosts {
+	for i, h := range hosts {
 		if h == self.Host {
 			got[i] = self
 			continue
 		}
-		wg.Go(func() { got[i], errs[i] = api.Discover(ctx, c.At(onHost(h, cfg.Listen.Admin))) })
+		wg.Go(func() { got[i], errs[i] = api.Discover(ctx, c.At(onHost(h, cfg.Listen.Admin)), known) })
 	}
 	wg.Wait()
 	rs := reports{}
-	for i, h := range self.Hosts {
+	for i, h := range hosts {
 		switch {
 		case errs[i] != nil:
 		case got[i].Host != h: // an outdated DNS entry can lead to another node

@@ -24,6 +24,7 @@ func (s *Service) Pursue(ctx context.Context) {
 	settled := false
 	for range ticks.Every(ctx, joinEvery) {
 		settled = settled || s.retireLost(ctx)
+		s.commitMove(ctx)
 		w, ok := s.o.Wish.Get()
 		if !ok {
 			continue

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 
@@ -31,6 +32,8 @@ type Transport interface {
 
 // RosterOptions are what a roster needs.
 type RosterOptions struct {
+	Self      paxos.NodeID
+	Binding   Binding
 	Log       string // identity of this node's log
 	Group     Group
 	Transport Transport
@@ -43,16 +46,23 @@ type RosterOptions struct {
 type Roster struct {
 	o RosterOptions
 
-	mu     sync.Mutex
-	guests map[paxos.NodeID]string // nodes that are asked to join, with their addresses
+	mu        sync.Mutex
+	guests    map[paxos.NodeID]string // nodes that are asked to join, with their addresses
+	moved     map[paxos.NodeID]move   // as nodes have introduced themselves, and this node
+	suggested map[paxos.NodeID]string // see Suggest
 }
 
 // NewRoster returns the roster of a node.
-func NewRoster(o RosterOptions) *Roster { return &Roster{o: o, guests: map[paxos.NodeID]string{}} }
+func NewRoster(o RosterOptions) *Roster {
+	r := &Roster{o: o, guests: map[paxos.NodeID]string{}, moved: map[paxos.NodeID]move{}, suggested: map[paxos.NodeID]string{}}
+	r.moved[o.Self] = move{o.Binding.Peer, o.Binding.Moves}
+	maps.Copy(r.suggested, o.Binding.Others)
+	return r
+}
 
 // Hello is what this node says about itself to every other one.
 func (r *Roster) Hello() transport.Hello {
-	return transport.Hello{Cluster: r.Cluster(), Log: r.o.Log}
+	return transport.Hello{Cluster: r.Cluster(), Log: r.o.Log, Peer: r.o.Binding.Peer, Moves: r.o.Binding.Moves}
 }
 
 // Admit judges another node. A blank node takes in everybody who holds the cluster's
@@ -71,7 +81,16 @@ func (r *Roster) Admit(h transport.Hello) error {
 	if joins && ms.Cluster != w.Cluster {
 		ms = paxos.Members{} // the log has not come to the members of this cluster yet
 	}
-	return judgeHello(ms, guest, joins, h)
+	if err := judgeHello(ms, guest, joins, h); err != nil {
+		return err
+	}
+	m, ok := ms.Find(h.Node)
+	if !ok {
+		return nil
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return judgeAddress(r.latest(m), h)
 }
 
 // judgeHello is Admit by what a node knows: guest is a node that it has invited, joins
@@ -98,8 +117,12 @@ func judgeHello(ms paxos.Members, guest, joins bool, h transport.Hello) error {
 
 // Known returns everybody whom this node talks to.
 func (r *Roster) Known() []paxos.Member {
-	list := slices.Clone(r.o.Group.Leader().Members.List)
+	ms := r.o.Group.Leader().Members
+	list := slices.Clone(ms.List)
 	w, _ := r.o.Wish.Get()
+	if w.Cluster != "" && w.Cluster != ms.Cluster {
+		list = nil // the log begins in an earlier cluster, whose members may still be running
+	}
 	for _, m := range w.Members {
 		if !slices.ContainsFunc(list, func(o paxos.Member) bool { return o.ID == m.ID }) {
 			list = append(list, paxos.Member{ID: m.ID, Addr: m.Peer, Name: m.Name})
@@ -112,6 +135,7 @@ func (r *Roster) Known() []paxos.Member {
 			list = append(list, paxos.Member{ID: id, Addr: addr})
 		}
 	}
+	r.relocate(list)
 	return list
 }
 

@@ -67,6 +67,8 @@ type Options struct {
 	Logger   *slog.Logger
 	// AdmitEngine refuses the MySQL release of a new member that stores data.
 	AdmitEngine func(release string) error
+	// Moving is called on the leader before it commits that a member has another host.
+	Moving func(ctx context.Context, from, to string) error
 }
 
 // Service answers what people and other nodes ask about the membership, and brings this

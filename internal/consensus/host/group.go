@@ -95,12 +95,6 @@ func (g *Group) receive(msgs []paxos.Message) {
 	g.runTurns()
 }
 
-// Reconnected reports a new connection from a node, before any of its messages.
-func (g *Group) Reconnected(id paxos.NodeID) {
-	g.inbox.reconnect(id)
-	g.wake()
-}
-
 func (g *Group) command(ev paxos.Event) {
 	g.inbox.add(ev)
 	g.wake()

@@ -154,6 +154,16 @@ func (h *Host) HandleMessages(_ paxos.NodeID, id paxos.Group, msgs []paxos.Messa
 	}
 }
 
+// Reconnected reports a new connection from a node, before any of its messages.
+func (h *Host) Reconnected(id paxos.NodeID) {
+	h.groups.Range(func(_, v any) bool {
+		g := v.(*Group)
+		g.inbox.reconnect(id)
+		g.wake()
+		return true
+	})
+}
+
 // DiskFull reports whether there is no room for the log on its disk.
 func (h *Host) DiskFull() bool { return h.full.Load() }
 

@@ -23,6 +23,9 @@ type Hello struct {
 	Node paxos.NodeID `json:"node"`
 	// Log is the identity of the sender's log.
 	Log string `json:"log,omitempty"`
+	// Peer is the address that the sender advertises, and Moves how often it was moved to another.
+	Peer  string `json:"peer,omitempty"`
+	Moves uint64 `json:"moves,omitempty"`
 	// Boot is drawn when the transport is made and tells two processes with one
 	// node id apart; the transport fills it in.
 	Boot string `json:"boot"`

@@ -25,7 +25,7 @@ var alarms = []string{
 // The alarms that faults can explain.
 const (
 	alarmRestored  = "node is restored" // with another one's data
-	alarmLostState = "this node has lost state"
+	alarmLostState = "this node has lost state and does not vote"
 )
 
 // explained reports that an alarm is expected in this drill.

@@ -38,23 +38,23 @@ func copyDir(ctx context.Context, from, to string) error {
 }
 
 // SaveDisk kills the node and copies its data directory to a new directory.
-func (n *Node) SaveDisk(ctx context.Context, to string) error {
-	if err := n.killAndWait(ctx); err != nil {
+func SaveDisk(ctx context.Context, n *Node, to string) error {
+	if err := killAndWait(ctx, n); err != nil {
 		return err
 	}
 	return copyDir(ctx, n.dir, to)
 }
 
 // RevertDisk kills the node and replaces its data directory with a copy from SaveDisk.
-func (n *Node) RevertDisk(ctx context.Context, from string) error {
-	if err := n.killAndWait(ctx); err != nil {
+func RevertDisk(ctx context.Context, n *Node, from string) error {
+	if err := killAndWait(ctx, n); err != nil {
 		return err
 	}
 	return copyDir(ctx, from, n.dir)
 }
 
 // killAndWait is KillAll that also waits until the server has stopped writing.
-func (n *Node) killAndWait(ctx context.Context) error {
+func killAndWait(ctx context.Context, n *Node) error {
 	pid, serverErr := n.ServerPID()
 	if err := n.KillAll(); err != nil || serverErr != nil {
 		return err
@@ -89,7 +89,7 @@ type diskFault struct {
 func (f *diskFault) save(ctx context.Context) error {
 	dir := fmt.Sprintf("%s.copy%d", f.victim.dir, len(f.saved))
 	f.saved = append(f.saved, dir)
-	return f.victim.SaveDisk(ctx, dir)
+	return SaveDisk(ctx, f.victim, dir)
 }
 
 // revertToMinority has writes committed that a minority lacks. It then kills all nodes, and starts
@@ -97,12 +97,12 @@ func (f *diskFault) save(ctx context.Context) error {
 func (f *diskFault) revertToMinority(ctx context.Context, dice *rand.Rand, snapshot string) error {
 	others := slices.DeleteFunc(slices.Clone(f.c.Nodes), func(n *Node) bool { return n == f.victim })
 	dice.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
-	behind := Nodes(others[:len(f.c.Nodes)/2])
+	behind := others[:len(f.c.Nodes)/2]
 	if err := behind.each((*Node).KillAll); err != nil {
 		return err
 	}
 	wait(ctx, 2*witnessTime)
-	if err := errors.Join(Nodes(others).each((*Node).KillAll), f.victim.RevertDisk(ctx, snapshot)); err != nil {
+	if err := errors.Join(others.each((*Node).KillAll), RevertDisk(ctx, f.victim, snapshot)); err != nil {
 		return err
 	}
 	return errors.Join(behind.each((*Node).Heal), f.victim.Heal())
@@ -147,7 +147,7 @@ func duplicateDisk(ctx context.Context, f *diskFault, dice *rand.Rand) error {
 	if err := f.save(ctx); err != nil {
 		return err
 	}
-	if err := f.victim.RevertDisk(ctx, f.saved[0]); err != nil {
+	if err := RevertDisk(ctx, f.victim, f.saved[0]); err != nil {
 		return err
 	}
 	if err := f.c.witness(ctx); err != nil {

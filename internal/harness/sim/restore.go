@@ -43,6 +43,10 @@ type restorer struct {
 	watching  bool // the truce in which they see it has begun, and the victim has not abstained since
 }
 
+func (r *restorer) abortWatch() { r.watching = false }
+
+func (r *restorer) endWatch() { r.witnessed = r.watching }
+
 // makeRestore makes a schedule in which a disk goes back in time, while others crash and are cut off.
 func (p *profile) makeRestore(rng *rand.Rand) {
 	p.guard, p.restore = true, oneOf(rng, witnessed, unwitnessed)
@@ -104,7 +108,7 @@ func (t *trouble) separateBehind() {
 
 // witness restarts the victim, and leaves all nodes running and connected for witnessTime.
 func (t *trouble) witness() {
-	w := t.w
+	w, r := t.w, &t.restore
 	w.net.join()
 	t.victim.stop(false)
 	for _, n := range w.nodes {
@@ -113,7 +117,7 @@ func (t *trouble) witness() {
 		}
 		n.wake()
 	}
-	t.truce, t.restore.watching = w.now+moment(witnessTime), true
+	t.truce, r.watching = w.now+moment(witnessTime), true
 	w.later(witnessTime, itemWitnessed)
 }
 
@@ -188,7 +192,7 @@ func (j *judge) integrity(n *node, in replica.Integrity) {
 		if n != t.victim || j.w.stats.Restores == 0 {
 			j.w.fail("false-alarm", "node %d abstains because of node %d, although its disk was never restored", n.id, in.LostBy)
 		}
-		if t.restore.watching = false; n.integrity.LostBy == 0 {
+		if t.restore.abortWatch(); n.integrity.LostBy == 0 {
 			j.w.stats.Abstained++
 		}
 	}

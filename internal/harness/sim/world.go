@@ -300,7 +300,7 @@ func (w *world) step(it *item) {
 		}
 		return
 	case itemWitnessed:
-		w.trouble.restore.witnessed = w.trouble.restore.watching
+		w.trouble.restore.endWatch()
 		return
 	case itemHeal:
 		w.heal()

@@ -36,12 +36,13 @@ func (s *Survivor) FindOthers(ctx context.Context) {
 	s.Others = make([]Other, len(others))
 	var wg sync.WaitGroup
 	for i, m := range others {
-		wg.Go(func() { s.Others[i] = ask(ctx, m) })
+		wg.Go(func() { s.Others[i] = Probe(ctx, m) })
 	}
 	wg.Wait()
 }
 
-func ask(ctx context.Context, m paxos.Member) Other {
+// Probe looks whether something accepts connections at the address of a member.
+func Probe(ctx context.Context, m paxos.Member) Other {
 	c, err := (&net.Dialer{Timeout: askLimit}).DialContext(ctx, "tcp", m.Addr)
 	if err != nil {
 		return Other{ID: m.ID, Addr: m.Addr, Blind: blind(err), Reason: reason(err)}

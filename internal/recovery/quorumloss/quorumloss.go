@@ -28,6 +28,9 @@ import (
 // dataGroup is the group of the one log that a node replicates.
 const dataGroup wal.Group = 1
 
+// ErrNoCluster refuses a log that has no membership.
+var ErrNoCluster = errors.New("belongs to no cluster")
+
 // Report is what a member has.
 type Report struct {
 	Self    paxos.NodeID  `json:"self"`
@@ -84,7 +87,7 @@ func (s *Survivor) look() error {
 		return err
 	}
 	if st.Members.Blank() {
-		return fmt.Errorf("node %d belongs to no cluster", s.cfg.Node.ID)
+		return fmt.Errorf("node %d %w", s.cfg.Node.ID, ErrNoCluster)
 	}
 	s.Self, s.Members, s.Damaged = s.cfg.Node.ID, st.Members, len(s.log.Damages())
 	for _, e := range st.Entries {
@@ -220,13 +223,27 @@ func (s *Survivor) Found(gone []paxos.NodeID) (string, error) {
 	}
 	m, _ := s.Members.Find(s.Self)
 	m.Role = paxos.Voter
-	var lost []paxos.NodeID
-	for _, o := range s.others() {
-		lost = append(lost, o.ID)
-	}
-	if err := membership.WriteLost(s.cfg.Node.DataDir, lost); err != nil {
+	if err := membership.WriteLost(s.cfg.Node.DataDir, s.OtherIDs()); err != nil {
 		return "", err
 	}
 	ms := paxos.Members{Cluster: rand.Text()[:16], List: []paxos.Member{m}}
-	return ms.Cluster, replica.Refound(s.log, dataGroup, ms)
+	return ms.Cluster, s.Replace(ms)
+}
+
+// OtherIDs are the IDs of all other nodes that are members or may be.
+func (r *Report) OtherIDs() []paxos.NodeID {
+	var ids []paxos.NodeID
+	for _, o := range r.others() {
+		ids = append(ids, o.ID)
+	}
+	return ids
+}
+
+// Replace gives the log a new membership, without any check; see replica.Refound.
+func (s *Survivor) Replace(ms paxos.Members) error {
+	if err := replica.Refound(s.log, dataGroup, ms); err != nil {
+		return err
+	}
+	s.Members = ms
+	return nil
 }

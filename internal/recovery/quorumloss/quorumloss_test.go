@@ -71,13 +71,13 @@ func TestOthersThatMayLive(t *testing.T) {
 		t.Fatal(err)
 	}
 	m := paxos.Member{ID: 2, Role: paxos.Voter, Addr: ln.Addr().String()}
-	if o := ask(t.Context(), m); !o.Up || refuseOthers([]Other{o}) == nil {
+	if o := Probe(t.Context(), m); !o.Up || refuseOthers([]Other{o}) == nil {
 		t.Errorf("a member that says nothing is %+v", o)
 	}
 	if err := ln.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if o := ask(t.Context(), m); o.Up || o.Blind || o.Reason == "" || refuseOthers([]Other{o}) != nil {
+	if o := Probe(t.Context(), m); o.Up || o.Blind || o.Reason == "" || refuseOthers([]Other{o}) != nil {
 		t.Errorf("one that is gone is %+v", o)
 	}
 	for err, want := range map[error]bool{

@@ -20,8 +20,9 @@ auth:
   existingSecret: ""
 
 bootstrap:
-  # Create a cluster when all volumes are empty.
-  create: true
+  # Create an empty cluster when all volumes are empty: true, false, or auto, which allows it only
+  # in the first hour after "helm install". A restore needs auto or true.
+  create: auto
   # Restore a new cluster from a backup.
   restore:
     from: ""
@@ -91,6 +92,19 @@ recover:
   # Without these two, the Job only reports what would be lost.
   abandonCluster: ""
   lost: []
+
+# For volumes that are copies of another cluster's: turn them into a separate cluster.
+fork:
+  # ID of the original cluster.
+  from: ""
+  # Ordinal of the pod whose copy provides the data.
+  ordinal: 0
+
+# For volumes of a release that was uninstalled: continue its cluster under this release's names.
+move:
+  # Its namespace and the name of its StatefulSet. Set those that have changed.
+  fromNamespace: ""
+  fromName: ""
 
 podSecurityContext:
   runAsNonRoot: true

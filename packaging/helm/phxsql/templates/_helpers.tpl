@@ -40,7 +40,8 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- $restore := $v.bootstrap.restore -}}
 {{- $keys := dict
   "cluster_trust_secret" true
-  "bootstrap_create" $v.bootstrap.create
+  "bootstrap_create" (ne (toString $v.bootstrap.create) "false")
+  "bootstrap_report_outdated" false
   "bootstrap_user" $v.auth.user
   "bootstrap_password_file" "/etc/phxsql/password"
   "bootstrap_restore_from" $restore.from
@@ -68,6 +69,24 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- if or $text (hasPrefix "engine_options_" $key) }}
 - {name: PHXSQL_{{ upper $key }}, value: {{ $text | replace "$" "$$" | quote }}}
 {{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{/* The command that gives copied or moved volumes their identity, as a JSON list, or nothing. */}}
+{{- define "phxsql.adoptArgs" -}}
+{{- $name := include "phxsql.name" . -}}
+{{- $fork := .Values.fork | default dict -}}
+{{- $move := .Values.move | default dict -}}
+{{- $moved := or $move.fromNamespace $move.fromName -}}
+{{- if and $fork.from $moved -}}
+{{- fail "fork and move exclude each other" -}}
+{{- else if $fork.from -}}
+{{- if ge (int $fork.ordinal) (int .Values.replicas) -}}
+{{- fail "fork.ordinal must be less than replicas" -}}
+{{- end -}}
+{{- list "fork" "--from" $fork.from "--keep" (printf "%s-%d.%s.svc" $name (int $fork.ordinal) .Release.Namespace) | toJson -}}
+{{- else if $moved -}}
+{{- list "member" "move" "--from" (printf "%s-$(POD_INDEX).%s.svc" ($move.fromName | default $name) ($move.fromNamespace | default .Release.Namespace)) | toJson -}}
 {{- end -}}
 {{- end -}}
 

@@ -41,11 +41,28 @@ spec:
           labelSelector:
             matchLabels: {{- include "phxsql.selector" $ | nindent 14 }}
         {{- end }}
+      {{- with include "phxsql.adoptArgs" . }}
+      # It changes nothing on a volume that is empty or already belongs to this pod.
+      initContainers:
+        - {{ include "phxsql.container" $ | replace "name: phxsql\n" "name: adopt\n" | nindent 10 | trim }}
+          args: {{ . }}
+          envFrom: [{configMapRef: {name: {{ $name }}}}]
+          env:
+            - {name: PHXSQL_BOOTSTRAP_CREATE, value: "false"}
+            - name: POD_INDEX
+              valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
+          resources: {{ include "phxsql.resources" $ }}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/phxsql}
+            - {name: tmp, mountPath: /tmp}
+            - {name: secret, mountPath: /etc/phxsql, readOnly: true}
+      {{- end }}
       containers:
         - {{ include "phxsql.container" . | nindent 10 | trim }}
           args: [server]
           envFrom:
             - configMapRef: {name: {{ $name }}}
+            - configMapRef: {name: {{ $name }}-creation}
             {{- with .Values.backup.credentialsSecret }}
             - secretRef: {name: {{ quote . }}}
             {{- end }}

@@ -1,0 +1,115 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/recovery/diskcopy"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+func forkCommand(io stdio) *cobra.Command {
+	var o diskcopy.ForkOptions
+	cmd := &cobra.Command{
+		Use:   "fork --from CLUSTER",
+		Short: "Turn a copy of a member's disk into a separate cluster",
+		Long: `Turn a copy of a member's data directory into a separate cluster, for example for staging. Run
+the command on the machine with the copy, while its node is stopped. The node refuses to start
+before that, and its error names the ID of the original cluster.
+
+The copy becomes the only member of a cluster with a new ID. It never contacts the original, and
+does not use a backup target that holds the original's backups.
+
+With bootstrap.members, run the command on every host that has a copy. One of them provides the
+data; the others set their copies aside and join it. Repeating the command changes nothing.`,
+		Example: "  phxsql fork --from FQ555IJXM75KNZ43",
+	}
+	cmd.Flags().StringVar(&o.From, "from", "", "ID of the original cluster")
+	cmd.Flags().StringVar(&o.Keep, "keep", "", "host in bootstrap.members whose copy provides the data (default the first)")
+	cmd.Flags().BoolVar(&o.SameHost, "same-host", false, "confirm that this is a copy, although its host has the name of the original")
+	return diskCopyCommand(io, cmd, &o.From, func(cfg config.Config) (diskcopy.Result, error) { return diskcopy.Fork(cfg, o) })
+}
+
+func memberMoveCommand(io stdio) *cobra.Command {
+	var from string
+	var others map[string]string
+	cmd := &cobra.Command{
+		Use:   "move --from HOST",
+		Short: "Let a member continue on a new host with its data directory",
+		Long: `Let a member continue on this host, with the data directory that it had on another one. Stop the
+member, copy or attach the directory, and run the command here before you start the node. The
+cluster then records the new address, and refuses the directory that was left behind.
+
+The command is refused while something accepts connections at the former address. If a majority
+moves at once without bootstrap.members, name the others' new addresses with --other. Repeating the
+command changes nothing.`,
+		Example: "  phxsql member move --from db3",
+	}
+	cmd.Flags().StringVar(&from, "from", "", "host that the member advertised before")
+	cmd.Flags().StringToStringVar(&others, "other", nil, "new peer address of a member that moves at the same time, as ID=HOST:PORT")
+	return diskCopyCommand(io, cmd, &from, func(cfg config.Config) (diskcopy.Result, error) {
+		o := diskcopy.MoveOptions{From: from, Others: map[paxos.NodeID]string{}}
+		for text, addr := range others {
+			id, err := strconv.ParseUint(text, 10, 64)
+			if err != nil {
+				return diskcopy.Result{}, &usageError{fmt.Sprintf("%q is not the ID of a member", text), "use --other ID=HOST:PORT"}
+			}
+			o.Others[paxos.NodeID(id)] = addr
+		}
+		return diskcopy.Move(cmd.Context(), cfg, o)
+	})
+}
+
+// diskCopyCommand completes a command that changes the data directory of a stopped node.
+func diskCopyCommand(io stdio, cmd *cobra.Command, from *string, change func(config.Config) (diskcopy.Result, error)) *cobra.Command {
+	var path, output string
+	cmd.Flags().StringVar(&path, "config", "", "configuration file of the node")
+	outputFlag(cmd, &output)
+	cmd.Args = noArgs
+	cmd.RunE = func(*cobra.Command, []string) error {
+		if err := checkOutput(output); err != nil {
+			return err
+		}
+		if *from == "" {
+			return &usageError{"--from is required", "start the node once: its error shows the complete command"}
+		}
+		cfg, _, err := loadStoppedNode(path)
+		if err != nil {
+			return err
+		}
+		if _, err := os.Stat(cfg.Node.DataDir); err == nil {
+			if err := becomeOwner(cfg.Node.DataDir); err != nil {
+				return err
+			}
+		}
+		res, err := change(cfg)
+		if err != nil {
+			return err
+		}
+		if output == "json" {
+			return printJSON(io.out, res)
+		}
+		fmt.Fprintln(io.out, describeDiskCopy(res, cfg.Node.DataDir))
+		return nil
+	}
+	return cmd
+}
+
+func describeDiskCopy(res diskcopy.Result, dir string) string {
+	switch res.Outcome {
+	case diskcopy.Forked:
+		return fmt.Sprintf("This node is now the only member of the new cluster %s, at %s. Start it, and join other nodes to it.", res.Cluster, res.Peer)
+	case diskcopy.Discarded:
+		return "This copy is not needed. Start the node: it joins the fork, and then deletes the copy."
+	case diskcopy.Moved:
+		return fmt.Sprintf("This member of cluster %s is now at %s. Start it, and never start its former machine's node again.", res.Cluster, res.Peer)
+	}
+	if res.Cluster == "" {
+		return fmt.Sprintf("Nothing was changed: %s holds no member's data.", dir)
+	}
+	return fmt.Sprintf("Nothing was changed: %s belongs to this host, in cluster %s.", dir, res.Cluster)
+}

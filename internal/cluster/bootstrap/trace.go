@@ -1,0 +1,62 @@
+package bootstrap
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
+)
+
+// tracePath is the file that says that a host has been a member. It lies beside the cluster secret,
+// which a node needs in order to start, and so outlives the loss of the data directory.
+func tracePath(cfg *config.Config, host string) string {
+	return cfg.Cluster.SecretFile + "." + host + ".member"
+}
+
+// readTrace returns the cluster that a host has been a member of, or "".
+func readTrace(cfg *config.Config, host string) string {
+	text, _ := os.ReadFile(tracePath(cfg, host)) // a node that cannot write it reports that in advance
+	return strings.TrimSpace(string(text))
+}
+
+func writeTrace(cfg *config.Config, host, cluster string) error {
+	if readTrace(cfg, host) == cluster {
+		return nil
+	}
+	return datadir.WriteFile(tracePath(cfg, host), []byte(cluster+"\n"))
+}
+
+// risks returns what in a member's configuration would mislead the node if it lost its disk. traceErr
+// is why its trace cannot be written. committed says that self.Hosts come from the log.
+func risks(cfg *config.Config, self api.Discovery, committed bool, traceErr error) []api.Problem {
+	var ps []api.Problem
+	b, listed := cfg.Bootstrap, cfg.Bootstrap.Hosts()
+	want := self.Hosts
+	if !committed { // hosts that have yet to join may be listed too
+		want = union(listed, self.Known)
+	}
+	if b.ReportOutdated && !slices.Equal(union(listed), union(want)) {
+		ps = append(ps, api.Problem{
+			Name:   "outdated_member_list",
+			Reason: fmt.Sprintf("bootstrap.members is %s on this node, but the cluster has %s", strings.Join(listed, ","), strings.Join(want, ",")),
+			Hint:   "update it, so that the node finds its cluster after the loss of its disk; a change in the environment needs a restart",
+		})
+	}
+	if traceErr != nil && b.Create && b.CreateUntil == "" && cfg.Backup.Target == "" && len(listed) > 0 && listed[0] == self.Host {
+		ps = append(ps, api.Problem{
+			Name:   "creation_allowed",
+			Reason: "if all disks were lost, this node would create an empty cluster, because it cannot record its membership elsewhere: " + traceErr.Error(),
+			Hint:   "set bootstrap.create = false",
+		})
+	}
+	return ps
+}
+
+// union returns the hosts of some lists, sorted and without repetitions.
+func union(lists ...[]string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(lists...))))
+}

@@ -1,0 +1,99 @@
+package membership
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/platform/datadir"
+	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+const bindingFileName = "address.json"
+
+// Binding ties a data directory to the address that its member advertises, so that a copy of the
+// directory is not that member.
+type Binding struct {
+	Format int    `json:"format"` // 1
+	Peer   string `json:"peer"`
+	// Moves counts the times that an operator has moved the member; see paxos.Member.
+	Moves uint64 `json:"moves,omitempty"`
+	// Others are the new addresses of members that were moved at the same time.
+	Others map[paxos.NodeID]string `json:"others,omitempty"`
+}
+
+// ReadBinding returns the binding of a data directory. Peer is empty if there is none.
+func ReadBinding(dir string) (Binding, error) {
+	var b Binding
+	text, err := os.ReadFile(filepath.Join(dir, bindingFileName))
+	if errors.Is(err, fs.ErrNotExist) {
+		return b, nil
+	}
+	if err != nil {
+		return b, fmt.Errorf("read %s: %w", bindingFileName, err)
+	}
+	if json.Unmarshal(text, &b) != nil || b.Format != 1 {
+		return b, hint.Add(fmt.Errorf("read %s: it is damaged", bindingFileName), "if this is the member's own machine, delete the file")
+	}
+	return b, nil
+}
+
+// Write stores the binding durably.
+func (b Binding) Write(dir string) error {
+	b.Format = 1
+	text, err := json.Marshal(b)
+	if err == nil {
+		err = datadir.WriteFile(filepath.Join(dir, bindingFileName), append(text, '\n'))
+	}
+	if err != nil {
+		return fmt.Errorf("write %s: %w", bindingFileName, err)
+	}
+	return nil
+}
+
+// Foreign returns the address to which the data of member self belongs, if a node that advertises peer
+// is not that member; otherwise "". Without a binding, the address in the membership is used.
+func (b Binding) Foreign(ms paxos.Members, self paxos.NodeID, peer string) string {
+	m, _ := ms.Find(self)
+	own := b.Peer
+	if own == "" {
+		own = m.Addr
+	}
+	// The port of a single member can change, because nobody connects to it.
+	same := func(addr string) bool {
+		return strings.EqualFold(addr, peer) || len(ms.List) == 1 && strings.EqualFold(hostOf(addr), hostOf(peer))
+	}
+	if own == "" || ms.Blank() || same(own) || b.Moves <= m.Moves && same(m.Addr) {
+		return ""
+	}
+	return own
+}
+
+func hostOf(addr string) string {
+	host, _, _ := net.SplitHostPort(addr) // validated when it was configured or admitted
+	return host
+}
+
+// Bind refuses the data directory of a member that advertised another address, and records the present
+// one. A directory of an earlier release has no binding. It is checked only with automatic membership:
+// otherwise the membership may have another name for the same machine.
+func Bind(dir string, ms paxos.Members, self paxos.NodeID, peer string, automatic bool) (Binding, error) {
+	b, err := ReadBinding(dir)
+	if err != nil || b.Peer == peer {
+		return b, err
+	}
+	if own := b.Foreign(ms, self, peer); own != "" && (b.Peer != "" || automatic) {
+		return b, hint.Add(
+			fmt.Errorf("open data directory %s: it belongs to member %d of cluster %s at %s, but this node advertises %s", dir, self, ms.Cluster, own, peer),
+			fmt.Sprintf("to make this copy a separate cluster, run 'phxsql fork --from %s'; if the member has moved here, run 'phxsql member move --from %s'; otherwise correct advertise.host",
+				ms.Cluster, hostOf(own)))
+	}
+	b.Peer = peer
+	return b, b.Write(dir)
+}

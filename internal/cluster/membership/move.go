@@ -1,0 +1,108 @@
+package membership
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/phxsql/phxsql/internal/consensus/transport"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// A member that an operator has moved introduces itself with its new address and a higher count of
+// moves. The others connect to it there at once, and the leader commits the address. From then on
+// its former data directory is refused.
+
+// move is the address that a member has after a number of moves.
+type move struct {
+	addr  string
+	moves uint64
+}
+
+// latest returns a member with the newest address that it has announced. The caller holds mu.
+func (r *Roster) latest(m paxos.Member) paxos.Member {
+	if to := r.moved[m.ID]; to.moves > m.Moves {
+		m.Addr, m.Moves = to.addr, to.moves
+	}
+	return m
+}
+
+// judgeAddress refuses the data directory that a member has left behind, or a second one that was moved.
+func judgeAddress(m paxos.Member, h transport.Hello) error {
+	if h.Peer != "" && (h.Moves < m.Moves || h.Moves == m.Moves && m.Moves > 0 && h.Peer != m.Addr) {
+		return fmt.Errorf("member %d has moved to %s, but this node is at %s: %w", m.ID, m.Addr, h.Peer, transport.ErrDuplicateNode)
+	}
+	return nil
+}
+
+// NoteMove follows a node to its new address, if it has one. The node must have been admitted.
+func (r *Roster) NoteMove(h transport.Hello) {
+	r.mu.Lock()
+	newer := h.Moves > r.moved[h.Node].moves
+	if newer {
+		r.moved[h.Node] = move{h.Peer, h.Moves}
+	}
+	r.mu.Unlock()
+	if newer {
+		r.connect()
+	}
+}
+
+// Suggest names an address at which a member may be. It is used only until this node's own move is
+// committed: members that have moved together know none of each other's addresses.
+func (r *Roster) Suggest(id paxos.NodeID, addr string) {
+	r.mu.Lock()
+	changed := r.suggested[id] != addr
+	r.suggested[id] = addr
+	r.mu.Unlock()
+	if changed {
+		r.connect()
+	}
+}
+
+// relocate gives members the addresses at which they are to be dialed. The caller holds mu.
+func (r *Roster) relocate(list []paxos.Member) {
+	moving := slices.ContainsFunc(list, func(m paxos.Member) bool { return m.ID == r.o.Self && m.Moves < r.o.Binding.Moves })
+	for i, m := range list {
+		if addr := r.suggested[m.ID]; moving && addr != "" && r.moved[m.ID].moves == 0 {
+			m.Addr = addr
+		}
+		list[i] = r.latest(m)
+	}
+}
+
+// pendingMove returns a member whose move is not committed, before and after it.
+func (r *Roster) pendingMove(ms paxos.Members) (from, to paxos.Member, ok bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, m := range ms.List {
+		if to := r.latest(m); to != m {
+			return m, to, true
+		}
+	}
+	return from, to, false
+}
+
+// commitMove has a leader commit the new address of one member. After a failure it is called again.
+func (s *Service) commitMove(ctx context.Context) {
+	view := s.o.Group.Leader()
+	from, to, ok := s.o.Roster.pendingMove(view.Members)
+	if !ok || !view.Ready {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, changeLimit)
+	defer cancel()
+	_, err := s.changeMembers(ctx, func(ms paxos.Members) ([]paxos.Member, error) {
+		list := slices.Clone(ms.List)
+		k := slices.Index(list, from)
+		if k < 0 {
+			return list, nil
+		}
+		list[k] = to
+		return list, s.o.Moving(ctx, hostOf(from.Addr), hostOf(to.Addr))
+	})
+	if err != nil {
+		s.o.Logger.Warn("new address of a member not committed", telemetry.KeyMembers, fmt.Sprint(from.ID), telemetry.KeyError, err)
+	}
+}

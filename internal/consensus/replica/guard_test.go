@@ -1,0 +1,67 @@
+package replica
+
+import (
+	"reflect"
+	"slices"
+	"testing"
+
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// sumAfter returns the history of a log after its first entries. A dot is a no-op, and any other
+// character a value.
+func sumAfter(skip int, log string) *history {
+	h := historyAfter(paxos.Instance(skip))
+	for i := skip; i < len(log); i++ {
+		e := paxos.Entry{Instance: paxos.Instance(i + 1), Kind: paxos.Noop}
+		if log[i] != '.' {
+			e.Kind, e.Data = paxos.Normal, []byte{log[i]}
+		}
+		h.add(&e)
+	}
+	return &h
+}
+
+func TestPrefixesOfOneLogNeverConflict(t *testing.T) {
+	log := string(slices.Repeat([]byte("a..bcd.e"), maxCheckpoints/4))
+	for end := range len(log) {
+		for skip := range end {
+			for _, other := range []*history{sumAfter(0, log), sumAfter(3, log[:40]), sumAfter(end/2, log[:end])} {
+				if i := sumAfter(skip, log[:end]).conflict(other); i != 0 {
+					t.Fatalf("entries %d to %d conflict at %d with %+v", skip+1, end, i, other)
+				}
+			}
+		}
+	}
+}
+
+func TestBranchesConflict(t *testing.T) {
+	for other, want := range map[string]paxos.Instance{
+		"a.bcd.":      6,  // another term
+		"a.bcdef.x":   9,  // the same term, with another first value
+		"a.bcxef.":    8,  // a value within a term that has ended
+		"a.bcdef.gxi": 11, // a value within the last term
+		"a.bcdefg":    8,  // no term
+	} {
+		a, b := sumAfter(0, "a.bcdef.ghi"), sumAfter(0, other)
+		if a.conflict(b) != want || b.conflict(a) != want {
+			t.Errorf("%s: conflict at %d and %d, want %d", other, a.conflict(b), b.conflict(a), want)
+		}
+	}
+}
+
+func FuzzGuardCodec(f *testing.F) {
+	m := mark{recovered: 1, start: 2, startID: 3, promised: paxos.Ballot{Round: 4, Node: 5}, last: 6}
+	f.Add((&report{challenge: 1, echo: 2, asks: true, token: 3, conflict: 4, sender: m, history: *sumAfter(0, "a.bc")}).encode())
+	f.Add((&guardRecord{ownRecord{1, 2, 3, []uint64{4, 5}, *sumAfter(1, "a.bc.")}, []peerRecord{{2, m, 7}}}).record(0).Payload)
+	f.Fuzz(func(t *testing.T, b []byte) {
+		var rep, repAgain report
+		if rep.decode(b) == nil && (repAgain.decode(rep.encode()) != nil || !reflect.DeepEqual(rep, repAgain)) {
+			t.Errorf("%+v became %+v", rep, repAgain)
+		}
+		var rec, recAgain guardRecord
+		if rec.decode(b) == nil && (recAgain.decode(rec.record(0).Payload) != nil || !reflect.DeepEqual(rec, recAgain)) {
+			t.Errorf("%+v became %+v", rec, recAgain)
+		}
+	})
+}

@@ -1,0 +1,196 @@
+// Package diskcopy gives an identity to a data directory that was copied to another host, where its
+// node refuses to start: Fork makes it a separate cluster, and Move makes it the member itself. Both
+// need the node stopped, and do nothing if they are repeated.
+//
+// Invariant: a fork never contacts the members of its original, and never writes to a backup target
+// that holds backups of the original. See Keeper.
+package diskcopy
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/cluster/bootstrap"
+	"github.com/phxsql/phxsql/internal/cluster/membership"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
+	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/recovery/quorumloss"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// Outcome says what was done to a data directory.
+type Outcome string
+
+// The outcomes.
+const (
+	Unchanged Outcome = "unchanged" // it is empty, or belongs to this host
+	Forked    Outcome = "forked"    // it is the only member of a new cluster
+	Discarded Outcome = "discarded" // its node will join the fork as a new member
+	Moved     Outcome = "moved"
+)
+
+// Result is the outcome, with the cluster and the address that the node has now.
+type Result struct {
+	Outcome Outcome `json:"outcome"`
+	Cluster string  `json:"cluster,omitempty"`
+	Peer    string  `json:"peer"`
+}
+
+// disk is the data directory of a stopped node.
+type disk struct {
+	*quorumloss.Survivor
+	cfg     config.Config
+	binding membership.Binding
+	peer    string // what the node advertises now
+	foreign string // the address to which the directory belongs, unless that is peer
+}
+
+// withDisk calls f if the data directory belongs to a cluster.
+func withDisk(cfg config.Config, f func(*disk) (Outcome, error)) (res Result, err error) {
+	at, err := cfg.Advertised()
+	if err != nil {
+		return res, err
+	}
+	res = Result{Outcome: Unchanged, Peer: at.Peer}
+	if blank, err := datadir.Blank(cfg.Node.DataDir); err != nil || blank {
+		return res, err
+	}
+	d := &disk{cfg: cfg, peer: at.Peer}
+	if d.binding, err = membership.ReadBinding(cfg.Node.DataDir); err != nil {
+		return res, err
+	}
+	if d.Survivor, err = quorumloss.Open(cfg); errors.Is(err, quorumloss.ErrNoCluster) {
+		return res, nil
+	} else if err != nil {
+		return res, err
+	}
+	d.foreign = d.binding.Foreign(d.Members, d.Self, d.peer)
+	res.Outcome, err = f(d)
+	if res.Outcome != Discarded {
+		res.Cluster = d.Members.Cluster
+	}
+	return res, errors.Join(err, d.Close())
+}
+
+// ForkOptions say which copy becomes a separate cluster.
+type ForkOptions struct {
+	// From is the ID of the original cluster.
+	From string
+	// Keep is the entry of bootstrap.members whose copy provides the data; by default the first.
+	Keep string
+	// SameHost confirms that a directory is a copy although its host has the original's name.
+	SameHost bool
+}
+
+// Fork makes the copy of a member's data directory the only member of a new cluster. With
+// bootstrap.members that happens on one host; the other hosts set their copies aside and join it.
+func Fork(cfg config.Config, o ForkOptions) (Result, error) {
+	hosts := cfg.Bootstrap.Hosts()
+	switch {
+	case o.Keep != "" && !slices.Contains(hosts, o.Keep):
+		return Result{}, fmt.Errorf("fork: %s is not in bootstrap.members", o.Keep)
+	case o.Keep == "" && len(hosts) > 0:
+		o.Keep = hosts[0]
+	}
+	return withDisk(cfg, func(d *disk) (Outcome, error) { return d.fork(o) })
+}
+
+func (d *disk) fork(o ForkOptions) (Outcome, error) {
+	dir := d.cfg.Node.DataDir
+	begun, err := readPending(dir)
+	if err != nil {
+		return "", err
+	}
+	wish, err := membership.ReadWish(dir)
+	if err != nil {
+		return "", err
+	}
+	join, joins := wish.Get() // a node that joins a fork first replays the original's log
+	m, member := d.Members.Find(d.Self)
+	switch {
+	case begun.From == o.From && begun.Cluster == d.Members.Cluster:
+		return Forked, d.completeFork(begun)
+	case d.foreign == "" && (d.Members.Cluster != o.From || joins && join.Cluster != o.From):
+		return Unchanged, nil
+	case d.Members.Cluster != o.From:
+		return "", hint.Add(fmt.Errorf("fork: %s is a copy from cluster %s, not %s", dir, d.Members.Cluster, o.From), "correct --from")
+	case d.foreign == "" && !o.SameHost:
+		return "", hint.Add(fmt.Errorf("fork: %s belongs to this host, so it may be member %d of cluster %s itself", dir, d.Self, o.From),
+			"if it is a copy on a machine with the same name, add --same-host")
+	case o.Keep != "" && o.Keep != bootstrap.HostOf(d.peer):
+		return Discarded, datadir.Discard(dir)
+	case !member || joins || m.Role == paxos.Witness:
+		return "", hint.Add(fmt.Errorf("fork: node %d is a witness or not a full member", d.Self), "use the copy of another member")
+	}
+	return Forked, d.found(o.From, m)
+}
+
+func (d *disk) found(from string, m paxos.Member) error {
+	p := pending{Format: 1, From: from, Cluster: rand.Text()[:16], Others: d.OtherIDs()}
+	if err := p.write(d.cfg.Node.DataDir); err != nil {
+		return err
+	}
+	m = paxos.Member{ID: m.ID, Role: paxos.Voter, Log: m.Log, Addr: d.peer, Name: d.cfg.DisplayName()}
+	if err := d.Replace(paxos.Members{Cluster: p.Cluster, List: []paxos.Member{m}}); err != nil {
+		return err
+	}
+	return d.completeFork(p)
+}
+
+// completeFork follows the change of the log, and can be repeated.
+func (d *disk) completeFork(p pending) error {
+	if err := membership.WriteLost(d.cfg.Node.DataDir, p.Others); err != nil {
+		return err
+	}
+	return membership.Binding{Peer: d.peer}.Write(d.cfg.Node.DataDir)
+}
+
+// MoveOptions say which member has moved to this host.
+type MoveOptions struct {
+	// From is its former host, or host and port.
+	From string
+	// Others are the new addresses of members that move at the same time.
+	Others map[paxos.NodeID]string
+}
+
+// Move binds a member's data directory to the address that its node advertises now. The cluster
+// commits that address after the node has started.
+func Move(ctx context.Context, cfg config.Config, o MoveOptions) (Result, error) {
+	return withDisk(cfg, func(d *disk) (Outcome, error) { return d.move(ctx, o) })
+}
+
+func (d *disk) move(ctx context.Context, o MoveOptions) (Outcome, error) {
+	m, member := d.Members.Find(d.Self)
+	from := func(addr string) bool {
+		return strings.EqualFold(o.From, addr) || strings.EqualFold(o.From, bootstrap.HostOf(addr))
+	}
+	switch {
+	case d.foreign == "":
+		return Unchanged, nil
+	case !member:
+		return "", hint.Add(fmt.Errorf("move: node %d is no longer a member of cluster %s", d.Self, d.Members.Cluster), "join with an empty data directory")
+	case !from(d.foreign):
+		return "", hint.Add(fmt.Errorf("move: the data directory belongs to %s, not to %s", d.foreign, o.From), "correct --from, or use 'phxsql fork' for a copy")
+	}
+	for id, addr := range o.Others {
+		if _, _, err := net.SplitHostPort(addr); err != nil {
+			return "", fmt.Errorf("move: address of member %d: %w", id, err)
+		}
+		if _, ok := d.Members.Find(id); !ok || id == d.Self {
+			return "", fmt.Errorf("move: %d is not one of the other members", id)
+		}
+	}
+	if i := slices.IndexFunc(d.Members.List, func(x paxos.Member) bool { return x.ID != d.Self && x.Addr == d.peer }); i >= 0 {
+		return "", hint.Add(fmt.Errorf("move: member %d has the address %s", d.Members.List[i].ID, d.peer), "check that this is the right data directory")
+	}
+	if quorumloss.Probe(ctx, m).Up {
+		return "", hint.Add(fmt.Errorf("move: member %d is still up: %s accepts connections", d.Self, m.Addr), "stop it for good, or use 'phxsql fork' for a copy")
+	}
+	return Moved, membership.Binding{Peer: d.peer, Moves: max(m.Moves, d.binding.Moves) + 1, Others: o.Others}.Write(d.cfg.Node.DataDir)
+}

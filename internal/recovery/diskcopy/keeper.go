@@ -1,0 +1,199 @@
+package diskcopy
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/bootstrap"
+	"github.com/phxsql/phxsql/internal/cluster/membership"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/internal/platform/ticks"
+	"github.com/phxsql/phxsql/internal/recovery/archive"
+	"github.com/phxsql/phxsql/internal/replication/entry"
+	"github.com/phxsql/phxsql/internal/replication/journal"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+const (
+	pendingFileName = "fork.json"
+	// originalsKey is the setting with the IDs of the clusters that this one was forked from, separated
+	// by commas. No file can have it.
+	originalsKey = "fork.originals"
+
+	keepEvery  = 500 * time.Millisecond
+	checkEvery = 10 * time.Second // a target that was refused
+	stepLimit  = 30 * time.Second
+)
+
+// pending is a fork whose settings are still those of the original. It applies only if the log has
+// Cluster: it is written first.
+type pending struct {
+	Format  int            `json:"format"` // 1
+	From    string         `json:"from"`
+	Cluster string         `json:"cluster"`
+	Others  []paxos.NodeID `json:"others"` // members of the original
+}
+
+func readPending(dir string) (p pending, err error) {
+	text, err := os.ReadFile(filepath.Join(dir, pendingFileName))
+	if err == nil {
+		err = json.Unmarshal(text, &p)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return p, fmt.Errorf("read %s: %w", pendingFileName, err)
+	}
+	return p, nil
+}
+
+func (p pending) write(dir string) error {
+	text, err := json.Marshal(p)
+	if err == nil {
+		err = datadir.WriteFile(filepath.Join(dir, pendingFileName), append(text, '\n'))
+	}
+	if err != nil {
+		return fmt.Errorf("write %s: %w", pendingFileName, err)
+	}
+	return nil
+}
+
+// KeeperOptions configure a Keeper.
+type KeeperOptions struct {
+	Dir, Cluster string
+	Settings     func() (*journal.Settings, <-chan struct{})
+	Change       func(ctx context.Context, change func(now *journal.Settings) (entry.Change, error)) (*journal.Settings, error)
+	// Target is the backup target in effect, and Open opens one.
+	Target func() string
+	Open   func(target string) (archive.Store, error)
+	Logger *slog.Logger
+}
+
+// Keeper keeps a running fork apart from its original. In any other cluster it allows everything. It
+// is safe for concurrent use.
+type Keeper struct {
+	o       KeeperOptions
+	pending atomic.Pointer[pending]
+	verdict atomic.Pointer[verdict]
+}
+
+// verdict is the result of checking a backup target.
+type verdict struct {
+	target string
+	err    error
+	at     time.Time
+}
+
+// NewKeeper returns the keeper of a node.
+func NewKeeper(o KeeperOptions) (*Keeper, error) {
+	k := &Keeper{o: o}
+	k.verdict.Store(&verdict{})
+	p, err := readPending(o.Dir)
+	if p.Cluster != "" && p.Cluster == o.Cluster {
+		k.pending.Store(&p)
+	}
+	return k, err
+}
+
+// Pending reports that the replicated settings are still those of the original.
+func (k *Keeper) Pending() bool { return k.pending.Load() != nil }
+
+func originals(s *journal.Settings) []string {
+	return strings.Fields(strings.ReplaceAll(s.Values[originalsKey].Value, ",", " "))
+}
+
+// Allows reports whether this node may write to a backup target. A fork may once it has found no
+// backups of its originals there.
+func (k *Keeper) Allows(target string) bool {
+	if k.Pending() {
+		return false
+	}
+	s, _ := k.o.Settings()
+	v := k.verdict.Load()
+	return s.Values[originalsKey].Value == "" || v.target == target && v.err == nil
+}
+
+// Problem says why the backup target is not used.
+func (k *Keeper) Problem() (api.Problem, bool) {
+	v := k.verdict.Load()
+	if v.err == nil {
+		return api.Problem{}, false
+	}
+	return api.Problem{Name: "backup_target_refused", Reason: "this cluster is a fork, and takes no backups: " + v.err.Error(), Hint: "give it a backup.target of its own, or none"}, true
+}
+
+// Run works until ctx ends.
+func (k *Keeper) Run(ctx context.Context) {
+	for range ticks.Every(ctx, keepEvery) {
+		step, cancel := context.WithTimeout(ctx, stepLimit)
+		if p := k.pending.Load(); p == nil {
+			k.checkTarget(step)
+		} else if err := k.separate(step, p); err != nil {
+			k.o.Logger.Debug("settings of the original not removed yet", telemetry.KeyError, err)
+		}
+		cancel()
+	}
+}
+
+// separate records the original, and removes its backup target, its hosts and its join tokens.
+func (k *Keeper) separate(ctx context.Context, p *pending) error {
+	_, err := k.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
+		list := originals(now)
+		if slices.Contains(list, p.From) {
+			return entry.Change{}, nil
+		}
+		c := entry.Change{By: "fork", Set: map[string]string{originalsKey: strings.Join(append(list, p.From), ",")}}
+		for key := range now.Values {
+			if key == "backup.target" || key == bootstrap.HostsKey || strings.HasPrefix(key, membership.TokenKey) {
+				c.Unset = append(c.Unset, key)
+			}
+		}
+		slices.Sort(c.Unset)
+		return c, nil
+	})
+	if err == nil {
+		err = os.Remove(filepath.Join(k.o.Dir, pendingFileName))
+	}
+	if err == nil {
+		k.pending.Store(nil)
+		k.o.Logger.Info("cluster forked", telemetry.KeyFrom, p.From, telemetry.KeyCluster, p.Cluster)
+	}
+	return err
+}
+
+func (k *Keeper) checkTarget(ctx context.Context) {
+	s, _ := k.o.Settings()
+	target, was := k.o.Target(), k.verdict.Load()
+	switch list := originals(s); {
+	case len(list) == 0 || target == "":
+		k.verdict.Store(&verdict{})
+	case was.target != target || was.err != nil && time.Since(was.at) >= checkEvery:
+		k.verdict.Store(&verdict{target, k.refuse(ctx, target, list), time.Now()})
+	}
+}
+
+// refuse looks into the target, because one location can have several names.
+func (k *Keeper) refuse(ctx context.Context, target string, originals []string) error {
+	store, err := k.o.Open(target)
+	if err != nil {
+		return err
+	}
+	clusters, err := archive.Clusters(ctx, store)
+	if err != nil {
+		return fmt.Errorf("look for backups of the original: %w", err)
+	}
+	if i := slices.IndexFunc(clusters, func(c string) bool { return slices.Contains(originals, c) }); i >= 0 {
+		return fmt.Errorf("backup.target holds the backups of its original, cluster %s", clusters[i])
+	}
+	return nil
+}
