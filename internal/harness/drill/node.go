@@ -201,7 +201,7 @@ func (n *Node) KillAll() error {
 	}
 	pid, serverErr := n.ServerPID()
 	err := n.signal(syscall.SIGKILL)
-	if !n.Running() {
+	if !n.Running() || errors.Is(err, os.ErrProcessDone) {
 		err = nil // it ended by itself meanwhile
 	}
 	if serverErr == nil {
