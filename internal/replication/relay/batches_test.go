@@ -76,7 +76,9 @@ func TestBatchedApply(t *testing.T) {
 }
 
 func newBatchRig(t *testing.T) *batchRig {
-	b := &batchRig{rig: newRig(t, "--innodb-flush-log-at-trx-commit=2", "--sync-binlog=0"), dir: mysqltest.Dir(t), rng: rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))}
+	// Only the timeout ends a deadlock between a row lock and FLUSH TABLES.
+	master := newRig(t, "--innodb-flush-log-at-trx-commit=2", "--sync-binlog=0", "--innodb-lock-wait-timeout=5")
+	b := &batchRig{rig: master, dir: mysqltest.Dir(t), rng: rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))}
 	b.follower = managed.Start(t, mysqld.Config{Dir: b.dir, ServerID: 102, Logger: slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))})
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)

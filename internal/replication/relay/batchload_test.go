@@ -111,9 +111,9 @@ func (w *batchWriter) step(ctx context.Context) error {
 		}
 		statements = append(statements, mark, "COMMIT")
 	}
-	const duplicate, deadlock, noParent = 1062, 1213, 1452
+	const duplicate, lockWait, deadlock, noParent = 1062, 1205, 1213, 1452
 	err := w.exec(ctx, statements...)
-	if errcode.Is(err, duplicate, deadlock, noParent) && !strings.HasPrefix(statements[0], "XA") {
+	if errcode.Is(err, duplicate, lockWait, deadlock, noParent) && !strings.HasPrefix(statements[0], "XA") {
 		return w.exec(ctx, "ROLLBACK")
 	}
 	return err
