@@ -3,6 +3,7 @@ package agent
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"math"
 	"slices"
 	"time"
@@ -30,6 +31,17 @@ func apiProblems(ps []decide.Problem) []api.Problem {
 		out = append(out, api.Problem{Name: p.Name, Reason: p.Reason, Hint: p.Hint})
 	}
 	return out
+}
+
+func fullTextProblems(tables []error) []api.Problem {
+	if len(tables) == 0 {
+		return nil
+	}
+	return []api.Problem{{
+		Name:   "fulltext_not_rebuilt",
+		Reason: fmt.Sprintf("FULLTEXT searches on this member may miss rows after a crash or a clone; tables not rebuilt: %d, the first is %v", len(tables), tables[0]),
+		Hint:   "raise engine.fulltext_rebuild_limit and restart this node, or run ALTER TABLE ... FORCE on the master; the node's log lists all tables",
+	}}
 }
 
 // lookPause is more than the time between two looks at what the server has executed.
@@ -89,6 +101,7 @@ func (a *Agent) member() api.MemberStatus {
 	m.Problems = slices.Insert(m.Problems, 0, a.peers.Refused()...)
 	m.Problems = slices.Insert(m.Problems, 0, a.roster.Problems()...)
 	m.Problems = append(m.Problems, a.door.problems()...)
+	m.Problems = append(m.Problems, fullTextProblems(a.db.FullText.Unrepaired())...)
 	m.Problems = append(m.Problems, a.addresses.Problems()...)
 	m.Problems = append(m.Problems, a.settings.Problems(s.Serves())...)
 	if s.Seen.Executed != nil {

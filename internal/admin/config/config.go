@@ -124,6 +124,8 @@ type Engine struct {
 	// StrictFlush has the engine sync its own files at every commit as well.
 	// The log is what makes a commit durable, with or without it.
 	StrictFlush bool `toml:"strict_flush"`
+	// FullTextRebuildLimit bounds the tables with FULLTEXT indexes that are rebuilt after a crash.
+	FullTextRebuildLimit Size `toml:"fulltext_rebuild_limit"`
 	// TimeZone is what mysqld takes for the zone of the machine; empty asks the machine.
 	TimeZone string `toml:"time_zone"`
 	// RunEvents allows the master to run scheduled events. A restore turns it off.
@@ -254,12 +256,13 @@ func Default() Config {
 		Cluster:   Cluster{SecretFile: "/etc/phxsql/cluster.secret", CertificateLifetime: Duration(identity.CertificateLifetime)},
 		Bootstrap: Bootstrap{Create: true, ReportOutdated: true, User: "app"},
 		Engine: Engine{
-			BufferPoolSize:    128 << 20,
-			PerformanceSchema: mysqld.PerformanceSchemaLean,
-			MaxConnections:    2000,
-			RunEvents:         true,
-			MaxLogSize:        128 << 20,
-			Options:           map[string]string{},
+			BufferPoolSize:       128 << 20,
+			FullTextRebuildLimit: mysqld.DefaultFullTextRebuildLimit,
+			PerformanceSchema:    mysqld.PerformanceSchemaLean,
+			MaxConnections:       2000,
+			RunEvents:            true,
+			MaxLogSize:           128 << 20,
+			Options:              map[string]string{},
 		},
 		Consensus: Consensus{
 			Lease:      Duration(900 * time.Millisecond),

@@ -192,6 +192,7 @@ func (c *Config) checkAudit(k *checker) {
 
 func (c *Config) checkEngine(k *checker) {
 	e := c.Engine
+	k.add(e.FullTextRebuildLimit >= 1<<20, "engine.fulltext_rebuild_limit", fmt.Sprintf("is %v, must be at least 1MiB", e.FullTextRebuildLimit), "")
 	k.add(e.BufferPoolSize >= 5<<20, "engine.buffer_pool_size", fmt.Sprintf("is %v, must be at least 5MiB", e.BufferPoolSize), "")
 	k.add(e.MaxConnections >= 10 && e.MaxConnections <= 100000, "engine.max_connections",
 		fmt.Sprintf("is %d, must be between 10 and 100000", e.MaxConnections), "")

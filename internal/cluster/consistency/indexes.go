@@ -20,6 +20,10 @@ import (
 // a row that was written with another time zone, but it must then miss it on every member.
 //
 // The first chunk of a table also compares layout.details and the stopword configuration.
+//
+// The tokens of a FULLTEXT index cannot be compared. A search does not use the snapshot, and a server
+// tokenizes recent rows again after a restart or a clone. A check compares what determines them: the
+// rows, the parser, and the stopword configuration that InnoDB stored when it created the index.
 const indexRule = "indexes/1"
 
 // IndexSum is one member's result for the indexes of a chunk.
@@ -74,9 +78,13 @@ func (p *prober) sum(ctx context.Context, first bool, names map[string]uint64) (
 		err = p.describe(ctx)
 	}
 	if err == nil && first && l.fullText {
-		l.details["stopwords"], err = stopwords(ctx, p.s, p.Name)
+		var stopwords table.Stopwords
+		l.details["stopwords"] = ""
+		if stopwords, err = table.ReadStopwords(ctx, p.s, p.Name); err == nil {
+			l.details["stopwords"] = stopwords.String()
+		}
 	}
-	if errors.Is(err, errNoStopwords) {
+	if errors.Is(err, table.ErrNoStopwords) {
 		sum.Indexes.Omitted, err = err.Error(), nil
 	}
 	if err != nil {

@@ -31,6 +31,9 @@ type Config struct {
 	// StrictFlush makes InnoDB sync its log at every commit. The cluster's log
 	// makes commits durable with or without it.
 	StrictFlush bool
+	// FullTextRebuildLimit is the total size in bytes of the tables that one start rebuilds; see
+	// FullTextIndexes. Zero means DefaultFullTextRebuildLimit.
+	FullTextRebuildLimit int64
 	// Options are further options of the server. Those that safety depends on
 	// are refused. An empty value stands for the name alone, but where the option
 	// holds a text, such as sql_mode.
@@ -50,6 +53,9 @@ type Config struct {
 	Logger *slog.Logger
 }
 
+// DefaultFullTextRebuildLimit delays a start by a few minutes at most.
+const DefaultFullTextRebuildLimit = 512 << 20
+
 const (
 	defaultBufferPool     = 128 << 20
 	defaultMaxConnections = 2000
@@ -67,6 +73,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.MaxConnections == 0 {
 		c.MaxConnections = defaultMaxConnections
+	}
+	if c.FullTextRebuildLimit == 0 {
+		c.FullTextRebuildLimit = DefaultFullTextRebuildLimit
 	}
 	if c.StartTimeout == 0 {
 		c.StartTimeout = defaultStartTimeout

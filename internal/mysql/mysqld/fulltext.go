@@ -1,106 +1,250 @@
 package mysqld
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
+	"sync"
+	"time"
 
+	"github.com/phxsql/phxsql/internal/mysql/errcode"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// After a crash, InnoDB continues the document IDs of a FULLTEXT index from the highest one of a row that
-// exists when the index is first used. If a newer row has been deleted by then, its ID is given out again
-// while it is still listed as deleted, and searches on this member never find the new row.
+const (
+	// fullTextName is the file in the data directory that holds the fullTextRecord. A clone has none.
+	fullTextName = "phxsql_fulltext.json"
+	// minRebuildSize is what a smaller table counts as, because each rebuild creates a dozen files.
+	minRebuildSize = 1 << 20
+)
 
-// recoverFullText prevents that, before anything changes rows. The caller holds work. A failure is only
-// logged, because the server is otherwise intact.
-func (s *Server) recoverFullText(ctx context.Context) {
-	tables, err := table.Records[map[string]string](ctx, s.db,
-		"SELECT DISTINCT table_schema, table_name FROM information_schema.statistics WHERE index_type = 'FULLTEXT'")
+// FullTextIndexes rebuilds FULLTEXT indexes after a crash or a clone, because InnoDB does not recover
+// them exactly. Searches would miss rows:
+//
+//   - The document ID of a deleted row can be given out again while it is still listed as deleted.
+//   - That list is committed before the transaction. If the transaction is rolled back and applied
+//     again, the duplicate entry ends the indexing of its rows.
+//   - A row that commits after the index cache was written, with a lower ID, is not tokenized again.
+//
+// SQL cannot detect that, so each table whose file has changed since the previous start is rebuilt.
+type FullTextIndexes struct {
+	*agentClient
+	local  *localWriter
+	record *fullTextRecord // of the running server, once it is recovered; guarded by work
+
+	mu         sync.Mutex
+	unrepaired []fullTextTable
+}
+
+// fullTextRecord is the state of the tables at the last start.
+type fullTextRecord struct {
+	// Clean is set if the server has shut down normally since then.
+	Clean bool `json:"clean"`
+	// Intact has the modification time of each table's file, by fullTextTable.id.
+	Intact     map[string]time.Time `json:"intact"`
+	Unrepaired []string             `json:"unrepaired"`
+}
+
+func (r fullTextRecord) mayBeDamaged(t fullTextTable) bool {
+	return slices.Contains(r.Unrepaired, t.id) || !r.Clean && (t.file == nil || !r.Intact[t.id].Equal(t.file.ModTime()))
+}
+
+// fullTextTable is a table with a FULLTEXT index.
+type fullTextTable struct {
+	name table.Name
+	id   string // a rebuild changes it
+	size int64
+	path string
+	file os.FileInfo // nil in a shared tablespace
+	err  error       // why it was not rebuilt
+}
+
+// Unrepaired returns an error for each table whose searches may miss rows. It does not use the server.
+func (f *FullTextIndexes) Unrepaired() (errs []error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.unrepaired = slices.DeleteFunc(f.unrepaired, func(t fullTextTable) bool { // it has been rebuilt or dropped
+		now, err := os.Stat(t.path)
+		return t.file != nil && (errors.Is(err, os.ErrNotExist) || err == nil && !os.SameFile(now, t.file))
+	})
+	for _, t := range f.unrepaired {
+		errs = append(errs, fmt.Errorf("%v: %w", t.name, t.err))
+	}
+	return errs
+}
+
+// recoverAtStart runs before anything changes rows. The caller holds work.
+func (f *FullTextIndexes) recoverAtStart(ctx context.Context) error {
+	tables, err := f.list(ctx)
+	if err != nil {
+		return err
+	}
+	previous, record := f.load(), &fullTextRecord{Intact: map[string]time.Time{}}
+	var unrepaired []fullTextTable
+	budget := f.cfg.FullTextRebuildLimit
 	for _, t := range tables {
-		name := table.Name{Schema: t["table_schema"], Name: t["table_name"]}
-		if failed := s.reserveDocumentIDs(ctx, name); failed != nil {
-			err = errors.Join(err, fmt.Errorf("%v: %w", name, failed))
+		if !previous.mayBeDamaged(t) {
+			if t.file != nil {
+				record.Intact[t.id] = t.file.ModTime()
+			}
+			continue
 		}
+		if size := max(t.size, minRebuildSize); size > budget {
+			t.err = fmt.Errorf("its %d MiB exceed what is left of engine.fulltext_rebuild_limit", size>>20)
+		} else if t.err = f.rebuild(ctx, t); t.err == nil {
+			budget -= size
+			continue
+		} else if !errcode.FromServer(t.err) && !errors.Is(t.err, errNotNeutral) && !errors.Is(t.err, table.ErrNoStopwords) {
+			return fmt.Errorf("rebuild the FULLTEXT indexes of %v: %w", t.name, t.err)
+		}
+		f.cfg.Logger.Warn("FULLTEXT indexes were not rebuilt; searches may miss rows", telemetry.KeyName, t.name.String(), telemetry.KeyError, t.err)
+		unrepaired, record.Unrepaired = append(unrepaired, t), append(record.Unrepaired, t.id)
 	}
-	if len(tables) > 0 {
-		err = errors.Join(err, s.exec(ctx, "reset innodb_ft_aux_table", "SET GLOBAL innodb_ft_aux_table = NULL"))
+	f.mu.Lock()
+	f.unrepaired = unrepaired
+	f.mu.Unlock()
+	f.record = record
+	if f.store() != nil { // the disk may be full; without a record, all tables are rebuilt
+		return ignoreMissing(os.Remove(f.recordPath()))
 	}
-	if err != nil {
-		s.cfg.Logger.Warn("FULLTEXT indexes were not checked after the start", telemetry.KeyError, err, telemetry.KeyHint, "rebuild them with ALTER TABLE ... FORCE")
+	return nil
+}
+
+// stoppedCleanly follows a normal shutdown, which writes the index caches. The caller holds work.
+func (f *FullTextIndexes) stoppedCleanly() {
+	if f.record != nil {
+		f.record.Clean = true
+		_ = f.store() // a failure causes only needless rebuilds
 	}
 }
 
-// reserveDocumentIDs uses the index while all rows exist, and purges the deleted documents if one is newer.
-func (s *Server) reserveDocumentIDs(ctx context.Context, name table.Name) error {
-	parts, err := table.Records[map[string]string](ctx, s.db, "SHOW INDEX FROM "+name.Quoted()+" WHERE Index_type = 'FULLTEXT'")
+func (f *FullTextIndexes) recordPath() string {
+	return filepath.Join(f.cfg.path(dataName), fullTextName)
+}
+
+// load returns the zero record if there is no valid one.
+func (f *FullTextIndexes) load() (r fullTextRecord) {
+	if b, err := os.ReadFile(f.recordPath()); err != nil || json.Unmarshal(b, &r) != nil {
+		return fullTextRecord{}
+	}
+	return r
+}
+
+func (f *FullTextIndexes) store() error {
+	b, err := json.Marshal(f.record)
 	if err != nil {
 		return err
 	}
-	var columns []string
-	for _, p := range parts {
-		if p["key_name"] == parts[0]["key_name"] {
-			columns = append(columns, sqltext.Name(p["column_name"]))
-		}
-	}
-	search := fmt.Sprintf("SELECT /*+ SET_VAR(optimizer_switch = 'use_invisible_indexes=on') */ COUNT(*) FROM %s WHERE MATCH (%s) AGAINST ('' IN BOOLEAN MODE)",
-		name.Quoted(), strings.Join(columns, ", "))
-	if err := s.one(ctx, "search the index", search, new(int)); err != nil {
-		return err
-	}
-	if err := s.exec(ctx, "set innodb_ft_aux_table", "SET GLOBAL innodb_ft_aux_table = ?", fileName(name.Schema)+"/"+fileName(name.Name)); err != nil {
-		return err
-	}
-	for {
-		var reused bool
-		if err := s.one(ctx, "read the document IDs", nextIDIsDeleted, &reused); err != nil || !reused {
-			return err
-		}
-		s.cfg.Logger.Info("purging deleted documents from FULLTEXT indexes", telemetry.KeyName, name.String())
-		if err := s.local.write(ctx, func(conn *sql.Conn) error { return purgeDocuments(ctx, conn, name) }); err != nil {
-			return err
-		}
-	}
+	return datadir.WriteFile(f.recordPath(), b)
 }
 
-const nextIDIsDeleted = `SELECT COALESCE((SELECT MAX(doc_id) FROM (TABLE information_schema.innodb_ft_deleted UNION TABLE information_schema.innodb_ft_being_deleted) d), 0) >
-	GREATEST(COALESCE((SELECT MAX(doc_id) FROM information_schema.innodb_ft_index_cache), 0),
-		(SELECT CAST(value AS SIGNED) - 1 FROM information_schema.innodb_ft_config c WHERE c.key = 'synced_doc_id'), 0)`
+// list returns the smallest table first. Crash recovery has written its changes to the files.
+func (f *FullTextIndexes) list(ctx context.Context) (tables []fullTextTable, err error) {
+	err = table.Each(ctx, f.db, "SELECT DISTINCT table_schema, table_name FROM information_schema.statistics WHERE index_type = 'FULLTEXT'", nil,
+		func(rows *sql.Rows) error {
+			var t fullTextTable
+			err := rows.Scan(&t.name.Schema, &t.name.Name)
+			tables = append(tables, t)
+			return err
+		})
+	for i := 0; err == nil && i < len(tables); i++ {
+		err = f.locate(ctx, &tables[i])
+	}
+	if err != nil {
+		return nil, fmt.Errorf("list FULLTEXT indexes: %w", err)
+	}
+	slices.SortStableFunc(tables, func(a, b fullTextTable) int { return cmp.Compare(a.size, b.size) })
+	return tables, nil
+}
 
-// purgeDocuments handles innodb_ft_num_word_optimize words. The list is emptied after the last ones.
-func purgeDocuments(ctx context.Context, conn *sql.Conn, name table.Name) (err error) {
-	var before bool
-	if err := conn.QueryRowContext(ctx, "SELECT @@GLOBAL.innodb_optimize_fulltext_only").Scan(&before); err != nil {
+func (f *FullTextIndexes) locate(ctx context.Context, t *fullTextTable) (err error) {
+	if t.id, t.path, err = table.Tablespace(ctx, f.db, t.name); err != nil {
 		return err
 	}
-	if err := table.Exec(ctx, conn, waitForLocks, "SET GLOBAL innodb_optimize_fulltext_only = ON"); err != nil {
+	if t.path != "" && !filepath.IsAbs(t.path) {
+		t.path = filepath.Join(f.cfg.path(dataName), t.path)
+	}
+	if file, err := os.Stat(t.path); err == nil {
+		t.file, t.size = file, file.Size()
+		return nil
+	}
+	return f.db.QueryRowContext(ctx, `SELECT /*+ SET_VAR(information_schema_stats_expiry = 0) */ CONCAT_WS('/', table_schema, table_name, UNIX_TIMESTAMP(create_time)),
+		COALESCE(data_length + index_length, 0) FROM information_schema.tables WHERE table_schema = ? AND table_name = ?`, t.name.Schema, t.name.Name).Scan(&t.id, &t.size)
+}
+
+var errNotNeutral = errors.New("a rebuild on one member could make it differ")
+
+// introducer matches the character set of a literal in an expression of information_schema.
+var introducer = regexp.MustCompile(`\b_([a-z0-9]+)\\'`)
+
+// requireNeutral returns errNotNeutral if ALTER TABLE could change the table. It computes expressions
+// again, and converts their literals to the character sets of the columns.
+func (f *FullTextIndexes) requireNeutral(ctx context.Context, conn *sql.Conn, name table.Name) error {
+	shown, err := table.ShowCreate(ctx, conn, "TABLE "+name.Quoted())
+	if err != nil {
 		return err
 	}
-	defer func() {
-		err = errors.Join(err, table.Exec(ctx, conn, fmt.Sprint("SET GLOBAL innodb_optimize_fulltext_only = ", before)))
-	}()
-	messages, err := table.Records[map[string]string](ctx, conn, "OPTIMIZE LOCAL TABLE "+name.Quoted())
-	for _, m := range messages {
-		if m["msg_text"] != "OK" {
-			return fmt.Errorf("optimize the index: %s", m["msg_text"])
+	if _, depends := table.ZoneDependence(shown["Create Table"]); depends {
+		return fmt.Errorf("%w: an expression depends on the time zone", errNotNeutral)
+	}
+	if !strings.Contains(shown["Create Table"], "'") {
+		return nil
+	}
+	d, err := table.Describe(ctx, conn, name)
+	if err != nil {
+		return err
+	}
+	expressions, err := (&Inspector{agentClient: f.agentClient}).StoredExpressions(ctx, true)
+	for _, e := range expressions {
+		for _, literal := range introducer.FindAllStringSubmatch(e.Text, -1) {
+			if e.Schema == name.Schema && e.Name == name.Name && slices.ContainsFunc(d.Columns, func(c table.Column) bool {
+				return c.Collation != "" && !strings.HasPrefix(c.Collation, literal[1]+"_") && strings.Contains(e.Text, sqltext.Name(c.Name))
+			}) {
+				return fmt.Errorf("%w: an expression has a %s literal, and a column in another character set", errNotNeutral, literal[1])
+			}
 		}
 	}
 	return err
 }
 
-// fileName encodes an identifier in a form that InnoDB decodes.
-func fileName(identifier string) string {
-	var b strings.Builder
-	for _, r := range identifier {
-		if r == '_' || '0' <= r && r <= '9' || 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' {
-			b.WriteRune(r)
-		} else {
-			fmt.Fprintf(&b, "@%04x", r)
+// rebuild copies the table, because InnoDB keeps the list of deleted documents if only indexes are dropped.
+func (f *FullTextIndexes) rebuild(ctx context.Context, t fullTextTable) error {
+	return f.local.write(ctx, func(conn *sql.Conn) error {
+		if err := table.Exec(ctx, conn, lockTimeout(ctx, conn), acceptDefinitions, "SET SESSION foreign_key_checks = OFF"); err != nil {
+			return err
 		}
+		if err := f.requireNeutral(ctx, conn, t.name); err != nil {
+			return err
+		}
+		stopwords, err := table.ReadStopwords(ctx, conn, t.name)
+		if err != nil {
+			return err
+		}
+		statements := []string{fmt.Sprint("SET SESSION innodb_ft_enable_stopword = ", stopwords.Enabled)}
+		if stopwords.Enabled && stopwords.Table != "" {
+			statements = append(statements, "SET SESSION innodb_ft_user_stopword_table = "+sqltext.Text(stopwords.Table))
+		}
+		f.cfg.Logger.Info("rebuilding FULLTEXT indexes after a crash or a clone", telemetry.KeyName, t.name.String(), "bytes", t.size)
+		return table.Exec(ctx, conn, append(statements, "ALTER TABLE "+t.name.Quoted()+" FORCE")...)
+	})
+}
+
+// lockTimeout returns the statement that limits waits for a table. The rollback of an interrupted
+// transaction releases its locks after a while, but a prepared XA transaction does not.
+func lockTimeout(ctx context.Context, conn *sql.Conn) string {
+	if prepared, err := table.Records[map[string]string](ctx, conn, "XA RECOVER"); err != nil || len(prepared) > 0 {
+		return waitForLocks + ", innodb_lock_wait_timeout = 1"
 	}
-	return b.String()
+	return "SET SESSION lock_wait_timeout = 60, innodb_lock_wait_timeout = 60"
 }

@@ -19,6 +19,10 @@ type localWriter struct {
 // gapLimit bounds the end of a moment in which a server is without super_read_only.
 const gapLimit = 10 * time.Second
 
+// acceptDefinitions precedes a local ALTER TABLE. The server validates the whole definition again, which
+// stricter settings could reject.
+const acceptDefinitions = "SET SESSION sql_mode = 'ALLOW_INVALID_DATES', innodb_strict_mode = OFF, sql_require_primary_key = OFF, sql_generate_invisible_primary_key = OFF"
+
 // write calls f with a connection that writes past the binary log, and past
 // super_read_only. The caller sees to it that nobody else writes meanwhile.
 func (w *localWriter) write(ctx context.Context, f func(*sql.Conn) error) (err error) {

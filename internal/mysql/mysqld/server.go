@@ -49,6 +49,7 @@ type Server struct {
 	Repairs   *Repairs        // changes of this server's data alone
 	Alters    *Alters         // ALTER TABLE statements that run on the master and its followers at once
 	Spatial   *SpatialIndexes // those that replication must not search
+	FullText  *FullTextIndexes
 	Logs      *Logs
 	Batches   *Batches          // transactions that replication applies as one
 	Variables *ApplierVariables // the session variables of replication
@@ -116,6 +117,7 @@ func open(cfg Config) (*Server, error) {
 		Sessions: &Sessions{c}, Accounts: &Accounts{c}, Events: &Events{c}, Zones: &TimeZones{c}, Tables: &Tables{c},
 	}
 	s.Logs = &Logs{agentClient: c, seen: map[string]os.FileInfo{}}
+	s.FullText = &FullTextIndexes{agentClient: c, local: s.local}
 	s.Spatial = &SpatialIndexes{server: s}
 	s.Replica = &Replica{agentClient: c, sessions: s.Sessions, spatial: s.Spatial}
 	s.Variables = &ApplierVariables{replica: s.Replica}
@@ -222,6 +224,7 @@ func (s *Server) launch(ctx context.Context, args ...string) (p *process, offset
 		s.Binlog.begin()
 		s.Agents.endCopies()
 		s.evicted.Store(false)
+		s.FullText.record = nil
 	}
 	return p, offset, err
 }
@@ -247,10 +250,9 @@ func (s *Server) Start(ctx context.Context) error {
 	if err := s.run(ctx); err != nil {
 		return err
 	}
-	if err := errors.Join(s.Replica.removeLeftovers(ctx), s.Spatial.showAtStart(ctx)); err != nil {
+	if err := errors.Join(s.Replica.removeLeftovers(ctx), s.Spatial.showAtStart(ctx), s.FullText.recoverAtStart(ctx)); err != nil {
 		return errors.Join(fmt.Errorf("start mysqld: %w", err), s.Kill())
 	}
-	s.recoverFullText(ctx)
 	s.installFunctions(ctx)
 	return nil
 }

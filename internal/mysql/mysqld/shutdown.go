@@ -33,6 +33,9 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	}
 	select {
 	case <-p.exited:
+		if p.err == nil {
+			s.FullText.stoppedCleanly()
+		}
 		return nil
 	case <-ctx.Done():
 	}

@@ -275,8 +275,7 @@ func setAttribute(value string) string { return "SECONDARY_ENGINE_ATTRIBUTE = " 
 func (s *SpatialIndexes) alter(ctx context.Context, name table.Name, changes ...string) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), indexChangeLimit)
 	defer cancel()
-	// The server validates the whole definition again, which stricter settings could reject.
-	statements := []string{waitForLocks, "SET SESSION sql_mode = 'ALLOW_INVALID_DATES', innodb_strict_mode = OFF, sql_require_primary_key = OFF"}
+	statements := []string{waitForLocks, acceptDefinitions}
 	for _, change := range changes {
 		statements = append(statements, "ALTER TABLE "+name.Quoted()+" "+change+", ALGORITHM = INPLACE, LOCK = NONE")
 	}

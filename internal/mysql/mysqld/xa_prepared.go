@@ -80,6 +80,9 @@ func (s *Server) OwnPrepared(ctx context.Context) (restarted bool, err error) {
 	if err == nil {
 		err = s.run(ctx)
 	}
+	if err == nil {
+		err = s.FullText.recoverAtStart(ctx)
+	}
 	if err != nil {
 		return true, fmt.Errorf("adopt prepared transactions: %w", err)
 	}

@@ -1,0 +1,78 @@
+package table
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"regexp"
+	"sync"
+)
+
+// ErrNoStopwords means that InnoDB does not show the configuration.
+var ErrNoStopwords = errors.New("the stopword configuration of its FULLTEXT indexes cannot be read")
+
+// auxTable serializes the use of innodb_ft_aux_table, which has no session value.
+var auxTable sync.Mutex
+
+var (
+	plainName = regexp.MustCompile(`^\w+/\w+$`)
+	fileName  = regexp.MustCompile(`([^/]+/[^/]+)\.ibd$`)
+)
+
+// Stopwords is the configuration that InnoDB has stored for the FULLTEXT indexes of a table.
+type Stopwords struct {
+	Enabled bool
+	Table   string // as "schema/table"; empty for the default list
+}
+
+func (s Stopwords) String() string {
+	if !s.Enabled {
+		return "none"
+	}
+	return fmt.Sprintf("table %q", s.Table)
+}
+
+// Tablespace returns the ID and the file of a table's own tablespace, or empty strings if it has none.
+func Tablespace(ctx context.Context, s Session, t Name) (id, path string, err error) {
+	err = Each(ctx, s, "SELECT space, path FROM information_schema.innodb_tablespaces_brief WHERE name = ? AND CAST(name AS BINARY) = CAST(? AS BINARY)",
+		[]any{t.Schema + "/" + t.Name, t.Schema + "/" + t.Name}, func(rows *sql.Rows) error { return rows.Scan(&id, &path) })
+	return id, path, err
+}
+
+// ReadStopwords needs a table that has a FULLTEXT index, and the privilege to set global variables.
+func ReadStopwords(ctx context.Context, s Session, t Name) (config Stopwords, err error) {
+	name := t.Schema + "/" + t.Name
+	if !plainName.MatchString(name) { // InnoDB encodes the name as in the path of the file
+		_, path, err := Tablespace(ctx, s, t)
+		if err != nil {
+			return config, err
+		}
+		match := fileName.FindStringSubmatch(path)
+		if match == nil {
+			return config, ErrNoStopwords
+		}
+		name = match[1]
+	}
+	auxTable.Lock()
+	defer auxTable.Unlock()
+	var previous, current, enabled, list sql.NullString
+	if err := Each(ctx, s, "SELECT @@GLOBAL.innodb_ft_aux_table", nil, func(rows *sql.Rows) error { return rows.Scan(&previous) }); err != nil {
+		return config, err
+	}
+	if _, err := s.ExecContext(ctx, "SET GLOBAL innodb_ft_aux_table = ?", name); err != nil {
+		return config, err
+	}
+	err = Each(ctx, s, "SELECT MAX(IF(`key` = 'use_stopword', value, NULL)), MAX(IF(`key` = 'stopword_table_name', value, NULL)), "+
+		"@@GLOBAL.innodb_ft_aux_table FROM information_schema.innodb_ft_config", nil, func(rows *sql.Rows) error { return rows.Scan(&enabled, &list, &current) })
+	if _, failed := s.ExecContext(ctx, "SET GLOBAL innodb_ft_aux_table = ?", previous); failed != nil { // that table may have been dropped
+		err = errors.Join(err, Exec(ctx, s, "SET GLOBAL innodb_ft_aux_table = DEFAULT"))
+	}
+	switch {
+	case err != nil:
+		return config, err
+	case current.String != name || !enabled.Valid:
+		return config, ErrNoStopwords
+	}
+	return Stopwords{Enabled: enabled.String != "0", Table: list.String}, nil
+}
