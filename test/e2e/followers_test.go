@@ -14,7 +14,6 @@ import (
 
 	"github.com/phxsql/phxsql/internal/harness/drill"
 	"github.com/phxsql/phxsql/internal/harness/failoverdiff"
-	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
@@ -35,11 +34,6 @@ var followerSeeds = []uint64{20, 21, 22, 27}
 func TestFollowersMatchMaster(t *testing.T) {
 	t.Parallel()
 	extra := fmt.Sprintf("[consensus]\nlease = %q\n", *followerLease)
-	if cmp.Or(*followerFailovers, size(0, 1)) == 0 && mysqltest.Engine(t).Version.AtLeast(9, 6) && *followerProgram == "" {
-		// The fixed rounds must not depend on chance. By default, the server itself can lose a transaction
-		// that deadlocks in a cascade (see docs/guarantees.md); other runs keep that default and report it.
-		extra += "[engine.options]\ninnodb_native_foreign_keys = \"ON\"\n"
-	}
 	shared := share(t, drill.Options{Program: *followerProgram, Extra: extra})
 	totals, began := &followerTotals{}, time.Now()
 	var members *followerCluster

@@ -8,7 +8,7 @@ import (
 
 // Observer sees a response before the client does.
 type Observer interface {
-	// Result is called at the end of each result. It may change the warning count and the changes.
+	// Result is called at the end of each result. It may change the warning count, the changes and Failure.
 	Result(r *Result)
 	// Prepared is called for a new prepared statement, and returns the ID that the client gets.
 	Prepared(id uint32, parameters int, warnings uint16) uint32
@@ -166,7 +166,10 @@ func (p *parser) endResult(payload []byte) []byte {
 		return nil
 	}
 	if p.observer != nil {
-		p.observer.Result(r)
+		if p.observer.Result(r); r.Failure != nil {
+			r.Info, r.Changes = nil, nil
+			return p.packet(append(payload[:0], wire.AppendError(nil, 0, *r.Failure)[wire.HeaderSize:]...))
+		}
 		payload = r.Append(payload[:0])
 	}
 	if p.capture != nil {

@@ -20,6 +20,8 @@ type Result struct {
 	Changes []byte
 	// ResultSet is set if the packet begins with fe. EOF is set if it cannot carry Changes.
 	ResultSet, EOF bool
+	// Failure can be set by an Observer on the last result of a response, to replace it with an error.
+	Failure *wire.Error
 }
 
 func (r *Result) parse(payload []byte) bool {

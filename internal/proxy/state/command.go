@@ -32,6 +32,8 @@ type Command struct {
 	recorded int      // statements so far
 	late     bool     // they are recorded after later statements have been executed
 	warnings uint16   // of the last result
+	// rolledBack is set once a statement has lost the transaction without an error.
+	rolledBack bool
 }
 
 var noStatements = &statement.Analysis{}

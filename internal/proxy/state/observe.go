@@ -25,6 +25,7 @@ func (c *Command) Result(r *protocol.Result) {
 	if s.trackers.pending && !s.trackers.overridden && c.hasAssigned(trackVariables) {
 		s.trackers.failure = changedTrackers
 	}
+	c.reportRollback(r)
 	s.absorb(r, c)
 	s.trackers.addDeferred(r, c)
 	c.warnings = r.Warnings

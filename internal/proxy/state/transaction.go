@@ -15,7 +15,7 @@ type transaction struct {
 	characteristics string
 	savepoints      savepoints
 	// An ERR packet has no status flags. These say what the failed statement may have done.
-	mayHaveBegun, mayHaveEnded bool
+	mayHaveBegun, mayHaveEnded, mayBeRolledBack bool
 	// aborted is set while the client believes in a transaction that was lost with its server. An empty
 	// transaction stands in for it, so that the status flags remain what the client expects.
 	aborted bool
@@ -55,7 +55,7 @@ func (t *transaction) reported(status uint16) {
 	if t.active() && status&wire.StatusInTransaction == 0 {
 		t.characteristics, t.untracked, t.redefined = "", false, false
 	}
-	t.status, t.mayHaveBegun, t.mayHaveEnded = status, false, false
+	t.status, t.mayHaveBegun, t.mayHaveEnded, t.mayBeRolledBack = status, false, false, false
 	if t.active() || t.autocommit() {
 		t.savepoints = savepoints{}
 	}
@@ -87,6 +87,7 @@ func (t *transaction) mayHaveSavepoint(effects statement.Effects) {
 // failed records a command that ended with an error.
 func (t *transaction) failed(c *Command, code uint16) {
 	a := c.Analysis
+	t.mayBeRolledBack = t.mayBeRolledBack || !keepsTransaction(code)
 	switch {
 	case len(a.Statements) == 0, code == codeSyntax && !c.runsPrograms():
 	case !t.active():

@@ -1,0 +1,64 @@
+package state
+
+import (
+	"slices"
+
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/proxy/protocol"
+	"github.com/phxsql/phxsql/internal/proxy/statement"
+)
+
+// Since 9.6, MySQL drops the error if a foreign key action deadlocks. It rolls the transaction back, but
+// reports success for the statement and for a later COMMIT. Only the status flags show that.
+
+const firstSQLCascades = 90600
+
+var (
+	errCascadeDeadlock = wire.Error{
+		Code: codeDeadlock, State: "40001",
+		Message: "Deadlock found when trying to get lock; try restarting transaction (phxsql: in a foreign key action)",
+	}
+	// errEarlierDeadlock has another code, because a retry could repeat statements that have committed.
+	errEarlierDeadlock = wire.Error{
+		Code: 1105, State: "HY000",
+		Message: "phxsql: a deadlock in a foreign key action rolled the transaction back, but the server executed the remaining statements of this text",
+	}
+
+	performanceSchema = statement.NameOf("performance_schema")
+)
+
+// reportRollback replaces the last result with an error if the transaction has ended without one. It
+// must see a result before the session does.
+func (c *Command) reportRollback(r *protocol.Result) {
+	earlier := c.rolledBack
+	c.rolledBack = earlier || c.endsTransaction(r)
+	switch {
+	case !c.rolledBack, r.Status&wire.StatusMoreResults != 0:
+	case earlier:
+		r.Failure = &errEarlierDeadlock
+	default:
+		r.Failure = &errCascadeDeadlock
+	}
+}
+
+// endsTransaction reports whether a statement that cannot commit has left its transaction.
+func (c *Command) endsTransaction(r *protocol.Result) bool {
+	s, kind := c.session, c.current()
+	switch {
+	case r.Status&wire.StatusInTransaction != 0, s.version < firstSQLCascades:
+		return false
+	case kind != statement.Select && kind != statement.Update && (kind != statement.Insert || r.ResultSet): // LOAD INDEX commits
+		return false
+	case s.tx.active() && !s.tx.mayHaveEnded && !s.tx.mayBeRolledBack:
+		return true
+	}
+	// Without autocommit, a change begins a transaction unless its table is not transactional.
+	return r.Status&wire.StatusAutocommit == 0 && kind != statement.Select && r.AffectedRows > 0 &&
+		s.settings.schema != "performance_schema" && !slices.Contains(c.Analysis.Names, performanceSchema)
+}
+
+// keepsTransaction reports whether an error certainly rolls back only its statement: invalid SQL,
+// a violated constraint, or SIGNAL.
+func keepsTransaction(code uint16) bool {
+	return slices.Contains([]uint16{1048, 1054, 1062, codeSyntax, 1146, 1264, 1406, 1451, 1452, 1644, 3819}, code)
+}
