@@ -72,12 +72,14 @@ func (v *ApplierVariables) restart(ctx context.Context, values map[string]string
 	}
 	v.restarting.Lock()
 	defer v.restarting.Unlock()
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), gapLimit)
-	defer cancel()
-	if err := v.replica.exec(ctx, "stop the applier", "STOP REPLICA SQL_THREAD FOR CHANNEL ''"); err != nil {
-		return err
+	ctx = context.WithoutCancel(ctx)
+	err := v.replica.stopApplier(ctx)
+	if err != nil { // it may still be running with the former values
+		values = v.requested
 	}
-	return v.startLocked(ctx, values, v.startApplier)
+	ctx, cancel := context.WithTimeout(ctx, gapLimit)
+	defer cancel()
+	return errors.Join(err, v.startLocked(ctx, values, v.startApplier))
 }
 
 func (v *ApplierVariables) startApplier(ctx context.Context) error {

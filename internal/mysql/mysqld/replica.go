@@ -132,18 +132,22 @@ func (r *Replica) removeLeftovers(ctx context.Context) error {
 }
 
 // WithoutApplier calls f while the applier stands still between two transactions.
-func (r *Replica) WithoutApplier(ctx context.Context, f func(context.Context) error) (err error) {
+func (r *Replica) WithoutApplier(ctx context.Context, f func(context.Context) error) error {
 	r.variables.mu.Lock()
-	err = r.exec(ctx, "stop the applier", "STOP REPLICA SQL_THREAD FOR CHANNEL ''")
-	if r.variables.mu.Unlock(); err != nil {
-		return err
+	err := r.stopApplier(ctx)
+	if r.variables.mu.Unlock(); err == nil {
+		err = f(ctx)
 	}
-	defer func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), gapLimit)
-		defer cancel()
-		err = errors.Join(err, r.variables.resume(ctx))
-	}()
-	return f(ctx)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), gapLimit)
+	defer cancel()
+	return errors.Join(err, r.variables.resume(ctx))
+}
+
+// stopApplier must be followed by a start even if it fails: the server completes an abandoned STOP REPLICA.
+func (r *Replica) stopApplier(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, gapLimit)
+	defer cancel()
+	return r.exec(ctx, "stop the applier", "STOP REPLICA SQL_THREAD FOR CHANNEL ''")
 }
 
 // Stop stops replication; the applier finishes the transactions that it

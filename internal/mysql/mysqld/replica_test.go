@@ -189,6 +189,7 @@ func TestKilledReplicaGoesOn(t *testing.T) {
 	if n := scan[int](t, replica, "SELECT COUNT(*) FROM d.t"); n != 40 {
 		t.Errorf("%d rows", n)
 	}
+	stopIsAbandoned(t, source, replica)
 }
 
 func TestBrokenReplicaSaysWhy(t *testing.T) {
@@ -343,5 +344,37 @@ func TestEventsFollowTheMaster(t *testing.T) {
 	}
 	if n := executedSet(t, replica).Count() - before; n != 1 || !cmp.Equal(want, eventStatus(t, replica)) {
 		t.Errorf("%d statements were logged; the events are %v", n, eventStatus(t, replica))
+	}
+}
+
+// stopIsAbandoned ends the caller's context while STOP REPLICA waits for a blocked transaction.
+func stopIsAbandoned(t *testing.T, source, replica *Server) {
+	t.Helper()
+	must(t, source, "CREATE DATABASE abandoned")
+	must(t, source, "CREATE TABLE abandoned.t (id INT PRIMARY KEY)")
+	caughtUp(t, source, replica)
+	blocker, err := replica.db.Conn(bounded(t))
+	if err == nil {
+		err = run(bounded(t), blocker, "lock", "LOCK TABLES abandoned.t READ")
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	await := func(condition string) {
+		waitUntil(bounded(t), func() bool {
+			return scan[bool](t, replica, "SELECT COUNT(*) > 0 FROM information_schema.processlist WHERE "+condition)
+		})
+	}
+	must(t, source, "INSERT INTO abandoned.t VALUES (1)")
+	await("state = 'Waiting for table metadata lock'")
+	ctx, cancel := context.WithCancel(bounded(t))
+	done := make(chan error)
+	go func() { done <- replica.Replica.WithoutApplier(ctx, func(context.Context) error { return nil }) }()
+	await("info LIKE 'STOP REPLICA%'")
+	cancel()
+	discard(blocker)
+	<-done
+	if st, err := replica.Replica.Status(bounded(t)); err != nil || st.Err() != nil {
+		t.Errorf("after an abandoned stop: %v, %v", st.Err(), err)
 	}
 }
