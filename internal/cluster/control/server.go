@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/cluster/decide"
+	"github.com/phxsql/phxsql/internal/mysql/errcode"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -244,28 +245,13 @@ func minus(a, b *gtid.Set) *gtid.Set {
 	return c
 }
 
-// differences are the errors of MySQL that stop the applier because the data are not
-// those on which the transaction was executed. A full disk, a lock or a lack of memory
-// is none.
-var differences = map[int]bool{
-	1007: true, 1008: true, 1049: true, // a database is there or missing
-	1032: true, 1062: true, // a row is missing, or there already
-	1034: true, 1194: true, 1712: true, 1812: true, 1813: true, // files of a table are damaged, missing or left over
-	1050: true, 1051: true, 1146: true, // a table is there or missing
-	1054: true, 1060: true, 1061: true, 1091: true, 1677: true, 13146: true, // a column or key is another one
-	1304: true, 1305: true, 1359: true, 1360: true, 1537: true, 1539: true, // a routine, trigger or event
-	1396: true, 3162: true, // an account
-	1397: true, 1440: true, // a transaction of XA
-	1451: true, 1452: true, // the other row of a foreign key
-}
-
 // cannotApply reports whether the applier has stopped repeatedly, so that the server cannot reach the end of the log.
 func (s *server) cannotApply() bool {
 	return s.view.Replica == decide.ReplicaBroken && s.applyFails && s.replicaFail >= differTimes
 }
 
 // judge notes what an answer that came while no slow action ran says of the server's role.
-// It reports true when replication stops again and again on a difference of the data.
+// It reports true when replication stops repeatedly with an error that only other data can resolve.
 func (s *server) judge(o Observation, now time.Time, log *slog.Logger) (differs bool) {
 	e := &s.view
 	if e.Writable && o.ReadOnly {
@@ -296,7 +282,7 @@ func (s *server) judge(o Observation, now time.Time, log *slog.Logger) (differs 
 		return false
 	}
 	s.applyFails = o.ReplicaErrno != 0
-	differs = differences[o.ReplicaErrno] && s.replicaFail >= differTimes
+	differs = s.applyFails && !errcode.Transient(o.ReplicaErrno) && s.replicaFail >= differTimes
 	if e.Replica == decide.ReplicaRunning {
 		s.replicaFail++
 		s.replicaAt = now.Add(backoff(s.replicaFail))

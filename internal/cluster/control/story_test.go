@@ -48,7 +48,7 @@ type story struct {
 //	failures             tells how often the slow action that failed last did
 //	differs              a check has found rows that cannot be repaired
 //	promote [confirmed]  an operator promotes this node; answer waits for the result
-//	wait DURATION
+//	wait DURATION        advances the fake clock of synctest
 //	skipped              the server has skipped a transaction
 //	distrust             the data are those of a node on its way into a cluster
 //

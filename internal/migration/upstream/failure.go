@@ -10,6 +10,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/mysql/errcode"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -33,13 +34,6 @@ const (
 )
 
 var errTooManyFailures = api.Refused("too_many_failures", "too many transactions of imports have failed in this cluster", "import into a new cluster")
-
-// transientErrors stop the applier for a reason other than the transaction: lack of disk space or
-// memory, I/O errors, locks, and KILL.
-var transientErrors = map[int]bool{
-	3: true, 1021: true, 1026: true, 1030: true, 1037: true, 1038: true, 1041: true, 1053: true, 1114: true,
-	1180: true, 1205: true, 1206: true, 1213: true, 1317: true, 1594: true, 13121: true,
-}
 
 // failed describes how this node's server fails to apply the log.
 type failed struct {
@@ -104,10 +98,10 @@ func (a *applier) observe(executed *gtid.Set, errno int, message string) bool {
 	a.failure.mu.Lock()
 	defer a.failure.mu.Unlock()
 	is := &a.failure.now
-	if is.executed != nil && !is.executed.Equal(executed) || transientErrors[errno] {
+	if is.executed != nil && !is.executed.Equal(executed) || errcode.Transient(errno) {
 		*is = failed{}
 	}
-	if errno == 0 || transientErrors[errno] {
+	if errno == 0 || errcode.Transient(errno) {
 		return false
 	}
 	if g, ok := failedGTID(message); ok && voided.Contains(g) && !executed.Contains(g) {

@@ -31,3 +31,9 @@ func FromServer(err error) bool {
 	_, ok := errors.AsType[*mysql.MySQLError](err)
 	return ok
 }
+
+// Transient reports whether an error stops an applier for a reason other than the transaction or the
+// data: lack of disk space or memory, I/O errors, locks, KILL, or an unreadable relay log.
+func Transient(number int) bool {
+	return slices.Contains([]int{3, 1021, 1026, 1030, 1037, 1038, 1041, 1053, 1114, 1180, LockWaitTimeout, 1206, 1213, 1317, 1594, 13121}, number)
+}
