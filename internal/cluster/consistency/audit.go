@@ -211,7 +211,7 @@ type Sum struct {
 	Xor     uint64 `json:"xor"` // of the rows' checksums
 	Add     string `json:"add"` // the sum of the rows' checksums
 	// Computed is the checksum of the expressions of defaults and generated columns, behind
-	// the server's version; empty: there are none, or the member's release does not say it.
+	// the server's version and the method; empty: there are none, or the member's release does not say it.
 	Computed string `json:"computed,omitempty"`
 	// Indexes is set for a chunk with indexRule.
 	Indexes IndexSum `json:"indexes,omitzero"`

@@ -101,16 +101,16 @@ const tick = 500 * time.Millisecond
 type Auditor struct {
 	Eligibility Eligibility
 
-	o       Options
-	running context.Context // of the node
-	member  member
-	wish    chan wish     // has room for a few
-	one     chan struct{} // holds something while a step of a pass is under way
-	soon    atomic.Bool   // a pass is due at once
-	passes  atomic.Uint64 // counts them
-	altered *alteredTables
-	pacer   pacer
-	claims  claims
+	o        Options
+	running  context.Context // of the node
+	member   member
+	requests chan passRequest // has room for a few
+	one      chan struct{}    // holds something while a step of a pass is under way
+	soon     atomic.Bool      // a pass is due at once
+	passes   atomic.Uint64    // counts them
+	altered  *alteredTables
+	pacer    pacer
+	claims   claims
 
 	listed    atomic.Pointer[tableList]
 	progress  atomic.Pointer[api.AuditProgress]
@@ -118,8 +118,8 @@ type Auditor struct {
 	recording atomic.Pointer[Recording] // nil: what is found is not recorded
 }
 
-// wish is a request for a pass.
-type wish struct {
+// passRequest asks for a pass.
+type passRequest struct {
 	api.AuditRequest
 	answer chan outcome // has room for one
 }
@@ -132,7 +132,7 @@ type outcome struct {
 // New returns the auditor of a node that runs until ctx ends, and has the peers' calls
 // answered.
 func New(ctx context.Context, o Options) *Auditor {
-	a := &Auditor{o: o, running: ctx, wish: make(chan wish, 8), one: make(chan struct{}, 1), altered: newAlteredTables()}
+	a := &Auditor{o: o, running: ctx, requests: make(chan passRequest, 8), one: make(chan struct{}, 1), altered: newAlteredTables()}
 	a.Eligibility.a = a
 	a.Eligibility.findings.load(o.Findings)
 	a.Eligibility.overwritten.dir, a.Eligibility.overwritten.limit = o.Overwritten, maxOverwritten
@@ -173,12 +173,12 @@ func (a *Auditor) Serve(ctx context.Context) {
 	var s schedule
 	s.restart(time.Now())
 	for {
-		var asked wish
+		var asked passRequest
 		var from *checkpoint
 		select {
 		case <-ctx.Done():
 			return
-		case asked = <-a.wish:
+		case asked = <-a.requests:
 		case now := <-t.C:
 			t.Again()
 			var due bool
@@ -242,7 +242,7 @@ func (a *Auditor) onNow(ctx context.Context, _ paxos.NodeID, req api.AuditReques
 	}
 	out := make(chan outcome, 1)
 	select {
-	case a.wish <- wish{req, out}:
+	case a.requests <- passRequest{req, out}:
 	default:
 		return api.AuditResult{}, api.Refused("busy", "other audits are already queued", "retry when they have finished; 'phxsql why' shows their results")
 	}

@@ -74,13 +74,13 @@ func expressions(d table.Definition) string {
 	var text []byte
 	for _, c := range d.Columns {
 		if c.Expression != "" {
-			text = fmt.Appendf(text, "%q %q\n", c.Name, c.Expression)
+			text = fmt.Appendf(text, "%q %q\n", c.Name, strings.ReplaceAll(c.Expression, "`", "")) // the quotes depend on sql_quote_show_create
 		}
 	}
 	if text == nil {
 		return ""
 	}
-	return fmt.Sprintf("%s %08x", d.Version, crc32.ChecksumIEEE(text))
+	return fmt.Sprintf("%s/unquoted %08x", d.Version, crc32.ChecksumIEEE(text))
 }
 
 // SumUp computes the checksum of a chunk that has no rule. If the server rejects the query, usually

@@ -196,7 +196,14 @@ func TestRepairOfComputedColumns(t *testing.T) {
 			run(t, conn, "ALTER TABLE t ADD "+column)
 		}
 		run(t, conn, "SET div_precision_increment = DEFAULT, time_zone = '+00:00', default_week_format = DEFAULT")
+		run(t, conn, fmt.Sprint("SET sql_quote_show_create = ", schema == "one")) // is no difference
+		run(t, conn, "CREATE TABLE quoted (id INT PRIMARY KEY, next INT AS (id + 1))")
+		run(t, conn, "SET sql_quote_show_create = ON")
 	}
+	if one, two := total1(t, conn, Table{"one", "quoted"}), total1(t, conn, Table{"two", "quoted"}); one != two {
+		t.Errorf("%+v and %+v", one, two)
+	}
+	run(t, conn, "DROP TABLE one.quoted, two.quoted")
 	_, res := repairAll(t, conn, other)
 	if r := res.Repaired[0]; r.Rows != 900 || r.Failed+r.Later != "" {
 		t.Errorf("%+v", r)
