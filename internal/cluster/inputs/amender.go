@@ -194,7 +194,7 @@ func (a *Amender) statement(ctx context.Context, event []byte, fills bool) ([]by
 	if !ok {
 		return nil, nil
 	}
-	subject = table.Name{Schema: cmp.Or(queryevent.ToUTF8(event, subject.Schema), q.Schema), Name: queryevent.ToUTF8(event, subject.Name)}
+	subject = table.Name{Schema: cmp.Or(q.ToUTF8(subject.Schema), q.Schema), Name: q.ToUTF8(subject.Name)}
 	if isScratch(subject.Schema, subject.Name) {
 		return a.m.redirectCounter(event, q.Text, subject.Name)
 	}
@@ -217,7 +217,7 @@ func (a *Amender) statement(ctx context.Context, event []byte, fills bool) ([]by
 	values := maps.Clone(a.session(ctx, connection, ddlVariables, []table.Name{subject}))
 	n, numbers := rewrite.NumberingOf(q.Text, q.Mode)
 	if numbers && !empty {
-		n.Column = queryevent.ToUTF8(event, n.Column)
+		n.Column = q.ToUTF8(n.Column)
 		if err := a.checkNumbering(ctx, subject, n, prepared, values[mysqld.ReadThreads] == "1"); err != nil {
 			a.m.o.Refuse(connection, refusal("the statement is rolled back: "+err.Error()))
 			return nil, err

@@ -1,6 +1,7 @@
 package inputs
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -64,6 +65,22 @@ func (m *Master) track(ctx context.Context, c *proxy.GuardedCommand, s script) (
 	}
 }
 
+// allAnnounced first removes the announcements of statements that have been executed.
+func (m *Master) allAnnounced(ctx context.Context) (announced dependents, err error) {
+	c := &m.dependents
+	c.mu.Lock()
+	none := len(c.pending) == 0
+	c.mu.Unlock()
+	if none {
+		return announced, nil
+	}
+	_, err = m.readDependents(ctx)
+	for i := range announced {
+		announced[i] = c.announced(i)
+	}
+	return announced, err
+}
+
 // announced returns the tables of the announcements that affect a variable, like an element of dependents.
 func (c *dependentsCache) announced(variable int) map[string]string {
 	c.mu.Lock()
@@ -94,9 +111,7 @@ func (m *Master) announce(q queryevent.Query, g gtid.GTID) (interrupt func(conte
 	if !slices.Contains(a.affects[:], true) {
 		return nil
 	}
-	if name.Schema == "" {
-		name.Schema = q.Schema
-	}
+	name = table.Name{Schema: cmp.Or(q.ToUTF8(name.Schema), q.Schema), Name: q.ToUTF8(name.Name)}
 	c := &m.dependents
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -144,7 +159,7 @@ func (m *Master) conflicts(ctx context.Context, r *running, name table.Name, a a
 					return false, err
 				}
 			}
-			if values[p.name] != "default" && !strings.EqualFold(values[p.name], global[p.name]) {
+			if p.differs(values, global) {
 				return true, nil
 			}
 		}

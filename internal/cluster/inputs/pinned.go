@@ -37,6 +37,11 @@ var pinned = [...]pinnedVariable{
 	}},
 }
 
+// differs compares the value that a session has or assigns with the global one.
+func (p pinnedVariable) differs(session, global variables) bool {
+	return session[p.name] != "default" && !strings.EqualFold(session[p.name], global[p.name])
+}
+
 var localizedFormat = regexp.MustCompile(`%[MWab]`)
 
 func calls(e sqltext.Tokens, functions ...string) bool {
@@ -182,16 +187,14 @@ func (m *Master) admitPinned(ctx context.Context, c *proxy.GuardedCommand, s scr
 	}
 	// Announcements are read after the command is listed, and before the dependents that replace them.
 	done = m.track(ctx, c, s)
-	if _, err := m.readDependents(ctx); err != nil { // removes outdated announcements
-		return done, refusal(err.Error())
-	}
-	var announced dependents
-	for i := range announced {
-		announced[i] = m.dependents.announced(i)
-	}
-	d, err := m.readDependents(ctx)
-	if s.indexes && err == nil {
+	announced, err := m.allAnnounced(ctx)
+	var d *dependents
+	switch {
+	case err != nil:
+	case s.indexes:
 		d, err = findDependents(ctx, m.o.Server, true)
+	default:
+		d, err = m.readDependents(ctx)
 	}
 	var schema string
 	if err == nil && (d.any() || announced.any()) {
@@ -218,9 +221,8 @@ func (m *Master) checkPinned(ctx context.Context, c *proxy.GuardedCommand, s scr
 		if err != nil {
 			return refusal(err.Error())
 		}
-		value, assigns := s.assigned[p.name]
-		differs := assigns && value != "default" && !strings.EqualFold(value, global[p.name])
-		if !assigns {
+		differs := p.differs(s.assigned, global)
+		if _, assigns := s.assigned[p.name]; !assigns {
 			rows, err := c.Query("SELECT 1 FROM DUAL WHERE @@SESSION." + p.name + " <> @@GLOBAL." + p.name + " LIMIT 1")
 			if differs = rows > 0; err != nil {
 				return err

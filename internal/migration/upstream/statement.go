@@ -106,7 +106,7 @@ func (r *eventReader) dataStatement(q query) {
 func (r *eventReader) selection(q query) selection {
 	return selection{
 		filter: r.filter, s: q.s, schema: q.Schema,
-		utf8: func(name string) string { return queryevent.ToUTF8(q.event, name) },
+		utf8: q.ToUTF8,
 		named: func(schema, name string) {
 			r.protect(q, schema, name)
 			r.txn.named = append(r.txn.named, consistency.Table{Schema: schema, Name: name})
@@ -180,7 +180,7 @@ var credentials = regexp.MustCompile(`(?is)(IDENTIFIED|PASSWORD).*`)
 
 // shown returns the statement for an operator: in UTF-8, and without credentials.
 func (q query) shown() string {
-	text, s := strings.TrimSpace(queryevent.ToUTF8(q.event, q.Text)), q.s
+	text, s := strings.TrimSpace(q.ToUTF8(q.Text)), q.s
 	if s.Is(0, "grant", "set") || s.Is(1, "user", "server") {
 		return credentials.ReplaceAllString(text, "$1 ...")
 	}

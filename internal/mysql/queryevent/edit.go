@@ -80,10 +80,14 @@ func AllowingZeroDates(event []byte) []byte {
 	return binlog.AppendEvent(nil, h, body, 0)
 }
 
-// ToUTF8 converts a part of the event's statement from the client's character set. Bytes that it
+// ToUTF8 converts a part of the statement from the client's character set. Bytes that it
 // cannot convert become U+FFFD.
-func ToUTF8(event []byte, text string) string {
-	if s, ok := readStatus(event[binlog.HeaderSize:]).utf8Of(text); ok {
+func (q Query) ToUTF8(text string) string {
+	var st queryStatus
+	if q.Collation != 0 {
+		st.client = binary.LittleEndian.AppendUint16(nil, q.Collation)
+	}
+	if s, ok := st.utf8Of(text); ok {
 		return s
 	}
 	return strings.ToValidUTF8(text, "\uFFFD")

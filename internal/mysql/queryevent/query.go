@@ -22,6 +22,8 @@ type Query struct {
 	Text   string // it ends where the event's checksum begins
 	Schema string // the default schema, in UTF-8
 	Mode   sqltext.Mode
+	// Collation is that of the client's character set, or 0 if the event lacks it.
+	Collation uint16
 }
 
 // Parse decodes a complete query event.
@@ -32,7 +34,12 @@ func Parse(event []byte) (Query, bool) {
 	}
 	body := event[binlog.HeaderSize:]
 	schema := body[queryFixed+int(binary.LittleEndian.Uint16(body[11:])):][:body[8]]
-	return Query{Text: text, Schema: string(schema), Mode: readStatus(body).mode()}, true
+	st := readStatus(body)
+	q := Query{Text: text, Schema: string(schema), Mode: st.mode()}
+	if st.client != nil {
+		q.Collation = binary.LittleEndian.Uint16(st.client)
+	}
+	return q, true
 }
 
 // SQL returns the text of a query event.
