@@ -2,6 +2,7 @@ package upstream
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -122,7 +123,9 @@ func (p *progress) trouble(err error) {
 	if next == "" {
 		next = "the connection is retried automatically; every member must be able to reach the source"
 	}
-	if lasting(err) {
+	if errors.Is(err, errDiverged) {
+		next = divergedHint
+	} else if lasting(err) {
 		next = "run 'phxsql import abort', then the same 'phxsql import' again"
 	}
 	if p.awaySince.IsZero() {

@@ -197,7 +197,9 @@ func (f *Follower) turn(ctx context.Context, st State, epoch uint64) time.Durati
 }
 
 // lasting reports that another connection would end the same way.
-func lasting(err error) bool { return errors.Is(err, ErrUnfit) || errors.Is(err, ErrPurged) }
+func lasting(err error) bool {
+	return errors.Is(err, ErrUnfit) || errors.Is(err, ErrPurged) || errors.Is(err, errDiverged)
+}
 
 // errMoved says that this node is not to read any more, or from elsewhere.
 var errMoved = errors.New("the state of the import has changed")
@@ -250,7 +252,10 @@ func (f *Follower) open(ctx context.Context, st State, who login, epoch uint64, 
 		return nil, nil, err
 	}
 	to := f.applier.writer.newFeed(epoch, f.o.Self, fail) // first, so that it ends if anything is voided later
-	r, err := f.dump(ctx, st, who, src)
+	var r *reading
+	if err = f.checkContinuity(ctx, st, who, src); err == nil {
+		r, err = f.dump(ctx, st, who, src)
+	}
 	if err != nil {
 		src.close()
 		return nil, nil, err
@@ -287,17 +292,22 @@ func (f *Follower) dump(ctx context.Context, st State, who login, src *source) (
 		}
 		at.executed.Union(r.had.inEffect())
 	}
+	return r, f.request(ctx, r, who, at)
+}
+
+// request connects a reading to the source and asks for the binary log.
+func (f *Follower) request(ctx context.Context, r *reading, who login, at from) error {
 	c, err := dial(ctx, who)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	r.conn = &conn{Conn: c.NetConn(), br: c.Reader()}
 	r.r.p.br = r.conn.br
 	if err := startDump(c, at, f.o.UUID); err != nil {
 		_ = r.conn.Close()
-		return nil, fmt.Errorf("request the binary log: %w", err)
+		return fmt.Errorf("request the binary log: %w", err)
 	}
-	return r, nil
+	return nil
 }
 
 // watch waits for the end of a reading, and does meanwhile what is due. Rows are compared beside it

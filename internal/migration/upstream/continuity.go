@@ -1,0 +1,115 @@
+package upstream
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/platform/retry"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/internal/replication/journal"
+)
+
+// errDiverged means that the primary cluster no longer has the history that this one replicated.
+var errDiverged = errors.New("the primary cluster has another history than this standby; its disks were probably reverted")
+
+const divergedHint = "both clusters keep their data: promote this one with 'phxsql import finish --force', or recreate it and import again"
+
+const (
+	// sourceLagLimit is how long a member of the primary cluster may lack a transaction that another
+	// member has sent.
+	sourceLagLimit = 3 * time.Second
+	// resendLimit is how long the primary cluster may take to send one transaction again.
+	resendLimit = time.Minute
+)
+
+// checkContinuity verifies that a primary cluster still has the last transaction that was replicated
+// from it. GTIDs cannot show that, because a cluster with reverted disks assigns them again. So the
+// transaction is read a second time, and its commit time in microseconds must be the same.
+func (f *Follower) checkContinuity(ctx context.Context, st State, who login, src *source) error {
+	if st.byPosition() {
+		return nil
+	}
+	had := historyOf(f.o.Journal)
+	last, want, err := journal.LastCommit(ctx, f.o.Journal, st.From, func(g gtid.GTID) bool {
+		return g.UUID.String() != st.Own && !had.voided.Contains(g) && had.original(g) == g
+	})
+	if err != nil || last.GNO == 0 {
+		return err
+	}
+	executed, err := src.executedWith(ctx, last)
+	if err != nil {
+		return err
+	}
+	present, only := executed.Contains(last), &gtid.Set{}
+	only.Add(last)
+	executed.Subtract(only)
+	r := &reading{}
+	if err := f.request(ctx, r, who, from{executed: executed}); err != nil {
+		return err
+	}
+	defer r.conn.Close() //nolint:errcheck // only read
+	defer context.AfterFunc(ctx, func() { _ = r.conn.Close() })()
+	err = r.expect(last, want, present)
+	if errors.Is(err, ErrPurged) {
+		f.o.Logger.Info("the source has purged the last replicated transaction, so its history is not verified", telemetry.KeyGTIDs, last.String())
+		return nil
+	}
+	return err
+}
+
+// executedWith returns the source's GTID set, after waiting briefly for it to contain a transaction.
+func (s *source) executedWith(ctx context.Context, g gtid.GTID) (*gtid.Set, error) {
+	for began := time.Now(); ; {
+		e, err := s.end(ctx)
+		if err != nil || e.executed.Contains(g) || time.Since(began) > sourceLagLimit {
+			return e.executed, err
+		}
+		if err := retry.Sleep(ctx, lookEvery); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// expect reads a dump that must begin with a transaction, if the source has it. It accepts any dump
+// of a MySQL server, whose replicas have other commit times for the same transaction.
+func (r *reading) expect(g gtid.GTID, committed time.Time, present bool) error {
+	_ = r.conn.SetDeadline(time.Now().Add(resendLimit))
+	for {
+		h, head, err := r.r.header()
+		if err != nil {
+			return err
+		}
+		if h.Type == binlog.GTID || h.Type == binlog.GTIDTagged {
+			r.r.txn = &transaction{}
+			if err := r.r.begin(h, head); err != nil {
+				return err
+			}
+			return r.r.txn.matches(g, committed)
+		}
+		if _, err := r.event(h, head, false); err != nil {
+			return err
+		}
+		switch {
+		case h.Type != binlog.FormatDescription:
+		case !r.r.trusted:
+			return nil
+		case !present:
+			return fmt.Errorf("%w: it lacks transaction %v", errDiverged, g)
+		}
+	}
+}
+
+func (t *transaction) matches(g gtid.GTID, committed time.Time) error {
+	const form = "2006-01-02 15:04:05.000000 UTC"
+	switch {
+	case t.tx.GTID != g:
+		return fmt.Errorf("verify the source's history: it sent %v instead of %v", t.tx.GTID, g)
+	case !t.at.Equal(committed):
+		return fmt.Errorf("%w: its transaction %v is of %s, and this cluster's of %s", errDiverged, g, t.at.UTC().Format(form), committed.UTC().Format(form))
+	}
+	return nil
+}

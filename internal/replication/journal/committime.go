@@ -1,0 +1,106 @@
+package journal
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// maxGTIDEvent exceeds the size of any GTID event, in bytes.
+const maxGTIDEvent = 4096
+
+// CommitTime reads the commit time from the first event of a transaction.
+func CommitTime(events io.Reader) (time.Time, error) {
+	head := make([]byte, binlog.HeaderSize)
+	if _, err := io.ReadFull(events, head); err != nil {
+		return time.Time{}, err
+	}
+	h, err := binlog.ParseHeader(head)
+	if err != nil {
+		return time.Time{}, err
+	}
+	if h.Type != binlog.GTID && h.Type != binlog.GTIDTagged || h.Size > maxGTIDEvent {
+		return time.Time{}, fmt.Errorf("it begins with a %v event of %d bytes: %w", h.Type, h.Size, binlog.ErrMalformed)
+	}
+	event := make([]byte, h.Size)
+	copy(event, head)
+	if _, err := io.ReadFull(events, event[len(head):]); err != nil {
+		return time.Time{}, err
+	}
+	return binlog.CommitTime(event)
+}
+
+// section is the followed log between two checkpoints.
+type section struct {
+	first, last paxos.Instance
+	fold        fold
+}
+
+// sections returns the part of the followed log that has not been trimmed.
+func sections(j *Journal) []section {
+	first := j.log.First()
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	var all []section
+	for n, c := range j.index.list {
+		s := section{c.next, j.next - 1, c.fold}
+		if n+1 < len(j.index.list) {
+			s.last = j.index.list[n+1].next - 1
+		}
+		if s.first >= first {
+			all = append(all, s)
+		}
+	}
+	return all
+}
+
+// errFound ends the walk of a section.
+var errFound = errors.New("found")
+
+// commits passes the transactions of a section to f until it returns false.
+func (s section) commits(log Log, f func(paxos.Instance, gtid.GTID, time.Time) bool) error {
+	w := walk{log: log, fold: s.fold}
+	for i := s.first; i <= s.last; i++ {
+		err := w.step(i, func(g gtid.GTID, events io.Reader) error {
+			at, err := CommitTime(events)
+			if err == nil && !f(i, g, at) {
+				return errFound
+			}
+			return err
+		})
+		if errors.Is(err, errFound) {
+			return nil
+		}
+		if err != nil {
+			return fmt.Errorf("read the transactions of instance %d: %w", i, err)
+		}
+	}
+	return nil
+}
+
+// LastCommit returns the newest accepted transaction after an instance, and its commit time. The GTID
+// is zero if the log has none.
+func LastCommit(ctx context.Context, j *Journal, after paxos.Instance, accept func(gtid.GTID) bool) (last gtid.GTID, committed time.Time, err error) {
+	for _, s := range slices.Backward(sections(j)) {
+		if s.last <= after || last.GNO != 0 {
+			break
+		}
+		err := s.commits(j.log, func(i paxos.Instance, g gtid.GTID, at time.Time) bool {
+			if i > after && accept(g) {
+				last, committed = g, at
+			}
+			return true
+		})
+		if err := errors.Join(err, ctx.Err()); err != nil {
+			return gtid.GTID{}, time.Time{}, err
+		}
+	}
+	return last, committed, nil
+}
