@@ -119,6 +119,11 @@ func renderBackups(w io.Writer, list api.BackupList, zone *time.Location) {
 			self = " (this one)"
 		}
 		fmt.Fprintf(w, "\ncluster %s%s, copies of the data: %d (%s), log: %s\n", c.Cluster, self, c.Copies, sizeText(c.CopyBytes), sizeText(c.LogBytes))
+		if t := c.Timeline; t != nil && t.Began.IsZero() {
+			fmt.Fprintf(w, "  timeline %s\n", t.ID)
+		} else if t != nil {
+			fmt.Fprintf(w, "  timeline %s, since %s: %s\n", t.ID, t.Began.In(zone).Format(momentForm), t.Reason)
+		}
 		renderBackupDefects(w, c)
 		for _, r := range c.Ranges {
 			// Whole seconds within the range, so that what is shown can be asked for.
@@ -288,6 +293,9 @@ func backupLine(st api.Status, b api.Backup) string {
 		s += "the log is not archived in " + b.Target + " yet"
 	default:
 		s += fmt.Sprintf("everything up to %s ago is in %s", shortTime(max(0, st.Time.Sub(at))), b.Target)
+	}
+	if t := b.Timeline; t != nil {
+		s += fmt.Sprintf("; timeline %s began %s ago (see phxsql backup list)", t.ID, shortTime(max(0, st.Time.Sub(t.Began))))
 	}
 	if b.Defects > 0 {
 		s += fmt.Sprintf("; missing or damaged objects: %d (see phxsql backup list)", b.Defects)

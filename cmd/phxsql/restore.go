@@ -68,7 +68,7 @@ unused name. With --database, it restores one database, which must be absent or 
 	f.StringVar(&o.at, "at", "", "restore to this time, such as '2026-12-18 10:42:07'; local time unless followed by UTC, +08:00 or Asia/Shanghai")
 	f.BoolVar(&o.inexact, "allow-inexact", false, "accept a point in time that lacks rows which a consistency check repaired")
 	f.StringVar(&o.before, "before", "", "restore to the point just before this GTID")
-	f.StringVar(&o.cluster, "cluster", "", "ID of the cluster to restore, if the target holds backups of several")
+	f.StringVar(&o.cluster, "cluster", "", "ID of the cluster to restore, if the target holds backups of several; ID.NUMBER selects a timeline")
 	f.StringVar(&o.series, "series", "", "MySQL series to find or download, such as 8.4; required to restore into a later series than the backup's")
 	f.StringVar(&o.key, "key", "", keyUsage)
 	f.StringVar(&o.dir, "dir", "", "create the node in this new directory")

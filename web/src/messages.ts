@@ -400,6 +400,7 @@ const groups = {
     reader_lost: ["Log purged for a reader", "订阅方所需日志已清理"],
     left_out: ["Statement skipped", "语句被跳过"],
     backup_tried: ["Trial restore", "恢复演练"],
+    backup_timeline: ["New backup timeline", "备份开始新的时间线"],
   },
   lock: {
     row: ["Row lock", "行锁"],

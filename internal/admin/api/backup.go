@@ -14,6 +14,8 @@ import (
 // Backup is the status of the member that writes backups; see the settings backup.*.
 type Backup struct {
 	Target string `json:"target"`
+	// Timeline is present if backups are written to a timeline other than the first.
+	Timeline *BackupTimeline `json:"timeline,omitempty"`
 	// Unrestorable is why the end of the archived log cannot be restored; empty if it can.
 	Unrestorable string `json:"unrestorable,omitempty"`
 	// Defects counts the missing and damaged objects, including those that only older points need.
@@ -35,6 +37,16 @@ type Backup struct {
 	TrialProgress *RestoreProgress `json:"trial_progress,omitempty"`
 	// Verification is the newest trial restore that was requested from this member.
 	Verification *BackupVerification `json:"verification,omitempty"`
+}
+
+// BackupTimeline is one history of a cluster in a target. A new one begins when the cluster's log no
+// longer continues the archive.
+type BackupTimeline struct {
+	// ID is CLUSTER.NUMBER, which selects the timeline for a restore.
+	ID string `json:"id"`
+	// Began and Reason are absent for the first timeline.
+	Began  time.Time `json:"began,omitzero"`
+	Reason string    `json:"reason,omitempty"`
 }
 
 // ProblemBackupStopped names the problem of a member that cannot write backups.
@@ -138,6 +150,8 @@ type BackupList struct {
 // BackupCluster describes one cluster's backups in a target.
 type BackupCluster struct {
 	Cluster string `json:"cluster"`
+	// Timeline is present if the cluster has several. Each has an element of its own.
+	Timeline *BackupTimeline `json:"timeline,omitempty"`
 	// Self says that it is the cluster that was asked.
 	Self bool `json:"self,omitempty"`
 	// Ranges are the restorable periods, oldest first.

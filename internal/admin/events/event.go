@@ -67,6 +67,8 @@ const (
 	LeftOut Kind = "left_out"
 	// BackupTried: a trial restore of the latest backup ran. Reason describes the defect, if any.
 	BackupTried Kind = "backup_tried"
+	// BackupTimeline: the log did not continue the archive, so backups began a new timeline.
+	BackupTimeline Kind = "backup_timeline"
 	// SessionsMoved: sessions of a node's clients migrated to the master of Epoch, or were closed.
 	SessionsMoved Kind = "sessions_moved"
 )

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"math"
-	"slices"
 	"time"
 
 	"github.com/phxsql/phxsql/paxos"
@@ -27,7 +26,7 @@ const (
 	currentName    = "current"
 )
 
-// Archive is what a store has of one cluster.
+// Archive is what a store has of one timeline of a cluster. Cluster is its name; see Timeline.Name.
 type Archive struct {
 	store   Store
 	Cluster string
@@ -39,7 +38,7 @@ func Of(store Store, cluster string) *Archive {
 	return &Archive{Sub(store, cluster), cluster, NewMemory()}
 }
 
-// Clusters returns the names of the clusters that a store has archives of.
+// Clusters returns the names of the archives in a store.
 func Clusters(ctx context.Context, store Store) ([]string, error) {
 	var names []string
 	for o, err := range store.List(ctx, clustersFolder, "") {
@@ -53,11 +52,7 @@ func Clusters(ctx context.Context, store Store) ([]string, error) {
 
 // Register tells a store that there is an archive of the cluster.
 func Register(ctx context.Context, store Store, cluster string) error {
-	names, err := Clusters(ctx, store)
-	if err != nil || slices.Contains(names, cluster) {
-		return err
-	}
-	return store.Put(ctx, clustersFolder+"/"+cluster, fmt.Appendf(nil, "{\"format\":1,\"cluster\":%q}\n", cluster))
+	return Timeline{Cluster: cluster, Number: 1}.Register(ctx, store)
 }
 
 // Current records how far the log has been archived.
@@ -67,6 +62,8 @@ type Current struct {
 	At      time.Time      `json:"at"`
 	// End is the last instance written. It reveals the loss of the newest log objects.
 	End paxos.Instance `json:"end,omitempty"`
+	// Anchor identifies the history through End. Earlier releases omit it.
+	Anchor Anchor `json:"anchor,omitzero"`
 }
 
 // PutCurrent writes it.
@@ -107,11 +104,17 @@ func (a *Archive) Spans(ctx context.Context, from paxos.Instance) ([]Span, error
 	return spans, nil
 }
 
-// PutLog writes entries that follow each other. Newest is described at Span.
+// PutLog is PutLogAfter for entries whose predecessor is unknown.
 func (a *Archive) PutLog(ctx context.Context, entries []paxos.Entry, newest time.Time, to Recipients) (Span, error) {
+	return a.PutLogAfter(ctx, Anchor{}, entries, newest, to)
+}
+
+// PutLogAfter writes consecutive entries, with a link to the anchor of the instance before them.
+// Newest is described at Span.
+func (a *Archive) PutLogAfter(ctx context.Context, link Anchor, entries []paxos.Entry, newest time.Time, to Recipients) (Span, error) {
 	s := Span{First: entries[0].Instance, Last: entries[len(entries)-1].Instance, Newest: newest}
 	name := s.path()
-	b, err := sealBytes(encodeLog(a.Cluster, entries), a.noting(name, to))
+	b, err := sealLinked(link, encodeLog(a.Cluster, entries), a.noting(name, to))
 	if err != nil {
 		return s, err
 	}
@@ -124,18 +127,23 @@ func (a *Archive) PutLog(ctx context.Context, entries []paxos.Entry, newest time
 
 // ReadLog returns the entries of a span. Errors are of type *ObjectError.
 func (a *Archive) ReadLog(ctx context.Context, s Span, keys Keys) ([]paxos.Entry, error) {
+	o, err := a.readLog(ctx, s, keys)
+	return o.entries, err
+}
+
+func (a *Archive) readLog(ctx context.Context, s Span, keys Keys) (logObject, error) {
 	b, err := a.store.Get(ctx, s.path())
 	if err == nil {
 		keys, err = keys.of(s.path())
 	}
 	if err != nil {
-		return nil, s.failed(err)
+		return logObject{}, s.failed(err)
 	}
-	entries, err := openLog(a.Cluster, s, b, keys)
+	o, err := openLog(a.Cluster, s, b, keys)
 	if err != nil {
-		return nil, s.failed(err)
+		return logObject{}, s.failed(err)
 	}
-	return entries, nil
+	return o, nil
 }
 
 // DeleteLog removes a span.

@@ -61,6 +61,8 @@ type Manifest struct {
 	Parts    int    `json:"parts"`
 	// Repaired is the instance through which the data include all row repairs; see Repair.
 	Repaired paxos.Instance `json:"repaired,omitempty"`
+	// Anchor identifies the history that the data belong to, at Copy.Through. Earlier releases omit it.
+	Anchor Anchor `json:"anchor,omitzero"`
 }
 
 // maxManifest limits a manifest in bytes.

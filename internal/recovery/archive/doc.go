@@ -5,7 +5,8 @@
 // The chosen log is identical on all members, and an instance number identifies a value
 // permanently. Objects are therefore named after the instances that they contain, and any member
 // can write them: concurrent writers write the same content. The position of the next object is
-// read from the store.
+// read from the store. Reverted or copied disks break that premise, so writers and readers verify
+// content (see Anchor), and a history that differs gets an archive of its own (see Timeline).
 //
 // Invariants:
 //

@@ -32,6 +32,7 @@ type Log struct {
 	reading    sync.Mutex // held while an object is read; guards the following
 	spans      []Span     // without a gap, in order
 	unreadable []Span
+	history    continuity
 	held       []heldSpan // the newest use last
 
 	mu      sync.Mutex
@@ -55,6 +56,10 @@ func (v *Inventory) Log(ctx context.Context, base journal.Base, m Moment, keys K
 		ctx: ctx, chosen: base.Next - 1, changed: make(chan struct{}),
 	}
 }
+
+// Expect makes reads fail if the log is not the history of a full backup; see Manifest.Anchor. It
+// must be called before Advance.
+func (l *Log) Expect(backup Anchor) { l.history.backup = backup }
 
 // First, Chosen, WaitChosen and Read are described at journal.Log.
 func (l *Log) First() paxos.Instance { return l.base.Next }
@@ -124,9 +129,14 @@ func (l *Log) fetch(ctx context.Context, i paxos.Instance) (Span, []paxos.Entry,
 	for {
 		n, _ := slices.BinarySearchFunc(l.spans, i, func(s Span, i paxos.Instance) int { return cmp.Compare(s.Last, i) })
 		s := l.spans[n]
-		entries, readErr := l.archive.ReadLog(ctx, s, l.keys)
+		o, readErr := l.archive.readLog(ctx, s, l.keys)
+		if readErr == nil {
+			if err := l.history.add(o); err != nil {
+				return s, nil, s.failed(err)
+			}
+		}
 		if !IsLost(readErr) && !errors.Is(readErr, ErrForgotten) && !errors.Is(readErr, ErrWrongKey) {
-			return s, entries, readErr
+			return s, o.entries, readErr
 		}
 		l.unreadable = append(l.unreadable, s)
 		spans, err := l.archive.Spans(ctx, l.base.Next)

@@ -341,7 +341,7 @@ func TestGoldenObjects(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, err := openLog("CLUSTER", span, b, keys); err != nil || len(got) != 3 || string(got[1].Data) != "a value" {
+		if got, err := openLog("CLUSTER", span, b, keys); err != nil || len(got.entries) != 3 || string(got.entries[1].Data) != "a value" {
 			t.Errorf("%s: got %v, %v", name, got, err)
 		}
 	}

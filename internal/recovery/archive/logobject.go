@@ -47,13 +47,20 @@ func encodeLog(cluster string, entries []paxos.Entry) []byte {
 	return b
 }
 
+// logObject is the content of a log object. The link is zero if the object has none.
+type logObject struct {
+	link    Anchor
+	entries []paxos.Entry
+}
+
 // openLog opens what an object holds, and checks that it is what its name says.
-func openLog(cluster string, s Span, sealed []byte, keys Keys) ([]paxos.Entry, error) {
-	b, err := unsealBytes(sealed, keys, maxLogContent)
+func openLog(cluster string, s Span, sealed []byte, keys Keys) (logObject, error) {
+	link, b, err := unsealLinked(sealed, keys, maxLogContent)
 	if err != nil {
-		return nil, err
+		return logObject{}, err
 	}
-	return decodeLog(cluster, s, b)
+	entries, err := decodeLog(cluster, s, b)
+	return logObject{link, entries}, err
 }
 
 func decodeLog(cluster string, s Span, b []byte) ([]paxos.Entry, error) {

@@ -74,27 +74,12 @@ func (c *cutter) at(i paxos.Instance) (keep int, found bool, err error) {
 
 // CommitTime reads the commit time from the first event of a transaction.
 func CommitTime(events io.Reader) (time.Time, error) {
-	head := make([]byte, binlog.HeaderSize)
-	if _, err := io.ReadFull(events, head); err != nil {
-		return time.Time{}, err
+	at, err := journal.CommitTime(events)
+	if errors.Is(err, binlog.ErrMalformed) {
+		err = damaged(err)
 	}
-	h, err := binlog.ParseHeader(head)
-	if err != nil {
-		return time.Time{}, err
-	}
-	if h.Type != binlog.GTID && h.Type != binlog.GTIDTagged || h.Size > maxGTIDEvent {
-		return time.Time{}, fmt.Errorf("it begins with a %v event of %d bytes: %w", h.Type, h.Size, ErrDamaged)
-	}
-	event := make([]byte, h.Size)
-	copy(event, head)
-	if _, err := io.ReadFull(events, event[len(head):]); err != nil {
-		return time.Time{}, err
-	}
-	return binlog.CommitTime(event)
+	return at, err
 }
-
-// maxGTIDEvent is more than any event of a GTID has, in bytes.
-const maxGTIDEvent = 4096
 
 // truncate returns an entry with only the first transactions of a value.
 func truncate(e paxos.Entry, keep int) (paxos.Entry, error) {

@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"bufio"
 	"bytes"
 	"crypto/sha256"
 	"crypto/subtle"
@@ -76,7 +77,9 @@ type sealer struct {
 }
 
 // Seal returns a writer of content. What it has sealed is complete when Close returns nil.
-func Seal(w io.Writer, to Recipients) (io.WriteCloser, error) {
+func Seal(w io.Writer, to Recipients) (io.WriteCloser, error) { return seal(w, to, Anchor{}) }
+
+func seal(w io.Writer, to Recipients, link Anchor) (io.WriteCloser, error) {
 	s := &sealer{sum: sha256.New()}
 	head := sealedNone
 	if len(to.list) > 0 {
@@ -91,6 +94,9 @@ func Seal(w io.Writer, to Recipients) (io.WriteCloser, error) {
 			return nil, fmt.Errorf("seal: %w", err)
 		}
 		s.c, w = c, c
+	}
+	if _, err := w.Write(encodeLink(link)); err != nil {
+		return nil, fmt.Errorf("seal: %w", err)
 	}
 	z, err := zstd.NewWriter(w, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(sealWindow))
 	if err != nil {
@@ -119,6 +125,7 @@ func (s *sealer) Close() error {
 
 // opener reads what is sealed.
 type opener struct {
+	link Anchor
 	z    *zstd.Decoder
 	sum  hash.Hash
 	buf  []byte
@@ -129,6 +136,14 @@ type opener struct {
 // Unseal returns a reader of the content. Only its io.EOF says that all of it was whole. It must
 // be closed.
 func Unseal(r io.Reader, keys Keys) (io.ReadCloser, error) {
+	o, err := unseal(r, keys)
+	if err != nil {
+		return nil, err
+	}
+	return o, nil
+}
+
+func unseal(r io.Reader, keys Keys) (*opener, error) {
 	head := make([]byte, len(sealedAge))
 	if _, err := io.ReadFull(r, head); err != nil {
 		return nil, fmt.Errorf("open sealed content: %w", damaged(err))
@@ -147,11 +162,19 @@ func Unseal(r io.Reader, keys Keys) (io.ReadCloser, error) {
 	default:
 		return nil, fmt.Errorf("open sealed content: it begins with %q (was it written by a newer version of this program?): %w", head, ErrDamaged)
 	}
-	z, err := zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(sealWindow), zstd.WithDecoderLowmem(true))
+	frames := bufio.NewReader(r)
+	var link Anchor
+	if b, _ := frames.Peek(linkSize); len(b) == linkSize && bytes.HasPrefix(b, []byte(linkMagic)) { // the decoder reports a short read
+		var err error
+		if link, err = decodeLink([linkSize]byte(b)); err != nil {
+			return nil, fmt.Errorf("open sealed content: %w", damaged(err))
+		}
+	}
+	z, err := zstd.NewReader(frames, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(sealWindow), zstd.WithDecoderLowmem(true))
 	if err != nil {
 		return nil, fmt.Errorf("open sealed content: %w", damaged(err))
 	}
-	return &opener{z: z, sum: sha256.New(), buf: make([]byte, 64<<10)}, nil
+	return &opener{link: link, z: z, sum: sha256.New(), buf: make([]byte, 64<<10)}, nil
 }
 
 func decrypt(r io.Reader, keys Keys) (io.Reader, error) {
@@ -204,8 +227,12 @@ func (o *opener) Close() error {
 
 // sealBytes seals a small content.
 func sealBytes(content []byte, to Recipients) ([]byte, error) {
+	return sealLinked(Anchor{}, content, to)
+}
+
+func sealLinked(link Anchor, content []byte, to Recipients) ([]byte, error) {
 	var out bytes.Buffer
-	w, err := Seal(&out, to)
+	w, err := seal(&out, to, link)
 	if err == nil {
 		_, err = w.Write(content)
 	}
@@ -217,14 +244,19 @@ func sealBytes(content []byte, to Recipients) ([]byte, error) {
 
 // unsealBytes opens a small content, of at most a size.
 func unsealBytes(b []byte, keys Keys, most int64) ([]byte, error) {
-	r, err := Unseal(bytes.NewReader(b), keys)
+	_, content, err := unsealLinked(b, keys, most)
+	return content, err
+}
+
+func unsealLinked(b []byte, keys Keys, most int64) (Anchor, []byte, error) {
+	r, err := unseal(bytes.NewReader(b), keys)
 	if err != nil {
-		return nil, err
+		return Anchor{}, nil, err
 	}
 	defer r.Close() //nolint:errcheck // returns nil
 	content, err := io.ReadAll(io.LimitReader(r, most+1))
 	if err == nil && int64(len(content)) > most {
 		err = fmt.Errorf("open sealed content: it has more than %d bytes: %w", most, ErrDamaged)
 	}
-	return content, err
+	return r.link, content, err
 }

@@ -91,6 +91,7 @@ type Backup struct {
 	// is encrypted for, and a cluster. They belong to Run.
 	memory     *archive.Memory
 	remembered string
+	timeline   string       // the name of the archive that memory belongs to
 	usedTarget atomic.Value // a string; see usedTargetName
 
 	mu      sync.Mutex
@@ -140,7 +141,8 @@ func (b *Backup) serve(ctx context.Context, c config.Backup, cluster string) {
 		b.repeat(ctx, "target", longestWait, func(ctx context.Context) error {
 			s, err := b.open(c, cluster) // fails until a bucket's credentials exist
 			if b.note("target", err); err == nil {
-				s.run(ctx)
+				err = s.run(ctx)
+				b.set(func(s *api.Backup) { *s = api.Backup{Target: c.Target} })
 			}
 			return err
 		})
@@ -175,9 +177,7 @@ func (b *Backup) open(c config.Backup, cluster string) (*session, error) {
 		}
 		b.memory, b.remembered = archive.NewMemory(), place
 	}
-	a := archive.Of(store, cluster)
-	a.Remember(b.memory)
-	return &session{b: b, config: c, store: store, archive: a, to: to}, nil
+	return &session{b: b, config: c, store: store, timeline: archive.Timeline{Cluster: cluster}, to: to}, nil
 }
 
 // repeat has work done again, with growing pauses, until ctx ends.

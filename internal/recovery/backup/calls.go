@@ -36,19 +36,23 @@ func unavailable(err error) error {
 	return api.Unavailable("backup_target", err.Error(), api.HintOf(err)).Because(err)
 }
 
-// List describes what a store has, by cluster. Self names the cluster that asks, if one does.
+// List describes what a store has, by cluster and timeline. Self names the cluster that asks, if one does.
 func List(ctx context.Context, store archive.Store, self string) ([]api.BackupCluster, error) {
-	names, err := archive.Clusters(ctx, store)
+	all, err := archive.Timelines(ctx, store, "")
 	if err != nil {
 		return nil, err
 	}
 	list := []api.BackupCluster{}
-	for _, name := range names {
+	for n, t := range all {
+		name := t.Name()
 		c, err := archive.Of(store, name).Inventory(ctx)
 		if err != nil {
 			return nil, fmt.Errorf("read the backups of cluster %s: %w", name, err)
 		}
-		e := api.BackupCluster{Cluster: name, Self: name == self, Ranges: []api.BackupRange{}, Copies: len(c.Copies), CopyBytes: c.CopyBytes, LogBytes: c.LogBytes}
+		e := api.BackupCluster{Cluster: t.Cluster, Self: t.Cluster == self, Ranges: []api.BackupRange{}, Copies: len(c.Copies), CopyBytes: c.CopyBytes, LogBytes: c.LogBytes}
+		if t.Number > 1 || n+1 < len(all) && all[n+1].Cluster == t.Cluster {
+			e.Timeline = timelineStatus(t)
+		}
 		for _, r := range c.Ranges() {
 			e.Ranges = append(e.Ranges, api.BackupRange{From: r.From, To: r.To})
 		}

@@ -85,6 +85,9 @@ func (s *session) cloneAndUpload(ctx context.Context, base journal.Base, dir str
 	}
 	// Through must cover every commit up to Newest, and Newest every commit that the data hold.
 	c.Through, c.Newest = archived.Last, archived.Newest
+	if m.Anchor, err = archive.AnchorAt(o.Log, c.Through); err != nil {
+		return err
+	}
 	if err := s.resealLog(ctx, base.Next); err != nil { // the public key may have changed
 		return err
 	}

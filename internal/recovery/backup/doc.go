@@ -8,6 +8,8 @@
 //
 //   - The archived log continues where it ended, whichever node wrote it. If this node's log begins
 //     later, the gap is reported and a new full backup starts immediately.
+//   - A member appends only to a timeline whose content its log continues. Otherwise it begins a new
+//     timeline, and leaves the earlier ones unchanged.
 //   - Small objects are merged into one before they are deleted.
 //   - A full backup is valid only when the log that it needs is also archived.
 package backup

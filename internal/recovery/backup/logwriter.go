@@ -95,13 +95,21 @@ func (w *logWriter) put(ctx context.Context, end paxos.Instance) error {
 			return err
 		}
 	}
-	s, err := w.archive.PutLog(ctx, entries, newest, w.to)
+	s, err := w.putLinked(ctx, entries, newest)
 	if err != nil {
 		return err
 	}
 	w.newest, w.next = newest, s.Last+1
 	w.small = append(w.small, small{s, size})
 	return nil
+}
+
+func (w *logWriter) putLinked(ctx context.Context, entries []paxos.Entry, newest time.Time) (archive.Span, error) {
+	link, err := archive.AnchorAt(w.log, entries[0].Instance-1)
+	if err != nil {
+		return archive.Span{}, err
+	}
+	return w.archive.PutLogAfter(ctx, link, entries, newest, w.to)
 }
 
 // gather reads entries until there are as many bytes as are wanted.
@@ -142,7 +150,7 @@ func (w *logWriter) mergeRun(ctx context.Context, run []small) error {
 	if err != nil || len(entries) < int(last-first)+1 {
 		return nil //nolint:nilerr // trimmed meanwhile, or larger than it seemed: they stay
 	}
-	whole, err := w.archive.PutLog(ctx, entries, run[len(run)-1].Newest, w.to)
+	whole, err := w.putLinked(ctx, entries, run[len(run)-1].Newest)
 	if err != nil {
 		return err
 	}

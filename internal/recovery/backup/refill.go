@@ -16,6 +16,16 @@ func (s *session) refillLog(ctx context.Context, v *archive.Inventory, next paxo
 	defer s.rewriting.Unlock()
 	for _, gap := range v.Gaps(next) {
 		w := s.writer()
+		if gap.Last < w.log.First() {
+			continue
+		}
+		same, err := v.Continues(w.log, gap)
+		if err != nil {
+			return err
+		}
+		if !same {
+			continue // the gap separates two histories
+		}
 		w.next = max(gap.First, w.log.First())
 		w.newest = newestBefore(v.Spans(), w.next, s.archived.Load().Newest)
 		if err := w.upload(ctx, gap.Last); err != nil {

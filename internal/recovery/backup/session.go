@@ -16,11 +16,16 @@ import (
 
 // session is the time for which this node sends backups to one target.
 type session struct {
-	b       *Backup
-	config  config.Backup
-	store   archive.Store
-	archive *archive.Archive
-	to      archive.Recipients
+	b      *Backup
+	config config.Backup
+	store  archive.Store
+	to     archive.Recipients
+	end    func(cause error)
+
+	// The goroutine that sends the log sets these before archived, for which the others wait.
+	timeline archive.Timeline
+	archive  *archive.Archive
+	anchor   archive.Anchor // the one that it stored last
 
 	archived atomic.Pointer[archive.Span] // Last and Newest describe the end of the archived log
 	chosen   marks                        // of the goroutine that sends the log
@@ -37,14 +42,17 @@ type session struct {
 	replacement replacement
 }
 
-// run sends backups until ctx ends.
-func (s *session) run(ctx context.Context) {
+// run sends backups until ctx ends or the timeline diverges.
+func (s *session) run(ctx context.Context) error {
+	ctx, s.end = context.WithCancelCause(ctx)
+	defer s.end(nil)
 	s.b.o.Logger.Info("backups started", telemetry.KeyTo, s.config.Target)
 	var wg sync.WaitGroup
 	wg.Go(func() { s.b.repeat(ctx, "log", longestWait, s.followLog) })
 	wg.Go(func() { s.b.repeat(ctx, "survey", longestWait, s.watchTarget) })
 	wg.Go(func() { s.b.repeat(ctx, "copy", longestCopyWait, s.makeCopies) })
 	wg.Wait()
+	return context.Cause(ctx)
 }
 
 func (s *session) writer() *logWriter {
@@ -75,7 +83,10 @@ func (s *session) followLog(ctx context.Context) error {
 			}
 			continue
 		}
-		var err error
+		err := s.verifyTimeline(ctx)
+		if err != nil {
+			return err
+		}
 		if more, err = w.write(ctx); err != nil {
 			return err
 		}
@@ -104,7 +115,7 @@ func (s *session) advance(ctx context.Context, w *logWriter, stored *archive.Cur
 		now = *stored
 	}
 	if now.End = w.next - 1; now.End != stored.End || now.At.Sub(stored.At) >= currentEvery {
-		if err := s.archive.PutCurrent(ctx, now); err != nil {
+		if err := s.putCurrent(ctx, now); err != nil {
 			return err
 		}
 		*stored = now
@@ -121,5 +132,22 @@ func (s *session) advance(ctx context.Context, w *logWriter, stored *archive.Cur
 			st.At = stored.At
 		}
 	})
+	return nil
+}
+
+// putCurrent stores the archive's end with its anchor, unless another history has written there.
+func (s *session) putCurrent(ctx context.Context, c archive.Current) (err error) {
+	if err := s.verifyTimeline(ctx); err != nil {
+		return err
+	}
+	if c.Anchor = s.anchor; c.Anchor.Last != c.End {
+		if c.Anchor, err = archive.AnchorAt(s.b.o.Log, c.End); err != nil {
+			return err
+		}
+	}
+	if err := s.archive.PutCurrent(ctx, c); err != nil {
+		return err
+	}
+	s.anchor = c.Anchor
 	return nil
 }

@@ -23,7 +23,7 @@ func (s *session) watchTarget(ctx context.Context) error {
 		return err
 	}
 	for {
-		if err := archive.Register(ctx, s.store, s.archive.Cluster); err != nil {
+		if err := s.timeline.Register(ctx, s.store); err != nil {
 			s.restorable.Store(false)
 			return err
 		}

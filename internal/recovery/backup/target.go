@@ -76,13 +76,15 @@ func (b *Backup) CheckTarget(ctx context.Context, target string) error {
 	return nil
 }
 
-// claimTarget checks the target and registers the cluster in it.
+// claimTarget checks the target and selects the timeline in it.
 func (s *session) claimTarget(ctx context.Context) error {
-	if err := archive.CheckOverwrite(ctx, s.store, fmt.Sprintf("%s-%d", s.archive.Cluster, s.b.o.Self)); err != nil {
+	if err := archive.CheckOverwrite(ctx, s.store, fmt.Sprintf("%s-%d", s.timeline.Cluster, s.b.o.Self)); err != nil {
 		return err
 	}
-	if err := archive.Register(ctx, s.store, s.archive.Cluster); err != nil {
-		return err
+	if s.archive == nil {
+		if err := s.enterTimeline(ctx); err != nil {
+			return err
+		}
 	}
 	s.b.setUsedTarget(s.config.Target)
 	return nil

@@ -191,7 +191,7 @@ func unnamed(err error) string {
 	var differs *restore.DifferError
 	var gap *archive.GapError
 	switch {
-	case archive.IsLost(err), errors.As(err, &gap):
+	case archive.IsLost(err), errors.Is(err, archive.ErrMixed), errors.As(err, &gap):
 		return err.Error()
 	case errors.As(err, &differs), errors.Is(err, consistency.ErrDiffered):
 		return "the restored rows differ from the cluster's"
@@ -232,7 +232,7 @@ func (s *session) restoreAgainst(ctx context.Context, backup archive.Copy, want 
 	defer done()
 	store := &trialStore{Store: s.store, pace: pace}
 	rows, err := restore.Try(ctx, restore.Options{
-		Store: store, Cluster: s.archive.Cluster, Backup: backup.ID, Keys: s.b.memory.Keys(),
+		Store: store, Cluster: s.timeline.ID(), Backup: backup.ID, Keys: s.b.memory.Keys(),
 		Config: restore.TrialConfig(*o.Trials.Config(), s.b.trialDir()), Group: o.Trials.Group, Install: o.Trials.Install,
 		Logger: o.Logger,
 		Tell: func(p restore.Progress) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -15,22 +16,33 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// chooseCluster returns the archive to restore from; name may be empty if there is only one.
-func chooseCluster(ctx context.Context, store archive.Store, name string) (*archive.Archive, error) {
-	names, err := archive.Clusters(ctx, store)
+// chooseCluster returns the timeline to restore from. Name is a cluster or a timeline's ID, and may
+// be empty if there is only one cluster.
+func chooseCluster(ctx context.Context, store archive.Store, name string, m archive.Moment) (archive.Timeline, error) {
+	all, err := archive.Timelines(ctx, store, "")
+	var names []string
+	for _, t := range all {
+		if t.ID() == name {
+			return t, nil
+		}
+		names = append(names, t.Cluster)
+	}
+	names = slices.Compact(names)
 	switch {
 	case err != nil:
-		return nil, err
 	case len(names) == 0:
-		return nil, hint.Add(errors.New("the target has no backups"), "specify the target as in the cluster's backup.target setting")
+		err = hint.Add(errors.New("the target has no backups"), "specify the target as in the cluster's backup.target setting")
 	case name == "" && len(names) == 1:
 		name = names[0]
 	case name == "":
-		return nil, hint.Add(errors.New("the target has backups of several clusters: "+strings.Join(names, ", ")), "select one with --cluster; 'phxsql backup list --from TARGET' shows the backups of each")
+		err = hint.Add(errors.New("the target has backups of several clusters: "+strings.Join(names, ", ")), "select one with --cluster; 'phxsql backup list --from TARGET' shows the backups of each")
 	case !slices.Contains(names, name):
-		return nil, hint.Add(errors.New("the target has no backups of cluster "+name), "it has backups of "+strings.Join(names, ", "))
+		err = hint.Add(errors.New("the target has no backups of cluster "+name), "it has backups of "+strings.Join(names, ", "))
 	}
-	return archive.Of(store, name), nil
+	if err != nil {
+		return archive.Timeline{}, err
+	}
+	return archive.ChooseTimeline(ctx, store, slices.DeleteFunc(all, func(t archive.Timeline) bool { return t.Cluster != name }), m)
 }
 
 // beginning is the copy that a restore begins with.
@@ -56,9 +68,13 @@ func (r *restorer) read(ctx context.Context, c archive.Coverage) (beginning, err
 
 // open finds the archive and takes its inventory.
 func (r *restorer) open(ctx context.Context) (err error) {
-	if r.archive, err = chooseCluster(ctx, r.o.Store, r.o.Cluster); err != nil {
+	if r.timeline, err = chooseCluster(ctx, r.o.Store, r.o.Cluster, r.o.Moment); err != nil {
 		return err
 	}
+	if t := r.timeline; t.Number > 1 && t.ID() != r.o.Cluster {
+		r.o.Logger.Warn("the cluster has several timelines", telemetry.KeyFrom, t.ID(), telemetry.KeyReason, t.Reason)
+	}
+	r.archive = archive.Of(r.o.Store, r.timeline.Name())
 	if r.inventory, err = r.archive.Inventory(ctx); err != nil {
 		return err
 	}
@@ -79,6 +95,9 @@ func (r *restorer) open(ctx context.Context) (err error) {
 // that backup is unreadable, it falls back to older ones.
 func (r *restorer) choose(ctx context.Context, fetch func(beginning) error) (beginning, error) {
 	candidates, err := r.inventory.Candidates(r.o.Moment)
+	if err != nil && r.timeline.Number > 1 {
+		err = hint.Add(fmt.Errorf("timeline %s: %w", r.timeline.ID(), err), "'phxsql backup list' shows all timelines; select another one with --cluster CLUSTER.NUMBER")
+	}
 	if err != nil {
 		return beginning{}, err
 	}

@@ -23,6 +23,7 @@ func (r *restorer) execute(ctx context.Context, from beginning, finish finisher)
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	p := &replay{from: from, log: r.inventory.Log(ctx, from.base, r.o.Moment, r.o.Keys)}
+	p.log.Expect(from.manifest.Anchor)
 	p.journal = journal.New(p.log, from.base, r.o.Logger)
 	if p.server, err = mysqld.Open(r.server); err != nil {
 		return res, err

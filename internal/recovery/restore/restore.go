@@ -27,7 +27,7 @@ import (
 // Options say what is restored, and into which node.
 type Options struct {
 	Store   archive.Store
-	Cluster string // whose backups; empty if there are only one's
+	Cluster string // a cluster or a timeline's ID; may be empty if the store has one cluster
 	Moment  archive.Moment
 	Keys    archive.Keys
 	// AllowInexact accepts a point in time that lacks repaired rows; see archive.Repair.
@@ -70,6 +70,7 @@ type Result struct {
 
 type restorer struct {
 	o         Options
+	timeline  archive.Timeline
 	archive   *archive.Archive
 	inventory *archive.Inventory
 	server    mysqld.Config

@@ -118,16 +118,16 @@ func TestFallbackToAnOlderBackup(t *testing.T) {
 
 func TestChooseCluster(t *testing.T) {
 	store, ctx := filled(t), t.Context()
-	if _, err := chooseCluster(ctx, store, "OTHER"); err == nil {
+	if _, err := chooseCluster(ctx, store, "OTHER", archive.Moment{}); err == nil {
 		t.Error("a cluster was found that is not there")
 	}
 	if err := archive.Register(ctx, store, "BLOG"); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := chooseCluster(ctx, store, ""); err == nil || !strings.Contains(err.Error(), "BLOG, SHOP") {
+	if _, err := chooseCluster(ctx, store, "", archive.Moment{}); err == nil || !strings.Contains(err.Error(), "BLOG, SHOP") {
 		t.Errorf("one of two was chosen: %v", err)
 	}
-	if a, err := chooseCluster(ctx, store, "SHOP"); err != nil || a.Cluster != "SHOP" {
+	if a, err := chooseCluster(ctx, store, "SHOP", archive.Moment{}); err != nil || a.Cluster != "SHOP" {
 		t.Error(err)
 	}
 }

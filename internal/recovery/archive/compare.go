@@ -1,0 +1,148 @@
+package archive
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/replication/journal"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// Relation is how an archive relates to a member's log.
+type Relation int
+
+// The relations.
+const (
+	// Unverified means that the archive is empty, or ends before the member's log begins.
+	Unverified Relation = iota
+	// Prefix means that the member's log continues the archive.
+	Prefix
+	// Ahead means that the archive has instances that the member does not have yet.
+	Ahead
+	// Diverged means that they have different values for an instance.
+	Diverged
+)
+
+// Comparison is the result of Archive.Compare.
+type Comparison struct {
+	Relation Relation
+	// At is the archive's end if it is Ahead. If it has Diverged, the logs differ at or before At.
+	At paxos.Instance
+}
+
+// Compare compares the archive's content with a member's log. It needs no key: it uses the anchor in
+// Current, and the commit times in the names of the log objects that the anchor does not cover.
+func (a *Archive) Compare(ctx context.Context, log journal.Log) (Comparison, error) {
+	current, err := a.current(ctx)
+	if err != nil && !IsLost(err) {
+		return Comparison{}, err
+	}
+	spans, err := a.Spans(ctx, max(log.First(), 2)-1)
+	if err != nil {
+		return Comparison{}, err
+	}
+	result, err := compareAnchor(log, current.Anchor)
+	if err != nil || result.Relation == Diverged {
+		return result, err
+	}
+	byTime, err := compareTimes(log, spans, result.At)
+	if err != nil || byTime.Relation == Diverged {
+		return byTime, err
+	}
+	end := current.End
+	if n := len(spans); n > 0 {
+		end = max(end, spans[n-1].Last)
+	}
+	if end > log.Chosen() {
+		return Comparison{Ahead, end}, nil
+	}
+	return Comparison{Relation: max(result.Relation, byTime.Relation)}, nil
+}
+
+// Anchor returns the anchor of the archive's end, or zero if it has none.
+func (a *Archive) Anchor(ctx context.Context) (Anchor, error) {
+	current, err := a.current(ctx)
+	if IsLost(err) {
+		err = nil
+	}
+	return current.Anchor, err
+}
+
+func compareAnchor(log journal.Log, a Anchor) (Comparison, error) {
+	if a.First < log.First() || a.Last > log.Chosen() {
+		return Comparison{}, nil
+	}
+	var readErr error
+	digest, ok := a.digest(func(i paxos.Instance) (entrySum, bool) {
+		e, err := log.Read(i)
+		if err != nil {
+			readErr = fmt.Errorf("read instance %d: %w", i, err)
+		}
+		return sumOf(e), err == nil
+	})
+	switch {
+	case !ok:
+		return Comparison{}, readErr
+	case digest != a.Digest:
+		return Comparison{Diverged, a.Last}, nil
+	}
+	return Comparison{Prefix, a.Last}, nil
+}
+
+// compareTimes compares the spans after an instance with the log, newest first, until one is
+// conclusive. A span's time is that of its latest commit, unless it inherits a later one.
+func compareTimes(log journal.Log, spans []Span, after paxos.Instance) (Comparison, error) {
+	first, chosen := log.First(), log.Chosen()
+	for n, s := range slices.Backward(spans) {
+		if s.Last <= after {
+			break
+		}
+		newest, err := newestCommit(log, max(s.First, first), min(s.Last, chosen))
+		if err != nil {
+			return Comparison{}, err
+		}
+		switch whole := s.First >= first && s.Last <= chosen; {
+		case newest.After(s.Newest), whole && newest.Before(s.Newest) && ownsTime(s, spans[:n]):
+			return Comparison{Diverged, min(s.Last, chosen)}, nil
+		case !newest.IsZero() && newest.Equal(s.Newest):
+			return Comparison{Prefix, s.Last}, nil
+		case len(spans)-n >= maxCompared:
+			return Comparison{}, nil
+		}
+	}
+	return Comparison{}, nil
+}
+
+// maxCompared limits the spans that compareTimes reads.
+const maxCompared = 1024
+
+// ownsTime reports whether a span's time must be that of one of its own commits.
+func ownsTime(s Span, earlier []Span) bool {
+	return slices.ContainsFunc(earlier, func(p Span) bool { return p.Last+1 == s.First }) &&
+		!slices.ContainsFunc(earlier, func(p Span) bool { return !p.Newest.Before(s.Newest) })
+}
+
+func newestCommit(log journal.Log, first, last paxos.Instance) (newest time.Time, err error) {
+	for i := first; i <= last; i++ {
+		e, err := log.Read(i)
+		if err != nil {
+			return newest, fmt.Errorf("read instance %d: %w", i, err)
+		}
+		at, err := CommitTimes(e)
+		if err != nil {
+			return newest, err
+		}
+		newest = later(newest, at)
+	}
+	return newest, nil
+}
+
+// Continues reports whether a member's log may fill a gap: the objects before the gap do not belong
+// to another history.
+func (v *Inventory) Continues(log journal.Log, gap *GapError) (bool, error) {
+	spans := slices.DeleteFunc(v.Spans(), func(s Span) bool { return s.Last >= gap.First || s.Last+1 < log.First() })
+	c, err := compareTimes(log, spans, 0)
+	return c.Relation != Diverged, err
+}

@@ -1,0 +1,115 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/platform/hint"
+)
+
+// Timeline is one history of a cluster. A cluster whose log no longer continues its archive, for
+// example after its disks were reverted, begins the next timeline in an archive of its own.
+type Timeline struct {
+	Cluster string
+	Number  int // from 1
+	// Began and Reason describe the divergence from the earlier timelines. The first has neither.
+	Began  time.Time
+	Reason string
+}
+
+// timelineRecord is the content of an object in the clusters folder.
+type timelineRecord struct {
+	Format  int       `json:"format"`
+	Cluster string    `json:"cluster"`
+	Began   time.Time `json:"began,omitzero"`
+	Reason  string    `json:"reason,omitempty"`
+}
+
+// Name is the name of the timeline's archive; see Of.
+func (t Timeline) Name() string {
+	if t.Number == 1 {
+		return t.Cluster
+	}
+	return t.ID()
+}
+
+// ID is CLUSTER.NUMBER, by which a restore selects the timeline.
+func (t Timeline) ID() string { return t.Cluster + "." + strconv.Itoa(t.Number) }
+
+// ParseTimeline splits an archive's name or a timeline's ID.
+func ParseTimeline(name string) Timeline {
+	cluster, suffix, _ := strings.Cut(name, ".")
+	if n, err := strconv.Atoi(suffix); err == nil && n > 0 && strconv.Itoa(n) == suffix {
+		return Timeline{Cluster: cluster, Number: n}
+	}
+	return Timeline{Cluster: name, Number: 1}
+}
+
+// Timelines returns the timelines in a store, ordered by cluster and number. A cluster selects only
+// its own.
+func Timelines(ctx context.Context, store Store, cluster string) ([]Timeline, error) {
+	names, err := Clusters(ctx, store)
+	if err != nil {
+		return nil, err
+	}
+	var all []Timeline
+	for _, name := range names {
+		t := ParseTimeline(name)
+		if cluster != "" && t.Cluster != cluster {
+			continue
+		}
+		if t.Number > 1 {
+			b, err := store.Get(ctx, clustersFolder+"/"+name)
+			if err != nil && !IsLost(err) {
+				return nil, err
+			}
+			var r timelineRecord
+			_ = json.Unmarshal(b, &r) // without a time, ChooseTimeline asks the operator
+			t.Began, t.Reason = r.Began, r.Reason
+		}
+		all = append(all, t)
+	}
+	slices.SortFunc(all, func(a, b Timeline) int {
+		return cmp.Or(cmp.Compare(a.Cluster, b.Cluster), cmp.Compare(a.Number, b.Number))
+	})
+	return all, nil
+}
+
+// Register records the timeline in a store, unless it is there already.
+func (t Timeline) Register(ctx context.Context, store Store) error {
+	names, err := Clusters(ctx, store)
+	if err != nil || slices.Contains(names, t.Name()) {
+		return err
+	}
+	b, err := json.Marshal(timelineRecord{1, t.Name(), t.Began, t.Reason})
+	if err != nil {
+		return fmt.Errorf("encode timeline: %w", err)
+	}
+	return store.Put(ctx, clustersFolder+"/"+t.Name(), append(b, '\n'))
+}
+
+// ChooseTimeline returns the one of a cluster's timelines that was current at a point in time. It
+// refuses if an earlier timeline was still written after that one began.
+func ChooseTimeline(ctx context.Context, store Store, all []Timeline, m Moment) (Timeline, error) {
+	n := len(all) - 1
+	for n > 0 && !m.At.IsZero() && m.At.Before(all[n].Began) {
+		n--
+	}
+	for _, earlier := range all[:n] {
+		current, err := Of(store, earlier.Name()).current(ctx)
+		if err != nil && !IsLost(err) {
+			return Timeline{}, err
+		}
+		if current.At.After(all[n].Began) {
+			return Timeline{}, hint.Add(fmt.Errorf("timeline %s was still written after timeline %s began", earlier.ID(), all[n].ID()),
+				"select one with --cluster; 'phxsql backup list --from TARGET' shows both")
+		}
+	}
+	return all[n], nil
+}

@@ -1,0 +1,132 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/events"
+	"github.com/phxsql/phxsql/internal/platform/retry"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/internal/recovery/archive"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// aheadFor is how long the master must report a log that ends before the archive's. A single report
+// may have been delayed.
+const aheadFor = 5 * time.Second
+
+// errDiverged ends a session whose timeline has received another history.
+var errDiverged = errors.New("another cluster with the same ID writes to the target")
+
+// enterTimeline selects the timeline that this member's log continues, or begins a new one.
+func (s *session) enterTimeline(ctx context.Context) error {
+	t, isNew, err := s.findTimeline(ctx)
+	if err != nil {
+		return err
+	}
+	if err := t.Register(ctx, s.store); err != nil {
+		return err
+	}
+	if isNew {
+		s.b.o.Logger.Warn("backups continue in a new timeline", telemetry.KeyName, t.ID(), telemetry.KeyReason, t.Reason)
+		if tell := s.b.o.Trials.Tell; tell != nil {
+			tell(events.Event{Kind: events.BackupTimeline, Reason: fmt.Sprintf("backups continue in the new timeline %s, and the earlier ones are kept: %s", t.ID(), t.Reason)})
+		}
+	}
+	if s.b.timeline != t.Name() {
+		s.b.memory.Clear() // timelines have objects of the same name
+		s.b.timeline = t.Name()
+	}
+	s.timeline, s.archive, s.hadBackup = t, archive.Of(s.store, t.Name()), t.Number > 1
+	s.archive.Remember(s.b.memory)
+	if t.Number > 1 {
+		s.b.set(func(st *api.Backup) { st.Timeline = timelineStatus(t) })
+	}
+	return nil
+}
+
+// findTimeline prefers the newest timeline that the log continues. The newest one is also used if
+// the log has nothing to compare with it.
+func (s *session) findTimeline(ctx context.Context) (t archive.Timeline, isNew bool, err error) {
+	all, err := archive.Timelines(ctx, s.store, s.timeline.Cluster)
+	if err != nil || len(all) == 0 {
+		return archive.Timeline{Cluster: s.timeline.Cluster, Number: 1}, false, err
+	}
+	newest, reason := all[len(all)-1], ""
+	for _, t := range slices.Backward(all) {
+		c, err := s.compare(ctx, archive.Of(s.store, t.Name()))
+		switch {
+		case err != nil:
+			return t, false, err
+		case c.Relation == archive.Prefix, c.Relation == archive.Unverified && t == newest:
+			return t, false, nil
+		case t == newest && c.Relation == archive.Ahead:
+			reason = fmt.Sprintf("the cluster's log ends before instance %d, which timeline %d has", c.At, t.Number)
+		case t == newest:
+			reason = fmt.Sprintf("the cluster's log differs from timeline %d at or before instance %d", t.Number, c.At)
+		}
+	}
+	return archive.Timeline{
+		Cluster: newest.Cluster, Number: newest.Number + 1, Began: time.Now().UTC(), Reason: reason + "; the cluster's disks were reverted or copied",
+	}, true, nil
+}
+
+// compare compares an archive with the log. It waits while this member only lags behind the archive,
+// so Ahead means that the cluster itself lacks archived instances.
+func (s *session) compare(ctx context.Context, a *archive.Archive) (archive.Comparison, error) {
+	for {
+		c, err := a.Compare(ctx, s.b.o.Log)
+		if err != nil || c.Relation != archive.Ahead {
+			return c, err
+		}
+		if lost, err := s.awaitChosen(ctx, c.At); err != nil || lost {
+			return c, err
+		}
+	}
+}
+
+// awaitChosen waits until this member has an archived instance, or the master is known to lack it.
+func (s *session) awaitChosen(ctx context.Context, i paxos.Instance) (lost bool, err error) {
+	var since time.Time // of the master's reports that lack the instance
+	for began := time.Now(); s.b.o.Log.Chosen() < i; {
+		switch chosen, at, ok := s.b.o.Chosen(); {
+		case !ok || chosen >= i || at.Before(began):
+			since = time.Time{}
+		case since.IsZero():
+			since = at
+		case at.Sub(since) >= aheadFor:
+			return true, nil
+		}
+		s.b.note("log", fmt.Errorf("the archive has instance %d, and this member's log ends at %d", i, s.b.o.Log.Chosen()))
+		if err := retry.Sleep(ctx, lookEvery/4); err != nil {
+			return false, err
+		}
+	}
+	return false, nil
+}
+
+// verifyTimeline compares the archive with the log unless it still has the anchor that this member
+// wrote last. It ends the session if they differ.
+func (s *session) verifyTimeline(ctx context.Context) error {
+	stored, err := s.archive.Anchor(ctx)
+	if err != nil || stored == s.anchor {
+		return err
+	}
+	c, err := s.compare(ctx, s.archive)
+	if err != nil {
+		return err
+	}
+	if c.Relation == archive.Diverged || c.Relation == archive.Ahead {
+		s.end(errDiverged)
+		return errDiverged
+	}
+	return nil
+}
+
+func timelineStatus(t archive.Timeline) *api.BackupTimeline {
+	return &api.BackupTimeline{ID: t.ID(), Began: t.Began, Reason: t.Reason}
+}
