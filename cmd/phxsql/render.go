@@ -46,6 +46,7 @@ func renderStatus(w io.Writer, st api.Status, beside ...string) {
 	_ = t.Flush() // an error here is one of w, which ends the command anyway
 	renderVersions(w, st)
 	renderFailover(w, st)
+	renderLogExtent(w, st)
 	renderReadOnly(w, st)
 	for _, m := range st.Members {
 		if m.Copy != nil && m.Alive {
@@ -82,6 +83,15 @@ func renderStatus(w io.Writer, st api.Status, beside ...string) {
 		}
 	}
 	renderProblems(w, st)
+}
+
+// renderLogExtent says how far the log of the responding member reaches back.
+func renderLogExtent(w io.Writer, st api.Status) {
+	for _, m := range st.Members {
+		if l := m.Log; m.ID == st.Self && !l.Since.IsZero() {
+			fmt.Fprintf(w, "\nthe log of %s reaches back %s (%s of at most %s)\n", memberName(m), shortTime(max(0, st.Time.Sub(l.Since))), sizeText(l.Bytes), sizeText(l.Limit))
+		}
+	}
 }
 
 // renderVersions names the members' PhxSQL releases. Older releases do not report theirs.

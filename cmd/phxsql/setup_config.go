@@ -21,7 +21,6 @@ import (
 func (o *setupOptions) nodeConfig(members []api.InitMember, hardware machine) (string, error) {
 	set := map[string]string{
 		"node.id": strconv.FormatUint(o.id, 10), "engine.buffer_pool_size": strconv.Quote(cmp.Or(o.bufferPool, hardware.bufferPool().String())),
-		"log.keep": strconv.Quote(hardware.log().Keep.String()), "log.limit": strconv.Quote(hardware.log().Limit.String()),
 	}
 	if o.dataDir != "" {
 		set["node.data_dir"] = strconv.Quote(o.dataDir)

@@ -42,7 +42,10 @@ func (s *setup) checkMachine(ctx context.Context) error {
 }
 
 func (s *setup) checkSpace(dir string, logLimit config.Size) {
-	if free := measureMachine(dir).freeDisk; free < logLimit+dataSpace {
+	free := measureMachine(dir).freeDisk
+	if logLimit == 0 && free < dataSpace {
+		s.warn("%s has only %v free", dir, free>>20<<20)
+	} else if free < logLimit+dataSpace {
 		s.warn("%s has only %v free: the log alone can use %v (log.limit)", dir, free>>20<<20, logLimit)
 	}
 }

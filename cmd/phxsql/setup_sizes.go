@@ -13,8 +13,6 @@ const (
 	sizeStep config.Size = 128 << 20
 	// maxRedoLog limits the time of crash recovery, which grows with the redo log.
 	maxRedoLog config.Size = 2 << 30
-	// maxLogLimit limits the time for which a returning member replays the log instead of cloning.
-	minLogLimit, maxLogLimit config.Size = 2 << 30, 32 << 30
 )
 
 // machine holds the resources from which setup derives sizes. A value is 0 if it is unknown.
@@ -40,14 +38,4 @@ func (m machine) bufferPool() config.Size { return max(m.memory/2/sizeStep, 1) *
 // redoLog is an eighth of the buffer pool if the disk allows. It is 0 where MySQL's default is enough.
 func (m machine) redoLog(bufferPool config.Size) config.Size {
 	return min(bufferPool/8, m.freeDisk/32, maxRedoLog) / sizeStep * sizeStep
-}
-
-// log lets the replicated log use an eighth of the free space.
-func (m machine) log() config.Log {
-	log := config.Default().Log
-	if m.freeDisk > 0 {
-		log.Limit = min(max(m.freeDisk/8>>30<<30, minLogLimit), maxLogLimit)
-		log.Keep = max(log.Keep, log.Limit/32)
-	}
-	return log
 }

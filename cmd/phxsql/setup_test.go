@@ -84,16 +84,16 @@ func TestSetupWritesAConfiguration(t *testing.T) {
 func TestSetupSizesFromTheMachine(t *testing.T) {
 	const gib = 1 << 30
 	for hardware, want := range map[machine]string{
-		{}:                      "pool 128MiB, redo , keep 256MiB, limit 8GiB",
-		{gib, 10 * gib}:         "pool 512MiB, redo , keep 256MiB, limit 2GiB",
-		{16 * gib, 100 * gib}:   "pool 8GiB, redo 1024M, keep 384MiB, limit 12GiB",
-		{256 * gib, 9 * gib}:    "pool 128GiB, redo 256M, keep 256MiB, limit 2GiB",
-		{256 * gib, 4000 * gib}: "pool 128GiB, redo 2048M, keep 1GiB, limit 32GiB",
+		{}:                      "pool 128MiB, redo ",
+		{gib, 10 * gib}:         "pool 512MiB, redo ",
+		{16 * gib, 100 * gib}:   "pool 8GiB, redo 1024M",
+		{256 * gib, 9 * gib}:    "pool 128GiB, redo 256M",
+		{256 * gib, 4000 * gib}: "pool 128GiB, redo 2048M",
 	} {
 		text, err := (&setupOptions{id: 1}).nodeConfig(nil, hardware)
 		c, parseErr := config.Parse([]byte(text))
-		got := fmt.Sprintf("pool %v, redo %v, keep %v, limit %v", c.Engine.BufferPoolSize, c.Engine.Options["innodb_redo_log_capacity"], c.Log.Keep, c.Log.Limit)
-		if err != nil || parseErr != nil || got != want {
+		got := fmt.Sprintf("pool %v, redo %v", c.Engine.BufferPoolSize, c.Engine.Options["innodb_redo_log_capacity"])
+		if err != nil || parseErr != nil || got != want || c.Log != config.Default().Log {
 			t.Errorf("%v: got %s (%v, %v), want %s", hardware, got, err, parseErr, want)
 		}
 	}

@@ -237,7 +237,7 @@ func (a *Agent) buildPorts() error {
 		HasData:    a.db.Data.Initialized() || a.db.Data.Damaged() != nil, Unverified: a.db.Data.Unproved() || unproved, FromLog: unproved,
 	})
 	a.retention = retention.New(retention.Options{
-		Self: a.cfg.Node.ID, Group: a.group, Journal: a.journal.Journal, Server: a.db.Server, WAL: a.wal, Bases: a.bases, Peers: a.peers.Table, Loop: a.loop,
+		Self: a.cfg.Node.ID, Dir: filepath.Join(a.cfg.Node.DataDir, "log"), Group: a.group, Journal: a.journal.Journal, Server: a.db.Server, WAL: a.wal, Bases: a.bases, Peers: a.peers.Table, Loop: a.loop,
 		Limits: func() config.Log { return a.settings.Now().Log }, Saved: a.events.Saved, Archived: a.backups.archived, Readers: a.readers.kept.Needs, Logger: a.log,
 	})
 	a.buildMembers()

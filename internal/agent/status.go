@@ -114,6 +114,7 @@ func (a *Agent) member() api.MemberStatus {
 	if master, alive := a.peers.Alive(a.peers.Master()); alive {
 		backlog.AddUnfetched(&m, master.Member)
 	}
+	m.Log.Limit, m.Log.Since = a.retention.Extent()
 	m.Log.HeldBy, m.Log.HeldByReaders = a.retention.HeldBy(), a.retention.HeldByReaders()
 	m.Problems = append(m.Problems, a.readers.kept.Problems()...)
 	var disk unix.Statfs_t

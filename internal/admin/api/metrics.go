@@ -38,6 +38,8 @@ func newStatusMetrics(n Node) prometheus.Gatherer {
 		{"phxsql_log_chosen_instance", "Latest log instance known to be chosen.", nil},
 		{"phxsql_log_applied_instance", "Log instance up to which mysqld has applied all transactions.", nil},
 		{"phxsql_log_size_bytes", "Size of the log on disk.", nil},
+		{"phxsql_log_limit_bytes", "Effective limit of the log, from log.limit and the volume.", nil},
+		{"phxsql_log_retained_seconds", "Age of the oldest transaction in the log; absent if there is none.", nil},
 		{"phxsql_engine_running", "1 while mysqld is running.", nil},
 		{"phxsql_engine_lag_transactions", "Transactions that are chosen but not yet applied by mysqld.", nil},
 		{"phxsql_engine_lag_seconds", "Replication lag: age of the oldest transaction that is chosen but not yet applied.", nil},
@@ -100,7 +102,17 @@ func (m *statusMetrics) Collect(ch chan<- prometheus.Metric) {
 		gauge("phxsql_member_up", truth(s.Alive), strconv.FormatUint(uint64(s.ID), 10), s.Name)
 		if s.ID == st.Self {
 			self(s, gauge)
+			logExtent(s.Log, st.Time, gauge)
 		}
+	}
+}
+
+func logExtent(l Log, now time.Time, gauge func(name string, v float64, labels ...string)) {
+	if l.Limit > 0 {
+		gauge("phxsql_log_limit_bytes", float64(l.Limit))
+	}
+	if !l.Since.IsZero() {
+		gauge("phxsql_log_retained_seconds", max(0, now.Sub(l.Since).Seconds()))
 	}
 }
 

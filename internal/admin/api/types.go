@@ -174,6 +174,10 @@ type Log struct {
 	Chosen  paxos.Instance `json:"chosen"`  // newest instance known to be chosen, and readable here
 	Applied paxos.Instance `json:"applied"` // newest instance that the engine has executed, with all before it
 	Bytes   int64          `json:"bytes"`   // size on disk; 0 if not known
+	// Limit is the effective log.limit in bytes. Since is the commit time of the oldest retained
+	// transaction. Both are absent while they are unknown.
+	Limit int64     `json:"limit,omitempty"`
+	Since time.Time `json:"since,omitzero"`
 	// Held is the instance through which the member's server has made the log durable. The member
 	// needs no log up to there.
 	Held paxos.Instance `json:"held"`

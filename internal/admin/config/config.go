@@ -174,8 +174,10 @@ type Health struct {
 type Log struct {
 	// Keep is how much of the log is kept even if no member needs it any more.
 	Keep Size `toml:"keep"`
-	// Limit is how much is kept for members that are behind. What is above goes
-	// once a majority has it in its engines; who needed it gets a copy of the data.
+	// KeepFor is a duration, or empty; see Period.
+	KeepFor string `toml:"keep_for"`
+	// Limit is the most that is retained for lagging members; 0 derives it from the volume. The excess
+	// is purged once a majority has applied it, and a member that still needs it is cloned.
 	Limit Size `toml:"limit"`
 }
 
@@ -270,7 +272,7 @@ func Default() Config {
 			ClockError: 0.01,
 		},
 		Health:      Health{StallLimit: Duration(3 * time.Second), MinFree: 64 << 20},
-		Log:         Log{Keep: 256 << 20, Limit: 8 << 30},
+		Log:         Log{Keep: DefaultLogKeep},
 		Copy:        Copy{Rate: 100 << 20, ReplayRate: 8 << 20},
 		Flow:        Flow{MaxLag: Duration(5 * time.Second)},
 		Replication: Replication{BatchedApply: true, ConcurrentAlter: true},

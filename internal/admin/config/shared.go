@@ -38,6 +38,7 @@ var shared = map[string]func(*Config) any{
 	"engine.time_zone":             func(c *Config) any { return &c.Engine.TimeZone },
 	"flow.max_lag":                 func(c *Config) any { return &c.Flow.MaxLag },
 	"log.keep":                     func(c *Config) any { return &c.Log.Keep },
+	"log.keep_for":                 func(c *Config) any { return &c.Log.KeepFor },
 	"log.limit":                    func(c *Config) any { return &c.Log.Limit },
 	"proxy.max_connections":        func(c *Config) any { return &c.Proxy.MaxConnections },
 	"proxy.connect_timeout":        func(c *Config) any { return &c.Proxy.ConnectTimeout },

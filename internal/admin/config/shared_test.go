@@ -19,7 +19,7 @@ func TestOverlay(t *testing.T) {
 	if got.Log != (Log{Keep: 64 << 20, Limit: 1 << 30}) || got.Proxy.MaxConnections != 7 || got.Switchover.Drain.D() != time.Second || got.Audit.Enabled || !file.Audit.Enabled {
 		t.Errorf("got %+v %+v %+v", got.Log, got.Proxy, got.Switchover)
 	}
-	if file.Log.Limit != 8<<30 {
+	if file.Log.Limit != 0 {
 		t.Error("the file's own values were changed")
 	}
 	for _, key := range SharedKeys() {

@@ -82,8 +82,7 @@ func (c *Config) checkShared(k *checker) {
 		k.add(s.Lease >= LeaseBeats*s.Heartbeat, "consensus.lease",
 			fmt.Sprintf("is %v, less than three heartbeats of %v", s.Lease, s.Heartbeat), "a lease must survive one lost message")
 	}
-	k.add(c.Log.Keep >= 1<<20, "log.keep", fmt.Sprintf("is %v, must be at least 1MiB", c.Log.Keep), "")
-	k.add(c.Log.Limit >= 2*c.Log.Keep, "log.limit", fmt.Sprintf("is %v, less than twice log.keep (%v)", c.Log.Limit, c.Log.Keep), "")
+	c.checkLog(k)
 	k.add(c.Proxy.MaxConnections >= 1, "proxy.max_connections", "must be at least 1", "")
 	k.between("proxy.connect_timeout", c.Proxy.ConnectTimeout, 100*time.Millisecond, time.Hour)
 	_, err := proxy.ParseReads(c.Proxy.Reads)

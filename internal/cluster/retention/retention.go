@@ -20,8 +20,8 @@ import (
 	"github.com/phxsql/phxsql/internal/consensus/host"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
-	"github.com/phxsql/phxsql/internal/platform/ticks"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 	"github.com/phxsql/phxsql/wal"
@@ -30,6 +30,10 @@ import (
 // The rhythm of the retention of the log.
 const (
 	retainEvery = 2 * time.Second
+	// urgentEvery replaces both periods while the volume is about to fill up.
+	urgentEvery = 250 * time.Millisecond
+	// measureEvery is how often the size of the data is read.
+	measureEvery = time.Minute
 	// flushEvery is how often the engine's own log is forced to the disk, so that
 	// what it has executed is not needed from the log any more.
 	flushEvery = 5 * time.Second
@@ -37,7 +41,7 @@ const (
 )
 
 // Retention knows what of the log is still needed. The log is trimmed to what the
-// engines of all members have on their disks, less log.keep. What an engine shows as
+// engines of all members have on their disks, less log.keep and log.keep_for; see budget. What an engine shows as
 // executed is not yet on its disk: only what it had executed before its last forced
 // flush counts. Readers that the log is kept for and backups hold it back as well. Above log.limit it is trimmed to what the engines of a majority, with
 // data that are proved, have on their disks; but never beyond what the own engine lacks, nor a copy under way.
@@ -50,11 +54,23 @@ type Retention struct {
 	stored  *journal.Snapshot
 	holders atomic.Pointer[holders]
 	full    atomic.Bool // the log is near its limit and cannot be trimmed
+	extent  atomic.Pointer[extent]
+
+	ages     *journal.Ages
+	dataSize int64
+	measured time.Time // when dataSize was read
+}
+
+// extent is the effective limit of the log in bytes, and the time of its first commit.
+type extent struct {
+	limit int64
+	since time.Time
 }
 
 // Options are what a retention needs.
 type Options struct {
 	Self    paxos.NodeID
+	Dir     string // of the log
 	Group   *host.Group
 	Journal *journal.Journal
 	Server  *mysqld.Server
@@ -73,7 +89,16 @@ type Options struct {
 }
 
 // New returns the retention of a node's log.
-func New(o Options) *Retention { return &Retention{o: o} }
+func New(o Options) *Retention { return &Retention{o: o, ages: journal.NewAges(o.Journal)} }
+
+// Extent returns the effective limit in bytes, and the commit time of the oldest retained
+// transaction. Each is zero while it is unknown.
+func (r *Retention) Extent() (limit int64, since time.Time) {
+	if e := r.extent.Load(); e != nil {
+		return e.limit, e.since
+	}
+	return 0, time.Time{}
+}
 
 // Held is the instance through which everything is on the disk of the own engine; Forget says
 // that the engine has other data.
@@ -106,13 +131,50 @@ func (r *Retention) HeldByReaders() []string {
 
 // Run trims the log until ctx ends.
 func (r *Retention) Run(ctx context.Context) {
-	for range ticks.Every(ctx, retainEvery) {
-		if !r.o.Group.Leader().Members.Blank() {
-			r.noteHeld(ctx)
-			r.trim()
-			r.storeSnapshot()
+	for wait := retainEvery; retry.Sleep(ctx, wait) == nil; {
+		if r.o.Group.Leader().Members.Blank() {
+			continue
+		}
+		b, flushAfter := r.budget(), flushEvery
+		if wait = retainEvery; b.urgent {
+			wait, flushAfter = urgentEvery, urgentEvery
+		}
+		r.noteHeld(ctx, flushAfter)
+		r.trim(b)
+		r.storeSnapshot()
+	}
+}
+
+// budget measures the volume, so a volume that has grown takes effect at once.
+func (r *Retention) budget() budget {
+	c := r.o.Limits()
+	u := usage{log: r.o.WAL.Size(), values: int64(r.ages.Bytes())}
+	if u.measureVolume(r.o.Dir); u.log > int64(c.Keep) && time.Since(r.measured) > measureEvery {
+		if size, err := r.o.Server.Data.Size(); err == nil {
+			r.dataSize, r.measured = size, time.Now()
 		}
 	}
+	u.data = r.dataSize
+	return budgetFor(c, u)
+}
+
+// retained returns the bytes of values that are kept even if nobody needs them.
+func (r *Retention) retained(b budget) uint64 {
+	keep, period := uint64(b.keep), r.o.Limits().Period()
+	if period == 0 || r.ages.Bytes() <= keep {
+		return keep
+	}
+	recent, err := r.ages.BytesSince(time.Now().Add(-period))
+	if err != nil {
+		r.o.Logger.Debug("age of the log not determined", telemetry.KeyError, err)
+		return uint64(b.history)
+	}
+	return min(max(recent, keep), uint64(b.history))
+}
+
+func (r *Retention) publishExtent(b budget) {
+	since, _ := r.ages.Oldest() // unknown if the log cannot be read, which the host reports
+	r.extent.Store(&extent{b.limit, since})
 }
 
 // storeSnapshot lets the next start skip the older part of the log, once the events in it are saved.
@@ -128,9 +190,9 @@ func (r *Retention) storeSnapshot() {
 }
 
 // noteHeld finds out what is on the disks here.
-func (r *Retention) noteHeld(ctx context.Context) {
+func (r *Retention) noteHeld(ctx context.Context, flushAfter time.Duration) {
 	s := r.o.Loop.Last()
-	if s == nil || time.Since(r.flushed) < flushEvery {
+	if s == nil || time.Since(r.flushed) < flushAfter {
 		return
 	}
 	held := r.o.Group.Chosen()
@@ -162,10 +224,11 @@ func (r *Retention) noteHeld(ctx context.Context) {
 }
 
 // trim gives up what nobody needs.
-func (r *Retention) trim() {
+func (r *Retention) trim(b budget) {
+	defer r.publishExtent(b)
 	hs := r.holdings()
-	size, limit := r.o.WAL.Size(), int64(r.o.Limits().Limit)
-	readers := r.o.Readers(uint64(r.o.Limits().Keep))
+	size, limit, keep := r.o.WAL.Size(), b.limit, r.retained(b)
+	readers := r.o.Readers(uint64(b.keep))
 	through := min(lowest(hs), r.o.Archived())
 	for _, needs := range readers {
 		through = min(through, needs)
@@ -174,8 +237,8 @@ func (r *Retention) trim() {
 		through = max(lowest(hs), forced(hs))
 	}
 	through = min(through, r.o.Saved())
-	base, ok := r.o.Journal.Cut(through, uint64(r.o.Limits().Keep))
-	most, more := r.o.Journal.Cut(r.o.Group.Chosen(), uint64(r.o.Limits().Keep))
+	base, ok := r.o.Journal.Cut(through, keep)
+	most, more := r.o.Journal.Cut(r.o.Group.Chosen(), keep)
 	r.holders.Store(heldBy(hs, readers, most.Next))
 	r.full.Store(alarmed(r.full.Load(), size, limit, more, ok))
 	if !ok {
@@ -297,7 +360,7 @@ func (r *Retention) Problem(l api.Log) (api.Problem, bool) {
 	if !r.full.Load() {
 		return api.Problem{}, false
 	}
-	p := api.Problem{Name: "log_large", Reason: fmt.Sprintf("the log size is %v, and its limit is %v", config.Size(l.Bytes), r.o.Limits().Limit)}
+	p := api.Problem{Name: "log_large", Reason: fmt.Sprintf("the log size is %v, and its limit is %v", config.Size(l.Bytes), config.Size(l.Limit>>20<<20))}
 	if len(l.HeldBy) > 0 || len(l.HeldByReaders) == 0 {
 		p.Reason += fmt.Sprintf("; it is needed by members %v", l.HeldBy)
 		p.Hint = "start or remove these members; at the limit the log is trimmed anyway once a majority has the data, and they are rebuilt by cloning"

@@ -151,7 +151,9 @@ func sharedValues(s *journal.Settings) map[string]string {
 // reconciled makes values fit each other that come partly from the log and partly from
 // this node's file.
 func reconciled(c config.Config) config.Config {
-	c.Log.Keep = min(c.Log.Keep, c.Log.Limit/2)
+	if c.Log.Limit != 0 {
+		c.Log.Keep = min(c.Log.Keep, c.Log.Limit/2)
+	}
 	c.Switchover.Drain = min(c.Switchover.Drain, c.Switchover.Limit/2)
 	c.Consensus.Lease = max(c.Consensus.Lease, config.LeaseBeats*c.Consensus.Heartbeat)
 	return c

@@ -32,7 +32,7 @@ func TestSettingsChange(t *testing.T) {
 		t.Errorf("unset %v", c.Unset)
 	}
 	for name, req := range map[string]api.SettingsRequest{
-		"log.limit":                      {Set: map[string]string{"log.keep": "5GiB"}},
+		"log.limit":                      {Set: map[string]string{"log.keep": "5GiB", "log.limit": "8GiB"}},
 		"set and":                        {Set: map[string]string{"log.keep": "1GiB"}, Unset: []string{"log.keep"}},
 		"per-node setting":               {Unset: []string{"node.id"}},
 		"three heartbeats":               {Set: map[string]string{"consensus.lease": "200ms"}},

@@ -31,7 +31,7 @@ func (r *Changes) FindChanges(ctx context.Context, q api.LogQuery, f func(api.Lo
 	}
 	if !missing.Empty() {
 		return api.NotFound("no_such_transaction", fmt.Sprintf("the log on this node does not contain %s", missing),
-			"log.keep limits the log; 'phxsql restore' recovers an earlier point in time")
+			"log.keep_for and log.limit limit the log; 'phxsql restore' recovers an earlier point in time")
 	}
 	return nil
 }

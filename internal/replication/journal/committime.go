@@ -41,6 +41,7 @@ func CommitTime(events io.Reader) (time.Time, error) {
 type section struct {
 	first, last paxos.Instance
 	fold        fold
+	following   uint64 // bytes of values from first to the end of the log
 }
 
 // sections returns the part of the followed log that has not been trimmed.
@@ -50,7 +51,7 @@ func sections(j *Journal) []section {
 	defer j.mu.Unlock()
 	var all []section
 	for n, c := range j.index.list {
-		s := section{c.next, j.next - 1, c.fold}
+		s := section{c.next, j.next - 1, c.fold, j.bytes - c.bytes}
 		if n+1 < len(j.index.list) {
 			s.last = j.index.list[n+1].next - 1
 		}

@@ -1,0 +1,34 @@
+package config
+
+import (
+	"fmt"
+	"time"
+)
+
+// DefaultLogKeep is the default of Log.Keep.
+const DefaultLogKeep Size = 256 << 20
+
+// Period returns the time for which the log is retained where space allows. A Keep below the default
+// asks for a short log, so it disables the default period.
+func (l Log) Period() time.Duration {
+	if l.KeepFor == "" && l.Keep >= DefaultLogKeep {
+		return 24 * time.Hour
+	}
+	d, _ := time.ParseDuration(l.KeepFor) // validated by checkLog
+	return d
+}
+
+func (c *Config) checkLog(k *checker) {
+	l := c.Log
+	k.add(l.Keep >= 1<<20, "log.keep", fmt.Sprintf("is %v, must be at least 1MiB", l.Keep), "")
+	k.add(l.Limit == 0 || l.Limit >= 2*l.Keep, "log.limit", fmt.Sprintf("is %v, less than twice log.keep (%v)", l.Limit, l.Keep), "")
+	if l.KeepFor == "" {
+		return
+	}
+	var d Duration
+	if err := d.UnmarshalText([]byte(l.KeepFor)); err != nil {
+		k.fault("log.keep_for", err)
+		return
+	}
+	k.between("log.keep_for", d, 0, 365*24*time.Hour)
+}
