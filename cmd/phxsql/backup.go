@@ -125,6 +125,9 @@ func renderBackups(w io.Writer, list api.BackupList, zone *time.Location) {
 			fmt.Fprintf(w, "  timeline %s, since %s: %s\n", t.ID, t.Began.In(zone).Format(momentForm), t.Reason)
 		}
 		renderBackupDefects(w, c)
+		for _, kept := range c.LongTerm {
+			fmt.Fprintf(w, "  full backup of %s: restore --backup %s\n", kept.At.In(zone).Format(momentForm), kept.ID)
+		}
 		for _, r := range c.Ranges {
 			// Whole seconds within the range, so that what is shown can be asked for.
 			from := r.From.Add(time.Second - time.Nanosecond).Truncate(time.Second)
@@ -143,7 +146,7 @@ func renderBackupDefects(w io.Writer, c api.BackupCluster) {
 	switch {
 	case c.Copies == 0 && len(c.Defects) == 0:
 		fmt.Fprintln(w, "  nothing can be restored yet: the first full backup is not complete")
-	case len(c.Ranges) == 0:
+	case len(c.Ranges)+len(c.LongTerm) == 0:
 		fmt.Fprintf(w, "  nothing can be restored: %s\n", c.Unrestorable)
 	case c.Unrestorable != "":
 		fmt.Fprintf(w, "  the latest point in time cannot be restored: %s\n", c.Unrestorable)

@@ -27,6 +27,7 @@ import (
 type restoreOptions struct {
 	backupTarget
 	at, before string
+	backup     string
 	latest     bool
 	inexact    bool
 	cluster    string
@@ -41,7 +42,7 @@ type restoreOptions struct {
 func restoreCommand(io stdio) *cobra.Command {
 	var o restoreOptions
 	cmd := &cobra.Command{
-		Use:   "restore --from TARGET (--latest | --at TIME | --before GTID) --key FILE (--dir DIR | --config FILE)",
+		Use:   "restore --from TARGET (--latest | --at TIME | --before GTID | --backup ID) [flags]",
 		Short: "Restore a cluster, database or table from backups to a point in time",
 		Long: `Point-in-time recovery: create a new cluster from the backups, with all rows, accounts, routines
 and events as they were between two transactions. No other node is needed or contacted.
@@ -68,6 +69,7 @@ unused name. With --database, it restores one database, which must be absent or 
 	f.StringVar(&o.at, "at", "", "restore to this time, such as '2026-12-18 10:42:07'; local time unless followed by UTC, +08:00 or Asia/Shanghai")
 	f.BoolVar(&o.inexact, "allow-inexact", false, "accept a point in time that lacks rows which a consistency check repaired")
 	f.StringVar(&o.before, "before", "", "restore to the point just before this GTID")
+	f.StringVar(&o.backup, "backup", "", "restore the daily, weekly or monthly full backup with this ID, from 'phxsql backup list'")
 	f.StringVar(&o.cluster, "cluster", "", "ID of the cluster to restore, if the target holds backups of several; ID.NUMBER selects a timeline")
 	f.StringVar(&o.series, "series", "", "MySQL series to find or download, such as 8.4; required to restore into a later series than the backup's")
 	f.StringVar(&o.key, "key", "", keyUsage)
@@ -120,7 +122,7 @@ func (o *restoreOptions) run(ctx context.Context, io stdio) error {
 	began := time.Now()
 	options := restore.Options{
 		Store: store, Cluster: o.cluster, Moment: m, AllowInexact: o.inexact, Keys: keys, Config: cfg, Group: paxos.Group(dataGroup), Install: in, Upgrade: o.series != "",
-		Tell: showRestore(io.err), Logger: log,
+		Backup: o.backup, AtBackup: o.backup != "", Tell: showRestore(io.err), Logger: log,
 	}
 	if loader != nil {
 		return o.bring(ctx, io, options, loader)
@@ -184,13 +186,13 @@ func readKey(path string) (archive.Keys, error) {
 func (o *restoreOptions) moment() (archive.Moment, error) {
 	var m archive.Moment
 	n := 0
-	for _, given := range []bool{o.latest, o.at != "", o.before != ""} {
+	for _, given := range []bool{o.latest, o.at != "", o.before != "", o.backup != ""} {
 		if given {
 			n++
 		}
 	}
 	if n != 1 {
-		return m, &usageError{"exactly one point in time must be specified", "use --latest, --at '2026-12-18 10:42:07' or --before GTID; 'phxsql backup list' shows the restorable range"}
+		return m, &usageError{"exactly one point in time must be specified", "use --latest, --at '2026-12-18 10:42:07', --before GTID or --backup ID; 'phxsql backup list' shows the restorable range"}
 	}
 	var err error
 	switch {

@@ -3,9 +3,11 @@ package agent
 import (
 	"context"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/recovery/backup"
 	"github.com/phxsql/phxsql/paxos"
@@ -29,7 +31,8 @@ func buildBackups(a *Agent) {
 	a.backups.Backup = backup.New(backup.Options{
 		Log: a.group, Journal: a.journal.Journal, Server: a.db.Server, Size: a.db.Data.Size, Engine: a.install.Version.Release(), Cluster: a.roster.Cluster,
 		Config: a.backups.config, Elected: a.backups.sends, Chosen: a.backups.chosen,
-		Self: a.cfg.Node.ID, CredentialsFile: a.cfg.Backup.CredentialsFile, UsedByOthers: a.backups.usedByOthers, Repaired: a.backups.repaired,
+		Self: a.cfg.Node.ID, CredentialsFile: a.cfg.Backup.CredentialsFile, StagingDir: config.StagingDirOf(&a.cfg),
+		UsedByOthers: a.backups.usedByOthers, Repaired: a.backups.repaired,
 		Settle: a.db.alters.Settle, Pace: a.rebuild.BeginBackup, Logger: a.component("backup"),
 		Trials: backup.Trials{
 			Config: a.settings.Now, Install: a.install, Record: a.auditor.Record, Tell: a.events.Record, Group: dataGroup, Serve: serveTrial,
@@ -46,19 +49,27 @@ func (b *backups) elected() bool {
 	var all []backup.Candidate
 	for _, m := range b.a.group.Leader().Members.List {
 		var ms api.MemberStatus
+		var chosen bool
 		if m.ID == b.a.cfg.Node.ID {
-			ms = api.MemberStatus{State: b.state(), Backup: b.Status()}
+			ms, chosen = api.MemberStatus{State: b.state(), Backup: b.Status()}, b.named()
 		} else if an, age, ok := b.a.peers.Get(m.ID, now); ok && age < peers.AliveFor {
-			ms = an.Member
+			ms, chosen = an.Member, an.BackupMember
 		}
 		if ms.State != api.StateFollower && ms.State != api.StateMaster {
 			continue
 		}
 		all = append(all, backup.Candidate{
-			ID: m.ID, Master: ms.State == api.StateMaster, Sends: ms.Backup != nil, Copying: ms.Backup != nil && ms.Backup.Copying != nil,
+			ID: m.ID, Master: ms.State == api.StateMaster, Chosen: chosen, Sends: ms.Backup != nil, Copying: ms.Backup != nil && ms.Backup.Copying != nil,
 		})
 	}
 	return backup.Elect(all) == b.a.cfg.Node.ID
+}
+
+// named reports whether backup.member names this node. Each member announces its own answer, so
+// members whose files differ still elect one sender.
+func (b *backups) named() bool {
+	member := b.a.settings.Now().Backup.Member
+	return member != "" && (member == b.a.cfg.DisplayName() || member == strconv.FormatUint(uint64(b.a.cfg.Node.ID), 10))
 }
 
 // state is the one that this node is in.

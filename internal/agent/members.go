@@ -27,6 +27,7 @@ func (a *Agent) announcement() (peers.Announcement, bool) {
 		Able: s.View.Candidacy.Able, Wary: s.Wary(), Unverified: s.Unverified, Repairing: s.Repairing(), Near: s.Lag <= peers.NearLag, Arriving: a.arriving(s), Counted: s.Counted,
 		Notices: true, Leases: true, AnyOption: true, Pauses: true, Closes: true, Follows: true, Filters: true, KeepsReaders: true, Readers: a.readers.kept.Known(), EndsTLS: a.door.ports != nil, TellsPlace: true, DrainNotices: true, Log: a.wal.Identity(), Member: a.member(), Options: a.own(),
 		ReadOnlyMode: true, Key: a.key.Public(), Barred: new(a.group.Barred()), Outage: s.AnnouncedOutage(time.Now()),
+		RetentionPeriods: true, BackupMember: a.backups.named(),
 	}, true
 }
 

@@ -85,3 +85,40 @@ tests:
             exp_annotations:
               summary: All failover candidates have a backlog of unknown duration
               description: "'phxsql status' shows what they are applying."
+  - name: backups have stopped
+    interval: 1m
+    input_series:
+      - {series: 'phxsql_backup_restorable{job="phxsql",instance="db1"}', values: '1x9 0x70'}
+      - {series: 'phxsql_backup_age_seconds{job="phxsql",instance="db1"}', values: '1x9 600x70'}
+      - {series: 'phxsql_backup_tried_age_seconds{job="phxsql",instance="db1"}', values: '345600x80'}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: PhxSQLBackupBehind, exp_alerts: []}
+      - {eval_time: 30m, alertname: PhxSQLBackupNotRestorable, exp_alerts: []}
+      - eval_time: 45m
+        alertname: PhxSQLBackupNotRestorable
+        exp_alerts:
+          - exp_labels: {severity: critical, job: phxsql}
+            exp_annotations:
+              summary: The latest commits cannot be restored from the backups
+              description: "'phxsql status' shows the reason, and 'phxsql backup list' what can be restored."
+      - eval_time: 20m
+        alertname: PhxSQLBackupBehind
+        exp_alerts:
+          - exp_labels: {severity: warning, job: phxsql}
+            exp_annotations:
+              summary: The backups lack the last 10m 0s
+              description: Check the backup target and its bandwidth. See 'phxsql status'.
+      - eval_time: 70m
+        alertname: PhxSQLBackupNotVerified
+        exp_alerts:
+          - exp_labels: {severity: warning, job: phxsql}
+            exp_annotations:
+              summary: No trial restore has succeeded for 4d 0h 0m 0s
+              description: Run 'phxsql backup verify --wait'.
+  - name: backups of an idle standby cluster
+    interval: 1m
+    input_series:
+      - {series: 'phxsql_follow_leader{job="phxsql",instance="db1"}', values: '1x30'}
+      - {series: 'phxsql_backup_age_seconds{job="phxsql",instance="db2"}', values: '600x30'}
+    alert_rule_test:
+      - {eval_time: 20m, alertname: PhxSQLBackupBehind, exp_alerts: []}

@@ -69,6 +69,32 @@ groups:
         annotations:
           summary: The master has changed {{ $value }} times in an hour
           description: "'phxsql why' shows the reasons."
+      - alert: PhxSQLBackupNotRestorable
+        # The delay lets an automatic full backup of a small database finish.
+        expr: min by (job, namespace) (phxsql_backup_restorable{job="phxsql"}) == 0
+        for: 30m
+        labels: {severity: critical}
+        annotations:
+          summary: The latest commits cannot be restored from the backups
+          description: "'phxsql status' shows the reason, and 'phxsql backup list' what can be restored."
+      - alert: PhxSQLBackupBehind
+        # On a standby cluster, the age is that of the last commit, which says nothing about the backups.
+        expr: >-
+          min by (job, namespace) (phxsql_backup_age_seconds{job="phxsql"}) > 300 < Inf
+          unless on (job, namespace) phxsql_follow_leader{job="phxsql"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The backups lack the last {{ $value | humanizeDuration }}
+          description: Check the backup target and its bandwidth. See 'phxsql status'.
+      - alert: PhxSQLBackupNotVerified
+        # Three times the default of backup.verify.
+        expr: min by (job, namespace) (phxsql_backup_tried_age_seconds{job="phxsql"}) > 3 * 86400
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: No trial restore has succeeded for {{ $value | humanizeDuration }}
+          description: Run 'phxsql backup verify --wait'.
       - alert: PhxSQLCertificateNotRenewed
         expr: phxsql_certificate_expiry_timestamp_seconds{job="phxsql"} - time() < 20 * 86400
         for: 1h

@@ -66,6 +66,11 @@ func TestChart(t *testing.T) {
 		"move.fromNamespace=old":              `["member","move","--from","db-phxsql-$(POD_INDEX).old.svc"]`,
 		"bootstrap.create=auto":               `PHXSQL_BOOTSTRAP_CREATE_UNTIL: "2`,
 		"bootstrap.create=true":               `PHXSQL_BOOTSTRAP_CREATE_UNTIL: ""`,
+
+		"backup.staging.size=50Gi":                        "PHXSQL_BACKUP_STAGING_DIR",
+		"backup.staging=null,backup.webIdentity=null":     "kind: StatefulSet",
+		"backup.webIdentity.stsEndpoint=https://sts.test": "serviceAccountToken: {path: token",
+
 		"image.pullSecrets={a},podLabels.b=c,nodeSelector.d=e,storage.className=f": `storageClassName: "f"`,
 	} {
 		run(t, "helm", "lint", "--strict", chart, "--set", values)
@@ -75,7 +80,7 @@ func TestChart(t *testing.T) {
 	}
 	for _, values := range []string{
 		"replicas=2", "replica=3", "backup.target=s3://b/f", "config.node.id=1", "image.tag=0.1+2",
-		"fork.from=X,move.fromName=a", "fork.from=X,fork.ordinal=3", "bootstrap.create=once",
+		"fork.from=X,move.fromName=a", "fork.from=X,fork.ordinal=3", "bootstrap.create=once", "backup.webIdentity.roleArn=r",
 		"resources.limits.memory=512Mi", "resources.limits.memory=0.5Gi", "resources.limits.memory=2048", "resources.limits.memory=2000m",
 	} {
 		if _, err := render("db", values); err == nil {

@@ -157,6 +157,8 @@ type BackupCluster struct {
 	// Ranges are the restorable periods, oldest first.
 	Ranges []BackupRange `json:"ranges"`
 	Copies int           `json:"copies"`
+	// LongTerm are the full backups that are kept for a day, week or month before those periods.
+	LongTerm []LongTermBackup `json:"long_term,omitempty"`
 	// Unrestorable is described at Backup. Defects describe the missing and damaged objects.
 	Unrestorable string   `json:"unrestorable,omitempty"`
 	Defects      []string `json:"defects,omitempty"`
@@ -165,6 +167,12 @@ type BackupCluster struct {
 	LogBytes  int64 `json:"log_bytes"`
 	// Trial is the result of the latest trial restore; nil if there was none.
 	Trial *BackupTrial `json:"trial,omitempty"`
+}
+
+// LongTermBackup is a full backup that restores one point in time.
+type LongTermBackup struct {
+	ID string    `json:"id"`
+	At time.Time `json:"at"`
 }
 
 // BackupRange is a period without a gap, in which any point in time can be restored.

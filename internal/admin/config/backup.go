@@ -2,6 +2,10 @@ package config
 
 import (
 	"errors"
+	"fmt"
+	"hash/crc32"
+	"os"
+	"path/filepath"
 	"time"
 )
 
@@ -9,6 +13,7 @@ import (
 func (c *Config) checkBackup(k *checker) {
 	k.between("backup.keep", c.Backup.Keep, time.Hour, 10*365*24*time.Hour)
 	k.between("backup.interval", c.Backup.Interval, 10*time.Minute, 30*24*time.Hour)
+	c.Backup.checkSchedule(k)
 	if c.Backup.Verify != 0 {
 		k.between("backup.verify", c.Backup.Verify, time.Hour, 365*24*time.Hour)
 	}
@@ -20,6 +25,35 @@ func (c *Config) checkBackup(k *checker) {
 		_, err := ParseTarget(c.Backup.Target)
 		k.fault("backup.target", err)
 	}
+}
+
+// StagingDirOf returns a node's subdirectory of backup.staging_dir, or "" if that is not set. Nodes
+// of one machine may share the setting.
+func StagingDirOf(c *Config) string {
+	if c.Backup.StagingDir == "" {
+		return ""
+	}
+	return filepath.Join(c.Backup.StagingDir, fmt.Sprintf("%d-%08x", c.Node.ID, crc32.ChecksumIEEE([]byte(c.Node.DataDir))))
+}
+
+// stagingFaults says why backup.staging_dir cannot be used on this machine.
+func stagingFaults(c *Config) Faults {
+	const key = "backup.staging_dir"
+	dir, trial := c.Backup.StagingDir, *c
+	if dir == "" {
+		return nil
+	}
+	if fi, err := os.Stat(dir); err != nil || !fi.IsDir() {
+		return Faults{{key, dir + " is not a directory", "create or mount it, owned by the user that runs the node"}}
+	}
+	if why, hint := dataDirFault(dir); why != "" {
+		return Faults{{key, why, hint}}
+	}
+	trial.Node.DataDir = filepath.Join(StagingDirOf(c), "trial")
+	if n := len(trial.SocketPath()); n > maxSocketPath {
+		return Faults{{key, fmt.Sprintf("makes the path of a trial restore's socket %d bytes long, the limit is %d", n, maxSocketPath), "use a shorter path"}}
+	}
+	return nil
 }
 
 // fault adds an error, and the hint that it has, if it is one.

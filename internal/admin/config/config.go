@@ -46,6 +46,16 @@ type Backup struct {
 	PublicKey string `toml:"public_key"`
 	// Keep is the period for which point-in-time recovery is possible.
 	Keep Duration `toml:"keep"`
+	// KeepDaily, KeepWeekly and KeepMonthly are the numbers of periods whose first full backup is kept.
+	KeepDaily   int `toml:"keep_daily"`
+	KeepWeekly  int `toml:"keep_weekly"`
+	KeepMonthly int `toml:"keep_monthly"`
+	// Time is the time of day of full backups, "HH:MM" or "HH:MM ZONE"; empty is any.
+	Time string `toml:"time"`
+	// Member is the ID or name of the member that sends the backups while it is a follower.
+	Member string `toml:"member"`
+	// StagingDir holds full backups and trial restores temporarily; empty is the data directory.
+	StagingDir string `toml:"staging_dir"`
 	// Interval is the time between two full backups. The log is archived continuously.
 	Interval Duration `toml:"interval"`
 	// Verify is the time between two trial restores of the newest backup; 0 makes none.
@@ -314,7 +324,7 @@ func load(path string, environ []string, memory Size) (Config, error) {
 	}
 	for _, p := range []*string{
 		&c.Node.DataDir, &c.Cluster.SecretFile, &c.Engine.Basedir, &c.Proxy.TLSCert, &c.Proxy.TLSKey, &c.Proxy.TLSClientCA,
-		&c.Backup.CredentialsFile, &c.Bootstrap.PasswordFile, &c.Bootstrap.RestoreKeyFile,
+		&c.Backup.CredentialsFile, &c.Backup.StagingDir, &c.Bootstrap.PasswordFile, &c.Bootstrap.RestoreKeyFile,
 	} {
 		if *p != "" && !filepath.IsAbs(*p) {
 			*p = filepath.Join(dir, *p)

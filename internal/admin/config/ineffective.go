@@ -39,6 +39,7 @@ func Ineffective(c *Config, environ []string) Faults {
 	if path := c.Backup.CredentialsFile; path != "" {
 		k.fault("backup.credentials_file", readable(path))
 	}
+	k.faults = append(k.faults, stagingFaults(c)...)
 	memory := Size(proc.Memory())
 	k.add(memory == 0 || c.Engine.BufferPoolSize < memory, "engine.buffer_pool_size",
 		fmt.Sprintf("is %v, but only %v of memory are available", c.Engine.BufferPoolSize, memory>>20<<20), "use about half of the memory")

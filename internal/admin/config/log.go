@@ -14,12 +14,11 @@ func (l Log) Period() time.Duration {
 	if l.KeepFor == "" && l.Keep >= DefaultLogKeep {
 		return 24 * time.Hour
 	}
-	d, _ := time.ParseDuration(l.KeepFor) // validated by checkLog
+	d, _ := time.ParseDuration(l.KeepFor) // validated by check
 	return d
 }
 
-func (c *Config) checkLog(k *checker) {
-	l := c.Log
+func (l Log) check(k *checker) {
 	k.add(l.Keep >= 1<<20, "log.keep", fmt.Sprintf("is %v, must be at least 1MiB", l.Keep), "")
 	k.add(l.Limit == 0 || l.Limit >= 2*l.Keep, "log.limit", fmt.Sprintf("is %v, less than twice log.keep (%v)", l.Limit, l.Keep), "")
 	if l.KeepFor == "" {

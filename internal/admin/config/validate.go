@@ -82,7 +82,7 @@ func (c *Config) checkShared(k *checker) {
 		k.add(s.Lease >= LeaseBeats*s.Heartbeat, "consensus.lease",
 			fmt.Sprintf("is %v, less than three heartbeats of %v", s.Lease, s.Heartbeat), "a lease must survive one lost message")
 	}
-	c.checkLog(k)
+	c.Log.check(k)
 	k.add(c.Proxy.MaxConnections >= 1, "proxy.max_connections", "must be at least 1", "")
 	k.between("proxy.connect_timeout", c.Proxy.ConnectTimeout, 100*time.Millisecond, time.Hour)
 	_, err := proxy.ParseReads(c.Proxy.Reads)

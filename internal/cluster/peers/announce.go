@@ -82,6 +82,10 @@ type Announcement struct {
 	Filters bool `json:"filters,omitempty"`
 	// ReadOnlyMode says that the sender obeys the cluster's read-only mode.
 	ReadOnlyMode bool `json:"read_only_mode,omitempty"`
+	// RetentionPeriods says that the sender supports log.keep_for and the schedule and long-term
+	// retention of backups. BackupMember says that backup.member names it.
+	RetentionPeriods bool `json:"retention_periods,omitempty"`
+	BackupMember     bool `json:"backup_member,omitempty"`
 	// Connected are the nodes that the sender is connected to, with their IP addresses. Older
 	// releases omit it.
 	Connected map[paxos.NodeID]string `json:"connected,omitempty"`

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -253,6 +254,9 @@ func (sh *Shared) onSettings(ctx context.Context, _ paxos.NodeID, req api.Settin
 		if err := sh.checkLeases(req); err != nil {
 			return entry.Change{}, err
 		}
+		if err := sh.checkRetention(req); err != nil {
+			return entry.Change{}, err
+		}
 		if err := sh.checkOptions(req); err != nil {
 			return entry.Change{}, err
 		}
@@ -405,6 +409,27 @@ func (sh *Shared) checkLeases(req api.SettingsRequest) error {
 // closing are keys that let fewer people in. A member that does not know them would stay open, and
 // nobody would notice.
 var closing = []string{"admin.open_metrics", "engine.options.require_secure_transport"}
+
+// retentionKeys are ignored by earlier releases, which would then delete what they retain.
+var retentionKeys = []string{"backup.keep_daily", "backup.keep_weekly", "backup.keep_monthly", "backup.member", "backup.time", "log.keep_for"}
+
+// checkRetention refuses retentionKeys and an automatic log.limit while a member runs such a release.
+// It also refuses a backup.member that does not exist.
+func (sh *Shared) checkRetention(req api.SettingsRequest) error {
+	name := req.Set["backup.member"]
+	if name != "" && !slices.ContainsFunc(sh.o.Group.Leader().Members.List, func(m paxos.Member) bool {
+		return m.Role != paxos.Witness && (name == m.Name || name == strconv.FormatUint(uint64(m.ID), 10))
+	}) {
+		return api.BadRequest("bad_setting", fmt.Sprintf("backup.member: no member with data has the ID or name %q", name), "'phxsql status' lists the members")
+	}
+	for key, value := range req.Set {
+		var limit config.Size
+		if slices.Contains(retentionKeys, key) || key == "log.limit" && limit.UnmarshalText([]byte(value)) == nil && limit == 0 {
+			return sh.refuseOld("does not support this value of "+key, func(an peers.Announcement) bool { return an.RetentionPeriods })
+		}
+	}
+	return nil
+}
 
 // checkOptions refuses what a member would not follow.
 func (sh *Shared) checkOptions(req api.SettingsRequest) error {

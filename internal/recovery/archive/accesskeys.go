@@ -3,10 +3,14 @@ package archive
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"strings"
+	"sync/atomic"
+	"time"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
@@ -20,25 +24,23 @@ const maxKeysFile = 1 << 20
 // the section [default] counts, or the first one. Without a file the environment tells them.
 func ReadAccessKeys(path string) (AccessKeys, error) {
 	if path == "" {
-		return AccessKeys{os.Getenv("AWS_ACCESS_KEY_ID"), os.Getenv("AWS_SECRET_ACCESS_KEY"), os.Getenv("AWS_SESSION_TOKEN")}, nil
+		return AccessKeys{
+			ID: os.Getenv("AWS_ACCESS_KEY_ID"), Secret: os.Getenv("AWS_SECRET_ACCESS_KEY"), Session: os.Getenv("AWS_SESSION_TOKEN"),
+			Web: WebIdentity{os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE"), os.Getenv("AWS_ROLE_ARN"), os.Getenv("AWS_ENDPOINT_URL_STS")},
+		}, nil
 	}
-	st, err := os.Stat(path)
-	if err == nil && st.Size() > maxKeysFile {
-		err = errors.New("it is too large")
-	}
-	var b []byte
-	if err == nil {
-		b, err = os.ReadFile(path)
-	}
+	b, err := readSmallFile(path)
 	if err != nil {
 		return AccessKeys{}, fmt.Errorf("read the object store's access keys: %w", err)
 	}
 	k := parseAccessKeys(b)
-	if k.ID == "" || k.Secret == "" {
+	if !k.static() && k.Web.TokenFile == "" {
 		return k, hint.Add(fmt.Errorf("read the object store's access keys: %s contains none", path), "it needs lines with aws_access_key_id = ... and aws_secret_access_key = ...")
 	}
 	return k, nil
 }
+
+func (k AccessKeys) static() bool { return k.ID != "" && k.Secret != "" }
 
 func parseAccessKeys(b []byte) AccessKeys {
 	sections := map[string]*AccessKeys{}
@@ -68,6 +70,12 @@ func parseAccessKeys(b []byte) AccessKeys {
 			sections[now].Secret = value
 		case "aws_session_token":
 			sections[now].Session = value
+		case "web_identity_token_file":
+			sections[now].Web.TokenFile = value
+		case "role_arn":
+			sections[now].Web.Role = value
+		case "sts_endpoint":
+			sections[now].Web.Endpoint = value
 		}
 	}
 	if k := sections["default"]; k != nil {
@@ -80,19 +88,28 @@ func parseAccessKeys(b []byte) AccessKeys {
 }
 
 // keySource is a credentials.Provider that reads the keys for every request, so that rotated keys
-// and session tokens take effect at once. It never contacts a metadata or token service. The client
+// and session tokens take effect at once. It never contacts a metadata service. The client
 // serializes its calls.
 type keySource struct {
-	path string
-	last AccessKeys // used while the file is being replaced
+	path      string
+	last      AccessKeys // used while the file is being replaced
+	transport http.RoundTripper
+	role      roleSession
+
+	temporary atomic.Bool // the keys come from a web identity
+	rejected  atomic.Bool // the store has refused their session token
 }
 
-func newKeySource(path string) (*keySource, error) {
+func newKeySource(path string, transport http.RoundTripper) (*keySource, error) {
 	keys, err := ReadAccessKeys(path)
-	if err == nil && (keys.ID == "" || keys.Secret == "") {
+	switch {
+	case err != nil, keys.static():
+	case keys.Web.TokenFile != "":
+		err = keys.Web.check()
+	default:
 		err = hint.Add(errors.New("no access keys for the object store are configured"), "specify a file with the keys in backup.credentials_file, or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
 	}
-	return &keySource{path, keys}, err
+	return &keySource{path: path, last: keys, transport: transport}, err
 }
 
 func (s *keySource) IsExpired() bool { return true }
@@ -101,7 +118,20 @@ func (s *keySource) Retrieve() (credentials.Value, error) {
 	if keys, err := ReadAccessKeys(s.path); err == nil {
 		s.last = keys
 	}
-	return credentials.Value{AccessKeyID: s.last.ID, SecretAccessKey: s.last.Secret, SessionToken: s.last.Session, SignerType: credentials.SignatureV4}, nil
+	keys := s.last
+	if s.temporary.Store(!keys.static()); !keys.static() {
+		if s.rejected.Swap(false) {
+			s.role.renew = time.Time{}
+		}
+		err := keys.Web.check()
+		if err == nil {
+			keys, err = s.role.get(context.Background(), keys.Web, s.transport)
+		}
+		if err != nil {
+			return credentials.Value{}, err
+		}
+	}
+	return credentials.Value{AccessKeyID: keys.ID, SecretAccessKey: keys.Secret, SessionToken: keys.Session, SignerType: credentials.SignatureV4}, nil
 }
 
 func (s *keySource) RetrieveWithCredContext(*credentials.CredContext) (credentials.Value, error) {

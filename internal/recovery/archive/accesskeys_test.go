@@ -13,10 +13,10 @@ func TestAccessKeys(t *testing.T) {
 		text string
 		want AccessKeys
 	}{
-		"one section":       {"[default]\n" + both, AccessKeys{"A", "S=/+", ""}},
-		"no section":        {"\ufeff# mine\n" + both + "aws_session_token = T\n", AccessKeys{"A", "S=/+", "T"}},
-		"the default one":   {"[other]\naws_access_key_id = B\n[ default ]\n" + both, AccessKeys{"A", "S=/+", ""}},
-		"only another one":  {"[backup]\n" + both + "[x]\naws_access_key_id = B\n", AccessKeys{"A", "S=/+", ""}},
+		"one section":       {"[default]\n" + both, AccessKeys{ID: "A", Secret: "S=/+"}},
+		"no section":        {"\ufeff# mine\n" + both + "aws_session_token = T\n", AccessKeys{ID: "A", Secret: "S=/+", Session: "T"}},
+		"the default one":   {"[other]\naws_access_key_id = B\n[ default ]\n" + both, AccessKeys{ID: "A", Secret: "S=/+"}},
+		"only another one":  {"[backup]\n" + both + "[x]\naws_access_key_id = B\n", AccessKeys{ID: "A", Secret: "S=/+"}},
 		"half of it":        {"aws_access_key_id = A", AccessKeys{}},
 		"nothing at all":    {"", AccessKeys{}},
 		"something else":    {"access: A", AccessKeys{}},

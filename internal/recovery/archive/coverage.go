@@ -149,9 +149,9 @@ func (v *Inventory) Latest() error {
 // Range is an interval in which every point in time can be restored.
 type Range struct{ From, To time.Time }
 
-// Ranges returns all restorable points in time, oldest first.
+// Ranges returns all restorable points in time except those of LongTerm, oldest first.
 func (v *Inventory) Ranges() []Range {
-	all := slices.DeleteFunc(v.Coverage(), func(c Coverage) bool { return c.To.IsZero() })
+	all := slices.DeleteFunc(v.Coverage(), func(c Coverage) bool { return c.To.IsZero() || v.longTerm[c.ID] })
 	slices.SortFunc(all, func(a, b Coverage) int { return a.Newest.Compare(b.Newest) })
 	var ranges []Range
 	for _, c := range all {

@@ -28,6 +28,7 @@ type Inventory struct {
 	parts      map[string][]Object // by the name of their full backup
 	receipts   []receipt
 	repairs    []Repair
+	longTerm   map[string]bool  // by the ID of the full backup; see longTermPath
 	marks      []string         // paths of the objects that have a damage marker, even an obsolete one
 	damaged    map[string]error // by path
 	currentErr error
@@ -44,7 +45,7 @@ func (a *Archive) Inventory(ctx context.Context) (*Inventory, error) {
 
 // list reads in the reverse order of writing, so that an object's dependencies are seen with it.
 func (a *Archive) list(ctx context.Context) (*Inventory, error) {
-	v := &Inventory{archive: a, parts: map[string][]Object{}, damaged: map[string]error{}}
+	v := &Inventory{archive: a, parts: map[string][]Object{}, damaged: map[string]error{}, longTerm: map[string]bool{}}
 	if v.Current, v.currentErr = a.current(ctx); v.currentErr != nil && !IsLost(v.currentErr) {
 		return nil, v.currentErr
 	}
@@ -92,6 +93,8 @@ func (v *Inventory) addCopy(o Object) {
 		}
 	} else if r, ok := parseReceipt(o.Name); ok {
 		v.receipts = append(v.receipts, r)
+	} else if id, ok := strings.CutPrefix(o.Name, longTermPrefix); ok {
+		v.longTerm[id] = true
 	}
 }
 
@@ -188,11 +191,13 @@ func (v *Inventory) gaps(spans []Span, next paxos.Instance) []*GapError {
 	return gaps
 }
 
-// Needed returns the first instance that any full backup needs.
+// Needed returns the instance from which the log must have no gap.
 func (v *Inventory) Needed() paxos.Instance {
 	needed := v.end() + 1
 	for _, c := range v.Copies {
-		needed = min(needed, c.Next)
+		if !v.longTerm[c.ID] {
+			needed = min(needed, c.Next)
+		}
 	}
 	return needed
 }
@@ -203,6 +208,10 @@ func (v *Inventory) Defects() []error {
 	for _, c := range v.Copies {
 		if err := v.copyDefect(c); err != nil {
 			defects = append(defects, c.failed(err))
+		} else if v.longTerm[c.ID] {
+			if log := v.reach(v.spans, c.Next); log.last < c.Through {
+				defects = append(defects, c.failed(log.gap))
+			}
 		}
 	}
 	for _, r := range v.receipts {

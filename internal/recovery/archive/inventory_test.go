@@ -135,7 +135,7 @@ func TestSweepOfHarmedArchive(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		h, horizon := drawHarmed(t), paxos.Instance(rapid.IntRange(1, harmedEnd).Draw(t, "horizon"))
 		checkAndSave(t, h.Archive)
-		if err := h.Sweep(t.Context(), minute(horizon), began); err != nil {
+		if err := h.Sweep(t.Context(), Retention{Horizon: minute(horizon)}, began); err != nil {
 			t.Fatal(err)
 		}
 		v := inventory(t, h.Archive)

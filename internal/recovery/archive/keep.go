@@ -13,14 +13,22 @@ const strayFor = 12 * time.Hour
 // errSlow fails a full backup whose parts could be mistaken for those of an abandoned one.
 var errSlow = errors.New("the upload has stalled for too long")
 
-// Sweep deletes the objects that no restorable point in time from the horizon on needs, and the
-// parts of abandoned full backups.
-func (a *Archive) Sweep(ctx context.Context, horizon, now time.Time) error {
+// Sweep deletes the objects that the retention does not need, and the parts of abandoned full backups.
+func (a *Archive) Sweep(ctx context.Context, r Retention, now time.Time) error {
 	v, err := a.Inventory(ctx)
 	if err != nil {
 		return err
 	}
-	return a.deleteAll(ctx, slices.Concat(v.expired(horizon), v.abandoned(now), v.replaced(), v.obsoleteMarkers()))
+	e := v.expiry(r)
+	for _, c := range e.longTerm {
+		if v.longTerm[c.ID] {
+			continue
+		}
+		if err := a.store.Put(ctx, longTermPath(c.ID), nil); err != nil {
+			return err
+		}
+	}
+	return a.deleteAll(ctx, slices.Concat(v.expired(e), v.abandoned(now), v.replaced(), v.obsoleteMarkers()))
 }
 
 func (a *Archive) deleteAll(ctx context.Context, paths []string) error {
@@ -33,45 +41,74 @@ func (a *Archive) deleteAll(ctx context.Context, paths []string) error {
 	return nil
 }
 
-// expired returns the objects that precede the newest usable full backup before the horizon. They
-// are ordered so that an interrupted deletion leaves no defect.
-func (v *Inventory) expired(horizon time.Time) []string {
-	first := -1
-	for n, c := range v.Coverage() {
-		if !c.Newest.After(horizon) && !c.To.IsZero() {
-			first = n
+// expiry divides the full backups of an archive.
+type expiry struct {
+	old      []Copy // deleted
+	longTerm []Copy // kept with the log that makes each consistent
+	recent   []Copy // kept with all later log: from the newest usable one before the horizon on
+}
+
+func (v *Inventory) expiry(r Retention) (e expiry) {
+	all := v.Coverage()
+	selected := r.longTerm(all)
+	for n, c := range all {
+		if !c.Newest.After(r.Horizon) && !c.To.IsZero() {
+			e.recent = v.Copies[n:]
 		}
 	}
-	if first < 0 {
+	if e.recent == nil {
+		return e
+	}
+	for _, c := range v.Copies[:len(all)-len(e.recent)] {
+		if selected[c.ID] {
+			e.longTerm = append(e.longTerm, c)
+		} else {
+			e.old = append(e.old, c)
+		}
+	}
+	return e
+}
+
+// expired returns the objects to delete, ordered so that an interrupted deletion leaves no defect.
+func (v *Inventory) expired(e expiry) []string {
+	if e.recent == nil {
 		return nil
 	}
+	kept := map[string]bool{}
+	for _, c := range slices.Concat(e.longTerm, e.recent) {
+		kept[c.ID] = true
+	}
 	var paths []string
-	old, kept := v.Copies[:first], v.Copies[first:]
 	for _, r := range v.receipts {
-		if r.backup.Through <= kept[0].Through && !slices.ContainsFunc(kept, func(c Copy) bool { return c.ID == r.backup.ID }) {
+		if r.backup.Through <= e.recent[0].Through && !kept[r.backup.ID] {
 			paths = append(paths, r.path())
 		}
 	}
-	for _, c := range old {
+	for _, c := range e.old {
 		paths = append(append(paths, c.path()), partPaths(v.parts[c.name()])...)
 	}
-	return append(paths, v.logBefore(kept)...)
+	for id := range v.longTerm {
+		if !kept[id] {
+			paths = append(paths, longTermPath(id))
+		}
+	}
+	return append(paths, v.expiredLog(e)...)
 }
 
-// logBefore returns the log objects and repair markers that none of the backups needs.
-func (v *Inventory) logBefore(kept []Copy) []string {
-	needed := kept[0].Next
-	for _, c := range kept {
+// expiredLog returns the log objects and repair markers that none of the kept backups needs.
+func (v *Inventory) expiredLog(e expiry) []string {
+	needed := e.recent[0].Next
+	for _, c := range e.recent {
 		needed = min(needed, c.Next)
 	}
 	var paths []string
 	for _, s := range v.spans {
-		if s.Last < needed {
+		if s.Last < needed && !slices.ContainsFunc(e.longTerm, func(c Copy) bool { return s.Last >= c.Next && s.First <= c.Through }) {
 			paths = append(paths, s.path())
 		}
 	}
 	for _, r := range v.repairs {
-		if r.Instance < needed {
+		if r.Instance < needed && !slices.ContainsFunc(e.longTerm, func(c Copy) bool { return r.Instance >= c.Next }) {
 			paths = append(paths, r.path())
 		}
 	}

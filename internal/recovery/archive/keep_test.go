@@ -55,7 +55,7 @@ func TestSweepKeepsWhatNewerPartsNeed(t *testing.T) {
 		}
 		copies, spans := listing(t, a)
 		horizon := at(paxos.Instance(rapid.IntRange(0, last).Draw(t, "horizon")))
-		if err := a.Sweep(ctx, horizon, began); err != nil {
+		if err := a.Sweep(ctx, Retention{Horizon: horizon}, began); err != nil {
 			t.Fatal(err)
 		}
 		left, leftSpans := listing(t, a)
@@ -94,7 +94,7 @@ func TestSweepOfUnfinishedCopies(t *testing.T) {
 		t.Fatal(err)
 	}
 	for n, after := range []time.Duration{time.Hour, strayFor + time.Hour} {
-		if err := a.Sweep(t.Context(), began, began.Add(after)); err != nil {
+		if err := a.Sweep(t.Context(), Retention{Horizon: began}, began.Add(after)); err != nil {
 			t.Fatal(err)
 		}
 		if want := 1 - n; len(mem.objects) != want {

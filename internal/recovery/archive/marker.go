@@ -15,9 +15,10 @@ import (
 // A marker is an empty object whose name records a fact about its neighbors, so a listing is enough
 // to learn it. Earlier releases ignore markers.
 const (
-	receiptPrefix = ".complete-"
-	repairPrefix  = ".repair-"
-	damagedPrefix = ".damaged-"
+	receiptPrefix  = ".complete-"
+	repairPrefix   = ".repair-"
+	longTermPrefix = ".long-term-"
+	damagedPrefix  = ".damaged-"
 )
 
 // receipt records that a full backup was completed.

@@ -20,10 +20,10 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// AccessKeys are what an object store is asked with. They are given by a person: nobody is asked
-// for them, so no address but the store's own is ever spoken to.
+// AccessKeys authenticate requests to an object store. Web applies only without static keys.
 type AccessKeys struct {
 	ID, Secret, Session string
+	Web                 WebIdentity
 }
 
 // s3Page is the largest number of names that a store returns for one listing request.
@@ -33,13 +33,14 @@ const s3Page = 1000
 type bucket struct {
 	config.Bucket
 	client     *minio.Client
+	keys       *keySource
 	patience   patience
 	options    Options
 	authorized atomic.Bool // a request has succeeded
 }
 
 func openS3(p config.Bucket, o Options, transport http.RoundTripper) (Store, error) {
-	keys, err := newKeySource(o.CredentialsFile)
+	keys, err := newKeySource(o.CredentialsFile, transport)
 	if err != nil {
 		return nil, err
 	}
@@ -57,7 +58,7 @@ func openS3(p config.Bucket, o Options, transport http.RoundTripper) (Store, err
 	if o.OnRetry == nil {
 		o.OnRetry = func(error) {}
 	}
-	return &bucket{Bucket: p, client: c, patience: patience(usualPatience), options: o}, nil
+	return &bucket{Bucket: p, client: c, keys: keys, patience: patience(usualPatience), options: o}, nil
 }
 
 var errHangs = errors.New("the object store does not respond in time")

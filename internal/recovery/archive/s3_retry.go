@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/minio/minio-go/v7"
@@ -34,6 +35,9 @@ func (b *bucket) attempt(ctx context.Context, request func() error) error {
 	for b.transient(err) && ctx.Err() == nil && time.Now().Before(deadline) {
 		retried = true
 		b.options.OnRetry(err)
+		if r, ok := errors.AsType[minio.ErrorResponse](err); ok && r.StatusCode < http.StatusInternalServerError && strings.Contains(r.Code, "Token") {
+			b.keys.rejected.Store(true)
+		}
 		if retry.Sleep(ctx, backoff.Next()) == nil {
 			err = request()
 		}
@@ -59,7 +63,7 @@ func (b *bucket) transient(err error) bool {
 	}
 	switch r.Code {
 	case "ExpiredToken", "InvalidToken", "TokenRefreshRequired", "InvalidAccessKeyId", "SignatureDoesNotMatch":
-		return b.authorized.Load() && b.options.CredentialsFile != "" // the keys are being rotated
+		return b.authorized.Load() && (b.options.CredentialsFile != "" || b.keys.temporary.Load()) // the keys are being rotated
 	case "RequestTimeout", "BadDigest", "IncompleteBody", "OperationAborted":
 		return true
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -65,6 +66,9 @@ type Options struct {
 	Self    paxos.NodeID
 	// CredentialsFile is described at archive.Options.
 	CredentialsFile string
+	// StagingDir is this node's directory for full backups and trials; empty is the data directory.
+	// Its parent must exist.
+	StagingDir string
 	// UsedByOthers reports whether another member has written backups to a target.
 	UsedByOthers func(target string) bool
 	// Repaired returns the instance through which the local server has performed all row repairs.
@@ -115,7 +119,7 @@ func New(o Options) *Backup {
 
 // Run works until ctx ends.
 func (b *Backup) Run(ctx context.Context) {
-	for _, dir := range []string{b.cloneDir(), b.trialDir()} {
+	for _, dir := range []string{b.cloneDir(), b.trialDir(), filepath.Join(b.serverDir(), cloneName), filepath.Join(b.dataDir(), trialName)} {
 		_ = os.RemoveAll(dir) // a crash may have left it; the next copy or trial removes it, too
 	}
 	b.loadUsedTarget()

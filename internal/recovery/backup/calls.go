@@ -56,6 +56,9 @@ func List(ctx context.Context, store archive.Store, self string) ([]api.BackupCl
 		for _, r := range c.Ranges() {
 			e.Ranges = append(e.Ranges, api.BackupRange{From: r.From, To: r.To})
 		}
+		for _, kept := range c.LongTerm() {
+			e.LongTerm = append(e.LongTerm, api.LongTermBackup{ID: kept.ID, At: kept.Newest})
+		}
 		for _, defect := range c.Defects() {
 			e.Defects = append(e.Defects, defect.Error())
 		}

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/rebuild"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
@@ -20,11 +22,13 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// cloneName is the folder, beside the server's data, in which a copy waits for the target.
+// cloneName is the folder, in the staging directory or beside the server's data, in which a copy waits for the target.
 const cloneName = "data.backup"
 
+func (b *Backup) serverDir() string { return filepath.Dir(b.o.Server.Socket()) }
+
 func (b *Backup) cloneDir() string {
-	return filepath.Join(filepath.Dir(b.o.Server.Socket()), cloneName)
+	return filepath.Join(cmp.Or(b.o.StagingDir, b.serverDir()), cloneName)
 }
 
 // makeCopy clones the server's data and uploads the clone. The log that the backup needs is in the
@@ -158,10 +162,15 @@ func await(ctx context.Context, done func() bool) error {
 	return nil
 }
 
-// checkRoom makes sure that a copy fits beside the server's data: one waits there until it is sent,
-// and one is restored there on trial.
+// checkRoom makes sure that a copy fits on the staging disk: one waits there until it is sent, and
+// one is restored there on trial.
 func (b *Backup) checkRoom(bytes int64) error {
-	return datadir.CheckRoom(filepath.Dir(b.o.Server.Socket()), bytes, "free space on that disk: a full backup temporarily needs as much space as the data")
+	if dir := b.o.StagingDir; dir != "" {
+		if err := os.Mkdir(dir, 0o750); err != nil && !errors.Is(err, os.ErrExist) {
+			return hint.Add(fmt.Errorf("use backup.staging_dir: %w", err), "create or mount it, writable by the user that runs the node")
+		}
+	}
+	return datadir.CheckRoom(cmp.Or(b.o.StagingDir, b.serverDir()), bytes, "free space on that disk, or set backup.staging_dir: a full backup temporarily needs as much space as the data")
 }
 
 // clone has the server copy its data into a new folder. It goes on serving.

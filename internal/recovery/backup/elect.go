@@ -11,13 +11,15 @@ import (
 type Candidate struct {
 	ID     paxos.NodeID
 	Master bool
+	// Chosen says that backup.member names it.
+	Chosen bool
 	// Sends says that it has the task already, Copying that it makes a copy.
 	Sends, Copying bool
 }
 
-// Elect returns who has the task: who makes a copy ends it; a follower goes before the master;
-// who has it keeps it. All members come to the same answer as soon as they know the same, and two
-// at once do no harm. Zero: nobody can.
+// Elect returns who has the task: who makes a copy ends it; the chosen follower goes before other
+// followers, and those before the master; who has it keeps it. All members come to the same answer
+// as soon as they know the same, and two at once do no harm. Zero: nobody can.
 func Elect(all []Candidate) paxos.NodeID {
 	if len(all) == 0 {
 		return 0
@@ -27,11 +29,13 @@ func Elect(all []Candidate) paxos.NodeID {
 		case c.Copying:
 			return 0
 		case c.Master:
-			return 3
-		case c.Sends:
+			return 4
+		case c.Chosen:
 			return 1
+		case c.Sends:
+			return 2
 		}
-		return 2
+		return 3
 	}
 	return slices.MinFunc(all, func(x, y Candidate) int {
 		return cmp.Or(cmp.Compare(rank(x), rank(y)), cmp.Compare(x.ID, y.ID))

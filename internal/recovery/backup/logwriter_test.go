@@ -228,6 +228,8 @@ func TestElect(t *testing.T) {
 		{"who has it keeps it", []Candidate{{ID: 1, Master: true}, {ID: 3, Sends: true}, {ID: 2}}, 3},
 		{"two have it", []Candidate{{ID: 1}, {ID: 3, Sends: true}, {ID: 2, Sends: true}}, 2},
 		{"who became the master gives it away", []Candidate{{ID: 1, Master: true, Sends: true}, {ID: 3}}, 3},
+		{"the chosen member takes over", []Candidate{{ID: 1, Master: true}, {ID: 2, Sends: true}, {ID: 3, Chosen: true}}, 3},
+		{"unless it is the master", []Candidate{{ID: 1, Master: true, Chosen: true, Sends: true}, {ID: 2}}, 2},
 		{"but ends its copy", []Candidate{{ID: 1, Master: true, Sends: true, Copying: true}, {ID: 3, Sends: true}}, 1},
 	} {
 		if got := Elect(c.all); got != c.want {

@@ -56,13 +56,13 @@ func (s *session) copyIfDue(ctx context.Context, asked wish) (archive.Copy, erro
 	newest := newestCopy(v)
 	_, forTrial := s.planTrial(newest, asked.trial)
 	replace := s.replacement.due() || asked.trial && s.replacement.pending()
-	if !asked.copy && !forTrial && !replace && (len(v.Copies) == 0 || time.Since(newest.Made) < s.config.Interval.D()) {
+	if !asked.copy && !forTrial && !replace && (len(v.Copies) == 0 || s.untilDue(newest) > 0) {
 		return newest, nil
 	}
 	if err := s.makeCopy(ctx, v); err != nil {
 		return newest, err
 	}
-	if replace {
+	if s.copied = time.Now(); replace {
 		s.replacement.done()
 	}
 	if v, err = s.sweep(ctx); err != nil {
@@ -73,15 +73,27 @@ func (s *session) copyIfDue(ctx context.Context, asked wish) (archive.Copy, erro
 
 // sweep deletes expired objects and surveys the rest.
 func (s *session) sweep(ctx context.Context) (*archive.Inventory, error) {
-	if err := s.archive.Sweep(ctx, time.Now().Add(-s.config.Keep.D()), time.Now()); err != nil {
+	c, now := s.config, time.Now()
+	r := archive.Retention{Horizon: now.Add(-c.Keep.D()), Daily: c.KeepDaily, Weekly: c.KeepWeekly, Monthly: c.KeepMonthly, Zone: c.Zone()}
+	if err := s.archive.Sweep(ctx, r, now); err != nil {
 		return nil, err
 	}
 	return s.survey(ctx)
 }
 
+// untilDue returns the time until the next scheduled full backup. The store's clock may be behind,
+// which must not repeat a backup at backup.time.
+func (s *session) untilDue(newest archive.Copy) time.Duration {
+	last := newest.Made
+	if s.copied.After(last) {
+		last = s.copied
+	}
+	return time.Until(s.config.NextFull(last))
+}
+
 // idleFor returns the time until the next full backup or repeated trial.
 func (s *session) idleFor(newest archive.Copy) time.Duration {
-	left := s.config.Interval.D() - time.Since(newest.Made)
+	left := s.untilDue(newest)
 	if again := time.Until(s.tryAgain); again > 0 {
 		left = min(left, again)
 	}

@@ -31,6 +31,7 @@ type session struct {
 	chosen   marks                        // of the goroutine that sends the log
 
 	trial    archive.Trial // the newest one; of the goroutine that makes copies
+	copied   time.Time     // when this session completed its last full backup
 	tryAgain time.Time     // none is begun by itself before
 	tryPause time.Duration // see trialAgain
 	restarts int           // of the requested trial

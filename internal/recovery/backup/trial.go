@@ -29,7 +29,7 @@ import (
 // archive.Memory. Where that does not reach, a new copy is made first.
 
 const (
-	// trialName is the folder in the data directory in which a trial restores.
+	// trialName is the folder in the staging or data directory in which a trial restores.
 	trialName = "trial"
 	// trialLimit is how long a trial may take.
 	trialLimit = 24 * time.Hour
@@ -91,6 +91,8 @@ func (s *session) planTrial(newest archive.Copy, asked bool) (try, newBackup boo
 		return true, !opens
 	case every == 0 || s.replacement.pending() || time.Now().Before(s.tryAgain):
 		return false, false
+	case s.config.Time != "" && s.trial.Wrong == "": // only after a full backup, which keeps it near that time
+		return opens && s.trial.Copy != newest.ID && time.Since(s.trial.At) >= every/2, false
 	}
 	return planTrial(s.trial, newest, opens, every, time.Now())
 }
@@ -247,7 +249,7 @@ func (s *session) restoreAgainst(ctx context.Context, backup archive.Copy, want 
 
 // trialDir is where trials restore.
 func (b *Backup) trialDir() string {
-	return filepath.Join(b.dataDir(), trialName)
+	return filepath.Join(cmp.Or(b.o.StagingDir, b.dataDir()), trialName)
 }
 
 // guardTrial ends a trial when the node is needed for something else, or its disk gets full.

@@ -88,6 +88,13 @@ func (r *restorer) open(ctx context.Context) (err error) {
 	if r.o.AllowInexact {
 		r.inventory.IgnoreRepairs()
 	}
+	if r.o.AtBackup {
+		n := slices.IndexFunc(r.inventory.Copies, func(c archive.Copy) bool { return c.ID == r.o.Backup })
+		if n < 0 {
+			return hint.Add(fmt.Errorf("timeline %s has no full backup %q", r.timeline.ID(), r.o.Backup), "'phxsql backup list' shows the IDs; --cluster selects another timeline")
+		}
+		r.o.Moment = archive.Moment{At: r.inventory.Copies[n].Newest}
+	}
 	return nil
 }
 

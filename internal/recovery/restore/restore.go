@@ -33,10 +33,12 @@ type Options struct {
 	// AllowInexact accepts a point in time that lacks repaired rows; see archive.Repair.
 	AllowInexact bool
 	// Backup, if set, is the ID of the only full backup to use.
-	Backup  string
-	Config  config.Config // of the node; its data directory is empty or absent
-	Group   paxos.Group
-	Install install.Install
+	Backup string
+	// AtBackup replaces Moment with the point in time of that backup.
+	AtBackup bool
+	Config   config.Config // of the node; its data directory is empty or absent
+	Group    paxos.Group
+	Install  install.Install
 	// Upgrade allows the new cluster a later MySQL series than the backup has.
 	Upgrade bool
 	// Tell is called with how far it is, about every second.

@@ -30,7 +30,7 @@ bootstrap:
     keySecret: ""
     # Such as "2026-12-18T10:42:07Z". If empty, the latest point in time.
     at: ""
-    # Needed if the target holds the backups of several clusters.
+    # Needed if the target holds the backups of several clusters. ID.NUMBER selects a timeline.
     cluster: ""
 
 backup:
@@ -40,6 +40,17 @@ backup:
   publicKey: ""
   # Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, also used for a restore.
   credentialsSecret: ""
+  # Short-lived credentials instead of that Secret, from a token of the pods' service account.
+  webIdentity:
+    # Address of the token service (STS). If empty, no token is mounted or sent.
+    stsEndpoint: ""
+    roleArn: ""
+    audience: sts.amazonaws.com
+  # A volume of each pod for staging full backups and for trial restores; it needs the size of the
+  # data. If the size is empty, they use the data volume.
+  staging:
+    size: ""
+    className: ""
   # ConfigMap with further CA certificates for the object store, in PEM.
   caConfigMap: ""
 

@@ -1,4 +1,7 @@
 {{- $name := include "phxsql.name" . -}}
+{{/* 'helm upgrade --reuse-values' lacks the defaults that an earlier chart did not have. */ -}}
+{{- $identity := .Values.backup.webIdentity | default dict -}}
+{{- $staging := .Values.backup.staging | default dict -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -68,6 +71,14 @@ spec:
             {{- end }}
           env:
             {{- include "phxsql.env" . | trim | nindent 12 }}
+            {{- if $identity.stsEndpoint }}
+            - {name: AWS_ENDPOINT_URL_STS, value: {{ quote $identity.stsEndpoint }}}
+            - {name: AWS_ROLE_ARN, value: {{ $identity.roleArn | default "" | quote }}}
+            - {name: AWS_WEB_IDENTITY_TOKEN_FILE, value: /etc/phxsql-identity/token}
+            {{- end }}
+            {{- if $staging.size }}
+            - {name: PHXSQL_BACKUP_STAGING_DIR, value: /var/lib/phxsql-staging}
+            {{- end }}
             {{- if .Values.backup.caConfigMap }}
             - {name: SSL_CERT_DIR, value: /etc/phxsql-ca}
             {{- end }}
@@ -106,6 +117,12 @@ spec:
             {{- if .Values.bootstrap.restore.keySecret }}
             - {name: restore, mountPath: /etc/phxsql-restore, readOnly: true}
             {{- end }}
+            {{- if $identity.stsEndpoint }}
+            - {name: identity, mountPath: /etc/phxsql-identity, readOnly: true}
+            {{- end }}
+            {{- if $staging.size }}
+            - {name: staging, mountPath: /var/lib/phxsql-staging}
+            {{- end }}
             {{- if .Values.backup.caConfigMap }}
             - {name: ca, mountPath: /etc/phxsql-ca, readOnly: true}
             {{- end }}
@@ -118,6 +135,23 @@ spec:
         {{- with .Values.bootstrap.restore.keySecret }}
         # Optional, so that the key can be deleted after the restore.
         - {name: restore, secret: {secretName: {{ quote . }}, defaultMode: 288, optional: true}}
+        {{- end }}
+        {{- if $identity.stsEndpoint }}
+        - name: identity
+          projected:
+            sources:
+              - serviceAccountToken: {path: token, expirationSeconds: 3600, audience: {{ $identity.audience | default "sts.amazonaws.com" | quote }}}
+        {{- end }}
+        {{- if $staging.size }}
+        - name: staging
+          ephemeral:
+            volumeClaimTemplate:
+              spec:
+                accessModes: [ReadWriteOnce]
+                resources: {requests: {storage: {{ quote $staging.size }}}}
+                {{- with $staging.className }}
+                storageClassName: {{ quote . }}
+                {{- end }}
         {{- end }}
         {{- with .Values.backup.caConfigMap }}
         - {name: ca, configMap: {name: {{ quote . }}}}

@@ -1,0 +1,55 @@
+package archive
+
+import (
+	"fmt"
+	"slices"
+	"time"
+)
+
+// Retention says what Archive.Sweep keeps.
+type Retention struct {
+	// Horizon is the oldest point in time that must be restorable.
+	Horizon time.Time
+	// The first full backup of a day, an ISO week or a month is kept beyond the horizon, for this
+	// many of the latest periods that have one.
+	Daily, Weekly, Monthly int
+	// Zone defines the periods. Nil is UTC.
+	Zone *time.Location
+}
+
+// longTerm returns the IDs of the usable full backups that the periods select.
+func (r Retention) longTerm(all []Coverage) map[string]bool {
+	zone := r.Zone
+	if zone == nil {
+		zone = time.UTC
+	}
+	ids := map[string]bool{}
+	keep := func(count int, period func(time.Time) string) {
+		var firsts []string
+		seen := map[string]bool{}
+		for _, c := range all {
+			if p := period(c.Newest.In(zone)); !c.To.IsZero() && !seen[p] {
+				seen[p], firsts = true, append(firsts, c.ID)
+			}
+		}
+		for _, id := range firsts[max(len(firsts)-count, 0):] {
+			ids[id] = true
+		}
+	}
+	keep(r.Daily, func(t time.Time) string { return t.Format(time.DateOnly) })
+	keep(r.Weekly, func(t time.Time) string {
+		year, week := t.ISOWeek()
+		return fmt.Sprint(year, week)
+	})
+	keep(r.Monthly, func(t time.Time) string { return t.Format("2006-01") })
+	return ids
+}
+
+// longTermPath is the marker of a full backup whose later log has expired, which is no defect.
+func longTermPath(id string) string { return copiesFolder + "/" + longTermPrefix + id }
+
+// LongTerm returns the usable full backups that are kept without the later log, oldest first. Each
+// restores the point in time Copy.Newest.
+func (v *Inventory) LongTerm() []Coverage {
+	return slices.DeleteFunc(v.Coverage(), func(c Coverage) bool { return !v.longTerm[c.ID] || c.To.IsZero() })
+}

@@ -1,0 +1,128 @@
+package archive
+
+import (
+	"context"
+	"encoding/xml"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/platform/hint"
+)
+
+const (
+	stsTimeout = 10 * time.Second
+	// stsPause is the time between two attempts to renew credentials that are still valid.
+	stsPause       = 10 * time.Second
+	maxSTSResponse = 1 << 20
+)
+
+// WebIdentity is a role that is assumed with an OpenID Connect token. The token service has no
+// default, so only an address that the operator has named ever receives the token.
+type WebIdentity struct {
+	TokenFile, Role, Endpoint string
+}
+
+func (w WebIdentity) check() error {
+	u, err := url.Parse(w.Endpoint)
+	switch {
+	case w.Endpoint == "":
+		return hint.Add(errors.New("a web identity token is configured, but no token service"), "set AWS_ENDPOINT_URL_STS, or sts_endpoint in the credentials file")
+	case err != nil || u.Host == "" || u.User != nil || u.Scheme != "https" && u.Scheme != "http":
+		return hint.Add(errors.New("the address of the token service is invalid"), "use https://HOST or https://HOST:PORT")
+	}
+	return nil
+}
+
+// stsResponse is the result of AssumeRoleWithWebIdentity, or its error.
+type stsResponse struct {
+	Credentials struct {
+		ID         string    `xml:"AccessKeyId"`
+		Secret     string    `xml:"SecretAccessKey"`
+		Session    string    `xml:"SessionToken"`
+		Expiration time.Time `xml:"Expiration"`
+	} `xml:"AssumeRoleWithWebIdentityResult>Credentials"`
+	Code    string `xml:"Error>Code"`
+	Message string `xml:"Error>Message"`
+}
+
+// assume exchanges the current token for temporary keys.
+func (w WebIdentity) assume(ctx context.Context, transport http.RoundTripper) (keys AccessKeys, expires time.Time, err error) {
+	text, err := readSmallFile(w.TokenFile)
+	if err != nil {
+		return keys, expires, err
+	}
+	token := strings.TrimSpace(string(text))
+	if token == "" {
+		return keys, expires, fmt.Errorf("%s is empty", w.TokenFile)
+	}
+	form := url.Values{
+		"Action": {"AssumeRoleWithWebIdentity"}, "Version": {"2011-06-15"}, "RoleSessionName": {"phxsql"}, "WebIdentityToken": {token},
+	}
+	if w.Role != "" { // some stores derive the role from the token
+		form.Set("RoleArn", w.Role)
+	}
+	ctx, cancel := context.WithTimeout(ctx, stsTimeout)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, w.Endpoint, strings.NewReader(form.Encode()))
+	if err != nil {
+		return keys, expires, err
+	}
+	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	res, err := transport.RoundTrip(req) // follows no redirect
+	if err != nil {
+		return keys, expires, err
+	}
+	defer res.Body.Close()
+	var r stsResponse
+	err = xml.NewDecoder(io.LimitReader(res.Body, maxSTSResponse)).Decode(&r)
+	c := r.Credentials
+	switch {
+	case res.StatusCode != http.StatusOK:
+		return keys, expires, fmt.Errorf("%s: %.300s", res.Status, strings.ReplaceAll(r.Code+" "+r.Message, token, "(token)"))
+	case err != nil || c.ID == "" || c.Secret == "" || c.Expiration.IsZero():
+		return keys, expires, errors.New("the response contains no credentials")
+	}
+	return AccessKeys{ID: c.ID, Secret: c.Secret, Session: c.Session}, c.Expiration, nil
+}
+
+// roleSession caches the temporary keys of a role, and renews them after half of their lifetime.
+type roleSession struct {
+	identity       WebIdentity
+	keys           AccessKeys
+	renew, expires time.Time
+}
+
+func (s *roleSession) get(ctx context.Context, w WebIdentity, transport http.RoundTripper) (AccessKeys, error) {
+	now := time.Now()
+	if s.identity == w && now.Before(s.renew) && now.Before(s.expires) {
+		return s.keys, nil
+	}
+	keys, expires, err := w.assume(ctx, transport)
+	switch {
+	case err == nil:
+		*s = roleSession{w, keys, now.Add(expires.Sub(now) / 2), expires}
+	case s.identity == w && time.Now().Before(s.expires):
+		s.renew = time.Now().Add(stsPause)
+	default:
+		return AccessKeys{}, hint.Add(fmt.Errorf("get credentials for the web identity from %s: %w", w.Endpoint, err), "check the token file, the role's trust policy and the token service")
+	}
+	return s.keys, nil
+}
+
+// readSmallFile reads a file of at most maxKeysFile bytes.
+func readSmallFile(path string) ([]byte, error) {
+	st, err := os.Stat(path)
+	if err != nil {
+		return nil, err
+	}
+	if st.Size() > maxKeysFile {
+		return nil, fmt.Errorf("%s is too large", path)
+	}
+	return os.ReadFile(path)
+}
