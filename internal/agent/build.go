@@ -104,6 +104,7 @@ func (a *Agent) listen() error {
 func (a *Agent) buildDatabase() error {
 	c := a.cfg.Server(a.install)
 	c.KeepBinlog, c.Logger = func(file string) error { return a.salvage.Keep(file) }, a.component("mysqld")
+	c.VolumeSize, _ = datadir.Volume(a.cfg.Node.DataDir)
 	a.door.prepare(&c)
 	s, err := mysqld.Open(c)
 	if err != nil {

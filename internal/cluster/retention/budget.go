@@ -1,8 +1,6 @@
 package retention
 
 import (
-	"golang.org/x/sys/unix"
-
 	"github.com/phxsql/phxsql/internal/admin/config"
 )
 
@@ -26,13 +24,6 @@ type usage struct {
 	data       int64 // of mysqld
 	log        int64 // on disk
 	values     int64 // in the log, without the overhead of its records
-}
-
-func (u *usage) measureVolume(dir string) {
-	var st unix.Statfs_t
-	if unix.Statfs(dir, &st) == nil {
-		u.size, u.free = int64(st.Blocks)*st.Bsize, int64(st.Bavail)*st.Bsize
-	}
 }
 
 // budget is what the configuration and the volume allow the log.

@@ -20,6 +20,7 @@ import (
 	"github.com/phxsql/phxsql/internal/consensus/host"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
@@ -141,6 +142,7 @@ func (r *Retention) Run(ctx context.Context) {
 		}
 		r.noteHeld(ctx, flushAfter)
 		r.trim(b)
+		r.purgeBinlogs(ctx, b)
 		r.storeSnapshot()
 	}
 }
@@ -149,7 +151,8 @@ func (r *Retention) Run(ctx context.Context) {
 func (r *Retention) budget() budget {
 	c := r.o.Limits()
 	u := usage{log: r.o.WAL.Size(), values: int64(r.ages.Bytes())}
-	if u.measureVolume(r.o.Dir); u.log > int64(c.Keep) && time.Since(r.measured) > measureEvery {
+	u.size, u.free = datadir.Volume(r.o.Dir)
+	if u.log > int64(c.Keep) && time.Since(r.measured) > measureEvery {
 		if size, err := r.o.Server.Data.Size(); err == nil {
 			r.dataSize, r.measured = size, time.Now()
 		}
@@ -175,6 +178,18 @@ func (r *Retention) retained(b budget) uint64 {
 func (r *Retention) publishExtent(b budget) {
 	since, _ := r.ages.Oldest() // unknown if the log cannot be read, which the host reports
 	r.extent.Store(&extent{b.limit, since})
+}
+
+// purgeBinlogs limits the master's own binary logs, which expire only by age. They repeat the log,
+// and nothing reads a closed one: all its transactions have been acknowledged.
+func (r *Retention) purgeBinlogs(ctx context.Context, b budget) {
+	size := b.limit / 4
+	if s := r.o.Loop.Last(); s == nil || !s.Serves() || r.o.WAL.Size() <= min(size, b.keep) {
+		return
+	}
+	if err := r.o.Server.Binlog.Purge(ctx, size); err != nil {
+		r.o.Logger.Debug("binary logs not purged", telemetry.KeyError, err)
+	}
 }
 
 // storeSnapshot lets the next start skip the older part of the log, once the events in it are saved.

@@ -41,7 +41,7 @@ func (b *Binlog) Logged(ctx context.Context, want *gtid.Set, harmless func(state
 	found := &gtid.Set{}
 	files, err := b.files(ctx)
 	for i := len(files) - 1; i >= 0 && err == nil && !found.ContainsSet(want); i-- { // the newest first
-		at := binlogPlace{file: files[i], pos: 4}
+		at := binlogPlace{file: files[i].name, pos: 4}
 		if at.file == from.file {
 			at, i = from, 0
 		}
@@ -54,7 +54,7 @@ func (b *Binlog) Logged(ctx context.Context, want *gtid.Set, harmless func(state
 	return found, err
 }
 
-func (b *Binlog) files(ctx context.Context) ([]string, error) {
+func (b *Binlog) files(ctx context.Context) ([]binlogFile, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	rows, err := b.db.QueryContext(ctx, "SHOW BINARY LOGS")
@@ -62,13 +62,14 @@ func (b *Binlog) files(ctx context.Context) ([]string, error) {
 		return nil, fmt.Errorf("list binary logs: %w", err)
 	}
 	defer rows.Close() //nolint:errcheck // rows.Err says it
-	var files []string
+	var files []binlogFile
 	for rows.Next() {
-		var name, size, encrypted string
-		if err := rows.Scan(&name, &size, &encrypted); err != nil {
+		var f binlogFile
+		var encrypted string
+		if err := rows.Scan(&f.name, &f.size, &encrypted); err != nil {
 			return nil, fmt.Errorf("list binary logs: %w", err)
 		}
-		files = append(files, name)
+		files = append(files, f)
 	}
 	return files, rows.Err()
 }

@@ -24,6 +24,8 @@ type Config struct {
 	ServerID uint32
 	// BufferPool is the size of InnoDB's buffer pool in bytes; zero means 128 MiB.
 	BufferPool int64
+	// VolumeSize is the size of the volume of Dir in bytes; zero means a large one.
+	VolumeSize int64
 	// MaxConnections limits the sessions; zero means 2000.
 	MaxConnections int
 	// PerformanceSchema is off unless it is set.

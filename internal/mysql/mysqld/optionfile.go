@@ -117,7 +117,7 @@ func (c Config) preferences(f *optionFile) {
 	f.set("binlog_row_metadata", "FULL")           // with the names of their columns
 	f.set("log_bin_trust_function_creators", "ON") // clients lack SUPER; row format is safe
 	f.set("local_infile", "ON")                    // the only LOAD DATA there can be
-	f.set("max_binlog_size", 256<<20)              // a file goes when nobody needs it
+	f.set("max_binlog_size", c.maxBinlogSize())    // a file goes when nobody needs it
 	f.set("binlog_expire_logs_seconds", 600)
 	f.set("replica_net_timeout", 10)
 	f.set("character_set_server", "utf8mb4")            // MySQL's default, but some builds have utf8mb3

@@ -24,3 +24,13 @@ func CheckRoom(dir string, bytes int64, next string) error {
 	}
 	return nil
 }
+
+// Volume returns the size and the free space of a directory's volume in bytes, or zeros if they are
+// unknown.
+func Volume(dir string) (size, free int64) {
+	var st unix.Statfs_t
+	if unix.Statfs(dir, &st) != nil {
+		return 0, 0
+	}
+	return int64(st.Blocks) * st.Bsize, int64(st.Bavail) * st.Bsize
+}
