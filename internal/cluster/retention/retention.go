@@ -161,18 +161,23 @@ func (r *Retention) budget() budget {
 	return budgetFor(c, u)
 }
 
-// retained returns the bytes of values that are kept even if nobody needs them.
-func (r *Retention) retained(b budget) uint64 {
-	keep, period := uint64(b.keep), r.o.Limits().Period()
-	if period == 0 || r.ages.Bytes() <= keep {
-		return keep
+// expired returns the instance through which log.keep_for does not retain the log.
+func (r *Retention) expired(b budget) paxos.Instance {
+	chosen, period := r.o.Group.Chosen(), r.o.Limits().Period()
+	if period == 0 {
+		return chosen
 	}
-	recent, err := r.ages.BytesSince(time.Now().Add(-period))
+	if r.ages.Bytes() <= uint64(b.keep) {
+		return 0
+	}
+	through, err := r.ages.Before(time.Now().Add(-period))
 	if err != nil {
 		r.o.Logger.Debug("age of the log not determined", telemetry.KeyError, err)
-		return uint64(b.history)
 	}
-	return min(max(recent, keep), uint64(b.history))
+	if excess, ok := r.o.Journal.Cut(chosen, uint64(b.history)); ok {
+		through = max(through, excess.Next-1)
+	}
+	return through
 }
 
 func (r *Retention) publishExtent(b budget) {
@@ -242,8 +247,8 @@ func (r *Retention) noteHeld(ctx context.Context, flushAfter time.Duration) {
 func (r *Retention) trim(b budget) {
 	defer r.publishExtent(b)
 	hs := r.holdings()
-	size, limit, keep := r.o.WAL.Size(), b.limit, r.retained(b)
-	readers := r.o.Readers(uint64(b.keep))
+	size, limit, keep, expired := r.o.WAL.Size(), b.limit, uint64(b.keep), r.expired(b)
+	readers := r.o.Readers(keep)
 	through := min(lowest(hs), r.o.Archived())
 	for _, needs := range readers {
 		through = min(through, needs)
@@ -251,9 +256,9 @@ func (r *Retention) trim(b budget) {
 	if size > limit {
 		through = max(lowest(hs), forced(hs))
 	}
-	through = min(through, r.o.Saved())
+	through = min(through, r.o.Saved(), expired)
 	base, ok := r.o.Journal.Cut(through, keep)
-	most, more := r.o.Journal.Cut(r.o.Group.Chosen(), keep)
+	most, more := r.o.Journal.Cut(expired, keep)
 	r.holders.Store(heldBy(hs, readers, most.Next))
 	r.full.Store(alarmed(r.full.Load(), size, limit, more, ok))
 	if !ok {

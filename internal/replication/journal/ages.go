@@ -39,12 +39,9 @@ func (a *Ages) Bytes() uint64 {
 	return 0
 }
 
-// BytesSince returns how many bytes of values Cut must keep to retain all commits after a time.
-func (a *Ages) BytesSince(t time.Time) (size uint64, err error) {
+// Before returns an instance through which the log has no commit after a time, or 0.
+func (a *Ages) Before(t time.Time) (through paxos.Instance, err error) {
 	all := sections(a.j)
-	if len(all) == 0 {
-		return 0, nil
-	}
 	later := sort.Search(len(all), func(n int) bool {
 		at, failed := a.first(all[n:])
 		if failed != nil {
@@ -52,7 +49,10 @@ func (a *Ages) BytesSince(t time.Time) (size uint64, err error) {
 		}
 		return at.IsZero() || at.After(t)
 	})
-	return all[max(later-1, 0)].following, err
+	if later == 0 || err != nil {
+		return 0, err
+	}
+	return all[later-1].first - 1, nil
 }
 
 // first returns the time of the first commit in consecutive sections, or zero.

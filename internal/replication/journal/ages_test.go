@@ -33,8 +33,8 @@ func TestCutRetainsPeriod(t *testing.T) {
 	l, j := hourly(t, 5)
 	ages := NewAges(j)
 	for n, want := range map[int64]paxos.Instance{0: 0, 1: 0, 2: 3, 4: 5, 9: 6} {
-		keep, err := ages.BytesSince(hour(n).Add(time.Minute))
-		if base, _ := j.Cut(l.Chosen(), keep); err != nil || base.Next != want {
+		through, err := ages.Before(hour(n).Add(time.Minute))
+		if base, _ := j.Cut(through, 0); err != nil || base.Next != want {
 			t.Errorf("hour %d: cut at %d, %v, want %d", n, base.Next, err, want)
 		}
 	}
