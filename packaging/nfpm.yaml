@@ -21,7 +21,7 @@ contents:
   - {src: ../dist/share/phxsql.fish, dst: /usr/share/fish/vendor_completions.d/phxsql.fish}
   - {src: ../dist/share/_phxsql, dst: /usr/share/zsh/vendor-completions/_phxsql, packager: deb}
   - {src: ../dist/share/_phxsql, dst: /usr/share/zsh/site-functions/_phxsql, packager: rpm}
-  - {src: monitoring/phxsql.rules.yml, dst: /usr/share/phxsql/phxsql.rules.yml}
+  - {src: helm/phxsql/rules.yml, dst: /usr/share/phxsql/phxsql.rules.yml}
   - {src: monitoring/phxsql.dashboard.json, dst: /usr/share/phxsql/phxsql.dashboard.json}
   - {src: ../LICENSE, dst: /usr/share/doc/phxsql/copyright}
   # 'phxsql setup' writes node.toml beside it, which no package ever touches.

@@ -1,1 +1,104 @@
-../../monitoring/phxsql.rules.yml
+# Alerts for Prometheus. They expect the nodes of one cluster under job="phxsql".
+groups:
+  - name: phxsql
+    rules:
+      - alert: PhxSQLNoMaster
+        # A standby cluster, or one that imports, has a leader instead of a master. Older releases
+        # report only its connection. Without any series, sum() is empty and would not fire.
+        expr: >-
+          sum by (job, namespace) (
+          ((phxsql_follow_leader{job="phxsql"} == 1 or phxsql_follow_connected{job="phxsql"} == 1)
+          unless phxsql_lease_remaining_seconds{job="phxsql"} == 0)
+          or phxsql_node_master{job="phxsql"}
+          ) != 1 or absent(phxsql_node_master{job="phxsql"})
+        for: 10s
+        labels: {severity: critical}
+        annotations:
+          summary: No member accepts writes, or no node is reachable
+          description: Run 'phxsql status' on a member, then 'phxsql why'.
+      - alert: PhxSQLNodeDown
+        expr: up{job="phxsql"} == 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is unreachable"
+          description: Losing another node may mean loss of quorum. Start or replace this one.
+      - alert: PhxSQLProblem
+        expr: phxsql_node_problems{job="phxsql"} > 0 or phxsql_cluster_problems{job="phxsql"} > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} reports a problem"
+          description: "'phxsql status' shows the problem and its remedy."
+      - alert: PhxSQLLag
+        expr: phxsql_engine_lag_seconds{job="phxsql"} > 10
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is {{ $value | humanizeDuration }} behind"
+          description: Its reads are stale by this replication lag, and a failover to it would take about as long.
+      - alert: PhxSQLSlowFailover
+        # All nodes report the same estimate. The cause is not a label, because a change would reset "for".
+        expr: max by (job, namespace) (phxsql_failover_estimate_seconds{job="phxsql"}) > 10
+        for: 30s
+        labels: {severity: warning}
+        annotations:
+          summary: A failover would take {{ $value | humanizeDuration }}
+          description: >-
+            {{ with query `phxsql_failover_cause_info{job="phxsql"}` }}{{ with first . }}Cause:
+            {{ .Labels.cause }} {{ .Labels.statement }} {{ .Labels.table }}{{ end }}{{ end }}
+            {{- with query `phxsql_failover_cause_progress_ratio{job="phxsql"}` }},
+            {{ first . | value | humanizePercentage }} done{{ end }}. See 'phxsql status'.
+      - alert: PhxSQLFailoverTimeUnknown
+        expr: max by (job, namespace) (phxsql_failover_estimate_complete{job="phxsql"}) == 0
+        for: 30s
+        labels: {severity: warning}
+        annotations:
+          summary: All failover candidates have a backlog of unknown duration
+          description: "'phxsql status' shows what they are applying."
+      - alert: PhxSQLDiskAlmostFull
+        expr: phxsql_disk_free_bytes{job="phxsql"} / phxsql_disk_size_bytes{job="phxsql"} < 0.1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the {{ $labels.disk }} disk of {{ $labels.instance }} is free"
+          description: A master steps down when its disk is full.
+      - alert: PhxSQLMasterMoves
+        expr: changes(phxsql_node_epoch{job="phxsql"}[1h]) > 3
+        labels: {severity: warning}
+        annotations:
+          summary: The master has changed {{ $value }} times in an hour
+          description: "'phxsql why' shows the reasons."
+      - alert: PhxSQLBackupNotRestorable
+        # The delay lets an automatic full backup of a small database finish.
+        expr: min by (job, namespace) (phxsql_backup_restorable{job="phxsql"}) == 0
+        for: 30m
+        labels: {severity: critical}
+        annotations:
+          summary: The latest commits cannot be restored from the backups
+          description: "'phxsql status' shows the reason, and 'phxsql backup list' what can be restored."
+      - alert: PhxSQLBackupBehind
+        # On a standby cluster, the age is that of the last commit, which says nothing about the backups.
+        expr: >-
+          min by (job, namespace) (phxsql_backup_age_seconds{job="phxsql"}) > 300 < Inf
+          unless on (job, namespace) phxsql_follow_leader{job="phxsql"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The backups lack the last {{ $value | humanizeDuration }}
+          description: Check the backup target and its bandwidth. See 'phxsql status'.
+      - alert: PhxSQLBackupNotVerified
+        # Three times the default of backup.verify.
+        expr: min by (job, namespace) (phxsql_backup_tried_age_seconds{job="phxsql"}) > 3 * 86400
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: No trial restore has succeeded for {{ $value | humanizeDuration }}
+          description: Run 'phxsql backup verify --wait'.
+      - alert: PhxSQLCertificateNotRenewed
+        expr: phxsql_certificate_expiry_timestamp_seconds{job="phxsql"} - time() < 20 * 86400
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has not renewed its certificate"
+          description: Check the clocks of all machines.
