@@ -141,7 +141,8 @@ type tablespace struct{ name, path string }
 // tablespaces returns the user tablespaces by ID. The query opens none of their files.
 func (b BufferPool) tablespaces(ctx context.Context) (map[uint64]tablespace, error) {
 	spaces := map[uint64]tablespace{}
-	err := b.inspect(ctx, "list tablespaces", "SELECT space, name, path FROM information_schema.innodb_tablespaces_brief WHERE path LIKE '%.ibd' AND name <> 'mysql'", nil, func(row *sql.Rows) error {
+	const query = "SELECT space, name, path FROM information_schema.innodb_tablespaces_brief WHERE path LIKE '%.ibd' AND name <> 'mysql' AND name NOT LIKE 'mysql/%'"
+	err := b.inspect(ctx, "list tablespaces", query, nil, func(row *sql.Rows) error {
 		var id uint64
 		var space tablespace
 		err := row.Scan(&id, &space.name, &space.path)
