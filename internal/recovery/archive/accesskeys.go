@@ -2,7 +2,6 @@ package archive
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +14,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/textfile"
 )
 
 // maxKeysFile limits a file of access keys in bytes.
@@ -45,7 +45,7 @@ func (k AccessKeys) static() bool { return k.ID != "" && k.Secret != "" }
 func parseAccessKeys(b []byte) AccessKeys {
 	sections := map[string]*AccessKeys{}
 	first, now := "", ""
-	lines := bufio.NewScanner(bytes.NewReader(bytes.TrimPrefix(b, []byte("\ufeff"))))
+	lines := bufio.NewScanner(strings.NewReader(textfile.Decode(b)))
 	for lines.Scan() {
 		line := strings.TrimSpace(lines.Text())
 		if strings.HasPrefix(line, "[") {

@@ -55,6 +55,7 @@ func openS3(p config.Bucket, o Options, transport http.RoundTripper) (Store, err
 	if err != nil {
 		return nil, fmt.Errorf("open object store: %w", err)
 	}
+	c.SetS3EnableDualstack(strings.Contains(p.Endpoint.Host, ".dualstack.")) // otherwise the client rewrites every Amazon endpoint to it
 	if o.OnRetry == nil {
 		o.OnRetry = func(error) {}
 	}
@@ -76,6 +77,7 @@ func (b *bucket) Put(ctx context.Context, name string, data []byte) error {
 	return b.do(ctx, "write", name, len(data), func(ctx context.Context) error {
 		_, err := b.client.PutObject(ctx, b.Name, b.Prefix+name, bytes.NewReader(data), int64(len(data)), minio.PutObjectOptions{
 			ContentType: "application/octet-stream", SendContentMd5: true, DisableMultipart: true,
+			DisableContentSha256: true, // over HTTP it selects aws-chunked encoding, which Alibaba OSS refuses; the MD5 is signed
 		})
 		return err
 	})
