@@ -67,6 +67,7 @@ type KeylessRewriter struct {
 	// The current statement.
 	tables     map[uint64]*netChange // of its tables without a key
 	referenced bool
+	maps       int          // the number of all its tables
 	pending    []*netChange // those that have collected changes
 	store      imageStore
 	limit      int // maxPending, except in tests
@@ -121,7 +122,7 @@ func (k *KeylessRewriter) head(h binlog.Header, head []byte) error {
 	}
 	if !isRows(h.Type) && (h.Type != binlog.TableMap || k.header.Type != binlog.TableMap) { // the statement is over
 		clear(k.tables)
-		k.referenced = false
+		k.referenced, k.maps = false, 0
 		k.store.reset(storeBlock)
 		if cap(k.event) > 1<<20 {
 			k.event = nil
@@ -145,6 +146,7 @@ func (k *KeylessRewriter) body(b []byte) error {
 		return k.rows()
 	}
 	id, flags, t := k.readMap(k.event)
+	k.maps++
 	if k.referenced = k.referenced || flags&mapReferenced != 0; t != nil {
 		k.tables[id] = &netChange{id: id, table: t, store: &k.store}
 	}
@@ -182,6 +184,12 @@ func isDocumentID(c Column) bool { return c.Name == "FTS_DOC_ID" }
 func (k *KeylessRewriter) rows() error {
 	r, ok := readRowsHead(k.header.Type, k.event)
 	n, end := k.tables[r.table], r.flags&rowsEnd != 0
+	// InnoDB takes from a statement's first event whether it checks foreign keys, and a row that is inserted
+	// again may lack its parent. Nothing cascades in such a statement.
+	if ok && k.maps > 1 && !k.referenced && r.flags&rowsNoForeignKeys == 0 && binlog.Verify(k.event) {
+		r.flags |= rowsNoForeignKeys
+		setFlags(k.event, r.flags)
+	}
 	// Whether the order of this event among those of other tables is irrelevant to foreign keys.
 	unordered := !k.referenced || r.flags&rowsNoForeignKeys != 0
 	if ok && n != nil && (unordered || r.flags&rowsCascades != 0) && k.collect(n, r) {

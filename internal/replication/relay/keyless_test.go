@@ -167,6 +167,8 @@ func (k *keylessRig) foreignKeys(t *testing.T) {
 		asOneStatement("UPDATE child SET c = LEFT(c, 190)", rekey, "UPDATE child SET c = LEFT(c, 180)"),
 		{"UPDATE parent JOIN child ON id = p SET parent.c = id, child.c = p WHERE id % 2"},
 		{"DELETE FROM parent WHERE id % 3 = 0"},
+		{"CREATE TRIGGER noted BEFORE UPDATE ON child FOR EACH ROW INSERT INTO other.a VALUES (OLD.p)", "UPDATE child SET c = REPEAT('z', 200)"},
+		asOneStatement("INSERT INTO other.a VALUES (2)", "UPDATE child SET c = REPEAT('w', 200)"),
 	} {
 		t.Log(statements)
 		k.run(t, statements...)
