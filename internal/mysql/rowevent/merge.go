@@ -16,6 +16,7 @@ const maxMergedTables = 32
 // The row events keep their order. The zero value is ready.
 type Merger struct {
 	tables tableTraits
+	mapped map[uint64]*Table // scratch of Check
 
 	// The statement that is being built.
 	maps    [][]byte
@@ -26,36 +27,53 @@ type Merger struct {
 }
 
 // Check reports whether events are complete statements that may share a transaction with others, and
-// counts their row events. That excludes searches in tables without a key, partial JSON updates, and tables
-// with an FTS_DOC_ID column: InnoDB limits the distance of its values from the last committed one.
+// counts their row events. That excludes searches in tables without a key, partial JSON updates, and two
+// kinds of change for which a FULLTEXT index needs the earlier ones to be committed:
+//
+//   - InnoDB limits the distance of a value in an FTS_DOC_ID column from the last committed one.
+//   - It can fail to index a row whose primary key changes after its text, within one transaction. A table
+//     map does not show such indexes, so this applies to all tables, and to updates with unlogged cascades.
 func (m *Merger) Check(events []byte) (rowEvents int, ok bool) {
-	var keyless []uint64
-	ended := false
-	for len(events) > 0 {
-		h, err := binlog.ParseHeader(events)
-		if err != nil || int(h.Size) > len(events) {
-			return 0, false
-		}
-		event := events[:h.Size]
-		events = events[h.Size:]
+	if m.mapped == nil {
+		m.mapped = map[uint64]*Table{}
+	}
+	clear(m.mapped)
+	size, ended, referenced := 0, false, false
+	for event := range binlog.Events(events) {
+		kind := binlog.Type(event[4])
+		size += len(event)
 		if head, ok := ReadMapHead(event); ok {
 			traits := m.tables.of(event)
-			if ended = false; traits.documentID || !traits.named {
+			if traits.documentID || !traits.named {
 				return 0, false
 			}
-			if !traits.keyed {
-				keyless = append(keyless, head.ID)
+			m.mapped[head.ID], ended, referenced = traits.table, false, referenced || event[rowsFlagsAt]&mapReferenced != 0
+		} else if r, ok := readRowsHead(kind, event); ok && kind != binlog.PartialUpdateRows {
+			t := m.mapped[r.table]
+			if t == nil || kind != binlog.WriteRows && t.key == nil {
+				return 0, false
 			}
-		} else if r, ok := readRowsHead(h.Type, event); ok && h.Type != binlog.PartialUpdateRows {
-			if h.Type != binlog.WriteRows && slices.Contains(keyless, r.table) {
+			if kind == binlog.UpdateRows && (referenced && r.flags&(rowsCascades|rowsNoForeignKeys) == 0 || m.changesKey(event)) {
 				return 0, false
 			}
 			rowEvents, ended = rowEvents+1, r.flags&rowsEnd != 0
-		} else if h.Type != binlog.RowsQuery {
+			referenced = referenced && !ended
+		} else if kind != binlog.RowsQuery {
 			return 0, false
 		}
 	}
-	return rowEvents, ended
+	return rowEvents, ended && size == len(events)
+}
+
+// changesKey also reports true for an UPDATE event that cannot be read.
+func (m *Merger) changesKey(event []byte) (changed bool) {
+	err := parseRows(binlog.UpdateRows, eventBody(event), m.mapped, func(c *RawChange) error {
+		for _, i := range c.Table.key {
+			changed = changed || c.After[i].State != Absent && !c.After[i].Equal(c.Before[i])
+		}
+		return nil
+	})
+	return changed || err != nil
 }
 
 // Add takes events that have passed Check, and appends any statements that are finished to b. The events

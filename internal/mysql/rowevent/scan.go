@@ -46,8 +46,9 @@ func (d *ScanDetector) MayScan(events []byte) bool {
 // traits are the properties of a table that decide how its changes are sent.
 type traits struct {
 	keyed      bool
-	named      bool // the map has the names of its columns
-	documentID bool // one of them is FTS_DOC_ID
+	named      bool   // the map has the names of its columns
+	documentID bool   // one of them is FTS_DOC_ID
+	table      *Table // nil if the map cannot be read
 }
 
 // tableTraits caches them.
@@ -66,7 +67,7 @@ func (c *tableTraits) of(tableMap []byte) traits {
 		c.known, c.size = map[string]traits{}, len(signature)
 	}
 	if t, err := parseTable(eventBody(tableMap)); err == nil {
-		found = traits{keyed: t.key != nil, named: t.Named, documentID: slices.ContainsFunc(t.Columns, isDocumentID)}
+		found = traits{keyed: t.key != nil, named: t.Named, documentID: slices.ContainsFunc(t.Columns, isDocumentID), table: t}
 	}
 	c.known[string(signature)] = found
 	return found

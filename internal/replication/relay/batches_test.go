@@ -69,6 +69,7 @@ func TestBatchedApply(t *testing.T) {
 	if t.Logf("%d faults, %d with gaps; %+v", *batchFaults, b.gaps, stats); stats.Batched < stats.Transactions/10 {
 		t.Error("too few transactions were batched")
 	}
+	b.checkFullText()
 	b.checkBounds()
 	b.checkRenewalUnderLocks()
 	b.checkSetting()
@@ -258,6 +259,32 @@ func (b *batchRig) compare() {
 		if got, want := b.one(query), b.master.one(query); got != want {
 			b.t.Fatalf("%s: %s, on the master %s", query, got, want)
 		}
+	}
+}
+
+// checkFullText changes rows again in the next transactions. Within one transaction, InnoDB fails to index
+// a new text if the row's primary key is lowered afterward.
+func (b *batchRig) checkFullText() {
+	must(b.t, b.follower.Replica.Stop(b.ctx, true))
+	b.master.exec("CREATE TABLE b.moved (id INT PRIMARY KEY, v INT, s TEXT, FULLTEXT (s))")
+	changes := []string{
+		"INSERT IGNORE INTO b.moved VALUES (%[1]d, 0, 'word%[2]d')", "REPLACE INTO b.moved VALUES (%[1]d, 1, 'word%[2]d')",
+		"UPDATE b.moved SET s = 'word%[2]d' WHERE id = %[1]d", "UPDATE b.moved SET v = %[2]d WHERE id = %[1]d", "DELETE FROM b.moved WHERE id = %[1]d",
+	}
+	for id := range 30 {
+		for range 8 {
+			b.master.exec(fmt.Sprintf(changes[b.rng.IntN(len(changes))], id, b.rng.Int32()))
+		}
+		if id%2 == 0 {
+			b.master.exec(fmt.Sprintf("UPDATE b.moved SET id = id - 100 WHERE id = %d", id))
+		}
+	}
+	b.drain()
+	b.restartReplication()
+	b.catchUp()
+	const query = "SELECT GROUP_CONCAT(id ORDER BY id) FROM b.moved WHERE MATCH (s) AGAINST ('word*' IN BOOLEAN MODE)"
+	if got, want := b.one(query), b.master.one(query); got != want {
+		b.t.Errorf("the follower finds the rows %s, the master %s", got, want)
 	}
 }
 
