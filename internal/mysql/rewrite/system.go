@@ -16,7 +16,7 @@ const systemSchema = "mysql"
 var systemTables = strings.Fields(`
 	column_masking_policy column_stats columns_priv component db default_roles engine_cost event func
 	general_log global_grants global_priv host index_stats innodb_index_stats innodb_table_stats
-	password_history plugin proc procs_priv proxies_priv role_edges roles_mapping server_cost servers
+	password_history phxsql_batches plugin proc procs_priv proxies_priv role_edges roles_mapping server_cost servers
 	slow_log table_stats tables_priv transaction_registry user`)
 
 // systemTablePrefixes cover families of system tables, including those of managed services.
