@@ -44,7 +44,7 @@ func (m *Merger) Check(events []byte) (rowEvents int, ok bool) {
 		size += len(event)
 		if head, ok := ReadMapHead(event); ok {
 			traits := m.tables.of(event)
-			if traits.documentID || !traits.named {
+			if traits.table == nil || !traits.table.Named || traits.documentID {
 				return 0, false
 			}
 			m.mapped[head.ID], ended, referenced = traits.table, false, referenced || event[rowsFlagsAt]&mapReferenced != 0

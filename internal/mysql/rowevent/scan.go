@@ -28,7 +28,7 @@ func (d *ScanDetector) MayScan(events []byte) bool {
 			if traits.documentID {
 				return true
 			}
-			if !traits.keyed {
+			if traits.table == nil || traits.table.key == nil {
 				keyless = append(keyless, m.ID)
 			}
 		}
@@ -45,10 +45,8 @@ func (d *ScanDetector) MayScan(events []byte) bool {
 
 // traits are the properties of a table that decide how its changes are sent.
 type traits struct {
-	keyed      bool
-	named      bool   // the map has the names of its columns
-	documentID bool   // one of them is FTS_DOC_ID
 	table      *Table // nil if the map cannot be read
+	documentID bool   // it has an FTS_DOC_ID column
 }
 
 // tableTraits caches them.
@@ -67,7 +65,7 @@ func (c *tableTraits) of(tableMap []byte) traits {
 		c.known, c.size = map[string]traits{}, len(signature)
 	}
 	if t, err := parseTable(eventBody(tableMap)); err == nil {
-		found = traits{keyed: t.key != nil, named: t.Named, documentID: slices.ContainsFunc(t.Columns, isDocumentID), table: t}
+		found = traits{table: t, documentID: slices.ContainsFunc(t.Columns, isDocumentID)}
 	}
 	c.known[string(signature)] = found
 	return found
