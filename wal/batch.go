@@ -2,6 +2,7 @@ package wal
 
 import (
 	"hash/crc32"
+	"os"
 
 	"github.com/phxsql/phxsql/vfs"
 )
@@ -131,8 +132,8 @@ func (c *blankCounter) total() uint32 {
 	return c.n
 }
 
-// cachePage is the unit in which the system caches files.
-const cachePage = 4096
+// cachePage is the unit in which the system caches files: 4 KiB, or up to 64 KiB on arm64.
+var cachePage = int64(os.Getpagesize())
 
 // padding returns the number of zeros that complete the last page, if the batch is the first to reach
 // it. The system reads a page that is not cached before it changes a part of it, and a commit would

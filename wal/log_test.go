@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -229,7 +230,8 @@ func TestOneProcessOnly(t *testing.T) {
 
 // The system would read a page from the disk if the first write to it covered only a part.
 func TestFirstWriteToAPageIsComplete(t *testing.T) {
-	const page, size = 4096, 10*4096 + 1000
+	page := int64(os.Getpagesize())
+	size := 10*page + 1000
 	var mu sync.Mutex
 	reached := map[string]int64{}
 	fs := &vfs.Faulty{FS: vfs.NewMem(), Inject: func(op vfs.Op) vfs.Fault {
@@ -245,7 +247,7 @@ func TestFirstWriteToAPageIsComplete(t *testing.T) {
 	}}
 	opt := wal.Options{FS: fs, SegmentSize: size}
 	l := open(t, opt)
-	payload := func(i uint64) string { return strings.Repeat("x", int(i*i*i%9000)) }
+	payload := func(i uint64) string { return strings.Repeat("x", int(i*i*i%9000)*int(page/4096)) }
 	for i := uint64(1); i <= 100; i++ {
 		appendSync(t, l, entry(0, i, payload(i)))
 	}
