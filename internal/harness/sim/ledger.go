@@ -60,6 +60,7 @@ type ledger struct {
 	chosen  paxos.Instance // the newest marks that are durable
 	written paxos.Ballot   // newest promise written in this life
 	base    paxos.Instance // trimmed through here, perhaps behind a snapshot
+	buf     []byte         // the entry that is being noted
 
 	// Chosen instances that were found damaged when the log was opened. Others have them,
 	// so the node may count them as accepted, also if no sync of its own ever covered them.
@@ -79,7 +80,8 @@ func (l *ledger) Append(recs ...wal.Record) (wal.LSN, error) {
 		lsn := last - wal.LSN(len(recs)-1-k)
 		switch {
 		case r.Kind == wal.KindEntry:
-			l.entry(paxos.Instance(r.Index), lsn, slices.Concat(r.Head, r.Payload))
+			l.buf = append(append(l.buf[:0], r.Head...), r.Payload...)
+			l.entry(paxos.Instance(r.Index), lsn, l.buf)
 		case r.Key == keyPromise:
 			b := ballotOf(r.Head)
 			if b.Less(l.written) || b.Less(l.promise) {

@@ -101,8 +101,11 @@ func (l *network) deliver(from, to *node, m *paxos.Message, late bool) {
 		at = max(at, l.last[lane][from.index][to.index]+1)
 		l.last[lane][from.index][to.index] = at
 	}
-	c := new(paxos.Message)
-	if *c = *m; w.p.codec {
+	c := m // a replica never touches a message that it has sent
+	if late || w.p.codec || from.old {
+		c = new(*m)
+	}
+	if w.p.codec {
 		b := m.AppendTo(nil)
 		got, err := paxos.DecodeMessage(b)
 		if err != nil || len(b) != m.EncodedSize() {
