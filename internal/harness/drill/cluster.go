@@ -66,6 +66,8 @@ type Cluster struct {
 	Env      []string // added to the environment of the commands of Run
 	client   *api.Client
 	net      *netlab.Lab
+	// awaitCommit waits until a workload's next write is acknowledged. A drill sets it.
+	awaitCommit func(context.Context) error
 }
 
 // New writes the nodes' configuration; nothing runs yet. The caller must Close.

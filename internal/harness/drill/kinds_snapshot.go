@@ -18,6 +18,9 @@ const familySnapshot = "snapshot"
 // witnessTime is how long the cluster stays healthy so that all members record a node's start.
 const witnessTime = 2 * time.Second
 
+// exposureTime is how long writes go on, after the first one, that only a bare majority has.
+const exposureTime = 1500 * time.Millisecond
+
 // copyDir replaces the content of a directory with that of another one. The directory itself stays,
 // because it can be a mount point.
 func copyDir(ctx context.Context, from, to string) error {
@@ -101,7 +104,10 @@ func (f *diskFault) revertToMinority(ctx context.Context, dice *rand.Rand, snaps
 	if err := behind.each((*Node).KillAll); err != nil {
 		return err
 	}
-	wait(ctx, 2*witnessTime)
+	if err := f.c.awaitCommit(ctx); err != nil {
+		return err
+	}
+	wait(ctx, exposureTime)
 	if err := errors.Join(others.each((*Node).KillAll), RevertDisk(ctx, f.victim, snapshot)); err != nil {
 		return err
 	}

@@ -148,6 +148,7 @@ func (r *run) do(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, r.rec.Close()) }()
+	r.c.awaitCommit = func(ctx context.Context) error { return r.waitAck(ctx, serveLimit) }
 	r.start = time.Now()
 	r.interrupt = ctx.Done()
 	ctx = context.WithoutCancel(ctx)
