@@ -192,7 +192,7 @@ func (k *Keeper) refuse(ctx context.Context, target string, originals []string) 
 	if err != nil {
 		return fmt.Errorf("look for backups of the original: %w", err)
 	}
-	if i := slices.IndexFunc(clusters, func(c string) bool { return slices.Contains(originals, c) }); i >= 0 {
+	if i := slices.IndexFunc(clusters, func(c string) bool { return slices.Contains(originals, archive.ParseTimeline(c).Cluster) }); i >= 0 {
 		return fmt.Errorf("backup.target holds the backups of its original, cluster %s", clusters[i])
 	}
 	return nil
