@@ -2,8 +2,10 @@ package membership
 
 import (
 	"errors"
+	"strings"
 	"testing"
 
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -45,6 +47,13 @@ func TestBind(t *testing.T) {
 		if b, _ := ReadBinding(dir); (err != nil) != c.refused || b.Peer != want {
 			t.Errorf("%s: bound to %q: %v", name, b.Peer, err)
 		}
+	}
+}
+
+func TestSwappedDiskIsNamed(t *testing.T) {
+	ms := paxos.Members{Cluster: "X", List: []paxos.Member{{ID: 1, Addr: "db1:3308"}, {ID: 2, Addr: "db2:3308"}}}
+	if _, err := Bind(t.TempDir(), ms, 1, "db2:3308", true); err == nil || !strings.Contains(api.HintOf(err), "swapped: attach this one to db1") {
+		t.Errorf("%v; hint: %s", err, api.HintOf(err))
 	}
 }
 

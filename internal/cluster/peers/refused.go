@@ -17,6 +17,11 @@ import (
 // another one: it has forgotten what it promised.
 const lostLogHint = "restore its original data directory, or replace it with a machine that has a new node.id: phxsql join --replace"
 
+// duplicateHint is shown on both machines. Neither knows whether it is the copy, which may have
+// connected first.
+const duplicateHint = "two machines run with this node.id: keep the one at the member's address in 'phxsql member list'; " +
+	"stop the other, and fork it or let it join with a new ID and an empty data directory"
+
 // ConflictHint is what to do about members whose logs have different histories.
 const ConflictHint = "both histories are kept; delete no data directory before you have chosen one: see docs/operating/snapshots.md"
 
@@ -29,7 +34,7 @@ var refusalHints = map[string]string{
 	transport.Reason(transport.ErrCertificateExpired): "correct the clocks of both machines",
 	transport.Reason(transport.ErrWrongKey):           "an unknown machine uses the ID of a member: stop it. If it is the member, and its " + identity.KeyFile + " is lost, replace it: phxsql join --replace",
 	transport.Reason(transport.ErrHistoryConflict):    ConflictHint,
-	transport.Reason(transport.ErrDuplicateNode):      "two machines run with this node.id: stop the duplicate, and let it join with its own ID and data directory",
+	transport.Reason(transport.ErrDuplicateNode):      duplicateHint,
 }
 
 // refusedFor is how long a refusal counts.
