@@ -228,7 +228,7 @@ func (a *Agent) buildPorts() error {
 		AwaitApplied: a.progress.await, Heard: a.caughtUp, DiskFull: a.host.DiskFull, Expelled: a.peers.Expelled, Wanted: a.wish.Role,
 		Rank:     a.rank,
 		Held:     func() bool { return a.settings.Held() },
-		ReadOnly: func() bool { return a.settings.ReadOnly() },
+		ReadOnly: func() bool { return a.settings.ReadOnly() || a.retention.RefusesWrites() },
 		Outside:  func() decide.Outside { return upstream.Outside(a.journal.Journal) },
 		Busy: func() (time.Duration, bool) {
 			s, err := proc.StatOf(a.db.PID())

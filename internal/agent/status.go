@@ -124,9 +124,7 @@ func (a *Agent) member() api.MemberStatus {
 	m.CertificateExpires = a.creds.Expires().UTC()
 	at := a.settings.At()
 	m.SettingsAt, m.AccountsAt = &at, a.accounts.Rotated()
-	if p, full := a.retention.Problem(m.Log); full {
-		m.Problems = append(m.Problems, p)
-	}
+	m.Problems = append(m.Problems, a.retention.Problems(m.Log, s.Serves())...)
 	m.Copy, m.Load = a.rebuild.Progress(), a.activity.Load()
 	m.Repaired, m.Audit = a.auditor.Repaired(), a.auditor.Progress()
 	if m.Follow = a.follower.Status(); m.Follow != nil && m.Follow.Problem != nil {

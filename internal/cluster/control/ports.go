@@ -180,8 +180,8 @@ type Options struct {
 	Rank func(paxos.NodeID) int
 	// Held reports that people keep another member the master. Nil: they never do.
 	Held func() bool
-	// ReadOnly reports whether the cluster is in read-only mode, as far as the log has been read.
-	// Nil: it never is.
+	// ReadOnly reports whether the cluster is in read-only mode, as far as the log has been read,
+	// or has no space for writes. Nil: it never is.
 	ReadOnly func() bool
 	// Outside tells whether the log says that the cluster follows another server, as far as it
 	// has been read. Nil: it never does.

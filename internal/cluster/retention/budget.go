@@ -39,7 +39,7 @@ func budgetFor(c config.Log, u usage) budget {
 	b := budget{limit: configuredLimit(c, u.size)}
 	history := b.limit / 2
 	if u.size > 0 {
-		reserve := min(max(u.size/10, minReserve), maxReserve)
+		reserve := reserveOf(u.size)
 		available := u.log + u.free - reserve
 		b.limit = min(b.limit, max(available, 2*segment))
 		// A rebuild, a full backup and a trial restore each need space for a second copy of the data.
@@ -50,6 +50,8 @@ func budgetFor(c config.Log, u usage) budget {
 	b.history = max(b.keep, u.inValues(history))
 	return b
 }
+
+func reserveOf(volume int64) int64 { return min(max(volume/10, minReserve), maxReserve) }
 
 func configuredLimit(c config.Log, volume int64) int64 {
 	if c.Limit != 0 {

@@ -57,6 +57,10 @@ type Retention struct {
 	full    atomic.Bool // the log is near its limit and cannot be trimmed
 	extent  atomic.Pointer[extent]
 
+	space     space
+	exhausted atomic.Bool                    // of space
+	lacking   atomic.Pointer[[]paxos.NodeID] // see lackingSpace
+
 	ages     *journal.Ages
 	dataSize int64
 	measured time.Time // when dataSize was read
@@ -136,29 +140,29 @@ func (r *Retention) Run(ctx context.Context) {
 		if r.o.Group.Leader().Members.Blank() {
 			continue
 		}
-		b, flushAfter := r.budget(), flushEvery
+		u := r.measure()
+		b, flushAfter := budgetFor(r.o.Limits(), u), flushEvery
 		if wait = retainEvery; b.urgent {
 			wait, flushAfter = urgentEvery, urgentEvery
 		}
 		r.noteHeld(ctx, flushAfter)
-		r.trim(b)
+		r.trim(u, b)
 		r.purgeBinlogs(ctx, b)
 		r.storeSnapshot()
 	}
 }
 
-// budget measures the volume, so a volume that has grown takes effect at once.
-func (r *Retention) budget() budget {
-	c := r.o.Limits()
+// measure reads the volume anew, so a volume that has grown takes effect at once.
+func (r *Retention) measure() usage {
 	u := usage{log: r.o.WAL.Size(), values: int64(r.ages.Bytes())}
 	u.size, u.free = datadir.Volume(r.o.Dir)
-	if u.log > int64(c.Keep) && time.Since(r.measured) > measureEvery {
+	if u.log > int64(r.o.Limits().Keep) && time.Since(r.measured) > measureEvery {
 		if size, err := r.o.Server.Data.Size(); err == nil {
 			r.dataSize, r.measured = size, time.Now()
 		}
 	}
 	u.data = r.dataSize
-	return budgetFor(c, u)
+	return u
 }
 
 // expired returns the instance through which log.keep_for does not retain the log.
@@ -244,7 +248,7 @@ func (r *Retention) noteHeld(ctx context.Context, flushAfter time.Duration) {
 }
 
 // trim gives up what nobody needs.
-func (r *Retention) trim(b budget) {
+func (r *Retention) trim(u usage, b budget) {
 	defer r.publishExtent(b)
 	hs := r.holdings()
 	size, limit, keep, expired := r.o.WAL.Size(), b.limit, uint64(b.keep), r.expired(b)
@@ -261,6 +265,8 @@ func (r *Retention) trim(b budget) {
 	most, more := r.o.Journal.Cut(expired, keep)
 	r.holders.Store(heldBy(hs, readers, most.Next))
 	r.full.Store(alarmed(r.full.Load(), size, limit, more, ok))
+	r.space.note(time.Now(), u, limit, more, ok)
+	r.publishSpace(hs)
 	if !ok {
 		return
 	}
@@ -293,6 +299,8 @@ type holding struct {
 	// unproved says that its data are no copy yet that anybody may rely on.
 	unproved bool
 	held     paxos.Instance
+
+	alive, exhausted bool // see space
 }
 
 func (r *Retention) holdings() []holding {
@@ -301,12 +309,13 @@ func (r *Retention) holdings() []holding {
 	for _, m := range r.o.Group.Leader().Members.List {
 		h := holding{id: m.ID, engine: m.Role == paxos.Voter, witness: m.Role == paxos.Witness, self: m.ID == r.o.Self}
 		if h.self {
-			h.held = paxos.Instance(r.held.Load())
+			h.held, h.alive = paxos.Instance(r.held.Load()), true
 			s := r.o.Loop.Last()
 			h.unproved = s == nil || s.Unverified
 		} else if an, age, ok := r.o.Peers.Get(m.ID, now); ok {
 			h.held = an.Member.Log.Held
-			h.copying = age < peers.AliveFor && an.Member.Copy != nil
+			h.alive, h.exhausted = age < peers.AliveFor, reportsExhaustion(an.Member)
+			h.copying = h.alive && an.Member.Copy != nil
 			h.unproved = an.Member.Copy != nil || an.Member.State == api.StateProving
 		}
 		hs = append(hs, h)
@@ -375,11 +384,8 @@ func heldBy(hs []holding, readers map[string]paxos.Instance, most paxos.Instance
 	return &by
 }
 
-// Problem is the alarm of a log that is near its limit and cannot be trimmed.
-func (r *Retention) Problem(l api.Log) (api.Problem, bool) {
-	if !r.full.Load() {
-		return api.Problem{}, false
-	}
+// large is the alarm of a log that is near its limit and cannot be trimmed.
+func (r *Retention) large(l api.Log) api.Problem {
 	p := api.Problem{Name: "log_large", Reason: fmt.Sprintf("the log size is %v, and its limit is %v", config.Size(l.Bytes), config.Size(l.Limit>>20<<20))}
 	if len(l.HeldBy) > 0 || len(l.HeldByReaders) == 0 {
 		p.Reason += fmt.Sprintf("; it is needed by members %v", l.HeldBy)
@@ -393,5 +399,5 @@ func (r *Retention) Problem(l api.Log) (api.Problem, bool) {
 		p.Reason += fmt.Sprintf("; an XA transaction prepared at instance %d is not yet committed or rolled back", at)
 		p.Hint = "XA RECOVER on the master lists prepared transactions: end them with XA COMMIT or XA ROLLBACK. Or: " + p.Hint
 	}
-	return p, true
+	return p
 }

@@ -1,0 +1,109 @@
+package retention
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// A log that holds the only safe copy of its entries is not purged at its limit; see forced. Before
+// it fills the volumes that the quorum needs, the master refuses writes. A full volume would also
+// stop what ends the condition: XA COMMIT, a change of the membership, and the purge itself.
+
+// fillsDisk is the problem by which members tell the master that their space is exhausted.
+const fillsDisk = "log_fills_disk"
+
+// stuckAfter is how long a log must have gone without a purge to count as stuck. It exceeds the time
+// that healthy members take to flush and to announce that.
+const stuckAfter = 10 * time.Second
+
+// space tracks whether a log that cannot be purged is about to fill its volume.
+type space struct {
+	moved     time.Time // when the log was last purged, or had nothing to purge
+	exhausted bool
+}
+
+// note takes the outcome of an attempt to purge. Retained says that the log has expired entries.
+// Exhaustion outlasts a purge that frees too little.
+func (s *space) note(now time.Time, u usage, limit int64, retained, purged bool) {
+	if purged || !retained {
+		s.moved = now
+	}
+	reserve := reserveOf(u.size)
+	switch {
+	case u.size == 0 || !retained || u.log <= limit || u.free >= reserve:
+		s.exhausted = false
+	case u.free < reserve/4*3 && now.Sub(s.moved) >= stuckAfter:
+		s.exhausted = true
+	}
+}
+
+// lackingSpace returns the exhausted members if the others cannot commit without them. Otherwise
+// writes continue: the volume of a minority must not stop the cluster.
+func lackingSpace(hs []holding) (ids []paxos.NodeID) {
+	votes, able, engines := 0, 0, 0
+	for _, h := range hs {
+		if !h.engine && !h.witness {
+			continue
+		}
+		switch votes++; {
+		case !h.alive:
+		case h.exhausted:
+			ids = append(ids, h.id)
+		case h.engine:
+			able, engines = able+1, engines+1
+		default:
+			able++
+		}
+	}
+	if able > votes/2 && engines > 0 {
+		return nil
+	}
+	return ids
+}
+
+// publishSpace makes the findings of a purge visible to other goroutines.
+func (r *Retention) publishSpace(hs []holding) {
+	r.exhausted.Store(r.space.exhausted)
+	for i := range hs {
+		if hs[i].self {
+			hs[i].exhausted = r.space.exhausted
+		}
+	}
+	ids, was := lackingSpace(hs), r.RefusesWrites()
+	r.lacking.Store(&ids)
+	if r.RefusesWrites() != was {
+		r.o.Loop.Wake()
+	}
+}
+
+// RefusesWrites reports that a master must be read-only until the log has been purged.
+func (r *Retention) RefusesWrites() bool {
+	ids := r.lacking.Load()
+	return ids != nil && len(*ids) > 0
+}
+
+// Problems reports a log that is near its limit and cannot be purged, and the consequences.
+func (r *Retention) Problems(l api.Log, master bool) (ps []api.Problem) {
+	if r.full.Load() {
+		ps = append(ps, r.large(l))
+	}
+	const hint = "end what retains the log (see log_large), or grow the volume"
+	if r.exhausted.Load() {
+		ps = append(ps, api.Problem{Name: fillsDisk, Reason: "the log exceeds its limit, cannot be purged, and has almost filled its volume", Hint: hint})
+	}
+	if ids := r.lacking.Load(); master && ids != nil && len(*ids) > 0 {
+		ps = append(ps, api.Problem{
+			Name: "writes_refused", Reason: fmt.Sprintf("the master is read-only, because the log has almost filled the volumes of members %v", *ids),
+			Hint: hint + "; writes then resume automatically",
+		})
+	}
+	return ps
+}
+
+func reportsExhaustion(m api.MemberStatus) bool {
+	return slices.ContainsFunc(m.Problems, func(p api.Problem) bool { return p.Name == fillsDisk })
+}
