@@ -183,7 +183,7 @@ snapshot-sim: ## simulate SNAPSHOT_SCHEDULES schedules with reverted and duplica
 	$(GO) run ./internal/harness/sim/cmd/phxsim -seed 17 -step 17 -n $(SNAPSHOT_SCHEDULES) -j $$(nproc)
 
 snapshot-drill: build ## revert and duplicate the disks of real nodes SNAPSHOT_FAULTS times
-	./$(BIN) drill --loopback --rate 60 --workloads set,bank,registers --faults-of snapshot --each $$(($(SNAPSHOT_FAULTS) / 2))
+	./$(BIN) drill --loopback --rate 30 --workloads set,bank,registers --faults-of snapshot --each $$(($(SNAPSHOT_FAULTS) / 2))
 
 restore-drill: build ## back up under faults, then restore and verify 200 points in time
 	./$(BIN) drill --loopback --rate 100 --workloads set,bank,xa,ddl \

@@ -325,7 +325,7 @@ func (c *Cluster) unhealthy(ctx context.Context, lagging bool) error {
 		case n.killed != 0 && m.State != api.StateWitness && (m.Engine.PID == n.killed || m.Engine.PID == 0):
 			// An agent reports its former role until the killed process has exited.
 			return fmt.Errorf("node %d has not restarted its killed server", n.ID)
-		case slices.ContainsFunc(m.Problems, func(p api.Problem) bool { return p.Name == "lost_state" }):
+		case lostState(m):
 			return fmt.Errorf("node %d does not vote yet", n.ID)
 		case m.Master && master != nil:
 			return fmt.Errorf("nodes %d and %d are both master", master.ID, m.ID)
@@ -347,6 +347,10 @@ func (c *Cluster) unhealthy(ctx context.Context, lagging bool) error {
 		}
 	}
 	return nil
+}
+
+func lostState(m api.MemberStatus) bool {
+	return slices.ContainsFunc(m.Problems, func(p api.Problem) bool { return p.Name == "lost_state" })
 }
 
 // self is what the node says about itself.

@@ -75,7 +75,7 @@ func (c *Cluster) witness(ctx context.Context) error {
 	if err := c.Heal(); err != nil {
 		return err
 	}
-	if err := c.WaitServing(ctx); err != nil {
+	if err := awaitRestart(ctx, func() error { return c.unhealthy(ctx, true) }); err != nil {
 		return err
 	}
 	wait(ctx, witnessTime)
@@ -111,7 +111,39 @@ func (f *diskFault) revertToMinority(ctx context.Context, dice *rand.Rand, snaps
 	if err := errors.Join(others.each((*Node).KillAll), RevertDisk(ctx, f.victim, snapshot)); err != nil {
 		return err
 	}
-	return errors.Join(behind.each((*Node).Heal), f.victim.Heal())
+	if err := errors.Join(behind.each((*Node).Heal), f.victim.Heal()); err != nil {
+		return err
+	}
+	return awaitRestart(ctx, func() error { return f.abstains(ctx, behind) })
+}
+
+// abstains returns an error unless the victim knows that it has lost state, and the servers of the
+// minority run. Only then could one of them become the master.
+func (f *diskFault) abstains(ctx context.Context, behind Nodes) error {
+	for _, n := range append(Nodes{f.victim}, behind...) {
+		switch m, err := n.self(ctx); {
+		case err != nil:
+			return err
+		case n == f.victim && !lostState(m):
+			return fmt.Errorf("node %d does not report lost_state", n.ID)
+		case m.Engine.State != "running":
+			return fmt.Errorf("the server of node %d is %s", n.ID, m.Engine.State)
+		}
+	}
+	return nil
+}
+
+// awaitRestart is Eventually for what takes a start of mysqld, with which frequent polls would compete.
+func awaitRestart(ctx context.Context, f func() error) error {
+	ctx, cancel := context.WithTimeout(ctx, wellLimit)
+	defer cancel()
+	return Eventually(ctx, func() error {
+		err := f()
+		if err != nil {
+			wait(ctx, watchEvery)
+		}
+		return err
+	})
 }
 
 // withSnapshot makes a fault that takes a snapshot of a node, lets the node go on, and then strikes.
@@ -171,11 +203,11 @@ func init() {
 	}
 	Kinds = append(Kinds,
 		Kind{
-			Name: "revert-disk", Family: familySnapshot, Weight: 2, Hold: seconds(4, 8), Unfit: unfit, OnRequest: true,
+			Name: "revert-disk", Family: familySnapshot, Weight: 2, Hold: seconds(2, 3), Unfit: unfit, OnRequest: true,
 			Make: withSnapshot("a node returns with an older disk while the newest writes are only on stopped nodes", revertDisk),
 		},
 		Kind{
-			Name: "duplicate-disk", Family: familySnapshot, Weight: 2, Hold: seconds(4, 8), Unfit: unfit, OnRequest: true,
+			Name: "duplicate-disk", Family: familySnapshot, Weight: 2, Hold: seconds(2, 3), Unfit: unfit, OnRequest: true,
 			Make: withSnapshot("two copies of a node's disk take turns", duplicateDisk),
 		},
 	)
