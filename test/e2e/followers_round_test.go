@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -26,6 +27,7 @@ type followerRound struct {
 	followers drill.Nodes // the one that the plan selects is first
 	damaged   *drill.Node // nil unless the round plants damage
 	outlined  map[string]bool
+	reindexed int // the warnings that have been followed
 }
 
 func runFollowerRound(t *testing.T, c *followerCluster, p *failoverdiff.Plan, totals *followerTotals) {
@@ -43,6 +45,7 @@ func runFollowerRound(t *testing.T, c *followerCluster, p *failoverdiff.Plan, to
 	began := time.Now()
 	r.run.Execute(r.ctx, failoverdiff.Undisturbed, ports)
 	onMaster := time.Since(began)
+	r.reindex()
 	before := r.read(r.old.RW, p.Quiescent())
 	if p.Moment == failoverdiff.DuringRepair {
 		r.beginRepair()
@@ -69,6 +72,7 @@ func runFollowerRound(t *testing.T, c *followerCluster, p *failoverdiff.Plan, to
 	if r.damaged != nil {
 		r.finishRepair()
 	}
+	r.reindex()
 	r.compareMembers()
 	r.execute("DROP DATABASE IF EXISTS " + p.Schema)
 }
@@ -93,6 +97,22 @@ func (s *followerTotals) note(r *followerRound, took, onMaster time.Duration) {
 		}
 	}
 	r.t.Log(text)
+}
+
+// reindex follows the nodes' warnings about rows that InnoDB has omitted from a FULLTEXT index.
+func (r *followerRound) reindex() {
+	var tables []string
+	for _, n := range r.Nodes {
+		tables = append(tables, unindexedTables(r.t, n)...)
+	}
+	tables = slices.DeleteFunc(tables, func(name string) bool { return !strings.HasPrefix(name, r.plan.Schema+".") })
+	if len(tables) > r.reindexed {
+		r.reindexed = len(tables)
+		for _, name := range slices.Compact(tables) {
+			r.t.Logf("rebuilding %s, as the master has advised", name)
+			r.execute("ALTER TABLE " + name + " FORCE")
+		}
+	}
 }
 
 func (r *followerRound) findRoles() {

@@ -44,9 +44,10 @@ var (
 type Amender struct {
 	m *Master
 	// The keys of tables are those of tableKey.
-	zoned     map[string]bool      // whether a table has an expression that depends on the time zone
+	traits    map[string]traits
 	unwritten map[string]bool      // tables that were created in this epoch, and have never had a row
 	sessions  map[uint32]variables // as they were last read
+	conflicts map[uint32]uint64    // the server's count of lock conflicts at each session's last cascade
 	key       []byte
 
 	mu      sync.Mutex
@@ -77,27 +78,33 @@ func (a *Amender) Amend(ctx context.Context, logged []byte, whole bool) (relay.A
 	if m, ok := rowevent.ReadMapHead(firstEvent(rest)); ok && isScratch(string(m.Schema), string(m.Name)) {
 		return a.m.redirectRows(m, events)
 	}
-	if !a.m.o.Server.Enabled() {
-		return relay.Amendment{}, nil
-	}
+	second, _ := queryevent.First(rest)
+	changesRows := queryevent.Begins(first) && !createsTable(second)
 	var amended []byte
 	var err error
-	second, _ := queryevent.First(rest)
 	switch {
-	case !queryevent.Begins(first):
-		amended, err = a.statement(ctx, first, len(rest) > 0)
-	case createsTable(second):
+	case !a.m.o.Server.Enabled():
+		if !changesRows {
+			clear(a.traits)
+		}
+	case changesRows:
+		amended = a.rows(ctx, first, rest, whole)
+	case queryevent.Begins(first):
 		amended = a.withSession(ctx, first)
-		clear(a.zoned)
+		clear(a.traits)
 		clear(a.unwritten)
 	default:
-		amended = a.rows(ctx, first, rest, whole)
+		amended, err = a.statement(ctx, first, len(rest) > 0)
 	}
-	if amended == nil || err != nil {
-		return relay.Amendment{}, err
+	var amendment relay.Amendment
+	if amended != nil {
+		amendment.Events = slices.Concat(amended, rest)
+		amendment.Growth = len(amendment.Events) - len(logged)
 	}
-	events = slices.Concat(amended, rest)
-	return relay.Amendment{Events: events, Growth: len(events) - len(logged)}, nil
+	if !changesRows {
+		return amendment, err
+	}
+	return a.examine(ctx, amendment, logged, first, rest, whole)
 }
 
 // createsTable recognizes the second event of CREATE TABLE ... SELECT, whose table is locked until it commits.
@@ -148,7 +155,7 @@ func (a *Amender) rows(ctx context.Context, begin, rest []byte, whole bool) []by
 		if len(a.unwritten) > 0 {
 			delete(a.unwritten, string(bytes.ToLower(a.key)))
 		}
-		if needed && a.isZoned(ctx, m) {
+		if needed && a.traitsOf(ctx, m.Schema, m.Name).zoned {
 			if name := (table.Name{Schema: string(m.Schema), Name: string(m.Name)}); !slices.Contains(tables, name) {
 				tables = append(tables, name)
 			}
@@ -163,23 +170,33 @@ func (a *Amender) rows(ctx context.Context, begin, rest []byte, whole bool) []by
 	return queryevent.WithTimeZone(begin, cmp.Or(a.session(ctx, queryevent.Connection(begin), rowVariables, tables)[timeZone], "SYSTEM"))
 }
 
-// isZoned reports true if the definition cannot be read now. The table's key is in a.key.
-func (a *Amender) isZoned(ctx context.Context, m rowevent.MapHead) bool {
-	zoned, known := a.zoned[string(a.key)]
+// traits are the properties of a table that its table map does not show.
+type traits struct {
+	zoned     bool // an expression depends on the time zone
+	fullText  bool
+	recursive bool // a foreign key refers to the table itself
+}
+
+// traitsOf assumes a zoned and recursive table if the definition cannot be read now.
+func (a *Amender) traitsOf(ctx context.Context, schema, name []byte) traits {
+	a.key = tableKey(a.key, schema, name)
+	t, known := a.traits[string(a.key)]
 	if known {
-		return zoned
+		return t
 	}
-	server, name := a.m.o.Server, table.Name{Schema: string(m.Schema), Name: string(m.Name)}
-	definition, err := mysqld.Inspect(ctx, server, func(ctx context.Context) (string, error) { return server.CreateStatement(ctx, name) })
+	server, qualified := a.m.o.Server, table.Name{Schema: string(schema), Name: string(name)}
+	definition, err := mysqld.Inspect(ctx, server, func(ctx context.Context) (string, error) { return server.CreateStatement(ctx, qualified) })
 	if err != nil {
-		return true
+		return traits{zoned: true, recursive: true}
 	}
-	if len(a.zoned) == maxCached {
-		clear(a.zoned)
+	if len(a.traits) == maxCached {
+		clear(a.traits)
 	}
-	_, zoned = table.ZoneDependence(definition)
-	a.zoned[string(a.key)] = zoned
-	return zoned
+	_, t.zoned = table.ZoneDependence(definition)
+	t.fullText = strings.Contains(definition, "\n  FULLTEXT KEY `")
+	t.recursive = strings.Contains(definition, " REFERENCES "+sqltext.Name(qualified.Name)+" (")
+	a.traits[string(a.key)] = t
+	return t
 }
 
 // statement returns a statement with the variables of its session, or nil if they cannot matter.
@@ -198,7 +215,7 @@ func (a *Amender) statement(ctx context.Context, event []byte, fills bool) ([]by
 	if isScratch(subject.Schema, subject.Name) {
 		return a.m.redirectCounter(event, q.Text, subject.Name)
 	}
-	clear(a.zoned)
+	clear(a.traits)
 	if interrupt := a.m.announce(q, gtid.GTID{}); interrupt != nil {
 		interrupt(ctx)
 	}

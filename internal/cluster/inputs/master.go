@@ -57,7 +57,9 @@ func New(o Options) *Master {
 // NewAmender returns the amender for the tail of one epoch, which ends with ctx or with the server.
 func (m *Master) NewAmender(ctx context.Context) *Amender {
 	m.forgetProcedures()
-	a := &Amender{m: m, zoned: map[string]bool{}, unwritten: map[string]bool{}, sessions: map[uint32]variables{}}
+	a := &Amender{
+		m: m, traits: map[string]traits{}, unwritten: map[string]bool{}, sessions: map[uint32]variables{}, conflicts: map[uint32]uint64{},
+	}
 	go func() {
 		err := m.o.Server.Connect(ctx)
 		if err == nil {

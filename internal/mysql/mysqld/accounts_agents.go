@@ -28,6 +28,8 @@ type AgentAccounts struct {
 	local   *localWriter
 	replica *Replica
 
+	defaults sessionDefaults
+
 	twoPasswords atomic.Bool // the server takes the old passwords as well: see Rotate
 	// copies is set while CopyUser can log in, to the function that resumes batches. A member of an
 	// earlier release could not complete the GTID set of a clone that contains one.

@@ -51,7 +51,7 @@ func (a *Alters) Hold(ctx context.Context, schema, table string, src Source) (*H
 	if err != nil {
 		return nil, err
 	}
-	db, err := openPool(a.Socket(), a.agents.password)
+	db, err := openPool(a.Socket(), a.agents)
 	if err != nil {
 		a.life.setAltering(nil)
 		return nil, err

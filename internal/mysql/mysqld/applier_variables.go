@@ -11,12 +11,15 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+
+	"github.com/phxsql/phxsql/internal/mysql/errcode"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
 // DDLVariables are the session variables that can change the result of DDL, and that MySQL does not log.
 var DDLVariables = []string{
 	"block_encryption_mode", "default_week_format", "div_precision_increment", "innodb_ft_enable_stopword",
-	"innodb_ft_user_stopword_table", "max_sort_length", "restrict_fk_on_non_standard_key", "sql_quote_show_create",
+	"innodb_ft_user_stopword_table", "max_sort_length", "old_alter_table", "restrict_fk_on_non_standard_key", "sql_quote_show_create",
 }
 
 // ReadThreads is like DDLVariables, but matters only to a statement that numbers rows.
@@ -29,7 +32,8 @@ type ApplierVariables struct {
 	// Interrupt, if set, ends an ALTER TABLE that has started with the global values.
 	Interrupt func()
 
-	replica *Replica
+	replica  *Replica
+	defaults *sessionDefaults
 
 	restarting sync.RWMutex // hides the restart from Replica.Status
 	mu         sync.Mutex   // orders it with other starts and stops, and guards the rest
@@ -116,28 +120,51 @@ func (v *ApplierVariables) startLocked(ctx context.Context, values map[string]st
 	if err := v.replica.one(ctx, "list sessions", "SELECT MAX(id) FROM information_schema.processlist WHERE user <> 'unauthenticated user'", &newest); err != nil {
 		return err
 	}
-	afterward := maps.Clone(global)
+	afterward, own := maps.Clone(global), map[string]string{}
 	v.displaced = map[string]string{}
 	for _, name := range changedOptions(global, wanted) {
 		if strings.HasPrefix(name, "innodb_") {
 			v.displaced[name], afterward[name] = global[name], wanted[name]
+		} else if sessionOfAgent()[name] == "" {
+			own[name] = global[name]
 		}
 	}
-	// A session that begins meanwhile would keep the values, so it is ended.
+	defer v.defaults.displace(own)()
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), gapLimit)
 		defer cancel()
-		if maps.Equal(wanted, afterward) {
-			return
+		if !maps.Equal(wanted, afterward) {
+			err = errors.Join(err, v.setGlobals(ctx, wanted, afterward), v.endClientsAfter(ctx, newest))
 		}
-		err = errors.Join(err, v.setGlobals(ctx, wanted, afterward))
-		ids, failed := v.replica.sessions.ids(ctx, "SELECT id FROM information_schema.processlist WHERE "+ofClient+" AND id > "+strconv.FormatUint(newest, 10))
-		err = errors.Join(err, failed, v.replica.sessions.end(ctx, ids))
+		if own["div_precision_increment"] != "" || own["block_encryption_mode"] != "" {
+			err = errors.Join(err, v.closeTables(ctx))
+		}
 	}()
 	if err := v.setGlobals(ctx, global, wanted); err != nil {
 		return err
 	}
 	return f(ctx)
+}
+
+// endClientsAfter ends the sessions that have begun with the applier's values.
+func (v *ApplierVariables) endClientsAfter(ctx context.Context, newest uint64) error {
+	ids, err := v.replica.sessions.ids(ctx, "SELECT id FROM information_schema.processlist WHERE "+ofClient+" AND id > "+strconv.FormatUint(newest, 10))
+	return errors.Join(err, v.replica.sessions.end(ctx, ids))
+}
+
+// closeTables discards the open tables. Their expressions keep some variables of the session that opened
+// them, and the applier would compute generated columns with those.
+func (v *ApplierVariables) closeTables(ctx context.Context) error {
+	conn, err := v.replica.db.Conn(ctx)
+	if err != nil {
+		return fmt.Errorf("close open tables: %w", err)
+	}
+	defer discard(conn)
+	// Tables that are in use at the timeout are closed when their statements end.
+	if err := table.Exec(ctx, conn, waitForLocks, "FLUSH LOCAL TABLES"); err != nil && !errcode.Is(err, errcode.LockWaitTimeout) {
+		return fmt.Errorf("close open tables: %w", err)
+	}
+	return nil
 }
 
 // stop calls f, which stops the applier, and leaves all global variables with their own values.

@@ -32,10 +32,10 @@ var errWrongServer = errors.New("the server is misconfigured")
 
 // openPool makes connections of the agent's account. The password is asked for each
 // time: it may change.
-func openPool(socket string, password func() string) (*sql.DB, error) {
+func openPool(socket string, agents *AgentAccounts) (*sql.DB, error) {
 	c := socketConfig(socket, AgentUser, "")
 	err := c.Apply(mysql.BeforeConnect(func(_ context.Context, c *mysql.Config) error {
-		c.Passwd = password()
+		c.Passwd = agents.password()
 		return nil
 	}))
 	if err != nil {
@@ -45,7 +45,7 @@ func openPool(socket string, password func() string) (*sql.DB, error) {
 	if err != nil {
 		return nil, fmt.Errorf("prepare connections to mysqld: %w", err)
 	}
-	db := sql.OpenDB(connector)
+	db := sql.OpenDB(agentConnector{connector, &agents.defaults})
 	db.SetMaxIdleConns(idleConnections)
 	db.SetMaxOpenConns(maxPool)
 	return db, nil

@@ -34,7 +34,7 @@ type Inspector struct {
 
 // NewInspector returns an inspector that the caller must close. It outlives the server's processes.
 func (a *Alters) NewInspector() (*Inspector, error) {
-	db, err := openPool(a.Socket(), a.agents.password)
+	db, err := openPool(a.Socket(), a.agents)
 	if err != nil {
 		return nil, err
 	}
@@ -140,6 +140,11 @@ func (i *Inspector) Written(ctx context.Context, connection uint32) (tables []ta
 // Interrupt ends the current statement of a connection.
 func (i *Inspector) Interrupt(ctx context.Context, connection uint32) error {
 	return ignoreCode(i.exec(ctx, "kill statement", "KILL QUERY ?", connection), errNoSuchThread)
+}
+
+// Disconnect ends a connection. A commit that waits continues to wait.
+func (i *Inspector) Disconnect(ctx context.Context, connection uint32) error {
+	return (&Sessions{i.agentClient}).end(ctx, []uint64{uint64(connection)})
 }
 
 // StoredName applies lower_case_table_names.

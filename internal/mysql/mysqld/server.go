@@ -107,7 +107,7 @@ func open(cfg Config) (*Server, error) {
 		return nil, err
 	}
 	c := &agentClient{cfg: cfg}
-	if c.db, err = openPool(cfg.path(socketName), agents.password); err != nil {
+	if c.db, err = openPool(cfg.path(socketName), agents); err != nil {
 		return nil, err
 	}
 	life := &supervisor{log: cfg.Logger, errorLog: cfg.path(errorLogName)}
@@ -120,7 +120,7 @@ func open(cfg Config) (*Server, error) {
 	s.FullText = &FullTextIndexes{agentClient: c, local: s.local}
 	s.Spatial = &SpatialIndexes{server: s}
 	s.Replica = &Replica{agentClient: c, sessions: s.Sessions, spatial: s.Spatial}
-	s.Variables = &ApplierVariables{replica: s.Replica}
+	s.Variables = &ApplierVariables{replica: s.Replica, defaults: &agents.defaults}
 	s.Batches = &Batches{replica: s.Replica}
 	s.Replica.variables, s.Replica.batched = s.Variables, s.Batches
 	agents.agentClient, agents.life, agents.local, agents.replica = c, life, s.local, s.Replica

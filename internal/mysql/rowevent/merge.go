@@ -68,9 +68,7 @@ func (m *Merger) Check(events []byte) (rowEvents int, ok bool) {
 // changesKey also reports true for an UPDATE event that cannot be read.
 func (m *Merger) changesKey(event []byte) (changed bool) {
 	err := parseRows(binlog.UpdateRows, eventBody(event), m.mapped, func(c *RawChange) error {
-		for _, i := range c.Table.key {
-			changed = changed || c.After[i].State != Absent && !c.After[i].Equal(c.Before[i])
-		}
+		changed = changed || c.changedKeyPart() >= 0
 		return nil
 	})
 	return changed || err != nil

@@ -68,8 +68,9 @@ type Table struct {
 	// Signature is equal for table maps that describe the same table with the same columns.
 	Signature string
 
-	id  uint64
-	key []int // primary key columns; nil if there is no primary key or it was not logged
+	id        uint64
+	key       []int // primary key columns; nil if there is no primary key or it was not logged
+	prefixKey bool  // the key has only a prefix of one of them
 }
 
 // The optional fields of a table map.
@@ -205,8 +206,8 @@ func (t *Table) option(kind byte, c *wire.Cursor) {
 	case fieldPrimaryKey, fieldPrimaryKeyPrefix:
 		for !c.Bad && len(c.Rest) > 0 {
 			i := c.Lenenc()
-			if kind == fieldPrimaryKeyPrefix {
-				c.Lenenc()
+			if kind == fieldPrimaryKeyPrefix && c.Lenenc() > 0 {
+				t.prefixKey = true
 			}
 			if i >= uint64(len(t.Columns)) {
 				c.Bad = true

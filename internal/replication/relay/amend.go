@@ -29,11 +29,13 @@ type Amendment struct {
 	Growth int
 	// Rest, if set, rewrites each further part. Its result is valid until the next call.
 	Rest func(part []byte) ([]byte, error)
+	// Observe, if set, sees each further part as it was logged. An error refuses the transaction.
+	Observe func(part []byte, last bool) error
 }
 
 // amend applies the Amender to the beginning of the current transaction, which is in the builder.
 func (s *stream) amend(whole bool) error {
-	s.rewriteRest = nil
+	s.amendment = Amendment{}
 	if s.t.o.Amender == nil {
 		return nil
 	}
@@ -43,7 +45,7 @@ func (s *stream) amend(whole bool) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrRefused, err)
 	}
-	if a.Events == nil {
+	if s.amendment = a; a.Events == nil {
 		return nil
 	}
 	head := events[:len(events)-len(rest)]
@@ -52,7 +54,7 @@ func (s *stream) amend(whole bool) error {
 	if !ok {
 		return fmt.Errorf("%w: transaction %v with a tagged GTID cannot be amended", ErrRefused, s.txn.GTID)
 	}
-	s.txn.Size, s.rewriteRest = uint64(len(amended)+size), a.Rest
+	s.txn.Size = uint64(len(amended) + size)
 	s.bl.Replace(amended, a.Events)
 	return nil
 }
@@ -63,15 +65,25 @@ func (s *stream) amendChunk(last bool) error {
 		if err := s.amend(last); err != nil {
 			return err
 		}
-	} else if s.rewriteRest != nil {
-		part, err := s.rewriteRest(s.bl.Open())
-		if err != nil {
-			return fmt.Errorf("%w: %w", ErrRefused, err)
-		}
-		s.bl.Replace(part)
+	} else if err := s.amendRest(last); err != nil {
+		return fmt.Errorf("%w: %w", ErrRefused, err)
 	}
 	if end := s.offset + uint64(s.bl.Len()); end > s.txn.Size || last != (end == s.txn.Size) {
 		return fmt.Errorf("%w: amended transaction %v has an unexpected size: %w", ErrRefused, s.txn.GTID, entry.ErrMalformed)
 	}
 	return nil
+}
+
+func (s *stream) amendRest(last bool) error {
+	if s.amendment.Observe != nil {
+		if err := s.amendment.Observe(s.bl.Open(), last); err != nil {
+			return err
+		}
+	}
+	if s.amendment.Rest == nil {
+		return nil
+	}
+	part, err := s.amendment.Rest(s.bl.Open())
+	s.bl.Replace(part)
+	return err
 }

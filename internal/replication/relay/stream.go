@@ -53,10 +53,10 @@ type stream struct {
 	txn  entry.Txn
 	left uint64 // bytes of the transaction that are not read yet
 
-	bl          entry.Builder
-	end         semisync.Position            // end of the newest whole transaction in bl
-	rewriteRest func([]byte) ([]byte, error) // see Amendment.Rest
-	offset      uint64                       // of the chunk in bl
+	bl        entry.Builder
+	end       semisync.Position // end of the newest whole transaction in bl
+	amendment Amendment         // of the current transaction
+	offset    uint64            // of the chunk in bl
 }
 
 func newStream(ctx context.Context, t *Tail, br *bufio.Reader) *stream {

@@ -1,0 +1,153 @@
+package inputs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/queryevent"
+	"github.com/phxsql/phxsql/internal/mysql/rowevent"
+	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/internal/replication/relay"
+)
+
+// This file finds two defects of MySQL that make the master's tables differ from its binary log.
+//
+// Since 9.6, a foreign key action drops the error of a deadlock. InnoDB has rolled the transaction back,
+// but a statement with autocommit continues, and all its rows are logged. The transaction then has fewer
+// undo log records than the log requires. If it has none, the log gets an empty transaction. Otherwise it
+// is refused.
+//
+// The other defect is described at rowevent.Writes.Unindexed. It can only be reported.
+
+// UnindexedWarning is the log message for a table whose FULLTEXT indexes may lack a row.
+const UnindexedWarning = "FULLTEXT searches may miss a row whose primary key was lowered; run ALTER TABLE ... FORCE"
+
+var errDeadlock = wire.Error{
+	Code: 1213, State: "40001",
+	Message: "Deadlock found when trying to get lock; try restarting transaction (phxsql: in a foreign key action; the connection is closed)",
+}
+
+// examination is the search for those defects in one transaction.
+type examination struct {
+	a        *Amender
+	begin    []byte       // its first event
+	tables   []table.Name // set if a deadlock may have been dropped
+	writes   *rowevent.Writes
+	failed   error // why the events could not be decoded
+	received bool  // parts of it have been proposed
+}
+
+// examine adds to the amendment of a row-based transaction, whose first event is begin.
+func (a *Amender) examine(ctx context.Context, amendment relay.Amendment, logged, begin, rest []byte, whole bool) (relay.Amendment, error) {
+	e := examination{a: a, begin: begin, received: !whole}
+	h, _ := binlog.ParseHeader(begin)
+	recursive := func(m rowevent.MapHead) bool { return a.traitsOf(ctx, m.Schema, m.Name).recursive }
+	if h.ServerID == a.m.o.Server.ServerID() && rowevent.MayCascade(rest, whole, recursive) && a.mayHaveDeadlocked(ctx, begin) {
+		e.tables = mappedTables(rest)
+	}
+	if e.tables == nil && !a.updatesFullText(ctx, rest, whole) {
+		return amendment, nil
+	}
+	e.writes = rowevent.NewWrites(func(t *rowevent.Table) bool {
+		return a.traitsOf(ctx, []byte(t.Schema), []byte(t.Name)).fullText
+	})
+	if e.write(logged); !whole {
+		e.begin = slices.Clone(begin)
+		amendment.Observe = func(part []byte, last bool) error {
+			if e.write(part); last {
+				_, err := e.finish(ctx)
+				return err
+			}
+			return nil
+		}
+		return amendment, nil
+	}
+	empty, err := e.finish(ctx)
+	if empty {
+		at := time.Unix(int64(h.Timestamp), 0)
+		events := queryevent.Append(queryevent.Append(nil, "BEGIN", h.ServerID, at, 0), "COMMIT", h.ServerID, at, 0)
+		amendment = relay.Amendment{Events: events, Growth: len(events) - len(logged)}
+	}
+	return amendment, err
+}
+
+func mappedTables(events []byte) (tables []table.Name) {
+	for event := range binlog.Events(events) {
+		if m, ok := rowevent.ReadMapHead(event); ok {
+			tables = append(tables, table.Name{Schema: string(m.Schema), Name: string(m.Name)})
+		}
+	}
+	return tables
+}
+
+// mayHaveDeadlocked reports false if there has been no lock conflict since the session's previous cascade.
+func (a *Amender) mayHaveDeadlocked(ctx context.Context, begin []byte) bool {
+	server, connection := a.m.o.Server, queryevent.Connection(begin)
+	count, err := mysqld.Inspect(ctx, server, server.LockConflicts)
+	if err != nil {
+		return true
+	}
+	previous := a.conflicts[connection]
+	if len(a.conflicts) == maxCached {
+		clear(a.conflicts)
+	}
+	a.conflicts[connection] = count
+	return count != previous
+}
+
+// updatesFullText reports whether events update rows and use a table with a FULLTEXT index. For the
+// beginning of a transaction, it reports whether they may.
+func (a *Amender) updatesFullText(ctx context.Context, events []byte, whole bool) bool {
+	fullText, updates := false, false
+	for event := range binlog.Events(events) {
+		if m, ok := rowevent.ReadMapHead(event); ok {
+			fullText = fullText || a.traitsOf(ctx, m.Schema, m.Name).fullText
+		}
+		kind := binlog.Type(event[4])
+		updates = updates || kind == binlog.UpdateRows || kind == binlog.PartialUpdateRows
+	}
+	return fullText && (updates || !whole)
+}
+
+func (e *examination) write(part []byte) {
+	if e.failed == nil {
+		e.failed = e.writes.Write(part)
+	}
+}
+
+// finish reports whether InnoDB has rolled back all changes. It returns an error if it has kept some.
+func (e *examination) finish(ctx context.Context) (empty bool, err error) {
+	o, connection := &e.a.m.o, queryevent.Connection(e.begin)
+	e.writes.Close()
+	for _, t := range e.writes.Unindexed {
+		o.Logger.Warn(UnindexedWarning, telemetry.KeyName, table.Name{Schema: t.Schema, Name: t.Name}.String())
+	}
+	if e.tables == nil {
+		return false, nil
+	}
+	kept, err := mysqld.Inspect(ctx, o.Server, func(ctx context.Context) (int, error) { return o.Server.UndoRecords(ctx, connection) })
+	if err != nil || kept >= e.writes.UndoRecords {
+		if err = errors.Join(err, e.failed); err != nil {
+			o.Logger.Warn("a foreign key action was not verified; the tables will be compared", telemetry.KeyName, fmt.Sprint(e.tables), telemetry.KeyError, err)
+			o.Suspect(e.tables)
+		}
+		return false, nil
+	}
+	o.Refuse(connection, &errDeadlock)
+	if kept > 0 || e.received {
+		return false, fmt.Errorf("a statement on %v continued after a deadlock in a foreign key action (hint: %s)", e.tables[0], deadlockHint)
+	}
+	o.Logger.Info("deadlock in a foreign key action reported", telemetry.KeyName, e.tables[0].String())
+	// A stored program or a text of several statements would continue.
+	_, _ = mysqld.Inspect(ctx, o.Server, func(ctx context.Context) (bool, error) { return true, o.Server.Disconnect(ctx, connection) })
+	return true, nil
+}
+
+const deadlockHint = "execute it in a transaction, or set innodb_native_foreign_keys to ON"

@@ -1,0 +1,134 @@
+package rowevent
+
+import (
+	"hash/maphash"
+	"math/big"
+	"slices"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
+)
+
+// MayCascade reports whether events, which follow BEGIN, are a single statement in which MySQL itself may
+// have executed a foreign key action. Unless whole is set, they are only its beginning. Recursive reports
+// whether a table refers to itself.
+func MayCascade(events []byte, whole bool, recursive func(MapHead) bool) bool {
+	var target MapHead // the first table
+	maps, referenced, others, changes, deletes, ended := 0, false, false, false, !whole, false
+	for event := range binlog.Events(events) {
+		kind := binlog.Type(event[4])
+		if m, ok := ReadMapHead(event); ok {
+			if maps++; ended {
+				return false
+			} else if maps == 1 {
+				target = m
+			}
+			referenced = referenced || event[rowsFlagsAt]&mapReferenced != 0
+		} else if r, ok := readRowsHead(kind, event); ok {
+			if r.flags&rowsCascades == 0 {
+				return false
+			}
+			others, ended = others || r.table != target.ID, r.flags&rowsEnd != 0
+			changes, deletes = changes || kind != binlog.WriteRows, deletes || kind == binlog.DeleteRows
+		} else if kind == binlog.XAPrepare {
+			return false
+		}
+	}
+	return referenced && (others && changes || maps > 1 && !whole || deletes && recursive(target))
+}
+
+// maxWritten limits the rows that Writes remembers. Past it, all rows count as written.
+const maxWritten = 1 << 20
+
+// Writes examines how InnoDB has executed the row changes of a transaction.
+type Writes struct {
+	// UndoRecords is at most the number of undo log records that the changes have needed.
+	UndoRecords int
+	// Unindexed are the tables in which a row got a lower primary key after its text was written. InnoDB
+	// omits such a row from FULLTEXT indexes, because it finds the deleted record first at the commit.
+	Unindexed []*Table
+
+	fullText func(*Table) bool
+	written  map[uint64]bool // by the hash of the table and the key
+	expander expander
+	cascades cascadeMender // omits deletions that are logged twice
+	decoder  *Decoder
+}
+
+// NewWrites takes a function that reports whether a table has a FULLTEXT index. The caller must call Close.
+func NewWrites(fullText func(*Table) bool) *Writes {
+	w := &Writes{fullText: fullText, written: map[uint64]bool{}}
+	w.decoder = NewDecoder(writesHandler{w})
+	w.expander.out, w.cascades.out = w.cascades.write, w.decoder.Write
+	return w
+}
+
+// Write takes the next part of the events that follow the GTID event. It may end anywhere.
+func (w *Writes) Write(b []byte) error { return w.expander.write(b) }
+
+// Close releases the resources used for decompression.
+func (w *Writes) Close() { w.expander.payload.close() }
+
+type writesHandler struct{ *Writes }
+
+func (writesHandler) Begin(time.Time) bool        { return true }
+func (writesHandler) Statement(_, _ string) error { return nil }
+func (writesHandler) Annotation(string) error     { return nil }
+func (writesHandler) WantsRows() bool             { return true }
+
+func (w writesHandler) Row(c *RawChange) error {
+	w.UndoRecords++
+	moved := c.changedKeyPart()
+	if moved >= 0 && !c.Table.prefixKey { // InnoDB deletes the record and inserts another
+		w.UndoRecords++
+	}
+	if c.After == nil || c.Table.key == nil || !w.fullText(c.Table) {
+		return nil
+	}
+	key, _ := c.Table.rowKey(c.After, c.Before)
+	written := c.Before == nil || c.changesText()
+	if !written && moved >= 0 {
+		old, _ := c.Table.rowKey(c.Before, nil)
+		written = w.written[maphash.String(rowSeed, old)] || len(w.written) == maxWritten
+		lower := !c.Table.Columns[moved].increases(c.Before[moved], c.After[moved])
+		if written && lower && !slices.ContainsFunc(w.Unindexed, func(t *Table) bool { return t.Signature == c.Table.Signature }) {
+			w.Unindexed = append(w.Unindexed, c.Table)
+		}
+	}
+	if written && len(w.written) < maxWritten {
+		w.written[maphash.String(rowSeed, key)] = true
+	}
+	return nil
+}
+
+// changes reports whether an update has changed a column. It may have if the before image omits it.
+func (c *RawChange) changes(column int) bool {
+	return c.Before != nil && c.After != nil && c.After[column].State != Absent && !c.After[column].Equal(c.Before[column])
+}
+
+// changedKeyPart returns the first column of the primary key that an update has changed, or -1.
+func (c *RawChange) changedKeyPart() int {
+	if i := slices.IndexFunc(c.Table.key, c.changes); i >= 0 {
+		return c.Table.key[i]
+	}
+	return -1
+}
+
+func (c *RawChange) changesText() bool {
+	for i := range c.Table.Columns {
+		if c.Table.Columns[i].text() && c.changes(i) && !slices.Contains(c.Table.key, i) {
+			return true
+		}
+	}
+	return false
+}
+
+// increases reports false unless the column is an integer.
+func (col *Column) increases(before, after Cell) bool {
+	if !slices.Contains([]byte{typeTiny, typeShort, typeInt24, typeLong, typeLongLong}, col.kind) {
+		return false
+	}
+	a, _ := new(big.Int).SetString(col.integer(before.Bytes), 10)
+	b, _ := new(big.Int).SetString(col.integer(after.Bytes), 10)
+	return a.Cmp(b) < 0
+}
