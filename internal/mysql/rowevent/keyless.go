@@ -61,8 +61,7 @@ type KeylessRewriter struct {
 	buffered bool          // the current event is gathered in event
 	event    []byte
 
-	known     map[string]*Table // by table map without its ID and flags; nil for a table with a key
-	knownSize int
+	known tableTraits
 
 	// The current statement.
 	tables     map[uint64]*netChange // of its tables without a key
@@ -76,7 +75,7 @@ type KeylessRewriter struct {
 // NewKeylessRewriter returns a rewriter that passes its output to out, in parts of any size that are
 // valid only during the call. Release is that of the replica, such as "8.4.2". The caller must close it.
 func NewKeylessRewriter(out func([]byte) error, release string) *KeylessRewriter {
-	k := &KeylessRewriter{out: out, known: map[string]*Table{}, tables: map[uint64]*netChange{}, limit: maxPending}
+	k := &KeylessRewriter{out: out, tables: map[uint64]*netChange{}, limit: maxPending}
 	k.inexact = sqltext.ParseVersion(release) < exactUpdates
 	k.expander.out = k.cascades.write
 	k.cascades.out = func(b []byte) error { return k.split.Split(b, k.head, k.body) }
@@ -156,25 +155,14 @@ func (k *KeylessRewriter) body(b []byte) error {
 // readMap reads a table map. It returns the table only if that is known to have no primary key.
 // The server reports a unique key on whole NOT NULL columns as the primary key.
 func (k *KeylessRewriter) readMap(event []byte) (id uint64, flags uint16, keyless *Table) {
-	if len(event) < binlog.HeaderSize+binlog.ChecksumSize {
+	if len(event) < rowsHeadEnd+binlog.ChecksumSize {
 		return 0, 0, nil
 	}
-	body := event[binlog.HeaderSize : len(event)-binlog.ChecksumSize]
-	c := wire.Cursor{Rest: body}
-	id, flags = readTableID(&c), c.U16()
-	keyless, ok := k.known[string(c.Rest)]
-	if ok {
-		return id, flags, keyless
+	if t := k.known.of(event); t.table != nil && t.table.Named && t.table.key == nil && !t.documentID {
+		keyless = t.table
 	}
-	if t, err := parseTable(body); err == nil && t.Named && t.key == nil && !slices.ContainsFunc(t.Columns, isDocumentID) {
-		keyless = t
-	}
-	if k.knownSize += len(body); k.knownSize > maxKnownMaps {
-		clear(k.known)
-		k.knownSize = len(body)
-	}
-	k.known[string(c.Rest)] = keyless
-	return id, flags, keyless
+	c := wire.Cursor{Rest: eventBody(event)}
+	return readTableID(&c), c.U16(), keyless
 }
 
 // isDocumentID recognizes the column of a full-text index whose values InnoDB accepts only once.

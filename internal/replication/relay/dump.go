@@ -43,7 +43,7 @@ type dump struct {
 	packed []byte    // result of pack
 	given  *gtid.Set // what the replica has, or has been sent
 
-	scans   rowevent.ScanDetector
+	serial  rowevent.SerialDetector
 	keyless *rowevent.KeylessRewriter // writes to omitter, and that to out
 	omitter *rowevent.ColumnOmitter
 	defined *gtid.Set // what was given up to the last statement or XA transaction; never changed

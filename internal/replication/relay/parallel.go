@@ -24,7 +24,7 @@ func (d *dump) writeTxn(events []byte) error {
 	}
 	d.limitWorkers()
 	next := d.clock.Next
-	if d.scans.MayScan(afterGTID(events)) {
+	if d.serial.MustRunAlone(afterGTID(events)) {
 		next = d.clock.NextAlone
 	}
 	gtid, rest := next(events)

@@ -10,9 +10,9 @@ import (
 
 var commitEvent = binlog.AppendEvent(nil, binlog.Header{Type: binlog.XID}, make([]byte, 8), 0)
 
-func TestScanDetector(t *testing.T) {
+func TestSerialDetector(t *testing.T) {
 	rows := func(kind binlog.Type) []byte { return pairEvent(kind, rowsEnd, pair{1, 0}, pair{2, 0}) }
-	var d ScanDetector
+	var d SerialDetector
 	for name, c := range map[string]struct {
 		events [][]byte
 		want   bool
@@ -25,7 +25,7 @@ func TestScanDetector(t *testing.T) {
 		"primary key": {[][]byte{pairMap(0, pairNames+pairKey), rows(binlog.UpdateRows), commitEvent}, false},
 	} {
 		for _, events := range [][]byte{slices.Concat(c.events...), payloadOf(c.events)} {
-			if got := d.MayScan(events); got != c.want {
+			if got := d.MustRunAlone(events); got != c.want {
 				t.Errorf("%s: got %v", name, got)
 			}
 		}

@@ -6,14 +6,17 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 )
 
-// ScanDetector recognizes transactions for which a replica scans a table or an index range: those that
-// update or delete rows of a table without a key. The zero value is ready.
-type ScanDetector struct{ tables tableTraits }
+// SerialDetector recognizes transactions that a replica must not apply in parallel with others:
+//
+//   - those that update or delete rows of a table without a key, for which it scans the table or an index range;
+//   - those on a table with an FTS_DOC_ID column, whose values InnoDB compares with the last committed one.
+//
+// The zero value is ready.
+type SerialDetector struct{ tables tableTraits }
 
-// MayScan takes the events of a transaction that follow its GTID event. It reports true if they are
-// incomplete or cannot be read, and for a table whose map does not say whether it has a key. So it does
-// for a table with an FTS_DOC_ID column, whose values InnoDB compares with the last committed one.
-func (d *ScanDetector) MayScan(events []byte) bool {
+// MustRunAlone takes the events of a transaction that follow its GTID event. It also reports true if they
+// are incomplete or cannot be read, and for a table whose map does not say whether it has a key.
+func (d *SerialDetector) MustRunAlone(events []byte) bool {
 	var keyless []uint64
 	last := binlog.Type(0)
 	for events = Uncompressed(events); len(events) > 0; {
