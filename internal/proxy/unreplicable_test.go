@@ -7,7 +7,9 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/phxsql/phxsql/internal/mysql/errcode"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
 func TestUnreplicableStatementsAreRefused(t *testing.T) {
@@ -88,6 +90,48 @@ func TestUnreplicableStatementsAreRefused(t *testing.T) {
 				t.Errorf("%s, as %s: %v", c.statement, form, err)
 			}
 			conn.Close()
+		}
+	}
+}
+
+func TestPreparedDDLIsRefusedAfterItsSettingsChange(t *testing.T) {
+	n, s := masterNode(t, func(opt *Options) { realMysqld(t).withTracking(t, opt) })
+	db := openDB(t, n.rw, "sha2", func(c *mysql.Config) { c.MultiStatements = true })
+	db.SetMaxIdleConns(0)
+	for _, c := range []struct {
+		column, change string
+		refused        bool
+	}{
+		{"w INT DEFAULT (WEEK(d))", "default_week_format = 3", true},
+		{"w INT DEFAULT (DAY(d))", "default_week_format = 3", false},
+		{`w CHAR(9) DEFAULT 'a\nb'`, "sql_mode = NO_BACKSLASH_ESCAPES", true},
+		{`w CHAR(9) DEFAULT "a"`, "sql_mode = ANSI_QUOTES", true},
+		{`w CHAR(9) DEFAULT "a"`, "sql_mode = TRADITIONAL", false},
+		{"w REAL", "sql_mode = REAL_AS_FLOAT", true},
+		{"w CHAR(9) DEFAULT 'é'", "NAMES latin1", true},
+	} {
+		for _, binary := range []bool{false, true} {
+			s.exec(t, "CREATE TABLE t.dated (d DATE)")
+			conn, err := db.Conn(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			text := "ALTER TABLE dated ADD " + c.column
+			prepared, err := conn.PrepareContext(t.Context(), text)
+			if err := errors.Join(err, table.Exec(t.Context(), conn, "PREPARE s FROM "+sqltext.Text(text), "SET "+c.change)); err != nil {
+				t.Fatal(err)
+			}
+			if binary {
+				_, err = prepared.Exec()
+			} else {
+				_, err = conn.ExecContext(t.Context(), "EXECUTE s")
+			}
+			if errcode.Is(err, 1235) != c.refused || !c.refused && err != nil {
+				t.Errorf("%s after SET %s, binary %v: %v", c.column, c.change, binary, err)
+			}
+			prepared.Close()
+			conn.Close()
+			s.exec(t, "DROP TABLE t.dated")
 		}
 	}
 }

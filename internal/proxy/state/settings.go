@@ -85,7 +85,7 @@ func (s *settings) withSchema(schema string) *settings {
 }
 
 // preparing are the variables, besides the character sets, that a statement keeps from its preparation.
-var preparing = []string{"sql_mode", "div_precision_increment", "group_concat_max_len", "lc_time_names", "time_zone"}
+var preparing = []string{"sql_mode", "default_week_format", "div_precision_increment", "group_concat_max_len", "lc_time_names", "time_zone"}
 
 // useUTF8 is an assignment for the proxy's own statements.
 const useUTF8 = "character_set_client = utf8mb4, character_set_connection = utf8mb4"

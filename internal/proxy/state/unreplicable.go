@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/mysql/charset"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
@@ -24,14 +25,57 @@ type review struct {
 	inspection
 	ansi bool   // a statement may have set sql_mode to ANSI
 	role string // the argument of a SET ROLE
+
+	assigned  []string // system variables
+	redefined []string // prepared statements
 }
 
 // refuseUnreplicable returns a *wire.Error for a command with a statement that the master would accept,
 // but that would stop the followers or leave them different.
 func (c *Command) refuseUnreplicable(server server) error {
 	r := review{c: c, inspection: inspection{session: c.session, server: server}}
-	err := r.statements(c.Analysis)
+	var err error
+	if c.Code() == wire.ComStmtExecute && c.prepared != nil {
+		err = r.samePreparation(c.prepared)
+	}
+	if err == nil {
+		err = r.statements(c.Analysis)
+	}
 	return cmp.Or(r.restore(), err)
+}
+
+// samePreparation refuses prepared DDL that would now be parsed differently. The server executes it as it
+// was parsed, but logs its text with the present settings.
+func (r *review) samePreparation(p *prepared) error {
+	then, now := p.settings, r.c.session.settings
+	if then == nil || then == now && r.assigned == nil || len(p.analysis.Statements) != 1 {
+		return nil
+	}
+	t := p.analysis.Statements[0].Tokens
+	changed := func(name string) bool {
+		before, _ := then.get(name)
+		after, _ := now.get(name)
+		return before != after || slices.Contains(r.assigned, name)
+	}
+	has := func(words ...string) bool {
+		return slices.ContainsFunc(t, func(k sqltext.Token) bool { return k.Is(words...) })
+	}
+	var setting string
+	switch {
+	case !t.Is(0, "create", "alter"):
+		return nil
+	case changed("default_week_format") && has("week"):
+		setting = "default_week_format"
+	case then.client != now.client && then.client != "" && !charset.IsASCII(p.text):
+		setting = "the character set"
+	case then.mode.NoBackslashEscapes != now.mode.NoBackslashEscapes && strings.Contains(p.text, `\`),
+		then.mode.ANSIQuotes != now.mode.ANSIQuotes && strings.Contains(p.text, `"`),
+		changed("sql_mode") && (has("real") || strings.Contains(p.text, "||")):
+		setting = "sql_mode"
+	default:
+		return nil
+	}
+	return unreplicable(setting+" has changed since this statement was prepared, so followers would parse it differently", "prepare it again")
 }
 
 func (r *review) statements(a *statement.Analysis) error {
@@ -43,7 +87,13 @@ func (r *review) statements(a *statement.Analysis) error {
 		case s.Kind == statement.Prepare && s.Source.Kind == sqltext.String:
 			err = r.statement(sqltext.Tokenize(s.Source.Value, r.c.Mode))
 		case s.Kind == statement.Execute && a == r.c.Analysis && r.c.session.prepared.byName[s.Name] != nil:
-			err = r.statements(r.c.session.prepared.byName[s.Name].analysis)
+			p := r.c.session.prepared.byName[s.Name]
+			if !slices.Contains(r.redefined, s.Name) {
+				err = r.samePreparation(p)
+			}
+			if err == nil {
+				err = r.statements(p.analysis)
+			}
 		case s.Kind == statement.SetRole:
 			r.role = s.Name
 		case i+1 < len(a.Statements) && slices.Contains(s.Variables, "sql_mode"):
@@ -51,6 +101,9 @@ func (r *review) statements(a *statement.Analysis) error {
 		}
 		if err != nil {
 			return err
+		}
+		if r.assigned = append(r.assigned, a.Statements[i].Variables...); a.Statements[i].Kind == statement.Prepare {
+			r.redefined = append(r.redefined, a.Statements[i].Name)
 		}
 	}
 	return nil
