@@ -39,7 +39,7 @@ type ApplierVariables struct {
 	mu         sync.Mutex   // orders it with other starts and stops, and guards the rest
 	requested  map[string]string
 	current    map[string]string // all values of the running applier
-	displaced  map[string]string // the global values of InnoDB's variables that are changed
+	displaced  map[string]string // the global values of the variables that are changed
 	overridden atomic.Bool       // they are not the global ones
 }
 
@@ -123,8 +123,8 @@ func (v *ApplierVariables) startLocked(ctx context.Context, values map[string]st
 	afterward, own := maps.Clone(global), map[string]string{}
 	v.displaced = map[string]string{}
 	for _, name := range changedOptions(global, wanted) {
-		if strings.HasPrefix(name, "innodb_") {
-			v.displaced[name], afterward[name] = global[name], wanted[name]
+		if v.displaced[name] = global[name]; strings.HasPrefix(name, "innodb_") {
+			afterward[name] = wanted[name]
 		} else if sessionOfAgent()[name] == "" {
 			own[name] = global[name]
 		}
@@ -134,7 +134,11 @@ func (v *ApplierVariables) startLocked(ctx context.Context, values map[string]st
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), gapLimit)
 		defer cancel()
 		if !maps.Equal(wanted, afterward) {
-			err = errors.Join(err, v.setGlobals(ctx, wanted, afterward), v.endClientsAfter(ctx, newest))
+			failed := v.setGlobals(ctx, wanted, afterward)
+			if failed == nil { // otherwise the next start or stop restores them
+				maps.DeleteFunc(v.displaced, func(name, value string) bool { return afterward[name] == value })
+			}
+			err = errors.Join(err, failed, v.endClientsAfter(ctx, newest))
 		}
 		if own["div_precision_increment"] != "" || own["block_encryption_mode"] != "" {
 			err = errors.Join(err, v.closeTables(ctx))
