@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -89,6 +90,7 @@ type peer struct {
 	verified  bool   // it has answered challenge
 	unguarded bool   // by its latest message; it gets no reports
 	sentAt    paxos.Time
+	ahead     *history // a reported history that this member compares when it has reached its end
 }
 
 type guard struct {
@@ -136,7 +138,7 @@ func (g *guard) attach(r *Replica, now paxos.Time) {
 		r.core.Step(now, paxos.Event{Kind: paxos.EventAbstain})
 	}
 	h, chosen := &g.history, r.core.Chosen()
-	if h.through+maxReplay < chosen || h.through == 0 && chosen > 0 {
+	if h.through+maxReplay < chosen {
 		*h = historyAfter(chosen - 1)
 	}
 	for h.through < chosen {
@@ -154,7 +156,7 @@ func (g *guard) attach(r *Replica, now paxos.Time) {
 func (r *Replica) Reconnected(id paxos.NodeID) {
 	if g := r.guard; g != nil {
 		p := g.peer(id)
-		p.challenge, p.verified, p.sentAt, g.dueAt = g.draw(), false, 0, 0
+		p.challenge, p.verified, p.sentAt, p.ahead, g.dueAt = g.draw(), false, 0, nil, 0
 	}
 }
 
@@ -216,18 +218,19 @@ func (g *guard) admit(now paxos.Time, m *paxos.Message) bool {
 func (g *guard) onReport(now paxos.Time, p *peer, rep *report) {
 	p.echo = rep.challenge
 	if p.conflict == 0 {
-		if p.conflict = rep.conflict; p.conflict == 0 {
-			p.conflict = g.compare(&rep.history)
-		}
-		if p.conflict != 0 {
-			g.urgent, g.changed = true, true
-		}
+		g.setConflict(p, cmp.Or(rep.conflict, g.compare(&rep.history)))
 	}
 	if p.conflict != 0 { // its marks are about another history
 		if rep.conflict == 0 {
 			g.send(now, p)
 		}
 		return
+	}
+	switch h := &rep.history; {
+	case h.through == g.history.through:
+		g.history.extendBack(h)
+	case h.through > g.history.through && (p.ahead == nil || p.ahead.through <= g.history.through):
+		p.ahead = h
 	}
 	if g.lostBy == 0 && !g.covers(rep.receiver) {
 		g.abstain(now, p.id)
@@ -243,6 +246,26 @@ func (g *guard) onReport(now paxos.Time, p *peer, rep *report) {
 	}
 	if rep.token != 0 {
 		g.proposeRecovery(now, p.id, rep.token)
+	}
+}
+
+func (g *guard) setConflict(p *peer, at paxos.Instance) {
+	if p.conflict = at; at != 0 {
+		g.urgent, g.changed = true, true
+	}
+}
+
+// add takes the next chosen entry. Under load, two members rarely report the same end of their
+// histories, so the one that is behind compares them when it gets there.
+func (g *guard) add(e *paxos.Entry) {
+	g.history.add(e)
+	for _, p := range g.peers {
+		if h := p.ahead; h != nil && h.through == g.history.through && p.conflict == 0 {
+			if g.setConflict(p, g.history.conflict(h)); p.conflict == 0 {
+				g.history.extendBack(h)
+			}
+			p.ahead = nil
+		}
 	}
 }
 

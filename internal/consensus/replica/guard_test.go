@@ -50,6 +50,26 @@ func TestBranchesConflict(t *testing.T) {
 	}
 }
 
+func TestLateHistoryIsExtendedBack(t *testing.T) {
+	const log, mixed = "a.bcdefghi", "a.bcdefXhi"
+	if i := sumAfter(4, mixed).conflict(sumAfter(0, log)); i != 0 {
+		t.Fatalf("a history without a checkpoint conflicts at %d", i)
+	}
+	late := sumAfter(4, mixed[:6])
+	for _, other := range []string{log[:5], log[:7], "a.bcdX"} {
+		if late.extendBack(sumAfter(0, other)); late.from != 6 {
+			t.Fatalf("%s was adopted", other)
+		}
+	}
+	late.extendBack(sumAfter(0, log[:6]))
+	for i := 6; i < len(mixed); i++ {
+		late.add(&paxos.Entry{Instance: paxos.Instance(i + 1), Kind: paxos.Normal, Data: []byte{mixed[i]}})
+	}
+	if late.conflict(sumAfter(0, mixed)) != 0 || late.conflict(sumAfter(0, log)) != 10 {
+		t.Errorf("conflicts at %d with itself and %d with the other history", late.conflict(sumAfter(0, mixed)), late.conflict(sumAfter(0, log)))
+	}
+}
+
 func FuzzGuardCodec(f *testing.F) {
 	m := mark{recovered: 1, start: 2, startID: 3, promised: paxos.Ballot{Round: 4, Node: 5}, last: 6}
 	f.Add((&report{challenge: 1, echo: 2, asks: true, token: 3, conflict: 4, sender: m, history: *sumAfter(0, "a.bc")}).encode())

@@ -81,10 +81,20 @@ func (h *history) conflict(o *history) paxos.Instance {
 		return a[len(b)].instance
 	case len(b) > len(a):
 		return b[len(a)].instance
-	case len(a) > 0 && h.through == o.through && h.sum-a[0].sum != o.sum-b[0].sum:
+	case h.through != o.through:
+	case len(a) > 0 && h.sum-a[0].sum != o.sum-b[0].sum, h.tail != 0 && o.tail != 0 && h.tail != o.tail:
 		return through
 	}
 	return 0
+}
+
+// extendBack adopts a history that agrees with this one, ends with the same entry and begins earlier.
+// A member that has started from a snapshot has no checkpoint, and sums can only be compared from one.
+func (h *history) extendBack(o *history) {
+	if o.from < h.from && o.through == h.through && o.tail == h.tail && h.tail != 0 {
+		*h = *o
+		h.checkpoints = slices.Clone(o.checkpoints)
+	}
 }
 
 func (h *history) within(from, through paxos.Instance) []checkpoint {

@@ -269,7 +269,7 @@ func (r *Replica) carryOut(now paxos.Time, eff *paxos.Effects) error {
 	for i := range eff.Chosen {
 		r.answer(eff.Chosen[i].Instance)
 		if r.guard != nil {
-			r.guard.history.add(&eff.Chosen[i])
+			r.guard.add(&eff.Chosen[i])
 		}
 	}
 	r.out.Reads = append(r.out.Reads, eff.Reads...)

@@ -26,6 +26,8 @@ var fixedSeeds = []uint64{
 	3533333340032,
 	// Two leaders, of the members before and behind a change, with a lease each.
 	80000045586,
+	// A member learns from two histories, and its own has no checkpoint.
+	1502103, 3708703, 14047882,
 }
 
 func check(t *testing.T, seed uint64) Stats {
