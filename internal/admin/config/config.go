@@ -239,12 +239,14 @@ type Flow struct {
 	MaxLag Duration `toml:"max_lag"`
 }
 
-// Replication configures how followers apply the log.
+// Replication configures how transactions reach the followers and are applied.
 type Replication struct {
 	// BatchedApply has a follower apply consecutive transactions as one.
 	BatchedApply bool `toml:"batched_apply"`
 	// ConcurrentAlter has followers execute a long ALTER TABLE at the same time as the master.
 	ConcurrentAlter bool `toml:"concurrent_alter"`
+	// GroupCommit has commits wait briefly for each other while the master's CPUs are saturated.
+	GroupCommit bool `toml:"group_commit"`
 }
 
 // Admin configures the admin API.
@@ -285,7 +287,7 @@ func Default() Config {
 		Log:         Log{Keep: DefaultLogKeep},
 		Copy:        Copy{Rate: 100 << 20, ReplayRate: 8 << 20},
 		Flow:        Flow{MaxLag: Duration(5 * time.Second)},
-		Replication: Replication{BatchedApply: true, ConcurrentAlter: true},
+		Replication: Replication{BatchedApply: true, ConcurrentAlter: true, GroupCommit: true},
 		Proxy:       Proxy{MaxConnections: 4000, ConnectTimeout: Duration(10 * time.Second), Reads: "any", KeepPasswords: true},
 		Switchover:  Switchover{Limit: Duration(15 * time.Second), Drain: Duration(2 * time.Second)},
 		Audit:       Audit{Enabled: true, Interval: Duration(time.Hour), Rate: 5000, ProveRate: 50000, MaxRate: 500000},

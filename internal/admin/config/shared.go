@@ -53,6 +53,7 @@ var shared = map[string]func(*Config) any{
 	"proxy.require_tls":            func(c *Config) any { return &c.Proxy.RequireTLS },
 	"replication.batched_apply":    func(c *Config) any { return &c.Replication.BatchedApply },
 	"replication.concurrent_alter": func(c *Config) any { return &c.Replication.ConcurrentAlter },
+	"replication.group_commit":     func(c *Config) any { return &c.Replication.GroupCommit },
 	"switchover.limit":             func(c *Config) any { return &c.Switchover.Limit },
 	"switchover.prefer":            func(c *Config) any { return &c.Switchover.Prefer },
 	"switchover.drain":             func(c *Config) any { return &c.Switchover.Drain },

@@ -60,7 +60,7 @@ func (t *Tail) attach(ctx context.Context) (connected bool, err error) {
 
 // follow reads events and sends acknowledgements until either fails.
 func (t *Tail) follow(ctx context.Context, c *client.Conn) (attached bool, err error) {
-	s := newStream(ctx, t, c.Reader())
+	s := newStream(ctx, t, c.NetConn(), c.Reader())
 	if err := s.first(); err != nil {
 		return false, err
 	}

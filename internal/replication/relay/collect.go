@@ -2,6 +2,7 @@ package relay
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
@@ -160,6 +161,9 @@ func (s *stream) took(n int) error {
 		if err := s.amend(true); err != nil {
 			return err
 		}
+		if first, ok := queryevent.First(afterGTID(s.bl.Open())); ok {
+			s.group.noteWriter(queryevent.Connection(first))
+		}
 		s.bl.EndTxn(s.txn)
 		s.end = end
 		if s.bl.Len() >= s.t.o.GroupSize {
@@ -183,5 +187,6 @@ func (s *stream) proposeGroup() error {
 	}
 	size := s.bl.Len()
 	data := s.bl.Finish()
+	s.group.propose(time.Now(), len(s.bl.Txns()))
 	return s.t.propose(data, s.bl.Txns(), s.end, size)
 }

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/semisync"
@@ -37,9 +39,12 @@ const (
 // stream reads the events of one dump. Event bytes go from the socket's buffer
 // straight into the value that they will be part of.
 type stream struct {
-	ctx context.Context
-	t   *Tail
-	br  *bufio.Reader
+	ctx  context.Context
+	t    *Tail
+	br   *bufio.Reader
+	conn net.Conn // of br
+
+	group groupCommit
 
 	frame   int  // bytes of the current frame that are not read yet
 	more    bool // the current frame is a full one: another follows
@@ -59,8 +64,8 @@ type stream struct {
 	offset    uint64            // of the chunk in bl
 }
 
-func newStream(ctx context.Context, t *Tail, br *bufio.Reader) *stream {
-	return &stream{ctx: ctx, t: t, br: br}
+func newStream(ctx context.Context, t *Tail, conn net.Conn, br *bufio.Reader) *stream {
+	return &stream{ctx: ctx, t: t, conn: conn, br: br, group: newGroupCommit(t.o.Saturated)}
 }
 
 // first reads the packet that a dump begins with. It shows whether the server
@@ -70,7 +75,7 @@ func (s *stream) first() error { return s.next() }
 // run reads until the connection ends or something is wrong with it.
 func (s *stream) run() error {
 	for {
-		if s.idle() {
+		if s.idle() && !s.awaitMore() {
 			// While the log works on this group, the next one gathers.
 			if err := s.proposeGroup(); err != nil {
 				return err
@@ -82,10 +87,19 @@ func (s *stream) run() error {
 	}
 }
 
-// idle reports whether whole transactions are here and nothing more has arrived:
-// they go now.
+// idle reports whether whole transactions are here and nothing more has arrived.
 func (s *stream) idle() bool {
 	return s.mode == between && s.bl.Started() && s.br.Buffered() < packetHead+binlog.HeaderSize
+}
+
+// awaitMore reports whether another event has arrived in the time that the group may wait.
+func (s *stream) awaitMore() bool {
+	until, waits := s.group.wait(time.Now(), len(s.bl.Txns()))
+	if !waits || s.conn.SetReadDeadline(until) != nil {
+		return false
+	}
+	_, err := s.br.Peek(packetHead + binlog.HeaderSize) // any other error is returned again
+	return s.conn.SetReadDeadline(time.Time{}) == nil && err == nil
 }
 
 // next reads one event.

@@ -116,7 +116,7 @@ func read(t testing.TB, p Proposer, known *gtid.Set, in io.Reader, groupSize, ch
 	tail := NewTail(p, nil, TailOptions{Epoch: 1, Node: 1, GroupSize: groupSize, ChunkSize: chunkSize, Logger: quiet()})
 	tail.proposed = known
 	tail.cancel = func(err error) { t.Errorf("tail ends: %v", err) }
-	return tail, newStream(t.Context(), tail, bufio.NewReaderSize(in, tailBuffer)).run()
+	return tail, newStream(t.Context(), tail, nil, bufio.NewReaderSize(in, tailBuffer)).run()
 }
 
 // together is all events of all values, checked to be whole transactions.
@@ -261,7 +261,7 @@ func TestStreamRefusesAGTIDOfTheLog(t *testing.T) {
 	c := &collector{}
 	tail := NewTail(c, nil, TailOptions{Epoch: 1, Node: 1, Logger: quiet()})
 	tail.before.Add(memlog.GTID(2))
-	err := newStream(t.Context(), tail, bufio.NewReader(bytes.NewReader(f.out))).run()
+	err := newStream(t.Context(), tail, nil, bufio.NewReader(bytes.NewReader(f.out))).run()
 	if !errors.Is(err, ErrDiverged) {
 		t.Fatalf("ended with %v", err)
 	}
@@ -272,7 +272,7 @@ func TestStreamRefusesAGTIDOfTheLog(t *testing.T) {
 
 // Positions have 32 bits in an event but files may be larger.
 func TestPositionsBeyond32Bits(t *testing.T) {
-	s := newStream(t.Context(), NewTail(nil, nil, TailOptions{Logger: quiet()}), nil)
+	s := newStream(t.Context(), NewTail(nil, nil, TailOptions{Logger: quiet()}), nil, nil)
 	for _, c := range []struct {
 		low  uint32
 		want uint64
@@ -404,7 +404,7 @@ func BenchmarkTailFraming(b *testing.B) {
 	tail.proposed = &gtid.Set{}
 	const group = 8 // transactions that arrive together
 	src := &repeat{b: f.out[head:], step: (len(f.out) - head) / txns * group}
-	s := newStream(b.Context(), tail, bufio.NewReaderSize(io.MultiReader(bytes.NewReader(f.out[:head]), src), tailBuffer))
+	s := newStream(b.Context(), tail, nil, bufio.NewReaderSize(io.MultiReader(bytes.NewReader(f.out[:head]), src), tailBuffer))
 	b.SetBytes(int64(len(f.events) / txns))
 	b.ReportAllocs()
 	for range 2 {

@@ -1,0 +1,81 @@
+package relay
+
+import (
+	"math/bits"
+	"runtime"
+	"time"
+)
+
+const (
+	// groupSpacing, divided by the number of CPUs, is the longest time from one group to the next.
+	groupSpacing = 12 * time.Millisecond
+	// groupSample is the period over which the load and the writers are observed.
+	groupSample = 100 * time.Millisecond
+	// writersPerWaiter limits the writers that wait for a group to one in this many.
+	writersPerWaiter = 3
+	// After maxMisses consecutive waits in vain, twice as many groups as before go at once.
+	maxMisses, maxSkipped = 3, 256
+)
+
+// groupCommit decides how long commits wait for others, to share one round of consensus. A round costs
+// about as much CPU time as a small transaction, so waiting raises the throughput if CPU time limits it.
+// Otherwise it only adds latency. Commits therefore wait only while all CPUs are busy, most writers are
+// still working, and waiting has recently brought further commits, which it does not if they all need
+// the same lock.
+type groupCommit struct {
+	saturated func() bool // nil disables waiting
+	spacing   time.Duration
+
+	sampled  time.Time
+	writers  [4]uint64 // since then, one bit for each connection ID modulo 256
+	target   int       // the size at which a group does not wait
+	proposed time.Time // of the previous group
+	waiting  int       // the size of the group when it began to wait; 0 if it has not
+	misses   int
+	skip     int // groups that do not wait
+}
+
+func newGroupCommit(saturated func() bool) groupCommit {
+	return groupCommit{saturated: saturated, spacing: groupSpacing / time.Duration(runtime.NumCPU())}
+}
+
+func (g *groupCommit) noteWriter(connection uint32) {
+	g.writers[connection/64%4] |= 1 << (connection % 64)
+}
+
+// wait reports until when a group of the given size waits for another transaction.
+func (g *groupCommit) wait(now time.Time, size int) (until time.Time, waits bool) {
+	until = g.proposed.Add(g.spacing)
+	if size >= g.target || g.skip > 0 || !now.Before(until) {
+		return until, false
+	}
+	if g.waiting == 0 {
+		g.waiting = size
+	}
+	return until, true
+}
+
+// propose records that a group of the given size is proposed.
+func (g *groupCommit) propose(now time.Time, size int) {
+	switch {
+	case g.waiting == 0:
+		g.skip = max(0, g.skip-1)
+	case size > g.waiting:
+		g.misses = 0
+	default:
+		if g.misses++; g.misses >= maxMisses {
+			g.skip = min(maxSkipped, 1<<min(g.misses, 16))
+		}
+	}
+	g.proposed, g.waiting = now, 0
+	if age := now.Sub(g.sampled); age >= groupSample {
+		writers := 0
+		for _, word := range g.writers {
+			writers += bits.OnesCount64(word)
+		}
+		if g.target = writers / writersPerWaiter; g.target < 2 || g.saturated == nil || !g.saturated() || age > 4*groupSample {
+			g.target = 0
+		}
+		g.sampled, g.writers = now, [4]uint64{}
+	}
+}
