@@ -25,6 +25,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/identity"
+	"github.com/phxsql/phxsql/internal/platform/proc"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/internal/replication/journal"
@@ -135,7 +136,7 @@ func (a *Agent) buildRelays(ctx context.Context) error {
 		ServerID: sourceServerID, ServerUUID: deriveUUID(a.secret, "log"), ServerVersion: a.install.Version.Release(),
 		Workers: a.db.Parallelism(), MendCascades: rowevent.MendCascades, Alters: a.db.alters, SpatialIndexes: a.db.Spatial,
 		Batches: a.db.Batches, BatchedApply: func() bool { return a.settings.Now().Replication.BatchedApply },
-		Variables: a.db.Variables, ZonedColumns: a.db.Replica.ZonedColumns,
+		Variables: a.db.Variables, VariableColumns: a.db.Replica.VariableColumns,
 		OmitSkipped: func() bool { s := a.loop.Last(); return s != nil && s.View.Restore.Accepted },
 		CaughtUp:    a.caughtUp, Errant: a.db.errant.Harmless, OnRefuse: a.sourceRefused, HoldForAudit: func(ctx context.Context, text []byte) { a.auditor.Hold(ctx, text) }, Logger: a.component("source"),
 	})
@@ -235,8 +236,10 @@ func (a *Agent) follow(c *config.Config) {
 
 func (a *Agent) newTail(ctx context.Context, epoch uint64) *relay.Tail {
 	user, password := a.db.Agent()
+	var cpus proc.Saturation
 	return relay.NewTail(a.revocations.Watch(a.intake), a.journal, relay.TailOptions{
 		Socket: a.db.Socket(), User: user, Password: password, ReplicaID: tailServerID, ReplicaUUID: deriveUUID(a.secret, "tail"),
 		Epoch: epoch, Node: uint64(a.cfg.Node.ID), Errant: a.db.errant.Harmless, Amender: a.inputs.NewAmender(ctx), Logger: a.component("tail"),
+		Saturated: func() bool { return a.settings.Now().Replication.GroupCommit && cpus.Sample() },
 	})
 }

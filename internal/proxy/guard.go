@@ -37,6 +37,8 @@ type GuardedCommand struct {
 type GuardedSession struct {
 	Watched bool // the Guard sees every text, whatever Concerns says
 	Notes   []string
+	// Definitions are statements that EXECUTE may run, and that the Guard must then check.
+	Definitions []string
 }
 
 // maxGuardedStatements limits the prepared statements that are remembered for a session. At the limit,

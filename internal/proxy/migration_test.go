@@ -12,6 +12,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/proxy/authcache"
 	"github.com/phxsql/phxsql/internal/proxy/header"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
@@ -334,6 +335,23 @@ func TestStatementsKeepTheirMeaning(t *testing.T) {
 		for n.master != 0 {
 			n.switchOver(t)
 		}
+	}
+}
+
+func TestPreparedStatementsKeepTheirWeekFormat(t *testing.T) {
+	n := startNodes(t)
+	conn, err := openDB(t, n.all[0].rw, "sha2", nil).Conn(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	if err := table.Exec(t.Context(), conn, "SET default_week_format = 3", "PREPARE s FROM 'SELECT WEEK(20210101)'"); err != nil {
+		t.Fatal(err)
+	}
+	n.switchOver(t)
+	var week int
+	if err := conn.QueryRowContext(t.Context(), "EXECUTE s").Scan(&week); err != nil || week != 53 {
+		t.Errorf("got week %d, %v", week, err)
 	}
 }
 

@@ -304,6 +304,10 @@ func refusedComputations(t *testing.T, c *drill.Cluster) {
 	execAll(t, ctx, conn, "UNLOCK TABLES", "SET div_precision_increment = 9")
 	const divides = "CREATE TABLE q (a INT, b DOUBLE AS (a / 3) STORED, d DATE, m TEXT AS (DATE_FORMAT(d, '%M')) STORED)"
 	refused(divides, "div_precision_increment must have")
+	execAll(t, ctx, conn, "PREPARE hidden FROM 'CREATE TABLE h (a INT, b DOUBLE AS (a / 3) STORED)'")
+	refused("EXECUTE hidden", "div_precision_increment must have")
+	execAll(t, ctx, conn, "CREATE PROCEDURE migrates() BEGIN IF TRUE THEN ALTER TABLE t ADD third DOUBLE AS (n / 3) STORED; END IF; END")
+	refused("CALL migrates()", "the table that it defines has expressions")
 	const checks = "CREATE TABLE k (a INT CHECK (a / 3 > 0.33333))"
 	refused(checks, "div_precision_increment must have")
 	if err := c.Exec(ctx, "USE refused", divides, checks, "CREATE VIEW v AS SELECT b FROM q"); err != nil {
@@ -366,4 +370,12 @@ func refusedComputations(t *testing.T, c *drill.Cluster) {
 	if why, err := c.Run(ctx, "why", "--addr", m.Admin); err != nil || !strings.Contains(why, "as a statement of its own") {
 		t.Errorf("the history gives no remedy: %v\n%s", err, why)
 	}
+	conn = sessionOn(t, ctx, db, nil, "nested")
+	execAll(t, ctx, conn, "CREATE TABLE t (a INT)", "INSERT INTO t VALUES (1)", "CREATE PROCEDURE adds() ALTER TABLE t ADD b DOUBLE AS (a / 3) STORED",
+		"CREATE PROCEDURE calls() CALL adds()", "SET div_precision_increment = 9")
+	refused("CALL calls()", "rolled back: div_precision_increment must have")
+	if err := c.WaitHealthy(ctx); err != nil {
+		t.Fatal(err)
+	}
+	membersAnswer(t, ctx, c, "nested", "SELECT * FROM t", "{1 true}")
 }

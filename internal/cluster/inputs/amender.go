@@ -216,10 +216,14 @@ func (a *Amender) statement(ctx context.Context, event []byte, fills bool) ([]by
 		return a.m.redirectCounter(event, q.Text, subject.Name)
 	}
 	clear(a.traits)
+	connection := queryevent.Connection(event)
 	if interrupt := a.m.announce(q, gtid.GTID{}); interrupt != nil {
+		if err := a.checkDefinition(ctx, event, q.Text); err != nil {
+			a.m.o.Refuse(connection, refusal("the statement is rolled back: "+err.Error()))
+			return nil, err
+		}
 		interrupt(ctx)
 	}
-	connection := queryevent.Connection(event)
 	w, key := a.m.watchOf(connection), strings.ToLower(subject.Schema+"\x00"+subject.Name)
 	prepared, empty := w.commits(ctx, subject), a.unwritten[key]
 	switch {
@@ -244,6 +248,33 @@ func (a *Amender) statement(ctx context.Context, event []byte, fills bool) ([]by
 		delete(values, mysqld.ReadThreads)
 	}
 	return withValues(event, values), nil
+}
+
+// checkDefinition refuses DDL that the Guard has not seen, if it has computed values with another value of a
+// pinned variable than followers use for later changes of those rows.
+func (a *Amender) checkDefinition(ctx context.Context, event []byte, text string) error {
+	server := a.m.o.Server
+	if h, _ := binlog.ParseHeader(event); h.ServerID != server.ServerID() {
+		return nil
+	}
+	for i, affects := range affectedBy(text) {
+		if !affects {
+			continue
+		}
+		p := pinned[i]
+		differs, err := mysqld.Inspect(ctx, server, func(ctx context.Context) (bool, error) {
+			global, err := server.GlobalVariables(ctx, p.name)
+			session, failed := server.SessionVariables(ctx, queryevent.Connection(event), p.name)
+			return p.differs(session, global), errors.Join(err, failed)
+		})
+		switch {
+		case err != nil && a.m.tracks(queryevent.Connection(event)): // any other session has not set the variable
+			return fmt.Errorf("the definition depends on %s, whose value in the session is unknown: %w", p.name, err)
+		case err == nil && differs:
+			return fmt.Errorf("%s must have its global value for a definition that depends on it", p.name)
+		}
+	}
+	return nil
 }
 
 // checkNumbering refuses a statement for which followers could compute other numbers.

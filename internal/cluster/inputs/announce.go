@@ -65,6 +65,19 @@ func (m *Master) track(ctx context.Context, c *proxy.GuardedCommand, s script) (
 	}
 }
 
+// tracks reports whether a command of a connection is listed as running.
+func (m *Master) tracks(connection uint32) bool {
+	cache := &m.dependents
+	cache.mu.Lock()
+	defer cache.mu.Unlock()
+	for r := range cache.running {
+		if r.connection == connection {
+			return true
+		}
+	}
+	return false
+}
+
 // allAnnounced first removes the announcements of statements that have been executed.
 func (m *Master) allAnnounced(ctx context.Context) (announced dependents, err error) {
 	c := &m.dependents
@@ -104,10 +117,7 @@ func (m *Master) announce(q queryevent.Query, g gtid.GTID) (interrupt func(conte
 	if !ok {
 		return nil
 	}
-	a, expressions := announcement{gtid: g, at: time.Now()}, readScript(q.Text).expressions
-	for i, p := range pinned {
-		a.affects[i] = slices.ContainsFunc(expressions, p.affects)
-	}
+	a := announcement{affects: *affectedBy(q.Text), gtid: g, at: time.Now()}
 	if !slices.Contains(a.affects[:], true) {
 		return nil
 	}

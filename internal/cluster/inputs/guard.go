@@ -47,8 +47,23 @@ func (m *Master) Admit(ctx context.Context, c *proxy.GuardedCommand) (done func(
 		notes := c.Session.Notes
 		c.Session.Notes = append(notes[max(0, len(notes)+1-maxNotes):], c.Text)
 	}
+	definitions := append(c.Session.Definitions, s.quotedDDL...)
+	if c.Session.Definitions = definitions[max(0, len(definitions)-maxNotes):]; s.executes {
+		for _, text := range c.Session.Definitions {
+			s.expressions = append(s.expressions, readScript(text).expressions...)
+		}
+	}
 	if c.Query == nil {
 		return nil, nil
+	}
+	if c.Session.Watched && c.Executes {
+		procedures, err := m.calledWithDDL(ctx, s)
+		if err != nil {
+			return nil, refusal(err.Error())
+		}
+		for _, p := range procedures {
+			s.expressions = append(s.expressions, expressionsOfBody(p.Text)...)
+		}
 	}
 	untrack, err := m.admitPinned(ctx, c, s)
 	if err == nil && c.Executes {
@@ -115,13 +130,22 @@ func (m *Master) hiddenTexts(ctx context.Context, c *proxy.GuardedCommand, s scr
 	if s.quotesNumbering || s.definesProcedure && mentionsNumbering(c.Text) {
 		texts = append(texts, hiddenText{text: c.Text})
 	}
-	procedures, err := m.proceduresThatAlter(ctx)
+	procedures, err := m.calledWithDDL(ctx, s)
 	for _, p := range procedures {
-		if slices.Contains(s.calls, strings.ToLower(p.Name)) {
+		if containsAny(p.Text, "alter") && mentionsNumbering(p.Text) {
 			texts = append(texts, hiddenText{p.Schema, p.Text})
 		}
 	}
 	return texts, err
+}
+
+// calledWithDDL returns the procedures that a script may call and that may execute DDL.
+func (m *Master) calledWithDDL(ctx context.Context, s script) ([]mysqld.ObjectText, error) {
+	if len(s.calls) == 0 {
+		return nil, nil
+	}
+	procedures, err := m.proceduresWithDDL(ctx)
+	return slices.DeleteFunc(slices.Clone(procedures), func(p mysqld.ObjectText) bool { return !slices.Contains(s.calls, strings.ToLower(p.Name)) }), err
 }
 
 // startWatch returns when the tables that exist are held.

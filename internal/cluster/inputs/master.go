@@ -85,15 +85,15 @@ func (m *Master) forgetProcedures() {
 	m.changes++
 }
 
-// proceduresThatAlter caches mysqld.Inspector.ProceduresThatAlter.
-func (m *Master) proceduresThatAlter(ctx context.Context) ([]mysqld.ObjectText, error) {
+// proceduresWithDDL caches mysqld.Inspector.ProceduresWithDDL.
+func (m *Master) proceduresWithDDL(ctx context.Context) ([]mysqld.ObjectText, error) {
 	m.mu.Lock()
 	cached, changes := m.procedures, m.changes
 	m.mu.Unlock()
 	if cached != nil {
 		return *cached, nil
 	}
-	list, err := m.o.Server.ProceduresThatAlter(ctx)
+	list, err := m.o.Server.ProceduresWithDDL(ctx)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if err == nil && m.changes == changes {

@@ -53,6 +53,16 @@ func calls(e sqltext.Tokens, functions ...string) bool {
 	return false
 }
 
+// affectedBy reports for each variable whether a text defines an expression that depends on it.
+func affectedBy(text string) *[len(pinned)]bool {
+	var affects [len(pinned)]bool
+	expressions := readScript(text).expressions
+	for i, p := range pinned {
+		affects[i] = slices.ContainsFunc(expressions, p.affects)
+	}
+	return &affects
+}
+
 func mentionsPinned[T string | []byte](text T) bool {
 	return containsAny(text, pinned[0].name, pinned[1].name, pinned[2].name)
 }

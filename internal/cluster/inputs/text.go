@@ -34,6 +34,7 @@ type script struct {
 	zone             string            // that it sets, in lowercase
 	quotesNumbering  bool              // a string in it may become part of a statement that numbers rows
 	assigned         map[string]string // the pinned variables that it sets, and their values in lowercase
+	quotedDDL        []string          // strings in it that define an expression with a pinned variable
 	expressions      []sqltext.Tokens  // that it defines for stored generated columns, indexes or constraints
 }
 
@@ -75,10 +76,37 @@ func readScript(text string) script {
 				s.numbered = append(s.numbered, n)
 			}
 		}
+		if !inProgram && t.Is(0, "set", "prepare") {
+			s.readQuotedDDL(t)
+		}
 		s.quotesNumbering = s.quotesNumbering || !inProgram && t.Is(0, "set", "prepare", "select", "call") &&
 			slices.ContainsFunc(t, func(k sqltext.Token) bool { return isQuoted(k) && mentionsNumbering(k.Text) })
 	}
 	return s
+}
+
+func (s *script) readQuotedDDL(t sqltext.Tokens) {
+	for _, k := range t {
+		if isQuoted(k) && mayDepend(k.Text) && containsAny(k.Text, "create", "alter") && slices.Contains(affectedBy(k.Value())[:], true) {
+			s.quotedDDL = append(s.quotedDDL, k.Value())
+		}
+	}
+}
+
+// expressionsOfBody returns the stored expressions that the body of a procedure defines. Its statements
+// can follow keywords such as BEGIN and THEN, or stand in strings.
+func expressionsOfBody(body string) (expressions []sqltext.Tokens) {
+	var s script
+	for _, t := range statementsOf(body) {
+		if at := t.Find(0, "create", "alter"); at >= 0 {
+			expressions = append(expressions, readScript(statementText(t.From(at))).expressions...)
+		}
+		s.readQuotedDDL(t)
+	}
+	for _, text := range s.quotedDDL {
+		expressions = append(expressions, readScript(text).expressions...)
+	}
+	return expressions
 }
 
 // maxTokens limits the tokens that are kept of a text. Beyond it, only the verb of each statement is.

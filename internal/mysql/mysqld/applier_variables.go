@@ -81,9 +81,18 @@ func (v *ApplierVariables) restart(ctx context.Context, values map[string]string
 	if err != nil { // it may still be running with the former values
 		values = v.requested
 	}
-	ctx, cancel := context.WithTimeout(ctx, gapLimit)
-	defer cancel()
-	return errors.Join(err, v.startLocked(ctx, values, v.startApplier))
+	start := func() error {
+		ctx, cancel := context.WithTimeout(ctx, gapLimit)
+		defer cancel()
+		return v.startLocked(ctx, values, v.startApplier)
+	}
+	failed := start()
+	if errors.Is(failed, context.DeadlineExceeded) { // the node has stalled, and the applier would stay stopped
+		if failed = v.replica.stopApplier(ctx); failed == nil {
+			failed = start()
+		}
+	}
+	return errors.Join(err, failed)
 }
 
 func (v *ApplierVariables) startApplier(ctx context.Context) error {

@@ -84,9 +84,9 @@ func (c *agentClient) inspect(ctx context.Context, what, query string, args []an
 	return nil
 }
 
-// ZonedColumns waits until the server has executed the GTID set, and returns the generated columns of a
-// table that depend on the time zone. A missing table has none; the applier reports it.
-func (r *Replica) ZonedColumns(ctx context.Context, executed string, name table.Name) ([]string, error) {
+// VariableColumns waits until the server has executed the GTID set, and returns the generated columns of a
+// table that depend on a variable. A missing table has none; the applier reports it.
+func (r *Replica) VariableColumns(ctx context.Context, executed string, name table.Name) ([]string, error) {
 	if err := r.AwaitExecuted(ctx, executed); err != nil {
 		return nil, err
 	}
@@ -95,8 +95,7 @@ func (r *Replica) ZonedColumns(ctx context.Context, executed string, name table.
 	if err != nil && !errcode.Is(err, errcode.NoSuchTable, errUnknownDatabase) {
 		return nil, fmt.Errorf("read the definition of %v: %w", name, err)
 	}
-	columns, _ := table.ZoneDependence(definition)
-	return columns, nil
+	return table.VariableColumns(definition), nil
 }
 
 const errUnknownDatabase = 1049

@@ -202,9 +202,9 @@ func (i *Inspector) Uses(ctx context.Context) ([]ObjectText, error) {
 		UNION ALL SELECT constraint_schema, table_name, `+fmt.Sprintf(quoted, "unique_constraint_schema", "referenced_table_name")+` FROM information_schema.referential_constraints`)
 }
 
-// ProceduresThatAlter lists the procedures whose bodies contain ALTER and either keyword for AUTO_INCREMENT.
-func (i *Inspector) ProceduresThatAlter(ctx context.Context) ([]ObjectText, error) {
+// ProceduresWithDDL lists the procedures whose bodies contain ALTER or CREATE.
+func (i *Inspector) ProceduresWithDDL(ctx context.Context) ([]ObjectText, error) {
 	return i.objectTexts(ctx, `SELECT routine_schema, routine_name, routine_definition FROM information_schema.routines
-		WHERE routine_type = 'PROCEDURE' AND routine_schema NOT IN ('mysql', 'sys') AND LOWER(routine_definition) LIKE '%alter%'
-		AND (LOWER(routine_definition) LIKE '%auto_increment%' OR LOWER(routine_definition) LIKE '%serial%')`)
+		WHERE routine_type = 'PROCEDURE' AND routine_schema NOT IN ('mysql', 'sys')
+		AND (LOWER(routine_definition) LIKE '%alter%' OR LOWER(routine_definition) LIKE '%create%')`)
 }

@@ -10,7 +10,7 @@ import (
 
 // ColumnOmitter removes columns from the before images of tables without a key, so that a replica does
 // not compare them. A replica computes the generated columns of a before image again, and finds no row if
-// it was written in another time zone.
+// it was written with another time zone or other variables.
 type ColumnOmitter struct {
 	out     func([]byte) error
 	columns func(t *Table) ([]string, error)

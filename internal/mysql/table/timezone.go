@@ -10,6 +10,17 @@ import (
 // between a TIMESTAMP and local time, in lowercase, and whether any such column, functional index or CHECK
 // constraint exists.
 func ZoneDependence(definition string) (columns []string, depends bool) {
+	return dependence(definition, "from_unixtime", "unix_timestamp", "convert_tz")
+}
+
+// VariableColumns is like ZoneDependence, and also returns the columns that may depend on other variables.
+func VariableColumns(definition string) []string {
+	columns, _ := dependence(definition, "from_unixtime", "unix_timestamp", "convert_tz", "/", "monthname", "dayname", "date_format", "aes_encrypt", "aes_decrypt")
+	return columns
+}
+
+// dependence finds the expressions with a TIMESTAMP column or one of the operations.
+func dependence(definition string, operations ...string) (columns []string, depends bool) {
 	t := sqltext.Tokenize(definition, sqltext.Mode{})
 	clauses := t.From(t.Find(0, "(") + 1).Split(",")
 	var inputs []string
@@ -20,7 +31,7 @@ func ZoneDependence(definition string) (columns []string, depends bool) {
 	}
 	converts := func(expression sqltext.Tokens) bool {
 		return slices.ContainsFunc(expression, func(k sqltext.Token) bool {
-			return k.Is("from_unixtime", "unix_timestamp", "convert_tz") || k.Kind == sqltext.Quoted && slices.Contains(inputs, k.Lower())
+			return k.Is(operations...) || k.Kind == sqltext.Quoted && slices.Contains(inputs, k.Lower())
 		})
 	}
 	for _, c := range clauses {

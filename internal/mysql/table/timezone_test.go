@@ -1,6 +1,17 @@
 package table
 
-import "testing"
+import (
+	"slices"
+	"testing"
+)
+
+func TestVariableColumns(t *testing.T) {
+	got := VariableColumns("CREATE TABLE `t` (`a` int, `d` date, `q` double GENERATED ALWAYS AS ((`a` / 3)) STORED, `p` int GENERATED ALWAYS AS ((`a` * 2)) STORED, " +
+		"`m` text GENERATED ALWAYS AS (monthname(`d`)) STORED, `r` int GENERATED ALWAYS AS ((`q` + 1)) VIRTUAL)")
+	if !slices.Equal(got, []string{"q", "m", "r"}) {
+		t.Errorf("got %v", got)
+	}
+}
 
 func TestZoneDependence(t *testing.T) {
 	for clause, want := range map[string]bool{

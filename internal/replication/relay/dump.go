@@ -76,7 +76,7 @@ func (s *Source) dump(ctx context.Context, w *framer, r dumpRequest, period time
 		return err
 	}
 	d := s.newDump(ctx, w, r, period)
-	d.omitter, d.defined = rowevent.NewColumnOmitter(d.out.write, d.zonedColumns), r.executed.Clone()
+	d.omitter, d.defined = rowevent.NewColumnOmitter(d.out.write, d.variableColumns), r.executed.Clone()
 	d.batcher.stream = stream
 	s.defined.Store(d.defined)
 	d.cursor, d.keyless = cursor, rowevent.NewKeylessRewriter(d.omitter.Write, s.o.ServerVersion)

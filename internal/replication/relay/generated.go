@@ -9,14 +9,14 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// zonedColumns returns the columns that a replica must not compare; see rowevent.ColumnOmitter. It waits
+// variableColumns returns the columns that a replica must not compare; see rowevent.ColumnOmitter. It waits
 // for the transactions sent so far only if one of them may have changed the table's definition.
-func (d *dump) zonedColumns(t *rowevent.Table) (columns []string, err error) {
-	if d.s.o.ZonedColumns == nil {
+func (d *dump) variableColumns(t *rowevent.Table) (columns []string, err error) {
+	if d.s.o.VariableColumns == nil {
 		return nil, nil
 	}
 	failed, err := d.whileIdle(func(ctx context.Context, _ string) (err error) {
-		columns, err = d.s.o.ZonedColumns(ctx, d.defined.String(), table.Name{Schema: t.Schema, Name: t.Name})
+		columns, err = d.s.o.VariableColumns(ctx, d.defined.String(), table.Name{Schema: t.Schema, Name: t.Name})
 		return err
 	})
 	if err != nil {

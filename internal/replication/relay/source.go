@@ -85,9 +85,9 @@ type SourceOptions struct {
 	SpatialIndexes SpatialIndexes
 	// Variables, if set, lets the replica execute DDL with the variables of the master's session.
 	Variables Variables
-	// ZonedColumns, if set, waits until the replica has executed the GTID set, and returns the generated
+	// VariableColumns, if set, waits until the replica has executed the GTID set, and returns the generated
 	// columns of a table that depend on the time zone, in lowercase.
-	ZonedColumns func(ctx context.Context, executed string, name table.Name) ([]string, error)
+	VariableColumns func(ctx context.Context, executed string, name table.Name) ([]string, error)
 
 	Logger *slog.Logger
 }
