@@ -37,6 +37,8 @@ type dispatcher struct {
 	command state.Command
 	state   state.Session
 	reads   readPolicy
+	// readLocked is set if the previous command may have taken the global read lock.
+	readLocked bool
 	guard   guardState
 }
 
@@ -116,7 +118,7 @@ func (d *dispatcher) dispatch(draining bool) error {
 		err = d.reads.await(s, c)
 	}
 	if err == nil {
-		err = settleGTIDs(s, c)
+		err = d.settleGTIDs(c)
 	}
 	if refusal, ok := errors.AsType[*wire.Error](err); ok && len(payload) < wire.MaxPayload {
 		return d.refuse(refusal, d.packet[3]+1)

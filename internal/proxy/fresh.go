@@ -85,10 +85,16 @@ func (p *readPolicy) await(s *session, c *state.Command) error {
 	return nil
 }
 
-// settleGTIDs lets a command of the read-only port see a GTID set without the gaps of batched apply.
-func settleGTIDs(s *session, c *state.Command) error {
+// settleGTIDs lets a command of the read-only port see a GTID set without the gaps of batched apply. The
+// set cannot change under a global read lock, so it is completed for whichever command follows that.
+func (d *dispatcher) settleGTIDs(c *state.Command) error {
+	s := d.s
 	settle := s.port.proxy.opt.SettleGTIDs
-	if s.port.rw || settle == nil || c.Analysis.Effects&statement.ReadsGTIDs == 0 {
+	if s.port.rw || settle == nil {
+		return nil
+	}
+	locks := c.Analysis.Has(statement.FlushWithLock)
+	if !locks && !d.readLocked && (c.Analysis.Effects|c.Indirect(s.port.proxy.opt.Programs))&statement.ReadsGTIDs == 0 {
 		return nil
 	}
 	socket.Leave(s.socket)
@@ -97,6 +103,7 @@ func settleGTIDs(s *session, c *state.Command) error {
 	if err := settle(ctx); err != nil {
 		return new(failure(codeTimeout, stateGeneral, "this node cannot report its GTID set now: "+err.Error()))
 	}
+	d.readLocked = locks
 	return nil
 }
 

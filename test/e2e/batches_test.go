@@ -20,7 +20,8 @@ import (
 func snapshotsOfBatchedFollower(t *testing.T, c *drill.Cluster) {
 	t.Helper()
 	ctx := limit(t, 5*time.Minute)
-	noError(t, c.Exec(ctx, "CREATE DATABASE batched", "CREATE TABLE batched.t (id INT PRIMARY KEY AUTO_INCREMENT)"))
+	noError(t, c.Exec(ctx, "CREATE DATABASE batched", "CREATE TABLE batched.t (id INT PRIMARY KEY AUTO_INCREMENT)",
+		"CREATE FUNCTION batched.position() RETURNS TEXT NO SQL RETURN @@GLOBAL.gtid_executed"))
 	noError(t, c.WaitHealthy(ctx))
 	master, err := c.Master(ctx)
 	noError(t, err)
@@ -33,7 +34,9 @@ func snapshotsOfBatchedFollower(t *testing.T, c *drill.Cluster) {
 	defer read.Close()
 
 	const writers, each = 8, 25
-	for round, query := range []string{"SELECT @@GLOBAL.GTID_EXECUTED", "SHOW BINARY LOG STATUS", "SHOW GLOBAL VARIABLES LIKE 'gtid_executed'"} {
+	for round, query := range []string{
+		"SELECT @@GLOBAL.GTID_EXECUTED", "SHOW BINARY LOG STATUS", "SHOW GLOBAL VARIABLES LIKE 'gtid_e%d'", "SELECT batched.position()", "EXECUTE hidden",
+	} {
 		noError(t, follower.Pause())
 		var wg sync.WaitGroup
 		errs := make([]error, writers)
@@ -64,8 +67,10 @@ func checkSnapshot(ctx context.Context, db *sql.DB, query, written string) error
 		return err
 	}
 	defer conn.Close()
-	if _, err := conn.ExecContext(ctx, "FLUSH TABLES WITH READ LOCK"); err != nil {
-		return err
+	for _, statement := range []string{"SET @text = CONCAT('SELECT @@GLOBAL.gtid', '_executed')", "PREPARE hidden FROM @text", "FLUSH TABLES WITH READ LOCK"} {
+		if _, err := conn.ExecContext(ctx, statement); err != nil {
+			return err
+		}
 	}
 	var text string
 	into := []any{&text}

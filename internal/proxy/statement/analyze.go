@@ -215,6 +215,9 @@ func kindOf(first sqltext.Token) Kind {
 	return Other
 }
 
+// variableTables are the tables of the Performance Schema that show the GTID set.
+var variableTables = [...]Name{NameOf("global_variables"), NameOf("session_variables"), NameOf("log_status")}
+
 // inspect examines the current token.
 func (s *scanner) inspect() {
 	switch t := &s.token; {
@@ -223,6 +226,9 @@ func (s *scanner) inspect() {
 		s.names = appendName(s.names, name)
 		// Some single-byte character sets have a space above 0x7f.
 		s.unsure = s.unsure || name == nonASCII && t.Kind == sqltext.Word && s.lexer.Mode.Encoding == sqltext.OtherASCII
+		if slices.Contains(variableTables[:], name) {
+			s.current.Effects |= ReadsGTIDs
+		}
 		if t.Is("call") {
 			ahead := s.lexer
 			s.names = appendName(s.names, callClass(true, nameAt(ahead.Take(3), 0) != nonASCII))

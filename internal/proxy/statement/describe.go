@@ -1,6 +1,7 @@
 package statement
 
 import (
+	"path"
 	"slices"
 	"strings"
 
@@ -78,7 +79,25 @@ func (s *Statement) describeShow(t sqltext.Tokens) {
 		if like := t.Find(1, "like"); like > 0 && t.Is(like-1, "variables") {
 			s.Effects |= variableReads(t.At(like + 1).Lower())
 		}
+		if at := t.Find(1, "variables"); at > 0 && mayListGTIDs(t.From(at+1)) {
+			s.Effects |= ReadsGTIDs
+		}
 	}
+}
+
+var likeToGlob = strings.NewReplacer(`\_`, "_", "%", "*", "_", "?")
+
+// mayListGTIDs takes the filter of SHOW VARIABLES. It is false for the lists of names that drivers send.
+func mayListGTIDs(filter sqltext.Tokens) bool {
+	return len(filter) == 0 || slices.ContainsFunc(filter, func(t sqltext.Token) bool {
+		if t.Kind != sqltext.String {
+			return !t.Is("like", "where", "variable_name", "=", "in", "or", "(", ",", ")")
+		}
+		return slices.ContainsFunc([]string{"gtid_executed", "gtid_purged"}, func(name string) bool {
+			matches, err := path.Match(likeToGlob.Replace(t.Lower()), name)
+			return matches || err != nil
+		})
+	})
 }
 
 func (s *Statement) describeDDL(t sqltext.Tokens) {

@@ -38,7 +38,7 @@ const (
 
 	// SetsReadPolicy marks an assignment that names ReadPolicyVariable.
 	SetsReadPolicy
-	// ReadsGTIDs marks a statement that names the server's GTID set, or waits for it.
+	// ReadsGTIDs marks a statement that may read the server's GTID set, or waits for it.
 	ReadsGTIDs
 
 	// All are the effects of an unknown text.
