@@ -89,6 +89,7 @@ func TestCopiedDisksAreForkedOrMoved(t *testing.T) {
 	}
 	original := awaitVoters(t, nodes, 1, 2, 3)
 	nodes[0].query("CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY); INSERT INTO d.t VALUES (1); SELECT 1")
+	nodes[0].awaitStatus(target) // a member has begun to send backups
 	for _, args := range [][]string{{"member", "set", strings.Join(hosts, ",")}, {"backup", "now"}} {
 		_, err := nodes[0].run(args...)
 		noError(t, err)
@@ -96,6 +97,7 @@ func TestCopiedDisksAreForkedOrMoved(t *testing.T) {
 	stopNodes(t, nodes)
 	nodes[0].says("--same-host", "fork", "--from", original)
 	copies, _ := elsewhere(t, nodes, hosts, 0x40)
+	copies[0].says("node.data_dir: belongs to the member at", "config", "check", "")
 	startNodes(nodes)
 	awaitVoters(t, nodes, 1, 2, 3)
 
@@ -182,7 +184,12 @@ func TestConflictingHistoryIsFenced(t *testing.T) {
 	noError(t, behind.Start())
 	noError(t, drill.Eventually(ctx, func() error { return c.Exec(ctx, "REPLACE INTO d.t VALUES (2)") }))
 
-	for range 2 {
+	unaware := first.Dir() + ".snapshot"
+	noError(t, drill.SaveDisk(ctx, first, unaware))
+	for round := range 3 {
+		if round == 1 { // the others refuse it now, so it cannot compare the histories itself
+			noError(t, drill.RevertDisk(ctx, first, unaware))
+		}
 		noError(t, first.Start())
 		testenv.Eventually(t, "the node to stop", func() bool { return !first.Running() })
 		if tail := first.LogTail(); !strings.Contains(tail, "this node is fenced") {

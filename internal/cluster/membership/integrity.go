@@ -17,8 +17,12 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// verdictDelay lets the other side of a conflict hear of it before the connections are closed.
-const verdictDelay = 500 * time.Millisecond
+const (
+	// verdictDelay lets the other side of a conflict hear of it before the connections are closed.
+	verdictDelay = 500 * time.Millisecond
+	// refusalsEvery is the interval at which the transport's errors are searched for conflicts.
+	refusalsEvery = time.Second
+)
 
 func lostReason(by paxos.NodeID) string {
 	return fmt.Sprintf("this node's disk is older than member %d remembers, as after the restore of a snapshot", by)
@@ -75,6 +79,8 @@ func (r *Roster) Problems() []api.Problem {
 // members, until ctx ends. It returns the error of Fenced.
 func (r *Roster) WatchIntegrity(ctx context.Context) error {
 	var was replica.Integrity
+	refusals := time.NewTicker(refusalsEvery)
+	defer refusals.Stop()
 	for {
 		changed := r.o.Group.Changed()
 		now := r.o.Group.Leader().Integrity
@@ -98,8 +104,21 @@ func (r *Roster) WatchIntegrity(ctx context.Context) error {
 		was = now
 		select {
 		case <-changed:
+		case <-refusals.C:
+			r.noteRefusals()
 		case <-ctx.Done():
 			return nil
+		}
+	}
+}
+
+// noteRefusals records the conflicts that a member has found before it could send its own history.
+func (r *Roster) noteRefusals() {
+	v := r.o.Group.Leader()
+	for _, p := range r.o.Transport.Status().Peers {
+		_, member := v.Members.Find(p.ID)
+		if member && !p.Connected && p.Reason == transport.Reason(transport.ErrHistoryConflict) && conflictWith(v, p.ID) == nil {
+			r.o.Group.Refused(p.ID)
 		}
 	}
 }

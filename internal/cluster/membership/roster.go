@@ -21,6 +21,7 @@ type Group interface {
 	Chosen() paxos.Instance
 	Bootstrap(ctx context.Context, ms paxos.Members) error
 	ProposeMembers(was, ms paxos.Members) error
+	Refused(id paxos.NodeID)
 }
 
 // Transport connects this node with others; see transport.Transport.

@@ -220,6 +220,9 @@ func (g *Group) stepInbox(now paxos.Time, in *input) {
 	for _, id := range in.reconnected {
 		g.rep.Reconnected(id)
 	}
+	for _, id := range in.refused {
+		g.rep.Refused(id)
+	}
 	for i := range in.urgent {
 		g.rep.Step(now, paxos.Event{Kind: paxos.EventMessage, Message: &in.urgent[i]})
 	}
@@ -235,6 +238,12 @@ func (g *Group) stepInbox(now paxos.Time, in *input) {
 	for _, inspect := range in.inspections {
 		inspect(g.rep.Core())
 	}
+}
+
+// Refused is described at replica.Replica.
+func (g *Group) Refused(id paxos.NodeID) {
+	g.inbox.refuse(id)
+	g.wake()
 }
 
 // inspect runs a function on the core during a turn.

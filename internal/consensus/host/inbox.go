@@ -24,6 +24,7 @@ type inbox struct {
 // input is what a turn takes from the inbox.
 type input struct {
 	reconnected []paxos.NodeID
+	refused     []paxos.NodeID
 	urgent      []paxos.Message // of leases, which do not wait behind entries
 	msgs        []paxos.Message
 	events      []paxos.Event
@@ -51,6 +52,12 @@ func (in *inbox) reconnect(id paxos.NodeID) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.next.reconnected = append(in.next.reconnected, id)
+}
+
+func (in *inbox) refuse(id paxos.NodeID) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.next.refused = append(in.next.refused, id)
 }
 
 func (in *inbox) tick() {

@@ -160,6 +160,13 @@ func (r *Replica) Reconnected(id paxos.NodeID) {
 	}
 }
 
+// Refused reports that a peer refuses connections because it has found a conflict with this member.
+func (r *Replica) Refused(id paxos.NodeID) {
+	if g := r.guard; g != nil && g.peer(id).conflict == 0 {
+		g.setConflict(g.peer(id), r.core.Chosen())
+	}
+}
+
 // Integrity returns the findings of the guard.
 func (r *Replica) Integrity() Integrity {
 	var in Integrity
