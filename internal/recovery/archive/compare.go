@@ -63,11 +63,17 @@ func (a *Archive) Compare(ctx context.Context, log journal.Log) (Comparison, err
 
 // Anchor returns the anchor of the archive's end, or zero if it has none.
 func (a *Archive) Anchor(ctx context.Context) (Anchor, error) {
+	current, err := a.Current(ctx)
+	return current.Anchor, err
+}
+
+// Current returns the archive's end, or the zero value if that record is missing or damaged.
+func (a *Archive) Current(ctx context.Context) (Current, error) {
 	current, err := a.current(ctx)
 	if IsLost(err) {
 		err = nil
 	}
-	return current.Anchor, err
+	return current, err
 }
 
 func compareAnchor(log journal.Log, a Anchor) (Comparison, error) {

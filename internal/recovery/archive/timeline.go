@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -94,6 +95,9 @@ func (t Timeline) Register(ctx context.Context, store Store) error {
 	return store.Put(ctx, clustersFolder+"/"+t.Name(), append(b, '\n'))
 }
 
+// ErrAmbiguous means that two timelines were written at the same time.
+var ErrAmbiguous = errors.New("the history is ambiguous")
+
 // ChooseTimeline returns the one of a cluster's timelines that was current at a point in time. It
 // refuses if an earlier timeline was still written after that one began.
 func ChooseTimeline(ctx context.Context, store Store, all []Timeline, m Moment) (Timeline, error) {
@@ -107,7 +111,7 @@ func ChooseTimeline(ctx context.Context, store Store, all []Timeline, m Moment) 
 			return Timeline{}, err
 		}
 		if current.At.After(all[n].Began) {
-			return Timeline{}, hint.Add(fmt.Errorf("timeline %s was still written after timeline %s began", earlier.ID(), all[n].ID()),
+			return Timeline{}, hint.Add(fmt.Errorf("%w: timeline %s was still written after timeline %s began", ErrAmbiguous, earlier.ID(), all[n].ID()),
 				"select one with --cluster; 'phxsql backup list --from TARGET' shows both")
 		}
 	}

@@ -129,6 +129,9 @@ func (b *Backup) Run(ctx context.Context) {
 		b.trackTarget(previous, c.Target)
 		if previous = c.Target; c.Target != "" && cluster != "" && b.o.Elected() {
 			b.serve(ctx, c, cluster)
+		} else if b.wishes.present().copy { // a request outlives a change of the settings, but not of the sender
+			b.o.Logger.Warn("requested full backup canceled: this member no longer sends backups")
+			b.wishes.fulfilled(wish{copy: true})
 		}
 	}
 }
@@ -237,7 +240,7 @@ func (b *Backup) rest() {
 	defer b.mu.Unlock()
 	b.status = nil
 	clear(b.failing)
-	b.wishes.fulfilled(wish{copy: true, trial: true})
+	b.wishes.fulfilled(wish{trial: true})
 }
 
 // Status tells what this node sends; nil if it does not have the task.
@@ -266,6 +269,7 @@ var problems = []problem{
 	{"copy", api.ProblemBackupStopped, troubleAfter, "retried automatically; older full backups remain usable until they expire"},
 	{"restore", "backup_not_restorable", 0, trialHint},
 	{"archive", "backup_not_restorable", 0, "a new full backup starts automatically"},
+	{"timelines", "backup_ambiguous", 0, "see \"Timelines\" in docs/operating/backup.md"},
 	{"trial", "backup_not_tried", 15 * time.Minute, "retried automatically; backup.verify sets the interval of trial restores"},
 }
 

@@ -74,6 +74,9 @@ func (s *session) copyIfDue(ctx context.Context, asked wish) (archive.Copy, erro
 // sweep deletes expired objects and surveys the rest.
 func (s *session) sweep(ctx context.Context) (*archive.Inventory, error) {
 	c, now := s.config, time.Now()
+	if s.b.o.Config() != c { // the session is about to end, and the new settings may keep more
+		return s.survey(ctx)
+	}
 	r := archive.Retention{Horizon: now.Add(-c.Keep.D()), Daily: c.KeepDaily, Weekly: c.KeepWeekly, Monthly: c.KeepMonthly, Zone: c.Zone()}
 	if err := s.archive.Sweep(ctx, r, now); err != nil {
 		return nil, err

@@ -70,7 +70,11 @@ func (s *session) followLog(ctx context.Context) error {
 		return err
 	}
 	s.b.o.Logger.Info("log archiving started", telemetry.KeyInstance, uint64(w.next))
-	var told archive.Current
+	told, err := s.archive.Current(ctx) // it stays valid while no master is known
+	if err != nil {
+		return err
+	}
+	told.End = 0
 	for more := false; ; {
 		if err := s.advance(ctx, w, &told); err != nil {
 			return err
@@ -84,8 +88,7 @@ func (s *session) followLog(ctx context.Context) error {
 			}
 			continue
 		}
-		err := s.verifyTimeline(ctx)
-		if err != nil {
+		if err := s.verifyTimeline(ctx); err != nil {
 			return err
 		}
 		if more, err = w.write(ctx); err != nil {

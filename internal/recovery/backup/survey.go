@@ -34,6 +34,9 @@ func (s *session) watchTarget(ctx context.Context) error {
 		if err := s.refillLog(ctx, v, v.Needed()); err != nil {
 			return err
 		}
+		if err := s.checkTimelines(ctx); err != nil {
+			return err
+		}
 		s.b.note("survey", nil)
 		if err := retry.Sleep(ctx, surveyEvery*time.Duration(1+v.Objects/surveyPage)); err != nil {
 			return err

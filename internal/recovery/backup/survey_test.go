@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -20,7 +21,12 @@ import (
 // runSender sends a log for a minute of simulated time, and then until stop is called. Its server is
 // down, so each attempt at a full backup is reported as errDown.
 func runSender(t *testing.T, dataDir, target string, log *chosen, usedByOthers bool) (b *Backup, stop func()) {
-	b = New(Options{
+	b = newSender(dataDir, target, log, usedByOthers)
+	return b, run(t, b)
+}
+
+func newSender(dataDir, target string, log *chosen, usedByOthers bool) *Backup {
+	return New(Options{
 		Log: log, Server: down{filepath.Join(dataDir, "mysqld")}, Cluster: func() string { return "C" }, Elected: func() bool { return true },
 		Config: func() config.Backup {
 			return config.Backup{Target: target, PublicKey: config.NoKey, Keep: config.Duration(time.Hour), Interval: config.Duration(time.Hour)}
@@ -28,10 +34,38 @@ func runSender(t *testing.T, dataDir, target string, log *chosen, usedByOthers b
 		Chosen:       func() (paxos.Instance, time.Time, bool) { return log.end, time.Now(), true },
 		UsedByOthers: func(string) bool { return usedByOthers }, Logger: slog.New(slog.DiscardHandler),
 	})
+}
+
+// run lets a sender work for a minute.
+func run(t *testing.T, b *Backup) (stop func()) {
 	ctx, cancel := context.WithCancel(t.Context())
 	go b.Run(ctx)
 	time.Sleep(time.Minute)
-	return b, func() { cancel(); synctest.Wait() }
+	return func() { cancel(); synctest.Wait() }
+}
+
+// The server is down, so the requested backup keeps failing for as long as it is attempted.
+func TestRequestOutlivesChangedSettings(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		b := newSender(dir, backedUp(t, dir), &chosen{first: 1, end: 7, size: 10}, false)
+		c := b.o.Config()
+		var daily atomic.Int32
+		b.o.Config = func() config.Backup {
+			now := c
+			now.KeepDaily = int(daily.Load())
+			return now
+		}
+		defer run(t, b)()
+		if reasons(b) != "" {
+			t.Fatal(reasons(b))
+		}
+		daily.Store(4)
+		b.Now()
+		if time.Sleep(time.Minute); reasons(b) == "" {
+			t.Error("the requested backup is not attempted")
+		}
+	})
 }
 
 // backedUp returns a target with the log through instance 7 and a full backup.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/events"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
@@ -124,6 +125,25 @@ func (s *session) verifyTimeline(ctx context.Context) error {
 		s.end(errDiverged)
 		return errDiverged
 	}
+	return nil
+}
+
+// checkTimelines reports a problem unless a restore of the latest point would use this session's timeline.
+func (s *session) checkTimelines(ctx context.Context) error {
+	all, err := archive.Timelines(ctx, s.store, s.timeline.Cluster)
+	if err != nil || len(all) == 0 {
+		return err
+	}
+	latest, err := archive.ChooseTimeline(ctx, s.store, all, archive.Moment{})
+	if err != nil && !errors.Is(err, archive.ErrAmbiguous) {
+		return err
+	}
+	var problem error
+	if err != nil || latest.Number != s.timeline.Number {
+		problem = hint.Add(fmt.Errorf("the target has another recent history of this cluster, so a restore must specify --cluster %s", s.timeline.ID()),
+			"stop any copy of this cluster, and delete the timelines that you do not need")
+	}
+	s.b.note("timelines", problem)
 	return nil
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/recovery/archive"
+	"github.com/phxsql/phxsql/paxos"
 )
 
 func TestRevertedClusterBeginsTimeline(t *testing.T) {
@@ -42,13 +43,31 @@ func TestRevertedClusterBeginsTimeline(t *testing.T) {
 			if latest, earlier := choose(archive.Moment{}), choose(archive.Moment{At: before}); latest != "C.2" || earlier != "C.1" {
 				t.Errorf("%s: the latest point is in %s, an earlier one in %s", name, latest, earlier)
 			}
-			_, stop := runSender(t, dir, target, &chosen{first: 1, end: 8, size: 10}, false)
+			b, stop := runSender(t, dir, target, &chosen{first: 1, end: 8, size: 10}, false)
 			defer stop()
+			if (name == "different") != strings.Contains(reasons(b), "must specify --cluster C.1") {
+				t.Errorf("%s: the problems are %q", name, reasons(b))
+			}
 			if got := choose(archive.Moment{}); name == "different" && !strings.Contains(got, "still written") {
 				t.Errorf("both timelines are written, and the latest point is in %s", got)
 			}
 		})
 	}
+}
+
+func TestSenderWithoutMasterKeepsTheTimeOfTheArchive(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		target := backedUp(t, dir)
+		stored := archive.Of(open(t, target), "C")
+		before, _ := stored.Current(t.Context())
+		b := newSender(dir, target, &chosen{first: 1, end: 7, size: 10}, false)
+		b.o.Chosen = func() (paxos.Instance, time.Time, bool) { return 0, time.Time{}, false }
+		run(t, b)()
+		if after, err := stored.Current(t.Context()); err != nil || before.At.IsZero() || after != before {
+			t.Errorf("%+v became %+v, %v", before, after, err)
+		}
+	})
 }
 
 // A copy of a cluster finds the archive intact when it starts, and diverges later.
