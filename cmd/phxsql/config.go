@@ -8,12 +8,16 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/cluster/bootstrap"
+	"github.com/phxsql/phxsql/internal/cluster/membership"
 	"github.com/phxsql/phxsql/internal/mysql/install"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
 )
 
 func configCommand(std stdio) *cobra.Command {
@@ -52,7 +56,7 @@ func checkConfig(ctx context.Context, path string, running bool, out io.Writer) 
 		return err
 	}
 	path = cmp.Or(path, "the environment")
-	faults := config.CheckStart(&c)
+	faults := append(config.CheckStart(&c), checkBinding(c)...)
 	forming := c.Node.ID == 0 && !running // with bootstrap.members, it may have no ID yet
 	if forming {
 		faults = slices.Concat(faults, config.CheckListed(&c), checkCreation(c))
@@ -95,6 +99,23 @@ func checkConfig(ctx context.Context, path string, running bool, out io.Writer) 
 	}
 	fmt.Fprintf(out, "%s: fine\n", path)
 	return nil
+}
+
+// checkBinding returns a fault if the data directory belongs to a member on another host.
+func checkBinding(c config.Config) config.Faults {
+	binding, err := membership.ReadBinding(c.Node.DataDir)
+	at, unknown := c.Advertised()
+	own, host := bootstrap.HostOf(binding.Peer), bootstrap.HostOf(at.Peer)
+	if err != nil || unknown != nil || binding.Peer == "" || strings.EqualFold(own, host) {
+		return nil // the other checks report an unreadable directory and a missing address
+	}
+	if blank, _ := datadir.Blank(c.Node.DataDir); blank {
+		return nil
+	}
+	return config.Faults{{
+		Key: "node.data_dir", Reason: fmt.Sprintf("belongs to the member at %s, but this node advertises %s", own, host),
+		Hint: "use 'phxsql fork' for a copy, or 'phxsql member move --from " + own + "'; otherwise correct advertise.host",
+	}}
 }
 
 // checkCreation returns what would keep a node from creating its cluster, as far as that needs no network.

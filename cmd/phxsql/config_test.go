@@ -98,6 +98,7 @@ func TestConfigCheckRefusesWhatWouldNotWork(t *testing.T) {
 		"BOOTSTRAP_PASSWORD_FILE=short":                          "bootstrap.password_file: the password has 3 characters",
 		"ENGINE_OPTIONS_PLUGIN_INNODB_FORCE_RECOVERY=1":          "write innodb_force_recovery",
 		"ENGINE_OPTIONS_LOOSE_PROXY_PROTOCOL_NETWORKS=*":         "proxy.trusted_proxies",
+		"ENGINE_OPTIONS_DEFAULT_TIME_ZONE=Europe/Zurrich":        "no such time zone",
 		"BOOTSTRAP_USER=root":                                    "bootstrap.user",
 		"BOOTSTRAP_RESTORE_CLUSTER=c":                            "no effect without bootstrap.restore_from",
 		"BOOTSTRAP_MEMBERS= NODE_ID=1":                           "no effect without bootstrap.members",

@@ -75,7 +75,7 @@ func diskCopyCommand(io stdio, cmd *cobra.Command, from *string, change func(con
 			return err
 		}
 		if *from == "" {
-			return &usageError{"--from is required", "start the node once: its error shows the complete command"}
+			return &usageError{"--from is required", "'phxsql status' on a running member shows the cluster's ID and the former host"}
 		}
 		cfg, _, err := loadStoppedNode(path)
 		if err != nil {
@@ -106,7 +106,7 @@ func describeDiskCopy(res diskcopy.Result, dir string) string {
 	case diskcopy.Discarded:
 		return "This copy is not needed. Start the node: it joins the fork, and then deletes the copy."
 	case diskcopy.Moved:
-		return fmt.Sprintf("This member of cluster %s is now at %s. Start it, and never start its former machine's node again.", res.Cluster, res.Peer)
+		return fmt.Sprintf("This member of cluster %s is now at %s. Start it, and delete the data directory on its former machine.", res.Cluster, res.Peer)
 	}
 	if res.Cluster == "" {
 		return fmt.Sprintf("Nothing was changed: %s holds no member's data.", dir)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/platform/proc"
+	"github.com/phxsql/phxsql/internal/platform/zoneinfo"
 )
 
 // Ineffective returns the settings and variables that the node ignores or cannot honor, and those
@@ -46,6 +47,9 @@ func Ineffective(c *Config, environ []string) Faults {
 	values := map[string]string{"backup.target": c.Backup.Target, "bootstrap.restore_from": b.RestoreFrom}
 	for name, value := range c.Engine.Options {
 		values[optionPrefix+name] = value
+		if zone := mysqld.ZoneName(name, value); zone != "" {
+			k.add(zoneinfo.InTables(zone), optionPrefix+name, "has no effect, because there is no such time zone", "use a name such as Europe/Zurich, or an offset such as +01:00")
+		}
 	}
 	return append(k.faults, Discouraged(values)...)
 }

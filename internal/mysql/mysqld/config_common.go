@@ -144,6 +144,14 @@ func namedZone(options map[string]string) string {
 	return ""
 }
 
+// ZoneName returns the value of an option if that is default_time_zone and names a zone, otherwise "".
+func ZoneName(option, value string) string {
+	if namedZone(map[string]string{option: value}) == "" {
+		return ""
+	}
+	return value
+}
+
 // environment gives the server its time zone.
 func (o *Options) environment(env []string) []string {
 	o.mu.Lock()

@@ -62,6 +62,17 @@ func OnMachine(name string) bool {
 	return err == nil || !Known(name) // a rule instead of a name needs no file
 }
 
+// InTables reports whether MySQL's tables get a zone of this name. They ignore case.
+func InTables(name string) bool {
+	if Known(name) {
+		return true
+	}
+	db, err := Load()
+	return err != nil || slices.ContainsFunc(db.Zones, func(z Zone) bool {
+		return slices.ContainsFunc(z.Names, func(n string) bool { return strings.EqualFold(n, name) })
+	})
+}
+
 // Known reports whether a name is one of a zone, of the machine or of this program.
 func Known(name string) bool {
 	if name == "" || name == "Local" {
