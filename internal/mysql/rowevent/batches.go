@@ -2,6 +2,7 @@ package rowevent
 
 import (
 	"hash/crc32"
+	"slices"
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 )
@@ -18,17 +19,24 @@ type columnValue struct {
 }
 
 // batches divides the rows of an UPDATE event into batches, and returns their sizes in bytes, or nil if
-// the event cannot be read. Ambiguous reports that two different before images have the same checksum.
-// A replica cannot tell them apart if they differ only in a JSON type, such as DECIMAL and DOUBLE.
+// the event cannot be read. Ambiguous reports that a before image has the checksum of a different earlier
+// image. A replica cannot tell them apart if they differ only in a JSON type, such as DECIMAL and DOUBLE.
 func (n *netChange) batches(kind binlog.Type, body []byte) (sizes []int, ambiguous bool) {
 	b := batch{map[uint32]bool{}, map[uint32]bool{}, map[columnValue]bool{}}
-	images := map[uint32]string{}
+	images, results := map[uint32]string{}, map[uint32]string{}
 	err := n.each(kind, body, func(c *RawChange) error {
 		c.completeAfter()
 		before, after := n.table.checksum(c.Before), n.table.checksum(c.After)
 		image := string(n.table.appendImage(nil, c.Before))
-		if other, ok := images[before]; ok && other != image {
-			ambiguous = true
+		for _, earlier := range [...]string{images[before], results[before]} {
+			ambiguous = ambiguous || earlier != "" && earlier != image
+		}
+		if n.table.hasJSON() {
+			result := string(n.table.appendImage(nil, c.After))
+			if other := results[after]; other != "" && other != result {
+				result = "several"
+			}
+			results[after] = result
 		}
 		if images[before] = image; len(sizes) == 0 || b.conflicts(c, before, after) {
 			sizes = append(sizes, 0)
@@ -69,6 +77,10 @@ func (b *batch) add(c *RawChange, before, after uint32) {
 			b.released[columnValue{i, string(cell.Bytes)}] = true
 		}
 	}
+}
+
+func (t *Table) hasJSON() bool {
+	return slices.ContainsFunc(t.Columns, func(c Column) bool { return c.kind == typeJSON })
 }
 
 // completeAfter fills in the unchanged columns, which an after image omits unless binlog_row_image is FULL.

@@ -229,7 +229,8 @@ func (k *KeylessRewriter) collect(n *netChange, r rowsHead) bool {
 			return false
 		}
 		n.scans++
-		many := r.flags&rowsEnd == 0 && (len(k.event) >= largeEvent || n.scans > maxScans)
+		// A later event could take a result of this one for a row that differs only in a JSON type.
+		many := r.flags&rowsEnd == 0 && (len(k.event) >= largeEvent || n.scans > maxScans || isUpdate(kind) && n.table.hasJSON())
 		if !many && (kind == binlog.DeleteRows || k.updatesInPlace(n, body)) {
 			return false
 		}

@@ -32,6 +32,16 @@ func (k *keylessRig) collidingResults(t *testing.T) {
 	k.compare(t, "words", "t.words")
 }
 
+// chainedJSONTypes gives a row the values of the next one that the statement updates, except for a JSON type.
+func (k *keylessRig) chainedJSONTypes(t *testing.T) {
+	const rows = "INSERT INTO chained VALUES (0, JSON_ARRAY(1.5)), (1, JSON_ARRAY(1.5e0))"
+	k.run(t, "CREATE TABLE chained (v INT, j JSON)", "CREATE TABLE chained_log (v INT)", rows, "UPDATE chained SET v = 3 * v + 1")
+	k.compare(t, "chained", "t.chained")
+	k.run(t, "TRUNCATE chained", rows, "CREATE TRIGGER chain AFTER UPDATE ON chained FOR EACH ROW INSERT INTO chained_log VALUES (NEW.v)",
+		"UPDATE chained SET v = 3 * v + 1")
+	k.compare(t, "chained", "t.chained")
+}
+
 // shiftedParentKeys violates a unique key on the follower unless it updates the rows in the master's order.
 func (k *keylessRig) shiftedParentKeys(t *testing.T) {
 	k.run(t, "CREATE TABLE shifted (id INT UNIQUE)", "CREATE TABLE follows (p INT, FOREIGN KEY (p) REFERENCES shifted (id) ON UPDATE CASCADE)",

@@ -54,6 +54,7 @@ func TestTablesWithoutAKey(t *testing.T) {
 	t.Run("SmallStatementsKeepTheOrder", k.smallStatementsKeepTheOrder)
 	t.Run("SimilarRows", k.similarRows)
 	t.Run("CollidingResults", k.collidingResults)
+	t.Run("ChainedJSONTypes", k.chainedJSONTypes)
 	t.Run("TriggersWithCascades", k.triggersWithCascades)
 	t.Run("JoinsWithCascades", k.joinsWithCascades)
 	t.Run("PartialJSON", k.partialJSON)
