@@ -68,6 +68,7 @@ func omittedFullTextRows(t *testing.T, c *drill.Cluster) {
 		"inserted": "INSERT INTO @ VALUES (7, 0, 'wanted'); UPDATE @ SET id = -1 WHERE id = 7",
 		"updated":  "UPDATE @ SET body = 'wanted'; UPDATE @ SET id = 1",
 		"large":    "INSERT INTO @ VALUES (7, 0, CONCAT('wanted', SPACE(2000000))); UPDATE @ SET id = -1 WHERE id = 7",
+		"reversed": "ALTER TABLE @ DROP PRIMARY KEY, ADD PRIMARY KEY (id DESC); BEGIN; UPDATE @ SET body = 'wanted'; UPDATE @ SET id = 256",
 		"raised":   "UPDATE @ SET body = 'wanted'; UPDATE @ SET id = 256",
 		"together": "UPDATE @ SET n = 1; UPDATE @ SET body = 'wanted', id = 1",
 		"earlier":  "UPDATE @ SET body = 'wanted'; COMMIT; BEGIN; UPDATE @ SET n = 1; UPDATE @ SET id = 1",

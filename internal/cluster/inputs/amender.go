@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -172,10 +173,13 @@ func (a *Amender) rows(ctx context.Context, begin, rest []byte, whole bool) []by
 
 // traits are the properties of a table that its table map does not show.
 type traits struct {
-	zoned     bool // an expression depends on the time zone
-	fullText  bool
-	recursive bool // a foreign key refers to the table itself
+	zoned      bool // an expression depends on the time zone
+	fullText   bool
+	descending bool // a primary or unique key has a descending part
+	recursive  bool // a foreign key refers to the table itself
 }
+
+var descendingKey = regexp.MustCompile(`\n  (PRIMARY|UNIQUE) KEY .* DESC[,)]`)
 
 // traitsOf assumes a zoned and recursive table if the definition cannot be read now.
 func (a *Amender) traitsOf(ctx context.Context, schema, name []byte) traits {
@@ -194,6 +198,7 @@ func (a *Amender) traitsOf(ctx context.Context, schema, name []byte) traits {
 	}
 	_, t.zoned = table.ZoneDependence(definition)
 	t.fullText = strings.Contains(definition, "\n  FULLTEXT KEY `")
+	t.descending = descendingKey.MatchString(definition)
 	t.recursive = strings.Contains(definition, " REFERENCES "+sqltext.Name(qualified.Name)+" (")
 	a.traits[string(a.key)] = t
 	return t

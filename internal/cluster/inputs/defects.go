@@ -27,7 +27,7 @@ import (
 // The other defect is described at rowevent.Writes.Unindexed. It can only be reported.
 
 // UnindexedWarning is the log message for a table whose FULLTEXT indexes may lack a row.
-const UnindexedWarning = "FULLTEXT searches may miss a row whose primary key was lowered; run ALTER TABLE ... FORCE"
+const UnindexedWarning = "FULLTEXT searches may miss a row whose primary key was changed; run ALTER TABLE ... FORCE"
 
 var errDeadlock = wire.Error{
 	Code: 1213, State: "40001",
@@ -55,8 +55,9 @@ func (a *Amender) examine(ctx context.Context, amendment relay.Amendment, logged
 	if e.tables == nil && !a.updatesFullText(ctx, rest, whole) {
 		return amendment, nil
 	}
-	e.writes = rowevent.NewWrites(func(t *rowevent.Table) bool {
-		return a.traitsOf(ctx, []byte(t.Schema), []byte(t.Name)).fullText
+	e.writes = rowevent.NewWrites(func(t *rowevent.Table) (fullText, descending bool) {
+		traits := a.traitsOf(ctx, []byte(t.Schema), []byte(t.Name))
+		return traits.fullText, traits.descending
 	})
 	if e.write(logged); !whole {
 		e.begin = slices.Clone(begin)

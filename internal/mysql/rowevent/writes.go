@@ -44,20 +44,21 @@ const maxWritten = 1 << 20
 type Writes struct {
 	// UndoRecords is at most the number of undo log records that the changes have needed.
 	UndoRecords int
-	// Unindexed are the tables in which a row got a lower primary key after its text was written. InnoDB
-	// omits such a row from FULLTEXT indexes, because it finds the deleted record first at the commit.
+	// Unindexed are the tables in which a row moved backward in the primary key after its text was written.
+	// InnoDB omits such a row from FULLTEXT indexes, because it finds the deleted record first at the commit.
 	Unindexed []*Table
 
-	fullText func(*Table) bool
+	describe func(*Table) (fullText, descending bool)
 	written  map[uint64]bool // by the hash of the table and the key
 	expander expander
 	cascades cascadeMender // omits deletions that are logged twice
 	decoder  *Decoder
 }
 
-// NewWrites takes a function that reports whether a table has a FULLTEXT index. The caller must call Close.
-func NewWrites(fullText func(*Table) bool) *Writes {
-	w := &Writes{fullText: fullText, written: map[uint64]bool{}}
+// NewWrites takes a function that reports whether a table has a FULLTEXT index, and whether its primary key
+// may be descending. The caller must call Close.
+func NewWrites(describe func(*Table) (fullText, descending bool)) *Writes {
+	w := &Writes{describe: describe, written: map[uint64]bool{}}
 	w.decoder = NewDecoder(writesHandler{w})
 	w.expander.out, w.cascades.out = w.cascades.write, w.decoder.Write
 	return w
@@ -82,7 +83,11 @@ func (w writesHandler) Row(c *RawChange) error {
 	if moved >= 0 && !c.Table.prefixKey { // InnoDB deletes the record and inserts another
 		w.UndoRecords++
 	}
-	if c.After == nil || c.Table.key == nil || !w.fullText(c.Table) {
+	if c.After == nil || c.Table.key == nil {
+		return nil
+	}
+	fullText, descending := w.describe(c.Table)
+	if !fullText {
 		return nil
 	}
 	key, _ := c.Table.rowKey(c.After, c.Before)
@@ -90,8 +95,8 @@ func (w writesHandler) Row(c *RawChange) error {
 	if !written && moved >= 0 {
 		old, _ := c.Table.rowKey(c.Before, nil)
 		written = w.written[maphash.String(rowSeed, old)] || len(w.written) == maxWritten
-		lower := !c.Table.Columns[moved].increases(c.Before[moved], c.After[moved])
-		if written && lower && !slices.ContainsFunc(w.Unindexed, func(t *Table) bool { return t.Signature == c.Table.Signature }) {
+		backward := descending || !c.Table.Columns[moved].increases(c.Before[moved], c.After[moved])
+		if written && backward && !slices.ContainsFunc(w.Unindexed, func(t *Table) bool { return t.Signature == c.Table.Signature }) {
 			w.Unindexed = append(w.Unindexed, c.Table)
 		}
 	}
