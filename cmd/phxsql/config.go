@@ -103,11 +103,12 @@ func checkConfig(ctx context.Context, path string, running bool, out io.Writer) 
 
 // checkBinding returns a fault if the data directory belongs to a member on another host.
 func checkBinding(c config.Config) config.Faults {
-	binding, err := membership.ReadBinding(c.Node.DataDir)
-	at, unknown := c.Advertised()
+	// The other checks report an unreadable directory and a missing address.
+	binding, _ := membership.ReadBinding(c.Node.DataDir)
+	at, _ := c.Advertised()
 	own, host := bootstrap.HostOf(binding.Peer), bootstrap.HostOf(at.Peer)
-	if err != nil || unknown != nil || binding.Peer == "" || strings.EqualFold(own, host) {
-		return nil // the other checks report an unreadable directory and a missing address
+	if own == "" || host == "" || strings.EqualFold(own, host) {
+		return nil
 	}
 	if blank, _ := datadir.Blank(c.Node.DataDir); blank {
 		return nil

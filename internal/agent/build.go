@@ -162,7 +162,9 @@ func (a *Agent) buildLog() error {
 	if err != nil {
 		return err
 	}
-	a.roster = membership.NewRoster(membership.RosterOptions{Self: a.cfg.Node.ID, Binding: binding, Log: a.wal.Identity(), Group: a.group, Transport: a.transport, Wish: a.wish, Logger: a.log})
+	a.roster = membership.NewRoster(membership.RosterOptions{
+		Self: a.cfg.Node.ID, Binding: binding, Log: a.wal.Identity(), Group: a.group, Transport: a.transport, Wish: a.wish, Refused: a.host.Refused, Logger: a.log,
+	})
 	a.peers = peers.New(peers.Options{
 		Self: a.cfg.Node.ID, Boot: a.boot, Transport: a.transport, Group: a.group, Known: a.roster.Known, Cluster: a.roster.Cluster,
 		Describe: a.announcement, Serves: a.serves, Changed: func() { go a.loop.Wake() }, Logger: a.log,

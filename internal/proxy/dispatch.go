@@ -39,7 +39,7 @@ type dispatcher struct {
 	reads   readPolicy
 	// readLocked is set if the previous command may have taken the global read lock.
 	readLocked bool
-	guard   guardState
+	guard      guardState
 }
 
 // keptPacket is the largest command buffer that an idle session keeps.

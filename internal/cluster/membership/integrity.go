@@ -118,7 +118,7 @@ func (r *Roster) noteRefusals() {
 	for _, p := range r.o.Transport.Status().Peers {
 		_, member := v.Members.Find(p.ID)
 		if member && !p.Connected && p.Reason == transport.Reason(transport.ErrHistoryConflict) && conflictWith(v, p.ID) == nil {
-			r.o.Group.Refused(p.ID)
+			r.o.Refused(p.ID)
 		}
 	}
 }

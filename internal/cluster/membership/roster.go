@@ -21,7 +21,6 @@ type Group interface {
 	Chosen() paxos.Instance
 	Bootstrap(ctx context.Context, ms paxos.Members) error
 	ProposeMembers(was, ms paxos.Members) error
-	Refused(id paxos.NodeID)
 }
 
 // Transport connects this node with others; see transport.Transport.
@@ -39,6 +38,7 @@ type RosterOptions struct {
 	Group     Group
 	Transport Transport
 	Wish      *Wish
+	Refused   func(id paxos.NodeID) // see host.Host
 	Logger    *slog.Logger
 }
 

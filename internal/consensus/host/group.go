@@ -240,12 +240,6 @@ func (g *Group) stepInbox(now paxos.Time, in *input) {
 	}
 }
 
-// Refused is described at replica.Replica.
-func (g *Group) Refused(id paxos.NodeID) {
-	g.inbox.refuse(id)
-	g.wake()
-}
-
 // inspect runs a function on the core during a turn.
 func (g *Group) inspect(look func(*paxos.Core)) {
 	g.inbox.inspect(look)

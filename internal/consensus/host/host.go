@@ -164,6 +164,16 @@ func (h *Host) Reconnected(id paxos.NodeID) {
 	})
 }
 
+// Refused reports that a node refuses connections because its history conflicts with this node's.
+func (h *Host) Refused(id paxos.NodeID) {
+	h.groups.Range(func(_, v any) bool {
+		g := v.(*Group)
+		g.inbox.refuse(id)
+		g.wake()
+		return true
+	})
+}
+
 // DiskFull reports whether there is no room for the log on its disk.
 func (h *Host) DiskFull() bool { return h.full.Load() }
 
