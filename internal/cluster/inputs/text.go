@@ -94,7 +94,7 @@ func (s *script) readQuotedDDL(t sqltext.Tokens) {
 }
 
 // expressionsOfBody returns the stored expressions that the body of a procedure defines. Its statements
-// can follow keywords such as BEGIN and THEN, or stand in strings.
+// can follow keywords such as BEGIN and THEN, or appear in string literals.
 func expressionsOfBody(body string) (expressions []sqltext.Tokens) {
 	var s script
 	for _, t := range statementsOf(body) {

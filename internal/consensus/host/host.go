@@ -155,20 +155,16 @@ func (h *Host) HandleMessages(_ paxos.NodeID, id paxos.Group, msgs []paxos.Messa
 }
 
 // Reconnected reports a new connection from a node, before any of its messages.
-func (h *Host) Reconnected(id paxos.NodeID) {
-	h.groups.Range(func(_, v any) bool {
-		g := v.(*Group)
-		g.inbox.reconnect(id)
-		g.wake()
-		return true
-	})
-}
+func (h *Host) Reconnected(id paxos.NodeID) { h.notify(func(in *inbox) { in.reconnect(id) }) }
 
 // Refused reports that a node refuses connections because its history conflicts with this node's.
-func (h *Host) Refused(id paxos.NodeID) {
+func (h *Host) Refused(id paxos.NodeID) { h.notify(func(in *inbox) { in.refuse(id) }) }
+
+// notify adds to the inbox of every group, and wakes it.
+func (h *Host) notify(add func(*inbox)) {
 	h.groups.Range(func(_, v any) bool {
 		g := v.(*Group)
-		g.inbox.refuse(id)
+		add(&g.inbox)
 		g.wake()
 		return true
 	})

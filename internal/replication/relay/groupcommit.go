@@ -13,7 +13,8 @@ const (
 	groupSample = 100 * time.Millisecond
 	// writersPerWaiter limits the writers that wait for a group to one in this many.
 	writersPerWaiter = 3
-	// After maxMisses consecutive waits in vain, twice as many groups as before go at once.
+	// After maxMisses consecutive waits without a new commit, the number of groups that skip the
+	// wait doubles with each further one, up to maxSkipped.
 	maxMisses, maxSkipped = 3, 256
 )
 
