@@ -15,11 +15,15 @@ const (
 	behindAfter = 500 * time.Millisecond
 	// urgentFor is how long the source does not gather after somebody has waited for the replica.
 	urgentFor = 100 * time.Millisecond
+	// maxIdle is how long an applier may stay without work while a backlog waits for a pause to end.
+	maxIdle = 500 * time.Millisecond
 )
 
 var (
 	// ErrFull means that all rows of Table are in use. Changed reports when to try again.
 	ErrFull = errors.New("too many batches are in progress")
+	// ErrPaused means that the batch must wait for a pause to end. Changed reports when to try again.
+	ErrPaused = errors.New("batches are paused")
 	// ErrSuspended means that transactions must be sent separately.
 	ErrSuspended = errors.New("batches are suspended")
 )
@@ -52,6 +56,8 @@ type Ledger struct {
 	changed chan struct{}
 
 	suspended   int       // calls of Suspend that have not ended
+	paused      int       // calls of Pause that have not ended
+	idleSince   time.Time // when the last batch was removed or the first pause began, whichever is later
 	failed      *gtid.Set // transactions to apply separately
 	serialUntil time.Time
 	waiters     int
@@ -89,6 +95,9 @@ func (l *Ledger) Attach(received *gtid.Set) Stream {
 
 // remove deletes pending batches. The caller holds mu.
 func (l *Ledger) remove(which func(pending) bool) {
+	if len(l.pending) > 0 {
+		l.idleSince = time.Now()
+	}
 	l.pending, l.used = slices.DeleteFunc(l.pending, which), 0
 	for _, p := range l.pending {
 		l.used |= 1 << p.slot
@@ -114,12 +123,23 @@ func (l *Ledger) Reserve(s Stream, label gtid.GTID, all *gtid.Set) (slot int, er
 	if s != l.stream || l.suspended > 0 || l.failed != nil {
 		return 0, ErrSuspended
 	}
+	if l.paused > 0 {
+		if l.worthWaiting(all.Count()) {
+			return 0, ErrPaused
+		}
+		return 0, ErrSuspended
+	}
 	if slot = bits.TrailingZeros64(^l.used); slot == slots {
 		return 0, ErrFull
 	}
 	l.pending, l.used = append(l.pending, pending{label, all, slot, time.Now()}), l.used|1<<slot
 	signal(&l.changed)
 	return slot, nil
+}
+
+// worthWaiting reports whether a batch should wait for the end of a pause. The caller holds mu.
+func (l *Ledger) worthWaiting(transactions uint64) bool {
+	return transactions >= minHeld && (len(l.pending) > 0 || time.Since(l.idleSince) < maxIdle)
 }
 
 // Executed calls query for the server's gtid_executed. It returns the transactions that the data contains,
@@ -199,12 +219,30 @@ func (l *Ledger) Pending() int {
 func (l *Ledger) Suspend() (resume func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.suspended++
+	return l.increment(&l.suspended)
+}
+
+// Pause is a Suspend that ends within a fraction of a second. A backlog waits for that, because the
+// source could meanwhile send more separate transactions than the applier executes in many seconds. If
+// pauses overlap for longer than maxIdle, the backlog is sent separately.
+func (l *Ledger) Pause() (resume func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.paused == 0 {
+		l.idleSince = time.Now()
+	}
+	return l.increment(&l.paused)
+}
+
+// increment raises a counter until undo is called. The caller holds mu.
+func (l *Ledger) increment(counter *int) (undo func()) {
+	*counter++
 	signal(&l.changed)
 	return sync.OnceFunc(func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.suspended--
+		*counter--
+		signal(&l.changed)
 	})
 }
 
@@ -258,7 +296,7 @@ func (l *Ledger) urgent() bool { return l.waiters > 0 || time.Now().Before(l.urg
 func (l *Ledger) Urgent() <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.urgent() || l.suspended > 0 || l.failed != nil {
+	if l.urgent() || l.suspended > 0 || l.paused > 0 || l.failed != nil {
 		return nil
 	}
 	if l.wake == nil {

@@ -3,6 +3,8 @@ package batch
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 )
@@ -60,4 +62,35 @@ func TestRowIsReusedOnlyAfterItsBatchIsStoredOrLost(t *testing.T) {
 			t.Errorf("row %d, %v; want %d", slot, err, want)
 		}
 	}
+}
+
+// A client that polls gtid_executed must not have a whole backlog applied one transaction at a time.
+func TestBacklogWaitsForPauseToEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var l Ledger
+		s := l.Attach(&gtid.Set{})
+		expect := func(when string, first, last int64, want error) {
+			t.Helper()
+			if _, err := reserve(&l, s, first, last); !errors.Is(err, want) {
+				t.Fatalf("%s: got %v, want %v", when, err, want)
+			}
+		}
+		expect("before the pause", 1, 256, nil)
+		resume := l.Pause()
+		expect("a small batch", 257, 266, ErrSuspended)
+		time.Sleep(2 * maxIdle)
+		expect("while the applier has work", 257, 512, ErrPaused)
+		l.Stored(span(1, 256))
+		expect("after it has run out of work", 257, 512, ErrPaused)
+
+		time.Sleep(maxIdle)
+		changed, resumeSecond := l.Changed(), l.Pause()
+		<-changed
+		expect("during overlapping pauses", 257, 512, ErrSuspended)
+		resume()
+		changed = l.Changed()
+		resumeSecond()
+		<-changed
+		expect("after the pauses", 257, 512, nil)
+	})
 }

@@ -13,6 +13,9 @@ const (
 	// somebody waits, that is done for each batch, and minUrgent applies.
 	minTransactions = 4
 	minUrgent       = 16
+	// minHeld is the size from which a batch indicates a backlog; see Ledger.Pause. A follower that keeps up
+	// does not gather during a pause, so its batches are smaller.
+	minHeld = 64
 )
 
 // The applier's costs in microseconds. Only their proportions matter.

@@ -161,7 +161,7 @@ func (b *Batches) Renew(ctx context.Context, executed string) error {
 // for a moment, and waits for those in progress unless the applier is blocked, as by that client's
 // global read lock.
 func (b *Batches) Settle(ctx context.Context) error {
-	resume := b.Ledger().Suspend()
+	resume := b.Ledger().Pause()
 	defer func() { time.AfterFunc(settledFor, resume) }()
 	_, err := b.drain(ctx)
 	return err

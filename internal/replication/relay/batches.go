@@ -92,7 +92,7 @@ func (d *dump) writeGathered() error {
 // batchOutput implements batch.Output.
 type batchOutput struct{ *dump }
 
-// Reserve waits while too many batches are in progress.
+// Reserve waits while too many batches are in progress, or batches are paused.
 func (d batchOutput) Reserve(label gtid.GTID, all *gtid.Set) (slot int, ok bool, err error) {
 	for ledger := d.s.o.Batches.Ledger(); ; {
 		changed := ledger.Changed()
