@@ -18,7 +18,7 @@ func accountsCommand(io stdio) *cobra.Command {
 }
 
 func accountsRotateCommand(io stdio) *cobra.Command {
-	return asked(&cobra.Command{
+	return apiCommand(&cobra.Command{
 		Use:   "rotate",
 		Short: "Rotate the passwords of the agents' MySQL accounts on all members",
 		Long: `Rotate the passwords of the agents' MySQL accounts on all members, without downtime. The
@@ -30,7 +30,7 @@ The accounts are phxsql_agent, phxsql_copy and the account with which mysqld rep
 agent. Client accounts are not affected.`,
 		Args: noArgs,
 	}, io.out, func(ctx context.Context, c *api.Client, _ []string) (api.RotateResult, error) {
-		return c.RotateAccounts(ctx, api.RotateRequest{By: whoAsks()})
+		return c.RotateAccounts(ctx, api.RotateRequest{By: operatorName()})
 	}, renderRotation)
 }
 
@@ -43,7 +43,7 @@ func renderRotation(w io.Writer, res api.RotateResult) error {
 }
 
 func accountsListCommand(io stdio) *cobra.Command {
-	return asked(&cobra.Command{
+	return apiCommand(&cobra.Command{
 		Use:   "list",
 		Short: "List the client accounts",
 		Args:  noArgs,
@@ -71,7 +71,7 @@ func renderAccounts(w io.Writer, list api.AccountList) error {
 func accountsResetCommand(io stdio) *cobra.Command {
 	var password passwordSource
 	var admin bool
-	cmd := asked(&cobra.Command{
+	cmd := apiCommand(&cobra.Command{
 		Use:   "reset NAME",
 		Short: "Reset the password of a client account",
 		Long: `Reset the password of a client account and unlock the account. The command needs the cluster
@@ -91,8 +91,8 @@ source server. Without @HOST, it then applies to all accounts that have this nam
 			return api.ResetResult{}, err
 		}
 		st, err := c.Following().FollowStatus(ctx)
-		importing := err == nil && st.State != api.FollowNobody // otherwise the request reports what is wrong
-		return c.ResetAccount(ctx, api.ResetRequest{Account: args[0], Password: text, Admin: admin, OfSource: importing, By: whoAsks()})
+		importing := err == nil && st.State != api.FollowNobody // other errors are reported by the request below
+		return c.ResetAccount(ctx, api.ResetRequest{Account: args[0], Password: text, Admin: admin, OfSource: importing, By: operatorName()})
 	}, renderReset)
 	password.flags(cmd)
 	cmd.Flags().BoolVar(&admin, "admin", false, "grant administrator privileges, and create the account if it does not exist")

@@ -47,19 +47,20 @@ func auditNowCommand(io stdio) *cobra.Command {
 				if output == "json" {
 					err = printJSON(io.out, res)
 				} else {
-					fmt.Fprintf(io.out, "compared %d rows of %d tables on nodes %v in %v\n", res.Rows, res.Tables, res.Nodes, time.Duration(res.Took).Round(time.Millisecond))
+					fmt.Fprintf(io.out, "compared %d rows of %d tables on nodes %v in %v\n",
+						res.Rows, res.Tables, res.Nodes, time.Duration(res.Took).Round(time.Millisecond))
 					for _, s := range res.Skipped {
-						fmt.Fprintf(io.out, "not compared: %s\n", wholeLine(s))
+						fmt.Fprintf(io.out, "not compared: %s\n", singleLine(s))
 					}
 					for _, s := range res.Advice {
 						fmt.Fprintf(io.out, "warning: %s\n  hint: %s\n", s, api.AdviceHint)
 					}
 					for _, d := range res.Diverged {
-						fmt.Fprintf(io.out, "node %d differed from the master in %s: %s; %s\n", d.Node, strings.Join(d.Tables, ", "), d.Where, became(d))
+						fmt.Fprintf(io.out, "node %d differed from the master in %s: %s; %s\n", d.Node, strings.Join(d.Tables, ", "), d.Where, repairOutcome(d))
 					}
 				}
 				if err == nil && (len(res.Diverged)+len(res.Advice)+len(res.Skipped) > 0 || res.Incomplete) {
-					return &exitError{exitNotWell}
+					return &exitError{exitUnhealthy}
 				}
 				return err
 			})
@@ -67,7 +68,8 @@ func auditNowCommand(io stdio) *cobra.Command {
 	}
 	t.flags(cmd)
 	outputFlag(cmd, &output)
-	cmd.Flags().StringArrayVar(&accept, "accept-master", nil, "repair the followers in this `schema.table` even if they agree against the master; * for all tables (repeatable)")
+	cmd.Flags().StringArrayVar(&accept, "accept-master", nil,
+		"repair the followers in this `schema.table` even if they agree against the master; * for all tables (repeatable)")
 	return cmd
 }
 
@@ -93,7 +95,7 @@ func showAuditProgress(ctx context.Context, c *api.Client, io stdio) {
 }
 
 func auditProgressText(p api.AuditProgress) string {
-	return fmt.Sprintf("comparing %s: %s", wholeLine(p.Table), comparedText(p))
+	return fmt.Sprintf("comparing %s: %s", singleLine(p.Table), comparedText(p))
 }
 
 // comparedText omits an estimate of the rows that is missing or has been exceeded.
@@ -108,8 +110,8 @@ func comparedText(p api.AuditProgress) string {
 	return text + timeLeft(api.Copy{Remaining: p.Remaining})
 }
 
-// became says what was done about a difference.
-func became(d api.AuditDivergence) string {
+// repairOutcome describes how a difference was resolved, or why it was not.
+func repairOutcome(d api.AuditDivergence) string {
 	switch {
 	case d.Failed != "":
 		return "it must be rebuilt: " + d.Failed

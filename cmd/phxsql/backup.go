@@ -20,10 +20,11 @@ import (
 )
 
 func backupCommand(io stdio) *cobra.Command {
-	return group("backup", "Create, list and verify backups, and generate their keys", backupListCommand(io), backupCheckCommand(io), backupNowCommand(io), backupVerifyCommand(io), backupKeyCommand(io))
+	return group("backup", "Create, list and verify backups, and generate their keys", backupListCommand(io),
+		backupCheckCommand(io), backupNowCommand(io), backupVerifyCommand(io), backupKeyCommand(io))
 }
 
-// backupTarget names a target on the command line, for when no cluster can be asked.
+// backupTarget holds the flags that specify a backup target directly, without querying a cluster.
 type backupTarget struct {
 	from, credentials string
 }
@@ -46,8 +47,8 @@ func (b *backupTarget) open(o archive.Options) (archive.Store, error) {
 	return archive.Open(dir, o)
 }
 
-// patiently returns the options for a long transfer, which reports its retries to w.
-func patiently(w io.Writer) archive.Options {
+// transferOptions returns the options for a long transfer, which reports its retries to w.
+func transferOptions(w io.Writer) archive.Options {
 	return archive.Options{RetryFor: archive.RetryTransfer, OnRetry: func(err error) {
 		if err != nil {
 			fmt.Fprintf(w, "retrying for up to %v: %v\n", archive.RetryTransfer, err)
@@ -105,8 +106,9 @@ func listBackups(ctx context.Context, t *target, b *backupTarget) (api.BackupLis
 	return api.BackupList{Target: b.from, Clusters: clusters}, err
 }
 
-// momentForm is how moments are written for people, and read from them.
-const momentForm = "2006-01-02 15:04:05 MST"
+// timestampLayout is the format in which points in time are printed. parseTimestamp accepts it as
+// input.
+const timestampLayout = "2006-01-02 15:04:05 MST"
 
 func renderBackups(w io.Writer, list api.BackupList, zone *time.Location) {
 	fmt.Fprintf(w, "backups in %s\n", list.Target)
@@ -122,19 +124,19 @@ func renderBackups(w io.Writer, list api.BackupList, zone *time.Location) {
 		if t := c.Timeline; t != nil && t.Began.IsZero() {
 			fmt.Fprintf(w, "  timeline %s\n", t.ID)
 		} else if t != nil {
-			fmt.Fprintf(w, "  timeline %s, since %s: %s\n", t.ID, t.Began.In(zone).Format(momentForm), t.Reason)
+			fmt.Fprintf(w, "  timeline %s, since %s: %s\n", t.ID, t.Began.In(zone).Format(timestampLayout), t.Reason)
 		}
 		renderBackupDefects(w, c)
 		for _, kept := range c.LongTerm {
-			fmt.Fprintf(w, "  full backup of %s: restore --backup %s\n", kept.At.In(zone).Format(momentForm), kept.ID)
+			fmt.Fprintf(w, "  full backup of %s: restore --backup %s\n", kept.At.In(zone).Format(timestampLayout), kept.ID)
 		}
 		for _, r := range c.Ranges {
-			// Whole seconds within the range, so that what is shown can be asked for.
+			// Round up to a whole second, so that the printed time is within the restorable range.
 			from := r.From.Add(time.Second - time.Nanosecond).Truncate(time.Second)
-			fmt.Fprintf(w, "  any moment from %s to %s\n", from.In(zone).Format(momentForm), r.To.In(zone).Format(momentForm))
+			fmt.Fprintf(w, "  any moment from %s to %s\n", from.In(zone).Format(timestampLayout), r.To.In(zone).Format(timestampLayout))
 		}
 		if len(c.Ranges) > 0 {
-			fmt.Fprintf(w, "  %s\n", trialText(c.Trial, func(t time.Time) string { return "at " + t.In(zone).Format(momentForm) }))
+			fmt.Fprintf(w, "  %s\n", trialText(c.Trial, func(t time.Time) string { return "at " + t.In(zone).Format(timestampLayout) }))
 		}
 	}
 }
@@ -153,7 +155,7 @@ func renderBackupDefects(w io.Writer, c api.BackupCluster) {
 	}
 }
 
-// keyUsage explains --key.
+// keyUsage is the help text of --key.
 const keyUsage = "key file written by 'phxsql backup key'"
 
 func backupCheckCommand(io stdio) *cobra.Command {
@@ -172,7 +174,7 @@ run it outside the cluster.`,
 			if b.from == "" {
 				return &usageError{"no backup target is specified", "use --from with the cluster's backup.target, such as --from /mnt/backup"}
 			}
-			store, err := b.open(patiently(io.err))
+			store, err := b.open(transferOptions(io.err))
 			if err != nil {
 				return err
 			}
@@ -210,17 +212,18 @@ func checkBackups(ctx context.Context, io stdio, store archive.Store, keys archi
 		}
 	}
 	if damaged > 0 {
-		return hint.Add(fmt.Errorf("problems in the backups: %d", damaged), "'phxsql backup list' shows what can still be restored; 'phxsql backup now' makes a new full backup")
+		return hint.Add(fmt.Errorf("problems in the backups: %d", damaged),
+			"'phxsql backup list' shows what can still be restored; 'phxsql backup now' makes a new full backup")
 	}
 	return nil
 }
 
 // checkArchive reads the backups of one cluster and returns everything that is wrong with them.
 func checkArchive(ctx context.Context, io stdio, a *archive.Archive, keys archive.Keys) ([]error, error) {
-	told := time.Now()
+	lastReport := time.Now()
 	v, err := a.Check(ctx, keys, func(done, total int64) {
-		if time.Since(told) > 5*time.Second {
-			told = time.Now()
+		if time.Since(lastReport) > 5*time.Second {
+			lastReport = time.Now()
 			fmt.Fprintf(io.err, "cluster %s: %s of %s\n", a.Cluster, sizeText(done), sizeText(total))
 		}
 	})
@@ -241,12 +244,12 @@ func checkArchive(ctx context.Context, io stdio, a *archive.Archive, keys archiv
 }
 
 func backupNowCommand(std stdio) *cobra.Command {
-	return asked(&cobra.Command{
+	return apiCommand(&cobra.Command{
 		Use:   "now",
 		Short: "Start a full backup now",
 		Args:  noArgs,
 	}, std.out, func(ctx context.Context, c *api.Client, _ []string) (api.BackupResult, error) {
-		return c.BackupNow(ctx, api.BackupRequest{By: whoAsks()})
+		return c.BackupNow(ctx, api.BackupRequest{By: operatorName()})
 	}, func(w io.Writer, res api.BackupResult) error {
 		_, err := fmt.Fprintf(w, "node %d is taking a full backup: 'phxsql status' shows the progress\n", res.Member)
 		return err
@@ -284,7 +287,7 @@ file: keep two copies, both separate from the backups.`,
 	}
 }
 
-// backupLine says how the backups are.
+// backupLine returns the backup summary line of 'phxsql status'.
 func backupLine(st api.Status, b api.Backup) string {
 	s := "backups: "
 	switch at := st.BackupAt(); {
@@ -322,7 +325,7 @@ func backupLine(st api.Status, b api.Backup) string {
 	return s + "; " + trialText(b.Trial, func(t time.Time) string { return shortTime(max(0, st.Time.Sub(t))) + " ago" })
 }
 
-// trialText says what came of the newest trial restore, and when.
+// trialText describes the result and the time of the latest test restore.
 func trialText(t *api.BackupTrial, when func(time.Time) string) string {
 	switch {
 	case t == nil:

@@ -43,7 +43,7 @@ trial could not be completed.`,
 				if wait {
 					return verifyAndWait(cmd.Context(), c, std, output)
 				}
-				res, err := c.VerifyBackup(cmd.Context(), api.BackupRequest{By: whoAsks()})
+				res, err := c.VerifyBackup(cmd.Context(), api.BackupRequest{By: operatorName()})
 				if err != nil {
 					return err
 				}
@@ -83,14 +83,14 @@ func verifyAndWait(ctx context.Context, c *api.Client, std stdio, output string)
 		_, err = fmt.Fprintf(std.out, "the latest backup was restored and served a write; all rows were right (%d compared)\n", v.Rows)
 	}
 	if err == nil && v.Wrong != "" {
-		return &exitError{exitNotWell}
+		return &exitError{exitUnhealthy}
 	}
 	return err
 }
 
 // verifyOnce requests a trial restore and polls the status for its result.
 func verifyOnce(ctx context.Context, c *api.Client, show func(restore.Progress)) (*api.BackupVerification, error) {
-	request, err := c.VerifyBackup(ctx, api.BackupRequest{By: whoAsks()})
+	request, err := c.VerifyBackup(ctx, api.BackupRequest{By: operatorName()})
 	if err != nil {
 		return nil, err
 	}

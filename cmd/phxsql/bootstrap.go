@@ -19,7 +19,7 @@ import (
 const (
 	// targetCheckLimit is how long the backup target may take to list its clusters.
 	targetCheckLimit = 30 * time.Second
-	// restoreRetryFor is how long a restore outlasts a failure of the object store.
+	// restoreRetryFor is how long a restore retries when the object store fails.
 	restoreRetryFor = 5 * time.Minute
 )
 
@@ -29,8 +29,8 @@ type origin struct {
 	log *slog.Logger
 }
 
-// Check refuses a new cluster if the backup target shows that there was one before. When all disks
-// are lost, nothing else does.
+// Check refuses to create a cluster if the backup target holds backups of an earlier one. When all
+// disks are lost, the target is the only evidence that a cluster existed.
 func (o origin) Check(ctx context.Context) error {
 	if !o.cfg.Bootstrap.Create {
 		return &hintError{errors.New("all hosts are empty, and bootstrap.create is false"), "attach the members' disks, or set it to true to start over"}
@@ -97,7 +97,8 @@ func (o origin) Fill(ctx context.Context, cfg config.Config) error {
 	}
 	at, _ := b.RestoreTime() // validated with the configuration
 	res, err := restore.Run(ctx, restore.Options{
-		Store: store, Cluster: b.RestoreCluster, Moment: archive.Moment{At: at}, Keys: keys, Config: cfg, Group: paxos.Group(dataGroup), Install: in, Logger: o.log,
+		Store: store, Cluster: b.RestoreCluster, Moment: archive.Moment{At: at}, Keys: keys,
+		Config: cfg, Group: paxos.Group(dataGroup), Install: in, Logger: o.log,
 		Tell: func(p restore.Progress) { o.log.Info("restoring", telemetry.KeyState, restoreLine(p)) },
 	})
 	if err != nil {

@@ -49,7 +49,7 @@ Environment variables apply as they do for the node; if FILE is "", only they ar
 		append(settingsCommands(std), sample, check)...)
 }
 
-// checkConfig reports what is wrong with a file and with this machine for it.
+// checkConfig validates a configuration file, and checks that this machine can run a node with it.
 func checkConfig(ctx context.Context, path string, running bool, out io.Writer) error {
 	c, err := config.LoadNode(path)
 	if err != nil {
@@ -62,27 +62,27 @@ func checkConfig(ctx context.Context, path string, running bool, out io.Writer) 
 		faults = slices.Concat(faults, config.CheckListed(&c), checkCreation(c))
 	}
 	for _, f := range config.Ineffective(&c, os.Environ()) {
-		if running { // the node runs in spite of it, so it must not block a restart or an upgrade
+		if running { // the node starts despite the fault, so it must not block a restart or an upgrade
 			fmt.Fprintln(out, "warning:", f)
 		} else {
 			faults = append(faults, f)
 		}
 	}
 	c.Node.ID = cmp.Or(c.Node.ID, 1)
-	look := c.CheckMachine
+	checkMachine := c.CheckMachine
 	if running || c.Running() {
-		look = c.CheckFiles
+		checkMachine = c.CheckFiles
 	}
 	noEngine := false
-	errs := []error{look(), c.CheckEngine(ctx)}
-	if running { // a restart is asked for; a start by hand is the way back to an older series
+	errs := []error{checkMachine(), c.CheckEngine(ctx)}
+	if running { // only for a restart: a manual start is how an operator downgrades to an older series
 		errs = append(errs, c.CheckSeries(ctx))
 	}
 	for _, err := range errs {
-		var some config.Faults
+		var errFaults config.Faults
 		switch {
-		case errors.As(err, &some):
-			faults = append(faults, some...)
+		case errors.As(err, &errFaults):
+			faults = append(faults, errFaults...)
 		case errors.Is(err, install.ErrNotFound) && forming: // it cannot become a witness
 			faults = append(faults, config.Fault{Key: "engine.basedir", Reason: "MySQL is not installed", Hint: "run 'phxsql engine fetch'"})
 		case errors.Is(err, install.ErrNotFound):
@@ -119,7 +119,8 @@ func checkBinding(c config.Config) config.Faults {
 	}}
 }
 
-// checkCreation returns what would keep a node from creating its cluster, as far as that needs no network.
+// checkCreation returns the faults that would prevent a node from creating its cluster. It skips
+// the checks that need the network.
 func checkCreation(c config.Config) (faults config.Faults) {
 	add := func(key string, err error) {
 		if err != nil {

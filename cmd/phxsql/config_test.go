@@ -14,9 +14,9 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 )
 
-// A typing mistake in engine.options was accepted, and a rolling restart took the node
-// down with it. The check beside a running node complained of the node's own ports.
-func TestConfigCheckAsksTheEngine(t *testing.T) {
+// A misspelled key in engine.options must be rejected, or a rolling restart would take the node
+// down. The ports of a running node must not be reported as in use.
+func TestConfigCheckValidatesOptionsWithMysqld(t *testing.T) {
 	mysqltest.Engine(t)
 	dir := t.TempDir()
 	if code, _, errOut := phxsql(t, "", "secret", "create", filepath.Join(dir, "s")); code != 0 {
@@ -56,11 +56,11 @@ func TestConfigCheckAsksTheEngine(t *testing.T) {
 		t.Fatal(err)
 	}
 	if code, out, errOut := phxsql(t, "", "config", "check", file); code != 0 || !strings.HasSuffix(out, "node.toml: fine\n") {
-		t.Errorf("beside a running node: exit %d: %s", code, errOut)
+		t.Errorf("while the node is running: exit %d: %s", code, errOut)
 	}
 }
 
-func TestConfigCheckRefusesWhatWouldNotWork(t *testing.T) {
+func TestConfigCheckRejectsInvalidEnvironment(t *testing.T) {
 	mysqltest.Engine(t)
 	t.Chdir(t.TempDir())
 	if code, _, errOut := phxsql(t, "", "secret", "create", "secret"); code != 0 {

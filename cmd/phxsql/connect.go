@@ -21,17 +21,17 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/textfile"
 )
 
-// envConfig names the configuration that commands use without --config.
+// envConfig is the environment variable that names the configuration if --config is omitted.
 const envConfig = "PHXSQL_CONFIG"
 
-// usualConfigs are looked for, in this order, without --config and envConfig.
-var usualConfigs = []string{"node.toml", ".demo", "/etc/phxsql/node.toml"}
+// defaultConfigs are searched, in this order, if neither --config nor envConfig is set.
+var defaultConfigs = []string{"node.toml", ".demo", "/etc/phxsql/node.toml"}
 
-// commandCertificate is how long the certificate of a command lives; one that runs for
-// longer gets another.
-const commandCertificate = time.Hour
+// commandCertLifetime is the lifetime of a command's client certificate. A command that runs longer
+// renews it.
+const commandCertLifetime = time.Hour
 
-// target says which cluster a command speaks to.
+// target holds the flags that select the cluster to connect to.
 type target struct {
 	config string
 	addrs  []string
@@ -45,16 +45,17 @@ func (t *target) flags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&t.token, "token-file", "", "file with an admin API token (see 'phxsql token create'), used with --addr instead of a configuration")
 }
 
-// connect returns a client for the cluster. Nothing is dialed.
+// connect returns a client for the cluster. It does not open a connection yet.
 func (t *target) connect() (*api.Client, error) {
 	c, err := t.open()
 	if errors.Is(err, fs.ErrPermission) {
-		return nil, &hintError{err, "this command needs read access to a node's configuration and secret: run it with sudo, or as the user that runs the node" + ownerOf(err)}
+		return nil, &hintError{err,
+			"this command needs read access to a node's configuration and secret: run it with sudo, or as the user that runs the node" + ownerOf(err)}
 	}
 	return c, err
 }
 
-// use gives f a client for the cluster, if the answer can be printed as is wanted.
+// use validates the output format, and then calls f with a client for the cluster.
 func (t *target) use(output string, f func(*api.Client) error) error {
 	if err := checkOutput(output); err != nil {
 		return err
@@ -67,7 +68,8 @@ func (t *target) use(output string, f func(*api.Client) error) error {
 	return f(c)
 }
 
-// ownerOf names the owner of the file that could not be read, if that can be told.
+// ownerOf names the owner of the file that could not be read, or returns "" if the owner is
+// unknown.
 func ownerOf(err error) string {
 	var pe *fs.PathError
 	if !errors.As(err, &pe) {
@@ -76,7 +78,7 @@ func ownerOf(err error) string {
 	for path := pe.Path; ; path = filepath.Dir(path) {
 		fi, err := os.Stat(path)
 		if err != nil && path != filepath.Dir(path) {
-			continue // in a folder that is closed to us
+			continue // the parent directory is not searchable by this user
 		}
 		if err != nil {
 			return ""
@@ -115,7 +117,7 @@ func (t *target) open() (*api.Client, error) {
 		}
 	}
 	c := api.NewClientAs(addrs, api.ClientTLS(cred), own)
-	c.By = whoAsks()
+	c.By = operatorName()
 	return c, nil
 }
 
@@ -141,17 +143,18 @@ func (t *target) configs() ([]config.Config, error) {
 	return cs, nil
 }
 
-// credentialsOf are those of a node, for a command that speaks for it.
+// credentialsOf returns a node's credentials, for a command that authenticates as that node.
 func credentialsOf(c *config.Config) (*identity.Credentials, error) {
 	secret, err := identity.LoadSecret(c.Cluster.SecretFile)
 	if err != nil {
 		return nil, err
 	}
-	id := cmp.Or(c.Node.ID, 1) // with bootstrap.members, it may have none yet
-	return secret.CredentialsUnder(id, identity.Terms{Lifetime: commandCertificate, Key: identity.KeyIn(c.Node.DataDir)})
+	id := cmp.Or(c.Node.ID, 1) // with bootstrap.members, the node may have no ID yet
+	return secret.CredentialsUnder(id, identity.Terms{Lifetime: commandCertLifetime, Key: identity.KeyIn(c.Node.DataDir)})
 }
 
-// openWithToken is open for who has neither a node's configuration nor the cluster's secret.
+// openWithToken returns a client that authenticates with a token. It needs neither a node's
+// configuration nor the cluster secret.
 func (t *target) openWithToken() (*api.Client, error) {
 	switch {
 	case t.config != "":
@@ -168,11 +171,12 @@ func (t *target) openWithToken() (*api.Client, error) {
 		return nil, &usageError{t.token + ": " + err.Error(), "create one on a member with 'phxsql token create --role look'"}
 	}
 	c := api.NewClient(t.addrs, token.ClientConfig())
-	c.By, c.Token = whoAsks(), token.String()
+	c.By, c.Token = operatorName(), token.String()
 	return c, nil
 }
 
-// files returns the configuration files to use, at least one. An empty name is the environment.
+// files returns the configuration files to use, at least one. An empty name stands for the
+// environment variables.
 func (t *target) files() ([]string, error) {
 	if t.config != "" {
 		return expand(t.config)
@@ -180,9 +184,9 @@ func (t *target) files() ([]string, error) {
 	if c := os.Getenv(envConfig); c != "" {
 		return expand(c)
 	}
-	_, closed := os.Stat(".") // runuser keeps a directory that the user may be unable to search
-	for _, c := range usualConfigs {
-		if closed != nil && !filepath.IsAbs(c) {
+	_, cwdErr := os.Stat(".") // runuser keeps a directory that the user may be unable to search
+	for _, c := range defaultConfigs {
+		if cwdErr != nil && !filepath.IsAbs(c) {
 			continue
 		}
 		files, err := expand(c)
@@ -198,7 +202,7 @@ func (t *target) files() ([]string, error) {
 	return nil, &usageError{"no node configuration was found", "specify one with --config, or set " + envConfig}
 }
 
-// expand returns the file, or the node*.toml in the folder.
+// expand returns path if it is a file, or the node*.toml files in it if it is a directory.
 func expand(path string) ([]string, error) {
 	fi, err := os.Stat(path)
 	if err != nil {
@@ -214,7 +218,7 @@ func expand(path string) ([]string, error) {
 	return files, nil
 }
 
-// dialable turns an address that is listened on into one to dial on this machine.
+// dialable converts a listen address to an address that can be dialed from this machine.
 func dialable(listen string) string {
 	host, port, err := net.SplitHostPort(listen)
 	if err != nil {

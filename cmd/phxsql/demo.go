@@ -16,8 +16,8 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/demo"
 )
 
-// demoStop is how long 'demo stop' waits.
-const demoStop = 60 * time.Second
+// demoStopTimeout is how long 'demo stop' waits.
+const demoStopTimeout = 60 * time.Second
 
 type demoOptions struct {
 	dir        string
@@ -35,11 +35,11 @@ func demoCommand(io stdio) *cobra.Command {
 		Short: "Stop a background demo and keep its data",
 		Args:  noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			was, err := stopDemo(cmd.Context(), o.dir)
+			wasRunning, err := stopDemo(cmd.Context(), o.dir)
 			if err != nil {
 				return err
 			}
-			if was {
+			if wasRunning {
 				fmt.Fprintf(io.out, "the demo in %s is stopped; 'phxsql demo' restarts it with its data\n", o.dir)
 			} else {
 				fmt.Fprintf(io.out, "no demo is running in %s\n", o.dir)
@@ -93,7 +93,7 @@ func stopDemo(ctx context.Context, dir string) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, demoStop)
+	ctx, cancel := context.WithTimeout(ctx, demoStopTimeout)
 	defer cancel()
 	return l.Stop(ctx)
 }
@@ -112,7 +112,7 @@ func runDemo(ctx context.Context, o demoOptions, io stdio) error {
 		Say: func(format string, args ...any) {
 			fmt.Fprintf(io.out, time.Now().Format("15:04:05 ")+format+"\n", args...)
 		},
-		Ready: func(st api.Status, link string) { greet(io.out, o, l, st, link) },
+		Ready: func(st api.Status, link string) { printDemoIntro(io.out, o, l, st, link) },
 	}
 	if o.background {
 		return demo.Detach(ctx, opts, []string{"demo", "--runner", "--dir", l.Dir,
@@ -124,16 +124,16 @@ func runDemo(ctx context.Context, o demoOptions, io stdio) error {
 	return demo.Run(ctx, opts)
 }
 
-// greet tells what runs, how to connect, and what to try.
-func greet(w io.Writer, o demoOptions, l demo.Layout, st api.Status, link string) {
-	me, dir := shown(os.Args[0]), relative(l.Dir)
-	at := "" // how commands find this demo
+// printDemoIntro prints the running nodes, how to connect to them, and commands to try.
+func printDemoIntro(w io.Writer, o demoOptions, l demo.Layout, st api.Status, link string) {
+	me, dir := displayName(os.Args[0]), relative(l.Dir)
+	at := "" // the flag that points other commands at this demo
 	if dir != "./.demo" {
 		at = " --config " + dir
 	}
 	fmt.Fprintf(w, "\nThe cluster is ready: %d nodes on this machine.\n\n", l.Nodes)
-	master, other := members(w, l, st)
-	pid, _ := l.PID(master) // 0 if it has just died
+	master, other := printDemoNodes(w, l, st)
+	pid, _ := l.PID(master) // 0 if the process has just exited
 	fmt.Fprintf(w, "\nOpen the web console (the link signs in once; '%s console%s' prints another):\n  %s\n", me, at, link)
 	fmt.Fprintf(w, `
 Connect through the read-write port of any node; it always leads to the master:
@@ -152,14 +152,16 @@ Other clients: use 127.0.0.1, a read-write port, and the user and password in %[
 	try(me+" log dump"+at, "see every transaction in the replicated log")
 	_ = t.Flush()
 	if o.background {
-		fmt.Fprintf(w, "\nIt runs in the background. To stop it:  %s demo stop --dir %s\nTo remove it and all its data:          %s demo clean --dir %s\n", me, dir, me, dir)
+		fmt.Fprintf(w, "\nIt runs in the background. To stop it:  %s demo stop --dir %s\nTo remove it and all its data:          %s demo clean --dir %s\n",
+			me, dir, me, dir)
 		return
 	}
 	fmt.Fprintf(w, "\nCtrl-C stops all nodes; the data is kept in %s. Logs: %s\n\n", dir, join(dir, "node*.log"))
 }
 
-// members writes the table of the nodes, and returns the master and one other.
-func members(w io.Writer, l demo.Layout, st api.Status) (master, other int) {
+// printDemoNodes prints the table of nodes, and returns the IDs of the master and of one other
+// node.
+func printDemoNodes(w io.Writer, l demo.Layout, st api.Status) (master, other int) {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "NODE\tSTATE\tREAD-WRITE\tREAD-ONLY\tADMIN\tPROCESS")
 	master, other = 1, 1
@@ -172,15 +174,15 @@ func members(w io.Writer, l demo.Layout, st api.Status) (master, other int) {
 	}
 	for _, m := range st.Members {
 		a := l.Addresses(int(m.ID))
-		pid, _ := l.PID(int(m.ID)) // 0 if it has just died
+		pid, _ := l.PID(int(m.ID)) // 0 if the process has just exited
 		fmt.Fprintf(t, "node%d\t%s\t%s\t%s\t%s\t%d\n", m.ID, m.State, a.RW, a.RO, a.Admin, pid)
 	}
 	_ = t.Flush()
 	return master, other
 }
 
-// shown is how the user can call this program again.
-func shown(arg0 string) string {
+// displayName returns the name under which the user can run this program again.
+func displayName(arg0 string) string {
 	if strings.ContainsRune(arg0, '/') {
 		return relative(arg0)
 	}

@@ -65,7 +65,7 @@ func TestTranslationsHaveTheSameCommands(t *testing.T) {
 	}
 }
 
-func TestWrongCommandLinesAreFound(t *testing.T) {
+func TestDocsCheckDetectsInvalidCommands(t *testing.T) {
 	for page, wantErrors := range map[string]int{
 		"`phxsql stauts`":                                                1,
 		"`phxsql member\ndelete NAME`":                                   1,

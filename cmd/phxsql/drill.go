@@ -17,7 +17,7 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/drill"
 )
 
-// exitNotRun says that a drill could not be run or judged.
+// exitNotRun is the exit code of a drill that could not be run or checked.
 const exitNotRun = 2
 
 // drillOptions are the flags of the drill.
@@ -26,7 +26,7 @@ type drillOptions struct {
 	faults    int
 	rate      int
 	large     config.Size
-	lasting   time.Duration
+	duration  time.Duration
 	each      int
 	restores  uint16
 	nodes     int
@@ -63,14 +63,14 @@ could not be run or checked.`
   phxsql drill --for 10m --nodes 5 --faults-of partition,kill-master`
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if o.target != "" {
-			return judged(io, runStage(cmd.Context(), o, io))
+			return drillExit(io, runOnTarget(cmd.Context(), o, io))
 		}
-		return judged(io, runDrill(cmd.Context(), o, io))
+		return drillExit(io, runDrill(cmd.Context(), o, io))
 	}
 	o.flags(cmd)
 	f := cmd.Flags()
 	f.IntVar(&o.faults, "faults", 0, fmt.Sprintf("number of faults (default %d, if --for is not given)", drill.DefaultRun))
-	f.DurationVar(&o.lasting, "for", 0, "inject faults for this long, such as 10m")
+	f.DurationVar(&o.duration, "for", 0, "inject faults for this long, such as 10m")
 	f.IntVar(&o.each, "each", 0, "inject each kind of fault this many times, in sequence")
 	f.Uint16Var(&o.restores, "restores", 0, "back up to a faulty target, then restore and verify this many points in time")
 	cmd.MarkFlagsMutuallyExclusive("each", "faults")
@@ -85,8 +85,8 @@ could not be run or checked.`
 	return cmd
 }
 
-// judged gives an error the exit code of a drill that could not be run or judged.
-func judged(io stdio, err error) error {
+// drillExit prints an error that has no exit code of its own, and converts it to exitNotRun.
+func drillExit(io stdio, err error) error {
 	var exit *exitError
 	if err == nil || errors.As(err, &exit) {
 		return err
@@ -99,13 +99,14 @@ func judged(io stdio, err error) error {
 	return &exitError{exitNotRun}
 }
 
-// flags are those that a drill and a soak have.
+// flags registers the flags that the drill and soak commands share.
 func (o *drillOptions) flags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.Uint64Var(&o.seed, "seed", 0, "seed of the fault schedule (default: random)")
 	f.IntVar(&o.nodes, "nodes", 3, "number of nodes: 3 or 5")
 	f.IntVar(&o.rate, "rate", drill.DefaultRate, "total operations per second of all clients; 0 is unlimited")
-	f.TextVar(&o.large, "large", config.Size(drill.DefaultLarge), "maximum transaction size of the workload large, up to "+config.Size(drill.LargestTransaction).String())
+	f.TextVar(&o.large, "large", config.Size(drill.DefaultLarge),
+		"maximum transaction size of the workload large, up to "+config.Size(drill.LargestTransaction).String())
 	f.StringSliceVar(&o.workloads, "workloads", nil, "workloads to run, see 'phxsql drill list' (default all)")
 	f.StringSliceVar(&o.kinds, "faults-of", nil, "faults or fault families to inject, see 'phxsql drill list' (default all)")
 	f.BoolVar(&o.loopback, "loopback", false, "do not use network namespaces, even as root")
@@ -129,13 +130,13 @@ completed faults are checked and counted; if it does not, all its files are kept
 interrupt exits immediately. Several soak tests can run in parallel, each with its own --dir and
 --seed.`,
 		Args: noArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return judged(io, runSoak(cmd.Context(), o, chunk, io)) },
+		RunE: func(cmd *cobra.Command, _ []string) error { return drillExit(io, runSoak(cmd.Context(), o, chunk, io)) },
 	}
 	o.flags(cmd)
 	f := cmd.Flags()
 	f.IntVar(&o.faults, "faults", 1000, "total number of faults, across all runs")
 	f.IntVar(&chunk, "chunk", 50, "number of faults per cluster")
-	f.DurationVar(&o.lasting, "for", 0, "start no new cluster after this long (default: no limit)")
+	f.DurationVar(&o.duration, "for", 0, "start no new cluster after this long (default: no limit)")
 	f.StringVar(&o.dir, "dir", ".soak", "directory for the state and the reports")
 	return cmd
 }
@@ -144,15 +145,15 @@ func runSoak(ctx context.Context, o drillOptions, chunk int, io stdio) error {
 	if chunk < 1 {
 		return &usageError{fmt.Sprintf("--chunk is %d", chunk), "use 1 or more"}
 	}
-	first, err := o.plan(io) // what is wrong with it is wrong with each
+	first, err := o.plan(io) // validates the flags, which are the same for all drills
 	if err != nil {
 		return err
 	}
 	soak := drill.Soak{
-		Dir: o.dir, Faults: o.faults, Chunk: chunk, For: o.lasting, Say: first.Cluster.Say,
+		Dir: o.dir, Faults: o.faults, Chunk: chunk, For: o.duration, Say: first.Cluster.Say,
 		Plan: func(seed uint64, faults int) (drill.Plan, error) {
 			one := o
-			one.seed, one.faults, one.lasting = seed, faults, 0
+			one.seed, one.faults, one.duration = seed, faults, 0
 			if len(o.kinds) == 0 && seed%2 == 1 {
 				one.kinds = drill.FamiliesWithoutDisks()
 			}
@@ -181,22 +182,22 @@ func runSoak(ctx context.Context, o drillOptions, chunk int, io stdio) error {
 
 func controlCommand(io stdio) *cobra.Command {
 	var workloads []string
-	var lasting time.Duration
+	var duration time.Duration
 	cmd := &cobra.Command{
 		Use:   "control",
 		Short: "Run the same workloads against a single MySQL server, as a baseline",
 		Args:  noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return judged(io, runControl(cmd.Context(), workloads, lasting, io))
+			return drillExit(io, runControl(cmd.Context(), workloads, duration, io))
 		},
 	}
 	f := cmd.Flags()
 	f.StringSliceVar(&workloads, "workloads", nil, "workloads to run (default all)")
-	f.DurationVar(&lasting, "for", 20*time.Second, "duration of the run")
+	f.DurationVar(&duration, "for", 20*time.Second, "duration of the run")
 	return cmd
 }
 
-func runControl(ctx context.Context, workloads []string, lasting time.Duration, io stdio) error {
+func runControl(ctx context.Context, workloads []string, duration time.Duration, io stdio) error {
 	loads, err := drill.FindLoads(workloads)
 	if err != nil {
 		return err
@@ -206,7 +207,7 @@ func runControl(ctx context.Context, workloads []string, lasting time.Duration, 
 		return fmt.Errorf("create server directory: %w", err)
 	}
 	defer os.RemoveAll(dir)
-	found, err := drill.Control(ctx, dir, loads, lasting)
+	found, err := drill.Control(ctx, dir, loads, duration)
 	if err != nil {
 		return err
 	}
@@ -238,7 +239,7 @@ func listDrill(io stdio) error {
 	return t.Flush()
 }
 
-// command is how the same drill is run again.
+// command returns the command line that repeats this drill.
 func (o drillOptions) command() string {
 	c := fmt.Sprintf("phxsql drill --seed %d --nodes %d", o.seed, o.nodes)
 	if o.target != "" {
@@ -253,8 +254,8 @@ func (o drillOptions) command() string {
 	if o.restores > 0 {
 		c += fmt.Sprintf(" --restores %d", o.restores)
 	}
-	if o.lasting > 0 {
-		c += fmt.Sprintf(" --for %v", o.lasting)
+	if o.duration > 0 {
+		c += fmt.Sprintf(" --for %v", o.duration)
 	}
 	if len(o.workloads) > 0 {
 		c += " --workloads " + strings.Join(o.workloads, ",")
@@ -274,7 +275,7 @@ func (o drillOptions) command() string {
 	return c
 }
 
-// plan checks the flags and makes the plan of a drill.
+// plan validates the flags and builds the plan of a drill.
 func (o *drillOptions) plan(io stdio) (drill.Plan, error) {
 	var p drill.Plan
 	if o.nodes != 3 && o.nodes != 5 {
@@ -283,7 +284,7 @@ func (o *drillOptions) plan(io stdio) (drill.Plan, error) {
 	if o.large < 1<<20 || o.large > drill.LargestTransaction {
 		return p, &usageError{fmt.Sprintf("--large is %s", o.large), "use 1MiB to " + config.Size(drill.LargestTransaction).String()}
 	}
-	if o.faults < 0 || o.lasting < 0 || o.each < 0 {
+	if o.faults < 0 || o.duration < 0 || o.each < 0 {
 		return p, &usageError{"--faults, --for or --each is negative", "omit it"}
 	}
 	if o.seed == 0 {
@@ -312,22 +313,23 @@ func (o *drillOptions) plan(io stdio) (drill.Plan, error) {
 		return p, err
 	}
 	return drill.Plan{
-		Seed: o.seed, Faults: o.faults, For: o.lasting, Each: o.each, Rate: o.rate, Large: int64(o.large), Loads: loads, Kinds: kinds,
+		Seed: o.seed, Faults: o.faults, For: o.duration, Each: o.each, Rate: o.rate, Large: int64(o.large), Loads: loads, Kinds: kinds,
 		Restores: int(o.restores), Out: o.dir, Command: o.command(), Cluster: options,
 	}, nil
 }
 
-// runStage drills a cluster that runs already.
-func runStage(ctx context.Context, o drillOptions, io stdio) error {
+// runOnTarget runs a drill against the existing cluster that --target describes.
+func runOnTarget(ctx context.Context, o drillOptions, io stdio) error {
 	stage, err := drill.LoadStage(o.target)
 	if err != nil {
 		return err
 	}
 	if !o.confirmed {
 		fmt.Fprintf(io.out, "These faults would be injected into a running cluster:\n\n%s\n", stage)
-		return &usageError{"nothing was done: the cluster of " + o.target + " was not started by the drill", "to allow faults in that cluster, add --break-this-cluster"}
+		return &usageError{"nothing was done: the cluster of " + o.target + " was not started by the drill",
+			"to allow faults in that cluster, add --break-this-cluster"}
 	}
-	o.loopback = true // no networks of its own
+	o.loopback = true // no network namespaces
 	p, err := o.plan(io)
 	if err != nil {
 		return err
@@ -345,11 +347,11 @@ func runStage(ctx context.Context, o drillOptions, io stdio) error {
 	} else if err != nil {
 		printError(io.err, err)
 	}
-	return told(v, io)
+	return verdictExit(v, io)
 }
 
-// told makes the exit code of a verdict.
-func told(v *drill.Verdict, io stdio) error {
+// verdictExit converts a verdict to an exit code.
+func verdictExit(v *drill.Verdict, io stdio) error {
 	switch {
 	case !v.OK:
 		return &exitError{exitFailed}
@@ -365,7 +367,7 @@ func runDrill(ctx context.Context, o drillOptions, io stdio) error {
 	if err != nil {
 		return err
 	}
-	// A path of its own and short: a Unix socket's cannot be long.
+	// Use a separate, short path, because the length of a Unix socket path is limited.
 	if p.Cluster.Dir, err = os.MkdirTemp("", "phxdrill"); err != nil {
 		return fmt.Errorf("create cluster directory: %w", err)
 	}
@@ -390,5 +392,5 @@ func runDrill(ctx context.Context, o drillOptions, io stdio) error {
 	if !v.OK {
 		fmt.Fprintf(io.out, "to repeat: %s\n", p.Command)
 	}
-	return told(v, io)
+	return verdictExit(v, io)
 }

@@ -77,8 +77,8 @@ has a MySQL installation, root runs the program as that user.`,
 	return g
 }
 
-// localNode returns the configuration of this machine's node, with the flags applied. Without a
-// readable one, it has no data directory.
+// localNode returns the configuration of this machine's node, with the flags applied. If no
+// configuration is readable, the result has no data directory.
 func (o *engineOptions) localNode() *config.Config {
 	c, err := config.LoadNode(cmp.Or(os.Getenv(envConfig), packagedConfig))
 	if err != nil {
@@ -108,7 +108,7 @@ func (o *engineOptions) fetch(ctx context.Context, io stdio) error {
 		return &usageError{"--sha256 requires --tarball", ""}
 	}
 	tarball := install.Tarball{Reader: io.in, SHA256: o.sha256}
-	if o.tarball != "" && o.tarball != "-" { // first: the service user may be unable to open it
+	if o.tarball != "" && o.tarball != "-" { // before switching users: the service user may be unable to open the file
 		file, err := install.OpenTarball(ctx, o.tarball, o.sha256)
 		if err != nil {
 			return err
@@ -152,7 +152,7 @@ func (o *engineOptions) exec(ctx context.Context, args []string, io stdio) error
 	if err != nil {
 		return err
 	}
-	return become(in.Command(context.WithoutCancel(ctx), args[0], args[1:]...), args[0], io)
+	return execProgram(in.Command(context.WithoutCancel(ctx), args[0], args[1:]...), args[0], io)
 }
 
 func updateEngine(ctx context.Context, o install.Options, io stdio) error {
@@ -177,7 +177,7 @@ func findEngine(ctx context.Context, node *config.Config) (install.Install, erro
 	return in, err
 }
 
-// hintError adds what to do next to an error.
+// hintError adds a suggested next step to an error.
 type hintError struct {
 	error
 	hint string
@@ -186,10 +186,10 @@ type hintError struct {
 func (e *hintError) Unwrap() error     { return e.error }
 func (e *hintError) ErrorHint() string { return e.hint }
 
-// become has another program take this one's place: signals and the terminal are
-// its own from then on. Where input or output are not this process's, as in
-// tests, it runs the program instead and ends as it does.
-func become(cmd *exec.Cmd, name string, io stdio) error {
+// execProgram replaces this process with another program, which then receives the signals and owns
+// the terminal. If io is not the process's standard streams, as in tests, it runs the program as a
+// child and returns its exit code.
+func execProgram(cmd *exec.Cmd, name string, io stdio) error {
 	io.out, io.err = unescaped(io.out), unescaped(io.err)
 	if cmd.Err == nil && io.in == os.Stdin && io.out == os.Stdout && io.err == os.Stderr {
 		env := cmd.Env

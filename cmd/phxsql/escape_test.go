@@ -13,7 +13,8 @@ func TestOutputHasNoControlCharacters(t *testing.T) {
 	var out strings.Builder
 	run(t.Context(), []string{"server", "--config", t.TempDir() + "/" + hostile}, stdio{strings.NewReader(""), &out, &out})
 	control := func(r rune) bool { return unicode.IsControl(r) && r != '\n' && r != '\t' }
-	if text := out.String(); strings.ContainsFunc(text, control) || strings.ContainsAny(text, "\u202e\u2066\u2028") || !strings.Contains(text, `a\u001b]0;title`) {
+	if text := out.String(); strings.ContainsFunc(text, control) ||
+		strings.ContainsAny(text, "\u202e\u2066\u2028") || !strings.Contains(text, `a\u001b]0;title`) {
 		t.Errorf("the output is %q", text)
 	}
 }

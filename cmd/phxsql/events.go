@@ -57,7 +57,7 @@ func eventsCommand(io stdio) *cobra.Command {
 	return cmd
 }
 
-// printEvent writes one event: a line for people, or a JSON object a line.
+// printEvent writes one event on one line, as text or as a JSON object.
 func printEvent(w io.Writer, e telemetry.Event, output string) error {
 	if output == "json" {
 		return json.NewEncoder(w).Encode(e)

@@ -90,7 +90,7 @@ func startFailback(ctx context.Context, io stdio, c *api.Client, s *failback.Ser
 		return err
 	}
 	about, password := s.About, link.Password
-	if about.By = whoAsks(); s.NeedsNativePassword() {
+	if about.By = operatorName(); s.NeedsNativePassword() {
 		about.NativeHash, password = wire.BridgedPassword(link.Password)
 	}
 	cutover, err := c.SetFormerSource(ctx, about)
@@ -102,7 +102,7 @@ func startFailback(ctx context.Context, io stdio, c *api.Client, s *failback.Ser
 			return err
 		}
 	}
-	if _, err := api.KeepReader(ctx, c, api.KeepRequest{Name: failback.User, By: whoAsks()}); err != nil {
+	if _, err := api.KeepReader(ctx, c, api.KeepRequest{Name: failback.User, By: operatorName()}); err != nil {
 		return err
 	}
 	from := failback.Position{File: cutover.File, Offset: cutover.Position}
@@ -140,7 +140,8 @@ func checkFormerSource(ctx context.Context, c *api.Client, s *failback.Server) (
 		err = &hintError{errors.New("the source server is writable, and may have changed since the cut-over"),
 			"if it has not, run SET GLOBAL super_read_only = ON there; otherwise load a dump of the cluster into it"}
 	case r.Configured && r.User != failback.User && !readsCluster(ctx, c, s):
-		err = &hintError{errors.New("the source server is configured as a replica of " + r.Host), "if that has ended, run STOP REPLICA and RESET REPLICA ALL there"}
+		err = &hintError{errors.New("the source server is configured as a replica of " + r.Host),
+			"if that has ended, run STOP REPLICA and RESET REPLICA ALL there"}
 	}
 	return r, err
 }
@@ -154,7 +155,7 @@ func checkUnchanged(ctx context.Context, s *failback.Server, atCutover string) e
 		"inspect them with mysqlbinlog --include-gtids (a restart logs the emptying of MEMORY tables); if they change no data that you need, use --force"}
 }
 
-// readsCluster reports that the server is connected to this cluster as a replica.
+// readsCluster reports whether the server is connected to this cluster as a replica.
 func readsCluster(ctx context.Context, c *api.Client, s *failback.Server) bool {
 	list, err := c.Readers(ctx)
 	return err == nil && slices.ContainsFunc(list.Readers, func(r api.Reader) bool { return r.Name == s.About.UUID })
@@ -214,9 +215,11 @@ func finishFailback(ctx context.Context, c *api.Client, s *failback.Server, limi
 		return &hintError{errors.New("the source server is writable and is no replica"), "if the failback is complete, there is nothing left to do"}
 	case resumed && (r.User == failback.User || readsCluster(ctx, c, s)):
 	case !s.ReadOnly:
-		return &hintError{errors.New("the source server is writable, and may have changed since the cut-over"), "if it has not, run SET GLOBAL super_read_only = ON there"}
+		return &hintError{errors.New("the source server is writable, and may have changed since the cut-over"),
+			"if it has not, run SET GLOBAL super_read_only = ON there"}
 	case !r.Running || !readsCluster(ctx, c, s):
-		return &hintError{errors.New("the source server does not replicate from this cluster: " + orDash(r.Problem)), "see SHOW REPLICA STATUS there, or run 'phxsql failback start'"}
+		return &hintError{errors.New("the source server does not replicate from this cluster: " + orDash(r.Problem)),
+			"see SHOW REPLICA STATUS there, or run 'phxsql failback start'"}
 	}
 	end, err := setReadOnly(ctx, c, true)
 	if err == nil {
@@ -246,7 +249,7 @@ func finishFailback(ctx context.Context, c *api.Client, s *failback.Server, limi
 
 // forgetFailback lets the cluster trim the log that the source server has not read.
 func forgetFailback(ctx context.Context, c *api.Client) error {
-	_, err := api.ForgetReader(ctx, c, api.KeepRequest{Name: failback.User, By: whoAsks()})
+	_, err := api.ForgetReader(ctx, c, api.KeepRequest{Name: failback.User, By: operatorName()})
 	if refused := new(api.Error); errors.As(err, &refused) && refused.Status == http.StatusNotFound {
 		return nil
 	}

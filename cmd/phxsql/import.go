@@ -83,7 +83,8 @@ variable ` + importer.PasswordVariable + `, or from a prompt.`,
 	f.BoolVar(&o.copyOnly, "copy-only", false, "copy a consistent snapshot and do not replicate")
 	f.BoolVar(&o.noCopy, "no-copy", false, "replicate without a copy: this cluster was restored from backups of the source cluster")
 	f.BoolVar(&o.verify, "verify", false, "compare all rows by checksum after they are copied")
-	f.StringSliceVar(&o.accept, "accept", nil, "names of findings that must not stop the import; "+importer.AcceptLeftOut+" omits the views and stored programs that the cluster rejects")
+	f.StringSliceVar(&o.accept, "accept", nil,
+		"names of findings that must not stop the import; "+importer.AcceptLeftOut+" omits the views and stored programs that the cluster rejects")
 	f.StringArrayVar(&o.filter.Include, "include", nil, "migrate only the databases and tables that match this `pattern`; can be repeated")
 	f.StringArrayVar(&o.filter.Exclude, "exclude", nil, "do not migrate the databases and tables that match this `pattern`; can be repeated")
 	f.IntVar(&o.workers, "workers", 4, "number of sessions that copy rows concurrently")
@@ -112,26 +113,26 @@ func (o *importOptions) run(ctx context.Context, io stdio) error {
 	if err != nil {
 		return err
 	}
-	old, err := importer.OpenOld(ctx, source)
+	src, err := importer.OpenOld(ctx, source)
 	if err != nil {
 		return err
 	}
-	defer old.Close() //nolint:errcheck // only read
-	old.Select(o.filter)
+	defer src.Close() //nolint:errcheck // only read
+	src.Select(o.filter)
 	c, err := o.connect()
 	if err != nil {
 		var usage *usageError
 		if !o.check || !errors.As(err, &usage) || o.config != "" {
 			return err
 		}
-		return o.report(ctx, io, old, nil, importer.Facts{CopyOnly: o.copyOnly}) // there is no cluster yet
+		return o.report(ctx, io, src, nil, importer.Facts{CopyOnly: o.copyOnly}) // there is no cluster yet
 	}
 	defer c.Close()
 	if err := refuseReplicating(ctx, c); err != nil && !o.check {
 		return err
 	}
 	if o.noCopy {
-		return o.followRestored(ctx, io, c, old, source)
+		return o.followRestored(ctx, io, c, src, source)
 	}
 	facts, err := o.facts(ctx, c)
 	if err != nil {
@@ -139,10 +140,10 @@ func (o *importOptions) run(ctx context.Context, io stdio) error {
 	}
 	var done importDone
 	err = withCluster(ctx, c, func(to *importer.Cluster) error {
-		if err := o.report(ctx, io, old, to, facts); err != nil || o.check {
+		if err := o.report(ctx, io, src, to, facts); err != nil || o.check {
 			return err
 		}
-		return o.copy(ctx, io, old, to, &done)
+		return o.copy(ctx, io, src, to, &done)
 	})
 	if err == nil && done.Generated {
 		err = checkMembers(ctx, io, c)
@@ -150,7 +151,7 @@ func (o *importOptions) run(ctx context.Context, io stdio) error {
 	if err != nil || o.check {
 		return err
 	}
-	return o.goOn(ctx, io, c, source, &done)
+	return o.startReplication(ctx, io, c, source, &done)
 }
 
 // source returns the connection settings of the source server, including the password.
@@ -174,7 +175,7 @@ func (o *importOptions) source(ctx context.Context, io stdio) (*mysql.Config, er
 	var err error
 	if o.ca != "" {
 		c.TLSConfig = ""
-		if c.TLS, err = o.trust(); err != nil {
+		if c.TLS, err = o.loadCA(); err != nil {
 			return nil, err
 		}
 	}
@@ -189,21 +190,22 @@ func (o *importOptions) source(ctx context.Context, io stdio) (*mysql.Config, er
 	return c, err
 }
 
-// trust reads the CA.
-func (o *importOptions) trust() (*tls.Config, error) {
+// loadCA returns a TLS configuration that trusts the CA in --tls-ca.
+func (o *importOptions) loadCA() (*tls.Config, error) {
 	text, err := textfile.Read(o.ca)
 	if err != nil {
 		return nil, fmt.Errorf("read --tls-ca: %w", err)
 	}
 	t, err := pki.SignedBy([]byte(text))
 	if err != nil {
-		return nil, &usageError{"--tls-ca " + o.ca + ": " + err.Error(), "specify the ca.pem in the source server's data directory; a cluster's is in mysqld/data of each node"}
+		return nil, &usageError{"--tls-ca " + o.ca + ": " + err.Error(),
+			"specify the ca.pem in the source server's data directory; a cluster's is in mysqld/data of each node"}
 	}
 	o.pem = text
 	return t, nil
 }
 
-// cutLast cuts a text at the last separator.
+// cutLast splits s around the last occurrence of sep.
 func cutLast(s, sep string) (before, after string, ok bool) {
 	i := strings.LastIndex(s, sep)
 	if i < 0 {
@@ -240,8 +242,8 @@ func (o *importOptions) facts(ctx context.Context, c *api.Client) (importer.Fact
 }
 
 // report prints the findings, and returns an error if one of them prevents the import.
-func (o *importOptions) report(ctx context.Context, io stdio, old *importer.Old, to *importer.Cluster, facts importer.Facts) error {
-	r, err := importer.Check(ctx, old, to, facts)
+func (o *importOptions) report(ctx context.Context, io stdio, src *importer.Old, to *importer.Cluster, facts importer.Facts) error {
+	r, err := importer.Check(ctx, src, to, facts)
 	if err != nil {
 		return err
 	}
@@ -258,7 +260,7 @@ func (o *importOptions) report(ctx context.Context, io stdio, old *importer.Old,
 		return err
 	}
 	if o.check {
-		return &exitError{exitNotWell}
+		return &exitError{exitUnhealthy}
 	}
 	next := "apply the hints above"
 	if !slices.Contains(stopped, "names_taken") { // an import never replaces objects
@@ -268,12 +270,12 @@ func (o *importOptions) report(ctx context.Context, io stdio, old *importer.Old,
 }
 
 // copy makes the initial copy.
-func (o *importOptions) copy(ctx context.Context, io stdio, old *importer.Old, to *importer.Cluster, done *importDone) error {
+func (o *importOptions) copy(ctx context.Context, io stdio, src *importer.Old, to *importer.Cluster, done *importDone) error {
 	began := time.Now()
 	var err error
-	done.Result, err = importer.Copy(ctx, old, to, importer.Options{
+	done.Result, err = importer.Copy(ctx, src, to, importer.Options{
 		Workers: o.workers, Verify: o.verify, LeaveOut: slices.Contains(o.accept, importer.AcceptLeftOut),
-		Tell: tellImport(io.err, began), Say: func(s string) { fmt.Fprintln(io.err, wholeLine(s)) },
+		Tell: showImportProgress(io.err, began), Say: func(s string) { fmt.Fprintln(io.err, singleLine(s)) },
 	})
 	if err != nil {
 		return err
@@ -297,7 +299,7 @@ func checkMembers(ctx context.Context, io stdio, c *api.Client) error {
 	res, err := c.AuditNow(ctx, api.AuditRequest{AcceptMaster: []string{api.AllTables}}) // the master's rows come from the source
 	for _, d := range res.Diverged {
 		if d.Failed != "" || d.Undecided {
-			err = errors.Join(err, fmt.Errorf("node %d differs from the master in %s; %s", d.Node, strings.Join(d.Tables, ", "), became(d)))
+			err = errors.Join(err, fmt.Errorf("node %d differs from the master in %s; %s", d.Node, strings.Join(d.Tables, ", "), repairOutcome(d)))
 		}
 	}
 	if err != nil {
@@ -307,20 +309,20 @@ func checkMembers(ctx context.Context, io stdio, c *api.Client) error {
 }
 
 // followRestored starts replication at the position of the restored data.
-func (o *importOptions) followRestored(ctx context.Context, io stdio, c *api.Client, old *importer.Old, source *mysql.Config) error {
+func (o *importOptions) followRestored(ctx context.Context, io stdio, c *api.Client, src *importer.Old, source *mysql.Config) error {
 	var done importDone
 	err := withCluster(ctx, c, func(to *importer.Cluster) (err error) {
-		done.Position, err = importer.Restored(ctx, old, to)
+		done.Position, err = importer.Restored(ctx, src, to)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	return o.goOn(ctx, io, c, source, &done)
+	return o.startReplication(ctx, io, c, source, &done)
 }
 
-// goOn starts replication, unless only a copy is wanted, and prints the result.
-func (o *importOptions) goOn(ctx context.Context, io stdio, c *api.Client, source *mysql.Config, done *importDone) error {
+// startReplication starts replication, unless --copy-only is set, and prints the result.
+func (o *importOptions) startReplication(ctx context.Context, io stdio, c *api.Client, source *mysql.Config, done *importDone) error {
 	if !o.copyOnly {
 		st, err := o.follow(ctx, c, source, done.Position)
 		if err != nil {
@@ -354,7 +356,8 @@ func (o *importOptions) follow(ctx context.Context, c *api.Client, source *mysql
 	if err != nil {
 		return api.FollowStatus{}, &usageError{fmt.Sprintf("%q is not a port number", port), ""}
 	}
-	req := api.FollowStart{Host: host, Port: n, User: source.User, Password: source.Passwd, CA: o.pem, Others: o.others, GTIDs: at.GTIDs, Back: o.back, By: whoAsks()}
+	req := api.FollowStart{Host: host, Port: n, User: source.User, Password: source.Passwd,
+		CA: o.pem, Others: o.others, GTIDs: at.GTIDs, Back: o.back, By: operatorName()}
 	req.Include, req.Exclude = o.filter.Include, o.filter.Exclude
 	if at.GTIDs == "" {
 		req.File, req.Position = at.File, at.Offset
@@ -383,34 +386,37 @@ func withCluster(ctx context.Context, c *api.Client, f func(*importer.Cluster) e
 		return err
 	}
 	err = f(to)
-	leave, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveLimit)
+	cleanupCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), dropAccountTimeout)
 	defer cancel()
-	if gone := to.DropAccount(leave, importAccount); gone != nil && err == nil {
-		err = gone
+	if dropErr := to.DropAccount(cleanupCtx, importAccount); dropErr != nil && err == nil {
+		err = dropErr
 	}
 	return errors.Join(err, to.Close())
 }
 
-// masterPatience is how long a command waits for a failover, or for the restart of a sole member.
-const masterPatience = 30 * time.Second
+// masterWaitTimeout is how long a command waits for a failover, or for the restart of a sole
+// member.
+const masterWaitTimeout = 30 * time.Second
 
-// createImportAccount repeats its request while the master is missing or fails to answer.
+// createImportAccount retries its request while there is no master or the master does not respond.
 func createImportAccount(ctx context.Context, c *api.Client, password string) error {
 	for began := time.Now(); ; {
-		_, err := c.ResetAccount(ctx, api.ResetRequest{Account: importAccount, Password: password, Admin: true, By: whoAsks()})
+		_, err := c.ResetAccount(ctx, api.ResetRequest{Account: importAccount, Password: password, Admin: true, By: operatorName()})
 		failed, answered := errors.AsType[*api.Error](err)
-		if !answered || failed.Status < http.StatusInternalServerError || time.Since(began) > masterPatience || retry.Sleep(ctx, 200*time.Millisecond) != nil {
+		if !answered || failed.Status < http.StatusInternalServerError || time.Since(began) > masterWaitTimeout ||
+			retry.Sleep(ctx, 200*time.Millisecond) != nil {
 			return err
 		}
-		if err := refuseReplicating(ctx, c); err != nil { // a restarted member learns that late
+		if err := refuseReplicating(ctx, c); err != nil { // a restarted member may not have known this at the first check
 			return err
 		}
 	}
 }
 
-// leaveLimit bounds the removal of the account, also after Ctrl-C. One that stays has a password
-// that nobody knows, and the next command uses it again.
-const leaveLimit = 5 * time.Second
+// dropAccountTimeout limits the removal of the account, which also runs after Ctrl-C. If the
+// account is left behind, its random password is not stored anywhere, and the next command reuses
+// the account.
+const dropAccountTimeout = 5 * time.Second
 
 // dialMembers connects to the first member that answers, the master before the others.
 func dialMembers(members []api.MemberStatus) func(context.Context, string, string) (net.Conn, error) {
@@ -425,29 +431,30 @@ func dialMembers(members []api.MemberStatus) func(context.Context, string, strin
 	return dialFirst(addrs)
 }
 
-// dialLimit is how long one address may take to answer. A machine that is powered off does not
-// refuse the connection.
-const dialLimit = 3 * time.Second
+// dialTimeout is the connection timeout for one address. It is needed because a machine that is
+// powered off does not refuse connections.
+const dialTimeout = 3 * time.Second
 
 // dialFirst connects to the first address that answers.
 func dialFirst(addrs []string) func(context.Context, string, string) (net.Conn, error) {
 	return func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return socket.DialFirst(ctx, &net.Dialer{Timeout: dialLimit}, addrs...)
+		return socket.DialFirst(ctx, &net.Dialer{Timeout: dialTimeout}, addrs...)
 	}
 }
 
-// tellImport returns a function that prints the progress of a copy periodically.
-func tellImport(w io.Writer, began time.Time) func(importer.Progress) {
-	told := time.Now()
+// showImportProgress returns a function that prints the progress of a copy periodically.
+func showImportProgress(w io.Writer, began time.Time) func(importer.Progress) {
+	lastReport := time.Now()
 	return func(p importer.Progress) {
-		if time.Since(told) < progressPace {
+		if time.Since(lastReport) < progressPace {
 			return
 		}
-		told = time.Now()
+		lastReport = time.Now()
 		left := ""
 		if p.Rows > 0 && p.Rows < p.About {
 			left = ", about " + shortTime(time.Duration(float64(time.Since(began))*float64(p.About-p.Rows)/float64(p.Rows))) + " left"
 		}
-		fmt.Fprintf(w, "rows: %d of about %d, %s written, %s/s%s\n", p.Rows, p.About, sizeText(p.Bytes), sizeText(int64(float64(p.Bytes)/time.Since(began).Seconds())), left)
+		fmt.Fprintf(w, "rows: %d of about %d, %s written, %s/s%s\n", p.Rows, p.About, sizeText(p.Bytes),
+			sizeText(int64(float64(p.Bytes)/time.Since(began).Seconds())), left)
 	}
 }

@@ -65,7 +65,8 @@ func cutoverGTIDs(ctx context.Context, source *mysql.Config) (string, error) {
 	set, err := other.Value(ctx, binlogserver.CutoverQuery)
 	switch {
 	case err != nil:
-		return "", &hintError{fmt.Errorf("ask %s when it took over: %w", source.Addr, err), "if it runs an older release, pass --gtids as 'phxsql import status' prints them there"}
+		return "", &hintError{fmt.Errorf("ask %s when it took over: %w", source.Addr, err),
+			"if it runs an older release, pass --gtids as 'phxsql import status' prints them there"}
 	case set == "":
 		return "", &hintError{errors.New(source.Addr + " has not taken over from another cluster"), "run 'phxsql import finish' there first"}
 	}

@@ -11,14 +11,14 @@ import (
 
 // renderReport prints the findings of the pre-migration check in full.
 func renderReport(w io.Writer, r importer.Report) {
-	fmt.Fprintf(w, "%s: MySQL %s, %d schemas, %d tables, about %d rows, %s\n", r.Address, wholeLine(r.Version), r.Schemas, r.Tables, r.Rows, sizeText(r.Bytes))
+	fmt.Fprintf(w, "%s: MySQL %s, %d schemas, %d tables, about %d rows, %s\n", r.Address, singleLine(r.Version), r.Schemas, r.Tables, r.Rows, sizeText(r.Bytes))
 	for _, f := range r.Findings {
-		fmt.Fprintf(w, "%s: %s: %s\n", f.Weight, f.Name, wholeLine(f.What))
+		fmt.Fprintf(w, "%s: %s: %s\n", f.Weight, f.Name, singleLine(f.What))
 		for _, o := range f.Objects {
-			fmt.Fprintf(w, "    %s\n", wholeLine(o))
+			fmt.Fprintf(w, "    %s\n", singleLine(o))
 		}
 		if f.Do != "" {
-			fmt.Fprintf(w, "    hint: %s\n", wholeLine(f.Do))
+			fmt.Fprintf(w, "    hint: %s\n", singleLine(f.Do))
 		}
 	}
 	if len(r.Findings) == 0 {
@@ -36,9 +36,10 @@ func renderCopied(w io.Writer, done *importDone) {
 	}
 	fmt.Fprintf(w, "; writers on the source server were paused for %v\n", done.Held.Round(time.Millisecond))
 	if len(done.Locked) > 0 {
-		fmt.Fprintf(w, "accounts that need a password before the cut-over ('phxsql accounts reset NAME --password-stdin'): %s\n", wholeLine(strings.Join(done.Locked, ", ")))
+		fmt.Fprintf(w, "accounts that need a password before the cut-over ('phxsql accounts reset NAME --password-stdin'): %s\n",
+			singleLine(strings.Join(done.Locked, ", ")))
 	}
 	for _, l := range done.LeftOut {
-		fmt.Fprintf(w, "left out: %s\n", wholeLine(l))
+		fmt.Fprintf(w, "left out: %s\n", singleLine(l))
 	}
 }

@@ -53,7 +53,7 @@ up with the same columns as on the source. If STATEMENT is -, it is read from st
 
 func importResumeCommand(io stdio, action string, cmd *cobra.Command) *cobra.Command {
 	req := api.FollowResume{Action: action}
-	asked(cmd, io.out, func(ctx context.Context, c *api.Client, args []string) (st api.FollowStatus, err error) {
+	apiCommand(cmd, io.out, func(ctx context.Context, c *api.Client, args []string) (st api.FollowStatus, err error) {
 		if len(args) > 0 {
 			if req.Statement, err = readReplacement(args[0], io.in); err != nil {
 				return st, err
@@ -63,11 +63,12 @@ func importResumeCommand(io stdio, action string, cmd *cobra.Command) *cobra.Com
 		if err != nil {
 			return st, err
 		}
-		if req.By = whoAsks(); req.GTID == "" && before.Paused != nil {
+		if req.By = operatorName(); req.GTID == "" && before.Paused != nil {
 			req.GTID = before.Paused.GTID
 		}
 		if st, err = c.Following().ResumeFollow(ctx, req); err == nil && st.Paused != nil && st.Paused.GTID == req.GTID {
-			err = &hintError{errors.New("the transaction failed again: " + wholeLine(string(st.Paused.Reason))), "the import is still paused; see 'phxsql import status'"}
+			err = &hintError{errors.New("the transaction failed again: " + singleLine(string(st.Paused.Reason))),
+				"the import is still paused; see 'phxsql import status'"}
 		}
 		return st, err
 	}, renderFollow)

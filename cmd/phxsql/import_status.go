@@ -13,7 +13,7 @@ import (
 )
 
 func importStatusCommand(io stdio) *cobra.Command {
-	return asked(&cobra.Command{
+	return apiCommand(&cobra.Command{
 		Use:   "status",
 		Short: "Show the replication lag and problems of an import",
 		Long: `Show the replication lag of an import, the result of comparing rows with the source, and the
@@ -39,13 +39,14 @@ func renderFollow(w io.Writer, st api.FollowStatus) error {
 	} else if !st.Connected {
 		how = "not connected"
 	}
-	fmt.Fprintf(w, "%s %s (MySQL %s): %s\n", st.State, st.Source, orDash(wholeLine(st.Version)), how)
-	fmt.Fprintf(w, "at %s:%d, %d transactions read, %d to apply, %s behind\n", orDash(wholeLine(st.File)), st.Position, st.Transactions, st.Unapplied, shortTime(time.Duration(st.Lag)))
+	fmt.Fprintf(w, "%s %s (MySQL %s): %s\n", st.State, st.Source, orDash(singleLine(st.Version)), how)
+	fmt.Fprintf(w, "at %s:%d, %d transactions read, %d to apply, %s behind\n", orDash(singleLine(st.File)),
+		st.Position, st.Transactions, st.Unapplied, shortTime(time.Duration(st.Lag)))
 	renderCompared(w, st.Compared)
 	if len(st.Skipped) > 0 {
 		fmt.Fprintln(w, "not applied as on the source:")
 		for _, s := range st.Skipped {
-			fmt.Fprintf(w, "  %s\n", wholeLine(string(s)))
+			fmt.Fprintf(w, "  %s\n", singleLine(string(s)))
 		}
 	}
 	renderNotices(w, st.Notices)
@@ -64,7 +65,7 @@ func renderNotices(w io.Writer, notices []api.Problem) {
 		if hint != "" && hint != p.Hint {
 			p.Hint = strings.TrimSuffix(hint+"; "+p.Hint, "; ")
 		}
-		renderProblem(w, "import", api.Problem{Name: p.Name, Reason: wholeLine(reason), Hint: wholeLine(p.Hint)})
+		renderProblem(w, "import", api.Problem{Name: p.Name, Reason: singleLine(reason), Hint: singleLine(p.Hint)})
 	}
 }
 
@@ -74,9 +75,9 @@ func renderPause(w io.Writer, p *api.FollowPause) {
 		name += " (numbered by the cluster)"
 	}
 	fmt.Fprintf(w, "paused at transaction %s, committed on the source at %s\n", name, p.Committed.Local().Format(time.DateTime))
-	fmt.Fprintf(w, "  reason: %s\n", wholeLine(string(p.Reason)))
+	fmt.Fprintf(w, "  reason: %s\n", singleLine(string(p.Reason)))
 	if p.Schema != "" {
-		fmt.Fprintf(w, "  default database: %s\n", wholeLine(p.Schema))
+		fmt.Fprintf(w, "  default database: %s\n", singleLine(p.Schema))
 	}
 	if p.Statement != "" {
 		fmt.Fprintln(w, "  statement:")
@@ -112,12 +113,12 @@ func renderCompared(w io.Writer, c *api.FollowCompared) {
 	}
 	fmt.Fprintf(w, "rows: %s\n", done)
 	if c.Problem != "" {
-		fmt.Fprintf(w, "  retrying: %s\n", wholeLine(string(c.Problem)))
+		fmt.Fprintf(w, "  retrying: %s\n", singleLine(string(c.Problem)))
 	}
 	for _, d := range c.Differ {
-		fmt.Fprintf(w, "  differs: %s\n", wholeLine(d))
+		fmt.Fprintf(w, "  differs: %s\n", singleLine(d))
 	}
 	for _, s := range c.Skipped {
-		fmt.Fprintf(w, "  not compared: %s\n", wholeLine(string(s)))
+		fmt.Fprintf(w, "  not compared: %s\n", singleLine(string(s)))
 	}
 }

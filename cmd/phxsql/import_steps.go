@@ -15,7 +15,7 @@ import (
 
 func importFinishCommand(io stdio) *cobra.Command {
 	var req api.FollowFinish
-	cmd := asked(&cobra.Command{
+	cmd := apiCommand(&cobra.Command{
 		Use:   "finish",
 		Short: "Cut over from the source server to the cluster",
 		Long: `Cut over from the source server to the cluster: make the source read-only, apply its last
@@ -36,7 +36,7 @@ high, rows differ, or accounts would be locked out; see 'phxsql import status'.`
 			return res, err
 		}
 		if st.State != api.FollowNobody {
-			req.By = whoAsks()
+			req.By = operatorName()
 			if res, err = finishWhenCompared(ctx, c.Following(), req, io.err); err != nil {
 				return res, err
 			}
@@ -48,19 +48,19 @@ high, rows differ, or accounts would be locked out; see 'phxsql import status'.`
 	return cmd
 }
 
-// comparePatience is how long the cut-over waits for a comparison that makes no progress.
-const comparePatience = 2 * time.Minute
+// compareStallTimeout is how long the cut-over waits for a comparison that makes no progress.
+const compareStallTimeout = 2 * time.Minute
 
 // finishWhenCompared repeats the request while the rows are being compared. Each refusal takes seconds.
 func finishWhenCompared(ctx context.Context, f api.Following, req api.FollowFinish, progress io.Writer) (api.FollowResult, error) {
-	for rows, moved := int64(0), time.Now(); ; {
+	for rows, lastProgress := int64(0), time.Now(); ; {
 		res, err := f.FinishFollow(ctx, req)
-		if refused, ok := errors.AsType[*api.Error](err); !ok || refused.Name != api.NotCompared || time.Since(moved) > comparePatience {
+		if refused, ok := errors.AsType[*api.Error](err); !ok || refused.Name != api.NotCompared || time.Since(lastProgress) > compareStallTimeout {
 			return res, err
 		}
 		if st, err := f.FollowStatus(ctx); err == nil && st.Compared != nil {
 			if st.Compared.Rows > rows {
-				rows, moved = st.Compared.Rows, time.Now()
+				rows, lastProgress = st.Compared.Rows, time.Now()
 			}
 			fmt.Fprint(progress, "waiting for the comparison, while the source still accepts writes; ")
 			renderCompared(progress, st.Compared)
@@ -95,7 +95,7 @@ type aborted struct {
 
 func importAbortCommand(io stdio) *cobra.Command {
 	var remove bool
-	cmd := asked(&cobra.Command{
+	cmd := apiCommand(&cobra.Command{
 		Use:   "abort",
 		Short: "Stop replicating and leave the source server unchanged",
 		Long: `Stop replicating and leave the source server unchanged. This works in every state: it also ends a
@@ -109,7 +109,7 @@ Point applications back at the source first: afterward, the cluster's ports lead
 		st, err := c.Following().FollowStatus(ctx)
 		if err == nil && st.State != api.FollowNobody {
 			done.Source = st.Source
-			if st, err = c.Following().AbortFollow(ctx, api.FollowAbort{By: whoAsks()}); err == nil && st.Problem != nil {
+			if st, err = c.Following().AbortFollow(ctx, api.FollowAbort{By: operatorName()}); err == nil && st.Problem != nil {
 				err = &hintError{fmt.Errorf("the import is aborted, but %s", st.Problem.Reason), st.Problem.Hint}
 			}
 		}

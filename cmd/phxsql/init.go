@@ -13,7 +13,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// defaultPeerPort is that of the default configuration.
+// defaultPeerPort is the peer port of the default configuration.
 const defaultPeerPort = "3308"
 
 type initOptions struct {

@@ -27,7 +27,7 @@ type joinOptions struct {
 	token     string
 	tokenFile string
 	role      string
-	named     bool // the role stands on the command line
+	roleSet   bool // --role was given on the command line
 	replace   uint64
 	prepare   bool
 }
@@ -52,7 +52,7 @@ root runs the node as the service user.`,
   phxsql join --config node.toml --seed db1:3309 --token-file token.txt`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			o.named = cmd.Flags().Changed("role")
+			o.roleSet = cmd.Flags().Changed("role")
 			return o.run(cmd.Context(), io)
 		},
 	}
@@ -61,7 +61,8 @@ root runs the node as the service user.`,
 	f.StringSliceVar(&o.seeds, "seed", nil, "admin address (host:port) of a member; repeatable")
 	f.StringVar(&o.token, "token", "", "join token; briefly visible in the process list, unlike --token-file")
 	f.StringVar(&o.tokenFile, "token-file", "", "file with a join token; - is standard input")
-	f.StringVar(&o.role, "role", "voter", "voter, witness (votes, stores no data) or learner (stores data, does not vote); if omitted, the token's role takes precedence")
+	f.StringVar(&o.role, "role", "voter",
+		"voter, witness (votes, stores no data) or learner (stores data, does not vote); if omitted, the token's role takes precedence")
 	f.Uint64Var(&o.replace, "replace", 0, "ID of the member that this node replaces once it has caught up")
 	f.BoolVar(&o.prepare, "prepare", false, "do not run the node; 'phxsql server' completes the join")
 	return cmd
@@ -69,12 +70,12 @@ root runs the node as the service user.`,
 
 func (o *joinOptions) run(ctx context.Context, io stdio) error {
 	if program, err := os.Executable(); err == nil && !o.prepare {
-		_ = proc.Relax(program) // it repeats this command, so the token must still be unused; serve reports errors
+		_ = proc.Relax(program) // re-executes this command, so the token must still be unused; serve reports errors
 	}
 	cfg, err := o.prepareNode(ctx)
 	service := serviceOwner(o.config, cfg.Node.DataDir)
 	if cfg.Node.DataDir != "" && rootFor(service) { // also after an error: some files may exist
-		err = errors.Join(err, service.take(&cfg))
+		err = errors.Join(err, service.chownNodeFiles(&cfg))
 	}
 	if err != nil {
 		return err
@@ -92,12 +93,13 @@ func (o *joinOptions) run(ctx context.Context, io stdio) error {
 	return o.serve(ctx, cfg, io)
 }
 
-// serve runs the node and says how far it is. A node that the cluster refuses for good ends.
+// serve runs the node and prints the progress of the join. It stops the node if the cluster refuses
+// it permanently.
 func (o *joinOptions) serve(ctx context.Context, cfg config.Config, io stdio) error {
 	self := target{config: o.config}
 	c, err := self.connect()
 	if err != nil {
-		return serve(ctx, o.config, cfg, io) // it says what is wrong
+		return serve(ctx, o.config, cfg, io) // serve reports the error
 	}
 	defer c.Close()
 	ctx, stop := context.WithCancelCause(ctx)
@@ -116,7 +118,7 @@ func (o *joinOptions) serve(ctx context.Context, cfg config.Config, io stdio) er
 	return err
 }
 
-// prepareNode gets the secret and writes down that the node shall join.
+// prepareNode obtains the cluster secret and records the pending join in the data directory.
 func (o *joinOptions) prepareNode(ctx context.Context) (config.Config, error) {
 	switch {
 	case o.config == "":
@@ -133,14 +135,14 @@ func (o *joinOptions) prepareNode(ctx context.Context) (config.Config, error) {
 	if err != nil {
 		return cfg, err
 	}
-	if wish, err := membership.ReadWish(cfg.Node.DataDir); err == nil && !o.named {
-		earlier, _ := wish.Get() // a repeated command may be unable to read the token again
+	if pending, err := membership.ReadWish(cfg.Node.DataDir); err == nil && !o.roleSet {
+		earlier, _ := pending.Get() // a repeated command may be unable to read the token again
 		o.role = cmp.Or(earlier.Role, o.role)
 	}
 	if !identity.HasSecret(cfg.Cluster.SecretFile) {
 		err = o.redeem(ctx, cfg)
 	} else {
-		err = o.introduce(ctx, cfg)
+		err = o.registerKey(ctx, cfg)
 	}
 	if err != nil {
 		return cfg, err
@@ -148,15 +150,14 @@ func (o *joinOptions) prepareNode(ctx context.Context) (config.Config, error) {
 	return cfg, membership.PrepareJoin(cfg, membership.Join{Seeds: o.seeds, Role: o.role, Replace: paxos.NodeID(o.replace)})
 }
 
-// redeemLimit is how long a cluster may take to give the secret for a token.
-const redeemLimit = 30 * time.Second
+// redeemTimeout limits the exchange of a token for the cluster secret.
+const redeemTimeout = 30 * time.Second
 
-// takeRole takes the role that the token was made for, where none is named. Another one is
-// a mistake.
-func (o *joinOptions) takeRole(t identity.Token) error {
+// useTokenRole adopts the token's role if --role was omitted. It is an error if the two conflict.
+func (o *joinOptions) useTokenRole(t identity.Token) error {
 	switch {
 	case t.Role == "" || t.Role == o.role:
-	case o.named:
+	case o.roleSet:
 		return &usageError{fmt.Sprintf("--role is %s, but the token was created for a %s", o.role, t.Role),
 			"omit --role, or create another token: phxsql token create --role " + o.role}
 	default:
@@ -175,58 +176,59 @@ func (o *joinOptions) redeem(ctx context.Context, cfg config.Config) error {
 	if err != nil {
 		return &usageError{err.Error(), "copy the complete output of 'phxsql token create' on a member"}
 	}
-	if err := o.takeRole(t); err != nil {
+	if err := o.useTokenRole(t); err != nil {
 		return err
 	}
-	node, err := o.newcomer(cfg)
+	node, err := o.addRequest(cfg)
 	if err != nil {
 		return err
 	}
-	place, err := identity.MakePlace(cfg.Cluster.SecretFile) // first: a token is gone once it is used
+	secretFile, err := identity.MakePlace(cfg.Cluster.SecretFile) // reserve the file first: a token can be used only once
 	if err != nil {
 		return &hintError{err, "the token was not used; run this command as a user who can write to " + filepath.Dir(cfg.Cluster.SecretFile)}
 	}
-	defer place.Close()
-	secret, err := o.show(ctx, t, node)
+	defer secretFile.Close()
+	secret, err := o.presentToken(ctx, t, node)
 	if err != nil {
 		return err
 	}
-	return place.Store(secret)
+	return secretFile.Store(secret)
 }
 
-// introduce shows the token for a node that has the secret already. It is needed where a former
-// member has the secret, too. That it cannot be used is no error: the command may be given again.
-func (o *joinOptions) introduce(ctx context.Context, cfg config.Config) error {
+// registerKey presents the token for a node that already has the secret. This is required if a
+// former member also has the secret. An unusable token is not an error, because the command may be
+// repeated.
+func (o *joinOptions) registerKey(ctx context.Context, cfg config.Config) error {
 	text, err := o.readToken()
 	if err != nil {
-		return nil //nolint:nilerr // then there is none
+		return nil //nolint:nilerr // the token is optional here
 	}
 	t, err := identity.ParseToken(text)
 	if err != nil {
-		return nil //nolint:nilerr // the secret has always been enough
+		return nil //nolint:nilerr // the secret alone may suffice
 	}
-	if err := o.takeRole(t); err != nil {
+	if err := o.useTokenRole(t); err != nil {
 		return err
 	}
-	if node, err := o.newcomer(cfg); err == nil {
-		_, _ = o.show(ctx, t, node)
+	if node, err := o.addRequest(cfg); err == nil {
+		_, _ = o.presentToken(ctx, t, node)
 	}
 	return nil
 }
 
-// show exchanges the token for the secret, and has the cluster know the node by its key.
-func (o *joinOptions) show(ctx context.Context, t identity.Token, node *api.AddRequest) (string, error) {
+// presentToken exchanges the token for the secret, and registers the node's key with the cluster.
+func (o *joinOptions) presentToken(ctx context.Context, t identity.Token, node *api.AddRequest) (string, error) {
 	c := api.NewClient(o.seeds, t.ClientConfig())
-	c.By = whoAsks()
+	c.By = operatorName()
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(ctx, redeemLimit)
+	ctx, cancel := context.WithTimeout(ctx, redeemTimeout)
 	defer cancel()
 	res, err := c.Redeem(ctx, api.RedeemRequest{Token: t.String(), For: node})
 	return res.Secret, err
 }
 
-// newcomer is this node as the cluster will be asked to take it in.
-func (o *joinOptions) newcomer(cfg config.Config) (*api.AddRequest, error) {
+// addRequest returns the request that adds this node to the cluster.
+func (o *joinOptions) addRequest(cfg config.Config) (*api.AddRequest, error) {
 	at, err := cfg.Advertised()
 	if err != nil {
 		return nil, err
@@ -252,7 +254,8 @@ func (o *joinOptions) readToken() (string, error) {
 	case o.token != "":
 		return o.token, nil
 	case o.tokenFile == "":
-		return "", &usageError{"there is no secret file and no token", "create a token on a member with 'phxsql token create', and pass it with --token-file FILE"}
+		return "", &usageError{"there is no secret file and no token",
+			"create a token on a member with 'phxsql token create', and pass it with --token-file FILE"}
 	}
 	path := o.tokenFile
 	if path == "-" {

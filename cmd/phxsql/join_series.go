@@ -10,8 +10,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
-// seedLimit is how long the seeds may take to report the cluster's MySQL series.
-const seedLimit = 5 * time.Second
+// seedTimeout is how long the seeds may take to report the cluster's MySQL series.
+const seedTimeout = 5 * time.Second
 
 // clusterSeries returns the MySQL series that the members run, the earliest first. It returns none
 // if the seeds do not respond; the leader checks the series again when it admits the node.
@@ -22,7 +22,7 @@ func (o *joinOptions) clusterSeries(ctx context.Context, cfg *config.Config) []s
 	}
 	c := api.NewClient(o.seeds, api.ClientTLS(cred))
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(ctx, seedLimit)
+	ctx, cancel := context.WithTimeout(ctx, seedTimeout)
 	defer cancel()
 	st, _ := c.Status(ctx)
 	var list []string

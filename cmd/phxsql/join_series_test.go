@@ -31,8 +31,9 @@ func TestJoinChecksTheSeriesFirst(t *testing.T) {
 		dir := t.TempDir()
 		file := filepath.Join(dir, "node.toml")
 		for name, text := range map[string]string{
-			"mysqld":    "#!/bin/sh\necho 'mysqld  Ver " + c.release + "'\n",
-			"node.toml": fmt.Sprintf("[node]\nid = 4\ndata_dir = \"data\"\n[cluster]\nsecret_file = %q\n[engine]\nbasedir = \"mysqld\"\n", seed.Cluster.SecretFile),
+			"mysqld": "#!/bin/sh\necho 'mysqld  Ver " + c.release + "'\n",
+			"node.toml": fmt.Sprintf("[node]\nid = 4\ndata_dir = \"data\"\n[cluster]\nsecret_file = %q\n[engine]\nbasedir = \"mysqld\"\n",
+				seed.Cluster.SecretFile),
 		} {
 			if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o700); err != nil {
 				t.Fatal(err)
@@ -42,8 +43,9 @@ func TestJoinChecksTheSeriesFirst(t *testing.T) {
 		phxsql(t, "", append(join, "--role", c.role)...)
 		code, _, errOut := phxsql(t, "", join...) // a repeated command keeps the role
 		joiner, _ := config.Load(file)
-		wish, err := membership.ReadWish(joiner.Node.DataDir)
-		if err != nil || wish.Role() != api.RoleOf(c.role) || joiner.Series() != c.series || (code == exitDone) != (c.refusal == "") || !strings.Contains(errOut, c.refusal) {
+		pending, err := membership.ReadWish(joiner.Node.DataDir)
+		if err != nil || pending.Role() != api.RoleOf(c.role) || joiner.Series() != c.series ||
+			(code == exitDone) != (c.refusal == "") || !strings.Contains(errOut, c.refusal) {
 			t.Errorf("%+v: series %q, exit %d: %s%v", c, joiner.Series(), code, errOut, err)
 		}
 	}

@@ -80,7 +80,7 @@ func entryPrinter(w io.Writer, output string) func(api.LogEntry) error {
 	}
 }
 
-// maxListed is how many transactions of one entry a line names.
+// maxListed is the maximum number of transactions that are listed for one log entry.
 const maxListed = 4
 
 func entryLine(e api.LogEntry) string {

@@ -75,7 +75,7 @@ func (o *findOptions) query() (api.LogQuery, error) {
 	err := checkOutput(o.output)
 	for text, at := range map[*string]*time.Time{&o.from: &q.From, &o.to: &q.To} {
 		if err == nil && *text != "" {
-			*at, err = parseMoment(*text, time.Local)
+			*at, err = parseTimestamp(*text, time.Local)
 		}
 	}
 	if err == nil {
@@ -86,7 +86,7 @@ func (o *findOptions) query() (api.LogQuery, error) {
 	return q, err
 }
 
-// changePrinter writes changes, and a line before those of each transaction.
+// changePrinter returns a function that prints changes, with a header line for each transaction.
 func changePrinter(w io.Writer, output string) func(api.LogChange) error {
 	if output == "json" {
 		enc := json.NewEncoder(w)
@@ -109,18 +109,19 @@ func changePrinter(w io.Writer, output string) func(api.LogChange) error {
 	}
 }
 
-// changeLine shows a change on one line. Of an update it names what has changed, and the key.
+// changeLine formats a change as one line. For an update, it shows the before image and the new
+// value of each changed column.
 func changeLine(c api.LogChange) string {
 	switch c.Kind {
 	case api.LogNote:
-		return "note: " + wholeLine(c.Text)
+		return "note: " + singleLine(c.Text)
 	case api.LogStatement:
 		if c.Schema != "" {
-			return "in " + wholeLine(c.Schema) + ": " + wholeLine(c.Text)
+			return "in " + singleLine(c.Schema) + ": " + singleLine(c.Text)
 		}
-		return wholeLine(c.Text)
+		return singleLine(c.Text)
 	}
-	parts := []string{c.Kind, wholeLine(c.Table)}
+	parts := []string{c.Kind, singleLine(c.Table)}
 	row := c.Before
 	if c.Kind == api.LogInsert {
 		row = c.After
@@ -132,16 +133,16 @@ func changeLine(c api.LogChange) string {
 		}
 	}
 	for _, v := range row {
-		text := wholeLine(v.Column) + "=" + valueText(v)
+		text := singleLine(v.Column) + "=" + valueText(v)
 		if now, ok := after[v.Column]; ok && valueText(now) != valueText(v) {
 			text += " -> " + valueText(now)
 		}
 		delete(after, v.Column)
 		parts = append(parts, text)
 	}
-	for _, v := range c.After { // those that were not in the log before
+	for _, v := range c.After { // columns that are missing from the before image
 		if _, ok := after[v.Column]; ok {
-			parts = append(parts, wholeLine(v.Column)+"=? -> "+valueText(v))
+			parts = append(parts, singleLine(v.Column)+"=? -> "+valueText(v))
 		}
 	}
 	if c.Incomplete {
@@ -150,7 +151,7 @@ func changeLine(c api.LogChange) string {
 	return strings.Join(parts, "  ")
 }
 
-// valueText shows a value so that its end can be seen: it is quoted unless it is a plain word.
+// valueText formats a value unambiguously: it is quoted unless it is a plain word.
 func valueText(v api.LogValue) string {
 	switch {
 	case v.Partial:
@@ -167,7 +168,8 @@ func valueText(v api.LogValue) string {
 	return *v.Value
 }
 
-// quoteValue leaves a terminal nothing to obey.
+// quoteValue quotes text and escapes unprintable characters, so that a terminal does not interpret
+// them.
 func quoteValue(text string) string {
 	var b strings.Builder
 	b.WriteByte('\'')
@@ -186,7 +188,7 @@ func quoteValue(text string) string {
 	return b.String()
 }
 
-// wholeLine replaces each run of white space and control characters with a space.
-func wholeLine(text string) string {
+// singleLine replaces each run of white space and control characters with a space.
+func singleLine(text string) string {
 	return strings.Join(strings.FieldsFunc(text, func(r rune) bool { return unicode.IsSpace(r) || unicode.IsControl(r) }), " ")
 }

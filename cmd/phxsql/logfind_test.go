@@ -9,19 +9,20 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
-// findNode has three changes in its log, and remembers what it was asked for.
+// findNode has three changes in its log, and records the query that it receives.
 type findNode struct {
 	*fakeNode
-	asked *api.LogQuery
+	query *api.LogQuery
 }
 
 func (n findNode) FindChanges(_ context.Context, q api.LogQuery, f func(api.LogChange) error) error {
-	*n.asked = q
+	*n.query = q
 	text := func(s string) *string { return &s }
 	at := time.Date(2026, 12, 18, 9, 42, 7, 0, time.UTC)
 	for _, c := range []api.LogChange{
-		{GTID: "u:1", Kind: api.LogUpdate, Table: "shop.orders", Before: []api.LogValue{{Column: "id", Value: text("42")}, {Column: "note", Value: nil}, {Column: "doc", Value: text("{}")}},
-			After: []api.LogValue{{Column: "id", Value: text("42")}, {Column: "note", Value: text("it's\x1b[2J")}, {Column: "doc", Partial: true}}},
+		{GTID: "u:1", Kind: api.LogUpdate, Table: "shop.orders",
+			Before: []api.LogValue{{Column: "id", Value: text("42")}, {Column: "note", Value: nil}, {Column: "doc", Value: text("{}")}},
+			After:  []api.LogValue{{Column: "id", Value: text("42")}, {Column: "note", Value: text("it's\x1b[2J")}, {Column: "doc", Partial: true}}},
 		{GTID: "u:1", Kind: api.LogDelete, Table: "shop.orders", Before: []api.LogValue{{Column: "@1", Value: text("7")}}, Incomplete: true},
 		{GTID: "u:2", Kind: api.LogStatement, Schema: "shop", Text: "DROP TABLE\n x"},
 	} {
@@ -34,8 +35,8 @@ func (n findNode) FindChanges(_ context.Context, q api.LogQuery, f func(api.LogC
 }
 
 func TestLogFind(t *testing.T) {
-	var asked api.LogQuery
-	cfg := node(t, findNode{&fakeNode{}, &asked})
+	var query api.LogQuery
+	cfg := node(t, findNode{&fakeNode{}, &query})
 	code, out, errOut := phxsql(t, "", "log", "find", "--config", cfg, "--table", "shop.orders", "--key", "42", "--from", "2026-12-18 10:42:07 +01:00")
 	for _, want := range []string{
 		"  update  shop.orders  id=42  note=NULL -> 'it\\'s\\x1b[2J'  doc='{}' -> (partial update)\n",
@@ -45,11 +46,12 @@ func TestLogFind(t *testing.T) {
 			t.Errorf("%q is not in\n%s", want, out)
 		}
 	}
-	if code != exitFailed || !strings.Contains(errOut, "does not contain u:3") || !strings.Contains(errOut, "hint: it is trimmed") || strings.Count(out, "u:1") != 1 {
+	if code != exitFailed || !strings.Contains(errOut, "does not contain u:3") ||
+		!strings.Contains(errOut, "hint: it is trimmed") || strings.Count(out, "u:1") != 1 {
 		t.Errorf("exit %d: %s%s", code, out, errOut)
 	}
-	if !asked.From.Equal(time.Date(2026, 12, 18, 9, 42, 7, 0, time.UTC)) || !asked.To.IsZero() || len(asked.Tables) != 1 || len(asked.Keys) != 1 {
-		t.Errorf("asked for %+v", asked)
+	if !query.From.Equal(time.Date(2026, 12, 18, 9, 42, 7, 0, time.UTC)) || !query.To.IsZero() || len(query.Tables) != 1 || len(query.Keys) != 1 {
+		t.Errorf("asked for %+v", query)
 	}
 	if _, out, _ := phxsql(t, "", "log", "find", "--config", cfg, "-o", "json"); !strings.Contains(out, `{"column":"note","value":null}`) {
 		t.Errorf("as JSON:\n%s", out)

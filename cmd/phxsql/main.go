@@ -18,14 +18,14 @@ import (
 func main() {
 	clientaddr.Launch()
 	if err := hideToken(os.Args); err != nil {
-		printError(os.Stderr, err) // the token works all the same
+		printError(os.Stderr, err) // the token still works, but stays visible
 	}
-	stopAt := []os.Signal{os.Interrupt, syscall.SIGTERM}
-	if !signal.Ignored(syscall.SIGHUP) { // as it is under nohup
-		stopAt = append(stopAt, syscall.SIGHUP)
+	stopSignals := []os.Signal{os.Interrupt, syscall.SIGTERM}
+	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores it
+		stopSignals = append(stopSignals, syscall.SIGHUP)
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), stopAt...)
-	// The first signal asks for an orderly end; a second one ends the program.
+	ctx, stop := signal.NotifyContext(context.Background(), stopSignals...)
+	// The first signal starts a graceful shutdown; a second one terminates the process.
 	context.AfterFunc(ctx, stop)
 	code := run(ctx, os.Args[1:], stdio{os.Stdin, os.Stdout, os.Stderr})
 	stop()

@@ -36,7 +36,8 @@ func phxsql(t *testing.T, stdin string, args ...string) (code int, out, errOut s
 
 func TestStatusOutput(t *testing.T) {
 	blank := Status{Self: 3, Members: []api.MemberStatus{{ID: 3, Alive: true, State: api.StateBlank, Engine: api.Engine{State: "none"}}}}
-	for name, st := range map[string]Status{"healthy": healthy(), "failing": failing(), "taken_over": takenOver(), "cut_off": cutOff(), "hung": hung(), "backlog": backlogged(), "blank": blank} {
+	for name, st := range map[string]Status{"healthy": healthy(), "failing": failing(), "taken_over": takenOver(),
+		"cut_off": partitioned(), "hung": hung(), "backlog": backlogged(), "blank": blank} {
 		cfg := node(t, &fakeNode{status: st})
 		code, out, errOut := phxsql(t, "", "status", "--config", cfg)
 		if code != 0 || errOut != "" {
@@ -51,7 +52,8 @@ func TestStatusOutput(t *testing.T) {
 // backlogged is a healthy cluster in which a failover would wait for an ALTER TABLE.
 func backlogged() Status {
 	st := healthy()
-	alter := api.Operation{Kind: "ALTER TABLE", Statement: "ALTER TABLE orders MODIFY id BIGINT", Table: "shop.orders", Elapsed: api.Seconds(9 * time.Second), Progress: new(0.3)}
+	alter := api.Operation{Kind: "ALTER TABLE", Statement: "ALTER TABLE orders MODIFY id BIGINT",
+		Table: "shop.orders", Elapsed: api.Seconds(9 * time.Second), Progress: new(0.3)}
 	left := api.Estimate{Seconds: api.Seconds(21 * time.Second), Complete: true}
 	st.Members[1].Backlog = &api.Backlog{Cause: api.CauseStatement, Transactions: 14, Remaining: left, Operation: &alter}
 	st.Members[2].ConcurrentAlter = &alter
@@ -60,30 +62,31 @@ func backlogged() Status {
 	return st
 }
 
-func TestNotesAreNoProblems(t *testing.T) {
+func TestStatusNotesDoNotAffectExitCode(t *testing.T) {
 	if code, out, _ := phxsql(t, "", "status", "--exit-code", "--config", node(t, &fakeNode{status: backlogged()})); code != 0 {
 		t.Errorf("exit %d:\n%s", code, out)
 	}
 }
 
-// hung is the cluster with a follower whose server does not answer; its lag was shown as 0.
+// hung is a cluster with a follower whose mysqld does not respond. Its lag must not be shown as 0.
 func hung() Status {
 	st := healthy()
 	st.Members[2].Problems = []api.Problem{{Name: "engine_stalled", Reason: "mysqld has not responded for 28s"}}
-	st.Members[0].Problems = []api.Problem{{Name: "step_failing", Reason: "set_aside failed 1 times: no room (hint: free space)", Hint: "retried automatically"}}
+	st.Members[0].Problems = []api.Problem{{Name: "step_failing",
+		Reason: "set_aside failed 1 times: no room (hint: free space)", Hint: "retried automatically"}}
 	return st
 }
 
-// Who asks a node that is cut off learns at once where the cluster goes on.
-func TestOthersAreAskedBesideACutOffNode(t *testing.T) {
-	st := cutOff()
+// The status of a partitioned node points the operator to a member that is still serving.
+func TestStatusOfPartitionedNodeQueriesOtherMembers(t *testing.T) {
+	st := partitioned()
 	st.CutOff.Ask = []string{"db1:3309", "db2:3309", "db3:3309"}
 	ask := func(_ context.Context, addr string) (api.Status, error) {
 		switch addr {
 		case "db1:3309":
 			return api.Status{}, errors.New("no route to host")
 		case "db2:3309":
-			return cutOff(), nil
+			return partitioned(), nil
 		}
 		return healthy(), nil
 	}
@@ -93,16 +96,16 @@ func TestOthersAreAskedBesideACutOffNode(t *testing.T) {
 		"asked db3:3309: master node2 (says node1)",
 		"use that member: phxsql status --addr db3:3309",
 	}
-	if got := askBeside(t.Context(), st, ask); !slices.Equal(got, want) {
+	if got := queryUnreachable(t.Context(), st, ask); !slices.Equal(got, want) {
 		t.Errorf("got %q", got)
 	}
-	if got := askBeside(t.Context(), healthy(), ask); got != nil {
-		t.Errorf("a node that is well is followed by %q", got)
+	if got := queryUnreachable(t.Context(), healthy(), ask); got != nil {
+		t.Errorf("got notes for a healthy node: %q", got)
 	}
 }
 
 func TestStatusExitCode(t *testing.T) {
-	for want, st := range map[int]Status{exitDone: healthy(), exitNotWell: failing()} {
+	for want, st := range map[int]Status{exitDone: healthy(), exitUnhealthy: failing()} {
 		code, _, errOut := phxsql(t, "", "status", "--exit-code", "--config", node(t, &fakeNode{status: st}))
 		if code != want || errOut != "" {
 			t.Errorf("exit %d, want %d: %s", code, want, errOut)
@@ -110,7 +113,7 @@ func TestStatusExitCode(t *testing.T) {
 	}
 }
 
-func TestStatusByFolder(t *testing.T) {
+func TestStatusAcceptsConfigDirectory(t *testing.T) {
 	cfg := node(t, &fakeNode{status: healthy()})
 	if code, out, errOut := phxsql(t, "", "status", "--config", filepath.Dir(cfg)); code != 0 || !strings.Contains(out, "master node2") {
 		t.Errorf("exit %d: %s%s", code, out, errOut)
@@ -120,21 +123,21 @@ func TestStatusByFolder(t *testing.T) {
 func TestWatchEndsWithItsContext(t *testing.T) {
 	cfg := node(t, &fakeNode{status: healthy()})
 	ctx, cancel := context.WithCancel(t.Context())
-	var out shoutingBuffer
+	var out triggerBuffer
 	out.when, out.do = "master node2", cancel
 	if code := run(ctx, []string{"status", "--watch", "--config", cfg}, stdio{nil, &out, &out}); code != 0 {
 		t.Errorf("exit %d: %s", code, out.String())
 	}
 }
 
-// shoutingBuffer calls do when it has been given a text.
-type shoutingBuffer struct {
+// triggerBuffer calls do once its contents include the text in when.
+type triggerBuffer struct {
 	bytes.Buffer
 	when string
 	do   func()
 }
 
-func (b *shoutingBuffer) Write(p []byte) (int, error) {
+func (b *triggerBuffer) Write(p []byte) (int, error) {
 	n, err := b.Buffer.Write(p)
 	if strings.Contains(b.String(), b.when) {
 		b.do()
@@ -178,7 +181,7 @@ func TestSwitchover(t *testing.T) {
 	}
 }
 
-func TestCopyIsShown(t *testing.T) {
+func TestStatusShowsRebuildProgress(t *testing.T) {
 	st := healthy()
 	st.Members[0].Log.Bytes, st.Members[0].Log.HeldBy = 3<<30, []paxos.NodeID{2, 3}
 	st.Members[1].Copy = &api.Copy{Phase: "copying", Donor: 3, Bytes: 300 << 20, Total: 573 << 20, Rate: 91 << 20, Remaining: api.Seconds(3 * time.Second)}
@@ -203,8 +206,7 @@ func TestCopyIsShown(t *testing.T) {
 	}
 }
 
-// A node on its way says each step once, with what is in its way, and that it has
-// arrived.
+// The progress of a joining node shows each step, any problem that blocks it, and its completion.
 func TestProgressOfAJoin(t *testing.T) {
 	st := healthy()
 	m := &st.Members[1]
@@ -244,14 +246,14 @@ func TestMembers(t *testing.T) {
 		{"member remove 2", api.RemoveRequest{Member: "2"}},
 		{"member remove 2 --force-lose-majority", api.RemoveRequest{Member: "2", Force: true}},
 		{"member role 2 learner", api.RoleRequest{Member: "2", Role: "learner"}},
-		{"token create --lifetime 10m", api.TokenRequest{Lifetime: api.Seconds(10 * time.Minute), By: whoAsks()}},
-		{"token create --role witness", api.TokenRequest{Lifetime: api.Seconds(time.Hour), Role: "witness", By: whoAsks()}},
-		{"token revoke 0a1b2c3d", api.RevokeRequest{ID: "0a1b2c3d", By: whoAsks()}},
+		{"token create --lifetime 10m", api.TokenRequest{Lifetime: api.Seconds(10 * time.Minute), By: operatorName()}},
+		{"token create --role witness", api.TokenRequest{Lifetime: api.Seconds(time.Hour), Role: "witness", By: operatorName()}},
+		{"token revoke 0a1b2c3d", api.RevokeRequest{ID: "0a1b2c3d", By: operatorName()}},
 	} {
-		n.asked = nil
+		n.request = nil
 		code, _, errOut := phxsql(t, "", append(strings.Fields(c.args), "--config", cfg)...)
-		if code != 0 || n.asked != c.want {
-			t.Errorf("%s: exit %d, asked %+v, %s", c.args, code, n.asked, errOut)
+		if code != 0 || n.request != c.want {
+			t.Errorf("%s: exit %d, asked %+v, %s", c.args, code, n.request, errOut)
 		}
 	}
 	code, out, errOut := phxsql(t, "", "member", "add", "2=db2", "--wait", "--config", cfg)
@@ -263,7 +265,8 @@ func TestMembers(t *testing.T) {
 		t.Errorf("exit %d: %q %s", code, out, errOut)
 	}
 	code, out, errOut = phxsql(t, "", "token", "list", "--config", cfg)
-	if code != 0 || !strings.HasPrefix(out, "ID        ROLE     STATE  ENDED                UNTIL ") || !strings.Contains(out, "\n4e5f6071  witness  valid  -  ") || strings.Contains(out, "phxsql-join") {
+	if code != 0 || !strings.HasPrefix(out, "ID        ROLE     STATE  ENDED                UNTIL ") ||
+		!strings.Contains(out, "\n4e5f6071  witness  valid  -  ") || strings.Contains(out, "phxsql-join") {
 		t.Errorf("exit %d: %q %s", code, out, errOut)
 	}
 	code, out, errOut = phxsql(t, "", "member", "list", "--config", cfg)
@@ -272,7 +275,7 @@ func TestMembers(t *testing.T) {
 	}
 }
 
-// What cannot work is refused before anything is written.
+// Invalid arguments are rejected before anything is written.
 func TestJoinRefusals(t *testing.T) {
 	cfg := node(t, &fakeNode{})
 	bare := filepath.Join(t.TempDir(), "node.toml")
@@ -351,17 +354,17 @@ func TestUnreachable(t *testing.T) {
 	if code != exitUnreachable || !strings.Contains(errOut, addr) || !strings.Contains(errOut, "hint: is the node running?") {
 		t.Errorf("exit %d: %s", code, errOut)
 	}
-	// Ports that are not the admin port: a web server's, and MySQL's, which greets.
+	// Two ports that are not admin ports: a web server's, and one that sends a MySQL handshake.
 	web := httptest.NewServer(http.NotFoundHandler())
 	defer web.Close()
-	greets, err := net.Listen("tcp", "127.0.0.1:0")
+	mysqlPort, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer greets.Close()
+	defer mysqlPort.Close()
 	go func() {
 		for {
-			c, err := greets.Accept()
+			c, err := mysqlPort.Accept()
 			if err != nil {
 				return
 			}
@@ -370,7 +373,7 @@ func TestUnreachable(t *testing.T) {
 			_ = c.Close()
 		}
 	}()
-	for _, addr := range []string{web.Listener.Addr().String(), greets.Addr().String()} {
+	for _, addr := range []string{web.Listener.Addr().String(), mysqlPort.Addr().String()} {
 		code, _, errOut = phxsql(t, "", "status", "--config", node(t, &fakeNode{}), "--addr", addr)
 		if code != exitUnreachable || !strings.Contains(errOut, "hint: that is not an admin port") {
 			t.Errorf("exit %d: %s", code, errOut)
@@ -404,7 +407,8 @@ func TestConfigCommands(t *testing.T) {
 	if code, out, errOut := phxsql(t, "", "config", "check", "--running", good); code != 0 || !strings.HasSuffix(out, "good.toml: fine\n") {
 		t.Errorf("exit %d: %s", code, errOut)
 	}
-	if code, _, errOut := phxsql(t, "", "secret", "create", filepath.Join(filepath.Dir(good), "s")); code != exitUsage || !strings.Contains(errOut, "already exists") {
+	if code, _, errOut := phxsql(t, "", "secret", "create", filepath.Join(filepath.Dir(good), "s")); code != exitUsage ||
+		!strings.Contains(errOut, "already exists") {
 		t.Errorf("a second secret: exit %d: %s", code, errOut)
 	}
 }
@@ -420,7 +424,8 @@ func TestHelpNamesEveryCommand(t *testing.T) {
 	if code != 0 {
 		t.Fatalf("exit %d", code)
 	}
-	for _, name := range []string{"server", "init", "status", "switchover", "join", "member", "token", "log", "events", "demo", "config", "engine", "secret", "version"} {
+	for _, name := range []string{"server", "init", "status", "switchover", "join", "member",
+		"token", "log", "events", "demo", "config", "engine", "secret", "version"} {
 		if !strings.Contains(out, "\n  "+name+" ") {
 			t.Errorf("no %s in the help", name)
 		}
@@ -441,7 +446,7 @@ func TestPrintErrorFindsHints(t *testing.T) {
 	}
 }
 
-func TestConfigOfTheCluster(t *testing.T) {
+func TestClusterSettingsCommands(t *testing.T) {
 	at := time.Date(2026, 11, 22, 20, 0, 0, 0, time.Local)
 	n := &fakeNode{
 		settings: api.SettingsResult{At: 7, Waiting: []paxos.NodeID{3}, Settings: []api.Setting{
@@ -457,7 +462,7 @@ func TestConfigOfTheCluster(t *testing.T) {
 	if code != exitDone {
 		t.Fatal(errOut)
 	}
-	if req := n.asked.(api.SettingsRequest); req.Set["log.keep"] != "1GiB" || req.By == "" {
+	if req := n.request.(api.SettingsRequest); req.Set["log.keep"] != "1GiB" || req.By == "" {
 		t.Errorf("asked for %+v", req)
 	}
 	_, shown, _ := phxsql(t, "", "config", "show", "--config", cfg)
@@ -483,7 +488,7 @@ func TestRestartOrder(t *testing.T) {
 		bad := healthy()
 		bad.Members[i].Alive, bad.Members[i].Master = false, false
 		if _, err := restartOrder(bad); err == nil {
-			t.Errorf("with member %d down it goes on", bad.Members[i].ID)
+			t.Errorf("no error although member %d is down", bad.Members[i].ID)
 		}
 	}
 	late := healthy()
@@ -493,30 +498,30 @@ func TestRestartOrder(t *testing.T) {
 		}
 	}
 	if _, err := restartOrder(late); err == nil {
-		t.Error("with followers far behind it goes on")
+		t.Error("no error although the followers lag too much")
 	}
 }
 
-// What would start after a restart is what lies on the disk.
-func TestSelfIsChecked(t *testing.T) {
+// The check before a restart runs the executable on disk, because that is what would start.
+func TestRestartCheckRunsExecutableOnDisk(t *testing.T) {
 	dir := t.TempDir()
 	s := self{program: filepath.Join(dir, "phxsql"), config: filepath.Join(dir, "node.toml")}
 	if err := s.check(t.Context()); err == nil {
-		t.Error("there is no program")
+		t.Error("no error although the executable is missing")
 	}
 	script := "#!/bin/sh\necho \"$@\" > " + dir + "/args; exit 3\n"
 	if err := os.WriteFile(s.program, []byte(script), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.check(t.Context()); err == nil {
-		t.Error("the program refuses the configuration")
+		t.Error("no error although the executable rejects the configuration")
 	}
 	if b, _ := os.ReadFile(filepath.Join(dir, "args")); string(b) != "config check --running "+s.config+"\n" {
 		t.Errorf("called with %q", b)
 	}
 }
 
-// A join takes the role that its token was made for; another one is a mistake.
+// A join uses the role of its token. A conflicting --role is an error.
 func TestJoinTakesTheTokensRole(t *testing.T) {
 	for _, c := range []struct {
 		role  string
@@ -527,8 +532,8 @@ func TestJoinTakesTheTokensRole(t *testing.T) {
 		{"voter", false, "", "voter"}, {"voter", false, "witness", "witness"}, {"learner", true, "", "learner"},
 		{"witness", true, "witness", "witness"}, {"voter", true, "witness", ""},
 	} {
-		o := joinOptions{role: c.role, named: c.named}
-		err := o.takeRole(identity.Token{Role: c.token})
+		o := joinOptions{role: c.role, roleSet: c.named}
+		err := o.useTokenRole(identity.Token{Role: c.token})
 		if (err == nil) != (c.want != "") || err == nil && o.role != c.want {
 			t.Errorf("%+v: %q, %v", c, o.role, err)
 		}

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// manCommand prints the manual page, for those who make packages.
+// manCommand prints the manual page, for use in packaging.
 func manCommand(io stdio) *cobra.Command {
 	return &cobra.Command{
 		Use:    "man",
@@ -18,12 +18,13 @@ func manCommand(io stdio) *cobra.Command {
 		Args:   noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			root := cmd.Root()
-			root.Long = strings.NewReplacer("\n\n", "\n", "\n", " ").Replace(root.Long) // a line is a paragraph there
+			root.Long = strings.NewReplacer("\n\n", "\n", "\n", " ").Replace(root.Long) // mango treats each line as a paragraph
 			page, err := mango.NewManPage(1, root)
 			if err != nil {
 				return fmt.Errorf("write manual page: %w", err)
 			}
-			page = page.WithSection("Files", "/etc/phxsql/node.toml: the node's configuration\n/etc/phxsql/cluster.secret: the cluster's secret\n/var/lib/phxsql: the node's data")
+			page = page.WithSection("Files",
+				"/etc/phxsql/node.toml: the node's configuration\n/etc/phxsql/cluster.secret: the cluster's secret\n/var/lib/phxsql: the node's data")
 			_, err = fmt.Fprintln(io.out, page.Build(roff.NewDocument()))
 			return err
 		},

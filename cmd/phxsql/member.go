@@ -13,7 +13,8 @@ import (
 
 func memberCommand(io stdio) *cobra.Command {
 	return group("member", "List, add, replace, move and remove members, and change their roles",
-		memberListCommand(io), memberAddCommand(io), memberReplaceCommand(io), memberRemoveCommand(io), memberRoleCommand(io), memberSetCommand(io), memberMoveCommand(io))
+		memberListCommand(io), memberAddCommand(io), memberReplaceCommand(io), memberRemoveCommand(io),
+		memberRoleCommand(io), memberSetCommand(io), memberMoveCommand(io))
 }
 
 func memberListCommand(io stdio) *cobra.Command {
@@ -22,7 +23,7 @@ func memberListCommand(io stdio) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "list", Short: "List the members", Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return t.ask(cmd.Context(), output, io.out, func(c *api.Client) (api.MembersResult, error) { return listMembers(cmd.Context(), c) })
+			return t.printMembers(cmd.Context(), output, io.out, func(c *api.Client) (api.MembersResult, error) { return listMembers(cmd.Context(), c) })
 		},
 	}
 	t.flags(cmd)
@@ -39,8 +40,8 @@ func listMembers(ctx context.Context, c *api.Client) (api.MembersResult, error) 
 	return res, err
 }
 
-// ask carries out a request and prints the membership that it returns.
-func (t *target) ask(_ context.Context, output string, w io.Writer, f func(*api.Client) (api.MembersResult, error)) error {
+// printMembers runs a request and prints the membership that it returns.
+func (t *target) printMembers(_ context.Context, output string, w io.Writer, f func(*api.Client) (api.MembersResult, error)) error {
 	return t.use(output, func(c *api.Client) error {
 		res, err := f(c)
 		if err != nil {
@@ -84,7 +85,7 @@ func waitFlag(cmd *cobra.Command, wait *bool) {
 	cmd.Flags().BoolVar(wait, "wait", false, "report progress on standard error, and return when the node serves in its role")
 }
 
-// add has a node taken in, and waits until it has arrived if that is wanted.
+// add adds a node to the cluster. If wait is set, it waits until the node serves in its role.
 func (t *target) add(ctx context.Context, output string, io stdio, member, role, replace string, wait bool) error {
 	ms, err := parseMembers(member)
 	if err != nil {
@@ -93,7 +94,7 @@ func (t *target) add(ctx context.Context, output string, io stdio, member, role,
 	if len(ms) != 1 {
 		return &usageError{"only one member can be added at a time", "write ID=HOST:PORT"}
 	}
-	return t.ask(ctx, output, io.out, func(c *api.Client) (api.MembersResult, error) {
+	return t.printMembers(ctx, output, io.out, func(c *api.Client) (api.MembersResult, error) {
 		res, err := c.AddMember(ctx, api.AddRequest{ID: ms[0].ID, Peer: ms[0].Peer, Role: role, Replace: replace})
 		if err != nil || !wait {
 			return res, err
@@ -143,11 +144,12 @@ refused if the cluster would lose its quorum. The removed node's data is not del
 machine can rejoin only as a new node, with a new ID and an empty data directory.`,
 		Args: oneArg,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			err := t.ask(cmd.Context(), output, io.out, func(c *api.Client) (api.MembersResult, error) {
+			err := t.printMembers(cmd.Context(), output, io.out, func(c *api.Client) (api.MembersResult, error) {
 				return c.RemoveMember(cmd.Context(), api.RemoveRequest{Member: args[0], Force: force})
 			})
 			if err == nil {
-				fmt.Fprintln(io.err, "its machine can no longer connect to the cluster; for what it retains, see 'Removed members' in docs/operating/security.md")
+				fmt.Fprintln(io.err,
+					"its machine can no longer connect to the cluster; for what it retains, see 'Removed members' in docs/operating/security.md")
 			}
 			return err
 		},
@@ -176,7 +178,7 @@ change its role: replace it instead.`,
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return t.ask(cmd.Context(), output, io.out, func(c *api.Client) (api.MembersResult, error) {
+			return t.printMembers(cmd.Context(), output, io.out, func(c *api.Client) (api.MembersResult, error) {
 				return c.ChangeRole(cmd.Context(), api.RoleRequest{Member: args[0], Role: args[1]})
 			})
 		},

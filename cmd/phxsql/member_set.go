@@ -35,7 +35,7 @@ machines can then be stopped.`,
 			ctx, cancel := context.WithTimeout(cmd.Context(), limit)
 			defer cancel()
 			hosts := config.SplitHosts(args[0])
-			return t.ask(ctx, output, io.out, func(c *api.Client) (api.MembersResult, error) {
+			return t.printMembers(ctx, output, io.out, func(c *api.Client) (api.MembersResult, error) {
 				err := api.SetHosts(ctx, c, hosts)
 				if err == nil {
 					return awaitRemovals(ctx, c, hosts)
@@ -73,7 +73,8 @@ func awaitRemovals(ctx context.Context, c *api.Client, hosts []string) (api.Memb
 		}
 		c.Close() // behind a load balancer, the connection may lead to a member that was removed
 		if retry.Sleep(ctx, memberSetPoll) != nil {
-			return res, api.Unavailable("not_removed", "these members are not removed yet: "+strings.Join(left, ", "), "keep them running; all listed hosts must be up, see 'phxsql status'")
+			return res, api.Unavailable("not_removed", "these members are not removed yet: "+strings.Join(left, ", "),
+				"keep them running; all listed hosts must be up, see 'phxsql status'")
 		}
 	}
 }

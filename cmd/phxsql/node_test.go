@@ -18,19 +18,19 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// fakeNode is what the commands speak to.
+// fakeNode is the api.Node that the commands under test connect to.
 type fakeNode struct {
-	status Status
-	err    error
-	init   api.InitRequest
-	to     string
-	asked  any
+	status  Status
+	err     error
+	init    api.InitRequest
+	to      string
+	request any
 
 	settings api.SettingsResult
 	history  api.SettingsHistory
 }
 
-// Status is short for the tests.
+// Status abbreviates api.Status in tests.
 type Status = api.Status
 
 func (f *fakeNode) Status(context.Context) (Status, error) { return f.status, nil }
@@ -50,22 +50,22 @@ func (f *fakeNode) Switchover(_ context.Context, to string) error {
 }
 
 func (f *fakeNode) AddMember(_ context.Context, r api.AddRequest) (api.MembersResult, error) {
-	f.asked = r
+	f.request = r
 	return api.MembersResult{Cluster: "c", Members: []api.Member{{ID: r.ID, Role: "learner", Peer: r.Peer, Name: "new"}}}, nil
 }
 
 func (f *fakeNode) RemoveMember(_ context.Context, who string, force bool) (api.MembersResult, error) {
-	f.asked = api.RemoveRequest{Member: who, Force: force}
+	f.request = api.RemoveRequest{Member: who, Force: force}
 	return api.MembersResult{Cluster: "c"}, nil
 }
 
 func (f *fakeNode) ChangeRole(_ context.Context, who, role string) (api.MembersResult, error) {
-	f.asked = api.RoleRequest{Member: who, Role: role}
+	f.request = api.RoleRequest{Member: who, Role: role}
 	return api.MembersResult{Cluster: "c"}, nil
 }
 
 func (f *fakeNode) CreateToken(_ context.Context, r api.TokenRequest) (api.TokenResult, error) {
-	f.asked = r
+	f.request = r
 	return api.TokenResult{ID: "0a1b2c3d", Token: "phxsql-join-x", Role: r.Role}, nil
 }
 
@@ -78,7 +78,7 @@ func (*fakeNode) Tokens(context.Context) (api.TokenList, error) {
 }
 
 func (f *fakeNode) RevokeToken(_ context.Context, r api.RevokeRequest) (api.TokenInfo, error) {
-	f.asked = r
+	f.request = r
 	return api.TokenInfo{ID: r.ID, State: api.TokenRevoked}, nil
 }
 
@@ -93,7 +93,7 @@ func (f *fakeNode) SettingsHistory(context.Context) (api.SettingsHistory, error)
 }
 
 func (f *fakeNode) ChangeSettings(_ context.Context, req api.SettingsRequest) (api.SettingsResult, error) {
-	f.asked = req
+	f.request = req
 	return f.settings, f.err
 }
 
@@ -129,8 +129,7 @@ func (f *fakeNode) LogDump(_ context.Context, from, _ paxos.Instance, fn func(ap
 	return f.err
 }
 
-// node serves a fake node on loopback and returns a configuration that leads
-// there.
+// node serves a fake node on loopback and returns the path of a configuration file for it.
 func node(t *testing.T, n api.Node) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -172,7 +171,7 @@ func node(t *testing.T, n api.Node) string {
 
 func ms(n int) api.Seconds { return api.Seconds(time.Duration(n) * time.Millisecond) }
 
-// healthy is a cluster of three that is well.
+// healthy is a healthy cluster of three members.
 func healthy() Status {
 	st := Status{Cluster: "7f3a0c", Self: 1, Time: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), Problems: []api.Problem{}}
 	for id := paxos.NodeID(1); id <= 3; id++ {
@@ -205,8 +204,8 @@ func failing() Status {
 	return st
 }
 
-// cutOff is the same cluster as node 1 sees it that hears nobody.
-func cutOff() Status {
+// partitioned is the same cluster as seen by node 1 when it can reach no other member.
+func partitioned() Status {
 	st := healthy()
 	st.CutOff = &api.CutOff{Since: st.Time.Add(-10 * time.Second), Hears: []paxos.NodeID{}, OtherVoters: 2, Ask: []string{}}
 	st.Problems = []api.Problem{st.CutOff.Problem(), {Name: "no_master", Reason: "this node knows of no member that accepts writes"}}
@@ -220,8 +219,8 @@ func cutOff() Status {
 	return st
 }
 
-// takenOver is the cluster just after node 1 took over; what node 2 said last
-// has not grown old yet.
+// takenOver is the cluster just after a failover to node 1. The last status of node 2 has not
+// expired yet.
 func takenOver() Status {
 	st := healthy()
 	st.Members[1].Heard = ms(1200)
@@ -235,11 +234,15 @@ func sampleEntries() []api.LogEntry {
 	return []api.LogEntry{
 		{Instance: 1, Ballot: "1.1", Kind: "membership", Bytes: 90, Detail: "cluster 7f3a0c 1=h:6118 2=h:6128"},
 		{Instance: 2, Ballot: "1.1", Kind: "epoch", Bytes: 56, Epoch: 1, Node: 1, ServerUUID: "aa000000-0000-0000-0000-000000000000"},
-		{Instance: 3, Ballot: "1.1", Kind: "transactions", Bytes: 512, Epoch: 1, Node: 1, Void: &no, Transactions: []api.LogTxn{{GTID: "aa:1", Bytes: 200, Committed: time.Date(2026, 12, 18, 10, 42, 7, 123e6, time.UTC)}, {GTID: "aa:2", Bytes: 212}}},
+		{Instance: 3, Ballot: "1.1", Kind: "transactions", Bytes: 512, Epoch: 1, Node: 1, Void: &no, Transactions: []api.LogTxn{{GTID: "aa:1",
+			Bytes: 200, Committed: time.Date(2026, 12, 18, 10, 42, 7, 123e6, time.UTC)}, {GTID: "aa:2", Bytes: 212}}},
 		{Instance: 4, Ballot: "2.2", Kind: "noop"},
-		{Instance: 5, Ballot: "2.2", Kind: "chunk", Bytes: 1 << 20, Epoch: 1, Node: 1, Void: &yes, Transactions: []api.LogTxn{{GTID: "aa:3", Bytes: 9 << 20}}, Detail: "bytes 0 to 1048576"},
-		{Instance: 6, Ballot: "2.2", Kind: "transactions", Bytes: 4000, Epoch: 2, Node: 2, Void: &no, Transactions: []api.LogTxn{{GTID: "bb:1"}, {GTID: "bb:2"}, {GTID: "bb:3"}, {GTID: "bb:4"}, {GTID: "bb:5"}, {GTID: "bb:6"}}},
-		{Instance: 7, Ballot: "2.2", Kind: "chunk", Bytes: 77, Epoch: 2, Node: 2, Void: &no, Last: true, Transactions: []api.LogTxn{{GTID: "bb:7", Bytes: 9 << 20}}, Detail: "bytes 9437107 to 9437184"},
+		{Instance: 5, Ballot: "2.2", Kind: "chunk", Bytes: 1 << 20, Epoch: 1, Node: 1, Void: &yes,
+			Transactions: []api.LogTxn{{GTID: "aa:3", Bytes: 9 << 20}}, Detail: "bytes 0 to 1048576"},
+		{Instance: 6, Ballot: "2.2", Kind: "transactions", Bytes: 4000, Epoch: 2, Node: 2, Void: &no,
+			Transactions: []api.LogTxn{{GTID: "bb:1"}, {GTID: "bb:2"}, {GTID: "bb:3"}, {GTID: "bb:4"}, {GTID: "bb:5"}, {GTID: "bb:6"}}},
+		{Instance: 7, Ballot: "2.2", Kind: "chunk", Bytes: 77, Epoch: 2, Node: 2, Void: &no, Last: true,
+			Transactions: []api.LogTxn{{GTID: "bb:7", Bytes: 9 << 20}}, Detail: "bytes 9437107 to 9437184"},
 		{Instance: 8, Ballot: "2.2", Kind: "unreadable", Bytes: 11, Detail: "decode value: cut short"},
 	}
 }

@@ -11,16 +11,16 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// dataGroup is the group of the one log that a node replicates.
+// dataGroup is the Paxos group of the node's only replicated log.
 const dataGroup wal.Group = 1
 
-// offlineLog is what a first pass over the files of a log has found. It has the
-// part of a log that tells what is chosen.
+// offlineLog holds the results of a first pass over the log files. It implements enough of the log
+// interface for replica.Recover to determine which entries are chosen.
 type offlineLog struct {
 	dir    string
 	states map[uint8][]byte
-	// latest is the position, in the order of the records, of the one record of
-	// each instance that counts.
+	// latest maps each instance to the sequence number of its last record, which supersedes earlier
+	// ones.
 	latest map[uint64]int
 	trim   uint64 // instances below it are no longer kept
 }
@@ -31,21 +31,20 @@ func (o *offlineLog) State(_ wal.Group, key uint8) ([]byte, bool) {
 	return b, ok
 }
 
-// Bounds says that there are no entries: what is chosen does not depend on them.
+// Bounds reports an empty log: the chosen position does not depend on the entries.
 func (o *offlineLog) Bounds(wal.Group) (first, last uint64) { return 0, 0 }
 
-// Trimmed is the newest trim.
+// Trimmed returns the latest trim position.
 func (o *offlineLog) Trimmed(wal.Group) uint64 { return o.trim }
 
-// Read finds nothing, as Bounds says.
+// Read always returns wal.ErrNotFound, consistent with Bounds.
 func (o *offlineLog) Read(wal.Group, uint64) ([]byte, error) { return nil, wal.ErrNotFound }
 
-// Append refuses: the log is only looked at.
+// Append always fails, because the log is read-only.
 func (o *offlineLog) Append(...wal.Record) (wal.LSN, error) { return 0, wal.ErrClosed }
 
-// dumpDir calls f for the entries in the log of a data directory, in the order in
-// which they were written, and for each damaged place. It changes nothing and
-// takes no lock.
+// dumpDir calls f for the entries in the log of a data directory, in the order in which they were
+// written, and for each damaged region. It changes nothing and takes no lock.
 func dumpDir(dataDir string, from, to paxos.Instance, f func(api.LogEntry) error) error {
 	o := &offlineLog{dir: filepath.Join(dataDir, "log"), states: map[uint8][]byte{}, latest: map[uint64]int{}}
 	if _, err := wal.ReadIdentity(vfs.OS{}, o.dir); err != nil {
@@ -85,8 +84,8 @@ func (o *offlineLog) scan() error {
 	return nil
 }
 
-// print is the second pass. Entries outside of the range are looked at too: they
-// tell which epoch holds.
+// print is the second pass. It also decodes the entries outside the range, because they determine
+// the current epoch.
 func (o *offlineLog) print(chosen, from, to paxos.Instance, f func(api.LogEntry) error) error {
 	var d api.Describer
 	n := 0
@@ -123,9 +122,9 @@ func describeRaw(d *api.Describer, r wal.Record, chosen paxos.Instance) api.LogE
 	if e.Instance <= chosen {
 		return d.Describe(e)
 	}
-	// What may not be chosen must not change which epoch holds.
-	var apart api.Describer
-	le := apart.Describe(e)
+	// An entry that may not be chosen must not change the current epoch.
+	var scratch api.Describer
+	le := scratch.Describe(e)
 	if le.Detail != "" {
 		le.Detail += "; "
 	}

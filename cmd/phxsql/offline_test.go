@@ -40,7 +40,7 @@ func writeLog(t *testing.T, dataDir string) {
 	put(1, 0, paxos.Membership, members.Encode())
 	put(2, 1, paxos.Normal, epoch.AppendTo(nil))
 	put(3, 1, paxos.Normal, txn(1, 1))
-	put(4, 1, paxos.Normal, txn(1, 99)) // loses to the next
+	put(4, 1, paxos.Normal, txn(1, 99)) // superseded by the next record
 	put(4, 2, paxos.Normal, txn(9, 2))
 	put(5, 2, paxos.Normal, txn(1, 3))
 	const stateChosen = 2 // as package replica writes it
@@ -65,7 +65,7 @@ func TestOfflineDump(t *testing.T) {
 	}
 }
 
-func TestOfflineDumpOfNoLogMakesNone(t *testing.T) {
+func TestOfflineDumpDoesNotCreateLog(t *testing.T) {
 	dir := t.TempDir()
 	code, _, errOut := phxsql(t, "", "log", "dump", "--dir", dir)
 	if code != exitFailed || !strings.Contains(errOut, "hint: specify the data directory") {

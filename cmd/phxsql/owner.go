@@ -31,15 +31,16 @@ func ownerFrom(u *user.User) (owner, error) {
 	return owner{uid, gid}, errors.Join(badUser, badGroup)
 }
 
-// serviceOwner returns the user that runs a node: the owner of its data directory or, if that is
-// missing or new, the user whose group setup gave the configuration file to. The default is root.
+// serviceOwner returns the user that runs a node: the owner of its data directory. If that
+// directory is missing or belongs to root, it is the user named after the configuration file's
+// group, which setup assigns. The default is root.
 func serviceOwner(configFile, dataDir string) owner {
 	if o := fileOwner(dataDir); o.uid != 0 {
 		return o
 	}
 	file := fileOwner(configFile)
 	group, err := user.LookupGroupId(strconv.Itoa(file.gid))
-	if err != nil || file.uid != 0 { // setup did not write a person's file
+	if err != nil || file.uid != 0 { // setup writes only files that belong to root
 		return owner{}
 	}
 	u, err := user.Lookup(group.Name)
@@ -53,7 +54,7 @@ func serviceOwner(configFile, dataDir string) owner {
 // rootFor reports whether this process is root, acting for another user.
 func rootFor(o owner) bool { return os.Geteuid() == 0 && o.uid != 0 }
 
-// becomeOwner makes root continue as the owner of a node's data directory.
+// becomeOwner switches a root process to the owner of a node's data directory.
 func becomeOwner(dir string) error {
 	if _, err := os.Stat(dir); err != nil {
 		return fmt.Errorf("open data directory: %w", err)
@@ -61,7 +62,8 @@ func becomeOwner(dir string) error {
 	return fileOwner(dir).become()
 }
 
-// become makes root continue as o, with the home directory that holds o's MySQL downloads.
+// become switches a root process to user o, and sets HOME to the directory that holds o's MySQL
+// downloads.
 func (o owner) become() error {
 	if !rootFor(o) {
 		return nil
@@ -76,8 +78,9 @@ func (o owner) become() error {
 	return nil
 }
 
-// take gives o what root has prepared for a node: the secret, the data directory and the files in it.
-func (o owner) take(c *config.Config) error {
+// chownNodeFiles makes o the owner of what root has prepared for a node: the secret, the data
+// directory and the files in it.
+func (o owner) chownNodeFiles(c *config.Config) error {
 	paths := []string{c.Cluster.SecretFile, c.Node.DataDir + "/."} // the directory may be a symbolic link
 	entries, err := os.ReadDir(c.Node.DataDir)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {

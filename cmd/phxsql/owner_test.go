@@ -21,7 +21,8 @@ func TestServiceOwner(t *testing.T) {
 		"a person's own file":    {config: service},
 	} {
 		data, config := t.TempDir(), filepath.Join(t.TempDir(), "node.toml")
-		if err := errors.Join(os.WriteFile(config, nil, 0o640), os.Chown(config, c.config.uid, c.config.gid), os.Chown(data, c.data.uid, c.data.gid)); err != nil {
+		if err := errors.Join(os.WriteFile(config, nil, 0o640), os.Chown(config, c.config.uid, c.config.gid),
+			os.Chown(data, c.data.uid, c.data.gid)); err != nil {
 			t.Fatal(err)
 		}
 		if got := serviceOwner(config, data); got != c.want {

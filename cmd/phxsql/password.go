@@ -15,7 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/textfile"
 )
 
-// passwordSource says where a command reads the password of a client's account.
+// passwordSource holds the flags that specify where a command reads an account's password.
 type passwordSource struct {
 	file  string
 	stdin bool
@@ -26,7 +26,7 @@ func (p *passwordSource) flags(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&p.stdin, "password-stdin", false, "read the account's password from standard input")
 }
 
-// maxPassword limits what is read as a password.
+// maxPassword is the maximum length of a password, in bytes.
 const maxPassword = 1024
 
 // read returns the password, or "" if one is to be generated. Editors add white space, so that
@@ -71,8 +71,8 @@ func isRegularFile(r io.Reader) bool {
 	return err == nil && info.Mode().IsRegular()
 }
 
-// askPassword asks for a password on the terminal, which does not show it. Without a terminal there
-// is none.
+// askPassword prompts for a password with terminal echo disabled. It returns "" if standard input
+// is not a terminal.
 func askPassword(ctx context.Context, io stdio, prompt string) (string, error) {
 	f, ok := io.in.(*os.File)
 	if !ok {
@@ -80,7 +80,7 @@ func askPassword(ctx context.Context, io stdio, prompt string) (string, error) {
 	}
 	was, err := unix.IoctlGetTermios(int(f.Fd()), unix.TCGETS)
 	if err != nil {
-		return "", nil //nolint:nilerr // it is no terminal
+		return "", nil //nolint:nilerr // not a terminal
 	}
 	hidden := *was
 	hidden.Lflag &^= unix.ECHO
@@ -97,7 +97,7 @@ func askPassword(ctx context.Context, io stdio, prompt string) (string, error) {
 		err  error
 	}
 	read := make(chan answer, 1)
-	go func() { // it ends with the process, if nobody answers
+	go func() { // if no input arrives, this goroutine runs until the process exits
 		line, err := bufio.NewReader(f).ReadString('\n')
 		read <- answer{line, err}
 	}()

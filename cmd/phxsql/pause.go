@@ -13,7 +13,7 @@ import (
 
 func pauseCommand(std stdio) *cobra.Command {
 	var length time.Duration
-	cmd := asked(&cobra.Command{
+	cmd := apiCommand(&cobra.Command{
 		Use:   "pause [--for 10m]",
 		Short: "Suspend automatic failover, for example during network maintenance",
 		Long: `Suspend automatic failover for a limited time: no other member takes over from the master. A
@@ -25,7 +25,7 @@ ends it.`,
 		if length < time.Second {
 			return api.PauseResult{}, &usageError{fmt.Sprintf("--for is %v", length), "use at least 1s"}
 		}
-		return c.Pause(ctx, api.PauseRequest{For: api.Seconds(length), By: whoAsks()})
+		return c.Pause(ctx, api.PauseRequest{For: api.Seconds(length), By: operatorName()})
 	}, func(w io.Writer, res api.PauseResult) error {
 		_, err := fmt.Fprintf(w, "member %d remains the master until %s; 'phxsql resume' ends the pause\n", res.Master, res.Until.Local().Format(time.DateTime))
 		return err
@@ -35,12 +35,12 @@ ends it.`,
 }
 
 func resumeCommand(std stdio) *cobra.Command {
-	return asked(&cobra.Command{
+	return apiCommand(&cobra.Command{
 		Use:   "resume",
 		Short: "Resume automatic failover",
 		Args:  noArgs,
 	}, std.out, func(ctx context.Context, c *api.Client, _ []string) (api.PauseResult, error) {
-		return c.Pause(ctx, api.PauseRequest{By: whoAsks()})
+		return c.Pause(ctx, api.PauseRequest{By: operatorName()})
 	}, func(w io.Writer, _ api.PauseResult) error {
 		_, err := fmt.Fprintln(w, "failover is enabled again")
 		return err

@@ -12,30 +12,31 @@ import (
 )
 
 const (
-	// progressEvery is how often a node on its way into a cluster is asked how far it is;
-	// what has only gone on is said every progressPace.
+	// progressEvery is the interval at which the status of a joining node is polled. Progress
+	// within one step is printed at most every progressPace.
 	progressEvery = time.Second
 	progressPace  = 5 * time.Second
 )
 
-// progress is how far a node is on its way into a cluster: the step it is at, a line for
-// people, and whether it has arrived.
+// progress is the state of a joining node: the current step, a line to print, and whether the join
+// is complete.
 type progress struct {
 	step, line string
 	done       bool
-	refused    api.Problem // the cluster will never take the node in as it is
+	refused    api.Problem // set if the cluster refuses the node permanently
 }
 
-// refusals are the problems of a node on its way that do not pass by themselves.
+// refusals are the problems of a joining node that do not resolve without an operator.
 var refusals = []string{"id_taken", "address_taken", "bad_replace", "unknown_member", "ambiguous_member", "too_many_members", "wrong_series"}
 
-// refusedError says why a cluster does not take a node in.
+// refusedError reports why a cluster does not admit a node.
 type refusedError struct{ api.Problem }
 
 func (e *refusedError) Error() string     { return "the cluster refuses to admit this node: " + e.Reason }
 func (e *refusedError) ErrorHint() string { return e.Hint }
 
-// progressOf reads it from a status, the node's own or that of a member.
+// progressOf derives a node's progress from a status, which may come from that node or from a
+// member.
 func progressOf(st api.Status, id paxos.NodeID, role string) progress {
 	m := api.MemberStatus{ID: id, State: api.StateJoining}
 	for _, o := range st.Members {
@@ -87,7 +88,7 @@ func (p *progressPrinter) print(step, line string) {
 	}
 }
 
-// showProgress writes how far a node is until it has arrived or ctx ends.
+// showProgress prints the progress of a joining node until it serves in its role or ctx ends.
 func showProgress(ctx context.Context, w io.Writer, c *api.Client, id paxos.NodeID, role string) error {
 	t := time.NewTicker(progressEvery)
 	defer t.Stop()
@@ -100,7 +101,7 @@ func showProgress(ctx context.Context, w io.Writer, c *api.Client, id paxos.Node
 		}
 		st, err := c.Status(ctx)
 		if err != nil {
-			continue // it is coming up, or going down
+			continue // the node is starting or stopping
 		}
 		p := progressOf(st, id, role)
 		if p.refused.Name != "" {

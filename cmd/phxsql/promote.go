@@ -29,7 +29,7 @@ lost. Without --accept-data-loss, the command only says what is at stake.`,
 				if output == "json" {
 					return printJSON(io.out, res)
 				}
-				fmt.Fprintf(io.out, "the master is %s, although %s\n", req.Member, wholeLine(res.Reason))
+				fmt.Fprintf(io.out, "the master is %s, although %s\n", req.Member, singleLine(res.Reason))
 				return nil
 			})
 		},

@@ -13,7 +13,7 @@ import (
 )
 
 func readersCommand(io stdio) *cobra.Command {
-	cmd := asked(&cobra.Command{
+	cmd := apiCommand(&cobra.Command{
 		Use:   "readers",
 		Short: "List the readers of the binary log and their positions",
 		Long: `List the readers of the cluster's binary log, such as replicas and change data capture (CDC)
@@ -27,7 +27,7 @@ A second list shows the readers for which the log is retained while they are dis
 	}, io.out, func(ctx context.Context, c *api.Client, _ []string) (api.ReaderList, error) {
 		return c.Readers(ctx)
 	}, renderReaders)
-	cmd.AddCommand(asked(&cobra.Command{
+	cmd.AddCommand(apiCommand(&cobra.Command{
 		Use:   "keep NAME",
 		Short: "Retain the log for a disconnected reader, up to log.limit",
 		Long: `Retain the log for a disconnected reader, up to log.limit and without a time limit. The reader
@@ -39,29 +39,29 @@ the whole log is retained.`,
 		Example: "  phxsql readers keep debezium",
 		Args:    oneArg,
 	}, io.out, func(ctx context.Context, c *api.Client, args []string) (api.KeptReader, error) {
-		return api.KeepReader(ctx, c, api.KeepRequest{Name: args[0], By: whoAsks()})
+		return api.KeepReader(ctx, c, api.KeepRequest{Name: args[0], By: operatorName()})
 	}, renderKept))
-	cmd.AddCommand(asked(&cobra.Command{
+	cmd.AddCommand(apiCommand(&cobra.Command{
 		Use:   "forget NAME",
 		Short: "Stop retaining the log for a reader",
 		Args:  oneArg,
 	}, io.out, func(ctx context.Context, c *api.Client, args []string) (api.KeptReader, error) {
-		return api.ForgetReader(ctx, c, api.KeepRequest{Name: args[0], By: whoAsks()})
+		return api.ForgetReader(ctx, c, api.KeepRequest{Name: args[0], By: operatorName()})
 	}, renderForgotten))
 	return cmd
 }
 
 func renderKept(w io.Writer, r api.KeptReader) error {
-	_, err := fmt.Fprintf(w, "the log is now retained for %s; it %s\n", oneLine(r.Name), readsText(r))
+	_, err := fmt.Fprintf(w, "the log is now retained for %s; it %s\n", tableCell(r.Name), readsText(r))
 	return err
 }
 
 func renderForgotten(w io.Writer, r api.KeptReader) error {
-	_, err := fmt.Fprintf(w, "the log is no longer retained for %s; it %s\n", oneLine(r.Name), readsText(r))
+	_, err := fmt.Fprintf(w, "the log is no longer retained for %s; it %s\n", tableCell(r.Name), readsText(r))
 	return err
 }
 
-// readsText says whether a reader reads.
+// readsText describes whether a reader is connected, or when it last was.
 func readsText(r api.KeptReader) string {
 	switch {
 	case r.Reads:
@@ -76,7 +76,7 @@ func renderReaders(w io.Writer, list api.ReaderList) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "SESSION\tACCOUNT\tNAME\tAT\tBEHIND\tSINCE")
 	for _, r := range list.Readers {
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s:%d\t%s\t%s\n", r.Session(), oneLine(r.Account), orDash(oneLine(r.Name)), r.File, r.Position,
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s:%d\t%s\t%s\n", r.Session(), tableCell(r.Account), orDash(tableCell(r.Name)), r.File, r.Position,
 			sizeText(int64(r.Behind)), shortTime(time.Since(r.Since)))
 	}
 	if len(list.Kept) > 0 {
@@ -90,7 +90,7 @@ func renderReaders(w io.Writer, list api.ReaderList) error {
 		if r.Lost {
 			state += "; its position has been trimmed from the log"
 		}
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\n", oneLine(r.Name), at, behind, state)
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\n", tableCell(r.Name), at, behind, state)
 	}
 	if err := t.Flush(); err != nil {
 		return err

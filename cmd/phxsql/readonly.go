@@ -11,7 +11,7 @@ import (
 )
 
 func readOnlyCommand(std stdio) *cobra.Command {
-	return asked(&cobra.Command{
+	return apiCommand(&cobra.Command{
 		Use:   "read-only on|off",
 		Short: "Stop or resume writes on the whole cluster",
 		Long: `Turn the cluster's read-only mode on or off. In this mode the master runs with super_read_only=ON:
@@ -39,7 +39,7 @@ Use it before a planned switchover to a standby cluster. 'phxsql import finish' 
 }
 
 func setReadOnly(ctx context.Context, c *api.Client, on bool) (api.ReadOnlyResult, error) {
-	return c.SetReadOnly(ctx, api.ReadOnlyRequest{Enabled: &on, By: whoAsks()})
+	return c.SetReadOnly(ctx, api.ReadOnlyRequest{Enabled: &on, By: operatorName()})
 }
 
 // renderReadOnly adds the mode to the status.

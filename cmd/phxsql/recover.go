@@ -14,7 +14,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// recoverResult is what a survivor has and, if a new cluster was made, which.
+// recoverResult describes the data of a surviving member, and names the new cluster if one was
+// created.
 type recoverResult struct {
 	quorumloss.Report
 	Complete bool   `json:"complete"`
@@ -86,8 +87,8 @@ func loadStoppedNode(path string) (cfg config.Config, file string, err error) {
 	return cfg, files[0], err
 }
 
-// recoverNode looks into the log of a node that is stopped, and makes a cluster of it if the
-// old one is named.
+// recoverNode inspects the log of a stopped node. If abandon is the ID of its cluster, it creates a
+// new cluster from the node.
 func recoverNode(ctx context.Context, cfg config.Config, abandon string, lost []uint) (res recoverResult, err error) {
 	if err := becomeOwner(cfg.Node.DataDir); err != nil {
 		return res, err
@@ -114,7 +115,8 @@ func recoverNode(ctx context.Context, cfg config.Config, abandon string, lost []
 		res.Cluster, err = s.Found(gone)
 		return res, err
 	}
-	return res, &usageError{fmt.Sprintf("node %d belongs to cluster %s, not %s", s.Self, s.Members.Cluster, abandon), "run 'phxsql recover' first, and review its report"}
+	return res, &usageError{fmt.Sprintf("node %d belongs to cluster %s, not %s", s.Self, s.Members.Cluster, abandon),
+		"run 'phxsql recover' first, and review its report"}
 }
 
 func renderRecover(w io.Writer, res recoverResult, path string) {

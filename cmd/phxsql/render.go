@@ -12,8 +12,8 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
-// isWell reports that nothing has a problem.
-func isWell(st api.Status) bool {
+// isHealthy reports whether all members are serving and no problem is reported.
+func isHealthy(st api.Status) bool {
 	if len(st.Problems) > 0 {
 		return false
 	}
@@ -25,16 +25,16 @@ func isWell(st api.Status) bool {
 	return true
 }
 
-// serves reports whether a member in a state does what it is there for: one that starts or
-// changes its role does not yet.
+// serves reports whether s is a steady state. A member that is starting or changing its role does
+// not serve yet.
 func serves(s api.State) bool {
 	return s == api.StateMaster || s == api.StateFollower || s == api.StateWitness || s == api.StateBlank
 }
 
-// renderStatus writes the status for people, and under its first line what else is known.
-func renderStatus(w io.Writer, st api.Status, beside ...string) {
+// renderStatus writes the status as text. The notes follow the first line.
+func renderStatus(w io.Writer, st api.Status, notes ...string) {
 	fmt.Fprintln(w, headline(st))
-	for _, line := range beside {
+	for _, line := range notes {
 		fmt.Fprintln(w, line)
 	}
 	fmt.Fprintln(w)
@@ -43,7 +43,7 @@ func renderStatus(w io.Writer, st api.Status, beside ...string) {
 	for _, m := range st.Members {
 		fmt.Fprintln(t, strings.Join(row(st, m), "\t"))
 	}
-	_ = t.Flush() // an error here is one of w, which ends the command anyway
+	_ = t.Flush() // only a write error is possible, and the command is about to exit
 	renderVersions(w, st)
 	renderFailover(w, st)
 	renderLogExtent(w, st)
@@ -79,17 +79,18 @@ func renderStatus(w io.Writer, st api.Status, beside ...string) {
 	for _, m := range st.Members {
 		if m.Backup != nil && m.Alive {
 			fmt.Fprintf(w, "\n%s\n", backupLine(st, *m.Backup))
-			break // of two that have just changed, one is enough
+			break // two members may report backups just after a handover
 		}
 	}
 	renderProblems(w, st)
 }
 
-// renderLogExtent says how far the log of the responding member reaches back.
+// renderLogExtent prints the period that the responding member's log covers.
 func renderLogExtent(w io.Writer, st api.Status) {
 	for _, m := range st.Members {
 		if l := m.Log; m.ID == st.Self && !l.Since.IsZero() {
-			fmt.Fprintf(w, "\nthe log of %s reaches back %s (%s of at most %s)\n", memberName(m), shortTime(max(0, st.Time.Sub(l.Since))), sizeText(l.Bytes), sizeText(l.Limit))
+			fmt.Fprintf(w, "\nthe log of %s reaches back %s (%s of at most %s)\n", memberName(m),
+				shortTime(max(0, st.Time.Sub(l.Since))), sizeText(l.Bytes), sizeText(l.Limit))
 		}
 	}
 }
@@ -116,7 +117,7 @@ func renderVersions(w io.Writer, st api.Status) {
 	fmt.Fprintf(w, "\nPhxSQL version: %s\n", strings.Join(versions, "; "))
 }
 
-// flowReason says who commits are held up for.
+// flowReason describes why commits are throttled.
 func flowReason(f api.Flow) string {
 	if f.For != 0 {
 		return fmt.Sprintf("node %d is catching up after receiving new data", f.For)
@@ -124,11 +125,12 @@ func flowReason(f api.Flow) string {
 	return fmt.Sprintf("the best follower is %s behind", shortTime(time.Duration(f.Lag)))
 }
 
-// heldFor names the members that a log is kept for, each with the reason.
+// heldFor lists the readers and members for which the log is retained, with the reason for each
+// member.
 func heldFor(st api.Status, l api.Log) string {
 	var list []string
 	for _, name := range l.HeldByReaders {
-		list = append(list, "the reader "+oneLine(name))
+		list = append(list, "the reader "+tableCell(name))
 	}
 	for _, id := range l.HeldBy {
 		text := fmt.Sprintf("member %d", id)
@@ -136,7 +138,7 @@ func heldFor(st api.Status, l api.Log) string {
 			switch {
 			case m.ID != id:
 			case !m.Alive:
-				text += " (" + unheard(m) + ")"
+				text += " (" + lastContactText(m) + ")"
 			case m.Copy != nil:
 				text += " (loading its data)"
 			case m.LagTransactions > 0:
@@ -172,8 +174,9 @@ func headline(st api.Status) string {
 	return fmt.Sprintf("cluster %s: %s (says %s)", st.Cluster, who, self)
 }
 
-// isMaster reports that a member takes writes, as far as is known: a dead master's
-// last words stand for a moment beside those of its successor.
+// isMaster reports whether a member accepts writes, as far as is known. The last status of a failed
+// master remains visible for a moment after its successor has taken over, so the epochs are
+// compared.
 func isMaster(st api.Status, m api.MemberStatus) bool {
 	if !m.Master || !m.Alive {
 		return false
@@ -207,8 +210,8 @@ func row(st api.Status, m api.MemberStatus) []string {
 		strconv.FormatUint(uint64(m.ID), 10), memberName(m), orDash(m.Role), string(m.State), number(m.Epoch), lease(m),
 		number(uint64(m.Log.Chosen)), number(uint64(m.Log.Applied)), lag(m), engineCell(m), orDash(m.RWAddr), orDash(m.ROAddr),
 	}
-	if !m.Alive || m.Master && !isMaster(st, m) { // what it announced last says nothing about now
-		cells[3] = unheard(m)
+	if !m.Alive || m.Master && !isMaster(st, m) { // its last reported status is stale
+		cells[3] = lastContactText(m)
 		for _, i := range []int{4, 5, 6, 7, 8, 9} {
 			cells[i] = "-"
 		}
@@ -216,7 +219,7 @@ func row(st api.Status, m api.MemberStatus) []string {
 	return cells
 }
 
-func unheard(m api.MemberStatus) string {
+func lastContactText(m api.MemberStatus) string {
 	if m.Heard < 0 {
 		return "no contact yet"
 	}
@@ -266,7 +269,7 @@ func orDash(s string) string {
 	return s
 }
 
-// copyLine is how far a copy of the data has come.
+// copyLine describes the progress of a member that is loading its data.
 func copyLine(c api.Copy) string {
 	if c.Phase == "proving" {
 		return "verifying its new data against the master: " + comparedText(c.Verification())
@@ -298,7 +301,7 @@ func timeLeft(c api.Copy) string {
 	return ", " + shortTime(time.Duration(c.Remaining)) + " left"
 }
 
-// sizeText writes a number of bytes with as many digits as are worth reading.
+// sizeText formats a number of bytes in binary units, with one decimal below 10.
 func sizeText(n int64) string {
 	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
 	f, k := float64(n), 0
@@ -311,7 +314,7 @@ func sizeText(n int64) string {
 	return strconv.FormatFloat(f, 'f', 0, 64) + " " + units[k]
 }
 
-// shortTime writes a length of time with as many digits as are worth reading.
+// shortTime formats a duration compactly, such as 1.5s, 2m03s or 1h30m.
 func shortTime(d time.Duration) string {
 	switch {
 	case d < time.Minute:
@@ -323,31 +326,32 @@ func shortTime(d time.Duration) string {
 }
 
 func renderProblems(w io.Writer, st api.Status) {
-	if isWell(st) {
+	if isHealthy(st) {
 		return
 	}
 	fmt.Fprintln(w, "\nNot well:")
 	for _, p := range st.Problems {
-		if !follows(st, p) {
+		if !impliedByPartition(st, p) {
 			renderProblem(w, "cluster", p)
 		}
 	}
 	for _, m := range st.Members {
 		for _, p := range m.Problems {
-			if !follows(st, p) {
+			if !impliedByPartition(st, p) {
 				renderProblem(w, memberName(m), p)
 			}
 		}
 	}
 }
 
-// follows reports that a problem is what it means to hear no majority, which is said already.
-func follows(st api.Status, p api.Problem) bool {
+// impliedByPartition reports whether a problem is only a consequence of the node's partition, which
+// is already reported.
+func impliedByPartition(st api.Status, p api.Problem) bool {
 	return st.CutOff != nil && (p.Name == "no_master" || p.Name == "no_leader")
 }
 
 func renderProblem(w io.Writer, who string, p api.Problem) {
-	reason, hint := splitHint(p.Reason) // that of an error inside
+	reason, hint := splitHint(p.Reason) // the hint of a wrapped error
 	if hint != "" && p.Hint != "" {
 		hint += "; "
 	}

@@ -8,8 +8,8 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
-// failoverObstacles explain the causes that rule out a failover. Scripts find the rows of the table
-// of members by the words for roles and states, so the lines below it avoid them.
+// failoverObstacles explain the causes that rule out a failover. The texts avoid the names of roles
+// and states, because scripts use those to find the rows of the member table.
 var failoverObstacles = map[api.Cause]string{
 	api.CauseNoQuorum:    "the remaining members would not be a majority",
 	api.CauseNoCandidate: "no other member is able to take over",

@@ -81,14 +81,14 @@ unused name. With --database, it restores one database, which must be absent or 
 }
 
 func (o *restoreOptions) run(ctx context.Context, io stdio) error {
-	m, err := o.moment()
+	m, err := o.recoveryTarget()
 	if err != nil {
 		return err
 	}
 	if o.from == "" {
 		return &usageError{"no backup target is specified", "use --from with the cluster's backup.target, such as --from /mnt/backup"}
 	}
-	store, err := o.open(patiently(io.err))
+	store, err := o.open(transferOptions(io.err))
 	if err != nil {
 		return err
 	}
@@ -101,7 +101,7 @@ func (o *restoreOptions) run(ctx context.Context, io stdio) error {
 		return err
 	}
 	if loader != nil {
-		defer loader.Close() //nolint:errcheck // nothing depends on it any more
+		defer loader.Close() //nolint:errcheck // the restore has ended by then
 	}
 	path, err := o.node()
 	if err != nil {
@@ -121,11 +121,12 @@ func (o *restoreOptions) run(ctx context.Context, io stdio) error {
 	}
 	began := time.Now()
 	options := restore.Options{
-		Store: store, Cluster: o.cluster, Moment: m, AllowInexact: o.inexact, Keys: keys, Config: cfg, Group: paxos.Group(dataGroup), Install: in, Upgrade: o.series != "",
+		Store: store, Cluster: o.cluster, Moment: m, AllowInexact: o.inexact, Keys: keys,
+		Config: cfg, Group: paxos.Group(dataGroup), Install: in, Upgrade: o.series != "",
 		Backup: o.backup, AtBackup: o.backup != "", Tell: showRestore(io.err), Logger: log,
 	}
 	if loader != nil {
-		return o.bring(ctx, io, options, loader)
+		return o.restorePartial(ctx, io, options, loader)
 	}
 	res, err := restore.Run(ctx, options)
 	if err != nil {
@@ -145,7 +146,7 @@ func (o *restoreOptions) run(ctx context.Context, io stdio) error {
 // has one.
 func (o *restoreOptions) engine(ctx context.Context, cfg *config.Config, io stdio) (install.Install, error) {
 	if service := serviceOwner(o.config, cfg.Node.DataDir); o.config != "" && rootFor(service) {
-		if err := errors.Join(os.MkdirAll(cfg.Node.DataDir, 0o750), service.take(cfg), service.become()); err != nil {
+		if err := errors.Join(os.MkdirAll(cfg.Node.DataDir, 0o750), service.chownNodeFiles(cfg), service.become()); err != nil {
 			return install.Install{}, err
 		}
 	}
@@ -156,7 +157,7 @@ func (o *restoreOptions) engine(ctx context.Context, cfg *config.Config, io stdi
 	return install.Ensure(ctx, options)
 }
 
-// printRestoreNotes lists what the restored cluster leaves to the operator.
+// printRestoreNotes lists the manual steps that remain after a restore.
 func printRestoreNotes(io stdio, res restore.Result, path string) {
 	if res.Events > 0 {
 		fmt.Fprintf(io.out, "scheduled events (%d) are paused; to run them:  phxsql config set --config %s %s true\n", res.Events, path, config.RunEventsKey)
@@ -166,7 +167,8 @@ func printRestoreNotes(io stdio, res restore.Result, path string) {
 	}
 }
 
-// readKey reads the file that opens backups; without one they are not encrypted.
+// readKey reads the key file that decrypts backups. An empty path means that they are not
+// encrypted.
 func readKey(path string) (archive.Keys, error) {
 	if path == "" {
 		return archive.Keys{}, nil
@@ -182,8 +184,8 @@ func readKey(path string) (archive.Keys, error) {
 	return archive.ParseKeys(lines)
 }
 
-// moment reads which one is asked for.
-func (o *restoreOptions) moment() (archive.Moment, error) {
+// recoveryTarget returns the point in time that the flags select.
+func (o *restoreOptions) recoveryTarget() (archive.Moment, error) {
 	var m archive.Moment
 	n := 0
 	for _, given := range []bool{o.latest, o.at != "", o.before != "", o.backup != ""} {
@@ -192,19 +194,20 @@ func (o *restoreOptions) moment() (archive.Moment, error) {
 		}
 	}
 	if n != 1 {
-		return m, &usageError{"exactly one point in time must be specified", "use --latest, --at '2026-12-18 10:42:07', --before GTID or --backup ID; 'phxsql backup list' shows the restorable range"}
+		return m, &usageError{"exactly one point in time must be specified",
+			"use --latest, --at '2026-12-18 10:42:07', --before GTID or --backup ID; 'phxsql backup list' shows the restorable range"}
 	}
 	var err error
 	switch {
 	case o.at != "":
-		m.At, err = parseMoment(o.at, time.Local)
+		m.At, err = parseTimestamp(o.at, time.Local)
 	case o.before != "":
 		m.Before, err = parseGTID(o.before)
 	}
 	return m, err
 }
 
-// parseGTID reads the name of one transaction.
+// parseGTID parses a single GTID.
 func parseGTID(text string) (gtid.GTID, error) {
 	set, err := gtid.ParseSet(text)
 	if err == nil && set.Count() == 1 {
@@ -215,20 +218,22 @@ func parseGTID(text string) (gtid.GTID, error) {
 	return gtid.GTID{}, &usageError{fmt.Sprintf("%q is not a single GTID", text), "use UUID:NUMBER, as shown by @@gtid_executed and 'phxsql log dump'"}
 }
 
-// node returns the configuration of the node to make, and makes it for --dir.
+// node returns the path of the restored node's configuration file. With --dir, it creates the file.
 func (o *restoreOptions) node() (string, error) {
 	if (o.dir == "") == (o.config == "") {
-		return "", &usageError{"the location of the restored node is not specified", "--dir DIR creates a node in a new directory; --config FILE uses an existing node configuration"}
+		return "", &usageError{"the location of the restored node is not specified",
+			"--dir DIR creates a node in a new directory; --config FILE uses an existing node configuration"}
 	}
 	if o.basePort != 0 && o.config != "" || o.basePort < 0 || o.basePort > 65532 {
-		return "", &usageError{fmt.Sprintf("--base-port %d cannot be", o.basePort), "it requires --dir, and must be between 1 and 65532; with --config, the file sets the ports"}
+		return "", &usageError{fmt.Sprintf("--base-port %d is invalid", o.basePort),
+			"it requires --dir, and must be between 1 and 65532; with --config, the file sets the ports"}
 	}
 	if o.config != "" {
 		return o.config, nil
 	}
 	path := filepath.Join(o.dir, "node.toml")
 	if exists(path) {
-		return path, nil // of a restore that was interrupted; the data directory is looked at later
+		return path, nil // left by an interrupted restore; the data directory is checked later
 	}
 	set := map[string]string{"node.id": "1", "node.data_dir": `"data"`, "cluster.secret_file": `"cluster.secret"`}
 	if o.basePort != 0 {
@@ -270,7 +275,7 @@ func restoreLine(p restore.Progress) string {
 	}
 	line := fmt.Sprintf("log: %d of %d entries", p.Done, p.Total)
 	if !p.At.IsZero() {
-		line += ", at " + p.At.Local().Format(momentForm)
+		line += ", at " + p.At.Local().Format(timestampLayout)
 	}
 	return line
 }

@@ -38,20 +38,21 @@ func (t *restoreTable) flags(cmd *cobra.Command) {
 	t.password.flags(cmd)
 }
 
-// asideName is the folder below --dir that holds everything for the time being. One that an
-// interrupted restore has left is used again.
-const asideName = "phxsql-aside"
+// tempDirName is the subdirectory of --dir that holds the temporary server. If an interrupted
+// restore has left one, it is reused.
+const tempDirName = "phxsql-aside"
 
-// given reports whether any part of it is on the command line.
+// given reports whether any of these flags is set.
 func (t *restoreTable) given() bool { return *t != restoreTable{} }
 
 var tablePattern = regexp.MustCompile("^(`(?:[^`]|``)+`|[^`.]+)\\.(`(?:[^`]|``)+`|[^`.]+)$")
 
-// parseTable reads the name of a table as MySQL takes it.
+// parseTable parses a schema-qualified table name, with optional backtick quoting as in MySQL.
 func parseTable(flag, text string) (table.Name, error) {
 	m := tablePattern.FindStringSubmatch(text)
 	if m == nil {
-		return table.Name{}, &usageError{fmt.Sprintf("%s is %q, which is not a table name", flag, text), "use schema.table, or `a.b`.`c` if a name contains a dot"}
+		return table.Name{}, &usageError{fmt.Sprintf("%s is %q, which is not a table name", flag, text),
+			"use schema.table, or `a.b`.`c` if a name contains a dot"}
 	}
 	return table.Name{Schema: unquoteName(m[1]), Name: unquoteName(m[2])}, nil
 }
@@ -95,7 +96,7 @@ func (o *restoreOptions) loader(ctx context.Context, io stdio) (*partialRestore,
 	if err := r.Check(ctx); err != nil {
 		return nil, errors.Join(err, r.Close())
 	}
-	o.dir = filepath.Join(o.dir, asideName)
+	o.dir = filepath.Join(o.dir, tempDirName)
 	return r, nil
 }
 
@@ -106,9 +107,11 @@ func (t *restoreTable) validate(dir string) error {
 	case t.database != "" && noAccount:
 		return &usageError{"--database needs --to and --user", "--database shop --to db1 --user ann --password-file FILE"}
 	case t.database == "" && (t.table == "" || t.into == "" || noAccount):
-		return &usageError{"restoring a table requires --table, --into, --to and --user", "--table shop.orders --into shop.orders_old --to db1 --user ann --password-file FILE"}
+		return &usageError{"restoring a table requires --table, --into, --to and --user",
+			"--table shop.orders --into shop.orders_old --to db1 --user ann --password-file FILE"}
 	case dir == "":
-		return &usageError{"restoring a database or a table requires --dir", "specify a directory with space for all data of the cluster; nothing is left there afterward"}
+		return &usageError{"restoring a database or a table requires --dir",
+			"specify a directory with space for all data of the cluster; nothing is left there afterward"}
 	}
 	return nil
 }
@@ -155,7 +158,8 @@ func (t *restoreTable) databaseRestore(io stdio) (*partialRestore, error) {
 	l, err := restore.NewDatabaseLoader(account, into)
 	return &partialRestore{l, func(ctx context.Context, s *mysqld.Server, tell func(restore.Progress)) (string, error) {
 		r, err := l.Copy(ctx, s, from, tell)
-		summary := fmt.Sprintf("restored database %s (tables: %d, rows: %d, triggers: %d, routines: %d, views: %d)", into, r.Tables, r.Rows, r.Triggers, r.Routines, r.Views)
+		summary := fmt.Sprintf("restored database %s (tables: %d, rows: %d, triggers: %d, routines: %d, views: %d)",
+			into, r.Tables, r.Rows, r.Triggers, r.Routines, r.Views)
 		for _, event := range r.Events {
 			summary += fmt.Sprintf("\nevent %q is disabled; start it with ALTER EVENT ... ENABLE", event)
 		}
@@ -163,8 +167,8 @@ func (t *restoreTable) databaseRestore(io stdio) (*partialRestore, error) {
 	}}, err
 }
 
-// bring restores a temporary server and copies from it.
-func (o *restoreOptions) bring(ctx context.Context, io stdio, options restore.Options, r *partialRestore) error {
+// restorePartial restores a temporary server and copies from it.
+func (o *restoreOptions) restorePartial(ctx context.Context, io stdio, options restore.Options, r *partialRestore) error {
 	began, summary := time.Now(), ""
 	_, err := restore.Aside(ctx, options, func(ctx context.Context, s *mysqld.Server) (err error) {
 		summary, err = r.copy(ctx, s, options.Tell)

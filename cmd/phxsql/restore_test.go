@@ -17,7 +17,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-func TestMomentsAsPeopleWriteThem(t *testing.T) {
+func TestParseTimestampFormats(t *testing.T) {
 	zurich, err := time.LoadLocation("Europe/Zurich")
 	if err != nil {
 		t.Skip("no time zones on this machine")
@@ -25,24 +25,24 @@ func TestMomentsAsPeopleWriteThem(t *testing.T) {
 	want := time.Date(2026, 12, 18, 9, 42, 7, 0, time.UTC)
 	for _, text := range []string{
 		"2026-12-18 10:42:07", " 2026-12-18T10:42:07 ", "2026-12-18 10:42:07 CET", "2026-12-18 09:42:07 UTC", "2026-12-18T09:42:07Z",
-		"2026-12-18 04:42:07-05:00", "2026-12-18 10:42:07 +0100", "2026-12-18 10:42:07.000", want.In(zurich).Format(momentForm),
+		"2026-12-18 04:42:07-05:00", "2026-12-18 10:42:07 +0100", "2026-12-18 10:42:07.000", want.In(zurich).Format(timestampLayout),
 	} {
-		if got, err := parseMoment(text, zurich); err != nil || !got.Equal(want) {
+		if got, err := parseTimestamp(text, zurich); err != nil || !got.Equal(want) {
 			t.Errorf("%q: got %v, %v", text, got, err)
 		}
 	}
-	if got, err := parseMoment("2026-12-18 10:42", zurich); err != nil || !got.Equal(want.Add(-7*time.Second)) {
+	if got, err := parseTimestamp("2026-12-18 10:42", zurich); err != nil || !got.Equal(want.Add(-7*time.Second)) {
 		t.Errorf("without seconds: %v, %v", got, err)
 	}
 	for _, bad := range []string{"", "yesterday", "10:42:07", "18.12.2026 10:42", "2026-12-18 10:42:07 PST", "2026-13-18 10:42:07"} {
-		if got, err := parseMoment(bad, zurich); err == nil {
-			t.Errorf("%q is taken for %v", bad, got)
+		if got, err := parseTimestamp(bad, zurich); err == nil {
+			t.Errorf("%q was accepted as %v", bad, got)
 		}
 	}
 }
 
-// Bad command lines are refused before anything is made.
-func TestRestoreRefuses(t *testing.T) {
+// Invalid command lines are rejected before anything is created.
+func TestRestoreRejectsInvalidArguments(t *testing.T) {
 	dir := t.TempDir()
 	full := filepath.Join(dir, "full")
 	if err := os.MkdirAll(filepath.Join(full, "x"), 0o755); err != nil {
@@ -67,13 +67,14 @@ func TestRestoreRefuses(t *testing.T) {
 		"backup key " + full:                  "already exists",
 	} {
 		var out, errs bytes.Buffer
-		if code := run(t.Context(), strings.Fields(line), stdio{strings.NewReader(""), &out, &errs}); code == exitDone || !strings.Contains(errs.String(), want) {
+		if code := run(t.Context(), strings.Fields(line), stdio{strings.NewReader(""), &out, &errs}); code == exitDone ||
+			!strings.Contains(errs.String(), want) {
 			t.Errorf("%s: exit %d: %s", line, code, errs.String())
 		}
 	}
 }
 
-func TestNamesOfTables(t *testing.T) {
+func TestParseTable(t *testing.T) {
 	for text, want := range map[string]table.Name{
 		"shop.orders": {Schema: "shop", Name: "orders"}, "`a.b`.`c``d`": {Schema: "a.b", Name: "c`d"}, "größen.`x y`": {Schema: "größen", Name: "x y"},
 		"orders": {}, "a.b.c": {}, ".b": {}, "a.": {}, "`a.b": {}, "``.b": {},
@@ -84,8 +85,8 @@ func TestNamesOfTables(t *testing.T) {
 	}
 }
 
-// The configuration that --dir makes is a sound one, and is kept.
-func TestRestoreMakesANode(t *testing.T) {
+// The configuration that --dir creates is valid, and a second run reuses it.
+func TestRestoreCreatesNodeConfig(t *testing.T) {
 	o := restoreOptions{dir: filepath.Join(t.TempDir(), "shop"), basePort: 4306}
 	for range 2 {
 		path, err := o.node()
@@ -99,7 +100,7 @@ func TestRestoreMakesANode(t *testing.T) {
 	}
 }
 
-// A damaged backup is named, and is a failure.
+// The check identifies a damaged backup and fails.
 func TestBackupCheck(t *testing.T) {
 	target := t.TempDir()
 	store, err := archive.Open(target, archive.Options{})
@@ -122,7 +123,8 @@ func TestBackupCheck(t *testing.T) {
 		t.Errorf("without a full backup: exit %d: %s", code, out)
 	}
 	a := archive.Of(store, "SHOP")
-	_, err = a.PutCopy(t.Context(), archive.Copy{Next: 7, Through: 7, Newest: s.Newest}, archive.Manifest{}, archive.Recipients{}, func(io.Writer) error { return nil })
+	_, err = a.PutCopy(t.Context(), archive.Copy{Next: 7, Through: 7, Newest: s.Newest},
+		archive.Manifest{}, archive.Recipients{}, func(io.Writer) error { return nil })
 	if err = errors.Join(err, a.PutCurrent(t.Context(), archive.Current{End: 7})); err != nil {
 		t.Fatal(err)
 	}
@@ -138,11 +140,12 @@ func TestBackupCheck(t *testing.T) {
 	}
 }
 
-func TestBackupsForPeople(t *testing.T) {
+func TestBackupListTextOutput(t *testing.T) {
 	at := func(h int) time.Time { return time.Date(2026, 12, 18, h, 0, 0, 1, time.UTC) }
 	var out bytes.Buffer
 	renderBackups(&out, api.BackupList{Target: "/mnt/backup", Clusters: []api.BackupCluster{
-		{Cluster: "A", Self: true, Copies: 3, CopyBytes: 5 << 30, LogBytes: 1 << 20, Trial: &api.BackupTrial{At: at(4), Good: at(2), Wrong: "it is damaged"}, Ranges: []api.BackupRange{{From: at(1), To: at(2)}, {From: at(3), To: at(4)}}},
+		{Cluster: "A", Self: true, Copies: 3, CopyBytes: 5 << 30, LogBytes: 1 << 20, Trial: &api.BackupTrial{At: at(4), Good: at(2),
+			Wrong: "it is damaged"}, Ranges: []api.BackupRange{{From: at(1), To: at(2)}, {From: at(3), To: at(4)}}},
 		{Cluster: "B"},
 	}}, time.UTC)
 	want := `backups in /mnt/backup
@@ -163,11 +166,14 @@ cluster B, copies of the data: 0 (0 B), log: 0 B
 func TestBackupLine(t *testing.T) {
 	now := time.Date(2026, 12, 18, 12, 0, 0, 0, time.UTC)
 	for want, b := range map[string]api.Backup{
-		"backups: the log is not archived in /b yet; there is no full backup yet":                                          {},
-		"backups: everything up to 2.0s ago is in /b; a full backup is in progress, 1.0 GiB of 4.0 GiB":                    {At: now.Add(-2 * time.Second), Copying: &api.BackupCopy{Bytes: 1 << 30, Total: 4 << 30}},
-		"backups: everything up to 2.0s ago is in /b; the latest full backup is 3h00m old; none was restored on trial yet": {At: now.Add(-2 * time.Second), Copies: 1, Copied: now.Add(-3 * time.Hour)},
+		"backups: the log is not archived in /b yet; there is no full backup yet": {},
+		"backups: everything up to 2.0s ago is in /b; a full backup is in progress, 1.0 GiB of 4.0 GiB": {At: now.Add(-2 * time.Second),
+			Copying: &api.BackupCopy{Bytes: 1 << 30, Total: 4 << 30}},
+		"backups: everything up to 2.0s ago is in /b; the latest full backup is 3h00m old; none was restored on trial yet": {At: now.Add(-2 * time.Second),
+			Copies: 1, Copied: now.Add(-3 * time.Hour)},
 		"backups: everything up to 2.0s ago is in /b; the latest full backup is 3h00m old; restored on trial 2h00m ago, and all rows were right": {
-			At: now.Add(-2 * time.Second), Copies: 1, Copied: now.Add(-3 * time.Hour), Trial: &api.BackupTrial{At: now.Add(-2 * time.Hour), Good: now.Add(-2 * time.Hour)},
+			At: now.Add(-2 * time.Second), Copies: 1, Copied: now.Add(-3 * time.Hour),
+			Trial: &api.BackupTrial{At: now.Add(-2 * time.Hour), Good: now.Add(-2 * time.Hour)},
 		},
 	} {
 		b.Target = "/b"

@@ -17,26 +17,26 @@ import (
 )
 
 const (
-	rollingEvery = 200 * time.Millisecond // how often a node is looked at
-	// rollingLag is how many transactions a node may be behind that counts as back:
-	// under load it is never at the very end.
+	rollingEvery = 200 * time.Millisecond // the polling interval for a restarting node
+	// rollingLag is the replication lag, in transactions, up to which a node counts as caught up.
+	// Under load, the lag is never zero.
 	rollingLag = 1000
-	// switchTries is how often a switchover is asked for; a target that is just too
-	// far behind may do a moment later.
+	// switchTries is the number of switchover attempts. A target that lags slightly too much may
+	// qualify a moment later.
 	switchTries = 5
 	// restartedTries, one per second, outlast the longest lease, during which the members that were
 	// just restarted cannot be elected.
 	restartedTries = 65
 )
 
-// restarted is one node's part, for -o json.
+// restarted is the result for one node, for -o json.
 type restarted struct {
 	Node paxos.NodeID `json:"node"`
 	Name string       `json:"name"`
 	Took api.Seconds  `json:"took_seconds"`
 }
 
-// rollingResult is what was done, also when not everything was.
+// rollingResult lists the completed restarts, also if the command has failed.
 type rollingResult struct {
 	Restarted []restarted  `json:"restarted"`
 	Master    paxos.NodeID `json:"master"`
@@ -67,9 +67,9 @@ series. The command is safe to interrupt and repeat.`,
 						return err
 					}
 				}
-				r := rollingRestart{client: c, limit: limit, say: io.out}
+				r := rollingRestart{client: c, limit: limit, out: io.out}
 				if output == "json" {
-					r.say = io.err
+					r.out = io.err
 				}
 				res, err := r.run(cmd.Context())
 				if output == "json" {
@@ -89,7 +89,7 @@ series. The command is safe to interrupt and repeat.`,
 type rollingRestart struct {
 	client *api.Client
 	limit  time.Duration
-	say    io.Writer
+	out    io.Writer
 	only   map[paxos.NodeID]bool   // nil: all members
 	series map[paxos.NodeID]string // the later MySQL series that a member upgrades to
 }
@@ -112,7 +112,7 @@ func (r *rollingRestart) run(ctx context.Context) (res rollingResult, err error)
 		todo = slices.DeleteFunc(todo, func(m api.MemberStatus) bool { return !r.only[m.ID] })
 	}
 	for _, m := range todo {
-		took, err := r.one(ctx, m)
+		took, err := r.restartOne(ctx, m)
 		if err != nil {
 			return res, fmt.Errorf("restart %s: %w", memberName(m), err)
 		}
@@ -131,13 +131,13 @@ func (r *rollingRestart) run(ctx context.Context) (res rollingResult, err error)
 	if r.only != nil {
 		what = fmt.Sprintf("%d of %d nodes", len(todo), len(st.Members))
 	}
-	fmt.Fprintf(r.say, "%s restarted (%v); the master is %s\n", what, time.Since(began).Round(100*time.Millisecond),
+	fmt.Fprintf(r.out, "%s restarted (%v); the master is %s\n", what, time.Since(began).Round(100*time.Millisecond),
 		orDash(name(st, func(m api.MemberStatus) bool { return m.ID == res.Master })))
 	return res, nil
 }
 
-// restartOrder puts the master last. It refuses a cluster in which something is not
-// well: whoever restarts nodes then may lose the majority.
+// restartOrder puts the master last. It refuses an unhealthy cluster, in which a restart could
+// cause a loss of quorum.
 func restartOrder(st api.Status) ([]api.MemberStatus, error) {
 	var bad []string
 	var todo []api.MemberStatus
@@ -147,7 +147,7 @@ func restartOrder(st api.Status) ([]api.MemberStatus, error) {
 		case isMaster(st, m):
 			master = &st.Members[i]
 			continue
-		case !isBack(m):
+		case !isReady(m):
 			state := string(m.State)
 			if !m.Alive {
 				state = "unreachable"
@@ -157,7 +157,8 @@ func restartOrder(st api.Status) ([]api.MemberStatus, error) {
 		todo = append(todo, m)
 	}
 	if len(bad) > 0 {
-		return nil, api.Refused("not_well", "the cluster is not healthy: "+strings.Join(bad, ", "), "see the problems in 'phxsql status'; repeat the command when the cluster is healthy")
+		return nil, api.Refused("not_well", "the cluster is not healthy: "+strings.Join(bad, ", "),
+			"see the problems in 'phxsql status'; repeat the command when the cluster is healthy")
 	}
 	if master == nil {
 		return nil, api.Refused("no_master", "the cluster has no master", "see the problems in 'phxsql status'")
@@ -165,8 +166,8 @@ func restartOrder(st api.Status) ([]api.MemberStatus, error) {
 	return append(todo, *master), nil
 }
 
-// isBack reports that a member that is not the master does its work.
-func isBack(m api.MemberStatus) bool {
+// isReady reports whether a member is serving and has caught up.
+func isReady(m api.MemberStatus) bool {
 	switch m.State {
 	case api.StateFollower:
 		return m.Alive && m.LagTransactions <= rollingLag
@@ -176,31 +177,31 @@ func isBack(m api.MemberStatus) bool {
 	return false
 }
 
-// one restarts a member and returns when it serves again.
-func (r *rollingRestart) one(ctx context.Context, was api.MemberStatus) (time.Duration, error) {
+// restartOne restarts a member and returns when it serves again.
+func (r *rollingRestart) restartOne(ctx context.Context, before api.MemberStatus) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, r.limit)
 	defer cancel()
-	if err := r.makeFollower(ctx, was); err != nil {
+	if err := r.makeFollower(ctx, before); err != nil {
 		return 0, err
 	}
-	if series := r.series[was.ID]; series != "" {
-		if err := api.AllowSeries(ctx, r.client, api.SeriesRequest{Member: was.ID, Series: series}); err != nil {
+	if series := r.series[before.ID]; series != "" {
+		if err := api.AllowSeries(ctx, r.client, api.SeriesRequest{Member: before.ID, Series: series}); err != nil {
 			return 0, err
 		}
 	}
 	began := time.Now()
-	if err := r.client.RestartMember(ctx, fmt.Sprint(was.ID)); err != nil {
+	if err := r.client.RestartMember(ctx, fmt.Sprint(before.ID)); err != nil {
 		return 0, err
 	}
-	if err := r.awaitBack(ctx, was); err != nil {
+	if err := r.awaitReady(ctx, before); err != nil {
 		return 0, err
 	}
 	took := time.Since(began)
-	fmt.Fprintf(r.say, "%s was restarted (%v)\n", memberName(was), took.Round(100*time.Millisecond))
+	fmt.Fprintf(r.out, "%s was restarted (%v)\n", memberName(before), took.Round(100*time.Millisecond))
 	return took, nil
 }
 
-// makeFollower makes another member the master if this one is it.
+// makeFollower switches over to another member if m is the master.
 func (r *rollingRestart) makeFollower(ctx context.Context, m api.MemberStatus) error {
 	for try := 1; ; try++ {
 		st, err := r.client.Status(ctx)
@@ -212,7 +213,7 @@ func (r *rollingRestart) makeFollower(ctx context.Context, m api.MemberStatus) e
 		}
 		res, err := r.client.Switchover(ctx, "")
 		if err == nil {
-			fmt.Fprintf(r.say, "switched over from %s to another member (%v)\n", memberName(m), time.Duration(res.Took).Round(time.Millisecond))
+			fmt.Fprintf(r.out, "switched over from %s to another member (%v)\n", memberName(m), time.Duration(res.Took).Round(time.Millisecond))
 			return nil
 		}
 		tries := switchTries
@@ -228,29 +229,29 @@ func (r *rollingRestart) makeFollower(ctx context.Context, m api.MemberStatus) e
 	}
 }
 
-// awaitBack waits until the member is another process than it was and does its work,
-// as the others see it.
-func (r *rollingRestart) awaitBack(ctx context.Context, was api.MemberStatus) error {
+// awaitReady waits until the cluster status shows that the member has restarted and is serving.
+func (r *rollingRestart) awaitReady(ctx context.Context, before api.MemberStatus) error {
 	last := "it is unreachable"
 	for {
 		st, err := r.client.Status(ctx)
 		for _, m := range st.Members {
-			if err != nil || m.ID != was.ID || m.Boot == was.Boot {
+			if err != nil || m.ID != before.ID || m.Boot == before.Boot {
 				continue
 			}
-			if isBack(m) && m.Log.Chosen+rollingLag >= newest(st) {
+			if isReady(m) && m.Log.Chosen+rollingLag >= maxChosen(st) {
 				return nil
 			}
 			last = fmt.Sprintf("it is %s, %d transactions behind", m.State, m.LagTransactions)
 		}
 		if retry.Sleep(ctx, rollingEvery) != nil {
-			return api.Unavailable("not_back", "it has not returned to service: "+last, "see its log and its problems in 'phxsql status', then repeat the command")
+			return api.Unavailable("not_back", "it has not returned to service: "+last,
+				"see its log and its problems in 'phxsql status', then repeat the command")
 		}
 	}
 }
 
-// newest is the end of the log, as far as any member knows.
-func newest(st api.Status) paxos.Instance {
+// maxChosen returns the highest chosen instance that any member reports.
+func maxChosen(st api.Status) paxos.Instance {
 	var i paxos.Instance
 	for _, m := range st.Members {
 		i = max(i, m.Log.Chosen)

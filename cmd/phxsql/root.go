@@ -19,31 +19,31 @@ const (
 	exitFailed      = 1
 	exitUsage       = 2
 	exitUnreachable = 3
-	exitNotWell     = 4
+	exitUnhealthy   = 4
 )
 
-// stdio is what a command reads and writes.
+// stdio holds the standard streams of a command.
 type stdio struct {
 	in       io.Reader
 	out, err io.Writer
 }
 
-// usageError is a command line that cannot be right.
+// usageError reports an invalid command line.
 type usageError struct{ reason, hint string }
 
 func (e *usageError) Error() string     { return e.reason }
 func (e *usageError) ErrorHint() string { return e.hint }
 
-// exitError ends the program with a code of its own and says nothing.
+// exitError exits the program with the given code, without a message.
 type exitError struct{ code int }
 
 func (e *exitError) Error() string { return fmt.Sprintf("exit %d", e.code) }
 
-// run carries out one command line and returns the exit code.
+// run executes one command line and returns the exit code.
 func run(ctx context.Context, args []string, io stdio) int {
 	io.out, io.err = escaper{io.out}, escaper{io.err}
 	root := newRoot(io)
-	root.SetArgs(append([]string{}, args...)) // not nil: that would be os.Args
+	root.SetArgs(append([]string{}, args...)) // never nil: cobra would use os.Args
 	root.SetIn(io.in)
 	root.SetOut(io.out)
 	root.SetErr(io.err)
@@ -72,8 +72,7 @@ func exitCode(err error) int {
 	return exitFailed
 }
 
-// printError writes an error as "error: ..." and, on a line of its own, what to
-// do next.
+// printError writes an error as "error: ...", followed by its hint on a separate line.
 func printError(w io.Writer, err error) {
 	text, hint := err.Error(), api.HintOf(err)
 	if hint == "" {
@@ -126,10 +125,13 @@ To try it, run 'phxsql demo'.`,
 	}
 	group("Evaluation", demoCommand(io), drillCommand(io))
 	group("Installation", setupCommand(io), engineCommand(io), serverCommand(io), initCommand(io), joinCommand(io))
-	group("Monitoring", statusCommand(io), consoleCommand(io), topCommand(io), whyCommand(io), eventsCommand(io), sessionsCommand(io), readersCommand(io), auditCommand(io))
-	group("Cluster administration", switchoverCommand(io), promoteCommand(io), memberCommand(io), configCommand(io), rollingRestartCommand(io), pauseCommand(io), resumeCommand(io), readOnlyCommand(io))
+	group("Monitoring", statusCommand(io), consoleCommand(io), topCommand(io), whyCommand(io),
+		eventsCommand(io), sessionsCommand(io), readersCommand(io), auditCommand(io))
+	group("Cluster administration", switchoverCommand(io), promoteCommand(io), memberCommand(io), configCommand(io),
+		rollingRestartCommand(io), pauseCommand(io), resumeCommand(io), readOnlyCommand(io))
 	group("Security", accountsCommand(io), tokenCommand(io), secretCommand(io))
-	group("Backup, recovery and migration", backupCommand(io), restoreCommand(io), logCommand(io), undoCommand(io), recoverCommand(io), forkCommand(io), importCommand(io), failbackCommand(io))
+	group("Backup, recovery and migration", backupCommand(io), restoreCommand(io), logCommand(io),
+		undoCommand(io), recoverCommand(io), forkCommand(io), importCommand(io), failbackCommand(io))
 	root.AddCommand(versionCommand(io), manCommand(io))
 	return root
 }
@@ -145,7 +147,7 @@ var missingCommands = map[string]string{
 	"phxsql restart":     "did you mean 'phxsql rolling-restart'?",
 }
 
-// noArgs refuses arguments; it names them, and the command that may be meant.
+// noArgs rejects any argument, and suggests the command that the user may have meant.
 func noArgs(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
@@ -167,7 +169,7 @@ func noArgs(cmd *cobra.Command, args []string) error {
 	return &usageError{fmt.Sprintf("%s takes no arguments, but got %q", cmd.CommandPath(), args[0]), hint}
 }
 
-// oneArg refuses any other number of arguments.
+// oneArg requires exactly one argument.
 func oneArg(cmd *cobra.Command, args []string) error {
 	if len(args) == 1 {
 		return nil
@@ -175,7 +177,7 @@ func oneArg(cmd *cobra.Command, args []string) error {
 	return &usageError{fmt.Sprintf("%s takes one argument, not %d", cmd.CommandPath(), len(args)), "usage: " + cmd.UseLine()}
 }
 
-// group is a command that only holds others.
+// group returns a command that has only subcommands.
 func group(use, short string, sub ...*cobra.Command) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: use, Short: short, Args: noArgs,

@@ -32,7 +32,7 @@ func secretCommand(io stdio) *cobra.Command {
 			return nil
 		},
 	}
-	status := asked(&cobra.Command{
+	status := apiCommand(&cobra.Command{
 		Use:   "status",
 		Short: "Show the fingerprints of the members' secrets and the next step of a rotation",
 		Args:  noArgs,
@@ -43,10 +43,10 @@ func secretCommand(io stdio) *cobra.Command {
 	return group("secret", "Create the cluster secret and monitor its rotation", create, status)
 }
 
-// secretStatus is how far a change of the cluster's secret is.
+// secretStatus is the progress of a rotation of the cluster secret.
 type secretStatus struct {
 	Members []memberSecrets `json:"members"`
-	Next    string          `json:"next"` // for people
+	Next    string          `json:"next"` // the next step, as human-readable text
 }
 
 type memberSecrets struct {
@@ -56,7 +56,7 @@ type memberSecrets struct {
 
 func secretsIn(st api.Status) secretStatus {
 	res := secretStatus{Members: []memberSecrets{}}
-	shown, both, unknown := map[string]bool{}, false, ""
+	active, both, unknown := map[string]bool{}, false, ""
 	for _, m := range st.Members {
 		if m.Role == "" {
 			continue // a former member
@@ -66,13 +66,13 @@ func secretsIn(st api.Status) secretStatus {
 			unknown = memberName(m)
 			continue
 		}
-		shown[m.Secrets[0]] = true
+		active[m.Secrets[0]] = true
 		both = both || len(m.Secrets) > 1
 	}
 	switch {
 	case unknown != "":
 		res.Next = unknown + " is down or runs an older release: give it the secret files of the other members before it restarts"
-	case len(shown) > 1:
+	case len(active) > 1:
 		res.Next = "the members are switching to the new secret; 'phxsql status' shows why a member is waiting"
 	case both:
 		res.Next = "all members present the same secret: if it is the new one, remove the file *" + identity.SecondSuffix + " on all of them"

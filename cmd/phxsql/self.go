@@ -13,11 +13,11 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/proc"
 )
 
-// selfLimit is how long the program on the disk may take to look at a configuration.
-const selfLimit = 30 * time.Second
+// configCheckTimeout limits the configuration check by the executable on disk.
+const configCheckTimeout = 30 * time.Second
 
-// self is this program and its configuration by where they lie, not by what they were
-// when it started: a newer program, or a changed file, takes over at a restart.
+// self holds the paths of this program and its configuration file. Both are read again at a
+// restart, so that an upgraded executable or a changed file takes effect.
 type self struct {
 	program string
 	config  string // empty if the environment is the only source
@@ -38,9 +38,9 @@ func findSelf(config string) (self, error) {
 	return self{program, config}, nil
 }
 
-// check has the program that lies there now look at the configuration.
+// check validates the configuration with the executable that is currently on disk.
 func (s self) check(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, selfLimit)
+	ctx, cancel := context.WithTimeout(ctx, configCheckTimeout)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, s.program, "config", "check", "--running", s.config).CombinedOutput()
 	if err != nil {
@@ -49,8 +49,8 @@ func (s self) check(ctx context.Context) error {
 	return nil
 }
 
-// replace runs that program in the place of this process, which keeps its number: who
-// watches over it notices nothing. It returns only if that fails.
+// replace re-executes the program on disk. The process ID does not change, so a supervisor does not
+// notice the restart. It returns only on failure.
 func (s self) replace(sd systemd) error {
 	err := proc.Exec(s.program, []string{s.program, "server", "--config", s.config}, sd.environ())
 	return fmt.Errorf("restart %s: %w (hint: start the node's service; no data is lost)", s.program, err)

@@ -42,8 +42,8 @@ cluster by itself.`,
 	return cmd
 }
 
-// serve runs a node until ctx ends. When the node was asked to restart, it does not
-// return: the program, as it lies on the disk then, takes the place of this process.
+// serve runs a node until ctx ends. If a restart is requested, it does not return: the executable
+// that is then on disk replaces this process.
 func serve(ctx context.Context, path string, cfg config.Config, io stdio) error {
 	events := telemetry.NewEvents(telemetry.DefaultEvents)
 	log, err := telemetry.NewLogger(io.err, telemetry.LogOptions{Level: cfg.Logging.Level, Format: cfg.Logging.Format, Events: events})
@@ -61,17 +61,17 @@ func serve(ctx context.Context, path string, cfg config.Config, io stdio) error 
 		log.Debug("timer slack not set; CPU usage is slightly higher", "error", err)
 	}
 	sd := findSystemd()
-	defer context.AfterFunc(ctx, func() { sd.tell(log, "STOPPING=1") })()
+	defer context.AfterFunc(ctx, func() { sd.notify(log, "STOPPING=1") })()
 	go proc.Adapt(ctx)
 	starting, started := context.WithCancel(ctx)
 	defer started()
 	go extendStart(starting, func() uint64 {
 		read, _ := proc.IO(os.Getpid())
 		return read
-	}, func(state string) { sd.tell(log, state) })
+	}, func(state string) { sd.notify(log, state) })
 	ready := func() {
 		started()
-		sd.tell(log, "READY=1")
+		sd.notify(log, "READY=1")
 	}
 	if cfg.Bootstrap.Members != "" {
 		cfg.Node.ID, err = bootstrap.Await(ctx, cfg, origin{cfg, log}, log, ready)

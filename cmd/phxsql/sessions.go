@@ -16,7 +16,7 @@ import (
 )
 
 func sessionsCommand(io stdio) *cobra.Command {
-	cmd := asked(&cobra.Command{
+	cmd := apiCommand(&cobra.Command{
 		Use:   "sessions",
 		Short: "List client sessions and their statements on all members",
 		Long: `List the client sessions on all members and their current statements. SESSION consists of the
@@ -28,7 +28,7 @@ the client is connected.`,
 	}, io.out, func(ctx context.Context, c *api.Client, _ []string) (api.SessionList, error) {
 		return c.Sessions(ctx)
 	}, renderSessions)
-	cmd.AddCommand(asked(&cobra.Command{
+	cmd.AddCommand(apiCommand(&cobra.Command{
 		Use:   "end SESSION",
 		Short: "Terminate a client session and roll back its open transaction",
 		Args:  oneArg,
@@ -37,7 +37,7 @@ the client is connected.`,
 		if err != nil {
 			return api.EndResult{}, err
 		}
-		return c.EndSession(ctx, api.EndRequest{Server: member, ID: id, By: whoAsks()})
+		return c.EndSession(ctx, api.EndRequest{Server: member, ID: id, By: operatorName()})
 	}, renderEnded))
 	return cmd
 }
@@ -58,7 +58,7 @@ func parseSession(text string) (paxos.NodeID, uint32, error) {
 	return paxos.NodeID(member), uint32(id), nil
 }
 
-// maxStatement is how much of a statement the table shows.
+// maxStatement is the maximum number of characters of a statement that the table shows.
 const maxStatement = 60
 
 func renderSessions(w io.Writer, list api.SessionList) error {
@@ -72,8 +72,9 @@ func renderSessions(w io.Writer, list api.SessionList) error {
 		if state == "" {
 			state = strings.ToLower(s.Command)
 		}
-		fmt.Fprintf(t, "%s\t%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", s.Name(), s.Client, s.Via, s.Port, tls, orDash(oneLine(s.User)), orDash(oneLine(s.Schema)),
-			shortTime(time.Duration(s.Seconds)*time.Second), oneLine(state), orDash(oneLine(string(s.Statement))))
+		fmt.Fprintf(t, "%s\t%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", s.Name(), s.Client, s.Via, s.Port, tls,
+			orDash(tableCell(s.User)), orDash(tableCell(s.Schema)),
+			shortTime(time.Duration(s.Seconds)*time.Second), tableCell(state), orDash(tableCell(string(s.Statement))))
 	}
 	if err := t.Flush(); err != nil {
 		return err
@@ -84,9 +85,10 @@ func renderSessions(w io.Writer, list api.SessionList) error {
 	return nil
 }
 
-// oneLine makes text of clients fit into a row: without line breaks and control characters.
-func oneLine(text string) string {
-	text = wholeLine(text)
+// tableCell fits text from a client into a table cell: it removes line breaks and control
+// characters, and truncates it.
+func tableCell(text string) string {
+	text = singleLine(text)
 	if r := []rune(text); len(r) > maxStatement {
 		return string(r[:maxStatement-1]) + "…"
 	}

@@ -18,18 +18,19 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/config"
 )
 
-// settingsCommands are those of "config" that speak to the cluster.
+// settingsCommands returns the subcommands of "config" that connect to the cluster.
 func settingsCommands(io stdio) []*cobra.Command {
 	return []*cobra.Command{configShowCommand(io), configSetCommand(io), configUnsetCommand(io), configHistoryCommand(io)}
 }
 
-// asked is a command that asks a node one thing and prints the answer.
-func asked[T any](cmd *cobra.Command, out io.Writer, ask func(ctx context.Context, c *api.Client, args []string) (T, error), text func(io.Writer, T) error) *cobra.Command {
+// apiCommand makes cmd send one request to the admin API and print the response as text or JSON.
+func apiCommand[T any](cmd *cobra.Command, out io.Writer, request func(ctx context.Context, c *api.Client, args []string) (T, error),
+	text func(io.Writer, T) error) *cobra.Command {
 	var t target
 	var output string
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return t.use(output, func(c *api.Client) error {
-			res, err := ask(cmd.Context(), c, args)
+			res, err := request(cmd.Context(), c, args)
 			if err != nil {
 				return err
 			}
@@ -45,7 +46,7 @@ func asked[T any](cmd *cobra.Command, out io.Writer, ask func(ctx context.Contex
 }
 
 func configShowCommand(io stdio) *cobra.Command {
-	return asked(&cobra.Command{
+	return apiCommand(&cobra.Command{
 		Use:   "show",
 		Short: "Show the cluster-wide settings",
 		Long: `Show the settings that can be changed cluster-wide, with the values in effect on the node that
@@ -59,7 +60,7 @@ members' configuration files, and "file" is that node's configuration file.`,
 
 func configSetCommand(io stdio) *cobra.Command {
 	var keys []string
-	return asked(&cobra.Command{
+	return apiCommand(&cobra.Command{
 		Use:   "set KEY VALUE [KEY VALUE]... | KEY=VALUE...",
 		Short: "Change cluster-wide settings at run time",
 		Long: `Change settings on all members at run time. The change is validated first and then committed
@@ -76,11 +77,11 @@ configuration files. 'phxsql config show' lists the keys.`,
 			return api.SettingsResult{}, err
 		}
 		keys = slices.Collect(maps.Keys(set))
-		return c.ChangeSettings(ctx, api.SettingsRequest{Set: set, By: whoAsks()})
+		return c.ChangeSettings(ctx, api.SettingsRequest{Set: set, By: operatorName()})
 	}, renderChanged(&keys))
 }
 
-// settingPairs reads KEY VALUE pairs, or KEY=VALUE. No key holds an equals sign.
+// settingPairs parses KEY VALUE or KEY=VALUE pairs. Keys never contain an equals sign.
 func settingPairs(args []string) (map[string]string, error) {
 	if len(args) > 0 && strings.Contains(args[0], "=") {
 		var pairs []string
@@ -108,27 +109,27 @@ func settingPairs(args []string) (map[string]string, error) {
 
 func configUnsetCommand(io stdio) *cobra.Command {
 	var keys []string
-	return asked(&cobra.Command{
+	return apiCommand(&cobra.Command{
 		Use:   "unset KEY...",
 		Short: "Remove cluster-wide settings, so that each member's configuration file applies",
 		Args:  cobra.MinimumNArgs(1),
 	}, io.out, func(ctx context.Context, c *api.Client, args []string) (api.SettingsResult, error) {
 		keys = args
-		return c.ChangeSettings(ctx, api.SettingsRequest{Unset: args, By: whoAsks()})
+		return c.ChangeSettings(ctx, api.SettingsRequest{Unset: args, By: operatorName()})
 	}, renderChanged(&keys))
 }
 
 func configHistoryCommand(io stdio) *cobra.Command {
-	return asked(&cobra.Command{
+	return apiCommand(&cobra.Command{
 		Use: "history", Short: "Show who changed which settings, and when", Args: noArgs,
 	}, io.out, func(ctx context.Context, c *api.Client, _ []string) (api.SettingsHistory, error) {
 		return c.SettingsHistory(ctx)
 	}, renderHistory)
 }
 
-// whoAsks names the user of this command for the history. It proves nothing: who may
-// ask at all has the cluster's secret.
-func whoAsks() string {
+// operatorName returns USER@HOST of the user of this command, for the history. The name is not
+// authenticated: the caller's credentials alone authorize a request.
+func operatorName() string {
 	name := os.Getenv("USER")
 	if u, err := user.Current(); err == nil {
 		name = u.Username

@@ -16,9 +16,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// setupOptions are what setup must be told about a machine, and what it may be told.
+// setupOptions holds the flags of 'phxsql setup'.
 type setupOptions struct {
-	join       joinOptions // config is always set, the rest for a cluster that exists
+	join       joinOptions // config is always set; the other fields apply when joining an existing cluster
 	user       string
 	members    string
 	id         uint64
@@ -50,7 +50,7 @@ creates the cluster. To join an existing cluster, give the address of a member a
   phxsql setup --seed db1:3309 --token-file token.txt --id 4              # joins a cluster`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			o.join.named = cmd.Flags().Changed("role")
+			o.join.roleSet = cmd.Flags().Changed("role")
 			return o.run(cmd.Context(), io)
 		},
 	}
@@ -77,7 +77,7 @@ func (o *setupOptions) run(ctx context.Context, io stdio) error {
 	if os.Geteuid() != 0 {
 		return &usageError{"setup creates a user and a service, and must be run as root", "sudo phxsql setup ..."}
 	}
-	q := asker{bufio.NewReader(io.in), io.out, interactive(io.in)}
+	q := prompter{bufio.NewReader(io.in), io.out, interactive(io.in)}
 	members, err := o.complete(q)
 	if err != nil {
 		return err
@@ -90,12 +90,12 @@ func (o *setupOptions) run(ctx context.Context, io stdio) error {
 			return err
 		}
 	}
-	s.sayNext()
+	s.printNextSteps()
 	return nil
 }
 
-// complete asks for what was not said, and finds the node's number among the members.
-func (o *setupOptions) complete(q asker) ([]api.InitMember, error) {
+// complete prompts for missing options, and determines the node's ID from the member list.
+func (o *setupOptions) complete(q prompter) ([]api.InitMember, error) {
 	if o.members == "" && len(o.join.seeds) == 0 {
 		o.members = q.ask("All members of a new cluster, including this machine, such as db1,db2,db3 (empty: join a cluster)")
 		if o.members == "" {
@@ -128,10 +128,11 @@ func (o *setupOptions) complete(q asker) ([]api.InitMember, error) {
 			return members, nil
 		}
 	}
-	return nil, &usageError{"this machine is not among the members " + o.members, "list it under the address that the others use, or specify its ID with --id N"}
+	return nil, &usageError{"this machine is not among the members " + o.members,
+		"list it under the address that the others use, or specify its ID with --id N"}
 }
 
-func (o *setupOptions) completeJoin(q asker) error {
+func (o *setupOptions) completeJoin(q prompter) error {
 	if o.join.tokenFile == "" && o.secretFile == "" {
 		o.join.token = q.ask("Join token ('phxsql token create' on a member prints one)")
 	}
@@ -144,14 +145,14 @@ func (o *setupOptions) completeJoin(q asker) error {
 	return nil
 }
 
-// asker asks a person; elsewhere every answer is empty.
-type asker struct {
+// prompter prompts the user on a terminal. Without a terminal, every answer is empty.
+type prompter struct {
 	in       *bufio.Reader
 	out      io.Writer
 	terminal bool
 }
 
-func (q asker) ask(what string) string {
+func (q prompter) ask(what string) string {
 	if !q.terminal {
 		return ""
 	}
@@ -163,7 +164,7 @@ func (q asker) ask(what string) string {
 	return strings.TrimSpace(line)
 }
 
-func (q asker) number(what string) uint64 {
+func (q prompter) number(what string) uint64 {
 	var n uint64
 	if _, err := fmt.Sscan(q.ask(what), &n); err != nil {
 		return 0
@@ -171,7 +172,8 @@ func (q asker) number(what string) uint64 {
 	return n
 }
 
-// interactive reports that a person may answer; /dev/null does not.
+// interactive reports whether in is a terminal. /dev/null is a character device, but not a
+// terminal.
 func interactive(in io.Reader) bool {
 	f, ok := in.(*os.File)
 	if !ok {

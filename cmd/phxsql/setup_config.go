@@ -16,8 +16,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// nodeConfig is the commented sample with what is known of a node: members are those of a
-// new cluster, if it is one.
+// nodeConfig returns the commented sample configuration, filled in for this node. members is nil
+// unless a new cluster is being created.
 func (o *setupOptions) nodeConfig(members []api.InitMember, hardware machine) (string, error) {
 	set := map[string]string{
 		"node.id": strconv.FormatUint(o.id, 10), "engine.buffer_pool_size": strconv.Quote(cmp.Or(o.bufferPool, hardware.bufferPool().String())),
@@ -56,7 +56,7 @@ func (o *setupOptions) nodeConfig(members []api.InitMember, hardware machine) (s
 	return text, nil
 }
 
-// setKeys replaces values in a TOML text with one "key = value" a line; the comments stay.
+// setKeys replaces values in TOML text that has one "key = value" per line. It preserves comments.
 func setKeys(text string, set map[string]string) (string, error) {
 	var out strings.Builder
 	section, left := "", len(set)
@@ -76,8 +76,8 @@ func setKeys(text string, set map[string]string) (string, error) {
 	return out.String(), nil
 }
 
-// existingConfig reads the configuration that is there already, which is kept. It must not
-// be another node's.
+// existingConfig reports whether the configuration file already exists, in which case setup keeps
+// it. It fails if the file belongs to another node.
 func (o *setupOptions) existingConfig() (found bool, err error) {
 	c, err := config.Load(o.join.config)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -90,8 +90,8 @@ func (o *setupOptions) existingConfig() (found bool, err error) {
 	return true, err
 }
 
-// renumberConfig gives the new ID to the configuration of the member that this node replaces on the
-// same machine. It reports whether it did.
+// renumberConfig sets the new node ID in the existing configuration, if that belongs to the member
+// that this node replaces on the same machine. It reports whether it changed the file.
 func (s *setup) renumberConfig() (bool, error) {
 	c, err := config.Load(s.join.config)
 	if err != nil || s.join.replace == 0 || c.Node.ID != paxos.NodeID(s.join.replace) {
@@ -111,11 +111,11 @@ func (s *setup) renumberConfig() (bool, error) {
 	if err := os.WriteFile(s.join.config, []byte(text), 0o640); err != nil {
 		return false, fmt.Errorf("write configuration: %w", err)
 	}
-	s.say("configuration  %s, now with node.id %d", s.join.config, s.id)
+	s.printf("configuration  %s, now with node.id %d", s.join.config, s.id)
 	return true, nil
 }
 
-// localNames are the names and addresses under which this machine may stand in a list.
+// localNames returns the host names and addresses that can identify this machine in a member list.
 func localNames() map[string]bool {
 	names := map[string]bool{}
 	if h, err := os.Hostname(); err == nil {

@@ -18,8 +18,8 @@ import (
 // dataSpace is the free space that is expected in addition to log.limit.
 const dataSpace = 2 << 30
 
-// checkMachine refuses a machine on which the node could not run, as its user would find it,
-// and warns of what will hurt later.
+// checkMachine fails if the service user could not run the node on this machine, and warns about
+// conditions that cause problems later.
 func (s *setup) checkMachine(ctx context.Context) error {
 	c, err := config.Load(s.join.config)
 	if err != nil {
@@ -50,18 +50,18 @@ func (s *setup) checkSpace(dir string, logLimit config.Size) {
 	}
 }
 
-// checkClock asks the kernel whether something keeps the clock right.
+// checkClock warns if the kernel reports that the clock is not synchronized.
 func (s *setup) checkClock() {
 	if state, err := unix.Adjtimex(&unix.Timex{}); err == nil && state == unix.TIME_ERROR {
 		s.warn("the clock is not synchronized: install chrony or systemd-timesyncd; nodes whose clocks differ by a day cannot connect")
 	}
 }
 
-// nameLimit is how long the name of a member may be looked up.
-const nameLimit = 5 * time.Second
+// lookupTimeout limits the resolution of the members' host names.
+const lookupTimeout = 5 * time.Second
 
 func (s *setup) checkNames(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, nameLimit)
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	for _, m := range s.members {
 		if _, err := net.DefaultResolver.LookupHost(ctx, hostOf(m)); err != nil {
@@ -70,7 +70,8 @@ func (s *setup) checkNames(ctx context.Context) {
 	}
 }
 
-// checkServices looks for another MySQL that will take the port at the next start of the machine.
+// checkServices warns about other MySQL services that could occupy the node's ports at the next
+// boot.
 func (s *setup) checkServices(ctx context.Context) {
 	for _, name := range []string{"mysql", "mysqld", "mariadb"} {
 		out, err := exec.CommandContext(ctx, "systemctl", "is-enabled", name).Output()

@@ -22,7 +22,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/identity"
 )
 
-// unit is the service as the packages install it.
+// unit is the systemd unit file that the packages install.
 //
 //go:embed phxsql.service
 var unit string
@@ -35,19 +35,19 @@ const (
 	dataDropIn      = ownUnit + ".d/data-dir.conf"
 )
 
-// setup makes this machine a node, step by step. Each step keeps what is there.
+// setup prepares this machine as a node, step by step. Each step preserves what already exists.
 type setup struct {
 	*setupOptions
-	io      stdio
-	members []api.InitMember // of a new cluster; else nil
-	program string           // this one
-	home    string           // the user's
-	owner                    // the user's IDs
-	found   string           // the series of the engine, once it is found
-	known   bool             // the node is in a cluster already
+	io          stdio
+	members     []api.InitMember // of a new cluster; else nil
+	program     string           // the path of this executable
+	home        string           // the service user's home directory
+	owner                        // the service user's IDs
+	foundSeries string           // the series of the engine, once it is found
+	isMember    bool             // the node is in a cluster already
 }
 
-func (s *setup) say(format string, args ...any) { fmt.Fprintf(s.io.out, format+"\n", args...) }
+func (s *setup) printf(format string, args ...any) { fmt.Fprintf(s.io.out, format+"\n", args...) }
 func (s *setup) warn(format string, args ...any) {
 	fmt.Fprintf(s.io.err, "warning: "+format+"\n", args...)
 }
@@ -61,7 +61,7 @@ func (s *setup) findSelf(context.Context) error {
 	return err
 }
 
-// makeUser finds the user that runs the node, or makes it as the packages do.
+// makeUser looks up the service user, or creates it as the packages do.
 func (s *setup) makeUser(ctx context.Context) error {
 	u, err := user.Lookup(s.user)
 	var unknown user.UnknownUserError
@@ -80,11 +80,12 @@ func (s *setup) makeUser(ctx context.Context) error {
 		return fmt.Errorf("look up user %s: %w", s.user, err)
 	}
 	s.home = u.HomeDir
-	return errors.Join(s.makeFolder(filepath.Dir(s.join.config), 0), s.makeFolder(s.home, s.uid))
+	return errors.Join(s.makeDir(filepath.Dir(s.join.config), 0), s.makeDir(s.home, s.uid))
 }
 
-// makeFolder makes a folder that the node's group can enter. One that is there stays as it is.
-func (s *setup) makeFolder(path string, owner int) error {
+// makeDir creates a directory that the service user's group can access. An existing directory is
+// left unchanged.
+func (s *setup) makeDir(path string, owner int) error {
 	if exists(path) {
 		return nil
 	}
@@ -94,12 +95,13 @@ func (s *setup) makeFolder(path string, owner int) error {
 	return os.Chown(path, owner, s.gid)
 }
 
-// asUser prepares this program as the service will run it: with its rights and its home.
+// asUser returns a command that runs this program as the service does: with the service user's
+// privileges and home directory.
 func (s *setup) asUser(ctx context.Context, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, s.program, args...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uint32(s.uid), Gid: uint32(s.gid)}}
 	cmd.Dir = "/"
-	configFile, _ := filepath.Abs(s.join.config) // without it, the user searches in the usual way
+	configFile, _ := filepath.Abs(s.join.config) // if this fails, the command searches the default locations
 	for _, kv := range os.Environ() {
 		if name, _, _ := strings.Cut(kv, "="); name != "HOME" && name != "USER" && !strings.HasPrefix(name, "XDG_") {
 			cmd.Env = append(cmd.Env, kv)
@@ -118,7 +120,7 @@ func (s *setup) writeConfig(context.Context) error {
 		return err
 	}
 	if found {
-		s.say("configuration  %s, unchanged", s.join.config)
+		s.printf("configuration  %s, unchanged", s.join.config)
 		return nil
 	}
 	text, err := s.nodeConfig(s.members, measureMachine(cmp.Or(s.dataDir, config.Default().Node.DataDir)))
@@ -128,18 +130,19 @@ func (s *setup) writeConfig(context.Context) error {
 	if err := os.WriteFile(s.join.config, []byte(text), 0o640); err != nil {
 		return fmt.Errorf("write configuration: %w", err)
 	}
-	s.say("configuration  %s", s.join.config)
+	s.printf("configuration  %s", s.join.config)
 	return os.Chown(s.join.config, 0, s.gid)
 }
 
-// claimData makes the data directory the node's, or says whose it is.
+// claimData claims the data directory for this node. It fails if the directory is used for
+// something else.
 func (s *setup) claimData(context.Context) error {
 	c, err := config.Load(s.join.config)
 	if err != nil {
 		return err
 	}
 	dir := c.Node.DataDir
-	if err := s.makeFolder(dir, s.uid); err != nil {
+	if err := s.makeDir(dir, s.uid); err != nil {
 		return err
 	}
 	if err := datadir.Claim(dir, c.Node.ID); err != nil {
@@ -149,12 +152,12 @@ func (s *setup) claimData(context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.known = !blank
-	return s.take(&c)
+	s.isMember = !blank
+	return s.chownNodeFiles(&c)
 }
 
-// getSecret brings the cluster's secret here: it is there, is given, is made by the first
-// member, or comes for a token.
+// getSecret provides the cluster secret. It keeps an existing file, copies --secret-file, generates
+// the secret on the first member, or redeems a join token.
 func (s *setup) getSecret(ctx context.Context) error {
 	c, err := config.Load(s.join.config)
 	if err != nil {
@@ -172,18 +175,19 @@ func (s *setup) getSecret(ctx context.Context) error {
 		_, err = identity.CreateSecret(path)
 	case s.members != nil:
 		return &usageError{"the cluster secret is missing", fmt.Sprintf(
-			"copy it from the first member: ssh %s sudo cat %s | phxsql setup --members %s --secret-file -", hostOf(s.members[0]), path, s.setupOptions.members)}
+			"copy it from the first member: ssh %s sudo cat %s | phxsql setup --members %s --secret-file -",
+			hostOf(s.members[0]), path, s.setupOptions.members)}
 	}
 	if err != nil {
 		return err
 	}
-	if s.members == nil && !s.known {
+	if s.members == nil && !s.isMember {
 		_, err = s.join.prepareNode(ctx)
 	}
-	if err := errors.Join(err, s.take(&c)); err != nil {
+	if err := errors.Join(err, s.chownNodeFiles(&c)); err != nil {
 		return err
 	}
-	s.say("secret         %s", path)
+	s.printf("secret         %s", path)
 	return nil
 }
 
@@ -204,17 +208,17 @@ func (s *setup) copySecret(to string) error {
 	return identity.StoreSecret(to, string(b))
 }
 
-// startService starts the node under systemd, if that runs here.
+// startService starts the node, if this machine runs systemd.
 func (s *setup) startService(ctx context.Context) error {
 	if s.noStart || !exists("/run/systemd/system") {
-		s.say("service        not started: runuser -u %s -- %s server --config %s", s.user, s.program, s.join.config)
+		s.printf("service        not started: runuser -u %s -- %s server --config %s", s.user, s.program, s.join.config)
 		return nil
 	}
 	if err := s.writeUnit(); err != nil {
 		return err
 	}
 	start := "restart" // a node outside a cluster must read what was just prepared
-	if s.known {
+	if s.isMember {
 		start = "start"
 	}
 	for _, args := range [][]string{{"daemon-reload"}, {"enable", "phxsql"}, {start, "phxsql"}} {
@@ -222,11 +226,12 @@ func (s *setup) startService(ctx context.Context) error {
 			return &hintError{fmt.Errorf("systemctl %s: %w: %s", strings.Join(args, " "), err, bytes.TrimSpace(out)), "journalctl -u phxsql -n 20"}
 		}
 	}
-	s.say("service        phxsql is running")
+	s.printf("service        phxsql is running")
 	return nil
 }
 
-// writeUnit writes the service where no package has, or where it must say something else.
+// writeUnit writes the drop-in for the data directory. It also writes a unit file, unless the
+// packaged one is installed and fits.
 func (s *setup) writeUnit() error {
 	c, err := config.Load(s.join.config)
 	if err != nil {
@@ -262,7 +267,8 @@ RequiresMountsFor="%[1]s"
 [Service]
 ReadWritePaths="-%[1]s"
 `, strings.ReplaceAll(dir, "%", "%%"))
-	for parent, setting := range map[string]string{"/home/": "ProtectHome", "/root/": "ProtectHome", "/run/user/": "ProtectHome", "/tmp/": "PrivateTmp", "/var/tmp/": "PrivateTmp"} {
+	for parent, setting := range map[string]string{"/home/": "ProtectHome", "/root/": "ProtectHome",
+		"/run/user/": "ProtectHome", "/tmp/": "PrivateTmp", "/var/tmp/": "PrivateTmp"} {
 		if strings.HasPrefix(dir, parent) {
 			text += setting + "=no\n"
 		}
@@ -270,30 +276,30 @@ ReadWritePaths="-%[1]s"
 	return text
 }
 
-// serviceOf is the unit for another program, configuration or user. Homes are hidden from the
-// service unless it needs something there.
-func serviceOf(program, config, user string, folders ...string) string {
+// serviceOf returns the unit file for the given program, configuration and user. Home directories
+// are hidden from the service unless it needs a path below /home.
+func serviceOf(program, config, user string, dirs ...string) string {
 	text := strings.NewReplacer(packagedProgram, program, packagedConfig, config, "User=phxsql\n", "User="+user+"\n").Replace(unit)
-	if slices.ContainsFunc(append(folders, program, config), func(path string) bool { return strings.HasPrefix(path, "/home/") }) {
+	if slices.ContainsFunc(append(dirs, program, config), func(path string) bool { return strings.HasPrefix(path, "/home/") }) {
 		text = strings.Replace(text, "ProtectHome=yes\n", "", 1)
 	}
 	return text
 }
 
-func (s *setup) sayNext() {
-	if s.known {
-		s.say("\nThe node continues with its existing data: phxsql status")
+func (s *setup) printNextSteps() {
+	if s.isMember {
+		s.printf("\nThe node continues with its existing data: phxsql status")
 		return
 	}
 	if s.members == nil {
-		s.say("\nThe node receives its data and its role automatically: phxsql status --watch")
+		s.printf("\nThe node receives its data and its role automatically: phxsql status --watch")
 		return
 	}
 	var list []string
 	for _, m := range s.members {
 		list = append(list, fmt.Sprintf("%d=%s", m.ID, m.Peer))
 	}
-	s.say("\nAfter setting up all members, run this once on any of them:\n  phxsql init --members %s", strings.Join(list, ","))
+	s.printf("\nAfter setting up all members, run this once on any of them:\n  phxsql init --members %s", strings.Join(list, ","))
 }
 
 func exists(path string) bool {

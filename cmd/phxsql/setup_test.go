@@ -15,12 +15,13 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// person answers questions line by line.
-func person(answers string) asker {
-	return asker{bufio.NewReader(strings.NewReader(answers)), new(bytes.Buffer), true}
+// scriptedPrompter answers each prompt with the next line of answers.
+func scriptedPrompter(answers string) prompter {
+	return prompter{bufio.NewReader(strings.NewReader(answers)), new(bytes.Buffer), true}
 }
 
-// Every machine of a new cluster gets the same command and must find itself, and nobody else.
+// All machines of a new cluster run the same command, so each must identify exactly its own entry
+// in the list.
 func TestSetupFindsThisMachineAmongTheMembers(t *testing.T) {
 	for _, c := range []struct {
 		members string
@@ -69,7 +70,8 @@ func TestSetupWritesAConfiguration(t *testing.T) {
 	want.Node.ID, want.Node.DataDir = 2, "/srv/phx"
 	want.Engine.BufferPoolSize, want.Advertise.Host, want.Listen.Peer = 1<<30, "db2", ":4308"
 	want.Engine.Options = got.Engine.Options
-	if a, b := got, want; a.Node != b.Node || a.Listen != b.Listen || a.Advertise != b.Advertise || a.Engine.BufferPoolSize != b.Engine.BufferPoolSize || a.Log != b.Log {
+	if a, b := got, want; a.Node != b.Node || a.Listen != b.Listen || a.Advertise != b.Advertise ||
+		a.Engine.BufferPoolSize != b.Engine.BufferPoolSize || a.Log != b.Log {
 		t.Errorf("got %+v\nwant %+v", got, want)
 	}
 	if strings.Count(text, "#") != strings.Count(config.Sample, "#") {
@@ -77,7 +79,7 @@ func TestSetupWritesAConfiguration(t *testing.T) {
 	}
 	o.bufferPool = "much"
 	if _, err := o.nodeConfig(members, machine{}); err == nil {
-		t.Error("a size that is none was written")
+		t.Error("an invalid size was accepted")
 	}
 }
 
@@ -102,14 +104,15 @@ func TestSetupSizesFromTheMachine(t *testing.T) {
 	}
 }
 
-func TestSetupAsksForWhatIsNotSaid(t *testing.T) {
+func TestSetupPromptsForMissingOptions(t *testing.T) {
 	var o setupOptions
-	members, err := o.complete(person("a1,a2,a3\n3\n"))
+	members, err := o.complete(scriptedPrompter("a1,a2,a3\n3\n"))
 	if err != nil || len(members) != 3 || o.id != 3 {
 		t.Errorf("a new cluster: %v, node %d, %v", members, o.id, err)
 	}
 	o = setupOptions{}
-	if members, err = o.complete(person("\ndb1:3309\nphxsql-join-x\n4\n")); err != nil || members != nil || o.id != 4 || o.join.token != "phxsql-join-x" {
+	if members, err = o.complete(scriptedPrompter("\ndb1:3309\nphxsql-join-x\n4\n")); err != nil || members != nil ||
+		o.id != 4 || o.join.token != "phxsql-join-x" {
 		t.Errorf("an existing cluster: %v, %+v, %v", members, o, err)
 	}
 	for _, o := range []setupOptions{
@@ -120,13 +123,13 @@ func TestSetupAsksForWhatIsNotSaid(t *testing.T) {
 		{join: joinOptions{seeds: []string{"a2:3309"}}},
 	} {
 		var usage *usageError
-		if _, err := o.complete(asker{}); !errors.As(err, &usage) || usage.hint == "" {
+		if _, err := o.complete(prompter{}); !errors.As(err, &usage) || usage.hint == "" {
 			t.Errorf("%+v: %v", o, err)
 		}
 	}
 }
 
-// A configuration that is there may hold years of an operator's work.
+// An existing configuration may contain an operator's changes, so setup must not overwrite it.
 func TestSetupKeepsAConfiguration(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "node.toml")
 	o := setupOptions{id: 2, join: joinOptions{config: path}}
@@ -146,8 +149,8 @@ func TestSetupKeepsAConfiguration(t *testing.T) {
 	}
 }
 
-// The packages' data directory is the user's home: with the MySQL that setup had fetched into it, the
-// node refused it and never started.
+// With the packages, the data directory is also the service user's home directory. The node must
+// accept it although setup has downloaded MySQL into it.
 func TestSetupClaimsTheDataDirectory(t *testing.T) {
 	for entry, ours := range map[string]bool{"": true, ".cache": true, "lost+found": true, "ibdata1": false} {
 		dir := t.TempDir()
@@ -157,7 +160,7 @@ func TestSetupClaimsTheDataDirectory(t *testing.T) {
 			t.Fatal(err)
 		}
 		s := setup{setupOptions: &setupOptions{join: joinOptions{config: path}}, owner: owner{os.Getuid(), os.Getgid()}}
-		for range 2 { // setup may be given again
+		for range 2 { // setup may be repeated
 			if err := s.claimData(t.Context()); (err == nil) != ours {
 				t.Errorf("with %q: %v", entry, err)
 			}
@@ -168,9 +171,9 @@ func TestSetupClaimsTheDataDirectory(t *testing.T) {
 	}
 }
 
-func TestServiceOfAnotherProgram(t *testing.T) {
+func TestUnitFileWithCustomPaths(t *testing.T) {
 	if got := serviceOf(packagedProgram, packagedConfig, "phxsql", "/var/lib/phxsql"); got != unit {
-		t.Errorf("the packages' own differs:\n%s", got)
+		t.Errorf("the default unit differs from the packaged one:\n%s", got)
 	}
 	got := serviceOf("/usr/local/bin/phxsql", "/srv/node.toml", "db", "/home/db")
 	for _, want := range []string{"ConditionPathExists=/srv/node.toml\n", "ExecStart=/usr/local/bin/phxsql server --config /srv/node.toml\n", "User=db\n"} {

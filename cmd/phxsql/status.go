@@ -45,8 +45,8 @@ func statusCommand(io stdio) *cobra.Command {
 			if err := printStatus(cmd.Context(), io.out, c, st, o.output); err != nil {
 				return err
 			}
-			if o.exitCode && !isWell(st) {
-				return &exitError{exitNotWell}
+			if o.exitCode && !isHealthy(st) {
+				return &exitError{exitUnhealthy}
 			}
 			return nil
 		},
@@ -61,22 +61,22 @@ func printStatus(ctx context.Context, w io.Writer, c *api.Client, st api.Status,
 	if output == "json" {
 		return printJSON(w, st)
 	}
-	renderStatus(w, st, askBeside(ctx, st, func(ctx context.Context, addr string) (api.Status, error) {
+	renderStatus(w, st, queryUnreachable(ctx, st, func(ctx context.Context, addr string) (api.Status, error) {
 		return c.At(addr).Status(ctx)
 	})...)
 	return nil
 }
 
-// besideLimit is how long the members may take that are asked because a node is cut off.
-const besideLimit = 1500 * time.Millisecond
+// unreachableQueryTimeout limits the queries to the members that a partitioned node cannot reach.
+const unreachableQueryTimeout = 1500 * time.Millisecond
 
-// askBeside asks the members that a cut-off node does not hear: its clients' network may lead
-// to them, and who reads the status wants to know whether they serve.
-func askBeside(ctx context.Context, st api.Status, ask func(context.Context, string) (api.Status, error)) []string {
+// queryUnreachable asks the members that a partitioned node cannot reach whether they are serving.
+// They may still be reachable over the clients' network.
+func queryUnreachable(ctx context.Context, st api.Status, ask func(context.Context, string) (api.Status, error)) []string {
 	if st.CutOff == nil || len(st.CutOff.Ask) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, besideLimit)
+	ctx, cancel := context.WithTimeout(ctx, unreachableQueryTimeout)
 	defer cancel()
 	lines, serving := make([]string, len(st.CutOff.Ask)), make([]bool, len(st.CutOff.Ask))
 	var wg sync.WaitGroup

@@ -14,18 +14,19 @@ import (
 
 const notifySocket = "NOTIFY_SOCKET"
 
-// systemd is the socket at which systemd wants to hear of this process, see sd_notify(3).
-// Empty means that it does not.
+// systemd is the path of systemd's notification socket; see sd_notify(3). It is empty if systemd
+// expects no notifications.
 type systemd string
 
-// findSystemd takes the socket out of the environment: mysqld would report itself there, too.
+// findSystemd returns the socket and removes it from the environment. Otherwise mysqld would send
+// its own notifications to it.
 func findSystemd() systemd {
 	s := systemd(os.Getenv(notifySocket))
 	_ = os.Unsetenv(notifySocket) // it fails for malformed names only
 	return s
 }
 
-func (s systemd) tell(log *slog.Logger, state string) {
+func (s systemd) notify(log *slog.Logger, state string) {
 	if s == "" {
 		return
 	}
@@ -49,16 +50,16 @@ const (
 
 // extendStart keeps systemd waiting while the node reads its log, until ctx ends. A start that hangs
 // still times out. read returns the bytes that the process has read.
-func extendStart(ctx context.Context, read func() uint64, tell func(state string)) {
+func extendStart(ctx context.Context, read func() uint64, notify func(state string)) {
 	for before := read(); retry.Sleep(ctx, startPoll) == nil; {
 		if now := read(); now >= before+startProgress {
-			tell(fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d", startExtension.Microseconds()))
+			notify(fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d", startExtension.Microseconds()))
 			before = now
 		}
 	}
 }
 
-// environ is the environment of a program that takes this one's place.
+// environ returns the environment for re-executing this program, including the socket.
 func (s systemd) environ() []string {
 	if s == "" {
 		return os.Environ()

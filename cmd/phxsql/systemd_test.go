@@ -12,9 +12,9 @@ import (
 	"time"
 )
 
-// mysqld speaks to systemd as well: it must not hear of the socket, and the program that takes
-// a node's place must.
-func TestSystemdHearsTheNodeOnly(t *testing.T) {
+// mysqld also sends systemd notifications, so it must not inherit the socket. A re-executed node
+// must inherit it.
+func TestNotifySocketIsHiddenFromChildren(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "notify")
 	l, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})
 	if err != nil {
@@ -27,9 +27,9 @@ func TestSystemdHearsTheNodeOnly(t *testing.T) {
 		t.Errorf("children get %s=%s", notifySocket, v)
 	}
 	if !slices.Contains(s.environ(), notifySocket+"="+path) {
-		t.Error("a program that takes this one's place does not get it")
+		t.Error("a re-executed node does not inherit the socket")
 	}
-	s.tell(slog.Default(), "READY=1")
+	s.notify(slog.Default(), "READY=1")
 	b := make([]byte, 64)
 	if n, err := l.Read(b); err != nil || string(b[:n]) != "READY=1" {
 		t.Errorf("%q, %v", b[:n], err)

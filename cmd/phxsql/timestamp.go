@@ -17,9 +17,9 @@ var (
 
 const timestampHint = "use '2026-12-18 10:42:07' in this machine's time zone, or add UTC, an offset such as +08:00, or a zone such as Asia/Shanghai"
 
-// parseMoment parses a date and time with an optional zone. It refuses a text that does not name
+// parseTimestamp parses a date and time with an optional zone. It refuses a text that does not name
 // exactly one instant, such as a local time in the hour that daylight saving time repeats.
-func parseMoment(text string, local *time.Location) (time.Time, error) {
+func parseTimestamp(text string, local *time.Location) (time.Time, error) {
 	refuse := func(why string) (time.Time, error) {
 		return time.Time{}, &usageError{fmt.Sprintf("%q %s", text, why), timestampHint}
 	}

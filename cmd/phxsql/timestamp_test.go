@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestTimeZonesAreUnderstoodOrRefused(t *testing.T) {
+func TestParseTimestampZones(t *testing.T) {
 	london, err := time.LoadLocation("Europe/London")
 	if err != nil {
 		t.Skip("no time zones on this machine")
@@ -19,7 +19,7 @@ func TestTimeZonesAreUnderstoodOrRefused(t *testing.T) {
 		noon + " Asia/Nowhere": "", "0001-01-01 00:00:00 UTC": "",
 		"2026-03-29 01:30": "", "2026-10-25 01:30": "", "2026-10-25 01:30 BST": "00:30",
 	} {
-		got, err := parseMoment(text, london)
+		got, err := parseTimestamp(text, london)
 		if (err != nil) != (utc == "") || err == nil && got.UTC().Format("15:04") != utc {
 			t.Errorf("%q: got %v, %v; want %q", text, got, err, utc)
 		}

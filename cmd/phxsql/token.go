@@ -20,7 +20,7 @@ func tokenCommand(std stdio) *cobra.Command {
 func tokenCreateCommand(std stdio) *cobra.Command {
 	var req api.TokenRequest
 	var lifetime time.Duration
-	cmd := asked(&cobra.Command{
+	cmd := apiCommand(&cobra.Command{
 		Use:   "create",
 		Short: "Create a single-use join token or an admin API token",
 		Long: `Create and print a single-use token with which a new node joins the cluster. The token is
@@ -36,7 +36,7 @@ its --lifetime has elapsed.`,
   phxsql token create --role look --name prometheus > phxsql.token`,
 		Args: noArgs,
 	}, std.out, func(ctx context.Context, c *api.Client, _ []string) (api.TokenResult, error) {
-		req.Lifetime, req.By = api.Seconds(lifetime), whoAsks()
+		req.Lifetime, req.By = api.Seconds(lifetime), operatorName()
 		if lifetime == 0 && api.AccessOf(req.Role) == api.AccessOpen {
 			req.Lifetime = api.Seconds(time.Hour)
 		}
@@ -51,12 +51,13 @@ its --lifetime has elapsed.`,
 		return err
 	})
 	cmd.Flags().DurationVar(&lifetime, "lifetime", 0, "validity period; for a join token, 1h by default and at most 168h")
-	cmd.Flags().StringVar(&req.Role, "role", "", "role of the new node (voter, witness or learner; default: chosen by 'phxsql join'), or admin API role (look, operate or members)")
+	cmd.Flags().StringVar(&req.Role, "role", "",
+		"role of the new node (voter, witness or learner; default: chosen by 'phxsql join'), or admin API role (look, operate or members)")
 	cmd.Flags().StringVar(&req.Name, "name", "", "name of an admin API token in actions.log")
 	return cmd
 }
 
-// localTime is empty for no time.
+// localTime formats t in the local time zone. It returns "" for the zero time.
 func localTime(t time.Time) string {
 	if t.IsZero() {
 		return ""
@@ -65,7 +66,7 @@ func localTime(t time.Time) string {
 }
 
 func tokenListCommand(std stdio) *cobra.Command {
-	return asked(&cobra.Command{
+	return apiCommand(&cobra.Command{
 		Use:   "list",
 		Short: "List the tokens without their secret values",
 		Long: `List the valid tokens, and those that became invalid within the last week. The token itself is
@@ -77,13 +78,13 @@ shown only when it is created.`,
 }
 
 func tokenRevokeCommand(std stdio) *cobra.Command {
-	return asked(&cobra.Command{
+	return apiCommand(&cobra.Command{
 		Use:     "revoke ID",
 		Short:   "Revoke a token",
 		Example: "  phxsql token list\n  phxsql token revoke 0a1b2c3d",
 		Args:    oneArg,
 	}, std.out, func(ctx context.Context, c *api.Client, args []string) (api.TokenInfo, error) {
-		return c.RevokeToken(ctx, api.RevokeRequest{ID: args[0], By: whoAsks()})
+		return c.RevokeToken(ctx, api.RevokeRequest{ID: args[0], By: operatorName()})
 	}, func(w io.Writer, t api.TokenInfo) error {
 		_, err := fmt.Fprintf(w, "token %s is %s\n", t.ID, t.State)
 		return err
@@ -102,7 +103,8 @@ func renderTokens(w io.Writer, res api.TokenList) error {
 		if t.Ended != nil {
 			ended = localTime(*t.Ended)
 		}
-		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", t.ID, cmp.Or(t.Role, "any"), t.State, ended, orDash(localTime(t.Expires)), localTime(t.Made), orDash(t.By), orDash(t.Name))
+		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", t.ID, cmp.Or(t.Role, "any"), t.State, ended,
+			orDash(localTime(t.Expires)), localTime(t.Made), orDash(t.By), orDash(t.Name))
 	}
 	return tw.Flush()
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/identity"
 )
 
-// Bearer takes each token of the cluster's form for one that may look.
+// Bearer grants the role look to every well-formed token.
 func (*fakeNode) Bearer(token string) (api.Caller, error) {
 	if _, err := identity.ParseAccess(token); err != nil {
 		return api.Caller{}, api.Unauthenticated("bad_token", err.Error(), "make one")
@@ -19,8 +19,8 @@ func (*fakeNode) Bearer(token string) (api.Caller, error) {
 	return api.Caller{Name: "token watcher", Role: api.AccessLook}, nil
 }
 
-// Who has neither a node's configuration nor the secret asks with a token, which may do what its
-// role allows, and is shown to nodes of its cluster only.
+// A token replaces the node's configuration and the cluster secret. It permits only what its role
+// allows, and is sent only to nodes of its own cluster.
 func TestCommandsTakeATokenInsteadOfTheSecret(t *testing.T) {
 	n := &fakeNode{status: healthy()}
 	cfg, err := config.Load(node(t, n))

@@ -84,7 +84,7 @@ func showTop(ctx context.Context, c api.Activity, o topOptions, w io.Writer) (er
 	fmt.Fprintf(t, "\nSessions: %d connected, %d running, %d waiting for a lock\n", res.Sessions.Total, res.Sessions.Running, res.Sessions.Waiting)
 	renderActiveSessions(t, res.Sessions.Sessions)
 	for _, why := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(res.Top.Incomplete, res.Sessions.Incomplete)))) {
-		fmt.Fprintln(t, "incomplete: "+wholeLine(why))
+		fmt.Fprintln(t, "incomplete: "+singleLine(why))
 	}
 	return t.Flush()
 }
@@ -92,12 +92,12 @@ func showTop(ctx context.Context, c api.Activity, o topOptions, w io.Writer) (er
 func renderTopSQL(w io.Writer, list []api.StatementStats, total float64) {
 	fmt.Fprintln(w, "TIME\tSHARE\tCOUNT\tMEAN\tROWS EXAMINED\tERRORS\tSCHEMA\tSTATEMENT")
 	for _, s := range list {
-		text, took := wholeLine(s.Text), time.Duration(s.Seconds*float64(time.Second))
+		text, took := singleLine(s.Text), time.Duration(s.Seconds*float64(time.Second))
 		if s.Digest == "" {
 			text = "(other statements)"
 		}
 		fmt.Fprintf(w, "%v\t%.0f%%\t%d\t%v\t%d\t%d\t%s\t%.120s\n", took.Round(time.Millisecond), 100*s.Seconds/max(total, 1e-9), s.Executions,
-			(took / time.Duration(max(s.Executions, 1))).Round(10*time.Microsecond), s.RowsExamined, s.Errors, orDash(oneLine(s.Schema)), text)
+			(took / time.Duration(max(s.Executions, 1))).Round(10*time.Microsecond), s.RowsExamined, s.Errors, orDash(tableCell(s.Schema)), text)
 	}
 }
 
@@ -112,12 +112,14 @@ func renderActiveSessions(w io.Writer, list []api.ActiveSession) {
 		if statement == "" {
 			statement = rowdata.Value(s.Normalized)
 		}
-		fmt.Fprintf(w, "%s%s\t%s\t%s\t%s\t%s\n", header, s.Name(), orDash(oneLine(s.User)), shortTime(time.Duration(s.Seconds)*time.Second), wholeLine(state), orDash(oneLine(string(statement))))
+		fmt.Fprintf(w, "%s%s\t%s\t%s\t%s\t%s\n", header, s.Name(), orDash(tableCell(s.User)),
+			shortTime(time.Duration(s.Seconds)*time.Second), singleLine(state), orDash(tableCell(string(statement))))
 		header = ""
 	}
 }
 
-// sessionState describes what a session does. It is empty for one that is idle and harmless.
+// sessionState describes a session's activity. It is empty if the session is idle, has no open
+// transaction and blocks no other.
 func sessionState(s api.ActiveSession) string {
 	var facts []string
 	if s.Blocks > 0 {

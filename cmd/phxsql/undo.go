@@ -17,7 +17,7 @@ import (
 func undoCommand(std stdio) *cobra.Command {
 	var req api.UndoRequest
 	var res api.UndoResult
-	cmd := asked(&cobra.Command{
+	cmd := apiCommand(&cobra.Command{
 		Use:   "undo GTID...",
 		Short: "Revert the row changes of selected transactions in a new transaction",
 		Long: `Revert the row changes of the selected transactions in one new transaction. Without --yes, the
@@ -41,7 +41,7 @@ nothing and exits with status 1. Transactions that are already reverted are skip
 		},
 	}, std.out, func(ctx context.Context, c *api.Client, args []string) (api.UndoResult, error) {
 		var err error
-		req.GTIDs, req.By = strings.Join(args, ","), whoAsks()
+		req.GTIDs, req.By = strings.Join(args, ","), operatorName()
 		res, err = c.Undo(ctx, req)
 		return res, err
 	}, func(w io.Writer, res api.UndoResult) error { return renderUndo(w, res, req.Partial) })
@@ -68,9 +68,9 @@ func renderUndo(w io.Writer, res api.UndoResult, partial bool) error {
 		text := changeLine(s.Change)
 		switch {
 		case !s.Done:
-			text = "not done: " + text + "  (" + wholeLine(s.Changed) + ")"
+			text = "not done: " + text + "  (" + singleLine(s.Changed) + ")"
 		case s.Changed != "":
-			text += "  (overwritten: " + wholeLine(s.Changed) + ")"
+			text += "  (overwritten: " + singleLine(s.Changed) + ")"
 		}
 		fmt.Fprintln(w, text)
 	}
@@ -78,7 +78,7 @@ func renderUndo(w io.Writer, res api.UndoResult, partial bool) error {
 		fmt.Fprintf(w, "and %d more\n", n)
 	}
 	if res.AlreadyReverted != "" {
-		fmt.Fprintln(w, "already reverted: "+wholeLine(res.AlreadyReverted))
+		fmt.Fprintln(w, "already reverted: "+singleLine(res.AlreadyReverted))
 	}
 	_, err := fmt.Fprintln(w, undoSummary(res, partial))
 	return err

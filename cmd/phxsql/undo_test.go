@@ -8,14 +8,14 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
-// undoNode has one row to take back and one that has changed since.
+// undoNode reports one revertible row and one conflicting row.
 type undoNode struct {
 	*fakeNode
-	asked *api.UndoRequest
+	request *api.UndoRequest
 }
 
 func (n undoNode) Undo(_ context.Context, req api.UndoRequest) (api.UndoResult, error) {
-	*n.asked = req
+	*n.request = req
 	id := "7"
 	row := []api.LogValue{{Column: "id", Value: &id}}
 	return api.UndoResult{Committed: req.Commit, Rows: 3, Changed: 1, Steps: []api.UndoStep{
@@ -25,20 +25,21 @@ func (n undoNode) Undo(_ context.Context, req api.UndoRequest) (api.UndoResult, 
 }
 
 func TestUndo(t *testing.T) {
-	var asked api.UndoRequest
-	cfg := node(t, undoNode{&fakeNode{}, &asked})
+	var request api.UndoRequest
+	cfg := node(t, undoNode{&fakeNode{}, &request})
 	const one = "6e3b1a5e-7c1d-11f0-8a52-0242ac120002:7"
 	code, out, errOut := phxsql(t, "", "undo", one, "--config", cfg)
 	if want := `not done: delete  shop.orders  id=7  (the row has changed since)
 insert  shop.orders  id=7
 and 2 more
 nothing would be reverted
-`; code != exitFailed || out != want || asked.Commit || asked.Overwrite {
-		t.Errorf("exit %d: %s%s, asked %+v", code, out, errOut, asked)
+`; code != exitFailed || out != want || request.Commit || request.Overwrite {
+		t.Errorf("exit %d: %s%s, asked %+v", code, out, errOut, request)
 	}
 	code, out, errOut = phxsql(t, "", "undo", one, one[:36]+":9-10", "--yes", "--overwrite", "--partial", "--config", cfg)
-	if code != exitDone || !strings.Contains(out, "row changes reverted: 3; skipped because of conflicts: 1") || !asked.Partial || !asked.Commit || !asked.Overwrite || asked.GTIDs != one+","+one[:36]+":9-10" {
-		t.Errorf("exit %d: %s%s, asked %+v", code, out, errOut, asked)
+	if code != exitDone || !strings.Contains(out, "row changes reverted: 3; skipped because of conflicts: 1") ||
+		!request.Partial || !request.Commit || !request.Overwrite || request.GTIDs != one+","+one[:36]+":9-10" {
+		t.Errorf("exit %d: %s%s, asked %+v", code, out, errOut, request)
 	}
 	if code, _, errOut := phxsql(t, "", "undo", one, "--yes", "-o", "json", "--config", cfg); code != exitFailed || !strings.Contains(errOut, "partial undo") {
 		t.Errorf("an older master commits despite conflicts: exit %d: %s", code, errOut)

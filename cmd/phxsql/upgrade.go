@@ -18,7 +18,7 @@ import (
 // upgrade is one run of 'phxsql engine upgrade'.
 type upgrade struct {
 	first     string // the only member to restart
-	newSeries bool   // to go to a later series is wanted
+	newSeries bool   // an upgrade to a later series is allowed
 	local     bool   // only allow this machine's node to upgrade
 	limit     time.Duration
 }
@@ -75,7 +75,8 @@ func (u *upgrade) allowLocally(ctx context.Context, t *target, io stdio) error {
 		return err
 	}
 	if !u.newSeries || u.first != "" || len(nodes) != 1 {
-		return &usageError{"--local requires --new-series and one configuration file, and excludes --first", "phxsql engine upgrade --new-series --local --config FILE"}
+		return &usageError{"--local requires --new-series and one configuration file, and excludes --first",
+			"phxsql engine upgrade --new-series --local --config FILE"}
 	}
 	c := &nodes[0]
 	if err := becomeOwner(c.Node.DataDir); err != nil {
@@ -108,7 +109,7 @@ func (u *upgrade) run(ctx context.Context, c *api.Client, io stdio) error {
 		fmt.Fprintf(io.out, "all members already run MySQL %s, the version installed on their machines\n", engines[0].Next)
 		return nil
 	}
-	r := rollingRestart{client: c, limit: u.limit, say: io.out, only: map[paxos.NodeID]bool{}, series: map[paxos.NodeID]string{}}
+	r := rollingRestart{client: c, limit: u.limit, out: io.out, only: map[paxos.NodeID]bool{}, series: map[paxos.NodeID]string{}}
 	for _, e := range todo {
 		r.only[e.Member] = true
 		if e.Latest != "" && install.NewerSeries(e.Next, e.Runs) { // older releases need no permission
@@ -151,17 +152,21 @@ func (u *upgrade) plan(st api.Status, engines []api.MemberEngine) ([]api.MemberE
 			newest = e.Next
 		}
 	}
-	behind := slices.ContainsFunc(engines, func(e api.MemberEngine) bool { return install.NewerSeries(newest, e.Next) })
+	seriesDiffer := slices.ContainsFunc(engines, func(e api.MemberEngine) bool { return install.NewerSeries(newest, e.Next) })
 	later := slices.ContainsFunc(engines, func(e api.MemberEngine) bool { return install.NewerSeries(e.Next, e.Runs) })
 	switch {
 	case len(unknown) > 0:
-		return nil, api.Refused("engine_unknown", "cannot determine which MySQL version the members would start: "+strings.Join(unknown, "; "), "correct this, and upgrade phxsql on all machines first")
+		return nil, api.Refused("engine_unknown", "cannot determine which MySQL version the members would start: "+strings.Join(unknown, "; "),
+			"correct this, and upgrade phxsql on all machines first")
 	case len(older) > 0:
-		return nil, api.Refused("older_engine", "MySQL cannot open data from a later release series: "+strings.Join(older, "; "), "reinstall the newer version; docs/operating/upgrading.md describes how to downgrade")
+		return nil, api.Refused("older_engine", "MySQL cannot open data from a later release series: "+strings.Join(older, "; "),
+			"reinstall the newer version; docs/operating/upgrading.md describes how to downgrade")
 	case len(unsupported) > 0:
-		return nil, api.Refused("unsupported_upgrade", strings.Join(unsupported, "; "), "install that series with 'phxsql engine fetch --series', and upgrade to it first")
-	case behind:
-		return nil, api.Refused("engines_differ", "the machines have different MySQL release series: "+strings.Join(has, ", "), "install the newest series on all machines first, or test it on one follower with --first")
+		return nil, api.Refused("unsupported_upgrade", strings.Join(unsupported, "; "),
+			"install that series with 'phxsql engine fetch --series', and upgrade to it first")
+	case seriesDiffer:
+		return nil, api.Refused("engines_differ", "the machines have different MySQL release series: "+strings.Join(has, ", "),
+			"install the newest series on all machines first, or test it on one follower with --first")
 	case later && !u.newSeries:
 		return nil, api.Refused("new_series", "this upgrades to MySQL "+newest+", a later release series: the nodes' data cannot be downgraded",
 			"read its release notes and 'Downgrading' in docs/operating/upgrading.md, then repeat the command with --new-series")
@@ -186,7 +191,8 @@ func (u *upgrade) selectLatest(engines []api.MemberEngine) {
 func refuseNewSeries(engines []api.MemberEngine) error {
 	for _, e := range engines {
 		if install.NewerSeries(e.Next, e.Runs) {
-			return api.Refused("new_series", fmt.Sprintf("a restart would upgrade node %d from MySQL %s to %s, and its data could not be downgraded", e.Member, e.Runs, e.Next),
+			return api.Refused("new_series",
+				fmt.Sprintf("a restart would upgrade node %d from MySQL %s to %s, and its data could not be downgraded", e.Member, e.Runs, e.Next),
 				"upgrade with 'phxsql engine upgrade --new-series', or reinstall the series that the node runs")
 		}
 	}

@@ -13,15 +13,16 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// What is restarted, and what is refused before anything is.
-func TestPlanOfAnUpgrade(t *testing.T) {
+// The plan selects the members to restart, or refuses the upgrade before any restart.
+func TestUpgradePlan(t *testing.T) {
 	st := api.Status{Members: []api.MemberStatus{
-		{ID: 1, Name: "a", State: api.StateMaster, Master: true, Alive: true}, {ID: 2, Name: "b", State: api.StateFollower, Alive: true}, {ID: 3, Name: "w", State: api.StateWitness, Alive: true},
+		{ID: 1, Name: "a", State: api.StateMaster, Master: true, Alive: true},
+		{ID: 2, Name: "b", State: api.StateFollower, Alive: true}, {ID: 3, Name: "w", State: api.StateWitness, Alive: true},
 	}}
 	two := func(runs1, next1, runs2, next2 string) []api.MemberEngine {
 		return []api.MemberEngine{{Member: 1, Runs: runs1, Next: next1}, {Member: 2, Runs: runs2, Next: next2}, {Member: 3}}
 	}
-	beside := func(next1 string) []api.MemberEngine {
+	withLaterSeries := func(next1 string) []api.MemberEngine {
 		engines := two("8.4.2", next1, "8.4.2", "8.4.2")
 		engines[0].Latest, engines[1].Latest = "9.7.4", "9.7.4"
 		return engines
@@ -44,9 +45,9 @@ func TestPlanOfAnUpgrade(t *testing.T) {
 		{"a stranger first", upgrade{first: "x"}, two("8.4.2", "9.7.4", "8.4.2", "9.7.4"), nil, "unknown_member"},
 		{"an older series", upgrade{newSeries: true}, two("9.7.4", "9.5.0", "9.7.4", "9.5.0"), nil, "older_engine"},
 		{"a skipped LTS series", upgrade{newSeries: true}, two("8.4.2", "26.7.0", "8.4.2", "26.7.0"), nil, "unsupported_upgrade"},
-		{"a series beside the current one", upgrade{}, beside("8.4.2"), nil, "new_series"},
-		{"a patch, and a series beside it", upgrade{}, beside("8.4.3"), []paxos.NodeID{1}, ""},
-		{"a wanted series beside the current one", upgrade{newSeries: true}, beside("8.4.2"), []paxos.NodeID{1, 2}, ""},
+		{"a series beside the current one", upgrade{}, withLaterSeries("8.4.2"), nil, "new_series"},
+		{"a patch, and a series beside it", upgrade{}, withLaterSeries("8.4.3"), []paxos.NodeID{1}, ""},
+		{"a wanted series beside the current one", upgrade{newSeries: true}, withLaterSeries("8.4.2"), []paxos.NodeID{1, 2}, ""},
 		{"a member that does not say", upgrade{}, []api.MemberEngine{{Member: 1, Problem: "unknown method"}}, nil, "engine_unknown"},
 	} {
 		todo, err := c.u.plan(st, c.engines)
@@ -62,8 +63,8 @@ func TestPlanOfAnUpgrade(t *testing.T) {
 	}
 }
 
-// apt takes a package of a later commit for a downgrade if its version sorts before: hashes do at random.
-func TestLaterCommitsHaveLaterPackages(t *testing.T) {
+// apt treats a package as a downgrade if its version sorts lower, and commit hashes sort randomly.
+func TestPackageVersionsIncreaseWithCommits(t *testing.T) {
 	script, err := filepath.Abs("../../packaging/version")
 	if err != nil {
 		t.Fatal(err)

@@ -52,8 +52,7 @@ rolled back, with evidence that none of them had been acknowledged.`,
 	return cmd
 }
 
-// printWhy writes the accounts, oldest first, and then the newest of what else
-// happened.
+// printWhy writes the failover reports, oldest first, followed by the most recent other events.
 func printWhy(w io.Writer, res api.WhyResult, last int) {
 	if res.CutOff != nil {
 		defer func() {
@@ -68,14 +67,14 @@ func printWhy(w io.Writer, res api.WhyResult, last int) {
 	for i := range res.Accounts {
 		fmt.Fprint(w, res.Accounts[i].Text())
 	}
-	beside := res.Beside
-	if n := 5 * last; len(beside) > n {
-		beside = beside[len(beside)-n:]
+	others := res.Beside
+	if n := 5 * last; len(others) > n {
+		others = others[len(others)-n:]
 	}
-	if len(beside) > 0 {
+	if len(others) > 0 {
 		fmt.Fprintln(w, "besides:")
 	}
-	for i := range beside {
-		fmt.Fprintf(w, "  %s  %s\n", beside[i].At.Format("2006-01-02 15:04:05.000"), beside[i].Line())
+	for i := range others {
+		fmt.Fprintf(w, "  %s  %s\n", others[i].At.Format("2006-01-02 15:04:05.000"), others[i].Line())
 	}
 }

@@ -10,13 +10,13 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/proc"
 )
 
-// A token on the command line stands in the process list for as long as the process
-// lives, and "join" goes on as the node. So it starts itself anew at once, with the token
-// in a pipe.
+// A token on the command line is visible in the process list for the lifetime of the process, and
+// "join" keeps running as the node. The command therefore re-executes itself immediately, and
+// passes the token through a pipe.
 
-// withoutToken returns the arguments of a join with the place of a token in the place of
-// the token itself. Found reports that there is exactly one to hide.
-func withoutToken(args []string, place string) (rest []string, token string, found bool) {
+// withoutToken returns the arguments of a join command with --token replaced by --token-file path.
+// found is true if the arguments contain exactly one token.
+func withoutToken(args []string, path string) (rest []string, token string, found bool) {
 	if !slices.Contains(args, "join") {
 		return nil, "", false
 	}
@@ -24,13 +24,13 @@ func withoutToken(args []string, place string) (rest []string, token string, fou
 		value, joined := strings.CutPrefix(args[i], "--token=")
 		switch {
 		case strings.HasPrefix(args[i], "--token-file"), found && (joined || args[i] == "--token"):
-			return nil, "", false // the command says what is wrong
+			return nil, "", false // the command reports the conflicting flags
 		case joined:
 			token, found = value, true
-			rest = append(rest, "--token-file", place)
+			rest = append(rest, "--token-file", path)
 		case args[i] == "--token" && i+1 < len(args):
 			token, found = args[i+1], true
-			rest = append(rest, "--token-file", place)
+			rest = append(rest, "--token-file", path)
 			i++
 		default:
 			rest = append(rest, args[i])
@@ -39,8 +39,8 @@ func withoutToken(args []string, place string) (rest []string, token string, fou
 	return rest, token, found
 }
 
-// hideToken starts this program in its own place, if there is a token to hide. It returns
-// if there is none, or if that fails.
+// hideToken re-executes this program without the token in its arguments. It returns only if there
+// is no token, or on failure.
 func hideToken(args []string) error {
 	if _, _, found := withoutToken(args, ""); !found {
 		return nil
@@ -66,5 +66,5 @@ func hideToken(args []string) error {
 	return fmt.Errorf("hide token: %w", proc.Exec(program, rest, os.Environ()))
 }
 
-// maxPiped is what fits into a pipe at once, whatever its size.
+// maxPiped is the number of bytes that a pipe of any capacity accepts without blocking.
 const maxPiped = 4096
