@@ -7,24 +7,25 @@ import (
 	"strings"
 )
 
-// Access is what a caller may do. Each level includes those before it.
+// Access is a caller's access level. Each level includes the lower ones.
 type Access int
 
 // The access levels. A certificate of the cluster grants all of them.
 const (
 	AccessOpen    Access = iota // needs no authentication
-	AccessLook                  // reads
-	AccessOperate               // also what changes how the cluster runs, but not who belongs to it
+	AccessLook                  // read-only requests
+	AccessOperate               // also operational changes, but no membership changes
 	AccessMembers               // everything
 )
 
 // accessRoles are the roles of tokens for the admin API.
 var accessRoles = map[string]Access{"look": AccessLook, "operate": AccessOperate, "members": AccessMembers}
 
-// AccessOf is what a token's role allows; AccessOpen if it is no role of such a token.
+// AccessOf returns the access level of a token role, or AccessOpen if role is not an admin API
+// role.
 func AccessOf(role string) Access { return accessRoles[role] }
 
-// String is the role with this access.
+// String returns the name of the role that has this access level.
 func (a Access) String() string {
 	for role, b := range accessRoles {
 		if a == b {
@@ -34,19 +35,19 @@ func (a Access) String() string {
 	return "open"
 }
 
-// access is what each route takes. Passwords of accounts are as good as the data, and a token for
-// a new member as good as the cluster's secret.
+// access is the level that each route requires. Account passwords give access to the data, and a
+// join token to the cluster secret, so their routes require the highest level.
 var access = map[string]Access{
 	"GET /healthz":  AccessOpen,
 	"GET /primary":  AccessOpen,
 	"GET /replica":  AccessOpen,
-	"GET /metrics":  AccessOpen, // AccessLook if ServerOptions.OpenMetrics says so
+	"GET /metrics":  AccessOpen, // AccessLook if ServerOptions.OpenMetrics returns false
 	"GET /console/": AccessOpen, // static files
-	"POST /v1/join": AccessOpen, // it takes a join token
+	"POST /v1/join": AccessOpen, // the handler requires a join token
 
 	"GET /livez":        AccessOpen,
 	"GET /readyz":       AccessOpen,
-	"GET /v1/discovery": AccessOpen, // it takes any certificate from the cluster secret
+	"GET /v1/discovery": AccessOpen, // the handler accepts any certificate derived from the cluster secret
 
 	"GET /v1/status":          AccessLook,
 	"GET /v1/events":          AccessLook,
@@ -79,7 +80,7 @@ var access = map[string]Access{
 	"POST /v1/readers/forget":  AccessOperate,
 	"POST /v1/backups/verify":  AccessOperate,
 
-	"GET /v1/log/find": AccessMembers, // it shows all rows
+	"GET /v1/log/find": AccessMembers, // exposes row data
 	"POST /v1/undo":    AccessMembers,
 
 	"POST /v1/failback":        AccessMembers,
@@ -102,17 +103,17 @@ var access = map[string]Access{
 
 // Caller is the authenticated sender of a request, with its access level.
 type Caller struct {
-	Name string // for the record of actions
+	Name string // for the action log
 	Role Access
 }
 
-func (c Caller) lacks(need Access) error {
+func (c Caller) forbidden(need Access) error {
 	return &Error{Status: http.StatusForbidden, Problem: Problem{
 		"not_allowed", fmt.Sprintf("this requires the role %v, but %s has %v", need, c.Name, c.Role),
 		"'phxsql token create --role " + need.String() + "' creates a token with that role"}}
 }
 
-// Guard is a node that knows the tokens for the admin API.
+// Guard is a node that verifies admin API tokens.
 type Guard interface {
 	// Bearer returns the owner of a token, or the reason for which it is refused.
 	Bearer(token string) (Caller, error)
@@ -120,8 +121,8 @@ type Guard interface {
 
 type callerKey struct{}
 
-// allowed lets only those through who may do what a route does.
-func (s *Server) allowed(need Access, h http.HandlerFunc) http.HandlerFunc {
+// requireAccess wraps h so that it serves only callers with at least the given access level.
+func (s *Server) requireAccess(need Access, h http.HandlerFunc) http.HandlerFunc {
 	if need == AccessOpen {
 		return h
 	}
@@ -133,9 +134,9 @@ func (s *Server) allowed(need Access, h http.HandlerFunc) http.HandlerFunc {
 		switch {
 		case err != nil:
 			w.Header().Set("WWW-Authenticate", "Bearer")
-			w.Header().Set("Connection", "close") // the next one may show a better certificate
+			w.Header().Set("Connection", "close") // a new connection may present a valid certificate
 		case c.Role < need:
-			err = c.lacks(need)
+			err = c.forbidden(need)
 		}
 		if err != nil {
 			s.fail(w, r, err)
@@ -145,8 +146,8 @@ func (s *Server) allowed(need Access, h http.HandlerFunc) http.HandlerFunc {
 	}
 }
 
-// caller tells who asks: by a certificate, which proves that they belong to the cluster, or by a
-// token, which is never taken without TLS.
+// caller authenticates a request by its client certificate, which proves cluster membership, or by
+// a bearer token, which is accepted only over TLS.
 func (s *Server) caller(r *http.Request) (Caller, error) {
 	if r.TLS != nil && len(r.TLS.VerifiedChains) > 0 {
 		if s.o.Vouch != nil {

@@ -26,8 +26,8 @@ type RotateResult struct {
 
 const rotatePath = "/v1/accounts/rotate"
 
-func (r *RotateRequest) check() error { return checkBy(r.By) }
-func (r *RotateRequest) note() []any  { return []any{telemetry.KeyUser, r.By} }
+func (r *RotateRequest) check() error    { return checkBy(r.By) }
+func (r *RotateRequest) logAttrs() []any { return []any{telemetry.KeyUser, r.By} }
 
 // RotateAccounts asks for new passwords of the agents' accounts on all members.
 func (c *Client) RotateAccounts(ctx context.Context, req RotateRequest) (RotateResult, error) {
@@ -36,17 +36,17 @@ func (c *Client) RotateAccounts(ctx context.Context, req RotateRequest) (RotateR
 	return res, err
 }
 
-// Account is an account of clients. User and Host are as MySQL writes them.
+// Account is a client account. User and Host are in MySQL's notation.
 type Account struct {
 	User string `json:"user"`
 	Host string `json:"host"`
 	// Locked accounts cannot log in; roles are accounts of this kind.
 	Locked bool `json:"locked"`
-	// Admin reports that it may create accounts and grant its privileges.
+	// Admin is set if the account may create accounts and grant its privileges.
 	Admin bool `json:"admin"`
 }
 
-// AccountList are the accounts of clients, by name.
+// AccountList lists the client accounts, sorted by name.
 type AccountList struct {
 	Accounts []Account `json:"accounts"`
 }
@@ -57,11 +57,11 @@ type ResetRequest struct {
 	Account string `json:"account"`
 	// Password is generated randomly if it is empty.
 	Password string `json:"password,omitempty"`
-	// Admin gives the account the privileges of the one that init makes, and makes it if
+	// Admin grants the same privileges as the account that init creates, and creates the account if
 	// it does not exist.
 	Admin bool `json:"admin,omitempty"`
-	// OfSource says that an import replicates and Password is the one that the account has on the
-	// source server. It is verified there, and may have any length.
+	// OfSource indicates that an import is replicating, and that Password is the account's password
+	// on the source server. It is verified there, and no minimum length applies.
 	OfSource bool `json:"of_source,omitempty"`
 	// By is the caller's self-reported identity.
 	By string `json:"by,omitempty"`
@@ -98,7 +98,8 @@ func (r *ResetRequest) check() error {
 	case user == "" || len(user) > 4*32 || len(host) > 255:
 		return BadRequest("bad_user", fmt.Sprintf("%q is not an account name", r.Account), "'phxsql accounts list' shows the accounts")
 	case user != "root" && reserved(user):
-		return BadRequest("bad_user", fmt.Sprintf("%q is a reserved account", user), "use 'phxsql accounts rotate' to change the passwords of the agents' accounts")
+		return BadRequest("bad_user", fmt.Sprintf("%q is a reserved account", user),
+			"use 'phxsql accounts rotate' to change the passwords of the agents' accounts")
 	case r.OfSource && (r.Password == "" || r.Admin || len(r.Password) > maxSourcePassword):
 		return BadRequest("import_replicates", "while an import replicates, an account can only get the password that it has on the source server",
 			"give that password with --password-stdin or --password-file, without --admin; change accounts on the source")
@@ -109,7 +110,7 @@ func (r *ResetRequest) check() error {
 	return checkBy(r.By)
 }
 
-func (r *ResetRequest) note() []any {
+func (r *ResetRequest) logAttrs() []any {
 	return []any{telemetry.KeyName, r.Account, telemetry.KeyUser, r.By}
 }
 
@@ -121,11 +122,11 @@ func (s *Server) accountRoutes(route func(method, path string, h http.HandlerFun
 		ctx, cancel := context.WithTimeout(r.Context(), statusTimeout)
 		defer cancel()
 		list, err := n.Accounts(ctx)
-		s.answer(w, r, list, err)
+		s.respond(w, r, list, err)
 	})
 }
 
-// Accounts asks for the accounts of clients.
+// Accounts lists the client accounts.
 func (c *Client) Accounts(ctx context.Context) (AccountList, error) {
 	var list AccountList
 	err := c.do(ctx, "GET", accountsPath, nil, nil, &list)

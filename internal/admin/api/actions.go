@@ -11,10 +11,11 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// maxActions is how many actions wait for the disk; more are told in the node's log only.
+// maxActions is the capacity of the queue of actions to write. Any excess appears only in the
+// node's log.
 const maxActions = 1000
 
-// byHeader carries who asks, in their own words.
+// byHeader carries the caller's self-reported identity.
 const byHeader = "Phxsql-By"
 
 // Action is one line of the action log, which records who changed the cluster.
@@ -25,7 +26,8 @@ type Action struct {
 	Client      string `json:"client"`
 	Certificate string `json:"certificate"`
 	By          string `json:"by,omitempty"`
-	// Action is the route, such as /v1/switchover, and Detail what was asked for, without secrets.
+	// Action is the route, such as /v1/switchover, and Detail the request's parameters, without
+	// secrets.
 	Action string            `json:"action"`
 	Detail map[string]string `json:"detail,omitempty"`
 	// Status is the HTTP status of the response; Problem is the name of the error, if any.
@@ -36,9 +38,8 @@ type Action struct {
 
 type actionKey struct{}
 
-// detail adds what is asked for, as keys and values, to the record of the request, if there
-// is one.
-func detail(ctx context.Context, pairs ...any) {
+// addDetail adds key-value pairs to the request's action log record, if it has one.
+func addDetail(ctx context.Context, pairs ...any) {
 	a, ok := ctx.Value(actionKey{}).(*Action)
 	if !ok {
 		return
@@ -53,9 +54,10 @@ func detail(ctx context.Context, pairs ...any) {
 	}
 }
 
-// recorded writes down what a request did, when it has ended. Requests that only look are left
-// out, and so are strangers, who could fill the disk: the node's log tells of them.
-func (s *Server) recorded(next http.HandlerFunc) http.HandlerFunc {
+// withActionLog wraps next so that each request is added to the action log when it ends. Read-only
+// requests are omitted. So are unauthenticated ones, which could fill the disk; they appear in the
+// node's log.
+func (s *Server) withActionLog(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if s.o.Actions == nil || r.Method == http.MethodGet || r.URL.Path == copyPath {
 			next(w, r)
@@ -66,36 +68,36 @@ func (s *Server) recorded(next http.HandlerFunc) http.HandlerFunc {
 			a.Certificate = r.TLS.VerifiedChains[0][0].Subject.CommonName
 		}
 		next(&statusWriter{w, a}, r.WithContext(context.WithValue(r.Context(), actionKey{}, a)))
-		known := a.Certificate != "" // see allowed
-		if !known && (r.URL.Path != joinPath || a.Status != http.StatusOK) {
+		authenticated := a.Certificate != "" // set by requireAccess
+		if !authenticated && (r.URL.Path != joinPath || a.Status != http.StatusOK) {
 			return
 		}
-		if !known {
+		if !authenticated {
 			a.Certificate = "join token"
 		}
 		a.Took = Seconds(time.Since(a.Time))
 		select {
 		case s.actions <- a:
 		default:
-			s.unrecorded(a, errors.New("the write queue is full"))
+			s.logDroppedAction(a, errors.New("the write queue is full"))
 		}
 	}
 }
 
-func (s *Server) unrecorded(a *Action, err error) {
+func (s *Server) logDroppedAction(a *Action, err error) {
 	s.log.Error("action not recorded", telemetry.KeyName, a.Action, telemetry.KeyClient, a.Client, telemetry.KeyUser, a.By, telemetry.KeyError, err)
 }
 
-// record writes actions beside the requests, which must not wait for a disk that hangs. After
-// stop it writes what is left and ends.
-func (s *Server) record(stop <-chan struct{}) {
+// writeActions writes queued actions in the background, so that requests do not block on a stalled
+// disk. When stop is closed, it drains the queue and returns.
+func (s *Server) writeActions(stop <-chan struct{}) {
 	write := func(a *Action) {
 		b, err := json.Marshal(a)
 		if err == nil {
 			_, err = s.o.Actions.Write(append(b, '\n'))
 		}
 		if err != nil {
-			s.unrecorded(a, err)
+			s.logDroppedAction(a, err)
 		}
 	}
 	for {
@@ -117,13 +119,13 @@ func (s *Server) record(stop <-chan struct{}) {
 
 func clipText(s string) string { return s[:min(len(s), 200)] }
 
-// statusWriter notes the status of an answer.
+// statusWriter records the HTTP status of a response in an Action.
 type statusWriter struct {
 	http.ResponseWriter
 	a *Action
 }
 
-// WriteHeader notes the status.
+// WriteHeader records the status and sends it.
 func (w *statusWriter) WriteHeader(code int) {
 	w.a.Status = code
 	w.ResponseWriter.WriteHeader(code)

@@ -12,8 +12,8 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/netlab"
 )
 
-// Who did what to the cluster stands in a record of its own, refusals included; who only looked,
-// and strangers, do not.
+// The action log records state-changing requests, including refused ones. It omits read-only and
+// unauthenticated requests.
 func TestActionsAreRecorded(t *testing.T) {
 	l, err := net.Listen("tcp", net.JoinHostPort(netlab.Loopback(), "0"))
 	if err != nil {
@@ -34,13 +34,13 @@ func TestActionsAreRecorded(t *testing.T) {
 		t.Error(err)
 	}
 	if _, err := c.RevokeToken(ctx, RevokeRequest{}); err == nil {
-		t.Error("no token is revoked")
+		t.Error("a revocation without a token ID succeeded")
 	}
-	stranger := NewClient([]string{l.Addr().String()}, &tls.Config{InsecureSkipVerify: true})
-	if _, err := stranger.Switchover(ctx, "node3"); err == nil {
-		t.Error("a stranger changes the master")
+	anonymous := NewClient([]string{l.Addr().String()}, &tls.Config{InsecureSkipVerify: true})
+	if _, err := anonymous.Switchover(ctx, "node3"); err == nil {
+		t.Error("an unauthenticated switchover succeeded")
 	}
-	stranger.Close()
+	anonymous.Close()
 	cancel()
 	if err := <-done; err != nil {
 		t.Fatal(err)
@@ -53,7 +53,8 @@ func TestActionsAreRecorded(t *testing.T) {
 	if err := json.Unmarshal([]byte(lines[0]), &a); err != nil {
 		t.Fatal(err)
 	}
-	if a.Action != "/v1/switchover" || a.By != "ann@db1" || a.Certificate != "phxsql node 7" || a.Detail["to"] != "node2" || a.Status != 200 || !strings.HasPrefix(a.Client, "127.") {
+	if a.Action != "/v1/switchover" || a.By != "ann@db1" || a.Certificate != "phxsql node 7" ||
+		a.Detail["to"] != "node2" || a.Status != 200 || !strings.HasPrefix(a.Client, "127.") {
 		t.Errorf("the switchover is %s", lines[0])
 	}
 	if err := json.Unmarshal([]byte(lines[1]), &b); err != nil || b.Status != 400 || b.Problem != "no_token" {

@@ -27,11 +27,11 @@ type TimeRange struct {
 	To   time.Time `json:"to"`
 }
 
-// Load is the work of one member's server in the last seconds.
+// Load is the load on one member's mysqld during the last few seconds.
 type Load struct {
-	// Queries counts the statements of clients per second.
+	// Queries is the number of client statements per second.
 	Queries float64 `json:"queries_per_second"`
-	// Connections counts the sessions of clients with this member's server.
+	// Connections is the number of client sessions on this member's mysqld.
 	Connections int `json:"connections"`
 	// CommitMS is MemberStatus.Commit in milliseconds; 0 if there were no commits.
 	CommitMS float64 `json:"commit_ms"`
@@ -104,7 +104,7 @@ type StatementStats struct {
 
 // SessionQuery selects sessions.
 type SessionQuery struct {
-	// Filter is a part of the user name, the schema or the client address.
+	// Filter is a substring of the user name, the schema or the client address.
 	Filter string `json:"filter"`
 	Limit  int    `json:"limit"`
 }
@@ -138,7 +138,8 @@ type ActiveSession struct {
 	BlockedBy []uint32 `json:"blocked_by,omitempty"`
 	// Blocks counts the sessions that wait for this one.
 	Blocks int `json:"blocks,omitempty"`
-	// Suspect marks a transaction that may block others, when too many wait to look up their blockers.
+	// Suspect marks a transaction that may block others. It is used when there are too many waiting
+	// sessions to look up the blocker of each.
 	Suspect bool `json:"suspect,omitempty"`
 	// Progress is that of an ALTER TABLE, from 0 to 1.
 	Progress *float64 `json:"progress,omitempty"`
@@ -215,7 +216,7 @@ func readTimeRange(q url.Values, now time.Time) (r TimeRange, err error) {
 	return TimeRange{r.From.UTC(), r.To.UTC()}, nil
 }
 
-// Activity is the part of a Client that asks for the load of the cluster.
+// Activity is the part of a Client that queries the load of the cluster.
 type Activity struct{ *Client }
 
 // History asks for the load of the members in the last period.

@@ -25,7 +25,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// fakeNode answers with what the test put into it.
+// fakeNode returns the responses that the test has stored in it.
 type fakeNode struct {
 	mu       sync.Mutex
 	status   Status
@@ -106,7 +106,7 @@ func (*fakeNode) CopyStream(context.Context) (net.Conn, error) {
 	a, b := net.Pipe()
 	go func() {
 		defer b.Close()
-		_, _ = io.Copy(b, io.LimitReader(b, 4)) // says the same once
+		_, _ = io.Copy(b, io.LimitReader(b, 4)) // echoes four bytes
 	}()
 	return a, nil
 }
@@ -136,8 +136,8 @@ func credentials(t *testing.T, secret string, node paxos.NodeID) *identity.Crede
 	return c
 }
 
-// serve starts a server over TLS and returns its address. It is stopped, and must
-// end, with the test.
+// serve starts a server over TLS and returns its address. The test's cleanup stops the server and
+// waits for it.
 func serve(t *testing.T, n Node, events *telemetry.Events, g prometheus.Gatherer) string {
 	t.Helper()
 	return serveAs(t, credentials(t, "a", 1), ServerOptions{Node: n, Events: events, Metrics: g})
@@ -169,7 +169,7 @@ func client(t *testing.T, addrs ...string) *Client {
 	return c
 }
 
-func TestStatusThereAndBack(t *testing.T) {
+func TestStatusRoundTrip(t *testing.T) {
 	want := Status{
 		Cluster: "c1", Self: 1, Time: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC),
 		Members: []MemberStatus{{
@@ -225,7 +225,7 @@ func TestInit(t *testing.T) {
 	}
 }
 
-func TestInitRequestsThatCannotBeRight(t *testing.T) {
+func TestInitRejectsInvalidRequests(t *testing.T) {
 	two := []InitMember{{ID: 1, Peer: "a:1"}, {ID: 2, Peer: "b:1"}}
 	for name, r := range map[string]InitRequest{
 		"list of members is empty":             {},
@@ -287,7 +287,7 @@ func TestLogStreamErrors(t *testing.T) {
 		t.Errorf("after three entries: %d, %v", seen, err)
 	}
 	if err := c.LogDump(t.Context(), 9, 3, nothing); !errors.As(err, &e) || e.Name != "bad_range" {
-		t.Errorf("wrong way round: %v", err)
+		t.Errorf("reversed range: %v", err)
 	}
 	stop := errors.New("enough")
 	if err := c.LogDump(t.Context(), 1, 0, func(LogEntry) error { return stop }); !errors.Is(err, stop) {
@@ -295,10 +295,10 @@ func TestLogStreamErrors(t *testing.T) {
 	}
 }
 
-func TestCutLogStreamIsAnError(t *testing.T) {
+func TestTruncatedLogStreamIsAnError(t *testing.T) {
 	err := readLines(strings.NewReader(`{"entry":{"instance":1}}`+"\n"), func(LogEntry) error { return nil })
 	if err == nil {
-		t.Error("a stream without its end was taken for whole")
+		t.Error("a stream without an end marker was accepted")
 	}
 }
 
@@ -343,8 +343,8 @@ func TestAnotherClustersSecretIsRefused(t *testing.T) {
 	}
 }
 
-// A client that does not check the server must still prove itself.
-func TestStrangersGetHealthAndMetricsOnly(t *testing.T) {
+// A client that skips verification of the server must still authenticate itself.
+func TestUnauthenticatedClientsGetOnlyHealthAndMetrics(t *testing.T) {
 	n := &fakeNode{status: Status{Self: 1, Members: []MemberStatus{{ID: 1, State: StateFollower}}}}
 	addr := serve(t, n, nil, telemetry.NewRegistry("test"))
 	hc := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
@@ -373,7 +373,7 @@ func TestStrangersGetHealthAndMetricsOnly(t *testing.T) {
 	}
 	resp, err := hc.Post("https://"+addr+"/v1/switchover", "application/json", strings.NewReader(`{"to":"1"}`))
 	if err != nil || resp.StatusCode != 401 || n.to != "" {
-		t.Errorf("a stranger moved the master: %v, %v", resp, err)
+		t.Errorf("an unauthenticated switchover was not refused: %v, %v", resp, err)
 	}
 	if resp != nil {
 		resp.Body.Close()
@@ -388,7 +388,7 @@ func TestHealthFollowsTheState(t *testing.T) {
 		StateStarting: 503, StateProving: 503, StateFaulty: 503, StateDemoting: 503, StatePromoting: 503,
 	} {
 		n.status = Status{Self: 2, Members: []MemberStatus{{ID: 1, State: StateMaster}, {ID: 2, State: state}}}
-		if got := ask(s, "GET", "/healthz", ""); got.Code != want {
+		if got := serveRequest(s, "GET", "/healthz", ""); got.Code != want {
 			t.Errorf("%s: %d", state, got.Code)
 		}
 	}
@@ -458,12 +458,12 @@ func TestSeconds(t *testing.T) {
 	}
 }
 
-// A node whose process does not respond accepts connections and says nothing; the next one is
-// asked, whatever the request is: the first has not got it.
-func TestANodeThatHangsIsPassedOver(t *testing.T) {
+// A hung node accepts connections but does not complete the handshake. It has not received the
+// request, so the client tries the next node for any kind of request.
+func TestClientSkipsNodeAfterHandshakeTimeout(t *testing.T) {
 	testenv.NotShort(t) // waits for two handshake timeouts
 	t.Parallel()
-	hung, err := net.Listen("tcp", "127.0.0.1:0") // nobody accepts
+	hung, err := net.Listen("tcp", "127.0.0.1:0") // Accept is never called
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -473,55 +473,55 @@ func TestANodeThatHangsIsPassedOver(t *testing.T) {
 		t.Errorf("%+v, %v", st, err)
 	}
 	if _, err := c.At(hung.Addr().String()).Status(t.Context()); !strings.Contains(HintOf(err), "does not respond") {
-		t.Errorf("%v, hint: %s", err, HintOf(err)) // it was told to start a node that runs
+		t.Errorf("%v, hint: %s", err, HintOf(err)) // the hint must not suggest starting a running node
 	}
 }
 
-// lateAnswer gives an answer without a body once the request is given up, as a server may that sees its
-// end.
-type lateAnswer struct{}
+// lateResponse returns an empty response after the request is canceled, as a server may when it
+// sees the cancellation.
+type lateResponse struct{}
 
-func (lateAnswer) RoundTrip(r *http.Request) (*http.Response, error) {
+func (lateResponse) RoundTrip(r *http.Request) (*http.Response, error) {
 	<-r.Context().Done()
 	return &http.Response{StatusCode: http.StatusOK, Body: http.NoBody, Request: r}, nil
 }
 
-// An answer that comes when the node has been given up is none.
-func TestALateAnswerIsNone(t *testing.T) {
+// A response that arrives after the timeout is discarded.
+func TestResponseAfterTimeoutIsDiscarded(t *testing.T) {
 	c := client(t, "127.0.0.1:1")
-	c.http, c.answer = &http.Client{Transport: lateAnswer{}}, time.Millisecond
-	if _, err := c.Status(t.Context()); !errors.Is(err, errSilent) {
+	c.http, c.timeout = &http.Client{Transport: lateResponse{}}, time.Millisecond
+	if _, err := c.Status(t.Context()); !errors.Is(err, errNoResponse) {
 		t.Errorf("got %v", err)
 	}
 }
 
-// A node that takes the question and says nothing is passed over, too, unless it was to change
-// something: then nobody knows whether it has.
-func TestANodeThatDoesNotAnswerIsPassedOver(t *testing.T) {
+// If a node receives a request and does not respond, the client tries the next node only for
+// read-only requests. The outcome of any other request is unknown.
+func TestClientRetriesOnlyReadsOnAnotherNode(t *testing.T) {
 	t.Parallel()
 	silent := httptest.NewTLSServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		_, _ = io.Copy(io.Discard, r.Body) // without it, the end of the client is not seen
+		_, _ = io.Copy(io.Discard, r.Body) // otherwise the server does not detect the disconnect
 		<-r.Context().Done()
 	}))
 	defer silent.Close()
-	well := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { writeJSON(w, r, 200, Status{Self: 2}) }))
-	defer well.Close()
-	c := NewClient([]string{silent.Listener.Addr().String(), well.Listener.Addr().String()}, &tls.Config{InsecureSkipVerify: true})
+	healthy := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { writeJSON(w, r, 200, Status{Self: 2}) }))
+	defer healthy.Close()
+	c := NewClient([]string{silent.Listener.Addr().String(), healthy.Listener.Addr().String()}, &tls.Config{InsecureSkipVerify: true})
 	defer c.Close()
-	c.answer = 50 * time.Millisecond
+	c.timeout = 50 * time.Millisecond
 	for {
 		st, err := c.Status(t.Context())
 		if err == nil && st.Self == 2 {
 			break
 		}
-		if !errors.Is(err, errSilent) {
+		if !errors.Is(err, errNoResponse) {
 			t.Fatalf("%+v, %v", st, err)
 		}
-		c.answer *= 2 // the machine is busy
+		c.timeout *= 2 // the machine is busy
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
-	if err := c.RestartMember(ctx, "2"); err == nil || strings.Contains(err.Error(), well.Listener.Addr().String()) {
-		t.Errorf("a change was asked for twice: %v", err)
+	if err := c.RestartMember(ctx, "2"); err == nil || strings.Contains(err.Error(), healthy.Listener.Addr().String()) {
+		t.Errorf("a state-changing request was sent twice: %v", err)
 	}
 }

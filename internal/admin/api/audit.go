@@ -12,8 +12,7 @@ import (
 
 // Auditor is a node that compares the rows and accounts of all members.
 type Auditor interface {
-	// AuditNow goes over all tables once and returns what was found. It may be asked of
-	// any member.
+	// AuditNow checks all tables once and returns the findings. It can be called on any member.
 	AuditNow(ctx context.Context, req AuditRequest) (AuditResult, error)
 }
 
@@ -33,19 +32,19 @@ func OutvotedHint(table string) string {
 		"To keep the master's rows, run 'phxsql audit now --accept-master " + table + "'"
 }
 
-// AuditResult is what one pass over all tables has found.
+// AuditResult is the result of one pass over all tables.
 type AuditResult struct {
 	Tables int    `json:"tables"`
 	Rows   uint64 `json:"rows"` // read on the master
-	// Nodes took part.
+	// Nodes are the members that were compared.
 	Nodes []paxos.NodeID `json:"nodes"`
-	// Skipped are tables, and accounts and the like of members, that cannot be compared,
-	// with the reason.
+	// Skipped lists the tables, accounts and other objects that could not be compared, with
+	// reasons.
 	Skipped []string `json:"skipped,omitempty"`
 	// Incomplete reports that something was not compared on all members with data; Skipped names it.
 	Incomplete bool `json:"incomplete,omitempty"`
-	// Advice names grants on routines and columns and partial revokes that differ; nobody
-	// leaves service for them.
+	// Advice names the routine grants, column grants and partial revokes that differ. No member is
+	// taken out of service because of them.
 	Advice   []string          `json:"advice,omitempty"`
 	Diverged []AuditDivergence `json:"diverged,omitempty"`
 	Took     Seconds           `json:"took_seconds"`
@@ -57,7 +56,7 @@ type AuditProgress struct {
 	RowsTotal uint64  `json:"rows_total"`                  // an estimate
 	Table     string  `json:"table,omitempty"`             // being compared
 	Remaining Seconds `json:"remaining_seconds,omitempty"` // an estimate; 0 if unknown
-	// Tables are finished, of TablesTotal.
+	// Tables is the number of finished tables, out of TablesTotal.
 	Tables      int `json:"tables,omitempty"`
 	TablesTotal int `json:"tables_total,omitempty"`
 }
@@ -65,17 +64,17 @@ type AuditProgress struct {
 // AuditResumesHint is for a pass that has failed after its first checkpoint.
 const AuditResumesHint = "the master resumes the check by itself if audit.enabled is set; 'phxsql status' shows its progress, and 'phxsql why' its result"
 
-// AdviceHint is what to do about grants that differ and that nobody is judged for.
+// AdviceHint explains how to resolve the differences in AuditResult.Advice.
 const AdviceHint = "GRANT it on the master, and REVOKE it again if the account is not to have it: then all members agree"
 
-// AuditDivergence names a member whose rows or accounts were not the master's.
+// AuditDivergence describes a member whose rows or accounts differed from the master's.
 type AuditDivergence struct {
 	Node paxos.NodeID `json:"node"`
-	// Repaired counts the rows that the member has taken from the master since.
+	// Repaired is the number of rows that were then repaired from the master.
 	Repaired uint64 `json:"repaired,omitempty"`
-	// Failed is why the member cannot take all that differs. It needs other data.
+	// Failed is the reason why the differences cannot all be repaired. The member must be rebuilt.
 	Failed string `json:"failed,omitempty"`
-	// Undecided says that nothing was done about it yet; the next audit does it.
+	// Undecided is set if no action has been taken yet. The next consistency check takes it.
 	Undecided bool     `json:"undecided,omitempty"`
 	Tables    []string `json:"tables"`
 	// Outvoted says that another follower agrees with this one, so nothing is repaired until an
@@ -83,15 +82,14 @@ type AuditDivergence struct {
 	Outvoted bool `json:"outvoted,omitempty"`
 	// Kept is the file on the member that holds its previous rows.
 	Kept string `json:"kept,omitempty"`
-	// Where is the first place, in the first of the tables.
+	// Where locates the first difference, in the first of Tables.
 	Where string `json:"where"`
 }
 
-// Repaired is what a member has taken from the master because its rows were others, since
-// its agent started.
+// Repaired describes the rows that a member has repaired from the master since its agent started.
 type Repaired struct {
 	Rows  uint64    `json:"rows"`
-	Table string    `json:"table"` // the last one
+	Table string    `json:"table"` // the most recently repaired table
 	At    time.Time `json:"at"`
 }
 
@@ -108,10 +106,10 @@ func (s *Server) auditNow(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	detail(r.Context(), "accept_master", strings.Join(req.AcceptMaster, ","))
+	addDetail(r.Context(), "accept_master", strings.Join(req.AcceptMaster, ","))
 	s.log.Info("audit requested", telemetry.KeyClient, r.RemoteAddr)
 	res, err := a.AuditNow(r.Context(), req) // its duration depends on the data; each round has a limit
-	s.answer(w, r, res, err)
+	s.respond(w, r, res, err)
 }
 
 // AuditNow compares the rows and accounts of all members once.

@@ -152,7 +152,7 @@ type BackupCluster struct {
 	Cluster string `json:"cluster"`
 	// Timeline is present if the cluster has several. Each has an element of its own.
 	Timeline *BackupTimeline `json:"timeline,omitempty"`
-	// Self says that it is the cluster that was asked.
+	// Self is set for the cluster that the responding node belongs to.
 	Self bool `json:"self,omitempty"`
 	// Ranges are the restorable periods, oldest first.
 	Ranges []BackupRange `json:"ranges"`
@@ -197,13 +197,13 @@ const (
 	backupsPath   = "/v1/backups"
 	backupNowPath = "/v1/backups/now"
 	verifyPath    = "/v1/backups/verify"
-	// backupsTimeout is how long a target may take to be listed.
+	// backupsTimeout limits the listing of a backup target.
 	backupsTimeout = 2 * time.Minute
 )
 
 func (r *BackupRequest) check() error { return checkBy(r.By) }
 
-func (r *BackupRequest) note() []any { return []any{telemetry.KeyUser, r.By} }
+func (r *BackupRequest) logAttrs() []any { return []any{telemetry.KeyUser, r.By} }
 
 func (s *Server) backupRoutes(route func(method, path string, h http.HandlerFunc)) {
 	k, ok := s.o.Node.(BackupKeeper)
@@ -214,7 +214,7 @@ func (s *Server) backupRoutes(route func(method, path string, h http.HandlerFunc
 		ctx, cancel := context.WithTimeout(r.Context(), backupsTimeout)
 		defer cancel()
 		list, err := k.Backups(ctx)
-		s.answer(w, r, list, err)
+		s.respond(w, r, list, err)
 	})
 	route("POST", backupNowPath, post(s, "backup requested", tokenTimeout, k.BackupNow))
 	route("POST", verifyPath, post(s, "trial restore requested", tokenTimeout, k.VerifyBackup))

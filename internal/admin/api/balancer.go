@@ -6,12 +6,14 @@ import (
 	"time"
 )
 
-// balancerRoutes are for load balancers, which send clients to the nodes that answer 200.
+// balancerRoutes registers the health checks for load balancers, which send clients to the nodes
+// that respond with 200.
 func (s *Server) balancerRoutes(route func(method, path string, h http.HandlerFunc)) {
 	route("GET", "/primary", func(w http.ResponseWriter, r *http.Request) {
 		m := s.self(r)
-		// The port of whoever reads a server that the cluster follows leads there.
-		suits(w, r, m, m.Master || m.Follow != nil && m.Follow.Connected && m.Follow.State == FollowRuns)
+		// The node that replicates from a source server also qualifies: its read-write port
+		// forwards to the source.
+		writeHealth(w, r, m, m.Master || m.Follow != nil && m.Follow.Connected && m.Follow.State == FollowRuns)
 	})
 	route("GET", "/replica", func(w http.ResponseWriter, r *http.Request) {
 		limit, err := maxLag(r)
@@ -20,11 +22,11 @@ func (s *Server) balancerRoutes(route func(method, path string, h http.HandlerFu
 			return
 		}
 		m := s.self(r)
-		suits(w, r, m, m.State == StateFollower && !m.Hangs() && (limit == 0 || fresh(m, limit)))
+		writeHealth(w, r, m, m.State == StateFollower && !m.Hangs() && (limit == 0 || withinLag(m, limit)))
 	})
 }
 
-func suits(w http.ResponseWriter, r *http.Request, m MemberStatus, ok bool) {
+func writeHealth(w http.ResponseWriter, r *http.Request, m MemberStatus, ok bool) {
 	code := http.StatusOK
 	if !ok {
 		code = http.StatusServiceUnavailable
@@ -32,7 +34,7 @@ func suits(w http.ResponseWriter, r *http.Request, m MemberStatus, ok bool) {
 	writeJSON(w, r, code, Health{OK: ok, State: m.State})
 }
 
-// maxLag reads how old the rows of a follower may be; 0 is no limit.
+// maxLag parses the maximum replication lag that the request accepts; 0 is no limit.
 func maxLag(r *http.Request) (time.Duration, error) {
 	text := r.URL.Query().Get("max_lag")
 	if text == "" {
@@ -45,8 +47,8 @@ func maxLag(r *http.Request) (time.Duration, error) {
 	return d, nil
 }
 
-// fresh reports that a follower's rows are no older than the limit. One that hears of no leader
-// does not know what it lacks.
-func fresh(m MemberStatus, limit time.Duration) bool {
+// withinLag reports whether a follower's replication lag is within the limit. A follower that knows
+// no leader cannot determine its lag.
+func withinLag(m MemberStatus, limit time.Duration) bool {
 	return m.Lease.Holder != 0 && time.Duration(m.LagSeconds) <= limit
 }

@@ -11,7 +11,7 @@ func TestLoadBalancersFindNodes(t *testing.T) {
 	late, alone := follower, follower
 	late.LagSeconds = Seconds(6 * time.Second)
 	alone.Lease = Lease{}
-	hung := follower // its last known lag says nothing, and clients would wait for it
+	hung := follower // its last known lag is stale, and clients would block on it
 	hung.Problems = []Problem{{Name: "engine_stalled"}}
 	for _, c := range []struct {
 		name                     string
@@ -29,12 +29,12 @@ func TestLoadBalancersFindNodes(t *testing.T) {
 	} {
 		s := NewServer(ServerOptions{Node: &fakeNode{status: Status{Self: 1, Members: []MemberStatus{c.m}}}})
 		for path, want := range map[string]int{"/primary": c.primary, "/replica": c.replica, "/replica?max_lag=5s": c.recent} {
-			if rec := ask(s, "GET", path, ""); rec.Code != want {
+			if rec := serveRequest(s, "GET", path, ""); rec.Code != want {
 				t.Errorf("%s: %s is %d, want %d", c.name, path, rec.Code, want)
 			}
 		}
 		for _, wrong := range []string{"5", "-1s", "soon"} {
-			if rec := ask(s, "GET", "/replica?max_lag="+wrong, ""); rec.Code != 400 {
+			if rec := serveRequest(s, "GET", "/replica?max_lag="+wrong, ""); rec.Code != 400 {
 				t.Errorf("max_lag=%s is %d: %s", wrong, rec.Code, rec.Body)
 			}
 		}

@@ -25,33 +25,32 @@ import (
 // The limits of the client.
 const (
 	dialTimeout = 3 * time.Second
-	// answerTimeout is longer than a node takes that finds out by itself that it cannot answer.
-	answerTimeout = statusTimeout + time.Second
-	maxAnswer     = 64 << 20 // bytes of an answer that is no stream
+	// responseTimeout exceeds statusTimeout, so that a node can report its own timeout first.
+	responseTimeout = statusTimeout + time.Second
+	maxResponse     = 64 << 20 // bytes of a response, except for streams
 )
 
-// Client asks a cluster over the admin API of its members.
+// Client is a client of the admin API of a cluster's members.
 type Client struct {
-	addrs  []string
-	http   *http.Client
-	as     map[string]*http.Client // see NewClientAs
-	answer time.Duration           // see answerTimeout
+	addrs   []string
+	http    *http.Client
+	byAddr  map[string]*http.Client // see NewClientAs
+	timeout time.Duration           // see responseTimeout
 	// By identifies the caller in the nodes' action logs. It is not verified.
 	By string
 	// Token, if set, is presented instead of a certificate.
 	Token string
 }
 
-// NewClient returns a client of the members at the given addresses, host:port.
-// It asks the first one that can be connected to. Nothing is dialed before the
-// first request.
+// NewClient returns a client of the members at the given host:port addresses. Each request goes to
+// the first one that is reachable. No connection is opened before the first request.
 func NewClient(addrs []string, t *tls.Config) *Client { return NewClientAs(addrs, t, nil) }
 
 // NewClientAs returns a client that uses other TLS credentials for some of its addresses.
 func NewClientAs(addrs []string, t *tls.Config, own map[string]*tls.Config) *Client {
-	c := &Client{addrs: addrs, answer: answerTimeout, http: newHTTP(t), as: map[string]*http.Client{}}
+	c := &Client{addrs: addrs, timeout: responseTimeout, http: newHTTP(t), byAddr: map[string]*http.Client{}}
 	for addr, t := range own {
-		c.as[addr] = newHTTP(t)
+		c.byAddr[addr] = newHTTP(t)
 	}
 	return c
 }
@@ -64,7 +63,7 @@ func newHTTP(t *tls.Config) *http.Client {
 	}}
 }
 
-// Also adds addresses of members that are asked when those before cannot be connected to.
+// Also adds fallback addresses that are tried if the earlier ones are unreachable.
 func (c *Client) Also(addrs ...string) {
 	for _, a := range addrs {
 		if a != "" && !slices.Contains(c.addrs, a) {
@@ -83,7 +82,7 @@ func (c *Client) At(addr string) *Client {
 // Close drops idle connections.
 func (c *Client) Close() {
 	c.http.CloseIdleConnections()
-	for _, h := range c.as {
+	for _, h := range c.byAddr {
 		h.CloseIdleConnections()
 	}
 }
@@ -95,7 +94,7 @@ func (c *Client) Status(ctx context.Context) (Status, error) {
 	return st, err
 }
 
-// Init makes a cluster.
+// Init creates a cluster.
 func (c *Client) Init(ctx context.Context, req InitRequest) (InitResult, error) {
 	var res InitResult
 	err := c.do(ctx, "POST", "/v1/init", nil, req, &res)
@@ -117,8 +116,8 @@ func (c *Client) Events(ctx context.Context, after uint64, wait time.Duration) (
 	return res, err
 }
 
-// LogDump calls f for each entry from one instance to another; 0 is the oldest or
-// the newest.
+// LogDump calls f for each log entry in the range from..to. A from of 0 is the oldest entry, and a
+// to of 0 the newest.
 func (c *Client) LogDump(ctx context.Context, from, to paxos.Instance, f func(LogEntry) error) error {
 	q := url.Values{"from": {strconv.FormatUint(uint64(from), 10)}, "to": {strconv.FormatUint(uint64(to), 10)}}
 	resp, err := c.send(ctx, "GET", "/v1/log", q, nil)
@@ -141,7 +140,7 @@ func readLines(body io.Reader, f func(LogEntry) error) error {
 		case err != nil:
 			return fmt.Errorf("read log stream: interrupted: %w", err)
 		case l.Error != nil:
-			l.Error.Status = http.StatusInternalServerError // the stream's own was sent before it was known
+			l.Error.Status = http.StatusInternalServerError // the HTTP status was sent before the error occurred
 			return l.Error
 		case l.End:
 			return nil
@@ -153,7 +152,7 @@ func readLines(body io.Reader, f func(LogEntry) error) error {
 	}
 }
 
-// do sends a request and reads its answer into out.
+// do sends a request and decodes the response into out.
 func (c *Client) do(ctx context.Context, method, path string, q url.Values, in, out any) error {
 	resp, err := c.send(ctx, method, path, q, in)
 	if err != nil {
@@ -163,14 +162,14 @@ func (c *Client) do(ctx context.Context, method, path string, q url.Values, in, 
 	if resp.StatusCode != http.StatusOK {
 		return readError(resp)
 	}
-	if err := json.NewDecoder(io.LimitReader(resp.Body, maxAnswer)).Decode(out); err != nil {
+	if err := json.NewDecoder(io.LimitReader(resp.Body, maxResponse)).Decode(out); err != nil {
 		return fmt.Errorf("read response of %s: %w", path, err)
 	}
 	return nil
 }
 
-// send tries the addresses in turn until one can be connected to. A request that was sent is
-// never sent again, unless it only asks and nothing comes back.
+// send tries the addresses in turn until one is reachable. A request that was sent is not retried,
+// unless it is read-only and the node does not respond.
 func (c *Client) send(ctx context.Context, method, path string, q url.Values, in any) (*http.Response, error) {
 	var body []byte
 	if in != nil {
@@ -182,12 +181,12 @@ func (c *Client) send(ctx context.Context, method, path string, q url.Values, in
 	var failed []error
 	for _, addr := range c.addrs {
 		u := url.URL{Scheme: "https", Host: withPort(addr), Path: path, RawQuery: q.Encode()}
-		resp, err := c.try(ctx, method, u.String(), body, c.patience(method, q))
+		resp, err := c.try(ctx, method, u.String(), body, c.headerTimeout(method, q))
 		if err == nil {
 			return resp, nil
 		}
 		failed = append(failed, fmt.Errorf("ask %s: %w", withPort(addr), cause(err)))
-		if !neverSent(err) && !errors.Is(err, errSilent) || ctx.Err() != nil {
+		if !neverSent(err) && !errors.Is(err, errNoResponse) || ctx.Err() != nil {
 			break
 		}
 	}
@@ -202,17 +201,17 @@ func withPort(addr string) string {
 	return net.JoinHostPort(strings.Trim(addr, "[]"), "3309")
 }
 
-// errSilent says that a node has taken a question and does not answer.
-var errSilent = errors.New("it does not respond")
+// errNoResponse means that a node has received a request and has not responded in time.
+var errNoResponse = errors.New("it does not respond")
 
-// patience is how long a node may take to begin its answer; 0 is no limit. What changes
-// something takes as long as it takes.
-func (c *Client) patience(method string, q url.Values) time.Duration {
+// headerTimeout returns how long a node may take to begin its response; 0 is no limit. Requests
+// that change state have no limit.
+func (c *Client) headerTimeout(method string, q url.Values) time.Duration {
 	if method != http.MethodGet {
 		return 0
 	}
-	wait, _ := time.ParseDuration(q.Get("wait")) // none is 0
-	return c.answer + wait
+	wait, _ := time.ParseDuration(q.Get("wait")) // 0 if absent
+	return c.timeout + wait
 }
 
 // try sends a request to one address.
@@ -234,32 +233,32 @@ func (c *Client) try(ctx context.Context, method, to string, body []byte, limit 
 	if limit > 0 {
 		inTime = time.AfterFunc(limit, cancel).Stop
 	}
-	by := c.http
-	if own := c.as[req.URL.Host]; own != nil {
-		by = own
+	hc := c.http
+	if own := c.byAddr[req.URL.Host]; own != nil {
+		hc = own
 	}
-	resp, err := by.Do(req)
+	resp, err := hc.Do(req)
 	if !inTime() {
-		if err == nil { // a server may answer while the request is given up: the rest could not be read
+		if err == nil { // the response raced with the timeout, so its body can no longer be read
 			resp.Body.Close()
 		}
-		err = fmt.Errorf("%w within %v", errSilent, limit)
+		err = fmt.Errorf("%w within %v", errNoResponse, limit)
 	}
 	if err != nil {
 		cancel()
 		return nil, err
 	}
-	resp.Body = &answerBody{resp.Body, cancel}
+	resp.Body = &responseBody{resp.Body, cancel}
 	return resp, nil
 }
 
-// answerBody ends the request's context with the answer.
-type answerBody struct {
+// responseBody cancels the request's context when it is closed.
+type responseBody struct {
 	io.ReadCloser
 	cancel context.CancelFunc
 }
 
-func (b *answerBody) Close() error {
+func (b *responseBody) Close() error {
 	defer b.cancel()
 	return b.ReadCloser.Close()
 }
@@ -273,28 +272,29 @@ func cause(err error) error {
 	return err
 }
 
-// neverSent reports that the request cannot have reached a node.
+// neverSent reports whether the request cannot have reached a node.
 func neverSent(err error) bool {
 	var op *net.OpError
 	var ve *tls.CertificateVerificationError
 	var ua x509.UnknownAuthorityError
-	return notTLS(err) || hangs(err) || errors.As(err, &op) && (op.Op == "dial" || op.Op == "remote error") || errors.As(err, &ve) || errors.As(err, &ua) ||
+	return notTLS(err) || handshakeTimedOut(err) || errors.As(err, &op) && (op.Op == "dial" || op.Op == "remote error") ||
+		errors.As(err, &ve) || errors.As(err, &ua) ||
 		errors.Is(err, identity.ErrOtherCluster) || expired(err)
 }
 
-// hangs reports that the process there accepts connections, or its system does, and says
-// nothing: the request waits for the end of the TLS handshake.
-func hangs(err error) bool {
-	return strings.Contains(err.Error(), "TLS handshake timeout") // net/http has no name for it
+// handshakeTimedOut reports whether the remote process or its kernel accepted the connection, but
+// did not complete the TLS handshake. The request has not been sent in that case.
+func handshakeTimedOut(err error) bool {
+	return strings.Contains(err.Error(), "TLS handshake timeout") // net/http does not export this error
 }
 
-// notTLS reports that something else than TLS is spoken there.
+// notTLS reports whether the remote port uses a protocol other than TLS.
 func notTLS(err error) bool {
 	var rh tls.RecordHeaderError
 	return errors.As(err, &rh) || errors.Is(err, http.ErrSchemeMismatch)
 }
 
-// expired reports that one side's certificate is not valid by the other's clock.
+// expired reports whether one side's certificate has expired according to the other side's clock.
 func expired(err error) bool {
 	var ci x509.CertificateInvalidError
 	var op *net.OpError
@@ -302,8 +302,8 @@ func expired(err error) bool {
 		errors.As(err, &op) && op.Op == "remote error" && strings.Contains(op.Error(), "expired certificate")
 }
 
-// elsewhere is what to do while a node does not answer.
-const elsewhere = "you can query any other member: --addr HOST:3309"
+// otherMemberHint is the hint for a node that does not respond.
+const otherMemberHint = "you can query any other member: --addr HOST:3309"
 
 func unreachable(failed []error) error {
 	if len(failed) == 0 {
@@ -314,7 +314,8 @@ func unreachable(failed []error) error {
 		lines = append(lines, err.Error())
 	}
 	err := errors.Join(failed...)
-	e := &Error{Problem: Problem{"unreachable", strings.Join(lines, "; "), "is the node running? systemctl start phxsql, or phxsql server --config FILE; " + elsewhere}, cause: err}
+	e := &Error{Problem: Problem{"unreachable", strings.Join(lines, "; "),
+		"is the node running? systemctl start phxsql, or phxsql server --config FILE; " + otherMemberHint}, cause: err}
 	var ua x509.UnknownAuthorityError
 	var op *net.OpError
 	switch {
@@ -326,10 +327,10 @@ func unreachable(failed []error) error {
 		e.Name, e.Hint = "certificate_expired", "check the clocks of both machines; certificates are renewed automatically"
 	case errors.As(err, &ua), errors.As(err, &op) && op.Op == "remote error":
 		e.Name, e.Hint = "another_secret", "that node has a different cluster secret: compare cluster.secret_file on both machines"
-	case hangs(err), errors.Is(err, errSilent):
-		e.Hint = "the node accepts connections but does not respond: check its log and its disk, then restart it; " + elsewhere
+	case handshakeTimedOut(err), errors.Is(err, errNoResponse):
+		e.Hint = "the node accepts connections but does not respond: check its log and its disk, then restart it; " + otherMemberHint
 	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET):
-		e.Hint = fmt.Sprintf("the node closed the connection: it has stopped, or this machine has %d requests in progress there; %s", maxConns, elsewhere)
+		e.Hint = fmt.Sprintf("the node closed the connection: it has stopped, or this machine has %d requests in progress there; %s", maxConns, otherMemberHint)
 	case errors.Is(err, context.DeadlineExceeded):
 		e.Name, e.Hint = "timeout", "the node did not respond in time; the outcome is unknown"
 	case errors.Is(err, context.Canceled):

@@ -11,7 +11,7 @@ import (
 // ConsolePath is where the web console's files are served.
 const ConsolePath = "/console/"
 
-// CallerInfo tells a client who it is to the node.
+// CallerInfo is the name and role with which the node has authenticated a client.
 type CallerInfo struct {
 	Name string `json:"name"`
 	Role string `json:"role"`
@@ -36,21 +36,22 @@ func ForBrowsers(cfg, ports *tls.Config) *tls.Config {
 		if slices.Contains(hello.SignatureSchemes, tls.Ed25519) {
 			return members(hello)
 		}
-		return &tls.Config{MinVersion: tls.VersionTLS13, NextProtos: protocols, GetCertificate: ports.GetCertificate, SessionTicketsDisabled: cfg.SessionTicketsDisabled}, nil
+		return &tls.Config{MinVersion: tls.VersionTLS13, NextProtos: protocols,
+			GetCertificate: ports.GetCertificate, SessionTicketsDisabled: cfg.SessionTicketsDisabled}, nil
 	}
 	return cfg
 }
 
-// Addresses returns the addresses that a client asks, in order.
+// Addresses returns the addresses that a client tries, in order.
 func Addresses(c *Client) []string { return slices.Clone(c.addrs) }
 
-// Forward sends another client's request to the first of some addresses that can be connected to, and
-// returns the response as it is. Body is JSON, or nil.
+// Forward sends another client's request to the first reachable address, and returns the response
+// unchanged. body is encoded as JSON, unless it is nil.
 func Forward(ctx context.Context, c *Client, addrs []string, method string, u *url.URL, body any) (*http.Response, error) {
 	other := *c
 	other.addrs = addrs
 	return other.send(ctx, method, u.Path, u.Query(), body)
 }
 
-// WriteError answers a request as the admin API does when it fails.
+// WriteError writes err in the admin API's error format.
 func WriteError(w http.ResponseWriter, r *http.Request, err error) { writeError(w, r, toError(err)) }

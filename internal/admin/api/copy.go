@@ -13,16 +13,16 @@ import (
 	"time"
 )
 
-// copyProtocol is what a connection turns into that carries a server's data from one
-// agent to another: raw bytes, both ways, within the TLS of the admin port.
+// copyProtocol is the HTTP Upgrade protocol that carries clone traffic between two agents: raw
+// bytes in both directions, inside the TLS connection of the admin port.
 const copyProtocol = "phxsql-copy"
 
 const copyPath = "/v1/copy"
 
-// copyIdle ends a copy on which nothing moves for so long.
-const copyIdle = 2 * time.Minute
+// copyWriteTimeout aborts a clone stream on which a write blocks for this long.
+const copyWriteTimeout = 2 * time.Minute
 
-// copyStream serves the donor's side.
+// copyStream serves the donor's side of a clone stream.
 func (s *Server) copyStream(w http.ResponseWriter, r *http.Request) {
 	if r.Header.Get("Upgrade") != copyProtocol {
 		s.fail(w, r, BadRequest("no_upgrade", "this route is for other members only", ""))
@@ -46,10 +46,10 @@ func (s *Server) copyStream(w http.ResponseWriter, r *http.Request) {
 	if _, err := io.WriteString(c, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: "+copyProtocol+"\r\n\r\n"); err != nil {
 		return
 	}
-	_ = Pipe(&buffered{c, buf.Reader}, server, nil) // the other side says what is wrong
+	_ = Pipe(&buffered{c, buf.Reader}, server, nil) // the recipient reports errors
 }
 
-// buffered reads what was read ahead first.
+// buffered is a connection that first returns the bytes already buffered in r.
 type buffered struct {
 	net.Conn
 	r *bufio.Reader
@@ -57,7 +57,7 @@ type buffered struct {
 
 func (b *buffered) Read(p []byte) (int, error) { return b.r.Read(p) }
 
-// DialCopy connects to the server of another member through its admin port.
+// DialCopy connects to another member's mysqld through that member's admin port.
 func DialCopy(ctx context.Context, addr string, t *tls.Config) (net.Conn, error) {
 	d := tls.Dialer{NetDialer: &net.Dialer{Timeout: dialTimeout}, Config: t}
 	c, err := d.DialContext(ctx, "tcp", addr)
@@ -74,7 +74,7 @@ func DialCopy(ctx context.Context, addr string, t *tls.Config) (net.Conn, error)
 	var resp *http.Response
 	r := bufio.NewReader(c)
 	if err == nil {
-		resp, err = http.ReadResponse(r, req) //nolint:bodyclose // what follows the header is the connection
+		resp, err = http.ReadResponse(r, req) //nolint:bodyclose // the upgraded connection stays open
 	}
 	if err == nil && resp.StatusCode != http.StatusSwitchingProtocols {
 		err = readError(resp)
@@ -87,12 +87,12 @@ func DialCopy(ctx context.Context, addr string, t *tls.Config) (net.Conn, error)
 	return &buffered{c, r}, nil
 }
 
-// Pipe copies bytes in both directions until one side closes or both are idle for some minutes. It
-// counts the bytes from b to a.
+// Pipe copies bytes in both directions until one side closes or a write times out. It adds the
+// number of bytes from b to a to count, if that is not nil.
 func Pipe(a, b net.Conn, count *atomic.Int64) error {
 	done := make(chan error, 2)
-	go func() { done <- carry(a, b, count) }()
-	go func() { done <- carry(b, a, nil) }()
+	go func() { done <- copyBytes(a, b, count) }()
+	go func() { done <- copyBytes(b, a, nil) }()
 	err := <-done
 	_ = a.Close()
 	_ = b.Close()
@@ -100,14 +100,14 @@ func Pipe(a, b net.Conn, count *atomic.Int64) error {
 	return err
 }
 
-func carry(to, from net.Conn, count *atomic.Int64) error {
+func copyBytes(to, from net.Conn, count *atomic.Int64) error {
 	buf := make([]byte, 256<<10)
 	for {
 		n, err := from.Read(buf)
 		if n > 0 {
-			_ = to.SetWriteDeadline(time.Now().Add(copyIdle))
+			_ = to.SetWriteDeadline(time.Now().Add(copyWriteTimeout))
 			if _, werr := to.Write(buf[:n]); werr != nil {
-				return fmt.Errorf("carry copy: %w", werr)
+				return fmt.Errorf("forward clone stream: %w", werr)
 			}
 			if count != nil {
 				count.Add(int64(n))
@@ -117,7 +117,7 @@ func carry(to, from net.Conn, count *atomic.Int64) error {
 			return nil
 		}
 		if err != nil {
-			return fmt.Errorf("carry copy: %w", err)
+			return fmt.Errorf("forward clone stream: %w", err)
 		}
 	}
 }

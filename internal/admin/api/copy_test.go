@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// The bytes of a copy go through the admin port, for members of the cluster only.
+// A clone stream passes through the admin port, and only cluster members can open one.
 func TestCopyGoesThroughTheAdminPort(t *testing.T) {
 	addr := serve(t, &fakeNode{}, nil, nil)
 	c, err := DialCopy(t.Context(), addr, ClientTLS(credentials(t, "a", 7)))
@@ -37,6 +37,6 @@ func TestCopyGoesThroughTheAdminPort(t *testing.T) {
 		t.Errorf("without a certificate: %v", err)
 	}
 	if _, err := DialCopy(t.Context(), addr, ClientTLS(credentials(t, "b", 7))); err == nil {
-		t.Error("a node of another cluster is let in")
+		t.Error("a node of another cluster was accepted")
 	}
 }

@@ -57,7 +57,7 @@ func (c *CutOff) Problem() Problem {
 	}
 }
 
-// cutOff is what the node's status says of that; nil: it hears a majority.
+// cutOff returns the CutOff of the node's status, or nil if the node is not partitioned.
 func (s *Server) cutOff(ctx context.Context) *CutOff {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
@@ -68,11 +68,13 @@ func (s *Server) cutOff(ctx context.Context) *CutOff {
 	return st.CutOff
 }
 
-// leaderless are the refusals of a node that knows nobody who could do what is asked.
+// leaderless are the errors with which a node refuses a request because it knows no leader or
+// master.
 var leaderless = []string{"no_leader", "no_master", "not_master"}
 
-// explain says in such a refusal that there may be a master out of this node's sight.
-func (s *Server) explain(r *http.Request, e *Error) {
+// explainPartition rewrites a leaderless error on a partitioned node, to say that a master may
+// exist that this node cannot reach.
+func (s *Server) explainPartition(r *http.Request, e *Error) {
 	if !slices.Contains(leaderless, e.Name) {
 		return
 	}

@@ -10,9 +10,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Describer makes entries of the log readable. It is given them in order, without
-// holes, and tells for each value whether it counts: a value does only under the
-// newest epoch before it. The zero Describer has seen no epoch yet.
+// Describer converts log entries to readable form. It must receive them in order and without gaps.
+// It also determines whether each value is void: a value takes effect only if it belongs to the
+// latest epoch before it. The zero Describer has seen no epoch yet.
 type Describer struct {
 	epoch uint64
 	begun bool // an epoch was seen
@@ -54,8 +54,8 @@ func (d *Describer) value(le *LogEntry, data []byte) {
 	rest := v.Events
 	for _, t := range v.Txns {
 		lt := LogTxn{GTID: t.GTID.String(), Bytes: int(t.Size)}
-		if v.Offset == 0 { // not in the middle of one
-			lt.Committed = committed(rest)
+		if v.Offset == 0 { // not a later chunk of a transaction
+			lt.Committed = commitTime(rest)
 			rest = rest[min(t.Size, uint64(len(rest))):]
 		}
 		le.Transactions = append(le.Transactions, lt)
@@ -65,9 +65,9 @@ func (d *Describer) value(le *LogEntry, data []byte) {
 	}
 }
 
-// committed reads when the transaction was committed that events begin with; zero if they do not
-// say it.
-func committed(events []byte) time.Time {
+// commitTime returns the commit time of the first transaction in events, or zero if the events do
+// not record it.
+func commitTime(events []byte) time.Time {
 	h, err := binlog.ParseHeader(events)
 	if err != nil || uint64(h.Size) > uint64(len(events)) {
 		return time.Time{}

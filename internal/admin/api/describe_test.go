@@ -39,7 +39,7 @@ func TestDescribe(t *testing.T) {
 	}
 	yes, no := true, false
 	size := len(binlog.AppendGTID(nil, binlog.Transaction{}, 1, at, 0))
-	one := []LogTxn{{GTID: name + ":5", Bytes: size, Committed: at}, {GTID: name + ":5", Bytes: 30}} // the second one says nothing
+	one := []LogTxn{{GTID: name + ":5", Bytes: size, Committed: at}, {GTID: name + ":5", Bytes: 30}} // the second has no commit time
 	want := []LogEntry{
 		{Instance: 1, Ballot: "3.1", Kind: "membership", Bytes: len(members.Encode()), Detail: "cluster c1 1=a:1 2=b:1"},
 		{Instance: 2, Ballot: "3.1", Kind: "noop"},

@@ -27,7 +27,8 @@ type Discovery struct {
 	Hosts []string `json:"hosts"`
 	// Known are the hosts of the members that the node knows of, whether or not they are in Hosts.
 	Known []string `json:"known,omitempty"`
-	// Former is a cluster that this empty host has been a member of, and Trace the file that says so.
+	// Former is a cluster that this empty host was a member of, and Trace is the file that records
+	// this.
 	Former string `json:"former,omitempty"`
 	Trace  string `json:"trace,omitempty"`
 	// Empty is set while the node has no ID, and no trace of any cluster.
@@ -67,7 +68,9 @@ type HostsRequest struct {
 }
 
 func (r *HostsRequest) check() error { return nil }
-func (r *HostsRequest) note() []any  { return []any{telemetry.KeyMembers, strings.Join(r.Hosts, ",")} }
+func (r *HostsRequest) logAttrs() []any {
+	return []any{telemetry.KeyMembers, strings.Join(r.Hosts, ",")}
+}
 
 // Discoverer is a node that can manage its membership by itself.
 type Discoverer interface {
@@ -99,10 +102,10 @@ func discoveryHandler(report func(known []string) (Discovery, error)) http.Handl
 }
 
 // NewBootstrapServer returns the server of a node that has no ID yet. It answers probes and
-// discovery, and refuses all other requests with the problem that waiting returns. report gets the
-// hosts that the caller of Discover has named.
+// discovery, and refuses all other requests with the problem that waiting returns. report receives
+// the hosts that were passed to Discover.
 func NewBootstrapServer(t func() *tls.Config, log *slog.Logger, report func(known []string) Discovery, waiting func() Problem) *Server {
-	s := &Server{o: ServerOptions{TLS: t}, log: log, mux: http.NewServeMux(), body: bodyLimit}
+	s := &Server{o: ServerOptions{TLS: t}, log: log, mux: http.NewServeMux(), bodyTimeout: bodyLimit}
 	s.mux.HandleFunc("GET /livez", live)
 	s.mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, r *http.Request) {
 		writeJSON(w, r, http.StatusOK, Health{OK: true, State: StateBlank})

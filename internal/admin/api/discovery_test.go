@@ -11,9 +11,9 @@ import (
 	"testing"
 )
 
-func (*wholeNode) NotReady(context.Context) string { return "" }
-func (*wholeNode) Discovery() (Discovery, error)   { return Discovery{Host: "db1"}, nil }
-func (*wholeNode) SetHosts(_ context.Context, r HostsRequest) (HostsRequest, error) {
+func (*fullNode) NotReady(context.Context) string { return "" }
+func (*fullNode) Discovery() (Discovery, error)   { return Discovery{Host: "db1"}, nil }
+func (*fullNode) SetHosts(_ context.Context, r HostsRequest) (HostsRequest, error) {
 	return r, nil
 }
 
@@ -25,21 +25,21 @@ func askWithCertificate(s *Server, path string) *httptest.ResponseRecorder {
 }
 
 func TestDiscoveryRequiresTheSecretButNoKey(t *testing.T) {
-	s := NewServer(ServerOptions{Node: &wholeNode{}, Vouch: func(*tls.ConnectionState) error { return errors.New("no member's key") }})
+	s := NewServer(ServerOptions{Node: &fullNode{}, Vouch: func(*tls.ConnectionState) error { return errors.New("no member's key") }})
 	if w := askWithCertificate(s, discoveryPath); w.Code != http.StatusOK {
 		t.Errorf("with a certificate: %d %s", w.Code, w.Body)
 	}
-	if w := askAs(s, "GET "+discoveryPath, "members", true); w.Code != http.StatusUnauthorized {
+	if w := requestWithToken(s, "GET "+discoveryPath, "members", true); w.Code != http.StatusUnauthorized {
 		t.Errorf("with a token: %d %s", w.Code, w.Body)
 	}
 }
 
 func TestBootstrapServer(t *testing.T) {
-	s := NewBootstrapServer(nil, NewServer(ServerOptions{Node: &wholeNode{}}).log, func([]string) Discovery { return Discovery{} }, func() Problem {
+	s := NewBootstrapServer(nil, NewServer(ServerOptions{Node: &fullNode{}}).log, func([]string) Discovery { return Discovery{} }, func() Problem {
 		return Problem{Name: "members_silent", Reason: "db2 does not respond"}
 	})
 	for path, want := range map[string]int{"/livez": 200, "/healthz": 200, "/readyz": 503, "/v1/status": 503, discoveryPath: 401} {
-		if w := askAs(s, "GET "+path, "", true); w.Code != want || strings.Contains(w.Body.String(), "db2") {
+		if w := requestWithToken(s, "GET "+path, "", true); w.Code != want || strings.Contains(w.Body.String(), "db2") {
 			t.Errorf("%s without a certificate: %d %s", path, w.Code, w.Body)
 		}
 	}

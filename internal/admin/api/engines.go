@@ -9,7 +9,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// EngineKeeper is a node that knows the members' engines.
+// EngineKeeper is a node that knows the members' MySQL releases.
 type EngineKeeper interface {
 	Engines(ctx context.Context) ([]MemberEngine, error)
 	// AllowSeries lets a member's next start upgrade its data to a later series.
@@ -24,7 +24,7 @@ type MemberEngine struct {
 	Next   string       `json:"next"`
 	// Latest is the release that an upgrade to a later series would select. Older releases omit it.
 	Latest string `json:"latest,omitempty"`
-	// Problem is why that is not known.
+	// Problem is the reason why the releases are unknown.
 	Problem string `json:"problem,omitempty"`
 }
 
@@ -41,7 +41,7 @@ func (r *SeriesRequest) check() error {
 	return nil
 }
 
-func (r *SeriesRequest) note() []any {
+func (r *SeriesRequest) logAttrs() []any {
 	return []any{telemetry.KeyMember, uint64(r.Member), telemetry.KeyVersion, r.Series}
 }
 
@@ -60,14 +60,14 @@ func (s *Server) engineRoutes(route func(method, path string, h http.HandlerFunc
 		defer cancel()
 		all, err := k.Engines(ctx)
 		for i := range all {
-			all[i].Problem = inOneLine(all[i].Problem)
+			all[i].Problem = joinLines(all[i].Problem)
 		}
-		s.answer(w, r, all, err)
+		s.respond(w, r, all, err)
 	})
 	route("POST", seriesPath, post(s, "upgrade to a later series requested", switchTimeout, k.AllowSeries))
 }
 
-// Engines asks for the members' engines.
+// Engines returns the members' MySQL releases.
 func Engines(ctx context.Context, c *Client) ([]MemberEngine, error) {
 	var all []MemberEngine
 	err := c.do(ctx, "GET", enginesPath, nil, nil, &all)

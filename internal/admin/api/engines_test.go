@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func (*wholeNode) AllowSeries(_ context.Context, req SeriesRequest) (SeriesRequest, error) {
+func (*fullNode) AllowSeries(_ context.Context, req SeriesRequest) (SeriesRequest, error) {
 	return req, nil
 }
 

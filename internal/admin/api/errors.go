@@ -7,14 +7,13 @@ import (
 	"strings"
 )
 
-// Error is a refusal or a failure as it goes over the wire. A Node returns one,
-// wrapped or not, to choose the name, the hint and the HTTP status; any other
-// error becomes "internal".
+// Error is the wire form of a refusal or a failure. A Node returns one, wrapped or not, to choose
+// the name, the hint and the HTTP status; any other error becomes "internal".
 type Error struct {
 	// Status is the HTTP status.
 	Status int `json:"-"`
 	Problem
-	// cause is what errors.Is and errors.As see; it stays in this process.
+	// cause is visible to errors.Is and errors.As. It is not sent to the client.
 	cause error
 }
 
@@ -72,20 +71,20 @@ func toError(err error) *Error {
 		return &out
 	case errors.Is(err, context.DeadlineExceeded):
 		return &Error{Status: http.StatusGatewayTimeout, Problem: Problem{
-			"timeout", inOneLine(err.Error()), "the outcome is unknown: check the status, then try again"}}
+			"timeout", joinLines(err.Error()), "the outcome is unknown: check the status, then try again"}}
 	}
 	return &Error{Status: http.StatusInternalServerError, Problem: Problem{
-		"internal", inOneLine(err.Error()), HintOf(err)}}
+		"internal", joinLines(err.Error()), HintOf(err)}}
 }
 
-// inOneLine joins the lines of a reason: joined errors have one for each, which would look like
-// several messages where they are printed.
-func inOneLine(text string) string { return strings.ReplaceAll(text, "\n", "; ") }
+// joinLines joins the lines of a reason. Joined errors have one line each, which would look like
+// several messages when printed.
+func joinLines(text string) string { return strings.ReplaceAll(text, "\n", "; ") }
 
-// eachInOneLine does the same with several.
-func eachInOneLine(list []string) {
+// joinLinesOfEach applies joinLines to each element of list.
+func joinLinesOfEach(list []string) {
 	for i := range list {
-		list[i] = inOneLine(list[i])
+		list[i] = joinLines(list[i])
 	}
 }
 

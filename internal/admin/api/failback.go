@@ -17,7 +17,7 @@ type FormerSource struct {
 	// NativeHash is the mysql_native_password hash with which it logs in to the failback account.
 	// Without one, it uses that account's own plugin.
 	NativeHash []byte `json:"native_hash,omitempty"`
-	// By is who asks, for the history of the settings.
+	// By is the caller's self-reported identity, for the settings history.
 	By string `json:"by,omitempty"`
 }
 
@@ -29,11 +29,15 @@ func (r *FormerSource) check() error {
 	return checkBy(r.By)
 }
 
-func (r *FormerSource) note() []any { return []any{telemetry.KeyName, r.UUID, telemetry.KeyUser, r.By} }
+func (r *FormerSource) logAttrs() []any {
+	return []any{telemetry.KeyName, r.UUID, telemetry.KeyUser, r.By}
+}
 
-// FailbackKeeper is a Node that can serve its cluster's former source. Any member can be asked.
+// FailbackKeeper is a Node that can serve its cluster's former source. It can be called on any
+// member.
 type FailbackKeeper interface {
-	// SetFormerSource updates what the cluster has noted at the cut-over, and returns the cut-over.
+	// SetFormerSource updates the description of the source that was recorded at the cut-over, and
+	// returns the result of the cut-over.
 	SetFormerSource(ctx context.Context, req FormerSource) (FollowResult, error)
 }
 

@@ -31,6 +31,7 @@ type Estimate struct {
 	Complete bool `json:"complete"`
 }
 
+// String formats the estimate, such as "about 1.5s" or "unknown, at least 30s".
 func (e Estimate) String() string {
 	switch d := time.Duration(e.Seconds); {
 	case e.Complete:
@@ -69,6 +70,7 @@ type Operation struct {
 	Waiting bool `json:"waiting,omitempty"`
 }
 
+// String describes the operation on one line.
 func (o *Operation) String() string {
 	what := o.Kind
 	switch {
@@ -137,7 +139,7 @@ func (b *Backlog) String() string {
 	return text + "; time left: " + b.Remaining.String()
 }
 
-// Failover estimates for how long nobody could write if the master were lost now.
+// Failover estimates how long writes would be unavailable if the master were lost now.
 type Failover struct {
 	// Estimate is the lease plus the backlog of Member. It is absent if no failover is possible.
 	Estimate *Estimate `json:"estimate,omitempty"`

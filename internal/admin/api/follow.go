@@ -36,8 +36,8 @@ type FollowStart struct {
 	// Others are the addresses, host:port, of further members if the source is another cluster. The
 	// first one that responds is used.
 	Others []string `json:"others,omitempty"`
-	// User may read the binary log there (REPLICATION SLAVE, REPLICATION CLIENT), and make the
-	// server read-only if the cluster is to take over.
+	// User is an account that may read the source's binary log (REPLICATION SLAVE, REPLICATION
+	// CLIENT). For the cut-over, it must also be allowed to make the server read-only.
 	User     string `json:"user"`
 	Password string `json:"password"`
 	// CA, in PEM, has signed the server's certificate. If it is set, the server must use TLS with a
@@ -69,17 +69,17 @@ const (
 type FollowStatus struct {
 	State  string `json:"state"`
 	Source string `json:"source,omitempty"` // host:port
-	// Version and UUID are the server's own.
+	// Version and UUID are those of the source server.
 	Version string `json:"version,omitempty"`
 	UUID    string `json:"uuid,omitempty"`
 	// Leading means that the status is the leader's.
 	Leading bool `json:"leading,omitempty"`
-	// Connected says that the leader reads the binary log now.
+	// Connected is set while the leader is reading the source's binary log.
 	Connected bool `json:"connected"`
 	// File and Position are the end of the newest transaction that is in the cluster's log.
 	File     string `json:"file,omitempty"`
 	Position uint64 `json:"position,omitempty"`
-	// Transactions counts those that came since the leader began to read.
+	// Transactions is the number of transactions received since the leader began to replicate.
 	Transactions uint64 `json:"transactions"`
 	// Lag is how far the data on the leader's server is behind the source.
 	Lag Seconds `json:"lag_seconds"`
@@ -92,7 +92,7 @@ type FollowStatus struct {
 	// Skipped are statements that no member can execute, newest last. They are omitted, and must be
 	// run manually if they matter.
 	Skipped []rowdata.Value `json:"skipped,omitempty"`
-	// SourceGTIDs is what the server had when it was last asked.
+	// SourceGTIDs is the source server's GTID set when it was last queried.
 	SourceGTIDs string `json:"source_gtids,omitempty"`
 	// Compared is the result of comparing rows with the source; empty until a comparison has begun.
 	Compared *FollowCompared `json:"compared,omitempty"`
@@ -147,7 +147,7 @@ func (r *FollowResume) check() error {
 	return checkBy(r.By)
 }
 
-func (r *FollowResume) note() []any {
+func (r *FollowResume) logAttrs() []any {
 	return []any{telemetry.KeyReason, r.Action, telemetry.KeyGTIDs, r.GTID, telemetry.KeyUser, r.By}
 }
 
@@ -161,7 +161,8 @@ type FollowCompared struct {
 	Done time.Time `json:"done,omitzero"`
 	// Differ names tables with rows that differ, each in a sentence.
 	Differ []string `json:"differ,omitempty"`
-	// Differences are the same with their keys apart. Earlier releases send only Differ.
+	// Differences describe the same tables, with the keys in a separate field. Earlier releases
+	// send only Differ.
 	Differences []RowDifference `json:"differences,omitempty"`
 	// Skipped are tables that cannot be compared, with reasons.
 	Skipped []rowdata.Message `json:"skipped,omitempty"`
@@ -171,10 +172,11 @@ type FollowCompared struct {
 
 // RowDifference describes rows of one table that differ.
 type RowDifference struct {
-	Summary string        `json:"summary"`        // has no values of rows
+	Summary string        `json:"summary"`        // contains no row values
 	Keys    rowdata.Value `json:"keys,omitempty"` // of some of the rows
 }
 
+// String returns the summary, followed by the keys if there are any.
 func (d RowDifference) String() string {
 	if d.Keys == "" {
 		return d.Summary
@@ -199,8 +201,8 @@ func (c *FollowCompared) AllDifferences() []RowDifference {
 	return list
 }
 
-// NotCompared names the refusal of a cut-over that waits for a comparison of rows, and waives that in
-// FollowFinish.Accept. The request is to be repeated.
+// NotCompared is the name of the error with which a cut-over is refused until the rows have been
+// compared. The caller should retry. In FollowFinish.Accept, it waives the comparison.
 const NotCompared = "not_compared"
 
 // FollowFinish requests the cut-over from the source server.
@@ -245,7 +247,7 @@ const (
 	followResumePath = "/v1/follow/resume"
 )
 
-// maxOthers is more than a cluster has.
+// maxOthers limits FollowStart.Others. It exceeds the size of a cluster.
 const maxOthers = 16
 
 // Address is host:port.
@@ -256,7 +258,8 @@ func (r *FollowStart) check() error {
 	case r.Host == "" || r.Port < 1 || r.Port > 65535:
 		return BadRequest("bad_source", fmt.Sprintf("%q is not a server address", r.Address()), "specify its host and port")
 	case r.User == "":
-		return BadRequest("bad_source", "no account on the source server is specified", "the account needs the REPLICATION SLAVE and REPLICATION CLIENT privileges")
+		return BadRequest("bad_source", "no account on the source server is specified",
+			"the account needs the REPLICATION SLAVE and REPLICATION CLIENT privileges")
 	case err != nil:
 		return badGTIDs(r.GTIDs)
 	case r.Back && set.Empty():
@@ -264,21 +267,23 @@ func (r *FollowStart) check() error {
 	case len(r.Others) > 0 && set.Empty():
 		return BadRequest("bad_source", "a source without GTIDs can have only one address", "specify a single address")
 	case len(r.Others) > maxOthers || slices.ContainsFunc(r.Others, func(a string) bool { _, _, err := net.SplitHostPort(a); return err != nil }):
-		return BadRequest("bad_source", fmt.Sprintf("%q are not valid member addresses", r.Others), fmt.Sprintf("specify each as HOST:PORT, and at most %d", maxOthers))
+		return BadRequest("bad_source", fmt.Sprintf("%q are not valid member addresses", r.Others),
+			fmt.Sprintf("specify each as HOST:PORT, and at most %d", maxOthers))
 	case set.Empty() == (r.File == ""):
-		return BadRequest("bad_place", "the start position is not specified", "specify either the GTID set that the data contains, or a file and position in the source server's binary log")
+		return BadRequest("bad_place", "the start position is not specified",
+			"specify either the GTID set that the data contains, or a file and position in the source server's binary log")
 	}
 	return checkBy(r.By)
 }
 
-func (r *FollowStart) note() []any {
+func (r *FollowStart) logAttrs() []any {
 	return []any{telemetry.KeyFrom, r.Address(), telemetry.KeyGTIDs, r.GTIDs, telemetry.KeyFile, r.File, telemetry.KeyUser, r.By}
 }
 
-func (r *FollowFinish) check() error { return checkBy(r.By) }
-func (r *FollowFinish) note() []any  { return []any{telemetry.KeyUser, r.By} }
-func (r *FollowAbort) check() error  { return checkBy(r.By) }
-func (r *FollowAbort) note() []any   { return []any{telemetry.KeyUser, r.By} }
+func (r *FollowFinish) check() error    { return checkBy(r.By) }
+func (r *FollowFinish) logAttrs() []any { return []any{telemetry.KeyUser, r.By} }
+func (r *FollowAbort) check() error     { return checkBy(r.By) }
+func (r *FollowAbort) logAttrs() []any  { return []any{telemetry.KeyUser, r.By} }
 
 func (s *Server) followRoutes(route func(method, path string, h http.HandlerFunc)) {
 	k, ok := s.o.Node.(Follower)
@@ -289,7 +294,7 @@ func (s *Server) followRoutes(route func(method, path string, h http.HandlerFunc
 		ctx, cancel := context.WithTimeout(r.Context(), statusTimeout)
 		defer cancel()
 		st, err := k.FollowStatus(ctx)
-		s.answer(w, r, st, err)
+		s.respond(w, r, st, err)
 	})
 	route("POST", followStartPath, post(s, "import requested", switchTimeout, k.StartFollow))
 	route("POST", followFinishPath, post(s, "cut-over requested", 10*time.Minute, k.FinishFollow))

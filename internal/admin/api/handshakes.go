@@ -10,30 +10,30 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// The limits of what is said about refused handshakes.
+// The rate limit for logging refused TLS handshakes.
 const (
-	handshakeAgain   = time.Minute // one of the same client is not repeated within
-	handshakeClients = 64          // clients that are remembered for that; more are not told apart
+	handshakeWarnInterval = time.Minute // minimum interval between warnings about one client
+	handshakeClients      = 64          // clients that are tracked; the table is reset when it is full
 )
 
-// handshakes takes what net/http says about connections. That a client's certificate,
-// or this node's, was refused is worth a line: it is a stranger, or somebody who takes
-// this node for another. All else, such as a client that hangs up, is for debugging.
-type handshakes struct {
+// handshakeLog receives the error log of net/http. A refused certificate, the client's or this
+// node's, is logged as a warning: the client is foreign, or has mistaken this node for another.
+// Everything else, such as a client that disconnects, is logged at debug level.
+type handshakeLog struct {
 	log *slog.Logger
 
-	mu   sync.Mutex
-	told map[string]time.Time // by the client's host
+	mu         sync.Mutex
+	lastWarned map[string]time.Time // by the client's host
 }
 
-// handshakePrefix is in front of what net/http says about a failed handshake.
+// handshakePrefix begins net/http's message about a failed handshake.
 const handshakePrefix = "http: TLS handshake error from "
 
-// Write takes one message.
-func (h *handshakes) Write(b []byte) (int, error) {
+// Write logs one message from net/http.
+func (h *handshakeLog) Write(b []byte) (int, error) {
 	text := strings.TrimSpace(string(b))
 	client, why, ok := strings.Cut(strings.TrimPrefix(text, handshakePrefix), ": ")
-	if !ok || !strings.HasPrefix(text, handshakePrefix) || !strings.Contains(why, "certificate") || !h.fresh(client, time.Now()) {
+	if !ok || !strings.HasPrefix(text, handshakePrefix) || !strings.Contains(why, "certificate") || !h.shouldWarn(client, time.Now()) {
 		h.log.Debug("connection failed", telemetry.KeyReason, text)
 		return len(b), nil
 	}
@@ -45,20 +45,21 @@ func (h *handshakes) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// fresh reports that nothing was said about the client lately.
-func (h *handshakes) fresh(client string, now time.Time) bool {
+// shouldWarn reports whether no warning about the client was logged recently, and if so records
+// this one.
+func (h *handshakeLog) shouldWarn(client string, now time.Time) bool {
 	host, _, err := net.SplitHostPort(client)
 	if err != nil {
 		host = client
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if at, ok := h.told[host]; ok && now.Sub(at) < handshakeAgain {
+	if at, ok := h.lastWarned[host]; ok && now.Sub(at) < handshakeWarnInterval {
 		return false
 	}
-	if len(h.told) >= handshakeClients || h.told == nil {
-		h.told = map[string]time.Time{}
+	if len(h.lastWarned) >= handshakeClients || h.lastWarned == nil {
+		h.lastWarned = map[string]time.Time{}
 	}
-	h.told[host] = now
+	h.lastWarned[host] = now
 	return true
 }

@@ -32,9 +32,9 @@ func (l *lockedBuffer) String() string {
 	return l.b.String()
 }
 
-// A token that is shown to a node of another cluster is refused by who holds it, with
-// a hint, and the node says so as well; once, however often it is tried.
-func TestStrangersAreToldOf(t *testing.T) {
+// A client refuses to send its token to a node of another cluster, and gets a hint. The node logs
+// one warning, however often the client retries.
+func TestHandshakeWithOtherClusterIsLoggedOnce(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -54,23 +54,23 @@ func TestStrangersAreToldOf(t *testing.T) {
 	for range 3 {
 		_, err = NewClient([]string{l.Addr().String()}, token.ClientConfig()).Redeem(t.Context(), RedeemRequest{Token: token.String()})
 		if e := toError(err); e.Name != "other_cluster" || !strings.Contains(e.Reason, "token's cluster") || !strings.Contains(e.Hint, "--seed") {
-			t.Errorf("the holder is told %+v", e.Problem)
+			t.Errorf("the client got %+v", e.Problem)
 		}
 	}
 	limit := time.After(30 * time.Second)
 	for !strings.Contains(out.String(), "secret or token of another cluster") {
 		select {
 		case <-limit:
-			t.Fatalf("the node says nothing: %s", out.String())
+			t.Fatalf("the node logged no warning: %s", out.String())
 		case <-time.After(time.Millisecond):
 		}
 	}
 	if n := strings.Count(out.String(), "connection refused"); n != 1 {
-		t.Errorf("the node says it %d times:\n%s", n, out.String())
+		t.Errorf("the node logged the warning %d times:\n%s", n, out.String())
 	}
 }
 
-func TestHandshakesAreToldApart(t *testing.T) {
+func TestHandshakeErrorsAreClassified(t *testing.T) {
 	for text, want := range map[string]string{
 		"http: TLS handshake error from 10.0.0.1:5: EOF":                                                   "",
 		"http: TLS handshake error from 10.0.0.1:5: remote error: tls: bad certificate":                    "another cluster",
@@ -79,17 +79,17 @@ func TestHandshakesAreToldApart(t *testing.T) {
 		"certificate": "",
 	} {
 		var out lockedBuffer
-		h := &handshakes{log: slog.New(slog.NewTextHandler(&out, nil))}
+		h := &handshakeLog{log: slog.New(slog.NewTextHandler(&out, nil))}
 		fmt.Fprint(h, text+"\n")
 		if got := out.String(); want == "" && got != "" || !strings.Contains(got, want) {
 			t.Errorf("%s: %s", text, got)
 		}
 	}
-	h := &handshakes{}
+	h := &handshakeLog{}
 	now := time.Now()
 	for i := range 10 * handshakeClients {
-		if !h.fresh(fmt.Sprintf("10.0.%d.%d:1", i/256, i%256), now) || len(h.told) > handshakeClients {
-			t.Fatalf("client %d: %d are remembered", i, len(h.told))
+		if !h.shouldWarn(fmt.Sprintf("10.0.%d.%d:1", i/256, i%256), now) || len(h.lastWarned) > handshakeClients {
+			t.Fatalf("client %d: %d are remembered", i, len(h.lastWarned))
 		}
 	}
 }

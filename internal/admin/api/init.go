@@ -9,14 +9,14 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// userForm is what the name of a client account may look like: MySQL's limit is
-// 32 characters, and mysql.* and phxsql_* belong to the servers themselves.
-var userForm = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_.-]{0,31}$`)
+// userPattern matches valid names of client accounts. MySQL's limit is 32 characters. The names
+// mysql.* and phxsql_* are reserved for internal accounts.
+var userPattern = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_.-]{0,31}$`)
 
-// minPassword is the least length of a client account's password.
+// minPassword is the minimum length of a client account's password.
 const minPassword = 8
 
-// check says what is wrong with the form of the request.
+// check validates the request.
 func (r *InitRequest) check() error {
 	if len(r.Members) == 0 {
 		return BadRequest("no_members", "the list of members is empty", "specify all members of the new cluster: --members 1=host:port,2=host:port,3=host:port")
@@ -33,7 +33,8 @@ func (r *InitRequest) check() error {
 		case ids[m.ID]:
 			return BadRequest("bad_member", fmt.Sprintf("member %d is specified twice", m.ID), "")
 		case err != nil || port == "":
-			return BadRequest("bad_member", fmt.Sprintf("the address %q of member %d is not host:port", m.Peer, m.ID), "use the address of its peer port (listen.peer)")
+			return BadRequest("bad_member", fmt.Sprintf("the address %q of member %d is not host:port", m.Peer, m.ID),
+				"use the address of its peer port (listen.peer)")
 		case peers[m.Peer]:
 			return BadRequest("bad_member", fmt.Sprintf("two members have the address %s", m.Peer), "")
 		}
@@ -42,7 +43,7 @@ func (r *InitRequest) check() error {
 	return r.checkUser()
 }
 
-func (r *InitRequest) note() []any { return []any{telemetry.KeyCount, len(r.Members)} }
+func (r *InitRequest) logAttrs() []any { return []any{telemetry.KeyCount, len(r.Members)} }
 
 func (r *InitRequest) checkUser() error {
 	switch {
@@ -50,7 +51,7 @@ func (r *InitRequest) checkUser() error {
 		return BadRequest("bad_user", "a password is specified without a user", "specify the account: --user NAME")
 	case r.User == "":
 		return nil
-	case !userForm.MatchString(r.User):
+	case !userPattern.MatchString(r.User):
 		return BadRequest("bad_user", fmt.Sprintf("%q is not a valid name for a client account", r.User),
 			"use at most 32 letters, digits, dots, dashes and underscores, starting with a letter")
 	case reserved(r.User):

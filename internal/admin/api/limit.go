@@ -10,15 +10,15 @@ import (
 	"time"
 )
 
-// Limits of what one client can hold.
+// Limits on the resources that one client can occupy.
 const (
 	maxConns  = 128              // connections from one address; see sharedListener
 	bodyLimit = 10 * time.Second // for the body of a request
 )
 
-// timedBodies gives each request a time in which its body must have come. readJSON lifts it when
-// it has, so that what is asked for may take longer.
-func timedBodies(next http.Handler, limit time.Duration) http.Handler {
+// withBodyTimeout sets a deadline for receiving each request's body. readJSON clears it once the
+// body has arrived, so that the operation itself may take longer.
+func withBodyTimeout(next http.Handler, limit time.Duration) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.ContentLength != 0 {
 			_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(limit)) // tests have no connection
@@ -35,7 +35,7 @@ type sharedListener struct {
 	held map[string][]*sharedConn // by address, oldest first
 }
 
-// Accept waits for a connection from an address that has room for it.
+// Accept returns the next connection that the per-address limit permits.
 func (l *sharedListener) Accept() (net.Conn, error) {
 	for {
 		raw, err := l.Listener.Accept()
@@ -84,7 +84,7 @@ type sharedConn struct {
 	busy     atomic.Bool
 }
 
-// Close ends the connection and gives its room back.
+// Close closes the connection and releases its slot.
 func (c *sharedConn) Close() error {
 	l := c.listener
 	l.mu.Lock()

@@ -15,15 +15,15 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/ticks"
 )
 
-// A client that never ends its request held a connection for ever.
-func TestABodyThatTricklesIsGivenUp(t *testing.T) {
+// A client that never completes its request must not hold a connection indefinitely.
+func TestSlowRequestBodyTimesOut(t *testing.T) {
 	l, err := net.Listen("tcp", net.JoinHostPort(netlab.Loopback(), "0"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	cred := credentials(t, "a", 1)
 	s := NewServer(ServerOptions{Node: &fakeNode{}, TLS: func() *tls.Config { return ServerTLS(cred) }})
-	s.body = 300 * time.Millisecond
+	s.bodyTimeout = 300 * time.Millisecond
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- s.Serve(ctx, l) }()
@@ -44,7 +44,7 @@ func TestABodyThatTricklesIsGivenUp(t *testing.T) {
 	stop := time.AfterFunc(time.Minute, func() { c.Close() })
 	defer stop.Stop()
 	go func() {
-		for range ticks.Every(ctx, s.body/20) {
+		for range ticks.Every(ctx, s.bodyTimeout/20) {
 			if _, err := io.WriteString(c, " "); err != nil {
 				return
 			}

@@ -13,21 +13,21 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 )
 
-// LogFinder is a node that finds rows in its log.
+// LogFinder is a node that can search its log for changes.
 type LogFinder interface {
-	// FindChanges calls f for all that is found, in the order of the log.
+	// FindChanges calls f for each matching change, in log order.
 	FindChanges(ctx context.Context, q LogQuery, f func(LogChange) error) error
 }
 
 // LogQuery selects changes. An empty field matches everything.
 type LogQuery struct {
-	// From and To are when transactions were committed, by the clocks of the masters.
+	// From and To bound the commit time, by the masters' clocks.
 	From, To time.Time
-	// GTIDs is a set of transactions, as MySQL writes it.
+	// GTIDs is a GTID set in MySQL's notation.
 	GTIDs string
-	// Tables are names with their schema: shop.orders.
+	// Tables are schema-qualified names, such as shop.orders.
 	Tables []string
-	// Keys are values that a row has, each COLUMN=VALUE; or VALUE alone for the primary key.
+	// Keys select rows, each as COLUMN=VALUE, or as VALUE alone for the primary key.
 	Keys []string
 }
 
@@ -37,14 +37,14 @@ type LogChange struct {
 	Committed time.Time `json:"committed,omitzero"`
 	// Kind is insert, update, delete, statement, or note: something that could not be searched.
 	Kind string `json:"kind"`
-	// Table is there for rows, with its schema. Before and After are the row's columns; one of
-	// them is absent for a row that was inserted or deleted.
+	// Table is the schema-qualified table of a row change. Before and After are the row images.
+	// Before is absent for an insert, and After for a delete.
 	Table  string     `json:"table,omitempty"`
 	Before []LogValue `json:"before,omitempty"`
 	After  []LogValue `json:"after,omitempty"`
 	// Incomplete says that the log does not have all columns of the row.
 	Incomplete bool `json:"incomplete,omitempty"`
-	// Schema is where a statement ran.
+	// Schema is the default database of a statement.
 	Schema string `json:"schema,omitempty"`
 	// Text is the statement or the note.
 	Text string `json:"text,omitempty"`
@@ -64,7 +64,7 @@ type LogValue struct {
 	Column string `json:"column"`
 	// Value is nil for NULL.
 	Value *string `json:"value"`
-	// Partial says that the log has only what has changed in the value, which is absent.
+	// Partial is set if the log has only a partial update of the value. Value is then nil.
 	Partial bool `json:"partial,omitempty"`
 }
 
@@ -83,8 +83,8 @@ func (s *Server) findRoutes(route func(method, path string, h http.HandlerFunc))
 	}
 }
 
-// find streams changes, one JSON object a line. The answer begins at once: a search may take long
-// before it finds something.
+// find streams changes, one JSON object per line. It sends the header immediately, because a search
+// may take a long time to find its first result.
 func (s *Server) find(w http.ResponseWriter, r *http.Request, k LogFinder) {
 	q, err := readLogQuery(r.URL.Query())
 	if err != nil {
@@ -94,10 +94,10 @@ func (s *Server) find(w http.ResponseWriter, r *http.Request, k LogFinder) {
 	rc := http.NewResponseController(w)
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	w.WriteHeader(http.StatusOK)
-	_ = rc.Flush() // not there in tests without a connection, as the deadline
+	_ = rc.Flush() // like deadlines, unsupported in tests without a connection
 	enc := json.NewEncoder(w)
 	line := func(l findLine) error {
-		_ = rc.SetWriteDeadline(time.Now().Add(streamWrite))
+		_ = rc.SetWriteDeadline(time.Now().Add(streamWriteTimeout))
 		return enc.Encode(l)
 	}
 	if err := k.FindChanges(r.Context(), q, func(c LogChange) error { return line(findLine{Change: &c}) }); err != nil {
@@ -118,7 +118,7 @@ func readLogQuery(v url.Values) (q LogQuery, err error) {
 	return q, q.Check()
 }
 
-// Check says what is wrong with the form of the query.
+// Check validates the query.
 func (q *LogQuery) Check() error {
 	if _, err := gtid.ParseSet(q.GTIDs); err != nil {
 		return badGTIDs(q.GTIDs)
@@ -138,7 +138,7 @@ func badGTIDs(text string) error {
 	return BadRequest("bad_gtid", fmt.Sprintf("%q is not a GTID set", text), "use UUID:NUMBER, as shown by 'phxsql log dump' and @@gtid_executed")
 }
 
-// FindChanges calls f for all changes in the log of the node that answers that match the query.
+// FindChanges calls f for each matching change in the log of the responding node.
 func (c *Client) FindChanges(ctx context.Context, q LogQuery, f func(LogChange) error) error {
 	v := url.Values{"gtids": {q.GTIDs}, "table": q.Tables, "key": q.Keys}
 	for name, at := range map[string]time.Time{"from": q.From, "to": q.To} {
@@ -166,7 +166,7 @@ func readChanges(body io.Reader, f func(LogChange) error) error {
 		case err != nil:
 			return fmt.Errorf("read search results: the stream was interrupted: %w", err)
 		case l.Error != nil:
-			l.Error.Status = http.StatusInternalServerError // the stream's own was sent before it was known
+			l.Error.Status = http.StatusInternalServerError // the HTTP status was sent before the error occurred
 			return l.Error
 		case l.End:
 			return nil

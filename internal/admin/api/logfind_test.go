@@ -34,7 +34,7 @@ func TestFindChanges(t *testing.T) {
 	}
 	var e *Error
 	if err := c.FindChanges(t.Context(), LogQuery{Keys: []string{"1"}}, count); !errors.As(err, &e) || e.Name != "no_such_transaction" || seen != 2 {
-		t.Errorf("an error behind what was found: %v", err)
+		t.Errorf("an error after the first result: %v", err)
 	}
 	for name, wrong := range map[string]LogQuery{
 		"bad_gtid": {GTIDs: "x"}, "bad_table": {Tables: []string{"orders"}}, "bad_range": {From: time.Unix(2, 0), To: time.Unix(1, 0)},

@@ -14,11 +14,12 @@ type AddRequest struct {
 	ID   paxos.NodeID `json:"id"`
 	Peer string       `json:"peer"` // host:port
 	Name string       `json:"name,omitempty"`
-	// Role is what it will be when it has caught up: voter, witness or learner.
+	// Role is the node's role once it has caught up: voter, witness or learner.
 	Role string `json:"role"`
 	// Replace is the name or ID of the member that is removed when the new one takes its role.
 	Replace string `json:"replace,omitempty"`
-	// Key is the node's own; it is given with a token only, in the query: see RedeemRequest.
+	// Key is the node's public key. It is sent only with a join token, as a query parameter; see
+	// RedeemRequest.
 	Key identity.PublicKey `json:"-"`
 }
 
@@ -33,7 +34,7 @@ func (r *AddRequest) check() error {
 	return nil
 }
 
-func (r *AddRequest) note() []any {
+func (r *AddRequest) logAttrs() []any {
 	return []any{telemetry.KeyMember, uint64(r.ID), telemetry.KeyAddr, r.Peer}
 }
 
@@ -44,17 +45,17 @@ type RemoveRequest struct {
 	Force bool `json:"force_lose_majority,omitempty"`
 }
 
-func (r *RemoveRequest) check() error { return named(r.Member) }
-func (r *RemoveRequest) note() []any  { return []any{telemetry.KeyName, r.Member} }
+func (r *RemoveRequest) check() error    { return requireMember(r.Member) }
+func (r *RemoveRequest) logAttrs() []any { return []any{telemetry.KeyName, r.Member} }
 
-// RoleRequest changes what a member with data does.
+// RoleRequest promotes a learner to voter, or demotes a voter to learner.
 type RoleRequest struct {
 	Member string `json:"member"` // name or id
 	Role   string `json:"role"`   // voter or learner
 }
 
-func (r *RoleRequest) check() error { return named(r.Member) }
-func (r *RoleRequest) note() []any {
+func (r *RoleRequest) check() error { return requireMember(r.Member) }
+func (r *RoleRequest) logAttrs() []any {
 	return []any{telemetry.KeyName, r.Member, telemetry.KeyState, r.Role}
 }
 
@@ -73,7 +74,7 @@ func RoleOf(word string) paxos.Role {
 	return 0
 }
 
-// Member is a member as the log names it.
+// Member is a member as recorded in the replicated log.
 type Member struct {
 	ID   paxos.NodeID `json:"id"`
 	Role string       `json:"role"`
@@ -87,8 +88,8 @@ type MembersResult struct {
 	Members []Member `json:"members"`
 }
 
-// named refuses a request that names no member.
-func named(member string) error {
+// requireMember rejects a request that names no member.
+func requireMember(member string) error {
 	if member == "" {
 		return BadRequest("bad_member", "no member is specified", "'phxsql member list' shows the members")
 	}

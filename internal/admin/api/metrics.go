@@ -18,10 +18,11 @@ type statusMetrics struct {
 	telemetry.Descriptions
 }
 
-var states = []State{StateBlank, StateJoining, StateRemoved, StateWitness, StateStarting, StateProving, StateFollower, StatePromoting, StateMaster, StateDemoting, StateFaulty, StateUnknown}
+var states = []State{StateBlank, StateJoining, StateRemoved, StateWitness, StateStarting, StateProving,
+	StateFollower, StatePromoting, StateMaster, StateDemoting, StateFaulty, StateUnknown}
 
-// newStatusMetrics returns a gatherer of its own, so that a node which has
-// registered nothing has these.
+// newStatusMetrics returns a separate gatherer, so that these metrics exist even if the node has
+// registered no others.
 func newStatusMetrics(n Node) prometheus.Gatherer {
 	m := &statusMetrics{node: n, Descriptions: telemetry.Descriptions{}}
 	for _, d := range []struct {
@@ -70,8 +71,8 @@ func newStatusMetrics(n Node) prometheus.Gatherer {
 	return r
 }
 
-// Collect asks the node and sends what it says. A node that does not answer in
-// time has no such metrics, which an alert can notice.
+// Collect converts the node's status to metrics. If the node does not respond in time, the metrics
+// are absent, which an alert can detect.
 func (m *statusMetrics) Collect(ch chan<- prometheus.Metric) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
@@ -99,9 +100,9 @@ func (m *statusMetrics) Collect(ch chan<- prometheus.Metric) {
 		gauge("phxsql_backup_tried_age_seconds", max(0, st.Time.Sub(at).Seconds()))
 	}
 	for _, s := range st.Members {
-		gauge("phxsql_member_up", truth(s.Alive), strconv.FormatUint(uint64(s.ID), 10), s.Name)
+		gauge("phxsql_member_up", boolToFloat(s.Alive), strconv.FormatUint(uint64(s.ID), 10), s.Name)
 		if s.ID == st.Self {
-			self(s, gauge)
+			selfMetrics(s, gauge)
 			logExtent(s.Log, st.Time, gauge)
 		}
 	}
@@ -116,11 +117,11 @@ func logExtent(l Log, now time.Time, gauge func(name string, v float64, labels .
 	}
 }
 
-func self(s MemberStatus, gauge func(name string, v float64, labels ...string)) {
+func selfMetrics(s MemberStatus, gauge func(name string, v float64, labels ...string)) {
 	for _, state := range states {
-		gauge("phxsql_node_state", truth(s.State == state), string(state))
+		gauge("phxsql_node_state", boolToFloat(s.State == state), string(state))
 	}
-	gauge("phxsql_node_master", truth(s.Master))
+	gauge("phxsql_node_master", boolToFloat(s.Master))
 	gauge("phxsql_node_epoch", float64(s.Epoch))
 	gauge("phxsql_node_problems", float64(len(s.Problems)))
 	gauge("phxsql_lease_remaining_seconds", time.Duration(s.Lease.Remaining).Seconds())
@@ -128,7 +129,7 @@ func self(s MemberStatus, gauge func(name string, v float64, labels ...string)) 
 	gauge("phxsql_log_chosen_instance", float64(s.Log.Chosen))
 	gauge("phxsql_log_applied_instance", float64(s.Log.Applied))
 	gauge("phxsql_log_size_bytes", float64(s.Log.Bytes))
-	gauge("phxsql_engine_running", truth(s.Engine.State == "running"))
+	gauge("phxsql_engine_running", boolToFloat(s.Engine.State == "running"))
 	gauge("phxsql_engine_lag_transactions", float64(s.LagTransactions))
 	flow := Flow{}
 	if s.Flow != nil {
@@ -146,8 +147,8 @@ func self(s MemberStatus, gauge func(name string, v float64, labels ...string)) 
 	if s.Follow != nil {
 		follow = *s.Follow
 	}
-	gauge("phxsql_follow_leader", truth(follow.Leading))
-	gauge("phxsql_follow_connected", truth(follow.Connected))
+	gauge("phxsql_follow_leader", boolToFloat(follow.Leading))
+	gauge("phxsql_follow_connected", boolToFloat(follow.Connected))
 	gauge("phxsql_follow_lag_seconds", time.Duration(follow.Lag).Seconds())
 	differences := 0
 	if follow.Compared != nil {
@@ -158,7 +159,7 @@ func self(s MemberStatus, gauge func(name string, v float64, labels ...string)) 
 	gauge("phxsql_engine_lag_seconds", time.Duration(s.LagSeconds).Seconds())
 }
 
-func truth(b bool) float64 {
+func boolToFloat(b bool) float64 {
 	if b {
 		return 1
 	}

@@ -19,7 +19,7 @@ func failoverMetrics(st Status, gauge func(name string, v float64, labels ...str
 	}
 	if f.Estimate != nil {
 		gauge("phxsql_failover_estimate_seconds", time.Duration(f.Estimate.Seconds).Seconds())
-		gauge("phxsql_failover_estimate_complete", truth(f.Estimate.Complete))
+		gauge("phxsql_failover_estimate_complete", boolToFloat(f.Estimate.Complete))
 	}
 	var op Operation
 	for _, m := range st.Members {

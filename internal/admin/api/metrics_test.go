@@ -17,7 +17,7 @@ func TestStatusAsMetrics(t *testing.T) {
 			Engine: Engine{State: "running"}},
 	}}}
 	s := NewServer(ServerOptions{Node: n})
-	got := ask(s, "GET", "/metrics", "").Body.String()
+	got := serveRequest(s, "GET", "/metrics", "").Body.String()
 	for _, want := range []string{
 		`phxsql_node_state{state="master"} 1`, `phxsql_node_state{state="follower"} 0`, "phxsql_node_master 1", "phxsql_node_epoch 4",
 		"phxsql_lease_remaining_seconds 0.8", "phxsql_log_chosen_instance 90", "phxsql_log_applied_instance 88", "phxsql_log_size_bytes 4096",
@@ -29,7 +29,7 @@ func TestStatusAsMetrics(t *testing.T) {
 		}
 	}
 	n.err = errors.New("stuck")
-	if rec := ask(s, "GET", "/metrics", ""); rec.Code != 200 || strings.Contains(rec.Body.String(), "phxsql_") {
+	if rec := serveRequest(s, "GET", "/metrics", ""); rec.Code != 200 || strings.Contains(rec.Body.String(), "phxsql_") {
 		t.Errorf("a node that does not answer: %d %s", rec.Code, rec.Body)
 	}
 }
@@ -40,7 +40,7 @@ func TestFailoverMetrics(t *testing.T) {
 		Members:  []MemberStatus{{ID: 2, Backlog: &Backlog{Operation: op}}},
 		Failover: &Failover{Cause: CauseStatement, Member: 2, Estimate: &Estimate{Seconds: Seconds(time.Minute)}},
 	}}
-	got := ask(NewServer(ServerOptions{Node: n}), "GET", "/metrics", "").Body.String()
+	got := serveRequest(NewServer(ServerOptions{Node: n}), "GET", "/metrics", "").Body.String()
 	for _, want := range []string{
 		"phxsql_failover_estimate_seconds 60", "phxsql_failover_estimate_complete 0", "phxsql_failover_cause_progress_ratio 0.25",
 		`phxsql_failover_cause_info{cause="statement",statement="ALTER TABLE",table="d.t"} 1`, "phxsql_keyless_tables 0",
@@ -68,8 +68,8 @@ func TestMetricsAreDocumented(t *testing.T) {
 	}
 }
 
-// Alerts and the dashboard ask for metrics that there are.
-func TestMonitoringAsksForMetrics(t *testing.T) {
+// The alert rules and the dashboard use only metrics that exist.
+func TestAlertsAndDashboardUseDocumentedMetrics(t *testing.T) {
 	doc, err := os.ReadFile("../../../docs/metrics.md")
 	if err != nil {
 		t.Fatal(err)
@@ -81,11 +81,11 @@ func TestMonitoringAsksForMetrics(t *testing.T) {
 		}
 		names := regexp.MustCompile(`phxsql_\w+`).FindAllString(string(text), -1)
 		if len(names) == 0 {
-			t.Errorf("%s asks for nothing", file)
+			t.Errorf("%s uses no metrics", file)
 		}
 		for _, name := range names {
 			if !strings.Contains(string(doc), "`"+name+"` ") && !strings.Contains(string(doc), "`"+name+"`, ") {
-				t.Errorf("%s asks for %s, which docs/metrics.md does not have", file, name)
+				t.Errorf("%s uses %s, which docs/metrics.md does not have", file, name)
 			}
 		}
 	}

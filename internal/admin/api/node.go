@@ -10,15 +10,15 @@ import (
 // Node is the backend of the server. Its methods are called concurrently. The errors that they
 // return determine the response; see Error.
 type Node interface {
-	// Status returns the node's view of the cluster. It does not wait for
-	// others, and answers on a blank node too.
+	// Status returns the node's view of the cluster. It does not wait for other nodes, and also
+	// works on a blank node.
 	Status(ctx context.Context) (Status, error)
 	// Init creates a cluster from blank nodes, including this one. It returns when the cluster
 	// serves and the account exists. A node that belongs to a cluster refuses.
 	Init(ctx context.Context, req InitRequest) (InitResult, error)
-	// Switchover makes the member whose name or id is given the master ("" lets
-	// the cluster choose) and returns when it serves. It may be asked of any
-	// member. Asking for the present master is a success.
+	// Switchover makes the member with the given name or ID the master, and returns when it serves.
+	// If to is empty, the cluster chooses. It can be called on any member. It succeeds if that
+	// member is already the master.
 	Switchover(ctx context.Context, to string) error
 	// AddMember admits a new, running node, and returns when it is a learner. The node then obtains
 	// the data and its role automatically. The call can be repeated, on any member.
@@ -28,13 +28,13 @@ type Node interface {
 	RemoveMember(ctx context.Context, who string, force bool) (MembersResult, error)
 	// ChangeRole makes a learner a voter, or a voter a learner.
 	ChangeRole(ctx context.Context, member, role string) (MembersResult, error)
-	// RotateAccounts gives the agents' accounts new passwords on all members, and
-	// returns when those that are up have them. It may be asked of any member.
+	// RotateAccounts rotates the passwords of the agents' accounts on all members, and returns when
+	// the running members have applied them. It can be called on any member.
 	RotateAccounts(ctx context.Context, req RotateRequest) (RotateResult, error)
-	// Accounts lists the accounts of clients, as this node's server has them.
+	// Accounts lists the client accounts on this node's mysqld.
 	Accounts(ctx context.Context) (AccountList, error)
-	// ResetAccount gives an account of clients another password. It may be asked of any
-	// member; the cluster must have a master.
+	// ResetAccount resets the password of a client account. It can be called on any member; the
+	// cluster must have a master.
 	ResetAccount(ctx context.Context, req ResetRequest) (ResetResult, error)
 	// RestartMember gracefully restarts a member other than the master, if a quorum remains without
 	// it. It returns when the member has agreed. It can be called on any member.
@@ -49,16 +49,16 @@ type Node interface {
 	Redeem(ctx context.Context, req RedeemRequest) (RedeemResult, error)
 	// Settings returns the settings as this node knows them.
 	Settings(ctx context.Context) (SettingsResult, error)
-	// SettingsHistory returns their newest changes, oldest first.
+	// SettingsHistory returns the latest changes of the settings, oldest first.
 	SettingsHistory(ctx context.Context) (SettingsHistory, error)
-	// ChangeSettings changes settings of the whole cluster and returns when the
-	// change is chosen. It may be asked of any member.
+	// ChangeSettings changes cluster-wide settings and returns when the change is chosen. It can be
+	// called on any member.
 	ChangeSettings(ctx context.Context, req SettingsRequest) (SettingsResult, error)
-	// CopyStream returns a connection to the node's server, for another member that
-	// copies its data. The caller closes it.
+	// CopyStream returns a connection to the node's mysqld, for another member that clones it. The
+	// caller must close it.
 	CopyStream(ctx context.Context) (net.Conn, error)
-	// LogDump calls f for each chosen entry from one instance to another, both
-	// included, ascending. From 0 is the oldest kept, to 0 the newest chosen
-	// when it starts. It ends with f's error if f returns one.
+	// LogDump calls f for each chosen entry in the inclusive range from..to, in ascending order. A
+	// from of 0 is the oldest retained entry, and a to of 0 the latest one chosen when the call
+	// starts. If f returns an error, LogDump stops and returns it.
 	LogDump(ctx context.Context, from, to paxos.Instance, f func(LogEntry) error) error
 }

@@ -27,7 +27,7 @@ type operation struct {
 	request, response any
 }
 
-// stream is a response of one JSON object a line.
+// stream is a response with one JSON object per line.
 type stream struct{ line any }
 
 var operations = map[string]operation{
@@ -129,7 +129,7 @@ func (s schemas) of(t reflect.Type) object {
 	panic("no schema for " + t.String())
 }
 
-// schemaNames tell apart the types of other packages.
+// schemaNames disambiguate the types of other packages.
 var schemaNames = map[string]string{"events.Account": "MasterChange", "events.Event": "ClusterEvent", "telemetry.Event": "NodeEvent"}
 
 func (s schemas) reference(t reflect.Type) object {
@@ -252,7 +252,8 @@ func TestOpenAPIAgreesWithTheClient(t *testing.T) {
 			}
 			f.Call(args)
 			op, last := operations[route], args[len(args)-1].Type()
-			if checked[route] = true; reflect.TypeOf(op.response) != f.Type().Out(0) || op.request != nil && last.Kind() == reflect.Struct && reflect.TypeOf(op.request) != last {
+			if checked[route] = true; reflect.TypeOf(op.response) != f.Type().Out(0) || op.request != nil &&
+				last.Kind() == reflect.Struct && reflect.TypeOf(op.request) != last {
 				t.Errorf("%s is described as %T -> %T, but %s is %v", route, op.request, op.response, method.Name, f.Type())
 			}
 			for name := range query {

@@ -18,7 +18,7 @@ type PauseRequest struct {
 }
 
 func (r *PauseRequest) check() error { return checkBy(r.By) }
-func (r *PauseRequest) note() []any {
+func (r *PauseRequest) logAttrs() []any {
 	return []any{telemetry.KeyDuration, time.Duration(r.For), telemetry.KeyUser, r.By}
 }
 

@@ -8,16 +8,16 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// request is what a POST carries.
+// request is the body of a POST request.
 type request interface {
-	// check says what is wrong with its form.
+	// check validates the request.
 	check() error
-	// note is what the node's log says of it: keys and values.
-	note() []any
+	// logAttrs returns the key-value pairs that describe the request in the node's log.
+	logAttrs() []any
 }
 
-// post is the handler of a route that changes something: it reads the request, checks its
-// form, notes under event that it came, and answers with what do returns within limit.
+// post returns the handler of a route that changes state. The handler decodes and validates the
+// request, logs it with the message event, calls do with the given timeout, and writes the result.
 func post[Req any, P interface {
 	*Req
 	request
@@ -32,12 +32,12 @@ func post[Req any, P interface {
 			s.fail(w, r, err)
 			return
 		}
-		detail(r.Context(), P(&req).note()...)
+		addDetail(r.Context(), P(&req).logAttrs()...)
 		//nolint:sloglint // each route has its own constant
-		s.log.Info(event, append([]any{telemetry.KeyClient, r.RemoteAddr}, P(&req).note()...)...)
+		s.log.Info(event, append([]any{telemetry.KeyClient, r.RemoteAddr}, P(&req).logAttrs()...)...)
 		ctx, cancel := context.WithTimeout(r.Context(), limit)
 		defer cancel()
 		res, err := do(ctx, req)
-		s.answer(w, r, res, err)
+		s.respond(w, r, res, err)
 	}
 }

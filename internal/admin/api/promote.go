@@ -22,7 +22,7 @@ func (r *PromoteRequest) check() error {
 	return nil
 }
 
-func (r *PromoteRequest) note() []any {
+func (r *PromoteRequest) logAttrs() []any {
 	return []any{telemetry.KeyMember, r.Member, "accept_data_loss", r.AcceptDataLoss}
 }
 

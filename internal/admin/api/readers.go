@@ -15,7 +15,7 @@ import (
 
 // ReaderKeeper is a node that knows the readers of the cluster's binary log.
 type ReaderKeeper interface {
-	// Readers lists those at all members that are up.
+	// Readers lists the readers on all running members.
 	Readers(ctx context.Context) (ReaderList, error)
 	// KeepReader retains the log for a reader, and ForgetReader stops that. They can be called on
 	// any member.
@@ -23,7 +23,7 @@ type ReaderKeeper interface {
 	ForgetReader(ctx context.Context, req KeepRequest) (KeptReader, error)
 }
 
-// Reader is a client that reads the binary log now.
+// Reader is a client that is currently reading the binary log.
 type Reader struct {
 	// Server is the member that it reads from, and ID its session there; see Session.
 	Server  paxos.NodeID `json:"server"`
@@ -47,16 +47,17 @@ func (r Reader) Session() string { return fmt.Sprintf("%d:%d", r.Server, r.ID) }
 type KeptReader struct {
 	// Name is the name, or the account, that the reader has in a ReaderList.
 	Name string `json:"name"`
-	// Kept is the instance of the log since which it is kept for this reader.
+	// Kept is the log instance since which the log is retained for this reader.
 	Kept paxos.Instance `json:"kept"`
-	// Connection orders its connections: a newer one has a higher number. 0: it has not read yet.
+	// Connection orders the reader's connections: a newer one has a higher number. It is 0 if the
+	// reader has never connected.
 	Connection int64 `json:"connection,omitempty"`
-	// Through is the instance of the log through which it has been sent everything; File and
-	// Position are the same in the binary log.
+	// Through is the last log instance that was completely sent to the reader. File and Position
+	// are the corresponding binary log position.
 	Through  paxos.Instance `json:"through,omitempty"`
 	File     string         `json:"file,omitempty"`
 	Position uint64         `json:"position,omitempty"`
-	// Server is the member that it was seen at last, and Seen is when.
+	// Server is the member to which the reader was last connected, and Seen the time of that.
 	Server paxos.NodeID `json:"server,omitempty"`
 	Seen   time.Time    `json:"seen,omitzero"`
 	// Reads reports that it is connected. Behind is the number of binary log bytes after its
@@ -84,14 +85,14 @@ func (r *KeepRequest) check() error {
 	return checkBy(r.By)
 }
 
-func (r *KeepRequest) note() []any {
+func (r *KeepRequest) logAttrs() []any {
 	return []any{telemetry.KeyName, r.Name, telemetry.KeyUser, r.By}
 }
 
-// ReaderList are the readers at all members that are up.
+// ReaderList lists the readers on all running members.
 type ReaderList struct {
 	Readers []Reader `json:"readers"`
-	// Kept are those for which the log is kept, whether they read now or not.
+	// Kept are the readers for which the log is retained, connected or not.
 	Kept []KeptReader `json:"kept"`
 	// Silent are members whose readers are not known, with the reasons.
 	Silent []string `json:"silent,omitempty"`
@@ -112,8 +113,8 @@ func (s *Server) readerRoutes(route func(method, path string, h http.HandlerFunc
 		ctx, cancel := context.WithTimeout(r.Context(), statusTimeout)
 		defer cancel()
 		list, err := k.Readers(ctx)
-		eachInOneLine(list.Silent)
-		s.answer(w, r, list, err)
+		joinLinesOfEach(list.Silent)
+		s.respond(w, r, list, err)
 	})
 	route("POST", keepReaderPath, post(s, "log retention for a reader requested", tokenTimeout, k.KeepReader))
 	route("POST", forgetReaderPath, post(s, "reader removal requested", tokenTimeout, k.ForgetReader))
@@ -126,14 +127,14 @@ func (c *Client) Readers(ctx context.Context) (ReaderList, error) {
 	return list, err
 }
 
-// KeepReader has the log kept for a reader.
+// KeepReader makes the cluster retain the log for a reader.
 func KeepReader(ctx context.Context, c *Client, req KeepRequest) (KeptReader, error) {
 	var res KeptReader
 	err := c.do(ctx, "POST", keepReaderPath, nil, req, &res)
 	return res, err
 }
 
-// ForgetReader ends what KeepReader began.
+// ForgetReader stops retaining the log for a reader.
 func ForgetReader(ctx context.Context, c *Client, req KeepRequest) (KeptReader, error) {
 	var res KeptReader
 	err := c.do(ctx, "POST", forgetReaderPath, nil, req, &res)

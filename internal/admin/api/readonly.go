@@ -11,7 +11,7 @@ import (
 type ReadOnlyRequest struct {
 	// Enabled is required, so that an empty request cannot make a cluster writable.
 	Enabled *bool `json:"enabled"`
-	// By is who asks, for the history of the settings.
+	// By is the caller's self-reported identity, for the settings history.
 	By string `json:"by,omitempty"`
 }
 
@@ -22,7 +22,7 @@ func (r *ReadOnlyRequest) check() error {
 	return checkBy(r.By)
 }
 
-func (r *ReadOnlyRequest) note() []any {
+func (r *ReadOnlyRequest) logAttrs() []any {
 	return []any{telemetry.KeyTo, *r.Enabled, telemetry.KeyUser, r.By}
 }
 
@@ -43,7 +43,7 @@ type EventName struct {
 	Name   string `json:"name"`
 }
 
-// ReadOnlySetter is a Node whose cluster has a read-only mode. Any member can be asked.
+// ReadOnlySetter is a Node whose cluster has a read-only mode. It can be called on any member.
 type ReadOnlySetter interface {
 	// SetReadOnly returns when the master is in the requested mode. It may be repeated.
 	SetReadOnly(ctx context.Context, req ReadOnlyRequest) (ReadOnlyResult, error)

@@ -15,9 +15,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// The role look sees no row data. Every response passes through visibleTo, which finds the fields to
-// redact by their types, at any depth. The text of problems, events and log records is built from
-// errors, so it is redacted unless it is listed here as never quoting one of mysqld.
+// The role look must not see row data. Every response passes through visibleTo, which finds the
+// fields to redact by their types, at any depth. The text of problems, events and log records is
+// built from errors, so it is redacted unless it is listed here as never quoting a mysqld error.
 var (
 	publicProblems = []string{
 		"address_taken", "address_unreachable", "blank", "certificate_expired", "client_addresses", "commit_stalled", "cut_off",

@@ -42,7 +42,7 @@ func plant(v reflect.Value, name string) {
 
 // plantedNode returns the same memory to every caller, as a real node may.
 type plantedNode struct {
-	wholeNode
+	fullNode
 	follow FollowStatus
 }
 
@@ -56,7 +56,8 @@ func (*plantedNode) Readers(context.Context) (ReaderList, error) {
 }
 
 func (*plantedNode) SettingsHistory(context.Context) (SettingsHistory, error) {
-	return SettingsHistory{Changes: []SettingsChange{{Set: map[string]string{"follow.paused": "[internal state]", "log.keep": "[setting]"}, Public: []string{"log.keep"}}}}, nil
+	return SettingsHistory{Changes: []SettingsChange{{Set: map[string]string{"follow.paused": "[internal state]", "log.keep": "[setting]"},
+		Public: []string{"log.keep"}}}}, nil
 }
 
 func (*plantedNode) ActiveSessions(context.Context, SessionQuery) ActiveSessions {
@@ -78,7 +79,7 @@ func (*plantedNode) Why(context.Context, int) ([]events.Event, error) {
 	}, nil
 }
 
-func TestLookSeesNoRowData(t *testing.T) {
+func TestRoleLookSeesNoRowData(t *testing.T) {
 	private := []string{
 		"Session.Statement", "LogEntry.Detail", "Audit.Range", "Event.Reason", "Problem.Reason", "Engine.Reason", "MemberStatus.Ineligible",
 		"FollowPause.Statement", "FollowPause.Reason", "FollowStatus.Skipped", "FollowCompared.Differ", "FollowCompared.Skipped",
@@ -87,7 +88,8 @@ func TestLookSeesNoRowData(t *testing.T) {
 		"log error", "log reason", "log statement", "log exit", "log unknown", "earlier release", "access-key", "internal state",
 	}
 	public := []string{
-		"Session.User", "Audit.Table", "Problem.Name", "Problem.Hint", "RowDifference.Summary", "FollowPause.GTID", "first master", "log name", "no lease", "setting",
+		"Session.User", "Audit.Table", "Problem.Name", "Problem.Hint", "RowDifference.Summary",
+		"FollowPause.GTID", "first master", "log name", "no lease", "setting",
 	}
 	n := &plantedNode{follow: planted[FollowStatus]()}
 	n.follow.Compared.Differ = append(n.follow.Compared.Differ, "[earlier release]")
@@ -112,7 +114,7 @@ func TestLookSeesNoRowData(t *testing.T) {
 			if need > AccessLook {
 				continue
 			}
-			body := askAs(s, route, role, true).Body.String()
+			body := requestWithToken(s, route, role, true).Body.String()
 			all.WriteString(body)
 			for _, name := range private {
 				if role == "look" && strings.Contains(body, "["+name+"]") {
@@ -133,13 +135,13 @@ func TestLookSeesNoRowData(t *testing.T) {
 }
 
 func TestRedactionKeepsFailuresAndRefusals(t *testing.T) {
-	n := &wholeNode{}
+	n := &fullNode{}
 	n.status = Status{Members: []MemberStatus{{Alive: true, Backup: &Backup{Trial: &BackupTrial{Wrong: "id = 7"}}}}}
 	st, _ := visibleTo(context.WithValue(t.Context(), callerKey{}, Caller{Role: AccessLook}), n.status).(Status)
 	if restorable, known := st.BackupRestorable(); restorable || !known {
 		t.Errorf("a failed trial restore is hidden: %+v", st.Members[0].Backup.Trial)
 	}
-	if body := askAs(NewServer(ServerOptions{Node: n}), "GET /v1/why?last=x", "look", true).Body.String(); !strings.Contains(body, "not a number") {
+	if body := requestWithToken(NewServer(ServerOptions{Node: n}), "GET /v1/why?last=x", "look", true).Body.String(); !strings.Contains(body, "not a number") {
 		t.Errorf("a refusal is redacted: %s", body)
 	}
 }

@@ -18,8 +18,8 @@ type RestartResult struct {
 
 const restartPath = "/v1/members/restart"
 
-func (r *RestartRequest) check() error { return named(r.Member) }
-func (r *RestartRequest) note() []any  { return []any{telemetry.KeyName, r.Member} }
+func (r *RestartRequest) check() error    { return requireMember(r.Member) }
+func (r *RestartRequest) logAttrs() []any { return []any{telemetry.KeyName, r.Member} }
 
 // RestartMember gracefully restarts a member.
 func (c *Client) RestartMember(ctx context.Context, who string) error {

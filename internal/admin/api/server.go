@@ -20,17 +20,17 @@ import (
 
 // The limits of the server.
 const (
-	maxBody         = 1 << 20          // bytes of a request; more is refused
-	statusTimeout   = 5 * time.Second  // GET /v1/status
-	initTimeout     = 5 * time.Minute  // POST /v1/init: engines start, a log is made
-	switchTimeout   = 2 * time.Minute  // POST /v1/switchover
-	tokenTimeout    = 20 * time.Second // POST /v1/tokens and /v1/join: a change is chosen
-	maxEventWait    = 60 * time.Second // GET /v1/events?wait=
-	streamWrite     = 30 * time.Second // a stream whose client reads nothing for so long is cut
-	shutdownTimeout = 2 * time.Second  // what requests get to end when the server stops
+	maxBody            = 1 << 20          // bytes of a request; more is refused
+	statusTimeout      = 5 * time.Second  // GET /v1/status
+	initTimeout        = 5 * time.Minute  // POST /v1/init: mysqld starts and the log is created
+	switchTimeout      = 2 * time.Minute  // POST /v1/switchover
+	tokenTimeout       = 20 * time.Second // POST /v1/tokens and /v1/join: a change is chosen
+	maxEventWait       = 60 * time.Second // GET /v1/events?wait=
+	streamWriteTimeout = 30 * time.Second // a stream is closed if a write to its client blocks for this long
+	shutdownTimeout    = 2 * time.Second  // grace period for in-flight requests when the server stops
 )
 
-// ServerOptions are what a server needs.
+// ServerOptions configure a Server.
 type ServerOptions struct {
 	Node    Node
 	Events  *telemetry.Events   // may be nil: no events
@@ -42,11 +42,11 @@ type ServerOptions struct {
 	Actions io.Writer
 	// Console serves the files of the web console; may be nil.
 	Console http.Handler
-	// TLS is called once for each Serve; see ServerTLS. Nil serves without TLS,
-	// and then refuses everything but /healthz and /metrics.
+	// TLS is called once for each Serve; see ServerTLS. If it is nil, the server uses no TLS and
+	// refuses all routes that require authentication.
 	TLS func() *tls.Config
-	// Vouch is called for each request. It refuses a certificate from the cluster secret whose
-	// owner is no longer a member; nil accepts all.
+	// Vouch is called for each request with a certificate. It rejects a certificate that is derived
+	// from the cluster secret but whose owner is no longer a member. Nil accepts all.
 	Vouch func(*tls.ConnectionState) error
 }
 
@@ -55,9 +55,9 @@ type Server struct {
 	o   ServerOptions
 	log *slog.Logger
 	mux *http.ServeMux
-	// body is how long the body of a request may take.
-	body time.Duration
-	// actions are those to be written down.
+	// bodyTimeout limits the time to receive a request's body.
+	bodyTimeout time.Duration
+	// actions queues the records for the action log.
 	actions chan *Action
 }
 
@@ -67,7 +67,7 @@ func NewServer(o ServerOptions) *Server {
 	if l == nil {
 		l = slog.New(slog.DiscardHandler)
 	}
-	s := &Server{o: o, log: l.With(telemetry.KeyComponent, "api"), mux: http.NewServeMux(), body: bodyLimit, actions: make(chan *Action, maxActions)}
+	s := &Server{o: o, log: l.With(telemetry.KeyComponent, "api"), mux: http.NewServeMux(), bodyTimeout: bodyLimit, actions: make(chan *Action, maxActions)}
 	s.routes()
 	return s
 }
@@ -84,7 +84,7 @@ func (s *Server) routes() {
 		} else {
 			allow[path] = method
 		}
-		s.mux.HandleFunc(method+" "+path, s.recorded(s.allowed(need, h)))
+		s.mux.HandleFunc(method+" "+path, s.withActionLog(s.requireAccess(need, h)))
 	}
 
 	route("GET", "/healthz", s.health)
@@ -96,13 +96,13 @@ func (s *Server) routes() {
 		gather = append(gather, s.o.Metrics)
 	}
 	metrics := telemetry.MetricsHandler(gather).ServeHTTP
-	closed := s.allowed(AccessLook, metrics)
+	protected := s.requireAccess(AccessLook, metrics)
 	route("GET", "/metrics", func(w http.ResponseWriter, r *http.Request) {
 		if s.o.OpenMetrics == nil || s.o.OpenMetrics() {
 			metrics(w, r)
 			return
 		}
-		closed(w, r)
+		protected(w, r)
 	})
 	route("GET", "/v1/status", s.status)
 	route("GET", "/v1/events", s.events)
@@ -156,18 +156,18 @@ func (s *Server) routes() {
 	})
 }
 
-// Handler returns the routes, for tests and for serving beside something else.
+// Handler returns the routes, for tests and for mounting in another server.
 func (s *Server) Handler() http.Handler { return s.mux }
 
-// Serve answers requests until ctx ends, then gives those that run a moment to
-// finish. It closes l. It returns nil after ctx has ended.
+// Serve serves requests until ctx ends, and then gives in-flight requests a short grace period. It
+// closes l. It returns nil after ctx has ended.
 func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	hs := &http.Server{
-		Handler:           timedBodies(s.mux, s.body),
+		Handler:           withBodyTimeout(s.mux, s.bodyTimeout),
 		ReadHeaderTimeout: 10 * time.Second,
 		IdleTimeout:       2 * time.Minute,
 		MaxHeaderBytes:    64 << 10,
-		ErrorLog:          log.New(&handshakes{log: s.log}, "", 0),
+		ErrorLog:          log.New(&handshakeLog{log: s.log}, "", 0),
 		ConnState:         trackRequests,
 		BaseContext:       func(net.Listener) context.Context { return ctx },
 	}
@@ -178,7 +178,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	stop, recorded := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(recorded)
-		s.record(stop)
+		s.writeActions(stop)
 	}()
 	defer func() {
 		close(stop)
@@ -207,11 +207,11 @@ func (s *Server) status(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), statusTimeout)
 	defer cancel()
 	st, err := s.o.Node.Status(ctx)
-	s.answer(w, r, st, err)
+	s.respond(w, r, st, err)
 }
 
-// health answers 200 while this node does what it is there for: a blank node
-// waits, a follower follows, a master serves.
+// health responds with 200 while this node is in a steady state: blank, witness, follower or
+// master.
 func (s *Server) health(w http.ResponseWriter, r *http.Request) {
 	h := Health{State: s.self(r).State}
 	h.OK = h.State == StateBlank || h.State == StateWitness || h.State == StateFollower || h.State == StateMaster
@@ -222,7 +222,8 @@ func (s *Server) health(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, r, code, h)
 }
 
-// self is this node's own line of the status; its state is unknown if there is none in time.
+// self returns this node's own entry in the status. Its state is StateUnknown if the status is not
+// available in time.
 func (s *Server) self(r *http.Request) MemberStatus {
 	ctx, cancel := context.WithTimeout(r.Context(), statusTimeout)
 	defer cancel()
@@ -236,7 +237,7 @@ func (s *Server) self(r *http.Request) MemberStatus {
 	return MemberStatus{State: StateUnknown}
 }
 
-func (s *Server) answer(w http.ResponseWriter, r *http.Request, v any, err error) {
+func (s *Server) respond(w http.ResponseWriter, r *http.Request, v any, err error) {
 	if err != nil {
 		s.fail(w, r, err)
 		return
@@ -246,7 +247,7 @@ func (s *Server) answer(w http.ResponseWriter, r *http.Request, v any, err error
 
 func (s *Server) fail(w http.ResponseWriter, r *http.Request, err error) {
 	e := toError(err)
-	s.explain(r, e)
+	s.explainPartition(r, e)
 	if a, ok := r.Context().Value(actionKey{}).(*Action); ok {
 		a.Problem = e.Name
 	}
@@ -257,7 +258,7 @@ func (s *Server) fail(w http.ResponseWriter, r *http.Request, err error) {
 	writeError(w, r, e)
 }
 
-// errorBody is the answer to a request that failed.
+// errorBody is the response body of a failed request.
 type errorBody struct {
 	Error *Error `json:"error"`
 }
@@ -273,7 +274,7 @@ func writeJSON(w http.ResponseWriter, r *http.Request, code int, v any) {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)
-	_, _ = w.Write(append(b, '\n')) // an error here is a client that left
+	_, _ = w.Write(append(b, '\n')) // fails only if the client has disconnected
 }
 
 func readJSON(w http.ResponseWriter, r *http.Request, v any) error {
@@ -288,6 +289,6 @@ func readJSON(w http.ResponseWriter, r *http.Request, v any) error {
 	if err != nil {
 		return BadRequest("bad_request", fmt.Sprintf("read request: %v", err), "").Because(err)
 	}
-	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // see timedBodies
+	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // see withBodyTimeout
 	return nil
 }

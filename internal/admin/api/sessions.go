@@ -12,16 +12,15 @@ import (
 
 // SessionKeeper is a node that knows the clients of the cluster.
 type SessionKeeper interface {
-	// Sessions lists the clients of all members that are up.
+	// Sessions lists the client sessions on all running members.
 	Sessions(ctx context.Context) (SessionList, error)
-	// EndSession ends one. It may be asked of any member.
+	// EndSession terminates a session. It can be called on any member.
 	EndSession(ctx context.Context, req EndRequest) (EndResult, error)
 }
 
-// Session is a client's session with the server of one member.
+// Session is a client's session on one member's mysqld.
 type Session struct {
-	// Server is the member whose server has the session, and ID its number there, which is
-	// CONNECTION_ID() in the session.
+	// Server is the member whose mysqld runs the session, and ID is its CONNECTION_ID() there.
 	Server paxos.NodeID `json:"server"`
 	ID     uint32       `json:"id"`
 	// Via is the member that the client is connected to.
@@ -31,21 +30,21 @@ type Session struct {
 	TLS    bool         `json:"tls"`
 	User   string       `json:"user"`
 	Schema string       `json:"schema"`
-	// Command, State, Seconds and Statement are what the server's process list says.
+	// Command, State, Seconds and Statement come from the server's process list.
 	Command   string        `json:"command"`
 	State     string        `json:"state"`
 	Seconds   int64         `json:"seconds"`
 	Statement rowdata.Value `json:"statement,omitempty"`
 }
 
-// SessionList are the sessions of all members that are up.
+// SessionList lists the sessions on all running members.
 type SessionList struct {
 	Sessions []Session `json:"sessions"`
 	// Silent are members whose sessions are not known, with the reasons.
 	Silent []string `json:"silent,omitempty"`
 }
 
-// EndRequest asks for the end of a session.
+// EndRequest terminates a session.
 type EndRequest struct {
 	Server paxos.NodeID `json:"server"`
 	ID     uint32       `json:"id"`
@@ -70,7 +69,7 @@ func (r *EndRequest) check() error {
 	return checkBy(r.By)
 }
 
-func (r *EndRequest) note() []any {
+func (r *EndRequest) logAttrs() []any {
 	return []any{telemetry.KeyMember, uint64(r.Server), telemetry.KeyUser, r.By}
 }
 
@@ -83,19 +82,19 @@ func (s *Server) sessionRoutes(route func(method, path string, h http.HandlerFun
 		ctx, cancel := context.WithTimeout(r.Context(), statusTimeout)
 		defer cancel()
 		list, err := k.Sessions(ctx)
-		eachInOneLine(list.Silent)
-		s.answer(w, r, list, err)
+		joinLinesOfEach(list.Silent)
+		s.respond(w, r, list, err)
 	})
 	route("POST", endSessionPath, post(s, "session termination requested", tokenTimeout, func(ctx context.Context, req EndRequest) (EndResult, error) {
-		if err := s.silent(ctx, req.Server); err != nil {
+		if err := s.requireAlive(ctx, req.Server); err != nil {
 			return EndResult{}, err
 		}
 		return k.EndSession(ctx, req)
 	}))
 }
 
-// silent refuses a request for a member that is not alive, which would otherwise block.
-func (s *Server) silent(ctx context.Context, id paxos.NodeID) error {
+// requireAlive rejects a request for a member that is not alive, which would otherwise block.
+func (s *Server) requireAlive(ctx context.Context, id paxos.NodeID) error {
 	st, err := s.o.Node.Status(ctx)
 	if err != nil {
 		return err
@@ -113,7 +112,7 @@ func (s *Server) silent(ctx context.Context, id paxos.NodeID) error {
 	return nil
 }
 
-// Sessions asks for the clients of the cluster.
+// Sessions lists the client sessions of the cluster.
 func (c *Client) Sessions(ctx context.Context) (SessionList, error) {
 	var list SessionList
 	err := c.do(ctx, "GET", sessionsPath, nil, nil, &list)
@@ -127,5 +126,5 @@ func (c *Client) EndSession(ctx context.Context, req EndRequest) (EndResult, err
 	return res, err
 }
 
-// Name is what the session is called on the command line.
+// Name returns the session's identifier on the command line, MEMBER:ID.
 func (s Session) Name() string { return fmt.Sprintf("%d:%d", s.Server, s.ID) }

@@ -18,13 +18,13 @@ type Setting struct {
 	Key string `json:"key"`
 	// Value is the value in effect on the node.
 	Value string `json:"value"`
-	// From says where it comes from: cluster (it is set for all members), file (of
-	// the node that answers), or default.
+	// From is the origin of the value: cluster (set for all members), file (the responding node's
+	// configuration file), or default.
 	From    string `json:"from"`
 	Default string `json:"default"`
 	// File is the value in the responding node's file, if it is overridden.
 	File string `json:"file,omitempty"`
-	// Instance, Changed and By tell of the change that set it for all members.
+	// Instance, Changed and By describe the change that set the cluster-wide value.
 	Instance paxos.Instance `json:"instance,omitempty"`
 	Changed  *time.Time     `json:"changed,omitempty"`
 	By       string         `json:"by,omitempty"`
@@ -42,7 +42,8 @@ type SettingsResult struct {
 // SettingsRequest changes settings of the whole cluster.
 type SettingsRequest struct {
 	Set map[string]string `json:"set,omitempty"`
-	// Unset are keys that are left to each member's own file again.
+	// Unset are the keys whose cluster-wide value is removed, so that each member's file applies
+	// again.
 	Unset []string `json:"unset,omitempty"`
 	// By is the caller's self-reported identity.
 	By string `json:"by,omitempty"`
@@ -75,11 +76,11 @@ const (
 func (s *Server) settingsRoutes(route func(method, path string, h http.HandlerFunc)) {
 	route("GET", configPath, func(w http.ResponseWriter, r *http.Request) {
 		res, err := s.o.Node.Settings(r.Context())
-		s.answer(w, r, res, err)
+		s.respond(w, r, res, err)
 	})
 	route("GET", historyPath, func(w http.ResponseWriter, r *http.Request) {
 		res, err := s.o.Node.SettingsHistory(r.Context())
-		s.answer(w, r, res, err)
+		s.respond(w, r, res, err)
 	})
 	route("POST", changePath, post(s, "settings change requested", switchTimeout, s.changeSettings))
 }
@@ -96,7 +97,7 @@ func (s *Server) changeSettings(ctx context.Context, req SettingsRequest) (Setti
 		}
 		abbreviates := func(setting string) bool { return strings.HasPrefix(setting, optionname.Canonical(name)) } // mysqld accepts that
 		if isOption && c.Role < AccessMembers && slices.ContainsFunc(accountSettings, abbreviates) {
-			return SettingsResult{}, c.lacks(AccessMembers)
+			return SettingsResult{}, c.forbidden(AccessMembers)
 		}
 	}
 	return s.o.Node.ChangeSettings(ctx, req)
@@ -109,9 +110,9 @@ func (r *SettingsRequest) check() error {
 	return checkBy(r.By)
 }
 
-func (r *SettingsRequest) note() []any { return []any{telemetry.KeyUser, r.By} }
+func (r *SettingsRequest) logAttrs() []any { return []any{telemetry.KeyUser, r.By} }
 
-// checkBy bounds what those who ask call themselves.
+// checkBy limits the length of a caller's self-reported identity.
 func checkBy(by string) error {
 	if len(by) > maxBy {
 		return BadRequest("bad_by", "the requester's name is too long", "")

@@ -15,12 +15,12 @@ import (
 // EventsResult is a page of the node's events.
 type EventsResult struct {
 	Events []telemetry.Event `json:"events"`
-	// Last is what to ask for next, as after.
+	// Last is the value of the parameter after for the next request.
 	Last uint64 `json:"last"`
 }
 
-// events answers with the events after a number. With wait it waits so long for
-// one if there is none.
+// events responds with the events after a sequence number. If there are none, it waits for one, for
+// up to the duration in the parameter wait.
 func (s *Server) events(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
 	after, err := number(q, "after")
@@ -96,12 +96,12 @@ func timestamp(q url.Values, key string) (time.Time, error) {
 type logLine struct {
 	Entry *LogEntry `json:"entry,omitempty"`
 	Error *Error    `json:"error,omitempty"`
-	// End marks the last line of a stream that is whole.
+	// End marks the last line of a complete stream.
 	End bool `json:"end,omitempty"`
 }
 
-// logDump streams entries, one JSON object a line. Its time is not limited; that
-// of each write is.
+// logDump streams log entries, one JSON object per line. Each write has a timeout, but the stream
+// as a whole does not.
 func (s *Server) logDump(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
 	from, err := number(q, "from")
@@ -126,7 +126,7 @@ func (s *Server) logDump(w http.ResponseWriter, r *http.Request) {
 			begun = true
 			w.Header().Set("Content-Type", "application/x-ndjson")
 		}
-		_ = rc.SetWriteDeadline(time.Now().Add(streamWrite)) // not there in tests without a connection
+		_ = rc.SetWriteDeadline(time.Now().Add(streamWriteTimeout)) // unsupported in tests without a connection
 		return enc.Encode(visibleTo(r.Context(), l))
 	}
 	err = s.o.Node.LogDump(r.Context(), paxos.Instance(from), paxos.Instance(to), func(e LogEntry) error {

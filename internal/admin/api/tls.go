@@ -9,12 +9,12 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/identity"
 )
 
-// protocols are what both sides name in ALPN: HTTP/1.1, so that other clients
-// can read /healthz and /metrics.
+// protocols are the ALPN protocols of both sides. HTTP/1.1 lets generic clients read /healthz and
+// /metrics.
 var protocols = []string{"http/1.1"}
 
-// ServerTLS is for serving the admin API. A client without a certificate gets as
-// far as /healthz and /metrics; one with a certificate of another cluster is
+// ServerTLS returns the TLS configuration of the admin API server. A client may connect without a
+// certificate, for example to read /healthz and /metrics. A certificate of another cluster is
 // refused in the handshake.
 func ServerTLS(c *identity.Credentials) *tls.Config {
 	present := func() *tls.Config {
@@ -28,15 +28,15 @@ func ServerTLS(c *identity.Credentials) *tls.Config {
 	return cfg
 }
 
-// ClientTLS is for asking any member of the cluster: a server that does not hold
-// the cluster's secret is refused in the handshake.
+// ClientTLS returns the TLS configuration for connecting to any member. A server that does not hold
+// the cluster secret is refused in the handshake.
 func ClientTLS(c *identity.Credentials) *tls.Config {
 	cfg := c.ClientConfig(c.Node()).Clone()
 	cfg.NextProtos = protocols
 	cfg.GetClientCertificate = c.CertificateFor
 	roots := cfg.RootCAs
-	// The address says nothing about which node answers, so the name in the
-	// certificate cannot be demanded; that it is a node of this cluster can.
+	// An address does not identify a node, so the name in the certificate cannot be verified.
+	// Verify only that the certificate belongs to this cluster.
 	cfg.ServerName = ""
 	cfg.InsecureSkipVerify = true
 	cfg.VerifyConnection = func(cs tls.ConnectionState) error {

@@ -9,9 +9,9 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/identity"
 )
 
-// Commands read the secret files when they are called. While the files are exchanged, that may be
-// before or after the nodes have gone on to the new secret: they are answered all the same.
-func TestCommandsGoOnWhileTheSecretChanges(t *testing.T) {
+// Commands read the secret files each time they run. During a rotation, the files may be ahead of
+// or behind the secret that the nodes use, and the commands must still succeed.
+func TestCommandsWorkDuringSecretRotation(t *testing.T) {
 	dir := t.TempDir()
 	file := func(name, first, second string) *identity.Secret {
 		t.Helper()
@@ -47,9 +47,9 @@ func TestCommandsGoOnWhileTheSecretChanges(t *testing.T) {
 			c := NewClient([]string{addr}, ClientTLS(own))
 			_, err = c.Status(t.Context())
 			c.Close()
-			// Only files that do not have the secret which the node shows are too far away.
-			far := at < 2 && i == 3 || at > 1 && i == 0
-			if (err == nil) == far {
+			// A command fails only if its files lack the secret that the node presents.
+			mustFail := at < 2 && i == 3 || at > 1 && i == 0
+			if (err == nil) == mustFail {
 				t.Errorf("the node is at step %d, the files are at step %d: %v", at, i, err)
 			}
 		}

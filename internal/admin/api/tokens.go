@@ -16,11 +16,11 @@ import (
 
 // TokenRequest asks for a token.
 type TokenRequest struct {
-	// Lifetime is how long it can be used; 0 is an hour for one that lets a machine join, and no
-	// limit for one for the admin API.
+	// Lifetime is the validity period. 0 means one hour for a join token, and no limit for an admin
+	// API token.
 	Lifetime Seconds `json:"lifetime_seconds"`
-	// Role is what the machine shall be: voter, witness or learner; empty leaves it open. With
-	// look, operate or members the token is for the admin API: see Access.
+	// Role is the role of the joining node: voter, witness or learner; empty allows any. With look,
+	// operate or members, the token is for the admin API; see Access.
 	Role string `json:"role,omitempty"`
 	// Name identifies an admin API token in the action log; the default is its ID.
 	Name string `json:"name,omitempty"`
@@ -40,7 +40,7 @@ func (r *TokenRequest) check() error {
 	return checkBy(r.By)
 }
 
-func (r *TokenRequest) note() []any {
+func (r *TokenRequest) logAttrs() []any {
 	return []any{telemetry.KeyState, r.Role, telemetry.KeyName, r.Name, telemetry.KeyUser, r.By}
 }
 
@@ -93,7 +93,7 @@ func (r *RevokeRequest) check() error {
 	return checkBy(r.By)
 }
 
-func (r *RevokeRequest) note() []any {
+func (r *RevokeRequest) logAttrs() []any {
 	return []any{telemetry.KeyName, r.ID, telemetry.KeyUser, r.By}
 }
 
@@ -105,13 +105,13 @@ type RedeemRequest struct {
 	For *AddRequest `json:"-"`
 }
 
-// query names the node that wants to join.
+// query encodes the joining node as query parameters.
 func (r *AddRequest) query() url.Values {
 	return url.Values{"id": {strconv.FormatUint(uint64(r.ID), 10)}, "peer": {r.Peer}, "role": {r.Role}, "replace": {r.Replace}, "key": {string(r.Key)}}
 }
 
-// joiner reads what query wrote; nil if no node is named.
-func joiner(q url.Values) (*AddRequest, error) {
+// parseJoiningNode decodes the output of query. It returns nil if the parameters name no node.
+func parseJoiningNode(q url.Values) (*AddRequest, error) {
 	id, err := number(q, "id")
 	if err != nil || id == 0 {
 		return nil, err
@@ -134,7 +134,7 @@ const (
 func (s *Server) tokenRoutes(route func(method, path string, h http.HandlerFunc)) {
 	route("GET", tokensPath, func(w http.ResponseWriter, r *http.Request) {
 		res, err := s.o.Node.Tokens(r.Context())
-		s.answer(w, r, res, err)
+		s.respond(w, r, res, err)
 	})
 	route("POST", tokensPath, post(s, "token requested", tokenTimeout, s.o.Node.CreateToken))
 	route("POST", revokePath, post(s, "token revocation requested", tokenTimeout, s.o.Node.RevokeToken))
@@ -143,7 +143,7 @@ func (s *Server) tokenRoutes(route func(method, path string, h http.HandlerFunc)
 // TokenRepeated names the refusal of a used token to a node that has been admitted already.
 const TokenRepeated = "token_repeated"
 
-// redeem is open to those who have no certificate yet: the token is what they prove.
+// redeem requires no certificate: the join token authenticates the caller.
 func (s *Server) redeem(w http.ResponseWriter, r *http.Request) {
 	if r.TLS == nil {
 		s.fail(w, r, BadRequest("no_tls", "a token is never sent without TLS", ""))
@@ -152,7 +152,7 @@ func (s *Server) redeem(w http.ResponseWriter, r *http.Request) {
 	var req RedeemRequest
 	err := readJSON(w, r, &req)
 	if err == nil {
-		req.For, err = joiner(r.URL.Query())
+		req.For, err = parseJoiningNode(r.URL.Query())
 	}
 	if err != nil {
 		s.fail(w, r, err)
@@ -161,14 +161,14 @@ func (s *Server) redeem(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), tokenTimeout)
 	defer cancel()
 	res, err := s.o.Node.Redeem(ctx, req)
-	if err != nil && toError(err).Name == TokenRepeated { // the join command starts itself again
+	if err != nil && toError(err).Name == TokenRepeated { // expected, because the join command re-executes itself
 		s.log.Info("token presented again", telemetry.KeyClient, r.RemoteAddr)
 	} else if err != nil {
 		s.log.Warn("token refused", telemetry.KeyClient, r.RemoteAddr, telemetry.KeyError, err, telemetry.KeyHint, HintOf(err))
 	} else {
 		s.log.Info("token accepted", telemetry.KeyClient, r.RemoteAddr)
 	}
-	s.answer(w, r, res, err)
+	s.respond(w, r, res, err)
 }
 
 // CreateToken asks for a token.

@@ -52,7 +52,7 @@ const (
 	StateMaster    State = "master"    // accepts writes
 	StateDemoting  State = "demoting"  // was master; its gate is closed, not yet a follower
 	StateFaulty    State = "faulty"    // cannot serve; see its problems
-	StateUnknown   State = "unknown"   // not heard from
+	StateUnknown   State = "unknown"   // the member is not reachable
 )
 
 // Status is one node's view of the whole cluster.
@@ -74,7 +74,7 @@ type Status struct {
 	Outage   *Outage   `json:"outage,omitempty"`
 	// ReadOnly is set while the cluster is in read-only mode.
 	ReadOnly bool `json:"read_only,omitempty"`
-	// KeylessTables are those in the server of the node that answered.
+	// KeylessTables are those on the responding node's mysqld.
 	KeylessTables *KeylessTables `json:"keyless_tables,omitempty"`
 	// Problems are those of the cluster, such as "no master". Each member lists its own.
 	Problems []Problem `json:"problems"`
@@ -93,18 +93,18 @@ type MemberStatus struct {
 	Boot string `json:"boot,omitempty"`
 	// Alive reports that the member was heard from recently. The responding node is always alive.
 	Alive bool `json:"alive"`
-	// Heard is the time since the member was last heard from; 0 for the one
-	// that answers, negative if never.
+	// Heard is the time since the last message from the member. It is 0 for the responding node,
+	// and negative if there was none.
 	Heard Seconds `json:"heard_seconds"`
 	State State   `json:"state"`
 	// Master reports that the member's gate is open: it accepts writes.
 	Master bool `json:"master"`
-	// Epoch is the newest epoch that the member knows: it rises by one with
-	// every new master.
+	// Epoch is the latest epoch that the member knows. It increases by one with every new master.
 	Epoch uint64 `json:"epoch"`
 	Lease Lease  `json:"lease"`
 	Log   Log    `json:"log"`
-	// LagTransactions are chosen but not yet in the member's engine.
+	// LagTransactions is the number of transactions that are chosen but not yet applied by the
+	// member's mysqld.
 	LagTransactions uint64 `json:"lag_transactions"`
 	// LagSeconds is the age of the oldest of them; 0 if there is none.
 	LagSeconds Seconds `json:"lag_seconds"`
@@ -172,14 +172,14 @@ type Lease struct {
 type Log struct {
 	First   paxos.Instance `json:"first"`   // oldest instance kept
 	Chosen  paxos.Instance `json:"chosen"`  // newest instance known to be chosen, and readable here
-	Applied paxos.Instance `json:"applied"` // newest instance that the engine has executed, with all before it
+	Applied paxos.Instance `json:"applied"` // newest instance up to which mysqld has applied everything
 	Bytes   int64          `json:"bytes"`   // size on disk; 0 if not known
 	// Limit is the effective log.limit in bytes. Since is the commit time of the oldest retained
 	// transaction. Both are absent while they are unknown.
 	Limit int64     `json:"limit,omitempty"`
 	Since time.Time `json:"since,omitzero"`
-	// Held is the instance through which the member's server has made the log durable. The member
-	// needs no log up to there.
+	// Held is the instance through which the log's transactions are durable in the member's mysqld.
+	// The member no longer needs the log up to that position.
 	Held paxos.Instance `json:"held"`
 	// HeldBy are the members for which this one retains the log.
 	HeldBy []paxos.NodeID `json:"held_by,omitempty"`
@@ -229,7 +229,7 @@ type Copy struct {
 	// Rows were compared so far, of about RowsTotal.
 	Rows      uint64 `json:"rows,omitempty"`
 	RowsTotal int64  `json:"rows_total,omitempty"`
-	// Tables are finished, of TablesTotal.
+	// Tables is the number of finished tables, out of TablesTotal.
 	Tables      int `json:"tables,omitempty"`
 	TablesTotal int `json:"tables_total,omitempty"`
 }
@@ -241,9 +241,9 @@ func (c Copy) Verification() AuditProgress {
 
 // InitRequest creates a cluster from blank nodes.
 type InitRequest struct {
-	// Members are all members of the new cluster, the asked node among them.
+	// Members are all members of the new cluster, including the node that receives the request.
 	Members []InitMember `json:"members"`
-	// User is the name of the first account for clients; empty makes none.
+	// User is the name of the first client account. If it is empty, none is created.
 	User string `json:"user,omitempty"`
 	// Password is that account's. If it is empty, one is generated and returned in InitResult.
 	Password string `json:"password,omitempty"`
@@ -254,7 +254,7 @@ type InitMember struct {
 	ID paxos.NodeID `json:"id"`
 	// Peer is the address, host:port, where the member's peers reach it.
 	Peer string `json:"peer"`
-	// Name is for people; empty takes the name in the member's configuration.
+	// Name is the display name. The default is the name in the member's configuration.
 	Name string `json:"name,omitempty"`
 }
 
@@ -269,13 +269,12 @@ type InitResult struct {
 
 // SwitchoverRequest asks for a new master.
 type SwitchoverRequest struct {
-	// To is the name or the id of the member that is to be master; empty lets
-	// the cluster choose.
+	// To is the name or ID of the new master. If it is empty, the cluster chooses.
 	To string `json:"to"`
 }
 
-func (r *SwitchoverRequest) check() error { return nil }
-func (r *SwitchoverRequest) note() []any  { return []any{telemetry.KeyTo, r.To} }
+func (r *SwitchoverRequest) check() error    { return nil }
+func (r *SwitchoverRequest) logAttrs() []any { return []any{telemetry.KeyTo, r.To} }
 
 // SwitchoverResult describes a completed switchover.
 type SwitchoverResult struct {
@@ -286,7 +285,7 @@ type SwitchoverResult struct {
 // LogEntry is a readable form of one entry of the replicated log.
 type LogEntry struct {
 	Instance paxos.Instance `json:"instance"`
-	// Ballot is that under which the entry was accepted here, round.node.
+	// Ballot is the ballot under which this node accepted the entry, as round.node.
 	Ballot string `json:"ballot"`
 	// Kind is noop, membership, epoch, transactions, chunk, or unreadable.
 	Kind string `json:"kind"`
@@ -315,7 +314,7 @@ type LogTxn struct {
 	Committed time.Time `json:"committed,omitzero"`
 }
 
-// Health is the answer of /healthz.
+// Health is the response of /healthz, /primary and /replica.
 type Health struct {
 	OK    bool  `json:"ok"`
 	State State `json:"state"`

@@ -68,7 +68,7 @@ func (r *UndoRequest) check() error {
 	return checkBy(r.By)
 }
 
-func (r *UndoRequest) note() []any {
+func (r *UndoRequest) logAttrs() []any {
 	return []any{telemetry.KeyGTIDs, r.GTIDs, telemetry.KeyUser, r.By, telemetry.KeyAction, r.action()}
 }
 

@@ -17,12 +17,12 @@ type Historian interface {
 
 // WhyResult is the cluster's history.
 type WhyResult struct {
-	// Accounts are the reports on each change of master, oldest first.
+	// Accounts are the failover reports, one for each change of master, oldest first.
 	Accounts []events.Account `json:"accounts"`
 	// Events are all events that the node knows, oldest first. Those that are not in the log yet
 	// have no instance and come last.
 	Events []events.Event `json:"events"`
-	// Beside are the events that belong to no change of master.
+	// Beside are the remaining events, which belong to no change of master.
 	Beside []events.Event `json:"beside"`
 	// CutOff is present while the node is partitioned, and therefore lacks the latest events.
 	CutOff *CutOff `json:"cut_off,omitempty"`
@@ -42,7 +42,7 @@ func (s *Server) why(w http.ResponseWriter, r *http.Request) {
 	list, err := h.Why(r.Context(), int(min(n, events.Keep*2)))
 	res := WhyResult{Events: list, CutOff: s.cutOff(r.Context())}
 	res.Accounts, res.Beside = events.Accounts(list)
-	s.answer(w, r, res, err)
+	s.respond(w, r, res, err)
 }
 
 // Why returns the history according to the newest n events; 0 is all.

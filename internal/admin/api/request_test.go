@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// ask sends a request to the server without a connection.
-func ask(s *Server, method, path, body string) *httptest.ResponseRecorder {
+// serveRequest sends a request to the server without a connection.
+func serveRequest(s *Server, method, path, body string) *httptest.ResponseRecorder {
 	rec := httptest.NewRecorder()
 	s.Handler().ServeHTTP(rec, httptest.NewRequest(method, path, strings.NewReader(body)))
 	return rec
