@@ -9,14 +9,15 @@ import (
 // Keep is the number of events that a node retains; the oldest are dropped.
 const Keep = 500
 
-// Book holds the newest events. The zero Book is empty. It is not safe for concurrent use.
+// Book is a bounded buffer of the latest events. The zero Book is empty. It is not safe for
+// concurrent use.
 type Book struct {
 	list    []Event // events from the log, in log order
 	pending []Event // events that are not in the log yet, in order of occurrence
 	ids     map[string]paxos.Instance
 }
 
-// Add records an event and reports whether the book changed. An event with an instance comes from
+// Add records an event and reports whether the Book changed. An event with an instance comes from
 // the log, and replaces its pending copy.
 func (b *Book) Add(e Event) bool {
 	if b.ids == nil {
@@ -29,7 +30,7 @@ func (b *Book) Add(e Event) bool {
 	b.ids[e.ID] = e.Instance
 	if e.Instance == 0 {
 		b.pending = append(b.pending, e)
-		b.bound(&b.pending)
+		b.trim(&b.pending)
 		return true
 	}
 	if known {
@@ -45,12 +46,12 @@ func (b *Book) Add(e Event) bool {
 		return 0
 	})
 	b.list = slices.Insert(b.list, n, e)
-	b.bound(&b.list)
+	b.trim(&b.list)
 	return true
 }
 
-// bound drops the oldest beyond the limit.
-func (b *Book) bound(list *[]Event) {
+// trim drops the oldest events of a list that exceeds Keep.
+func (b *Book) trim(list *[]Event) {
 	for len(*list) > Keep {
 		delete(b.ids, (*list)[0].ID)
 		*list = slices.Delete(*list, 0, 1)
@@ -69,7 +70,8 @@ func (b *Book) Newest(n int) []Event {
 	return all
 }
 
-// Through returns the log position of the book's newest event from the log.
+// Through returns the log position of the latest event that came from the log, or 0 if there is
+// none.
 func (b *Book) Through() paxos.Instance {
 	if len(b.list) == 0 {
 		return 0

@@ -29,9 +29,9 @@ const (
 	FirstCommit Kind = "first_commit"
 	// Ended: a master reports that it closed its gate. Took is how long its server had hung.
 	Ended Kind = "ended"
-	// Resumed: it opened its gate again in the same epoch, after Took without writes.
+	// Resumed: a master reopened its gate in the same epoch, after Took without writes.
 	Resumed Kind = "resumed"
-	// Returned: a node has restarted that was the master when its process ended.
+	// Returned: a node that was the master when its process exited has restarted.
 	Returned Kind = "returned"
 	// Discarded: a node rolled back transactions that were never chosen.
 	Discarded Kind = "discarded"
@@ -142,7 +142,7 @@ type Audit struct {
 	Table  string         `json:"table,omitempty"`
 	Range  rowdata.Value  `json:"range,omitempty"`
 	Differ []string       `json:"differ,omitempty"`
-	Nodes  []paxos.NodeID `json:"nodes,omitempty"` // that answered, or that differ
+	Nodes  []paxos.NodeID `json:"nodes,omitempty"` // the nodes that responded, or those that differ
 	// Kept is the file on the repaired node that holds its previous rows.
 	Kept string `json:"kept,omitempty"`
 }
@@ -166,8 +166,9 @@ type Event struct {
 	Audit   *Audit        `json:"audit,omitempty"`
 	// Sessions is set in SessionsMoved.
 	Sessions *SessionOutcomes `json:"sessions,omitempty"`
-	// LastEpoch is, of Began, the last epoch in which Peer was seen to accept writes. If it is set,
-	// Took is the whole outage since then; otherwise it covers only this node's election and promotion.
+	// LastEpoch is, in Began, the last epoch in which Peer was seen to accept writes. If it is set,
+	// Took is the whole outage since then; otherwise it covers only this node's election and
+	// promotion.
 	LastEpoch uint64 `json:"last_epoch,omitempty"`
 	// Alive is, in Returned, the last time at which the node's previous process was known to run.
 	Alive time.Time `json:"alive,omitzero"`

@@ -14,11 +14,12 @@ import (
 
 var noon = time.Date(2026, 11, 22, 12, 0, 0, 0, time.UTC)
 
-// The stories in testdata say what is told of a list of events. Commands:
+// The data-driven tests in testdata verify the reports that are built from a list of events.
+// Commands:
 //
-//	log          one line for each event that comes from the log, as KIND key=value...
-//	keep         the same for events that are only on a node's disk
-//	accounts     what is told, and what is left over
+//	log          adds one event from the log per line, as KIND key=value...
+//	keep         does the same for events that are only on a node's disk
+//	accounts     prints the failover reports and the remaining events
 //
 // The time of an event is at=SECONDS after noon.
 func TestStories(t *testing.T) {
@@ -28,9 +29,9 @@ func TestStories(t *testing.T) {
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			switch d.Cmd {
 			case "log", "keep":
-				return take(t, &book, &next, d)
+				return addEvents(t, &book, &next, d)
 			case "accounts":
-				return tell(book.Newest(0))
+				return formatReports(book.Newest(0))
 			}
 			t.Fatalf("unknown command %s", d.Cmd)
 			return ""
@@ -38,10 +39,10 @@ func TestStories(t *testing.T) {
 	})
 }
 
-func tell(list []Event) string {
+func formatReports(list []Event) string {
 	var b strings.Builder
-	accounts, rest := Accounts(list)
-	for _, a := range accounts {
+	reports, rest := Accounts(list)
+	for _, a := range reports {
 		b.WriteString(a.Text())
 	}
 	for _, e := range rest {
@@ -50,7 +51,7 @@ func tell(list []Event) string {
 	return b.String()
 }
 
-func take(t *testing.T, book *Book, next *paxos.Instance, d *datadriven.TestData) string {
+func addEvents(t *testing.T, book *Book, next *paxos.Instance, d *datadriven.TestData) string {
 	var b strings.Builder
 	for line := range strings.Lines(d.Input) {
 		e := parse(t, strings.TrimSpace(line))
@@ -63,7 +64,7 @@ func take(t *testing.T, book *Book, next *paxos.Instance, d *datadriven.TestData
 			t.Fatalf("%s: %v", line, err)
 		}
 		if diff := cmp.Diff(e, read); diff != "" {
-			t.Fatalf("%s changed on its way:\n%s", line, diff)
+			t.Fatalf("%s changed in an encoding round trip:\n%s", line, diff)
 		}
 		if !book.Add(read) {
 			fmt.Fprintf(&b, "known: %s\n", e.ID)
@@ -124,7 +125,7 @@ func parse(t *testing.T, line string) Event {
 	return e
 }
 
-func TestAnEventIsBounded(t *testing.T) {
+func TestEncodeTruncatesLargeEvents(t *testing.T) {
 	e := Event{
 		ID: ID(3, strings.Repeat("b", 99), 1), At: noon, Node: 3, Kind: Discarded, Reason: strings.Repeat("r", 1<<20),
 		Phases:  make([]Phase, 1000),
@@ -138,23 +139,23 @@ func TestAnEventIsBounded(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(e.Phases) != 1000 || len(e.Discard.GTIDs) != 1<<20 {
-		t.Error("the caller's event was cut, too")
+		t.Error("Encode truncated the caller's event")
 	}
 }
 
-func TestDecodeRefuses(t *testing.T) {
+func TestDecodeRejectsInvalidEvents(t *testing.T) {
 	for _, bad := range []string{"", "{", "[]", `{"id":"x"}`, `{"id":"x","node":1}`, `{"id":"x","node":1,"kind":"` + strings.Repeat("k", MaxEvent) + `"}`} {
 		if e, err := Decode([]byte(bad), 1); err == nil {
-			t.Errorf("%.40q is taken as %+v", bad, e)
+			t.Errorf("%.40q was decoded as %+v", bad, e)
 		}
 	}
-	// A later version's fields are passed over.
+	// Unknown fields and kinds from a later release are accepted.
 	if _, err := Decode([]byte(`{"id":"x","node":1,"kind":"of tomorrow","colour":"blue"}`), 1); err != nil {
 		t.Error(err)
 	}
 }
 
-func TestTheBookIsBoundedAndKeepsTheNewest(t *testing.T) {
+func TestBookKeepsOnlyNewestEvents(t *testing.T) {
 	var b Book
 	for n := range 2 * Keep {
 		b.Add(Event{ID: fmt.Sprint("log", n), Node: 1, Kind: Began, Instance: paxos.Instance(n + 1)})
@@ -174,7 +175,7 @@ func FuzzDecode(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if e, err := Decode(b, 1); err == nil {
 			_ = e.Line()
-			_ = tell([]Event{e})
+			_ = formatReports([]Event{e})
 		}
 	})
 }

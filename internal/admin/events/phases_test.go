@@ -12,7 +12,7 @@ func TestPhasesOfAReelectedMasterFitTheOutage(t *testing.T) {
 		Kind: Began, Node: 2, Peer: 2, Epoch: 3, LastEpoch: 2, At: time.Unix(1000, 0), Took: 18 * time.Second,
 		Phases: []Phase{{"detected", time.Second}, {"elected", 110 * time.Second}, {"gate_open", time.Second}},
 	}
-	a := account(began, Event{Node: 2, Epoch: 2}, nil, map[string]bool{})
+	a := buildReport(began, Event{Node: 2, Epoch: 2}, nil, map[string]bool{})
 	if want := []Phase{{"elected", 17 * time.Second}, {"gate_open", time.Second}}; !slices.Equal(a.Phases, want) {
 		t.Errorf("got %v, want %v", a.Phases, want)
 	}

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// SessionOutcomes counts what became of the sessions of clients at a change of master. Clients that
-// were connected to a node that failed are not counted.
+// SessionOutcomes counts the outcomes of client sessions at a change of master. Clients that were
+// connected to a node that failed are not counted.
 type SessionOutcomes struct {
 	// Migrated sessions continued on the new master.
 	Migrated uint64 `json:"migrated"`
@@ -28,6 +28,7 @@ func (s *SessionOutcomes) plus(other SessionOutcomes) *SessionOutcomes {
 	return s
 }
 
+// String lists the number of migrated sessions, and of closed sessions by reason.
 func (s *SessionOutcomes) String() string {
 	parts := []string{fmt.Sprintf("%d migrated", s.Migrated)}
 	for _, reason := range slices.Sorted(maps.Keys(s.Closed)) {

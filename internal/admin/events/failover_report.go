@@ -10,11 +10,11 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Account is the report on one change of master: which node lost the role and why, which node took
-// over, how long each step took, and what was rolled back.
+// Account is the failover report on one change of master: which node lost the role and why, which
+// node took over, how long each step took, and what was rolled back.
 type Account struct {
 	Epoch uint64       `json:"epoch"`
-	Old   paxos.NodeID `json:"old,omitempty"` // 0: there was none
+	Old   paxos.NodeID `json:"old,omitempty"` // 0 if there was no previous master
 	New   paxos.NodeID `json:"new"`
 	// At is when the new master began to serve clients, by its clock.
 	At time.Time `json:"at"`
@@ -50,9 +50,9 @@ type Undone struct {
 	Sentence string       `json:"sentence"`
 }
 
-// Accounts returns a report for each change of master in a list of events, oldest first, and the
-// events that belong to none of them.
-func Accounts(list []Event) (accounts []Account, rest []Event) {
+// Accounts returns a failover report for each change of master in a list of events, oldest first,
+// and the events that belong to none of them.
+func Accounts(list []Event) (reports []Account, rest []Event) {
 	list = slices.Clone(list)
 	var promotions []Event
 	for _, e := range list {
@@ -67,26 +67,26 @@ func Accounts(list []Event) (accounts []Account, rest []Event) {
 		if n > 0 {
 			previous = promotions[n-1]
 		}
-		accounts = append(accounts, account(r, previous, list, used))
+		reports = append(reports, buildReport(r, previous, list, used))
 	}
 	for _, e := range list {
 		if !used[e.ID] {
 			rest = append(rest, e)
 		}
 	}
-	return accounts, rest
+	return reports, rest
 }
 
-// account builds the report on one promotion, including how the epochs since the previous master's
-// ended.
-func account(began, previous Event, list []Event, used map[string]bool) Account {
+// buildReport builds the report on one promotion. It includes the events of all epochs since that
+// of the previous master.
+func buildReport(began, previous Event, list []Event, used map[string]bool) Account {
 	began = afterPreviousMaster(began, previous)
 	a := Account{
 		Epoch: began.Epoch, Old: began.Peer, New: began.Node, At: began.At, Took: began.Took, Phases: began.Phases,
 		Cause: began.Cause, Why: began.Reason, By: began.Node, Seen: began.Reason, Lost: began.At.Add(-began.Took),
 	}
 	used[began.ID] = true
-	var word Event // the old master's report; one made at the time takes precedence over one after a restart
+	var oldReport Event // the old master's report; one made at the time takes precedence over one after a restart
 	for _, e := range list {
 		own := e.Epoch == began.Epoch && e.Node == began.Node
 		past := e.Epoch >= previous.Epoch && e.Epoch < began.Epoch && e.Epoch > 0
@@ -97,8 +97,8 @@ func account(began, previous Event, list []Event, used map[string]bool) Account 
 			a.Sessions = a.Sessions.plus(*e.Sessions)
 		case !past, e.Kind == Ended && resumed(e, list):
 			continue
-		case e.Node == a.Old && (e.Kind == Ended && word.Kind != Ended || e.Kind == Returned && word.Kind == ""):
-			word = e
+		case e.Node == a.Old && (e.Kind == Ended && oldReport.Kind != Ended || e.Kind == Returned && oldReport.Kind == ""):
+			oldReport = e
 			a.Cause, a.Why, a.By = e.Cause, e.Reason, e.Node
 		case e.Kind == Discarded && e.Discard != nil:
 			a.Undone = append(a.Undone, Undone{Node: e.Node, Discard: *e.Discard, Clean: e.Discard.Clean(), Sentence: e.Discard.Sentence()})
@@ -110,20 +110,21 @@ func account(began, previous Event, list []Event, used map[string]bool) Account 
 		used[e.ID] = true
 	}
 	if began.LastEpoch != 0 {
-		a.measured(word)
+		a.useMeasuredOutage(oldReport)
 	} else {
-		a.inferred(word)
+		a.inferOutage(oldReport)
 	}
 	return a
 }
 
-// afterPreviousMaster corrects a Began event by the previous one. A node that did not observe the
-// previous master names the leader of the preceding epoch, which may never have accepted writes.
+// afterPreviousMaster corrects a Began event with the preceding Began event. A node that did not
+// observe the previous master names the leader of the preceding epoch, which may never have
+// accepted writes.
 func afterPreviousMaster(began, previous Event) Event {
 	if began.LastEpoch >= previous.Epoch || began.Peer == 0 {
 		return began
 	}
-	if began.LastEpoch != 0 { // its measurement includes the master that it missed
+	if began.LastEpoch != 0 { // the measured outage includes the term of the master that it did not observe
 		began.LastEpoch, began.Took = 0, total(began.Phases)
 	} else if previous.Epoch+1 == began.Epoch {
 		return began
@@ -139,50 +140,51 @@ func resumed(ended Event, list []Event) bool {
 	})
 }
 
-// measured completes an account whose new master has timed the whole outage. The time of the old
-// master's Ended event is not used: a frozen or partitioned master notices its end late.
-func (a *Account) measured(word Event) {
-	if word.Kind == Returned && word.Alive.After(a.Lost.Add(aliveEvery)) && word.Alive.Before(a.At) {
-		a.Took = a.At.Sub(word.Alive) // the new master was partitioned while the old one still served
+// useMeasuredOutage completes a report whose new master has timed the whole outage. The time of the
+// old master's Ended event is not used: a frozen or partitioned master detects the loss of its role
+// late.
+func (a *Account) useMeasuredOutage(oldReport Event) {
+	if oldReport.Kind == Returned && oldReport.Alive.After(a.Lost.Add(aliveInterval)) && oldReport.Alive.Before(a.At) {
+		a.Took = a.At.Sub(oldReport.Alive) // the new master was partitioned while the old one still served
 	}
 	if len(a.Phases) > 0 {
 		switch rest, first := a.Took-total(a.Phases), a.Phases[0]; {
 		case rest > phaseTolerance:
 			a.Phases = slices.Concat([]Phase{{phaseEarlier, rest}}, a.Phases)
 		case first.Name == phaseDetected && -rest > first.Took/2:
-			a.Phases = a.Phases[1:] // see inferred
+			a.Phases = a.Phases[1:] // see inferOutage
 		}
 	}
-	if total(a.Phases) > a.Took+aliveEvery { // a re-elected master counts from when another node last led
+	if total(a.Phases) > a.Took+aliveInterval { // a re-elected master counts from when another node last led
 		a.Phases = lastPhases(a.Phases, a.Took)
 	}
-	if word.Kind == Ended && word.Took > 0 {
-		a.Took, a.Phases = a.Took+word.Took, slices.Concat([]Phase{{phaseStalled, word.Took}}, a.Phases)
+	if oldReport.Kind == Ended && oldReport.Took > 0 {
+		a.Took, a.Phases = a.Took+oldReport.Took, slices.Concat([]Phase{{phaseStalled, oldReport.Took}}, a.Phases)
 	}
 	a.Lost = a.At.Add(-a.Took)
 }
 
-// inferred completes an account whose new master knows only its own promotion, because it has
+// inferOutage completes a report whose new master knows only its own promotion, because it has
 // restarted or runs an older release. It compares the clocks of two machines.
-func (a *Account) inferred(word Event) {
+func (a *Account) inferOutage(oldReport Event) {
 	switch {
-	case word.Kind == Ended && word.At.Before(a.At):
-		a.Lost = word.At.Add(-word.Took)
-	case word.Kind == Returned && !word.Alive.IsZero() && word.Alive.Before(a.Lost.Add(-aliveEvery)):
-		a.Lost = word.Alive
+	case oldReport.Kind == Ended && oldReport.At.Before(a.At):
+		a.Lost = oldReport.At.Add(-oldReport.Took)
+	case oldReport.Kind == Returned && !oldReport.Alive.IsZero() && oldReport.Alive.Before(a.Lost.Add(-aliveInterval)):
+		a.Lost = oldReport.Alive
 	}
 	gap := a.At.Sub(a.Lost)
-	if gap > a.Took+aliveEvery && a.Old != 0 {
+	if gap > a.Took+aliveInterval && a.Old != 0 {
 		a.Took = gap
 	}
-	// Between two leaders, one that transferred leadership can appear silent, which counts a lease
-	// that no node waited for.
-	if word.Kind == Ended && len(a.Phases) > 0 && a.Phases[0].Name == phaseDetected && gap < a.Took-a.Phases[0].Took/2 {
+	// A leader that transferred leadership can appear unresponsive to its successor. The first
+	// phase then counts a lease expiry that no node waited for.
+	if oldReport.Kind == Ended && len(a.Phases) > 0 && a.Phases[0].Name == phaseDetected && gap < a.Took-a.Phases[0].Took/2 {
 		a.Took, a.Phases = a.Took-a.Phases[0].Took, a.Phases[1:]
 	}
 }
 
-// lastPhases returns the final part of phases that together last longer than d.
+// lastPhases returns the last d of the phases, which must be longer than d in total.
 func lastPhases(phases []Phase, d time.Duration) []Phase {
 	for len(phases) > 1 && total(phases[1:]) >= d {
 		phases = phases[1:]
@@ -207,8 +209,8 @@ const (
 // phaseTolerance is how far the phases may fall short of the outage without a phaseEarlier.
 const phaseTolerance = 10 * time.Millisecond
 
-// aliveEvery is the precision of Event.Alive, and the tolerated skew between two machines' clocks.
-const aliveEvery = 2 * time.Second
+// aliveInterval is the precision of Event.Alive, and the tolerated skew between two machines' clocks.
+const aliveInterval = 2 * time.Second
 
 // Sentence states whether an acknowledged transaction was rolled back, and the evidence.
 func (d *Discard) Sentence() string {
@@ -244,7 +246,7 @@ func (a *Account) Text() string {
 	}
 	if a.Old != 0 {
 		line("lost", "%s", stamp(a.Lost))
-		line("why", "%s: %s (%s)", a.Cause, orNone(a.Why), byWhom(a))
+		line("why", "%s: %s (%s)", a.Cause, orNone(a.Why), reporterText(a))
 	}
 	if a.By != a.New && a.Seen != "" {
 		line("seen", "node %d: %s", a.New, a.Seen)
@@ -264,11 +266,11 @@ func (a *Account) Text() string {
 	if a.Sessions != nil {
 		line("sessions", "%v", a.Sessions)
 	}
-	a.undone(line)
+	a.writeRollbacks(line)
 	return b.String()
 }
 
-func (a *Account) undone(line func(key, format string, args ...any)) {
+func (a *Account) writeRollbacks(line func(key, format string, args ...any)) {
 	for _, u := range a.Undone {
 		if u.Discard.Count > 0 {
 			line("undone", "node %d rolled back %s: %s", u.Node, count(u.Discard.Count, "transaction"), u.Discard.GTIDs)
@@ -287,7 +289,7 @@ func (a *Account) undone(line func(key, format string, args ...any)) {
 	}
 }
 
-func byWhom(a *Account) string {
+func reporterText(a *Account) string {
 	switch {
 	case a.By == a.Old && a.By != a.New:
 		return fmt.Sprintf("reported by node %d itself", a.By)
