@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// checkBackup checks where backups go, and whom they are encrypted for.
+// checkBackup validates the backup schedule, target and encryption keys.
 func (c *Config) checkBackup(k *checker) {
 	k.between("backup.keep", c.Backup.Keep, time.Hour, 10*365*24*time.Hour)
 	k.between("backup.interval", c.Backup.Interval, 10*time.Minute, 30*24*time.Hour)
@@ -36,7 +36,7 @@ func StagingDirOf(c *Config) string {
 	return filepath.Join(c.Backup.StagingDir, fmt.Sprintf("%d-%08x", c.Node.ID, crc32.ChecksumIEEE([]byte(c.Node.DataDir))))
 }
 
-// stagingFaults says why backup.staging_dir cannot be used on this machine.
+// stagingFaults returns the reason why backup.staging_dir cannot be used on this machine, if any.
 func stagingFaults(c *Config) Faults {
 	const key = "backup.staging_dir"
 	dir, trial := c.Backup.StagingDir, *c
@@ -56,7 +56,7 @@ func stagingFaults(c *Config) Faults {
 	return nil
 }
 
-// fault adds an error, and the hint that it has, if it is one.
+// fault records err and its hint, unless err is nil.
 func (k *checker) fault(key string, err error) {
 	if err == nil {
 		return

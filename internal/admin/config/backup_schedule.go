@@ -27,7 +27,7 @@ func parseTimeOfDay(text string) (timeOfDay, error) {
 	return timeOfDay{t.Hour(), t.Minute(), zone}, nil
 }
 
-// on returns the time on the day that is some days after t.
+// on returns this time of day on the date that is the given number of days after t.
 func (d timeOfDay) on(t time.Time, days int) time.Time {
 	year, month, date := t.In(d.zone).Date()
 	return time.Date(year, month, date+days, d.hour, d.minute, 0, 0, d.zone)
@@ -39,7 +39,7 @@ func (b Backup) Zone() *time.Location {
 	return d.zone
 }
 
-// NextFull returns when a full backup is due, if the previous one was completed at last.
+// NextFull returns when the next full backup is due, given the completion time of the last one.
 func (b Backup) NextFull(last time.Time) time.Time {
 	d, err := parseTimeOfDay(b.Time)
 	interval := b.Interval.D()
@@ -71,7 +71,7 @@ func (b Backup) checkSchedule(k *checker) {
 	}{{"backup.keep_daily", b.KeepDaily}, {"backup.keep_weekly", b.KeepWeekly}, {"backup.keep_monthly", b.KeepMonthly}} {
 		k.add(keep.n >= 0 && keep.n <= maxPeriods, keep.key, fmt.Sprintf("is %d, must be between 0 and %d", keep.n, maxPeriods), "")
 	}
-	k.add(b.Member == "" || nameForm.MatchString(b.Member) || strings.Trim(b.Member, "0123456789") == "" && b.Member[0] != '0', "backup.member",
+	k.add(b.Member == "" || namePattern.MatchString(b.Member) || strings.Trim(b.Member, "0123456789") == "" && b.Member[0] != '0', "backup.member",
 		fmt.Sprintf("%q is not the ID or name of one member", b.Member), "")
 	if b.Time == "" {
 		return
@@ -79,6 +79,7 @@ func (b Backup) checkSchedule(k *checker) {
 	_, err := parseTimeOfDay(b.Time)
 	k.fault("backup.time", err)
 	if interval := b.Interval.D(); interval > 0 {
-		k.add(day%interval == 0 || interval%day == 0, "backup.interval", fmt.Sprintf("is %v, which does not fit backup.time", b.Interval), "use a divisor or a multiple of 24h")
+		k.add(day%interval == 0 || interval%day == 0, "backup.interval",
+			fmt.Sprintf("is %v, which does not fit backup.time", b.Interval), "use a divisor or a multiple of 24h")
 	}
 }

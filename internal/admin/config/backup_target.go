@@ -14,10 +14,10 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// schemeS3 begins the targets that are object stores.
+// schemeS3 is the prefix of targets in an object store.
 const schemeS3 = "s3://"
 
-// defaultEndpoint is where buckets are of which nothing else is said.
+// defaultEndpoint is used if a target specifies no endpoint.
 const defaultEndpoint = "https://s3.amazonaws.com"
 
 // Bucket is a location in an S3-compatible object store.
@@ -65,7 +65,8 @@ func parseS3(text string) (*Bucket, error) {
 		return nil, hint.Add(fmt.Errorf("read target: %w", err), form)
 	}
 	if u.User != nil {
-		return nil, hint.Add(errors.New("the target contains a password, which would be visible to everyone"), "specify a file with the access keys in backup.credentials_file")
+		return nil, hint.Add(errors.New("the target contains a password, which would be visible to everyone"),
+			"specify a file with the access keys in backup.credentials_file")
 	}
 	q, err := query(u, "endpoint", "region", "addressing")
 	if err != nil {
@@ -111,7 +112,7 @@ func (b *Bucket) resolveAddressing() error {
 	return nil
 }
 
-// query reads the options behind a target's question mark, and refuses those that nobody knows.
+// query parses the options in a target's query string, and rejects unknown ones.
 func query(u *url.URL, known ...string) (url.Values, error) {
 	q, err := url.ParseQuery(u.RawQuery)
 	if err != nil {
@@ -129,10 +130,10 @@ next:
 	return q, nil
 }
 
-// NoKey is what stands in the place of public keys where nothing is encrypted.
+// NoKey is the value of backup.public_key that disables encryption.
 const NoKey = "none"
 
-// SecretKeyPrefix begins secret keys.
+// SecretKeyPrefix is the prefix of age secret keys.
 const SecretKeyPrefix = "AGE-SECRET-KEY-"
 
 // ParsePublicKeys parses backup.public_key: age keys, separated by commas or blanks, or NoKey.

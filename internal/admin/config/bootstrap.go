@@ -13,7 +13,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Bootstrap lets nodes form and repair their cluster by themselves.
+// Bootstrap configures automatic membership, with which nodes create and repair their cluster.
 type Bootstrap struct {
 	// Members are the hosts of all members, separated by commas. All use the same ports.
 	Members string `toml:"members"`
@@ -21,7 +21,7 @@ type Bootstrap struct {
 	Create bool `toml:"create"`
 	// CreateUntil is a time in RFC 3339 format after which Create allows only a restore; empty is never.
 	CreateUntil string `toml:"create_until"`
-	// ReportOutdated makes it a problem if Members are not the cluster's hosts.
+	// ReportOutdated reports a problem if Members differs from the cluster's hosts.
 	ReportOutdated bool `toml:"report_outdated"`
 	// User and PasswordFile define the first client account.
 	User         string `toml:"user"`
@@ -54,7 +54,7 @@ func (b Bootstrap) CreationExpired(now time.Time) bool {
 // SplitHosts splits a list at commas and spaces.
 func SplitHosts(list string) []string { return strings.Fields(strings.ReplaceAll(list, ",", " ")) }
 
-var hostForm = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]{0,252}$`)
+var hostPattern = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]{0,252}$`)
 
 // CheckHosts validates a list of members.
 func CheckHosts(hosts []string) error {
@@ -62,7 +62,7 @@ func CheckHosts(hosts []string) error {
 		return fmt.Errorf("%d hosts are listed, but 1 to %d are required", len(hosts), paxos.MaxMembers)
 	}
 	for i, h := range hosts {
-		if !hostForm.MatchString(h) && net.ParseIP(h) == nil {
+		if !hostPattern.MatchString(h) && net.ParseIP(h) == nil {
 			return fmt.Errorf("%q is not a host name or an IP address", h)
 		}
 		if slices.Contains(hosts[:i], h) {
@@ -83,13 +83,15 @@ func (c *Config) checkBootstrap(k *checker) {
 	for key, addr := range map[string]string{"advertise.peer": c.Advertise.Peer, "advertise.admin": c.Advertise.Admin} {
 		k.add(addr == "", key, "must not be set with bootstrap.members", "use advertise.host; all members listen on the same ports")
 	}
-	k.add(b.PasswordFile != "" || b.RestoreFrom != "" || !b.Create, "bootstrap.password_file", "is required to create a cluster", "name a file with the password of bootstrap.user")
+	k.add(b.PasswordFile != "" || b.RestoreFrom != "" ||
+		!b.Create, "bootstrap.password_file", "is required to create a cluster", "name a file with the password of bootstrap.user")
 	if b.RestoreFrom != "" {
 		_, err := ParseTarget(b.RestoreFrom)
 		k.fault("bootstrap.restore_from", err)
 	}
 	_, err := time.Parse(time.RFC3339, b.CreateUntil)
-	k.add(err == nil || b.CreateUntil == "", "bootstrap.create_until", fmt.Sprintf("%q is not a time", b.CreateUntil), "use RFC 3339, such as 2026-12-18T10:42:07Z")
+	k.add(err == nil || b.CreateUntil == "", "bootstrap.create_until",
+		fmt.Sprintf("%q is not a time", b.CreateUntil), "use RFC 3339, such as 2026-12-18T10:42:07Z")
 	_, err = b.RestoreTime()
 	k.add(err == nil, "bootstrap.restore_at", fmt.Sprintf("%q is not a time", b.RestoreAt), "use RFC 3339, such as 2026-12-18T10:42:07Z")
 }
@@ -106,7 +108,7 @@ func (c *Config) adoptListedName() {
 	if i >= 0 {
 		c.Advertise.Host = cmp.Or(c.Advertise.Host, hosts[i])
 	}
-	if name := firstLabel(c.Advertise.Host); nameForm.MatchString(name) {
+	if name := firstLabel(c.Advertise.Host); namePattern.MatchString(name) {
 		c.Node.Name = cmp.Or(c.Node.Name, name)
 	}
 }

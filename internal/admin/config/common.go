@@ -9,13 +9,13 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/zoneinfo"
 )
 
-// Some options of mysqld decide what a statement stores or returns. Were they different
-// on two members, a failover would change results in silence: so the cluster has them once.
-// They are what the members' files say when all of them say the same, and until then what
-// the first master's said; see WithCommon.
+// Some mysqld options determine what a statement stores or returns. If they differed between
+// members, a failover would silently change results, so the cluster keeps one value for each. That
+// is the value in the members' files once all of them agree, and until then the value in the first
+// master's file; see WithCommon.
 
-// Common are the options of mysqld that all members have in common, by name, those at
-// their default left out. ZoneOption is always there.
+// Common holds the mysqld options that must be the same on all members, by name. Options at their
+// default are omitted. ZoneOption is always present.
 type Common map[string]string
 
 // ZoneOption is the machine's time zone in Common.
@@ -26,14 +26,15 @@ const (
 	zoneKey      = "engine.time_zone"
 )
 
-// madeWith are common options that data are made with: no member can take over another
-// one's value.
-var madeWith = map[string]bool{"lower_case_table_names": true, "innodb_page_size": true}
+// fixedAtInit are the common options that are fixed when the data directory is initialized. A
+// member cannot adopt another member's value.
+var fixedAtInit = map[string]bool{"lower_case_table_names": true, "innodb_page_size": true}
 
-// MadeWith are the common options that cannot change any more once there are data.
-func MadeWith() []string { return slices.Sorted(maps.Keys(madeWith)) }
+// MadeWith returns the common options that cannot be changed after the data directory is
+// initialized.
+func MadeWith() []string { return slices.Sorted(maps.Keys(fixedAtInit)) }
 
-// Common returns what this node's own file and machine say.
+// Common returns the common options according to this node's own file and machine.
 func (c *Config) Common() Common {
 	own := Common{ZoneOption: c.Engine.TimeZone}
 	if own[ZoneOption] == "" {
@@ -47,20 +48,20 @@ func (c *Config) Common() Common {
 	return own
 }
 
-// WithCommon returns the configuration with what all members have in common in the place
-// of what its own file says of that. Options that data are made with stay.
+// WithCommon returns the configuration with the cluster's common options in place of the file's.
+// Options that are fixed at initialization keep their local values.
 func (c Config) WithCommon(common Common) Config {
 	if common == nil {
 		return c
 	}
 	options := map[string]string{}
 	for name, v := range c.Engine.Options {
-		if full, shared := mysqld.CommonOption(name); !shared || madeWith[full] {
+		if full, shared := mysqld.CommonOption(name); !shared || fixedAtInit[full] {
 			options[name] = v
 		}
 	}
 	for name, v := range common {
-		if name != ZoneOption && !madeWith[name] {
+		if name != ZoneOption && !fixedAtInit[name] {
 			options[name] = v
 		}
 	}
@@ -68,20 +69,22 @@ func (c Config) WithCommon(common Common) Config {
 	return c
 }
 
-// optionKey returns the option that a key such as engine.options.sql_mode sets for all
-// members; false for other keys.
+// optionKey returns the mysqld option that a key such as engine.options.sql_mode sets cluster-wide.
+// ok is false for other keys.
 func optionKey(key string) (option string, ok bool) {
 	name, found := strings.CutPrefix(key, optionPrefix)
 	if !found {
 		return "", false
 	}
-	usual, common := mysqld.CommonOption(name)
-	return usual, usual == name && !madeWith[name] && (common || !ofMachine(name))
+	canonical, common := mysqld.CommonOption(name)
+	return canonical, canonical == name && !fixedAtInit[name] && (common || !isMachineSpecific(name))
 }
 
-// ofMachine reports whether an option is about one machine, such as its folders and keys.
-func ofMachine(name string) bool {
-	for _, part := range []string{"_file", "_dir", "tmpdir", "_path", "_home", "ssl_", "report_", "plugin", "keyring", "component", "large_pages", "memlock", "numa"} {
+// isMachineSpecific reports whether an option applies to one machine only, such as a path or a key
+// file.
+func isMachineSpecific(name string) bool {
+	for _, part := range []string{"_file", "_dir", "tmpdir", "_path", "_home", "ssl_", "report_",
+		"plugin", "keyring", "component", "large_pages", "memlock", "numa"} {
 		if strings.Contains(name, part) {
 			return name != "innodb_file_per_table"
 		}
@@ -89,21 +92,22 @@ func ofMachine(name string) bool {
 	return false
 }
 
-// IsOption reports whether a key sets options of mysqld for all members.
+// IsOption reports whether a key sets a mysqld option cluster-wide.
 func IsOption(key string) bool {
 	_, option := optionKey(key)
 	return option || key == zoneKey
 }
 
-// IsCommon reports whether a key is one that counts when the members' files agree.
+// IsCommon reports whether a key sets a common option, whose value in the members' files takes
+// effect only when all files agree.
 func IsCommon(key string) bool {
 	name, option := optionKey(key)
 	_, common := mysqld.CommonOption(name)
 	return option && common || key == zoneKey
 }
 
-// OptionsForAll are the options of mysqld among values that are set for all members, without the
-// one that the node follows itself: see mysqld.SplitSecureTransport.
+// OptionsForAll extracts the mysqld options from cluster-wide settings. It omits the option that
+// the node enforces itself; see mysqld.SplitSecureTransport.
 func OptionsForAll(values map[string]string) map[string]string {
 	options := map[string]string{}
 	for key, v := range values {
@@ -115,11 +119,11 @@ func OptionsForAll(values map[string]string) map[string]string {
 	return options
 }
 
-// FullKey is the key that is meant by one with the short beginning "mysqld.".
+// FullKey expands the shorthand prefix "mysqld." to the full key. It returns other keys unchanged.
 func FullKey(key string) string {
 	if name, short := strings.CutPrefix(key, "mysqld."); short {
-		usual, _ := mysqld.CommonOption(name)
-		return optionPrefix + usual
+		canonical, _ := mysqld.CommonOption(name)
+		return optionPrefix + canonical
 	}
 	return key
 }
@@ -134,7 +138,7 @@ func (c *Config) option(want string) string {
 	return ""
 }
 
-// setOption sets an option in a map of its own.
+// setOption sets an option in a copy of the map, which other Config values may share.
 func (c *Config) setOption(name, value string) {
 	options := maps.Clone(c.Engine.Options)
 	if options == nil {

@@ -25,7 +25,7 @@ type Config struct {
 	Engine    Engine    `toml:"engine"`
 	Consensus Consensus `toml:"consensus"`
 	Health    Health    `toml:"health"`
-	// The next three may be set for all members at once: see SharedKeys.
+	// Keys of the following sections can be set cluster-wide if SharedKeys lists them.
 	Log         Log         `toml:"log"`
 	Copy        Copy        `toml:"copy"`
 	Flow        Flow        `toml:"flow"`
@@ -40,7 +40,8 @@ type Config struct {
 
 // Backup configures full backups and log archiving to a target outside the cluster.
 type Backup struct {
-	// Target is a folder that all nodes see, or s3://BUCKET/FOLDER; empty is none.
+	// Target is a directory that all nodes can access, or s3://BUCKET/FOLDER; empty disables
+	// backups.
 	Target string `toml:"target"`
 	// PublicKey is the key for which backups are encrypted; "none" does not encrypt.
 	PublicKey string `toml:"public_key"`
@@ -58,46 +59,46 @@ type Backup struct {
 	StagingDir string `toml:"staging_dir"`
 	// Interval is the time between two full backups. The log is archived continuously.
 	Interval Duration `toml:"interval"`
-	// Verify is the time between two trial restores of the newest backup; 0 makes none.
+	// Verify is the interval between trial restores of the latest backup; 0 disables them.
 	Verify Duration `toml:"verify"`
 	// CredentialsFile holds the keys of an object store.
 	CredentialsFile string `toml:"credentials_file"`
 }
 
-// Audit configures the comparison of the rows of all members.
+// Audit configures the consistency check, which compares the rows of all members.
 type Audit struct {
 	Enabled bool `toml:"enabled"`
-	// Interval is the time between two passes over all tables, counted from the end of
-	// one, or from when the node became the master.
+	// Interval is the time between two passes over all tables, counted from the end of the previous
+	// pass, or from when the node became the master.
 	Interval Duration `toml:"interval"`
-	// Rate is how many rows each member reads in a second; see MaxRate.
+	// Rate is the number of rows that each member reads per second; see MaxRate.
 	Rate int `toml:"rate"`
-	// ProveRate is the same while new data are compared with the master's before they are
-	// read. It holds on the master.
+	// ProveRate is the rate at which a member's new data is verified against the master before it
+	// serves reads. The master's value applies.
 	ProveRate int `toml:"prove_rate"`
 	// MaxRate is the limit to which both rates rise while commits are not affected.
 	MaxRate int `toml:"max_rate"`
 }
 
-// Node says who the node is and where it keeps its data.
+// Node holds the node's identity and data directory.
 type Node struct {
 	// ID is the node's number in the cluster. It has no default.
 	ID paxos.NodeID `toml:"id"`
-	// Name is for people; empty is "node" and the id.
+	// Name is the display name. The default is "node" followed by the ID.
 	Name string `toml:"name"`
-	// DataDir holds the log, the engine's data and the node's own secrets.
+	// DataDir holds the log, mysqld's data and the node's own secrets.
 	DataDir string `toml:"data_dir"`
 }
 
 // Addresses are the node's four ports, each host:port.
 type Addresses struct {
-	RW    string `toml:"rw"`    // MySQL clients; leads to the master
-	RO    string `toml:"ro"`    // MySQL clients; leads to the local mysqld
+	RW    string `toml:"rw"`    // MySQL clients; forwards to the master
+	RO    string `toml:"ro"`    // MySQL clients; forwards to the local mysqld
 	Peer  string `toml:"peer"`  // the other members
 	Admin string `toml:"admin"` // the admin API
 }
 
-// Advertise says how others reach the node, where that differs from Listen.
+// Advertise holds the addresses at which others reach the node, where they differ from Listen.
 type Advertise struct {
 	// Host replaces the host of a listen address that has none or a wildcard.
 	// Empty is the machine's host name.
@@ -109,21 +110,22 @@ type Advertise struct {
 	Admin string `toml:"admin"`
 }
 
-// Cluster is what all members share.
+// Cluster configures the credentials that all members share.
 type Cluster struct {
 	// SecretFile holds the secret that proves membership.
 	SecretFile string `toml:"secret_file"`
-	// CertificateLifetime is how long the certificates live that the node issues to
-	// itself. Each is renewed after two thirds of that.
+	// CertificateLifetime is the validity period of the certificates that the node issues to
+	// itself. Each is renewed after two thirds of that period.
 	CertificateLifetime Duration `toml:"certificate_lifetime"`
-	// TrustSecret keeps the admin API open to the secret alone after a member was removed.
+	// TrustSecret lets the cluster secret alone authenticate to the admin API, even after a member
+	// was removed.
 	TrustSecret bool `toml:"trust_secret"`
 }
 
 // Engine configures the node's mysqld.
 type Engine struct {
-	// Basedir is an engine's installation; empty looks on PATH, then in the
-	// folder of fetched engines.
+	// Basedir is the directory of a MySQL installation. If it is empty, the node searches PATH, and
+	// then the downloaded installations.
 	Basedir string `toml:"basedir"`
 	// BufferPoolSize is InnoDB's buffer pool.
 	BufferPoolSize Size `toml:"buffer_pool_size"`
@@ -131,27 +133,27 @@ type Engine struct {
 	PerformanceSchema mysqld.PerformanceSchema `toml:"performance_schema"`
 	// MaxConnections limits the sessions of the mysqld.
 	MaxConnections int `toml:"max_connections"`
-	// StrictFlush has the engine sync its own files at every commit as well.
-	// The log is what makes a commit durable, with or without it.
+	// StrictFlush makes mysqld also sync its own files at every commit. Commits are durable through
+	// the replicated log, with or without it.
 	StrictFlush bool `toml:"strict_flush"`
 	// FullTextRebuildLimit bounds the tables with FULLTEXT indexes that are rebuilt after a crash.
 	FullTextRebuildLimit Size `toml:"fulltext_rebuild_limit"`
-	// TimeZone is what mysqld takes for the zone of the machine; empty asks the machine.
+	// TimeZone is the system time zone of mysqld. The default is the machine's.
 	TimeZone string `toml:"time_zone"`
 	// RunEvents allows the master to run scheduled events. A restore turns it off.
 	RunEvents bool `toml:"run_events"`
 	// MaxLogSize is the size at which mysqld's error, slow and general logs are rotated; 0 is never.
 	MaxLogSize Size `toml:"max_log_size"`
-	// Options are further lines of the option file's [mysqld] section. Names
-	// are written with underscores. An empty value is an option without one.
+	// Options are additional lines of the option file's [mysqld] section. Names are written with
+	// underscores. An empty value yields an option without a value.
 	Options map[string]string `toml:"options"`
 }
 
-// Consensus are the timings of the consensus. All members must agree on the heartbeat
-// and the clock error.
+// Consensus holds the timing of the consensus protocol. All members must agree on the heartbeat and
+// the clock error.
 type Consensus struct {
-	// Lease is how long a leader may answer after it last heard a majority; the
-	// time without a master after a crash is a little more than that.
+	// Lease is how long a leader may respond to clients after it last heard from a quorum. A
+	// failover after a crash takes slightly longer than that.
 	Lease Duration `toml:"lease"`
 	// Heartbeat is how often the leader renews the lease.
 	Heartbeat Duration `toml:"heartbeat"`
@@ -160,23 +162,21 @@ type Consensus struct {
 	ClockError float64 `toml:"clock_error"`
 }
 
-// Copy limits what giving other members a copy of the data costs.
+// Copy limits the cost of cloning this node's data to other members.
 type Copy struct {
-	// Rate is the most bytes per second that this node gives. It gives less, down to a
-	// sixteenth, while commits on the master take longer than without the copy.
+	// Rate is the maximum number of bytes per second that this node sends as a donor. It is
+	// throttled, down to a sixteenth, while the clone increases the master's commit latency.
 	Rate Size `toml:"rate"`
-	// ReplayRate is how many bytes of the log a new member is believed to execute in a
-	// second, before it has shown: from that it is told whether a copy is shorter.
+	// ReplayRate is the assumed number of log bytes per second that a new member applies, until the
+	// rate has been measured. It determines whether cloning is faster than replaying the log.
 	ReplayRate Size `toml:"replay_rate"`
 }
 
-// Health limits what a node puts up with of its disks and its server before it leaves
-// the master's role to another member.
+// Health holds the thresholds for disks and mysqld beyond which a node gives up the master role.
 type Health struct {
-	// StallLimit is for how long the disks of the log and of the data, and an idle
-	// server, may not answer.
+	// StallLimit is how long the log disk, the data disk or an idle mysqld may be unresponsive.
 	StallLimit Duration `toml:"stall_limit"`
-	// MinFree is how much must be free on these disks.
+	// MinFree is the minimum free space on these disks.
 	MinFree Size `toml:"min_free"`
 }
 
@@ -193,7 +193,7 @@ type Log struct {
 
 // Proxy limits the client ports.
 type Proxy struct {
-	// MaxConnections limits the clients of each of the two ports. One more gets
+	// MaxConnections limits the number of clients on each of the two ports. Further clients get
 	// MySQL's error 1040.
 	MaxConnections int `toml:"max_connections"`
 	// ConnectTimeout is how long a new client waits for a master before it gets
@@ -206,36 +206,36 @@ type Proxy struct {
 	TrustedProxies string `toml:"trusted_proxies"`
 	// RequireTLS refuses clients without TLS.
 	RequireTLS bool `toml:"require_tls"`
-	// LogClients writes logins, refused ones and ends of sessions into a file of the node.
+	// LogClients writes logins, refused logins and disconnects to a file on the node.
 	LogClients bool `toml:"log_clients"`
-	// TLSCert and TLSKey are the certificate that clients see, and its key, in PEM; empty is
-	// one by the cluster's own authority.
+	// TLSCert and TLSKey are the PEM files of the certificate that clients see, and of its key. By
+	// default, the cluster's own CA issues a certificate.
 	TLSCert string `toml:"tls_cert"`
 	TLSKey  string `toml:"tls_key"`
-	// TLSClientCA holds the authorities whose certificates clients may show.
+	// TLSClientCA is the file with the CAs that may issue client certificates.
 	TLSClientCA string `toml:"tls_client_ca"`
-	// Reads is how fresh the data of the read-only port are: any, fresh, or a length of time.
+	// Reads is the required freshness of reads on the read-only port: any, fresh, or a duration.
 	Reads string `toml:"reads"`
-	// KeepPasswords keeps the passwords of logins, sealed, so that clients without TLS can log
-	// in to a server that has just started.
+	// KeepPasswords stores the passwords of logins in encrypted form, so that clients without TLS
+	// can log in to a server that has just started.
 	KeepPasswords bool `toml:"keep_passwords"`
 }
 
-// Switchover limits planned changes of the master.
+// Switchover configures planned changes of the master.
 type Switchover struct {
-	// Limit is how long one may take; then it is aborted.
+	// Limit is the time after which a switchover is aborted.
 	Limit Duration `toml:"limit"`
-	// Drain is how long transactions that are open when it begins may go on; then
-	// their sessions are cut.
+	// Drain is how long open transactions may continue after a switchover begins. Their sessions
+	// are then closed.
 	Drain Duration `toml:"drain"`
-	// Prefer are the ids of members that should lead, the first one above all, with commas.
+	// Prefer lists the IDs of the preferred leaders, separated by commas, in order of preference.
 	Prefer string `toml:"prefer"`
 }
 
-// Flow keeps the followers close to the master.
+// Flow configures flow control, which limits the followers' replication lag.
 type Flow struct {
-	// MaxLag is how far the best follower that could be the next master may be behind
-	// before the master's commits are held up; 0 is without a limit.
+	// MaxLag is the replication lag of the best failover candidate above which the master throttles
+	// commits; 0 is no limit.
 	MaxLag Duration `toml:"max_lag"`
 }
 
@@ -251,7 +251,7 @@ type Replication struct {
 
 // Admin configures the admin API.
 type Admin struct {
-	// OpenMetrics lets everybody read the metrics who reaches the admin port.
+	// OpenMetrics allows reading the metrics without authentication.
 	OpenMetrics bool `toml:"open_metrics"`
 }
 
@@ -261,8 +261,7 @@ type Logging struct {
 	Format string `toml:"format"` // text, json
 }
 
-// Default returns the configuration of an empty file. It lacks Node.ID, which
-// every file must give.
+// Default returns the configuration of an empty file. It lacks Node.ID, which has no default.
 func Default() Config {
 	return Config{
 		Node:      Node{DataDir: "/var/lib/phxsql"},
@@ -297,8 +296,8 @@ func Default() Config {
 	}
 }
 
-// Load reads the file and makes its relative paths relative to the folder that
-// it is in. It returns Faults if the content is wrong.
+// Load reads a configuration file, and resolves its relative paths against the file's directory. It
+// returns Faults if the content is invalid.
 func Load(path string) (Config, error) {
 	if path == "" {
 		return Config{}, errors.New("read configuration: no file is specified")
@@ -306,7 +305,8 @@ func Load(path string) (Config, error) {
 	return load(path, nil, 0)
 }
 
-// load applies variables to a file. Without a file, a memory limit sizes the buffer pool.
+// load reads a file and applies environment variables to it. Without a file, the default buffer
+// pool size is derived from the memory limit.
 func load(path string, environ []string, memory Size) (Config, error) {
 	var text string
 	var err error
@@ -335,7 +335,7 @@ func load(path string, environ []string, memory Size) (Config, error) {
 	return c, nil
 }
 
-// DisplayName is the node's name, or "node" and its id.
+// DisplayName returns the node's name, or "node" followed by its ID.
 func (c *Config) DisplayName() string {
 	if c.Node.Name != "" {
 		return c.Node.Name
@@ -348,8 +348,8 @@ func (c *Config) SocketPath() string {
 	return filepath.Join(c.Node.DataDir, "mysqld", "mysqld.sock")
 }
 
-// Advertised returns the addresses that others use. The host name of the machine
-// is asked for only where it is needed.
+// Advertised returns the addresses at which others reach the node. It looks up the machine's host
+// name only if that is needed.
 func (c *Config) Advertised() (Addresses, error) {
 	var err error
 	host := c.Advertise.Host

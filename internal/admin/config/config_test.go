@@ -13,7 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 )
 
-var update = flag.Bool("update", false, "write the golden files anew")
+var update = flag.Bool("update", false, "rewrite the golden files")
 
 func TestSampleEqualsDefaults(t *testing.T) {
 	got, err := Parse([]byte(Sample))
@@ -48,7 +48,7 @@ func TestGoodFiles(t *testing.T) {
 	}
 }
 
-// Every bad file has beside it all that is said of it.
+// Each invalid file has a golden file with its complete error message.
 func TestBadFiles(t *testing.T) {
 	files, err := filepath.Glob("testdata/bad/*.toml")
 	if err != nil || len(files) == 0 {
@@ -100,17 +100,19 @@ func TestLoadFull(t *testing.T) {
 				"sql_mode": "ANSI,TRADITIONAL", "binlog_row_image": "FULL",
 			},
 		},
-		Consensus:  Consensus{Lease: Duration(2 * time.Second), Heartbeat: Duration(250 * time.Millisecond)},
-		Health:     Health{StallLimit: Duration(5 * time.Second), MinFree: 1 << 30},
-		Log:        Log{Keep: 16 << 20, Limit: 1 << 30},
-		Copy:       Copy{Rate: 20 << 20, ReplayRate: 3 << 20},
-		Flow:       Flow{MaxLag: Duration(8 * time.Second)},
-		Proxy:      Proxy{MaxConnections: 100, ConnectTimeout: Duration(90 * time.Second), Reads: "500ms", RequireTLS: true, LogClients: true, TLSCert: "/certs/door.pem", TLSKey: "/certs/door.key", TLSClientCA: "/certs/clients.pem"},
+		Consensus: Consensus{Lease: Duration(2 * time.Second), Heartbeat: Duration(250 * time.Millisecond)},
+		Health:    Health{StallLimit: Duration(5 * time.Second), MinFree: 1 << 30},
+		Log:       Log{Keep: 16 << 20, Limit: 1 << 30},
+		Copy:      Copy{Rate: 20 << 20, ReplayRate: 3 << 20},
+		Flow:      Flow{MaxLag: Duration(8 * time.Second)},
+		Proxy: Proxy{MaxConnections: 100, ConnectTimeout: Duration(90 * time.Second), Reads: "500ms", RequireTLS: true,
+			LogClients: true, TLSCert: "/certs/door.pem", TLSKey: "/certs/door.key", TLSClientCA: "/certs/clients.pem"},
 		Switchover: Switchover{Limit: Duration(20 * time.Second), Drain: Duration(5 * time.Second)},
 		Audit:      Audit{Interval: Duration(30 * time.Minute), Rate: 700, ProveRate: 7000, MaxRate: 70000},
 		Backup: Backup{
 			Target: "s3://vault/shop?endpoint=https://store.example.com", PublicKey: "none",
-			Keep: Duration(48 * time.Hour), Interval: Duration(6 * time.Hour), Verify: Duration(12 * time.Hour), CredentialsFile: filepath.Join(here, "store.keys"),
+			Keep: Duration(48 * time.Hour), Interval: Duration(6 * time.Hour),
+			Verify: Duration(12 * time.Hour), CredentialsFile: filepath.Join(here, "store.keys"),
 		},
 		Logging: Logging{Level: "debug", Format: "json"},
 	}

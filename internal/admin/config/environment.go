@@ -45,8 +45,8 @@ func bufferPoolWithin(limit Size) Size {
 	return max((limit-reserved)/3*2/step, 1) * step
 }
 
-// environment applies variables to a configuration. Those that name no section have other uses, as
-// PHXSQL_CONFIG has. An empty variable counts as not set, unless it is an option of mysqld.
+// environment applies environment variables to a configuration. It skips variables that name no
+// section, such as PHXSQL_CONFIG. An empty variable counts as unset, unless it is a mysqld option.
 func (b *binder) environment(environ []string, c *Config) {
 	tables, _ := fieldsOf(reflect.ValueOf(c).Elem())
 	for _, variable := range environ {

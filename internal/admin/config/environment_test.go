@@ -37,7 +37,8 @@ func TestVariablesOverrideTheFileAndOthersAreIgnored(t *testing.T) {
 	c, err := parse(Default(), []byte("node.id = 1\nnode.name = \"db\""), []string{
 		"PHXSQL_NODE_ID=2", "PHXSQL_NODE_NAME=", "NODE_ID=3", "PHXSQL_CONFIG=x", "PHXSQL_ENGINE=/opt/mysql", "PHXSQL_IMPORT_PASSWORD=x",
 		"PHXSQL_PORT=tcp://10.0.0.1:3306", "PHXSQL_SERVICE_HOST=10.0.0.1", "PHXSQL_ADMIN_PORT=tcp://10.0.0.1:3309", "PHXSQL_ADMIN_SERVICE_HOST=10.0.0.1",
-		"PHXSQL_PROXY_SERVICE_PORT=3306", "PHXSQL_PROXY_SERVICE_PORT_MYSQL=3306", "PHXSQL_CLUSTER_0_PORT_3306_TCP_ADDR=10.0.0.1", "PHXSQL_NODE_PORT_3306_TCP=tcp://10.0.0.1:3306",
+		"PHXSQL_PROXY_SERVICE_PORT=3306", "PHXSQL_PROXY_SERVICE_PORT_MYSQL=3306",
+		"PHXSQL_CLUSTER_0_PORT_3306_TCP_ADDR=10.0.0.1", "PHXSQL_NODE_PORT_3306_TCP=tcp://10.0.0.1:3306",
 	})
 	if err != nil || c.Node.ID != 2 || c.Node.Name != "db" {
 		t.Errorf("%+v, %v", c.Node, err)
@@ -87,7 +88,8 @@ func TestNodeFindsItselfInTheList(t *testing.T) {
 
 func TestListedNameIsAdvertisedForAnUnlistedAddress(t *testing.T) {
 	for members, want := range map[string]string{"db1,db2": "db1", "10.0.0.1,10.0.0.2": "10.0.0.1", "": "10.0.0.1"} {
-		c := Config{Listen: Addresses{RO: "127.0.0.1:2", Peer: "10.0.0.1:3", Admin: "10.0.0.1:4"}, Advertise: Advertise{Host: "db1"}, Bootstrap: Bootstrap{Members: members}}
+		c := Config{Listen: Addresses{RO: "127.0.0.1:2", Peer: "10.0.0.1:3", Admin: "10.0.0.1:4"},
+			Advertise: Advertise{Host: "db1"}, Bootstrap: Bootstrap{Members: members}}
 		if got, err := c.Advertised(); err != nil || got != (Addresses{RO: "127.0.0.1:2", Peer: want + ":3", Admin: want + ":4"}) {
 			t.Errorf("members %q: %+v, %v", members, got, err)
 		}

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// didYouMean names the known key that is nearest to an unknown one: in its own
-// table first, else wherever a key of that very name stands.
+// didYouMean suggests the known key that is closest to an unknown one. It prefers a similar key in
+// the same table, and then a key of exactly that name in any table.
 func didYouMean(key, prefix string, names []string) string {
 	best, dist := "", len(key)/3+2
 	for _, n := range names {
@@ -43,7 +43,7 @@ func findKey(t reflect.Type, prefix, key string) string {
 	return ""
 }
 
-// distance is the number of single-letter edits between two words.
+// distance returns the Levenshtein distance between two words.
 func distance(a, b string) int {
 	row := make([]int, len(b)+1)
 	for j := range row {

@@ -13,7 +13,7 @@ import (
 )
 
 // Ineffective returns the settings and variables that the node ignores or cannot honor, and those
-// that Discouraged returns. It starts in spite of them.
+// that Discouraged returns. They do not prevent the node from starting.
 func Ineffective(c *Config, environ []string) Faults {
 	k := &checker{faults: ignoredVariables(environ)}
 	b, defaults := c.Bootstrap, Default().Bootstrap
@@ -34,7 +34,8 @@ func Ineffective(c *Config, environ []string) Faults {
 	}
 	if option := ClientTLSOf(c).ServerOption; option != "" {
 		for key, path := range map[string]string{"proxy.tls_cert": c.Proxy.TLSCert, "proxy.tls_client_ca": c.Proxy.TLSClientCA} {
-			k.add(path == "", key, "has no effect, because engine.options."+option+" makes mysqld terminate TLS", "use mysqld's options ssl_cert, ssl_key and ssl_ca, or remove that option")
+			k.add(path == "", key, "has no effect, because engine.options."+option+" makes mysqld terminate TLS",
+				"use mysqld's options ssl_cert, ssl_key and ssl_ca, or remove that option")
 		}
 	}
 	if path := c.Backup.CredentialsFile; path != "" {
@@ -48,7 +49,8 @@ func Ineffective(c *Config, environ []string) Faults {
 	for name, value := range c.Engine.Options {
 		values[optionPrefix+name] = value
 		if zone := mysqld.ZoneName(name, value); zone != "" {
-			k.add(zoneinfo.InTables(zone), optionPrefix+name, "has no effect, because there is no such time zone", "use a name such as Europe/Zurich, or an offset such as +01:00")
+			k.add(zoneinfo.InTables(zone), optionPrefix+name, "has no effect, because there is no such time zone",
+				"use a name such as Europe/Zurich, or an offset such as +01:00")
 		}
 	}
 	return append(k.faults, Discouraged(values)...)
@@ -64,7 +66,8 @@ func Discouraged(values map[string]string) (faults Faults) {
 				faults = append(faults, Fault{key, why, hint})
 			}
 		} else if t, _ := ParseTarget(values[key]); t.Bucket != nil && t.Bucket.Endpoint.User != nil {
-			faults = append(faults, Fault{key, "the endpoint contains credentials, which are not used and would be displayed", "specify a file with the access keys in backup.credentials_file"})
+			faults = append(faults, Fault{key, "the endpoint contains credentials, which are not used and would be displayed",
+				"specify a file with the access keys in backup.credentials_file"})
 		}
 	}
 	return faults
@@ -93,8 +96,8 @@ func ignoredVariables(environ []string) (faults Faults) {
 	return faults
 }
 
-// suggestVariable names the variable that is spelled most like one without its prefix, or that only
-// adds a section to it.
+// suggestVariable suggests the known variable that is closest to given, which has no prefix. It
+// also matches a name that lacks only the section.
 func suggestVariable(given string) string {
 	best, least := "", len(given)/4+2
 	consider := func(name string, d int) {

@@ -9,9 +9,8 @@ import (
 	"strings"
 )
 
-// PortHolder names the process that listens on a TCP port, such as
-// "mysqld (pid 42)". It is empty if that cannot be told: a process of another
-// user, or no /proc.
+// PortHolder names the process that listens on a TCP port, such as "mysqld (pid 42)". It returns ""
+// if that cannot be determined, because the process belongs to another user or /proc is missing.
 func PortHolder(port string) string {
 	n, err := strconv.ParseUint(port, 10, 16)
 	if err != nil {
@@ -44,10 +43,9 @@ func PortHolder(port string) string {
 	return ""
 }
 
-// listeningInodes adds the sockets of a table of /proc/net that listen on the
-// port, written as links in /proc/PID/fd are. Columns: number, local address,
-// remote address, state (0A listens), queues, timer, retransmits, user, timeout,
-// inode.
+// listeningInodes adds the sockets in a /proc/net table that listen on the port, in the format of
+// the links in /proc/PID/fd. Columns: number, local address, remote address, state (0A is LISTEN),
+// queues, timer, retransmits, user, timeout, inode.
 func listeningInodes(table []byte, port uint16, into map[string]bool) {
 	suffix := fmt.Sprintf(":%04X", port)
 	for line := range strings.Lines(string(table)) {

@@ -23,10 +23,9 @@ const (
 	MaxSecret = 4096
 )
 
-// CheckMachine compares the configuration with the machine: the data directory
-// is writable, the secret is private and long enough, the ports are free. It
-// leaves everything as it is; a port is bound for a moment. The error is of type
-// Faults.
+// CheckMachine checks the configuration against the machine: the data directory is writable, the
+// secret is private and long enough, and the ports are free. It changes nothing, but binds each
+// port briefly. The error is of type Faults.
 func (c *Config) CheckMachine() error {
 	return slices.Concat(c.checkFiles(), c.checkPorts()).orNil()
 }
@@ -60,7 +59,8 @@ func (c *Config) checkFiles() Faults {
 	return faults
 }
 
-// CheckStart returns the reasons for which the node would fail later in its start than CheckMachine.
+// CheckStart returns the faults that would stop the node at a later stage of its startup than
+// CheckMachine.
 func CheckStart(c *Config) Faults {
 	k := &checker{}
 	t := ClientTLSOf(c)
@@ -87,8 +87,8 @@ func readable(path string) error {
 	return err
 }
 
-// dataDirFault says why the data directory cannot be used. One that does not
-// exist can be if it can be made.
+// dataDirFault returns the reason why the data directory cannot be used, if any. A missing
+// directory is usable if it can be created.
 func dataDirFault(dir string) (why, hint string) {
 	at := dir
 	for {
@@ -115,7 +115,7 @@ func dataDirFault(dir string) (why, hint string) {
 	return "", ""
 }
 
-// SecretFault says why a file cannot be the cluster's secret, and what to do.
+// SecretFault returns the reason why a file cannot be the cluster secret, if any, and a hint.
 func SecretFault(path string) (why, hint string) {
 	fi, err := os.Stat(path)
 	switch {
@@ -148,8 +148,8 @@ func (c *Config) checkPorts() Faults {
 	return fs
 }
 
-// PortFault says why an address cannot be listened on, and who has it if that
-// can be told.
+// PortFault returns the reason why an address cannot be listened on, if any. It names the process
+// that uses the port, if that can be determined.
 func PortFault(addr string) (why, hint string) {
 	l, err := net.Listen("tcp", addr)
 	if err == nil {

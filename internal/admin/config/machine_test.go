@@ -45,7 +45,7 @@ func machine(t *testing.T) (Config, string) {
 	return c, dir
 }
 
-func TestMachineIsFine(t *testing.T) {
+func TestCheckMachinePassesWithoutSideEffects(t *testing.T) {
 	c, dir := machine(t)
 	if err := c.CheckMachine(); err != nil {
 		t.Error(err)
@@ -56,8 +56,9 @@ func TestMachineIsFine(t *testing.T) {
 	}
 }
 
-// A node whose second secret cannot be read would not start: it is found before a restart.
-func TestMachineNeedsAWholeSecondSecret(t *testing.T) {
+// A node with an invalid second secret would not start, so the check before a restart must detect
+// it.
+func TestCheckFilesRejectsShortSecondSecret(t *testing.T) {
 	c, _ := machine(t)
 	if err := os.WriteFile(c.Cluster.SecretFile+identity.SecondSuffix, []byte("short"), 0o600); err != nil {
 		t.Fatal(err)
@@ -67,7 +68,7 @@ func TestMachineNeedsAWholeSecondSecret(t *testing.T) {
 	}
 }
 
-func TestMachineFaultsComeTogether(t *testing.T) {
+func TestCheckMachineReportsAllFaults(t *testing.T) {
 	c, dir := machine(t)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -126,7 +127,7 @@ func TestSecretFault(t *testing.T) {
 	}
 }
 
-func TestPortOfForeignAddress(t *testing.T) {
+func TestPortFaultOnNonLocalAddress(t *testing.T) {
 	why, _ := PortFault("203.0.113.9:80")
 	if !strings.Contains(why, "cannot listen on 203.0.113.9:80") {
 		t.Errorf("got %q", why)

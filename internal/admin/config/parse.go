@@ -16,13 +16,14 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/textfile"
 )
 
-// Fault is one thing that is wrong with a configuration.
+// Fault is one error in a configuration.
 type Fault struct {
 	Key    string // dotted, such as consensus.lease; empty for the whole file
 	Reason string
 	Hint   string // what to do; may be empty
 }
 
+// String formats the fault as "key: reason (hint)".
 func (f Fault) String() string {
 	s := f.Reason
 	if f.Key != "" {
@@ -34,11 +35,10 @@ func (f Fault) String() string {
 	return s
 }
 
-// Faults are all that is wrong with a configuration; never empty when returned
-// as an error.
+// Faults lists all errors in a configuration. It is never empty when returned as an error.
 type Faults []Fault
 
-// Error lists the faults, one a line if there are several.
+// Error lists the faults, one per line if there are several.
 func (fs Faults) Error() string {
 	if len(fs) == 1 {
 		return fs[0].String()
@@ -58,8 +58,8 @@ func (fs Faults) orNil() error {
 	return fs
 }
 
-// Parse reads a configuration and checks everything that needs no look at the
-// machine. Keys that are absent have their default. The error is of type Faults.
+// Parse reads a configuration and runs all checks that do not depend on the machine. Absent keys
+// have their default. The error is of type Faults.
 func Parse(data []byte) (Config, error) { return parse(Default(), data, nil) }
 
 // parse applies a file and then variables to c.
@@ -86,7 +86,7 @@ func syntaxFault(text string, err error) Fault {
 	return Fault{Reason: err.Error(), Hint: "the file is not valid TOML"}
 }
 
-// binder moves a TOML tree into a struct and collects every fault on the way.
+// binder decodes a TOML tree into a struct and collects all faults.
 type binder struct {
 	faults Faults
 	bad    map[string]bool // keys that have a fault already
@@ -215,7 +215,7 @@ func (b *binder) scalar(key string, v any, dst reflect.Value) {
 	b.fault(key, "must be "+want+", not "+describe(v), quotesHint(key, v, dst.Kind()))
 }
 
-// quotesHint helps where only the quotes are wrong.
+// quotesHint returns a hint if a value's only error is missing or superfluous quotes.
 func quotesHint(key string, v any, want reflect.Kind) string {
 	switch v := v.(type) {
 	case string:
@@ -233,7 +233,7 @@ func quotesHint(key string, v any, want reflect.Kind) string {
 	return ""
 }
 
-// options reads a table of free names with plain values.
+// options decodes a table with arbitrary keys and scalar values.
 func (b *binder) options(key string, v any, dst reflect.Value) {
 	t, ok := v.(map[string]any)
 	if !ok {

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Trusted are the networks of TrustedProxies. A single address is a network, too.
+// Trusted parses TrustedProxies. A single address counts as a network.
 func (p *Proxy) Trusted() ([]netip.Prefix, error) {
 	var all []netip.Prefix
 	for text := range strings.SplitSeq(p.TrustedProxies, ",") {

@@ -29,7 +29,7 @@ func (c *Config) Series() string {
 }
 
 func (c *Config) recordedSeries() string {
-	b, _ := os.ReadFile(filepath.Join(c.Node.DataDir, seriesFile)) // without it, the data decides
+	b, _ := os.ReadFile(filepath.Join(c.Node.DataDir, seriesFile)) // if the file is missing, Series uses the series of the data
 	return install.Series(string(b))
 }
 
@@ -98,12 +98,13 @@ func (c *Config) RefuseUpgrade(in install.Install) error {
 	}
 	return Faults{{
 		Key: "engine.basedir", Reason: fmt.Sprintf("this node runs MySQL %s, which is not installed; %v would upgrade its data irreversibly", series, in),
-		Hint: "reinstall it, as with 'phxsql engine fetch --series " + series + "'; or upgrade with 'phxsql engine upgrade --new-series', adding --local if the node is down",
+		Hint: "reinstall it, as with 'phxsql engine fetch --series " + series +
+			"'; or upgrade with 'phxsql engine upgrade --new-series', adding --local if the node is down",
 	}}
 }
 
-// CheckSeries refuses a restart that would upgrade the node's data without permission, or that would
-// use an engine which cannot open them.
+// CheckSeries refuses a restart that would upgrade the node's data without permission, or that
+// would use a MySQL release that cannot open the data.
 func (c *Config) CheckSeries(ctx context.Context) error {
 	in, err := c.FindEngine(ctx)
 	if err != nil {

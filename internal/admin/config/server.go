@@ -11,7 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 )
 
-// Server is what the node's mysqld is configured with.
+// Server returns the configuration of the node's mysqld.
 func (c *Config) Server(in install.Install) mysqld.Config {
 	e := c.Engine
 	return mysqld.Config{
@@ -21,9 +21,9 @@ func (c *Config) Server(in install.Install) mysqld.Config {
 	}
 }
 
-// CheckEngine has the engine itself look at the options that it would be started with.
-// It changes nothing. The error is of type Faults; install.ErrNotFound says that there is
-// none to ask, as on a witness.
+// CheckEngine runs mysqld to validate the options that it would be started with. It changes
+// nothing. The error is of type Faults, or install.ErrNotFound if MySQL is not installed, as on a
+// witness.
 func (c *Config) CheckEngine(ctx context.Context) error {
 	in, err := c.FindEngine(ctx)
 	if errors.Is(err, install.ErrNotFound) {

@@ -11,12 +11,12 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 )
 
-// A check beside a running node must not ask for the ports that the node itself has.
-func TestRunningNodeIsSeenByItsLock(t *testing.T) {
+// A running node is detected by its lock, so that a check does not require its ports to be free.
+func TestRunningDetectsLock(t *testing.T) {
 	c := Default()
 	c.Node.DataDir = t.TempDir()
 	if c.Running() {
-		t.Error("a node runs in an empty folder")
+		t.Error("Running is true for an empty directory")
 	}
 	dir := filepath.Dir(c.SocketPath())
 	if err := os.Mkdir(dir, 0o700); err != nil {
@@ -28,13 +28,13 @@ func TestRunningNodeIsSeenByItsLock(t *testing.T) {
 	}
 	defer f.Close() //nolint:errcheck // nothing is written
 	if c.Running() {
-		t.Error("a node runs without a lock")
+		t.Error("Running is true without a lock")
 	}
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX); err != nil {
 		t.Fatal(err)
 	}
 	if !c.Running() {
-		t.Error("the lock is not seen")
+		t.Error("Running is false despite the lock")
 	}
 }
 

@@ -12,14 +12,13 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 )
 
-// A few keys may be set for all members at once: their values stand in the replicated
-// log. Where the log has a value for a key, it counts on every member, and the one in a
-// member's file does not. All other keys are a node's own.
+// Some keys can be set cluster-wide: their values are stored in the replicated log. A value in the
+// log applies to every member and overrides the member's file. All other keys are per node.
 
 // RunEventsKey is the key of Engine.RunEvents.
 const RunEventsKey = "engine.run_events"
 
-// shared finds the place of each such key in a configuration.
+// shared maps each cluster-wide key to a function that returns a pointer to its field.
 var shared = map[string]func(*Config) any{
 	"admin.open_metrics":           func(c *Config) any { return &c.Admin.OpenMetrics },
 	"audit.enabled":                func(c *Config) any { return &c.Audit.Enabled },
@@ -59,17 +58,17 @@ var shared = map[string]func(*Config) any{
 	"switchover.drain":             func(c *Config) any { return &c.Switchover.Drain },
 }
 
-// SharedKeys are the keys that may be set for all members at once, sorted, without those of
-// options of mysqld: see CommonKeys.
+// SharedKeys returns the sorted keys that can be set cluster-wide, except for mysqld options; see
+// CommonKeys.
 func SharedKeys() []string { return slices.Sorted(maps.Keys(shared)) }
 
-// IsShared reports whether a key may be set for all members at once.
+// IsShared reports whether a key can be set cluster-wide.
 func IsShared(key string) bool {
 	_, option := optionKey(key)
 	return option || shared[key] != nil
 }
 
-// SharedValue is the value of such a key as text, as it would stand in the file.
+// SharedValue returns the value of a cluster-wide key as text, as it would be written in the file.
 func (c *Config) SharedValue(key string) string {
 	if name, ok := strings.CutPrefix(key, optionPrefix); ok {
 		return c.option(name)
@@ -93,10 +92,9 @@ func deref(p any) any {
 	panic(fmt.Sprintf("config: shared key of type %T", p))
 }
 
-// Overlay returns the configuration with the values that are set for all members in
-// the place of its own. Faults are all that is wrong with the result: with the keys,
-// the values, and how they go together. Then the configuration is returned too, with
-// those that could be read.
+// Overlay returns the configuration with cluster-wide values in place of its own. The error is of
+// type Faults, and lists all invalid keys, values and combinations. Even then, the returned
+// configuration has all values that could be parsed.
 func (c Config) Overlay(values map[string]string) (Config, error) {
 	k := &checker{bad: map[string]bool{}}
 	for _, key := range slices.Sorted(maps.Keys(values)) {
@@ -106,13 +104,13 @@ func (c Config) Overlay(values map[string]string) (Config, error) {
 			c.setOption(name, values[key])
 			continue
 		}
-		place := shared[key]
-		if place == nil {
-			why, hint := unshared(key)
+		field := shared[key]
+		if field == nil {
+			why, hint := whyNotShared(key)
 			k.add(false, key, why, hint)
 			continue
 		}
-		if err := setText(place(&c), values[key]); err != nil {
+		if err := setText(field(&c), values[key]); err != nil {
 			k.add(false, key, err.Error(), "")
 			k.bad[key] = true
 		}
@@ -130,17 +128,17 @@ func (c Config) Overlay(values map[string]string) (Config, error) {
 	return c, k.faults.orNil()
 }
 
-// unshared says why a key cannot be set for all members.
-func unshared(key string) (why, hint string) {
+// whyNotShared explains why a key cannot be set cluster-wide.
+func whyNotShared(key string) (why, hint string) {
 	if key == "consensus.heartbeat" || key == "consensus.clock_error" {
 		return "cannot be changed while the cluster is running", "stop all members, change every configuration file, then start them"
 	}
 	option, isOption := strings.CutPrefix(key, optionPrefix)
-	if madeWith[option] {
+	if fixedAtInit[option] {
 		return "cannot be changed after the data directory is initialized", ""
 	}
-	if usual, _ := mysqld.CommonOption(option); isOption && usual != option {
-		return "is not the canonical spelling", "write " + optionPrefix + usual
+	if canonical, _ := mysqld.CommonOption(option); isOption && canonical != option {
+		return "is not the canonical spelling", "write " + optionPrefix + canonical
 	}
 	if isOption || hasKey(reflect.TypeFor[Config](), "", key) {
 		return "is a per-node setting", "change the node's configuration file, then run 'phxsql rolling-restart'"
@@ -171,7 +169,7 @@ func qualify(name string) string {
 		}
 	}
 	option, _ := mysqld.CommonOption(name)
-	if key, dedicated := ownKeys[option]; dedicated && len(keys) == 0 {
+	if key, dedicated := dedicatedKeys[option]; dedicated && len(keys) == 0 {
 		keys = append(keys, strconv.Quote(key))
 	}
 	if len(keys) == 0 {
@@ -191,15 +189,15 @@ func hasKey(t reflect.Type, prefix, key string) bool {
 	return false
 }
 
-func setText(place any, text string) error {
-	if u, ok := place.(encoding.TextUnmarshaler); ok {
+func setText(field any, text string) error {
+	if u, ok := field.(encoding.TextUnmarshaler); ok {
 		return u.UnmarshalText([]byte(text))
 	}
-	if s, ok := place.(*string); ok {
+	if s, ok := field.(*string); ok {
 		*s = text
 		return nil
 	}
-	if b, ok := place.(*bool); ok {
+	if b, ok := field.(*bool); ok {
 		if text != "true" && text != "false" {
 			return fmt.Errorf("%q is neither true nor false", text)
 		}
@@ -210,6 +208,6 @@ func setText(place any, text string) error {
 	if err != nil {
 		return fmt.Errorf("%q is not an integer", text)
 	}
-	*place.(*int) = int(n)
+	*field.(*int) = int(n)
 	return nil
 }

@@ -16,7 +16,8 @@ func TestOverlay(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got.Log != (Log{Keep: 64 << 20, Limit: 1 << 30}) || got.Proxy.MaxConnections != 7 || got.Switchover.Drain.D() != time.Second || got.Audit.Enabled || !file.Audit.Enabled {
+	if got.Log != (Log{Keep: 64 << 20, Limit: 1 << 30}) || got.Proxy.MaxConnections != 7 ||
+		got.Switchover.Drain.D() != time.Second || got.Audit.Enabled || !file.Audit.Enabled {
 		t.Errorf("got %+v %+v %+v", got.Log, got.Proxy, got.Switchover)
 	}
 	if file.Log.Limit != 0 {
@@ -25,13 +26,13 @@ func TestOverlay(t *testing.T) {
 	for _, key := range SharedKeys() {
 		again, err := file.Overlay(map[string]string{key: file.SharedValue(key)})
 		if err != nil || again.SharedValue(key) != file.SharedValue(key) {
-			t.Errorf("%s: %v does not come back: %v", key, file.SharedValue(key), err)
+			t.Errorf("%s: %v does not survive a round trip: %v", key, file.SharedValue(key), err)
 		}
 	}
 }
 
-// Everything that is wrong is said at once, with what to do.
-func TestOverlayRefuses(t *testing.T) {
+// All faults are reported at once, with hints.
+func TestOverlayReportsAllFaults(t *testing.T) {
 	file := Default()
 	_, err := file.Overlay(map[string]string{
 		"log.keep": "2GiB", "log.limit": "3GiB", "proxy.max_connections": "-1", "switchover.limit": "soon",
@@ -66,9 +67,9 @@ func TestOverlayRefuses(t *testing.T) {
 	}
 }
 
-// What the members have in common counts instead of what one file says, in whatever
-// spelling; what data are made with, and all other options, stay the node's own.
-func TestCommonOptionsReplaceTheFiles(t *testing.T) {
+// Common options override the file's, however they are spelled there. Options that are fixed at
+// initialization, and all other options, keep their local values.
+func TestCommonOptionsOverrideTheFile(t *testing.T) {
 	file := Default()
 	file.Engine.Options = map[string]string{"SQL-mode": "ANSI", "long_query_time": "1", "lower_case_table_names": "1"}
 	common := Common{ZoneOption: "Asia/Tokyo", "sql_mode": "", "div_precision_increment": "6", "lower_case_table_names": "0"}
@@ -82,7 +83,8 @@ func TestCommonOptionsReplaceTheFiles(t *testing.T) {
 		t.Errorf("set for all: %q in %s, %v", set.Engine.Options, set.Engine.TimeZone, err)
 	}
 	all := map[string]string{"engine.options.long_query_time": "0.5", "log.keep": "1GiB"}
-	if set, err = got.Overlay(all); err != nil || set.Engine.Options["long_query_time"] != "0.5" || !maps.Equal(OptionsForAll(all), map[string]string{"long_query_time": "0.5"}) {
+	if set, err = got.Overlay(all); err != nil || set.Engine.Options["long_query_time"] != "0.5" ||
+		!maps.Equal(OptionsForAll(all), map[string]string{"long_query_time": "0.5"}) {
 		t.Errorf("an option that need not be common: %q, %v", set.Engine.Options, err)
 	}
 	for key, why := range map[string]string{

@@ -9,7 +9,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Rank is a member's place among those that should lead: 0 is the best.
+// Rank returns a member's position in the list of preferred leaders; 0 is the most preferred.
 func (s *Switchover) Rank(id paxos.NodeID) int {
 	list, _ := s.preferred()
 	for i, p := range list {

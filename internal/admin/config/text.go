@@ -5,9 +5,8 @@ import (
 	"strings"
 )
 
-// lookalikes are letters that documents and web pages put in the place of others, and what to
-// write.
-var lookalikes = []struct{ letters, say string }{
+// lookalikes are characters that documents and web pages substitute for ASCII, each with a hint.
+var lookalikes = []struct{ chars, hint string }{
 	{"“”„‟«»″", `typographic quotes: use "..."`},
 	{"‘’‚‛′", "typographic quotes: use '...'"},
 	{"\u00a0\u2007\u202f\u3000", "a non-breaking or other special space, as copied from web pages: use a plain space"},
@@ -16,7 +15,7 @@ var lookalikes = []struct{ letters, say string }{
 	{"–—−", "a long dash: use -"},
 }
 
-// syntaxHint says what people mistake in a line that is not TOML, by the line itself.
+// syntaxHint guesses the mistake in a line that is not valid TOML.
 func syntaxHint(text string, line int, reason string) string {
 	lines := strings.Split(text, "\n")
 	if line < 1 || line > len(lines) {
@@ -24,8 +23,8 @@ func syntaxHint(text string, line int, reason string) string {
 	}
 	at := strings.TrimSpace(lines[line-1])
 	for _, l := range lookalikes {
-		if strings.ContainsAny(at, l.letters) {
-			return "the line has " + l.say
+		if strings.ContainsAny(at, l.chars) {
+			return "the line has " + l.hint
 		}
 	}
 	key, value, colon := strings.Cut(at, ":")

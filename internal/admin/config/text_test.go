@@ -7,9 +7,9 @@ import (
 	"unicode/utf16"
 )
 
-// Files come out of editors, documents and other systems. Each form works, or is refused with
-// what to do.
-func TestFilesAsPeopleSaveThem(t *testing.T) {
+// Files come from various editors, documents and operating systems. Each variant is either
+// accepted, or rejected with a hint.
+func TestFileEncodingsAndSyntaxHints(t *testing.T) {
 	const file = "[node]\nid = 3\nname = \"db3\"\n"
 	wide := func(mark string, order binary.AppendByteOrder) string {
 		b := []byte(mark)
@@ -41,7 +41,7 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 		"[node]\nid = \"1\"\n":            "write 1 without quotes",
 		"[node]\nid = 1\n[listen]\nrw=1":  `write ":1"`,
 		"[node]\nid = 1\n[log]\nkeep='1'": "with a unit",
-		// As in the manuals of other programs.
+		// Notations of other programs.
 		"[node]\nid = 1\n[log]\nkeep='128M'":       `write "128MiB"`,
 		"[node]\nid = 1\n[log]\nkeep='1,5 GiB'":    `write "1536MiB"`,
 		"[node]\nid = 1\n[consensus]\nlease='1 s'": `write "1s"`,

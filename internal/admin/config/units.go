@@ -13,9 +13,10 @@ import (
 // Duration is a length of time written with a unit, such as "900ms" or "10s".
 type Duration time.Duration
 
-// D returns the duration as Go's own type.
+// D returns the duration as a time.Duration.
 func (d Duration) D() time.Duration { return time.Duration(d) }
 
+// String formats the duration with its unit.
 func (d Duration) String() string { return time.Duration(d).String() }
 
 // MarshalText writes the duration with its unit.
@@ -25,7 +26,7 @@ func (d Duration) MarshalText() ([]byte, error) { return []byte(d.String()), nil
 func (d *Duration) UnmarshalText(b []byte) error {
 	v, err := time.ParseDuration(string(b))
 	if err != nil {
-		return fmt.Errorf("%q is not a duration with a unit, such as \"900ms\" or \"10s\"%s", b, meantTime(string(b)))
+		return fmt.Errorf("%q is not a duration with a unit, such as \"900ms\" or \"10s\"%s", b, durationHint(string(b)))
 	}
 	*d = Duration(v)
 	return nil
@@ -42,6 +43,7 @@ var sizeUnits = []struct {
 	{"KB", 1e3}, {"MB", 1e6}, {"GB", 1e9}, {"TB", 1e12}, {"B", 1},
 }
 
+// String formats the size with the largest binary unit that keeps it exact.
 func (s Size) String() string {
 	for i := 3; i >= 0; i-- {
 		if u := sizeUnits[i]; s >= u.factor && s%u.factor == 0 {
@@ -54,11 +56,11 @@ func (s Size) String() string {
 // MarshalText writes the size with the largest unit that keeps it exact.
 func (s Size) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
-// UnmarshalText reads a whole number with a unit, in letters of any case.
+// UnmarshalText reads an integer with a case-insensitive unit.
 func (s *Size) UnmarshalText(b []byte) error {
 	v, err := parseSize(string(b))
 	if err != nil {
-		return fmt.Errorf("%q is not a size with a unit, such as \"64MiB\" or \"2GiB\"%s", b, meantSize(string(b)))
+		return fmt.Errorf("%q is not a size with a unit, such as \"64MiB\" or \"2GiB\"%s", b, sizeHint(string(b)))
 	}
 	*s = v
 	return nil
@@ -83,8 +85,9 @@ func parseSize(text string) (Size, error) {
 	return 0, errors.New("no unit")
 }
 
-// meantTime says how to write what people write after other programs' manuals: "1 s", "7d", "900".
-func meantTime(text string) string {
+// durationHint suggests the correct form of a duration in another program's notation, such as "1
+// s", "7d" or "900".
+func durationHint(text string) string {
 	text = strings.ToLower(strings.ReplaceAll(text, " ", ""))
 	if n, err := strconv.ParseUint(text, 10, 31); err == nil {
 		return fmt.Sprintf(": write \"%dms\" or \"%ds\"", n, n)
@@ -100,8 +103,8 @@ func meantTime(text string) string {
 	return ""
 }
 
-// meantSize does it for sizes: "128M", as mysqld reads it, or "1,5GiB".
-func meantSize(text string) string {
+// sizeHint suggests the correct form of a size such as "128M", which mysqld accepts, or "1,5GiB".
+func sizeHint(text string) string {
 	num := strings.TrimRight(strings.ReplaceAll(strings.ToLower(text), ",", "."), "ib ")
 	for i, unit := range "kmgt" {
 		n, ok := strings.CutSuffix(num, string(unit))

@@ -16,25 +16,25 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// MaxNodeID is the largest id of a node.
+// MaxNodeID is the largest valid node ID.
 const MaxNodeID paxos.NodeID = 1 << 20
 
-// The limits of consensus.lease. Above the longest a failover takes longer than any
-// client waits.
+// The limits of consensus.lease. With a lease above the maximum, a failover would take longer than
+// any client waits.
 const (
 	MinLease = 100 * time.Millisecond
 	MaxLease = time.Minute
-	// LeaseBeats is how many heartbeats there are in a lease, at least.
+	// LeaseBeats is the minimum number of heartbeats per lease.
 	LeaseBeats = 3
 )
 
 // maxSocketPath is the longest path of a Unix socket on Linux, without the NUL.
 const maxSocketPath = 107
 
-var nameForm = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9._-]{0,62}$`)
+var namePattern = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9._-]{0,62}$`)
 
-// checker collects faults, at most one a key, and none for a key that could not
-// even be read.
+// checker collects faults. It skips the keys in bad, which could not be parsed and already have a
+// fault.
 type checker struct {
 	faults Faults
 	bad    map[string]bool
@@ -47,8 +47,7 @@ func (k *checker) add(ok bool, key, reason, hint string) {
 	k.faults = append(k.faults, Fault{key, reason, hint})
 }
 
-// check returns what is wrong with the values themselves. Keys in bad have a
-// fault already.
+// check validates the values. It skips the keys in bad, which already have a fault.
 func (c *Config) check(bad map[string]bool) Faults {
 	k := &checker{bad: bad}
 	c.checkNode(k)
@@ -60,16 +59,17 @@ func (c *Config) check(bad map[string]bool) Faults {
 	k.between("cluster.certificate_lifetime", c.Cluster.CertificateLifetime, identity.MinCertificateLifetime, identity.MaxCertificateLifetime)
 	_, err := c.Proxy.Trusted()
 	k.add(err == nil, "proxy.trusted_proxies", fmt.Sprint(err), "use networks, such as \"10.1.0.0/16, 192.0.2.7\"")
-	k.add((c.Proxy.TLSCert == "") == (c.Proxy.TLSKey == ""), "proxy.tls_cert", "a certificate and its key must be set together", "set both proxy.tls_cert and proxy.tls_key, or neither")
+	k.add((c.Proxy.TLSCert == "") == (c.Proxy.TLSKey == ""), "proxy.tls_cert",
+		"a certificate and its key must be set together", "set both proxy.tls_cert and proxy.tls_key, or neither")
 	k.add(c.Copy.ReplayRate >= 1<<10, "copy.replay_rate", fmt.Sprintf("is %v, must be at least 1KiB", c.Copy.ReplayRate), "")
 	c.checkShared(k)
-	c.Logging.Level = strings.ToLower(c.Logging.Level) // as mysqld and others write it
+	c.Logging.Level = strings.ToLower(c.Logging.Level) // mysqld and other programs write levels in upper case
 	k.oneOf("logging.level", c.Logging.Level, "debug", "info", "warn", "error")
 	k.oneOf("logging.format", c.Logging.Format, "text", "json")
 	return k.faults
 }
 
-// checkShared checks what may be set for all members at once.
+// checkShared validates the keys that can be set cluster-wide.
 func (c *Config) checkShared(k *checker) {
 	c.checkAudit(k)
 	c.checkBackup(k)
@@ -109,7 +109,7 @@ func (c *Config) checkNode(k *checker) {
 	id := c.Node.ID
 	k.add(id != 0 || c.Bootstrap.Members != "", "node.id", "missing", "give each node a unique small integer, such as id = 1")
 	k.add(id <= MaxNodeID, "node.id", fmt.Sprintf("is %d, must be at most %d", id, MaxNodeID), "")
-	k.add(c.Node.Name == "" || nameForm.MatchString(c.Node.Name), "node.name",
+	k.add(c.Node.Name == "" || namePattern.MatchString(c.Node.Name), "node.name",
 		fmt.Sprintf("is %q, must start with a letter and have at most 63 letters, digits, dots, dashes, underscores", c.Node.Name), "")
 	k.add(c.Node.DataDir != "", "node.data_dir", "must not be empty", "")
 	k.add(!strings.ContainsAny(c.Node.DataDir, "\"'\\\n\r"), "node.data_dir",
@@ -131,7 +131,8 @@ func (c *Config) checkAddresses(k *checker) {
 			continue
 		}
 		for _, b := range seen {
-			k.add(!collide(a.addr, b.addr), a.key, fmt.Sprintf("is %q, which conflicts with %s", a.addr, b.key), "use a different port for each of the four listeners")
+			k.add(!collide(a.addr, b.addr), a.key, fmt.Sprintf("is %q, which conflicts with %s", a.addr, b.key),
+				"use a different port for each of the four listeners")
 		}
 		seen = append(seen, a)
 	}
@@ -146,7 +147,8 @@ func (c *Config) checkAddresses(k *checker) {
 		k.add(why == "", a.key, why, "use the host:port at which other nodes reach this one")
 	}
 	h := c.Advertise.Host
-	k.add(!strings.ContainsAny(h, " /") && (!strings.Contains(h, ":") || net.ParseIP(h) != nil), "advertise.host", fmt.Sprintf("%q is not a host", h), "use a host name or an IP address without a port")
+	k.add(!strings.ContainsAny(h, " /") && (!strings.Contains(h, ":") || net.ParseIP(h) != nil), "advertise.host",
+		fmt.Sprintf("%q is not a host", h), "use a host name or an IP address without a port")
 }
 
 type namedAddress struct{ key, addr string }
@@ -155,7 +157,7 @@ func (a Addresses) named(prefix string) []namedAddress {
 	return []namedAddress{{prefix + "rw", a.RW}, {prefix + "ro", a.RO}, {prefix + "peer", a.Peer}, {prefix + "admin", a.Admin}}
 }
 
-// collide reports that one machine cannot listen on both addresses.
+// collide reports whether one machine cannot listen on both addresses.
 func collide(a, b string) bool {
 	ha, pa, _ := splitAddr(a)
 	hb, pb, _ := splitAddr(b)
@@ -202,10 +204,10 @@ func (c *Config) checkEngine(k *checker) {
 	}
 }
 
-// optionFault says why an option may not be set. Package mysqld knows those that
-// safety depends on.
+// optionFault returns the reason why an option may not be set, if any. Package mysqld defines the
+// options that safety depends on.
 func optionFault(name, value string) (why, hint string) {
-	if key, ok := ownKeys[name]; ok {
+	if key, ok := dedicatedKeys[name]; ok {
 		return "has a dedicated configuration key", "set " + key
 	}
 	if err := mysqld.CheckOption(name, value); err != nil {
@@ -223,8 +225,8 @@ func splitHint(text string) (why, hint string) {
 	return why, strings.TrimSuffix(hint, ")")
 }
 
-// ownKeys are options that a key of the configuration sets.
-var ownKeys = map[string]string{
+// dedicatedKeys maps mysqld options to the configuration keys that set them.
+var dedicatedKeys = map[string]string{
 	"basedir":                        "engine.basedir",
 	"innodb_buffer_pool_size":        "engine.buffer_pool_size",
 	"performance_schema":             "engine.performance_schema",
