@@ -1,8 +1,9 @@
 // Package console serves the web console, a client of the admin API whose source is in web/.
 //
-// Every node serves its files. A Gateway serves them on the operator's machine too, and forwards their
-// requests with the operator's credentials. Browsers authenticate with the Authorization header only,
-// never with a cookie or a certificate, so another site cannot send a request in their name.
+// Every node serves the console's files. A Gateway also serves them on the operator's machine, and
+// forwards the console's requests with the operator's credentials. Browsers authenticate only with
+// the Authorization header, never with a cookie or a certificate, which prevents cross-site request
+// forgery.
 package console
 
 import (
@@ -22,7 +23,8 @@ import (
 //go:embed static
 var static embed.FS
 
-// policy allows the console's own files and requests, and no markup that is built from strings.
+// policy is the Content-Security-Policy. It allows the console's own files and requests, and no
+// markup that is built from strings.
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
 

@@ -18,14 +18,14 @@ import (
 )
 
 const (
-	// linkLifetime is for how long a link signs in, if it has not been used.
+	// linkLifetime is how long an unused sign-in link is valid.
 	linkLifetime = time.Hour
 	maxBody      = 1 << 20
 	signInPath   = api.ConsolePath + "session"
 )
 
-// forwarded are the routes that the console uses. Others, such as those that issue tokens, stay out of
-// a browser's reach.
+// forwarded are the routes that the console uses. Browsers cannot reach other routes, such as those
+// that issue tokens.
 var forwarded = []string{
 	"GET /v1/caller", "GET /v1/status", "GET /v1/why", "GET /v1/history", "GET /v1/top", "GET /v1/sessions/active",
 	"GET /v1/backups", "GET /v1/log/find", "GET /v1/config", "GET /v1/config/history", "GET /v1/readers",
@@ -52,7 +52,8 @@ func Listen(port int, client *api.Client) (*Gateway, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listen for the console: %w", err)
 	}
-	g := &Gateway{listener: l, members: &members{client: client, addrs: api.Addresses(client)}, key: rand.Text(), code: rand.Text(), expires: time.Now().Add(linkLifetime)}
+	g := &Gateway{listener: l, members: &members{client: client, addrs: api.Addresses(client)},
+		key: rand.Text(), code: rand.Text(), expires: time.Now().Add(linkLifetime)}
 	g.link = "http://" + l.Addr().String() + api.ConsolePath + "#code=" + g.code
 	return g, nil
 }
@@ -77,7 +78,8 @@ func (g *Gateway) Serve(ctx context.Context) error {
 	return nil
 }
 
-// sameSite refuses writes from other origins, and host names that another site could point here.
+// sameSite rejects cross-origin writes, and non-loopback host names, which another site could use
+// for DNS rebinding.
 func sameSite(next http.Handler) http.Handler {
 	return http.NewCrossOriginProtection().Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		host, _, err := net.SplitHostPort(r.Host)
@@ -90,7 +92,7 @@ func sameSite(next http.Handler) http.Handler {
 	}))
 }
 
-func presents(r *http.Request, secret string) bool {
+func hasBearer(r *http.Request, secret string) bool {
 	given, _ := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 	return secret != "" && subtle.ConstantTimeCompare([]byte(given), []byte(secret)) == 1
 }
@@ -101,7 +103,7 @@ func errSignIn(reason string) error {
 
 func (g *Gateway) signIn(w http.ResponseWriter, r *http.Request) {
 	g.mu.Lock()
-	valid := presents(r, g.code) && time.Now().Before(g.expires)
+	valid := hasBearer(r, g.code) && time.Now().Before(g.expires)
 	if valid {
 		g.code = ""
 	}
@@ -111,11 +113,11 @@ func (g *Gateway) signIn(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(map[string]string{"key": g.key}) // the browser may have left
+	_ = json.NewEncoder(w).Encode(map[string]string{"key": g.key}) // the browser may have disconnected
 }
 
 func (g *Gateway) forward(w http.ResponseWriter, r *http.Request) {
-	if !presents(r, g.key) {
+	if !hasBearer(r, g.key) {
 		api.WriteError(w, r, errSignIn("this browser is not signed in"))
 		return
 	}
@@ -137,15 +139,15 @@ func (g *Gateway) forward(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.WriteHeader(resp.StatusCode)
-	if _, err := io.Copy(flushing{w}, resp.Body); err != nil {
-		panic(http.ErrAbortHandler) // the browser must not take a part for the whole
+	if _, err := io.Copy(flushWriter{w}, resp.Body); err != nil {
+		panic(http.ErrAbortHandler) // the browser must not treat a truncated response as complete
 	}
 }
 
-// flushing passes on the results of a search as they arrive.
-type flushing struct{ w http.ResponseWriter }
+// flushWriter flushes after each write, so that search results reach the browser as they arrive.
+type flushWriter struct{ w http.ResponseWriter }
 
-func (f flushing) Write(b []byte) (int, error) {
+func (f flushWriter) Write(b []byte) (int, error) {
 	n, err := f.w.Write(b)
 	return n, errors.Join(err, http.NewResponseController(f.w).Flush())
 }

@@ -14,14 +14,15 @@ import (
 )
 
 // startGateway serves a gateway whose first member is down. The second answers with the request's path.
-func startGateway(t *testing.T, lifetime time.Duration) (ask func(method, path, secret string, header ...string) (int, string), code string) {
+func startGateway(t *testing.T, lifetime time.Duration) (request func(method, path, secret string, header ...string) (int, string), code string) {
 	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		json.NewEncoder(w).Encode(map[string]string{"path": r.URL.RequestURI()})
 	})
 	down, up := httptest.NewTLSServer(handler), httptest.NewTLSServer(handler)
 	down.Close()
 	t.Cleanup(up.Close)
-	g, err := Listen(0, api.NewClient([]string{down.Listener.Addr().String(), up.Listener.Addr().String()}, up.Client().Transport.(*http.Transport).TLSClientConfig))
+	g, err := Listen(0, api.NewClient([]string{down.Listener.Addr().String(), up.Listener.Addr().String()},
+		up.Client().Transport.(*http.Transport).TLSClientConfig))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -53,9 +54,9 @@ func startGateway(t *testing.T, lifetime time.Duration) (ask func(method, path, 
 }
 
 func TestGatewayAdmitsOneBrowserToTheConsolesRoutes(t *testing.T) {
-	ask, code := startGateway(t, time.Hour)
+	request, code := startGateway(t, time.Hour)
 	var session struct{ Key string }
-	if _, body := ask("POST", signInPath, code); json.Unmarshal([]byte(body), &session) != nil || session.Key == "" {
+	if _, body := request("POST", signInPath, code); json.Unmarshal([]byte(body), &session) != nil || session.Key == "" {
 		t.Fatalf("the link does not sign in: %s", body)
 	}
 	for _, c := range []struct {
@@ -76,15 +77,15 @@ func TestGatewayAdmitsOneBrowserToTheConsolesRoutes(t *testing.T) {
 		{"POST", "/v1/undo", session.Key, []string{"Origin", "http://other.example"}, 403, ""},
 		{"GET", "/v1/status", session.Key, []string{"Host", "other.example:80"}, 403, ""},
 	} {
-		if status, body := ask(c.method, c.path, c.secret, c.header...); status != c.status || !strings.Contains(body, c.body) {
+		if status, body := request(c.method, c.path, c.secret, c.header...); status != c.status || !strings.Contains(body, c.body) {
 			t.Errorf("%+v: %d %s", c, status, body)
 		}
 	}
 }
 
 func TestLinkExpires(t *testing.T) {
-	ask, code := startGateway(t, 0)
-	if status, _ := ask("POST", signInPath, code); status != http.StatusUnauthorized {
+	request, code := startGateway(t, 0)
+	if status, _ := request("POST", signInPath, code); status != http.StatusUnauthorized {
 		t.Errorf("an expired link is answered with %d", status)
 	}
 }

@@ -10,7 +10,8 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
-// members chooses the member that answers: the one that answered last, unless it is partitioned.
+// members selects the member that receives requests: the one that responded last, unless it is
+// partitioned.
 type members struct {
 	client *api.Client
 
@@ -19,7 +20,8 @@ type members struct {
 	checked time.Time
 }
 
-// checkEvery is how often a console in use learns the members' addresses and looks for a better one.
+// checkEvery is how often an active console refreshes the members' addresses and selects a member
+// again.
 const checkEvery = 5 * time.Second
 
 func (m *members) send(r *http.Request, body any) (*http.Response, error) {
