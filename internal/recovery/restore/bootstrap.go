@@ -15,27 +15,28 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// errNotBlank refuses a folder that has a log already.
+// errNotBlank is returned for a directory that already has a log.
 var errNotBlank = errors.New("the directory already contains a cluster's log")
 
-// bootstrapOptions are what the first node must be told.
+// bootstrapOptions describe the first node of the new cluster.
 type bootstrapOptions struct {
 	Dir   string       // node.data_dir
-	Group paxos.Group  // the one log that a node replicates
-	Self  paxos.NodeID // the node
+	Group paxos.Group  // the Paxos group of the node's only log
+	Self  paxos.NodeID // the node's ID
 	Name  string
 	Peer  string // its address for other members
-	// Base is what the data hold, with the settings that go on to count. Its epoch and members
-	// are those of the old cluster, and forgotten.
+	// Base describes the transactions in the restored data, and the settings that carry over. Its
+	// epoch and members belong to the old cluster, and are discarded.
 	Base journal.Base
 	// Prepared become the first transactions of the log.
 	Prepared prepared
 	Logger   *slog.Logger
 }
 
-// bootstrap creates a one-member cluster around existing data: its log begins after the transactions
-// that the data hold. The node must not be running. The cluster gets a new identity, because the old
-// cluster's instances name other values. After an interruption the log must be removed first.
+// bootstrap creates a one-member cluster around existing data: its log begins after the
+// transactions that the data contains. The node must not be running. The cluster gets a new
+// identity, because the same instances have other values in the old cluster's log. After an
+// interruption, the log must be removed first.
 func bootstrap(o bootstrapOptions) (cluster string, err error) {
 	l, err := wal.Open(wal.Options{FS: vfs.OS{}, Dir: filepath.Join(o.Dir, "log"), Logger: o.Logger})
 	if err != nil {
@@ -54,13 +55,13 @@ func bootstrap(o bootstrapOptions) (cluster string, err error) {
 		return "", fmt.Errorf("create cluster: %w", err)
 	}
 	b := o.Base
-	b.Next = max(b.Next, 2) // there is something before it: what the data hold
+	b.Next = max(b.Next, 2) // at least one instance must precede it, to stand for the restored data
 	b.Epoch, b.Members = journal.Epoch{}, ms.Encode()
 	store := rebuild.BaseStore{Dir: o.Dir, Log: l, Group: group}
 	if err := store.Write(b); err != nil {
 		return "", err
 	}
-	// The node's start does this, too: it is what makes the folder one of a cluster.
+	// The node also does this at startup. It turns the directory into that of a cluster member.
 	if _, err := store.Recover(); err != nil {
 		return "", err
 	}

@@ -14,9 +14,9 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// What a founded log says is what the node's start goes on from: behind the data, as the only
-// member, and in no epoch, so that the first one of the new cluster counts.
-func TestFoundedLogBeginsBehindTheData(t *testing.T) {
+// A node starts from the bootstrapped log at the position after the restored data, as the only
+// member. The log has no epoch, so that the new cluster's first epoch takes effect.
+func TestBootstrappedLogStartsAfterRestoredData(t *testing.T) {
 	set, err := gtid.ParseSet("0f0e0d0c-0b0a-0908-0706-050403020100:1-9")
 	if err != nil {
 		t.Fatal(err)

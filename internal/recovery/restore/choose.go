@@ -35,7 +35,8 @@ func chooseCluster(ctx context.Context, store archive.Store, name string, m arch
 	case name == "" && len(names) == 1:
 		name = names[0]
 	case name == "":
-		err = hint.Add(errors.New("the target has backups of several clusters: "+strings.Join(names, ", ")), "select one with --cluster; 'phxsql backup list --from TARGET' shows the backups of each")
+		err = hint.Add(errors.New("the target has backups of several clusters: "+strings.Join(names, ", ")),
+			"select one with --cluster; 'phxsql backup list --from TARGET' shows the backups of each")
 	case !slices.Contains(names, name):
 		err = hint.Add(errors.New("the target has no backups of cluster "+name), "it has backups of "+strings.Join(names, ", "))
 	}
@@ -45,16 +46,16 @@ func chooseCluster(ctx context.Context, store archive.Store, name string, m arch
 	return archive.ChooseTimeline(ctx, store, slices.DeleteFunc(all, func(t archive.Timeline) bool { return t.Cluster != name }), m)
 }
 
-// beginning is the copy that a restore begins with.
-type beginning struct {
+// baseBackup is the full backup that a restore starts from.
+type baseBackup struct {
 	archive.Coverage
 	manifest archive.Manifest
 	base     journal.Base
-	executed *gtid.Set // no less than the data hold
+	executed *gtid.Set // includes all transactions in the backup's data
 }
 
-func (r *restorer) read(ctx context.Context, c archive.Coverage) (beginning, error) {
-	b := beginning{Coverage: c}
+func (r *restorer) read(ctx context.Context, c archive.Coverage) (baseBackup, error) {
+	b := baseBackup{Coverage: c}
 	var err error
 	if b.manifest, err = r.archive.Manifest(ctx, c.Copy, r.o.Keys); err != nil {
 		return b, err
@@ -66,7 +67,7 @@ func (r *restorer) read(ctx context.Context, c archive.Coverage) (beginning, err
 	return b, err
 }
 
-// open finds the archive and takes its inventory.
+// open selects the timeline and reads the inventory of its archive.
 func (r *restorer) open(ctx context.Context) (err error) {
 	if r.timeline, err = chooseCluster(ctx, r.o.Store, r.o.Cluster, r.o.Moment); err != nil {
 		return err
@@ -91,7 +92,8 @@ func (r *restorer) open(ctx context.Context) (err error) {
 	if r.o.AtBackup {
 		n := slices.IndexFunc(r.inventory.Copies, func(c archive.Copy) bool { return c.ID == r.o.Backup })
 		if n < 0 {
-			return hint.Add(fmt.Errorf("timeline %s has no full backup %q", r.timeline.ID(), r.o.Backup), "'phxsql backup list' shows the IDs; --cluster selects another timeline")
+			return hint.Add(fmt.Errorf("timeline %s has no full backup %q", r.timeline.ID(), r.o.Backup),
+				"'phxsql backup list' shows the IDs; --cluster selects another timeline")
 		}
 		r.o.Moment = archive.Moment{At: r.inventory.Copies[n].Newest}
 	}
@@ -100,13 +102,14 @@ func (r *restorer) open(ctx context.Context) (err error) {
 
 // choose calls fetch for the newest full backup that can restore the requested point in time. If
 // that backup is unreadable, it falls back to older ones.
-func (r *restorer) choose(ctx context.Context, fetch func(beginning) error) (beginning, error) {
+func (r *restorer) choose(ctx context.Context, fetch func(baseBackup) error) (baseBackup, error) {
 	candidates, err := r.inventory.Candidates(r.o.Moment)
 	if err != nil && r.timeline.Number > 1 {
-		err = hint.Add(fmt.Errorf("timeline %s: %w", r.timeline.ID(), err), "'phxsql backup list' shows all timelines; select another one with --cluster CLUSTER.NUMBER")
+		err = hint.Add(fmt.Errorf("timeline %s: %w", r.timeline.ID(), err),
+			"'phxsql backup list' shows all timelines; select another one with --cluster CLUSTER.NUMBER")
 	}
 	if err != nil {
-		return beginning{}, err
+		return baseBackup{}, err
 	}
 	var unreadable error
 	for _, c := range candidates {
@@ -128,5 +131,5 @@ func (r *restorer) choose(ctx context.Context, fetch func(beginning) error) (beg
 		}
 		unreadable = err
 	}
-	return beginning{}, cmp.Or(unreadable, archive.TooEarly(r.o.Moment))
+	return baseBackup{}, cmp.Or(unreadable, archive.TooEarly(r.o.Moment))
 }

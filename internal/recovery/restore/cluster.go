@@ -48,9 +48,9 @@ func (r *restorer) createCluster(ctx context.Context, p *replay, res *Result) er
 	return datadir.EndRestore(c.Node.DataDir)
 }
 
-// persistGTIDs makes sure that the server still has all decided GTIDs after a restart. A replica
-// keeps some GTIDs only in memory, such as that of an XA PREPARE, and the new cluster has no log to
-// supply them again. Restarting the server shows which ones these are.
+// persistGTIDs ensures that the server still has all decided GTIDs after a restart. A replica keeps
+// some GTIDs only in memory, such as that of an XA PREPARE, and the new cluster has no log to
+// supply them again. The function restarts the server to find them.
 func persistGTIDs(ctx context.Context, s *mysqld.Server, decided, undecided *gtid.Set) error {
 	if _, err := s.Flush(ctx); err != nil {
 		return err
@@ -61,7 +61,7 @@ func persistGTIDs(ctx context.Context, s *mysqld.Server, decided, undecided *gti
 	if err := s.Start(ctx); err != nil {
 		return err
 	}
-	kept, err := holder{s}.Executed(ctx)
+	kept, err := comparedServer{s}.Executed(ctx)
 	if err != nil {
 		return err
 	}

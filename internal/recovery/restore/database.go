@@ -79,7 +79,8 @@ func (l *DatabaseLoader) requireEmpty(ctx context.Context) error {
 			return err
 		}
 		if len(names) > 0 {
-			return hint.Add(fmt.Errorf("%w: the cluster has the %s %v", errNotEmpty, kind.keyword, names[0]), "nothing was changed; choose another name with --into")
+			return hint.Add(fmt.Errorf("%w: the cluster has the %s %v", errNotEmpty, kind.keyword, names[0]),
+				"nothing was changed; choose another name with --into")
 		}
 	}
 	return nil
@@ -104,7 +105,7 @@ func (l *DatabaseLoader) abandon(ctx context.Context) error {
 // Copy copies a database from a restored server. If it fails before the tables appear, it removes
 // what it has created. Afterward clients may have written to them, so they stay, and the error
 // lists the missing objects.
-func (l *DatabaseLoader) Copy(ctx context.Context, server *mysqld.Server, from string, tell func(Progress)) (DatabaseResult, error) {
+func (l *DatabaseLoader) Copy(ctx context.Context, server *mysqld.Server, from string, onProgress func(Progress)) (DatabaseResult, error) {
 	source, err := openSource(ctx, server)
 	if err != nil {
 		return DatabaseResult{}, err
@@ -114,7 +115,7 @@ func (l *DatabaseLoader) Copy(ctx context.Context, server *mysqld.Server, from s
 	if err != nil {
 		return DatabaseResult{}, err
 	}
-	if err := l.copyTables(ctx, source, d, tell); err != nil {
+	if err := l.copyTables(ctx, source, d, onProgress); err != nil {
 		return DatabaseResult{}, errors.Join(err, l.cleanUp(ctx, l.abandon))
 	}
 	if err = l.createAll(ctx, d.objects, d.collation); err != nil {
@@ -124,7 +125,7 @@ func (l *DatabaseLoader) Copy(ctx context.Context, server *mysqld.Server, from s
 	return d.result(), errors.Join(err, l.cleanUp(ctx, l.remove))
 }
 
-func (l *DatabaseLoader) copyTables(ctx context.Context, source *tableSource, d *database, tell func(Progress)) error {
+func (l *DatabaseLoader) copyTables(ctx context.Context, source *tableSource, d *database, onProgress func(Progress)) error {
 	err := l.session.Persist(ctx, "create database "+l.into, func(*sql.Conn) error {
 		if err := l.prepare(ctx); err != nil {
 			return err
@@ -134,7 +135,7 @@ func (l *DatabaseLoader) copyTables(ctx context.Context, source *tableSource, d 
 	if err != nil {
 		return err
 	}
-	if err := l.load(ctx, source, d.tables, tell); err != nil {
+	if err := l.load(ctx, source, d.tables, onProgress); err != nil {
 		return err
 	}
 	for _, trigger := range d.triggers {
@@ -149,7 +150,7 @@ func (l *DatabaseLoader) setCollation(collation string) string {
 	return "ALTER DATABASE " + sqltext.Name(l.into) + " COLLATE " + sqltext.Name(collation)
 }
 
-// createAll repeats the failed objects as long as it makes progress, because views can depend on
+// createAll retries the failed objects as long as it makes progress, because views can depend on
 // each other.
 func (l *DatabaseLoader) createAll(ctx context.Context, objects []object, collation string) error {
 	for {

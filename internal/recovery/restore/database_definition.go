@@ -30,7 +30,8 @@ func parseDefinition(kind objectKind, text string, mode sqltext.Mode, tables []*
 	return routine(text, tokens, mode)
 }
 
-// onStagedTable redirects CREATE TRIGGER to the staged table. RENAME TABLE takes the trigger along.
+// onStagedTable redirects CREATE TRIGGER to the staged table. RENAME TABLE later moves the trigger
+// with the table.
 func onStagedTable(text string, tokens sqltext.Tokens, tables []*tableCopy) (definition, bool) {
 	subject := tokens.At(tokens.Find(0, "on") + 1)
 	for _, t := range tables {
@@ -80,10 +81,11 @@ func (d definition) encode(ctx context.Context, conn *sql.Conn, charset string) 
 
 var errUnrepresentable = errors.New("cannot represent")
 
-// nonASCII leaves out the SQL syntax, because sjis would convert a backslash to two bytes.
+// nonASCII matches the parts of a statement to convert. It excludes the SQL syntax, because sjis
+// would convert a backslash to two bytes.
 var nonASCII = regexp.MustCompile(`[^[:ascii:]]+`)
 
-// convert has the server convert UTF-8 text to a client character set.
+// convert converts UTF-8 text to a client character set, using the server.
 func convert(ctx context.Context, conn *sql.Conn, text, charset string) (converted string, err error) {
 	if charset == "utf8mb4" {
 		return text, nil
@@ -93,7 +95,8 @@ func convert(ctx context.Context, conn *sql.Conn, text, charset string) (convert
 			return part
 		}
 		var back string
-		query := fmt.Sprintf("SELECT CAST(s AS BINARY), CONVERT(s USING utf8mb4) FROM (SELECT CONVERT(_utf8mb4 x'%x' USING %s) s) x", part, sqltext.Name(charset))
+		query := fmt.Sprintf("SELECT CAST(s AS BINARY), CONVERT(s USING utf8mb4) FROM (SELECT CONVERT(_utf8mb4 x'%x' USING %s) s) x",
+			part, sqltext.Name(charset))
 		if err = conn.QueryRowContext(ctx, query).Scan(&result, &back); err == nil && back != part {
 			err = fmt.Errorf("its character set %s %w %q", charset, errUnrepresentable, part)
 		}

@@ -16,17 +16,21 @@ import (
 // objectKind is a kind of object in a database.
 type objectKind struct {
 	keyword string
-	column  string // of SHOW CREATE, with the statement
+	column  string // the column of SHOW CREATE that holds the statement
 	query   string // lists the names in a schema, in creation order
 }
 
 var (
-	kindTable     = objectKind{"table", "Create Table", "SELECT table_name FROM information_schema.tables WHERE table_schema = ? AND table_type = 'BASE TABLE' ORDER BY 1"}
-	kindView      = objectKind{"view", "Create View", "SELECT table_name FROM information_schema.views WHERE table_schema = ? ORDER BY 1"}
-	kindFunction  = objectKind{"function", "Create Function", "SELECT routine_name FROM information_schema.routines WHERE routine_schema = ? AND routine_type = 'FUNCTION' ORDER BY 1"}
-	kindProcedure = objectKind{"procedure", "Create Procedure", "SELECT routine_name FROM information_schema.routines WHERE routine_schema = ? AND routine_type = 'PROCEDURE' ORDER BY 1"}
-	kindTrigger   = objectKind{"trigger", "SQL Original Statement", "SELECT trigger_name FROM information_schema.triggers WHERE trigger_schema = ? ORDER BY action_order, 1"}
-	kindEvent     = objectKind{"event", "Create Event", "SELECT event_name FROM information_schema.events WHERE event_schema = ? ORDER BY 1"}
+	kindTable = objectKind{"table", "Create Table",
+		"SELECT table_name FROM information_schema.tables WHERE table_schema = ? AND table_type = 'BASE TABLE' ORDER BY 1"}
+	kindView     = objectKind{"view", "Create View", "SELECT table_name FROM information_schema.views WHERE table_schema = ? ORDER BY 1"}
+	kindFunction = objectKind{"function", "Create Function",
+		"SELECT routine_name FROM information_schema.routines WHERE routine_schema = ? AND routine_type = 'FUNCTION' ORDER BY 1"}
+	kindProcedure = objectKind{"procedure", "Create Procedure",
+		"SELECT routine_name FROM information_schema.routines WHERE routine_schema = ? AND routine_type = 'PROCEDURE' ORDER BY 1"}
+	kindTrigger = objectKind{"trigger", "SQL Original Statement",
+		"SELECT trigger_name FROM information_schema.triggers WHERE trigger_schema = ? ORDER BY action_order, 1"}
+	kindEvent = objectKind{"event", "Create Event", "SELECT event_name FROM information_schema.events WHERE event_schema = ? ORDER BY 1"}
 )
 
 func (k objectKind) list(ctx context.Context, conn *sql.Conn, schema string) (names []table.Name, err error) {
@@ -125,7 +129,8 @@ func (l *DatabaseLoader) readObject(ctx context.Context, source *tableSource, d 
 	if err != nil {
 		return err
 	}
-	o := object{kind: kind, name: table.Name{Schema: l.into, Name: name.Name}, settings: creationSettings(shown), databaseCollation: shown["Database Collation"]}
+	o := object{kind: kind, name: table.Name{Schema: l.into, Name: name.Name},
+		settings: creationSettings(shown), databaseCollation: shown["Database Collation"]}
 	charset := shown["character_set_client"]
 	mode := sqltext.Mode{Encoding: sqltext.EncodingOf(charset)}.WithSQLMode(shown["sql_mode"])
 	text, understood := parseDefinition(kind, shown[kind.column], mode, d.tables)

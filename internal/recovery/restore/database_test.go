@@ -93,7 +93,8 @@ func TestRestoreDatabase(t *testing.T) {
 	for _, name := range names {
 		tablegen.RequireEqual(t, tablegen.Images(t, conn, "shop", name), tablegen.Images(t, conn, "new shop", name))
 	}
-	run(t, conn, "DROP DATABASE shop", "USE `new shop`", "INSERT INTO users () VALUES ()", "INSERT INTO orders VALUES (2, 4, 10)", "DELETE FROM users WHERE id = 1")
+	run(t, conn, "DROP DATABASE shop", "USE `new shop`", "INSERT INTO users () VALUES ()",
+		"INSERT INTO orders VALUES (2, 4, 10)", "DELETE FROM users WHERE id = 1")
 	for query, want := range map[string]string{
 		"SELECT GROUP_CONCAT(n, s) FROM y": "44é👍", "SELECT COUNT(boss) FROM users": "0", "SELECT CONCAT(s, `on`()) FROM latin": `éé\`,
 		"SELECT status FROM information_schema.events": "DISABLED",
@@ -115,7 +116,8 @@ func TestRestoreDatabaseFailures(t *testing.T) {
 		{"SET time_zone = '+00:07'; INSERT INTO a.t (at) VALUES ('2026-01-01')", "cannot be copied exactly", ""},
 		{"CREATE VIEW a.v AS SELECT wall FROM a.t; ALTER TABLE a.t DROP wall", "create view b.v", "b t"},
 	} {
-		run(t, conn, "DROP DATABASE IF EXISTS a", "DROP DATABASE IF EXISTS b", "CREATE DATABASE a", "CREATE TABLE a.t (at TIMESTAMP PRIMARY KEY, wall DATETIME AS (at) STORED)")
+		run(t, conn, "DROP DATABASE IF EXISTS a", "DROP DATABASE IF EXISTS b", "CREATE DATABASE a",
+			"CREATE TABLE a.t (at TIMESTAMP PRIMARY KEY, wall DATETIME AS (at) STORED)")
 		run(t, conn, strings.Split(c.setup, "; ")...)
 		err := restoreDatabase(t, s, dialer(t, s, 0, 0), "a", "b")
 		remaining := queryText(t, conn, `SELECT GROUP_CONCAT(CONCAT_WS(' ', schema_name, table_name)) FROM information_schema.schemata

@@ -4,7 +4,7 @@
 //
 // Invariants:
 //
-//   - The new cluster contains exactly the transactions that counted in the log before the target
+//   - The new cluster contains exactly the transactions that were committed before the target
 //     point. If the archive cannot provide them, no cluster is created.
 //   - A table that is restored into a running cluster gets its name only when it is complete, and
 //     never replaces another table.

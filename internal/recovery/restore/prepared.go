@@ -24,7 +24,7 @@ const (
 type prepared struct {
 	log   journal.Log
 	start journal.Base         // precedes the first of them
-	sizes map[gtid.GTID]uint64 // of their events
+	sizes map[gtid.GTID]uint64 // the size of each transaction's events, in bytes
 }
 
 // findPrepared scans a log that the journal has followed from base to its end.

@@ -19,7 +19,7 @@ import (
 )
 
 // execute starts a server on the unpacked backup, replays the log and calls finish.
-func (r *restorer) execute(ctx context.Context, from beginning, finish finisher) (res Result, err error) {
+func (r *restorer) execute(ctx context.Context, from baseBackup, finish finisher) (res Result, err error) {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	p := &replay{from: from, log: r.inventory.Log(ctx, from.base, r.o.Moment, r.o.Keys)}
@@ -28,7 +28,7 @@ func (r *restorer) execute(ctx context.Context, from beginning, finish finisher)
 	if p.server, err = mysqld.Open(r.server); err != nil {
 		return res, err
 	}
-	defer p.server.Close() //nolint:errcheck // it has been stopped, or its data are discarded
+	defer p.server.Close() //nolint:errcheck // the server has been stopped, or its data is discarded
 	res.From = r.archive.Cluster
 	if res.Executed, err = r.replay(ctx, p, fail); err != nil {
 		return res, cmp.Or(context.Cause(ctx), err)
@@ -55,7 +55,7 @@ func (r *restorer) replay(ctx context.Context, p *replay, fail func(error)) (*gt
 		return nil, err
 	}
 	end := make(chan paxos.Instance, 1)
-	go func() { _ = p.journal.Follow(ctx) }() // stays close behind, so that nothing is fetched twice
+	go func() { _ = p.journal.Follow(ctx) }() // keeps up with the log, so that nothing is fetched twice
 	go func() {
 		if last, err := p.log.Advance(ctx); err != nil {
 			fail(err)
@@ -63,23 +63,23 @@ func (r *restorer) replay(ctx context.Context, p *replay, fail func(error)) (*gt
 			end <- last
 		}
 	}()
-	executed, err := r.follow(ctx, p, end)
+	executed, err := r.awaitApplied(ctx, p, end)
 	if err != nil {
 		return nil, err
 	}
 	return executed, p.server.Replica.Stop(ctx, true)
 }
 
-// replay are the parts that execute the log.
+// replay holds the components that apply the archived log.
 type replay struct {
-	from    beginning
+	from    baseBackup
 	server  *mysqld.Server
 	log     *archive.Log
 	journal *journal.Journal
 	source  *relay.Source
 }
 
-// serve makes the log a source that the server replicates from.
+// serve starts a replication source that serves the archived log to the server.
 func (r *restorer) serve(ctx context.Context, p *replay, fail func(error)) (mysqld.Source, error) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -88,11 +88,13 @@ func (r *restorer) serve(ctx context.Context, p *replay, fail func(error)) (mysq
 	src := mysqld.Source{Host: "127.0.0.1", Port: ln.Addr().(*net.TCPAddr).Port, User: "phxsql_source", Password: rand.Text()}
 	options := relay.SourceOptions{
 		User: src.User, Password: src.Password, ServerID: 1<<32 - 2, ServerUUID: sourceUUID, ServerVersion: r.o.Install.Version.Release(),
-		Workers: p.server.Parallelism(), MendCascades: rowevent.MendCascades, SpatialIndexes: p.server.Spatial, Variables: p.server.Variables, VariableColumns: p.server.Replica.VariableColumns,
+		Workers: p.server.Parallelism(), MendCascades: rowevent.MendCascades, SpatialIndexes: p.server.Spatial,
+		Variables: p.server.Variables, VariableColumns: p.server.Replica.VariableColumns,
 		Batches: p.server.Batches, BatchedApply: func() bool { return r.batched },
 		Logger:   r.o.Logger,
 		CaughtUp: func() (paxos.Instance, bool) { return p.from.Through, true },
-		// What the copied server held beyond the log were statements without changes, of its own.
+		// Any GTIDs that the backed-up server had beyond the log belong to its own statements,
+		// which changed no data.
 		Errant:   func(_ context.Context, extra *gtid.Set) *gtid.Set { return extra },
 		OnRefuse: fail,
 	}
@@ -111,14 +113,14 @@ func (r *restorer) serve(ctx context.Context, p *replay, fail func(error)) (mysq
 // sourceUUID is the identity under which the archive's log is served.
 var sourceUUID = gtid.UUID{0x70, 0x68, 0x78, 0x73, 0x71, 0x6c, 0x80, 0, 0x80, 0, 0, 0, 0, 0, 0, 1}
 
-// follow returns what the server holds when that is everything before the moment, and nothing is on
-// its way any more.
-func (r *restorer) follow(ctx context.Context, p *replay, end <-chan paxos.Instance) (*gtid.Set, error) {
+// awaitApplied waits until the server has applied all transactions before the target point and none
+// is in flight. It returns the server's GTID set.
+func (r *restorer) awaitApplied(ctx context.Context, p *replay, end <-chan paxos.Instance) (*gtid.Set, error) {
 	t := time.NewTicker(200 * time.Millisecond)
 	defer t.Stop()
 	var want *gtid.Set
 	var last paxos.Instance
-	for told := time.Now(); ; {
+	for lastReport := time.Now(); ; {
 		select {
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
@@ -129,8 +131,8 @@ func (r *restorer) follow(ctx context.Context, p *replay, end <-chan paxos.Insta
 			want = p.journal.Executed()
 		case <-t.C:
 		}
-		if time.Since(told) > time.Second {
-			told = time.Now()
+		if time.Since(lastReport) > time.Second {
+			lastReport = time.Now()
 			done, all, at := p.log.Progress()
 			r.o.Tell(Progress{Phase: "log", Done: int64(done), Total: int64(all), At: at})
 		}

@@ -24,7 +24,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Options say what is restored, and into which node.
+// Options specify what to restore, and into which node.
 type Options struct {
 	Store   archive.Store
 	Cluster string // a cluster or a timeline's ID; may be empty if the store has one cluster
@@ -39,31 +39,31 @@ type Options struct {
 	Config   config.Config // of the node; its data directory is empty or absent
 	Group    paxos.Group
 	Install  install.Install
-	// Upgrade allows the new cluster a later MySQL series than the backup has.
+	// Upgrade allows the new cluster to use a later MySQL series than the backup.
 	Upgrade bool
-	// Tell is called with how far it is, about every second.
+	// Tell is called with the progress about once per second.
 	Tell func(Progress)
-	// Adjust, if set, changes how the server is run that executes the log.
+	// Adjust, if set, modifies the configuration of the server that applies the log.
 	Adjust func(*mysqld.Config)
-	// AtAudit, if set, is called with the text of each audit notice where the server is sent
-	// everything before it, and nothing behind. An error ends the restore.
+	// AtAudit, if set, is called with the text of each audit notice in the log. At that point, the
+	// server has been sent all earlier transactions and no later ones. An error aborts the restore.
 	AtAudit func(ctx context.Context, s *mysqld.Server, text []byte) error
 	Logger  *slog.Logger
 }
 
-// Progress is how far a restore is.
+// Progress is the progress of a restore.
 type Progress struct {
 	Phase       string // copy, log, table
-	Done, Total int64  // bytes of the copy, instances of the log, rows of the table (about so many)
+	Done, Total int64  // bytes of the full backup, log instances, or rows (Total is then an estimate)
 	At          time.Time
 }
 
-// Result says what was restored.
+// Result describes a completed restore.
 type Result struct {
 	From    string    // the old cluster
 	Cluster string    // the new one
-	Newest  time.Time // when the last transaction was committed that it has; zero: before the copy
-	// Executed is what it holds.
+	Newest  time.Time // commit time of the last restored transaction; zero if it is in the full backup
+	// Executed is the GTID set of the restored data.
 	Executed *gtid.Set
 	// Events is the number of scheduled events, which are paused. Prepared is the number of XA
 	// transactions that await a decision. Aside sets neither.
@@ -100,7 +100,7 @@ func (r *restorer) run(ctx context.Context, finish finisher) (Result, error) {
 	if err := r.open(ctx); err != nil {
 		return Result{}, err
 	}
-	from, err := r.choose(ctx, func(from beginning) error {
+	from, err := r.choose(ctx, func(from baseBackup) error {
 		if err := r.prepare(ctx, from); err != nil {
 			return err
 		}
@@ -112,12 +112,13 @@ func (r *restorer) run(ctx context.Context, finish finisher) (Result, error) {
 	return r.execute(ctx, from, finish)
 }
 
-// sourceTimeout is replica_net_timeout during a restore, in seconds. The source is silent while it
-// waits for the store, and while a trial compares rows.
+// sourceTimeout is replica_net_timeout during a restore, in seconds. The source sends nothing while
+// it waits for the store, or while a trial restore compares rows.
 const sourceTimeout = "86400"
 
-// prepare makes the folder ready, and refuses one that holds anything.
-func (r *restorer) prepare(ctx context.Context, from beginning) error {
+// prepare sets up the data directory. It refuses one that contains anything but an interrupted
+// restore.
+func (r *restorer) prepare(ctx context.Context, from baseBackup) error {
 	if err := r.checkEngine(from.manifest.Engine); err != nil {
 		return err
 	}
@@ -153,15 +154,15 @@ func (r *restorer) prepare(ctx context.Context, from beginning) error {
 	if err := datadir.CheckRoom(dir, from.Bytes, "free space on that disk, or restore into a directory on another disk"); err != nil {
 		return err
 	}
-	server, err := mysqld.Open(r.server) // what it refuses is told before hours of work
+	server, err := mysqld.Open(r.server) // report an invalid configuration now, not after hours of work
 	if err != nil {
 		return err
 	}
 	return server.Close()
 }
 
-// checkEngine refuses an engine that cannot open a backup of the given release, and an upgrade of
-// a new cluster that was not requested.
+// checkEngine refuses a MySQL release that cannot open a backup of the given release. It also
+// refuses to upgrade a new cluster to a later series unless that was requested.
 func (r *restorer) checkEngine(release string) error {
 	has, series := r.o.Install.Version, install.Series(release)
 	differs := fmt.Errorf("the backup was taken with MySQL %s, but the restore would use %s", release, has)
@@ -187,7 +188,8 @@ func (r *restorer) claim(dir string) error {
 	}
 	for _, name := range []string{r.server.Dir, datadir.LogDir(dir)} {
 		if _, err := os.Stat(name); !errors.Is(err, os.ErrNotExist) {
-			return hint.Add(fmt.Errorf("%s contains the data of a node", dir), "nothing was changed; restore into an empty directory: use another node.data_dir")
+			return hint.Add(fmt.Errorf("%s contains the data of a node", dir),
+				"nothing was changed; restore into an empty directory: use another node.data_dir")
 		}
 	}
 	if err := datadir.BeginRestore(dir); err != nil {
@@ -196,8 +198,8 @@ func (r *restorer) claim(dir string) error {
 	return nil
 }
 
-// unpack fetches the copy and puts it in the place of the server's data.
-func (r *restorer) unpack(ctx context.Context, from beginning) error {
+// unpack downloads the full backup and extracts it into the server's data directory.
+func (r *restorer) unpack(ctx context.Context, from baseBackup) error {
 	data, err := r.archive.Data(ctx, from.Copy, from.manifest, r.o.Keys)
 	if err != nil {
 		return err
@@ -208,7 +210,7 @@ func (r *restorer) unpack(ctx context.Context, from beginning) error {
 		r.o.Tell(Progress{Phase: "copy", Done: min(done, from.Bytes), Total: from.Bytes})
 	}}
 	if err := archive.ReadTree(ctx, progress, dir); err != nil {
-		if errors.Is(err, tar.ErrHeader) { // the checksum at the end tells whether this is damage
+		if errors.Is(err, tar.ErrHeader) { // the checksum at the end shows whether the backup is damaged
 			_, damage := io.Copy(io.Discard, progress)
 			err = cmp.Or(damage, err)
 		}
@@ -223,16 +225,16 @@ func (r *restorer) unpack(ctx context.Context, from beginning) error {
 // meter counts the bytes read.
 type meter struct {
 	io.Reader
-	report func(done int64) // called about once a second; may be nil
-	done   int64
-	told   time.Time
+	report     func(done int64) // called about once a second; may be nil
+	done       int64
+	lastReport time.Time
 }
 
 func (m *meter) Read(b []byte) (int, error) {
 	n, err := m.Reader.Read(b)
 	m.done += int64(n)
-	if m.report != nil && time.Since(m.told) > time.Second {
-		m.told = time.Now()
+	if m.report != nil && time.Since(m.lastReport) > time.Second {
+		m.lastReport = time.Now()
 		m.report(m.done)
 	}
 	return n, err

@@ -24,9 +24,9 @@ const server = "0f0e0d0c-0b0a-0908-0706-050403020100"
 
 var noon = time.Date(2026, 12, 18, 12, 0, 0, 0, time.UTC)
 
-// filled has copies that hold the log through 10, 20 and 30, made at 12:10, 12:20 and 12:30, and
-// the log through 25.
-func filled(t *testing.T) archive.Store {
+// sampleArchive has full backups through instances 10, 20 and 30, taken at 12:10, 12:20 and 12:30,
+// and the log through instance 25.
+func sampleArchive(t *testing.T) archive.Store {
 	t.Helper()
 	store, err := archive.Open(t.TempDir(), archive.Options{})
 	if err != nil {
@@ -61,10 +61,10 @@ func filled(t *testing.T) archive.Store {
 	return store
 }
 
-// A restore begins with the newest copy that has nothing from behind the moment, and that the log
-// goes on from.
-func TestTheNewestCopyBeforeTheMoment(t *testing.T) {
-	store := filled(t)
+// A restore starts from the newest full backup that contains nothing after the target point, and
+// from which the archived log continues.
+func TestChoosesNewestBackupBeforeTarget(t *testing.T) {
+	store := sampleArchive(t)
 	before := func(text string) archive.Moment {
 		set, err := gtid.ParseSet(server + ":" + text)
 		if err != nil {
@@ -86,14 +86,14 @@ func TestTheNewestCopyBeforeTheMoment(t *testing.T) {
 		{archive.Moment{At: noon.Add(9 * time.Minute)}, 0},
 		{before("21"), 20}, {before("20"), 10}, {before("11"), 10}, {before("10"), 0},
 	} {
-		got, err := opened(t, store, c.moment).choose(t.Context(), func(beginning) error { return nil })
+		got, err := openRestorer(t, store, c.moment).choose(t.Context(), func(baseBackup) error { return nil })
 		if (err != nil) != (c.want == 0) || got.Through != c.want {
-			t.Errorf("%v: got the copy through %d, %v, want %d", c.moment, got.Through, err, c.want)
+			t.Errorf("%v: got the backup through %d, %v, want %d", c.moment, got.Through, err, c.want)
 		}
 	}
 }
 
-func opened(t *testing.T, store archive.Store, m archive.Moment) *restorer {
+func openRestorer(t *testing.T, store archive.Store, m archive.Moment) *restorer {
 	t.Helper()
 	r := &restorer{o: Options{Store: store, Moment: m, Logger: slog.New(slog.DiscardHandler)}}
 	if err := r.open(t.Context()); err != nil {
@@ -102,24 +102,24 @@ func opened(t *testing.T, store archive.Store, m archive.Moment) *restorer {
 	return r
 }
 
-// Only a defect of the backup itself leads to an older one.
+// Only a defect of the backup itself causes a fallback to an older one.
 func TestFallbackToAnOlderBackup(t *testing.T) {
-	r := opened(t, filled(t), archive.Moment{At: noon.Add(21 * time.Minute)})
+	r := openRestorer(t, sampleArchive(t), archive.Moment{At: noon.Add(21 * time.Minute)})
 	for failure, fallsBack := range map[error]bool{archive.ErrDamaged: true, archive.ErrNotFound: true, archive.ErrWrongKey: true, os.ErrPermission: false} {
-		got, err := r.choose(t.Context(), func(b beginning) error { return map[paxos.Instance]error{20: failure}[b.Through] })
+		got, err := r.choose(t.Context(), func(b baseBackup) error { return map[paxos.Instance]error{20: failure}[b.Through] })
 		if (err == nil && got.Through == 10) != fallsBack {
 			t.Errorf("%v: the backup through %d, %v", failure, got.Through, err)
 		}
-		if _, err := r.choose(t.Context(), func(beginning) error { return failure }); err != failure {
+		if _, err := r.choose(t.Context(), func(baseBackup) error { return failure }); err != failure {
 			t.Errorf("all backups fail with %v: got %v", failure, err)
 		}
 	}
 }
 
 func TestChooseCluster(t *testing.T) {
-	store, ctx := filled(t), t.Context()
+	store, ctx := sampleArchive(t), t.Context()
 	if _, err := chooseCluster(ctx, store, "OTHER", archive.Moment{}); err == nil {
-		t.Error("a cluster was found that is not there")
+		t.Error("a nonexistent cluster was found")
 	}
 	if err := archive.Register(ctx, store, "BLOG"); err != nil {
 		t.Fatal(err)
@@ -132,8 +132,8 @@ func TestChooseCluster(t *testing.T) {
 	}
 }
 
-// The data of a node are never touched; those of a restore that was interrupted are given up.
-func TestOnlyAnEmptyFolderIsFilled(t *testing.T) {
+// A node's data is never modified. The data of an interrupted restore is discarded.
+func TestPrepareRequiresEmptyDirectory(t *testing.T) {
 	cfg := config.Default()
 	cfg.Node.ID, cfg.Node.DataDir = 1, filepath.Join(t.TempDir(), "data")
 	r := &restorer{o: Options{Config: cfg, Logger: slog.New(slog.DiscardHandler), Install: install.Install{Server: "mysqld"}}}
@@ -144,8 +144,8 @@ func TestOnlyAnEmptyFolderIsFilled(t *testing.T) {
 	if err := os.MkdirAll(row, 0o750); err != nil {
 		t.Fatal(err)
 	}
-	if err := r.prepare(t.Context(), beginning{}); err == nil {
-		t.Error("the data of a node were taken for nothing")
+	if err := r.prepare(t.Context(), baseBackup{}); err == nil {
+		t.Error("a directory with a node's data was accepted")
 	}
 	if _, err := os.Stat(row); err != nil {
 		t.Error(err)
@@ -153,19 +153,19 @@ func TestOnlyAnEmptyFolderIsFilled(t *testing.T) {
 	if err := datadir.BeginRestore(cfg.Node.DataDir); err != nil {
 		t.Fatal(err)
 	}
-	if err := r.prepare(t.Context(), beginning{}); err != nil {
+	if err := r.prepare(t.Context(), baseBackup{}); err != nil {
 		t.Error(err)
 	}
 	if _, err := os.Stat(row); err == nil {
-		t.Error("half of a restore is left")
+		t.Error("the files of the interrupted restore remain")
 	}
 	r.o.Config.Node.DataDir = filepath.Join(t.TempDir(), strings.Repeat("x", 100))
-	if err := r.prepare(t.Context(), beginning{}); err == nil || !strings.Contains(err.Error(), "shorter path") {
-		t.Errorf("a folder in which no server can start: %v", err)
+	if err := r.prepare(t.Context(), baseBackup{}); err == nil || !strings.Contains(err.Error(), "shorter path") {
+		t.Errorf("a directory whose socket path is too long: %v", err)
 	}
 }
 
-// An unsuitable series is refused before hours of work.
+// An unsuitable MySQL series is refused before the download begins.
 func TestSeriesOfTheBackupIsChecked(t *testing.T) {
 	for _, c := range []struct {
 		backup                  string
@@ -191,12 +191,12 @@ func TestDataOptions(t *testing.T) {
 	cfg := config.Default()
 	cfg.Node.ID, cfg.Node.DataDir = 1, t.TempDir()
 	r := &restorer{temporary: true, o: Options{Config: cfg, Logger: slog.New(slog.DiscardHandler), Install: install.Install{Server: "mysqld"}}}
-	r.inventory = opened(t, filled(t), archive.Moment{}).inventory
+	r.inventory = openRestorer(t, sampleArchive(t), archive.Moment{}).inventory
 	recorded := &journal.Settings{Values: map[string]journal.Setting{
 		settings.CommonKey: {Value: `{"lower_case_table_names":"1","innodb_page_size":"8192"}`},
 	}}
 	for s, want := range map[*journal.Settings]string{nil: ",", {}: ",", recorded: "1,8192"} {
-		if err := r.prepare(t.Context(), beginning{base: journal.Base{Next: 1, Executed: &gtid.Set{}, Settings: s}}); err != nil {
+		if err := r.prepare(t.Context(), baseBackup{base: journal.Base{Next: 1, Executed: &gtid.Set{}, Settings: s}}); err != nil {
 			t.Fatal(err)
 		}
 		if got := r.server.Options["lower_case_table_names"] + "," + r.server.Options["innodb_page_size"]; got != want {

@@ -13,8 +13,9 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// Inherited are the settings that go on to count in the new cluster: not the tokens and accounts of
-// the old one, and not where its backups went, which may be gone with it, or be its own still.
+// Inherited returns the settings that carry over to the new cluster. It omits the old cluster's
+// tokens and accounts, and its backup settings: that target may have been lost with the old
+// cluster, or may still be in use by it.
 func Inherited(s *journal.Settings) *journal.Settings {
 	n := &journal.Settings{At: s.At, Values: map[string]journal.Setting{}}
 	for key, v := range s.Values {

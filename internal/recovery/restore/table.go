@@ -40,7 +40,8 @@ func (l *TableLoader) Check(ctx context.Context) error {
 	case err != nil:
 		return err
 	case collation == "":
-		return hint.Add(fmt.Errorf("the cluster has no schema %s, or the account has no privileges on it", l.into.Schema), "CREATE DATABASE "+sqltext.Name(l.into.Schema))
+		return hint.Add(fmt.Errorf("the cluster has no schema %s, or the account has no privileges on it", l.into.Schema),
+			"CREATE DATABASE "+sqltext.Name(l.into.Schema))
 	}
 	switch status, err := statusOf(ctx, l.session.Conn, l.into); {
 	case err != nil:
@@ -57,7 +58,7 @@ func (l *TableLoader) nameTaken() error {
 
 // Copy copies a table from a restored server, without its foreign keys and triggers, and returns
 // the number of rows. If it fails, it removes what it has created.
-func (l *TableLoader) Copy(ctx context.Context, server *mysqld.Server, from table.Name, tell func(Progress)) (int64, error) {
+func (l *TableLoader) Copy(ctx context.Context, server *mysqld.Server, from table.Name, onProgress func(Progress)) (int64, error) {
 	source, err := openSource(ctx, server)
 	if err != nil {
 		return 0, err
@@ -71,7 +72,7 @@ func (l *TableLoader) Copy(ctx context.Context, server *mysqld.Server, from tabl
 	if t.create, err = source.standaloneDefinition(ctx, t); err != nil {
 		return 0, err
 	}
-	if err = l.load(ctx, source, []*tableCopy{t}, tell); err == nil {
+	if err = l.load(ctx, source, []*tableCopy{t}, onProgress); err == nil {
 		err = l.publish(ctx, []*tableCopy{t})
 	}
 	if errcode.Is(err, errTableExists) {

@@ -18,7 +18,7 @@ const (
 	batchBytes = 1 << 20
 )
 
-// tableCopy is a table on its way from a restored server into the cluster.
+// tableCopy is a table that is being copied from a restored server into the cluster.
 type tableCopy struct {
 	source        table.Definition
 	status        tableStatus
@@ -28,7 +28,7 @@ type tableCopy struct {
 }
 
 // load creates, fills and verifies the staged tables.
-func (s *staging) load(ctx context.Context, source *tableSource, tables []*tableCopy, tell func(Progress)) error {
+func (s *staging) load(ctx context.Context, source *tableSource, tables []*tableCopy, onProgress func(Progress)) error {
 	if err := s.session.Persist(ctx, "start the restore", func(*sql.Conn) error { return s.claim(ctx) }); err != nil {
 		return err
 	}
@@ -40,7 +40,7 @@ func (s *staging) load(ctx context.Context, source *tableSource, tables []*table
 			return err
 		}
 	}
-	report := rowProgress(tables, tell)
+	report := rowProgress(tables, onProgress)
 	for _, t := range tables {
 		if err := s.fill(ctx, source, t, report); err != nil {
 			return fmt.Errorf("copy %v: %w", t.source.Name, err)
@@ -53,7 +53,7 @@ func (s *staging) load(ctx context.Context, source *tableSource, tables []*table
 }
 
 // rowProgress returns a function that reports the copied rows, at most once per second.
-func rowProgress(tables []*tableCopy, tell func(Progress)) func() {
+func rowProgress(tables []*tableCopy, onProgress func(Progress)) func() {
 	last := time.Now()
 	return func() {
 		if time.Since(last) < time.Second {
@@ -64,7 +64,7 @@ func rowProgress(tables []*tableCopy, tell func(Progress)) func() {
 			p.Done, p.Total = p.Done+t.copied, p.Total+max(t.copied, t.status.estimatedRows)
 		}
 		last = time.Now()
-		tell(p)
+		onProgress(p)
 	}
 }
 
@@ -133,7 +133,8 @@ func (s *staging) verify(ctx context.Context, source *tableSource, t *tableCopy)
 	return s.session.Persist(ctx, "verify "+t.final.String(), func(conn *sql.Conn) error {
 		got, err := t.source.As(t.staged).Sum(ctx, conn, table.LatestChecksum, table.Filter{})
 		if err == nil && got != want {
-			err = hint.Add(fmt.Errorf("the checksum differs from the backup's: %w", table.ErrInexact), "restore a whole cluster instead, which copies the data files")
+			err = hint.Add(fmt.Errorf("the checksum differs from the backup's: %w", table.ErrInexact),
+				"restore a whole cluster instead, which copies the data files")
 		}
 		return err
 	})

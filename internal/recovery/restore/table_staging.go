@@ -30,8 +30,8 @@ type staging struct {
 
 const (
 	// markerComment identifies a marker table. Older releases put it on the staged table itself.
-	markerComment = "phxsql restore: not complete"
-	cleanUpLimit  = 2 * time.Minute
+	markerComment  = "phxsql restore: not complete"
+	cleanUpTimeout = 2 * time.Minute
 	// clusterSession disables foreign key checks, because tables are loaded in no particular order.
 	clusterSession = table.Settings + ", autocommit = 1, completion_type = 'NO_CHAIN', foreign_key_checks = OFF, max_execution_time = 0"
 )
@@ -51,7 +51,8 @@ func newStaging(cluster *mysql.Config, into table.Name) (*staging, error) {
 	s.session = reconnect.New(reconnect.Options{
 		DB: s.db, Prepare: clusterSession,
 		Lock: fmt.Sprintf("phxsql restore %x", sha256.Sum256([]byte(strings.ToLower(into.String()))))[:60],
-		Busy: hint.Add(fmt.Errorf("another restore into %s is in progress", strings.TrimSuffix(into.String(), ".")), "wait for it to finish, or choose another name"),
+		Busy: hint.Add(fmt.Errorf("another restore into %s is in progress", strings.TrimSuffix(into.String(), ".")),
+			"wait for it to finish, or choose another name"),
 		Lasting: func(err error) bool {
 			return slices.ContainsFunc([]error{errRowCount, errForeignMarker, errNotEmpty, table.ErrInexact}, func(e error) bool { return errors.Is(err, e) })
 		},
@@ -136,7 +137,7 @@ func (s *staging) remove(ctx context.Context) error {
 
 // cleanUp calls remove on a new connection, even if ctx has been canceled.
 func (s *staging) cleanUp(ctx context.Context, remove func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanUpLimit)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanUpTimeout)
 	defer cancel()
 	s.session.Close() // it may be in the middle of a statement
 	if err := s.session.Persist(ctx, "clean up", func(*sql.Conn) error { return remove(ctx) }); err != nil {

@@ -23,7 +23,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// realServer starts a server that is the one aside and the cluster at once.
+// realServer starts a mysqld that acts as both the restored server and the cluster.
 func realServer(t *testing.T) *mysqld.Server {
 	t.Helper()
 	return managed.StartWritable(t, mysqld.Config{})
@@ -47,69 +47,73 @@ func sum(t *testing.T, conn *sql.Conn, name table.Name) consistency.Sum {
 	return got
 }
 
-// mortal is a connection that ends at its write of some number: before the server gets it, or
-// after it, so that the answer is lost.
-type mortal struct {
+// failingConn is a connection that fails at a given write: either before the server receives it, or
+// afterward, so that the response is lost.
+type failingConn struct {
 	net.Conn
 	left int
 	late bool
 }
 
-func (m *mortal) Write(b []byte) (int, error) {
+func (m *failingConn) Write(b []byte) (int, error) {
 	if m.left--; m.left != 0 {
 		return m.Conn.Write(b)
 	}
 	if m.late {
 		_, _ = m.Conn.Write(b)
-		_ = m.SetReadDeadline(time.Now().Add(100 * time.Millisecond)) // some commands have no answer
+		_ = m.SetReadDeadline(time.Now().Add(100 * time.Millisecond)) // some commands have no response
 		one := make([]byte, 1)
-		_, _ = m.Conn.Read(one) // the server has done it
+		_, _ = m.Conn.Read(one) // wait until the server has executed the command
 	}
 	_ = m.Conn.Close()
 	return 0, net.ErrClosed
 }
 
-// dialer returns connections to a server, the first ones of which are mortal. Each stream
-// makes them fail at different writes.
-func dialer(t *testing.T, s *mysqld.Server, deaths int, stream uint64) *mysql.Config {
+// dialer returns a client configuration whose first connections fail. Each random stream makes them
+// fail at different writes.
+func dialer(t *testing.T, s *mysqld.Server, failures int, stream uint64) *mysql.Config {
 	c := mysql.NewConfig()
 	c.User, c.Passwd = s.Agent()
 	c.Net, c.Addr = "unix", s.Socket()
-	draw := rand.New(rand.NewPCG(testenv.Seed(t, 1), stream))
+	rng := rand.New(rand.NewPCG(testenv.Seed(t, 1), stream))
 	var dialed atomic.Int64
 	c.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
 		conn, err := (&net.Dialer{}).DialContext(ctx, network, addr)
-		if n := dialed.Add(1); err != nil || int(n) > deaths {
+		if n := dialed.Add(1); err != nil || int(n) > failures {
 			return conn, err
 		}
-		return &mortal{Conn: conn, left: 3 + draw.IntN(40), late: draw.IntN(2) == 0}, nil
+		return &failingConn{Conn: conn, left: 3 + rng.IntN(40), late: rng.IntN(2) == 0}, nil
 	}
 	return c
 }
 
-// odd are tables with what gets lost on the way of other tools; each with a row of its own.
-var odd = []struct{ create, insert string }{
+// edgeCaseTables have values and definitions that other tools do not preserve. Most come with one
+// row.
+var edgeCaseTables = []struct{ create, insert string }{
 	{"texts (id INT PRIMARY KEY AUTO_INCREMENT, g VARCHAR(9) CHARACTER SET gbk, s CHAR(9) CHARACTER SET sjis, u VARCHAR(9) CHARACTER SET ucs2, l TEXT CHARACTER SET latin1, b VARBINARY(9), e ENUM('é','ß') CHARACTER SET latin1, m SET('a','b','c'))",
 		`(0, _gbk 0x815C, _sjis 0x835C, _ucs2 0x0041, _latin1 0x8127, 0x00FF5C27, 'ß', 'a,c')`},
 	{"numbers (f FLOAT, d DOUBLE, x DECIMAL(60,30), y YEAR, b BIT(64), u BIGINT UNSIGNED, PRIMARY KEY (u))",
 		"(16777217, 1e0/3, 123456789012345678901234567890.123456789012345678901234567891, 0, b'1000000000000000000000000000000000000000000000000000000000000001', 18446744073709551615)"},
-	{"times (t TIMESTAMP(6) NULL, d DATETIME, z DATE, h TIME(3), PRIMARY KEY (d))", "('2026-10-25 00:30:00.000001', '0000-00-00 00:00:00', '2026-02-31', '-838:59:59.000')"},
-	{"others (j JSON, g GEOMETRY SRID 4326, n LONGBLOB, v VECTOR(3), i INT INVISIBLE) COMMENT 'it''s \\\\ größer'", `('{"é": [1.0, null]}', ST_GeomFromText('POINT(1 2)', 4326), REPEAT(UNHEX('FF005C27'), 700000), STRING_TO_VECTOR('[1,2.5,-3]'))`},
+	{"times (t TIMESTAMP(6) NULL, d DATETIME, z DATE, h TIME(3), PRIMARY KEY (d))",
+		"('2026-10-25 00:30:00.000001', '0000-00-00 00:00:00', '2026-02-31', '-838:59:59.000')"},
+	{"others (j JSON, g GEOMETRY SRID 4326, n LONGBLOB, v VECTOR(3), i INT INVISIBLE) COMMENT 'it''s \\\\ größer'",
+		`('{"é": [1.0, null]}', ST_GeomFromText('POINT(1 2)', 4326), REPEAT(UNHEX('FF005C27'), 700000), STRING_TO_VECTOR('[1,2.5,-3]'))`},
 	{"computed (a INT PRIMARY KEY, v INT AS (a + 1) VIRTUAL, s INT AS (a * 2) STORED, KEY (s), d VARCHAR(40) DEFAULT (UUID()), CONSTRAINT positive CHECK (a > 0)) PARTITION BY HASH (a) PARTITIONS 3", ""},
 	{"`größe ``x y` (`a``b` INT PRIMARY KEY, parent INT, KEY (parent), FOREIGN KEY (parent) REFERENCES `größe ``x y` (`a``b`))", "(1, 1)"},
 	{"`empty` (id INT PRIMARY KEY)", ""},
 }
 
-// Every value comes back as it was, through connections that are lost at any place.
-func TestATableComesBackExactly(t *testing.T) {
+// Every value is restored exactly, although connections fail at random points.
+func TestRestoreTablePreservesValues(t *testing.T) {
 	s := realServer(t)
 	conn, end, err := s.Session(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer end()
-	run(t, conn, "CREATE DATABASE shop", "CREATE DATABASE `old shop`", consistency.Settings, "SET sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES', cte_max_recursion_depth = 100000", "USE shop")
-	for _, x := range odd {
+	run(t, conn, "CREATE DATABASE shop", "CREATE DATABASE `old shop`", consistency.Settings,
+		"SET sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES', cte_max_recursion_depth = 100000", "USE shop")
+	for _, x := range edgeCaseTables {
 		run(t, conn, "CREATE TABLE "+x.create)
 		if x.insert != "" {
 			run(t, conn, "INSERT INTO "+x.create[:strings.Index(x.create, " (")]+" VALUES "+x.insert)
@@ -117,7 +121,7 @@ func TestATableComesBackExactly(t *testing.T) {
 	}
 	run(t, conn, "INSERT INTO computed (a) WITH RECURSIVE n AS (SELECT 1 AS i UNION ALL SELECT i + 1 FROM n WHERE i < 4567) SELECT i FROM n",
 		"CREATE TRIGGER t BEFORE INSERT ON computed FOR EACH ROW SET NEW.a = NEW.a + 1")
-	for i, x := range odd {
+	for i, x := range edgeCaseTables {
 		name := x.create[:strings.Index(x.create, " (")]
 		from := table.Name{Schema: "shop", Name: strings.ReplaceAll(strings.Trim(name, "`"), "``", "`")}
 		into := table.Name{Schema: "old shop", Name: fmt.Sprintf("é%d", i)}
@@ -144,12 +148,12 @@ func TestATableComesBackExactly(t *testing.T) {
 		}
 		l.Close()
 	}
-	unwanted(t, s, conn)
+	testTableFailures(t, s, conn)
 }
 
-// unwanted: what cannot be is refused, and leaves nothing; what an interrupted restore has left
-// goes, and nothing else.
-func unwanted(t *testing.T, s *mysqld.Server, conn *sql.Conn) {
+// testTableFailures verifies that an invalid restore is refused and leaves nothing behind, and that
+// the remains of an interrupted restore are removed, but no other table.
+func testTableFailures(t *testing.T, s *mysqld.Server, conn *sql.Conn) {
 	t.Helper()
 	into := table.Name{Schema: "old shop", Name: "new"}
 	l, err := NewTableLoader(dialer(t, s, 0, 0), into)
@@ -157,7 +161,8 @@ func unwanted(t *testing.T, s *mysqld.Server, conn *sql.Conn) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	run(t, conn, "CREATE TABLE "+l.marker.Quoted()+" (id INT PRIMARY KEY) COMMENT = "+sqltext.Text(markerComment), "CREATE TABLE "+l.name(0).Quoted()+" (id INT PRIMARY KEY)", "CREATE VIEW shop.v AS SELECT 1")
+	run(t, conn, "CREATE TABLE "+l.marker.Quoted()+" (id INT PRIMARY KEY) COMMENT = "+sqltext.Text(markerComment),
+		"CREATE TABLE "+l.name(0).Quoted()+" (id INT PRIMARY KEY)", "CREATE VIEW shop.v AS SELECT 1")
 	if err := l.Check(t.Context()); err != nil {
 		t.Error(err)
 	}
@@ -169,9 +174,9 @@ func unwanted(t *testing.T, s *mysqld.Server, conn *sql.Conn) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := l.Copy(ctx, s, table.Name{Schema: "shop", Name: "computed"}, ignoreProgress); err == nil {
-		t.Error("nobody could interrupt it")
+		t.Error("a canceled restore succeeded")
 	}
-	// Somebody takes the name while the rows are on their way.
+	// Another client takes the name while the rows are being copied.
 	taken := table.Name{Schema: "shop", Name: "texts"}
 	late, err := NewTableLoader(dialer(t, s, 0, 0), taken)
 	if err != nil {
@@ -182,7 +187,8 @@ func unwanted(t *testing.T, s *mysqld.Server, conn *sql.Conn) {
 		t.Errorf("a name that is taken: %v", err)
 	}
 	before := sum(t, conn, taken)
-	if _, err := late.Copy(t.Context(), s, table.Name{Schema: "shop", Name: "numbers"}, ignoreProgress); err == nil || !strings.Contains(err.Error(), "it was not changed") && !strings.Contains(err.Error(), "the cluster already has a table") {
+	if _, err := late.Copy(t.Context(), s, table.Name{Schema: "shop", Name: "numbers"}, ignoreProgress); err == nil ||
+		!strings.Contains(err.Error(), "it was not changed") && !strings.Contains(err.Error(), "the cluster already has a table") {
 		t.Errorf("a table was replaced: %v", err)
 	}
 	if after := sum(t, conn, taken); after != before {
@@ -194,7 +200,7 @@ func unwanted(t *testing.T, s *mysqld.Server, conn *sql.Conn) {
 	}
 	run(t, conn, "CREATE TABLE "+l.marker.Quoted()+" (id INT PRIMARY KEY)")
 	if err := l.Check(t.Context()); err == nil || !strings.Contains(err.Error(), "not created by a restore") {
-		t.Errorf("somebody's table was taken for ours: %v", err)
+		t.Errorf("an unrelated table was mistaken for a marker: %v", err)
 	}
 }
 

@@ -15,7 +15,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/identity"
 )
 
-// The server of a trial runs beside a node's own server and must use few resources.
+// The server of a trial restore runs on the same machine as a node's own server, and must use few
+// resources.
 const (
 	trialBufferPool  = 64 << 20
 	trialConnections = 50
@@ -42,37 +43,37 @@ type Trial struct {
 	Serve func(context.Context, config.Config) error
 }
 
-// DifferError says that what was restored is not what the cluster held at the same place of the
-// log.
+// DifferError reports that the restored rows differ from the cluster's at the same log position.
 type DifferError struct{ Where string }
 
+// Error describes where the rows differ.
 func (e *DifferError) Error() string {
 	return "the restored rows differ from the cluster's: " + e.Where
 }
 
-// Try restores a cluster as Run does, compares its rows during the replay, and has it serve a write.
-// It returns the number of rows compared and removes the node's directory. Options.Config must come
-// from TrialConfig.
+// Try restores a cluster as Run does, compares its rows during the replay, and commits a write on
+// it. It returns the number of rows compared and removes the node's directory. Options.Config must
+// come from TrialConfig.
 func Try(ctx context.Context, o Options, t Trial) (rows uint64, err error) {
-	var mu sync.Mutex // the server may come again while rows are read for its last connection
+	var mu sync.Mutex // the server may reconnect while a comparison for its previous connection is running
 	o.Adjust = lowestPriority
 	o.AtAudit = func(ctx context.Context, s *mysqld.Server, text []byte) error {
 		mu.Lock()
 		defer mu.Unlock()
-		n, differs, err := t.Want.Compare(ctx, holder{s}, text, o.Config.Audit.ProveRate)
+		n, differs, err := t.Want.Compare(ctx, comparedServer{s}, text, o.Config.Audit.ProveRate)
 		if rows += n; err == nil && differs != "" {
 			err = &DifferError{differs}
 		}
 		if ctx.Err() != nil {
-			return nil // the connection has ended, and comes again
+			return nil // the connection has ended; the server will reconnect
 		}
 		return err
 	}
 	err = t.run(ctx, o)
 	mu.Lock()
 	defer mu.Unlock()
-	if gone := os.RemoveAll(o.Config.Node.DataDir); gone != nil && err == nil {
-		err = fmt.Errorf("remove the trial restore's files: %w", gone)
+	if removeErr := os.RemoveAll(o.Config.Node.DataDir); removeErr != nil && err == nil {
+		err = fmt.Errorf("remove the trial restore's files: %w", removeErr)
 	}
 	return rows, err
 }
@@ -95,17 +96,17 @@ func (t Trial) run(ctx context.Context, o Options) error {
 
 func lowestPriority(c *mysqld.Config) {
 	c.Wrap = func(cmd *exec.Cmd) (started func()) {
-		if nice, err := exec.LookPath("nice"); err == nil { // without it only the priority is another one
+		if nice, err := exec.LookPath("nice"); err == nil { // without nice, the server just runs at normal priority
 			cmd.Path, cmd.Args = nice, append([]string{"nice", "-n", "19", cmd.Path}, cmd.Args[1:]...)
 		}
 		return func() {}
 	}
 }
 
-// holder makes a server what is compared.
-type holder struct{ *mysqld.Server }
+// comparedServer adapts a server for the comparison of rows.
+type comparedServer struct{ *mysqld.Server }
 
-func (h holder) Executed(ctx context.Context) (*gtid.Set, error) {
+func (h comparedServer) Executed(ctx context.Context) (*gtid.Set, error) {
 	text, err := h.GTIDExecuted(ctx)
 	if err != nil {
 		return nil, err
