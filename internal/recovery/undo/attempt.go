@@ -92,8 +92,8 @@ func (a *attempt) revertAll(ctx context.Context) error {
 	return nil
 }
 
-// account records an action for the result and for the foreign key checks.
-func (a *attempt) account(t *target, action *action) error {
+// recordAction records an action for the result and for the foreign key checks.
+func (a *attempt) recordAction(t *target, action *action) error {
 	a.report.add(t, action)
 	if a.report.conflicts > maxConflicts || a.violations > maxViolations {
 		return refuse(restoreHint, "too many rows conflict; stopped after %d: %s", a.report.conflicts, summarize(a.report.skipped))

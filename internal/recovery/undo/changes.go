@@ -24,13 +24,14 @@ type ChangesOptions struct {
 	Peers         *peers.Peers
 	// SpoolDir is the directory for the temporary file of an undo.
 	SpoolDir string
-	// Serves reports whether this node is the master, Chosen how far its log is known to be chosen.
+	// Serves reports whether this node is the master. Chosen returns the latest log instance that
+	// is known to be chosen.
 	Serves func() bool
 	Chosen func() paxos.Instance
 }
 
-// Changes searches the log for row changes and runs an undo on whichever node is the master.
-// It is safe for concurrent use.
+// Changes searches the log for row changes, and runs undos on the current master. It is safe for
+// concurrent use.
 type Changes struct{ o ChangesOptions }
 
 // NewChanges returns the service and registers its peer calls.

@@ -99,7 +99,8 @@ func describeUndo(err error) error {
 	case errors.As(err, &refused):
 		return api.Refused("cannot_undo", printable(refused.Error()), api.HintOf(err)).Because(err)
 	case errors.As(err, &server):
-		return api.Refused("server_refused", "nothing was changed: "+printable(err.Error()), "if other sessions are using the rows, repeat the command").Because(err)
+		return api.Refused("server_refused", "nothing was changed: "+printable(err.Error()),
+			"if other sessions are using the rows, repeat the command").Because(err)
 	}
 	return err
 }

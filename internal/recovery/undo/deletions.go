@@ -8,11 +8,11 @@ import (
 // maxDeletionBytes limits the memory of deletions. A cascade that exceeds it is reported as a conflict.
 const maxDeletionBytes = 16 << 20
 
-// deletions holds the keys of the rows that the rest of a transaction has deleted.
+// deletions holds the keys of the rows that a transaction deletes after the current change.
 //
 // When a cascade reaches the row that is being deleted, MySQL logs the cascaded update or deletion,
-// and then the original deletion with an outdated image. The images do not form a chain, but this is
-// no conflict: the transaction held the lock on the row throughout.
+// and then the original deletion with an outdated image. The images do not form a chain, but this
+// is not a conflict: the transaction held the lock on the row throughout.
 type deletions struct {
 	transaction uint64
 	keys        map[string]bool

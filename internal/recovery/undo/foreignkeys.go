@@ -30,12 +30,13 @@ type reference struct {
 
 	// tuples are the values to check: those written to the child, or removed from the parent.
 	tuples stack
-	// displaced reports that a parent row could not get its old key back.
+	// displaced is set if the old key of a parent row could not be restored.
 	displaced bool
 }
 
 const foreignKeysQuery = `SELECT c.table_schema, c.table_name, GROUP_CONCAT(c.column_name ORDER BY c.ordinal_position SEPARATOR '\0'),
-	c.referenced_table_schema, c.referenced_table_name, GROUP_CONCAT(c.referenced_column_name ORDER BY c.ordinal_position SEPARATOR '\0'), r.delete_rule, r.update_rule
+	c.referenced_table_schema, c.referenced_table_name,
+GROUP_CONCAT(c.referenced_column_name ORDER BY c.ordinal_position SEPARATOR '\0'), r.delete_rule, r.update_rule
 	FROM information_schema.key_column_usage c JOIN information_schema.referential_constraints r USING (constraint_schema, constraint_name, table_name)
 	WHERE c.referenced_table_name IS NOT NULL GROUP BY 1, 2, 4, 5, 7, 8, c.constraint_name`
 
@@ -44,7 +45,8 @@ func readForeignKeys(ctx context.Context, s table.Session, targets map[table.Nam
 	err = table.Each(ctx, s, foreignKeysQuery, nil, func(rows *sql.Rows) error {
 		k := &foreignKey{}
 		var columns [2]string
-		err := rows.Scan(&k.child.table.Schema, &k.child.table.Name, &columns[0], &k.parent.table.Schema, &k.parent.table.Name, &columns[1], &k.onDelete, &k.onUpdate)
+		err := rows.Scan(&k.child.table.Schema, &k.child.table.Name, &columns[0],
+			&k.parent.table.Schema, &k.parent.table.Name, &columns[1], &k.onDelete, &k.onUpdate)
 		if err != nil || targets[k.child.table] == nil && targets[k.parent.table] == nil {
 			return err
 		}
@@ -84,7 +86,8 @@ func (k *foreignKey) reset(s *spool) {
 
 func (r *reference) isParent() bool { return r == &r.constraint.parent }
 
-// tuple returns the row's values in the form of matching, or "" if they refer to nothing.
+// tuple returns the row's values in the format that the function matching expects, or "" if one of
+// them is NULL or unknown.
 func (r *reference) tuple(of row) string {
 	if of == nil {
 		return ""
@@ -169,7 +172,8 @@ func (k *foreignKey) check(ctx context.Context, s table.Session, tuples []string
 		return err
 	}
 	if len(tuples) == 1 {
-		return refuse(relatedHint, "rows of %v would refer to a row of %v that does not exist: %s", k.child.table, k.parent.table, matching(k.parent.names, tuples))
+		return refuse(relatedHint, "rows of %v would refer to a row of %v that does not exist: %s",
+			k.child.table, k.parent.table, matching(k.parent.names, tuples))
 	}
 	if err := k.check(ctx, s, tuples[:len(tuples)/2]); err != nil {
 		return err
@@ -183,7 +187,8 @@ func (r *reference) count(ctx context.Context, s table.Session, tuples []string,
 	for _, name := range r.names {
 		quoted = append(quoted, sqltext.Name(name))
 	}
-	query := fmt.Sprintf("SELECT DISTINCT %s FROM %s WHERE %s LIMIT %d FOR SHARE", strings.Join(quoted, ", "), r.table.Quoted(), matching(r.names, tuples), limit)
+	query := fmt.Sprintf("SELECT DISTINCT %s FROM %s WHERE %s LIMIT %d FOR SHARE",
+		strings.Join(quoted, ", "), r.table.Quoted(), matching(r.names, tuples), limit)
 	if err := table.Each(ctx, s, query, nil, func(*sql.Rows) error { n++; return nil }); err != nil {
 		return 0, fmt.Errorf("check a foreign key of %v: %w", r.table, err)
 	}

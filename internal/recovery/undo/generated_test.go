@@ -98,7 +98,8 @@ func randomStatements(r *rand.Rand, n int) []string {
 	return append(statements, "COMMIT")
 }
 
-// testLinear counts the rows that the server reads. The small max_allowed_packet forces several batches.
+// testLinear verifies that the number of rows that the server reads is linear in the number of
+// reverted rows. The small max_allowed_packet forces several batches.
 func testLinear(f *fixture) {
 	const rows = 4000
 	f.exec("SET GLOBAL max_allowed_packet = 131072; SET cte_max_recursion_depth = 10000; CREATE TABLE p (id INT PRIMARY KEY); INSERT p VALUES (0), (1)")

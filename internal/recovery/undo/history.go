@@ -24,7 +24,7 @@ type earlierUndo struct {
 	partial  bool
 }
 
-// history finds out what became of the selected transactions.
+// history determines the outcome of the selected transactions: in effect, rolled back or reverted.
 type history struct {
 	logCursor
 	selected   *gtid.Set

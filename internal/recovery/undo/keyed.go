@@ -23,7 +23,7 @@ type keyed struct {
 	*target
 }
 
-// action is a step, and what is done about it given the current rows.
+// action is a step, together with the decision about it given the current rows.
 type action struct {
 	*step
 	expected, restored row    // step.from and step.to
@@ -80,7 +80,7 @@ func (k keyed) revertBatch(ctx context.Context, batch []*step) error {
 		return err
 	}
 	for i := range actions {
-		if err := k.account(k.target, &actions[i]); err != nil {
+		if err := k.recordAction(k.target, &actions[i]); err != nil {
 			return err
 		}
 	}
@@ -145,7 +145,7 @@ func (k keyed) decide(a *action, rows map[string]row, edits *[]edit) error {
 	}
 	a.before = rows[key]
 	a.conflict = k.conflict(a, rows)
-	if reason := k.obstacle(a, key); reason != "" {
+	if reason := k.skipReason(a, key); reason != "" {
 		k.skip(a, reason)
 		return nil
 	}
@@ -167,7 +167,7 @@ func (k keyed) decide(a *action, rows map[string]row, edits *[]edit) error {
 	return nil
 }
 
-// conflict describes how the row differs from what the change left; "" if it does not.
+// conflict describes how the current row differs from the change's after image; "" if it does not.
 func (k keyed) conflict(a *action, rows map[string]row) string {
 	switch {
 	case a.superseded && a.before != nil:
@@ -195,8 +195,8 @@ func (k keyed) conflict(a *action, rows map[string]row) string {
 	return "the row has changed since in " + strings.Join(names, ", ")
 }
 
-// obstacle returns the reason to skip an action whose row is stored under key, or "".
-func (k keyed) obstacle(a *action, key string) string {
+// skipReason returns the reason to skip an action whose row is stored under key, or "".
+func (k keyed) skipReason(a *action, key string) string {
 	if reason := k.excluded.reason(k.name, a.fromKey, a.toKey); reason != "" {
 		return reason
 	}

@@ -25,7 +25,7 @@ const (
 
 // keyless reverts the changes of a table without a usable key, in which all columns together
 // identify a row. It computes the net effect of a batch, deletes the surplus rows with one event,
-// and inserts the missing ones. Updates would not do: the server applies the rows of an event in
+// and inserts the missing ones. Updates would not work: the server applies the rows of an event in
 // table order, which can violate a nullable unique key.
 type keyless struct {
 	*attempt
@@ -108,7 +108,7 @@ func (k keyless) revertBatch(ctx context.Context, batch []pair) error {
 		} else if len(columns) > 0 {
 			a.before, a.after = k.rowOf(a.from, columns), k.rowOf(a.to, columns)
 		}
-		if err := k.account(k.target, &a); err != nil {
+		if err := k.recordAction(k.target, &a); err != nil {
 			return err
 		}
 	}

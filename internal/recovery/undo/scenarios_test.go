@@ -64,31 +64,47 @@ var conflictScenarios = []scenario{
 	{name: "old value by coincidence", mistake: increment, later: "UPDATE t SET a = 20 WHERE id = 2", failure: "id=2"},
 	{name: "deleted since", mistake: increment, later: deleteAll, failure: "was deleted"},
 	{name: "key reused", mistake: deleteAll, later: "INSERT t VALUES (1, 0, 0)", failure: "another row"},
-	{name: "partial skips all changes of a row", mistake: increment + "; UPDATE t SET b = 1", later: increment + " WHERE id = 2", partial: true, want: "1:10:0 2:22:1"},
-	{name: "partial follows a changed key", mistake: increment + "; UPDATE t SET id = id + 2", later: increment + " WHERE id = 4", partial: true, want: "1:10:0 4:22:0"},
-	{name: "overwrite", mistake: increment + "; INSERT t VALUES (3, 0, 0), (4, 0, 0)", later: increment + "; DELETE FROM t WHERE id IN (2, 4)", overwrite: true, want: original},
+	{name: "partial skips all changes of a row", mistake: increment + "; UPDATE t SET b = 1",
+		later: increment + " WHERE id = 2", partial: true, want: "1:10:0 2:22:1"},
+	{name: "partial follows a changed key", mistake: increment + "; UPDATE t SET id = id + 2",
+		later: increment + " WHERE id = 4", partial: true, want: "1:10:0 4:22:0"},
+	{name: "overwrite", mistake: increment + "; INSERT t VALUES (3, 0, 0), (4, 0, 0)",
+		later: increment + "; DELETE FROM t WHERE id IN (2, 4)", overwrite: true, want: original},
 	{name: "overwrite reused key", mistake: deleteAll, later: "INSERT t VALUES (1, 0, 5)", overwrite: true, want: original},
 	{name: "unique swap", setup: withUnique, mistake: "UPDATE t SET a = -a; UPDATE t SET a = 30 + a", want: original},
-	{name: "unique value taken", setup: withUnique, mistake: increment, later: "INSERT t VALUES (3, 10, 0)", overwrite: true, failure: "id=1 (Duplicate entry '10'"},
-	{name: "unique value taken partial", setup: withUnique, mistake: increment, later: "INSERT t VALUES (3, 10, 0)", partial: true, want: "1:11:0 2:20:0 3:10:0"},
-	{name: "ON UPDATE", setup: withTimestamp, mistake: increment, later: "SET timestamp = 2000; UPDATE t SET b = 1 WHERE id = 2", query: timestamps, want: "10,20:2000"},
+	{name: "unique value taken", setup: withUnique, mistake: increment, later: "INSERT t VALUES (3, 10, 0)",
+		overwrite: true, failure: "id=1 (Duplicate entry '10'"},
+	{name: "unique value taken partial", setup: withUnique, mistake: increment,
+		later: "INSERT t VALUES (3, 10, 0)", partial: true, want: "1:11:0 2:20:0 3:10:0"},
+	{name: "ON UPDATE", setup: withTimestamp, mistake: increment,
+		later: "SET timestamp = 2000; UPDATE t SET b = 1 WHERE id = 2", query: timestamps, want: "10,20:2000"},
 	{name: "ON UPDATE assigned", setup: withTimestamp, mistake: "UPDATE t SET at = NOW()", later: "SET timestamp = 2000; " + increment, failure: "since in at"},
-	{name: "stored column", setup: withKey + ", ADD s INT AS (a * b) STORED", mistake: increment, later: "UPDATE t SET b = 2", query: "SELECT SUM(s) FROM t", want: "60"},
-	{name: "virtual column", setup: withKey + ", ADD v INT AS (a * b), ADD KEY (v)", mistake: increment, later: "UPDATE t SET b = 2", query: "SELECT SUM(v) FROM t FORCE INDEX (v) WHERE v > 0", want: "60"},
+	{name: "stored column", setup: withKey + ", ADD s INT AS (a * b) STORED", mistake: increment,
+		later: "UPDATE t SET b = 2", query: "SELECT SUM(s) FROM t", want: "60"},
+	{name: "virtual column", setup: withKey + ", ADD v INT AS (a * b), ADD KEY (v)", mistake: increment,
+		later: "UPDATE t SET b = 2", query: "SELECT SUM(v) FROM t FORCE INDEX (v) WHERE v > 0", want: "60"},
 	{
 		name: "default time zone", setup: withTimestamp + "; ALTER TABLE t ADD s INT AS (HOUR(at) + a) STORED",
 		mistake: increment, later: "SET timestamp = 2000; UPDATE t SET b = 1", query: "SELECT SUM(s) FROM t", want: "46",
 	},
-	{name: "division precision", setup: "SET div_precision_increment = 12; " + withKey + ", ADD s DOUBLE AS (a / 7) STORED", mistake: deleteAll, failure: "div_precision_increment"},
-	{name: "JSON type", setup: withJSON, mistake: "UPDATE t SET j = JSON_ARRAY(1.5)", later: "UPDATE t SET j = JSON_ARRAY(1.5e0), b = 1", failure: "since in j"},
+	{name: "division precision", setup: "SET div_precision_increment = 12; " + withKey + ", ADD s DOUBLE AS (a / 7) STORED",
+		mistake: deleteAll, failure: "div_precision_increment"},
+	{name: "JSON type", setup: withJSON, mistake: "UPDATE t SET j = JSON_ARRAY(1.5)",
+		later: "UPDATE t SET j = JSON_ARRAY(1.5e0), b = 1", failure: "since in j"},
 	{name: "generated primary key", setup: "SET sql_generate_invisible_primary_key = ON; " + withoutKey, mistake: increment + "; " + deleteAll, want: original},
 	{name: "keyless", setup: withoutKey, mistake: increment, later: increment + " WHERE id = 2", overwrite: true, failure: "test.t id=2 a=21 b=0"},
-	{name: "keyless partial", setup: withoutKey, mistake: increment + "; " + increment, later: increment + " WHERE id = 2", partial: true, want: "1:10:0 2:23:0"},
-	{name: "keyless nullable unique", setup: withoutKey + "; ALTER TABLE t ADD UNIQUE (id)", mistake: increment, later: increment, failure: "has changed since"},
-	{name: "keyless spatial", setup: "CREATE TABLE t (p POINT NOT NULL SRID 0, SPATIAL KEY (p))", mistake: "INSERT t VALUES (POINT(1, 2))", failure: "cannot locate"},
-	{name: "keyless session time zone", setup: "CREATE TABLE t (at TIMESTAMP, d DATETIME AS (at) STORED)", mistake: "SET time_zone = '+01:00'; INSERT t (at) VALUES (NOW())", failure: "cannot locate"},
-	{name: "FLOAT key at its limits", setup: "CREATE TABLE t (f FLOAT(12,3) PRIMARY KEY)", mistake: "INSERT IGNORE t VALUES (1e20), (-1e20), (10), (1)", query: "SELECT COUNT(*) FROM t", want: "0"},
-	{name: "unique prefix", setup: withoutKey + "; ALTER TABLE t MODIFY id CHAR(5) NOT NULL, ADD UNIQUE (id(2))", mistake: increment, later: increment, failure: "has changed since"},
+	{name: "keyless partial", setup: withoutKey, mistake: increment + "; " + increment,
+		later: increment + " WHERE id = 2", partial: true, want: "1:10:0 2:23:0"},
+	{name: "keyless nullable unique", setup: withoutKey + "; ALTER TABLE t ADD UNIQUE (id)",
+		mistake: increment, later: increment, failure: "has changed since"},
+	{name: "keyless spatial", setup: "CREATE TABLE t (p POINT NOT NULL SRID 0, SPATIAL KEY (p))",
+		mistake: "INSERT t VALUES (POINT(1, 2))", failure: "cannot locate"},
+	{name: "keyless session time zone", setup: "CREATE TABLE t (at TIMESTAMP, d DATETIME AS (at) STORED)",
+		mistake: "SET time_zone = '+01:00'; INSERT t (at) VALUES (NOW())", failure: "cannot locate"},
+	{name: "FLOAT key at its limits", setup: "CREATE TABLE t (f FLOAT(12,3) PRIMARY KEY)",
+		mistake: "INSERT IGNORE t VALUES (1e20), (-1e20), (10), (1)", query: "SELECT COUNT(*) FROM t", want: "0"},
+	{name: "unique prefix", setup: withoutKey + "; ALTER TABLE t MODIFY id CHAR(5) NOT NULL, ADD UNIQUE (id(2))",
+		mistake: increment, later: increment, failure: "has changed since"},
 }
 
 const (
@@ -107,7 +123,8 @@ var logScenarios = []scenario{
 	{name: "statement format", mistake: "SET binlog_format = STATEMENT; " + increment, failure: "more than row changes"},
 	{name: "partial JSON", setup: withJSON, mistake: partialJSON, failure: "partial JSON"},
 	{name: "partial JSON overwrite", setup: withJSON, mistake: partialJSON, overwrite: true, query: "SELECT SUM(j->'$.x') FROM t", want: "2"},
-	{name: "trigger", setup: withKey + "; CREATE TABLE l (n INT); CREATE TRIGGER u AFTER UPDATE ON t FOR EACH ROW INSERT l VALUES (1)", mistake: increment, query: "SELECT COUNT(*) FROM l", want: "0"},
+	{name: "trigger", setup: withKey + "; CREATE TABLE l (n INT); CREATE TRIGGER u AFTER UPDATE ON t FOR EACH ROW INSERT l VALUES (1)",
+		mistake: increment, query: "SELECT COUNT(*) FROM l", want: "0"},
 }
 
 const withParent = "CREATE TABLE p (id INT PRIMARY KEY); INSERT p VALUES (10), (20); " + withKey + ", ADD FOREIGN KEY (a) REFERENCES p (id)"
@@ -140,12 +157,14 @@ var foreignKeyScenarios = []scenario{
 	{name: "parent replaced", setup: withParent, mistake: deleteAll + "; DELETE FROM p", later: "INSERT p VALUES (10)", partial: true, failure: "wrong parent"},
 	{name: "delete cascade", setup: withParent + " ON DELETE CASCADE", mistake: "DELETE FROM p", cascades: true, want: original},
 	{name: "update cascade", setup: withParent + " ON UPDATE CASCADE", mistake: "UPDATE p SET id = id + 1", cascades: true, want: original},
-	{name: "self reference", setup: withKey + "; UPDATE t SET b = NULLIF(1, id); ALTER TABLE t ADD FOREIGN KEY (b) REFERENCES t (id) ON DELETE SET NULL", mistake: deleteAll, cascades: true, want: "1:10 2:20:1"},
+	{name: "self reference", setup: withKey + "; UPDATE t SET b = NULLIF(1, id); ALTER TABLE t ADD FOREIGN KEY (b) REFERENCES t (id) ON DELETE SET NULL",
+		mistake: deleteAll, cascades: true, want: "1:10 2:20:1"},
 	{name: "row refers to itself", setup: withLoops, mistake: deleteAll, cascades: true, want: "1:10:1 2:20:1"},
 	{name: "row refers to itself, key reused", setup: withLoops, mistake: deleteAll, later: "INSERT t (id) VALUES (1)", cascades: true, failure: "another row"},
 	{
-		name:    "composite key changed in part",
-		setup:   "CREATE TABLE p (a INT, b INT, PRIMARY KEY (a, b)); INSERT p VALUES (10, 0), (20, 0), (20, 1); " + withKey + ", ADD FOREIGN KEY (a, b) REFERENCES p (a, b)",
+		name: "composite key changed in part",
+		setup: "CREATE TABLE p (a INT, b INT, PRIMARY KEY (a, b)); INSERT p VALUES (10, 0), (20, 0), (20, 1); " +
+			withKey + ", ADD FOREIGN KEY (a, b) REFERENCES p (a, b)",
 		mistake: "UPDATE t SET a = 20", later: "UPDATE t SET b = 1", failure: "`a`=10 AND `b`=1",
 	},
 }
@@ -169,7 +188,8 @@ var schemaScenarios = []scenario{
 	retyped("CHAR(2) CHARSET utf8mb3", "'é'", "TEXT", "é", ""),
 	retyped("TEXT CHARSET latin1", "'é'", "TEXT", "", "character set"),
 	{
-		name: "ENUM reordered", setup: "CREATE TABLE t (c ENUM('a','👍')); INSERT t VALUES (2); SELECT HEX(CONCAT(c)) INTO @c FROM t; CREATE TABLE old AS SELECT @c AS hex",
+		name:    "ENUM reordered",
+		setup:   "CREATE TABLE t (c ENUM('a','👍')); INSERT t VALUES (2); SELECT HEX(CONCAT(c)) INTO @c FROM t; CREATE TABLE old AS SELECT @c AS hex",
 		mistake: deleteAll, later: "ALTER TABLE t MODIFY c ENUM('👍','','a')", query: "SELECT c + 0 FROM t JOIN old ON hex = HEX(CONCAT(c))", want: "1",
 	},
 	retyped("ENUM('a','b')", "'b'", "ENUM('a','c')", "", `member "b"`),
@@ -177,14 +197,17 @@ var schemaScenarios = []scenario{
 	retyped("DATE", "NULL", "DATE NOT NULL", "", "NULL"),
 	retyped("DATETIME", "NOW()", "TIMESTAMP", "", "data type"),
 	retyped("GEOMETRY", "POINT(1, 1)", "POLYGON", "", "redefined"),
-	{name: "columns added and moved", mistake: deleteAll, later: "ALTER TABLE t ADD c INT DEFAULT 7 FIRST, MODIFY b INT FIRST, ADD s INT AS (a + c) STORED", query: "SELECT SUM(s) FROM t", want: "44"},
+	{name: "columns added and moved", mistake: deleteAll,
+		later: "ALTER TABLE t ADD c INT DEFAULT 7 FIRST, MODIFY b INT FIRST, ADD s INT AS (a + c) STORED", query: "SELECT SUM(s) FROM t", want: "44"},
 	{name: "column added without default", mistake: deleteAll, later: "ALTER TABLE t ADD c DATE NOT NULL", failure: "no constant default"},
 	{name: "column added to keyless table", setup: withoutKey, mistake: increment, later: "ALTER TABLE t ADD c INT", failure: "`c` was added"},
 	{name: "other column dropped", mistake: increment, later: "ALTER TABLE t DROP b", query: "SELECT SUM(a) FROM t", want: "30"},
-	{name: "column names swapped", mistake: deleteAll, later: "ALTER TABLE t RENAME COLUMN a TO b, RENAME COLUMN b TO a", failure: "`a` was dropped or renamed"},
+	{name: "column names swapped", mistake: deleteAll, later: "ALTER TABLE t RENAME COLUMN a TO b, RENAME COLUMN b TO a",
+		failure: "`a` was dropped or renamed"},
 	{name: "primary key added", setup: withoutKey, mistake: increment, later: "ALTER TABLE t ADD PRIMARY KEY (id)", want: original},
 	{name: "check added", mistake: increment, later: "ALTER TABLE t ADD CHECK (a > 10)", failure: "id=1 (Check constraint"},
-	{name: "no partition", mistake: deleteAll, later: "ALTER TABLE t PARTITION BY LIST (id) (PARTITION p VALUES IN (1))", failure: "id=2 (Table has no partition"},
+	{name: "no partition", mistake: deleteAll, later: "ALTER TABLE t PARTITION BY LIST (id) (PARTITION p VALUES IN (1))",
+		failure: "id=2 (Table has no partition"},
 	{name: "table dropped", mistake: deleteAll, later: "DROP TABLE t", failure: "DROP TABLE"},
 	{name: "table recreated", mistake: deleteAll, later: "RENAME TABLE t TO u; CREATE TABLE t LIKE u", failure: "RENAME TABLE"},
 	{name: "table truncated overwrite", mistake: deleteAll, later: "TRUNCATE t", overwrite: true, want: original},
@@ -195,7 +218,8 @@ func testRepeated(f *fixture) {
 	f.exec(withoutKey)
 	first, second := f.exec(deleteAll+" LIMIT 1"), f.exec(deleteAll)
 	undone := f.revert(first)
-	if res, committed, err := f.undo(api.UndoRequest{GTIDs: first, Commit: true, Overwrite: true}); err != nil || committed != "" || res.AlreadyReverted != first {
+	if res, committed, err := f.undo(api.UndoRequest{GTIDs: first, Commit: true, Overwrite: true}); err != nil ||
+		committed != "" || res.AlreadyReverted != first {
 		f.Fatalf("repeated undo: %+v, committed %q, %v", res, committed, err)
 	}
 	f.revert(first + "," + second)

@@ -17,8 +17,8 @@ type layout struct {
 	unloggedCascades  bool
 	removed, modified []string // columns that later DDL names
 
-	// For each logged column: its current position or -1, and why it cannot be restored. A column
-	// with neither is computed by the server.
+	// For each logged column, position is its current position or -1, and lost is the reason why it
+	// cannot be restored. A column with neither is computed by the server.
 	position []int
 	lost     []error
 }
@@ -48,7 +48,7 @@ func (t *target) schemaChanged(column string, how error) error {
 
 // step is the inverse of a logged row change, encoded for the current definition.
 type step struct {
-	// from is the row that the change left, and to is the row that it found. A step inserts if
+	// from is the after image of the logged change, and to is its before image. A step inserts if
 	// from is nil, and deletes if to is nil.
 	from, to rowevent.Image
 	// changed marks the columns that the change wrote.

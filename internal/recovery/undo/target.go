@@ -62,7 +62,8 @@ func (t *target) describe(ctx context.Context, s table.Session) (err error) {
 	return t.chooseKey(ctx, s)
 }
 
-// members returns the members of an ENUM or SET column; from the log, unless they may have changed.
+// members returns the members of an ENUM or SET column. It takes them from the log, unless they may
+// have changed.
 func (t *target) members(ctx context.Context, s table.Session, c table.Column) ([]string, error) {
 	if c.DataType != "enum" && c.DataType != "set" {
 		return nil, nil
@@ -123,7 +124,8 @@ func (r row) pick(columns []int) []string {
 	return values
 }
 
-// comparable converts a value of a table.Row for a row. Long values are replaced by their digest.
+// comparable converts a value of a table.Row to the form that type row holds. Long values are
+// replaced by their digest.
 func (t *target) comparable(i int, value []byte) string {
 	c := &t.columns[i]
 	switch {

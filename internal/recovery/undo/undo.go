@@ -43,12 +43,12 @@ func refuse(next, format string, args ...any) error {
 // errOutcome reports that the undo may or may not have been committed.
 var errOutcome = errors.New("the outcome is unknown")
 
-// environment is what an undo needs from its node.
+// environment holds the node's resources that an undo uses.
 type environment struct {
 	// conn runs the transaction, and scratch creates temporary tables outside of it. Both must be
 	// discarded afterward, which also rolls back a failed undo.
 	conn, scratch *sql.Conn
-	logged        table.Variables // the last ones that were not the defaults
+	logged        table.Variables // the most recent session variables that were not the defaults
 	// openLog returns a reader that starts at or before the first transaction of a set.
 	openLog       func(*gtid.Set) (logReader, error)
 	spoolDir      string
@@ -64,7 +64,7 @@ type undo struct {
 	log                *collector
 	foreignKeys        []*foreignKey
 
-	// What failed attempts have found.
+	// Conflicts that earlier attempts have found.
 	excluded   exclusions
 	incomplete map[table.Name]bool // tables without a key in which a row is missing
 }
@@ -95,15 +95,15 @@ func run(ctx context.Context, env environment, req api.UndoRequest) (res api.Und
 	if res.Committed = req.Commit && (res.Changed == 0 || req.Partial); !res.Committed {
 		return res, table.Exec(ctx, u.conn, "ROLLBACK")
 	}
-	// Followers compute generated columns in the zone that the session has at the commit.
+	// Followers compute generated columns in the time zone that the session has at the commit.
 	if err := u.logged.With(ctx, u.conn, func() error { return table.Exec(ctx, u.conn, "COMMIT") }); err != nil {
 		return res, fmt.Errorf("%w: %w", errOutcome, err)
 	}
 	return res, nil
 }
 
-// prepareSession also serializes undos. The lock is the server's, because a canceled undo can still
-// be committing after its request has ended.
+// prepareSession configures both sessions and takes the lock that serializes undos. The lock is
+// held in the server, because a canceled undo can still be committing after its request has ended.
 func (u *undo) prepareSession(ctx context.Context) error {
 	var locked bool
 	var packet int
@@ -197,8 +197,9 @@ func readCharsets(ctx context.Context, s table.Session) (rowevent.Charsets, erro
 	})
 }
 
-// revert leaves the transaction open. When a partial undo finds a new conflict, it may already have
-// reverted another change of that row, so it starts over until it finds no more.
+// revert reverts all changes and leaves the transaction open. When a partial undo finds a new
+// conflict, it may already have reverted another change of that row, so it starts over until it
+// finds no more.
 func (u *undo) revert(ctx context.Context) (api.UndoResult, error) {
 	prefix := completeMarker
 	for n := 0; n < maxAttempts+len(u.incomplete); n++ {

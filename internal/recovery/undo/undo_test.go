@@ -31,7 +31,8 @@ func TestUndo(t *testing.T) {
 	}
 	s := servers{start("1"), start("2")}
 	host, port, _ := net.SplitHostPort(s.source.Addr)
-	s.replica.Exec(t, "CHANGE REPLICATION SOURCE TO SOURCE_HOST = '"+host+"', SOURCE_PORT = "+port+", SOURCE_USER = 'root', SOURCE_AUTO_POSITION = 1", "START REPLICA")
+	s.replica.Exec(t,
+		"CHANGE REPLICATION SOURCE TO SOURCE_HOST = '"+host+"', SOURCE_PORT = "+port+", SOURCE_USER = 'root', SOURCE_AUTO_POSITION = 1", "START REPLICA")
 	for _, sc := range slices.Concat(conflictScenarios, logScenarios, foreignKeyScenarios, schemaScenarios) {
 		t.Run(sc.name, func(t *testing.T) { sc.run(s.fixture(t)) })
 	}
@@ -124,7 +125,8 @@ func (f *fixture) expect(query, want string) {
 	}
 }
 
-// undo also returns the GTID of the new transaction, and checks that there is at most one.
+// undo runs an undo. It also returns the GTID of the new transaction, and checks that there is at
+// most one.
 func (f *fixture) undo(req api.UndoRequest) (res api.UndoResult, committed string, err error) {
 	f.Helper()
 	before, conn, scratch := f.since(""), connect(f.T, f.source), connect(f.T, f.source)

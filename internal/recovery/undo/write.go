@@ -24,8 +24,8 @@ type edit struct {
 // write applies all edits in order, or none of them.
 func (a *attempt) write(ctx context.Context, t *target, edits []edit) error {
 	variables, err := a.variables(ctx, t, edits)
-	several := slices.ContainsFunc(variables, func(v table.Variables) bool { return v != variables[0] })
-	if several {
+	mixed := slices.ContainsFunc(variables, func(v table.Variables) bool { return v != variables[0] })
+	if mixed {
 		err = table.Exec(ctx, a.conn, "SAVEPOINT batch")
 	}
 	events := a.encoder(t)
@@ -35,7 +35,7 @@ func (a *attempt) write(ctx context.Context, t *target, edits []edit) error {
 			err, events = a.apply(ctx, t, events, variables[i]), a.encoder(t)
 		}
 	}
-	if several && violation(err) != "" {
+	if mixed && violation(err) != "" {
 		return cmp.Or(table.Exec(ctx, a.conn, "ROLLBACK TO batch"), err)
 	}
 	return err
