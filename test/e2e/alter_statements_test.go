@@ -10,11 +10,11 @@ import (
 type alterCase struct {
 	inPlace  bool
 	table    string   // quoted, in the schema alt
-	create   []string // makes and fills the table
+	create   []string // creates and fills the table
 	session  []string // runs before the statement
 	text     string
 	tag      string // appears in the table's definition exactly if the statement has succeeded; may be empty
-	commutes bool   // followers can finish before the master although it is written to
+	commutes bool   // followers can finish before the master despite concurrent writes to the table
 	fails    bool
 }
 

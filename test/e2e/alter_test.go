@@ -27,11 +27,11 @@ var (
 	alterDisks      = flag.Bool("alter-disks", false, "add power cuts to TestAlterFaults; needs root and /dev/fuse")
 )
 
-// alterPhase is how far a concurrent ALTER TABLE is when a fault happens.
+// alterPhase is the phase of a concurrent ALTER TABLE in which a fault is injected.
 type alterPhase string
 
 const (
-	phaseAnnounced  alterPhase = "announced"  // the master is at work, and followers may be starting
+	phaseAnnounced  alterPhase = "announced"  // the master is executing it, and followers may be starting
 	phaseRunning    alterPhase = "running"    // a follower has started
 	phaseHeld       alterPhase = "held"       // a follower has finished before the master
 	phaseCommitting alterPhase = "committing" // within milliseconds of the master's commit
@@ -49,11 +49,11 @@ type alterRig struct {
 	c      *drill.Cluster
 	random *rand.Rand
 	round  int
-	rows   int // with which an in-place ALTER lasts long enough to be announced
+	rows   int // the table size at which an in-place ALTER lasts long enough to be announced
 	joined int // the highest node ID
 }
 
-// alterRound is one statement.
+// alterRound is the execution of one generated statement.
 type alterRound struct {
 	*alterRig
 	alterCase
@@ -66,7 +66,7 @@ type alterRound struct {
 	after            []func() // checks for when the cluster is healthy again
 }
 
-// alterFaults act on a round. The cluster is healed afterward.
+// alterFaults are the faults that can be injected into a round. The cluster is healed afterward.
 var alterFaults = map[string]func(*alterRound) error{
 	"cancel": func(r *alterRound) error {
 		_ = r.c.Exec(r.ctx, fmt.Sprint("KILL QUERY ", r.client)) // it may have ended
@@ -105,11 +105,11 @@ func newAlterRig(t *testing.T, c *drill.Cluster, seed uint64) *alterRig {
 	return &alterRig{T: t, c: c, random: rand.New(rand.NewPCG(seed, 0)), rows: 4000, joined: len(c.Nodes)}
 }
 
-// Followers execute a long ALTER TABLE with the master, and whatever happens meanwhile, they end up
-// with the master's table.
+// Followers execute a long ALTER TABLE concurrently with the master, and end up with the master's
+// table regardless of faults.
 func TestConcurrentAlter(t *testing.T) {
 	t.Parallel()
-	c := start(t, drill.Options{Extra: steady})
+	c := start(t, drill.Options{Extra: longLease})
 	rig := newAlterRig(t, c, testenv.Seed(t, 1))
 	type variant struct{ inPlace, commutes, writes bool }
 	variants := []variant{{false, true, true}, {true, true, true}, {true, false, true}}
@@ -117,7 +117,8 @@ func TestConcurrentAlter(t *testing.T) {
 		variants = append(variants, variant{false, false, true}, variant{false, true, false}, variant{true, false, false})
 	}
 	for _, v := range variants {
-		// A follower that finishes first, and then must apply a write first, has to start again.
+		// A follower that finishes before the master, and then must apply an earlier write, has to
+		// restart the statement.
 		r := rig.until(v.inPlace, func(a alterCase) bool { return a.commutes == v.commutes && !a.fails }, v.writes, phaseHeld, nil)
 		blocked := v.writes && (v.inPlace || strings.Contains(strings.Join(r.create, ""), "FOREIGN"))
 		if got, want := r.committedConcurrently(), v.commutes || !blocked; got != want {
@@ -129,7 +130,8 @@ func TestConcurrentAlter(t *testing.T) {
 	rig.until(false, succeeds, false, phaseCommitted, alterFaults["kill follower"])
 	rig.until(false, succeeds, false, phaseHeld, alterFaults["kill master"])
 
-	// The session has another sql_mode while it copies an AUTO_INCREMENT column, here for seconds.
+	// The session's sql_mode changes while it copies an AUTO_INCREMENT column, which takes seconds
+	// here.
 	slow := generateAlter(rig.random, 1, false, 200)
 	slow.session = []string{"USE alt"}
 	slow.text = "ALTER TABLE " + slow.table + " ADD " + slow.tag + " CHAR(128) AS (SHA2(REPEAT(c, 3000), 512)) STORED"
@@ -137,7 +139,7 @@ func TestConcurrentAlter(t *testing.T) {
 		t.Errorf("a follower abandoned the copy of an AUTO_INCREMENT column\n%s", r.follower.LogTail())
 	}
 
-	ctx := limit(t, time.Minute)
+	ctx := timeout(t, time.Minute)
 	if out := mysqlClient(t, ctx, c, master(t, c, ctx).RW, "SHOW REPLICA STATUS"); out != "" {
 		t.Errorf("the master looks like a replica: %s", out)
 	}
@@ -180,7 +182,7 @@ func TestAlterFaults(t *testing.T) {
 	t.Logf("%d statements; faults: %v", rig.round, injected)
 }
 
-// until runs generated statements until one reaches the phase, and so gets the fault.
+// until runs generated statements until one reaches the phase, where the fault is injected.
 func (g *alterRig) until(inPlace bool, accept func(alterCase) bool, writes bool, phase alterPhase, fault func(*alterRound) error) *alterRound {
 	g.Helper()
 	for tries := 0; tries < 8; {
@@ -265,7 +267,8 @@ func (g *alterRig) run(a alterCase, writes bool, phase alterPhase, fault func(*a
 	return r, reached
 }
 
-// reach reports whether the statement has got to the phase. The function ends what keeps it there.
+// reach reports whether the statement has reached the phase. The returned function releases the
+// lock that holds it there.
 func (r *alterRound) reach(phase alterPhase, holder *alterSession) (reached bool, end func()) {
 	const alterChannel = "THREAD_ID IN (SELECT THREAD_ID FROM performance_schema.replication_applier_status_by_worker WHERE CHANNEL_NAME = 'phxsql_alter')"
 	const waiting = alterChannel + " AND PROCESSLIST_STATE = 'Waiting for table metadata lock'"
@@ -276,7 +279,7 @@ func (r *alterRound) reach(phase alterPhase, holder *alterSession) (reached bool
 	if reached = r.await(r.follower, alterChannel); !reached || phase == phaseRunning {
 		return reached, end
 	}
-	if r.inPlace { // it first waits before its work, which can be too short to be seen
+	if r.inPlace { // the follower also waits before it starts its work, which can be too short to observe
 		r.awaitFor(10*time.Second, r.follower, alterChannel+" AND (PROCESSLIST_STATE = 'altering table' OR PROCESSLIST_STATE LIKE 'alter table (%')")
 	}
 	if phase == phaseReleased {
@@ -304,8 +307,8 @@ func (r *alterRound) reach(phase alterPhase, holder *alterSession) (reached bool
 	return true, end
 }
 
-// await reports whether a thread of a node's server meets a condition before the statement returns,
-// and before a follower would have started it.
+// await reports whether a thread of a node's mysqld meets a condition. It gives up when the
+// statement returns, or when a follower has not started it within startTimeout.
 func (r *alterRound) await(n *drill.Node, condition string) bool {
 	return r.awaitFor(time.Minute, n, condition)
 }
@@ -320,7 +323,7 @@ func (r *alterRound) awaitFor(longest time.Duration, n *drill.Node, condition st
 		if found {
 			return true
 		}
-		if n == r.follower && !started && time.Since(began) > r.patience() {
+		if n == r.follower && !started && time.Since(began) > r.startTimeout() {
 			return false
 		}
 		select {
@@ -332,15 +335,16 @@ func (r *alterRound) awaitFor(longest time.Duration, n *drill.Node, condition st
 	return false
 }
 
-// patience is how long a follower may take to start. An in-place ALTER is announced only if it lasts.
-func (r *alterRound) patience() time.Duration {
+// startTimeout is how long a follower may take to start the statement. An in-place ALTER is
+// announced only if it runs long enough.
+func (r *alterRound) startTimeout() time.Duration {
 	if r.inPlace {
 		return 4 * time.Second
 	}
 	return 15 * time.Second
 }
 
-// check compares all members with each other, and with what clients were told.
+// check compares all members with each other, and with the results that clients received.
 func (r *alterRound) check(w *alterWriter) {
 	r.Helper()
 	acknowledged := w.stop()
@@ -348,7 +352,7 @@ func (r *alterRound) check(w *alterWriter) {
 	for _, f := range r.after {
 		f()
 	}
-	r.must(drill.Eventually(limit(r.T, time.Minute), func() error { return errors.Join(r.c.WaitHealthy(r.ctx), r.c.Compare(r.ctx)) }))
+	r.must(drill.Eventually(timeout(r.T, time.Minute), func() error { return errors.Join(r.c.WaitHealthy(r.ctx), r.c.Compare(r.ctx)) }))
 	refused, _ := errors.AsType[*mysql.MySQLError](r.err)
 	failed := refused != nil && slices.Contains([]uint16{1062, 1213, 1317}, refused.Number)
 	if refused != nil && !failed {
@@ -360,7 +364,7 @@ func (r *alterRound) check(w *alterWriter) {
 		definition := db.definition(r.table)
 		var rows, channels int
 		r.must(db.QueryRowContext(r.ctx, "SELECT COUNT(*) FROM alt.child WHERE FIND_IN_SET(id, ?)", strings.Join(acknowledged, ",")).Scan(&rows))
-		r.must(drill.Eventually(limit(r.T, time.Minute), func() error {
+		r.must(drill.Eventually(timeout(r.T, time.Minute), func() error {
 			err := db.QueryRowContext(r.ctx, "SELECT COUNT(*) FROM performance_schema.replication_applier_status WHERE CHANNEL_NAME <> ''").Scan(&channels)
 			if err == nil && channels > 0 {
 				err = fmt.Errorf("node %d keeps the channel of the statement", n.ID)
@@ -384,7 +388,7 @@ func (r *alterRound) check(w *alterWriter) {
 
 func (g *alterRig) checkNoRepairs() {
 	g.Helper()
-	list, err := history(limit(g.T, time.Minute), g.c, g.c.Nodes[0])
+	list, err := history(timeout(g.T, time.Minute), g.c, g.c.Nodes[0])
 	if err != nil {
 		g.Fatal(err)
 	}
@@ -410,7 +414,7 @@ func (r *alterRound) must(err error) {
 	}
 }
 
-// background runs a command beside the rest of the round.
+// background runs a command concurrently with the rest of the round.
 func (r *alterRound) background(args ...string) {
 	ended := make(chan struct{})
 	go func() {
@@ -421,17 +425,17 @@ func (r *alterRound) background(args ...string) {
 	r.after = append(r.after, func() { <-ended })
 }
 
-// backUp starts a full backup, and later restores it.
+// enableBackups starts a full backup, and later restores it.
 func (r *alterRound) backUp() error {
-	s := backUp(r.T, r.c, keptOnFailure(r.T))
+	s := enableBackups(r.T, r.c, tempDirKeptOnFailure(r.T))
 	_ = retry.Sleep(r.ctx, time.Duration(r.random.IntN(1500))*time.Millisecond)
 	r.after = append(r.after, func() {
-		s.remember(r.T)
+		s.recordPoint(r.T)
 		s.await(r.T)
 		restored, _ := restoreAlone(r.T, s.target, s.key, r.c.User, r.c.Password)
 		portrait, err := restored.Portrait(r.ctx, restored.Nodes[0])
-		if r.must(err); portrait != s.portrait {
-			r.Fatalf("the restored cluster differs:\n%s", drill.Difference(s.portrait, portrait))
+		if r.must(err); portrait != s.contents {
+			r.Fatalf("the restored cluster differs:\n%s", drill.Difference(s.contents, portrait))
 		}
 		r.must(restored.Nodes[0].KillAll())
 		_, err = r.c.Run(r.ctx, "config", "unset", "backup.target")
@@ -451,10 +455,10 @@ func (r *alterRound) join() error {
 	_ = retry.Sleep(r.ctx, time.Duration(r.random.IntN(8000))*time.Millisecond)
 	r.after = append(r.after, func() {
 		awaitMembers(r.T, r.c, fmt.Sprintf("1 voter, 2 voter, 3 voter, %d voter", n.ID))
-		agreed(r.T, r.c, r.ctx)
+		awaitEqualData(r.T, r.c, r.ctx)
 		_, err := r.c.Run(r.ctx, "member", "remove", fmt.Sprint(n.ID))
 		r.must(errors.Join(err, r.c.Forget(n), os.RemoveAll(n.Dir())))
-		// The donor starts no concurrent statement while it may be copied; a restart ends that.
+		// The donor starts no concurrent statement while it may be cloned; a restart ends that.
 		_, err = r.c.Run(r.ctx, "rolling-restart")
 		r.must(err)
 	})
@@ -516,7 +520,7 @@ func (r *alterRound) startWriter() *alterWriter {
 	return w
 }
 
-// stop accepts a nil writer.
+// stop stops the writer and returns the acknowledged IDs. It accepts a nil writer.
 func (w *alterWriter) stop() []string {
 	if w == nil {
 		return nil

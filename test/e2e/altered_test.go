@@ -9,15 +9,15 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/drill"
 )
 
-// content is all that a port shows of a table.
-func content(t *testing.T, ctx context.Context, c *drill.Cluster, addr, table string) string {
+// tableContent returns all rows of a table, read through a port.
+func tableContent(t *testing.T, ctx context.Context, c *drill.Cluster, addr, table string) string {
 	t.Helper()
 	return mysqlClient(t, ctx, c, addr, "SELECT * FROM "+table+" ORDER BY 1, 2")
 }
 
-// agreed waits until all members hold the same: after an ALTER TABLE the master has a look
-// at the table soon.
-func agreed(t *testing.T, c *drill.Cluster, ctx context.Context) {
+// awaitEqualData waits until all members have the same data. It retries because the master checks
+// an altered table shortly after the ALTER TABLE.
+func awaitEqualData(t *testing.T, c *drill.Cluster, ctx context.Context) {
 	t.Helper()
 	began := time.Now()
 	if err := drill.Eventually(ctx, func() error { return errors.Join(c.WaitHealthy(ctx), c.Compare(ctx)) }); err != nil {

@@ -11,12 +11,12 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// A consistency check that meets a held ALTER TABLE reports the table as not compared, and neither
-// waits for the statement nor rebuilds a member.
+// A consistency check that encounters a blocked ALTER TABLE reports the table as not compared. It
+// neither waits for the statement nor rebuilds a member.
 func TestAuditDuringConcurrentAlter(t *testing.T) {
 	testenv.OnlyLong(t)
 	t.Parallel()
-	c := start(t, drill.Options{Extra: steady})
+	c := start(t, drill.Options{Extra: longLease})
 	rig := newAlterRig(t, c, testenv.Seed(t, 1))
 	for _, writes := range []bool{false, true} {
 		rig.until(false, func(a alterCase) bool { return !a.fails }, writes, phaseHeld, func(r *alterRound) error {
@@ -34,13 +34,14 @@ func TestAuditDuringConcurrentAlter(t *testing.T) {
 	rig.checkNoRepairs()
 }
 
-// A switchover is refused while a long comparison runs. It waits neither for a statement that needs
-// none nor for a member that is down, which is repaired when it returns.
+// A switchover is refused while a long comparison of an altered table is running. It does not wait
+// for a statement that needs no comparison, or for a member that is down; that member is repaired
+// when it returns.
 func TestSwitchoverAfterAlter(t *testing.T) {
 	testenv.OnlyLong(t)
 	t.Parallel()
-	c := start(t, drill.Options{Extra: steady + "[audit]\nrate = 100\nprove_rate = 100\n"})
-	ctx := limit(t, 5*time.Minute)
+	c := start(t, drill.Options{Extra: longLease + "[audit]\nrate = 100\nprove_rate = 100\n"})
+	ctx := timeout(t, 5*time.Minute)
 	command := func(args ...string) {
 		t.Helper()
 		if _, err := c.Run(ctx, args...); err != nil {
@@ -69,6 +70,6 @@ func TestSwitchoverAfterAlter(t *testing.T) {
 	if err := down.Start(); err != nil {
 		t.Fatal(err)
 	}
-	agreed(t, c, ctx)
-	hasMastersWeeks(t, ctx, c, "t")
+	awaitEqualData(t, c, ctx)
+	checkWeekValues(t, ctx, c, "t")
 }

@@ -13,12 +13,12 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// A consistency check that is under way does not delay the repair of an altered table, and no planned
+// A consistency check that is in progress does not delay the repair of an altered table, and no planned
 // switchover changes its values.
 func TestAuditWithDDL(t *testing.T) {
 	t.Parallel()
-	c := start(t, drill.Options{Extra: steady + "[switchover]\ndrain = \"5s\"\n[audit]\nrate = 100\n"})
-	ctx := limit(t, 5*time.Minute)
+	c := start(t, drill.Options{Extra: longLease + "[switchover]\ndrain = \"5s\"\n[audit]\nrate = 100\n"})
+	ctx := timeout(t, 5*time.Minute)
 	statements := []string{"CREATE DATABASE shop", "CREATE TABLE shop.a_long_check (id INT PRIMARY KEY) " +
 		"WITH RECURSIVE n AS (SELECT 0 i UNION ALL SELECT i + 1 FROM n WHERE i < 99) SELECT a.i * 100 + b.i id FROM n a, n b"}
 	for _, name := range []string{"before_switchover", "during_drain"} {
@@ -33,13 +33,13 @@ func TestAuditWithDDL(t *testing.T) {
 	ddl := weekSession(t, ctx, c, m)
 	go c.Run(ctx, "audit", "now") //nolint:errcheck // it ends with the switchover
 	testenv.Eventually(t, "the check reads a table", func() bool {
-		return holds(ctx, ddl, `SELECT COUNT(*) FROM performance_schema.events_statements_summary_by_digest WHERE digest_text LIKE '%BIT\\_XOR%'`)
+		return queryIsTrue(ctx, ddl, `SELECT COUNT(*) FROM performance_schema.events_statements_summary_by_digest WHERE digest_text LIKE '%BIT\\_XOR%'`)
 	})
 	execAll(t, ctx, ddl, "ALTER TABLE shop.before_switchover ADD w INT DEFAULT (WEEK(day))")
 	if _, err := c.Run(ctx, "switchover"); err != nil {
 		t.Fatal(err)
 	}
-	hasMastersWeeks(t, ctx, c, "before_switchover")
+	checkWeekValues(t, ctx, c, "before_switchover")
 
 	m = master(t, c, ctx)
 	ddl, blocker := weekSession(t, ctx, c, m), weekSession(t, ctx, c, m)
@@ -50,7 +50,7 @@ func TestAuditWithDDL(t *testing.T) {
 		done <- err
 	}()
 	testenv.Eventually(t, "the ALTER TABLE waits", func() bool {
-		return holds(ctx, blocker, "SELECT COUNT(*) FROM performance_schema.metadata_locks WHERE lock_status = 'PENDING' AND lock_type = 'EXCLUSIVE'")
+		return queryIsTrue(ctx, blocker, "SELECT COUNT(*) FROM performance_schema.metadata_locks WHERE lock_status = 'PENDING' AND lock_type = 'EXCLUSIVE'")
 	})
 	go func() {
 		_, err := c.Run(ctx, "switchover")
@@ -69,9 +69,9 @@ func TestAuditWithDDL(t *testing.T) {
 	if master(t, c, ctx) == m {
 		t.Error("the master has not changed")
 	}
-	hasMastersWeeks(t, ctx, c, "during_drain")
+	checkWeekValues(t, ctx, c, "during_drain")
 
-	agreed(t, c, ctx)
+	awaitEqualData(t, c, ctx)
 	list, err := history(ctx, c, m)
 	if err != nil {
 		t.Fatal(err)
@@ -83,7 +83,7 @@ func TestAuditWithDDL(t *testing.T) {
 	}
 }
 
-// weekSession returns a session in which WEEK() has another result than on followers.
+// weekSession returns a session in which WEEK() returns a different result than on followers.
 func weekSession(t *testing.T, ctx context.Context, c *drill.Cluster, n *drill.Node) *sql.Conn {
 	t.Helper()
 	db, err := c.Open(n.RW, "")
@@ -99,7 +99,7 @@ func weekSession(t *testing.T, ctx context.Context, c *drill.Cluster, n *drill.N
 	return conn
 }
 
-func hasMastersWeeks(t *testing.T, ctx context.Context, c *drill.Cluster, table string) {
+func checkWeekValues(t *testing.T, ctx context.Context, c *drill.Cluster, table string) {
 	t.Helper()
 	changed := mysqlClient(t, ctx, c, c.Nodes[0].RW, fmt.Sprintf("SELECT COUNT(*) FROM shop.%s WHERE w <> WEEK(day, 3)", table))
 	if changed = strings.TrimSpace(changed); changed != "0" {
@@ -116,8 +116,8 @@ func execAll(t *testing.T, ctx context.Context, conn *sql.Conn, statements ...st
 	}
 }
 
-// holds reports whether a query returns a number above zero.
-func holds(ctx context.Context, conn *sql.Conn, query string) bool {
+// queryIsTrue reports whether a query returns a number above zero.
+func queryIsTrue(ctx context.Context, conn *sql.Conn, query string) bool {
 	var n int
 	return conn.QueryRowContext(ctx, query).Scan(&n) == nil && n > 0
 }

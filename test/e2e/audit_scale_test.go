@@ -27,38 +27,39 @@ func sequence(n int) string {
 func TestAuditCoversEveryTable(t *testing.T) {
 	testenv.OnlyLong(t)
 	t.Parallel()
-	c := start(t, drill.Options{Extra: steady + "[audit]\nrate = 1000000\nprove_rate = 1000000\n"})
-	ctx := limit(t, 8*time.Minute)
+	c := start(t, drill.Options{Extra: longLease + "[audit]\nrate = 1000000\nprove_rate = 1000000\n"})
+	ctx := timeout(t, 8*time.Minute)
 	err := c.Exec(ctx, "CREATE DATABASE shop", "CREATE TABLE shop.large (i INT)", "INSERT INTO shop.large "+sequence(501),
 		"CREATE TABLE shop.mixed (w INT, i INT, v INT, PRIMARY KEY (w, i DESC))", "INSERT INTO shop.mixed SELECT 1, i, 0 FROM shop.large LIMIT 5000",
 		"CREATE TABLE shop.other (i INT NOT NULL UNIQUE, v INT)", "INSERT INTO shop.other SELECT i, v FROM shop.mixed")
 	if err != nil {
 		t.Fatal(err)
 	}
-	same(t, c, ctx)
+	requireCleanAudit(t, c, ctx)
 	m, victim := master(t, c, ctx), someFollower(t, c)
-	behind(t, ctx, victim, "UPDATE shop.mixed SET v = 1 ORDER BY i LIMIT 1", "UPDATE shop.other SET v = 1 LIMIT 1")
+	execUnlogged(t, ctx, victim, "UPDATE shop.mixed SET v = 1 ORDER BY i LIMIT 1", "UPDATE shop.other SET v = 1 LIMIT 1")
 	requireAudit(t, c, 2)
-	behind(t, ctx, victim, "DELETE FROM shop.large LIMIT 1")
+	execUnlogged(t, ctx, victim, "DELETE FROM shop.large LIMIT 1")
 	if res, err := auditNow(t, c, ctx); err != nil || res.Rows != 511_000 || len(res.Diverged) != 1 || res.Diverged[0].Failed == "" {
 		t.Fatalf("got %+v, %v", res, err)
 	}
-	told(t, c, m, events.Diverged, victim, true)
-	same(t, c, ctx)
+	awaitAuditEvent(t, c, m, events.Diverged, victim, true)
+	requireCleanAudit(t, c, ctx)
 }
 
-// A check that loses its only follower appears in the history, and so does its result after a resumption.
+// A check that loses its only follower is recorded as interrupted in the event history, and its
+// result is recorded after it resumes.
 func TestAuditInterrupted(t *testing.T) {
 	testenv.OnlyLong(t)
 	t.Parallel()
-	c := start(t, drill.Options{Nodes: 2, Extra: steady + "[audit]\nrate = 1000\n"})
-	ctx := limit(t, 8*time.Minute)
-	bring(t, c, 3, "1 voter, 2 voter, 3 witness", "--role", "witness").Witness = true
+	c := start(t, drill.Options{Nodes: 2, Extra: longLease + "[audit]\nrate = 1000\n"})
+	ctx := timeout(t, 8*time.Minute)
+	joinNode(t, c, 3, "1 voter, 2 voter, 3 witness", "--role", "witness").Witness = true
 	if err := c.Exec(ctx, "CREATE DATABASE shop", "CREATE TABLE shop.t (i INT PRIMARY KEY)", "INSERT INTO shop.t "+sequence(30)); err != nil {
 		t.Fatal(err)
 	}
 	m := master(t, c, ctx)
-	follower := other(c, m)
+	follower := otherNode(c, m)
 	failed := make(chan error, 1)
 	go func() {
 		_, err := c.Run(ctx, "audit", "now")
@@ -105,12 +106,12 @@ func awaitEvent(t *testing.T, ctx context.Context, c *drill.Cluster, wanted func
 	}
 }
 
-// A check shows its progress, and the next master finishes it although every node has restarted.
+// A check reports its progress, and the next master finishes it after all nodes have restarted.
 func TestAuditResumes(t *testing.T) {
 	testenv.OnlyLong(t)
 	t.Parallel()
-	c := start(t, drill.Options{Extra: steady + "[audit]\nrate = 1000\n"})
-	ctx := limit(t, 8*time.Minute)
+	c := start(t, drill.Options{Extra: longLease + "[audit]\nrate = 1000\n"})
+	ctx := timeout(t, 8*time.Minute)
 	if err := c.Exec(ctx, "CREATE DATABASE shop", "CREATE TABLE shop.t (i INT PRIMARY KEY)", "INSERT INTO shop.t "+sequence(30)); err != nil {
 		t.Fatal(err)
 	}
@@ -140,17 +141,17 @@ func TestAuditResumes(t *testing.T) {
 	}
 }
 
-// A new member that is killed during its verification continues where it was.
+// A new member that is killed during its verification resumes where it stopped.
 func TestVerificationResumes(t *testing.T) {
 	testenv.OnlyLong(t)
 	t.Parallel()
-	c := start(t, drill.Options{Nodes: 1, Extra: steady + "[audit]\nprove_rate = 1000\n"})
-	ctx := limit(t, 8*time.Minute)
+	c := start(t, drill.Options{Nodes: 1, Extra: longLease + "[audit]\nprove_rate = 1000\n"})
+	ctx := timeout(t, 8*time.Minute)
 	err := c.Exec(ctx, "CREATE DATABASE shop", "CREATE TABLE shop.t (i INT PRIMARY KEY)", "INSERT INTO shop.t "+sequence(24))
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := invite(t, c, 2)
+	n := startJoin(t, c, 2)
 	testenv.EventuallyNil(t, "half of the verification", func() error {
 		m, err := n.Self(ctx)
 		if err == nil && (m.Copy == nil || m.Copy.Rows < 12_000) {

@@ -22,15 +22,16 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// TestAudit changes a row on one follower and makes an account and other indexes on another
-// behind the log's back, as root over their servers' sockets. The audit finds both under load, and
-// names the places and the nodes. The row is taken from the master in the same moment; the
-// node with the account gets the data anew while the other one could take over. What
-// clients do to accounts and grants through the log is no difference.
+// TestAudit bypasses the replicated log through the followers' Unix sockets: it changes a row on
+// one follower, and creates an account and different indexes on the other. The consistency check
+// finds both under load, and reports the tables and the nodes. The row is repaired from the master
+// immediately. The node with the account is rebuilt while the other follower remains able to take
+// over. Account and grant changes that clients make through the log are not reported as
+// differences.
 func TestAudit(t *testing.T) {
 	t.Parallel()
-	c := start(t, drill.Options{Extra: steady + "[audit]\nrate = 50000\n[logging]\nlevel = \"debug\""})
-	ctx := limit(t, 8*time.Minute)
+	c := start(t, drill.Options{Extra: longLease + "[audit]\nrate = 50000\n[logging]\nlevel = \"debug\""})
+	ctx := timeout(t, 8*time.Minute)
 	if err := c.Exec(ctx, "CREATE DATABASE shop",
 		"CREATE TABLE shop.items (id INT PRIMARY KEY, name VARCHAR(40), price DECIMAL(9,2), at TIMESTAMP DEFAULT CURRENT_TIMESTAMP, t TEXT, f DOUBLE, j JSON)",
 		"INSERT INTO shop.items (id, name, price, t, f, j) WITH RECURSIVE n AS (SELECT 1 AS i UNION ALL SELECT i + 1 FROM n WHERE i < 900) SELECT i, CONCAT('item ', i), i / 7, REPEAT('x', i), i / 3, JSON_OBJECT('a', i) FROM n",
@@ -49,7 +50,7 @@ func TestAudit(t *testing.T) {
 		t.Fatal(err)
 	}
 	w := load(t, c)
-	same(t, c, ctx)
+	requireCleanAudit(t, c, ctx)
 	m := master(t, c, ctx)
 	var victims []*drill.Node
 	for _, n := range c.Nodes {
@@ -58,43 +59,44 @@ func TestAudit(t *testing.T) {
 		}
 	}
 	rows, accounts := victims[0], victims[1]
-	behind(t, ctx, rows, "UPDATE shop.pairs SET v = v + 1 WHERE a = 'K3' LIMIT 1")
-	behind(t, ctx, accounts, "CREATE USER errant IDENTIFIED BY 'x'", "GRANT DROP ON shop.* TO errant", "GRANT EXECUTE ON PROCEDURE shop.p TO dev",
+	execUnlogged(t, ctx, rows, "UPDATE shop.pairs SET v = v + 1 WHERE a = 'K3' LIMIT 1")
+	execUnlogged(t, ctx, accounts, "CREATE USER errant IDENTIFIED BY 'x'", "GRANT DROP ON shop.* TO errant", "GRANT EXECUTE ON PROCEDURE shop.p TO dev",
 		"CREATE PROCEDURE shop.hidden() DELETE FROM shop.none",
 		"SET time_zone = '+08:00', innodb_ft_enable_stopword = OFF", "ALTER TABLE shop.days FORCE, ALGORITHM = COPY", "TRUNCATE shop.words")
-	found, advice := differing(t, c, ctx, m, 2)
+	found, advice := awaitDifferences(t, c, ctx, m, 2)
 	for _, want := range []struct {
 		node          *drill.Node
 		tables, where string
 	}{{rows, "shop.pairs", ""}, {accounts, "mysql.user mysql.db information_schema.ROUTINES shop.days shop.words", "'errant'@'%'"}} {
-		if d := found[paxos.NodeID(want.node.ID)]; d.Audit == nil || strings.Join(d.Audit.Differ, " ") != want.tables || !strings.Contains(string(d.Audit.Range), want.where) {
-			t.Fatalf("%s differ on node %d, and the history says %+v", want.tables, want.node.ID, found)
+		if d := found[paxos.NodeID(want.node.ID)]; d.Audit == nil ||
+			strings.Join(d.Audit.Differ, " ") != want.tables || !strings.Contains(string(d.Audit.Range), want.where) {
+			t.Fatalf("%s differ on node %d, and the history has %+v", want.tables, want.node.ID, found)
 		}
 	}
 	if len(advice) == 0 || !strings.Contains(advice[0], "'dev'@'%' on procedure shop.p") {
-		t.Fatalf("a grant on a routine differs, and the audit says %q", advice)
+		t.Fatalf("a grant on a routine differs, and the check reports %q", advice)
 	}
 	if d := found[paxos.NodeID(rows.ID)]; d.Kind != events.Repaired || d.Audit.Rows != 1 {
-		t.Errorf("one row differed, and the history says %+v", d)
+		t.Errorf("one row differed, and the history has %+v", d)
 	}
-	told(t, c, m, events.Repaired, rows, false)
-	told(t, c, m, events.Diverged, accounts, true)
+	awaitAuditEvent(t, c, m, events.Repaired, rows, false)
+	awaitAuditEvent(t, c, m, events.Diverged, accounts, true)
 	w.Stop()
-	judge(t, c, w)
-	same(t, c, ctx)
-	if _, err := os.Stat(filepath.Join(dataOf(rows), "data.old")); err == nil || strings.Contains(rows.LogTail(), "copy begins") {
-		t.Errorf("a node got all data anew for one row: %v", err)
+	verifyWorkload(t, c, w)
+	requireCleanAudit(t, c, ctx)
+	if _, err := os.Stat(filepath.Join(mysqldDir(rows), "data.old")); err == nil || strings.Contains(rows.LogTail(), "copy begins") {
+		t.Errorf("a node was rebuilt because of a single row: %v", err)
 	}
 }
 
-// dataOf is the folder of a node's server.
-func dataOf(n *drill.Node) string {
+// mysqldDir returns the directory of a node's mysqld.
+func mysqldDir(n *drill.Node) string {
 	return filepath.Join(strings.TrimSuffix(n.Log(), ".log"), "mysqld")
 }
 
-// same waits for an audit that all nodes take part in. It must find nothing, and leave
-// nothing out.
-func same(t *testing.T, c *drill.Cluster, ctx context.Context) {
+// requireCleanAudit waits for a consistency check that covers all nodes. It must find no difference
+// and skip no table.
+func requireCleanAudit(t *testing.T, c *drill.Cluster, ctx context.Context) {
 	t.Helper()
 	err := drill.Eventually(ctx, func() error {
 		res, err := auditNow(t, c, ctx)
@@ -102,10 +104,10 @@ func same(t *testing.T, c *drill.Cluster, ctx context.Context) {
 			return err
 		}
 		if len(res.Diverged) != 0 || len(res.Advice) != 0 {
-			t.Fatalf("nothing differs, and the audit says %+v", res)
+			t.Fatalf("the data is equal, but the check reports %+v", res)
 		}
 		if len(res.Nodes) != 3 || res.Rows < 7000 || len(res.Skipped) != 0 {
-			return fmt.Errorf("not all was compared on all nodes: %+v", res)
+			return fmt.Errorf("the check did not cover all tables on all nodes: %+v", res)
 		}
 		return nil
 	})
@@ -114,10 +116,10 @@ func same(t *testing.T, c *drill.Cluster, ctx context.Context) {
 	}
 }
 
-// differing asks for audits until the history tells of so many nodes that they differ: the
-// cluster looks at new tables by itself, and may be first. A node may be too busy to take
-// part in the first one.
-func differing(t *testing.T, c *drill.Cluster, ctx context.Context, m *drill.Node, nodes int) (found map[paxos.NodeID]events.Event, advice []string) {
+// awaitDifferences runs consistency checks until the event history reports differences on the given
+// number of nodes. It reads the history because the cluster checks new tables automatically and may
+// find them first. A node may be too busy to take part in the first check.
+func awaitDifferences(t *testing.T, c *drill.Cluster, ctx context.Context, m *drill.Node, nodes int) (found map[paxos.NodeID]events.Event, advice []string) {
 	t.Helper()
 	found = map[paxos.NodeID]events.Event{}
 	err := drill.Eventually(ctx, func() error {
@@ -146,22 +148,27 @@ func differing(t *testing.T, c *drill.Cluster, ctx context.Context, m *drill.Nod
 	return found, advice
 }
 
-// grants are what clients do to accounts, and to what is granted to them.
+// grants are typical client statements that change accounts and privileges.
 var grants = []string{
 	"CREATE USER ops IDENTIFIED BY 'x'", "CREATE USER dev IDENTIFIED BY 'x' PASSWORD HISTORY 3 FAILED_LOGIN_ATTEMPTS 3 PASSWORD_LOCK_TIME 1 COMMENT 'it''s'",
 	"CREATE USER random IDENTIFIED BY RANDOM PASSWORD", "ALTER USER dev IDENTIFIED BY 'y' RETAIN CURRENT PASSWORD",
-	// The granting account may not write the schema mysql: that is passed on, and more is taken.
-	"GRANT SELECT, INSERT, UPDATE, CREATE ROUTINE ON *.* TO ops", "REVOKE INSERT, UPDATE ON two.* FROM ops", "REVOKE UPDATE ON shop.* FROM ops", "REVOKE SELECT ON one.* FROM ops",
-	"GRANT SELECT, DELETE ON shop.* TO dev WITH GRANT OPTION", "GRANT UPDATE (v), INSERT ON shop.none TO dev", "GRANT ROLE_ADMIN, XA_RECOVER_ADMIN ON *.* TO dev",
-	"CREATE ROLE reader, writer", "GRANT SELECT ON shop.* TO reader", "GRANT reader TO writer", "GRANT reader, writer TO dev, ops WITH ADMIN OPTION", "SET DEFAULT ROLE ALL TO dev",
+	// The granting account has a partial revoke on the mysql schema. The grantee inherits it, and
+	// gets further partial revokes.
+	"GRANT SELECT, INSERT, UPDATE, CREATE ROUTINE ON *.* TO ops", "REVOKE INSERT, UPDATE ON two.* FROM ops",
+	"REVOKE UPDATE ON shop.* FROM ops", "REVOKE SELECT ON one.* FROM ops",
+	"GRANT SELECT, DELETE ON shop.* TO dev WITH GRANT OPTION",
+	"GRANT UPDATE (v), INSERT ON shop.none TO dev", "GRANT ROLE_ADMIN, XA_RECOVER_ADMIN ON *.* TO dev",
+	"CREATE ROLE reader, writer", "GRANT SELECT ON shop.* TO reader", "GRANT reader TO writer",
+	"GRANT reader, writer TO dev, ops WITH ADMIN OPTION", "SET DEFAULT ROLE ALL TO dev",
 	"CREATE PROCEDURE shop.p() SELECT 1", "GRANT EXECUTE ON PROCEDURE shop.p TO ops", "CREATE DEFINER = ops PROCEDURE shop.q() SELECT 1",
 	"CREATE USER gone", "GRANT EXECUTE, ALTER ROUTINE ON PROCEDURE shop.q TO gone", "RENAME USER gone TO renamed", "DROP PROCEDURE shop.q", "DROP USER renamed",
 }
 
-// behind writes on a node's server over its socket, past its agent and the binlog.
-func behind(t *testing.T, ctx context.Context, n *drill.Node, statements ...string) {
+// execUnlogged runs statements on a node's mysqld through its Unix socket, bypassing the agent and
+// the binary log.
+func execUnlogged(t *testing.T, ctx context.Context, n *drill.Node, statements ...string) {
 	t.Helper()
-	dir := dataOf(n)
+	dir := mysqldDir(n)
 	secret, err := os.ReadFile(filepath.Join(dir, "agent.secret"))
 	if err != nil {
 		t.Fatal(err)
@@ -185,8 +192,8 @@ func behind(t *testing.T, ctx context.Context, n *drill.Node, statements ...stri
 	}
 }
 
-// auditNow asks for an audit and returns what it says; an error says that it did not
-// come to its end.
+// auditNow runs a consistency check and returns its result. An error means that the check did not
+// complete.
 func auditNow(t *testing.T, c *drill.Cluster, ctx context.Context) (api.AuditResult, error) {
 	t.Helper()
 	text, err := c.Run(ctx, "audit", "now", "-o", "json")
@@ -198,11 +205,11 @@ func auditNow(t *testing.T, c *drill.Cluster, ctx context.Context) (api.AuditRes
 	return res, nil
 }
 
-// told waits until the history tells what an audit did about a node, and, if it is to be,
-// that the node was rebuilt.
-func told(t *testing.T, c *drill.Cluster, m *drill.Node, kind events.Kind, victim *drill.Node, rebuilt bool) {
+// awaitAuditEvent waits until the event history has an event of the given kind for the victim and,
+// if rebuilt is set, a later event for its rebuild.
+func awaitAuditEvent(t *testing.T, c *drill.Cluster, m *drill.Node, kind events.Kind, victim *drill.Node, rebuilt bool) {
 	t.Helper()
-	ctx := limit(t, 4*time.Minute)
+	ctx := timeout(t, 4*time.Minute)
 	err := drill.Eventually(ctx, func() error {
 		list, err := history(ctx, c, m)
 		if err != nil {
@@ -226,7 +233,7 @@ func told(t *testing.T, c *drill.Cluster, m *drill.Node, kind events.Kind, victi
 	}
 }
 
-// history is what phxsql why tells.
+// history returns the events that 'phxsql why' reports.
 func history(ctx context.Context, c *drill.Cluster, n *drill.Node) ([]events.Event, error) {
 	text, err := c.Run(ctx, "why", "-o", "json", "--addr", n.Admin)
 	if err != nil {

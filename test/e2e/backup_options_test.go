@@ -13,8 +13,8 @@ import (
 	"github.com/phxsql/phxsql/internal/recovery/archive"
 )
 
-// The chosen member makes and tries a full backup in its staging directory, and that backup is
-// restored by its ID without the later log.
+// The configured member takes and verifies a full backup in its staging directory. That backup can
+// be restored by its ID, without the later log.
 func TestBackupMemberAndStaging(t *testing.T) {
 	testenv.OnlyLong(t)
 	t.Parallel()
@@ -28,8 +28,8 @@ func TestBackupMemberAndStaging(t *testing.T) {
 	check(err)
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	target := t.TempDir()
-	c := start(t, drill.Options{Nodes: 3, Extra: steady + fmt.Sprintf("[backup]\nstaging_dir = %q\n", dir)})
-	ctx := limit(t, 10*time.Minute)
+	c := start(t, drill.Options{Nodes: 3, Extra: longLease + fmt.Sprintf("[backup]\nstaging_dir = %q\n", dir)})
+	ctx := timeout(t, 10*time.Minute)
 	master, err := c.Master(ctx)
 	check(err)
 	member := c.Nodes[2] // otherwise, the follower with the lower ID is elected

@@ -23,19 +23,19 @@ import (
 // s3Server is a real server for TestPointInTimeRecoveryFromS3.
 var s3Server = flag.String("s3", "", "the `program` versitygw; 'make s3' builds it")
 
-// saved is a cluster with backups, and what it held at a moment.
-type saved struct {
+// backupFixture is a cluster with backups enabled, and a record of its data at one point in time.
+type backupFixture struct {
 	c           *drill.Cluster
 	target, key string
 	at          time.Time
-	portrait    string
+	contents    string
 }
 
-// backUp has a cluster make backups from now on, by the commands that a user types.
-func backUp(t *testing.T, c *drill.Cluster, target string) *saved {
+// enableBackups turns on backups with the commands that an operator would use.
+func enableBackups(t *testing.T, c *drill.Cluster, target string) *backupFixture {
 	t.Helper()
-	s := &saved{c: c, target: target, key: filepath.Join(t.TempDir(), "backup.key")}
-	ctx := limit(t, time.Minute)
+	s := &backupFixture{c: c, target: target, key: filepath.Join(t.TempDir(), "backup.key")}
+	ctx := timeout(t, time.Minute)
 	out, err := c.Run(ctx, "backup", "key", s.key)
 	if err != nil {
 		t.Fatal(err)
@@ -48,20 +48,21 @@ func backUp(t *testing.T, c *drill.Cluster, target string) *saved {
 	return s
 }
 
-// remember notes what the cluster holds now. Nobody writes meanwhile.
-func (s *saved) remember(t *testing.T) {
+// recordPoint records the current time and the cluster's data. There must be no concurrent writes.
+func (s *backupFixture) recordPoint(t *testing.T) {
 	t.Helper()
 	var err error
-	if s.portrait, err = s.c.Portrait(limit(t, time.Minute), s.c.Nodes[0]); err != nil {
+	if s.contents, err = s.c.Portrait(timeout(t, time.Minute), s.c.Nodes[0]); err != nil {
 		t.Fatal(err)
 	}
 	s.at = time.Now()
 }
 
-// await waits until the target has a copy, and the log beyond the moment that was noted.
-func (s *saved) await(t *testing.T) {
+// await waits until the backup target has a full backup, and the log past the recorded point in
+// time.
+func (s *backupFixture) await(t *testing.T) {
 	t.Helper()
-	err := drill.Eventually(limit(t, time.Minute), func() error {
+	err := drill.Eventually(timeout(t, time.Minute), func() error {
 		st, err := s.c.Status(context.Background())
 		if err != nil {
 			return err
@@ -77,20 +78,21 @@ func (s *saved) await(t *testing.T) {
 		out, _ := s.c.Run(context.Background(), "status")
 		t.Fatalf("%v\n%s", err, out)
 	}
-	out, err := s.c.Run(limit(t, time.Minute), "backup", "list")
+	out, err := s.c.Run(timeout(t, time.Minute), "backup", "list")
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Log(out)
 }
 
-// afterRestore uses the only node of a restored cluster.
-type afterRestore func(*saved, *testing.T, *drill.Node)
+// afterRestore is a further check on the only node of a restored cluster.
+type afterRestore func(*backupFixture, *testing.T, *drill.Node)
 
-// restore makes a new cluster beside the old one, and holds it against what was noted.
-func (s *saved) restore(t *testing.T, id int, then afterRestore) {
+// restore restores the recorded point in time into a new cluster next to the old one, and compares
+// its data with the record.
+func (s *backupFixture) restore(t *testing.T, id int, then afterRestore) {
 	t.Helper()
-	ctx := limit(t, 3*time.Minute)
+	ctx := timeout(t, 3*time.Minute)
 	n, err := s.c.Add(id)
 	if err != nil {
 		t.Fatal(err)
@@ -104,7 +106,8 @@ func (s *saved) restore(t *testing.T, id int, then afterRestore) {
 		t.Fatal(err)
 	}
 	began := time.Now()
-	out, err := s.c.Run(ctx, "restore", "--from", s.target, "--key", s.key, "--config", n.Config(), "--at", s.at.UTC().Format("2006-01-02 15:04:05.000000")+" UTC")
+	out, err := s.c.Run(ctx, "restore", "--from", s.target, "--key", s.key, "--config",
+		n.Config(), "--at", s.at.UTC().Format("2006-01-02 15:04:05.000000")+" UTC")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -119,10 +122,10 @@ func (s *saved) restore(t *testing.T, id int, then afterRestore) {
 		}
 		defer db.Close()
 		got, err := s.c.Portrait(ctx, n)
-		if err == nil && got != s.portrait {
-			err = errors.New(drill.Difference(s.portrait, got))
+		if err == nil && got != s.contents {
+			err = errors.New(drill.Difference(s.contents, got))
 		}
-		if err == nil { // it is a cluster, and not only data
+		if err == nil { // the restored cluster must also accept writes
 			_, err = db.ExecContext(ctx, "CREATE DATABASE restored")
 		}
 		return err
@@ -133,27 +136,29 @@ func (s *saved) restore(t *testing.T, id int, then afterRestore) {
 	then(s, t, n)
 }
 
-// secondSite has the restored cluster follow the old one, without another copy of the data.
-func (s *saved) secondSite(t *testing.T, n *drill.Node) {
+// attachAsStandby makes the restored cluster replicate from the old one, without copying the data
+// again.
+func (s *backupFixture) attachAsStandby(t *testing.T, n *drill.Node) {
 	t.Helper()
-	ctx := limit(t, time.Minute)
+	ctx := timeout(t, time.Minute)
 	importPassword(s.c, s.c.Password)
 	if out, err := s.c.Run(ctx, "import", "--config", n.Config(), "--from", s.c.User+"@"+s.c.Nodes[0].RW, "--no-copy"); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	if err := s.c.Exec(ctx, "CREATE DATABASE IF NOT EXISTS site", "CREATE TABLE IF NOT EXISTS site.t (a INT PRIMARY KEY)", "REPLACE INTO site.t VALUES (7)"); err != nil {
+	if err := s.c.Exec(ctx, "CREATE DATABASE IF NOT EXISTS site",
+		"CREATE TABLE IF NOT EXISTS site.t (a INT PRIMARY KEY)", "REPLACE INTO site.t VALUES (7)"); err != nil {
 		t.Fatal(err)
 	}
-	if err := drill.Eventually(ctx, func() error { return reads(s.c, n, "SELECT a FROM site.t", "7") }); err != nil {
+	if err := drill.Eventually(ctx, func() error { return checkValue(s.c, n, "SELECT a FROM site.t", "7") }); err != nil {
 		out, _ := s.c.Run(context.Background(), "import", "status", "--config", n.Config())
 		t.Errorf("%v\n%s\n%s", err, out, n.LogTail())
 	}
 }
 
-// oneTable brings a table of the moment that was noted into the running cluster.
-func (s *saved) oneTable(t *testing.T) {
+// restoreTable restores one table, as of the recorded point in time, into the running cluster.
+func (s *backupFixture) restoreTable(t *testing.T) {
 	t.Helper()
-	ctx := limit(t, 3*time.Minute)
+	ctx := timeout(t, 3*time.Minute)
 	dir, err := os.MkdirTemp("", "phx") // the socket's path must be short
 	if err != nil {
 		t.Fatal(err)
@@ -172,7 +177,7 @@ func (s *saved) oneTable(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Logf("brought back in %v: %s", time.Since(began).Round(10*time.Millisecond), out)
+	t.Logf("table restored in %v: %s", time.Since(began).Round(10*time.Millisecond), out)
 	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
 		t.Errorf("%v is left, %v", left, err)
 	}
@@ -182,17 +187,19 @@ func (s *saved) oneTable(t *testing.T) {
 	}
 	defer db.Close()
 	var rows, want, same int
-	err = db.QueryRowContext(ctx, "SELECT (SELECT COUNT(*) FROM writes), (SELECT COUNT(*) FROM kept), (SELECT COUNT(*) FROM writes JOIN kept USING (id, node, filler))").Scan(&rows, &want, &same)
+	err = db.QueryRowContext(ctx, "SELECT (SELECT COUNT(*) FROM writes), (SELECT COUNT(*) FROM kept), (SELECT COUNT(*) FROM writes JOIN kept USING (id, node, filler))").
+		Scan(&rows, &want, &same)
 	if err != nil || rows == 0 || rows != want || rows != same {
-		t.Errorf("%d rows came back, of which %d are the same, want %d, %v", rows, same, want, err)
+		t.Errorf("%d rows were restored, of which %d match, want %d, %v", rows, same, want, err)
 	}
 }
 
-// awaitTrial waits until a follower has restored the newest backup on trial since a time.
-func (s *saved) awaitTrial(t *testing.T, since time.Time) api.BackupTrial {
+// awaitTestRestore waits until a follower has run a test restore of the newest backup after the
+// given time.
+func (s *backupFixture) awaitTestRestore(t *testing.T, since time.Time) api.BackupTrial {
 	t.Helper()
 	var trial api.BackupTrial
-	err := drill.Eventually(limit(t, 3*time.Minute), func() error {
+	err := drill.Eventually(timeout(t, 3*time.Minute), func() error {
 		st, err := s.c.Status(context.Background())
 		if err != nil {
 			return err
@@ -212,11 +219,11 @@ func (s *saved) awaitTrial(t *testing.T, since time.Time) api.BackupTrial {
 	return trial
 }
 
-// tryDamaged changes one byte of the newest copy in the target. A trial restore finds that, and a
-// new copy follows, which is good.
-func (s *saved) tryDamaged(t *testing.T) {
+// verifyCorruptBackup corrupts one byte of the newest full backup. A test restore detects that, and
+// the next full backup passes its test restore.
+func (s *backupFixture) verifyCorruptBackup(t *testing.T) {
 	t.Helper()
-	if out, err := s.c.Run(limit(t, 5*time.Minute), "backup", "verify", "--wait"); err != nil {
+	if out, err := s.c.Run(timeout(t, 5*time.Minute), "backup", "verify", "--wait"); err != nil {
 		t.Fatalf("verify --wait: %v\n%s", err, out)
 	}
 	store, err := archive.Open(s.target, archive.Options{})
@@ -227,22 +234,22 @@ func (s *saved) tryDamaged(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	damage(t, archive.Sub(store, st.Cluster), "data")
+	corruptNewestObject(t, archive.Sub(store, st.Cluster), "data")
 	since := time.Now()
-	out, err := s.c.Run(limit(t, 5*time.Minute), "backup", "verify", "--wait")
+	out, err := s.c.Run(timeout(t, 5*time.Minute), "backup", "verify", "--wait")
 	if exit, ok := errors.AsType[*exec.ExitError](err); !ok || exit.ExitCode() != 4 {
 		t.Fatalf("verify --wait with a damaged backup: %v\n%s", err, out)
 	}
-	if trial := s.awaitTrial(t, since); !strings.Contains(string(trial.Wrong), archive.ErrDamaged.Error()) {
-		t.Errorf("a damaged copy was tried: %+v", trial)
+	if trial := s.awaitTestRestore(t, since); !strings.Contains(string(trial.Wrong), archive.ErrDamaged.Error()) {
+		t.Errorf("the test restore did not detect the corruption: %+v", trial)
 	}
-	out, _ = s.c.Run(limit(t, time.Minute), "backup", "list")
+	out, _ = s.c.Run(timeout(t, time.Minute), "backup", "list")
 	if !strings.Contains(out, archive.ErrDamaged.Error()) {
-		t.Errorf("the list does not tell of the trial:\n%s", out)
+		t.Errorf("the list does not show the failed test restore:\n%s", out)
 	}
 	found := time.Now()
-	if trial := s.awaitTrial(t, found); trial.Wrong != "" {
-		t.Errorf("the new copy was tried: %+v", trial)
+	if trial := s.awaitTestRestore(t, found); trial.Wrong != "" {
+		t.Errorf("the test restore of the new backup failed: %+v", trial)
 	}
 	for _, n := range s.c.Nodes {
 		if left, err := filepath.Glob(filepath.Join(filepath.Dir(n.Config()), "*", "trial")); err != nil || len(left) > 0 {
@@ -251,8 +258,8 @@ func (s *saved) tryDamaged(t *testing.T) {
 	}
 }
 
-// damage changes a byte in the middle of the newest object of a folder.
-func damage(t *testing.T, store archive.Store, folder string) {
+// corruptNewestObject flips a bit in the middle of the newest object in a directory of the store.
+func corruptNewestObject(t *testing.T, store archive.Store, folder string) {
 	t.Helper()
 	var newest archive.Object
 	for o, err := range store.List(t.Context(), folder, "") {
@@ -273,8 +280,8 @@ func damage(t *testing.T, store archive.Store, folder string) {
 	}
 }
 
-// grow ends the old cluster, and has a new machine join the restored one as any other.
-func (s *saved) grow(t *testing.T, first *drill.Node) {
+// grow kills the old cluster, and adds a node to the restored cluster with a normal join.
+func (s *backupFixture) grow(t *testing.T, first *drill.Node) {
 	t.Helper()
 	for _, n := range s.c.Nodes {
 		if n == first {
@@ -284,7 +291,7 @@ func (s *saved) grow(t *testing.T, first *drill.Node) {
 			t.Fatal(err)
 		}
 	}
-	ctx := limit(t, 3*time.Minute)
+	ctx := timeout(t, 3*time.Minute)
 	token, err := s.c.Run(ctx, "token", "create", "--config", first.Config())
 	if err != nil {
 		t.Fatal(err)
@@ -303,8 +310,8 @@ func (s *saved) grow(t *testing.T, first *drill.Node) {
 	}
 	err = drill.Eventually(ctx, func() error {
 		got, err := s.c.Portrait(ctx, n)
-		if err == nil && got != s.portrait {
-			err = errors.New(drill.Difference(s.portrait, got))
+		if err == nil && got != s.contents {
+			err = errors.New(drill.Difference(s.contents, got))
 		}
 		return err
 	})
@@ -313,33 +320,33 @@ func (s *saved) grow(t *testing.T, first *drill.Node) {
 	}
 }
 
-// pointInTimeRecovery has a cluster make backups while its masters are killed, and restores a moment from
-// before the last change.
-func pointInTimeRecovery(t *testing.T, c *drill.Cluster, target string, kills int, then afterRestore) *saved {
+// pointInTimeRecovery takes backups while masters are killed, and restores a point in time before
+// the last change.
+func pointInTimeRecovery(t *testing.T, c *drill.Cluster, target string, kills int, then afterRestore) *backupFixture {
 	t.Helper()
-	s := backUp(t, c, target)
-	endure(t, c, drill.KillMaster, kills)
-	s.await(t) // no moment before the first copy comes back
-	s.remember(t)
-	if err := c.Exec(limit(t, time.Minute), "CREATE DATABASE later", "CREATE TABLE later.t (id INT PRIMARY KEY)"); err != nil {
+	s := enableBackups(t, c, target)
+	injectUnderLoad(t, c, drill.KillMaster, kills)
+	s.await(t) // no point in time before the first full backup can be restored
+	s.recordPoint(t)
+	if err := c.Exec(timeout(t, time.Minute), "CREATE DATABASE later", "CREATE TABLE later.t (id INT PRIMARY KEY)"); err != nil {
 		t.Fatal(err)
 	}
 	s.await(t)
-	s.oneTable(t)
+	s.restoreTable(t)
 	s.restore(t, 4, then)
 	return s
 }
 
 func TestPointInTimeRecovery(t *testing.T) {
 	t.Parallel()
-	s := pointInTimeRecovery(t, start(t, drill.Options{}), t.TempDir(), 1, (*saved).secondSite)
+	s := pointInTimeRecovery(t, start(t, drill.Options{}), t.TempDir(), 1, (*backupFixture).attachAsStandby)
 	s.restoreRepaired(t)
-	s.tryDamaged(t)
+	s.verifyCorruptBackup(t)
 }
 
 func TestPointInTimeRecoveryAfterManyKills(t *testing.T) {
 	testenv.OnlyLong(t)
-	pointInTimeRecovery(t, start(t, drill.Options{}), t.TempDir(), 10, (*saved).grow)
+	pointInTimeRecovery(t, start(t, drill.Options{}), t.TempDir(), 10, (*backupFixture).grow)
 }
 
 func TestPointInTimeRecoveryFromS3(t *testing.T) {
@@ -348,5 +355,6 @@ func TestPointInTimeRecoveryFromS3(t *testing.T) {
 	}
 	t.Setenv("AWS_ACCESS_KEY_ID", s3test.ID) // the nodes get it, too
 	t.Setenv("AWS_SECRET_ACCESS_KEY", s3test.Secret)
-	pointInTimeRecovery(t, start(t, drill.Options{}), "s3://"+s3test.Bucket+"/shop?endpoint="+s3test.Start(t, *s3Server), 2, (*saved).secondSite).tryDamaged(t)
+	pointInTimeRecovery(t, start(t, drill.Options{}), "s3://"+s3test.Bucket+"/shop?endpoint="+s3test.Start(t, *s3Server),
+		2, (*backupFixture).attachAsStandby).verifyCorruptBackup(t)
 }

@@ -19,13 +19,13 @@ import (
 // The GTID set of a snapshot must have no gaps.
 func snapshotsOfBatchedFollower(t *testing.T, c *drill.Cluster) {
 	t.Helper()
-	ctx := limit(t, 5*time.Minute)
+	ctx := timeout(t, 5*time.Minute)
 	noError(t, c.Exec(ctx, "CREATE DATABASE batched", "CREATE TABLE batched.t (id INT PRIMARY KEY AUTO_INCREMENT)",
 		"CREATE FUNCTION batched.position() RETURNS TEXT NO SQL RETURN @@GLOBAL.gtid_executed"))
 	noError(t, c.WaitHealthy(ctx))
 	master, err := c.Master(ctx)
 	noError(t, err)
-	follower := other(c, master, master)
+	follower := otherNode(c, master, master)
 	write, err := c.Open(master.RW, "batched")
 	noError(t, err)
 	defer write.Close()
@@ -51,7 +51,7 @@ func snapshotsOfBatchedFollower(t *testing.T, c *drill.Cluster) {
 		var written string
 		errs = append(errs, write.QueryRowContext(ctx, "SELECT @@GLOBAL.gtid_executed").Scan(&written))
 		noError(t, errors.Join(follower.Resume(), errors.Join(errs...)))
-		for rows := 0; rows < (round+1)*writers*each; { // no pause: the gaps last for a moment only
+		for rows := 0; rows < (round+1)*writers*each; { // no sleep, because the gaps are brief
 			noError(t, read.QueryRowContext(ctx, "SELECT COUNT(*) FROM batched.t").Scan(&rows))
 		}
 		noError(t, checkSnapshot(ctx, read, query, written))

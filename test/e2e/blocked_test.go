@@ -11,9 +11,9 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// TestLocksHoldUpNothing has clients of the read-only ports hold locks
-// on every follower, so that replication waits for them, and then kills the
-// master. A reader's lock must not decide whether there is a master.
+// TestLocksHoldUpNothing checks that client locks block neither a failover nor a switchover. For
+// the failover, clients of the read-only ports hold locks that block replication on every follower,
+// and the master is killed. A reader's lock must not prevent the promotion of a new master.
 func TestLocksHoldUpNothing(t *testing.T) {
 	t.Parallel()
 	s := share(t, drill.Options{})
@@ -22,7 +22,7 @@ func TestLocksHoldUpNothing(t *testing.T) {
 }
 
 func readersAndFailover(t *testing.T, c *drill.Cluster) {
-	ctx := limit(t, 3*time.Minute)
+	ctx := timeout(t, 3*time.Minute)
 	if err := c.Exec(ctx, "CREATE DATABASE h", "CREATE TABLE h.t (id INT PRIMARY KEY)", "INSERT INTO h.t VALUES (1)"); err != nil {
 		t.Fatal(err)
 	}
@@ -31,15 +31,15 @@ func readersAndFailover(t *testing.T, c *drill.Cluster) {
 		{"LOCK TABLES h.t READ"},
 		{"START TRANSACTION", "SELECT * FROM h.t"},
 	} {
-		t.Run(lock[len(lock)-1], func(t *testing.T) { heldUp(t, ctx, c, lock) })
+		t.Run(lock[len(lock)-1], func(t *testing.T) { failOverWithLock(t, ctx, c, lock) })
 		if t.Failed() {
 			return
 		}
 	}
 }
 
-func heldUp(t *testing.T, ctx context.Context, c *drill.Cluster, lock []string) {
-	settled(t, c)
+func failOverWithLock(t *testing.T, ctx context.Context, c *drill.Cluster, lock []string) {
+	requireConverged(t, c)
 	m, err := c.Master(ctx)
 	if err != nil {
 		t.Fatal(err)
@@ -48,10 +48,10 @@ func heldUp(t *testing.T, ctx context.Context, c *drill.Cluster, lock []string) 
 		if n == m {
 			continue
 		}
-		reader := hold(t, ctx, c, n.RO, lock...)
+		reader := holdSession(t, ctx, c, n.RO, lock...)
 		defer reader.Close()
 	}
-	// The followers cannot execute this.
+	// The locks keep the followers from applying these statements.
 	if err := c.Exec(ctx, "ALTER TABLE h.t ADD COLUMN c INT, ALGORITHM=INSTANT", "ALTER TABLE h.t DROP COLUMN c", "UPDATE h.t SET id = id + 1"); err != nil {
 		t.Fatal(err)
 	}
@@ -59,7 +59,7 @@ func heldUp(t *testing.T, ctx context.Context, c *drill.Cluster, lock []string) 
 	if err := m.KillAll(); err != nil {
 		t.Fatal(err)
 	}
-	if err := drill.Eventually(limitOf(t, ctx, time.Minute), func() error { return c.MasterBesides(ctx, m) }); err != nil {
+	if err := drill.Eventually(withTimeout(t, ctx, time.Minute), func() error { return c.MasterBesides(ctx, m) }); err != nil {
 		t.Error(err)
 	} else {
 		t.Logf("another master after %v", time.Since(began).Round(time.Millisecond))
@@ -69,13 +69,13 @@ func heldUp(t *testing.T, ctx context.Context, c *drill.Cluster, lock []string) 
 	}
 }
 
-// TestALockThatIsWaitedForStopsNoReplica has a client of a follower wait for a table that a
-// prepared XA transaction keeps locked, with another table locked already, and go away. The
-// follower must execute what needs that one, and the decision behind it.
-func TestALockThatIsWaitedForStopsNoReplica(t *testing.T) {
-	testenv.OnlyLong(t) // it takes as long as such a client may wait
+// TestAbandonedLockWaitDoesNotBlockFollower has a follower's client lock one table, wait for a
+// second one that a prepared XA transaction has locked, and disconnect. The follower must still
+// apply a write to the first table, and the XA ROLLBACK that follows it.
+func TestAbandonedLockWaitDoesNotBlockFollower(t *testing.T) {
+	testenv.OnlyLong(t) // it lasts until the client's lock wait times out
 	c := start(t, drill.Options{})
-	ctx := limit(t, 4*time.Minute)
+	ctx := timeout(t, 4*time.Minute)
 	if err := c.Exec(ctx, "CREATE DATABASE w", "CREATE TABLE w.a (id INT PRIMARY KEY)", "CREATE TABLE w.b (id INT PRIMARY KEY)"); err != nil {
 		t.Fatal(err)
 	}
@@ -83,8 +83,8 @@ func TestALockThatIsWaitedForStopsNoReplica(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	hold(t, ctx, c, m.RW, "XA START 'x'", "INSERT INTO w.b VALUES (1)", "XA END 'x'", "XA PREPARE 'x'").Close()
-	settled(t, c)
+	holdSession(t, ctx, c, m.RW, "XA START 'x'", "INSERT INTO w.b VALUES (1)", "XA END 'x'", "XA PREPARE 'x'").Close()
+	requireConverged(t, c)
 	follower := c.Nodes[m.ID%len(c.Nodes)]
 	db, err := c.Open(follower.RO, "")
 	if err != nil {
@@ -106,11 +106,12 @@ func TestALockThatIsWaitedForStopsNoReplica(t *testing.T) {
 	if err := c.Exec(ctx, "INSERT INTO w.a VALUES (1)", "XA ROLLBACK 'x'"); err != nil {
 		t.Fatal(err)
 	}
-	awaitRows(t, limitOf(t, ctx, 2*time.Minute), c, follower.RO, "w.a", "the follower has not executed the insert")
-	settled(t, c)
+	awaitRows(t, withTimeout(t, ctx, 2*time.Minute), c, follower.RO, "w.a", "the follower has not executed the insert")
+	requireConverged(t, c)
 }
 
-// awaitRows waits until rows are seen through a port; none says what that means.
+// awaitRows waits until a table has rows, read through a port. none is the error message while it
+// has none.
 func awaitRows(t *testing.T, ctx context.Context, c *drill.Cluster, addr, rows, none string) {
 	t.Helper()
 	if err := drill.Eventually(ctx, func() error {
@@ -124,7 +125,7 @@ func awaitRows(t *testing.T, ctx context.Context, c *drill.Cluster, addr, rows, 
 	}
 }
 
-// count reads a number through a port.
+// count runs a query that returns one number through a port.
 func count(ctx context.Context, c *drill.Cluster, addr, query string) (n int, err error) {
 	db, err := c.Open(addr, "")
 	if err != nil {
@@ -134,8 +135,8 @@ func count(ctx context.Context, c *drill.Cluster, addr, query string) (n int, er
 	return n, db.QueryRowContext(ctx, query).Scan(&n)
 }
 
-// hold has a client execute statements and keep its session.
-func hold(t *testing.T, ctx context.Context, c *drill.Cluster, addr string, statements ...string) *sql.Conn {
+// holdSession runs statements in a new session, and leaves the session open.
+func holdSession(t *testing.T, ctx context.Context, c *drill.Cluster, addr string, statements ...string) *sql.Conn {
 	t.Helper()
 	db, err := c.Open(addr, "")
 	if err != nil {
@@ -154,25 +155,25 @@ func hold(t *testing.T, ctx context.Context, c *drill.Cluster, addr string, stat
 	return conn
 }
 
-func limitOf(t *testing.T, ctx context.Context, d time.Duration) context.Context {
+func withTimeout(t *testing.T, ctx context.Context, d time.Duration) context.Context {
 	ctx, cancel := context.WithTimeout(ctx, d)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-// TestAHungServerIsReplaced stops the master's mysqld, as a hanging disk does:
-// the process is there, its agent is well, and nothing is answered.
-func TestAHungServerIsReplaced(t *testing.T) {
+// TestFailoverWhenMysqldHangs suspends the master's mysqld, which has the effect of a hung disk:
+// the process exists and its agent is healthy, but it does not respond.
+func TestFailoverWhenMysqldHangs(t *testing.T) {
 	t.Parallel()
 	c := start(t, drill.Options{})
-	endure(t, c, drill.PauseMasterServer, 1)
+	injectUnderLoad(t, c, drill.PauseMasterServer, 1)
 }
 
-// clientsAndSwitchover hands over while clients of the master hold everything that
-// a session can hold.
+// clientsAndSwitchover runs switchovers while clients of the master hold each kind of lock or state
+// that a session can hold.
 func clientsAndSwitchover(t *testing.T, c *drill.Cluster) {
-	settled(t, c)
-	ctx := limit(t, 3*time.Minute)
+	requireConverged(t, c)
+	ctx := timeout(t, 3*time.Minute)
 	if err := c.Exec(ctx, "CREATE DATABASE s", "CREATE TABLE s.t (id INT PRIMARY KEY, v INT)", "INSERT INTO s.t VALUES (1, 0)",
 		"CREATE EVENT s.e ON SCHEDULE EVERY 1 SECOND DO UPDATE s.t SET v = v + 1"); err != nil {
 		t.Fatal(err)
@@ -185,7 +186,7 @@ func clientsAndSwitchover(t *testing.T, c *drill.Cluster) {
 		{"XA START 'x'", "UPDATE s.t SET v = v + 1", "XA END 'x'"},
 	} {
 		t.Run(lock[len(lock)-1], func(t *testing.T) {
-			settledRoles(t, c)
+			awaitRoles(t, c)
 			m, err := c.Master(ctx)
 			if err != nil {
 				t.Fatal(err)
@@ -194,7 +195,7 @@ func clientsAndSwitchover(t *testing.T, c *drill.Cluster) {
 				if addr == m.RO && lock[0] != "FLUSH TABLES WITH READ LOCK" {
 					continue
 				}
-				defer hold(t, ctx, c, addr, lock...).Close()
+				defer holdSession(t, ctx, c, addr, lock...).Close()
 			}
 			began := time.Now()
 			if err := drill.Switchover.Break(ctx, c, m); err != nil {
@@ -206,12 +207,12 @@ func clientsAndSwitchover(t *testing.T, c *drill.Cluster) {
 	if err := c.Exec(ctx, "DROP EVENT s.e"); err != nil {
 		t.Fatal(err)
 	}
-	settled(t, c)
+	requireConverged(t, c)
 }
 
-func settledRoles(t *testing.T, c *drill.Cluster) {
+func awaitRoles(t *testing.T, c *drill.Cluster) {
 	t.Helper()
-	if err := c.WaitRoles(limit(t, 2*time.Minute)); err != nil {
+	if err := c.WaitRoles(timeout(t, 2*time.Minute)); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -40,7 +40,7 @@ type autoNode struct {
 const autoPassword = "first password"
 
 func autoNodes(t *testing.T) ([]*autoNode, []string) {
-	dir := keptOnFailure(t)
+	dir := tempDirKeptOnFailure(t)
 	secret, password := filepath.Join(dir, "secret"), filepath.Join(dir, "password")
 	_, err := identity.CreateSecret(secret)
 	noError(t, err)
@@ -76,8 +76,9 @@ func noError(t *testing.T, err error) {
 	}
 }
 
-// startBlank starts the node without an ID. The gate saves the CPU time of initializing MySQL: it
-// begins with what a crash leaves just before the creation of a cluster.
+// startBlank starts the node without an ID. Outside the long suite it saves the CPU time of
+// initializing MySQL: the node starts from the state that a crash leaves just before a cluster is
+// created.
 func (n *autoNode) startBlank() {
 	noError(n.t, os.RemoveAll(n.dir))
 	if !testenv.Long() {
@@ -106,7 +107,7 @@ func (n *autoNode) kill() {
 }
 
 func (n *autoNode) run(args ...string) ([]byte, error) {
-	cmd := exec.CommandContext(limit(n.t, 2*time.Minute), program, args...)
+	cmd := exec.CommandContext(timeout(n.t, 2*time.Minute), program, args...)
 	cmd.Env = n.env
 	out, err := cmd.CombinedOutput()
 	if err != nil {
@@ -115,7 +116,7 @@ func (n *autoNode) run(args ...string) ([]byte, error) {
 	return out, err
 }
 
-// await waits until a probe responds with a text.
+// await waits until the response of a health probe contains text.
 func (n *autoNode) await(path, text string) {
 	n.t.Helper()
 	client := &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
@@ -142,7 +143,7 @@ func (n *autoNode) query(q string) (count int) {
 	return count
 }
 
-// awaitVoters waits until the nodes are ready and are the only members, and returns their cluster.
+// awaitVoters waits until the nodes are ready and are the only members, and returns the cluster ID.
 func awaitVoters(t *testing.T, nodes []*autoNode, want ...paxos.NodeID) string {
 	t.Helper()
 	for _, n := range nodes {
@@ -189,7 +190,8 @@ func TestNodesFormAndRepairTheirCluster(t *testing.T) {
 	b.await("/readyz", "no_leader")
 	c.await("/readyz", `"ok":false`)
 
-	// One disk returns. With that quorum, the node whose disk is lost replaces its former self.
+	// One disk is restored. With that quorum, the node whose disk is lost replaces its former
+	// member.
 	a.kill()
 	b.kill()
 	noError(t, os.RemoveAll(b.dir))

@@ -10,21 +10,22 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/drill"
 )
 
-// cable leads from an address to a server, until it is cut.
-type cable struct {
+// faultProxy is a TCP proxy to a server that can simulate a network partition.
+type faultProxy struct {
 	to string
 
-	mu    sync.Mutex
-	cut   bool
-	left  int64         // bytes from the server until done is closed; 0: nobody waits
-	snaps bool          // it is cut by itself then
-	done  chan struct{} // see left
-	conns map[net.Conn]bool
-	held  *heldRequest // see hold
+	mu          sync.Mutex
+	cut         bool
+	remaining   int64         // bytes from the server until done is closed; 0 if there is no trigger
+	cutWhenDone bool          // cut the connections when remaining reaches 0
+	done        chan struct{} // see remaining
+	conns       map[net.Conn]bool
+	held        *heldRequest // see hold
 }
 
-// newCable begins to carry. Node nil is this machine.
-func newCable(t *testing.T, n *drill.Node, addr, to string) *cable {
+// newFaultProxy starts a proxy that listens in the network namespace of n, or of the test process
+// if n is nil.
+func newFaultProxy(t *testing.T, n *drill.Node, addr, to string) *faultProxy {
 	t.Helper()
 	ln, err := net.Listen("tcp", addr)
 	if n != nil {
@@ -33,22 +34,22 @@ func newCable(t *testing.T, n *drill.Node, addr, to string) *cable {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &cable{to: to, conns: map[net.Conn]bool{}}
-	t.Cleanup(func() { _ = ln.Close(); c.set(true) })
+	c := &faultProxy{to: to, conns: map[net.Conn]bool{}}
+	t.Cleanup(func() { _ = ln.Close(); c.setCut(true) })
 	go func() {
 		for {
 			from, err := ln.Accept()
 			if err != nil {
 				return
 			}
-			go c.carry(from)
+			go c.forward(from)
 		}
 	}()
 	return c
 }
 
-// set cuts the cable, or mends it.
-func (c *cable) set(cut bool) {
+// setCut starts or heals the partition.
+func (c *faultProxy) setCut(cut bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.cut = cut
@@ -59,16 +60,16 @@ func (c *cable) set(cut bool) {
 	}
 }
 
-// after closes the channel when so many bytes have come from the server from now on. The cable is cut
-// then if that is wanted.
-func (c *cable) after(size int64, cut bool) <-chan struct{} {
+// after returns a channel that is closed once the server has sent size more bytes. If cut is set,
+// the partition starts at that point.
+func (c *faultProxy) after(size int64, cut bool) <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.left, c.snaps, c.done = size, cut, make(chan struct{})
+	c.remaining, c.cutWhenDone, c.done = size, cut, make(chan struct{})
 	return c.done
 }
 
-func (c *cable) carry(from net.Conn) {
+func (c *faultProxy) forward(from net.Conn) {
 	defer from.Close()
 	to, err := net.Dial("tcp", c.to)
 	if err != nil {
@@ -83,8 +84,8 @@ func (c *cable) carry(from net.Conn) {
 	c.conns[from], c.conns[to] = true, true
 	c.mu.Unlock()
 	done := make(chan struct{}, 2)
-	go func() { _, _ = io.Copy(watched{c, to}, from); done <- struct{}{} }()
-	go func() { _, _ = io.Copy(counted{c, from}, to); done <- struct{}{} }()
+	go func() { _, _ = io.Copy(requestFilter{c, to}, from); done <- struct{}{} }()
+	go func() { _, _ = io.Copy(responseCounter{c, from}, to); done <- struct{}{} }()
 	<-done
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -92,21 +93,21 @@ func (c *cable) carry(from net.Conn) {
 	delete(c.conns, to)
 }
 
-// counted is what a server's bytes are written to.
-type counted struct {
-	c *cable
+// responseCounter counts the bytes from the server, and writes them to the client.
+type responseCounter struct {
+	c *faultProxy
 	net.Conn
 }
 
-func (w counted) Write(b []byte) (int, error) {
+func (w responseCounter) Write(b []byte) (int, error) {
 	w.c.mu.Lock()
-	if w.c.left > 0 {
-		if w.c.left -= int64(len(b)); w.c.left <= 0 {
-			w.c.left = 0
+	if w.c.remaining > 0 {
+		if w.c.remaining -= int64(len(b)); w.c.remaining <= 0 {
+			w.c.remaining = 0
 			close(w.c.done)
-			if w.c.snaps {
+			if w.c.cutWhenDone {
 				w.c.mu.Unlock()
-				w.c.set(true)
+				w.c.setCut(true)
 				return 0, net.ErrClosed
 			}
 		}
@@ -115,14 +116,14 @@ func (w counted) Write(b []byte) (int, error) {
 	return w.Conn.Write(b)
 }
 
-// heldRequest is a request that waits in the cable.
+// heldRequest is a request that the proxy delays.
 type heldRequest struct {
 	text              string
 	reached, released chan struct{}
 }
 
 // hold delays the next unencrypted request that contains text until release is called.
-func (c *cable) hold(text string) (reached <-chan struct{}, release func()) {
+func (c *faultProxy) hold(text string) (reached <-chan struct{}, release func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	h := &heldRequest{text, make(chan struct{}), make(chan struct{})}
@@ -130,13 +131,14 @@ func (c *cable) hold(text string) (reached <-chan struct{}, release func()) {
 	return h.reached, func() { close(h.released) }
 }
 
-// watched is what a client's bytes are written to.
-type watched struct {
-	c *cable
+// requestFilter writes the client's bytes to the server, and delays the request that hold has
+// selected.
+type requestFilter struct {
+	c *faultProxy
 	net.Conn
 }
 
-func (w watched) Write(b []byte) (int, error) {
+func (w requestFilter) Write(b []byte) (int, error) {
 	w.c.mu.Lock()
 	h := w.c.held
 	matches := h != nil && bytes.Contains(b, []byte(h.text))

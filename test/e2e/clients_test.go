@@ -17,7 +17,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
-// clientArgs lead a MySQL client program to a port.
+// clientArgs returns the arguments that connect a MySQL client program to a port.
 func clientArgs(t *testing.T, c *drill.Cluster, addr string) []string {
 	t.Helper()
 	host, port, err := net.SplitHostPort(addr)
@@ -25,7 +25,8 @@ func clientArgs(t *testing.T, c *drill.Cluster, addr string) []string {
 		t.Fatal(err)
 	}
 	conf := filepath.Join(t.TempDir(), "client.cnf")
-	text := fmt.Sprintf("[client]\nhost=%s\nport=%s\nprotocol=tcp\nuser=%s\npassword=%s\nget-server-public-key\n[mysql]\nlocal-infile=1\n", host, port, c.User, c.Password)
+	text := fmt.Sprintf("[client]\nhost=%s\nport=%s\nprotocol=tcp\nuser=%s\npassword=%s\nget-server-public-key\n[mysql]\nlocal-infile=1\n",
+		host, port, c.User, c.Password)
 	if err := os.WriteFile(conf, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -49,10 +50,11 @@ func mysqlClient(t *testing.T, ctx context.Context, c *drill.Cluster, addr, scri
 	return pipe(t, engine.Command(ctx, "mysql", args...), script)
 }
 
-// settled waits until every node has everything, and that it is the same.
-func settled(t *testing.T, c *drill.Cluster) {
+// requireConverged waits until all nodes are healthy and have caught up, and checks that their data
+// is equal.
+func requireConverged(t *testing.T, c *drill.Cluster) {
 	t.Helper()
-	ctx := limit(t, 2*time.Minute)
+	ctx := timeout(t, 2*time.Minute)
 	if err := c.WaitHealthy(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -61,19 +63,21 @@ func settled(t *testing.T, c *drill.Cluster) {
 	}
 }
 
-// What ordinary clients and their tools do. A transaction of 200 MB must not starve the heartbeats of the lease.
+// TestOrdinaryClients runs common client programs and tools. A transaction of 200 MB must not
+// starve the heartbeats that renew the lease.
 func TestOrdinaryClients(t *testing.T) {
 	testenv.OnlyLong(t)
 	t.Parallel()
 	c := start(t, drill.Options{})
-	ctx := limit(t, 5*time.Minute)
+	ctx := timeout(t, 5*time.Minute)
 	for _, n := range c.Nodes { // gh-ost refuses a server that reports another port
 		if port := strings.TrimSpace(mysqlClient(t, ctx, c, n.RW, "select @@global.port")); !strings.HasSuffix(n.RW, ":"+port) {
 			t.Errorf("%s reports the port %s", n.RW, port)
 		}
 	}
-	// No client may lose its connection here. A lease that bulk starves is starved for the
-	// many seconds that 200 MB take; one of 900 ms can also end for want of a processor.
+	// No client may lose its connection here. If bulk traffic starved the heartbeats, it would do
+	// so for the many seconds that 200 MB take, so a longer lease still detects that. A lease of
+	// 900 ms can also expire because of CPU contention.
 	if _, err := c.Run(ctx, "config", "set", "consensus.lease", "4s"); err != nil {
 		t.Fatal(err)
 	}
@@ -89,15 +93,15 @@ func TestOrdinaryClients(t *testing.T) {
 			}
 		}
 	})
-	t.Run("schema, accounts, routines, events, files", func(t *testing.T) { everyday(t, ctx, c) })
-	t.Run("a transaction of 200 MB", func(t *testing.T) { large(t, ctx, c) })
-	t.Run("mysqldump and back", func(t *testing.T) { dump(t, ctx, c) })
+	t.Run("schema, accounts, routines, events, files", func(t *testing.T) { commonStatements(t, ctx, c) })
+	t.Run("a transaction of 200 MB", func(t *testing.T) { largeTransaction(t, ctx, c) })
+	t.Run("mysqldump and back", func(t *testing.T) { dumpAndReload(t, ctx, c) })
 	t.Run("sysbench", func(t *testing.T) { sysbench(t, ctx, c) })
-	t.Run("tests of MySQL's own suite", func(t *testing.T) { fewOfSuite(t, c) })
+	t.Run("tests of MySQL's own suite", func(t *testing.T) { runSuiteSample(t, c) })
 }
 
-// everyday does what applications and their administrators do.
-func everyday(t *testing.T, ctx context.Context, c *drill.Cluster) {
+// commonStatements runs typical statements of applications and administrators.
+func commonStatements(t *testing.T, ctx context.Context, c *drill.Cluster) {
 	file := filepath.Join(t.TempDir(), "rows.csv")
 	var rows strings.Builder
 	for i := range 5000 {
@@ -136,11 +140,11 @@ SELECT COUNT(*), twice(21) FROM item;
 	if got != "5022\t42\n" {
 		t.Errorf("the script printed %q", got)
 	}
-	settled(t, c)
+	requireConverged(t, c)
 }
 
-// large commits one transaction of 200 MB.
-func large(t *testing.T, ctx context.Context, c *drill.Cluster) {
+// largeTransaction commits one transaction of 200 MB.
+func largeTransaction(t *testing.T, ctx context.Context, c *drill.Cluster) {
 	script := `
 CREATE DATABASE big; USE big;
 CREATE TABLE blobs (id INT PRIMARY KEY, v LONGBLOB);
@@ -151,19 +155,19 @@ SELECT COUNT(*), SUM(LENGTH(v)) FROM blobs;
 	if got := mysqlClient(t, ctx, c, c.Nodes[0].RW, script); got != "200\t209715200\n" {
 		t.Errorf("the script printed %q", got)
 	}
-	settled(t, c)
+	requireConverged(t, c)
 }
 
-// dump takes a schema out and in again.
-func dump(t *testing.T, ctx context.Context, c *drill.Cluster) {
+// dumpAndReload dumps a schema with mysqldump, and loads it under another name.
+func dumpAndReload(t *testing.T, ctx context.Context, c *drill.Cluster) {
 	args := append(clientArgs(t, c, c.Nodes[2].RW), "--single-transaction", "--routines", "--triggers", "--set-gtid-purged=OFF", "--no-tablespaces", "shop")
 	text := pipe(t, engine.Command(ctx, "mysqldump", args...), "")
 	mysqlClient(t, ctx, c, c.Nodes[0].RW, "CREATE DATABASE shop2; USE shop2;\n"+text)
 	got := mysqlClient(t, ctx, c, c.Nodes[0].RW, "SELECT (SELECT COUNT(*) FROM shop.item) = (SELECT COUNT(*) FROM shop2.item);")
 	if got != "1\n" {
-		t.Errorf("the copy has another number of rows: %q", got)
+		t.Errorf("the copy has a different number of rows: %q", got)
 	}
-	settled(t, c)
+	requireConverged(t, c)
 }
 
 func sysbench(t *testing.T, ctx context.Context, c *drill.Cluster) {
@@ -178,12 +182,13 @@ func sysbench(t *testing.T, ctx context.Context, c *drill.Cluster) {
 	for _, step := range [][]string{
 		{"oltp_read_write", "prepare"}, {"oltp_read_write", "run"}, {"oltp_insert", "run"}, {"oltp_point_select", "run"},
 	} {
-		args := []string{step[0], "--db-driver=mysql", "--mysql-host=" + host, "--mysql-port=" + port, "--mysql-user=" + c.User, "--mysql-password=" + c.Password,
+		args := []string{step[0], "--db-driver=mysql", "--mysql-host=" + host,
+			"--mysql-port=" + port, "--mysql-user=" + c.User, "--mysql-password=" + c.Password,
 			"--tables=2", "--table-size=2000", "--threads=8", "--time=3", step[1]}
 		out, err := tool.Command(ctx, args...).CombinedOutput()
 		if err != nil {
 			t.Fatalf("sysbench %s %s: %v: %s", step[0], step[1], err, out)
 		}
 	}
-	settled(t, c)
+	requireConverged(t, c)
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// start brings up a cluster that serves, and stops it when the test ends. It skips the test if the
-// options need privileges that the user lacks.
+// start starts a cluster, waits until it serves clients, and stops it when the test ends. It skips
+// the test if the options need privileges that the user lacks.
 func start(t testing.TB, opt drill.Options) *drill.Cluster {
 	t.Helper()
 	if opt.Namespaces && os.Geteuid() != 0 {
@@ -28,7 +28,7 @@ func start(t testing.TB, opt drill.Options) *drill.Cluster {
 			t.Skip(err)
 		}
 	}
-	opt.Dir, opt.Program, opt.Say, opt.Nodes = keptOnFailure(t), cmp.Or(opt.Program, program), t.Logf, cmp.Or(opt.Nodes, 3)
+	opt.Dir, opt.Program, opt.Say, opt.Nodes = tempDirKeptOnFailure(t), cmp.Or(opt.Program, program), t.Logf, cmp.Or(opt.Nodes, 3)
 	opt.BufferPool = cmp.Or(opt.BufferPool, size(drill.SmallBufferPool, ""))
 	c, err := drill.New(opt)
 	if err != nil {
@@ -40,7 +40,7 @@ func start(t testing.TB, opt drill.Options) *drill.Cluster {
 			seedData(t, n)
 		}
 	}
-	if err := c.Start(limit(t, 2*time.Minute)); err != nil {
+	if err := c.Start(timeout(t, 2*time.Minute)); err != nil {
 		t.Fatal(err)
 	}
 	return c
@@ -57,9 +57,9 @@ func seedData(t testing.TB, n *drill.Node) {
 	}
 }
 
-// keptOnFailure returns a temporary directory whose path is short enough for Unix sockets. It is
+// tempDirKeptOnFailure returns a temporary directory whose path is short enough for Unix sockets. It is
 // removed only if the test passes.
-func keptOnFailure(t testing.TB) string {
+func tempDirKeptOnFailure(t testing.TB) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "phx")
 	if err != nil {

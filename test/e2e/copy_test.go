@@ -13,36 +13,37 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// slowCopy gives a test the time to break a copy.
+// slowCopy throttles clones, so that a test has time to interrupt one.
 const slowCopy = smallLog + "[copy]\nrate = \"16MiB\"\n"
 
-// lose stops a node, takes its server's data away, and starts it again: what it needs
-// is not in any log any more.
-func lose(t *testing.T, n *drill.Node) {
+// wipeData kills a node, deletes its MySQL data directory, and restarts it. The transactions that
+// it needs are no longer in any log.
+func wipeData(t *testing.T, n *drill.Node) {
 	t.Helper()
-	damaged(t, n, os.RemoveAll)
+	restartWithDamage(t, n, os.RemoveAll)
 }
 
-// donorOf waits until a node gets data, at least some, and returns whose.
-func donorOf(t *testing.T, c *drill.Cluster, n *drill.Node, not ...*drill.Node) *drill.Node {
+// awaitDonor waits until a node has cloned at least 1 MiB from a donor that is not excluded, and
+// returns that donor.
+func awaitDonor(t *testing.T, c *drill.Cluster, n *drill.Node, excluded ...*drill.Node) *drill.Node {
 	t.Helper()
 	var donor *drill.Node
-	err := drill.Eventually(limit(t, 3*time.Minute), func() error {
+	err := drill.Eventually(timeout(t, 3*time.Minute), func() error {
 		m, err := n.Self(context.Background())
 		if err != nil {
 			return err
 		}
 		if m.Copy == nil || m.Copy.Phase != "copying" || m.Copy.Bytes < 1<<20 {
-			return fmt.Errorf("node %d gets no copy: %+v %+v", n.ID, m.Copy, m.Problems)
+			return fmt.Errorf("node %d is not cloning: %+v %+v", n.ID, m.Copy, m.Problems)
 		}
 		for _, o := range c.Nodes {
 			if o.ID == int(m.Copy.Donor) {
 				donor = o
 			}
 		}
-		for _, o := range not {
+		for _, o := range excluded {
 			if o == donor {
-				return fmt.Errorf("node %d copies from node %d", n.ID, o.ID)
+				return fmt.Errorf("node %d is cloning node %d", n.ID, o.ID)
 			}
 		}
 		return nil
@@ -53,51 +54,51 @@ func donorOf(t *testing.T, c *drill.Cluster, n *drill.Node, not ...*drill.Node) 
 	return donor
 }
 
-// TestACopyThatIsInterrupted begins again by itself: the donor's server is killed, then
-// the donor with its agent, then the node that gets it. With no other follower the
-// master gives its data.
-func TestACopyThatIsInterrupted(t *testing.T) {
+// TestInterruptedCloneRestarts kills the donor's mysqld, then the donor's mysqld and agent, and
+// then the recipient. The clone restarts automatically each time. If no other follower is
+// available, the master is the donor.
+func TestInterruptedCloneRestarts(t *testing.T) {
 	testenv.OnlyLong(t)
 	c := start(t, drill.Options{Extra: slowCopy})
-	ctx := limit(t, 5*time.Minute)
+	ctx := timeout(t, 5*time.Minute)
 	w := load(t, c)
-	fill(t, c, 20)
+	fillAndPurgeLog(t, c, 20)
 	master, err := c.Master(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
-	needy := other(c, master)
-	lose(t, needy)
-	donor := donorOf(t, c, needy)
+	recipient := otherNode(c, master)
+	wipeData(t, recipient)
+	donor := awaitDonor(t, c, recipient)
 	if donor == master {
-		t.Errorf("the master gives its data although node %d could", other(c, master, needy).ID)
+		t.Errorf("the master is the donor although node %d is available", otherNode(c, master, recipient).ID)
 	}
 	if err := donor.KillServer(); err != nil {
 		t.Fatal(err)
 	}
-	if donor = donorOf(t, c, needy); donor == master {
-		t.Log("the master gives its data while the follower comes back")
+	if donor = awaitDonor(t, c, recipient); donor == master {
+		t.Log("the master is the donor while the follower restarts")
 	} else if err := donor.KillAll(); err != nil {
 		t.Fatal(err)
 	}
-	if donor = donorOf(t, c, needy, other(c, master, needy)); donor != master {
-		t.Errorf("node %d gives its data, want the master", donor.ID)
+	if donor = awaitDonor(t, c, recipient, otherNode(c, master, recipient)); donor != master {
+		t.Errorf("node %d is the donor, want the master", donor.ID)
 	}
-	if err := needy.KillAll(); err != nil {
+	if err := recipient.KillAll(); err != nil {
 		t.Fatal(err)
 	}
-	if third := other(c, master, needy); !third.Running() {
+	if third := otherNode(c, master, recipient); !third.Running() {
 		if err := third.Start(); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := needy.Start(); err != nil {
+	if err := recipient.Start(); err != nil {
 		t.Fatal(err)
 	}
-	restored(t, "copy interrupted three times", needy, 1)
-	gone(t, ctx, filepath.Join(needy.Dir(), "mysqld", "data.old"))
-	if _, err := os.Stat(filepath.Join(needy.Dir(), "mysqld", "data.copy")); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("parts of a copy are left: %v", err)
+	awaitRebuilt(t, "copy interrupted three times", recipient, 1)
+	awaitRemoved(t, ctx, filepath.Join(recipient.Dir(), "mysqld", "data.old"))
+	if _, err := os.Stat(filepath.Join(recipient.Dir(), "mysqld", "data.copy")); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("a partial clone remains: %v", err)
 	}
-	judge(t, c, w)
+	verifyWorkload(t, c, w)
 }

@@ -15,22 +15,22 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// stopwatch commits small transactions on the master, one after the other on each of a
-// few connections, and keeps how long each took.
-type stopwatch struct {
+// latencyProbe commits small transactions on the master, sequentially on each of a few connections,
+// and records their latencies.
+type latencyProbe struct {
 	mu   sync.Mutex
 	took []time.Duration
 	wg   sync.WaitGroup
 	stop func() // ends the writers
 }
 
-func startStopwatch(t *testing.T, c *drill.Cluster, master *drill.Node, writers int) *stopwatch {
+func startLatencyProbe(t *testing.T, c *drill.Cluster, master *drill.Node, writers int) *latencyProbe {
 	t.Helper()
-	if err := c.Exec(limit(t, time.Minute), "CREATE DATABASE watch", "CREATE TABLE watch.t (id INT PRIMARY KEY AUTO_INCREMENT, v VARCHAR(100))"); err != nil {
+	if err := c.Exec(timeout(t, time.Minute), "CREATE DATABASE watch", "CREATE TABLE watch.t (id INT PRIMARY KEY AUTO_INCREMENT, v VARCHAR(100))"); err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	s := &stopwatch{}
+	s := &latencyProbe{}
 	for range writers {
 		db, err := c.Open(master.RW, "watch")
 		if err != nil {
@@ -51,7 +51,7 @@ func startStopwatch(t *testing.T, c *drill.Cluster, master *drill.Node, writers 
 	return s
 }
 
-func (s *stopwatch) note(d time.Duration, err error) {
+func (s *latencyProbe) note(d time.Duration, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err == nil {
@@ -59,8 +59,8 @@ func (s *stopwatch) note(d time.Duration, err error) {
 	}
 }
 
-// lap returns the percentiles since the last one, and how many commits there were.
-func (s *stopwatch) lap() (p50, p99 time.Duration, n int) {
+// lap returns the latency percentiles and the number of commits since the previous call.
+func (s *latencyProbe) lap() (p50, p99 time.Duration, n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	ds := s.took
@@ -72,11 +72,11 @@ func (s *stopwatch) lap() (p50, p99 time.Duration, n int) {
 	return ds[len(ds)/2], ds[len(ds)*99/100], len(ds)
 }
 
-// copyCost is how TestCopyCost measures; see there.
+// copyCost holds the parameters of TestCopyCost.
 type copyCost struct {
 	rounds, megabytes int
 	rate              string
-	quiet             time.Duration // the length of a lap without a copy
+	quiet             time.Duration // the length of a measurement without a clone
 }
 
 func copyCostOf(t *testing.T) copyCost {
@@ -99,7 +99,7 @@ func copyCostOf(t *testing.T) copyCost {
 	return o
 }
 
-// lap is what was measured in a stretch of time.
+// lap holds the results of one measurement interval.
 type lap struct {
 	p50, p99 time.Duration
 	rate     float64 // commits per second
@@ -109,8 +109,8 @@ func (l lap) String() string {
 	return fmt.Sprintf("p50 %v, p99 %v, %.0f commits/s", l.p50.Round(10*time.Microsecond), l.p99.Round(10*time.Microsecond), l.rate)
 }
 
-// measure returns the lap that ends when done returns.
-func (s *stopwatch) measure(done func()) lap {
+// measure returns the results for the interval in which done runs.
+func (s *latencyProbe) measure(done func()) lap {
 	s.lap()
 	began := time.Now()
 	done()
@@ -118,7 +118,7 @@ func (s *stopwatch) measure(done func()) lap {
 	return lap{p50, p99, float64(n) / time.Since(began).Seconds()}
 }
 
-// medianLap takes the median of each figure by itself.
+// medianLap returns the median of each figure separately.
 func medianLap(ls []lap) lap {
 	mid := func(f func(lap) float64) float64 {
 		var v []float64
@@ -135,18 +135,18 @@ func medianLap(ls []lap) lap {
 	}
 }
 
-// over returns the ratios of two laps, as text.
-func (l lap) over(o lap) string {
+// ratios formats the figures of l relative to those of o.
+func (l lap) ratios(o lap) string {
 	return fmt.Sprintf("p50 x%.2f, p99 x%.2f, commits/s x%.2f", float64(l.p50)/float64(o.p50), float64(l.p99)/float64(o.p99), l.rate/o.rate)
 }
 
-// phase waits while a node's new data are in a phase.
-func phase(t *testing.T, ctx context.Context, n *drill.Node, name string) {
+// awaitPhaseEnd waits until a node's clone has left the named phase.
+func awaitPhaseEnd(t *testing.T, ctx context.Context, n *drill.Node, name string) {
 	t.Helper()
 	err := drill.Eventually(ctx, func() error {
 		m, err := n.Self(ctx)
 		if err == nil && m.Copy != nil && m.Copy.Phase == name {
-			err = fmt.Errorf("node %d is at it: %+v", n.ID, *m.Copy)
+			err = fmt.Errorf("node %d is still in the phase: %+v", n.ID, *m.Copy)
 		}
 		return err
 	})
@@ -155,8 +155,8 @@ func phase(t *testing.T, ctx context.Context, n *drill.Node, name string) {
 	}
 }
 
-// why prints what a node's log says of copies that did not come about.
-func why(t *testing.T, n *drill.Node) {
+// logCloneFailures prints the lines of a node's log about clones that failed.
+func logCloneFailures(t *testing.T, n *drill.Node) {
 	t.Helper()
 	b, err := os.ReadFile(n.Log())
 	if err != nil {
@@ -169,46 +169,46 @@ func why(t *testing.T, n *drill.Node) {
 	}
 }
 
-// TestCopyCost prints what a running copy costs those who commit on the master. It
-// judges nothing: figures of one machine say little, ratios of one run more. Laps without
-// and with a copy alternate, so that what changes slowly hits both alike.
-// PHX_COPY_ROUNDS is how often (3), PHX_COPY_MB the size of the data besides the server's
-// own (200), PHX_COPY_RATE what the donor may give ("16MiB").
+// TestCopyCost prints the effect of a running clone on commits on the master. It asserts nothing:
+// absolute figures depend on the machine, and ratios within one run are more meaningful. Intervals
+// with and without a clone alternate, so that slow drift affects both equally. PHX_COPY_ROUNDS is
+// the number of rounds (3), PHX_COPY_MB the amount of data in addition to MySQL's own (200), and
+// PHX_COPY_RATE the donor's rate limit ("16MiB").
 func TestCopyCost(t *testing.T) {
 	testenv.OnlyLong(t)
 	o := copyCostOf(t)
 	c := start(t, drill.Options{Extra: smallLog + fmt.Sprintf("[copy]\nrate = %q\n", o.rate)})
-	ctx := limit(t, 10*time.Minute+time.Duration(o.rounds)*3*time.Minute)
+	ctx := timeout(t, 10*time.Minute+time.Duration(o.rounds)*3*time.Minute)
 	master, err := c.Master(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := startStopwatch(t, c, master, 4)
-	fill(t, c, 8)
-	grow(t, c, o.megabytes)
-	needy := other(c, master)
+	w := startLatencyProbe(t, c, master, 4)
+	fillAndPurgeLog(t, c, 8)
+	writeMegabytes(t, c, o.megabytes)
+	recipient := otherNode(c, master)
 	var without, with []lap
 	quiet := func() {
-		serving(t, c)
+		awaitServing(t, c)
 		without = append(without, w.measure(func() { <-time.After(o.quiet) })) // the length of a measurement
 		t.Logf("without a copy: %v", without[len(without)-1])
 	}
 	for round := range o.rounds {
 		quiet()
-		lose(t, needy)
-		donor := donorOf(t, c, needy)
+		wipeData(t, recipient)
+		donor := awaitDonor(t, c, recipient)
 		began := time.Now()
-		with = append(with, w.measure(func() { phase(t, ctx, needy, "copying") }))
+		with = append(with, w.measure(func() { awaitPhaseEnd(t, ctx, recipient, "copying") }))
 		who := "a follower"
 		if donor == master {
 			who = "THE MASTER"
-			why(t, needy)
+			logCloneFailures(t, recipient)
 		}
 		t.Logf("with a copy of node %d, %s, in %v: %v", donor.ID, who, time.Since(began).Round(time.Millisecond), with[round])
-		restored(t, "round "+strconv.Itoa(round+1), needy, round+1)
+		awaitRebuilt(t, "round "+strconv.Itoa(round+1), recipient, round+1)
 	}
 	quiet()
 	t.Logf("medians of %d laps without: %v", len(without), medianLap(without))
 	t.Logf("medians of %d laps with a copy: %v", len(with), medianLap(with))
-	t.Logf("with a copy over without: %s", medianLap(with).over(medianLap(without)))
+	t.Logf("with a copy over without: %s", medianLap(with).ratios(medianLap(without)))
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/errcode"
 )
 
-// deadlocksInCascades makes a statement with autocommit wait for the second child of a parent, and has a
+// deadlocksInCascades makes an autocommit statement wait for the second child of a parent, and has a
 // larger transaction close the cycle. The statement must fail, and leave no change on any member.
 func deadlocksInCascades(t *testing.T, c *drill.Cluster) {
 	for _, test := range []struct {
@@ -26,7 +26,7 @@ func deadlocksInCascades(t *testing.T, c *drill.Cluster) {
 		{"continued", "UPDATE parent SET k = k + 1000 WHERE k < 4", true},
 		{"large", "DELETE FROM parent WHERE k < 5", true},
 	} {
-		ctx, schema := limit(t, time.Minute), "deadlock_"+test.name
+		ctx, schema := timeout(t, time.Minute), "deadlock_"+test.name
 		m := master(t, c, ctx)
 		db, err := c.Open(c.Nodes[len(test.name)%len(c.Nodes)].RW, "", multiStatements)
 		victim, other := sessionOn(t, ctx, db, err, schema), sessionOn(t, ctx, db, err, schema)
@@ -43,7 +43,8 @@ func deadlocksInCascades(t *testing.T, c *drill.Cluster) {
 			result <- err
 		}()
 		testenv.Eventually(t, "the cascade waits", func() (waits bool) {
-			return other.QueryRowContext(ctx, "SELECT count > 0 FROM information_schema.innodb_metrics WHERE name = 'lock_row_lock_current_waits'").Scan(&waits) == nil && waits
+			return other.QueryRowContext(ctx,
+				"SELECT count > 0 FROM information_schema.innodb_metrics WHERE name = 'lock_row_lock_current_waits'").Scan(&waits) == nil && waits
 		})
 		if _, err := other.ExecContext(ctx, "DO (SELECT k FROM child WHERE id = 1 FOR UPDATE); ROLLBACK"); err != nil && !test.restarts {
 			t.Fatal(err)
@@ -51,16 +52,18 @@ func deadlocksInCascades(t *testing.T, c *drill.Cluster) {
 		if err := <-result; !errcode.Is(err, 1213) {
 			t.Errorf("%s: got %v, want a deadlock", test.name, err)
 		}
-		membersAnswer(t, ctx, c, schema, "SELECT SUM(k), (SELECT GROUP_CONCAT(id, ':', k ORDER BY id) FROM child) FROM parent", "{10 true}{1:2,2:2,3:3 true}")
+		checkResultOnMembers(t, ctx, c, schema,
+			"SELECT SUM(k), (SELECT GROUP_CONCAT(id, ':', k ORDER BY id) FROM child) FROM parent", "{10 true}{1:2,2:2,3:3 true}")
 		if !test.restarts && master(t, c, ctx) != m {
 			t.Errorf("%s: the master has changed\n%s", test.name, m.LogTail())
 		}
 	}
 }
 
-// omittedFullTextRows compares the warning with what InnoDB does.
+// omittedFullTextRows checks that the master warns exactly when InnoDB omits a row from a FULLTEXT
+// index.
 func omittedFullTextRows(t *testing.T, c *drill.Cluster) {
-	ctx := limit(t, time.Minute)
+	ctx := timeout(t, time.Minute)
 	m := master(t, c, ctx)
 	db, err := c.Open(m.RW, "", multiStatements)
 	conn := sessionOn(t, ctx, db, err, "omitted")

@@ -15,14 +15,14 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// TestDisks has one cluster bear what disks do. They forget what was not synced when
-// the power fails; what was acknowledged is there all the same. They stick and fill up;
-// then somebody else is master, and the old one says why.
+// TestDisks injects disk faults into one cluster. A power failure discards unsynced writes, but no
+// acknowledged transaction is lost. If a disk stalls or fills up, another node becomes the master,
+// and the old master reports the reason.
 func TestDisks(t *testing.T) {
 	t.Parallel()
 	s := share(t, drill.Options{Disks: true})
 	for _, f := range []drill.Fault{drill.MasterLosesPower, drill.AllLosePower} {
-		s.run(f.Name, func(t *testing.T, c *drill.Cluster) { endure(t, c, f, 1) })
+		s.run(f.Name, func(t *testing.T, c *drill.Cluster) { injectUnderLoad(t, c, f, 1) })
 	}
 	for _, k := range []struct {
 		fault   drill.Fault
@@ -31,16 +31,17 @@ func TestDisks(t *testing.T) {
 		{drill.MasterLogSticks, "log_stalled"},
 		{drill.MasterDataSticks, "data_stalled"},
 		{drill.MasterDataFills, "data_disk_full"},
-		{drill.MasterLogFills, "disk_low"}, // it gives way before its log is full
+		{drill.MasterLogFills, "disk_low"}, // the master steps down before its log disk is full
 	} {
-		s.run(k.fault.Name, func(t *testing.T, c *drill.Cluster) { yields(t, c, k.fault, k.problem) })
+		s.run(k.fault.Name, func(t *testing.T, c *drill.Cluster) { failOverOnDiskFault(t, c, k.fault, k.problem) })
 	}
 }
 
-// yields breaks a disk of the master under load. Another node must become master while
-// the disk is broken, and the old one say why it is not; once the disk is well, all are.
-func yields(t *testing.T, c *drill.Cluster, f drill.Fault, problem string) {
-	ctx := limit(t, 4*time.Minute)
+// failOverOnDiskFault injects a fault into a disk of the master under load. Another node must
+// become the master while the fault lasts, and the old master must report the problem. After the
+// disk recovers, all nodes must be healthy.
+func failOverOnDiskFault(t *testing.T, c *drill.Cluster, f drill.Fault, problem string) {
+	ctx := timeout(t, 4*time.Minute)
 	w := load(t, c)
 	old, err := c.Master(ctx)
 	if err != nil {
@@ -50,33 +51,33 @@ func yields(t *testing.T, c *drill.Cluster, f drill.Fault, problem string) {
 	if err := f.Break(ctx, c, old); err != nil {
 		t.Fatal(err)
 	}
-	if err := drill.Eventually(limitOf(t, ctx, 2*time.Minute), func() error { return c.MasterBesides(ctx, old) }); err != nil {
+	if err := drill.Eventually(withTimeout(t, ctx, 2*time.Minute), func() error { return c.MasterBesides(ctx, old) }); err != nil {
 		t.Fatalf("%v\n%s", err, old.LogTail())
 	}
 	t.Logf("another master after %v", time.Since(began).Round(10*time.Millisecond))
-	if err := drill.Eventually(ctx, func() error { return says(ctx, old, problem) }); err != nil {
+	if err := drill.Eventually(ctx, func() error { return reportsProblem(ctx, old, problem) }); err != nil {
 		t.Error(err)
 	}
 	if err := w.WaitAck(ctx, time.Now()); err != nil {
 		t.Error(err)
 	}
-	mended := time.Now()
+	healed := time.Now()
 	if err := f.Mend(ctx, c, old); err != nil {
 		t.Fatal(err)
 	}
-	judge(t, c, w)
-	t.Logf("all well %v after the mend", time.Since(mended).Round(10*time.Millisecond))
+	verifyWorkload(t, c, w)
+	t.Logf("all nodes healthy %v after the disk recovered", time.Since(healed).Round(10*time.Millisecond))
 }
 
-// says checks that a node names a problem, with a hint.
-func says(ctx context.Context, n *drill.Node, problem string) error {
+// reportsProblem checks that a node reports the named problem with a reason and a hint.
+func reportsProblem(ctx context.Context, n *drill.Node, problem string) error {
 	m, err := n.Self(ctx)
 	if err != nil {
 		return err
 	}
 	i := slices.IndexFunc(m.Problems, func(p api.Problem) bool { return p.Name == problem })
 	if i < 0 {
-		return fmt.Errorf("node %d does not say %s: %v", n.ID, problem, m.Problems)
+		return fmt.Errorf("node %d does not report %s: %v", n.ID, problem, m.Problems)
 	}
 	if m.Problems[i].Hint == "" || m.Problems[i].Reason == "" {
 		return errors.New(problem + " has no reason or no hint")
@@ -86,12 +87,12 @@ func says(ctx context.Context, n *drill.Node, problem string) error {
 
 var (
 	diskRounds = flag.Int("disk-rounds", 0, "rounds of TestPowerCuts; without it, four in the long suite")
-	diskSeed   = flag.Uint64("disk-seed", 1, "what TestPowerCuts draws its first round from")
+	diskSeed   = flag.Uint64("disk-seed", 1, "seed of the first round of TestPowerCuts")
 )
 
-// TestPowerCuts cuts the power of all nodes at once, again and again, under load. A part
-// of what was not synced survives, by chance. They come back in every order; any majority
-// serves before the last one is there, the old master or not, and nothing is lost.
+// TestPowerCuts repeatedly cuts the power of all nodes at once, under load. A random part of the
+// unsynced writes survives. The nodes restart in random order. Any majority, with or without the
+// old master, must serve before the last node is back, and no acknowledged write may be lost.
 func TestPowerCuts(t *testing.T) {
 	rounds, first := *diskRounds, *diskSeed
 	if rounds == 0 {
@@ -105,26 +106,26 @@ func TestPowerCuts(t *testing.T) {
 	}
 }
 
-func powerCut(t *testing.T, c *drill.Cluster, dice *rand.Rand, round int) {
-	ctx := limit(t, 4*time.Minute)
+func powerCut(t *testing.T, c *drill.Cluster, random *rand.Rand, round int) {
+	ctx := timeout(t, 4*time.Minute)
 	w := load(t, c)
 	old, err := c.Master(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The moment of the cut is some moment of the load.
-	for range 1 + dice.IntN(20) {
+	// Cut the power at a random point of the workload.
+	for range 1 + random.IntN(20) {
 		if err := w.WaitAck(ctx, time.Now()); err != nil {
 			t.Fatal(err)
 		}
 	}
 	order := slices.Clone(c.Nodes)
-	dice.Shuffle(len(order), func(i, j int) { order[i], order[j] = order[j], order[i] })
-	if round%2 == 0 { // the old master stays away longest
+	random.Shuffle(len(order), func(i, j int) { order[i], order[j] = order[j], order[i] })
+	if round%2 == 0 { // the old master restarts last
 		i := slices.Index(order, old)
 		order = append(slices.Delete(order, i, i+1), old)
 	}
-	chance := dice
+	chance := random
 	if round%4 == 3 {
 		chance = nil
 	}
@@ -144,5 +145,5 @@ func powerCut(t *testing.T, c *drill.Cluster, dice *rand.Rand, round int) {
 		}
 		t.Logf("master was node %d; nodes %d and %d serve after %v", old.ID, order[0].ID, n.ID, time.Since(began).Round(10*time.Millisecond))
 	}
-	judge(t, c, w)
+	verifyWorkload(t, c, w)
 }

@@ -18,8 +18,9 @@ import (
 	"github.com/phxsql/phxsql/internal/recovery/archive"
 )
 
-// elsewhere returns nodes with copies of the disks of stopped nodes, on other hosts that list each other.
-func elsewhere(t *testing.T, nodes []*autoNode, hosts []string, offset byte) ([]*autoNode, []string) {
+// copyToOtherHosts copies the disks of stopped nodes, and returns nodes that use the copies on
+// other hosts and list each other as members.
+func copyToOtherHosts(t *testing.T, nodes []*autoNode, hosts []string, offset byte) ([]*autoNode, []string) {
 	var others, pairs []string
 	for _, h := range hosts {
 		ip := net.ParseIP(h).To4()
@@ -59,8 +60,8 @@ func startNodes(nodes []*autoNode) {
 	}
 }
 
-// says runs a command, and requires a text in its output whether or not it succeeds.
-func (n *autoNode) says(text string, args ...string) {
+// requireOutput runs a command, and requires a text in its output whether or not it succeeds.
+func (n *autoNode) requireOutput(text string, args ...string) {
 	n.t.Helper()
 	if out, _ := n.run(args...); !strings.Contains(string(out), text) {
 		n.t.Fatalf("%v: want %q, got %s", args, text, out)
@@ -95,17 +96,17 @@ func TestCopiedDisksAreForkedOrMoved(t *testing.T) {
 		noError(t, err)
 	}
 	stopNodes(t, nodes)
-	nodes[0].says("--same-host", "fork", "--from", original)
-	copies, _ := elsewhere(t, nodes, hosts, 0x40)
-	copies[0].says("node.data_dir: belongs to the member at", "config", "check", "")
+	nodes[0].requireOutput("--same-host", "fork", "--from", original)
+	copies, _ := copyToOtherHosts(t, nodes, hosts, 0x40)
+	copies[0].requireOutput("node.data_dir: belongs to the member at", "config", "check", "")
 	startNodes(nodes)
 	awaitVoters(t, nodes, 1, 2, 3)
 
 	// The copies run only as a separate cluster, which leaves the original and its backups alone.
 	for i, c := range copies {
-		c.says("phxsql fork --from "+original, "server")
-		c.says("is still up", "member", "move", "--from", hosts[i])
-		c.says("not OTHER", "fork", "--from", "OTHER")
+		c.requireOutput("phxsql fork --from "+original, "server")
+		c.requireOutput("is still up", "member", "move", "--from", hosts[i])
+		c.requireOutput("not OTHER", "fork", "--from", "OTHER")
 		for range 2 {
 			_, err := c.run("fork", "--from", original)
 			noError(t, err)
@@ -127,16 +128,16 @@ func TestCopiedDisksAreForkedOrMoved(t *testing.T) {
 		t.Fatalf("the target holds backups of %v: %v", clusters, err)
 	}
 	for _, c := range copies {
-		c.says("Nothing was changed", "fork", "--from", original)
+		c.requireOutput("Nothing was changed", "fork", "--from", original)
 		noError(t, os.RemoveAll(c.dir))
 	}
 
 	// All members move at once, and the cluster stays the same.
 	stopNodes(t, nodes)
-	moved, newHosts := elsewhere(t, nodes, hosts, 0x80)
+	moved, newHosts := copyToOtherHosts(t, nodes, hosts, 0x80)
 	for i, n := range moved {
-		n.says("is now at", "member", "move", "--from", hosts[i])
-		n.says("Nothing was changed", "member", "move", "--from", hosts[i])
+		n.requireOutput("is now at", "member", "move", "--from", hosts[i])
+		n.requireOutput("Nothing was changed", "member", "move", "--from", hosts[i])
 		n.start()
 	}
 	if awaitVoters(t, moved, 1, 2, 3) != original || moved[1].query("SELECT COUNT(*) FROM d.t") != 1 {
@@ -164,16 +165,16 @@ func TestCopiedDisksAreForkedOrMoved(t *testing.T) {
 	moved[0].await("/readyz", "creation_refused")
 }
 
-// Nobody who is up can know that the disk was reverted, so a second history begins. The member with the
-// first one is fenced when it returns.
+// No running member can detect that the disk was reverted, so a second history begins. The member
+// with the first history is fenced when it returns.
 func TestConflictingHistoryIsFenced(t *testing.T) {
 	testenv.OnlyLong(t)
 	t.Parallel()
 	c := start(t, drill.Options{Nodes: 3})
-	ctx := limit(t, 10*time.Minute)
+	ctx := timeout(t, 10*time.Minute)
 	noError(t, c.Exec(ctx, "CREATE DATABASE d", "CREATE TABLE d.t (id INT PRIMARY KEY)"))
-	first, reverted, behind := c.Nodes[0], c.Nodes[1], c.Nodes[2]
-	noError(t, behind.KillAll())
+	first, reverted, lagging := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+	noError(t, lagging.KillAll())
 	snapshot := reverted.Dir() + ".snapshot"
 	noError(t, drill.SaveDisk(ctx, reverted, snapshot))
 	noError(t, reverted.Start())
@@ -181,7 +182,7 @@ func TestConflictingHistoryIsFenced(t *testing.T) {
 	noError(t, first.Stop(ctx))
 	noError(t, drill.RevertDisk(ctx, reverted, snapshot))
 	noError(t, reverted.Start())
-	noError(t, behind.Start())
+	noError(t, lagging.Start())
 	noError(t, drill.Eventually(ctx, func() error { return c.Exec(ctx, "REPLACE INTO d.t VALUES (2)") }))
 
 	unaware := first.Dir() + ".snapshot"
@@ -207,7 +208,7 @@ func TestConflictingHistoryIsFenced(t *testing.T) {
 
 	// Its history can be continued as a separate cluster.
 	noError(t, reverted.KillAll())
-	noError(t, behind.KillAll())
+	noError(t, lagging.KillAll())
 	if out, err := exec.Command(program, "fork", "--config", first.Config(), "--from", st.Cluster, "--same-host").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}

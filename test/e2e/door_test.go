@@ -13,7 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/drill"
 )
 
-// login runs a query as an account made for a test, and returns what the client says.
+// login runs a query as a test account, and returns the client's output.
 func login(ctx context.Context, c *drill.Cluster, addr, user, query string, args ...string) (string, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -26,27 +26,29 @@ func login(ctx context.Context, c *drill.Cluster, addr, user, query string, args
 	return strings.TrimSpace(string(out)), err
 }
 
-// TestFrontDoor: accounts mean what they say at every port, one CA file verifies all nodes,
-// and a client that cannot give its whole password gets in after each change of the servers.
-func TestFrontDoor(t *testing.T) {
+// TestClientAuthenticationOnAllPorts checks that host and TLS restrictions of accounts are enforced
+// on every port, and that one CA file verifies all nodes. A client that cannot do full
+// authentication, because it uses neither TLS nor the public key, can still log in after a
+// switchover and after a restart.
+func TestClientAuthenticationOnAllPorts(t *testing.T) {
 	t.Parallel()
-	c := start(t, drill.Options{Extra: steady + smallLog})
-	ctx := limit(t, 4*time.Minute)
+	c := start(t, drill.Options{Extra: longLease + smallLog})
+	ctx := timeout(t, 4*time.Minute)
 	if err := c.Exec(ctx, "CREATE USER near@'127.0.0.%' IDENTIFIED BY 'Xx-12345'", "CREATE USER far@'10.9.%' IDENTIFIED BY 'Xx-12345'",
 		"CREATE USER inside@localhost IDENTIFIED BY 'Xx-12345'", "CREATE USER safe@'%' IDENTIFIED BY 'Xx-12345' REQUIRE SSL"); err != nil {
 		t.Fatal(err)
 	}
-	settled(t, c)
-	oneAuthority(t, ctx, c, "at first")
+	requireConverged(t, c)
+	checkSharedCA(t, ctx, c, "at first")
 	for _, n := range c.Nodes {
 		for _, addr := range []string{n.RW, n.RO} {
 			for _, user := range []string{"far", "inside"} {
 				if out, err := login(ctx, c, addr, user, "SELECT USER()"); err == nil {
-					t.Errorf("%s was let in at %s: %q", user, addr, out)
+					t.Errorf("%s could log in at %s: %q", user, addr, out)
 				}
 			}
 			if out, err := login(ctx, c, addr, "safe", "SELECT 1", "--ssl-mode=DISABLED", "--get-server-public-key"); err == nil {
-				t.Errorf("an account that requires TLS was let in without at %s: %q", addr, out)
+				t.Errorf("an account that requires TLS could log in without TLS at %s: %q", addr, out)
 			}
 		}
 	}
@@ -72,27 +74,28 @@ func TestFrontDoor(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	settled(t, c)
+	requireConverged(t, c)
 	plain("after a restart of all nodes")
-	oneAuthority(t, ctx, c, "after a restart of all nodes")
-	sessions(t, ctx, c)
+	checkSharedCA(t, ctx, c, "after a restart of all nodes")
+	listAndEndSessions(t, ctx, c)
 	master, err := c.Master(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
-	fill(t, c, 20) // no log is whole any more
-	n := other(c, master)
-	damaged(t, n, overwriteSystemTablespace)
-	restored(t, "data damaged", n, 1)
+	fillAndPurgeLog(t, c, 20) // the start of every log is purged
+	n := otherNode(c, master)
+	restartWithDamage(t, n, overwriteSystemTablespace)
+	awaitRebuilt(t, "data damaged", n, 1)
 	if b, err := os.ReadFile(n.Log()); err != nil || !bytes.Contains(b, []byte(`"copy complete"`)) {
-		t.Errorf("node %d got no copy: %v", n.ID, err)
+		t.Errorf("node %d was not cloned: %v", n.ID, err)
 	}
-	settled(t, c)
-	oneAuthority(t, ctx, c, "after a copy of the data")
+	requireConverged(t, c)
+	checkSharedCA(t, ctx, c, "after a copy of the data")
 }
 
-// oneAuthority checks that the same file is on all nodes, and verifies each of their ports.
-func oneAuthority(t *testing.T, ctx context.Context, c *drill.Cluster, when string) {
+// checkSharedCA checks that all nodes have the same CA file, and that it verifies each of their
+// ports.
+func checkSharedCA(t *testing.T, ctx context.Context, c *drill.Cluster, when string) {
 	t.Helper()
 	ca := filepath.Join(c.Nodes[0].Dir(), "mysqld", "data", "ca.pem")
 	one, err := os.ReadFile(ca)
@@ -101,7 +104,7 @@ func oneAuthority(t *testing.T, ctx context.Context, c *drill.Cluster, when stri
 	}
 	for _, n := range c.Nodes {
 		if b, err := os.ReadFile(filepath.Join(n.Dir(), "mysqld", "data", "ca.pem")); err != nil || !bytes.Equal(b, one) {
-			t.Errorf("%s: node %d has another authority: %v", when, n.ID, err)
+			t.Errorf("%s: node %d has a different CA: %v", when, n.ID, err)
 		}
 		for _, addr := range []string{n.RW, n.RO} {
 			for _, user := range []string{"near", "safe"} {
@@ -113,8 +116,9 @@ func oneAuthority(t *testing.T, ctx context.Context, c *drill.Cluster, when stri
 	}
 }
 
-// sessions lists a client that is connected to one node and served by another, and ends it.
-func sessions(t *testing.T, ctx context.Context, c *drill.Cluster) {
+// listAndEndSessions lists and ends the session of a client that is connected to one node and
+// served by another.
+func listAndEndSessions(t *testing.T, ctx context.Context, c *drill.Cluster) {
 	t.Helper()
 	for _, n := range c.Nodes {
 		done := make(chan string, 1)

@@ -14,8 +14,8 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// drillFaults and drillLoads are what the short drill of every test run is made of: faults
-// and workloads that have passed a soak of many hundred. The others are for soaks.
+// drillFaults and drillLoads make up the short drill of every test run. These faults and workloads
+// have passed a soak test of many hundred faults. The others run only in soak tests.
 const (
 	drillFaults = "kill-master,kill-master-agent,kill-master-mysqld,kill-follower,kill-majority,kill-all,kill-new-master,kill-while-starting," +
 		"pause-master,pause-master-node,pause-follower,stutter-master,hang-master-mysqld,hang-follower-mysqld,partition,restart-master,switchover"
@@ -25,7 +25,7 @@ const (
 // drillSeeds are the fault schedules of every test run. Add the seed of each drill that finds a bug.
 var drillSeeds = []uint64{
 	4,
-	1750505289, // a COMMIT loses its answer, and no master is elected within proxy.connect_timeout
+	1750505289, // a COMMIT loses its response, and no master is elected within proxy.connect_timeout
 }
 
 // drillLength is the number of faults of each drill.
@@ -45,10 +45,10 @@ func TestDrill(t *testing.T) {
 	}
 	for _, seed := range seeds {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			cmd := exec.CommandContext(limit(t, 15*time.Minute), program, "drill", "--seed", fmt.Sprint(seed), "--faults", strconv.Itoa(drillLength),
-				"--faults-of", faults, "--workloads", drillLoads, "--dir", filepath.Join(keptOnFailure(t), "report"))
-			said, err := cmd.CombinedOutput()
-			t.Logf("%s", said)
+			cmd := exec.CommandContext(timeout(t, 15*time.Minute), program, "drill", "--seed", fmt.Sprint(seed), "--faults", strconv.Itoa(drillLength),
+				"--faults-of", faults, "--workloads", drillLoads, "--dir", filepath.Join(tempDirKeptOnFailure(t), "report"))
+			out, err := cmd.CombinedOutput()
+			t.Logf("%s", out)
 			if err != nil {
 				t.Error(err)
 			}
@@ -56,8 +56,9 @@ func TestDrill(t *testing.T) {
 	}
 }
 
-// TestAStageIsDrilled runs the drill of a cluster that runs already, by commands.
-func TestAStageIsDrilled(t *testing.T) {
+// TestFaultDrillOnRunningCluster runs a drill against an existing cluster, with faults that are
+// defined as shell commands.
+func TestFaultDrillOnRunningCluster(t *testing.T) {
 	testenv.OnlyLong(t)
 	c := start(t, drill.Options{})
 	dir := t.TempDir()
@@ -76,22 +77,22 @@ func TestAStageIsDrilled(t *testing.T) {
 	}
 	run := func(args ...string) (string, error) {
 		args = append([]string{"drill", "--target", filepath.Join(dir, "stage.toml"), "--dir", filepath.Join(dir, "report")}, args...)
-		said, err := exec.CommandContext(limit(t, 5*time.Minute), program, args...).CombinedOutput()
-		t.Logf("%s", said)
-		return string(said), err
+		out, err := exec.CommandContext(timeout(t, 5*time.Minute), program, args...).CombinedOutput()
+		t.Logf("%s", out)
+		return string(out), err
 	}
-	if said, err := run(); err == nil || !strings.Contains(said, "nothing was done") {
-		t.Error("a cluster was to be broken without a word that it may be")
+	if out, err := run(); err == nil || !strings.Contains(out, "nothing was done") {
+		t.Error("the drill was not refused without --break-this-cluster")
 	}
-	for range 2 { // the first leaves nothing behind
+	for range 2 { // the first run must clean up after itself
 		if _, err := run("--faults", "2", "--break-this-cluster"); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := c.Exec(limit(t, time.Minute), "CREATE DATABASE bank"); err != nil {
+	if err := c.Exec(timeout(t, time.Minute), "CREATE DATABASE bank"); err != nil {
 		t.Fatal(err)
 	}
-	if said, err := run("--break-this-cluster"); err == nil || !strings.Contains(said, "schemas with names that the drill uses: bank") {
+	if out, err := run("--break-this-cluster"); err == nil || !strings.Contains(out, "schemas with names that the drill uses: bank") {
 		t.Error("a cluster with schemas of the drill's names was not refused")
 	}
 }

@@ -32,20 +32,22 @@ func fillItems(t *testing.T, c *drill.Cluster, ctx context.Context) {
 	allRead(t, c, ctx, "8000")
 }
 
-// allRead waits until every node serves reads, and the values of shop.items have a sum there.
+// allRead waits until every node serves reads, and returns the given sum of the values in
+// shop.items.
 func allRead(t *testing.T, c *drill.Cluster, ctx context.Context, sum string) {
 	t.Helper()
 	for _, n := range c.Nodes {
-		if err := drill.Eventually(ctx, func() error { return reads(c, n, sumOfItems, sum) }); err != nil {
+		if err := drill.Eventually(ctx, func() error { return checkValue(c, n, sumOfItems, sum) }); err != nil {
 			t.Fatalf("%v\n%s", err, n.LogTail())
 		}
 	}
 }
 
-// statusReports waits until the status on a node fails and contains all texts.
+// statusReports waits until 'phxsql status' on a node exits with an error, and its output contains
+// all texts.
 func statusReports(t *testing.T, c *drill.Cluster, ctx context.Context, n *drill.Node, texts ...string) {
 	t.Helper()
-	err := drill.Eventually(limit(t, time.Minute), func() error {
+	err := drill.Eventually(timeout(t, time.Minute), func() error {
 		out, err := c.Run(ctx, "status", "--exit-code", "--addr", n.Admin)
 		words := strings.Join(strings.Fields(out), " ")
 		if err == nil || slices.ContainsFunc(texts, func(s string) bool { return !strings.Contains(words, s) }) {
@@ -76,8 +78,8 @@ func latestEvent(t *testing.T, c *drill.Cluster, ctx context.Context, n *drill.N
 	return found
 }
 
-// keptRows counts the rows with a value that repairs have kept on a node.
-func keptRows(t *testing.T, n *drill.Node, value int) int {
+// savedRows counts the overwritten rows with the given value that repairs have saved on a node.
+func savedRows(t *testing.T, n *drill.Node, value int) int {
 	t.Helper()
 	files, _ := filepath.Glob(filepath.Join(n.Dir(), "repaired", "*.sql"))
 	rows := map[string]bool{}
@@ -104,7 +106,7 @@ func killDuringRepair(t *testing.T, c *drill.Cluster, ctx context.Context, m *dr
 		_, _ = c.Run(ctx, "audit", "now", "--addr", m.Admin) // ends with the master
 	}()
 	for _, n := range repaired {
-		inLog(t, n, "rows taken from the master")
+		awaitLogLine(t, n, "rows taken from the master")
 	}
 	if err := m.KillAll(); err != nil {
 		t.Fatal(err)
@@ -112,25 +114,25 @@ func killDuringRepair(t *testing.T, c *drill.Cluster, ctx context.Context, m *dr
 	<-done
 }
 
-// The master is lost while a follower is half repaired. The other follower takes over, although it
-// was down and has the shorter log, and finishes the repair without being asked.
+// The master is lost while a follower is partly repaired. The other follower takes over, although
+// it was down and has the shorter log, and finishes the repair automatically.
 func TestRepairContinuesAfterFailover(t *testing.T) {
 	testenv.OnlyLong(t)
-	c := start(t, drill.Options{Extra: steady + slowChecks})
-	ctx := limit(t, 6*time.Minute)
+	c := start(t, drill.Options{Extra: longLease + slowChecks})
+	ctx := timeout(t, 6*time.Minute)
 	fillItems(t, c, ctx)
 	m := master(t, c, ctx)
-	bad := other(c, m)
-	good := other(c, m, bad)
+	bad := otherNode(c, m)
+	good := otherNode(c, m, bad)
 	if err := good.KillAll(); err != nil {
 		t.Fatal(err)
 	}
 	if err := c.Exec(ctx, "INSERT INTO shop.items VALUES (9000, 1)"); err != nil {
 		t.Fatal(err)
 	}
-	behind(t, ctx, bad, "UPDATE shop.items SET v = 2 WHERE id < 8000")
+	execUnlogged(t, ctx, bad, "UPDATE shop.items SET v = 2 WHERE id < 8000")
 	killDuringRepair(t, c, ctx, m, bad)
-	if err := reads(c, bad, "SELECT 1", "1"); err == nil {
+	if err := checkValue(c, bad, "SELECT 1", "1"); err == nil {
 		t.Error("a half-repaired member serves reads")
 	}
 	if err := good.Start(); err != nil {
@@ -138,10 +140,10 @@ func TestRepairContinuesAfterFailover(t *testing.T) {
 	}
 	expectState(t, good, api.StateMaster)
 	expectState(t, bad, api.StateFollower)
-	if err := errors.Join(reads(c, good, sumOfItems, "8001"), reads(c, bad, sumOfItems, "8001")); err != nil {
+	if err := errors.Join(checkValue(c, good, sumOfItems, "8001"), checkValue(c, bad, sumOfItems, "8001")); err != nil {
 		t.Error(err)
 	}
-	if n := keptRows(t, bad, 2); n != 8000 {
+	if n := savedRows(t, bad, 2); n != 8000 {
 		t.Errorf("%d of 8000 overwritten rows were kept", n)
 	}
 	if e := latestEvent(t, c, ctx, good, events.Eligible); !strings.Contains(e.Reason, filepath.Join(bad.Dir(), "repaired")) {
@@ -149,31 +151,32 @@ func TestRepairContinuesAfterFailover(t *testing.T) {
 	}
 }
 
-// The master is lost while both followers are half repaired. The cluster waits, also after a restart,
-// until an operator promotes one of them. The others are then repaired, and keep their rows.
+// The master is lost while both followers are partly repaired. The cluster waits, even across a
+// restart, until an operator promotes one of them. The others are then repaired, and save their
+// overwritten rows.
 func TestOperatorPromotesAnIneligibleMember(t *testing.T) {
 	testenv.OnlyLong(t)
-	c := start(t, drill.Options{Extra: steady + slowChecks})
-	ctx := limit(t, 8*time.Minute)
+	c := start(t, drill.Options{Extra: longLease + slowChecks})
+	ctx := timeout(t, 8*time.Minute)
 	fillItems(t, c, ctx)
 	m := master(t, c, ctx)
-	a := other(c, m)
-	b := other(c, m, a)
+	a := otherNode(c, m)
+	b := otherNode(c, m, a)
 	promote := func(flags ...string) (string, error) {
 		return c.Run(ctx, append([]string{"promote", fmt.Sprint(a.ID), "--addr", b.Admin}, flags...)...)
 	}
 	if out, err := promote("--accept-data-loss"); err == nil {
 		t.Fatalf("a member was promoted although there is a master: %s", out)
 	}
-	behind(t, ctx, a, "UPDATE shop.items SET v = 2")
-	behind(t, ctx, b, "UPDATE shop.items SET v = 3")
+	execUnlogged(t, ctx, a, "UPDATE shop.items SET v = 2")
+	execUnlogged(t, ctx, b, "UPDATE shop.items SET v = 3")
 	killDuringRepair(t, c, ctx, m, a, b)
 	if err := errors.Join(a.KillAll(), a.Start()); err != nil {
 		t.Fatal(err)
 	}
 	expectState(t, a, api.StateProving)
 	statusReports(t, c, ctx, b, "no running member is promoted", "shop.items", "phxsql promote NODE --accept-data-loss")
-	if reads(c, a, "SELECT 1", "1") == nil || reads(c, b, "SELECT 1", "1") == nil {
+	if checkValue(c, a, "SELECT 1", "1") == nil || checkValue(c, b, "SELECT 1", "1") == nil {
 		t.Error("a half-repaired member serves reads")
 	}
 	if out, err := promote(); err == nil || !strings.Contains(out+err.Error(), "shop.items") {
@@ -183,33 +186,33 @@ func TestOperatorPromotesAnIneligibleMember(t *testing.T) {
 		t.Fatalf("%s, %v", out, err)
 	}
 	if e := latestEvent(t, c, ctx, b, events.Promoted); !strings.Contains(e.Reason, "shop.items") {
-		t.Errorf("the event does not say what was at stake: %+v", e)
+		t.Errorf("the event does not name the affected table: %+v", e)
 	}
 	expectState(t, b, api.StateFollower)
 	if err := m.Start(); err != nil {
 		t.Fatal(err)
 	}
-	inLog(t, m, "member is back in service")
+	awaitLogLine(t, m, "member is back in service")
 	if err := errors.Join(c.WaitHealthy(ctx), c.Compare(ctx)); err != nil {
 		t.Error(err)
 	}
-	if keptRows(t, m, 1) == 0 {
+	if savedRows(t, m, 1) == 0 {
 		t.Error("the old master has not kept its rows")
 	}
 }
 
-// Two followers agree against the master. Nothing is repaired until an operator decides, first for the
-// followers and then for the master.
+// Both followers agree with each other but differ from the master. Nothing is repaired until an
+// operator decides, first in favor of the followers and then of the master.
 func TestOutvotedMaster(t *testing.T) {
 	testenv.OnlyLong(t)
-	c := start(t, drill.Options{Extra: steady})
-	ctx := limit(t, 6*time.Minute)
+	c := start(t, drill.Options{Extra: longLease})
+	ctx := timeout(t, 6*time.Minute)
 	fillItems(t, c, ctx)
 	outvote := func(m *drill.Node, value int) {
 		t.Helper()
 		for _, n := range c.Nodes {
 			if n != m {
-				behind(t, ctx, n, fmt.Sprintf("UPDATE shop.items SET v = %d WHERE id = 7", value))
+				execUnlogged(t, ctx, n, fmt.Sprintf("UPDATE shop.items SET v = %d WHERE id = 7", value))
 			}
 		}
 		for range 2 {
@@ -219,20 +222,20 @@ func TestOutvotedMaster(t *testing.T) {
 			}
 		}
 		statusReports(t, c, ctx, m, "followers agree with each other", "--accept-master shop.items", "phxsql switchover")
-		if err := reads(c, other(c, m), sumOfItems, fmt.Sprint(7999+value)); err != nil {
+		if err := checkValue(c, otherNode(c, m), sumOfItems, fmt.Sprint(7999+value)); err != nil {
 			t.Fatal(err)
 		}
 	}
 	old := master(t, c, ctx)
-	next := other(c, old)
+	next := otherNode(c, old)
 	outvote(old, 2)
 	latestEvent(t, c, ctx, next, events.Outvoted)
 	if out, err := c.Run(ctx, "switchover", "--to", fmt.Sprint(next.ID)); err != nil {
 		t.Fatalf("%s, %v", out, err)
 	}
 	allRead(t, c, ctx, "8001")
-	if err := c.WaitHealthy(ctx); err != nil || keptRows(t, old, 1) != 1 {
-		t.Fatalf("the old master has kept %d rows: %v", keptRows(t, old, 1), err)
+	if err := c.WaitHealthy(ctx); err != nil || savedRows(t, old, 1) != 1 {
+		t.Fatalf("the old master has kept %d rows: %v", savedRows(t, old, 1), err)
 	}
 
 	outvote(next, 3)
@@ -240,7 +243,7 @@ func TestOutvotedMaster(t *testing.T) {
 		t.Errorf("want two repairs:\n%s", out)
 	}
 	allRead(t, c, ctx, "8001")
-	if err := c.WaitHealthy(ctx); err != nil || keptRows(t, old, 3) != 1 {
-		t.Errorf("a follower has kept %d rows: %v", keptRows(t, old, 3), err)
+	if err := c.WaitHealthy(ctx); err != nil || savedRows(t, old, 3) != 1 {
+		t.Errorf("a follower has kept %d rows: %v", savedRows(t, old, 3), err)
 	}
 }

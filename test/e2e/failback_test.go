@@ -15,8 +15,8 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// The source of a migration replicates from the cluster through ordinary work and a failover, stops at
-// what it cannot apply, and takes over again with equal data.
+// The source of a migration replicates from the cluster during normal work and a failover, stops at
+// a statement that it cannot apply, and finally takes over again with equal data.
 func TestFailback(t *testing.T) {
 	t.Parallel()
 	for _, series := range []string{"5.7", "8.0", "8.4"} {
@@ -46,7 +46,7 @@ func newFailbackRun(t *testing.T, series string, gtids bool) *failbackRun {
 	if gtids {
 		args = append(args, "--gtid-mode=ON", "--enforce-gtid-consistency=ON")
 	}
-	r := &failbackRun{t: t, ctx: limit(t, 10*time.Minute), legacy: series == "5.7", gtids: gtids}
+	r := &failbackRun{t: t, ctx: timeout(t, 10*time.Minute), legacy: series == "5.7", gtids: gtids}
 	r.source = mysqltest.Start(t, mysqltest.Options{Template: mysqltest.Template{Engine: mysqltest.Series(t, series)}, TCP: true, Args: args})
 	r.source.Exec(t, "CREATE USER mover IDENTIFIED BY 'secret-1', app IDENTIFIED BY 'secret-2'", "GRANT ALL ON *.* TO mover",
 		"CREATE DATABASE shop", "CREATE TABLE shop.t (id INT PRIMARY KEY)", "INSERT INTO shop.t VALUES (1)",
@@ -66,9 +66,10 @@ func (r *failbackRun) run() {
 	mustRun(t, r.ctx, r.cluster, "import", "finish")
 	r.write("INSERT INTO shop.t VALUES (2)")
 	if !r.legacy {
-		r.replicateByHand()
+		r.replicateManually()
 	}
-	r.source.Exec(t, "SET GLOBAL super_read_only = OFF", "SET sql_log_bin = 0", "CREATE USER blind IDENTIFIED BY 'secret-1'", "GRANT SUPER, RELOAD ON *.* TO blind",
+	r.source.Exec(t, "SET GLOBAL super_read_only = OFF", "SET sql_log_bin = 0",
+		"CREATE USER blind IDENTIFIED BY 'secret-1'", "GRANT SUPER, RELOAD ON *.* TO blind",
 		"SET sql_log_bin = 1", "SET GLOBAL super_read_only = ON")
 	if _, err := r.cluster.Run(r.ctx, "failback", "start", "--to", "blind@"+r.source.Addr); err == nil || !strings.Contains(err.Error(), "EVENT") {
 		t.Errorf("an account that cannot see the events: %v", err)
@@ -80,8 +81,8 @@ func (r *failbackRun) run() {
 	}
 	r.failOver()
 	r.write("INSERT INTO shop.t (id) VALUES (3)")
-	r.stopsLoudly(to)
-	mustRun(t, r.ctx, r.cluster, "failback", "start", "--to", to) // continues where it is
+	r.refusedAfterApplyError(to)
+	mustRun(t, r.ctx, r.cluster, "failback", "start", "--to", to) // resumes from its current position
 	r.write("INSERT INTO shop.t (id) VALUES (4)")
 	if r.legacy { // by default, a replica without GTIDs is not crash-safe
 		r.source.Exec(t, "STOP SLAVE")
@@ -102,10 +103,11 @@ func (r *failbackRun) run() {
 		}
 		return nil
 	})
-	r.judge()
+	r.verify()
 }
 
-// failbackWork is what applications and administrators do in the cluster.
+// failbackWork holds typical statements of applications and administrators, which run in the
+// cluster.
 var failbackWork = []string{
 	`CREATE TABLE shop.parent (id INT PRIMARY KEY, note VARCHAR(20), j JSON, d DECIMAL(10, 2), f FLOAT, g GEOMETRY, b LONGBLOB, e ENUM('a', 'b'),
 		bits BIT(9), at DATETIME(6), ts TIMESTAMP(3) NULL, span TIME(2), y YEAR, v INT AS (id + 1)) CHARSET utf8mb4 COLLATE = utf8mb4_0900_ai_ci`,
@@ -113,7 +115,8 @@ var failbackWork = []string{
 	`INSERT INTO shop.parent VALUES (1, '😀', '{"a": [1, 2.5, "ü"]}', 1.5, 1e-7, POINT(1, 2), REPEAT('x', 3000000), 'b', b'101', '2001-02-03 04:05:06.7',
 		'2001-02-03 04:05:06.7', '-01:02:03.4', 2001, DEFAULT)`,
 	"INSERT INTO shop.parent (id) VALUES (2), (3)", "INSERT INTO shop.child VALUES (1, 1), (2, 2), (3, 3)",
-	"DELETE FROM shop.parent WHERE id = 2", "UPDATE shop.parent SET id = 4 WHERE id = 3", "UPDATE shop.parent SET j = JSON_SET(j, '$.a', 1), b = 'y' WHERE id = 1",
+	"DELETE FROM shop.parent WHERE id = 2", "UPDATE shop.parent SET id = 4 WHERE id = 3",
+	"UPDATE shop.parent SET j = JSON_SET(j, '$.a', 1), b = 'y' WHERE id = 1",
 	"CREATE DATABASE other", "CREATE TABLE other.parts (a VARCHAR(10) PRIMARY KEY) PARTITION BY KEY () PARTITIONS 2",
 	"INSERT INTO other.parts VALUES ('ü'), ('z')", "UPDATE other.parts SET a = 'y' WHERE a = 'z'",
 	"ALTER TABLE shop.t ADD note TEXT", "RENAME TABLE shop.child TO shop.children", "ANALYZE TABLE shop.t",
@@ -121,7 +124,8 @@ var failbackWork = []string{
 	"CREATE DEFINER = mover TRIGGER shop.noted BEFORE INSERT ON shop.t FOR EACH ROW SET NEW.note = 'x'",
 	"CREATE DEFINER = mover EVENT shop.added ON SCHEDULE EVERY 1 DAY STARTS '2037-01-01' DO SELECT 1",
 	"CREATE DEFINER = mover EVENT shop.off ON SCHEDULE EVERY 1 DAY STARTS '2037-01-01' DISABLE DO SELECT 1",
-	"CREATE DATABASE phxsql_import", "CREATE TABLE phxsql_import.own (id INT PRIMARY KEY)", "INSERT INTO phxsql_import.own VALUES (1)", "DROP DATABASE phxsql_import",
+	"CREATE DATABASE phxsql_import", "CREATE TABLE phxsql_import.own (id INT PRIMARY KEY)",
+	"INSERT INTO phxsql_import.own VALUES (1)", "DROP DATABASE phxsql_import",
 	"GRANT SELECT ON shop.* TO app", "GRANT RELOAD, REPLICATION SLAVE, PROCESS ON *.* TO app", "REVOKE RELOAD ON *.* FROM app",
 }
 
@@ -141,9 +145,10 @@ func (r *failbackRun) write(statements ...string) {
 	}
 }
 
-// replicateByHand follows the manual. The log before the cut-over, which holds the initial copy, is
-// never sent: a position in it is refused, and auto-positioning skips it.
-func (r *failbackRun) replicateByHand() {
+// replicateManually sets up replication as the manual describes. The log before the cut-over, which
+// holds the initial copy, is never sent: a position in it is refused, and auto-positioning skips
+// it.
+func (r *failbackRun) replicateManually() {
 	st, err := r.cluster.API().Following().FollowStatus(r.ctx)
 	if err != nil {
 		r.t.Fatal(err)
@@ -176,9 +181,9 @@ func (r *failbackRun) failOver() {
 	testenv.EventuallyNil(r.t, "a master", func() error { return r.cluster.Exec(r.ctx, "DELETE FROM shop.t WHERE id = 1") })
 }
 
-// stopsLoudly logs a statement that the source cannot apply. The failback is refused, and the cluster
+// refusedAfterApplyError logs a statement that the source cannot apply. The failback is refused, and the cluster
 // stays writable.
-func (r *failbackRun) stopsLoudly(to string) {
+func (r *failbackRun) refusedAfterApplyError(to string) {
 	r.source.Exec(r.t, "SET GLOBAL super_read_only = OFF", "SET sql_log_bin = 0", "CREATE TABLE shop.clash (id INT)", "SET GLOBAL super_read_only = ON")
 	r.write("CREATE TABLE shop.clash (id INT PRIMARY KEY)")
 	r.awaitError("CREATE TABLE shop.clash")
@@ -197,7 +202,7 @@ func (r *failbackRun) value(db *sql.DB, query string) (value string) {
 	return value
 }
 
-func (r *failbackRun) judge() {
+func (r *failbackRun) verify() {
 	t, db := r.t, openAs(r.t, r.cluster.Nodes[0].RW, r.cluster.User, r.cluster.Password)
 	var sides [2]inventory.Inventory
 	for i, db := range []*sql.DB{db, r.source.DB} {

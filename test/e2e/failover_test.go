@@ -7,9 +7,9 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/drill"
 )
 
-// endure breaks a cluster under load again and again, and judges it after each
-// kind of fault.
-func endure(t *testing.T, c *drill.Cluster, f drill.Fault, times int) {
+// injectUnderLoad injects a fault the given number of times under load, and then verifies the
+// cluster's data.
+func injectUnderLoad(t *testing.T, c *drill.Cluster, f drill.Fault, times int) {
 	t.Helper()
 	w := load(t, c)
 	var rs []drill.Result
@@ -24,18 +24,18 @@ func endure(t *testing.T, c *drill.Cluster, f drill.Fault, times int) {
 	for e, n := range w.Errors() {
 		t.Logf("clients saw %d times: %s", n, e)
 	}
-	judge(t, c, w)
+	verifyWorkload(t, c, w)
 }
 
 // TestNothingAcknowledgedIsLost injects each kind of process fault under load. An external replica
 // and mysqlbinlog read the binary log throughout.
 func TestNothingAcknowledgedIsLost(t *testing.T) {
 	t.Parallel()
-	var replica *outside
+	var replica *externalReplica
 	var reader *logReader
 	s := share(t, drill.Options{})
 	s.setUp = func(t testing.TB, c *drill.Cluster) {
-		replica, reader = newOutside(t, c, c.Nodes[1].RW), startLogReader(t, c)
+		replica, reader = newExternalReplica(t, c, c.Nodes[1].RW), startLogReader(t, c)
 	}
 	for _, k := range []struct {
 		fault drill.Fault
@@ -49,10 +49,10 @@ func TestNothingAcknowledgedIsLost(t *testing.T) {
 		{drill.KillAll, 1},
 		{drill.Switchover, 10},
 	} {
-		s.run(k.fault.Name, func(t *testing.T, c *drill.Cluster) { endure(t, c, k.fault, k.times) })
+		s.run(k.fault.Name, func(t *testing.T, c *drill.Cluster) { injectUnderLoad(t, c, k.fault, k.times) })
 	}
 	s.run("readers of the binary log", func(t *testing.T, c *drill.Cluster) {
-		endure(t, c, drill.KillMaster, 1) // there is a failover to read across, also on a new cluster
+		injectUnderLoad(t, c, drill.KillMaster, 1) // ensures that the readers cross a failover, even on a new cluster
 		binlogReaders(t, c, replica, reader)
 	})
 }
@@ -60,5 +60,5 @@ func TestNothingAcknowledgedIsLost(t *testing.T) {
 func TestAnIsolatedMasterServesNobodyAndLosesNothing(t *testing.T) {
 	t.Parallel()
 	c := start(t, drill.Options{Namespaces: true})
-	endure(t, c, drill.IsolateMaster, 2)
+	injectUnderLoad(t, c, drill.IsolateMaster, 2)
 }

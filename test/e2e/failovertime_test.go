@@ -14,12 +14,12 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// TestFailoverTimeIsReported stops the appliers at known points with locks, and compares the status
-// with what they are known to be doing.
+// TestFailoverTimeIsReported blocks the appliers at known points with locks, and checks that the
+// status reports their progress correctly.
 func TestFailoverTimeIsReported(t *testing.T) {
 	testenv.OnlyLong(t)
 	t.Parallel()
-	s := share(t, drill.Options{Extra: steady})
+	s := share(t, drill.Options{Extra: longLease})
 	s.setUp = func(t testing.TB, c *drill.Cluster) {
 		fillTable(t, c, "keyed", "id INT PRIMARY KEY, k INT, c VARCHAR(200)", 1000)
 		fillTable(t, c, "keyless", "id INT, k INT, c VARCHAR(200), KEY (k)", 15_000)
@@ -51,14 +51,14 @@ func TestFailoverTimeIsReported(t *testing.T) {
 // blockFollowers calls lockFollowers and then runs a statement.
 func blockFollowers(t *testing.T, c *drill.Cluster, lock, statement string) {
 	lockFollowers(t, c, lock)
-	if err := c.Exec(limit(t, time.Minute), statement); err != nil {
+	if err := c.Exec(timeout(t, time.Minute), statement); err != nil {
 		t.Fatal(err)
 	}
 }
 
 // lockFollowers takes a lock on each follower until the test ends.
 func lockFollowers(t *testing.T, c *drill.Cluster, lock string) {
-	ctx := limit(t, time.Minute)
+	ctx := timeout(t, time.Minute)
 	if err := c.WaitHealthy(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -91,7 +91,7 @@ func holdLock(t *testing.T, c *drill.Cluster, addr, query string) *sql.Tx {
 // awaitStatus waits until the status has all the given texts, and returns it.
 func awaitStatus(t *testing.T, c *drill.Cluster, want ...string) (text string) {
 	t.Helper()
-	ctx := limit(t, 3*time.Minute)
+	ctx := timeout(t, 3*time.Minute)
 	err := drill.Eventually(ctx, func() (err error) {
 		text, err = c.Run(ctx, "status")
 		if err == nil && slices.ContainsFunc(want, func(w string) bool { return !strings.Contains(text, w) }) {
@@ -105,10 +105,11 @@ func awaitStatus(t *testing.T, c *drill.Cluster, want ...string) (text string) {
 	return text
 }
 
-// concurrentAlterIsShown keeps the master from committing an ALTER TABLE that the followers finish.
-// When the master has committed it, readers keep the followers from doing so.
+// concurrentAlterIsShown blocks the master's commit of an ALTER TABLE that the followers have
+// finished. After the master commits, readers block the followers' commits. The status must show
+// both states.
 func concurrentAlterIsShown(t *testing.T, c *drill.Cluster) {
-	ctx := limit(t, 3*time.Minute)
+	ctx := timeout(t, 3*time.Minute)
 	const read = "SELECT COUNT(*) FROM big.keyed"
 	lockFollowers(t, c, read)
 	reader := holdLock(t, c, master(t, c, ctx).RW, read)
@@ -124,10 +125,10 @@ func concurrentAlterIsShown(t *testing.T, c *drill.Cluster) {
 	}
 }
 
-// outageWithTwoElections kills the master and then the server of the member that is elected next,
-// which a lock has kept from serving.
+// outageWithTwoElections kills the master, and then the mysqld of the next leader while a lock
+// delays its promotion.
 func outageWithTwoElections(t *testing.T, c *drill.Cluster) {
-	ctx := limit(t, 3*time.Minute)
+	ctx := timeout(t, 3*time.Minute)
 	blockFollowers(t, c, "SELECT COUNT(*) FROM big.keyed", "ALTER TABLE big.keyed DROP k")
 	awaitStatus(t, c, "a metadata lock on big.keyed")
 	old := master(t, c, ctx)
@@ -152,7 +153,7 @@ func outageWithTwoElections(t *testing.T, c *drill.Cluster) {
 	if err = errors.Join(err, drill.Eventually(ctx, func() error { return c.MasterBesides(ctx, old) }), old.Start()); err != nil {
 		t.Fatal(err)
 	}
-	a := explained(t, c, old, func(events.Account) error { return nil })
+	a := awaitFailoverReport(t, c, old, func(events.Account) error { return nil })
 	if a.Took < lasted || !a.Lost.Equal(a.At.Add(-a.Took)) {
 		t.Errorf("the outage lasted more than %v:\n%s", lasted, a.Text())
 	}

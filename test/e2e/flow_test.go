@@ -13,14 +13,14 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// TestFlowHoldsCommitsUp has the servers of both followers run for a twentieth of the
-// time: the master's commits become slower, go on, and are let go when the followers
-// keep up again.
-func TestFlowHoldsCommitsUp(t *testing.T) {
+// TestFlowControlThrottlesCommits lets the mysqld of both followers run for only 5% of the time.
+// Commits on the master slow down but continue, and the throttling ends when the followers keep up
+// again.
+func TestFlowControlThrottlesCommits(t *testing.T) {
 	testenv.OnlyLong(t)
 	c := start(t, drill.Options{Extra: "[flow]\nmax_lag = \"2s\"\n"})
 	w := load(t, c)
-	ctx := limit(t, 4*time.Minute)
+	ctx := timeout(t, 4*time.Minute)
 	master, err := c.Master(ctx)
 	if err != nil {
 		t.Fatal(err)
@@ -39,14 +39,14 @@ func TestFlowHoldsCommitsUp(t *testing.T) {
 	end, ended := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(ended)
-		slow(func() []int { return pids }, 25*time.Millisecond, 475*time.Millisecond, end)
+		throttleProcesses(func() []int { return pids }, 25*time.Millisecond, 475*time.Millisecond, end)
 	}()
 	flow := func(want string, ok func(rate int64, waited time.Duration) bool) {
 		t.Helper()
 		err := drill.Eventually(ctx, func() error {
 			m, err := master.Self(ctx)
 			if err != nil || m.Flow == nil {
-				return fmt.Errorf("node %d tells no flow: %v", master.ID, err)
+				return fmt.Errorf("node %d reports no flow control status: %v", master.ID, err)
 			}
 			if !ok(m.Flow.Rate, time.Duration(m.Flow.Waited)) {
 				return fmt.Errorf("want commits that are %s: %+v", want, *m.Flow)
@@ -65,16 +65,17 @@ func TestFlowHoldsCommitsUp(t *testing.T) {
 	close(end)
 	<-ended
 	flow("let go", func(rate int64, _ time.Duration) bool { return rate == 0 })
-	judge(t, c, w)
+	verifyWorkload(t, c, w)
 }
 
-// slow lets processes run for a part of the time, until end is closed.
-func slow(pids func() []int, run, rest time.Duration, end <-chan struct{}) {
+// throttleProcesses alternately suspends processes for rest and resumes them for run, until end is
+// closed.
+func throttleProcesses(pids func() []int, run, rest time.Duration, end <-chan struct{}) {
 	for {
 		now := pids()
 		signal := func(s syscall.Signal) {
 			for _, pid := range now {
-				_ = syscall.Kill(pid, s) // one that is gone is started anew
+				_ = syscall.Kill(pid, s) // a process that has exited is restarted
 			}
 		}
 		signal(syscall.SIGSTOP)
@@ -91,19 +92,19 @@ func slow(pids func() []int, run, rest time.Duration, end <-chan struct{}) {
 	}
 }
 
-// TestFlowLetsANewNodeCatchUp: a node joins under a load that never lulls, more than its
-// server can execute, which runs for a part of the time only. It gets its data, they are
-// compared, and it gets its vote; all that while commits go on.
-func TestFlowLetsANewNodeCatchUp(t *testing.T) {
+// TestFlowControlLetsNewNodeCatchUp joins a node under a continuous load that exceeds what its
+// throttled mysqld can apply. The node receives the data, is verified and becomes a voter, while
+// commits continue.
+func TestFlowControlLetsNewNodeCatchUp(t *testing.T) {
 	testenv.OnlyLong(t)
 	c := start(t, drill.Options{Nodes: 1})
 	w := load(t, c)
 	first := c.Nodes[0]
-	watch := startStopwatch(t, c, first, 64)
-	if err := w.WaitAck(limit(t, time.Minute), time.Now().Add(20*time.Second)); err != nil { // there is a log to execute
+	watch := startLatencyProbe(t, c, first, 64)
+	if err := w.WaitAck(timeout(t, time.Minute), time.Now().Add(20*time.Second)); err != nil { // builds up a log to apply
 		t.Fatal(err)
 	}
-	token, err := c.Run(limit(t, time.Minute), "token", "create")
+	token, err := c.Run(timeout(t, time.Minute), "token", "create")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -117,19 +118,19 @@ func TestFlowLetsANewNodeCatchUp(t *testing.T) {
 		t.Fatal(err)
 	}
 	end, ended := make(chan struct{}), make(chan struct{})
-	var runs atomic.Bool // its server does
+	var runs atomic.Bool // the new node's mysqld is running
 	go func() {
 		defer close(ended)
-		slow(func() []int {
+		throttleProcesses(func() []int {
 			if pid, err := n.ServerPID(); err == nil && runs.Load() {
 				return []int{pid}
 			}
 			return nil
 		}, 60*time.Millisecond, 90*time.Millisecond, end)
 	}()
-	full := sync.OnceFunc(func() { close(end); <-ended })
-	t.Cleanup(full)
-	ctx, waited, behind := limit(t, 8*time.Minute), false, uint64(0)
+	unthrottle := sync.OnceFunc(func() { close(end); <-ended })
+	t.Cleanup(unthrottle)
+	ctx, waited, behind := timeout(t, 8*time.Minute), false, uint64(0)
 	err = drill.Eventually(ctx, func() error {
 		st, err := c.Status(ctx)
 		if err != nil {
@@ -151,7 +152,7 @@ func TestFlowLetsANewNodeCatchUp(t *testing.T) {
 		return fmt.Errorf("node 2 is not known")
 	})
 	_, p99, during := watch.lap()
-	t.Logf("%d commits in 20s before; joined after %v: %d commits meanwhile, p99 %v, at most %d transactions behind; held up for it: %v; longest pause %v",
+	t.Logf("%d commits in 20s before; joined after %v: %d commits meanwhile, p99 %v, at most %d transactions behind; throttled for it: %v; longest pause %v",
 		before, time.Since(began).Round(time.Second), during, p99, behind, waited, w.Pause(began))
 	if err != nil {
 		t.Fatalf("%v\n%s", err, n.LogTail())
@@ -159,8 +160,8 @@ func TestFlowLetsANewNodeCatchUp(t *testing.T) {
 	if err := w.WaitAck(ctx, time.Now()); err != nil {
 		t.Error(err)
 	}
-	// Under that load, too, it can become the master.
-	err = drill.Eventually(limit(t, 2*time.Minute), func() error {
+	// The new node can also become the master under this load.
+	err = drill.Eventually(timeout(t, 2*time.Minute), func() error {
 		_, err := c.Run(ctx, "switchover", "--to", "2")
 		return err
 	})
@@ -168,6 +169,6 @@ func TestFlowLetsANewNodeCatchUp(t *testing.T) {
 		t.Error(err)
 	}
 	watch.stop()
-	full()
-	judge(t, c, w)
+	unthrottle()
+	verifyWorkload(t, c, w)
 }

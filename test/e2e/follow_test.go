@@ -25,33 +25,33 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/ticks"
 )
 
-// followedServer is a MySQL server that a cluster follows. PHXSQL_OLD_MYSQLD names the mysqld of another
-// release to try; without it the engine itself is one.
-type followedServer struct {
+// sourceServer is a MySQL server from which a cluster replicates. PHXSQL_OLD_MYSQLD selects the
+// mysqld of another release; the default is the cluster's own release.
+type sourceServer struct {
 	*mysqltest.Server
 	t    *testing.T
 	port int
 }
 
-func (o *followedServer) exec(statements ...string) {
+func (o *sourceServer) exec(statements ...string) {
 	o.t.Helper()
 	o.Exec(o.t, statements...)
 }
 
-func (o *followedServer) start() {
+func (o *sourceServer) start() {
 	o.t.Helper()
 	if err := o.Restart(o.t.Context()); err != nil {
 		o.t.Fatal(err)
 	}
 }
 
-func newFollowedServer(t *testing.T, args ...string) *followedServer {
+func newSourceServer(t *testing.T, args ...string) *sourceServer {
 	t.Helper()
 	return newSource(t, mysqltest.Template{Program: os.Getenv("PHXSQL_OLD_MYSQLD")}, args...)
 }
 
 // newSource starts a server with a binary log and the account mover.
-func newSource(t *testing.T, template mysqltest.Template, args ...string) *followedServer {
+func newSource(t *testing.T, template mysqltest.Template, args ...string) *sourceServer {
 	t.Helper()
 	s := mysqltest.Start(t, mysqltest.Options{
 		Template: template, TCP: true,
@@ -59,22 +59,22 @@ func newSource(t *testing.T, template mysqltest.Template, args ...string) *follo
 			"--server-id=77", "--log-bin=old", "--binlog-format=ROW", "--max-allowed-packet=1G", "--sync-binlog=1", "--innodb-flush-log-at-trx-commit=1",
 		}, args...),
 	})
-	o := &followedServer{Server: s, t: t, port: int(netip.MustParseAddrPort(s.Addr).Port())}
+	o := &sourceServer{Server: s, t: t, port: int(netip.MustParseAddrPort(s.Addr).Port())}
 	o.exec("CREATE USER mover IDENTIFIED BY 'secret-1'", "GRANT ALL ON *.* TO mover")
 	return o
 }
 
-func (o *followedServer) isReadOnly(when string) {
+func (o *sourceServer) isReadOnly(when string) {
 	o.t.Helper()
 	var is bool
-	if err := o.DB.QueryRowContext(limit(o.t, time.Minute), "SELECT @@GLOBAL.super_read_only").Scan(&is); err != nil || !is {
-		o.t.Errorf("the old server takes writes %s: %v", when, err)
+	if err := o.DB.QueryRowContext(timeout(o.t, time.Minute), "SELECT @@GLOBAL.super_read_only").Scan(&is); err != nil || !is {
+		o.t.Errorf("the source server is writable %s: %v", when, err)
 	}
 }
 
-// follow has the server follow the cluster that has taken over from it. Releases before 8.0.23 have
-// other words for that, and are not asked.
-func (o *followedServer) follow(port string, from api.FollowResult) bool {
+// follow makes the server replicate from the cluster that has taken over from it. Releases before
+// 8.0.23 use a different syntax; for MySQL 5.x, follow does nothing and returns false.
+func (o *sourceServer) follow(port string, from api.FollowResult) bool {
 	o.t.Helper()
 	var version string
 	if err := o.DB.QueryRow("SELECT VERSION()").Scan(&version); err != nil {
@@ -93,16 +93,17 @@ func (o *followedServer) follow(port string, from api.FollowResult) bool {
 	return true
 }
 
-// followed is what a cluster is told to follow the server from the beginning of its first file.
-func (o *followedServer) followed() api.FollowStart {
+// startRequest returns the request that makes a cluster replicate from the start of the server's
+// first binary log file.
+func (o *sourceServer) startRequest() api.FollowStart {
 	return api.FollowStart{Host: netlab.Loopback(), Port: o.port, User: "mover", Password: "secret-1", File: "old.000001", Position: 4}
 }
 
-// writer writes through an address as applications do: it connects anew when it must. It counts
-// what was acknowledged.
+// writer writes through an address like an application, and reconnects when necessary. It counts
+// the acknowledged writes.
 type writer struct {
 	acked atomic.Int64
-	last  atomic.Int64 // when, in milliseconds
+	last  atomic.Int64 // the time of the last acknowledgement, in Unix milliseconds
 	pause atomic.Int64 // the longest time without an acknowledgement
 	stop  context.CancelFunc
 	done  chan struct{}
@@ -125,7 +126,7 @@ func startWriter(t *testing.T, addr string) *writer {
 			n := w.acked.Load() + 1
 			_, err := db.ExecContext(ctx, "INSERT INTO orders (n, text) VALUES (?, REPEAT('x', 100))", n)
 			var refused *mysql.MySQLError
-			if err != nil && !(errors.As(err, &refused) && refused.Number == 1062) { // that one is there: its answer was lost
+			if err != nil && !(errors.As(err, &refused) && refused.Number == 1062) { // a duplicate key means that the write committed but its response was lost
 				continue
 			}
 			now := time.Now().UnixMilli()
@@ -137,8 +138,8 @@ func startWriter(t *testing.T, addr string) *writer {
 	return w
 }
 
-// finishWhenCaughtUp requests the cut-over, again as long as it is refused for replication lag. It
-// does not wait for a comparison, which a table lock would block.
+// finishWhenCaughtUp requests the cut-over, and retries while it is refused because of replication
+// lag. It does not wait for a comparison, which a table lock would block.
 func finishWhenCaughtUp(ctx context.Context, c *drill.Cluster) (res api.FollowResult, err error) {
 	_ = drill.Eventually(ctx, func() error {
 		res, err = c.API().Following().FinishFollow(ctx, api.FollowFinish{Accept: []string{api.NotCompared}})
@@ -152,33 +153,33 @@ func finishWhenCaughtUp(ctx context.Context, c *drill.Cluster) (res api.FollowRe
 
 func (w *writer) end() { w.stop(); <-w.done }
 
-// countOrders returns the number of rows at an address, and how many of them are there once.
+// countOrders returns the number of rows in shop.orders, and the number of distinct values of n.
 func countOrders(ctx context.Context, db *sql.DB) (rows, different int64, err error) {
 	err = db.QueryRowContext(ctx, "SELECT COUNT(*), COUNT(DISTINCT n) FROM shop.orders").Scan(&rows, &different)
 	return rows, different, err
 }
 
-// A cluster follows a server whose transactions have no GTIDs, with an application that writes
-// through the cluster all the time, and takes over from it. The leader and the old server are
-// killed meanwhile. No acknowledged row is lost, and none is there twice.
-func TestMoveInFromAnOldServer(t *testing.T) {
+// A cluster replicates from a source server without GTIDs and then cuts over, while an application
+// writes continuously through the cluster. The leader and the source server are killed along the
+// way. No acknowledged row is lost or duplicated.
+func TestMigrationWithoutGTIDsSurvivesKills(t *testing.T) {
 	testenv.OnlyLong(t)
 	t.Parallel()
-	c := start(t, drill.Options{Extra: steady})
-	old := newFollowedServer(t, "--gtid-mode=OFF", "--enforce-gtid-consistency=OFF")
+	c := start(t, drill.Options{Extra: longLease})
+	old := newSourceServer(t, "--gtid-mode=OFF", "--enforce-gtid-consistency=OFF")
 	old.exec("CREATE DATABASE shop", "CREATE TABLE shop.orders (id INT PRIMARY KEY AUTO_INCREMENT, n INT, text TEXT)",
 		"CREATE TABLE shop.big (id INT PRIMARY KEY AUTO_INCREMENT, text LONGTEXT)", "CREATE TABLE shop.other (id INT PRIMARY KEY) ENGINE=MyISAM",
 		"CREATE TABLE shop.child (id INT PRIMARY KEY, parent INT, FOREIGN KEY (parent) REFERENCES shop.orders (id) ON DELETE CASCADE)")
-	ctx := limit(t, 5*time.Minute)
-	// Accounts are not followed: whoever moves makes them.
+	ctx := timeout(t, 5*time.Minute)
+	// Accounts are not replicated here, so the operator creates them.
 	if err := c.Exec(ctx, "CREATE USER mover IDENTIFIED BY 'secret-1'", "GRANT ALL ON *.* TO mover"); err != nil {
 		t.Fatal(err)
 	}
-	if st, err := c.API().Following().StartFollow(ctx, old.followed()); err != nil || !st.Connected {
+	if st, err := c.API().Following().StartFollow(ctx, old.startRequest()); err != nil || !st.Connected {
 		t.Fatalf("%+v: %v", st, err)
 	}
 	var w *writer
-	if err := drill.Eventually(ctx, func() error { // the read-write port leads to the old server
+	if err := drill.Eventually(ctx, func() error { // the read-write port forwards to the source server
 		db, err := sql.Open("mysql", "mover:secret-1@tcp("+c.Nodes[1].RW+")/shop")
 		if err != nil {
 			return err
@@ -193,8 +194,10 @@ func TestMoveInFromAnOldServer(t *testing.T) {
 		t.Fatal(err)
 	}
 	w = startWriter(t, c.Nodes[1].RW)
-	old.exec("SET GLOBAL max_allowed_packet = 1073741824", "INSERT INTO shop.big (text) VALUES (REPEAT('a', 30000000))", "ALTER TABLE shop.orders ADD UNIQUE KEY (n)",
-		"INSERT INTO shop.orders (id, n) VALUES (1000000, -1), (1000001, -2)", "INSERT INTO shop.child VALUES (1, 1000000), (2, 1000001)", "DELETE FROM shop.orders WHERE id = 1000001")
+	old.exec("SET GLOBAL max_allowed_packet = 1073741824",
+		"INSERT INTO shop.big (text) VALUES (REPEAT('a', 30000000))", "ALTER TABLE shop.orders ADD UNIQUE KEY (n)",
+		"INSERT INTO shop.orders (id, n) VALUES (1000000, -1), (1000001, -2)",
+		"INSERT INTO shop.child VALUES (1, 1000000), (2, 1000001)", "DELETE FROM shop.orders WHERE id = 1000001")
 
 	reached := func(what string) {
 		t.Helper()
@@ -218,7 +221,7 @@ func TestMoveInFromAnOldServer(t *testing.T) {
 		}
 	}
 	reached("at first")
-	leader := leaderOf(t, c)
+	leader := importLeader(t, c)
 	if err := leader.KillAll(); err != nil {
 		t.Fatal(err)
 	}
@@ -229,7 +232,8 @@ func TestMoveInFromAnOldServer(t *testing.T) {
 	old.start()
 	reached("after two deaths")
 
-	// A lock keeps the old server from becoming read-only: it serves on, and so does the following.
+	// A lock keeps the source server from becoming read-only. It continues to serve clients, and
+	// replication continues.
 	lock, err := old.DB.Conn(ctx)
 	if err != nil {
 		t.Fatal(err)
@@ -238,14 +242,14 @@ func TestMoveInFromAnOldServer(t *testing.T) {
 	if _, err := lock.ExecContext(ctx, "LOCK TABLES shop.other WRITE"); err != nil {
 		t.Fatal(err)
 	}
-	leaderOf(t, c) // it reads again
+	importLeader(t, c) // waits until replication has resumed
 	if res, err := finishWhenCaughtUp(ctx, c); err == nil || !strings.Contains(err.Error(), "read-only") {
-		t.Fatalf("taken over in spite of a lock: %+v, %v", res, err)
+		t.Fatalf("the cut-over succeeded despite a lock: %+v, %v", res, err)
 	}
 	if _, err := lock.ExecContext(ctx, "UNLOCK TABLES"); err != nil {
 		t.Fatal(err)
 	}
-	goesOn := func() {
+	awaitProgress := func() {
 		t.Helper()
 		before := w.acked.Load()
 		if err := drill.Eventually(ctx, func() error {
@@ -257,11 +261,11 @@ func TestMoveInFromAnOldServer(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	goesOn()
+	awaitProgress()
 
-	res := finishedThroughKills(t, ctx, c, old)
-	t.Logf("taken over: %+v", res)
-	goesOn()
+	res := cutOverWithKills(t, ctx, c, old)
+	t.Logf("cut-over: %+v", res)
+	awaitProgress()
 	back := old.follow(c.Nodes[2].RO, res)
 	w.end()
 	if err := c.WaitHealthy(ctx); err != nil {
@@ -277,12 +281,12 @@ func TestMoveInFromAnOldServer(t *testing.T) {
 	defer db.Close()
 	rows, different, err := countOrders(ctx, db)
 	if err != nil || rows < w.acked.Load() || different != rows {
-		t.Errorf("%d rows, %d different ones, %d acknowledged: %v", rows, different, w.acked.Load(), err)
+		t.Errorf("%d rows, %d distinct, %d acknowledged: %v", rows, different, w.acked.Load(), err)
 	}
 	if back {
 		if err := drill.Eventually(ctx, func() error {
 			if has, _, err := countOrders(ctx, old.DB); err != nil || has != rows {
-				return fmt.Errorf("the old server has %d rows of %d: %w", has, rows, err)
+				return fmt.Errorf("the source server has %d rows of %d: %w", has, rows, err)
 			}
 			return nil
 		}); err != nil {
@@ -291,19 +295,20 @@ func TestMoveInFromAnOldServer(t *testing.T) {
 	}
 	var engine string
 	var size, children int
-	// Older servers do not log what a foreign key deletes.
+	// Older servers do not log cascading deletes.
 	if err := db.QueryRowContext(ctx, "SELECT COUNT(*) FROM shop.child").Scan(&children); err != nil || children != 1 {
 		t.Errorf("%d rows with a foreign key, want 1: %v", children, err)
 	}
-	if err := db.QueryRowContext(ctx, "SELECT engine, (SELECT LENGTH(text) FROM shop.big) FROM information_schema.tables WHERE table_name = 'other'").Scan(&engine, &size); err != nil || !strings.EqualFold(engine, "InnoDB") || size != 30000000 {
+	if err := db.QueryRowContext(ctx, "SELECT engine, (SELECT LENGTH(text) FROM shop.big) FROM information_schema.tables WHERE table_name = 'other'").
+		Scan(&engine, &size); err != nil || !strings.EqualFold(engine, "InnoDB") || size != 30000000 {
 		t.Errorf("a table of %s, a text of %d bytes: %v", engine, size, err)
 	}
 	t.Logf("%d rows; the longest pause was %v", rows, time.Duration(w.pause.Load())*time.Millisecond)
 }
 
-// finishedThroughKills has the cluster take over. The old server and the leader are killed when that has
-// begun and cannot end yet.
-func finishedThroughKills(t *testing.T, ctx context.Context, c *drill.Cluster, old *followedServer) api.FollowResult {
+// cutOverWithKills runs the cut-over. It kills the source server and the leader while the cut-over
+// is in progress and blocked by a lock.
+func cutOverWithKills(t *testing.T, ctx context.Context, c *drill.Cluster, old *sourceServer) api.FollowResult {
 	t.Helper()
 	following := c.API().Following()
 	lock, err := old.DB.Conn(ctx)
@@ -314,7 +319,7 @@ func finishedThroughKills(t *testing.T, ctx context.Context, c *drill.Cluster, o
 	if _, err := lock.ExecContext(ctx, "LOCK TABLES shop.other WRITE"); err != nil {
 		t.Fatal(err)
 	}
-	leader := leaderOf(t, c)
+	leader := importLeader(t, c)
 	asked := make(chan error, 1)
 	go func() {
 		_, err := finishWhenCaughtUp(ctx, c)
@@ -333,11 +338,11 @@ func finishedThroughKills(t *testing.T, ctx context.Context, c *drill.Cluster, o
 		t.Fatal(err)
 	}
 	old.start()
-	t.Logf("who has asked was told: %v", <-asked)
+	t.Logf("the first request returned: %v", <-asked)
 	var res api.FollowResult
 	if err := drill.Eventually(ctx, func() error {
 		st, err := following.FollowStatus(ctx)
-		if err == nil && st.State == api.FollowRuns { // it took too long: it is asked again
+		if err == nil && st.State == api.FollowRuns { // the cut-over timed out, so request it again
 			_, err = following.FinishFollow(ctx, api.FollowFinish{})
 		}
 		if err != nil || st.Ended == nil {
@@ -351,14 +356,14 @@ func finishedThroughKills(t *testing.T, ctx context.Context, c *drill.Cluster, o
 	return res
 }
 
-// The old server dies while the cluster follows it. The cluster takes over without it, and says where to
-// look for what may be missing.
-func TestTheOldServerIsLost(t *testing.T) {
+// The source server dies while the cluster replicates from it. A forced cut-over succeeds without
+// it, and reports the binary log position after which transactions may be missing.
+func TestForcedCutOverAfterSourceLoss(t *testing.T) {
 	t.Parallel()
-	old := newFollowedServer(t, "--gtid-mode=OFF", "--enforce-gtid-consistency=OFF")
+	old := newSourceServer(t, "--gtid-mode=OFF", "--enforce-gtid-consistency=OFF")
 	old.exec("CREATE DATABASE shop", "CREATE TABLE shop.orders (id INT PRIMARY KEY AUTO_INCREMENT, n INT, text TEXT)", "INSERT INTO shop.orders (n) VALUES (1)")
-	c := start(t, drill.Options{Nodes: 1, Extra: steady})
-	ctx := limit(t, 3*time.Minute)
+	c := start(t, drill.Options{Nodes: 1, Extra: longLease})
+	ctx := timeout(t, 3*time.Minute)
 	importPassword(c, "secret-1")
 	if out, err := c.Run(ctx, "import", "--from", "mover@"+old.Addr); err != nil {
 		t.Fatalf("%v\n%s", err, out)
@@ -383,7 +388,7 @@ func TestTheOldServerIsLost(t *testing.T) {
 	rows(3)
 	old.Kill()
 	if out, err := c.Run(ctx, "import", "finish"); err == nil || !strings.Contains(err.Error(), "--force") {
-		t.Errorf("taken over without the old server: %v\n%s", err, out)
+		t.Errorf("the cut-over was not refused without the source server: %v\n%s", err, out)
 	}
 	out, err := c.Run(ctx, "import", "finish", "--force")
 	if want := "possibly missing: the source's binary log after old.000001:"; err != nil || !strings.Contains(out, want) {
@@ -395,13 +400,14 @@ func TestTheOldServerIsLost(t *testing.T) {
 	rows(4)
 }
 
-// leaderOf is the node that the others follow.
-func leaderOf(t *testing.T, c *drill.Cluster) *drill.Node {
+// importLeader waits until a node replicates from the source server, and returns it. That node is
+// the leader.
+func importLeader(t *testing.T, c *drill.Cluster) *drill.Node {
 	t.Helper()
 	var leader *drill.Node
-	ctx := limit(t, time.Minute)
+	ctx := timeout(t, time.Minute)
 	if err := drill.Eventually(ctx, func() error {
-		for _, n := range c.Nodes { // one that is cut off knows nothing of the others
+		for _, n := range c.Nodes { // ask each node, because a partitioned one has no status of the others
 			if m, err := n.Self(ctx); err == nil && m.Follow != nil && m.Follow.Connected {
 				leader = n
 				return nil
@@ -414,12 +420,13 @@ func leaderOf(t *testing.T, c *drill.Cluster) *drill.Node {
 	return leader
 }
 
-// A second cluster follows the first one. When that is lost it takes over, and the first one comes
-// back as its follower without a new copy, if it has nothing that the other lacks.
-func TestSecondSite(t *testing.T) {
+// A standby cluster replicates from a primary cluster, and takes over when the primary is lost. The
+// former primary returns as the standby without a new copy, unless it has transactions that the
+// other cluster lacks.
+func TestStandbyClusterTakesOver(t *testing.T) {
 	t.Parallel()
 	first, second := start(t, drill.Options{Nodes: 1}), start(t, drill.Options{Nodes: 1})
-	ctx := limit(t, 5*time.Minute)
+	ctx := timeout(t, 5*time.Minute)
 	executed := func(c *drill.Cluster) (set string) {
 		t.Helper()
 		db, err := c.Open(c.Nodes[0].RW, "")
@@ -470,7 +477,7 @@ func TestSecondSite(t *testing.T) {
 		}
 		if err := drill.Eventually(ctx, func() error { // it may have been started a moment ago
 			if st, err := c.Status(ctx); err != nil || st.Members[0].Lease.Holder == 0 {
-				return fmt.Errorf("nobody leads: %w", err)
+				return fmt.Errorf("there is no leader: %w", err)
 			}
 			return nil
 		}); err != nil {
@@ -483,19 +490,21 @@ func TestSecondSite(t *testing.T) {
 		return res
 	}
 
-	if err := first.Exec(ctx, "CREATE USER site IDENTIFIED BY 'secret-1'", "GRANT SELECT, RELOAD, PROCESS, SHOW VIEW, TRIGGER, EVENT, LOCK TABLES, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO site",
+	if err := first.Exec(ctx, "CREATE USER site IDENTIFIED BY 'secret-1'",
+		"GRANT SELECT, RELOAD, PROCESS, SHOW VIEW, TRIGGER, EVENT, LOCK TABLES, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO site",
 		"CREATE DATABASE shop", "CREATE TABLE shop.t (id INT PRIMARY KEY)", "INSERT INTO shop.t VALUES (1)"); err != nil {
 		t.Fatal(err)
 	}
 	importPassword(second, "secret-1")
-	if out, err := second.Run(ctx, "import", "--from", "site@"+first.Nodes[0].RW, "--tls-ca", filepath.Join(first.Nodes[0].Dir(), "mysqld", "data", "ca.pem")); err != nil {
+	if out, err := second.Run(ctx, "import", "--from", "site@"+first.Nodes[0].RW, "--tls-ca",
+		filepath.Join(first.Nodes[0].Dir(), "mysqld", "data", "ca.pem")); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	if err := first.Exec(ctx, "INSERT INTO shop.t VALUES (2)"); err != nil {
 		t.Fatal(err)
 	}
 	rows(second, 2)
-	compared(t, ctx, second, "")
+	awaitSourceComparison(t, ctx, second, "")
 	res := takeOver(second, first)
 	if res.Lost != "" {
 		t.Errorf("it lacks %s", res.Lost)
@@ -515,7 +524,7 @@ func TestSecondSite(t *testing.T) {
 	}
 	rows(first, 3)
 
-	// Now the second one is lost, with a row that the first never got.
+	// Now the second cluster is lost, with a row that the first never received.
 	if err := first.Nodes[0].KillAll(); err != nil {
 		t.Fatal(err)
 	}
@@ -542,11 +551,12 @@ func TestSecondSite(t *testing.T) {
 	}
 }
 
-// The second site follows a cluster, not one of its members: that is lost, and the next one is read.
-func TestSecondSiteOutlivesAMember(t *testing.T) {
+// A standby replicates from the primary cluster as a whole. If the member that it reads from is
+// lost, it switches to the next one.
+func TestStandbySurvivesLossOfPrimaryMember(t *testing.T) {
 	t.Parallel()
-	first, second := start(t, drill.Options{}), start(t, drill.Options{Nodes: 1, Extra: steady})
-	ctx := limit(t, 3*time.Minute)
+	first, second := start(t, drill.Options{}), start(t, drill.Options{Nodes: 1, Extra: longLease})
+	ctx := timeout(t, 3*time.Minute)
 	if err := first.Exec(ctx, "CREATE DATABASE shop", "CREATE TABLE shop.t (id INT PRIMARY KEY)", "INSERT INTO shop.t VALUES (1)"); err != nil {
 		t.Fatal(err)
 	}
@@ -567,7 +577,7 @@ func TestSecondSiteOutlivesAMember(t *testing.T) {
 	if err := first.Exec(ctx, "INSERT INTO shop.t VALUES (2)"); err != nil {
 		t.Fatal(err)
 	}
-	if err := drill.Eventually(ctx, func() error { return reads(second, second.Nodes[0], "SELECT MAX(id) FROM shop.t", "2") }); err != nil {
+	if err := drill.Eventually(ctx, func() error { return checkValue(second, second.Nodes[0], "SELECT MAX(id) FROM shop.t", "2") }); err != nil {
 		out, _ := second.Run(context.Background(), "import", "status")
 		t.Fatalf("%v\n%s", err, out)
 	}
@@ -577,6 +587,6 @@ func TestSecondSiteOutlivesAMember(t *testing.T) {
 	}
 	defer db.Close()
 	if err := drill.Eventually(ctx, func() error { _, err := db.ExecContext(ctx, "REPLACE INTO t VALUES (3)"); return err }); err != nil {
-		t.Errorf("the second site's read-write port does not lead to the first one any more: %v", err)
+		t.Errorf("the standby's read-write port no longer forwards to the primary: %v", err)
 	}
 }

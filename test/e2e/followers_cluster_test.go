@@ -15,7 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/drill"
 )
 
-// followerCluster is a cluster, and what TestFollowersMatchMaster remembers of it between rounds.
+// followerCluster is a cluster, with the state that TestFollowersMatchMaster keeps between rounds.
 type followerCluster struct {
 	*drill.Cluster
 	beat      int                  // the last value written to control.beat
@@ -25,7 +25,8 @@ type followerCluster struct {
 }
 
 func newFollowerCluster(t *testing.T, c *drill.Cluster) *followerCluster {
-	if err := c.Exec(limit(t, time.Minute), "CREATE DATABASE control", "CREATE TABLE control.beat (id INT PRIMARY KEY, n INT)", "INSERT INTO control.beat VALUES (1, 0)"); err != nil {
+	if err := c.Exec(timeout(t, time.Minute), "CREATE DATABASE control",
+		"CREATE TABLE control.beat (id INT PRIMARY KEY, n INT)", "INSERT INTO control.beat VALUES (1, 0)"); err != nil {
 		t.Fatal(err)
 	}
 	return &followerCluster{Cluster: c, crashed: map[*drill.Node]bool{}, logRead: map[*drill.Node]int{}, eventRead: map[string]bool{}}
@@ -87,7 +88,7 @@ func (r *followerRound) checkHistory() {
 		}
 		r.logRead[n] = len(text)
 	}
-	list, err := history(limit(r.t, 20*time.Second), r.Cluster, r.followers[1])
+	list, err := history(timeout(r.t, 20*time.Second), r.Cluster, r.followers[1])
 	r.must(err)
 	for _, e := range list {
 		if r.eventRead[e.ID] {

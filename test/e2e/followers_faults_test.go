@@ -52,7 +52,7 @@ func (r *followerRound) delayFollowers() (release func()) {
 	}
 }
 
-// removeMaster injects the plan's fault, and returns the function that brings the node back.
+// removeMaster injects the plan's fault, and returns the function that restores the node.
 func (r *followerRound) removeMaster() (restore func()) {
 	n := r.old
 	restart := func() {
@@ -76,15 +76,15 @@ func (r *followerRound) removeMaster() (restore func()) {
 	return restart
 }
 
-// beginRepair damages a follower, starts a consistency check, and returns as soon as a reader can
-// tell that the follower knows: it has repaired a row, or no longer serves reads. Before that, the
-// cluster has no reason to prefer the other follower.
+// beginRepair corrupts a follower, starts a consistency check, and returns as soon as a reader can
+// see that the damage was detected: the follower has repaired a row, or no longer serves reads.
+// Before that, the cluster has no reason to prefer the other follower.
 func (r *followerRound) beginRepair() {
 	r.catchUp()
 	r.findRoles()
 	r.damaged = r.followers[0]
 	damage, count := r.plan.Damage()
-	behind(r.t, r.ctx, r.damaged, damage)
+	execUnlogged(r.t, r.ctx, r.damaged, damage)
 	db := r.open(r.damaged.RO)
 	var planted int
 	r.must(db.QueryRowContext(r.ctx, count).Scan(&planted))

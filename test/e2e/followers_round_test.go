@@ -27,11 +27,11 @@ type followerRound struct {
 	followers drill.Nodes // the one that the plan selects is first
 	damaged   *drill.Node // nil unless the round plants damage
 	outlined  map[string]bool
-	reindexed int // the warnings that have been followed
+	reindexed int // the number of FULLTEXT warnings that have been handled
 }
 
 func runFollowerRound(t *testing.T, c *followerCluster, p *failoverdiff.Plan, totals *followerTotals) {
-	r := &followerRound{followerCluster: c, t: t, ctx: limit(t, 3*time.Minute), plan: p, outlined: map[string]bool{}}
+	r := &followerRound{followerCluster: c, t: t, ctx: timeout(t, 3*time.Minute), plan: p, outlined: map[string]bool{}}
 	t.Log(p)
 	r.run = failoverdiff.NewRun(p, &totals.clients)
 	defer r.saveStatements()
@@ -99,7 +99,8 @@ func (s *followerTotals) note(r *followerRound, took, onMaster time.Duration) {
 	r.t.Log(text)
 }
 
-// reindex follows the nodes' warnings about rows that InnoDB has omitted from a FULLTEXT index.
+// reindex rebuilds the tables for which a node has warned that InnoDB omitted rows from a FULLTEXT
+// index.
 func (r *followerRound) reindex() {
 	var tables []string
 	for _, n := range r.Nodes {
@@ -193,7 +194,7 @@ func (r *followerRound) eventually(what string, f func(context.Context) error) {
 		}
 		return err
 	}) != nil {
-		status, _ := r.Run(limit(r.t, 10*time.Second), "status")
+		status, _ := r.Run(timeout(r.t, 10*time.Second), "status")
 		r.t.Fatalf("seed %d: %s: %v\n%s", r.plan.Seed, what, last, status)
 	}
 }

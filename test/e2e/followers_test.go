@@ -29,7 +29,7 @@ var (
 var followerSeeds = []uint64{20, 21, 22, 27}
 
 // TestFollowersMatchMaster removes the master under generated concurrent workloads. The new master
-// must hold what clients were told and answer as the old one did, and all members must then agree
+// must have every acknowledged write and return the old one's results, and all members must then agree
 // without a repair. Each seed is one round; after a failed round, the next gets a new cluster.
 func TestFollowersMatchMaster(t *testing.T) {
 	t.Parallel()

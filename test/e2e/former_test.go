@@ -21,21 +21,22 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// former is a removed member with its whole folder, and everything that can be made of it.
-type former struct {
+// formerMember is a removed member, with the credentials and state that can be read from its data
+// directory.
+type formerMember struct {
 	node    *drill.Node
 	secret  *identity.Secret
 	key     func() *identity.Key
-	members paxos.Members // when it still was one
+	members paxos.Members // the membership before its removal
 }
 
-func newFormer(t *testing.T, n *drill.Node) *former {
+func newFormerMember(t *testing.T, n *drill.Node) *formerMember {
 	t.Helper()
 	cfg, err := config.Load(n.Config())
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := &former{node: n, key: identity.KeyIn(n.Dir())}
+	f := &formerMember{node: n, key: identity.KeyIn(n.Dir())}
 	if f.secret, err = identity.LoadSecret(cfg.Cluster.SecretFile); err != nil {
 		t.Fatal(err)
 	}
@@ -50,8 +51,8 @@ func newFormer(t *testing.T, n *drill.Node) *former {
 	return f
 }
 
-// as makes it somebody.
-func (f *former) as(t *testing.T, id paxos.NodeID, key func() *identity.Key) *identity.Credentials {
+// credentialsFor returns credentials that claim the given node ID.
+func (f *formerMember) credentialsFor(t *testing.T, id paxos.NodeID, key func() *identity.Key) *identity.Credentials {
 	t.Helper()
 	cred, err := f.secret.CredentialsUnder(id, identity.Terms{Key: key})
 	if err != nil {
@@ -60,43 +61,44 @@ func (f *former) as(t *testing.T, id paxos.NodeID, key func() *identity.Key) *id
 	return cred
 }
 
-// reachesNothing: nobody who is left listens to a former member, whoever it says that it is.
-func reachesNothing(t *testing.T, c *drill.Cluster, n *drill.Node) {
+// checkFormerMemberRejected checks that a remaining member rejects a former member on every port,
+// whichever identity it claims.
+func checkFormerMemberRejected(t *testing.T, c *drill.Cluster, n *drill.Node) {
 	t.Helper()
-	f := newFormer(t, n)
-	target := other(c, n)
+	f := newFormerMember(t, n)
+	target := otherNode(c, n)
 	for _, m := range f.members.List {
 		for _, key := range []func() *identity.Key{f.key, nil} {
-			cred := f.as(t, m.ID, key)
+			cred := f.credentialsFor(t, m.ID, key)
 			who := fmt.Sprintf("as node %d, with its own key: %v", m.ID, key != nil)
-			f.asksTheAdminPort(t, who, target, cred)
+			f.checkAdminPortRejects(t, who, target, cred)
 			if int(m.ID) != target.ID {
-				f.speaksToThePeerPort(t, who, target, cred, m)
+				f.checkPeerPortRejects(t, who, target, cred, m)
 			}
 		}
-		f.forwardsAClient(t, c, target, m.ID)
+		f.checkForwardingRejected(t, c, target, m.ID)
 	}
-	refuses(t, c, "a former member knows the cluster secret", "token", "create", "--config", n.Config(), "--addr", target.Admin)
+	checkRefused(t, c, "a former member knows the cluster secret", "token", "create", "--config", n.Config(), "--addr", target.Admin)
 }
 
-func (f *former) asksTheAdminPort(t *testing.T, who string, at *drill.Node, cred *identity.Credentials) {
+func (f *formerMember) checkAdminPortRejects(t *testing.T, who string, at *drill.Node, cred *identity.Credentials) {
 	t.Helper()
 	client := api.NewClient([]string{at.Admin}, api.ClientTLS(cred))
 	defer client.Close()
-	_, err := client.Status(limit(t, time.Minute))
+	_, err := client.Status(timeout(t, time.Minute))
 	var refused *api.Error
 	if !errors.As(err, &refused) || refused.Name != "former_secret" {
 		t.Errorf("%s, the admin port answers %v", who, err)
 	}
 }
 
-// deaf takes what it is told and does nothing.
-type deaf struct{}
+// nopHandler discards all messages.
+type nopHandler struct{}
 
-func (deaf) HandleMessages(paxos.NodeID, paxos.Group, []paxos.Message) {}
-func (deaf) HandleApp(paxos.NodeID, []byte)                            {}
+func (nopHandler) HandleMessages(paxos.NodeID, paxos.Group, []paxos.Message) {}
+func (nopHandler) HandleApp(paxos.NodeID, []byte)                            {}
 
-func (f *former) speaksToThePeerPort(t *testing.T, who string, at *drill.Node, cred *identity.Credentials, m paxos.Member) {
+func (f *formerMember) checkPeerPortRejects(t *testing.T, who string, at *drill.Node, cred *identity.Credentials, m paxos.Member) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -110,17 +112,17 @@ func (f *former) speaksToThePeerPort(t *testing.T, who string, at *drill.Node, c
 		t.Fatal(err)
 	}
 	defer tr.Close()
-	if err := errors.Join(tr.Start(deaf{}), tr.SetPeers([]transport.Peer{{ID: paxos.NodeID(at.ID), Addr: at.Peer}})); err != nil {
+	if err := errors.Join(tr.Start(nopHandler{}), tr.SetPeers([]transport.Peer{{ID: paxos.NodeID(at.ID), Addr: at.Peer}})); err != nil {
 		t.Fatal(err)
 	}
 	want := transport.Reason(transport.ErrWrongKey)
 	if int(m.ID) == f.node.ID {
 		want = transport.Reason(transport.ErrNotMember)
 	}
-	err = drill.Eventually(limit(t, time.Minute), func() error {
-		p := tr.Status().Peers[0]                  // there is no other one
-		if p.Connected && int(m.ID) != f.node.ID { // a member that has just left may hear of it
-			t.Fatalf("%s, the peer port takes it in", who)
+	err = drill.Eventually(timeout(t, time.Minute), func() error {
+		p := tr.Status().Peers[0]                  // the only peer
+		if p.Connected && int(m.ID) != f.node.ID { // a member that was just removed may connect to learn of its removal
+			t.Fatalf("%s, the peer port accepts the connection", who)
 		}
 		if p.Reason != want {
 			return fmt.Errorf("%s: %s", p.Reason, p.LastError)
@@ -132,8 +134,9 @@ func (f *former) speaksToThePeerPort(t *testing.T, who string, at *drill.Node, c
 	}
 }
 
-// forwardsAClient tries to be believed where a client is.
-func (f *former) forwardsAClient(t *testing.T, c *drill.Cluster, at *drill.Node, id paxos.NodeID) {
+// checkForwardingRejected forwards a client as member id. The target must not trust the forwarded
+// client address.
+func (f *formerMember) checkForwardingRejected(t *testing.T, c *drill.Cluster, at *drill.Node, id paxos.NodeID) {
 	t.Helper()
 	p, err := proxy.New(proxy.Options{
 		Socket: filepath.Join(t.TempDir(), "none"), Node: uint64(id), HoldLimit: 10 * time.Second,
@@ -155,19 +158,20 @@ func (f *former) forwardsAClient(t *testing.T, c *drill.Cluster, at *drill.Node,
 	}
 	defer db.Close()
 	want := fmt.Sprintf("the sender is not member %d of this cluster", id)
-	if err := db.PingContext(limit(t, time.Minute)); err == nil || !strings.Contains(err.Error(), want) {
+	if err := db.PingContext(timeout(t, time.Minute)); err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("a client that it forwards as node %d is answered with %v", id, err)
 	}
 }
 
-// needsAToken: once a former member has the secret, a new machine that has it too needs a token.
-func needsAToken(t *testing.T, c *drill.Cluster, id int, want string) {
+// checkJoinRequiresToken checks that once a former member knows the cluster secret, a new node
+// needs a join token even if it has the secret.
+func checkJoinRequiresToken(t *testing.T, c *drill.Cluster, id int, want string) {
 	t.Helper()
-	ctx := limit(t, 2*time.Minute)
+	ctx := timeout(t, 2*time.Minute)
 	secret := filepath.Join(filepath.Dir(c.Nodes[0].Config()), "cluster.secret")
-	s := newStranger(t, id, "", secret)
+	s := newForeignNode(t, id, "", secret)
 	end := s.run(t, "join", "--role", "witness", "--seed", c.Nodes[0].Admin)
-	mustSay(t, "who has the secret alone", s.problems, "former_secret", "a former member knows the cluster secret")
+	awaitProblem(t, "who has the secret alone", s.problems, "former_secret", "a former member knows the cluster secret")
 	end()
 
 	n, err := c.Add(id)
@@ -191,6 +195,6 @@ func needsAToken(t *testing.T, c *drill.Cluster, id int, want string) {
 	n.Witness = true
 	awaitMembers(t, c, want)
 	if _, err := c.Run(context.WithoutCancel(ctx), "status", "--config", n.Config(), "--addr", c.Nodes[0].Admin); err != nil {
-		t.Errorf("a new member may not ask an old one: %v", err)
+		t.Errorf("an existing member rejects the new member's request: %v", err)
 	}
 }

@@ -17,26 +17,26 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/drill"
 )
 
-// TestFreshReads: a client that writes through one node and reads at once from another always
-// sees its write, also while masters die.
+// TestFreshReads checks that a client that writes through one node and immediately reads from
+// another always sees its write, even while masters are killed.
 func TestFreshReads(t *testing.T) {
 	t.Parallel()
 	c := start(t, drill.Options{})
 	snapshotsOfBatchedFollower(t, c)
 	freshReads(t, c, size(2, 5))
-	noStaleAnswer(limit(t, 5*time.Minute), t, c)
+	noStaleAnswer(timeout(t, 5*time.Minute), t, c)
 }
 
-// freshReads asks for fresh data as drivers do it: with a variable that they set for each connection. It
-// kills the master some times meanwhile.
+// freshReads requests fresh reads as drivers do, with a variable that is set on each connection. It
+// kills the master the given number of times.
 func freshReads(t *testing.T, c *drill.Cluster, kills int) {
 	t.Helper()
-	ctx := limit(t, time.Duration(kills+3)*time.Minute)
+	ctx := timeout(t, time.Duration(kills+3)*time.Minute)
 	if err := c.Exec(ctx, "CREATE DATABASE IF NOT EXISTS fresh", "CREATE TABLE IF NOT EXISTS fresh.seen (id INT PRIMARY KEY, v BIGINT)"); err != nil {
 		t.Fatal(err)
 	}
-	patient(ctx, t, c)
-	wish := func(c *mysql.Config) { c.Params = map[string]string{"@phxsql_reads": "'fresh'"} }
+	raiseConnectTimeout(ctx, t, c)
+	requestFresh := func(c *mysql.Config) { c.Params = map[string]string{"@phxsql_reads": "'fresh'"} }
 	for range kills {
 		if err := c.WaitHealthy(ctx); err != nil {
 			t.Fatal(err)
@@ -52,12 +52,12 @@ func freshReads(t *testing.T, c *drill.Cluster, kills int) {
 			if n == master {
 				continue
 			}
-			write, err := c.Open(other(c, master, n).RW, "fresh")
+			write, err := c.Open(otherNode(c, master, n).RW, "fresh")
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer write.Close()
-			read, err := c.Open(n.RO, "fresh", wish)
+			read, err := c.Open(n.RO, "fresh", requestFresh)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -108,7 +108,7 @@ func freshReads(t *testing.T, c *drill.Cluster, kills int) {
 	}
 }
 
-// seesOwnWrite writes a value and reads it elsewhere.
+// seesOwnWrite writes a value through one node and reads it from another.
 func seesOwnWrite(ctx context.Context, write, read *sql.DB, id, v int) error {
 	if _, err := write.ExecContext(ctx, "REPLACE INTO seen VALUES (?, ?)", id, v); err != nil {
 		return fmt.Errorf("write: %w", err)
@@ -123,8 +123,8 @@ func seesOwnWrite(ctx context.Context, write, read *sql.DB, id, v int) error {
 	return nil
 }
 
-// noStaleAnswer: where fresh data cannot be had, a read fails instead of giving old ones, and a session
-// that does not ask for them is answered.
+// noStaleAnswer checks that a fresh read fails rather than return stale data when freshness cannot
+// be confirmed, and that reads which do not request fresh data still succeed.
 func noStaleAnswer(ctx context.Context, t *testing.T, c *drill.Cluster) {
 	t.Helper()
 	if err := c.WaitHealthy(ctx); err != nil {
@@ -137,7 +137,7 @@ func noStaleAnswer(ctx context.Context, t *testing.T, c *drill.Cluster) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	last := other(c, master, master) // a master that is alone ends its server
+	last := otherNode(c, master, master) // a follower, because a master without a quorum stops its mysqld
 	lost := slices.DeleteFunc(slices.Clone(c.Nodes), func(n *drill.Node) bool { return n == last })
 	db, err := c.Open(last.RO, "fresh")
 	if err != nil {
@@ -155,7 +155,7 @@ func noStaleAnswer(ctx context.Context, t *testing.T, c *drill.Cluster) {
 	if _, err := conn.ExecContext(ctx, "SET @phxsql_reads = 'fresh'"); err != nil {
 		t.Fatal(err)
 	}
-	if err := one(); err != nil { // from now on the node knows how old its data are
+	if err := one(); err != nil { // after this read, the node knows how stale its data is
 		t.Fatal(err)
 	}
 	for _, n := range lost {
@@ -164,15 +164,15 @@ func noStaleAnswer(ctx context.Context, t *testing.T, c *drill.Cluster) {
 		}
 	}
 	for _, x := range []struct {
-		wish string
+		mode string
 		ok   bool
 	}{{"any", true}, {"fresh", false}, {"no such thing", false}, {"1h", true}, {"any", true}} {
-		if _, err := conn.ExecContext(ctx, fmt.Sprintf("SET @phxsql_reads = '%s'", x.wish)); err != nil {
-			t.Errorf("%s: %v", x.wish, err)
+		if _, err := conn.ExecContext(ctx, fmt.Sprintf("SET @phxsql_reads = '%s'", x.mode)); err != nil {
+			t.Errorf("%s: %v", x.mode, err)
 		}
-		if err := drill.Eventually(ctx, func() error { // a master answers as long as its lease goes on
+		if err := drill.Eventually(ctx, func() error { // a master responds until its lease expires
 			if err := one(); (err == nil) != x.ok || err != nil && !strings.Contains(err.Error(), "fresh data") {
-				return fmt.Errorf("alone, a read that wants %q data: %w", x.wish, err)
+				return fmt.Errorf("without a quorum, a read in mode %q: %w", x.mode, err)
 			}
 			return nil
 		}); err != nil {

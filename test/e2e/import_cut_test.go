@@ -15,22 +15,23 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// cutMove is a move through networks that are cut: the one between the source server and the cluster, and
-// the one between the members.
-type cutMove struct {
-	t      *testing.T
-	ctx    context.Context
-	c      *drill.Cluster
-	old    *followedServer
-	addr   string // where the source server is, for this machine and for all members
-	here   *cable
-	ways   map[int]*cable // of the members
-	client *writer        // an application of the source server
+// partitionedImport is a migration with network partitions, both between the source server and the
+// cluster, and between the members.
+type partitionedImport struct {
+	t           *testing.T
+	ctx         context.Context
+	c           *drill.Cluster
+	old         *sourceServer
+	addr        string // the address of the source server, for the test process and for all members
+	localLink   *faultProxy
+	memberLinks map[int]*faultProxy // by node ID
+	client      *writer             // an application that writes to the source server
 }
 
-func newCutMove(t *testing.T) *cutMove {
+func newPartitionedImport(t *testing.T) *partitionedImport {
 	t.Helper()
-	m := &cutMove{t: t, c: start(t, drill.Options{Namespaces: true}), old: newFollowedServer(t, "--gtid-mode=ON", "--enforce-gtid-consistency=ON"), ways: map[int]*cable{}}
+	m := &partitionedImport{t: t, c: start(t, drill.Options{Namespaces: true}),
+		old: newSourceServer(t, "--gtid-mode=ON", "--enforce-gtid-consistency=ON"), memberLinks: map[int]*faultProxy{}}
 	m.old.exec("CREATE DATABASE shop", "CREATE TABLE shop.orders (id INT PRIMARY KEY AUTO_INCREMENT, n INT, text TEXT)",
 		"INSERT INTO shop.orders (n, text) SELECT -1, REPEAT('y', 3000) FROM information_schema.columns LIMIT 2500")
 	ports, err := netlab.FreePorts(netlab.Loopback(), 1)
@@ -39,39 +40,39 @@ func newCutMove(t *testing.T) *cutMove {
 	}
 	server := m.old.Addr
 	m.addr = net.JoinHostPort(netlab.Loopback(), strconv.Itoa(ports[0]))
-	m.here = newCable(t, nil, m.addr, server)
+	m.localLink = newFaultProxy(t, nil, m.addr, server)
 	for _, n := range m.c.Nodes {
-		m.ways[n.ID] = newCable(t, n, m.addr, server)
+		m.memberLinks[n.ID] = newFaultProxy(t, n, m.addr, server)
 	}
 	importPassword(m.c, "secret-1")
-	m.ctx = limit(t, 6*time.Minute)
+	m.ctx = timeout(t, 6*time.Minute)
 	m.client = startWriter(t, server)
 	return m
 }
 
 // cut partitions the source server from all its clients, or ends the partition.
-func (m *cutMove) cut(yes bool) {
-	m.here.set(yes)
-	for _, w := range m.ways {
-		w.set(yes)
+func (m *partitionedImport) cut(yes bool) {
+	m.localLink.setCut(yes)
+	for _, w := range m.memberLinks {
+		w.setCut(yes)
 	}
 }
 
-func (m *cutMove) run(want string, args ...string) {
+func (m *partitionedImport) run(want string, args ...string) {
 	m.t.Helper()
 	if out, err := m.c.Run(m.ctx, args...); err != nil || !strings.Contains(out, want) {
 		m.t.Fatalf("phxsql %v: %v\n%s", args, err, out)
 	}
 }
 
-// copied runs an import, and f when a part of the rows has come, beside it.
-func (m *cutMove) copied(cut bool, f func() error) {
+// importWithFault runs an import, and calls f concurrently once some of the rows have been copied.
+func (m *partitionedImport) importWithFault(cut bool, f func() error) {
 	m.t.Helper()
-	midst := m.here.after(3<<20, cut)
+	partlyCopied := m.localLink.after(3<<20, cut)
 	done := make(chan error, 1)
 	go func() {
 		select {
-		case <-midst:
+		case <-partlyCopied:
 			done <- f()
 		case <-m.ctx.Done():
 			done <- errors.New("the rows have not come")
@@ -83,11 +84,11 @@ func (m *cutMove) copied(cut bool, f func() error) {
 	}
 }
 
-// anotherLeads waits until another member than this one reads the source server.
-func (m *cutMove) anotherLeads(than *drill.Node) {
+// awaitOtherLeader waits until a member other than the given one replicates from the source server.
+func (m *partitionedImport) awaitOtherLeader(than *drill.Node) {
 	m.t.Helper()
 	if err := drill.Eventually(m.ctx, func() error {
-		if leaderOf(m.t, m.c) == than {
+		if importLeader(m.t, m.c) == than {
 			return errors.New("who is cut off leads")
 		}
 		return nil
@@ -96,25 +97,25 @@ func (m *cutMove) anotherLeads(than *drill.Node) {
 	}
 }
 
-// lasting is for how long a network is cut where nothing tells that it was long enough.
-const lasting = 2 * time.Second
+// partitionTime is the duration of a partition when there is no event to wait for.
+const partitionTime = 2 * time.Second
 
-// TestMoveInThroughACutNetwork: the way to the source server is cut in each step, for all or for the
-// leader alone, and so is the leader's to the other members. Every step goes on by itself, or is undone
-// by 'import abort'; the source server serves an application until the cluster does, and nothing that it
-// has acknowledged is lost.
-func TestMoveInThroughACutNetwork(t *testing.T) {
+// TestImportSurvivesPartitions partitions the source server from all nodes or only from the leader,
+// and the leader from the other members, in each step of a migration. Every step resumes
+// automatically, or is undone by 'import abort'. The source server serves an application until the
+// cluster takes over, and no write that it acknowledged is lost.
+func TestImportSurvivesPartitions(t *testing.T) {
 	testenv.OnlyLong(t)
 	t.Parallel()
-	m := newCutMove(t)
-	m.copied(true, func() error {
-		time.Sleep(lasting)
-		m.here.set(false)
+	m := newPartitionedImport(t)
+	m.importWithFault(true, func() error {
+		time.Sleep(partitionTime)
+		m.localLink.setCut(false)
 		return nil
 	})
-	leader := leaderOf(t, m.c)
-	m.ways[leader.ID].set(true)
-	m.anotherLeads(leader)
+	leader := importLeader(t, m.c)
+	m.memberLinks[leader.ID].setCut(true)
+	m.awaitOtherLeader(leader)
 	m.cut(true)
 	before := m.client.acked.Load()
 	if err := drill.Eventually(m.ctx, func() error {
@@ -127,33 +128,34 @@ func TestMoveInThroughACutNetwork(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.cut(false)
-	leaderOf(t, m.c)
+	importLeader(t, m.c)
 	m.run("has stopped replicating from "+m.addr, "import", "abort", "--remove")
-	m.nothingLeft()
+	m.checkImportRemoved()
 
 	master := master(t, m.c, m.ctx)
-	m.copied(false, func() error {
+	m.importWithFault(false, func() error {
 		if err := master.Isolate(); err != nil {
 			return err
 		}
-		time.Sleep(2 * lasting) // longer than a lease
+		time.Sleep(2 * partitionTime) // longer than a lease
 		return master.Rejoin()
 	})
-	leader = leaderOf(t, m.c)
+	leader = importLeader(t, m.c)
 	if err := leader.Isolate(); err != nil {
 		t.Fatal(err)
 	}
-	m.anotherLeads(leader)
+	m.awaitOtherLeader(leader)
 	if err := leader.Rejoin(); err != nil {
 		t.Fatal(err)
 	}
-	compared(t, m.ctx, m.c, "")
-	m.takeOver(leaderOf(t, m.c))
-	m.judge()
+	awaitSourceComparison(t, m.ctx, m.c, "")
+	m.cutOver(importLeader(t, m.c))
+	m.verify()
 }
 
-// nothingLeft: 'import abort --remove' leaves nothing of an import in the cluster.
-func (m *cutMove) nothingLeft() {
+// checkImportRemoved checks that 'import abort --remove' has removed the import's schemas and
+// accounts from the cluster.
+func (m *partitionedImport) checkImportRemoved() {
 	m.t.Helper()
 	db, err := m.c.Open(master(m.t, m.c, m.ctx).RW, "")
 	if err != nil {
@@ -161,36 +163,38 @@ func (m *cutMove) nothingLeft() {
 	}
 	defer db.Close()
 	var schemas, accounts int
-	err = db.QueryRowContext(m.ctx, "SELECT (SELECT COUNT(*) FROM information_schema.schemata WHERE schema_name IN ('shop', 'phxsql_import')), (SELECT COUNT(*) FROM mysql.user WHERE user IN ('mover', 'cluster-import'))").Scan(&schemas, &accounts)
+	err = db.QueryRowContext(m.ctx,
+		"SELECT (SELECT COUNT(*) FROM information_schema.schemata WHERE schema_name IN ('shop', 'phxsql_import')), (SELECT COUNT(*) FROM mysql.user WHERE user IN ('mover', 'cluster-import'))").
+		Scan(&schemas, &accounts)
 	if err != nil || schemas+accounts > 0 {
 		m.t.Errorf("%d schemas and %d accounts of the import are left: %v", schemas, accounts, err)
 	}
 }
 
-// takeOver has the cluster take over. All ways of the leader, and those of the others to the source server,
-// are cut when that has become read-only for the cluster's sake.
-func (m *cutMove) takeOver(leader *drill.Node) {
+// cutOver finishes the import. As soon as the cut-over has made the source server read-only, the
+// leader is isolated, and all nodes are partitioned from the source server.
+func (m *partitionedImport) cutOver(leader *drill.Node) {
 	m.t.Helper()
-	mended := make(chan error, 1)
+	healed := make(chan error, 1)
 	go func() {
 		for only := false; !only && m.ctx.Err() == nil; {
 			_ = m.old.DB.QueryRowContext(m.ctx, "SELECT @@GLOBAL.super_read_only").Scan(&only)
 		}
 		m.cut(true)
 		err := leader.Isolate()
-		time.Sleep(lasting)
+		time.Sleep(partitionTime)
 		m.cut(false)
-		time.Sleep(lasting)
-		mended <- errors.Join(err, leader.Rejoin())
+		time.Sleep(partitionTime)
+		healed <- errors.Join(err, leader.Rejoin())
 	}()
 	m.run("has taken over", "import", "finish")
-	if err := <-mended; err != nil {
+	if err := <-healed; err != nil {
 		m.t.Fatal(err)
 	}
 }
 
-// judge compares all members, and looks for the application's rows.
-func (m *cutMove) judge() {
+// verify compares all members, and checks that they have the application's rows.
+func (m *partitionedImport) verify() {
 	m.t.Helper()
 	m.client.end()
 	if err := m.c.WaitHealthy(m.ctx); err != nil {
@@ -206,6 +210,6 @@ func (m *cutMove) judge() {
 	defer db.Close()
 	rows, different, err := countOrders(m.ctx, db)
 	if acked := m.client.acked.Load(); err != nil || rows < 2500+acked || different != rows-2500+1 {
-		m.t.Errorf("%d rows, %d different ones, %d acknowledged: %v", rows, different, acked, err)
+		m.t.Errorf("%d rows, %d distinct, %d acknowledged: %v", rows, different, acked, err)
 	}
 }

@@ -23,8 +23,8 @@ func TestCutOverComparesLateDDL(t *testing.T) {
 		t.Fatal(err)
 	}
 	addr := net.JoinHostPort(netlab.Loopback(), strconv.Itoa(ports[0]))
-	link := newCable(t, nil, addr, source.Addr)
-	m := importing{t, start(t, drill.Options{Nodes: 1, Extra: steady}), source}
+	link := newFaultProxy(t, nil, addr, source.Addr)
+	m := importFixture{t, start(t, drill.Options{Nodes: 1, Extra: longLease}), source}
 	importPassword(m.c, "secret-1")
 	m.run("import", "--from", "mover@"+addr)
 
@@ -44,7 +44,8 @@ func TestCutOverComparesLateDDL(t *testing.T) {
 		return <-done
 	}
 	// The unlogged update stands for a value that the source computes differently.
-	err = finish("ALTER TABLE shop.t ADD c INT DEFAULT 1", "SET sql_log_bin = 0", "UPDATE shop.t SET c = 2", "SET sql_log_bin = 1", "RENAME TABLE shop.t TO shop.u")
+	err = finish("ALTER TABLE shop.t ADD c INT DEFAULT 1", "SET sql_log_bin = 0",
+		"UPDATE shop.t SET c = 2", "SET sql_log_bin = 1", "RENAME TABLE shop.t TO shop.u")
 	if err == nil || !strings.Contains(err.Error(), "shop.u: 1 row: id = 1") {
 		t.Fatalf("the difference is not reported: %v", err)
 	}

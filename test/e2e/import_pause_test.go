@@ -12,41 +12,41 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// importing is a cluster that replicates from a source server.
-type importing struct {
+// importFixture is a cluster that replicates from a source server.
+type importFixture struct {
 	t      *testing.T
 	c      *drill.Cluster
-	source *followedServer
+	source *sourceServer
 }
 
 const importedTable = "CREATE TABLE shop.t (id INT PRIMARY KEY, note VARCHAR(20))"
 
-func startImport(t *testing.T, c *drill.Cluster, source *followedServer, flags ...string) importing {
+func startImport(t *testing.T, c *drill.Cluster, source *sourceServer, flags ...string) importFixture {
 	t.Helper()
-	m := importing{t, c, source}
+	m := importFixture{t, c, source}
 	importPassword(c, "secret-1")
 	m.run(append([]string{"import", "--from", "mover@" + source.Addr}, flags...)...)
 	return m
 }
 
-func (m importing) run(args ...string) string {
+func (m importFixture) run(args ...string) string {
 	m.t.Helper()
-	out, err := m.c.Run(limit(m.t, 3*time.Minute), args...)
+	out, err := m.c.Run(timeout(m.t, 3*time.Minute), args...)
 	if err != nil {
 		m.t.Fatalf("%v: %v\n%s", args, err, out)
 	}
 	return out
 }
 
-func (m importing) refused(want string, args ...string) {
+func (m importFixture) refused(want string, args ...string) {
 	m.t.Helper()
-	if out, err := m.c.Run(limit(m.t, 3*time.Minute), args...); err == nil || !strings.Contains(err.Error(), want) {
+	if out, err := m.c.Run(timeout(m.t, 3*time.Minute), args...); err == nil || !strings.Contains(err.Error(), want) {
 		m.t.Fatalf("%v: %v, want an error with %q\n%s", args, err, want, out)
 	}
 }
 
 // paused waits until the import pauses at a transaction whose statement or error contains text.
-func (m importing) paused(text string) (st api.FollowStatus) {
+func (m importFixture) paused(text string) (st api.FollowStatus) {
 	m.t.Helper()
 	testenv.EventuallyNil(m.t, "a pause at "+text, func() (err error) {
 		st, err = m.c.API().Following().FollowStatus(m.t.Context())
@@ -58,8 +58,8 @@ func (m importing) paused(text string) (st api.FollowStatus) {
 	return st
 }
 
-// agrees waits until every member answers a query as the source does.
-func (m importing) agrees(query string) {
+// agrees waits until a query returns the same result on every member as on the source.
+func (m importFixture) agrees(query string) {
 	m.t.Helper()
 	var want string
 	if err := m.source.DB.QueryRow(query).Scan(&want); err != nil {
@@ -68,11 +68,11 @@ func (m importing) agrees(query string) {
 	m.has(query, want)
 }
 
-func (m importing) has(query, want string) {
+func (m importFixture) has(query, want string) {
 	m.t.Helper()
 	for _, n := range m.c.Nodes {
 		testenv.EventuallyNil(m.t, query, func() error {
-			if err := reads(m.c, n, query, want); err != nil {
+			if err := checkValue(m.c, n, query, want); err != nil {
 				st, _ := m.c.API().Following().FollowStatus(m.t.Context())
 				return fmt.Errorf("%w; %+v, %+v, %+v", err, st, st.Paused, st.Problem)
 			}
@@ -81,7 +81,7 @@ func (m importing) has(query, want string) {
 	}
 }
 
-func (m importing) sourceIsWritable() {
+func (m importFixture) sourceIsWritable() {
 	m.t.Helper()
 	var readOnly bool
 	if err := m.source.DB.QueryRow("SELECT @@read_only").Scan(&readOnly); err != nil || readOnly {
@@ -99,28 +99,32 @@ func unloggedRow(id int) []string {
 	}
 }
 
-// A transaction that no member can apply pauses the import. The members stay healthy, also without
-// their leader, and whatever followed it arrives exactly once after the operator's decision.
+// A transaction that no member can apply pauses the import. The members stay healthy, even if the
+// leader is lost, and the later transactions are applied exactly once after the operator's
+// decision.
 func TestImportPausesAndResumes(t *testing.T) {
 	if !engine.Version.AtLeast(9, 6) { // it needs an engine that refuses MD5 in a generated column
 		testenv.RunBy(t, "test")
 	}
 	t.Parallel()
-	source := newSource(t, mysqltest.Template{Engine: mysqltest.Series(t, "8.0")}, "--gtid-mode=ON", "--enforce-gtid-consistency=ON", "--binlog-transaction-compression=ON")
+	source := newSource(t, mysqltest.Template{Engine: mysqltest.Series(t, "8.0")},
+		"--gtid-mode=ON", "--enforce-gtid-consistency=ON", "--binlog-transaction-compression=ON")
 	source.exec("CREATE DATABASE shop", importedTable, "CREATE TABLE shop.excluded (id INT PRIMARY KEY)",
 		"CREATE TRIGGER shop.copy AFTER INSERT ON shop.t FOR EACH ROW INSERT INTO shop.excluded VALUES (NEW.id)")
-	c, srs := start(t, drill.Options{Extra: steady}), `CREATE OR REPLACE SPATIAL REFERENCE SYSTEM 90001 NAME 'own' DEFINITION 'GEOGCS["x",DATUM["d",SPHEROID["s",6378137,298]],`+
-		`PRIMEM["Greenwich",0],UNIT["degree",0.017453292519943278],AXIS["Lat",NORTH],AXIS["Lon",EAST]]'`
+	c, srs := start(t, drill.Options{Extra: longLease}),
+		`CREATE OR REPLACE SPATIAL REFERENCE SYSTEM 90001 NAME 'own' DEFINITION 'GEOGCS["x",DATUM["d",SPHEROID["s",6378137,298]],`+
+			`PRIMEM["Greenwich",0],UNIT["degree",0.017453292519943278],AXIS["Lat",NORTH],AXIS["Lon",EAST]]'`
 	source.exec(srs)
 	importPassword(c, "secret-1")
-	importing{t, c, source}.refused("90001 (own)", "import", "--from", "mover@"+source.Addr)
+	importFixture{t, c, source}.refused("90001 (own)", "import", "--from", "mover@"+source.Addr)
 	m := startImport(t, c, source, "--exclude", "shop.excluded", "--accept", "spatial_reference_systems")
 	source.exec(srs)
 	m.agrees("SELECT srs_name FROM information_schema.st_spatial_reference_systems WHERE srs_id = 90001")
 	m.refused("not paused", "import", "skip")
 
-	// Rows, with a large transaction and a second failure behind them. The leader dies at once.
-	leader := leaderOf(t, m.c)
+	// A failing row event, followed by a large transaction and a second failure. The leader is
+	// killed immediately.
+	leader := importLeader(t, m.c)
 	source.exec(append(unloggedRow(1), "INSERT INTO shop.t VALUES (2, 'a')", "CREATE TABLE shop.large AS SELECT REPEAT('x', 3000000) AS x",
 		"CREATE TABLE shop.page (id INT PRIMARY KEY, url TEXT, hash CHAR(32) AS (MD5(url)) VIRTUAL)",
 		"UPDATE shop.t SET note = CONCAT(note, 'b')")...)
@@ -168,8 +172,9 @@ func TestImportPausesAndResumes(t *testing.T) {
 	m.agrees(allRows)
 	m.has("SELECT SUM(LENGTH(x)) FROM shop.large", "3000000")
 
-	// A statement in place of rows never enters the log.
-	source.exec("DROP TABLE shop.page", "SET binlog_format = STATEMENT", "UPDATE shop.t SET note = 'planted-value'", "SET binlog_format = ROW", "DROP TRIGGER shop.copy", "DROP TABLE shop.excluded, shop.large")
+	// A change that is logged as a statement instead of rows never enters the replicated log.
+	source.exec("DROP TABLE shop.page", "SET binlog_format = STATEMENT", "UPDATE shop.t SET note = 'planted-value'",
+		"SET binlog_format = ROW", "DROP TRIGGER shop.copy", "DROP TABLE shop.excluded, shop.large")
 	m.paused("UPDATE shop.t SET note = 'planted-value'")
 	requireHiddenFromLook(t, c, "planted-value")
 	m.run("import", "skip")
@@ -188,7 +193,7 @@ func TestImportPausesAndResumes(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.has(allRows, "2d,3e")
-	settled(t, m.c)
+	requireConverged(t, m.c)
 	if out := m.run("events"); strings.Contains(out, "rebuilt") {
 		t.Errorf("a member was rebuilt:\n%s", out)
 	}
@@ -199,12 +204,12 @@ func TestImportFromMySQL57(t *testing.T) {
 	t.Parallel()
 	source := newSource(t, mysqltest.Template{Engine: mysqltest.Series(t, "5.7")})
 	source.exec("CREATE DATABASE shop COLLATE utf8_general_ci", importedTable, "CREATE TABLE mysql.heartbeat (id INT AUTO_INCREMENT PRIMARY KEY)")
-	c := start(t, drill.Options{Nodes: 1, Extra: steady})
+	c := start(t, drill.Options{Nodes: 1, Extra: longLease})
 	if err := c.Exec(t.Context(), "CREATE DATABASE shop", "CREATE DATABASE own", "CREATE TABLE own.t (id INT PRIMARY KEY)"); err != nil {
 		t.Fatal(err)
 	}
 	importPassword(c, "secret-1")
-	importing{t, c, source}.refused("ALTER DATABASE `shop` COLLATE utf8_general_ci", "import", "--from", "mover@"+source.Addr)
+	importFixture{t, c, source}.refused("ALTER DATABASE `shop` COLLATE utf8_general_ci", "import", "--from", "mover@"+source.Addr)
 	if err := c.Exec(t.Context(), "ALTER DATABASE shop COLLATE utf8_general_ci"); err != nil {
 		t.Fatal(err)
 	}
@@ -219,12 +224,13 @@ func TestImportFromMySQL57(t *testing.T) {
 	}
 	source.exec("USE shop", "CREATE TABLE a (id INT PRIMARY KEY)", "CREATE TABLE b (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES a (id))",
 		"CREATE TABLE c (id INT PRIMARY KEY, up INT, FOREIGN KEY (id) REFERENCES b (id), FOREIGN KEY (up) REFERENCES c (id))")
-	for _, statement := range []string{"DROP TABLE IF EXISTS shop.a", "DROP TABLE shop.a, shop.c, shop.missing, shop.b"} { // both keep a
+	for _, statement := range []string{"DROP TABLE IF EXISTS shop.a", "DROP TABLE shop.a, shop.c, shop.missing, shop.b"} { // neither statement drops table a
 		if _, err := source.DB.Exec(statement); err == nil {
 			t.Fatal("a referenced table was dropped")
 		}
 	}
-	source.exec("USE shop", "INSERT INTO a VALUES (1)", "SET sql_mode = NO_BACKSLASH_ESCAPES", `CREATE PROCEDURE p() COMMENT 'C:\new' DO '\n'`, "SET sql_mode = DEFAULT")
+	source.exec("USE shop", "INSERT INTO a VALUES (1)", "SET sql_mode = NO_BACKSLASH_ESCAPES",
+		`CREATE PROCEDURE p() COMMENT 'C:\new' DO '\n'`, "SET sql_mode = DEFAULT")
 	m.agrees("SELECT CONCAT(routine_comment, routine_definition) FROM information_schema.routines WHERE routine_schema = 'shop'")
 	const tables = "SELECT GROUP_CONCAT(table_name ORDER BY table_name) FROM information_schema.tables WHERE table_schema = 'shop'"
 	m.agrees(tables)
@@ -252,7 +258,8 @@ func TestImportFromMySQL57(t *testing.T) {
 	m.run("import", "skip")
 	m.agrees(allRows)
 
-	// An abort leaves both sides writable, also behind a reader's lock and a failing transaction.
+	// An abort leaves both sides writable, even with a reader's lock and a failing transaction
+	// pending.
 	reader, err := c.Open(c.Nodes[0].RO, "")
 	if err != nil {
 		t.Fatal(err)

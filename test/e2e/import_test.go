@@ -15,20 +15,21 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/identity"
 )
 
-// TestMoveInWithOneCommand: a server moves in as the manual says, while an application writes: at
-// first to the server, then through the cluster's port. Nothing that was acknowledged is lost, and
-// nothing of the command stays.
-func TestMoveInWithOneCommand(t *testing.T) {
+// TestImportWithOneCommand migrates a server as the manual describes, while an application writes
+// first to that server and then through the cluster's port. No acknowledged write is lost, and the
+// import's temporary account is removed.
+func TestImportWithOneCommand(t *testing.T) {
 	t.Parallel()
-	old := newFollowedServer(t, "--gtid-mode=ON", "--enforce-gtid-consistency=ON")
-	old.exec("CREATE DATABASE shop", "CREATE TABLE shop.orders (id INT PRIMARY KEY AUTO_INCREMENT, n INT, text TEXT)", "CREATE TABLE shop.ticks (id INT PRIMARY KEY AUTO_INCREMENT)",
+	old := newSourceServer(t, "--gtid-mode=ON", "--enforce-gtid-consistency=ON")
+	old.exec("CREATE DATABASE shop", "CREATE TABLE shop.orders (id INT PRIMARY KEY AUTO_INCREMENT, n INT, text TEXT)",
+		"CREATE TABLE shop.ticks (id INT PRIMARY KEY AUTO_INCREMENT)",
 		"INSERT INTO shop.orders (n) SELECT -1 FROM information_schema.columns LIMIT 900",
 		"CREATE EVENT shop.tick ON SCHEDULE EVERY 1 SECOND DO INSERT INTO shop.ticks VALUES ()",
 		"CREATE TABLE shop.cache (id INT PRIMARY KEY) ENGINE = MEMORY",
 		"CREATE USER joe IDENTIFIED BY 'secret-2'", "GRANT SELECT ON shop.* TO joe")
-	c := start(t, drill.Options{Nodes: 1, Extra: steady + "[audit]\ninterval = \"1s\"\n"})
+	c := start(t, drill.Options{Nodes: 1, Extra: longLease + "[audit]\ninterval = \"1s\"\n"})
 	importPassword(c, "secret-1")
-	ctx := limit(t, 4*time.Minute)
+	ctx := timeout(t, 4*time.Minute)
 	from := "mover@" + old.Addr
 	run := func(want string, args ...string) {
 		t.Helper()
@@ -52,18 +53,18 @@ func TestMoveInWithOneCommand(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	secretRenewed(t, c)
+	rotateSingleNodeSecret(t, c)
 	run("new passwords on member 1", "accounts", "rotate")
-	compared(t, ctx, c, "")
-	bring(t, c, 2, "1 voter, 2 voter") // its rows are compared with the leader's: there is no master
-	behind(t, ctx, c.Nodes[0], "UPDATE shop.orders SET n = 4711 WHERE id = 5", "DELETE FROM shop.orders WHERE id = 7")
+	awaitSourceComparison(t, ctx, c, "")
+	joinNode(t, c, 2, "1 voter, 2 voter") // its rows are compared with the leader's, because there is no master
+	execUnlogged(t, ctx, c.Nodes[0], "UPDATE shop.orders SET n = 4711 WHERE id = 5", "DELETE FROM shop.orders WHERE id = 7")
 	const differs = "shop.orders: 2 rows: id = 5; id = 7"
-	compared(t, ctx, c, differs)
+	awaitSourceComparison(t, ctx, c, differs)
 	run(differs, "import", "status")
 	if out, err := c.Run(ctx, "import", "finish"); err == nil || !strings.Contains(err.Error()+out, differs) {
-		t.Fatalf("taken over although rows differ: %v\n%s", err, out)
+		t.Fatalf("the cut-over was not refused although rows differ: %v\n%s", err, out)
 	}
-	behind(t, ctx, c.Nodes[0], "UPDATE shop.orders SET n = -1 WHERE id = 5")
+	execUnlogged(t, ctx, c.Nodes[0], "UPDATE shop.orders SET n = -1 WHERE id = 5")
 	run("has taken over", "import", "finish", "--force")
 	w.end()
 	old.isReadOnly("after --force")
@@ -81,7 +82,7 @@ func TestMoveInWithOneCommand(t *testing.T) {
 	}
 	t.Logf("%d rows; the longest pause was %d ms", rows, w.pause.Load())
 	ticks := func() (n int) { _ = joe.QueryRowContext(ctx, "SELECT COUNT(*) FROM ticks").Scan(&n); return n }
-	if first := ticks(); drill.Eventually(limit(t, 30*time.Second), func() error {
+	if first := ticks(); drill.Eventually(timeout(t, 30*time.Second), func() error {
 		if ticks() <= first {
 			return fmt.Errorf("the event does not run")
 		}
@@ -94,8 +95,9 @@ func TestMoveInWithOneCommand(t *testing.T) {
 	}
 }
 
-// compared waits until all rows were compared with the followed server's, and these differ.
-func compared(t *testing.T, ctx context.Context, c *drill.Cluster, want string) {
+// awaitSourceComparison waits until all rows have been compared with the source server, and the
+// reported differences equal want.
+func awaitSourceComparison(t *testing.T, ctx context.Context, c *drill.Cluster, want string) {
 	t.Helper()
 	if err := drill.Eventually(ctx, func() error {
 		st, err := c.API().Following().FollowStatus(ctx)
@@ -108,11 +110,11 @@ func compared(t *testing.T, ctx context.Context, c *drill.Cluster, want string) 
 	}
 }
 
-// secretRenewed gives a cluster of one member another secret. What the old one has sealed must be
-// known all the same, also after a restart.
-func secretRenewed(t *testing.T, c *drill.Cluster) {
+// rotateSingleNodeSecret rotates the secret of a one-member cluster. Data that was encrypted with
+// the old secret must remain readable, even after a restart.
+func rotateSingleNodeSecret(t *testing.T, c *drill.Cluster) {
 	t.Helper()
-	ctx := limit(t, time.Minute)
+	ctx := timeout(t, time.Minute)
 	file := filepath.Join(filepath.Dir(c.Nodes[0].Config()), "cluster.secret")
 	old, err := identity.LoadSecret(file)
 	if err != nil {
@@ -125,13 +127,13 @@ func secretRenewed(t *testing.T, c *drill.Cluster) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	secretsAre(t, ctx, c, fresh.Fingerprint(), old.Fingerprint())
+	awaitSecrets(t, ctx, c, fresh.Fingerprint(), old.Fingerprint())
 	if err := errors.Join(os.Remove(file+identity.SecondSuffix), c.Reconnect()); err != nil {
 		t.Fatal(err)
 	}
-	secretsAre(t, ctx, c, fresh.Fingerprint())
+	awaitSecrets(t, ctx, c, fresh.Fingerprint())
 	if err := errors.Join(c.Nodes[0].KillAll(), c.Nodes[0].Start()); err != nil {
 		t.Fatal(err)
 	}
-	leaderOf(t, c)
+	importLeader(t, c)
 }

@@ -28,7 +28,8 @@ func series(n int) string {
 	return fmt.Sprintf("WITH RECURSIVE s (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM s WHERE i < %d)", n)
 }
 
-// shuffled creates a table whose rows followers store in another order, because of the large UPDATE.
+// shuffled returns statements that create a table whose rows followers store in a different order,
+// because of the large UPDATE.
 func shuffled(rows int, then ...string) []string {
 	return append([]string{
 		"SET cte_max_recursion_depth = 100000",
@@ -41,7 +42,7 @@ func shuffled(rows int, then ...string) []string {
 const (
 	addKey   = "ALTER TABLE t ADD id INT AUTO_INCREMENT PRIMARY KEY FIRST"
 	numbered = "SELECT id, n, j, e + 0, g FROM t ORDER BY id"
-	later    = "BEGIN; INSERT INTO first VALUES (1); " // the next statement does not put its time zone into the log
+	later    = "BEGIN; INSERT INTO first VALUES (1); " // keeps the next statement from logging its time zone
 )
 
 var computations = []computation{
@@ -53,13 +54,15 @@ var computations = []computation{
 	{"numbers by a hidden copy", shuffled(200, "SET old_alter_table = ON, auto_increment_increment = 3", "PREPARE s FROM '"+addKey+"'", "EXECUTE s"), numbered},
 	{"numbers by a procedure", shuffled(200, "CREATE PROCEDURE p() BEGIN DO 1; "+addKey+"; END", "CALL p()"), numbered},
 	{"numbers by dynamic SQL in a procedure", shuffled(200,
-		"CREATE PROCEDURE p(name TEXT) BEGIN SET @s = CONCAT('ALTER TABLE ', name, ' ADD id SERIAL'); PREPARE s FROM @s; EXECUTE s; END", "CALL p('t')"), numbered},
+		"CREATE PROCEDURE p(name TEXT) BEGIN SET @s = CONCAT('ALTER TABLE ', name, ' ADD id SERIAL'); PREPARE s FROM @s; EXECUTE s; END", "CALL p('t')"),
+		numbered},
 	{"numbers for zeros", shuffled(200, "ALTER TABLE t ADD id INT NOT NULL", "ALTER TABLE t MODIFY id INT AUTO_INCREMENT, ADD KEY (id)"), numbered},
 	{"numbers with triggers and a child", shuffled(200,
 		"CREATE TABLE child (mail VARCHAR(60), FOREIGN KEY (mail) REFERENCES t (`e``mail`) ON DELETE CASCADE)", "INSERT INTO child VALUES ('user7')",
 		"CREATE TRIGGER d BEFORE DELETE ON t FOR EACH ROW INSERT INTO first VALUES (OLD.n)", addKey),
 		"SELECT id, n, mail, (SELECT COUNT(*) FROM first) FROM t, child ORDER BY id"},
-	{"numbers in a locked empty table", []string{"CREATE TABLE t (n INT)", "DELETE FROM t", "LOCK TABLES t WRITE", addKey, "INSERT INTO t (n) VALUES (5)", "UNLOCK TABLES"},
+	{"numbers in a locked empty table",
+		[]string{"CREATE TABLE t (n INT)", "DELETE FROM t", "LOCK TABLES t WRITE", addKey, "INSERT INTO t (n) VALUES (5)", "UNLOCK TABLES"},
 		"SELECT * FROM t"},
 	{"numbers from the counter", []string{
 		"CREATE TABLE t (a INT AUTO_INCREMENT PRIMARY KEY)", "INSERT INTO t VALUES (), ()", "BEGIN", "INSERT INTO t VALUES (), (), ()", "ROLLBACK",
@@ -71,7 +74,8 @@ var computations = []computation{
 		"SET default_week_format = DEFAULT", "ALTER TABLE t ADD w0 INT DEFAULT (WEEK(d))"}, "SELECT w, q, w0 FROM t"},
 	{"views", []string{
 		"CREATE TABLE t (d DATE)", "INSERT INTO t VALUES ('2021-01-01')", "SET default_week_format = 3", "CREATE VIEW v AS SELECT WEEK(d) w FROM t",
-		"SET default_week_format = 4", "CREATE VIEW u AS SELECT 1 w0", "SET default_week_format = 7", "ALTER VIEW u AS SELECT WEEK(d) w0 FROM t"}, "SELECT w, w0 FROM v, u"},
+		"SET default_week_format = 4", "CREATE VIEW u AS SELECT 1 w0", "SET default_week_format = 7", "ALTER VIEW u AS SELECT WEEK(d) w0 FROM t"},
+		"SELECT w, w0 FROM v, u"},
 	{"a table from a query", []string{
 		"SET time_zone = '+08:00', innodb_ft_enable_stopword = OFF",
 		"CREATE TABLE t (h INT AS (HOUR(at)) STORED, at TIMESTAMP, title TEXT, FULLTEXT (title) WITH PARSER ngram) SELECT TIMESTAMP'2026-01-02 01:00:00' at, 'java' title"},
@@ -91,14 +95,16 @@ var computations = []computation{
 	{"time zones without a key", []string{
 		"CREATE TABLE t (k INT, at TIMESTAMP, h INT AS (HOUR(at)) STORED, v INT AS (h + 1), j JSON, KEY (v))",
 		"SET time_zone = '+08:00'", "INSERT INTO t (k, at) VALUES (1, '2026-01-01 10:00'), (2, '2026-01-01 11:00'), (3, NULL), (4, '2026-01-01 12:00')",
-		"SET time_zone = '-09:30'", "DELETE FROM t WHERE k = 2", "UPDATE t SET j = '1' WHERE k = 1", "ALTER TABLE t ADD id INT AUTO_INCREMENT PRIMARY KEY, ORDER BY k"},
+		"SET time_zone = '-09:30'", "DELETE FROM t WHERE k = 2", "UPDATE t SET j = '1' WHERE k = 1",
+		"ALTER TABLE t ADD id INT AUTO_INCREMENT PRIMARY KEY, ORDER BY k"},
 		"SELECT id, k, h, j FROM t ORDER BY id"},
 	{"a time zone that changes in a transaction", []string{
 		"CREATE TABLE u (at TIMESTAMP)", "CREATE TABLE t (at TIMESTAMP, h INT AS (HOUR(at)) STORED)",
 		"SET time_zone = '+08:00'", "BEGIN", "INSERT INTO u VALUES ('2026-01-01 10:00')", "SET time_zone = '+02:00'",
 		"INSERT INTO t (at) VALUES ('2026-01-01 10:00')", "SET time_zone = '+02:00'", "COMMIT"}, "SELECT h FROM t"},
 	{"an index built in a time zone", []string{
-		"CREATE TABLE t (id INT PRIMARY KEY, at TIMESTAMP, day DATE AS (DATE(at)))", "SET time_zone = '+08:00'", "INSERT INTO t (id, at) VALUES (1, '2026-01-02 01:00')",
+		"CREATE TABLE t (id INT PRIMARY KEY, at TIMESTAMP, day DATE AS (DATE(at)))",
+		"SET time_zone = '+08:00'", "INSERT INTO t (id, at) VALUES (1, '2026-01-02 01:00')",
 		"SET time_zone = '-05:00'", "CREATE INDEX day ON t (day)"}, "SELECT day FROM t FORCE INDEX (day)"},
 }
 
@@ -138,8 +144,8 @@ func (c computation) run(t *testing.T, ctx context.Context, conn *sql.Conn) {
 	}
 }
 
-// answer returns the result of a query in a new session.
-func answer(ctx context.Context, db *sql.DB, schema, query string) (string, error) {
+// queryResult returns the result of a query in a new session.
+func queryResult(ctx context.Context, db *sql.DB, schema, query string) (string, error) {
 	conn, err := db.Conn(ctx)
 	if err != nil {
 		return "", err
@@ -170,8 +176,8 @@ func answer(ctx context.Context, db *sql.DB, schema, query string) (string, erro
 	return text.String(), rows.Err()
 }
 
-// membersAnswer checks a query on each member, once it has applied the log.
-func membersAnswer(t *testing.T, ctx context.Context, c *drill.Cluster, schema, query, want string) {
+// checkResultOnMembers checks a query on each member, once it has applied the log.
+func checkResultOnMembers(t *testing.T, ctx context.Context, c *drill.Cluster, schema, query, want string) {
 	t.Helper()
 	for _, n := range c.Nodes {
 		db, err := c.Open(n.RO, "", func(c *mysql.Config) { c.Params = map[string]string{"@phxsql_reads": "'fresh'"} })
@@ -180,7 +186,7 @@ func membersAnswer(t *testing.T, ctx context.Context, c *drill.Cluster, schema, 
 		}
 		defer db.Close()
 		var got string
-		if err := drill.Eventually(ctx, func() (err error) { got, err = answer(ctx, db, schema, query); return err }); err != nil {
+		if err := drill.Eventually(ctx, func() (err error) { got, err = queryResult(ctx, db, schema, query); return err }); err != nil {
 			t.Fatalf("node %d: %v\n%s", n.ID, err, n.LogTail())
 		}
 		if got != want || got == "" {
@@ -189,34 +195,34 @@ func membersAnswer(t *testing.T, ctx context.Context, c *drill.Cluster, schema, 
 	}
 }
 
-// Every member computes what a single server does, at once: consistency checks are off, so no repair
-// can hide a difference.
+// Every member immediately computes the same values as a single server. Consistency checks are off,
+// so no repair can hide a difference.
 func TestMembersComputeLikeOneServer(t *testing.T) {
 	t.Parallel()
 	stock := mysqltest.Start(t, mysqltest.Options{Template: mysqltest.Template{Engine: engine}})
-	shared := share(t, drill.Options{Extra: steady + "[audit]\nenabled = false\n"})
+	shared := share(t, drill.Options{Extra: longLease + "[audit]\nenabled = false\n"})
 	for i, computation := range computations {
 		shared.run(computation.name, func(t *testing.T, c *drill.Cluster) {
-			ctx, schema := limit(t, 2*time.Minute), fmt.Sprint("computed", i)
+			ctx, schema := timeout(t, 2*time.Minute), fmt.Sprint("computed", i)
 			db, err := stock.Open("multiStatements=true")
 			conn := sessionOn(t, ctx, db, err, schema)
-			execAll(t, ctx, conn, "SET innodb_parallel_read_threads = 1") // otherwise its numbers vary
+			execAll(t, ctx, conn, "SET innodb_parallel_read_threads = 1") // otherwise the AUTO_INCREMENT values vary
 			computation.run(t, ctx, conn)
-			want, err := answer(ctx, db, schema, computation.query)
+			want, err := queryResult(ctx, db, schema, computation.query)
 			if err != nil {
 				t.Fatal(err)
 			}
 			m := master(t, c, ctx)
 			db, err = c.Open(c.Nodes[i%len(c.Nodes)].RW, "", multiStatements) // forwarded and local sessions
 			computation.run(t, ctx, sessionOn(t, ctx, db, err, schema))
-			membersAnswer(t, ctx, c, schema, computation.query, want)
+			checkResultOnMembers(t, ctx, c, schema, computation.query, want)
 			if master(t, c, ctx) != m {
 				t.Errorf("the master has changed\n%s", m.LogTail())
 			}
 		})
 	}
-	shared.run("numbers under writes", numbersUnderWrites)
-	shared.run("time zones beside account statements", timeZonesBesideGrants)
+	shared.run("numbers under writes", autoIncrementUnderWrites)
+	shared.run("time zones beside account statements", timeZonesDuringGrants)
 	shared.run("refusals", refusedComputations)
 	shared.run("rows that FULLTEXT indexes omit", omittedFullTextRows)
 	shared.run("deadlocks in cascades", deadlocksInCascades)
@@ -249,30 +255,30 @@ func concurrently(t *testing.T, ctx context.Context, c *drill.Cluster, schema st
 
 func membersAgree(t *testing.T, ctx context.Context, c *drill.Cluster, db *sql.DB, schema, query string) {
 	t.Helper()
-	want, err := answer(ctx, db, schema, query)
+	want, err := queryResult(ctx, db, schema, query)
 	if err != nil {
 		t.Fatal(err)
 	}
-	membersAnswer(t, ctx, c, schema, query, want)
+	checkResultOnMembers(t, ctx, c, schema, query, want)
 }
 
-// Overlapping transactions insert rows in another order than they commit.
-func numbersUnderWrites(t *testing.T, c *drill.Cluster) {
-	ctx := limit(t, 2*time.Minute)
+// Overlapping transactions insert rows in a different order than they commit.
+func autoIncrementUnderWrites(t *testing.T, c *drill.Cluster) {
+	ctx := timeout(t, 2*time.Minute)
 	db, err := c.Open(c.Nodes[1].RW, "")
 	conn := sessionOn(t, ctx, db, err, "busy")
 	execAll(t, ctx, conn, "CREATE TABLE t (u BIGINT UNSIGNED)")
 	const insert = "INSERT INTO t (u) VALUES (UUID_SHORT()); "
 	stop := concurrently(t, ctx, c, "busy", "BEGIN; "+insert+"DO SLEEP(0.02); "+insert+"COMMIT", insert+"DO SLEEP(0.005)")
-	testenv.Eventually(t, "the table has rows", func() bool { return holds(ctx, conn, "SELECT COUNT(*) > 50 FROM t") })
+	testenv.Eventually(t, "the table has rows", func() bool { return queryIsTrue(ctx, conn, "SELECT COUNT(*) > 50 FROM t") })
 	execAll(t, ctx, conn, addKey)
 	stop()
 	membersAgree(t, ctx, c, db, "busy", "SELECT * FROM t ORDER BY id")
 }
 
 // An account statement that waits for its acknowledgement blocks the inspection of earlier commits.
-func timeZonesBesideGrants(t *testing.T, c *drill.Cluster) {
-	ctx := limit(t, 2*time.Minute)
+func timeZonesDuringGrants(t *testing.T, c *drill.Cluster) {
+	ctx := timeout(t, 2*time.Minute)
 	m := master(t, c, ctx)
 	db, err := c.Open(m.RW, "", multiStatements)
 	conn := sessionOn(t, ctx, db, err, "granted")
@@ -290,7 +296,7 @@ func timeZonesBesideGrants(t *testing.T, c *drill.Cluster) {
 }
 
 func refusedComputations(t *testing.T, c *drill.Cluster) {
-	ctx := limit(t, 2*time.Minute)
+	ctx := timeout(t, 2*time.Minute)
 	db, err := c.Open(c.Nodes[1].RW, "", multiStatements)
 	conn := sessionOn(t, ctx, db, err, "refused")
 	refused := func(statement, reason string) {
@@ -330,11 +336,12 @@ func refusedComputations(t *testing.T, c *drill.Cluster) {
 		t.Fatal(err)
 	}
 	defer reader.Close()
-	if _, err := answer(ctx, reader, "refused", "SELECT * FROM q"); err == nil || !strings.Contains(err.Error(), "lc_time_names must have") {
+	if _, err := queryResult(ctx, reader, "refused", "SELECT * FROM q"); err == nil || !strings.Contains(err.Error(), "lc_time_names must have") {
 		t.Errorf("a reader has opened the table with its own locale: %v", err)
 	}
 
-	// A statement that waits for the DDL has been admitted before the table depended on its locale.
+	// A statement that waits for the DDL was admitted before the table came to depend on the
+	// session's locale.
 	execAll(t, ctx, conn, "CREATE TABLE late (d DATE)")
 	pool, err := c.Open(c.Nodes[0].RW, "refused", func(c *mysql.Config) { c.Params = map[string]string{"lc_time_names": "'de_DE'"} })
 	if err != nil {
@@ -348,7 +355,8 @@ func refusedComputations(t *testing.T, c *drill.Cluster) {
 		inserted <- err
 	}()
 	testenv.Eventually(t, "the INSERT waits", func() bool {
-		return conn.QueryRowContext(ctx, "SELECT 1 FROM information_schema.processlist WHERE info LIKE 'INSERT INTO late%' AND state LIKE 'Waiting%'").Scan(new(int)) == nil
+		return conn.QueryRowContext(ctx,
+			"SELECT 1 FROM information_schema.processlist WHERE info LIKE 'INSERT INTO late%' AND state LIKE 'Waiting%'").Scan(new(int)) == nil
 	})
 	execAll(t, ctx, conn, "ALTER TABLE late ADD m TEXT AS (MONTHNAME(d)) STORED", "UNLOCK TABLES")
 	if err := <-inserted; !errcode.Is(err, 1317) {
@@ -359,14 +367,15 @@ func refusedComputations(t *testing.T, c *drill.Cluster) {
 	refused("SET time_zone = '+08:00'", "commit first")
 	execAll(t, ctx, conn, "COMMIT")
 
-	// The proxy cannot recognize this one, so it is rolled back when it commits.
+	// The proxy cannot recognize this statement, so it is rolled back when it commits.
 	m := master(t, c, ctx)
 	execAll(t, ctx, conn, fmt.Sprintf("SET @s = CONVERT(X'%x' USING utf8mb4)", addKey), "PREPARE s FROM @s")
 	refused("EXECUTE s", "as a statement of its own")
 	if err := c.WaitHealthy(ctx); err != nil {
 		t.Fatal(err)
 	}
-	membersAnswer(t, ctx, c, "refused", "SELECT COUNT(*) FROM information_schema.columns WHERE table_schema = 'refused' AND column_name = 'id'", "{0 true}")
+	checkResultOnMembers(t, ctx, c, "refused",
+		"SELECT COUNT(*) FROM information_schema.columns WHERE table_schema = 'refused' AND column_name = 'id'", "{0 true}")
 	if why, err := c.Run(ctx, "why", "--addr", m.Admin); err != nil || !strings.Contains(why, "as a statement of its own") {
 		t.Errorf("the history gives no remedy: %v\n%s", err, why)
 	}
@@ -377,5 +386,5 @@ func refusedComputations(t *testing.T, c *drill.Cluster) {
 	if err := c.WaitHealthy(ctx); err != nil {
 		t.Fatal(err)
 	}
-	membersAnswer(t, ctx, c, "nested", "SELECT * FROM t", "{1 true}")
+	checkResultOnMembers(t, ctx, c, "nested", "SELECT * FROM t", "{1 true}")
 }

@@ -10,40 +10,40 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/drill"
 )
 
-// TestTheLeaseIsChangedUnderLoad makes leases longer and shorter while clients write, and
-// kills the master under each length: nothing acknowledged is lost, and nobody takes over
-// before a long lease is over.
-func TestTheLeaseIsChangedUnderLoad(t *testing.T) {
+// TestLeaseChangeUnderLoad lengthens and shortens the lease while clients write, and kills the
+// master with each setting. No acknowledged write is lost, and no node takes over before a long
+// lease has expired.
+func TestLeaseChangeUnderLoad(t *testing.T) {
 	t.Parallel()
 	c := start(t, drill.Options{})
 	w := load(t, c)
-	ctx := limit(t, 3*time.Minute)
-	refuses(t, c, "three heartbeats", "config", "set", "consensus.lease", "150ms")
-	refuses(t, c, "while the cluster is running", "config", "set", "consensus.heartbeat", "50ms")
+	ctx := timeout(t, 3*time.Minute)
+	checkRefused(t, c, "three heartbeats", "config", "set", "consensus.lease", "150ms")
+	checkRefused(t, c, "while the cluster is running", "config", "set", "consensus.heartbeat", "50ms")
 
 	if _, err := c.Run(ctx, "config", "set", "consensus.lease", "6s"); err != nil {
 		t.Fatal(err)
 	}
-	leaseBetween(t, c, 4*time.Second, 6*time.Second)
-	if took := failOver(ctx, t, c, w); took < 2*time.Second { // it had 4 s left a moment before
+	awaitLease(t, c, 4*time.Second, 6*time.Second)
+	if took := failOver(ctx, t, c, w); took < 2*time.Second { // at least 4 s of the lease remained just before
 		t.Errorf("another master took over after %v, the lease was 6s long", took)
 	}
-	leaseBetween(t, c, 4*time.Second, 6*time.Second)
+	awaitLease(t, c, 4*time.Second, 6*time.Second)
 
 	if _, err := c.Run(ctx, "config", "unset", "consensus.lease"); err != nil {
 		t.Fatal(err)
 	}
-	leaseBetween(t, c, time.Millisecond, 900*time.Millisecond)
+	awaitLease(t, c, time.Millisecond, 900*time.Millisecond)
 	failOver(ctx, t, c, w)
 	changeRoles(ctx, t, c, w)
 	out, err := c.Run(ctx, "config", "history")
 	if err != nil || strings.Count(out, "consensus.lease") != 2 {
 		t.Errorf("the history of the settings: %v\n%s", err, out)
 	}
-	judge(t, c, w)
+	verifyWorkload(t, c, w)
 }
 
-// changeRoles takes the master its vote and gives it back, under load.
+// changeRoles makes the master a learner and then a voter again, under load.
 func changeRoles(ctx context.Context, t *testing.T, c *drill.Cluster, w *drill.Workload) {
 	t.Helper()
 	m, err := c.Master(ctx)
@@ -79,12 +79,12 @@ func changeRoles(ctx context.Context, t *testing.T, c *drill.Cluster, w *drill.W
 	}
 }
 
-// leaseBetween waits until the master has a lease of a length, and all members work by
-// the newest settings.
-func leaseBetween(t *testing.T, c *drill.Cluster, low, high time.Duration) {
+// awaitLease waits until the master's remaining lease is between low and high, and all members have
+// applied the latest settings.
+func awaitLease(t *testing.T, c *drill.Cluster, low, high time.Duration) {
 	t.Helper()
-	err := drill.Eventually(limit(t, time.Minute), func() error {
-		m, err := c.Master(limit(t, time.Minute))
+	err := drill.Eventually(timeout(t, time.Minute), func() error {
+		m, err := c.Master(timeout(t, time.Minute))
 		if err != nil {
 			return err
 		}
@@ -98,7 +98,7 @@ func leaseBetween(t *testing.T, c *drill.Cluster, low, high time.Duration) {
 		for _, n := range c.Nodes {
 			o, err := n.Self(context.Background())
 			if err != nil || o.SettingsAt == nil || *o.SettingsAt < *self.SettingsAt {
-				return fmt.Errorf("node %d does not work by the newest settings: %v", n.ID, err)
+				return fmt.Errorf("node %d has not applied the latest settings: %v", n.ID, err)
 			}
 		}
 		return nil
@@ -108,8 +108,8 @@ func leaseBetween(t *testing.T, c *drill.Cluster, low, high time.Duration) {
 	}
 }
 
-// failOver kills the master and starts it again when another one serves. It returns how
-// long it took until another one was the master.
+// failOver kills the master, and restarts it once a new master serves clients. It returns the time
+// until there was a new master.
 func failOver(ctx context.Context, t *testing.T, c *drill.Cluster, w *drill.Workload) time.Duration {
 	t.Helper()
 	m, err := c.Master(ctx)

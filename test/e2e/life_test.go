@@ -17,20 +17,20 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/drill"
 )
 
-// bring adds a new machine by the one command, and waits until the members are as
-// wanted: ids with roles.
-func bring(t *testing.T, c *drill.Cluster, id int, want string, args ...string) *drill.Node {
+// joinNode adds a node with 'phxsql join', and waits until the membership equals want, a list of
+// IDs and roles.
+func joinNode(t *testing.T, c *drill.Cluster, id int, want string, args ...string) *drill.Node {
 	t.Helper()
-	n, began := invite(t, c, id, args...), time.Now()
+	n, began := startJoin(t, c, id, args...), time.Now()
 	awaitMembers(t, c, want)
 	t.Logf("node %d %v: joined in %v", id, args, time.Since(began).Round(10*time.Millisecond))
 	return n
 }
 
-// invite starts a new node with a join token, and returns at once.
-func invite(t *testing.T, c *drill.Cluster, id int, args ...string) *drill.Node {
+// startJoin starts a new node with a join token, and returns at once.
+func startJoin(t *testing.T, c *drill.Cluster, id int, args ...string) *drill.Node {
 	t.Helper()
-	token, err := c.Run(limit(t, 4*time.Minute), "token", "create")
+	token, err := c.Run(timeout(t, 4*time.Minute), "token", "create")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -46,7 +46,7 @@ func invite(t *testing.T, c *drill.Cluster, id int, args ...string) *drill.Node 
 
 func awaitMembers(t *testing.T, c *drill.Cluster, want string) {
 	t.Helper()
-	err := drill.Eventually(limit(t, 3*time.Minute), func() error {
+	err := drill.Eventually(timeout(t, 3*time.Minute), func() error {
 		got, err := members(c)
 		if err == nil && got != want {
 			err = fmt.Errorf("the members are %s, want %s", got, want)
@@ -63,19 +63,19 @@ func awaitMembers(t *testing.T, c *drill.Cluster, want string) {
 	}
 }
 
-// copied makes sure that a node got its data from another one.
-func copied(t *testing.T, n *drill.Node) {
+// checkCloned checks that a node has cloned another member.
+func checkCloned(t *testing.T, n *drill.Node) {
 	t.Helper()
 	b, err := os.ReadFile(n.Log())
 	if err != nil || !strings.Contains(string(b), "copy complete") || !strings.Contains(string(b), "node is restored") {
-		t.Errorf("node %d did not get a copy: %v\n%s", n.ID, err, b)
+		t.Errorf("node %d was not cloned: %v\n%s", n.ID, err, b)
 	}
 }
 
-// serving waits until all nodes do their work; they may lag behind the load.
-func serving(t *testing.T, c *drill.Cluster) {
+// awaitServing waits until all nodes serve in their roles. They may still have replication lag.
+func awaitServing(t *testing.T, c *drill.Cluster) {
 	t.Helper()
-	if err := c.WaitServing(limit(t, 2*time.Minute)); err != nil {
+	if err := c.WaitServing(timeout(t, 2*time.Minute)); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -85,23 +85,24 @@ func members(c *drill.Cluster) (string, error) {
 	var list []string
 	for _, m := range st.Members {
 		if m.Role == "" {
-			continue // it was removed, and says so
+			continue // a removed node that still reports its status
 		}
 		list = append(list, fmt.Sprintf("%d %s", m.ID, m.Role))
 	}
 	return strings.Join(list, ", "), err
 }
 
-// TestTheLifeOfACluster: one node becomes three, one of them is replaced after its
-// machine died, and one is removed while it is the master and reaches nothing any more; all under
-// load.
+// TestTheLifeOfACluster changes the membership under load. The cluster grows from one node to
+// three, replaces a member whose machine has died, and removes the current master, whose
+// connections are then rejected.
 func TestTheLifeOfACluster(t *testing.T) {
 	t.Parallel()
 	c := start(t, drill.Options{Nodes: 1, Extra: smallLog})
 	w := load(t, c)
-	ctx := limit(t, 5*time.Minute)
-	fill(t, c, 8)
-	// The new ones cannot get it from the log, nor from its memory.
+	ctx := timeout(t, 5*time.Minute)
+	fillAndPurgeLog(t, c, 8)
+	// The restart ensures that new nodes can get the data neither from the log nor from its
+	// in-memory cache.
 	if err := w.Surge(ctx, c.Nodes[0].KillAll); err != nil {
 		t.Fatal(err)
 	}
@@ -112,12 +113,12 @@ func TestTheLifeOfACluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	began := time.Now()
-	copied(t, bring(t, c, 2, "1 voter, 2 voter"))
-	dead := bring(t, c, 3, "1 voter, 2 voter, 3 voter")
-	serving(t, c)
+	checkCloned(t, joinNode(t, c, 2, "1 voter, 2 voter"))
+	dead := joinNode(t, c, 3, "1 voter, 2 voter, 3 voter")
+	awaitServing(t, c)
 	t.Logf("longest time without an acknowledgement while growing: %v", w.Pause(began))
 
-	if err := c.Forget(dead); err != nil { // its disk is gone, too
+	if err := c.Forget(dead); err != nil { // its disk is lost too
 		t.Fatal(err)
 	}
 	if err := os.RemoveAll(dead.Dir()); err != nil {
@@ -125,10 +126,10 @@ func TestTheLifeOfACluster(t *testing.T) {
 	}
 	out, err := c.Run(ctx, "member", "remove", "2")
 	if err == nil || !strings.Contains(err.Error(), "--force-lose-majority") {
-		t.Errorf("the majority was given away: %s %v", out, err)
+		t.Errorf("a removal that loses the quorum was not refused: %s %v", out, err)
 	}
-	newcomersAreJudged(t, c, dead)
-	serving(t, c)
+	replaceAtSameAddress(t, c, dead)
+	awaitServing(t, c)
 
 	master, err := c.Master(ctx)
 	if err != nil {
@@ -140,7 +141,7 @@ func TestTheLifeOfACluster(t *testing.T) {
 	if err := w.Surge(ctx, master.KillAll); err != nil {
 		t.Fatal(err)
 	}
-	reachesNothing(t, c, master)
+	checkFormerMemberRejected(t, c, master)
 	if err := c.Forget(master); err != nil {
 		t.Fatal(err)
 	}
@@ -149,15 +150,15 @@ func TestTheLifeOfACluster(t *testing.T) {
 		left = append(left, fmt.Sprintf("%d voter", n.ID))
 	}
 	awaitMembers(t, c, strings.Join(left, ", "))
-	needsAToken(t, c, 5, strings.Join(left, ", ")+", 5 witness")
-	judge(t, c, w)
+	checkJoinRequiresToken(t, c, 5, strings.Join(left, ", ")+", 5 witness")
+	verifyWorkload(t, c, w)
 }
 
-// newcomersAreJudged: who could not join is refused at once, and its token is still good; the
-// place of a dead member can be taken at its own address.
-func newcomersAreJudged(t *testing.T, c *drill.Cluster, dead *drill.Node) {
+// replaceAtSameAddress checks that a join with a conflicting address is refused immediately and
+// leaves the token valid, and that a dead member can be replaced at its own address.
+func replaceAtSameAddress(t *testing.T, c *drill.Cluster, dead *drill.Node) {
 	t.Helper()
-	ctx := limit(t, 2*time.Minute)
+	ctx := timeout(t, 2*time.Minute)
 	token, err := c.Run(ctx, "token", "create")
 	if err != nil {
 		t.Fatal(err)
@@ -174,7 +175,7 @@ func newcomersAreJudged(t *testing.T, c *drill.Cluster, dead *drill.Node) {
 	}
 	err = drill.Eventually(ctx, func() error {
 		if n.Running() || !strings.Contains(n.LogTail(), "member 3 has the address") {
-			return fmt.Errorf("node 4 goes on: %s", n.LogTail())
+			return fmt.Errorf("node 4 was not refused: %s", n.LogTail())
 		}
 		return nil
 	})
@@ -185,14 +186,14 @@ func newcomersAreJudged(t *testing.T, c *drill.Cluster, dead *drill.Node) {
 		t.Fatal(err)
 	}
 	awaitMembers(t, c, "1 voter, 2 voter, 4 voter")
-	copied(t, n)
+	checkCloned(t, n)
 }
 
-// accessTokens checks what a token for the admin API gives at any member: what its role allows, until it is
-// revoked.
+// accessTokens checks that an admin API token grants the permissions of its role on any member,
+// until it is revoked.
 func accessTokens(t *testing.T, c *drill.Cluster) {
 	t.Helper()
-	ctx := limit(t, 2*time.Minute)
+	ctx := timeout(t, 2*time.Minute)
 	file := filepath.Join(t.TempDir(), "token")
 	var made api.TokenResult
 	err := drill.Eventually(ctx, func() error {
@@ -211,7 +212,7 @@ func accessTokens(t *testing.T, c *drill.Cluster) {
 	refused := func(want string, args ...string) error {
 		out, err := c.Run(ctx, append(args, "--token-file", file, "--addr", c.Nodes[1].Admin)...)
 		if err == nil && want != "" || err != nil && (want == "" || !strings.Contains(err.Error(), want)) {
-			return fmt.Errorf("%v with a token: %s, %w; it should say %q", args, out, err, want)
+			return fmt.Errorf("%v with a token: %s, %w; want %q", args, out, err, want)
 		}
 		return nil
 	}
@@ -219,7 +220,7 @@ func accessTokens(t *testing.T, c *drill.Cluster) {
 		want string
 		args []string
 	}{
-		{"", []string{"status"}}, // once the node has heard of the token
+		{"", []string{"status"}}, // succeeds once the token has been replicated to the node
 		{"requires the role operate", []string{"switchover"}},
 	} {
 		if err := drill.Eventually(ctx, func() error { return refused(step.want, step.args...) }); err != nil {
@@ -237,11 +238,11 @@ func accessTokens(t *testing.T, c *drill.Cluster) {
 	}
 }
 
-// tokens are a matter of the cluster: any member lists those of the others and makes them
-// void, and what is listed lets nobody in.
-func tokens(t *testing.T, c *drill.Cluster) {
+// joinTokens checks that join tokens are cluster-wide: any member can list and revoke those that
+// another member created, and the listing does not reveal the tokens.
+func joinTokens(t *testing.T, c *drill.Cluster) {
 	t.Helper()
-	ctx := limit(t, 2*time.Minute)
+	ctx := timeout(t, 2*time.Minute)
 	ask := func(n *drill.Node, res any, args ...string) (string, error) {
 		out, err := c.Run(ctx, append(args, "-o", "json", "--addr", n.Admin)...)
 		if err != nil {
@@ -260,21 +261,21 @@ func tokens(t *testing.T, c *drill.Cluster) {
 		_, err := ask(c.Nodes[0], &made, "token", "create", "--role", "learner")
 		return err
 	})
-	eventually(func() error { // the other node's log has come so far
+	eventually(func() error { // waits until the other node has applied the log entry
 		var list api.TokenList
 		out, err := ask(c.Nodes[1], &list, "token", "list")
 		if err != nil {
 			return err
 		}
 		if strings.Contains(out, made.Token) {
-			t.Errorf("a token is told: %s", out)
+			t.Errorf("the list reveals a token: %s", out)
 		}
 		used := slices.ContainsFunc(list.Tokens, func(k api.TokenInfo) bool { return k.State == api.TokenUsed })
 		valid := slices.ContainsFunc(list.Tokens, func(k api.TokenInfo) bool {
 			return k.ID == made.ID && k.State == api.TokenValid && k.Role == "learner"
 		})
 		if !used || !valid {
-			return fmt.Errorf("%s was made, and the tokens are %s", made.ID, out)
+			return fmt.Errorf("%s was created, but the tokens are %s", made.ID, out)
 		}
 		return nil
 	})
@@ -291,43 +292,43 @@ func tokens(t *testing.T, c *drill.Cluster) {
 		t.Fatal(err)
 	}
 	eventually(func() error {
-		b, _ := os.ReadFile(n.Log()) // there is none before it is started
+		b, _ := os.ReadFile(n.Log()) // the log does not exist before the first start
 		switch {
 		case strings.Contains(string(b), "the token was rejected: it was revoked"):
 			return nil
 		case n.Running():
 			return errors.New("node 9 asks")
 		}
-		return errors.Join(fmt.Errorf("node 9 says: %s", b), n.Join(made.Token))
+		return errors.Join(fmt.Errorf("log of node 9: %s", b), n.Join(made.Token))
 	})
 	if err := c.Forget(n); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// TestTwoWithDataAndAWitness survive the loss of each of the three: of the master, of the
-// witness, and of the other one, which is the master by then.
+// TestTwoWithDataAndAWitness checks that two data nodes and a witness survive the loss of each node
+// in turn: the master, the witness, and the other data node, which is the master by then.
 func TestTwoWithDataAndAWitness(t *testing.T) {
 	t.Parallel()
 	c := start(t, drill.Options{Nodes: 2})
 	w := load(t, c)
-	ctx := limit(t, 3*time.Minute)
-	witness := bring(t, c, 3, "1 voter, 2 voter, 3 witness", "--role", "witness")
+	ctx := timeout(t, 3*time.Minute)
+	witness := joinNode(t, c, 3, "1 voter, 2 voter, 3 witness", "--role", "witness")
 	witness.Witness = true
-	serving(t, c)
+	awaitServing(t, c)
 	for _, n := range c.Nodes {
 		if log, err := os.ReadFile(n.Log()); err != nil || strings.Contains(string(log), "someone else has") {
 			t.Errorf("node %d reports a stolen token, or %v", n.ID, err)
 		}
 	}
-	tokens(t, c)
+	joinTokens(t, c)
 	accessTokens(t, c)
 	master, err := c.Master(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
 	witness.Env = []string{"XDG_CACHE_HOME=" + t.TempDir()} // it restarts without a MySQL installation
-	for _, n := range []*drill.Node{master, witness, other(c, master, witness)} {
+	for _, n := range []*drill.Node{master, witness, otherNode(c, master, witness)} {
 		began := time.Now()
 		if err := w.Surge(ctx, n.KillAll); err != nil {
 			t.Fatal(err)
@@ -339,18 +340,18 @@ func TestTwoWithDataAndAWitness(t *testing.T) {
 		if err := n.Start(); err != nil {
 			t.Fatal(err)
 		}
-		serving(t, c)
+		awaitServing(t, c)
 	}
-	staysPaused(t, c, w)
-	judge(t, c, w)
-	goesOnAlone(t, c, master, w)
+	pausePreventsFailover(t, c, w)
+	verifyWorkload(t, c, w)
+	recoverFromQuorumLoss(t, c, master, w)
 }
 
-// staysPaused: during a pause nobody takes over from a master that is gone, and its end needs no
-// master.
-func staysPaused(t *testing.T, c *drill.Cluster, w *drill.Workload) {
+// pausePreventsFailover checks that no node takes over from a lost master while failover is paused,
+// and that 'phxsql resume' works without a master.
+func pausePreventsFailover(t *testing.T, c *drill.Cluster, w *drill.Workload) {
 	t.Helper()
-	ctx := limit(t, 2*time.Minute)
+	ctx := timeout(t, 2*time.Minute)
 	master, err := c.Master(ctx)
 	if err != nil {
 		t.Fatal(err)
@@ -361,10 +362,10 @@ func staysPaused(t *testing.T, c *drill.Cluster, w *drill.Workload) {
 	if err := w.Surge(ctx, master.KillAll); err != nil {
 		t.Fatal(err)
 	}
-	short, cancel := context.WithTimeout(ctx, 4*time.Second) // others take over in about one
+	short, cancel := context.WithTimeout(ctx, 4*time.Second) // a failover normally takes about one second
 	defer cancel()
 	if err := w.WaitAck(short, time.Now()); err == nil {
-		t.Error("somebody took over")
+		t.Error("a node took over while failover was paused")
 	}
 	if out, err := c.Run(ctx, "resume"); err != nil {
 		t.Fatal(out, err)
@@ -375,19 +376,19 @@ func staysPaused(t *testing.T, c *drill.Cluster, w *drill.Workload) {
 	if err := master.Start(); err != nil {
 		t.Fatal(err)
 	}
-	serving(t, c)
+	awaitServing(t, c)
 }
 
-// goesOnAlone: all other members are lost for good, and one makes a new cluster with all that
-// it has, which grows again.
-func goesOnAlone(t *testing.T, c *drill.Cluster, n *drill.Node, w *drill.Workload) {
+// recoverFromQuorumLoss permanently removes all other members. The survivor forms a new cluster
+// with all its data, which can then grow again.
+func recoverFromQuorumLoss(t *testing.T, c *drill.Cluster, n *drill.Node, w *drill.Workload) {
 	t.Helper()
-	ctx := limit(t, 3*time.Minute)
-	say := func(args ...string) (string, error) {
+	ctx := timeout(t, 3*time.Minute)
+	runRecover := func(args ...string) (string, error) {
 		return c.Run(ctx, append([]string{"recover", "--config", n.Dir() + ".toml"}, args...)...)
 	}
-	if out, err := say(); err == nil || !strings.Contains(err.Error(), "stop it first") {
-		t.Errorf("beside the running node: %s %v", out, err)
+	if out, err := runRecover(); err == nil || !strings.Contains(err.Error(), "stop it first") {
+		t.Errorf("recover while the node is running: %s %v", out, err)
 	}
 	for _, o := range slices.Clone(c.Nodes) {
 		if err := o.KillAll(); err != nil {
@@ -400,7 +401,7 @@ func goesOnAlone(t *testing.T, c *drill.Cluster, n *drill.Node, w *drill.Workloa
 			t.Fatal(err)
 		}
 	}
-	out, err := say()
+	out, err := runRecover()
 	_, id, found := strings.Cut(out, "--abandon-cluster ")
 	id, _, _ = strings.Cut(id, " ")
 	if err != nil || !found || !strings.Contains(out, "MAY BE MISSING") {
@@ -408,11 +409,11 @@ func goesOnAlone(t *testing.T, c *drill.Cluster, n *drill.Node, w *drill.Workloa
 	}
 	second := strconv.Itoa(3 - n.ID)
 	for _, wrong := range [][]string{{"ANOTHER", "3," + second}, {id, "3"}, {id, second}} {
-		if out, err := say("--abandon-cluster", wrong[0], "--lost", wrong[1]); err == nil {
-			t.Fatalf("the cluster is given up with %q: %s", wrong, out)
+		if out, err := runRecover("--abandon-cluster", wrong[0], "--lost", wrong[1]); err == nil {
+			t.Fatalf("the cluster was abandoned with %q: %s", wrong, out)
 		}
 	}
-	if out, err := say("--abandon-cluster", id, "--lost", "3,"+second); err != nil || !strings.Contains(out, "the only member of the new cluster") {
+	if out, err := runRecover("--abandon-cluster", id, "--lost", "3,"+second); err != nil || !strings.Contains(out, "the only member of the new cluster") {
 		t.Fatal(out, err)
 	}
 	if err := n.Start(); err != nil {
@@ -427,12 +428,12 @@ func goesOnAlone(t *testing.T, c *drill.Cluster, n *drill.Node, w *drill.Workloa
 	lost := fmt.Sprintf("%d=127.0.0.1:1", 3-n.ID)
 	err = drill.Eventually(ctx, func() error {
 		if out, err := c.Run(ctx, "member", "add", lost); err == nil || !strings.Contains(err.Error(), "belonged to a former member") {
-			return fmt.Errorf("%s is taken in: %s %w", lost, out, err)
+			return fmt.Errorf("%s was not rejected: %s %w", lost, out, err)
 		}
 		return nil
 	})
 	if err != nil {
 		t.Error(err)
 	}
-	bring(t, c, 5, fmt.Sprintf("%d voter, 5 voter", n.ID))
+	joinNode(t, c, 5, fmt.Sprintf("%d voter, 5 voter", n.ID))
 }

@@ -20,7 +20,7 @@ func TestLoginsAndEventsOfAnImport(t *testing.T) {
 	}
 	t.Parallel()
 	source, c := startMigrationSource(t, "5.7", false), startMigrationTarget(t, "", 1)
-	ctx, node := limit(t, 4*time.Minute), c.Nodes[0]
+	ctx, node := timeout(t, 4*time.Minute), c.Nodes[0]
 	own := openAs(t, node.RO, c.User, c.Password)
 	run := func(ok bool, want string, args ...string) {
 		t.Helper()
@@ -60,11 +60,14 @@ func TestLoginsAndEventsOfAnImport(t *testing.T) {
 	)
 	from := moverUser + "@" + source.addr
 	source.server.Exec(t, "CREATE DATABASE shop", "CREATE TABLE shop.ticks (id INT PRIMARY KEY AUTO_INCREMENT)",
-		"CREATE USER u_web IDENTIFIED BY 'wp', u_former IDENTIFIED BY 'x', u_both IDENTIFIED BY 'of the source'", "GRANT ALL ON `sh%`.* TO u_web", "GRANT SELECT ON shop.* TO u_both",
+		"CREATE USER u_web IDENTIFIED BY 'wp', u_former IDENTIFIED BY 'x', u_both IDENTIFIED BY 'of the source'",
+		"GRANT ALL ON `sh%`.* TO u_web", "GRANT SELECT ON shop.* TO u_both",
 		"CREATE EVENT shop.was_on"+every+"DO DO 1", "CREATE EVENT shop.was_off"+every+"DISABLE DO DO 1",
-		"SET sql_mode = 'ANSI_QUOTES,NO_BACKSLASH_ESCAPES,NO_ENGINE_SUBSTITUTION', time_zone = '+03:00', NAMES latin1", "CREATE DEFINER = author EVENT shop.tick"+every+"DO INSERT INTO ticks VALUES ()",
+		"SET sql_mode = 'ANSI_QUOTES,NO_BACKSLASH_ESCAPES,NO_ENGINE_SUBSTITUTION', time_zone = '+03:00', NAMES latin1",
+		"CREATE DEFINER = author EVENT shop.tick"+every+"DO INSERT INTO ticks VALUES ()",
 		"SET sql_mode = DEFAULT, time_zone = DEFAULT, NAMES utf8mb4")
-	inCluster("CREATE DATABASE local", "CREATE EVENT local.own"+every+"DO DO 1", "CREATE USER u_both IDENTIFIED BY 'of the cluster'", "GRANT SELECT ON shop.* TO u_both")
+	inCluster("CREATE DATABASE local", "CREATE EVENT local.own"+every+"DO DO 1",
+		"CREATE USER u_both IDENTIFIED BY 'of the cluster'", "GRANT SELECT ON shop.* TO u_both")
 
 	run(true, "phxsql import finish", "import", "--from", from)
 	source.server.Exec(t, "CREATE USER u_new IDENTIFIED WITH sha256_password BY 'new'", "GRANT SELECT, INSERT ON *.* TO u_new")
@@ -75,7 +78,8 @@ func TestLoginsAndEventsOfAnImport(t *testing.T) {
 	inCluster("DROP EVENT local.own")
 
 	run(true, "phxsql import finish", "import", "--from", from)
-	source.server.Exec(t, "DROP USER u_former", "CREATE USER u_late IDENTIFIED BY 'late'", "GRANT SELECT (id) ON shop.ticks TO u_late", "SET GLOBAL event_scheduler = OFF",
+	source.server.Exec(t, "DROP USER u_former", "CREATE USER u_late IDENTIFIED BY 'late'",
+		"GRANT SELECT (id) ON shop.ticks TO u_late", "SET GLOBAL event_scheduler = OFF",
 		"CREATE EVENT shop.late"+every+"DISABLE DO DO 1", "ALTER EVENT shop.was_on DISABLE", "ALTER EVENT shop.was_off ENABLE")
 	run(false, "u_late@% (mysql_native_password)", "import", "finish")
 	run(true, "u_both@%", "import", "status")
@@ -87,7 +91,7 @@ func TestLoginsAndEventsOfAnImport(t *testing.T) {
 	if err != nil || len(res.Notices) != 1 || !strings.Contains(res.Notices[0].Reason, "shop.tick, shop.was_off") {
 		t.Fatalf("the cut-over: %+v, %v", res, err)
 	}
-	t.Logf("nobody could write for %v", time.Duration(res.Pause))
+	t.Logf("writes were paused for %v", time.Duration(res.Pause))
 	shows(own, users, "u_both,u_last,u_new,u_web")
 	for user, password := range map[string]string{"u_web": "wp", "u_last": "late", "u_both": "of the source", moverUser: sourcePassword} {
 		shows(openAs(t, node.RW, user, password), "SELECT COUNT(id) >= 0 FROM shop.ticks", "1")

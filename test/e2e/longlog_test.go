@@ -19,10 +19,11 @@ import (
 func TestStartSkipsMostOfALongLog(t *testing.T) {
 	testenv.OnlyLong(t)
 	t.Parallel()
-	c := start(t, drill.Options{Nodes: 1, Extra: steady + "[log]\nkeep = \"2GiB\"\n"})
-	ctx, n := limit(t, 10*time.Minute), c.Nodes[0]
+	c := start(t, drill.Options{Nodes: 1, Extra: longLease + "[log]\nkeep = \"2GiB\"\n"})
+	ctx, n := timeout(t, 10*time.Minute), c.Nodes[0]
 	// Each update logs the value twice.
-	err := c.Exec(ctx, slices.Concat([]string{"CREATE DATABASE d", "CREATE TABLE d.t (id INT PRIMARY KEY, n INT, b LONGBLOB)", "INSERT INTO d.t VALUES (1, 0, REPEAT('x', 1000000))"},
+	err := c.Exec(ctx, slices.Concat([]string{"CREATE DATABASE d",
+		"CREATE TABLE d.t (id INT PRIMARY KEY, n INT, b LONGBLOB)", "INSERT INTO d.t VALUES (1, 0, REPEAT('x', 1000000))"},
 		slices.Repeat([]string{"UPDATE d.t SET n = n + 1"}, 300))...)
 	if err != nil {
 		t.Fatal(err)
@@ -34,7 +35,7 @@ func TestStartSkipsMostOfALongLog(t *testing.T) {
 	if err := errors.Join(n.KillAll(), n.Start(), c.WaitHealthy(ctx), c.Exec(ctx, "UPDATE d.t SET n = n + 1")); err != nil {
 		t.Fatal(err)
 	}
-	db := inside(t, n)
+	db := openSocket(t, n)
 	defer db.Close()
 	var updates int
 	if err := db.QueryRowContext(ctx, "SELECT n FROM d.t").Scan(&updates); err != nil || updates != 301 {

@@ -15,8 +15,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/identity"
 )
 
-// requireHiddenFromLook asks every node for every route that the role look may use. No response may
-// contain the value, which the administrator must see in at least one of them.
+// requireHiddenFromLook requests every route that the "look" role may use on every node. No
+// response may contain the value, but an administrator must see it in at least one response.
 func requireHiddenFromLook(t *testing.T, c *drill.Cluster, value string) {
 	t.Helper()
 	var created api.TokenResult

@@ -22,7 +22,7 @@ import (
 // program is the phxsql binary under test, built once.
 var program string
 
-// engine is the MySQL installation, for its client programs.
+// engine is the MySQL installation, which also provides the client programs.
 var engine install.Install
 
 var engineSeries = flag.String("engine-series", "", "run the clusters on this series of MySQL, such as 8.4, instead of the default engine")
@@ -64,17 +64,17 @@ func run(m *testing.M) int {
 	return m.Run()
 }
 
-// steady is for tests in which masters hardly fail: a lease that does not end for want of a
-// processor.
-const steady = "[consensus]\nlease = \"3s\"\n"
+// longLease is for tests with few master failures. It sets a lease that does not expire under CPU
+// contention.
+const longLease = "[consensus]\nlease = \"3s\"\n"
 
-func limit(t testing.TB, d time.Duration) context.Context {
+func timeout(t testing.TB, d time.Duration) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), d)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-// size returns the amount of work for the suite that is running.
+// size returns gate in the default suite, and long in the long suite.
 func size[T any](gate, long T) T {
 	if testenv.Long() {
 		return long
@@ -104,18 +104,18 @@ func loadAt(t *testing.T, c *drill.Cluster, pace time.Duration) *drill.Workload 
 		t.Fatal(err)
 	}
 	t.Cleanup(w.Stop)
-	if err := w.WaitAck(limit(t, 2*time.Minute), time.Now()); err != nil {
+	if err := w.WaitAck(timeout(t, 2*time.Minute), time.Now()); err != nil {
 		t.Fatal(err)
 	}
 	return w
 }
 
-// judge stops the workload, waits until all is well and holds what clients were
-// told against what every node has.
-func judge(t *testing.T, c *drill.Cluster, w *drill.Workload) {
+// verifyWorkload stops the workload, waits until the cluster is healthy, and checks the data of
+// every node against the results that clients received.
+func verifyWorkload(t *testing.T, c *drill.Cluster, w *drill.Workload) {
 	t.Helper()
 	w.Stop()
-	ctx := limit(t, 3*time.Minute)
+	ctx := timeout(t, 3*time.Minute)
 	if err := c.WaitHealthy(ctx); err != nil {
 		t.Fatal(err)
 	}

@@ -8,14 +8,14 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/drill"
 )
 
-// smallLog makes a log that is trimmed as soon as the engines allow it.
+// smallLog configures a log that is purged as soon as the members' mysqld servers allow it.
 const smallLog = "[log]\nkeep = \"1MiB\"\nlimit = \"16MiB\"\n"
 
-// fill writes so much that the log is trimmed, and waits until all nodes that run have
-// given up everything that was chosen before.
-func fill(t *testing.T, c *drill.Cluster, megabytes int) {
+// fillAndPurgeLog writes enough data to trigger a log purge, and waits until all running nodes have
+// purged every entry that was chosen before the call.
+func fillAndPurgeLog(t *testing.T, c *drill.Cluster, megabytes int) {
 	t.Helper()
-	ctx := limit(t, 3*time.Minute)
+	ctx := timeout(t, 3*time.Minute)
 	master, err := c.Master(ctx)
 	if err != nil {
 		t.Fatal(err)
@@ -28,7 +28,7 @@ func fill(t *testing.T, c *drill.Cluster, megabytes int) {
 	for range megabytes {
 		stmts = append(stmts, "INSERT INTO fill.t (b) VALUES (REPEAT('x', 1000000))")
 	}
-	for _, s := range stmts { // a machine that is busy with more than this may lose its lease
+	for _, s := range stmts { // retried, because the lease can expire on an overloaded machine
 		if err := drill.Eventually(ctx, func() error { return c.Exec(ctx, s) }); err != nil {
 			t.Fatal(err)
 		}
@@ -50,10 +50,11 @@ func fill(t *testing.T, c *drill.Cluster, megabytes int) {
 	}
 }
 
-func other(c *drill.Cluster, not ...*drill.Node) *drill.Node {
+// otherNode returns the first node that is not excluded, or nil.
+func otherNode(c *drill.Cluster, excluded ...*drill.Node) *drill.Node {
 next:
 	for _, n := range c.Nodes {
-		for _, x := range not {
+		for _, x := range excluded {
 			if n == x {
 				continue next
 			}
@@ -63,23 +64,24 @@ next:
 	return nil
 }
 
-// TestAMemberThatTheLogCannotBringBackIsRebuilt: away for so long that the log is
-// trimmed. TestACopyThatIsInterrupted loses the data and kills in the middle.
+// TestAMemberThatTheLogCannotBringBackIsRebuilt keeps a member down until the log entries that it
+// needs are purged; it must then clone another member. TestInterruptedCloneRestarts covers data
+// loss and kills during the clone.
 func TestAMemberThatTheLogCannotBringBackIsRebuilt(t *testing.T) {
 	t.Parallel()
-	c := start(t, drill.Options{Extra: steady + smallLog})
-	ctx := limit(t, 4*time.Minute)
+	c := start(t, drill.Options{Extra: longLease + smallLog})
+	ctx := timeout(t, 4*time.Minute)
 	w := load(t, c)
 	master, err := c.Master(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
-	late := other(c, master)
+	late := otherNode(c, master)
 	if err := late.KillAll(); err != nil {
 		t.Fatal(err)
 	}
-	fill(t, c, 20)
-	for _, n := range c.Nodes { // what they have in memory is gone, too
+	fillAndPurgeLog(t, c, 20)
+	for _, n := range c.Nodes { // a restart also clears the entries that they cache in memory
 		if n == late {
 			continue
 		}
@@ -93,7 +95,7 @@ func TestAMemberThatTheLogCannotBringBackIsRebuilt(t *testing.T) {
 	if err := late.Start(); err != nil {
 		t.Fatal(err)
 	}
-	restored(t, "the log was trimmed meanwhile", late, 1)
-	copied(t, late)
-	judge(t, c, w)
+	awaitRebuilt(t, "the log was trimmed meanwhile", late, 1)
+	checkCloned(t, late)
+	verifyWorkload(t, c, w)
 }

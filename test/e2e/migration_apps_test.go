@@ -81,7 +81,7 @@ type application interface {
 	read(s *site, id string) (string, error)
 }
 
-// site is an installed application with a client that edits all the time.
+// site is an installed application with a client that edits continuously.
 type site struct {
 	application
 	t        *testing.T
@@ -266,7 +266,8 @@ var mediaWikiEdited = regexp.MustCompile(`"result":"Success".*"newrevid":(\d+)`)
 
 func (mediaWiki) install(s *site, database string) error {
 	out, err := s.tree.Command(s.t.Context(), filepath.Join(s.code(), "maintenance/install.php"), "--confpath", s.dir, "--server", s.url, "--scriptpath", "",
-		"--dbserver", database, "--dbname", s.name, "--dbuser", s.name, "--dbpass", sourcePassword, "--pass", sitePassword, "Migration", "admin").CombinedOutput()
+		"--dbserver", database, "--dbname", s.name, "--dbuser", s.name, "--dbpass",
+		sourcePassword, "--pass", sitePassword, "Migration", "admin").CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("%w: %s", err, out)
 	}

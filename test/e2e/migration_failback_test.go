@@ -20,7 +20,7 @@ var afterCutOver = []string{
 }
 
 // failBack makes the source server a replica of the cluster, writes on the cluster, and returns to
-// the source server. Events is what the source server had before the cut-over.
+// the source server. events holds the source server's scheduled events before the cut-over.
 func (m *migration) failBack(events inventory.Inventory) {
 	for _, statement := range afterCutOver[:2] {
 		m.execOnCluster(statement)

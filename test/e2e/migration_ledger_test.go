@@ -19,7 +19,7 @@ const (
 	ticksTable  = "ledger.ticks"  // by an event
 )
 
-// writeLedger is an application that writes all the time, and remembers what was acknowledged.
+// writeLedger is an application that writes continuously, and records the acknowledged writes.
 type writeLedger struct {
 	t *testing.T
 	// onSource is an SQL condition that is true on the source server.
@@ -55,7 +55,7 @@ func newWriteLedger(t *testing.T, source *migrationSource) *writeLedger {
 	return l
 }
 
-// write starts a client that writes to an address, whatever errors it gets.
+// write starts a client that writes to an address and ignores errors.
 func (l *writeLedger) write(addr string) {
 	db := openAs(l.t, addr, "ledger", sourcePassword)
 	gate := new(sync.Mutex)
@@ -87,7 +87,7 @@ func (l *writeLedger) hurry() (relax func()) {
 	return func() { l.hurried.Store(false) }
 }
 
-// suspend stops the client of an address after its present write.
+// suspend stops the client of an address after its current write.
 func (l *writeLedger) suspend(addr string) (resume func()) {
 	l.gates[addr].Lock()
 	resume = sync.OnceFunc(l.gates[addr].Unlock)
@@ -124,7 +124,7 @@ func (l *writeLedger) has(db *sql.DB, id int64) func() error {
 }
 
 // verify checks that the writable side has every acknowledged write, and that writes and event runs
-// have changed sides exactly so many times: both sides were never active together.
+// have changed sides exactly handovers times: both sides were never active together.
 func (l *writeLedger) verify(db *sql.DB, schedulerOn bool, handovers int) {
 	l.t.Helper()
 	acknowledged := l.acknowledgedSoFar()

@@ -37,8 +37,8 @@ var forMySQL57 = strings.NewReplacer(
 	"DEFAULT ENCRYPTION 'N'", "", // after a RENAME TABLE into a missing database, it loses the table in crash recovery
 )
 
-// sourceLoad runs generated statements on the source server. The server is the oracle: what it
-// refuses has not happened, and everything else must arrive in the cluster.
+// sourceLoad runs generated statements on the source server. The server is the oracle: statements
+// that it rejects have no effect, and all others must be replicated to the cluster.
 type sourceLoad struct {
 	t      *testing.T
 	source *migrationSource
@@ -47,13 +47,13 @@ type sourceLoad struct {
 	excluded atomic.Pointer[regexp.Regexp]
 	clients  sync.WaitGroup
 	running  sync.RWMutex // held for reading by each session
-	number   int          // of the next session
-	drawn    uint64       // tables
-	changes  []string     // of the generated tables
+	number   int          // the number of the next session
+	drawn    uint64       // the number of tables generated so far
+	changes  []string     // statements that change the generated tables
 	// portable omits the tables whose changes cannot be failed back: those in divided, and those that
 	// the check reports as failback_json.
 	portable []string
-	divided  []string // tables with a stored division, which another release computes with other precision
+	divided  []string // tables with a stored division, which another release computes with a different precision
 
 	mu  sync.Mutex
 	log bytes.Buffer
@@ -63,7 +63,7 @@ const generatedSchema = "generated"
 
 func newSourceLoad(t *testing.T, source *migrationSource, seed uint64) *sourceLoad {
 	l := &sourceLoad{t: t, source: source, seed: seed}
-	dir := keptOnFailure(t)
+	dir := tempDirKeptOnFailure(t)
 	t.Cleanup(func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
@@ -164,7 +164,7 @@ func (l *sourceLoad) executeOn(db *sql.DB, client int, all []statements.Step) (f
 		if l.omits(step.Text) {
 			continue
 		}
-		// MySQL 8.4.2 prints a TIME of 32 hours or more in JSON wrongly, so that nobody can compare it.
+		// MySQL 8.4.2 prints a TIME of 32 hours or more in JSON incorrectly, so it cannot be compared.
 		step.Text = strings.ReplaceAll(step.Text, "TIME'-838:", "TIME'-31:")
 		if l.source.series == "5.7" {
 			step.Text = forMySQL57.Replace(step.Text)

@@ -21,7 +21,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/ticks"
 )
 
-// This file does what the manual tells an operator to do, and kills processes meanwhile.
+// This file performs the operator's steps from the manual, and kills processes along the way.
 
 // acceptedFindings are those whose condition the load meets: it does not write to non-InnoDB tables
 // during the copy.
@@ -44,7 +44,8 @@ func (m *migration) check() {
 // dropInvalidViews drops the source's views whose tables or columns are gone, as the import asks.
 func (m *migration) dropInvalidViews() (dropped bool) {
 	var list sql.NullString
-	if err := m.from.db.QueryRowContext(m.ctx, "SELECT GROUP_CONCAT(table_name) FROM information_schema.views WHERE table_schema = ?", statements.Schema).Scan(&list); err != nil {
+	if err := m.from.db.QueryRowContext(m.ctx, "SELECT GROUP_CONCAT(table_name) FROM information_schema.views WHERE table_schema = ?",
+		statements.Schema).Scan(&list); err != nil {
 		m.t.Fatal(err)
 	}
 	for name := range strings.SplitSeq(list.String, ",") {
@@ -77,9 +78,9 @@ func (m *migration) background(args ...string) *command {
 	return c
 }
 
-// await returns a random time of up to delay after cond has become true, or when the command ends.
+// await returns after a random time of up to delay once cond is true, or when the command ends.
 func (m *migration) await(c *command, cond func() bool, delay time.Duration) {
-	delay = time.Duration(m.dice.Int64N(int64(delay)))
+	delay = time.Duration(m.random.Int64N(int64(delay)))
 	for !cond() {
 		select {
 		case <-c.done:
@@ -106,7 +107,7 @@ func (m *migration) status() (api.FollowStatus, error) {
 	return m.to.API().Following().FollowStatus(m.ctx)
 }
 
-// settledStatus waits out the restart of a member.
+// settledStatus returns the import status, and retries while a member restarts.
 func (m *migration) settledStatus() (st api.FollowStatus) {
 	testenv.EventuallyNil(m.t, "the status of the import", func() (err error) {
 		st, err = m.status()
@@ -193,7 +194,7 @@ func (m *migration) leader() (leader *drill.Node) {
 // load does must replicate without an operator, except for computed rows.
 func (m *migration) catchUp() {
 	arrived := m.ledger.has(openAs(m.t, m.to.Nodes[0].RO, m.to.User, m.to.Password), m.ledger.awaitWrite(m.from.addr))
-	for range ticks.Every(limit(m.t, 3*time.Minute), 250*time.Millisecond) {
+	for range ticks.Every(timeout(m.t, 3*time.Minute), 250*time.Millisecond) {
 		if st, _ := m.status(); st.Paused != nil { // a member may be restarting
 			if !m.pausedAtComputedRows() {
 				break
@@ -225,7 +226,7 @@ func (m *migration) awaitConnected() {
 }
 
 func (m *migration) describe() string {
-	ctx := limit(m.t, 20*time.Second)
+	ctx := timeout(m.t, 20*time.Second)
 	importStatus, _ := m.to.Run(ctx, "import", "status")
 	status, _ := m.to.Run(ctx, "status")
 	return importStatus + status
@@ -242,7 +243,8 @@ func (m *migration) resetPasswords() {
 		once := sha1.Sum([]byte(password))                          //nolint:gosec // see the import
 		passwords[fmt.Sprintf("*%X", sha1.Sum(once[:]))] = password //nolint:gosec // see the import
 	}
-	rows, err := m.from.own.QueryContext(m.ctx, "SELECT CONCAT(user, '@', host), authentication_string FROM mysql.user WHERE plugin = 'mysql_native_password' AND account_locked = 'N'")
+	rows, err := m.from.own.QueryContext(m.ctx,
+		"SELECT CONCAT(user, '@', host), authentication_string FROM mysql.user WHERE plugin = 'mysql_native_password' AND account_locked = 'N'")
 	if err != nil {
 		m.t.Fatal(err)
 	}
@@ -265,9 +267,9 @@ func (m *migration) resetPasswords() {
 	}
 }
 
-// importAgain is the remedy for rows that the cluster has computed differently, as it can for
-// generated columns and ALTER TABLE. Clients leave the cluster's port meanwhile: after an abort it
-// does not lead to the source server.
+// importAgain is the remedy for rows that the cluster has computed differently, which can happen
+// with generated columns and ALTER TABLE. Clients stop using the cluster's port meanwhile, because
+// after an abort it no longer forwards to the source server.
 func (m *migration) importAgain() {
 	m.reimports++
 	m.load.idle()
@@ -282,8 +284,8 @@ func (m *migration) importAgain() {
 	m.resetPasswords()
 }
 
-// cutOver finishes the import without --force. After an attempt that fails, one side must take
-// writes without any help.
+// cutOver finishes the import without --force. After a failed attempt, one side must accept writes
+// without intervention.
 func (m *migration) cutOver() {
 	if m.from.cluster != nil {
 		m.mustRun(m.from.cluster.Run(m.ctx, "read-only", "on"))

@@ -131,12 +131,12 @@ func (s *migrationSource) start(ctx context.Context) {
 
 // startMigrationTarget is start for a cluster on a series of MySQL; empty selects the default engine.
 func startMigrationTarget(t *testing.T, series string, members int) *drill.Cluster {
-	mysqld, extra := engine, steady
+	mysqld, extra := engine, longLease
 	if series != "" {
 		mysqld = mysqltest.Series(t, series)
-		extra = fmt.Sprintf("basedir = %q\n%s", mysqld.Basedir, steady)
+		extra = fmt.Sprintf("basedir = %q\n%s", mysqld.Basedir, longLease)
 	}
-	c, err := drill.New(drill.Options{Dir: keptOnFailure(t), Program: program, Nodes: members, Extra: extra})
+	c, err := drill.New(drill.Options{Dir: tempDirKeptOnFailure(t), Program: program, Nodes: members, Extra: extra})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -149,7 +149,7 @@ func startMigrationTarget(t *testing.T, series string, members int) *drill.Clust
 			t.Fatal(err)
 		}
 	}
-	if err := c.Start(limit(t, 2*time.Minute)); err != nil {
+	if err := c.Start(timeout(t, 2*time.Minute)); err != nil {
 		t.Fatal(err)
 	}
 	importPassword(c, sourcePassword)

@@ -24,7 +24,7 @@ var (
 	migrationOmit = flag.String("migration-omit", "", "omit the generated statements that match this regular expression, to narrow down a failure")
 )
 
-// migrationSeeds are the sample of the gate.
+// migrationSeeds are the seeds of the default suite.
 var migrationSeeds = []uint64{1}
 
 // TestGeneratedMigrations migrates from real servers under generated load, with kills in every
@@ -75,7 +75,7 @@ const (
 
 const clusterSource = "cluster"
 
-// migrationPlan is what a seed decides, apart from the statements.
+// migrationPlan holds the parameters that a seed determines, apart from the statements.
 type migrationPlan struct {
 	seed    uint64
 	source  string // a series of MySQL, or clusterSource
@@ -117,9 +117,9 @@ func (p migrationPlan) String() string {
 // migration is one run.
 type migration struct {
 	migrationPlan
-	t    *testing.T
-	ctx  context.Context //nolint:containedctx // bounds the run
-	dice *rand.Rand
+	t      *testing.T
+	ctx    context.Context //nolint:containedctx // bounds the run
+	random *rand.Rand
 
 	from   *migrationSource
 	to     *drill.Cluster
@@ -131,7 +131,7 @@ type migration struct {
 }
 
 func newMigration(t *testing.T, plan migrationPlan) *migration {
-	m := &migration{migrationPlan: plan, t: t, ctx: limit(t, 10*time.Minute), dice: rand.New(rand.NewPCG(plan.seed, 1))}
+	m := &migration{migrationPlan: plan, t: t, ctx: timeout(t, 10*time.Minute), random: rand.New(rand.NewPCG(plan.seed, 1))}
 	m.from = startMigrationSource(t, plan.source, plan.gtids)
 	m.to = startMigrationTarget(t, plan.target, plan.members)
 	m.admin = openAs(t, m.to.Nodes[0].RW, m.to.User, m.to.Password)
@@ -207,10 +207,10 @@ func (m *migration) requireEqual(what string, want inventory.Inventory, db *sql.
 }
 
 // requireSameData compares rows, definitions and accounts of the source server and every member.
-// Each member is read once it has the ledger's row written.
+// Each member is read once it has applied the ledger row whose ID is written.
 func (m *migration) requireSameData(when string, written int64) {
 	m.t.Helper()
-	// Clients and events go on writing to these.
+	// Clients and events continue to write to these tables.
 	skipRows := []string{ledgerTable, ticksTable, statements.Schema + ".happened"}
 	if m.inCutOver == victimSource {
 		skipRows = append(skipRows, statements.MemoryTable) // the source may have lost them after the cut-over

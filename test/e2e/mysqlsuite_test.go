@@ -20,13 +20,13 @@ import (
 
 var (
 	suiteTests = flag.String("mysql-suite", "", "run the tests of MySQL's regression suite whose names match, such as '^main[.]func_'")
-	suiteDir   = flag.String("mysql-suite-dir", ".", "results, and the outputs of tests that differ; tests whose results are there do not run again")
+	suiteDir   = flag.String("mysql-suite-dir", ".", "directory for results and for differing outputs; tests with a result there are skipped")
 	suiteFor   = flag.Duration("mysql-suite-for", 5*time.Hour, "begin no further test after this time")
 	suiteNodes = flag.Int("mysql-suite-nodes", 3, "members of the cluster; the fewer, the faster")
 )
 
-// TestMySQLSuite runs what 'make mysql-suite' asks for. TestOrdinaryClients runs a few of
-// these tests each time.
+// TestMySQLSuite runs the regression tests that 'make mysql-suite' selects. TestOrdinaryClients
+// always runs a few of them.
 func TestMySQLSuite(t *testing.T) {
 	if *suiteTests == "" {
 		testenv.RunBy(t, "mysql-suite")
@@ -56,9 +56,9 @@ func TestMySQLSuite(t *testing.T) {
 			t.Error(err)
 		}
 	}()
-	ctx := limit(t, *suiteFor+10*time.Minute)
+	ctx := timeout(t, *suiteFor+10*time.Minute)
 	began := time.Now()
-	c := start(t, drill.Options{Extra: steady, Nodes: *suiteNodes})
+	c := start(t, drill.Options{Extra: longLease, Nodes: *suiteNodes})
 	runSuite(t, ctx, c, *suiteDir, func(test string) bool { return wanted.MatchString(test) && !done[test] }, func(r mysqlsuite.Result) bool {
 		if _, err := fmt.Fprintln(f, r); err != nil {
 			t.Error(err)
@@ -67,22 +67,22 @@ func TestMySQLSuite(t *testing.T) {
 		results = append(results, r)
 		return time.Since(began) < *suiteFor
 	})
-	settled(t, c)
+	requireConverged(t, c)
 	for _, fault := range mysqlsuite.Judge(results) {
 		t.Error(fault)
 	}
 	t.Logf("tests so far:\n%s", mysqlsuite.Table(results))
 }
 
-// fewOfSuite runs tests of MySQL's regression suite that take less than a second each.
-func fewOfSuite(t *testing.T, c *drill.Cluster) {
+// runSuiteSample runs tests of MySQL's regression suite that take less than a second each.
+func runSuiteSample(t *testing.T, c *drill.Cluster) {
 	few := mysqlsuite.Few()
 	if !engine.Version.AtLeast(9, 6) { // these test features of later releases
 		later := []string{"main.current_authid_in_functions", "main.etag", "main.foreign_key_sql_trig"}
 		few = slices.DeleteFunc(slices.Clone(few), func(test string) bool { return slices.Contains(later, test) })
 	}
 	var results []mysqlsuite.Result
-	runSuite(t, limit(t, 5*time.Minute), c, t.TempDir(), func(test string) bool { return slices.Contains(few, test) }, func(r mysqlsuite.Result) bool {
+	runSuite(t, timeout(t, 5*time.Minute), c, t.TempDir(), func(test string) bool { return slices.Contains(few, test) }, func(r mysqlsuite.Result) bool {
 		results = append(results, r)
 		if r.Verdict != mysqlsuite.Same {
 			t.Errorf("%s: %s: %s", r.Test, r.Verdict, r.Reason)
@@ -92,18 +92,18 @@ func fewOfSuite(t *testing.T, c *drill.Cluster) {
 	if len(results) != len(few) {
 		t.Errorf("%d tests ran, not %d", len(results), len(few))
 	}
-	settled(t, c)
-	// main.foreign_key_sql_trig does what the replicas of MySQL 9.7 stop at.
+	requireConverged(t, c)
+	// main.foreign_key_sql_trig runs statements that stop ordinary MySQL 9.7 replicas.
 	for _, n := range c.Nodes {
 		if b, err := os.ReadFile(n.Log()); err != nil || strings.Contains(string(b), "replication has stopped") {
-			t.Errorf("node %d could not execute what the master has: %v", n.ID, err)
+			t.Errorf("node %d could not apply the master's transactions: %v", n.ID, err)
 		}
 	}
 }
 
-// runSuite runs tests on the cluster and on a single server. It removes all schemas of
-// clients.
-func runSuite(t *testing.T, ctx context.Context, c *drill.Cluster, dir string, wanted func(test string) bool, tell func(mysqlsuite.Result) bool) {
+// runSuite runs regression tests on the cluster and on a standalone server. It drops all user
+// schemas.
+func runSuite(t *testing.T, ctx context.Context, c *drill.Cluster, dir string, wanted func(test string) bool, report func(mysqlsuite.Result) bool) {
 	t.Helper()
 	suite, err := install.FetchRegression(ctx, install.Options{Progress: func(l string) { t.Log(l) }})
 	if err != nil {
@@ -115,8 +115,8 @@ func runSuite(t *testing.T, ctx context.Context, c *drill.Cluster, dir string, w
 	}
 	tests = slices.DeleteFunc(tests, func(one mysqlsuite.Test) bool { return !wanted(one.Name) })
 
-	// Tests log in as root@localhost. Both servers see clients there that come by way of a
-	// socket.
+	// The tests log in as root@localhost. Both servers treat clients that connect through a Unix
+	// socket as localhost.
 	seeAddresses := func(yes string) {
 		if _, err := c.Run(ctx, "config", "set", "proxy.client_addresses", yes); err != nil {
 			t.Error(err)
@@ -132,7 +132,7 @@ func runSuite(t *testing.T, ctx context.Context, c *drill.Cluster, dir string, w
 	}
 	single.Addr = folder + ".sock"
 	cluster := mysqlsuite.Server{Name: "cluster", Addr: c.Nodes[len(c.Nodes)-1].RW, User: c.User, Password: c.Password}
-	if err := mysqlsuite.Compare(ctx, suite, cluster, single, tests, dir, tell); err != nil {
+	if err := mysqlsuite.Compare(ctx, suite, cluster, single, tests, dir, report); err != nil {
 		t.Error(err)
 	}
 }

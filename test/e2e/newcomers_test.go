@@ -15,12 +15,12 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/drill"
 )
 
-// TestNewcomers is what people bring when they come from another MySQL: their dumps, the
-// accounts that guides of tools ask for, and lost passwords.
-func TestNewcomers(t *testing.T) {
+// TestDumpsAndToolAccounts covers what users bring from another MySQL server: dumps, the accounts
+// that tool documentation asks for, and lost passwords.
+func TestDumpsAndToolAccounts(t *testing.T) {
 	t.Parallel()
-	c := start(t, drill.Options{Extra: steady})
-	ctx := limit(t, 4*time.Minute)
+	c := start(t, drill.Options{Extra: longLease})
+	ctx := timeout(t, 4*time.Minute)
 	for _, x := range []struct {
 		name string
 		f    func(*testing.T, context.Context, *drill.Cluster)
@@ -35,11 +35,11 @@ func TestNewcomers(t *testing.T) {
 	} {
 		t.Run(x.name, func(t *testing.T) { x.f(t, ctx, c) })
 	}
-	settled(t, c)
+	requireConverged(t, c)
 }
 
-// secure are the ways in which clients connect.
-var secure = []string{"--ssl-mode=DISABLED", "--ssl-mode=REQUIRED"}
+// tlsModes are the client options for connections without and with TLS.
+var tlsModes = []string{"--ssl-mode=DISABLED", "--ssl-mode=REQUIRED"}
 
 func mysqldump(t *testing.T, ctx context.Context, c *drill.Cluster, args ...string) string {
 	t.Helper()
@@ -47,13 +47,13 @@ func mysqldump(t *testing.T, ctx context.Context, c *drill.Cluster, args ...stri
 }
 
 func dumpDefaults(t *testing.T, ctx context.Context, c *drill.Cluster) {
-	for _, tls := range secure {
+	for _, tls := range tlsModes {
 		mysqlClient(t, ctx, c, c.Nodes[0].RW, `DROP DATABASE IF EXISTS dump_1; CREATE DATABASE dump_1; USE dump_1;
 			CREATE TABLE t (a INT PRIMARY KEY, b TEXT); INSERT INTO t VALUES (1, 'one; two'), (2, NULL);
 			CREATE DEFINER=root@localhost VIEW v AS SELECT a FROM t;`)
 		text := mysqldump(t, ctx, c, tls, "dump_1")
 		if !strings.Contains(text, "SET @@GLOBAL.GTID_PURGED") {
-			t.Error("the dump does not have what the test is about")
+			t.Error("the dump does not set GTID_PURGED")
 		}
 		mysqlClient(t, ctx, c, c.Nodes[0].RW, "DROP TABLE dump_1.t; DROP VIEW dump_1.v;")
 		got := mysqlClient(t, ctx, c, c.Nodes[2].RW, text+"\nSELECT COUNT(*) FROM v; SELECT b FROM t WHERE a = 1;", tls, "dump_1")
@@ -63,13 +63,13 @@ func dumpDefaults(t *testing.T, ctx context.Context, c *drill.Cluster) {
 	}
 }
 
-// dumpEverything moves all schemas and all accounts of a cluster into it again.
+// dumpEverything dumps all schemas and accounts of a cluster, and loads them into it again.
 func dumpEverything(t *testing.T, ctx context.Context, c *drill.Cluster) {
 	mysqlClient(t, ctx, c, c.Nodes[0].RW, `CREATE DATABASE aaa; CREATE DATABASE zzz;
 		CREATE TABLE aaa.t (a INT PRIMARY KEY); CREATE TABLE zzz.t (a INT PRIMARY KEY); INSERT INTO zzz.t VALUES (7);
 		CREATE PROCEDURE zzz.p() SELECT a FROM zzz.t; CREATE EVENT zzz.e ON SCHEDULE EVERY 1 DAY DO DELETE FROM aaa.t;
 		CREATE USER mover IDENTIFIED BY 'secret-1'; GRANT SELECT, PROCESS ON *.* TO mover;`)
-	for _, tls := range secure {
+	for _, tls := range tlsModes {
 		text := mysqldump(t, ctx, c, tls, "--all-databases", "--routines", "--events", "--triggers", "--single-transaction")
 		accounts := "DROP USER IF EXISTS mover; CREATE USER mover; GRANT SELECT, PROCESS ON *.* TO mover;"
 		if engine.Version.AtLeast(9, 3) { // earlier releases of mysqldump cannot dump accounts
@@ -79,7 +79,7 @@ func dumpEverything(t *testing.T, ctx context.Context, c *drill.Cluster) {
 		if got := mysqlClient(t, ctx, c, c.Nodes[0].RW, text+"\nCALL zzz.p(); SHOW EVENTS IN zzz;", tls); !strings.HasPrefix(got, "7\nzzz\te\t") {
 			t.Errorf("%s: %q", tls, got)
 		}
-		if tls == secure[1] { // the dump's DROP USER must remove this privilege
+		if tls == tlsModes[1] { // the dump's DROP USER must remove this privilege
 			mysqlClient(t, ctx, c, c.Nodes[0].RW, "CREATE USER mover; GRANT INSERT ON *.* TO mover;")
 		}
 		if got := mysqlClient(t, ctx, c, c.Nodes[0].RW, accounts+"\nSHOW GRANTS FOR mover;", tls); !strings.Contains(got, "GRANT SELECT, PROCESS ON *.*") {
@@ -88,8 +88,8 @@ func dumpEverything(t *testing.T, ctx context.Context, c *drill.Cluster) {
 	}
 }
 
-// oldDumps loads what other servers and tools write. The first line of each file says what
-// is asked afterwards, and the answer.
+// oldDumps loads dumps written by other servers and tools. The first line of each file holds a
+// query to run afterward, and its expected result.
 func oldDumps(t *testing.T, ctx context.Context, c *drill.Cluster) {
 	files, err := filepath.Glob("testdata/dumps/*.sql")
 	if err != nil || len(files) < 4 {
@@ -103,9 +103,9 @@ func oldDumps(t *testing.T, ctx context.Context, c *drill.Cluster) {
 		first, _, _ := bytes.Cut(text, []byte("\n"))
 		ask, want, ok := strings.Cut(strings.TrimPrefix(string(first), "-- "), " => ")
 		if !ok {
-			t.Fatalf("%s does not begin with a question and its answer", file)
+			t.Fatalf("%s does not begin with a query and its result", file)
 		}
-		for _, tls := range secure {
+		for _, tls := range tlsModes {
 			mysqlClient(t, ctx, c, c.Nodes[0].RW, "DROP DATABASE IF EXISTS old; CREATE DATABASE old;")
 			got := mysqlClient(t, ctx, c, c.Nodes[0].RW, string(text)+"\n"+ask+";\n", tls, "old")
 			if got = strings.Join(strings.Fields(got), " "); got != want {
@@ -116,7 +116,7 @@ func oldDumps(t *testing.T, ctx context.Context, c *drill.Cluster) {
 }
 
 func toolAccounts(t *testing.T, ctx context.Context, c *drill.Cluster) {
-	for _, tls := range secure {
+	for _, tls := range tlsModes {
 		mysqlClient(t, ctx, c, c.Nodes[0].RW, "CREATE DATABASE my_app; CREATE TABLE my_app.t (a INT PRIMARY KEY); INSERT INTO my_app.t VALUES (5);"+`
 			CREATE USER cdc IDENTIFIED BY 'secret-1', app1 IDENTIFIED BY 'secret-1', app2 IDENTIFIED BY 'secret-1', dba IDENTIFIED BY 'secret-1', backup IDENTIFIED BY 'secret-1';
 			GRANT SELECT, RELOAD, SHOW DATABASES, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO cdc;
@@ -124,7 +124,7 @@ func toolAccounts(t *testing.T, ctx context.Context, c *drill.Cluster) {
 			GRANT EXECUTE ON PROCEDURE mysql.phxsql_lock_instance TO backup;
 			GRANT ALL PRIVILEGES ON `+"`my\\_app`.* TO app1; GRANT ALL ON `my\\_%`.* TO app2;"+`
 			GRANT ALL PRIVILEGES ON *.* TO dba WITH GRANT OPTION;`, tls)
-		// In this order: app2 drops what app1 has made.
+		// In this order: app2 drops the table that app1 creates.
 		for _, tool := range []struct{ user, ask string }{
 			{"cdc", "FLUSH TABLES WITH READ LOCK; UNLOCK TABLES;"},
 			{"backup", "LOCK INSTANCE FOR BACKUP;"},
@@ -156,7 +156,8 @@ func revokeAll(t *testing.T, ctx context.Context, c *drill.Cluster) {
 		}
 	}
 	// As on a single server, CREATE USER suffices, without any access to the mysql schema.
-	mysqlClient(t, ctx, c, c.Nodes[0].RW, "CREATE USER IF NOT EXISTS offboarding IDENTIFIED BY 'secret-1'; GRANT CREATE USER ON *.* TO offboarding; GRANT SELECT ON my_app.* TO app1")
+	mysqlClient(t, ctx, c, c.Nodes[0].RW,
+		"CREATE USER IF NOT EXISTS offboarding IDENTIFIED BY 'secret-1'; GRANT CREATE USER ON *.* TO offboarding; GRANT SELECT ON my_app.* TO app1")
 	manager, err := c.Open(c.Nodes[0].RW, "", func(cfg *mysql.Config) { cfg.User, cfg.Passwd = "offboarding", "secret-1" })
 	if err == nil {
 		defer manager.Close()
@@ -167,7 +168,7 @@ func revokeAll(t *testing.T, ctx context.Context, c *drill.Cluster) {
 	}
 }
 
-// A password that nobody knows any more is set from a node, also one that is no master.
+// A lost password can be reset from any node, including followers.
 func lostPassword(t *testing.T, ctx context.Context, c *drill.Cluster) {
 	mysqlClient(t, ctx, c, c.Nodes[0].RW, "CREATE USER lost IDENTIFIED BY 'nobody knows'; ALTER USER lost ACCOUNT LOCK;")
 	for _, n := range c.Nodes {
@@ -188,18 +189,19 @@ func lostPassword(t *testing.T, ctx context.Context, c *drill.Cluster) {
 	}
 }
 
-// Outside a dump, what would make members differ is refused, not left out.
+// Outside a dump, statements that would make members diverge are rejected rather than ignored.
 func noLocalStatements(t *testing.T, ctx context.Context, c *drill.Cluster) {
 	for _, ask := range []string{"SET sql_log_bin = 0; DROP DATABASE aaa", "SET GLOBAL gtid_purged = ''"} {
-		cmd := engine.Command(ctx, "mysql", append(clientArgs(t, c, c.Nodes[0].RW), secure[0], "-e", ask)...)
+		cmd := engine.Command(ctx, "mysql", append(clientArgs(t, c, c.Nodes[0].RW), tlsModes[0], "-e", ask)...)
 		if out, err := cmd.CombinedOutput(); err == nil || !bytes.Contains(out, []byte("1227")) {
 			t.Errorf("%s: %v: %s", ask, err, out)
 		}
 	}
 }
 
-// noImplicitKeys: no column, key or number that a client has not asked for.
-// An invisible primary key would break partitioned tables, schemas of ORMs and LAST_INSERT_ID.
+// noImplicitKeys checks that the cluster adds no column, key or AUTO_INCREMENT value that the
+// client did not request. An invisible primary key would break partitioned tables, ORM schemas and
+// LAST_INSERT_ID.
 func noImplicitKeys(t *testing.T, ctx context.Context, c *drill.Cluster) {
 	out := mysqlClient(t, ctx, c, c.Nodes[0].RW, `CREATE DATABASE shop; USE shop;
 		CREATE TABLE plain (a INT); INSERT INTO plain VALUES (7); SELECT LAST_INSERT_ID();
@@ -213,5 +215,5 @@ func noImplicitKeys(t *testing.T, ctx context.Context, c *drill.Cluster) {
 	if out != "0\na\n" {
 		t.Errorf("the client gets %q", out)
 	}
-	settled(t, c)
+	requireConverged(t, c)
 }

@@ -17,33 +17,33 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// TestOutcomesAreKnown: whoever is connected to a living node learns what has become of each
-// write when the master dies.
+// TestOutcomesAreKnown checks that clients of the surviving nodes learn the outcome of every write
+// when the master dies.
 func TestOutcomesAreKnown(t *testing.T) {
 	t.Parallel()
 	knownOutcomes(t, start(t, drill.Options{}), size(2, 20))
 }
 
-// What clients are told for certain: their transaction is gone; they got no connection.
+// Errors with a definite outcome: the transaction was rolled back, or the client got no connection.
 const (
 	errDeadlock = 1213
 	errNoServer = 1040
 )
 
-// patient lets clients wait for longer than a failover takes on a machine with other things to do.
-func patient(ctx context.Context, t *testing.T, c *drill.Cluster) {
+// raiseConnectTimeout lets clients wait longer than a failover takes on a busy machine.
+func raiseConnectTimeout(ctx context.Context, t *testing.T, c *drill.Cluster) {
 	t.Helper()
 	if out, err := c.Run(ctx, "config", "set", "proxy.connect_timeout", "1m"); err != nil {
 		t.Fatal(err, out)
 	}
 	t.Cleanup(func() {
-		if out, err := c.Run(limit(t, time.Minute), "config", "unset", "proxy.connect_timeout"); err != nil {
+		if out, err := c.Run(timeout(t, time.Minute), "config", "unset", "proxy.connect_timeout"); err != nil {
 			t.Error(err, out)
 		}
 	})
 }
 
-// writers write rows with unique numbers through the ports of some nodes, and keep what they were told.
+// writers insert rows with unique IDs through the ports of some nodes, and record the results.
 type writers struct {
 	t       *testing.T
 	random  *rand.Rand
@@ -56,14 +56,15 @@ type writers struct {
 	unknown       []error
 }
 
-// knownOutcomes kills the master again and again, under the load of pools at the other nodes.
+// knownOutcomes repeatedly kills the master while connection pools write through the other nodes.
 func knownOutcomes(t *testing.T, c *drill.Cluster, kills int) {
 	t.Helper()
-	ctx := limit(t, time.Duration(kills+3)*time.Minute)
-	if err := c.Exec(ctx, "CREATE DATABASE IF NOT EXISTS known", "CREATE TABLE IF NOT EXISTS known.rows (n BIGINT AUTO_INCREMENT PRIMARY KEY, id BIGINT, part INT, changed INT DEFAULT 0, KEY (id))"); err != nil {
+	ctx := timeout(t, time.Duration(kills+3)*time.Minute)
+	if err := c.Exec(ctx, "CREATE DATABASE IF NOT EXISTS known",
+		"CREATE TABLE IF NOT EXISTS known.rows (n BIGINT AUTO_INCREMENT PRIMARY KEY, id BIGINT, part INT, changed INT DEFAULT 0, KEY (id))"); err != nil {
 		t.Fatal(err)
 	}
-	patient(ctx, t, c)
+	raiseConnectTimeout(ctx, t, c)
 	w := &writers{t: t, random: rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))}
 	for range kills {
 		if err := c.WaitHealthy(ctx); err != nil {
@@ -78,7 +79,7 @@ func knownOutcomes(t *testing.T, c *drill.Cluster, kills int) {
 	if err := c.WaitHealthy(ctx); err != nil {
 		t.Fatal(err)
 	}
-	w.judge(ctx, c)
+	w.verify(ctx, c)
 }
 
 // survive kills the master while clients of the other nodes write.
@@ -89,13 +90,13 @@ func (w *writers) survive(ctx context.Context, c *drill.Cluster, master *drill.N
 		if n == master {
 			continue
 		}
-		compressed := func(cfg *mysql.Config) { _ = cfg.Apply(mysql.EnableCompression(len(idle) == 0)) } // one of two
+		compressed := func(cfg *mysql.Config) { _ = cfg.Apply(mysql.EnableCompression(len(idle) == 0)) } // only on the first of the two nodes
 		db, err := c.Open(n.RW, "known", compressed)
 		if err != nil {
 			w.t.Fatal(err)
 		}
 		defer db.Close()
-		idle = append(idle, beginIdle(ctx, w.t, c, fmt.Sprint("idle", len(idle)), n, other(c, master, n), compressed))
+		idle = append(idle, beginIdle(ctx, w.t, c, fmt.Sprint("idle", len(idle)), n, otherNode(c, master, n), compressed))
 		for range 8 {
 			w.running.Go(func() { w.write(ctx, db) })
 		}
@@ -120,23 +121,23 @@ func (w *writers) survive(ctx context.Context, c *drill.Cluster, master *drill.N
 	close(w.stop)
 	w.running.Wait()
 	for _, s := range idle {
-		s.goesOn(ctx, w.t)
+		s.checkSurvived(ctx, w.t)
 	}
 	if err := master.Start(); err != nil {
 		w.t.Fatal(err)
 	}
 }
 
-// idleSession is one that does nothing while its master dies.
+// idleSession is a session that is idle while the master dies.
 type idleSession struct {
-	pool   *sql.DB // has nothing but conn
+	pool   *sql.DB // holds only conn
 	conn   *sql.Conn
-	login  int     // its number then
-	cancel *sql.DB // leads to another node
+	login  int     // the connection ID at login
+	cancel *sql.DB // connects to another node
 }
 
-// beginIdle logs in as a user of the session's own: of two sessions of one user that know the same number
-// none is ended by it.
+// beginIdle opens a session with an account of its own. If two sessions of one user have the same
+// connection ID, KILL with that ID affects neither.
 func beginIdle(ctx context.Context, t *testing.T, c *drill.Cluster, user string, at, cancel *drill.Node, with drill.Setting) *idleSession {
 	t.Helper()
 	if err := c.Exec(ctx, fmt.Sprintf("CREATE USER IF NOT EXISTS %s IDENTIFIED BY '%s'", user, c.Password)); err != nil {
@@ -164,11 +165,12 @@ func beginIdle(ctx context.Context, t *testing.T, c *drill.Cluster, user string,
 	return s
 }
 
-// goesOn: the session is what it was, and its driver can cancel what it runs.
-func (s *idleSession) goesOn(ctx context.Context, t *testing.T) {
+// checkSurvived checks that the session has kept its state, and that its driver can still cancel
+// its statements.
+func (s *idleSession) checkSurvived(ctx context.Context, t *testing.T) {
 	t.Helper()
 	defer func() { _ = errors.Join(s.conn.Close(), s.pool.Close(), s.cancel.Close()) }()
-	ctx, end := context.WithCancel(ctx) // what runs if it cannot be cancelled
+	ctx, end := context.WithCancel(ctx) // ends the statement if KILL QUERY fails
 	defer end()
 	var got int
 	if err := s.conn.QueryRowContext(ctx, "SELECT @mine").Scan(&got); err != nil || got != s.login {
@@ -190,7 +192,7 @@ func (s *idleSession) goesOn(ctx context.Context, t *testing.T) {
 		t.Error(err)
 	}
 	if _, err := s.cancel.ExecContext(ctx, fmt.Sprint("KILL QUERY ", s.login)); err != nil {
-		t.Errorf("cancel by the number of the login: %v", err)
+		t.Errorf("KILL QUERY with the original connection ID: %v", err)
 		return
 	}
 	if err := <-ended; err != nil {
@@ -212,13 +214,13 @@ func (w *writers) write(ctx context.Context, db *sql.DB) {
 		default:
 		}
 		id := w.next.Add(1)
-		err := w.one(ctx, db, id)
+		err := w.writeOne(ctx, db, id)
 		w.mu.Lock()
-		var told *mysql.MySQLError
+		var serverErr *mysql.MySQLError
 		switch {
 		case err == nil:
 			w.done = append(w.done, id)
-		case errors.As(err, &told) && (told.Number == errDeadlock || told.Number == errNoServer):
+		case errors.As(err, &serverErr) && (serverErr.Number == errDeadlock || serverErr.Number == errNoServer):
 			w.refused = append(w.refused, id)
 		default:
 			w.unknown = append(w.unknown, err)
@@ -227,8 +229,8 @@ func (w *writers) write(ctx context.Context, db *sql.DB) {
 	}
 }
 
-// one writes the rows of a number: two, or one by a single statement.
-func (w *writers) one(ctx context.Context, db *sql.DB, id int64) error {
+// writeOne writes the rows for an ID: two in a transaction, or one with autocommit.
+func (w *writers) writeOne(ctx context.Context, db *sql.DB, id int64) error {
 	if id%3 != 0 {
 		text, args := "INSERT INTO `rows` (id, part) VALUES (?, 1)", []any{id}
 		if id%3 == 1 {
@@ -267,8 +269,8 @@ func (w *writers) one(ctx context.Context, db *sql.DB, id int64) error {
 	return nil
 }
 
-// judge holds what clients were told against what is there.
-func (w *writers) judge(ctx context.Context, c *drill.Cluster) {
+// verify checks the stored rows against the results that clients received.
+func (w *writers) verify(ctx context.Context, c *drill.Cluster) {
 	w.t.Helper()
 	db, err := c.Open(c.Nodes[0].RW, "known")
 	if err != nil {
@@ -280,14 +282,14 @@ func (w *writers) judge(ctx context.Context, c *drill.Cluster) {
 		w.t.Fatal(err)
 	}
 	defer rows.Close()
-	there := map[int64][3]int{}
+	stored := map[int64][3]int{}
 	for rows.Next() {
 		var id int64
 		var n [3]int
 		if err := rows.Scan(&id, &n[0], &n[1], &n[2]); err != nil {
 			w.t.Fatal(err)
 		}
-		there[id] = n
+		stored[id] = n
 	}
 	if err := rows.Err(); err != nil {
 		w.t.Fatal(err)
@@ -297,13 +299,13 @@ func (w *writers) judge(ctx context.Context, c *drill.Cluster) {
 		if id%3 == 0 {
 			want = [3]int{2, 2, 2}
 		}
-		if there[id] != want {
-			w.t.Errorf("write %d is said to be done, and is there as %v, want %v", id, there[id], want)
+		if stored[id] != want {
+			w.t.Errorf("write %d was acknowledged, but is stored as %v, want %v", id, stored[id], want)
 		}
 	}
 	for _, id := range w.refused {
-		if n, is := there[id]; is && id%3 == 0 {
-			w.t.Errorf("transaction %d is said not to be done, and is there: %v", id, n)
+		if n, is := stored[id]; is && id%3 == 0 {
+			w.t.Errorf("transaction %d was reported as failed, but is stored: %v", id, n)
 		}
 	}
 	for _, err := range w.unknown {

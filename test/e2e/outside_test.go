@@ -20,23 +20,23 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 )
 
-// outside is a MySQL server that is no member, and replicates from the cluster as from any
-// other server.
-type outside struct {
+// externalReplica is a MySQL server that is not a member, and replicates from the cluster as from
+// any other source.
+type externalReplica struct {
 	*mysqltest.Server
 	c *drill.Cluster
 }
 
 const readerAccount = `CREATE USER IF NOT EXISTS outside IDENTIFIED BY 'secret-1'; GRANT REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO outside`
 
-// newOutside starts a server that has nothing yet, and follows a port of the cluster.
-func newOutside(t testing.TB, c *drill.Cluster, port string) *outside {
+// newExternalReplica starts an empty server that replicates from a port of the cluster.
+func newExternalReplica(t testing.TB, c *drill.Cluster, port string) *externalReplica {
 	t.Helper()
-	ctx := limit(t, time.Minute)
+	ctx := timeout(t, time.Minute)
 	if err := c.Exec(ctx, strings.Split(readerAccount, "; ")...); err != nil {
 		t.Fatal(err)
 	}
-	o := &outside{c: c, Server: mysqltest.Start(t, mysqltest.Options{Args: []string{
+	o := &externalReplica{c: c, Server: mysqltest.Start(t, mysqltest.Options{Args: []string{
 		"--server-id=777", "--gtid-mode=ON", "--enforce-gtid-consistency=ON", "--skip-log-bin", "--partial-revokes=ON", "--sync-relay-log=0",
 		"--innodb-flush-log-at-trx-commit=0", "--replica-net-timeout=4", "--max-allowed-packet=1G",
 	}})}
@@ -44,8 +44,8 @@ func newOutside(t testing.TB, c *drill.Cluster, port string) *outside {
 	return o
 }
 
-// follow lets the server read from a port of the cluster, from a place on.
-func (o *outside) follow(t testing.TB, port, place string) {
+// follow makes the server replicate from a port of the cluster, starting at the given position.
+func (o *externalReplica) follow(t testing.TB, port, position string) {
 	t.Helper()
 	host, number, err := net.SplitHostPort(port)
 	if err != nil {
@@ -53,14 +53,14 @@ func (o *outside) follow(t testing.TB, port, place string) {
 	}
 	o.Exec(t, "STOP REPLICA")
 	o.Exec(t, fmt.Sprintf("CHANGE REPLICATION SOURCE TO SOURCE_HOST='%s', SOURCE_PORT=%s, SOURCE_USER='outside', SOURCE_PASSWORD='secret-1',"+
-		" GET_SOURCE_PUBLIC_KEY=1, SOURCE_CONNECT_RETRY=1, SOURCE_RETRY_COUNT=1000, %s", host, number, place))
+		" GET_SOURCE_PUBLIC_KEY=1, SOURCE_CONNECT_RETRY=1, SOURCE_RETRY_COUNT=1000, %s", host, number, position))
 	o.Exec(t, "START REPLICA")
 }
 
-// status is a row of SHOW REPLICA STATUS.
-func (o *outside) status(t *testing.T) map[string]string {
+// status returns the result of SHOW REPLICA STATUS.
+func (o *externalReplica) status(t *testing.T) map[string]string {
 	t.Helper()
-	rows, err := o.DB.QueryContext(limit(t, time.Minute), "SHOW REPLICA STATUS")
+	rows, err := o.DB.QueryContext(timeout(t, time.Minute), "SHOW REPLICA STATUS")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -83,11 +83,11 @@ func (o *outside) status(t *testing.T) map[string]string {
 	return all
 }
 
-// judge waits until the server has everything that the cluster has, and compares all rows.
-// Nobody writes.
-func (o *outside) judge(t *testing.T) {
+// verify waits until the replica has caught up with the cluster, and compares all rows. There must
+// be no concurrent writes.
+func (o *externalReplica) verify(t *testing.T) {
 	t.Helper()
-	ctx := limit(t, 2*time.Minute)
+	ctx := timeout(t, 2*time.Minute)
 	source, err := o.c.Open(o.c.Nodes[0].RW, "")
 	if err != nil {
 		t.Fatal(err)
@@ -99,7 +99,7 @@ func (o *outside) judge(t *testing.T) {
 	}
 	var late sql.NullInt64
 	if err := o.DB.QueryRowContext(ctx, "SELECT WAIT_FOR_EXECUTED_GTID_SET(?, 60)", executed).Scan(&late); err != nil || late.Int64 != 0 || !late.Valid {
-		t.Fatalf("the outside replica has not got everything: %v, %v\n%s", err, o.status(t), o.Log())
+		t.Fatalf("the external replica has not caught up: %v, %v\n%s", err, o.status(t), o.Log())
 	}
 	var tables []string
 	rows, err := source.QueryContext(ctx, "SELECT CONCAT('`', table_schema, '`.`', table_name, '`') FROM information_schema.tables"+
@@ -123,16 +123,17 @@ func (o *outside) judge(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := o.DB.QueryRowContext(ctx, "CHECKSUM TABLE "+name).Scan(new(string), &here); err != nil || here != there || !here.Valid {
-			t.Errorf("%s has checksum %v in the cluster, %v outside, %v", name, there, here, err)
+			t.Errorf("%s has checksum %v in the cluster, %v on the replica, %v", name, there, here, err)
 		}
 	}
 }
 
-// binlogReaders: what the outside replica has got through all faults is all there is; it goes on at
-// another node by file and position, and mysqlbinlog shows each transaction once.
-func binlogReaders(t *testing.T, c *drill.Cluster, o *outside, r *logReader) {
-	ctx := limit(t, 3*time.Minute)
-	o.judge(t)
+// binlogReaders checks that the external replica has received every transaction despite the faults,
+// that it can resume on another node by file and position, and that mysqlbinlog shows each
+// transaction once.
+func binlogReaders(t *testing.T, c *drill.Cluster, o *externalReplica, r *logReader) {
+	ctx := timeout(t, 3*time.Minute)
+	o.verify(t)
 	if out, err := c.Run(ctx, "readers"); err != nil || !strings.Contains(out, "outside@%") {
 		t.Errorf("phxsql readers: %v\n%s", err, out)
 	}
@@ -140,7 +141,7 @@ func binlogReaders(t *testing.T, c *drill.Cluster, o *outside, r *logReader) {
 		t.Fatal(err)
 	}
 	for _, n := range c.Nodes {
-		o.judge(t)
+		o.verify(t)
 		o.Exec(t, "STOP REPLICA")
 		if err := c.Exec(ctx, fmt.Sprintf("INSERT INTO positions.t VALUES (%d)", n.ID)); err != nil {
 			t.Fatal(err)
@@ -148,16 +149,17 @@ func binlogReaders(t *testing.T, c *drill.Cluster, o *outside, r *logReader) {
 		s := o.status(t)
 		o.follow(t, n.RO, fmt.Sprintf("SOURCE_AUTO_POSITION=0, SOURCE_LOG_FILE='%s', SOURCE_LOG_POS=%s", s["Relay_Source_Log_File"], s["Exec_Source_Log_Pos"]))
 	}
-	o.judge(t)
-	settled(t, c)
-	r.judge(t, ctx, readByMysqlbinlog(t, ctx, c))
-	keptReader(t, c, o) // it has the log trimmed
+	o.verify(t)
+	requireConverged(t, c)
+	r.verify(t, ctx, readByMysqlbinlog(t, ctx, c))
+	retainLogForReader(t, c, o) // runs last, because it purges the log
 }
 
-// keptReader: the log waits for a reader that is away, on all nodes, until it is back at another one.
-func keptReader(t *testing.T, c *drill.Cluster, o *outside) {
+// retainLogForReader checks that all nodes retain the log for a disconnected reader until it has
+// reconnected to another node.
+func retainLogForReader(t *testing.T, c *drill.Cluster, o *externalReplica) {
 	t.Helper()
-	ctx := limit(t, 3*time.Minute)
+	ctx := timeout(t, 3*time.Minute)
 	if out, err := c.Run(ctx, "config", "set", "log.keep", "4MiB"); err != nil {
 		t.Fatal(err, out)
 	}
@@ -179,7 +181,7 @@ func keptReader(t *testing.T, c *drill.Cluster, o *outside) {
 	}
 	if err := drill.Eventually(ctx, func() error {
 		if out, err := c.Run(ctx, "readers"); err != nil || !strings.Contains(out, "reads at member") {
-			return fmt.Errorf("phxsql readers: %w: %s", errors.Join(errors.New("it does not read"), err), out)
+			return fmt.Errorf("phxsql readers: %w: %s", errors.Join(errors.New("the reader is not connected"), err), out)
 		}
 		return nil
 	}); err != nil {
@@ -192,7 +194,7 @@ func keptReader(t *testing.T, c *drill.Cluster, o *outside) {
 	await("the log waits", func(m api.MemberStatus) bool { return slices.Contains(m.Log.HeldByReaders, "outside") })
 	o.follow(t, c.Nodes[0].RO, "SOURCE_AUTO_POSITION=1")
 	await("it is back", func(m api.MemberStatus) bool { return len(m.Log.HeldByReaders) == 0 })
-	o.judge(t)
+	o.verify(t)
 	for _, undo := range []string{"readers forget outside", "config unset log.keep"} {
 		if out, err := c.Run(ctx, strings.Fields(undo)...); err != nil {
 			t.Fatal(err, out)
@@ -207,8 +209,8 @@ func largeInserts(n int) (inserts []string) {
 	return inserts
 }
 
-// readByMysqlbinlog: each node gives the same files, in which each transaction stands once. It returns
-// them in their order.
+// readByMysqlbinlog checks that all nodes serve identical files, which contain each transaction
+// once. It returns the GTIDs in log order.
 func readByMysqlbinlog(t *testing.T, ctx context.Context, c *drill.Cluster) (all []string) {
 	t.Helper()
 	gtids := regexp.MustCompile(`(?m)^SET @@SESSION.GTID_NEXT= '([^']+:\d+)'`)
@@ -240,11 +242,11 @@ func readByMysqlbinlog(t *testing.T, ctx context.Context, c *drill.Cluster) (all
 			}
 			different := slices.Compact(slices.Sorted(slices.Values(all)))
 			if len(all) < 100 || len(different) != len(all) {
-				t.Fatalf("of %d transactions %d are different", len(all), len(different))
+				t.Fatalf("of %d transactions %d are distinct", len(all), len(different))
 			}
 		}
 		if !bytes.Equal(content, first) {
-			t.Errorf("node %d gives other files than node %d", n.ID, c.Nodes[0].ID)
+			t.Errorf("node %d serves different files than node %d", n.ID, c.Nodes[0].ID)
 		}
 	}
 	return all

@@ -15,10 +15,10 @@ import (
 
 const sampleEvery = 200 * time.Millisecond
 
-// usage is what the descendants of the test process have used.
+// usage is the resource usage of the descendants of the test process.
 type usage struct {
 	cpu       time.Duration // without the last sampleEvery of a process that has exited
-	agentPeak int64         // the most resident bytes of any phxsql process since its start
+	agentPeak int64         // the peak resident bytes of any phxsql process since its start
 }
 
 // watchProcesses samples all descendants of the test process until stop is called.
@@ -65,7 +65,7 @@ func descendants(pid int) (all []int) {
 	return all
 }
 
-// peakMemory returns the most resident bytes that a process has had; 0 if it has exited.
+// peakMemory returns the peak resident bytes of a process, or 0 if it has exited.
 func peakMemory(pid int) int64 {
 	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	_, rest, _ := strings.Cut(string(status), "VmHWM:")

@@ -15,57 +15,58 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// TestACopyOfADamagedMemberIsRepaired: a row of a follower was changed past its agent, and
-// another node gets its data. They are compared with the master's before anybody reads
-// them: the node takes that row from the master. The audit that follows at once does the
-// same for the damaged follower.
+// TestACopyOfADamagedMemberIsRepaired changes a row on a follower, bypassing its agent, and lets
+// another node clone that follower. The clone is compared with the master before it serves reads,
+// and the row is repaired from the master. The consistency check that follows immediately repairs
+// the donor too.
 func TestACopyOfADamagedMemberIsRepaired(t *testing.T) {
 	t.Parallel()
 	c := start(t, drill.Options{Extra: smallLog})
-	ctx := limit(t, 4*time.Minute)
+	ctx := timeout(t, 4*time.Minute)
 	w := load(t, c)
-	fill(t, c, 8)
-	if err := c.Exec(ctx, "CREATE DATABASE shop", "CREATE TABLE shop.items (id INT PRIMARY KEY, v INT)", "INSERT INTO shop.items VALUES (1, 1), (2, 2), (3, 3)"); err != nil {
+	fillAndPurgeLog(t, c, 8)
+	if err := c.Exec(ctx, "CREATE DATABASE shop", "CREATE TABLE shop.items (id INT PRIMARY KEY, v INT)",
+		"INSERT INTO shop.items VALUES (1, 1), (2, 2), (3, 3)"); err != nil {
 		t.Fatal(err)
 	}
 	m := master(t, c, ctx)
-	needy := other(c, m)
-	donor := other(c, m, needy)
-	if err := drill.Eventually(ctx, func() error { return reads(c, donor, "SELECT v FROM shop.items WHERE id = 2", "2") }); err != nil {
+	recipient := otherNode(c, m)
+	donor := otherNode(c, m, recipient)
+	if err := drill.Eventually(ctx, func() error { return checkValue(c, donor, "SELECT v FROM shop.items WHERE id = 2", "2") }); err != nil {
 		t.Fatal(err)
 	}
-	behind(t, ctx, donor, "UPDATE shop.items SET v = 20 WHERE id = 2")
-	shown := watchReads(t, c, needy)
+	execUnlogged(t, ctx, donor, "UPDATE shop.items SET v = 20 WHERE id = 2")
+	shown := watchReads(t, c, recipient)
 	for try := 1; ; try++ {
-		lose(t, needy)
-		restored(t, "data of a damaged member", needy, try)
-		// On a very busy machine the follower may not answer in time, and the master gives
-		// its data.
-		if b, err := os.ReadFile(needy.Log()); err == nil && strings.Contains(string(b), "rows taken from the master") || try == 3 {
+		wipeData(t, recipient)
+		awaitRebuilt(t, "data of a damaged member", recipient, try)
+		// On a very busy machine the follower may not respond in time, so that the master becomes
+		// the donor.
+		if b, err := os.ReadFile(recipient.Log()); err == nil && strings.Contains(string(b), "rows taken from the master") || try == 3 {
 			break
 		}
 	}
 	if n := shown(); n > 0 {
 		t.Errorf("the damaged row was shown %d times", n)
 	}
-	inLog(t, needy, "rows taken from the master", "shop.items")
-	inLog(t, donor, "rows taken from the master", "shop.items")
+	awaitLogLine(t, recipient, "rows taken from the master", "shop.items")
+	awaitLogLine(t, donor, "rows taken from the master", "shop.items")
 	w.Stop()
-	judge(t, c, w)
+	verifyWorkload(t, c, w)
 	for _, n := range c.Nodes {
-		if err := reads(c, n, "SELECT v FROM shop.items WHERE id = 2", "2"); err != nil {
+		if err := checkValue(c, n, "SELECT v FROM shop.items WHERE id = 2", "2"); err != nil {
 			t.Error(err)
 		}
 	}
 }
 
-// inLog waits until a node's own log has a line with all of some words.
-func inLog(t *testing.T, n *drill.Node, words ...string) {
+// awaitLogLine waits until a node's log file has a line that contains all the given words.
+func awaitLogLine(t *testing.T, n *drill.Node, words ...string) {
 	t.Helper()
 	missing := func(line string) bool {
 		return slices.ContainsFunc(words, func(w string) bool { return !strings.Contains(line, w) })
 	}
-	err := drill.Eventually(limit(t, 2*time.Minute), func() error {
+	err := drill.Eventually(timeout(t, 2*time.Minute), func() error {
 		b, err := os.ReadFile(n.Log())
 		if err != nil {
 			return err
@@ -82,8 +83,8 @@ func inLog(t *testing.T, n *drill.Node, words ...string) {
 	}
 }
 
-// reads compares one value on a node's read-only port.
-func reads(c *drill.Cluster, n *drill.Node, query, want string) error {
+// checkValue runs a query on a node's read-only port, and compares its single value with want.
+func checkValue(c *drill.Cluster, n *drill.Node, query, want string) error {
 	db, err := c.Open(n.RO, "")
 	if err != nil {
 		return err
@@ -101,8 +102,8 @@ func reads(c *drill.Cluster, n *drill.Node, query, want string) error {
 	return nil
 }
 
-// watchReads reads on a node without a pause, until the function is called that it
-// returns: that tells how often the damaged row was seen.
+// watchReads reads continuously from a node until the returned function is called. That function
+// returns how often the corrupt row was seen.
 func watchReads(t *testing.T, c *drill.Cluster, n *drill.Node) func() int {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -110,7 +111,7 @@ func watchReads(t *testing.T, c *drill.Cluster, n *drill.Node) func() int {
 	go func() {
 		count := 0
 		for ctx.Err() == nil {
-			if reads(c, n, "SELECT v FROM shop.items WHERE id = 2", "20") == nil {
+			if checkValue(c, n, "SELECT v FROM shop.items WHERE id = 2", "20") == nil {
 				count++
 			}
 			select {
@@ -124,44 +125,44 @@ func watchReads(t *testing.T, c *drill.Cluster, n *drill.Node) func() int {
 	return func() int { cancel(); return <-seen }
 }
 
-// TestNewDataWaitForTheMaster: a node has new data, and the only other one with data is
-// gone. It waits, says so and shows nothing, although there is a majority without the
-// other one. That one comes back, leads again, and the new data are compared.
-func TestNewDataWaitForTheMaster(t *testing.T) {
+// TestUnverifiedCloneWaitsForMaster kills the only other data node while a node's cloned data is
+// unverified. Although it has a quorum with the witness, the node serves no reads and reports the
+// reason. When the other node returns, it becomes the master again and the cloned data is verified.
+func TestUnverifiedCloneWaitsForMaster(t *testing.T) {
 	testenv.OnlyLong(t)
-	c := start(t, drill.Options{Nodes: 2, Extra: smallLog + "[audit]\nprove_rate = 100\n"}) // some forty seconds
-	ctx := limit(t, 6*time.Minute)
+	c := start(t, drill.Options{Nodes: 2, Extra: smallLog + "[audit]\nprove_rate = 100\n"}) // verification takes about 40 seconds
+	ctx := timeout(t, 6*time.Minute)
 	w := load(t, c)
-	fill(t, c, 8)
+	fillAndPurgeLog(t, c, 8)
 	w.Stop()
 	if err := c.Exec(ctx, "CREATE DATABASE shop", "CREATE TABLE shop.items (id INT PRIMARY KEY, v INT)",
 		"INSERT INTO shop.items WITH RECURSIVE n AS (SELECT 1 AS i UNION ALL SELECT i + 1 FROM n WHERE i < 900) SELECT i, i FROM n",
 		"INSERT INTO shop.items SELECT id + 1000, v FROM shop.items", "INSERT INTO shop.items SELECT id + 2000, v FROM shop.items"); err != nil {
 		t.Fatal(err)
 	}
-	witness := bring(t, c, 3, "1 voter, 2 voter, 3 witness", "--role", "witness")
+	witness := joinNode(t, c, 3, "1 voter, 2 voter, 3 witness", "--role", "witness")
 	witness.Witness = true
-	serving(t, c)
+	awaitServing(t, c)
 	m := master(t, c, ctx)
-	needy := other(c, m, witness)
-	lose(t, needy)
-	expectState(t, needy, api.StateProving)
-	if err := reads(c, needy, "SELECT 1", "1"); err == nil {
-		t.Error("data are shown that were not compared")
+	recipient := otherNode(c, m, witness)
+	wipeData(t, recipient)
+	expectState(t, recipient, api.StateProving)
+	if err := checkValue(c, recipient, "SELECT 1", "1"); err == nil {
+		t.Error("the node serves unverified data")
 	}
 	if err := m.KillAll(); err != nil {
 		t.Fatal(err)
 	}
-	statusReports(t, c, ctx, needy, "no running member is promoted", "has not been verified")
-	self, err := needy.Self(ctx)
+	statusReports(t, c, ctx, recipient, "no running member is promoted", "has not been verified")
+	self, err := recipient.Self(ctx)
 	if err != nil || !hasProblem(self, "unproved") {
-		t.Errorf("it does not say that its data are not proved: %+v, %v", self.Problems, err)
+		t.Errorf("the node does not report unverified data: %+v, %v", self.Problems, err)
 	}
 	if err := m.Start(); err != nil {
 		t.Fatal(err)
 	}
 	expectState(t, m, api.StateMaster)
-	restored(t, "compared after the master came back", needy, 1)
+	awaitRebuilt(t, "compared after the master came back", recipient, 1)
 	if err := errors.Join(c.WaitHealthy(ctx), c.Compare(ctx)); err != nil {
 		t.Error(err)
 	}
@@ -178,7 +179,7 @@ func hasProblem(m api.MemberStatus, name string) bool {
 
 func expectState(t *testing.T, n *drill.Node, want api.State) {
 	t.Helper()
-	err := drill.Eventually(limit(t, 2*time.Minute), func() error {
+	err := drill.Eventually(timeout(t, 2*time.Minute), func() error {
 		m, err := n.Self(context.Background())
 		if err == nil && m.State != want {
 			err = fmt.Errorf("node %d is %s, want %s: %+v", n.ID, m.State, want, m.Problems)
@@ -190,20 +191,21 @@ func expectState(t *testing.T, n *drill.Node, want api.State) {
 	}
 }
 
-// TestAJoinTakesTheShorterWay: the log is whole. A node that believes to execute it
-// slowly gets a copy, one that believes to be quick executes it. Both hold the same.
-func TestAJoinTakesTheShorterWay(t *testing.T) {
+// TestJoinChoosesFasterOfCloneAndReplay joins two nodes while the log is complete. The node with a
+// low estimated replay rate clones a member, and the node with a high one replays the log. Both end
+// up with the same data.
+func TestJoinChoosesFasterOfCloneAndReplay(t *testing.T) {
 	testenv.OnlyLong(t)
 	c := start(t, drill.Options{Nodes: 1, Extra: "[copy]\nreplay_rate = \"16KiB\"\n"})
-	ctx := limit(t, 5*time.Minute)
+	ctx := timeout(t, 5*time.Minute)
 	w := load(t, c)
 	if err := c.Exec(ctx, "CREATE DATABASE fill", "CREATE TABLE fill.t (id INT AUTO_INCREMENT PRIMARY KEY, b LONGBLOB)"); err != nil {
 		t.Fatal(err)
 	}
-	grow(t, c, 12)
-	slow := bring(t, c, 2, voters(1, 2))
-	copied(t, slow)
-	inLog(t, slow, "choosing between log and clone", "state=copy")
+	writeMegabytes(t, c, 12)
+	slow := joinNode(t, c, 2, voters(1, 2))
+	checkCloned(t, slow)
+	awaitLogLine(t, slow, "choosing between log and clone", "state=copy")
 
 	quick, err := c.Add(3)
 	if err != nil {
@@ -224,10 +226,10 @@ func TestAJoinTakesTheShorterWay(t *testing.T) {
 		t.Fatal(err)
 	}
 	awaitMembers(t, c, voters(1, 2, 3))
-	inLog(t, quick, "choosing between log and clone", "state=log")
-	inLog(t, quick, "is a voter of cluster") // what the command says
+	awaitLogLine(t, quick, "choosing between log and clone", "state=log")
+	awaitLogLine(t, quick, "is a voter of cluster") // the output of the join command
 	if b, err := os.ReadFile(quick.Log()); err != nil || strings.Contains(string(b), "copy begins") {
-		t.Errorf("a copy was made where the log is shorter: %v", err)
+		t.Errorf("the node cloned although replaying the log is faster: %v", err)
 	}
-	judge(t, c, w)
+	verifyWorkload(t, c, w)
 }

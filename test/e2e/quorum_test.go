@@ -12,17 +12,17 @@ import (
 // the missing quorum keeps the commit waiting. It completes when a follower returns.
 func TestNoAcknowledgementWithoutQuorum(t *testing.T) {
 	t.Parallel()
-	c := start(t, drill.Options{Extra: steady})
-	ctx := limit(t, 3*time.Minute)
+	c := start(t, drill.Options{Extra: longLease})
+	ctx := timeout(t, 3*time.Minute)
 	if err := c.Exec(ctx, "CREATE DATABASE quorum", "CREATE TABLE quorum.t (id INT PRIMARY KEY)"); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := c.Run(ctx, "config", "set", "consensus.lease", "30s"); err != nil {
 		t.Fatal(err)
 	}
-	leaseBetween(t, c, 25*time.Second, 30*time.Second)
+	awaitLease(t, c, 25*time.Second, 30*time.Second)
 	m := master(t, c, ctx)
-	if err := besides(c, m, (*drill.Node).KillAll); err != nil {
+	if err := forOtherNodes(c, m, (*drill.Node).KillAll); err != nil {
 		t.Fatal(err)
 	}
 	db, err := c.Open(m.RW, "quorum")
@@ -40,17 +40,17 @@ func TestNoAcknowledgementWithoutQuorum(t *testing.T) {
 		t.Fatalf("the commit returned without a quorum: %v", err)
 	case <-time.After(11 * time.Second):
 	}
-	if err := reads(c, m, "SELECT COUNT(*) FROM quorum.t", "0"); err != nil {
+	if err := checkValue(c, m, "SELECT COUNT(*) FROM quorum.t", "0"); err != nil {
 		t.Errorf("while the commit waits: %v", err)
 	}
-	if err := besides(c, m, (*drill.Node).Start); err != nil {
+	if err := forOtherNodes(c, m, (*drill.Node).Start); err != nil {
 		t.Fatal(err)
 	}
 	if err := <-answer; err != nil {
 		t.Fatalf("the commit failed after the quorum returned: %v", err)
 	}
-	settled(t, c)
-	if err := reads(c, other(c, m), "SELECT COUNT(*) FROM quorum.t", "1"); err != nil {
+	requireConverged(t, c)
+	if err := checkValue(c, otherNode(c, m), "SELECT COUNT(*) FROM quorum.t", "1"); err != nil {
 		t.Error(err)
 	}
 }

@@ -11,20 +11,20 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// onFollowers is what monitoring, reports and habit run on replicas. MySQL writes each of them
-// into the replica's own binary log.
+// onFollowers are statements that monitoring, reporting tools and users commonly run on replicas.
+// MySQL writes each of them to the replica's own binary log.
 var onFollowers = []string{
 	"FLUSH STATUS", "FLUSH TABLES", "FLUSH LOCAL TABLES", "FLUSH PRIVILEGES", "FLUSH BINARY LOGS", "FLUSH OPTIMIZER_COSTS",
 	"REPAIR TABLE ro.t", "ANALYZE TABLE ro.t UPDATE HISTOGRAM ON v", "CALL ro.flush()", "PREPARE s FROM 'FLUSH STATUS'; EXECUTE s",
 	"CREATE TEMPORARY TABLE ro.x (a INT); INSERT INTO ro.x VALUES (1); ANALYZE TABLE ro.x; OPTIMIZE TABLE ro.x",
 }
 
-// No statement on a read-only port takes a follower out of service, nor the node that leads
-// next; and scheduled events are after each change of the master what they were before.
+// No statement on a read-only port takes a follower out of service, including the one that becomes
+// the next master. Scheduled events keep their status across each change of master.
 func TestReadOnlyPortsAndEvents(t *testing.T) {
 	t.Parallel()
-	c := start(t, drill.Options{Extra: steady})
-	ctx := limit(t, 4*time.Minute)
+	c := start(t, drill.Options{Extra: longLease})
+	ctx := timeout(t, 4*time.Minute)
 	if err := c.Exec(ctx, "CREATE DATABASE ro", "CREATE TABLE ro.t (id INT PRIMARY KEY AUTO_INCREMENT, v INT)", "INSERT INTO ro.t (v) VALUES (1), (2)",
 		"CREATE PROCEDURE ro.flush() FLUSH STATUS", "CREATE DATABASE locked", "CREATE EVENT locked.e ON SCHEDULE EVERY 1 DAY DO DO 1",
 		"CREATE EVENT ro.`on` ON SCHEDULE EVERY 1 DAY DO DO 1", "CREATE EVENT ro.purge ON SCHEDULE EVERY 1 SECOND DISABLE DO DELETE FROM ro.t"); err != nil {
@@ -46,11 +46,11 @@ func TestReadOnlyPortsAndEvents(t *testing.T) {
 			t.Fatal(err)
 		}
 		flushFollowers(t, ctx, c, old)
-		sameTransactions(t, c)
+		awaitEqualGTIDs(t, c)
 		if err := old.KillAll(); err != nil {
 			t.Fatal(err)
 		}
-		flushFollowers(t, ctx, c, old) // nobody is the master now, or has just become it
+		flushFollowers(t, ctx, c, old) // there is no master now, or one has just been promoted
 		if err := drill.Eventually(ctx, func() error { return c.MasterBesides(ctx, old) }); err != nil {
 			t.Fatal(err)
 		}
@@ -60,8 +60,8 @@ func TestReadOnlyPortsAndEvents(t *testing.T) {
 		if err := old.Start(); err != nil {
 			t.Fatal(err)
 		}
-		settled(t, c)
-		sameTransactions(t, c)
+		requireConverged(t, c)
+		awaitEqualGTIDs(t, c)
 		testenv.EventuallyNil(t, "the events to have their former state", func() error {
 			m, err := c.Master(ctx)
 			if err != nil {
@@ -87,11 +87,11 @@ func flushFollowers(t *testing.T, ctx context.Context, c *drill.Cluster, master 
 	}
 }
 
-// sameTransactions waits until all servers hold the same transactions: whoever waits on one
-// for what another one has executed gets it.
-func sameTransactions(t *testing.T, c *drill.Cluster) {
+// awaitEqualGTIDs waits until all servers have the same gtid_executed, so that a client can wait on
+// one server for any GTID that another has executed.
+func awaitEqualGTIDs(t *testing.T, c *drill.Cluster) {
 	t.Helper()
-	ctx := limit(t, time.Minute)
+	ctx := timeout(t, time.Minute)
 	testenv.EventuallyNil(t, "all servers to hold the same transactions", func() error {
 		sets := map[string]bool{}
 		for _, n := range c.Nodes {

@@ -14,13 +14,14 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// behindTheBack executes statements on a node's server through its socket, as the
-// agent itself, in one session and with nothing that holds commits back.
-func behindTheBack(t *testing.T, n *drill.Node, statements ...string) {
+// execBypassingAgent runs statements in one session on a node's mysqld, through its Unix socket and
+// with the agent's account. It first disables semi-sync and super_read_only, so that nothing blocks
+// the commits.
+func execBypassingAgent(t *testing.T, n *drill.Node, statements ...string) {
 	t.Helper()
-	db := inside(t, n)
+	db := openSocket(t, n)
 	defer db.Close()
-	ctx := limit(t, time.Minute)
+	ctx := timeout(t, time.Minute)
 	conn, err := db.Conn(ctx)
 	if err != nil {
 		t.Fatal(err)
@@ -33,8 +34,8 @@ func behindTheBack(t *testing.T, n *drill.Node, statements ...string) {
 	}
 }
 
-// damaged stops a node, damages its server's data, and starts it again.
-func damaged(t *testing.T, n *drill.Node, damage func(data string) error) {
+// restartWithDamage kills a node, damages its MySQL data directory, and restarts it.
+func restartWithDamage(t *testing.T, n *drill.Node, damage func(data string) error) {
 	t.Helper()
 	if err := errors.Join(n.KillAll(), damage(filepath.Join(n.Dir(), "mysqld", "data")), n.Start()); err != nil {
 		t.Fatal(err)
@@ -49,11 +50,11 @@ func loseFiles(data string) error {
 	return errors.Join(os.Remove(filepath.Join(data, "phxsql.json")), os.Remove(filepath.Join(data, "mysql.ibd")), os.RemoveAll(filepath.Join(data, "drill")))
 }
 
-// restored waits until a node has been rebuilt so many times and is well again.
-func restored(t *testing.T, what string, n *drill.Node, times int) {
+// awaitRebuilt waits until a node has completed the given number of rebuilds.
+func awaitRebuilt(t *testing.T, what string, n *drill.Node, times int) {
 	t.Helper()
 	began := time.Now()
-	err := drill.Eventually(limit(t, 2*time.Minute), func() error {
+	err := drill.Eventually(timeout(t, 2*time.Minute), func() error {
 		b, err := os.ReadFile(n.Log())
 		if err == nil && strings.Count(string(b), `"node is restored"`) < times {
 			m, _ := n.Self(context.Background())
@@ -67,46 +68,45 @@ func restored(t *testing.T, what string, n *drill.Node, times int) {
 	t.Logf("%s: node %d rebuilt in %v", what, n.ID, time.Since(began).Round(10*time.Millisecond))
 }
 
-// TestADamagedMemberIsRebuilt: a server that took a transaction behind its agent's
-// back, one whose system tablespace is overwritten, one that lost a row, and one that
-// lost files. Nobody helps them.
-func TestADamagedMemberIsRebuilt(t *testing.T) {
+// TestDamagedMemberIsRebuilt checks that a member is rebuilt automatically after an errant
+// transaction, an overwritten system tablespace, a lost row, and lost files.
+func TestDamagedMemberIsRebuilt(t *testing.T) {
 	t.Parallel()
-	c := start(t, drill.Options{Extra: steady})
-	ctx := limit(t, 4*time.Minute)
+	c := start(t, drill.Options{Extra: longLease})
+	ctx := timeout(t, 4*time.Minute)
 	w := load(t, c)
 	master, err := c.Master(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
-	a := other(c, master)
-	b := other(c, master, a)
+	a := otherNode(c, master)
+	b := otherNode(c, master, a)
 	if err := c.Exec(ctx, "CREATE DATABASE d", "CREATE TABLE d.t (id INT PRIMARY KEY, v INT)", "INSERT INTO d.t VALUES (1, 1), (2, 2)"); err != nil {
 		t.Fatal(err)
 	}
 
-	behindTheBack(t, a, "CREATE DATABASE only_here")
-	damaged(t, b, overwriteSystemTablespace)
-	restored(t, "a transaction too much", a, 1)
-	restored(t, "ibdata1 overwritten", b, 1)
+	execBypassingAgent(t, a, "CREATE DATABASE only_here")
+	restartWithDamage(t, b, overwriteSystemTablespace)
+	awaitRebuilt(t, "a transaction too much", a, 1)
+	awaitRebuilt(t, "ibdata1 overwritten", b, 1)
 	old := filepath.Join(a.Dir(), "mysqld", "data.old", "only_here")
 	if _, err := os.Stat(old); err != nil {
-		t.Errorf("what node %d had alone is not kept: %v", a.ID, err)
+		t.Errorf("the errant data of node %d was not preserved: %v", a.ID, err)
 	}
-	gone(t, ctx, filepath.Join(b.Dir(), "mysqld", "data.old"))
-	serving(t, c)
+	awaitRemoved(t, ctx, filepath.Join(b.Dir(), "mysqld", "data.old"))
+	awaitServing(t, c)
 	if testenv.Long() {
 		damagedAgain(t, ctx, c, a, b)
 	}
-	judge(t, c, w)
+	verifyWorkload(t, c, w)
 }
 
-// TestBothFollowersAreRebuilt: they need new data at the same time. Neither may wait for the other's,
-// while the master's are the only good ones.
+// TestBothFollowersAreRebuilt makes both followers need a rebuild at the same time. Only the master
+// has good data, so neither follower may wait for the other as its donor.
 func TestBothFollowersAreRebuilt(t *testing.T) {
 	t.Parallel()
-	c := start(t, drill.Options{Extra: steady})
-	ctx := limit(t, 4*time.Minute)
+	c := start(t, drill.Options{Extra: longLease})
+	ctx := timeout(t, 4*time.Minute)
 	master, err := c.Master(ctx)
 	if err != nil {
 		t.Fatal(err)
@@ -114,16 +114,16 @@ func TestBothFollowersAreRebuilt(t *testing.T) {
 	if err := c.Exec(ctx, "CREATE DATABASE d", "CREATE TABLE d.t (id INT PRIMARY KEY, v INT)", "INSERT INTO d.t VALUES (1, 1), (2, 2)"); err != nil {
 		t.Fatal(err)
 	}
-	settled(t, c)
-	a := other(c, master)
-	b := other(c, master, a)
+	requireConverged(t, c)
+	a := otherNode(c, master)
+	b := otherNode(c, master, a)
 	for _, n := range []*drill.Node{a, b} {
-		behindTheBack(t, n, "SET sql_log_bin = OFF", "DELETE FROM d.t WHERE id = 1")
+		execBypassingAgent(t, n, "SET sql_log_bin = OFF", "DELETE FROM d.t WHERE id = 1")
 	}
 	if err := c.Exec(ctx, "UPDATE d.t SET v = 10 WHERE id = 1"); err != nil {
 		t.Fatal(err)
 	}
-	err = drill.Eventually(limit(t, 20*time.Second), func() error {
+	err = drill.Eventually(timeout(t, 20*time.Second), func() error {
 		for _, n := range []*drill.Node{a, b} {
 			if text, err := os.ReadFile(n.Log()); err == nil && strings.Contains(string(text), `"copy begins"`) {
 				return nil
@@ -134,27 +134,27 @@ func TestBothFollowersAreRebuilt(t *testing.T) {
 	if err != nil {
 		t.Errorf("%v\n%s", err, a.LogTail())
 	}
-	restored(t, "one of two followers", a, 1)
-	restored(t, "the other one", b, 1)
-	settled(t, c)
+	awaitRebuilt(t, "one of two followers", a, 1)
+	awaitRebuilt(t, "the other one", b, 1)
+	requireConverged(t, c)
 }
 
-// damagedAgain: what no GTID set shows, and a folder in which files are missing.
+// damagedAgain covers damage that no GTID set reveals, and a data directory with missing files.
 func damagedAgain(t *testing.T, ctx context.Context, c *drill.Cluster, a, b *drill.Node) {
 	t.Helper()
-	behindTheBack(t, a, "SET sql_log_bin = OFF", "DELETE FROM d.t WHERE id = 1")
+	execBypassingAgent(t, a, "SET sql_log_bin = OFF", "DELETE FROM d.t WHERE id = 1")
 	if err := c.Exec(ctx, "UPDATE d.t SET v = 10 WHERE id = 1"); err != nil {
 		t.Fatal(err)
 	}
-	damaged(t, b, loseFiles)
-	restored(t, "a row lost", a, 2)
-	restored(t, "files lost", b, 2)
-	lose(t, b)
-	restored(t, "all data lost, and the log is whole", b, 3)
+	restartWithDamage(t, b, loseFiles)
+	awaitRebuilt(t, "a row lost", a, 2)
+	awaitRebuilt(t, "files lost", b, 2)
+	wipeData(t, b)
+	awaitRebuilt(t, "all data lost, and the log is whole", b, 3)
 }
 
-// gone waits until a folder is removed.
-func gone(t *testing.T, ctx context.Context, path string) {
+// awaitRemoved waits until a directory has been removed.
+func awaitRemoved(t *testing.T, ctx context.Context, path string) {
 	t.Helper()
 	err := drill.Eventually(ctx, func() error {
 		if _, err := os.Stat(path); err == nil {

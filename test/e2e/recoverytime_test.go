@@ -36,7 +36,7 @@ type recoveryCase struct {
 }
 
 // TestRecoveryTime is the benchmark for the RPO and RTO table in docs/guarantees.md, which it prints.
-// It fails on a lost write, never on a time.
+// It fails on a lost write, never on a duration.
 func TestRecoveryTime(t *testing.T) {
 	rows := *recoveryRows
 	if rows == 0 {
@@ -76,7 +76,7 @@ func fillTable(t testing.TB, c *drill.Cluster, name, columns string, rows int) {
 			WITH RECURSIVE n (i) AS (SELECT %d UNION ALL SELECT i + 1 FROM n WHERE i < %d)
 			SELECT i, CRC32(i) %% 1000000, REPEAT(SHA2(i, 256), 3) FROM n`, batch, name, at+1, min(at+batch, rows)))
 	}
-	ctx := limit(t, time.Hour)
+	ctx := timeout(t, time.Hour)
 	if err := errors.Join(c.Exec(ctx, statements...), c.WaitHealthy(ctx)); err != nil {
 		t.Fatal(err)
 	}
@@ -84,7 +84,7 @@ func fillTable(t testing.TB, c *drill.Cluster, name, columns string, rows int) {
 
 // measure injects the fault under load and returns a row with the median time without writes.
 func (k recoveryCase) measure(t *testing.T, c *drill.Cluster, rounds int) string {
-	ctx := limit(t, time.Hour)
+	ctx := timeout(t, time.Hour)
 	w := loadAt(t, c, 20*time.Millisecond)
 	took := "-"
 	var pauses []time.Duration

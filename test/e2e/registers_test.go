@@ -9,9 +9,9 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// TestReadsAreLinearizable reads and writes single rows through all read-write
-// ports while masters are deposed with their clients attached: an answer that
-// was true under a lease that has ended must not reach anybody.
+// TestReadsAreLinearizable reads and writes single rows through all read-write ports, while masters
+// are deposed with their clients still connected. A result that was read under a lease that has
+// since expired must not reach any client.
 func TestReadsAreLinearizable(t *testing.T) {
 	t.Parallel()
 	c := start(t, drill.Options{Namespaces: true})
@@ -23,7 +23,7 @@ func TestReadsAreLinearizable(t *testing.T) {
 	isolate, pause := drill.IsolateMaster, drill.PauseMaster
 	isolate.Hold, pause.Hold = 3*time.Second, 3*time.Second
 	for _, f := range []drill.Fault{isolate, pause, drill.PauseMasterBriefly, drill.KillMaster, drill.KillMasterServer, drill.Switchover, isolate} {
-		if err := r.Endure(limit(t, 2*time.Minute), f); err != nil {
+		if err := r.Endure(timeout(t, 2*time.Minute), f); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -33,5 +33,5 @@ func TestReadsAreLinearizable(t *testing.T) {
 	if err := r.Verify(); err != nil {
 		t.Error(err)
 	}
-	settled(t, c)
+	requireConverged(t, c)
 }

@@ -10,15 +10,15 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/drill"
 )
 
-// death is a way in which a node can go away, and how it comes back: by what a machine's
-// init system does, and no more.
-type death struct {
+// failureMode is a way in which a node fails and is brought back. Recovery does no more than an
+// init system would.
+type failureMode struct {
 	name string
-	// isolates says that the node is cut off before anything is sent.
+	// isolates means that the node is partitioned before any statement is sent.
 	isolates bool
-	// returns says that it comes back by itself at once.
+	// returns means that the node recovers immediately without a restart.
 	returns bool
-	die     func(ctx context.Context, c *drill.Cluster, n *drill.Node) error
+	inject  func(ctx context.Context, c *drill.Cluster, n *drill.Node) error
 	revive  func(ctx context.Context, n *drill.Node) error
 }
 
@@ -26,8 +26,8 @@ func restart(_ context.Context, n *drill.Node) error { return n.Start() }
 
 func nothingToDo(context.Context, *drill.Node) error { return nil }
 
-// last lets time pass: a pause and a cut last for a time, longer than a lease.
-func last(ctx context.Context) {
+// outlastLease sleeps for the duration of a pause or a partition, which is longer than a lease.
+func outlastLease(ctx context.Context) {
 	select {
 	case <-ctx.Done():
 	case <-time.After(2 * time.Second):
@@ -35,13 +35,13 @@ func last(ctx context.Context) {
 }
 
 var (
-	killAgent = death{
+	killAgent = failureMode{
 		name: "SIGKILL to the agent", revive: restart,
-		die: func(_ context.Context, _ *drill.Cluster, n *drill.Node) error { return n.KillAgent() },
+		inject: func(_ context.Context, _ *drill.Cluster, n *drill.Node) error { return n.KillAgent() },
 	}
-	killMysqld = death{
+	killMysqld = failureMode{
 		name: "SIGKILL to mysqld", returns: true, revive: nothingToDo,
-		die: func(ctx context.Context, _ *drill.Cluster, n *drill.Node) error {
+		inject: func(ctx context.Context, _ *drill.Cluster, n *drill.Node) error {
 			old, err := n.ServerPID()
 			if err != nil {
 				return nil // its agent has just killed it
@@ -58,35 +58,35 @@ var (
 			})
 		},
 	}
-	killBoth = death{
+	killBoth = failureMode{
 		name: "SIGKILL to both", revive: restart,
-		die: func(_ context.Context, _ *drill.Cluster, n *drill.Node) error { return n.KillAll() },
+		inject: func(_ context.Context, _ *drill.Cluster, n *drill.Node) error { return n.KillAll() },
 	}
-	pauseAgent = death{
+	pauseAgent = failureMode{
 		name: "SIGSTOP to the agent, SIGCONT",
-		die: func(ctx context.Context, _ *drill.Cluster, n *drill.Node) error {
+		inject: func(ctx context.Context, _ *drill.Cluster, n *drill.Node) error {
 			err := n.Pause()
-			last(ctx)
+			outlastLease(ctx)
 			return err
 		},
 		revive: func(_ context.Context, n *drill.Node) error { return n.Resume() },
 	}
-	stopNode = death{
+	stopNode = failureMode{
 		name: "SIGTERM", revive: restart,
-		die: func(ctx context.Context, _ *drill.Cluster, n *drill.Node) error { return n.Stop(ctx) },
+		inject: func(ctx context.Context, _ *drill.Cluster, n *drill.Node) error { return n.Stop(ctx) },
 	}
-	cutOff = death{
+	partitioned = failureMode{
 		name: "partitioned, healed", isolates: true, revive: nothingToDo,
-		die: func(ctx context.Context, _ *drill.Cluster, _ *drill.Node) error {
-			last(ctx)
+		inject: func(ctx context.Context, _ *drill.Cluster, _ *drill.Node) error {
+			outlastLease(ctx)
 			return nil
 		},
 	}
-	powerLoss = death{
+	powerLoss = failureMode{
 		name: "power cut", revive: restart,
-		die: func(_ context.Context, c *drill.Cluster, n *drill.Node) error {
+		inject: func(_ context.Context, c *drill.Cluster, n *drill.Node) error {
 			return c.LosePower([]*drill.Node{n}, rand.New(rand.NewPCG(uint64(n.ID), 11)))
 		},
 	}
-	deaths = []death{killAgent, killMysqld, killBoth, pauseAgent, stopNode, cutOff, powerLoss}
+	failureModes = []failureMode{killAgent, killMysqld, killBoth, pauseAgent, stopNode, partitioned, powerLoss}
 )

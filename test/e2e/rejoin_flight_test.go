@@ -10,24 +10,23 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// session is one client: what it does before, and the statement that is in flight.
+// session is one client, with its preparatory statements and the statement that is in flight.
 type session struct {
 	before []string
 	last   string
 }
 
-// flight is what is in flight when a node dies. With a master that is something that no
-// other node has, unless chosen says otherwise; with a follower, the master and the other
-// follower go on with it.
-type flight struct {
+// inFlightWork is the work that is in flight when a node fails. On a master, no other node has this
+// work, unless chosen is set. If a follower fails, the master and the other follower complete it.
+type inFlightWork struct {
 	name     string
 	setup    func(schema string) []string
 	sessions func(schema string) []session
 	clean    func(schema string) []string
-	load     bool           // the checker's workload runs, and goes on
-	chosen   bool           // the others may have it
+	load     bool           // the checked workload runs throughout
+	chosen   bool           // the other nodes may have the work
 	oneWaits bool           // on a master only one of the sessions can wait at a time
-	after    paxos.Instance // how many values of it are chosen when the node dies
+	after    paxos.Instance // the number of its log entries that are chosen when the node fails
 	// prepared are the XA transactions that are prepared at the end, in order.
 	prepared func(done bool) []string
 	verify   func(a *attempt)
@@ -37,7 +36,7 @@ func dropSchema(s string) []string {
 	return []string{"DROP DATABASE IF EXISTS " + s, "DROP DATABASE IF EXISTS " + s + "_b", "DROP DATABASE IF EXISTS " + s + "_c"}
 }
 
-func lasts(statements ...string) []session {
+func singleStatementSessions(statements ...string) []session {
 	var list []session
 	for _, q := range statements {
 		list = append(list, session{last: q})
@@ -45,8 +44,8 @@ func lasts(statements ...string) []session {
 	return list
 }
 
-// turn has the cells take turns among n kinds.
-func turn(schema string, n int) int {
+// variantFor selects one of n variants from the schema name, so that the cells rotate through them.
+func variantFor(schema string, n int) int {
 	sum := 0
 	for _, c := range schema {
 		sum += int(c)
@@ -55,9 +54,9 @@ func turn(schema string, n int) int {
 }
 
 var (
-	nothingFlies = flight{name: "nothing"}
-	workload     = flight{name: "writes of many clients", load: true, chosen: true}
-	tableDDL     = flight{
+	noWork   = inFlightWork{name: "nothing"}
+	workload = inFlightWork{name: "writes of many clients", load: true, chosen: true}
+	tableDDL = inFlightWork{
 		name: "DDL of tables, ten kinds at once", clean: dropSchema,
 		setup: func(s string) []string {
 			list := []string{"CREATE DATABASE " + s}
@@ -69,27 +68,30 @@ var (
 				"INSERT INTO "+s+".p VALUES (1), (11)")
 		},
 		sessions: func(s string) []session {
-			return lasts("CREATE TABLE "+s+".new (id INT PRIMARY KEY)", "CREATE TABLE "+s+".copied AS SELECT * FROM "+s+".t0",
+			return singleStatementSessions("CREATE TABLE "+s+".new (id INT PRIMARY KEY)", "CREATE TABLE "+s+".copied AS SELECT * FROM "+s+".t0",
 				"DROP TABLE "+s+".t1", "ALTER TABLE "+s+".t2 ADD COLUMN w INT, ALGORITHM=INSTANT", "ALTER TABLE "+s+".t3 ADD INDEX (v), ALGORITHM=INPLACE",
 				"ALTER TABLE "+s+".t4 MODIFY v TEXT, ALGORITHM=COPY", "RENAME TABLE "+s+".t5 TO "+s+".z5", "TRUNCATE TABLE "+s+".t6",
 				"ALTER TABLE "+s+".p TRUNCATE PARTITION p0", "CREATE INDEX late ON "+s+".t7 (v)")
 		},
 	}
-	objectDDL = flight{
+	objectDDL = inFlightWork{
 		name: "DDL of other objects, nine kinds at once", clean: dropSchema,
 		setup: func(s string) []string {
 			return []string{"CREATE DATABASE " + s, "CREATE DATABASE " + s + "_b", "CREATE TABLE " + s + "_b.t (id INT PRIMARY KEY)",
 				"CREATE TABLE " + s + ".t (id INT PRIMARY KEY)", "CREATE TABLE " + s + ".u (id INT PRIMARY KEY)", "CREATE VIEW " + s + ".old AS SELECT 1",
-				"CREATE FUNCTION " + s + ".f() RETURNS INT DETERMINISTIC RETURN 1", "CREATE EVENT " + s + ".old ON SCHEDULE EVERY 1 DAY DO DELETE FROM " + s + ".t WHERE id < 0"}
+				"CREATE FUNCTION " + s + ".f() RETURNS INT DETERMINISTIC RETURN 1",
+				"CREATE EVENT " + s + ".old ON SCHEDULE EVERY 1 DAY DO DELETE FROM " + s + ".t WHERE id < 0"}
 		},
 		sessions: func(s string) []session {
-			return lasts("CREATE VIEW "+s+".v AS SELECT * FROM "+s+".t", "DROP VIEW "+s+".old", "CREATE PROCEDURE "+s+".p() SELECT 1", "DROP FUNCTION "+s+".f",
-				"CREATE TRIGGER "+s+".tr BEFORE INSERT ON "+s+".u FOR EACH ROW SET @x = 1", "CREATE EVENT "+s+".e ON SCHEDULE EVERY 1 DAY DO DELETE FROM "+s+".t WHERE id < 0",
+			return singleStatementSessions("CREATE VIEW "+s+".v AS SELECT * FROM "+s+".t",
+				"DROP VIEW "+s+".old", "CREATE PROCEDURE "+s+".p() SELECT 1", "DROP FUNCTION "+s+".f",
+				"CREATE TRIGGER "+s+".tr BEFORE INSERT ON "+s+".u FOR EACH ROW SET @x = 1",
+				"CREATE EVENT "+s+".e ON SCHEDULE EVERY 1 DAY DO DELETE FROM "+s+".t WHERE id < 0",
 				"CREATE DATABASE "+s+"_c", "DROP DATABASE "+s+"_b", "DROP EVENT "+s+".old")
 		},
 	}
-	// A server executes one statement about accounts at a time: the cells take turns.
-	accountDDL = flight{
+	// A server executes one account statement at a time, so each cell runs one of them.
+	accountDDL = inFlightWork{
 		name: "a statement about accounts",
 		clean: func(s string) []string {
 			return append(dropSchema(s), "DROP USER IF EXISTS "+s+"_u, "+s+"_late", "DROP ROLE IF EXISTS "+s+"_r")
@@ -98,11 +100,12 @@ var (
 			return []string{"CREATE DATABASE " + s, "CREATE USER " + s + "_u IDENTIFIED BY 'x'", "CREATE ROLE " + s + "_r"}
 		},
 		sessions: func(s string) []session {
-			kinds := []string{"CREATE USER " + s + "_late IDENTIFIED BY 'x'", "GRANT SELECT ON " + s + ".* TO " + s + "_u", "DROP ROLE " + s + "_r", "GRANT " + s + "_r TO " + s + "_u"}
-			return lasts(kinds[turn(s, len(kinds))])
+			kinds := []string{"CREATE USER " + s + "_late IDENTIFIED BY 'x'",
+				"GRANT SELECT ON " + s + ".* TO " + s + "_u", "DROP ROLE " + s + "_r", "GRANT " + s + "_r TO " + s + "_u"}
+			return singleStatementSessions(kinds[variantFor(s, len(kinds))])
 		},
 	}
-	xaFlight = flight{
+	xaWork = inFlightWork{
 		name: "XA PREPARE, COMMIT or ROLLBACK", clean: dropSchema, oneWaits: true,
 		setup: func(s string) []string {
 			list := []string{"CREATE DATABASE " + s, "CREATE TABLE " + s + ".t (id INT PRIMARY KEY)"}
@@ -122,7 +125,7 @@ var (
 			return []string{"a", "b", "c"}
 		},
 	}
-	manyGroups = flight{
+	manyGroups = inFlightWork{
 		name: "forty groups of transactions", clean: dropSchema,
 		setup: func(s string) []string {
 			return []string{"CREATE DATABASE " + s, "CREATE TABLE " + s + ".t (id INT PRIMARY KEY, v INT NOT NULL)"}
@@ -138,7 +141,7 @@ var (
 			return list
 		},
 	}
-	largeFlight = flight{
+	largeWork = inFlightWork{
 		name: "a transaction of 200 MB", chosen: true, after: 10, clean: dropSchema,
 		setup: func(s string) []string {
 			return []string{"CREATE DATABASE " + s, "CREATE TABLE " + s + ".t (id INT PRIMARY KEY, v LONGBLOB NOT NULL)"}
@@ -148,24 +151,24 @@ var (
 			for i := range largeRows {
 				rows = append(rows, fmt.Sprintf("(%d, REPEAT(CHAR(%d), 1048576))", i, 65+i%26))
 			}
-			return lasts("INSERT INTO " + s + ".t VALUES " + strings.Join(rows, ","))
+			return singleStatementSessions("INSERT INTO " + s + ".t VALUES " + strings.Join(rows, ","))
 		},
 		verify: func(a *attempt) {
 			got := column(a.t, a.ctx, a.c, a.node, "SELECT COUNT(*) FROM "+a.schema+".t", 0)[0]
 			whole := fmt.Sprint(largeRows)
-			if got != whole && (got != "0" || a.told[0] == nil) {
-				a.t.Errorf("there are %s of %s rows; the client was told %v", got, whole, a.told[0])
+			if got != whole && (got != "0" || a.results[0] == nil) {
+				a.t.Errorf("there are %s of %s rows; the client received %v", got, whole, a.results[0])
 			}
 		},
 	}
-	flights = []flight{nothingFlies, workload, tableDDL, objectDDL, accountDDL, xaFlight, manyGroups, largeFlight}
+	allWork = []inFlightWork{noWork, workload, tableDDL, objectDDL, accountDDL, xaWork, manyGroups, largeWork}
 )
 
-// largeRows of 1 MiB each are in a large transaction.
+// largeRows is the number of rows of 1 MiB in the large transaction.
 const largeRows = 200
 
-// connect opens the sessions through the master's read-write port and has each do what
-// comes before.
+// connect opens the sessions through the master's read-write port, and runs their preparatory
+// statements.
 func (a *attempt) connect(sessions []session) (conns []*sql.Conn, close func()) {
 	a.t.Helper()
 	db, err := a.c.Open(a.master.RW, "")
@@ -189,8 +192,8 @@ func (a *attempt) connect(sessions []session) (conns []*sql.Conn, close func()) 
 
 // run sends the last statements of all sessions.
 func (a *attempt) run(sessions []session, conns []*sql.Conn) {
-	a.told, a.ended = make([]error, len(sessions)), make(chan struct{})
-	told, ended := a.told, a.ended
+	a.results, a.ended = make([]error, len(sessions)), make(chan struct{})
+	told, ended := a.results, a.ended
 	var wg sync.WaitGroup
 	for i, s := range sessions {
 		wg.Go(func() { _, told[i] = conns[i].ExecContext(a.ctx, s.last) })
@@ -204,13 +207,13 @@ func (a *attempt) run(sessions []session, conns []*sql.Conn) {
 	}()
 }
 
-// stranded waits until every session waits in its commit. It reports false when the
-// server, or a session, has ended before.
-func (a *attempt) stranded(sessions []session) bool {
+// awaitPendingCommits waits until every session is blocked in its commit. It returns false if the
+// server or the sessions end first.
+func (a *attempt) awaitPendingCommits(sessions []session) bool {
 	a.t.Helper()
-	db := inside(a.t, a.node)
+	db := openSocket(a.t, a.node)
 	defer db.Close()
-	return awaitWaiting(a.ctx, db, a.c.User, len(sessions), a.ended, &a.seen)
+	return awaitBlockedCommits(a.ctx, db, a.c.User, len(sessions), a.ended, &a.seen)
 }
 
 func sorted(list []string) []string {

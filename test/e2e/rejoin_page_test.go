@@ -12,23 +12,23 @@ import (
 	"testing"
 )
 
-// flush is how a cluster's engines flush their own log.
+// flush is a setting of engine.strict_flush, which controls how mysqld flushes its own log.
 type flush struct{ name, config string }
 
 var flushes = []flush{
-	{"relaxed", "strict_flush = false\n"}, // what follows [engine]
+	{"relaxed", "strict_flush = false\n"}, // appended to the [engine] section
 	{"strict", "strict_flush = true\n"},
 }
 
-// allCells are the cells of the matrix for one way of flushing; the long ones come last.
+// allCells returns the cells of the matrix for one flush setting. The slow ones come last.
 func allCells() []cell {
 	var list []cell
-	for _, fl := range flights {
+	for _, fl := range allWork {
 		for _, role := range []string{asMaster, asFollower} {
 			if role == asFollower && fl.name == manyGroups.name {
-				continue // on a follower nothing is unconfirmed
+				continue // a follower has no unconfirmed transactions
 			}
-			for _, d := range deaths {
+			for _, d := range failureModes {
 				list = append(list, cell{role, fl, d})
 			}
 		}
@@ -36,7 +36,7 @@ func allCells() []cell {
 	return list
 }
 
-// matrix keeps what became of each cell in a file.
+// matrix stores the outcome of each cell in a file.
 type matrix struct {
 	path string
 	done map[string]outcome
@@ -75,7 +75,7 @@ func (m *matrix) put(t *testing.T, f flush, x cell, o outcome) {
 	}
 }
 
-// left is how many cells are not done.
+// left returns the number of cells that have not run yet.
 func (m *matrix) left(f flush) int {
 	n := 0
 	for _, x := range allCells() {
@@ -86,18 +86,18 @@ func (m *matrix) left(f flush) int {
 	return n
 }
 
-// page is docs/operating/rejoin.md.
+// page returns the contents of docs/operating/rejoin.md.
 func (m *matrix) page() string {
 	var b strings.Builder
 	b.WriteString(pageHead)
 	b.WriteString("| in flight |")
-	for _, d := range deaths {
+	for _, d := range failureModes {
 		b.WriteString(" " + d.name + " |")
 	}
-	b.WriteString("\n|" + strings.Repeat(" --- |", len(deaths)+1) + "\n")
-	for _, fl := range flights {
+	b.WriteString("\n|" + strings.Repeat(" --- |", len(failureModes)+1) + "\n")
+	for _, fl := range allWork {
 		fmt.Fprintf(&b, "| %s |", fl.name)
-		for _, d := range deaths {
+		for _, d := range failureModes {
 			fmt.Fprintf(&b, " %s / %s |", m.slowest(asMaster, fl, d), m.slowest(asFollower, fl, d))
 		}
 		b.WriteString("\n")
@@ -106,8 +106,8 @@ func (m *matrix) page() string {
 	return b.String() + pageTail
 }
 
-// slowest is the time of a cell with the way of flushing that took longer.
-func (m *matrix) slowest(role string, fl flight, d death) string {
+// slowest formats the recovery time of a cell with the slower flush setting.
+func (m *matrix) slowest(role string, fl inFlightWork, d failureMode) string {
 	back, copied, done := 0.0, "", false
 	for _, f := range flushes {
 		o, ok := m.get(f, cell{role, fl, d})
@@ -144,13 +144,13 @@ func (m *matrix) summary() string {
 }
 
 func number(text string) float64 {
-	f, _ := strconv.ParseFloat(text, 64) // 0 for what the system does not tell
+	f, _ := strconv.ParseFloat(text, 64) // 0 if the system does not report its load
 	return f
 }
 
-// machineLoad is the machine's load over the last minute.
+// machineLoad returns the one-minute load average.
 func machineLoad() string {
-	b, _ := os.ReadFile("/proc/loadavg") // empty where there is none
+	b, _ := os.ReadFile("/proc/loadavg") // empty if the file does not exist
 	first, _, _ := strings.Cut(string(b), " ")
 	return first
 }

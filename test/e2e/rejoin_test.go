@@ -16,54 +16,54 @@ import (
 )
 
 var (
-	rejoinState = flag.String("rejoin-state", "", "file of the results of TestRejoinMatrix, which goes on where it ended; without it the test is skipped")
+	rejoinState = flag.String("rejoin-state", "", "results file from which TestRejoinMatrix resumes; without it the test is skipped")
 	rejoinPage  = flag.String("rejoin-page", "", "page that TestRejoinMatrix writes when all its cells are done")
 	rejoinLimit = flag.Duration("rejoin-limit", 2*time.Hour, "no cell of TestRejoinMatrix begins after this time")
 )
 
-// The roles of a node that dies.
+// The roles of the node that fails.
 const (
 	asMaster   = "master"
 	asFollower = "follower"
 )
 
-// cell is one way to die, with something in flight, in one role.
+// cell is one combination of role, in-flight work and failure mode.
 type cell struct {
-	role   string
-	flight flight
-	death  death
+	role    string
+	work    inFlightWork
+	failure failureMode
 }
 
-func (x cell) String() string { return x.role + ", " + x.flight.name + ", " + x.death.name }
+func (x cell) String() string { return x.role + ", " + x.work.name + ", " + x.failure.name }
 
-// outcome is what became of a cell. Times are in seconds.
+// outcome is the result of a cell. Times are in seconds.
 type outcome struct {
-	Back   float64 `json:"back"`   // until all nodes were well again
-	Copied bool    `json:"copied"` // it took another node's data
-	Tries  int     `json:"tries"`  // until everything was in flight at the moment of death
-	Load   string  `json:"load"`   // of the machine, over a minute
+	Back   float64 `json:"back"`   // until all nodes were healthy again
+	Copied bool    `json:"copied"` // the node cloned another member
+	Tries  int     `json:"tries"`  // attempts until all work was in flight at the time of the failure
+	Load   string  `json:"load"`   // the machine's one-minute load average
 }
 
-// TestNodesRejoin is a part of the rejoin matrix: three of its cells.
+// TestNodesRejoin runs three cells of the rejoin matrix.
 func TestNodesRejoin(t *testing.T) {
 	t.Parallel()
 	s := share(t, drill.Options{Namespaces: true, Disks: true})
 	for _, x := range []cell{
 		{asMaster, manyGroups, powerLoss},
 		{asMaster, tableDDL, killBoth},
-		{asFollower, xaFlight, cutOff},
+		{asFollower, xaWork, partitioned},
 	} {
 		s.run(x.String(), func(t *testing.T, c *drill.Cluster) {
 			o := rejoin(t, c, x, 0)
-			t.Logf("well after %.2f s; in flight at try %d", o.Back, o.Tries)
+			t.Logf("healthy after %.2f s; in flight at try %d", o.Back, o.Tries)
 			if o.Copied {
-				t.Error("it took another node's data, though the log has everything")
+				t.Error("the node cloned another member although the log is complete")
 			}
 		})
 	}
 }
 
-// TestRejoinMatrix is all of it, on one cluster for each way in which engines flush.
+// TestRejoinMatrix runs all cells, on one cluster for each flush setting.
 func TestRejoinMatrix(t *testing.T) {
 	if *rejoinState == "" {
 		testenv.RunBy(t, "rejoin-matrix")
@@ -81,7 +81,7 @@ func TestRejoinMatrix(t *testing.T) {
 					continue
 				}
 				if time.Now().After(end) {
-					t.Fatalf("the time is over with %d cells left; call it again to go on", m.left(flush))
+					t.Fatalf("time limit reached with %d cells left; run the test again to resume", m.left(flush))
 				}
 				t.Run(x.String(), func(t *testing.T) {
 					o := rejoin(t, c, x, i)
@@ -89,7 +89,7 @@ func TestRejoinMatrix(t *testing.T) {
 						return
 					}
 					m.put(t, flush, x, o)
-					t.Logf("well after %.2f s, copied %v, try %d; %d cells left", o.Back, o.Copied, o.Tries, m.left(flush))
+					t.Logf("healthy after %.2f s, copied %v, try %d; %d cells left", o.Back, o.Copied, o.Tries, m.left(flush))
 				})
 				if t.Failed() {
 					return
@@ -107,19 +107,19 @@ func TestRejoinMatrix(t *testing.T) {
 	}
 }
 
-// cellLimit bounds one cell, on a machine that does much else.
+// cellLimit is the timeout of one cell, with a margin for a busy machine.
 const cellLimit = 6 * time.Minute
 
-// rejoin lets a node die and come back, and judges what is left. The number makes the
-// names of the cell's schema differ from those of others.
+// rejoin makes a node fail and recover, and verifies the resulting data. number makes the cell's
+// schema names unique.
 func rejoin(t *testing.T, c *drill.Cluster, x cell, number int) outcome {
-	ctx := limit(t, cellLimit)
+	ctx := timeout(t, cellLimit)
 	if err := c.WaitHealthy(ctx); err != nil {
 		t.Fatal(err)
 	}
 	a := &attempt{t: t, ctx: ctx, c: c, cell: x}
 	var w *drill.Workload
-	if x.flight.load {
+	if x.work.load {
 		w = load(t, c)
 	}
 	for a.tries = 1; ; a.tries++ {
@@ -127,8 +127,8 @@ func rejoin(t *testing.T, c *drill.Cluster, x cell, number int) outcome {
 		if a.begin() {
 			break
 		}
-		// Nothing of it is chosen: the node comes back as it was, and it is tried again.
-		a.takeBack()
+		// None of the work is chosen, so the node rejoins unchanged and the attempt is repeated.
+		a.abandon()
 	}
 	began := a.revive()
 	if err := c.WaitRoles(ctx); err != nil {
@@ -144,8 +144,8 @@ func rejoin(t *testing.T, c *drill.Cluster, x cell, number int) outcome {
 		t.Fatal(err)
 	}
 	o := outcome{Back: time.Since(began).Seconds(), Tries: a.tries, Load: machineLoad()}
-	o.Copied = a.copied()
-	a.judge()
+	o.Copied = a.cloned()
+	a.verify()
 	if w != nil {
 		if err := w.Verify(ctx); err != nil {
 			t.Error(err)
@@ -155,7 +155,7 @@ func rejoin(t *testing.T, c *drill.Cluster, x cell, number int) outcome {
 	return o
 }
 
-// attempt is one life and death of a node.
+// attempt is one failure and recovery of a node.
 type attempt struct {
 	t      *testing.T
 	ctx    context.Context
@@ -164,19 +164,19 @@ type attempt struct {
 	schema string
 	tries  int
 
-	node   *drill.Node // that dies
-	master *drill.Node // before
-	before string      // what all nodes held
-	died   time.Time
-	logEnd int64         // of the node's log
-	ended  chan struct{} // all sessions have ended
-	told   []error       // what each of them was told
-	seen   []string      // what the sessions were last seen doing
-	close  func()
+	node    *drill.Node // the node that fails
+	master  *drill.Node // the master before the failure
+	before  string      // the data of all nodes before the failure
+	died    time.Time
+	logEnd  int64         // the size of the node's log file before the failure
+	ended   chan struct{} // closed when all sessions have ended
+	results []error       // the result of each session
+	seen    []string      // the last observed states of the sessions
+	close   func()
 }
 
-// begin puts everything in flight and lets the node die. It reports false when not
-// everything was in flight.
+// begin puts the work in flight and injects the failure. It returns false if not all work was in
+// flight.
 func (a *attempt) begin() bool {
 	t, ctx := a.t, a.ctx
 	t.Helper()
@@ -191,46 +191,47 @@ func (a *attempt) begin() bool {
 	if st, err := os.Stat(a.node.Log()); err == nil {
 		a.logEnd = st.Size()
 	}
-	if setup := a.cell.flight.setup; setup != nil {
+	if setup := a.cell.work.setup; setup != nil {
 		if err := a.c.Exec(ctx, setup(a.schema)...); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if !a.cell.flight.load {
+	if !a.cell.work.load {
 		if err := a.c.WaitHealthy(ctx); err != nil {
 			t.Fatal(err)
 		}
-		a.before = portrait(a.t, a.ctx, a.c, a.node)
+		a.before = describeData(a.t, a.ctx, a.c, a.node)
 	}
 	return a.launch()
 }
 
-// alone reports that nobody but the node that dies may have what is in flight.
-func (a *attempt) alone() bool {
-	return a.cell.role == asMaster && a.cell.flight.sessions != nil && !a.cell.flight.chosen
+// unreplicated reports whether only the failing node may have the in-flight work.
+func (a *attempt) unreplicated() bool {
+	return a.cell.role == asMaster && a.cell.work.sessions != nil && !a.cell.work.chosen
 }
 
-// launch sends the last statements of all sessions and lets the node die with them.
+// launch sends the last statement of every session, and injects the failure while they are in
+// flight.
 func (a *attempt) launch() bool {
 	t, ctx := a.t, a.ctx
 	t.Helper()
-	fl := a.cell.flight
+	fl := a.cell.work
 	sessions := []session(nil)
 	if fl.sessions != nil {
 		sessions = fl.sessions(a.schema)
 	}
 	if fl.oneWaits && a.cell.role == asMaster {
-		i := turn(a.schema, len(sessions))
+		i := variantFor(a.schema, len(sessions))
 		sessions = sessions[i : i+1]
 	}
 	conns, close := a.connect(sessions)
 	a.close = close
-	alone := a.alone()
+	alone := a.unreplicated()
 	from, err := a.master.Self(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if alone || a.cell.death.isolates {
+	if alone || a.cell.failure.isolates {
 		if err := a.node.Isolate(); err != nil {
 			t.Fatal(err)
 		}
@@ -239,24 +240,25 @@ func (a *attempt) launch() bool {
 	all := true
 	switch {
 	case alone:
-		all = a.stranded(sessions)
+		all = a.awaitPendingCommits(sessions)
 	case len(sessions) > 0:
 		a.awaitChosen(from.Log.Chosen, fl.after)
 	}
-	if !all && a.tries < maxTries {
+	if !all && a.tries < maxAttempts {
 		return false
 	}
 	if !all {
-		t.Fatalf("not everything was in flight at any of %d tries; at the last one the sessions were\n%s", a.tries, strings.Join(a.seen, "\n"))
+		t.Fatalf("the work was not all in flight in any of %d attempts; last session states:\n%s", a.tries, strings.Join(a.seen, "\n"))
 	}
 	a.died = time.Now()
-	if err := a.cell.death.die(ctx, a.c, a.node); err != nil {
+	if err := a.cell.failure.inject(ctx, a.c, a.node); err != nil {
 		t.Fatal(err)
 	}
 	return true
 }
 
-// awaitChosen waits until so many values more are chosen, or all is done.
+// awaitChosen waits until more log entries (at least one) are chosen after from, or all sessions
+// have ended.
 func (a *attempt) awaitChosen(from, more paxos.Instance) {
 	a.t.Helper()
 	err := drill.Eventually(a.ctx, func() error {
@@ -276,8 +278,8 @@ func (a *attempt) awaitChosen(from, more paxos.Instance) {
 	}
 }
 
-// takeBack lets a node that was cut off in vain come back.
-func (a *attempt) takeBack() {
+// abandon heals the partition after an attempt that did not get all work in flight.
+func (a *attempt) abandon() {
 	a.t.Helper()
 	if err := a.node.Rejoin(); err != nil {
 		a.t.Fatal(err)
@@ -290,25 +292,25 @@ func (a *attempt) takeBack() {
 	a.clean()
 }
 
-// revive waits until the others serve, and lets the node come back. It returns when that
-// began.
+// revive waits until the other nodes serve clients, and then brings the node back. It returns the
+// time at which recovery began.
 func (a *attempt) revive() time.Time {
 	t, ctx := a.t, a.ctx
 	t.Helper()
 	began := a.died
 	switch {
-	case a.alone() || a.cell.role == asMaster && !a.cell.death.returns:
-		// Another node must lead before the old one's network comes back: the kernel
-		// still holds what the dead process had sent.
+	case a.unreplicated() || a.cell.role == asMaster && !a.cell.failure.returns:
+		// Another node must be the master before the partition heals, because the kernel still
+		// buffers the data that the dead process sent.
 		if err := drill.Eventually(ctx, func() error { return a.c.MasterBesides(ctx, a.node) }); err != nil {
 			t.Fatal(err)
 		}
 		began = time.Now()
-	case a.cell.role == asFollower && !a.cell.death.returns:
-		<-a.ended // a majority is there
+	case a.cell.role == asFollower && !a.cell.failure.returns:
+		<-a.ended // the other two nodes form a quorum
 		began = time.Now()
 	}
-	if err := errors.Join(a.node.Rejoin(), a.cell.death.revive(ctx, a.node)); err != nil {
+	if err := errors.Join(a.node.Rejoin(), a.cell.failure.revive(ctx, a.node)); err != nil {
 		t.Fatal(err)
 	}
 	<-a.ended
@@ -316,32 +318,32 @@ func (a *attempt) revive() time.Time {
 	return began
 }
 
-// judge holds what all nodes have against what they must have.
-func (a *attempt) judge() {
+// verify checks the data of all nodes against the expected state.
+func (a *attempt) verify() {
 	t, ctx := a.t, a.ctx
 	t.Helper()
 	if err := a.c.Compare(ctx); err != nil {
 		t.Error(err)
 	}
-	fl := a.cell.flight
-	for i, err := range a.told {
-		if a.alone() && err == nil {
-			t.Errorf("session %d was told that it is done, though nobody else had it", i)
+	fl := a.cell.work
+	for i, err := range a.results {
+		if a.unreplicated() && err == nil {
+			t.Errorf("session %d was acknowledged although no other node had its transaction", i)
 		}
 		if a.cell.role == asFollower && err != nil {
 			t.Errorf("session %d: %v", i, err)
 		}
 	}
-	if a.before != "" && (a.alone() || fl.sessions == nil) {
-		if after := portrait(a.t, a.ctx, a.c, a.node); after != a.before {
-			t.Errorf("node %d is not as it was:\n%s", a.node.ID, drill.Difference(a.before, after))
+	if a.before != "" && (a.unreplicated() || fl.sessions == nil) {
+		if after := describeData(a.t, a.ctx, a.c, a.node); after != a.before {
+			t.Errorf("node %d has changed:\n%s", a.node.ID, drill.Difference(a.before, after))
 		}
 	}
 	if fl.prepared != nil {
 		want := fl.prepared(a.cell.role == asFollower)
-		alike(t, ctx, a.c, len(want))
+		checkEqualWithPrepared(t, ctx, a.c, len(want))
 		if got := column(t, ctx, a.c, a.node, "XA RECOVER", 3); strings.Join(sorted(got), " ") != strings.Join(want, " ") {
-			t.Errorf("prepared are %v, want %v", got, want)
+			t.Errorf("the prepared transactions are %v, want %v", got, want)
 		}
 	}
 	if fl.verify != nil {
@@ -349,25 +351,25 @@ func (a *attempt) judge() {
 	}
 }
 
-// clean removes what the cell has made.
+// clean drops the objects that the cell has created.
 func (a *attempt) clean() {
 	a.t.Helper()
-	if a.cell.flight.clean == nil || a.t.Failed() {
+	if a.cell.work.clean == nil || a.t.Failed() {
 		return
 	}
 	var list []string
-	if a.cell.flight.prepared != nil {
+	if a.cell.work.prepared != nil {
 		for _, id := range column(a.t, a.ctx, a.c, a.c.Nodes[0], "XA RECOVER", 3) {
 			list = append(list, "XA ROLLBACK '"+id+"'")
 		}
 	}
-	if err := a.c.Exec(a.ctx, append(list, a.cell.flight.clean(a.schema)...)...); err != nil {
+	if err := a.c.Exec(a.ctx, append(list, a.cell.work.clean(a.schema)...)...); err != nil {
 		a.t.Fatal(err)
 	}
 }
 
-// copied reports whether the node has taken another one's data.
-func (a *attempt) copied() bool {
+// cloned reports whether the node has cloned another member.
+func (a *attempt) cloned() bool {
 	a.t.Helper()
 	b, err := os.ReadFile(a.node.Log())
 	if err != nil {

@@ -8,14 +8,14 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/drill"
 )
 
-// TestAForgottenStatementIsNotRepeated kills a master that has executed
-// statements which changed nothing. Its engine has no trace of them, so that it
-// asks for them again when it comes back; by then a DROP TABLE IF EXISTS that
-// dropped nothing would drop what was made after it.
+// TestAForgottenStatementIsNotRepeated kills a master that has executed statements which changed
+// nothing. Its storage engine has no record of them, so it requests them again after the restart.
+// They must not be executed again: a DROP TABLE IF EXISTS that originally dropped nothing would
+// drop the table that was created after it.
 func TestAForgottenStatementIsNotRepeated(t *testing.T) {
 	t.Parallel()
 	c := start(t, drill.Options{})
-	ctx := limit(t, 4*time.Minute)
+	ctx := timeout(t, 4*time.Minute)
 	if err := c.Exec(ctx, "DROP DATABASE IF EXISTS n", "CREATE DATABASE n",
 		"DROP TABLE IF EXISTS n.t", "CREATE TABLE n.t (id INT PRIMARY KEY)", "INSERT INTO n.t VALUES (1), (2)",
 		"CREATE TABLE n.gone (id INT PRIMARY KEY)", "CREATE TABLE IF NOT EXISTS n.gone (id INT PRIMARY KEY)", "DROP TABLE n.gone",
@@ -24,21 +24,21 @@ func TestAForgottenStatementIsNotRepeated(t *testing.T) {
 		"CREATE EVENT n.e ON SCHEDULE EVERY 1 DAY DO DELETE FROM n.t WHERE id < 0", "FLUSH TABLES", "INSERT INTO n.t VALUES (3)"); err != nil {
 		t.Fatal(err)
 	}
-	settled(t, c)
-	want := portrait(t, ctx, c, c.Nodes[0])
+	requireConverged(t, c)
+	want := describeData(t, ctx, c, c.Nodes[0])
 	for _, f := range []drill.Fault{drill.KillMaster, drill.KillMaster, drill.KillAll} {
-		bear(t, ctx, c, f)
-		settled(t, c)
+		injectAndHeal(t, ctx, c, f)
+		requireConverged(t, c)
 		for _, n := range c.Nodes {
-			if d := drill.Difference(want, portrait(t, ctx, c, n)); d != "" {
+			if d := drill.Difference(want, describeData(t, ctx, c, n)); d != "" {
 				t.Fatalf("%s: node %d has changed:\n%s", f.Name, n.ID, d)
 			}
 		}
 	}
 }
 
-// bear breaks a cluster without load, and mends it.
-func bear(t *testing.T, ctx context.Context, c *drill.Cluster, f drill.Fault) {
+// injectAndHeal injects a fault without load, and heals it.
+func injectAndHeal(t *testing.T, ctx context.Context, c *drill.Cluster, f drill.Fault) {
 	t.Helper()
 	m, err := c.Master(ctx)
 	if err != nil {

@@ -15,11 +15,12 @@ import (
 // An account with privileges on one database restores it after DROP DATABASE, on all members.
 func TestRestoreDroppedDatabase(t *testing.T) {
 	t.Parallel()
-	c := start(t, drill.Options{Extra: steady})
-	ctx := limit(t, 5*time.Minute)
-	s := backUp(t, c, t.TempDir())
+	c := start(t, drill.Options{Extra: longLease})
+	ctx := timeout(t, 5*time.Minute)
+	s := enableBackups(t, c, t.TempDir())
 	s.await(t)
-	mysqlClient(t, ctx, c, c.Nodes[0].RW, `SET NAMES utf8mb4; CREATE USER ann IDENTIFIED BY 'Secret-123'; CREATE DATABASE shop; GRANT ALL ON shop.* TO ann; USE shop;
+	mysqlClient(t, ctx, c, c.Nodes[0].RW,
+		`SET NAMES utf8mb4; CREATE USER ann IDENTIFIED BY 'Secret-123'; CREATE DATABASE shop; GRANT ALL ON shop.* TO ann; USE shop;
 		CREATE TABLE users (id INT AUTO_INCREMENT PRIMARY KEY); INSERT INTO users VALUES (), (), (); DELETE FROM users WHERE id > 1;
 		CREATE TABLE orders (buyer INT, j JSON, e ENUM('👍', 'no'), at TIMESTAMP, day DATE AS (DATE(at)) STORED, third DOUBLE AS (YEAR(at) / 3) STORED,
 			FOREIGN KEY (buyer) REFERENCES users (id) ON DELETE CASCADE);
@@ -28,7 +29,7 @@ func TestRestoreDroppedDatabase(t *testing.T) {
 		CREATE DEFINER = ann TRIGGER note_insert AFTER INSERT ON users FOR EACH ROW SET @fired = unit();
 		CREATE DEFINER = ann VIEW report AS SELECT j, HEX(e) e, day, third FROM orders;
 		CREATE DEFINER = ann EVENT tidy ON SCHEDULE EVERY 1 DAY STARTS NOW() + INTERVAL 1 DAY DO DELETE FROM orders`)
-	want := content(t, ctx, c, c.Nodes[0].RW, "shop.report")
+	want := tableContent(t, ctx, c, c.Nodes[0].RW, "shop.report")
 	s.at = time.Now()
 	password := filepath.Join(t.TempDir(), "password")
 	if err := errors.Join(c.Exec(ctx, "DROP DATABASE shop"), os.WriteFile(password, []byte("Secret-123"), 0o600)); err != nil {
@@ -43,7 +44,7 @@ func TestRestoreDroppedDatabase(t *testing.T) {
 	if out, err := c.Run(ctx, args...); err == nil || !strings.Contains(out+err.Error(), "not empty") {
 		t.Errorf("a repeated restore: %s, %v", out, err)
 	}
-	if got := content(t, ctx, c, c.Nodes[0].RW, "shop.report"); got != want {
+	if got := tableContent(t, ctx, c, c.Nodes[0].RW, "shop.report"); got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 	requireAudit(t, c, 0)

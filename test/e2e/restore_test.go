@@ -13,16 +13,16 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// restoreAlone restores the end of an archive into a cluster of its own and starts it.
+// restoreAlone restores the latest state of an archive into a separate cluster, and starts it.
 func restoreAlone(t *testing.T, from, key, user, password string) (c *drill.Cluster, output string) {
 	t.Helper()
-	c, err := drill.New(drill.Options{Dir: keptOnFailure(t), Program: program, Nodes: 1, Extra: steady})
+	c, err := drill.New(drill.Options{Dir: tempDirKeptOnFailure(t), Program: program, Nodes: 1, Extra: longLease})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(c.Close)
 	c.User, c.Password = user, password
-	ctx := limit(t, 5*time.Minute)
+	ctx := timeout(t, 5*time.Minute)
 	if output, err = c.Run(ctx, "restore", "--from", from, "--key", key, "--latest", "--config", c.Nodes[0].Config()); err == nil {
 		err = c.Nodes[0].Start()
 	}
@@ -37,7 +37,7 @@ func restoreAlone(t *testing.T, from, key, user, password string) (c *drill.Clus
 
 func awaitValue(t *testing.T, c *drill.Cluster, n *drill.Node, query, want string) {
 	t.Helper()
-	if err := drill.Eventually(limit(t, 3*time.Minute), func() error { return reads(c, n, query, want) }); err != nil {
+	if err := drill.Eventually(timeout(t, 3*time.Minute), func() error { return checkValue(c, n, query, want) }); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -55,7 +55,7 @@ func TestArchiveOfEarlierReleaseRestores(t *testing.T) {
 	if !strings.Contains(out, "events (1) are paused") || !strings.Contains(out, "XA transactions (1)") {
 		t.Errorf("restore printed:\n%s", out)
 	}
-	ctx, node := limit(t, 3*time.Minute), c.Nodes[0]
+	ctx, node := timeout(t, 3*time.Minute), c.Nodes[0]
 	if out, err := c.Run(ctx, "backup", "check", "--from", from, "--key", from+"/backup.key"); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}
@@ -67,7 +67,7 @@ func TestArchiveOfEarlierReleaseRestores(t *testing.T) {
 		if out, _ := c.Run(ctx, "status"); !strings.Contains(out, "engine.run_events") {
 			return errors.New("the status does not mention the paused events:\n" + out)
 		}
-		return reads(c, node, "SELECT @@event_scheduler", "OFF")
+		return checkValue(c, node, "SELECT @@event_scheduler", "OFF")
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -81,9 +81,9 @@ func TestArchiveOfEarlierReleaseRestores(t *testing.T) {
 
 // restoreRepaired checks that a repair starts a new full backup, and that a restore reproduces DDL with
 // unlogged session variables and a prepared XA transaction of several chunks.
-func (s *saved) restoreRepaired(t *testing.T) {
+func (s *backupFixture) restoreRepaired(t *testing.T) {
 	t.Helper()
-	ctx := limit(t, 5*time.Minute)
+	ctx := timeout(t, 5*time.Minute)
 	err := s.c.Exec(ctx, "CREATE DATABASE weeks", "CREATE TABLE weeks.t (d DATE PRIMARY KEY)", "CREATE TABLE weeks.large (id INT PRIMARY KEY, b LONGBLOB)",
 		"INSERT INTO weeks.t VALUES ('2026-07-01')")
 	if err != nil {
@@ -91,10 +91,10 @@ func (s *saved) restoreRepaired(t *testing.T) {
 	}
 	follower := s.c.Nodes[master(t, s.c, ctx).ID%len(s.c.Nodes)]
 	awaitValue(t, s.c, follower, "SELECT COUNT(*) FROM weeks.t", "1")
-	behind(t, ctx, follower, "DELETE FROM weeks.t")
+	execUnlogged(t, ctx, follower, "DELETE FROM weeks.t")
 	if err := drill.Eventually(ctx, func() error {
 		_, err := auditNow(t, s.c, ctx)
-		return errors.Join(err, reads(s.c, follower, "SELECT COUNT(*) FROM weeks.t", "1"))
+		return errors.Join(err, checkValue(s.c, follower, "SELECT COUNT(*) FROM weeks.t", "1"))
 	}); err != nil {
 		t.Fatal(err)
 	}
@@ -129,12 +129,13 @@ func (s *saved) restoreRepaired(t *testing.T) {
 // full backup and a restore, and reach a member that joins the restored cluster.
 func TestPreparedXASurvivesRestoreAndJoin(t *testing.T) {
 	testenv.OnlyLong(t)
-	old, ctx := start(t, drill.Options{Nodes: 1, Extra: steady}), limit(t, 10*time.Minute)
-	err := old.Exec(ctx, "CREATE DATABASE d", "CREATE TABLE d.t (id INT PRIMARY KEY)", "XA START 'x'", "INSERT INTO d.t VALUES (1)", "XA END 'x'", "XA PREPARE 'x'")
+	old, ctx := start(t, drill.Options{Nodes: 1, Extra: longLease}), timeout(t, 10*time.Minute)
+	err := old.Exec(ctx, "CREATE DATABASE d", "CREATE TABLE d.t (id INT PRIMARY KEY)",
+		"XA START 'x'", "INSERT INTO d.t VALUES (1)", "XA END 'x'", "XA PREPARE 'x'")
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := backUp(t, old, t.TempDir())
+	s := enableBackups(t, old, t.TempDir())
 	s.await(t)
 	c, _ := restoreAlone(t, s.target, s.key, old.User, old.Password)
 	token, err := c.Run(ctx, "token", "create")
@@ -159,9 +160,9 @@ func TestPreparedXASurvivesRestoreAndJoin(t *testing.T) {
 func TestRestoreDrill(t *testing.T) {
 	testenv.OnlyLong(t)
 	t.Parallel()
-	out, err := exec.CommandContext(limit(t, 15*time.Minute), program, "drill", "--loopback", "--seed", fmt.Sprint(testenv.Seed(t, 1)),
+	out, err := exec.CommandContext(timeout(t, 15*time.Minute), program, "drill", "--loopback", "--seed", fmt.Sprint(testenv.Seed(t, 1)),
 		"--faults", "2", "--faults-of", "kill-master,kill-follower", "--workloads", "set,bank,xa,ddl", "--rate", "100", "--restores", "3",
-		"--dir", filepath.Join(keptOnFailure(t), "report")).CombinedOutput()
+		"--dir", filepath.Join(tempDirKeptOnFailure(t), "report")).CombinedOutput()
 	if err != nil || !strings.Contains(string(out), "3 points in time restored") {
 		t.Errorf("%v\n%s", err, out)
 	}

@@ -23,22 +23,22 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// TestTheWholeClusterIsRestartedUnderLoad restarts all nodes by one command while clients
-// write through each of them: a changed file is put to use, settings of the log hold
-// over it, and no client is told anything but that its connection has ended between two
-// statements. Then the cluster changes its secret, without a restart.
+// TestTheWholeClusterIsRestartedUnderLoad runs a rolling restart while clients write through every
+// node. A changed configuration file takes effect, settings in the replicated log override it, and
+// clients see at most a connection that closes between two statements. The cluster then rotates its
+// secret without a restart.
 func TestTheWholeClusterIsRestartedUnderLoad(t *testing.T) {
 	t.Parallel()
-	c := start(t, drill.Options{Extra: steady})
+	c := start(t, drill.Options{Extra: longLease})
 	w := loadAt(t, c, fullSpeed)
-	ctx := limit(t, 4*time.Minute)
+	ctx := timeout(t, 4*time.Minute)
 	if _, err := c.Run(ctx, "config", "set", "log.keep", "16MiB", "switchover.drain", "3s"); err != nil {
 		t.Fatal(err)
 	}
 	for _, n := range c.Nodes {
 		appendTo(t, n.Config(), "[engine.options]\nlong_query_time = 7\n")
 	}
-	before := boots(t, c)
+	before := bootIDs(t, c)
 	began := time.Now()
 	out, err := c.Run(ctx, "rolling-restart", "-o", "json")
 	if err != nil {
@@ -49,7 +49,7 @@ func TestTheWholeClusterIsRestartedUnderLoad(t *testing.T) {
 	if err := json.Unmarshal([]byte(out), &res); err != nil || len(res.Restarted) != 3 {
 		t.Errorf("restarted %s: %v", out, err)
 	}
-	for id, boot := range boots(t, c) {
+	for id, boot := range bootIDs(t, c) {
 		if before[id] == boot {
 			t.Errorf("node %d was not restarted", id)
 		}
@@ -57,9 +57,9 @@ func TestTheWholeClusterIsRestartedUnderLoad(t *testing.T) {
 	if n := w.Count(drill.Unknown); n > 0 {
 		t.Errorf("%d writes have an unknown outcome: %v", n, w.Errors())
 	}
-	changeSecret(t, c)
+	rotateSecret(t, c)
 	rotateAccounts(t, c)
-	judge(t, c, w)
+	verifyWorkload(t, c, w)
 	for _, n := range c.Nodes {
 		db, err := c.Open(n.RO, "")
 		if err != nil {
@@ -72,23 +72,23 @@ func TestTheWholeClusterIsRestartedUnderLoad(t *testing.T) {
 			t.Errorf("node %d: long_query_time is %v, %v", n.ID, value, err)
 		}
 		if m, err := n.Self(ctx); err != nil || m.SettingsAt == nil || *m.SettingsAt == 0 {
-			t.Errorf("node %d has forgotten the settings: %+v, %v", n.ID, m.SettingsAt, err)
+			t.Errorf("node %d has lost the settings: %+v, %v", n.ID, m.SettingsAt, err)
 		}
 	}
 }
 
-// rotateAccounts rotates the agents' accounts twice: a node is killed in the middle of the
-// first rotation and is down during the second. All nodes have new passwords in the end,
-// replication has, and what is secret stands nowhere that others look at.
+// rotateAccounts rotates the passwords of the agents' accounts twice. One node is killed during the
+// first rotation and is down during the second. In the end all nodes and replication use new
+// passwords, and no secret is exposed.
 func rotateAccounts(t *testing.T, c *drill.Cluster) {
 	t.Helper()
-	ctx := limit(t, 2*time.Minute)
+	ctx := timeout(t, 2*time.Minute)
 	old := agentSecrets(t, c)
 	m, err := c.Master(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
-	victim := c.Nodes[2] // the first one is asked
+	victim := c.Nodes[2] // not the first node, which receives the command
 	if victim == m {
 		victim = c.Nodes[1]
 	}
@@ -138,17 +138,17 @@ func rotateAccounts(t *testing.T, c *drill.Cluster) {
 			if o == secret {
 				t.Errorf("node %d has an old password", id)
 			} else if err := logIn(ctx, n, o); err == nil {
-				t.Errorf("node %d still takes an old password", id)
+				t.Errorf("node %d still accepts an old password", id)
 			}
 			secrets = append(secrets, o)
 		}
 		secrets = append(secrets, secret)
 	}
 	noLoginInTables(t, c)
-	keptSecret(t, c, secrets)
+	checkNoSecretLeaks(t, c, secrets)
 }
 
-// rotatedEverywhere says who has not carried out the newest rotation.
+// rotatedEverywhere returns an error if a node has not applied the latest rotation.
 func rotatedEverywhere(ctx context.Context, c *drill.Cluster) error {
 	newest := paxos.Instance(0)
 	var by []paxos.Instance
@@ -162,7 +162,7 @@ func rotatedEverywhere(ctx context.Context, c *drill.Cluster) error {
 	}
 	for i, at := range by {
 		if at == 0 || at < newest {
-			return fmt.Errorf("node %d has carried out the rotation at %d, not that at %d", c.Nodes[i].ID, at, newest)
+			return fmt.Errorf("node %d has applied the rotation at %d, want %d", c.Nodes[i].ID, at, newest)
 		}
 	}
 	return nil
@@ -181,7 +181,7 @@ func agentSecrets(t *testing.T, c *drill.Cluster) map[int]string {
 	return by
 }
 
-// noLoginInTables fails if a replica's tables hold the login of replication.
+// noLoginInTables fails if a follower's system tables store the replication credentials.
 func noLoginInTables(t *testing.T, c *drill.Cluster) {
 	t.Helper()
 	replicas := 0
@@ -191,7 +191,8 @@ func noLoginInTables(t *testing.T, c *drill.Cluster) {
 			t.Fatal(err)
 		}
 		var login string
-		err = db.QueryRowContext(limit(t, time.Minute), "SELECT CONCAT(COALESCE(User_name, ''), COALESCE(User_password, '')) FROM mysql.slave_master_info").Scan(&login)
+		err = db.QueryRowContext(timeout(t, time.Minute),
+			"SELECT CONCAT(COALESCE(User_name, ''), COALESCE(User_password, '')) FROM mysql.slave_master_info").Scan(&login)
 		db.Close()
 		if errors.Is(err, sql.ErrNoRows) {
 			continue // the master
@@ -227,20 +228,20 @@ func logIn(ctx context.Context, n *drill.Node, password string) error {
 	return db.PingContext(ctx)
 }
 
-// keptSecret looks for secrets wherever somebody could read them who may not know them:
-// in the process list, in what commands and the API print, and in every file of the
-// nodes but those that exist to hold them. The server's own data hold the password of
-// replication, as MySQL has it; only its owner may read them.
-func keptSecret(t *testing.T, c *drill.Cluster, secrets []string) {
+// checkNoSecretLeaks searches for secrets wherever unauthorized users could read them: in the
+// process list, in the output of commands and the API, and in every file of the nodes except those
+// meant to store them. It skips the MySQL data directory, where MySQL stores the replication
+// password and which only its owner can read.
+func checkNoSecretLeaks(t *testing.T, c *drill.Cluster, secrets []string) {
 	t.Helper()
-	ctx := limit(t, 2*time.Minute)
+	ctx := timeout(t, 2*time.Minute)
 	look := func(where string, text []byte) {
 		for _, s := range secrets {
 			if len(s) < 16 {
-				t.Fatalf("%q is no secret", s)
+				t.Fatalf("%q is too short for a secret", s)
 			}
 			if bytes.Contains(text, []byte(s)) {
-				t.Errorf("%s tells a secret", where)
+				t.Errorf("%s leaks a secret", where)
 			}
 		}
 	}
@@ -261,7 +262,7 @@ func keptSecret(t *testing.T, c *drill.Cluster, secrets []string) {
 			rel, _ := filepath.Rel(n.Dir(), path)
 			switch {
 			case err != nil && errors.Is(err, fs.ErrNotExist):
-				return nil // it went meanwhile
+				return nil // the file was deleted meanwhile
 			case err != nil:
 				return err
 			case rel == filepath.Join("mysqld", "data"):
@@ -271,7 +272,7 @@ func keptSecret(t *testing.T, c *drill.Cluster, secrets []string) {
 			}
 			fi, err := d.Info()
 			if err != nil {
-				return nil //nolint:nilerr // the same
+				return nil //nolint:nilerr // the file was deleted meanwhile
 			}
 			if slices.Contains(secretFiles, rel) {
 				if fi.Mode().Perm() != 0o600 {
@@ -287,7 +288,7 @@ func keptSecret(t *testing.T, c *drill.Cluster, secrets []string) {
 			return nil
 		})
 		if err != nil || files < 5 {
-			t.Errorf("only %d files of node %d were looked at: %v", files, n.ID, err)
+			t.Errorf("only %d files of node %d were searched: %v", files, n.ID, err)
 		}
 		b, err := os.ReadFile(n.Log())
 		if err != nil {
@@ -308,10 +309,10 @@ func keptSecret(t *testing.T, c *drill.Cluster, secrets []string) {
 	}
 }
 
-// secretFiles are those of a node that hold a secret, for its owner only.
+// secretFiles are the files of a node that store a secret. Only their owner may read them.
 var secretFiles = []string{filepath.Join("mysqld", "agent.secret"), filepath.Join("mysqld", "accounts.sql"), identity.KeyFile}
 
-// metrics reads what everybody may read.
+// metrics returns a node's metrics, which need no authentication.
 func metrics(t *testing.T, n *drill.Node) []byte {
 	t.Helper()
 	h := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
@@ -328,11 +329,11 @@ func metrics(t *testing.T, n *drill.Node) []byte {
 	return b
 }
 
-func boots(t *testing.T, c *drill.Cluster) map[int]string {
+func bootIDs(t *testing.T, c *drill.Cluster) map[int]string {
 	t.Helper()
 	by := map[int]string{}
 	for _, n := range c.Nodes {
-		m, err := n.Self(limit(t, time.Minute))
+		m, err := n.Self(timeout(t, time.Minute))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -45,8 +45,8 @@ type scaleRun struct {
 	c      *drill.Cluster
 	load   *drill.Workload
 	tables []string
-	rows   int // of each table
-	backup *saved
+	rows   int // per table
+	backup *backupFixture
 
 	times  map[string]cost
 	report strings.Builder
@@ -56,7 +56,7 @@ type cost struct{ wall, cpu time.Duration }
 
 // TestScale is the benchmark for docs/operating/sizing.md. It runs each long operation under a light
 // write load and prints its cost. It fails on an unplanned election, on an agent above agentMemory
-// and on a lost write, never on a time.
+// and on a lost write, never on a duration.
 func TestScale(t *testing.T) {
 	if *scaleSize == "" {
 		testenv.RunBy(t, "bench-scale")
@@ -69,7 +69,7 @@ func TestScale(t *testing.T) {
 	if !*scalePaced {
 		options += unthrottled
 	}
-	s := &scaleRun{t: t, ctx: limit(t, 24*time.Hour), rows: max(1, int(bytes) / *scaleTables / *scaleRowBytes), times: map[string]cost{}}
+	s := &scaleRun{t: t, ctx: timeout(t, 24*time.Hour), rows: max(1, int(bytes) / *scaleTables / *scaleRowBytes), times: map[string]cost{}}
 	s.c = start(t, drill.Options{Nodes: 1, BufferPool: "512MiB", Extra: options})
 	s.fill()
 	s.load = loadAt(t, s.c, scalePace)
@@ -80,7 +80,7 @@ func TestScale(t *testing.T) {
 	s.measure("bare CLONE", "", 0, clone)
 	recipient.Close()
 	s.measure("join", "bare CLONE", 0, s.join)
-	bring(t, s.c, 3, "1 voter, 2 voter, 3 witness", "--role", "witness").Witness = true
+	joinNode(t, s.c, 3, "1 voter, 2 voter, 3 witness", "--role", "witness").Witness = true
 	s.measure("only the load", "", 0, func() error { return retry.Sleep(s.ctx, 10*time.Second) })
 	s.measure("check", "CHECKSUM TABLE", 0, s.check)
 	s.measure("rebuild", "bare CLONE", 0, s.rebuild)
@@ -129,7 +129,8 @@ func (s *scaleRun) epoch() uint64 {
 	return m.Epoch
 }
 
-// measure adds a row for an operation, which may include so many planned changes of master.
+// measure runs an operation and adds its row to the report. The operation may include the given
+// number of switchovers.
 func (s *scaleRun) measure(name, baseline string, switchovers uint64, operation func() error) {
 	before := s.epoch()
 	began, stop := time.Now(), watchProcesses()
@@ -141,7 +142,8 @@ func (s *scaleRun) measure(name, baseline string, switchovers uint64, operation 
 	if base, ok := s.times[baseline]; ok {
 		ratio = fmt.Sprintf("%.1f, CPU %.1f × %s", took.Seconds()/base.wall.Seconds(), used.cpu.Seconds()/base.cpu.Seconds(), baseline)
 	}
-	row := fmt.Sprintf("| %s | %.1f s | %.1f s | %s | %d MiB | %.2f s |\n", name, took.Seconds(), used.cpu.Seconds(), ratio, used.agentPeak>>20, pause.Seconds())
+	row := fmt.Sprintf("| %s | %.1f s | %.1f s | %s | %d MiB | %.2f s |\n", name,
+		took.Seconds(), used.cpu.Seconds(), ratio, used.agentPeak>>20, pause.Seconds())
 	s.report.WriteString(row)
 	s.t.Log(began.Format(time.TimeOnly), row)
 	if elections := s.epoch() - before; elections > switchovers {
@@ -154,14 +156,15 @@ func (s *scaleRun) measure(name, baseline string, switchovers uint64, operation 
 
 func (s *scaleRun) print() {
 	fmt.Printf("\n%s in %d tables of %d rows\n\n", *scaleSize, len(s.tables), s.rows)
-	fmt.Print("| operation | time | CPU time of all nodes | ratio | largest agent | longest write pause |\n| --- | --- | --- | --- | --- | --- |\n", s.report.String(), "\n")
+	fmt.Print("| operation | time | CPU time of all nodes | ratio | largest agent | longest write pause |\n| --- | --- | --- | --- | --- | --- |\n",
+		s.report.String(), "\n")
 }
 
 // fill loads the only node without logging, and then has the log purged: other nodes can get the
 // rows only by cloning. The key is that of TPC-C's orders with one warehouse.
 func (s *scaleRun) fill() {
 	const batch = 10_000
-	db := inside(s.t, s.c.Nodes[0])
+	db := openSocket(s.t, s.c.Nodes[0])
 	defer db.Close()
 	conn, err := db.Conn(s.ctx)
 	s.must(err)
@@ -181,11 +184,11 @@ func (s *scaleRun) fill() {
 			exec("INSERT INTO %s SELECT 1, %d, i, i * 7919, c FROM big.seed WHERE i < %d", name, at/batch, s.rows-at)
 		}
 	}
-	fill(s.t, s.c, 24)
+	fillAndPurgeLog(s.t, s.c, 24)
 }
 
 func (s *scaleRun) checksumTables() error {
-	db := inside(s.t, s.c.Nodes[0])
+	db := openSocket(s.t, s.c.Nodes[0])
 	defer db.Close()
 	for _, name := range s.tables {
 		var sum uint64
@@ -206,10 +209,12 @@ func (s *scaleRun) bareClone() (*mysqltest.Server, func() error) {
 	go forward(ln, filepath.Join(donor, "mysqld.sock"))
 	password, err := os.ReadFile(filepath.Join(donor, "agent.secret"))
 	s.must(err)
-	recipient := mysqltest.Start(s.t, mysqltest.Options{Args: []string{"--plugin-load-add=mysql_clone.so", "--plugin-load-add=semisync_source.so", "--clone-valid-donor-list=" + ln.Addr().String()}})
+	recipient := mysqltest.Start(s.t, mysqltest.Options{Args: []string{"--plugin-load-add=mysql_clone.so", "--plugin-load-add=semisync_source.so",
+		"--clone-valid-donor-list=" + ln.Addr().String()}})
 	return recipient, func() error {
-		_, err := recipient.DB.ExecContext(s.ctx, fmt.Sprintf("CLONE INSTANCE FROM phxsql_agent@'127.0.0.1':%d IDENTIFIED BY '%s' DATA DIRECTORY = '%s' REQUIRE NO SSL",
-			ln.Addr().(*net.TCPAddr).Port, strings.TrimSpace(string(password)), filepath.Join(recipient.Dir, "clone")))
+		_, err := recipient.DB.ExecContext(s.ctx,
+			fmt.Sprintf("CLONE INSTANCE FROM phxsql_agent@'127.0.0.1':%d IDENTIFIED BY '%s' DATA DIRECTORY = '%s' REQUIRE NO SSL",
+				ln.Addr().(*net.TCPAddr).Port, strings.TrimSpace(string(password)), filepath.Join(recipient.Dir, "clone")))
 		return err
 	}
 }
@@ -230,7 +235,7 @@ func forward(ln net.Listener, socket string) {
 }
 
 func (s *scaleRun) join() error {
-	invite(s.t, s.c, 2)
+	startJoin(s.t, s.c, 2)
 	return s.await(func(m api.MemberStatus) bool { return m.ID == 2 && m.Role == "voter" && m.State == api.StateFollower })
 }
 
@@ -244,10 +249,10 @@ func (s *scaleRun) check() error {
 
 // rebuild deletes the follower's data and waits until it serves again.
 func (s *scaleRun) rebuild() error {
-	n := other(s.c, master(s.t, s.c, s.ctx))
+	n := otherNode(s.c, master(s.t, s.c, s.ctx))
 	before, err := n.Self(s.ctx)
 	s.must(err)
-	lose(s.t, n)
+	wipeData(s.t, n)
 	return s.await(func(m api.MemberStatus) bool {
 		return m.ID == before.ID && m.Boot != before.Boot && m.State == api.StateFollower
 	})
@@ -255,7 +260,7 @@ func (s *scaleRun) rebuild() error {
 
 func (s *scaleRun) backUp() error {
 	s.must(s.run("config", "set", "backup.verify", "0s"))
-	s.backup = backUp(s.t, s.c, s.t.TempDir())
+	s.backup = enableBackups(s.t, s.c, s.t.TempDir())
 	return s.await(func(m api.MemberStatus) bool { return m.Backup != nil && m.Backup.Copies > 0 && !m.Backup.At.IsZero() })
 }
 

@@ -46,9 +46,9 @@ type schemaTool struct {
 	program, version string
 	args             []string // the documented ones, then those for a slow copy and for private files
 	proof            string   // output that shows that it finished with its safety checks
-	underWay         string   // a query that returns a number above zero once the master may change
+	inProgress       string   // a query that returns a number above zero once the master may change
 	survives         string   // a fault after which it must finish
-	cleanUp          []string // statements before a second attempt
+	cleanUp          []string // further arguments for the second attempt
 	resume           []string // further arguments for that
 }
 
@@ -60,14 +60,14 @@ var toolsUnderTest = []schemaTool{{
 		"--verbose", "--chunk-size=100", "--nice-ratio=2", "--checkpoint-seconds=10", "--initially-drop-socket-file",
 		"--serve-socket-file={dir}/socket", "--throttle-additional-flag-file={dir}/throttle", "--postpone-cut-over-flag-file={dir}/postpone",
 	},
-	proof: "Rename session is pending lock on the origin table", underWay: "SELECT COUNT(*) FROM _{table}_ghk", resume: []string{"--resume"},
+	proof: "Rename session is pending lock on the origin table", inProgress: "SELECT COUNT(*) FROM _{table}_ghk", resume: []string{"--resume"},
 }, {
 	program: "pt-online-schema-change", version: "3.2.1",
 	args: []string{
 		"--alter=" + toolChange, "--recursion-method=none", "--set-vars=explain_format=TRADITIONAL", "--execute",
 		"h={host},P={port},u=" + toolUser + ",p=" + toolPassword + ",D=shop,t={table}", "--no-version-check", "--chunk-size=500", "--sleep=0.1",
 	},
-	proof: "Successfully altered", underWay: "SELECT 1 FROM _{table}_new LIMIT 1 OFFSET 3000", survives: "switchover",
+	proof: "Successfully altered", inProgress: "SELECT 1 FROM _{table}_new LIMIT 1 OFFSET 3000", survives: "switchover",
 	cleanUp: []string{
 		"DROP TRIGGER IF EXISTS pt_osc_shop_{table}_ins", "DROP TRIGGER IF EXISTS pt_osc_shop_{table}_upd", "DROP TRIGGER IF EXISTS pt_osc_shop_{table}_del",
 		"DROP TABLE IF EXISTS _{table}_new",
@@ -80,9 +80,9 @@ func TestSchemaChangeTools(t *testing.T) {
 	if !*schemaTools {
 		testenv.RunBy(t, "schema-tools")
 	}
-	shared := share(t, drill.Options{Extra: steady + "[audit]\ninterval = \"1s\"\nrate = 20000\n"})
+	shared := share(t, drill.Options{Extra: longLease + "[audit]\ninterval = \"1s\"\nrate = 20000\n"})
 	shared.setUp = func(t testing.TB, c *drill.Cluster) {
-		if err := c.Exec(limit(t, time.Minute), toolAccount...); err != nil {
+		if err := c.Exec(timeout(t, time.Minute), toolAccount...); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -97,9 +97,10 @@ func TestSchemaChangeTools(t *testing.T) {
 }
 
 func (tool schemaTool) migrate(t *testing.T, c *drill.Cluster, table, fault string) {
-	ctx := limit(t, 10*time.Minute)
+	ctx := timeout(t, 10*time.Minute)
 	err := c.Exec(ctx, "CREATE TABLE shop."+table+" (id INT PRIMARY KEY, n INT NOT NULL, pad CHAR(80) NOT NULL DEFAULT 'x')",
-		fmt.Sprintf("INSERT /*+ SET_VAR(cte_max_recursion_depth = %d) */ INTO shop.%s (id, n) WITH RECURSIVE s AS (SELECT 0 i UNION ALL SELECT i + 1 FROM s WHERE i + 1 < %[1]d) SELECT i, 0 FROM s", toolRows, table),
+		fmt.Sprintf("INSERT /*+ SET_VAR(cte_max_recursion_depth = %d) */ INTO shop.%s (id, n) WITH RECURSIVE s AS (SELECT 0 i UNION ALL SELECT i + 1 FROM s WHERE i + 1 < %[1]d) SELECT i, 0 FROM s",
+			toolRows, table),
 		"ANALYZE TABLE shop."+table) // pt-online-schema-change copies a table that seems small in one step
 	if err != nil {
 		t.Fatal(err)
@@ -115,13 +116,13 @@ func (tool schemaTool) migrate(t *testing.T, c *drill.Cluster, table, fault stri
 	stopWriters := startRecordedWriters(t, ctx, db, table)
 
 	host, port, _ := net.SplitHostPort(entry.RW)
-	dir := keptOnFailure(t)
+	dir := tempDirKeptOnFailure(t)
 	fill := strings.NewReplacer("{table}", table, "{host}", host, "{port}", port, "{dir}", dir).Replace
 	run := tool.start(t, ctx, fill, nil)
 	if fault != "none" {
 		testenv.Eventually(t, "a part of the table is copied", func() bool {
 			var n int
-			return run.ended.Err() != nil || db.QueryRowContext(ctx, fill(tool.underWay)).Scan(&n) == nil && n > 0
+			return run.ended.Err() != nil || db.QueryRowContext(ctx, fill(tool.inProgress)).Scan(&n) == nil && n > 0
 		})
 		if run.ended.Err() != nil {
 			t.Fatal("the tool ended before the fault")
@@ -150,7 +151,7 @@ func (tool schemaTool) migrate(t *testing.T, c *drill.Cluster, table, fault stri
 		t.Error(err)
 	}
 	record.verify(t, ctx, db, table)
-	agreed(t, c, ctx)
+	awaitEqualData(t, c, ctx)
 	list, err := history(ctx, c, entry)
 	if err != nil {
 		t.Fatal(err)
@@ -217,7 +218,7 @@ func changeMaster(t *testing.T, ctx context.Context, c *drill.Cluster, old *dril
 // absent is the value of a row that does not exist.
 const absent = -1
 
-// writeRecord holds the values that each row may have, given what the writers were told: one after
+// writeRecord holds the values that each row may have, given the writers' results: one after
 // acknowledged writes, and two after a write with an unknown outcome.
 type writeRecord struct {
 	rows                 map[int][]int

@@ -15,22 +15,22 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/identity"
 )
 
-// changeSecret gives the cluster another secret while it serves. One node is away when that begins;
-// the others wait for it. In the end the old secret opens nothing.
-func changeSecret(t *testing.T, c *drill.Cluster) {
+// rotateSecret rotates the cluster secret while the cluster serves clients. One node is down at the
+// start, and the others wait for it. Afterward, the old secret is rejected.
+func rotateSecret(t *testing.T, c *drill.Cluster) {
 	t.Helper()
-	ctx := limit(t, 2*time.Minute)
+	ctx := timeout(t, 2*time.Minute)
 	file := filepath.Join(filepath.Dir(c.Nodes[0].Config()), "cluster.secret")
 	old, err := identity.LoadSecret(file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	before := boots(t, c)
+	before := bootIDs(t, c)
 	master, err := c.Master(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
-	away := other(c, master)
+	away := otherNode(c, master)
 	if err := away.KillAll(); err != nil {
 		t.Fatal(err)
 	}
@@ -41,15 +41,15 @@ func changeSecret(t *testing.T, c *drill.Cluster) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	mustSay(t, "the master", problemsOf(master), "secret_changes", fmt.Sprintf("until node %d accepts the new secret", away.ID))
+	awaitProblem(t, "the master", problemsOf(master), "secret_changes", fmt.Sprintf("until node %d accepts the new secret", away.ID))
 	if err := away.Start(); err != nil {
 		t.Fatal(err)
 	}
-	secretsAre(t, ctx, c, fresh.Fingerprint(), old.Fingerprint())
+	awaitSecrets(t, ctx, c, fresh.Fingerprint(), old.Fingerprint())
 	if err := errors.Join(os.Remove(file+identity.SecondSuffix), c.Reconnect()); err != nil {
 		t.Fatal(err)
 	}
-	secretsAre(t, ctx, c, fresh.Fingerprint())
+	awaitSecrets(t, ctx, c, fresh.Fingerprint())
 
 	cred, err := old.CredentialsUnder(1, identity.Terms{Key: identity.KeyIn(c.Nodes[0].Dir())})
 	if err != nil {
@@ -61,16 +61,16 @@ func changeSecret(t *testing.T, c *drill.Cluster) {
 	if _, err := late.Status(ctx); !errors.As(err, &refused) || refused.Name != "another_secret" {
 		t.Errorf("with the old secret a member answers %v", err)
 	}
-	serving(t, c)
-	for id, boot := range boots(t, c) {
+	awaitServing(t, c)
+	for id, boot := range bootIDs(t, c) {
 		if before[id] != boot && id != away.ID {
 			t.Errorf("node %d was restarted", id)
 		}
 	}
 }
 
-// secretsAre waits until all members go by these secrets.
-func secretsAre(t *testing.T, ctx context.Context, c *drill.Cluster, want ...string) {
+// awaitSecrets waits until all members use exactly the secrets with the given fingerprints.
+func awaitSecrets(t *testing.T, ctx context.Context, c *drill.Cluster, want ...string) {
 	t.Helper()
 	err := drill.Eventually(ctx, func() error {
 		out, err := c.Run(ctx, "secret", "status", "-o", "json")
@@ -83,7 +83,7 @@ func secretsAre(t *testing.T, ctx context.Context, c *drill.Cluster, want ...str
 		}
 		for _, m := range res.Members {
 			if fmt.Sprint(m.Secrets) != fmt.Sprint(want) {
-				return fmt.Errorf("not all go by %v: %s", want, out)
+				return fmt.Errorf("not all members use %v: %s", want, out)
 			}
 		}
 		return nil

@@ -66,7 +66,7 @@ func TestGrantsMatchStockServer(t *testing.T) {
 	t.Parallel()
 	c := start(t, drill.Options{Nodes: 1, Extra: "[engine.options]\nssl_cipher = \"ECDHE-RSA-AES128-GCM-SHA256\"\n"})
 	server := mysqltest.Start(t, mysqltest.Options{Template: mysqltest.Template{Engine: engine}})
-	ctx := limit(t, 3*time.Minute)
+	ctx := timeout(t, 3*time.Minute)
 	cluster := grantServer{open: func(with drill.Setting) *sql.DB {
 		db, err := c.Open(c.Nodes[0].RW, "", with)
 		if err != nil {
@@ -97,8 +97,8 @@ func TestGrantsMatchStockServer(t *testing.T) {
 	t.Run("SHOW GRANTS", func(t *testing.T) { showGrants(t, ctx, cluster, stock) })
 }
 
-// accessAfter runs a script, whose last statement takes a route, and returns what a new session of the
-// account can do at once.
+// accessAfter runs a script, sending its last statement by the given route, and returns the queries
+// that a new session of the account may run immediately afterward.
 func (s grantServer) accessAfter(ctx context.Context, script, route string) (allowed []string, err error) {
 	statements := strings.Split("DROP USER IF EXISTS u; CREATE USER u; "+script, "; ")
 	last := len(statements) - 1
@@ -141,7 +141,7 @@ func revokePatterns(t *testing.T, ctx context.Context, cluster, stock grantServe
 			}
 		}
 	}
-	// The server does not find these grants under the name that they were given by.
+	// The server does not find these grants under the name that was used to grant them.
 	for _, verb := range []string{"REVOKE", "REVOKE IF EXISTS"} {
 		script := "GRANT SELECT ON `app\\_a`.* TO u; " + verb + " SELECT ON `app\\_a`.* FROM u"
 		for route := range revokeRoutes {

@@ -24,7 +24,8 @@ const sessionFaultCycle = "switchover,kill-committed,switchover+switchover,mysql
 
 // sessionRegressions are the seeds that have found bugs. They join each batch that begins with their fault.
 var sessionRegressions = map[string][]uint64{
-	"switchover":    {108675, 112054, 146521, 154881, 166037, 172003, 174553, 178522, 183942, 184305, 198224, 4591459, 4591687, 4593075, 1144893904, 1946651783, 2000002186, 3000206663, 3002101074, 3006201708, 4001406533},
+	"switchover": {108675, 112054, 146521, 154881, 166037, 172003, 174553, 178522, 183942, 184305, 198224, 4591459,
+		4591687, 4593075, 1144893904, 1946651783, 2000002186, 3000206663, 3002101074, 3006201708, 4001406533},
 	"mysqld":        {171012},
 	"mysqld-unread": {103904, 103960, 139164},
 }
@@ -55,7 +56,7 @@ var (
 )
 
 // TestSessionsMatchStockServer checks that across switchovers and kills a client sees what a stock
-// server would have shown it, or an error that is true.
+// server would have shown it, or a truthful error.
 func TestSessionsMatchStockServer(t *testing.T) {
 	skip, err := regexp.Compile(cmp.Or(*sessionSkip, "^$"))
 	if err != nil || *sessionBatch < 1 || *sessionCount < 1 {
@@ -77,7 +78,7 @@ func TestSessionsMatchStockServer(t *testing.T) {
 			sessions = append(sessions, sessiondiff.Generate(seed, skip))
 		}
 		began := time.Now()
-		results, err := tester.Run(limit(t, 8*time.Minute), sessions, plan)
+		results, err := tester.Run(timeout(t, 8*time.Minute), sessions, plan)
 		if err != nil {
 			t.Error(err)
 			break
@@ -107,7 +108,7 @@ func sessionSeeds(t *testing.T) []uint64 {
 func reportSessions(t *testing.T, tester *sessiondiff.Tester, report *sessiondiff.Report) {
 	failures := report.Failures(*sessionShow)
 	if *sessionShrink && !t.Failed() {
-		if err := tester.Shrink(limit(t, 10*time.Minute), failures); err != nil {
+		if err := tester.Shrink(timeout(t, 10*time.Minute), failures); err != nil {
 			t.Error(err)
 		}
 	}
@@ -196,7 +197,7 @@ func sessionFault(c *drill.Cluster, name string) sessiondiff.Fault {
 
 // killDuringCommands kills the master's agent ("kill") or only its server ("mysqld"). With "-unread",
 // the server has not read the commands. With "-committed", their transactions have been sent to the
-// followers but not acknowledged. The delays only make these states likely; no verdict depends on them.
+// followers but not acknowledged. The delays only make these states likely; no assertion depends on them.
 func killDuringCommands(nodes drill.Nodes, name string, release func(time.Duration)) (err error) {
 	master := nodes[0]
 	victim, moment, _ := strings.Cut(name, "-")

@@ -14,7 +14,8 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// Busy sessions on members of two releases keep their state, whichever release the master has.
+// Busy sessions on members of two releases keep their state across switchovers, whichever release
+// the master runs.
 func TestSessionsDuringUpgrade(t *testing.T) {
 	if *previousRelease == "" {
 		testenv.RunBy(t, "test-mixed")
@@ -23,7 +24,7 @@ func TestSessionsDuringUpgrade(t *testing.T) {
 	if err := os.Symlink(*previousRelease, link); err != nil {
 		t.Fatal(err)
 	}
-	c, ctx := start(t, drill.Options{Program: link, Extra: steady}), limit(t, 5*time.Minute)
+	c, ctx := start(t, drill.Options{Program: link, Extra: longLease}), timeout(t, 5*time.Minute)
 	old, upgraded := master(t, c, ctx), someFollower(t, c)
 	err := c.Exec(ctx, "CREATE DATABASE shop", "CREATE TABLE shop.t (node INT NOT NULL, n INT, PRIMARY KEY (node, n))")
 	if err := errors.Join(err, os.Remove(link), os.Symlink(program, link), upgraded.Stop(ctx), upgraded.Start(), c.WaitHealthy(ctx)); err != nil {

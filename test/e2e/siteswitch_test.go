@@ -35,7 +35,7 @@ func TestPlannedSiteSwitchover(t *testing.T) {
 	testenv.OnlyLong(t)
 	t.Parallel()
 	primary, standby := start(t, drill.Options{Nodes: size(1, 3)}), start(t, drill.Options{Nodes: 1})
-	ctx := limit(t, 10*time.Minute)
+	ctx := timeout(t, 10*time.Minute)
 	if err := primary.Exec(ctx, "CREATE USER mover IDENTIFIED BY 'secret-1'",
 		"GRANT SELECT, INSERT, RELOAD, PROCESS, SHOW VIEW, TRIGGER, EVENT, LOCK TABLES, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO mover",
 		"CREATE DATABASE shop", "CREATE TABLE shop.orders (n INT PRIMARY KEY, text TEXT)", "CREATE TABLE shop.ticks (id INT AUTO_INCREMENT PRIMARY KEY)",
@@ -94,7 +94,8 @@ func TestPlannedSiteSwitchover(t *testing.T) {
 	}
 	mustRun(t, ctx, primary, "read-only", "on")
 	testenv.Eventually(t, "equal rows", func() bool {
-		return count(primary, "orders") >= w.acked.Load() && count(standby, "orders") == count(primary, "orders") && count(standby, "ticks") == count(primary, "ticks")
+		return count(primary, "orders") >= w.acked.Load() && count(standby, "orders") == count(primary, "orders") &&
+			count(standby, "ticks") == count(primary, "ticks")
 	})
 	mustRun(t, ctx, primary, "read-only", "off")
 	if err := primary.Exec(ctx, "INSERT INTO shop.ticks VALUES ()"); err != nil {

@@ -47,7 +47,7 @@ func changeSpatialTables(t *testing.T, c *drill.Cluster) {
 		"ALTER TABLE t2 DROP KEY multi", // with it, CHECKSUM TABLE differs for equal rows
 		"ALTER TABLE t4 DROP KEY c", "UPDATE t4 SET n = 7 WHERE ST_X(g) = 3",
 		"BEGIN", "UPDATE t5 SET c = REPEAT('large', 13000)", "UPDATE t0 SET n = 8 WHERE ST_X(g) = 4", "COMMIT")
-	mysqlClient(t, limit(t, time.Minute), c, c.Nodes[0].RW, strings.Join(statements, ";"))
+	mysqlClient(t, timeout(t, time.Minute), c, c.Nodes[0].RW, strings.Join(statements, ";"))
 }
 
 // replicationStops counts how often an applier has failed.
@@ -65,7 +65,7 @@ func replicationStops(t *testing.T, c *drill.Cluster) (n int) {
 
 func spatialIndexWithoutKey(t *testing.T, c *drill.Cluster) {
 	changeSpatialTables(t, c)
-	ctx := limit(t, 2*time.Minute)
+	ctx := timeout(t, 2*time.Minute)
 	if err := errors.Join(c.WaitHealthy(ctx), c.Compare(ctx)); err != nil {
 		t.Fatal(err)
 	}
@@ -78,8 +78,8 @@ func spatialIndexWithoutKey(t *testing.T, c *drill.Cluster) {
 // shown, fails over past readers that lock the table, and restores the result.
 func TestSpatialIndexWithoutKeySurvivesFaults(t *testing.T) {
 	testenv.OnlyLong(t)
-	c, ctx := start(t, drill.Options{Extra: steady}), limit(t, 10*time.Minute)
-	s := backUp(t, c, t.TempDir())
+	c, ctx := start(t, drill.Options{Extra: longLease}), timeout(t, 10*time.Minute)
+	s := enableBackups(t, c, t.TempDir())
 	s.await(t)
 	changeSpatialTables(t, c)
 	const update = "UPDATE gis.t0 SET n = n + 1 WHERE ST_X(g) = 5 LIMIT 1"
@@ -116,17 +116,17 @@ func TestSpatialIndexWithoutKeySurvivesFaults(t *testing.T) {
 		blockFollowers(t, c, "SELECT COUNT(*) FROM gis.t0", update)
 		kill(t, master(t, c, ctx))
 	})
-	agreed(t, c, ctx)
+	awaitEqualData(t, c, ctx)
 	if n := replicationStops(t, c); n > 0 {
 		t.Errorf("replication has stopped %d times", n)
 	}
 	if err := c.Exec(ctx, update); err != nil { // after any full backup, so the restore applies it
 		t.Fatal(err)
 	}
-	s.remember(t)
+	s.recordPoint(t)
 	if err := c.Exec(ctx, update); err != nil {
 		t.Fatal(err)
 	}
 	s.await(t)
-	s.restore(t, 4, func(*saved, *testing.T, *drill.Node) {})
+	s.restore(t, 4, func(*backupFixture, *testing.T, *drill.Node) {})
 }

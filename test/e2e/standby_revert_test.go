@@ -18,7 +18,7 @@ func TestStandbyStopsAtRevertedPrimary(t *testing.T) {
 	testenv.OnlyLong(t)
 	t.Parallel()
 	primary, standby := start(t, drill.Options{Nodes: 1}), start(t, drill.Options{Nodes: 1})
-	ctx, node := limit(t, 10*time.Minute), primary.Nodes[0]
+	ctx, node := timeout(t, 10*time.Minute), primary.Nodes[0]
 	check := func(err error) {
 		t.Helper()
 		if err != nil {

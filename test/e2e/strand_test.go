@@ -14,22 +14,22 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/drill"
 )
 
-// maxTries is how often something is put in flight: a machine that is busy elsewhere may
-// not get it far enough before the node notices that it is alone.
-const maxTries = 15
+// maxAttempts limits the attempts to get a commit in flight. On a busy machine, the node may detect
+// the partition before the statement reaches its commit.
+const maxAttempts = 15
 
-// strand cuts the master off, has it write something that nobody else gets, and kills it
-// while that waits. It returns that master.
-func strand(t *testing.T, c *drill.Cluster, statement string) *drill.Node {
+// killWithPendingCommit partitions the master, runs a write that reaches no other node, and kills
+// the master while the commit waits for a quorum. It returns that master.
+func killWithPendingCommit(t *testing.T, c *drill.Cluster, statement string) *drill.Node {
 	t.Helper()
-	ctx := limit(t, 3*time.Minute)
+	ctx := timeout(t, 3*time.Minute)
 	var seen []string
-	for range maxTries {
+	for range maxAttempts {
 		m := master(t, c, ctx)
-		if strandOnce(t, ctx, c, m, statement, &seen) {
+		if tryKillWithPendingCommit(t, ctx, c, m, statement, &seen) {
 			return m
 		}
-		// It was too slow. Nobody else has it: the node comes back as it was.
+		// The attempt was too slow. No other node has the write, so the node rejoins unchanged.
 		if err := m.Rejoin(); err != nil {
 			t.Fatal(err)
 		}
@@ -37,13 +37,13 @@ func strand(t *testing.T, c *drill.Cluster, statement string) *drill.Node {
 			t.Fatal(err)
 		}
 	}
-	t.Fatalf("the statement was not seen waiting for a majority at any of %d tries; at last %s", maxTries, strings.Join(seen, "; "))
+	t.Fatalf("the statement was not seen waiting for a quorum in any of %d attempts; last states: %s", maxAttempts, strings.Join(seen, "; "))
 	return nil
 }
 
-// strandOnce reports false when the node has noticed that it is alone before the
-// statement waited. The node lives then.
-func strandOnce(t *testing.T, ctx context.Context, c *drill.Cluster, m *drill.Node, statement string, seen *[]string) bool {
+// tryKillWithPendingCommit returns false if the node detected the partition before the commit was
+// waiting. The node is not killed in that case.
+func tryKillWithPendingCommit(t *testing.T, ctx context.Context, c *drill.Cluster, m *drill.Node, statement string, seen *[]string) bool {
 	t.Helper()
 	db, err := c.Open(m.RW, "")
 	if err != nil {
@@ -54,7 +54,7 @@ func strandOnce(t *testing.T, ctx context.Context, c *drill.Cluster, m *drill.No
 	if err != nil {
 		t.Fatal(err)
 	}
-	watcher := inside(t, m)
+	watcher := openSocket(t, m)
 	defer watcher.Close()
 	if err := watcher.PingContext(ctx); err != nil {
 		t.Fatal(err)
@@ -62,27 +62,27 @@ func strandOnce(t *testing.T, ctx context.Context, c *drill.Cluster, m *drill.No
 	if err := m.Isolate(); err != nil {
 		t.Fatal(err)
 	}
-	var told error
+	var result error
 	ended := make(chan struct{})
 	go func() {
-		_, told = writer.ExecContext(context.WithoutCancel(ctx), statement)
+		_, result = writer.ExecContext(context.WithoutCancel(ctx), statement)
 		close(ended)
 	}()
-	waits := awaitWaiting(ctx, watcher, c.User, 1, ended, seen)
+	waits := awaitBlockedCommits(ctx, watcher, c.User, 1, ended, seen)
 	if waits {
 		if err := m.KillAll(); err != nil {
 			t.Fatal(err)
 		}
 	}
 	<-ended
-	if told == nil {
-		t.Fatal("the client was told that it is done")
+	if result == nil {
+		t.Fatal("the write was acknowledged without a quorum")
 	}
 	return waits
 }
 
-// inside opens a node's server by its socket: its agent does not stand in between.
-func inside(t *testing.T, n *drill.Node) *sql.DB {
+// openSocket connects to a node's mysqld through its Unix socket, bypassing the agent.
+func openSocket(t *testing.T, n *drill.Node) *sql.DB {
 	t.Helper()
 	dir := filepath.Join(n.Dir(), drill.DataPart)
 	secret, err := os.ReadFile(filepath.Join(dir, "agent.secret"))
@@ -101,14 +101,14 @@ func inside(t *testing.T, n *drill.Node) *sql.DB {
 	return db
 }
 
-// awaitWaiting waits until so many sessions of a user wait in their commit, at two looks: at the
-// first one they may be about to write into the binary log. It reports
-// false when the server has ended before, or the sessions have. Seen is what they were
-// last doing.
-func awaitWaiting(ctx context.Context, db *sql.DB, user string, sessions int, ended <-chan struct{}, seen *[]string) bool {
+// awaitBlockedCommits waits until the given number of a user's sessions are blocked in their commit
+// in two consecutive polls; at the first poll they may not have written to the binary log yet. It
+// returns false if the server or the sessions end first. It stores the last observed session states
+// in seen.
+func awaitBlockedCommits(ctx context.Context, db *sql.DB, user string, sessions int, ended <-chan struct{}, seen *[]string) bool {
 	t := time.NewTicker(5 * time.Millisecond)
 	defer t.Stop()
-	for looks := 0; ; {
+	for polls := 0; ; {
 		states, err := sessionStates(ctx, db, user)
 		if err != nil {
 			return false
@@ -124,8 +124,8 @@ func awaitWaiting(ctx context.Context, db *sql.DB, user string, sessions int, en
 			}
 		}
 		if n < sessions || !written {
-			looks = 0
-		} else if looks++; looks == 2 {
+			polls = 0
+		} else if polls++; polls == 2 {
 			return true
 		}
 		select {
@@ -136,10 +136,10 @@ func awaitWaiting(ctx context.Context, db *sql.DB, user string, sessions int, en
 	}
 }
 
-// sessionStates are what a user's sessions are doing, each with the beginning of its
-// statement.
+// sessionStates returns the state of each session of a user, with the beginning of its statement.
 func sessionStates(ctx context.Context, db *sql.DB, user string) (list []string, err error) {
-	rows, err := db.QueryContext(ctx, "SELECT CONCAT(state, ': ', LEFT(info, 50)) FROM information_schema.processlist WHERE user = ? AND info IS NOT NULL", user)
+	rows, err := db.QueryContext(ctx,
+		"SELECT CONCAT(state, ': ', LEFT(info, 50)) FROM information_schema.processlist WHERE user = ? AND info IS NOT NULL", user)
 	if err != nil {
 		return nil, err
 	}

@@ -21,14 +21,14 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/identity"
 )
 
-// stranger is a node that does not belong to the cluster.
-type stranger struct {
+// foreignNode is a node that does not belong to the cluster.
+type foreignNode struct {
 	config, log, peer string
 	client            *api.Client
 }
 
-// newStranger writes the configuration of one; it need not run.
-func newStranger(t *testing.T, id int, dataDir, secretFile string) *stranger {
+// newForeignNode writes the configuration of a foreign node, but does not start it.
+func newForeignNode(t *testing.T, id int, dataDir, secretFile string) *foreignNode {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "phxs")
 	if err != nil {
@@ -46,7 +46,7 @@ func newStranger(t *testing.T, id int, dataDir, secretFile string) *stranger {
 	for i, p := range ports {
 		addr[i] = net.JoinHostPort(netlab.Loopback(), strconv.Itoa(p))
 	}
-	s := &stranger{config: filepath.Join(dir, "node.toml"), log: filepath.Join(dir, "log"), peer: addr[2]}
+	s := &foreignNode{config: filepath.Join(dir, "node.toml"), log: filepath.Join(dir, "log"), peer: addr[2]}
 	text := fmt.Sprintf("[node]\nid = %d\ndata_dir = %q\n[listen]\nrw = %q\nro = %q\npeer = %q\nadmin = %q\n[cluster]\nsecret_file = %q\n",
 		id, dataDir, addr[0], addr[1], addr[2], addr[3], secretFile)
 	if err := os.WriteFile(s.config, []byte(text), 0o600); err != nil {
@@ -68,8 +68,8 @@ func newStranger(t *testing.T, id int, dataDir, secretFile string) *stranger {
 	return s
 }
 
-// run starts a phxsql command that goes on, and returns what ends it.
-func (s *stranger) run(t *testing.T, args ...string) (end func()) {
+// run starts a long-running phxsql command, and returns the function that kills it.
+func (s *foreignNode) run(t *testing.T, args ...string) (end func()) {
 	t.Helper()
 	out, err := os.OpenFile(s.log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -94,8 +94,8 @@ func (s *stranger) run(t *testing.T, args ...string) (end func()) {
 	return end
 }
 
-// problems are what the stranger says of itself and of those that it knows.
-func (s *stranger) problems(ctx context.Context) ([]api.Problem, error) {
+// problems returns the problems that the node reports for itself and for the members that it knows.
+func (s *foreignNode) problems(ctx context.Context) ([]api.Problem, error) {
 	st, err := s.client.Status(ctx)
 	var ps []api.Problem
 	for _, m := range st.Members {
@@ -111,11 +111,11 @@ func problemsOf(n *drill.Node) func(context.Context) ([]api.Problem, error) {
 	}
 }
 
-// mustSay waits until somebody has a problem of a name, with a reason that holds a text,
-// and a hint.
-func mustSay(t *testing.T, who string, ask func(context.Context) ([]api.Problem, error), name, text string) {
+// awaitProblem waits until ask returns the named problem, with a hint and a reason that contains
+// text.
+func awaitProblem(t *testing.T, who string, ask func(context.Context) ([]api.Problem, error), name, text string) {
 	t.Helper()
-	ctx := limit(t, time.Minute)
+	ctx := timeout(t, time.Minute)
 	err := drill.Eventually(ctx, func() error {
 		ps, err := ask(ctx)
 		for _, p := range ps {
@@ -124,17 +124,17 @@ func mustSay(t *testing.T, who string, ask func(context.Context) ([]api.Problem,
 				return nil
 			}
 		}
-		return fmt.Errorf("%s does not say %s (%s): %+v, %v", who, name, text, ps, err)
+		return fmt.Errorf("%s does not report %s (%s): %+v, %v", who, name, text, ps, err)
 	})
 	if err != nil {
 		t.Error(err)
 	}
 }
 
-// refuses runs a command that must fail for a reason, with a hint.
-func refuses(t *testing.T, c *drill.Cluster, reason string, args ...string) {
+// checkRefused runs a command that must fail with the given reason and a hint.
+func checkRefused(t *testing.T, c *drill.Cluster, reason string, args ...string) {
 	t.Helper()
-	out, err := c.Run(limit(t, time.Minute), args...)
+	out, err := c.Run(timeout(t, time.Minute), args...)
 	if err == nil || !strings.Contains(err.Error(), reason) || !strings.Contains(err.Error(), "hint: ") {
 		t.Errorf("phxsql %s: %s%v, want %q and a hint", strings.Join(args, " "), out, err, reason)
 		return
@@ -142,10 +142,10 @@ func refuses(t *testing.T, c *drill.Cluster, reason string, args ...string) {
 	t.Log(err)
 }
 
-// logged waits for a line in a node's own log.
-func logged(t *testing.T, path string, parts ...string) {
+// awaitLineInFile waits until a log file has a line that contains all parts.
+func awaitLineInFile(t *testing.T, path string, parts ...string) {
 	t.Helper()
-	err := drill.Eventually(limit(t, time.Minute), func() error {
+	err := drill.Eventually(timeout(t, time.Minute), func() error {
 		b, err := os.ReadFile(path)
 	next:
 		for line := range strings.Lines(string(b)) {
@@ -163,41 +163,41 @@ func logged(t *testing.T, path string, parts ...string) {
 	}
 }
 
-// TestStrangers brings to a cluster whatever does not belong to it. Each is refused, and
-// both sides say why and what to do about it. The cluster goes on meanwhile. Its
-// certificates live for half a minute, so that they are renewed on the way.
-func TestStrangers(t *testing.T) {
+// TestForeignNodesAreRejected connects nodes that do not belong to the cluster. Each is rejected,
+// and both sides report the reason and a hint, while the cluster continues to serve. Its
+// certificates are valid for half a minute, so they are renewed during the test.
+func TestForeignNodesAreRejected(t *testing.T) {
 	t.Parallel()
 	c := start(t, drill.Options{Nodes: 1})
 	first := c.Nodes[0]
-	ctx := limit(t, 4*time.Minute)
+	ctx := timeout(t, 4*time.Minute)
 	shown, err := first.Self(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
 	w := load(t, c)
 	for _, n := range []*drill.Node{
-		bring(t, c, 2, "1 voter, 2 witness", "--role", "witness"), bring(t, c, 3, "1 voter, 2 witness, 3 witness", "--role", "witness"),
+		joinNode(t, c, 2, "1 voter, 2 witness", "--role", "witness"), joinNode(t, c, 3, "1 voter, 2 witness, 3 witness", "--role", "witness"),
 	} {
 		n.Witness = true
 	}
-	t.Run("tokens", func(t *testing.T) { strangeTokens(t, c) })
+	t.Run("tokens", func(t *testing.T) { invalidTokens(t, c) })
 	t.Run("another secret", func(t *testing.T) { anotherSecret(t, c) })
-	t.Run("clone", func(t *testing.T) { clone(t, c, c.Nodes[2]) })
+	t.Run("clone", func(t *testing.T) { duplicateNode(t, c, c.Nodes[2]) })
 	t.Run("wiped", func(t *testing.T) { wiped(t, c, c.Nodes[2]) })
 
 	err = drill.Eventually(ctx, func() error {
 		m, err := first.Self(ctx)
 		if err == nil && !m.CertificateExpires.After(shown.CertificateExpires) {
-			err = fmt.Errorf("the certificate is still that of the beginning, until %v", m.CertificateExpires)
+			err = fmt.Errorf("the certificate has not been renewed; it expires at %v", m.CertificateExpires)
 		}
 		return err
 	})
 	if err != nil {
 		t.Error(err)
 	}
-	// All connections that the cluster needs are made anew, with certificates that
-	// nobody has seen at the beginning.
+	// The restart reopens all connections that the quorum needs, with certificates that were issued
+	// after the test began.
 	if err := c.Nodes[1].KillAll(); err != nil {
 		t.Fatal(err)
 	}
@@ -210,29 +210,29 @@ func TestStrangers(t *testing.T) {
 	if err := c.Forget(c.Nodes[2]); err != nil {
 		t.Fatal(err)
 	}
-	judge(t, c, w)
+	verifyWorkload(t, c, w)
 }
 
-// strangeTokens shows the cluster tokens that let nobody in.
-func strangeTokens(t *testing.T, c *drill.Cluster) {
+// invalidTokens tries to join with a used token, an expired token, and a token of another cluster.
+func invalidTokens(t *testing.T, c *drill.Cluster) {
 	file := filepath.Join(t.TempDir(), "token")
-	s := newStranger(t, 8, "", filepath.Join(t.TempDir(), "secret"))
+	s := newForeignNode(t, 8, "", filepath.Join(t.TempDir(), "secret"))
 	join := func(token, reason string) {
 		t.Helper()
 		if err := os.WriteFile(file, []byte(token), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		refuses(t, c, reason, "join", "--prepare", "--config", s.config, "--seed", c.Nodes[0].Admin, "--token-file", file)
+		checkRefused(t, c, reason, "join", "--prepare", "--config", s.config, "--seed", c.Nodes[0].Admin, "--token-file", file)
 	}
 	used, err := os.ReadFile(filepath.Join(filepath.Dir(c.Nodes[2].Config()), "node3.token"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	join(string(used), "it was used at")
-	logged(t, c.Nodes[0].Log(), "token refused", "it was used at")
-	hidden(t, c, s, strings.TrimSpace(string(used)))
+	awaitLineInFile(t, c.Nodes[0].Log(), "token refused", "it was used at")
+	checkTokenHidden(t, c, s, strings.TrimSpace(string(used)))
 
-	out, err := c.Run(limit(t, time.Minute), "token", "create", "--lifetime", "1s", "-o", "json")
+	out, err := c.Run(timeout(t, time.Minute), "token", "create", "--lifetime", "1s", "-o", "json")
 	var made api.TokenResult
 	if err == nil {
 		err = json.Unmarshal([]byte(out), &made)
@@ -242,23 +242,23 @@ func strangeTokens(t *testing.T, c *drill.Cluster) {
 	}
 	<-time.After(time.Until(made.Expires) + time.Millisecond)
 	join(made.Token, "it expired at")
-	logged(t, c.Nodes[0].Log(), "token refused", "it expired at")
+	awaitLineInFile(t, c.Nodes[0].Log(), "token refused", "it expired at")
 
 	other, err := identity.NewSecret([]byte(rand.Text() + rand.Text()))
 	if err != nil {
 		t.Fatal(err)
 	}
 	join(identity.Token{Maker: 1, Secret: "s", Authority: other.AuthorityKey()}.String(), "this node does not belong to the token's cluster")
-	logged(t, c.Nodes[0].Log(), "connection refused", "component=api", "secret or token of another cluster")
+	awaitLineInFile(t, c.Nodes[0].Log(), "connection refused", "component=api", "secret or token of another cluster")
 	if identity.HasSecret(filepath.Join(filepath.Dir(s.config), "secret")) {
-		t.Error("the stranger got the secret")
+		t.Error("the foreign node received the secret")
 	}
 }
 
-// hidden runs a join with a token on its command line, which is refused, and makes sure
-// that the process which goes on does not show it. The address that it asks first takes
-// connections and says nothing.
-func hidden(t *testing.T, c *drill.Cluster, s *stranger, token string) {
+// checkTokenHidden runs a join, which is refused, with a token on its command line, and checks that
+// the running process does not show the token in the process list. The first seed address accepts
+// connections but never responds, which keeps the process running.
+func checkTokenHidden(t *testing.T, c *drill.Cluster, s *foreignNode, token string) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -287,24 +287,24 @@ func hidden(t *testing.T, c *drill.Cluster, s *stranger, token string) {
 	}
 }
 
-// anotherSecret has a node with another cluster's secret try to join, and a member
-// invite it.
+// anotherSecret checks that a node with another cluster's secret can neither join nor be added by a
+// member.
 func anotherSecret(t *testing.T, c *drill.Cluster) {
 	file := filepath.Join(t.TempDir(), "secret")
 	if _, err := identity.CreateSecret(file); err != nil {
 		t.Fatal(err)
 	}
-	s := newStranger(t, 5, "", file)
+	s := newForeignNode(t, 5, "", file)
 	end := s.run(t, "join", "--role", "witness", "--seed", c.Nodes[0].Admin)
 	defer end()
-	mustSay(t, "the stranger", s.problems, "another_secret", "unknown authority")
-	refuses(t, c, "different cluster secret", "member", "add", "5="+s.peer, "--role", "witness")
-	mustSay(t, "the stranger", s.problems, "wrong_secret", "does not accept this node's certificate")
+	awaitProblem(t, "the stranger", s.problems, "another_secret", "unknown authority")
+	checkRefused(t, c, "different cluster secret", "member", "add", "5="+s.peer, "--role", "witness")
+	awaitProblem(t, "the stranger", s.problems, "wrong_secret", "does not accept this node's certificate")
 }
 
-// clone runs a copy of a member's machine beside it.
-func clone(t *testing.T, c *drill.Cluster, n *drill.Node) {
-	ctx := limit(t, time.Minute)
+// duplicateNode runs a copy of a member's data directory while that member is running.
+func duplicateNode(t *testing.T, c *drill.Cluster, n *drill.Node) {
+	ctx := timeout(t, time.Minute)
 	if err := n.KillAll(); err != nil {
 		t.Fatal(err)
 	}
@@ -318,12 +318,13 @@ func clone(t *testing.T, c *drill.Cluster, n *drill.Node) {
 	if err := c.WaitServing(ctx); err != nil {
 		t.Fatal(err)
 	}
-	// The copy stands for a machine with the same name, which its binding does not stop.
+	// The copy simulates a machine with the same host name, which the address binding does not
+	// detect.
 	noError(t, os.Remove(filepath.Join(dir, "address.json")))
-	s := newStranger(t, n.ID, dir, filepath.Join(filepath.Dir(n.Config()), "cluster.secret"))
+	s := newForeignNode(t, n.ID, dir, filepath.Join(filepath.Dir(n.Config()), "cluster.secret"))
 	end := s.run(t, "server")
-	mustSay(t, "the clone", s.problems, "duplicate_node", "is connected under that id")
-	mustSay(t, "node 1", problemsOf(c.Nodes[0]), "duplicate_node", fmt.Sprintf("node %d at", n.ID))
+	awaitProblem(t, "the clone", s.problems, "duplicate_node", "is connected under that id")
+	awaitProblem(t, "node 1", problemsOf(c.Nodes[0]), "duplicate_node", fmt.Sprintf("node %d at", n.ID))
 	end()
 	if err := c.WaitServing(ctx); err != nil {
 		t.Error(err)
@@ -341,8 +342,8 @@ func wiped(t *testing.T, c *drill.Cluster, n *drill.Node) {
 	if err := n.Start(); err != nil {
 		t.Fatal(err)
 	}
-	mustSay(t, "the wiped node", problemsOf(n), "wrong_log", "its data directory was replaced")
-	mustSay(t, "node 1", func(ctx context.Context) ([]api.Problem, error) {
+	awaitProblem(t, "the wiped node", problemsOf(n), "wrong_log", "its data directory was replaced")
+	awaitProblem(t, "node 1", func(ctx context.Context) ([]api.Problem, error) {
 		st, err := c.Status(ctx)
 		var ps []api.Problem
 		for _, m := range st.Members {

@@ -14,13 +14,13 @@ import (
 // refused if the lease is too long; no other member takes over.
 func TestSwitchoverToARestartedMember(t *testing.T) {
 	t.Parallel()
-	c := start(t, drill.Options{Extra: steady})
-	ctx := limit(t, 3*time.Minute)
+	c := start(t, drill.Options{Extra: longLease})
+	ctx := timeout(t, 3*time.Minute)
 	switchToRestarted := func(lease string) (*drill.Node, error) {
 		if _, err := c.Run(ctx, "config", "set", "consensus.lease", lease); err != nil {
 			t.Fatal(err)
 		}
-		settled(t, c)
+		requireConverged(t, c)
 		target := c.Nodes[master(t, c, ctx).ID%len(c.Nodes)]
 		if err := errors.Join(target.Stop(ctx), target.Start(), c.WaitHealthy(ctx)); err != nil {
 			t.Fatal(err)

@@ -19,22 +19,22 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// commits knows the longest time without a commit of any client.
-type commits struct {
+// commitGaps tracks the longest time without a commit by any client.
+type commitGaps struct {
 	mu      sync.Mutex
 	last    time.Time
 	longest time.Duration
 }
 
-func (c *commits) note() {
+func (c *commitGaps) note() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := time.Now()
 	c.longest, c.last = max(c.longest, now.Sub(c.last)), now
 }
 
-// lap begins a new measurement and returns the one before.
-func (c *commits) lap() time.Duration {
+// lap starts a new measurement and returns the result of the previous one.
+func (c *commitGaps) lap() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	longest := c.longest
@@ -42,8 +42,8 @@ func (c *commits) lap() time.Duration {
 	return longest
 }
 
-// since returns nil if there was a commit after a moment.
-func (c *commits) since(t time.Time) error {
+// since returns nil if there was a commit after t.
+func (c *commitGaps) since(t time.Time) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.last.After(t) {
@@ -52,11 +52,11 @@ func (c *commits) since(t time.Time) error {
 	return nil
 }
 
-// startCommits has clients commit small transactions one after the other, spread over all
-// nodes, until the test or stop ends them.
-func startCommits(t *testing.T, c *drill.Cluster, clients int) (w *commits, stop func()) {
+// startCommits starts clients, spread over all nodes, that commit small transactions sequentially
+// until stop is called or the test ends.
+func startCommits(t *testing.T, c *drill.Cluster, clients int) (w *commitGaps, stop func()) {
 	t.Helper()
-	w = &commits{last: time.Now()}
+	w = &commitGaps{last: time.Now()}
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	for i := range clients {
@@ -81,13 +81,13 @@ func startCommits(t *testing.T, c *drill.Cluster, clients int) (w *commits, stop
 
 // startPool is like startCommits for one connection pool with TLS, whose transactions have several
 // prepared statements.
-func startPool(t *testing.T, c *drill.Cluster, clients int) (w *commits, stop func()) {
+func startPool(t *testing.T, c *drill.Cluster, clients int) (w *commitGaps, stop func()) {
 	t.Helper()
 	db, err := c.Open(c.Nodes[0].RW, "pause", func(cfg *mysql.Config) { cfg.TLSConfig = "skip-verify" })
 	if err != nil {
 		t.Fatal(err)
 	}
-	w = &commits{last: time.Now()}
+	w = &commitGaps{last: time.Now()}
 	var stopped atomic.Bool
 	var wg sync.WaitGroup
 	for range clients {
@@ -132,25 +132,25 @@ func awaitTimeZones(t *testing.T, c *drill.Cluster) {
 	testenv.EventuallyNil(t, "the time zone tables", func() error {
 		return db.QueryRowContext(t.Context(), "SELECT 1 FROM mysql.time_zone_name LIMIT 1").Scan(new(int))
 	})
-	if err := c.WaitHealthy(limit(t, 2*time.Minute)); err != nil {
+	if err := c.WaitHealthy(timeout(t, 2*time.Minute)); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// TestSwitchoverPause prints how long no client commits anything at a planned switchover, with
-// a pool of 12, and 16 and 64 single clients: the median, what 9 of 10 do not exceed, and the longest. It
-// judges nothing. PHX_SWITCHOVERS is how often (50).
+// TestSwitchoverPause prints how long no client commits during a planned switchover, with a pool of
+// 12 connections and with 16 and 64 single clients: the median, the 90th percentile and the
+// maximum. It asserts nothing. PHX_SWITCHOVERS is the number of switchovers (50).
 func TestSwitchoverPause(t *testing.T) {
 	testenv.OnlyLong(t)
 	times := 50
 	if text := os.Getenv("PHX_SWITCHOVERS"); text != "" {
 		var err error
 		if times, err = strconv.Atoi(text); err != nil || times < 10 {
-			t.Fatalf("PHX_SWITCHOVERS is %q, want a number from 10 on", text)
+			t.Fatalf("PHX_SWITCHOVERS is %q, want a number of at least 10", text)
 		}
 	}
 	c := start(t, drill.Options{})
-	ctx := limit(t, 20*time.Minute)
+	ctx := timeout(t, 20*time.Minute)
 	if err := c.Exec(ctx, "CREATE DATABASE pause", "CREATE TABLE pause.t (id BIGINT PRIMARY KEY AUTO_INCREMENT, v VARCHAR(100))"); err != nil {
 		t.Fatal(err)
 	}
@@ -172,12 +172,12 @@ func TestSwitchoverPause(t *testing.T) {
 				t.Fatal(err)
 			}
 			w.lap()
-			_, err = c.Run(ctx, "switchover", "--to", strconv.Itoa(other(c, master).ID))
+			_, err = c.Run(ctx, "switchover", "--to", strconv.Itoa(otherNode(c, master).ID))
 			if err != nil && strings.Contains(err.Error(), "has not executed enough") && refused < times/5 {
 				// On a busy machine the clients outrun the followers, and the refusal is correct.
 				refused++
 				stop()
-				settled(t, c)
+				requireConverged(t, c)
 				w, stop = startLoad(t, c, clients)
 				continue
 			}
@@ -192,6 +192,7 @@ func TestSwitchoverPause(t *testing.T) {
 		}
 		stop()
 		slices.Sort(pauses)
-		t.Logf("%d clients: median %v, 9 of 10 %v, longest %v; %d refused for replication lag", clients, pauses[times/2], pauses[times*9/10-1], pauses[times-1], refused)
+		t.Logf("%d clients: median %v, p90 %v, longest %v; %d refused for replication lag",
+			clients, pauses[times/2], pauses[times*9/10-1], pauses[times-1], refused)
 	}
 }

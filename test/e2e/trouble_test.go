@@ -11,7 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/drill"
 )
 
-// TestOperators has one cluster bear what operators and careless clients do to it.
+// TestOperators subjects one cluster to disruptive actions of operators and careless clients.
 func TestOperators(t *testing.T) {
 	t.Parallel()
 	s := share(t, drill.Options{Extra: "max_connections = 20\n"})
@@ -19,9 +19,9 @@ func TestOperators(t *testing.T) {
 		name string
 		run  func(*testing.T, *drill.Cluster)
 	}{
-		{"every new master is killed", chase},
+		{"every new master is killed", killEachNewMaster},
 		{"all nodes are stopped at once, also while they start", stopAll},
-		{"clients take all connections", fullServers},
+		{"clients take all connections", exhaustedConnections},
 		{"members stay equal", equalMembers},
 		{"followers load the pages that the master has cached", warmFollowers},
 	} {
@@ -29,11 +29,11 @@ func TestOperators(t *testing.T) {
 	}
 }
 
-// chase kills each node a moment after it has become master, and starts it again
-// at once: a majority is there all the time.
-func chase(t *testing.T, c *drill.Cluster) {
+// killEachNewMaster kills each node shortly after it becomes the master, and restarts it
+// immediately, so that a majority is always running.
+func killEachNewMaster(t *testing.T, c *drill.Cluster) {
 	w := loadAt(t, c, fullSpeed)
-	ctx := limit(t, 3*time.Minute)
+	ctx := timeout(t, 3*time.Minute)
 	for range 8 {
 		m, err := c.Master(ctx)
 		if err != nil {
@@ -49,12 +49,12 @@ func chase(t *testing.T, c *drill.Cluster) {
 	if err := w.WaitAck(ctx, time.Now()); err != nil {
 		t.Fatal(err)
 	}
-	judge(t, c, w)
+	verifyWorkload(t, c, w)
 }
 
 func stopAll(t *testing.T, c *drill.Cluster) {
 	w := loadAt(t, c, fullSpeed)
-	ctx := limit(t, 4*time.Minute)
+	ctx := timeout(t, 4*time.Minute)
 	for round := range 2 {
 		var wg sync.WaitGroup
 		for _, n := range c.Nodes {
@@ -76,7 +76,7 @@ func stopAll(t *testing.T, c *drill.Cluster) {
 				t.Fatal(err)
 			}
 		}
-		if round == 0 { // the next stop meets servers that start
+		if round == 0 { // the next stop must hit servers that are still starting
 			if err := drill.Eventually(ctx, func() error { _, err := c.Nodes[0].ServerPID(); return err }); err != nil {
 				t.Fatal(err)
 			}
@@ -85,14 +85,14 @@ func stopAll(t *testing.T, c *drill.Cluster) {
 	if err := w.WaitAck(ctx, time.Now()); err != nil {
 		t.Fatal(err)
 	}
-	judge(t, c, w)
+	verifyWorkload(t, c, w)
 }
 
-// fullServers has clients take every connection of every server, and keep them
-// through a failover and a switchover.
-func fullServers(t *testing.T, c *drill.Cluster) {
-	ctx := limit(t, 4*time.Minute)
-	settled(t, c)
+// exhaustedConnections has clients use up the connections of every server, and hold them through a
+// failover and a switchover.
+func exhaustedConnections(t *testing.T, c *drill.Cluster) {
+	ctx := timeout(t, 4*time.Minute)
+	requireConverged(t, c)
 	for _, n := range c.Nodes {
 		occupy(t, ctx, c, n.RO)
 	}
@@ -103,7 +103,7 @@ func fullServers(t *testing.T, c *drill.Cluster) {
 	if err := m.KillAll(); err != nil {
 		t.Fatal(err)
 	}
-	if err := drill.Eventually(limitOf(t, ctx, time.Minute), func() error { return c.MasterBesides(ctx, m) }); err != nil {
+	if err := drill.Eventually(withTimeout(t, ctx, time.Minute), func() error { return c.MasterBesides(ctx, m) }); err != nil {
 		t.Fatal(err)
 	}
 	if err := m.Start(); err != nil {
@@ -135,13 +135,14 @@ func occupy(t *testing.T, ctx context.Context, c *drill.Cluster, addr string) {
 		}
 		t.Cleanup(func() { conn.Close() })
 	}
-	t.Fatalf("%s takes any number of connections", addr)
+	t.Fatalf("%s does not limit connections", addr)
 }
 
-// equalMembers executes what leaves the order of rows to the server.
+// equalMembers runs statements whose result depends on the server's row order, and checks that
+// members stay equal.
 func equalMembers(t *testing.T, c *drill.Cluster) {
-	settled(t, c)
-	ctx := limit(t, 3*time.Minute)
+	requireConverged(t, c)
+	ctx := timeout(t, 3*time.Minute)
 	if err := c.Exec(ctx, "CREATE DATABASE keyless", "CREATE TABLE keyless.t (a INT)"); err != nil {
 		t.Fatal(err)
 	}
@@ -167,14 +168,14 @@ func equalMembers(t *testing.T, c *drill.Cluster) {
 		"ALTER TABLE keyless.t ADD COLUMN id INT AUTO_INCREMENT PRIMARY KEY"); err != nil {
 		t.Fatal(err)
 	}
-	agreed(t, c, ctx)
+	awaitEqualData(t, c, ctx)
 }
 
-// TestLargeTransactionsAndKills kills nodes while a transaction of 100 MB passes.
+// TestLargeTransactionsAndKills kills nodes while a transaction of 100 MB is being replicated.
 func TestLargeTransactionsAndKills(t *testing.T) {
 	t.Parallel()
 	c := start(t, drill.Options{})
-	ctx := limit(t, 5*time.Minute)
+	ctx := timeout(t, 5*time.Minute)
 	if err := c.Exec(ctx, "CREATE DATABASE big", "CREATE TABLE big.b (id INT AUTO_INCREMENT PRIMARY KEY, v LONGBLOB)"); err != nil {
 		t.Fatal(err)
 	}
@@ -187,11 +188,11 @@ func TestLargeTransactionsAndKills(t *testing.T) {
 		},
 		drill.KillMaster,
 	} {
-		t.Run(f.Name, func(t *testing.T) { streaming(t, ctx, c, f) })
+		t.Run(f.Name, func(t *testing.T) { faultDuringLargeTransaction(t, ctx, c, f) })
 	}
 }
 
-func streaming(t *testing.T, ctx context.Context, c *drill.Cluster, f drill.Fault) {
+func faultDuringLargeTransaction(t *testing.T, ctx context.Context, c *drill.Cluster, f drill.Fault) {
 	m, err := c.Master(ctx)
 	if err != nil {
 		t.Fatal(err)
@@ -205,10 +206,10 @@ func streaming(t *testing.T, ctx context.Context, c *drill.Cluster, f drill.Faul
 	if err != nil {
 		t.Fatal(err)
 	}
-	told := make(chan error, 1)
+	result := make(chan error, 1)
 	go func() {
 		_, err := db.ExecContext(ctx, "INSERT INTO b (v) WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 100) SELECT REPEAT(CHAR(65 + i % 26), 1048576) FROM n")
-		told <- err
+		result <- err
 	}()
 	if err := drill.Eventually(ctx, func() error {
 		now, err := m.Self(ctx)
@@ -219,9 +220,9 @@ func streaming(t *testing.T, ctx context.Context, c *drill.Cluster, f drill.Faul
 	}); err != nil {
 		t.Fatal(err)
 	}
-	bear(t, ctx, c, f)
-	err = <-told
-	settled(t, c)
+	injectAndHeal(t, ctx, c, f)
+	err = <-result
+	requireConverged(t, c)
 	rows := mysqlClient(t, ctx, c, c.Nodes[0].RW, "SELECT COUNT(*) FROM big.b; DELETE FROM big.b;")
 	switch {
 	case rows != "100\n" && rows != "0\n":
@@ -229,5 +230,5 @@ func streaming(t *testing.T, ctx context.Context, c *drill.Cluster, f drill.Faul
 	case err == nil && rows != "100\n":
 		t.Error("an acknowledged transaction is lost")
 	}
-	t.Logf("the client was told %v", err)
+	t.Logf("the client received %v", err)
 }

@@ -8,14 +8,14 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/drill"
 )
 
-// TestUnconfirmedDDLIsUndone kills a master while it waits for a majority with
-// DDL that nobody else has. MySQL has executed it already; when the node comes
-// back as a follower nothing of it may be left, and nothing may be copied for it.
+// TestUnconfirmedDDLIsUndone kills a master while it waits for a quorum for DDL that no other node
+// has. MySQL has already executed the statement. When the node rejoins as a follower, the DDL must
+// be fully rolled back, without a clone.
 func TestUnconfirmedDDLIsUndone(t *testing.T) {
 	t.Parallel()
 	s := share(t, drill.Options{Namespaces: true})
 	s.setUp = func(t testing.TB, c *drill.Cluster) {
-		if err := c.Exec(limit(t, time.Minute),
+		if err := c.Exec(timeout(t, time.Minute),
 			"CREATE DATABASE ddl", "CREATE TABLE ddl.a (id INT PRIMARY KEY, v VARCHAR(20)) ", "CREATE TABLE ddl.b (id INT PRIMARY KEY)",
 			"INSERT INTO ddl.a VALUES (1, 'one'), (2, 'two'), (3, 'three')", "INSERT INTO ddl.b VALUES (1), (2)"); err != nil {
 			t.Fatal(err)
@@ -33,19 +33,19 @@ func TestUnconfirmedDDLIsUndone(t *testing.T) {
 		"DROP DATABASE ddl",
 		"UPDATE ddl.a SET v = 'lost'",
 	} {
-		s.run(ddl, func(t *testing.T, c *drill.Cluster) { undone(t, c, ddl) })
+		s.run(ddl, func(t *testing.T, c *drill.Cluster) { checkRolledBack(t, c, ddl) })
 	}
 }
 
-func undone(t *testing.T, c *drill.Cluster, ddl string) {
-	ctx := limit(t, 3*time.Minute)
+func checkRolledBack(t *testing.T, c *drill.Cluster, ddl string) {
+	ctx := timeout(t, 3*time.Minute)
 	if err := c.WaitHealthy(ctx); err != nil {
 		t.Fatal(err)
 	}
-	before := portrait(t, ctx, c, c.Nodes[0])
-	m := strand(t, c, ddl)
-	// Another node must lead before the old one's network comes back: the kernel
-	// still holds what the dead process had sent.
+	before := describeData(t, ctx, c, c.Nodes[0])
+	m := killWithPendingCommit(t, c, ddl)
+	// Another node must be the master before the partition heals, because the kernel still buffers
+	// the data that the dead process sent.
 	if err := drill.Eventually(ctx, func() error { return c.MasterBesides(ctx, m) }); err != nil {
 		t.Fatal(err)
 	}
@@ -61,13 +61,13 @@ func undone(t *testing.T, c *drill.Cluster, ddl string) {
 	if err := c.Compare(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if after := portrait(t, ctx, c, m); after != before {
-		t.Fatalf("the old master is not as it was:\n%s", drill.Difference(before, after))
+	if after := describeData(t, ctx, c, m); after != before {
+		t.Fatalf("the old master has changed:\n%s", drill.Difference(before, after))
 	}
 }
 
-// portrait describes what a node holds.
-func portrait(t *testing.T, ctx context.Context, c *drill.Cluster, n *drill.Node) string {
+// describeData returns a description of a node's data, for comparison.
+func describeData(t *testing.T, ctx context.Context, c *drill.Cluster, n *drill.Node) string {
 	t.Helper()
 	text, err := c.Portrait(ctx, n)
 	if err != nil {

@@ -56,9 +56,10 @@ func (s undoSession) exec(statements ...string) string {
 // repeats the undo on two other masters.
 func TestUndoAcrossFailover(t *testing.T) {
 	t.Parallel()
-	c, ctx := start(t, drill.Options{Extra: steady}), limit(t, 4*time.Minute)
+	c, ctx := start(t, drill.Options{Extra: longLease}), timeout(t, 4*time.Minute)
 	s := openUndoSession(t, ctx, c)
-	s.exec("CREATE DATABASE u", "CREATE TABLE u.keyless (n INT)", "CREATE TABLE u.keyed (id INT PRIMARY KEY, n INT)", "INSERT u.keyless VALUES (1), (1)", "INSERT u.keyed VALUES (1, 10)")
+	s.exec("CREATE DATABASE u", "CREATE TABLE u.keyless (n INT)", "CREATE TABLE u.keyed (id INT PRIMARY KEY, n INT)",
+		"INSERT u.keyless VALUES (1), (1)", "INSERT u.keyed VALUES (1, 10)")
 	gtids := s.exec("DELETE FROM u.keyless", "UPDATE u.keyed SET n = 0")
 	const sum = "SELECT n + (SELECT COUNT(*) FROM u.keyless) FROM u.keyed"
 
@@ -111,7 +112,7 @@ func startBlockedUndo(s undoSession, c *drill.Cluster, gtids string) <-chan erro
 // TestUndoMillionRows checks the agent's peak memory and logs the durations.
 func TestUndoMillionRows(t *testing.T) {
 	testenv.OnlyLong(t)
-	c, ctx := start(t, drill.Options{Nodes: 1, Extra: steady}), limit(t, 20*time.Minute)
+	c, ctx := start(t, drill.Options{Nodes: 1, Extra: longLease}), timeout(t, 20*time.Minute)
 	s := openUndoSession(t, ctx, c)
 	s.exec("CREATE DATABASE u")
 	for _, key := range []string{"PRIMARY KEY", "NULL"} {

@@ -17,10 +17,10 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
-var engines = flag.String("engines", "", "releases of MySQL of earlier series, oldest first, with commas; see 'make upgrade'")
+var engines = flag.String("engines", "", "releases of MySQL of earlier series, oldest first, separated by commas; see 'make upgrade'")
 
-// TestUpgradeToNewerSeries takes a cluster from the oldest of some series of MySQL to the newest, node
-// by node, under load. At each step one follower goes first, and back again.
+// TestUpgradeToNewerSeries upgrades a cluster through several MySQL release series, node by node
+// and under load. At each step, one follower is upgraded first and then downgraded again.
 func TestUpgradeToNewerSeries(t *testing.T) {
 	if *engines == "" {
 		testenv.RunBy(t, "upgrade")
@@ -35,7 +35,7 @@ func TestUpgradeToNewerSeries(t *testing.T) {
 		steps = append(steps, mysqltest.Release(t, release).Basedir)
 	}
 	steps = append(steps, newest)
-	machine := filepath.Join(t.TempDir(), "engine") // what all machines have installed
+	machine := filepath.Join(t.TempDir(), "engine") // the installation that all nodes use
 	use := func(dir string) string {
 		t.Helper()
 		if err := errors.Join(os.RemoveAll(machine), os.Symlink(dir, machine)); err != nil {
@@ -49,7 +49,7 @@ func TestUpgradeToNewerSeries(t *testing.T) {
 	}
 	release := use(steps[0])
 	t.Setenv(install.EnvBasedir, machine)
-	c := start(t, drill.Options{Extra: steady})
+	c := start(t, drill.Options{Extra: longLease})
 	w := load(t, c)
 	for i, dir := range steps[1:] {
 		older := release
@@ -63,8 +63,9 @@ func TestUpgradeToNewerSeries(t *testing.T) {
 
 		use(steps[i])
 		refusedUpgrade(t, c, "cannot open data from a later release series")
-		// The way back is a restart of the service: a kill would break off what clients write through the node.
-		if err := errors.Join(first.Stop(limit(t, 2*time.Minute)), first.Start()); err != nil {
+		// Downgrade with a graceful restart, because a kill would interrupt the writes of the
+		// node's clients.
+		if err := errors.Join(first.Stop(timeout(t, 2*time.Minute)), first.Start()); err != nil {
 			t.Fatal(err)
 		}
 		awaitEngines(t, c, nil, older)
@@ -77,12 +78,12 @@ func TestUpgradeToNewerSeries(t *testing.T) {
 	if n := w.Count(drill.Unknown); n > 0 {
 		t.Errorf("%d writes have an unknown outcome: %v", n, w.Errors())
 	}
-	judge(t, c, w)
+	verifyWorkload(t, c, w)
 }
 
 func runUpgrade(t *testing.T, c *drill.Cluster, args ...string) {
 	t.Helper()
-	out, err := c.Run(limit(t, 10*time.Minute), append([]string{"engine", "upgrade"}, args...)...)
+	out, err := c.Run(timeout(t, 10*time.Minute), append([]string{"engine", "upgrade"}, args...)...)
 	t.Logf("engine upgrade %s: %s", args, out)
 	if err != nil {
 		t.Fatal(err)
@@ -91,14 +92,14 @@ func runUpgrade(t *testing.T, c *drill.Cluster, args ...string) {
 
 func refusedUpgrade(t *testing.T, c *drill.Cluster, why string) {
 	t.Helper()
-	if out, err := c.Run(limit(t, time.Minute), "engine", "upgrade"); err == nil || !strings.Contains(out+err.Error(), why) {
+	if out, err := c.Run(timeout(t, time.Minute), "engine", "upgrade"); err == nil || !strings.Contains(out+err.Error(), why) {
 		t.Errorf("engine upgrade: %q, %v, want %q", out, err, why)
 	}
 }
 
 func someFollower(t *testing.T, c *drill.Cluster) *drill.Node {
 	t.Helper()
-	m, err := c.Master(limit(t, time.Minute))
+	m, err := c.Master(timeout(t, time.Minute))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -108,22 +109,24 @@ func someFollower(t *testing.T, c *drill.Cluster) *drill.Node {
 	return c.Nodes[0]
 }
 
-// masterStaysOld: while a follower has a later series than the others, another one becomes the master.
+// masterStaysOld checks that a switchover does not select the only follower that runs a later
+// series.
 func masterStaysOld(t *testing.T, c *drill.Cluster, first *drill.Node) {
 	t.Helper()
-	ctx := limit(t, 2*time.Minute)
+	ctx := timeout(t, 2*time.Minute)
 	if out, err := c.Run(ctx, "switchover"); err != nil {
 		t.Fatal(err, out)
 	}
 	if m, err := c.Master(ctx); err != nil || m == first {
-		t.Errorf("the member with the later series leads, %v", err)
+		t.Errorf("the member with the later series is the master, %v", err)
 	}
 }
 
-// awaitEngines waits until all nodes are well with a release; some have another one.
+// awaitEngines waits until all nodes serve and run the given release, except for those that have
+// their own release in other.
 func awaitEngines(t *testing.T, c *drill.Cluster, other map[int]string, release string) {
 	t.Helper()
-	ctx := limit(t, 5*time.Minute)
+	ctx := timeout(t, 5*time.Minute)
 	if err := drill.Eventually(ctx, func() error { return checkEngines(ctx, c, other, release) }); err != nil {
 		t.Fatal(err)
 	}

@@ -19,15 +19,16 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 )
 
-// onSmallVolume starts a single node on a volume of 1 GiB, with a table for overwrite.
+// onSmallVolume starts a single node on a volume of 1 GiB, and creates the table that overwrite
+// updates.
 func onSmallVolume(t *testing.T) (context.Context, *drill.Cluster) {
 	testenv.OnlyLong(t)
 	if os.Geteuid() != 0 {
 		t.Skip("mounting a volume needs root")
 	}
 	t.Parallel()
-	c := start(t, drill.Options{Nodes: 1, Extra: steady})
-	ctx, node := limit(t, 10*time.Minute), c.Nodes[0]
+	c := start(t, drill.Options{Nodes: 1, Extra: longLease})
+	ctx, node := timeout(t, 10*time.Minute), c.Nodes[0]
 	noError(t, node.Stop(ctx))
 	noError(t, os.Rename(node.Dir(), node.Dir()+".old"))
 	noError(t, os.Mkdir(node.Dir(), 0o750))
@@ -76,7 +77,7 @@ func TestRetainedLogStopsWrites(t *testing.T) {
 		}))
 	}
 	mustRefuse()
-	mustSay(t, "the master", problemsOf(node), "log_large", "XA transaction")
+	awaitProblem(t, "the master", problemsOf(node), "log_large", "XA transaction")
 	noError(t, node.Stop(ctx))
 	noError(t, node.Start())
 	noError(t, c.WaitServing(ctx))

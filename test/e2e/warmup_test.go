@@ -11,11 +11,11 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/drill"
 )
 
-// warmFollowers waits until the list that each server would load after a restart names the pages of a
-// new table. A follower's list can only come from the master: its server writes none.
+// warmFollowers waits until each server's buffer pool dump lists the pages of a new table. A
+// follower's list can only come from the master, because its own mysqld writes none.
 func warmFollowers(t *testing.T, c *drill.Cluster) {
 	fillTable(t, c, "cached", "id INT PRIMARY KEY, k INT, c VARCHAR(200)", 2000)
-	ctx := limit(t, 3*time.Minute)
+	ctx := timeout(t, 3*time.Minute)
 	for _, n := range c.Nodes {
 		db, err := c.Open(n.RO, "")
 		if err != nil {

@@ -15,12 +15,12 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// pauseLimit is far more than a failover takes, on a machine that does nothing else.
+// pauseLimit is far longer than a failover takes on an otherwise idle machine.
 const pauseLimit = time.Minute
 
-// nomads write through the read-write ports of whoever is a member: no node is there
-// for the whole life of the cluster.
-type nomads struct {
+// roamingWriters write through the read-write ports of the current members, because no node exists
+// for the whole lifetime of the cluster.
+type roamingWriters struct {
 	t    *testing.T
 	c    *drill.Cluster
 	stop context.CancelFunc
@@ -31,18 +31,18 @@ type nomads struct {
 	acked []int64
 	last  time.Time
 	pause time.Duration // the longest time without an acknowledgement since mark
-	worst time.Duration // and of all marks
+	worst time.Duration // the longest pause over all phases
 	errs  map[string]int
 }
 
-func startNomads(t *testing.T, c *drill.Cluster) *nomads {
+func startRoamingWriters(t *testing.T, c *drill.Cluster) *roamingWriters {
 	t.Helper()
-	if err := c.Exec(limit(t, time.Minute), "CREATE DATABASE nomads", "CREATE TABLE nomads.t (id BIGINT PRIMARY KEY, v VARCHAR(100))"); err != nil {
+	if err := c.Exec(timeout(t, time.Minute), "CREATE DATABASE nomads", "CREATE TABLE nomads.t (id BIGINT PRIMARY KEY, v VARCHAR(100))"); err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	n := &nomads{t: t, c: c, stop: cancel, errs: map[string]int{}, last: time.Now()}
-	n.know()
+	n := &roamingWriters{t: t, c: c, stop: cancel, errs: map[string]int{}, last: time.Now()}
+	n.refreshAddresses()
 	for k := range int64(4) {
 		n.wg.Go(func() { n.write(ctx, k) })
 	}
@@ -50,8 +50,8 @@ func startNomads(t *testing.T, c *drill.Cluster) *nomads {
 	return n
 }
 
-// know takes in who the nodes are now.
-func (n *nomads) know() {
+// refreshAddresses reloads the addresses of the current nodes.
+func (n *roamingWriters) refreshAddresses() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.addrs = nil
@@ -60,12 +60,12 @@ func (n *nomads) know() {
 	}
 }
 
-func (n *nomads) write(ctx context.Context, k int64) {
+func (n *roamingWriters) write(ctx context.Context, k int64) {
 	for try := int(k); ctx.Err() == nil; try++ {
 		n.mu.Lock()
 		addr := n.addrs[try%len(n.addrs)]
 		n.mu.Unlock()
-		if err := n.stay(ctx, addr, k); err != nil && ctx.Err() == nil {
+		if err := n.writeVia(ctx, addr, k); err != nil && ctx.Err() == nil {
 			n.mu.Lock()
 			n.errs[err.Error()]++
 			n.mu.Unlock()
@@ -77,8 +77,8 @@ func (n *nomads) write(ctx context.Context, k int64) {
 	}
 }
 
-// stay writes through one node until that fails, or for a while.
-func (n *nomads) stay(ctx context.Context, addr string, k int64) error {
+// writeVia writes through one node until a write fails, at most 200 times.
+func (n *roamingWriters) writeVia(ctx context.Context, addr string, k int64) error {
 	db, err := n.c.Open(addr, "nomads")
 	if err != nil {
 		return err
@@ -102,12 +102,12 @@ func (n *nomads) stay(ctx context.Context, addr string, k int64) error {
 	return nil
 }
 
-// mark ends a chapter: it waits for an acknowledgement and says what the longest time
-// without one was.
-func (n *nomads) mark(what string) {
+// mark ends a phase of the test. It waits for an acknowledgement, and logs the longest time without
+// one.
+func (n *roamingWriters) mark(what string) {
 	n.t.Helper()
 	began := time.Now()
-	err := drill.Eventually(limit(n.t, time.Minute), func() error {
+	err := drill.Eventually(timeout(n.t, time.Minute), func() error {
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		if n.last.Before(began) {
@@ -128,13 +128,13 @@ func (n *nomads) mark(what string) {
 	n.pause, n.errs = 0, map[string]int{}
 }
 
-// judge holds what was acknowledged against every node.
-func (n *nomads) judge() {
+// verify checks that every node has all acknowledged rows.
+func (n *roamingWriters) verify() {
 	n.t.Helper()
 	n.stop()
 	n.wg.Wait()
 	n.t.Logf("the longest time without an acknowledgement was %v; %d writes", n.worst.Round(time.Millisecond), len(n.acked))
-	ctx := limit(n.t, 2*time.Minute)
+	ctx := timeout(n.t, 2*time.Minute)
 	if err := n.c.WaitHealthy(ctx); err != nil {
 		n.t.Fatal(err)
 	}
@@ -153,10 +153,10 @@ func (n *nomads) judge() {
 	}
 }
 
-// arrive brings a node in while something else happens.
-func arrive(t *testing.T, c *drill.Cluster, id int, want string, trouble func(n *drill.Node), args ...string) *drill.Node {
+// joinWithFault adds a node, and injects an optional fault during the join.
+func joinWithFault(t *testing.T, c *drill.Cluster, id int, want string, fault func(n *drill.Node), args ...string) *drill.Node {
 	t.Helper()
-	ctx := limit(t, 3*time.Minute)
+	ctx := timeout(t, 3*time.Minute)
 	token, err := c.Run(ctx, "token", "create")
 	if err != nil {
 		t.Fatal(err)
@@ -168,8 +168,8 @@ func arrive(t *testing.T, c *drill.Cluster, id int, want string, trouble func(n 
 	if err := n.Join(token, args...); err != nil {
 		t.Fatal(err)
 	}
-	if trouble != nil {
-		trouble(n)
+	if fault != nil {
+		fault(n)
 	}
 	awaitMembers(t, c, want)
 	return n
@@ -183,8 +183,8 @@ func voters(ids ...int) string {
 	return strings.Join(list, ", ")
 }
 
-// again kills a node and starts it again.
-func again(t *testing.T, n *drill.Node) {
+// killAndRestart kills a node and starts it again.
+func killAndRestart(t *testing.T, n *drill.Node) {
 	t.Helper()
 	if err := n.KillAll(); err != nil {
 		t.Fatal(err)
@@ -194,10 +194,10 @@ func again(t *testing.T, n *drill.Node) {
 	}
 }
 
-// expectRemoved waits until a node says that it was removed.
+// expectRemoved waits until a node reports that it was removed.
 func expectRemoved(t *testing.T, n *drill.Node) {
 	t.Helper()
-	err := drill.Eventually(limit(t, time.Minute), func() error {
+	err := drill.Eventually(timeout(t, time.Minute), func() error {
 		m, err := n.Self(context.Background())
 		if err == nil && m.State != api.StateRemoved {
 			err = fmt.Errorf("node %d was removed and is %s: %+v", n.ID, m.State, m.Problems)
@@ -209,16 +209,16 @@ func expectRemoved(t *testing.T, n *drill.Node) {
 	}
 }
 
-// life is a cluster on its way through it.
-type life struct {
+// lifecycle is a cluster that goes through a series of membership changes.
+type lifecycle struct {
 	t   *testing.T
 	c   *drill.Cluster
-	w   *nomads
+	w   *roamingWriters
 	ctx context.Context
-	ids []int // of the members, ascending
+	ids []int // the member IDs, in ascending order
 }
 
-func (l *life) leader() *drill.Node {
+func (l *lifecycle) leader() *drill.Node {
 	l.t.Helper()
 	m, err := l.c.Master(l.ctx)
 	if err != nil {
@@ -227,10 +227,10 @@ func (l *life) leader() *drill.Node {
 	return m
 }
 
-// onItsWay waits until a node is a learner, or gets a copy.
-func (l *life) onItsWay(n *drill.Node) {
+// awaitJoining waits until a node is a learner or is cloning.
+func (l *lifecycle) awaitJoining(n *drill.Node) {
 	l.t.Helper()
-	err := drill.Eventually(limit(l.t, time.Minute), func() error {
+	err := drill.Eventually(timeout(l.t, time.Minute), func() error {
 		m, err := n.Self(l.ctx)
 		if err == nil && m.Copy == nil && m.Role != "learner" {
 			err = fmt.Errorf("node %d is %s: %+v", n.ID, m.State, m.Problems)
@@ -242,39 +242,40 @@ func (l *life) onItsWay(n *drill.Node) {
 	}
 }
 
-func (l *life) killJoiner(n *drill.Node) {
-	l.onItsWay(n)
-	again(l.t, n)
+func (l *lifecycle) killJoiner(n *drill.Node) {
+	l.awaitJoining(n)
+	killAndRestart(l.t, n)
 }
 
-func (l *life) killDonor(n *drill.Node) { again(l.t, donorOf(l.t, l.c, n)) }
+func (l *lifecycle) killDonor(n *drill.Node) { killAndRestart(l.t, awaitDonor(l.t, l.c, n)) }
 
-func (l *life) killLeader(n *drill.Node) {
-	l.onItsWay(n)
-	again(l.t, l.leader())
+func (l *lifecycle) killLeader(n *drill.Node) {
+	l.awaitJoining(n)
+	killAndRestart(l.t, l.leader())
 }
 
-func (l *life) killDonorsServer(n *drill.Node) {
-	if err := donorOf(l.t, l.c, n).KillServer(); err != nil {
+func (l *lifecycle) killDonorsServer(n *drill.Node) {
+	if err := awaitDonor(l.t, l.c, n).KillServer(); err != nil {
 		l.t.Fatal(err)
 	}
 }
 
-// grow adds members, with trouble during each join.
-func (l *life) grow(troubles map[string]func(*drill.Node), order ...string) {
+// grow adds members, and injects a fault during each join.
+func (l *lifecycle) grow(faults map[string]func(*drill.Node), order ...string) {
 	l.t.Helper()
 	for _, what := range order {
 		id := l.ids[len(l.ids)-1] + 1
 		l.ids = append(l.ids, id)
-		arrive(l.t, l.c, id, voters(l.ids...), troubles[what])
-		l.w.know()
-		serving(l.t, l.c)
+		joinWithFault(l.t, l.c, id, voters(l.ids...), faults[what])
+		l.w.refreshAddresses()
+		awaitServing(l.t, l.c)
 		l.w.mark(fmt.Sprintf("%d joins, killed: %s", id, what))
 	}
 }
 
-// replace puts a new node in the place of the oldest one, which may be dead before.
-func (l *life) replace(id int, dead bool, trouble func(*drill.Node)) {
+// replace replaces the oldest member with a new node. If dead is set, the old member is killed
+// first.
+func (l *lifecycle) replace(id int, dead bool, fault func(*drill.Node)) {
 	l.t.Helper()
 	old := l.c.Nodes[0]
 	if dead {
@@ -283,17 +284,17 @@ func (l *life) replace(id int, dead bool, trouble func(*drill.Node)) {
 		}
 	}
 	l.ids = append(slices.DeleteFunc(l.ids, func(i int) bool { return i == old.ID }), id)
-	arrive(l.t, l.c, id, voters(l.ids...), trouble, "--replace", fmt.Sprint(old.ID))
-	if dead { // it comes back and hears of it
+	joinWithFault(l.t, l.c, id, voters(l.ids...), fault, "--replace", fmt.Sprint(old.ID))
+	if dead { // the old member restarts and learns of its removal
 		if err := old.Start(); err != nil {
 			l.t.Fatal(err)
 		}
 	}
-	l.part(old, fmt.Sprintf("%d replaced by %d", old.ID, id))
+	l.decommission(old, fmt.Sprintf("%d replaced by %d", old.ID, id))
 }
 
-// part waits until a node says that it was removed, and removes all of it.
-func (l *life) part(old *drill.Node, what string) {
+// decommission waits until a node reports that it was removed, and deletes its files.
+func (l *lifecycle) decommission(old *drill.Node, what string) {
 	l.t.Helper()
 	expectRemoved(l.t, old)
 	if err := l.c.Forget(old); err != nil {
@@ -302,14 +303,14 @@ func (l *life) part(old *drill.Node, what string) {
 	if err := os.RemoveAll(old.Dir()); err != nil {
 		l.t.Fatal(err)
 	}
-	l.w.know()
+	l.w.refreshAddresses()
 	awaitMembers(l.t, l.c, voters(l.ids...))
-	serving(l.t, l.c)
+	awaitServing(l.t, l.c)
 	l.w.mark(what)
 }
 
-// shrink removes members until so many are left; the master is among them.
-func (l *life) shrink(left int) {
+// shrink removes members, including the master, until the given number remain.
+func (l *lifecycle) shrink(left int) {
 	l.t.Helper()
 	for len(l.ids) > left {
 		old := l.c.Nodes[len(l.c.Nodes)-1]
@@ -320,18 +321,18 @@ func (l *life) shrink(left int) {
 			l.t.Fatal(out, err)
 		}
 		l.ids = slices.DeleteFunc(l.ids, func(i int) bool { return i == old.ID })
-		l.part(old, fmt.Sprintf("%d removed", old.ID))
+		l.decommission(old, fmt.Sprintf("%d removed", old.ID))
 	}
 }
 
-// TestTheWholeLifeOfACluster: 1 node, 3, 5, each replaced by a new one, 3, 1; with kills
-// of the one that joins, of the donor, and of the leader in the middle of joins.
-func TestTheWholeLifeOfACluster(t *testing.T) {
+// TestGrowReplaceAndShrinkCluster grows a cluster from one node to five, replaces each member, and
+// shrinks it to one again. During the joins it kills the joining node, the donor and the leader.
+func TestGrowReplaceAndShrinkCluster(t *testing.T) {
 	testenv.OnlyLong(t)
 	c := start(t, drill.Options{Nodes: 1, Extra: slowCopy})
-	l := &life{t: t, c: c, w: startNomads(t, c), ctx: limit(t, 40*time.Minute), ids: []int{1}}
-	fill(t, c, 8)
-	again(t, c.Nodes[0]) // the new ones cannot get it from the log, nor from its memory
+	l := &lifecycle{t: t, c: c, w: startRoamingWriters(t, c), ctx: timeout(t, 40*time.Minute), ids: []int{1}}
+	fillAndPurgeLog(t, c, 8)
+	killAndRestart(t, c.Nodes[0]) // new nodes can then get the data neither from the log nor from its in-memory cache
 	l.w.mark("1")
 	l.grow(map[string]func(*drill.Node){
 		"itself": l.killJoiner, "donor": l.killDonor, "leader": l.killLeader, "donor's server": l.killDonorsServer,
@@ -342,22 +343,23 @@ func TestTheWholeLifeOfACluster(t *testing.T) {
 	l.replace(9, false, l.killDonor)
 	l.replace(10, false, nil)
 	l.shrink(1)
-	l.w.judge()
+	l.w.verify()
 }
 
-// TestTheLifeOfThree: three, each replaced by a new one, and one in the end.
-func TestTheLifeOfThree(t *testing.T) {
+// TestReplaceAllThreeMembersAndShrink replaces each of three members, and then shrinks the cluster
+// to one.
+func TestReplaceAllThreeMembersAndShrink(t *testing.T) {
 	testenv.OnlyLong(t)
 	c := start(t, drill.Options{Nodes: 3, Extra: slowCopy})
-	l := &life{t: t, c: c, w: startNomads(t, c), ctx: limit(t, 20*time.Minute), ids: []int{1, 2, 3}}
-	fill(t, c, 8)
-	for _, n := range c.Nodes { // they have it in memory
-		again(t, n)
-		serving(t, c)
+	l := &lifecycle{t: t, c: c, w: startRoamingWriters(t, c), ctx: timeout(t, 20*time.Minute), ids: []int{1, 2, 3}}
+	fillAndPurgeLog(t, c, 8)
+	for _, n := range c.Nodes { // clears the log entries that they cache in memory
+		killAndRestart(t, n)
+		awaitServing(t, c)
 	}
 	l.replace(4, true, l.killJoiner)
 	l.replace(5, false, l.killLeader)
 	l.replace(6, false, nil)
 	l.shrink(1)
-	l.w.judge()
+	l.w.verify()
 }

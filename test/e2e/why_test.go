@@ -17,13 +17,13 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// TestWhy asks the cluster why its master changed: after a switchover, after its server
-// was killed, and after it was cut off with a transaction that nobody else had, and
-// killed. Every node gives the same answer, and what was taken back is kept.
+// TestWhy checks the failover reports of 'phxsql why' after a switchover, after the master's mysqld
+// is killed, and after the master is partitioned and killed with an unreplicated transaction. Every
+// node gives the same report, and the rolled-back transaction is saved.
 func TestWhy(t *testing.T) {
 	t.Parallel()
-	c := start(t, drill.Options{Namespaces: true, Extra: steady})
-	ctx := limit(t, 6*time.Minute)
+	c := start(t, drill.Options{Namespaces: true, Extra: longLease})
+	ctx := timeout(t, 6*time.Minute)
 	if err := c.Exec(ctx, "CREATE DATABASE why", "CREATE TABLE why.a (id INT PRIMARY KEY)", "INSERT INTO why.a VALUES (1)"); err != nil {
 		t.Fatal(err)
 	}
@@ -31,9 +31,9 @@ func TestWhy(t *testing.T) {
 	if _, err := c.Run(ctx, "switchover"); err != nil {
 		t.Fatal(err)
 	}
-	explained(t, c, old, func(a events.Account) error {
+	awaitFailoverReport(t, c, old, func(a events.Account) error {
 		if a.Cause != events.CauseSwitchover || a.By != a.Old {
-			return fmt.Errorf("it is said to be %s by node %d", a.Cause, a.By)
+			return fmt.Errorf("the reported cause is %s by node %d", a.Cause, a.By)
 		}
 		return nil
 	})
@@ -45,9 +45,9 @@ func TestWhy(t *testing.T) {
 	if err := drill.Eventually(ctx, func() error { return c.MasterBesides(ctx, old) }); err != nil {
 		t.Fatal(err)
 	}
-	explained(t, c, old, func(a events.Account) error {
+	awaitFailoverReport(t, c, old, func(a events.Account) error {
 		if a.Cause != events.CauseServer || !strings.Contains(a.Why, "signal: killed") {
-			return fmt.Errorf("it is said to be %s: %s", a.Cause, a.Why)
+			return fmt.Errorf("the reported cause is %s: %s", a.Cause, a.Why)
 		}
 		return nil
 	})
@@ -55,7 +55,7 @@ func TestWhy(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	old = strand(t, c, "INSERT INTO why.a VALUES (17042)")
+	old = killWithPendingCommit(t, c, "INSERT INTO why.a VALUES (17042)")
 	if err := drill.Eventually(ctx, func() error { return c.MasterBesides(ctx, old) }); err != nil {
 		t.Fatal(err)
 	}
@@ -68,10 +68,10 @@ func TestWhy(t *testing.T) {
 	if err := c.WaitHealthy(ctx); err != nil {
 		t.Fatal(err)
 	}
-	a := explained(t, c, old, func(a events.Account) error {
+	a := awaitFailoverReport(t, c, old, func(a events.Account) error {
 		switch {
 		case a.Cause != events.CauseAgent || a.By != a.Old || a.Seen == "":
-			return fmt.Errorf("it is said to be %s by node %d; seen: %q", a.Cause, a.By, a.Seen)
+			return fmt.Errorf("the reported cause is %s by node %d; seen: %q", a.Cause, a.By, a.Seen)
 		case a.FirstCommit <= 0:
 			return errors.New("no first commit is told")
 		case len(a.Undone) != 1 || a.Undone[0].Discard.Count != 1 || !a.Undone[0].Clean:
@@ -85,7 +85,7 @@ func TestWhy(t *testing.T) {
 	}
 	for _, want := range []string{"detected", "elected", "epoch_chosen", "applied", "gate_open"} {
 		if !phases[want] {
-			t.Errorf("phase %s is not told: %v", want, a.Phases)
+			t.Errorf("phase %s is not reported: %v", want, a.Phases)
 		}
 	}
 	readEvidence(t, a.Undone[0].Discard.Evidence)
@@ -105,11 +105,11 @@ func master(t *testing.T, c *drill.Cluster, ctx context.Context) *drill.Node {
 	return m
 }
 
-// explained waits until every node gives the wanted account of how the last reign of
-// a node ended, and returns the first one's.
-func explained(t *testing.T, c *drill.Cluster, old *drill.Node, want func(events.Account) error) events.Account {
+// awaitFailoverReport waits until, on every node, the report of the last failover from old
+// satisfies want. It returns the last node's report.
+func awaitFailoverReport(t *testing.T, c *drill.Cluster, old *drill.Node, want func(events.Account) error) events.Account {
 	t.Helper()
-	ctx := limit(t, 3*time.Minute)
+	ctx := timeout(t, 3*time.Minute)
 	var found events.Account
 	for _, n := range c.Nodes {
 		err := drill.Eventually(ctx, func() error {
@@ -127,7 +127,7 @@ func explained(t *testing.T, c *drill.Cluster, old *drill.Node, want func(events
 					return want(found)
 				}
 			}
-			return fmt.Errorf("no account of the end of node %d", old.ID)
+			return fmt.Errorf("no report of a failover from node %d", old.ID)
 		})
 		if err != nil {
 			text, _ := c.Run(context.WithoutCancel(ctx), "why", "--addr", n.Admin)
@@ -137,7 +137,7 @@ func explained(t *testing.T, c *drill.Cluster, old *drill.Node, want func(events
 	return found
 }
 
-// readEvidence reads what was taken back with the server's own program.
+// readEvidence reads the saved rolled-back transaction with mysqlbinlog.
 func readEvidence(t *testing.T, dir string) {
 	t.Helper()
 	out, err := engine.Command(t.Context(), "mysqlbinlog", "--verbose", "--base64-output=decode-rows", filepath.Join(dir, "tail.binlog")).Output()
@@ -149,6 +149,6 @@ func readEvidence(t *testing.T, dir string) {
 		t.Fatal(err)
 	}
 	if !strings.Contains(string(out), "17042") {
-		t.Errorf("the row that was taken back is not in the evidence:\n%s", out)
+		t.Errorf("the rolled-back row is not in the evidence:\n%s", out)
 	}
 }

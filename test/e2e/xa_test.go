@@ -12,40 +12,40 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/drill"
 )
 
-// TestPreparedTransactionsSurvive prepares XA transactions and kills nodes before
-// the application decides about them: a follower, the master, a master again, all.
-// Whoever is master then, the application connects again, finds what is prepared
-// and decides; no node needs help to come back, and all hold the same.
+// TestPreparedTransactionsSurvive prepares XA transactions, and kills nodes before the application
+// resolves them: the followers, the master, the master's mysqld, and all nodes. The application
+// reconnects to the current master, finds the prepared transactions and resolves them. Every node
+// rejoins automatically, and all have the same data.
 func TestPreparedTransactionsSurvive(t *testing.T) {
 	t.Parallel()
 	c := start(t, drill.Options{})
-	ctx := limit(t, 5*time.Minute)
+	ctx := timeout(t, 5*time.Minute)
 	if err := c.Exec(ctx, "CREATE DATABASE xa", "CREATE TABLE xa.t (id INT PRIMARY KEY AUTO_INCREMENT, v VARCHAR(40))"); err != nil {
 		t.Fatal(err)
 	}
 	killFollowers := drill.Fault{Name: "kill followers",
 		Break: func(_ context.Context, c *drill.Cluster, m *drill.Node) error {
-			return besides(c, m, (*drill.Node).KillAll)
+			return forOtherNodes(c, m, (*drill.Node).KillAll)
 		},
 		Mend: func(_ context.Context, c *drill.Cluster, m *drill.Node) error {
-			return besides(c, m, (*drill.Node).Start)
+			return forOtherNodes(c, m, (*drill.Node).Start)
 		},
 	}
 	for n, f := range []drill.Fault{killFollowers, drill.KillMaster, drill.KillMasterServer, drill.KillAll} {
 		// Longer names get lower format IDs, which MySQL's crash recovery confuses.
 		id := func(name string) string { return fmt.Sprintf("'%s%d','',%d", name, n, 100-10*n-len(name)) }
-		prepare(t, ctx, c, id("commit"), id("back"), id("open"), id("done"), id("gone"))
+		prepareXA(t, ctx, c, id("commit"), id("back"), id("open"), id("done"), id("gone"))
 		if err := c.Exec(ctx, "XA COMMIT "+id("done"), "INSERT INTO xa.t (v) VALUES ('between')", "XA ROLLBACK "+id("gone")); err != nil {
 			t.Fatal(err)
 		}
-		bear(t, ctx, c, f)
-		settled(t, c)
-		alike(t, ctx, c, 3+n)
+		injectAndHeal(t, ctx, c, f)
+		requireConverged(t, c)
+		checkEqualWithPrepared(t, ctx, c, 3+n)
 		if err := c.Exec(ctx, "XA COMMIT "+id("commit"), "XA ROLLBACK "+id("back")); err != nil {
 			t.Fatalf("%s: %v", f.Name, err)
 		}
-		settled(t, c)
-		alike(t, ctx, c, 1+n)
+		requireConverged(t, c)
+		checkEqualWithPrepared(t, ctx, c, 1+n)
 		if t.Failed() {
 			return
 		}
@@ -53,8 +53,8 @@ func TestPreparedTransactionsSurvive(t *testing.T) {
 	if err := c.Exec(ctx, "XA COMMIT 'open0','',96", "XA COMMIT 'open1','',86", "XA ROLLBACK 'open2','',76", "XA COMMIT 'open3','',66"); err != nil {
 		t.Fatal(err)
 	}
-	settled(t, c)
-	alike(t, ctx, c, 0)
+	requireConverged(t, c)
+	checkEqualWithPrepared(t, ctx, c, 0)
 	if got := column(t, ctx, c, c.Nodes[1], "SELECT COUNT(*) FROM xa.t", 0); got[0] != "15" {
 		t.Errorf("%s rows, want 15", got[0])
 	}
@@ -76,9 +76,9 @@ func preparedLocksDoNotBlockFollowers(t *testing.T, ctx context.Context, c *dril
 		if err := c.Exec(ctx, statements...); err != nil {
 			t.Fatal(err)
 		}
-		settled(t, c)
+		requireConverged(t, c)
 		if prepared >= 0 {
-			alike(t, ctx, c, prepared)
+			checkEqualWithPrepared(t, ctx, c, prepared)
 		}
 	}
 	run(-1, "CREATE TABLE xa.keyless (a INT)", "INSERT INTO xa.keyless VALUES (1), (2), (3)",
@@ -90,7 +90,8 @@ func preparedLocksDoNotBlockFollowers(t *testing.T, ctx context.Context, c *dril
 	run(0, "UPDATE xa.t SET v = 'changed'")
 	run(0, "SET transaction_isolation = 'READ-COMMITTED'",
 		"XA START 'row'", "UPDATE xa.keyless SET a = 0 WHERE a = 1", "XA END 'row'", "XA PREPARE 'row'", "UPDATE xa.keyless SET a = 4 WHERE a = 3",
-		"XA START 'table'", "INSERT INTO xa.places VALUES (POINT(3, 3))", "XA END 'table'", "XA PREPARE 'table'", "UPDATE xa.places SET g = POINT(4, 4) WHERE ST_X(g) = 1",
+		"XA START 'table'", "INSERT INTO xa.places VALUES (POINT(3, 3))", "XA END 'table'",
+		"XA PREPARE 'table'", "UPDATE xa.places SET g = POINT(4, 4) WHERE ST_X(g) = 1",
 		"XA COMMIT 'row'", "XA COMMIT 'table'")
 	for _, statements := range [][]string{ // no follower could be promoted with these
 		{"XA START 'a'", "DELETE FROM xa.places", "XA END 'a'", "XA PREPARE 'a'"},
@@ -106,8 +107,8 @@ func preparedLocksDoNotBlockFollowers(t *testing.T, ctx context.Context, c *dril
 	}
 }
 
-// besides does something to all nodes but one.
-func besides(c *drill.Cluster, m *drill.Node, do func(*drill.Node) error) error {
+// forOtherNodes calls do for every node except m.
+func forOtherNodes(c *drill.Cluster, m *drill.Node, do func(*drill.Node) error) error {
 	for _, n := range c.Nodes {
 		if n != m {
 			if err := do(n); err != nil {
@@ -118,8 +119,8 @@ func besides(c *drill.Cluster, m *drill.Node, do func(*drill.Node) error) error 
 	return nil
 }
 
-// prepare prepares transactions of one row each, and leaves.
-func prepare(t *testing.T, ctx context.Context, c *drill.Cluster, ids ...string) {
+// prepareXA prepares XA transactions of one row each, and disconnects.
+func prepareXA(t *testing.T, ctx context.Context, c *drill.Cluster, ids ...string) {
 	t.Helper()
 	for _, id := range ids {
 		if err := c.Exec(ctx, "XA START "+id, "INSERT INTO xa.t (v) VALUES (CONCAT("+id+"))", "XA END "+id, "XA PREPARE "+id); err != nil {
@@ -128,8 +129,9 @@ func prepare(t *testing.T, ctx context.Context, c *drill.Cluster, ids ...string)
 	}
 }
 
-// alike checks that all nodes hold the same, with so many transactions prepared.
-func alike(t *testing.T, ctx context.Context, c *drill.Cluster, prepared int) {
+// checkEqualWithPrepared checks that all nodes have the same data and the same given number of
+// prepared transactions.
+func checkEqualWithPrepared(t *testing.T, ctx context.Context, c *drill.Cluster, prepared int) {
 	t.Helper()
 	if err := c.Compare(ctx); err != nil {
 		t.Error(err)
@@ -147,7 +149,7 @@ func alike(t *testing.T, ctx context.Context, c *drill.Cluster, prepared int) {
 	}
 }
 
-// column reads one column of a node's answer.
+// column returns column i of a query's result on a node.
 func column(t *testing.T, ctx context.Context, c *drill.Cluster, n *drill.Node, query string, i int) []string {
 	t.Helper()
 	db, err := c.Open(n.RO, "")
