@@ -25,7 +25,7 @@ const (
 	clientPort = 7500
 )
 
-// cluster is so many processes of the sample kv, each in a network namespace.
+// cluster is a set of processes of the kv sample, each in its own network namespace.
 type cluster struct {
 	t     *testing.T
 	dir   string
@@ -74,7 +74,7 @@ func (c *cluster) close() {
 	}
 	c.lab.Close()
 	if c.t.Failed() {
-		c.t.Logf("the nodes' files are in %s\n%s", c.dir, c.tails())
+		c.t.Logf("the nodes' files are in %s\n%s", c.dir, c.logTails())
 		return
 	}
 	os.RemoveAll(c.dir)
@@ -88,7 +88,7 @@ func (c *cluster) addrs(of func(int) string, port int) string {
 	return strings.Join(list, ",")
 }
 
-// url is where clients reach a node.
+// url returns the node's client address.
 func (p *process) url() string {
 	return fmt.Sprintf("http://%s:%d", p.c.lab.ClientAddr(p.id), clientPort)
 }
@@ -113,9 +113,9 @@ func (p *process) start() {
 	}(p.exited)
 }
 
-// kill ends the process as a crash does.
+// kill kills the process, which simulates a crash.
 func (p *process) kill() {
-	_ = p.cmd.Process.Kill() // it may have ended by itself: its log says why
+	_ = p.cmd.Process.Kill() // it may have exited already; its log has the reason
 	<-p.exited
 	p.cmd = nil
 }
@@ -132,7 +132,7 @@ func (p *process) link(up bool) {
 	}
 }
 
-// status is what a node says about itself.
+// status is the status that a node reports.
 type status struct {
 	Leader   int    `json:"leader"`
 	Leads    bool   `json:"leads"`
@@ -157,7 +157,7 @@ func (p *process) status() (status, error) {
 	return s, json.NewDecoder(resp.Body).Decode(&s)
 }
 
-// leader waits for a node that leads.
+// leader waits until a node is the leader, and returns it.
 func (c *cluster) leader() *process {
 	c.t.Helper()
 	var lead *process
@@ -173,11 +173,12 @@ func (c *cluster) leader() *process {
 	return lead
 }
 
-// other is the k-th node behind the given one.
+// other returns the k-th node after p, wrapping around.
 func (c *cluster) other(p *process, k int) *process { return c.nodes[(p.id-1+k)%len(c.nodes)] }
 
-// whole waits until every node answers and has applied what the leader had.
-func (c *cluster) whole() {
+// awaitCaughtUp waits until every node responds and has applied all entries that the leader had
+// chosen.
+func (c *cluster) awaitCaughtUp() {
 	c.t.Helper()
 	c.until("all nodes at one point", func() error {
 		var want uint64
@@ -199,13 +200,13 @@ func (c *cluster) whole() {
 	})
 }
 
-// until waits until ok.
+// until waits until ok returns nil.
 func (c *cluster) until(what string, ok func() error) {
 	c.t.Helper()
 	testenv.EventuallyNil(c.t, what, ok)
 }
 
-func (c *cluster) tails() string {
+func (c *cluster) logTails() string {
 	var b strings.Builder
 	for _, p := range c.nodes {
 		text, _ := os.ReadFile(filepath.Join(c.dir, fmt.Sprintf("node%d.log", p.id)))

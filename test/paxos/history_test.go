@@ -8,7 +8,7 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// kind is what an operation does.
+// kind is the type of an operation.
 type kind int
 
 const (
@@ -17,38 +17,38 @@ const (
 	cas
 )
 
-// op is one operation on one key, as a client asked for it. Every value is written
-// once, so that a read says which write it saw.
+// op is a client's request for one operation on one key. Every value is written only once, so that
+// a read identifies the write that it saw.
 type op struct {
 	kind  kind
 	key   string
-	value string // of put and cas
-	old   string // what cas wants to find
+	value string // the value that put and cas write
+	old   string // the value that cas expects
 }
 
-// answer is what the client was told.
-type answer struct {
-	value   string // of get; "" for none
-	done    bool   // of cas
-	unknown bool   // nobody knows whether the operation had an effect
+// response is the result that the client received.
+type response struct {
+	value   string // the result of get; "" if the key does not exist
+	done    bool   // cas has succeeded
+	unknown bool   // the operation may or may not have taken effect
 }
 
-// history records when operations began and ended and what they said.
+// history records the start time, end time and result of each operation.
 type history struct {
 	begun time.Time
 
 	mu      sync.Mutex
 	ops     []porcupine.Operation
 	unknown int
-	acked   int64 // when the newest acknowledged change began
+	acked   int64 // the start time of the latest acknowledged write
 }
 
 func (h *history) now() int64 { return int64(time.Since(h.begun)) }
 
-// add records an operation of a client that began at call. One of unknown outcome
-// may take effect at any time from call on, or never: it ends behind all others,
-// and its client goes on under another name.
-func (h *history) add(client int, call int64, o op, a answer) {
+// add records a client's operation that started at call. An operation with an unknown outcome may
+// take effect at any time after call, or never. It is therefore recorded as ending after all
+// others, under a client ID of its own.
+func (h *history) add(client int, call int64, o op, a response) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	end := h.now()
@@ -63,7 +63,7 @@ func (h *history) add(client int, call int64, o op, a answer) {
 	h.ops = append(h.ops, porcupine.Operation{ClientId: client, Input: o, Call: call, Output: a, Return: end})
 }
 
-// ackedSince reports whether a change was acknowledged that began at since or later.
+// ackedSince reports whether a write that started at or after since was acknowledged.
 func (h *history) ackedSince(since int64) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -87,7 +87,7 @@ var model = porcupine.Model{
 	},
 	Init: func() any { return "" },
 	Step: func(state, input, output any) (bool, any) {
-		o, a := input.(op), output.(answer)
+		o, a := input.(op), output.(response)
 		switch o.kind {
 		case get:
 			return a.value == state.(string), state
@@ -104,7 +104,7 @@ var model = porcupine.Model{
 		return true, state
 	},
 	DescribeOperation: func(input, output any) string {
-		o, a := input.(op), output.(answer)
+		o, a := input.(op), output.(response)
 		tail := ""
 		switch {
 		case a.unknown:

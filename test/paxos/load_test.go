@@ -20,27 +20,28 @@ import (
 const (
 	keys           = 6
 	clientsPerNode = 8
-	opLimit        = 2 * time.Second       // what takes longer has an unknown outcome
-	pause          = 30 * time.Millisecond // the longest between two operations of a client
-	hops           = 4                     // redirects that are followed
-	padding        = 16 << 10              // bytes behind the value of every put: what nodes have of the log in memory is soon gone
+	opTimeout      = 2 * time.Second       // an operation that takes longer has an unknown outcome
+	maxThinkTime   = 30 * time.Millisecond // the longest delay between two operations of a client
+	maxRedirects   = 4                     // the number of redirects that a client follows
+	padding        = 16 << 10              // bytes appended to the value of every put, so that entries soon leave the in-memory log cache
 )
 
 var pad = strings.Repeat(".", padding)
 
-// full is what is stored for a value.
-func full(value string) string {
+// padded returns the value as it is stored, with the padding of a put.
+func padded(value string) string {
 	if strings.HasPrefix(value, "p") {
 		return value + pad
 	}
 	return value
 }
 
-// load is clients that get, put and compare-and-set a few keys. Each keeps to one
-// node and asks the one it is sent on to; those of a deposed leader stay with it.
+// load is a set of clients that get, put and compare-and-set a few keys. Each client always
+// contacts the same node first and follows its redirects, so the clients of a deposed leader stay
+// with it.
 type load struct {
 	history
-	query   string // put behind every read
+	query   string // the query string appended to every read
 	counter atomic.Int64
 	wg      sync.WaitGroup
 	cancel  context.CancelFunc
@@ -69,14 +70,14 @@ func (l *load) stop() {
 	l.wg.Wait()
 }
 
-// client is one of them.
+// client is one client of a load.
 type client struct {
 	*load
 	id   int
 	rng  *rand.Rand
 	home string
 	http *http.Client
-	seen [keys]string // what it read last
+	seen [keys]string // the last value read for each key
 }
 
 func (c *client) run(ctx context.Context) {
@@ -97,14 +98,14 @@ func (c *client) run(ctx context.Context) {
 		}
 		select {
 		case <-ctx.Done():
-		case <-time.After(time.Duration(c.rng.Int64N(int64(pause)))):
+		case <-time.After(time.Duration(c.rng.Int64N(int64(maxThinkTime)))):
 		}
 	}
 }
 
-// do carries an operation out. ok is false when it had no effect and told nothing.
-func (c *client) do(o op) (a answer, ok bool) {
-	ctx, cancel := context.WithTimeout(context.Background(), opLimit)
+// do executes an operation. ok is false if it had no effect and returned no result.
+func (c *client) do(o op) (a response, ok bool) {
+	ctx, cancel := context.WithTimeout(context.Background(), opTimeout)
 	defer cancel()
 	method, path := http.MethodPut, "/"+o.key
 	switch o.kind {
@@ -112,24 +113,24 @@ func (c *client) do(o op) (a answer, ok bool) {
 		method = http.MethodGet
 		path += c.query
 	case cas:
-		path += "?if=" + url.QueryEscape(full(o.old))
+		path += "?if=" + url.QueryEscape(padded(o.old))
 	}
 	at := c.home + path
-	for range hops {
-		code, body, to, err := c.ask(ctx, method, at, full(o.value))
+	for range maxRedirects {
+		code, body, to, err := c.request(ctx, method, at, padded(o.value))
 		switch {
 		case err != nil && unsent(err), code == http.StatusServiceUnavailable:
 			return a, false
 		case err != nil, code == http.StatusGatewayTimeout:
-			return answer{unknown: true}, o.kind != get // a read has no effect
+			return response{unknown: true}, o.kind != get // a read has no effect
 		case code == http.StatusTemporaryRedirect: // not proposed
 			at = to
 		case o.kind == get && code == http.StatusNotFound:
 			return a, true
 		case o.kind == get && code == http.StatusOK:
-			return answer{value: strings.TrimSuffix(body, pad)}, true
+			return response{value: strings.TrimSuffix(body, pad)}, true
 		case code == http.StatusOK:
-			return answer{done: true}, true
+			return response{done: true}, true
 		case o.kind == cas && code == http.StatusPreconditionFailed:
 			return a, true
 		default:
@@ -139,7 +140,7 @@ func (c *client) do(o op) (a answer, ok bool) {
 	return a, false
 }
 
-func (c *client) ask(ctx context.Context, method, at, value string) (code int, body, to string, err error) {
+func (c *client) request(ctx context.Context, method, at, value string) (code int, body, to string, err error) {
 	r, err := http.NewRequestWithContext(ctx, method, at, strings.NewReader(value))
 	if err != nil {
 		return 0, "", "", err
@@ -153,7 +154,7 @@ func (c *client) ask(ctx context.Context, method, at, value string) (code int, b
 	return resp.StatusCode, string(b), resp.Header.Get("Location"), err
 }
 
-// unsent reports whether a request never reached anybody.
+// unsent reports whether a request failed before it was sent.
 func unsent(err error) bool {
 	var e *net.OpError
 	return errors.As(err, &e) && e.Op == "dial"

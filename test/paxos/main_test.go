@@ -44,44 +44,44 @@ func run(m *testing.M) int {
 	return m.Run()
 }
 
-// fault breaks a cluster, whose leader is given, and mends it.
+// fault is a fault that can be injected into a cluster with a given leader, and then healed.
 type fault struct {
 	name   string
-	hurt   func(c *cluster, lead *process)
-	mend   func(c *cluster, lead *process)
-	hold   time.Duration // between them, at least
-	served time.Duration // between an acknowledged change and the mend, at least
-	outage bool          // nothing is acknowledged until the mend
+	inject func(c *cluster, lead *process)
+	heal   func(c *cluster, lead *process)
+	hold   time.Duration // the minimum time between inject and heal
+	served time.Duration // the minimum time between an acknowledged write and heal
+	outage bool          // no write is acknowledged until the fault is healed
 }
 
-// longerThanALease is how long a leader must be away to be deposed.
+// longerThanALease is how long a leader must be unreachable to be deposed.
 const longerThanALease = 1500 * time.Millisecond
 
 var (
 	killLeader = fault{
-		name: "kill the leader",
-		hurt: func(_ *cluster, lead *process) { lead.kill() },
-		mend: func(_ *cluster, lead *process) { lead.start() },
+		name:   "kill the leader",
+		inject: func(_ *cluster, lead *process) { lead.kill() },
+		heal:   func(_ *cluster, lead *process) { lead.start() },
 	}
 	killFollower = fault{
-		name: "kill a follower",
-		hurt: func(c *cluster, lead *process) { c.other(lead, 1).kill() },
-		mend: func(c *cluster, lead *process) { c.other(lead, 1).start() },
+		name:   "kill a follower",
+		inject: func(c *cluster, lead *process) { c.other(lead, 1).kill() },
+		heal:   func(c *cluster, lead *process) { c.other(lead, 1).start() },
 	}
-	// Others trim the log that it lacks; it needs a snapshot.
+	// The other nodes purge the log entries that the follower lacks, so it needs a snapshot.
 	killFollowerForLong = fault{
 		name: "kill a follower for long", hold: 3 * time.Second,
-		hurt: killFollower.hurt,
-		mend: killFollower.mend,
+		inject: killFollower.inject,
+		heal:   killFollower.heal,
 	}
 	killAll = fault{
 		name: "kill all", outage: true,
-		hurt: func(c *cluster, _ *process) {
+		inject: func(c *cluster, _ *process) {
 			for _, p := range c.nodes {
 				p.kill()
 			}
 		},
-		mend: func(c *cluster, _ *process) {
+		heal: func(c *cluster, _ *process) {
 			for _, p := range c.nodes {
 				p.start()
 			}
@@ -89,38 +89,38 @@ var (
 	}
 	pauseLeader = fault{
 		name: "pause the leader", hold: longerThanALease,
-		hurt: func(_ *cluster, lead *process) { lead.signal(syscall.SIGSTOP) },
-		mend: func(_ *cluster, lead *process) { lead.signal(syscall.SIGCONT) },
+		inject: func(_ *cluster, lead *process) { lead.signal(syscall.SIGSTOP) },
+		heal:   func(_ *cluster, lead *process) { lead.signal(syscall.SIGCONT) },
 	}
-	// Around the end of the lease answers are on their way.
+	// Responses are in flight when the lease expires.
 	pauseLeaderForALease = fault{
 		name: "pause the leader for about a lease", outage: true, hold: 900 * time.Millisecond,
-		hurt: func(_ *cluster, lead *process) { lead.signal(syscall.SIGSTOP) },
-		mend: func(_ *cluster, lead *process) { lead.signal(syscall.SIGCONT) },
+		inject: func(_ *cluster, lead *process) { lead.signal(syscall.SIGSTOP) },
+		heal:   func(_ *cluster, lead *process) { lead.signal(syscall.SIGCONT) },
 	}
 	isolateLeader = fault{
 		name: "cut the leader off from its peers, not from its clients", hold: longerThanALease,
-		hurt: func(_ *cluster, lead *process) { lead.link(false) },
-		mend: func(_ *cluster, lead *process) { lead.link(true) },
+		inject: func(_ *cluster, lead *process) { lead.link(false) },
+		heal:   func(_ *cluster, lead *process) { lead.link(true) },
 	}
 	killAndIsolate = fault{
 		name: "kill the leader and cut a follower off", hold: longerThanALease,
-		hurt: func(c *cluster, lead *process) { lead.kill(); c.other(lead, 2).link(false) },
-		mend: func(c *cluster, lead *process) { c.other(lead, 2).link(true); lead.start() },
+		inject: func(c *cluster, lead *process) { lead.kill(); c.other(lead, 2).link(false) },
+		heal:   func(c *cluster, lead *process) { c.other(lead, 2).link(true); lead.start() },
 	}
 	isolateTwo = fault{
 		name: "cut the leader and a follower off", hold: longerThanALease,
-		hurt: func(c *cluster, lead *process) { lead.link(false); c.other(lead, 1).link(false) },
-		mend: func(c *cluster, lead *process) { lead.link(true); c.other(lead, 1).link(true) },
+		inject: func(c *cluster, lead *process) { lead.link(false); c.other(lead, 1).link(false) },
+		heal:   func(c *cluster, lead *process) { lead.link(true); c.other(lead, 1).link(true) },
 	}
 	pauseAndKill = fault{
 		name: "pause the leader and kill a follower", hold: longerThanALease,
-		hurt: func(c *cluster, lead *process) { lead.signal(syscall.SIGSTOP); c.other(lead, 3).kill() },
-		mend: func(c *cluster, lead *process) { c.other(lead, 3).start(); lead.signal(syscall.SIGCONT) },
+		inject: func(c *cluster, lead *process) { lead.signal(syscall.SIGSTOP); c.other(lead, 3).kill() },
+		heal:   func(c *cluster, lead *process) { c.other(lead, 3).start(); lead.signal(syscall.SIGCONT) },
 	}
 )
 
-// shape makes links slow, thin or lossy, in both directions.
+// shape sets the delay, bandwidth and packet loss of the node's link, in each direction.
 func (p *process) shape(out, in netlab.Shape) {
 	if err := p.c.lab.ShapeLink(p.id, out, in); err != nil {
 		p.c.t.Error(err)
@@ -133,28 +133,28 @@ func (c *cluster) shapeAll(s netlab.Shape) {
 	}
 }
 
-// shaped is a fault of the leader's link.
+// shaped returns a fault that degrades the leader's link.
 func shaped(name string, outage bool, out, in netlab.Shape) fault {
 	return fault{
 		name: name, outage: outage, hold: longerThanALease,
-		hurt: func(_ *cluster, lead *process) { lead.shape(out, in) },
-		mend: func(_ *cluster, lead *process) { lead.shape(netlab.Shape{}, netlab.Shape{}) },
+		inject: func(_ *cluster, lead *process) { lead.shape(out, in) },
+		heal:   func(_ *cluster, lead *process) { lead.shape(netlab.Shape{}, netlab.Shape{}) },
 	}
 }
 
-// shapedAll is a fault of all links.
+// shapedAll returns a fault that degrades all links.
 func shapedAll(name string, outage bool, s netlab.Shape) fault {
 	return fault{
 		name: name, outage: outage, hold: longerThanALease,
-		hurt: func(c *cluster, _ *process) { c.shapeAll(s) },
-		mend: func(c *cluster, _ *process) { c.shapeAll(netlab.Shape{}) },
+		inject: func(c *cluster, _ *process) { c.shapeAll(s) },
+		heal:   func(c *cluster, _ *process) { c.shapeAll(netlab.Shape{}) },
 	}
 }
 
 func TestHistoriesOnBadLinksAreLinearizable(t *testing.T) {
 	testenv.OnlyLong(t)
 	slow, slower := netlab.Shape{Delay: 80 * time.Millisecond}, netlab.Shape{Delay: 1500 * time.Millisecond}
-	judged(t, 3,
+	checkUnderFaults(t, 3,
 		shaped("the leader's link is slow", false, slow, slow),
 		shaped("the leader is heard late", true, slower, netlab.Shape{}),
 		shaped("the leader hears late", true, netlab.Shape{}, slower),
@@ -166,53 +166,53 @@ func TestHistoriesOnBadLinksAreLinearizable(t *testing.T) {
 
 func TestHistoriesOfThreeProcessesAreLinearizable(t *testing.T) {
 	t.Parallel()
-	judged(t, 3, killLeader, isolateLeader, pauseLeader, pauseLeaderForALease, killFollowerForLong, killAll)
+	checkUnderFaults(t, 3, killLeader, isolateLeader, pauseLeader, pauseLeaderForALease, killFollowerForLong, killAll)
 }
 
 func TestHistoriesOfFiveProcessesAreLinearizable(t *testing.T) {
 	t.Parallel()
-	judged(t, 5, killAndIsolate, isolateTwo, pauseAndKill, killFollowerForLong)
+	checkUnderFaults(t, 5, killAndIsolate, isolateTwo, pauseAndKill, killFollowerForLong)
 }
 
-// TestStaleReadsAreFound: reads that ask nobody whether they are fresh must be seen
-// by the judge, or the judgements above say nothing.
-func TestStaleReadsAreFound(t *testing.T) {
+// TestCheckerDetectsStaleReads checks that the linearizability checker rejects reads that skip the
+// freshness check. Otherwise the tests above would prove nothing.
+func TestCheckerDetectsStaleReads(t *testing.T) {
 	t.Parallel()
 	long := isolateLeader
-	long.served = longerThanALease // the clients of the old leader read on while others write
-	c, l := broken(t, 3, "?stale", long)
+	long.served = longerThanALease // the old leader's clients keep reading while others write
+	c, l := runWithFaults(t, 3, "?stale", long)
 	if result := porcupine.CheckOperationsTimeout(model, l.ops, time.Minute); result != porcupine.Illegal {
-		t.Fatalf("%d operations with stale reads are judged %v, want %v; the nodes' files are in %s", len(l.ops), result, porcupine.Illegal, c.dir)
+		t.Fatalf("%d operations with stale reads give the result %v, want %v; the nodes' files are in %s", len(l.ops), result, porcupine.Illegal, c.dir)
 	}
 }
 
-func judged(t *testing.T, nodes int, faults ...fault) {
-	c, l := broken(t, nodes, "", faults...)
-	c.judge(l)
+func checkUnderFaults(t *testing.T, nodes int, faults ...fault) {
+	c, l := runWithFaults(t, nodes, "", faults...)
+	c.checkLinearizable(l)
 }
 
-// broken breaks a cluster in these ways, one after the other, under load.
-func broken(t *testing.T, nodes int, query string, faults ...fault) (*cluster, *load) {
+// runWithFaults injects the faults into a new cluster one after the other, under load.
+func runWithFaults(t *testing.T, nodes int, query string, faults ...fault) (*cluster, *load) {
 	c := newCluster(t, nodes)
 	c.leader()
 	l := startLoad(c, query)
-	c.acked(l, "in the beginning")
+	c.awaitAck(l, "in the beginning")
 	for _, f := range faults {
 		lead := c.leader()
-		f.hurt(c, lead)
+		f.inject(c, lead)
 		hold := time.After(f.hold)
 		begun := time.Now()
 		if !f.outage {
-			c.acked(l, f.name)
+			c.awaitAck(l, f.name)
 		}
 		served := time.Since(begun)
 		<-hold
 		time.Sleep(f.served)
-		f.mend(c, lead)
-		mended := time.Now()
-		c.acked(l, f.name+", mended")
-		c.whole()
-		t.Logf("%s: served after %v, whole %v after the mend", f.name, served.Round(time.Millisecond), time.Since(mended).Round(time.Millisecond))
+		f.heal(c, lead)
+		healed := time.Now()
+		c.awaitAck(l, f.name+", mended")
+		c.awaitCaughtUp()
+		t.Logf("%s: served after %v, caught up %v after healing", f.name, served.Round(time.Millisecond), time.Since(healed).Round(time.Millisecond))
 		for _, p := range c.nodes {
 			if s, err := p.status(); err == nil && s.Restored > 0 {
 				t.Logf("%s: node %d has restored %d snapshots", f.name, p.id, s.Restored)
@@ -223,8 +223,8 @@ func broken(t *testing.T, nodes int, query string, faults ...fault) (*cluster, *
 	return c, l
 }
 
-// acked waits for a change that begins now and is acknowledged.
-func (c *cluster) acked(l *load, when string) {
+// awaitAck waits until a write that starts after this call is acknowledged.
+func (c *cluster) awaitAck(l *load, when string) {
 	c.t.Helper()
 	since := l.now()
 	c.until("change acknowledged: "+when, func() error {
@@ -235,11 +235,11 @@ func (c *cluster) acked(l *load, when string) {
 	})
 }
 
-func (c *cluster) judge(l *load) {
+func (c *cluster) checkLinearizable(l *load) {
 	c.t.Helper()
 	begun, lasted := time.Now(), time.Duration(l.now())
 	result, info := porcupine.CheckOperationsVerbose(model, l.ops, time.Minute)
-	c.t.Logf("%d operations, %d of unknown outcome, in %v; judged in %v: %v",
+	c.t.Logf("%d operations, %d of unknown outcome, in %v; checked in %v: %v",
 		len(l.ops), l.unknown, lasted.Round(time.Second), time.Since(begun).Round(time.Millisecond), result)
 	if result == porcupine.Ok {
 		return
