@@ -14,10 +14,10 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
-// Compare runs tests on a cluster and on a single server, and tells the results one by one,
-// until tell returns false.
-// The outputs of those that differ stay in dir, as TEST.cluster and TEST.single.
-func Compare(ctx context.Context, suite install.Regression, cluster, single Server, tests []Test, dir string, tell func(Result) bool) error {
+// Compare runs tests on a cluster and on a single server, and passes each result to report until
+// report returns false. The outputs of tests that differ are kept in dir, as TEST.cluster and
+// TEST.single.
+func Compare(ctx context.Context, suite install.Regression, cluster, single Server, tests []Test, dir string, report func(Result) bool) error {
 	var sessions [2]*session
 	for i, s := range []Server{cluster, single} {
 		one, err := s.open(ctx, filepath.Join(dir, fmt.Sprintf("socket%d", i)))
@@ -40,18 +40,19 @@ func Compare(ctx context.Context, suite install.Regression, cluster, single Serv
 			}
 		}
 		r.Took = time.Since(began)
-		if !tell(r) {
+		if !report(r) {
 			break
 		}
 	}
-	// The last test may have left an anonymous account, which others are taken for.
+	// The last test may have left an anonymous account, which the logins of other users would
+	// match.
 	return errors.Join(sessions[0].clean(ctx), sessions[1].clean(ctx))
 }
 
-// compare runs a test on both servers. Where they differ it runs it again, since not every
-// test says the same twice.
+// compare runs a test on both servers. If the outputs differ, it runs the test again, because some
+// tests are not deterministic.
 func compare(ctx context.Context, suite install.Regression, servers [2]*session, t Test, dir string) (Result, error) {
-	first, err := both(ctx, suite, servers, t, dir)
+	first, err := runOnBoth(ctx, suite, servers, t, dir)
 	if err != nil {
 		return Result{}, err
 	}
@@ -64,7 +65,7 @@ func compare(ctx context.Context, suite install.Regression, servers [2]*session,
 	case cluster == single:
 		return Result{Test: t.Name, Verdict: Same}, nil
 	}
-	second, err := both(ctx, suite, servers, t, dir)
+	second, err := runOnBoth(ctx, suite, servers, t, dir)
 	switch {
 	case err != nil:
 		return Result{}, err
@@ -79,11 +80,11 @@ func compare(ctx context.Context, suite install.Regression, servers [2]*session,
 			return Result{}, err
 		}
 	}
-	return Result{Test: t.Name, Verdict: Differs, Reason: parting(cluster, single)}, nil
+	return Result{Test: t.Name, Verdict: Differs, Reason: firstDifference(cluster, single)}, nil
 }
 
-// both runs a test on both servers at the same time.
-func both(ctx context.Context, suite install.Regression, servers [2]*session, t Test, dir string) (outcomes [2]outcome, err error) {
+// runOnBoth runs a test on both servers at the same time.
+func runOnBoth(ctx context.Context, suite install.Regression, servers [2]*session, t Test, dir string) (outcomes [2]outcome, err error) {
 	var errs [2]error
 	var running sync.WaitGroup
 	for i, s := range servers {
@@ -109,18 +110,18 @@ func (o outcome) text() string {
 	return output + "\n" + o.ended + "\n"
 }
 
-// parting shows the first line in which two texts differ.
-func parting(cluster, single string) string {
+// firstDifference describes the first line in which two texts differ.
+func firstDifference(cluster, single string) string {
 	a, b := strings.Split(cluster, "\n"), strings.Split(single, "\n")
 	for i := range a {
 		if i == len(b) || a[i] != b[i] {
-			return fmt.Sprintf("line %d: %q, not %q", i+1, cut(a, i), cut(b, i))
+			return fmt.Sprintf("line %d: %q, not %q", i+1, truncatedLine(a, i), truncatedLine(b, i))
 		}
 	}
-	return fmt.Sprintf("line %d: it ends, before %q", len(a), cut(b, len(a)))
+	return fmt.Sprintf("line %d: the output ends before %q", len(a), truncatedLine(b, len(a)))
 }
 
-func cut(lines []string, i int) string {
+func truncatedLine(lines []string, i int) string {
 	if i >= len(lines) {
 		return ""
 	}

@@ -14,7 +14,8 @@ var differences string
 //go:embed few.txt
 var few string
 
-// Few returns the names of quick tests from all fields of SQL. None differs.
+// Few returns the names of a sample of quick tests from all areas of SQL. None of them is known to
+// differ.
 func Few() []string { return strings.Fields(few) }
 
 // Known returns the tests that are known to differ, with their reasons.
@@ -35,8 +36,8 @@ func Known() map[string]string {
 	return known
 }
 
-// Judge returns what speaks against the results: tests that differ without a reason, and
-// reasons for tests that do not differ any more.
+// Judge returns the mismatches between the results and differences.txt: tests that differ but are
+// not listed, and listed tests that no longer differ.
 func Judge(results []Result) []string {
 	var faults []string
 	known := Known()
@@ -52,7 +53,7 @@ func Judge(results []Result) []string {
 	return faults
 }
 
-// Table counts the results by what became of them.
+// Table formats the number of results for each verdict and reason.
 func Table(results []Result) string {
 	known := Known()
 	counts := map[string]int{}

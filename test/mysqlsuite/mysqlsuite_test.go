@@ -51,8 +51,8 @@ func TestResultsAreReadBack(t *testing.T) {
 	}
 }
 
-// Whether a test can run on a server that runs already depends on what it includes, too.
-func TestTestsThatNeedMoreAreLeftOut(t *testing.T) {
+// Whether a test can run on an already running server also depends on the files that it includes.
+func TestSkipsTestsWithUnmetRequirements(t *testing.T) {
 	dir := t.TempDir()
 	for file, text := range map[string]string{
 		"t/plain.test":               "# SET GLOBAL x = 1\nSELECT 1;\n--source include/wait_condition.inc\n",
@@ -81,7 +81,8 @@ func TestTestsThatNeedMoreAreLeftOut(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	want := map[string]string{"main.plain": "", "main.includes": "needs a debug build", "main.own": "needs options of its own", "gis.dump": "runs programs beside the server"}
+	want := map[string]string{"main.plain": "", "main.includes": "needs a debug build",
+		"main.own": "needs options of its own", "gis.dump": "runs programs beside the server"}
 	for name, reason := range want {
 		if r, ok := got[name]; !ok || r != reason {
 			t.Errorf("%s: %q, not %q", name, r, reason)

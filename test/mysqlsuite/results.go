@@ -9,10 +9,10 @@ import (
 	"time"
 )
 
-// Verdict is what became of a test.
+// Verdict is the outcome of comparing a test on both servers.
 type Verdict string
 
-// The verdicts.
+// The possible verdicts: the outputs are equal, the outputs differ, or the test was skipped.
 const (
 	Same    Verdict = "same"
 	Differs Verdict = "differs"
@@ -24,16 +24,16 @@ type Result struct {
 	Test    string
 	Verdict Verdict
 	Took    time.Duration
-	// Reason says why it is left out, or where the outputs part.
+	// Reason explains why the test was skipped, or where the outputs first differ.
 	Reason string
 }
 
-// String is a line of a file of results.
+// String formats the result as a line of a results file.
 func (r Result) String() string {
 	return fmt.Sprintf("%s\t%s\t%v\t%s", r.Test, r.Verdict, r.Took.Round(time.Millisecond), r.Reason)
 }
 
-// ReadResults reads a file of results. One that does not exist has none.
+// ReadResults reads a results file. A missing file has no results.
 func ReadResults(file string) ([]Result, error) {
 	text, err := os.ReadFile(file)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -43,7 +43,7 @@ func ReadResults(file string) ([]Result, error) {
 	for line := range strings.Lines(string(text)) {
 		parts := strings.SplitN(strings.TrimSuffix(line, "\n"), "\t", 4)
 		if len(parts) != 4 {
-			return nil, fmt.Errorf("%s: %q is no result; remove it to run that test again", file, line)
+			return nil, fmt.Errorf("%s: %q is not a valid result; remove it to run that test again", file, line)
 		}
 		took, err := time.ParseDuration(parts[2])
 		if err != nil {

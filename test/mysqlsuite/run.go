@@ -14,20 +14,20 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
-// limit bounds a test. One that takes longer on the single server is left out.
-const limit = 3 * time.Minute
+// testTimeout bounds one test. A test that takes longer on the single server is skipped.
+const testTimeout = 3 * time.Minute
 
-// skipped is the exit status of mysqltest for a test that does not suit a server.
+// skipped is the exit status of mysqltest for a test whose requirements the server does not meet.
 const skipped = 62
 
-// outcome is what a client saw of a test.
+// outcome is the client's view of one run of a test.
 type outcome struct {
 	output string
-	ended  string // why it did not run to its end; empty if it did
-	skip   bool   // by a condition of its own
+	ended  string // why the test did not complete; empty if it did
+	skip   bool   // the test skipped itself
 }
 
-// run runs a test on a server, with a folder of its own for the files that it writes.
+// run runs a test on a server. dir is a private directory for the files that the test writes.
 func (s *session) run(ctx context.Context, suite install.Regression, t Test, dir string) (outcome, error) {
 	if err := s.clean(ctx); err != nil {
 		return outcome{}, fmt.Errorf("clean the %s: %w", s.Name, err)
@@ -37,9 +37,10 @@ func (s *session) run(ctx context.Context, suite install.Regression, t Test, dir
 			return outcome{}, err
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	ctx, cancel := context.WithTimeout(ctx, testTimeout)
 	defer cancel()
-	cmd := suite.Command(ctx, "--no-defaults", "--host=localhost", "--socket="+s.socket, "--port="+s.port, "--ssl-mode=REQUIRED", "--user=root", "--database=test",
+	cmd := suite.Command(ctx, "--no-defaults", "--host=localhost", "--socket="+s.socket,
+		"--port="+s.port, "--ssl-mode=REQUIRED", "--user=root", "--database=test",
 		"--default-character-set=utf8mb4", "--tmpdir="+dir+"/tmp", "--logdir="+dir+"/log", "--test-file="+t.file)
 	cmd.Env = append(os.Environ(), "LC_ALL=C", "TZ=UTC", "MYSQL_TEST_DIR="+suite.Dir, "MYSQLTEST_VARDIR="+dir, "MYSQL_TMP_DIR="+dir+"/tmp",
 		"MASTER_MYSOCK="+s.socket, "MASTER_MYPORT="+s.port, "MYSQLTEST_FILE="+t.file)
@@ -50,7 +51,7 @@ func (s *session) run(ctx context.Context, suite install.Regression, t Test, dir
 	var exit *exec.ExitError
 	switch {
 	case ctx.Err() != nil:
-		o.ended = fmt.Sprintf("takes more than %v", limit)
+		o.ended = fmt.Sprintf("takes more than %v", testTimeout)
 	case errors.As(err, &exit):
 		o.skip = exit.ExitCode() == skipped
 		o.ended = strings.TrimSpace(errs.String())

@@ -14,11 +14,11 @@ import (
 	"github.com/go-sql-driver/mysql"
 )
 
-// Server is what tests run on: a port of a cluster, or a single server.
+// Server is the target of the tests: a port of a cluster, or a single server.
 type Server struct {
 	Name string
-	// Addr, User and Password lead to an account that may do whatever a client may. Addr is a
-	// host with its port, or the path of a socket.
+	// Addr, User and Password identify an account with all privileges that a client can have. Addr
+	// is host:port or the path of a Unix socket.
 	Addr, User, Password string
 }
 
@@ -29,7 +29,7 @@ func (s Server) network() string {
 	return "tcp"
 }
 
-// session is a server while tests run on it.
+// session holds the connection and the listeners for a server while tests run on it.
 type session struct {
 	Server
 	db *sql.DB
@@ -39,8 +39,8 @@ type session struct {
 	relays       sync.WaitGroup
 }
 
-// open connects to a server and opens the account that tests log in with: root of localhost,
-// without a password.
+// open connects to a server and unlocks the account that tests log in with: root@localhost, without
+// a password.
 func (s Server) open(ctx context.Context, socket string) (*session, error) {
 	c := mysql.NewConfig()
 	c.User, c.Passwd, c.Net, c.Addr, c.TLSConfig = s.User, s.Password, s.network(), s.Addr, "preferred"
@@ -49,8 +49,8 @@ func (s Server) open(ctx context.Context, socket string) (*session, error) {
 		return nil, err
 	}
 	one := &session{Server: s, db: sql.OpenDB(connector), socket: socket}
-	for _, place := range [][2]string{{"unix", socket}, {"tcp", "127.0.0.1:0"}} {
-		l, err := net.Listen(place[0], place[1])
+	for _, endpoint := range [][2]string{{"unix", socket}, {"tcp", "127.0.0.1:0"}} {
+		l, err := net.Listen(endpoint[0], endpoint[1])
 		if err != nil {
 			one.close()
 			return nil, err
@@ -79,7 +79,7 @@ func (s *session) close() {
 	s.relays.Wait()
 }
 
-// relay connects the clients of tests with the server, until the listener is closed.
+// relay forwards the tests' connections to the server until the listener is closed.
 func (s *session) relay(l net.Listener) {
 	for {
 		client, err := l.Accept()
@@ -101,14 +101,15 @@ func (s *session) relay(l net.Listener) {
 	}
 }
 
-// clean removes what an earlier test has left, and makes the schemas that tests expect.
+// clean drops the schemas and accounts that an earlier test has left, and creates the schemas that
+// tests expect.
 func (s *session) clean(ctx context.Context) error {
-	left, err := s.texts(ctx, "SELECT CONCAT('DROP DATABASE `', REPLACE(schema_name, '`', '``'), '`') FROM information_schema.schemata"+
+	left, err := s.queryStrings(ctx, "SELECT CONCAT('DROP DATABASE `', REPLACE(schema_name, '`', '``'), '`') FROM information_schema.schemata"+
 		" WHERE schema_name NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema', 'mtr')")
 	if err != nil {
 		return err
 	}
-	accounts, err := s.texts(ctx, `SELECT CONCAT('DROP USER ', QUOTE(user), '@', QUOTE(host)) FROM mysql.user
+	accounts, err := s.queryStrings(ctx, `SELECT CONCAT('DROP USER ', QUOTE(user), '@', QUOTE(host)) FROM mysql.user
 		WHERE user NOT LIKE 'mysql.%' AND user NOT LIKE 'phxsql\_%' AND user <> 'root' AND user <> ?`, s.User)
 	if err != nil {
 		return err
@@ -124,8 +125,8 @@ func (s *session) clean(ctx context.Context) error {
 	return nil
 }
 
-func (s *session) texts(ctx context.Context, ask string, args ...any) (list []string, err error) {
-	rows, err := s.db.QueryContext(ctx, ask, args...)
+func (s *session) queryStrings(ctx context.Context, query string, args ...any) (list []string, err error) {
+	rows, err := s.db.QueryContext(ctx, query, args...)
 	if err != nil {
 		return nil, err
 	}

@@ -7,9 +7,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
-// StartSingle starts a server with default settings, and the options that are given, on a
-// port of the loopback and on the socket DIR.sock. Its user root has no password. end ends
-// what has been started, also after an error.
+// StartSingle starts a standalone server with default settings plus the given options, on a
+// loopback port and on the socket DIR.sock. Its root user has no password. end stops the server,
+// and is safe to call after an error.
 func StartSingle(ctx context.Context, engine install.Install, dir string, options ...string) (s Server, end func(), err error) {
 	server, err := mysqltest.Launch(ctx, mysqltest.Options{
 		Template: mysqltest.Template{Engine: engine}, Args: options, StockDefaults: true, Dir: dir, Socket: dir + ".sock", TCP: true,

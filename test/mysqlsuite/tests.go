@@ -19,8 +19,8 @@ type Test struct {
 	scripts *scripts
 }
 
-// Tests lists all tests of a suite that has been fetched, the shortest first: so a run that is
-// cut off has seen the most.
+// Tests lists all tests of a downloaded suite, shortest first, so that an interrupted run covers as
+// many as possible.
 func Tests(dir string) ([]Test, error) {
 	files, err := filepath.Glob(filepath.Join(dir, "t/*.test"))
 	if err != nil {
@@ -28,7 +28,7 @@ func Tests(dir string) ([]Test, error) {
 	}
 	more, err := filepath.Glob(filepath.Join(dir, "suite/*/t/*.test"))
 	if err != nil || len(files) == 0 {
-		return nil, fmt.Errorf("list tests in %s: none are there: %w", dir, err)
+		return nil, fmt.Errorf("list tests in %s: no tests found: %w", dir, err)
 	}
 	all := &scripts{dir: dir, read: map[string]script{}}
 	var tests []Test
@@ -47,29 +47,34 @@ func Tests(dir string) ([]Test, error) {
 	return tests, nil
 }
 
-type need struct {
+type requirement struct {
 	pattern *regexp.Regexp
 	reason  string
 }
 
-// needs are what tests say that they need, and a running server cannot give. They are looked
-// for in a test and in all that it includes.
-var needs = []need{
+// requirements are test prerequisites that an already running server cannot meet. Their patterns
+// are matched against a test and all files that it includes.
+var requirements = []requirement{
 	{regexp.MustCompile(`have_debug(_sync)?\.inc|debug_sync\s*=|(global|session)\s+debug\s*=`), "needs a debug build"},
-	{regexp.MustCompile(`(restart|start|shutdown|kill)_mysqld|expect_crash\.inc|force_restart\.inc|shutdown_server|(?m)^\s*(shutdown|restart)\s*;`), "restarts its server"},
-	{regexp.MustCompile(`include/(rpl|group_replication|ndb)[/_]|master-slave\.inc|(change|start|reset|stop) (replication|replica|master|slave|binary logs)|clone instance`), "sets up replication"},
+	{regexp.MustCompile(`(restart|start|shutdown|kill)_mysqld|expect_crash\.inc|force_restart\.inc|shutdown_server|(?m)^\s*(shutdown|restart)\s*;`),
+		"restarts its server"},
+	{regexp.MustCompile(`include/(rpl|group_replication|ndb)[/_]|master-slave\.inc|(change|start|reset|stop) (replication|replica|master|slave|binary logs)|clone instance`),
+		"sets up replication"},
 	{regexp.MustCompile(`have_\w*plugin\w*\.inc|have_\w*component\w*\.inc|install (plugin|component)|soname`), "installs plugins"},
 	{regexp.MustCompile(`engine\s*=?\s*'?(federated|ndb|ndbcluster)\b|have_ndb`), "uses another server"},
 	{regexp.MustCompile(`(?m)^\s*(--\s*)?(exec|execw|exec_in_background|system|perl)\b`), "runs programs beside the server"},
-	{regexp.MustCompile(`@@(global\.)?(datadir|innodb_data_home_dir|secure_file_priv|basedir|tmpdir)|mysqld_datadir|into (out|dump)file|load_file\s*\(|load (data|xml)( low_priority| concurrent)? infile|data directory|add datafile`), "uses files of the server's machine"},
-	{regexp.MustCompile(`set\s+(@@)?(global|persist|persist_only)\b|,\s*(@@)?(global|persist)[. ]\s*\w+\s*=|@@(global|persist|persist_only)\.\w+\s*:?=`), "changes options of the server"},
+	{regexp.MustCompile(`@@(global\.)?(datadir|innodb_data_home_dir|secure_file_priv|basedir|tmpdir)|mysqld_datadir|into (out|dump)file|load_file\s*\(|load (data|xml)( low_priority| concurrent)? infile|data directory|add datafile`),
+		"uses files of the server's machine"},
+	{regexp.MustCompile(`set\s+(@@)?(global|persist|persist_only)\b|,\s*(@@)?(global|persist)[. ]\s*\w+\s*=|@@(global|persist|persist_only)\.\w+\s*:?=`),
+		"changes options of the server"},
 	{regexp.MustCompile(`big_test\.inc`), "takes long by its own account"},
 }
 
-// options are files beside a test with which mysql-test-run starts a server of its own.
+// options are the suffixes of a test's companion files that make mysql-test-run start a dedicated
+// server.
 var options = []string{"-master.opt", "-slave.opt", "-client.opt", "-master.sh", "-slave.sh", ".cnf"}
 
-// LeftOut says why a test cannot run on a server that runs already; it is empty for others.
+// LeftOut returns the reason why a test cannot run on an already running server, or "" if it can.
 func (t Test) LeftOut() (string, error) {
 	for _, ending := range options {
 		if _, err := os.Stat(strings.TrimSuffix(t.file, ".test") + ending); err == nil {
@@ -77,21 +82,21 @@ func (t Test) LeftOut() (string, error) {
 		}
 	}
 	need, err := t.scripts.need(t.file, map[string]bool{})
-	if err != nil || need == len(needs) {
+	if err != nil || need == len(requirements) {
 		return "", err
 	}
-	return needs[need].reason, nil
+	return requirements[need].reason, nil
 }
 
-// scripts are the files of a suite that have been read.
+// scripts caches the parsed files of a suite.
 type scripts struct {
 	dir  string
 	read map[string]script
 }
 
-// script is what one file needs by itself, and the files that it includes.
+// script holds the first requirement of one file itself, and the files that it includes.
 type script struct {
-	need     int // index in needs, or their number
+	need     int // index in requirements, or len(requirements) if there is none
 	includes []string
 }
 
@@ -100,17 +105,17 @@ var (
 	comments = regexp.MustCompile(`(?m)^\s*#.*$`)
 )
 
-// onFailure are scripts that include others only when something has gone wrong.
+// onFailure are scripts that include other files only after a failure.
 var onFailure = []string{
 	"wait_condition.inc", "wait_condition_or_abort.inc", "wait_until_disconnected.inc", "wait_until_connected_again.inc", "assert.inc",
 	"disable_hypergraph.inc",
 }
 
-// need is the first need of a file and all that it includes. Files that only a variable
-// names are not seen.
+// need returns the index of the first requirement of a file and all files that it includes.
+// Includes whose name is in a variable are not followed.
 func (s *scripts) need(file string, seen map[string]bool) (int, error) {
 	if seen[file] {
-		return len(needs), nil
+		return len(requirements), nil
 	}
 	seen[file] = true
 	own, ok := s.read[file]
@@ -139,13 +144,13 @@ func (s *scripts) need(file string, seen map[string]bool) (int, error) {
 func (s *scripts) parse(file, text string) script {
 	text = comments.ReplaceAllString(text, "")
 	lower := strings.ToLower(text)
-	one := script{need: slices.IndexFunc(needs, func(n need) bool { return n.pattern.MatchString(lower) })}
+	one := script{need: slices.IndexFunc(requirements, func(n requirement) bool { return n.pattern.MatchString(lower) })}
 	if one.need < 0 {
-		one.need = len(needs)
+		one.need = len(requirements)
 	}
 	for _, m := range includes.FindAllStringSubmatch(text, -1) {
-		for _, place := range []string{s.dir, filepath.Dir(file)} {
-			f := filepath.Join(place, m[1])
+		for _, base := range []string{s.dir, filepath.Dir(file)} {
+			f := filepath.Join(base, m[1])
 			if _, err := os.Stat(f); err == nil {
 				one.includes = append(one.includes, f)
 				break
