@@ -17,7 +17,8 @@ import (
 	"github.com/go-sql-driver/mysql"
 )
 
-// goClient is a pool of go-sql-driver, as a process of its own like all the others.
+// goClient is a connection pool of go-sql-driver. Like the other clients, it runs as a separate
+// process.
 type goClient struct {
 	db            *sql.DB
 	name          string
@@ -66,15 +67,15 @@ func (c *goClient) worker(pause time.Duration) {
 		id := c.last.Add(1)
 		for again := true; again; {
 			err := c.work(context.Background(), id)
-			var told *mysql.MySQLError
-			again = errors.As(err, &told) && told.Number == errDeadlock
+			var serverErr *mysql.MySQLError
+			again = errors.As(err, &serverErr) && serverErr.Number == errDeadlock
 			switch {
 			case err == nil:
 				fmt.Println("done", id)
 			case again:
 				fmt.Println("again", id)
-			case told != nil:
-				fmt.Println("failed", id, told.Number, told.Message)
+			case serverErr != nil:
+				fmt.Println("failed", id, serverErr.Number, serverErr.Message)
 			default:
 				fmt.Println("failed", id, 0, err)
 			}
@@ -117,7 +118,7 @@ func (c *goClient) transaction(ctx context.Context, insert string, id int64) err
 	if err != nil {
 		return err
 	}
-	defer func() { _ = tx.Rollback() }() // nothing, after the commit
+	defer func() { _ = tx.Rollback() }() // a no-op after the commit
 	var got int64
 	if err := tx.QueryRowContext(ctx, "SELECT n FROM counters WHERE client = ?", c.name).Scan(&got); err != nil {
 		return err

@@ -1,21 +1,22 @@
-// Command drivers runs pools of the drivers that applications use on a cluster whose master changes,
-// and holds what they were told against the rows that are there.
+// Command drivers runs connection pools of common application drivers against a cluster whose
+// master changes, and checks their results against the stored rows.
 //
 //	go run ./test/drivers [-only WORD] [-switchovers N] [-kills N]
 //
-// Each driver has a client of its own, with and without TLS. They are alike: until the file RUN is
-// gone, some workers take the next number, do what belongs to it, and print what became of it.
+// Each driver has its own client program, which runs with and without TLS. All clients work the
+// same way: until the file RUN is removed, workers take the next operation ID, run its operation,
+// and print the result.
 //
-//	number % 5   what                                                      a driver's way
-//	0            inserts a row                                             a statement with its values
-//	1            inserts a row                                             a prepared statement, where it has them
-//	2            reads, and inserts two rows                               a transaction
-//	3            adds one to the client's counter                          a single statement
-//	4            reads the counter, which nobody may see as it was before  a prepared statement
+//	ID % 5   operation                                   driver feature
+//	0        inserts a row                               a statement with literal values
+//	1        inserts a row                               a prepared statement, if supported
+//	2        reads, and inserts two rows                 a transaction
+//	3        increments the client's counter             a single statement
+//	4        reads the counter, which must not be stale  a prepared statement
 //
-//	done N             it was acknowledged
-//	again N            error 1213: the same number is tried again
-//	failed N CODE ...  another error; the next number follows
+//	done N             the operation was acknowledged
+//	again N            error 1213: the same operation is retried
+//	failed N CODE ...  another error; the worker continues with the next ID
 package main
 
 import (
@@ -34,10 +35,10 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/drill"
 )
 
-// errDeadlock is how clients are told that their transaction is gone.
+// errDeadlock is the error that tells a client that its transaction was rolled back.
 const errDeadlock = 1213
 
-var errWrong = errors.New("clients have noticed, or were told what is not true")
+var errViolation = errors.New("clients saw unexpected errors or received false results")
 
 type options struct {
 	only               string
@@ -58,7 +59,7 @@ func main() {
 	flag.IntVar(&opt.switchovers, "switchovers", 100, "planned switchovers")
 	flag.IntVar(&opt.kills, "kills", 20, "kills of the master")
 	flag.IntVar(&opt.workers, "workers", 2, "workers of each client")
-	flag.IntVar(&opt.pause, "pause", 100, "milliseconds that a worker waits after each number")
+	flag.IntVar(&opt.pause, "pause", 100, "milliseconds that a worker waits after each operation")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
@@ -90,8 +91,10 @@ func run(ctx context.Context, opt options) (err error) {
 	if out, err := exec.CommandContext(ctx, "go", "build", "-o", program, "github.com/phxsql/phxsql/cmd/phxsql").CombinedOutput(); err != nil {
 		return fmt.Errorf("build phxsql: %w: %s", err, out)
 	}
-	// A lease that does not end for want of a processor: all clients share this machine.
-	c, err := drill.New(drill.Options{Dir: filepath.Join(dir, "c"), Program: program, Nodes: 3, Extra: "[consensus]\nlease = \"3s\"\n[logging]\nlevel = \"debug\"\n"})
+	// Use a lease that does not expire under CPU contention, because all clients share this
+	// machine.
+	c, err := drill.New(drill.Options{Dir: filepath.Join(dir, "c"), Program: program,
+		Nodes: 3, Extra: "[consensus]\nlease = \"3s\"\n[logging]\nlevel = \"debug\"\n"})
 	if err != nil {
 		return err
 	}
@@ -105,11 +108,11 @@ func run(ctx context.Context, opt options) (err error) {
 		return err
 	}
 	b := &bench{options: opt, cluster: c, dir: dir, programs: programs}
-	wrong := b.phase(ctx, "switchover", opt.switchovers, c.Nodes, b.switchOver)
-	if wrong != nil && !errors.Is(wrong, errWrong) {
-		return wrong
+	violation := b.phase(ctx, "switchover", opt.switchovers, c.Nodes, b.switchOver)
+	if violation != nil && !errors.Is(violation, errViolation) {
+		return violation
 	}
-	return errors.Join(wrong, b.phase(ctx, "kill", opt.kills, c.Nodes[:1], b.kill))
+	return errors.Join(violation, b.phase(ctx, "kill", opt.kills, c.Nodes[:1], b.kill))
 }
 
 // bench is a cluster with clients.
@@ -117,11 +120,11 @@ type bench struct {
 	options
 	cluster       *drill.Cluster
 	dir, programs string
-	clients       int // how many were started
+	clients       int // the number of clients started so far
 }
 
-// phase does something to the master again and again, under the load of all clients at the ports of
-// some nodes, and judges what they were told.
+// phase repeatedly runs a switchover or a kill while all clients use the ports of the given nodes,
+// and then verifies their results.
 func (b *bench) phase(ctx context.Context, name string, times int, at drill.Nodes, do func(context.Context) error) error {
 	if times == 0 {
 		return nil
@@ -143,7 +146,7 @@ func (b *bench) phase(ctx context.Context, name string, times int, at drill.Node
 			if err != nil {
 				return err
 			}
-			if err := busy(ctx, []*pool{p}); err != nil { // one after another: some need much to begin
+			if err := awaitProgress(ctx, []*pool{p}); err != nil { // start them one at a time, because some need many resources to start
 				return err
 			}
 			pools = append(pools, p)
@@ -151,21 +154,21 @@ func (b *bench) phase(ctx context.Context, name string, times int, at drill.Node
 	}
 	began := time.Now()
 	for i := range times {
-		if err := busy(ctx, pools); err != nil {
+		if err := awaitProgress(ctx, pools); err != nil {
 			sessions, _ := b.cluster.Run(ctx, "sessions")
-			return fmt.Errorf("after %d times: %w\n%s", i, err, sessions)
+			return fmt.Errorf("after %d rounds: %w\n%s", i, err, sessions)
 		}
-		time.Sleep(rand.N(200 * time.Millisecond)) // so that it meets them at any moment
+		time.Sleep(rand.N(200 * time.Millisecond)) // hit the clients at a random point
 		if err := do(ctx); err != nil {
 			return fmt.Errorf("%s %d: %w", name, i+1, err)
 		}
 	}
-	if err := busy(ctx, pools); err != nil {
+	if err := awaitProgress(ctx, pools); err != nil {
 		return err
 	}
 	os.Remove(running)
 	fmt.Printf("%d times: %s, in %v\n", times, name, time.Since(began).Round(time.Second))
-	return b.judge(ctx, pools, name == "kill")
+	return b.verify(ctx, pools, name == "kill")
 }
 
 // switchOver makes another node the master.
@@ -181,7 +184,7 @@ func (b *bench) switchOver(ctx context.Context) error {
 	return b.cluster.WaitRoles(ctx)
 }
 
-// kill kills the master. It is never the node that the clients are connected to.
+// kill kills the master. If the clients are connected to that node, it switches over first.
 func (b *bench) kill(ctx context.Context) error {
 	if err := b.cluster.WaitServing(ctx); err != nil {
 		return err

@@ -18,7 +18,7 @@ var clients embed.FS
 // driver is a driver and the program that uses it.
 type driver struct {
 	name    string
-	program []string // {dir} is the folder of the clients, {self} this program
+	program []string // {dir} is the directory of the clients, {self} this program
 	env     []string
 }
 
@@ -32,15 +32,16 @@ var drivers = []driver{
 	{"mysqlclient", []string{"/usr/bin/python3", "{dir}/python.py"}, []string{"DRIVER=MySQLdb"}},
 	{"mysqli", []string{"php", "{dir}/mysqli.php"}, nil},
 	{"pdo", []string{"php", "{dir}/pdo.php"}, nil},
-	{"mariadb-java", []string{"java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", "{dir}:" + java + "mariadb-java-client.jar:" + java + "HikariCP.jar:" + java + "slf4j-api.jar", "Jdbc"}, nil},
+	{"mariadb-java", []string{"java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp",
+		"{dir}:" + java + "mariadb-java-client.jar:" + java + "HikariCP.jar:" + java + "slf4j-api.jar", "Jdbc"}, nil},
 }
 
-// modules are the releases from npm.
+// modules are the npm packages that the clients need.
 var modules = []string{"mysql2@3.27.0", "mariadb@3.5.5"}
 
 const howToInstall = "apt-get install nodejs npm php-cli php-mysql python3-pymysql python3-mysqldb libmariadb-java libhikaricp-java default-jdk-headless"
 
-// prepare checks that everything is there that the clients need, and puts them into a folder.
+// prepare checks that the clients' dependencies are installed, and builds the clients in dir.
 func prepare(ctx context.Context, dir string) error {
 	var missing []string
 	for _, test := range [][]string{
@@ -76,7 +77,7 @@ func prepare(ctx context.Context, dir string) error {
 	return nil
 }
 
-// command is the client's process. It ends by itself after an hour.
+// command returns the command that runs the client, with a timeout of one hour.
 func (d driver) command(ctx context.Context, dir string, env []string) (*exec.Cmd, error) {
 	self, err := os.Executable()
 	if err != nil {

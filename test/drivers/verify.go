@@ -19,20 +19,20 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/drill"
 )
 
-// pool is a running client and what it was told.
+// pool is a running client process, with the results that it has reported.
 type pool struct {
 	name   string
-	client string // its number in the tables
+	client string // its client ID in the tables
 	cmd    *exec.Cmd
-	errs   string // the file with its messages
+	errs   string // the file that receives its standard error
 	ended  chan struct{}
-	result error // when it has ended
+	result error // valid once ended is closed
 
 	mu     sync.Mutex
 	done   map[int64]bool
 	again  int
 	failed []failure
-	fresh  int // numbers done since somebody has looked
+	recent int // operations acknowledged since awaitProgress last reset the count
 }
 
 // failure is an error that a driver has reported.
@@ -42,7 +42,7 @@ type failure struct {
 	text string
 }
 
-// outcome is what a client knows of a statement.
+// outcome is the result of a statement, as far as the client knows it.
 type outcome string
 
 const (
@@ -100,13 +100,13 @@ func (b *bench) start(ctx context.Context, d driver, tls bool, phase string, at 
 	}
 	go func() {
 		defer close(p.ended)
-		p.result = errors.Join(p.listen(out), p.cmd.Wait())
+		p.result = errors.Join(p.readResults(out), p.cmd.Wait())
 	}()
 	return p, nil
 }
 
-// listen takes what the client prints.
-func (p *pool) listen(out io.Reader) error {
+// readResults parses the client's output.
+func (p *pool) readResults(out io.Reader) error {
 	lines := bufio.NewScanner(out)
 	for lines.Scan() {
 		word, rest, _ := strings.Cut(lines.Text(), " ")
@@ -119,7 +119,7 @@ func (p *pool) listen(out io.Reader) error {
 		switch word {
 		case "done":
 			p.done[id] = true
-			p.fresh++
+			p.recent++
 		case "again":
 			p.again++
 			fmt.Printf("%s %s: number %d is tried again\n", time.Now().Format(time.TimeOnly), p.name, id)
@@ -127,61 +127,62 @@ func (p *pool) listen(out io.Reader) error {
 			code, text, _ := strings.Cut(rest, " ")
 			n, _ := strconv.Atoi(code) // drivers have errors without a number
 			p.failed = append(p.failed, failure{id, n, text})
-			fmt.Printf("%s %s: number %d: error %s\n", time.Now().Format(time.TimeOnly), p.name, id, rest)
+			fmt.Printf("%s %s: operation %d: error %s\n", time.Now().Format(time.TimeOnly), p.name, id, rest)
 		}
 		p.mu.Unlock()
 	}
 	return lines.Err()
 }
 
-// busy waits until each client has done something of each kind.
-func busy(ctx context.Context, pools []*pool) error {
+// awaitProgress waits until each client has completed five more operations, which is the number of
+// operation types.
+func awaitProgress(ctx context.Context, pools []*pool) error {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
 	defer cancel()
 	for _, p := range pools {
 		p.mu.Lock()
-		p.fresh = 0
+		p.recent = 0
 		p.mu.Unlock()
 	}
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
 	for _, p := range pools {
-		for !p.busy() {
+		for !p.hasProgressed() {
 			select {
 			case <-tick.C:
 			case <-p.ended:
-				return p.broken()
+				return p.exitError()
 			case <-ctx.Done():
 				p.mu.Lock()
 				defer p.mu.Unlock()
-				return fmt.Errorf("%s does nothing any more; its errors: %v", p.name, p.failed)
+				return fmt.Errorf("%s makes no progress; its errors: %v", p.name, p.failed)
 			}
 		}
 	}
 	return nil
 }
 
-func (p *pool) busy() bool {
+func (p *pool) hasProgressed() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.fresh >= 5
+	return p.recent >= 5
 }
 
-// broken tells how a client has ended that should not have.
-func (p *pool) broken() error {
+// exitError describes the unexpected exit of a client.
+func (p *pool) exitError() error {
 	text, _ := os.ReadFile(p.errs)
 	return fmt.Errorf("%s has ended: %w\n%s", p.name, p.result, text)
 }
 
-// judge waits for the clients' ends, and holds what they were told against the rows. Only after kills
-// may they have been told of errors, if these say what has become of the statement.
-func (b *bench) judge(ctx context.Context, pools []*pool, killed bool) error {
+// verify waits for the clients to exit, and checks their results against the stored rows. Errors
+// are allowed only after kills, and only if they state the outcome of the statement.
+func (b *bench) verify(ctx context.Context, pools []*pool, killed bool) error {
 	db, err := b.cluster.Open(b.cluster.Nodes[0].RW, "drivers")
 	if err != nil {
 		return err
 	}
 	defer db.Close()
-	var wrong []string
+	var violations []string
 	fmt.Printf("%-28s %9s %9s %9s %9s\n", "", "done", "repeated", "known", "unknown")
 	for _, p := range pools {
 		select {
@@ -192,9 +193,9 @@ func (b *bench) judge(ctx context.Context, pools []*pool, killed bool) error {
 			return ctx.Err()
 		}
 		if p.result != nil {
-			return p.broken()
+			return p.exitError()
 		}
-		there, err := p.rows(ctx, db)
+		stored, err := p.rows(ctx, db)
 		if err != nil {
 			return err
 		}
@@ -204,65 +205,66 @@ func (b *bench) judge(ctx context.Context, pools []*pool, killed bool) error {
 				open++
 			}
 			if !killed || f.outcome() == unknown {
-				wrong = append(wrong, fmt.Sprintf("%s: number %d: error %d: %s", p.name, f.id, f.code, f.text))
+				violations = append(violations, fmt.Sprintf("%s: operation %d: error %d: %s", p.name, f.id, f.code, f.text))
 			}
 		}
 		if !killed && p.again > 0 {
-			wrong = append(wrong, fmt.Sprintf("%s: error %d, %d times", p.name, errDeadlock, p.again))
+			violations = append(violations, fmt.Sprintf("%s: error %d, %d times", p.name, errDeadlock, p.again))
 		}
 		fmt.Printf("%-28s %9d %9d %9d %9d\n", p.name, len(p.done), p.again, len(p.failed)-open, open)
-		for _, w := range p.judge(there) {
-			wrong = append(wrong, p.name+": "+w)
+		for _, w := range p.verify(stored) {
+			violations = append(violations, p.name+": "+w)
 		}
 	}
-	if len(wrong) > 0 {
-		return fmt.Errorf("%w:\n%s", errWrong, strings.Join(wrong, "\n"))
+	if len(violations) > 0 {
+		return fmt.Errorf("%w:\n%s", errViolation, strings.Join(violations, "\n"))
 	}
 	return nil
 }
 
-// rows are the parts that are there of each number. Under 0 stands the client's counter.
+// rows returns the stored parts for each operation ID. Key 0 holds the client's counter.
 func (p *pool) rows(ctx context.Context, db *sql.DB) (map[int64]string, error) {
-	rows, err := db.QueryContext(ctx, "SELECT id, GROUP_CONCAT(part ORDER BY part) FROM entries WHERE client = ? GROUP BY id UNION ALL SELECT 0, n FROM counters WHERE client = ?", p.client, p.client)
+	rows, err := db.QueryContext(ctx,
+		"SELECT id, GROUP_CONCAT(part ORDER BY part) FROM entries WHERE client = ? GROUP BY id UNION ALL SELECT 0, n FROM counters WHERE client = ?", p.client, p.client)
 	if err != nil {
 		return nil, err
 	}
 	defer rows.Close()
-	there := map[int64]string{}
+	stored := map[int64]string{}
 	for rows.Next() {
 		var id int64
 		var parts string
 		if err := rows.Scan(&id, &parts); err != nil {
 			return nil, err
 		}
-		there[id] = parts
+		stored[id] = parts
 	}
-	return there, rows.Err()
+	return stored, rows.Err()
 }
 
-// judge returns what is not there as the client was told.
-func (p *pool) judge(there map[int64]string) (wrong []string) {
-	whole := []string{"1", "1", "1,2", "", ""}
+// verify returns the mismatches between the stored rows and the client's results.
+func (p *pool) verify(stored map[int64]string) (violations []string) {
+	expectedParts := []string{"1", "1", "1,2", "", ""}
 	counted, maybe := 0, 0
-	hold := func(id int64, o outcome) {
-		counts, parts, want := id%5 == 3, there[id], whole[id%5]
+	check := func(id int64, o outcome) {
+		counts, parts, want := id%5 == 3, stored[id], expectedParts[id%5]
 		switch {
 		case counts && o == done:
 			counted++
 		case counts && o == unknown:
 			maybe++
 		case o == done && parts != want, o == notDone && parts != "", o == unknown && parts != "" && parts != want:
-			wrong = append(wrong, fmt.Sprintf("number %d is said to be %s, and there are the parts %q of it, of %q", id, o, parts, want))
+			violations = append(violations, fmt.Sprintf("number %d is said to be %s, and there are the parts %q of it, of %q", id, o, parts, want))
 		}
 	}
 	for id := range p.done {
-		hold(id, done)
+		check(id, done)
 	}
 	for _, f := range p.failed {
-		hold(f.id, f.outcome())
+		check(f.id, f.outcome())
 	}
-	if n, err := strconv.Atoi(there[0]); err != nil || n < counted || n > counted+maybe {
-		wrong = append(wrong, fmt.Sprintf("the counter is %s, want %d, and up to %d more", there[0], counted, maybe))
+	if n, err := strconv.Atoi(stored[0]); err != nil || n < counted || n > counted+maybe {
+		violations = append(violations, fmt.Sprintf("the counter is %s, want %d, and up to %d more", stored[0], counted, maybe))
 	}
-	return wrong
+	return violations
 }
