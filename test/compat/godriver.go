@@ -12,15 +12,15 @@ import (
 	"os/exec"
 )
 
-// outside are tests that dial an address on the internet.
-const outside = "^TestConnectorReturnsTimeout$"
+// internetTests matches the tests that dial an address on the internet.
+const internetTests = "^TestConnectorReturnsTimeout$"
 
-// goDriver runs the tests of the driver that this module uses itself, in its version.
+// goDriver runs the test suite of go-sql-driver, in the version that this module uses.
 func goDriver(ctx context.Context, _ string, t target) (map[string]string, error) {
-	if err := ask(ctx, t, "CREATE DATABASE IF NOT EXISTS gotest"); err != nil {
+	if err := execAll(ctx, t, "CREATE DATABASE IF NOT EXISTS gotest"); err != nil {
 		return nil, err
 	}
-	cmd := exec.CommandContext(ctx, "go", "test", "-count=1", "-json", "-skip", outside, "github.com/go-sql-driver/mysql")
+	cmd := exec.CommandContext(ctx, "go", "test", "-count=1", "-json", "-skip", internetTests, "github.com/go-sql-driver/mysql")
 	cmd.Env = append(os.Environ(), "MYSQL_TEST_USER="+t.user, "MYSQL_TEST_PASS="+t.password, "MYSQL_TEST_ADDR="+net.JoinHostPort(t.host, t.port))
 	out, err := cmd.Output()
 	var failed *exec.ExitError

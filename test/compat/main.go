@@ -1,6 +1,6 @@
-// Command compat runs programs of other people on a cluster, through the port of a follower,
-// and on a single server of the same engine with default settings, and prints where the
-// results differ. It exits with 1 if they do.
+// Command compat runs third-party programs against a cluster, through the port of a follower, and
+// against a single server of the same MySQL release with default settings. It prints the results
+// that differ, and exits with 1 if there are any.
 //
 //	go run ./test/compat [-only WORD]
 package main
@@ -18,7 +18,7 @@ import (
 	"time"
 )
 
-// suite runs something on a target. It returns a result for each of its parts.
+// suite runs a program against a target, and returns a result for each of its checks.
 type suite struct {
 	name string
 	run  func(ctx context.Context, dir string, t target) (map[string]string, error)
@@ -28,20 +28,20 @@ var suites = []suite{
 	{"go-sql-driver/mysql, its own tests", goDriver},
 	{"mysql2, as applications use it", mysql2},
 	{"WordPress, installed and used", wordPress},
-	{"readers of the binary log, their statements", readerAsks},
+	{"readers of the binary log, their statements", readerQueries},
 	{"readers of the binary log, @vlasky/zongji", zongji},
 	{"readers of the binary log, go-mysql's canal", canal},
 }
 
-// expected are differences with a reason that users can accept, by the part's name up to a
-// slash.
+// expected lists the acceptable differences with their reasons. The key is the name of the check,
+// up to the first slash.
 var expected = map[string]string{
 	"TestLoadData": "LOAD DATA LOCAL is allowed in a cluster, since its servers read no files",
 	"TestTLS":      "it asks the server for the cipher, but TLS ends at the node",
 }
 
-// limit bounds a whole run.
-const limit = 20 * time.Minute
+// runTimeout bounds a whole run.
+const runTimeout = 20 * time.Minute
 
 var errDiffer = errors.New("a cluster does not behave like a single server")
 
@@ -50,7 +50,7 @@ func main() {
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	ctx, cancel := context.WithTimeout(ctx, runTimeout)
 	defer cancel()
 	if err := run(ctx, *only); err != nil {
 		fmt.Fprintln(os.Stderr, "compat:", err)
@@ -92,7 +92,7 @@ func run(ctx context.Context, only string) error {
 	return nil
 }
 
-// compare prints what differs, and reports whether anything does without a reason.
+// compare prints the differences, and reports whether any of them is unexpected.
 func compare(cluster, single map[string]string) bool {
 	parts := maps.Clone(cluster)
 	maps.Copy(parts, single)
@@ -115,7 +115,7 @@ func compare(cluster, single map[string]string) bool {
 	return unexpected
 }
 
-// tally counts the parts with a result.
+// tally counts the checks with the given result.
 func tally(results map[string]string, of string) int {
 	n := 0
 	for _, r := range results {

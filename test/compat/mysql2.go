@@ -12,16 +12,16 @@ import (
 //go:embed mysql2.mjs
 var mysql2Script []byte
 
-// mysql2Version is the release of the package that is used. Its tests are not in it.
+// mysql2Version is the npm package to test. It does not include its own tests.
 const mysql2Version = "mysql2@3.11.5"
 
-// mysql2 uses the most common driver of Node.js.
+// mysql2 exercises the most common MySQL driver for Node.js.
 func mysql2(ctx context.Context, dir string, t target) (map[string]string, error) {
 	modules, err := npmInstall(ctx, dir, "mysql2", mysql2Version)
 	if err != nil {
 		return nil, err
 	}
-	if err := ask(ctx, t, "CREATE DATABASE node"); err != nil {
+	if err := execAll(ctx, t, "CREATE DATABASE node"); err != nil {
 		return nil, err
 	}
 	script := filepath.Join(dir, "mysql2.mjs")
@@ -30,10 +30,10 @@ func mysql2(ctx context.Context, dir string, t target) (map[string]string, error
 	}
 	cmd := exec.CommandContext(ctx, "node", script)
 	cmd.Env = append(os.Environ(), "MYSQL2="+modules, "DB_HOST="+t.host, "DB_PORT="+t.port, "DB_USER="+t.user, "DB_PASSWORD="+t.password, "DB_NAME=node")
-	return parts(cmd)
+	return collectResults(cmd)
 }
 
-// npmInstall installs a package into a folder of its own, once.
+// npmInstall installs a package into its own directory, unless it is already installed.
 func npmInstall(ctx context.Context, dir, name, version string) (modules string, err error) {
 	modules = filepath.Join(dir, name)
 	if _, err := os.Stat(modules); err == nil {

@@ -15,25 +15,28 @@ import (
 	"github.com/go-sql-driver/mysql"
 )
 
-// Programs that read the binary log ask much before they do. readerStatements are what some of them
-// send, in the order of a start with a copy of the tables.
+// readerStatements are the statements that some binary log readers send before they start to read,
+// in the order of a start with an initial snapshot.
 var readerStatements = map[string][]string{
 	"Debezium": {
 		"SHOW GRANTS FOR CURRENT_USER", "SHOW VARIABLES", "SHOW VARIABLES WHERE Variable_name IN ('character_set_server','collation_server')",
 		"SHOW SESSION STATUS LIKE 'Ssl_version'", "SHOW GLOBAL VARIABLES LIKE 'binlog_format'", "SHOW GLOBAL VARIABLES LIKE 'binlog_row_image'",
 		"SHOW GLOBAL VARIABLES LIKE 'GTID_MODE'", "SELECT @@global.gtid_purged", "SELECT GTID_SUBTRACT('', '')", "SHOW BINARY LOGS",
-		"SET SESSION lock_wait_timeout=10", "FLUSH TABLES WITH READ LOCK", "START TRANSACTION WITH CONSISTENT SNAPSHOT", "SHOW BINARY LOG STATUS", "SHOW DATABASES",
+		"SET SESSION lock_wait_timeout=10", "FLUSH TABLES WITH READ LOCK",
+		"START TRANSACTION WITH CONSISTENT SNAPSHOT", "SHOW BINARY LOG STATUS", "SHOW DATABASES",
 		"SHOW FULL TABLES IN `readers` where Table_Type = 'BASE TABLE'", "SHOW CREATE TABLE `readers`.`statements`", "UNLOCK TABLES",
 		"SHOW TABLE STATUS IN readers LIKE 'statements'", "SELECT * FROM `readers`.`statements`", "COMMIT",
 		"SELECT schema_name, default_character_set_name, default_collation_name FROM information_schema.schemata",
 	},
 	"Canal": {
-		"set wait_timeout=9999999", "set net_write_timeout=7200", "set net_read_timeout=7200", "set names 'binary'", "set @master_binlog_checksum= @@global.binlog_checksum",
+		"set wait_timeout=9999999", "set net_write_timeout=7200", "set net_read_timeout=7200",
+		"set names 'binary'", "set @master_binlog_checksum= @@global.binlog_checksum",
 		"set @slave_uuid=uuid()", "SET @mariadb_slave_capability='4'", "SET @master_heartbeat_period=15000000000", "select @@global.binlog_checksum",
 		"show variables like 'binlog_format'", "show variables like 'binlog_row_image'", "show binlog events limit 1",
 	},
 	"Maxwell": {
-		"SHOW VARIABLES LIKE 'server_id'", "SHOW VARIABLES LIKE 'log_bin'", "SHOW VARIABLES LIKE 'lower_case_table_names'", "SHOW BINARY LOG STATUS", "select @@server_id",
+		"SHOW VARIABLES LIKE 'server_id'", "SHOW VARIABLES LIKE 'log_bin'",
+		"SHOW VARIABLES LIKE 'lower_case_table_names'", "SHOW BINARY LOG STATUS", "select @@server_id",
 		"set @master_heartbeat_period=5000000000",
 	},
 	"gh-ost": {
@@ -42,18 +45,19 @@ var readerStatements = map[string][]string{
 	},
 }
 
-// prepareReaders makes the schema and the account that the readers have.
+// prepareReaders creates the schema and the account that the readers use.
 func prepareReaders(ctx context.Context, t target) (target, error) {
 	table := "(a INT PRIMARY KEY, b VARCHAR(20), c DOUBLE, d DATETIME, e SET('a', 'b'), f JSON)"
-	err := ask(ctx, t, "DROP DATABASE IF EXISTS readers", "CREATE DATABASE readers", "CREATE TABLE readers.statements "+table, "CREATE TABLE readers.canal "+table,
+	err := execAll(ctx, t, "DROP DATABASE IF EXISTS readers", "CREATE DATABASE readers",
+		"CREATE TABLE readers.statements "+table, "CREATE TABLE readers.canal "+table,
 		"CREATE TABLE readers.zongji "+table, "CREATE USER IF NOT EXISTS reader IDENTIFIED BY 'reads-1'",
 		"GRANT SELECT, RELOAD, SHOW DATABASES, REPLICATION SLAVE, REPLICATION CLIENT, LOCK TABLES ON *.* TO reader", "GRANT ALL ON readers.* TO reader")
 	t.user, t.password = "reader", "reads-1"
 	return t, err
 }
 
-// readerAsks sends the statements, and returns the columns of each answer.
-func readerAsks(ctx context.Context, _ string, t target) (map[string]string, error) {
+// readerQueries runs readerStatements, and returns the column names of each result.
+func readerQueries(ctx context.Context, _ string, t target) (map[string]string, error) {
 	t, err := prepareReaders(ctx, t)
 	if err != nil {
 		return nil, err
@@ -75,7 +79,8 @@ func readerAsks(ctx context.Context, _ string, t target) (map[string]string, err
 	return results, nil
 }
 
-// columnsOf is what a statement answers, without what stands in the rows: that is another server's.
+// columnsOf returns the column names of a statement's result, or its error. It ignores the rows,
+// which differ between servers.
 func columnsOf(ctx context.Context, db *sql.DB, q string) string {
 	rows, err := db.QueryContext(ctx, q)
 	if err != nil {
@@ -103,11 +108,11 @@ func canal(ctx context.Context, dir string, t target) (map[string]string, error)
 	}
 	program := filepath.Join(dir, "canal")
 	if out, err := exec.CommandContext(ctx, "go", "-C", "test/canal", "build", "-o", program, ".").CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("build it: %w: %s", err, out)
+		return nil, fmt.Errorf("build canal: %w: %s", err, out)
 	}
 	cmd := exec.CommandContext(ctx, program)
 	cmd.Env = append(os.Environ(), "DB_ADDR="+net.JoinHostPort(t.host, t.port), "DB_USER="+t.user, "DB_PASSWORD="+t.password)
-	return parts(cmd)
+	return collectResults(cmd)
 }
 
 //go:embed zongji.mjs
@@ -115,7 +120,7 @@ var zongjiScript []byte
 
 const zongjiVersion = "@vlasky/zongji@0.9.0"
 
-// zongji reads with the package of Node.js for that.
+// zongji reads the binary log with the Node.js package of that name.
 func zongji(ctx context.Context, dir string, t target) (map[string]string, error) {
 	t, err := prepareReaders(ctx, t)
 	if err != nil {
@@ -131,5 +136,5 @@ func zongji(ctx context.Context, dir string, t target) (map[string]string, error
 	}
 	cmd := exec.CommandContext(ctx, "node", script)
 	cmd.Env = append(os.Environ(), "ZONGJI="+modules, "DB_HOST="+t.host, "DB_PORT="+t.port, "DB_USER="+t.user, "DB_PASSWORD="+t.password)
-	return parts(cmd)
+	return collectResults(cmd)
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/phxsql/phxsql/test/mysqlsuite"
 )
 
-// startServers starts a cluster and a single server. end ends what has been started.
+// startServers starts a cluster and a single server. end stops whichever of them has started.
 func startServers(ctx context.Context, dir string) (both []target, end func(), err error) {
 	end = func() {}
 	program := filepath.Join(dir, "phxsql")

@@ -12,7 +12,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 )
 
-// target is a server that programs are run on.
+// target is a server that programs run against.
 type target struct {
 	name, host, port, user, password string
 }
@@ -27,8 +27,8 @@ func open(t target) (*sql.DB, error) {
 	return sql.OpenDB(connector), nil
 }
 
-// ask executes statements on a target.
-func ask(ctx context.Context, t target, statements ...string) error {
+// execAll executes statements on a target.
+func execAll(ctx context.Context, t target, statements ...string) error {
 	db, err := open(t)
 	if err != nil {
 		return err
@@ -42,8 +42,8 @@ func ask(ctx context.Context, t target, statements ...string) error {
 	return nil
 }
 
-// parts runs a program that prints a part and its result on each line.
-func parts(cmd *exec.Cmd) (map[string]string, error) {
+// collectResults runs a program that prints one check and its result per line, separated by a tab.
+func collectResults(cmd *exec.Cmd) (map[string]string, error) {
 	var errs bytes.Buffer
 	cmd.Stderr = &errs
 	out, err := cmd.Output()

@@ -12,13 +12,15 @@ import (
 //go:embed wordpress.php
 var wordPressScript []byte
 
-// wordPress installs a site, and uses it. PHP and WordPress are unpacked, not installed.
+// wordPress installs a site and exercises it. PHP and WordPress are only unpacked, not installed on
+// the machine.
 func wordPress(ctx context.Context, dir string, t target) (map[string]string, error) {
 	tree, err := php.Unpack(ctx, filepath.Join(dir, "wordpress"), "wordpress")
 	if err != nil {
 		return nil, err
 	}
-	if err := ask(ctx, t, "CREATE DATABASE wordpress", "CREATE USER wp IDENTIFIED BY 'wp-secret'", "GRANT ALL PRIVILEGES ON wordpress.* TO wp"); err != nil {
+	if err := execAll(ctx, t, "CREATE DATABASE wordpress", "CREATE USER wp IDENTIFIED BY 'wp-secret'",
+		"GRANT ALL PRIVILEGES ON wordpress.* TO wp"); err != nil {
 		return nil, err
 	}
 	script := filepath.Join(dir, "wordpress.php")
@@ -28,5 +30,5 @@ func wordPress(ctx context.Context, dir string, t target) (map[string]string, er
 	cmd := tree.Command(ctx, script)
 	cmd.Env = append(cmd.Env, "WORDPRESS="+tree.Root+"/usr/share/wordpress",
 		"DB_NAME=wordpress", "DB_USER=wp", "DB_PASSWORD=wp-secret", "DB_HOST="+t.host+":"+t.port)
-	return parts(cmd)
+	return collectResults(cmd)
 }
