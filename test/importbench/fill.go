@@ -11,14 +11,14 @@ import (
 )
 
 const (
-	// tables is how many tables there are, all alike.
+	// tables is the number of identical tables.
 	tables = 4
-	// fillRows is how many rows one transaction makes at most.
+	// fillRows is the maximum number of rows that one transaction inserts.
 	fillRows = 1 << 18
 )
 
-// fill makes rows of about 200 bytes, with two indexes beside the key. The binary log does without
-// them: nobody follows the server yet.
+// fill generates rows of about 200 bytes, with a primary key and two secondary indexes. It bypasses
+// the binary log, because the server has no replica yet.
 func (b *bench) fill(ctx context.Context, size int) error {
 	began := time.Now()
 	b.rows = size << 20 / tables / 190
@@ -34,7 +34,7 @@ func (b *bench) fill(ctx context.Context, size int) error {
 		return err
 	}
 	for i := 1; i < tables; i++ {
-		if err := b.repeat(ctx, conn, fmt.Sprintf("orders%d", i)); err != nil {
+		if err := b.duplicateTable(ctx, conn, fmt.Sprintf("orders%d", i)); err != nil {
 			return fmt.Errorf("fill the source server: %w", err)
 		}
 	}
@@ -57,7 +57,7 @@ func execute(ctx context.Context, conn *sql.Conn, queries ...string) error {
 	return nil
 }
 
-// fillFirst makes the first table.
+// fillFirst creates and fills the first table.
 func (b *bench) fillFirst(ctx context.Context, conn *sql.Conn) error {
 	const row = "SELECT NULL, RAND() * 1e6, NOW(6) - INTERVAL RAND() * 1e8 SECOND, RAND() * 1e4, 1 + RAND() * 2, HEX(RANDOM_BYTES(70))"
 	queries := []string{
@@ -73,14 +73,16 @@ func (b *bench) fillFirst(ctx context.Context, conn *sql.Conn) error {
 	return execute(ctx, conn, append(queries, "ALTER TABLE shop.orders0 ADD KEY (customer), ADD KEY (created)", "ANALYZE TABLE shop.orders0")...)
 }
 
-// repeat makes another table of the first one's files, which takes much less time than its rows did.
-func (b *bench) repeat(ctx context.Context, conn *sql.Conn, name string) error {
-	if err := execute(ctx, conn, "CREATE TABLE shop."+name+" LIKE shop.orders0", "ALTER TABLE shop."+name+" DISCARD TABLESPACE", "FLUSH TABLES shop.orders0 FOR EXPORT"); err != nil {
+// duplicateTable creates another table by importing a copy of the first table's tablespace, which
+// is much faster than inserting the rows.
+func (b *bench) duplicateTable(ctx context.Context, conn *sql.Conn, name string) error {
+	if err := execute(ctx, conn, "CREATE TABLE shop."+name+" LIKE shop.orders0",
+		"ALTER TABLE shop."+name+" DISCARD TABLESPACE", "FLUSH TABLES shop.orders0 FOR EXPORT"); err != nil {
 		return err
 	}
-	folder := filepath.Join(b.dir, "old", "shop")
-	for _, end := range []string{".ibd", ".cfg"} {
-		if err := copyFile(filepath.Join(folder, name+end), filepath.Join(folder, "orders0"+end)); err != nil {
+	schemaDir := filepath.Join(b.dir, "old", "shop")
+	for _, suffix := range []string{".ibd", ".cfg"} {
+		if err := copyFile(filepath.Join(schemaDir, name+suffix), filepath.Join(schemaDir, "orders0"+suffix)); err != nil {
 			return err
 		}
 	}

@@ -1,11 +1,11 @@
-// Command importbench measures how fast a running MySQL server moves into a cluster of three nodes:
-// by 'phxsql import', by mysqldump piped into mysql, and by mydumper with myloader, each in turn on
-// the same machine, with the same data.
+// Command importbench measures how fast a running MySQL server is migrated into a cluster of three
+// nodes: with 'phxsql import', with mysqldump piped into mysql, and with mydumper and myloader. The
+// methods run one after the other, on the same machine and with the same data.
 //
 //	go run ./test/importbench -size 1024 -ways import,mysqldump,mydumper
 //
-// With -writers applications write to the source server all the time. The import then goes on until the
-// cluster has taken over, all rows are compared, and the writers' pause is told.
+// With -writers, applications write to the source server continuously. The import then continues
+// through the cut-over, all rows are compared, and the writers' pause is reported.
 package main
 
 import (
@@ -29,22 +29,22 @@ import (
 	"github.com/phxsql/phxsql/test/mysqlsuite"
 )
 
-// bufferPool is that of each server, the old one and the members: with much less than the data a
-// measurement of them is one of the disk.
+// bufferPool is the buffer pool size of the source server and of each member. If it were much
+// smaller than the data, the benchmark would measure the disk.
 const bufferPool = "1G"
 
 type bench struct {
-	dir     string
-	install install.Install
-	program string
-	old     mysqlsuite.Server
-	endOld  func()
-	db      *sql.DB
-	cluster *drill.Cluster
-	threads int
-	writers int
-	rows    int     // of a table
-	size    float64 // in MiB, without indexes
+	dir        string
+	install    install.Install
+	program    string
+	source     mysqlsuite.Server
+	stopSource func()
+	db         *sql.DB
+	cluster    *drill.Cluster
+	threads    int
+	writers    int
+	rows       int     // per table
+	size       float64 // in MiB, without indexes
 }
 
 func main() {
@@ -54,13 +54,13 @@ func main() {
 	nodes := flag.Int("nodes", 3, "members of the cluster")
 	threads := flag.Int("threads", 4, "sessions of import and myloader")
 	writers := flag.Int("writers", 0, "sessions that write to the source server meanwhile")
-	ways := flag.String("ways", "import,mysqldump,mydumper", "what is measured, in this order")
+	ways := flag.String("ways", "import,mysqldump,mydumper", "the methods to measure, in this order")
 	flag.Parse()
 	b := &bench{threads: *threads, writers: *writers}
 	err := b.start(ctx, *nodes, *size)
-	for _, way := range strings.Split(*ways, ",") {
+	for _, method := range strings.Split(*ways, ",") {
 		if err == nil {
-			err = b.measure(ctx, way)
+			err = b.measure(ctx, method)
 		}
 	}
 	b.close()
@@ -81,16 +81,18 @@ func (b *bench) start(ctx context.Context, nodes, size int) (err error) {
 	if out, err := exec.CommandContext(ctx, "go", "build", "-o", b.program, "github.com/phxsql/phxsql/cmd/phxsql").CombinedOutput(); err != nil {
 		return fmt.Errorf("build phxsql: %w: %s", err, out)
 	}
-	if b.old, b.endOld, err = mysqlsuite.StartSingle(ctx, b.install, filepath.Join(b.dir, "old"), "--innodb-flush-log-at-trx-commit=0", "--sync-binlog=0", "--innodb-redo-log-capacity=1G", "--innodb-buffer-pool-size="+bufferPool); err != nil {
+	if b.source, b.stopSource, err = mysqlsuite.StartSingle(ctx, b.install, filepath.Join(b.dir, "old"),
+		"--innodb-flush-log-at-trx-commit=0", "--sync-binlog=0", "--innodb-redo-log-capacity=1G", "--innodb-buffer-pool-size="+bufferPool); err != nil {
 		return err
 	}
-	if b.db, err = sql.Open("mysql", b.old.User+"@tcp("+b.old.Addr+")/"); err != nil {
+	if b.db, err = sql.Open("mysql", b.source.User+"@tcp("+b.source.Addr+")/"); err != nil {
 		return err
 	}
 	if err := b.fill(ctx, size); err != nil {
 		return err
 	}
-	if b.cluster, err = drill.New(drill.Options{Dir: filepath.Join(b.dir, "c"), Program: b.program, Nodes: nodes, BufferPool: bufferPool + "iB", Extra: "[consensus]\nlease = \"3s\"\n"}); err != nil {
+	if b.cluster, err = drill.New(drill.Options{Dir: filepath.Join(b.dir, "c"), Program: b.program, Nodes: nodes,
+		BufferPool: bufferPool + "iB", Extra: "[consensus]\nlease = \"3s\"\n"}); err != nil {
 		return err
 	}
 	return b.cluster.Start(ctx)
@@ -100,48 +102,50 @@ func (b *bench) close() {
 	if b.cluster != nil {
 		b.cluster.Close()
 	}
-	if b.endOld != nil {
-		b.endOld()
+	if b.stopSource != nil {
+		b.stopSource()
 	}
 	if b.dir != "" {
 		_ = os.RemoveAll(b.dir)
 	}
 }
 
-// measure moves everything in one way, tells how long it took, and removes it again.
-func (b *bench) measure(ctx context.Context, way string) error {
+// measure migrates all data with one method, prints the duration, and drops the data from the
+// cluster again.
+func (b *bench) measure(ctx context.Context, method string) error {
 	master, err := b.cluster.Master(ctx)
 	if err != nil {
 		return err
 	}
 	w := startWriters(ctx, b.writers, b.rows, b.db, func() (*sql.DB, error) { return b.cluster.Open(master.RW, "") })
 	defer w.stop()
-	began, used := time.Now(), processorTime()
-	switch way {
+	began, used := time.Now(), cpuTime()
+	switch method {
 	case "import":
-		err = b.move(ctx)
+		err = b.runImport(ctx)
 	case "mysqldump":
 		err = b.mysqldump(ctx, master.RW)
 	case "mydumper":
 		err = b.mydumper(ctx, master.RW)
 	default:
-		return fmt.Errorf("unknown way %q", way)
+		return fmt.Errorf("unknown method %q", method)
 	}
 	if err != nil {
-		return fmt.Errorf("%s: %w", way, err)
+		return fmt.Errorf("%s: %w", method, err)
 	}
 	took := time.Since(began)
-	follows := b.writers > 0 && way == "import"
+	follows := b.writers > 0 && method == "import"
 	if follows {
-		err = b.followed(ctx)
+		err = b.awaitReplicated(ctx)
 	} else {
-		err = b.everywhere(ctx, master.RW)
+		err = b.awaitFollowers(ctx, master.RW)
 	}
 	if err != nil {
-		return fmt.Errorf("%s: %w", way, err)
+		return fmt.Errorf("%s: %w", method, err)
 	}
 	all := time.Since(began)
-	fmt.Printf("%-10s %6.1f s; on all members after %6.1f s: %6.1f MiB/s; %6.1f s of processor time\n", way, took.Seconds(), all.Seconds(), b.size/all.Seconds(), (processorTime() - used).Seconds())
+	fmt.Printf("%-10s %6.1f s; on all members after %6.1f s: %6.1f MiB/s; %6.1f s of processor time\n", method,
+		took.Seconds(), all.Seconds(), b.size/all.Seconds(), (cpuTime() - used).Seconds())
 	if follows {
 		err = b.finish(ctx, w)
 	} else if b.writers > 0 {
@@ -151,7 +155,7 @@ func (b *bench) measure(ctx context.Context, way string) error {
 		err = b.compare(ctx, master.RW)
 	}
 	if err != nil {
-		return fmt.Errorf("%s: %w", way, err)
+		return fmt.Errorf("%s: %w", method, err)
 	}
 	if _, err := b.db.ExecContext(ctx, "SET GLOBAL read_only = OFF"); err != nil {
 		return err
@@ -162,10 +166,10 @@ func (b *bench) measure(ctx context.Context, way string) error {
 	return b.cluster.WaitHealthy(ctx)
 }
 
-// everywhere waits until all members have executed what the master has.
-func (b *bench) everywhere(ctx context.Context, master string) error {
+// awaitFollowers waits until all members have applied the master's transactions.
+func (b *bench) awaitFollowers(ctx context.Context, master string) error {
 	var executed string
-	for _, addr := range append([]string{master}, b.readers()...) {
+	for _, addr := range append([]string{master}, b.readOnlyPorts()...) {
 		db, err := b.cluster.Open(addr, "")
 		if err != nil {
 			return err
@@ -182,12 +186,12 @@ func (b *bench) everywhere(ctx context.Context, master string) error {
 	return nil
 }
 
-// followed waits until all members have executed what is written to the source server now.
-func (b *bench) followed(ctx context.Context) error {
+// awaitReplicated writes a row to the source server, and waits until all members have applied it.
+func (b *bench) awaitReplicated(ctx context.Context) error {
 	if _, err := b.db.ExecContext(ctx, "INSERT INTO shop.arrived VALUES ()"); err != nil {
 		return err
 	}
-	for _, addr := range b.readers() {
+	for _, addr := range b.readOnlyPorts() {
 		db, err := b.cluster.Open(addr, "")
 		if err != nil {
 			return err
@@ -200,8 +204,8 @@ func (b *bench) followed(ctx context.Context) error {
 	return nil
 }
 
-// readers are the read-only ports of all members.
-func (b *bench) readers() []string {
+// readOnlyPorts are the read-only ports of all members.
+func (b *bench) readOnlyPorts() []string {
 	var all []string
 	for _, n := range b.cluster.Nodes {
 		all = append(all, n.RO)
@@ -209,7 +213,7 @@ func (b *bench) readers() []string {
 	return all
 }
 
-// compare sees to it that nothing was faster because it did less.
+// compare checks the table checksums, so that no method appears faster by copying less.
 func (b *bench) compare(ctx context.Context, addr string) error {
 	to, err := b.cluster.Open(addr, "")
 	if err != nil {
@@ -217,23 +221,23 @@ func (b *bench) compare(ctx context.Context, addr string) error {
 	}
 	defer to.Close()
 	for i := range tables {
-		var there, here int64
+		var onSource, onCluster int64
 		query := fmt.Sprintf("CHECKSUM TABLE shop.orders%d", i)
-		if err := b.db.QueryRowContext(ctx, query).Scan(new(string), &there); err != nil {
+		if err := b.db.QueryRowContext(ctx, query).Scan(new(string), &onSource); err != nil {
 			return err
 		}
-		if err := to.QueryRowContext(ctx, query).Scan(new(string), &here); err != nil {
+		if err := to.QueryRowContext(ctx, query).Scan(new(string), &onCluster); err != nil {
 			return err
 		}
-		if here != there {
-			return fmt.Errorf("%s: %d there, %d here", query, there, here)
+		if onCluster != onSource {
+			return fmt.Errorf("%s: %d on the source, %d in the cluster", query, onSource, onCluster)
 		}
 	}
 	return nil
 }
 
-// clients writes the option files of both sides.
-func (b *bench) clients(addr string) (old, to string, err error) {
+// writeOptionFiles writes the option files of both sides.
+func (b *bench) writeOptionFiles(addr string) (old, to string, err error) {
 	write := func(name, addr, user, password string) (string, error) {
 		host, port, err := net.SplitHostPort(addr)
 		if err != nil {
@@ -242,7 +246,7 @@ func (b *bench) clients(addr string) (old, to string, err error) {
 		path := filepath.Join(b.dir, name)
 		return path, os.WriteFile(path, fmt.Appendf(nil, "[client]\nhost=%s\nport=%s\nprotocol=tcp\nuser=%s\npassword=%s\n", host, port, user, password), 0o600)
 	}
-	if old, err = write("old.cnf", b.old.Addr, b.old.User, ""); err != nil {
+	if old, err = write("old.cnf", b.source.Addr, b.source.User, ""); err != nil {
 		return "", "", err
 	}
 	to, err = write("new.cnf", addr, b.cluster.User, b.cluster.Password)
@@ -250,7 +254,7 @@ func (b *bench) clients(addr string) (old, to string, err error) {
 }
 
 func (b *bench) mysqldump(ctx context.Context, addr string) error {
-	old, to, err := b.clients(addr)
+	old, to, err := b.writeOptionFiles(addr)
 	if err != nil {
 		return err
 	}
@@ -274,14 +278,15 @@ func (b *bench) mydumper(ctx context.Context, addr string) error {
 	if err != nil {
 		return err
 	}
-	old, to, err := b.clients(addr)
+	old, to, err := b.writeOptionFiles(addr)
 	if err != nil {
 		return err
 	}
 	out := filepath.Join(b.dir, "dump")
 	defer os.RemoveAll(out)
 	threads := fmt.Sprint(b.threads)
-	if text, err := tool.Command(ctx, "--defaults-file="+old, "--threads="+threads, "--rows=50000", "--database=shop", "--outputdir="+out).CombinedOutput(); err != nil {
+	if text, err := tool.Command(ctx, "--defaults-file="+old, "--threads="+threads,
+		"--rows=50000", "--database=shop", "--outputdir="+out).CombinedOutput(); err != nil {
 		return fmt.Errorf("mydumper: %w: %s", err, text)
 	}
 	loader := tool

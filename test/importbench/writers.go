@@ -13,22 +13,22 @@ import (
 	"github.com/go-sql-driver/mysql"
 )
 
-// writers are applications of the source server. When it takes no writes any more they turn to the
-// cluster, as behind a load balancer, and end with their first write there.
+// writers are applications that write to the source server. When it becomes read-only, they switch
+// to the cluster, as they would behind a load balancer, and stop after their first write there.
 type writers struct {
 	stop  context.CancelFunc
 	done  sync.WaitGroup
 	began time.Time
 	acked atomic.Int64 // transactions on the source server
-	slow  atomic.Int64 // how long the slowest of them took, in ns
-	pause atomic.Int64 // the longest one between the last write there and the first one in the cluster, in ns
+	slow  atomic.Int64 // the latency of the slowest transaction, in ns
+	pause atomic.Int64 // the longest time between a writer's last write on the source and its first in the cluster, in ns
 	err   atomic.Pointer[error]
 }
 
-// writePace is what each writer waits between two transactions.
+// writePace is each writer's delay between two transactions.
 const writePace = 10 * time.Millisecond
 
-// startWriters begins to write to tables of so many rows.
+// startWriters starts n writers for tables with the given number of rows.
 func startWriters(ctx context.Context, n, rows int, old *sql.DB, cluster func() (*sql.DB, error)) *writers {
 	ctx, stop := context.WithCancel(ctx)
 	w := &writers{stop: stop, began: time.Now()}
@@ -42,7 +42,7 @@ func startWriters(ctx context.Context, n, rows int, old *sql.DB, cluster func() 
 	return w
 }
 
-// readOnly is the answer of a server that takes no writes.
+// readOnly is the error number that a read-only server returns for a write.
 const readOnly = 1290
 
 func (w *writers) write(ctx context.Context, rows int, old *sql.DB, cluster func() (*sql.DB, error)) error {
@@ -58,7 +58,7 @@ func (w *writers) write(ctx context.Context, rows int, old *sql.DB, cluster func
 			return err
 		}
 		last = time.Now()
-		raise(&w.slow, last.Sub(began))
+		storeMax(&w.slow, last.Sub(began))
 		w.acked.Add(1)
 		time.Sleep(writePace)
 	}
@@ -69,7 +69,7 @@ func (w *writers) write(ctx context.Context, rows int, old *sql.DB, cluster func
 	defer db.Close()
 	for ctx.Err() == nil {
 		if _, err := db.ExecContext(ctx, "INSERT INTO shop.arrived VALUES ()"); err == nil {
-			raise(&w.pause, time.Since(last))
+			storeMax(&w.pause, time.Since(last))
 			return nil
 		}
 		time.Sleep(time.Millisecond)
@@ -77,13 +77,13 @@ func (w *writers) write(ctx context.Context, rows int, old *sql.DB, cluster func
 	return ctx.Err()
 }
 
-// raise keeps the longest time.
-func raise(longest *atomic.Int64, d time.Duration) {
+// storeMax atomically raises longest to d.
+func storeMax(longest *atomic.Int64, d time.Duration) {
 	for was := longest.Load(); int64(d) > was && !longest.CompareAndSwap(was, int64(d)); was = longest.Load() {
 	}
 }
 
-// transaction changes a few rows of one table, anywhere.
+// transaction changes a few random rows of one table.
 func transaction(ctx context.Context, rows int, db *sql.DB) error {
 	tx, err := db.BeginTx(ctx, nil)
 	if err != nil {
@@ -102,10 +102,11 @@ func transaction(ctx context.Context, rows int, db *sql.DB) error {
 	return tx.Commit()
 }
 
-// end waits for the writers, and tells what they have seen.
-func (w *writers) end(arrive bool) error {
+// end waits for the writers and prints their statistics. If cutOver is set, it lets them finish
+// with a write to the cluster; otherwise it stops them.
+func (w *writers) end(cutOver bool) error {
 	took := time.Since(w.began)
-	if !arrive {
+	if !cutOver {
 		w.stop()
 	}
 	w.done.Wait()
@@ -113,8 +114,9 @@ func (w *writers) end(arrive bool) error {
 	if err := w.err.Load(); err != nil {
 		return *err
 	}
-	fmt.Printf("           %.0f transactions/s on the source server meanwhile, the slowest in %.2f s", float64(w.acked.Load())/took.Seconds(), time.Duration(w.slow.Load()).Seconds())
-	if arrive {
+	fmt.Printf("           %.0f transactions/s on the source server meanwhile, the slowest in %.2f s",
+		float64(w.acked.Load())/took.Seconds(), time.Duration(w.slow.Load()).Seconds())
+	if cutOver {
 		fmt.Printf("; the longest pause of a writer at the end was %.2f s", time.Duration(w.pause.Load()).Seconds())
 	}
 	fmt.Println()

@@ -10,14 +10,14 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/proc"
 )
 
-// processorTime is what this process, its children and theirs have used so far. It says more than a
-// clock on a machine that does other things, too.
-func processorTime() time.Duration {
+// cpuTime returns the CPU time that this process and its descendants have used so far. On a busy
+// machine it is more meaningful than elapsed time.
+func cpuTime() time.Duration {
 	all := map[int]proc.Stat{}
-	folders, _ := filepath.Glob("/proc/[0-9]*") // the pattern is right
-	for _, path := range folders {
+	dirs, _ := filepath.Glob("/proc/[0-9]*") // the pattern is valid
+	for _, path := range dirs {
 		pid, _ := strconv.Atoi(filepath.Base(path))
-		if s, err := proc.StatOf(pid); err == nil { // else it has ended
+		if s, err := proc.StatOf(pid); err == nil { // otherwise the process has exited
 			all[pid] = s
 		}
 	}

@@ -13,22 +13,22 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/drill"
 )
 
-// tellEvery is how often it is told how far an import is.
-const tellEvery = 30 * time.Second
+// progressInterval is how often the progress of an import is printed.
+const progressInterval = 30 * time.Second
 
-// move copies everything; with writers the cluster follows the source server then.
-func (b *bench) move(ctx context.Context) error {
-	args := []string{"import", "--from", b.old.User + "@" + b.old.Addr, "--workers", fmt.Sprint(b.threads), "-o", "json"}
+// runImport copies all data. With writers, the cluster then replicates from the source server.
+func (b *bench) runImport(ctx context.Context) error {
+	args := []string{"import", "--from", b.source.User + "@" + b.source.Addr, "--workers", fmt.Sprint(b.threads), "-o", "json"}
 	if b.writers == 0 {
 		args = append(args, "--copy-only")
 	}
 	cmd := exec.CommandContext(ctx, b.program, args...)
 	cmd.Env = append(os.Environ(), "PHXSQL_CONFIG="+filepath.Join(b.dir, "c"))
-	var said progress
-	cmd.Stderr = &said
+	var stderr progress
+	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
-		return fmt.Errorf("phxsql import: %w: %s", err, said.all.Bytes())
+		return fmt.Errorf("phxsql import: %w: %s", err, stderr.all.Bytes())
 	}
 	var done struct{ Rows, Seconds float64 }
 	if err := json.Unmarshal(out, &done); err != nil {
@@ -38,29 +38,29 @@ func (b *bench) move(ctx context.Context) error {
 	return nil
 }
 
-// progress takes what an import says, and prints how far it is now and then.
+// progress collects the output of an import, and periodically prints its progress.
 type progress struct {
-	all  bytes.Buffer
-	told time.Time
+	all     bytes.Buffer
+	printed time.Time
 }
 
 func (p *progress) Write(text []byte) (int, error) {
-	if bytes.HasPrefix(text, []byte("rows: ")) && time.Since(p.told) > tellEvery {
-		p.told = time.Now()
+	if bytes.HasPrefix(text, []byte("rows: ")) && time.Since(p.printed) > progressInterval {
+		p.printed = time.Now()
 		fmt.Printf("           %s", text)
 	}
 	return p.all.Write(text)
 }
 
-// finish has the cluster take over when all rows were compared and are the same.
+// finish runs the cut-over once all rows have been compared and are equal.
 func (b *bench) finish(ctx context.Context, w *writers) error {
-	began, told := time.Now(), time.Now()
+	began, printed := time.Now(), time.Now()
 	rows := int64(0)
 	if err := drill.Eventually(ctx, func() error {
 		st, err := b.cluster.API().Following().FollowStatus(ctx)
 		c := st.Compared
-		if c != nil && time.Since(told) > tellEvery {
-			told = time.Now()
+		if c != nil && time.Since(printed) > progressInterval {
+			printed = time.Now()
 			fmt.Printf("           %d rows of about %d compared; %v behind; %s\n", c.Rows, c.About, time.Duration(st.Lag), c.Problem)
 		}
 		if err != nil || c == nil || c.Done.IsZero() {
