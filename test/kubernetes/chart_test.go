@@ -93,7 +93,7 @@ func TestChart(t *testing.T) {
 	if out, err := render("db", "spread.nodes=ScheduleAnyway,spread.zones=DoNotSchedule"); err != nil || strings.Contains(out, "minDomains") {
 		t.Errorf("Kubernetes refuses minDomains with ScheduleAnyway: %v", err)
 	}
-	// Helm accepts these names of releases, but a Service cannot have them.
+	// Helm accepts these release names, but they are not valid Service names.
 	for _, release := range []string{"123", "shop.db", strings.Repeat("a", 53)} {
 		if _, err := render(release, "replicas=3"); err == nil || !strings.Contains(err.Error(), "set fullnameOverride") {
 			t.Errorf("release %s: %v", release, err)

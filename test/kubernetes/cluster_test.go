@@ -46,8 +46,9 @@ func prepareNode(t *testing.T, image string) {
 	check(t, err)
 }
 
-// startStore runs an object store over TLS, and creates the Secrets and the ConfigMap that the chart
-// is given. One certificate serves the store and the database; it returns the pool that verifies it.
+// startStore runs an object store over TLS, and creates the Secrets and the ConfigMap for the
+// chart. The store and the database share one certificate; startStore returns the pool that
+// verifies it.
 func startStore(t *testing.T) *x509.CertPool {
 	dir := t.TempDir()
 	cert, key := filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
@@ -93,8 +94,8 @@ func refused(t *testing.T, message string, values ...string) {
 	}
 }
 
-// deletePods returns when the pods are gone or replaced. kubectl's own wait can miss a deletion if
-// a pod of the same name follows at once, and then never ends.
+// deletePods returns when the pods are deleted or replaced. kubectl's own wait can miss a deletion
+// if a pod with the same name is created immediately, and then hangs.
 func deletePods(t *testing.T, selector string, flags ...string) {
 	t.Helper()
 	uids := func() []string {
@@ -118,7 +119,7 @@ func secretValue(t *testing.T, key string) []byte {
 	return value
 }
 
-// connect returns a pool of connections to a Service, whose certificate it verifies.
+// connect returns a connection pool for a Service, and verifies the Service's certificate.
 func connect(t *testing.T, service string, roots *x509.CertPool) *sql.DB {
 	c := mysql.NewConfig()
 	c.User, c.Passwd, c.Net, c.Addr = "app", string(secretValue(t, "password")), "tcp", get(t, "service/"+service, ".spec.clusterIP")+":3306"
@@ -141,7 +142,8 @@ func admin(t *testing.T) *api.Client {
 	return api.NewClient([]string{get(t, "service/db-admin", ".spec.clusterIP") + ":3309"}, api.ClientTLS(creds))
 }
 
-// awaitHealthy waits until the rollout is complete, and the cluster has that many voters and no problem.
+// awaitHealthy waits until the rollout is complete, and the cluster has the given number of voters
+// and no problems.
 func awaitHealthy(t *testing.T, members int) (st api.Status) {
 	t.Helper()
 	run(t, "kubectl", "rollout", "status", "statefulset/db", "--timeout", "10m")

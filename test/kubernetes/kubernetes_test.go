@@ -138,7 +138,7 @@ func awaitReplicated(t *testing.T) {
 			return err
 		}
 		for _, m := range st.Members {
-			if m.Master && end == 0 { // only its own report is current
+			if m.Master && end == 0 { // only the master's own status is current
 				if m.ID != st.Self {
 					c.Close()
 					return errors.New("a follower responds")
@@ -151,7 +151,7 @@ func awaitReplicated(t *testing.T) {
 			return m.Backup != nil && m.Backup.Copies > 0 && m.Backup.Through >= end
 		})
 		if end == 0 || behind || !archived {
-			return fmt.Errorf("not all have instance %d: %+v", end, st)
+			return fmt.Errorf("log entry %d is not replicated and archived everywhere: %+v", end, st)
 		}
 		return nil
 	})
