@@ -19,7 +19,7 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-const commandLimit = 5 * time.Minute
+const commandTimeout = 5 * time.Minute
 
 // imageScript builds Debian 12 in $1, with one SSH key that all machines accept.
 const imageScript = `rm -rf "$1.new"
@@ -70,7 +70,8 @@ func boot(t *testing.T, n int, binds ...string) []*machine {
 	for i := 1; i <= n; i++ {
 		m := &machine{name: fmt.Sprint("db", i)}
 		args := append([]string{
-			"systemd-nspawn", "--boot", "--quiet", "--register=no", "--keep-unit", "--volatile=overlay", "--link-journal=no", "--resolv-conf=off", "--timezone=off",
+			"systemd-nspawn", "--boot", "--quiet", "--register=no", "--keep-unit",
+			"--volatile=overlay", "--link-journal=no", "--resolv-conf=off", "--timezone=off",
 			"--system-call-filter=pidfd_getfd", // nodes use it to pass client addresses to mysqld
 			"--directory=" + image(t), fmt.Sprintf("--machine=phxsql-%d-%s", os.Getpid(), m.name), "--hostname=" + m.name,
 		}, binds...)
@@ -157,7 +158,7 @@ func removeCgroup(root string) error {
 
 // try runs a script as root in /root, without a terminal, and stops at the first error.
 func (m *machine) try(script string) (string, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), commandLimit)
+	ctx, cancel := context.WithTimeout(context.Background(), commandTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "nsenter", "--all", fmt.Sprint("--target=", m.init), "bash", "-eo", "pipefail", "-c", "cd; "+script)
 	cmd.Env = []string{"HOME=/root", "PATH=/usr/sbin:/usr/bin"}

@@ -85,7 +85,7 @@ const (
 	loseDisk  = "systemctl stop phxsql; find /var/lib/phxsql -mindepth 1 -maxdepth 1 ! -name .cache -exec rm -r {} +"
 )
 
-// download stands in for 'phxsql engine fetch': the machines have no access to the Internet.
+// download replaces 'phxsql engine fetch', because the machines have no access to the Internet.
 func download(t *testing.T, series string, machines ...*machine) {
 	t.Helper()
 	for _, m := range machines {
@@ -124,7 +124,7 @@ func (c *cluster) install(t *testing.T) {
 	c.sql(t, c.db2, "CREATE DATABASE shop; CREATE TABLE shop.t (id INT PRIMARY KEY); INSERT INTO shop.t VALUES (7)")
 	c.healthy(t, 3, "8.4")
 	c.db1.run(t, "phxsql engine path | grep "+downloads)
-	c.db1.run(t, "runuser -u phxsql -- phxsql status | grep 'PhxSQL version: .* on node1, node2, node3'") // it cannot enter /root
+	c.db1.run(t, "runuser -u phxsql -- phxsql status | grep 'PhxSQL version: .* on node1, node2, node3'") // that user cannot access /root
 }
 
 // master returns the master's machine, while the members are nodes 1 to 3.
@@ -211,7 +211,7 @@ func (c *cluster) replaced(t *testing.T, m *machine, id int) {
 	c.db1.await(t, fmt.Sprintf("phxsql status | grep '^%d .* voter '", id))
 	c.healthy(t, 3, c.later.Series())
 	if out := m.run(t, "journalctl -u phxsql | grep wrong_secret || true; find /var/lib/phxsql ! -user phxsql"); out != "" {
-		t.Errorf("false refusals, or files of another user:\n%s", out)
+		t.Errorf("spurious rejections, or files owned by another user:\n%s", out)
 	}
 }
 
