@@ -1,5 +1,6 @@
-// Command canal follows a table with go-mysql's canal, as programs in Go do, while it is written to,
-// and prints what it was told: a part and its result on each line. 'make compat' runs it.
+// Command canal reads the changes of a table from the binary log with go-mysql's canal, as a Go
+// application would, and prints the events that it receives: one check and its result per line.
+// 'make compat' runs it.
 package main
 
 import (
@@ -14,36 +15,36 @@ import (
 	"github.com/go-mysql-org/go-mysql/canal"
 )
 
-// limit bounds a run.
-const limit = time.Minute
+// runTimeout bounds a run.
+const runTimeout = time.Minute
 
-var errAll = errors.New("all rows have come")
+var errDone = errors.New("all rows received")
 
-// rows counts the changes of a table until one with the last key comes.
-type rows struct {
+// rowPrinter prints and counts the changes of a table until it receives the row with lastKey.
+type rowPrinter struct {
 	canal.DummyEventHandler
-	way string
-	n   int
+	mode string
+	n    int
 }
 
 const lastKey = 99
 
-func (r *rows) OnRow(e *canal.RowsEvent) error {
+func (r *rowPrinter) OnRow(e *canal.RowsEvent) error {
 	if e.Table.Name != "canal" {
 		return nil
 	}
 	r.n++
-	fmt.Printf("%s, change %d\t%s %v\n", r.way, r.n, e.Action, e.Rows)
+	fmt.Printf("%s, change %d\t%s %v\n", r.mode, r.n, e.Action, e.Rows)
 	if e.Rows[0][0] == int32(lastKey) {
-		return errAll
+		return errDone
 	}
 	return nil
 }
 
-func (r *rows) String() string { return r.way }
+func (r *rowPrinter) String() string { return r.mode }
 
 func main() {
-	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	ctx, cancel := context.WithTimeout(context.Background(), runTimeout)
 	defer cancel()
 	if err := run(ctx, "by position"); err != nil {
 		fmt.Fprintln(os.Stderr, "canal:", err)
@@ -51,7 +52,7 @@ func main() {
 	}
 }
 
-func run(ctx context.Context, way string) error {
+func run(ctx context.Context, mode string) error {
 	cfg := canal.NewDefaultConfig()
 	cfg.Addr, cfg.User, cfg.Password = os.Getenv("DB_ADDR"), os.Getenv("DB_USER"), os.Getenv("DB_PASSWORD")
 	cfg.Dump.ExecutionPath = "" // no mysqldump
@@ -61,14 +62,15 @@ func run(ctx context.Context, way string) error {
 		return err
 	}
 	defer c.Close()
-	c.SetEventHandler(&rows{way: way})
+	c.SetEventHandler(&rowPrinter{mode: mode})
 	at, err := c.GetMasterPos()
 	if err != nil {
 		return err
 	}
 	for _, q := range []string{
 		"REPLACE INTO readers.canal VALUES (1, 'one', 1.5, '2026-01-02 03:04:05', 'a,b', '{\"a\": 1}')", "UPDATE readers.canal SET b = 'ä' WHERE a = 1",
-		"ALTER TABLE readers.canal ADD g INT DEFAULT 7", "INSERT INTO readers.canal (a, b) VALUES (2, NULL), (3, 'three')", "DELETE FROM readers.canal WHERE a < 3",
+		"ALTER TABLE readers.canal ADD g INT DEFAULT 7",
+		"INSERT INTO readers.canal (a, b) VALUES (2, NULL), (3, 'three')", "DELETE FROM readers.canal WHERE a < 3",
 		"ALTER TABLE readers.canal DROP g", fmt.Sprintf("INSERT INTO readers.canal (a) VALUES (%d)", lastKey),
 	} {
 		if _, err := c.Execute(q); err != nil {
@@ -79,10 +81,10 @@ func run(ctx context.Context, way string) error {
 	go func() { done <- c.RunFrom(at) }()
 	select {
 	case err := <-done:
-		if errors.Is(err, errAll) {
+		if errors.Is(err, errDone) {
 			return nil
 		}
-		return fmt.Errorf("it ended before the last row: %w", err)
+		return fmt.Errorf("canal stopped before the last row: %w", err)
 	case <-ctx.Done():
 		return ctx.Err()
 	}
