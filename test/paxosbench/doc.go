@@ -1,24 +1,23 @@
-// Command paxosbench measures package paxos/node beside other consensus libraries,
-// all in the same way and in the same minutes.
+// Command paxosbench benchmarks package paxos/node against other consensus libraries, with the same
+// method and in the same run.
 //
 //	go run .                        the whole table, see -limit
-//	go run . -systems ours,etcd-raft -sizes 1024 -proposers 1,64 -secs 5
+//	go run . -systems ours,etcd-raft -sizes 1024 -proposers 1,64 -time 5s
 //
-// A cell is a system, a number of groups, a size of values and a number of
-// proposers. Each system runs as three processes on the loopback interface, every
-// replica on a directory of its own, with fsync on. Proposers live in the leader's
-// process, are closed loops, and choose a group at random for each value; a commit
-// counts when its value is committed and applied on the leader. Systems take turns
-// within each repetition, so that a noisy moment hits all of them; the table has the
-// medians. CPU is that of all three processes, user and system, between the start and
-// the end of the measured time; memory is the peak of the largest process.
+// A cell is a combination of system, number of groups, value size and number of proposers. Each
+// system runs as three processes on the loopback interface, each replica in its own directory, with
+// fsync on. Proposers run in the leader's process as closed loops, and choose a random group for
+// each value. A commit counts when its value is committed and applied on the leader. The systems
+// alternate within each repetition, so that noise affects all of them; the table shows medians. CPU
+// is the user and system time of all three processes during the measured interval; memory is the
+// peak of the largest process.
 //
-// The floors are what the disk can do: for one thread that appends and syncs, for one
-// that writes over what was written before, and for three of these at once, as the nodes
-// of a cluster that share a disk sync a commit, until two of them are done.
+// The floors are disk baselines: one thread that appends and syncs, one thread that overwrites and
+// syncs, and three overwriting threads at once, timed until two are done. The last one models a
+// commit of a cluster whose nodes share a disk.
 //
-// Everything ends by itself: each step has a time limit, and -limit ends the whole
-// run with what was measured so far.
+// A run always terminates: each step has a timeout, and -limit ends the whole run and reports the
+// results so far.
 //
-// This is a module of its own so that the other libraries stay out of the main one.
+// This is a separate module so that the main module does not depend on the other libraries.
 package main

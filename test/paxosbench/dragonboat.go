@@ -12,23 +12,23 @@ import (
 	"github.com/lni/dragonboat/v4/statemachine"
 )
 
-// nothing is a state machine that keeps nothing.
-type nothing struct{}
+// nopStateMachine is a state machine without state.
+type nopStateMachine struct{}
 
-func (nothing) Update(statemachine.Entry) (statemachine.Result, error) {
+func (nopStateMachine) Update(statemachine.Entry) (statemachine.Result, error) {
 	return statemachine.Result{}, nil
 }
-func (nothing) Lookup(any) (any, error) { return nil, nil }
-func (nothing) SaveSnapshot(io.Writer, statemachine.ISnapshotFileCollection, <-chan struct{}) error {
+func (nopStateMachine) Lookup(any) (any, error) { return nil, nil }
+func (nopStateMachine) SaveSnapshot(io.Writer, statemachine.ISnapshotFileCollection, <-chan struct{}) error {
 	return nil
 }
-func (nothing) RecoverFromSnapshot(io.Reader, []statemachine.SnapshotFile, <-chan struct{}) error {
+func (nopStateMachine) RecoverFromSnapshot(io.Reader, []statemachine.SnapshotFile, <-chan struct{}) error {
 	return nil
 }
-func (nothing) Close() error { return nil }
+func (nopStateMachine) Close() error { return nil }
 
-// startDragonboat runs dragonboat on tan, the faster of its two logs.
-func startDragonboat(s seat) (propose, error) {
+// startDragonboat runs dragonboat on tan, the faster of its two log stores.
+func startDragonboat(s nodeSpec) (propose, error) {
 	for _, name := range []string{"raft", "rsm", "transport", "grpc", "dragonboat", "logdb", "config", "tan", "raftpb", "utils", "settings", "order"} {
 		logger.GetLogger(name).SetLevel(logger.CRITICAL)
 	}
@@ -47,10 +47,10 @@ func startDragonboat(s seat) (propose, error) {
 	var sessions []*client.Session
 	for g := range s.groups {
 		rc := config.Config{ReplicaID: uint64(s.index + 1), ShardID: uint64(g + 1), ElectionRTT: 50, HeartbeatRTT: 10, CheckQuorum: true, PreVote: true}
-		if s.index != 0 { // node 0 shall win
+		if s.index != 0 { // lets node 0 win the election
 			rc.ElectionRTT = 300
 		}
-		if err := nh.StartReplica(members, false, func(uint64, uint64) statemachine.IStateMachine { return nothing{} }, rc); err != nil {
+		if err := nh.StartReplica(members, false, func(uint64, uint64) statemachine.IStateMachine { return nopStateMachine{} }, rc); err != nil {
 			return nil, err
 		}
 		sessions = append(sessions, nh.GetNoOPSession(uint64(g+1)))
@@ -58,7 +58,7 @@ func startDragonboat(s seat) (propose, error) {
 	if s.index != 0 {
 		return nil, nil
 	}
-	err = poll(electionLimit, "leadership", func() bool {
+	err = poll(electionTimeout, "leadership", func() bool {
 		for g := range s.groups {
 			if id, _, ok, err := nh.GetLeaderID(uint64(g + 1)); err != nil || !ok || id != 1 {
 				return false
@@ -67,7 +67,7 @@ func startDragonboat(s seat) (propose, error) {
 		return true
 	})
 	return func(g int, v []byte) error {
-		ctx, cancel := context.WithTimeout(context.Background(), proposeLimit)
+		ctx, cancel := context.WithTimeout(context.Background(), proposeTimeout)
 		defer cancel()
 		_, err := nh.SyncPropose(ctx, sessions[g], v)
 		return err

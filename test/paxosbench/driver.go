@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// A node process takes one job per line on its standard input and answers with
-// lines: READY once, then START, STOP and RESULT for each job. EOF ends it.
+// A node process reads one job per line from its standard input. It prints READY once, and then
+// START, STOP and RESULT lines for each job. It exits at EOF.
 
 // job is one measurement.
 type job struct {
@@ -25,7 +25,7 @@ type job struct {
 	Profile   string        `json:"profile,omitempty"` // write a CPU profile here
 }
 
-// result is what the leader measured.
+// result holds the leader's measurements for one job.
 type result struct {
 	Commits int64         `json:"commits"`
 	Errors  int64         `json:"errors"`
@@ -35,10 +35,10 @@ type result struct {
 	Max     time.Duration `json:"max"`
 }
 
-// propose gets a value committed and applied in a group.
+// propose blocks until a value is committed and applied in a group.
 type propose func(group int, value []byte) error
 
-// serve carries out jobs until the input ends. Followers have no propose.
+// serve runs jobs until the input ends. do is nil on followers.
 func serve(in io.Reader, out io.Writer, groups int, do propose) error {
 	fmt.Fprintln(out, "READY")
 	lines := bufio.NewScanner(in)
@@ -63,13 +63,13 @@ func serve(in io.Reader, out io.Writer, groups int, do propose) error {
 	return lines.Err()
 }
 
-// run is one job: proposers that each wait for their value before the next.
+// run runs one job. Each proposer waits for its value to commit before it proposes the next.
 func run(j job, groups int, do propose, out io.Writer) (result, error) {
 	var recording, over atomic.Bool
 	var wg sync.WaitGroup
 	hists := make([]histogram, j.Proposers)
 	var failed atomic.Int64
-	// One pattern for all: what the driver keeps counts as the node's memory.
+	// All proposers share one pattern, because the driver's memory counts toward the node's.
 	pattern := make([]byte, j.Size)
 	for i, random := 0, rand.New(rand.NewPCG(1, 1)); i < len(pattern); i++ {
 		pattern[i] = byte(random.Uint32())
@@ -78,7 +78,7 @@ func run(j job, groups int, do propose, out io.Writer) (result, error) {
 		wg.Go(func() {
 			random := rand.New(rand.NewPCG(uint64(p), 1))
 			for n := uint64(1); !over.Load(); n++ {
-				v := append([]byte(nil), pattern...) // the log keeps it
+				v := append([]byte(nil), pattern...) // the log retains the slice
 				binary.LittleEndian.PutUint64(v, uint64(p)<<40|n)
 				start := time.Now()
 				err := do(random.IntN(groups), v)

@@ -20,14 +20,14 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// etcd-io/raft is a core without I/O. Around it stand etcd's own log and a plain
-// transport: one TCP connection for each direction, messages framed by length and
-// group, flushed when the queue is empty. The loop does what etcd does: the leader
-// sends before it writes, followers write before they answer.
+// etcd-io/raft is a core without I/O. This file adds etcd's own WAL and a simple transport: one TCP
+// connection per direction, with messages framed by length and group, flushed when the queue is
+// empty. The loop follows etcd: the leader sends before it writes, and followers write before they
+// respond.
 
 const (
-	etcdQueue   = 8192 // messages that wait for one peer
-	etcdDrain   = 512  // events taken in before the next Ready
+	etcdQueue   = 8192 // the capacity of each peer's send queue
+	etcdDrain   = 512  // the maximum number of events handled before the next Ready
 	etcdKeep    = 200 << 20
 	etcdBuffer  = 256 << 10
 	etcdMessage = 1 << 20
@@ -57,7 +57,7 @@ type etcdGroup struct {
 	applied, compacted uint64
 }
 
-func startEtcd(s seat) (propose, error) {
+func startEtcd(s nodeSpec) (propose, error) {
 	raft.SetLogger(&raft.DefaultLogger{Logger: log.New(io.Discard, "", 0)})
 	ln, err := net.Listen("tcp", s.addr(s.index, 0))
 	if err != nil {
@@ -90,15 +90,15 @@ func startEtcd(s seat) (propose, error) {
 	for _, g := range groups {
 		select {
 		case <-g.elected:
-		case <-time.After(electionLimit):
-			return nil, fmt.Errorf("no leader of group %d within %v", g.index, electionLimit)
+		case <-time.After(electionTimeout):
+			return nil, fmt.Errorf("no leader of group %d within %v", g.index, electionTimeout)
 		}
 	}
 	pool := sync.Pool{New: func() any { return make(chan error, 1) }}
 	return func(g int, v []byte) error {
 		done := pool.Get().(chan error)
 		groups[g].proposals <- etcdProposal{v, done}
-		limit := time.NewTimer(proposeLimit)
+		limit := time.NewTimer(proposeTimeout)
 		defer limit.Stop()
 		select {
 		case err := <-done:
@@ -110,7 +110,7 @@ func startEtcd(s seat) (propose, error) {
 	}, nil
 }
 
-func newEtcdGroup(s seat, index int, out []chan etcdFrame) (*etcdGroup, error) {
+func newEtcdGroup(s nodeSpec, index int, out []chan etcdFrame) (*etcdGroup, error) {
 	if err := os.MkdirAll(s.dir, 0o755); err != nil {
 		return nil, err
 	}
@@ -120,7 +120,7 @@ func newEtcdGroup(s seat, index int, out []chan etcdFrame) (*etcdGroup, error) {
 	}
 	mem := raft.NewMemoryStorage()
 	election := 10
-	if s.index != 0 { // node 0 shall win
+	if s.index != 0 { // lets node 0 win the election
 		election = 50
 	}
 	node, err := raft.NewRawNode(&raft.Config{
@@ -151,7 +151,7 @@ func (g *etcdGroup) loop() {
 		case <-tick.C:
 			g.node.Tick()
 		case m := <-g.in:
-			_ = g.node.Step(m) // what it refuses does not concern it
+			_ = g.node.Step(m) // rejected messages can be ignored
 		case p := <-g.proposals:
 			g.propose(p)
 		}
@@ -162,7 +162,7 @@ func (g *etcdGroup) loop() {
 	}
 }
 
-// drain takes in what else waits, so that one write carries it all.
+// drain handles further queued events, so that one write covers all of them.
 func (g *etcdGroup) drain() {
 	for range etcdDrain {
 		select {
@@ -222,7 +222,7 @@ func (g *etcdGroup) send(msgs []*raftpb.Message) {
 	for _, m := range msgs {
 		select {
 		case g.out[m.GetTo()] <- etcdFrame{g.index, m}:
-		default: // full: raft sends it again
+		default: // the queue is full; raft retransmits
 		}
 	}
 }
@@ -246,7 +246,7 @@ func (g *etcdGroup) apply(e *raftpb.Entry) {
 	}
 }
 
-// compact bounds what the memory storage keeps, by bytes.
+// compact limits the size of the in-memory storage, in bytes.
 func (g *etcdGroup) compact(es []*raftpb.Entry) {
 	if len(es) == 0 {
 		return
@@ -283,7 +283,7 @@ func etcdWrite(c net.Conn, frames chan etcdFrame) error {
 		binary.LittleEndian.PutUint32(head[:], uint32(len(buf)))
 		binary.LittleEndian.PutUint32(head[4:], uint32(f.group))
 		w.Write(head[:])
-		w.Write(buf) // errors stay in the writer
+		w.Write(buf) // the writer keeps errors, and Flush returns them
 		if len(frames) == 0 {
 			if err := w.Flush(); err != nil {
 				return err

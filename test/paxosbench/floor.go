@@ -11,8 +11,8 @@ import (
 
 const floorFile = 32 << 20
 
-// floor writes and syncs values of a size in one thread: behind the end of a
-// file, or over a file that was written before.
+// floor measures one thread that writes and syncs values of the given size, either appending to a
+// file or overwriting a preallocated one.
 func floor(dir string, size int, limit time.Duration, overwrite bool) (result, error) {
 	f, err := newFloorWriter(filepath.Join(dir, "floor"), size, overwrite)
 	if err != nil {
@@ -31,9 +31,9 @@ func floor(dir string, size int, limit time.Duration, overwrite bool) (result, e
 	return h.result(time.Since(start)), nil
 }
 
-// sharedFloor is what one disk makes of a commit of a cluster whose nodes share it: as
-// many threads as there are nodes overwrite and sync at the same time, each a file of its
-// own. A round counts when a majority is done, and the next begins when all are.
+// sharedFloor measures the disk's share of a commit when all nodes use the same disk. One thread
+// per node overwrites and syncs its own file, all at the same time. A round is timed until a
+// majority is done, and the next starts when all are done.
 func sharedFloor(dir string, size int, limit time.Duration) (result, error) {
 	var writers []*floorWriter
 	for i := range nodes {
@@ -75,7 +75,7 @@ type floorWriter struct {
 	f         *os.File
 	value     []byte
 	at        int64
-	overwrite bool // what was written before, again and again
+	overwrite bool // overwrite the same file range cyclically instead of appending
 }
 
 func newFloorWriter(name string, size int, overwrite bool) (*floorWriter, error) {

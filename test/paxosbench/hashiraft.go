@@ -12,7 +12,7 @@ import (
 	raftwal "github.com/hashicorp/raft-wal"
 )
 
-// discard is a state machine that keeps nothing.
+// discard is a state machine without state.
 type discard struct{}
 
 func (discard) Apply(*raft.Log) any                   { return nil }
@@ -21,9 +21,9 @@ func (discard) Restore(r io.ReadCloser) error         { return r.Close() }
 func (discard) Persist(s raft.SnapshotSink) error     { return s.Close() }
 func (discard) Release()                              {}
 
-// startHashi runs hashicorp/raft on raft-wal, with the log cache that its users put
-// before it, and a TCP transport for each group.
-func startHashi(s seat) (propose, error) {
+// startHashi runs hashicorp/raft on raft-wal, with the log cache that its users put in front of it,
+// and one TCP transport per group.
+func startHashi(s nodeSpec) (propose, error) {
 	var groups []*raft.Raft
 	for g := range s.groups {
 		r, err := hashiGroup(s, g)
@@ -35,7 +35,7 @@ func startHashi(s seat) (propose, error) {
 	if s.index != 0 {
 		return nil, nil
 	}
-	err := poll(electionLimit, "leadership", func() bool {
+	err := poll(electionTimeout, "leadership", func() bool {
 		for _, r := range groups {
 			if r.State() != raft.Leader {
 				return false
@@ -43,10 +43,10 @@ func startHashi(s seat) (propose, error) {
 		}
 		return true
 	})
-	return func(g int, v []byte) error { return groups[g].Apply(v, proposeLimit).Error() }, err
+	return func(g int, v []byte) error { return groups[g].Apply(v, proposeTimeout).Error() }, err
 }
 
-func hashiGroup(s seat, g int) (*raft.Raft, error) {
+func hashiGroup(s nodeSpec, g int) (*raft.Raft, error) {
 	silent := hclog.New(&hclog.LoggerOptions{Level: hclog.Off, Output: io.Discard})
 	dir := filepath.Join(s.dir, fmt.Sprint(g))
 	if err := os.MkdirAll(dir, 0o755); err != nil {
@@ -67,7 +67,7 @@ func hashiGroup(s seat, g int) (*raft.Raft, error) {
 	c := raft.DefaultConfig()
 	c.LocalID, c.Logger = raft.ServerID(fmt.Sprint(s.index)), silent
 	c.SnapshotInterval, c.SnapshotThreshold = time.Hour, 1<<40
-	if s.index != 0 { // node 0 shall win
+	if s.index != 0 { // lets node 0 win the election
 		c.HeartbeatTimeout, c.ElectionTimeout = 6*time.Second, 6*time.Second
 	}
 	var members raft.Configuration

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// histogram counts durations in buckets that are about 3 per cent wide: 32 for each
-// power of two of microseconds.
+// histogram counts durations in buckets that are about 3% wide: 32 for each power of two of
+// microseconds.
 type histogram struct {
 	buckets [32 * 32]int64
 	count   int64
@@ -22,7 +22,7 @@ func bucket(d time.Duration) int {
 	return min(32*(shift+1)+int(us>>shift)-32, 32*32-1)
 }
 
-// lower is the smallest duration of a bucket.
+// lower returns the lower bound of a bucket.
 func lower(b int) time.Duration {
 	if b < 64 {
 		return time.Duration(b) * time.Microsecond

@@ -15,7 +15,7 @@ import (
 	"time"
 )
 
-// plan is what a run measures.
+// plan holds the parameters of a run.
 type plan struct {
 	systems   []string
 	groups    []int
@@ -42,7 +42,7 @@ func main() {
 		fmt.Fprintln(os.Stderr, "paxosbench:", err)
 		os.Exit(1)
 	}
-	os.Exit(0) // the libraries' goroutines end here
+	os.Exit(0) // also ends the libraries' goroutines
 }
 
 func benchMain() error {
@@ -54,7 +54,7 @@ func benchMain() error {
 	flag.StringVar(&sizes, "sizes", "100,1024,102400", "sizes of values in bytes")
 	flag.StringVar(&proposers, "proposers", "1,16,64,100", "numbers of proposers with one group")
 	flag.IntVar(&p.repeat, "repeat", 3, "repetitions; the table has their medians")
-	flag.DurationVar(&p.warm, "warm", 300*time.Millisecond, "time before each measurement")
+	flag.DurationVar(&p.warm, "warm", 300*time.Millisecond, "warm-up time before each measurement")
 	flag.DurationVar(&p.time, "time", time.Second, "time of each measurement")
 	flag.DurationVar(&p.limit, "limit", 15*time.Minute, "no new cluster is started after this")
 	flag.StringVar(&p.dir, "dir", "", "directory for the logs, on the disk to be measured; default: a temporary one")
@@ -102,8 +102,8 @@ func numbers(list string) ([]int, error) {
 	return out, nil
 }
 
-// Ports of the clusters, one range after the other: each is used once before the
-// first is used again, so that no old connection disturbs.
+// Each cluster gets the next port range. A range is reused only after all others, so that old
+// connections do not interfere.
 const (
 	firstPort = 21000
 	lastPort  = 29000
@@ -129,14 +129,15 @@ func (p *plan) run() error {
 			for _, size := range p.sizes {
 				p.floors(r)
 				for i := range p.systems {
-					sys := p.systems[(i+repeat)%len(p.systems)] // nobody is always first
+					sys := p.systems[(i+repeat)%len(p.systems)] // rotates which system runs first
 					select {
 					case <-stop:
 						end = time.Time{}
 					default:
 					}
 					if time.Now().After(end) {
-						r.faults = append(r.faults, fmt.Sprintf("the time was over: %s, %d groups, %s, repetition %d was not measured", sys, g, sizeName(size), repeat+1))
+						r.faults = append(r.faults, fmt.Sprintf("time limit reached: %s, %d groups, %s, repetition %d was not measured",
+							sys, g, sizeName(size), repeat+1))
 						continue
 					}
 					if err := p.session(r, sys, g, size, port); err != nil {
@@ -154,7 +155,7 @@ func (p *plan) run() error {
 	return nil
 }
 
-// floors measures the disk alone, at each turn, so that its noise shows too.
+// floors measures the disk baselines. It runs in every round, so that they reflect the same noise.
 func (p *plan) floors(r *report) {
 	const size, limit = 1024, 300 * time.Millisecond
 	for name, measure := range map[string]func() (result, error){
@@ -170,8 +171,8 @@ func (p *plan) floors(r *report) {
 	}
 }
 
-// settle is the time that a new cluster gets before it is measured: files were made,
-// leaders elected.
+// settle is the delay before a new cluster is measured, after it has created its files and elected
+// its leaders.
 const settle = 500 * time.Millisecond
 
 // session measures one system at one size with all numbers of proposers, on a new
@@ -183,7 +184,7 @@ func (p *plan) session(r *report, sys string, groups, size, port int) error {
 	}
 	defer func() {
 		c.end()
-		syscall.Sync() // what one system left to be written is not to disturb the next
+		syscall.Sync() // keeps one system's pending writes from disturbing the next
 	}()
 	time.Sleep(settle)
 	proposers := p.proposers

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func TestHistogramKeepsThreePercent(t *testing.T) {
+func TestHistogramErrorIsWithinThreePercent(t *testing.T) {
 	for d := time.Duration(0); d < 20*time.Second; d += d/50 + time.Microsecond {
 		b := bucket(d)
 		if lo := lower(b); lo > d || float64(d-lo) > float64(d)*0.033+float64(time.Microsecond) {
@@ -36,7 +36,7 @@ func TestReportComparesWithTheBestPeer(t *testing.T) {
 			r.add(at, sys, sample{result: result{Commits: n * k / 2, Time: time.Second}})
 		}
 	}
-	if v, name := r.against(at); v != 1.5 || name != "b" {
+	if v, name := r.ratioToBestPeer(at); v != 1.5 || name != "b" {
 		t.Fatalf("ratio %v to %s, want 1.5 to b", v, name)
 	}
 	if m, n := r.geometricMean(); m < 1.49 || m > 1.51 || n != 1 {
@@ -49,7 +49,7 @@ func TestReportComparesWithTheBestPeer(t *testing.T) {
 	}
 }
 
-func TestDriverCountsWhatWasCommitted(t *testing.T) {
+func TestDriverRunsJobAndReportsResult(t *testing.T) {
 	var out bytes.Buffer
 	in := strings.NewReader(`{"proposers":3,"size":32,"warm":1000000,"time":20000000}` + "\n")
 	err := serve(in, &out, 2, func(g int, v []byte) error {
@@ -88,9 +88,11 @@ func TestACellWithoutPeersHasNoRatio(t *testing.T) {
 	}
 }
 
-// TestReportSaysHowTheGoalsStand: each goal has its cells, the worst memory its cell.
-func TestReportSaysHowTheGoalsStand(t *testing.T) {
-	r := &report{systems: []string{"ours", "b"}, samples: map[cell]map[string][]sample{}, floors: map[string][]result{floorAppend: {{Commits: 1, Time: time.Second, P50: 200 * time.Microsecond}}}}
+// TestReportComparesResultsWithGoals checks that each goal lists its cells, and that the memory
+// goal names the worst cell.
+func TestReportComparesResultsWithGoals(t *testing.T) {
+	r := &report{systems: []string{"ours", "b"}, samples: map[cell]map[string][]sample{},
+		floors: map[string][]result{floorAppend: {{Commits: 1, Time: time.Second, P50: 200 * time.Microsecond}}}}
 	add := func(c cell, commits int64, p50, cpu time.Duration, memory int64) {
 		r.add(c, "ours", sample{result: result{Commits: commits, Time: time.Second, P50: p50}, CPU: cpu, Memory: memory})
 		r.add(c, "b", sample{result: result{Commits: 1000, Time: time.Second}})
@@ -115,8 +117,9 @@ func TestReportSaysHowTheGoalsStand(t *testing.T) {
 	}
 }
 
-// TestFloorsAreMeasuredAndGone: a majority is done before all are, and no file stays.
-func TestFloorsAreMeasuredAndGone(t *testing.T) {
+// TestFloorsAreMeasuredAndFilesRemoved checks that every floor yields a plausible result, and that
+// no file remains.
+func TestFloorsAreMeasuredAndFilesRemoved(t *testing.T) {
 	dir := t.TempDir()
 	p := plan{dir: dir}
 	r := &report{systems: []string{"ours"}, floors: map[string][]result{}}

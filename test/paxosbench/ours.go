@@ -17,9 +17,9 @@ func (c *count) Apply(paxos.Instance, []byte) any {
 	return nil
 }
 
-func startOurs(s seat) (propose, error) { return ours(s, nil) }
+func startOurs(s nodeSpec) (propose, error) { return ours(s, nil) }
 
-func ours(s seat, creds node.Credentials) (propose, error) {
+func ours(s nodeSpec, creds node.Credentials) (propose, error) {
 	o := node.Options{
 		Dir: s.dir, ID: paxos.NodeID(s.index + 1), Cluster: "bench", Listen: s.addr(s.index, 0),
 		Credentials: creds, Insecure: creds == nil,
@@ -34,7 +34,7 @@ func ours(s seat, creds node.Credentials) (propose, error) {
 	if err != nil || s.index != 0 {
 		return nil, err
 	}
-	err = poll(electionLimit, "leadership", func() bool {
+	err = poll(electionTimeout, "leadership", func() bool {
 		for g := range s.groups {
 			if !n.LeaseValid(paxos.Group(g)) {
 				return false
@@ -43,7 +43,7 @@ func ours(s seat, creds node.Credentials) (propose, error) {
 		return true
 	})
 	return func(g int, v []byte) error {
-		ctx, cancel := context.WithTimeout(context.Background(), proposeLimit)
+		ctx, cancel := context.WithTimeout(context.Background(), proposeTimeout)
 		defer cancel()
 		_, _, err := n.Propose(ctx, paxos.Group(g), v)
 		return err

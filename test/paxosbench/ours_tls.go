@@ -14,8 +14,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// startOursTLS is ours as it runs in production: TLS 1.3 between the nodes.
-func startOursTLS(s seat) (propose, error) {
+// startOursTLS runs paxos/node as in production, with TLS 1.3 between the nodes.
+func startOursTLS(s nodeSpec) (propose, error) {
 	c, err := newCredentials(paxos.NodeID(s.index + 1))
 	if err != nil {
 		return nil, err
@@ -23,8 +23,8 @@ func startOursTLS(s seat) (propose, error) {
 	return ours(s, c)
 }
 
-// credentials are certificates of an authority whose key everybody knows: good
-// for measuring only.
+// credentials are certificates from a CA with a publicly known key. They are suitable only for
+// benchmarks.
 type credentials struct {
 	cert tls.Certificate
 	pool *x509.CertPool
@@ -44,15 +44,15 @@ func newCredentials(id paxos.NodeID) (*credentials, error) {
 	}
 	der, err := x509.CreateCertificate(nil, leaf, ca, key.Public(), key)
 	if err != nil {
-		return nil, fmt.Errorf("make certificate: %w", err)
+		return nil, fmt.Errorf("create certificate: %w", err)
 	}
 	root, err := x509.CreateCertificate(nil, ca, ca, key.Public(), key)
 	if err != nil {
-		return nil, fmt.Errorf("make authority: %w", err)
+		return nil, fmt.Errorf("create CA certificate: %w", err)
 	}
 	parsed, err := x509.ParseCertificate(root)
 	if err != nil {
-		return nil, fmt.Errorf("parse authority: %w", err)
+		return nil, fmt.Errorf("parse CA certificate: %w", err)
 	}
 	pool := x509.NewCertPool()
 	pool.AddCert(parsed)

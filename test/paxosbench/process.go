@@ -20,18 +20,18 @@ type member struct {
 	cmd   *exec.Cmd
 	in    *json.Encoder
 	close func() error
-	lines chan string // its standard output; closed at its end
-	errs  string      // file of its standard error
+	lines chan string // its standard output; closed when it exits
+	errs  string      // the file that receives its standard error
 }
 
 const (
-	readyLimit = 40 * time.Second
-	quitLimit  = 5 * time.Second
+	readyTimeout = 40 * time.Second
+	quitTimeout  = 5 * time.Second
 )
 
 var errDied = errors.New("node process ended")
 
-func startMember(sys string, s seat) (*member, error) {
+func startMember(sys string, s nodeSpec) (*member, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, err
@@ -84,13 +84,13 @@ func (m *member) expect(word string, limit time.Duration) (string, error) {
 	}
 }
 
-// end closes the process's input, and kills it if that does not end it.
+// end closes the process's input, and kills the process if it does not exit.
 func (m *member) end() {
 	m.close()
-	kill := time.AfterFunc(quitLimit, func() { m.cmd.Process.Kill() })
+	kill := time.AfterFunc(quitTimeout, func() { m.cmd.Process.Kill() })
 	for range m.lines {
 	}
-	m.cmd.Wait() // how it ended says nothing about what was measured
+	m.cmd.Wait() // the exit status does not affect the measurements
 	kill.Stop()
 }
 
@@ -106,7 +106,7 @@ func startCluster(dir, sys string, groups, port int) (*cluster, error) {
 	}
 	c := &cluster{dir: dir}
 	for i := range nodes {
-		m, err := startMember(sys, seat{index: i, port: port, groups: groups, dir: filepath.Join(dir, strconv.Itoa(i))})
+		m, err := startMember(sys, nodeSpec{index: i, port: port, groups: groups, dir: filepath.Join(dir, strconv.Itoa(i))})
 		if err != nil {
 			c.end()
 			return nil, err
@@ -114,7 +114,7 @@ func startCluster(dir, sys string, groups, port int) (*cluster, error) {
 		c.members = append(c.members, m)
 	}
 	for i, m := range c.members {
-		if _, err := m.expect("READY", readyLimit); err != nil {
+		if _, err := m.expect("READY", readyTimeout); err != nil {
 			c.end()
 			return nil, fmt.Errorf("node %d: %w", i, err)
 		}
@@ -150,15 +150,15 @@ func (c *cluster) measure(j job) (sample, error) {
 	if err := lead.in.Encode(j); err != nil {
 		return sample{}, fmt.Errorf("send job: %w", err)
 	}
-	if _, err := lead.expect("START", j.Warm+readyLimit); err != nil {
+	if _, err := lead.expect("START", j.Warm+readyTimeout); err != nil {
 		return sample{}, err
 	}
 	before, all := c.usage(), machineCPU()
-	if _, err := lead.expect("STOP", j.Time+readyLimit); err != nil {
+	if _, err := lead.expect("STOP", j.Time+readyTimeout); err != nil {
 		return sample{}, err
 	}
 	after, allAfter := c.usage(), machineCPU()
-	text, err := lead.expect("RESULT", 2*proposeLimit)
+	text, err := lead.expect("RESULT", 2*proposeTimeout)
 	if err != nil {
 		return sample{}, err
 	}
@@ -172,7 +172,7 @@ func (c *cluster) measure(j job) (sample, error) {
 	return s, nil
 }
 
-// profileFollower has a follower write a profile while the job runs elsewhere.
+// profileFollower makes a follower write a profile while the job runs on the leader.
 func (c *cluster) profileFollower(j job) error {
 	j.Proposers = 0
 	j.Profile += ".follower"
@@ -182,7 +182,7 @@ func (c *cluster) profileFollower(j job) error {
 	return nil
 }
 
-// usage is what the processes of a cluster have used.
+// usage is the resource usage of a cluster's processes.
 type usage struct {
 	cpu, leader   time.Duration
 	peak, written int64
@@ -191,7 +191,7 @@ type usage struct {
 func (c *cluster) usage() usage {
 	var u usage
 	for i, m := range c.members {
-		s, _ := proc.StatOf(m.cmd.Process.Pid) // gone: counts as nothing
+		s, _ := proc.StatOf(m.cmd.Process.Pid) // a process that has exited counts as zero
 		u.cpu += s.Busy
 		if i == 0 {
 			u.leader = s.Busy
@@ -202,7 +202,7 @@ func (c *cluster) usage() usage {
 	return u
 }
 
-// clockTick is USER_HZ, which Linux fixes at 100 for all that /proc shows.
+// clockTick is the unit of CPU times in /proc: Linux fixes USER_HZ at 100.
 const clockTick = time.Second / 100
 
 func ticks(s string) time.Duration {
@@ -210,7 +210,7 @@ func ticks(s string) time.Duration {
 	return time.Duration(n) * clockTick
 }
 
-// machineCPU is what all processes of the machine have used.
+// machineCPU returns the CPU time that all processes of the machine have used.
 func machineCPU() time.Duration {
 	b, _ := os.ReadFile("/proc/stat")
 	line, _, _ := strings.Cut(string(b), "\n")

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// cell is a place in the table.
+// cell identifies a row of the table.
 type cell struct{ groups, size, proposers int }
 
 // Names of the floors.
@@ -24,7 +24,7 @@ type report struct {
 	systems []string // in order of columns; the first is ours
 	cells   []cell
 	samples map[cell]map[string][]sample
-	floors  map[string][]result // by the names of floors
+	floors  map[string][]result // by floor name
 	faults  []string
 }
 
@@ -39,7 +39,7 @@ func (r *report) add(c cell, sys string, s sample) {
 	}
 }
 
-// median of one number of some samples; 0 for none.
+// median returns the median of f over the samples, or 0 if there are none.
 func median[S any](list []S, f func(S) float64) float64 {
 	if len(list) == 0 {
 		return 0
@@ -61,9 +61,9 @@ func cpuPerCommit(s sample) float64 {
 // memory is the peak of the largest node in MB.
 func memory(s sample) float64 { return float64(s.Memory) / 1e6 }
 
-// against is the ratio of the first system's rate to that of its best peer, whose
-// name it returns; 0 without either.
-func (r *report) against(c cell) (float64, string) {
+// ratioToBestPeer returns the ratio of the first system's rate to that of the fastest other
+// library, and that library's name. The ratio is 0 if either has no samples.
+func (r *report) ratioToBestPeer(c cell) (float64, string) {
 	ours := median(r.samples[c][r.systems[0]], rate)
 	best, name := 0.0, ""
 	for _, sys := range r.systems[1:] {
@@ -80,11 +80,12 @@ func (r *report) against(c cell) (float64, string) {
 	return ours / best, name
 }
 
-// geometricMean of the ratios of all cells that have one.
+// geometricMean returns the geometric mean of the cells' ratios, and the number of cells that have
+// one.
 func (r *report) geometricMean() (float64, int) {
 	sum, n := 0.0, 0
 	for _, c := range r.cells {
-		if v, _ := r.against(c); v > 0 {
+		if v, _ := r.ratioToBestPeer(c); v > 0 {
 			sum += math.Log(v)
 			n++
 		}
@@ -122,7 +123,7 @@ func (r *report) printCell(w io.Writer, c cell) {
 		fmt.Fprintf(w, " %s |", describe(r.samples[c][sys]))
 	}
 	ratio, floors := "-", "-"
-	if v, name := r.against(c); name != "" {
+	if v, name := r.ratioToBestPeer(c); name != "" {
 		ratio = fmt.Sprintf("%.2f (%s)", v, name)
 	}
 	if v := r.inFloors(c); v > 0 {
@@ -131,7 +132,8 @@ func (r *report) printCell(w io.Writer, c cell) {
 	fmt.Fprintf(w, " %s | %s |\n", ratio, floors)
 }
 
-// inFloors is the first system's p50 over that of the floor; 0 without either.
+// inFloors returns the first system's p50 as a multiple of the append floor's p50, or 0 if either
+// is missing.
 func (r *report) inFloors(c cell) float64 {
 	floor := median(r.floors[floorAppend], p50)
 	if floor == 0 {
@@ -152,12 +154,12 @@ const (
 	smallValue = 1 << 10 // the largest of the small values
 )
 
-// printGoals says how the first system stands to its goals.
+// printGoals prints the first system's results next to its goals.
 func (r *report) printGoals(w io.Writer) {
 	if mean, n := r.geometricMean(); n > 0 {
 		var below []string
 		for _, c := range r.cells {
-			if v, name := r.against(c); name != "" && v < 1 {
+			if v, name := r.ratioToBestPeer(c); name != "" && v < 1 {
 				below = append(below, fmt.Sprintf("%v %.2f", c, v))
 			}
 		}
@@ -178,7 +180,8 @@ func (r *report) printGoals(w io.Writer) {
 		return func(c cell) float64 { return median(r.samples[c][r.systems[0]], f) }
 	}
 	goal("p50 at one proposer in floors", "%.1f", goalFloors, func(c cell) bool { return c.proposers == 1 && c.size <= smallValue }, r.inFloors)
-	goal("us of CPU per commit at 100 proposers", "%.0f", goalCPU, func(c cell) bool { return c.groups == 1 && c.proposers == 100 && c.size <= smallValue }, ours(cpuPerCommit))
+	goal("us of CPU per commit at 100 proposers", "%.0f", goalCPU,
+		func(c cell) bool { return c.groups == 1 && c.proposers == 100 && c.size <= smallValue }, ours(cpuPerCommit))
 	goal("Commits/s of 20 groups", "%.0f", goalGroups, func(c cell) bool { return c.groups == 20 && c.proposers == 100 && c.size == smallValue }, ours(rate))
 	most, where := 0.0, cell{}
 	for _, c := range r.cells {
@@ -189,7 +192,7 @@ func (r *report) printGoals(w io.Writer) {
 	goal("Most MB of memory of a node", "%.0f", goalMemory, func(c cell) bool { return c == where }, ours(memory))
 }
 
-// list puts items behind a colon.
+// list formats items after a colon, or returns "" if there are none.
 func list(items []string) string {
 	if len(items) == 0 {
 		return ""

@@ -8,29 +8,29 @@ import (
 	"time"
 )
 
-// seat is the place of one node process in its cluster.
-type seat struct {
-	index  int // 0 leads
-	port   int // of node i and group g: port + i + 3*g where a system needs one for each group
+// nodeSpec describes one node process of a cluster.
+type nodeSpec struct {
+	index  int // node 0 is the leader
+	port   int // the base port; node i uses port + i, plus 3*g if the system needs a port for each group g
 	groups int
 	dir    string
 }
 
-func (s seat) addr(node, group int) string {
+func (s nodeSpec) addr(node, group int) string {
 	return "127.0.0.1:" + strconv.Itoa(s.port+node+nodes*group)
 }
 
 const (
 	nodes = 3
-	// electionLimit is the time in which node 0 must lead all groups.
-	electionLimit = 20 * time.Second
-	// proposeLimit is the time in which a value must be committed.
-	proposeLimit = 10 * time.Second
+	// electionTimeout is the time within which node 0 must lead all groups.
+	electionTimeout = 20 * time.Second
+	// proposeTimeout is the time within which a value must be committed.
+	proposeTimeout = 10 * time.Second
 )
 
-// system starts one node of a library. On node 0 it returns once that leads all
-// groups, with the function that proposes; on the others with nil.
-type system func(s seat) (propose, error)
+// system starts one node of a library. On node 0 it returns the propose function once the node
+// leads all groups. On the other nodes it returns nil.
+type system func(s nodeSpec) (propose, error)
 
 var systems = map[string]system{
 	"ours":       startOurs,
@@ -50,7 +50,7 @@ func nodeMain(args []string) error {
 	if start == nil {
 		return fmt.Errorf("start node: unknown system %q", args[0])
 	}
-	s := seat{dir: args[4]}
+	s := nodeSpec{dir: args[4]}
 	for i, to := range []*int{&s.index, &s.port, &s.groups} {
 		n, err := strconv.Atoi(args[i+1])
 		if err != nil {
@@ -65,7 +65,7 @@ func nodeMain(args []string) error {
 	return serve(os.Stdin, os.Stdout, s.groups, do)
 }
 
-// poll waits until ok, for a start of a cluster only.
+// poll waits until ok returns true. It is used only while a cluster starts.
 func poll(limit time.Duration, what string, ok func() bool) error {
 	for end := time.Now().Add(limit); !ok(); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(end) {
@@ -75,7 +75,7 @@ func poll(limit time.Duration, what string, ok func() bool) error {
 	return nil
 }
 
-// profile starts a CPU profile if a file is named; a heap profile comes beside it.
+// profile starts a CPU profile unless name is empty. stop also writes a heap profile next to it.
 func profile(name string) (stop func(), err error) {
 	if name == "" {
 		return func() {}, nil
@@ -92,7 +92,7 @@ func profile(name string) (stop func(), err error) {
 		pprof.StopCPUProfile()
 		f.Close()
 		if f, err := os.Create(name + ".heap"); err == nil {
-			_ = pprof.WriteHeapProfile(f) // the CPU profile is there all the same
+			_ = pprof.WriteHeapProfile(f) // the CPU profile is still usable if this fails
 			f.Close()
 		}
 	}, nil
