@@ -23,14 +23,15 @@ import (
 // uid is the user that runs the node, and owns its volumes.
 const uid = 999
 
-// publicCAs are those of Debian's package ca-certificates. The machine's bundle may have private ones.
+// publicCAs matches the certificates of Debian's ca-certificates package. The machine's own bundle
+// may contain private CAs.
 const publicCAs = "/usr/share/ca-certificates/mozilla/*.crt"
 
 func main() {
 	program := flag.String("program", "", "the phxsql program, statically linked")
 	engine := flag.String("engine", "", "root of the fetched MySQL")
 	version := flag.String("version", "", "version of the program")
-	arch := flag.String("arch", "", "architecture of both")
+	arch := flag.String("arch", "", "architecture of the program and of MySQL")
 	out := flag.String("o", "", "file to write, for 'podman load' or 'docker load'")
 	flag.Parse()
 	if err := write(*program, *engine, *version, *arch, *out); err != nil {
@@ -59,7 +60,8 @@ func write(program, engine, version, arch, out string) error {
 		return fmt.Errorf("append layers: %w", err)
 	}
 	img, err = mutate.ConfigFile(img, &v1.ConfigFile{OS: "linux", Architecture: arch, RootFS: rootFS(img), Config: v1.Config{
-		User: fmt.Sprint(uid), WorkingDir: "/var/lib/phxsql", Entrypoint: []string{"/usr/bin/phxsql"}, Cmd: []string{"server", "--config", "/etc/phxsql/node.toml"},
+		User: fmt.Sprint(uid), WorkingDir: "/var/lib/phxsql", Entrypoint: []string{"/usr/bin/phxsql"},
+		Cmd:          []string{"server", "--config", "/etc/phxsql/node.toml"},
 		Env:          []string{"PATH=/usr/bin", "HOME=/var/lib/phxsql", "PHXSQL_ENGINE=/opt/mysql"},
 		ExposedPorts: map[string]struct{}{"3306/tcp": {}, "3307/tcp": {}, "3308/tcp": {}, "3309/tcp": {}},
 		Volumes:      map[string]struct{}{"/etc/phxsql": {}, "/var/lib/phxsql": {}},
@@ -100,7 +102,7 @@ func caBundle() (string, error) {
 func rootFS(img v1.Image) v1.RootFS {
 	c, err := img.ConfigFile()
 	if err != nil {
-		panic(err) // it was made a moment ago, in memory
+		panic(err) // the image was just built in memory
 	}
 	return c.RootFS
 }
@@ -117,7 +119,7 @@ func layer(fill func(*tar.Writer) error) (v1.Layer, error) {
 	return tarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(b.Bytes())), nil }, tarball.WithCompressedCaching)
 }
 
-// addTree adds a folder with all that is in it, owned by root.
+// addTree adds a directory recursively, with root as the owner.
 func addTree(w *tar.Writer, from, to string) error {
 	return filepath.WalkDir(from, func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
