@@ -290,6 +290,9 @@ file: keep two copies, both separate from the backups.`,
 // backupLine returns the backup summary line of 'phxsql status'.
 func backupLine(st api.Status, b api.Backup) string {
 	s := "backups: "
+	if b.Unexamined {
+		return s + "the contents of " + b.Target + " are not known yet"
+	}
 	switch at := st.BackupAt(); {
 	case b.Unrestorable != "" && at.IsZero():
 		s += "nothing can be restored from " + b.Target

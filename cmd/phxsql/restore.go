@@ -80,7 +80,7 @@ unused name. With --database, it restores one database, which must be absent or 
 	return cmd
 }
 
-func (o *restoreOptions) run(ctx context.Context, io stdio) error {
+func (o *restoreOptions) run(ctx context.Context, io stdio) (err error) {
 	m, err := o.recoveryTarget()
 	if err != nil {
 		return err
@@ -103,10 +103,16 @@ func (o *restoreOptions) run(ctx context.Context, io stdio) error {
 	if loader != nil {
 		defer loader.Close() //nolint:errcheck // the restore has ended by then
 	}
+	creates := o.dir != "" && !exists(filepath.Join(o.dir, "node.toml"))
 	path, err := o.node()
 	if err != nil {
 		return err
 	}
+	defer func() {
+		if err != nil && creates {
+			o.removeEmptyNode()
+		}
+	}()
 	cfg, err := config.Load(path)
 	if err != nil {
 		return err
@@ -233,7 +239,7 @@ func (o *restoreOptions) node() (string, error) {
 	}
 	path := filepath.Join(o.dir, "node.toml")
 	if exists(path) {
-		return path, nil // left by an interrupted restore; the data directory is checked later
+		return path, o.checkPorts(path) // left by an earlier attempt; the data directory is checked later
 	}
 	set := map[string]string{"node.id": "1", "node.data_dir": `"data"`, "cluster.secret_file": `"cluster.secret"`}
 	if o.basePort != 0 {
@@ -278,4 +284,25 @@ func restoreLine(p restore.Progress) string {
 		line += ", at " + p.At.Local().Format(timestampLayout)
 	}
 	return line
+}
+
+// checkPorts refuses a --base-port that an existing configuration file would override.
+func (o *restoreOptions) checkPorts(path string) error {
+	if o.basePort == 0 {
+		return nil
+	}
+	cfg, err := config.Load(path)
+	if err == nil && cfg.Listen.RW != fmt.Sprintf("127.0.0.1:%d", o.basePort) {
+		return &usageError{path + " already exists and has other ports", "omit --base-port to use them, or specify a new directory"}
+	}
+	return err
+}
+
+// removeEmptyNode removes the files that node has created, unless the restore has left data. A server
+// started with them would not be the restored node.
+func (o *restoreOptions) removeEmptyNode() {
+	if err := os.Remove(filepath.Join(o.dir, "data")); err == nil || errors.Is(err, os.ErrNotExist) {
+		os.Remove(filepath.Join(o.dir, "node.toml"))
+		os.Remove(filepath.Join(o.dir, "cluster.secret"))
+	}
 }

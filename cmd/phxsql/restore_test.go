@@ -98,6 +98,22 @@ func TestRestoreCreatesNodeConfig(t *testing.T) {
 			t.Errorf("%+v, %v", c.Node, err)
 		}
 	}
+	o.basePort++
+	if _, err := o.node(); err == nil {
+		t.Error("a different --base-port is ignored")
+	}
+}
+
+func TestFailedRestoreLeavesNoConfiguration(t *testing.T) {
+	dir := t.TempDir()
+	var out bytes.Buffer
+	args := []string{"restore", "--latest", "--from", t.TempDir(), "--dir", dir, "--series", "1.0"}
+	if code := run(t.Context(), args, stdio{strings.NewReader(""), &out, &out}); code == exitDone {
+		t.Fatalf("the restore succeeded: %s", &out)
+	}
+	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
+		t.Errorf("left %v, %v, after: %s", left, err, &out)
+	}
 }
 
 // The check identifies a damaged backup and fails.
@@ -167,6 +183,7 @@ func TestBackupLine(t *testing.T) {
 	now := time.Date(2026, 12, 18, 12, 0, 0, 0, time.UTC)
 	for want, b := range map[string]api.Backup{
 		"backups: the log is not archived in /b yet; there is no full backup yet": {},
+		"backups: the contents of /b are not known yet":                           {Unexamined: true},
 		"backups: everything up to 2.0s ago is in /b; a full backup is in progress, 1.0 GiB of 4.0 GiB": {At: now.Add(-2 * time.Second),
 			Copying: &api.BackupCopy{Bytes: 1 << 30, Total: 4 << 30}},
 		"backups: everything up to 2.0s ago is in /b; the latest full backup is 3h00m old; none was restored on trial yet": {At: now.Add(-2 * time.Second),

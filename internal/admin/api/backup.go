@@ -14,6 +14,8 @@ import (
 // Backup is the status of the member that writes backups; see the settings backup.*.
 type Backup struct {
 	Target string `json:"target"`
+	// Unexamined reports that the member has not listed the target yet, so the other fields are unknown.
+	Unexamined bool `json:"unexamined,omitempty"`
 	// Timeline is present if backups are written to a timeline other than the first.
 	Timeline *BackupTimeline `json:"timeline,omitempty"`
 	// Unrestorable is why the end of the archived log cannot be restored; empty if it can.
