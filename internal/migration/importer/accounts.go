@@ -16,7 +16,7 @@ import (
 // sourceAccount is the Text of an Object of KindAccount, as JSON.
 type sourceAccount struct {
 	acl.Account
-	Self bool // the import reads the source with it
+	Self bool // true if the import connects to the source with this account
 }
 
 // accounts reads the accounts of the source server.
@@ -54,9 +54,10 @@ func readAccounts(ctx context.Context, conn *sql.Conn) (all []acl.Account, self 
 // account returns the quoted name of an account.
 func (o Object) account() string { return sqltext.Text(o.Name) + "@" + sqltext.Text(o.Schema) }
 
-func accountPlace(n acl.Name) place { return place{KindAccount, n.Host, n.User} }
+func accountID(n acl.Name) objectID { return objectID{KindAccount, n.Host, n.User} }
 
-// Imported is what an initial copy has created in the cluster, as far as replication needs to know.
+// Imported lists the accounts and events that the initial copy created in the cluster, which
+// replication needs to know.
 type Imported struct {
 	// ID is acl.Job.ID. It is empty if the cluster has no record of a copy.
 	ID       string

@@ -7,7 +7,8 @@ import (
 	"github.com/phxsql/phxsql/internal/migration/acl"
 )
 
-// accounts reports those that will not work in the cluster as they do on the source, and events.
+// accounts reports the accounts that will behave differently in the cluster, and then checks the
+// scheduled events.
 func (c *checker) accounts(ctx context.Context) error {
 	source, self, err := readAccounts(ctx, c.conn)
 	if err != nil {
@@ -17,12 +18,12 @@ func (c *checker) accounts(ctx context.Context) error {
 	if !c.facts.CopyOnly {
 		job.Self = self
 	}
-	if c.to != nil {
-		imported, err := ReadImported(ctx, c.to.db)
+	if c.target != nil {
+		imported, err := ReadImported(ctx, c.target.db)
 		if err != nil {
 			return err
 		}
-		job.Cluster, job.ID, job.Copied = c.to.db, imported.ID, imported.Accounts
+		job.Cluster, job.ID, job.Copied = c.target.db, imported.ID, imported.Accounts
 	}
 	findings, err := acl.Examine(ctx, job)
 	if err != nil {
@@ -35,7 +36,7 @@ func (c *checker) accounts(ctx context.Context) error {
 		if c.facts.CopyOnly && f.Name == acl.PasswordNeeded {
 			f.Do = "after the copy, run phxsql accounts reset NAME --password-stdin; or, for mysql_native_password, use a cluster with MySQL 8.4"
 		}
-		c.report.add(Finding{Name: f.Name, Weight: Changes, What: f.What, Do: f.Do}.about(f.Accounts))
+		c.report.add(Finding{Name: f.Name, Weight: Changes, What: f.What, Do: f.Do}.withObjects(f.Accounts))
 	}
 	return errors.Join(c.lostPrivileges(ctx, source), c.events(ctx))
 }
@@ -60,7 +61,7 @@ func (c *checker) lostPrivileges(ctx context.Context, source []acl.Account) erro
 		c.report.add(Finding{
 			Name: "fewer_privileges", Weight: Changes, What: "accounts with SUPER, FILE, SHUTDOWN or PROXY, which clients of a cluster cannot have",
 			Do: "nothing, unless applications depend on these privileges",
-		}.about(names))
+		}.withObjects(names))
 	}
 	return nil
 }

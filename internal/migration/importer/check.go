@@ -16,26 +16,26 @@ import (
 
 // Facts are the inputs of a check that neither server provides.
 type Facts struct {
-	// Free is the least free disk space of any member in bytes; 0 if unknown.
+	// Free is the smallest free disk space of any member, in bytes; 0 if unknown.
 	Free int64
 	// Members holds the host of each member's read-write address.
 	Members []string
 	// CopyOnly means that no replication follows the copy.
 	CopyOnly bool
-	// Try creates the definitions in scratch schemas of the cluster.
+	// Try enables a trial that creates the definitions in scratch schemas of the cluster.
 	Try bool
 }
 
 // checker is the state of one check.
 type checker struct {
-	old   *Old
-	conn  *sql.Conn // to the source server
-	to    *Cluster  // nil: there is none yet
-	facts Facts
-	// variables are the cluster's; nil: not known.
+	source *Old
+	conn   *sql.Conn // to the source server
+	target *Cluster  // nil if there is no cluster yet
+	facts  Facts
+	// variables are the cluster's global variables, or nil if they are unknown.
 	variables map[string]string
 	report    *Report
-	objects   []Object // the selected ones
+	objects   []Object // the objects that the filter selects
 	// member means that the source server belongs to a PhxSQL cluster, whose node serves the binary log.
 	member bool
 }
@@ -43,7 +43,7 @@ type checker struct {
 // checks run in this order.
 var checks = []struct {
 	what string
-	look func(*checker, context.Context) error
+	run  func(*checker, context.Context) error
 }{
 	{"table sizes", (*checker).sizes},
 	{"the account's privileges", (*checker).privileges},
@@ -56,7 +56,7 @@ var checks = []struct {
 	{"spatial reference systems", (*checker).referenceSystems},
 	{"foreign keys", (*checker).foreignKeys},
 	{"the filter", (*checker).selection},
-	{"stored programs", (*checker).code},
+	{"stored programs", (*checker).storedPrograms},
 	{"accounts", (*checker).accounts},
 	{"the MySQL series", (*checker).engine},
 	{"options", (*checker).options},
@@ -65,23 +65,23 @@ var checks = []struct {
 	{"XA transactions", (*checker).preparedTransactions},
 	{"the cluster", (*checker).cluster},
 	{"failback", (*checker).failback},
-	{"definitions", (*checker).definitionsFit},
+	{"definitions", (*checker).tryDefinitions},
 }
 
 // Check reports what affects a migration from the source server, and changes nothing there. If to is
 // nil, it omits the checks that need a cluster.
-func Check(ctx context.Context, old *Old, to *Cluster, facts Facts) (Report, error) {
-	r := Report{Address: old.address, Version: old.variables["version"], Findings: []Finding{}}
-	if old.Version.MariaDB || old.Version.Before(5, 7, 0) {
-		r.add(tooDifferent(old))
+func Check(ctx context.Context, source *Old, to *Cluster, facts Facts) (Report, error) {
+	r := Report{Address: source.address, Version: source.variables["version"], Findings: []Finding{}}
+	if source.Version.MariaDB || source.Version.Before(5, 7, 0) {
+		r.add(unsupportedVersion(source))
 		return r, nil
 	}
-	conn, err := old.session(ctx)
+	conn, err := source.session(ctx)
 	if err != nil {
 		return r, err
 	}
 	defer reconnect.Discard(conn)
-	c := &checker{old: old, conn: conn, to: to, facts: facts, report: &r}
+	c := &checker{source: source, conn: conn, target: to, facts: facts, report: &r}
 	if to != nil {
 		if c.variables, err = variablesOf(ctx, to.db); err != nil {
 			return r, fmt.Errorf("query the cluster: %w", err)
@@ -94,9 +94,9 @@ func Check(ctx context.Context, old *Old, to *Cluster, facts Facts) (Report, err
 	}
 	c.member = len(agents) > 0
 	for _, l := range checks {
-		err := l.look(c, ctx)
+		err := l.run(c, ctx)
 		if errcode.Is(err, denied...) {
-			r.add(Finding{Name: "not_seen", Weight: Stops, What: "the account lacks a privilege to check " + l.what + ": " + err.Error(), Do: missing})
+			r.add(Finding{Name: "not_seen", Weight: Stops, What: "the account lacks a privilege to check " + l.what + ": " + err.Error(), Do: grantPrivilegesHint})
 			continue
 		}
 		if err != nil {
@@ -107,10 +107,10 @@ func Check(ctx context.Context, old *Old, to *Cluster, facts Facts) (Report, err
 	return r, nil
 }
 
-func tooDifferent(old *Old) Finding {
-	f := Finding{Name: "too_old", Weight: Stops, What: "the source server is MySQL " + old.Version.String() + "; replication needs 5.7 or later", Do: "load a dump: mysqldump SOURCE | mysql CLUSTER; or upgrade it to 5.7 first"}
-	if old.Version.MariaDB {
-		f.Name, f.What = "mariadb", "the source server is "+old.variables["version"]+", whose binary log MySQL cannot apply"
+func unsupportedVersion(source *Old) Finding {
+	f := Finding{Name: "too_old", Weight: Stops, What: "the source server is MySQL " + source.Version.String() + "; replication needs 5.7 or later", Do: "load a dump: mysqldump SOURCE | mysql CLUSTER; or upgrade it to 5.7 first"}
+	if source.Version.MariaDB {
+		f.Name, f.What = "mariadb", "the source server is "+source.variables["version"]+", whose binary log MySQL cannot apply"
 		f.Do = "stop writes and load a dump: mariadb-dump SOURCE | mysql CLUSTER"
 	}
 	return f
@@ -132,7 +132,7 @@ func (c *checker) names(ctx context.Context, query string, args ...any) ([]strin
 }
 
 func (c *checker) sizes(ctx context.Context) error {
-	tables, err := c.old.sizes(ctx, c.conn)
+	tables, err := c.source.sizes(ctx, c.conn)
 	if err != nil {
 		return err
 	}
@@ -145,15 +145,15 @@ func (c *checker) sizes(ctx context.Context) error {
 	// Each member stores the recent log beside the data.
 	if need := r.Bytes + min(r.Bytes, 8<<30) + 1<<30; c.facts.Free > 0 && need > c.facts.Free {
 		r.add(Finding{
-			Name: "disk", Weight: Stops, What: fmt.Sprintf("the data occupies %s; with the log, a member needs about %s, but one has only %s free", size(r.Bytes), size(need), size(c.facts.Free)),
+			Name: "disk", Weight: Stops, What: fmt.Sprintf("the data occupies %s; with the log, a member needs about %s, but one has only %s free", formatBytes(r.Bytes), formatBytes(need), formatBytes(c.facts.Free)),
 			Do: "enlarge the disks of the members, or --exclude tables",
 		})
 	}
 	return nil
 }
 
-// missing is the remedy for missing privileges.
-const missing = "GRANT SELECT, RELOAD, PROCESS, SHOW VIEW, TRIGGER, EVENT, LOCK TABLES, REPLICATION SLAVE, REPLICATION CLIENT ON *.* to it; for 'phxsql import finish' also SUPER, or SYSTEM_VARIABLES_ADMIN and CONNECTION_ADMIN"
+// grantPrivilegesHint is the remedy for missing privileges.
+const grantPrivilegesHint = "GRANT SELECT, RELOAD, PROCESS, SHOW VIEW, TRIGGER, EVENT, LOCK TABLES, REPLICATION SLAVE, REPLICATION CLIENT ON *.* to it; for 'phxsql import finish' also SUPER, or SYSTEM_VARIABLES_ADMIN and CONNECTION_ADMIN"
 
 // globalPrivileges returns the global privileges of a session, including those of active roles.
 func globalPrivileges(ctx context.Context, server table.Queryer) (map[string]bool, error) {
@@ -189,7 +189,7 @@ func (c *checker) privileges(ctx context.Context) error {
 		lacks = append(lacks, "LOCK TABLES")
 	}
 	if len(lacks) > 0 {
-		c.report.add(Finding{Name: "privileges", Weight: Stops, What: "the account lacks " + strings.Join(lacks, ", "), Do: missing})
+		c.report.add(Finding{Name: "privileges", Weight: Stops, What: "the account lacks " + strings.Join(lacks, ", "), Do: grantPrivilegesHint})
 	}
 	if pauses := have["ALL PRIVILEGES"] || have["LOCK TABLES"] && (have["RELOAD"] || have["FLUSH_TABLES"]); !pauses {
 		c.report.add(Finding{
@@ -210,7 +210,7 @@ func (c *checker) binlog(ctx context.Context) error {
 	if c.facts.CopyOnly {
 		return nil
 	}
-	v, o := c.old.variables, c.old
+	v, o := c.source.variables, c.source
 	if !o.on("log_bin") {
 		c.report.add(Finding{
 			Name: "no_binlog", Weight: Stops, What: "the source server has no binary log to replicate from",
@@ -239,10 +239,10 @@ func (c *checker) binlog(ctx context.Context) error {
 // filters reports changes that the source server omits from its binary log.
 func (c *checker) filters(ctx context.Context) error {
 	query := "SHOW MASTER STATUS"
-	if !c.old.Version.Before(8, 2, 0) {
+	if !c.source.Version.Before(8, 2, 0) {
 		query = "SHOW BINARY LOG STATUS"
 	}
-	row, err := named(ctx, c.conn, query)
+	row, err := firstRow(ctx, c.conn, query)
 	if err != nil {
 		return err
 	}
@@ -258,7 +258,7 @@ func (c *checker) filters(ctx context.Context) error {
 	if status, err := c.replica(ctx); err != nil || status == nil {
 		return err
 	}
-	updates := c.old.on("log_slave_updates") || c.old.on("log_replica_updates")
+	updates := c.source.on("log_slave_updates") || c.source.on("log_replica_updates")
 	f := Finding{Name: "replica", Weight: Note, What: "the source server is a replica", Do: "stop its replication before 'phxsql import finish', and point applications at the cluster afterward"}
 	if !updates {
 		f.Weight, f.What = Stops, "the source server is a replica that does not log replicated changes"
@@ -270,35 +270,35 @@ func (c *checker) filters(ctx context.Context) error {
 
 // replica returns the replica status of the source server, or nil if it is not a replica.
 func (c *checker) replica(ctx context.Context) (map[string]string, error) {
-	if c.old.Version.Before(8, 0, 22) {
-		return named(ctx, c.conn, "SHOW SLAVE STATUS")
+	if c.source.Version.Before(8, 0, 22) {
+		return firstRow(ctx, c.conn, "SHOW SLAVE STATUS")
 	}
-	return named(ctx, c.conn, "SHOW REPLICA STATUS")
+	return firstRow(ctx, c.conn, "SHOW REPLICA STATUS")
 }
 
-// slowest is a copy rate that even a busy cluster reaches, in bytes per second.
-const slowest = 5 << 20
+// minCopyRate is a copy rate that even a busy cluster reaches, in bytes per second.
+const minCopyRate = 5 << 20
 
 // retention compares the binary log retention with the estimated duration of the copy.
 func (c *checker) retention(context.Context) error {
-	if c.facts.CopyOnly || c.member || !c.old.on("log_bin") {
+	if c.facts.CopyOnly || c.member || !c.source.on("log_bin") {
 		return nil
 	}
-	keeps := time.Duration(c.old.number("binlog_expire_logs_seconds")) * time.Second
+	retention := time.Duration(c.source.number("binlog_expire_logs_seconds")) * time.Second
 	change := "SET GLOBAL binlog_expire_logs_seconds = "
-	if days := c.old.number("expire_logs_days"); keeps == 0 && days > 0 || c.old.Version.Before(8, 0, 0) {
-		keeps, change = time.Duration(days)*24*time.Hour, "SET GLOBAL expire_logs_days = "
+	if days := c.source.number("expire_logs_days"); retention == 0 && days > 0 || c.source.Version.Before(8, 0, 0) {
+		retention, change = time.Duration(days)*24*time.Hour, "SET GLOBAL expire_logs_days = "
 	}
-	need := time.Duration(c.report.Bytes/slowest)*time.Second + time.Hour
-	if keeps == 0 || keeps >= need {
+	need := time.Duration(c.report.Bytes/minCopyRate)*time.Second + time.Hour
+	if retention == 0 || retention >= need {
 		return nil // 0 means no expiry
 	}
 	value := strconv.Itoa(int(2 * need / time.Second))
-	if c.old.Version.Before(8, 0, 0) {
+	if c.source.Version.Before(8, 0, 0) {
 		value = strconv.Itoa(int(2*need/(24*time.Hour)) + 1)
 	}
 	c.report.add(Finding{
-		Name: "binlog_expires", Weight: Stops, What: fmt.Sprintf("the source server keeps its binary log for %v, and the copy may take %v", keeps, need.Round(time.Minute)),
+		Name: "binlog_expires", Weight: Stops, What: fmt.Sprintf("the source server keeps its binary log for %v, and the copy may take %v", retention, need.Round(time.Minute)),
 		Do: change + value + " until the cut-over",
 	})
 	return nil

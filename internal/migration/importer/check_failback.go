@@ -8,14 +8,14 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// failback reports what keeps the source from replicating from the cluster after the cut-over. None of
-// it stops the import.
+// failback reports what prevents the source from replicating from the cluster after the cut-over.
+// None of these findings blocks the import.
 func (c *checker) failback(ctx context.Context) error {
 	if c.facts.CopyOnly || c.member {
 		return nil
 	}
 	note := func(name, what, do string) { c.report.add(Finding{Name: name, Weight: Note, What: what, Do: do}) }
-	if c.old.Version.Before(8, 0, 4) {
+	if c.source.Version.Before(8, 0, 4) {
 		note("failback_57", "a failback to MySQL 5.7 needs 'phxsql failback start', because 5.7 cannot log in to the cluster by itself; "+
 			"its replication stops at CREATE USER, password changes, REVOKE ALL and syntax of later versions",
 			"run that command after 'phxsql import finish', and avoid those statements for as long as you want to be able to fail back")
@@ -27,7 +27,7 @@ func (c *checker) failback(ctx context.Context) error {
 		note("failback_log_format", "no failback: the source cannot apply the binary log that the cluster writes with "+strings.Join(unknown, " and "),
 			"phxsql config unset mysqld."+strings.Join(unknown, " mysqld."))
 	}
-	if c.old.Version.Before(8, 0, 0) && strings.EqualFold(c.variables["require_secure_transport"], "ON") {
+	if c.source.Version.Before(8, 0, 0) && strings.EqualFold(c.variables["require_secure_transport"], "ON") {
 		note("failback_tls", "the cluster requires TLS 1.2, which MySQL 5.7 before 5.7.28 may lack; a failback is then impossible",
 			"upgrade the source to 5.7.28 or later, or allow connections without TLS")
 	}
@@ -44,18 +44,18 @@ func (c *checker) failback(ctx context.Context) error {
 		note("failback_replica", "no failback while the source is a replica of another server", "run STOP REPLICA and RESET REPLICA ALL there after the cut-over")
 	}
 	if errcode.Is(err, denied...) {
-		return nil // the check of the privileges reports it
+		return nil // already reported by the privileges check
 	}
 	return err
 }
 
-// failbackJSON reports the tables in which MySQL 5.7 finds a row by the bytes of a JSON document. The
-// cluster can store an equal document with other bytes.
+// failbackJSON reports the tables in which MySQL 5.7 locates a row by comparing the bytes of a JSON
+// document. The cluster may encode an equal document differently.
 func (c *checker) failbackJSON(ctx context.Context) error {
-	if !c.old.Version.Before(8, 0, 0) {
+	if !c.source.Version.Before(8, 0, 0) {
 		return nil
 	}
-	rows, err := c.old.listSelected(ctx, c.conn, `SELECT table_schema, table_name FROM information_schema.columns
+	rows, err := c.source.listSelected(ctx, c.conn, `SELECT table_schema, table_name FROM information_schema.columns
 		JOIN information_schema.tables USING (table_schema, table_name) WHERE table_type = 'BASE TABLE' AND table_schema NOT IN (`+systemSchemas+`)
 		GROUP BY 1, 2 HAVING SUM(data_type = 'json') > 0 AND SUM(column_key = 'PRI') = 0 ORDER BY 1, 2`)
 	var tables []string
@@ -71,10 +71,10 @@ func (c *checker) failbackJSON(ctx context.Context) error {
 
 // unknownLogFormats returns the options of the cluster that produce events unknown to the source.
 func (c *checker) unknownLogFormats() (options []string) {
-	if c.old.Version.Before(8, 0, 20) && strings.EqualFold(c.variables["binlog_transaction_compression"], "ON") {
+	if c.source.Version.Before(8, 0, 20) && strings.EqualFold(c.variables["binlog_transaction_compression"], "ON") {
 		options = append(options, "binlog_transaction_compression")
 	}
-	if c.old.Version.Before(8, 0, 3) && c.variables["binlog_row_value_options"] != "" {
+	if c.source.Version.Before(8, 0, 3) && c.variables["binlog_row_value_options"] != "" {
 		options = append(options, "binlog_row_value_options")
 	}
 	return options

@@ -12,7 +12,7 @@ import (
 
 // selection reports patterns that match nothing, and selected objects that need excluded tables.
 func (c *checker) selection(ctx context.Context) error {
-	if c.old.Filter.Empty() {
+	if c.source.Filter.Empty() {
 		return nil
 	}
 	tables, err := c.list(ctx, `SELECT schema_name, '' FROM information_schema.schemata WHERE schema_name NOT IN (`+systemSchemas+`)
@@ -21,8 +21,8 @@ func (c *checker) selection(ctx context.Context) error {
 		return err
 	}
 	var unmatched []string
-	for _, pattern := range slices.Concat(c.old.Filter.Include, c.old.Filter.Exclude) {
-		f := filter.Filter{Include: []string{pattern}, IgnoreCase: c.old.Filter.IgnoreCase}
+	for _, pattern := range slices.Concat(c.source.Filter.Include, c.source.Filter.Exclude) {
+		f := filter.Filter{Include: []string{pattern}, IgnoreCase: c.source.Filter.IgnoreCase}
 		if !slices.ContainsFunc(tables, func(t []string) bool { return f.Table(t[0], t[1]) }) {
 			unmatched = append(unmatched, pattern)
 		}
@@ -30,7 +30,7 @@ func (c *checker) selection(ctx context.Context) error {
 	c.report.addFor(unmatched, Finding{Name: "filter_unmatched", Weight: Changes, What: "patterns that match nothing on the source server", Do: "check their spelling and letter case"})
 	excluded := map[table.Name]bool{}
 	for _, t := range tables {
-		excluded[table.Name{Schema: t[0], Name: t[1]}] = t[1] != "" && !c.old.selects(t[0], t[1])
+		excluded[table.Name{Schema: t[0], Name: t[1]}] = t[1] != "" && !c.source.selects(t[0], t[1])
 	}
 	if slices.Contains(slices.Collect(maps.Values(excluded)), true) && !c.facts.CopyOnly {
 		c.report.add(Finding{

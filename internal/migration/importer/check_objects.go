@@ -9,20 +9,20 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 )
 
-// lostEngines store their rows elsewhere, or not at all.
-var lostEngines = []string{"BLACKHOLE", "FEDERATED", "MRG_MYISAM", "NDB", "NDBCLUSTER"}
+// unsupportedEngines store their rows elsewhere, or not at all.
+var unsupportedEngines = []string{"BLACKHOLE", "FEDERATED", "MRG_MYISAM", "NDB", "NDBCLUSTER"}
 
 // definitions reads the objects that later checks examine.
 func (c *checker) definitions(ctx context.Context) (err error) {
 	var unreadable []string
-	c.objects, unreadable, err = c.old.objects(ctx, c.conn)
+	c.objects, unreadable, err = c.source.objects(ctx, c.conn)
 	c.report.addFor(unreadable, Finding{Name: "definitions_unreadable", Weight: Stops, What: "objects whose exact definition cannot be read", Do: unreadableHint})
 	return err
 }
 
 // tables reports other storage engines, missing primary keys and encryption.
 func (c *checker) tables(ctx context.Context) error {
-	rows, err := c.old.listSelected(ctx, c.conn, `SELECT table_schema, table_name, engine, create_options FROM information_schema.tables
+	rows, err := c.source.listSelected(ctx, c.conn, `SELECT table_schema, table_name, engine, create_options FROM information_schema.tables
 		WHERE table_type = 'BASE TABLE' AND table_schema NOT IN (`+systemSchemas+`) ORDER BY 1, 2`)
 	if err != nil {
 		return err
@@ -35,12 +35,12 @@ func (c *checker) tables(ctx context.Context) error {
 	for _, k := range keyed {
 		has[k] = true
 	}
-	var others, lost, keyless, encrypted []string
+	var others, unsupported, keyless, encrypted []string
 	for _, r := range rows {
 		name := r[0] + "." + r[1]
 		switch {
-		case slices.Contains(lostEngines, strings.ToUpper(r[2])), r[2] == "":
-			lost = append(lost, fmt.Sprintf("%s (%s)", name, r[2]))
+		case slices.Contains(unsupportedEngines, strings.ToUpper(r[2])), r[2] == "":
+			unsupported = append(unsupported, fmt.Sprintf("%s (%s)", name, r[2]))
 		case !strings.EqualFold(r[2], "InnoDB"):
 			others = append(others, fmt.Sprintf("%s (%s)", name, r[2]))
 		}
@@ -51,7 +51,7 @@ func (c *checker) tables(ctx context.Context) error {
 			encrypted = append(encrypted, name)
 		}
 	}
-	c.report.addFor(lost, Finding{Name: "engine_refused", Weight: Stops, What: "tables of storage engines that a cluster does not support", Do: "ALTER TABLE ... ENGINE = InnoDB, or --exclude them"})
+	c.report.addFor(unsupported, Finding{Name: "engine_refused", Weight: Stops, What: "tables of storage engines that a cluster does not support", Do: "ALTER TABLE ... ENGINE = InnoDB, or --exclude them"})
 	c.report.addFor(others, Finding{
 		Name: "not_innodb", Weight: Stops, What: "nontransactional tables: they are converted to InnoDB, and the import fails if they keep changing while they are copied",
 		Do: "ALTER TABLE ... ENGINE = InnoDB on the source server; or stop writes to them during the copy, and --accept not_innodb",
@@ -73,10 +73,10 @@ func (c *checker) tables(ctx context.Context) error {
 
 // jsonColumns reports the limits of reading JSON documents from MySQL 5.7; see package table.
 func (c *checker) jsonColumns(ctx context.Context) error {
-	if !c.old.Version.Before(8, 0, 0) {
+	if !c.source.Version.Before(8, 0, 0) {
 		return nil
 	}
-	rows, err := c.old.listSelected(ctx, c.conn, "SELECT table_schema, table_name, column_name FROM information_schema.columns WHERE data_type = 'json' AND table_schema NOT IN ("+systemSchemas+") ORDER BY 1, 2, 3")
+	rows, err := c.source.listSelected(ctx, c.conn, "SELECT table_schema, table_name, column_name FROM information_schema.columns WHERE data_type = 'json' AND table_schema NOT IN ("+systemSchemas+") ORDER BY 1, 2, 3")
 	var columns []string
 	for _, r := range rows {
 		columns = append(columns, strings.Join(r, "."))
@@ -89,13 +89,13 @@ func (c *checker) jsonColumns(ctx context.Context) error {
 	return err
 }
 
-// foreignKeys reports those that do not reference a whole unique key, which MySQL 8.4 and later
-// reject by default.
+// foreignKeys reports foreign keys that do not reference a complete unique key, which MySQL 8.4 and
+// later reject by default.
 func (c *checker) foreignKeys(ctx context.Context) error {
 	if c.variables["restrict_fk_on_non_standard_key"] == "OFF" {
 		return nil
 	}
-	refs, err := c.old.listSelected(ctx, c.conn, `SELECT table_schema, table_name, referenced_table_schema, referenced_table_name,
+	refs, err := c.source.listSelected(ctx, c.conn, `SELECT table_schema, table_name, referenced_table_schema, referenced_table_name,
 		GROUP_CONCAT(referenced_column_name ORDER BY ordinal_position SEPARATOR '\n'), constraint_name FROM information_schema.key_column_usage
 		WHERE referenced_table_name IS NOT NULL AND table_schema NOT IN (`+systemSchemas+`) GROUP BY 1, 2, 3, 4, 6`)
 	if err != nil || len(refs) == 0 {
@@ -123,14 +123,14 @@ func (c *checker) foreignKeys(ctx context.Context) error {
 	return nil
 }
 
-// code reports stored programs that would fail when they run, and loadable functions.
-func (c *checker) code(ctx context.Context) error {
+// storedPrograms reports stored programs that would fail when they run, and loadable functions.
+func (c *checker) storedPrograms(ctx context.Context) error {
 	var broken, collated []string
 	for _, o := range byKind(c.objects, KindFunction, KindProcedure, KindView, KindTrigger, KindEvent) {
 		if m := unsupportedSyntax(o.Text, o.lexerMode()); m != "" {
 			broken = append(broken, fmt.Sprintf("%s.%s: %s", o.Schema, o.Name, m))
 		}
-		if c.old.Version.Before(8, 0, 1) && rewrite.ConvertsToUTF8MB4(o.Text, o.lexerMode()) {
+		if c.source.Version.Before(8, 0, 1) && rewrite.ConvertsToUTF8MB4(o.Text, o.lexerMode()) {
 			collated = append(collated, o.Schema+"."+o.Name)
 		}
 	}
@@ -150,13 +150,13 @@ func (c *checker) code(ctx context.Context) error {
 // referenceSystems reports user-defined spatial reference systems that the cluster lacks.
 func (c *checker) referenceSystems(ctx context.Context) error {
 	const query = "SELECT srs_id, srs_name FROM information_schema.st_spatial_reference_systems WHERE srs_id <> 0 AND NOT organization <=> 'EPSG'"
-	if c.old.Version.Before(8, 0, 11) {
+	if c.source.Version.Before(8, 0, 11) {
 		return nil
 	}
 	theirs, err := c.list(ctx, query)
 	var ours [][]string
-	if err == nil && len(theirs) > 0 && c.to != nil {
-		ours, err = list(ctx, c.to.db, query)
+	if err == nil && len(theirs) > 0 && c.target != nil {
+		ours, err = list(ctx, c.target.db, query)
 	}
 	var missing []string
 	for _, srs := range theirs {

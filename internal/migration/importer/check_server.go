@@ -12,8 +12,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// different are options that do not affect results, or that have a check of their own.
-var different = []string{
+// ignoredOptions are not compared, because they do not affect results or have their own check.
+var ignoredOptions = []string{
 	"innodb_page_size", "innodb_strict_mode", "max_allowed_packet", "innodb_native_foreign_keys", "restrict_fk_on_non_standard_key",
 	"default_table_encryption", "innodb_default_row_format", "lower_case_table_names",
 }
@@ -24,13 +24,13 @@ func (c *checker) options(context.Context) error {
 		return nil
 	}
 	var differ, set []string
-	for name, theirs := range c.old.variables {
+	for name, theirs := range c.source.variables {
 		ours, known := c.variables[name]
-		if _, common := mysqld.CommonOption(name); !common || !known || slices.Contains(different, name) || sameValue(name, theirs, ours) {
+		if _, common := mysqld.CommonOption(name); !common || !known || slices.Contains(ignoredOptions, name) || sameValue(name, theirs, ours) {
 			continue
 		}
 		differ = append(differ, fmt.Sprintf("%s: %q on the source server, %q in the cluster", name, theirs, ours))
-		set = append(set, "mysqld."+name+" "+shellWord(withoutGone(name, theirs)))
+		set = append(set, "mysqld."+name+" "+shellQuote(withoutRemovedModes(name, theirs)))
 	}
 	slices.Sort(differ)
 	slices.Sort(set)
@@ -38,32 +38,32 @@ func (c *checker) options(context.Context) error {
 		c.report.add(Finding{
 			Name: "options", Weight: Changes, What: "options that change what statements store or return",
 			Do: "if applications depend on them: phxsql config set " + strings.Join(set, " "),
-		}.about(differ))
+		}.withObjects(differ))
 	}
-	c.packets()
-	c.zones()
+	c.maxAllowedPacket()
+	c.timeZones()
 	if c.variables["local_infile"] == "OFF" {
 		c.report.add(Finding{Name: "local_infile", Weight: Stops, What: "the cluster does not allow LOAD DATA LOCAL, with which rows are copied", Do: "phxsql config set mysqld.local_infile ON"})
 	}
 	return nil
 }
 
-// goneModes are the SQL modes that MySQL 8.0 removed.
-var goneModes = []string{"NO_AUTO_CREATE_USER", "NO_FIELD_OPTIONS", "NO_KEY_OPTIONS", "NO_TABLE_OPTIONS", "DB2", "MAXDB", "MSSQL", "MYSQL323", "MYSQL40", "ORACLE", "POSTGRESQL"}
+// removedModes are the SQL modes that MySQL 8.0 removed.
+var removedModes = []string{"NO_AUTO_CREATE_USER", "NO_FIELD_OPTIONS", "NO_KEY_OPTIONS", "NO_TABLE_OPTIONS", "DB2", "MAXDB", "MSSQL", "MYSQL323", "MYSQL40", "ORACLE", "POSTGRESQL"}
 
-func withoutGone(name, value string) string {
+func withoutRemovedModes(name, value string) string {
 	if name != "sql_mode" {
 		return value
 	}
-	return strings.Join(slices.DeleteFunc(strings.Split(value, ","), func(m string) bool { return slices.Contains(goneModes, m) }), ",")
+	return strings.Join(slices.DeleteFunc(strings.Split(value, ","), func(m string) bool { return slices.Contains(removedModes, m) }), ",")
 }
 
 func sameValue(name, a, b string) bool {
-	return strings.EqualFold(withoutGone(name, a), withoutGone(name, b))
+	return strings.EqualFold(withoutRemovedModes(name, a), withoutRemovedModes(name, b))
 }
 
-// shellWord quotes a word for a shell.
-func shellWord(s string) string {
+// shellQuote quotes a word for a shell.
+func shellQuote(s string) string {
 	if s != "" && !strings.ContainsFunc(s, func(r rune) bool {
 		return !strings.ContainsRune("_-.,:/+", r) && (r < '0' || r > '9') && (r < 'a' || r > 'z') && (r < 'A' || r > 'Z')
 	}) {
@@ -72,20 +72,20 @@ func shellWord(s string) string {
 	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }
 
-// packets compares the maximum size of a value.
-func (c *checker) packets() {
-	theirs := c.old.number("max_allowed_packet")
+// maxAllowedPacket compares the maximum size of a value.
+func (c *checker) maxAllowedPacket() {
+	theirs := c.source.number("max_allowed_packet")
 	if ours := (&Old{variables: c.variables}).number("max_allowed_packet"); theirs > ours {
 		c.report.add(Finding{
-			Name: "max_allowed_packet", Weight: Changes, What: fmt.Sprintf("max_allowed_packet is %s on the source server and %s in the cluster: larger rows cannot be copied", size(theirs), size(ours)),
+			Name: "max_allowed_packet", Weight: Changes, What: fmt.Sprintf("max_allowed_packet is %s on the source server and %s in the cluster: larger rows cannot be copied", formatBytes(theirs), formatBytes(ours)),
 			Do: fmt.Sprintf("phxsql config set mysqld.max_allowed_packet %d", theirs),
 		})
 	}
 }
 
-// zones compares the system time zones.
-func (c *checker) zones() {
-	theirs, ours := c.old.variables, c.variables
+// timeZones compares the system time zones.
+func (c *checker) timeZones() {
+	theirs, ours := c.source.variables, c.variables
 	if theirs["time_zone"] == "SYSTEM" && ours["time_zone"] == "SYSTEM" && theirs["system_time_zone"] != ours["system_time_zone"] {
 		weight := Changes
 		if slices.ContainsFunc(c.objects, func(o Object) bool { return o.Kind == KindEvent && o.Zone == "SYSTEM" }) {
@@ -101,7 +101,7 @@ func (c *checker) zones() {
 // letterCase compares lower_case_table_names. The binary log has names as clients wrote them, so any
 // difference can stop replication.
 func (c *checker) letterCase(context.Context) error {
-	theirs, ours := c.old.variables["lower_case_table_names"], c.variables["lower_case_table_names"]
+	theirs, ours := c.source.variables["lower_case_table_names"], c.variables["lower_case_table_names"]
 	want := strings.Replace(theirs, "2", "1", 1) // Linux does not support 2
 	f := Finding{
 		Name: "lower_case_table_names", Weight: Stops,
@@ -145,15 +145,15 @@ func (c *checker) longTransactions(ctx context.Context) error {
 
 // cluster reports the objects that the cluster already has.
 func (c *checker) cluster(ctx context.Context) error {
-	if c.to == nil {
+	if c.target == nil {
 		c.report.add(Finding{Name: "no_cluster", Weight: Note, What: "without a cluster, the definitions were not tried, and options, free space and names were not compared", Do: "check again with a node's configuration: --config"})
 		return nil
 	}
-	record, err := c.to.ReadRecord(ctx)
+	record, err := c.target.ReadRecord(ctx)
 	if err != nil {
 		return err
 	}
-	taken, others, err := cmp.Or(record, &Record{}).foreign(ctx, c.to.db, c.objects)
+	taken, others, err := cmp.Or(record, &Record{}).foreign(ctx, c.target.db, c.objects)
 	c.report.addFor(taken, Finding{Name: "names_taken", Weight: Stops, What: "the cluster has objects with the same names; an import never replaces them", Do: "drop or rename them in the cluster"})
 	if err == nil {
 		err = c.schemaDefaults(ctx, record)
@@ -165,10 +165,10 @@ func (c *checker) cluster(ctx context.Context) error {
 // schemaDefaults reports databases that the cluster already has with another default collation, which
 // tables created by replication would inherit.
 func (c *checker) schemaDefaults(ctx context.Context, record *Record) error {
-	rows, err := list(ctx, c.to.db, "SELECT schema_name, default_collation_name FROM information_schema.schemata")
+	rows, err := list(ctx, c.target.db, "SELECT schema_name, default_collation_name FROM information_schema.schemata")
 	var differ []string
 	for _, o := range byKind(c.objects, KindSchema) {
-		if _, imported := cmp.Or(record, &Record{}).made[o.place()]; imported {
+		if _, imported := cmp.Or(record, &Record{}).created[o.id()]; imported {
 			continue
 		}
 		_, want, _ := strings.Cut(o.Text[strings.LastIndexByte(o.Text, '`'):], " COLLATE ")

@@ -13,10 +13,10 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// These checks read rows of the source server, to find values that would not arrive.
+// These checks read rows of the source server to find values that cannot be migrated unchanged.
 
 const (
-	// sampleRows is how many rows of a table with stored generated columns are computed again.
+	// sampleRows is the number of rows per table whose stored generated columns are recomputed.
 	sampleRows = 100
 	// scanMilliseconds limits the search for invalid values in one column.
 	scanMilliseconds = "10000"
@@ -25,10 +25,10 @@ const (
 
 // asciiColumns reports bytes above 127 in ascii columns, which only MySQL 5.7 accepts.
 func (c *checker) asciiColumns(ctx context.Context) error {
-	if !c.old.Version.Before(8, 0, 0) {
+	if !c.source.Version.Before(8, 0, 0) {
 		return nil
 	}
-	columns, err := c.old.listSelected(ctx, c.conn, `SELECT table_schema, table_name, column_name FROM information_schema.columns
+	columns, err := c.source.listSelected(ctx, c.conn, `SELECT table_schema, table_name, column_name FROM information_schema.columns
 		JOIN information_schema.tables USING (table_schema, table_name) WHERE table_type = 'BASE TABLE' AND character_set_name = 'ascii'
 		AND data_type NOT IN ('enum', 'set') AND extra NOT LIKE '%VIRTUAL%' AND table_schema NOT IN (`+systemSchemas+`) ORDER BY 1, 2, 3`)
 	if err != nil {
@@ -57,8 +57,8 @@ func nonASCII(column string) string {
 	return "LENGTH(CONVERT(CONVERT(CAST(" + column + " AS BINARY) USING latin1) USING utf8)) <> LENGTH(" + column + ")"
 }
 
-// recomputed returns the tables whose stored generated columns get other values from the cluster's
-// applier, judged by a sample of their rows. The trial must have created the tables.
+// recomputed returns the tables for which the cluster's applier computes different values in stored
+// generated columns, based on a sample of their rows. The trial must have created the tables.
 func (c *checker) recomputed(ctx context.Context, t *trial) (tables []string, err error) {
 	for _, o := range byKind(c.objects, KindTable) {
 		if !slices.ContainsFunc(o.tokens(), func(t sqltext.Token) bool { return t.Is("stored") }) {

@@ -18,11 +18,11 @@ type Cluster struct {
 	db *sql.DB
 }
 
-// OpenCluster prepares connections to the cluster. Nothing is dialed.
+// OpenCluster creates a connection pool for the cluster. It does not connect yet.
 func OpenCluster(c *mysql.Config) (*Cluster, error) {
 	c = c.Clone()
-	c.Logger = &mysql.NopLogger{} // errors are returned as well
-	c.MaxAllowedPacket = 0        // the server's
+	c.Logger = &mysql.NopLogger{} // the driver also returns the errors that it logs
+	c.MaxAllowedPacket = 0        // use the server's value
 	c.InterpolateParams, c.ParseTime = true, false
 	connector, err := mysql.NewConnector(c)
 	if err != nil {
@@ -31,19 +31,20 @@ func OpenCluster(c *mysql.Config) (*Cluster, error) {
 	return &Cluster{sql.OpenDB(connector)}, nil
 }
 
-// Close ends all connections.
+// Close closes all connections.
 func (c *Cluster) Close() error { return c.db.Close() }
 
 // DropAccount removes the account that the import has used.
 func (c *Cluster) DropAccount(ctx context.Context, name string) error {
-	if _, err := c.db.ExecContext(ctx, place{kind: KindAccount, schema: "%", name: name}.drop()); err != nil {
+	if _, err := c.db.ExecContext(ctx, objectID{kind: KindAccount, schema: "%", name: name}.drop()); err != nil {
 		return fmt.Errorf("remove the account %s from the cluster: %w", name, err)
 	}
 	return nil
 }
 
-// modes admit whatever a table can hold, such as zero dates and the AUTO_INCREMENT value 0.
-const modes = "NO_ENGINE_SUBSTITUTION,NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES"
+// permissiveSQLMode accepts any value that a table can hold, such as zero dates and the
+// AUTO_INCREMENT value 0.
+const permissiveSQLMode = "NO_ENGINE_SUBSTITUTION,NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES"
 
 // clusterSession prepares a session of the cluster. Rows arrive in any order, so foreign keys are not
 // checked. SHOW CREATE TABLE assumes explicit_defaults_for_timestamp.
@@ -53,16 +54,16 @@ const clusterSession = table.Settings + ", autocommit = 1, foreign_key_checks = 
 func (c *Cluster) session(name string) *reconnect.Session {
 	return reconnect.New(reconnect.Options{
 		DB: c.db, Lock: "phxsql import " + name, Prepare: clusterSession,
-		Lasting: func(err error) bool { return isLost(err) || errors.Is(err, table.ErrInexact) },
+		Lasting: func(err error) bool { return isSnapshotLost(err) || errors.Is(err, table.ErrInexact) },
 		Busy:    hint.Add(errors.New("another import into this cluster is running"), "wait for it or interrupt it; then run the same command again"),
 	})
 }
 
-// isLost reports whether the copy needs a new snapshot.
-func isLost(err error) bool {
-	var lost *lostError
+// isSnapshotLost reports whether the copy needs a new snapshot.
+func isSnapshotLost(err error) bool {
+	var lost *snapshotLostError
 	return errors.As(err, &lost)
 }
 
-// passes reports that another attempt with the same snapshot may succeed.
-func passes(err error) bool { return !isLost(err) && reconnect.Passes(err) }
+// isTransient reports whether a retry with the same snapshot may succeed.
+func isTransient(err error) bool { return !isSnapshotLost(err) && reconnect.Passes(err) }

@@ -16,8 +16,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
 )
 
-// View holds snapshots of the source server (There) and of a server that replicates from it (Here),
-// after the same transactions.
+// View holds snapshots of the source server (There) and of its replica (Here) that contain the same
+// transactions.
 type View struct {
 	There *Reader
 	Here  *sql.Conn
@@ -25,35 +25,37 @@ type View struct {
 	Source *Old
 }
 
-// Comparison compares all selected rows of the source server with those of a replica, chunk by chunk.
-// Each chunk may be read in another View. A difference counts once it is seen in two views. The zero
-// value starts with the first table.
+// Comparison compares all selected rows of the source server with those of a replica, chunk by
+// chunk. Each chunk may be read in a different View. A difference is confirmed once it has been
+// seen in two views. The zero value starts with the first table.
 type Comparison struct {
 	// Only, if set, limits the comparison to some of the tables.
 	Only func(consistency.Table) bool
-	// Rows and Tables count what has been compared. About is the estimated total of rows.
+	// Rows and Tables count the rows and tables compared so far. About is the estimated total
+	// number of rows.
 	Rows, About, Tables int64
 	// Differ holds the chunks that differ. The comparison ends early at MaxDiffer.
 	Differ []Difference
 	// Skipped are tables that cannot be compared, with the reasons.
 	Skipped []string
 
-	left     []sized
-	listed   bool
-	at       consistency.Cursor // in left[0]
-	failures int                // consecutive, at this cursor
+	remaining []tableStats
+	listed    bool
+	cursor    consistency.Cursor // position in remaining[0]
+	failures  int                // consecutive failures at this cursor
 }
 
 // Difference describes a chunk that differs.
 type Difference struct {
 	Table consistency.Table
-	// Rows counts the rows that differ, and Keys names some. What describes a missing table or column.
+	// Rows counts the rows that differ, and Keys holds the primary keys of some of them. What
+	// describes a missing table or column.
 	Rows int
 	Keys []string
 	What string
 
-	again bool // seen in two views
-	task  task
+	confirmed bool // seen in two views
+	task      task
 }
 
 const (
@@ -67,19 +69,19 @@ const (
 	maxCompareFailures = 3
 )
 
-// Proven returns the differences that were seen in two views.
+// Confirmed returns the differences that were seen in two views.
 func (c *Comparison) Proven() []Difference {
-	return slices.DeleteFunc(slices.Clone(c.Differ), func(d Difference) bool { return !d.again })
+	return slices.DeleteFunc(slices.Clone(c.Differ), func(d Difference) bool { return !d.confirmed })
 }
 
 // Doubtful reports whether a difference has been seen only once.
 func (c *Comparison) Doubtful() bool {
-	return slices.ContainsFunc(c.Differ, func(d Difference) bool { return !d.again })
+	return slices.ContainsFunc(c.Differ, func(d Difference) bool { return !d.confirmed })
 }
 
-// samePlace reports whether both concern the same chunk.
-func (d Difference) samePlace(o Difference) bool {
-	return d.Table == o.Table && d.task.piece.String() == o.task.piece.String()
+// sameChunk reports whether d and o refer to the same chunk.
+func (d Difference) sameChunk(o Difference) bool {
+	return d.Table == o.Table && d.task.chunk.String() == o.task.chunk.String()
 }
 
 // Report returns the difference as the admin API shows it.
@@ -97,6 +99,7 @@ func (d Difference) Report() api.RowDifference {
 	return r
 }
 
+// String formats the difference as Report does.
 func (d Difference) String() string { return d.Report().String() }
 
 // Again compares the differing chunks in a new view.
@@ -107,12 +110,12 @@ func (c *Comparison) Again(ctx context.Context, v View) error {
 		if err != nil {
 			return err
 		}
-		if !hasAll(source.definition.Columns, d.task.piece.Key) {
+		if !hasAll(source.definition.Columns, d.task.chunk.Key) {
 			continue // dropped or replaced; the next comparison covers it
 		}
 		var now Difference
 		err = v.use(ctx, d.Table, func(ctx context.Context) (err error) {
-			now, err = task{source, d.task.piece}.differing(ctx, v)
+			now, err = task{source, d.task.chunk}.diffRows(ctx, v)
 			return err
 		})
 		if errcode.FromServer(err) {
@@ -123,7 +126,7 @@ func (c *Comparison) Again(ctx context.Context, v View) error {
 			return err
 		}
 		if now.Rows > 0 || now.What != "" {
-			now.again = true
+			now.confirmed = true
 			still = append(still, now)
 		}
 	}
@@ -131,7 +134,7 @@ func (c *Comparison) Again(ctx context.Context, v View) error {
 	return nil
 }
 
-// hasAll reports whether a table is there, with all columns of a key.
+// hasAll reports whether a table exists and has all columns of a key.
 func hasAll(columns []table.Column, key []string) bool {
 	for _, k := range key {
 		if !slices.ContainsFunc(columns, func(c table.Column) bool { return c.Name == k }) {
@@ -149,35 +152,35 @@ func (c *Comparison) Next(ctx context.Context, v View) (rows int64, more bool, e
 			return 0, true, err
 		}
 	}
-	if len(c.left) == 0 || len(c.Differ) >= MaxDiffer {
+	if len(c.remaining) == 0 || len(c.Differ) >= MaxDiffer {
 		return 0, false, nil
 	}
-	current := c.left[0]
+	current := c.remaining[0]
 	err = v.use(ctx, current.Table, func(ctx context.Context) (err error) {
-		rows, err = c.piece(ctx, v, current)
+		rows, err = c.compareNextChunk(ctx, v, current)
 		return err
 	})
-	if err == nil || len(c.left) == 0 || c.left[0] != current {
+	if err == nil || len(c.remaining) == 0 || c.remaining[0] != current {
 		c.failures = 0
 	} else if c.failures++; c.failures >= maxCompareFailures && ctx.Err() == nil {
-		c.skip(c.left[0].Table, err.Error())
-		c.end()
+		c.skip(c.remaining[0].Table, err.Error())
+		c.nextTable()
 	}
 	c.Rows += rows
-	return rows, len(c.left) > 0, err
+	return rows, len(c.remaining) > 0, err
 }
 
 // List finds the tables and sets About. Next calls it if necessary.
 func (c *Comparison) List(ctx context.Context, v View) (err error) {
-	if c.left, err = v.Source.sizes(ctx, v.There); err != nil {
+	if c.remaining, err = v.Source.sizes(ctx, v.There); err != nil {
 		return err
 	}
-	c.left = slices.DeleteFunc(c.left, func(t sized) bool { return c.Only != nil && !c.Only(t.Table) })
+	c.remaining = slices.DeleteFunc(c.remaining, func(t tableStats) bool { return c.Only != nil && !c.Only(t.Table) })
 	c.About = 0
-	for _, t := range c.left {
+	for _, t := range c.remaining {
 		c.About += t.rows
 	}
-	slices.SortFunc(c.left, func(a, b sized) int { return a.Compare(b.Table) })
+	slices.SortFunc(c.remaining, func(a, b tableStats) int { return a.Compare(b.Table) })
 	c.listed = true
 	return nil
 }
@@ -186,25 +189,27 @@ func (c *Comparison) skip(t consistency.Table, why string) {
 	c.Skipped = append(c.Skipped, t.String()+": "+why)
 }
 
-// end advances to the next table.
-func (c *Comparison) end() { c.left, c.at, c.failures = c.left[1:], consistency.Cursor{}, 0 }
+// nextTable advances to the next table.
+func (c *Comparison) nextTable() {
+	c.remaining, c.cursor, c.failures = c.remaining[1:], consistency.Cursor{}, 0
+}
 
-// piece compares the next chunk of a table.
-func (c *Comparison) piece(ctx context.Context, v View, of sized) (int64, error) {
-	c.at.Table = of.Table
-	p, ok, why, err := consistency.NextOf(ctx, v.There, c.at, pieceRows(of.length, maxCompared))
+// compareNextChunk compares the next chunk of a table.
+func (c *Comparison) compareNextChunk(ctx context.Context, v View, current tableStats) (int64, error) {
+	c.cursor.Table = current.Table
+	p, ok, why, err := consistency.NextOf(ctx, v.There, c.cursor, chunkRows(current.length, maxCompared))
 	if err != nil {
 		return 0, err
 	}
 	if !ok {
 		if why != "" {
-			c.skip(of.Table, why)
+			c.skip(current.Table, why)
 		}
-		c.end() // or it was dropped
+		c.nextTable() // or it was dropped
 		return 0, nil
 	}
-	t := task{piece: p}
-	if t.sourceTable, err = describe(ctx, v.There, of.Table); err != nil {
+	t := task{chunk: p}
+	if t.sourceTable, err = describe(ctx, v.There, current.Table); err != nil {
 		return 0, err
 	}
 	rows, d, err := t.compare(ctx, v)
@@ -213,16 +218,16 @@ func (c *Comparison) piece(ctx context.Context, v View, of sized) (int64, error)
 	}
 	switch {
 	case d.Rows == 0 && d.What == "":
-	case !of.isInnoDB():
-		c.skip(of.Table, "it differs, but a "+of.engine+" table has no snapshot, so concurrent writes can be the cause")
-		c.end()
+	case !current.isInnoDB():
+		c.skip(current.Table, "it differs, but a "+current.engine+" table has no snapshot, so concurrent writes can be the cause")
+		c.nextTable()
 		return rows, nil
-	case !slices.ContainsFunc(c.Differ, d.samePlace):
+	case !slices.ContainsFunc(c.Differ, d.sameChunk):
 		c.Differ = append(c.Differ, d)
 	}
-	if c.at.Key, c.at.After = p.Key, p.Through; p.Through == nil || d.What != "" {
+	if c.cursor.Key, c.cursor.After = p.Key, p.Through; p.Through == nil || d.What != "" {
 		c.Tables++
-		c.end()
+		c.nextTable()
 	}
 	return rows, nil
 }
@@ -230,20 +235,20 @@ func (c *Comparison) piece(ctx context.Context, v View, of sized) (int64, error)
 // compare finds the differences in a chunk. It reads rows only if the checksums differ.
 func (t task) compare(ctx context.Context, v View) (rows int64, d Difference, err error) {
 	d.Table, d.task = t.Table, t
-	if d.What, err = t.lacks(ctx, v.Here); err != nil || d.What != "" {
+	if d.What, err = t.missingOnReplica(ctx, v.Here); err != nil || d.What != "" {
 		return 0, d, err
 	}
-	same, rows, err := t.same(ctx, v.There.Conn, v.Here)
+	same, rows, err := t.chunkMatches(ctx, v.There.Conn, v.Here)
 	if err != nil || same {
 		return rows, d, err
 	}
-	d, err = t.differing(ctx, v)
+	d, err = t.diffRows(ctx, v)
 	return rows, d, err
 }
 
-// lacks describes a table or column that the replica does not have, or returns "".
-func (t task) lacks(ctx context.Context, here *sql.Conn) (string, error) {
-	copied, err := describe(ctx, here, t.Table)
+// missingOnReplica describes a table or column that the replica does not have, or returns "".
+func (t task) missingOnReplica(ctx context.Context, replica *sql.Conn) (string, error) {
+	copied, err := describe(ctx, replica, t.Table)
 	if err != nil {
 		return "", err
 	}
@@ -265,21 +270,21 @@ func (v View) use(ctx context.Context, t consistency.Table, f func(context.Conte
 	return cmp.Or(err, releaseTables(ctx, v.Here))
 }
 
-// differing compares the rows of a chunk one by one.
-func (t task) differing(ctx context.Context, v View) (Difference, error) {
+// diffRows compares the rows of a chunk one by one.
+func (t task) diffRows(ctx context.Context, v View) (Difference, error) {
 	d := Difference{Table: t.Table, task: t}
 	var err error
-	if d.What, err = t.lacks(ctx, v.Here); err != nil || d.What != "" {
+	if d.What, err = t.missingOnReplica(ctx, v.Here); err != nil || d.What != "" {
 		return d, err
 	}
 	left := map[table.Digest]int{} // rows on the source server minus rows on the replica
 	keys := map[table.Digest]string{}
 	for side, conn := range []*sql.Conn{v.There.Conn, v.Here} {
-		err := t.definition.Digests(ctx, conn, t.piece.Filter(), func(row table.Row, sum table.Digest) {
+		err := t.definition.Digests(ctx, conn, t.chunk.Filter(), func(row table.Row, sum table.Digest) {
 			if left[sum] += 1 - 2*side; left[sum] == 0 {
 				delete(left, sum)
 				delete(keys, sum)
-			} else if len(t.piece.Key) > 0 {
+			} else if len(t.chunk.Key) > 0 {
 				keys[sum] = t.key(row)
 			}
 		})
@@ -312,7 +317,7 @@ func (d *Difference) count(left map[table.Digest]int, keys map[table.Digest]stri
 // key formats the primary key of a row.
 func (t task) key(row table.Row) string {
 	var parts []string
-	for _, name := range t.piece.Key {
+	for _, name := range t.chunk.Key {
 		i := slices.IndexFunc(t.definition.Stored(), func(c table.Column) bool { return c.Name == name })
 		if i < 0 {
 			continue // the column has been dropped

@@ -9,60 +9,60 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 )
 
-// TestComparisonNamesWhatDiffers: after a copy nothing differs, whatever the tables have. What is
-// changed then is found and named, once it has differed twice; what agrees the second time is not.
-func TestComparisonNamesWhatDiffers(t *testing.T) {
+// After a copy, no table differs, regardless of its contents. Later changes are reported once they
+// have been seen in two views. A chunk that matches in the second view is not reported.
+func TestComparisonReportsConfirmedDifferences(t *testing.T) {
 	t.Parallel()
-	old := peculiarOld(t)
+	old := startEdgeCaseSource(t)
 	run(t, old.db, "CREATE TABLE shop.many (a INT, b VARCHAR(10), v DOUBLE, PRIMARY KEY (a, b))", "INSERT INTO shop.many VALUES (1, 'x', 1 / 7)")
 	for n := 1; n < 12000; n *= 2 {
 		run(t, old.db, fmt.Sprintf("INSERT INTO shop.many SELECT a + %d, 'x', (a + %[1]d) / 7 FROM shop.many WHERE a + %[1]d <= 12000", n))
 	}
 	config, _ := newCluster(t)
-	from, to := both(t, old, config)
-	if _, err := Copy(bounded(t), from, to, quiet(t)); err != nil {
+	from, to := openBoth(t, old, config)
+	if _, err := Copy(testContext(t), from, to, testOptions(t)); err != nil {
 		t.Fatal(err)
 	}
 	view := func() (v View) {
 		t.Helper()
-		there, at, end, err := from.Moment(bounded(t))
+		there, at, end, err := from.Moment(testContext(t))
 		if err != nil || at.File == "" {
 			t.Fatalf("%+v, %v", at, err)
 		}
 		t.Cleanup(end)
-		here, err := to.db.Conn(bounded(t))
+		here, err := to.db.Conn(testContext(t))
 		if err == nil {
 			t.Cleanup(func() { reconnect.Discard(here) })
-			err = BeginHere(bounded(t), here)
+			err = BeginHere(testContext(t), here)
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
 		return View{there, here, from}
 	}
-	through := func(c *Comparison, v View) {
+	compareAll := func(c *Comparison, v View) {
 		t.Helper()
 		for more := true; more; {
 			var err error
-			if _, more, err = c.Next(bounded(t), v); err != nil {
+			if _, more, err = c.Next(testContext(t), v); err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
 	var c Comparison
-	through(&c, view())
+	compareAll(&c, view())
 	if len(c.Differ) > 0 || len(c.Skipped) > 0 || c.Tables != 13 || c.Rows < 12000 {
-		t.Errorf("behind a copy: %+v", c)
+		t.Errorf("after a copy: %+v", c)
 	}
 	run(t, to.db, "UPDATE shop.many SET v = v + 1 WHERE a = 10987", "DELETE FROM shop.many WHERE a = 17", "INSERT INTO shop.many VALUES (0, 'it''s', 1)",
 		"UPDATE shop.types SET j = '[1]' WHERE id = 1", "DELETE FROM shop.keyless LIMIT 1", "DROP TABLE shop.a_child", "ALTER TABLE shop.texts ADD extra INT", "ALTER TABLE shop.zero CHANGE v w INT")
 	c = Comparison{}
-	through(&c, view())
+	compareAll(&c, view())
 	if len(c.Proven()) > 0 || !c.Doubtful() {
-		t.Errorf("after one look: %+v", c.Proven())
+		t.Errorf("after one pass: %+v", c.Proven())
 	}
-	run(t, to.db, "UPDATE shop.many SET v = 10987 / 7 WHERE a = 10987") // as if it had been late
-	if err := c.Again(bounded(t), view()); err != nil {
+	run(t, to.db, "UPDATE shop.many SET v = 10987 / 7 WHERE a = 10987") // simulates a change that arrived late
+	if err := c.Again(testContext(t), view()); err != nil {
 		t.Fatal(err)
 	}
 	var got []string
@@ -74,11 +74,11 @@ func TestComparisonNamesWhatDiffers(t *testing.T) {
 		t.Errorf("differing:\n%s\nwant:\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
 	run(t, old.db, "DROP TABLE shop.a_child", "ALTER TABLE shop.zero CHANGE v w INT")
-	if err := c.Again(bounded(t), view()); err != nil || len(c.Proven()) != 3 {
-		t.Errorf("a table is gone and another one agrees: %+v, %v", c.Proven(), err)
+	if err := c.Again(testContext(t), view()); err != nil || len(c.Proven()) != 3 {
+		t.Errorf("after dropping one table and making another match: %+v, %v", c.Proven(), err)
 	}
-	v := view() // it keeps nobody from changing a table that was compared
-	through(&Comparison{}, v)
+	v := view() // an open view must not block DDL on a table that has been compared
+	compareAll(&Comparison{}, v)
 	for _, db := range []*sql.DB{old.db, to.db} {
 		run(t, db, "SET SESSION lock_wait_timeout = 5", "ALTER TABLE shop.many ADD w INT")
 	}

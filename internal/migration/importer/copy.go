@@ -29,7 +29,7 @@ type Options struct {
 
 // Progress is the state of a running copy.
 type Progress struct {
-	Rows, About int64 // in the cluster, and the estimated total
+	Rows, About int64 // rows in the cluster so far, and the estimated total
 	Bytes       int64 // written so far
 	Round       int
 }
@@ -41,41 +41,43 @@ type Result struct {
 	Rows     int64    `json:"rows"`
 	// Same counts the rows that an earlier run or round had already copied.
 	Same int64 `json:"same_rows"`
-	// Held is the longest pause of the source server's writers for a snapshot that was used.
+	// WritePause is the longest time that writes on the source server were paused for a snapshot
+	// that was used.
 	Held time.Duration `json:"-"`
 	// Generated reports that a table has stored generated columns, which each member computes itself.
 	Generated bool `json:"-"`
-	// Locked are the accounts that need a new password, and LeftOut is what the cluster rejected.
+	// Locked lists the accounts that need a new password, and LeftOut the objects that the cluster
+	// rejected.
 	Locked  []string `json:"locked_accounts,omitempty"`
 	LeftOut []string `json:"left_out,omitempty"`
 }
 
 const (
-	// maxRounds limits the snapshots of one copy.
+	// maxRounds limits the number of snapshots that one copy takes.
 	maxRounds = 20
-	// roundPause separates two rounds.
+	// roundPause is the delay between two rounds.
 	roundPause = 3 * time.Second
 )
 
 // copier is the state of one copy.
 type copier struct {
-	o        Options
-	old      *Old
-	to       *Cluster
-	main     *reconnect.Session
-	make     *maker
-	done     counter
-	about    int64 // estimated rows
-	tables   []sized
-	round    int
-	unstable int // rounds in which a nontransactional table changed
-	res      Result
+	o             Options
+	source        *Old
+	to            *Cluster
+	main          *reconnect.Session
+	creator       *objectCreator
+	done          counter
+	estimatedRows int64 // total of all tables
+	tables        []tableStats
+	round         int
+	unstable      int // rounds in which a nontransactional table changed
+	res           Result
 }
 
 // Copy copies a consistent snapshot of the source server. After an interruption, another call
-// resumes it, also with another filter.
-func Copy(ctx context.Context, old *Old, to *Cluster, o Options) (Result, error) {
-	c := &copier{o: o, old: old, to: to, main: to.session("0")}
+// resumes the copy, even with a different filter.
+func Copy(ctx context.Context, source *Old, to *Cluster, o Options) (Result, error) {
+	c := &copier{o: o, source: source, to: to, main: to.session("0")}
 	defer c.main.Close()
 	if err := c.main.Persist(ctx, "connect to the cluster", func(*sql.Conn) error { return nil }); err != nil {
 		return c.res, err
@@ -84,13 +86,13 @@ func Copy(ctx context.Context, old *Old, to *Cluster, o Options) (Result, error)
 	if err != nil {
 		return c.res, err
 	}
-	c.make = &maker{to: c.main, record: record}
+	c.creator = &objectCreator{to: c.main, record: record}
 	for c.round = 1; ; c.round++ {
-		err := c.once(ctx)
+		err := c.runRound(ctx)
 		if err != nil && ctx.Err() != nil {
-			return c.res, context.Cause(ctx) // the cause of the other error
+			return c.res, context.Cause(ctx) // the cancellation caused err
 		}
-		if !isLost(err) || c.round == maxRounds {
+		if !isSnapshotLost(err) || c.round == maxRounds {
 			return c.res, err
 		}
 		o.Say("continuing with a new snapshot; unchanged rows are not copied again: " + err.Error())
@@ -111,46 +113,46 @@ func (c *copier) begin(ctx context.Context) (*Record, error) {
 	if err != nil {
 		return nil, err
 	}
-	source := c.old.variables["server_uuid"]
-	if r != nil && r.Source != source && !c.old.has(r.Had) {
+	source := c.source.variables["server_uuid"]
+	if r != nil && r.Source != source && !c.source.hasExecuted(r.Had) {
 		return nil, hint.Add(fmt.Errorf("the cluster has an unfinished import from another server, %s", r.Address), "'phxsql import abort --remove' removes what it has copied")
 	}
 	if r == nil {
-		r = &Record{made: map[place]string{}}
+		r = &Record{created: map[objectID]string{}}
 	}
-	r.Source, r.Address, r.Had, r.Position, r.Kept = source, c.old.address, c.old.executed(), nil, nil
+	r.Source, r.Address, r.Had, r.Position, r.Kept = source, c.source.address, c.source.executed(), nil, nil
 	return r, r.write(ctx, c.main)
 }
 
-// once runs one round.
-func (c *copier) once(ctx context.Context) error {
+// runRound runs one round.
+func (c *copier) runRound(ctx context.Context) error {
 	before, err := c.readUnversioned(ctx)
 	if err != nil {
 		return lostIfTransient(err)
 	}
-	all, s, err := c.moment(ctx)
+	all, s, err := c.snapshotWithDefinitions(ctx)
 	if err != nil {
 		return lostIfTransient(err)
 	}
 	defer s.close()
 	tables := byKind(all, KindTable)
-	c.res = Result{Held: max(c.res.Held, s.held), Tables: len(tables)}
+	c.res = Result{Held: max(c.res.Held, s.writePause), Tables: len(tables)}
 	c.done.rows.Store(0)
 	c.done.same.Store(0)
-	c.make.failed = nil
-	if both, err := c.make.existing(ctx, all); err != nil || len(both) > 0 {
+	c.creator.failed = nil
+	if both, err := c.creator.existing(ctx, all); err != nil || len(both) > 0 {
 		return errors.Join(err, collision(both))
 	}
 	if err := c.estimate(ctx, s, tables); err != nil {
 		return err
 	}
-	if err := c.make.prepare(ctx, all); err != nil {
+	if err := c.creator.prepare(ctx, all); err != nil {
 		return err
 	}
-	if len(c.make.failed) > 0 && !c.o.LeaveOut {
-		return rejected(c.make.failed, rejectedObjectsHint)
+	if len(c.creator.failed) > 0 && !c.o.LeaveOut {
+		return rejected(c.creator.failed, rejectedObjectsHint)
 	}
-	err = c.rows(ctx, s)
+	err = c.copyRows(ctx, s)
 	s.close() // the source server can purge old row versions again
 	if err == nil {
 		err = c.verifyUnversioned(ctx, before)
@@ -165,20 +167,22 @@ func (c *copier) once(ctx context.Context) error {
 	return c.finish(ctx, all, s.at)
 }
 
-// lostIfTransient lets another round follow an error of the source server, such as its restart.
+// lostIfTransient wraps a transient error of the source server, such as a restart, so that the copy
+// starts another round.
 func lostIfTransient(err error) error {
-	if passes(err) && !errors.Is(err, errUnreadable) && !errors.Is(err, errBusy) {
-		return &lostError{err}
+	if isTransient(err) && !errors.Is(err, errUnreadable) && !errors.Is(err, errBusy) {
+		return &snapshotLostError{err}
 	}
 	return err
 }
 
-// lostIfAltered lets another round follow an error that DDL since the snapshot can have caused. A
-// snapshot survives DDL that does not rebuild the table, such as renaming a column.
+// lostIfAltered wraps an error that DDL since the snapshot may have caused, so that the copy starts
+// another round. A snapshot survives DDL that does not rebuild the table, such as renaming a
+// column.
 func (c *copier) lostIfAltered(ctx context.Context, tables []Object, failure error) error {
-	if !isLost(failure) {
-		if now, err := c.old.definitions(ctx); err == nil && sumAll(byKind(now, KindTable)) != sumAll(tables) {
-			return &lostError{failure}
+	if !isSnapshotLost(failure) {
+		if now, err := c.source.definitions(ctx); err == nil && checksumAll(byKind(now, KindTable)) != checksumAll(tables) {
+			return &snapshotLostError{failure}
 		}
 	}
 	return failure
@@ -191,20 +195,20 @@ func collision(names []string) error {
 	return hint.Add(errors.New("the cluster already has objects with these names: "+strings.Join(names, ", ")), "they were not changed; rename or drop them")
 }
 
-// moment starts a snapshot and returns the definitions at its position. A snapshot does not cover
+// snapshotWithDefinitions starts a snapshot and returns the definitions at its position. A snapshot does not cover
 // definitions, so they are read before and after it starts.
-func (c *copier) moment(ctx context.Context) ([]Object, *snapshot, error) {
-	all, err := c.old.definitions(ctx)
+func (c *copier) snapshotWithDefinitions(ctx context.Context) ([]Object, *snapshot, error) {
+	all, err := c.source.definitions(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
 	for range maxRounds {
-		s, err := c.old.awaitSnapshot(ctx, c.o.Workers+1, c.o.Say)
+		s, err := c.source.awaitSnapshot(ctx, c.o.Workers+1, c.o.Say)
 		if err != nil {
 			return nil, nil, err
 		}
-		now, err := c.old.definitions(ctx)
-		if err == nil && sumAll(now) == sumAll(all) {
+		now, err := c.source.definitions(ctx)
+		if err == nil && checksumAll(now) == checksumAll(all) {
 			return now, s, nil
 		}
 		if s.close(); err != nil {
@@ -215,23 +219,23 @@ func (c *copier) moment(ctx context.Context) ([]Object, *snapshot, error) {
 	return nil, nil, hint.Add(errors.New("definitions on the source server keep changing"), "wait until the DDL has ended, then run the same command again")
 }
 
-// finish creates what had to wait for the rows, and records the position.
+// finish creates the objects that must follow the rows, and records the binary log position.
 func (c *copier) finish(ctx context.Context, all []Object, at Position) error {
-	if err := c.make.advanceCounters(ctx, byKind(all, KindTable)); err != nil {
+	if err := c.creator.advanceCounters(ctx, byKind(all, KindTable)); err != nil {
 		return err
 	}
-	if err := c.make.makeAll(ctx, byKind(all, KindTrigger)); err != nil {
+	if err := c.creator.createObjects(ctx, byKind(all, KindTrigger)); err != nil {
 		return err
 	}
 	var err error
-	if c.res.Locked, err = c.make.accounts(ctx, byKind(all, KindAccount)); err != nil {
+	if c.res.Locked, err = c.creator.accounts(ctx, byKind(all, KindAccount)); err != nil {
 		return err
 	}
-	c.res.LeftOut, c.res.Position = c.make.failed, at
-	r := c.make.record
+	c.res.LeftOut, c.res.Position = c.creator.failed, at
+	r := c.creator.record
 	r.Position, r.Events = &at, nil
 	for _, e := range byKind(all, KindEvent) {
-		if runs(e) && c.old.on("event_scheduler") {
+		if isEnabled(e) && c.source.on("event_scheduler") {
 			r.Events = append(r.Events, e.Schema+"."+e.Name)
 		}
 	}

@@ -19,18 +19,18 @@ import (
 )
 
 const (
-	// A chunk has between minPiece and maxPiece rows, and about pieceBytes.
-	minPiece, maxPiece = 500, 50_000
-	pieceBytes         = 8 << 20
-	// againPiece limits the chunks of a table that has rows in the cluster, where one changed row
+	// A chunk has between minChunkRows and maxChunkRows rows, and about chunkBytes.
+	minChunkRows, maxChunkRows = 500, 50_000
+	chunkBytes                 = 8 << 20
+	// resumeChunkRows limits the chunks of a table that has rows in the cluster, where one changed row
 	// causes a whole chunk to be copied again.
-	againPiece = 2000
+	resumeChunkRows = 2000
 )
 
-// rows copies the rows of all tables. One reader divides them into chunks while the others copy; a
-// single reader does one after the other.
-func (c *copier) rows(ctx context.Context, s *snapshot) error {
-	divide := func(ctx context.Context, emit func(task) error) error { return c.cut(ctx, s.readers[0], emit) }
+// copyRows copies the rows of all tables. One reader splits the tables into chunks while the others
+// copy them. If there is only one reader, it splits first and copies afterward.
+func (c *copier) copyRows(ctx context.Context, s *snapshot) error {
+	divide := func(ctx context.Context, emit func(task) error) error { return c.splitTables(ctx, s.readers[0], emit) }
 	readers := s.readers[1:]
 	if len(readers) == 0 {
 		var all []task
@@ -44,7 +44,7 @@ func (c *copier) rows(ctx context.Context, s *snapshot) error {
 			return err
 		}
 	}
-	defer c.tell()()
+	defer c.reportProgress()()
 	g, ctx := errgroup.WithContext(ctx)
 	tasks := make(chan task, 2*len(readers))
 	g.Go(func() error {
@@ -60,7 +60,7 @@ func (c *copier) rows(ctx context.Context, s *snapshot) error {
 	})
 	for i, from := range readers {
 		g.Go(func() error {
-			m := newMover(from, c.to.session(strconv.Itoa(i+1)), &c.done)
+			m := newChunkCopier(from, c.to.session(strconv.Itoa(i+1)), &c.done)
 			defer m.close()
 			m.verify = c.o.Verify
 			for t := range tasks {
@@ -74,12 +74,12 @@ func (c *copier) rows(ctx context.Context, s *snapshot) error {
 	return g.Wait()
 }
 
-// tell reports the progress every second, until it is stopped.
-func (c *copier) tell() (stop func()) {
+// reportProgress reports the progress every second, until it is stopped.
+func (c *copier) reportProgress() (stop func()) {
 	done, ended := make(chan struct{}), make(chan struct{})
-	say := func() {
+	report := func() {
 		rows := c.done.rows.Load()
-		c.o.Tell(Progress{Rows: rows, About: max(rows, c.about), Bytes: c.done.bytes.Load(), Round: c.round})
+		c.o.Tell(Progress{Rows: rows, About: max(rows, c.estimatedRows), Bytes: c.done.bytes.Load(), Round: c.round})
 	}
 	go func() {
 		defer close(ended)
@@ -88,9 +88,9 @@ func (c *copier) tell() (stop func()) {
 		for {
 			select {
 			case <-t.C:
-				say()
+				report()
 			case <-done:
-				say()
+				report()
 				return
 			}
 		}
@@ -98,27 +98,27 @@ func (c *copier) tell() (stop func()) {
 	return func() { close(done); <-ended }
 }
 
-// sized is a table with the server's estimates of its row count, row length and total size.
-type sized struct {
+// tableStats is a table with the server's estimates of its row count, row length and total size.
+type tableStats struct {
 	consistency.Table
 	engine              string
 	rows, length, bytes int64
 }
 
-func (s sized) isInnoDB() bool { return strings.EqualFold(s.engine, "InnoDB") }
+func (s tableStats) isInnoDB() bool { return strings.EqualFold(s.engine, "InnoDB") }
 
-// sizes lists the selected tables in the order of the copy: first those that a snapshot does not
-// cover, then the largest.
-func (o *Old) sizes(ctx context.Context, from table.Queryer) ([]sized, error) {
+// sizes lists the selected tables in copy order: first those that a snapshot does not cover, then
+// by descending size.
+func (o *Old) sizes(ctx context.Context, from table.Queryer) ([]tableStats, error) {
 	rows, err := o.listSelected(ctx, from, `SELECT table_schema, table_name, engine, table_rows, avg_row_length, data_length + index_length
 		FROM information_schema.tables WHERE table_type = 'BASE TABLE' AND table_schema NOT IN (`+systemSchemas+`)
 		ORDER BY engine = 'InnoDB', data_length DESC, 1, 2`)
 	if err != nil {
 		return nil, fmt.Errorf("list the tables of the source server: %w", err)
 	}
-	var all []sized
+	var all []tableStats
 	for _, r := range rows {
-		s := sized{Table: consistency.Table{Schema: r[0], Name: r[1]}, engine: r[2]}
+		s := tableStats{Table: consistency.Table{Schema: r[0], Name: r[1]}, engine: r[2]}
 		for i, n := range []*int64{&s.rows, &s.length, &s.bytes} {
 			*n, _ = strconv.ParseInt(r[3+i], 10, 64) // 0 for NULL
 		}
@@ -132,37 +132,37 @@ func (o *Old) sizes(ctx context.Context, from table.Queryer) ([]sized, error) {
 
 // estimate finds the sizes of the snapshot's tables.
 func (c *copier) estimate(ctx context.Context, s *snapshot, tables []Object) error {
-	listed, err := c.old.sizes(ctx, s.readers[0])
+	listed, err := c.source.sizes(ctx, s.readers[0])
 	if err != nil {
-		return &lostError{err}
+		return &snapshotLostError{err}
 	}
-	defined := map[place]bool{}
+	defined := map[objectID]bool{}
 	for _, t := range tables {
-		defined[t.place()] = true
+		defined[t.id()] = true
 	}
-	c.tables = slices.DeleteFunc(listed, func(t sized) bool { return !defined[place{KindTable, t.Schema, t.Name}] })
+	c.tables = slices.DeleteFunc(listed, func(t tableStats) bool { return !defined[objectID{KindTable, t.Schema, t.Name}] })
 	if len(c.tables) != len(tables) {
-		return &lostError{errors.New("a table was dropped or renamed")}
+		return &snapshotLostError{errors.New("a table was dropped or renamed")}
 	}
-	c.about, c.make.large = 0, map[place]bool{}
+	c.estimatedRows, c.creator.large = 0, map[objectID]bool{}
 	for _, t := range c.tables {
-		c.about += t.rows
-		c.make.large[place{KindTable, t.Schema, t.Name}] = t.rows >= manyRows
+		c.estimatedRows += t.rows
+		c.creator.large[objectID{KindTable, t.Schema, t.Name}] = t.rows >= deferIndexesRows
 	}
 	return nil
 }
 
-// cut divides all tables into chunks.
-func (c *copier) cut(ctx context.Context, from *Reader, emit func(task) error) error {
+// splitTables divides all tables into chunks.
+func (c *copier) splitTables(ctx context.Context, from *Reader, emit func(task) error) error {
 	to := c.to.session("pieces")
 	defer to.Close()
 	for _, s := range c.tables {
 		t, err := describe(ctx, from, s.Table)
 		if err != nil {
-			return &lostError{err}
+			return &snapshotLostError{err}
 		}
 		c.res.Generated = c.res.Generated || t.definition.HasStoredGenerated()
-		t.size = pieceRows(s.length, maxPiece)
+		t.size = chunkRows(s.length, maxChunkRows)
 		err = to.Persist(ctx, "look for rows of "+t.String(), func(conn *sql.Conn) error {
 			there, err := list(ctx, conn, "SELECT 1 FROM "+t.quoted()+" LIMIT 1")
 			t.fresh = len(there) == 0
@@ -172,22 +172,22 @@ func (c *copier) cut(ctx context.Context, from *Reader, emit func(task) error) e
 			return err
 		}
 		if !t.fresh {
-			t.size = min(t.size, againPiece)
+			t.size = min(t.size, resumeChunkRows)
 		}
-		if err := t.cut(ctx, from, emit); err != nil {
+		if err := t.split(ctx, from, emit); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// pieceRows returns the number of rows in a chunk, given their average length.
-func pieceRows(length, most int64) int {
-	return int(min(max(pieceBytes/max(length, 1), minPiece), most))
+// chunkRows returns the number of rows in a chunk, given their average length.
+func chunkRows(length, limit int64) int {
+	return int(min(max(chunkBytes/max(length, 1), minChunkRows), limit))
 }
 
-// cut emits all chunks of the table. A table without a suitable key is one chunk.
-func (t *sourceTable) cut(ctx context.Context, from *Reader, emit func(task) error) error {
+// split emits all chunks of the table. A table without a suitable key is one chunk.
+func (t *sourceTable) split(ctx context.Context, from *Reader, emit func(task) error) error {
 	for at := (consistency.Cursor{Table: t.Table}); ; {
 		p := consistency.Piece{Table: t.Table}
 		err := from.use(ctx, t.Table, func(ctx context.Context) error {
@@ -200,7 +200,7 @@ func (t *sourceTable) cut(ctx context.Context, from *Reader, emit func(task) err
 			return err
 		})
 		if err != nil {
-			return &lostError{err}
+			return &snapshotLostError{err}
 		}
 		if err := emit(task{t, p}); err != nil || p.Through == nil {
 			return err

@@ -15,8 +15,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 )
 
-// peculiar is what real servers have after ten years.
-var peculiar = []string{
+// edgeCaseSchema creates the unusual objects and values that long-lived servers accumulate.
+var edgeCaseSchema = []string{
 	"SET SESSION sql_mode = ''",
 	"CREATE DATABASE shop CHARACTER SET latin1", "CREATE DATABASE `we``ird db` CHARACTER SET utf8mb4",
 	`CREATE TABLE shop.types (id INT UNSIGNED AUTO_INCREMENT PRIMARY KEY, t TINYINT, b BIGINT UNSIGNED, d DECIMAL(30,10), f FLOAT, g DOUBLE, bi BIT(10),
@@ -46,34 +46,35 @@ var peculiar = []string{
 	"CREATE USER ann@localhost IDENTIFIED BY 'secret-1'", "GRANT ALL ON *.* TO ann@localhost",
 }
 
-// found are the findings about a server with all that, for a cluster of today's defaults.
-var found = map[string]Weight{
+// expectedFindings are the findings for a server with edgeCaseSchema and a cluster with default
+// settings.
+var expectedFindings = map[string]Weight{
 	"binlog_row_image": Stops, "not_innodb": Stops, "no_primary_key": Changes, "removed_functions": Changes, "localhost": Changes, "fewer_privileges": Changes,
 	"options": Changes, "max_allowed_packet": Changes, "no_gtids": Note,
 }
 
-// checked looks at the old server as an import does first, and returns what it has found.
-func checked(t *testing.T, from *Old, to *Cluster, facts Facts) map[string]Finding {
+// runCheck checks the source server as an import does, and returns the findings by name.
+func runCheck(t *testing.T, from *Old, to *Cluster, facts Facts) map[string]Finding {
 	t.Helper()
-	r, err := Check(bounded(t), from, to, facts)
+	r, err := Check(testContext(t), from, to, facts)
 	if err != nil {
 		t.Fatal(err)
 	}
 	all := map[string]Finding{}
 	for _, f := range r.Findings {
 		if f.What == "" || f.Do == "" || all[f.Name].Name != "" {
-			t.Errorf("a finding says too little, or is there twice: %+v", f)
+			t.Errorf("incomplete or duplicate finding: %+v", f)
 		}
 		all[f.Name] = f
 	}
 	return all
 }
 
-func peculiarOld(t *testing.T) *oldServer {
+func startEdgeCaseSource(t *testing.T) *sourceServer {
 	t.Helper()
-	old := startOld(t, "--gtid-mode=OFF", "--binlog-row-image=MINIMAL", "--group-concat-max-len=4711")
-	queries := peculiar
-	for i, q := range queries { // a view may only be made behind what it reads
+	old := startSource(t, "--gtid-mode=OFF", "--binlog-row-image=MINIMAL", "--group-concat-max-len=4711")
+	queries := edgeCaseSchema
+	for i, q := range queries { // a view must be created after the view that it reads
 		if strings.HasPrefix(q, "CREATE VIEW shop.a_view") {
 			queries = append(append(append([]string{}, queries[:i]...), queries[i+1], q), queries[i+2:]...)
 		}
@@ -82,31 +83,31 @@ func peculiarOld(t *testing.T) *oldServer {
 	return old
 }
 
-func TestEverythingArrivesAsItWas(t *testing.T) {
+func TestCopyPreservesRowsAndDefinitions(t *testing.T) {
 	t.Parallel()
-	old := peculiarOld(t)
+	old := startEdgeCaseSource(t)
 	config, server := newCluster(t)
-	from, to := both(t, old, config)
-	findings := checked(t, from, to, Facts{Free: 1 << 20})
-	for name, weight := range found {
+	from, to := openBoth(t, old, config)
+	findings := runCheck(t, from, to, Facts{Free: 1 << 20})
+	for name, weight := range expectedFindings {
 		if findings[name].Weight != weight {
-			t.Errorf("%s is %+v, and has to be of weight %q", name, findings[name], weight)
+			t.Errorf("%s is %+v, want severity %q", name, findings[name], weight)
 		}
 	}
 	if f := findings["not_innodb"]; len(f.Objects) != 1 || f.Objects[0] != "shop.my (MyISAM)" || findings["disk"].Weight != Stops {
 		t.Errorf("found: %+v, %+v", f, findings["disk"])
 	}
-	o := quiet(t)
+	o := testOptions(t)
 	o.Verify = true
-	res, err := Copy(bounded(t), from, to, o)
+	res, err := Copy(testContext(t), from, to, o)
 	if err != nil {
-		equal(t, old.db, to.db)
+		checkEqualRows(t, old.db, to.db)
 		t.Fatal(err)
 	}
 	t.Logf("%+v", res)
-	equal(t, old.db, to.db)
+	checkEqualRows(t, old.db, to.db)
 	if res.Position.File == "" || len(res.LeftOut) > 0 {
-		t.Errorf("the copy is of %+v, and lacks %q", res.Position, res.LeftOut)
+		t.Errorf("copy position %+v, omitted objects %q", res.Position, res.LeftOut)
 	}
 	for query, want := range map[string]string{
 		"SELECT shop.twice(21)":         "42",
@@ -124,32 +125,31 @@ func TestEverythingArrivesAsItWas(t *testing.T) {
 			t.Errorf("%s: %q, want %q", query, got, want)
 		}
 	}
-	// The next one finds all of it, and writes nothing.
-	before, err := server.GTIDExecuted(bounded(t))
+	// A second copy finds all rows unchanged and writes none.
+	before, err := server.GTIDExecuted(testContext(t))
 	if err != nil {
 		t.Fatal(err)
 	}
-	again, err := Copy(bounded(t), from, to, quiet(t))
+	again, err := Copy(testContext(t), from, to, testOptions(t))
 	if err != nil || again.Same != again.Rows || again.Rows != res.Rows {
 		t.Errorf("another copy: %+v, %v; executed before: %s", again, err, before)
 	}
-	equal(t, old.db, to.db)
+	checkEqualRows(t, old.db, to.db)
 }
 
 func scanText(t *testing.T, db *sql.DB, query string) string {
 	t.Helper()
 	var text sql.NullString
-	if err := db.QueryRowContext(bounded(t), query).Scan(&text); err != nil {
+	if err := db.QueryRowContext(testContext(t), query).Scan(&text); err != nil {
 		t.Errorf("%s: %v", query, err)
 	}
 	return text.String
 }
 
-// TestInterruptedUnderWrites: a copy that is interrupted on either side goes on, and is of one
-// moment all the same while others write.
-func TestInterruptedUnderWrites(t *testing.T) {
+// A copy that is interrupted on either side resumes, and is consistent despite concurrent writes.
+func TestInterruptedCopyResumesConsistently(t *testing.T) {
 	t.Parallel()
-	old := startOld(t)
+	old := startSource(t)
 	const sum = "SELECT (SELECT SUM(v) FROM bank.a) + (SELECT SUM(v) FROM bank.b)"
 	queries := []string{"CREATE DATABASE bank", "CREATE TABLE bank.a (id INT PRIMARY KEY, v BIGINT NOT NULL, filler VARCHAR(500), KEY by_v (v))", "INSERT INTO bank.a VALUES (0, 100, REPEAT('x', 400))"}
 	for n := 1; n < 1<<16; n *= 2 {
@@ -157,7 +157,7 @@ func TestInterruptedUnderWrites(t *testing.T) {
 	}
 	run(t, old.db, append(queries, "CREATE TABLE bank.b LIKE bank.a", "INSERT INTO bank.b SELECT * FROM bank.a")...)
 	config, _ := newCluster(t)
-	from, to := both(t, old, config)
+	from, to := openBoth(t, old, config)
 	want := scanText(t, old.db, sum)
 	stop := transfers(t, old.db)
 	for _, interrupt := range []func(cancel func()){
@@ -168,28 +168,28 @@ func TestInterruptedUnderWrites(t *testing.T) {
 			}
 		},
 	} {
-		interrupted(t, from, to, interrupt)
+		runInterruptedCopy(t, from, to, interrupt)
 	}
 	if got := scanText(t, to.db, sum); got != want {
-		t.Errorf("the cluster has %s, and not %s: the copy is not of one moment", got, want)
+		t.Errorf("sum in the cluster is %s, want %s: the copy is inconsistent", got, want)
 	}
 	stop()
-	res, err := Copy(bounded(t), from, to, quiet(t))
+	res, err := Copy(testContext(t), from, to, testOptions(t))
 	if err != nil || res.Same == 0 {
 		t.Fatalf("%+v, %v", res, err)
 	}
-	equal(t, old.db, to.db)
+	checkEqualRows(t, old.db, to.db)
 	if n := scanText(t, to.db, "SELECT COUNT(*) FROM information_schema.statistics WHERE index_name = 'by_v'"); n != "2" {
-		t.Errorf("%s of 2 indexes are there", n)
+		t.Errorf("%s of 2 indexes exist", n)
 	}
-	if n, err := Remove(bounded(t), to); err != nil || n != 3 || scanText(t, to.db, "SELECT COUNT(*) FROM information_schema.schemata WHERE schema_name IN ('bank', 'phxsql_import')") != "0" {
+	if n, err := Remove(testContext(t), to); err != nil || n != 3 || scanText(t, to.db, "SELECT COUNT(*) FROM information_schema.schemata WHERE schema_name IN ('bank', 'phxsql_import')") != "0" {
 		t.Errorf("%d objects are removed, %v", n, err)
 	}
 }
 
 // transfers moves amounts between the tables of a bank until it is stopped.
 func transfers(t *testing.T, db *sql.DB) (stop func()) {
-	ctx, cancel := context.WithCancel(bounded(t))
+	ctx, cancel := context.WithCancel(testContext(t))
 	rng := rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))
 	var writers sync.WaitGroup
 	writers.Go(func() {
@@ -213,23 +213,23 @@ func transfers(t *testing.T, db *sql.DB) (stop func()) {
 	return func() { cancel(); writers.Wait() }
 }
 
-// interrupted begins a copy, and interrupts it when some rows are there and others cannot be yet: one
-// of its sessions waits for a lock.
-func interrupted(t *testing.T, from *Old, to *Cluster, interrupt func(cancel func())) {
+// runInterruptedCopy starts a copy and interrupts it midway, while one of its sessions is blocked
+// on a lock.
+func runInterruptedCopy(t *testing.T, from *Old, to *Cluster, interrupt func(cancel func())) {
 	t.Helper()
-	blocker, err := to.db.Conn(bounded(t))
+	blocker, err := to.db.Conn(testContext(t))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer reconnect.Discard(blocker)
-	if got, err := list(bounded(t), blocker, "SELECT GET_LOCK('phxsql import 2', 30)"); err != nil || got[0][0] != "1" {
+	if got, err := list(testContext(t), blocker, "SELECT GET_LOCK('phxsql import 2', 30)"); err != nil || got[0][0] != "1" {
 		t.Fatal(got, err)
 	}
-	ctx, cancel := context.WithCancel(bounded(t))
+	ctx, cancel := context.WithCancel(testContext(t))
 	defer cancel()
 	ended := make(chan error, 1)
 	go func() {
-		o := quiet(t)
+		o := testOptions(t)
 		o.Workers = 2 // each gets one of the first two chunks
 		_, err := Copy(ctx, from, to, o)
 		ended <- err
@@ -243,20 +243,20 @@ func interrupted(t *testing.T, from *Old, to *Cluster, interrupt func(cancel fun
 	}
 }
 
-// TestTheOldServerCanBeAltered: a copy under way keeps nobody from changing a table that it has read
-// already, and is whole in the end.
-func TestTheOldServerCanBeAltered(t *testing.T) {
+// A running copy does not block DDL on a table that it has already read, and is complete in the
+// end.
+func TestCopyDoesNotBlockDDLOnSource(t *testing.T) {
 	t.Parallel()
-	old := startOld(t)
+	old := startSource(t)
 	run(t, old.db, "CREATE DATABASE bank", "CREATE TABLE bank.a (id INT PRIMARY KEY, v BIGINT NOT NULL)", "INSERT INTO bank.a VALUES (1, 1), (2, 2)",
 		"CREATE TABLE bank.b LIKE bank.a", "INSERT INTO bank.b SELECT * FROM bank.a")
 	config, _ := newCluster(t)
-	from, to := both(t, old, config)
-	interrupted(t, from, to, func(func()) {
+	from, to := openBoth(t, old, config)
+	runInterruptedCopy(t, from, to, func(func()) {
 		testenv.Eventually(t, "one table to be copied", func() bool {
 			return scanText(t, to.db, "SELECT (SELECT COUNT(*) FROM bank.a) + (SELECT COUNT(*) FROM bank.b)") == "2"
 		})
 		run(t, old.db, "SET SESSION lock_wait_timeout = 5", "ALTER TABLE bank.a ADD w INT", "ALTER TABLE bank.b ADD w INT")
 	})
-	equal(t, old.db, to.db)
+	checkEqualRows(t, old.db, to.db)
 }

@@ -24,11 +24,11 @@ type unversioned struct {
 }
 
 func (c *copier) readUnversioned(ctx context.Context) ([]unversioned, error) {
-	tables, err := c.old.sizes(ctx, c.old.db)
-	if tables = slices.DeleteFunc(tables, sized.isInnoDB); err != nil || len(tables) == 0 {
+	tables, err := c.source.sizes(ctx, c.source.db)
+	if tables = slices.DeleteFunc(tables, tableStats.isInnoDB); err != nil || len(tables) == 0 {
 		return nil, err
 	}
-	s, err := c.old.awaitSnapshot(ctx, 1, c.o.Say) // for its watchdog: a SELECT locks such a table
+	s, err := c.source.awaitSnapshot(ctx, 1, c.o.Say) // needed for its watchdog, because a SELECT locks such a table
 	if err != nil {
 		return nil, err
 	}
@@ -37,10 +37,10 @@ func (c *copier) readUnversioned(ctx context.Context) ([]unversioned, error) {
 	for i, t := range tables {
 		u := &all[i]
 		if u.sourceTable, err = describe(ctx, from, t.Table); err != nil {
-			return nil, &lostError{err}
+			return nil, &snapshotLostError{err}
 		}
-		u.size = pieceRows(t.length, maxCompared)
-		err := u.cut(ctx, from, func(chunk task) error {
+		u.size = chunkRows(t.length, maxCompared)
+		err := u.split(ctx, from, func(chunk task) error {
 			return from.use(ctx, t.Table, func(ctx context.Context) error {
 				digest, err := chunk.digest(ctx, from.Conn)
 				u.digest += digest
@@ -48,13 +48,13 @@ func (c *copier) readUnversioned(ctx context.Context) ([]unversioned, error) {
 			})
 		})
 		if err != nil {
-			return nil, &lostError{err}
+			return nil, &snapshotLostError{err}
 		}
 	}
 	return all, nil
 }
 
-// verifyUnversioned fails unless the cluster has the rows that the tables had before the snapshot.
+// verifyUnversioned checks that the cluster has the rows that these tables had before the snapshot.
 func (c *copier) verifyUnversioned(ctx context.Context, before []unversioned) error {
 	var changed []string
 	for _, t := range c.tables {
@@ -81,7 +81,7 @@ func (c *copier) verifyUnversioned(ctx context.Context, before []unversioned) er
 	}
 	err := errors.New("nontransactional tables changed during the copy: " + strings.Join(changed, ", "))
 	if c.unstable++; c.unstable < maxUnstableRounds {
-		return &lostError{err}
+		return &snapshotLostError{err}
 	}
 	return hint.Add(err, "convert them with ALTER TABLE ... ENGINE = InnoDB, stop writes to them, or --exclude them; then run the same command again")
 }

@@ -32,7 +32,8 @@ const (
 	KindAccount   Kind = "account" // Schema is its host
 )
 
-// Object is something that is copied by its definition.
+// Object is a schema, table, view, stored program or account that is copied by recreating its
+// definition.
 type Object struct {
 	Kind         Kind
 	Schema, Name string
@@ -42,6 +43,7 @@ type Object struct {
 	Mode, Client, Collation, SchemaCollation, Zone string
 }
 
+// String returns the kind and qualified name of the object.
 func (o Object) String() string {
 	switch o.Kind {
 	case KindSchema:
@@ -54,12 +56,12 @@ func (o Object) String() string {
 
 func (o Object) quoted() string { return table.Name{Schema: o.Schema, Name: o.Name}.Quoted() }
 
-// sum identifies a definition. Inserting rows does not change it.
-func (o Object) sum() string {
+// checksum identifies a definition. Inserting rows does not change it.
+func (o Object) checksum() string {
 	if o.Kind == KindTable {
 		o.Text = o.withoutAutoIncrement()
 	}
-	// Records store the sum, so its input must stay the same.
+	// Import records store the checksum, so its input format must not change.
 	h := sha256.Sum256(fmt.Appendf(nil, "{%q %q %q %q %q %q %q %q %q []}", o.Kind, o.Schema, o.Name, o.Text, o.Mode, o.Client, o.Collation, o.SchemaCollation, o.Zone))
 	return fmt.Sprintf("%x", h[:16])
 }
@@ -87,17 +89,17 @@ func (o *Old) definitions(ctx context.Context) ([]Object, error) {
 	return append(all, accounts...), err
 }
 
-// objects reads the selected schemas and their contents. It names unreadable objects with the reason.
+// objects reads the selected schemas and their contents. It also lists unreadable objects and why.
 func (o *Old) objects(ctx context.Context, conn *sql.Conn) (all []Object, unreadable []string, err error) {
 	if all, err = o.schemas(ctx, conn); err != nil {
 		return nil, nil, err
 	}
-	places, err := placesOf(ctx, conn, o.selects)
+	places, err := listObjects(ctx, conn, o.selects)
 	if err != nil {
 		return nil, nil, fmt.Errorf("list the objects of the source server: %w", err)
 	}
 	for _, p := range places {
-		switch d, err := o.define(ctx, conn, Object{Kind: p.kind, Schema: p.schema, Name: p.name}); {
+		switch d, err := o.readDefinition(ctx, conn, Object{Kind: p.kind, Schema: p.schema, Name: p.name}); {
 		case err == nil:
 			all = append(all, d)
 		case errcode.Is(err, errDropped...), errors.Is(err, table.ErrNotFound):
@@ -125,8 +127,8 @@ func (o *Old) schemas(ctx context.Context, conn *sql.Conn) ([]Object, error) {
 	return all, nil
 }
 
-// selects reports whether a table or view is migrated. Without a name, it decides for the schema
-// itself, its routines and its events.
+// selects reports whether a table or view is migrated. With an empty name, it reports this for the
+// schema itself, its routines and its events.
 func (o *Old) selects(schema, name string) bool {
 	return !isScratch(schema) && o.Filter.Schema(schema) && (name == "" || o.Filter.Table(schema, name))
 }
@@ -151,9 +153,9 @@ var listings = []struct {
 	{KindEvent, "SELECT event_schema, event_name, '' FROM information_schema.events WHERE event_schema NOT IN (" + systemSchemas + ") ORDER BY 1, 2"},
 }
 
-// placesOf lists the objects in the schemas of a server. See Old.selects for the predicate.
-func placesOf(ctx context.Context, db table.Queryer, selects func(schema, name string) bool) ([]place, error) {
-	var all []place
+// listObjects lists the objects in the schemas of a server. See Source.selects for the predicate.
+func listObjects(ctx context.Context, db table.Queryer, selects func(schema, name string) bool) ([]objectID, error) {
+	var all []objectID
 	for _, l := range listings {
 		rows, err := list(ctx, db, l.query)
 		if err != nil {
@@ -161,7 +163,7 @@ func placesOf(ctx context.Context, db table.Queryer, selects func(schema, name s
 		}
 		for _, r := range rows {
 			if selects(r[0], r[2]) {
-				all = append(all, place{l.kind, r[0], r[1]})
+				all = append(all, objectID{l.kind, r[0], r[1]})
 			}
 		}
 	}
@@ -175,8 +177,8 @@ const errInvalidView = 1356
 
 var errHidden = errors.New("the account may not see its text")
 
-// define reads the definition of an object.
-func (o *Old) define(ctx context.Context, conn *sql.Conn, d Object) (Object, error) {
+// readDefinition reads the definition of an object.
+func (o *Old) readDefinition(ctx context.Context, conn *sql.Conn, d Object) (Object, error) {
 	shown, err := table.ShowCreate(ctx, conn, strings.ToUpper(string(d.Kind))+" "+d.quoted())
 	if err != nil {
 		return d, err
@@ -207,16 +209,16 @@ func (o *Old) define(ctx context.Context, conn *sql.Conn, d Object) (Object, err
 	return d, nil
 }
 
-// byKind returns the objects of some kinds.
+// byKind returns the objects of the given kinds.
 func byKind(all []Object, kinds ...Kind) []Object {
 	return slices.DeleteFunc(slices.Clone(all), func(o Object) bool { return !slices.Contains(kinds, o.Kind) })
 }
 
-// sumAll identifies a list of definitions.
-func sumAll(all []Object) string {
+// checksumAll identifies a list of definitions.
+func checksumAll(all []Object) string {
 	h := sha256.New()
 	for _, o := range all {
-		fmt.Fprintln(h, o.sum())
+		fmt.Fprintln(h, o.checksum())
 	}
 	return fmt.Sprintf("%x", h.Sum(nil))
 }

@@ -34,14 +34,14 @@ func TestDefinitionsOfOlderServers(t *testing.T) {
 		t.Run(series, func(t *testing.T) {
 			old := startSeries(t, series, "--binlog-format=ROW")
 			run(t, old.db, lossy...)
-			from, to := both(t, old, config)
+			from, to := openBoth(t, old, config)
 			t.Run("exact", func(t *testing.T) { checkExact(t, old, from, to) })
 			t.Run("filter", func(t *testing.T) { checkFilter(t, from, to) })
 			t.Run("nontransactional", func(t *testing.T) { checkUnversioned(t, old, from, to) })
 			t.Run("replicated DDL", func(t *testing.T) { checkAdopt(t, old, from, to) })
 			t.Run("values", func(t *testing.T) { checkValues(t, old, from, to) })
 			t.Run("prediction", func(t *testing.T) { checkPrediction(t, old, from, to) })
-			if _, err := Remove(bounded(t), to); err != nil {
+			if _, err := Remove(testContext(t), to); err != nil {
 				t.Fatal(err)
 			}
 		})
@@ -50,13 +50,13 @@ func TestDefinitionsOfOlderServers(t *testing.T) {
 
 func mustCopy(t *testing.T, from *Old, to *Cluster) {
 	t.Helper()
-	if _, err := Copy(bounded(t), from, to, quiet(t)); err != nil {
+	if _, err := Copy(testContext(t), from, to, testOptions(t)); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func checkExact(t *testing.T, old *oldServer, from *Old, to *Cluster) {
-	findings := checked(t, from, to, Facts{Try: true})
+func checkExact(t *testing.T, old *sourceServer, from *Old, to *Cluster) {
+	findings := runCheck(t, from, to, Facts{Try: true})
 	for _, name := range []string{"tables_rejected", AcceptLeftOut, "definitions_unreadable"} {
 		if f, found := findings[name]; found {
 			t.Errorf("%+v", f)
@@ -68,7 +68,7 @@ func checkExact(t *testing.T, old *oldServer, from *Old, to *Cluster) {
 	inserts := []string{"INSERT INTO app.defaults () VALUES ()", "INSERT INTO app.defaults (vote, moods) VALUES (1, 7), (2, 2)", "INSERT INTO app.counted () VALUES ()"}
 	run(t, old.db, inserts...)
 	run(t, to.db, inserts...)
-	equal(t, old.db, to.db)
+	checkEqualRows(t, old.db, to.db)
 	if got := scanText(t, to.db, "SELECT MAX(n) FROM app.a"); got != "6" {
 		t.Errorf("the view returns %q", got)
 	}
@@ -78,10 +78,10 @@ func checkExact(t *testing.T, old *oldServer, from *Old, to *Cluster) {
 		t.Errorf("programs of NO_BACKSLASH_ESCAPES have %q, want %q", got, want)
 	}
 	limited := openAs(t, old, "limited", "LOCK TABLES")
-	if _, err := Copy(bounded(t), limited, to, quiet(t)); err == nil || !strings.Contains(err.Error(), "app.defaults") {
+	if _, err := Copy(testContext(t), limited, to, testOptions(t)); err == nil || !strings.Contains(err.Error(), "app.defaults") {
 		t.Errorf("ENUM members that the account cannot read: %v", err)
 	}
-	if f := checked(t, limited, nil, Facts{})["definitions_unreadable"]; len(f.Objects) != 1 {
+	if f := runCheck(t, limited, nil, Facts{})["definitions_unreadable"]; len(f.Objects) != 1 {
 		t.Errorf("%+v", f)
 	}
 	run(t, old.db, "DROP USER limited")
@@ -90,7 +90,7 @@ func checkExact(t *testing.T, old *oldServer, from *Old, to *Cluster) {
 func checkFilter(t *testing.T, from *Old, to *Cluster) {
 	defer from.Select(filter.Filter{})
 	from.Select(filter.Filter{Exclude: []string{"app.count*", "typo"}})
-	findings := checked(t, from, nil, Facts{})
+	findings := runCheck(t, from, nil, Facts{})
 	for name, want := range map[string][]string{
 		"filter_unmatched":    {"typo"},
 		"filter_foreign_keys": {"table other.child refers to app.counted"},
@@ -102,8 +102,8 @@ func checkFilter(t *testing.T, from *Old, to *Cluster) {
 	}
 	from.Select(filter.Filter{Include: []string{"app"}, Exclude: []string{"*.a", "app.count*"}})
 	mustCopy(t, from, to) // resumes a copy of everything
-	places, err := placesOf(bounded(t), to.db, func(string, string) bool { return true })
-	want := []place{
+	places, err := listObjects(testContext(t), to.db, func(string, string) bool { return true })
+	want := []objectID{
 		{KindTable, "app", "defaults"}, {KindTable, "app", "heap"}, {KindFunction, "app", "slash"}, {KindFunction, "app", "total"},
 		{KindEvent, "app", "slash"}, {KindEvent, "app", "tidy"},
 	}
@@ -113,9 +113,9 @@ func checkFilter(t *testing.T, from *Old, to *Cluster) {
 }
 
 // checkUnversioned changes a MEMORY table after the snapshot has started.
-func checkUnversioned(t *testing.T, old *oldServer, from *Old, to *Cluster) {
-	ctx := bounded(t)
-	c := &copier{o: quiet(t), old: from, to: to, main: to.session("test"), unstable: maxUnstableRounds}
+func checkUnversioned(t *testing.T, old *sourceServer, from *Old, to *Cluster) {
+	ctx := testContext(t)
+	c := &copier{o: testOptions(t), source: from, to: to, main: to.session("test"), unstable: maxUnstableRounds}
 	defer c.main.Close()
 	before, err := c.readUnversioned(ctx)
 	if err != nil {
@@ -126,29 +126,29 @@ func checkUnversioned(t *testing.T, old *oldServer, from *Old, to *Cluster) {
 	if c.tables, err = from.sizes(ctx, from.db); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.verifyUnversioned(ctx, before); err == nil || isLost(err) || !strings.Contains(err.Error(), "app.heap") {
+	if err := c.verifyUnversioned(ctx, before); err == nil || isSnapshotLost(err) || !strings.Contains(err.Error(), "app.heap") {
 		t.Errorf("got %v", err)
 	}
 }
 
 // checkAdopt repeats an import after replication has changed the cluster's objects.
-func checkAdopt(t *testing.T, old *oldServer, from *Old, to *Cluster) {
+func checkAdopt(t *testing.T, old *sourceServer, from *Old, to *Cluster) {
 	run(t, to.db, "CREATE TABLE app.own (id INT PRIMARY KEY)")
 	mustCopy(t, from, to)
 	for _, db := range []*sql.DB{old.db, to.db} {
 		run(t, db, "CREATE DATABASE later", "CREATE TABLE later.t (id INT PRIMARY KEY)", "DROP TABLE app.heap")
 	}
-	if err := Adopt(bounded(t), to); err != nil {
+	if err := Adopt(testContext(t), to); err != nil {
 		t.Fatal(err)
 	}
 	run(t, old.db, "CREATE TABLE app.heap (id INT PRIMARY KEY, c CHAR(4), f FLOAT) ENGINE = MEMORY", "INSERT INTO later.t VALUES (1)")
 	mustCopy(t, from, to)
-	equal(t, old.db, to.db)
+	checkEqualRows(t, old.db, to.db)
 	run(t, to.db, "DROP TABLE app.own")
 }
 
-// checkValues plants values that would not arrive, beside similar ones that would.
-func checkValues(t *testing.T, old *oldServer, from *Old, to *Cluster) {
+// checkValues inserts values that cannot be migrated unchanged, and similar values that can.
+func checkValues(t *testing.T, old *sourceServer, from *Old, to *Cluster) {
 	run(t, old.db, "CREATE DATABASE v", "USE v", "CREATE TABLE zoned (id INT PRIMARY KEY, at TIMESTAMP NULL, day DATE AS (DATE(at)) STORED)", "CREATE TABLE fine LIKE zoned",
 		"CREATE TABLE bytes (good CHAR(2) CHARSET ascii, bad TEXT CHARSET ascii, doc JSON)", "INSERT IGNORE INTO bytes VALUES ('a?', x'41e9', '1')",
 		"INSERT INTO fine (id, at) VALUES (1, '2026-01-02 12:00')", "SET time_zone = '+13:00'", "INSERT INTO zoned (id, at) VALUES (1, '2026-01-02 00:01')", "SET time_zone = DEFAULT")
@@ -157,7 +157,7 @@ func checkValues(t *testing.T, old *oldServer, from *Old, to *Cluster) {
 	if from.Version.Before(8, 0, 0) {
 		want["invalid_ascii"], want["failback_json"] = "v.bytes.bad", "v.bytes"
 	}
-	findings := checked(t, from, to, Facts{Try: true})
+	findings := runCheck(t, from, to, Facts{Try: true})
 	for name, objects := range want {
 		if got := strings.Join(findings[name].Objects, " "); got != objects {
 			t.Errorf("%s names %q, want %q", name, got, objects)
@@ -166,23 +166,23 @@ func checkValues(t *testing.T, old *oldServer, from *Old, to *Cluster) {
 }
 
 // checkPrediction compares the findings with the errors of the import.
-func checkPrediction(t *testing.T, old *oldServer, from *Old, to *Cluster) {
+func checkPrediction(t *testing.T, old *sourceServer, from *Old, to *Cluster) {
 	run(t, old.db, "CREATE TABLE app.wide (a INT, id INT AUTO_INCREMENT, PRIMARY KEY (a, id)) ENGINE = MyISAM", "CREATE VIEW other.on_wide AS SELECT a FROM app.wide",
 		"CREATE TABLE app.page (id INT PRIMARY KEY, url TEXT, hash CHAR(32) AS (MD5(url)) STORED)", "CREATE PROCEDURE app.status() SHOW MASTER STATUS")
-	run(t, to.db, "CREATE DATABASE "+scratchPrefix+"7") // of a check that was killed
-	findings := checked(t, from, to, Facts{Try: true})
+	run(t, to.db, "CREATE DATABASE "+scratchPrefix+"7") // left over from a check that was killed
+	findings := runCheck(t, from, to, Facts{Try: true})
 	if n := scanText(t, to.db, "SELECT COUNT(*) FROM information_schema.schemata WHERE schema_name LIKE '"+scratchPrefix+"%'"); n != "0" {
 		t.Errorf("%s scratch schemas remain", n)
 	}
 	tables, others := findings["tables_rejected"].Objects, strings.Join(findings[AcceptLeftOut].Objects, "\n")
-	_, err := Copy(bounded(t), from, to, quiet(t))
+	_, err := Copy(testContext(t), from, to, testOptions(t))
 	if err == nil || len(tables) == 0 || !strings.HasSuffix(err.Error(), ":\n  "+strings.Join(tables, "\n  ")) {
 		t.Errorf("the check predicts %q, the import fails with %v", tables, err)
 	}
 	if !strings.Contains(others, "app.status") || !strings.Contains(others, "Table 'app.wide' doesn't exist") {
 		t.Errorf("rejected: %s", others)
 	}
-	if r, err := Check(bounded(t), from, nil, Facts{}); err != nil || r.Series != compatibleSeries {
+	if r, err := Check(testContext(t), from, nil, Facts{}); err != nil || r.Series != compatibleSeries {
 		t.Errorf("MySQL %q is recommended for MD5() (%v)", r.Series, err)
 	}
 }
@@ -194,7 +194,7 @@ func TestLetterCaseMismatchStopsReplication(t *testing.T) {
 		want            Weight
 	}{{"1", "0", false, Stops}, {"0", "1", false, Stops}, {"2", "0", false, Stops}, {"2", "1", false, ""}, {"1", "0", true, Changes}, {"1", "", false, Changes}, {"0", "", false, ""}} {
 		const name = "lower_case_table_names"
-		check := checker{old: &Old{variables: map[string]string{name: c.source}}, variables: map[string]string{name: c.cluster}, facts: Facts{CopyOnly: c.copyOnly}, report: &Report{}}
+		check := checker{source: &Old{variables: map[string]string{name: c.source}}, variables: map[string]string{name: c.cluster}, facts: Facts{CopyOnly: c.copyOnly}, report: &Report{}}
 		if err := check.letterCase(t.Context()); err != nil || append(check.report.Findings, Finding{})[0].Weight != c.want {
 			t.Errorf("%+v: %+v, %v", c, check.report.Findings, err)
 		}

@@ -2,7 +2,7 @@
 // and compares the rows of both. The copy covers rows, accounts, routines, views, triggers and events.
 // Package upstream replicates later changes, starting at the Position of the snapshot.
 //
-// It uses only SQL on both sides, and knows nothing of nodes.
+// It uses only SQL on both sides, and does not depend on the node.
 //
 // A copy proceeds in rounds, each with one snapshot. Chunks that the cluster already has are compared
 // by checksum and written only if they differ, so the next round resumes a copy that was interrupted

@@ -15,7 +15,7 @@ func (c *checker) events(ctx context.Context) error {
 	var enabled, replicated []string
 	for _, r := range rows {
 		switch name := r[0] + "." + r[1]; {
-		case !c.old.selects(r[0], ""):
+		case !c.source.selects(r[0], ""):
 		case r[2] == "ENABLED":
 			enabled = append(enabled, name)
 		case !c.member:
@@ -24,7 +24,7 @@ func (c *checker) events(ctx context.Context) error {
 	}
 	const enable = "to run them in the cluster: ALTER EVENT ... ENABLE"
 	f := Finding{Name: "events", Weight: Note, What: "enabled events: they run on the source until the cut-over, and then in the cluster", Do: "nothing"}
-	switch running := c.old.on("event_scheduler"); {
+	switch running := c.source.on("event_scheduler"); {
 	case !running && c.facts.CopyOnly:
 		f = Finding{Name: "scheduler_off", Weight: Changes, What: "the source's event scheduler is off, so its events are disabled in the cluster", Do: enable}
 	case !running:
@@ -37,10 +37,10 @@ func (c *checker) events(ctx context.Context) error {
 		f.Do = "to prevent that, run SET GLOBAL event_scheduler = OFF on the source before the copy"
 	}
 	if len(enabled) > 0 {
-		c.report.add(f.about(enabled))
+		c.report.add(f.withObjects(enabled))
 	}
 	if len(replicated) > 0 {
-		c.report.add(Finding{Name: "replica_events", Weight: Changes, What: "events that are disabled because the source is a replica; they stay disabled", Do: enable}.about(replicated))
+		c.report.add(Finding{Name: "replica_events", Weight: Changes, What: "events that are disabled because the source is a replica; they stay disabled", Do: enable}.withObjects(replicated))
 	}
 	return nil
 }

@@ -22,5 +22,5 @@ func (o Object) disabled() string {
 	return e.String()
 }
 
-// runs reports whether an event is enabled on the source server.
-func runs(o Object) bool { return o.eventStatus().Is(0, "enable") }
+// isEnabled reports whether an event is enabled on the source server.
+func isEnabled(o Object) bool { return o.eventStatus().Is(0, "enable") }

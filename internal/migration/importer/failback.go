@@ -10,7 +10,7 @@ import (
 const RecordSchema = recordSchema
 
 // CreateReplicaAccount creates an account that may only read the cluster's binary log, or changes its
-// password. It returns the end of that log afterwards.
+// password. It returns the end position of that log after the change.
 func (c *Cluster) CreateReplicaAccount(ctx context.Context, user, password string) (end Position, err error) {
 	for _, s := range []struct {
 		text string
@@ -24,7 +24,7 @@ func (c *Cluster) CreateReplicaAccount(ctx context.Context, user, password strin
 			return end, fmt.Errorf("create the account %s: %w", user, err)
 		}
 	}
-	row, err := named(ctx, c.db, "SHOW BINARY LOG STATUS")
+	row, err := firstRow(ctx, c.db, "SHOW BINARY LOG STATUS")
 	if err == nil {
 		end.File = row["file"]
 		end.Offset, err = strconv.ParseUint(row["position"], 10, 64)

@@ -5,10 +5,10 @@ import (
 	"slices"
 )
 
-// Weight is the severity of a finding.
+// Severity is the impact of a finding on the migration.
 type Weight string
 
-// The weights, the heaviest first.
+// The severities, from highest to lowest.
 const (
 	Stops   Weight = "stops"   // the import does not start unless the finding is accepted
 	Changes Weight = "changes" // something will be different in the cluster
@@ -20,21 +20,21 @@ const AcceptLeftOut = "left_out"
 
 // Finding is a property of the source server that affects the migration.
 type Finding struct {
-	Name   string `json:"name"` // never changes
+	Name   string `json:"name"` // a stable identifier
 	Weight Weight `json:"weight"`
 	What   string `json:"what"`
 	Do     string `json:"do"`
-	// Objects are all objects that it concerns.
+	// Objects lists all affected objects.
 	Objects []string `json:"objects,omitempty"`
 }
 
-// about names the objects that a finding concerns.
-func (f Finding) about(objects []string) Finding {
+// withObjects returns the finding with its list of affected objects set.
+func (f Finding) withObjects(objects []string) Finding {
 	f.Objects = objects
 	return f
 }
 
-// Report is what Check has found.
+// Report is the result of Check.
 type Report struct {
 	Address string `json:"address"`
 	Version string `json:"version"`
@@ -44,7 +44,7 @@ type Report struct {
 	Bytes   int64  `json:"bytes"` // with indexes
 	// Series is the recommended MySQL series for the cluster, such as "8.4".
 	Series string `json:"recommended_series,omitempty"`
-	// Findings are in the order of their weight.
+	// Findings are sorted by descending severity.
 	Findings []Finding `json:"findings"`
 }
 
@@ -61,23 +61,23 @@ func (r *Report) Stopped(accepted []string) []string {
 
 func (r *Report) add(list ...Finding) { r.Findings = append(r.Findings, list...) }
 
-// addFor adds a finding if it concerns any object.
+// addFor adds a finding unless the list of affected objects is empty.
 func (r *Report) addFor(objects []string, f Finding) {
 	if len(objects) > 0 {
-		r.add(f.about(objects))
+		r.add(f.withObjects(objects))
 	}
 }
 
-// sort puts the heaviest first.
+// sort orders the findings by descending severity.
 func (r *Report) sort() {
-	weights := []Weight{Stops, Changes, Note}
+	severities := []Weight{Stops, Changes, Note}
 	slices.SortStableFunc(r.Findings, func(a, b Finding) int {
-		return slices.Index(weights, a.Weight) - slices.Index(weights, b.Weight)
+		return slices.Index(severities, a.Weight) - slices.Index(severities, b.Weight)
 	})
 }
 
-// size formats a number of bytes.
-func size(n int64) string {
+// formatBytes formats a number of bytes.
+func formatBytes(n int64) string {
 	switch {
 	case n >= 1<<40:
 		return fmt.Sprintf("%.1f TiB", float64(n)/(1<<40))

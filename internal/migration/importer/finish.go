@@ -11,8 +11,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 )
 
-// Finish completes a copy that no replication follows: it enables the events that run on the source,
-// and calls Forget.
+// Finish completes a copy without subsequent replication: it enables the events that run on the
+// source, and calls Forget.
 func Finish(ctx context.Context, c *Cluster) error {
 	r, err := c.ReadRecord(ctx)
 	if err != nil || r == nil {
@@ -25,15 +25,15 @@ func Finish(ctx context.Context, c *Cluster) error {
 	return Forget(ctx, c)
 }
 
-// Forget removes the record of an import after the cut-over, and its marks on accounts. It can be
-// repeated.
+// Forget removes the record of an import and its marks on accounts after the cut-over. It is
+// idempotent.
 func Forget(ctx context.Context, c *Cluster) error {
 	s := c.session("0")
 	defer s.Close()
-	return forgetAll(ctx, s)
+	return removeRecord(ctx, s)
 }
 
-func forgetAll(ctx context.Context, s *reconnect.Session) error {
+func removeRecord(ctx context.Context, s *reconnect.Session) error {
 	return s.Persist(ctx, "remove the record of the import", func(conn *sql.Conn) error {
 		statements, err := acl.Unmark(ctx, conn)
 		if err != nil {
@@ -43,7 +43,7 @@ func forgetAll(ctx context.Context, s *reconnect.Session) error {
 		if there, err := list(ctx, conn, "SELECT 1 FROM information_schema.schemata WHERE schema_name = ?", recordSchema); err != nil {
 			return err
 		} else if len(there) > 0 {
-			statements = append(statements, place{kind: KindSchema, name: recordSchema}.drop())
+			statements = append(statements, objectID{kind: KindSchema, name: recordSchema}.drop())
 		}
 		for _, statement := range statements {
 			if _, err := conn.ExecContext(ctx, statement); err != nil {
@@ -65,14 +65,14 @@ func Remove(ctx context.Context, c *Cluster) (removed int, err error) {
 		return 0, err
 	}
 	for _, name := range later {
-		r.made[accountPlace(name)] = ""
+		r.created[accountID(name)] = ""
 	}
 	s := c.session("0")
 	defer s.Close()
-	m := &maker{to: s, record: r}
-	all := slices.Collect(maps.Keys(r.made))
+	m := &objectCreator{to: s, record: r}
+	all := slices.Collect(maps.Keys(r.created))
 	if err := m.removeAll(ctx, all); err != nil {
 		return 0, err
 	}
-	return len(all), forgetAll(ctx, s)
+	return len(all), removeRecord(ctx, s)
 }

@@ -15,8 +15,8 @@ import (
 // Unique keys and foreign keys exist from the start.
 
 const (
-	// manyRows is the size from which that pays off.
-	manyRows = 50_000
+	// deferIndexesRows is the row count from which deferring the indexes is worthwhile.
+	deferIndexesRows = 50_000
 	// withoutIndexes marks, in the record, a table whose indexes are still missing.
 	withoutIndexes = "rows:"
 	// errDuplicateKey is the error for an index that exists.
@@ -57,16 +57,16 @@ func (c *copier) indexes(ctx context.Context, tables []Object) error {
 	g.SetLimit(c.o.Workers)
 	for _, t := range tables {
 		_, list := splitIndexes(t.Text)
-		if c.make.record.made[t.place()] != withoutIndexes+t.sum() || len(list) == 0 {
+		if c.creator.record.created[t.id()] != withoutIndexes+t.checksum() || len(list) == 0 {
 			continue
 		}
 		g.Go(func() error {
-			s := c.to.session("index of " + t.sum())
+			s := c.to.session("index of " + t.checksum())
 			defer s.Close()
 			return s.Persist(working, "create the indexes of "+t.String(), func(conn *sql.Conn) error {
 				_, err := conn.ExecContext(working, "ALTER TABLE "+t.quoted()+" ADD "+strings.Join(list, ", ADD "))
 				if errcode.Is(err, errDuplicateKey) {
-					return nil // the answer to an earlier attempt was lost
+					return nil // an earlier attempt succeeded, but its response was lost
 				}
 				return err
 			})
@@ -76,11 +76,11 @@ func (c *copier) indexes(ctx context.Context, tables []Object) error {
 		return err
 	}
 	for _, t := range tables {
-		if c.make.record.made[t.place()] != withoutIndexes+t.sum() {
+		if c.creator.record.created[t.id()] != withoutIndexes+t.checksum() {
 			continue
 		}
 		err := c.main.Persist(ctx, "keep a record of the import", func(conn *sql.Conn) error {
-			return c.make.record.note(ctx, conn, t.place(), t.sum())
+			return c.creator.record.put(ctx, conn, t.id(), t.checksum())
 		})
 		if err != nil {
 			return err

@@ -21,31 +21,31 @@ const (
 	errUnknownSchema = 1049
 )
 
-// place names an object of the cluster.
-type place struct {
+// objectID identifies an object in the cluster.
+type objectID struct {
 	kind         Kind
 	schema, name string
 }
 
-func (o Object) place() place { return place{o.Kind, o.Schema, o.Name} }
+func (o Object) id() objectID { return objectID{o.Kind, o.Schema, o.Name} }
 
 // Record is the state of an import, stored in the cluster.
 type Record struct {
-	// Source is the source server's UUID, and Address how it was reached.
+	// Source is the source server's UUID, and Address is the address that the import connected to.
 	Source  string `json:"source"`
 	Address string `json:"address"`
-	// Had is its GTID set when the copy began. Another server that has this set, such as another
-	// member of a cluster, can replace it.
+	// InitialGTIDs is the source's GTID set when the copy began. Any server that has executed this
+	// set, such as another member of a source cluster, can replace the source.
 	Had string `json:"had,omitempty"`
 	// Position is set when the copy is complete.
 	Position *Position `json:"position,omitempty"`
-	// Events are enabled after a copy that no replication follows.
+	// Events lists the events to enable after a copy without subsequent replication.
 	Events []string `json:"events,omitempty"`
-	// Kept names the objects that the cluster had besides the complete copy. It is nil before that,
-	// after Adopt, and in the records of earlier releases.
+	// Kept lists the objects in the cluster that did not belong to the import when the copy
+	// completed. It is nil before that, after Adopt, and in the records of earlier releases.
 	Kept []string `json:"kept"`
-	// made holds the sum of each created definition; it is empty if the definition is not known.
-	made map[place]string
+	// created holds the checksum of each created definition, or "" if the definition is unknown.
+	created map[objectID]string
 }
 
 // ReadRecord returns the record of an import, nil if there is none.
@@ -55,7 +55,7 @@ func (c *Cluster) ReadRecord(ctx context.Context) (*Record, error) {
 	if errcode.Is(err, errUnknownTable, errUnknownSchema) || errors.Is(err, sql.ErrNoRows) {
 		return nil, nil
 	}
-	r := &Record{made: map[place]string{}}
+	r := &Record{created: map[objectID]string{}}
 	if err == nil {
 		err = json.Unmarshal([]byte(text), r)
 	}
@@ -67,7 +67,7 @@ func (c *Cluster) ReadRecord(ctx context.Context) (*Record, error) {
 		return nil, fmt.Errorf("read the record of the import: %w", err)
 	}
 	for _, o := range rows {
-		r.made[place{Kind(o[0]), o[1], o[2]}] = o[3]
+		r.created[objectID{Kind(o[0]), o[1], o[2]}] = o[3]
 	}
 	return r, nil
 }
@@ -79,7 +79,7 @@ var recordTables = []string{
 	"CREATE TABLE IF NOT EXISTS " + recordSchema + ".state (id INT PRIMARY KEY, v LONGTEXT NOT NULL) COLLATE utf8mb4_bin",
 }
 
-// write stores the record, except for made.
+// write stores the record, except for the created map.
 func (r *Record) write(ctx context.Context, s *reconnect.Session) error {
 	text, err := json.Marshal(r)
 	if err != nil {
@@ -96,26 +96,26 @@ func (r *Record) write(ctx context.Context, s *reconnect.Session) error {
 	})
 }
 
-// note stores the sum of an object.
-func (r *Record) note(ctx context.Context, conn *sql.Conn, p place, sum string) error {
+// put stores the checksum of an object.
+func (r *Record) put(ctx context.Context, conn *sql.Conn, p objectID, sum string) error {
 	_, err := conn.ExecContext(ctx, "REPLACE INTO "+recordSchema+".objects VALUES (?, ?, ?, ?)", string(p.kind), p.schema, p.name, sum)
 	if err == nil {
-		r.made[p] = sum
+		r.created[p] = sum
 	}
 	return err
 }
 
 // forget removes an object from the record.
-func (r *Record) forget(ctx context.Context, conn *sql.Conn, p place) error {
+func (r *Record) forget(ctx context.Context, conn *sql.Conn, p objectID) error {
 	_, err := conn.ExecContext(ctx, "DELETE FROM "+recordSchema+".objects WHERE kind = ? AND sch = ? AND name = ?", string(p.kind), p.schema, p.name)
 	if err == nil {
-		delete(r.made, p)
+		delete(r.created, p)
 	}
 	return err
 }
 
 // drop is the statement that removes an object.
-func (p place) drop() string {
+func (p objectID) drop() string {
 	switch p.kind {
 	case KindSchema:
 		return "DROP DATABASE IF EXISTS " + sqltext.Name(p.name)
@@ -125,17 +125,17 @@ func (p place) drop() string {
 	return "DROP " + string(p.kind) + " IF EXISTS " + sqltext.Name(p.schema) + "." + sqltext.Name(p.name)
 }
 
-// foreign names the objects in the cluster that no import has created, divided by whether the source
-// server has an object of the same name.
+// foreign lists the objects in the cluster that no import has created. Those with the same name as
+// a source object are returned in taken, and the rest in others.
 func (r *Record) foreign(ctx context.Context, cluster table.Queryer, source []Object) (taken, others []string, err error) {
-	wanted := map[place]bool{}
+	wanted := map[objectID]bool{}
 	for _, o := range source {
-		wanted[o.place()] = true
+		wanted[o.id()] = true
 	}
-	places, err := placesOf(ctx, cluster, func(schema, _ string) bool { return !isScratch(schema) })
+	places, err := listObjects(ctx, cluster, func(schema, _ string) bool { return !isScratch(schema) })
 	for _, p := range places {
 		name := Object{Kind: p.kind, Schema: p.schema, Name: p.name}.String()
-		switch _, imported := r.made[p]; {
+		switch _, imported := r.created[p]; {
 		case imported:
 		case wanted[p]:
 			taken = append(taken, name)
@@ -156,11 +156,11 @@ func NotImported(ctx context.Context, server table.Queryer) (map[string][]string
 	if err != nil {
 		return nil, fmt.Errorf("read the record of the import: %w", err)
 	}
-	made := map[place]bool{}
+	made := map[objectID]bool{}
 	for _, r := range rows {
-		made[place{Kind(r[0]), r[1], r[2]}] = true
+		made[objectID{Kind(r[0]), r[1], r[2]}] = true
 	}
-	places, err := placesOf(ctx, server, func(schema, _ string) bool { return !isScratch(schema) })
+	places, err := listObjects(ctx, server, func(schema, _ string) bool { return !isScratch(schema) })
 	others := map[string][]string{}
 	for _, p := range places {
 		if !made[p] {

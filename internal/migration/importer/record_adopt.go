@@ -23,7 +23,7 @@ func Adopt(ctx context.Context, c *Cluster) error {
 		unrecorded, missing, err := r.changes(ctx, conn)
 		for _, p := range unrecorded {
 			if err == nil && !slices.Contains(r.Kept, p.key()) {
-				err = r.note(ctx, conn, p, "")
+				err = r.put(ctx, conn, p, "")
 			}
 		}
 		for _, p := range missing {
@@ -41,11 +41,11 @@ func Adopt(ctx context.Context, c *Cluster) error {
 }
 
 // key identifies an object in Record.Kept.
-func (p place) key() string { return fmt.Sprintf("%s %q.%q", p.kind, p.schema, p.name) }
+func (p objectID) key() string { return fmt.Sprintf("%s %q.%q", p.kind, p.schema, p.name) }
 
 // changes compares the record with the cluster's schemas and their contents.
-func (r *Record) changes(ctx context.Context, cluster table.Queryer) (unrecorded, missing []place, err error) {
-	places, err := placesOf(ctx, cluster, func(string, string) bool { return true })
+func (r *Record) changes(ctx context.Context, cluster table.Queryer) (unrecorded, missing []objectID, err error) {
+	places, err := listObjects(ctx, cluster, func(string, string) bool { return true })
 	if err != nil {
 		return nil, nil, err
 	}
@@ -54,16 +54,16 @@ func (r *Record) changes(ctx context.Context, cluster table.Queryer) (unrecorded
 		return nil, nil, err
 	}
 	for _, s := range schemas {
-		places = append(places, place{kind: KindSchema, name: s[0]})
+		places = append(places, objectID{kind: KindSchema, name: s[0]})
 	}
-	exists := map[place]bool{}
+	exists := map[objectID]bool{}
 	for _, p := range places {
 		exists[p] = true
-		if _, recorded := r.made[p]; !recorded {
+		if _, recorded := r.created[p]; !recorded {
 			unrecorded = append(unrecorded, p)
 		}
 	}
-	for p := range r.made {
+	for p := range r.created {
 		if p.kind != KindAccount && !exists[p] {
 			missing = append(missing, p)
 		}

@@ -10,23 +10,23 @@ import (
 
 // Restored returns the position of a cluster that was restored from backups of the source cluster. It
 // refuses a cluster that has none of its transactions.
-func Restored(ctx context.Context, old *Old, to *Cluster) (Position, error) {
+func Restored(ctx context.Context, source *Old, to *Cluster) (Position, error) {
 	var text string
 	if err := to.db.QueryRowContext(ctx, "SELECT @@GLOBAL.gtid_executed").Scan(&text); err != nil {
 		return Position{}, fmt.Errorf("read the GTID set of the cluster: %w", err)
 	}
-	here, err := gtid.ParseSet(text)
+	targetSet, err := gtid.ParseSet(text)
 	if err != nil {
 		return Position{}, fmt.Errorf("read the GTID set of the cluster: %w", err)
 	}
-	there, err := gtid.ParseSet(old.executed())
+	sourceSet, err := gtid.ParseSet(source.executed())
 	if err != nil {
-		return Position{}, fmt.Errorf("read the GTID set of %s: %w", old.address, err)
+		return Position{}, fmt.Errorf("read the GTID set of %s: %w", source.address, err)
 	}
-	own := here.Clone()
-	own.Subtract(there)
-	if own.Count() == here.Count() {
-		return Position{}, hint.Add(fmt.Errorf("the cluster has no transaction of %s", old.address), "restore it from the backups of that cluster, or omit --no-copy to copy the data")
+	own := targetSet.Clone()
+	own.Subtract(sourceSet)
+	if own.Count() == targetSet.Count() {
+		return Position{}, hint.Add(fmt.Errorf("the cluster has no transaction of %s", source.address), "restore it from the backups of that cluster, or omit --no-copy to copy the data")
 	}
-	return Position{GTIDs: here.String()}, nil
+	return Position{GTIDs: targetSet.String()}, nil
 }

@@ -25,10 +25,11 @@ const batchBytes = 4 << 20
 // errNoLocalData means that LOAD DATA LOCAL is disabled.
 const errNoLocalData = 3948
 
-// lostError means that the snapshot is lost or a table has been altered since. Another round follows.
-type lostError struct{ error }
+// snapshotLostError means that the snapshot is lost or a table has been altered since it started.
+// The copy then starts another round.
+type snapshotLostError struct{ error }
 
-func (e *lostError) Unwrap() error { return e.error }
+func (e *snapshotLostError) Unwrap() error { return e.error }
 
 // sourceTable is a table whose rows are copied or compared.
 type sourceTable struct {
@@ -53,37 +54,37 @@ func (t *sourceTable) quoted() string { return t.definition.Name.Quoted() }
 // task is a chunk of a table.
 type task struct {
 	*sourceTable
-	piece consistency.Piece
+	chunk consistency.Piece
 }
 
-// mover copies one chunk at a time.
-type mover struct {
+// chunkCopier copies one chunk at a time.
+type chunkCopier struct {
 	from   *Reader
 	to     *reconnect.Session
-	reader string // the name under which the driver finds what is in buf
+	reader string // name of the driver's reader handler that serves buf
 	buf    []byte
 	verify bool
 	done   *counter
 	rows   int64 // added to done by the current attempt at a chunk
 }
 
-// counter holds the totals of all movers.
+// counter holds the totals of all chunk copiers.
 type counter struct{ rows, bytes, same atomic.Int64 }
 
-// newMover returns a mover that the caller must close.
-func newMover(from *Reader, to *reconnect.Session, done *counter) *mover {
-	m := &mover{from: from, to: to, done: done, reader: fmt.Sprintf("phxsql-%p", to)}
+// newChunkCopier returns a chunkCopier that the caller must close.
+func newChunkCopier(from *Reader, to *reconnect.Session, done *counter) *chunkCopier {
+	m := &chunkCopier{from: from, to: to, done: done, reader: fmt.Sprintf("phxsql-%p", to)}
 	mysql.RegisterReaderHandler(m.reader, func() io.Reader { return bytes.NewReader(m.buf) })
 	return m
 }
 
-func (m *mover) close() {
+func (m *chunkCopier) close() {
 	mysql.DeregisterReaderHandler(m.reader)
 	m.to.Close()
 }
 
 // copy makes the cluster's rows of a chunk equal to those in the snapshot.
-func (m *mover) copy(ctx context.Context, t task) error {
+func (m *chunkCopier) copy(ctx context.Context, t task) error {
 	if t.definition.Divides() {
 		t.exclusive.Lock()
 		defer t.exclusive.Unlock()
@@ -98,10 +99,10 @@ func (m *mover) copy(ctx context.Context, t task) error {
 	})
 }
 
-// attempt copies a chunk. If it is clean, the cluster has none of its rows.
-func (m *mover) attempt(ctx context.Context, conn *sql.Conn, t task, clean bool) error {
+// attempt copies a chunk. If clean is true, the cluster is known to have none of its rows.
+func (m *chunkCopier) attempt(ctx context.Context, conn *sql.Conn, t task, clean bool) error {
 	if !clean {
-		same, rows, err := t.same(ctx, m.from.Conn, conn)
+		same, rows, err := t.chunkMatches(ctx, m.from.Conn, conn)
 		if err != nil {
 			return err
 		}
@@ -110,42 +111,42 @@ func (m *mover) attempt(ctx context.Context, conn *sql.Conn, t task, clean bool)
 			m.done.same.Add(rows)
 			return nil
 		}
-		if err := empty(ctx, conn, t); err != nil {
+		if err := deleteChunk(ctx, conn, t); err != nil {
 			return err
 		}
 	}
-	doubt, err := m.fill(ctx, conn, t)
-	if err != nil || doubt == "" && !m.verify {
+	warning, err := m.writeRows(ctx, conn, t)
+	if err != nil || warning == "" && !m.verify {
 		return err
 	}
-	same, _, err := t.same(ctx, m.from.Conn, conn)
+	same, _, err := t.chunkMatches(ctx, m.from.Conn, conn)
 	if err == nil && !same {
-		err = fmt.Errorf("%w: %s", table.ErrInexact, cmp.Or(doubt, "the checksums differ"))
+		err = fmt.Errorf("%w: %s", table.ErrInexact, cmp.Or(warning, "the checksums differ"))
 	}
 	return err
 }
 
-// empty removes the rows of a chunk from the cluster.
-func empty(ctx context.Context, conn *sql.Conn, t task) error {
-	if len(t.piece.Key) == 0 {
+// deleteChunk removes the rows of a chunk from the cluster.
+func deleteChunk(ctx context.Context, conn *sql.Conn, t task) error {
+	if len(t.chunk.Key) == 0 {
 		_, err := conn.ExecContext(ctx, "TRUNCATE TABLE "+t.quoted())
 		return err
 	}
-	f := t.piece.Filter()
+	f := t.chunk.Filter()
 	_, err := conn.ExecContext(ctx, "DELETE FROM "+t.quoted()+" WHERE "+f.Where, f.Args...)
 	return err
 }
 
-// fill copies the rows of a chunk in batches. If the cluster may have stored other values, it
-// returns the reason, and the caller must compare the rows.
-func (m *mover) fill(ctx context.Context, conn *sql.Conn, t task) (doubt string, err error) {
-	b := &batch{mover: m, conn: conn, table: t.definition, format: t.definition.LoadFormat(), planner: table.NewPlanner(t.definition)}
+// writeRows copies the rows of a chunk in batches. If the cluster may have stored different values,
+// it returns the reason, and the caller must compare the rows.
+func (m *chunkCopier) writeRows(ctx context.Context, conn *sql.Conn, t task) (warning string, err error) {
+	b := &batch{copier: m, conn: conn, table: t.definition, format: t.definition.LoadFormat(), planner: table.NewPlanner(t.definition)}
 	if slices.ContainsFunc(t.definition.Columns, table.Column.HasAmbiguousMembers) {
-		b.doubt = "the source server does not print the members of an ENUM or SET column exactly"
+		b.warning = "the source server does not print the members of an ENUM or SET column exactly"
 	}
 	m.buf = m.buf[:0]
 	var writeErr error
-	err = t.definition.Read(ctx, m.from.Conn, t.piece.Filter(), func(row table.Row) error {
+	err = t.definition.Read(ctx, m.from.Conn, t.chunk.Filter(), func(row table.Row) error {
 		writeErr = b.add(ctx, row)
 		return writeErr
 	})
@@ -153,8 +154,8 @@ func (m *mover) fill(ctx context.Context, conn *sql.Conn, t task) (doubt string,
 	case writeErr != nil:
 		return "", writeErr
 	case err != nil:
-		return "", &lostError{fmt.Errorf("read rows of %v: %w", t, err)}
+		return "", &snapshotLostError{fmt.Errorf("read rows of %v: %w", t, err)}
 	}
 	err = b.flush(ctx)
-	return b.doubt, err
+	return b.warning, err
 }

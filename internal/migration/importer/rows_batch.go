@@ -11,29 +11,29 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// batch collects rows for the cluster. Most go into the mover's buffer for LOAD DATA; those that
-// text cannot carry are written with INSERT.
+// batch collects rows for the cluster. Most go into the chunk copier's buffer for LOAD DATA; rows
+// that its text format cannot represent are written with INSERT.
 type batch struct {
-	mover   *mover
+	copier  *chunkCopier
 	conn    *sql.Conn
 	table   table.Definition
 	format  table.LoadFormat
 	planner *table.Planner
 
-	buffered    int64 // rows in the mover's buffer
+	buffered    int64 // rows in the chunk copier's buffer
 	inserts     []table.Row
 	insertBytes int
-	doubt       string // see mover.fill
+	warning     string // see chunkCopier.writeRows
 }
 
 func (b *batch) add(ctx context.Context, row table.Row) error {
 	var ok bool
-	if b.mover.buf, ok = b.format.Append(b.mover.buf, row); ok {
+	if b.copier.buf, ok = b.format.Append(b.copier.buf, row); ok {
 		b.buffered++
 	} else {
 		b.inserts, b.insertBytes = append(b.inserts, row.Clone()), b.insertBytes+row.Size()
 	}
-	if len(b.mover.buf)+b.insertBytes < batchBytes {
+	if len(b.copier.buf)+b.insertBytes < batchBytes {
 		return nil
 	}
 	return b.flush(ctx)
@@ -46,7 +46,7 @@ func (b *batch) flush(ctx context.Context) error {
 	if err := b.insert(ctx); err != nil {
 		return err
 	}
-	m, rows := b.mover, b.buffered+int64(len(b.inserts))
+	m, rows := b.copier, b.buffered+int64(len(b.inserts))
 	m.rows += rows
 	m.done.rows.Add(rows)
 	m.done.bytes.Add(int64(len(m.buf) + b.insertBytes))
@@ -62,7 +62,7 @@ func (b *batch) load(ctx context.Context) error {
 	if b.buffered == 0 {
 		return nil
 	}
-	res, err := b.conn.ExecContext(ctx, b.format.Statement("Reader::"+b.mover.reader))
+	res, err := b.conn.ExecContext(ctx, b.format.Statement("Reader::"+b.copier.reader))
 	if errcode.Is(err, errNoLocalData) {
 		err = hint.Add(err, "phxsql config set mysqld.local_infile ON")
 	}
@@ -74,11 +74,11 @@ func (b *batch) load(ctx context.Context) error {
 		return err
 	}
 	if len(warnings) > 0 {
-		b.doubt = cmp.Or(b.doubt, warnings[0][2])
+		b.warning = cmp.Or(b.warning, warnings[0][2])
 	}
 	n, err := res.RowsAffected()
 	if err == nil && n != b.buffered {
-		err = fmt.Errorf("%w: the cluster stored %d of %d rows: %s", table.ErrInexact, n, b.buffered, b.doubt)
+		err = fmt.Errorf("%w: the cluster stored %d of %d rows: %s", table.ErrInexact, n, b.buffered, b.warning)
 	}
 	return err
 }
@@ -87,7 +87,7 @@ func (b *batch) insert(ctx context.Context) error {
 	if len(b.inserts) == 0 {
 		return nil
 	}
-	b.doubt = cmp.Or(b.doubt, "a JSON document or a generated column differs")
+	b.warning = cmp.Or(b.warning, "a JSON document or a generated column differs")
 	groups, err := b.planner.Plan(ctx, b.conn, b.inserts)
 	if err != nil {
 		return err

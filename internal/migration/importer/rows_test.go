@@ -29,7 +29,7 @@ func TestImportOfGeneratedTables(t *testing.T) {
 	there, here := connect(t, source.DB), connect(t, target.DB)
 	source.Exec(t, "CREATE DATABASE shop")
 	target.Exec(t, "CREATE DATABASE shop")
-	m := newMover(newReader(&session{Conn: there}), (&Cluster{target.DB}).session("test"), &counter{})
+	m := newChunkCopier(newReader(&session{Conn: there}), (&Cluster{target.DB}).session("test"), &counter{})
 	defer m.close()
 	tablegen.Run(t, 30, func(t *testing.T, g *tablegen.Table) {
 		g.Load(t, there, "shop")
@@ -38,7 +38,7 @@ func TestImportOfGeneratedTables(t *testing.T) {
 		defer g.Drop(t, here, "shop")
 		want := tablegen.Images(t, there, "shop", g.Name)
 		described, err := describe(t.Context(), there, consistency.Table{Schema: "shop", Name: g.Name})
-		if err := errors.Join(err, table.Exec(t.Context(), there, table.Settings, startSnapshot, untouched)); err != nil {
+		if err := errors.Join(err, table.Exec(t.Context(), there, table.Settings, startSnapshot, setSavepoint)); err != nil {
 			t.Fatal(err)
 		}
 		for _, change := range []string{"DO 0", g.Changes("shop")[0]} { // a repeated copy finds the change
@@ -51,17 +51,18 @@ func TestImportOfGeneratedTables(t *testing.T) {
 	})
 }
 
-// Values that text cannot carry arrive unchanged from every source version, or the import fails.
+// Values that the LOAD DATA text format cannot represent are copied unchanged from every source
+// version, or the import fails.
 func TestImportOfTypedValues(t *testing.T) {
 	t.Parallel()
-	old := startOld(t)
+	old := startSource(t)
 	run(t, old.db, "CREATE DATABASE shop CHARSET utf8mb4", "SET time_zone = '+08:00'",
 		"CREATE TABLE shop.t (id INT PRIMARY KEY, j JSON, d DOUBLE, at TIMESTAMP NULL, day DATE AS (DATE(at)) STORED)",
 		`INSERT INTO shop.t (id, j, d, at) VALUES (2, '{"a": [1.0, 0.5, 5000000000]}', 1, NULL), (3, NULL, NULL, NULL),
 			(1, JSON_OBJECT('a', JSON_ARRAY(19.90, JSON_OBJECT('b', DATE'2026-01-02'), 1e0), 'c', x'ff'), -1.2345678901234567e-300, '2026-01-02 03:00')`)
 	config, _ := newCluster(t)
-	from, to := both(t, old, config)
-	if _, err := Copy(bounded(t), from, to, quiet(t)); err != nil {
+	from, to := openBoth(t, old, config)
+	if _, err := Copy(testContext(t), from, to, testOptions(t)); err != nil {
 		t.Fatal(err)
 	}
 	const query = `SELECT CONCAT_WS(' ', j->'$.a[0]', JSON_TYPE(j->'$.a[1].b'), JSON_TYPE(j->'$.a[2]'), JSON_TYPE(j->'$.c'),

@@ -45,7 +45,7 @@ type session struct {
 	server string // server_uuid
 }
 
-// sessions opens n sessions, or none.
+// sessions opens n sessions. If one fails, it closes all of them.
 func (o *Old) sessions(ctx context.Context, n int) ([]*session, error) {
 	all := make([]*session, n)
 	var g errgroup.Group
@@ -78,8 +78,9 @@ func (s *session) identify(ctx context.Context) error {
 	return nil
 }
 
-// kill ends the QUERY or CONNECTION of another session, which needs no privilege for the same
-// account. After a failover behind the address, the ID would be that of an unrelated session.
+// kill runs KILL QUERY or KILL CONNECTION on another session, which needs no privilege for the same
+// account. It checks server_uuid, because after a failover behind the address the ID would belong
+// to an unrelated session.
 func (s *session) kill(ctx context.Context, what string, other *session) error {
 	const errUnknownThread = 1094
 	_, err := s.ExecContext(ctx, "KILL "+what+" IF(@@GLOBAL.server_uuid = ?, "+strconv.FormatUint(other.id, 10)+", 0)", other.server)

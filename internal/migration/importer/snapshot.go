@@ -20,10 +20,10 @@ import (
 // establishes that: the sessions start their transactions, and the server's state before and after
 // proves that nothing was committed meanwhile. A pause of the writers only makes that likely.
 type snapshot struct {
-	readers []*Reader
-	at      Position
-	held    time.Duration // how long writers were paused, at most
-	// control reads positions, and afterward belongs to the watchdog.
+	readers    []*Reader
+	at         Position
+	writePause time.Duration // upper bound on how long writers were paused
+	// control reads binary log positions, and is then used by the watchdog.
 	control *session
 	stop    func() // ends the watchdog
 }
@@ -37,28 +37,29 @@ func (s *snapshot) close() {
 }
 
 const (
-	// unpausedAttempts are made, attemptInterval apart, before writers are paused.
+	// unpausedAttempts is the number of attempts, attemptInterval apart, before writers are paused.
 	unpausedAttempts = 10
 	attemptInterval  = 5 * time.Millisecond
-	// pauseInterval separates two pauses of the writers, which are tried for snapshotPatience.
-	pauseInterval    = 2 * time.Second
-	snapshotPatience = 10 * time.Minute
+	// pauseInterval is the delay between two pauses of the writers. Attempts end after
+	// snapshotTimeout.
+	pauseInterval   = 2 * time.Second
+	snapshotTimeout = 10 * time.Minute
 )
 
 // errBusy means that every attempt at a snapshot overlapped a commit.
 var errBusy = errors.New("the source server was committing transactions during every attempt at a consistent snapshot")
 
-// awaitSnapshot repeats snapshot while the source server is too busy.
-func (o *Old) awaitSnapshot(ctx context.Context, n int, say func(string)) (*snapshot, error) {
+// awaitSnapshot retries snapshot while the source server is too busy.
+func (o *Old) awaitSnapshot(ctx context.Context, n int, notify func(string)) (*snapshot, error) {
 	for began := time.Now(); ; {
 		s, err := o.snapshot(ctx, n)
 		if !errors.Is(err, errBusy) {
 			return s, err
 		}
-		if time.Since(began) > snapshotPatience {
+		if time.Since(began) > snapshotTimeout {
 			return nil, hint.Add(err, "GRANT RELOAD, LOCK TABLES ON *.* to the account and end prepared XA transactions; or stop writes for a second, or import from a replica")
 		}
-		say("retrying: " + err.Error())
+		notify("retrying: " + err.Error())
 		if retry.Sleep(ctx, pauseInterval) != nil {
 			return nil, context.Cause(ctx)
 		}
@@ -104,7 +105,7 @@ func (o *Old) begin(ctx context.Context, s *snapshot) error {
 	if err != nil {
 		return err
 	}
-	defer func() { s.held = p.end() }()
+	defer func() { s.writePause = p.end() }()
 	for {
 		if err := o.attempt(ctx, s); !errors.Is(err, errBusy) || p.expired() {
 			return err
@@ -115,7 +116,7 @@ func (o *Old) begin(ctx context.Context, s *snapshot) error {
 
 // attempt starts the readers' transactions, and returns errBusy unless they provably see exactly
 // the transactions before s.at. A transaction is written to the binary log before InnoDB commits
-// it, and owns its GTID, even an anonymous one, from before the first until after the second:
+// it, and owns its GTID, even an anonymous one, from before the write until after the commit:
 //
 //   - If none is owned after the position was read, all transactions before it are visible.
 //   - If the position has not moved since, no later transaction is visible.
@@ -225,21 +226,21 @@ func preparedXA(ctx context.Context, conn *sql.Conn) (int, error) {
 
 const (
 	startSnapshot = "START TRANSACTION WITH CONSISTENT SNAPSHOT"
-	// untouched is the savepoint at which a snapshot has not read any table.
-	untouched = "SAVEPOINT phxsql_untouched"
+	// setSavepoint marks the point at which a snapshot has not yet read any table.
+	setSavepoint = "SAVEPOINT phxsql_untouched"
 )
 
 // releaseTables releases the metadata locks of a session and keeps its snapshot.
 func releaseTables(ctx context.Context, conn *sql.Conn) error {
-	if _, err := conn.ExecContext(ctx, "ROLLBACK TO "+untouched); err != nil {
-		return &lostError{fmt.Errorf("release the metadata locks of a snapshot: %w", err)}
+	if _, err := conn.ExecContext(ctx, "ROLLBACK TO "+setSavepoint); err != nil {
+		return &snapshotLostError{fmt.Errorf("release the metadata locks of a snapshot: %w", err)}
 	}
 	return nil
 }
 
-// Moment starts a snapshot with one reader, which end closes. Unlike a copy, it does not retry if
-// the source server is too busy.
-func (o *Old) Moment(ctx context.Context) (there *Reader, at Position, end func(), err error) {
+// StartSnapshot starts a snapshot with one reader. The caller closes it by calling end. Unlike a
+// copy, it does not retry if the source server is too busy.
+func (o *Old) Moment(ctx context.Context) (reader *Reader, at Position, end func(), err error) {
 	s, err := o.snapshot(ctx, 1)
 	if err != nil {
 		return nil, at, nil, err
@@ -249,9 +250,9 @@ func (o *Old) Moment(ctx context.Context) (there *Reader, at Position, end func(
 
 // BeginHere starts a snapshot on a server that replicates from the source server. Its applier must
 // be idle.
-func BeginHere(ctx context.Context, here *sql.Conn) error {
-	for _, q := range []string{consistency.Settings, startSnapshot, untouched} {
-		if _, err := here.ExecContext(ctx, q); err != nil {
+func BeginHere(ctx context.Context, replica *sql.Conn) error {
+	for _, q := range []string{consistency.Settings, startSnapshot, setSavepoint} {
+		if _, err := replica.ExecContext(ctx, q); err != nil {
 			return fmt.Errorf("start a snapshot to compare rows: %w", err)
 		}
 	}

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// pauseLimit ends a pause. If the import hangs or is disconnected, the server's own timeouts end
-	// it after one second.
+	// pauseLimit is the maximum duration of a pause. If the import hangs or is disconnected, the
+	// server's own timeouts end the pause after one second.
 	pauseLimit = 600 * time.Millisecond
 	// maxLockedTables limits the sessions of a pause without the RELOAD privilege.
 	maxLockedTables = 16
@@ -26,20 +26,20 @@ const (
 // A granted FLUSH TABLES WITH READ LOCK marks all open tables for reopening, and their users then
 // wait for the longest running SELECT, even if the statement is killed. The pause therefore uses only
 // the request: while it is pending, new write statements queue behind it. A blocker, which the server
-// takes for a running write statement, keeps it from being granted.
+// treats as a running write statement, keeps it from being granted.
 //
 // Without the privilege for that, the most recently written tables are locked for reading, each by a
 // session of its own. No session waits while it holds a lock, so no writer becomes a deadlock victim.
 type pause struct {
-	old      *Old
+	source   *Old
 	killer   *session
 	blocker  *request
 	requests []*request
 
-	began time.Time
-	once  sync.Once
-	timer *time.Timer
-	held  time.Duration
+	began    time.Time
+	once     sync.Once
+	timer    *time.Timer
+	duration time.Duration
 }
 
 // request is a statement that runs in the background.
@@ -49,14 +49,14 @@ type request struct {
 	err  error // valid when done is closed
 }
 
-// requestLimit abandons a request whose server does not answer.
-const requestLimit = 5 * time.Second
+// requestTimeout limits the wait for a server that does not respond.
+const requestTimeout = 5 * time.Second
 
 func (s *session) request(statements ...string) *request {
 	r := &request{session: s, done: make(chan struct{})}
 	go func() {
 		defer close(r.done)
-		ctx, cancel := context.WithTimeout(context.Background(), requestLimit)
+		ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 		defer cancel()
 		r.err = table.Exec(ctx, s, statements...)
 	}()
@@ -72,7 +72,8 @@ func (r *request) ended() bool {
 	}
 }
 
-// lockTimeouts make the server end a pending request, and the session of a granted one.
+// lockTimeouts make the server time out a pending lock request, and close a session that holds a
+// granted lock.
 const lockTimeouts = "SET SESSION lock_wait_timeout = 1, wait_timeout = 1"
 
 // pauseWriters begins a pause, which the caller must end.
@@ -81,7 +82,7 @@ func (o *Old) pauseWriters(ctx context.Context, control *session) (*pause, error
 	if err != nil {
 		return nil, err
 	}
-	p := &pause{old: o, killer: sessions[0]}
+	p := &pause{source: o, killer: sessions[0]}
 	paused, err := p.requestGlobalLock(ctx, control)
 	if err == nil && !paused {
 		p.withdrawAll()
@@ -105,13 +106,13 @@ func (p *pause) requestGlobalLock(ctx context.Context, control *session) (bool, 
 	if err != nil || len(tables) == 0 {
 		return false, err
 	}
-	sessions, err := p.old.sessions(ctx, 2)
+	sessions, err := p.source.sessions(ctx, 2)
 	if err != nil {
 		return false, err
 	}
 	started := time.Now()
 	p.blocker = sessions[0].request(lockTimeouts, fmt.Sprintf(blockerStatement, table.Name{Schema: tables[0][0], Name: tables[0][1]}.Quoted()))
-	blocking, err := p.blocker.reaches(ctx, control, "User sleep")
+	blocking, err := p.blocker.awaitState(ctx, control, "User sleep")
 	if err == nil && blocking {
 		err = p.safeToRequest(ctx, control, started)
 	}
@@ -121,7 +122,7 @@ func (p *pause) requestGlobalLock(ctx context.Context, control *session) (bool, 
 	}
 	p.began = time.Now()
 	p.requests = []*request{sessions[1].request(lockTimeouts, "FLUSH TABLES WITH READ LOCK")}
-	return p.requests[0].reaches(ctx, control, "Waiting for global read lock")
+	return p.requests[0].awaitState(ctx, control, "Waiting for global read lock")
 }
 
 // safeToRequest returns errBusy if the blocker could end before the request, or if a statement waits
@@ -139,8 +140,9 @@ func (p *pause) safeToRequest(ctx context.Context, control *session, blockerStar
 	return nil
 }
 
-// reaches waits until the request is in a state, and reports false if it ends first.
-func (r *request) reaches(ctx context.Context, control *session, state string) (bool, error) {
+// awaitState waits until the request has the given processlist state, and reports false if it ends
+// first.
+func (r *request) awaitState(ctx context.Context, control *session, state string) (bool, error) {
 	for !r.ended() {
 		found, err := list(ctx, control, "SELECT 1 FROM information_schema.processlist WHERE id = ? AND state = ?", r.id, state)
 		if err != nil || len(found) > 0 {
@@ -158,7 +160,7 @@ func (p *pause) lockTables(ctx context.Context, control *session) error {
 	if err != nil {
 		return err
 	}
-	sessions, err := p.old.sessions(ctx, len(tables))
+	sessions, err := p.source.sessions(ctx, len(tables))
 	p.began = time.Now()
 	for i, s := range sessions {
 		p.requests = append(p.requests, s.request(lockTimeouts, "LOCK TABLES "+table.Name{Schema: tables[i][0], Name: tables[i][1]}.Quoted()+" READ"))
@@ -172,7 +174,7 @@ func (p *pause) expired() bool { return time.Since(p.began) > pauseLimit }
 func (p *pause) end() time.Duration {
 	p.timer.Stop()
 	p.resume()
-	return p.held
+	return p.duration
 }
 
 func (p *pause) resume() {
@@ -185,7 +187,7 @@ func (p *pause) resume() {
 // withdrawAll interrupts the blocker only after the server has answered the request that it blocks.
 func (p *pause) withdrawAll() {
 	answered := p.withdraw(p.requests)
-	p.held = time.Since(p.began)
+	p.duration = time.Since(p.began)
 	switch {
 	case p.blocker == nil:
 	case answered:
@@ -200,7 +202,7 @@ func (p *pause) withdrawAll() {
 // withdraw interrupts requests and closes their sessions. It reports whether the server has answered
 // all of them. KILL QUERY is repeated, because it can overtake the statement.
 func (p *pause) withdraw(requests []*request) (answered bool) {
-	ctx, cancel := context.WithTimeout(context.Background(), requestLimit)
+	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 	defer cancel()
 	var all sync.WaitGroup
 	var killing sync.Mutex

@@ -24,8 +24,9 @@ import (
 // a reader that makes another session wait for long.
 type Reader struct {
 	*session
-	reading atomic.Pointer[reading]
-	// interrupted ends, with the reason as its cause, when the reader must not be used any more.
+	reading atomic.Pointer[tableRead]
+	// interrupted is canceled, with the reason as its cause, when the reader must no longer be
+	// used.
 	interrupted context.Context //nolint:containedctx // a signal, not the scope of a call
 	interrupt   context.CancelCauseFunc
 }
@@ -36,8 +37,8 @@ func newReader(s *session) *Reader {
 	return r
 }
 
-// reading is a reader's use of one table.
-type reading struct {
+// tableRead describes a reader's current access to one table.
+type tableRead struct {
 	table consistency.Table
 	since time.Time
 }
@@ -48,17 +49,18 @@ const (
 	watchInterval = 100 * time.Millisecond
 )
 
-// verify completes the start of the snapshot. A cluster behind the address can have moved the
-// session to another server; within a transaction it does not.
+// verify completes the start of the snapshot, and checks that the session is still on the same
+// server. If the source is a cluster, its proxy may migrate a session, but not within a
+// transaction.
 func (r *Reader) verify(ctx context.Context, server string) error {
-	if _, err := r.ExecContext(ctx, untouched); err != nil {
+	if _, err := r.ExecContext(ctx, setSavepoint); err != nil {
 		return fmt.Errorf("start a snapshot of the source server: %w", err)
 	}
 	if err := r.identify(ctx); err != nil {
 		return err
 	}
 	if r.server != server {
-		return &lostError{errors.New("another server has replaced the source server")}
+		return &snapshotLostError{errors.New("another server has replaced the source server")}
 	}
 	return nil
 }
@@ -68,7 +70,7 @@ func (r *Reader) use(ctx context.Context, t consistency.Table, f func(context.Co
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(r.interrupted, cancel)()
-	r.reading.Store(&reading{t, time.Now()})
+	r.reading.Store(&tableRead{t, time.Now()})
 	defer r.reading.Store(nil)
 	err := f(ctx)
 	released := releaseTables(ctx, r.Conn)
@@ -82,7 +84,7 @@ func (s *snapshot) watch(ctx context.Context) (stop func()) {
 	go func() {
 		defer close(done)
 		for retry.Sleep(ctx, watchInterval) == nil {
-			if err := s.yield(ctx); err != nil {
+			if err := s.killBlockingReaders(ctx); err != nil {
 				s.abandon(err)
 				return
 			}
@@ -91,19 +93,19 @@ func (s *snapshot) watch(ctx context.Context) (stop func()) {
 	return func() { cancel(); <-done }
 }
 
-// abandon interrupts all readers, which must not go on without the watchdog.
+// abandon interrupts all readers, which must not continue without the watchdog.
 func (s *snapshot) abandon(err error) {
 	for _, r := range s.readers {
-		r.interrupt(&lostError{fmt.Errorf("watch for lock waits on the source server: %w", err)})
+		r.interrupt(&snapshotLostError{fmt.Errorf("watch for lock waits on the source server: %w", err)})
 	}
 }
 
 const waitersQuery = `SELECT id, state, COALESCE(info, '') FROM information_schema.processlist WHERE state IN
 	('Waiting for table metadata lock', 'Waiting for table flush', 'Waiting for table level lock')`
 
-// yield disconnects the readers that keep other sessions waiting.
-func (s *snapshot) yield(ctx context.Context) error {
-	slow := map[*Reader]*reading{}
+// killBlockingReaders disconnects the readers that keep other sessions waiting.
+func (s *snapshot) killBlockingReaders(ctx context.Context) error {
+	slow := map[*Reader]*tableRead{}
 	for _, r := range s.readers {
 		if current := r.reading.Load(); current != nil && time.Since(current.since) > holdLimit {
 			slow[r] = current
@@ -121,7 +123,7 @@ func (s *snapshot) yield(ctx context.Context) error {
 		if waitsItself || !slices.ContainsFunc(waiters, current.mayBlock) || r.reading.Load() != current {
 			continue
 		}
-		r.interrupt(&lostError{fmt.Errorf("stopped reading %v, because a statement on the source server was waiting for the table", current.table)})
+		r.interrupt(&snapshotLostError{fmt.Errorf("stopped reading %v, because a statement on the source server was waiting for the table", current.table)})
 		if err := s.control.kill(ctx, "CONNECTION", r.session); err != nil {
 			return err
 		}
@@ -131,7 +133,7 @@ func (s *snapshot) yield(ctx context.Context) error {
 
 // mayBlock reports whether a row of waitersQuery may wait for the table. MySQL 5.7 does not show by
 // default which lock a session waits for, so the statement's text decides, unless it is truncated.
-func (r *reading) mayBlock(waiter []string) bool {
+func (r *tableRead) mayBlock(waiter []string) bool {
 	s := sqltext.Tokenize(waiter[2], sqltext.Mode{})
 	names := func(name string) bool {
 		return slices.ContainsFunc(s, func(t sqltext.Token) bool { return strings.EqualFold(t.Value(), name) })

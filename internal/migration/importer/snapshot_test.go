@@ -19,12 +19,12 @@ import (
 )
 
 // openAs opens the source server with a new account that has only some global privileges.
-func openAs(t *testing.T, old *oldServer, user, privileges string) *Old {
+func openAs(t *testing.T, old *sourceServer, user, privileges string) *Old {
 	t.Helper()
 	run(t, old.db, "CREATE USER "+user, "GRANT SELECT, PROCESS, SHOW VIEW, TRIGGER, EVENT, REPLICATION SLAVE, REPLICATION CLIENT, "+privileges+" ON *.* TO "+user)
 	config := old.Clone()
 	config.User = user
-	o, err := OpenOld(bounded(t), config)
+	o, err := OpenOld(testContext(t), config)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,7 +35,7 @@ func openAs(t *testing.T, old *oldServer, user, privileges string) *Old {
 // insertConcurrently has each writer insert one row per transaction until stop is called. A write
 // that waits for a metadata lock for more than two seconds fails the test.
 func insertConcurrently(t *testing.T, db *sql.DB, writers int) (stop func()) {
-	ctx, cancel := context.WithCancel(bounded(t))
+	ctx, cancel := context.WithCancel(testContext(t))
 	var all sync.WaitGroup
 	for range writers {
 		all.Go(func() {
@@ -57,14 +57,14 @@ func insertConcurrently(t *testing.T, db *sql.DB, writers int) (stop func()) {
 	return func() { cancel(); all.Wait() }
 }
 
-func writers(t *testing.T, old *oldServer, n int) func() (stop func()) {
+func writers(t *testing.T, old *sourceServer, n int) func() (stop func()) {
 	return func() func() { return insertConcurrently(t, old.db, n) }
 }
 
 // commitsBefore counts the InnoDB transactions in the binary log between two positions.
 func commitsBefore(t *testing.T, db *sql.DB, from, to Position) (n int) {
 	t.Helper()
-	events, err := list(bounded(t), db, fmt.Sprintf("SHOW BINLOG EVENTS IN '%s' FROM %d", from.File, from.Offset))
+	events, err := list(testContext(t), db, fmt.Sprintf("SHOW BINLOG EVENTS IN '%s' FROM %d", from.File, from.Offset))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -99,7 +99,7 @@ func TestSnapshotsMatchTheirPositionAndDoNotStallWriters(t *testing.T) {
 			run(t, old.db, "CREATE DATABASE app", "CREATE TABLE app.t (id INT AUTO_INCREMENT PRIMARY KEY)", "INSERT INTO app.t VALUES ()")
 			full, hosted := openAs(t, old, "full", "RELOAD, LOCK TABLES"), openAs(t, old, "hosted", "LOCK TABLES")
 			var report sync.WaitGroup
-			report.Go(func() { _, _ = old.db.ExecContext(bounded(t), "SELECT SLEEP(300) FROM app.t LIMIT 1") })
+			report.Go(func() { _, _ = old.db.ExecContext(testContext(t), "SELECT SLEEP(300) FROM app.t LIMIT 1") })
 			id := awaitState(t, old.db, "User sleep")
 			t.Run("with RELOAD", func(t *testing.T) { checkSnapshots(t, old, full, writers(t, old, 6)) })
 			t.Run("without RELOAD", func(t *testing.T) { checkSnapshots(t, old, hosted, writers(t, old, 1)) })
@@ -112,8 +112,8 @@ func TestSnapshotsMatchTheirPositionAndDoNotStallWriters(t *testing.T) {
 	}
 }
 
-func checkSnapshots(t *testing.T, old *oldServer, from *Old, write func() (stop func())) {
-	ctx := bounded(t)
+func checkSnapshots(t *testing.T, old *sourceServer, from *Old, write func() (stop func())) {
+	ctx := testContext(t)
 	first, err := from.snapshot(ctx, 1)
 	if err != nil {
 		t.Fatal(err)
@@ -138,18 +138,18 @@ func checkSnapshots(t *testing.T, old *oldServer, from *Old, write func() (stop 
 				t.Errorf("the GTID set %v does not have %d more transactions than %v", set, want, before)
 			}
 		}
-		t.Logf("%d transactions, writers paused for %v", want, s.held)
+		t.Logf("%d transactions, writers paused for %v", want, s.writePause)
 		s.close()
 	}
 }
 
 // A paused applier owns a GTID although it is not committing.
-func checkReplica(t *testing.T, primary *oldServer, series string, options []string) {
+func checkReplica(t *testing.T, primary *sourceServer, series string, options []string) {
 	testenv.OnlyLong(t)
 	replica := startSeries(t, series, append(options, "--server-id=8", "--log-slave-updates", "--sync-binlog=1", "--binlog-group-commit-sync-delay=30000")...)
 	run(t, replica.db, "CREATE DATABASE app", "CREATE TABLE app.t (id INT AUTO_INCREMENT PRIMARY KEY, extra INT)")
 	from := openAs(t, replica, "mover", "RELOAD, LOCK TABLES")
-	_, at, end, err := openAs(t, primary, "replicator", "RELOAD").Moment(bounded(t))
+	_, at, end, err := openAs(t, primary, "replicator", "RELOAD").Moment(testContext(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -160,36 +160,36 @@ func checkReplica(t *testing.T, primary *oldServer, series string, options []str
 	checkSnapshots(t, replica, from, func() func() { return insertConcurrently(t, primary.db, 4) })
 }
 
-func checkYield(t *testing.T, old *oldServer, from *Old) {
-	s, err := from.snapshot(bounded(t), 1)
+func checkYield(t *testing.T, old *sourceServer, from *Old) {
+	s, err := from.snapshot(testContext(t), 1)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.close()
 	ended := make(chan error, 1)
 	go func() {
-		ended <- s.readers[0].use(bounded(t), consistency.Table{Schema: "app", Name: "t"}, func(ctx context.Context) error {
+		ended <- s.readers[0].use(testContext(t), consistency.Table{Schema: "app", Name: "t"}, func(ctx context.Context) error {
 			_, err := s.readers[0].ExecContext(ctx, "SELECT SLEEP(300) FROM app.t LIMIT 1")
 			return err
 		})
 	}()
 	awaitState(t, old.db, "User sleep")
 	run(t, old.db, "SET SESSION lock_wait_timeout = 3", "ALTER TABLE app.t ADD extra INT")
-	if err := <-ended; !isLost(err) || !strings.Contains(err.Error(), "app.t") {
+	if err := <-ended; !isSnapshotLost(err) || !strings.Contains(err.Error(), "app.t") {
 		t.Errorf("the read ended with %v", err)
 	}
 }
 
 // checkAbandonedPause does not end the pause, as if the import had been disconnected.
-func checkAbandonedPause(t *testing.T, old *oldServer, from *Old) {
-	sessions, err := from.sessions(bounded(t), 2)
+func checkAbandonedPause(t *testing.T, old *sourceServer, from *Old) {
+	sessions, err := from.sessions(testContext(t), 2)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer reconnect.Discard(sessions[0].Conn)
-	p := &pause{old: from, killer: sessions[1]}
+	p := &pause{source: from, killer: sessions[1]}
 	defer p.resume()
-	if paused, err := p.requestGlobalLock(bounded(t), sessions[0]); !paused {
+	if paused, err := p.requestGlobalLock(testContext(t), sessions[0]); !paused {
 		t.Fatal(errors.Join(errors.New("the writers are not paused"), err))
 	}
 	run(t, old.db, "SET SESSION lock_wait_timeout = 3", "INSERT INTO app.t VALUES ()")
@@ -200,7 +200,7 @@ func checkAbandonedPause(t *testing.T, old *oldServer, from *Old) {
 }
 
 func TestReadersYieldOnlyToWaitersForTheirTable(t *testing.T) {
-	r := reading{table: consistency.Table{Schema: "app", Name: "t"}}
+	r := tableRead{table: consistency.Table{Schema: "app", Name: "t"}}
 	for text, want := range map[string]bool{
 		"ALTER TABLE app.T ADD c INT": true, "LOCK TABLES `t` WRITE": true, "DROP DATABASE app": true, "DROP TRIGGER app.audit": true,
 		"ALTER TABLE app.other ADD c INT": false, "DROP DATABASE other": false,
@@ -211,13 +211,13 @@ func TestReadersYieldOnlyToWaitersForTheirTable(t *testing.T) {
 	}
 }
 
-// Such a statement makes MySQL 9.7 fail every query of information_schema.processlist.
-func TestSnapshotBesideAStatementWithAnEmoji(t *testing.T) {
+// While such a statement runs, MySQL 9.7 fails every query of information_schema.processlist.
+func TestSnapshotWhileStatementWithEmojiRuns(t *testing.T) {
 	t.Parallel()
-	old := startOld(t)
+	old := startSource(t)
 	run(t, old.db, "CREATE DATABASE app", "CREATE TABLE app.t (id INT AUTO_INCREMENT PRIMARY KEY)", "INSERT INTO app.t VALUES ()")
 	var report sync.WaitGroup
-	report.Go(func() { _, _ = old.db.ExecContext(bounded(t), "SELECT SLEEP(300), '😀'") })
+	report.Go(func() { _, _ = old.db.ExecContext(testContext(t), "SELECT SLEEP(300), '😀'") })
 	var sleeping [][]string
 	testenv.EventuallyNil(t, "the statement", func() (err error) {
 		if sleeping, err = list(t.Context(), old.db, "SELECT id FROM information_schema.processlist WHERE state = ?", "User sleep"); len(sleeping) == 0 {

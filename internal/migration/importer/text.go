@@ -30,7 +30,7 @@ func (o Object) withoutAutoIncrement() string {
 	return e.String()
 }
 
-// calls returns the first of some built-in functions that the definition calls, or "".
+// calls returns the first of the given built-in functions that the definition calls, or "".
 func (o Object) calls(functions ...string) string {
 	s := o.tokens()
 	for i, t := range s {
@@ -41,8 +41,8 @@ func (o Object) calls(functions ...string) string {
 	return ""
 }
 
-// references returns names in the definition that can be those of tables: all qualified names, and
-// those that follow a keyword such as FROM.
+// references returns the names in the definition that may refer to tables: all qualified names, and
+// names that follow a keyword such as FROM.
 func (o Object) references() (names []table.Name) {
 	s := o.tokens()
 	for i, t := range s {

@@ -7,7 +7,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-func TestVersions(t *testing.T) {
+func TestParseAndCompareVersions(t *testing.T) {
 	for text, want := range map[string]Version{
 		"5.7.20-log": {5, 7, 20, false}, "8.0.36-28": {8, 0, 36, false}, "9.7.4-2": {9, 7, 4, false},
 		"10.11.6-MariaDB-0+deb12u1": {10, 11, 6, true}, "5.5.5-10.4.32-MariaDB": {10, 4, 32, true},
@@ -17,44 +17,44 @@ func TestVersions(t *testing.T) {
 		}
 	}
 	if _, err := ParseVersion("ready"); err == nil {
-		t.Error("what is no version is read as one")
+		t.Error("an invalid version was accepted")
 	}
 	if v := (Version{Major: 8, Minor: 0, Patch: 1}); v.Before(8, 0, 1) || !v.Before(8, 0, 2) || !v.Before(8, 2, 0) || v.Before(5, 9, 9) {
-		t.Error("versions are in another order")
+		t.Error("wrong version order")
 	}
 }
 
-func TestFilesElsewhereAreLeftOut(t *testing.T) {
+func TestLocationClausesAreRemoved(t *testing.T) {
 	const text = "CREATE TABLE `t` (\n  `a` int\n) /*!50100 TABLESPACE `x``y` */ ENGINE=InnoDB DATA DIRECTORY='/mnt/a''b/' COMMENT='c CONNECTION=''x'''"
 	if got := (Object{Text: text}).withoutLocations(); got != "CREATE TABLE `t` (\n  `a` int\n) /*!50100 */ ENGINE=InnoDB COMMENT='c CONNECTION=''x'''" {
 		t.Error(got)
 	}
 }
 
-func TestEventsAreOff(t *testing.T) {
+func TestEventsAreCreatedDisabled(t *testing.T) {
 	const head, body = "CREATE DEFINER=`a`@`b` EVENT `e ON COMPLETION PRESERVE ENABLE` ON SCHEDULE EVERY 1 DAY STARTS '2020-01-01 00:00:00' ON COMPLETION NOT PRESERVE ", " COMMENT 'ENABLE' DO SELECT 'ENABLE'"
 	for status, on := range map[string]bool{"ENABLE": true, "DISABLE": false, "DISABLE ON SLAVE": false} {
 		if got := (Object{Text: head + status + body}).disabled(); got != head+"DISABLE"+body {
 			t.Errorf("%s: %s", status, got)
 		}
-		if runs(Object{Text: head + status + body}) != on {
-			t.Errorf("an event that is %s runs: %v", status, !on)
+		if isEnabled(Object{Text: head + status + body}) != on {
+			t.Errorf("isEnabled with status %s = %v", status, !on)
 		}
 	}
 }
 
-// Rows that come and go do not make a definition another one.
-func TestSumsOfDefinitions(t *testing.T) {
-	table := func(text string) string { return Object{Kind: KindTable, Name: "t", Text: text}.sum() }
+// Inserting and deleting rows does not change the checksum of a definition.
+func TestDefinitionChecksumIgnoresAutoIncrement(t *testing.T) {
+	table := func(text string) string { return Object{Kind: KindTable, Name: "t", Text: text}.checksum() }
 	if table("(\n `a` int\n) ENGINE=InnoDB AUTO_INCREMENT=7 DEFAULT CHARSET=latin1") != table("(\n `a` int\n) ENGINE=InnoDB AUTO_INCREMENT=9 DEFAULT CHARSET=latin1") {
-		t.Error("the next number counts")
+		t.Error("the AUTO_INCREMENT value changes the checksum")
 	}
 	if table("(\n `a` int\n)") == table("(\n `a` bigint\n)") {
-		t.Error("a type does not count")
+		t.Error("the column type does not change the checksum")
 	}
 }
 
-// What a server needs at once stays in the definition.
+// Indexes that the server requires from the start stay in the definition.
 func TestSplitIndexes(t *testing.T) {
 	const head, tail = "CREATE TABLE `t` (\n  `a` int NOT NULL AUTO_INCREMENT,\n  `b` int DEFAULT NULL COMMENT 'KEY',\n", "\n) ENGINE=InnoDB"
 	for keys, want := range map[string]string{

@@ -52,7 +52,7 @@ func (c *Cluster) try(ctx context.Context, objects []Object, examine func(*trial
 		defer cancel()
 		err = errors.Join(err, dropScratch(cleanup, t.to))
 	}()
-	for _, kind := range append(order[:len(order):len(order)], KindTrigger) {
+	for _, kind := range append(creationOrder[:len(creationOrder):len(creationOrder)], KindTrigger) {
 		failed, err := createAll(ctx, byKind(objects, kind), t.create)
 		if err != nil {
 			return nil, nil, err
@@ -67,7 +67,7 @@ func (c *Cluster) try(ctx context.Context, objects []Object, examine func(*trial
 }
 
 func (t *trial) create(ctx context.Context, o Object) error {
-	moved := t.moved(o)
+	moved := t.inScratchSchema(o)
 	err := t.to.Persist(ctx, "create "+o.String(), func(conn *sql.Conn) error {
 		if o.Kind == KindSchema {
 			_, err := conn.ExecContext(ctx, moved.Text)
@@ -81,9 +81,9 @@ func (t *trial) create(ctx context.Context, o Object) error {
 	return err
 }
 
-// moved returns the object in its scratch schema. The server resolves the references of tables and
+// inScratchSchema returns the object in its scratch schema. The server resolves the references of tables and
 // views when it creates them, but not those in the body of a stored program.
-func (t *trial) moved(o Object) Object {
+func (t *trial) inScratchSchema(o Object) Object {
 	s, e := o.tokens(), sqltext.Editor{Text: o.Text}
 	name := s.SkipIfExists(s.Object() + 1)
 	if o.Kind == KindSchema {
@@ -121,28 +121,28 @@ func dropScratch(ctx context.Context, to *reconnect.Session) error {
 		schemas, err := list(ctx, conn, "SELECT schema_name FROM information_schema.schemata")
 		for _, s := range schemas {
 			if err == nil && isScratch(s[0]) {
-				_, err = conn.ExecContext(ctx, place{kind: KindSchema, name: s[0]}.drop())
+				_, err = conn.ExecContext(ctx, objectID{kind: KindSchema, name: s[0]}.drop())
 			}
 		}
 		return err
 	})
 }
 
-// definitionsFit reports the definitions that the cluster rejects. An import needs no trial: it
+// tryDefinitions reports the definitions that the cluster rejects. An import needs no trial: it
 // creates them all before it copies a row.
-func (c *checker) definitionsFit(ctx context.Context) error {
-	if !c.facts.Try || c.to == nil || c.variables["server_uuid"] == c.old.variables["server_uuid"] {
+func (c *checker) tryDefinitions(ctx context.Context) error {
+	if !c.facts.Try || c.target == nil || c.variables["server_uuid"] == c.source.variables["server_uuid"] {
 		return nil // during replication, the cluster's read-write port leads to the source server
 	}
 	var recomputed []string
-	tables, others, err := c.to.try(ctx, c.objects, func(t *trial) (err error) {
+	tables, others, err := c.target.try(ctx, c.objects, func(t *trial) (err error) {
 		if !c.facts.CopyOnly {
 			recomputed, err = c.recomputed(ctx, t)
 		}
 		return err
 	})
 	if err != nil {
-		return fmt.Errorf("try them in the cluster: %s", err.Error()) // not a privilege missing on the source server
+		return fmt.Errorf("try them in the cluster: %s", err.Error()) // not wrapped, so that it is not mistaken for a missing privilege on the source server
 	}
 	series := ""
 	if !strings.HasPrefix(c.variables["version"], "8.") {

@@ -20,12 +20,12 @@ import (
 // systemSchemas are never migrated.
 const systemSchemas = "'mysql', 'information_schema', 'performance_schema', 'sys', 'ndbinfo', '" + recordSchema + "'"
 
-// Old is the source server of a migration.
+// Source is the source server of a migration.
 type Old struct {
 	db      *sql.DB
 	address string
 	Version Version
-	// variables are the server's global ones.
+	// variables are the server's global variables.
 	variables map[string]string
 	// Filter selects what is checked, copied and compared. Set it with Select.
 	Filter filter.Filter
@@ -40,28 +40,28 @@ func (o *Old) Select(f filter.Filter) {
 // OpenOld connects to the source server.
 func OpenOld(ctx context.Context, c *mysql.Config) (*Old, error) {
 	c = c.Clone()
-	c.Logger = &mysql.NopLogger{} // errors are returned as well
-	c.MaxAllowedPacket = 0        // the server's
-	c.InterpolateParams = true    // rows then come as texts, ready to be sent on
+	c.Logger = &mysql.NopLogger{} // the driver also returns the errors that it logs
+	c.MaxAllowedPacket = 0        // use the server's value
+	c.InterpolateParams = true    // rows then arrive as text, which can be forwarded as it is
 	c.ParseTime = false
 	connector, err := mysql.NewConnector(c)
 	if err != nil {
 		return nil, fmt.Errorf("prepare connections to the source server: %w", err)
 	}
 	o := &Old{db: sql.OpenDB(connector), address: c.Addr}
-	if err := o.learn(ctx); err != nil {
+	if err := o.readServerInfo(ctx); err != nil {
 		return nil, errors.Join(err, o.Close())
 	}
 	return o, nil
 }
 
-// Close ends all connections.
+// Close closes all connections.
 func (o *Old) Close() error { return o.db.Close() }
 
-func (o *Old) learn(ctx context.Context) error {
+func (o *Old) readServerInfo(ctx context.Context) error {
 	var text string
 	if err := o.db.QueryRowContext(ctx, "SELECT VERSION()").Scan(&text); err != nil {
-		return hint.Add(fmt.Errorf("connect to the source server at %s: %w", o.address, err), hintOfLogin(err))
+		return hint.Add(fmt.Errorf("connect to the source server at %s: %w", o.address, err), loginHint(err))
 	}
 	var err error
 	if o.Version, err = ParseVersion(text); err != nil {
@@ -71,14 +71,14 @@ func (o *Old) learn(ctx context.Context) error {
 	return err
 }
 
-func hintOfLogin(err error) string {
+func loginHint(err error) string {
 	if errcode.Is(err, errcode.AccessDenied) {
 		return "the password comes from --password-file, from $" + PasswordVariable + ", or from a prompt"
 	}
 	return "specify it as --from USER@HOST:PORT; this machine and all members must reach it"
 }
 
-// PasswordVariable is the variable of the environment that may hold the source account's password.
+// PasswordVariable is the environment variable that may hold the source account's password.
 const PasswordVariable = "PHXSQL_IMPORT_PASSWORD"
 
 func variablesOf(ctx context.Context, db table.Queryer) (map[string]string, error) {
@@ -93,7 +93,7 @@ func variablesOf(ctx context.Context, db table.Queryer) (map[string]string, erro
 	return all, nil
 }
 
-// list returns the rows of a query as texts; NULL is empty.
+// list returns the rows of a query as strings. NULL becomes the empty string.
 func list(ctx context.Context, db table.Queryer, query string, args ...any) ([][]string, error) {
 	var all [][]string
 	err := table.Inspect(ctx, db, query, args, func(rows *sql.Rows) error {
@@ -119,8 +119,8 @@ func list(ctx context.Context, db table.Queryer, query string, args ...any) ([][
 	return all, nil
 }
 
-// named returns the first row of a query as in table.Records, or nil if there is none.
-func named(ctx context.Context, db table.Queryer, query string) (map[string]string, error) {
+// firstRow returns the first row of a query as in table.Records, or nil if there is none.
+func firstRow(ctx context.Context, db table.Queryer, query string) (map[string]string, error) {
 	rows, err := table.Records[map[string]string](ctx, db, query)
 	if err != nil || len(rows) == 0 {
 		return nil, err
@@ -140,11 +140,11 @@ func (o *Old) on(variable string) bool {
 }
 
 func (o *Old) number(variable string) int64 {
-	n, _ := strconv.ParseInt(o.variables[variable], 10, 64) // 0 for what the version does not have
+	n, _ := strconv.ParseInt(o.variables[variable], 10, 64) // 0 if the version lacks the variable
 	return n
 }
 
-// executed are the transactions that the server had when it was opened; empty if it has no GTIDs.
+// executed returns the server's gtid_executed as of OpenSource, or "" if GTIDs are off.
 func (o *Old) executed() string {
 	if o.variables["gtid_mode"] != "ON" {
 		return ""
@@ -152,8 +152,8 @@ func (o *Old) executed() string {
 	return strings.ReplaceAll(o.variables["gtid_executed"], "\n", "")
 }
 
-// has reports whether the server has all transactions of a set that is not empty.
-func (o *Old) has(set string) bool {
+// hasExecuted reports whether a GTID set is non-empty and the server has executed all of it.
+func (o *Old) hasExecuted(set string) bool {
 	want, err := gtid.ParseSet(set)
 	if err != nil || want.Empty() {
 		return false
@@ -171,7 +171,7 @@ type Position struct {
 	Offset uint64 `json:"offset,omitempty"`
 }
 
-// position reads where the binary log is now.
+// position reads the current binary log position.
 func (o *Old) position(ctx context.Context, conn *sql.Conn) (Position, error) {
 	if !o.on("log_bin") {
 		return Position{}, nil
@@ -180,7 +180,7 @@ func (o *Old) position(ctx context.Context, conn *sql.Conn) (Position, error) {
 	if !o.Version.Before(8, 2, 0) {
 		query = "SHOW BINARY LOG STATUS"
 	}
-	row, err := named(ctx, conn, query)
+	row, err := firstRow(ctx, conn, query)
 	if err != nil || row == nil {
 		return Position{}, fmt.Errorf("read the position of the source server's binary log: %w", errors.Join(err, errNoRow(row)))
 	}

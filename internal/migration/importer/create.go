@@ -16,26 +16,26 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// maker creates the objects of the source server in the cluster.
-type maker struct {
+// objectCreator creates the objects of the source server in the cluster.
+type objectCreator struct {
 	to     *reconnect.Session
 	record *Record
-	large  map[place]bool // tables whose indexes wait for the rows
+	large  map[objectID]bool // tables whose secondary indexes are created after the rows are copied
 	// failed holds the errors for the objects that the cluster has rejected.
 	failed []string
 }
 
-// order is the order of creation: an object needs only earlier kinds, or its own.
-var order = []Kind{KindSchema, KindTable, KindFunction, KindProcedure, KindView, KindEvent}
+// creationOrder lists the kinds so that an object depends only on its own kind or earlier ones.
+var creationOrder = []Kind{KindSchema, KindTable, KindFunction, KindProcedure, KindView, KindEvent}
 
 // prepare creates everything except triggers and accounts, which follow the rows. It finds all
 // rejected definitions before a row is copied.
-func (m *maker) prepare(ctx context.Context, all []Object) error {
-	if err := m.removeOld(ctx, all); err != nil {
+func (m *objectCreator) prepare(ctx context.Context, all []Object) error {
+	if err := m.removeStale(ctx, all); err != nil {
 		return err
 	}
-	for _, kind := range order {
-		if err := m.makeAll(ctx, byKind(all, kind)); err != nil {
+	for _, kind := range creationOrder {
+		if err := m.createObjects(ctx, byKind(all, kind)); err != nil {
 			return err
 		}
 		if len(m.failed) > 0 && (kind == KindSchema || kind == KindTable) {
@@ -45,25 +45,27 @@ func (m *maker) prepare(ctx context.Context, all []Object) error {
 	return m.tryTriggers(ctx, byKind(all, KindTrigger))
 }
 
-// removeOld drops all triggers of an earlier round, and its objects that no longer exist on the
+// removeStale drops all triggers of an earlier round, and its objects that no longer exist on the
 // source server or are no longer selected.
-func (m *maker) removeOld(ctx context.Context, all []Object) error {
-	there := map[place]bool{}
+func (m *objectCreator) removeStale(ctx context.Context, all []Object) error {
+	keep := map[objectID]bool{}
 	for _, o := range all {
-		there[o.place()] = o.Kind != KindTrigger
+		keep[o.id()] = o.Kind != KindTrigger
 	}
-	var past []place
-	for p := range m.record.made {
-		if !there[p] {
-			past = append(past, p)
+	var stale []objectID
+	for p := range m.record.created {
+		if !keep[p] {
+			stale = append(stale, p)
 		}
 	}
-	return m.removeAll(ctx, past)
+	return m.removeAll(ctx, stale)
 }
 
 // removeAll removes objects, schemas last.
-func (m *maker) removeAll(ctx context.Context, all []place) error {
-	slices.SortFunc(all, func(a, b place) int { return slices.Index(order, b.kind) - slices.Index(order, a.kind) })
+func (m *objectCreator) removeAll(ctx context.Context, all []objectID) error {
+	slices.SortFunc(all, func(a, b objectID) int {
+		return slices.Index(creationOrder, b.kind) - slices.Index(creationOrder, a.kind)
+	})
 	for _, p := range all {
 		if err := m.remove(ctx, p); err != nil {
 			return err
@@ -73,7 +75,7 @@ func (m *maker) removeAll(ctx context.Context, all []place) error {
 }
 
 // remove drops an object, except a schema that contains objects which no import has created.
-func (m *maker) remove(ctx context.Context, p place) error {
+func (m *objectCreator) remove(ctx context.Context, p objectID) error {
 	return m.to.Persist(ctx, fmt.Sprintf("remove %s %s.%s", p.kind, p.schema, p.name), func(conn *sql.Conn) error {
 		if p.kind == KindSchema {
 			others, err := list(ctx, conn, "SELECT table_name FROM information_schema.tables WHERE table_schema = ? UNION SELECT routine_name FROM information_schema.routines WHERE routine_schema = ? UNION SELECT event_name FROM information_schema.events WHERE event_schema = ?", p.name, p.name, p.name)
@@ -91,21 +93,21 @@ func (m *maker) remove(ctx context.Context, p place) error {
 	})
 }
 
-// makeAll creates objects of one kind, and adds those that are rejected to m.failed.
-func (m *maker) makeAll(ctx context.Context, objects []Object) error {
-	failed, err := createAll(ctx, objects, m.make)
+// createObjects creates objects of one kind, and adds those that are rejected to m.failed.
+func (m *objectCreator) createObjects(ctx context.Context, objects []Object) error {
+	failed, err := createAll(ctx, objects, m.create)
 	m.failed = append(m.failed, failed...)
 	return err
 }
 
-// createAll returns the errors for the objects that the server rejects. It repeats those while others
-// succeed, because views can depend on each other.
+// createAll returns the errors for the objects that the server rejects. It retries rejected objects
+// as long as others succeed, because views can depend on each other.
 func createAll(ctx context.Context, objects []Object, create func(context.Context, Object) error) (failed []string, err error) {
 	for {
 		var left []Object
 		for _, o := range objects {
 			err := create(ctx, o)
-			if err != nil && (ctx.Err() != nil || passes(err)) {
+			if err != nil && (ctx.Err() != nil || isTransient(err)) {
 				return nil, err
 			}
 			if err != nil {
@@ -119,10 +121,10 @@ func createAll(ctx context.Context, objects []Object, create func(context.Contex
 	}
 }
 
-// make creates an object, unless an earlier round has.
-func (m *maker) make(ctx context.Context, o Object) error {
-	sum, p := o.sum(), o.place()
-	if m.record.made[p] == sum || m.record.made[p] == withoutIndexes+sum {
+// create creates an object, unless an earlier round has already created it.
+func (m *objectCreator) create(ctx context.Context, o Object) error {
+	sum, p := o.checksum(), o.id()
+	if m.record.created[p] == sum || m.record.created[p] == withoutIndexes+sum {
 		return nil
 	}
 	if m.large[p] {
@@ -133,46 +135,47 @@ func (m *maker) make(ctx context.Context, o Object) error {
 	}
 	err := m.to.Persist(ctx, "create "+o.String(), func(conn *sql.Conn) error {
 		if o.Kind == KindSchema {
-			return m.makeSchema(ctx, conn, o, sum)
+			return m.createSchema(ctx, conn, o, sum)
 		}
-		if err := m.record.note(ctx, conn, p, ""); err != nil {
+		if err := m.record.put(ctx, conn, p, ""); err != nil {
 			return err
 		}
 		if err := replace(ctx, conn, o); err != nil {
-			return m.refused(ctx, conn, p, err)
+			return m.handleRejection(ctx, conn, p, err)
 		}
-		return m.record.note(ctx, conn, p, sum)
+		return m.record.put(ctx, conn, p, sum)
 	})
-	if err != nil && !passes(err) {
-		m.to.Close() // its settings may be those of the object
+	if err != nil && !isTransient(err) {
+		m.to.Close() // the session may still have the object's settings
 	}
 	return err
 }
 
-// refused returns the error for a rejected object, and forgets it: a later object of that name is
-// not the import's.
-func (m *maker) refused(ctx context.Context, conn *sql.Conn, p place, err error) error {
-	if passes(err) {
+// handleRejection returns the error for a rejected object and removes the object from the record,
+// so that a later object of that name is not attributed to the import.
+func (m *objectCreator) handleRejection(ctx context.Context, conn *sql.Conn, p objectID, err error) error {
+	if isTransient(err) {
 		return err
 	}
 	return errors.Join(err, m.record.forget(ctx, conn, p))
 }
 
-// makeSchema keeps no record of a schema that was there before: it is not the import's to remove.
-func (m *maker) makeSchema(ctx context.Context, conn *sql.Conn, o Object, sum string) error {
-	if _, known := m.record.made[o.place()]; !known {
+// createSchema creates a schema. It does not record a schema that already existed, because the
+// import must not remove it.
+func (m *objectCreator) createSchema(ctx context.Context, conn *sql.Conn, o Object, sum string) error {
+	if _, known := m.record.created[o.id()]; !known {
 		there, err := list(ctx, conn, "SELECT schema_name FROM information_schema.schemata WHERE schema_name = ?", o.Name)
 		if err != nil || len(there) > 0 {
 			return err
 		}
 	}
-	if err := m.record.note(ctx, conn, o.place(), ""); err != nil {
+	if err := m.record.put(ctx, conn, o.id(), ""); err != nil {
 		return err
 	}
 	if _, err := conn.ExecContext(ctx, o.Text); err != nil {
 		return err
 	}
-	return m.record.note(ctx, conn, o.place(), sum)
+	return m.record.put(ctx, conn, o.id(), sum)
 }
 
 // replace drops an object and creates it with the session settings that it had on the source server.
@@ -185,7 +188,7 @@ func replace(ctx context.Context, conn *sql.Conn, o Object) error {
 		text = o.withoutNotPreserve().disabled()
 	}
 	settings := []string{
-		o.place().drop(), "USE " + sqltext.Name(o.Schema), "SET SESSION time_zone = " + sqltext.Text(cmp.Or(o.Zone, "+00:00")),
+		o.id().drop(), "USE " + sqltext.Name(o.Schema), "SET SESSION time_zone = " + sqltext.Text(cmp.Or(o.Zone, "+00:00")),
 		"SET SESSION sql_mode = " + sqltext.Text(modesOf(o)),
 	}
 	if o.Client != "" {
@@ -195,47 +198,48 @@ func replace(ctx context.Context, conn *sql.Conn, o Object) error {
 		settings = append(settings, "SET SESSION collation_database = "+o.SchemaCollation)
 	}
 	for _, q := range append(settings, text, "SET NAMES utf8mb4", clusterSession) {
-		if _, err := conn.ExecContext(ctx, rewrite.Dumped(q, o.lexerMode())); err != nil && !errcode.Is(err, eventPast...) {
+		if _, err := conn.ExecContext(ctx, rewrite.Dumped(q, o.lexerMode())); err != nil && !errcode.Is(err, errEventExpired...) {
 			return err
 		}
 	}
 	return nil
 }
 
-// eventPast are the errors for an event whose time has passed.
-var eventPast = []uint16{1544, 1588, 1589}
+// errEventExpired are the errors for an event whose time has passed.
+var errEventExpired = []uint16{1544, 1588, 1589}
 
 // modesOf returns the SQL mode in which to create an object. A table does not store one.
 func modesOf(o Object) string {
 	if o.Kind == KindTable {
-		return modes
+		return permissiveSQLMode
 	}
-	return withoutGone("sql_mode", o.Mode)
+	return withoutRemovedModes("sql_mode", o.Mode)
 }
 
 // tryTriggers finds the triggers that the cluster rejects. None may exist while rows are copied.
-func (m *maker) tryTriggers(ctx context.Context, triggers []Object) error {
-	if err := m.makeAll(ctx, triggers); err != nil {
+func (m *objectCreator) tryTriggers(ctx context.Context, triggers []Object) error {
+	if err := m.createObjects(ctx, triggers); err != nil {
 		return err
 	}
 	for _, t := range triggers {
-		if err := m.remove(ctx, t.place()); err != nil {
+		if err := m.remove(ctx, t.id()); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// advanceCounters gives the tables the source server's AUTO_INCREMENT values. A table of an earlier
-// round has an older value, and copying the rows does not cover deleted ones.
-func (m *maker) advanceCounters(ctx context.Context, tables []Object) error {
+// advanceCounters sets the tables' AUTO_INCREMENT values to those of the source server. A table
+// created in an earlier round has an older value, and copying the rows does not account for deleted
+// rows.
+func (m *objectCreator) advanceCounters(ctx context.Context, tables []Object) error {
 	for _, t := range tables {
 		next := t.autoIncrement().At(2).Text
 		if next == "" {
 			continue
 		}
 		err := m.to.Persist(ctx, "set the AUTO_INCREMENT value of "+t.String(), func(conn *sql.Conn) error {
-			shown, err := named(ctx, conn, "SHOW CREATE TABLE "+t.quoted())
+			shown, err := firstRow(ctx, conn, "SHOW CREATE TABLE "+t.quoted())
 			if err == nil && (Object{Text: shown["create table"]}).autoIncrement().At(2).Text != next {
 				_, err = conn.ExecContext(ctx, "ALTER TABLE "+t.quoted()+" AUTO_INCREMENT = "+next)
 			}
@@ -248,8 +252,8 @@ func (m *maker) advanceCounters(ctx context.Context, tables []Object) error {
 	return nil
 }
 
-// existing names the objects whose names are taken in the cluster.
-func (m *maker) existing(ctx context.Context, all []Object) (taken []string, err error) {
+// existing returns the objects whose names are already in use in the cluster.
+func (m *objectCreator) existing(ctx context.Context, all []Object) (taken []string, err error) {
 	err = m.to.Persist(ctx, "list the objects of the cluster", func(conn *sql.Conn) (err error) {
 		taken, _, err = m.record.foreign(ctx, conn, all)
 		return err

@@ -11,7 +11,7 @@ import (
 )
 
 // accounts creates the source's accounts. It returns those that stay locked until they get a password.
-func (m *maker) accounts(ctx context.Context, objects []Object) (locked []string, err error) {
+func (m *objectCreator) accounts(ctx context.Context, objects []Object) (locked []string, err error) {
 	job := acl.Job{ID: m.record.Source}
 	for _, o := range objects {
 		var a sourceAccount
@@ -29,7 +29,7 @@ func (m *maker) accounts(ctx context.Context, objects []Object) (locked []string
 		}
 		job.Cluster, job.Execute = conn, func(ctx context.Context, statement string) error {
 			_, err := conn.ExecContext(ctx, statement)
-			if err != nil && ctx.Err() == nil && !passes(err) {
+			if err != nil && ctx.Err() == nil && !isTransient(err) {
 				return acl.Refusal{Err: err}
 			}
 			return err
@@ -51,16 +51,16 @@ func (m *maker) accounts(ctx context.Context, objects []Object) (locked []string
 }
 
 // claimAccounts records the accounts that the copy is about to create, and returns all recorded ones.
-func (m *maker) claimAccounts(ctx context.Context, conn *sql.Conn, source []acl.Account) (map[acl.Name]bool, error) {
+func (m *objectCreator) claimAccounts(ctx context.Context, conn *sql.Conn, source []acl.Account) (map[acl.Name]bool, error) {
 	existing, err := list(ctx, conn, "SELECT user, host FROM mysql.user")
 	if err != nil {
 		return nil, err
 	}
 	copied := map[acl.Name]bool{}
 	for _, a := range source {
-		_, recorded := m.record.made[accountPlace(a.Name)]
+		_, recorded := m.record.created[accountID(a.Name)]
 		if !recorded && a.Imports() && !slices.ContainsFunc(existing, func(r []string) bool { return r[0] == a.User && r[1] == a.Host }) {
-			if err := m.record.note(ctx, conn, accountPlace(a.Name), ""); err != nil {
+			if err := m.record.put(ctx, conn, accountID(a.Name), ""); err != nil {
 				return nil, err
 			}
 			recorded = true
