@@ -12,13 +12,13 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// releaseLimit is how long an abort tries to make an unreachable source writable again.
-const releaseLimit = 15 * time.Second
+// releaseTimeout is how long an abort tries to make an unreachable source writable again.
+const releaseTimeout = 15 * time.Second
 
-// AbortFollow ends the import, and returns when a master serves. The status has a problem if the
-// source may have been left read-only.
+// AbortFollow ends the import, and returns once a master is serving. The status reports a problem
+// if the source may have been left read-only.
 func (f *Follower) AbortFollow(ctx context.Context, req api.FollowAbort) (api.FollowStatus, error) {
-	if err := f.askLeader(ctx, callAbort, req); err != nil {
+	if err := f.callLeader(ctx, callAbort, req); err != nil {
 		return api.FollowStatus{}, err
 	}
 	last, _, err := f.awaitState(ctx, func(State) bool { return false })
@@ -44,7 +44,7 @@ func (f *Follower) onAbort(ctx context.Context, _ paxos.NodeID, req api.FollowAb
 	return f.change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		st, ok := Followed(now)
 		if !ok {
-			return entry.Change{}, errFollowsNobody
+			return entry.Change{}, errNotReplicating
 		}
 		st.Release = st.Release || st.Finishing && !st.ReadOnly
 		st.Aborting, st.Finishing, st.Force, st.Since = true, false, false, time.Now().UTC()
@@ -53,18 +53,18 @@ func (f *Follower) onAbort(ctx context.Context, _ paxos.NodeID, req api.FollowAb
 	})
 }
 
-// abort is the leader's part. The import ends only after its server has applied the whole log,
-// because a transaction that fails can no longer be voided afterwards.
+// abort performs the abort on the leader. The import ends only after the leader's server has
+// applied the whole log, because a transaction that fails after that can no longer be voided.
 func (f *Follower) abort(ctx context.Context, st State) error {
 	if st.Release {
-		if err := f.cutover.release(ctx, st); err == nil || time.Since(st.Since) < releaseLimit {
+		if err := f.cutover.release(ctx, st); err == nil || time.Since(st.Since) < releaseTimeout {
 			return err
 		}
 	}
 	if err := f.applier.writer.interrupt(func() error { return nil }); err != nil {
 		return err
 	}
-	_ = f.applyNow(ctx, readyLimit, f.voidedAt()) // checked below
+	_ = f.applyNow(ctx, readyTimeout, f.voidedAt()) // checked below
 	have, err := f.o.Server.Executed(ctx)
 	if err != nil {
 		return err
@@ -73,12 +73,12 @@ func (f *Follower) abort(ctx context.Context, st State) error {
 		if !have.ContainsSet(f.o.Journal.Executed()) {
 			return entry.Change{}, errNotApplied
 		}
-		c := entry.Change{By: self, Unset: importKeys(now)}
+		c := entry.Change{By: systemAuthor, Unset: importKeys(now)}
 		holdEvents(now, &c)
 		return c, nil
 	})
 	if errors.Is(err, errNotApplied) {
-		return nil // the next step looks again
+		return nil // the next step checks again
 	}
 	if err == nil {
 		f.o.Logger.Info("import aborted", telemetry.KeyAddr, st.Addr())

@@ -13,33 +13,34 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// account is the one that the cluster has at the followed server. Its password stands in the log, sealed
-// with the cluster's secret.
-type account struct {
+// sourceAccount is the account with which the cluster logs in to the source server. Its password is
+// stored in the log, encrypted with the cluster secret.
+type sourceAccount struct {
 	o *Options
-	// from counts the addresses that were given up: the next one is tried first.
-	from atomic.Uint32
+	// addrOffset counts the addresses that have failed, so that the next address is tried first.
+	addrOffset atomic.Uint32
 }
 
-// login opens the password.
-func (a *account) login(st State) (login, error) {
+// login decrypts the password and returns the connection parameters.
+func (a *sourceAccount) login(st State) (login, error) {
 	password, err := a.o.Secret.Open(Key, st.Password)
 	if err != nil {
 		return login{}, hint.Add(fmt.Errorf("decrypt the password of the source account: %w", err), "the cluster secret has changed: run 'phxsql import abort', then the same 'phxsql import' again")
 	}
 	all := st.Addrs()
-	n := int(a.from.Load()) % len(all)
+	n := int(a.addrOffset.Load()) % len(all)
 	return login{slices.Concat(all[n:], all[:n]), st.User, string(password), st.CA}, nil
 }
 
-// reseal seals the password anew when the cluster changes its secret: in the end the old one is gone.
-func (a *account) reseal(ctx context.Context, st State) {
+// reseal re-encrypts the password after a rotation of the cluster secret, because the old secret is
+// eventually removed.
+func (a *sourceAccount) reseal(ctx context.Context, st State) {
 	if !a.o.Secret.Outdated(Key, st.Password) {
 		return
 	}
 	password, err := a.o.Secret.Open(Key, st.Password)
 	if err != nil {
-		return // login tells of it
+		return // login reports the error
 	}
 	sealed, err := a.o.Secret.Seal(Key, password)
 	if err == nil {
@@ -49,7 +50,7 @@ func (a *account) reseal(ctx context.Context, st State) {
 				return entry.Change{}, nil
 			}
 			is.Password = sealed
-			return changeOf(self, map[string]any{Key: is})
+			return changeOf(systemAuthor, map[string]any{Key: is})
 		})
 	}
 	if err != nil {
@@ -57,13 +58,13 @@ func (a *account) reseal(ctx context.Context, st State) {
 	}
 }
 
-// with calls f with a new connection to the source.
-func (a *account) with(st State, f func(*source) error) error {
-	who, err := a.login(st)
+// withSource calls f with a new connection to the source.
+func (a *sourceAccount) withSource(st State, f func(*source) error) error {
+	creds, err := a.login(st)
 	if err != nil {
 		return err
 	}
-	src, err := openSource(who)
+	src, err := openSource(creds)
 	if err != nil {
 		return err
 	}
@@ -71,7 +72,7 @@ func (a *account) with(st State, f func(*source) error) error {
 	return f(src)
 }
 
-// reach returns why the source does not answer, or nil.
-func (a *account) reach(ctx context.Context, st State) error {
-	return a.with(st, func(src *source) error { _, err := src.about(ctx); return err })
+// ping returns an error if the source does not respond.
+func (a *sourceAccount) ping(ctx context.Context, st State) error {
+	return a.withSource(st, func(src *source) error { _, err := src.info(ctx); return err })
 }

@@ -15,7 +15,7 @@ import (
 )
 
 func (m *mirror) registerAccounts() {
-	m.turn, m.refused = make(chan struct{}, 1), map[string]error{}
+	m.sem, m.refused = make(chan struct{}, 1), map[string]error{}
 	peers.Handle(m.o.Peers, accounts.CallResetOfSource, m.onReset)
 }
 
@@ -25,7 +25,7 @@ func denied(err error) bool {
 }
 
 // reconcileAccounts makes the imported accounts equal to the source's.
-func (m *mirror) reconcileAccounts(ctx context.Context, s *sides) (findings []acl.Finding, err error) {
+func (m *mirror) reconcileAccounts(ctx context.Context, s *mirrorSessions) (findings []acl.Finding, err error) {
 	if s.job.Source, err = acl.Read(ctx, s.source); denied(err) {
 		return []acl.Finding{{
 			Name: "accounts_unread", What: "the source's accounts cannot be compared with the cluster's", Accounts: []string{err.Error()},
@@ -38,7 +38,7 @@ func (m *mirror) reconcileAccounts(ctx context.Context, s *sides) (findings []ac
 	return m.reconciler.Run(ctx, s.job)
 }
 
-// executeAccount is acl.Job.Execute.
+// executeAccount implements acl.Job.Execute.
 func (m *mirror) executeAccount(ctx context.Context, text string) error {
 	err := m.executeMirrored(ctx, Statement{Text: text})
 	if errcode.FromServer(err) {
@@ -53,16 +53,17 @@ func (m *mirror) executeMirrored(ctx context.Context, s Statement) error {
 	return m.applier.execute(ctx, s)
 }
 
-// onReset gives accounts the password that they have on the source.
+// onReset sets the password of the matching accounts in the cluster to the one that they have on
+// the source.
 func (m *mirror) onReset(ctx context.Context, _ paxos.NodeID, req api.ResetRequest) (res api.ResetResult, err error) {
 	st, ok := m.state()
 	if !ok {
-		return res, errFollowsNobody
+		return res, errNotReplicating
 	}
 	var names []acl.Name
 	var source []acl.Account
 	user, host := req.Name()
-	err = m.connected(ctx, st, func(ctx context.Context, s *sides) (err error) {
+	err = m.withNewConn(ctx, st, func(ctx context.Context, s *mirrorSessions) (err error) {
 		if source, err = acl.Read(ctx, s.source); err != nil {
 			return err
 		}

@@ -23,16 +23,16 @@ import (
 )
 
 const (
-	// The pause between two reconciliations is mirrorIdle times as long as the last one took, within
-	// these limits.
-	mirrorEvery, mirrorAtLeast = 2 * time.Second, time.Minute
-	mirrorIdle                 = 20
-	// mirrorLimit bounds a reconciliation that a command waits for.
-	mirrorLimit = 30 * time.Second
-	// maxNamed is how many accounts or events a notice names.
+	// The interval between two reconciliations is mirrorIdleFactor times the duration of the last
+	// one, within these limits.
+	minMirrorInterval, maxMirrorInterval = 2 * time.Second, time.Minute
+	mirrorIdleFactor                     = 20
+	// mirrorTimeout bounds a reconciliation that a command waits for.
+	mirrorTimeout = 30 * time.Second
+	// maxNamed limits the number of accounts or events that a notice lists.
 	maxNamed = 30
 
-	// AcceptLockedAccounts allows a cut-over although accounts cannot log in afterward.
+	// AcceptLockedAccounts allows a cut-over even if some accounts cannot log in afterward.
 	AcceptLockedAccounts = "locked_accounts"
 )
 
@@ -40,22 +40,22 @@ const (
 // that: see package acl and eventState.
 type mirror struct {
 	*node
-	account *account
+	account *sourceAccount
 	applier *applier
 
-	waited atomic.Int64 // nanoseconds spent in statements, which are no load on the source
+	waited atomic.Int64 // nanoseconds spent executing statements in the cluster, which puts no load on the source
 
-	turn         chan struct{} // holds a value while a reconciliation runs, and guards the next three
+	sem          chan struct{} // held while a reconciliation runs; guards the next three fields
 	reconciler   acl.Reconciler
-	refused      map[string]error // statements about events
-	sawScheduler bool             // the last reconciliation did not find it switched off
+	refused      map[string]error // errors of rejected ALTER EVENT statements, by statement text
+	sawScheduler bool             // the last reconciliation did not find the source's event scheduler turned off
 
 	mu       sync.Mutex
 	findings []acl.Finding // of the last reconciliation
 	events   []api.Problem
 }
 
-// notices returns what needs attention before the cut-over.
+// notices returns the problems that need attention before the cut-over.
 func (m *mirror) notices() []api.Problem {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -66,13 +66,13 @@ func (m *mirror) notices() []api.Problem {
 	return append(all, m.events...)
 }
 
-func (m *mirror) keep(findings []acl.Finding, events []api.Problem) {
+func (m *mirror) setFindings(findings []acl.Finding, events []api.Problem) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.findings, m.events = findings, events
 }
 
-func (m *mirror) last() []acl.Finding {
+func (m *mirror) lastFindings() []acl.Finding {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.findings
@@ -86,22 +86,22 @@ func notice(name, what string, objects []string, do string) api.Problem {
 	return api.Problem{Name: name, Reason: what + ": " + list, Hint: do}
 }
 
-// sides are the sessions of one reconciliation.
-type sides struct {
-	source, own *sql.Conn
-	cluster     bool // the source is a member of another cluster
-	job         acl.Job
+// mirrorSessions holds the source and local sessions of one reconciliation.
+type mirrorSessions struct {
+	source, local *sql.Conn
+	cluster       bool // the source is a member of another cluster
+	job           acl.Job
 }
 
-// withSides calls do when no other reconciliation runs.
-func (m *mirror) withSides(ctx context.Context, who login, src *source, do func(*sides) error) error {
+// withSessions opens both sessions and calls do. Only one reconciliation runs at a time.
+func (m *mirror) withSessions(ctx context.Context, creds login, src *source, do func(*mirrorSessions) error) error {
 	select {
-	case m.turn <- struct{}{}:
-		defer func() { <-m.turn }()
+	case m.sem <- struct{}{}:
+		defer func() { <-m.sem }()
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	var s sides
+	var s mirrorSessions
 	var err error
 	if s.source, err = src.db.Conn(ctx); err != nil {
 		return fmt.Errorf("connect to the source server: %w", err)
@@ -123,70 +123,72 @@ func (m *mirror) withSides(ctx context.Context, who login, src *source, do func(
 	if err != nil && !denied(err) {
 		return fmt.Errorf("read the source server's accounts: %w", err)
 	}
-	s.own, s.job = own, acl.Job{Cluster: own, Execute: m.executeAccount, ID: imported.ID, Copied: imported.Accounts, Password: who.password, Replicated: s.cluster}
+	s.local, s.job = own, acl.Job{Cluster: own, Execute: m.executeAccount, ID: imported.ID, Copied: imported.Accounts, Password: creds.password, Replicated: s.cluster}
 	if s.job.ID == "" { // replication was started without a copy
 		s.job.ID = "replication"
 	}
 	return do(&s)
 }
 
-// connected is withSides on a connection of its own, within mirrorLimit.
-func (m *mirror) connected(ctx context.Context, st State, do func(context.Context, *sides) error) error {
-	ctx, cancel := context.WithTimeout(ctx, mirrorLimit)
+// withNewConn calls withSessions on a new connection to the source, with a timeout of
+// mirrorTimeout.
+func (m *mirror) withNewConn(ctx context.Context, st State, do func(context.Context, *mirrorSessions) error) error {
+	ctx, cancel := context.WithTimeout(ctx, mirrorTimeout)
 	defer cancel()
-	who, err := m.account.login(st)
+	creds, err := m.account.login(st)
 	if err != nil {
 		return err
 	}
-	src, err := openSource(who)
+	src, err := openSource(creds)
 	if err != nil {
 		return err
 	}
 	defer src.close()
-	return m.withSides(ctx, who, src, func(s *sides) error { return do(ctx, s) })
+	return m.withSessions(ctx, creds, src, func(s *mirrorSessions) error { return do(ctx, s) })
 }
 
-// mirrorBeside reconciles repeatedly until stop is called, which waits for the end.
-func (m *mirror) mirrorBeside(ctx context.Context, who login) (stop func()) {
+// start reconciles periodically in the background. The returned function stops the goroutine and
+// waits for it.
+func (m *mirror) start(ctx context.Context, creds login) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	running.Go(func() {
-		src, err := openSource(who)
+		src, err := openSource(creds)
 		if err != nil {
 			return // replication reports it
 		}
 		defer src.close()
-		for pause, told := time.Duration(0), ""; retry.Sleep(ctx, pause) == nil; {
+		for pause, lastLogged := time.Duration(0), ""; retry.Sleep(ctx, pause) == nil; {
 			began := time.Now()
-			err := m.withSides(ctx, who, src, func(s *sides) error { return m.reconcile(ctx, s, false) })
-			if err != nil && ctx.Err() == nil && err.Error() != told {
-				told = err.Error()
+			err := m.withSessions(ctx, creds, src, func(s *mirrorSessions) error { return m.reconcile(ctx, s, false) })
+			if err != nil && ctx.Err() == nil && err.Error() != lastLogged {
+				lastLogged = err.Error()
 				m.o.Logger.Warn("accounts and events not reconciled", telemetry.KeyError, err, telemetry.KeyHint, "retried automatically")
 			}
-			pause = min(max(mirrorIdle*(time.Since(began)-time.Duration(m.waited.Swap(0))), mirrorEvery), mirrorAtLeast)
+			pause = min(max(mirrorIdleFactor*(time.Since(began)-time.Duration(m.waited.Swap(0))), minMirrorInterval), maxMirrorInterval)
 		}
 	})
 	return func() { cancel(); running.Wait() }
 }
 
-// reconcile updates accounts and events, and keeps the findings. Final says that the cluster has
+// reconcile updates accounts and events, and stores the findings. If final is true, the cluster has
 // applied the source's last transaction.
-func (m *mirror) reconcile(ctx context.Context, s *sides, final bool) error {
+func (m *mirror) reconcile(ctx context.Context, s *mirrorSessions, final bool) error {
 	events, err := m.reconcileEvents(ctx, s, final)
 	if err != nil {
 		return err
 	}
 	findings, err := m.reconcileAccounts(ctx, s)
 	if err == nil {
-		m.keep(findings, events)
+		m.setFindings(findings, events)
 	}
 	return err
 }
 
-// readyToLogIn refuses a cut-over that would lock accounts out. It also leaves the final
-// reconciliation, during which nobody can write, with nothing to do.
-func (m *mirror) readyToLogIn(ctx context.Context, st State, accept []string) error {
-	err := m.connected(ctx, st, func(ctx context.Context, s *sides) error {
+// checkAccounts rejects a cut-over that would lock accounts out. It also reconciles in advance, so
+// that the final reconciliation, during which writes are blocked, has no work left.
+func (m *mirror) checkAccounts(ctx context.Context, st State, accept []string) error {
+	err := m.withNewConn(ctx, st, func(ctx context.Context, s *mirrorSessions) error {
 		m.reconciler.Retry()
 		clear(m.refused)
 		return m.reconcile(ctx, s, false)
@@ -194,7 +196,7 @@ func (m *mirror) readyToLogIn(ctx context.Context, st State, accept []string) er
 	if err != nil {
 		return api.Refused("not_reconciled", "accounts and events cannot be compared with the source's: "+err.Error(), "see 'phxsql import status', and try again").Because(err)
 	}
-	if reason, do := lockedOut(m.last(), accept); reason != "" {
+	if reason, do := lockedOut(m.lastFindings(), accept); reason != "" {
 		return api.Refused(AcceptLockedAccounts, reason, do)
 	}
 	return nil
@@ -212,17 +214,18 @@ func lockedOut(findings []acl.Finding, accept []string) (reason, do string) {
 	return strings.Join(reasons, "; "), strings.Join(append(remedies, "to cut over without them: phxsql import finish --accept "+AcceptLockedAccounts), "; ")
 }
 
-// handover is what the end of an import does about accounts and events.
+// handover describes what happens to accounts and events when an import ends.
 type handover struct {
 	notices []api.Problem
-	// apply adds to the change of the settings that ends the import.
+	// apply extends the settings change that ends the import.
 	apply func(now *journal.Settings, c *entry.Change)
 }
 
-// synchronize is the final reconciliation. Stopped says that the source takes no more writes.
+// synchronize performs the final reconciliation. If stopped is true, the source no longer accepts
+// writes.
 func (m *mirror) synchronize(ctx context.Context, st State, stopped bool) (handover, error) {
-	err := m.connected(ctx, st, func(ctx context.Context, s *sides) error { return m.reconcile(ctx, s, true) })
-	if reason, do := lockedOut(m.last(), st.Accept); err == nil && reason != "" && !st.Force {
+	err := m.withNewConn(ctx, st, func(ctx context.Context, s *mirrorSessions) error { return m.reconcile(ctx, s, true) })
+	if reason, do := lockedOut(m.lastFindings(), st.Accept); err == nil && reason != "" && !st.Force {
 		err = api.Refused(AcceptLockedAccounts, reason, do)
 	}
 	if err != nil && !st.Force {
@@ -231,15 +234,16 @@ func (m *mirror) synchronize(ctx context.Context, st State, stopped bool) (hando
 	return m.handOver(ctx, stopped, err), nil
 }
 
-// withoutSource is the handover from a source that is lost.
+// withoutSource returns the handover for a source that is unreachable.
 func (m *mirror) withoutSource(ctx context.Context) handover {
 	return m.handOver(ctx, true, errors.New("it cannot be reached"))
 }
 
-// handOver describes the state after a final reconciliation that has ended with an error or nil.
+// handOver builds the handover after the final reconciliation. Failed is the error of that
+// reconciliation, or nil.
 func (m *mirror) handOver(ctx context.Context, stopped bool, failed error) handover {
 	h := m.handOverEvents(ctx, stopped)
-	for _, a := range m.last() {
+	for _, a := range m.lastFindings() {
 		h.notices = append(h.notices, notice(a.Name, a.What, a.Accounts, a.After))
 	}
 	for _, n := range m.notices() {

@@ -14,15 +14,18 @@ import (
 	"github.com/phxsql/phxsql/internal/migration/importer"
 )
 
-// Each server computes the values that table DDL stores, and servers of different releases can compute
-// different ones. A cut-over therefore compares the tables whose DDL no complete comparison covers.
+// Each server computes the values that table DDL stores, and different releases can compute
+// different values. A cut-over therefore compares the tables that were altered after the last
+// complete comparison started.
 
 const (
-	// maxAltered limits the tables that are known by name. Beyond it, all tables count as altered.
+	// maxAltered limits the number of tables that are tracked by name. Beyond it, all tables count
+	// as altered.
 	maxAltered = 10_000
-	// lateRows and lateLimit bound the comparison while nobody can write. Beyond them the cut-over fails.
-	lateRows  = 500_000
-	lateLimit = 15 * time.Second
+	// maxFinalCompareRows and finalCompareTimeout limit the comparison that runs while writes are
+	// blocked. If either is exceeded, the cut-over fails.
+	maxFinalCompareRows = 500_000
+	finalCompareTimeout = 15 * time.Second
 )
 
 // alterations records when table DDL was read from the source. It is safe for concurrent use.
@@ -34,24 +37,25 @@ type alterations struct {
 	tables map[consistency.Table]time.Time // by folded name
 }
 
-// folded ignores case, as a source with lower_case_table_names does.
+// folded returns the name in lowercase, because a source with lower_case_table_names ignores case.
 func folded(t consistency.Table) consistency.Table {
 	return consistency.Table{Schema: strings.ToLower(t.Schema), Name: strings.ToLower(t.Name)}
 }
 
-// lead is called when this node starts to read. Another leader may have read DDL before a new epoch.
-func (a *alterations) lead(epoch uint64) {
+// beginEpoch is called when this node starts to read the binary log. In a new epoch, all tables
+// count as altered, because another leader may have read DDL in between.
+func (a *alterations) beginEpoch(epoch uint64) {
 	a.mu.Lock()
 	known := a.epoch == epoch
 	a.epoch = epoch
 	a.mu.Unlock()
 	if !known {
-		a.note(nil)
+		a.record(nil)
 	}
 }
 
-// note records DDL on some tables, or on any table if there are none.
-func (a *alterations) note(tables []consistency.Table) {
+// record records DDL on the given tables. An empty list means that any table may have been altered.
+func (a *alterations) record(tables []consistency.Table) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.newest = time.Now(); len(tables) == 0 || len(a.tables) >= maxAltered {
@@ -73,7 +77,8 @@ func (a *alterations) last() time.Time {
 	return a.newest
 }
 
-// since selects the tables that may have been altered from a time on. It returns nil if there are none.
+// since returns a predicate for the tables that may have been altered at or after t, or nil if
+// there are none.
 func (a *alterations) since(t time.Time) func(consistency.Table) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -99,11 +104,11 @@ func (c *cutover) compareAltered(ctx context.Context, st State) ([]api.Problem, 
 	if rows.Only == nil || st.Force || !c.comparesRows(st.Accept) {
 		return nil, nil
 	}
-	limited, cancel := context.WithTimeout(ctx, lateLimit)
+	limited, cancel := context.WithTimeout(ctx, finalCompareTimeout)
 	defer cancel()
 	err := c.withStoppedSource(limited, st, func(v importer.View) (err error) {
 		err = rows.List(limited, v)
-		for more := rows.About <= lateRows; more && err == nil && len(rows.Differ) == 0; {
+		for more := rows.About <= maxFinalCompareRows; more && err == nil && len(rows.Differ) == 0; {
 			_, more, err = rows.Next(limited, v)
 		}
 		return err
@@ -111,7 +116,7 @@ func (c *cutover) compareAltered(ctx context.Context, st State) ([]api.Problem, 
 	switch {
 	case len(rows.Differ) > 0:
 		return nil, errRowsDiffer([]string{rows.Differ[0].String()})
-	case rows.About > lateRows, err != nil && limited.Err() != nil:
+	case rows.About > maxFinalCompareRows, err != nil && limited.Err() != nil:
 		return nil, api.Refused(api.NotCompared, "table definitions or the leader changed during the cut-over, and comparing the rows again would stop writes for too long",
 			"repeat the command while no DDL runs on the source")
 	case err != nil:
@@ -122,27 +127,27 @@ func (c *cutover) compareAltered(ctx context.Context, st State) ([]api.Problem, 
 	return nil, nil
 }
 
-// withStoppedSource calls f with snapshots of both servers, neither of which may change any more.
+// withStoppedSource calls f with snapshots of both servers. Writes must have stopped on both.
 func (c *cutover) withStoppedSource(ctx context.Context, st State, f func(importer.View) error) error {
-	who, err := c.account.login(st)
+	creds, err := c.account.login(st)
 	if err != nil {
 		return err
 	}
-	old, err := openOld(ctx, who)
+	src, err := openImporterSource(ctx, creds)
 	if err != nil {
 		return err
 	}
-	defer old.Close() //nolint:errcheck // it was only read
-	old.Select(st.Filter)
-	there, _, leave, err := old.Moment(ctx)
+	defer src.Close() //nolint:errcheck // it was only read
+	src.Select(st.Filter)
+	reader, _, closeSource, err := src.Moment(ctx)
 	if err != nil {
 		return err
 	}
-	defer leave()
-	here, end, err := c.snapshotHere(ctx)
+	defer closeSource()
+	local, end, err := c.localSnapshot(ctx)
 	if err != nil {
 		return err
 	}
 	defer end()
-	return f(importer.View{There: there, Here: here, Source: old})
+	return f(importer.View{There: reader, Here: local, Source: src})
 }

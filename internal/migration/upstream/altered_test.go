@@ -9,30 +9,30 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/consistency"
 )
 
-func TestAlterationsSelectWhatNoComparisonCovers(t *testing.T) {
+func TestAlterationsSelectTablesAlteredSinceLastComparison(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var a alterations
 		table := func(name string) consistency.Table { return consistency.Table{Schema: "Shop", Name: name} }
 		later := func() time.Time { return <-time.After(time.Second) }
-		a.lead(1)
+		a.beginEpoch(1)
 		if !a.since(time.Time{})(table("any")) {
 			t.Error("without a comparison, a table is not selected")
 		}
-		a.note([]consistency.Table{table("before")})
+		a.record([]consistency.Table{table("before")})
 		covered := later()
-		if a.lead(1); a.since(covered) != nil {
+		if a.beginEpoch(1); a.since(covered) != nil {
 			t.Error("a new connection of the same leader selects tables")
 		}
-		a.note([]consistency.Table{table("After")})
+		a.record([]consistency.Table{table("After")})
 		if is := a.since(covered); !is(table("after")) || is(table("before")) || is(table("any")) {
-			t.Error("not only the altered table is selected")
+			t.Error("want exactly the altered table to be selected")
 		}
-		if a.lead(3); !a.since(covered)(table("any")) {
+		if a.beginEpoch(3); !a.since(covered)(table("any")) {
 			t.Error("DDL that another leader has read is not accounted for")
 		}
 		covered = later()
 		for i := range maxAltered + 1 {
-			a.note([]consistency.Table{table(strconv.Itoa(i))})
+			a.record([]consistency.Table{table(strconv.Itoa(i))})
 		}
 		if !a.since(covered)(table("0")) || len(a.tables) > maxAltered {
 			t.Errorf("beyond the limit, a table is forgotten or %d are kept", len(a.tables))

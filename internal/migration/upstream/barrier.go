@@ -10,27 +10,27 @@ import (
 // of both servers start. The zero value holds nothing back. It is safe for concurrent use.
 type barrier struct {
 	mu      sync.Mutex
-	shut    bool
-	through place         // the last position that may pass
-	changed chan struct{} // closed when one of these changes; nil while nobody waits
+	closed  bool
+	through binlogPos     // the last position that may pass
+	changed chan struct{} // closed when the fields above change; nil if there is no waiter
 }
 
-func (b *barrier) set(shut bool, through place) {
+func (b *barrier) set(closed bool, through binlogPos) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.shut, b.through = shut, through
+	b.closed, b.through = closed, through
 	if b.changed != nil {
 		close(b.changed)
 		b.changed = nil
 	}
 }
 
-// pass returns when a transaction that ends at a position may enter the log. It calls held before it
-// waits.
-func (b *barrier) pass(ctx context.Context, end place, held func() error) error {
+// wait blocks until a transaction that ends at the given position may enter the log. It calls
+// beforeWait each time it is about to block.
+func (b *barrier) wait(ctx context.Context, end binlogPos, beforeWait func() error) error {
 	for {
 		b.mu.Lock()
-		if !b.shut || !end.behind(b.through) {
+		if !b.closed || !end.after(b.through) {
 			b.mu.Unlock()
 			return nil
 		}
@@ -39,7 +39,7 @@ func (b *barrier) pass(ctx context.Context, end place, held func() error) error 
 		}
 		changed := b.changed
 		b.mu.Unlock()
-		if err := held(); err != nil {
+		if err := beforeWait(); err != nil {
 			return err
 		}
 		select {
@@ -50,7 +50,8 @@ func (b *barrier) pass(ctx context.Context, end place, held func() error) error 
 	}
 }
 
-// behind reports whether p comes after o. The numbers in file names increase.
-func (p place) behind(o place) bool {
+// after reports whether p comes after o. It relies on the increasing numbers in binary log file
+// names.
+func (p binlogPos) after(o binlogPos) bool {
 	return cmp.Or(cmp.Compare(len(p.file), len(o.file)), cmp.Compare(p.file, o.file), cmp.Compare(p.position, o.position)) > 0
 }

@@ -8,15 +8,16 @@ import (
 	"testing/synctest"
 )
 
-// TestBarrierHoldsWhatIsBehindIt: what ends at its place passes, also in an older file; what is behind
-// it waits until the barrier moves on or is lifted, and what was gathered before goes on its way.
-func TestBarrierHoldsWhatIsBehindIt(t *testing.T) {
+// A transaction that ends at or before the barrier passes, including one in an older file. A later
+// one waits until the barrier advances or opens, and buffered transactions are flushed before it
+// waits.
+func TestBarrierBlocksLaterTransactions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var b barrier
 		var flushed, passed atomic.Int32
 		pass := func(file string, position uint64) {
 			go func() {
-				if b.pass(t.Context(), place{file: file, position: position}, func() error { flushed.Add(1); return nil }) == nil {
+				if b.wait(t.Context(), binlogPos{file: file, position: position}, func() error { flushed.Add(1); return nil }) == nil {
 					passed.Add(1)
 				}
 			}()
@@ -26,36 +27,36 @@ func TestBarrierHoldsWhatIsBehindIt(t *testing.T) {
 			t.Helper()
 			synctest.Wait()
 			if passed, flushed := passed.Load(), flushed.Load(); passed != p || flushed != f {
-				t.Errorf("%s: %d have passed, and %d times it was flushed; want %d and %d", when, passed, flushed, p, f)
+				t.Errorf("%s: %d passed, %d flushes; want %d and %d", when, passed, flushed, p, f)
 			}
 		}
 		pass("old.000009", 100)
 		want("open", 1, 0)
-		b.set(true, place{})
+		b.set(true, binlogPos{})
 		pass("old.000009", 200)
 		want("shut", 1, 1)
-		b.set(true, place{file: "old.000010", position: 500})
+		b.set(true, binlogPos{file: "old.000010", position: 500})
 		want("moved on", 2, 1)
 		pass("old.000010", 500)
 		want("at the place", 3, 1)
 		pass("old.000010", 501)
 		pass("old.1000000", 4)
 		want("behind the place", 3, 3)
-		b.set(false, place{})
+		b.set(false, binlogPos{})
 		want("lifted", 5, 3)
 	})
 }
 
-func TestBarrierEndsWithTheReading(t *testing.T) {
+func TestBarrierReturnsCancellationAndFlushErrors(t *testing.T) {
 	var b barrier
-	b.set(true, place{})
+	b.set(true, binlogPos{})
 	why := errors.New("why")
 	ctx, cancel := context.WithCancelCause(t.Context())
 	cancel(why)
-	if err := b.pass(ctx, place{file: "old.000001", position: 4}, func() error { return nil }); !errors.Is(err, why) {
-		t.Errorf("a reading that has ended: %v", err)
+	if err := b.wait(ctx, binlogPos{file: "old.000001", position: 4}, func() error { return nil }); !errors.Is(err, why) {
+		t.Errorf("canceled stream: %v", err)
 	}
-	if err := b.pass(t.Context(), place{file: "old.000001", position: 4}, func() error { return why }); !errors.Is(err, why) {
-		t.Errorf("what was gathered cannot go: %v", err)
+	if err := b.wait(t.Context(), binlogPos{file: "old.000001", position: 4}, func() error { return why }); !errors.Is(err, why) {
+		t.Errorf("failed flush: %v", err)
 	}
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// What is asked of the leader; each answers with the paxos.Instance of the change that it made.
+// RPCs to the leader. Each returns the paxos.Instance of the settings change that it made.
 const (
 	callStart  = "follow_start"  // api.FollowStart
 	callFinish = "follow_finish" // api.FollowFinish
@@ -27,8 +27,9 @@ const (
 )
 
 const (
-	// startLimit is how long the leader may take to read after the log says whom.
-	startLimit = 20 * time.Second
+	// startTimeout is how long a command waits for the leader to start replicating after the
+	// settings change.
+	startTimeout = 20 * time.Second
 )
 
 func (f *Follower) register() {
@@ -41,31 +42,31 @@ func (f *Follower) register() {
 	f.mirror.registerAccounts()
 }
 
-// StartFollow has the cluster follow a server.
+// StartFollow starts replication from a source server into the cluster.
 func (f *Follower) StartFollow(ctx context.Context, req api.FollowStart) (api.FollowStatus, error) {
-	if err := f.askLeader(ctx, callStart, req); err != nil {
+	if err := f.callLeader(ctx, callStart, req); err != nil {
 		return api.FollowStatus{}, err
 	}
-	until := time.Now().Add(startLimit)
+	until := time.Now().Add(startTimeout)
 	for {
 		st, err := f.FollowStatus(ctx)
 		if err != nil || st.Connected || st.State == api.FollowNobody || time.Now().After(until) {
 			return st, err
 		}
-		if err := retry.Sleep(ctx, lookEvery/2); err != nil {
+		if err := retry.Sleep(ctx, checkInterval/2); err != nil {
 			return st, err
 		}
 	}
 }
 
-// newUUID draws one at random: version 4, RFC 9562.
+// newUUID returns a random UUID (version 4, RFC 9562).
 func newUUID() (u gtid.UUID) {
 	_, _ = rand.Read(u[:]) // never fails
 	u[6], u[8] = u[6]&0x0f|0x40, u[8]&0x3f|0x80
 	return u
 }
 
-// onStart looks at the server, and puts into the log that it is followed.
+// onStart validates the source server, and records it in the log as the replication source.
 func (f *Follower) onStart(ctx context.Context, _ paxos.NodeID, req api.FollowStart) (paxos.Instance, error) {
 	sealed, err := f.o.Secret.Seal(Key, []byte(req.Password))
 	if err != nil {
@@ -79,7 +80,7 @@ func (f *Follower) onStart(ctx context.Context, _ paxos.NodeID, req api.FollowSt
 	if i := slices.IndexFunc(st.Addrs(), f.o.Own); i >= 0 {
 		return 0, api.Refused("own_member", st.Addrs()[i]+" is a port of this cluster", "name the other server")
 	}
-	a, err := f.try(ctx, st, &req)
+	a, err := f.probeSource(ctx, st, &req)
 	if err != nil {
 		return 0, err
 	}
@@ -107,38 +108,38 @@ func (f *Follower) onStart(ctx context.Context, _ paxos.NodeID, req api.FollowSt
 	})
 }
 
-// try makes sure that the server can be read from where it is needed.
-func (f *Follower) try(ctx context.Context, st State, req *api.FollowStart) (about, error) {
-	who := login{st.Addrs(), st.User, req.Password, req.CA}
+// probeSource verifies that the source's binary log can be read from the required position.
+func (f *Follower) probeSource(ctx context.Context, st State, req *api.FollowStart) (sourceInfo, error) {
+	creds := login{st.Addrs(), st.User, req.Password, req.CA}
 	refused := func(err error) error {
 		return api.Refused("source_refuses", err.Error(), "the leader must reach the server, with an account that has REPLICATION SLAVE and REPLICATION CLIENT").Because(err)
 	}
-	src, err := openSource(who)
+	src, err := openSource(creds)
 	if err != nil {
-		return about{}, refused(err)
+		return sourceInfo{}, refused(err)
 	}
 	defer src.close()
-	a, err := src.about(ctx)
+	a, err := src.info(ctx)
 	if err != nil {
 		return a, refused(err)
 	}
-	if err := a.fits(req); err != nil {
+	if err := a.validate(req); err != nil {
 		return a, err
 	}
 	if req.Back {
-		if err := f.within(ctx, st, src); err != nil {
+		if err := f.checkNoErrantTransactions(ctx, st, src); err != nil {
 			return a, err
 		}
 	}
 	st.UUID, st.Numbers = a.uuid, newUUID().String()
-	r, err := f.dump(ctx, st, who, src)
+	r, err := f.dump(ctx, st, creds, src)
 	if err == nil {
-		defer r.conn.Close() //nolint:errcheck // it was only tried
-		_ = r.conn.SetDeadline(time.Now().Add(dialLimit))
-		for range 2 { // what cannot be read is said in place of the first events
+		defer r.conn.Close() //nolint:errcheck // only a probe
+		_ = r.conn.SetDeadline(time.Now().Add(dialTimeout))
+		for range 2 { // the server reports an unreadable position in place of the first events
 			var h binlog.Header
 			var head []byte
-			if h, head, err = r.r.header(); err == nil {
+			if h, head, err = r.events.header(); err == nil {
 				_, err = r.event(h, head, false)
 			}
 			if err != nil {
@@ -155,8 +156,9 @@ func (f *Follower) try(ctx context.Context, st State, req *api.FollowStart) (abo
 	return a, nil
 }
 
-// within refuses to follow a cluster that has taken over without a part of what this one has.
-func (f *Follower) within(ctx context.Context, st State, src *source) error {
+// checkNoErrantTransactions refuses to replicate from a cluster that was promoted without some of
+// this cluster's transactions.
+func (f *Follower) checkNoErrantTransactions(ctx context.Context, st State, src *source) error {
 	has, err := src.end(ctx)
 	if err != nil {
 		return err
@@ -165,13 +167,13 @@ func (f *Follower) within(ctx context.Context, st State, src *source) error {
 	if err != nil {
 		return err
 	}
-	only := f.o.Journal.Executed()
-	only.Subtract(had)
-	only.Subtract(has.executed)
-	if only.Empty() {
+	errant := f.o.Journal.Executed()
+	errant.Subtract(had)
+	errant.Subtract(has.executed)
+	if errant.Empty() {
 		return nil
 	}
-	return api.Refused("has_more", "the other cluster has taken over without these transactions of this one: "+only.String(),
+	return api.Refused("has_more", "the other cluster has taken over without these transactions of this one: "+errant.String(),
 		"inspect them with 'phxsql log find', and repeat those that you need on the other cluster; this cluster needs a new copy to replicate from it")
 }
 
@@ -182,8 +184,8 @@ func (f *Follower) FollowStatus(context.Context) (api.FollowStatus, error) {
 		return api.FollowStatus{Ended: f.ended()}, nil
 	}
 	for _, m := range f.o.Peers.All(peers.AliveFor) {
-		if heard := m.Member.Follow; !status.Leading && heard != nil && (heard.Leading || heard.Connected || heard.Problem != nil) {
-			status = heard
+		if announced := m.Member.Follow; !status.Leading && announced != nil && (announced.Leading || announced.Connected || announced.Problem != nil) {
+			status = announced
 		}
 	}
 	res := *status
@@ -195,4 +197,4 @@ func (f *Follower) FollowStatus(context.Context) (api.FollowStatus, error) {
 	return res, nil
 }
 
-var errFollowsNobody = api.Refused("follows_nobody", "no import is replicating into the cluster", "'phxsql status' shows the master")
+var errNotReplicating = api.Refused("follows_nobody", "no import is replicating into the cluster", "'phxsql status' shows the master")

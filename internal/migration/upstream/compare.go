@@ -23,36 +23,38 @@ import (
 // log until its own server has applied the earlier ones and started a snapshot too.
 
 const (
-	// viewFor limits the life of a pair of snapshots, for which both servers keep old row versions.
-	viewFor = 30 * time.Second
-	// meetLimit limits how long transactions are held back to start them.
-	meetLimit = 5 * time.Second
-	// meetPause separates two attempts. It doubles up to maxMeetPause, because each attempt can
-	// delay replication.
-	meetPause, maxMeetPause = time.Second, time.Minute
-	// comparePause is the interval at which the leader checks whether a comparison is due.
-	comparePause = 200 * time.Millisecond
-	// againLimit is how long a cut-over waits for known differences to be compared again.
-	againLimit = 15 * time.Second
+	// maxSnapshotAge limits the lifetime of a pair of snapshots, during which both servers keep old
+	// row versions.
+	maxSnapshotAge = 30 * time.Second
+	// alignTimeout limits how long transactions are held back to start both snapshots at the same
+	// position.
+	alignTimeout = 5 * time.Second
+	// minAlignBackoff is the initial delay between two attempts. It doubles up to maxAlignBackoff,
+	// because each attempt can delay replication.
+	minAlignBackoff, maxAlignBackoff = time.Second, time.Minute
+	// comparePollInterval is the interval at which the leader checks whether a comparison is due.
+	comparePollInterval = 200 * time.Millisecond
+	// recheckTimeout is how long a cut-over waits for known differences to be compared again.
+	recheckTimeout = 15 * time.Second
 )
 
 // comparison is this node's progress in comparing the rows of one source. It is safe for concurrent
 // use.
 type comparison struct {
-	mu     sync.Mutex
-	of     State               // the source
-	rows   importer.Comparison // owned by the comparing goroutine
-	status api.FollowCompared
-	before []api.RowDifference // an earlier leader's differences, valid until this comparison ends
-	again  chan struct{}       // closed when the differences have been compared again; nil if not requested
+	mu        sync.Mutex
+	source    State               // the source that is being compared
+	rows      importer.Comparison // owned by the comparing goroutine
+	status    api.FollowCompared
+	inherited []api.RowDifference // an earlier leader's differences, valid until this comparison ends
+	rechecked chan struct{}       // closed when the differences have been compared again; nil if not requested
 
 	began    time.Time // the start of the running pass; zero between passes
 	covered  time.Time // the start of the last complete pass
 	demanded time.Time // see demand
 }
 
-// demand makes a complete pass that starts after since due now, at the prove rate. A running pass that
-// started earlier is restarted.
+// demand requests an immediate complete pass that starts after since and runs at the audit's
+// ProveRate. A running pass that started earlier is restarted.
 func (c *comparison) demand(since time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -65,7 +67,7 @@ func (c *comparison) demand(since time.Time) {
 func (c *comparison) coveredFrom(st State) time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.of.sameSource(st) {
+	if !c.source.sameSource(st) {
 		return time.Time{}
 	}
 	return c.covered
@@ -98,7 +100,7 @@ func (c *comparison) startPass() {
 func (c *comparison) compared(st State) *api.FollowCompared {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.of.sameSource(st) {
+	if !c.source.sameSource(st) {
 		return nil
 	}
 	s := c.status
@@ -106,18 +108,18 @@ func (c *comparison) compared(st State) *api.FollowCompared {
 }
 
 // begin resumes the comparison, or resets it for another source.
-func (c *comparison) begin(st State, heard []api.RowDifference) {
+func (c *comparison) begin(st State, inherited []api.RowDifference) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.of.sameSource(st) {
-		c.of, c.rows, c.before, c.status = st, importer.Comparison{}, heard, api.FollowCompared{}
-		c.status.SetDifferences(heard)
+	if !c.source.sameSource(st) {
+		c.source, c.rows, c.inherited, c.status = st, importer.Comparison{}, inherited, api.FollowCompared{}
+		c.status.SetDifferences(inherited)
 		c.began, c.covered = time.Time{}, time.Time{}
 	}
 }
 
-// note publishes the progress.
-func (c *comparison) note(done bool, problem error) {
+// publish publishes the progress.
+func (c *comparison) publish(done bool, problem error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := &c.status
@@ -126,55 +128,55 @@ func (c *comparison) note(done bool, problem error) {
 		s.Problem = rowdata.Message(problem.Error())
 	}
 	if done {
-		s.Skipped, s.Done, c.before = rowdata.Messages(c.rows.Skipped), time.Now().UTC(), nil
+		s.Skipped, s.Done, c.inherited = rowdata.Messages(c.rows.Skipped), time.Now().UTC(), nil
 		c.covered, c.began = c.began, time.Time{}
 	}
-	list := slices.Clone(c.before)
+	list := slices.Clone(c.inherited)
 	for _, d := range c.rows.Proven() {
 		list = append(list, d.Report())
 	}
 	s.SetDifferences(list)
 }
 
-// asked reports whether a caller waits for the differences to be compared again.
-func (c *comparison) asked() bool {
+// recheckRequested reports whether a caller waits for the differences to be compared again.
+func (c *comparison) recheckRequested() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.again != nil
+	return c.rechecked != nil
 }
 
-// answer releases those callers.
-func (c *comparison) answer() {
+// finishRecheck wakes the callers that wait in recheck.
+func (c *comparison) finishRecheck() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.again != nil {
-		close(c.again)
-		c.again = nil
+	if c.rechecked != nil {
+		close(c.rechecked)
+		c.rechecked = nil
 	}
 }
 
-// lookAgain has the differences compared again, and returns those that remain.
-func (c *comparison) lookAgain(ctx context.Context, st State) []string {
-	is := c.compared(st)
-	if is == nil || len(is.Differ) == 0 {
+// recheck requests another comparison of the known differences, and returns those that remain.
+func (c *comparison) recheck(ctx context.Context, st State) []string {
+	status := c.compared(st)
+	if status == nil || len(status.Differ) == 0 {
 		return nil
 	}
 	c.mu.Lock()
-	if c.again == nil {
-		c.again = make(chan struct{})
+	if c.rechecked == nil {
+		c.rechecked = make(chan struct{})
 	}
-	again := c.again
+	again := c.rechecked
 	c.mu.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, againLimit)
+	ctx, cancel := context.WithTimeout(ctx, recheckTimeout)
 	defer cancel()
 	select {
 	case <-again:
 	case <-ctx.Done():
 	}
-	if is = c.compared(st); is == nil {
+	if status = c.compared(st); status == nil {
 		return nil
 	}
-	return is.Differ
+	return status.Differ
 }
 
 // comparer compares rows during replication.
@@ -182,52 +184,53 @@ type comparer struct {
 	*comparison
 	f   *Follower
 	st  State
-	r   *reading
-	old *importer.Old // nil: not connected yet
+	r   *stream
+	src *importer.Old // nil until connected
 
 	// sent is the log's GTID set at the time since; nil if it has not been sampled.
 	sent  *gtid.Set
 	since time.Time
 }
 
-// compareBeside compares rows until end is called, which waits for that.
-func compareBeside(ctx context.Context, f *Follower, st State, r *reading, who login) (end func()) {
+// startComparer compares rows in the background. The returned function stops the goroutine and
+// waits for it.
+func startComparer(ctx context.Context, f *Follower, st State, r *stream, creds login) (end func()) {
 	ctx, stop := context.WithCancel(ctx)
 	c := &comparer{comparison: &f.comparison, f: f, st: st, r: r}
-	c.begin(st, f.heardDiffer(st))
+	c.begin(st, f.announcedDifferences(st))
 	var comparing sync.WaitGroup
-	comparing.Go(func() { c.run(ctx, who) })
+	comparing.Go(func() { c.run(ctx, creds) })
 	return func() { stop(); comparing.Wait() }
 }
 
 // run compares until ctx ends.
-func (c *comparer) run(ctx context.Context, who login) {
+func (c *comparer) run(ctx context.Context, creds login) {
 	defer func() {
-		if c.old != nil {
-			_ = c.old.Close()
+		if c.src != nil {
+			_ = c.src.Close()
 		}
 	}()
-	backoff := retry.Backoff{Min: meetPause, Max: maxMeetPause}
+	backoff := retry.Backoff{Min: minAlignBackoff, Max: maxAlignBackoff}
 	for ctx.Err() == nil {
 		if !c.due() {
-			_ = retry.Sleep(ctx, comparePause)
+			_ = retry.Sleep(ctx, comparePollInterval)
 			continue
 		}
-		if err := c.early(ctx); err != nil {
-			c.note(false, err)
-			_ = retry.Sleep(ctx, comparePause)
+		if err := c.checkLag(ctx); err != nil {
+			c.publish(false, err)
+			_ = retry.Sleep(ctx, comparePollInterval)
 			continue
 		}
 		var err error
-		if c.old == nil {
-			c.old, err = openOld(ctx, who)
+		if c.src == nil {
+			c.src, err = openImporterSource(ctx, creds)
 		}
 		if err == nil {
-			err = c.once(ctx)
+			err = c.compareOnce(ctx)
 		}
 		if err != nil && ctx.Err() == nil {
 			c.f.o.Logger.Debug("rows not compared with the source server", telemetry.KeyError, err)
-			c.note(false, err)
+			c.publish(false, err)
 			_ = retry.Sleep(ctx, backoff.Next())
 			continue
 		}
@@ -235,8 +238,8 @@ func (c *comparer) run(ctx context.Context, who login) {
 	}
 }
 
-func openOld(ctx context.Context, who login) (*importer.Old, error) {
-	c, err := who.config()
+func openImporterSource(ctx context.Context, creds login) (*importer.Old, error) {
+	c, err := creds.config()
 	if err != nil {
 		return nil, err
 	}
@@ -246,14 +249,14 @@ func openOld(ctx context.Context, who login) (*importer.Old, error) {
 
 // due reports whether to compare rows now: immediately at first, then at the audit interval.
 func (c *comparer) due() bool {
-	is, o := c.compared(c.st), c.f.o.Audit()
-	return c.asked() || c.urgent() || o.Enabled && is != nil && (is.Done.IsZero() || time.Since(is.Done) > o.Interval.D() || c.rows.Rows > 0)
+	status, o := c.compared(c.st), c.f.o.Audit()
+	return c.recheckRequested() || c.urgent() || o.Enabled && status != nil && (status.Done.IsZero() || time.Since(status.Done) > o.Interval.D() || c.rows.Rows > 0)
 }
 
-// early returns an error if the replication lag is too large to start a pair of snapshots in time. It
-// delays nothing.
-func (c *comparer) early(ctx context.Context) error {
-	if !c.r.near(meetLimit / 2) {
+// checkLag returns an error if the replication lag is too large to start a pair of snapshots in
+// time. It does not delay replication.
+func (c *comparer) checkLag(ctx context.Context) error {
+	if !c.r.lagWithin(alignTimeout / 2) {
 		return errors.New("the cluster has not caught up with the source server")
 	}
 	if c.sent == nil {
@@ -265,18 +268,18 @@ func (c *comparer) early(ctx context.Context) error {
 	}
 	late := time.Since(c.since)
 	if have.ContainsSet(c.sent) {
-		if c.sent = nil; late < meetLimit/2 {
+		if c.sent = nil; late < alignTimeout/2 {
 			return nil
 		}
 	}
 	return fmt.Errorf("the leader's server is %v behind the cluster's log", late.Round(time.Second/10))
 }
 
-// once compares rows in one pair of snapshots.
-func (c *comparer) once(ctx context.Context) error {
-	c.old.Select(c.st.Filter)
+// compareOnce compares rows in one pair of snapshots.
+func (c *comparer) compareOnce(ctx context.Context) error {
+	c.src.Select(c.st.Filter)
 	c.startPass()
-	v, end, err := c.meet(ctx)
+	v, end, err := c.alignSnapshots(ctx)
 	if err != nil {
 		return err
 	}
@@ -284,89 +287,90 @@ func (c *comparer) once(ctx context.Context) error {
 	if err := c.rows.Again(ctx, v); err != nil {
 		return err
 	}
-	c.note(false, nil)
-	c.answer()
+	c.publish(false, nil)
+	c.finishRecheck()
 	rate := c.f.o.Audit().Rate
 	if c.compared(c.st).Done.IsZero() || c.urgent() {
 		rate = max(rate, c.f.o.Audit().ProveRate) // the cut-over waits for this pass
 	}
 	more := true
-	for began := time.Now(); more && time.Since(began) < viewFor && !c.asked() && !c.outdated(); {
-		piece := time.Now()
+	for began := time.Now(); more && time.Since(began) < maxSnapshotAge && !c.recheckRequested() && !c.outdated(); {
+		chunkStart := time.Now()
 		var rows int64
 		if rows, more, err = c.rows.Next(ctx, v); err != nil {
 			return err
 		}
-		c.note(false, nil)
-		_ = retry.Sleep(ctx, time.Duration(rows)*time.Second/time.Duration(max(rate, 1))-time.Since(piece))
+		c.publish(false, nil)
+		_ = retry.Sleep(ctx, time.Duration(rows)*time.Second/time.Duration(max(rate, 1))-time.Since(chunkStart))
 	}
 	if more || c.rows.Doubtful() || ctx.Err() != nil {
 		return nil // continue in the next snapshots
 	}
-	c.concluded()
+	c.finishPass()
 	return nil
 }
 
-// concluded publishes the result of a complete comparison. Differences are kept for the next one.
-func (c *comparer) concluded() {
-	c.note(true, nil)
-	if is := c.rows.Proven(); len(is) > 0 {
-		c.f.o.Logger.Warn("rows differ from the source server", telemetry.KeyReason, is[0].Report().Summary, telemetry.KeyCount, len(is))
+// finishPass publishes the result of a complete comparison. Differences are kept for the next one.
+func (c *comparer) finishPass() {
+	c.publish(true, nil)
+	if confirmed := c.rows.Proven(); len(confirmed) > 0 {
+		c.f.o.Logger.Warn("rows differ from the source server", telemetry.KeyReason, confirmed[0].Report().Summary, telemetry.KeyCount, len(confirmed))
 	} else {
 		c.f.o.Logger.Info("all rows match the source server", telemetry.KeyCount, c.rows.Rows)
 	}
 	c.rows = importer.Comparison{Differ: c.rows.Proven()}
 }
 
-// meet returns snapshots of the source server and of this node's server at the same position.
-func (c *comparer) meet(ctx context.Context) (importer.View, func(), error) {
-	limited, cancel := context.WithTimeout(ctx, meetLimit)
+// alignSnapshots returns snapshots of the source server and of this node's server at the same position.
+func (c *comparer) alignSnapshots(ctx context.Context) (importer.View, func(), error) {
+	limited, cancel := context.WithTimeout(ctx, alignTimeout)
 	defer cancel()
-	c.r.barrier.set(true, place{})
-	defer c.r.barrier.set(false, place{})
-	there, at, leave, err := c.old.Moment(limited)
+	c.r.barrier.set(true, binlogPos{})
+	defer c.r.barrier.set(false, binlogPos{})
+	reader, at, closeSource, err := c.src.Moment(limited)
 	if err != nil {
 		return importer.View{}, nil, err
 	}
-	here, end, err := c.reach(limited, at)
+	local, end, err := c.snapshotAt(limited, at)
 	if err != nil {
-		leave()
+		closeSource()
 		return importer.View{}, nil, err
 	}
-	return importer.View{There: there, Here: here, Source: c.old}, func() { end(); leave() }, nil
+	return importer.View{There: reader, Here: local, Source: c.src}, func() { end(); closeSource() }, nil
 }
 
-// reach lets this node's server apply the transactions before a position, and starts a snapshot.
-func (c *comparer) reach(ctx context.Context, at importer.Position) (*sql.Conn, func(), error) {
-	last := end{file: at.File, position: at.Offset}
+// snapshotAt waits until this node's server has applied the transactions before a position, and
+// starts a snapshot on it.
+func (c *comparer) snapshotAt(ctx context.Context, at importer.Position) (*sql.Conn, func(), error) {
+	last := binlogEnd{file: at.File, position: at.Offset}
 	var err error
 	if last.executed, err = gtid.ParseSet(at.GTIDs); err != nil {
 		return nil, nil, err
 	}
-	c.r.barrier.set(true, place{file: at.File, position: at.Offset})
-	if err := await(ctx, meetLimit, func() bool { return c.f.has(c.st, last, c.r) }); err != nil {
+	c.r.barrier.set(true, binlogPos{file: at.File, position: at.Offset})
+	if err := await(ctx, alignTimeout, func() bool { return c.f.logContains(c.st, last, c.r) }); err != nil {
 		return nil, nil, err
 	}
-	if _, txns, at := c.r.f.progress(); txns > 0 {
+	if _, txns, at := c.r.feed.progress(); txns > 0 {
 		if err := c.f.o.Journal.WaitThrough(ctx, at); err != nil {
 			return nil, nil, err
 		}
 	}
 	all := c.f.o.Journal.Executed()
-	var asked error
-	err = await(ctx, meetLimit, func() bool {
+	var queryErr error
+	err = await(ctx, alignTimeout, func() bool {
 		var have *gtid.Set
-		have, asked = c.f.o.Server.Executed(ctx)
-		return asked == nil && have.ContainsSet(all)
+		have, queryErr = c.f.o.Server.Executed(ctx)
+		return queryErr == nil && have.ContainsSet(all)
 	})
 	if err != nil {
-		return nil, nil, fmt.Errorf("this node's server has not applied the log in time: %w", errors.Join(asked, err))
+		return nil, nil, fmt.Errorf("this node's server has not applied the log in time: %w", errors.Join(queryErr, err))
 	}
-	return c.f.snapshotHere(ctx)
+	return c.f.localSnapshot(ctx)
 }
 
-// snapshotHere starts a snapshot on this node's server, whose applier must be idle.
-func (n *node) snapshotHere(ctx context.Context) (*sql.Conn, func(), error) {
+// localSnapshot starts a snapshot on this node's server, whose applier must be idle.
+func (n *node) localSnapshot(ctx context.Context) (*sql.Conn, func(), error) {
 	here, end, err := n.o.Server.Session(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -378,9 +382,9 @@ func (n *node) snapshotHere(ctx context.Context) (*sql.Conn, func(), error) {
 	return here, end, nil
 }
 
-// heardDiffer returns the differences that an earlier leader has found for the same source.
-func (f *Follower) heardDiffer(st State) []api.RowDifference {
-	for _, s := range f.heard() {
+// announcedDifferences returns the differences that an earlier leader has found for the same source.
+func (f *Follower) announcedDifferences(st State) []api.RowDifference {
+	for _, s := range f.announcements() {
 		if s.Source == st.Addr() && s.Compared != nil && len(s.Compared.Differ) > 0 {
 			return s.Compared.AllDifferences()
 		}
@@ -388,9 +392,9 @@ func (f *Follower) heardDiffer(st State) []api.RowDifference {
 	return nil
 }
 
-// sameRows refuses the cut-over while rows are known to differ.
-func (c *cutover) sameRows(ctx context.Context, st State) error {
-	differ := c.comparison.lookAgain(ctx, st)
+// checkRowsMatch refuses the cut-over while rows are known to differ.
+func (c *cutover) checkRowsMatch(ctx context.Context, st State) error {
+	differ := c.comparison.recheck(ctx, st)
 	if len(differ) == 0 {
 		return nil
 	}
@@ -398,8 +402,8 @@ func (c *cutover) sameRows(ctx context.Context, st State) error {
 }
 
 func errRowsDiffer(differ []string) error {
-	return api.Refused("rows_differ", "rows differ between the cluster and the source server: "+strings.Join(differ, ", "), copyAgain+", or cut over anyway: 'phxsql import finish --force'")
+	return api.Refused("rows_differ", "rows differ between the cluster and the source server: "+strings.Join(differ, ", "), recopyHint+", or cut over anyway: 'phxsql import finish --force'")
 }
 
-// copyAgain is the remedy for rows that differ.
-const copyAgain = "run 'phxsql import abort', then the same 'phxsql import' again, which copies only what differs"
+// recopyHint is the remedy for rows that differ.
+const recopyHint = "run 'phxsql import abort', then the same 'phxsql import' again, which copies only what differs"

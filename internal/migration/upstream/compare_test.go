@@ -20,7 +20,7 @@ func TestDemandRestartsAnEarlierPass(t *testing.T) {
 	if c.startPass(); c.rows.Rows != 0 || c.outdated() || c.coveredFrom(st).After(since) {
 		t.Fatal("the pass is not restarted")
 	}
-	c.note(true, nil)
+	c.publish(true, nil)
 	if c.demand(since); c.urgent() || !c.coveredFrom(st).After(since) {
 		t.Fatal("a later pass does not meet the demand")
 	}

@@ -16,23 +16,23 @@ import (
 )
 
 const (
-	dialLimit  = 10 * time.Second // for everything before the dump
-	readBuffer = 256 << 10
-	maxAnswer  = 1 << 20 // bytes of a packet before the dump
+	dialTimeout = 10 * time.Second // covers all steps before the binary log dump
+	readBuffer  = 256 << 10
+	maxResponse = 1 << 20 // maximum packet size before the dump, in bytes
 )
 
 var errProtocol = errors.New("unexpected packet")
 
-// login is who reads at which server.
+// login holds the addresses and credentials of the source server.
 type login struct {
-	addrs          []string // the first one that answers counts
+	addrs          []string // the first address that responds is used
 	user, password string
-	ca             string // in PEM; without one the server may be anybody
+	ca             string // PEM; if empty, the server's certificate is not verified
 }
 
 // connect opens a connection to the first address that answers.
 func (l login) connect(ctx context.Context) (net.Conn, error) {
-	d := net.Dialer{Timeout: dialLimit / time.Duration(len(l.addrs)), KeepAlive: 10 * time.Second}
+	d := net.Dialer{Timeout: dialTimeout / time.Duration(len(l.addrs)), KeepAlive: 10 * time.Second}
 	c, err := socket.DialFirst(ctx, &d, l.addrs...)
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", strings.Join(l.addrs, ", "), err)
@@ -40,12 +40,12 @@ func (l login) connect(ctx context.Context) (net.Conn, error) {
 	return c, nil
 }
 
-// tls is what the server has to show.
+// tls returns the TLS configuration for connections to the source.
 func (l login) tls() (*tls.Config, error) {
 	if l.ca != "" {
 		return pki.SignedBy([]byte(l.ca))
 	}
-	//nolint:gosec // see handshake; a server of 5.7 may know nothing newer than TLS 1.1
+	//nolint:gosec // see handshake; MySQL 5.7 may support only TLS 1.1 or older
 	return &tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS10}, nil
 }
 
@@ -70,18 +70,18 @@ type conn struct {
 }
 
 // dial connects and logs in.
-func dial(ctx context.Context, who login) (*client.Conn, error) {
-	nc, err := who.connect(ctx)
+func dial(ctx context.Context, creds login) (*client.Conn, error) {
+	nc, err := creds.connect(ctx)
 	if err != nil {
 		return nil, err
 	}
 	stop := context.AfterFunc(ctx, func() { _ = nc.Close() })
 	defer stop()
-	_ = nc.SetDeadline(time.Now().Add(dialLimit))
-	c := client.New(nc, client.Options{ReadBuffer: readBuffer, MaxPacket: maxAnswer, LegacyAuth: true})
-	if err := who.handshake(c); err != nil {
+	_ = nc.SetDeadline(time.Now().Add(dialTimeout))
+	c := client.New(nc, client.Options{ReadBuffer: readBuffer, MaxPacket: maxResponse, LegacyAuth: true})
+	if err := creds.handshake(c); err != nil {
 		_ = nc.Close()
-		return nil, fmt.Errorf("log in to %s as %s: %w", nc.RemoteAddr(), who.user, err)
+		return nil, fmt.Errorf("log in to %s as %s: %w", nc.RemoteAddr(), creds.user, err)
 	}
 	return c, nil
 }

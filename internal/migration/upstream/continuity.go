@@ -22,14 +22,14 @@ const (
 	// sourceLagLimit is how long a member of the primary cluster may lack a transaction that another
 	// member has sent.
 	sourceLagLimit = 3 * time.Second
-	// resendLimit is how long the primary cluster may take to send one transaction again.
-	resendLimit = time.Minute
+	// resendTimeout is how long the primary cluster may take to send one transaction again.
+	resendTimeout = time.Minute
 )
 
 // checkContinuity verifies that a primary cluster still has the last transaction that was replicated
 // from it. GTIDs cannot show that, because a cluster with reverted disks assigns them again. So the
 // transaction is read a second time, and its commit time in microseconds must be the same.
-func (f *Follower) checkContinuity(ctx context.Context, st State, who login, src *source) error {
+func (f *Follower) checkContinuity(ctx context.Context, st State, creds login, src *source) error {
 	if st.byPosition() {
 		return nil
 	}
@@ -47,8 +47,8 @@ func (f *Follower) checkContinuity(ctx context.Context, st State, who login, src
 	present, only := executed.Contains(last), &gtid.Set{}
 	only.Add(last)
 	executed.Subtract(only)
-	r := &reading{}
-	if err := f.request(ctx, r, who, from{executed: executed}); err != nil {
+	r := &stream{}
+	if err := f.request(ctx, r, creds, dumpStart{executed: executed}); err != nil {
 		return err
 	}
 	defer r.conn.Close() //nolint:errcheck // only read
@@ -68,34 +68,35 @@ func (s *source) executedWith(ctx context.Context, g gtid.GTID) (*gtid.Set, erro
 		if err != nil || e.executed.Contains(g) || time.Since(began) > sourceLagLimit {
 			return e.executed, err
 		}
-		if err := retry.Sleep(ctx, lookEvery); err != nil {
+		if err := retry.Sleep(ctx, checkInterval); err != nil {
 			return nil, err
 		}
 	}
 }
 
-// expect reads a dump that must begin with a transaction, if the source has it. It accepts any dump
-// of a MySQL server, whose replicas have other commit times for the same transaction.
-func (r *reading) expect(g gtid.GTID, committed time.Time, present bool) error {
-	_ = r.conn.SetDeadline(time.Now().Add(resendLimit))
+// expect verifies that a dump begins with transaction g and has the expected commit time. Present
+// tells whether the source has g. Any dump from a plain MySQL server is accepted, because its
+// replicas have different commit times for the same transaction.
+func (r *stream) expect(g gtid.GTID, committed time.Time, present bool) error {
+	_ = r.conn.SetDeadline(time.Now().Add(resendTimeout))
 	for {
-		h, head, err := r.r.header()
+		h, head, err := r.events.header()
 		if err != nil {
 			return err
 		}
 		if h.Type == binlog.GTID || h.Type == binlog.GTIDTagged {
-			r.r.txn = &transaction{}
-			if err := r.r.begin(h, head); err != nil {
+			r.events.txn = &transaction{}
+			if err := r.events.begin(h, head); err != nil {
 				return err
 			}
-			return r.r.txn.matches(g, committed)
+			return r.events.txn.matches(g, committed)
 		}
 		if _, err := r.event(h, head, false); err != nil {
 			return err
 		}
 		switch {
 		case h.Type != binlog.FormatDescription:
-		case !r.r.trusted:
+		case !r.events.trusted:
 			return nil
 		case !present:
 			return fmt.Errorf("%w: it lacks transaction %v", errDiverged, g)

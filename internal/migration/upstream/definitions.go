@@ -58,8 +58,9 @@ func readDefinitions(ctx context.Context, s table.Session, selected filter.Filte
 	return all, nil
 }
 
-// differingDefinitions describes what only one side has. Parts of a table count only if both have the
-// table, and other objects only if the cluster lacks them: it may have data of its own.
+// differingDefinitions describes the definitions that only one side has. Parts of a table are
+// reported only if both sides have the table. Other objects are reported only if the cluster lacks
+// them, because it may have its own data.
 func differingDefinitions(source, cluster map[definition]bool) (differ []string) {
 	shared := func(d definition) bool {
 		t := definition{"table", d.schema, d.table, ""}
@@ -79,13 +80,13 @@ func differingDefinitions(source, cluster map[definition]bool) (differ []string)
 	return differ
 }
 
-// compareDefinitions returns a notice if definitions differ. It looks twice, because DDL may be on
-// its way from the source.
+// compareDefinitions returns a notice if definitions differ. It compares twice, because DDL may
+// still be in flight from the source.
 func (c *cutover) compareDefinitions(ctx context.Context, st State) []api.Problem {
-	differ, err := c.lookAtDefinitions(ctx, st)
+	differ, err := c.diffDefinitions(ctx, st)
 	if err == nil && len(differ) > 0 {
 		var again []string
-		again, err = c.lookAtDefinitions(ctx, st)
+		again, err = c.diffDefinitions(ctx, st)
 		differ = slices.DeleteFunc(differ, func(d string) bool { _, found := slices.BinarySearch(again, d); return !found })
 	}
 	switch {
@@ -97,16 +98,16 @@ func (c *cutover) compareDefinitions(ctx context.Context, st State) []api.Proble
 	return nil
 }
 
-func (c *cutover) lookAtDefinitions(ctx context.Context, st State) (differ []string, err error) {
-	err = c.mirror.connected(ctx, st, func(ctx context.Context, s *sides) error {
+func (c *cutover) diffDefinitions(ctx context.Context, st State) (differ []string, err error) {
+	err = c.mirror.withNewConn(ctx, st, func(ctx context.Context, s *mirrorSessions) error {
 		source, err := readDefinitions(ctx, s.source, st.Filter)
 		if err != nil {
 			return err
 		}
-		if err := c.awaitApplied(ctx, readyLimit, c.voidedAt()); err != nil {
+		if err := c.awaitApplied(ctx, readyTimeout, c.voidedAt()); err != nil {
 			return err
 		}
-		cluster, err := readDefinitions(ctx, s.own, st.Filter)
+		cluster, err := readDefinitions(ctx, s.local, st.Filter)
 		differ = differingDefinitions(source, cluster)
 		return err
 	})

@@ -15,31 +15,32 @@ import (
 )
 
 const (
-	// heartbeat is how often an idle server shows that it lives; silence is how long it may say
-	// nothing before it is connected anew.
-	heartbeat = time.Second
-	silence   = 15 * time.Second
+	// heartbeatPeriod is how often an idle source sends a heartbeat. If nothing arrives for
+	// readTimeout, the leader reconnects.
+	heartbeatPeriod = time.Second
+	readTimeout     = 15 * time.Second
 
-	// replicaID is the server id that the leader registers with. No server should have it; it
-	// differs from the ids by which this program takes part in the cluster's own replication.
+	// replicaID is the server ID with which the leader registers as a replica. No real server
+	// should have it, and it differs from the IDs that PhxSQL uses for replication within the
+	// cluster.
 	replicaID = 1<<32 - 4
 )
 
-// ErrPurged says that the server does not have its binary log any more from where it is needed.
+// ErrPurged means that the source has purged the binary log at the required position.
 var ErrPurged = errors.New("the source has purged binary log files that are still needed")
 
-// from is where a dump begins: behind a set of transactions, or at a place.
-type from struct {
-	executed *gtid.Set // nil: at the place
+// dumpStart is where a binary log dump begins: after a GTID set, or at a file and position.
+type dumpStart struct {
+	executed *gtid.Set // if nil, file and position are used
 	file     string
 	position uint64
 }
 
-// startDump asks for the binary log. The server's events follow.
-func startDump(c *client.Conn, at from, uuid gtid.UUID) error {
+// startDump requests the binary log. The server then streams its events.
+func startDump(c *client.Conn, at dumpStart, uuid gtid.UUID) error {
 	for _, sql := range []string{
-		fmt.Sprintf("SET @master_heartbeat_period = %d, @source_heartbeat_period = %[1]d", heartbeat.Nanoseconds()),
-		"SET @master_binlog_checksum = 'NONE', @source_binlog_checksum = 'NONE'", // we know checksums, and need none; see rotated
+		fmt.Sprintf("SET @master_heartbeat_period = %d, @source_heartbeat_period = %[1]d", heartbeatPeriod.Nanoseconds()),
+		"SET @master_binlog_checksum = 'NONE', @source_binlog_checksum = 'NONE'", // declares checksum support without requiring checksums; see readRotate
 		fmt.Sprintf("SET @slave_uuid = '%s', @replica_uuid = '%[1]s'", uuid),
 	} {
 		if err := c.Exec(sql); err != nil {
@@ -67,17 +68,17 @@ func startDump(c *client.Conn, at from, uuid gtid.UUID) error {
 	return c.Send(append(le.AppendUint32(b, uint32(len(set))), set...))
 }
 
-// packets reads the payloads of a dump, each as long as it is. It is an io.Reader of the present
-// one.
-type packets struct {
+// packetReader reads the payloads of a dump, which can span several packets. It is an io.Reader for
+// the current payload.
+type packetReader struct {
 	br   *bufio.Reader
-	left int  // bytes of the present frame
-	more bool // another one continues it
+	left int  // bytes remaining in the current packet
+	more bool // the payload continues in another packet
 }
 
-// next goes on to the next payload, which must have been read to its end, and takes its first
-// byte. A server that ends the dump is an error.
-func (p *packets) next() error {
+// next advances to the next payload and consumes its first byte. The current payload must have been
+// read completely. It returns an error if the server ends the dump.
+func (p *packetReader) next() error {
 	if err := p.frame(); err != nil {
 		return err
 	}
@@ -88,7 +89,7 @@ func (p *packets) next() error {
 	if mark[0] == wire.MarkOK {
 		return nil
 	}
-	rest := make([]byte, min(p.left, maxAnswer))
+	rest := make([]byte, min(p.left, maxResponse))
 	if _, err := io.ReadFull(p, rest); err != nil {
 		return fmt.Errorf("read binary log: %w", err)
 	}
@@ -101,7 +102,7 @@ func (p *packets) next() error {
 	return fmt.Errorf("read binary log: the source has ended the stream: %w", io.ErrUnexpectedEOF)
 }
 
-func (p *packets) frame() error {
+func (p *packetReader) frame() error {
 	var head [wire.HeaderSize]byte
 	if _, err := io.ReadFull(p.br, head[:]); err != nil {
 		return fmt.Errorf("read binary log: %w", err)
@@ -111,7 +112,7 @@ func (p *packets) frame() error {
 	return nil
 }
 
-func (p *packets) Read(b []byte) (int, error) {
+func (p *packetReader) Read(b []byte) (int, error) {
 	for p.left == 0 {
 		if !p.more {
 			return 0, io.EOF
@@ -125,8 +126,8 @@ func (p *packets) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// ended makes sure that the payload was read to its end.
-func (p *packets) ended() error {
+// checkEnd verifies that the payload has been read completely.
+func (p *packetReader) checkEnd() error {
 	if p.left == 0 && p.more {
 		if err := p.frame(); err != nil {
 			return err

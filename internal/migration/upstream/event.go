@@ -16,9 +16,9 @@ const maxStatement = 64 << 20
 
 // eventReader reads the source's events and assembles transactions.
 type eventReader struct {
-	p         packets
+	p         packetReader
 	unpacked  io.Reader // replaces p inside a compressed transaction
-	checksum  bool      // the events have one
+	checksum  bool      // the events have checksums
 	trusted   bool      // the source is a PhxSQL cluster, whose statements need no rewriting
 	version   int       // of the server that wrote the events; see sqltext.ParseVersion
 	filter    filter.Filter
@@ -26,7 +26,7 @@ type eventReader struct {
 	dir       string
 	txn       *transaction
 
-	// foreignKeys returns the cluster's, as they are before the current transaction.
+	// foreignKeys returns the cluster's foreign keys as of before the current transaction.
 	foreignKeys func() (foreignKeys, error)
 }
 
@@ -52,7 +52,7 @@ func (r *eventReader) header() (binlog.Header, []byte, error) {
 	return h, head, err
 }
 
-// size is how many bytes of an event follow its header, without a checksum.
+// size returns the length of an event's body, excluding the header and checksum.
 func (r *eventReader) size(h binlog.Header) (int, error) {
 	n := int(h.Size) - binlog.HeaderSize
 	if r.checksum {
@@ -64,21 +64,21 @@ func (r *eventReader) size(h binlog.Header) (int, error) {
 	return n, nil
 }
 
-// raw reads a small event as it came.
-func (r *eventReader) raw(h binlog.Header, head []byte) ([]byte, error) {
-	if h.Size > maxAnswer {
+// readRaw reads a small event and returns it unmodified.
+func (r *eventReader) readRaw(h binlog.Header, head []byte) ([]byte, error) {
+	if h.Size > maxResponse {
 		return nil, fmt.Errorf("read event: %v of %d bytes: %w", h.Type, h.Size, errProtocol)
 	}
 	event := append(make([]byte, 0, h.Size), head...)[:h.Size]
 	if _, err := io.ReadFull(&r.p, event[len(head):]); err != nil {
 		return nil, fmt.Errorf("read event: %w", err)
 	}
-	return event, r.p.ended()
+	return event, r.p.checkEnd()
 }
 
-// whole reads an event to its end and returns it with a checksum, whether the server has any or
-// not.
-func (r *eventReader) whole(h binlog.Header, head []byte) ([]byte, error) {
+// readWhole reads the rest of an event and returns it with a checksum, even if the source does not
+// send checksums.
+func (r *eventReader) readWhole(h binlog.Header, head []byte) ([]byte, error) {
 	if h.Size > maxStatement {
 		return nil, fmt.Errorf("%w: %v of %d bytes, limit %d", ErrUnfit, h.Type, h.Size, maxStatement)
 	}
@@ -86,7 +86,7 @@ func (r *eventReader) whole(h binlog.Header, head []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Memory is taken as the bytes arrive, not by the size that the header claims.
+	// The buffer grows as bytes arrive, because the size in the header is not trusted.
 	var got bytes.Buffer
 	got.Grow(len(head) + min(n, 64<<10) + binlog.ChecksumSize)
 	_, _ = got.Write(head) // never fails
@@ -102,7 +102,7 @@ func (r *eventReader) whole(h binlog.Header, head []byte) ([]byte, error) {
 	return binary.LittleEndian.AppendUint32(event, sum), nil
 }
 
-// verify reads the end of an event: its checksum, if it has one.
+// verify reads and checks the checksum at the end of an event, if it has one.
 func (r *eventReader) verify(h binlog.Header, sum uint32) error {
 	if r.unpacked != nil {
 		return nil
@@ -116,27 +116,27 @@ func (r *eventReader) verify(h binlog.Header, sum uint32) error {
 			return fmt.Errorf("read event: the checksum of a %v is wrong: %w", h.Type, binlog.ErrMalformed)
 		}
 	}
-	return r.p.ended()
+	return r.p.checkEnd()
 }
 
-// pass copies an event of any size to w and gives it a checksum. Begun is the part that was already
-// read. RowFlags are set in the copy of a row event.
-func (r *eventReader) pass(w io.Writer, h binlog.Header, begun []byte, rowFlags byte) error {
+// copyEvent copies an event of any size to w and appends a checksum. Prefix is the part that has
+// already been read. RowFlags are set in the copy of a row event.
+func (r *eventReader) copyEvent(w io.Writer, h binlog.Header, prefix []byte, rowFlags byte) error {
 	n, err := r.size(h)
 	if err != nil {
 		return err
 	}
 	read, written := crc32.NewIEEE(), crc32.NewIEEE()
-	_, _ = read.Write(begun) // never fails
-	binary.LittleEndian.PutUint32(begun[9:], uint32(binlog.HeaderSize+n+binlog.ChecksumSize))
+	_, _ = read.Write(prefix) // never fails
+	binary.LittleEndian.PutUint32(prefix[9:], uint32(binlog.HeaderSize+n+binlog.ChecksumSize))
 	if rowFlags != 0 {
-		begun[binlog.HeaderSize+6] |= rowFlags
+		prefix[binlog.HeaderSize+6] |= rowFlags
 	}
 	out := io.MultiWriter(w, written)
-	if _, err := out.Write(begun); err != nil {
+	if _, err := out.Write(prefix); err != nil {
 		return err
 	}
-	if _, err := io.CopyN(io.MultiWriter(out, read), r.input(), int64(binlog.HeaderSize+n-len(begun))); err != nil {
+	if _, err := io.CopyN(io.MultiWriter(out, read), r.input(), int64(binlog.HeaderSize+n-len(prefix))); err != nil {
 		return fmt.Errorf("read event: %w", err)
 	}
 	if err := r.verify(h, read.Sum32()); err != nil {

@@ -19,8 +19,8 @@ func (m *mirror) enabled(e mysqld.Event) bool {
 	return e.Status != "DISABLED" && !m.o.Journal.Disabled().Has(e.Schema, e.Name)
 }
 
-// eventsAtStart returns the value of eventsKey for a new import. Without an initial copy, the
-// cluster's data, and so all its events, are the source's.
+// eventsAtStart returns the value of eventsKey for a new import. If there was no initial copy, all
+// data in the cluster, including all events, is considered to come from the source.
 func (m *mirror) eventsAtStart(ctx context.Context) (es eventState, err error) {
 	own, end, err := m.o.Server.Session(ctx)
 	if err != nil {
@@ -40,9 +40,9 @@ func (m *mirror) eventsAtStart(ctx context.Context) (es eventState, err error) {
 	return es, err
 }
 
-// readScheduler updates eventState.SchedulerOff. A primary cluster also stops its scheduler while it
-// is read-only, and for a moment before and after that, which does not count.
-func (m *mirror) readScheduler(ctx context.Context, s *sides) (eventState, error) {
+// readScheduler updates eventState.SchedulerOff. A primary cluster also stops its scheduler while
+// it is read-only, and briefly before and after; such stops are ignored.
+func (m *mirror) readScheduler(ctx context.Context, s *mirrorSessions) (eventState, error) {
 	var off, readOnly bool
 	if err := s.source.QueryRowContext(ctx, "SELECT @@GLOBAL.event_scheduler <> 'ON', @@GLOBAL.super_read_only").Scan(&off, &readOnly); err != nil {
 		return eventState{}, fmt.Errorf("read the source's event_scheduler: %w", err)
@@ -58,7 +58,7 @@ func (m *mirror) readScheduler(ctx context.Context, s *sides) (eventState, error
 		}
 		es := eventsOf(now)
 		es.SchedulerOff = off
-		return entry.Change{By: self, Set: map[string]string{eventsKey: es.encode()}}, nil
+		return entry.Change{By: systemAuthor, Set: map[string]string{eventsKey: es.encode()}}, nil
 	})
 	if err != nil {
 		return eventState{}, err
@@ -85,7 +85,7 @@ func sourceEvents(ctx context.Context, source *sql.Conn) (map[eventName]string, 
 
 // reconcileEvents gives each imported event the status that it has on the source. Until the final
 // call, an event that the source lacks may be about to be dropped or renamed by replication.
-func (m *mirror) reconcileEvents(ctx context.Context, s *sides, final bool) (notices []api.Problem, err error) {
+func (m *mirror) reconcileEvents(ctx context.Context, s *mirrorSessions, final bool) (notices []api.Problem, err error) {
 	es, err := m.readScheduler(ctx, s)
 	if err != nil {
 		return nil, err
@@ -94,7 +94,7 @@ func (m *mirror) reconcileEvents(ctx context.Context, s *sides, final bool) (not
 	if err != nil {
 		return nil, err
 	}
-	events, err := mysqld.ListEvents(ctx, s.own)
+	events, err := mysqld.ListEvents(ctx, s.local)
 	if err != nil {
 		return nil, err
 	}
@@ -103,7 +103,7 @@ func (m *mirror) reconcileEvents(ctx context.Context, s *sides, final bool) (not
 		status, found := statuses[nameOf(e)]
 		enable := status == "ENABLED"
 		if undecided := found && s.cluster && !enable && status != "DISABLED"; undecided || es.owns(e) || !found && !final {
-			continue // of an undecided event of a primary cluster, the replicated statements tell
+			continue // if a primary cluster reports neither ENABLED nor DISABLED, the replicated statements determine the status
 		}
 		if enable && es.SchedulerOff {
 			idle = append(idle, e.Schema+"."+e.Name)
@@ -111,7 +111,7 @@ func (m *mirror) reconcileEvents(ctx context.Context, s *sides, final bool) (not
 		if enable == m.enabled(e) {
 			continue
 		}
-		if err := m.alterEvent(ctx, s.own, e, enable); errcode.FromServer(err) {
+		if err := m.alterEvent(ctx, s.local, e, enable); errcode.FromServer(err) {
 			refused = append(refused, err.Error())
 		} else if err != nil {
 			return nil, err
@@ -132,8 +132,8 @@ const (
 	startScheduler = "phxsql config set " + config.RunEventsKey + " true"
 )
 
-// alterEvent does not repeat a statement that the server has refused: each refusal interrupts the
-// appliers.
+// alterEvent enables or disables an event. It does not repeat a statement that the server has
+// rejected, because each rejection interrupts the appliers.
 func (m *mirror) alterEvent(ctx context.Context, own *sql.Conn, e mysqld.Event, enable bool) error {
 	text, err := e.Statement(ctx, own, enable)
 	if err == nil {

@@ -14,11 +14,11 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// settleLimit is how long a command waits for the master to disable held events.
-const settleLimit = 10 * time.Second
+// settleTimeout is how long a command waits for the master to disable held events.
+const settleTimeout = 10 * time.Second
 
-// handOverEvents decides whether the imported events run after the cut-over. Stopped says that the
-// source cannot run them any more.
+// handOverEvents decides whether the imported events run after the cut-over. If stopped is true,
+// the source can no longer run them.
 func (m *mirror) handOverEvents(ctx context.Context, stopped bool) handover {
 	now, _ := m.o.Journal.Settings()
 	es := eventsOf(now)
@@ -51,7 +51,8 @@ func (m *mirror) handOverEvents(ctx context.Context, stopped bool) handover {
 	return h
 }
 
-// importedEvents names the enabled ones, and reports whether there are any at all.
+// importedEvents returns the names of the enabled imported events, and reports whether any imported
+// events exist.
 func (m *mirror) importedEvents(ctx context.Context, es eventState) (enabled []string, exist bool, err error) {
 	own, end, err := m.o.Server.Session(ctx)
 	if err != nil {
@@ -83,7 +84,7 @@ func releaseEvents(run string) func(*journal.Settings, *entry.Change) {
 			c.Unset = append(c.Unset, eventsKey)
 		}
 		was := now.Values[config.RunEventsKey]
-		if run == "false" && was.Value != run || run == "true" && was.Value == "false" && (was.By == self || was.By == "restore") {
+		if run == "false" && was.Value != run || run == "true" && was.Value == "false" && (was.By == systemAuthor || was.By == "restore") {
 			setKey(c, config.RunEventsKey, run)
 		}
 	}
@@ -99,10 +100,10 @@ func holdEvents(now *journal.Settings, c *entry.Change) {
 	setKey(c, eventsKey, es.encode())
 }
 
-// settleEvents is called while no import replicates. On the master it disables held events and then
-// restores the scheduler. It reports whether that remains to be done.
+// settleEvents is called while no import is replicating. On the master, it disables held events and
+// then restores the scheduler. It reports whether this work is still pending.
 func (m *mirror) settleEvents(ctx context.Context) (pending bool) {
-	m.keep(nil, nil)
+	m.setFindings(nil, nil)
 	now, _ := m.o.Journal.Settings()
 	es := eventsOf(now)
 	if !es.Held || m.o.Peers.Master() != m.o.Self {
@@ -114,7 +115,7 @@ func (m *mirror) settleEvents(ctx context.Context) (pending bool) {
 	}
 	if err != nil && ctx.Err() == nil {
 		m.o.Logger.Warn("imported events not disabled, the event scheduler stays off", telemetry.KeyError, err, telemetry.KeyHint, "retried automatically")
-		_ = retry.Sleep(ctx, settleLimit/2)
+		_ = retry.Sleep(ctx, settleTimeout/2)
 	}
 	return err != nil
 }
@@ -138,7 +139,7 @@ func restoreScheduler(now *journal.Settings) (entry.Change, error) {
 	if !es.Held {
 		return entry.Change{}, nil
 	}
-	c := entry.Change{By: self, Unset: []string{eventsKey}}
+	c := entry.Change{By: systemAuthor, Unset: []string{eventsKey}}
 	switch {
 	case now.Values[config.RunEventsKey].Instance != now.Values[eventsKey].Instance: // holdEvents did not set it
 	case es.RunEvents == "":
@@ -152,7 +153,7 @@ func restoreScheduler(now *journal.Settings) (entry.Change, error) {
 // awaitEvents waits for settleEvents, so that it does not disable an event which the user creates
 // after the command has returned.
 func (m *mirror) awaitEvents(ctx context.Context) {
-	_ = await(ctx, settleLimit, func() bool { // the master goes on trying
+	_ = await(ctx, settleTimeout, func() bool { // after a timeout, the master keeps retrying
 		now, _ := m.o.Journal.Settings()
 		return !eventsOf(now).Held
 	})

@@ -5,13 +5,14 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// eventsKey is the key of the settings for eventState, as JSON.
+// eventsKey is the setting that holds eventState as JSON.
 const eventsKey = "follow.events"
 
-// SchedulerOffAsOnSource reports whether a cut-over has left the event scheduler off because the
-// source's was. A master then gives events their status as usual, but does not start the scheduler.
+// SchedulerOffAsOnSource reports whether a cut-over left the event scheduler off because it was off
+// on the source. A master then sets the status of events as usual, but does not start the
+// scheduler.
 func SchedulerOffAsOnSource(s *journal.Settings) bool {
 	_, unsettled := s.Values[eventsKey]
 	run := s.Values[config.RunEventsKey]
-	return !unsettled && run.Value == "false" && run.By == self
+	return !unsettled && run.Value == "false" && run.By == systemAuthor
 }

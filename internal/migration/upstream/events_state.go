@@ -8,18 +8,18 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// eventState is what the log says about scheduled events during an import.
+// eventState is the replicated state of scheduled events during an import.
 //
-// No event runs while the cluster replicates, because it has no master. The next master enables those
-// that the log does not say are disabled (journal.DisabledEvents), so the leader keeps that list equal
-// to the source's. The cut-over then needs neither the source nor the command that asked for it.
-// An import that ends otherwise must undo this: see holdEvents.
+// No event runs while the cluster replicates, because it has no master. The next master enables all
+// events that the log does not list as disabled (journal.DisabledEvents), so the leader keeps that
+// list in sync with the source. The cut-over then depends on neither the source nor the command
+// that requested it. An import that ends without a cut-over must undo this; see holdEvents.
 type eventState struct {
 	// Own are the enabled events that the cluster had before the import.
 	Own []eventName `json:"own,omitempty"`
 	// SchedulerOff is the last known state of the source's scheduler.
 	SchedulerOff bool `json:"scheduler_off,omitempty"`
-	// Held says that the import has ended and the master is to disable all events but Own.
+	// Held means that the import has ended and the master must disable all events except Own.
 	Held bool `json:"held,omitempty"`
 	// RunEvents is the setting that the master restores afterward, or empty for none.
 	RunEvents string `json:"run_events,omitempty"`

@@ -26,14 +26,15 @@ type formerSource struct {
 	User string `json:"user,omitempty"` // the account of the import
 }
 
-// noteCutover adds to the change that ends replication what a failback needs. It also ends read-only
-// mode, in which a former primary cluster stays until it is promoted again.
-func noteCutover(f *cutover, st State, now *journal.Settings, c *entry.Change) error {
+// recordCutover adds the information that a failback needs to the settings change that ends
+// replication. It also ends read-only mode, in which a former primary cluster stays until it is
+// promoted again.
+func recordCutover(f *cutover, st State, now *journal.Settings, c *entry.Change) error {
 	if _, on := now.Values[settings.ReadOnlyKey]; on {
 		c.Unset = append(c.Unset, settings.ReadOnlyKey)
 	}
 	former := formerSource{FormerSource: api.FormerSource{GTIDs: !st.byPosition()}, User: st.User}
-	for _, s := range append(f.heard(), f.status()) {
+	for _, s := range append(f.announcements(), f.status()) {
 		if s != nil && s.UUID != "" {
 			former.UUID, former.Version = s.UUID, s.Version
 		}
@@ -64,7 +65,8 @@ type Failback struct {
 	change  func(context.Context, func(*journal.Settings) (entry.Change, error)) (*journal.Settings, error)
 }
 
-// NewFailback registers what other members may call. Change is that of the cluster's settings.
+// NewFailback returns a Failback and registers its RPC handler. The change function modifies the
+// cluster's replicated settings.
 func NewFailback(j *journal.Journal, p *peers.Peers, change func(context.Context, func(*journal.Settings) (entry.Change, error)) (*journal.Settings, error)) *Failback {
 	b := &Failback{j, p, change}
 	peers.Handle(p, callFormer, b.onFormer)
@@ -77,7 +79,8 @@ func (b *Failback) cutover() (e Ended, former formerSource, ok bool) {
 	return e, formerOf(s), ok
 }
 
-// FormerSource is for binlogserver.Options. It returns nil before the first cut-over.
+// FormerSource describes the source of the last cut-over for binlogserver.Options. It returns nil
+// before the first cut-over.
 func (b *Failback) FormerSource() *binlogserver.FormerSource {
 	e, former, ok := b.cutover()
 	if !ok {
@@ -94,7 +97,8 @@ func (b *Failback) FormerSource() *binlogserver.FormerSource {
 	return f
 }
 
-// NativeHash is for proxy.Options.
+// NativeHash returns the mysql_native_password hash of the failback account, or nil for any other
+// user. It is used in proxy.Options.
 func (b *Failback) NativeHash(user string) []byte {
 	if user != failback.User {
 		return nil

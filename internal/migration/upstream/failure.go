@@ -19,10 +19,11 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// A transaction of the source enters the log before any member has applied it, so it can fail on all
-// of them. The leader then voids it and all that follow it (see journal.VoidKey) and pauses the
-// import. It does so only after every running server has failed at that transaction repeatedly. If
-// any has applied it, the failure is a member's own, and is handled like any other.
+// A transaction of the source enters the log before any member has applied it, so it can fail on
+// all members. The leader then voids it and all later transactions (see journal.VoidKey) and pauses
+// the import. It does so only after every running server has failed at that transaction repeatedly.
+// If any server has applied it, the failure is local to a member, and is handled like any other
+// applier error.
 
 const (
 	// callFailure asks a member about a transaction: its GTID -> verdict.
@@ -35,41 +36,41 @@ const (
 
 var errTooManyFailures = api.Refused("too_many_failures", "too many transactions of imports have failed in this cluster", "import into a new cluster")
 
-// failed describes how this node's server fails to apply the log.
-type failed struct {
-	executed  *gtid.Set // what the server has; nil if it does not fail
-	since     time.Time
-	persists  bool
-	errno     int
-	message   string
-	txn       gtid.GTID // the first transaction that it lacks; zero until that is looked up
-	elsewhere bool      // another member has applied txn
+// applyFailure describes the failure of this node's server to apply the log.
+type applyFailure struct {
+	executed         *gtid.Set // the server's gtid_executed; nil if there is no failure
+	since            time.Time
+	persists         bool
+	errno            int
+	message          string
+	txn              gtid.GTID // the first transaction that it lacks; zero until that is looked up
+	appliedElsewhere bool      // another member has applied txn
 }
 
-// describe records the latest error. A restart of the applier clears the message of its worker, which
-// names the cause; the coordinator's does not replace it.
-func (f *failed) describe(errno int, message string) {
+// setError records the latest error. A restart of the applier clears the worker's message, which
+// gives the cause, so the coordinator's generic message must not overwrite it.
+func (f *applyFailure) setError(errno int, message string) {
 	if errno != f.errno || !strings.HasPrefix(message, "Coordinator stopped") {
 		f.errno, f.message = errno, message
 	}
 }
 
-// failure is a failed that is safe for concurrent use.
-type failure struct {
+// failureTracker holds the current applyFailure. It is safe for concurrent use.
+type failureTracker struct {
 	mu  sync.Mutex
-	now failed
+	now applyFailure
 }
 
-func (f *failure) get() failed {
+func (f *failureTracker) get() applyFailure {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.now
 }
 
-func (f *failure) persists() bool { return f.get().persists }
+func (f *failureTracker) persists() bool { return f.get().persists }
 
-// update changes the failure at which the server has the given set, unless that has ended.
-func (f *failure) update(executed *gtid.Set, change func(*failed)) {
+// update calls change on the current failure if it is still the one with the given executed set.
+func (f *failureTracker) update(executed *gtid.Set, change func(*applyFailure)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.now.executed == executed {
@@ -77,17 +78,18 @@ func (f *failure) update(executed *gtid.Set, change func(*failed)) {
 	}
 }
 
-// applier gets transactions applied by all members: it writes them to the log, and voids those that fail.
+// applier makes all members apply transactions: it writes them to the log, and voids those that
+// fail.
 type applier struct {
 	*node
 	writer   writer
 	injector injector
-	failure  failure
+	failure  failureTracker
 }
 
-// Retries must be told of every observation of this node's server: what it has executed, and the
-// error that has stopped its applier, if any. It reports whether the applier is only to be restarted,
-// because the error may be one that all members have with a transaction of the source.
+// Retries must be called with every observation of this node's server: its executed GTID set, and
+// the error that stopped its applier, if any. It reports whether the caller should only restart the
+// applier, because the error may come from a source transaction that fails on all members.
 func (f *Follower) Retries(executed *gtid.Set, errno int, message string) bool {
 	return f.applier.observe(executed, errno, message)
 }
@@ -97,27 +99,27 @@ func (a *applier) observe(executed *gtid.Set, errno int, message string) bool {
 	voided := journal.Voided(a.o.Journal)
 	a.failure.mu.Lock()
 	defer a.failure.mu.Unlock()
-	is := &a.failure.now
-	if is.executed != nil && !is.executed.Equal(executed) || errcode.Transient(errno) {
-		*is = failed{}
+	cur := &a.failure.now
+	if cur.executed != nil && !cur.executed.Equal(executed) || errcode.Transient(errno) {
+		*cur = applyFailure{}
 	}
 	if errno == 0 || errcode.Transient(errno) {
 		return false
 	}
 	if g, ok := failedGTID(message); ok && voided.Contains(g) && !executed.Contains(g) {
-		*is = failed{}
+		*cur = applyFailure{}
 		return true // the next attempt gets an empty transaction
 	}
 	if !importing {
-		*is = failed{}
+		*cur = applyFailure{}
 		return false
 	}
-	if is.executed == nil {
-		is.executed, is.since = executed, time.Now()
+	if cur.executed == nil {
+		cur.executed, cur.since = executed, time.Now()
 	}
-	is.describe(errno, message)
-	is.persists = time.Since(is.since) >= persistsAfter
-	return !is.elsewhere
+	cur.setError(errno, message)
+	cur.persists = time.Since(cur.since) >= persistsAfter
+	return !cur.appliedElsewhere
 }
 
 // The parts of an applier's error message.
@@ -143,7 +145,7 @@ func causeOf(message string) string {
 	return strings.TrimSpace(messageOfRows.ReplaceAllString(messageOfQuery.ReplaceAllString(message, "$1"), ""))
 }
 
-// verdict is what a member knows about a transaction.
+// verdict is a member's report on whether it has applied a transaction.
 type verdict struct {
 	Applied bool `json:"applied,omitempty"`
 	// Pending means that its server runs, and has neither applied the transaction nor failed at it.
@@ -159,29 +161,30 @@ func (a *applier) onFailure(ctx context.Context, _ paxos.NodeID, text string) (v
 	if err == nil && have.Contains(g) {
 		return verdict{Applied: !journal.Voided(a.o.Journal).Contains(g)}, nil
 	}
-	is := a.failure.get()
-	return verdict{Pending: !is.persists || is.txn != g}, nil
+	cur := a.failure.get()
+	return verdict{Pending: !cur.persists || cur.txn != g}, nil
 }
 
 // watchFailures resolves the failures of this node's server until ctx ends.
 func (a *applier) watchFailures(ctx context.Context) {
-	for retry.Sleep(ctx, lookEvery) == nil {
-		if is := a.failure.get(); is.executed != nil {
-			if err := a.resolve(ctx, is); err != nil && ctx.Err() == nil {
+	for retry.Sleep(ctx, checkInterval) == nil {
+		if cur := a.failure.get(); cur.executed != nil {
+			if err := a.resolve(ctx, cur); err != nil && ctx.Err() == nil {
 				a.o.Logger.Warn("failed transaction of the source not voided yet", telemetry.KeyError, err)
-				_ = retry.Sleep(ctx, retryAfter)
+				_ = retry.Sleep(ctx, retryDelay)
 			}
 		}
 	}
 }
 
-// resolve asks the other members about a failure. The leader voids it if they all have it.
-func (a *applier) resolve(ctx context.Context, is failed) error {
-	first, found, err := journal.FirstMissing(a.o.Journal, is.executed)
+// resolve asks the other members about a failed transaction. If it fails on all of them, the leader
+// voids it.
+func (a *applier) resolve(ctx context.Context, cur applyFailure) error {
+	first, found, err := journal.FirstMissing(a.o.Journal, cur.executed)
 	if err != nil || !found {
 		return err
 	}
-	if g, named := failedGTID(is.message); named && g != first.GTID || journal.Voided(a.o.Journal).Contains(first.GTID) {
+	if g, named := failedGTID(cur.message); named && g != first.GTID || journal.Voided(a.o.Journal).Contains(first.GTID) {
 		return nil // the next attempt gets further
 	}
 	verdicts, _ := peers.AskOthers[verdict](ctx, a.o.Peers, callFailure, first.GTID.String())
@@ -189,17 +192,17 @@ func (a *applier) resolve(ctx context.Context, is failed) error {
 	for _, v := range verdicts {
 		all.Applied, all.Pending = all.Applied || v.Applied, all.Pending || v.Pending
 	}
-	a.failure.update(is.executed, func(is *failed) { is.txn, is.elsewhere = first.GTID, is.elsewhere || all.Applied })
+	a.failure.update(cur.executed, func(is *applyFailure) { is.txn, is.appliedElsewhere = first.GTID, is.appliedElsewhere || all.Applied })
 	st, _ := a.state()
 	epoch, leads := a.o.Leads()
 	// A transaction from before the import was acknowledged to a client, and is never voided.
-	if !leads || !is.persists || is.elsewhere || all.Applied || all.Pending || st.From == 0 || first.Instance < st.From {
+	if !leads || !cur.persists || cur.appliedElsewhere || all.Applied || all.Pending || st.From == 0 || first.Instance < st.From {
 		return nil
 	}
-	return a.writer.interrupt(func() error { return a.void(ctx, st, epoch, is, first) })
+	return a.writer.interrupt(func() error { return a.void(ctx, st, epoch, cur, first) })
 }
 
-// refusal is the error of the latest statement of the import itself that was voided.
+// refusal is the error of the most recently voided statement that the import itself issued.
 type refusal struct {
 	GTID  string `json:"gtid"`
 	Errno uint16 `json:"errno"`
@@ -207,29 +210,29 @@ type refusal struct {
 }
 
 // void records why a transaction has failed, and then voids it and all later ones.
-func (a *applier) void(ctx context.Context, st State, epoch uint64, is failed, first journal.Missing) error {
+func (a *applier) void(ctx context.Context, st State, epoch uint64, cur applyFailure, first journal.Missing) error {
 	var err error
 	if first.GTID.UUID.String() == st.Own {
-		err = a.store(ctx, refusalKey, refusal{GTID: first.GTID.String(), Errno: uint16(is.errno), Error: causeOf(is.message)})
+		err = a.store(ctx, refusalKey, refusal{GTID: first.GTID.String(), Errno: uint16(cur.errno), Error: causeOf(cur.message)})
 	} else {
-		err = a.pause(ctx, pauseAfter(first, historyOf(a.o.Journal).original(first.GTID), is))
+		err = a.pause(ctx, pauseAfter(first, historyOf(a.o.Journal).original(first.GTID), cur))
 	}
 	if err != nil {
 		return err
 	}
 	_, err = a.o.Change(ctx, func(*journal.Settings) (entry.Change, error) {
 		if now, leads := a.o.Leads(); !leads || now != epoch {
-			return entry.Change{}, errMoved
+			return entry.Change{}, errStateChanged
 		}
-		set, err := journal.FromMissing(a.o.Journal, is.executed, first.GTID)
+		set, err := journal.FromMissing(a.o.Journal, cur.executed, first.GTID)
 		if err != nil {
 			return entry.Change{}, err
 		}
 		set.Union(journal.Voided(a.o.Journal))
-		return entry.Change{By: self, Set: map[string]string{journal.VoidKey: set.String()}}, nil
+		return entry.Change{By: systemAuthor, Set: map[string]string{journal.VoidKey: set.String()}}, nil
 	})
 	if err == nil {
-		a.failure.update(is.executed, func(is *failed) { *is = failed{} })
+		a.failure.update(cur.executed, func(is *applyFailure) { *is = applyFailure{} })
 	}
 	return err
 }

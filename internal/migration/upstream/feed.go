@@ -14,12 +14,12 @@ import (
 )
 
 const (
-	groupSize = 1 << 20 // about the largest value of several transactions, in bytes
-	chunkSize = 1 << 20 // the largest part of a transaction that does not fit in one value
+	groupSize = 1 << 20 // approximate maximum size of a value with several transactions, in bytes
+	chunkSize = 1 << 20 // maximum chunk size of a transaction that does not fit in one value
 )
 
-// errNotChosen says that a value was refused, or that its fate is unknown: this node has stopped
-// leading.
+// errNotChosen means that a proposal was rejected or its outcome is unknown, because this node is
+// no longer the leader.
 var errNotChosen = errors.New("log entry not known to be committed")
 
 // Proposer queues values for the log; see relay.Proposer.
@@ -27,9 +27,9 @@ type Proposer interface {
 	Propose(data []byte, done func(paxos.Instance, error)) error
 }
 
-// place is the end of a transaction in the server's binary log. Number is its own, if it is
-// numbered here.
-type place struct {
+// binlogPos is the end position of a transaction in the source's binary log. If the source has no
+// GTIDs, number is the transaction number that the cluster assigned.
+type binlogPos struct {
 	file     string
 	position uint64
 	number   int64
@@ -42,66 +42,66 @@ type feed struct {
 	epoch, node uint64
 	fail        context.CancelCauseFunc
 
-	bl   entry.Builder
-	end  place // of the newest transaction in bl
-	txns int   // in bl
+	builder entry.Builder
+	end     binlogPos // of the newest transaction in builder
+	txns    int       // transactions in builder
 
-	mu      sync.Mutex
-	gathers bool     // there are transactions in bl
-	flying  []flight // proposed, oldest first
-	chosen  flight   // the newest one that was chosen, with the number of all transactions so far
-	at      paxos.Instance
-	arrived chan struct{} // closed when nothing flies; nil while nobody waits
+	mu       sync.Mutex
+	buffered bool       // builder holds transactions
+	inFlight []proposal // proposed, oldest first
+	chosen   proposal   // the newest chosen proposal; its txns field is the total so far
+	at       paxos.Instance
+	drained  chan struct{} // closed when no proposal is in flight; nil if there is no waiter
 }
 
-// flight is a value on its way.
-type flight struct {
-	end  place // zero for a part of a transaction that is not the last
+// proposal describes a proposed value.
+type proposal struct {
+	end  binlogPos // zero for all chunks of a transaction except the last
 	txns int
 }
 
-// add takes a whole transaction: its GTID event, and what follows that.
-func (f *feed) add(g gtid.GTID, head []byte, body io.Reader, size uint64, end place) error {
+// add appends a complete transaction: its GTID event (head) and the remaining events (body).
+func (f *feed) add(g gtid.GTID, head []byte, body io.Reader, size uint64, end binlogPos) error {
 	t := entry.Txn{GTID: g, Size: uint64(len(head)) + size}
 	if t.Size > chunkSize {
 		if err := f.flush(); err != nil {
 			return err
 		}
-		return f.to.exclusively(f.generation, func() error { return f.chunks(t, io.MultiReader(bytes.NewReader(head), body), end) })
+		return f.to.exclusively(f.generation, func() error { return f.proposeChunks(t, io.MultiReader(bytes.NewReader(head), body), end) })
 	}
-	if f.bl.Started() && f.bl.Len()+int(t.Size) > groupSize {
+	if f.builder.Started() && f.builder.Len()+int(t.Size) > groupSize {
 		if err := f.flush(); err != nil {
 			return err
 		}
 	}
-	if !f.bl.Started() {
-		f.bl.Start(f.epoch, f.node, int(t.Size))
+	if !f.builder.Started() {
+		f.builder.Start(f.epoch, f.node, int(t.Size))
 	}
-	f.bl.Append(head)
-	if _, err := io.ReadFull(body, f.bl.Extend(int(size))); err != nil {
+	f.builder.Append(head)
+	if _, err := io.ReadFull(body, f.builder.Extend(int(size))); err != nil {
 		return fmt.Errorf("pack transaction %v: %w", g, err)
 	}
-	f.bl.EndTxn(t)
+	f.builder.EndTxn(t)
 	f.end, f.txns = end, f.txns+1
 	f.mu.Lock()
-	f.gathers = true
+	f.buffered = true
 	f.mu.Unlock()
 	return nil
 }
 
-// chunks proposes a large transaction in parts.
-func (f *feed) chunks(t entry.Txn, all io.Reader, end place) error {
+// proposeChunks proposes a large transaction in chunks.
+func (f *feed) proposeChunks(t entry.Txn, all io.Reader, end binlogPos) error {
 	for offset := uint64(0); offset < t.Size; {
 		n := min(chunkSize, t.Size-offset)
-		f.bl.Start(f.epoch, f.node, int(n))
-		if _, err := io.ReadFull(all, f.bl.Extend(int(n))); err != nil {
+		f.builder.Start(f.epoch, f.node, int(n))
+		if _, err := io.ReadFull(all, f.builder.Extend(int(n))); err != nil {
 			return fmt.Errorf("pack transaction %v: %w", t.GTID, err)
 		}
-		data := f.bl.FinishChunk(t, offset)
+		data := f.builder.FinishChunk(t, offset)
 		offset += n
-		fl := flight{}
+		fl := proposal{}
 		if offset == t.Size {
-			fl = flight{end, 1}
+			fl = proposal{end, 1}
 		}
 		if err := f.propose(data, fl); err != nil {
 			return err
@@ -110,36 +110,36 @@ func (f *feed) chunks(t entry.Txn, all io.Reader, end place) error {
 	return nil
 }
 
-// flush proposes the transactions that have gathered.
+// flush proposes the buffered transactions.
 func (f *feed) flush() error {
-	if !f.bl.Started() {
+	if !f.builder.Started() {
 		return nil
 	}
-	fl := flight{f.end, f.txns}
+	fl := proposal{f.end, f.txns}
 	f.txns = 0
-	return f.to.exclusively(f.generation, func() error { return f.propose(f.bl.Finish(), fl) })
+	return f.to.exclusively(f.generation, func() error { return f.propose(f.builder.Finish(), fl) })
 }
 
-func (f *feed) propose(data []byte, fl flight) error {
+func (f *feed) propose(data []byte, fl proposal) error {
 	f.mu.Lock()
-	f.flying, f.gathers = append(f.flying, fl), false
+	f.inFlight, f.buffered = append(f.inFlight, fl), false
 	f.mu.Unlock()
 	if err := f.to.propose(data, f.done); err != nil {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		f.flying = f.flying[:len(f.flying)-1]
-		f.landed()
+		f.inFlight = f.inFlight[:len(f.inFlight)-1]
+		f.notifyIfDrained()
 		return fmt.Errorf("propose: %w: %w", errNotChosen, err)
 	}
 	return nil
 }
 
-// done is called once for each value, in their order.
+// done is called once for each value, in proposal order.
 func (f *feed) done(i paxos.Instance, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	fl := f.flying[0]
-	f.flying = f.flying[1:]
+	fl := f.inFlight[0]
+	f.inFlight = f.inFlight[1:]
 	switch {
 	case err != nil:
 		f.fail(fmt.Errorf("%w: %w", errNotChosen, err))
@@ -149,47 +149,47 @@ func (f *feed) done(i paxos.Instance, err error) {
 	default:
 		f.at = i
 	}
-	f.landed()
+	f.notifyIfDrained()
 }
 
-// landed tells who waits that nothing flies any more; mu is held.
-func (f *feed) landed() {
-	if len(f.flying) == 0 && f.arrived != nil {
-		close(f.arrived)
-		f.arrived = nil
+// notifyIfDrained wakes the waiters if no proposal is in flight. The caller must hold mu.
+func (f *feed) notifyIfDrained() {
+	if len(f.inFlight) == 0 && f.drained != nil {
+		close(f.drained)
+		f.drained = nil
 	}
 }
 
-// settled returns when the fate of everything that was proposed is known.
-func (f *feed) settled(ctx context.Context) error {
+// awaitDrained waits until the outcome of every proposal is known.
+func (f *feed) awaitDrained(ctx context.Context) error {
 	f.mu.Lock()
-	if len(f.flying) == 0 {
+	if len(f.inFlight) == 0 {
 		f.mu.Unlock()
 		return nil
 	}
-	if f.arrived == nil {
-		f.arrived = make(chan struct{})
+	if f.drained == nil {
+		f.drained = make(chan struct{})
 	}
-	arrived := f.arrived
+	drained := f.drained
 	f.mu.Unlock()
 	select {
-	case <-arrived:
+	case <-drained:
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
-// empty reports that everything that was added has been chosen.
+// empty reports whether no transaction is buffered or in flight.
 func (f *feed) empty() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return !f.gathers && len(f.flying) == 0
+	return !f.buffered && len(f.inFlight) == 0
 }
 
-// progress is the end of the newest transaction that was chosen, how many were, and the instance
-// through which the log holds them.
-func (f *feed) progress() (end place, txns int, at paxos.Instance) {
+// progress returns the end position of the newest chosen transaction, the number of chosen
+// transactions, and the log instance through which they are stored.
+func (f *feed) progress() (end binlogPos, txns int, at paxos.Instance) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.chosen.end, f.chosen.txns, f.at

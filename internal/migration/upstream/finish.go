@@ -17,14 +17,14 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// This file is the leader's part of the cut-over. Each step is repeatable, so the next leader
-// continues where one has failed. Only conclude cannot be undone.
+// This file implements the cut-over on the leader. Each step is idempotent, so a new leader
+// continues where the previous one failed. Only conclude cannot be undone.
 
 const (
-	// arriveLimit bounds each wait of a cut-over, during which nobody can write.
-	arriveLimit = 30 * time.Second
-	// idleLimit bounds the wait for a source that stays writable to become idle.
-	idleLimit = 10 * time.Second
+	// cutoverTimeout limits each wait of a cut-over, during which writes are blocked.
+	cutoverTimeout = 30 * time.Second
+	// idleTimeout bounds the wait for a source that stays writable to become idle.
+	idleTimeout = 10 * time.Second
 )
 
 // Ended describes the latest cut-over.
@@ -43,7 +43,7 @@ type Ended struct {
 // cutover checks and performs the cut-over on the leader.
 type cutover struct {
 	*node
-	account    *account
+	account    *sourceAccount
 	comparison *comparison
 	mirror     *mirror
 	progress   *progress
@@ -58,12 +58,12 @@ type cutover struct {
 // takeOver performs the cut-over: it stops writes on the source, waits until this node's server has
 // applied the last transaction, and ends the import in the log. The leader is then promoted as usual.
 // After a failure the log first records that replication continues; see release.
-func (c *cutover) takeOver(ctx context.Context, st State, r *reading, src *source, done <-chan error) error {
+func (c *cutover) takeOver(ctx context.Context, st State, r *stream, src *source, done <-chan error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	go func() { // an abort must release the source at once
-		if _, goesOn, err := c.awaitState(ctx, func(st State) bool { return st.Aborting }); goesOn && err == nil {
-			cancel(errMoved)
+		if _, active, err := c.awaitState(ctx, func(st State) bool { return st.Aborting }); active && err == nil {
+			cancel(errStateChanged)
 		}
 	}()
 	stopped, err := c.drain(ctx, st, r, src, done)
@@ -81,52 +81,52 @@ func (c *cutover) takeOver(ctx context.Context, st State, r *reading, src *sourc
 	}
 	switch {
 	case err == nil:
-		if err := src.stayReadOnly(ctx, st); err != nil {
+		if err := src.persistReadOnly(ctx, st); err != nil {
 			c.o.Logger.Info("the source becomes writable again at its next restart", telemetry.KeyAddr, st.Addr(), telemetry.KeyError, err)
 		}
-		return errMoved
+		return errStateChanged
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
-	case errors.Is(err, errMoved), errors.As(err, new(*pauseError)):
-		return err // the next step of this or another leader decides
-	case cutOff(err) && time.Since(st.Since) < arriveLimit:
-		return err // the next connection continues
+	case errors.Is(err, errStateChanged), errors.As(err, new(*pauseError)):
+		return err // handled by the next step of this leader or its successor
+	case isUnreachable(err) && time.Since(st.Since) < cutoverTimeout:
+		return err // the cut-over continues after reconnecting
 	}
-	c.refuse(ctx, err)
-	return errors.Join(errMoved, err)
+	c.fail(ctx, err)
+	return errors.Join(errStateChanged, err)
 }
 
 // drain returns when this node's server has applied everything that the source has committed.
 // Stopped means that the source accepts no more writes.
-func (c *cutover) drain(ctx context.Context, st State, r *reading, src *source, done <-chan error) (stopped bool, err error) {
-	if stopped, err = c.lastTransaction(ctx, st, r, src); err != nil {
+func (c *cutover) drain(ctx context.Context, st State, r *stream, src *source, done <-chan error) (stopped bool, err error) {
+	if stopped, err = c.awaitLastTransaction(ctx, st, r, src); err != nil {
 		return false, err
 	}
 	_ = r.conn.Close()
 	if err := <-done; errors.As(err, new(*pauseError)) {
 		return false, err
 	}
-	if err := c.confirm(ctx, r.f); err != nil {
+	if err := c.confirm(ctx, r.feed); err != nil {
 		return false, err
 	}
-	if err := c.applyNow(ctx, arriveLimit, r.voidedAt); err != nil {
+	if err := c.applyNow(ctx, cutoverTimeout, r.voidedAt); err != nil {
 		return false, err
 	}
 	if stopped && !st.Force {
-		if a, err := src.about(ctx); err != nil || !a.readOnly {
+		if a, err := src.info(ctx); err != nil || !a.readOnly {
 			return false, errors.Join(err, errors.New("the source did not stay read-only"))
 		}
 	}
 	return stopped, nil
 }
 
-// cutOff reports whether an error means that the source did not answer.
-func cutOff(err error) bool {
+// isUnreachable reports whether an error means that the source did not answer.
+func isUnreachable(err error) bool {
 	return !errcode.FromServer(err) && !errors.As(err, new(*api.Error)) && !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, errNotChosen)
 }
 
-// lastTransaction makes the source read-only, and returns when the log has its last transaction.
-func (c *cutover) lastTransaction(ctx context.Context, st State, r *reading, src *source) (stopped bool, err error) {
+// awaitLastTransaction makes the source read-only, and returns when the log has its last transaction.
+func (c *cutover) awaitLastTransaction(ctx context.Context, st State, r *stream, src *source) (stopped bool, err error) {
 	ctx, lost := context.WithCancelCause(ctx)
 	defer lost(nil)
 	defer context.AfterFunc(r.ended, func() { lost(context.Cause(r.ended)) })()
@@ -135,10 +135,10 @@ func (c *cutover) lastTransaction(ctx context.Context, st State, r *reading, src
 	}
 	if st.Force && (st.ReadOnly || err != nil) { // the operator has stopped the applications
 		begun := time.Now()
-		err := await(ctx, idleLimit, func() bool { return r.idleSince(begun) })
-		_ = c.progress.ask(ctx, src) // what it has now is missing here if it still writes
-		a, asked := src.about(ctx)
-		return asked == nil && a.readOnly, notArrived(err)
+		err := await(ctx, idleTimeout, func() bool { return r.idleSince(begun) })
+		_ = c.progress.pollSource(ctx, src) // record its GTID set, to report what is missing if it still accepts writes
+		a, queryErr := src.info(ctx)
+		return queryErr == nil && a.readOnly, wrapWaitError(err)
 	}
 	if err != nil {
 		return false, err
@@ -147,10 +147,10 @@ func (c *cutover) lastTransaction(ctx context.Context, st State, r *reading, src
 	if err != nil {
 		return false, err
 	}
-	return true, notArrived(await(ctx, arriveLimit, func() bool { return c.has(st, last, r) || c.voidedAt() != r.voidedAt }))
+	return true, wrapWaitError(await(ctx, cutoverTimeout, func() bool { return c.logContains(st, last, r) || c.voidedAt() != r.voidedAt }))
 }
 
-func notArrived(err error) error {
+func wrapWaitError(err error) error {
 	if err == nil {
 		return nil
 	}
@@ -159,7 +159,7 @@ func notArrived(err error) error {
 
 // release makes the source writable after a cut-over that did not take place, and records that.
 func (c *cutover) release(ctx context.Context, st State) error {
-	if err := c.account.with(st, func(src *source) error { return src.release(ctx, st) }); err != nil {
+	if err := c.account.withSource(st, func(src *source) error { return src.release(ctx, st) }); err != nil {
 		return err
 	}
 	return c.update(ctx, func(st *State) bool {
@@ -169,11 +169,11 @@ func (c *cutover) release(ctx context.Context, st State) error {
 	})
 }
 
-// has reports whether the log holds everything before a position of the source.
-func (n *node) has(st State, last end, r *reading) bool {
+// logContains reports whether the log holds everything before a position of the source.
+func (n *node) logContains(st State, last binlogEnd, r *stream) bool {
 	if st.byPosition() {
 		file, pos := r.reached()
-		return !place{file: last.file, position: last.position}.behind(place{file: file, position: pos}) && r.f.empty()
+		return !binlogPos{file: last.file, position: last.position}.after(binlogPos{file: file, position: pos}) && r.feed.empty()
 	}
 	have, err := gtid.ParseSet(st.GTIDs)
 	if err != nil {
@@ -187,7 +187,7 @@ func (n *node) has(st State, last end, r *reading) bool {
 func await(ctx context.Context, limit time.Duration, met func() bool) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	tick := time.NewTicker(pollEvery)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for !met() {
 		select {
@@ -202,7 +202,7 @@ func await(ctx context.Context, limit time.Duration, met func() bool) error {
 // maxSetText limits the GTID sets in Ended: a longer one must not prevent the cut-over.
 const maxSetText = 24 << 10
 
-func fits(set string) string {
+func truncateSet(set string) string {
 	if len(set) > maxSetText {
 		return set[:strings.LastIndexByte(set[:maxSetText], ',')+1] + "..."
 	}
@@ -219,9 +219,9 @@ func (c *cutover) conclude(ctx context.Context, st State, complete bool, h hando
 		all.Union(before)
 		have.Union(before)
 	}
-	e := Ended{Source: st.Addr(), At: st.Since, GTIDs: fits(all.String()), Notices: append(h.notices, st.Notices...)}
+	e := Ended{Source: st.Addr(), At: st.Since, GTIDs: truncateSet(all.String()), Notices: append(h.notices, st.Notices...)}
 	if !complete {
-		e.Lost = fits(c.lost(st, have))
+		e.Lost = truncateSet(c.lost(st, have))
 	}
 	if b := c.o.Journal.Binlog(); len(b.Files) > 0 {
 		last := b.Files[len(b.Files)-1]
@@ -229,12 +229,12 @@ func (c *cutover) conclude(ctx context.Context, st State, complete bool, h hando
 	}
 	_, err := c.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		if is, ok := Followed(now); !ok || !is.Finishing {
-			return entry.Change{}, errMoved
+			return entry.Change{}, errStateChanged
 		}
-		change, err := changeOf(self, map[string]any{endedKey: e}, importKeys(now)...)
+		change, err := changeOf(systemAuthor, map[string]any{endedKey: e}, importKeys(now)...)
 		if err == nil {
 			h.apply(now, &change)
-			err = noteCutover(c, st, now, &change)
+			err = recordCutover(c, st, now, &change)
 		}
 		return change, err
 	})
@@ -244,7 +244,8 @@ func (c *cutover) conclude(ctx context.Context, st State, complete bool, h hando
 	return err
 }
 
-// lost describes what the source had, as far as any member knows, and the cluster has not.
+// lost describes the transactions that the cluster lacks and that, as far as any member knows, the
+// source had.
 func (c *cutover) lost(st State, have *gtid.Set) string {
 	s, _ := c.o.Journal.Settings()
 	if st.byPosition() {
@@ -255,7 +256,7 @@ func (c *cutover) lost(st State, have *gtid.Set) string {
 	known.Union(c.progress.known)
 	c.progress.mu.Unlock()
 	texts := []string{}
-	for _, s := range c.heard() {
+	for _, s := range c.announcements() {
 		texts = append(texts, s.SourceGTIDs)
 	}
 	if p := paused(s); p != nil {
@@ -276,8 +277,8 @@ func (c *cutover) lost(st State, have *gtid.Set) string {
 	return known.String()
 }
 
-// refuse ends a cut-over that has failed. Replication continues, and the source is released.
-func (c *cutover) refuse(ctx context.Context, why error) {
+// fail ends a cut-over that has failed. Replication continues, and the source is released.
+func (c *cutover) fail(ctx context.Context, why error) {
 	c.o.Logger.Warn("cut-over failed", telemetry.KeyReason, why)
 	err := c.update(ctx, func(st *State) bool {
 		was := st.Finishing
@@ -292,43 +293,44 @@ func (c *cutover) refuse(ctx context.Context, why error) {
 
 // checkDeadline ends a cut-over that has been blocked for too long.
 func (c *cutover) checkDeadline(ctx context.Context, st State, why error) {
-	if st.Finishing && time.Since(st.Since) > arriveLimit {
-		c.refuse(ctx, why)
+	if st.Finishing && time.Since(st.Since) > cutoverTimeout {
+		c.fail(ctx, why)
 	}
 }
 
-// finishWithout continues a cut-over while the source is unreachable.
-func (c *cutover) finishWithout(ctx context.Context, st State, epoch uint64, why error) {
+// finishWithoutSource continues a cut-over while the source is unreachable.
+func (c *cutover) finishWithoutSource(ctx context.Context, st State, epoch uint64, why error) {
 	if !st.Force {
 		c.checkDeadline(ctx, st, hint.Add(fmt.Errorf("the source is unreachable: %w", why), "if it is lost, use 'phxsql import finish --force'"))
 		return
 	}
-	if !st.ReadOnly && time.Since(st.Since) < arriveLimit {
+	if !st.ReadOnly && time.Since(st.Since) < cutoverTimeout {
 		return // it was reachable when the cut-over began, so this may be a short partition
 	}
 	voidedAt := c.voidedAt()
 	err := c.o.Journal.Confirm(ctx, epoch, c.o.Journal.Through())
 	if err == nil {
-		err = c.applyNow(ctx, arriveLimit, voidedAt)
+		err = c.applyNow(ctx, cutoverTimeout, voidedAt)
 	}
 	if err == nil {
 		err = c.conclude(ctx, st, false, c.mirror.withoutSource(ctx))
 	}
-	if err != nil && !errors.Is(err, errMoved) && ctx.Err() == nil {
-		c.refuse(ctx, err)
+	if err != nil && !errors.Is(err, errStateChanged) && ctx.Err() == nil {
+		c.fail(ctx, err)
 	}
 }
 
-// finishPaused decides a cut-over at a transaction that cannot be applied. Only a forced one without
-// the source goes on: otherwise the operator can still decide about that transaction and lose nothing.
+// finishPaused handles a cut-over while the import is paused at a transaction that cannot be
+// applied. Only a forced cut-over with an unreachable source proceeds, because otherwise the
+// operator can still resolve that transaction without losing data.
 func (c *cutover) finishPaused(ctx context.Context, st State, epoch uint64, p *api.FollowPause) {
 	if st.Force {
-		if err := c.account.reach(ctx, st); err != nil {
-			c.finishWithout(ctx, st, epoch, err)
+		if err := c.account.ping(ctx, st); err != nil {
+			c.finishWithoutSource(ctx, st, epoch, err)
 			return
 		}
 	}
-	c.refuse(ctx, errPaused(p))
+	c.fail(ctx, errPaused(p))
 }
 
 func errPaused(p *api.FollowPause) error {

@@ -15,30 +15,31 @@ import (
 )
 
 const (
-	// masterLimit is how long a master may take to serve after the import has ended.
-	masterLimit = 2 * time.Minute
+	// masterTimeout is how long to wait for a master after the import has ended.
+	masterTimeout = 2 * time.Minute
 	// maxUnapplied and maxLag limit the backlog at the start of a cut-over, because it is applied
-	// while nobody can write.
+	// while writes are blocked.
 	maxUnapplied = 5000
 	maxLag       = 10 * time.Second
-	// readyLimit bounds each wait of the checks before a cut-over, while the source is still writable.
-	readyLimit = 10 * time.Second
-	// fewRows are compared in about a second. For repeatedWithin, see cutover.compared.
+	// readyTimeout bounds each wait of the checks before a cut-over, while the source is still writable.
+	readyTimeout = 10 * time.Second
+	// fewRows is the number of rows that can be compared in about a second. For repeatedWithin, see
+	// cutover.requireComparison.
 	fewRows        = 100_000
 	repeatedWithin = 15 * time.Second
 )
 
 // FinishFollow performs the cut-over.
 func (f *Follower) FinishFollow(ctx context.Context, req api.FollowFinish) (api.FollowResult, error) {
-	if err := f.askLeader(ctx, callFinish, req); err != nil {
+	if err := f.callLeader(ctx, callFinish, req); err != nil {
 		return api.FollowResult{}, err
 	}
-	st, goesOn, err := f.awaitState(ctx, func(st State) bool { return !st.Finishing })
+	st, active, err := f.awaitState(ctx, func(st State) bool { return !st.Finishing })
 	if err != nil {
 		return api.FollowResult{}, err
 	}
-	if goesOn {
-		_ = await(ctx, readyLimit, func() bool { st, _ := f.state(); return !st.Release }) // the status reports a failure
+	if active {
+		_ = await(ctx, readyTimeout, func() bool { st, _ := f.state(); return !st.Release }) // the status reports a failure
 		return api.FollowResult{}, api.Refused("not_taken_over", st.Refused, st.Hint)
 	}
 	if err := f.awaitMaster(ctx); err != nil {
@@ -46,28 +47,28 @@ func (f *Follower) FinishFollow(ctx context.Context, req api.FollowFinish) (api.
 	}
 	res := f.ended()
 	if res == nil || res.At.Before(st.Since) {
-		return api.FollowResult{}, errFollowsNobody
+		return api.FollowResult{}, errNotReplicating
 	}
 	res.Pause = api.Seconds(time.Since(res.At))
 	f.mirror.awaitEvents(ctx)
 	return *res, nil
 }
 
-// onFinish records in the log that the cut-over has begun. Whichever member leads performs it.
+// onFinish records in the log that the cut-over has begun. The current leader then performs it.
 func (c *cutover) onFinish(ctx context.Context, _ paxos.NodeID, req api.FollowFinish) (paxos.Instance, error) {
 	st, ok := c.state()
 	switch {
 	case !ok:
-		return 0, errFollowsNobody
+		return 0, errNotReplicating
 	case st.Finishing && (st.Force || !req.Force): // the command was repeated
 		return st.at, nil
 	}
 	var notices []api.Problem
 	if !req.Force {
-		if err := c.ready(ctx, st, req.Accept); err != nil {
+		if err := c.checkReady(ctx, st, req.Accept); err != nil {
 			return 0, err
 		}
-		if err := c.mirror.readyToLogIn(ctx, st, req.Accept); err != nil {
+		if err := c.mirror.checkAccounts(ctx, st, req.Accept); err != nil {
 			return 0, err
 		}
 		notices = c.compareDefinitions(ctx, st)
@@ -77,31 +78,31 @@ func (c *cutover) onFinish(ctx context.Context, _ paxos.NodeID, req api.FollowFi
 		return 0, api.Refused("not_taken_over", err.Error(), api.HintOf(err))
 	}
 	return c.change(ctx, func(now *journal.Settings) (entry.Change, error) {
-		is, ok := Followed(now)
-		if !ok || is.Aborting {
-			return entry.Change{}, errFollowsNobody
+		cur, ok := Followed(now)
+		if !ok || cur.Aborting {
+			return entry.Change{}, errNotReplicating
 		}
-		if fenced := is.Release || is.Finishing && !is.ReadOnly; !fenced { // else it is read-only by the cluster's doing
-			is.ReadOnly, is.HadReadOnly = readOnly || err != nil, hadReadOnly
+		if fenced := cur.Release || cur.Finishing && !cur.ReadOnly; !fenced { // otherwise the cluster itself has made the source read-only
+			cur.ReadOnly, cur.HadReadOnly = readOnly || err != nil, hadReadOnly
 		}
-		is.Finishing, is.Force, is.Accept, is.Since = true, req.Force, req.Accept, time.Now().UTC()
-		is.Release, is.Refused, is.Hint, is.Notices = false, "", "", notices
-		return changeOf(req.By, map[string]any{Key: is})
+		cur.Finishing, cur.Force, cur.Accept, cur.Since = true, req.Force, req.Accept, time.Now().UTC()
+		cur.Release, cur.Refused, cur.Hint, cur.Notices = false, "", "", notices
+		return changeOf(req.By, map[string]any{Key: cur})
 	})
 }
 
-// fencing finds out how writes on the source will stop. ReadOnly means that the operator has stopped
-// them: with super_read_only, or with read_only where nobody has the privilege to bypass that, as on
-// a hosted service.
+// fencing determines how writes on the source will be stopped. If readOnly is true, the operator
+// has already stopped them: with super_read_only, or with read_only if no account has the privilege
+// to bypass it, as on a hosted service.
 func (c *cutover) fencing(ctx context.Context, st State, force bool) (readOnly, hadReadOnly bool, err error) {
-	err = c.account.with(st, func(src *source) error {
+	err = c.account.withSource(st, func(src *source) error {
 		if replica, err := src.replicates(ctx); err != nil && !force {
 			return err
 		} else if replica && !force {
 			return hint.Add(errors.New("the source is a replica and still applies transactions, which the cluster would lose"),
 				"stop writes on its own source, let it catch up, and stop its replication; of a PhxSQL cluster, name the read-write ports")
 		}
-		a, err := src.about(ctx)
+		a, err := src.info(ctx)
 		if readOnly, hadReadOnly = a.superRO, a.readOnly; err != nil || readOnly {
 			return err
 		}
@@ -117,11 +118,11 @@ func (c *cutover) fencing(ctx context.Context, st State, force bool) (readOnly, 
 	return readOnly, hadReadOnly, err
 }
 
-// ready refuses a cut-over that would fail or keep clients waiting. It leaves the source writable.
-func (c *cutover) ready(ctx context.Context, st State, accept []string) error {
-	err := await(ctx, readyLimit, func() bool { now := c.status(); return now == nil || now.Connected || c.paused() != nil })
+// checkReady refuses a cut-over that would fail or keep clients waiting. It leaves the source writable.
+func (c *cutover) checkReady(ctx context.Context, st State, accept []string) error {
+	err := await(ctx, readyTimeout, func() bool { now := c.status(); return now == nil || now.Connected || c.paused() != nil })
 	if err == nil && c.o.Behind() <= maxUnapplied {
-		err = c.awaitApplied(ctx, readyLimit, c.voidedAt())
+		err = c.awaitApplied(ctx, readyTimeout, c.voidedAt())
 	}
 	switch now, p := c.status(), c.paused(); {
 	case p != nil:
@@ -136,31 +137,31 @@ func (c *cutover) ready(ctx context.Context, st State, accept []string) error {
 		return err
 	}
 	if c.comparesRows(accept) {
-		if err := c.compared(ctx, st); err != nil {
+		if err := c.requireComparison(ctx, st); err != nil {
 			return err
 		}
 	}
 	if p := c.paused(); p != nil {
 		return errPaused(p)
 	}
-	return c.sameRows(ctx, st)
+	return c.checkRowsMatch(ctx, st)
 }
 
-// compared requires a complete comparison that started after the last table DDL, or after the request
-// if that costs little. A request that is repeated soon keeps its demand, so that continual DDL cannot
-// postpone the cut-over forever.
-func (c *cutover) compared(ctx context.Context, st State) error {
-	is := c.comparison.compared(st)
+// requireComparison requires a complete comparison that started after the last table DDL, or after
+// this request if there are few rows. A request that is repeated within repeatedWithin keeps the
+// earlier start time, so that continual DDL cannot postpone the cut-over forever.
+func (c *cutover) requireComparison(ctx context.Context, st State) error {
+	status := c.comparison.compared(st)
 	c.mu.Lock()
 	if time.Since(c.requested) > repeatedWithin {
-		if c.demanded = c.altered.last(); is != nil && !is.Done.IsZero() && is.About < fewRows {
+		if c.demanded = c.altered.last(); status != nil && !status.Done.IsZero() && status.About < fewRows {
 			c.demanded = time.Now()
 		}
 	}
 	since := c.demanded
 	c.mu.Unlock()
 	c.comparison.demand(since)
-	err := await(ctx, readyLimit, func() bool { return c.comparison.coveredFrom(st).After(since) || c.paused() != nil })
+	err := await(ctx, readyTimeout, func() bool { return c.comparison.coveredFrom(st).After(since) || c.paused() != nil })
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.requested = (time.Time{}); err == nil {

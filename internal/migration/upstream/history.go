@@ -8,10 +8,11 @@ import (
 )
 
 // A voided transaction has used up its GTID in the cluster's log. When it is read from the source
-// again, it gets an alias: the same number under a UUID derived from its own. If that is voided too,
-// the alias has an alias. So the log alone tells which of the source's transactions are in effect.
+// again, it gets an alias: the same transaction number under a UUID derived from the original one.
+// If the alias is voided too, it gets an alias in turn. The log alone therefore determines which of
+// the source's transactions are in effect.
 
-// aliasOf returns the source under which the transactions of another are repeated.
+// aliasOf returns the GTID source under which voided transactions of s are repeated.
 func aliasOf(s gtid.Source) gtid.Source {
 	sum := sha256.Sum256([]byte("phxsql alias " + s.UUID.String() + ":" + s.Tag))
 	return gtid.Source{UUID: gtid.UUID(sum[:16])}
@@ -19,7 +20,7 @@ func aliasOf(s gtid.Source) gtid.Source {
 
 func alias(g gtid.GTID) gtid.GTID { return gtid.GTID{Source: aliasOf(g.Source), GNO: g.GNO} }
 
-// history is what the cluster's log holds at one time.
+// history holds the executed and voided GTID sets of the cluster's log at one point in time.
 type history struct{ executed, voided *gtid.Set }
 
 func historyOf(j *journal.Journal) history {
@@ -48,7 +49,8 @@ func (h history) pending(s gtid.Source) *gtid.Set {
 	return set
 }
 
-// renamed returns the transactions of one source in a set, under the name of another source.
+// renamed returns the transactions of the GTID source from in a set, with that source replaced by
+// to.
 func renamed(set *gtid.Set, from, to gtid.Source) *gtid.Set {
 	out := &gtid.Set{}
 	for s, intervals := range set.Sources() {

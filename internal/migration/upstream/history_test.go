@@ -18,8 +18,9 @@ func set(t testing.TB, text string) *gtid.Set {
 	return s
 }
 
-// Whatever suffixes of the log are voided, reading the source again from its beginning puts each of
-// its transactions into effect exactly once and in order. The model is the list of those in effect.
+// Regardless of which suffixes of the log are voided, reading the source again from its beginning
+// puts each of its transactions into effect exactly once and in order. The model is the list of
+// transactions in effect.
 func TestVoidedTransactionsAreRepeatedOnce(t *testing.T) {
 	random := rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))
 	origins := []gtid.Source{{UUID: gtid.UUID{1}}, {UUID: gtid.UUID{1}, Tag: "a"}, {UUID: gtid.UUID{2}}}

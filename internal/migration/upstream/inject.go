@@ -19,7 +19,7 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// Statement is a statement of the import itself, which all members apply.
+// Statement is a statement that the import itself issues, and that all members apply.
 type Statement struct {
 	Schema, Text string
 	SQLMode      uint64
@@ -36,9 +36,9 @@ type injector struct {
 
 var errVoidedWithOther = errors.New("the statement was voided together with an earlier transaction")
 
-// execute puts each statement into the log as a transaction of its own, and returns when this node's
-// server has applied it. This node must lead. If the servers refuse a statement, it is voided and the
-// error is a *mysql.MySQLError. After any other error its outcome is unknown.
+// execute puts each statement into the log as a separate transaction, and returns when this node's
+// server has applied it. This node must be the leader. If the servers reject a statement, it is
+// voided and the error is a *mysql.MySQLError. After any other error, its outcome is unknown.
 func (a *applier) execute(ctx context.Context, statements ...Statement) error {
 	a.injector.mu.Lock()
 	defer a.injector.mu.Unlock()
@@ -61,7 +61,7 @@ func (a *applier) inject(ctx context.Context, s Statement) (gtid.GTID, error) {
 	epoch, leads := a.o.Leads()
 	switch {
 	case err != nil || !leads || st.Aborting || a.failure.persists():
-		return gtid.GTID{}, errMoved
+		return gtid.GTID{}, errStateChanged
 	case len(s.Schema) > math.MaxUint8 || len(s.TimeZone) > math.MaxUint8:
 		return gtid.GTID{}, errors.New("the name of the database or time zone is too long")
 	case len(journal.Voided(a.o.Journal).String()) > maxVoidedText/2:
@@ -81,7 +81,7 @@ func (a *applier) inject(ctx context.Context, s Statement) (gtid.GTID, error) {
 	defer fail(nil)
 	to := a.writer.newFeed(epoch, a.o.Self, fail)
 	head := gtidEvent(binlog.Transaction{GTID: g, Statements: true}, replicaID, now, uint64(len(event)))
-	if err := to.add(g, append(head, event...), strings.NewReader(""), 0, place{}); err != nil {
+	if err := to.add(g, append(head, event...), strings.NewReader(""), 0, binlogPos{}); err != nil {
 		return g, err
 	}
 	return g, a.confirm(ctx, to)
@@ -91,7 +91,7 @@ func (a *applier) inject(ctx context.Context, s Statement) (gtid.GTID, error) {
 func (a *applier) outcome(ctx context.Context, g gtid.GTID) error {
 	for {
 		have, err := a.o.Server.Executed(ctx)
-		if journal.Voided(a.o.Journal).Contains(g) { // read second: a server also executes what is voided
+		if journal.Voided(a.o.Journal).Contains(g) { // checked after have, because a server's executed set also includes voided transactions
 			var r refusal
 			if s, _ := a.o.Journal.Settings(); !decode(s, refusalKey, &r) || r.GTID != g.String() {
 				return errVoidedWithOther
@@ -101,7 +101,7 @@ func (a *applier) outcome(ctx context.Context, g gtid.GTID) error {
 		if err != nil || have.Contains(g) {
 			return err
 		}
-		if err := retry.Sleep(ctx, pollEvery); err != nil && !journal.Voided(a.o.Journal).Contains(g) {
+		if err := retry.Sleep(ctx, pollInterval); err != nil && !journal.Voided(a.o.Journal).Contains(g) {
 			return fmt.Errorf("wait for the statement to be applied: %w", err)
 		}
 	}

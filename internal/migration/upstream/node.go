@@ -24,8 +24,9 @@ func (n *node) state() (State, bool) {
 	return Followed(s)
 }
 
-// askLeader has the leader change the log, and returns when this node knows of it.
-func (n *node) askLeader(ctx context.Context, call string, req any) error {
+// callLeader asks the leader to change the settings, and returns when the change has reached this
+// node's journal.
+func (n *node) callLeader(ctx context.Context, call string, req any) error {
 	var at paxos.Instance
 	if err := n.o.Peers.CallLeader(ctx, call, req, &at); err != nil {
 		return err
@@ -33,7 +34,7 @@ func (n *node) askLeader(ctx context.Context, call string, req any) error {
 	return n.o.Journal.WaitThrough(ctx, at)
 }
 
-// change changes the settings, and returns where that stands.
+// change changes the replicated settings, and returns the log position of the change.
 func (n *node) change(ctx context.Context, change func(now *journal.Settings) (entry.Change, error)) (paxos.Instance, error) {
 	s, err := n.o.Change(ctx, change)
 	if err != nil {
@@ -54,7 +55,7 @@ func (n *node) ended() *api.FollowResult {
 
 // awaitState waits until the import has ended, or its state meets a condition. It returns the last
 // state that it saw.
-func (n *node) awaitState(ctx context.Context, met func(State) bool) (last State, goesOn bool, err error) {
+func (n *node) awaitState(ctx context.Context, met func(State) bool) (last State, active bool, err error) {
 	for {
 		s, changed := n.o.Journal.Settings()
 		st, ok := Followed(s)
@@ -72,21 +73,21 @@ func (n *node) awaitState(ctx context.Context, met func(State) bool) (last State
 	}
 }
 
-// awaitMaster waits until a member takes writes.
+// awaitMaster waits until a member is the master.
 func (n *node) awaitMaster(ctx context.Context) error {
-	for until := time.Now().Add(masterLimit); n.o.Peers.Master() == 0; {
+	for until := time.Now().Add(masterTimeout); n.o.Peers.Master() == 0; {
 		if time.Now().After(until) {
 			return api.Unavailable("no_master", "the import has ended, but no member is the master yet", "see the problems in 'phxsql status'")
 		}
-		if err := retry.Sleep(ctx, lookEvery/2); err != nil {
+		if err := retry.Sleep(ctx, checkInterval/2); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// heard returns what the other members have last announced about the import.
-func (n *node) heard() []*api.FollowStatus {
+// announcements returns the import status that each of the other members last announced.
+func (n *node) announcements() []*api.FollowStatus {
 	var list []*api.FollowStatus
 	for _, a := range n.o.Peers.All(math.MaxInt64) {
 		if a.Member.Follow != nil {
@@ -103,27 +104,27 @@ func (n *node) canServe() error {
 	return nil
 }
 
-// voidedAt returns where transactions were voided last.
+// voidedAt returns the log position at which transactions were last voided.
 func (n *node) voidedAt() paxos.Instance {
 	s, _ := n.o.Journal.Settings()
 	return s.Values[journal.VoidKey].Instance
 }
 
-// awaitApplied returns when this node's server has applied the whole log. It returns errMoved if
-// transactions are voided after the given setting.
+// awaitApplied waits until this node's server has applied the whole log. It returns errStateChanged
+// if transactions are voided after the log position voidedAt.
 func (n *node) awaitApplied(ctx context.Context, limit time.Duration, voidedAt paxos.Instance) error {
 	all := n.o.Journal.Executed()
-	var asked error
+	var queryErr error
 	err := await(ctx, limit, func() bool {
 		var have *gtid.Set
-		have, asked = n.o.Server.Executed(ctx)
-		return asked == nil && have.ContainsSet(all) || n.voidedAt() != voidedAt
+		have, queryErr = n.o.Server.Executed(ctx)
+		return queryErr == nil && have.ContainsSet(all) || n.voidedAt() != voidedAt
 	})
 	if n.voidedAt() != voidedAt {
-		return errMoved
+		return errStateChanged
 	}
 	if err != nil {
-		return errors.Join(errNotApplied, asked, err)
+		return errors.Join(errNotApplied, queryErr, err)
 	}
 	return nil
 }
@@ -133,15 +134,15 @@ func (n *node) confirm(ctx context.Context, to *feed) error {
 	if err := to.flush(); err != nil {
 		return err
 	}
-	if err := errors.Join(to.settled(ctx), context.Cause(ctx)); err != nil {
+	if err := errors.Join(to.awaitDrained(ctx), context.Cause(ctx)); err != nil {
 		return err
 	}
 	_, _, at := to.progress()
 	return n.o.Journal.Confirm(ctx, to.epoch, at)
 }
 
-// applyNow is awaitApplied while clients wait for a master. As before a promotion, sessions on the
-// read-only port are ended if they block the applier.
+// applyNow is like awaitApplied, for use while clients are waiting for a master. As before a
+// promotion, it closes sessions on the read-only port that block the applier.
 func (n *node) applyNow(ctx context.Context, limit time.Duration, voidedAt paxos.Instance) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var expediting sync.WaitGroup

@@ -23,10 +23,10 @@ const (
 	errNotAView     = 1347
 )
 
-// foreignKeysLimit bounds the wait for this node's server to apply the preceding transactions.
-const foreignKeysLimit = 10 * time.Minute
+// foreignKeysTimeout bounds the wait for this node's server to apply the preceding transactions.
+const foreignKeysTimeout = 10 * time.Minute
 
-// foreignKeys are those of a server, at one position of the log.
+// foreignKeys holds the foreign keys of a server at one log position.
 type foreignKeys struct {
 	children map[table.Name][]table.Name // by referenced table
 	fold     bool                        // names are stored in lowercase
@@ -39,13 +39,14 @@ func (f foreignKeys) name(schema, name string) table.Name {
 	return table.Name{Schema: schema, Name: name}
 }
 
-// foreignKeysAfter returns the foreign keys after the transactions that a reading has fed to the log.
-func (n *node) foreignKeysAfter(ctx context.Context, r *reading) (foreignKeys, error) {
+// foreignKeysAfter returns the foreign keys as of after the transactions that a stream has added to
+// the log.
+func (n *node) foreignKeysAfter(ctx context.Context, r *stream) (foreignKeys, error) {
 	keys := foreignKeys{children: map[table.Name][]table.Name{}}
-	if err := n.confirm(ctx, r.f); err != nil {
+	if err := n.confirm(ctx, r.feed); err != nil {
 		return keys, err
 	}
-	if err := n.awaitApplied(ctx, foreignKeysLimit, r.voidedAt); err != nil {
+	if err := n.awaitApplied(ctx, foreignKeysTimeout, r.voidedAt); err != nil {
 		return keys, err
 	}
 	own, end, err := n.o.Server.Session(ctx)
@@ -71,7 +72,7 @@ func (n *node) foreignKeysAfter(ctx context.Context, r *reading) (foreignKeys, e
 // and pauses the import. Other statements are returned unchanged.
 func (r *eventReader) effectOfDrop(q query) (effect query, changes bool, err error) {
 	t := r.txn
-	undecided := t.as.GNO != 0 && !t.skip && t.replacement == ""
+	undecided := t.logGTID.GNO != 0 && !t.skip && t.replacement == ""
 	// With a filter, the cluster may lack the referencing table.
 	if queryevent.ErrorCode(q.event) != errReferenced || !q.s.Match(0, "drop", "table") || !undecided || !r.filter.Empty() {
 		return q, true, nil

@@ -23,7 +23,7 @@ const problemPaused = "import_paused"
 
 const pausedHint = "'phxsql import status' shows the transaction; continue with 'phxsql import retry', 'phxsql import replace' or 'phxsql import skip'"
 
-// pauseError ends a reading at a transaction that members cannot apply.
+// pauseError ends a stream at a transaction that members cannot apply.
 type pauseError struct{ api.FollowPause }
 
 func (e *pauseError) Error() string {
@@ -62,7 +62,7 @@ func pausedProblem(p *api.FollowPause) *api.Problem {
 func pauseAt(q query, reason string) *api.FollowPause {
 	p := &api.FollowPause{Reason: rowdata.Message(reason)}
 	if q.event != nil {
-		p.Statement, p.Schema, p.Replaceable = rowdata.Value(q.shown()), q.Schema, isDefinition(q.s)
+		p.Statement, p.Schema, p.Replaceable = rowdata.Value(q.display()), q.Schema, isDefinition(q.s)
 	}
 	return p
 }
@@ -71,21 +71,21 @@ func isDefinition(s sqltext.Tokens) bool {
 	return s.Is(0, "create", "alter", "drop", "rename", "truncate", "analyze", "optimize", "repair")
 }
 
-// The errors of a row event that meets other rows than it did on the source.
+// The errors of a row event that finds different rows than it did on the source.
 const errRowNotFound, errDuplicateKey = 1032, 1062
 
 // pauseAfter describes a transaction in the log that the servers have refused.
-func pauseAfter(first journal.Missing, original gtid.GTID, is failed) api.FollowPause {
-	p := pauseAt(firstStatement(first.Events), fmt.Sprintf("error %d: %s", is.errno, causeOf(is.message)))
-	p.GTID, p.RowsDiffer = original.String(), p.Statement == "" && (is.errno == errRowNotFound || is.errno == errDuplicateKey)
+func pauseAfter(first journal.Missing, original gtid.GTID, failure applyFailure) api.FollowPause {
+	p := pauseAt(firstStatement(first.Events), fmt.Sprintf("error %d: %s", failure.errno, causeOf(failure.message)))
+	p.GTID, p.RowsDiffer = original.String(), p.Statement == "" && (failure.errno == errRowNotFound || failure.errno == errDuplicateKey)
 	if h, err := binlog.ParseHeader(first.Events); err == nil && int(h.Size) <= len(first.Events) {
 		p.Committed, _ = binlog.CommitTime(first.Events[:h.Size])
 	}
 	return *p
 }
 
-// firstStatement returns the first statement among events that does not merely frame rows, or the
-// zero value.
+// firstStatement returns the first statement in events that is not transaction control, or the zero
+// value.
 func firstStatement(events []byte) query {
 	for {
 		h, err := binlog.ParseHeader(events)
@@ -118,15 +118,15 @@ func (n *node) pause(ctx context.Context, p api.FollowPause) error {
 }
 
 // ResumeFollow continues a paused import. It returns when the transaction at which it paused has been
-// applied, when the import has paused again, or after startLimit.
+// applied, when the import has paused again, or after startTimeout.
 func (f *Follower) ResumeFollow(ctx context.Context, req api.FollowResume) (api.FollowStatus, error) {
 	before := f.paused()
-	if err := f.askLeader(ctx, callResume, req); err != nil {
+	if err := f.callLeader(ctx, callResume, req); err != nil {
 		return api.FollowStatus{}, err
 	}
 	if before != nil {
 		g, _ := gtid.Parse(before.GTID) // the leader has accepted it
-		_ = await(ctx, startLimit, func() bool { return f.paused() != nil || f.hasApplied(ctx, g) })
+		_ = await(ctx, startTimeout, func() bool { return f.paused() != nil || f.hasApplied(ctx, g) })
 	}
 	return f.FollowStatus(ctx)
 }
@@ -151,7 +151,7 @@ func (f *Follower) onResume(ctx context.Context, _ paxos.NodeID, req api.FollowR
 	at, err := f.change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		st, ok := Followed(now)
 		if !ok {
-			return entry.Change{}, errFollowsNobody
+			return entry.Change{}, errNotReplicating
 		}
 		p = paused(now)
 		if err := f.checkResume(p, req); err != nil {

@@ -18,7 +18,8 @@ func (p protected) has(schema, name string) bool {
 	return found || ok && len(names) == 0
 }
 
-// protectedAtStart lists what the initial copy has not created. Without one, all data is the source's.
+// protectedAtStart lists the objects that the initial copy did not create. If there was no initial
+// copy, all data is considered to come from the source.
 func (n *node) protectedAtStart(ctx context.Context) (protected, error) {
 	own, end, err := n.o.Server.Session(ctx)
 	if err != nil {
@@ -32,7 +33,7 @@ func (n *node) protectedAtStart(ctx context.Context) (protected, error) {
 	return protected(p).shortened(), err
 }
 
-// shortened returns p in a size that a setting can hold, by protecting large databases as a whole.
+// shortened shrinks p to fit into a setting, by protecting the largest databases as a whole.
 func (p protected) shortened() protected {
 	const maxNames = 400
 	for {
@@ -49,7 +50,8 @@ func (p protected) shortened() protected {
 	}
 }
 
-// protect refuses the transaction if it changes a protected object, or drops a database with one.
+// protect rejects the transaction if it changes a protected object, or drops a database that
+// contains one.
 func (r *eventReader) protect(q query, schema, name string) {
 	if r.filter.IgnoreCase {
 		schema, name = strings.ToLower(schema), strings.ToLower(name)

@@ -11,45 +11,46 @@ import (
 )
 
 const (
-	// callReach asks a member whether it reaches the followed server: peers.Nothing -> reaches.
+	// callReach asks a member whether it can reach the source server: peers.Nothing ->
+	// reachResponse.
 	callReach = "follow_reach"
-	// yieldAfter is how long a leader does not reach the followed server until it looks for a member
-	// that does.
-	yieldAfter = 3 * time.Second
+	// transferAfter is how long the source must be unreachable before the leader looks for a member
+	// that can reach it.
+	transferAfter = 3 * time.Second
 )
 
-type reaches struct {
-	Node paxos.NodeID `json:"node,omitempty"` // 0: it does not
+type reachResponse struct {
+	Node paxos.NodeID `json:"node,omitempty"` // 0 if the member cannot reach the source
 }
 
-func (f *Follower) onReach(ctx context.Context, _ paxos.NodeID, _ peers.Nothing) (reaches, error) {
+func (f *Follower) onReach(ctx context.Context, _ paxos.NodeID, _ peers.Nothing) (reachResponse, error) {
 	st, ok := f.state()
 	if !ok {
-		return reaches{}, nil
+		return reachResponse{}, nil
 	}
-	if err := f.account.reach(ctx, st); err != nil {
-		return reaches{}, nil //nolint:nilerr // that is the answer
+	if err := f.account.ping(ctx, st); err != nil {
+		return reachResponse{}, nil //nolint:nilerr // an unreachable source is a valid response
 	}
-	return reaches{f.o.Self}, nil
+	return reachResponse{f.o.Self}, nil
 }
 
-// yield hands leadership to a member that reaches the followed server, if this node has not for some
-// time: only the leader reads there.
-func (f *Follower) yield(ctx context.Context) {
-	if f.away() < yieldAfter {
+// transferIfUnreachable transfers leadership to a member that can reach the source, if this node
+// has been unable to for transferAfter. Only the leader reads from the source.
+func (f *Follower) transferIfUnreachable(ctx context.Context) {
+	if f.unreachableFor() < transferAfter {
 		return
 	}
-	answers, _ := peers.AskOthers[reaches](ctx, f.o.Peers, callReach, peers.Nothing{})
-	var able []paxos.NodeID
+	answers, _ := peers.AskOthers[reachResponse](ctx, f.o.Peers, callReach, peers.Nothing{})
+	var candidates []paxos.NodeID
 	for _, a := range answers {
 		if a.Node != 0 {
-			able = append(able, a.Node)
+			candidates = append(candidates, a.Node)
 		}
 	}
-	if len(able) == 0 {
+	if len(candidates) == 0 {
 		return
 	}
-	to := able[rand.IntN(len(able))] // one that cannot lead is not asked for ever
+	to := candidates[rand.IntN(len(candidates))] // random, so that a member that cannot become the leader is not picked every time
 	f.o.Logger.Info("transferring leadership to a member that reaches the source", telemetry.KeyTo, uint64(to))
 	if err := f.o.Transfer(to); err != nil {
 		f.o.Logger.Warn("leadership transfer failed", telemetry.KeyTo, uint64(to), telemetry.KeyError, err)

@@ -19,7 +19,7 @@ const (
 // tableMaps are the tables of the statement whose row events are being read.
 type tableMaps struct {
 	events   []byte          // the table map events of replicated tables
-	written  bool            // they precede the next row event
+	written  bool            // the events have already been written for the next row event
 	excluded map[uint64]bool // by table ID
 }
 
@@ -27,7 +27,7 @@ func tableID(body []byte) uint64 { return binary.LittleEndian.Uint64(body) & (1<
 
 // tableMap processes a table map event: prefix, then schema and table, each as length u8, name, 0.
 func (r *eventReader) tableMap(h binlog.Header, head []byte) error {
-	event, err := r.whole(h, head)
+	event, err := r.readWhole(h, head)
 	if err != nil {
 		return err
 	}
@@ -68,7 +68,7 @@ func (r *eventReader) rows(h binlog.Header, head []byte) error {
 		t.maps = tableMaps{events: m.events[:0]}
 	}
 	if m.excluded[tableID(prefix)] {
-		return r.pass(io.Discard, h, append(head, prefix...), 0)
+		return r.copyEvent(io.Discard, h, append(head, prefix...), 0)
 	}
 	if t.changes = true; !m.written {
 		if _, err := t.body.Write(m.events); err != nil {
@@ -79,7 +79,7 @@ func (r *eventReader) rows(h binlog.Header, head []byte) error {
 	if len(m.excluded) > 0 {
 		flags = endsRowsFlag
 	}
-	return r.pass(&t.body, h, append(head, prefix...), flags)
+	return r.copyEvent(&t.body, h, append(head, prefix...), flags)
 }
 
 // payload processes the events of a compressed transaction like any others.

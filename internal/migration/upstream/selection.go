@@ -26,7 +26,7 @@ type selection struct {
 	filter filter.Filter
 	s      sqltext.Tokens
 	schema string                    // the default one
-	named  func(schema, name string) // is told of each selected object; without a name, of a database that is dropped
+	named  func(schema, name string) // called for each selected object, and with an empty name for a dropped database
 	utf8   func(string) string       // converts a name from the statement's character set
 }
 

@@ -19,8 +19,8 @@ const (
 	refusalKey  = "follow.refusal"  // refusal
 )
 
-// self is the author of the changes that no operator has asked for.
-const self = "phxsql"
+// systemAuthor is the author of settings changes that no operator requested.
+const systemAuthor = "phxsql"
 
 func encode(v any) (string, error) {
 	b, err := json.Marshal(v)
@@ -52,13 +52,13 @@ func changeOf(by string, set map[string]any, unset ...string) (c entry.Change, e
 	return c, nil
 }
 
-// store sets one setting while the import lasts.
+// store sets one setting. It fails if the import has ended.
 func (n *node) store(ctx context.Context, key string, v any) error {
 	_, err := n.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		if _, ok := Followed(now); !ok {
-			return entry.Change{}, errMoved
+			return entry.Change{}, errStateChanged
 		}
-		return changeOf(self, map[string]any{key: v})
+		return changeOf(systemAuthor, map[string]any{key: v})
 	})
 	return err
 }
@@ -70,7 +70,7 @@ func (n *node) update(ctx context.Context, edit func(*State) bool) error {
 		if !ok || !edit(&st) {
 			return entry.Change{}, nil
 		}
-		return changeOf(self, map[string]any{Key: st})
+		return changeOf(systemAuthor, map[string]any{Key: st})
 	})
 	return err
 }

@@ -21,26 +21,26 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// askLimit bounds one question; lockLimit is how long running transactions of the server may keep
-// it from becoming read-only.
+// queryTimeout limits one query. lockTimeout limits how long running transactions may delay making
+// the source read-only.
 const (
-	askLimit  = 5 * time.Second
-	lockLimit = 5 * time.Second
+	queryTimeout = 5 * time.Second
+	lockTimeout  = 5 * time.Second
 )
 
-// source asks the server by SQL, beside the dump.
+// source is an SQL connection to the source server, separate from the binary log dump.
 type source struct{ db *sql.DB }
 
-// config is for connections by which SQL is spoken.
-func (who login) config() (*mysql.Config, error) {
+// config returns the driver configuration for SQL connections.
+func (creds login) config() (*mysql.Config, error) {
 	c := mysql.NewConfig()
-	c.User, c.Passwd, c.Net, c.Addr = who.user, who.password, "tcp", who.addrs[0]
-	c.DialFunc = func(ctx context.Context, _, _ string) (net.Conn, error) { return who.connect(ctx) }
-	c.Timeout, c.ReadTimeout, c.TLSConfig = dialLimit, 2*lockLimit, "preferred"
-	c.Logger = quiet{} // the error is returned as well
-	if who.ca != "" {
+	c.User, c.Passwd, c.Net, c.Addr = creds.user, creds.password, "tcp", creds.addrs[0]
+	c.DialFunc = func(ctx context.Context, _, _ string) (net.Conn, error) { return creds.connect(ctx) }
+	c.Timeout, c.ReadTimeout, c.TLSConfig = dialTimeout, 2*lockTimeout, "preferred"
+	c.Logger = nopLogger{} // the driver also returns the errors that it logs
+	if creds.ca != "" {
 		var err error
-		if c.TLS, err = who.tls(); err != nil {
+		if c.TLS, err = creds.tls(); err != nil {
 			return nil, err
 		}
 		c.TLSConfig = ""
@@ -48,29 +48,29 @@ func (who login) config() (*mysql.Config, error) {
 	return c, nil
 }
 
-// openSource connects at the first question.
-func openSource(who login) (*source, error) {
-	c, err := who.config()
+// openSource returns a source that connects on its first query.
+func openSource(creds login) (*source, error) {
+	c, err := creds.config()
 	if err != nil {
 		return nil, err
 	}
 	connector, err := mysql.NewConnector(c)
 	if err != nil {
-		return nil, fmt.Errorf("connect to %s: %w", who.addrs[0], err)
+		return nil, fmt.Errorf("connect to %s: %w", creds.addrs[0], err)
 	}
 	db := sql.OpenDB(connector)
 	db.SetMaxOpenConns(1)
 	return &source{db}, nil
 }
 
-type quiet struct{}
+type nopLogger struct{}
 
-func (quiet) Print(...any) {}
+func (nopLogger) Print(...any) {}
 
 func (s *source) close() { _ = s.db.Close() }
 
-// about is what the server says of itself.
-type about struct {
+// sourceInfo holds the global variables of the source that matter for replication.
+type sourceInfo struct {
 	version, uuid     string
 	gtids             bool // it writes GTIDs
 	binlog            bool
@@ -79,10 +79,10 @@ type about struct {
 	lowerCase         int // lower_case_table_names
 }
 
-func (s *source) about(ctx context.Context) (about, error) {
-	ctx, cancel := context.WithTimeout(ctx, askLimit)
+func (s *source) info(ctx context.Context) (sourceInfo, error) {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	var a about
+	var a sourceInfo
 	var mode string
 	err := s.db.QueryRowContext(ctx, `SELECT @@GLOBAL.version, @@GLOBAL.server_uuid, @@GLOBAL.gtid_mode, @@GLOBAL.log_bin, @@GLOBAL.binlog_format,
 		@@GLOBAL.binlog_row_image, @@GLOBAL.read_only, @@GLOBAL.super_read_only, @@GLOBAL.lower_case_table_names`).
@@ -94,16 +94,16 @@ func (s *source) about(ctx context.Context) (about, error) {
 	return a, nil
 }
 
-// end is where a server's binary log ends.
-type end struct {
+// binlogEnd is the end position and executed GTID set of a server's binary log.
+type binlogEnd struct {
 	file     string
 	position uint64
 	executed *gtid.Set
 }
 
-// end asks where the binary log ends now.
-func (s *source) end(ctx context.Context) (end, error) {
-	ctx, cancel := context.WithTimeout(ctx, askLimit)
+// end queries the current end of the binary log.
+func (s *source) end(ctx context.Context) (binlogEnd, error) {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	e, err := s.status(ctx, "SHOW BINARY LOG STATUS")
 	if errcode.Is(err, errcode.Syntax) { // before 8.2
@@ -112,34 +112,34 @@ func (s *source) end(ctx context.Context) (end, error) {
 	return e, err
 }
 
-func (s *source) status(ctx context.Context, statement string) (end, error) {
+func (s *source) status(ctx context.Context, statement string) (binlogEnd, error) {
 	rows, err := s.db.QueryContext(ctx, statement)
 	if err != nil {
-		return end{}, fmt.Errorf("%s: %w", statement, err)
+		return binlogEnd{}, fmt.Errorf("%s: %w", statement, err)
 	}
-	defer rows.Close() //nolint:errcheck // rows.Err says it
+	defer rows.Close() //nolint:errcheck // reported by rows.Err
 	if !rows.Next() {
-		return end{}, errors.Join(fmt.Errorf("%s: binary logging is disabled on the source", statement), rows.Err())
+		return binlogEnd{}, errors.Join(fmt.Errorf("%s: binary logging is disabled on the source", statement), rows.Err())
 	}
 	var file, position, db, ignored, executed sql.NullString
 	if err := rows.Scan(&file, &position, &db, &ignored, &executed); err != nil {
-		return end{}, fmt.Errorf("%s: %w", statement, err)
+		return binlogEnd{}, fmt.Errorf("%s: %w", statement, err)
 	}
-	e := end{file: file.String}
+	e := binlogEnd{file: file.String}
 	if e.position, err = strconv.ParseUint(position.String, 10, 64); err != nil {
-		return end{}, fmt.Errorf("%s: position %q: %w", statement, position.String, err)
+		return binlogEnd{}, fmt.Errorf("%s: position %q: %w", statement, position.String, err)
 	}
 	e.executed, err = gtid.ParseSet(strings.Join(strings.Fields(executed.String), ""))
 	return e, err
 }
 
-// quiesce makes the server read-only for all. It returns when every transaction that it has
-// committed is in its binary log. It cannot be canceled: an abandoned statement could take effect
-// after release.
+// quiesce makes the source read-only for all accounts. When it returns, every committed transaction
+// is in the source's binary log. It cannot be canceled, because an abandoned statement could take
+// effect after release.
 func (s *source) quiesce(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*lockLimit)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*lockTimeout)
 	defer cancel()
-	for _, statement := range []string{fmt.Sprintf("SET SESSION lock_wait_timeout = %d", int(lockLimit.Seconds())), "SET GLOBAL super_read_only = ON"} {
+	for _, statement := range []string{fmt.Sprintf("SET SESSION lock_wait_timeout = %d", int(lockTimeout.Seconds())), "SET GLOBAL super_read_only = ON"} {
 		if _, err := s.db.ExecContext(ctx, statement); err != nil {
 			return readOnlyHint(err)
 		}
@@ -147,13 +147,14 @@ func (s *source) quiesce(ctx context.Context) error {
 	return nil
 }
 
-// stayReadOnly has quiesce outlive a restart of the server: an application that still knows its address
-// would write there, and nobody would read it. Releases before 8.0 cannot do that.
-func (s *source) stayReadOnly(ctx context.Context, st State) error {
+// persistReadOnly keeps the source read-only across restarts. Otherwise an application that still
+// uses its address could make writes that are never replicated. Releases before 8.0 do not support
+// this.
+func (s *source) persistReadOnly(ctx context.Context, st State) error {
 	if st.ReadOnly {
-		return nil // others have seen to it
+		return nil // the cluster did not make it read-only
 	}
-	ctx, cancel := context.WithTimeout(ctx, askLimit)
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	if _, err := s.db.ExecContext(ctx, "SET PERSIST super_read_only = ON"); err != nil {
 		return fmt.Errorf("keep the source read-only: %w", err)
@@ -164,7 +165,7 @@ func (s *source) stayReadOnly(ctx context.Context, st State) error {
 // replicates reports whether the server applies another server's transactions, which no read-only
 // setting prevents.
 func (s *source) replicates(ctx context.Context) (running bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, askLimit)
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	channels, err := table.Records[map[string]string](ctx, s.db, "SHOW REPLICA STATUS")
 	if errcode.Is(err, errcode.Syntax) { // before 8.0.22
@@ -178,10 +179,10 @@ func (s *source) replicates(ctx context.Context) (running bool, err error) {
 	}), nil
 }
 
-// checkIdle refuses while a write has been running for seconds: quiesce would wait for it, and all
-// other writers for quiesce.
+// checkIdle returns an error if a write has been running for several seconds. Quiesce would wait
+// for that write, and would block all other writers meanwhile.
 func (s *source) checkIdle(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, askLimit)
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	const long = "SELECT id, time, LEFT(info, 1000) FROM information_schema.processlist WHERE command IN ('Query', 'Execute') AND time >= 3 AND info IS NOT NULL"
 	return table.Inspect(ctx, s.db, long, nil, func(rows *sql.Rows) error {
@@ -198,7 +199,7 @@ func (s *source) checkIdle(ctx context.Context) error {
 
 // mayQuiesce checks, without changing anything, that the account may make the server read-only.
 func (s *source) mayQuiesce(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, askLimit)
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	_, err := s.db.ExecContext(ctx, "SET GLOBAL super_read_only = @@GLOBAL.super_read_only")
 	return err
@@ -206,7 +207,7 @@ func (s *source) mayQuiesce(ctx context.Context) error {
 
 // release undoes quiesce.
 func (s *source) release(ctx context.Context, st State) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), askLimit)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), queryTimeout)
 	defer cancel()
 	statement := "SET GLOBAL read_only = OFF" // this also turns off super_read_only
 	if st.HadReadOnly {
@@ -227,8 +228,8 @@ func readOnlyHint(err error) error {
 	return hint.Add(fmt.Errorf("make the source read-only: %w", err), next)
 }
 
-// fits refuses a server that cannot be followed.
-func (a about) fits(req *api.FollowStart) error {
+// validate rejects a server that the cluster cannot replicate from.
+func (a sourceInfo) validate(req *api.FollowStart) error {
 	refuse := func(reason, next string) error { return api.Refused("source_unfit", reason, next) }
 	switch {
 	case strings.Contains(strings.ToLower(a.version), "mariadb"):

@@ -7,15 +7,15 @@ import (
 	"os"
 )
 
-// maxMemory is how much of a transaction is kept in memory; a larger one waits on the disk until
-// all of it has come.
+// maxMemory is the size up to which a transaction is buffered in memory. A larger one is spooled to
+// disk until it is complete.
 const maxMemory = 16 << 20
 
-// spool keeps the events of one transaction. It is used again for the next one.
+// spool buffers the events of one transaction. It is reused for the next transaction.
 type spool struct {
-	dir  string // for large ones
+	dir  string // for the temporary file of a large transaction
 	mem  bytes.Buffer
-	file *os.File // without a name; nil while everything is in memory
+	file *os.File // already unlinked; nil while the transaction is in memory
 	size uint64
 }
 
@@ -27,24 +27,24 @@ func (s *spool) Write(b []byte) (int, error) {
 	if s.file == nil {
 		f, err := os.CreateTemp(s.dir, "followed-")
 		if err != nil {
-			return 0, fmt.Errorf("keep a large transaction: %w", err)
+			return 0, fmt.Errorf("spool a large transaction: %w", err)
 		}
 		s.file = f
 		if err := os.Remove(f.Name()); err != nil {
-			return 0, fmt.Errorf("keep a large transaction: %w", err)
+			return 0, fmt.Errorf("spool a large transaction: %w", err)
 		}
 		if _, err := s.mem.WriteTo(f); err != nil {
-			return 0, fmt.Errorf("keep a large transaction: %w", err)
+			return 0, fmt.Errorf("spool a large transaction: %w", err)
 		}
 	}
 	n, err := s.file.Write(b)
 	if err != nil {
-		return n, fmt.Errorf("keep a large transaction: %w", err)
+		return n, fmt.Errorf("spool a large transaction: %w", err)
 	}
 	return n, nil
 }
 
-// content gives everything from the beginning.
+// content returns a reader for all buffered events.
 func (s *spool) content() (io.Reader, error) {
 	if s.file == nil {
 		return bytes.NewReader(s.mem.Bytes()), nil

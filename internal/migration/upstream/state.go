@@ -14,20 +14,23 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// State is what the log says of the server that the cluster follows.
+// State is the replicated setting that describes the source server and the state of the import.
 type State struct {
 	Host     string `json:"host"`
 	Port     int    `json:"port"`
 	User     string `json:"user"`
-	Password []byte `json:"password"`     // sealed with the cluster's secret
-	CA       string `json:"ca,omitempty"` // has signed its certificate, in PEM
-	// Others are host:port of other members, if the server is one of another cluster's: any will do.
+	Password []byte `json:"password"`     // encrypted with the cluster secret
+	CA       string `json:"ca,omitempty"` // PEM of the CA that signed the source's certificate
+	// Others are the host:port addresses of the other members if the source is a cluster. Any of
+	// them can be used.
 	Others []string `json:"others,omitempty"`
 
-	// GTIDs is what the data held when the following began; empty if the server has no GTIDs.
+	// GTIDs is the GTID set that the data contained when replication began; empty if the source has
+	// no GTIDs.
 	GTIDs string `json:"gtids,omitempty"`
-	// File and Position are where the following began, of a server that is read by position.
-	// UUID is then that server's own, and Numbers the one under which its transactions count.
+	// File and Position are where replication began, for a source without GTIDs. UUID is then the
+	// source's server_uuid, and Numbers is the UUID of the GTIDs that the cluster assigns to its
+	// transactions.
 	File     string `json:"file,omitempty"`
 	Position uint64 `json:"position,omitempty"`
 	UUID     string `json:"uuid,omitempty"`
@@ -36,18 +39,19 @@ type State struct {
 	// Filter selects what is replicated.
 	Filter    filter.Filter `json:"filter,omitzero"`
 	Protected protected     `json:"protected,omitempty"`
-	// From is an instance before which the log has no transaction of this import, and after which it
-	// has no other. Own is the UUID of the import's own statements. The first leader sets both.
+	// From is the log position that separates earlier transactions from those of this import. Own
+	// is the UUID of the statements that the import itself issues. The first leader sets both.
 	From paxos.Instance `json:"from,omitempty"`
 	Own  string         `json:"own,omitempty"`
 	// Overridden counts the transactions that the operator has skipped or replaced.
 	Overridden int `json:"overridden,omitempty"`
 
-	// Finishing says that the cluster is taking over, Force that it does so without the server.
+	// Finishing means that a cut-over is in progress. Force means that it may proceed without the
+	// source.
 	Finishing bool `json:"finishing,omitempty"`
 	Force     bool `json:"force,omitempty"`
-	// Since is when that began, and ReadOnly says that the server was read-only before, or with Force
-	// not reached: it is left as it is.
+	// Since is when the cut-over began. ReadOnly means that the source was already read-only, or
+	// was unreachable in a forced cut-over; the cluster then does not change its read-only mode.
 	Since    time.Time `json:"since,omitzero"`
 	ReadOnly bool      `json:"read_only,omitempty"`
 	// Accept names the cut-over checks that the operator has waived.
@@ -58,26 +62,28 @@ type State struct {
 	HadReadOnly bool `json:"had_read_only,omitempty"`
 	// Aborting means that the import ends once the members have applied the log.
 	Aborting bool `json:"aborting,omitempty"`
-	// Release says that the server may still be read-only because of that, and is to take writes
-	// again.
+	// Release means that a failed or aborted cut-over may have left the source read-only, and that
+	// it must be made writable again.
 	Release bool `json:"release,omitempty"`
-	// Refused says why it could not take over the last time, Hint what to do.
+	// Refused is the reason why the last cut-over failed, and Hint is the remedy.
 	Refused string `json:"refused,omitempty"`
 	Hint    string `json:"hint,omitempty"`
 
-	at paxos.Instance // where it stands
+	at paxos.Instance // log position of this setting
 }
 
-// Mark says that the server's transaction of a number ends at a place of its binary log. Whoever
-// goes on reads from there, and passes over those that the log has already.
+// Mark is a checkpoint for a source without GTIDs: the transaction with the assigned Number ends at
+// File and Position. A leader resumes reading there, and skips the transactions that the log
+// already has.
 type Mark struct {
-	Numbers  string `json:"numbers"` // State.Numbers of the following that it belongs to
+	Numbers  string `json:"numbers"` // State.Numbers of the import that the mark belongs to
 	Number   int64  `json:"number"`
 	File     string `json:"file"`
 	Position uint64 `json:"position"`
 }
 
-// Followed returns whom the cluster follows; false: nobody.
+// Followed returns the state of the import, and false if the cluster does not replicate from a
+// source.
 func Followed(s *journal.Settings) (State, bool) {
 	v, ok := s.Values[Key]
 	if !ok {
@@ -85,14 +91,15 @@ func Followed(s *journal.Settings) (State, bool) {
 	}
 	st := State{}
 	if json.Unmarshal([]byte(v.Value), &st) != nil {
-		// A member that cannot read it must not take it for nothing: a master would open.
+		// An unreadable setting must not be treated as absent, or a master would start accepting
+		// writes.
 		return State{at: v.Instance}, true
 	}
 	st.at = v.Instance
 	return st, true
 }
 
-// Describe says in the history of the settings whom the cluster has followed since a change.
+// Describe formats a value of Key for the history of the settings, as user@host:port.
 func Describe(value string) string {
 	var st State
 	if json.Unmarshal([]byte(value), &st) != nil {
@@ -101,13 +108,14 @@ func Describe(value string) string {
 	return st.User + "@" + st.Addr()
 }
 
-// Addr is host:port.
+// Addr returns the source's address as host:port.
 func (st State) Addr() string { return net.JoinHostPort(st.Host, strconv.Itoa(st.Port)) }
 
-// Addrs are all places where the server, or another member of its cluster, can be reached.
+// Addrs returns the addresses of the source and, if it is a cluster, of its other members.
 func (st State) Addrs() []string { return append([]string{st.Addr()}, st.Others...) }
 
-// byPosition reports that the server's transactions are numbered here.
+// byPosition reports whether the source is read by file and position, so that the cluster assigns
+// the GTIDs.
 func (st State) byPosition() bool { return st.GTIDs == "" }
 
 // sameSource reports whether both describe one import, with no transaction overridden in between.
@@ -116,7 +124,7 @@ func (st State) sameSource(o State) bool {
 		st.Overridden == o.Overridden
 }
 
-// mark is the newest one of this following.
+// mark returns the latest checkpoint of this import, or its start position if there is none.
 func (st State) mark(s *journal.Settings) Mark {
 	var m Mark
 	if v, ok := s.Values[MarkKey]; ok && json.Unmarshal([]byte(v.Value), &m) == nil && m.Numbers == st.Numbers && m.File != "" {
@@ -125,7 +133,7 @@ func (st State) mark(s *journal.Settings) Mark {
 	return Mark{Numbers: st.Numbers, File: st.File, Position: st.Position}
 }
 
-// unread says where the part of the server's binary log begins that the cluster may lack.
+// unread describes the part of the source's binary log that the cluster may lack.
 func (m Mark) unread(executed *gtid.Set) string {
 	text := fmt.Sprintf("the source's binary log after %s:%d", m.File, m.Position)
 	if u, err := gtid.ParseUUID(m.Numbers); err == nil {

@@ -7,8 +7,9 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// Whoever leads next goes on at the newest mark of this following, not of an earlier one.
-func TestMarksBelongToOneFollowing(t *testing.T) {
+// A new leader resumes at the latest mark of the current import, and ignores the marks of earlier
+// imports.
+func TestMarksOfOtherImportsAreIgnored(t *testing.T) {
 	st := State{Host: "old", Port: 3306, File: "old.000001", Position: 4, Numbers: "a"}
 	for text, want := range map[string]Mark{
 		"": {Numbers: "a", File: "old.000001", Position: 4},
@@ -23,17 +24,17 @@ func TestMarksBelongToOneFollowing(t *testing.T) {
 }
 
 // A setting that cannot be read still keeps every member from becoming the master.
-func TestAnUnreadableFollowingCounts(t *testing.T) {
+func TestUnreadableStateCountsAsActiveImport(t *testing.T) {
 	s := &journal.Settings{Values: map[string]journal.Setting{Key: {Value: "from a newer release"}}}
 	if _, ok := Followed(s); !ok {
-		t.Error("it counts for nothing")
+		t.Error("an unreadable setting is treated as absent")
 	}
 	if _, ok := Followed(&journal.Settings{}); ok {
-		t.Error("the cluster follows nobody")
+		t.Error("an import is reported without the setting")
 	}
 }
 
-func TestNumbered(t *testing.T) {
+func TestNumberedCountsAssignedGTIDs(t *testing.T) {
 	set, err := gtid.ParseSet(numbersText + ":1-77,22222222-1111-4111-8111-111111111111:1-5")
 	if err != nil {
 		t.Fatal(err)
@@ -42,12 +43,13 @@ func TestNumbered(t *testing.T) {
 		t.Errorf("%d, want 77", n)
 	}
 	if n := numbered(&gtid.Set{}, numbers(t)); n != 0 {
-		t.Errorf("%d of none", n)
+		t.Errorf("%d for an empty set, want 0", n)
 	}
 }
 
-// Who takes over without the old server is told where to look for what is missing.
-func TestWhatWasNotReadIsNamed(t *testing.T) {
+// After a forced cut-over, the operator is told which part of the source's binary log may be
+// missing.
+func TestUnreadDescribesMissingBinlogRange(t *testing.T) {
 	m := Mark{Numbers: numbersText, Number: 70, File: "old.000002", Position: 8}
 	for set, want := range map[string]string{
 		numbersText + ":1-70": "the source's binary log after old.000002:8",

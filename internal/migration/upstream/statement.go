@@ -12,7 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// maxTokens limits the memory for one statement. Every name that matters comes earlier.
+// maxTokens limits the memory for one statement. All relevant names occur within that many tokens.
 const maxTokens = 1 << 17
 
 const statementFormat = "the source logged the statement instead of the rows that it changes; set binlog_format to ROW in all sessions"
@@ -31,7 +31,7 @@ func parseQuery(event []byte) (query, bool) {
 
 // statement processes a query event.
 func (r *eventReader) statement(h binlog.Header, head []byte) error {
-	event, err := r.whole(h, head)
+	event, err := r.readWhole(h, head)
 	if err != nil {
 		return err
 	}
@@ -80,7 +80,7 @@ func (r *eventReader) translate(q query) []byte {
 		t.refuse(q, "the statement depends on user variables or other session state")
 	case !t.open, q.s.Match(0, "create", "table"): // CREATE TABLE ... SELECT is logged with its rows
 	case q.s.Is(0, "truncate"):
-		t.alone = event
+		t.soleEvent = event
 	default:
 		t.refuse(q, "the statement cannot be applied inside a transaction")
 	}
@@ -97,7 +97,7 @@ func (r *eventReader) dataStatement(q query) {
 	}
 	if m := emptiesMemoryTable.FindStringSubmatch(q.Text); m != nil && !r.txn.changes {
 		r.txn.tx.Statements = true
-		r.txn.alone = queryevent.WithUTF8Text(q.event, "TRUNCATE TABLE "+m[1])
+		r.txn.soleEvent = queryevent.WithUTF8Text(q.event, "TRUNCATE TABLE "+m[1])
 		return
 	}
 	r.txn.refuse(q, statementFormat)
@@ -147,7 +147,7 @@ func (r *eventReader) definition(q query) []byte {
 	case why == rewrite.Needless:
 		return nil
 	case why != "":
-		t.leftOut = [2]string{q.shown(), why}
+		t.omitted = [2]string{q.display(), why}
 		return nil
 	case failed != 0:
 		t.refuse(q, fmt.Sprintf("the statement failed on the source with error %d after it had taken effect in part", failed))
@@ -174,12 +174,13 @@ func (r *eventReader) rewrite(q query, text string) (instead, why string) {
 	return rewrite.Followed(q.Schema, rewrite.Older(text, q.Mode, r.version), q.Mode)
 }
 
-// credentials matches anywhere, not only keywords: the server logs account statements in its own
-// quoting, whatever mode the event names, and hiding too much is harmless.
+// credentials matches anywhere in a statement, not only keywords. The server logs account
+// statements with its own quoting, regardless of the event's SQL mode, and redacting too much is
+// harmless.
 var credentials = regexp.MustCompile(`(?is)(IDENTIFIED|PASSWORD).*`)
 
-// shown returns the statement for an operator: in UTF-8, and without credentials.
-func (q query) shown() string {
+// display returns the statement for an operator: in UTF-8, and without credentials.
+func (q query) display() string {
 	text, s := strings.TrimSpace(q.ToUTF8(q.Text)), q.s
 	if s.Is(0, "grant", "set") || s.Is(1, "user", "server") {
 		return credentials.ReplaceAllString(text, "$1 ...")

@@ -11,18 +11,19 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 )
 
-// progress is what this node has seen of the server. It is safe for concurrent use.
+// progress is this node's view of replication from the source. It is safe for concurrent use.
 type progress struct {
-	mu        sync.Mutex
-	status    api.FollowStatus // of the present reading; of the last one while there is none
-	known     *gtid.Set        // what the server had when it was last asked
-	awaySince time.Time        // since when this node, which is to read, does not reach it; zero: it does
+	mu               sync.Mutex
+	status           api.FollowStatus // of the current stream, or of the last one if none is open
+	known            *gtid.Set        // the source's executed GTID set at the last poll
+	unreachableSince time.Time        // when the source became unreachable for this leader; zero if it is reachable
 }
 
-// refusedFor is how long it is a problem that the cluster has not taken over.
-const refusedFor = 10 * time.Minute
+// failedCutoverRetention is how long a failed cut-over is reported as a problem.
+const failedCutoverRetention = 10 * time.Minute
 
-// Status is what this node knows of the following; nil if the cluster follows nobody.
+// Status returns this node's view of the import, or nil if the cluster does not replicate from a
+// source.
 func (f *Follower) Status() *api.FollowStatus {
 	st, ok := f.state()
 	if !ok {
@@ -35,8 +36,8 @@ func (f *Follower) Status() *api.FollowStatus {
 	s := f.status
 	s.Leading, s.Unapplied = leads, f.o.Behind()
 	s.Lag += api.Seconds(applying)
-	if !f.awaySince.IsZero() {
-		s.Lag += api.Seconds(time.Since(f.awaySince))
+	if !f.unreachableSince.IsZero() {
+		s.Lag += api.Seconds(time.Since(f.unreachableSince))
 	}
 	if p != nil {
 		s.Connected, s.Lag = false, api.Seconds(max(time.Since(p.Committed), time.Since(p.Since)))
@@ -49,11 +50,11 @@ func (f *Follower) Status() *api.FollowStatus {
 	if st.Finishing {
 		s.State = api.FollowFinishing
 	}
-	if s.Problem == nil && st.Refused != "" && time.Since(st.Since) < refusedFor {
+	if s.Problem == nil && st.Refused != "" && time.Since(st.Since) < failedCutoverRetention {
 		s.Problem = &api.Problem{Name: "not_taken_over", Reason: st.Refused, Hint: st.Hint}
 	}
 	if s.Compared = f.comparison.compared(st); s.Problem == nil && s.Compared != nil && len(s.Compared.Differences) > 0 {
-		s.Problem = &api.Problem{Name: "rows_differ", Reason: "rows differ from the source: " + s.Compared.Differences[0].Summary, Hint: copyAgain}
+		s.Problem = &api.Problem{Name: "rows_differ", Reason: "rows differ from the source: " + s.Compared.Differences[0].Summary, Hint: recopyHint}
 	}
 	if f.known != nil {
 		s.SourceGTIDs = f.known.String()
@@ -61,43 +62,44 @@ func (f *Follower) Status() *api.FollowStatus {
 	return &s
 }
 
-// rest notes that this node does not read. Followed says that another one does.
-func (p *progress) rest(followed bool) {
+// setIdle records that this node is not reading from the source. Unless importActive is true, it
+// also clears the status.
+func (p *progress) setIdle(importActive bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.status.Connected, p.status.Problem, p.awaySince = false, nil, time.Time{}
-	if !followed {
+	p.status.Connected, p.status.Problem, p.unreachableSince = false, nil, time.Time{}
+	if !importActive {
 		p.status, p.known = api.FollowStatus{}, nil
 	}
 }
 
-// met notes what the server says of itself.
-func (p *progress) met(a about) {
+// setSourceInfo records the source's version and UUID.
+func (p *progress) setSourceInfo(a sourceInfo) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.status.Version, p.status.UUID = a.version, a.uuid
 }
 
-// begun notes that the server's binary log is read.
-func (p *progress) begun() {
+// setConnected records that the binary log stream has started.
+func (p *progress) setConnected() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.status.Connected, p.status.Problem, p.status.Transactions, p.awaySince = true, nil, 0, time.Time{}
+	p.status.Connected, p.status.Problem, p.status.Transactions, p.unreachableSince = true, nil, 0, time.Time{}
 }
 
-// away is for how long this node has not reached the server.
-func (p *progress) away() time.Duration {
+// unreachableFor returns how long this node has been unable to reach the source.
+func (p *progress) unreachableFor() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.awaySince.IsZero() {
+	if p.unreachableSince.IsZero() {
 		return 0
 	}
-	return time.Since(p.awaySince)
+	return time.Since(p.unreachableSince)
 }
 
-// show notes how far a reading is.
-func (p *progress) show(r *reading) {
-	end, txns, _ := r.f.progress()
+// recordPosition records the position and lag of a stream.
+func (p *progress) recordPosition(r *stream) {
+	end, txns, _ := r.feed.progress()
 	lag, idle := r.age()
 	file, position := r.reached()
 	p.mu.Lock()
@@ -115,8 +117,8 @@ func (p *progress) show(r *reading) {
 	}
 }
 
-// trouble notes why the server is not read.
-func (p *progress) trouble(err error) {
+// setError records why replication from the source has stopped.
+func (p *progress) setError(err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	next := api.HintOf(err)
@@ -125,17 +127,18 @@ func (p *progress) trouble(err error) {
 	}
 	if errors.Is(err, errDiverged) {
 		next = divergedHint
-	} else if lasting(err) {
+	} else if isPermanent(err) {
 		next = "run 'phxsql import abort', then the same 'phxsql import' again"
 	}
-	if p.awaySince.IsZero() {
-		p.awaySince = time.Now()
+	if p.unreachableSince.IsZero() {
+		p.unreachableSince = time.Now()
 	}
 	p.status.Connected, p.status.Problem = false, &api.Problem{Name: "not_followed", Reason: err.Error(), Hint: next}
 }
 
-// ask remembers what the source has: if it is lost, that tells what is missing here.
-func (p *progress) ask(ctx context.Context, src *source) error {
+// pollSource records the source's executed GTID set. If the source is lost, that set shows which
+// transactions the cluster lacks.
+func (p *progress) pollSource(ctx context.Context, src *source) error {
 	e, err := src.end(ctx)
 	if err != nil {
 		return err

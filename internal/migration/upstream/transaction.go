@@ -32,33 +32,33 @@ const (
 // ErrUnfit reports a binary log from which replication cannot continue without a new copy.
 var ErrUnfit = errors.New("the source's binary log cannot be replicated")
 
-// transaction is a transaction of the source while its events arrive.
+// transaction is a source transaction that is being assembled from its events.
 type transaction struct {
 	tagged   []byte             // its GTID event, if the GTID has a tag
 	tx       binlog.Transaction // without a GTID the number is 0
 	serverID uint32
 	at       time.Time // when it was committed
 
-	as          gtid.GTID // its GTID in the cluster's log; zero if the log has it already
-	skip        bool      // the operator has decided so
+	logGTID     gtid.GTID // its GTID in the cluster's log; zero if the log has it already
+	skip        bool      // the operator chose to skip it
 	replacement string    // the operator's statement, in UTF-8
 
-	open     bool // it has a BEGIN
-	ended    bool
-	complete bool // all of it has been read
-	changes  bool // it changes something that is replicated
-	tableDDL bool
-	named    []consistency.Table // the objects that its statements name
-	context  bool                // session state for the next statement was omitted
-	maps     tableMaps
-	alone    []byte           // a query event that replaces the whole body
-	leftOut  [2]string        // a statement that was omitted, and why
-	refused  *api.FollowPause // why members cannot apply it
+	open      bool // it has a BEGIN
+	ended     bool
+	complete  bool // all of it has been read
+	changes   bool // it changes something that is replicated
+	tableDDL  bool
+	named     []consistency.Table // the objects that its statements name
+	context   bool                // session state for the next statement was omitted
+	maps      tableMaps
+	soleEvent []byte           // a query event that replaces the whole body
+	omitted   [2]string        // a statement that was omitted, and why
+	refused   *api.FollowPause // why members cannot apply it
 
 	body spool
 }
 
-// refuse keeps the transaction out of the log. The first reason counts.
+// refuse keeps the transaction out of the log. Only the first reason is kept.
 func (t *transaction) refuse(q query, reason string) {
 	if t.refused == nil {
 		t.refused = pauseAt(q, reason)
@@ -67,7 +67,7 @@ func (t *transaction) refuse(q query, reason string) {
 
 // begin processes the event with which a transaction begins.
 func (r *eventReader) begin(h binlog.Header, head []byte) error {
-	event, err := r.whole(h, head)
+	event, err := r.readWhole(h, head)
 	if err != nil {
 		return err
 	}
@@ -100,10 +100,10 @@ func (r *eventReader) examine(h binlog.Header, head []byte) error {
 		return r.payload(h, head)
 	case binlog.XID, binlog.XAPrepare:
 		t.ended = true
-		return r.pass(&t.body, h, head, 0)
+		return r.copyEvent(&t.body, h, head, 0)
 	case binlog.RowsQuery:
 		if r.filter.Empty() { // otherwise it may hold values of excluded tables
-			return r.pass(&t.body, h, head, 0)
+			return r.copyEvent(&t.body, h, head, 0)
 		}
 	case intVar, random, userVar:
 		t.context = true
@@ -119,25 +119,25 @@ func (r *eventReader) examine(h binlog.Header, head []byte) error {
 			t.refuse(query{}, fmt.Sprintf("the transaction has an unsupported event: %v", h.Type))
 		}
 	}
-	return r.pass(io.Discard, h, head, 0)
+	return r.copyEvent(io.Discard, h, head, 0)
 }
 
 // finish returns the transaction's first events; its body follows them. A transaction of which
 // nothing is applied keeps only its GTID. Isolated makes members apply it after all earlier ones.
 func (t *transaction) finish(isolated bool) ([]byte, error) {
-	empty := t.skip || !t.changes && t.alone == nil
-	if empty || t.alone != nil {
+	empty := t.skip || !t.changes && t.soleEvent == nil
+	if empty || t.soleEvent != nil {
 		t.body.reset()
 	}
 	if !empty {
-		if _, err := t.body.Write(t.alone); err != nil {
+		if _, err := t.body.Write(t.soleEvent); err != nil {
 			return nil, err
 		}
 	}
 	head := t.tagged // keeps its length field: replicas find the end of a transaction by its events
-	if t.as.Tag == "" {
+	if t.logGTID.Tag == "" {
 		tx := t.tx
-		if tx.GTID = t.as; isolated || t.alone != nil {
+		if tx.GTID = t.logGTID; isolated || t.soleEvent != nil {
 			tx.LastCommitted, tx.SequenceNumber = 0, 0
 		}
 		head = gtidEvent(tx, t.serverID, t.at, t.body.size)

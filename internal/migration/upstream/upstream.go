@@ -23,18 +23,19 @@ import (
 )
 
 const (
-	lookEvery  = 100 * time.Millisecond // how often it is looked whether this node is to read
-	askEvery   = 5 * time.Second        // how often the server is asked what it has
-	markEvery  = 10 * time.Second       // how often the log is told how far a server without GTIDs is read
-	retryAfter = time.Second            // after a connection has ended
-	// lastingPause is the same where only a person can help.
-	lastingPause = 30 * time.Second
-	pollEvery    = 5 * time.Millisecond // while clients may be waiting
-	// The status lists so many statements that were not applied, each up to so many bytes.
+	checkInterval      = 100 * time.Millisecond // how often this node checks whether it must read from the source
+	sourcePollInterval = 5 * time.Second        // how often the source's executed GTID set is queried
+	markInterval       = 10 * time.Second       // how often the position of a source without GTIDs is recorded in the log
+	retryDelay         = time.Second            // delay before reconnecting
+	// permanentErrorDelay replaces retryDelay for errors that need an operator.
+	permanentErrorDelay = 30 * time.Second
+	pollInterval        = 5 * time.Millisecond // while clients may be waiting
+	// The status lists at most maxSkipped statements that were not applied, each truncated to
+	// maxSkippedText bytes.
 	maxSkipped, maxSkippedText = 20, 2 << 10
 )
 
-// Options are what a Follower needs.
+// Options configure a Replicator.
 type Options struct {
 	Self    paxos.NodeID
 	Dir     string    // for large transactions
@@ -43,49 +44,50 @@ type Options struct {
 	Journal *journal.Journal
 	Peers   *peers.Peers
 	Secret  *identity.Secret
-	// Server is this node's own, whose rows are compared with those of the followed one.
+	// Server is this node's mysqld, whose rows are compared with those of the source.
 	Server consistency.Holder
-	// Audit says how often and how fast.
+	// Audit returns the interval and rate of row comparisons.
 	Audit func() config.Audit
-	// Leads returns the epoch under which this node puts transactions into the log; false if it
-	// does not, or takes writes of clients itself.
+	// Leads returns the epoch in which this node proposes transactions. It returns false if the
+	// node is not the leader, or is accepting client writes as the master.
 	Leads func() (uint64, bool)
-	// Transfer hands leadership to another member.
+	// Transfer transfers leadership to another member.
 	Transfer func(to paxos.NodeID) error
-	// Behind is how many transactions this node's server has not executed.
+	// Behind returns the number of transactions that this node's server has not yet applied.
 	Behind func() uint64
-	// Lag is how far this node's server is behind the log.
+	// Lag returns the replication lag of this node's server behind the log.
 	Lag func() time.Duration
-	// Expedite waits until that server has applied a set, and ends the sessions that block it.
+	// Expedite waits until this node's server has applied a GTID set, and closes the sessions that
+	// block it.
 	Expedite func(ctx context.Context, set *gtid.Set) error
 	// Replicates reports whether this node's server is running and applies the log.
 	Replicates func() bool
 	// Unfit returns why this node could not become the master, or "".
 	Unfit func() string
-	// Change changes the settings of the log; only the leader can.
+	// Change changes the replicated settings. It succeeds only on the leader.
 	Change func(ctx context.Context, change func(now *journal.Settings) (entry.Change, error)) (*journal.Settings, error)
-	// Able refuses while a member may not know what it means that the cluster follows a server.
-	// Filtered means that it must also know how to apply a filter.
+	// Able returns an error if any member may not support replication from a source. If filtered is
+	// true, members must also support filters.
 	Able func(filtered bool) error
-	// Own reports that a client port of a member is at an address.
+	// Own reports whether an address is a client port of a member of this cluster.
 	Own    func(addr string) bool
 	Record func(events.Event)
 	Logger *slog.Logger
 }
 
-// Follower follows a server outside of the cluster while the log says so and this node leads. It is
-// safe for concurrent use.
+// Replicator replicates from a server outside the cluster while an import is recorded in the log
+// and this node is the leader. It is safe for concurrent use.
 type Follower struct {
 	*node
 	progress
-	account    account
+	account    sourceAccount
 	comparison comparison
 	applier    applier
 	mirror     mirror
 	cutover    cutover
 }
 
-// New returns a Follower, and registers the calls that it answers for other members.
+// New returns a Replicator, and registers its RPC handlers.
 func New(o Options) *Follower {
 	n := &node{o}
 	f := &Follower{node: n}
@@ -97,7 +99,8 @@ func New(o Options) *Follower {
 	return f
 }
 
-// Outside is how the cluster stands to another server, as far as this node has followed the log.
+// Outside reports whether the cluster replicates from an external server or is cutting over from
+// it, according to this node's journal.
 func Outside(j *journal.Journal) decide.Outside {
 	s, _ := j.Settings()
 	st, ok := Followed(s)
@@ -110,7 +113,7 @@ func Outside(j *journal.Journal) decide.Outside {
 	return decide.OutsideFollowed
 }
 
-// Run follows until ctx ends.
+// Run replicates until ctx is canceled.
 func (f *Follower) Run(ctx context.Context) {
 	var watching sync.WaitGroup
 	defer watching.Wait()
@@ -119,10 +122,10 @@ func (f *Follower) Run(ctx context.Context) {
 		s, changed := f.o.Journal.Settings()
 		st, ok := Followed(s)
 		epoch, leads := f.o.Leads()
-		wait := lookEvery
+		wait := checkInterval
 		switch {
 		case !ok:
-			f.rest(false)
+			f.setIdle(false)
 			if f.mirror.settleEvents(ctx) {
 				break
 			}
@@ -132,17 +135,17 @@ func (f *Follower) Run(ctx context.Context) {
 			}
 			continue
 		case !leads:
-			f.rest(true)
+			f.setIdle(true)
 		default:
 			f.account.reseal(ctx, st)
-			wait = f.lead(ctx, st, epoch)
+			wait = f.leaderStep(ctx, st, epoch)
 		}
 		_ = retry.Sleep(ctx, wait)
 	}
 }
 
-// lead takes the leader's next step, and returns how long to wait then.
-func (f *Follower) lead(ctx context.Context, st State, epoch uint64) time.Duration {
+// leaderStep performs the leader's next step, and returns the delay before the following one.
+func (f *Follower) leaderStep(ctx context.Context, st State, epoch uint64) time.Duration {
 	var err error
 	switch p := f.paused(); {
 	case st.From == 0:
@@ -159,150 +162,153 @@ func (f *Follower) lead(ctx context.Context, st State, epoch uint64) time.Durati
 	case p != nil && st.Finishing:
 		f.cutover.finishPaused(ctx, st, epoch, p)
 	case p != nil:
-		f.rest(true)
+		f.setIdle(true)
 	default:
-		return f.turn(ctx, st, epoch)
+		return f.replicate(ctx, st, epoch)
 	}
 	if err != nil && ctx.Err() == nil {
-		f.trouble(err)
+		f.setError(err)
 		f.o.Logger.Warn("import step failed", telemetry.KeyAddr, st.Addr(), telemetry.KeyError, err)
-		f.yield(ctx)
-		return retryAfter
+		f.transferIfUnreachable(ctx)
+		return retryDelay
 	}
-	return lookEvery / 4
+	return checkInterval / 4
 }
 
-// turn reads as long as that goes well, and returns how long to wait then.
-func (f *Follower) turn(ctx context.Context, st State, epoch uint64) time.Duration {
+// replicate reads from the source until the stream ends, handles the error, and returns the delay
+// before the next step.
+func (f *Follower) replicate(ctx context.Context, st State, epoch uint64) time.Duration {
 	err := f.read(ctx, st, epoch)
-	if refused := (*pauseError)(nil); errors.As(err, &refused) && !errors.Is(err, errMoved) {
+	if refused := (*pauseError)(nil); errors.As(err, &refused) && !errors.Is(err, errStateChanged) {
 		err = f.pause(ctx, refused.FollowPause)
 	}
-	if err == nil || errors.Is(err, errMoved) || ctx.Err() != nil {
-		return lookEvery / 4
+	if err == nil || errors.Is(err, errStateChanged) || ctx.Err() != nil {
+		return checkInterval / 4
 	}
-	wait := retryAfter
-	if tried := f.account.from.Add(1); lasting(err) && int(tried)%len(st.Addrs()) == 0 { // all say so
-		wait = lastingPause
+	wait := retryDelay
+	if tried := f.account.addrOffset.Add(1); isPermanent(err) && int(tried)%len(st.Addrs()) == 0 { // all addresses have been tried
+		wait = permanentErrorDelay
 	}
-	f.trouble(err)
+	f.setError(err)
 	f.o.Logger.Warn("replication from the source has stopped", telemetry.KeyAddr, st.Addr(), telemetry.KeyError, err, telemetry.KeyWait, wait)
 	if now, ok := f.state(); ok && now.Finishing {
-		f.cutover.finishWithout(ctx, now, epoch, err)
+		f.cutover.finishWithoutSource(ctx, now, epoch, err)
 	}
-	if !lasting(err) {
-		f.yield(ctx)
+	if !isPermanent(err) {
+		f.transferIfUnreachable(ctx)
 	}
 	return wait
 }
 
-// lasting reports that another connection would end the same way.
-func lasting(err error) bool {
+// isPermanent reports whether a new connection would fail with the same error.
+func isPermanent(err error) bool {
 	return errors.Is(err, ErrUnfit) || errors.Is(err, ErrPurged) || errors.Is(err, errDiverged)
 }
 
-// errMoved says that this node is not to read any more, or from elsewhere.
-var errMoved = errors.New("the state of the import has changed")
+// errStateChanged means that this node must stop reading, or restart from a different source or
+// position.
+var errStateChanged = errors.New("the state of the import has changed")
 
-// read connects to the server and puts its transactions into the log until the connection ends or
-// this node is not to do it any more.
-func (f *Follower) read(node context.Context, st State, epoch uint64) error {
-	ctx, cancel := context.WithCancelCause(node)
+// read connects to the source and proposes its transactions until the connection ends or this node
+// must stop.
+func (f *Follower) read(nodeCtx context.Context, st State, epoch uint64) error {
+	ctx, cancel := context.WithCancelCause(nodeCtx)
 	defer cancel(nil)
-	who, err := f.account.login(st)
+	creds, err := f.account.login(st)
 	if err != nil {
 		return err
 	}
-	r, src, err := f.open(ctx, st, who, epoch, cancel)
+	r, src, err := f.open(ctx, st, creds, epoch, cancel)
 	if err != nil {
 		return err
 	}
 	defer src.close()
 	f.o.Logger.Info("replicating from the source", telemetry.KeyAddr, st.Addr())
-	f.begun()
+	f.setConnected()
 	done := make(chan error, 1)
-	reading, ended := context.WithCancelCause(ctx)
-	r.ended = reading
+	streamCtx, ended := context.WithCancelCause(ctx)
+	r.ended = streamCtx
 	var running sync.WaitGroup
 	running.Go(func() {
 		err := r.run(ctx)
 		ended(err)
 		done <- err
 	})
-	stopComparing, stopMirror := compareBeside(ctx, f, st, r, who), f.mirror.mirrorBeside(ctx, who)
-	comparing := func() { stopMirror(); stopComparing() }
-	err = f.watch(ctx, st, r, src, done, comparing)
+	stopComparing, stopMirror := startComparer(ctx, f, st, r, creds), f.mirror.start(ctx, creds)
+	stopBackground := func() { stopMirror(); stopComparing() }
+	err = f.watch(ctx, st, r, src, done, stopBackground)
 	_ = r.conn.Close()
 	cancel(err)
 	running.Wait()
-	f.show(r)
-	comparing()
-	// What has come from here must be known before anybody reads on: it would come twice.
-	if settled := r.f.settled(node); settled != nil {
-		return errors.Join(err, settled)
+	f.recordPosition(r)
+	stopBackground()
+	// The outcome of all proposals must be known before reading resumes, or transactions could be
+	// proposed twice.
+	if drainErr := r.feed.awaitDrained(nodeCtx); drainErr != nil {
+		return errors.Join(err, drainErr)
 	}
-	_, _, at := r.f.progress()
-	return errors.Join(err, f.o.Journal.WaitThrough(node, at))
+	_, _, at := r.feed.progress()
+	return errors.Join(err, f.o.Journal.WaitThrough(nodeCtx, at))
 }
 
-// open connects, and asks for everything that the log lacks.
-func (f *Follower) open(ctx context.Context, st State, who login, epoch uint64, fail context.CancelCauseFunc) (*reading, *source, error) {
-	src, err := openSource(who)
+// open connects to the source and requests all transactions that the log lacks.
+func (f *Follower) open(ctx context.Context, st State, creds login, epoch uint64, fail context.CancelCauseFunc) (*stream, *source, error) {
+	src, err := openSource(creds)
 	if err != nil {
 		return nil, nil, err
 	}
-	to := f.applier.writer.newFeed(epoch, f.o.Self, fail) // first, so that it ends if anything is voided later
-	var r *reading
-	if err = f.checkContinuity(ctx, st, who, src); err == nil {
-		r, err = f.dump(ctx, st, who, src)
+	to := f.applier.writer.newFeed(epoch, f.o.Self, fail) // created first, so that it is interrupted if anything is voided later
+	var r *stream
+	if err = f.checkContinuity(ctx, st, creds, src); err == nil {
+		r, err = f.dump(ctx, st, creds, src)
 	}
 	if err != nil {
 		src.close()
 		return nil, nil, err
 	}
-	f.cutover.altered.lead(epoch)
-	r.f, r.skipped, r.altered, r.r.dir = to, f.skipped, f.cutover.altered.note, f.o.Dir
-	r.r.filter, r.r.protected = st.Filter, st.Protected
-	r.r.foreignKeys = func() (foreignKeys, error) { return f.foreignKeysAfter(r.ended, r) }
+	f.cutover.altered.beginEpoch(epoch)
+	r.feed, r.skipped, r.altered, r.events.dir = to, f.skipped, f.cutover.altered.record, f.o.Dir
+	r.events.filter, r.events.protected = st.Filter, st.Protected
+	r.events.foreignKeys = func() (foreignKeys, error) { return f.foreignKeysAfter(r.ended, r) }
 	return r, src, nil
 }
 
-// dump asks the server for its binary log from where the cluster's log ends.
-func (f *Follower) dump(ctx context.Context, st State, who login, src *source) (*reading, error) {
-	a, err := src.about(ctx)
+// dump requests the source's binary log, starting after the last transaction in the cluster's log.
+func (f *Follower) dump(ctx context.Context, st State, creds login, src *source) (*stream, error) {
+	a, err := src.info(ctx)
 	if err != nil {
 		return nil, err
 	}
-	f.met(a)
+	f.setSourceInfo(a)
 	if st.byPosition() && a.uuid != st.UUID {
 		return nil, fmt.Errorf("%w: another server (%s) with other binary log files is now at %s", ErrUnfit, a.uuid, st.Addr())
 	}
 	now, _ := f.o.Journal.Settings()
-	r, at := &reading{fresh: true, had: historyOf(f.o.Journal), voidedAt: now.Values[journal.VoidKey].Instance}, from{}
+	r, at := &stream{fresh: true, history: historyOf(f.o.Journal), voidedAt: now.Values[journal.VoidKey].Instance}, dumpStart{}
 	decode(now, decisionKey, &r.decision)
 	if st.byPosition() {
 		m := st.mark(now)
-		if r.numbers, err = gtid.ParseUUID(st.Numbers); err != nil {
+		if r.assignedUUID, err = gtid.ParseUUID(st.Numbers); err != nil {
 			return nil, fmt.Errorf("resume replication: %w", err)
 		}
-		r.number, r.file, r.pos, at = m.Number, m.File, m.Position, from{file: m.File, position: m.Position}
+		r.number, r.file, r.pos, at = m.Number, m.File, m.Position, dumpStart{file: m.File, position: m.Position}
 	} else {
 		if at.executed, err = gtid.ParseSet(st.GTIDs); err != nil {
 			return nil, fmt.Errorf("resume replication: %w", err)
 		}
-		at.executed.Union(r.had.inEffect())
+		at.executed.Union(r.history.inEffect())
 	}
-	return r, f.request(ctx, r, who, at)
+	return r, f.request(ctx, r, creds, at)
 }
 
-// request connects a reading to the source and asks for the binary log.
-func (f *Follower) request(ctx context.Context, r *reading, who login, at from) error {
-	c, err := dial(ctx, who)
+// request connects a stream to the source and requests the binary log.
+func (f *Follower) request(ctx context.Context, r *stream, creds login, at dumpStart) error {
+	c, err := dial(ctx, creds)
 	if err != nil {
 		return err
 	}
 	r.conn = &conn{Conn: c.NetConn(), br: c.Reader()}
-	r.r.p.br = r.conn.br
+	r.events.p.br = r.conn.br
 	if err := startDump(c, at, f.o.UUID); err != nil {
 		_ = r.conn.Close()
 		return fmt.Errorf("request the binary log: %w", err)
@@ -310,12 +316,12 @@ func (f *Follower) request(ctx context.Context, r *reading, who login, at from) 
 	return nil
 }
 
-// watch waits for the end of a reading, and does meanwhile what is due. Rows are compared beside it
-// until endComparing is called.
-func (f *Follower) watch(ctx context.Context, st State, r *reading, src *source, done <-chan error, endComparing func()) error {
+// watch waits for a stream to end, and runs periodic tasks meanwhile. Rows are compared in the
+// background until endComparing is called.
+func (f *Follower) watch(ctx context.Context, st State, r *stream, src *source, done <-chan error, endComparing func()) error {
 	asked, marked, answered := time.Now(), time.Now(), time.Now()
 	var unmarked pendingMark
-	tick := time.NewTicker(lookEvery)
+	tick := time.NewTicker(checkInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -324,24 +330,24 @@ func (f *Follower) watch(ctx context.Context, st State, r *reading, src *source,
 		case <-tick.C:
 		}
 		now, ok := f.state()
-		if epoch, leads := f.o.Leads(); !ok || !leads || epoch != r.f.epoch || !now.sameSource(st) ||
+		if epoch, leads := f.o.Leads(); !ok || !leads || epoch != r.feed.epoch || !now.sameSource(st) ||
 			now.Aborting || now.Release || f.paused() != nil || f.voidedAt() != r.voidedAt {
-			return errMoved
+			return errStateChanged
 		}
-		f.show(r)
+		f.recordPosition(r)
 		f.account.reseal(ctx, now)
 		switch {
 		case now.Finishing:
-			endComparing() // it holds transactions up now and then
+			endComparing() // the comparison sometimes holds transactions back
 			return f.cutover.takeOver(ctx, now, r, src, done)
-		case time.Since(asked) >= askEvery:
+		case time.Since(asked) >= sourcePollInterval:
 			asked = time.Now()
-			if err := f.ask(ctx, src); err == nil || len(st.Others) == 0 && !cutOff(err) {
+			if err := f.pollSource(ctx, src); err == nil || len(st.Others) == 0 && !isUnreachable(err) {
 				answered = asked
-			} else if asked.Sub(answered) > silence { // a member that is cut off from its cluster has nothing new
+			} else if asked.Sub(answered) > readTimeout { // a member that is partitioned from its cluster has no new transactions
 				return fmt.Errorf("the source no longer reports its position: %w", err)
 			}
-		case time.Since(marked) >= markEvery:
+		case time.Since(marked) >= markInterval:
 			if err := f.mark(ctx, r, &unmarked); err != nil {
 				f.o.Logger.Debug("source position not recorded", telemetry.KeyError, err)
 			}
@@ -350,24 +356,24 @@ func (f *Follower) watch(ctx context.Context, st State, r *reading, src *source,
 	}
 }
 
-// pendingMark is a position that is recorded once this node's server has applied the log up to it:
-// what precedes a mark is never read again, so it must not be voided later.
+// pendingMark is a position that is recorded only after this node's server has applied the log up
+// to it. Transactions before a mark are never read again, so they must not be voided later.
 type pendingMark struct {
 	Mark
-	log *gtid.Set // nil: there is none
+	log *gtid.Set // nil if no mark is pending
 }
 
 // mark records how far a source without GTIDs has been replicated.
-func (f *Follower) mark(ctx context.Context, r *reading, m *pendingMark) error {
-	end, txns, at := r.f.progress()
-	if r.numbers.IsZero() || txns == 0 || end.position > 1<<32-1 {
+func (f *Follower) mark(ctx context.Context, r *stream, m *pendingMark) error {
+	end, txns, at := r.feed.progress()
+	if r.assignedUUID.IsZero() || txns == 0 || end.position > 1<<32-1 {
 		return nil
 	}
 	if m.log == nil {
-		if err := f.o.Journal.Confirm(ctx, r.f.epoch, at); err != nil {
+		if err := f.o.Journal.Confirm(ctx, r.feed.epoch, at); err != nil {
 			return err
 		}
-		*m = pendingMark{Mark{Numbers: r.numbers.String(), Number: end.number, File: end.file, Position: end.position}, f.o.Journal.Executed()}
+		*m = pendingMark{Mark{Numbers: r.assignedUUID.String(), Number: end.number, File: end.file, Position: end.position}, f.o.Journal.Executed()}
 	}
 	if have, err := f.o.Server.Executed(ctx); err != nil || !have.ContainsSet(m.log) {
 		return err
@@ -378,7 +384,7 @@ func (f *Follower) mark(ctx context.Context, r *reading, m *pendingMark) error {
 		if decode(now, MarkKey, &before); before == m.Mark || now.Values[journal.VoidKey].Instance != r.voidedAt {
 			return entry.Change{}, nil
 		}
-		return changeOf(self, map[string]any{MarkKey: m.Mark})
+		return changeOf(systemAuthor, map[string]any{MarkKey: m.Mark})
 	})
 	return err
 }

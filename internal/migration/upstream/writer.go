@@ -7,14 +7,15 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// writer is the only way from this package into the log. It keeps the chunks of a transaction
-// together, and lets a failure be voided while no value is in flight. It is safe for concurrent use.
+// writer is the only path by which this package proposes transactions. It keeps the chunks of a
+// transaction together, and allows failed transactions to be voided while no value is in flight. It
+// is safe for concurrent use.
 type writer struct {
 	to Proposer
 
 	order      sync.Mutex // held while proposing; guards generation
-	generation uint64     // feeds of an earlier one are refused
-	flying     sync.WaitGroup
+	generation uint64     // feeds of an earlier generation are rejected
+	inFlight   sync.WaitGroup
 }
 
 // newFeed returns a feed that works until the next call of interrupt.
@@ -29,20 +30,20 @@ func (w *writer) exclusively(generation uint64, f func() error) error {
 	w.order.Lock()
 	defer w.order.Unlock()
 	if generation != w.generation {
-		return errMoved
+		return errStateChanged
 	}
 	return f()
 }
 
 func (w *writer) propose(data []byte, done func(paxos.Instance, error)) error {
 	var once sync.Once // a refused value may or may not be reported to done
-	w.flying.Add(1)
+	w.inFlight.Add(1)
 	err := w.to.Propose(data, func(i paxos.Instance, err error) {
 		done(i, err)
-		once.Do(w.flying.Done)
+		once.Do(w.inFlight.Done)
 	})
 	if err != nil {
-		once.Do(w.flying.Done)
+		once.Do(w.inFlight.Done)
 	}
 	return err
 }
@@ -53,6 +54,6 @@ func (w *writer) interrupt(f func() error) error {
 	w.order.Lock()
 	defer w.order.Unlock()
 	w.generation++
-	w.flying.Wait()
+	w.inFlight.Wait()
 	return f()
 }

@@ -19,15 +19,15 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// oldBinlog makes the packets of a dump as an old server sends them.
-type oldBinlog struct {
+// fakeBinlog builds the packets of a binary log dump as MySQL 5.7 sends them.
+type fakeBinlog struct {
 	out      bytes.Buffer
 	checksum bool
 	pos      uint32
 }
 
-func newOldBinlog(checksum bool) *oldBinlog {
-	o := &oldBinlog{checksum: checksum, pos: 4}
+func newFakeBinlog(checksum bool) *fakeBinlog {
+	o := &fakeBinlog{checksum: checksum, pos: 4}
 	o.packet(withoutSum(binlog.AppendRotate(nil, "old.000001", 4, 1)))
 	description := binlog.AppendFormatDescription(nil, "5.7.20", 1, time.Unix(1, 0), time.Time{}, 0, 0)
 	if !checksum {
@@ -43,7 +43,7 @@ func withoutSum(event []byte) []byte {
 	return event
 }
 
-func (o *oldBinlog) packet(event []byte) {
+func (o *fakeBinlog) packet(event []byte) {
 	payload := append([]byte{wire.MarkOK}, event...)
 	for {
 		n := min(len(payload), wire.MaxPayload)
@@ -54,7 +54,7 @@ func (o *oldBinlog) packet(event []byte) {
 	}
 }
 
-func (o *oldBinlog) event(kind binlog.Type, body []byte) {
+func (o *fakeBinlog) event(kind binlog.Type, body []byte) {
 	event := binlog.AppendEvent(nil, binlog.Header{Timestamp: 7, Type: kind, ServerID: 1}, body, o.pos)
 	if !o.checksum {
 		event = withoutSum(event)
@@ -64,8 +64,8 @@ func (o *oldBinlog) event(kind binlog.Type, body []byte) {
 	o.packet(event)
 }
 
-// gtid begins a transaction as 5.7 does: it says neither its length nor its time.
-func (o *oldBinlog) gtid(kind binlog.Type, n uint64) {
+// gtid writes a GTID event as MySQL 5.7 does, without the transaction length and commit time.
+func (o *fakeBinlog) gtid(kind binlog.Type, n uint64) {
 	body := make([]byte, 42)
 	body[1], body[25] = 0xaa, 2
 	binary.LittleEndian.PutUint64(body[17:], n)
@@ -74,24 +74,24 @@ func (o *oldBinlog) gtid(kind binlog.Type, n uint64) {
 	o.event(kind, body)
 }
 
-func (o *oldBinlog) query(text string) {
+func (o *fakeBinlog) query(text string) {
 	o.event(binlog.Query, append(make([]byte, 14), text...))
 }
 
-func (o *oldBinlog) rows(schema string, size int) {
+func (o *fakeBinlog) rows(schema string, size int) {
 	o.query("BEGIN")
 	o.event(binlog.TableMap, append([]byte{1, 0, 0, 0, 0, 0, 0, 0, byte(len(schema))}, schema+"\x00\x01t\x00"...))
 	o.event(binlog.WriteRows, append([]byte{1, 0, 0, 0, 0, 0, endsRowsFlag, 0}, bytes.Repeat([]byte{1}, size)...))
 	o.event(binlog.XID, make([]byte, 8))
 }
 
-// log takes values as the replicated log does.
-type log struct {
+// fakeLog accepts proposals in place of the replicated log.
+type fakeLog struct {
 	values []entry.Value
 	refuse bool
 }
 
-func (l *log) Propose(data []byte, done func(paxos.Instance, error)) error {
+func (l *fakeLog) Propose(data []byte, done func(paxos.Instance, error)) error {
 	if l.refuse {
 		return errors.New("not the leader")
 	}
@@ -105,26 +105,26 @@ func (l *log) Propose(data []byte, done func(paxos.Instance, error)) error {
 }
 
 // read reads a binary log to its end.
-func read(t testing.TB, in []byte, to *log, r *reading) error {
+func read(t testing.TB, in []byte, to *fakeLog, r *stream) error {
 	t.Helper()
 	client, server := net.Pipe()
 	defer server.Close()
 	r.conn = &conn{Conn: client, br: bufio.NewReaderSize(bytes.NewReader(in), readBuffer)}
-	r.r.p.br, r.r.dir = r.conn.br, t.TempDir()
+	r.events.p.br, r.events.dir = r.conn.br, t.TempDir()
 	if r.skipped == nil {
 		r.skipped = func(string, string) {}
 	}
-	r.altered = (&alterations{}).note
-	if r.had.executed == nil {
-		r.had = history{&gtid.Set{}, &gtid.Set{}}
+	r.altered = (&alterations{}).record
+	if r.history.executed == nil {
+		r.history = history{&gtid.Set{}, &gtid.Set{}}
 	}
-	r.f = &feed{to: &writer{to: to}, epoch: 3, node: 2, fail: func(error) {}}
+	r.feed = &feed{to: &writer{to: to}, epoch: 3, node: 2, fail: func(error) {}}
 	return r.run(context.Background())
 }
 
-// transactions takes the log's values apart. Each must be whole, and its events must have right
-// checksums.
-func transactions(t *testing.T, l *log) (names []string, events [][]binlog.Type) {
+// transactions splits the log's values into transactions. Each must be complete, and its events
+// must have valid checksums.
+func transactions(t *testing.T, l *fakeLog) (names []string, events [][]binlog.Type) {
 	t.Helper()
 	var large []byte
 	one := func(tx entry.Txn, b []byte) {
@@ -134,12 +134,12 @@ func transactions(t *testing.T, l *log) (names []string, events [][]binlog.Type)
 			t.Fatal(err)
 		}
 		if said, err := binlog.ParseGTID(b[:first.Size]); err != nil || said.GTID != tx.GTID || said.Length != tx.Size || uint64(len(b)) != tx.Size {
-			t.Errorf("%v has %d bytes, and says %+v: %v", tx.GTID, len(b), said, err)
+			t.Errorf("%v has %d bytes, but its GTID event is %+v: %v", tx.GTID, len(b), said, err)
 		}
 		for len(b) > 0 {
 			h, err := binlog.ParseHeader(b)
 			if err != nil || !binlog.Verify(b[:h.Size]) {
-				t.Fatalf("%v: a wrong event %+v, %v", tx.GTID, h, err)
+				t.Fatalf("%v: invalid event %+v, %v", tx.GTID, h, err)
 			}
 			types, b = append(types, h.Type), b[h.Size:]
 		}
@@ -175,11 +175,11 @@ func numbers(t testing.TB) gtid.UUID {
 	return u
 }
 
-// Transactions without GTIDs are numbered, and those that the log has are passed over, with and
-// without checksums.
-func TestOldTransactionsAreNumbered(t *testing.T) {
+// Transactions without GTIDs are assigned GTIDs, and those that the log already has are skipped,
+// with and without checksums.
+func TestAnonymousTransactionsAreAssignedGTIDs(t *testing.T) {
 	for _, checksum := range []bool{true, false} {
-		o := newOldBinlog(checksum)
+		o := newFakeBinlog(checksum)
 		for range 3 {
 			o.gtid(binlog.AnonymousGTID, 0)
 			o.rows("shop", 10)
@@ -187,8 +187,8 @@ func TestOldTransactionsAreNumbered(t *testing.T) {
 		o.gtid(binlog.AnonymousGTID, 0)
 		o.query("CREATE TABLE t (id INT)")
 		o.gtid(binlog.AnonymousGTID, 0)
-		o.rows("shop", 20<<20) // more than a packet, a value, and the memory
-		l, r := &log{}, &reading{numbers: numbers(t), number: 7, had: history{set(t, numbersText+":1-9"), &gtid.Set{}}, fresh: true}
+		o.rows("shop", 20<<20) // larger than a packet, a log value and maxMemory
+		l, r := &fakeLog{}, &stream{assignedUUID: numbers(t), number: 7, history: history{set(t, numbersText+":1-9"), &gtid.Set{}}, fresh: true}
 		if err := read(t, o.out.Bytes(), l, r); !errors.Is(err, io.EOF) {
 			t.Fatal(err)
 		}
@@ -199,24 +199,24 @@ func TestOldTransactionsAreNumbered(t *testing.T) {
 		if len(events) == 3 && (len(events[0]) != 5 || len(events[1]) != 2 || len(events[2]) != 5) {
 			t.Errorf("events %v", events)
 		}
-		if file, pos := r.reached(); file != "old.000001" || pos != uint64(o.pos) || !r.f.empty() {
+		if file, pos := r.reached(); file != "old.000001" || pos != uint64(o.pos) || !r.feed.empty() {
 			t.Errorf("read to %s:%d, want %d", file, pos, o.pos)
 		}
 	}
 }
 
-// What members are not to execute keeps its GTID, and nothing else.
-func TestWhatMembersHaveThemselvesIsLeftOut(t *testing.T) {
-	o := newOldBinlog(true)
+// A transaction that members must not execute is replaced by an empty one with the same GTID.
+func TestServerLocalChangesBecomeEmptyTransactions(t *testing.T) {
+	o := newFakeBinlog(true)
 	o.gtid(binlog.GTID, 1)
 	o.rows("mysql", 10)
 	o.gtid(binlog.GTID, 2)
 	o.query("INSTALL PLUGIN audit SONAME 'audit.so'")
 	o.gtid(binlog.GTID, 3)
 	o.rows("shop", 10)
-	var told []string
-	l, r := &log{}, &reading{fresh: true}
-	r.skipped = func(text, _ string) { told = append(told, text) }
+	var skipped []string
+	l, r := &fakeLog{}, &stream{fresh: true}
+	r.skipped = func(text, _ string) { skipped = append(skipped, text) }
 	if err := read(t, o.out.Bytes(), l, r); !errors.Is(err, io.EOF) {
 		t.Fatal(err)
 	}
@@ -224,41 +224,42 @@ func TestWhatMembersHaveThemselvesIsLeftOut(t *testing.T) {
 	if len(events) != 3 || len(events[0]) != 3 || len(events[1]) != 3 || len(events[2]) != 5 {
 		t.Errorf("events %v", events)
 	}
-	if len(told) != 1 || told[0] != "INSTALL PLUGIN audit SONAME 'audit.so'" {
-		t.Errorf("told: %q", told)
+	if len(skipped) != 1 || skipped[0] != "INSTALL PLUGIN audit SONAME 'audit.so'" {
+		t.Errorf("skipped: %q", skipped)
 	}
 }
 
-func TestStatementsInPlaceOfRowsAreRefused(t *testing.T) {
-	o := newOldBinlog(true)
+func TestStatementFormatDMLPausesImport(t *testing.T) {
+	o := newFakeBinlog(true)
 	o.gtid(binlog.GTID, 1)
 	o.query("BEGIN")
 	o.query("UPDATE t SET a = RAND()")
 	o.query("COMMIT")
-	l, refused := &log{}, &pauseError{}
-	if err := read(t, o.out.Bytes(), l, &reading{}); !errors.As(err, &refused) || refused.Statement != "UPDATE t SET a = RAND()" || len(l.values) != 0 {
+	l, refused := &fakeLog{}, &pauseError{}
+	if err := read(t, o.out.Bytes(), l, &stream{}); !errors.As(err, &refused) || refused.Statement != "UPDATE t SET a = RAND()" || len(l.values) != 0 {
 		t.Errorf("%d values, %v", len(l.values), err)
 	}
 }
 
-// A leader that has lost its role stops reading, and whoever waits for its proposals goes on.
-func TestARefusedValueEndsTheReading(t *testing.T) {
-	o := newOldBinlog(true)
+// A node that has lost leadership stops reading, and callers that wait for its proposals are
+// released.
+func TestRejectedProposalEndsStream(t *testing.T) {
+	o := newFakeBinlog(true)
 	o.gtid(binlog.GTID, 1)
 	o.rows("shop", 10)
-	r := &reading{}
-	if err := read(t, o.out.Bytes(), &log{refuse: true}, r); !errors.Is(err, errNotChosen) {
+	r := &stream{}
+	if err := read(t, o.out.Bytes(), &fakeLog{refuse: true}, r); !errors.Is(err, errNotChosen) {
 		t.Error(err)
 	}
-	if err := r.f.settled(t.Context()); err != nil {
+	if err := r.feed.awaitDrained(t.Context()); err != nil {
 		t.Error(err)
 	}
 }
 
-// No bytes of a server end this program.
+// No input from the source can crash the process.
 func FuzzReading(f *testing.F) {
 	for _, checksum := range []bool{true, false} {
-		o := newOldBinlog(checksum)
+		o := newFakeBinlog(checksum)
 		o.gtid(binlog.GTID, 1)
 		o.rows("shop", 10)
 		o.gtid(binlog.AnonymousGTID, 0)
@@ -266,23 +267,23 @@ func FuzzReading(f *testing.F) {
 		f.Add(o.out.Bytes())
 	}
 	f.Fuzz(func(t *testing.T, in []byte) {
-		if err := read(t, in, &log{}, &reading{numbers: numbers(t)}); err == nil {
-			t.Error("it ends without an error")
+		if err := read(t, in, &fakeLog{}, &stream{assignedUUID: numbers(t)}); err == nil {
+			t.Error("the stream ended without an error")
 		}
 	})
 }
 
-// TestAReadingIsNearOnceItHasHeard: nothing is compared before it is known how far the old server is.
-func TestAReadingIsNearOnceItHasHeard(t *testing.T) {
-	r := &reading{}
-	if r.near(time.Hour) {
-		t.Error("nothing was read yet")
+// Rows must not be compared before the replication lag is known.
+func TestLagUnknownBeforeFirstEvent(t *testing.T) {
+	r := &stream{}
+	if r.lagWithin(time.Hour) {
+		t.Error("the lag is known before the first event")
 	}
-	r.note(2*time.Second, false)
-	if r.near(time.Second) || !r.near(3*time.Second) {
-		t.Error("the newest transaction was 2s old")
+	r.recordLag(2*time.Second, false)
+	if r.lagWithin(time.Second) || !r.lagWithin(3*time.Second) {
+		t.Error("want a lag of 2s")
 	}
-	if r.note(0, true); !r.near(0) {
-		t.Error("nothing is left to read")
+	if r.recordLag(0, true); !r.lagWithin(0) {
+		t.Error("want no lag when the source is idle")
 	}
 }

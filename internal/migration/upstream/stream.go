@@ -1,0 +1,259 @@
+package upstream
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/cluster/consistency"
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// clusterServerID is the server ID in the binary log of a PhxSQL cluster.
+const clusterServerID = 1<<32 - 2
+
+// stream is one binary log connection to the source. It starts after the last transaction in the
+// cluster's log.
+type stream struct {
+	conn   *conn
+	events eventReader
+	feed   *feed
+
+	file         string
+	pos          uint64         // end position of the newest event
+	number       int64          // number of the newest transaction, if the cluster assigns GTIDs
+	assignedUUID gtid.UUID      // UUID of the GTIDs that the cluster assigns; zero if the source has GTIDs
+	history      history        // state of the log when the stream began
+	voidedAt     paxos.Instance // log position of history.voided
+	decision     decision
+	altered      func([]consistency.Table) // called for table DDL
+	skipped      func(statement, why string)
+	fresh        bool // the next transaction is the first of this connection
+	barrier      barrier
+	ended        context.Context // canceled when the stream ends, with the reason as its cause
+
+	mu           sync.Mutex
+	done         binlogPos // everything before it was added to the feed
+	lag          time.Duration
+	lastReceived time.Time // arrival time of the last heartbeat or transaction
+	idle         bool      // that was a heartbeat, so nothing was left to read
+}
+
+// run reads until the connection ends.
+func (r *stream) run(ctx context.Context) error {
+	stop := context.AfterFunc(ctx, func() { _ = r.conn.Close() })
+	defer stop()
+	r.events.txn = &transaction{body: spool{dir: r.events.dir}}
+	defer r.events.txn.body.reset()
+	inside := false
+	for {
+		if !inside && r.conn.br.Buffered() < wire.HeaderSize+1+binlog.HeaderSize {
+			if err := r.feed.flush(); err != nil { // no further event has arrived, so propose the batch now
+				return err
+			}
+		}
+		_ = r.conn.SetDeadline(time.Now().Add(readTimeout))
+		h, head, err := r.events.header()
+		if err != nil {
+			return errors.Join(err, context.Cause(ctx))
+		}
+		if inside, err = r.event(h, head, inside); err != nil {
+			return err
+		}
+		if h.LogPos != 0 && h.Flags&binlog.FlagArtificial == 0 && h.Type != binlog.Heartbeat {
+			r.moveTo(h.LogPos)
+		}
+		if r.events.txn.complete {
+			r.events.txn.complete = false
+			if err := r.barrier.wait(ctx, binlogPos{file: r.file, position: r.pos}, r.feed.flush); err != nil {
+				return err
+			}
+			if err := r.committed(); err != nil {
+				return err
+			}
+		}
+		if !inside {
+			r.mu.Lock()
+			r.done.file, r.done.position = r.file, r.pos
+			r.mu.Unlock()
+		}
+	}
+}
+
+// moveTo advances the position, given the low 32 bits that an event header stores.
+func (r *stream) moveTo(low uint32) {
+	pos := r.pos&^0xffffffff | uint64(low)
+	if pos < r.pos {
+		pos += 1 << 32
+	}
+	r.pos = pos
+}
+
+// event processes one event, and reports whether a transaction is still open after it.
+func (r *stream) event(h binlog.Header, head []byte, inside bool) (bool, error) {
+	switch h.Type {
+	case binlog.Heartbeat, binlog.HeartbeatV2:
+		r.recordLag(0, true)
+		_, err := r.events.readRaw(h, head)
+		return inside, err
+	case binlog.FormatDescription:
+		return false, r.readFormatDescription(h, head)
+	case binlog.Rotate:
+		return false, r.readRotate(h, head)
+	}
+	if inside {
+		err := r.events.examine(h, head)
+		r.events.txn.complete = r.events.txn.ended && err == nil
+		return !r.events.txn.ended, err
+	}
+	switch {
+	case h.Type == binlog.GTID, h.Type == binlog.GTIDTagged, h.Type == binlog.AnonymousGTID:
+		return true, r.begin(h, head)
+	case h.Type == incident:
+		return false, r.events.examine(h, head)
+	case h.Type == binlog.PreviousGTIDs, h.Type == binlog.Stop, h.Flags&binlog.FlagIgnorable != 0:
+		_, err := r.events.readWhole(h, head)
+		return false, err
+	}
+	return false, fmt.Errorf("%w: %v at %s:%d belongs to no transaction; servers before 5.7 and MariaDB are not supported", ErrUnfit, h.Type, r.file, h.LogPos)
+}
+
+// readFormatDescription processes a format description event. This event always has a checksum
+// field, and the byte before it tells whether the following events have checksums.
+func (r *stream) readFormatDescription(h binlog.Header, head []byte) error {
+	event, err := r.events.readRaw(h, head)
+	if err != nil {
+		return err
+	}
+	n := len(event) - binlog.ChecksumSize - 1
+	r.events.checksum = n > binlog.HeaderSize && event[n] == 1
+	r.events.trusted = h.ServerID == clusterServerID
+	if version := binlog.HeaderSize + 2; len(event) > version {
+		r.events.version = sqltext.ParseVersion(string(event[version:]))
+	}
+	return nil
+}
+
+// readRotate processes a rotate event, which names the file of the following events: position u64,
+// name. An artificial event that was generated for this connection may or may not have a checksum,
+// regardless of the other events.
+func (r *stream) readRotate(h binlog.Header, head []byte) error {
+	event, err := r.events.readRaw(h, head)
+	if err != nil {
+		return err
+	}
+	if binlog.Verify(event) {
+		event = event[:len(event)-binlog.ChecksumSize]
+	}
+	const name = binlog.HeaderSize + 8
+	if len(event) <= name || len(event) > name+binlog.MaxFileName {
+		return fmt.Errorf("read rotate event of %d bytes: %w", len(event), binlog.ErrMalformed)
+	}
+	r.file, r.pos = string(event[name:]), binary.LittleEndian.Uint64(event[binlog.HeaderSize:])
+	return nil
+}
+
+// currentGTID returns the GTID of the current transaction: the source's GTID, or the next one that
+// the cluster assigns.
+func (r *stream) currentGTID() gtid.GTID {
+	if r.assignedUUID.IsZero() {
+		return r.events.txn.tx.GTID
+	}
+	return gtid.GTID{Source: gtid.Source{UUID: r.assignedUUID}, GNO: r.number + 1}
+}
+
+// begin starts a transaction. It looks up whether the log already has it, and whether the operator
+// chose to skip or replace it.
+func (r *stream) begin(h binlog.Header, head []byte) error {
+	if err := r.events.begin(h, head); err != nil {
+		return err
+	}
+	t, g := r.events.txn, r.currentGTID()
+	if g.GNO == 0 {
+		return fmt.Errorf("%w: a transaction without a GTID at %s:%d; gtid_mode must stay ON", ErrUnfit, r.file, r.pos)
+	}
+	if as, missing := r.history.next(g); missing {
+		t.logGTID = as
+	}
+	if d := r.decision; d.GTID != "" && d.GTID == g.String() {
+		t.skip, t.replacement = d.Skip, d.Statement
+	}
+	return nil
+}
+
+// committed adds the transaction that has ended to the feed.
+func (r *stream) committed() error {
+	t, g := r.events.txn, r.currentGTID()
+	if !r.assignedUUID.IsZero() {
+		r.number++
+	}
+	if t.logGTID.GNO == 0 {
+		return nil
+	}
+	if p := t.refused; p != nil && !t.skip {
+		p.GTID, p.Committed = g.String(), t.at
+		return errors.Join(&pauseError{*p}, r.feed.flush())
+	}
+	head, err := t.finish(r.fresh)
+	if err != nil {
+		return err
+	}
+	r.fresh = false
+	if t.tableDDL {
+		r.altered(t.named)
+	}
+	if t.omitted[0] != "" {
+		r.skipped(t.omitted[0], t.omitted[1])
+	}
+	body, err := t.body.content()
+	if err != nil {
+		return err
+	}
+	if err := r.feed.add(t.logGTID, head, body, t.body.size, binlogPos{r.file, r.pos, r.number}); err != nil {
+		return err
+	}
+	r.recordLag(time.Since(t.at), false)
+	return nil
+}
+
+// reached returns the position up to which all transactions have been added to the feed.
+func (r *stream) reached() (file string, position uint64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.done.file, r.done.position
+}
+
+// recordLag records the age of the newest transaction on arrival, and whether the source is idle.
+func (r *stream) recordLag(lag time.Duration, idle bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.lag, r.lastReceived, r.idle = max(0, lag), time.Now(), idle
+}
+
+// idleSince reports whether the source was last seen idle, at a time after t.
+func (r *stream) idleSince(t time.Time) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.idle && r.lastReceived.After(t)
+}
+
+// age returns how old the latest transaction was on arrival, and whether the source was idle since.
+func (r *stream) age() (lag time.Duration, idle bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.lag, r.idle
+}
+
+// lagWithin reports whether the replication lag is known and at most the given duration.
+func (r *stream) lagWithin(lag time.Duration) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return !r.lastReceived.IsZero() && r.lag <= lag
+}
