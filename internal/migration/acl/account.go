@@ -11,9 +11,10 @@ import (
 // Name identifies an account or a role.
 type Name struct{ User, Host string }
 
+// String returns user@host.
 func (n Name) String() string { return n.User + "@" + n.Host }
 
-// quoted returns the name for a statement, in any SQL mode.
+// quoted returns the name quoted for use in a statement, in any SQL mode.
 func (n Name) quoted() string { return sqltext.Name(n.User) + "@" + sqltext.Name(n.Host) }
 
 func (n Name) compare(o Name) int {
@@ -32,10 +33,11 @@ func (n Name) reserved() bool {
 	return slices.Contains(reservedUsers, n.User) || strings.HasPrefix(n.User, "phxsql_")
 }
 
-// root is imported only on request. In a cluster it is a locked definer.
+// root reports whether the user is root, which is imported only on request. In a cluster, root is a
+// locked account that serves as a definer.
 func (n Name) root() bool { return n.User == "root" }
 
-// Credentials are what a server checks a login against.
+// Credentials are the authentication data that a server verifies a login against.
 type Credentials struct {
 	Plugin string
 	Hash   string // the authentication string
@@ -67,7 +69,7 @@ const (
 	Dynamic
 	Schema
 	PartialRevoke
-	Table // also a column
+	Table // includes column privileges
 	Function
 	Procedure
 	Role
@@ -87,13 +89,15 @@ type Grant struct {
 	Privilege, Column string
 }
 
-// scope returns the part that the grants of one statement have in common.
+// scope returns the grant without its privilege and column. Grants with the same scope fit into one
+// statement.
 func (g Grant) scope() Grant {
 	g.Privilege, g.Column = "", ""
 	return g
 }
 
-// onPattern reports whether a cluster expands the grant to matching schemas.
+// onPattern reports whether the grant is on a schema pattern, which a cluster expands to the
+// matching schemas.
 func (g Grant) onPattern() bool { return g.Level == Schema && strings.ContainsAny(g.Schema, `%\`) }
 
 func (g Grant) compare(o Grant) int {
@@ -122,8 +126,8 @@ func (a *Account) HasGlobal(privileges ...string) bool {
 	return slices.ContainsFunc(privileges, func(p string) bool { return a.has(Grant{Privilege: p}) })
 }
 
-// at returns the grants of one level.
-func (a *Account) at(level Level) []Grant {
+// grantsAt returns the grants of one level.
+func (a *Account) grantsAt(level Level) []Grant {
 	return slices.DeleteFunc(slices.Clone(a.Grants), func(g Grant) bool { return g.Level != level })
 }
 

@@ -9,12 +9,12 @@ import (
 
 // Finding names accounts that do not work in the cluster as they do on the source.
 type Finding struct {
-	Name     string // never changes
+	Name     string // a stable identifier
 	What, Do string
-	// After replaces Do when the cut-over has happened.
+	// After replaces Do once the cut-over is complete.
 	After    string
 	Accounts []string
-	// Blocks says that the cut-over is refused unless the user accepts it.
+	// Blocks means that the cut-over is refused unless the user accepts the finding.
 	Blocks bool
 }
 
@@ -25,21 +25,21 @@ const (
 )
 
 const (
-	reset  = "phxsql accounts reset NAME --password-stdin"
-	rename = "RENAME USER app@localhost TO app@'10.1.%', with the clients' addresses"
+	resetHint  = "phxsql accounts reset NAME --password-stdin"
+	renameHint = "RENAME USER app@localhost TO app@'10.1.%', with the clients' addresses"
 )
 
-// kinds lists the findings in the order of their importance.
-var kinds = []Finding{
+// findingKinds lists the findings in the order of their importance.
+var findingKinds = []Finding{
 	{
 		Name: PasswordNeeded, Blocks: true, What: "accounts whose authentication plugin the cluster's MySQL lacks; they stay locked until they get their password",
-		Do:    "while the import replicates, give each the password that it has on the source: " + reset + "; or, for mysql_native_password, use a cluster with MySQL 8.4",
-		After: reset,
+		Do:    "while the import replicates, give each the password that it has on the source: " + resetHint + "; or, for mysql_native_password, use a cluster with MySQL 8.4",
+		After: resetHint,
 	},
 	{
 		Name: "unmatched_host", Blocks: true, What: "users who cannot log in to the cluster, because it matches clients by IP address and not by host name or localhost",
 		Do:    "before the cut-over, create the account on the source for the clients' addresses too, such as app@'10.1.%', with the same password and privileges",
-		After: rename,
+		After: renameHint,
 	},
 	{
 		Name: NotApplied, Blocks: true, What: "accounts that the cluster's server refuses to make equal to the source's",
@@ -47,8 +47,8 @@ var kinds = []Finding{
 	},
 	{
 		Name: "same_name", What: "accounts that the cluster already had; they keep the cluster's password, and the source's may not work after the cut-over",
-		Do:    "if applications use the source's password, set it while the import replicates: " + reset,
-		After: "if applications use the source's password: " + reset,
+		Do:    "if applications use the source's password, set it while the import replicates: " + resetHint,
+		After: "if applications use the source's password: " + resetHint,
 	},
 	{
 		Name: "own_privileges", What: "accounts that the cluster already had, and that lack privileges which they have on the source",
@@ -67,11 +67,11 @@ var kinds = []Finding{
 	{
 		Name: "localhost", What: "accounts that no client of the cluster can use: they need a Unix socket, a host name, or a new password",
 		Do:    "if applications use them, create accounts on the source that have the clients' IP addresses and a valid password",
-		After: "if applications use them: " + rename + ", and " + reset,
+		After: "if applications use them: " + renameHint + ", and " + resetHint,
 	},
 }
 
-// findings examines a target on which the failed steps remain.
+// findings returns the findings for a target. Failed lists the steps that could not be applied.
 func (r *Reconciler) findings(j *Job, t *target, failed []step) []Finding {
 	accounts := map[string][]string{"dormant_grants": t.dormant}
 	reachable := map[string]bool{}
@@ -92,7 +92,7 @@ func (r *Reconciler) findings(j *Job, t *target, failed []step) []Finding {
 		accounts[NotApplied] = append(accounts[NotApplied], fmt.Sprintf("%v: %v", s.account, r.refused[s.text]))
 	}
 	var all []Finding
-	for _, f := range kinds {
+	for _, f := range findingKinds {
 		if f.Accounts = slices.Compact(accounts[f.Name]); len(f.Accounts) > 0 {
 			all = append(all, f)
 		}
@@ -100,8 +100,8 @@ func (r *Reconciler) findings(j *Job, t *target, failed []step) []Finding {
 	return all
 }
 
-// classify returns the names of the findings about an account of the source. Reachable says that
-// clients of the cluster can use some account of its user.
+// classify returns the names of the findings about a source account. Reachable is true if clients
+// of the cluster can use at least one account with the same user name.
 func (r *Reconciler) classify(j *Job, t *target, a *Account, reachable bool) (names []string) {
 	have := t.accounts[a.Name]
 	managed := j.manages(a, have)
@@ -131,7 +131,7 @@ func (r *Reconciler) classify(j *Job, t *target, a *Account, reachable bool) (na
 	return names
 }
 
-// lacks reports whether an account of the cluster lacks privileges of one of the source.
+// lacks reports whether a cluster account lacks any privilege of the corresponding source account.
 func (t *target) lacks(have, source *Account) bool {
 	return slices.ContainsFunc(t.translate(source), func(g Grant) bool {
 		withOption := g
@@ -148,8 +148,9 @@ func (t *target) matchesClients(host string) bool {
 	return strings.Contains(host, ":") || strings.Trim(host, "0123456789.%_/") == ""
 }
 
-// Forwarded returns a finding about the accounts that the source rejects through the cluster's
-// read-write port, where it sees the address of a member. Members can be empty if they are unknown.
+// Forwarded returns a finding about the accounts that the source rejects when they connect through
+// the cluster's read-write port, because the source then sees the address of a member. Members can
+// be empty if the addresses are unknown.
 func Forwarded(source []Account, members []string) []Finding {
 	f := Finding{
 		Name: "address_bound", What: "accounts that are restricted to client addresses; until the cut-over, the source sees a member's address for clients of the cluster's read-write port",

@@ -17,8 +17,8 @@ const (
 	patternsKey = "phxsql_patterns"
 )
 
-// mark is what an import records in an account. It is written by the statement that it describes, so
-// the two are atomic.
+// mark is the metadata that an import stores in an account's ATTRIBUTE. It is written by the same
+// statement as the change that it describes, so the two are atomic.
 type mark struct {
 	// Source is Job.ID if the import created the account after the initial copy.
 	Source string `json:"source,omitempty"`
@@ -30,7 +30,7 @@ func (a *Account) mark() mark {
 	var attribute struct {
 		Mark mark `json:"phxsql_import"`
 	}
-	_ = json.Unmarshal([]byte(a.Attribute), &attribute) // anything else is no mark
+	_ = json.Unmarshal([]byte(a.Attribute), &attribute) // an attribute that does not parse has no mark
 	return attribute.Mark
 }
 
@@ -43,8 +43,8 @@ func withMark(attribute string, m mark) string {
 	return encode(object)
 }
 
-// secret identifies the password of an account on the source. Equal hashes of mysql_native_password
-// are equal passwords, whichever account has them.
+// secret identifies the password of an account on the source. With mysql_native_password, equal
+// hashes mean equal passwords, even across accounts.
 func (a *Account) secret() string {
 	if a.Plugin == nativePassword {
 		return a.Hash
@@ -52,8 +52,8 @@ func (a *Account) secret() string {
 	return a.quoted() + a.Plugin + a.Hash
 }
 
-// fingerprint ties converted credentials to the source's. It is void when either changes, and it is
-// salted by the converted hash.
+// fingerprint ties converted credentials to those of the source. It no longer matches when either
+// changes, and it is salted with the converted hash.
 func fingerprint(source *Account, converted Credentials) string {
 	sum := sha256.Sum256([]byte(converted.Hash + "\x00" + source.secret()))
 	return fmt.Sprintf("%x", sum[:16])
@@ -101,7 +101,7 @@ func removeAttribute(account Name, key string) string {
 	return "ALTER USER IF EXISTS " + account.quoted() + " ATTRIBUTE " + sqltext.Text(encode(map[string]any{key: nil}))
 }
 
-// Unmark returns the statements that remove the marks of a completed import. A mark that stays is
+// Unmark returns the statements that remove the marks of a completed import. A leftover mark is
 // harmless.
 func Unmark(ctx context.Context, cluster Queryer) ([]string, error) {
 	accounts, err := Read(ctx, cluster)

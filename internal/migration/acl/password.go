@@ -33,7 +33,7 @@ func (c Credentials) accepts(password string) bool {
 	return matches(c.Plugin, c.Hash, password) || c.Secondary != "" && matches(c.Plugin, c.Secondary, password)
 }
 
-// matches knows these formats:
+// matches reports whether a password matches a hash in one of these formats:
 //
 //	mysql_native_password  * | SHA-1 of SHA-1 in hexadecimal
 //	sha256_password        $5$ | salt, 20 bytes | $ | digest

@@ -54,15 +54,16 @@ func (t *target) plan(have, want *Account) []step {
 	// The global GRANT OPTION also changes dynamic privileges, and leaves duplicates of them in the
 	// server's cache, where they survive a REVOKE. They are therefore revoked first.
 	if have.HasGlobal(grantOption) != want.HasGlobal(grantOption) {
-		dynamic, static := &Account{Grants: have.at(Dynamic)}, *have
+		dynamic, static := &Account{Grants: have.grantsAt(Dynamic)}, *have
 		for _, group := range byScope(dynamic.Grants) {
 			add(revoking, removal(group, want)...)
 		}
 		static.Grants = have.without(dynamic)
 		have = &static
 	}
-	// From its record, the next master would repeat a REVOKE on a pattern for all matching schemas,
-	// including those that have the privilege in their own right.
+	// The next master would use the recorded patterns to repeat a REVOKE on a pattern for all
+	// matching schemas, including those on which the privilege was granted directly. The record is
+	// therefore removed.
 	if decode(have.Attribute)[patternsKey] != nil && slices.ContainsFunc(have.without(want), Grant.onPattern) {
 		add(revoking, removeAttribute(want.Name, patternsKey))
 	}
@@ -72,14 +73,14 @@ func (t *target) plan(have, want *Account) []step {
 	for _, group := range byScope(want.without(have)) {
 		add(granting, t.addition(group, have)...)
 	}
-	if roles := want.at(DefaultRole); !slices.Equal(roles, have.at(DefaultRole)) {
+	if roles := want.grantsAt(DefaultRole); !slices.Equal(roles, have.grantsAt(DefaultRole)) {
 		add(altering, defaultRoles(want.Name, roles))
 	}
 	add(altering, alter(have, want)...)
 	return steps
 }
 
-// byScope splits sorted grants into those of one statement each.
+// byScope splits sorted grants into groups that each fit into one statement.
 func byScope(grants []Grant) [][]Grant {
 	var groups [][]Grant
 	for i, g := range grants {
@@ -91,7 +92,7 @@ func byScope(grants []Grant) [][]Grant {
 	return groups
 }
 
-// subject returns what stands between GRANT and TO.
+// subject returns the text between GRANT and TO.
 func subject(group []Grant) string {
 	var list []string
 	for _, g := range group {
@@ -117,7 +118,7 @@ func removal(group []Grant, want *Account) []string {
 	switch group[0].Level {
 	case DefaultRole:
 		return nil
-	case PartialRevoke: // it goes with its global privilege
+	case PartialRevoke: // revoking the global privilege also removes the partial revoke
 		if group = slices.DeleteFunc(group, func(g Grant) bool { return !want.HasGlobal(g.Privilege) }); len(group) == 0 {
 			return nil
 		}
@@ -143,7 +144,7 @@ func (t *target) addition(group []Grant, have *Account) []string {
 		}
 		return []string{"REVOKE " + subject(group) + " FROM " + have.quoted()}
 	case t.absent[g.scope()]: // the next plan revokes CREATE
-		group = sorted(append(group, each(g.scope(), []string{"CREATE"})...))
+		group = sorted(append(group, perPrivilege(g.scope(), []string{"CREATE"})...))
 	case g.Level == Global && slices.ContainsFunc(group, inherits):
 		tail = " AS " + restricted.quoted()
 	case g.Level == Dynamic && g.Grantable:

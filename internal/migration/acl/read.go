@@ -27,28 +27,29 @@ func (r row) name(prefix string) Name {
 	return Name{r[prefix+"user"], strings.ToLower(r[prefix+"host"])}
 }
 
-// grantTables are the tables beside mysql.user. The prefix selects the columns of the grantee.
+// grantTables are the grant tables other than mysql.user. The prefix selects the columns of the
+// grantee.
 var grantTables = []struct {
 	name, prefix string
 	grants       func(row) []Grant
 }{
-	{"db", "", func(r row) []Grant { return each(Grant{Level: Schema, Schema: r["db"]}, r.privileges()) }},
+	{"db", "", func(r row) []Grant { return perPrivilege(Grant{Level: Schema, Schema: r["db"]}, r.privileges()) }},
 	{"tables_priv", "", func(r row) []Grant {
-		return each(Grant{Level: Table, Schema: r["db"], Object: r["table_name"]}, strings.Split(r["table_priv"], ","))
+		return perPrivilege(Grant{Level: Table, Schema: r["db"], Object: r["table_name"]}, strings.Split(r["table_priv"], ","))
 	}},
 	{"columns_priv", "", func(r row) []Grant {
 		g := Grant{Level: Table, Schema: r["db"], Object: r["table_name"], Column: strings.ToLower(r["column_name"])}
-		return each(g, strings.Split(r["column_priv"], ","))
+		return perPrivilege(g, strings.Split(r["column_priv"], ","))
 	}},
 	{"procs_priv", "", func(r row) []Grant {
 		g := Grant{Level: Procedure, Schema: r["db"], Object: strings.ToLower(r["routine_name"])}
 		if r["routine_type"] == "FUNCTION" {
 			g.Level = Function
 		}
-		return each(g, strings.Split(r["proc_priv"], ","))
+		return perPrivilege(g, strings.Split(r["proc_priv"], ","))
 	}},
 	{"global_grants", "", func(r row) []Grant {
-		return each(Grant{Level: Dynamic, Grantable: r["with_grant_option"] == "Y"}, []string{r["priv"]})
+		return perPrivilege(Grant{Level: Dynamic, Grantable: r["with_grant_option"] == "Y"}, []string{r["priv"]})
 	}},
 	{"role_edges", "to_", func(r row) []Grant {
 		return []Grant{{Level: Role, Role: r.name("from_"), Grantable: r["with_admin_option"] == "Y"}}
@@ -56,8 +57,8 @@ var grantTables = []struct {
 	{"default_roles", "", func(r row) []Grant { return []Grant{{Level: DefaultRole, Role: r.name("default_role_")}} }},
 }
 
-// each returns g once for each privilege.
-func each(g Grant, privileges []string) []Grant {
+// perPrivilege returns a copy of g for each privilege.
+func perPrivilege(g Grant, privileges []string) []Grant {
 	var all []Grant
 	for _, p := range privileges {
 		if g.Privilege = strings.ToUpper(p); g.Privilege == "GRANT" {
@@ -75,7 +76,7 @@ var abbreviated = map[string]string{
 	"show_db": "SHOW DATABASES", "create_tmp_table": "CREATE TEMPORARY TABLES", "repl_slave": "REPLICATION SLAVE", "repl_client": "REPLICATION CLIENT",
 }
 
-// privileges returns those that a row of mysql.user or mysql.db grants.
+// privileges returns the privileges that a row of mysql.user or mysql.db grants.
 func (r row) privileges() []string {
 	var all []string
 	for column, value := range r {
@@ -123,12 +124,12 @@ func (r row) account() (Account, error) {
 		a.Plugin += " with further factors" // no server has this plugin, so the first factor alone never suffices
 	}
 	a.Options, a.Attribute = r.options(attr), string(attr.Metadata)
-	a.Grants = each(Grant{}, r.privileges())
+	a.Grants = perPrivilege(Grant{}, r.privileges())
 	if r.allPrivileges() {
 		a.Grants = append(a.Grants, Grant{Privilege: "ALL"})
 	}
 	for _, revoked := range attr.Restrictions {
-		a.Grants = append(a.Grants, each(Grant{Level: PartialRevoke, Schema: revoked.Database}, revoked.Privileges)...)
+		a.Grants = append(a.Grants, perPrivilege(Grant{Level: PartialRevoke, Schema: revoked.Database}, revoked.Privileges)...)
 	}
 	return a, nil
 }
@@ -181,7 +182,7 @@ func (r row) tls() string {
 
 // Read returns the accounts of a server of version 5.7 or later, sorted by name and without the
 // reserved ones. The tables are read one after another and without a lock, so the result is
-// consistent only if nobody changes accounts meanwhile.
+// consistent only if no account changes meanwhile.
 func Read(ctx context.Context, q Queryer) ([]Account, error) {
 	partial, err := query(ctx, q, "SHOW GLOBAL VARIABLES LIKE 'partial_revokes'")
 	if err != nil {

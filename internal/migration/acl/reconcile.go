@@ -15,31 +15,35 @@ type Job struct {
 	Source []Account
 	// Cluster reads the cluster's server. Only Examine accepts nil, for a cluster that does not exist.
 	Cluster Queryer
-	// Execute executes a statement on the cluster, in utf8mb4 and with backslash escapes. It returns
-	// when Cluster shows the effect. Errors other than a Refusal end the run.
+	// Execute executes a statement on the cluster, in utf8mb4 and with backslash escapes. It
+	// returns when the effect is visible through Cluster. Errors other than a Refusal end the run.
 	Execute func(ctx context.Context, statement string) error
 	// ID identifies the import, and Copied are the accounts of its initial copy.
 	ID     string
 	Copied map[Name]bool
-	// Password is that of the import's own account on the source, which is converted without help.
+	// Password is the password of the import's own account on the source, so that account is
+	// converted automatically.
 	Password string
-	// Self is that account, if Password is not known. No finding asks for its password.
+	// Self is the import's own account, if Password is not known. No finding asks for its password.
 	Self Name
-	// Replicated says that the source's account statements are applied by replication, so that
-	// nothing is reconciled.
+	// Replicated means that replication applies the source's account statements, so nothing is
+	// reconciled.
 	Replicated bool
 }
 
 // Refusal is the error of a statement that the server has rejected.
 type Refusal struct{ Err error }
 
+// Error returns the server's message.
 func (r Refusal) Error() string { return r.Err.Error() }
+
+// Unwrap returns the server's error.
 func (r Refusal) Unwrap() error { return r.Err }
 
 // owns reports whether the import has created an account of the cluster.
 func (j *Job) owns(a *Account) bool { return j.Copied[a.Name] || j.ID != "" && a.mark().Source == j.ID }
 
-// Imports reports whether an account of the source is created without a request.
+// Imports reports whether a source account is imported automatically, without an explicit request.
 func (a *Account) Imports() bool { return !a.root() }
 
 // Reconciler remembers failed statements and verified passwords between runs. The zero value is ready
@@ -52,7 +56,8 @@ type Reconciler struct {
 // Retry makes the next run execute statements that have failed before.
 func (r *Reconciler) Retry() { r.refused = nil }
 
-// maxPasses is more than any account needs; see target.plan.
+// maxPasses limits the planning passes of one run. It exceeds what any account needs; see
+// target.plan.
 const maxPasses = 8
 
 var errNoEffect = errors.New("the statement does not have the intended effect")
@@ -60,7 +65,7 @@ var errNoEffect = errors.New("the statement does not have the intended effect")
 // Run makes the imported accounts equal to the source's, and returns what still needs attention.
 func (r *Reconciler) Run(ctx context.Context, j Job) ([]Finding, error) { return r.run(ctx, &j, nil) }
 
-// Examine returns what Run would find, and changes nothing.
+// Examine returns the findings that Run would return, without changing anything.
 func Examine(ctx context.Context, j Job) ([]Finding, error) {
 	t, err := readTarget(ctx, j.Cluster)
 	if err != nil {
@@ -69,7 +74,8 @@ func Examine(ctx context.Context, j Job) ([]Finding, error) {
 	return new(Reconciler).findings(&j, t, nil), nil
 }
 
-// run also gives the requested accounts the source's password, whoever has created them.
+// run implements Run. It also sets the source's password on the requested accounts, even if the
+// import did not create them.
 func (r *Reconciler) run(ctx context.Context, j *Job, requested map[Name]bool) ([]Finding, error) {
 	if r.refused == nil {
 		r.refused = map[string]error{}
@@ -100,7 +106,7 @@ func (r *Reconciler) run(ctx context.Context, j *Job, requested map[Name]bool) (
 	}
 }
 
-// steps plans all accounts.
+// steps returns the planned statements for all accounts.
 func (r *Reconciler) steps(ctx context.Context, j *Job, t *target, requested map[Name]bool) ([]step, error) {
 	var steps []step
 	dropped := maps.Clone(t.accounts)
@@ -110,7 +116,7 @@ func (r *Reconciler) steps(ctx context.Context, j *Job, t *target, requested map
 		delete(dropped, source.Name)
 		switch {
 		case have == nil && requested[source.Name], !j.Replicated && j.manages(source, have):
-			want, err := r.wanted(ctx, j, t, source)
+			want, err := r.desired(ctx, j, t, source)
 			if err != nil {
 				return nil, err
 			}
@@ -140,8 +146,8 @@ func (j *Job) manages(source, have *Account) bool {
 	return j.owns(have)
 }
 
-// wanted returns the account that the cluster should have for one of the source.
-func (r *Reconciler) wanted(ctx context.Context, j *Job, t *target, source *Account) (*Account, error) {
+// desired returns the account that the cluster should have for a source account.
+func (r *Reconciler) desired(ctx context.Context, j *Job, t *target, source *Account) (*Account, error) {
 	want, m, usable := *source, mark{}, false
 	want.Credentials, m.Password, usable = r.credentials(j, t, source)
 	want.Locked = source.Locked || !usable
@@ -166,8 +172,9 @@ func (r *Reconciler) wanted(ctx context.Context, j *Job, t *target, source *Acco
 	return &want, nil
 }
 
-// credentials returns those with which the cluster accepts the password of an account of the source,
-// and their fingerprint if they are converted. If there are none yet, it returns noPassword and false.
+// credentials returns the credentials with which the cluster accepts the password of a source
+// account, and their fingerprint if they are converted. If there are none yet, it returns
+// noPassword and false.
 func (r *Reconciler) credentials(j *Job, t *target, source *Account) (c Credentials, mark string, ok bool) {
 	if t.plugins[source.Plugin] {
 		return source.Credentials, "", true
@@ -184,7 +191,7 @@ func (r *Reconciler) credentials(j *Job, t *target, source *Account) (c Credenti
 		return c, fingerprint(source, c), true
 	}
 	if _, known := r.passwords[source.secret()]; !known && source.Plugin == nativePassword && source.accepts(j.Password) {
-		r.learn(source, j.Password)
+		r.cachePassword(source, j.Password)
 	}
 	if c, ok = r.passwords[source.secret()]; ok {
 		return c, fingerprint(source, c), true
@@ -196,7 +203,7 @@ func (a *Account) convertedFrom(source *Account) bool {
 	return strings.Contains(a.Attribute, fingerprint(source, a.Credentials))
 }
 
-func (r *Reconciler) learn(source *Account, password string) {
+func (r *Reconciler) cachePassword(source *Account, password string) {
 	if r.passwords == nil {
 		r.passwords = map[string]Credentials{}
 	}
@@ -224,7 +231,7 @@ func (r *Reconciler) SetPassword(ctx context.Context, j Job, name Name, password
 	requested := map[Name]bool{}
 	for _, a := range named {
 		if a.verifiable() && a.accepts(password) || !a.verifiable() && len(named) == 1 {
-			r.learn(&a, password)
+			r.cachePassword(&a, password)
 			requested[a.Name] = true
 		}
 	}

@@ -19,8 +19,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 )
 
-// pair is a source and a cluster's server, whose agent account has all privileges like the applier.
-type pair struct {
+// fixture holds a source server and a cluster server, whose agent account has all privileges, like
+// the applier.
+type fixture struct {
 	t        *testing.T
 	series   string
 	source   *mysqltest.Server
@@ -68,9 +69,9 @@ func reconcileInto(t *testing.T, cfg mysqld.Config) {
 		t.Run(series, func(t *testing.T) {
 			source := mysqltest.Start(t, mysqltest.Options{Template: mysqltest.Template{Engine: mysqltest.Series(t, series)}, Args: []string{"--loose-mysql-native-password=ON"}})
 			source.Exec(t, objects...)
-			for name, test := range map[string]func(*pair){"random": (*pair).random, "passwords": (*pair).passwords, "privileges": (*pair).privileges, "own accounts": (*pair).own} {
+			for name, test := range map[string]func(*fixture){"random": (*fixture).random, "passwords": (*fixture).passwords, "privileges": (*fixture).privileges, "own accounts": (*fixture).existingAccounts} {
 				t.Run(name, func(t *testing.T) {
-					p := &pair{t: t, series: series, source: source, cluster: cluster, server: server}
+					p := &fixture{t: t, series: series, source: source, cluster: cluster, server: server}
 					p.exec(objects...)
 					defer p.clear()
 					test(p)
@@ -80,7 +81,7 @@ func reconcileInto(t *testing.T, cfg mysqld.Config) {
 	}
 }
 
-func (p *pair) clear() {
+func (p *fixture) clear() {
 	for _, a := range p.job().Source {
 		if a.Name != restricted {
 			p.source.Exec(p.t, "DROP USER "+a.quoted())
@@ -89,7 +90,7 @@ func (p *pair) clear() {
 	p.sync()
 }
 
-func (p *pair) exec(statements ...string) {
+func (p *fixture) exec(statements ...string) {
 	p.t.Helper()
 	for _, s := range statements {
 		if _, err := p.cluster.ExecContext(p.t.Context(), s); err != nil {
@@ -98,7 +99,7 @@ func (p *pair) exec(statements ...string) {
 	}
 }
 
-func (p *pair) job() Job {
+func (p *fixture) job() Job {
 	p.t.Helper()
 	source, err := Read(p.t.Context(), p.source.DB)
 	if err != nil {
@@ -116,7 +117,7 @@ func (p *pair) job() Job {
 }
 
 // sync reconciles, checks that a new leader would have nothing to do, and returns the findings.
-func (p *pair) sync() map[string]string {
+func (p *fixture) sync() map[string]string {
 	p.t.Helper()
 	findings, err := p.r.Run(p.t.Context(), p.job())
 	if err != nil {
@@ -133,14 +134,14 @@ func (p *pair) sync() map[string]string {
 	return found
 }
 
-func (p *pair) expect(name, accounts string) {
+func (p *fixture) expect(name, accounts string) {
 	p.t.Helper()
 	if found := p.sync(); found[name] != accounts {
 		p.t.Errorf("%s should name %q; the findings are %q", name, accounts, found)
 	}
 }
 
-func (p *pair) can(want bool, user, password, statement string) {
+func (p *fixture) checkAccess(want bool, user, password, statement string) {
 	p.t.Helper()
 	db := open(p.t, p.server.Socket(), user, password)
 	defer db.Close()
@@ -149,7 +150,7 @@ func (p *pair) can(want bool, user, password, statement string) {
 	}
 }
 
-func (p *pair) setPassword(name Name, password string, want error) {
+func (p *fixture) setPassword(name Name, password string, want error) {
 	p.t.Helper()
 	if _, err := p.r.SetPassword(p.t.Context(), p.job(), name, password); !errors.Is(err, want) {
 		p.t.Errorf("set the password of %v to %q: %v, want %v", name, password, err, want)
@@ -158,13 +159,13 @@ func (p *pair) setPassword(name Name, password string, want error) {
 
 var (
 	words = regexp.MustCompile(`\w+`)
-	// What SHOW adds in a cluster or in a later version.
+	// clusterOnly matches the SHOW output that only a cluster or a later version has.
 	clusterOnly = regexp.MustCompile(`^REVOKE  ON .*|^REVOKE .* ON .mysql.\..*|"phxsql_import": \{[^}]*\}|ATTRIBUTE|PASSWORD (HISTORY|REUSE INTERVAL|REQUIRE CURRENT) DEFAULT`)
 	credentials = regexp.MustCompile(`IDENTIFIED WITH '\w+'( AS '(\\.|[^'\\])*')?`)
 )
 
 // shown returns the server's own description of all accounts, with the words of each line sorted.
-func (p *pair) shown(db *sql.DB) (lines []string) {
+func (p *fixture) shown(db *sql.DB) (lines []string) {
 	list := func(text string) (values []string) {
 		rows, err := query(p.t.Context(), db, text)
 		if err != nil {
@@ -193,7 +194,7 @@ func (p *pair) shown(db *sql.DB) (lines []string) {
 }
 
 // random compares the servers' SHOW statements after random changes that a cluster can represent.
-func (p *pair) random() {
+func (p *fixture) random() {
 	rng := rand.New(rand.NewPCG(testenv.Seed(p.t, 1), 0))
 	pick := func(list string) string { all := strings.Split(list, "|"); return all[rng.IntN(len(all))] }
 	plugins, options := "sha256_password", "ACCOUNT LOCK|ACCOUNT UNLOCK|PASSWORD EXPIRE|PASSWORD EXPIRE NEVER|PASSWORD EXPIRE INTERVAL 9 DAY|REQUIRE SSL|REQUIRE NONE|"+
@@ -247,7 +248,7 @@ func (p *pair) random() {
 	}
 }
 
-func (p *pair) passwords() {
+func (p *fixture) passwords() {
 	const native = " IDENTIFIED WITH mysql_native_password BY "
 	long := strings.Repeat("längeres ", 9)
 	p.source.Exec(p.t, "CREATE USER web@'local%'"+native+"'wp'", "CREATE USER web"+native+"'"+long+"'", "CREATE USER blank"+native+"''",
@@ -257,49 +258,49 @@ func (p *pair) passwords() {
 		p.t.Fatal(err)
 	} else if t.plugins[nativePassword] {
 		p.expect(PasswordNeeded, "")
-		p.can(true, "web", "wp", "DO 1")
+		p.checkAccess(true, "web", "wp", "DO 1")
 		return
 	}
 	p.expect(PasswordNeeded, "web@% (mysql_native_password), web@local% (mysql_native_password)")
-	p.can(true, "blank", "", "DO 1")
-	p.can(true, "mover", "of the import", "DO 1")
-	p.can(false, "web", "", "DO 1")
+	p.checkAccess(true, "blank", "", "DO 1")
+	p.checkAccess(true, "mover", "of the import", "DO 1")
+	p.checkAccess(false, "web", "", "DO 1")
 	p.setPassword(Name{"web", ""}, "wrong", ErrWrongPassword)
 	p.setPassword(Name{"web", "%"}, "wp", ErrWrongPassword)
 	p.setPassword(Name{"nobody", ""}, "wp", ErrNoAccount)
 	p.setPassword(Name{"web", ""}, "wp", nil)
 	p.setPassword(Name{"former", ""}, "x", nil)
 	p.expect(PasswordNeeded, "web@% (mysql_native_password)")
-	p.can(true, "web", "wp", "DO 1")
-	p.can(false, "former", "x", "DO 1")
+	p.checkAccess(true, "web", "wp", "DO 1")
+	p.checkAccess(false, "former", "x", "DO 1")
 
 	p.setPassword(Name{"web", "%"}, long, nil)
 	p.r = Reconciler{}
 	p.source.Exec(p.t, "RENAME USER web TO shop", "ALTER USER web@'local%'"+native+"'changed'")
 	p.expect(PasswordNeeded, "web@local% (mysql_native_password)")
-	p.can(true, "shop", long, "DO 1")
-	p.can(false, "web", "wp", "DO 1")
+	p.checkAccess(true, "shop", long, "DO 1")
+	p.checkAccess(false, "web", "wp", "DO 1")
 }
 
-func (p *pair) privileges() {
+func (p *fixture) privileges() {
 	p.source.Exec(p.t, "/*!80016 SET GLOBAL partial_revokes = OFF */", "CREATE USER admin, tenant, direct@'%', host@'web1.example.com', wp@localhost", "GRANT ALL ON *.* TO admin WITH GRANT OPTION",
 		"GRANT ALL ON mysql.* TO admin", "GRANT UPDATE ON mysql.user TO tenant", "GRANT SELECT ON `%o%`.* TO tenant", "GRANT INSERT ON `sh%`.* TO tenant",
 		"CREATE TABLE shop.gone (id INT)", "GRANT SELECT, INSERT (id) ON shop.gone TO direct", "DROP TABLE shop.gone",
 		"UPDATE mysql.user SET process_priv = 'Y' WHERE user = 'direct'")
 	p.expect("unmatched_host", "host@web1.example.com") // this server has only a socket
 	p.expect("dormant_grants", "direct@% (shop.gone)")
-	p.can(true, "admin", "", "SELECT * FROM shop.t, mysql.user")
-	p.can(true, "direct", "", "SELECT * FROM information_schema.innodb_trx")
-	p.can(true, "tenant", "", "SELECT * FROM blog.`a b`")
-	p.can(true, "tenant", "", "INSERT IGNORE INTO shop.t (id) VALUES (1)")
-	p.can(false, "tenant", "", "SELECT * FROM shop.t")
-	p.can(false, "direct", "", "CREATE TABLE shop.gone (id INT PRIMARY KEY)")
+	p.checkAccess(true, "admin", "", "SELECT * FROM shop.t, mysql.user")
+	p.checkAccess(true, "direct", "", "SELECT * FROM information_schema.innodb_trx")
+	p.checkAccess(true, "tenant", "", "SELECT * FROM blog.`a b`")
+	p.checkAccess(true, "tenant", "", "INSERT IGNORE INTO shop.t (id) VALUES (1)")
+	p.checkAccess(false, "tenant", "", "SELECT * FROM shop.t")
+	p.checkAccess(false, "direct", "", "CREATE TABLE shop.gone (id INT PRIMARY KEY)")
 	p.exec("CREATE TABLE shop.gone (id INT PRIMARY KEY)")
-	p.can(true, "direct", "", "SELECT * FROM shop.gone")
+	p.checkAccess(true, "direct", "", "SELECT * FROM shop.gone")
 	p.exec("DROP TABLE shop.gone")
 	for _, user := range []string{"admin", "tenant"} {
-		p.can(false, user, "", "UPDATE mysql.user SET super_priv = 'Y' LIMIT 0")
-		p.can(false, user, "", "SET sql_log_bin = 0")
+		p.checkAccess(false, user, "", "UPDATE mysql.user SET super_priv = 'Y' LIMIT 0")
+		p.checkAccess(false, user, "", "SET sql_log_bin = 0")
 	}
 
 	asMaster := func() {
@@ -311,17 +312,17 @@ func (p *pair) privileges() {
 	p.source.Exec(p.t, "GRANT INSERT ON shop.* TO tenant", "REVOKE INSERT ON `sh%`.* FROM tenant")
 	p.sync()
 	asMaster()
-	p.can(true, "tenant", "", "INSERT IGNORE INTO shop.t (id) VALUES (1)")
+	p.checkAccess(true, "tenant", "", "INSERT IGNORE INTO shop.t (id) VALUES (1)")
 }
 
-func (p *pair) own() {
+func (p *fixture) existingAccounts() {
 	p.exec("CREATE USER app IDENTIFIED BY 'of the cluster'", "CREATE USER local IDENTIFIED BY 'x'")
 	defer p.exec("DROP USER app, local")
 	p.source.Exec(p.t, "CREATE USER app IDENTIFIED BY 'of the source'", "GRANT SELECT ON shop.* TO app", "CREATE USER root IDENTIFIED WITH sha256_password BY 'of root'", "GRANT SELECT ON shop.* TO root")
 	p.expect("same_name", "app@%")
 	p.expect("own_privileges", "app@%")
 	p.expect("root", "root@%")
-	p.can(true, "app", "of the cluster", "DO 1")
+	p.checkAccess(true, "app", "of the cluster", "DO 1")
 	p.setPassword(Name{"app", ""}, "of the cluster", ErrWrongPassword)
 	p.setPassword(Name{"app", ""}, "of the source", nil)
 	p.setPassword(Name{"root", ""}, "of root", nil)
@@ -329,11 +330,11 @@ func (p *pair) own() {
 	p.expect("root", "")
 	p.source.Exec(p.t, "DROP USER app")
 	p.sync()
-	p.can(true, "app", "of the source", "DO 1")
-	p.can(true, "local", "x", "DO 1")
+	p.checkAccess(true, "app", "of the source", "DO 1")
+	p.checkAccess(true, "local", "x", "DO 1")
 }
 
-func TestForwarded(t *testing.T) {
+func TestForwardedReportsAccountsThatRejectMemberAddresses(t *testing.T) {
 	var source []Account
 	for _, host := range []string{"%", "10.1.%", "10.1.0.0/255.255.0.0", "10.1.0.0/16", "10.1.2.0/24", "10.1.2._", "10.2.%", "web.example.com"} {
 		source = append(source, Account{Name: Name{fmt.Sprint("u", len(source)), host}})

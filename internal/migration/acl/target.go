@@ -10,11 +10,11 @@ import (
 // target is the state of the cluster's server.
 type target struct {
 	accounts   map[Name]*Account
-	converted  []*Account      // those with a mark of converted credentials
-	plugins    map[string]bool // for authentication
+	converted  []*Account      // accounts whose mark records converted credentials
+	plugins    map[string]bool // active authentication plugins
 	privileges map[string]bool // nil if they are unknown
-	schemas    []string        // without the system's
-	absent     map[Grant]bool  // scopes whose tables grantable has not found
+	schemas    []string        // excluding system schemas
+	absent     map[Grant]bool  // scopes whose table does not exist; set by grantable
 	dormant    []string        // grants that were omitted, because their column or routine does not exist
 	lowercase  bool            // lower_case_table_names
 	localhost  bool            // the server sees all clients come from localhost
@@ -22,7 +22,8 @@ type target struct {
 
 var systemSchemas = []string{"mysql", "sys", "information_schema", "performance_schema", "phxsql_import"}
 
-// readTarget assumes a new cluster with the default engine if q is nil.
+// readTarget reads the state of the cluster's server. If q is nil, it assumes a new cluster with
+// the default engine.
 func readTarget(ctx context.Context, q Queryer) (*target, error) {
 	t := &target{absent: map[Grant]bool{}, accounts: map[Name]*Account{}, plugins: map[string]bool{sha2Password: true, sha256Password: true}}
 	if q == nil {
@@ -58,8 +59,8 @@ func readTarget(ctx context.Context, q Queryer) (*target, error) {
 	return t, nil
 }
 
-// grantable reports whether the object of a grant allows it. The server keeps grants on dropped
-// objects but refuses to make them, except on a table and together with CREATE.
+// grantable reports whether a grant can be made on its object. The server keeps existing grants on
+// dropped objects but rejects new ones, except on a table and together with CREATE.
 func (t *target) grantable(ctx context.Context, q Queryer, g Grant) (bool, error) {
 	if g.Level != Table && routineTypes[g.Level] == "" {
 		return !g.Role.root() || t.accounts[g.Role] != nil, nil

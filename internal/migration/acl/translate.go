@@ -36,10 +36,11 @@ func (t *target) translate(a *Account) []Grant {
 	return sorted(all)
 }
 
-// globalGrants applies the rules for a dump to the global privileges.
+// globalGrants translates the global privileges with the same rules as for a dump; see
+// rewrite.Dumped.
 func (t *target) globalGrants(a *Account) []Grant {
 	var all []Grant
-	for _, g := range append(a.at(Global), a.at(Dynamic)...) {
+	for _, g := range append(a.grantsAt(Global), a.grantsAt(Dynamic)...) {
 		grantable := g.Grantable || g.Level == Global && a.HasGlobal(grantOption)
 		for _, p := range allowed(g.Privilege) {
 			switch {
@@ -57,7 +58,7 @@ func (t *target) globalGrants(a *Account) []Grant {
 	})
 }
 
-// allowed returns what clients of a cluster get for a global privilege.
+// allowed returns the privileges that replace a global privilege in a cluster.
 func allowed(privilege string) []string {
 	if privilege == "SET_USER_ID" { // replaced in MySQL 8.2
 		return []string{"SET_ANY_DEFINER", "ALLOW_NONEXISTENT_DEFINER"}
@@ -76,7 +77,7 @@ func allowed(privilege string) []string {
 func (t *target) schemaGrants(a *Account) []Grant {
 	privileges := map[string][]string{}
 	var patterns []string
-	for _, g := range a.at(Schema) {
+	for _, g := range a.grantsAt(Schema) {
 		if privileges[g.Schema] == nil {
 			patterns = append(patterns, g.Schema)
 		}
@@ -105,7 +106,7 @@ func (t *target) schemaGrants(a *Account) []Grant {
 	}
 	var all []Grant
 	for s, list := range granted {
-		all = append(all, each(Grant{Level: Schema, Schema: s}, list)...)
+		all = append(all, perPrivilege(Grant{Level: Schema, Schema: s}, list)...)
 	}
 	return all
 }
