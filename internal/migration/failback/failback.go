@@ -1,6 +1,6 @@
-// Package failback makes the server that a cluster was migrated from a replica of that cluster, and
-// later the writable server again. It only talks to that server; package binlogserver converts the
-// binary log for it.
+// Package failback turns the source server of a completed migration into a replica of the cluster,
+// and later makes it the writable server again. It communicates only with that server; package
+// binlogserver converts the binary log for it.
 package failback
 
 import (
@@ -26,20 +26,20 @@ import (
 
 // The accounts that a migration creates in the cluster.
 const (
-	User       = "cluster-failback" // the former source replicates with it
+	User       = "cluster-failback" // the replication account of the former source
 	ImportUser = "cluster-import"   // exists while a command needs an administrator
 )
 
-// poll is how often the replica's status is read.
-const poll = 50 * time.Millisecond
+// pollInterval is how often the replica's status is read.
+const pollInterval = 50 * time.Millisecond
 
 // Server is the former source.
 type Server struct {
 	db      *sql.DB
 	version importer.Version
-	// About is what the cluster must know to serve it.
+	// About holds the properties of the server that the cluster needs to serve it the binary log.
 	About api.FormerSource
-	// ReadOnly is its super_read_only.
+	// ReadOnly is the server's super_read_only.
 	ReadOnly bool
 }
 
@@ -80,14 +80,14 @@ func (s *Server) CommittedBeyond(ctx context.Context, set string) (others string
 	return strings.ReplaceAll(others, "\n", ""), nil
 }
 
-// Close ends all connections.
+// Close closes all connections.
 func (s *Server) Close() error { return s.db.Close() }
 
-// NeedsNativePassword reports that the server cannot replicate with caching_sha2_password.
+// NeedsNativePassword reports whether the server cannot replicate with caching_sha2_password.
 func (s *Server) NeedsNativePassword() bool { return s.version.Before(8, 0, 4) }
 
-// oldTerms turns statements into those of servers before 8.0.23; newTerms does the reverse for the
-// lowercase names of columns.
+// oldTerms converts statements to the syntax of servers before 8.0.23. newTerms converts the
+// lowercase column names of those servers to the current ones.
 var (
 	oldTerms = strings.NewReplacer("REPLICATION SOURCE", "MASTER", "SOURCE", "MASTER", "REPLICA", "SLAVE")
 	newTerms = strings.NewReplacer("master", "source", "slave", "replica")
@@ -113,12 +113,13 @@ func (s *Server) exec(ctx context.Context, statement string, args ...any) error 
 	return err
 }
 
-// Position is a place in the cluster's binary log.
+// Position is a position in the cluster's binary log.
 type Position struct {
 	File   string
 	Offset uint64
 }
 
+// String returns file:offset.
 func (p Position) String() string { return fmt.Sprintf("%s:%d", p.File, p.Offset) }
 
 func (p Position) before(o Position) bool {
@@ -173,15 +174,15 @@ func replicaOf(row map[string]string) Replica {
 	}
 }
 
-// Link is how the server reaches the cluster.
+// Link holds the address and password with which the server connects to the cluster.
 type Link struct {
 	Host     string
 	Port     int
 	Password string // of User
 }
 
-// Start makes the server replicate from a position, and returns when it has applied the log through
-// another. It reports whether the connection uses TLS, which it does if both sides can.
+// Start makes the server replicate starting at from, and returns when it has applied the log up to
+// through. It reports whether the connection uses TLS, which it does if both sides support it.
 func (s *Server) Start(ctx context.Context, l Link, from, through Position) (tls bool, err error) {
 	const errnoTLS = "2026"
 	change := "CHANGE REPLICATION SOURCE TO SOURCE_HOST = ?, SOURCE_PORT = ?, SOURCE_USER = ?, SOURCE_PASSWORD = ?, SOURCE_SSL = ?," +
@@ -220,7 +221,7 @@ func (s *Server) Pause(ctx context.Context) (Position, error) {
 		return Position{}, err
 	}
 	for r.applying = true; r.applying && err == nil; {
-		if err = retry.Sleep(ctx, poll); err == nil {
+		if err = retry.Sleep(ctx, pollInterval); err == nil {
 			r, err = s.Replica(ctx)
 		}
 	}
@@ -252,13 +253,13 @@ func (s *Server) await(ctx context.Context, through Position, starting bool) (Re
 		case r.Problem != "" || !r.Running && !starting:
 			return r, r.stopped()
 		}
-		if err := retry.Sleep(ctx, poll); err != nil {
+		if err := retry.Sleep(ctx, pollInterval); err != nil {
 			return r, fmt.Errorf("wait for the source server, which has applied %v of %v: %w", r.Applied, through, err)
 		}
 	}
 }
 
-// Detach ends replication for good.
+// Detach stops replication and removes its configuration.
 func (s *Server) Detach(ctx context.Context) error {
 	if err := s.exec(ctx, "STOP REPLICA FOR CHANNEL ''"); err != nil {
 		return err
@@ -269,7 +270,7 @@ func (s *Server) Detach(ctx context.Context) error {
 // ErrUnknownOutcome is returned if the server may or may not have become writable.
 var ErrUnknownOutcome = errors.New("it is not known whether the source server is writable")
 
-// MakeWritable ends read-only mode, also for later restarts.
+// MakeWritable ends read-only mode, including the setting that persists across restarts.
 func (s *Server) MakeWritable(ctx context.Context) error {
 	if !s.version.Before(8, 0, 0) {
 		if err := s.exec(ctx, "RESET PERSIST IF EXISTS super_read_only"); err != nil {
