@@ -11,8 +11,8 @@ import (
 	"strings"
 )
 
-// Filter selects what matches a pattern of Include, or everything if Include is empty, except what
-// matches a pattern of Exclude. A pattern that Validate rejects matches nothing.
+// Filter selects the tables that match a pattern in Include (all tables if Include is empty) and no
+// pattern in Exclude. A pattern that Validate rejects matches nothing.
 type Filter struct {
 	Include []string `json:"include,omitempty"`
 	Exclude []string `json:"exclude,omitempty"`
@@ -46,14 +46,14 @@ func (f Filter) Table(schema, name string) bool {
 func (f Filter) Schema(name string) bool {
 	name = f.fold(name)
 	partly := func(p pattern) bool { return p.schema.matches(name) }
-	return (len(f.Include) == 0 || f.any(f.Include, partly)) && !f.any(f.Exclude, wholly(name))
+	return (len(f.Include) == 0 || f.any(f.Include, partly)) && !f.any(f.Exclude, matchesWholeSchema(name))
 }
 
 // WholeSchema reports whether every table of a database is selected, whatever its name.
 func (f Filter) WholeSchema(name string) bool {
 	name = f.fold(name)
 	partly := func(p pattern) bool { return p.schema.matches(name) }
-	return (len(f.Include) == 0 || f.any(f.Include, wholly(name))) && !f.any(f.Exclude, partly)
+	return (len(f.Include) == 0 || f.any(f.Include, matchesWholeSchema(name))) && !f.any(f.Exclude, partly)
 }
 
 // Equal reports whether two filters have the same patterns, in any order.
@@ -62,7 +62,7 @@ func (f Filter) Equal(other Filter) bool {
 	return slices.Equal(set(f.Include), set(other.Include)) && slices.Equal(set(f.Exclude), set(other.Exclude))
 }
 
-func wholly(schema string) func(pattern) bool {
+func matchesWholeSchema(schema string) func(pattern) bool {
 	return func(p pattern) bool { return p.schema.matches(schema) && p.table.matchesAll() }
 }
 

@@ -8,7 +8,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-func TestSelection(t *testing.T) {
+func TestFilterSelectsTablesAndSchemas(t *testing.T) {
 	f := Filter{Include: []string{"shop", "crm.user*", "`a.b`.`*`", "log*"}, Exclude: []string{"shop.tmp_*", "logs.*"}}
 	for _, c := range []struct {
 		schema, name         string
