@@ -11,16 +11,16 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 )
 
-// ErrUserExists says that the account is there already.
+// ErrUserExists is returned if the account already exists.
 var ErrUserExists = errors.New("the account already exists")
 
-// errCannotUser is the server's answer to CREATE USER for an account that exists.
+// errCannotUser is the error code of CREATE USER for an existing account.
 const errCannotUser = 1396
 
-// maxUserName is the longest account name that MySQL takes.
+// maxUserName is the longest account name that MySQL accepts.
 const maxUserName = 32
 
-// CheckUserName says why an account name cannot be a client's.
+// CheckUserName returns an error if name is not allowed for a client account.
 func CheckUserName(name string) error {
 	switch {
 	case name == "":
@@ -33,15 +33,14 @@ func CheckUserName(name string) error {
 	return nil
 }
 
-// Accounts are those of clients.
+// Accounts manages client accounts.
 type Accounts struct{ *agentClient }
 
-// Create makes a client account that may do everything that does not
-// endanger the cluster, and may grant what it has. The statements are written
-// to the binary log: call it on the master only, with its tail attached. The
-// account is for any host, as the server sees every client come from its socket.
-// It is locked until it is complete: one that an interrupted call has left is made
-// complete. ErrUserExists says that nothing was done.
+// Create creates a client account with GRANT OPTION and every privilege that does not endanger the
+// cluster. The statements are written to the binary log, so call it only on the master, with the
+// tail attached. The account's host is '%', because the server sees all clients on its Unix socket.
+// The account stays locked until it is complete, and Create completes one that an interrupted call
+// left behind. If it returns ErrUserExists, nothing was changed.
 func (a *Accounts) Create(ctx context.Context, name, password string) error {
 	if err := CheckUserName(name); err != nil {
 		return err
@@ -61,15 +60,15 @@ func (a *Accounts) Create(ctx context.Context, name, password string) error {
 	return a.complete(ctx, name, password)
 }
 
-// Any reports whether there is any account that clients can use.
+// Any reports whether an unlocked client account exists.
 func (a *Accounts) Any(ctx context.Context) (bool, error) {
 	var n int
-	err := a.one(ctx, "count accounts", `SELECT COUNT(*) FROM mysql.user WHERE account_locked = 'N'
+	err := a.queryRow(ctx, "count accounts", `SELECT COUNT(*) FROM mysql.user WHERE account_locked = 'N'
 		AND user <> 'root' AND user NOT LIKE 'mysql.%' AND user NOT LIKE 'phxsql\\_%'`, &n)
 	return n > 0, err
 }
 
-// locked reports whether the account is there and locked.
+// locked reports whether the account exists and is locked.
 func (a *Accounts) locked(ctx context.Context, name string) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
@@ -86,15 +85,15 @@ func (a *Accounts) complete(ctx context.Context, name, password string) error {
 	if err := a.MakeAdmin(ctx, name, "%"); err != nil {
 		return err
 	}
-	if err := a.makeDefiner(ctx); err != nil {
+	if err := a.createDefiner(ctx); err != nil {
 		return err
 	}
 	return a.exec(ctx, "unlock user", "ALTER USER ?@'%' IDENTIFIED BY ? ACCOUNT UNLOCK", name, password)
 }
 
-// makeDefiner makes root@'%', which views and routines of dumps name as their definer:
-// many MySQLs in containers have it. Nobody can log in with it.
-func (a *Accounts) makeDefiner(ctx context.Context) error {
+// createDefiner creates root@'%' as a locked account. Many containerized MySQL servers have this
+// account, so views and routines in dumps often name it as their definer.
+func (a *Accounts) createDefiner(ctx context.Context) error {
 	err := a.exec(ctx, "create a definer", "CREATE USER IF NOT EXISTS 'root'@'%' IDENTIFIED BY ? ACCOUNT LOCK", rand.Text())
 	if err != nil {
 		return err
@@ -105,7 +104,7 @@ func (a *Accounts) makeDefiner(ctx context.Context) error {
 	return a.exec(ctx, "create a definer", "REVOKE IF EXISTS "+rewrite.SystemRevoked+" ON mysql.* FROM 'root'@'%'")
 }
 
-// knownPrivileges keeps those that this server's version has.
+// knownPrivileges returns the privileges in want that this server version supports.
 func (a *Accounts) knownPrivileges(ctx context.Context, want []string) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
@@ -113,7 +112,7 @@ func (a *Accounts) knownPrivileges(ctx context.Context, want []string) ([]string
 	if err != nil {
 		return nil, fmt.Errorf("list privileges: %w", err)
 	}
-	defer rows.Close() //nolint:errcheck // rows.Err says it
+	defer rows.Close() //nolint:errcheck // checked by rows.Err
 	have := map[string]bool{}
 	for rows.Next() {
 		var name, scope, comment string

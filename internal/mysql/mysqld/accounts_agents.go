@@ -14,14 +14,14 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/errcode"
 )
 
-// ErrNotNow says that something is under way in the server that a rotation must not
-// meet. It can be repeated.
+// ErrBusy is returned if the operation conflicts with another one in progress. The caller can
+// retry.
 var ErrNotNow = errors.New("the server is changing roles, cloning, altering a table or waiting for a lock")
 
-// SecretSize is the length in bytes of what Rotate takes.
+// SecretSize is the length in bytes of the secret that Rotate accepts.
 const SecretSize = 2 * secretSize
 
-// AgentAccounts are the accounts that the agents use in this server, with their passwords.
+// AgentAccounts manages the accounts that agents use on this server, and their passwords.
 type AgentAccounts struct {
 	*agentClient
 	life    *supervisor
@@ -30,34 +30,34 @@ type AgentAccounts struct {
 
 	defaults sessionDefaults
 
-	twoPasswords atomic.Bool // the server takes the old passwords as well: see Rotate
-	// copies is set while CopyUser can log in, to the function that resumes batches. A member of an
-	// earlier release could not complete the GTID set of a clone that contains one.
+	twoPasswords atomic.Bool // the server still accepts the old passwords; see Rotate
+	// copies is non-nil while CopyUser can log in, and holds the function that resumes batches.
+	// Batches are suspended because a member of an earlier release cannot complete the GTID set of
+	// a clone that contains one.
 	copies atomic.Pointer[func()]
 
 	mu     sync.Mutex
 	secret string // password of AgentUser
 }
 
-// password is that of the agent's account.
+// password returns the password of AgentUser.
 func (a *AgentAccounts) password() string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.secret
 }
 
-// Rotate gives the agent's accounts new passwords: that of AgentUser is secret,
-// lower-case hex of SecretSize bytes, that of CopyUser is made of it. At no moment can
-// the agent not log in: the server takes the old passwords beside the new ones until
-// ForgetOld, and they stand in the file from which the next start takes them before
-// anybody uses them. It may be interrupted anywhere, and repeated.
+// Rotate changes the passwords of the agent accounts. The password of AgentUser becomes secret,
+// which is SecretSize bytes of lowercase hex, and that of CopyUser is derived from it. The agent
+// can log in throughout: the server accepts both the old and the new passwords until ForgetOld, and
+// the new ones are written to the file for the next start before they are used. Rotate can be
+// interrupted at any point and retried.
 //
-// Nothing of it enters the binary log. A replica loses super_read_only for a moment,
-// read_only not. Should a client write in that moment nevertheless, its commit waits
-// for an acknowledgement that nobody gives; then super_read_only cannot be set again,
-// and the server is killed: its next start takes back what was never acknowledged. The
-// caller makes sure that no tail is attached meanwhile and that the server keeps its
-// role.
+// Nothing is written to the binary log. On a replica, super_read_only is cleared briefly, while
+// read_only stays set. If a client still writes in that window, its commit waits for an
+// acknowledgement that never arrives. Then super_read_only cannot be set again, so the server is
+// killed, and its next start rolls the write back. The caller must ensure that no tail is attached
+// and that the server keeps its role during the call.
 func (a *AgentAccounts) Rotate(ctx context.Context, secret string) error {
 	if len(secret) != SecretSize || !isHex(secret) {
 		return fmt.Errorf("rotate passwords: the new password is malformed")
@@ -67,21 +67,21 @@ func (a *AgentAccounts) Rotate(ctx context.Context, secret string) error {
 	}
 	return a.change(ctx, "rotate passwords", func(conn *sql.Conn) error {
 		if conn == nil {
-			return a.keep(secret)
+			return a.storePassword(secret)
 		}
-		return a.exchange(ctx, conn, secret)
+		return a.addPasswords(ctx, conn, secret)
 	})
 }
 
-// ForgetOld has the server take only the new passwords. The caller waits with it until
-// nobody is any more in a login that has begun with the old one. A start does the same.
+// ForgetOld makes the server accept only the new passwords. The caller must first wait for logins
+// that began with the old password to finish. A restart also discards the old passwords.
 func (a *AgentAccounts) ForgetOld(ctx context.Context) error {
 	if !a.twoPasswords.Load() {
 		return nil
 	}
 	return a.change(ctx, "discard old passwords", func(conn *sql.Conn) error {
 		if conn == nil {
-			a.twoPasswords.Store(false) // the next start does it
+			a.twoPasswords.Store(false) // the next start discards them
 			return nil
 		}
 		for _, user := range []string{AgentUser, CopyUser} {
@@ -103,8 +103,8 @@ func (a *AgentAccounts) endCopies() {
 	}
 }
 
-// AllowCopies unlocks CopyUser, or locks it: at each start it is locked. What is said of Rotate
-// holds here, too.
+// AllowCopies unlocks or locks CopyUser. Every start locks it. The conditions described at Rotate
+// apply here too.
 func (a *AgentAccounts) AllowCopies(ctx context.Context, on bool) error {
 	if a.CopiesAllowed() == on {
 		return nil
@@ -122,7 +122,7 @@ func (a *AgentAccounts) AllowCopies(ctx context.Context, on bool) error {
 			return ErrNotRunning
 		}
 		err := run(ctx, conn, strings.ToLower(lock)+" "+CopyUser, "ALTER USER "+copyAccount+" ACCOUNT "+lock)
-		if isLocked(err) {
+		if isLockTimeout(err) {
 			err = setLocked(ctx, conn, !on)
 		}
 		if err != nil {
@@ -135,9 +135,9 @@ func (a *AgentAccounts) AllowCopies(ctx context.Context, on bool) error {
 	})
 }
 
-// setLocked does what ALTER USER cannot while a client holds the lock for backups, under which
-// data can be copied all the same. It is no rule, because the server forgets by it which clients
-// need not send their passwords in full.
+// setLocked updates mysql.user directly, because ALTER USER is blocked while a client holds the
+// backup lock, although cloning still works then. It is only a fallback: FLUSH PRIVILEGES clears
+// the authentication cache, so clients must do a full authentication again.
 func setLocked(ctx context.Context, conn *sql.Conn, locked bool) error {
 	flag := "N"
 	if locked {
@@ -150,20 +150,21 @@ func setLocked(ctx context.Context, conn *sql.Conn, locked bool) error {
 	return run(ctx, conn, "lock or unlock "+CopyUser, "FLUSH PRIVILEGES")
 }
 
-// isLocked recognises a statement that has waited too long for somebody's lock.
-func isLocked(err error) bool {
+// isLockTimeout reports whether err is a lock wait timeout.
+func isLockTimeout(err error) bool {
 	return errcode.Is(err, errLockWait)
 }
 
 const (
-	// errLockWait is the server's answer then.
+	// errLockWait is the error code of a lock wait timeout.
 	errLockWait = 1205
-	// waitForLocks keeps a change of accounts, and with it the moment without super_read_only, short.
-	waitForLocks = "SET SESSION lock_wait_timeout = 1"
+	// shortLockWait limits the duration of an account change, and thus the time without
+	// super_read_only.
+	shortLockWait = "SET SESSION lock_wait_timeout = 1"
 )
 
-// change has f change accounts on a connection that does not write the binary log;
-// it is nil when no server runs.
+// change calls f to change accounts on a connection with binary logging disabled. The connection is
+// nil if the server is not running.
 func (a *AgentAccounts) change(ctx context.Context, what string, f func(*sql.Conn) error) error {
 	if !a.life.work.TryLock() {
 		return fmt.Errorf("%s: %w", what, ErrNotNow)
@@ -173,14 +174,14 @@ func (a *AgentAccounts) change(ctx context.Context, what string, f func(*sql.Con
 	if a.life.PID() == 0 {
 		err = f(nil)
 	} else {
-		err = a.withinGap(ctx, func(conn *sql.Conn) error {
-			if err := run(ctx, conn, "limit the wait for locks", waitForLocks); err != nil {
+		err = a.withAccountsWritable(ctx, func(conn *sql.Conn) error {
+			if err := run(ctx, conn, "limit the wait for locks", shortLockWait); err != nil {
 				return err
 			}
 			return f(conn)
 		})
 	}
-	if isLocked(err) {
+	if isLockTimeout(err) {
 		err = fmt.Errorf("%w: %w", ErrNotNow, err)
 	}
 	if err != nil {
@@ -189,12 +190,12 @@ func (a *AgentAccounts) change(ctx context.Context, what string, f func(*sql.Con
 	return nil
 }
 
-// keep makes the password the one that the agent uses, now and at the next start.
-func (a *AgentAccounts) keep(secret string) error {
+// storePassword makes secret the password that the agent uses, now and after the next start.
+func (a *AgentAccounts) storePassword(secret string) error {
 	if err := writeSecret(a.cfg.path(secretName), secret+"\n"); err != nil {
 		return fmt.Errorf("write the agent's secret: %w", err)
 	}
-	if err := writeSecret(a.cfg.path(accountsName), accounts(secret)); err != nil {
+	if err := writeSecret(a.cfg.path(accountsName), initScript(secret)); err != nil {
 		return fmt.Errorf("write the account file: %w", err)
 	}
 	a.mu.Lock()
@@ -203,9 +204,10 @@ func (a *AgentAccounts) keep(secret string) error {
 	return nil
 }
 
-// withinGap calls f while accounts can be changed in a server that runs; work is held.
-func (a *AgentAccounts) withinGap(ctx context.Context, f func(*sql.Conn) error) error {
-	readOnly, err := a.someReadOnly(ctx)
+// withAccountsWritable calls f while accounts can be changed on the running server. The caller
+// holds work.
+func (a *AgentAccounts) withAccountsWritable(ctx context.Context, f func(*sql.Conn) error) error {
+	readOnly, err := a.anyReadOnly(ctx)
 	if err != nil {
 		return err
 	}
@@ -224,24 +226,25 @@ func (a *AgentAccounts) withinGap(ctx context.Context, f func(*sql.Conn) error) 
 	return a.local.write(ctx, f)
 }
 
-// applierBusy reports whether replication executes a statement that may take long, or waits for a
-// lock. The server would not become read-only again before its end. The time of an applier's thread
-// counts from when the statement began at the source, so a long one shows from its first moment.
+// applierBusy reports whether the applier is executing a long statement or waiting for a lock. In
+// either case, super_read_only could not be set again until it finishes. The time of an applier
+// thread counts from the start of the statement on the source, so a long statement is detected
+// immediately.
 func (a *AgentAccounts) applierBusy(ctx context.Context) (bool, error) {
-	ids, err := a.ids(ctx, "SELECT id FROM information_schema.processlist WHERE "+ofApplier+
+	ids, err := a.ids(ctx, "SELECT id FROM information_schema.processlist WHERE "+isApplierSession+
 		" AND ("+waitsForLock+" OR time > 1 AND state NOT LIKE 'Waiting%' AND state NOT LIKE 'Replica has%')")
 	return len(ids) > 0, err
 }
 
-// exchange has the server take the new passwords too, and uses them once it is sure
-// of that.
-func (s *AgentAccounts) exchange(ctx context.Context, conn *sql.Conn, secret string) error {
+// addPasswords makes the server accept the new passwords as well, verifies them, and then switches
+// the agent to them.
+func (s *AgentAccounts) addPasswords(ctx context.Context, conn *sql.Conn, secret string) error {
 	old := s.password()
 	for _, a := range []struct{ user, before, after string }{
 		{AgentUser, old, secret}, {CopyUser, copySecret(old), copySecret(secret)},
 	} {
 		if s.accepts(ctx, a.user, a.after) == nil {
-			continue // of an interrupted rotation; once more would push the old one out
+			continue // set by an interrupted rotation; setting it again would discard the old password
 		}
 		err := run(ctx, conn, "set a new password", fmt.Sprintf(
 			"ALTER USER '%s'@'%s' IDENTIFIED WITH caching_sha2_password BY ? RETAIN CURRENT PASSWORD", a.user, agentHost), a.after)
@@ -253,10 +256,10 @@ func (s *AgentAccounts) exchange(ctx context.Context, conn *sql.Conn, secret str
 		}
 	}
 	s.twoPasswords.Store(true)
-	return s.keep(secret)
+	return s.storePassword(secret)
 }
 
-// errAccountLocked is the server's answer to the right password of a locked account.
+// errAccountLocked is the error code for a login to a locked account with the correct password.
 const errAccountLocked = 3118
 
 // accepts returns nil if an account can log in with a password, or could if it were not locked.

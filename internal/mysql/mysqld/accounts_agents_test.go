@@ -17,7 +17,7 @@ const (
 	secretB = "ffeeddccbbaa99887766554433221100"
 )
 
-// rotated checks that only the present passwords are taken.
+// rotated checks that the server accepts only the current passwords.
 func rotated(t *testing.T, s *Server, want string, old ...string) {
 	t.Helper()
 	if s.Agents.password() != want {
@@ -30,7 +30,7 @@ func rotated(t *testing.T, s *Server, want string, old ...string) {
 	}
 	for _, o := range old {
 		if s.Agents.accepts(bounded(t), AgentUser, o) == nil || s.Agents.accepts(bounded(t), CopyUser, copySecret(o)) == nil {
-			t.Errorf("the old password %s is still taken", o)
+			t.Errorf("the old password %s is still accepted", o)
 		}
 	}
 	for _, name := range []string{secretName, accountsName} {
@@ -59,7 +59,7 @@ func TestRotate(t *testing.T) {
 	}
 	set := executed(t, s)
 
-	// A replica stays one, and nothing is written that others could see.
+	// The server remains a replica, and nothing is written to the binary log.
 	if err := s.Replica.Start(bounded(t), Source{Host: "127.0.0.1", Port: 1, User: "u", Password: "p"}); err != nil {
 		t.Fatal(err)
 	}
@@ -72,7 +72,7 @@ func TestRotate(t *testing.T) {
 		t.Errorf("executed %s, was %s", got, set)
 	}
 
-	// The agent gets in at every moment.
+	// The agent can log in throughout the rotation.
 	if err := s.Replica.Stop(bounded(t), true); err != nil {
 		t.Fatal(err)
 	}
@@ -104,9 +104,9 @@ func TestRotate(t *testing.T) {
 	}
 }
 
-// Accounts change while a replica replicates, but not while it waits for a lock: the server would
-// not become read-only again.
-func TestAccountsOfAReplicaThatWaits(t *testing.T) {
+// Accounts can be changed while a replica is replicating, but not while its applier waits for a
+// lock, because super_read_only could not be set again.
+func TestAccountChangeRejectedWhileApplierWaitsForLock(t *testing.T) {
 	t.Parallel()
 	source, replica := pair(t)
 	must(t, source, "CREATE DATABASE d")
@@ -134,7 +134,7 @@ func TestAccountsOfAReplicaThatWaits(t *testing.T) {
 	}
 	caughtUp(t, source, replica)
 	for _, on := range []bool{true, false} {
-		testenv.Eventually(t, "the applier rests", func() bool {
+		testenv.Eventually(t, "the applier is idle", func() bool {
 			err := replica.Agents.AllowCopies(bounded(t), on)
 			if err != nil && !errors.Is(err, ErrNotNow) {
 				t.Fatal(err)
@@ -142,7 +142,7 @@ func TestAccountsOfAReplicaThatWaits(t *testing.T) {
 			return err == nil
 		})
 		if replica.Agents.CopiesAllowed() != on || (replica.Copies.PrepareToGive(bounded(t)) == nil) != on {
-			t.Errorf("copies are not allowed or forbidden: want %v", on)
+			t.Errorf("wrong state of the clone account: want %v", on)
 		}
 	}
 	if ro, err := replica.ReadOnly(bounded(t)); err != nil || !ro {
@@ -150,9 +150,9 @@ func TestAccountsOfAReplicaThatWaits(t *testing.T) {
 	}
 }
 
-// A client's backup keeps nobody from copying the data, and neither it nor an impatient caller
-// costs the server its life.
-func TestAccountsUnderLocksOfClients(t *testing.T) {
+// A client's backup lock does not prevent cloning. Neither the lock nor a canceled caller causes
+// the server to be killed.
+func TestAccountChangesUnderClientLocks(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, testConfig(t))
 	if err := s.Replica.Start(bounded(t), Source{Host: "127.0.0.1", Port: 1, User: "u", Password: "p"}); err != nil {
@@ -181,7 +181,7 @@ func TestAccountsUnderLocksOfClients(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(bounded(t), 300*time.Millisecond)
 		if err := s.Agents.Rotate(ctx, secretA); err == nil {
-			t.Errorf("%s: a rotation in no time", lock)
+			t.Errorf("%s: rotation succeeded despite the timeout", lock)
 		}
 		cancel()
 		end()
@@ -192,8 +192,8 @@ func TestAccountsUnderLocksOfClients(t *testing.T) {
 	}
 }
 
-// A rotation that ended between two steps is completed: by itself, and by a start.
-func TestRotateGoesOn(t *testing.T) {
+// An interrupted rotation is completed by a retry, or by a restart.
+func TestInterruptedRotationCompletes(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, testConfig(t))
 	writable(t, s, true)
@@ -205,7 +205,7 @@ func TestRotateGoesOn(t *testing.T) {
 	rotate(t, s, secretA)
 	rotated(t, s, secretA, first)
 	half(secretB)
-	if err := s.Agents.keep(secretB); err != nil {
+	if err := s.Agents.storePassword(secretB); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.Kill(); err != nil {
@@ -222,6 +222,6 @@ func TestRotateGoesOn(t *testing.T) {
 	start(t, s)
 	rotated(t, s, secretA, secretB)
 	if err := s.Agents.Rotate(bounded(t), "x'; DROP"); err == nil {
-		t.Error("what is no password is taken")
+		t.Error("a malformed password was accepted")
 	}
 }

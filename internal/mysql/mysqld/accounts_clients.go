@@ -12,23 +12,23 @@ import (
 // ClientAccount is an account that belongs to clients.
 type ClientAccount struct {
 	User, Host string
-	Locked     bool // nobody can log in; so are roles
-	Admin      bool // it may make accounts and grant what it has
+	Locked     bool // cannot log in; also true for roles
+	Admin      bool // can create accounts and has GRANT OPTION
 }
 
-// ofClients is the condition of rows of mysql.user, called u, that are accounts of clients.
-const ofClients = `u.user NOT LIKE 'mysql.%' AND u.user NOT LIKE 'phxsql\\_%'`
+// isClientAccount is the SQL condition that selects client accounts from mysql.user, aliased as u.
+const isClientAccount = `u.user NOT LIKE 'mysql.%' AND u.user NOT LIKE 'phxsql\\_%'`
 
-// List lists the accounts of clients.
+// List returns the client accounts.
 func (s *Accounts) List(ctx context.Context) ([]ClientAccount, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	rows, err := s.db.QueryContext(ctx, `SELECT u.user, u.host, u.account_locked = 'Y', u.create_user_priv = 'Y' AND u.grant_priv = 'Y'
-		FROM mysql.user u WHERE `+ofClients+` ORDER BY u.user, u.host`)
+		FROM mysql.user u WHERE `+isClientAccount+` ORDER BY u.user, u.host`)
 	if err != nil {
 		return nil, fmt.Errorf("list accounts: %w", err)
 	}
-	defer rows.Close() //nolint:errcheck // rows.Err says it
+	defer rows.Close() //nolint:errcheck // checked by rows.Err
 	accounts := []ClientAccount{}
 	for rows.Next() {
 		var a ClientAccount
@@ -40,13 +40,13 @@ func (s *Accounts) List(ctx context.Context) ([]ClientAccount, error) {
 	return accounts, rows.Err()
 }
 
-// SetPassword gives an account of clients another password, and unlocks it. It is written
-// to the binary log, as Create is.
+// SetPassword changes the password of a client account and unlocks it. Like Create, it writes to
+// the binary log.
 func (a *Accounts) SetPassword(ctx context.Context, user, host, password string) error {
 	return a.exec(ctx, "set password", "ALTER USER ?@? IDENTIFIED BY ? ACCOUNT UNLOCK", user, host, password)
 }
 
-// MakeAdmin gives an account the privileges that Create gives.
+// MakeAdmin grants an account the same privileges as Create.
 func (a *Accounts) MakeAdmin(ctx context.Context, user, host string) error {
 	dynamic, err := a.knownPrivileges(ctx, rewrite.AdminDynamic)
 	if err != nil {
@@ -59,18 +59,17 @@ func (a *Accounts) MakeAdmin(ctx context.Context, user, host string) error {
 	return a.exec(ctx, "revoke privileges", "REVOKE IF EXISTS "+rewrite.SystemRevoked+" ON mysql.* FROM ?@?", user, host)
 }
 
-// RenewAdmins gives the administrators that Create of an earlier release has made what
-// it gives today. They are known by what was taken from them for the schema mysql. It is
-// written to the binary log.
+// RenewAdmins grants the current privileges to administrators that an earlier release created. It
+// identifies them by their partial revokes on the mysql schema. It writes to the binary log.
 func (s *Accounts) RenewAdmins(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	rows, err := s.db.QueryContext(ctx, `SELECT u.user, u.host FROM mysql.user u WHERE u.create_user_priv = 'Y' AND u.grant_priv = 'Y' AND `+ofClients+`
+	rows, err := s.db.QueryContext(ctx, `SELECT u.user, u.host FROM mysql.user u WHERE u.create_user_priv = 'Y' AND u.grant_priv = 'Y' AND `+isClientAccount+`
 		AND JSON_CONTAINS(u.user_attributes->'$.Restrictions', '{"Database": "mysql", "Privileges": ["EVENT", "LOCK TABLES", "ALTER ROUTINE"]}')`)
 	if err != nil {
 		return fmt.Errorf("look for administrators: %w", err)
 	}
-	defer rows.Close() //nolint:errcheck // rows.Err says it
+	defer rows.Close() //nolint:errcheck // checked by rows.Err
 	var old []ClientAccount
 	for rows.Next() {
 		var a ClientAccount
@@ -94,15 +93,15 @@ func (s *Accounts) RenewAdmins(ctx context.Context) error {
 	return nil
 }
 
-// OfLocalhost are the accounts that only clients of localhost can use, but for locked ones
-// and the server's and the agent's own.
+// OfLocalhost returns the accounts whose host is localhost, except locked accounts and those of the
+// server and the agent.
 func (a *Accounts) OfLocalhost(ctx context.Context) ([]string, error) {
 	rows, err := a.db.QueryContext(ctx, `SELECT CONCAT(QUOTE(user), '@', QUOTE(host)) FROM mysql.user WHERE host = 'localhost'
 		AND account_locked = 'N' AND user <> 'root' AND user NOT LIKE 'mysql.%' AND user NOT LIKE 'phxsql\\_%' ORDER BY user`)
 	if err != nil {
 		return nil, fmt.Errorf("list accounts of localhost: %w", err)
 	}
-	defer rows.Close() //nolint:errcheck // rows.Err says it
+	defer rows.Close() //nolint:errcheck // checked by rows.Err
 	var all []string
 	for rows.Next() {
 		var name string
@@ -114,12 +113,13 @@ func (a *Accounts) OfLocalhost(ctx context.Context) ([]string, error) {
 	return all, rows.Err()
 }
 
-// WantsTLS reports whether a login under this user name needs TLS up to the server itself:
-// the account asks for it (REQUIRE SSL, X509 and their like), or its plugin takes nothing
-// else for safe.
+// WantsTLS reports whether a login with this user name needs TLS all the way to the server, because
+// the account requires it (REQUIRE SSL, X509 and similar) or because its authentication plugin
+// treats no other transport as secure.
 func (a *Accounts) WantsTLS(ctx context.Context, user string) (bool, error) {
 	var n int
-	row := a.db.QueryRowContext(ctx, "SELECT COUNT(*) FROM mysql.user WHERE user IN (?, '') AND (ssl_type <> '' OR plugin NOT IN ('caching_sha2_password', 'mysql_native_password'))", user)
+	row := a.db.QueryRowContext(ctx,
+		"SELECT COUNT(*) FROM mysql.user WHERE user IN (?, '') AND (ssl_type <> '' OR plugin NOT IN ('caching_sha2_password', 'mysql_native_password'))", user)
 	if err := row.Scan(&n); err != nil {
 		return true, fmt.Errorf("read the requirements of user %q: %w", user, err)
 	}

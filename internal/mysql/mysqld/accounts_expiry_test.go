@@ -10,7 +10,7 @@ import (
 )
 
 // A password policy that locks out an ordinary account does not affect the agent's.
-func TestAgentPasswordsLastForTenYears(t *testing.T) {
+func TestAgentPasswordsDoNotExpire(t *testing.T) {
 	cfg := testConfig(t)
 	cfg.Options = map[string]string{"default_password_lifetime": "90"}
 	s := startServer(t, cfg)

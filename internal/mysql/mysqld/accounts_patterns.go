@@ -25,7 +25,7 @@ const (
 	patternAttribute = "phxsql_patterns"
 	// recordProcedure revokes what patterns have lost and updates that attribute, for all accounts.
 	recordProcedure = "phxsql_record_patterns"
-	// keepProcedure records the own privileges of schemas before a pattern is granted.
+	// keepProcedure records the direct grants on schemas before a pattern is granted.
 	keepProcedure = "phxsql_keep_grants"
 
 	systemSchemas = "('mysql', 'sys', 'information_schema', 'performance_schema')"
@@ -114,9 +114,9 @@ func executeEach(with, query string, parameters ...string) string {
 		" OPEN statements; LOOP FETCH statements INTO next_statement;" + executeConcat("next_statement") + " END LOOP; END"
 }
 
-// recordPatternsProcedure takes no input and grants nothing. One query finds both the privileges to
-// revoke and the keys to change, so a key never forgets privileges that have not been revoked. This
-// includes dropped schemas, whose grants the server keeps.
+// recordPatternsProcedure returns a procedure that takes no input and grants nothing. One query
+// finds both the privileges to revoke and the keys to update, so a key never loses privileges that
+// have not been revoked. This includes dropped schemas, whose grants the server keeps.
 func recordPatternsProcedure() string {
 	var names []string
 	for _, p := range schemaPrivileges {
@@ -129,7 +129,8 @@ func recordPatternsProcedure() string {
 		", '.* FROM ', " + accountName + ", ' IGNORE UNKNOWN USER') q FROM (" + lost + ") lost WHERE mask <> 0"
 	changes := []string{
 		"SELECT u.user, u.host, " + matchKey + " k, 1 v" + patternMatches + " AND NOT " + matchRecorded + " AND " + matchDecided,
-		"SELECT user, host, k, NULL FROM attribute_keys WHERE k REGEXP '^k[0-9a-f]+$' AND (user, host, k) NOT IN (SELECT u.user, u.host, " + matchKey + patternMatches + ")",
+		"SELECT user, host, k, NULL FROM attribute_keys WHERE k REGEXP '^k[0-9a-f]+$' AND (user, host, k) NOT IN (SELECT u.user, u.host, " +
+			matchKey + patternMatches + ")",
 		"SELECT user, host, " + noteKey("p", "db") + ", mask FROM grants e WHERE is_pattern AND mask <> " + maskOf("notes", "x.kind = 'p' AND x.db = e.db"),
 		"SELECT user, host, k, NULLIF(mask & held, 0) FROM outdated WHERE kind = 'o' OR held = 0",
 	}
@@ -138,8 +139,9 @@ func recordPatternsProcedure() string {
 		revokes+" UNION ALL "+alterAttributes(strings.Join(changes, " UNION ALL ")))
 }
 
-// keepGrantsProcedure marks the privileges that no pattern accounts for. That is true whatever the
-// arguments are; they only limit it to the schemas and accounts that a GRANT may concern.
+// keepGrantsProcedure returns a procedure that records the privileges that do not come from a
+// pattern. It is correct for any arguments; they only limit it to the schemas and accounts that a
+// GRANT may affect.
 func keepGrantsProcedure() string {
 	own := "e.mask & ~" + patternsMask + " & ~" + recordedMask
 	return "(pattern" + exactText + ", accounts" + exactText + ") SQL SECURITY DEFINER " + executeEach("", alterAttributes(
@@ -186,11 +188,12 @@ func (a *Accounts) RevokeExpansions(ctx context.Context) error {
 	return a.exec(ctx, "update grants on patterns", "CALL mysql."+recordProcedure+"()")
 }
 
-// CheckRevoked fails if an account that a REVOKE may have named has privileges on the schema that it
-// has missed.
+// CheckRevoked returns an error if an account that the REVOKE may have named still has privileges
+// on the schema r.Missed.
 func (a *Accounts) CheckRevoked(ctx context.Context, r rewrite.PatternRevoke) error {
 	var n int
-	row := a.db.QueryRowContext(ctx, "SELECT COUNT(*) FROM mysql.db WHERE db = IF(@@lower_case_table_names, LOWER(?), ?) AND INSTR(?, user)", r.Missed, r.Missed, r.Accounts)
+	row := a.db.QueryRowContext(ctx, "SELECT COUNT(*) FROM mysql.db WHERE db = IF(@@lower_case_table_names, LOWER(?), ?) AND INSTR(?, user)",
+		r.Missed, r.Missed, r.Accounts)
 	if err := row.Scan(&n); err != nil {
 		return fmt.Errorf("read grants on a schema: %w", err)
 	}
@@ -203,13 +206,12 @@ func (a *Accounts) CheckRevoked(ctx context.Context, r rewrite.PatternRevoke) er
 // patternMatch is a schema for which a pattern grant has not been expanded.
 type patternMatch struct{ user, host, pattern, schema, key, privileges string }
 
-// GrantPatterns gives accounts that hold privileges on a pattern of schemas, such as
-// `joe\_%` or `my\_app`, the same on matching schemas that never had a grant of their own:
-// those created since, and those of grants that did not come through package rewrite. It begins
-// with RevokeExpansions, and is written to the binary log.
+// GrantPatterns expands grants on schema patterns, such as `joe\_%` or `my\_app`, to matching
+// schemas that never had a grant of their own: schemas created after the GRANT, and those of grants
+// that bypassed package rewrite. It calls RevokeExpansions first, and writes to the binary log.
 func (a *Accounts) GrantPatterns(ctx context.Context) error {
 	var used bool // this runs often, and most clusters have no patterns
-	err := a.one(ctx, "look for grants on patterns", `SELECT EXISTS (SELECT 1 FROM mysql.db WHERE INSTR(db, '%') OR INSTR(db, CHAR(92)))
+	err := a.queryRow(ctx, "look for grants on patterns", `SELECT EXISTS (SELECT 1 FROM mysql.db WHERE INSTR(db, '%') OR INSTR(db, CHAR(92)))
 		OR EXISTS (SELECT 1 FROM mysql.user WHERE JSON_LENGTH(user_attributes, '$.metadata.`+patternAttribute+`') > 0)`, &used)
 	if err != nil || !used {
 		return err
@@ -238,7 +240,7 @@ func (a *Accounts) unexpanded(ctx context.Context) ([]patternMatch, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer rows.Close() //nolint:errcheck // rows.Err says it
+	defer rows.Close() //nolint:errcheck // checked by rows.Err
 	var all []patternMatch
 	for rows.Next() {
 		var m patternMatch

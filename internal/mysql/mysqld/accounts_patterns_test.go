@@ -81,7 +81,7 @@ func unrecordedExpansionIsRevoked(t *testing.T, s *Server) {
 		}
 	}
 	if got := grants(t, s, "older"); strings.Contains(got, "SELECT") {
-		t.Errorf("left are\n%s", got)
+		t.Errorf("remaining grants:\n%s", got)
 	}
 }
 

@@ -45,23 +45,24 @@ func identifierOf(expression string) string {
 // commitAndEnd ends a procedure without an open transaction, as GRANT and REVOKE end.
 const commitAndEnd = " COMMIT AND NO CHAIN NO RELEASE; END"
 
-// owned selects the rows of the account in the variables u and h.
-const owned = " WHERE user = u AND host = h"
+// whereAccount selects the rows of the account in the variables u and h.
+const whereAccount = " WHERE user = u AND host = h"
 
 // revokeAllProcedure checks all accounts before it changes one, as the server does. A second pass
 // revokes what the agent has expanded from a pattern during the first.
 func revokeAllProcedure() string {
-	const exists = " EXISTS (SELECT 1 FROM mysql.user" + owned + ")"
+	const exists = " EXISTS (SELECT 1 FROM mysql.user" + whereAccount + ")"
 	forEach := func(statement string) string {
 		return " SET i = 0; WHILE i < JSON_LENGTH(accounts) DO SET u = JSON_UNQUOTE(JSON_EXTRACT(accounts, CONCAT('$[', i, ']')))," +
 			" h = JSON_UNQUOTE(JSON_EXTRACT(accounts, CONCAT('$[', i + 1, ']'))), i = i + 2; " + statement + "; END WHILE;"
 	}
 	return "(accounts JSON, ignore_unknown BOOL) SQL SECURITY INVOKER BEGIN DECLARE i INT; DECLARE u, h TEXT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin;" +
-		forEach("IF NOT ignore_unknown AND NOT"+exists+" THEN SIGNAL SQLSTATE '42000' SET MYSQL_ERRNO = 1141, MESSAGE_TEXT = 'There is no such grant defined: unknown account'; END IF") +
+		forEach("IF NOT ignore_unknown AND NOT"+exists+
+			" THEN SIGNAL SQLSTATE '42000' SET MYSQL_ERRNO = 1141, MESSAGE_TEXT = 'There is no such grant defined: unknown account'; END IF") +
 		forEach("IF"+exists+" THEN "+revokeAccount()+"; END IF") +
-		forEach("IF EXISTS (SELECT 1 FROM mysql.db"+owned+") THEN "+revokeAccount()+"; END IF") +
+		forEach("IF EXISTS (SELECT 1 FROM mysql.db"+whereAccount+") THEN "+revokeAccount()+"; END IF") +
 		forEach("IF EXISTS (SELECT 1 FROM (SELECT user, host FROM mysql.db UNION ALL SELECT user, host FROM mysql.tables_priv"+
-			" UNION ALL SELECT user, host FROM mysql.procs_priv) g"+owned+") THEN"+
+			" UNION ALL SELECT user, host FROM mysql.procs_priv) g"+whereAccount+") THEN"+
 			" SIGNAL SQLSTATE 'HY000' SET MYSQL_ERRNO = 1269, MESSAGE_TEXT = 'phxsql: some privileges could not be revoked; see SHOW GRANTS'; END IF") +
 		commitAndEnd
 }
@@ -78,7 +79,7 @@ func revokeAccount() string {
 			global += ", IF(" + p.column + " = 'Y', '" + p.name + "', NULL)"
 		}
 	}
-	global += ") FROM mysql.user" + owned + ")"
+	global += ") FROM mysql.user" + whereAccount + ")"
 	revoke := func(privileges string) string {
 		return executeConcat("'REVOKE '", privileges, "' ON '", "target", "' FROM '", identifierOf("u"), "'@'", identifierOf("h"))
 	}
@@ -86,9 +87,9 @@ func revokeAccount() string {
 	// On the mysql schema, ALL would include privileges that the caller lacks.
 	all := func(onSystem string) string { return ", IF(db = 'mysql', '" + onSystem + "', 'ALL')" }
 	return "BEGIN DECLARE target TEXT DEFAULT '*.*'; DECLARE held TEXT; DECLARE targets CURSOR FOR" +
-		" SELECT CONCAT(" + db + ", '.*')" + all("SELECT, LOCK TABLES, EXECUTE, SHOW VIEW, EVENT, TRIGGER") + " FROM mysql.db" + owned +
-		" UNION ALL SELECT CONCAT(" + db + ", '.', " + identifierOf("table_name") + ")" + all("SELECT, SHOW VIEW, TRIGGER") + " FROM mysql.tables_priv" + owned +
-		" UNION ALL SELECT CONCAT(routine_type, ' ', " + db + ", '.', " + identifierOf("routine_name") + ")" + all("EXECUTE") + " FROM mysql.procs_priv" + owned + ";" +
+		" SELECT CONCAT(" + db + ", '.*')" + all("SELECT, LOCK TABLES, EXECUTE, SHOW VIEW, EVENT, TRIGGER") + " FROM mysql.db" + whereAccount +
+		" UNION ALL SELECT CONCAT(" + db + ", '.', " + identifierOf("table_name") + ")" + all("SELECT, SHOW VIEW, TRIGGER") + " FROM mysql.tables_priv" + whereAccount +
+		" UNION ALL SELECT CONCAT(routine_type, ' ', " + db + ", '.', " + identifierOf("routine_name") + ")" + all("EXECUTE") + " FROM mysql.procs_priv" + whereAccount + ";" +
 		// MySQL 8.4 refuses to revoke any restricted privilege by name, but accepts this statement.
 		" DECLARE EXIT HANDLER FOR 3879 BEGIN" + executeConcat("'REVOKE ALL, GRANT OPTION FROM '", identifierOf("u"), "'@'", identifierOf("h")) + " END;" +
 		" DECLARE EXIT HANDLER FOR NOT FOUND BEGIN END; OPEN targets;" +

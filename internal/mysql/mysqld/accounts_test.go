@@ -16,7 +16,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// client connects as an account of clients.
+// client connects with a client account.
 func client(t *testing.T, s *Server, user, password string) *sql.DB {
 	t.Helper()
 	c := mysql.NewConfig()
@@ -30,13 +30,13 @@ func client(t *testing.T, s *Server, user, password string) *sql.DB {
 	return db
 }
 
-// An account that an interrupted call left half made could write to the schema mysql: it stays locked,
-// and counts for nothing until it is complete.
-func TestClientAccountIsUsefulAndHarmless(t *testing.T) {
+// An account left incomplete by an interrupted call could write to the mysql schema, so it stays
+// locked and is not counted until it is complete.
+func TestClientAccountPrivileges(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, testConfig(t))
 	writable(t, s, true)
-	// As an interrupted call leaves it.
+	// Simulate an interrupted call.
 	if _, err := s.db.ExecContext(bounded(t), "CREATE USER app@'%' IDENTIFIED BY 'lost' ACCOUNT LOCK"); err != nil {
 		t.Fatal(err)
 	}
@@ -51,7 +51,7 @@ func TestClientAccountIsUsefulAndHarmless(t *testing.T) {
 		t.Errorf("HasClients: %v, %v", has, err)
 	}
 	if err := s.Accounts.Create(bounded(t), "app", "other"); !errors.Is(err, ErrUserExists) {
-		t.Errorf("made twice: %v", err)
+		t.Errorf("second Create: %v", err)
 	}
 	db := client(t, s, "app", password)
 	for _, q := range []string{
@@ -68,7 +68,7 @@ func TestClientAccountIsUsefulAndHarmless(t *testing.T) {
 		"INSERT INTO d.defaults VALUES (), ()", // rows without any value cannot be logged as MINIMAL ones
 		"SHOW PROCESSLIST",
 		"FLUSH TABLES",
-		// What dumps and tools ask for.
+		// Statements that dumps and tools need.
 		"CREATE DEFINER = root@localhost VIEW d.v AS SELECT a FROM d.t",
 		"SELECT * FROM d.v",
 		"CREATE DEFINER = root@'%' TRIGGER d.tr2 AFTER INSERT ON d.t FOR EACH ROW SET @last = NEW.a",
@@ -110,7 +110,7 @@ func TestClientAccountIsUsefulAndHarmless(t *testing.T) {
 		"CREATE FUNCTION x RETURNS INTEGER SONAME 'x.so'",
 		"CLONE LOCAL DATA DIRECTORY = '/tmp/never'",
 		"SELECT * FROM d.t INTO OUTFILE '/tmp/never'",
-		// The agents' accounts, and what runs in their name.
+		// Statements that affect the agent accounts, or run with their privileges.
 		"GRANT phxsql_copy@localhost TO reader@'%'",
 		"CREATE USER thief DEFAULT ROLE phxsql_copy@localhost",
 		"CREATE DEFINER = phxsql_copy@localhost PROCEDURE d.steal() CLONE LOCAL DATA DIRECTORY = '/tmp/never'",
@@ -129,8 +129,8 @@ func TestClientAccountIsUsefulAndHarmless(t *testing.T) {
 	}
 }
 
-// settableVariables sets what clients may set though they lack the privilege, for the session
-// and not only for the procedure that does it.
+// settableVariables sets the variables that clients may set despite lacking the privilege. The
+// values must apply to the session, not only within the procedure that sets them.
 func settableVariables(t *testing.T, db *sql.DB) {
 	t.Helper()
 	conn, err := db.Conn(bounded(t))
@@ -155,9 +155,9 @@ func settableVariables(t *testing.T, db *sql.DB) {
 	}
 }
 
-// Whatever was granted to the agents' accounts or made of them, in this server or in the one
-// that the data came from, is gone after a start.
-func TestAgentsAccountsAreMadeAnew(t *testing.T) {
+// A restart removes all grants and changes to the agent accounts, whether they were made on this
+// server or on the donor of its data.
+func TestStartRecreatesAgentAccounts(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, testConfig(t))
 	writable(t, s, true)
@@ -176,7 +176,7 @@ func TestAgentsAccountsAreMadeAnew(t *testing.T) {
 	}
 	start(t, s)
 	var n int
-	if err := s.one(bounded(t), "count", `SELECT (SELECT COUNT(*) FROM mysql.role_edges) +
+	if err := s.queryRow(bounded(t), "count", `SELECT (SELECT COUNT(*) FROM mysql.role_edges) +
 		(SELECT COUNT(*) FROM mysql.user WHERE user = 'phxsql_copy' AND (file_priv = 'Y' OR user_attributes IS NOT NULL))`, &n); err != nil || n != 0 {
 		t.Errorf("%d traces are left: %v", n, err)
 	}
@@ -185,7 +185,7 @@ func TestAgentsAccountsAreMadeAnew(t *testing.T) {
 	}
 }
 
-// An administrator whom the release before has made gets what one made today has.
+// An administrator created by the previous release gets the same privileges as a new one.
 func TestRenewAdmins(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, testConfig(t))
@@ -197,7 +197,7 @@ func TestRenewAdmins(t *testing.T) {
 	} {
 		must(t, s, q)
 	}
-	for range 2 { // the second time finds nobody
+	for range 2 { // the second call finds no accounts
 		if err := s.Accounts.RenewAdmins(bounded(t)); err != nil {
 			t.Fatal(err)
 		}
@@ -210,7 +210,7 @@ func TestRenewAdmins(t *testing.T) {
 	}
 }
 
-// grants are those of an account, without its name.
+// grants returns the grants of an account, with its name removed.
 func grants(t *testing.T, s *Server, user string) string {
 	t.Helper()
 	rows, err := s.db.QueryContext(bounded(t), "SHOW GRANTS FOR ?", user)
@@ -232,7 +232,7 @@ func grants(t *testing.T, s *Server, user string) string {
 	return all.String()
 }
 
-// Schemas that match a pattern are those that exist at the GRANT, and those made later.
+// A pattern applies both to schemas that exist at the time of the GRANT and to those created later.
 func TestGrantsOnPatterns(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, testConfig(t))
@@ -261,7 +261,7 @@ func TestGrantsOnPatterns(t *testing.T) {
 		t.Error(err)
 	}
 	if err := reads("joex"); err == nil {
-		t.Error("a schema that does not match is open")
+		t.Error("a schema that does not match is accessible")
 	}
 	do("CREATE DATABASE joe_2")
 	do("CREATE TABLE joe_2.t (a INT PRIMARY KEY)")
@@ -276,9 +276,9 @@ func TestGrantsOnPatterns(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := reads("joe_2"); err == nil {
-		t.Error("what was revoked is still there")
+		t.Error("the revoked privilege remains")
 	}
-	// As a release that did not know patterns has left it.
+	// Simulate a grant from a release without pattern support.
 	do("DROP USER joe")
 	do("CREATE USER joe IDENTIFIED BY 'secret-2'")
 	do("GRANT SELECT ON `joe\\_1`.* TO joe")
@@ -361,7 +361,7 @@ func revokesHold(t *testing.T, s *Server, db *sql.DB) {
 	}
 }
 
-func TestLostPassword(t *testing.T) {
+func TestSetPasswordUnlocksAccount(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, testConfig(t))
 	writable(t, s, true)
@@ -382,8 +382,8 @@ func TestLostPassword(t *testing.T) {
 	}
 }
 
-// A commit that slipped through would be lost silently: not even the agent can
-// unload what makes commits wait.
+// A commit that did not wait could be lost silently, so not even the agent can uninstall the
+// semi-sync plugin.
 func TestSemiSyncCannotBeUnloaded(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, testConfig(t))
@@ -424,7 +424,7 @@ func TestLockWaitersEndIfReplicationWaits(t *testing.T) {
 		return err == nil && len(ids) == 1
 	})
 	if n, err := s.Sessions.EndLockWaiters(bounded(t), 0); err != nil || n != 0 {
-		t.Errorf("nothing replicates, and %d sessions were ended: %v", n, err)
+		t.Errorf("%d sessions were killed without replication: %v", n, err)
 	}
 	if n, err := s.Sessions.endLockWaiters(bounded(t), time.Hour, "user = 'app'"); err != nil || n != 0 {
 		t.Errorf("%d sessions that have waited for an hour were ended: %v", n, err)
@@ -436,7 +436,7 @@ func TestLockWaitersEndIfReplicationWaits(t *testing.T) {
 		t.Error("a session that was ended got its lock")
 	}
 	if err := holder.PingContext(bounded(t)); err != nil {
-		t.Errorf("who waits for nothing was ended, too: %v", err)
+		t.Errorf("the lock holder was killed too: %v", err)
 	}
 }
 
@@ -466,7 +466,7 @@ func TestOpenTransactionsAndKill(t *testing.T) {
 		return err == nil && open[busyID] && !open[idleID]
 	})
 	all := []*sql.Conn{busy, idle}
-	for _, name := range []string{"event_scheduler", "system user"} { // as the server calls its own sessions
+	for _, name := range []string{"event_scheduler", "system user"} { // names of the server's own sessions
 		must(t, s, "CREATE USER ? IDENTIFIED BY 'pw'", name)
 		conn, err := client(t, s, name, "pw").Conn(bounded(t))
 		if err != nil {

@@ -13,26 +13,26 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// AlterChannel is the replication channel that executes a HeldAlter. It exists only meanwhile.
+// AlterChannel is the replication channel that executes a HeldAlter. It exists only until Close.
 const AlterChannel = "phxsql_alter"
 
 const (
 	errNoSuchChannel = 3074
 	// lockPoll is the interval at which a HeldAlter looks for a change that it has caused itself.
 	lockPoll = 2 * time.Millisecond
-	// longestSession is the maximum of wait_timeout and lock_wait_timeout, in seconds.
-	longestSession = 365 * 24 * 3600
+	// maxSessionTimeout is the maximum of wait_timeout and lock_wait_timeout, in seconds.
+	maxSessionTimeout = 365 * 24 * 3600
 )
 
-// ErrNotReplicating refuses a HeldAlter on a server whose applier is not running.
+// ErrNotReplicating is returned by Hold if the server's applier is not running.
 var ErrNotReplicating = errors.New("the server is not replicating")
 
 // HeldAlter is an ALTER TABLE on a follower that cannot commit until it is released.
 //
 // A replication channel executes it, because an applier is exempt from super_read_only and commits a
-// GTID atomically with DDL. A session holds it: an open transaction that has read the table denies
+// GTID atomically with DDL. A session holds it back: an open transaction that has read the table blocks
 // the exclusive metadata lock that every ALTER needs to commit. That session must therefore outlive
-// the statement, and Close guarantees this. The methods are for one goroutine.
+// the statement, and Close guarantees this. The methods are not safe for concurrent use.
 type HeldAlter struct {
 	tableLocker
 	life    *supervisor
@@ -41,7 +41,7 @@ type HeldAlter struct {
 }
 
 // Hold locks a table, and has the server execute the transaction that src serves, which must alter
-// that table. It returns ErrNotNow while the server's accounts or rows are being changed, or while
+// that table. It returns ErrBusy while the server's accounts or rows are being changed, or while
 // its data may be copied. After success, the caller must call Close.
 func (a *Alters) Hold(ctx context.Context, schema, table string, src Source) (*HeldAlter, error) {
 	if st, err := a.replica.Status(ctx); err != nil || !st.SQL {
@@ -71,7 +71,7 @@ func (a *Alters) Hold(ctx context.Context, schema, table string, src Source) (*H
 // Holding reports whether a HeldAlter has not been closed yet.
 func (a *Alters) Holding() bool { return a.life.altering() }
 
-// Exclude makes Hold return ErrNotNow until the returned function is first called.
+// Exclude makes Hold return ErrBusy until the returned function is first called.
 func (a *Alters) Exclude() (end func()) {
 	add := func(n int) {
 		a.mu.Lock()
@@ -97,7 +97,7 @@ func (a *Alters) reserve() (*process, error) {
 	return p, nil
 }
 
-// AlterState is the state of a HeldAlter and of the replication beside it.
+// AlterState is the state of a HeldAlter and of the default replication channel.
 type AlterState struct {
 	// Waiting means that the statement waits for the exclusive lock on its table.
 	Waiting bool
@@ -166,8 +166,8 @@ func (h *HeldAlter) Release() {
 }
 
 // Close rolls the statement back unless it has committed, and removes its channel. It keeps the
-// table locked until that succeeds or the server process has ended. A server that does not respond is
-// killed: one that someone has told to shut down would wait for the statement forever.
+// table locked until that succeeds or the server process exits. An unresponsive server is killed,
+// because a server that is shutting down would wait for the statement forever.
 func (h *HeldAlter) Close() {
 	backoff := retry.Backoff{Min: 10 * time.Millisecond, Max: time.Second}
 	var failingSince time.Time
@@ -178,7 +178,7 @@ func (h *HeldAlter) Close() {
 		}
 		if failingSince.IsZero() {
 			failingSince = time.Now()
-		} else if time.Since(failingSince) > gapLimit {
+		} else if time.Since(failingSince) > cleanupTimeout {
 			h.client.cfg.Logger.Error("killing mysqld: ALTER TABLE cannot be rolled back", telemetry.KeyError, errors.Join(err, h.process.kill()))
 		}
 		select {
@@ -222,7 +222,7 @@ func (h *HeldAlter) removeChannel(ctx context.Context) error {
 		}
 		_ = retry.Sleep(ctx, 5*lockPoll) // ctx does not end
 	}
-	ctx, cancel := context.WithTimeout(ctx, gapLimit) // in case a worker has only just started
+	ctx, cancel := context.WithTimeout(ctx, cleanupTimeout) // in case a worker has only just started
 	defer cancel()
 	err = run(ctx, conn, "stop channel", "STOP REPLICA FOR CHANNEL ?", AlterChannel)
 	if err == nil {

@@ -49,7 +49,7 @@ func (l TableLock) InPlace() bool {
 	return l.Type != LockExclusive && (l.State == "altering table" || strings.HasPrefix(l.State, "alter table ("))
 }
 
-// lockType is the type of the lock l of the thread t. MySQL 8.4 goes on showing SHARED_UPGRADABLE after
+// lockType is the type of the lock l of the thread t. MySQL 8.4 still shows SHARED_UPGRADABLE after
 // an upgrade. A copying ALTER has upgraded when it copies, or has the tablespace of its temporary table.
 const lockType = `IF(l.LOCK_TYPE = '` + LockUpgradable + `' AND (t.PROCESSLIST_STATE = 'copy to tmp table' OR EXISTS (
 		SELECT 1 FROM performance_schema.metadata_locks s
@@ -78,8 +78,8 @@ func (a *Alters) Locks(ctx context.Context) ([]TableLock, error) {
 	return locks, nil
 }
 
-// Describe reads the statement that owns a lock. The session may go on to another statement
-// meanwhile, so the result is valid only if Locks still returns that of the lock afterward.
+// Describe reads the statement that owns a lock. The session may move on to another statement
+// during the call, so the result is valid only if Locks still returns the same statement afterward.
 func (a *Alters) Describe(ctx context.Context, l TableLock) (*queryevent.Execution, error) {
 	variables := map[string]string{}
 	err := eachRow(ctx, a.db, "SELECT VARIABLE_NAME, COALESCE(VARIABLE_VALUE, '') FROM performance_schema.variables_by_thread WHERE THREAD_ID = ?",
@@ -183,7 +183,7 @@ func (a *Alters) readText(ctx context.Context, connection uint64, e *queryevent.
 	})
 }
 
-// eachRow calls f for each row of a query that answers at once.
+// eachRow calls f for each row of a query, which must finish within queryTimeout.
 func eachRow(ctx context.Context, q table.Session, query string, args []any, f func(*sql.Rows) error) error {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()

@@ -36,14 +36,14 @@ type ApplierVariables struct {
 	defaults *sessionDefaults
 
 	restarting sync.RWMutex // hides the restart from Replica.Status
-	mu         sync.Mutex   // orders it with other starts and stops, and guards the rest
+	mu         sync.Mutex   // serializes restarts with other starts and stops, and guards the fields below
 	requested  map[string]string
 	current    map[string]string // all values of the running applier
-	displaced  map[string]string // the global values of the variables that are changed
-	overridden atomic.Bool       // they are not the global ones
+	displaced  map[string]string // the original global values of the overridden variables
+	overridden atomic.Bool       // the applier's values differ from the global ones
 }
 
-// Overridden reports whether the applier has other values than the global ones.
+// Overridden reports whether the applier uses values that differ from the global ones.
 func (v *ApplierVariables) Overridden() bool { return v.overridden.Load() }
 
 // Use gives the applier these values, and the global values of all other variables. If that changes
@@ -82,7 +82,7 @@ func (v *ApplierVariables) restart(ctx context.Context, values map[string]string
 		values = v.requested
 	}
 	start := func() error {
-		ctx, cancel := context.WithTimeout(ctx, gapLimit)
+		ctx, cancel := context.WithTimeout(ctx, cleanupTimeout)
 		defer cancel()
 		return v.startLocked(ctx, values, v.startApplier)
 	}
@@ -126,7 +126,8 @@ func (v *ApplierVariables) startLocked(ctx context.Context, values map[string]st
 		return f(ctx)
 	}
 	var newest uint64
-	if err := v.replica.one(ctx, "list sessions", "SELECT MAX(id) FROM information_schema.processlist WHERE user <> 'unauthenticated user'", &newest); err != nil {
+	if err := v.replica.queryRow(ctx, "list sessions",
+		"SELECT MAX(id) FROM information_schema.processlist WHERE user <> 'unauthenticated user'", &newest); err != nil {
 		return err
 	}
 	afterward, own := maps.Clone(global), map[string]string{}
@@ -134,13 +135,13 @@ func (v *ApplierVariables) startLocked(ctx context.Context, values map[string]st
 	for _, name := range changedOptions(global, wanted) {
 		if v.displaced[name] = global[name]; strings.HasPrefix(name, "innodb_") {
 			afterward[name] = wanted[name]
-		} else if sessionOfAgent()[name] == "" {
+		} else if agentSessionVariables()[name] == "" {
 			own[name] = global[name]
 		}
 	}
 	defer v.defaults.displace(own)()
 	defer func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), gapLimit)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 		defer cancel()
 		if !maps.Equal(wanted, afterward) {
 			failed := v.setGlobals(ctx, wanted, afterward)
@@ -161,7 +162,7 @@ func (v *ApplierVariables) startLocked(ctx context.Context, values map[string]st
 
 // endClientsAfter ends the sessions that have begun with the applier's values.
 func (v *ApplierVariables) endClientsAfter(ctx context.Context, newest uint64) error {
-	ids, err := v.replica.sessions.ids(ctx, "SELECT id FROM information_schema.processlist WHERE "+ofClient+" AND id > "+strconv.FormatUint(newest, 10))
+	ids, err := v.replica.sessions.ids(ctx, "SELECT id FROM information_schema.processlist WHERE "+isClientSession+" AND id > "+strconv.FormatUint(newest, 10))
 	return errors.Join(err, v.replica.sessions.end(ctx, ids))
 }
 
@@ -174,13 +175,13 @@ func (v *ApplierVariables) closeTables(ctx context.Context) error {
 	}
 	defer discard(conn)
 	// Tables that are in use at the timeout are closed when their statements end.
-	if err := table.Exec(ctx, conn, waitForLocks, "FLUSH LOCAL TABLES"); err != nil && !errcode.Is(err, errcode.LockWaitTimeout) {
+	if err := table.Exec(ctx, conn, shortLockWait, "FLUSH LOCAL TABLES"); err != nil && !errcode.Is(err, errcode.LockWaitTimeout) {
 		return fmt.Errorf("close open tables: %w", err)
 	}
 	return nil
 }
 
-// stop calls f, which stops the applier, and leaves all global variables with their own values.
+// stop calls f, which stops the applier, and restores the global variables.
 func (v *ApplierVariables) stop(ctx context.Context, f func() error) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -206,8 +207,8 @@ func (v *ApplierVariables) restoreGlobals(ctx context.Context) error {
 	return err
 }
 
-// resolve returns the global values, and the same with the given ones in their place. Variables that this
-// server lacks are left out. The caller holds mu.
+// resolve returns the global values, and a copy of them overridden by values. Variables that this
+// server lacks are omitted. The caller holds mu.
 func (v *ApplierVariables) resolve(ctx context.Context, values map[string]string) (global, wanted map[string]string, err error) {
 	names := append(slices.Clone(DDLVariables), ReadThreads)
 	for name := range values {
@@ -247,7 +248,8 @@ func (v *ApplierVariables) setGlobal(ctx context.Context, name, text string) err
 	return v.replica.exec(ctx, "set "+name, "SET GLOBAL "+name+" = ?", value)
 }
 
-// readVariables completes a query for names and values with a list of names.
+// readVariables appends IN (names) to a query for variable names and values, and returns the
+// result.
 func readVariables(ctx context.Context, db *sql.DB, query string, names []string) (map[string]string, error) {
 	values := map[string]string{}
 	err := eachRow(ctx, db, query+" IN ('"+strings.Join(names, "', '")+"')", nil, func(rows *sql.Rows) error {

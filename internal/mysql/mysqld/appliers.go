@@ -9,7 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// LockTolerance is for how long WaitForExecuted lets clients hold up replication.
+// LockTolerance is how long WaitForExecuted lets clients block replication.
 const LockTolerance = waitStep
 
 // coordinators has one row per channel; its workers are the children of that thread. The table of workers
@@ -21,7 +21,7 @@ const coordinators = "performance_schema.replication_applier_status_by_coordinat
 type Applier struct {
 	Session uint64
 	Channel string
-	// WaitsForLock is true of metadata locks and the global read lock.
+	// WaitsForLock covers metadata locks and the global read lock.
 	WaitsForLock bool
 	// Completed and Estimated are the work units of a stage that reports its progress.
 	Completed, Estimated uint64
@@ -32,7 +32,7 @@ func (r *Replica) Appliers(ctx context.Context) ([]Applier, error) {
 	var list []Applier
 	err := r.inspect(ctx, "list replication workers", `SELECT p.id, COALESCE(c.CHANNEL_NAME, ''),
 			COALESCE(p.`+waitsForLock+`, 0), COALESCE(s.WORK_COMPLETED, 0), COALESCE(s.WORK_ESTIMATED, 0)
-		FROM (SELECT id, state FROM information_schema.processlist WHERE `+ofApplier+`) p
+		FROM (SELECT id, state FROM information_schema.processlist WHERE `+isApplierSession+`) p
 		LEFT JOIN performance_schema.threads t ON t.PROCESSLIST_ID = p.id
 		LEFT JOIN `+coordinators+` c ON c.THREAD_ID = t.PARENT_THREAD_ID
 		LEFT JOIN performance_schema.events_stages_current s ON s.THREAD_ID = t.THREAD_ID AND s.END_EVENT_ID IS NULL
@@ -48,8 +48,8 @@ func (r *Replica) Appliers(ctx context.Context) ([]Applier, error) {
 // AppliedRows returns the number of rows that the largest open transaction of replication has
 // changed, and whether any such transaction waits for a row lock.
 func (r *Replica) AppliedRows(ctx context.Context) (rows uint64, waits bool, err error) {
-	err = r.one(ctx, "read the progress of replication", `SELECT COALESCE(MAX(trx_rows_modified), 0), COALESCE(MAX(trx_state = 'LOCK WAIT'), 0)
-		FROM information_schema.innodb_trx WHERE trx_mysql_thread_id IN (SELECT id FROM information_schema.processlist WHERE `+ofApplier+`)`, &rows, &waits)
+	err = r.queryRow(ctx, "read the progress of replication", `SELECT COALESCE(MAX(trx_rows_modified), 0), COALESCE(MAX(trx_state = 'LOCK WAIT'), 0)
+		FROM information_schema.innodb_trx WHERE trx_mysql_thread_id IN (SELECT id FROM information_schema.processlist WHERE `+isApplierSession+`)`, &rows, &waits)
 	return rows, waits, err
 }
 
@@ -59,8 +59,8 @@ type LockHolder struct {
 	Session uint64
 }
 
-// LockHolder finds a session that has locked the table for which another one waits. It returns the
-// zero value without the Performance Schema, and for locks on other objects.
+// LockHolder returns a session that holds a lock on the table for which waiter is waiting. It
+// returns the zero value without the Performance Schema, and for locks on other objects.
 func (r *Replica) LockHolder(ctx context.Context, waiter uint64) (LockHolder, error) {
 	var h LockHolder
 	err := r.inspect(ctx, "find the holder of a lock", `SELECT wanted.OBJECT_SCHEMA, wanted.OBJECT_NAME, holder.PROCESSLIST_ID
@@ -76,7 +76,7 @@ func (r *Replica) LockHolder(ctx context.Context, waiter uint64) (LockHolder, er
 	return h, err
 }
 
-// inspect calls row for each row of a query that answers at once.
+// inspect calls row for each row of a query, which must finish within queryTimeout.
 func (c *agentClient) inspect(ctx context.Context, what, query string, args []any, row func(*sql.Rows) error) error {
 	if err := eachRow(ctx, c.db, query, args, row); err != nil {
 		return fmt.Errorf("%s: %w", what, err)

@@ -13,12 +13,12 @@ import (
 )
 
 const (
-	// storeEvery is the interval at which gtid_executed is completed while nobody waits for it.
+	// storeEvery is the interval at which gtid_executed is completed while no caller is waiting for it.
 	storeEvery = 250 * time.Millisecond
 	// stalledAfter is how long the applier may commit no batch before its state is examined. It is
 	// shorter than the second for which a worker sleeps after a deadlock.
 	stalledAfter = 250 * time.Millisecond
-	// serialFor is how long batches run alone after a deadlock among workers.
+	// serialFor is how long batches run serially after a deadlock among workers.
 	serialFor = 10 * time.Minute
 	// settledFor is how long gtid_executed stays complete after Settle.
 	settledFor = 250 * time.Millisecond
@@ -28,7 +28,7 @@ const (
 type Batches struct {
 	replica *Replica
 	storing sync.Mutex
-	retries uint64 // the applier's count of repeated transactions; it belongs to Run
+	retries uint64 // the applier's count of retried transactions; used only by Run
 }
 
 // Ledger returns the batches that are in progress.
@@ -116,11 +116,11 @@ func (b *Batches) step(ctx context.Context) error {
 	return errors.Join(b.noteDeadlocks(ctx), b.retrySeparately(ctx))
 }
 
-// noteDeadlocks ends the parallelism of batches once the applier has repeated a transaction. The master's
+// noteDeadlocks serializes batches once the applier has retried a transaction. The master's
 // dependencies ignore the gap locks of unique indexes, and those conflict far more often between batches.
 func (b *Batches) noteDeadlocks(ctx context.Context) error {
 	before := b.retries
-	err := b.replica.one(ctx, "count repeated transactions",
+	err := b.replica.queryRow(ctx, "count repeated transactions",
 		"SELECT COALESCE(MAX(COUNT_TRANSACTIONS_RETRIES), 0) FROM performance_schema.replication_applier_status WHERE CHANNEL_NAME = ''", &b.retries)
 	if err == nil && b.retries != 0 && b.retries != before {
 		b.Ledger().Serialize(serialFor)
@@ -186,12 +186,13 @@ func (b *Batches) drain(ctx context.Context) (drained bool, err error) {
 // The codes of the two messages that the server logs for each change of gtid_purged.
 const gtidMessageRules = "IF err_code == 10916 THEN drop. IF err_code == 10917 THEN drop."
 
-// silenceGTIDMessages keeps them out of the error log. They are system messages, which only this filter
-// can remove. An operator's own rules for it are left alone.
+// silenceGTIDMessages keeps the gtid_purged messages out of the error log. They are system
+// messages, which only log_filter_dragnet can remove. An operator's own rules for that filter are
+// left unchanged.
 func (b *Batches) silenceGTIDMessages(ctx context.Context) {
 	const filter = "log_filter_dragnet"
 	var services string
-	err := b.replica.one(ctx, "read log_error_services", "SELECT @@GLOBAL.log_error_services", &services)
+	err := b.replica.queryRow(ctx, "read log_error_services", "SELECT @@GLOBAL.log_error_services", &services)
 	if err == nil && !strings.Contains(services, filter) {
 		separator := "; "
 		if strings.Contains(services, ",") {

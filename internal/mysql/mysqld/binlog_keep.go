@@ -9,16 +9,16 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// keepBinlog shows the newest binary log to whoever wants to keep it, before the
-// restart recipe removes it. What was not confirmed stands in that one: the server goes
-// on to another file only when no commit waits.
+// keepBinlog passes the newest binary log to Config.KeepBinlog before resetBinlog removes it. All
+// unacknowledged transactions are in that file, because the server rotates only when no commit is
+// waiting.
 func (s *Server) keepBinlog(data string) {
 	if s.cfg.KeepBinlog == nil {
 		return
 	}
 	entries, err := os.ReadDir(data)
 	if err != nil {
-		return // resetBinlog says it
+		return // resetBinlog reports the error
 	}
 	var newest string
 	var last uint64

@@ -9,15 +9,15 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 )
 
-// binlogPlace is a place in the binary log; the zero one is its beginning.
-type binlogPlace struct {
+// binlogPosition is a position in the binary log. The zero value is the start of the log.
+type binlogPosition struct {
 	file string
 	pos  uint64
 }
 
-// noteReadOnly remembers where the binary log ends now that the server is read-only: what is
-// behind it may be long.
-func (b *Binlog) noteReadOnly(ctx context.Context) error {
+// recordReadOnlyPosition records the end of the binary log now that the server is read-only, so
+// that Logged can skip the earlier part, which may be long.
+func (b *Binlog) recordReadOnlyPosition(ctx context.Context) error {
 	row, err := b.namedRow(ctx, "SHOW BINARY LOG STATUS")
 	if err != nil {
 		return err
@@ -28,12 +28,12 @@ func (b *Binlog) noteReadOnly(ctx context.Context) error {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.readOnlyAt = binlogPlace{row["File"], pos}
+	b.readOnlyAt = binlogPosition{row["File"], pos}
 	return nil
 }
 
-// Logged returns those of the transactions that stand in the server's binary log since it
-// is read-only, and whose statements are all harmless. Those with rows are not.
+// Logged returns the transactions in want that the server has logged since it became read-only, and
+// whose statements all satisfy harmless. Transactions with row events are never included.
 func (b *Binlog) Logged(ctx context.Context, want *gtid.Set, harmless func(statement string) bool) (*gtid.Set, error) {
 	b.mu.Lock()
 	from := b.readOnlyAt
@@ -41,7 +41,7 @@ func (b *Binlog) Logged(ctx context.Context, want *gtid.Set, harmless func(state
 	found := &gtid.Set{}
 	files, err := b.files(ctx)
 	for i := len(files) - 1; i >= 0 && err == nil && !found.ContainsSet(want); i-- { // the newest first
-		at := binlogPlace{file: files[i].name, pos: 4}
+		at := binlogPosition{file: files[i].name, pos: 4}
 		if at.file == from.file {
 			at, i = from, 0
 		}
@@ -61,7 +61,7 @@ func (b *Binlog) files(ctx context.Context) ([]binlogFile, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list binary logs: %w", err)
 	}
-	defer rows.Close() //nolint:errcheck // rows.Err says it
+	defer rows.Close() //nolint:errcheck // checked by rows.Err
 	var files []binlogFile
 	for rows.Next() {
 		var f binlogFile
@@ -74,15 +74,16 @@ func (b *Binlog) files(ctx context.Context) ([]binlogFile, error) {
 	return files, rows.Err()
 }
 
-// read tells of each transaction from a place to the end of its file whether all of its statements are harmless.
-func (b *Binlog) read(ctx context.Context, at binlogPlace, pass func(gtid.GTID, bool), harmless func(string) bool) error {
+// read calls pass for each transaction from a position to the end of its file, and reports whether
+// all of its statements are harmless.
+func (b *Binlog) read(ctx context.Context, at binlogPosition, pass func(gtid.GTID, bool), harmless func(string) bool) error {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	rows, err := b.db.QueryContext(ctx, "SHOW BINLOG EVENTS IN ? FROM ?", at.file, at.pos)
 	if err != nil {
 		return fmt.Errorf("read binary log: %w", err)
 	}
-	defer rows.Close() //nolint:errcheck // rows.Err says it
+	defer rows.Close() //nolint:errcheck // checked by rows.Err
 	var txn gtid.GTID
 	open, ok := false, false
 	end := func() {
@@ -116,7 +117,7 @@ func (b *Binlog) read(ctx context.Context, at binlogPlace, pass func(gtid.GTID, 
 	return rows.Err()
 }
 
-// withoutUse removes what SHOW BINLOG EVENTS puts before a statement: "use `schema`; ".
+// withoutUse removes the prefix "use `schema`; " that SHOW BINLOG EVENTS adds to a statement.
 func withoutUse(info string) string {
 	rest, ok := strings.CutPrefix(info, "use `")
 	for ok {
@@ -124,17 +125,17 @@ func withoutUse(info string) string {
 		if _, rest, ok = strings.Cut(rest, "`"); !ok {
 			break
 		}
-		if rest, quoted = strings.CutPrefix(rest, "`"); !quoted { // two of them are one of the name
+		if rest, quoted = strings.CutPrefix(rest, "`"); !quoted { // a doubled backtick is part of the name
 			return strings.TrimPrefix(rest, "; ")
 		}
 	}
 	return info
 }
 
-// ExecuteEmpty gives the server, which must be the writable master, empty transactions of the
-// given GTIDs. They go through the binary log. What it has executed already stays.
+// ExecuteEmpty commits an empty transaction for each GTID in set, and writes it to the binary log.
+// The server must be the writable master. GTIDs that it has already executed are unaffected.
 func (b *Binlog) ExecuteEmpty(ctx context.Context, set *gtid.Set) error {
-	readOnly, err := b.someReadOnly(ctx)
+	readOnly, err := b.anyReadOnly(ctx)
 	if err != nil {
 		return err
 	}

@@ -11,18 +11,17 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 )
 
-// resetBinlog carries out the restart recipe in a data directory whose server
-// does not run: the new binary log, which holds nothing, stands alone, under a
-// number that was not used before.
+// resetBinlog replaces all binary logs in the data directory of a stopped server with one empty
+// file, whose sequence number has not been used before.
 //
-// The order is such that a crash at any point leaves files from which the next
-// call does the same. Nothing needs a sync: only what the next server reads
-// through the same system counts, and every start begins here.
+// The steps are ordered so that the next call gives the same result after a crash at any point. No
+// sync is needed: the next server reads the files through the same page cache, and every start
+// calls this function first.
 func resetBinlog(data, serverVersion string, serverID uint32, now time.Time) error {
 	return replaceBinlog(data, binlog.RestartFile(serverVersion, serverID, now))
 }
 
-// replaceBinlog is resetBinlog with another content of the file.
+// replaceBinlog is like resetBinlog, but writes the given content to the new file.
 func replaceBinlog(data string, content []byte) error {
 	entries, err := os.ReadDir(data)
 	if err != nil {
@@ -55,9 +54,8 @@ func replaceBinlog(data string, content []byte) error {
 	return nil
 }
 
-// emptyDir makes a folder of the server's own for what replication loads. A
-// server that is killed while it tries the folder leaves a file there that no
-// later one gets past.
+// emptyDir recreates the server's private replica_load_tmpdir. A server that is killed while
+// testing the directory leaves a file there that makes the test fail for all later servers.
 func emptyDir(path string) error {
 	if err := os.RemoveAll(path); err != nil {
 		return fmt.Errorf("empty the replication directory: %w", err)

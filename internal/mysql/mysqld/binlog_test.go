@@ -10,9 +10,9 @@ import (
 
 func harmlessFlush(q string) bool { return strings.HasPrefix(q, "FLUSH") }
 
-// What a read-only server writes into its binary log waits for nobody and is recognised; a
-// server that takes writes never lets a commit pass, however late it is told to.
-func TestReadOnlyServerWaitsForNobody(t *testing.T) {
+// Statements that a read-only server logs do not wait for an acknowledgement, and Logged finds
+// them. On a writable server commits always wait, even after a delayed ReleaseCommits.
+func TestSemiSyncIsDisabledOnlyWhileReadOnly(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, testConfig(t))
 	held := func() *gtid.Set {
@@ -44,7 +44,7 @@ func TestReadOnlyServerWaitsForNobody(t *testing.T) {
 		t.Fatal(err)
 	}
 	writable(t, s, false)
-	if err := s.Binlog.ReleaseCommits(bounded(t)); err != nil { // a statement that comes late
+	if err := s.Binlog.ReleaseCommits(bounded(t)); err != nil { // simulates a delayed statement
 		t.Fatal(err)
 	}
 	if err := s.Binlog.CommitsHeld(bounded(t)); err != nil {
@@ -54,7 +54,8 @@ func TestReadOnlyServerWaitsForNobody(t *testing.T) {
 	testenv.Eventually(t, "the commit waits", func() bool { return waiting(t, s) == 1 })
 }
 
-// The log's empty transactions take the master's binary log, and rows are never harmless.
+// Empty transactions are written to the master's binary log. Transactions with rows never count as
+// harmless.
 func TestEmptyTransactions(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, testConfig(t))
@@ -63,7 +64,7 @@ func TestEmptyTransactions(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := s.Binlog.ExecuteEmpty(bounded(t), set); err == nil {
-		t.Error("a read-only server takes them")
+		t.Error("a read-only server executed empty transactions")
 	}
 	writable(t, s, true)
 	must(t, s, "CREATE DATABASE d")
@@ -83,9 +84,9 @@ func TestEmptyTransactions(t *testing.T) {
 	}
 	found, err := s.Binlog.Logged(bounded(t), all, func(q string) bool { return strings.HasPrefix(q, "CREATE") })
 	if err != nil || all.Count() != 5 || found.Count() != 4 {
-		t.Errorf("of %v all but the row is found: %v, %v", all, found, err)
+		t.Errorf("want all of %v except the row transaction: %v, %v", all, found, err)
 	}
-	// What precedes the moment when it became read-only is not looked at: it may be long.
+	// Logged skips everything before the server became read-only, because that part may be long.
 	if err := s.Binlog.SetReadOnly(bounded(t), true); err != nil {
 		t.Fatal(err)
 	}

@@ -25,8 +25,8 @@ const (
 	// MaxPageSetBytes limits the bitmaps of a PageSet. It covers 4 TiB of tablespaces; pages beyond
 	// that are omitted.
 	MaxPageSetBytes = 32 << 20
-	// dumpLimit is how long the server may take to write its list.
-	dumpLimit = time.Minute
+	// dumpTimeout is how long the server may take to write its list.
+	dumpTimeout = time.Minute
 	// bufferPoolPoll is the interval between checks of a dump or load.
 	bufferPoolPoll = 100 * time.Millisecond
 )
@@ -45,7 +45,7 @@ func (s *Server) BufferPool() BufferPool { return BufferPool{s.agentClient} }
 // replace the list while it is being loaded or cloned.
 func (b BufferPool) Available(ctx context.Context) (bool, error) {
 	var available bool
-	err := b.one(ctx, "check the buffer pool options", `SELECT @@innodb_buffer_pool_load_at_startup AND @@innodb_buffer_pool_filename = '`+bufferPoolName+`'
+	err := b.queryRow(ctx, "check the buffer pool options", `SELECT @@innodb_buffer_pool_load_at_startup AND @@innodb_buffer_pool_filename = '`+bufferPoolName+`'
 		AND NOT EXISTS (SELECT 1 FROM information_schema.processlist WHERE user = '`+CopyUser+`' OR info LIKE 'CLONE %')`,
 		&available)
 	if err != nil || !available {
@@ -57,7 +57,7 @@ func (b BufferPool) Available(ctx context.Context) (bool, error) {
 
 func (b BufferPool) loading(ctx context.Context) (bool, error) {
 	var name, status string
-	err := b.one(ctx, "read the status of the buffer pool", "SHOW GLOBAL STATUS LIKE 'Innodb_buffer_pool_load_status'", &name, &status)
+	err := b.queryRow(ctx, "read the status of the buffer pool", "SHOW GLOBAL STATUS LIKE 'Innodb_buffer_pool_load_status'", &name, &status)
 	return strings.HasPrefix(status, "Loading ") || strings.HasPrefix(status, "Loaded "), err
 }
 
@@ -78,7 +78,7 @@ func (b BufferPool) listPath() string { return filepath.Join(b.cfg.path(dataName
 
 // Save has the server write the list for its next start, and returns the listed pages of user tables.
 func (b BufferPool) Save(ctx context.Context) (PageSet, error) {
-	ctx, cancel := context.WithTimeout(ctx, dumpLimit)
+	ctx, cancel := context.WithTimeout(ctx, dumpTimeout)
 	defer cancel()
 	previous, _ := os.Stat(b.listPath()) // nil if there is none
 	if err := b.exec(ctx, "dump the buffer pool", "SET GLOBAL innodb_buffer_pool_dump_now = ON"); err != nil {

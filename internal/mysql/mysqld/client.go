@@ -15,23 +15,22 @@ import (
 )
 
 const (
-	// queryTimeout bounds statements that answer at once or not at all.
+	// queryTimeout limits statements that normally return immediately.
 	queryTimeout = 5 * time.Second
 	// dialTimeout bounds a connection to the Unix socket.
 	dialTimeout = 2 * time.Second
-	// idleConnections stay open, so that the agent is in when clients fill
-	// the server.
+	// idleConnections is the number of connections that stay open, so that the agent keeps access
+	// when clients use up max_connections.
 	idleConnections = 3
 	// maxPool includes nine for a consistency check: one, and two for each of its parallel readers.
 	maxPool = 14
 )
 
-// errWrongServer says that the server that answers is not configured as it
-// must be.
+// errWrongServer is returned if the server that responds does not have the required configuration.
 var errWrongServer = errors.New("the server is misconfigured")
 
-// openPool makes connections of the agent's account. The password is asked for each
-// time: it may change.
+// openPool returns a connection pool for the agent account. The password is read for each new
+// connection, because it can be rotated.
 func openPool(socket string, agents *AgentAccounts) (*sql.DB, error) {
 	c := socketConfig(socket, AgentUser, "")
 	err := c.Apply(mysql.BeforeConnect(func(_ context.Context, c *mysql.Config) error {
@@ -58,7 +57,7 @@ func socketConfig(socket, user, password string) *mysql.Config {
 	c.Timeout = dialTimeout
 	c.InterpolateParams = true
 	c.Logger = noLog{} // the error is returned as well
-	c.Params = sessionOfAgent()
+	c.Params = agentSessionVariables()
 	return c
 }
 
@@ -66,10 +65,10 @@ type noLog struct{}
 
 func (noLog) Print(...any) {}
 
-// agentClient is the agent's own access to the server. All parts that speak SQL have it.
+// agentClient is the agent's SQL access to the server. Every component that runs SQL embeds it.
 type agentClient struct {
 	cfg Config
-	db  *sql.DB // of the agent's account
+	db  *sql.DB // connects as AgentUser
 
 	batches batch.Ledger
 }
@@ -85,8 +84,8 @@ func (c *agentClient) exec(ctx context.Context, what, query string, args ...any)
 	return nil
 }
 
-// one reads one row of a statement that answers at once.
-func (c *agentClient) one(ctx context.Context, what, query string, into ...any) error {
+// queryRow scans the single row of a query, which must finish within queryTimeout.
+func (c *agentClient) queryRow(ctx context.Context, what, query string, into ...any) error {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	if err := c.db.QueryRowContext(ctx, query).Scan(into...); err != nil {
@@ -95,12 +94,11 @@ func (c *agentClient) one(ctx context.Context, what, query string, into ...any) 
 	return nil
 }
 
-// verify asks a server that has just answered whether it is the one that was
-// meant, as fenced as it must be.
+// verify checks that a newly started server has the expected server_id and is fenced.
 func (s *Server) verify(ctx context.Context) error {
 	var id uint64
 	var readOnly, semiSync, wait, replicaUpdates int
-	err := s.one(ctx, "ask mysqld", `SELECT @@GLOBAL.server_id, @@GLOBAL.super_read_only,
+	err := s.queryRow(ctx, "ask mysqld", `SELECT @@GLOBAL.server_id, @@GLOBAL.super_read_only,
 		@@GLOBAL.rpl_semi_sync_source_enabled, @@GLOBAL.rpl_semi_sync_source_wait_no_replica,
 		@@GLOBAL.log_replica_updates`, &id, &readOnly, &semiSync, &wait, &replicaUpdates)
 	if errcode.Is(err, errcode.AccessDenied, errUnknownVariable) {
@@ -116,14 +114,14 @@ func (s *Server) verify(ctx context.Context) error {
 	return nil
 }
 
-// Ping asks the server for a sign of life.
+// Ping checks that the server responds.
 func (c *agentClient) Ping(ctx context.Context) error {
 	var x int
-	return c.one(ctx, "ping mysqld", "SELECT 1", &x)
+	return c.queryRow(ctx, "ping mysqld", "SELECT 1", &x)
 }
 
-// GTIDExecuted returns the set of transactions that the engine holds, in
-// MySQL's text form without blanks. It includes those of batches that gtid_executed still lacks.
+// GTIDExecuted returns the set of transactions committed in the storage engine, in MySQL's text
+// form without whitespace. It includes the transactions of batches that gtid_executed still lacks.
 func (c *agentClient) GTIDExecuted(ctx context.Context) (string, error) {
 	set, _, err := c.executed(ctx)
 	if err != nil {
@@ -135,7 +133,7 @@ func (c *agentClient) GTIDExecuted(ctx context.Context) (string, error) {
 func (c *agentClient) executed(ctx context.Context) (all, missing *gtid.Set, err error) {
 	return c.batches.Executed(func() (*gtid.Set, error) {
 		var text string
-		if err := c.one(ctx, "read gtid_executed", "SELECT @@GLOBAL.gtid_executed", &text); err != nil {
+		if err := c.queryRow(ctx, "read gtid_executed", "SELECT @@GLOBAL.gtid_executed", &text); err != nil {
 			return nil, err
 		}
 		return gtid.ParseSet(text)
@@ -145,30 +143,28 @@ func (c *agentClient) executed(ctx context.Context) (all, missing *gtid.Set, err
 // ServerUUID returns the server's own UUID, under which it writes GTIDs.
 func (c *agentClient) ServerUUID(ctx context.Context) (string, error) {
 	var uuid string
-	err := c.one(ctx, "read server_uuid", "SELECT @@GLOBAL.server_uuid", &uuid)
+	err := c.queryRow(ctx, "read server_uuid", "SELECT @@GLOBAL.server_uuid", &uuid)
 	return uuid, err
 }
 
-// Version returns what the running server says of its version.
+// Version returns @@version of the running server.
 func (c *agentClient) Version(ctx context.Context) (string, error) {
 	var v string
-	err := c.one(ctx, "read version", "SELECT @@GLOBAL.version", &v)
+	err := c.queryRow(ctx, "read version", "SELECT @@GLOBAL.version", &v)
 	return v, err
 }
 
-// ReadOnly reports whether super_read_only is set and in force. While a
-// SetReadOnly waits, the server shows super_read_only already, but not yet the
-// read_only that goes with it.
+// ReadOnly reports whether super_read_only is set and in effect. While SetReadOnly is waiting, the
+// server already shows super_read_only, but not yet read_only.
 func (c *agentClient) ReadOnly(ctx context.Context) (bool, error) {
 	var on bool
-	err := c.one(ctx, "read super_read_only", "SELECT @@GLOBAL.super_read_only AND @@GLOBAL.read_only", &on)
+	err := c.queryRow(ctx, "read super_read_only", "SELECT @@GLOBAL.super_read_only AND @@GLOBAL.read_only", &on)
 	return on, err
 }
 
-// Flush makes durable everything that the server had committed when it was
-// called, GTIDs included, and returns the set that was executed before: after a
-// power cut the engine holds at least that. It waits for the disk, not for
-// acknowledgements.
+// Flush makes everything durable that the server had committed at the time of the call, including
+// GTIDs. It returns the GTID set executed before the flush; the storage engine has at least that
+// set after a power failure. It waits for the disk, but not for acknowledgements.
 func (s *Server) Flush(ctx context.Context) (executed string, err error) {
 	if executed, err = s.GTIDExecuted(ctx); err != nil {
 		return "", err
@@ -179,26 +175,26 @@ func (s *Server) Flush(ctx context.Context) (executed string, err error) {
 	return executed, nil
 }
 
-// flush makes durable what was committed. After a power cut the replicated log brings back the
-// transactions that were not, but nothing that was written past the binary log.
+// flush makes committed changes durable. After a power failure, the replicated log restores
+// unflushed transactions, but not changes that bypassed the binary log.
 func (c *agentClient) flush(ctx context.Context) error {
 	return c.exec(ctx, "flush the engine's log", "FLUSH LOCAL ENGINE LOGS")
 }
 
-// someReadOnly reports whether any write is refused.
-func (c *agentClient) someReadOnly(ctx context.Context) (bool, error) {
+// anyReadOnly reports whether read_only or super_read_only is set.
+func (c *agentClient) anyReadOnly(ctx context.Context) (bool, error) {
 	var on bool
-	err := c.one(ctx, "read super_read_only", "SELECT @@GLOBAL.super_read_only OR @@GLOBAL.read_only", &on)
+	err := c.queryRow(ctx, "read super_read_only", "SELECT @@GLOBAL.super_read_only OR @@GLOBAL.read_only", &on)
 	return on, err
 }
 
-// namedRow reads the first row by column name; nil when there is none.
+// namedRow returns the first row of a query by column name, or nil if there are no rows.
 func (c *agentClient) namedRow(ctx context.Context, query string) (map[string]string, error) {
 	rows, err := c.db.QueryContext(ctx, query)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", query, err)
 	}
-	defer rows.Close() //nolint:errcheck // rows.Err says it
+	defer rows.Close() //nolint:errcheck // checked by rows.Err
 	if !rows.Next() {
 		return nil, rows.Err()
 	}
@@ -221,8 +217,8 @@ func (c *agentClient) namedRow(ctx context.Context, query string) (map[string]st
 	return row, nil
 }
 
-// Session opens a session of the agent's own. End closes it for good: its settings
-// and what it has open never reach another user of the pool.
+// Session opens a dedicated session as the agent. The end function closes it instead of returning
+// it to the pool, so its settings and open state never affect another user of the pool.
 func (c *agentClient) Session(ctx context.Context) (session *sql.Conn, end func(), err error) {
 	conn, err := c.db.Conn(ctx)
 	if err != nil {
@@ -231,10 +227,10 @@ func (c *agentClient) Session(ctx context.Context) (session *sql.Conn, end func(
 	return conn, func() { discard(conn) }, nil
 }
 
-// sessionOfAgent are the settings of the agent's own sessions: what users choose for
-// theirs in Config.Options, such as max_execution_time or autocommit, must not cut short
-// or change what the agent does.
-func sessionOfAgent() map[string]string {
+// agentSessionVariables returns the settings of the agent's sessions. User settings in
+// Config.Options, such as max_execution_time or autocommit, must not interrupt or change the
+// agent's statements.
+func agentSessionVariables() map[string]string {
 	return map[string]string{
 		"autocommit":            "1",
 		"completion_type":       "'NO_CHAIN'",

@@ -15,10 +15,10 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
-// Config describes one server. Install, Dir and ServerID must be given.
+// Config describes one server. Install, Dir and ServerID are required.
 type Config struct {
 	Install install.Install
-	// Dir is the server's folder. It is made when it is absent.
+	// Dir is the server's directory. It is created if it does not exist.
 	Dir string
 	// ServerID must differ between the members of a cluster.
 	ServerID uint32
@@ -36,20 +36,20 @@ type Config struct {
 	// FullTextRebuildLimit is the total size in bytes of the tables that one start rebuilds; see
 	// FullTextIndexes. Zero means DefaultFullTextRebuildLimit.
 	FullTextRebuildLimit int64
-	// Options are further options of the server. Those that safety depends on
-	// are refused. An empty value stands for the name alone, but where the option
-	// holds a text, such as sql_mode.
+	// Options are additional server options. Options that safety depends on are rejected. An empty
+	// value writes only the option name, except for string options such as sql_mode.
 	Options map[string]string
 	// KeepBinlog, if not nil, is called before each start with the newest binary log,
-	// which is removed afterwards. It must return at once.
+	// which is removed afterward. It must not block.
 	KeepBinlog func(file string) error
-	// Clients is where the server listens for connections that the agent makes for clients;
-	// invalid if it does not listen at all. Wrap then changes the command that starts it, and
-	// the function that it returns is called when the server runs or has failed to start.
+	// Clients is the address on which the server accepts the connections that the agent opens for
+	// clients. If it is invalid, the server does not listen on TCP. Wrap modifies the command that
+	// starts the server; the function that it returns is called after the process has started or
+	// failed to start.
 	Clients netip.AddrPort
 	Wrap    func(cmd *exec.Cmd) (started func())
-	// StartTimeout is for how long a server that starts may do nothing before it is killed;
-	// zero means 10 minutes. Its crash recovery may take longer while it works.
+	// StartTimeout is how long a starting server may make no progress before it is killed; zero
+	// means 10 minutes. Crash recovery may take longer if it keeps making progress.
 	StartTimeout time.Duration
 	// Logger may be nil.
 	Logger *slog.Logger
@@ -62,10 +62,10 @@ const (
 	defaultBufferPool     = 128 << 20
 	defaultMaxConnections = 2000
 	defaultStartTimeout   = 10 * time.Minute
-	// agentConnections is what the server allows beyond MaxConnections, so
-	// that the agent gets in when clients fill the server.
+	// agentConnections is added to MaxConnections, so that the agent can connect when clients have
+	// reached that limit.
 	agentConnections = maxPool + 2
-	// maxSocketPath is what fits into sun_path with its final zero byte.
+	// maxSocketPath is the longest path that fits in sun_path with its terminating NUL.
 	maxSocketPath = 107
 )
 
@@ -88,7 +88,7 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// check reports every fault at once.
+// check validates the configuration and reports all errors at once.
 func (c Config) check() error {
 	var errs []error
 	fault := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }

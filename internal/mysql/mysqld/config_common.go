@@ -13,8 +13,8 @@ import (
 	"github.com/go-sql-driver/mysql"
 )
 
-// commonOptions decide what a statement stores or returns, or which statements there are:
-// they must be the same on all members of a cluster.
+// commonOptions determine what a statement stores or returns, or which statements are valid. They
+// must be the same on all members of a cluster.
 var commonOptions = makeSet(`
 	activate_all_roles_on_login auto_increment_increment auto_increment_offset autocommit automatic_sp_privileges
 	block_encryption_mode character_set_filesystem character_set_server collation_server completion_type
@@ -30,21 +30,21 @@ var commonOptions = makeSet(`
 	updatable_views_with_limit windowing_use_high_precision
 `)
 
-// CommonOption returns the usual spelling of an option, and whether all members must have
-// it in common.
-func CommonOption(name string) (usual string, common bool) {
-	usual = NormalizeOption(name)
-	return usual, commonOptions[usual]
+// CommonOption returns the normalized name of an option, and whether it must be the same on all
+// members.
+func CommonOption(name string) (normalized string, common bool) {
+	normalized = NormalizeOption(name)
+	return normalized, commonOptions[normalized]
 }
 
-// live is what a running server was told of its options.
-type live struct {
-	options map[string]string // in their usual spelling
+// runtimeOptions are the options and the time zone of a running server.
+type runtimeOptions struct {
+	options map[string]string // by normalized name
 	zone    string
 }
 
-func liveOf(options map[string]string, zone string) live {
-	l := live{map[string]string{}, zone}
+func newRuntimeOptions(options map[string]string, zone string) runtimeOptions {
+	l := runtimeOptions{map[string]string{}, zone}
 	for name, v := range options {
 		usual, _ := CommonOption(name)
 		l.options[usual] = v
@@ -52,38 +52,37 @@ func liveOf(options map[string]string, zone string) live {
 	return l
 }
 
-// Options are those of a server that may change while it runs, the common ones among them:
-// what they are to be, and what the running process was told.
+// Options manages the server options that can change at run time, including the common ones. It
+// tracks both the desired values and those applied to the running process.
 type Options struct {
 	*agentClient
 	life *supervisor
 
-	mu      sync.Mutex        // guards what follows
-	options map[string]string // what Configure has said; nil: those of the configuration
-	forAll  map[string]string // what ForAll has said
+	mu      sync.Mutex        // guards the fields below
+	options map[string]string // set by Configure; nil means Config.Options
+	forAll  map[string]string // set by ForAll
 	zone    string
-	told    live // what the server that was started last knows
+	applied runtimeOptions // the values of the most recently started server
 }
 
-// Configure replaces the common options, and the time zone that the server takes for that of
-// the machine; empty leaves it to the machine. It counts from the next start on: see Apply.
-// All other options stay those that the server was opened with, unless ForAll names them.
+// Configure replaces the common options and the server's system time zone; an empty zone keeps the
+// machine's. The change takes effect at the next start, or with Apply. All other options keep the
+// values passed to Open, unless ForAll overrides them.
 func (o *Options) Configure(options map[string]string, zone string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.options, o.zone = maps.Clone(options), zone
 }
 
-// ForAll gives options, common or not, that people have set for all members, instead of those
-// that it was given before. They go before what the server was opened with. When they count is
-// as with Configure.
+// ForAll replaces the options, common or not, that operators have set for all members. They
+// override the options passed to Open, and take effect as described at Configure.
 func (o *Options) ForAll(options map[string]string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.forAll = maps.Clone(options)
 }
 
-// wanted are the options as they are to be; o.mu is held.
+// wanted returns the desired options. The caller holds o.mu.
 func (o *Options) wanted() map[string]string {
 	all := o.cfg.Options
 	if o.options != nil {
@@ -105,19 +104,20 @@ func (o *Options) wanted() map[string]string {
 	return all
 }
 
-// configured returns the configuration for the next start; the server counts as told.
+// configured returns the configuration for the next start, and records its options as applied.
 func (o *Options) configured() Config {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	c := o.cfg
 	c.Options = o.wanted()
-	o.told = liveOf(c.Options, o.zone)
-	delete(o.told.options, namedZone(c.Options)) // it is set when the server runs
+	o.applied = newRuntimeOptions(c.Options, o.zone)
+	delete(o.applied.options, namedZone(c.Options)) // set after the server has started
 	return c
 }
 
-// withCommon returns own options, with the common ones of others instead of its own. What is
-// not common may be no option of the user, such as the certificate that the server shows.
+// withCommon returns own with its common options replaced by those of others. The remaining options
+// are kept, because they may come from the agent rather than the user, such as the server
+// certificate.
 func withCommon(own, others map[string]string) map[string]string {
 	all := map[string]string{}
 	for name, v := range own {
@@ -133,8 +133,8 @@ func withCommon(own, others map[string]string) map[string]string {
 	return all
 }
 
-// namedZone returns default_time_zone if its value is a name: a server whose tables of time
-// zones are empty does not start with one.
+// namedZone returns "default_time_zone" if that option is set to a named zone, otherwise "". A
+// server with empty time zone tables does not start with a named zone.
 func namedZone(options map[string]string) string {
 	for name, v := range options {
 		if usual, _ := CommonOption(name); usual == "default_time_zone" && v != "" && !strings.EqualFold(v, "SYSTEM") && !strings.ContainsAny(v[:1], "+-") {
@@ -152,7 +152,7 @@ func ZoneName(option, value string) string {
 	return value
 }
 
-// environment gives the server its time zone.
+// environment adds the configured time zone to env as TZ.
 func (o *Options) environment(env []string) []string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -165,11 +165,11 @@ func (o *Options) environment(env []string) []string {
 	return append(slices.Clone(env), "TZ="+o.zone)
 }
 
-// Apply changes options of the running server to what Configure and ForAll have said. It
-// returns those that the server does not take, and whether another start would help.
+// Apply sets the options from Configure and ForAll on the running server. It returns the options
+// that the server rejected, and whether a restart would apply any of them.
 func (o *Options) Apply(ctx context.Context) (left []string, restart bool, err error) {
 	o.mu.Lock()
-	told, want, proc := o.told, liveOf(o.wanted(), o.zone), o.life.current()
+	told, want, proc := o.applied, newRuntimeOptions(o.wanted(), o.zone), o.life.current()
 	o.mu.Unlock()
 	if proc == nil {
 		return nil, false, nil
@@ -198,19 +198,19 @@ func (o *Options) Apply(ctx context.Context) (left []string, restart bool, err e
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.life.current() == proc {
-		o.told.options = now
+		o.applied.options = now
 	}
 	return left, restart, nil
 }
 
-// The refusals to change what the server reads at its start only.
+// Error codes for setting an option that the server reads only at startup.
 const (
 	errReadOnlyVariable = 1238
-	errUnknownVariable  = 1193 // of an option that has no variable
+	errUnknownVariable  = 1193 // the option has no system variable
 )
 
-// changedOptions are the names whose values differ. The character set comes before its
-// collation, which follows it.
+// changedOptions returns the sorted names of the options whose values differ. In this order, the
+// character set precedes the collation, which setting the character set would reset.
 func changedOptions(a, b map[string]string) []string {
 	var names []string
 	for name, va := range a {
@@ -227,7 +227,7 @@ func changedOptions(a, b map[string]string) []string {
 	return names
 }
 
-// setGlobal sets a variable for new sessions; set is false for its default.
+// setGlobal sets a global variable, or resets it to its default if set is false.
 func (o *Options) setGlobal(ctx context.Context, name, value string, set bool) error {
 	variable := name
 	if name == "default_time_zone" {
@@ -236,15 +236,15 @@ func (o *Options) setGlobal(ctx context.Context, name, value string, set bool) e
 	text, args := "DEFAULT", []any(nil)
 	if set {
 		if value == "" && !textOptions[name] {
-			value = "ON" // as an option file means it
+			value = "ON" // as in an option file
 		}
 		text, args = "?", []any{globalValue(value)}
 	}
 	return o.exec(ctx, "change option "+name, "SET GLOBAL "+variable+" = "+text, args...)
 }
 
-// globalValue reads a value as an option file has it: a number may have a unit, and an
-// option without a value is on.
+// globalValue converts a value in option file syntax to an argument for SET GLOBAL. Numbers may
+// have a K, M or G suffix.
 func globalValue(v string) any {
 	if n, err := strconv.ParseInt(v, 10, 64); err == nil {
 		return n

@@ -7,15 +7,15 @@ import (
 	"testing"
 )
 
-// NOW(), sql_mode and the like differed between members, so that a failover changed what
-// was stored. A running server takes over what it can, and says what needs a new start.
-func TestCommonOptionsAreFollowed(t *testing.T) {
+// If the time zone, sql_mode and similar options differ between members, a failover changes what is
+// stored. A running server applies the options that it can, and reports those that need a restart.
+func TestApplyCommonOptions(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t)
 	cfg.Options = map[string]string{"sql-mode": "ANSI", "default_time_zone": "Europe/Zurich"}
 	s := openServer(t, cfg)
 	s.Options.Configure(cfg.Options, "Asia/Tokyo")
-	start(t, s) // its tables of time zones are empty: it must start all the same
+	start(t, s) // it must start although its time zone tables are empty
 	hours := "SELECT TIMESTAMPDIFF(HOUR, UTC_TIMESTAMP(), NOW())"
 	if n := scan[int](t, s, hours); n != 9 {
 		t.Errorf("the server is %d hours off UTC, Tokyo is 9", n)
@@ -26,14 +26,14 @@ func TestCommonOptionsAreFollowed(t *testing.T) {
 			t.Errorf("left %q, restart %v, %v; want %q", left, restart, err, want)
 		}
 	}
-	apply(false, "default_time_zone") // not known yet: another start would not help
+	apply(false, "default_time_zone") // the zone is unknown, so a restart would not help
 	s.Options.Configure(map[string]string{
 		"sql_mode": "", "character_set_server": "latin1", "max_allowed_packet": "32M", "div_precision_increment": "7", "innodb_ft_min_token_size": "2",
 	}, "UTC")
 	apply(true, "time_zone", "innodb_ft_min_token_size")
 	var mode, set, collation string
 	var packet, precision int
-	if err := s.one(bounded(t), "look", `SELECT @@GLOBAL.sql_mode, @@GLOBAL.character_set_server, @@GLOBAL.collation_server,
+	if err := s.queryRow(bounded(t), "look", `SELECT @@GLOBAL.sql_mode, @@GLOBAL.character_set_server, @@GLOBAL.collation_server,
 		@@GLOBAL.max_allowed_packet, @@GLOBAL.div_precision_increment`, &mode, &set, &collation, &packet, &precision); err != nil {
 		t.Fatal(err)
 	}
@@ -52,7 +52,7 @@ func TestCommonOptionsAreFollowed(t *testing.T) {
 	apply(true, "default_time_zone", "innodb_ft_min_token_size")
 	s.Options.Configure(map[string]string{"innodb_ft_min_token_size": "2"}, "UTC")
 
-	// What people set for all members need not be common.
+	// ForAll also accepts options that are not common.
 	s.Options.ForAll(map[string]string{"long_query_time": "0.5", "slow_query_log": "", "sql_mode": "ANSI", "back_log": "77"})
 	apply(true, "back_log")
 	look := "SELECT CONCAT_WS(' ', @@GLOBAL.long_query_time, @@GLOBAL.slow_query_log, @@GLOBAL.sql_mode LIKE '%ANSI', @@back_log = 77)"
@@ -68,18 +68,18 @@ func TestCommonOptionsAreFollowed(t *testing.T) {
 		t.Errorf("after a new start it has %q", got)
 	}
 	if n, err := s.Sessions.Counters(bounded(t), "Questions", "Slow_queries", "Nonsense"); err != nil || n["Questions"] == 0 || len(n) != 2 {
-		t.Errorf("its numbers are %v, %v", n, err)
+		t.Errorf("the counters are %v, %v", n, err)
 	}
 	s.Options.ForAll(nil)
 	apply(true, "back_log")
 	if got := scan[string](t, s, look); !strings.HasPrefix(got, "10.000000 0 ") {
-		t.Errorf("left to the node's file again, it has %q", got)
+		t.Errorf("after ForAll(nil), it has %q", got)
 	}
 }
 
-// The server lost the options that the node gives it besides the file's, such as its
-// certificate: it made an authority of its own, and no client could verify a node.
-func TestConfigureKeepsWhatIsNotCommon(t *testing.T) {
+// Configure must keep the options that the node adds, such as the server certificate. Without it,
+// the server would generate its own CA, and no client could verify the node.
+func TestConfigureKeepsNodeSpecificOptions(t *testing.T) {
 	o := &Options{agentClient: &agentClient{cfg: Config{Options: map[string]string{"ssl_cert": "/tls/cert.pem", "long_query_time": "1", "SQL-mode": "ANSI"}}}}
 	o.Configure(map[string]string{"sql_mode": "", "loose_max_allowed_packet": "32M", "long_query_time": "1", "require_secure_transport": "ON"}, "")
 	want := map[string]string{"ssl_cert": "/tls/cert.pem", "long_query_time": "1", "sql_mode": "", "loose_max_allowed_packet": "32M"}

@@ -11,10 +11,10 @@ import (
 
 var optionForm = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_-]*$`)
 
-// ownOptions are what the restart recipe and the agent depend on, and what
-// fields of Config set. An option file can give each of them in several
-// spellings; CheckOption compares the canonical one.
-var ownOptions = makeSet(`
+// reservedOptions are the options that crash recovery and the agent depend on, and those that
+// Config fields set. An option has several spellings in an option file; CheckOption compares the
+// canonical one.
+var reservedOptions = makeSet(`
 	admin_address admin_port bind_address basedir chroot
 	binlog_checksum binlog_format binlog_gtid_simple_recovery binlog_order_commits
 	binlog_do_db binlog_ignore_db binlog_error_action binlog_encryption
@@ -34,7 +34,7 @@ var ownOptions = makeSet(`
 	socket sql_log_bin super_read_only sync_binlog tc_heuristic_recover upgrade user
 `)
 
-// refusal is why an option may not be set, and what to do instead.
+// refusal holds the reason why an option is rejected, and a hint for the user.
 type refusal struct{ reason, hint string }
 
 func (r refusal) of(name string) error {
@@ -43,8 +43,8 @@ func (r refusal) of(name string) error {
 
 var (
 	refusedSafety   = refusal{"the cluster's safety depends on it", "remove it"}
-	refusedPlace    = refusal{"the node keeps all InnoDB files in its data directory, which it replaces as a whole", "put node.data_dir on the intended disk"}
-	refusedOnce     = refusal{"the server would perform that action and exit instead of serving", "remove it, and run mysqld manually for that purpose"}
+	refusedLocation = refusal{"the node keeps all InnoDB files in its data directory, which it replaces as a whole", "put node.data_dir on the intended disk"}
+	refusedOneShot  = refusal{"the server would perform that action and exit instead of serving", "remove it, and run mysqld manually for that purpose"}
 	refusedStrict   = refusal{"replication must stop on errors: otherwise a member would diverge from the master", "remove it"}
 	refusedKeys     = refusal{"the node reads the server's key pair from MySQL's default location", "remove it"}
 	refusedUnclear  = refusal{"mysqld would read the value as OFF, and accept clients without TLS", "write ON or OFF"}
@@ -53,12 +53,12 @@ var (
 	refusedMemcache = refusal{"writes that bypass SQL are not recorded in the log", "remove it"}
 )
 
-// refusedOptions are accepted by mysqld and then do harm in a cluster.
+// refusedOptions are options that mysqld accepts but that are harmful in a cluster.
 var refusedOptions = map[string]refusal{
-	"innodb_data_home_dir": refusedPlace, "innodb_log_group_home_dir": refusedPlace, "innodb_undo_directory": refusedPlace,
-	"help": refusedOnce, "verbose": refusedOnce, "validate_config": refusedOnce,
-	"keyring_migration_source": refusedOnce, "keyring_migration_destination": refusedOnce,
-	"keyring_migration_to_component": refusedOnce, "keyring_migration_from_component": refusedOnce,
+	"innodb_data_home_dir": refusedLocation, "innodb_log_group_home_dir": refusedLocation, "innodb_undo_directory": refusedLocation,
+	"help": refusedOneShot, "verbose": refusedOneShot, "validate_config": refusedOneShot,
+	"keyring_migration_source": refusedOneShot, "keyring_migration_destination": refusedOneShot,
+	"keyring_migration_to_component": refusedOneShot, "keyring_migration_from_component": refusedOneShot,
 	"utility_user": refusedHidden, "percona_telemetry_disable": refusedHidden,
 	"init_replica": refusedStrict, "init_slave": refusedStrict,
 	"sporadic_binlog_dump_fail": refusedSafety, "max_binlog_dump_events": refusedSafety,
@@ -67,7 +67,7 @@ var refusedOptions = map[string]refusal{
 	"innodb_api_enable_binlog":                     refusedMemcache,
 }
 
-// refusedValues are options of which only some values do harm.
+// refusedValues are options for which only some values are harmful.
 var refusedValues = map[string]func(value string) *refusal{
 	secureTransport:          func(v string) *refusal { return unless(isOff(v) || isOn(v), refusedUnclear) },
 	"replica_exec_mode":      strictMode,
@@ -75,7 +75,7 @@ var refusedValues = map[string]func(value string) *refusal{
 	"default_storage_engine": func(v string) *refusal { return unless(strings.EqualFold(v, "InnoDB"), refusedEngine) },
 	"plugin_load_add":        refusedPlugin,
 	"early_plugin_load":      refusedPlugin,
-	"innodb_data_file_path":  func(v string) *refusal { return unless(!strings.Contains(v, "/"), refusedPlace) },
+	"innodb_data_file_path":  func(v string) *refusal { return unless(!strings.Contains(v, "/"), refusedLocation) },
 }
 
 func strictMode(v string) *refusal { return unless(strings.EqualFold(v, "STRICT"), refusedStrict) }
@@ -87,7 +87,7 @@ func unless(fine bool, r refusal) *refusal {
 	return &r
 }
 
-// isOff reads a value as mysqld reads that of a boolean option.
+// isOff reports whether mysqld reads v as false in a boolean option.
 func isOff(v string) bool {
 	switch strings.ToUpper(v) {
 	case "OFF", "0", "FALSE", "NO":
@@ -96,7 +96,7 @@ func isOff(v string) bool {
 	return false
 }
 
-// isOn reads a value as mysqld reads that of a boolean option; the name alone switches it on.
+// isOn reports whether mysqld reads v as true in a boolean option. An option without a value is on.
 func isOn(v string) bool {
 	switch strings.ToUpper(v) {
 	case "", "ON", "1", "TRUE":
@@ -105,13 +105,13 @@ func isOn(v string) bool {
 	return false
 }
 
-// secureTransport is the option by which a server refuses clients without TLS. mysqld itself takes
-// every client for a safe one, because all of them come from the node on the same machine: so
-// whoever lets clients in has to follow it.
+// secureTransport is the option that rejects clients without TLS. mysqld treats every client as
+// secure, because all of them arrive through the agent on the same machine, so the proxy must
+// enforce the option.
 const secureTransport = "require_secure_transport"
 
-// SplitSecureTransport returns the options without those that say whether clients need TLS, and
-// whether they do.
+// SplitSecureTransport returns the options without any spelling of require_secure_transport, and
+// whether TLS is required.
 func SplitSecureTransport(options map[string]string) (rest map[string]string, required bool) {
 	rest = map[string]string{}
 	for name, v := range options {
@@ -126,7 +126,7 @@ func SplitSecureTransport(options map[string]string) (rest map[string]string, re
 	return rest, required
 }
 
-// refusedPlugins are libraries of the server that do not go with a cluster.
+// refusedPlugins are plugin libraries that are incompatible with a cluster.
 var refusedPlugins = map[string]refusal{
 	"auth_socket": {
 		"every client reaches mysqld through the node's socket: all of them would be logged in as the user that runs the node",
@@ -149,7 +149,7 @@ var refusedPlugins = map[string]refusal{
 	"innodb_engine": refusedMemcache,
 }
 
-// refusedPlugin looks at a list such as "a.so;name=b.so".
+// refusedPlugin checks a plugin list such as "a.so;name=b.so".
 func refusedPlugin(list string) *refusal {
 	for item := range strings.SplitSeq(list, ";") {
 		if _, lib, named := strings.Cut(item, "="); named {
@@ -163,15 +163,15 @@ func refusedPlugin(list string) *refusal {
 	return nil
 }
 
-// textOptions hold a text that may be empty. For any other option an empty value in
-// Config.Options stands for the name alone, which switches it on.
+// textOptions are string options that may be empty. For any other option, an empty value in
+// Config.Options writes only the name, which enables the option.
 var textOptions = makeSet(`
 	authentication_policy binlog_row_value_options ft_stopword_file init_connect log_error_suppression_list
 	mandatory_roles performance_schema_instrument replica_type_conversions session_track_system_variables
 	slave_type_conversions sql_mode tls_ciphersuites admin_tls_ciphersuites
 `)
 
-// initOptions of the user must already hold when the data directory is made.
+// initOptions are the user options that must already be set when the data directory is initialized.
 var initOptions = makeSet("lower_case_table_names innodb_page_size innodb_data_file_path")
 
 func makeSet(words string) map[string]bool {
@@ -184,14 +184,13 @@ func makeSet(words string) map[string]bool {
 
 var canonical = optionname.Canonical
 
-// CheckOption says why a user may not set an option of the server; nil when
-// there is nothing against it.
+// CheckOption returns an error if users may not set the server option to this value.
 func CheckOption(name, value string) error {
 	base := canonical(name)
 	switch {
 	case !optionForm.MatchString(name):
 		return fmt.Errorf("set option %q: not a valid option name", name)
-	case ownOptions[base], strings.HasPrefix(base, "rpl_semi_sync"):
+	case reservedOptions[base], strings.HasPrefix(base, "rpl_semi_sync"):
 		return refusedSafety.of(name)
 	case strings.HasPrefix(base, "utility_user_"):
 		return refusedHidden.of(name)
@@ -203,8 +202,8 @@ func CheckOption(name, value string) error {
 	if r, refused := refusedOptions[base]; refused {
 		return r.of(name)
 	}
-	if judge := refusedValues[base]; judge != nil {
-		if r := judge(value); r != nil {
+	if check := refusedValues[base]; check != nil {
+		if r := check(value); r != nil {
 			return r.of(name)
 		}
 		return nil
@@ -221,8 +220,8 @@ var harmfulOptions = map[string]refusal{
 	"proxy_protocol_networks": {"Percona Server would reject connections that the node forwards without a PROXY header", "use proxy.trusted_proxies"},
 }
 
-// CheckNewOption returns the reason against an option that CheckOption accepts only so that existing
-// nodes keep starting.
+// CheckNewOption returns an error for an option that CheckOption accepts only so that existing
+// nodes can still start.
 func CheckNewOption(name string) error {
 	base := canonical(name)
 	// mysqld accepts this prefix before a plugin's option, where it would bypass the checks by name.
@@ -235,11 +234,11 @@ func CheckNewOption(name string) error {
 	return nil
 }
 
-// isAmbiguous reports whether name is a proper beginning of an option that may not be
-// set: mysqld accepts unambiguous beginnings of option names.
+// isAmbiguous reports whether name is a proper prefix of a forbidden option. mysqld accepts
+// unambiguous prefixes of option names.
 func isAmbiguous(name string) bool {
 	begins := func(full string) bool { return len(name) < len(full) && strings.HasPrefix(full, name) }
-	for own := range ownOptions {
+	for own := range reservedOptions {
 		if begins(own) {
 			return true
 		}

@@ -34,7 +34,7 @@ func TestCheckOption(t *testing.T) {
 	}
 }
 
-func TestConfigReportsEveryFault(t *testing.T) {
+func TestConfigReportsAllErrors(t *testing.T) {
 	c := Config{Dir: "/" + strings.Repeat("long/", 30) + "dir", Options: map[string]string{"port": "1", "socket": "x"}}
 	err := c.check()
 	if err == nil {
@@ -47,7 +47,7 @@ func TestConfigReportsEveryFault(t *testing.T) {
 	}
 }
 
-func TestUserOptionsCannotWin(t *testing.T) {
+func TestUserOptionsCannotOverrideFixedOptions(t *testing.T) {
 	c := Config{Dir: "/node #1", ServerID: 3, Options: map[string]string{
 		"sql_mode": "ANSI", "skip_show_database": "", "event_scheduler": "ON", "lower_case_table_names": "1",
 	}}.withDefaults()
@@ -62,7 +62,7 @@ func TestUserOptionsCannotWin(t *testing.T) {
 	}
 	init := c.initOptionFile()
 	if !strings.Contains(init, "lower_case_table_names=1") || strings.Contains(init, "rpl_semi_sync") || strings.Contains(init, "sql_mode") {
-		t.Errorf("option file of the initialisation:\n%s", init)
+		t.Errorf("option file for initialization:\n%s", init)
 	}
 }
 
@@ -111,7 +111,7 @@ func TestResetBinlog(t *testing.T) {
 	}
 }
 
-func TestCrashPauses(t *testing.T) {
+func TestCrashBackoff(t *testing.T) {
 	now := time.Unix(1000, 0)
 	var c Crashes
 	var pauses []time.Duration
@@ -162,9 +162,9 @@ func TestUnsupportedEngineIsNotOpened(t *testing.T) {
 	}
 }
 
-// TestLeftoversOfReplicationAreRemoved: a server killed while it tried its folder
-// for loads left a file in a shared one, and its applier never started again.
-func TestLeftoversOfReplicationAreRemoved(t *testing.T) {
+// A server that is killed while testing replica_load_tmpdir leaves a file there, which would keep
+// its applier from ever starting again.
+func TestReplicaLoadDirIsEmptied(t *testing.T) {
 	c := Config{Dir: t.TempDir(), ServerID: 3}.withDefaults()
 	dir := c.path(loadName)
 	if err := os.Mkdir(dir, 0o750); err != nil {
@@ -181,6 +181,6 @@ func TestLeftoversOfReplicationAreRemoved(t *testing.T) {
 		t.Fatalf("left %v, %v", left, err)
 	}
 	if !strings.Contains(c.runOptionFile(), "\nreplica_load_tmpdir=\""+dir) && !strings.Contains(c.runOptionFile(), "\nreplica_load_tmpdir="+dir) {
-		t.Fatal("the server loads elsewhere")
+		t.Fatal("replica_load_tmpdir is not that directory")
 	}
 }

@@ -10,12 +10,11 @@ import (
 	"time"
 )
 
-// validateLimit bounds a look of mysqld at its options; it takes a second.
-const validateLimit = 20 * time.Second
+// validateTimeout limits mysqld --validate-config, which takes about a second.
+const validateTimeout = 20 * time.Second
 
-// Validate has the engine look at the options as a start would give them, and returns
-// what it has against them. Nothing of the server's folder is touched, which need not
-// exist; a server may run in it.
+// Validate runs mysqld --validate-config on the options of the next start, and returns its errors.
+// It does not touch the server's directory, which may be missing or in use by a running server.
 func (c Config) Validate(ctx context.Context) error {
 	c = c.withDefaults()
 	if err := c.check(); err != nil {
@@ -25,18 +24,18 @@ func (c Config) Validate(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("validate the server's options: %w", err)
 	}
-	defer os.RemoveAll(dir) //nolint:errcheck // a file that stays is no harm
+	defer os.RemoveAll(dir) //nolint:errcheck // a leftover file is harmless
 	file := filepath.Join(dir, cnfName)
 	if err := os.WriteFile(file, []byte(c.runOptionFile()), 0o600); err != nil {
 		return fmt.Errorf("validate the server's options: %w", err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, validateLimit)
+	ctx, cancel := context.WithTimeout(ctx, validateTimeout)
 	defer cancel()
 	out, err := c.Install.Command(ctx, "mysqld", "--defaults-file="+file, "--validate-config", "--log-error=stderr").CombinedOutput()
 	if ctx.Err() != nil {
 		return fmt.Errorf("validate the server's options: %w", context.Cause(ctx))
 	}
-	if faults := optionFaults(string(out)); len(faults) > 0 {
+	if faults := optionErrors(string(out)); len(faults) > 0 {
 		return errors.New(strings.Join(faults, "; "))
 	}
 	if err != nil {
@@ -45,9 +44,9 @@ func (c Config) Validate(ctx context.Context) error {
 	return nil
 }
 
-// optionFaults picks what mysqld has against its options from what it prints. It goes on
-// without a plugin that it cannot load, and says so in the same way.
-func optionFaults(out string) []string {
+// optionErrors extracts the option errors from the output of mysqld. They include plugins that
+// cannot be loaded, which mysqld reports in the same format although it continues without them.
+func optionErrors(out string) []string {
 	var faults []string
 	for line := range strings.Lines(out) {
 		_, text, found := strings.Cut(line, "[ERROR] ")

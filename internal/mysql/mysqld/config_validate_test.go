@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-// Options that mysqld would refuse at its start took a node down at the next restart:
-// they are found before, by mysqld itself.
-func TestValidateAsksTheEngine(t *testing.T) {
+// An option that mysqld rejects would take the node down at its next restart, so Validate has
+// mysqld check the options in advance.
+func TestValidateReportsMysqldErrors(t *testing.T) {
 	for name, tt := range map[string]struct {
 		options map[string]string
 		want    string
@@ -30,8 +30,7 @@ func TestValidateAsksTheEngine(t *testing.T) {
 	}
 }
 
-// These options were accepted, and then kept the server from starting or undid what the
-// cluster promises.
+// These options would keep the server from starting, or break the cluster's guarantees.
 func TestHarmfulOptionsAreRefusedWithAReason(t *testing.T) {
 	for _, o := range [][3]string{
 		{"innodb_log_group_home_dir", "/redo", "data directory"},
@@ -66,9 +65,9 @@ func TestHarmfulOptionsAreRefusedWithAReason(t *testing.T) {
 	}
 }
 
-// What users set for their accounts and sessions must not reach the agent's: the server would
-// not start, and the agent's statements would be cut short, or never commit.
-func TestOptionsOfSessionsLeaveTheAgentAlone(t *testing.T) {
+// User options for accounts and sessions must not affect the agent. Otherwise the server would not
+// start, or the agent's statements would time out or never commit.
+func TestSessionOptionsDoNotAffectAgent(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t)
 	cfg.Options = map[string]string{

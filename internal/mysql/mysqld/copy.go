@@ -17,32 +17,32 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A copy of another server's data is fetched beside the own data, by MySQL's CLONE
-// with a data directory, while the own server goes on. When it is complete it takes
-// the place of the own data, which are moved aside:
+// MySQL's CLONE with DATA DIRECTORY copies another server's data next to the local data, while the
+// local server keeps running. The complete clone then replaces the local data, which is moved
+// aside:
 //
-//	data.copy without marker   unfinished: removed at the next start
-//	data.copy with marker      complete
-//	data.old                   what was there before; removed by Prove
-//	data.refused               a copy that was not good, while there is room for the next
-//	data.drop                  what is being removed: no crash leaves half of another one
+//	data.copy without marker   incomplete clone: removed at the next start
+//	data.copy with marker      complete clone
+//	data.old                   the previous data; removed by Prove
+//	data.refused               a rejected clone, kept while there is space for the next one
+//	data.drop                  data being deleted, so a crash leaves no partial directory elsewhere
 //
-// A crash between the two renames leaves no data directory; Open ends it.
+// A crash between the two renames leaves no data directory; Open completes the replacement.
 
-// CopyUser is the account that another server copies the data with. It can do nothing
-// else, and its password is handed out for each copy.
+// CopyUser is the account that another server uses to clone this one. It has no other privileges,
+// and its password is handed out for each clone.
 const CopyUser = "phxsql_copy"
 
-// copySecret is the password of CopyUser, made from that of the agent.
+// copySecret derives the password of CopyUser from the agent's password.
 func copySecret(agent string) string {
 	sum := sha256.Sum256([]byte("copy " + agent))
 	return hex.EncodeToString(sum[:secretSize])
 }
 
-// copyReserve is what must stay free on the disk besides the copy.
+// copyReserve is the disk space that must remain free in addition to the clone.
 const copyReserve = 128 << 20
 
-// Donor is the server that a copy comes from.
+// Donor is the server to clone.
 type Donor struct {
 	Host     string
 	Port     int
@@ -50,7 +50,7 @@ type Donor struct {
 	Bytes    int64  // size of its data
 }
 
-// Copies fetches another server's data and gives copies of the own.
+// Copies clones other servers, and prepares this server to be a donor.
 type Copies struct {
 	*agentClient
 	life   *supervisor
@@ -58,18 +58,18 @@ type Copies struct {
 	agents *AgentAccounts
 }
 
-// Password is what another server needs to copy this one.
+// Password returns the password that another server needs to clone this one.
 func (c *Copies) Password() string { return copySecret(c.agents.password()) }
 
-// copyPatience is for how many minutes a donor keeps what a copy needs to go on after
-// its connection was cut.
-const copyPatience = 2
+// donorTimeoutMinutes is how long a donor keeps the state needed to resume a clone after a network
+// failure.
+const donorTimeoutMinutes = 2
 
-// PrepareToGive gets the server ready for a connection that its data are copied over, after
-// AgentAccounts.AllowCopies. It logs in as CopyUser once: the server then knows the password by a
-// hash in memory, and takes it over a connection that it cannot ask for the password itself.
+// PrepareDonor prepares the server for a clone connection. Call it after AgentAccounts.AllowCopies.
+// It logs in as CopyUser once, so that the server caches the password hash and can authenticate the
+// account on a connection over which it cannot request the full password.
 func (c *Copies) PrepareToGive(ctx context.Context) error {
-	err := c.exec(ctx, "configure the clone's network timeout", "SET GLOBAL clone_donor_timeout_after_network_failure = "+strconv.Itoa(copyPatience))
+	err := c.exec(ctx, "configure the clone's network timeout", "SET GLOBAL clone_donor_timeout_after_network_failure = "+strconv.Itoa(donorTimeoutMinutes))
 	if err != nil {
 		return err
 	}
@@ -89,17 +89,17 @@ func (c *Copies) PrepareToGive(ctx context.Context) error {
 	return conn.Close()
 }
 
-// Size is how much of a copy is there.
+// Size returns the number of bytes cloned so far.
 func (c *Copies) Size() int64 {
-	n, _ := dirSize(c.cfg.path(dataCopyName)) // what cannot be read is not there yet
+	n, _ := dirSize(c.cfg.path(dataCopyName)) // unreadable files count as not yet received
 	return n
 }
 
-// ErrNoRoom refuses a copy for which the disk is too small.
+// ErrNoSpace is returned if the disk has too little free space for a clone.
 var ErrNoRoom = errors.New("not enough disk space for a copy of the data")
 
-// Fetch copies the donor's data beside the own ones. The server runs, and goes on
-// running with its own data. When it returns nil the copy is complete and durable.
+// Fetch clones the donor's data next to the local data. The server must be running, and keeps using
+// its own data. If Fetch returns nil, the clone is complete and durable.
 func (c *Copies) Fetch(ctx context.Context, d Donor) error {
 	c.life.work.Lock()
 	defer c.life.work.Unlock()
@@ -107,9 +107,9 @@ func (c *Copies) Fetch(ctx context.Context, d Donor) error {
 	if err := c.cfg.discard(dataCopyName); err != nil {
 		return err
 	}
-	err := c.cfg.checkRoom(d.Bytes)
-	if _, there := c.data.Refused(); there && errors.Is(err, ErrNoRoom) {
-		err = errors.Join(c.cfg.discard(dataRefusedName), c.cfg.checkRoom(d.Bytes))
+	err := c.cfg.checkFreeSpace(d.Bytes)
+	if _, exists := c.data.Refused(); exists && errors.Is(err, ErrNoRoom) {
+		err = errors.Join(c.cfg.discard(dataRefusedName), c.cfg.checkFreeSpace(d.Bytes))
 	}
 	if err != nil {
 		return err
@@ -120,11 +120,11 @@ func (c *Copies) Fetch(ctx context.Context, d Donor) error {
 		return err
 	}
 	err = c.clone(ctx, d, dir, false)
-	if refusedFor(err, errCloneNeedsTLS) && c.cfg.discard(dataCopyName) == nil {
+	if isDonorError(err, errCloneNeedsTLS) && c.cfg.discard(dataCopyName) == nil {
 		err = c.clone(ctx, d, dir, true)
 	}
 	if err != nil {
-		_ = c.cfg.discard(dataCopyName) // the next one begins with that, too
+		_ = c.cfg.discard(dataCopyName) // the next Fetch also removes it first
 		return err
 	}
 	if err := c.complete(dir); err != nil {
@@ -135,10 +135,10 @@ func (c *Copies) Fetch(ctx context.Context, d Donor) error {
 	return nil
 }
 
-// clone runs the statement. When the connection to the donor is cut the server tries for
-// some minutes to go on from there. It ends on the server, too, when ctx ends. The agent's
-// own traffic encrypts, and this connection does not leave the machine: tls is for what the
-// servers would not say otherwise.
+// clone runs CLONE INSTANCE, and kills the statement when ctx ends. If the connection to the donor
+// breaks, the server tries for several minutes to resume. The connection stays on this machine and
+// the agent encrypts its own traffic, so tls is needed only for data that the servers refuse to
+// send without it.
 func (c *Copies) clone(ctx context.Context, d Donor, dir string, tls bool) error {
 	conn, err := c.db.Conn(ctx)
 	if err != nil {
@@ -152,7 +152,7 @@ func (c *Copies) clone(ctx context.Context, d Donor, dir string, tls bool) error
 	stop := context.AfterFunc(ctx, func() {
 		bound, cancel := context.WithTimeout(context.Background(), queryTimeout)
 		defer cancel()
-		_, _ = c.db.ExecContext(bound, "KILL ?", id) // one that has ended is as good
+		_, _ = c.db.ExecContext(bound, "KILL ?", id) // the session may have ended already
 	})
 	defer stop()
 	require := "NO SSL"
@@ -164,7 +164,7 @@ func (c *Copies) clone(ctx context.Context, d Donor, dir string, tls bool) error
 	if cause := context.Cause(ctx); err != nil && cause != nil {
 		return fmt.Errorf("clone another server: %w", cause)
 	}
-	if refusedFor(err, errCloneGives) {
+	if isDonorError(err, errCloneDonorBusy) {
 		return fmt.Errorf("clone another server: %w", ErrGives)
 	}
 	if err != nil {
@@ -173,22 +173,22 @@ func (c *Copies) clone(ctx context.Context, d Donor, dir string, tls bool) error
 	return nil
 }
 
-// ErrGives says that the donor gives another server a copy: it gives one at a time.
+// ErrDonorBusy is returned if the donor is already serving a clone. It serves only one at a time.
 var ErrGives = errors.New("it is the donor for another server")
 
-// What a donor refuses a copy for arrives within the text of the recipient's own error.
+// The donor's error codes, which appear in the message of the recipient's error.
 const (
-	errCloneGives    = "3634"
-	errCloneNeedsTLS = "3872" // it does not send the keys of encrypted tables in the clear
+	errCloneDonorBusy = "3634"
+	errCloneNeedsTLS  = "3872" // the donor does not send the keys of encrypted tables without TLS
 )
 
-func refusedFor(err error, code string) bool {
+func isDonorError(err error, code string) bool {
 	var refused *mysql.MySQLError
 	return errors.As(err, &refused) && strings.Contains(refused.Message, code)
 }
 
-// checkRoom makes sure that the disk takes a copy of a size.
-func (c Config) checkRoom(bytes int64) error {
+// checkFreeSpace returns ErrNoSpace if the disk cannot hold a clone of the given size.
+func (c Config) checkFreeSpace(bytes int64) error {
 	var st unix.Statfs_t
 	if err := unix.Statfs(c.Dir, &st); err != nil {
 		return fmt.Errorf("check free disk space: %w", err)
@@ -201,11 +201,10 @@ func (c Config) checkRoom(bytes int64) error {
 	return nil
 }
 
-// complete makes a copy durable and marks it as one of ours. The keys of the own
-// TLS and RSA are taken along, as clients may have them pinned, and what tells the server
-// its keyring.
+// complete makes a clone durable and writes its marker. It first copies the local TLS and RSA keys,
+// which clients may have pinned, and the keyring configuration.
 func (c *Copies) complete(dir string) error {
-	if err := c.cfg.takeKeys(dir); err != nil {
+	if err := c.cfg.copyKeys(dir); err != nil {
 		return err
 	}
 	if err := syncTree(dir); err != nil {
@@ -214,9 +213,8 @@ func (c *Copies) complete(dir string) error {
 	return c.cfg.writeMarker(dir, true)
 }
 
-// takeKeys copies to other data the keys of the own TLS and RSA, and the files that name
-// the components of the server's keyring.
-func (c Config) takeKeys(dir string) error {
+// copyKeys copies the local TLS and RSA keys and the keyring component configuration to dir.
+func (c Config) copyKeys(dir string) error {
 	var keys []string
 	for _, form := range []string{"*.pem", "mysqld.my", "component_keyring_*.cnf"} {
 		some, err := filepath.Glob(filepath.Join(c.path(dataName), form))
@@ -229,7 +227,7 @@ func (c Config) takeKeys(dir string) error {
 		b, err := os.ReadFile(k)
 		mode := fs.FileMode(0o600)
 		if st, serr := os.Stat(k); serr == nil {
-			mode = st.Mode().Perm() // certificates are for others to read, too
+			mode = st.Mode().Perm() // certificates must stay readable by other users
 		}
 		if err == nil {
 			err = os.WriteFile(filepath.Join(dir, filepath.Base(k)), b, mode)
@@ -249,8 +247,8 @@ func (c Config) copyComplete() bool {
 	return err == nil
 }
 
-// Adopt puts a complete copy in the place of the own data, which are moved aside;
-// keep says that they are worth a look. The server must not run.
+// Adopt replaces the local data with a complete clone, and moves the local data aside. With keep,
+// the old data is retained for inspection. The server must be stopped.
 func (c *Copies) Adopt(ctx context.Context, keep bool) error {
 	c.life.work.Lock()
 	defer c.life.work.Unlock()
@@ -263,14 +261,14 @@ func (c *Copies) Adopt(ctx context.Context, keep bool) error {
 	if err := c.cfg.killOrphans(ctx); err != nil {
 		return fmt.Errorf("adopt copy: %w", err)
 	}
-	if err := c.cfg.exchange(dataCopyName, keep); err != nil {
+	if err := c.cfg.replaceData(dataCopyName, keep); err != nil {
 		return fmt.Errorf("adopt copy: %w", err)
 	}
 	c.life.forgetCrashes()
 	return nil
 }
 
-// discard removes a folder of data. A crash leaves it whole, or nothing under its name.
+// discard removes a data directory. After a crash, the directory is either intact or absent.
 func (c Config) discard(name string) error {
 	drop := c.path(dataDropName)
 	err := os.RemoveAll(drop)
@@ -286,8 +284,8 @@ func (c Config) discard(name string) error {
 	return nil
 }
 
-// recoverCopy ends what a crash left half done: without a data directory a complete
-// copy takes its place, else the old data come back. An unfinished copy goes.
+// recoverCopy finishes a replacement that a crash interrupted. If there is no data directory, a
+// complete clone takes its place, or else the old data is restored. An incomplete clone is removed.
 func (c Config) recoverCopy() error {
 	_, err := os.Stat(c.path(dataName))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -9,8 +9,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
-// withKeyring is the same engine with a keyring, which it finds beside its own program. The
-// files of each server's key are named in its data.
+// withKeyring returns the same engine with a keyring manifest next to its binary. Each server's
+// data directory configures its own key file.
 func withKeyring(t *testing.T, in install.Install) install.Install {
 	t.Helper()
 	if !in.Private() {
@@ -55,8 +55,8 @@ func write(t *testing.T, path, text string) {
 	}
 }
 
-// The donor does not send the keys of encrypted tables without TLS: no member could get
-// data with one. The copy has to find its keyring, too.
+// The donor sends the keys of encrypted tables only over TLS, so the clone must retry with TLS. The
+// cloned data must also find its keyring.
 func TestEncryptedTablesAreCopied(t *testing.T) {
 	t.Parallel()
 	server := func(id uint32) *Server {

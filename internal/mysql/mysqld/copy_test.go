@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// A server gets another one's data through its socket, goes on with its own until
-// the copy takes their place, and keeps them beside it.
-func TestCopyTakesThePlaceOfTheData(t *testing.T) {
+// A server clones another through the donor's socket, and keeps running on its own data until it
+// adopts the clone. The old data is kept.
+func TestCloneReplacesData(t *testing.T) {
 	t.Parallel()
 	donor := startServer(t, testConfig(t))
 	writable(t, donor, true)
@@ -17,7 +17,7 @@ func TestCopyTakesThePlaceOfTheData(t *testing.T) {
 	must(t, donor, "CREATE TABLE d.t (id INT PRIMARY KEY)")
 	must(t, donor, "INSERT INTO d.t VALUES (1), (2), (3)")
 	if err := donor.Copies.PrepareToGive(bounded(t)); err == nil {
-		t.Error("the account for copies is open while nobody copies")
+		t.Error("the clone account is unlocked before AllowCopies")
 	}
 	if err := donor.Agents.AllowCopies(bounded(t), true); err != nil {
 		t.Fatal(err)
@@ -66,21 +66,21 @@ func TestCopyTakesThePlaceOfTheData(t *testing.T) {
 		t.Error("the copy has the donor's identity")
 	}
 	if _, _, there := other.Data.Replaced(); !there || !other.Data.Unproved() {
-		t.Error("the old data are gone, or the copy counts as good at once")
+		t.Error("the old data is gone, or the clone is already verified")
 	}
 	if err := other.Data.Prove(); err != nil {
 		t.Error(err)
 	}
 	if _, _, there := other.Data.Replaced(); there || other.Data.Unproved() {
-		t.Error("the old data are still there, or the copy counts as bad")
+		t.Error("the old data remains, or the clone is still unverified")
 	}
 }
 
-// A crash at any step of an exchange leaves exactly one good data directory.
-func TestInterruptedCopyIsEnded(t *testing.T) {
+// A crash at any step of a replacement leaves exactly one valid data directory.
+func TestRecoverInterruptedClone(t *testing.T) {
 	for name, c := range map[string]struct {
-		have []string // folders; those of ours get a file that names them
-		want string   // whose data are in place then
+		have []string // existing directories; each gets a file with its original name
+		want string   // the directory that must become the data directory
 	}{
 		"unfinished":     {[]string{"data", "data.copy-"}, "data"},
 		"complete":       {[]string{"data", "data.copy"}, "data"},
@@ -111,7 +111,7 @@ func TestInterruptedCopyIsEnded(t *testing.T) {
 				t.Fatal(err)
 			}
 			if got, _ := os.ReadFile(filepath.Join(cfg.Dir, dataName, "whose")); string(got) != c.want {
-				t.Errorf("in place are the data of %q, want %q", got, c.want)
+				t.Errorf("the data directory comes from %q, want %q", got, c.want)
 			}
 			if _, err := os.Stat(cfg.path(dataCopyName)); err == nil {
 				t.Error("a copy is left")
@@ -120,7 +120,7 @@ func TestInterruptedCopyIsEnded(t *testing.T) {
 	}
 }
 
-// After a copy nobody but the server's own account could read ca.pem.
+// After a clone, ca.pem must stay readable by other users than the server's.
 func TestCertificatesStayReadable(t *testing.T) {
 	c, to := Config{Dir: t.TempDir()}, t.TempDir()
 	if err := os.Mkdir(c.path(dataName), 0o700); err != nil {
@@ -132,7 +132,7 @@ func TestCertificatesStayReadable(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := c.takeKeys(to); err != nil {
+	if err := c.copyKeys(to); err != nil {
 		t.Fatal(err)
 	}
 	for name, mode := range modes {

@@ -7,8 +7,7 @@ import (
 	"strings"
 )
 
-// Counters returns numbers of the server's own status by their names, such as Questions. Names
-// that it does not know are left out.
+// Counters returns global status variables by name, such as Questions. Unknown names are omitted.
 func (s *Sessions) Counters(ctx context.Context, names ...string) (map[string]float64, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
@@ -20,7 +19,7 @@ func (s *Sessions) Counters(ctx context.Context, names ...string) (map[string]fl
 	if err != nil {
 		return nil, fmt.Errorf("read status: %w", err)
 	}
-	defer rows.Close() //nolint:errcheck // Err tells
+	defer rows.Close() //nolint:errcheck // checked by rows.Err
 	values := make(map[string]float64, len(names))
 	for rows.Next() {
 		var name, text string

@@ -7,14 +7,14 @@ import (
 	"path/filepath"
 )
 
-// Data is the data directory of a server, and what it has replaced.
+// Data manages the server's data directory and the data that it replaced.
 type Data struct{ cfg Config }
 
-// Initialized reports whether there is a data directory of ours.
+// Initialized reports whether a data directory created by this package exists.
 func (d *Data) Initialized() bool { return d.cfg.checkData() == nil }
 
-// Damaged returns why the data directory, which was one of ours, is none any more; nil
-// for a sound or missing one.
+// Damaged returns the reason why the data directory is no longer recognized as one that this
+// package created. It returns nil if the directory is intact or missing.
 func (d *Data) Damaged() error {
 	err := d.cfg.checkData()
 	if errors.Is(err, ErrNotInitialized) {
@@ -23,32 +23,31 @@ func (d *Data) Damaged() error {
 	return err
 }
 
-// Unproved reports whether the data have taken the place of others and have not
-// proved good yet.
+// Unproved reports whether the data has replaced other data and has not been verified yet.
 func (d *Data) Unproved() bool { return d.cfg.unproved() }
 
-// Prove notes that the data are good, and removes what they have replaced unless it is
-// worth a look.
+// Prove marks the data as verified, and removes the data that it replaced unless that is retained
+// for inspection.
 func (d *Data) Prove() error {
 	if err := d.cfg.writeMarker(d.cfg.path(dataName), false); err != nil {
 		return err
 	}
-	if _, keep, there := d.Replaced(); !there || keep {
+	if _, keep, exists := d.Replaced(); !exists || keep {
 		return nil
 	}
 	return d.cfg.discard(dataOldName)
 }
 
-// Refused tells where new data are that were not good, if there are any.
-func (d *Data) Refused() (path string, there bool) {
+// Refused returns the path of rejected new data, and whether it exists.
+func (d *Data) Refused() (path string, exists bool) {
 	path = d.cfg.path(dataRefusedName)
 	_, err := os.Stat(path)
 	return path, err == nil
 }
 
-// Replaced tells where replaced data are, if they are there, and whether they are worth
-// a look.
-func (d *Data) Replaced() (path string, keep, there bool) {
+// Replaced returns the path of the replaced data, whether it is retained for inspection, and
+// whether it exists.
+func (d *Data) Replaced() (path string, keep, exists bool) {
 	path = d.cfg.path(dataOldName)
 	if _, err := os.Stat(path); err != nil {
 		return path, false, false

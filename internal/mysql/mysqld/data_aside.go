@@ -14,24 +14,24 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// Data that a server cannot run on are set aside: new, empty ones take their place,
-// for the log or another server's copy to fill. Whether the data are at fault, and not
-// the machine, is tried first: a server must run on the new ones.
+// Data on which the server cannot run is set aside and replaced with an empty data directory, which
+// the log or a clone then fills. To confirm that the data is at fault rather than the machine, the
+// server must first start on the new directory.
 //
-// Data that have taken the place of others are unproved until Prove. What they have
-// replaced is never given up for them: should they have to go in turn, they go, and the
-// older ones stay aside. New data that are worth a look, because they were found to be
-// wrong, go to a place of their own, which holds the last ones only.
+// Replacement data is unverified until Prove. The original data is never discarded in favor of
+// unverified data: if the replacement is itself replaced, it is removed and the original stays.
+// Replacement data that was found to be wrong is retained for inspection in a separate directory,
+// which holds only the latest such data.
 
-// freshSize is what new data and a server that tries them take on the disk.
+// freshSize is the disk space needed for a new data directory and a trial start on it.
 const freshSize = 256 << 20
 
-// keepName is a file in data that were set aside and are worth a look: they stay until
-// a person removes them. When others are set aside, they are renamed to data.old.TIME.
+// keepName is a file that marks replaced data as retained for inspection. Such data stays until an
+// operator removes it. When newer data is set aside, the directory is renamed to data.old.TIME.
 const keepName = "phxsql-keep"
 
-// SetAside puts new, empty data in the place of those that the server cannot run on.
-// The server must not run. When even new data do not make it run it changes nothing.
+// SetAside replaces data on which the server cannot run with an empty data directory. The server
+// must be stopped. If it does not start on the new directory either, nothing is changed.
 func (s *Server) SetAside(ctx context.Context) error {
 	s.work.Lock()
 	defer s.work.Unlock()
@@ -41,27 +41,28 @@ func (s *Server) SetAside(ctx context.Context) error {
 	if err := s.cfg.killOrphans(ctx); err != nil {
 		return fmt.Errorf("set data aside: %w", err)
 	}
-	if err := s.cfg.checkRoom(freshSize); err != nil {
+	if err := s.cfg.checkFreeSpace(freshSize); err != nil {
 		return fmt.Errorf("set data aside: %w", err)
 	}
 	if err := s.tryFresh(ctx); err != nil {
-		_ = os.RemoveAll(s.cfg.path(dataNewName)) // the next try begins with that, too
+		_ = os.RemoveAll(s.cfg.path(dataNewName)) // the next attempt also removes it first
 		return fmt.Errorf("set data aside: the server does not start with new data either: %w (hint: the data is kept; see %s)", err, s.errorLog)
 	}
-	if err := s.cfg.exchange(dataNewName, false); err != nil {
+	if err := s.cfg.replaceData(dataNewName, false); err != nil {
 		return fmt.Errorf("set data aside: %w", err)
 	}
 	s.forgetCrashes()
 	return nil
 }
 
-// tryFresh makes new data and has a server run on them for a moment; work is held.
+// tryFresh creates a new data directory, and briefly starts the server on it. The caller holds
+// work.
 func (s *Server) tryFresh(ctx context.Context) error {
 	if err := s.cfg.makeFresh(ctx, s.runInit, true); err != nil {
 		return err
 	}
 	fresh := s.cfg.path(dataNewName)
-	if err := s.cfg.takeKeys(fresh); err != nil {
+	if err := s.cfg.copyKeys(fresh); err != nil {
 		return err
 	}
 	if err := s.prepareFiles(); err != nil {
@@ -76,10 +77,10 @@ func (s *Server) tryFresh(ctx context.Context) error {
 	return s.Kill()
 }
 
-// exchange puts the data of a folder in the place of those of the server, which are
-// moved aside. Unproved data make way if what they have replaced is still aside: without
-// a trace, or, with keep, to where new data go that were not good.
-func (c Config) exchange(from string, keep bool) error {
+// replaceData makes the directory from the data directory, and moves the current data aside. If the
+// current data is unverified and the data that it replaced still exists, the current data is
+// deleted instead, or moved to data.refused if keep is set.
+func (c Config) replaceData(from string, keep bool) error {
 	data := c.path(dataName)
 	if _, err := os.Stat(filepath.Join(data, differencesName)); err == nil {
 		keep = true
@@ -127,7 +128,7 @@ func (c Config) vacate(name string) error {
 	return nil
 }
 
-// readMarker returns the marker of a folder of data.
+// readMarker returns the marker of a data directory.
 func (c Config) readMarker(name string) (m marker, err error) {
 	b, err := os.ReadFile(filepath.Join(c.path(name), markerName))
 	if err == nil {
@@ -136,7 +137,7 @@ func (c Config) readMarker(name string) (m marker, err error) {
 	return m, err
 }
 
-// writeMarker makes the marker, durably.
+// writeMarker durably writes the marker.
 func (c Config) writeMarker(dir string, unproved bool) error {
 	b, err := json.Marshal(marker{
 		Format: 1, Engine: c.Install.Version.String(), Created: time.Now().UTC().Format(time.RFC3339), Unproved: unproved,

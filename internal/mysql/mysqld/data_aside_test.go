@@ -12,9 +12,9 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 )
 
-// Data on which no server runs make way for new ones, and are kept until these have
-// proved good; not if new data do not help, and not if the new ones go in turn.
-func TestDamagedDataAreSetAside(t *testing.T) {
+// Data on which the server cannot start is replaced, and kept until the new data is verified. It is
+// not replaced if new data does not help, and not discarded if the new data is replaced in turn.
+func TestDamagedDataIsSetAside(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t)
 	s := startServer(t, cfg)
@@ -36,7 +36,7 @@ func TestDamagedDataAreSetAside(t *testing.T) {
 	good := s.cfg.Options
 	s.cfg.Options = map[string]string{"no_such_option": "1"}
 	if err := s.SetAside(bounded(t)); err == nil {
-		t.Error("data were set aside for a fault that is not theirs")
+		t.Error("data was set aside for a configuration error")
 	}
 	if _, err := os.Stat(system); err != nil {
 		t.Errorf("the data are gone: %v", err)
@@ -57,17 +57,17 @@ func TestDamagedDataAreSetAside(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, there := s.Data.Refused(); there {
-		t.Error("new data that nobody wants to look at are kept")
+		t.Error("unverified data was kept without keep")
 	}
 	copyTemplate := func(ctx context.Context) error { return mysqltest.Template{}.Copy(ctx, s.cfg.path(dataNewName)) }
 	if err := s.cfg.makeFresh(bounded(t), copyTemplate, true); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.cfg.exchange(dataNewName, true); err != nil {
+	if err := s.cfg.replaceData(dataNewName, true); err != nil {
 		t.Fatal(err)
 	}
 	if path, there := s.Data.Refused(); !there || path == s.cfg.path(dataOldName) {
-		t.Errorf("new data that are worth a look are not kept in a place of their own: %s", path)
+		t.Errorf("rejected data was not kept in its own directory: %s", path)
 	}
 	if b, err := os.ReadFile(filepath.Join(s.cfg.path(dataOldName), "ibdata1")); err != nil || b[0] != 0x5a {
 		t.Errorf("the first data are not kept: %v", err)
@@ -80,8 +80,8 @@ func TestDamagedDataAreSetAside(t *testing.T) {
 	}
 }
 
-// A folder of ours whose data lost their marker is damaged; one that never was ours is
-// refused.
+// Data without a marker counts as damaged if this package has used the directory before. Otherwise
+// Open rejects it.
 func TestLostMarkerIsDamage(t *testing.T) {
 	cfg := Config{Dir: t.TempDir(), ServerID: 7, Install: mysqltest.Engine(t)}
 	data := filepath.Join(cfg.Dir, dataName)
@@ -93,7 +93,7 @@ func TestLostMarkerIsDamage(t *testing.T) {
 	}
 	if s, err := Open(cfg); err == nil {
 		s.Close()
-		t.Fatal("foreign data were taken")
+		t.Fatal("foreign data was accepted")
 	}
 	if err := os.WriteFile(filepath.Join(cfg.Dir, secretName), nil, 0o600); err != nil {
 		t.Fatal(err)
@@ -104,7 +104,7 @@ func TestLostMarkerIsDamage(t *testing.T) {
 	}
 	defer s.Close()
 	if s.Data.Damaged() == nil || s.Data.Initialized() {
-		t.Error("damaged data count as sound")
+		t.Error("the damage was not detected")
 	}
 }
 
@@ -116,7 +116,7 @@ func TestDataThatDifferedIsNeverDiscarded(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 3 {
-		if err := errors.Join(os.Mkdir(c.path(dataCopyName), 0o700), c.exchange(dataCopyName, false), data.Prove()); err != nil {
+		if err := errors.Join(os.Mkdir(c.path(dataCopyName), 0o700), c.replaceData(dataCopyName, false), data.Prove()); err != nil {
 			t.Fatal(err)
 		}
 		if kept, _ := filepath.Glob(c.path(dataOldName) + "*"); len(kept) != 1 {

@@ -1,7 +1,7 @@
 // Package mysqld supervises one MySQL server process, and runs SQL on it over its Unix socket.
 //
-// It initializes a data directory, starts the server so that no unconfirmed transaction survives
-// (the restart recipe), stops it, and provides the statements that the agent needs. It makes no
+// It initializes a data directory, starts the server so that no unacknowledged transaction survives
+// (the binary log reset), stops it, and provides the statements that the agent needs. It makes no
 // decisions and does not know the replicated log: the caller decides when to start, promote or kill
 // the server.
 //

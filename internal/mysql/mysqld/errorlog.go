@@ -19,8 +19,8 @@ const (
 // abortNotice matches the errors that follow any failed start, and would displace its cause.
 var abortNotice = regexp.MustCompile(`\[MY-(010020|010119|010334)\]|Plugin initialization aborted with error Generic error`)
 
-// lastErrors returns what the error log says since offset about why the server
-// ended: its last [ERROR] lines, or its last lines if there is none.
+// lastErrors returns the likely cause of an exit from the error log after offset: the last [ERROR]
+// lines, or the last lines if there are none.
 func lastErrors(path string, offset int64) string {
 	f, err := os.Open(path)
 	if err != nil {

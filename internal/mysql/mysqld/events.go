@@ -15,30 +15,29 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// Scheduled events run on the master only. Two things see to that:
+// Scheduled events run only on the master. Two mechanisms ensure this:
 //
-// The scheduler is off at every start and is switched on by Enable and
-// off by Disable. That touches no event and writes nothing.
+// The scheduler is off at every start. Enable turns it on and Disable turns it off, which changes
+// no event and writes nothing.
 //
-// The server itself stores every event that a replica receives under the status
-// REPLICA_SIDE_DISABLED. Enable turns it back by an ALTER EVENT that goes
-// through the binary log: as each replica receives it, the event becomes
-// REPLICA_SIDE_DISABLED there, and so it does on the old master when that comes
-// back as a replica. No node is ever changed behind the log's back.
+// A replica stores every replicated event with the status REPLICA_SIDE_DISABLED. Enable restores
+// the status with an ALTER EVENT that is written to the binary log. On each replica that applies
+// this statement, including the old master when it rejoins, the event becomes
+// REPLICA_SIDE_DISABLED. No event is ever changed outside the log.
 //
-// A replica cannot tell a disabled event from an enabled one: both arrive as
-// REPLICA_SIDE_DISABLED. Whoever enables them has to know it.
+// A replica cannot distinguish disabled from enabled events, because both arrive as
+// REPLICA_SIDE_DISABLED. The caller of Enable must supply that information.
 
-// errEventPast are the refusals to alter an event whose time has passed.
+// errEventPast holds the error codes for altering an event whose execution time has passed.
 var errEventPast = map[uint16]bool{1544: true, 1588: true, 1589: true}
 
-// ErrReadOnly refuses what would write on a server that is not the master.
+// ErrReadOnly is returned for an attempt to write on a server that is not the master.
 var ErrReadOnly = errors.New("mysqld is read-only")
 
 // Event is a scheduled event, with the settings that ALTER EVENT replaces by those of its session.
 type Event struct {
 	Schema, Name string
-	Status       string // ENABLED, DISABLED, or one that a replica gives
+	Status       string // ENABLED, DISABLED, or a replica-side status
 	TimeZone     string
 	// SQLMode and the IDs of the collations are in the form of the binary log.
 	SQLMode               uint64
@@ -48,32 +47,31 @@ type Event struct {
 	client, collation, dbCol string
 }
 
-// replicated reports whether the event waits for the decision of a master.
+// replicated reports whether the event was replicated, and a master has yet to restore its status.
 func (e Event) replicated() bool {
 	return e.Status == "REPLICA_SIDE_DISABLED" || e.Status == "SLAVESIDE_DISABLED"
 }
 
-// Events are the scheduled events of a server.
+// Events manages the scheduled events of a server.
 type Events struct{ *agentClient }
 
-// Enable lets scheduled events run on this server, which must be the
-// writable master with its tail attached: for each event that came by
-// replication one statement is written to the binary log, and waits for its
-// acknowledgement. Disabled tells which of them are to stay off. It may be called
-// again. An event whose time has passed stays as it is. One that cannot be altered
-// keeps no other from running; the error names it. Where the configuration
-// switches the scheduler off, it stays off.
+// Enable lets scheduled events run on this server, which must be the writable master with its tail
+// attached. For each replicated event, it writes one statement to the binary log and waits for the
+// acknowledgement. The disabled function selects the events that must stay disabled. Enable can be
+// called again. An event whose time has passed is unchanged. An event that cannot be altered is
+// named in the error, and does not keep the others from running. If the configuration disables the
+// scheduler, it stays off.
 func (e *Events) Enable(ctx context.Context, disabled func(schema, name string) bool) error {
-	return e.decide(ctx, disabled, e.cfg.schedulerWanted())
+	return e.restoreStatus(ctx, disabled, e.cfg.schedulerWanted())
 }
 
 // RestoreStatus is Enable without starting the scheduler.
 func (e *Events) RestoreStatus(ctx context.Context, disabled func(schema, name string) bool) error {
-	return e.decide(ctx, disabled, false)
+	return e.restoreStatus(ctx, disabled, false)
 }
 
-func (e *Events) decide(ctx context.Context, disabled func(schema, name string) bool, start bool) error {
-	readOnly, err := e.someReadOnly(ctx)
+func (e *Events) restoreStatus(ctx context.Context, disabled func(schema, name string) bool, start bool) error {
+	readOnly, err := e.anyReadOnly(ctx)
 	if err != nil {
 		return err
 	}
@@ -98,20 +96,20 @@ func (e *Events) decide(ctx context.Context, disabled func(schema, name string) 
 	return errors.Join(err, e.exec(ctx, "start the event scheduler", "SET GLOBAL event_scheduler = ON"))
 }
 
-// Disable keeps further events from starting. One that runs goes on until
-// super_read_only or a KILL stops it.
+// Disable prevents further events from starting. A running event continues until super_read_only or
+// KILL stops it.
 func (e *Events) Disable(ctx context.Context) error {
 	return e.exec(ctx, "stop the event scheduler", "SET GLOBAL event_scheduler = OFF")
 }
 
 // Count returns the number of scheduled events, whatever their status.
 func (e *Events) Count(ctx context.Context) (n int, err error) {
-	err = e.one(ctx, "count events", "SELECT COUNT(*) FROM information_schema.events", &n)
+	err = e.queryRow(ctx, "count events", "SELECT COUNT(*) FROM information_schema.events", &n)
 	return n, err
 }
 
-// schedulerWanted reports whether the user lets the scheduler run on a master,
-// as it does by MySQL's default.
+// schedulerWanted reports whether the configuration lets the scheduler run on a master, which is
+// MySQL's default.
 func (c Config) schedulerWanted() bool {
 	for name, v := range c.Options {
 		if canonical(name) != "event_scheduler" {
@@ -152,7 +150,7 @@ func ListEvents(ctx context.Context, conn *sql.Conn) ([]Event, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list events: %w", err)
 	}
-	defer rows.Close() //nolint:errcheck // rows.Err says it
+	defer rows.Close() //nolint:errcheck // checked by rows.Err
 	var events []Event
 	for rows.Next() {
 		var e Event
@@ -196,7 +194,8 @@ func (e Event) Statement(ctx context.Context, conn *sql.Conn, enable bool) (stri
 	defer cancel()
 	var encoded []byte
 	var whole bool
-	row := conn.QueryRowContext(ctx, "SELECT CAST(CONVERT(? USING "+set+") AS BINARY), CONVERT(CONVERT(? USING "+set+") USING utf8mb4) = CAST(? AS BINARY)", text, text, text)
+	row := conn.QueryRowContext(ctx, "SELECT CAST(CONVERT(? USING "+set+") AS BINARY), CONVERT(CONVERT(? USING "+set+") USING utf8mb4) = CAST(? AS BINARY)",
+		text, text, text)
 	if err := row.Scan(&encoded, &whole); err != nil {
 		return "", fmt.Errorf("convert names to %s: %w", set, err)
 	}
@@ -206,7 +205,7 @@ func (e Event) Statement(ctx context.Context, conn *sql.Conn, enable bool) (stri
 	return string(encoded), nil
 }
 
-// discard closes a session instead of giving it back to the pool.
+// discard closes a session instead of returning it to the pool.
 func discard(conn *sql.Conn) {
 	_ = conn.Raw(func(any) error { return driver.ErrBadConn })
 	_ = conn.Close()
@@ -225,8 +224,8 @@ func (e Event) statement(enable bool) string {
 	return "ALTER DEFINER = " + sqltext.Name(user) + "@" + sqltext.Name(host) + " EVENT " + sqltext.Name(e.Schema) + "." + sqltext.Name(e.Name) + status
 }
 
-// alter runs the event's statement in a session that agrees with the event: it would
-// otherwise take the SQL mode, time zone and characters of the session.
+// alter executes the statement with the event's own session settings. Otherwise the event would
+// inherit the SQL mode, time zone and character sets of the session.
 func (e Event) alter(ctx context.Context, conn *sql.Conn, text string) error {
 	_, err := conn.ExecContext(ctx, `SET SESSION sql_mode = ?, time_zone = ?, character_set_client = ?,
 		collation_connection = ?, collation_database = ?`, e.sqlMode, e.TimeZone, e.client, e.collation, e.dbCol)

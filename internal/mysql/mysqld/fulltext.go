@@ -25,14 +25,15 @@ import (
 const (
 	// fullTextName is the file in the data directory that holds the fullTextRecord. A clone has none.
 	fullTextName = "phxsql_fulltext.json"
-	// minRebuildSize is what a smaller table counts as, because each rebuild creates a dozen files.
+	// minRebuildSize is the minimum size charged for a table, because each rebuild creates a dozen
+	// files.
 	minRebuildSize = 1 << 20
 )
 
 // FullTextIndexes rebuilds FULLTEXT indexes after a crash or a clone, because InnoDB does not recover
 // them exactly. Searches would miss rows:
 //
-//   - The document ID of a deleted row can be given out again while it is still listed as deleted.
+//   - The document ID of a deleted row can be reused while it is still listed as deleted.
 //   - That list is committed before the transaction. If the transaction is rolled back and applied
 //     again, the duplicate entry ends the indexing of its rows.
 //   - A row that commits after the index cache was written, with a lower ID, is not tokenized again.
@@ -105,7 +106,7 @@ func (f *FullTextIndexes) recoverAtStart(ctx context.Context) error {
 		} else if t.err = f.rebuild(ctx, t); t.err == nil {
 			budget -= size
 			continue
-		} else if !errcode.FromServer(t.err) && !errors.Is(t.err, errNotNeutral) && !errors.Is(t.err, table.ErrNoStopwords) {
+		} else if !errcode.FromServer(t.err) && !errors.Is(t.err, errRebuildUnsafe) && !errors.Is(t.err, table.ErrNoStopwords) {
 			return fmt.Errorf("rebuild the FULLTEXT indexes of %v: %w", t.name, t.err)
 		}
 		f.cfg.Logger.Warn("FULLTEXT indexes were not rebuilt; searches may miss rows", telemetry.KeyName, t.name.String(), telemetry.KeyError, t.err)
@@ -183,20 +184,20 @@ func (f *FullTextIndexes) locate(ctx context.Context, t *fullTextTable) (err err
 		COALESCE(data_length + index_length, 0) FROM information_schema.tables WHERE table_schema = ? AND table_name = ?`, t.name.Schema, t.name.Name).Scan(&t.id, &t.size)
 }
 
-var errNotNeutral = errors.New("a rebuild on one member could make it differ")
+var errRebuildUnsafe = errors.New("a rebuild on one member could make it differ")
 
 // introducer matches the character set of a literal in an expression of information_schema.
 var introducer = regexp.MustCompile(`\b_([a-z0-9]+)\\'`)
 
-// requireNeutral returns errNotNeutral if ALTER TABLE could change the table. It computes expressions
-// again, and converts their literals to the character sets of the columns.
-func (f *FullTextIndexes) requireNeutral(ctx context.Context, conn *sql.Conn, name table.Name) error {
+// checkRebuildSafe returns errRebuildUnsafe if ALTER TABLE could change the table. The statement
+// reevaluates expressions, and converts their literals to the character sets of the columns.
+func (f *FullTextIndexes) checkRebuildSafe(ctx context.Context, conn *sql.Conn, name table.Name) error {
 	shown, err := table.ShowCreate(ctx, conn, "TABLE "+name.Quoted())
 	if err != nil {
 		return err
 	}
 	if _, depends := table.ZoneDependence(shown["Create Table"]); depends {
-		return fmt.Errorf("%w: an expression depends on the time zone", errNotNeutral)
+		return fmt.Errorf("%w: an expression depends on the time zone", errRebuildUnsafe)
 	}
 	if !strings.Contains(shown["Create Table"], "'") {
 		return nil
@@ -211,7 +212,7 @@ func (f *FullTextIndexes) requireNeutral(ctx context.Context, conn *sql.Conn, na
 			if e.Schema == name.Schema && e.Name == name.Name && slices.ContainsFunc(d.Columns, func(c table.Column) bool {
 				return c.Collation != "" && !strings.HasPrefix(c.Collation, literal[1]+"_") && strings.Contains(e.Text, sqltext.Name(c.Name))
 			}) {
-				return fmt.Errorf("%w: an expression has a %s literal, and a column in another character set", errNotNeutral, literal[1])
+				return fmt.Errorf("%w: an expression has a %s literal, and a column in another character set", errRebuildUnsafe, literal[1])
 			}
 		}
 	}
@@ -224,7 +225,7 @@ func (f *FullTextIndexes) rebuild(ctx context.Context, t fullTextTable) error {
 		if err := table.Exec(ctx, conn, lockTimeout(ctx, conn), acceptDefinitions, "SET SESSION foreign_key_checks = OFF"); err != nil {
 			return err
 		}
-		if err := f.requireNeutral(ctx, conn, t.name); err != nil {
+		if err := f.checkRebuildSafe(ctx, conn, t.name); err != nil {
 			return err
 		}
 		stopwords, err := table.ReadStopwords(ctx, conn, t.name)
@@ -244,7 +245,7 @@ func (f *FullTextIndexes) rebuild(ctx context.Context, t fullTextTable) error {
 // transaction releases its locks after a while, but a prepared XA transaction does not.
 func lockTimeout(ctx context.Context, conn *sql.Conn) string {
 	if prepared, err := table.Records[map[string]string](ctx, conn, "XA RECOVER"); err != nil || len(prepared) > 0 {
-		return waitForLocks + ", innodb_lock_wait_timeout = 1"
+		return shortLockWait + ", innodb_lock_wait_timeout = 1"
 	}
 	return "SET SESSION lock_wait_timeout = 60, innodb_lock_wait_timeout = 60"
 }

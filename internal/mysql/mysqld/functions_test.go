@@ -2,8 +2,7 @@ package mysqld
 
 import "testing"
 
-// Since MySQL 9.6 a server has no MD5() and SHA1() of its own, and no client may install
-// the component that has them.
+// Since MySQL 9.6, MD5() and SHA1() are not built in, and clients may not install their component.
 func TestMovedFunctionsExist(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, testConfig(t))

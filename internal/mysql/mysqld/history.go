@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 )
 
-// OpenedBy returns the release of the newest server that has opened the data in a server's folder, as
-// MySQL notes it there; empty if there are none.
+// OpenedBy returns the version of the newest server that has opened the data in dir, according to
+// MySQL's upgrade history. It returns "" if there is no history.
 func OpenedBy(dir string) (string, error) {
 	b, err := os.ReadFile(filepath.Join(dir, dataName, "mysql_upgrade_history"))
 	if os.IsNotExist(err) {

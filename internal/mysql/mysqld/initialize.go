@@ -16,39 +16,38 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// AgentUser is the account of the agent: local to each server, with all
-// privileges, with a random password of its own.
+// AgentUser is the agent's account. It is local to each server, and has all privileges and its own
+// random password.
 const AgentUser = "phxsql_agent"
 
-// agentHost is the only place from which the agent's account may log in. Every
-// session comes through the Unix socket and counts as "localhost".
+// agentHost is the only host from which the agent account may log in. All sessions on the Unix
+// socket count as "localhost".
 const agentHost = "localhost"
 
-// initTimeout bounds the making of a data directory; it takes 3 s on an idle
-// disk.
+// initTimeout limits the initialization of a data directory, which takes 3 s on an idle disk.
 const initTimeout = 10 * time.Minute
 
 var (
-	// ErrForeignData refuses a data directory that this package did not make.
+	// ErrForeignData is returned for a data directory that this package did not create.
 	ErrForeignData = errors.New("the data directory was not created by phxsql (hint: choose another data directory, or load a dump of the old data into the cluster)")
-	// ErrInitialized says that there is a data directory already.
+	// ErrInitialized is returned if the data directory already exists.
 	ErrInitialized = errors.New("the data directory already exists")
-	// ErrNotInitialized says that Initialize was not called yet.
+	// ErrNotInitialized is returned if Initialize has not been called yet.
 	ErrNotInitialized = errors.New("there is no data directory yet")
 )
 
-// marker is the file that makes a data directory ours.
+// marker is the file that identifies a data directory as created by this package.
 type marker struct {
 	Format  int    `json:"format"` // 1
-	Engine  string `json:"engine"` // release that made the directory
+	Engine  string `json:"engine"` // release that created the directory
 	Created string `json:"created"`
-	// Unproved says that the data are new, in the place of others which are kept aside
-	// or are lost, or on a new member, and were not compared with a good one's yet.
+	// Unproved means that the data is new and has not been compared with that of a healthy member.
+	// It either belongs to a new member, or replaces data that was set aside or lost.
 	Unproved bool `json:"unproved,omitempty"`
 }
 
-// checkData returns nil for a data directory of ours, ErrNotInitialized when
-// there is none, and ErrForeignData for anything else.
+// checkData returns nil for a data directory that this package created, ErrNotInitialized if there
+// is none, and ErrForeignData for any other.
 func (c Config) checkData() error {
 	data := c.path(dataName)
 	b, err := os.ReadFile(filepath.Join(data, markerName))
@@ -71,20 +70,20 @@ func (c Config) checkData() error {
 	return fmt.Errorf("open data directory %s: %w", data, ErrForeignData)
 }
 
-// initialize makes the data directory beside its final place and renames it, so
-// that an interrupted initialisation leaves nothing that looks finished.
+// initialize creates the data directory under a temporary name and then renames it, so that an
+// interrupted initialization never looks complete.
 func (c Config) initialize(ctx context.Context, run func(context.Context) error, unproved bool) error {
 	if err := c.makeFresh(ctx, run, unproved); err != nil {
 		return err
 	}
-	_ = os.Remove(c.path(dataName)) // an empty one, as checkData saw
+	_ = os.Remove(c.path(dataName)) // checkData found it empty or missing
 	if err := os.Rename(c.path(dataNewName), c.path(dataName)); err != nil {
 		return fmt.Errorf("move the data directory into place: %w", err)
 	}
-	return syncNames(c.Dir)
+	return syncDirAndParent(c.Dir)
 }
 
-// makeFresh makes new data beside those of the server.
+// makeFresh creates a new data directory next to the current one.
 func (c Config) makeFresh(ctx context.Context, run func(context.Context) error, unproved bool) error {
 	fresh := c.path(dataNewName)
 	if err := os.RemoveAll(fresh); err != nil {
@@ -102,15 +101,15 @@ func (c Config) makeFresh(ctx context.Context, run func(context.Context) error, 
 	return c.writeMarker(fresh, unproved)
 }
 
-// syncTree makes everything below dir durable, and its own name. Where the file system's
-// sync is known to do that, it is enough; not every one hears of it (FUSE does not), and
-// there each file is synced. Ten thousand files take seconds even if all are clean.
+// syncTree makes dir, its directory entry and everything below it durable. It uses only syncfs
+// where that is known to suffice. Other file systems may never receive the call (FUSE does not), so
+// there it syncs each file. That takes seconds for ten thousand files, even if all are clean.
 func syncTree(dir string) error {
 	if err := syncFileSystem(dir); err != nil {
 		return err
 	}
 	var st unix.Statfs_t
-	if err := unix.Statfs(dir, &st); err == nil && syncsWhole[int64(st.Type)] { //nolint:unconvert // another type on some architectures
+	if err := unix.Statfs(dir, &st); err == nil && reliableSyncfs[int64(st.Type)] { //nolint:unconvert // the type depends on the architecture
 		return nil
 	}
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
@@ -128,9 +127,10 @@ func syncTree(dir string) error {
 	return nil
 }
 
-// syncsWhole are file systems whose syncfs(2) makes all files and names durable.
-var syncsWhole = map[int64]bool{
-	unix.EXT4_SUPER_MAGIC:  true, // and those before it
+// reliableSyncfs lists the file systems on which syncfs(2) makes all files and directory entries
+// durable.
+var reliableSyncfs = map[int64]bool{
+	unix.EXT4_SUPER_MAGIC:  true, // also ext2 and ext3
 	unix.XFS_SUPER_MAGIC:   true,
 	unix.BTRFS_SUPER_MAGIC: true,
 }
@@ -147,15 +147,15 @@ func syncFileSystem(dir string) error {
 	return nil
 }
 
-// syncNames makes the names in a folder durable, and its own.
-func syncNames(dir string) error {
+// syncDirAndParent makes the entries of dir, and its entry in its parent, durable.
+func syncDirAndParent(dir string) error {
 	if err := errors.Join(syncFile(dir), syncFile(filepath.Dir(dir))); err != nil {
 		return fmt.Errorf("sync %s: %w", dir, err)
 	}
 	return nil
 }
 
-// syncFile makes a file durable, or the names in a folder.
+// syncFile syncs a file or a directory.
 func syncFile(path string) error {
 	f, err := os.Open(path)
 	if err != nil {
@@ -164,12 +164,12 @@ func syncFile(path string) error {
 	return errors.Join(f.Sync(), f.Close())
 }
 
-// secretSize in bytes gives 32 characters, the longest password that
-// replication takes.
+// secretSize is the number of random bytes in a password. In hex they are 32 characters, the
+// longest password that replication accepts.
 const secretSize = 16
 
-// loadSecret returns the password of the agent's account, made at first use.
-// A lost file is no harm: the account gets the new password at the next start.
+// loadSecret returns the password of the agent account, and generates it on first use. Losing the
+// file is harmless, because the next start gives the account the new password.
 func (c Config) loadSecret() (string, error) {
 	path := c.path(secretName)
 	b, err := os.ReadFile(path)
@@ -188,7 +188,7 @@ func (c Config) loadSecret() (string, error) {
 	return s, nil
 }
 
-// hasSecret reports that this package has used the folder before.
+// hasSecret reports whether this package has used the directory before.
 func (c Config) hasSecret() bool {
 	_, err := os.Stat(c.path(secretName))
 	return err == nil

@@ -14,10 +14,10 @@ import (
 )
 
 const (
-	// blockedPoll is the interval at which an inspection looks whether it waits for a lock.
+	// blockedPoll is the interval at which an inspection checks whether it is waiting for a lock.
 	blockedPoll = 20 * time.Millisecond
-	// inspectionLimit is how long an inspection may delay commits for any other reason.
-	inspectionLimit = 2 * time.Second
+	// inspectionTimeout is how long an inspection may delay commits for any other reason.
+	inspectionTimeout = 2 * time.Second
 )
 
 // ErrBlocked means that an inspection would have to wait, perhaps for a commit that waits for its caller.
@@ -58,7 +58,7 @@ func (i *Inspector) Connect(ctx context.Context) error {
 }
 
 // Inspect returns the result of f, which uses the inspector, or ErrBlocked instead of waiting for a lock.
-// In that case f goes on until the lock is free.
+// In that case f keeps running until the lock is free.
 func Inspect[T any](ctx context.Context, i *Inspector, f func(context.Context) (T, error)) (result T, err error) {
 	if i.blocked.Load() > 0 && i.waits(ctx) {
 		return result, ErrBlocked
@@ -72,7 +72,7 @@ func Inspect[T any](ctx context.Context, i *Inspector, f func(context.Context) (
 		value, err := f(ctx)
 		done <- outcome{value, err}
 	}()
-	for deadline := time.Now().Add(inspectionLimit); ; {
+	for deadline := time.Now().Add(inspectionTimeout); ; {
 		select {
 		case o := <-done:
 			return o.value, o.err
@@ -92,7 +92,7 @@ func Inspect[T any](ctx context.Context, i *Inspector, f func(context.Context) (
 // waits reports whether a session of the agent waits for the privilege cache or for FLUSH TABLES. SHOW
 // PROCESSLIST waits for neither.
 func (i *Inspector) waits(ctx context.Context) (waits bool) {
-	ctx, cancel := context.WithTimeout(ctx, inspectionLimit)
+	ctx, cancel := context.WithTimeout(ctx, inspectionTimeout)
 	defer cancel()
 	sessions, err := table.Records[map[string]string](ctx, i.db, "SHOW PROCESSLIST")
 	for _, s := range sessions {
@@ -101,10 +101,10 @@ func (i *Inspector) waits(ctx context.Context) (waits bool) {
 	return waits || err != nil
 }
 
-// SessionVariables returns the values that a connection has. An empty value is NULL.
+// SessionVariables returns the values of session variables of a connection. An empty value is NULL.
 func (i *Inspector) SessionVariables(ctx context.Context, connection uint32, names ...string) (map[string]string, error) {
 	var thread uint64
-	if err := i.one(ctx, "find session", fmt.Sprintf("SELECT PS_THREAD_ID(%d)", connection), &thread); err != nil {
+	if err := i.queryRow(ctx, "find session", fmt.Sprintf("SELECT PS_THREAD_ID(%d)", connection), &thread); err != nil {
 		return nil, err
 	}
 	values, err := readVariables(ctx, i.db,
@@ -122,7 +122,7 @@ func (i *Inspector) GlobalVariables(ctx context.Context, names ...string) (map[s
 
 // Activity returns the default schema of a connection, and up to 64 KiB of its current statement.
 func (i *Inspector) Activity(ctx context.Context, connection uint32) (schema, statement string, err error) {
-	err = i.one(ctx, "read the process list",
+	err = i.queryRow(ctx, "read the process list",
 		fmt.Sprintf("SELECT COALESCE(db, ''), COALESCE(info, '') FROM information_schema.processlist WHERE id = %d", connection), &schema, &statement)
 	return schema, statement, err
 }
@@ -150,7 +150,7 @@ func (i *Inspector) Disconnect(ctx context.Context, connection uint32) error {
 // StoredName applies lower_case_table_names.
 func (i *Inspector) StoredName(ctx context.Context, name table.Name) (table.Name, error) {
 	var folds bool
-	if err := i.one(ctx, "read lower_case_table_names", "SELECT @@lower_case_table_names > 0", &folds); err != nil || !folds {
+	if err := i.queryRow(ctx, "read lower_case_table_names", "SELECT @@lower_case_table_names > 0", &folds); err != nil || !folds {
 		return name, err
 	}
 	return table.Name{Schema: strings.ToLower(name.Schema), Name: strings.ToLower(name.Name)}, nil
@@ -159,7 +159,7 @@ func (i *Inspector) StoredName(ctx context.Context, name table.Name) (table.Name
 // CreateStatement returns the result of SHOW CREATE TABLE, with quoted names.
 func (i *Inspector) CreateStatement(ctx context.Context, name table.Name) (string, error) {
 	var ignored, text string
-	err := i.one(ctx, "read table definition", "SHOW CREATE TABLE "+name.Quoted(), &ignored, &text)
+	err := i.queryRow(ctx, "read table definition", "SHOW CREATE TABLE "+name.Quoted(), &ignored, &text)
 	return text, err
 }
 
@@ -179,8 +179,9 @@ func (i *Inspector) objectTexts(ctx context.Context, query string) (list []Objec
 	return list, nil
 }
 
-// StoredExpressions lists the expressions whose values tables store, in a column or in an index, or check.
-// Their quotes are escaped with a backslash. With virtual, it lists those of all generated columns.
+// StoredExpressions lists the expressions of stored columns, indexes and check constraints,
+// including the generated columns that these may depend on. Quotes in them are escaped with a
+// backslash. With virtual, it lists the expressions of all generated columns.
 func (i *Inspector) StoredExpressions(ctx context.Context, virtual bool) ([]ObjectText, error) {
 	return i.objectTexts(ctx, `SELECT table_schema, table_name, generation_expression FROM information_schema.columns
 		WHERE generation_expression <> '' AND (`+strconv.FormatBool(virtual)+` OR extra LIKE '%STORED%' OR (table_schema, table_name) IN
@@ -192,7 +193,7 @@ func (i *Inspector) StoredExpressions(ctx context.Context, virtual bool) ([]Obje
 		UNION ALL SELECT table_schema, table_name, expression FROM information_schema.statistics WHERE expression IS NOT NULL`)
 }
 
-// Uses lists the texts by which views, routines, and the triggers and foreign keys of tables name other objects.
+// Uses lists the texts in which views, routines, triggers and foreign keys refer to other objects.
 func (i *Inspector) Uses(ctx context.Context) ([]ObjectText, error) {
 	const quoted = "CONCAT('`', REPLACE(%s, '`', '``'), '`.`', REPLACE(%s, '`', '``'), '`')"
 	return i.objectTexts(ctx, `SELECT table_schema, table_name, view_definition FROM information_schema.views WHERE table_schema <> 'sys'

@@ -10,21 +10,22 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// localWriter writes into this server alone: past its binary log, and past super_read_only.
+// localWriter writes only to this server, bypassing the binary log and super_read_only.
 type localWriter struct {
 	*agentClient
 	life *supervisor
 }
 
-// gapLimit bounds the end of a moment in which a server is without super_read_only.
-const gapLimit = 10 * time.Second
+// cleanupTimeout limits steps that must run even after the caller has given up, such as setting
+// super_read_only again.
+const cleanupTimeout = 10 * time.Second
 
 // acceptDefinitions precedes a local ALTER TABLE. The server validates the whole definition again, which
 // stricter settings could reject.
 const acceptDefinitions = "SET SESSION sql_mode = 'ALLOW_INVALID_DATES', innodb_strict_mode = OFF, sql_require_primary_key = OFF, sql_generate_invisible_primary_key = OFF"
 
-// write calls f with a connection that writes past the binary log, and past
-// super_read_only. The caller sees to it that nobody else writes meanwhile.
+// write calls f with a connection that bypasses the binary log and super_read_only. The caller must
+// ensure that there are no other writers meanwhile.
 func (w *localWriter) write(ctx context.Context, f func(*sql.Conn) error) (err error) {
 	if w.life.altering() { // super_read_only could not be set again until it ends
 		return ErrNotNow
@@ -33,12 +34,12 @@ func (w *localWriter) write(ctx context.Context, f func(*sql.Conn) error) (err e
 	if err != nil {
 		return err
 	}
-	// The connection does not write the binary log any more: nobody else may have it.
+	// Binary logging is disabled on this connection, so it must not return to the pool.
 	defer discard(conn)
 	if err := run(ctx, conn, "disable binary logging", "SET SESSION sql_log_bin = 0"); err != nil {
 		return err
 	}
-	readOnly, err := w.someReadOnly(ctx)
+	readOnly, err := w.anyReadOnly(ctx)
 	if err != nil {
 		return err
 	}
@@ -46,7 +47,7 @@ func (w *localWriter) write(ctx context.Context, f func(*sql.Conn) error) (err e
 		if err := run(ctx, conn, "clear super_read_only", "SET GLOBAL super_read_only = OFF"); err != nil {
 			return err
 		}
-		defer func() { err = errors.Join(err, w.close(ctx, conn)) }()
+		defer func() { err = errors.Join(err, w.restoreReadOnly(ctx, conn)) }()
 	}
 	if err := f(conn); err != nil {
 		return err
@@ -54,12 +55,13 @@ func (w *localWriter) write(ctx context.Context, f func(*sql.Conn) error) (err e
 	return w.flush(ctx)
 }
 
-// close sets super_read_only again, whatever has happened, or ends the server.
-func (w *localWriter) close(ctx context.Context, conn *sql.Conn) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), gapLimit)
+// restoreReadOnly sets super_read_only again, even if ctx has ended. If that fails, it kills the
+// server.
+func (w *localWriter) restoreReadOnly(ctx context.Context, conn *sql.Conn) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
 	err := run(ctx, conn, "set super_read_only", "SET GLOBAL super_read_only = ON")
-	if err != nil && ctx.Err() == nil { // the connection has ended, as it does with the caller's ctx
+	if err != nil && ctx.Err() == nil { // the connection is closed, as happens when the caller's ctx ends
 		err = w.exec(ctx, "set super_read_only", "SET GLOBAL super_read_only = ON")
 	}
 	if err == nil {

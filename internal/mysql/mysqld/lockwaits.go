@@ -48,7 +48,8 @@ type Contention struct {
 	Approximate bool
 }
 
-// Contention finds who waits for whom. Without the Performance Schema it finds no metadata locks.
+// Contention returns the lock waits and their blockers. Without the Performance Schema, it finds no
+// metadata locks.
 func (s *Sessions) Contention(ctx context.Context, processes map[uint32]Process) (Contention, error) {
 	c := Contention{Transactions: map[uint32]int64{}, Waits: map[uint32]LockWait{}}
 	err := s.rowWaits(ctx, &c)
@@ -90,7 +91,7 @@ func (s *Sessions) rowWaits(ctx context.Context, c *Contention) error {
 	return s.rowBlockers(ctx, "requesting_engine_transaction_id, blocking_engine_transaction_id", sessionOf, c.Waits)
 }
 
-// rowWaitsByThread does without INNODB_TRX, which cannot be read while a transaction runs a statement
+// rowWaitsByThread avoids INNODB_TRX, which cannot be read while a transaction runs a statement
 // with a character outside utf8mb3.
 func (s *Sessions) rowWaitsByThread(ctx context.Context, processes map[uint32]Process, waits map[uint32]LockWait) error {
 	mayWait := 0
@@ -134,13 +135,14 @@ func (s *Sessions) rowBlockers(ctx context.Context, columns string, sessionOf ma
 // for each lock.
 func (s *Sessions) threads(ctx context.Context) (map[uint64]uint32, error) {
 	sessionOf := map[uint64]uint32{}
-	err := s.inspect(ctx, "list threads", "SELECT thread_id, processlist_id FROM performance_schema.threads WHERE processlist_id IS NOT NULL", nil, func(row *sql.Rows) error {
-		var thread uint64
-		var id uint32
-		err := row.Scan(&thread, &id)
-		sessionOf[thread] = id
-		return err
-	})
+	err := s.inspect(ctx, "list threads",
+		"SELECT thread_id, processlist_id FROM performance_schema.threads WHERE processlist_id IS NOT NULL", nil, func(row *sql.Rows) error {
+			var thread uint64
+			var id uint32
+			err := row.Scan(&thread, &id)
+			sessionOf[thread] = id
+			return err
+		})
 	return sessionOf, err
 }
 

@@ -20,7 +20,7 @@ type Logs struct {
 // program, such as logrotate, has moved.
 func (l *Logs) Rotate(ctx context.Context, limit int64) error {
 	var slow, general string
-	err := l.one(ctx, "read the paths of the logs", `SELECT
+	err := l.queryRow(ctx, "read the paths of the logs", `SELECT
 		IF(@@GLOBAL.slow_query_log AND @@GLOBAL.log_output LIKE '%FILE%', @@GLOBAL.slow_query_log_file, ''),
 		IF(@@GLOBAL.general_log AND @@GLOBAL.log_output LIKE '%FILE%', @@GLOBAL.general_log_file, '')`, &slow, &general)
 	if err != nil {

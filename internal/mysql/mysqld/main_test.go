@@ -24,7 +24,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// testConfig is that of a small server in a fresh folder.
+// testConfig returns the configuration of a small server in a new directory.
 func testConfig(t *testing.T) Config {
 	t.Helper()
 	in := mysqltest.Engine(t)
@@ -35,7 +35,7 @@ func testConfig(t *testing.T) Config {
 	}
 }
 
-// openServer opens a server over a copy of the initialised data directory.
+// openServer opens a server on a copy of an initialized data directory.
 func openServer(t *testing.T, cfg Config) *Server {
 	t.Helper()
 	if err := (mysqltest.Template{Engine: cfg.Install}).Seed(t.Context(), cfg.Dir); err != nil {
@@ -121,8 +121,7 @@ func waiting(t *testing.T, s *Server) int64 {
 	return st.Waiting
 }
 
-// background runs a statement that will wait in its commit. Its end does not
-// matter.
+// background runs a statement that will block in its commit, and ignores its result.
 func background(t *testing.T, s *Server, query string) {
 	t.Helper()
 	db := sql.OpenDB(mustConnector(t, s))
@@ -139,7 +138,7 @@ func background(t *testing.T, s *Server, query string) {
 	})
 }
 
-// helperConfig is testConfig in a helper process, over a folder that exists.
+// helperConfig is testConfig for a helper process, with an existing directory.
 func helperConfig(dir string) (Config, error) {
 	in, err := install.Find(context.Background(), install.Options{})
 	return Config{Install: in, Dir: dir, ServerID: 7, BufferPool: 32 << 20, StartTimeout: deadline}, err

@@ -10,14 +10,15 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// Scratch tables exist on the master alone, in a schema that clients cannot change. What is logged for
-// them must be redirected to another table before it is proposed.
+// Scratch tables exist only on the master, in a schema that clients cannot change. Their binary log
+// events must be redirected to another table before they are proposed.
 const (
 	ScratchSchema = "mysql"
 	ScratchPrefix = "phxsql_scratch_"
 )
 
-// Layout is what determines the numbers of a new AUTO_INCREMENT column, apart from the rows.
+// Layout describes the parts of a table definition that determine the values of a new
+// AUTO_INCREMENT column.
 type Layout struct {
 	Exists        bool
 	Keyed         bool   // a primary key, or a unique key in its place, orders the rows
@@ -72,8 +73,8 @@ type TableLocks struct {
 	Excludes bool // its DDL keeps new writers out
 	Locked   bool // it has locked the table with LOCK TABLES ... WRITE
 	Written  bool // another connection has a lock that permits writes
-	Waits    bool // it waits for a lock that a TableHold denies
-	Awaited  bool // another connection does
+	Waits    bool // it waits for a lock that a TableHold blocks
+	Awaited  bool // another connection waits for such a lock
 }
 
 // TableLocks reads the locks on a table.
@@ -101,7 +102,7 @@ func (i *Inspector) TableLocks(ctx context.Context, name table.Name, connection 
 }
 
 // TableHold is a session that keeps DDL on a table from committing, and can still read the table
-// meanwhile. Its methods are for one goroutine.
+// meanwhile. Its methods are not safe for concurrent use.
 type TableHold struct {
 	tableLocker
 	*holder
@@ -211,7 +212,8 @@ func (s *Scratch) Drop() {
 	}()
 }
 
-// DropScratchTables drops those whose names do not begin with keep. A crash leaves them behind.
+// DropScratchTables drops the scratch tables whose names do not begin with keep. A crash can leave
+// scratch tables behind.
 func (i *Inspector) DropScratchTables(ctx context.Context, keep string) error {
 	statements := []string{"SET sql_log_bin = OFF, lock_wait_timeout = 1"}
 	err := eachRow(ctx, i.db, "SELECT table_name FROM information_schema.tables WHERE table_schema = ? AND table_name LIKE ? AND table_name NOT LIKE ?",

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// Names in the server's folder; see the package comment.
+// File names in the server's directory; see the package comment.
 const (
 	lockName        = "lock"
 	secretName      = "agent.secret"
@@ -22,18 +22,18 @@ const (
 	socketName      = "mysqld.sock"
 	dataName        = "data"
 	dataNewName     = "data.new"
-	dataCopyName    = "data.copy"    // what another server gives
-	dataOldName     = "data.old"     // what was there before a copy took its place
-	dataRefusedName = "data.refused" // new data that were not good, and are worth a look
-	dataDropName    = "data.drop"    // what is being removed
+	dataCopyName    = "data.copy"    // a clone of another server
+	dataOldName     = "data.old"     // the data that a clone replaced
+	dataRefusedName = "data.refused" // rejected new data, retained for inspection
+	dataDropName    = "data.drop"    // data being deleted
 	markerName      = "phxsql.json"  // in the data directory
 	binlogName      = "binlog"       // base name of the binary logs
 )
 
 func (c Config) path(name string) string { return filepath.Join(c.Dir, name) }
 
-// optionFile collects the lines of a [mysqld] section. Of two lines for one
-// option the later one counts.
+// optionFile collects the lines of a [mysqld] section. If an option appears twice, the later line
+// wins.
 type optionFile struct{ b strings.Builder }
 
 func (f *optionFile) comment(text string) { fmt.Fprintf(&f.b, "\n# %s\n", text) }
@@ -62,15 +62,15 @@ func onOff(b bool) string {
 	return "OFF"
 }
 
-// initOptionFile is the minimal file for making a data directory: the
-// initialisation aborts on options of plugins, and must write no binary log.
+// initOptionFile returns the minimal option file for initializing a data directory. Initialization
+// aborts on plugin options, and must not write a binary log.
 func (c Config) initOptionFile() string {
 	var f optionFile
 	f.set("datadir", c.path(dataNewName))
 	f.set("innodb_buffer_pool_size", c.BufferPool)
 	f.set("log_error", c.path(errorLogName))
 	f.flag("skip_log_bin")
-	f.set("auto_generate_certs", "OFF") // the first start makes them, where no others are given
+	f.set("auto_generate_certs", "OFF") // the first start generates them if none are configured
 	c.smallServer(&f)
 	f.common()
 	for _, name := range slices.Sorted(maps.Keys(c.Options)) {
@@ -89,8 +89,8 @@ func (f *optionFile) common() {
 	}
 }
 
-// runOptionFile is the file of a running server: what users may change, the
-// user's options, and last, so that it wins, what safety depends on.
+// runOptionFile returns the option file of a running server: the defaults, then the user's options,
+// and last the options that safety depends on, so that they take precedence.
 func (c Config) runOptionFile() string {
 	var f optionFile
 	c.preferences(&f)
@@ -113,11 +113,11 @@ func (c Config) runOptionFile() string {
 
 func (c Config) preferences(f *optionFile) {
 	f.comment("defaults")
-	f.set("binlog_row_image", "FULL")              // what readers of the binary log want: whole rows,
-	f.set("binlog_row_metadata", "FULL")           // with the names of their columns
+	f.set("binlog_row_image", "FULL")              // binary log consumers need full rows,
+	f.set("binlog_row_metadata", "FULL")           // with column names
 	f.set("log_bin_trust_function_creators", "ON") // clients lack SUPER; row format is safe
-	f.set("local_infile", "ON")                    // the only LOAD DATA there can be
-	f.set("max_binlog_size", c.maxBinlogSize())    // a file goes when nobody needs it
+	f.set("local_infile", "ON")                    // the only form of LOAD DATA available
+	f.set("max_binlog_size", c.maxBinlogSize())    // files are purged when no longer needed
 	f.set("binlog_expire_logs_seconds", 600)
 	f.set("replica_net_timeout", 10)
 	f.set("character_set_server", "utf8mb4")            // MySQL's default, but some builds have utf8mb3
@@ -126,12 +126,13 @@ func (c Config) preferences(f *optionFile) {
 	// With the default, O_DIRECT, InnoDB never syncs its doublewrite files: when the power
 	// fails, a disk that caches writes may tear a page and its copy.
 	f.set("innodb_flush_method", "fsync")
-	// From the usual tenth of dirty pages on, InnoDB writes each page after every few changes, and
-	// the log's syncs wait for that disk. The size of the redo log limits dirty pages, too.
+	// With the default low-water mark of 10% dirty pages, InnoDB writes each page after every few
+	// changes, which delays the log's syncs on the same disk. The redo log size still limits dirty
+	// pages.
 	f.set("innodb_max_dirty_pages_pct_lwm", 0)
-	// A master remembers which transaction changed a row last, so that followers know what they may
-	// execute at the same time. MySQL's default of millions of rows takes hundreds of MB, and each commit
-	// searches them while the others wait.
+	// A master tracks the last transaction that changed each row, so that followers know which
+	// transactions they can apply in parallel. MySQL's default of millions of rows takes hundreds
+	// of MB, and each commit searches them while the other commits wait.
 	f.set("binlog_transaction_dependency_history_size", 25000)
 	c.smallServer(f)
 	if !c.Install.Version.AtLeast(9, 0) { // 8.4 disables the plugin by default, and 9.0 removed it
@@ -174,7 +175,7 @@ func (c Config) identity(f *optionFile) {
 	f.set("innodb_buffer_pool_size", c.BufferPool)
 	f.set("performance_schema", onOff(c.PerformanceSchema != PerformanceSchemaOff))
 	f.common()
-	f.set("partial_revokes", "ON")         // clients keep off the schema mysql
+	f.set("partial_revokes", "ON")         // keeps clients from changing the mysql schema
 	f.set("persisted_globals_load", "OFF") // SET PERSIST must not undo this file
 }
 
@@ -196,7 +197,7 @@ func (c Config) replication(f *optionFile) {
 	f.set("replica_preserve_commit_order", "ON")
 	f.set("replica_max_allowed_packet", 1<<30) // the relay sends larger events than the master has logged
 	f.set("super_read_only", "ON")
-	f.set("event_scheduler", "OFF") // on a master it is switched on
+	f.set("event_scheduler", "OFF") // enabled on promotion to master
 	// Changes of other engines cannot be undone.
 	f.set("disabled_storage_engines", "MyISAM,MERGE,ARCHIVE,BLACKHOLE,CSV,FEDERATED,MEMORY,ROCKSDB")
 	f.set("plugin_load_add", "semisync_source.so")

@@ -21,8 +21,8 @@ func cpuBoundWorkers() int { return min(max(2, proc.CPUs()), 16) }
 // applierWorkers is the number of replication worker threads. Each has one disk read in flight at most.
 func applierWorkers() int { return min(4*cpuBoundWorkers(), 32) }
 
-// Parallelism returns a function that tells how many transactions the server should apply at a time:
-// one per core, and as many as it has workers while it reads from the disk. The function is cheap, and
+// Parallelism returns a function that reports how many transactions the server should apply
+// concurrently: one per core, or one per worker while it is disk-bound. The function is cheap, and
 // safe for concurrent use.
 func (s *Server) Parallelism() func() (workers int, diskBound bool) {
 	return parallelism(func() (uint64, error) { return proc.DiskRead(s.PID()) })

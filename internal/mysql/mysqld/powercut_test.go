@@ -26,15 +26,15 @@ var (
 
 const (
 	powerWriters = 4
-	powerRows    = 4000 // of each writer, in a table of its own: together more than the buffer pool
+	powerRows    = 4000 // per writer, each in its own table; together they exceed the buffer pool
 	powerChanges = 30   // rows that a transaction changes
-	powerCommits = 60   // of each round, before the power goes
+	powerCommits = 60   // per round, before the power cut
 	powerLimit   = 4 * time.Minute
 )
 
-// TestPowerCuts cuts the power of a server that writes pages all the time, on a disk that
-// keeps any part of what was not synced. The server must start each time, on whole pages,
-// with exactly the transactions that gtid_executed names.
+// TestPowerCuts cuts the power while a server continuously writes pages, on a disk that keeps an
+// arbitrary part of unsynced data. The server must restart each time, without torn pages, and with
+// exactly the transactions in gtid_executed.
 func TestPowerCuts(t *testing.T) {
 	testenv.NotShort(t)
 	if err := powerloss.Possible(); err != nil {
@@ -51,12 +51,12 @@ func TestPowerCuts(t *testing.T) {
 	firstSeed := testenv.Seed(t, 1)
 	for round := range *powerRounds {
 		seed := firstSeed + uint64(round)
-		dice := rand.New(rand.NewPCG(seed, 3))
-		powerLoad(t, s, dice, func() { cutPower(t, s, disk, dice) })
+		random := rand.New(rand.NewPCG(seed, 3))
+		powerLoad(t, s, random, func() { cutPower(t, s, disk, random) })
 		if err := s.Start(t.Context()); err != nil { // within cfg.StartTimeout
 			t.Fatalf("seed %d: %v", seed, err)
 		}
-		powerJudge(t, s)
+		powerVerify(t, s)
 		if t.Failed() {
 			t.Fatalf("this was seed %d", seed)
 		}
@@ -64,7 +64,7 @@ func TestPowerCuts(t *testing.T) {
 	}
 }
 
-// powerTables makes the tables of the load, and makes them durable.
+// powerTables creates the workload's tables and makes them durable.
 func powerTables(t *testing.T, s *Server) {
 	t.Helper()
 	must(t, s, "CREATE DATABASE power")
@@ -80,8 +80,8 @@ func powerTables(t *testing.T, s *Server) {
 	must(t, s, "FLUSH ENGINE LOGS")
 }
 
-// powerLoad writes until enough is committed, and then calls cut while the writers go on.
-func powerLoad(t *testing.T, s *Server, dice *rand.Rand, cut func()) {
+// powerLoad waits for powerCommits commits, and then calls cut while the writers continue.
+func powerLoad(t *testing.T, s *Server, random *rand.Rand, cut func()) {
 	t.Helper()
 	db := sql.OpenDB(mustConnector(t, s))
 	defer db.Close() //nolint:errcheck // its server is gone
@@ -91,7 +91,7 @@ func powerLoad(t *testing.T, s *Server, dice *rand.Rand, cut func()) {
 	failed := make([]error, powerWriters)
 	var wg sync.WaitGroup
 	for w := range powerWriters {
-		own := rand.New(rand.NewPCG(dice.Uint64(), uint64(w)))
+		own := rand.New(rand.NewPCG(random.Uint64(), uint64(w)))
 		wg.Go(func() {
 			for failed[w] == nil {
 				if failed[w] = powerCommit(ctx, db, w, own); failed[w] == nil {
@@ -107,22 +107,22 @@ func powerLoad(t *testing.T, s *Server, dice *rand.Rand, cut func()) {
 		select {
 		case <-done:
 		case <-ctx.Done():
-			t.Fatalf("the writers get nowhere: %v", errors.Join(failed...))
+			t.Fatalf("the writers make no progress: %v", errors.Join(failed...))
 		}
 	}
 	cut()
 	wg.Wait()
 }
 
-// powerCommit changes rows all over a table, and notes that in the same transaction.
-func powerCommit(ctx context.Context, db *sql.DB, w int, dice *rand.Rand) error {
+// powerCommit updates random rows of a table, and records the commit in the same transaction.
+func powerCommit(ctx context.Context, db *sql.DB, w int, random *rand.Rand) error {
 	tx, err := db.BeginTx(ctx, nil)
 	if err != nil {
 		return err
 	}
 	defer tx.Rollback() //nolint:errcheck // after a commit there is nothing to undo
 	for range powerChanges {
-		id := 1 + dice.IntN(powerRows)
+		id := 1 + random.IntN(powerRows)
 		if _, err := tx.ExecContext(ctx, fmt.Sprintf("UPDATE power.t%d SET v = v + 1, body = REPEAT(SHA2(id * 7 + v, 256), 32) WHERE id = ?", w), id); err != nil {
 			return err
 		}
@@ -133,22 +133,22 @@ func powerCommit(ctx context.Context, db *sql.DB, w int, dice *rand.Rand) error 
 	return tx.Commit()
 }
 
-// cutPower ends the server at one moment, with what its disk has not synced.
-func cutPower(t *testing.T, s *Server, disk *powerloss.Disk, dice *rand.Rand) {
+// cutPower kills the server and simultaneously discards unsynced data on its disk.
+func cutPower(t *testing.T, s *Server, disk *powerloss.Disk, random *rand.Rand) {
 	t.Helper()
 	s.mu.Lock()
 	p := s.proc
 	s.mu.Unlock()
 	disk.Freeze()
-	p.wanted.Store(true)
-	if err := errors.Join(p.signal(syscall.SIGKILL), disk.Cut(dice)); err != nil {
+	p.exitRequested.Store(true)
+	if err := errors.Join(p.signal(syscall.SIGKILL), disk.Cut(random)); err != nil {
 		t.Fatal(err)
 	}
-	<-p.exited // who waits for the disk dies only when it is cut
+	<-p.exited // a process that is blocked on the disk exits only after Cut
 }
 
-// powerJudge looks at every page and every row.
-func powerJudge(t *testing.T, s *Server) {
+// powerVerify checks every page and every row.
+func powerVerify(t *testing.T, s *Server) {
 	t.Helper()
 	set, err := gtid.ParseSet(executed(t, s))
 	if err != nil {
@@ -177,24 +177,24 @@ func powerJudge(t *testing.T, s *Server) {
 	}
 }
 
-// TestAPowerCutAfterAKill ends a server after it has written pages and before they are on
-// the disk. The next one finds them in the system's memory, newer than its redo log, takes
-// them for durable and forgets that part of the log. A power cut must not undo them.
-func TestAPowerCutAfterAKill(t *testing.T) {
+// TestPowerCutAfterKillLosesNoPages stops a server that has written pages but not synced them. The
+// next server finds them in the page cache, newer than its redo log, assumes that they are durable
+// and discards that part of the log. A power cut must not lose them.
+func TestPowerCutAfterKillLosesNoPages(t *testing.T) {
 	testenv.NotShort(t)
 	if err := powerloss.Possible(); err != nil {
 		t.Skip(err)
 	}
 	cfg := testConfig(t)
 	cfg.StartTimeout = powerLimit
-	cfg.Options = map[string]string{"innodb_max_dirty_pages_pct": "0"} // pages are written when nothing else is to do
+	cfg.Options = map[string]string{"innodb_max_dirty_pages_pct": "0"} // flush pages whenever the server is idle
 	s, disk := powerServer(t, cfg)
 	must(t, s, "CREATE DATABASE late")
 	must(t, s, "CREATE TABLE late.t (id INT PRIMARY KEY, v INT NOT NULL)")
-	disk.Set("late", powerloss.Fault{Fail: true}) // of the files of that schema alone
+	disk.Set("late", powerloss.Fault{Fail: true}) // only for the files of this schema
 	must(t, s, "INSERT INTO late.t VALUES (1, 1)")
 	select {
-	case <-s.Exited(): // its own end, at a sync that failed
+	case <-s.Exited(): // it exits on the failed sync
 	case <-time.After(powerLimit):
 		t.Fatal("the server goes on although it cannot sync what it has written")
 	}
@@ -216,8 +216,8 @@ func TestAPowerCutAfterAKill(t *testing.T) {
 	}
 }
 
-// powerServer starts a writable server whose data, which are durable by then, are on a disk
-// that can lose power.
+// powerServer starts a writable server, with its initial data synced, on a disk that can simulate
+// power failures.
 func powerServer(t *testing.T, cfg Config) (*Server, *powerloss.Disk) {
 	t.Helper()
 	data := filepath.Join(cfg.Dir, dataName)

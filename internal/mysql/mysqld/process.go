@@ -13,22 +13,21 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/proc"
 )
 
-// process is one life of a server.
+// process is one run of the server.
 type process struct {
-	pid      int
-	start    time.Time
-	wanted   atomic.Bool   // this package asked for the end
-	exited   chan struct{} // closed when the process is gone and reaped
-	err      error         // what Wait said; valid after exited
-	end      time.Time     // valid after exited
-	oomKills uint64        // of the cgroup, before the start
+	pid           int
+	start         time.Time
+	exitRequested atomic.Bool   // this package requested the exit
+	exited        chan struct{} // closed when the process is gone and reaped
+	err           error         // the result of Wait; valid after exited
+	end           time.Time     // valid after exited
+	oomKills      uint64        // of the cgroup, before the start
 }
 
-// spawn starts cmd so that the kernel kills it when this process dies. The
-// death signal is bound to the thread that forked, not to the process: a
-// goroutine keeps that thread to itself until the child is gone. The child has
-// a process group of its own, so that a Ctrl-C at the supervisor's terminal
-// does not reach it: SIGINT would release commits that wait.
+// spawn starts cmd so that the kernel kills it when this process dies. The parent death signal is
+// tied to the forking thread rather than the process, so a goroutine stays locked to that thread
+// until the child exits. The child has its own process group, so that Ctrl-C on the supervisor's
+// terminal does not reach it: SIGINT would release waiting commits.
 func spawn(cmd *exec.Cmd) (*process, error) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
 	p := &process{start: time.Now(), oomKills: proc.OOMKills(), exited: make(chan struct{})}
@@ -66,9 +65,9 @@ func (p *process) signal(sig syscall.Signal) error {
 	return fmt.Errorf("send %v to mysqld, pid %d: %w", sig, p.pid, err)
 }
 
-// kill ends the process at once and waits until it is reaped.
+// kill sends SIGKILL and waits until the process is reaped.
 func (p *process) kill() error {
-	p.wanted.Store(true)
+	p.exitRequested.Store(true)
 	if err := p.signal(syscall.SIGKILL); err != nil {
 		return err
 	}
@@ -89,7 +88,7 @@ func (p *process) running() bool {
 	}
 }
 
-// reason describes an end that has happened.
+// reason describes how the process exited. It is valid only after the exit.
 func (p *process) reason() string {
 	if p.err == nil {
 		return "exit status 0"
@@ -101,7 +100,7 @@ func (p *process) reason() string {
 	return p.err.Error()
 }
 
-// crashReason explains an unexpected end. A killed server logs nothing, so its error log, which begins
+// crashReason explains an unexpected exit. A killed server logs nothing, so its error log, which begins
 // at offset, would only mislead.
 func (p *process) crashReason(errorLog string, offset int64) string {
 	var status syscall.WaitStatus
@@ -117,8 +116,8 @@ func (p *process) crashReason(errorLog string, offset int64) string {
 	return p.reason() + ": by another process, or by the kernel for lack of memory"
 }
 
-// openErrorLog opens the file that takes what the server prints before it opens
-// its own log, which is the same file. A large one is moved aside.
+// openErrorLog opens the server's error log, which also receives what the server prints before
+// opening the log itself. A large file is rotated first.
 func (c Config) openErrorLog() (f *os.File, size int64, err error) {
 	path := c.path(errorLogName)
 	if err := moveLargeLog(path, maxErrorLog); err != nil {

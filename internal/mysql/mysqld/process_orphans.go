@@ -17,20 +17,20 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
-// orphanTimeout bounds the wait for a killed process to vanish. One that hangs
-// in the kernel on a dead disk may take longer; then nothing is started.
+// orphanTimeout limits the wait for a killed process to exit. A process that is stuck in the kernel
+// on a failed disk may take longer; no server is started in that case.
 const orphanTimeout = 15 * time.Second
 
 // closingTimeout bounds the wait for the socket of a process that is exiting. Its command line is already
 // empty, so it is not listed as an orphan.
 const closingTimeout = 3 * time.Second
 
-// ErrSocketTaken says that a process that is not ours listens on the socket.
+// ErrSocketTaken is returned if an unrelated process listens on the socket.
 var ErrSocketTaken = errors.New("the server's socket is in use by another process (hint: stop that process, or choose another data directory)")
 
-// orphans lists the processes that were started with one of our option files.
-// The file's full path is in their command line, so that no other server can
-// be taken for one. The pid file is not asked: it may be missing or stale.
+// orphans lists the processes that were started with one of this server's option files. Matching
+// the full path in the command line excludes other servers. The pid file is not used, because it
+// may be missing or stale.
 func (c Config) orphans() ([]int, error) {
 	entries, err := os.ReadDir("/proc")
 	if err != nil {
@@ -56,13 +56,14 @@ func (c Config) isOurs(pid int) bool {
 	args := strings.Split(string(b), "\x00")
 	named := slices.Contains(args, "--defaults-file="+c.path(cnfName)) ||
 		slices.Contains(args, "--defaults-file="+c.path(initCnfName))
-	return named && c.seenBy(pid)
+	return named && c.sharesDirWith(pid)
 }
 
-// seenBy reports that a process finds our folder, and no other one, under its path. One that may not be
-// looked at does: it must end before its data are used.
-func (c Config) seenBy(pid int) bool {
-	dir, err := filepath.EvalSymlinks(c.Dir) // a link would lead from its root to ours
+// sharesDirWith reports whether the path of the server's directory resolves to the same directory
+// for the process. A process that cannot be inspected is assumed to share it, because it must exit
+// before the data is used.
+func (c Config) sharesDirWith(pid int) bool {
+	dir, err := filepath.EvalSymlinks(c.Dir) // a symbolic link would resolve against our root instead of the process's
 	if err != nil {
 		return true
 	}
@@ -77,8 +78,8 @@ func (c Config) seenBy(pid int) bool {
 	return os.SameFile(own, its)
 }
 
-// killOrphans ends what an earlier supervisor left behind. The lock on the
-// folder says that no other supervisor is alive.
+// killOrphans kills servers that an earlier supervisor left behind. The directory lock guarantees
+// that no other supervisor is running.
 func (c Config) killOrphans(ctx context.Context) error {
 	pids, err := c.orphans()
 	if err != nil {
@@ -93,9 +94,8 @@ func (c Config) killOrphans(ctx context.Context) error {
 	return nil
 }
 
-// killOrphan returns when the process has closed its files. A descriptor of the
-// process keeps its number from meaning another one, and tells the very end:
-// the command line vanishes earlier, with the socket still open.
+// killOrphan returns when the process has closed its files. A pidfd protects against PID reuse and
+// signals the actual exit; the command line disappears earlier, while the socket is still open.
 func (c Config) killOrphan(ctx context.Context, pid int) error {
 	fd, err := unix.PidfdOpen(pid, 0)
 	if errors.Is(err, unix.ESRCH) {
@@ -119,14 +119,14 @@ func (c Config) killOrphan(ctx context.Context, pid int) error {
 	return nil
 }
 
-// hasEnded asks a process descriptor, which is readable from the end on.
+// hasEnded polls a pidfd, which becomes readable when the process exits.
 func hasEnded(pidfd int) bool {
 	n, err := unix.Poll([]unix.PollFd{{Fd: int32(pidfd), Events: unix.POLLIN}}, 0)
 	return err == nil && n == 1
 }
 
-// clearSocket removes what dead servers left, after it made sure that nobody
-// listens. The lock file is removed because the pid in it may be in use again.
+// clearSocket checks that no process listens on the socket, and removes stale socket and pid files.
+// The socket's lock file is removed because the PID in it may have been reused.
 func (c Config) clearSocket() error {
 	path := c.path(socketName)
 	ctx, cancel := context.WithTimeout(context.Background(), closingTimeout)
@@ -149,7 +149,7 @@ func (c Config) clearSocket() error {
 	return nil
 }
 
-// waitUntil polls a condition, ever more slowly, until it holds or ctx ends.
+// waitUntil polls a condition with backoff, until it holds or ctx ends.
 func waitUntil(ctx context.Context, cond func() bool) bool {
 	backoff := retry.Backoff{Min: 2 * time.Millisecond, Max: 100 * time.Millisecond}
 	for !cond() {

@@ -9,8 +9,9 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// A node that started killed the servers of nodes in containers, because their paths are the same.
-func TestServersInContainersAreNotOurs(t *testing.T) {
+// A starting node must not kill the servers of nodes in containers, although their paths are the
+// same.
+func TestServersInContainersAreNotOrphans(t *testing.T) {
 	testenv.NotShort(t)
 	if out, err := exec.Command("unshare", "--user", "--map-root-user", "--mount", "true").CombinedOutput(); err != nil {
 		t.Skipf("user namespaces are not available: %v: %s", err, out)
@@ -24,7 +25,7 @@ func TestServersInContainersAreNotOurs(t *testing.T) {
 		{"with another folder under our path", "mount -t tmpfs none " + c.Dir + " && ", false},
 		{"without our folder", "mount -t tmpfs none " + filepath.Dir(c.Dir) + " && ", false},
 	} {
-		// User and mount namespaces are what containers are made of.
+		// User and mount namespaces simulate a container.
 		cmd := exec.Command("unshare", "--user", "--map-root-user", "--mount", "sh", "-c", x.before+"echo ready && read end", "sh", "--defaults-file="+c.path(cnfName))
 		end, err := cmd.StdinPipe()
 		if err != nil {

@@ -14,21 +14,21 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// noSuchThread is the server's answer to KILL of a session that has ended.
+// noSuchThread is the error code of KILL for a session that has ended.
 const noSuchThread = 1094
 
-// pendingName is the file with statements that a repair has promised; see Promise. It stands
-// in the data directory, because it is of no use for other data.
+// pendingName is the file with the pending statements of a repair; see Promise. It is in the data
+// directory, because it applies only to that data.
 const pendingName = "phxsql_repair.json"
 
 func (c Config) pending() string { return filepath.Join(c.path(dataName), pendingName) }
 
-// Promise stores statements on the disk: should the repair end before the promise is
-// withdrawn with none, the server executes them after it, or at its next start before
-// anybody uses it.
+// Promise durably records pending statements, or clears them if the list is empty. If the repair
+// ends while statements are pending, the server executes them afterward, or at its next start
+// before it is used.
 type Promise func(statements []string) error
 
-// Repairs change the data of this server alone, past its binary log.
+// Repairs changes data on this server only, bypassing the binary log.
 type Repairs struct {
 	*agentClient
 	life    *supervisor
@@ -36,11 +36,10 @@ type Repairs struct {
 	replica *Replica
 }
 
-// Rows calls f with a session that writes past the binary log and super_read_only, so
-// that rows can be mended without a GTID. Only a replica lets itself be repaired, and the
-// caller sees to it that replication stands still. A replica loses super_read_only for that
-// time, read_only not; see Rotate. Whatever becomes of f, nothing that its session has
-// begun goes on when Rows returns.
+// Rows calls f with a session that bypasses the binary log and super_read_only, so that rows can be
+// repaired without a GTID. The server must be a replica, and the caller must ensure that
+// replication is idle. During the call, super_read_only is cleared while read_only stays set; see
+// Rotate. Whether or not f succeeds, none of its statements is still running when Rows returns.
 func (r *Repairs) Rows(ctx context.Context, f func(*sql.Conn, Promise) error) (err error) {
 	if !r.life.work.TryLock() {
 		return fmt.Errorf("repair rows: %w", ErrNotNow)
@@ -71,25 +70,25 @@ func (r *Repairs) Rows(ctx context.Context, f func(*sql.Conn, Promise) error) (e
 	if err := run(ctx, guard, "clear super_read_only", "SET GLOBAL super_read_only = OFF"); err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, r.local.close(ctx, guard)) }()
-	if err = f(conn, r.promise); err == nil {
+	defer func() { err = errors.Join(err, r.local.restoreReadOnly(ctx, guard)) }()
+	if err = f(conn, r.savePending); err == nil {
 		return r.flush(ctx)
 	}
-	end, cancel := context.WithTimeout(context.WithoutCancel(ctx), gapLimit)
+	end, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
 	if _, lost := guard.ExecContext(end, fmt.Sprintf("KILL %d", id)); lost != nil && !errcode.Is(lost, noSuchThread) {
 		err = errors.Join(err, lost)
 	}
-	if broken := r.keepPromise(end, guard); broken != nil {
+	if broken := r.executePending(end, guard); broken != nil {
 		r.cfg.Logger.Error("killing mysqld: a repair cannot be completed", telemetry.KeyError, broken)
-		err = errors.Join(err, broken, r.life.Kill()) // its next start does it
+		err = errors.Join(err, broken, r.life.Kill()) // the next start completes the repair
 	}
 	return fmt.Errorf("repair rows: %w", err)
 }
 
-func (r *Repairs) promise(statements []string) error {
+func (r *Repairs) savePending(statements []string) error {
 	if len(statements) == 0 {
-		return r.withdraw()
+		return r.clearPending()
 	}
 	b, err := json.Marshal(statements)
 	if err == nil {
@@ -101,12 +100,12 @@ func (r *Repairs) promise(statements []string) error {
 	return nil
 }
 
-// withdraw ends a promise, when what was promised is durable.
-func (r *Repairs) withdraw() error {
+// clearPending makes the repair durable, and then removes the pending statements.
+func (r *Repairs) clearPending() error {
 	if _, err := os.Stat(r.cfg.pending()); errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), gapLimit)
+	ctx, cancel := context.WithTimeout(context.Background(), cleanupTimeout)
 	defer cancel()
 	err := r.flush(ctx)
 	if err == nil {
@@ -118,8 +117,8 @@ func (r *Repairs) withdraw() error {
 	return nil
 }
 
-// keepPromise executes what an unfinished repair has promised, if there is something.
-func (r *Repairs) keepPromise(ctx context.Context, conn *sql.Conn) error {
+// executePending executes the pending statements of an unfinished repair, if any.
+func (r *Repairs) executePending(ctx context.Context, conn *sql.Conn) error {
 	b, err := os.ReadFile(r.cfg.pending())
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
@@ -136,16 +135,16 @@ func (r *Repairs) keepPromise(ctx context.Context, conn *sql.Conn) error {
 			return err
 		}
 	}
-	return r.promise(nil)
+	return r.savePending(nil)
 }
 
-// Finish does what a repair has promised that was interrupted by the end of the server or
-// of this program. It comes after Start, before the server gets a role.
+// Finish executes the pending statements of a repair that was interrupted when the server or the
+// agent exited. Call it after Start, before the server gets a role.
 func (r *Repairs) Finish(ctx context.Context) error {
 	if _, err := os.Stat(r.cfg.pending()); errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
 	r.life.work.Lock()
 	defer r.life.work.Unlock()
-	return r.local.write(ctx, func(conn *sql.Conn) error { return r.keepPromise(ctx, conn) })
+	return r.local.write(ctx, func(conn *sql.Conn) error { return r.executePending(ctx, conn) })
 }

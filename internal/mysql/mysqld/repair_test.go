@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-// A repair writes past the binary log and super_read_only of a replica. What it has promised
-// is done when it fails, and, when the server was killed in the middle, after its next start.
-func TestRepairKeepsItsPromises(t *testing.T) {
+// A repair bypasses the binary log and super_read_only of a replica. Its pending statements are
+// executed if it fails, or after the next start if the server was killed during the repair.
+func TestRepairExecutesPendingStatements(t *testing.T) {
 	t.Parallel()
 	source, replica := pair(t)
 	must(t, source, "CREATE DATABASE d")
@@ -45,7 +45,7 @@ func TestRepairKeepsItsPromises(t *testing.T) {
 	if !scan[bool](t, replica, "SELECT @@GLOBAL.super_read_only") || executed(t, replica) != before {
 		t.Error("the replica is writable, or has another GTID set")
 	}
-	if err := replica.Repairs.promise([]string{"REPLACE INTO d.t VALUES (5)"}); err != nil {
+	if err := replica.Repairs.savePending([]string{"REPLACE INTO d.t VALUES (5)"}); err != nil {
 		t.Fatal(err)
 	}
 	if err := replica.Kill(); err != nil {
@@ -61,9 +61,9 @@ func TestRepairKeepsItsPromises(t *testing.T) {
 		t.Errorf("after a kill the rows are %s", got)
 	}
 	if _, err := os.Stat(replica.cfg.pending()); err == nil {
-		t.Error("the promise is still there")
+		t.Error("the pending statements were not removed")
 	}
 	if err := source.Repairs.Rows(bounded(t), func(*sql.Conn, Promise) error { return nil }); !errors.Is(err, ErrNotNow) {
-		t.Errorf("a master lets itself be repaired: %v", err)
+		t.Errorf("a repair on a master: %v", err)
 	}
 }

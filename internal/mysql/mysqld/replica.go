@@ -12,12 +12,12 @@ import (
 )
 
 const (
-	// heartbeatSeconds is how often the source is asked to say that it lives.
+	// heartbeatSeconds is the heartbeat period requested from the source.
 	heartbeatSeconds = 2
 	// retryCount times one second is longer than any outage.
 	retryCount = 1_000_000_000
-	// waitStep bounds one statement of WaitForExecuted, so that a caller who
-	// gave up leaves no session behind for longer.
+	// waitStep limits each wait statement of WaitForExecuted, so that the session of a canceled
+	// caller ends within that time.
 	waitStep = 2 * time.Second
 )
 
@@ -29,10 +29,10 @@ type Source struct {
 	Password string
 }
 
-// Replica is a server as the replica of its own node's log.
+// Replica controls the server's replication from the log of its own node.
 //
-// Name and password for the source are given each time the receiver starts. The server keeps them
-// in memory only, so they are in no table and in no copy of the data.
+// The user name and password for the source are supplied each time the receiver starts. The server
+// keeps them only in memory, so they appear in no table and in no clone.
 type Replica struct {
 	*agentClient
 	sessions  *Sessions
@@ -42,12 +42,12 @@ type Replica struct {
 	source    Source // of the last start or login; variables.mu guards it
 }
 
-// Start makes the server a replica of the source, by GTID, and starts
-// both of its threads. Replication that was configured before is replaced.
+// Start configures GTID-based replication from the source, and starts the receiver and the applier.
+// It replaces any earlier replication configuration.
 //
-// GTID_ONLY saves an update of the position tables in each transaction, a third of an
-// applier's work: the GTID set tells where to go on. It demands REQUIRE_ROW_FORMAT;
-// no client account may change the binlog format.
+// GTID_ONLY avoids updating the position tables in each transaction, which is a third of the
+// applier's work; the GTID set determines where to resume. It needs REQUIRE_ROW_FORMAT, which is
+// safe because no client account may change the binary log format.
 func (r *Replica) Start(ctx context.Context, src Source) error {
 	if err := r.Stop(ctx, true); err != nil {
 		return err
@@ -58,8 +58,8 @@ func (r *Replica) Start(ctx context.Context, src Source) error {
 	})
 }
 
-// restart discards the relay logs and starts replication again, if its state is as wanted. Status does not
-// show the interruption. Before, if not nil, is called first.
+// restart discards the relay logs and restarts replication if wanted accepts its status. Status
+// does not show the interruption. If before is not nil, it is called first.
 func (r *Replica) restart(ctx context.Context, wanted func(ReplicaStatus) bool, before func(ReplicaStatus)) error {
 	v := r.variables
 	v.mu.Lock()
@@ -73,7 +73,7 @@ func (r *Replica) restart(ctx context.Context, wanted func(ReplicaStatus) bool, 
 	if before != nil {
 		before(st)
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), gapLimit)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
 	err = r.exec(ctx, "stop replication", "STOP REPLICA FOR CHANNEL ''")
 	if err == nil {
@@ -100,10 +100,10 @@ func (r *agentClient) startThreads(ctx context.Context, channel string, src Sour
 	return r.exec(ctx, "start replication", "START REPLICA USER = ? PASSWORD = ? FOR CHANNEL ?", src.User, src.Password, channel)
 }
 
-// Login has a replica use another name and password for its source from now on. Its
-// receiver is stopped for a moment and connects anew, the applier goes on. A server that
-// is no replica, or whose receiver does not run, needs nothing. A caller that gives up does not
-// leave a receiver stopped.
+// Login changes the user name and password that the replica uses for its source. The receiver is
+// stopped briefly and reconnects, while the applier keeps running. Nothing is restarted if the
+// server is not a replica or its receiver is not running. Canceling ctx does not leave the receiver
+// stopped.
 func (r *Replica) Login(ctx context.Context, src Source) error {
 	r.variables.mu.Lock()
 	defer r.variables.mu.Unlock()
@@ -112,7 +112,7 @@ func (r *Replica) Login(ctx context.Context, src Source) error {
 	if err != nil || !st.Configured || st.IOState == "No" {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), gapLimit)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
 	if err := r.exec(ctx, "stop the receiver", "STOP REPLICA IO_THREAD FOR CHANNEL ''"); err != nil {
 		return err
@@ -124,34 +124,35 @@ func (r *Replica) Login(ctx context.Context, src Source) error {
 // an interrupted HeldAlter, or the name and password that earlier releases stored in a table.
 func (r *Replica) removeLeftovers(ctx context.Context) error {
 	var n int
-	err := r.one(ctx, "read the replication channels", "SELECT COUNT(*) FROM mysql.slave_master_info WHERE User_name <> '' OR User_password <> '' OR Channel_name <> ''", &n)
+	err := r.queryRow(ctx, "read the replication channels",
+		"SELECT COUNT(*) FROM mysql.slave_master_info WHERE User_name <> '' OR User_password <> '' OR Channel_name <> ''", &n)
 	if err != nil || n == 0 {
 		return err
 	}
 	return r.exec(ctx, "reset the replication channels", "RESET REPLICA ALL")
 }
 
-// WithoutApplier calls f while the applier stands still between two transactions.
+// WithoutApplier calls f while the applier is stopped between two transactions.
 func (r *Replica) WithoutApplier(ctx context.Context, f func(context.Context) error) error {
 	r.variables.mu.Lock()
 	err := r.stopApplier(ctx)
 	if r.variables.mu.Unlock(); err == nil {
 		err = f(ctx)
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), gapLimit)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
 	return errors.Join(err, r.variables.resume(ctx))
 }
 
 // stopApplier must be followed by a start even if it fails: the server completes an abandoned STOP REPLICA.
 func (r *Replica) stopApplier(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, gapLimit)
+	ctx, cancel := context.WithTimeout(ctx, cleanupTimeout)
 	defer cancel()
 	return r.exec(ctx, "stop the applier", "STOP REPLICA SQL_THREAD FOR CHANNEL ''")
 }
 
-// Stop stops replication; the applier finishes the transactions that it
-// is in. Reset forgets the source and the relay logs too.
+// Stop stops replication after the applier has finished its current transactions. With reset, it
+// also removes the source configuration and the relay logs.
 func (r *Replica) Stop(ctx context.Context, reset bool) error {
 	if err := r.variables.stop(ctx, func() error { return r.exec(ctx, "stop replication", "STOP REPLICA FOR CHANNEL ''") }); err != nil {
 		return err
@@ -181,8 +182,7 @@ type ReplicaStatus struct {
 	IOError    string
 	SQLErrno   int
 	SQLError   string
-	// Lag is how far the applier is behind, as the server tells; negative
-	// when it does not know.
+	// Lag is the replication lag that the server reports, or negative if it is unknown.
 	Lag       time.Duration
 	Retrieved string // GTID set received since the last start
 }
@@ -231,8 +231,8 @@ func (r *Replica) status(ctx context.Context) (ReplicaStatus, error) {
 		Retrieved:  row["Retrieved_Gtid_Set"],
 		Lag:        -1,
 	}
-	st.IOErrno, _ = strconv.Atoi(row["Last_IO_Errno"])   // 0 when the server says nothing
-	st.SQLErrno, _ = strconv.Atoi(row["Last_SQL_Errno"]) // the same
+	st.IOErrno, _ = strconv.Atoi(row["Last_IO_Errno"])   // 0 if the column is empty
+	st.SQLErrno, _ = strconv.Atoi(row["Last_SQL_Errno"]) // likewise
 	if n, err := strconv.Atoi(row["Seconds_Behind_Source"]); err == nil {
 		st.Lag = time.Duration(n) * time.Second
 	}
@@ -253,10 +253,9 @@ func (c *agentClient) workerError(ctx context.Context, channel, coordinator stri
 	return message
 }
 
-// WaitForExecuted returns when the server has executed every transaction of
-// the set, or with ctx's error. Replication waits for the locks of clients, which
-// may hold them for ever: when nothing at all was executed for a while, the
-// sessions of all clients are ended.
+// WaitForExecuted waits until the server has executed every transaction of the set, or returns
+// ctx's error. Clients can block replication with their locks indefinitely, so all client sessions
+// are killed if no transaction is executed for LockTolerance.
 func (r *Replica) WaitForExecuted(ctx context.Context, set string) error {
 	before := "none" // not a set
 	for {
@@ -279,7 +278,7 @@ func (r *Replica) WaitForExecuted(ctx context.Context, set string) error {
 }
 
 // AwaitExecuted returns when the server has executed every transaction of the set, or with ctx's
-// error. Unlike WaitForExecuted it ends nobody's session.
+// error. Unlike WaitForExecuted it kills no sessions.
 func (r *Replica) AwaitExecuted(ctx context.Context, set string) error {
 	for {
 		if late, err := r.waitFor(ctx, set); err != nil || !late {
@@ -288,7 +287,7 @@ func (r *Replica) AwaitExecuted(ctx context.Context, set string) error {
 	}
 }
 
-// waitFor waits for one step, during which nothing is held back for a batch.
+// waitFor waits for up to waitStep. Meanwhile, no transaction is held back to form a batch.
 func (r *Replica) waitFor(ctx context.Context, set string) (late bool, err error) {
 	defer r.batches.Hurry()()
 	return r.waitOnce(ctx, set, waitStep)

@@ -47,7 +47,7 @@ func pipe(dst, src net.Conn) {
 	_ = dst.Close()
 }
 
-// pair starts a writable server that waits for nobody, and a replica of it.
+// pair starts a writable server without semi-sync, and a replica of it.
 func pair(t *testing.T) (source, replica *Server) {
 	t.Helper()
 	source = startServer(t, testConfig(t))
@@ -88,11 +88,11 @@ func TestReplicaFollowsAndStops(t *testing.T) {
 	if err != nil || !st.IO || !st.SQL || st.Err() != nil || st.Retrieved != executed(t, source) {
 		t.Errorf("%+v, %v", st, err)
 	}
-	// The replica's own commits wait for nobody, and it logs none of them.
+	// The replica's own commits do not wait for acknowledgements, and are not logged.
 	if n := waiting(t, replica); n != 0 {
 		t.Errorf("%d sessions wait on the replica", n)
 	}
-	// Another password for the source, while the replica goes on.
+	// Change the source's password while the replica keeps running.
 	if err := source.Agents.Rotate(bounded(t), secretA); err != nil {
 		t.Fatal(err)
 	}
@@ -105,21 +105,21 @@ func TestReplicaFollowsAndStops(t *testing.T) {
 	}
 	must(t, source, "CREATE TABLE d.u (a INT PRIMARY KEY)")
 	caughtUp(t, source, replica)
-	knowsNoLogin(t, replica, AgentUser, secretA)
+	checkNoStoredCredentials(t, replica, AgentUser, secretA)
 	if err := replica.Replica.Stop(bounded(t), true); err != nil {
 		t.Fatal(err)
 	}
 	if err := replica.Replica.Login(bounded(t), at); err != nil {
-		t.Errorf("a server that is no replica: %v", err)
+		t.Errorf("a server that is not a replica: %v", err)
 	}
 	if st, err := replica.Replica.Status(bounded(t)); err != nil || st.Configured {
 		t.Errorf("%+v, %v", st, err)
 	}
 }
 
-// knowsNoLogin fails if anything of the login at the source stands in the tables of replication:
-// they are in every copy of the data.
-func knowsNoLogin(t *testing.T, s *Server, secrets ...string) {
+// checkNoStoredCredentials fails if the replication tables, which are part of every clone, contain
+// credentials for the source.
+func checkNoStoredCredentials(t *testing.T, s *Server, secrets ...string) {
 	t.Helper()
 	for _, table := range []string{"slave_master_info", "slave_relay_log_info", "slave_worker_info"} {
 		rows, err := s.db.QueryContext(bounded(t), "SELECT * FROM mysql."+table)
@@ -151,8 +151,8 @@ func knowsNoLogin(t *testing.T, s *Server, secrets ...string) {
 	}
 }
 
-// A cluster of an earlier release has the login in its tables; a start removes it.
-func TestStartForgetsTheLoginOfReplication(t *testing.T) {
+// Earlier releases stored the replication credentials in a table. A start removes them.
+func TestStartRemovesStoredReplicationCredentials(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, testConfig(t))
 	must(t, s, "CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1', SOURCE_PORT = 1, SOURCE_USER = 'old', SOURCE_PASSWORD = 'secret'")
@@ -163,11 +163,12 @@ func TestStartForgetsTheLoginOfReplication(t *testing.T) {
 		t.Fatal(err)
 	}
 	start(t, s)
-	knowsNoLogin(t, s, "old", "secret")
+	checkNoStoredCredentials(t, s, "old", "secret")
 }
 
-// A killed replica comes back with exactly what its engine holds, and goes on.
-func TestKilledReplicaGoesOn(t *testing.T) {
+// A killed replica restarts with exactly the transactions in its storage engine, and resumes
+// replication.
+func TestKilledReplicaResumes(t *testing.T) {
 	t.Parallel()
 	source, replica := pair(t)
 	must(t, source, "CREATE DATABASE d")
@@ -249,7 +250,7 @@ func eventText(t *testing.T, s *Server, name string) string {
 		row["collation_connection"], row["Database Collation"]}, "\n")
 }
 
-func TestEventsFollowTheMaster(t *testing.T) {
+func TestEventsRunOnlyOnMaster(t *testing.T) {
 	t.Parallel()
 	source, replica := pair(t)
 	if on := scan[string](t, source, "SELECT @@GLOBAL.event_scheduler"); on != "OFF" {
@@ -304,7 +305,7 @@ func TestEventsFollowTheMaster(t *testing.T) {
 		t.Fatal(err)
 	}
 	writable(t, replica, true)
-	// An event that cannot be altered keeps no other one from running.
+	// An event that cannot be altered does not keep the others from running.
 	must(t, replica, "ALTER DATABASE locked READ ONLY = 1")
 	if err := replica.Events.Enable(bounded(t), disabled); err == nil || !strings.Contains(err.Error(), "locked.e") || strings.Contains(err.Error(), "event d.") {
 		t.Errorf("an event in a read-only schema: %v", err)

@@ -1,5 +1,5 @@
 package mysqld
 
-// MarkData makes a folder of data, which a server of this version has made, one of ours, durably.
-// Open then takes them for the server's when they lie in the place of its data.
+// MarkData durably writes the marker to a data directory that a server of this version created.
+// Open then accepts that directory once it is moved to the server's data path.
 func (c Config) MarkData(dir string) error { return c.writeMarker(dir, false) }

@@ -15,18 +15,18 @@ type Routine struct {
 
 func (r Routine) String() string { return strings.ToLower(r.Type) + " " + r.Schema + "." + r.Name }
 
-// same reports whether two names are of one routine, for all that capital letters say.
+// same reports whether r and o name the same routine. Routine names are case-insensitive.
 func (r Routine) same(o Routine) bool {
 	return r.Type == o.Type && r.Schema == o.Schema && strings.EqualFold(r.Name, o.Name)
 }
 
-// UngroundedGrants lists the routines that do not exist and on which accounts are
-// granted something. DROP DATABASE leaves such grants on all members, by right. There are
-// none where the server is told not to change grants with routines.
+// OrphanedGrants lists the nonexistent routines on which accounts still have grants. DROP DATABASE
+// legitimately leaves such grants on all members. The list is empty if automatic_sp_privileges is
+// off.
 func (s *Repairs) UngroundedGrants(ctx context.Context) ([]Routine, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	libraries := "p.routine_type = 'LIBRARY'" // nothing is granted on any
+	libraries := "p.routine_type = 'LIBRARY'" // without library support, such grants are ignored
 	if known, err := s.hasLibraries(ctx); err != nil {
 		return nil, err
 	} else if known {
@@ -40,7 +40,7 @@ func (s *Repairs) UngroundedGrants(ctx context.Context) ([]Routine, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list grants on routines: %w", err)
 	}
-	defer rows.Close() //nolint:errcheck // rows.Err says it
+	defer rows.Close() //nolint:errcheck // checked by rows.Err
 	var list []Routine
 	for rows.Next() {
 		var r Routine
@@ -52,18 +52,17 @@ func (s *Repairs) UngroundedGrants(ctx context.Context) ([]Routine, error) {
 	return list, rows.Err()
 }
 
-// hasLibraries reports whether the server's version knows libraries.
+// hasLibraries reports whether the server's version supports libraries.
 func (r *Repairs) hasLibraries(ctx context.Context) (bool, error) {
 	var n int
-	err := r.one(ctx, "look for libraries", `SELECT COUNT(*) FROM information_schema.tables
+	err := r.queryRow(ctx, "look for libraries", `SELECT COUNT(*) FROM information_schema.tables
 		WHERE table_schema = 'information_schema' AND table_name = 'LIBRARIES'`, &n)
 	return n > 0, err
 }
 
-// EndDropped carries out what a server that was ended has left undone of a DROP
-// PROCEDURE, DROP FUNCTION or DROP LIBRARY: it removes what is granted on those of the dropped
-// routines that do not exist. Nothing of it enters the binary log. The server must run,
-// without replication and clients.
+// CompleteDrops finishes a DROP PROCEDURE, DROP FUNCTION or DROP LIBRARY that a server exit
+// interrupted: it removes the grants on those dropped routines that no longer exist. Nothing is
+// written to the binary log. The server must be running, without replication or clients.
 func (s *Repairs) EndDropped(ctx context.Context, dropped []Routine) error {
 	s.life.work.Lock()
 	defer s.life.work.Unlock()

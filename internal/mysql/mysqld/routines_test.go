@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// What a DROP has left is removed, and nothing else; the server is as fenced as before.
-func TestEndDropped(t *testing.T) {
+// Only the grants left by an interrupted DROP are removed, and the server stays fenced.
+func TestCompleteDropsRemovesOrphanedGrants(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, testConfig(t))
 	writable(t, s, true)
@@ -32,7 +32,8 @@ func TestEndDropped(t *testing.T) {
 		t.Fatal(err)
 	}
 	set := executed(t, s)
-	if err := s.Repairs.EndDropped(bounded(t), []Routine{{"PROCEDURE", "d", "stays"}, {"PROCEDURE", "d", "GONE"}, {"FUNCTION", "d", "other"}, {"LIBRARY", "d", "stays"}, {"LIBRARY", "d", "gone"}}); err != nil {
+	if err := s.Repairs.EndDropped(bounded(t), []Routine{{"PROCEDURE", "d", "stays"}, {"PROCEDURE", "d", "GONE"}, {"FUNCTION", "d", "other"},
+		{"LIBRARY", "d", "stays"}, {"LIBRARY", "d", "gone"}}); err != nil {
 		t.Fatal(err)
 	}
 	left, err := s.Repairs.UngroundedGrants(bounded(t))
@@ -51,10 +52,10 @@ func TestEndDropped(t *testing.T) {
 	slices.Sort(names)
 	slices.Sort(want)
 	if !slices.Equal(names, want) {
-		t.Errorf("left are %q, want %q", names, want)
+		t.Errorf("got %q, want %q", names, want)
 	}
 	var n int
-	if err := s.one(bounded(t), "count", "SELECT COUNT(*) FROM mysql.procs_priv WHERE routine_name = 'stays'", &n); err != nil || n != stay {
+	if err := s.queryRow(bounded(t), "count", "SELECT COUNT(*) FROM mysql.procs_priv WHERE routine_name = 'stays'", &n); err != nil || n != stay {
 		t.Errorf("%d grants on routines that exist, %v", n, err)
 	}
 	if ro, err := s.ReadOnly(bounded(t)); err != nil || !ro || executed(t, s) != set {

@@ -6,22 +6,21 @@ import (
 	"fmt"
 )
 
-// A read-only server writes some statements into its binary log all the same, FLUSH STATUS
-// for one. There the commit would wait for an acknowledgement that nobody can give,
-// and hold up replication. So commits do not wait while the server is read-only, and do
-// before it takes writes.
+// A read-only server still writes some statements, such as FLUSH STATUS, to its binary log. Such a
+// commit would wait for an acknowledgement that never arrives, and block replication. Semi-sync is
+// therefore disabled while the server is read-only, and enabled before it accepts writes.
 
-// semiSyncOff switches the waiting off where the server is read-only when the statement is
-// carried out, however late that is.
+// semiSyncOff disables semi-sync only if the server is read-only when the statement executes, so it
+// is safe even if delayed.
 const semiSyncOff = "SET GLOBAL rpl_semi_sync_source_enabled = IF(@@GLOBAL.super_read_only AND @@GLOBAL.read_only, 0, 1)"
 
-// ReleaseCommits has commits not wait for acknowledgements, on a server that is read-only
-// and holds nothing of unknown fate.
+// ReleaseCommits stops commits from waiting for acknowledgements. The server must be read-only, and
+// must have no transactions whose outcome is unknown.
 func (b *Binlog) ReleaseCommits(ctx context.Context) error {
 	return b.exec(ctx, "switch semi-synchronous replication off", semiSyncOff)
 }
 
-// HoldCommits has every commit wait for its acknowledgement from now on.
+// HoldCommits makes every later commit wait for its acknowledgement.
 func (b *Binlog) HoldCommits(ctx context.Context) error {
 	if err := b.exec(ctx, "switch semi-synchronous replication on", "SET GLOBAL rpl_semi_sync_source_enabled = ON"); err != nil {
 		return err
@@ -32,7 +31,7 @@ func (b *Binlog) HoldCommits(ctx context.Context) error {
 // CommitsHeld returns nil if commits wait for acknowledgements.
 func (b *Binlog) CommitsHeld(ctx context.Context) error {
 	var on bool
-	if err := b.one(ctx, "read rpl_semi_sync_source_enabled", "SELECT @@GLOBAL.rpl_semi_sync_source_enabled", &on); err != nil {
+	if err := b.queryRow(ctx, "read rpl_semi_sync_source_enabled", "SELECT @@GLOBAL.rpl_semi_sync_source_enabled", &on); err != nil {
 		return err
 	}
 	if !on {
@@ -41,12 +40,12 @@ func (b *Binlog) CommitsHeld(ctx context.Context) error {
 	return nil
 }
 
-// SemiSync is how the server sees its semi-sync replica.
+// SemiSync holds the server's semi-sync status counters.
 type SemiSync struct {
 	Clients int64 // attached replicas
 	Waiting int64 // sessions that wait for an acknowledgement
 	Yes     int64 // commits that were acknowledged
-	No      int64 // commits that were not: never anything but 0
+	No      int64 // commits that were not acknowledged; must always be 0
 }
 
 // SemiSync reads the server's semi-sync counters.
@@ -57,7 +56,7 @@ func (b *Binlog) SemiSync(ctx context.Context) (SemiSync, error) {
 	if err != nil {
 		return SemiSync{}, fmt.Errorf("read semi-sync status: %w", err)
 	}
-	defer rows.Close() //nolint:errcheck // rows.Err says it
+	defer rows.Close() //nolint:errcheck // checked by rows.Err
 	var out SemiSync
 	fields := map[string]*int64{
 		"Rpl_semi_sync_source_clients":       &out.Clients,

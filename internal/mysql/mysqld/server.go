@@ -15,18 +15,18 @@ import (
 )
 
 var (
-	// ErrDirInUse says that another supervisor has the folder.
+	// ErrDirInUse is returned if another supervisor has locked the directory.
 	ErrDirInUse = errors.New("another phxsql server uses this directory (hint: stop it, or choose another data directory)")
-	// ErrRunning refuses what needs a stopped server.
+	// ErrRunning is returned by operations that need a stopped server.
 	ErrRunning = errors.New("mysqld is running")
-	// ErrNotRunning refuses what needs a running server.
+	// ErrNotRunning is returned by operations that need a running server.
 	ErrNotRunning = errors.New("mysqld is not running")
 )
 
-// Server is the server of one folder. Its own methods and those of the supervisor are about
-// its life; everything else that is done with it is in its parts. All may be called from any
-// goroutine. Initialize, Start and Shutdown exclude each other; Kill ends whatever is under
-// way.
+// Server is the MySQL server of one directory. Its own methods and those of the supervisor manage
+// the process lifecycle; all other operations belong to its exported components. All methods may be
+// called from any goroutine. Initialize, Start and Shutdown are mutually exclusive; Kill aborts any
+// of them.
 type Server struct {
 	*supervisor
 	*agentClient
@@ -35,28 +35,28 @@ type Server struct {
 	// evicted is set from EvictPrepared until the next start.
 	evicted atomic.Bool
 
-	Data      *Data          // the data directory, and what it has replaced
-	Copies    *Copies        // of data: fetched and given
-	Options   *Options       // those that all members have in common
+	Data      *Data          // the data directory and replaced data
+	Copies    *Copies        // cloning, as recipient and as donor
+	Options   *Options       // options that can change at run time
 	Replica   *Replica       // replication from the node's own log
-	Binlog    *Binlog        // what the server writes, and whether commits wait
-	Sessions  *Sessions      // of clients
-	Accounts  *Accounts      // of clients
-	Agents    *AgentAccounts // those of the agents
-	Events    *Events        // scheduled ones
+	Binlog    *Binlog        // the binary log, read-only mode and semi-sync
+	Sessions  *Sessions      // client sessions
+	Accounts  *Accounts      // client accounts
+	Agents    *AgentAccounts // agent accounts
+	Events    *Events        // scheduled events
 	Zones     *TimeZones
-	Tables    *Tables         // of clients
-	Repairs   *Repairs        // changes of this server's data alone
+	Tables    *Tables         // client tables
+	Repairs   *Repairs        // data changes that are local to this server
 	Alters    *Alters         // ALTER TABLE statements that run on the master and its followers at once
-	Spatial   *SpatialIndexes // those that replication must not search
+	Spatial   *SpatialIndexes // indexes that are hidden from the applier
 	FullText  *FullTextIndexes
 	Logs      *Logs
 	Batches   *Batches          // transactions that replication applies as one
 	Variables *ApplierVariables // the session variables of replication
 }
 
-// Open takes the folder. It starts nothing, and changes nothing but the lock
-// and the agent's secret.
+// Open locks the server's directory. It starts no process, and changes only the lock file and the
+// agent's secret.
 func Open(cfg Config) (*Server, error) {
 	cfg = cfg.withDefaults()
 	dir, err := filepath.Abs(cfg.Dir)
@@ -89,15 +89,15 @@ func Open(cfg Config) (*Server, error) {
 	return s, nil
 }
 
-// open makes the parts of the server of a folder that is locked.
+// open creates the components of a server whose directory is already locked.
 func open(cfg Config) (*Server, error) {
 	if err := cfg.recoverCopy(); err != nil {
 		return nil, err
 	}
 	err := cfg.checkData()
 	if errors.Is(err, ErrForeignData) && cfg.hasSecret() {
-		// The folder was ours: the data are damaged. Data.Damaged says it, and no server
-		// starts on them.
+		// This package has used the directory before, so the data is damaged. Data.Damaged reports
+		// that, and no server is started on it.
 		cfg.Logger.Error("data directory is damaged", telemetry.KeyError, err)
 	} else if err != nil && !errors.Is(err, ErrNotInitialized) {
 		return nil, err
@@ -146,7 +146,7 @@ func takeLock(path string) (*os.File, error) {
 	return nil, fmt.Errorf("lock %s: %w", path, err)
 }
 
-// Close kills a running server and gives the folder back.
+// Close kills a running server and unlocks the directory.
 func (s *Server) Close() error {
 	first, err := s.close()
 	if !first {
@@ -159,10 +159,9 @@ func (s *Server) Close() error {
 // Agent returns the agent's own account.
 func (s *Server) Agent() (user, password string) { return AgentUser, s.Agents.password() }
 
-// Initialize makes the data directory; unproved says that others' rows will fill it,
-// which are to be compared. One that was interrupted is made anew.
-// Afterwards gtid_executed is empty. ErrInitialized and ErrForeignData are
-// refusals.
+// Initialize creates the data directory, with an empty gtid_executed. Unproved means that it will
+// be filled with another member's rows, which must then be verified. An interrupted initialization
+// is redone. If a data directory exists, Initialize returns ErrInitialized or ErrForeignData.
 func (s *Server) Initialize(ctx context.Context, unproved bool) error {
 	s.work.Lock()
 	defer s.work.Unlock()
@@ -221,7 +220,7 @@ func (s *Server) launch(ctx context.Context, args ...string) (p *process, offset
 	}
 	p, err = s.spawn(ctx, cmd)
 	if err == nil {
-		s.Binlog.begin()
+		s.Binlog.resetState()
 		s.Agents.endCopies()
 		s.evicted.Store(false)
 		s.FullText.record = nil
@@ -229,10 +228,9 @@ func (s *Server) launch(ctx context.Context, args ...string) (p *process, offset
 	return p, offset, err
 }
 
-// Start starts the server by the restart recipe and returns when it answers. It
-// kills a server that an earlier life left behind. A *CrashLoopError refuses a
-// start that comes too soon after a series of crashes. When ctx ends first, the
-// server is killed.
+// Start kills any orphaned server, resets the binary log, starts the server and waits until it
+// responds. It returns a *CrashLoopError if it is called too soon after repeated crashes. If ctx
+// ends first, the server is killed.
 func (s *Server) Start(ctx context.Context) error {
 	s.work.Lock()
 	defer s.work.Unlock()
@@ -268,7 +266,7 @@ func (s *Server) run(ctx context.Context, args ...string) error {
 		return fmt.Errorf("start mysqld: %w", err)
 	}
 	go s.watch(p, offset)
-	ctx, cancel := whileWorking(ctx, s.cfg.StartTimeout, func() effort { return effortOf(p.pid) })
+	ctx, cancel := withProgressTimeout(ctx, s.cfg.StartTimeout, func() resourceUsage { return usageOf(p.pid) })
 	defer cancel()
 	if err := s.waitReady(ctx, p, offset); err != nil {
 		if kerr := p.kill(); kerr != nil {
@@ -276,14 +274,13 @@ func (s *Server) run(ctx context.Context, args ...string) error {
 		}
 		return err
 	}
-	s.answered()
+	s.markReady()
 	s.Batches.silenceGTIDMessages(ctx)
 	s.cfg.Logger.Info("mysqld started", "pid", p.pid, "took", time.Since(p.start).Round(time.Millisecond))
 	return nil
 }
 
-// beforeStart does everything that must precede a server's life, but for the binary
-// log.
+// beforeStart prepares everything for a start except the binary log.
 func (s *Server) beforeStart(ctx context.Context) error {
 	if err := s.cfg.checkData(); err != nil {
 		return err
@@ -291,18 +288,18 @@ func (s *Server) beforeStart(ctx context.Context) error {
 	if err := s.cfg.killOrphans(ctx); err != nil {
 		return err
 	}
-	if err := s.settle(ctx); err != nil {
+	if err := s.syncData(ctx); err != nil {
 		return err
 	}
 	return s.prepareFiles()
 }
 
-// settle makes durable what earlier lives of the server wrote. InnoDB syncs only what it
-// wrote itself: a page that a killed server wrote is read from the system's memory, found
-// to be newer than the redo log, and taken for durable, so that a power cut within the
-// half minute in which the system writes it would undo what a checkpoint relies on.
-func (s *Server) settle(ctx context.Context) error {
-	done := make(chan error, 1) // a disk that hangs holds up a sync, but not who gives up
+// syncData makes the writes of earlier server processes durable. InnoDB syncs only its own writes.
+// It would read a page that a killed server wrote from the page cache, find it newer than the redo
+// log, and assume that it is durable. A power failure before the kernel writes the page, which can
+// take 30 seconds, would then lose changes that a checkpoint relies on.
+func (s *Server) syncData(ctx context.Context) error {
+	done := make(chan error, 1) // a hung disk blocks the sync, but must not block a canceled caller
 	go func() { done <- syncTree(s.cfg.path(dataName)) }()
 	select {
 	case err := <-done:
@@ -312,12 +309,12 @@ func (s *Server) settle(ctx context.Context) error {
 	}
 }
 
-// prepareFiles writes what a server reads besides its data.
+// prepareFiles clears the socket, and writes the account file and the option file.
 func (s *Server) prepareFiles() error {
 	if err := s.cfg.clearSocket(); err != nil {
 		return err
 	}
-	if err := writeSecret(s.cfg.path(accountsName), accounts(s.Agents.password())); err != nil {
+	if err := writeSecret(s.cfg.path(accountsName), initScript(s.Agents.password())); err != nil {
 		return fmt.Errorf("write the account file: %w", err)
 	}
 	if err := os.WriteFile(s.cfg.path(cnfName), []byte(s.Options.configured().runOptionFile()), 0o640); err != nil {
@@ -326,7 +323,7 @@ func (s *Server) prepareFiles() error {
 	return nil
 }
 
-// waitReady returns when the server answers and is what it must be.
+// waitReady waits until the server responds, and verifies its configuration.
 func (s *Server) waitReady(ctx context.Context, p *process, offset int64) error {
 	var last error
 	ready := waitUntil(ctx, func() bool {
@@ -339,7 +336,7 @@ func (s *Server) waitReady(ctx context.Context, p *process, offset int64) error 
 	switch {
 	case !p.running():
 		return fmt.Errorf("start mysqld: it exited immediately, %s: %s (hint: see %s)", p.reason(), lastErrors(s.errorLog, offset), s.errorLog)
-	case !ready && errors.Is(context.Cause(ctx), errStandsStill):
+	case !ready && errors.Is(context.Cause(ctx), errNoProgress):
 		return fmt.Errorf("start mysqld: it does not respond, and has made no progress for %v: %w (hint: see %s)", s.cfg.StartTimeout, last, s.errorLog)
 	case !ready:
 		return fmt.Errorf("start mysqld: %w", context.Cause(ctx))

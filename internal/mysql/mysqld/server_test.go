@@ -43,7 +43,7 @@ func TestInitializeLeavesNoTrace(t *testing.T) {
 	if err := s.Start(bounded(t)); !errors.Is(err, ErrNotInitialized) {
 		t.Fatalf("start without data: %v", err)
 	}
-	// What an interrupted initialisation leaves is replaced.
+	// The remains of an interrupted initialization are replaced.
 	if err := os.MkdirAll(filepath.Join(cfg.Dir, dataNewName, "mysql"), 0o750); err != nil {
 		t.Fatal(err)
 	}
@@ -51,7 +51,7 @@ func TestInitializeLeavesNoTrace(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := s.Initialize(bounded(t), false); !errors.Is(err, ErrInitialized) {
-		t.Fatalf("initialised twice: %v", err)
+		t.Fatalf("initialized twice: %v", err)
 	}
 	start(t, s)
 	if set := executed(t, s); set != "" {
@@ -68,7 +68,7 @@ func TestInitializeLeavesNoTrace(t *testing.T) {
 	}
 }
 
-func TestCancelledInitializeIsRedone(t *testing.T) {
+func TestCanceledInitializeIsRedone(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t)
 	s, err := Open(cfg)
@@ -88,7 +88,7 @@ func TestCancelledInitializeIsRedone(t *testing.T) {
 		t.Fatal(err)
 	}
 	if s.Data.Initialized() {
-		t.Fatal("half a data directory counts as one")
+		t.Fatal("a partial data directory counts as initialized")
 	}
 	if err := s.Initialize(bounded(t), false); err != nil {
 		t.Fatal(err)
@@ -113,7 +113,7 @@ func TestForeignDataIsRefused(t *testing.T) {
 	}
 }
 
-func TestOneSupervisorPerFolder(t *testing.T) {
+func TestOneSupervisorPerDirectory(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t)
 	s := openServer(t, cfg)
@@ -132,7 +132,7 @@ func TestOneSupervisorPerFolder(t *testing.T) {
 	}
 }
 
-// The facts of a started server that everything else leans on.
+// The rest of the system relies on these properties of a started server.
 func TestStartedServerIsFenced(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t)
@@ -157,7 +157,7 @@ func TestStartedServerIsFenced(t *testing.T) {
 	writable(t, s, true)
 	must(t, s, "CREATE DATABASE d")
 	if _, err := s.db.ExecContext(bounded(t), "CREATE TABLE d.t (a INT) ENGINE=MyISAM"); err == nil {
-		t.Error("a table was made that cannot be undone")
+		t.Error("a nontransactional table was created")
 	}
 	if uuid, err := s.ServerUUID(bounded(t)); err != nil || executed(t, s) != uuid+":1" {
 		t.Errorf("gtid_executed = %s, uuid = %s, %v", executed(t, s), uuid, err)
@@ -170,9 +170,8 @@ func TestStartedServerIsFenced(t *testing.T) {
 	}
 }
 
-// A commit that waits with no replica attached is undone by the next start,
-// and so is a statement that changes the dictionary.
-func TestUnconfirmedTailIsRolledBack(t *testing.T) {
+// The next start rolls back a commit that was waiting with no replica attached, including DDL.
+func TestUnacknowledgedCommitIsRolledBack(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct{ name, query, check string }{
 		{"insert", "INSERT INTO d.t VALUES (2)", "SELECT COUNT(*) FROM d.t WHERE a = 2"},
@@ -214,7 +213,7 @@ func TestUnconfirmedTailIsRolledBack(t *testing.T) {
 	}
 }
 
-func TestReadOnlyWaitsForTheTail(t *testing.T) {
+func TestSetReadOnlyWaitsForPendingCommits(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, testConfig(t))
 	writable(t, s, true)
@@ -232,10 +231,10 @@ func TestReadOnlyWaitsForTheTail(t *testing.T) {
 	}
 }
 
-func TestFlushMovesTheEnginesLogToDisk(t *testing.T) {
+func TestFlushSyncsRedoLog(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t)
-	cfg.Options = map[string]string{"innodb_flush_log_at_timeout": "2700"} // no sync behind our back
+	cfg.Options = map[string]string{"innodb_flush_log_at_timeout": "2700"} // no background sync
 	s := startServer(t, cfg)
 	writable(t, s, true)
 	must(t, s, "CREATE DATABASE d")
@@ -257,7 +256,7 @@ func TestFlushMovesTheEnginesLogToDisk(t *testing.T) {
 	}
 }
 
-func TestAgentAccountComesBackByItself(t *testing.T) {
+func TestStartRestoresDroppedAgentAccount(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, testConfig(t))
 	writable(t, s, true)
@@ -306,7 +305,7 @@ func TestCrashIsNoticedAndBacksOff(t *testing.T) {
 	if reason := s.Crashes().Reason; !strings.HasPrefix(reason, "signal: killed: by another process") {
 		t.Errorf("the reason is %q", reason)
 	}
-	start(t, s) // the first one has no pause
+	start(t, s) // there is no delay after the first crash
 	s.mu.Lock()
 	s.crashes.Count = 10 // so that the pause outlasts this test
 	s.mu.Unlock()
@@ -323,7 +322,7 @@ func TestCrashIsNoticedAndBacksOff(t *testing.T) {
 	}
 }
 
-func TestKilledServerIsNoCrash(t *testing.T) {
+func TestKillIsNotCountedAsCrash(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, testConfig(t))
 	if err := s.Kill(); err != nil {
@@ -337,7 +336,7 @@ func TestKilledServerIsNoCrash(t *testing.T) {
 	}
 }
 
-func TestFailedStartSaysWhy(t *testing.T) {
+func TestFailedStartReportsCause(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t)
 	cfg.Options = map[string]string{"no_such_option": "1"}
@@ -348,7 +347,7 @@ func TestFailedStartSaysWhy(t *testing.T) {
 	}
 }
 
-func TestTakenSocketIsRefused(t *testing.T) {
+func TestStartRejectsSocketInUse(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t)
 	s := openServer(t, cfg)
@@ -368,15 +367,15 @@ func TestTakenSocketIsRefused(t *testing.T) {
 		l.Accept()
 		l.Close()
 	}()
-	// What a dead server leaves is no obstacle, though its pid is in use.
+	// A stale lock file does not prevent the start, even if its PID is in use.
 	if err := os.WriteFile(s.Socket()+".lock", fmt.Appendf(nil, "%d\n", os.Getpid()), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	start(t, s)
 }
 
-// supervise is the helper process of the tests below: it starts the server of
-// dir, says so, and waits to be killed.
+// supervise is the helper process of the tests below. It starts the server in dir, prints its PID,
+// and waits to be killed.
 func supervise(dir string) {
 	cfg, err := helperConfig(dir)
 	if err == nil {
@@ -423,7 +422,7 @@ func TestServerDiesWithItsSupervisor(t *testing.T) {
 	}
 	helper, pid := startHelper(t, cfg)
 	if !cfg.isOurs(pid) {
-		t.Fatalf("pid %d is not told to be our server", pid)
+		t.Fatalf("pid %d is not recognized as our server", pid)
 	}
 	if err := helper.Process.Kill(); err != nil {
 		t.Fatal(err)
@@ -439,7 +438,7 @@ func TestOrphanIsKilledBeforeTheStart(t *testing.T) {
 	if err := s.beforeStart(bounded(t)); err != nil {
 		t.Fatal(err)
 	}
-	// A server that nobody supervises, as if the death signal had failed.
+	// Start an unsupervised server, as if the parent death signal had failed.
 	orphan := s.cfg.Install.Command(context.Background(), "mysqld", "--defaults-file="+s.cfg.path(cnfName))
 	if err := orphan.Start(); err != nil {
 		t.Fatal(err)

@@ -18,7 +18,8 @@ type sessionDefaults struct {
 	until  time.Time         // when they were restored; zero while they are changed
 }
 
-// displace precedes the change of the variables. The caller calls restored afterward.
+// displace records the original values before the variables are changed. The caller calls restored
+// afterward.
 func (d *sessionDefaults) displace(values map[string]string) (restored func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -59,7 +60,7 @@ func (c agentConnector) Connect(ctx context.Context) (driver.Conn, error) {
 	for name, value := range values {
 		assignments, args = append(assignments, name+" = ?"), append(args, driver.NamedValue{Value: globalValue(value)})
 	}
-	execer, _ := conn.(driver.ExecerContext) // the driver's connections are
+	execer, _ := conn.(driver.ExecerContext) // the driver's connections implement it
 	if _, err := execer.ExecContext(ctx, "SET SESSION "+strings.Join(assignments, ", "), args); err != nil {
 		return nil, errors.Join(fmt.Errorf("set the defaults of a session: %w", err), conn.Close())
 	}

@@ -12,10 +12,10 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// errNoSuchThread is the server's answer to KILL for a session that has ended.
+// errNoSuchThread is the error code of KILL for a session that has ended.
 const errNoSuchThread = 1094
 
-// Sessions are those of clients.
+// Sessions inspects and kills client sessions.
 type Sessions struct{ *agentClient }
 
 // SessionsOf returns the sessions of a server that this process does not manage.
@@ -23,9 +23,8 @@ func SessionsOf(db *sql.DB) *Sessions {
 	return &Sessions{&agentClient{db: db, cfg: Config{Logger: slog.New(slog.DiscardHandler)}}}
 }
 
-// InTransaction returns the connection ids of the sessions that have an open
-// transaction in InnoDB. One that was begun but has touched nothing yet is not
-// among them. The server's view may be 100 ms old.
+// InTransaction returns the connection IDs of the sessions with an open InnoDB transaction. A
+// transaction that has not accessed any table yet is not included. The result may be 100 ms old.
 func (s *Sessions) InTransaction(ctx context.Context) (map[uint64]bool, error) {
 	ids, err := s.ids(ctx, "SELECT trx_mysql_thread_id FROM information_schema.innodb_trx WHERE trx_mysql_thread_id <> 0")
 	if err != nil {
@@ -38,42 +37,44 @@ func (s *Sessions) InTransaction(ctx context.Context) (map[uint64]bool, error) {
 	return open, nil
 }
 
-// Sessions are told apart by what the server alone can be: a client may take any name but that
-// of an account of localhost that exists. Its host is never empty, and it is no daemon.
+// These conditions classify sessions by properties that a client cannot imitate. A client can use
+// any user name except that of an existing localhost account, but its host is never empty and its
+// command is never Daemon.
 const (
-	ofApplier     = "(user = 'system user' AND COALESCE(host, '') = '')"
-	ofReceiver    = "(user = 'system user' AND host = 'connecting host')"
-	ofReplication = "(" + ofApplier + " OR " + ofReceiver + ")"
-	ofAgent       = "(user = '" + AgentUser + "' AND host = '" + agentHost + "')"
-	ofClient      = "NOT (" + ofReplication + " OR " + ofAgent + " OR command = 'Daemon')"
+	isApplierSession     = "(user = 'system user' AND COALESCE(host, '') = '')"
+	isReceiverSession    = "(user = 'system user' AND host = 'connecting host')"
+	isReplicationSession = "(" + isApplierSession + " OR " + isReceiverSession + ")"
+	isAgentSession       = "(user = '" + AgentUser + "' AND host = '" + agentHost + "')"
+	isClientSession      = "NOT (" + isReplicationSession + " OR " + isAgentSession + " OR command = 'Daemon')"
 )
 
-// KillClients ends every session but the agent's and the server's own, and
-// returns how many there were. A session that waits in its commit goes on
-// waiting, without a client.
+// KillClients kills all sessions except those of the agent and of the server itself, and returns
+// their number. A session that is waiting in a commit keeps waiting, without its client.
 func (s *Sessions) KillClients(ctx context.Context) (int, error) {
-	ids, err := s.ids(ctx, "SELECT id FROM information_schema.processlist WHERE "+ofClient)
+	ids, err := s.ids(ctx, "SELECT id FROM information_schema.processlist WHERE "+isClientSession)
 	if err != nil {
 		return 0, fmt.Errorf("list sessions: %w", err)
 	}
 	return len(ids), s.end(ctx, ids)
 }
 
-// waitsForLock is true of a thread that waits for a lock on tables, on definitions, or on
-// everything, but not on rows.
+// waitsForLock is the SQL condition for a thread that waits for a table, metadata or global lock,
+// but not for a row lock.
 const waitsForLock = "state LIKE 'Waiting for %lock'"
 
-// EndLockWaiters ends the sessions of clients that have waited for such a lock for so long,
-// if replication waits for one, too, and returns how many there were. They hold what they
-// have got already, and the server does not notice that a client has gone while it waits.
-// Who holds what it asked for, and waits for nothing, is left alone.
+// EndLockWaiters kills the client sessions that have waited at least the given time for a table,
+// metadata or global lock, if replication is also waiting for one. It returns their number. Such
+// sessions keep the locks that they already have, and the server does not notice if a waiting
+// client disconnects. Sessions that hold locks without waiting are not killed.
 func (s *Sessions) EndLockWaiters(ctx context.Context, longer time.Duration) (int, error) {
-	return s.endLockWaiters(ctx, longer, ofReplication)
+	return s.endLockWaiters(ctx, longer, isReplicationSession)
 }
 
-// endLockWaiters is EndLockWaiters where a condition is true of what replicates.
+// endLockWaiters implements EndLockWaiters. The SQL condition replication selects the replication
+// threads.
 func (s *Sessions) endLockWaiters(ctx context.Context, longer time.Duration, replication string) (int, error) {
-	ids, err := s.ids(ctx, "SELECT id FROM information_schema.processlist WHERE "+ofClient+" AND "+waitsForLock+" AND time >= "+strconv.Itoa(int(longer.Seconds()))+
+	ids, err := s.ids(ctx, "SELECT id FROM information_schema.processlist WHERE "+isClientSession+" AND "+waitsForLock+" AND time >= "+
+		strconv.Itoa(int(longer.Seconds()))+
 		" AND EXISTS (SELECT 1 FROM information_schema.processlist WHERE "+replication+" AND "+waitsForLock+")")
 	if err != nil {
 		return 0, fmt.Errorf("list sessions that wait for locks: %w", err)
@@ -84,7 +85,7 @@ func (s *Sessions) endLockWaiters(ctx context.Context, longer time.Duration, rep
 	return len(ids), s.end(ctx, ids)
 }
 
-// end ends sessions; those that have ended already are no error.
+// end kills sessions, and ignores those that have already ended.
 func (s *Sessions) end(ctx context.Context, ids []uint64) error {
 	for _, id := range ids {
 		ctx, cancel := context.WithTimeout(ctx, queryTimeout)
@@ -97,8 +98,8 @@ func (s *Sessions) end(ctx context.Context, ids []uint64) error {
 	return nil
 }
 
-// Committing counts the sessions that are in a commit on their way to the binary log.
-// What waits there for its acknowledgement, or for a client's lock, is not among them.
+// Committing counts the sessions that are committing but have not reached the binary log. It
+// excludes sessions that wait for an acknowledgement or for a client's lock.
 func (s *Sessions) Committing(ctx context.Context) (int, error) {
 	ids, err := s.ids(ctx, "SELECT id FROM information_schema.processlist WHERE state = 'waiting for handler commit'")
 	if err != nil {
@@ -121,7 +122,7 @@ func (c *agentClient) ids(ctx context.Context, query string) ([]uint64, error) {
 	return ids, nil
 }
 
-// Process is what the server says of a session.
+// Process is a row of the server's process list.
 type Process struct {
 	User, Schema, Command, State, Statement string
 	Seconds                                 int64
@@ -130,7 +131,7 @@ type Process struct {
 // maxStatement is how much of a running statement Processes returns, in characters.
 const maxStatement = 1000
 
-// Processes returns the server's sessions by their numbers.
+// Processes returns the server's sessions by connection ID.
 func (s *Sessions) Processes(ctx context.Context) (map[uint32]Process, error) {
 	all := map[uint32]Process{}
 	err := s.inspect(ctx, "list sessions", `SELECT id, COALESCE(user, ''), COALESCE(db, ''), command, COALESCE(state, ''), COALESCE(LEFT(info, ?), ''), time
@@ -144,7 +145,7 @@ func (s *Sessions) Processes(ctx context.Context) (map[uint32]Process, error) {
 	return all, err
 }
 
-// End ends one session. One that has ended already is no error.
+// End kills one session. It is not an error if the session has already ended.
 func (s *Sessions) End(ctx context.Context, id uint64) error {
 	return s.end(ctx, []uint64{id})
 }

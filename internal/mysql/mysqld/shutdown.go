@@ -10,8 +10,8 @@ const (
 	// unfencedGrace bounds the shutdown of a server that is not known to be read-only. If commits
 	// were waiting after all, it would release them about 8 s after SIGTERM.
 	unfencedGrace = 4 * time.Second
-	// shutdownPatience is how long a read-only server may make no progress during its shutdown.
-	shutdownPatience = 15 * time.Second
+	// shutdownStallTimeout is how long a read-only server may make no progress during its shutdown.
+	shutdownStallTimeout = 15 * time.Second
 )
 
 // Shutdown stops the server normally. The caller guarantees that no commit waits for an
@@ -27,7 +27,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	}
 	ctx, cancel := s.prepareShutdown(ctx, p)
 	defer cancel()
-	p.wanted.Store(true)
+	p.exitRequested.Store(true)
 	if err := p.signal(syscall.SIGTERM); err != nil {
 		return err
 	}
@@ -52,7 +52,7 @@ func (s *Server) prepareShutdown(ctx context.Context, p *process) (context.Conte
 	defer cancel()
 	_ = s.Batches.Settle(settle) // for an earlier release; this one completes the GTID set at the start
 	s.endDumps(ctx)
-	return whileWorking(ctx, shutdownPatience, func() effort { return effortOf(p.pid) })
+	return withProgressTimeout(ctx, shutdownStallTimeout, func() resourceUsage { return usageOf(p.pid) })
 }
 
 // endDumps ends the thread that a former master keeps for its disconnected semi-sync replica. With

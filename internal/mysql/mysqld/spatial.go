@@ -19,10 +19,10 @@ import (
 )
 
 const (
-	// indexRetry is the pause before a change of indexes is attempted again.
+	// indexRetry is the delay before an index change is retried.
 	indexRetry = 50 * time.Millisecond
-	// indexChangeLimit bounds one attempt, which changes only metadata.
-	indexChangeLimit = time.Minute
+	// indexChangeTimeout bounds one attempt, which changes only metadata.
+	indexChangeTimeout = time.Minute
 )
 
 // SpatialIndexes works around a defect of MySQL's applier. In a table without a key, it searches the
@@ -32,7 +32,7 @@ const (
 //
 // An index is hidden only while the table's SECONDARY_ENGINE_ATTRIBUTE records that, so the record
 // survives a crash and is part of any clone or backup. Starting the server and stopping replication
-// both show what is hidden, so a master never has a hidden index.
+// both make hidden indexes visible, so a master never has a hidden index.
 type SpatialIndexes struct {
 	server *Server
 	// Interrupt, if set before replication starts, asks for the end of a HeldAlter, which excludes
@@ -62,7 +62,7 @@ func (s *SpatialIndexes) Hide(ctx context.Context, executed string, tables []tab
 	for _, name := range tables {
 		indexes, err := searchedSpatial(ctx, s.server.db, name)
 		if err == nil && len(indexes) > 0 {
-			err = s.attempts(ctx, func() error { return s.hide(ctx, name, indexes) }, s.evictPrepared)
+			err = s.retryChange(ctx, func() error { return s.hide(ctx, name, indexes) }, s.evictPrepared)
 		}
 		if err != nil {
 			return fmt.Errorf("hide SPATIAL indexes: %w", err)
@@ -76,7 +76,7 @@ func (s *SpatialIndexes) Show(ctx context.Context, executed string) error {
 	if err := s.server.Replica.AwaitExecuted(ctx, executed); err != nil {
 		return err
 	}
-	return s.attempts(ctx, func() error { return s.show(ctx) }, nil)
+	return s.retryChange(ctx, func() error { return s.show(ctx) }, nil)
 }
 
 // showAtStop shows all hidden indexes once replication has stopped. A promotion may be waiting, so
@@ -88,7 +88,7 @@ func (s *SpatialIndexes) showAtStop(ctx context.Context) error {
 	if none {
 		return nil
 	}
-	return s.attempts(ctx, func() error { return s.show(ctx) }, func(ctx context.Context) error {
+	return s.retryChange(ctx, func() error { return s.show(ctx) }, func(ctx context.Context) error {
 		ended, err := s.server.Sessions.KillClients(ctx)
 		s.server.cfg.Logger.Warn("sessions terminated: they blocked replication", telemetry.KeyCount, ended)
 		return err
@@ -114,9 +114,10 @@ func (s *SpatialIndexes) showAtStart(ctx context.Context) error {
 	return s.show(ctx)
 }
 
-// attempts calls change with work and mu held, until it is not delayed by other work or by a lock
-// wait timeout. After each timeout it calls blocked, if set, whose error ends the attempts.
-func (s *SpatialIndexes) attempts(ctx context.Context, change func() error, blocked func(context.Context) error) error {
+// retryChange calls change with work and mu held, and retries while other work or a lock wait
+// timeout prevents it. After each timeout it calls blocked, if set, and stops if that returns an
+// error.
+func (s *SpatialIndexes) retryChange(ctx context.Context, change func() error, blocked func(context.Context) error) error {
 	for warned := false; ; {
 		err := ErrNotNow
 		if s.server.work.TryLock() {
@@ -125,18 +126,18 @@ func (s *SpatialIndexes) attempts(ctx context.Context, change func() error, bloc
 			s.mu.Unlock()
 			s.server.work.Unlock()
 		}
-		if isLocked(err) && !warned {
+		if isLockTimeout(err) && !warned {
 			warned = true
 			s.server.cfg.Logger.Warn("replication waits for a metadata lock on a table with a SPATIAL index and no key", telemetry.KeyError, err)
 		}
 		switch {
-		case isLocked(err) && blocked != nil:
+		case isLockTimeout(err) && blocked != nil:
 			if err := blocked(ctx); err != nil {
 				return err
 			}
 		case errors.Is(err, ErrNotNow) && s.server.altering() && s.Interrupt != nil:
 			s.Interrupt()
-		case !isLocked(err) && !errors.Is(err, ErrNotNow):
+		case !isLockTimeout(err) && !errors.Is(err, ErrNotNow):
 			return err
 		}
 		if err := retry.Sleep(ctx, indexRetry); err != nil {
@@ -195,7 +196,7 @@ func (s *SpatialIndexes) hide(ctx context.Context, name table.Name, indexes []st
 	if !slices.Contains(s.tables, name) {
 		s.tables = append(s.tables, name)
 	}
-	s.hidden.Store(true) // before ctx is used, so whoever has canceled it sees this or prevents the change
+	s.hidden.Store(true) // set before ctx is used: a caller that cancels ctx either sees the flag or prevents the change
 	if st, err := s.server.Replica.Status(ctx); err != nil || !st.IO && !st.SQL {
 		return err // without replication, the server may become the master at any time
 	}
@@ -273,9 +274,9 @@ func setAttribute(value string) string { return "SECONDARY_ENGINE_ATTRIBUTE = " 
 // one. LOCK = NONE refuses any rebuild of a table with a SPATIAL index. The end of ctx is ignored,
 // because an abandoned statement could commit later.
 func (s *SpatialIndexes) alter(ctx context.Context, name table.Name, changes ...string) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), indexChangeLimit)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), indexChangeTimeout)
 	defer cancel()
-	statements := []string{waitForLocks, acceptDefinitions}
+	statements := []string{shortLockWait, acceptDefinitions}
 	for _, change := range changes {
 		statements = append(statements, "ALTER TABLE "+name.Quoted()+" "+change+", ALGORITHM = INPLACE, LOCK = NONE")
 	}

@@ -10,19 +10,18 @@ import (
 	"time"
 )
 
-// supervisor starts and ends the processes of a server, one at a time, and knows how
-// they ended.
+// supervisor starts and stops server processes, one at a time, and records how they exited.
 type supervisor struct {
 	log      *slog.Logger
-	errorLog string // path of what the server writes
+	errorLog string // path of the server's error log
 
-	// work is held by whoever starts or replaces the server, and by whoever relies on it
-	// neither ending nor changing its data meanwhile. Kill does not ask for it.
+	// work is held while the server is started or replaced, and during operations that need it to
+	// keep running with unchanged data. Kill does not acquire it.
 	work sync.Mutex
 
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards the fields below
 	proc    *process   // the last one started; nil before the first
-	ready   bool       // proc has answered
+	ready   bool       // proc has responded
 	held    *process   // the one in which a HeldAlter may be running
 	crashes Crashes
 	closed  bool
@@ -46,14 +45,14 @@ func (s *supervisor) spawn(ctx context.Context, cmd *exec.Cmd) (*process, error)
 	return p, nil
 }
 
-// answered notes that the current process is ready for use.
-func (s *supervisor) answered() {
+// markReady records that the current process is ready for use.
+func (s *supervisor) markReady() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.ready = true
 }
 
-// current is the process that runs and has answered; nil if there is none.
+// current returns the process if it is running and ready, otherwise nil.
 func (s *supervisor) current() *process {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -76,7 +75,7 @@ func (s *supervisor) setAltering(p *process) {
 	s.held = p
 }
 
-// close ends the process and starts no other one. It reports false if that was done before.
+// close kills the process and prevents further starts. It reports false if it was already called.
 func (s *supervisor) close() (first bool, err error) {
 	s.mu.Lock()
 	first = !s.closed
@@ -100,10 +99,10 @@ func (s *supervisor) checkStart() error {
 	return nil
 }
 
-// watch notes the end of a server that nobody asked for.
+// watch waits for the process to exit, and records an unrequested exit as a crash.
 func (s *supervisor) watch(p *process, offset int64) {
 	<-p.exited
-	if p.wanted.Load() {
+	if p.exitRequested.Load() {
 		return
 	}
 	reason := p.crashReason(s.errorLog, offset)
@@ -114,14 +113,14 @@ func (s *supervisor) watch(p *process, offset int64) {
 	s.log.Error("mysqld exited unexpectedly", "pid", p.pid, "crashes", count, "reason", reason)
 }
 
-// Running reports whether the server's process lives and has answered once.
+// Running reports whether the server process is running and has responded at least once.
 func (s *supervisor) Running() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.proc != nil && s.ready && s.proc.running()
 }
 
-// PID is the process id of a running server, else 0.
+// PID returns the process ID of the running server, or 0.
 func (s *supervisor) PID() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -131,8 +130,8 @@ func (s *supervisor) PID() int {
 	return s.proc.pid
 }
 
-// Exited returns a channel that is closed when the server that was started
-// last has ended; it is closed already when none runs.
+// Exited returns a channel that is closed when the most recently started server exits. It is
+// already closed if no server is running.
 func (s *supervisor) Exited() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -144,34 +143,33 @@ func (s *supervisor) Exited() <-chan struct{} {
 	return s.proc.exited
 }
 
-// Exit describes how a server ended.
+// Exit describes how a server exited.
 type Exit struct {
 	At     time.Time
-	Wanted bool   // Kill, Shutdown or a given-up start ended it
+	Wanted bool   // caused by Kill, Shutdown or an aborted start
 	Reason string // such as "signal: killed"
 }
 
-// LastExit tells how the server that was started last ended; false while it
-// runs, and before the first one.
+// LastExit describes the exit of the most recently started server. It returns false while the
+// server is running, and before the first start.
 func (s *supervisor) LastExit() (Exit, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.proc == nil || s.proc.running() {
 		return Exit{}, false
 	}
-	return Exit{At: s.proc.end, Wanted: s.proc.wanted.Load(), Reason: s.proc.reason()}, true
+	return Exit{At: s.proc.end, Wanted: s.proc.exitRequested.Load(), Reason: s.proc.reason()}, true
 }
 
-// Crashes tells how often the server ended by itself of late.
+// Crashes returns the server's recent crashes.
 func (s *supervisor) Crashes() Crashes {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.crashes
 }
 
-// Kill ends the server at once, with SIGKILL, and returns when it is gone. It
-// is always safe: what was not confirmed is undone by the next start. A Start
-// under way fails.
+// Kill sends SIGKILL to the server and waits until it has exited. It is always safe, because the
+// next start rolls back unacknowledged transactions. A Start in progress fails.
 func (s *supervisor) Kill() error {
 	s.mu.Lock()
 	p := s.proc
@@ -185,5 +183,5 @@ func (s *supervisor) Kill() error {
 func (s *supervisor) forgetCrashes() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.crashes = Crashes{} // those of other data
+	s.crashes = Crashes{} // they occurred on the previous data
 }

@@ -6,28 +6,26 @@ import (
 )
 
 const (
-	// healthyRun is how long a server must have run for its crash to be the
-	// first one again.
+	// healthyRun is how long a server must run for the crash count to be reset.
 	healthyRun = time.Minute
-	// firstPause is the pause after the second crash in a row; it doubles with
-	// each further one. The first crash has none.
+	// firstPause is the restart delay after the second consecutive crash. It doubles with each
+	// further crash. There is no delay after the first.
 	firstPause = 500 * time.Millisecond
-	// maxPause bounds the pause: a cause that went away is noticed in that time.
+	// maxPause limits the delay, so the server restarts within this time once the cause is gone.
 	maxPause = 30 * time.Second
 )
 
-// Crashes tells how often the server ended by itself, with no healthy run in
-// between.
+// Crashes counts consecutive unexpected exits without a healthy run between them.
 type Crashes struct {
 	Count  int
-	Retry  time.Time // a start before that is refused
-	Reason string    // of the last one
+	Retry  time.Time // Start is rejected before this time
+	Reason string    // of the last crash
 }
 
-// Wait is the rest of the pause.
+// Wait returns the remaining restart delay.
 func (c Crashes) Wait(now time.Time) time.Duration { return max(0, c.Retry.Sub(now)) }
 
-// add counts an end at the given time, after a run of the given length.
+// add records a crash at the given time, after a run of the given length.
 func (c Crashes) add(now time.Time, ran time.Duration, reason string) Crashes {
 	if ran >= healthyRun {
 		c.Count = 0
@@ -41,7 +39,7 @@ func (c Crashes) add(now time.Time, ran time.Duration, reason string) Crashes {
 	return c
 }
 
-// CrashLoopError refuses a start because the server crashed again and again.
+// CrashLoopError is returned by Start during the restart delay after repeated crashes.
 type CrashLoopError struct{ Crashes }
 
 func (e *CrashLoopError) Error() string {

@@ -9,7 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
-// tableLocker opens sessions that deny the exclusive metadata lock on a table, which all DDL needs to commit.
+// tableLocker opens sessions that block the exclusive metadata lock on a table, which all DDL needs to commit.
 type tableLocker struct {
 	client        *agentClient // with its own pool, so that nothing else delays or closes its sessions
 	schema, table string
@@ -31,7 +31,8 @@ func (h *holder) close() {
 }
 
 // lock requests a shared lock in a new session, and returns when the Performance Schema shows the
-// request with the given status, or with any status if that is empty. The session has no read view, so it does not delay purge.
+// request with the given status, or with any status if that is empty. The session has no read view,
+// so it does not delay purge.
 func (h *tableLocker) lock(ctx context.Context, status string) (*holder, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
@@ -41,7 +42,7 @@ func (h *tableLocker) lock(ctx context.Context, status string) (*holder, error) 
 	}
 	request, abort := context.WithCancel(context.WithoutCancel(ctx))
 	s := &holder{conn: conn, abort: abort, granted: make(chan struct{})}
-	_, err = conn.ExecContext(ctx, "SET binlog_transaction_compression = OFF, autocommit = 0, wait_timeout = ?, lock_wait_timeout = ?", longestSession, longestSession)
+	_, err = conn.ExecContext(ctx, "SET binlog_transaction_compression = OFF, autocommit = 0, wait_timeout = ?, lock_wait_timeout = ?", maxSessionTimeout, maxSessionTimeout)
 	if err == nil {
 		err = conn.QueryRowContext(ctx, "SELECT PS_CURRENT_THREAD_ID(), CONNECTION_ID()").Scan(&s.thread, &s.connection)
 	}

@@ -8,17 +8,19 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// Tables tells of the clients' tables.
+// Tables inspects client tables.
 type Tables struct{ *agentClient }
 
-// ErrCascades says that a change of one row may change others of the same table.
+// ErrCascades is returned if a change to one row may cascade to other rows of the same table.
 var ErrCascades = errors.New("the table has a self-referencing foreign key")
 
-// Generated is the AUTO_INCREMENT column of a table; "" if it has none. It answers ErrCascades if
-// a foreign key of the table refers to the table itself.
+// Generated returns the AUTO_INCREMENT column of a table, or "" if it has none. It returns
+// ErrCascades if the table has a self-referencing foreign key.
 func (t *Tables) Generated(ctx context.Context, schema, name string) (string, error) {
 	var cascades bool
-	if err := t.db.QueryRowContext(ctx, "SELECT EXISTS(SELECT 1 FROM information_schema.referential_constraints WHERE constraint_schema = ? AND table_name = ? AND referenced_table_name = ?)", schema, name, name).Scan(&cascades); err != nil {
+	if err := t.db.QueryRowContext(ctx,
+		"SELECT EXISTS(SELECT 1 FROM information_schema.referential_constraints WHERE constraint_schema = ? AND table_name = ? AND referenced_table_name = ?)",
+		schema, name, name).Scan(&cascades); err != nil {
 		return "", fmt.Errorf("look for foreign keys of %s.%s: %w", schema, name, err)
 	}
 	if cascades {

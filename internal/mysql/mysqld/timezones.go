@@ -9,34 +9,34 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/zoneinfo"
 )
 
-// The tables of time zones are filled by the master and replicated like any other rows,
-// so that CONVERT_TZ says the same on all members. A server that has looked up a zone before
-// knows the old one until it starts again.
+// The master loads the time zone tables, and they are replicated like any other rows, so that
+// CONVERT_TZ returns the same result on all members. A server caches each zone that it has looked
+// up, and keeps the old definition until it restarts.
 
 // zoneBatch is how many rows one statement inserts.
 const zoneBatch = 2000
 
-// TimeZones are the tables of time zones in the schema mysql.
+// TimeZones manages the time zone tables in the mysql schema.
 type TimeZones struct{ *agentClient }
 
-// Known reports whether there is anything in the server's tables of time zones.
+// Known reports whether the time zone tables are populated.
 func (z *TimeZones) Known(ctx context.Context) (bool, error) {
 	var n int
-	err := z.one(ctx, "look for time zones", "SELECT COUNT(*) FROM mysql.time_zone_name", &n)
+	err := z.queryRow(ctx, "look for time zones", "SELECT COUNT(*) FROM mysql.time_zone_name", &n)
 	return n > 0, err
 }
 
-// Fill replaces the server's time zones. It must be the writable master with its
-// tail attached: the rows are one transaction in the binary log.
+// Fill replaces the contents of the time zone tables. The server must be the writable master with
+// its tail attached, because the rows are written to the binary log, as one transaction.
 func (z *TimeZones) Fill(ctx context.Context, db zoneinfo.Database) error {
-	if readOnly, err := z.someReadOnly(ctx); err != nil || readOnly {
+	if readOnly, err := z.anyReadOnly(ctx); err != nil || readOnly {
 		return fmt.Errorf("load the time zone tables: %w", firstOf(err, ErrReadOnly))
 	}
 	tx, err := z.db.BeginTx(ctx, nil)
 	if err != nil {
 		return fmt.Errorf("load the time zone tables: %w", err)
 	}
-	defer tx.Rollback() //nolint:errcheck // what was committed stays
+	defer tx.Rollback() //nolint:errcheck // no effect after a commit
 	if err := fillZones(ctx, tx, db); err != nil {
 		return fmt.Errorf("load the time zone tables: %w", err)
 	}

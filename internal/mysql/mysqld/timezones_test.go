@@ -6,8 +6,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/zoneinfo"
 )
 
-// Without its tables filled, CONVERT_TZ with a name is NULL in silence, and no client may
-// fill them.
+// With empty time zone tables, CONVERT_TZ silently returns NULL for named zones, and clients may
+// not load the tables.
 func TestTimeZonesAreFilled(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, testConfig(t))

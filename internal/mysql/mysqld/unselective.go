@@ -40,7 +40,7 @@ func (s *SpatialIndexes) HideUnselective(ctx context.Context, settled func() boo
 		if err != nil || len(indexes) == 0 {
 			continue
 		}
-		err = s.attempts(ctx, func() error {
+		err = s.retryChange(ctx, func() error {
 			if !settled() {
 				return nil
 			}
@@ -80,7 +80,7 @@ func (s *SpatialIndexes) unselective(ctx context.Context, name table.Name) ([]st
 	for i, index := range indexes {
 		list := strings.Join(columns[index], ", ")
 		query := fmt.Sprintf("SELECT COUNT(*) FROM (SELECT DISTINCT * FROM (SELECT %s FROM %s USE INDEX () LIMIT %d) s) d", list, name.Quoted(), selectivitySample)
-		if err := s.server.one(ctx, "sample "+name.String(), query, &distinct[i]); err != nil {
+		if err := s.server.queryRow(ctx, "sample "+name.String(), query, &distinct[i]); err != nil {
 			return nil, err
 		}
 	}

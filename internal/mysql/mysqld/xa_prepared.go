@@ -13,17 +13,15 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 )
 
-// An XA transaction that the applier of a replica has prepared is not the server's
-// own: no binary log of the server says that it is prepared. The next start rolls it
-// back; the source sends it again then. And when the server has become the master,
-// an XA COMMIT of it is executed but not written to the binary log: the client is
-// told that it is done, and no other node hears of it.
+// An XA transaction that a replica's applier has prepared is not in the server's own binary log.
+// The next start rolls it back, and the source then sends it again. Worse, if the server becomes
+// the master, it executes XA COMMIT for that transaction without logging it: the client sees
+// success, but no other node receives the commit.
 //
-// So before a replica becomes a master it is started once more, with a binary log
-// that says what is prepared. It costs a second or two, and is done only when
-// something is.
+// So before promotion, the replica is restarted with a binary log that lists its prepared
+// transactions. This takes a second or two, and is done only if there are any.
 
-// Prepared lists the XA transactions that wait for a decision.
+// Prepared lists the prepared XA transactions.
 func (s *Server) Prepared(ctx context.Context) ([]binlog.XAID, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
@@ -31,7 +29,7 @@ func (s *Server) Prepared(ctx context.Context) ([]binlog.XAID, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list prepared transactions: %w", err)
 	}
-	defer rows.Close() //nolint:errcheck // rows.Err says it
+	defer rows.Close() //nolint:errcheck // checked by rows.Err
 	var list []binlog.XAID
 	for rows.Next() {
 		var format int64
@@ -52,12 +50,12 @@ func (s *Server) Prepared(ctx context.Context) ([]binlog.XAID, error) {
 	return list, nil
 }
 
-// errNotQuiet refuses to restart a server in which something may be written.
-var errNotQuiet = errors.New("the server is writable or replicating")
+// errNotQuiesced prevents the restart of a server that may still be written to.
+var errNotQuiesced = errors.New("the server is writable or replicating")
 
-// OwnPrepared makes the XA transactions that are prepared in a read-only server
-// whose replication is stopped the server's own, by starting it once more. When
-// there are none it does nothing. After an error the server may have ended.
+// AdoptPrepared restarts the server so that its prepared XA transactions are in its own binary log.
+// The server must be read-only, with replication stopped. It does nothing if no transaction is
+// prepared. After an error, the server may no longer be running.
 func (s *Server) OwnPrepared(ctx context.Context) (restarted bool, err error) {
 	list, err := s.Prepared(ctx)
 	if err != nil || len(list) == 0 {
@@ -89,8 +87,8 @@ func (s *Server) OwnPrepared(ctx context.Context) (restarted bool, err error) {
 	return true, s.stillPrepared(ctx, list)
 }
 
-// preparedFile builds the binary log, after a look at whether the server is quiet:
-// what is written after the look would be lost.
+// preparedFile builds the binary log. It first checks that the server is quiesced, because any
+// later write would be lost.
 func (s *Server) preparedFile(ctx context.Context, list []binlog.XAID) ([]byte, error) {
 	quiet, err := s.ReadOnly(ctx)
 	if err != nil {
@@ -101,7 +99,7 @@ func (s *Server) preparedFile(ctx context.Context, list []binlog.XAID) ([]byte, 
 		return nil, err
 	}
 	if !quiet || st.IO || st.SQL {
-		return nil, errNotQuiet
+		return nil, errNotQuiesced
 	}
 	text, err := s.GTIDExecuted(ctx)
 	if err != nil {
@@ -114,8 +112,8 @@ func (s *Server) preparedFile(ctx context.Context, list []binlog.XAID) ([]byte, 
 	return binlog.PreparedFile(s.cfg.Install.Version.Release(), s.cfg.ServerID, time.Now(), executed, list)
 }
 
-// stillPrepared checks that nothing that was prepared is missing. A server that has
-// lost something is ended: its next start is an ordinary one.
+// stillPrepared checks that all transactions in want are still prepared. Otherwise it kills the
+// server, whose next start is an ordinary one.
 func (s *Server) stillPrepared(ctx context.Context, want []binlog.XAID) error {
 	have, err := s.Prepared(ctx)
 	if err != nil {

@@ -41,9 +41,9 @@ func prepared(t *testing.T, s *Server) []binlog.XAID {
 	return list
 }
 
-// What a replica's applier has prepared becomes the server's own before it is a
-// master: it survives a kill, and decisions about it are written to the binary log.
-func TestPreparedTransactionsBecomeOwn(t *testing.T) {
+// Before promotion, a replica adopts the XA transactions that its applier prepared. They then
+// survive a kill, and their commit or rollback is written to the binary log.
+func TestReplicaAdoptsPreparedTransactions(t *testing.T) {
 	t.Parallel()
 	source, replica := pair(t)
 	must(t, source, "CREATE DATABASE d")

@@ -20,7 +20,7 @@ var ErrPreparedLost = errors.New("prepared XA transactions were rolled back; mys
 // with those of the log: the GTID of each XA PREPARE, by identifier. The server must be read-only, and
 // its applier stopped.
 //
-// A transaction without changes is not in the log, so no decision would ever release its locks. It is
+// A transaction without changes is not in the log, so no XA COMMIT or XA ROLLBACK would ever release its locks. It is
 // rolled back.
 //
 // Crash recovery can roll back transactions whose format IDs differ, but keeps their GTIDs; see
@@ -74,7 +74,7 @@ func removeGTIDs(gtids map[string]gtid.GTID) []string {
 }
 
 // WaitsForPrepared reports whether the applier waits for a row lock of a prepared XA transaction. It would
-// wait forever, because the decision follows in the log. A replica can need locks that the master did not:
+// wait forever, because the outcome follows in the log. A replica can need locks that the master did not:
 // in a table without a key, it locks every row that it passes.
 func (s *Server) WaitsForPrepared(ctx context.Context) (bool, error) {
 	if prepared, err := s.Prepared(ctx); err != nil || len(prepared) == 0 {
@@ -95,7 +95,7 @@ func (s *Server) WaitsForPrepared(ctx context.Context) (bool, error) {
 }
 
 // EvictPrepared rolls back the prepared XA transactions on this replica alone, to release their locks. It
-// must restart to receive them again: when its applier stops at the first decision, or before a promotion.
+// must restart to receive them again: when its applier stops at the first XA COMMIT or XA ROLLBACK, or before a promotion.
 func (s *Server) EvictPrepared(ctx context.Context) error {
 	if !s.work.TryLock() {
 		return ErrNotNow
@@ -112,7 +112,7 @@ func (s *Server) EvictPrepared(ctx context.Context) error {
 		s.cfg.Logger.Warn("prepared XA transactions block replication; mysqld will restart to receive them again (hint: give their tables a primary key)")
 		s.evicted.Store(true)
 		for _, x := range prepared {
-			const errUnknownXID = 1397 // the applier has reached its decision
+			const errUnknownXID = 1397 // the applier has already committed or rolled it back
 			if _, err := conn.ExecContext(ctx, "XA ROLLBACK "+x.String()); err != nil && !errcode.Is(err, errUnknownXID) {
 				return fmt.Errorf("roll back prepared XA transaction %v: %w", x, err)
 			}

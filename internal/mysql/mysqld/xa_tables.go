@@ -39,7 +39,7 @@ func (i *Inspector) LocksRows(ctx context.Context, connection uint32, name table
 }
 
 // MayHavePrepared reports whether a prepared XA transaction may have written a table: there is one, and
-// the table has more writers than the given number. The server does not show whose their locks are.
+// the table has more writers than the given number. The server does not show who owns the locks.
 func (i *Inspector) MayHavePrepared(ctx context.Context, name table.Name, known int) (bool, error) {
 	prepared, err := table.Records[map[string]string](ctx, i.db, "XA RECOVER")
 	if err != nil || len(prepared) == 0 {

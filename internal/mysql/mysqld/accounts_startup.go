@@ -7,9 +7,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 )
 
-// ownAccount is what stands behind the password of the agents' accounts: what other
-// accounts are held to by an option of the user does not lock an agent out.
-const ownAccount = " REQUIRE NONE WITH MAX_USER_CONNECTIONS 100000 PASSWORD EXPIRE NEVER PASSWORD HISTORY 0" +
+// agentAccountOptions follows the password in CREATE USER for the agent accounts. It exempts them
+// from user-configured account policies, which could lock the agent out.
+const agentAccountOptions = " REQUIRE NONE WITH MAX_USER_CONNECTIONS 100000 PASSWORD EXPIRE NEVER PASSWORD HISTORY 0" +
 	" PASSWORD REUSE INTERVAL 0 DAY PASSWORD REQUIRE CURRENT OPTIONAL"
 
 const (
@@ -17,37 +17,37 @@ const (
 	copyAccount  = "'" + CopyUser + "'@'" + agentHost + "'"
 )
 
-// accounts is what the server executes before it lets anybody in, at every start. Nothing
-// of it enters the binary log or a GTID set, super_read_only notwithstanding.
-func accounts(secret string) string {
+// initScript returns the SQL that the server executes at every start, before it accepts
+// connections. It runs despite super_read_only, and adds nothing to the binary log or to a GTID
+// set.
+func initScript(secret string) string {
 	lines := []string{"SET SESSION sql_log_bin = 0", "SET SESSION sql_mode = ''"}
 	lines = append(lines, agentAccounts(secret)...)
 	lines = append(lines, rootAsDefiner()...)
 	lines = append(lines, batch.StartStatements()...)
-	const end = "$$\n" // the server knows this delimiter and the semicolon
+	const end = "$$\n" // the server accepts only this delimiter and the semicolon
 	return "delimiter " + end + strings.Join(append(lines, procedures()...), end) + end
 }
 
-// agentAccounts makes the agents' accounts anew, also when the data came from another
-// node, with nothing that anybody has granted to them or has made of them. SYSTEM_USER
-// keeps whoever does not have it from changing them, from using them as a role, and from
-// writing routines that run in their name.
+// agentAccounts returns statements that recreate the agent accounts. This removes any grants to
+// them and any use of them as roles, also in data cloned from another node. SYSTEM_USER prevents
+// accounts without that privilege from altering them, using them as roles, or naming them as the
+// definer of a routine.
 func agentAccounts(secret string) []string {
 	by := " IDENTIFIED WITH caching_sha2_password BY '" // hex: needs no quoting
 	return []string{
 		"DROP USER IF EXISTS " + copyAccount,
-		"CREATE USER " + copyAccount + by + copySecret(secret) + "'" + ownAccount + " ACCOUNT LOCK", // see AllowCopies
+		"CREATE USER " + copyAccount + by + copySecret(secret) + "'" + agentAccountOptions + " ACCOUNT LOCK", // see AllowCopies
 		"GRANT BACKUP_ADMIN, SYSTEM_USER ON *.* TO " + copyAccount,
 		"DROP USER IF EXISTS " + agentAccount,
-		"CREATE USER " + agentAccount + by + secret + "'" + ownAccount + " ACCOUNT UNLOCK",
+		"CREATE USER " + agentAccount + by + secret + "'" + agentAccountOptions + " ACCOUNT UNLOCK",
 		"GRANT ALL ON *.* TO " + agentAccount + " WITH GRANT OPTION",
 	}
 }
 
-// rootAsDefiner makes of the root that comes with new data, which may do everything, an
-// account that nobody can log in with, with privileges as clients have them: so a dump can
-// name root@localhost as the definer of its views and routines, and they work. It is done
-// once; then it is an account like any other.
+// rootAsDefiner returns statements that lock the all-powerful root account of a new data directory
+// and reduce it to client privileges. Views and routines in a dump can then name root@localhost as
+// their definer. The statements take effect only once; afterward root is an ordinary account.
 func rootAsDefiner() []string {
 	const root = "'root'@'localhost'"
 	lines := []string{"SET @phxsql_root = (SELECT COUNT(*) FROM mysql.global_grants WHERE user = 'root' AND host = 'localhost' AND priv = 'SYSTEM_USER')"}

@@ -1,0 +1,63 @@
+package mysqld
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/platform/proc"
+)
+
+// errNoProgress aborts the start of a server that neither responds nor makes progress.
+var errNoProgress = errors.New("it has stopped making progress")
+
+// resourceUsage is the cumulative CPU time and I/O of a process. Crash recovery may take hours, and
+// counts as progressing while these grow.
+type resourceUsage struct {
+	busy  time.Duration // CPU time
+	bytes uint64        // read and written
+}
+
+// progressed reports whether a process has used more resources between two samples than an idle
+// server, whose timers use less than 1% of a CPU.
+func (e resourceUsage) progressed(before resourceUsage, took time.Duration) bool {
+	return e.busy-before.busy > took/50 || e.bytes-before.bytes > 1<<20
+}
+
+// usageOf returns the resource usage of a process, or zero if it has exited.
+func usageOf(pid int) resourceUsage {
+	s, err := proc.StatOf(pid)
+	if err != nil {
+		return resourceUsage{}
+	}
+	read, written := proc.IO(pid)
+	return resourceUsage{s.Busy, read + written}
+}
+
+// withProgressTimeout returns a context that is canceled when sample has shown no progress for
+// timeout.
+func withProgressTimeout(ctx context.Context, timeout time.Duration, sample func() resourceUsage) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	go func() {
+		t := time.NewTicker(timeout / 10)
+		defer t.Stop()
+		last, at, idle := sample(), time.Now(), time.Duration(0)
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-t.C:
+			}
+			now := sample()
+			took := time.Since(at)
+			if idle += took; now.progressed(last, took) {
+				idle = 0
+			}
+			if last, at = now, time.Now(); idle >= timeout {
+				cancel(errNoProgress)
+				return
+			}
+		}
+	}()
+	return ctx, func() { cancel(context.Canceled) }
+}
