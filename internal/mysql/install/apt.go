@@ -15,17 +15,17 @@ import (
 // suite is the only Debian suite that carries MySQL.
 const suite = "unstable"
 
-// keyrings are where Debian's archive keyring is, newest layout first.
+// keyrings are the possible paths of Debian's archive keyring, newest layout first.
 var keyrings = []string{
 	"/usr/share/keyrings/debian-archive-keyring.pgp",
 	"/usr/share/keyrings/debian-archive-keyring.gpg",
 }
 
-// apt is a private apt: the system's mirror, proxies and credentials, but its
-// own package lists, cache and (nearly empty) list of installed packages. It
-// takes no lock of the system's and runs none of the system's hooks.
+// apt is a private apt instance. It uses the system's mirror, proxies and credentials, but has its
+// own package lists, cache and (nearly empty) list of installed packages. It takes no system locks
+// and runs no system hooks.
 type apt struct {
-	dir  string // holds everything below
+	dir  string // root of all its files
 	plat platform
 }
 
@@ -38,7 +38,8 @@ func newApt(ctx context.Context, dir string) (*apt, error) {
 	}
 	for _, tool := range []string{"apt-get", "apt-config", "dpkg-deb"} {
 		if _, err := exec.LookPath(tool); err != nil {
-			return nil, fmt.Errorf("fetch engine: this system has no %s (hint: install MySQL or Percona Server >= 8.4 with your system's package manager, or specify an installation with %s)",
+			return nil, fmt.Errorf(
+				"fetch engine: this system has no %s (hint: install MySQL or Percona Server >= 8.4 with your system's package manager, or specify an installation with %s)",
 				tool, EnvBasedir)
 		}
 	}
@@ -78,8 +79,8 @@ func (a *apt) mirror(ctx context.Context) (source, error) {
 	return pickMirror(readSources(list, parts), thisSystem().debianCodename())
 }
 
-// write lays out the private apt. The settings are given with "-c", which apt
-// reads after the system's own, so that they win.
+// write creates the files of the private apt. The settings are passed with "-c", which apt reads
+// after the system configuration, so they take precedence.
 func (a *apt) write(sourceLine string) error {
 	for _, d := range []string{"state/lists/partial", "cache/archives/partial"} {
 		if err := os.MkdirAll(filepath.Join(a.dir, d), 0o755); err != nil {
@@ -125,14 +126,14 @@ func (a *apt) config() string {
 	set("Acquire::Languages", "none")
 	set("Acquire::Retries", "3")
 	if os.Geteuid() == 0 {
-		// The downloader's own user may not enter the cache directory.
+		// apt's sandbox user may have no access to the cache directory.
 		set("APT::Sandbox::User", "root")
 	}
 	return b.String()
 }
 
-// pretendInstalled is the private list of installed packages. The server's
-// package wants perl for helper scripts that are not used here.
+// pretendInstalled returns a dpkg status file that lists perl as installed. The server package
+// depends on perl only for helper scripts that are not used here.
 func (a *apt) pretendInstalled() string {
 	var b strings.Builder
 	for _, name := range []string{"perl", "perl-base"} {
@@ -142,15 +143,15 @@ func (a *apt) pretendInstalled() string {
 	return b.String()
 }
 
-// download brings the packages of a tree, and all they need unless they are to be alone, into
-// the private cache and returns the files' names.
+// download fetches the packages of a tree into the private cache, with their dependencies unless
+// t.skipDeps is set, and returns the file paths.
 func (a *apt) download(ctx context.Context, o Options, t tree) ([]string, error) {
 	o.progress("reading the package list of Debian %s from this system's mirror", suite)
 	if err := a.run(ctx, o, "update"); err != nil {
 		return nil, err
 	}
 	args := []string{"--download-only", "install"}
-	if t.alone {
+	if t.skipDeps {
 		args = []string{"download"}
 	}
 	if err := a.run(ctx, o, append(args, t.packages...)...); err != nil {
@@ -163,7 +164,7 @@ func (a *apt) download(ctx context.Context, o Options, t tree) ([]string, error)
 	return debs, nil
 }
 
-// output runs apt-get for what it prints.
+// output runs apt-get and returns its standard output.
 func (a *apt) output(ctx context.Context, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, "apt-get", append([]string{"-c", filepath.Join(a.dir, "apt.conf"), "-q"}, args...)...)
 	cmd.Dir = a.dir
@@ -177,7 +178,7 @@ func (a *apt) output(ctx context.Context, args ...string) (string, error) {
 	return string(out), nil
 }
 
-// run runs apt-get. An update that only half worked is an error.
+// run runs apt-get. A partially failed update is an error.
 func (a *apt) run(ctx context.Context, o Options, args ...string) error {
 	args = append([]string{"-c", filepath.Join(a.dir, "apt.conf"), "-q", "-o", "APT::Update::Error-Mode=any"}, args...)
 	cmd := exec.CommandContext(ctx, "apt-get", args...)

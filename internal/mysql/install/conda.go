@@ -25,7 +25,7 @@ const (
 	defaultSeries = "8.4"
 )
 
-// ErrNoMicromamba means that conda-forge's packages cannot be installed for lack of their client.
+// ErrNoMicromamba is returned if micromamba, which installs conda-forge packages, is missing.
 var ErrNoMicromamba = errors.New("micromamba, which installs MySQL from conda-forge, is not installed")
 
 // micromambaNames also covers sudo configurations that remove /usr/local/bin from PATH.

@@ -113,7 +113,7 @@ func TestFindBySeries(t *testing.T) {
 	}
 }
 
-func TestSeriesReplacedInPlaceIsNoticed(t *testing.T) {
+func TestCheckUnchangedDetectsNewSeries(t *testing.T) {
 	in, err := Find(t.Context(), cacheWith(t, "9.6.0"))
 	if err != nil {
 		t.Fatal(err)
@@ -146,7 +146,7 @@ func TestCondaPackagesArePinned(t *testing.T) {
 	}
 }
 
-// Where nothing can be downloaded, the error has the commands for that distribution.
+// If no download is possible, the error lists the commands for the distribution.
 func TestDownloadExplainsWhatToInstall(t *testing.T) {
 	defer func(names []string) { micromambaNames = names }(micromambaNames)
 	micromambaNames = nil

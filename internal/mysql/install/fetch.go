@@ -16,16 +16,16 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
-// tree describes a private tree to fetch: its name in the cache directory, the
-// packages asked for (the first one gives the version), and what is of no use.
+// tree describes a private tree to fetch: its name in the cache directory, the requested packages
+// (the first determines the version), and the files to remove.
 type tree struct {
 	name     string
 	packages []string
 	drop     []string        // paths under the root, shell patterns
 	keepBin  map[string]bool // programs of usr/bin to keep; nil keeps all
-	// alone leaves out what the packages depend on. The tree has no loader then.
-	alone bool
-	// only are patterns of tar for the files to unpack; nil unpacks all.
+	// skipDeps omits the dependencies of the packages. The tree then has no dynamic loader.
+	skipDeps bool
+	// only lists tar patterns for the files to unpack; nil unpacks all.
 	only []string
 	// fill, if set, replaces Debian's packages as the source. It writes the tree to root, and may
 	// keep temporary files in work.
@@ -49,7 +49,7 @@ var engineTree = tree{
 	},
 }
 
-// lockPoll is how often a waiting fetch looks whether another one has ended.
+// lockPoll is the interval at which a waiting fetch retries the lock.
 const lockPoll = 200 * time.Millisecond
 
 // fetchDebian returns Debian's engine, and downloads it if necessary.
@@ -64,9 +64,9 @@ func fetchDebian(ctx context.Context, o Options) (Install, error) {
 	return in, err
 }
 
-// fetchTree returns the root of a private tree, which it fetches when there is
-// none. check must accept the tree, both when it is new (before it is moved
-// into place) and at its final place. Of several processes, one downloads and the others wait.
+// fetchTree returns the root of a private tree, and fetches the tree if none exists. check must
+// accept the tree both before and after it is renamed into place. If several processes call it
+// concurrently, one downloads and the others wait.
 func fetchTree(ctx context.Context, o Options, t tree, check func(root string) error) (string, error) {
 	cache, err := o.cacheDir()
 	if err != nil {
@@ -97,8 +97,8 @@ func fetchTree(ctx context.Context, o Options, t tree, check func(root string) e
 	return root, check(root)
 }
 
-// build downloads and unpacks beside the final place, then renames. The caller
-// holds the lock of the tree's name.
+// build downloads and unpacks a tree in a temporary directory, and then renames it into place. The
+// caller holds the lock for the tree's name.
 func (t tree) build(ctx context.Context, o Options, cache string, check func(root string) error) (string, error) {
 	work := filepath.Join(cache, ".tmp-"+t.name)
 	if err := os.RemoveAll(work); err != nil { // an earlier fetch was interrupted
@@ -108,7 +108,7 @@ func (t tree) build(ctx context.Context, o Options, cache string, check func(roo
 	if err := os.MkdirAll(root, 0o755); err != nil {
 		return "", fmt.Errorf("create a working directory: %w", err)
 	}
-	defer os.RemoveAll(work) //nolint:errcheck // the next fetch removes what is left
+	defer os.RemoveAll(work) //nolint:errcheck // the next fetch removes any leftovers
 	m, err := t.populate(ctx, o, work, root)
 	if err != nil {
 		return "", err
@@ -122,7 +122,7 @@ func (t tree) build(ctx context.Context, o Options, cache string, check func(roo
 	if final := m.root(cache); check(final) == nil {
 		return final, nil // a node may be running from it
 	}
-	return place(root, m.root(cache))
+	return moveIntoPlace(root, m.root(cache))
 }
 
 func (t tree) populate(ctx context.Context, o Options, work, root string) (manifest, error) {
@@ -141,8 +141,8 @@ func (t tree) populate(ctx context.Context, o Options, work, root string) (manif
 	return t.manifest(debs), t.unpack(ctx, root, debs)
 }
 
-// place moves a finished tree to its final name, replacing a broken one.
-func place(root, final string) (string, error) {
+// moveIntoPlace moves a finished tree to its final name, replacing a broken one.
+func moveIntoPlace(root, final string) (string, error) {
 	if err := syncTree(root); err != nil {
 		return "", err
 	}
@@ -170,7 +170,7 @@ func (t tree) unpack(ctx context.Context, root string, debs []string) error {
 	return t.trim(root)
 }
 
-// extract is the command that unpacks one package.
+// extract returns the command that unpacks one package.
 func (t tree) extract(ctx context.Context, root, deb string) *exec.Cmd {
 	if t.only == nil {
 		return exec.CommandContext(ctx, "dpkg-deb", "-x", deb, root)
@@ -179,26 +179,25 @@ func (t tree) extract(ctx context.Context, root, deb string) *exec.Cmd {
 	return exec.CommandContext(ctx, "bash", append([]string{"-c", script, "bash", deb, root}, t.only...)...)
 }
 
-// trim removes what a private tree has no use for. The packages' copyright
-// files stay.
+// trim removes the files that a private tree does not need. It keeps the packages' copyright files.
 func (t tree) trim(root string) error {
-	var doomed []string
+	var unneeded []string
 	for _, pattern := range append([]string{"usr/share/doc/*/[!c]*"}, t.drop...) {
 		found, err := filepath.Glob(filepath.Join(root, pattern))
 		if err != nil {
 			return fmt.Errorf("trim tree: %w", err)
 		}
-		doomed = append(doomed, found...)
+		unneeded = append(unneeded, found...)
 	}
 	if t.keepBin != nil {
 		programs, _ := filepath.Glob(filepath.Join(root, "usr/bin/*")) // the pattern is well-formed
 		for _, p := range programs {
 			if !t.keepBin[filepath.Base(p)] {
-				doomed = append(doomed, p)
+				unneeded = append(unneeded, p)
 			}
 		}
 	}
-	for _, path := range doomed {
+	for _, path := range unneeded {
 		if err := os.RemoveAll(path); err != nil {
 			return fmt.Errorf("trim tree: %w", err)
 		}
@@ -225,7 +224,7 @@ func (t tree) manifest(debs []string) manifest {
 	return m
 }
 
-// syncTree makes the tree's files durable before its name says that they are
+// syncTree makes the tree's files durable, which must precede the rename that marks the tree as
 // complete.
 func syncTree(root string) error {
 	d, err := os.Open(root)
@@ -239,14 +238,14 @@ func syncTree(root string) error {
 	return nil
 }
 
-// lock takes an exclusive lock on the file at path, waiting while another
-// process fetches. The kernel drops the lock with its process.
+// lock takes an exclusive lock on the file at path, and waits while another process holds it. The
+// kernel releases the lock when the process exits.
 func lock(ctx context.Context, o Options, path string) (unlock func(), err error) {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o644)
 	if err != nil {
 		return nil, fmt.Errorf("lock %s: %w", path, err)
 	}
-	for told := false; ; {
+	for reported := false; ; {
 		err = unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
 		if err == nil {
 			return func() { _ = f.Close() }, nil
@@ -255,9 +254,9 @@ func lock(ctx context.Context, o Options, path string) (unlock func(), err error
 			_ = f.Close()
 			return nil, fmt.Errorf("lock %s: %w", path, err)
 		}
-		if !told {
+		if !reported {
 			o.progress("another process is fetching: waiting for it")
-			told = true
+			reported = true
 		}
 		if retry.Sleep(ctx, lockPoll) != nil {
 			_ = f.Close()

@@ -41,19 +41,19 @@ var ErrNotFound = errors.New("no suitable MySQL server is installed")
 // versionTimeout bounds one run of "mysqld --version".
 const versionTimeout = 20 * time.Second
 
-// Options says where to look. The zero value is the normal search.
+// Options controls the search for an engine. The zero value selects the default search.
 type Options struct {
-	// Basedir is the configured engine: a base directory (holding bin/mysqld
-	// or sbin/mysqld), the root of a private tree (holding usr/sbin/mysqld),
-	// or a mysqld program itself. When it is empty, EnvBasedir counts. An
-	// engine named this way is used or refused, never passed over.
+	// Basedir is the configured engine: a base directory (containing bin/mysqld or sbin/mysqld),
+	// the root of a private tree (containing usr/sbin/mysqld), or the path of mysqld. If it is
+	// empty, EnvBasedir is used. An engine specified in either way is used or rejected; the search
+	// does not fall back to another one.
 	Basedir string
 	// Series, such as "8.4", restricts the search and the download to that series.
 	Series string
 	// CacheDir holds the private trees; empty means "phxsql" in the user's
 	// cache directory.
 	CacheDir string
-	// PrivateOnly leaves out the programs on PATH and in the usual places.
+	// PrivateOnly ignores programs on PATH and in the standard locations.
 	PrivateOnly bool
 	// Progress receives one short line for each step of a fetch. It may be nil.
 	Progress func(line string)
@@ -76,12 +76,11 @@ func (o Options) cacheDir() (string, error) {
 	return filepath.Join(dir, "phxsql"), nil
 }
 
-// Install is a usable engine: a server and the client programs of the same
-// version beside it.
+// Install is a usable engine: a server and the client programs of the same version.
 type Install struct {
 	// Version is the server's release.
 	Version Version
-	// Basedir is what the server knows as its base directory.
+	// Basedir is the server's basedir.
 	Basedir string
 	// Server is the mysqld program.
 	Server string
@@ -126,8 +125,8 @@ func (in Install) String() string {
 	return fmt.Sprintf("%s in %s", in.Version, in.Basedir)
 }
 
-// Find returns the first usable engine, without any download. ErrNotFound says
-// that there is none; the error then also names what was seen and refused.
+// Find returns the first usable engine, without downloading anything. If there is none, the error
+// wraps ErrNotFound and lists the rejected candidates.
 func Find(ctx context.Context, o Options) (Install, error) { return FindPreferred(ctx, o) }
 
 // findBest returns the first usable engine with the lowest rank. It runs each candidate at most
@@ -155,7 +154,8 @@ func findBest(ctx context.Context, o Options, rank func(Version) int) (Install, 
 
 func (o Options) named() string { return cmp.Or(o.Basedir, os.Getenv(EnvBasedir)) }
 
-// candidates returns paths in order of preference: as many as it can list, also with an error.
+// candidates returns paths in order of preference. On error, it still returns the paths that it
+// could list.
 func (o Options) candidates() ([]string, error) {
 	if named := o.named(); named != "" {
 		return []string{named}, nil
@@ -216,8 +216,7 @@ func download(ctx context.Context, o Options, s system) (Install, error) {
 	return in, err
 }
 
-// installed lists the mysqld programs on PATH and in the usual places, once
-// each.
+// installed lists the mysqld programs on PATH and in the standard locations, without duplicates.
 func installed() []string {
 	dirs := filepath.SplitList(os.Getenv("PATH"))
 	dirs = append(dirs, "/usr/sbin", "/usr/local/sbin", "/usr/libexec",
@@ -252,7 +251,8 @@ func (o Options) open(ctx context.Context, path string) (Install, error) {
 	return in, nil
 }
 
-// inspect makes an Install of a base directory, private root or program.
+// inspect returns the Install at path, which is a base directory, the root of a private tree, or a
+// program.
 func inspect(ctx context.Context, path string) (Install, error) {
 	path, err := filepath.Abs(path)
 	if err != nil {
@@ -275,7 +275,7 @@ func inspect(ctx context.Context, path string) (Install, error) {
 	return in.identify(ctx)
 }
 
-// identify runs the server program to learn its version and its confinement.
+// identify runs the server program to read its version and its AppArmor profile.
 func (in Install) identify(ctx context.Context) (Install, error) {
 	ctx, cancel := context.WithTimeout(ctx, versionTimeout)
 	defer cancel()
@@ -297,10 +297,10 @@ func (in Install) identify(ctx context.Context) (Install, error) {
 	return in, nil
 }
 
-// Command prepares one of the engine's programs: "mysqld", "mysql",
-// "mysqldump", "mysqladmin", "mysqlbinlog". For mysqld the paths of a private
-// tree are appended to the arguments, so they win over an option file. The
-// error of a program that is missing appears when the command is started.
+// Command returns a command that runs one of the engine's programs: "mysqld", "mysql", "mysqldump",
+// "mysqladmin" or "mysqlbinlog". For mysqld, the paths of a private tree are appended to the
+// arguments, so they override an option file. A missing program is reported when the command is
+// started.
 func (in Install) Command(ctx context.Context, name string, args ...string) *exec.Cmd {
 	if name == "mysqld" {
 		return in.program(ctx, in.Server, slices.Concat(args, in.serverPaths(), in.Version.vendorOptions()))
@@ -308,8 +308,8 @@ func (in Install) Command(ctx context.Context, name string, args ...string) *exe
 	return in.program(ctx, in.client(name), args)
 }
 
-// client is the path of a client program: beside the server, in the base
-// directory, or on PATH.
+// client returns the path of a client program: next to the server, in the base directory, or on
+// PATH.
 func (in Install) client(name string) string {
 	for _, dir := range []string{filepath.Dir(in.Server), filepath.Join(in.Basedir, "bin")} {
 		if p := filepath.Join(dir, name); isProgram(p) {
@@ -324,8 +324,8 @@ func (in Install) client(name string) string {
 	return filepath.Join(in.Basedir, "bin", name)
 }
 
-// serverPaths tells a server that runs from a private tree where its files are;
-// the paths built into it point at the real /usr.
+// serverPaths returns the path options for a server in a private tree, whose compiled-in paths
+// point to the system's /usr.
 func (in Install) serverPaths() []string {
 	if !in.Private() {
 		return nil

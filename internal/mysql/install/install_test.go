@@ -28,7 +28,7 @@ func realEngine(t *testing.T) Install {
 	return in
 }
 
-func TestEnsureGivesAWorkingServerAndClients(t *testing.T) {
+func TestEnsureReturnsWorkingServerAndClients(t *testing.T) {
 	in := realEngine(t)
 	if err := in.Version.check(); err != nil {
 		t.Fatal(err)
@@ -58,8 +58,7 @@ func TestWrapperPassesItsArguments(t *testing.T) {
 	}
 }
 
-// fakeServer writes a program that prints a version line, for what must be
-// refused without such a server at hand.
+// fakeServer writes a script that prints a version line, to test versions that are not installed.
 func fakeServer(t *testing.T, line string) string {
 	t.Helper()
 	base := t.TempDir()
@@ -96,7 +95,7 @@ func TestNamedEngineIsUsedOrRefused(t *testing.T) {
 	}
 }
 
-func TestEnvironmentNamesTheEngine(t *testing.T) {
+func TestEnvironmentVariableSelectsEngine(t *testing.T) {
 	base := fakeServer(t, "mysqld  Ver 9.1.2 for Linux on x86_64 (MySQL Community Server - GPL)")
 	t.Setenv(EnvBasedir, base)
 	in, err := Find(t.Context(), Options{})
@@ -108,7 +107,7 @@ func TestEnvironmentNamesTheEngine(t *testing.T) {
 	}
 	t.Setenv(EnvBasedir, t.TempDir())
 	if _, err := Find(t.Context(), Options{}); err == nil || !strings.Contains(err.Error(), "mysqld was not found") {
-		t.Errorf("an empty folder: %v", err)
+		t.Errorf("an empty directory: %v", err)
 	}
 }
 
@@ -120,7 +119,7 @@ func TestEmptyCacheIsNotFound(t *testing.T) {
 	}
 }
 
-func TestLockIsExclusiveAndCancellable(t *testing.T) {
+func TestLockIsExclusiveAndCancelable(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "lock")
 	unlock, err := lock(t.Context(), Options{}, path)
 	if err != nil {

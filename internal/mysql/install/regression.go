@@ -7,20 +7,20 @@ import (
 	"path/filepath"
 )
 
-// Regression is MySQL's own regression suite: its tests, and the client that runs one.
+// Regression is MySQL's regression test suite: the tests and the mysqltest client.
 type Regression struct {
-	// Dir holds the folders t, include, suite and std_data.
+	// Dir holds the directories t, include, suite and std_data.
 	Dir string
 	// root is a private engine, whose loader and libraries the client uses.
 	root string
 }
 
-// regressionTree leaves out what belongs to debug builds, clusters of other kinds and upgrades
-// of old data: nine tenths of the package.
+// regressionTree omits the files for debug builds, other kinds of clusters and upgrade tests, which
+// are 90% of the package.
 var regressionTree = tree{
 	name:     "mysql-regression",
 	packages: []string{"mysql-testsuite"},
-	alone:    true,
+	skipDeps: true,
 	only: []string{
 		"--exclude=*/std_data/*/*", "--exclude=*.zip", "--exclude=*.result",
 		"*/mysql-test/bin/mysqltest", "*/mysql-test/t/*", "*/mysql-test/include/*", "*/mysql-test/std_data/*",
@@ -30,10 +30,9 @@ var regressionTree = tree{
 	},
 }
 
-// FetchRegression returns the suite that an earlier fetch left in the user's cache directory,
-// else a freshly fetched one.
+// FetchRegression returns the suite from the user's cache directory, and downloads it if necessary.
 func FetchRegression(ctx context.Context, o Options) (Regression, error) {
-	// The client wants the C library of Debian's engine, also where another one is installed.
+	// The client needs the C library of Debian's engine, even if another engine is installed.
 	in, err := fetchDebian(ctx, o)
 	if err != nil {
 		return Regression{}, err

@@ -18,11 +18,11 @@ func Series(release string) string {
 	return v.Series()
 }
 
-// NewerSeries reports whether a release, such as 9.7.4, is of a later series than another one. MySQL
-// does not run on data that a later series has opened, and promises to replicate from an earlier
-// series only. It is false if one of them cannot be read.
+// NewerSeries reports whether release a, such as 9.7.4, belongs to a later series than release b.
+// MySQL does not run on data that a later series has opened, and supports replication only from
+// earlier to later series. The result is false if either release cannot be parsed.
 func NewerSeries(a, b string) bool {
-	if a == b { // so it is nearly always, and nodes ask ten times a second
+	if a == b { // fast path for the common case; nodes call this ten times a second
 		return false
 	}
 	var x, y Version
@@ -42,7 +42,7 @@ func (v *Version) series(release string) bool {
 func CheckUpgrade(from, to string) error {
 	for _, lts := range longTerm {
 		if NewerSeries(lts, from) && NewerSeries(to, lts) {
-			return fmt.Errorf("MySQL does not support an upgrade from %s to %s without the LTS series %s in between", Series(from), Series(to), lts) //nolint:staticcheck // a name
+			return fmt.Errorf("MySQL does not support an upgrade from %s to %s without the LTS series %s in between", Series(from), Series(to), lts) //nolint:staticcheck // starts with a proper name
 		}
 	}
 	return nil
@@ -64,7 +64,7 @@ func FindPreferred(ctx context.Context, o Options, series ...string) (Install, e
 // upgraded to. If all later ones would skip an LTS series, it returns one of those, for the caller
 // to refuse. Without a later series, it is like Find.
 func FindUpgrade(ctx context.Context, o Options, from string) (Install, error) {
-	const last = 1 << 30 // more than any series, as a number
+	const last = 1 << 30 // greater than the numeric value of any series
 	return findBest(ctx, o, func(v Version) int {
 		switch {
 		case !NewerSeries(v.Release(), from):

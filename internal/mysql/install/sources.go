@@ -17,7 +17,7 @@ type source struct {
 	SignedBy   string // an absolute path, or empty
 }
 
-// errNoMirror says that the system's apt sources name no Debian archive.
+// errNoMirror is returned if the system's apt sources list no Debian archive.
 var errNoMirror = errors.New("find a Debian mirror in the system's apt sources: there is none (hint: " +
 	"install MySQL or Percona Server >= 8.4 from your system's packages, or specify an installation with " + EnvBasedir + ")")
 
@@ -84,8 +84,8 @@ func parseDeb822(text string) []source {
 	return out
 }
 
-// stanzas splits deb822 text into maps of lower-case field names. A line that
-// begins with a blank goes on with the field before it; '#' begins a comment.
+// stanzas splits deb822 text into maps keyed by lowercase field name. A line that starts with
+// whitespace continues the previous field, and '#' starts a comment.
 func stanzas(text string) []map[string]string {
 	var out []map[string]string
 	var cur map[string]string
@@ -120,8 +120,8 @@ func isNo(v string) bool {
 	return slices.Contains([]string{"no", "false", "without", "off", "disable"}, strings.ToLower(v))
 }
 
-// keyringPath keeps a signed-by value only when it is the path of one keyring.
-// Fingerprints and keys written into the source are left to the default.
+// keyringPath returns a signed-by value only if it is the path of a single keyring. For
+// fingerprints and inline keys it returns "", which selects the default keyring.
 func keyringPath(v string) string {
 	if strings.HasPrefix(v, "/") && !strings.ContainsAny(v, ", \n") {
 		return v
@@ -129,7 +129,7 @@ func keyringPath(v string) string {
 	return ""
 }
 
-// readSources reads a sources.list file and a sources.list.d folder; either
+// readSources reads a sources.list file and a sources.list.d directory; either
 // may be absent.
 func readSources(list, parts string) []source {
 	var out []source
@@ -170,7 +170,7 @@ func pickMirror(sources []source, codename string) (source, error) {
 	return source{}, errNoMirror
 }
 
-// line is the entry that asks the same mirror for another suite.
+// line returns a sources.list entry for another suite on the same mirror.
 func (s source) line(suite, arch, keyring string) string {
 	return fmt.Sprintf("deb [arch=%s signed-by=%s] %s %s main\n", arch, keyring, s.URI, suite)
 }

@@ -72,7 +72,7 @@ signed-by:
 	}
 }
 
-func TestPickMirrorTakesTheMainArchive(t *testing.T) {
+func TestPickMirrorSelectsMainArchive(t *testing.T) {
 	main := []string{"main"}
 	sources := []source{
 		{URI: "cdrom:[Debian]/", Suite: "bookworm", Components: main},

@@ -66,8 +66,8 @@ func (s system) micromambaHint(arch string) string {
 	return fmt.Sprintf("run these commands, then repeat this one:\n  %s\nAlternatively, %s", strings.Join(commands, "\n  "), tarballHint)
 }
 
-// libraryHint returns the remedy, in the form of a suffix, for an error of the dynamic loader about
-// a library that the generic tarball needs. It is empty for other errors.
+// libraryHint returns a hint to append to a dynamic loader error about a library that the generic
+// tarball needs. It returns "" for other errors.
 func (s system) libraryHint(output string) string {
 	aio, numa := strings.Contains(output, "libaio.so.1: cannot open"), strings.Contains(output, "libnuma.so.1: cannot open")
 	switch {

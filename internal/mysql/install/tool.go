@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 )
 
-// Tool is a program that tests and benchmarks use beside the engine.
+// Tool is an auxiliary program for tests and benchmarks.
 type Tool struct {
 	Path string // the program
 	Root string // root of its private tree; empty for an installed program
@@ -30,14 +30,13 @@ var toolTrees = map[string]tree{
 	},
 }
 
-// FetchTool returns a tool ("sysbench", "mydumper"): the one on PATH, else the one that an
-// earlier fetch left in the user's cache directory, else a freshly fetched one.
+// FetchTool returns a tool ("sysbench" or "mydumper") from PATH or from the user's cache directory,
+// and downloads it if necessary.
 func FetchTool(ctx context.Context, name string) (Tool, error) {
 	return EnsureTool(ctx, name, Options{})
 }
 
-// EnsureTool is FetchTool with a say in where to look; Options.Basedir has no
-// meaning here.
+// EnsureTool is like FetchTool, but takes search options. It ignores Options.Basedir.
 func EnsureTool(ctx context.Context, name string, o Options) (Tool, error) {
 	if !o.PrivateOnly {
 		if p, err := exec.LookPath(name); err == nil {
@@ -60,7 +59,7 @@ func EnsureTool(ctx context.Context, name string, o Options) (Tool, error) {
 func newTool(root, name string) Tool {
 	t := Tool{Root: root, Path: filepath.Join(root, "usr/bin", name)}
 	t.env = []string{
-		// Where sysbench finds its bundled scripts and they each other.
+		// The path on which sysbench finds its bundled scripts, and they find each other.
 		"LUA_PATH=" + filepath.Join(root, "usr/share", name, "?.lua") + ";;",
 	}
 	if loader := loaderOf(root); loader != "" {

@@ -25,10 +25,10 @@ import (
 //	  usr/lib/x86_64-linux-gnu/ld-linux-x86-64.so.2
 //	  usr/lib/mysql/plugin/semisync_source.so ...
 
-// manifestName is the file that makes a folder a private tree of ours.
+// manifestName is the file that identifies a directory as a private tree.
 const manifestName = "phxsql-tree.json"
 
-// manifest says what a private tree holds.
+// manifest describes the contents of a private tree.
 type manifest struct {
 	Name     string   `json:"name"`     // "engine" or a tool's name
 	Version  string   `json:"version"`  // the main package's version
@@ -36,10 +36,10 @@ type manifest struct {
 	Packages []string `json:"packages"` // file names of everything unpacked
 }
 
-// platform names the folders of one processor architecture in a Debian tree.
+// platform holds the names that Debian and conda use for one CPU architecture.
 type platform struct {
 	debian string // dpkg's name
-	triple string // library folder
+	triple string // library directory
 	loader string // file name of the dynamic loader
 	conda  string // conda's name
 }
@@ -62,8 +62,8 @@ func loaderOf(root string) string {
 	return loader
 }
 
-// loaderArgs is the beginning of a command line that runs path from the tree
-// at root; empty when root is not a private tree.
+// loaderArgs returns the command line prefix that runs path with the loader of the tree at root. It
+// is empty if root is not a private tree.
 func loaderArgs(root, path string) []string {
 	loader := ""
 	if root != "" {
@@ -124,7 +124,7 @@ func (m manifest) write(root string) error {
 }
 
 // WriteWrapper writes an executable shell script that runs one of the engine's
-// programs with the script's own arguments, so that a person or another
+// programs with the script's own arguments, so that a user or another
 // program can call it like an installed one.
 func (in Install) WriteWrapper(script, name string) error {
 	cmd := in.Command(context.Background(), name, "\x00")

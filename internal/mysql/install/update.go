@@ -34,7 +34,8 @@ func Update(ctx context.Context, o Options) (in Install, isNew bool, err error) 
 		in, err = FetchRelease(ctx, o, release)
 		return in, err == nil, err
 	case filepath.Dir(root) != cache:
-		return old, false, fmt.Errorf("update %s: it was not installed by 'phxsql engine fetch' (hint: update it with the tool that installed it, such as the system's package manager, then run 'phxsql engine upgrade')", old)
+		return old, false, fmt.Errorf("update %s: it was not installed by 'phxsql engine fetch' (hint: update it with the tool that installed it, such as the system's package manager, then run 'phxsql engine upgrade')",
+			old)
 	}
 	return updateDebian(ctx, o, cache, old)
 }
@@ -45,7 +46,7 @@ func updateDebian(ctx context.Context, o Options, cache string, old Install) (in
 		return old, false, err
 	}
 	defer unlock()
-	version, err := newest(ctx, o, cache)
+	version, err := latestVersion(ctx, o, cache)
 	if err != nil {
 		return old, false, fmt.Errorf("look for a newer engine: %w", err)
 	}
@@ -63,13 +64,13 @@ func updateDebian(ctx context.Context, o Options, cache string, old Install) (in
 	return in, err == nil, err
 }
 
-// newest asks the mirror for the version of the engine's package.
-func newest(ctx context.Context, o Options, cache string) (string, error) {
+// latestVersion asks the mirror for the version of the engine's package.
+func latestVersion(ctx context.Context, o Options, cache string) (string, error) {
 	work := filepath.Join(cache, ".tmp-update")
 	if err := os.RemoveAll(work); err != nil {
 		return "", fmt.Errorf("remove an unfinished update check: %w", err)
 	}
-	defer os.RemoveAll(work) //nolint:errcheck // the next one removes what is left
+	defer os.RemoveAll(work) //nolint:errcheck // the next check removes any leftovers
 	a, err := newApt(ctx, work)
 	if err != nil {
 		return "", err
@@ -82,11 +83,11 @@ func newest(ctx context.Context, o Options, cache string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return offered(uris, engineTree.packages[0])
+	return parseOfferedVersion(uris, engineTree.packages[0])
 }
 
-// offered reads the version from a line such as 'URI' NAME_VERSION_ARCH.deb SIZE HASH.
-func offered(uris, name string) (string, error) {
+// parseOfferedVersion reads the version from a line such as 'URI' NAME_VERSION_ARCH.deb SIZE HASH.
+func parseOfferedVersion(uris, name string) (string, error) {
 	for _, field := range strings.Fields(uris) {
 		if f := strings.Split(strings.TrimSuffix(field, ".deb"), "_"); len(f) == 3 && f[0] == name {
 			return engineTree.manifest([]string{field}).Version, nil
@@ -95,7 +96,7 @@ func offered(uris, name string) (string, error) {
 	return "", fmt.Errorf("read what the mirror offers: %q names no %s", firstLine([]byte(uris)), name)
 }
 
-// compareReleases orders names with numbers in them, such as engine-9.7.4-2 and engine-9.7.4-10.
+// compareReleases compares names in natural order, so that engine-9.7.4-2 precedes engine-9.7.4-10.
 func compareReleases(a, b string) int {
 	for a != "" && b != "" {
 		na, nb := digits(a), digits(b)
@@ -118,5 +119,5 @@ func compareReleases(a, b string) int {
 	return len(a) - len(b)
 }
 
-// digits is the length of the number that a text begins with.
+// digits returns the number of leading digits in s.
 func digits(s string) int { return len(s) - len(strings.TrimLeft(s, "0123456789")) }

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestReleasesAreOrderedByTheirNumbers(t *testing.T) {
+func TestCompareReleasesUsesNaturalOrder(t *testing.T) {
 	list := []string{"engine-8.4.10-1", "engine-9.7.4-2", "engine-9.7.4-2+deb14u1", "engine-9.7.4-10", "engine-9.7.10-1", "engine-10.1.0-1"}
 	for i, a := range list {
 		for j, b := range list {
@@ -19,18 +19,19 @@ func TestReleasesAreOrderedByTheirNumbers(t *testing.T) {
 	}
 }
 
-func TestWhatTheMirrorOffers(t *testing.T) {
+func TestParseOfferedVersion(t *testing.T) {
 	line := "'https://mirror.example/pool/m/mysql-server-core_9.7.5-1_amd64.deb' mysql-server-core_1%3a9.7.5-1_amd64.deb 20316248 SHA256:ab\n"
-	if v, err := offered(line, "mysql-server-core"); err != nil || v != "9.7.5-1" {
+	if v, err := parseOfferedVersion(line, "mysql-server-core"); err != nil || v != "9.7.5-1" {
 		t.Errorf("%q, %v", v, err)
 	}
-	if v, err := offered("E: nothing", "mysql-server-core"); err == nil {
+	if v, err := parseOfferedVersion("E: nothing", "mysql-server-core"); err == nil {
 		t.Errorf("%q is read from an error", v)
 	}
 }
 
-// An engine that somebody else installed is not renewed, and who asks is told who does.
-func TestUpdateLeavesInstalledEnginesAlone(t *testing.T) {
+// Update does not replace an engine that was installed by other means, and its error says how to
+// update it.
+func TestUpdateRejectsSystemEngine(t *testing.T) {
 	server := fakeServer(t, "/usr/sbin/mysqld  Ver 8.4.6 for Linux on x86_64 (MySQL Community Server - GPL)")
 	cache := t.TempDir()
 	in, isNew, err := Update(t.Context(), Options{Basedir: server, CacheDir: cache})
@@ -38,6 +39,6 @@ func TestUpdateLeavesInstalledEnginesAlone(t *testing.T) {
 		t.Errorf("%v, new %v, %v", in, isNew, err)
 	}
 	if _, err := os.Stat(filepath.Join(cache, "engine.lock")); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("something was done: %v", err)
+		t.Errorf("the cache was modified: %v", err)
 	}
 }

@@ -14,8 +14,8 @@ type Version struct {
 	Flavor string
 }
 
-// The oldest release that works: earlier ones lack the replica-side names and
-// the tagged behaviour that the restart recipe was proven on.
+// The oldest supported release. Earlier ones lack the replica terminology and the tagged GTID
+// behavior with which the binary log reset of package mysqld was verified.
 const (
 	minMajor = 8
 	minMinor = 4
