@@ -10,15 +10,14 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 )
 
-// magic stands at the start of every binlog file.
+// magic is the first four bytes of every binary log file.
 const magic = "\xfebin"
 
-// MagicSize is where the first event of a file stands.
+// MagicSize is the offset of the first event in a file.
 const MagicSize = len(magic)
 
-// postHeaderLengths are the fixed part's lengths of event types 1 to 42, as
-// MySQL 8.4 and 9.x write them. Types 41 and 42 (heartbeat v2, tagged GTID) have
-// no fixed part.
+// postHeaderLengths are the post-header lengths of event types 1 to 42, as MySQL 8.4 and 9.x write
+// them. Types 41 and 42 (heartbeat v2, tagged GTID) have no post-header.
 var postHeaderLengths = [42]byte{
 	0, 13, 0, 8, 0, 0, 0, 0, // 1-8
 	4, 0, 4, 0, 0, 0, 99, 0, // 9-16
@@ -33,14 +32,14 @@ const (
 	checksumCRC32     = 1 // the id of the only checksum algorithm
 )
 
-// open appends a header whose size is not known yet and returns where the event
-// starts. seal completes it.
+// open appends a header whose size is not known yet, and returns the offset of the event. seal
+// completes the event.
 func open(b []byte, h Header) ([]byte, int) {
 	return h.appendTo(b), len(b)
 }
 
-// seal fills in the size of the event that starts at start and appends its
-// CRC32. A position of 0 says that the event stands in no file.
+// seal fills in the size and end position of the event at start, and appends its CRC32. A pos of 0
+// means that the event belongs to no file.
 func seal(b []byte, start int, pos uint32) []byte {
 	le := binary.LittleEndian
 	size := uint32(len(b) - start + ChecksumSize)
@@ -56,10 +55,10 @@ func seal(b []byte, start int, pos uint32) []byte {
 	return le.AppendUint32(b, sum)
 }
 
-// AppendFormatDescription appends the event that tells how all later ones are
-// encoded. Position is where the event stands in its file, 0 when it is made
-// for a connection; created is the file's time of creation, zero when
-// the reader must not take the event for the start of a server.
+// AppendFormatDescription appends the event that describes the encoding of all later events.
+// Position is the offset of the event in its file, or 0 if it is generated for a connection.
+// Created is the file's creation time, or zero if the reader must not interpret the event as a
+// server start.
 //
 //	+---------+----------------+---------+-------------+---------------------+----------+-------+
 //	| version | server version | created | header size | post-header lengths | checksum | CRC32 |
@@ -80,8 +79,8 @@ func AppendFormatDescription(b []byte, serverVersion string, serverID uint32, no
 	return seal(b, start, position)
 }
 
-// AppendPreviousGTIDs appends the event that names all GTIDs of earlier files,
-// in the encoding of a GTID set (8 zero bytes for the empty one).
+// AppendPreviousGTIDs appends the event that lists the GTIDs of all earlier files. Set is a
+// binary-encoded GTID set; the empty set is 8 zero bytes.
 func AppendPreviousGTIDs(b []byte, set []byte, serverID uint32, now time.Time, position uint32) []byte {
 	h := Header{Timestamp: unix(now), Type: PreviousGTIDs, ServerID: serverID, Flags: FlagIgnorable}
 	b, start := open(b, h)
@@ -89,15 +88,14 @@ func AppendPreviousGTIDs(b []byte, set []byte, serverID uint32, now time.Time, p
 	return seal(b, start, position)
 }
 
-// RestartFile returns the whole content of a binlog file that makes a server
-// roll back every prepared transaction when it starts: the file claims to have
-// been in use when the server stopped, so recovery reads it, and it holds no
-// transaction.
+// RestartFile returns the contents of a binary log file that makes a starting server roll back
+// every prepared transaction. The file is marked as in use, so crash recovery reads it, and it
+// contains no transactions.
 //
 //	magic | format description, in use | previous GTIDs, empty     (158 bytes)
 //
-// The server takes its GTID set from the storage engine alone then. ServerVersion
-// is what the server says of itself (@@version), cut at 49 bytes.
+// The server then takes its GTID set only from the storage engine. ServerVersion is the server's
+// @@version, and is truncated to 49 bytes.
 func RestartFile(serverVersion string, serverID uint32, now time.Time) []byte {
 	b := make([]byte, 0, 160)
 	b = append(b, magic...)
@@ -105,28 +103,29 @@ func RestartFile(serverVersion string, serverID uint32, now time.Time) []byte {
 	return AppendPreviousGTIDs(b, make([]byte, 8), serverID, now, uint32(len(b)))
 }
 
-// XAID names an XA transaction.
+// XAID identifies an XA transaction.
 type XAID struct {
 	Format int32
 	Global string // at most 64 bytes
-	Branch string // the same
+	Branch string // at most 64 bytes
 }
 
-// String is the form in which the server writes it: X'61',X”,1.
+// String returns the identifier as the server writes it: X'61',X”,1.
 func (x XAID) String() string {
 	return fmt.Sprintf("X'%x',X'%x',%d", x.Global, x.Branch, uint32(x.Format))
 }
 
-// PreparedFile returns the whole content of a binlog file that makes a server keep
-// the given XA transactions, which are prepared in its engine, when it starts, and
-// roll back every other one. It takes them for its own from then on: it writes the
-// decisions about them to its binlog. Executed are the GTIDs that it has then.
+// PreparedFile returns the contents of a binary log file that makes a starting server keep the
+// given XA transactions, which are prepared in its storage engine, and roll back all others. The
+// server then treats them as its own, and writes their XA COMMIT or XA ROLLBACK to its binary log.
+// Executed is the server's GTID set.
 //
 //	magic | format description, in use | previous GTIDs: executed
 //	for each: GTID | XA START | XA END | XA_PREPARE
 //
-// The groups show the server that it has prepared them; see recoveryOrder. They have no rows,
-// and a GTID that is executed, so that nobody is ever sent them. The body of an XA_PREPARE event:
+// These event groups tell crash recovery that the transactions were prepared; see recoveryOrder.
+// They have no rows, and use an already executed GTID, so they are never sent to a replica. The
+// body of an XA_PREPARE event:
 //
 //	+-----------+--------+-------------+-------------+--------+--------+
 //	| one phase | format | global size | branch size | global | branch |
@@ -162,7 +161,7 @@ func PreparedFile(serverVersion string, serverID uint32, now time.Time, executed
 			body = append(append(body, x.Global...), x.Branch...)
 			return AppendEvent(b, Header{Timestamp: unix(now), Type: XAPrepare, ServerID: serverID}, body, at+uint32(len(b)))
 		}
-		for size := uint64(1); size != t.Length; { // the length of the length counts
+		for size := uint64(1); size != t.Length; { // the length includes its own variable-length encoding
 			t.Length = size
 			size = uint64(len(group(nil, 0)))
 		}
@@ -172,7 +171,7 @@ func PreparedFile(serverVersion string, serverID uint32, now time.Time, executed
 }
 
 func appendQuery(b []byte, sql string, serverID uint32, now time.Time, position uint32) []byte {
-	const fixed = 13 // and a name of no database, which ends with 0
+	const fixed = 13 // the post-header; an empty, NUL-terminated database name follows
 	return AppendEvent(b, Header{Timestamp: unix(now), Type: Query, ServerID: serverID}, append(make([]byte, fixed+1), sql...), position)
 }
 

@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// The golden file is what a server of version 9.7.4 itself wrote at its first
-// start. A restart file for the same moment is the same bytes.
-func TestRestartFileIsWhatTheServerWrites(t *testing.T) {
+// The golden file was written by MySQL 9.7.4 at its first start. A restart file with the same
+// timestamp must be identical.
+func TestRestartFileMatchesServerOutput(t *testing.T) {
 	want, err := os.ReadFile("testdata/fresh-9.7.4.binlog")
 	if err != nil {
 		t.Fatal(err)

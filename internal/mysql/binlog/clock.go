@@ -5,46 +5,47 @@ import (
 	"hash/crc32"
 )
 
-// Clock gives the transactions of one stream the numbers that replicas decide by which of them they execute at
-// the same time. A master counts from 1 in each of its binary logs. Where the logs of several masters, or of one,
-// follow each other, a replica takes them for one: MySQL 8.4 stops at a number that is not above the one before
-// (error 1755), and two transactions of different logs seem to be independent of each other.
+// Clock renumbers the logical clock (last_committed and sequence_number) of a stream of
+// transactions, which replicas use to schedule parallel apply. A master restarts at 1 in each
+// binary log, but a replica treats consecutive logs, of one master or several, as a single log.
+// Without renumbering, MySQL 8.4 stops at a sequence number that does not increase (error 1755),
+// and transactions from different logs appear independent of each other.
 //
-// A transaction with statements, such as DDL, is applied alone. The master's numbers ignore the lock on
-// the privilege cache: GRANT can deadlock with ALTER EVENT over the commit order, and the applier then
-// stalls, or omits the repeated statement from gtid_executed.
+// A transaction with statements, such as DDL, is applied serially. The master's clock ignores the
+// lock on the privilege cache: GRANT can deadlock with ALTER EVENT over the commit order, and the
+// applier then stalls, or omits the retried statement from gtid_executed.
 type Clock struct {
-	// Workers is how many transactions may be executed at a time: each waits until all but the newest Workers-1
-	// before it are committed. Zero is no limit.
+	// Workers limits how many transactions are applied concurrently: each one waits until all
+	// earlier ones except the last Workers-1 have committed. Zero means no limit.
 	Workers int64
 
-	server uint32 // that has written the transaction before
-	last   int64  // its number in the stream
-	raised int64  // what the numbers of its log are raised by
-	first  int64  // the first number of that log
+	server uint32 // server ID of the previous transaction
+	last   int64  // its sequence number in the stream
+	offset int64  // added to the sequence numbers of its binary log
+	first  int64  // the first stream sequence number of that log
 
-	event   []byte // that Write has returned
-	barrier int64  // the replica's number of the last transaction that runs alone
-	merged  int64  // how many numbers batches have saved
+	event   []byte // the last result of Write
+	barrier int64  // the replica's sequence number of the last serially applied transaction
+	merged  int64  // sequence numbers saved by merging transactions into batches
 	// recent has the latest transactions that were written. Workers covers any dependency on an older one.
 	recent  [64]written
 	written int
 }
 
-// written is a transaction as the replica gets it.
+// written is a transaction as the replica receives it.
 type written struct {
 	first  int64 // the number in the stream of the first transaction that it contains
 	number int64 // its number for the replica
 }
 
-// Order is the place of a transaction in the stream. The zero value is that of a transaction without
-// numbers, which a replica executes alone.
+// Order is the position of a transaction in the stream. The zero value stands for a transaction
+// without a logical clock, which a replica applies serially.
 type Order struct {
 	After    int64 // the newest transaction that must be committed before it starts
 	Sequence int64
 }
 
-// Where the body of a classic GTID event has the numbers.
+// Offsets of the logical clock in the body of a classic GTID event.
 const (
 	lastCommittedAt = 26
 	sequenceAt      = 34
@@ -53,9 +54,9 @@ const (
 // NextAlone is like Next, for a transaction that must not overlap with any other.
 func (c *Clock) NextAlone(events []byte) (gtid, rest []byte) { return c.next(events, true) }
 
-// Next takes the first events of the transaction that comes next in the stream. It returns its GTID event with
-// the numbers that it has there, valid until the next call, and what is behind it. The events stay as they are:
-// others read them, too. If the GTID event is not whole, everything is behind it.
+// Next takes the leading events of the next transaction in the stream. It returns a renumbered copy
+// of the GTID event, valid until the next call, and the remaining events. It does not modify
+// events, which has other readers. If the GTID event is incomplete, all input is returned as rest.
 func (c *Clock) Next(events []byte) (gtid, rest []byte) { return c.next(events, false) }
 
 func (c *Clock) next(events []byte, alone bool) (gtid, rest []byte) {
@@ -74,16 +75,16 @@ func (c *Clock) Read(event []byte) Order {
 		return Order{}
 	}
 	server := binary.LittleEndian.Uint32(event[5:])
-	if c.last > 0 && (server != c.server || t.SequenceNumber+c.raised <= c.last) { // another log begins
-		c.raised, c.first = c.last+1-t.SequenceNumber, c.last+1
+	if c.last > 0 && (server != c.server || t.SequenceNumber+c.offset <= c.last) { // a new binary log begins
+		c.offset, c.first = c.last+1-t.SequenceNumber, c.last+1
 	}
-	c.server, c.last = server, t.SequenceNumber+c.raised
-	return Order{After: max(t.LastCommitted+c.raised, c.first-1, 0), Sequence: c.last}
+	c.server, c.last = server, t.SequenceNumber+c.offset
+	return Order{After: max(t.LastCommitted+c.offset, c.first-1, 0), Sequence: c.last}
 }
 
-// Write returns a copy of a GTID event, valid until the next call, with the numbers for one transaction that
-// contains the given consecutive ones. The size stays. A replica waits for all its workers at a gap in the
-// numbers, so later transactions move up.
+// Write returns a copy of a GTID event, valid until the next call, renumbered as one transaction
+// that contains the given consecutive ones. The size is unchanged. A replica waits for all its
+// workers at a gap in the sequence numbers, so later transactions are renumbered to close the gap.
 func (c *Clock) Write(event []byte, alone bool, contained ...Order) []byte {
 	c.event = append(c.event[:0], event...)
 	first, last := contained[0].Sequence, contained[len(contained)-1].Sequence
@@ -108,8 +109,8 @@ func (c *Clock) Write(event []byte, alone bool, contained ...Order) []byte {
 	return c.event
 }
 
-// numberOf translates a dependency of the transaction that is being written, which begins with first and
-// gets number. A dependency within it may hide one on any earlier transaction.
+// numberOf translates a dependency of the transaction being written, which starts at first and is
+// assigned number. A dependency inside that transaction may hide one on any earlier transaction.
 func (c *Clock) numberOf(sequence, first, number int64) int64 {
 	if c.merged == 0 {
 		return sequence
@@ -128,7 +129,7 @@ func (c *Clock) numberOf(sequence, first, number int64) int64 {
 
 func setNumbers(event []byte, after, sequence int64) {
 	t, _ := ParseGTID(event)                                                        // Read has parsed it
-	if after == t.LastCommitted && sequence == t.SequenceNumber || !Verify(event) { // damage must still show
+	if after == t.LastCommitted && sequence == t.SequenceNumber || !Verify(event) { // a corrupt event must keep its bad checksum
 		return
 	}
 	le, end := binary.LittleEndian, len(event)-ChecksumSize
@@ -141,7 +142,7 @@ func setNumbers(event []byte, after, sequence int64) {
 	le.PutUint32(event[end:], crc32.ChecksumIEEE(event[:end]))
 }
 
-// HasStatements reads the flag of a valid GTID event that announces events other than rows.
+// HasStatements reports whether a valid GTID event has FLAG_MAY_HAVE_SBR set.
 func HasStatements(event []byte) bool {
 	flags := event[HeaderSize:]
 	if Type(event[4]) == GTIDTagged {
@@ -150,7 +151,8 @@ func HasStatements(event []byte) bool {
 	return len(flags) > 0 && flags[0]&mayHaveStatements != 0
 }
 
-// putTagged reports whether there is room for the numbers.
+// putTagged overwrites the logical clock of a tagged GTID event, and reports whether the values
+// fit.
 func putTagged(b []byte, lastCommitted, sequence int64) bool {
 	last, ok1 := taggedField(b, fieldLastCommitted)
 	seq, ok2 := taggedField(b, fieldSequenceNumber)

@@ -11,10 +11,10 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 )
 
-// numbers are those of a transaction.
+// numbers is the logical clock of a transaction.
 type numbers struct{ last, sequence int64 }
 
-// renumber gives a GTID event its numbers for the replica, and reports whether they differ.
+// renumber renumbers a GTID event in place, and reports whether it changed.
 func renumber(c *Clock, event []byte) bool {
 	next, _ := c.Next(event)
 	changed := !bytes.Equal(next, event)
@@ -22,9 +22,9 @@ func renumber(c *Clock, event []byte) bool {
 	return changed
 }
 
-// MySQL 8.4 stopped at each failover and where the master began another binary log: the numbers of the
-// transactions began anew.
-func TestNumbersAscendAcrossLogs(t *testing.T) {
+// Sequence numbers restart at each failover and each binary log rotation. Without renumbering,
+// MySQL 8.4 stops there.
+func TestSequenceNumbersIncreaseAcrossLogs(t *testing.T) {
 	type step struct {
 		server    uint32
 		got, want numbers
@@ -42,7 +42,7 @@ func TestNumbersAscendAcrossLogs(t *testing.T) {
 			{1, numbers{2, 3}, numbers{16, 17}},
 			{1, numbers{0, 1}, numbers{17, 18}},
 		},
-		"a master of before comes back": { // its numbers ascend, and say nothing of the other one's transactions
+		"a master of before comes back": { // its numbers increase, but ignore the other master's transactions
 			{1, numbers{12, 14}, numbers{12, 14}},
 			{2, numbers{0, 1}, numbers{14, 15}},
 			{1, numbers{3, 20}, numbers{15, 16}},
@@ -68,7 +68,7 @@ func TestNumbersAscendAcrossLogs(t *testing.T) {
 	}
 }
 
-func TestStatementsAreAppliedAlone(t *testing.T) {
+func TestStatementsAreAppliedSerially(t *testing.T) {
 	var c Clock
 	for i, want := range []int64{0, 0, 2, 3, 3} { // the third has statements
 		event := AppendGTID(nil, Transaction{
@@ -81,18 +81,19 @@ func TestStatementsAreAppliedAlone(t *testing.T) {
 	}
 }
 
-// A replica notices damage by the checksum, which must not be made anew over it.
-func TestDamageIsNotSealed(t *testing.T) {
-	event := AppendGTID(nil, Transaction{GTID: gtid.GTID{Source: gtid.Source{UUID: gtid.UUID{1}}, GNO: 7}, Length: 1 << 10, SequenceNumber: 1}, 1, time.Unix(1, 0), 0)
+// A replica detects corruption by the checksum, so a corrupt event must not get a new one.
+func TestCorruptEventKeepsBadChecksum(t *testing.T) {
+	event := AppendGTID(nil, Transaction{GTID: gtid.GTID{Source: gtid.Source{UUID: gtid.UUID{1}}, GNO: 7}, Length: 1 << 10, SequenceNumber: 1},
+		1, time.Unix(1, 0), 0)
 	event[HeaderSize+3] ^= 1
 	if c := (Clock{server: 1, last: 5}); renumber(&c, event) || Verify(event) {
-		t.Error("a damaged event has a right checksum now")
+		t.Error("a corrupt event now has a valid checksum")
 	}
 }
 
-// A tagged GTID has numbers of any length: those that grow too long for their place make the transaction one
-// that is executed alone.
-func TestNumbersOfTaggedTransactions(t *testing.T) {
+// A tagged GTID event has variable-length numbers. If the new ones do not fit, they are zeroed, so
+// the transaction is applied serially.
+func TestRenumberTaggedTransactions(t *testing.T) {
 	file, err := os.ReadFile("testdata/mixed-9.7.4.binlog")
 	if err != nil {
 		t.Fatal(err)
@@ -134,7 +135,8 @@ func TestNumbersOfTaggedTransactions(t *testing.T) {
 	}
 }
 
-// However transactions are merged, the numbers have no gaps, and each waits for all that it depends on.
+// However transactions are merged, the sequence numbers have no gaps and all dependencies are
+// preserved.
 func TestMergedTransactionsKeepTheirDependencies(t *testing.T) {
 	for seed := range uint64(200) {
 		rng := rand.New(rand.NewPCG(seed, 0))

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// CommitTime reads from a GTID event, or that of a transaction without one, when the server that wrote it
-// committed the transaction, by its own clock, to the microsecond.
+// CommitTime returns the commit time in a GTID or anonymous GTID event. It has microsecond
+// precision, and comes from the clock of the server that wrote the event.
 func CommitTime(event []byte) (time.Time, error) {
 	b, err := body(event, GTID, AnonymousGTID, GTIDTagged)
 	if err != nil {

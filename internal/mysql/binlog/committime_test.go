@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// The header tells the second in which a transaction began: a real server's commit time of each
-// of these short ones, with a tag or without, is close behind it.
-func TestCommitTimeIsTheServers(t *testing.T) {
+// The header has the second in which a transaction began. For these short transactions from a real
+// server, tagged or not, the commit time must follow shortly after.
+func TestCommitTimeMatchesServerEvents(t *testing.T) {
 	found := map[Type]int{}
 	for _, e := range mixed(t) {
 		h, err := ParseHeader(e)

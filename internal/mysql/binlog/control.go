@@ -7,7 +7,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// body returns what stands between the header and the CRC32 of a whole event.
+// body returns the bytes between the header and the CRC32 of a complete event of one of the given
+// types.
 func body(event []byte, types ...Type) ([]byte, error) {
 	h, err := ParseHeader(event)
 	if err != nil {
@@ -44,9 +45,8 @@ func ParseRotate(event []byte) (file string, position uint64, err error) {
 	return string(b[8:]), binary.LittleEndian.Uint64(b), nil
 }
 
-// AppendRotate appends the artificial event that tells a replica which file and
-// position the following events stand at. It has no time and no position of its
-// own.
+// AppendRotate appends the artificial event that tells a replica the file and position of the
+// following events. It has no timestamp and no position of its own.
 func AppendRotate(b []byte, file string, position uint64, serverID uint32) []byte {
 	h := Header{Type: Rotate, ServerID: serverID, Flags: FlagArtificial}
 	b, start := open(b, h)
@@ -55,10 +55,9 @@ func AppendRotate(b []byte, file string, position uint64, serverID uint32) []byt
 	return seal(b, start, 0)
 }
 
-// AppendHeartbeat appends the event that a source sends when it has nothing
-// else to send: it names the file and position that the replica is at.
-// Position must not be lower than what the replica has counted, and must fit in
-// 32 bits; use AppendHeartbeatV2 where the replica asked for it.
+// AppendHeartbeat appends the event that an idle source sends, with the replica's current file and
+// position. Position must not be lower than the replica's own, and must fit in 32 bits. Use
+// AppendHeartbeatV2 if the replica requested it.
 func AppendHeartbeat(b []byte, file string, position uint32, serverID uint32) []byte {
 	h := Header{Type: Heartbeat, ServerID: serverID, LogPos: position}
 	b, start := open(b, h)

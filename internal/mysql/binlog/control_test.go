@@ -8,8 +8,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 )
 
-// mixed is a server's own file: DDL, DML, a tagged GTID, a compressed
-// transaction, XA in one and two phases, account statements, CREATE SELECT.
+// mixed returns the events of a binary log from a real server: DDL, DML, a tagged GTID, a
+// compressed transaction, one- and two-phase XA, account statements and CREATE TABLE ... SELECT.
 func mixed(t testing.TB) [][]byte {
 	t.Helper()
 	b, err := os.ReadFile("testdata/mixed-9.7.4.binlog")
@@ -28,20 +28,20 @@ func mixed(t testing.TB) [][]byte {
 	return events
 }
 
-func TestServersOwnEventsVerify(t *testing.T) {
+func TestVerifyServerEventChecksums(t *testing.T) {
 	for i, e := range mixed(t) {
 		if !Verify(e) {
-			t.Errorf("checksum of event %d (%v) is taken for wrong", i, Type(e[4]))
+			t.Errorf("checksum of event %d (%v) was rejected", i, Type(e[4]))
 		}
 		bad := append([]byte(nil), e...)
 		bad[len(bad)/2] ^= 1
 		if Verify(bad) {
-			t.Errorf("a flipped bit in event %d is not seen", i)
+			t.Errorf("a flipped bit in event %d was not detected", i)
 		}
 	}
 }
 
-func TestTransactionsEndWhereTheirLengthSays(t *testing.T) {
+func TestTransactionLengthMatchesEvents(t *testing.T) {
 	want := []string{":1", ":2", ":3", ":hello:1", ":4", ":5", ":6", ":7", ":8", ":9"}
 	var got []string
 	var left uint64
@@ -115,10 +115,10 @@ func FuzzEvents(f *testing.F) {
 			t.Fatal("an event smaller than its header")
 		}
 		if tx, err := ParseGTID(b); err == nil && (tx.Length < uint64(len(b)) || tx.GTID.GNO < 1) {
-			t.Fatalf("took %+v", tx)
+			t.Fatalf("accepted %+v", tx)
 		}
 		if file, _, err := ParseRotate(b); err == nil && file == "" {
-			t.Fatal("took a rotate without a name")
+			t.Fatal("accepted a rotate without a name")
 		}
 		_, _, _ = ParseHeartbeat(b)
 	})

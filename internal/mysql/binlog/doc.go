@@ -1,21 +1,18 @@
-// Package binlog frames events of MySQL's binary log, both ways: it reads the
-// header of an event, the few events that mark where a transaction begins and
-// ends, and it builds the artificial events that a source sends or that begin
-// a binary log file.
+// Package binlog parses and builds the framing of MySQL binary log events. It reads event headers
+// and the events that delimit transactions, and builds the artificial events that a source sends or
+// that start a binary log file.
 //
-// It is not a decoder of rows or statements. The bytes of a transaction pass
-// through unchanged, together with the CRC32 that the server wrote.
+// It does not decode rows or statements. The bytes of a transaction pass through unchanged, with
+// the CRC32 that the server wrote.
 //
-// Invariants: a decoder never panics on any bytes, never allocates by a size
-// that it read, and the slices that it returns alias its input. Every event
-// that a builder appends ends with a correct CRC32.
+// Invariants: decoders never panic on any input, never allocate based on a size that they read, and
+// return slices that alias their input. Every event that a builder appends ends with a correct
+// CRC32.
 //
-// Layouts follow the MySQL source (libs/mysql/binlog/event) and the manual page
-// "Event Structures".
+// Layouts follow the MySQL source (libs/mysql/binlog/event) and the manual page "Event Structures".
 package binlog
 
 import "errors"
 
-// ErrMalformed is wrapped by every error about bytes that are not the event
-// that they claim to be.
+// ErrMalformed is wrapped by every error about an invalid event.
 var ErrMalformed = errors.New("malformed binlog event")

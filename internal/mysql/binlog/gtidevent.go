@@ -10,15 +10,15 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// Transaction is what the GTID event at a transaction's start says about it.
+// Transaction holds the fields of the GTID event that starts a transaction.
 type Transaction struct {
 	// Statements makes AppendGTID announce events other than rows. Without that, a replica applies
 	// the transaction in READ COMMITTED and refuses most statements. Parsing does not set it.
 	Statements bool
 	GTID       gtid.GTID
-	// Length is the size in bytes of all events of the transaction, this one
-	// and every CRC32 included. Every server since 8.0.2 writes it, so the
-	// end of a transaction is known without looking into its events.
+	// Length is the total size in bytes of the transaction's events, including the GTID event and
+	// all checksums. Every server since 8.0.2 writes it, so the end of a transaction is known
+	// without parsing its events.
 	Length uint64
 	// LastCommitted and SequenceNumber are the master's logical clock.
 	LastCommitted, SequenceNumber int64
@@ -27,7 +27,7 @@ type Transaction struct {
 // mayHaveStatements is FLAG_MAY_HAVE_SBR of a GTID event.
 const mayHaveStatements = 1
 
-// ParseGTID reads a whole event of type GTID or GTIDTagged.
+// ParseGTID parses a complete event of type GTID or GTIDTagged.
 func ParseGTID(event []byte) (Transaction, error) {
 	h, err := ParseHeader(event)
 	if err != nil {
@@ -71,13 +71,13 @@ func ParseGTID(event []byte) (Transaction, error) {
 //	   transaction length, packed integer
 //	   server version u32, bit 31 set when another u32 follows; later fields
 const (
-	classicFixed = 42
-	classicLeast = classicFixed + 7 + 1 // with one time and a length of one byte
-	clockType    = 2
+	classicFixed   = 42
+	classicMinSize = classicFixed + 7 + 1 // with one timestamp and a one-byte length
+	clockType      = 2
 )
 
-// lengthAt is where the body of a classic GTID event, of classicLeast bytes or more, has the
-// transaction's length.
+// lengthAt returns the offset of the transaction length in the body of a classic GTID event, which
+// must have at least classicMinSize bytes.
 func lengthAt(b []byte) int {
 	at := classicFixed + 7
 	if b[at-1]&0x80 != 0 {
@@ -88,7 +88,7 @@ func lengthAt(b []byte) int {
 
 func parseClassic(b []byte) (Transaction, error) {
 	le := binary.LittleEndian
-	if len(b) < classicLeast {
+	if len(b) < classicMinSize {
 		return Transaction{}, fmt.Errorf("body of %d bytes: %w", len(b), ErrMalformed)
 	}
 	if b[25] != clockType {
@@ -163,7 +163,8 @@ func parseTagged(b []byte) (Transaction, error) {
 	return t, nil
 }
 
-// taggedField returns where the body of a tagged GTID event has the number of a field.
+// taggedField returns the encoded value of a field, as a subslice of the body of a tagged GTID
+// event.
 func taggedField(b []byte, field uint64) (number []byte, ok bool) {
 	r := serialReader{b: b}
 	for range 3 { // version, size, last field that must be known
@@ -177,14 +178,14 @@ func taggedField(b []byte, field uint64) (number []byte, ok bool) {
 	return nil, false
 }
 
-// serialReader reads the values of mysql::serialization. After the first value
-// that does not fit, bad is set and everything reads as zero.
+// serialReader reads mysql::serialization values. After the first truncated or invalid value, bad
+// is set and all reads return zero.
 type serialReader struct {
 	b   []byte
 	bad bool
 }
 
-// field reads a field of a tagged GTID event: its id, and its value as it stands there.
+// field reads one field of a tagged GTID event, and returns its ID and its encoded value.
 func (r *serialReader) field() (id uint64, value serialReader) {
 	id = r.unsigned()
 	from := r.b
@@ -203,8 +204,8 @@ func (r *serialReader) field() (id uint64, value serialReader) {
 	return id, serialReader{b: from[:len(from)-len(r.b)]}
 }
 
-// unsigned reads a variable-length integer: as many low bits of the first byte
-// are 1 as bytes follow it, then a 0 unless all 8 are 1.
+// unsigned reads a variable-length integer. The number of trailing 1 bits in the first byte is the
+// number of bytes that follow. A 0 bit ends them, unless all 8 are set.
 func (r *serialReader) unsigned() uint64 {
 	if r.bad || len(r.b) == 0 {
 		r.bad = true
@@ -238,10 +239,10 @@ func (r *serialReader) signed() int64 {
 	return int64(v >> 1)
 }
 
-// putSigned writes such an integer over one, and reports whether there is room for it. A short one is written as
-// a long one.
+// putSigned overwrites an encoded signed integer in place, and reports whether v fits. A small
+// value is padded to the existing width.
 func putSigned(over []byte, v int64) bool {
-	u, n := uint64(v)<<1, len(over) // the callers' are not negative
+	u, n := uint64(v)<<1, len(over) // callers never pass a negative value
 	if n < 9 {
 		if u>>(7*n) != 0 {
 			return false
@@ -276,8 +277,8 @@ func (r *serialReader) text() string {
 	return s
 }
 
-// AppendGTID appends a classic GTID event. Position is where the event stands in
-// its file, 0 for none. The tag of the GTID must be empty.
+// AppendGTID appends a classic GTID event. Position is the offset of the event in its file, or 0
+// for none. The GTID must have no tag.
 func AppendGTID(b []byte, t Transaction, serverID uint32, now time.Time, position uint32) []byte {
 	if t.GTID.Tag != "" {
 		panic("binlog: a classic GTID event cannot hold the tag " + t.GTID.Tag)

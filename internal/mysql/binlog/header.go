@@ -9,7 +9,7 @@ import (
 // Type is the type of an event.
 type Type uint8
 
-// The types of events that this package looks at.
+// The event types that this package uses.
 const (
 	Query              Type = 2
 	Stop               Type = 3
@@ -65,7 +65,7 @@ func (t Type) String() string {
 // The flags of an event header.
 const (
 	FlagInUse      uint16 = 0x0001 // format description: the file was not closed
-	FlagArtificial uint16 = 0x0020 // made for one connection; stands in no file
+	FlagArtificial uint16 = 0x0020 // generated for one connection; not in any file
 	FlagIgnorable  uint16 = 0x0080 // a reader that does not know the type may skip it
 )
 
@@ -74,8 +74,8 @@ const (
 	HeaderSize   = 19
 	ChecksumSize = 4
 
-	// MaxEventSize limits the size that is believed from a header. The server's
-	// own limit for a row event is max_allowed_packet, at most 1 GiB.
+	// MaxEventSize is the largest size accepted in a header. The server's own limit for a row event
+	// is max_allowed_packet, at most 1 GiB.
 	MaxEventSize = 1<<30 + 1<<20
 )
 
@@ -128,7 +128,7 @@ func (h *Header) appendTo(b []byte) []byte {
 	return le.AppendUint16(b, h.Flags)
 }
 
-// Verify reports whether the CRC32 at the end of a whole event is right.
+// Verify reports whether the CRC32 at the end of a complete event is correct.
 func Verify(event []byte) bool {
 	n := len(event) - ChecksumSize
 	if n < HeaderSize {
@@ -142,7 +142,7 @@ func Verify(event []byte) bool {
 }
 
 // inUseChecksum is the CRC32 of a format description whose in-use flag is set.
-// The flag is cleared in place when a file is closed, so it does not count.
+// The flag is cleared in place when a file is closed, so the checksum excludes it.
 func inUseChecksum(event []byte) uint32 {
 	sum := crc32.ChecksumIEEE(event[:17])
 	sum = crc32.Update(sum, crc32.IEEETable, []byte{event[17] &^ byte(FlagInUse)})

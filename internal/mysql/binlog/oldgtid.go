@@ -7,9 +7,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 )
 
-// ParseOldGTID reads a whole event of type GTID or AnonymousGTID, also of a server that does not
-// write everything that ParseGTID needs: 5.7 says neither the transaction's length, which is 0
-// then, nor when it was committed. Without a GTID the number is 0.
+// ParseOldGTID parses a complete event of type GTID or AnonymousGTID. Unlike ParseGTID, it accepts
+// events from MySQL 5.7, which have neither a transaction length nor a commit time; Length is then
+// 0. For an anonymous transaction, the GTID is zero.
 func ParseOldGTID(event []byte) (Transaction, error) {
 	b, err := body(event, GTID, AnonymousGTID)
 	if err != nil {
@@ -23,17 +23,17 @@ func ParseOldGTID(event []byte) (Transaction, error) {
 		if err != nil {
 			return Transaction{}, fmt.Errorf("parse gtid event: %w", err)
 		}
-		return t.named(event)
+		return t.checkGTID(event)
 	}
 	le := binary.LittleEndian
 	t := Transaction{LastCommitted: int64(le.Uint64(b[26:])), SequenceNumber: int64(le.Uint64(b[34:]))}
 	copy(t.GTID.UUID[:], b[1:])
 	t.GTID.GNO = int64(le.Uint64(b[17:]))
-	return t.named(event)
+	return t.checkGTID(event)
 }
 
-// named checks the name of the transaction that an event begins.
-func (t Transaction) named(event []byte) (Transaction, error) {
+// checkGTID validates the GTID of the transaction, or clears it if the event is anonymous.
+func (t Transaction) checkGTID(event []byte) (Transaction, error) {
 	if Type(event[4]) == AnonymousGTID {
 		t.GTID = gtid.GTID{}
 		return t, nil

@@ -21,8 +21,8 @@ const (
 	NotCompressed = 255
 )
 
-// ParsePayload reads the body of a transaction payload: how its events are compressed, and them. They
-// have no checksums.
+// ParsePayload parses the body of a transaction payload event, and returns the compression type and
+// the contained events. Those events have no checksums.
 func ParsePayload(body []byte) (compression uint64, events []byte, err error) {
 	c := wire.Cursor{Rest: body}
 	compression = Zstd
@@ -38,10 +38,10 @@ func ParsePayload(body []byte) (compression uint64, events []byte, err error) {
 	return compression, c.Rest, nil
 }
 
-// Pack appends a transaction that has changed rows as two events: its GTID event, and a payload with
-// all others, which is not compressed. A replica hands each event from thread to thread, which costs
-// more than what most of them say. It appends nothing and returns false for any other transaction,
-// and for one that is not whole.
+// Pack appends a row-based transaction as two events: its GTID event, and an uncompressed payload
+// event that contains all the others. A replica passes each event between threads, which costs more
+// than applying most events. For any other or incomplete transaction, Pack appends nothing and
+// returns false.
 //
 // The body of the payload:
 //
@@ -108,10 +108,10 @@ func appendField(b []byte, id byte, value uint64) []byte {
 	return b
 }
 
-// AppendWithLength appends a classic GTID event whose transaction has rest bytes behind it now. It
-// appends nothing and returns false for any other one.
+// AppendWithLength appends a classic GTID event, with its transaction length updated for rest bytes
+// of following events. For any other event, it appends nothing and returns false.
 func AppendWithLength(b, event []byte, rest int) ([]byte, bool) {
-	if len(event) < HeaderSize+classicLeast+ChecksumSize || Type(event[4]) != GTID {
+	if len(event) < HeaderSize+classicMinSize+ChecksumSize || Type(event[4]) != GTID {
 		return b, false
 	}
 	end := len(event) - ChecksumSize
@@ -123,7 +123,7 @@ func AppendWithLength(b, event []byte, rest int) ([]byte, bool) {
 	start := len(b)
 	b = append(b, event[:at]...)
 	others := uint64(at + len(c.Rest) + ChecksumSize + rest)
-	n := uint64(1) // size of the length, which counts itself
+	n := uint64(1) // size of the encoded length, which is included in the length
 	for uint64(len(wire.AppendLenenc(b, others+n))-len(b)) > n {
 		n++
 	}

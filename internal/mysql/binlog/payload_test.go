@@ -24,9 +24,9 @@ func eventsOf(size int, types ...Type) (b []byte) {
 	return b
 }
 
-// A replica counts the bytes of a transaction, and the length of the length is one of them: the
-// sizes are such that it grows.
-func TestPackedTransactionsHaveTheirEventsAndTheirLength(t *testing.T) {
+// A replica checks the transaction length, which includes its own encoding. The sizes cover the
+// points at which that encoding grows.
+func TestPackPreservesEventsAndUpdatesLength(t *testing.T) {
 	for size := range 400 {
 		others := eventsOf(size, Query, TableMap, WriteRows, XID)
 		if size%2 == 1 {
@@ -47,15 +47,15 @@ func TestPackedTransactionsHaveTheirEventsAndTheirLength(t *testing.T) {
 			t.Fatalf("%d bytes each: %+v (%v), it has %d bytes", size, tx, err, len(packed))
 		}
 		if want := event[len(event)-8 : len(event)-4]; !bytes.Equal(packed[h.Size-8:h.Size-4], want) {
-			t.Fatal("what stands behind the length is gone")
+			t.Fatal("the fields after the length were lost")
 		}
 		if got := unpacked(t, packed[h.Size:]); !bytes.Equal(got, others) {
-			t.Fatalf("%d bytes each: other events come out", size)
+			t.Fatalf("%d bytes each: the unpacked events differ", size)
 		}
 	}
 }
 
-// unpacked reads a payload as a replica does, and gives its events their checksums again.
+// unpacked reads a payload as a replica does, and restores the checksums of its events.
 func unpacked(t *testing.T, event []byte) (out []byte) {
 	t.Helper()
 	h, err := ParseHeader(event)

@@ -46,7 +46,7 @@ func TestPreparedFileIsWellFormed(t *testing.T) {
 	}
 }
 
-func TestPreparedFileRefusals(t *testing.T) {
+func TestPreparedFileRejectsInvalidInput(t *testing.T) {
 	executed, err := gtid.ParseSet("0a5b1c3e-0000-11ee-b962-0242ac120001:1-5")
 	if err != nil {
 		t.Fatal(err)

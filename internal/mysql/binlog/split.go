@@ -2,21 +2,21 @@ package binlog
 
 import "iter"
 
-// Splitter finds the events in a stream of whole ones that comes in pieces of any size.
+// Splitter finds the event boundaries in a stream that arrives in chunks of any size.
 type Splitter struct {
-	head  [HeaderSize]byte // of an event that is only begun
+	head  [HeaderSize]byte // a partially received header
 	nhead int
-	left  uint32 // bytes of the event that have not come yet
+	left  uint32 // bytes of the current event not yet received
 }
 
-// Inside reports whether the stream stands within an event.
+// Inside reports whether the stream is in the middle of an event.
 func (s *Splitter) Inside() bool { return s.left > 0 || s.nhead > 0 }
 
-// Left is how many bytes of the event are still to come.
+// Left returns the number of remaining bytes of the current event.
 func (s *Splitter) Left() uint32 { return s.left }
 
-// Split calls begin with the header of each event, in a buffer that begin may change, and body
-// with the bytes behind it, in as many pieces as they come. Left is counted when body returns.
+// Split calls begin with the header of each event, in a buffer that begin may modify, and body with
+// each chunk of the bytes after the header. Left is updated after body returns.
 func (s *Splitter) Split(b []byte, begin func(h Header, head []byte) error, body func([]byte) error) error {
 	for len(b) > 0 {
 		if s.left > 0 {
@@ -50,7 +50,7 @@ func (s *Splitter) Skip(b []byte) error {
 	return s.Split(b, func(Header, []byte) error { return nil }, func([]byte) error { return nil })
 }
 
-// Events yields the complete events with which b begins.
+// Events yields the complete events at the start of b.
 func Events(b []byte) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		for len(b) > 0 {

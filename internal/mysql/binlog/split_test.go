@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// A stream of events is found again, whatever the pieces that it comes in.
-func TestSplitterFindsEventsInPieces(t *testing.T) {
+// The events of a stream are found for every chunk size.
+func TestSplitterHandlesAnyChunkSize(t *testing.T) {
 	var stream []byte
 	for _, n := range []int{0, 1, 40, 3} {
 		stream = AppendEvent(stream, Header{Type: Query}, make([]byte, n), uint32(len(stream)))
@@ -20,7 +20,7 @@ func TestSplitterFindsEventsInPieces(t *testing.T) {
 			n := min(size, len(rest))
 			err := s.Split(rest[:n], func(h Header, head []byte) error {
 				if events++; h.Type != Query || s.Left() != h.Size-HeaderSize {
-					t.Errorf("in pieces of %d: %+v has %d bytes to come", size, h, s.Left())
+					t.Errorf("in chunks of %d: %+v has %d bytes to come", size, h, s.Left())
 				}
 				got = append(got, head...)
 				return nil
@@ -32,11 +32,11 @@ func TestSplitterFindsEventsInPieces(t *testing.T) {
 				t.Fatal(err)
 			}
 			if rest = rest[n:]; s.Inside() != (len(rest) > 0) && events == 4 {
-				t.Errorf("in pieces of %d: inside an event is %v with %d bytes to come", size, s.Inside(), len(rest))
+				t.Errorf("in chunks of %d: inside an event is %v with %d bytes to come", size, s.Inside(), len(rest))
 			}
 		}
 		if events != 4 || !bytes.Equal(got, stream) {
-			t.Fatalf("in pieces of %d: %d events, %d bytes of %d", size, events, len(got), len(stream))
+			t.Fatalf("in chunks of %d: %d events, %d bytes of %d", size, events, len(got), len(stream))
 		}
 	}
 }

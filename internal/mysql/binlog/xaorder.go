@@ -15,7 +15,7 @@ const maxRecoveryEntries = 1 << 18
 // recoveryOrder returns the identifiers, with placeholders, in an order in which crash recovery finds
 // each of them again. It rolls back a transaction that it does not find.
 //
-// Recovery inserts them into a red-black tree. Its comparison (8.0.29 to 9.7) is not an order: x is less
+// Recovery inserts them into a red-black tree. Its comparison (8.0.29 to 9.7) is not a strict weak ordering: x is less
 // than y if its format ID is lower, or if its data is. It is consistent within one format ID, and with
 // placeholders whose data is higher than any other and grows with the format ID. So the result describes a
 // perfect tree with a subtree for each format ID, whose root and right half are such placeholders, as are

@@ -9,9 +9,8 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// An event that is moved is the one that is built at its new place; one that is damaged stays
-// damaged.
-func TestMovedEventKeepsItsChecksum(t *testing.T) {
+// A moved event has a valid checksum at its new position, and corruption is still detected.
+func TestMoveAdjustsChecksum(t *testing.T) {
 	r := rand.New(rand.NewPCG(testenv.Seed(t, 1), 2))
 	for _, n := range []int{0, 1, 3, 13, 100, 4096, 70_001, 3 << 20} {
 		body := make([]byte, n)
