@@ -22,7 +22,7 @@ const (
 )
 
 // AppendBinary appends the binary form. The classic form is used unless the set
-// has a tag, because servers before 8.3 know no other.
+// has a tag, because servers before 8.3 support no other.
 func (s *Set) AppendBinary(b []byte) []byte {
 	le := binary.LittleEndian
 	all := s.sorted()
@@ -50,7 +50,7 @@ func (s *Set) AppendBinary(b []byte) []byte {
 	return b
 }
 
-// DecodeSet reads a binary form that fills b exactly.
+// DecodeSet decodes the binary form. Trailing bytes are an error.
 func DecodeSet(b []byte) (*Set, error) {
 	if len(b) < binaryHeader {
 		return nil, fmt.Errorf("decode GTID set: %d bytes: %w", len(b), ErrMalformed)

@@ -1,17 +1,16 @@
-// Package gtid holds global transaction identifiers and sets of them, in
-// MySQL's text and binary forms.
+// Package gtid implements global transaction identifiers and GTID sets, in MySQL's text and binary
+// forms.
 //
-// A set is a list of intervals for each source (server UUID and tag). Adding
-// the number that follows the newest one of the same source costs no search and
-// no allocation, because that is what a master does once per transaction.
+// A set holds a list of intervals for each source (server UUID and tag). Adding the next number of
+// the most recently used source needs no search and no allocation, because a master does that for
+// every transaction.
 //
-// It is not an index of a log: a number may be used again with other content
-// after a transaction was rolled back, and only the log's index tells which
-// of the two counts.
+// A set does not identify log contents: a number may be reused for another transaction after a
+// rollback, and only the log's index determines which of the two is valid.
 //
-// Invariants of a set: the intervals of a source are ascending, not empty, and
-// neither overlap nor touch; a source without intervals is not kept. Two sets
-// with the same members are therefore equal in every representation.
+// Invariants of a set: the intervals of a source are ascending and nonempty, and neither overlap
+// nor touch; sources without intervals are removed. Two sets with the same members therefore have
+// identical representations.
 package gtid
 
 import (
@@ -23,8 +22,7 @@ import (
 	"strings"
 )
 
-// ErrMalformed is wrapped by every error about text or bytes that are not a
-// GTID or a set of them.
+// ErrMalformed is wrapped by every error about an invalid GTID or GTID set.
 var ErrMalformed = errors.New("malformed GTID")
 
 // MaxGNO is the largest transaction number.
@@ -36,7 +34,7 @@ const MaxTag = 32
 // UUID identifies a server.
 type UUID [16]byte
 
-// IsZero reports whether u is the UUID of no server.
+// IsZero reports whether u is the zero UUID.
 func (u UUID) IsZero() bool { return u == UUID{} }
 
 func (u UUID) String() string {
@@ -54,7 +52,7 @@ func (u UUID) appendTo(b []byte) []byte {
 	return b
 }
 
-// ParseUUID reads the form with hyphens, in either case.
+// ParseUUID parses the hyphenated form, in upper or lower case.
 func ParseUUID(s string) (UUID, error) {
 	var u UUID
 	if len(s) != 36 || s[8] != '-' || s[13] != '-' || s[18] != '-' || s[23] != '-' {
@@ -67,8 +65,7 @@ func ParseUUID(s string) (UUID, error) {
 	return u, nil
 }
 
-// Source is what counts transactions: a server, or one tag on it. The tag is
-// empty for most and in lower case.
+// Source is a sequence of transaction numbers: a server UUID and an optional lowercase tag.
 type Source struct {
 	UUID UUID
 	Tag  string
@@ -83,7 +80,7 @@ func (s Source) compare(o Source) int {
 	return strings.Compare(s.Tag, o.Tag)
 }
 
-// GTID names one transaction. GNO is 1 to MaxGNO.
+// GTID identifies one transaction. GNO is between 1 and MaxGNO.
 type GTID struct {
 	Source
 	GNO int64
@@ -128,7 +125,7 @@ func ValidTag(s string) bool {
 	return true
 }
 
-// clip keeps text from a peer short in an error.
+// clip truncates text from a peer for use in an error message.
 func clip(s string) string {
 	if len(s) > 80 {
 		return s[:80] + "..."

@@ -48,7 +48,7 @@ func TestParseAndString(t *testing.T) {
 	}
 }
 
-func TestParseRefuses(t *testing.T) {
+func TestParseRejectsInvalidSets(t *testing.T) {
 	for _, in := range []string{
 		ua, ua + ":", ua + ":0", ua + ":3-2", ua + ":-1", ua + ":1-", ua + ":x", ua + ":x:", ua + ":x:y:1", ua + ":1:x",
 		"0a5b1c3e000011eeb9620242ac120001:1", ua + ":9223372036854775807", ua + ":99999999999999999999",
@@ -59,11 +59,11 @@ func TestParseRefuses(t *testing.T) {
 		}
 	}
 	if _, err := Parse(ua + ":1-2"); err == nil {
-		t.Error("two GTIDs were taken for one")
+		t.Error("two GTIDs were parsed as one")
 	}
 }
 
-func TestOneGTID(t *testing.T) {
+func TestParseSingleGTID(t *testing.T) {
 	for _, in := range []string{ua + ":7", ua + ":tag:7"} {
 		g, err := Parse(in)
 		if err != nil || g.String() != in {

@@ -6,16 +6,15 @@ import (
 	"sort"
 )
 
-// Interval is the numbers First to Last, both included.
+// Interval is the inclusive range of numbers from First to Last.
 type Interval struct{ First, Last int64 }
 
-// Set is a set of GTIDs. The zero value and a nil *Set are empty; a nil one can
-// only be read. A set must not be copied by value, and one that is being
-// changed must not be used by others at the same time.
+// Set is a set of GTIDs. The zero value and a nil *Set are empty; a nil set is read-only. A Set
+// must not be copied by value. Concurrent use is safe only while it is not modified.
 type Set struct {
 	sources map[Source]*intervals
-	// newest is the source that was added to last: a master adds to the same
-	// one again and again.
+	// newest caches the source that was added to most recently, because a master keeps adding to
+	// the same one.
 	newest *intervals
 }
 
@@ -51,8 +50,7 @@ func (s *Set) AddInterval(src Source, in Interval) {
 	}
 }
 
-// at returns the intervals of a source, which it creates: the caller adds to
-// them.
+// at returns the intervals of a source, and creates them if necessary. The caller must add to them.
 func (s *Set) at(src Source) *intervals {
 	if s.newest != nil && s.newest.source == src {
 		return s.newest
@@ -69,8 +67,8 @@ func (s *Set) at(src Source) *intervals {
 	return iv
 }
 
-// find returns the intervals of a source, or nil. It changes nothing, so that
-// several may read.
+// find returns the intervals of a source, or nil. It does not modify the set, so concurrent reads
+// are safe.
 func (s *Set) find(src Source) *intervals {
 	if s == nil {
 		return nil
@@ -114,7 +112,7 @@ func (s *Set) Union(o *Set) {
 	}
 }
 
-// Subtract takes every member of o out of s.
+// Subtract removes every member of o from s.
 func (s *Set) Subtract(o *Set) {
 	if o == nil {
 		return
@@ -167,7 +165,7 @@ func (s *Set) Equal(o *Set) bool {
 // Empty reports whether the set has no member.
 func (s *Set) Empty() bool { return s == nil || len(s.sources) == 0 }
 
-// Count is the number of members. It stops at the largest uint64.
+// Count returns the number of members, saturating at the largest uint64.
 func (s *Set) Count() uint64 {
 	var n uint64
 	if s == nil {
@@ -185,8 +183,7 @@ func (s *Set) Count() uint64 {
 	return n
 }
 
-// Intervals is the number of intervals over all sources: what the set costs in
-// memory.
+// Intervals returns the total number of intervals, which determines the set's memory use.
 func (s *Set) Intervals() int {
 	n := 0
 	if s != nil {
@@ -237,12 +234,12 @@ func (s *Set) sorted() []*intervals {
 }
 
 func (iv *intervals) contains(n int64) bool {
-	i := iv.reaching(n)
+	i := iv.search(n)
 	return i < len(iv.list) && iv.list[i].First <= n
 }
 
-// reaching returns the index of the first interval that ends at n or later.
-func (iv *intervals) reaching(n int64) int {
+// search returns the index of the first interval that ends at n or later.
+func (iv *intervals) search(n int64) int {
 	if k := len(iv.list); k == 0 || iv.list[k-1].Last < n {
 		return k
 	} else if iv.list[k-1].First <= n {
@@ -253,7 +250,7 @@ func (iv *intervals) reaching(n int64) int {
 
 func (iv *intervals) containsAll(list []Interval) bool {
 	for _, in := range list {
-		i := iv.reaching(in.First)
+		i := iv.search(in.First)
 		if i == len(iv.list) || iv.list[i].First > in.First || iv.list[i].Last < in.Last {
 			return false
 		}
@@ -263,7 +260,7 @@ func (iv *intervals) containsAll(list []Interval) bool {
 
 // add merges one interval into the list.
 func (iv *intervals) add(in Interval) {
-	from := iv.reaching(in.First - 1) // the first that touches or follows in
+	from := iv.search(in.First - 1) // the first interval that touches or follows in
 	to := from
 	for to < len(iv.list) && iv.list[to].First <= in.Last+1 {
 		in.First = min(in.First, iv.list[to].First)
@@ -278,7 +275,7 @@ func (iv *intervals) add(in Interval) {
 	iv.list = slices.Delete(iv.list, from+1, to)
 }
 
-// subtract returns a without the members of b; both are normal lists.
+// subtract returns a without the members of b; both are normalized.
 func subtract(a, b []Interval) []Interval {
 	var out []Interval
 	j := 0
