@@ -15,57 +15,57 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// Compressed is a client's connection whose packets are compressed from the end of the login on. Both
-// directions are then a stream of
+// Compressed is a client connection that uses the compressed protocol after authentication. Each
+// direction is then a stream of chunks:
 //
-//	length of what follows the header u24 | number u8 | its length when it is unpacked u24 | data
+//	length of the data u24 | sequence number u8 | uncompressed length u24 | data
 //
-// in which packets may begin and end anywhere. A third field of 0 says that the data are as they are.
-// The number goes on from the other side's last one.
+// Packets may begin and end anywhere in that stream. An uncompressed length of 0 means that the
+// data is not compressed. The sequence number continues from the peer's last one.
 //
 // One goroutine may read while others write.
 type Compressed struct {
 	net.Conn
 	zstd bool
 
-	unpacks atomic.Bool // what comes is compressed
-	last    atomic.Bool // the next Write holds the end of the login
+	decompressing atomic.Bool // incoming data is compressed
+	loginEnding   atomic.Bool // the next Write contains the end of the login
 
-	writing sync.Mutex
-	packs   bool // what is written is compressed
+	writing     sync.Mutex
+	compressing bool // outgoing data is compressed
 
-	number atomic.Uint32 // of the last piece in either direction
-	in     *bufio.Reader // nil until something compressed has come
-	piece  io.Reader     // the rest of the piece that is being read; nil at its end
-	done   func()        // gives back what unpacks it
-	out    bytes.Buffer
+	sequence atomic.Uint32 // of the last chunk in either direction
+	in       *bufio.Reader // nil until compressed data arrives
+	chunk    io.Reader     // the rest of the current chunk; nil between chunks
+	release  func()        // returns the decompressor to its pool
+	out      bytes.Buffer
 }
 
 const (
 	compressedHeader = 7
-	// compressedPiece is how much is packed at once. The server's own pieces are as long.
-	compressedPiece = 16 << 10
-	// compressedLeast is the server's own limit, too: less is not worth it.
-	compressedLeast = 50
-	// compressedAhead is enough for most commands.
-	compressedAhead = 512
+	// chunkSize is how much data is compressed at a time. The server uses the same size.
+	chunkSize = 16 << 10
+	// minCompressSize is the smallest chunk worth compressing. The server uses the same limit.
+	minCompressSize = 50
+	// readBufferSize is enough for most commands.
+	readBufferSize = 512
 )
 
 var errCompressed = errors.New("compressed data cannot be read")
 
-// NewCompressed returns the connection. Capabilities are those that client and server have agreed on.
+// NewCompressed wraps c. Capabilities are those that client and server have negotiated.
 func NewCompressed(c net.Conn, capabilities uint32) *Compressed {
 	return &Compressed{Conn: c, zstd: capabilities&CapCompress == 0}
 }
 
-// LoggedIn says that the next Write holds the end of the login. It does nothing the second time.
+// LoggedIn signals that the next Write contains the end of the login. Later calls do nothing.
 func (c *Compressed) LoggedIn() {
-	if !c.unpacks.Swap(true) {
-		c.last.Store(true)
+	if !c.decompressing.Swap(true) {
+		c.loginEnding.Store(true)
 	}
 }
 
-// CloseWrite ends the stream to the client.
+// CloseWrite shuts down the writing side of the connection.
 func (c *Compressed) CloseWrite() error {
 	if h, ok := c.Conn.(interface{ CloseWrite() error }); ok {
 		return h.CloseWrite()
@@ -73,25 +73,25 @@ func (c *Compressed) CloseWrite() error {
 	return nil
 }
 
-// Read is that of a net.Conn.
+// Read implements net.Conn.
 func (c *Compressed) Read(b []byte) (int, error) {
-	if !c.unpacks.Load() {
+	if !c.decompressing.Load() {
 		n, err := c.Conn.Read(b)
-		if n == 0 || !c.unpacks.Load() {
+		if n == 0 || !c.decompressing.Load() {
 			return n, err
 		}
-		c.in = bufio.NewReaderSize(io.MultiReader(bytes.NewReader(bytes.Clone(b[:n])), c.Conn), compressedAhead)
+		c.in = bufio.NewReaderSize(io.MultiReader(bytes.NewReader(bytes.Clone(b[:n])), c.Conn), readBufferSize)
 	}
 	if c.in == nil {
-		c.in = bufio.NewReaderSize(c.Conn, compressedAhead)
+		c.in = bufio.NewReaderSize(c.Conn, readBufferSize)
 	}
 	for len(b) > 0 {
-		if c.piece == nil {
+		if c.chunk == nil {
 			if err := c.begin(); err != nil {
 				return 0, err
 			}
 		}
-		n, err := c.piece.Read(b)
+		n, err := c.chunk.Read(b)
 		if errors.Is(err, io.EOF) {
 			c.end()
 			err = nil
@@ -106,7 +106,7 @@ func (c *Compressed) Read(b []byte) (int, error) {
 	return 0, nil
 }
 
-// begin reads the header of the next piece.
+// begin reads the header of the next chunk.
 func (c *Compressed) begin() error {
 	h, err := c.in.Peek(compressedHeader)
 	if err != nil {
@@ -116,42 +116,42 @@ func (c *Compressed) begin() error {
 		return err
 	}
 	size, unpacked := int64(PayloadLen(h)), int64(PayloadLen(h[4:]))
-	c.number.Store(uint32(h[3]))
-	_, _ = c.in.Discard(compressedHeader) // they are there
+	c.sequence.Store(uint32(h[3]))
+	_, _ = c.in.Discard(compressedHeader) // cannot fail after Peek
 	data := io.LimitReader(c.in, size)
 	if unpacked == 0 {
-		c.piece, c.done = data, nil
+		c.chunk, c.release = data, nil
 		return nil
 	}
 	var r io.Reader
 	if c.zstd {
-		r, c.done, err = unpackZstd(data)
+		r, c.release, err = unpackZstd(data)
 	} else {
-		r, c.done, err = unpackZlib(data)
+		r, c.release, err = unpackZlib(data)
 	}
 	if err != nil {
 		return fmt.Errorf("unpack: %w: %w", errCompressed, err)
 	}
-	c.piece = &wholePiece{r, unpacked, data}
+	c.chunk = &chunkReader{r, unpacked, data}
 	return nil
 }
 
 func (c *Compressed) end() {
-	if c.piece = nil; c.done != nil {
-		c.done()
-		c.done = nil
+	if c.chunk = nil; c.release != nil {
+		c.release()
+		c.release = nil
 	}
 }
 
-// wholePiece reads exactly what the header says, and returns its end together with the last bytes, so
-// that an idle session has lent nothing.
-type wholePiece struct {
+// chunkReader reads exactly the length that the header specifies. It returns io.EOF with the last
+// bytes, so that an idle session holds no pooled decompressor.
+type chunkReader struct {
 	unpacked io.Reader
 	left     int64
 	data     io.Reader
 }
 
-func (p *wholePiece) Read(b []byte) (int, error) {
+func (p *chunkReader) Read(b []byte) (int, error) {
 	n, err := io.ReadAtLeast(p.unpacked, b[:min(int64(len(b)), p.left)], 1)
 	if err != nil {
 		return 0, unexpected(err)
@@ -159,7 +159,7 @@ func (p *wholePiece) Read(b []byte) (int, error) {
 	if p.left -= int64(n); p.left > 0 {
 		return n, nil
 	}
-	if more, err := io.Copy(io.Discard, io.LimitReader(p.unpacked, 1)); more > 0 || err != nil { // it looks at the checksum, too
+	if more, err := io.Copy(io.Discard, io.LimitReader(p.unpacked, 1)); more > 0 || err != nil { // this also verifies the checksum
 		return 0, errors.Join(errCompressed, err)
 	}
 	if _, err := io.Copy(io.Discard, p.data); err != nil {
@@ -175,75 +175,75 @@ func unexpected(err error) error {
 	return err
 }
 
-// Write is that of a net.Conn.
+// Write implements net.Conn.
 func (c *Compressed) Write(b []byte) (int, error) {
 	c.writing.Lock()
 	defer c.writing.Unlock()
-	if !c.packs {
-		c.packs = c.last.Load()
+	if !c.compressing {
+		c.compressing = c.loginEnding.Load()
 		return c.Conn.Write(b)
 	}
 	c.out.Reset()
 	for rest := b; len(rest) > 0; {
-		piece := rest[:min(len(rest), compressedPiece)]
-		rest = rest[len(piece):]
-		if err := c.pack(piece); err != nil {
+		chunk := rest[:min(len(rest), chunkSize)]
+		rest = rest[len(chunk):]
+		if err := c.appendChunk(chunk); err != nil {
 			return 0, err
 		}
 	}
 	if _, err := c.Conn.Write(c.out.Bytes()); err != nil {
 		return 0, err
 	}
-	if c.out.Cap() > compressedPiece { // an idle session holds little
+	if c.out.Cap() > chunkSize { // do not keep a large buffer in an idle session
 		c.out = bytes.Buffer{}
 	}
 	return len(b), nil
 }
 
-// pack appends a piece to out.
-func (c *Compressed) pack(piece []byte) error {
+// appendChunk appends a chunk with its header to out.
+func (c *Compressed) appendChunk(chunk []byte) error {
 	at := c.out.Len()
 	c.out.Write(make([]byte, compressedHeader))
-	unpacked := len(piece)
-	if unpacked >= compressedLeast {
-		if err := c.squeeze(piece); err != nil {
+	unpacked := len(chunk)
+	if unpacked >= minCompressSize {
+		if err := c.compress(chunk); err != nil {
 			return fmt.Errorf("pack: %w", err)
 		}
 	}
 	if size := c.out.Len() - at - compressedHeader; size == 0 || size >= unpacked {
 		c.out.Truncate(at + compressedHeader)
-		c.out.Write(piece)
+		c.out.Write(chunk)
 		unpacked = 0
 	}
 	h, size := c.out.Bytes()[at:], c.out.Len()-at-compressedHeader
 	h[0], h[1], h[2] = byte(size), byte(size>>8), byte(size>>16)
-	binary.LittleEndian.PutUint32(h[3:], uint32(unpacked)<<8|uint32(byte(c.number.Add(1))))
+	binary.LittleEndian.PutUint32(h[3:], uint32(unpacked)<<8|uint32(byte(c.sequence.Add(1))))
 	return nil
 }
 
-func (c *Compressed) squeeze(piece []byte) error {
+func (c *Compressed) compress(chunk []byte) error {
 	if c.zstd {
 		e := zstdWriters.Get().(*zstd.Encoder)
 		defer zstdWriters.Put(e)
-		c.out.Write(e.EncodeAll(piece, c.out.AvailableBuffer()))
+		c.out.Write(e.EncodeAll(chunk, c.out.AvailableBuffer()))
 		return nil
 	}
 	w := zlibWriters.Get().(*zlib.Writer)
 	defer zlibWriters.Put(w)
 	w.Reset(&c.out)
-	if _, err := w.Write(piece); err != nil {
+	if _, err := w.Write(chunk); err != nil {
 		return err
 	}
 	return w.Close()
 }
 
-// What packs and unpacks holds much memory, so it is lent for one piece.
+// Compressors and decompressors use a lot of memory, so they are taken from a pool for each chunk.
 var (
 	zlibWriters = sync.Pool{New: func() any { return zlib.NewWriter(io.Discard) }}
 	zstdWriters = sync.Pool{New: func() any {
-		e, err := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(compressedPiece), zstd.WithLowerEncoderMem(true))
+		e, err := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(chunkSize), zstd.WithLowerEncoderMem(true))
 		if err != nil {
-			panic(fmt.Sprintf("mysqlwire: make a zstd writer: %v", err)) // its options are wrong
+			panic(fmt.Sprintf("mysqlwire: make a zstd writer: %v", err)) // the options are invalid
 		}
 		return e
 	}}
@@ -264,7 +264,8 @@ func unpackZlib(data io.Reader) (io.Reader, func(), error) {
 	return r, func() { zlibReaders.Put(r) }, nil
 }
 
-// maxZstdWindow is what a client may have this side keep. The longest piece has 16 MiB.
+// maxZstdWindow limits the memory that a client can make the decoder use. A chunk is at most 16
+// MiB.
 const maxZstdWindow = 16 << 20
 
 func unpackZstd(data io.Reader) (io.Reader, func(), error) {
@@ -279,7 +280,7 @@ func unpackZstd(data io.Reader) (io.Reader, func(), error) {
 		return nil, nil, err
 	}
 	return r, func() {
-		_ = r.Reset(nil) // it must not keep the connection
+		_ = r.Reset(nil) // the pooled decoder must not retain the connection
 		zstdReaders.Put(r)
 	}, nil
 }

@@ -11,29 +11,29 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// pieces is a connection whose other side says in, whatever it hears.
-type pieces struct {
+// fakeConn is a connection that reads from in and records writes in out.
+type fakeConn struct {
 	net.Conn
 	in  io.Reader
 	out bytes.Buffer
 }
 
-func (p *pieces) Read(b []byte) (int, error)  { return p.in.Read(b) }
-func (p *pieces) Write(b []byte) (int, error) { return p.out.Write(b) }
+func (p *fakeConn) Read(b []byte) (int, error)  { return p.in.Read(b) }
+func (p *fakeConn) Write(b []byte) (int, error) { return p.out.Write(b) }
 
-// one gives a byte at a time.
-type one struct{ io.Reader }
+// oneByteReader returns one byte per Read.
+type oneByteReader struct{ io.Reader }
 
-func (r one) Read(b []byte) (int, error) { return r.Reader.Read(b[:min(len(b), 1)]) }
+func (r oneByteReader) Read(b []byte) (int, error) { return r.Reader.Read(b[:min(len(b), 1)]) }
 
-func TestCompressionSurvivesTheWire(t *testing.T) {
+func TestCompressionRoundTrip(t *testing.T) {
 	noise := make([]byte, 100_000)
 	rng := rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))
 	for i := range noise {
 		noise[i] = byte(rng.Uint32())
 	}
 	for name, capabilities := range map[string]uint32{"zlib": CapCompress | CapZstdCompress, "zstd": CapZstdCompress} {
-		from := &pieces{}
+		from := &fakeConn{}
 		w := NewCompressed(from, capabilities)
 		w.LoggedIn()
 		var want []byte
@@ -52,8 +52,8 @@ func TestCompressionSurvivesTheWire(t *testing.T) {
 		if !plain || rest[3] != 1 {
 			t.Errorf("%s: the login's end is %q", name, from.out.Bytes()[:30])
 		}
-		for _, in := range []io.Reader{bytes.NewReader(rest), one{bytes.NewReader(rest)}} {
-			r := NewCompressed(&pieces{in: in}, capabilities)
+		for _, in := range []io.Reader{bytes.NewReader(rest), oneByteReader{bytes.NewReader(rest)}} {
+			r := NewCompressed(&fakeConn{in: in}, capabilities)
 			r.LoggedIn()
 			if got, err := io.ReadAll(r); err != nil || !bytes.Equal(got, want) {
 				t.Errorf("%s: %d bytes of %d, %v", name, len(got), len(want), err)
@@ -62,8 +62,8 @@ func TestCompressionSurvivesTheWire(t *testing.T) {
 	}
 }
 
-// TestCompressionBegins: a reader waits for the client when the login ends. What comes then is compressed.
-func TestCompressionBegins(t *testing.T) {
+// A Read is already blocked when the login ends. The data that it receives next is compressed.
+func TestCompressionStartsDuringBlockedRead(t *testing.T) {
 	client, server := net.Pipe()
 	c := NewCompressed(server, CapCompress)
 	go func() {
@@ -85,27 +85,28 @@ func TestCompressionBegins(t *testing.T) {
 	}
 }
 
-// FuzzCompressed: whatever a client sends, it is read or refused, and never more than its headers say.
+// FuzzCompressed checks that any input is decoded or rejected, and never yields more bytes than its
+// headers declare.
 func FuzzCompressed(f *testing.F) {
 	for _, zstd := range []bool{false, true} {
-		p := &pieces{}
-		w := &Compressed{Conn: p, zstd: zstd, packs: true}
+		p := &fakeConn{}
+		w := &Compressed{Conn: p, zstd: zstd, compressing: true}
 		_, _ = w.Write(bytes.Repeat([]byte("packet"), 50))
 		f.Add(p.out.Bytes(), zstd)
 	}
 	f.Add([]byte("\x05\x00\x00\x00\xff\xff\xffshort"), false)
 	f.Add([]byte("\x01\x00\x00\x00\x00\x00\x00"), false)
 	f.Fuzz(func(t *testing.T, b []byte, zstd bool) {
-		c := &Compressed{Conn: &pieces{in: bytes.NewReader(b)}, zstd: zstd}
-		c.unpacks.Store(true)
-		said := int64(len(b))
+		c := &Compressed{Conn: &fakeConn{in: bytes.NewReader(b)}, zstd: zstd}
+		c.decompressing.Store(true)
+		declared := int64(len(b))
 		for rest := b; len(rest) >= compressedHeader; {
-			said += int64(PayloadLen(rest[4:]))
+			declared += int64(PayloadLen(rest[4:]))
 			rest = rest[min(len(rest), compressedHeader+PayloadLen(rest)):]
 		}
 		n, err := io.Copy(io.Discard, c)
-		if n > said {
-			t.Errorf("%d bytes, the headers say %d", n, said)
+		if n > declared {
+			t.Errorf("%d bytes, the headers say %d", n, declared)
 		}
 		if err != nil && !errors.Is(err, errCompressed) && !errors.Is(err, io.ErrUnexpectedEOF) {
 			t.Error(err)

@@ -5,14 +5,14 @@ import (
 	"encoding/binary"
 )
 
-// Cursor reads fields from a payload. After a field that does not fit, Bad is set and every
-// read gives zero.
+// Cursor reads fields from a payload. After a truncated or invalid field, Bad is set and every read
+// returns zero.
 type Cursor struct {
 	Rest []byte
 	Bad  bool
 }
 
-// Bytes reads n bytes; they are a part of the payload, not a copy.
+// Bytes reads n bytes. The result aliases the payload.
 func (c *Cursor) Bytes(n int) []byte {
 	if c.Bad || n < 0 || n > len(c.Rest) {
 		c.Bad = true
@@ -90,7 +90,7 @@ func (c *Cursor) Lenenc() uint64 {
 	return v
 }
 
-// LenencBytes reads a string behind its length.
+// LenencBytes reads a length-encoded string.
 func (c *Cursor) LenencBytes() []byte {
 	n := c.Lenenc()
 	if n > uint64(len(c.Rest)) {
@@ -122,7 +122,7 @@ func AppendLenenc(b []byte, n uint64) []byte {
 	return binary.LittleEndian.AppendUint64(append(b, 0xfe), n)
 }
 
-// AppendString appends a string behind its length.
+// AppendString appends a length-encoded string.
 func AppendString[T string | []byte](b []byte, s T) []byte {
 	return append(AppendLenenc(b, uint64(len(s))), s...)
 }

@@ -1,9 +1,10 @@
 package wire
 
-// Capabilities that both sides state when a connection begins. What both have counts.
+// Capability flags, which both sides announce in the handshake. Only those that both announce are
+// in effect.
 const (
 	CapLongPassword     = 1 << 0
-	CapFoundRows        = 1 << 1 // an UPDATE answers how many rows it has found, not changed
+	CapFoundRows        = 1 << 1 // UPDATE reports the rows matched instead of the rows changed
 	CapLongFlag         = 1 << 2
 	CapConnectWithDB    = 1 << 3
 	CapCompress         = 1 << 5
@@ -60,5 +61,5 @@ const (
 	ComClone           = 0x20
 )
 
-// CharsetUTF8MB4 is the number of utf8mb4_0900_ai_ci.
+// CharsetUTF8MB4 is the collation ID of utf8mb4_0900_ai_ci.
 const CharsetUTF8MB4 = 255

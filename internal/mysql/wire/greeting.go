@@ -17,10 +17,11 @@ type Greeting struct {
 
 const (
 	greetingVersion = 10
-	noncePart       = 8 // bytes of the nonce that stand in front
+	noncePart       = 8 // bytes in the first part of the nonce
 )
 
-// ParseGreeting answers false for anything but a whole HandshakeV10.
+// ParseGreeting parses a HandshakeV10 packet. It returns false if the packet is invalid or
+// incomplete.
 func ParseGreeting(p []byte) (Greeting, bool) {
 	c := Cursor{Rest: p}
 	if c.U8() != greetingVersion {

@@ -15,21 +15,21 @@ type Login struct {
 	Charset      byte
 	// Collation is set by COM_CHANGE_USER, which has two bytes for it. Append ignores it.
 	Collation uint16
-	// TLS is set if the packet asks for TLS: it then ends where the user would begin.
+	// TLS is set if the packet is an SSLRequest, which ends before the user name.
 	TLS      bool
 	User     string
-	Answer   []byte // to the greeting's nonce, by the plugin's rules
+	Answer   []byte // the plugin's authentication response to the greeting's nonce
 	Database string
 	Plugin   string
-	// Attributes are those of the connection, and what else there is, as they came.
+	// Attributes holds the unparsed rest of the packet, starting with the connection attributes.
 	Attributes []byte
 }
 
-// TLSRequestSize is the length of a request for TLS.
+// TLSRequestSize is the length of an SSLRequest payload.
 const TLSRequestSize = 32
 
-// ParseLogin answers false for anything but a whole packet. The capabilities are set as far
-// as they could be read.
+// ParseLogin parses a HandshakeResponse41 or an SSLRequest. It returns false if the packet is
+// invalid or incomplete, but still sets the capabilities if they could be read.
 func ParseLogin(p []byte) (Login, bool) {
 	c := Cursor{Rest: p}
 	l := Login{Capabilities: c.U32(), PacketLimit: c.U32(), Charset: c.U8()}
@@ -81,7 +81,7 @@ func (l *Login) Append(b []byte) []byte {
 	return append(b, l.Attributes...)
 }
 
-// ParseChangeUser reads a COM_CHANGE_USER, as far as it is there, as the login that it is:
+// ParseChangeUser parses the fields present in a COM_CHANGE_USER packet into a Login:
 //
 //	11 | user, NUL | answer (length u8) | database, NUL | charset u16 | plugin, NUL | attributes
 func ParseChangeUser(p []byte, capabilities uint32) Login {

@@ -26,7 +26,7 @@ const (
 	MarkERR        = 0xff
 )
 
-// PayloadLen reads the length of the payload from a whole header.
+// PayloadLen returns the payload length in a complete packet header.
 func PayloadLen(header []byte) int {
 	return int(header[0]) | int(header[1])<<8 | int(header[2])<<16
 }
@@ -43,7 +43,7 @@ func IsEOF(payload []byte) bool {
 	return len(payload) > 0 && len(payload) < 9 && payload[0] == MarkEOF
 }
 
-// Error is what an ERR packet says.
+// Error holds the fields of an ERR packet.
 type Error struct {
 	Code    uint16
 	State   string // SQLSTATE, five characters
@@ -57,9 +57,9 @@ func (e *Error) Error() string {
 // maxMessage limits the text of an ERR packet, as the server does.
 const maxMessage = 511
 
-// AppendError appends an ERR packet: ff, code u16, '#', state, text. With sequence number 0 it
-// stands in place of a greeting; clients do not look for a state there (libmysqlclient would
-// show it as text), so it has none.
+// AppendError appends an ERR packet: ff, code u16, '#', state, text. With sequence number 0, the
+// packet replaces the greeting and omits the SQLSTATE, because clients do not expect one there
+// (libmysqlclient would show it as part of the message).
 func AppendError(b []byte, seq byte, e Error) []byte {
 	text := e.Message
 	if len(text) > maxMessage {

@@ -2,19 +2,19 @@ package wire
 
 import "bufio"
 
-// PacketWriter cuts payloads of known length into packets. A payload may come in pieces of any
-// size, and one of any size needs no memory here.
+// PacketWriter splits payloads of known length into packets. A payload may be written in chunks of
+// any size, and is never held in memory as a whole.
 type PacketWriter struct {
 	W   *bufio.Writer
 	Seq byte // of the next packet
 
 	payload int  // bytes of the payload that are not written yet
-	packet  int  // and of the present packet
-	full    bool // the packet is a full one: another must follow
+	packet  int  // bytes of the current packet that are not written yet
+	full    bool // the packet has the maximum size, so another must follow
 	header  [HeaderSize]byte
 }
 
-// Begin begins a payload of n bytes. The one before it is complete.
+// Begin starts a payload of n bytes. The previous payload must be complete.
 func (p *PacketWriter) Begin(n int) error {
 	p.payload = n
 	return p.next()
@@ -29,7 +29,7 @@ func (p *PacketWriter) next() error {
 	return err
 }
 
-// Write writes the next bytes of the payload, over the borders of packets.
+// Write writes the next bytes of the payload, and starts new packets as needed.
 func (p *PacketWriter) Write(b []byte) error {
 	for len(b) > 0 {
 		n := min(len(b), p.packet)

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// What is cut into packets comes whole out of them again, a payload that ends with a full packet, too.
+// Payloads are split into packets correctly, including a payload that ends with a maximum-size
+// packet.
 func TestPacketWriter(t *testing.T) {
 	var out bytes.Buffer
 	p := PacketWriter{W: bufio.NewWriter(&out), Seq: 255}
@@ -15,7 +16,7 @@ func TestPacketWriter(t *testing.T) {
 		if err := p.Begin(n); err != nil {
 			t.Fatal(err)
 		}
-		for rest := payload; len(rest) > 0; { // in pieces that fit no border
+		for rest := payload; len(rest) > 0; { // in chunks that do not align with packet boundaries
 			k := min(len(rest), 1000003)
 			if err := p.Write(rest[:k]); err != nil {
 				t.Fatal(err)

@@ -9,12 +9,12 @@ import (
 	"fmt"
 )
 
-// CachingSHA2 is the authentication plugin that accounts have by default.
+// CachingSHA2 is the default authentication plugin.
 //
-// The server sends a nonce, the client answers with Scramble. If the server has the account's
-// digest in its memory, it says FastOK. Else it says AskFull, and wants the password itself:
-// followed by a NUL through TLS or a Unix socket, and encrypted with its RSA key otherwise,
-// which AskKey asks for.
+// The server sends a nonce, and the client responds with Scramble. If the server has cached the
+// account's digest, it replies FastOK. Otherwise it replies AskFull, and the client sends the
+// password itself: NUL-terminated over TLS or a Unix socket, and otherwise encrypted with the
+// server's RSA key, which the client requests with AskKey.
 const (
 	CachingSHA2 = "caching_sha2_password"
 	FastOK      = 3
@@ -23,7 +23,7 @@ const (
 	NonceSize   = 20
 )
 
-// Scramble proves the knowledge of a password:
+// Scramble returns the caching_sha2_password authentication response:
 // SHA256(p) XOR SHA256(SHA256(SHA256(p)), nonce).
 func Scramble(password string, nonce []byte) []byte {
 	if password == "" {
@@ -41,7 +41,7 @@ func Scramble(password string, nonce []byte) []byte {
 	return out
 }
 
-// NewNonce returns random bytes that no client takes for an end of string.
+// NewNonce returns a random nonce without bytes that a client could treat as a string terminator.
 func NewNonce() []byte {
 	b := make([]byte, NonceSize)
 	_, _ = rand.Read(b) // never fails
@@ -53,8 +53,8 @@ func NewNonce() []byte {
 	return b
 }
 
-// EncryptPassword is what a client sends to a server whose key it has: RSA-OAEP of the
-// password with its NUL, XOR the nonce.
+// EncryptPassword encrypts a password with the server's public key: RSA-OAEP of the NUL-terminated
+// password XOR the nonce.
 func EncryptPassword(key *rsa.PublicKey, password, nonce []byte) ([]byte, error) {
 	if len(nonce) != NonceSize {
 		return nil, fmt.Errorf("encrypt password: nonce of %d bytes, want %d", len(nonce), NonceSize)
@@ -70,7 +70,7 @@ func EncryptPassword(key *rsa.PublicKey, password, nonce []byte) ([]byte, error)
 	return blob, nil
 }
 
-// DecryptPassword undoes EncryptPassword. The password comes without its NUL.
+// DecryptPassword reverses EncryptPassword, and returns the password without its NUL.
 func DecryptPassword(key *rsa.PrivateKey, blob, nonce []byte) ([]byte, error) {
 	if len(nonce) != NonceSize {
 		return nil, fmt.Errorf("decrypt password: nonce of %d bytes, want %d", len(nonce), NonceSize)

@@ -11,7 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestGreetingSurvivesTheWire(t *testing.T) {
+func TestGreetingRoundTrip(t *testing.T) {
 	want := Greeting{Version: "9.7.4", Connection: 7, Capabilities: CapProtocol41 | CapPluginAuth | CapSessionTrack, Nonce: NewNonce(), Plugin: CachingSHA2}
 	got, ok := ParseGreeting(want.Append(nil))
 	if d := cmp.Diff(want, got); !ok || d != "" {
@@ -19,7 +19,7 @@ func TestGreetingSurvivesTheWire(t *testing.T) {
 	}
 }
 
-func TestLoginSurvivesTheWire(t *testing.T) {
+func TestLoginRoundTrip(t *testing.T) {
 	const caps = CapProtocol41 | CapPluginAuth | CapSecureConnection
 	for _, want := range []Login{
 		{Capabilities: caps, Charset: 45, User: "app", Plugin: CachingSHA2, Answer: []byte{1, 0, 2}},
@@ -43,7 +43,7 @@ func TestLengthEncodedNumbers(t *testing.T) {
 		}
 		c = Cursor{Rest: b[:len(b)-1]}
 		if c.Lenenc(); !c.Bad {
-			t.Errorf("%d: a cut number is read", n)
+			t.Errorf("%d: a truncated number was accepted", n)
 		}
 	}
 }
@@ -55,11 +55,11 @@ func TestScramble(t *testing.T) {
 		t.Errorf("got %s", got)
 	}
 	if Scramble("", nil) != nil {
-		t.Error("no password has an answer")
+		t.Error("an empty password has a nonempty response")
 	}
 }
 
-func TestPasswordSurvivesItsKey(t *testing.T) {
+func TestPasswordEncryptionRoundTrip(t *testing.T) {
 	key, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
 		t.Fatal(err)
@@ -72,15 +72,16 @@ func TestPasswordSurvivesItsKey(t *testing.T) {
 	if got, err := DecryptPassword(key, blob, nonce); err != nil || string(got) != "a long enough password, longer than the nonce" {
 		t.Errorf("%q, %v", got, err)
 	}
-	// Another nonce is noticed by the end alone, so it has to differ there.
+	// A wrong nonce is detected only by the terminating NUL, so the nonce must differ at that
+	// position.
 	other := slices.Clone(nonce)
 	other[len("a long enough password, longer than the nonce")%NonceSize] ^= 1
 	if _, err := DecryptPassword(key, blob, other); err == nil {
-		t.Error("any nonce will do")
+		t.Error("a wrong nonce was accepted")
 	}
 }
 
-func TestErrorSurvivesTheWire(t *testing.T) {
+func TestErrorRoundTrip(t *testing.T) {
 	want := Error{Code: 1213, State: "40001", Message: "Deadlock found"}
 	got, ok := ParseError(AppendError(nil, 1, want)[HeaderSize:])
 	if !ok || *got != want {
@@ -88,7 +89,7 @@ func TestErrorSurvivesTheWire(t *testing.T) {
 	}
 }
 
-// FuzzPayloads: whatever comes is read or refused, and what is read can be written again.
+// FuzzPayloads checks that any input is parsed or rejected, and that a parsed login round-trips.
 func FuzzPayloads(f *testing.F) {
 	g := Greeting{Version: "9.7.4", Capabilities: CapPluginAuth, Nonce: NewNonce(), Plugin: CachingSHA2}
 	f.Add(g.Append(nil))
