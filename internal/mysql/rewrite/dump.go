@@ -3,8 +3,9 @@ package rewrite
 import "slices"
 
 // dumpMarkers are the system variables that a dump saves in its header and restores in its footer.
-// Options of mysqldump suppress each of them, but not all. Scripts save the same variables, so a
-// marker counts only in an executable comment, or under a name that only mysqldump uses.
+// Each can be suppressed by a mysqldump option, but not all of them at once. Ordinary scripts save
+// the same variables, so a marker counts only in an executable comment, or under a name that only
+// mysqldump uses.
 var dumpMarkers = [...]struct {
 	user, system string
 	plain        bool // it is not in an executable comment
@@ -37,7 +38,7 @@ func (s *Session) trackDump(item setItem, versioned bool) {
 }
 
 // pumpHeader lists the variables of the first statements of mysqlpump, which uses no executable comments.
-// MySQL Workbench scripts begin alike, but save and set sql_mode in one statement.
+// MySQL Workbench scripts begin the same way, but save and set sql_mode in one statement.
 var pumpHeader = [...][]string{
 	{"old_unique_checks", "unique_checks"},
 	{"old_foreign_key_checks", "foreign_key_checks"},

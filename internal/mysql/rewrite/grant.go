@@ -13,7 +13,8 @@ import (
 // the statement up to the schema, the pattern, and the rest.
 const GrantProcedure = "phxsql_grant"
 
-// equivalents replace global privileges that allow more than tools need them for.
+// equivalents maps global privileges that are broader than tools need to their narrower
+// replacements.
 var equivalents = map[string][]string{
 	// RELOAD also allows RESET BINARY LOGS AND GTIDS.
 	"RELOAD": {"FLUSH_OPTIMIZER_COSTS", "FLUSH_STATUS", "FLUSH_TABLES", "FLUSH_USER_RESOURCES"},
@@ -21,8 +22,8 @@ var equivalents = map[string][]string{
 	"BACKUP_ADMIN": nil,
 	// A replica could acknowledge commits. The replacement only marks the account.
 	"REPLICATION SLAVE": {"GROUP_REPLICATION_STREAM"},
-	"ALL":               everything,
-	"ALL PRIVILEGES":    everything,
+	"ALL":               allClientPrivileges,
+	"ALL PRIVILEGES":    allClientPrivileges,
 }
 
 // grant rewrites GRANT and REVOKE at the global and schema levels.
@@ -80,10 +81,10 @@ func (r *rewriter) revokeAll(s stmt, rest sqltext.Tokens) {
 // the rest, and the accounts as for RevokeAllProcedure.
 const RevokeDynamicProcedure = "phxsql_revoke_dynamic"
 
-// revokeDynamic reports whether it has replaced a global REVOKE with a call of that procedure.
+// revokeDynamic reports whether it has replaced a global REVOKE with a call to RevokeDynamicProcedure.
 func (r *rewriter) revokeDynamic(s stmt, first, on int, rest sqltext.Tokens) bool {
 	names := privilegeNames(s.Tokens[first:on])
-	// Beside dynamic privileges alone, GRANT OPTION refers only to those.
+	// If all other privileges are dynamic, GRANT OPTION applies only to them.
 	static := slices.Contains(names, "RELOAD") || slices.Contains(names, "REPLICATION SLAVE")
 	var kept []string
 	for _, name := range names {
@@ -166,7 +167,7 @@ func (r *rewriter) globalPrivileges(list sqltext.Tokens, dumped bool) {
 		case replaced:
 			kept = append(kept, instead...)
 			r.warn(rulePrivileges)
-		case dumped && name != "USAGE" && name != "GRANT OPTION" && !slices.Contains(everything, name):
+		case dumped && name != "USAGE" && name != "GRANT OPTION" && !slices.Contains(allClientPrivileges, name):
 			r.warn(ruleUnavailablePrivilege)
 		default:
 			kept = append(kept, name)
@@ -202,7 +203,8 @@ func (r *rewriter) schemaPattern(s stmt, at int) {
 		}
 		return
 	}
-	r.call(s, ruleSchemaPattern, GrantProcedure, r.Mode.Text(join(s.Tokens[:at], r.portable)), r.Mode.Text(pattern), r.Mode.Text(join(s.From(at+1), r.portable)))
+	r.call(s, ruleSchemaPattern, GrantProcedure, r.Mode.Text(join(s.Tokens[:at], r.portable)), r.Mode.Text(pattern),
+		r.Mode.Text(join(s.From(at+1), r.portable)))
 }
 
 // portable returns the text of a token for a procedure, which has its own sql_mode. All strings in

@@ -10,7 +10,7 @@ import (
 // applies them to the next statement before it can report them.
 type modeTracker struct {
 	sqlModeUnknown, charsetUnknown bool
-	// saved holds the mode at the time when a dump saved one of them in a user variable.
+	// saved holds the mode at the time a dump saved one of these variables, by user variable name.
 	saved map[string]sqltext.Mode
 }
 
@@ -65,7 +65,7 @@ func (m *modeTracker) save(name string, mode sqltext.Mode, known bool) {
 	}
 }
 
-// evaluate returns a mode in which the fields for the item's variable have its value.
+// evaluate returns a mode whose fields for the item's variable reflect the assigned value.
 func (m *modeTracker) evaluate(item setItem) (mode sqltext.Mode, known bool) {
 	v := item.value
 	if len(v) == 2 && v.Is(0, "@") {

@@ -69,12 +69,13 @@ func alterTable(text string, mode sqltext.Mode) (name string, rest sqltext.Token
 type Numbering struct {
 	Schema, Table string // in the statement's character set; the schema can be empty
 	Adds          bool   // the column is new
-	Column        string // otherwise, its present name
+	Column        string // otherwise, its current name
 	Copies        bool   // the statement specifies ALGORITHM=COPY
 	Primary       bool   // it may change the primary key
 }
 
-// NumberingOf reports false for any other statement.
+// NumberingOf parses an ALTER TABLE that defines an AUTO_INCREMENT column. It reports false for any
+// other statement.
 func NumberingOf(text string, mode sqltext.Mode) (n Numbering, ok bool) {
 	name, rest := alterTable(text, mode)
 	n.Schema, n.Table, _ = sqltext.Tokenize(name, mode).QualifiedName(0)
@@ -88,7 +89,8 @@ func NumberingOf(text string, mode sqltext.Mode) (n Numbering, ok bool) {
 	return n, ok
 }
 
-// Prepared applies the only rule for the text of COM_STMT_PREPARE, like Session.Rewrite.
+// Prepared is like Session.Rewrite for the text of COM_STMT_PREPARE. Only the AUTO_INCREMENT
+// numbering rule applies.
 func Prepared(text string, mode sqltext.Mode) (rewritten string, warnings []string) {
 	name, rest := alterTable(text, mode)
 	if name == "" {

@@ -6,7 +6,7 @@ import "github.com/phxsql/phxsql/internal/mysql/sqltext"
 // utf8mb4_general_ci to utf8mb4_0900_ai_ci.
 const NewUTF8MB4Default = 80001
 
-// ExplicitCollation names the old default collation in every declaration of utf8mb4 that has none.
+// ExplicitCollation adds the old default collation to every declaration of utf8mb4 that has none.
 func ExplicitCollation(text string, mode sqltext.Mode) string {
 	s, e := sqltext.Tokenize(text, mode), sqltext.Editor{Text: text}
 	for i := range s {

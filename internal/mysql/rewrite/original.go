@@ -8,7 +8,7 @@ func OriginalPrivileges(names []string) []string {
 	has := func(list []string) bool {
 		return !slices.ContainsFunc(list, func(p string) bool { return !slices.Contains(names, p) })
 	}
-	if has(everything) {
+	if has(allClientPrivileges) {
 		return []string{"ALL PRIVILEGES"}
 	}
 	for _, original := range []string{"RELOAD", "REPLICATION SLAVE"} {

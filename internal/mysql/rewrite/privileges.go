@@ -2,12 +2,11 @@ package rewrite
 
 import "slices"
 
-// AdminPrivileges are the static privileges of an administrator among the clients, on all
-// schemas but mysql.
+// AdminPrivileges are the static privileges of a client administrator, on all schemas except mysql.
 //
-// Not among them: SHUTDOWN and SUPER (release or bypass unconfirmed commits),
-// RELOAD (RESET BINARY LOGS AND GTIDS), REPLICATION SLAVE (a second semi-sync
-// replica could acknowledge), FILE and CREATE TABLESPACE (files of the machine).
+// Excluded are SHUTDOWN and SUPER (they can release or bypass unacknowledged commits), RELOAD
+// (RESET BINARY LOGS AND GTIDS), REPLICATION SLAVE (a second semi-sync replica could acknowledge
+// commits), and FILE and CREATE TABLESPACE (access to the machine's files).
 var AdminPrivileges = []string{
 	"SELECT", "INSERT", "UPDATE", "DELETE", "CREATE", "DROP", "PROCESS", "REFERENCES", "INDEX", "ALTER",
 	"SHOW DATABASES", "CREATE TEMPORARY TABLES", "LOCK TABLES", "EXECUTE", "REPLICATION CLIENT",
@@ -15,20 +14,21 @@ var AdminPrivileges = []string{
 	"CREATE ROLE", "DROP ROLE",
 }
 
-// AdminDynamic are the dynamic ones. Not among them: SYSTEM_VARIABLES_ADMIN and
-// SESSION_VARIABLES_ADMIN (semi-sync, super_read_only, sql_log_bin), BINLOG_ADMIN and all
-// that changes replication, CLONE_ADMIN and BACKUP_ADMIN (copies of the data onto the
-// machine), INNODB_REDO_LOG_ENABLE, and SYSTEM_USER, which guards the agents' accounts.
+// AdminDynamic are the dynamic privileges of a client administrator. Excluded are
+// SYSTEM_VARIABLES_ADMIN and SESSION_VARIABLES_ADMIN (semi-sync, super_read_only, sql_log_bin),
+// BINLOG_ADMIN and all privileges that control replication, CLONE_ADMIN and BACKUP_ADMIN (cloning
+// the data onto the machine), INNODB_REDO_LOG_ENABLE, and SYSTEM_USER, which protects the agent
+// accounts.
 var AdminDynamic = []string{
 	"ALLOW_NONEXISTENT_DEFINER", "APPLICATION_PASSWORD_ADMIN", "CONNECTION_ADMIN", "FLUSH_OPTIMIZER_COSTS",
 	"FLUSH_PRIVILEGES", "FLUSH_STATUS", "FLUSH_TABLES", "FLUSH_USER_RESOURCES", "GROUP_REPLICATION_STREAM",
 	"ROLE_ADMIN", "SET_ANY_DEFINER", "SHOW_ROUTINE", "XA_RECOVER_ADMIN",
 }
 
-// everything is what ALL PRIVILEGES on all schemas means for clients.
-var everything = append(slices.Clone(AdminPrivileges), AdminDynamic...)
+// allClientPrivileges is what ALL PRIVILEGES ON *.* grants to a client.
+var allClientPrivileges = append(slices.Clone(AdminPrivileges), AdminDynamic...)
 
-// SystemRevoked are taken away for the schema mysql: with a write to its tables
-// one can grant anything, install code, or break the agent's account.
+// SystemRevoked lists the privileges that are revoked on the mysql schema. Write access to its
+// tables would let a client grant any privilege, install code, or break the agent account.
 const SystemRevoked = "INSERT, UPDATE, DELETE, CREATE, DROP, REFERENCES, INDEX, ALTER, CREATE TEMPORARY TABLES, " +
 	"CREATE VIEW, CREATE ROUTINE, ALTER ROUTINE"

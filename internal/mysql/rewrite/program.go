@@ -45,7 +45,8 @@ func bodyStart(s sqltext.Tokens) int {
 		return i
 	}
 	i = s.SkipParentheses(i)
-	for s.At(i).Kind == sqltext.String || s.Is(i, "comment", "language", "sql", "not", "deterministic", "contains", "no", "reads", "modifies", "data", "security", "definer", "invoker") {
+	for s.At(i).Kind == sqltext.String || s.Is(i, "comment", "language", "sql", "not", "deterministic", "contains", "no",
+		"reads", "modifies", "data", "security", "definer", "invoker") {
 		i++
 	}
 	return i

@@ -9,14 +9,15 @@ import (
 
 // PatternRevoke describes a REVOKE on a schema pattern that the server has executed.
 type PatternRevoke struct {
-	// Missed is the schema that the pattern stands for, if the statement may have succeeded without
-	// affecting it: a GRANT on `my\_app` is rewritten, and REVOKE IF EXISTS accepts that it finds none.
+	// Missed is the schema that the pattern denotes, if the statement may have succeeded without
+	// affecting it. A GRANT on `my\_app` is rewritten to `my_app`, so REVOKE IF EXISTS on the
+	// pattern finds no grant, and still succeeds.
 	Missed string
 	// Accounts is the text that names the accounts.
 	Accounts string
 }
 
-// RevokedPattern reports whether a statement is a REVOKE on a schema pattern. Schema is the default.
+// RevokedPattern reports whether a statement is a REVOKE on a schema pattern. Schema is the default schema.
 func RevokedPattern(text, schema string, mode sqltext.Mode) (r PatternRevoke, ok bool) {
 	if !sqltext.Head(text, mode, 1).Is(0, "revoke") {
 		return r, false

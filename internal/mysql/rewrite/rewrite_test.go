@@ -48,7 +48,7 @@ func play(t *testing.T, steps []step) {
 	}
 }
 
-// checkedRewrite also checks that exactly the changed texts warn, and that the result is final.
+// checkedRewrite also checks that only changed texts cause warnings, and that rewriting is idempotent.
 func checkedRewrite(t *testing.T, s *Session, text string, c Context) (string, []string) {
 	t.Helper()
 	again := *s
@@ -80,18 +80,19 @@ func TestDumpOfACluster(t *testing.T) {
 	})
 }
 
-// A dump of all schemas comes to the server's own, and goes on to the next.
+// A dump of all schemas includes the mysql schema, which is skipped. Loading continues with the
+// next schema.
 func TestDumpOfAllSchemas(t *testing.T) {
-	const left = "warn the schema mysql is not loaded"
+	const skipped = "warn the schema mysql is not loaded"
 	play(t, []step{
 		{"/*!40103 SET @OLD_TIME_ZONE=@@TIME_ZONE */", "="},
-		{"CREATE DATABASE /*!32312 IF NOT EXISTS*/ `mysql` /*!40100 DEFAULT CHARACTER SET latin1 */", left},
+		{"CREATE DATABASE /*!32312 IF NOT EXISTS*/ `mysql` /*!40100 DEFAULT CHARACTER SET latin1 */", skipped},
 		{"USE `mysql`", "="},
-		{"DROP TABLE IF EXISTS `user`", left},
-		{"CREATE TABLE `user` (`Host` char(60))", left},
-		{"/*!40000 ALTER TABLE `user` DISABLE KEYS */", left},
-		{"LOCK TABLES `user` WRITE", left},
-		{"INSERT INTO `user` VALUES ('%','a;b','it\\'s'),('``','','')", left},
+		{"DROP TABLE IF EXISTS `user`", skipped},
+		{"CREATE TABLE `user` (`Host` char(60))", skipped},
+		{"/*!40000 ALTER TABLE `user` DISABLE KEYS */", skipped},
+		{"LOCK TABLES `user` WRITE", skipped},
+		{"INSERT INTO `user` VALUES ('%','a;b','it\\'s'),('``','','')", skipped},
 		{"UNLOCK TABLES", "="},
 		{"INSERT INTO shop.user VALUES (1)", "="},
 		{"INSERT INTO orders VALUES (1)", "="},
@@ -106,7 +107,7 @@ func TestDumpOfAllSchemas(t *testing.T) {
 		{"CREATE DATABASE shop", "="},
 		{"INSERT INTO `shop`.`t` VALUES (1)", "="},
 		{"/*!50606 SET GLOBAL INNODB_STATS_AUTO_RECALC=OFF */", ignored},
-		{"CREATE DEFINER=`x`@`y` PROCEDURE `p`()\nBEGIN SELECT 1; SELECT 2; END", left},
+		{"CREATE DEFINER=`x`@`y` PROCEDURE `p`()\nBEGIN SELECT 1; SELECT 2; END", skipped},
 		{"CREATE USER a@b", "CREATE USER IF NOT EXISTS a@b"},
 		{"USE `shop`", "="},
 		{"DROP TABLE IF EXISTS `user`", "="},
@@ -132,7 +133,7 @@ func TestOutputOfMysqlpump(t *testing.T) {
 	}))
 }
 
-func TestOlderServersDumps(t *testing.T) {
+func TestDumpsOfOlderServers(t *testing.T) {
 	play(t, []step{
 		{"/*!50003 SET sql_mode              = 'ONLY_FULL_GROUP_BY,NO_AUTO_CREATE_USER,NO_ENGINE_SUBSTITUTION' */",
 			"/*!50003 SET sql_mode              = 'ONLY_FULL_GROUP_BY,NO_ENGINE_SUBSTITUTION' */"},
@@ -148,9 +149,9 @@ func TestOlderServersDumps(t *testing.T) {
 	})
 }
 
-// Only a dump is understood so: who wants to keep a statement from the other members, or
-// change the server, learns that it is not possible.
-func TestNoDumpNoRewriting(t *testing.T) {
+// These statements are rewritten only in a dump. Elsewhere, a client that tries to bypass the
+// binary log or reconfigure the server must get an error.
+func TestDumpRulesDoNotApplyOutsideDumps(t *testing.T) {
 	play(t, []step{
 		{"SET @old_price = 5", "="},
 		{"SET @OLD_UNIQUE_CHECKS=@@UNIQUE_CHECKS, UNIQUE_CHECKS=0", "="},
@@ -166,7 +167,7 @@ func TestNoDumpNoRewriting(t *testing.T) {
 	})
 }
 
-func TestSettingsThatAreSoAnyhow(t *testing.T) {
+func TestSettingRestrictedVariableToItsDefault(t *testing.T) {
 	play(t, []step{
 		{"SET SESSION sql_require_primary_key = 0", fixed},
 		{"set session binlog_format = 'ROW'", fixed},
@@ -177,7 +178,7 @@ func TestSettingsThatAreSoAnyhow(t *testing.T) {
 	})
 }
 
-// What mysqldump --users writes.
+// The statements are those that mysqldump --users writes.
 func TestDumpOfAccounts(t *testing.T) {
 	play(t, []step{
 		{"SET @MYSQLDUMP_TEMP_LOG_BIN = @@SESSION.SQL_LOG_BIN", "="},
@@ -206,9 +207,9 @@ func TestDumpOfAccounts(t *testing.T) {
 	})
 }
 
-// Engines whose changes cannot be taken back are refused by the servers. Applications that
-// ask for one get InnoDB, also for the temporary tables of their routines.
-func TestOtherEngines(t *testing.T) {
+// The servers reject nontransactional storage engines. Applications that request one get InnoDB,
+// including for temporary tables in their routines.
+func TestOtherEnginesAreReplacedWithInnoDB(t *testing.T) {
 	play(t, []step{
 		{"CREATE TEMPORARY TABLE t (a INT) ENGINE = MEMORY", "CREATE TEMPORARY TABLE t (a INT) ENGINE = InnoDB"},
 		{"ALTER TABLE t ENGINE=MyISAM ROW_FORMAT=FIXED", "ALTER TABLE t ENGINE=InnoDB ROW_FORMAT=DYNAMIC"},
@@ -219,7 +220,7 @@ func TestOtherEngines(t *testing.T) {
 	})
 }
 
-func TestVariablesThatAProcedureSets(t *testing.T) {
+func TestVariablesSetThroughProcedures(t *testing.T) {
 	play(t, []step{
 		{"SET max_error_count = 64", "CALL mysql.phxsql_set_max_error_count(64)"},
 		{"set @@session.max_error_count:=@old + 1;", "CALL mysql.phxsql_set_max_error_count(@old + 1);"},
@@ -251,7 +252,7 @@ func TestGrants(t *testing.T) {
 		{"FLUSH SLOW LOGS, PRIVILEGES", "="},
 		{"FLUSH TABLES logs", "="},
 		{"FLUSH TABLES WITH READ LOCK", "="},
-		// What an account had elsewhere, it gets as far as clients can have it.
+		// In a dump, an account gets those of its original privileges that clients may hold.
 		{header, "="},
 		{"GRANT SELECT, SUPER, FILE ON *.* TO `a`@`%`", "GRANT SELECT ON *.* TO `a`@`%`"},
 		{"GRANT BINLOG_ADMIN,ROLE_ADMIN ON *.* TO `a`@`%`", "GRANT ROLE_ADMIN ON *.* TO `a`@`%`"},
@@ -265,7 +266,7 @@ func TestGrantOnAPattern(t *testing.T) {
 	})
 }
 
-func TestStatementsThatAreNotDelimitedStayUnchanged(t *testing.T) {
+func TestAmbiguouslyDelimitedStatementsAreUnchanged(t *testing.T) {
 	for text, c := range map[string]Context{
 		"FLUSH LOGS; DELETE FROM t":                                    {},
 		"FLUSH LOGS /* x":                                              {},
@@ -306,7 +307,8 @@ func BenchmarkRewrite(b *testing.B) {
 	}
 }
 
-// The manual has one row for each rule, whose example triggers that rule where the row says.
+// The manual has one row per rule, and each row's example triggers that rule in the documented
+// context.
 func TestEveryRuleIsDocumented(t *testing.T) {
 	page, err := os.ReadFile("../../../docs/operating/rewrites.md")
 	if err != nil {

@@ -7,8 +7,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// maxTokens limits the memory for one statement. Of a longer one, only table options and
-// collations among the first tokens are rewritten.
+// maxTokens limits the memory for one statement. In a longer statement, only table options and
+// collations within that many tokens are rewritten.
 const maxTokens = 1 << 17
 
 // rewriter applies the rules to one text, which can hold several statements.
@@ -136,8 +136,8 @@ func (r *rewriter) call(s stmt, why rule, procedure string, arguments ...string)
 	r.warn(why)
 }
 
-// skip replaces a statement with one that only warns, or with its implicit commit. The server
-// still answers, so that the order of results and the status flags are right.
+// skip replaces a statement with one that only raises a warning, or with its implicit commit. The
+// server still responds, so the order of results and the status flags stay correct.
 func (r *rewriter) skip(s stmt, why rule) {
 	if s.Is(0, "set", "insert", "replace") {
 		r.editor.ReplaceRange(s.from, s.to, "SIGNAL SQLSTATE '01000' SET MESSAGE_TEXT = '"+why.warning()+"'")

@@ -31,8 +31,8 @@ func (r *rewriter) systemObject(s stmt) (skipped bool) {
 	return true
 }
 
-// definesSystemObject reports whether a statement defines the mysql schema, or a single object
-// without rows in it.
+// definesSystemObject reports whether a statement defines the mysql schema, or a single view or
+// stored program in it.
 func definesSystemObject(s sqltext.Tokens, current string) bool {
 	object := s.Object()
 	schema, name, next := s.QualifiedName(s.SkipIfExists(object + 1))

@@ -17,8 +17,8 @@ var Settable = map[string]string{
 // SetProcedure is the name of the procedure for a settable variable. NULL stands for the default.
 func SetProcedure(variable string) string { return "phxsql_set_" + variable }
 
-// fixedVariables are restricted session variables with the spellings of their default value. If
-// there are none, the variable has no effect on InnoDB.
+// fixedVariables maps restricted session variables to the spellings of their default value. A nil
+// list means that the variable has no effect on InnoDB.
 var fixedVariables = map[string][]string{
 	"binlog_format":                      {"row"},
 	"bulk_insert_buffer_size":            nil,
@@ -76,7 +76,8 @@ func keepsDefault(item setItem) bool {
 	return fixed && (values == nil || len(item.value) == 1 && (item.value.Is(0, "default") || slices.Contains(values, item.value[0].Lower())))
 }
 
-// procedureArgument converts the value of a SET to an expression. There, a bare name is a string.
+// procedureArgument converts the value of a SET to an expression. In SET, an unquoted name is a
+// string.
 func procedureArgument(value sqltext.Tokens, mode sqltext.Mode) string {
 	switch {
 	case len(value) > 1 || !value[0].IsName() || value.Is(0, "true", "false"):

@@ -6,10 +6,10 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-func TestFollowedStatements(t *testing.T) {
+func TestRewriteSourceServerStatements(t *testing.T) {
 	for _, c := range []struct {
 		schema, text, want string
-		left               bool
+		skipped            bool
 	}{
 		{"shop", "CREATE TABLE t (id INT) ENGINE=MyISAM", "CREATE TABLE t (id INT) ENGINE=InnoDB", false},
 		{"shop", "ALTER TABLE `t` ADD c INT", "ALTER TABLE `t` ADD c INT", false},
@@ -29,21 +29,21 @@ func TestFollowedStatements(t *testing.T) {
 		{"shop", "FLUSH TABLES", "", true},
 	} {
 		got, why := Followed(c.schema, c.text, sqltext.Mode{})
-		if got != c.want || (why != "") != c.left {
+		if got != c.want || (why != "") != c.skipped {
 			t.Errorf("%q in %q: %q, %q", c.text, c.schema, got, why)
 		}
 	}
 }
 
-func TestFollowedClusterKeepsItsOwnAccounts(t *testing.T) {
-	for text, left := range map[string]bool{
+func TestPrimaryClusterReservedAccountsAreSkipped(t *testing.T) {
+	for text, skipped := range map[string]bool{
 		"ALTER USER 'phxsql_agent'@'localhost' IDENTIFIED WITH 'caching_sha2_password' AS 'x'": true,
 		"GRANT SELECT ON *.* TO 'app'@'%'":   false,
 		"CREATE USER 'app'@'%'":              false,
 		"DROP USER 'phxsql_app'@'%'":         false,
 		"CREATE TABLE phxsql_notes (id INT)": false,
 	} {
-		if why := FollowedCluster(text, sqltext.Mode{}); (why != "") != left {
+		if why := FollowedCluster(text, sqltext.Mode{}); (why != "") != skipped {
 			t.Errorf("%q: %q", text, why)
 		}
 	}

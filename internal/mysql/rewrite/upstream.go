@@ -2,11 +2,12 @@ package rewrite
 
 import "github.com/phxsql/phxsql/internal/mysql/sqltext"
 
-// Needless is the reason for skipping a statement that does not affect replicated data.
+// Needless is the skip reason for a statement that does not affect replicated data.
 const Needless = "it changes nothing here"
 
-// Followed returns what members execute for a statement from the binary log of a source server. If
-// why is not empty, the statement must be skipped: it would stop replication on the members.
+// Followed returns the statement that members execute in place of one from the binary log of a
+// source server. If why is not empty, the statement must be skipped, because it would stop
+// replication on the members.
 func Followed(schema, text string, mode sqltext.Mode) (instead, why string) {
 	s := sqltext.Head(text, mode, maxTokens)
 	defines := s.Is(0, "create", "alter", "drop", "rename")
@@ -23,8 +24,8 @@ func Followed(schema, text string, mode sqltext.Mode) (instead, why string) {
 	return text, ""
 }
 
-// FollowedCluster is Followed for a primary cluster. Only statements about its reserved accounts
-// are skipped.
+// FollowedCluster is like Followed for a statement from a primary cluster. It skips only statements
+// on that cluster's reserved accounts.
 func FollowedCluster(text string, mode sqltext.Mode) (why string) {
 	if isReserved(soleAccount(sqltext.Head(text, mode, maxTokens))) {
 		return Needless
