@@ -16,7 +16,7 @@ import (
 type Checksum int
 
 const (
-	// ChecksumCRC32 is used with members that know no other version. It misses the low digits of
+	// ChecksumCRC32 is used with members that support no other version. It misses the low digits of
 	// floating-point numbers, the types inside JSON, and text that moves between columns.
 	ChecksumCRC32 Checksum = iota
 	// ChecksumSHA256 is the first 64 bits of a SHA-256 over all values and their boundaries.

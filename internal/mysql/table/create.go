@@ -52,7 +52,7 @@ func (c Column) Clause(create string) string {
 }
 
 // HasAmbiguousMembers reports whether the server may print the members of an ENUM or SET column
-// inexactly. It converts them to utf8mb3, which loses nothing of latin1.
+// inexactly. It converts them to utf8mb3, which is lossless for latin1.
 func (c Column) HasAmbiguousMembers() bool {
 	switch set, _, _ := strings.Cut(c.Collation, "_"); {
 	case c.class() != classEnum, set == "utf8", set == "utf8mb3", set == "latin1":
@@ -133,7 +133,7 @@ func (d Definition) members(ctx context.Context, s Session, c Column) (members [
 // scratchKey keeps the rows of the scratch table in insertion order.
 const scratchKey = "phxsql_row BIGINT AUTO_INCREMENT PRIMARY KEY"
 
-// scratch names the temporary table in which this package tries out values.
+// scratch names the temporary table in which this package tests values.
 func (d Definition) scratch() Name { return Name{d.Name.Schema, "phxsql_scratch"} }
 
 func (d Definition) dropScratch(ctx context.Context, s Session) error {

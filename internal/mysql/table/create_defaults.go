@@ -52,8 +52,9 @@ func sameFloat(a, b string) bool {
 	return errX == nil && errY == nil && x == y
 }
 
-// storedDefault needs only the SELECT privilege, and no row in the table. DEFAULT() is NULL for the
-// missing row of an outer join, but not for a materialized copy of that row.
+// storedDefault returns the stored default of a column. It needs only the SELECT privilege, and
+// works on an empty table: DEFAULT() is NULL for the missing row of an outer join, but not for a
+// materialized copy of that row.
 func (d Definition) storedDefault(ctx context.Context, s Session, c Column) (string, error) {
 	name := sqltext.Name(c.Name)
 	value := "DEFAULT(" + name + ")"

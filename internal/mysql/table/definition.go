@@ -36,7 +36,7 @@ type Column struct {
 type Definition struct {
 	Name    Name
 	Columns []Column
-	// Version is that of the server described. It selects the SQL dialect, so use the older
+	// Version is the server version. It selects the SQL dialect, so use the older
 	// server's Definition on both sides of a comparison.
 	Version string
 }

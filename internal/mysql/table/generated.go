@@ -17,7 +17,7 @@ const maxEnvironments = 256
 
 // Planner reproduces stored generated columns. Their values can depend on the session that wrote
 // the row: DATE(ts) depends on time_zone, and a / 3 on div_precision_increment. Nothing records
-// those variables, so the planner tries candidates in a temporary table. It remembers what worked.
+// those variables, so the planner tries candidates in a temporary table. It caches those that match.
 type Planner struct {
 	table  Definition
 	known  []environment
@@ -129,7 +129,8 @@ func (p *Planner) prepare(ctx context.Context, s Session) error {
 	if err != nil {
 		return fmt.Errorf("read the collation of %v: %w", p.table.Name, err)
 	}
-	p.create = "CREATE TEMPORARY TABLE " + p.table.scratch().Quoted() + " (" + strings.Join(clauses, ", ") + ") ENGINE = InnoDB COLLATE = " + sqltext.Name(collation)
+	p.create = "CREATE TEMPORARY TABLE " + p.table.scratch().Quoted() + " (" + strings.Join(clauses, ", ") + ") ENGINE = InnoDB COLLATE = " +
+		sqltext.Name(collation)
 	return nil
 }
 
@@ -150,8 +151,8 @@ func (p *Planner) match(ctx context.Context, s Session, e environment, rows []Ro
 	return g, rest, nil
 }
 
-// search adds an environment that reproduces a row. For one variable after another, it keeps the
-// value that leaves the fewest wrong columns.
+// search adds an environment that reproduces a row. It tries the variables one at a time, and keeps
+// for each the value with the fewest mismatched columns.
 func (p *Planner) search(ctx context.Context, s Session, row Row) error {
 	var best environment
 	fewest, err := p.try(ctx, s, best, []Row{row})
@@ -185,7 +186,7 @@ func (p *Planner) search(ctx context.Context, s Session, row Row) error {
 	return nil
 }
 
-// try writes rows to the scratch table, and returns for each the columns that came out differently.
+// try writes rows to the scratch table, and returns the mismatched columns of each row.
 func (p *Planner) try(ctx context.Context, s Session, e environment, rows []Row) (wrong [][]string, err error) {
 	scratch := p.table.As(p.table.scratch())
 	reset := []string{"DELETE FROM " + scratch.Name.Quoted() + " WHERE phxsql_row > 0"}

@@ -53,7 +53,8 @@ func (p *Planner) PlanEvents(ctx context.Context, s Session, rows []Row) ([]Vari
 	return list, err
 }
 
-// Replicates reports whether a replica computes the stored generated columns that the rows have.
+// Replicates reports whether a replica would compute the same stored generated values as the rows
+// contain.
 func (p *Planner) Replicates(ctx context.Context, s Session, rows []Row) (bool, error) {
 	_, others, err := p.tryDefaults(ctx, s, rows)
 	return len(others) == 0, err

@@ -22,7 +22,8 @@ func jsonTypes57(name string, version int) string {
 		code := typeCode("JSON_EXTRACT("+all+", CONCAT('$[', phxsql_n, ']'))", scalarTypes)
 		lookups := "CASE WHEN " + all + " IS NULL THEN ''"
 		for bits := 2; bits <= 12; bits += 2 {
-			lookups += fmt.Sprintf(" WHEN JSON_LENGTH(%s) <= %d THEN (SELECT GROUP_CONCAT(%s ORDER BY phxsql_n SEPARATOR '') FROM %s)", all, 1<<bits, code, sequence(bits))
+			lookups += fmt.Sprintf(" WHEN JSON_LENGTH(%s) <= %d THEN (SELECT GROUP_CONCAT(%s ORDER BY phxsql_n SEPARATOR '') FROM %s)",
+				all, 1<<bits, code, sequence(bits))
 		}
 		parts = append(parts, "LEFT("+lookups+" END, JSON_LENGTH("+all+"))")
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// The text of a JSON document does not tell a DECIMAL from a DOUBLE, or a DATE from a string. A Row
+// The text of a JSON document does not distinguish a DECIMAL from a DOUBLE, or a DATE from a string. A Row
 // therefore holds one type code per value after the text:
 //
 //	+------+------+----------+--------------------+---------------------+
@@ -94,7 +94,7 @@ func parseDocument(v []byte) (*jsonValue, error) {
 	return &root, nil
 }
 
-// assignCodes types the children of all objects or all arrays, and returns the remaining codes.
+// assignCodes sets the type codes of the children of all objects or all arrays, and returns the remaining codes.
 func (v *jsonValue) assignCodes(container byte, codes []byte) []byte {
 	if v.text[0] == container {
 		for i := range v.children {

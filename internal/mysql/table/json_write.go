@@ -33,11 +33,11 @@ func (v *jsonValue) typeCode() byte {
 	return v.code
 }
 
-// survivesText reports whether the server turns the text into the same value. Its JSON parser
+// roundTripsAsText reports whether the server turns the text into the same value. Its JSON parser
 // rounds correctly only for numbers of up to 15 digits without an exponent.
-func (v *jsonValue) survivesText() bool {
+func (v *jsonValue) roundTripsAsText() bool {
 	for i := range v.children {
-		if !v.children[i].survivesText() {
+		if !v.children[i].roundTripsAsText() {
 			return false
 		}
 	}
@@ -62,7 +62,7 @@ func (b *statement) document(v []byte) error {
 func (b *statement) jsonValue(v *jsonValue) error {
 	plain := len(v.children) == 0 && v.typeCode() == jsonAsText
 	switch {
-	case plain || !b.canonical && v.survivesText():
+	case plain || !b.canonical && v.roundTripsAsText():
 		b.add("CAST(")
 		b.utf8(v.text)
 		b.add(" AS JSON)")

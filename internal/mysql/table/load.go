@@ -60,7 +60,7 @@ func (c Column) loadable(v []byte) bool {
 	}
 	if class == classJSON && v != nil {
 		root, err := parseDocument(v)
-		return err == nil && root.survivesText()
+		return err == nil && root.roundTripsAsText()
 	}
 	return true
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/errcode"
 )
 
-// ShownBytes is how much of a statement SHOW PROCESSLIST has.
+// ShownBytes is the length to which SHOW PROCESSLIST truncates a statement.
 const ShownBytes = 100
 
 const processlist = "information_schema.processlist"

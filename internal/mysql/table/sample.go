@@ -7,7 +7,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// Sample returns up to n rows: with a numeric primary key the highest, which tend to be the latest.
+// Sample returns up to n rows. With a numeric primary key, it returns those with the highest keys,
+// which tend to be the newest.
 func (d Definition) Sample(ctx context.Context, s Session, n int) (rows []Row, err error) {
 	f := Filter{tail: " LIMIT " + strconv.Itoa(n)}
 	if key := d.PrimaryKey(); len(key) > 0 && key[0].class() == classNumber { // a key on a prefix provides no order

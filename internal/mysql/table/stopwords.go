@@ -40,7 +40,8 @@ func Tablespace(ctx context.Context, s Session, t Name) (id, path string, err er
 	return id, path, err
 }
 
-// ReadStopwords needs a table that has a FULLTEXT index, and the privilege to set global variables.
+// ReadStopwords returns the stopword configuration of a table, which must have a FULLTEXT index. It
+// needs the privilege to set global variables.
 func ReadStopwords(ctx context.Context, s Session, t Name) (config Stopwords, err error) {
 	name := t.Schema + "/" + t.Name
 	if !plainName.MatchString(name) { // InnoDB encodes the name as in the path of the file

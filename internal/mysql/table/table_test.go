@@ -55,7 +55,7 @@ func readAll(t *testing.T, conn *sql.Conn, d table.Definition) (rows []table.Row
 	return rows
 }
 
-// fingerprint is what both ways of comparing rows compute for a table.
+// fingerprint holds the results of both row comparison methods for a table.
 type fingerprint struct {
 	sum     table.Sum
 	digests uint64

@@ -15,7 +15,8 @@ func ZoneDependence(definition string) (columns []string, depends bool) {
 
 // VariableColumns is like ZoneDependence, and also returns the columns that may depend on other variables.
 func VariableColumns(definition string) []string {
-	columns, _ := dependence(definition, "from_unixtime", "unix_timestamp", "convert_tz", "/", "monthname", "dayname", "date_format", "aes_encrypt", "aes_decrypt")
+	columns, _ := dependence(definition, "from_unixtime", "unix_timestamp", "convert_tz",
+		"/", "monthname", "dayname", "date_format", "aes_encrypt", "aes_decrypt")
 	return columns
 }
 

@@ -7,9 +7,10 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// Whatever another server sends, a value is rejected or becomes one self-contained expression.
+// Any value from another server is either rejected or encoded as one self-contained expression.
 func FuzzValue(f *testing.F) {
-	for _, seed := range []string{"", "1) -- ", "'", "--1", "NaN", "[1.50, {\"a\": \"2026-01-02\"}]\x000320", "[\"'\"]\x0003", "[1]\x000", "\"base64:type16:AAU=\"\x008", strings.Repeat("[", 200)} {
+	for _, seed := range []string{"", "1) -- ", "'", "--1", "NaN", "[1.50, {\"a\": \"2026-01-02\"}]\x000320", "[\"'\"]\x0003", "[1]\x000",
+		"\"base64:type16:AAU=\"\x008", strings.Repeat("[", 200)} {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, value []byte) {
