@@ -54,10 +54,10 @@ func (n *netChange) batches(kind binlog.Type, body []byte) (sizes []int, ambiguo
 	return sizes, ambiguous
 }
 
-// conflicts reports whether a row must be applied after those of the batch. A replica updates a row
-// again if the result equals another before image; in MySQL 9.7.4, TEXT and JSON values of the same
-// length need only have the same checksum. And a value that an earlier row has given up may be part of
-// a unique key.
+// conflicts reports whether a row must be applied after the rows of the batch. A replica updates a
+// row again if its result equals another before image; in MySQL 9.7.4, TEXT and JSON values of the
+// same length count as equal if their checksums match. In addition, a value that an earlier row has
+// released may be part of a unique key.
 func (b *batch) conflicts(c *RawChange, before, after uint32) bool {
 	if b.searched[after] || b.produced[before] {
 		return true

@@ -9,36 +9,38 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// maxUnpacked limits the compressed transactions that are looked at, in bytes without compression.
+// maxUnpacked limits the uncompressed size, in bytes, of the compressed transactions that are
+// examined.
 const maxUnpacked = 16 << 20
 
-// MendCascades returns the events of a whole transaction, without that of its GTID, as replicas
-// accept them; false if they are to be sent as they are. See cascadeMender and DeleteMarker.
+// RewriteCascades rewrites the events of a complete transaction, excluding its GTID event, so that
+// replicas accept them. It returns false if they should be sent unchanged. See cascadeRewriter and
+// DeleteMarker.
 func MendCascades(events []byte) ([]byte, bool) {
 	if len(events) > binlog.HeaderSize && binlog.Type(events[4]) == binlog.TransactionPayload {
 		events = unpack(events)
 	}
-	mended, ok := mendStatements(events)
+	rewritten, ok := rewriteStatements(events)
 	if ok {
-		events = mended
+		events = rewritten
 	}
 	events, marked := new(DeleteMarker).Mark(events)
 	return events, ok || marked
 }
 
-func mendStatements(events []byte) ([]byte, bool) {
-	if !mixed(events) {
+func rewriteStatements(events []byte) ([]byte, bool) {
+	if !mayNeedRewrite(events) {
 		return nil, false
 	}
-	mended := make([]byte, 0, len(events))
-	m := cascadeMender{out: func(b []byte) error { mended = append(mended, b...); return nil }}
+	rewritten := make([]byte, 0, len(events))
+	m := cascadeRewriter{out: func(b []byte) error { rewritten = append(rewritten, b...); return nil }}
 	err := m.write(events) // the replica reports any damage
-	return mended, err == nil && m.mended && m.held == nil && !m.split.Inside()
+	return rewritten, err == nil && m.changed && m.held == nil && !m.split.Inside()
 }
 
-// mixed reports whether there is a statement that logs its cascades, and has changed several tables
-// or has deleted rows. It is called for every transaction.
-func mixed(events []byte) bool {
+// mayNeedRewrite reports whether a statement logs its cascades and either changes several tables or
+// deletes rows. It is called for every transaction.
+func mayNeedRewrite(events []byte) bool {
 	first := uint64(0) // the table of the statement's first rows
 	for len(events) > 0 {
 		h, err := binlog.ParseHeader(events)
@@ -62,7 +64,7 @@ func mixed(events []byte) bool {
 	return false
 }
 
-// rowsHead is what the body of a row event begins with.
+// rowsHead holds the first fields of the body of a row event.
 type rowsHead struct {
 	table uint64
 	flags uint16
@@ -74,7 +76,7 @@ func isRows(kind binlog.Type) bool {
 	return kind == binlog.WriteRows || kind == binlog.UpdateRows || kind == binlog.DeleteRows || kind == binlog.PartialUpdateRows
 }
 
-// readRowsHead reports false for an event of another kind, or one that is cut short.
+// readRowsHead reports false for an event of another type, or one that is truncated.
 func readRowsHead(kind binlog.Type, event []byte) (rowsHead, bool) {
 	if isRows(kind) {
 		c := wire.Cursor{Rest: event[binlog.HeaderSize:]}
@@ -83,11 +85,12 @@ func readRowsHead(kind binlog.Type, event []byte) (rowsHead, bool) {
 	return rowsHead{}, false
 }
 
-// unzip reads compressed transactions of up to maxUnpacked bytes, several at a time.
+// unzip returns the shared decoder for compressed transactions of up to maxUnpacked bytes. It is
+// safe for concurrent use.
 var unzip = sync.OnceValue(func() *zstd.Decoder {
 	d, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxMemory(maxUnpacked))
 	if err != nil {
-		panic("rowlog: make a zstd reader: " + err.Error()) // its options are wrong
+		panic("rowlog: make a zstd reader: " + err.Error()) // the options are invalid
 	}
 	return d
 })

@@ -13,8 +13,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 )
 
-// cascades are the transactions that a MySQL 9.7 has written for testdata/cascades.sql, without
-// their GTID events.
+// cascades returns the transactions that MySQL 9.7 logged for testdata/cascades.sql, without their
+// GTID events.
 func cascades(t testing.TB) (list [][]byte) {
 	t.Helper()
 	b, err := os.ReadFile("testdata/cascades.binlog")
@@ -85,34 +85,35 @@ func (c *changes) events(t *testing.T, b []byte) {
 	}
 }
 
-// Replicas stop at what MySQL 9.7 logs of cascades and triggers.
-func TestMendCascades(t *testing.T) {
+// Replicas stop on some events that MySQL 9.7 logs for cascades and triggers, unless they are
+// rewritten.
+func TestRewriteCascades(t *testing.T) {
 	out := &changes{}
 	for _, logged := range cascades(t) {
 		before := bytes.Clone(logged)
-		mended, ok := MendCascades(logged)
+		rewritten, ok := MendCascades(logged)
 		if !bytes.Equal(before, logged) {
-			t.Error("the log's own bytes were changed")
+			t.Error("the input was modified")
 		}
 		if fmt.Fprintln(out, map[bool]string{true: "mended", false: "as logged"}[ok]); !ok {
-			mended = logged
+			rewritten = logged
 		}
-		out.events(t, mended)
+		out.events(t, rewritten)
 	}
 	golden.Compare(t, "cascades.golden", out.String())
 }
 
-// A transaction that is too large for MendCascades gets the same corrections from the rewriter.
-func TestCascadesAreMendedInAStream(t *testing.T) {
+// A transaction that is too large for RewriteCascades gets the same corrections from KeylessRewriter.
+func TestCascadesAreRewrittenInStream(t *testing.T) {
 	for i, logged := range cascades(t) {
-		mended, ok := MendCascades(logged)
+		rewritten, ok := MendCascades(logged)
 		if !ok {
-			mended = logged
+			rewritten = logged
 		}
 		var want changes
-		want.events(t, mended)
+		want.events(t, rewritten)
 		for size := 1; size < len(logged); size += 7 {
-			for _, input := range [][]byte{logged, mended} {
+			for _, input := range [][]byte{logged, rewritten} {
 				var got changes
 				out, err := rewrite(input, size, maxPending)
 				if got.events(t, out); err != nil || got.String() != want.String() {
@@ -123,9 +124,9 @@ func TestCascadesAreMendedInAStream(t *testing.T) {
 	}
 }
 
-// Servers before 9.6 leave cascades to their replicas, which do them only while they look at
-// foreign keys.
-func TestOlderServersCascadesStay(t *testing.T) {
+// Servers before 9.6 do not log cascades. Replicas execute them, but only if foreign key checks
+// stay enabled.
+func TestUnloggedCascadesAreNotRewritten(t *testing.T) {
 	var old []byte
 	for b := cascades(t)[3]; len(b) > 0; {
 		h, err := binlog.ParseHeader(b)
@@ -143,7 +144,7 @@ func TestOlderServersCascadesStay(t *testing.T) {
 	}
 }
 
-// FuzzMendCascades: whatever the bytes are, it returns.
+// FuzzMendCascades checks that no input causes a panic or an endless loop.
 func FuzzMendCascades(f *testing.F) {
 	for _, b := range cascades(f) {
 		f.Add(b)

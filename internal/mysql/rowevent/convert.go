@@ -33,7 +33,7 @@ func (col *Column) Convert(old *Column, cell Cell, sets Charsets) (Cell, error) 
 	case cell.State != Present:
 	case col.unsigned && !old.unsigned && strings.HasPrefix(old.format(cell.Bytes), "-"):
 		err = errors.New("no longer permits negative values")
-	case col.listed() && col.kind == old.kind:
+	case col.isEnumOrSet() && col.kind == old.kind:
 		cell.Bytes, err = col.convertMembers(old, littleEndian(cell.Bytes))
 	case col.text() && old.text() && (col.kind == typeVector) == (old.kind == typeVector):
 		cell.Bytes, err = col.convertString(old, cell.Bytes, sets[old.collation], sets[col.collation])

@@ -172,10 +172,10 @@ func (d *Decoder) statement(body []byte) error {
 	c.Bytes(int(c.U16()))
 	name := c.Bytes(schema)
 	if c.U8(); c.Bad {
-		return fmt.Errorf("read statement: it is cut short: %w", binlog.ErrMalformed)
+		return fmt.Errorf("read statement: truncated: %w", binlog.ErrMalformed)
 	}
 	text := string(c.Rest)
-	if text == "BEGIN" || text == "COMMIT" || strings.HasPrefix(text, "SAVEPOINT ") { // what was rolled back to one is not in the log
+	if text == "BEGIN" || text == "COMMIT" || strings.HasPrefix(text, "SAVEPOINT ") { // changes rolled back to a savepoint are not in the log
 		return nil
 	}
 	return d.h.Statement(string(name), text)

@@ -66,7 +66,7 @@ func (col *Column) RowValue(cell Cell) []byte {
 	switch {
 	case cell.State != Present:
 		return nil
-	case col.listed():
+	case col.isEnumOrSet():
 		return strconv.AppendUint(nil, littleEndian(b), 10)
 	case col.kind == typeFloat:
 		return strconv.AppendFloat(nil, float64(math.Float32frombits(binary.LittleEndian.Uint32(b))), 'e', -1, 64)

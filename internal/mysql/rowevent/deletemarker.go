@@ -13,7 +13,7 @@ const rowsFlagsAt = rowsHeadEnd - 2
 
 // DeleteMarker prevents a replica from cascading deletions that the source did not cascade.
 //
-// In MySQL 9.7, a REPLACE that keeps the referenced key leaves the child rows alone, but is logged as
+// In MySQL 9.7, a REPLACE that keeps the referenced key does not change the child rows, but is logged as
 // a deletion and an insertion. A replica would cascade that deletion. REPLACE and DELETE IGNORE can also
 // leave rows without a parent, which a replica would reject. If the source logs its cascades, the marker
 // therefore disables foreign keys for each deletion, and for later insertions of the same statement.

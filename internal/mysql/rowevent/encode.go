@@ -124,7 +124,7 @@ func (t *Table) encode() []byte {
 	for i := range t.Columns {
 		col := &t.Columns[i]
 		kind := col.kind
-		if col.listed() {
+		if col.isEnumOrSet() {
 			kind = typeString
 		}
 		if kind == typeVector {

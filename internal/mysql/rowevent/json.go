@@ -32,21 +32,22 @@ const (
 // maxJSONDepth is the server's own limit.
 const maxJSONDepth = 100
 
-// jsonText writes a document. Bad is set, and nothing more written, when its bytes make no sense.
+// jsonText formats a binary JSON document as text. If the document is malformed, bad is set and
+// output stops.
 type jsonText struct {
-	out  strings.Builder
-	room int // how much may still be written: an offset may point anywhere, also at what was read
-	bad  bool
+	out    strings.Builder
+	budget int // bytes that may still be written; offsets can point anywhere, including at data already read
+	bad    bool
 
 	memberCodes, elementCodes []byte // see typedJSON
 }
 
-// formatJSON writes a document as the server does. One that cannot be read is shown in hex.
+// formatJSON formats a document as the server does. A malformed document is shown in hex.
 func formatJSON(b []byte) string {
 	if len(b) == 0 {
-		return "null" // what INSERT IGNORE leaves
+		return "null" // INSERT IGNORE can store an empty value
 	}
-	j := jsonText{room: 32*len(b) + 64}
+	j := jsonText{budget: 32*len(b) + 64}
 	if j.value(b[0], b[1:], 0); j.bad {
 		return hexText(b)
 	}
@@ -54,7 +55,7 @@ func formatJSON(b []byte) string {
 }
 
 func (j *jsonText) write(s string) {
-	if j.room -= len(s); j.room < 0 {
+	if j.budget -= len(s); j.budget < 0 {
 		j.bad = true
 	}
 	if !j.bad {
@@ -70,7 +71,7 @@ func (j *jsonText) need(b []byte, n int) bool {
 	return !j.bad
 }
 
-// value writes the value that b begins with.
+// value writes the value at the start of b.
 func (j *jsonText) value(kind byte, b []byte, depth int) {
 	le := binary.LittleEndian
 	sizes := [256]uint8{
@@ -107,16 +108,17 @@ func (j *jsonText) value(kind byte, b []byte, depth int) {
 		}
 		j.write(text)
 	case jsonString:
-		j.quoted(string(j.sized(b)))
+		j.quoted(string(j.lengthPrefixed(b)))
 	case jsonOpaque:
-		j.opaque(b[0], j.sized(b[1:]))
+		j.opaque(b[0], j.lengthPrefixed(b[1:]))
 	default:
 		j.bad = true
 	}
 }
 
-// sized cuts what stands behind its length: seven bits a byte, the lowest first.
-func (j *jsonText) sized(b []byte) []byte {
+// lengthPrefixed returns the data that follows a variable-length size, which has seven bits per
+// byte, least significant first.
+func (j *jsonText) lengthPrefixed(b []byte) []byte {
 	n := uint64(0)
 	for i := range min(5, len(b)) {
 		n |= uint64(b[i]&0x7f) << (7 * i)
@@ -139,7 +141,7 @@ func (j *jsonText) sized(b []byte) []byte {
 //	|                 |                | key                    |                         |
 //	+-----------------+----------------+------------------------+-------------------------+---
 //
-// A number without a type has two bytes, in a large one four.
+// Fields without a type have two bytes, or four in the large format.
 func (j *jsonText) container(kind byte, b []byte, depth int) {
 	word, object := 2, kind == jsonSmallObject || kind == jsonLargeObject
 	if kind == jsonLargeObject || kind == jsonLargeArray {
@@ -188,7 +190,7 @@ func (j *jsonText) container(kind byte, b []byte, depth int) {
 	j.write(end)
 }
 
-// inlined reports whether a value stands where the offset of others does.
+// inlined reports whether a value is stored directly in its entry, in place of an offset.
 func inlined(kind byte, word int) bool {
 	return kind == jsonLiteral || kind == jsonInt16 || kind == jsonUint16 || word == 4 && (kind == jsonInt32 || kind == jsonUint32)
 }
@@ -236,7 +238,7 @@ func (j *jsonText) opaque(kind byte, b []byte) {
 		text := formatPacked(clock)
 		switch kind {
 		case typeDate:
-			text = text[:len(time0)]
+			text = text[:len(zeroDate)]
 		case typeTime:
 			text = fmt.Sprintf("%s%02d:%02d:%02d.%06d", sign(v < 0), clock>>12&0x3ff, clock>>6&63, clock&63, micros)
 		default:
@@ -249,5 +251,5 @@ func (j *jsonText) opaque(kind byte, b []byte) {
 	}
 }
 
-// time0 has the length of a date.
-const time0 = "0000-00-00"
+// zeroDate has the length of a date.
+const zeroDate = "0000-00-00"

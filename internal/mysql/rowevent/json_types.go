@@ -5,7 +5,8 @@ import "slices"
 // The type codes of JSON values in a table.Row, by binary JSON type and by the column type of an
 // opaque value.
 var (
-	scalarCodes = map[byte]byte{jsonDouble: '1', jsonInt16: 'A', jsonInt32: 'A', jsonInt64: 'A', jsonUint16: 'B', jsonUint32: 'B', jsonUint64: 'B', jsonOpaque: '9'}
+	scalarCodes = map[byte]byte{jsonDouble: '1', jsonInt16: 'A', jsonInt32: 'A', jsonInt64: 'A', jsonUint16: 'B', jsonUint32: 'B',
+		jsonUint64: 'B', jsonOpaque: '9'}
 	opaqueCodes = map[byte]byte{
 		typeDecimal: '2', typeDate: '3', typeTime: '4', typeDateTime: '5', typeTimestamp: '6', typeBit: '8',
 		typeVarchar: '7', typeVarString: '7', typeString: '7', typeTinyBlob: '7', typeBlob: '7', typeMediumBlob: '7', typeLongBlob: '7',
@@ -24,7 +25,7 @@ func typedJSON(b []byte) []byte {
 	if len(b) == 0 {
 		return []byte(formatJSON(b))
 	}
-	j := jsonText{room: 32*len(b) + 64}
+	j := jsonText{budget: 32*len(b) + 64}
 	if j.value(b[0], b[1:], 0); j.bad {
 		return b
 	}

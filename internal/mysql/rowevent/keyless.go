@@ -14,7 +14,7 @@ const (
 	maxPending = 48 << 20
 	// maxCollected limits the events that are collected. A larger one passes unchanged.
 	maxCollected = 16 << 20
-	// largeEvent is the size from which an event is taken for the first of many: half the default
+	// largeEvent is the size from which an event is assumed to be the first of many: half the default
 	// of binlog_row_event_max_size.
 	largeEvent = 4 << 10
 	// maxScans is the number of small events of one table that a statement may pass unchanged.
@@ -25,7 +25,7 @@ const (
 	maxBatches = 8
 	// exactUpdates is the first version known to have the fix for MySQL bug 101828. Without it, a
 	// replica applies an UPDATE event to any row with the CRC-32 of a before image. That checksum
-	// omits the lengths of strings, so ('ab', 'c') passes for ('a', 'bc'). DELETE events are exact.
+	// omits the lengths of strings, so ('ab', 'c') matches ('a', 'bc'). DELETE events are exact.
 	exactUpdates = 90704
 	// maxKnownMaps limits the cache of table maps, in bytes. At the limit it is emptied.
 	maxKnownMaps = 1 << 20
@@ -50,12 +50,12 @@ const (
 // cascade itself. These events are split where a row depends on an earlier one. Tables whose map lacks
 // full metadata or has an FTS_DOC_ID pass unchanged.
 //
-// The stream is also corrected like the result of MendCascades, whatever the size of a transaction.
+// The stream is also corrected like the result of RewriteCascades, whatever the size of a transaction.
 type KeylessRewriter struct {
 	out      func([]byte) error
 	inexact  bool // the replica is older than exactUpdates
 	expander expander
-	cascades cascadeMender
+	cascades cascadeRewriter
 	split    binlog.Splitter
 	header   binlog.Header // of the current event
 	buffered bool          // the current event is gathered in event
@@ -86,7 +86,7 @@ func NewKeylessRewriter(out func([]byte) error, release string) *KeylessRewriter
 // written uncompressed. Nothing is held back after the last event of a statement.
 func (k *KeylessRewriter) Write(b []byte) error { return k.expander.write(b) }
 
-// Inside reports whether the stream stands within an event.
+// Inside reports whether the stream is in the middle of an event.
 func (k *KeylessRewriter) Inside() bool { return k.expander.split.Inside() }
 
 // Close releases the resources used for decompression.
@@ -172,8 +172,8 @@ func isDocumentID(c Column) bool { return c.Name == "FTS_DOC_ID" }
 func (k *KeylessRewriter) rows() error {
 	r, ok := readRowsHead(k.header.Type, k.event)
 	n, end := k.tables[r.table], r.flags&rowsEnd != 0
-	// InnoDB takes from a statement's first event whether it checks foreign keys, and a row that is inserted
-	// again may lack its parent. Nothing cascades in such a statement.
+	// InnoDB decides from a statement's first event whether to check foreign keys, and a reinserted
+	// row may have no parent. Such a statement has no cascades.
 	if ok && k.maps > 1 && !k.referenced && r.flags&rowsNoForeignKeys == 0 && binlog.Verify(k.event) {
 		r.flags |= rowsNoForeignKeys
 		setFlags(k.event, r.flags)
@@ -229,7 +229,8 @@ func (k *KeylessRewriter) collect(n *netChange, r rowsHead) bool {
 			return false
 		}
 		n.scans++
-		// A later event could take a result of this one for a row that differs only in a JSON type.
+		// A later event could mistake a result of this one for a row that differs only in a JSON
+		// type.
 		many := r.flags&rowsEnd == 0 && (len(k.event) >= largeEvent || n.scans > maxScans || isUpdate(kind) && n.table.hasJSON())
 		if !many && (kind == binlog.DeleteRows || k.updatesInPlace(n, body)) {
 			return false

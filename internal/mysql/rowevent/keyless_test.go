@@ -180,7 +180,7 @@ func TestKeylessRewriterSpreadsIdenticalRows(t *testing.T) {
 	}
 }
 
-func TestKeylessRewriterLeavesAlone(t *testing.T) {
+func TestKeylessRewriterSkipsIneligibleEvents(t *testing.T) {
 	shift := func(flags byte) []byte {
 		return pairEvent(binlog.UpdateRows, flags|rowsEnd, pair{2, 0}, pair{3, 0}, pair{1, 0}, pair{2, 0})
 	}

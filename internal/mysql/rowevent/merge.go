@@ -65,7 +65,7 @@ func (m *Merger) Check(events []byte) (rowEvents int, ok bool) {
 	return rowEvents, ended && size == len(events)
 }
 
-// changesKey also reports true for an UPDATE event that cannot be read.
+// changesKey reports whether an UPDATE event changes a primary key, or cannot be parsed.
 func (m *Merger) changesKey(event []byte) (changed bool) {
 	err := parseRows(binlog.UpdateRows, eventBody(event), m.mapped, func(c *RawChange) error {
 		changed = changed || c.changedKeyPart() >= 0

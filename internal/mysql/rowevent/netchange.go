@@ -125,8 +125,8 @@ func (n *netChange) flush(out func([]byte) error, end bool) error {
 }
 
 // deletions returns one event, unless many of the rows are identical. For each row that it finds, a
-// replica walks through all identical ones in the event, at about a sixteenth of the cost of scanning
-// a row. The sum of walks and scans is least if an event has 4√d of d identical rows.
+// replica iterates over all identical rows in the event, each at about a sixteenth of the cost of
+// scanning a row. For d identical rows, the total cost is lowest with 4√d of them per event.
 func (n *netChange) deletions() (events []netEvent) {
 	for _, r := range n.rows {
 		if r.gain >= 0 {

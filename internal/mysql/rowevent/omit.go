@@ -19,15 +19,15 @@ type ColumnOmitter struct {
 	header   binlog.Header
 	buffered bool
 	event    []byte
-	mapped   map[uint64]*omission // the tables without a key since the last GTID event
+	mapped   map[uint64]*omission // the tables without a key since the last Query event
 	known    map[string]*omission // by table map without its ID and flags; nil for a table with a key
 	size     int                  // of the keys of known
 }
 
 type omission struct {
-	table   *Table
-	asked   bool
-	omitted []int
+	table    *Table
+	resolved bool
+	omitted  []int
 }
 
 // NewColumnOmitter returns an omitter that passes its output to out. Before the first change of a table's
@@ -52,8 +52,8 @@ func (o *ColumnOmitter) head(h binlog.Header, head []byte) error {
 	searches := isRows(h.Type) && h.Type != binlog.WriteRows
 	relevant := false
 	for _, m := range o.mapped {
-		if searches && !m.asked {
-			if err := o.ask(m); err != nil {
+		if searches && !m.resolved {
+			if err := o.resolve(m); err != nil {
 				return err
 			}
 		}
@@ -66,14 +66,14 @@ func (o *ColumnOmitter) head(h binlog.Header, head []byte) error {
 	return nil
 }
 
-func (o *ColumnOmitter) ask(m *omission) error {
+func (o *ColumnOmitter) resolve(m *omission) error {
 	names, err := o.columns(m.table)
 	for i, c := range m.table.Columns {
 		if slices.Contains(names, strings.ToLower(c.Name)) {
 			m.omitted = append(m.omitted, i)
 		}
 	}
-	m.asked = true
+	m.resolved = true
 	return err
 }
 

@@ -16,7 +16,8 @@ type MapHead struct {
 	rest         []byte // of the body
 }
 
-// ReadMapHead reports false for a complete event of another type, and for one that is truncated.
+// ReadMapHead parses the start of a complete table map event. It reports false for another event
+// type or a truncated event.
 func ReadMapHead(event []byte) (MapHead, bool) {
 	if len(event) < rowsHeadEnd+binlog.ChecksumSize || binlog.Type(event[4]) != binlog.TableMap {
 		return MapHead{}, false

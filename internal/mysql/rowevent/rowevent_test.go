@@ -11,7 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 )
 
-// lines is a Handler that writes what it is told.
+// lines is a Handler that records its input as text.
 type lines struct{ strings.Builder }
 
 func (l *lines) Begin(time.Time) bool { l.WriteString("transaction\n"); return true }
@@ -65,8 +65,8 @@ func kinds(t testing.TB) []byte {
 	return b[binlog.MagicSize:]
 }
 
-// TestEveryKindOfColumn reads what a real server has written, in pieces of several sizes.
-func TestEveryKindOfColumn(t *testing.T) {
+// TestDecodeAllColumnTypes decodes the output of a real server, in chunks of several sizes.
+func TestDecodeAllColumnTypes(t *testing.T) {
 	for _, size := range []int{1 << 20, 4096, 7} {
 		t.Run(fmt.Sprintf("%d bytes", size), func(t *testing.T) {
 			l := &lines{}
@@ -82,7 +82,7 @@ func TestEveryKindOfColumn(t *testing.T) {
 	}
 }
 
-// FuzzDecoder: whatever the bytes are, it returns, and keeps to its limits.
+// FuzzDecoder checks that no input causes a panic or an endless loop.
 func FuzzDecoder(f *testing.F) {
 	for b := kinds(f); len(b) > 0; {
 		h, err := binlog.ParseHeader(b)
@@ -99,11 +99,11 @@ func FuzzDecoder(f *testing.F) {
 	})
 }
 
-// Fields that were seen to be read past their end.
-func TestDamagedValues(t *testing.T) {
+// Malformed JSON values must not be read past their end.
+func TestMalformedJSONIsShownAsHex(t *testing.T) {
 	for _, b := range [][]byte{
 		{jsonSmallObject}, {jsonSmallArray, 255, 255, 4, 0}, {jsonOpaque, typeDecimal, 2, 1, 9}, {jsonString, 255, 255, 255, 255, 255}, {jsonLiteral, 7},
-		{jsonSmallArray, 1, 0, 4, 0, jsonSmallArray, 0, 0}, // it holds itself
+		{jsonSmallArray, 1, 0, 4, 0, jsonSmallArray, 0, 0}, // an array that contains itself
 	} {
 		if got := formatJSON(b); !strings.HasPrefix(got, "0x") {
 			t.Errorf("% x is read as %s", b, got)

@@ -58,15 +58,15 @@ type bitmap []byte
 
 func (m bitmap) has(i int) bool { return i/8 < len(m) && m[i/8]&(1<<(i%8)) != 0 }
 
-// parseRows calls f for each row of an event. The body begins
+// parseRows calls f for each row of an event. The body begins with
 //
 //	+--------------+-----------+--------------------+-------+--------------------+---------+
 //	| table id u48 | flags u16 | size of extra data | extra | number of columns, | columns |
-//	|              |           | u16, itself too    | data  | packed             | bitmap  |
+//	|              |           | u16, inclusive     | data  | packed             | bitmap  |
 //	+--------------+-----------+--------------------+-------+--------------------+---------+
 //
-// and with a second bitmap for what comes after an update. Each image is a bitmap of NULLs and the
-// values; a partial one has before it what is partial.
+// An update has a second bitmap for the after image. Each image is a NULL bitmap followed by the
+// values. A partial image is preceded by a bitmap of the JSON columns that hold diffs.
 func parseRows(kind binlog.Type, body []byte, tables map[uint64]*Table, f func(*RawChange) error) error {
 	c := wire.Cursor{Rest: body}
 	t := tables[readTableID(&c)]
@@ -164,7 +164,7 @@ func (t *Table) readImage(row Image, c *wire.Cursor, columns bitmap, partial boo
 	return row
 }
 
-// diffs reads which JSON columns have only their changes in the image.
+// diffs reads which JSON columns hold a partial update instead of a value.
 func (t *Table) diffs(c *wire.Cursor, partial bool) map[int]bool {
 	if !partial || c.Lenenc()&1 == 0 {
 		return nil

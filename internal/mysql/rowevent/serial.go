@@ -14,8 +14,9 @@ import (
 // The zero value is ready.
 type SerialDetector struct{ tables tableTraits }
 
-// MustRunAlone takes the events of a transaction that follow its GTID event. It also reports true if they
-// are incomplete or cannot be read, and for a table whose map does not say whether it has a key.
+// MustRunAlone reports whether a transaction must be applied serially, given the events after its
+// GTID event. It also reports true if they are incomplete or malformed, and if a table map does not
+// show whether its table has a key.
 func (d *SerialDetector) MustRunAlone(events []byte) bool {
 	var keyless []uint64
 	last := binlog.Type(0)
@@ -52,7 +53,7 @@ type traits struct {
 	documentID bool   // it has an FTS_DOC_ID column
 }
 
-// tableTraits caches them.
+// tableTraits is a cache of traits.
 type tableTraits struct {
 	known map[string]traits // by table map without its ID and flags
 	size  int               // of the keys
@@ -74,8 +75,8 @@ func (c *tableTraits) of(tableMap []byte) traits {
 	return found
 }
 
-// Uncompressed returns the events in a transaction payload, with checksums. It returns events
-// themselves if they are anything else, cannot be read, or hold more than 16 MiB.
+// Uncompressed returns the events in a transaction payload, with checksums. It returns its input if
+// that is not a payload, is malformed, or expands to more than 16 MiB.
 func Uncompressed(events []byte) []byte {
 	if len(events) > binlog.HeaderSize && binlog.Type(events[4]) == binlog.TransactionPayload {
 		if inner := unpack(events); inner != nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// The types of columns, as a table map names them.
+// The column types in a table map.
 const (
 	typeTiny       = 1
 	typeShort      = 2
@@ -42,7 +42,7 @@ const (
 	typeGeometry   = 255
 )
 
-// binaryCollation is that of columns that hold bytes.
+// binaryCollation is the collation ID of binary strings.
 const binaryCollation = 63
 
 // Column describes how a column is stored in row images.
@@ -88,15 +88,15 @@ const (
 	fieldVectorDimensions   = 13
 )
 
-// parseTable reads the body of a table map.
+// parseTable parses the body of a table map.
 //
-//	+--------+-----------+------------------+----------------+--------------------+-------+
-//	| id u48 | flags u16 | schema, its      | table, its     | number of columns, | types |
-//	|        |           | length before, 0 | length before, | packed             |       |
-//	|        |           | behind           | 0 behind       |                    |       |
-//	+--------+-----------+------------------+----------------+--------------------+-------+
-//	then the size of the types' metadata (packed) and the metadata, a bitmap of columns that may be
-//	NULL, and optional fields: type u8, length (packed), value
+//	+--------+-----------+------------------+------------------+--------------------+-------+
+//	| id u48 | flags u16 | length, schema,  | length, table,   | number of columns, | types |
+//	|        |           | NUL              | NUL              | packed             |       |
+//	+--------+-----------+------------------+------------------+--------------------+-------+
+//
+// Then follow the size of the type metadata (packed), the metadata, a bitmap of nullable columns,
+// and optional fields: type u8, length (packed), value.
 func parseTable(body []byte) (*Table, error) {
 	c := wire.Cursor{Rest: body}
 	t := &Table{id: readTableID(&c)}
@@ -122,7 +122,7 @@ func parseTable(body []byte) (*Table, error) {
 		}
 	}
 	if c.Bad || meta.Bad {
-		return nil, fmt.Errorf("parse table map of %s.%s: it is cut short: %w", t.Schema, t.Name, binlog.ErrMalformed)
+		return nil, fmt.Errorf("parse table map of %s.%s: truncated: %w", t.Schema, t.Name, binlog.ErrMalformed)
 	}
 	return t, nil
 }
@@ -146,14 +146,14 @@ func (col *Column) readMeta(c *wire.Cursor) {
 	case typeDecimal, typeEnum, typeSet, typeVarString: // two bytes
 		col.meta = uint16(c.U8())<<8 | uint16(c.U8())
 		if col.kind == typeDecimal && col.meta&0xff > col.meta>>8 {
-			c.Bad = true // more digits behind the point than there are
+			c.Bad = true // the scale exceeds the precision
 		}
 	case typeString:
 		first, second := c.U8(), c.U8()
 		switch {
 		case first == typeEnum || first == typeSet:
 			col.kind, col.meta = first, uint16(second)
-		case first&0x30 != 0x30: // two bits of a length above 255 stand there, turned round
+		case first&0x30 != 0x30: // these two bits hold the inverted high bits of a length above 255
 			col.meta = uint16(second) | uint16(first&0x30^0x30)<<4
 		default:
 			col.meta = uint16(second)
@@ -161,7 +161,7 @@ func (col *Column) readMeta(c *wire.Cursor) {
 	}
 }
 
-// numeric reports whether it is said of the column if it is unsigned.
+// numeric reports whether the column has a bit in the signedness field.
 func (col *Column) numeric() bool {
 	switch col.kind {
 	case typeTiny, typeShort, typeInt24, typeLong, typeLongLong, typeFloat, typeDouble, typeDecimal, typeYear:
@@ -170,7 +170,7 @@ func (col *Column) numeric() bool {
 	return false
 }
 
-// text reports whether a collation is given for the column; for vectors it is, too.
+// text reports whether the table map has a collation for the column, which includes vectors.
 func (col *Column) text() bool {
 	switch col.kind {
 	case typeVector, typeVarchar, typeString, typeVarString, typeBlob, typeTinyBlob, typeMediumBlob, typeLongBlob:
@@ -179,9 +179,9 @@ func (col *Column) text() bool {
 	return false
 }
 
-func (col *Column) listed() bool { return col.kind == typeEnum || col.kind == typeSet }
+func (col *Column) isEnumOrSet() bool { return col.kind == typeEnum || col.kind == typeSet }
 
-// option reads an optional field. Fields that are not known are passed over.
+// option reads an optional field. Unknown fields are skipped.
 func (t *Table) option(kind byte, c *wire.Cursor) {
 	switch kind {
 	case fieldSignedness:
@@ -189,11 +189,11 @@ func (t *Table) option(kind byte, c *wire.Cursor) {
 	case fieldDefaultCharset:
 		t.defaultCharset(c, (*Column).text)
 	case fieldEnumDefaultCharset:
-		t.defaultCharset(c, (*Column).listed)
+		t.defaultCharset(c, (*Column).isEnumOrSet)
 	case fieldColumnCharset:
 		t.each((*Column).text, func(col *Column) { col.collation = uint16(c.Lenenc()) })
 	case fieldEnumColumnCharset:
-		t.each((*Column).listed, func(col *Column) { col.collation = uint16(c.Lenenc()) })
+		t.each((*Column).isEnumOrSet, func(col *Column) { col.collation = uint16(c.Lenenc()) })
 	case fieldColumnName:
 		t.Named = true
 		for i := range t.Columns {
@@ -237,7 +237,7 @@ func (t *Table) signedness(bits []byte) {
 	})
 }
 
-// defaultCharset reads the collation of most columns, and the others with their numbers.
+// defaultCharset reads the default collation, followed by the exceptions with their column numbers.
 func (t *Table) defaultCharset(c *wire.Cursor, which func(*Column) bool) {
 	most := uint16(c.Lenenc())
 	other := map[uint64]uint16{}
@@ -261,10 +261,10 @@ func (col *Column) readMembers(c *wire.Cursor) {
 	}
 }
 
-// decimalSize is how many bytes so many decimal digits take.
+// decimalSize returns the number of bytes that store the given number of decimal digits.
 func decimalSize(digits int) int { return digits/9*4 + (digits%9+1)/2 }
 
-// value cuts the bytes of a value from the row.
+// value reads the bytes of one value from a row.
 func (col *Column) value(c *wire.Cursor) []byte {
 	switch col.kind {
 	case typeNull:

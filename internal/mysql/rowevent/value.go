@@ -12,7 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/charset"
 )
 
-// format makes a value readable. Its bytes have the size that the type wants.
+// format returns a value as text. The length of b must match the column type.
 func (col *Column) format(b []byte) string {
 	switch col.kind {
 	case typeTiny, typeShort, typeInt24, typeLong, typeLongLong:
@@ -49,7 +49,7 @@ func (col *Column) format(b []byte) string {
 	return hexText(col.padded(b))
 }
 
-// padded puts back the zeros at the end of BINARY, which the log leaves out.
+// padded restores the trailing zero bytes of a BINARY value, which the binary log omits.
 func (col *Column) padded(b []byte) []byte {
 	if col.kind != typeString || col.collation != binaryCollation || len(b) >= int(col.meta) {
 		return b
@@ -57,8 +57,8 @@ func (col *Column) padded(b []byte) []byte {
 	return append(append(make([]byte, 0, col.meta), b...), make([]byte, int(col.meta)-len(b))...)
 }
 
-// formatFloat writes the fewest digits that name the number, as a server does but for FLOAT, of
-// which that shows six.
+// formatFloat returns the shortest text that round-trips. The server does the same, except that it
+// shows six digits of a FLOAT.
 func formatFloat(v float64, bits int) string {
 	if a := math.Abs(v); a == 0 || a >= 1e-5 && a < 1e15 {
 		return strconv.FormatFloat(v, 'f', -1, bits)
@@ -104,7 +104,7 @@ func (col *Column) member(i int) string {
 
 func (col *Column) enum(v uint64) string {
 	if v == 0 || v > math.MaxUint16 {
-		return "" // what MySQL stores for a value that is none
+		return "" // MySQL's error value for an invalid ENUM
 	}
 	return col.member(int(v) - 1)
 }
@@ -119,9 +119,9 @@ func (col *Column) set(v uint64) string {
 	return strings.Join(list, ",")
 }
 
-// formatDecimal reads groups of nine digits in four bytes, big-endian; what is left of the digits
-// before and behind the point has as many bytes as it needs. The first bit is turned round, and
-// all others too if the number is negative.
+// formatDecimal decodes a binary DECIMAL. Each group of nine digits takes four bytes, big-endian,
+// and the leftover digits before and after the point take as few bytes as possible. The first bit
+// is inverted, and in a negative number all bits are inverted as well.
 func formatDecimal(raw []byte, precision, scale int) string {
 	b := append([]byte(nil), raw...)
 	if len(b) == 0 {
@@ -173,15 +173,15 @@ func formatVector(b []byte) string {
 	return "[" + strings.Join(list, ",") + "]"
 }
 
-// temporal reads dates and times. Those of today's types are big-endian numbers whose first bit is
-// turned round, with the fraction of a second behind: a byte for two digits of it.
+// temporal formats dates and times. The current types are big-endian numbers with the first bit
+// inverted, followed by fractional seconds with one byte per two digits.
 func (col *Column) temporal(b []byte) string {
 	digits := int(col.meta)
 	switch col.kind {
 	case typeDate:
 		v := littleEndian(b)
 		return fmt.Sprintf("%04d-%02d-%02d", v>>9, v>>5&15, v&31)
-	case typeTime: // these three are of tables from before MySQL 5.6.4
+	case typeTime: // this and the next two types predate MySQL 5.6.4
 		v := int64(littleEndian(b)<<40) >> 40
 		return fmt.Sprintf("%s%02d:%02d:%02d", sign(v < 0), abs(v)/10000, abs(v)/100%100, abs(v)%100)
 	case typeDateTime:
@@ -195,9 +195,9 @@ func (col *Column) temporal(b []byte) string {
 	case typeDateTime2:
 		return formatPacked(bigEndian(b[:5])&^(1<<39)) + fraction(bigEndian(b[5:]), digits)
 	}
-	behind := 8 * (len(b) - 3)
-	v := int64(bigEndian(b)) - 1<<(23+behind)
-	clock, rest := abs(v)>>behind, abs(v)&(1<<behind-1)
+	fractionBits := 8 * (len(b) - 3)
+	v := int64(bigEndian(b)) - 1<<(23+fractionBits)
+	clock, rest := abs(v)>>fractionBits, abs(v)&(1<<fractionBits-1)
 	return fmt.Sprintf("%s%02d:%02d:%02d", sign(v < 0), clock>>12&0x3ff, clock>>6&63, clock&63) + fraction(uint64(rest), digits)
 }
 
@@ -210,14 +210,15 @@ func sign(negative bool) string {
 
 func abs(v int64) int64 { return max(v, -v) }
 
-func formatTimestamp(seconds uint64, behind string) string {
+func formatTimestamp(seconds uint64, suffix string) string {
 	if seconds == 0 {
-		return "0000-00-00 00:00:00" + behind
+		return "0000-00-00 00:00:00" + suffix
 	}
-	return time.Unix(int64(seconds), 0).UTC().Format(time.DateTime) + behind
+	return time.Unix(int64(seconds), 0).UTC().Format(time.DateTime) + suffix
 }
 
-// formatPacked writes year*13+month, day (5 bits), hour (5), minute (6) and second (6).
+// formatPacked formats a packed DATETIME: year*13+month, day (5 bits), hour (5), minute (6) and
+// second (6).
 func formatPacked(v uint64) string {
 	month := v >> 22
 	return fmt.Sprintf("%04d-%02d-%02d %02d:%02d:%02d", month/13, month%13, v>>17&31, v>>12&31, v>>6&63, v&63)

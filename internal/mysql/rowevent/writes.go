@@ -51,7 +51,7 @@ type Writes struct {
 	describe func(*Table) (fullText, descending bool)
 	written  map[uint64]bool // by the hash of the table and the key
 	expander expander
-	cascades cascadeMender // omits deletions that are logged twice
+	cascades cascadeRewriter // omits deletions that are logged twice
 	decoder  *Decoder
 }
 
@@ -128,7 +128,8 @@ func (c *RawChange) changesText() bool {
 	return false
 }
 
-// increases reports false unless the column is an integer.
+// increases reports whether after is greater than before. It is false unless the column is an
+// integer.
 func (col *Column) increases(before, after Cell) bool {
 	if !slices.Contains([]byte{typeTiny, typeShort, typeInt24, typeLong, typeLongLong}, col.kind) {
 		return false

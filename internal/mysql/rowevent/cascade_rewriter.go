@@ -19,35 +19,35 @@ const (
 	trackedOverhead = 64
 )
 
-// cascadeMender corrects a stream of events. Since 9.6, MySQL logs the changes that foreign keys make,
+// cascadeRewriter corrects a stream of events. Since 9.6, MySQL logs the changes that foreign keys make,
 // and replicas do not repeat them. In three cases, replicas reject what MySQL 9.7 logs:
 //
 //   - A trigger changes a row, and then the key of the row's parent changes. Both changes of the row
-//     precede that of the parent, in an event that checks foreign keys. The mender disables the checks,
+//     precede that of the parent, in an event that checks foreign keys. The rewriter disables the checks,
 //     which the source has made, in all statements on several tables.
 //   - The BEFORE DELETE trigger of a row deletes its parent, or rows refer to each other in a cycle. The
-//     row's deletion is logged twice. The mender omits the second one.
+//     row's deletion is logged twice. The rewriter omits the second one.
 //   - The BEFORE UPDATE trigger of a row changes the key of its parent. The update is logged with images
 //     that were read before the cascade, but InnoDB has written only the columns in which they differ.
-//     The mender removes the others from the after image. A minimal before image does not show them,
+//     The rewriter removes the others from the after image. A minimal before image does not show them,
 //     so its event keeps the foreign key checks, and stops the replica rather than restore the old key.
 //
 // The last two need a primary key: without one, the second image could be that of a duplicate row.
-type cascadeMender struct {
-	out    func([]byte) error
-	mended bool // an event has been changed
+type cascadeRewriter struct {
+	out     func([]byte) error
+	changed bool // an event has been changed
 
-	split    binlog.Splitter
-	header   binlog.Header // of the current event
-	buffered bool          // the current event is gathered in event
-	event    []byte
-	events   int  // examined so far
-	doubtful bool // the current event may restore a value that a cascade has replaced
+	split      binlog.Splitter
+	header     binlog.Header // of the current event
+	buffered   bool          // the current event is gathered in event
+	event      []byte
+	events     int  // examined so far
+	mayBeStale bool // the current event may restore a value that a cascade has replaced
 
 	// The current statement.
 	tables  []mappedTable
 	history rowHistory
-	held    []byte // its last row event, which must end it if all later rows are omitted
+	held    []byte // its last row event, which must carry the end flag if all later rows are omitted
 }
 
 // mappedTable is a table map that is parsed on demand.
@@ -58,9 +58,9 @@ type mappedTable struct {
 }
 
 // write corrects the next part of the stream, which may end anywhere.
-func (m *cascadeMender) write(b []byte) error { return m.split.Split(b, m.head, m.body) }
+func (m *cascadeRewriter) write(b []byte) error { return m.split.Split(b, m.head, m.body) }
 
-func (m *cascadeMender) head(h binlog.Header, head []byte) error {
+func (m *cascadeRewriter) head(h binlog.Header, head []byte) error {
 	relevant := h.Type == binlog.TableMap || isRows(h.Type)
 	m.header, m.buffered = h, relevant && h.Size >= rowsHeadEnd+binlog.ChecksumSize && h.Size <= maxCollected
 	if !m.buffered || h.Type == binlog.TableMap {
@@ -81,7 +81,7 @@ func (m *cascadeMender) head(h binlog.Header, head []byte) error {
 	return m.out(head)
 }
 
-func (m *cascadeMender) body(b []byte) error {
+func (m *cascadeRewriter) body(b []byte) error {
 	if !m.buffered {
 		return m.out(b)
 	}
@@ -103,7 +103,7 @@ func (m *cascadeMender) body(b []byte) error {
 	return err
 }
 
-func (m *cascadeMender) rows(r rowsHead, body []byte) error {
+func (m *cascadeRewriter) rows(r rowsHead, body []byte) error {
 	plain := m.header.Type != binlog.DeleteRows && len(m.tables) < 2 && m.history.size == 0
 	if plain || r.flags&rowsCascades == 0 || !binlog.Verify(m.event) { // the replica reports any damage
 		m.history = rowHistory{}
@@ -113,10 +113,10 @@ func (m *cascadeMender) rows(r rowsHead, body []byte) error {
 		return m.out(m.event)
 	}
 	m.events++
-	m.doubtful = false
+	m.mayBeStale = false
 	bodies, corrected := m.correct(r, body)
 	flags := r.flags
-	if len(m.tables) > 1 && !m.doubtful {
+	if len(m.tables) > 1 && !m.mayBeStale {
 		flags |= rowsNoForeignKeys
 	}
 	switch {
@@ -133,7 +133,7 @@ func (m *cascadeMender) rows(r rowsHead, body []byte) error {
 		m.held = bytes.Clone(m.event)
 		return nil
 	}
-	m.mended = true
+	m.changed = true
 	for _, body := range bodies {
 		if err := m.release(); err != nil {
 			return err
@@ -150,7 +150,7 @@ func (m *cascadeMender) rows(r rowsHead, body []byte) error {
 }
 
 // release writes the held event.
-func (m *cascadeMender) release() error {
+func (m *cascadeRewriter) release() error {
 	held := m.held
 	if m.held = nil; held == nil {
 		return nil
@@ -159,7 +159,7 @@ func (m *cascadeMender) release() error {
 }
 
 // keyedTable returns a table of the statement, or nil if it has no known primary key.
-func (m *cascadeMender) keyedTable(id uint64) *Table {
+func (m *cascadeRewriter) keyedTable(id uint64) *Table {
 	i := slices.IndexFunc(m.tables, func(t mappedTable) bool { return t.id == id })
 	if i < 0 {
 		return nil
@@ -176,7 +176,7 @@ func (m *cascadeMender) keyedTable(id uint64) *Table {
 
 // correct records the rows of the current event. If any needs a correction, it returns the bodies of
 // the events that replace it, which may be none.
-func (m *cascadeMender) correct(r rowsHead, body []byte) (bodies [][]byte, corrected bool) {
+func (m *cascadeRewriter) correct(r rowsHead, body []byte) (bodies [][]byte, corrected bool) {
 	kind := m.header.Type
 	if m.history.size == 0 && (kind == binlog.WriteRows || isUpdate(kind) && r.flags&rowsEnd != 0) {
 		return nil, false
@@ -191,7 +191,7 @@ func (m *cascadeMender) correct(r rowsHead, body []byte) (bodies [][]byte, corre
 		case was.deleted && c.After == nil:
 			corrected = true
 		case was.event != 0 && !was.deleted && c.After != nil && was.hash != t.hashKeyable(c.Before):
-			m.doubtful = m.doubtful || was.event != m.events && !t.hasKeyable(c.Before)
+			m.mayBeStale = m.mayBeStale || was.event != m.events && !t.hasKeyable(c.Before)
 			bodies, corrected, open = append(bodies, changedColumns(kind, t.rowsPrefix(kind, body), c)), true, false
 		case open:
 			bodies[len(bodies)-1] = append(bodies[len(bodies)-1], c.logged...)
