@@ -13,8 +13,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// utf8Of returns a name that a client has written, in UTF-8. It reports false when its
-// characters are not known.
+// utf8Of converts a name from the client's character set to UTF-8. It reports false if the name
+// cannot be converted.
 func (st queryStatus) utf8Of(name string) (string, bool) {
 	if st.readable(name) && !st.isSwe7() {
 		return name, true
@@ -30,13 +30,13 @@ func (st queryStatus) utf8Of(name string) (string, bool) {
 	return text, err == nil && !strings.ContainsRune(text, utf8.RuneError)
 }
 
-// oneCharacterSet makes the text of a view, routine, trigger or event readable. The server
-// writes the definer, and mostly the name and the comment, in UTF-8 and what follows as the client has sent it,
-// and says of it all that it is in the client's characters: every replica gives the view
-// another name, and stops when it is dropped. What is in UTF-8 is put into the client's
-// characters, with blanks for the bytes that this saves, as the event must keep its
+// convertHeadToClientCharset puts the whole text of a view, routine, trigger or event in one
+// character set. The server logs the definer, and usually the name and the comment, in UTF-8, and
+// the rest as the client sent it, but labels everything with the client's character set. Every
+// replica would then give a view a different name, and stop when it is dropped. The UTF-8 parts are
+// converted to the client's character set and padded with spaces, because the event must keep its
 // length.
-func oneCharacterSet(text []byte, st queryStatus) {
+func convertHeadToClientCharset(text []byte, st queryStatus) {
 	e := charset.Client(binary.LittleEndian.Uint16(st.client))
 	if e == nil {
 		return
@@ -51,7 +51,7 @@ func oneCharacterSet(text []byte, st queryStatus) {
 		part := string(text[p.from:p.to])
 		short, err := e.NewEncoder().String(st.escapeLetters(part))
 		if err != nil || len(short) > len(part) {
-			return // the client cannot have written it, or there is no room
+			return // the part is not representable in the client's character set, or does not fit
 		}
 		out = append(append(out, text[at:p.from]...), short...)
 		out = append(out, strings.Repeat(" ", len(part)-len(short))...)
@@ -75,8 +75,9 @@ func (st queryStatus) escapeLetters(part string) string {
 	return part
 }
 
-// unescapeHead rewrites the strings in a routine's return type and comment for NO_BACKSLASH_ESCAPES, with
-// blanks for the bytes that this saves. If again is set, it skips the strings that such a blank follows.
+// unescapeHead rewrites the strings in a routine's return type and comment for
+// NO_BACKSLASH_ESCAPES, and pads them with spaces to their original length. If again is set, it
+// skips strings that are already followed by such a space.
 func unescapeHead(text []byte, mode sqltext.Mode, again bool) {
 	head := sqltext.Head(string(text), mode, headTokens)
 	open := head.Find(0, "(")
@@ -98,7 +99,8 @@ func unescapeHead(text []byte, mode sqltext.Mode, again bool) {
 	}
 }
 
-// RepairEscapes is the part of RepairCharset that the log of an earlier release can lack. It can be repeated.
+// RepairEscapes applies only the escape correction of RepairCharset, which the log of an earlier
+// release may lack. It is idempotent.
 func RepairEscapes(event []byte) {
 	end := len(event) - binlog.ChecksumSize
 	body := event[binlog.HeaderSize:end]
@@ -108,12 +110,13 @@ func RepairEscapes(event []byte) {
 	}
 }
 
-// span is a part of a text that may end in blanks.
+// span is a range of a text that may be padded with trailing spaces.
 type span struct{ from, to int }
 
-// serverParts finds what a server has made of CREATE and ALTER VIEW, CREATE PROCEDURE and
-// CREATE FUNCTION: everything before the query of a view or the parameters of a routine,
-// and a routine's return type and comment. Of CREATE TRIGGER and CREATE EVENT it is the definer only.
+// serverParts returns the server-generated parts of CREATE VIEW, ALTER VIEW, CREATE PROCEDURE and
+// CREATE FUNCTION: everything before the query of a view or the parameters of a routine, and a
+// routine's return type and comment. In CREATE TRIGGER and CREATE EVENT, only the definer is
+// generated.
 func serverParts(text string, client sqltext.Mode) ([]span, bool) {
 	server := client
 	server.Encoding = sqltext.UTF8
@@ -142,7 +145,7 @@ func routineParts(text string, parameters int, client sqltext.Mode) ([]span, boo
 		return nil, false
 	}
 	parts := []span{{0, parameters}}
-	// The characteristics follow, each in a line that begins with four blanks.
+	// The characteristics follow, each on a line that is indented by four spaces.
 	const indent, comment = "\n    ", "\n    COMMENT "
 	at := parameters + s[closing].To()
 	if end := strings.IndexByte(text[at:], '\n'); end >= 0 {
@@ -162,7 +165,7 @@ func routineParts(text string, parameters int, client sqltext.Mode) ([]span, boo
 	return parts, true
 }
 
-// RepairCharset corrects what a complete event says about the characters of its statement: their
+// RepairCharset corrects, in place, the encoding of the statement in a complete event: its
 // character set, and whether a backslash is an escape character.
 func RepairCharset(event []byte) {
 	h, err := binlog.ParseHeader(event)
@@ -182,14 +185,14 @@ func RepairCharset(event []byte) {
 	st := readStatus(body)
 	switch {
 	case st.client == nil, st.isUTF8(), charset.IsASCII(text):
-	case madeByServer(string(text), st.mode()):
+	case isServerGenerated(string(text), st.mode()):
 		binary.LittleEndian.PutUint16(st.client, wire.CharsetUTF8MB4)
 	default:
-		oneCharacterSet(text, st)
+		convertHeadToClientCharset(text, st)
 	}
-	switch { // the server escapes the strings that it writes in any mode
+	switch { // the server escapes generated strings regardless of sql_mode
 	case !escapes || !st.mode().NoBackslashEscapes:
-	case madeOfQuery(string(text)):
+	case isCreateSelect(string(text)):
 		binary.LittleEndian.PutUint64(st.sqlModeAt, st.sqlMode&^modeNoBackslashEscapes)
 	default:
 		unescapeHead(text, st.mode(), false)

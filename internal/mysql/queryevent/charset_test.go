@@ -18,11 +18,11 @@ func queryOf(text string, client byte) []byte {
 	return binlog.AppendEvent(nil, binlog.Header{Type: binlog.Query}, body, 0)
 }
 
-// A statement that the server has made says UTF-8, whatever the client speaks, and
-// nothing else of any event changes.
-func TestRepairCharsetOfServer(t *testing.T) {
+// A server-generated statement is labeled as UTF-8 for any client character set, and nothing else
+// in any event changes.
+func TestRepairCharsetLabelsGeneratedStatementsAsUTF8(t *testing.T) {
 	const latin1, gbk, utf8mb3 = 8, 28, 33
-	for _, c := range serverMade {
+	for _, c := range loggedStatements {
 		for _, client := range []byte{latin1, gbk, utf8mb3, wire.CharsetUTF8MB4} {
 			before := queryOf(c.text, client)
 			got := bytes.Clone(before)
@@ -36,8 +36,8 @@ func TestRepairCharsetOfServer(t *testing.T) {
 			}
 		}
 	}
-	whole := queryOf(serverMade[0].text, latin1)
-	for n := range whole { // what is cut or broken stays as it is
+	whole := queryOf(loggedStatements[0].text, latin1)
+	for n := range whole { // truncated or corrupt events are unchanged
 		cut := bytes.Clone(whole[:n])
 		RepairCharset(cut)
 		broken := bytes.Clone(whole)
@@ -50,16 +50,18 @@ func TestRepairCharsetOfServer(t *testing.T) {
 	}
 }
 
-// What a server has made of a view or routine is put into the client's characters; the rest
-// and the length stay.
-func TestRepairCharsetOfHead(t *testing.T) {
+// The server-generated head of a view or routine is converted to the client's character set. The
+// rest of the text and its length are unchanged.
+func TestRepairCharsetConvertsGeneratedHead(t *testing.T) {
 	const latin1, gbk, dec8 = 8, 28, 3
 	for _, c := range []struct {
 		client       byte
 		before, want string
 	}{
-		{latin1, "CREATE ALGORITHM=UNDEFINED DEFINER=`ö`@`%` SQL SECURITY DEFINER VIEW `vé` AS SELECT '\xe9 AS '", "CREATE ALGORITHM=UNDEFINED DEFINER=`\xf6`@`%` SQL SECURITY DEFINER VIEW `v\xe9`   AS SELECT '\xe9 AS '"},
-		{gbk, "CREATE DEFINER=`r`@`%` PROCEDURE `p中`(\xd6\xd0 INT)\n    COMMENT '中'\nSELECT '\xd6\xd0'", "CREATE DEFINER=`r`@`%` PROCEDURE `p\xd6\xd0` (\xd6\xd0 INT)\n    COMMENT '\xd6\xd0' \nSELECT '\xd6\xd0'"},
+		{latin1, "CREATE ALGORITHM=UNDEFINED DEFINER=`ö`@`%` SQL SECURITY DEFINER VIEW `vé` AS SELECT '\xe9 AS '",
+			"CREATE ALGORITHM=UNDEFINED DEFINER=`\xf6`@`%` SQL SECURITY DEFINER VIEW `v\xe9`   AS SELECT '\xe9 AS '"},
+		{gbk, "CREATE DEFINER=`r`@`%` PROCEDURE `p中`(\xd6\xd0 INT)\n    COMMENT '中'\nSELECT '\xd6\xd0'",
+			"CREATE DEFINER=`r`@`%` PROCEDURE `p\xd6\xd0` (\xd6\xd0 INT)\n    COMMENT '\xd6\xd0' \nSELECT '\xd6\xd0'"},
 		{latin1, "CREATE DEFINER=`r`@`%` VIEW `中` AS SELECT 1", ""},
 		{dec8, "CREATE DEFINER=`r`@`%` VIEW `é` AS SELECT 1", "CREATE DEFINER=`r`@`%` VIEW `\xe9`  AS SELECT 1"},
 		{latin1, "CREATE DEFINER=`r`@`%` EVENT `\xe9` ON SCHEDULE EVERY 1 DAY DO SELECT 1", ""},
@@ -76,8 +78,8 @@ func TestRepairCharsetOfHead(t *testing.T) {
 	}
 }
 
-// serverMade are statements as servers write them, with whether a server has made them.
-var serverMade = []struct {
+// loggedStatements are statements as the server logs them, and whether it generated them.
+var loggedStatements = []struct {
 	text string
 	want bool
 }{
@@ -96,10 +98,10 @@ var serverMade = []struct {
 	{"CREATE ROLE 'é'", false},
 	{"DROP USER 'é'", false},
 	{"REVOKE SELECT ON *.* FROM 'é'", false},
-	{"CREATE TABLE `é` " + madeKey + "  `a` int DEFAULT NULL,\n  PRIMARY KEY (`my_row_id`)\n)", true},
+	{"CREATE TABLE `é` " + generatedKeyColumn + "  `a` int DEFAULT NULL,\n  PRIMARY KEY (`my_row_id`)\n)", true},
 	{"CREATE TABLE `é` (\n  `id` int NOT NULL,\n  PRIMARY KEY (`id`)\n) START TRANSACTION", true},
 	{"CREATE TABLE é (id INT PRIMARY KEY)", false},
-	{"CREATE TABLE `\xe9` " + madeKey + "  `a` int)", false},
+	{"CREATE TABLE `\xe9` " + generatedKeyColumn + "  `a` int)", false},
 	{"CREATE DATABASE `é`", false},
 	{"CREATE", false}, {"é", false}, {"GRANT '", false}, {"ALTER USER 'é", false}, {"", false},
 }

@@ -7,8 +7,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// IsStatement reports whether the transaction that begins with events is a statement: anything but
-// rows between BEGIN and COMMIT, or XA. A query event that does not end in events counts as one.
+// IsStatement reports whether the transaction that begins with events is a statement, rather than
+// row changes between BEGIN and COMMIT or an XA transaction. A truncated query event counts as a
+// statement.
 func IsStatement(events []byte) bool {
 	h, err := binlog.ParseHeader(events)
 	if err != nil || int(h.Size) > len(events) {
@@ -32,8 +33,8 @@ func ChangesNothing(text string) bool {
 	return s.Is(0, "flush", "analyze", "optimize", "repair", "check") || s.Is(0, "create", "drop") && s.Is(1, "temporary")
 }
 
-// MayAlter reports whether the transaction that begins with events may be an ALTER
-// statement. It is asked of every transaction, and nearly all of them begin with BEGIN.
+// MayAlter reports whether the transaction that begins with events may be an ALTER statement. It is
+// called for every transaction, so it checks first for BEGIN, the usual case.
 func MayAlter(events []byte) bool {
 	h, err := binlog.ParseHeader(events)
 	if err != nil || int(h.Size) > len(events) || h.Type != binlog.GTID && h.Type != binlog.GTIDTagged {

@@ -10,7 +10,7 @@ import (
 const statusDatabaseCollation = 8
 
 // MapCollations replaces, in place, the collation IDs of the client, connection, server and database in
-// a query event. The event may be cut short after its status variables. Its checksum is not updated.
+// a query event. The event may be truncated after its status variables. Its checksum is not updated.
 func MapCollations(event []byte, with func(id uint16) uint16) {
 	le := binary.LittleEndian
 	if len(event) < binlog.HeaderSize+queryFixed {
@@ -32,7 +32,7 @@ func MapCollations(event []byte, with func(id uint16) uint16) {
 	}
 }
 
-// maxPadding is less than the status variables that any server accepts.
+// maxPadding is below the size limit for status variables of every server version.
 const maxPadding = 2048
 
 // AppendNoOp appends BEGIN and COMMIT events that together have the size, time and server ID in h. It
@@ -47,7 +47,7 @@ func AppendNoOp(b []byte, h binlog.Header) ([]byte, bool) {
 	begin := make([]byte, queryFixed+padding+1)
 	binary.LittleEndian.PutUint16(begin[11:], uint16(padding))
 	if padding > 0 {
-		begin[queryFixed] = 0xff // a server ignores the status variables from the first unknown one on
+		begin[queryFixed] = 0xff // a server ignores the status variables starting at the first unknown one
 	}
 	b = binlog.AppendEvent(b, h, append(begin, "BEGIN"...), 0)
 	return binlog.AppendEvent(b, h, append(make([]byte, queryFixed+1), "COMMIT"...), 0), true

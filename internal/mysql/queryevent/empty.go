@@ -9,7 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 )
 
-// IsEmpty reports whether a whole transaction holds nothing.
+// IsEmpty reports whether a complete transaction consists only of a GTID event, BEGIN and COMMIT.
 func IsEmpty(events []byte) bool {
 	const most = 1024
 	if len(events) > most {
@@ -30,8 +30,8 @@ func IsEmpty(events []byte) bool {
 	return len(events) == 0
 }
 
-// EmptyTransaction builds an empty transaction. It has no logical clock: replicas
-// execute it when all before it is done.
+// EmptyTransaction builds an empty transaction. It has no logical clock, so replicas apply it after
+// all earlier transactions.
 func EmptyTransaction(g gtid.GTID, serverID uint32, now time.Time) []byte {
 	t := binlog.Transaction{GTID: g}
 	head := len(binlog.AppendGTID(nil, t, serverID, now, 0))
@@ -59,16 +59,16 @@ func AppendEmpty(b, event []byte, serverID uint32, now time.Time) ([]byte, error
 	begin := size(Append(nil, "BEGIN", serverID, now, 0))
 	commit := size(Append(nil, "COMMIT", serverID, now, 0))
 	if t.GTID.Tag != "" {
-		// The event passes as it is. It tells the length that was; replicas
-		// find the end of a transaction by its events.
+		// The tagged GTID event is copied unchanged, with its original transaction length. Replicas
+		// find the end of a transaction from its events.
 		b = append(b, event[:h.Size]...)
 		b = Append(b, "BEGIN", serverID, now, h.LogPos)
 		return Append(b, "COMMIT", serverID, now, h.LogPos+begin), nil
 	}
-	t.Length = 0 // of one byte in its encoding, as is the length of all this
+	t.Length = 0 // zero is encoded in one byte, as the final length will be
 	head := size(binlog.AppendGTID(nil, t, serverID, now, 0))
 	t.Length = uint64(head + begin + commit)
-	// The replica shows where the events end; they end where the statement did.
+	// A replica reports the end positions of events, so the GTID event keeps its original one.
 	at := max(h.LogPos, head) - head
 	b = binlog.AppendGTID(b, t, serverID, now, at)
 	b = Append(b, "BEGIN", serverID, now, at+head)

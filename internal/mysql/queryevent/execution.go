@@ -149,8 +149,8 @@ func (e *Execution) Transaction(g gtid.GTID, serverID uint32) []byte {
 	}
 }
 
-// Origin tells statements apart by their session, the second in which they started, and a checksum
-// of their text.
+// Origin identifies a statement by its session, the second in which it started, and a checksum of
+// its text.
 type Origin struct{ Session, Second, Text uint32 }
 
 // Origin returns the origin that the execution has in the binary log.

@@ -7,30 +7,29 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// A server writes some statements into its binary log not as the client has sent them but
-// as it has made them itself, in UTF-8: accounts with the hash of a password, privileges
-// with the roles that count, a table with the key that it was given. It says of them all
-// the same that they are in the client's characters. Where these are others, a replica
-// reads other names: it makes another account, or finds no such schema and stops, as every
-// replica would (seen on 9.7.4). So the log says UTF-8 of such a statement. What was sent
-// as it is stays as it is.
+// The server logs some statements not as the client sent them, but in a form that it generates
+// itself in UTF-8: account statements with the password hash, grants with the effective roles, and
+// CREATE TABLE with a generated key. It still labels them with the client's character set. If that
+// is not UTF-8, every replica reads different names: it creates another account, or fails to find a
+// schema and stops (observed on 9.7.4). Such statements are therefore labeled as UTF-8 in the log.
+// Statements that were logged verbatim are unchanged.
 //
-// Of views and routines it makes the head only; the body stays as the client has sent it.
-// There the head is put into the client's characters: see oneCharacterSet.
+// For views and routines, the server generates only the head and logs the body verbatim. The head
+// is converted to the client's character set instead; see convertHeadToClientCharset.
 
-// madeKey is how the server begins the columns of a table that it gives a key.
-const madeKey = "(\n  `my_row_id` bigint unsigned NOT NULL AUTO_INCREMENT /*!80023 INVISIBLE */,\n"
+// generatedKeyColumn starts the column list of a table with a generated invisible primary key.
+const generatedKeyColumn = "(\n  `my_row_id` bigint unsigned NOT NULL AUTO_INCREMENT /*!80023 INVISIBLE */,\n"
 
-// madeByServer reports whether a statement in the binary log was made by the server, all
-// its names included.
-func madeByServer(text string, mode sqltext.Mode) bool {
+// isServerGenerated reports whether the server generated the entire text of a logged statement,
+// including all names.
+func isServerGenerated(text string, mode sqltext.Mode) bool {
 	if utf8.ValidString(text) {
 		mode.Encoding = sqltext.UTF8
 	}
 	switch s, _ := tokenize(text, mode, false, headTokens); {
 	case s.Is(0, "create"):
-		return s.Is(1, "user") || s.Is(1, "table") && tableByServer(text)
-	case s.Match(0, "alter", "user"): // DEFAULT ROLE is logged as it was sent
+		return s.Is(1, "user") || s.Is(1, "table") && isGeneratedCreateTable(text)
+	case s.Match(0, "alter", "user"): // DEFAULT ROLE is logged verbatim
 		account := s.From(s.SkipIfExists(2))
 		return len(account) > 0 && !account.Is(1, "default") && !(account.Is(1, "@") && account.Is(3, "default"))
 	case s.Is(0, "grant"): // so are grants of roles and of PROXY
@@ -40,13 +39,14 @@ func madeByServer(text string, mode sqltext.Mode) bool {
 	return false
 }
 
-// tableByServer tells a table that was given a key, and one that was made of a query.
-func tableByServer(text string) bool {
-	return utf8.ValidString(text) && (strings.HasPrefix(text, "CREATE TABLE `") && strings.Contains(text, madeKey) || madeOfQuery(text))
+// isGeneratedCreateTable reports whether a CREATE TABLE has a generated key, or was logged for
+// CREATE TABLE ... SELECT.
+func isGeneratedCreateTable(text string) bool {
+	return utf8.ValidString(text) && (strings.HasPrefix(text, "CREATE TABLE `") && strings.Contains(text, generatedKeyColumn) || isCreateSelect(text))
 }
 
-// madeOfQuery reports whether a CREATE TABLE is the one that the server logs for CREATE TABLE ... SELECT.
-func madeOfQuery(text string) bool {
+// isCreateSelect reports whether a CREATE TABLE is the one that the server logs for CREATE TABLE ... SELECT.
+func isCreateSelect(text string) bool {
 	return strings.HasPrefix(text, "CREATE TABLE ") && strings.Contains(text, " (\n  ") &&
 		(strings.HasSuffix(text, " START TRANSACTION") || strings.Contains(text, " START TRANSACTION\n"))
 }

@@ -16,8 +16,8 @@ type Routine struct {
 	Type, Schema, Name string
 }
 
-// RoutineOf tells what the transaction that begins with events does to a routine. A DROP
-// without effect does nothing.
+// RoutineOf returns the routine that the transaction beginning with events creates or drops, and
+// the kind of change. A DROP without effect counts as no change.
 func RoutineOf(events []byte) (Routine, RoutineChange) {
 	h, err := binlog.ParseHeader(events)
 	if err != nil || int(h.Size) > len(events) || h.Type != binlog.GTID && h.Type != binlog.GTIDTagged {
@@ -43,7 +43,7 @@ func RoutineOf(events []byte) (Routine, RoutineChange) {
 	}
 	if r.Schema == "" {
 		end := len(body) - len(text) - 1
-		r.Schema = string(body[end-int(body[8]) : end]) // the server's own characters: UTF-8
+		r.Schema = string(body[end-int(body[8]) : end]) // the default schema is always logged in UTF-8
 	}
 	if !st.readable(r.Schema) || !st.readable(r.Name) {
 		return Routine{}, RoutineUnreadable

@@ -8,7 +8,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// EventName is in UTF-8; the name, in which capital letters do not count, is in small ones.
+// EventName identifies a scheduled event, in UTF-8. Event names are case-insensitive, so Name is in
+// lowercase.
 type EventName struct {
 	Schema string `json:"schema"`
 	Name   string `json:"name"`
@@ -23,13 +24,13 @@ func NewEventName(schema, name string) EventName {
 type EventChange struct {
 	Event   EventName
 	Schema  bool      // all events of the schema are dropped
-	Dropped bool      // the event is
-	Status  string    // ENABLE or DISABLE; empty: as it was
-	Renamed EventName // zero: it keeps its name
+	Dropped bool      // the event is dropped
+	Status  string    // ENABLE or DISABLE; empty if unchanged
+	Renamed EventName // the new name; zero if unchanged
 }
 
-// ReadEventChange tells what the transaction that begins with head does to events. Of a long
-// one the beginning is enough: the clauses stand before the body.
+// ReadEventChange returns the effect on scheduled events of the transaction that begins with head.
+// A prefix of a long statement is enough, because the clauses precede the body.
 func ReadEventChange(head []byte) (EventChange, bool) {
 	h, err := binlog.ParseHeader(head)
 	if err != nil || int(h.Size) > len(head) || h.Type != binlog.GTID && h.Type != binlog.GTIDTagged {
@@ -50,7 +51,7 @@ func ReadEventChange(head []byte) (EventChange, bool) {
 	}
 	st := readStatus(body)
 	if !st.effective {
-		return EventChange{}, false // such as CREATE EVENT IF NOT EXISTS of one that there is
+		return EventChange{}, false // such as CREATE EVENT IF NOT EXISTS for an existing event
 	}
 	end := len(body) - len(text) - 1
 	return parseEventChange(string(text), string(body[end-int(body[8]):end]), st)

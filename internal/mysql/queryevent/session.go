@@ -90,8 +90,8 @@ func cutVariables(status []byte) (own, object []byte) {
 	return status, nil
 }
 
-// First returns the query event with which the events of a transaction continue after its GTID event.
-// It reports false if there is none, or only a part of it.
+// First returns the query event at the start of events, which follow a GTID event. It reports false
+// if there is none, or if it is incomplete.
 func First(events []byte) (event []byte, ok bool) {
 	h, err := binlog.ParseHeader(events)
 	if err != nil || h.Type != binlog.Query || int(h.Size) > len(events) || h.Size < binlog.HeaderSize+binlog.ChecksumSize {

@@ -11,10 +11,10 @@ type RoutineChange uint8
 
 // The effects of a statement on a routine.
 const (
-	RoutineUntouched  RoutineChange = iota // it is none of the others
+	RoutineUntouched  RoutineChange = iota // none of the other cases
 	RoutineDropped                         // DROP {PROCEDURE | FUNCTION | LIBRARY}
 	RoutineCreated                         // CREATE {PROCEDURE | FUNCTION | LIBRARY}
-	RoutineUnreadable                      // it may be one of them: of which routine cannot be told
+	RoutineUnreadable                      // may create or drop a routine that cannot be identified
 	numRoutineChanges = iota
 )
 

@@ -51,8 +51,8 @@ func TestParseRoutine(t *testing.T) {
 	}
 }
 
-// However a statement is cut, it is not taken for one about another routine.
-func TestACutStatementIsNotMisread(t *testing.T) {
+// A truncated statement is never attributed to another routine, wherever it is cut.
+func TestTruncatedStatementIsNotMisread(t *testing.T) {
 	for _, text := range []string{
 		"/* x */ DROP PROCEDURE IF EXISTS `d`.`proc``e`;", "drop function dd.ff ", "CREATE DEFINER=`u`@`h` PROCEDURE dd.pp ()",
 	} {

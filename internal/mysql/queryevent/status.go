@@ -10,17 +10,17 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// The status variables of a query event each begin with their type; what follows has a
-// length that the type tells. They stand in the order of their numbers, but for a few.
-// Source: Query_event in MySQL's libs/mysql/binlog/event/statement_events.h.
+// Each status variable of a query event starts with its type, which determines the length of its
+// value. With a few exceptions, they appear in ascending order of type. Source: Query_event in
+// MySQL's libs/mysql/binlog/event/statement_events.h.
 const (
 	statusSQLMode   = 1  // u64
-	statusCharset   = 4  // u16 collation of the client, and two more
+	statusCharset   = 4  // u16 collations of the client, connection and server
 	statusTimeZone  = 5  // length u8, text
-	statusCatalog   = 6  // the same
-	statusInvoker   = 11 // twice the same: user, host
-	statusDatabases = 12 // count u8, 0-ended names; none if the count is above 16
-	statusXID       = 17 // u64: the statement is one transaction of the engine
+	statusCatalog   = 6  // length u8, text
+	statusInvoker   = 11 // length u8 and text, for the user and then the host
+	statusDatabases = 12 // count u8, NUL-terminated names; no names if the count is above 16
+	statusXID       = 17 // u64: the statement is a transaction in the storage engine
 
 	statusOptions           = 0  // u32 option bits
 	statusAutoIncrement     = 3  // u16 increment, u16 offset
@@ -31,7 +31,7 @@ const (
 	statusDefaultEncryption = 20 // u8
 )
 
-// statusSizes are those of the others.
+// statusSizes holds the value sizes of the fixed-length status variables.
 var statusSizes = map[byte]int{
 	statusOptions: 4, statusSQLMode: 8, statusAutoIncrement: 4, statusCharset: 6, 7: 2, 8: 2, 9: 8, 10: 4, statusMicroseconds: 3,
 	statusExplicitDefaults: 1, statusXID: 8, statusUTF8MB4Collation: 2, statusRequirePrimaryKey: 1, statusDefaultEncryption: 1,
@@ -39,16 +39,16 @@ var statusSizes = map[byte]int{
 
 const maxStatusDatabases = 16
 
-// queryStatus is what is needed of them.
+// queryStatus holds the status variables that this package needs.
 type queryStatus struct {
 	sqlMode   uint64
-	sqlModeAt []byte // where it is in the event; nil if it is absent
+	sqlModeAt []byte // its bytes in the event; nil if it is absent
 	effective bool   // the statement has changed something in the engine
-	client    []byte // collation of the client, u16 where it stands in the event; nil if it is not told
+	client    []byte // the bytes in the event of the client's u16 collation; nil if it is absent
 }
 
-// readStatus reads the status variables in the body of a query event that has a text, up to
-// one that it does not know.
+// readStatus reads the status variables of a query event body that has a text. It stops at the
+// first unknown variable.
 func readStatus(body []byte) queryStatus {
 	var st queryStatus
 	b := body[queryFixed : queryFixed+int(binary.LittleEndian.Uint16(body[11:]))]
@@ -71,10 +71,10 @@ func readStatus(body []byte) queryStatus {
 	return st
 }
 
-// statusSize is how many bytes the first variable takes, with its type; 0 if that is not
-// known.
+// statusSize returns the size of the first variable in b, including its type byte, or 0 if the size
+// is unknown.
 func statusSize(b []byte) int {
-	text := func(at int) int { // the end of a text with its length before it
+	text := func(at int) int { // returns the end of a length-prefixed string
 		if at == 0 || at >= len(b) {
 			return 0
 		}
@@ -124,8 +124,8 @@ func (st queryStatus) mode() sqltext.Mode {
 	return m
 }
 
-// readable reports whether it is known which characters a name has: its bytes are ASCII,
-// or the client's characters are UTF-8.
+// readable reports whether a name is known to be valid UTF-8, because it is ASCII or because the
+// client's character set is UTF-8.
 func (st queryStatus) readable(name string) bool {
 	for i := range len(name) {
 		if name[i] >= utf8.RuneSelf {

@@ -14,41 +14,40 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 )
 
-// A two-phase XA transaction stands in a binlog as two, each with a GTID:
+// A two-phase XA transaction appears in the binary log as two transactions, each with a GTID:
 //
 //	XA START X'..',X'..',N | rows | XA END .. | XA_PREPARE event          the prepared rows
 //	XA COMMIT X'..',X'..',N   or   XA ROLLBACK X'..',X'..',N              the decision
 //
-// XA COMMIT .. ONE PHASE is a single one that looks like the first, but for a
-// byte in its last event. All of the first may be within a compressed payload.
+// XA COMMIT .. ONE PHASE is a single transaction that differs from the first form only by one byte
+// in its last event. The first form may be entirely inside a compressed payload.
 
-// XAKind says what a transaction is to XA.
+// XAKind classifies a transaction by its role in XA.
 type XAKind uint8
 
 // The kinds of transaction.
 const (
 	XANone     XAKind = iota
-	XAPrepared        // rows that wait for a decision
-	XAOnePhase        // rows that were committed at once
-	XADecided         // the decision about rows that were prepared
+	XAPrepared        // prepared rows, awaiting commit or rollback
+	XAOnePhase        // rows committed in one phase
+	XADecided         // the commit or rollback of prepared rows
 	numXAKinds = iota
 )
 
 const (
-	// maxXAQuery limits the XA statements that are looked at: their identifiers
-	// have 128 bytes, twice that in hexadecimal.
+	// maxXAQuery limits the size of the statements that are examined. An XA identifier has at most
+	// 128 bytes, or twice that in hexadecimal.
 	maxXAQuery = 4096
-	// maxZstdWindow limits the memory for reading a compressed payload. It is what
-	// the highest level of compression needs; what needs more is an error.
+	// maxZstdWindow limits the memory for reading a compressed payload. It suffices for the highest
+	// compression level; a larger window is an error.
 	maxZstdWindow = 128 << 20
 )
 
-// errPayload says that a compressed payload cannot be read.
+// errPayload is returned for a malformed compressed payload.
 var errPayload = errors.New("malformed payload")
 
-// XAReader finds out what transactions are to XA. It is used again to spare the
-// memory of decompression; the zero value is ready. It is not for several
-// goroutines at once.
+// XAReader classifies transactions by XAKind. Reusing it saves decompression memory. The zero value
+// is ready to use. It is not safe for concurrent use.
 type XAReader struct {
 	br *bufio.Reader
 	z  *zstd.Decoder
@@ -58,15 +57,15 @@ type XAReader struct {
 	rows bool
 }
 
-// Close frees what decompression took.
+// Close releases the resources used for decompression.
 func (x *XAReader) Close() {
 	if x.z != nil {
 		x.z.Close()
 	}
 }
 
-// Read tells what the transaction whose events r gives is to XA. The events of all
-// others are not read beyond the first behind the GTID.
+// Read returns the XA identifier and kind of the transaction whose events r supplies. For a non-XA
+// transaction, it stops at the first event after the GTID event.
 func (x *XAReader) Read(r io.Reader) (id string, kind XAKind, err error) {
 	x.id, x.kind, x.rows = "", XANone, false
 	if x.br == nil {
@@ -77,7 +76,7 @@ func (x *XAReader) Read(r io.Reader) (id string, kind XAKind, err error) {
 		return "", XANone, fmt.Errorf("read XA transaction: %w", err)
 	}
 	if x.kind == XANone {
-		return "", XANone, nil // it has no end, or is none
+		return "", XANone, nil // incomplete, or not an XA transaction
 	}
 	return x.id, x.kind, nil
 }
@@ -85,8 +84,8 @@ func (x *XAReader) Read(r io.Reader) (id string, kind XAKind, err error) {
 // HasRows reports whether the XA transaction of the last Read changes rows.
 func (x *XAReader) HasRows() bool { return x.rows }
 
-// events reads events to their end, or until it is clear that they are of no XA
-// transaction. Those of a payload have no checksums.
+// events reads events until they end, or until they are known not to be an XA transaction. Events
+// inside a payload have no checksums.
 func (x *XAReader) events(br *bufio.Reader, checksum int) error {
 	for x.kind == XANone {
 		head, err := br.Peek(binlog.HeaderSize)
@@ -151,7 +150,7 @@ func (x *XAReader) query(sql string) (more bool) {
 	return x.id != ""
 }
 
-// The head of a payload is made of fields, up to one of the type 0.
+// A payload starts with a list of fields, which a field of type 0 terminates.
 //
 //	+-----------+-------------+-------+-----+-----------+---------+
 //	| type      | length      | value | ... | 0         | payload |
@@ -174,7 +173,7 @@ func (x *XAReader) payload(r io.Reader) error {
 			return err
 		}
 		if field == payloadEnd {
-			return x.inside(br, compression)
+			return x.payloadEvents(br, compression)
 		}
 		n, err := readPacked(br)
 		if err != nil {
@@ -196,8 +195,8 @@ func (x *XAReader) payload(r io.Reader) error {
 	return fmt.Errorf("more than %d fields: %w", maxPayloadFields, errPayload)
 }
 
-// inside reads the events in a payload.
-func (x *XAReader) inside(br *bufio.Reader, compression uint64) error {
+// payloadEvents reads the events in a payload.
+func (x *XAReader) payloadEvents(br *bufio.Reader, compression uint64) error {
 	switch compression {
 	case payloadPlain:
 		return x.events(br, 0)
@@ -242,9 +241,8 @@ func readPacked(br *bufio.Reader) (uint64, error) {
 	return binary.LittleEndian.Uint64(full[:]), err
 }
 
-// MayBeXA reports whether the transaction that begins with the events may be one
-// of XA: it is, or too little of it is there to say. It costs little and allocates
-// nothing.
+// MayBeXA reports whether the transaction that begins with events is an XA transaction, or cannot
+// be classified from these bytes. It is cheap and does not allocate.
 func MayBeXA(events []byte) bool {
 	for range 2 { // the GTID and what follows it
 		if len(events) < binlog.HeaderSize {

@@ -8,7 +8,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 )
 
-// transactions are those of a server's own file.
+// transactions returns the transactions in a binary log from a real server.
 func transactions(t testing.TB, file string) [][]byte {
 	t.Helper()
 	b, err := os.ReadFile(file)
@@ -35,7 +35,7 @@ func transactions(t testing.TB, file string) [][]byte {
 	return list
 }
 
-func TestXATransactionsAreRecognised(t *testing.T) {
+func TestXATransactionsAreRecognized(t *testing.T) {
 	var x XAReader
 	defer x.Close()
 	kinds := map[XAKind]int{}
