@@ -11,8 +11,8 @@ import (
 	"golang.org/x/text/encoding/unicode/utf32"
 )
 
-// ReadText returns in UTF-8 what is stored in a column of a collation. It reports false when its
-// characters are not known, or the bytes are no text of them.
+// ReadText converts a column value with the given collation to UTF-8. It reports false if the
+// character set is unknown or binary, or if the bytes are not valid in it.
 func ReadText(b []byte, collation uint16) (string, bool) {
 	const binary = 63
 	e := storedSet(collation)
@@ -36,13 +36,14 @@ func IsUTF8(id uint16) bool {
 	return id >= 192 && id <= 215 || id >= 224 && id <= 247 || id >= 255 && id <= 323
 }
 
-// storedSet is the character set of a collation: one of clients', or one that no client can have.
+// storedSet returns the encoding of a collation, including the character sets that clients cannot
+// use.
 func storedSet(id uint16) encoding.Encoding {
 	switch {
 	case id == 56 || id == 62:
 		return unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM)
 	case id == 35 || id == 54 || id == 55 || id == 90 || id == 159, id >= 101 && id <= 124, id >= 128 && id <= 151:
-		return unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM) // ucs2 is a part of it
+		return unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM) // ucs2 is a subset of it
 	case id == 60 || id == 61, id >= 160 && id <= 183:
 		return utf32.UTF32(utf32.BigEndian, utf32.IgnoreBOM)
 	}

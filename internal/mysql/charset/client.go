@@ -9,8 +9,8 @@ import (
 	"golang.org/x/text/encoding/traditionalchinese"
 )
 
-// characterSets are those of clients, by the ids of their collations in
-// information_schema.collations. Those of UTF-8 are not among them.
+// characterSets holds the client character sets other than UTF-8, by collation ID in
+// information_schema.collations.
 var characterSets = func() map[uint16]encoding.Encoding {
 	m := map[uint16]encoding.Encoding{}
 	for _, s := range []struct {
@@ -41,7 +41,7 @@ var characterSets = func() map[uint16]encoding.Encoding {
 		{geostd8, []uint16{92, 93}},
 		{keybcs2, []uint16{37, 73}},
 		{macce, []uint16{38, 43}},
-		{simplifiedchinese.GBK, []uint16{24, 28, 86, 87}}, // gb2312 is a part of it
+		{simplifiedchinese.GBK, []uint16{24, 28, 86, 87}}, // gb2312 is a subset of it
 		{simplifiedchinese.GB18030, []uint16{248, 249, 250}},
 		{traditionalchinese.Big5, []uint16{1, 84}},
 		{japanese.ShiftJIS, []uint16{13, 88, 95, 96}},
