@@ -1,5 +1,5 @@
 // Package client implements the client side of the MySQL protocol for callers that need the raw
-// connection afterwards: replication streams, and sessions that the proxy migrates. It provides the
+// connection afterward: replication streams, and sessions that the proxy migrates. It provides the
 // handshake, authentication and simple text queries. All other code uses database/sql.
 //
 // The caller dials, sets deadlines and closes the connection. An ERR packet is returned as a
