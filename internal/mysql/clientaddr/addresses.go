@@ -14,26 +14,26 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Addresses knows which client each connection to the server is for. It serves one server
-// at a time and may be used by several goroutines.
+// Addresses maps each connection to the server to the address of its client. It serves one server
+// process at a time, and is safe for concurrent use.
 type Addresses struct {
 	server netip.AddrPort
-	// replaced maps the inode of the server's Unix socket to its *visitor. A signal can make the
-	// kernel repeat getpeername after the replacement, and the answer must be the same.
+	// replaced maps the inode of the server's Unix socket to its *clientConn. A signal can make the
+	// kernel repeat getpeername after the replacement, and the result must be the same.
 	replaced sync.Map
 
-	mu      sync.Mutex
-	clients map[netip.AddrPort]*visitor // by this program's end of the connection
-	dialing int                         // how many will be among them, or fail
-	news    chan struct{}               // closed when that changes
-	err     error                       // why it does not work
-	starts  uint64                      // number of server starts
+	mu       sync.Mutex
+	clients  map[netip.AddrPort]*clientConn // by the local address of this program's connection
+	dialing  int                            // dials in progress, which are not in clients yet
+	dialDone chan struct{}                  // closed when a dial finishes
+	err      error                          // the result of Err
+	starts   uint64                         // number of server starts
 }
 
-// errNotYet is what Err says before a server has started.
-var errNotYet = errors.New("the server is not running")
+// errNotRunning is the result of Err while no server is running.
+var errNotRunning = errors.New("the server is not running")
 
-// New finds an address for the server that nobody else uses.
+// New chooses an unused loopback address for the server.
 func New() (*Addresses, error) {
 	b := make([]byte, 3)
 	if _, err := rand.Read(b); err != nil {
@@ -44,26 +44,27 @@ func New() (*Addresses, error) {
 	if err != nil {
 		return nil, fmt.Errorf("choose an address for the server: %w", err)
 	}
-	defer ln.Close() //nolint:errcheck // the server takes it
+	defer ln.Close() //nolint:errcheck // the server binds the address later
 	return &Addresses{
 		server:  ln.Addr().(*net.TCPAddr).AddrPort(),
-		clients: map[netip.AddrPort]*visitor{}, news: make(chan struct{}), err: errNotYet,
+		clients: map[netip.AddrPort]*clientConn{}, dialDone: make(chan struct{}), err: errNotRunning,
 	}, nil
 }
 
-// Server is where the server is to listen.
+// Server returns the address on which the server must listen.
 func (a *Addresses) Server() netip.AddrPort { return a.server }
 
-// Err says why Dial does not work now; nil if it does.
+// Err returns the reason why Dial cannot work now, or nil.
 func (a *Addresses) Err() error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.err
 }
 
-// Fault says why it cannot work on this system; nil if it works, or if that is not known yet.
+// Fault returns the reason why client addresses cannot work on this system. It returns nil if they
+// work, or if that is not known yet.
 func (a *Addresses) Fault() error {
-	if err := a.Err(); !errors.Is(err, errNotYet) {
+	if err := a.Err(); !errors.Is(err, errNotRunning) {
 		return err
 	}
 	return nil
@@ -75,7 +76,7 @@ func (a *Addresses) begin() (set func(error)) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.starts++
-	a.err = errNotYet
+	a.err = errNotRunning
 	start := a.starts
 	return func(err error) {
 		a.mu.Lock()
@@ -86,8 +87,8 @@ func (a *Addresses) begin() (set func(error)) {
 	}
 }
 
-// Dial connects to the server for a client, and waits until the server has asked who that is, or says
-// something without a question: that it takes no more clients, for example.
+// Dial connects to the server on behalf of a client. It waits until the server has called
+// getpeername, or has sent something without doing so, such as a "too many connections" error.
 func (a *Addresses) Dial(ctx context.Context, client netip.AddrPort) (net.Conn, error) {
 	if err := a.Err(); err != nil {
 		return nil, fmt.Errorf("connect to the local server: %w", err)
@@ -97,18 +98,18 @@ func (a *Addresses) Dial(ctx context.Context, client netip.AddrPort) (net.Conn, 
 	a.mu.Unlock()
 	var d net.Dialer
 	c, err := d.DialContext(ctx, "tcp", a.server.String())
-	v := &visitor{address: client}
+	v := &clientConn{address: client}
 	a.mu.Lock()
 	a.dialing--
-	close(a.news)
-	a.news = make(chan struct{})
+	close(a.dialDone)
+	a.dialDone = make(chan struct{})
 	if err == nil {
 		v.tcp = c.(*net.TCPConn)
-		a.clients[v.own()] = v
+		a.clients[v.localAddr()] = v
 	}
 	a.mu.Unlock()
 	if err == nil {
-		c, err = a.meet(ctx, v)
+		c, err = a.awaitServer(ctx, v)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("connect to the local server: %w", err)
@@ -116,23 +117,24 @@ func (a *Addresses) Dial(ctx context.Context, client netip.AddrPort) (net.Conn, 
 	return c, nil
 }
 
-// client finds whose connection it is. The server may ask before Dial has noted it. While
-// nobody dials, one that is not known is a stranger's.
-func (a *Addresses) client(own netip.AddrPort) (v *visitor, ok bool) {
+// client looks up a connection by its local address. The server may call getpeername before Dial
+// has registered the connection, so client waits for dials in progress. If there are none, an
+// unknown connection belongs to another process.
+func (a *Addresses) client(own netip.AddrPort) (v *clientConn, ok bool) {
 	for {
 		a.mu.Lock()
 		v, ok = a.clients[own]
-		news, dialing := a.news, a.dialing
+		dialDone, dialing := a.dialDone, a.dialing
 		a.mu.Unlock()
 		if ok || dialing == 0 {
 			return v, ok
 		}
-		<-news
+		<-dialDone
 	}
 }
 
-// Wrap prepares the start of the server. The caller calls started when the command runs,
-// or has failed to.
+// Wrap changes cmd to start the server with getpeername intercepted. The caller must call started
+// after the command has started or failed to start.
 func (a *Addresses) Wrap(cmd *exec.Cmd) (started func()) {
 	set := a.begin()
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)

@@ -15,24 +15,24 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/proc"
 )
 
-// launcher is the name under which this program starts itself to become the server.
+// launcher is the argv[0] with which this program re-executes itself in order to exec the server.
 const launcher = "phxsql-launches-mysqld"
 
 // inheritedFD is where the launcher finds its end of the socket pair.
 const inheritedFD = 3
 
-// able is set in programs that call Launch first.
-var able atomic.Bool
+// canLaunch is set in programs that call Launch first.
+var canLaunch atomic.Bool
 
-// Launch must be called first in main. In a process that was started to become the server
-// it never returns; in all others it does nothing.
+// Launch must be called first in main. In a launcher process, it execs the server and never
+// returns. In any other process, it returns immediately.
 func Launch() {
 	if len(os.Args) < 3 || os.Args[0] != launcher {
-		able.Store(true)
+		canLaunch.Store(true)
 		return
 	}
 	path, args := os.Args[1], os.Args[2:]
-	runtime.LockOSThread() // the filter belongs to the thread, which becomes the server
+	runtime.LockOSThread() // the filter applies to this thread, which execs the server
 	fd, err := installFilter()
 	if err == nil {
 		err = unix.Sendmsg(inheritedFD, []byte{0}, unix.UnixRights(fd), nil, 0)
@@ -49,11 +49,11 @@ func Launch() {
 
 // wrap makes cmd start through the launcher.
 func wrap(cmd *exec.Cmd, end *os.File) error {
-	if !able.Load() {
+	if !canLaunch.Load() {
 		return errors.New("this program cannot start itself")
 	}
 	if len(cmd.ExtraFiles) > 0 || len(cmd.Args) == 0 {
-		return errors.New("the command has files or no name")
+		return errors.New("the command has extra files or no arguments")
 	}
 	cmd.Args = append([]string{launcher, cmd.Path}, cmd.Args...)
 	cmd.Path = "/proc/self/exe"
@@ -61,15 +61,15 @@ func wrap(cmd *exec.Cmd, end *os.File) error {
 	return nil
 }
 
-// installFilter filters the thread's system calls and returns the descriptor from which the
-// questions are read.
+// installFilter installs the seccomp filter on the calling thread, and returns the notification
+// descriptor.
 func installFilter() (int, error) {
 	arch, ok := map[string]uint32{"amd64": unix.AUDIT_ARCH_X86_64, "arm64": unix.AUDIT_ARCH_AARCH64}[runtime.GOARCH]
 	if !ok {
 		return 0, fmt.Errorf("filter system calls: not known for %s", runtime.GOARCH)
 	}
 	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
-		return 0, fmt.Errorf("give up new privileges: %w", err)
+		return 0, fmt.Errorf("set no_new_privs: %w", err)
 	}
 	const load, jumpEqual, ret = unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, unix.BPF_RET | unix.BPF_K
 	filter := []unix.SockFilter{
@@ -83,7 +83,8 @@ func installFilter() (int, error) {
 	prog := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
 	// With WAIT_KILLABLE_RECV, signals do not interrupt a call while its result is being written.
 	const flags = unix.SECCOMP_FILTER_FLAG_NEW_LISTENER | unix.SECCOMP_FILTER_FLAG_SPEC_ALLOW
-	fd, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, flags|unix.SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV, uintptr(unsafe.Pointer(&prog)))
+	fd, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, flags|unix.SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV,
+		uintptr(unsafe.Pointer(&prog)))
 	if errno == unix.EINVAL { // before Linux 5.19
 		fd, _, errno = unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, flags, uintptr(unsafe.Pointer(&prog)))
 	}

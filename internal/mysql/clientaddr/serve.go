@@ -29,8 +29,8 @@ type response struct {
 	flags uint32
 }
 
-// serve takes the descriptor of the questions from the launcher and answers them until the
-// server has ended. It reports the state through set.
+// serve receives the notification descriptor from the launcher, and handles notifications until the
+// server exits. It reports the state through set.
 func (a *Addresses) serve(launcher *os.File, pid int, set func(error)) {
 	fd, err := receive(launcher)
 	_ = launcher.Close()
@@ -38,30 +38,30 @@ func (a *Addresses) serve(launcher *os.File, pid int, set func(error)) {
 		set(err)
 		return
 	}
-	defer unix.Close(fd) //nolint:errcheck // nobody reads it any more
+	defer unix.Close(fd) //nolint:errcheck // no longer in use
 	pidfd, err := unix.PidfdOpen(pid, 0)
 	if err != nil {
 		set(fmt.Errorf("watch the server: %w", err))
 		return
 	}
-	defer unix.Close(pidfd) //nolint:errcheck // nobody reads it any more
+	defer unix.Close(pidfd) //nolint:errcheck // no longer in use
 	s := &server{a: a, fd: fd, pidfd: pidfd, pid: pid}
 	if err := s.check(); err != nil {
 		set(err)
-		s.loop() // whoever connects is refused
+		s.loop() // all connections are refused
 		return
 	}
 	set(nil)
 	s.loop()
-	set(errNotYet)
+	set(errNotRunning)
 }
 
-// receive reads the launcher's message: a descriptor, or why there is none.
+// receive reads the launcher's message, which is a descriptor or an error text.
 func receive(f *os.File) (int, error) {
 	text, rights := make([]byte, 512), make([]byte, unix.CmsgSpace(4))
 	n, on, _, _, err := unix.Recvmsg(int(f.Fd()), text, rights, unix.MSG_CMSG_CLOEXEC)
 	if err != nil {
-		return 0, fmt.Errorf("hear from the launcher: %w", err)
+		return 0, fmt.Errorf("receive from the launcher: %w", err)
 	}
 	if on > 0 {
 		if m, err := unix.ParseSocketControlMessage(rights[:on]); err == nil && len(m) == 1 {
@@ -71,23 +71,23 @@ func receive(f *os.File) (int, error) {
 		}
 	}
 	if n == 0 {
-		return 0, errors.New("the launcher has ended")
+		return 0, errors.New("the launcher has exited")
 	}
 	return 0, errors.New(string(text[:n]))
 }
 
-// server is one life of the server.
+// server is one server process.
 type server struct {
 	a              *Addresses
 	fd, pidfd, pid int
 }
 
-// check reports whether this program may look at the server's descriptors and write its
-// memory: some containers forbid it.
+// check returns an error unless this program may access the server's descriptors and write its
+// memory. Some containers forbid that.
 func (s *server) check() error {
 	fd, err := unix.PidfdGetfd(s.pidfd, 0, 0)
 	if err != nil && !errors.Is(err, unix.EBADF) {
-		return fmt.Errorf("look at the server's connections: %w", err)
+		return fmt.Errorf("access the server's descriptors: %w", err)
 	}
 	if err == nil {
 		_ = unix.Close(fd)
@@ -95,7 +95,7 @@ func (s *server) check() error {
 	return nil
 }
 
-// loop reads questions until there is nobody left who could ask.
+// loop handles notifications until the server exits.
 func (s *server) loop() {
 	for {
 		p := []unix.PollFd{{Fd: int32(s.fd), Events: unix.POLLIN}, {Fd: int32(s.pidfd), Events: unix.POLLIN}}
@@ -117,21 +117,20 @@ func (s *server) loop() {
 
 func (s *server) answer(n notification) {
 	r := response{id: n.id, err: -int32(unix.ENOTCONN)}
-	switch v, nonblocking, err := s.who(int(n.args[0])); {
-	case err != nil: // r refuses
+	switch v, nonblocking, err := s.lookup(int(n.args[0])); {
+	case err != nil: // r returns ENOTCONN
 	case v == nil:
 		r.err, r.flags = 0, unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE
 	case s.write(n, v.address) == nil:
 		r.err = 0
-		_ = s.shorten(n, v, nonblocking) // TCP does it, too
+		_ = s.replaceSocket(n, v, nonblocking) // on failure, the TCP connection still works
 	}
 	_, _, _ = unix.Syscall(unix.SYS_IOCTL, uintptr(s.fd), unix.SECCOMP_IOCTL_NOTIF_SEND, uintptr(unsafe.Pointer(&r)))
 }
 
-// who finds the client behind a connection of the server, and whether the server's calls on it
-// return at once. It returns nil for a connection that has not come in at the address that is this
-// program's alone.
-func (s *server) who(fd int) (v *visitor, nonblocking bool, err error) {
+// lookup returns the client of a server descriptor, and whether the descriptor is nonblocking. It
+// returns nil for a connection that was not accepted on this program's dedicated address.
+func (s *server) lookup(fd int) (v *clientConn, nonblocking bool, err error) {
 	c, err := unix.PidfdGetfd(s.pidfd, fd, 0)
 	if err != nil {
 		return nil, false, err
@@ -165,11 +164,11 @@ func addrOf(a unix.Sockaddr) netip.AddrPort {
 	return netip.AddrPort{}
 }
 
-// write puts the client's address where the server has asked for it.
+// write stores the client's address in the result buffers of the server's getpeername call.
 func (s *server) write(n notification, client netip.AddrPort) error {
 	id := n.id
 	if _, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(s.fd), unix.SECCOMP_IOCTL_NOTIF_ID_VALID, uintptr(unsafe.Pointer(&id))); errno != 0 {
-		return errno // the thread that asked is gone
+		return errno // the calling thread is gone
 	}
 	text := sockaddr(client)
 	size := make([]byte, 4)

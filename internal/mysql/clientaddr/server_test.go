@@ -42,9 +42,9 @@ func start(t *testing.T) *Addresses {
 	return a
 }
 
-// TestServerSeesTheClient: accounts are matched with the client's address, whatever it is,
-// and strangers on the same machine are refused.
-func TestServerSeesTheClient(t *testing.T) {
+// Accounts are matched against the client's real address, and direct connections from other local
+// processes are refused.
+func TestServerSeesClientAddress(t *testing.T) {
 	t.Parallel()
 	a := start(t)
 	ask := func(client, query string) (string, error) {
@@ -53,7 +53,8 @@ func TestServerSeesTheClient(t *testing.T) {
 		err := db.QueryRow(query).Scan(&got)
 		return got, err
 	}
-	for client, want := range map[string]string{"203.0.113.9:51234": "app@203.0.113.9", "[2001:db8::7]:4000": "app@2001:db8::7", "[::ffff:203.0.113.9]:1": "app@203.0.113.9"} {
+	for client, want := range map[string]string{"203.0.113.9:51234": "app@203.0.113.9", "[2001:db8::7]:4000": "app@2001:db8::7",
+		"[::ffff:203.0.113.9]:1": "app@203.0.113.9"} {
 		if got, err := ask(client, "SELECT USER()"); got != want {
 			t.Errorf("%s: %q, %v, want %q", client, got, err, want)
 		}
@@ -74,11 +75,12 @@ func TestServerSeesTheClient(t *testing.T) {
 	b := make([]byte, 256)
 	n, _ := c.Read(b)
 	if n > 5 && b[4] == 10 {
-		t.Errorf("a stranger is greeted: %q", b[:n])
+		t.Errorf("a direct connection received a greeting: %q", b[:n])
 	}
 }
 
-// openFor opens a pool for a client at an address. Dialed gets its newest connection, unless it is nil.
+// openFor opens a pool for a client address. If dialed is not nil, it receives the newest
+// connection.
 func openFor(t *testing.T, a *Addresses, client, tls string, dialed *net.Conn) *sql.DB {
 	t.Helper()
 	cfg := mysql.NewConfig()
@@ -99,8 +101,9 @@ func openFor(t *testing.T, a *Addresses, client, tls string, dialed *net.Conn) *
 	return db
 }
 
-// TestTheServerTakesItForTCP uses connections in the ways that depend on what is below them.
-func TestTheServerTakesItForTCP(t *testing.T) {
+// TestReplacedSocketBehavesLikeTCP exercises the features that depend on the transport: TLS, large
+// packets, timeouts and KILL.
+func TestReplacedSocketBehavesLikeTCP(t *testing.T) {
 	t.Parallel()
 	a := start(t)
 	for _, tls := range []string{"false", "skip-verify"} {
@@ -134,7 +137,7 @@ func TestTheServerTakesItForTCP(t *testing.T) {
 				t.Fatal(err)
 			}
 			if err := c.PingContext(t.Context()); err == nil {
-				t.Error("the session goes on after KILL")
+				t.Error("the session continues after KILL")
 			}
 		})
 	}

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// smallServer tells each client what getpeername says of it.
+// smallServer sends each client its getpeername result.
 func smallServer(addr string) {
 	ln, err := net.Listen("tcp", addr)
 	if err != nil {
@@ -37,7 +37,7 @@ func smallServer(addr string) {
 	}
 }
 
-// TestGetpeername does without mysqld: it runs anywhere, also without privileges.
+// TestGetpeername needs neither mysqld nor privileges, so it runs anywhere.
 func TestGetpeername(t *testing.T) {
 	a, err := New()
 	if err != nil {
@@ -62,14 +62,14 @@ func TestGetpeername(t *testing.T) {
 					t.Fatal(fault)
 				}
 				select {
-				case <-time.After(5 * time.Millisecond): // it has not begun to listen
+				case <-time.After(5 * time.Millisecond): // the server is not listening yet
 					continue
 				case <-ctx.Done():
 					t.Fatal(err)
 				}
 			}
 			if _, short := c.(*conn).stream.(*net.UnixConn); !short || c.LocalAddr().Network() != "tcp" {
-				t.Errorf("%s: the way to the server is %T at %s", client, c.(*conn).stream, c.LocalAddr().Network())
+				t.Errorf("%s: the connection is %T at %s", client, c.(*conn).stream, c.LocalAddr().Network())
 			}
 			b, err := io.ReadAll(c)
 			if cerr := c.Close(); err != nil || cerr != nil {
@@ -90,18 +90,19 @@ func TestGetpeername(t *testing.T) {
 	defer c.Close()
 	_ = c.SetDeadline(time.Now().Add(30 * time.Second))
 	if b, _ := io.ReadAll(c); string(b) != "invalid AddrPort transport endpoint is not connected" {
-		t.Errorf("a stranger: %q", b)
+		t.Errorf("a direct connection: %q", b)
 	}
 }
 
-// TestDialWithoutAQuestion is about servers that do not ask who a client is.
-func TestDialWithoutAQuestion(t *testing.T) {
+// TestDialWhenServerSkipsGetpeername covers a server that sends an error, closes the connection or
+// stays silent.
+func TestDialWhenServerSkipsGetpeername(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer ln.Close()
-	a := &Addresses{server: ln.Addr().(*net.TCPAddr).AddrPort(), clients: map[netip.AddrPort]*visitor{}, news: make(chan struct{})}
+	a := &Addresses{server: ln.Addr().(*net.TCPAddr).AddrPort(), clients: map[netip.AddrPort]*clientConn{}, dialDone: make(chan struct{})}
 	client := netip.MustParseAddrPort("203.0.113.9:51234")
 	for _, says := range []string{"too many connections", ""} {
 		go func() {
@@ -113,7 +114,7 @@ func TestDialWithoutAQuestion(t *testing.T) {
 		c, err := a.Dial(t.Context(), client)
 		if says == "" {
 			if err == nil {
-				t.Error("a connection that the server has closed was taken for one")
+				t.Error("Dial returned a connection that the server had closed")
 			}
 			continue
 		}
@@ -134,7 +135,7 @@ func TestDialWithoutAQuestion(t *testing.T) {
 		}
 	}()
 	if _, err := a.Dial(ctx, client); !errors.Is(err, context.Canceled) {
-		t.Errorf("while the server says nothing: %v", err)
+		t.Errorf("with a silent server: %v", err)
 	}
 	if len(a.clients) > 0 {
 		t.Errorf("%d clients are still known", len(a.clients))
@@ -151,7 +152,7 @@ func TestEarlierServerDoesNotChangeState(t *testing.T) {
 		t.Fatal(err)
 	}
 	a.serve(notSocket, 0, earlier)
-	earlier(errNotYet)
+	earlier(errNotRunning)
 	if err := a.Err(); err != nil {
 		t.Errorf("state of the running server: %v", err)
 	}
