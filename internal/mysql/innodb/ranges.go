@@ -102,8 +102,8 @@ func (t *Tablespace) Translate(ctx context.Context, pages Bitmap, budget *int) (
 	return indexes, rest, nil
 }
 
-// ranges returns the keys and the number of the leaves of one index that are among pages. It descends
-// only into those pages, because the parent of a cached page is nearly always cached.
+// ranges returns the key ranges and the count of the leaf pages of one index that are in pages. It
+// descends only into those pages, because the parent of a cached page is nearly always cached.
 func (t *Tablespace) ranges(ctx context.Context, root node, pages Bitmap, budget *int) (ranges []Range, leaves int, err error) {
 	err = t.walk(ctx, root, func(n node) bool {
 		if !pages.Has(n.number) || *budget <= 0 {
@@ -123,8 +123,9 @@ func (t *Tablespace) ranges(ctx context.Context, root node, pages Bitmap, budget
 	return ranges, leaves, err
 }
 
-// chooseOrder sets the order with which the ranges lead back to most of the wanted pages, and returns
-// the pages found. It sets none if correct pages do not outnumber wrong ones by half of the leaves.
+// chooseOrder sets the order under which the ranges locate the most wanted pages, and returns the
+// pages found. It sets no order unless the correct pages outnumber the wrong ones by half the
+// number of leaves.
 func (t *Tablespace) chooseOrder(ctx context.Context, x *IndexRanges, wanted Bitmap, leaves int) (found Bitmap, err error) {
 	best := leaves / 2
 	for _, order := range []Order{binaryOrder, caseInsensitive, descending} {

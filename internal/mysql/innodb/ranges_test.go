@@ -10,7 +10,8 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// Package mysqld tests the files of a real server. This one has 4 KiB pages and one index.
+// Package mysqld tests the files of a real server. The synthetic file here has 4 KiB pages and one
+// index.
 const (
 	testPageSize = 4 << 10
 	testRoot     = 3
@@ -41,7 +42,7 @@ func testFile() (head []byte, size int64) {
 	return head, (testRoot + 1 + testLeaves) * testPageSize
 }
 
-// roundTrip translates the root and every other leaf, and returns what they lead back to.
+// roundTrip translates the root and every other leaf to key ranges, and those back to pages.
 func roundTrip(t *testing.T, head []byte, size int64, budget int) (want, got Bitmap, indexes []IndexRanges) {
 	t.Helper()
 	for page := uint32(testRoot); page <= testRoot+testLeaves; page += 2 {

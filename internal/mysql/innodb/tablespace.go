@@ -22,7 +22,7 @@ const (
 	inodeFixedPart = 64
 )
 
-// Tablespace is a file of InnoDB.
+// Tablespace is an InnoDB tablespace file.
 type Tablespace struct {
 	file     io.ReaderAt
 	pageSize int
@@ -113,7 +113,7 @@ func (t *Tablespace) walk(ctx context.Context, root node, visit func(node) bool)
 	return descend(root)
 }
 
-// children returns those of a non-leaf node, or none if its page now holds something else.
+// children returns the children of a non-leaf node, or none if its page has been reused.
 func (n node) children(p page, pages int64) (children []node) {
 	if !p.isIndex() || p.indexID() != n.index || p.level() != n.level {
 		return nil
