@@ -14,14 +14,14 @@ const (
 	deletes = "delete"
 )
 
-// change is something that may happen to rows of a table.
+// change is a possible modification of a table's rows.
 type change struct {
 	table  name
 	event  string
 	column string // of an update, in lowercase
 }
 
-// body is what the statements of a stored program may do.
+// body summarizes the possible effects of a stored program's statements.
 type body struct {
 	changes  []change
 	calls    []name   // in lowercase; includes built-in functions

@@ -9,7 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// MayDefine reports false if a text needs no call of CheckDefinitions. It does not allocate.
+// MayDefine reports false if CheckDefinitions can be skipped for a text. It does not allocate.
 func MayDefine(text string, mode sqltext.Mode) bool {
 	l, first := sqltext.NewLexer(text, mode), true
 	for t := l.Next(); t.Kind != sqltext.End; t = l.Next() {
@@ -21,9 +21,9 @@ func MayDefine(text string, mode sqltext.Mode) bool {
 	return false
 }
 
-// CheckDefinitions returns why the statements of a text must be refused, or "". It finds those that let
-// a BEFORE trigger change its own row through a foreign key. The server then logs the change that fired
-// the trigger with a before image that is out of date.
+// CheckDefinitions returns the reason to reject the statements of a text, or "". It detects
+// definitions that let a BEFORE trigger change its own row through a foreign key. The server then
+// logs the change that fired the trigger with a stale before image.
 func (s Session) CheckDefinitions(text string) (reason string, err error) {
 	statements := rewrite.Split(sqltext.Tokenize(text, s.Mode))
 	if !slices.ContainsFunc(statements, mayCloseCycle) {

@@ -7,9 +7,10 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// CheckJoins returns why the statements of a text must be refused, or "". It finds a multiple-table UPDATE
-// or DELETE that changes a table both directly and through a foreign key. The server then logs the direct
-// change with a before image that is out of date, as it does for a trigger; see CheckDefinitions.
+// CheckJoins returns the reason to reject the statements of a text, or "". It detects a
+// multiple-table UPDATE or DELETE that changes a table both directly and through a foreign key. The
+// server then logs the direct change with a stale before image, as it does for a trigger; see
+// CheckDefinitions.
 func (s Session) CheckJoins(text string) (reason string, err error) {
 	for _, statement := range sqltext.Tokenize(text, s.Mode).Split(";") {
 		if statement.Is(0, "use") {

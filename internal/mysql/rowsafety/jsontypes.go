@@ -10,12 +10,13 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// TypeFunction is the function with which a statement can tell a DECIMAL 1.5 from a DOUBLE 1.5 in JSON.
+// TypeFunction is the function with which a statement can distinguish a DECIMAL 1.5 from a DOUBLE 1.5 in JSON.
 const TypeFunction = "json_type"
 
-// CheckChanges returns why the statements of a text must be refused, or "". It finds an UPDATE or
-// DELETE that uses TypeFunction on a table without a primary key, if that has rows which differ in
-// nothing else. A replica takes such rows for equal, and changes the first one that it finds.
+// CheckChanges returns the reason to reject the statements of a text, or "". It detects an UPDATE
+// or DELETE that uses TypeFunction on a table without a primary key, if the table has rows that
+// differ only in a JSON type. A replica treats such rows as equal, and changes the first one that
+// it finds.
 func (s Session) CheckChanges(text string) (reason string, err error) {
 	for _, statement := range sqltext.Tokenize(text, s.Mode).Split(";") {
 		calls := typeCalls(statement)
@@ -23,7 +24,7 @@ func (s Session) CheckChanges(text string) (reason string, err error) {
 			continue
 		}
 		for _, r := range readBody(statement, s.Schema).tables {
-			if found, err := s.hasTwins(r, calls); err != nil {
+			if found, err := s.hasAmbiguousRows(r, calls); err != nil {
 				return "", err
 			} else if found {
 				return fmt.Sprintf("rows of %s differ only in a JSON type, so followers cannot tell them apart; add a primary key to the table first", r.table), nil
@@ -51,9 +52,9 @@ func typeCalls(s sqltext.Tokens) (calls []string) {
 	return calls
 }
 
-// hasTwins reports whether a replica takes rows for equal for which the calls have different results.
-// If those cannot be evaluated on the table alone, any duplicate rows count.
-func (s Session) hasTwins(r reference, calls []string) (bool, error) {
+// hasAmbiguousRows reports whether the calls give different results for rows that a replica treats
+// as equal. If the calls cannot be evaluated on the table alone, any duplicate rows count.
+func (s Session) hasAmbiguousRows(r reference, calls []string) (bool, error) {
 	columns, err := s.columns(r.table)
 	if err != nil || slices.ContainsFunc(columns, func(c column) bool { return c.key }) || !slices.ContainsFunc(columns, func(c column) bool { return c.json }) {
 		return false, err
