@@ -19,9 +19,9 @@ import (
 )
 
 const (
-	// Magic begins the semi-sync part of every packet, both ways.
+	// Magic starts the semi-sync part of every packet, in both directions.
 	Magic = 0xef
-	// HeaderSize is what the source puts between the OK byte and an event.
+	// HeaderSize is the number of bytes that the source inserts between the OK byte and an event.
 	HeaderSize = 2
 
 	flagNeedAck = 1
@@ -30,17 +30,16 @@ const (
 	MaxFileName = 511
 )
 
-// ErrMalformed is wrapped by every error about bytes that are not semi-sync's.
+// ErrMalformed is wrapped by every error about an invalid semi-sync packet.
 var ErrMalformed = errors.New("malformed semi-sync packet")
 
-// ParseHeader reads the header in front of an event and reports whether a
-// commit waits for this event. The header is there in every packet once the
-// source knows the replica as a semi-synchronous one; only the first packet of
-// an event that is split has it.
+// ParseHeader parses the header before an event, and reports whether a commit is waiting for the
+// event to be acknowledged. Every event has the header once the replica has registered as
+// semi-synchronous. If an event spans several packets, only the first has it.
 //
-//	+-----------+-------------------+-------+
-//	| u8 = 0xef | u8, bit 0: answer | event |
-//	+-----------+-------------------+-------+
+//	+-----------+---------------------+-------+
+//	| u8 = 0xef | u8, bit 0: need ACK | event |
+//	+-----------+---------------------+-------+
 func ParseHeader(b []byte) (needAck bool, err error) {
 	if len(b) < HeaderSize || b[0] != Magic {
 		return false, fmt.Errorf("parse semi-sync header: %w", ErrMalformed)
@@ -56,15 +55,15 @@ func AppendHeader(b []byte, needAck bool) []byte {
 	return append(b, Magic, 0)
 }
 
-// Position is a place in a server's binlog: the end of an event. Position 0 of
-// no file is before all others.
+// Position is the end of an event in a server's binary log. The zero value precedes all other
+// positions.
 type Position struct {
 	File string
 	Pos  uint64
 }
 
-// Compare orders positions. Files of one server have one base name and a number
-// that gets longer when it must.
+// Compare orders positions. The files of one server share a base name, and their sequence number
+// gains digits as needed.
 func (p Position) Compare(o Position) int {
 	if p.File != o.File {
 		if len(p.File) != len(o.File) {
@@ -84,7 +83,7 @@ func (p Position) Compare(o Position) int {
 // After reports whether p is after o.
 func (p Position) After(o Position) bool { return p.Compare(o) > 0 }
 
-// IsZero reports whether p is before all others.
+// IsZero reports whether p is the zero position.
 func (p Position) IsZero() bool { return p == Position{} }
 
 func (p Position) String() string { return fmt.Sprintf("%s:%d", p.File, p.Pos) }

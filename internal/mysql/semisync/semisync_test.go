@@ -32,7 +32,7 @@ func TestAckRoundTrip(t *testing.T) {
 		}
 	}
 	if _, err := ParseHeader([]byte{0, 1}); err == nil {
-		t.Error("a packet without the magic byte was taken")
+		t.Error("a packet without the magic byte was accepted")
 	}
 }
 
@@ -62,7 +62,7 @@ func TestNewestChosenIsAcknowledgedOnce(t *testing.T) {
 	}
 }
 
-func TestChunksAcknowledgeWithTheLastOne(t *testing.T) {
+func TestChunksAreAcknowledgedAfterLastChunk(t *testing.T) {
 	var tr Tracker
 	tr.Propose(Position{})
 	tr.Propose(Position{})
@@ -75,8 +75,8 @@ func TestChunksAcknowledgeWithTheLastOne(t *testing.T) {
 	expect(t, &tr, 30)
 }
 
-// A transaction that came again is in the log, but one before it may not be.
-func TestSkippedWaitsForWhatIsBeforeIt(t *testing.T) {
+// A resent transaction is already in the log, but an earlier one may not be.
+func TestSkipWaitsForEarlierValues(t *testing.T) {
 	var tr Tracker
 	tr.Sent(at(10))
 	tr.Skip(at(10))
@@ -98,14 +98,14 @@ func TestReconnectAcknowledgesAgain(t *testing.T) {
 	expect(t, &tr, 10)
 	tr.Reconnected()
 	if tr.Drained() {
-		t.Error("drained before the answer is repeated")
+		t.Error("drained before the acknowledgement is repeated")
 	}
 	tr.Sent(at(5)) // sent again from an older position
 	tr.Skip(at(5))
 	expect(t, &tr, 10)
 }
 
-func TestNeverBeyondWhatIsChosenInOrder(t *testing.T) {
+func TestAckNeverExceedsChosenPosition(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var tr Tracker
 		var inFlight []int

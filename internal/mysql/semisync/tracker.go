@@ -2,30 +2,29 @@ package semisync
 
 import "fmt"
 
-// Tracker follows what one server has sent and how much of it is chosen, over
-// all connections to that server process. It is not safe for concurrent use.
+// Tracker tracks what a server has sent and how much of it is chosen, across all connections to one
+// server process. It is not safe for concurrent use.
 type Tracker struct {
 	sent   Position // newest position received from the server
 	chosen Position // newest position through which everything is chosen
 	acked  Position // newest position acknowledged on this connection
 
-	// pending are the ends of values on their way, oldest first. A value
-	// that carries no position of its own (a chunk that is not the last) has
-	// the zero one.
+	// pending holds the end positions of the values in flight, oldest first. A value without a
+	// position of its own (any chunk but the last) has the zero position.
 	pending []Position
 	head    int // pending[:head] are done
 }
 
-// Sent says that the server has sent everything up to p. Going back is normal:
-// the server sends again after a reconnect.
+// Sent records that the server has sent everything up to p. An older position is normal, because
+// the server resends events after a reconnect.
 func (t *Tracker) Sent(p Position) {
 	if p.After(t.sent) {
 		t.sent = p
 	}
 }
 
-// Propose says that a value which ends at p is on its way. P is zero when the
-// value completes nothing.
+// Propose records that a value ending at p is in flight. The position is zero if the value does not
+// complete a transaction.
 func (t *Tracker) Propose(p Position) {
 	if p.After(t.sent) {
 		panic(fmt.Sprintf("semisync: propose %v, only %v was sent", p, t.sent))
@@ -33,8 +32,8 @@ func (t *Tracker) Propose(p Position) {
 	t.pending = append(t.pending, p)
 }
 
-// Skip says that what ends at p is in the log already: it is chosen as soon as
-// everything before it is.
+// Skip records that the events ending at p are already in the log. They count as chosen once
+// everything before them is.
 func (t *Tracker) Skip(p Position) {
 	if p.After(t.sent) {
 		panic(fmt.Sprintf("semisync: skip %v, only %v was sent", p, t.sent))
@@ -48,7 +47,7 @@ func (t *Tracker) Skip(p Position) {
 	}
 }
 
-// Done says that the oldest value on its way is chosen.
+// Done records that the oldest value in flight is chosen.
 func (t *Tracker) Done() {
 	if t.head == len(t.pending) {
 		panic("semisync: a value is done that was not proposed")
@@ -70,8 +69,8 @@ func (t *Tracker) advance(p Position) {
 	}
 }
 
-// Next returns the position to acknowledge, and false when the newest one that
-// may be acknowledged has been. The caller sends what it gets.
+// Next returns the position to acknowledge, or false if the newest chosen position has already been
+// acknowledged. The caller must send the returned position.
 func (t *Tracker) Next() (Position, bool) {
 	if !t.chosen.After(t.acked) {
 		return Position{}, false
@@ -80,10 +79,9 @@ func (t *Tracker) Next() (Position, bool) {
 	return t.acked, true
 }
 
-// Reconnected says that a new connection to the same server process begins. The
-// newest chosen position is acknowledged again: the answer may have been lost
-// with the old connection, and the server does not ask twice for what the
-// replica says it has.
+// Reconnected records a new connection to the same server process. The newest chosen position is
+// acknowledged again, because the acknowledgement may have been lost with the old connection, and
+// the server does not request one for transactions that the replica reports as received.
 func (t *Tracker) Reconnected() { t.acked = Position{} }
 
 // Drained reports whether everything that the server has sent is chosen and
@@ -92,7 +90,7 @@ func (t *Tracker) Drained() bool {
 	return t.head == len(t.pending) && t.acked == t.sent
 }
 
-// InFlight is the number of values on their way.
+// InFlight returns the number of values that are proposed but not yet chosen.
 func (t *Tracker) InFlight() int { return len(t.pending) - t.head }
 
 // Positions returns the newest positions sent, chosen and acknowledged.
