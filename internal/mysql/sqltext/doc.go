@@ -3,5 +3,5 @@
 // The lexer follows the server's rules for comments, quoting, multibyte character sets and sql_mode
 // ("Language Structure" in the MySQL manual). It is not a parser: it accepts any input, including
 // truncated statements, and tokens refer to positions in the unchanged text. In single-byte
-// character sets other than latin1, it takes non-ASCII white space for part of an identifier.
+// character sets other than latin1, it treats non-ASCII white space as part of an identifier.
 package sqltext
