@@ -18,30 +18,32 @@ import (
 )
 
 const (
-	// Patience is how long the cluster may take to answer again.
+	// RetryTimeout is how long Retry keeps retrying while the cluster is unavailable.
 	Patience = 5 * time.Minute
-	// retryPause is between two attempts.
+	// retryPause is the default delay between attempts.
 	retryPause = 500 * time.Millisecond
-	// lockLeft is how long the session of interrupted work may still hold its lock.
-	lockLeft = 30 * time.Second
+	// lockTimeout is how long to wait for the session of an interrupted attempt to release the
+	// lock.
+	lockTimeout = 30 * time.Second
 )
 
-// Options say what a session is.
+// Options configures a Session.
 type Options struct {
 	DB   *sql.DB
-	Lock string // its name
-	// Busy is the error if somebody else has the lock.
+	Lock string // name of the lock
+	// Busy is the error to return if another session holds the lock.
 	Busy error
-	// Prepare is a statement that a new session begins with.
+	// Prepare is a statement that each new connection executes after it acquires the lock.
 	Prepare string
-	// Lasting reports an error that another attempt would not change, beside those of the server.
+	// IsPermanent, if set, identifies further errors that must not be retried, in addition to
+	// permanent server errors.
 	Lasting func(error) bool
 }
 
-// Session is opened when it is needed. It is for one goroutine.
+// Session is a connection that is opened on demand. It is not safe for concurrent use.
 type Session struct {
-	Conn *sql.Conn // nil: there is none, or it was lost
-	// Pause is between two attempts.
+	Conn *sql.Conn // nil if the session is not open
+	// Pause is the delay between attempts.
 	Pause time.Duration
 	o     Options
 }
@@ -49,7 +51,7 @@ type Session struct {
 // New returns a session that is not open yet.
 func New(o Options) *Session { return &Session{o: o, Pause: retryPause} }
 
-// Open opens the session unless it is open, and waits for its lock.
+// Open connects and waits for the lock, unless the session is already open.
 func (s *Session) Open(ctx context.Context, wait time.Duration) error {
 	if s.Conn != nil {
 		return nil
@@ -73,7 +75,7 @@ func (s *Session) Open(ctx context.Context, wait time.Duration) error {
 	return err
 }
 
-// Close ends the session for good, and with it its lock. It may be opened again.
+// Close closes the connection, which releases the lock. The session may be opened again.
 func (s *Session) Close() {
 	if s.Conn != nil {
 		Discard(s.Conn)
@@ -81,26 +83,27 @@ func (s *Session) Close() {
 	}
 }
 
-// Discard ends a connection instead of giving it back to its pool.
+// Discard closes a connection instead of returning it to its pool.
 func Discard(conn *sql.Conn) {
 	_ = conn.Raw(func(any) error { return driver.ErrBadConn })
 	_ = conn.Close()
 }
 
-// passing are errors of a cluster that changes its master, and of rows that others hold.
-var passing = []uint16{1040, 1053, 1205, 1213, 1290, 1792, 1836, 1927}
+// transientCodes are the error codes caused by a failover or by lock conflicts.
+var transientCodes = []uint16{1040, 1053, 1205, 1213, 1290, 1792, 1836, 1927}
 
-// Passes reports that another attempt may succeed: the server is not reached, or its refusal does not
-// last.
+// IsTransient reports whether a retry may succeed, because the server was unreachable or returned a
+// transient error.
 func Passes(err error) bool {
-	return !errcode.FromServer(err) || errcode.Is(err, passing...)
+	return !errcode.FromServer(err) || errcode.Is(err, transientCodes...)
 }
 
-// Persist calls f with the session until it succeeds. What an attempt has done may be there at the
-// next one, also after an error: its answer may have been lost.
+// Retry calls f with the session's connection until it succeeds, fails permanently, or RetryTimeout
+// has passed. A failed attempt may still have taken effect, because only its response may have been
+// lost.
 func (s *Session) Persist(ctx context.Context, what string, f func(*sql.Conn) error) error {
 	for began := time.Now(); ; {
-		err := s.Open(ctx, lockLeft)
+		err := s.Open(ctx, lockTimeout)
 		if err == nil {
 			if err = f(s.Conn); err == nil {
 				return nil
