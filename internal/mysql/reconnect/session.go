@@ -35,8 +35,8 @@ type Options struct {
 	Busy error
 	// Prepare is a statement that each new connection executes after it acquires the lock.
 	Prepare string
-	// IsPermanent, if set, identifies further errors that must not be retried, in addition to
-	// permanent server errors.
+	// Lasting, if set, identifies further errors that must not be retried, in addition to permanent
+	// server errors.
 	Lasting func(error) bool
 }
 
