@@ -33,11 +33,13 @@ const (
 var findingKinds = []Finding{
 	{
 		Name: PasswordNeeded, Blocks: true, What: "accounts whose authentication plugin the cluster's MySQL lacks; they stay locked until they get their password",
-		Do:    "while the import replicates, give each the password that it has on the source: " + resetHint + "; or, for mysql_native_password, use a cluster with MySQL 8.4",
+		Do: "while the import replicates, give each the password that it has on the source: " + resetHint +
+			"; or, for mysql_native_password, use a cluster with MySQL 8.4",
 		After: resetHint,
 	},
 	{
-		Name: "unmatched_host", Blocks: true, What: "users who cannot log in to the cluster, because it matches clients by IP address and not by host name or localhost",
+		Name: "unmatched_host", Blocks: true,
+		What:  "users who cannot log in to the cluster, because it matches clients by IP address and not by host name or localhost",
 		Do:    "before the cut-over, create the account on the source for the clients' addresses too, such as app@'10.1.%', with the same password and privileges",
 		After: renameHint,
 	},
@@ -153,8 +155,9 @@ func (t *target) matchesClients(host string) bool {
 // be empty if the addresses are unknown.
 func Forwarded(source []Account, members []string) []Finding {
 	f := Finding{
-		Name: "address_bound", What: "accounts that are restricted to client addresses; until the cut-over, the source sees a member's address for clients of the cluster's read-write port",
-		Do: "before such clients use the cluster's port, create the account on the source for the members' addresses too, with the same password and privileges",
+		Name: "address_bound",
+		What: "accounts that are restricted to client addresses; until the cut-over, the source sees a member's address for clients of the cluster's read-write port",
+		Do:   "before such clients use the cluster's port, create the account on the source for the members' addresses too, with the same password and privileges",
 	}
 	if len(members) == 0 {
 		members = []string{"unknown"}

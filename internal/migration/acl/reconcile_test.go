@@ -34,7 +34,8 @@ type fixture struct {
 var objects = []string{
 	"CREATE DATABASE IF NOT EXISTS shop", "CREATE DATABASE IF NOT EXISTS blog",
 	"CREATE TABLE IF NOT EXISTS shop.t (id INT PRIMARY KEY, Note TEXT)", "CREATE TABLE IF NOT EXISTS blog.`a b` (id INT PRIMARY KEY, Note TEXT)",
-	"DROP PROCEDURE IF EXISTS shop.p", "CREATE PROCEDURE shop.p() DO 1", "DROP FUNCTION IF EXISTS shop.p", "CREATE FUNCTION shop.p() RETURNS INT DETERMINISTIC RETURN 1",
+	"DROP PROCEDURE IF EXISTS shop.p", "CREATE PROCEDURE shop.p() DO 1", "DROP FUNCTION IF EXISTS shop.p",
+	"CREATE FUNCTION shop.p() RETURNS INT DETERMINISTIC RETURN 1",
 }
 
 func open(t *testing.T, socket, user, password string) *sql.DB {
@@ -67,9 +68,11 @@ func reconcileInto(t *testing.T, cfg mysqld.Config) {
 	}
 	for _, series := range all {
 		t.Run(series, func(t *testing.T) {
-			source := mysqltest.Start(t, mysqltest.Options{Template: mysqltest.Template{Engine: mysqltest.Series(t, series)}, Args: []string{"--loose-mysql-native-password=ON"}})
+			source := mysqltest.Start(t,
+				mysqltest.Options{Template: mysqltest.Template{Engine: mysqltest.Series(t, series)}, Args: []string{"--loose-mysql-native-password=ON"}})
 			source.Exec(t, objects...)
-			for name, test := range map[string]func(*fixture){"random": (*fixture).random, "passwords": (*fixture).passwords, "privileges": (*fixture).privileges, "own accounts": (*fixture).existingAccounts} {
+			for name, test := range map[string]func(*fixture){"random": (*fixture).random, "passwords": (*fixture).passwords, "privileges": (*fixture).privileges,
+				"own accounts": (*fixture).existingAccounts} {
 				t.Run(name, func(t *testing.T) {
 					p := &fixture{t: t, series: series, source: source, cluster: cluster, server: server}
 					p.exec(objects...)
@@ -180,7 +183,8 @@ func (p *fixture) shown(db *sql.DB) (lines []string) {
 	}
 	list("FLUSH PRIVILEGES") // SHOW reads a cache, which some statements leave different from the tables
 	for _, account := range list("SELECT CONCAT(QUOTE(user), '@', QUOTE(host)) FROM mysql.user WHERE user LIKE 'u%'") {
-		hash := list("SELECT CONCAT(plugin, HEX(authentication_string)) FROM mysql.user WHERE CONCAT(QUOTE(user), '@', QUOTE(host)) = \"" + strings.ReplaceAll(account, `\`, `\\`) + `"`)
+		hash := list("SELECT CONCAT(plugin, HEX(authentication_string)) FROM mysql.user WHERE CONCAT(QUOTE(user), '@', QUOTE(host)) = \"" +
+			strings.ReplaceAll(account, `\`, `\\`) + `"`)
 		for _, line := range append(list("SHOW GRANTS FOR "+account), list("SHOW CREATE USER "+account)...) {
 			line = credentials.ReplaceAllString(clusterOnly.ReplaceAllString(line, ""), hash[0])
 			if w := words.FindAllString(strings.ToLower(line), -1); len(w) > 0 {
@@ -283,7 +287,8 @@ func (p *fixture) passwords() {
 }
 
 func (p *fixture) privileges() {
-	p.source.Exec(p.t, "/*!80016 SET GLOBAL partial_revokes = OFF */", "CREATE USER admin, tenant, direct@'%', host@'web1.example.com', wp@localhost", "GRANT ALL ON *.* TO admin WITH GRANT OPTION",
+	p.source.Exec(p.t, "/*!80016 SET GLOBAL partial_revokes = OFF */", "CREATE USER admin, tenant, direct@'%', host@'web1.example.com', wp@localhost",
+		"GRANT ALL ON *.* TO admin WITH GRANT OPTION",
 		"GRANT ALL ON mysql.* TO admin", "GRANT UPDATE ON mysql.user TO tenant", "GRANT SELECT ON `%o%`.* TO tenant", "GRANT INSERT ON `sh%`.* TO tenant",
 		"CREATE TABLE shop.gone (id INT)", "GRANT SELECT, INSERT (id) ON shop.gone TO direct", "DROP TABLE shop.gone",
 		"UPDATE mysql.user SET process_priv = 'Y' WHERE user = 'direct'")
@@ -318,7 +323,8 @@ func (p *fixture) privileges() {
 func (p *fixture) existingAccounts() {
 	p.exec("CREATE USER app IDENTIFIED BY 'of the cluster'", "CREATE USER local IDENTIFIED BY 'x'")
 	defer p.exec("DROP USER app, local")
-	p.source.Exec(p.t, "CREATE USER app IDENTIFIED BY 'of the source'", "GRANT SELECT ON shop.* TO app", "CREATE USER root IDENTIFIED WITH sha256_password BY 'of root'", "GRANT SELECT ON shop.* TO root")
+	p.source.Exec(p.t, "CREATE USER app IDENTIFIED BY 'of the source'", "GRANT SELECT ON shop.* TO app",
+		"CREATE USER root IDENTIFIED WITH sha256_password BY 'of root'", "GRANT SELECT ON shop.* TO root")
 	p.expect("same_name", "app@%")
 	p.expect("own_privileges", "app@%")
 	p.expect("root", "root@%")

@@ -108,7 +108,8 @@ func Check(ctx context.Context, source *Old, to *Cluster, facts Facts) (Report, 
 }
 
 func unsupportedVersion(source *Old) Finding {
-	f := Finding{Name: "too_old", Weight: Stops, What: "the source server is MySQL " + source.Version.String() + "; replication needs 5.7 or later", Do: "load a dump: mysqldump SOURCE | mysql CLUSTER; or upgrade it to 5.7 first"}
+	f := Finding{Name: "too_old", Weight: Stops, What: "the source server is MySQL " + source.Version.String() + "; replication needs 5.7 or later",
+		Do: "load a dump: mysqldump SOURCE | mysql CLUSTER; or upgrade it to 5.7 first"}
 	if source.Version.MariaDB {
 		f.Name, f.What = "mariadb", "the source server is "+source.variables["version"]+", whose binary log MySQL cannot apply"
 		f.Do = "stop writes and load a dump: mariadb-dump SOURCE | mysql CLUSTER"
@@ -145,7 +146,8 @@ func (c *checker) sizes(ctx context.Context) error {
 	// Each member stores the recent log beside the data.
 	if need := r.Bytes + min(r.Bytes, 8<<30) + 1<<30; c.facts.Free > 0 && need > c.facts.Free {
 		r.add(Finding{
-			Name: "disk", Weight: Stops, What: fmt.Sprintf("the data occupies %s; with the log, a member needs about %s, but one has only %s free", formatBytes(r.Bytes), formatBytes(need), formatBytes(c.facts.Free)),
+			Name: "disk", Weight: Stops, What: fmt.Sprintf("the data occupies %s; with the log, a member needs about %s, but one has only %s free",
+				formatBytes(r.Bytes), formatBytes(need), formatBytes(c.facts.Free)),
 			Do: "enlarge the disks of the members, or --exclude tables",
 		})
 	}
@@ -259,7 +261,8 @@ func (c *checker) filters(ctx context.Context) error {
 		return err
 	}
 	updates := c.source.on("log_slave_updates") || c.source.on("log_replica_updates")
-	f := Finding{Name: "replica", Weight: Note, What: "the source server is a replica", Do: "stop its replication before 'phxsql import finish', and point applications at the cluster afterward"}
+	f := Finding{Name: "replica", Weight: Note, What: "the source server is a replica",
+		Do: "stop its replication before 'phxsql import finish', and point applications at the cluster afterward"}
 	if !updates {
 		f.Weight, f.What = Stops, "the source server is a replica that does not log replicated changes"
 		f.Do = "set log_slave_updates (log_replica_updates since 8.0.26) in its my.cnf and restart it, or import from its source"
@@ -298,8 +301,9 @@ func (c *checker) retention(context.Context) error {
 		value = strconv.Itoa(int(2*need/(24*time.Hour)) + 1)
 	}
 	c.report.add(Finding{
-		Name: "binlog_expires", Weight: Stops, What: fmt.Sprintf("the source server keeps its binary log for %v, and the copy may take %v", retention, need.Round(time.Minute)),
-		Do: change + value + " until the cut-over",
+		Name: "binlog_expires", Weight: Stops,
+		What: fmt.Sprintf("the source server keeps its binary log for %v, and the copy may take %v", retention, need.Round(time.Minute)),
+		Do:   change + value + " until the cut-over",
 	})
 	return nil
 }

@@ -63,8 +63,9 @@ func (c *checker) failbackJSON(ctx context.Context) error {
 		tables = append(tables, r[0]+"."+r[1])
 	}
 	c.report.addFor(tables, Finding{
-		Name: "failback_json", Weight: Note, What: "tables with a JSON column and no primary key: an UPDATE or DELETE in the cluster can stop replication to MySQL 5.7",
-		Do: "add a primary key on the source server",
+		Name: "failback_json", Weight: Note,
+		What: "tables with a JSON column and no primary key: an UPDATE or DELETE in the cluster can stop replication to MySQL 5.7",
+		Do:   "add a primary key on the source server",
 	})
 	return err
 }

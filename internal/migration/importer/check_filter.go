@@ -27,7 +27,8 @@ func (c *checker) selection(ctx context.Context) error {
 			unmatched = append(unmatched, pattern)
 		}
 	}
-	c.report.addFor(unmatched, Finding{Name: "filter_unmatched", Weight: Changes, What: "patterns that match nothing on the source server", Do: "check their spelling and letter case"})
+	c.report.addFor(unmatched, Finding{Name: "filter_unmatched", Weight: Changes, What: "patterns that match nothing on the source server",
+		Do: "check their spelling and letter case"})
 	excluded := map[table.Name]bool{}
 	for _, t := range tables {
 		excluded[table.Name{Schema: t[0], Name: t[1]}] = t[1] != "" && !c.source.selects(t[0], t[1])

@@ -27,7 +27,8 @@ func (c *checker) tables(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	keyed, err := c.names(ctx, "SELECT table_schema, table_name FROM information_schema.statistics WHERE index_name = 'PRIMARY' AND seq_in_index = 1 AND table_schema NOT IN ("+systemSchemas+")")
+	keyed, err := c.names(ctx,
+		"SELECT table_schema, table_name FROM information_schema.statistics WHERE index_name = 'PRIMARY' AND seq_in_index = 1 AND table_schema NOT IN ("+systemSchemas+")")
 	if err != nil {
 		return err
 	}
@@ -51,10 +52,12 @@ func (c *checker) tables(ctx context.Context) error {
 			encrypted = append(encrypted, name)
 		}
 	}
-	c.report.addFor(unsupported, Finding{Name: "engine_refused", Weight: Stops, What: "tables of storage engines that a cluster does not support", Do: "ALTER TABLE ... ENGINE = InnoDB, or --exclude them"})
+	c.report.addFor(unsupported, Finding{Name: "engine_refused", Weight: Stops, What: "tables of storage engines that a cluster does not support",
+		Do: "ALTER TABLE ... ENGINE = InnoDB, or --exclude them"})
 	c.report.addFor(others, Finding{
-		Name: "not_innodb", Weight: Stops, What: "nontransactional tables: they are converted to InnoDB, and the import fails if they keep changing while they are copied",
-		Do: "ALTER TABLE ... ENGINE = InnoDB on the source server; or stop writes to them during the copy, and --accept not_innodb",
+		Name: "not_innodb", Weight: Stops,
+		What: "nontransactional tables: they are converted to InnoDB, and the import fails if they keep changing while they are copied",
+		Do:   "ALTER TABLE ... ENGINE = InnoDB on the source server; or stop writes to them during the copy, and --accept not_innodb",
 	})
 	c.report.addFor(keyless, Finding{
 		Name: "no_primary_key", Weight: Changes, What: "tables without a primary key: members scan the table to apply a change, and only one session copies it",
@@ -67,7 +70,8 @@ func (c *checker) tables(ctx context.Context) error {
 		Name: "spatial_without_key", Weight: Stops, What: "tables with a SPATIAL index and no primary key: MySQL cannot replicate an UPDATE or DELETE of them",
 		Do: "add a primary key on the source server",
 	})
-	c.report.addFor(encrypted, Finding{Name: "encrypted", Weight: Changes, What: "encrypted tables: every member needs a keyring", Do: "install one (see the page about settings), or ALTER TABLE ... ENCRYPTION = 'N' first"})
+	c.report.addFor(encrypted, Finding{Name: "encrypted", Weight: Changes, What: "encrypted tables: every member needs a keyring",
+		Do: "install one (see the page about settings), or ALTER TABLE ... ENCRYPTION = 'N' first"})
 	return err
 }
 
@@ -76,7 +80,8 @@ func (c *checker) jsonColumns(ctx context.Context) error {
 	if !c.source.Version.Before(8, 0, 0) {
 		return nil
 	}
-	rows, err := c.source.listSelected(ctx, c.conn, "SELECT table_schema, table_name, column_name FROM information_schema.columns WHERE data_type = 'json' AND table_schema NOT IN ("+systemSchemas+") ORDER BY 1, 2, 3")
+	rows, err := c.source.listSelected(ctx, c.conn,
+		"SELECT table_schema, table_name, column_name FROM information_schema.columns WHERE data_type = 'json' AND table_schema NOT IN ("+systemSchemas+") ORDER BY 1, 2, 3")
 	var columns []string
 	for _, r := range rows {
 		columns = append(columns, strings.Join(r, "."))
@@ -135,15 +140,17 @@ func (c *checker) storedPrograms(ctx context.Context) error {
 		}
 	}
 	c.report.addFor(collated, Finding{
-		Name: "utf8mb4_collation", Weight: Changes, What: "stored programs and views that convert to utf8mb4, whose default collation is no longer utf8mb4_general_ci: comparisons can change or fail",
-		Do: "add COLLATE utf8mb4_general_ci after each CAST, CONVERT and _utf8mb4 literal on the source server",
+		Name: "utf8mb4_collation", Weight: Changes,
+		What: "stored programs and views that convert to utf8mb4, whose default collation is no longer utf8mb4_general_ci: comparisons can change or fail",
+		Do:   "add COLLATE utf8mb4_general_ci after each CAST, CONVERT and _utf8mb4 literal on the source server",
 	})
 	c.report.addFor(broken, Finding{
 		Name: "removed_functions", Weight: Changes, What: "stored programs and views that use a feature that MySQL has removed or a cluster does not allow",
 		Do: "change them on the source server",
 	})
 	functions, err := c.names(ctx, "SELECT name FROM mysql.func")
-	c.report.addFor(functions, Finding{Name: "loadable_functions", Weight: Changes, What: "loadable functions (CREATE FUNCTION ... SONAME) are not migrated", Do: "replace them with stored functions or application code"})
+	c.report.addFor(functions, Finding{Name: "loadable_functions", Weight: Changes,
+		What: "loadable functions (CREATE FUNCTION ... SONAME) are not migrated", Do: "replace them with stored functions or application code"})
 	return err
 }
 

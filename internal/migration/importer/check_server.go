@@ -43,13 +43,15 @@ func (c *checker) options(context.Context) error {
 	c.maxAllowedPacket()
 	c.timeZones()
 	if c.variables["local_infile"] == "OFF" {
-		c.report.add(Finding{Name: "local_infile", Weight: Stops, What: "the cluster does not allow LOAD DATA LOCAL, with which rows are copied", Do: "phxsql config set mysqld.local_infile ON"})
+		c.report.add(Finding{Name: "local_infile", Weight: Stops, What: "the cluster does not allow LOAD DATA LOCAL, with which rows are copied",
+			Do: "phxsql config set mysqld.local_infile ON"})
 	}
 	return nil
 }
 
 // removedModes are the SQL modes that MySQL 8.0 removed.
-var removedModes = []string{"NO_AUTO_CREATE_USER", "NO_FIELD_OPTIONS", "NO_KEY_OPTIONS", "NO_TABLE_OPTIONS", "DB2", "MAXDB", "MSSQL", "MYSQL323", "MYSQL40", "ORACLE", "POSTGRESQL"}
+var removedModes = []string{"NO_AUTO_CREATE_USER", "NO_FIELD_OPTIONS", "NO_KEY_OPTIONS", "NO_TABLE_OPTIONS", "DB2", "MAXDB", "MSSQL", "MYSQL323",
+	"MYSQL40", "ORACLE", "POSTGRESQL"}
 
 func withoutRemovedModes(name, value string) string {
 	if name != "sql_mode" {
@@ -77,8 +79,9 @@ func (c *checker) maxAllowedPacket() {
 	theirs := c.source.number("max_allowed_packet")
 	if ours := (&Old{variables: c.variables}).number("max_allowed_packet"); theirs > ours {
 		c.report.add(Finding{
-			Name: "max_allowed_packet", Weight: Changes, What: fmt.Sprintf("max_allowed_packet is %s on the source server and %s in the cluster: larger rows cannot be copied", formatBytes(theirs), formatBytes(ours)),
-			Do: fmt.Sprintf("phxsql config set mysqld.max_allowed_packet %d", theirs),
+			Name: "max_allowed_packet", Weight: Changes,
+			What: fmt.Sprintf("max_allowed_packet is %s on the source server and %s in the cluster: larger rows cannot be copied", formatBytes(theirs), formatBytes(ours)),
+			Do:   fmt.Sprintf("phxsql config set mysqld.max_allowed_packet %d", theirs),
 		})
 	}
 }
@@ -92,7 +95,9 @@ func (c *checker) timeZones() {
 			weight = Stops
 		}
 		c.report.add(Finding{
-			Name: "time_zone", Weight: weight, What: fmt.Sprintf("the time zone is %s on the source server and %s in the cluster: NOW() and TIMESTAMP columns show different times, and event schedules and TIMESTAMP defaults in replicated DDL shift", theirs["system_time_zone"], ours["system_time_zone"]),
+			Name: "time_zone", Weight: weight,
+			What: fmt.Sprintf("the time zone is %s on the source server and %s in the cluster: NOW() and TIMESTAMP columns show different times, and event schedules and TIMESTAMP defaults in replicated DDL shift",
+				theirs["system_time_zone"], ours["system_time_zone"]),
 			Do: "phxsql config set engine.time_zone ZONE, with the zone of the source server's machine, such as Asia/Shanghai",
 		})
 	}
@@ -105,8 +110,9 @@ func (c *checker) letterCase(context.Context) error {
 	want := strings.Replace(theirs, "2", "1", 1) // Linux does not support 2
 	f := Finding{
 		Name: "lower_case_table_names", Weight: Stops,
-		What: fmt.Sprintf("lower_case_table_names is %s on the source server and %s in the cluster: a name in another letter case breaks statements and stops replication", theirs, ours),
-		Do:   "create the cluster with engine.options.lower_case_table_names = " + want + " in every node's configuration; it cannot be changed later",
+		What: fmt.Sprintf("lower_case_table_names is %s on the source server and %s in the cluster: a name in another letter case breaks statements and stops replication",
+			theirs, ours),
+		Do: "create the cluster with engine.options.lower_case_table_names = " + want + " in every node's configuration; it cannot be changed later",
 	}
 	switch {
 	case cmp.Or(ours, "0") == want:
@@ -123,30 +129,37 @@ func (c *checker) letterCase(context.Context) error {
 func (c *checker) preparedTransactions(ctx context.Context) error {
 	n, err := preparedXA(ctx, c.conn)
 	if n > 0 {
-		c.report.add(Finding{Name: "xa_prepared", Weight: Stops, What: fmt.Sprintf("%d XA transactions are prepared: the copy cannot start before they end", n), Do: "XA COMMIT or XA ROLLBACK them; XA RECOVER lists them"})
+		c.report.add(Finding{Name: "xa_prepared", Weight: Stops,
+			What: fmt.Sprintf("%d XA transactions are prepared: the copy cannot start before they end", n),
+			Do:   "XA COMMIT or XA ROLLBACK them; XA RECOVER lists them"})
 	}
 	return err
 }
 
 // longTransactions reports transactions that can delay the cut-over.
 func (c *checker) longTransactions(ctx context.Context) error {
-	long, err := c.list(ctx, `SELECT trx_mysql_thread_id, TIMESTAMPDIFF(SECOND, trx_started, NOW()) FROM information_schema.innodb_trx WHERE trx_started < NOW() - INTERVAL 1 MINUTE`)
+	long, err := c.list(ctx,
+		`SELECT trx_mysql_thread_id, TIMESTAMPDIFF(SECOND, trx_started, NOW()) FROM information_schema.innodb_trx WHERE trx_started < NOW() - INTERVAL 1 MINUTE`)
 	if errcode.Is(err, errcode.CannotConvert) { // see table.Inspect
-		c.report.addFor([]string{"information_schema.innodb_trx"}, Finding{Name: "transactions_unchecked", Weight: Note, What: "not readable while a statement with an emoji runs, so long-running transactions were not looked for", Do: "repeat the check"})
+		c.report.addFor([]string{"information_schema.innodb_trx"}, Finding{Name: "transactions_unchecked", Weight: Note,
+			What: "not readable while a statement with an emoji runs, so long-running transactions were not looked for", Do: "repeat the check"})
 		return nil
 	}
 	var names []string
 	for _, r := range long {
 		names = append(names, fmt.Sprintf("session %s, for %s s", r[0], r[1]))
 	}
-	c.report.addFor(names, Finding{Name: "long_transactions", Weight: Note, What: "long-running transactions, which can delay the cut-over", Do: "wait until they end, or KILL their sessions"})
+	c.report.addFor(names, Finding{Name: "long_transactions", Weight: Note, What: "long-running transactions, which can delay the cut-over",
+		Do: "wait until they end, or KILL their sessions"})
 	return err
 }
 
 // cluster reports the objects that the cluster already has.
 func (c *checker) cluster(ctx context.Context) error {
 	if c.target == nil {
-		c.report.add(Finding{Name: "no_cluster", Weight: Note, What: "without a cluster, the definitions were not tried, and options, free space and names were not compared", Do: "check again with a node's configuration: --config"})
+		c.report.add(Finding{Name: "no_cluster", Weight: Note,
+			What: "without a cluster, the definitions were not tried, and options, free space and names were not compared",
+			Do:   "check again with a node's configuration: --config"})
 		return nil
 	}
 	record, err := c.target.ReadRecord(ctx)
@@ -154,11 +167,13 @@ func (c *checker) cluster(ctx context.Context) error {
 		return err
 	}
 	taken, others, err := cmp.Or(record, &Record{}).foreign(ctx, c.target.db, c.objects)
-	c.report.addFor(taken, Finding{Name: "names_taken", Weight: Stops, What: "the cluster has objects with the same names; an import never replaces them", Do: "drop or rename them in the cluster"})
+	c.report.addFor(taken, Finding{Name: "names_taken", Weight: Stops,
+		What: "the cluster has objects with the same names; an import never replaces them", Do: "drop or rename them in the cluster"})
 	if err == nil {
 		err = c.schemaDefaults(ctx, record)
 	}
-	c.report.addFor(others, Finding{Name: "not_empty", Weight: Note, What: "the cluster has other objects, which are kept", Do: "nothing; they are read-only until the cut-over"})
+	c.report.addFor(others, Finding{Name: "not_empty", Weight: Note, What: "the cluster has other objects, which are kept",
+		Do: "nothing; they are read-only until the cut-over"})
 	return err
 }
 

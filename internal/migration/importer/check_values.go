@@ -48,8 +48,10 @@ func (c *checker) asciiColumns(ctx context.Context) error {
 		}
 	}
 	remedy := "on the source server, correct the rows WHERE " + nonASCII("c") + ", or change the column to VARBINARY"
-	c.report.addFor(invalid, Finding{Name: "invalid_ascii", Weight: Stops, What: "ascii columns that hold other bytes, which later releases cannot store", Do: remedy})
-	c.report.addFor(unknown, Finding{Name: "ascii_unchecked", Weight: Note, What: "ascii columns that are too large to check; a byte above 127 stops the copy", Do: remedy})
+	c.report.addFor(invalid, Finding{Name: "invalid_ascii", Weight: Stops,
+		What: "ascii columns that hold other bytes, which later releases cannot store", Do: remedy})
+	c.report.addFor(unknown, Finding{Name: "ascii_unchecked", Weight: Note,
+		What: "ascii columns that are too large to check; a byte above 127 stops the copy", Do: remedy})
 	return nil
 }
 

@@ -48,7 +48,8 @@ const permissiveSQLMode = "NO_ENGINE_SUBSTITUTION,NO_AUTO_VALUE_ON_ZERO,ALLOW_IN
 
 // clusterSession prepares a session of the cluster. Rows arrive in any order, so foreign keys are not
 // checked. SHOW CREATE TABLE assumes explicit_defaults_for_timestamp.
-const clusterSession = table.Settings + ", autocommit = 1, foreign_key_checks = 0, unique_checks = 0, collation_connection = utf8mb4_bin, explicit_defaults_for_timestamp = ON"
+const clusterSession = table.Settings +
+	", autocommit = 1, foreign_key_checks = 0, unique_checks = 0, collation_connection = utf8mb4_bin, explicit_defaults_for_timestamp = ON"
 
 // session returns a session of the cluster that reconnects when it is lost.
 func (c *Cluster) session(name string) *reconnect.Session {

@@ -69,7 +69,8 @@ func TestComparisonReportsConfirmedDifferences(t *testing.T) {
 	for _, d := range c.Proven() {
 		got = append(got, d.String())
 	}
-	want := []string{"shop.a_child: the cluster has no such table", "shop.keyless: 1 row", `shop.many: 2 rows: a = 0, b = "it's"; a = 17, b = "x"`, "shop.types: 1 row: id = 1", "shop.zero: the cluster's table has no column v"}
+	want := []string{"shop.a_child: the cluster has no such table", "shop.keyless: 1 row", `shop.many: 2 rows: a = 0, b = "it's"; a = 17, b = "x"`,
+		"shop.types: 1 row: id = 1", "shop.zero: the cluster's table has no column v"}
 	if strings.Join(got, "\n") != strings.Join(want, "\n") {
 		t.Errorf("differing:\n%s\nwant:\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}

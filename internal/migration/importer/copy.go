@@ -115,7 +115,8 @@ func (c *copier) begin(ctx context.Context) (*Record, error) {
 	}
 	source := c.source.variables["server_uuid"]
 	if r != nil && r.Source != source && !c.source.hasExecuted(r.Had) {
-		return nil, hint.Add(fmt.Errorf("the cluster has an unfinished import from another server, %s", r.Address), "'phxsql import abort --remove' removes what it has copied")
+		return nil, hint.Add(fmt.Errorf("the cluster has an unfinished import from another server, %s", r.Address),
+			"'phxsql import abort --remove' removes what it has copied")
 	}
 	if r == nil {
 		r = &Record{created: map[objectID]string{}}

@@ -27,21 +27,27 @@ var edgeCaseSchema = []string{
 			'-838:59:59', 2155, 'äöü', '🐬\t\n\\N', x'00010a09', x'5c4e00', '0', 'a,c', '{"a": [1, 2.5, "x\\n", null], "längst": 1e100}', x'00ff5c0a0d1a', 'tab\tnew\nline\\', POINT(1, 2), ST_GeomFromText('LINESTRING(0 0, 1 1.5)'), _utf8mb4'表示ソ'),
 		(2, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL),
 		(3, 0, 0, 0, -1e-30, 5e-324, 0, '0000-00-00', '0000-00-00', '2020-00-00', 0, 0, '', '', '', '', 'nothing', '', '""', '', '', NULL, NULL, '')`,
-	"CREATE TABLE shop.zero (id INT AUTO_INCREMENT PRIMARY KEY, v INT)", "SET SESSION sql_mode = 'NO_AUTO_VALUE_ON_ZERO'", "INSERT INTO shop.zero VALUES (0, 0), (-1, 1)", "SET SESSION sql_mode = ''",
-	"CREATE TABLE shop.parent (id INT PRIMARY KEY)", "CREATE TABLE shop.a_child (id INT PRIMARY KEY, p INT, FOREIGN KEY (p) REFERENCES parent (id) ON DELETE CASCADE)",
+	"CREATE TABLE shop.zero (id INT AUTO_INCREMENT PRIMARY KEY, v INT)", "SET SESSION sql_mode = 'NO_AUTO_VALUE_ON_ZERO'",
+	"INSERT INTO shop.zero VALUES (0, 0), (-1, 1)", "SET SESSION sql_mode = ''",
+	"CREATE TABLE shop.parent (id INT PRIMARY KEY)",
+	"CREATE TABLE shop.a_child (id INT PRIMARY KEY, p INT, FOREIGN KEY (p) REFERENCES parent (id) ON DELETE CASCADE)",
 	"INSERT INTO shop.parent VALUES (1), (2)", "INSERT INTO shop.a_child VALUES (1, 1), (2, 2)",
 	"CREATE TABLE shop.computed (a INT PRIMARY KEY, b INT AS (a * 2) STORED, c INT AS (a + 1) VIRTUAL, KEY (c)) PARTITION BY HASH (a) PARTITIONS 4",
 	"INSERT INTO shop.computed (a) VALUES (1), (2), (3)",
 	"CREATE TABLE shop.nothing (a INT PRIMARY KEY)", "CREATE TABLE shop.keyless (a VARCHAR(10))", "INSERT INTO shop.keyless VALUES (''), (''), (NULL), ('x')",
-	"CREATE TABLE shop.texts (k VARCHAR(20) COLLATE latin1_german1_ci, n INT, PRIMARY KEY (k, n))", "INSERT INTO shop.texts VALUES ('ä', 1), ('a', 2), ('Z', 3), ('', 4)",
-	"CREATE TABLE `we``ird db`.`sel'ect \"x\"` (`or``der` INT PRIMARY KEY, `gr oup` VARCHAR(10) COMMENT 'it''s CHARACTER SET utf8mb4')", "INSERT INTO `we``ird db`.`sel'ect \"x\"` VALUES (1, 'a')",
+	"CREATE TABLE shop.texts (k VARCHAR(20) COLLATE latin1_german1_ci, n INT, PRIMARY KEY (k, n))",
+	"INSERT INTO shop.texts VALUES ('ä', 1), ('a', 2), ('Z', 3), ('', 4)",
+	"CREATE TABLE `we``ird db`.`sel'ect \"x\"` (`or``der` INT PRIMARY KEY, `gr oup` VARCHAR(10) COMMENT 'it''s CHARACTER SET utf8mb4')",
+	"INSERT INTO `we``ird db`.`sel'ect \"x\"` VALUES (1, 'a')",
 	"CREATE TABLE shop.large (a INT PRIMARY KEY, b LONGBLOB)", "INSERT INTO shop.large VALUES (1, REPEAT(x'00ff5c0a0d', 20000000)), (2, 'small')",
 	"CREATE TABLE shop.my (a INT PRIMARY KEY) ENGINE = MyISAM", "INSERT INTO shop.my VALUES (1)",
 	"CREATE TABLE shop.log (what VARCHAR(100) CHARACTER SET utf8mb4)",
 	"CREATE TRIGGER shop.note AFTER INSERT ON shop.parent FOR EACH ROW INSERT INTO log VALUES (CONCAT('new ', NEW.id))",
-	"CREATE FUNCTION shop.twice(x INT) RETURNS INT DETERMINISTIC RETURN x * 2", "CREATE PROCEDURE shop.files() SELECT LOAD_FILE('/none')", "CREATE PROCEDURE shop.hello() SELECT 'hällo' -- it's a comment",
+	"CREATE FUNCTION shop.twice(x INT) RETURNS INT DETERMINISTIC RETURN x * 2", "CREATE PROCEDURE shop.files() SELECT LOAD_FILE('/none')",
+	"CREATE PROCEDURE shop.hello() SELECT 'hällo' -- it's a comment",
 	"CREATE VIEW shop.a_view AS SELECT v FROM shop.b_view", "CREATE VIEW shop.b_view AS SELECT 1 v",
-	"CREATE EVENT shop.tidy ON SCHEDULE EVERY 1 SECOND DO DELETE FROM log WHERE what = 'old'", "CREATE EVENT shop.off ON SCHEDULE EVERY 1 DAY DISABLE DO DELETE FROM log",
+	"CREATE EVENT shop.tidy ON SCHEDULE EVERY 1 SECOND DO DELETE FROM log WHERE what = 'old'",
+	"CREATE EVENT shop.off ON SCHEDULE EVERY 1 DAY DISABLE DO DELETE FROM log",
 	"CREATE USER joe@'%' IDENTIFIED BY 'secret-1'", "GRANT SELECT, INSERT ON shop.* TO joe@'%'",
 	"CREATE USER ann@localhost IDENTIFIED BY 'secret-1'", "GRANT ALL ON *.* TO ann@localhost",
 }
@@ -113,12 +119,14 @@ func TestCopyPreservesRowsAndDefinitions(t *testing.T) {
 		"SELECT shop.twice(21)":         "42",
 		"SELECT v FROM shop.a_view":     "1",
 		"SELECT COUNT(*) FROM shop.log": "0", // no trigger has fired
-		"SELECT GROUP_CONCAT(event_name, ' ', status ORDER BY 1) FROM information_schema.events":                                "off DISABLED,tidy DISABLED",
-		"SELECT GROUP_CONCAT(trigger_name) FROM information_schema.triggers WHERE trigger_schema = 'shop'":                      "note",
-		"SELECT engine FROM information_schema.tables WHERE table_schema = 'shop' AND table_name = 'my'":                        "InnoDB",
-		"SELECT COUNT(*) FROM mysql.db WHERE user = 'joe' AND db = 'shop' AND select_priv = 'Y' AND insert_priv = 'Y'":          "1",
-		"SELECT collation_name FROM information_schema.columns WHERE table_name = 'types' AND column_name = 'v'":                scanText(t, old.db, "SELECT collation_name FROM information_schema.columns WHERE table_name = 'types' AND column_name = 'v'"),
-		"SELECT default_collation_name FROM information_schema.schemata WHERE schema_name = 'we`ird db'":                        scanText(t, old.db, "SELECT default_collation_name FROM information_schema.schemata WHERE schema_name = 'we`ird db'"),
+		"SELECT GROUP_CONCAT(event_name, ' ', status ORDER BY 1) FROM information_schema.events":                       "off DISABLED,tidy DISABLED",
+		"SELECT GROUP_CONCAT(trigger_name) FROM information_schema.triggers WHERE trigger_schema = 'shop'":             "note",
+		"SELECT engine FROM information_schema.tables WHERE table_schema = 'shop' AND table_name = 'my'":               "InnoDB",
+		"SELECT COUNT(*) FROM mysql.db WHERE user = 'joe' AND db = 'shop' AND select_priv = 'Y' AND insert_priv = 'Y'": "1",
+		"SELECT collation_name FROM information_schema.columns WHERE table_name = 'types' AND column_name = 'v'": scanText(t, old.db,
+			"SELECT collation_name FROM information_schema.columns WHERE table_name = 'types' AND column_name = 'v'"),
+		"SELECT default_collation_name FROM information_schema.schemata WHERE schema_name = 'we`ird db'": scanText(t, old.db,
+			"SELECT default_collation_name FROM information_schema.schemata WHERE schema_name = 'we`ird db'"),
 		"SELECT column_comment FROM information_schema.columns WHERE table_name = 'sel\\'ect \"x\"' AND column_name = 'gr oup'": "it's CHARACTER SET utf8mb4",
 	} {
 		if got := scanText(t, to.db, query); got != want {
@@ -151,7 +159,8 @@ func TestInterruptedCopyResumesConsistently(t *testing.T) {
 	t.Parallel()
 	old := startSource(t)
 	const sum = "SELECT (SELECT SUM(v) FROM bank.a) + (SELECT SUM(v) FROM bank.b)"
-	queries := []string{"CREATE DATABASE bank", "CREATE TABLE bank.a (id INT PRIMARY KEY, v BIGINT NOT NULL, filler VARCHAR(500), KEY by_v (v))", "INSERT INTO bank.a VALUES (0, 100, REPEAT('x', 400))"}
+	queries := []string{"CREATE DATABASE bank", "CREATE TABLE bank.a (id INT PRIMARY KEY, v BIGINT NOT NULL, filler VARCHAR(500), KEY by_v (v))",
+		"INSERT INTO bank.a VALUES (0, 100, REPEAT('x', 400))"}
 	for n := 1; n < 1<<16; n *= 2 {
 		queries = append(queries, fmt.Sprintf("INSERT INTO bank.a SELECT id + %d, v, filler FROM bank.a", n))
 	}
@@ -182,7 +191,8 @@ func TestInterruptedCopyResumesConsistently(t *testing.T) {
 	if n := scanText(t, to.db, "SELECT COUNT(*) FROM information_schema.statistics WHERE index_name = 'by_v'"); n != "2" {
 		t.Errorf("%s of 2 indexes exist", n)
 	}
-	if n, err := Remove(testContext(t), to); err != nil || n != 3 || scanText(t, to.db, "SELECT COUNT(*) FROM information_schema.schemata WHERE schema_name IN ('bank', 'phxsql_import')") != "0" {
+	if n, err := Remove(testContext(t), to); err != nil || n != 3 ||
+		scanText(t, to.db, "SELECT COUNT(*) FROM information_schema.schemata WHERE schema_name IN ('bank', 'phxsql_import')") != "0" {
 		t.Errorf("%d objects are removed, %v", n, err)
 	}
 }

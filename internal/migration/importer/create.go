@@ -78,7 +78,9 @@ func (m *objectCreator) removeAll(ctx context.Context, all []objectID) error {
 func (m *objectCreator) remove(ctx context.Context, p objectID) error {
 	return m.to.Persist(ctx, fmt.Sprintf("remove %s %s.%s", p.kind, p.schema, p.name), func(conn *sql.Conn) error {
 		if p.kind == KindSchema {
-			others, err := list(ctx, conn, "SELECT table_name FROM information_schema.tables WHERE table_schema = ? UNION SELECT routine_name FROM information_schema.routines WHERE routine_schema = ? UNION SELECT event_name FROM information_schema.events WHERE event_schema = ?", p.name, p.name, p.name)
+			others, err := list(ctx, conn,
+				"SELECT table_name FROM information_schema.tables WHERE table_schema = ? UNION SELECT routine_name FROM information_schema.routines WHERE routine_schema = ? UNION SELECT event_name FROM information_schema.events WHERE event_schema = ?",
+				p.name, p.name, p.name)
 			if err != nil {
 				return err
 			}

@@ -62,7 +62,8 @@ func (o Object) checksum() string {
 		o.Text = o.withoutAutoIncrement()
 	}
 	// Import records store the checksum, so its input format must not change.
-	h := sha256.Sum256(fmt.Appendf(nil, "{%q %q %q %q %q %q %q %q %q []}", o.Kind, o.Schema, o.Name, o.Text, o.Mode, o.Client, o.Collation, o.SchemaCollation, o.Zone))
+	h := sha256.Sum256(fmt.Appendf(nil, "{%q %q %q %q %q %q %q %q %q []}", o.Kind, o.Schema, o.Name, o.Text, o.Mode, o.Client, o.Collation,
+		o.SchemaCollation, o.Zone))
 	return fmt.Sprintf("%x", h[:16])
 }
 
@@ -121,7 +122,8 @@ func (o *Old) schemas(ctx context.Context, conn *sql.Conn) ([]Object, error) {
 	var all []Object
 	for _, r := range rows {
 		if o.selects(r[0], "") {
-			all = append(all, Object{Kind: KindSchema, Name: r[0], Text: "CREATE DATABASE IF NOT EXISTS " + sqltext.Name(r[0]) + " CHARACTER SET " + r[1] + " COLLATE " + r[2]})
+			all = append(all, Object{Kind: KindSchema, Name: r[0],
+				Text: "CREATE DATABASE IF NOT EXISTS " + sqltext.Name(r[0]) + " CHARACTER SET " + r[1] + " COLLATE " + r[2]})
 		}
 	}
 	return all, nil
@@ -144,9 +146,14 @@ var listings = []struct {
 	kind  Kind
 	query string
 }{
-	{KindTable, "SELECT table_schema, table_name, table_name FROM information_schema.tables WHERE table_type = 'BASE TABLE' AND table_schema NOT IN (" + systemSchemas + ") ORDER BY 1, 2"},
-	{KindFunction, "SELECT routine_schema, routine_name, '' FROM information_schema.routines WHERE routine_type = 'FUNCTION' AND routine_schema NOT IN (" + systemSchemas + ") ORDER BY 1, 2"},
-	{KindProcedure, "SELECT routine_schema, routine_name, '' FROM information_schema.routines WHERE routine_type = 'PROCEDURE' AND routine_schema NOT IN (" + systemSchemas + ") ORDER BY 1, 2"},
+	{KindTable, "SELECT table_schema, table_name, table_name FROM information_schema.tables WHERE table_type = 'BASE TABLE' AND table_schema NOT IN (" +
+		systemSchemas + ") ORDER BY 1, 2"},
+	{KindFunction,
+		"SELECT routine_schema, routine_name, '' FROM information_schema.routines WHERE routine_type = 'FUNCTION' AND routine_schema NOT IN (" +
+			systemSchemas + ") ORDER BY 1, 2"},
+	{KindProcedure,
+		"SELECT routine_schema, routine_name, '' FROM information_schema.routines WHERE routine_type = 'PROCEDURE' AND routine_schema NOT IN (" +
+			systemSchemas + ") ORDER BY 1, 2"},
 	{KindView, "SELECT table_schema, table_name, table_name FROM information_schema.views WHERE table_schema NOT IN (" + systemSchemas + ") ORDER BY 1, 2"},
 	{KindTrigger, `SELECT trigger_schema, trigger_name, event_object_table FROM information_schema.triggers WHERE trigger_schema NOT IN (` + systemSchemas + `)
 		ORDER BY event_object_schema, event_object_table, action_timing, event_manipulation, action_order`},

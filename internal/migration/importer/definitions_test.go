@@ -65,7 +65,8 @@ func checkExact(t *testing.T, old *sourceServer, from *Old, to *Cluster) {
 	mustCopy(t, from, to)
 	run(t, old.db, "INSERT INTO app.counted VALUES (90, 1)", "DELETE FROM app.counted WHERE id = 90")
 	mustCopy(t, from, to)
-	inserts := []string{"INSERT INTO app.defaults () VALUES ()", "INSERT INTO app.defaults (vote, moods) VALUES (1, 7), (2, 2)", "INSERT INTO app.counted () VALUES ()"}
+	inserts := []string{"INSERT INTO app.defaults () VALUES ()", "INSERT INTO app.defaults (vote, moods) VALUES (1, 7), (2, 2)",
+		"INSERT INTO app.counted () VALUES ()"}
 	run(t, old.db, inserts...)
 	run(t, to.db, inserts...)
 	checkEqualRows(t, old.db, to.db)
@@ -149,7 +150,8 @@ func checkAdopt(t *testing.T, old *sourceServer, from *Old, to *Cluster) {
 
 // checkValues inserts values that cannot be migrated unchanged, and similar values that can.
 func checkValues(t *testing.T, old *sourceServer, from *Old, to *Cluster) {
-	run(t, old.db, "CREATE DATABASE v", "USE v", "CREATE TABLE zoned (id INT PRIMARY KEY, at TIMESTAMP NULL, day DATE AS (DATE(at)) STORED)", "CREATE TABLE fine LIKE zoned",
+	run(t, old.db, "CREATE DATABASE v", "USE v", "CREATE TABLE zoned (id INT PRIMARY KEY, at TIMESTAMP NULL, day DATE AS (DATE(at)) STORED)",
+		"CREATE TABLE fine LIKE zoned",
 		"CREATE TABLE bytes (good CHAR(2) CHARSET ascii, bad TEXT CHARSET ascii, doc JSON)", "INSERT IGNORE INTO bytes VALUES ('a?', x'41e9', '1')",
 		"INSERT INTO fine (id, at) VALUES (1, '2026-01-02 12:00')", "SET time_zone = '+13:00'", "INSERT INTO zoned (id, at) VALUES (1, '2026-01-02 00:01')", "SET time_zone = DEFAULT")
 	defer run(t, old.db, "DROP DATABASE v")
@@ -167,7 +169,8 @@ func checkValues(t *testing.T, old *sourceServer, from *Old, to *Cluster) {
 
 // checkPrediction compares the findings with the errors of the import.
 func checkPrediction(t *testing.T, old *sourceServer, from *Old, to *Cluster) {
-	run(t, old.db, "CREATE TABLE app.wide (a INT, id INT AUTO_INCREMENT, PRIMARY KEY (a, id)) ENGINE = MyISAM", "CREATE VIEW other.on_wide AS SELECT a FROM app.wide",
+	run(t, old.db, "CREATE TABLE app.wide (a INT, id INT AUTO_INCREMENT, PRIMARY KEY (a, id)) ENGINE = MyISAM",
+		"CREATE VIEW other.on_wide AS SELECT a FROM app.wide",
 		"CREATE TABLE app.page (id INT PRIMARY KEY, url TEXT, hash CHAR(32) AS (MD5(url)) STORED)", "CREATE PROCEDURE app.status() SHOW MASTER STATUS")
 	run(t, to.db, "CREATE DATABASE "+scratchPrefix+"7") // left over from a check that was killed
 	findings := runCheck(t, from, to, Facts{Try: true})
@@ -192,9 +195,11 @@ func TestLetterCaseMismatchStopsReplication(t *testing.T) {
 		source, cluster string
 		copyOnly        bool
 		want            Weight
-	}{{"1", "0", false, Stops}, {"0", "1", false, Stops}, {"2", "0", false, Stops}, {"2", "1", false, ""}, {"1", "0", true, Changes}, {"1", "", false, Changes}, {"0", "", false, ""}} {
+	}{{"1", "0", false, Stops}, {"0", "1", false, Stops}, {"2", "0", false, Stops}, {"2", "1", false, ""}, {"1", "0", true, Changes}, {"1", "", false,
+		Changes}, {"0", "", false, ""}} {
 		const name = "lower_case_table_names"
-		check := checker{source: &Old{variables: map[string]string{name: c.source}}, variables: map[string]string{name: c.cluster}, facts: Facts{CopyOnly: c.copyOnly}, report: &Report{}}
+		check := checker{source: &Old{variables: map[string]string{name: c.source}}, variables: map[string]string{name: c.cluster},
+			facts: Facts{CopyOnly: c.copyOnly}, report: &Report{}}
 		if err := check.letterCase(t.Context()); err != nil || append(check.report.Findings, Finding{})[0].Weight != c.want {
 			t.Errorf("%+v: %+v, %v", c, check.report.Findings, err)
 		}

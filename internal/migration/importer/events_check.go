@@ -8,7 +8,8 @@ import (
 
 // events reports which scheduled events will run in the cluster.
 func (c *checker) events(ctx context.Context) error {
-	rows, err := c.list(ctx, "SELECT event_schema, event_name, status FROM information_schema.events WHERE status <> 'DISABLED' AND event_schema NOT IN ("+systemSchemas+") ORDER BY 1, 2")
+	rows, err := c.list(ctx,
+		"SELECT event_schema, event_name, status FROM information_schema.events WHERE status <> 'DISABLED' AND event_schema NOT IN ("+systemSchemas+") ORDER BY 1, 2")
 	if err != nil {
 		return err
 	}
@@ -40,7 +41,8 @@ func (c *checker) events(ctx context.Context) error {
 		c.report.add(f.withObjects(enabled))
 	}
 	if len(replicated) > 0 {
-		c.report.add(Finding{Name: "replica_events", Weight: Changes, What: "events that are disabled because the source is a replica; they stay disabled", Do: enable}.withObjects(replicated))
+		c.report.add(Finding{Name: "replica_events", Weight: Changes, What: "events that are disabled because the source is a replica; they stay disabled",
+			Do: enable}.withObjects(replicated))
 	}
 	return nil
 }

@@ -75,7 +75,8 @@ func (c *Cluster) ReadRecord(ctx context.Context) (*Record, error) {
 // recordTables create the record. Names are case-sensitive.
 var recordTables = []string{
 	"CREATE DATABASE IF NOT EXISTS " + recordSchema,
-	"CREATE TABLE IF NOT EXISTS " + recordSchema + ".objects (kind VARCHAR(16), sch VARCHAR(255), name VARCHAR(255), sum VARCHAR(64) NOT NULL, PRIMARY KEY (kind, sch, name)) COLLATE utf8mb4_bin",
+	"CREATE TABLE IF NOT EXISTS " + recordSchema +
+		".objects (kind VARCHAR(16), sch VARCHAR(255), name VARCHAR(255), sum VARCHAR(64) NOT NULL, PRIMARY KEY (kind, sch, name)) COLLATE utf8mb4_bin",
 	"CREATE TABLE IF NOT EXISTS " + recordSchema + ".state (id INT PRIMARY KEY, v LONGTEXT NOT NULL) COLLATE utf8mb4_bin",
 }
 

@@ -26,7 +26,8 @@ func Restored(ctx context.Context, source *Old, to *Cluster) (Position, error) {
 	own := targetSet.Clone()
 	own.Subtract(sourceSet)
 	if own.Count() == targetSet.Count() {
-		return Position{}, hint.Add(fmt.Errorf("the cluster has no transaction of %s", source.address), "restore it from the backups of that cluster, or omit --no-copy to copy the data")
+		return Position{}, hint.Add(fmt.Errorf("the cluster has no transaction of %s", source.address),
+			"restore it from the backups of that cluster, or omit --no-copy to copy the data")
 	}
 	return Position{GTIDs: targetSet.String()}, nil
 }

@@ -129,7 +129,8 @@ func rowsOf(t *testing.T, db *sql.DB, name []string) []string {
 			t.Fatal(err)
 		}
 	}
-	columns, err := list(testContext(t), conn, "SELECT column_name, data_type FROM information_schema.columns WHERE table_schema = ? AND table_name = ? ORDER BY ordinal_position", name[0], name[1])
+	columns, err := list(testContext(t), conn,
+		"SELECT column_name, data_type FROM information_schema.columns WHERE table_schema = ? AND table_name = ? ORDER BY ordinal_position", name[0], name[1])
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -139,7 +140,8 @@ func rowsOf(t *testing.T, db *sql.DB, name []string) []string {
 		case "float", "double": // read as a number, because older servers format some values differently
 			read = append(read, sqltext.Name(c[0])+" + 0E0")
 		default:
-			read = append(read, strings.ReplaceAll("COALESCE(IF(LENGTH(?) > 1000000, CONCAT(LENGTH(?), ' ', CRC32(?)), HEX(CONCAT(?))), 'NULL')", "?", sqltext.Name(c[0])))
+			read = append(read, strings.ReplaceAll("COALESCE(IF(LENGTH(?) > 1000000, CONCAT(LENGTH(?), ' ', CRC32(?)), HEX(CONCAT(?))), 'NULL')", "?",
+				sqltext.Name(c[0])))
 		}
 	}
 	rows, err := list(testContext(t), conn, "SELECT "+strings.Join(read, ", ")+" FROM "+sqltext.Name(name[0])+"."+sqltext.Name(name[1]))

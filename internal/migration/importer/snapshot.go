@@ -57,7 +57,8 @@ func (o *Old) awaitSnapshot(ctx context.Context, n int, notify func(string)) (*s
 			return s, err
 		}
 		if time.Since(began) > snapshotTimeout {
-			return nil, hint.Add(err, "GRANT RELOAD, LOCK TABLES ON *.* to the account and end prepared XA transactions; or stop writes for a second, or import from a replica")
+			return nil, hint.Add(err,
+				"GRANT RELOAD, LOCK TABLES ON *.* to the account and end prepared XA transactions; or stop writes for a second, or import from a replica")
 		}
 		notify("retrying: " + err.Error())
 		if retry.Sleep(ctx, pauseInterval) != nil {

@@ -102,7 +102,8 @@ const blockerStatement = "SELECT SLEEP(4), (SELECT 1 FROM %s WHERE FALSE FOR UPD
 
 // requestGlobalLock reports false if the account or a read-only server does not allow the request.
 func (p *pause) requestGlobalLock(ctx context.Context, control *session) (bool, error) {
-	tables, err := list(ctx, control, "SELECT table_schema, table_name FROM information_schema.tables WHERE engine = 'InnoDB' AND table_schema NOT IN ("+systemSchemas+") LIMIT 1")
+	tables, err := list(ctx, control,
+		"SELECT table_schema, table_name FROM information_schema.tables WHERE engine = 'InnoDB' AND table_schema NOT IN ("+systemSchemas+") LIMIT 1")
 	if err != nil || len(tables) == 0 {
 		return false, err
 	}

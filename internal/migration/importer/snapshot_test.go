@@ -156,7 +156,8 @@ func checkReplica(t *testing.T, primary *sourceServer, series string, options []
 	end()
 	host, port, _ := net.SplitHostPort(primary.server.Addr)
 	run(t, replica.db, "SET GLOBAL read_only = ON",
-		fmt.Sprintf("CHANGE MASTER TO MASTER_HOST = '%s', MASTER_PORT = %s, MASTER_USER = 'replicator', MASTER_LOG_FILE = '%s', MASTER_LOG_POS = %d", host, port, at.File, at.Offset), "START SLAVE")
+		fmt.Sprintf("CHANGE MASTER TO MASTER_HOST = '%s', MASTER_PORT = %s, MASTER_USER = 'replicator', MASTER_LOG_FILE = '%s', MASTER_LOG_POS = %d", host,
+			port, at.File, at.Offset), "START SLAVE")
 	checkSnapshots(t, replica, from, func() func() { return insertConcurrently(t, primary.db, 4) })
 }
 

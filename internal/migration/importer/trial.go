@@ -149,7 +149,8 @@ func (c *checker) tryDefinitions(ctx context.Context) error {
 		series = "; a cluster of MySQL 8.4 accepts more, such as MD5() in a generated column"
 	}
 	c.report.addFor(tables, Finding{Name: "tables_rejected", Weight: Stops, What: "tables that the cluster cannot create", Do: rejectedTablesHint + series})
-	c.report.addFor(others, Finding{Name: AcceptLeftOut, Weight: Stops, What: "views and stored programs that the cluster cannot create", Do: rejectedObjectsHint + series})
+	c.report.addFor(others, Finding{Name: AcceptLeftOut, Weight: Stops, What: "views and stored programs that the cluster cannot create",
+		Do: rejectedObjectsHint + series})
 	c.report.addFor(recomputed, Finding{
 		Name: "generated_values", Weight: Stops,
 		What: "tables whose stored generated columns the cluster computes differently, because they depend on the release or on session settings; rows that are written during replication would differ",

@@ -25,7 +25,8 @@ type sourceAccount struct {
 func (a *sourceAccount) login(st State) (login, error) {
 	password, err := a.o.Secret.Open(Key, st.Password)
 	if err != nil {
-		return login{}, hint.Add(fmt.Errorf("decrypt the password of the source account: %w", err), "the cluster secret has changed: run 'phxsql import abort', then the same 'phxsql import' again")
+		return login{}, hint.Add(fmt.Errorf("decrypt the password of the source account: %w", err),
+			"the cluster secret has changed: run 'phxsql import abort', then the same 'phxsql import' again")
 	}
 	all := st.Addrs()
 	n := int(a.addrOffset.Load()) % len(all)

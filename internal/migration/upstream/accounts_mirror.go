@@ -123,7 +123,8 @@ func (m *mirror) withSessions(ctx context.Context, creds login, src *source, do 
 	if err != nil && !denied(err) {
 		return fmt.Errorf("read the source server's accounts: %w", err)
 	}
-	s.local, s.job = own, acl.Job{Cluster: own, Execute: m.executeAccount, ID: imported.ID, Copied: imported.Accounts, Password: creds.password, Replicated: s.cluster}
+	s.local, s.job = own, acl.Job{Cluster: own, Execute: m.executeAccount, ID: imported.ID, Copied: imported.Accounts,
+		Password: creds.password, Replicated: s.cluster}
 	if s.job.ID == "" { // replication was started without a copy
 		s.job.ID = "replication"
 	}
@@ -194,7 +195,8 @@ func (m *mirror) checkAccounts(ctx context.Context, st State, accept []string) e
 		return m.reconcile(ctx, s, false)
 	})
 	if err != nil {
-		return api.Refused("not_reconciled", "accounts and events cannot be compared with the source's: "+err.Error(), "see 'phxsql import status', and try again").Because(err)
+		return api.Refused("not_reconciled", "accounts and events cannot be compared with the source's: "+err.Error(),
+			"see 'phxsql import status', and try again").Because(err)
 	}
 	if reason, do := lockedOut(m.lastFindings(), accept); reason != "" {
 		return api.Refused(AcceptLockedAccounts, reason, do)

@@ -117,7 +117,8 @@ func (c *cutover) compareAltered(ctx context.Context, st State) ([]api.Problem, 
 	case len(rows.Differ) > 0:
 		return nil, errRowsDiffer([]string{rows.Differ[0].String()})
 	case rows.About > maxFinalCompareRows, err != nil && limited.Err() != nil:
-		return nil, api.Refused(api.NotCompared, "table definitions or the leader changed during the cut-over, and comparing the rows again would stop writes for too long",
+		return nil, api.Refused(api.NotCompared,
+			"table definitions or the leader changed during the cut-over, and comparing the rows again would stop writes for too long",
 			"repeat the command while no DDL runs on the source")
 	case err != nil:
 		return nil, fmt.Errorf("compare the altered tables: %w", err)

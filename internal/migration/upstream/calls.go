@@ -72,7 +72,8 @@ func (f *Follower) onStart(ctx context.Context, _ paxos.NodeID, req api.FollowSt
 	if err != nil {
 		return 0, err
 	}
-	st := State{Host: req.Host, Port: req.Port, User: req.User, Password: sealed, CA: req.CA, Others: req.Others, GTIDs: req.GTIDs, File: req.File, Position: max(4, req.Position)}
+	st := State{Host: req.Host, Port: req.Port, User: req.User, Password: sealed, CA: req.CA, Others: req.Others, GTIDs: req.GTIDs, File: req.File,
+		Position: max(4, req.Position)}
 	st.Filter = filter.Filter{Include: req.Include, Exclude: req.Exclude}
 	if err := st.Filter.Validate(); err != nil {
 		return 0, api.BadRequest("bad_filter", err.Error(), "a pattern is db or db.table, where * matches any characters")
@@ -112,7 +113,8 @@ func (f *Follower) onStart(ctx context.Context, _ paxos.NodeID, req api.FollowSt
 func (f *Follower) probeSource(ctx context.Context, st State, req *api.FollowStart) (sourceInfo, error) {
 	creds := login{st.Addrs(), st.User, req.Password, req.CA}
 	refused := func(err error) error {
-		return api.Refused("source_refuses", err.Error(), "the leader must reach the server, with an account that has REPLICATION SLAVE and REPLICATION CLIENT").Because(err)
+		return api.Refused("source_refuses", err.Error(),
+			"the leader must reach the server, with an account that has REPLICATION SLAVE and REPLICATION CLIENT").Because(err)
 	}
 	src, err := openSource(creds)
 	if err != nil {

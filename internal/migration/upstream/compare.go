@@ -250,7 +250,8 @@ func openImporterSource(ctx context.Context, creds login) (*importer.Old, error)
 // due reports whether to compare rows now: immediately at first, then at the audit interval.
 func (c *comparer) due() bool {
 	status, o := c.compared(c.st), c.f.o.Audit()
-	return c.recheckRequested() || c.urgent() || o.Enabled && status != nil && (status.Done.IsZero() || time.Since(status.Done) > o.Interval.D() || c.rows.Rows > 0)
+	return c.recheckRequested() || c.urgent() ||
+		o.Enabled && status != nil && (status.Done.IsZero() || time.Since(status.Done) > o.Interval.D() || c.rows.Rows > 0)
 }
 
 // checkLag returns an error if the replication lag is too large to start a pair of snapshots in
@@ -402,7 +403,8 @@ func (c *cutover) checkRowsMatch(ctx context.Context, st State) error {
 }
 
 func errRowsDiffer(differ []string) error {
-	return api.Refused("rows_differ", "rows differ between the cluster and the source server: "+strings.Join(differ, ", "), recopyHint+", or cut over anyway: 'phxsql import finish --force'")
+	return api.Refused("rows_differ", "rows differ between the cluster and the source server: "+strings.Join(differ, ", "),
+		recopyHint+", or cut over anyway: 'phxsql import finish --force'")
 }
 
 // recopyHint is the remedy for rows that differ.

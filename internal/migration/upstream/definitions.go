@@ -91,7 +91,8 @@ func (c *cutover) compareDefinitions(ctx context.Context, st State) []api.Proble
 	}
 	switch {
 	case err != nil:
-		return []api.Problem{{Name: "definitions_unread", Reason: "definitions were not compared with the source: " + err.Error(), Hint: "compare them with mysqldump --no-data"}}
+		return []api.Problem{{Name: "definitions_unread", Reason: "definitions were not compared with the source: " + err.Error(),
+			Hint: "compare them with mysqldump --no-data"}}
 	case len(differ) > 0:
 		return []api.Problem{notice("definitions_differ", "definitions differ from the source", differ, "run the missing DDL in the cluster")}
 	}

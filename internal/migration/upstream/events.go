@@ -118,10 +118,12 @@ func (m *mirror) reconcileEvents(ctx context.Context, s *mirrorSessions, final b
 		}
 	}
 	if len(refused) > 0 {
-		notices = append(notices, notice(eventsDiffer, "events whose status in the cluster is not the source's", refused, "after the cut-over, run ALTER EVENT ... ENABLE or DISABLE"))
+		notices = append(notices, notice(eventsDiffer, "events whose status in the cluster is not the source's", refused,
+			"after the cut-over, run ALTER EVENT ... ENABLE or DISABLE"))
 	}
 	if len(idle) > 0 {
-		notices = append(notices, notice(schedulerOff, "the source's event scheduler is off, so these events will not run in the cluster either", idle, "after the cut-over: "+startScheduler))
+		notices = append(notices, notice(schedulerOff, "the source's event scheduler is off, so these events will not run in the cluster either", idle,
+			"after the cut-over: "+startScheduler))
 	}
 	return notices, nil
 }

@@ -67,7 +67,8 @@ type Failback struct {
 
 // NewFailback returns a Failback and registers its RPC handler. The change function modifies the
 // cluster's replicated settings.
-func NewFailback(j *journal.Journal, p *peers.Peers, change func(context.Context, func(*journal.Settings) (entry.Change, error)) (*journal.Settings, error)) *Failback {
+func NewFailback(j *journal.Journal, p *peers.Peers,
+	change func(context.Context, func(*journal.Settings) (entry.Change, error)) (*journal.Settings, error)) *Failback {
 	b := &Failback{j, p, change}
 	peers.Handle(p, callFormer, b.onFormer)
 	return b
@@ -127,7 +128,8 @@ func (b *Failback) onFormer(ctx context.Context, _ paxos.NodeID, req api.FormerS
 		case !ok || replicates:
 			return entry.Change{}, errNoCutover
 		case former.UUID != "" && former.UUID != req.UUID:
-			return entry.Change{}, api.Refused("other_source", "the cluster has taken over from another server: "+e.Source+", with the UUID "+former.UUID, "name that server")
+			return entry.Change{}, api.Refused("other_source", "the cluster has taken over from another server: "+e.Source+", with the UUID "+former.UUID,
+				"name that server")
 		case e.Lost != "":
 			return entry.Change{}, api.Refused("diverged", "the cut-over was forced, and the source may have transactions that the cluster lacks: "+e.Lost,
 				"load a dump of the cluster into it instead")

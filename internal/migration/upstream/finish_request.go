@@ -130,7 +130,8 @@ func (c *cutover) checkReady(ctx context.Context, st State, accept []string) err
 	case now == nil || !now.Connected:
 		return api.Refused("not_connected", "the leader is not connected to the source", "see 'phxsql import status'; if the source is lost, use --force")
 	case err != nil || time.Duration(now.Lag) > maxLag || now.Unapplied > maxUnapplied:
-		return api.Refused("behind", fmt.Sprintf("the replication lag is %v, with %d transactions to apply", time.Duration(now.Lag).Round(time.Second), now.Unapplied),
+		return api.Refused("behind", fmt.Sprintf("the replication lag is %v, with %d transactions to apply", time.Duration(now.Lag).Round(time.Second),
+			now.Unapplied),
 			"repeat the command when 'phxsql import status' shows a small lag")
 	}
 	if err := c.canServe(); err != nil {

@@ -46,7 +46,8 @@ func TestVoidedTransactionsAreRepeatedOnce(t *testing.T) {
 			}
 			model, logged = model[:applied], logged[:applied]
 			inEffect := h.inEffect()
-			if got := slices.DeleteFunc(slices.Clone(source), func(g gtid.GTID) bool { return !inEffect.Contains(g) }); !slices.Equal(got, model) || !slices.Equal(model, source[:applied]) {
+			if got := slices.DeleteFunc(slices.Clone(source), func(g gtid.GTID) bool { return !inEffect.Contains(g) }); !slices.Equal(got, model) ||
+				!slices.Equal(model, source[:applied]) {
 				t.Fatalf("in effect %v, model %v, source %v", got, model, source)
 			}
 		}

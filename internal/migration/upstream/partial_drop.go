@@ -54,7 +54,8 @@ func (n *node) foreignKeysAfter(ctx context.Context, r *stream) (foreignKeys, er
 		return keys, err
 	}
 	defer end()
-	rows, err := table.Records[map[string]string](ctx, own, `SELECT constraint_schema AS child_schema, table_name AS child, unique_constraint_schema AS parent_schema,
+	rows, err := table.Records[map[string]string](ctx, own,
+		`SELECT constraint_schema AS child_schema, table_name AS child, unique_constraint_schema AS parent_schema,
 		referenced_table_name AS parent, @@lower_case_table_names AS fold FROM information_schema.referential_constraints`)
 	if err != nil {
 		return keys, fmt.Errorf("list foreign keys: %w", err)

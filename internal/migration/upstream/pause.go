@@ -113,7 +113,8 @@ func (n *node) pause(ctx context.Context, p api.FollowPause) error {
 	if err := n.store(ctx, pausedKey, p); err != nil {
 		return fmt.Errorf("pause the import: %w", err)
 	}
-	n.o.Logger.Error("import paused: a transaction of the source cannot be applied", telemetry.KeyGTIDs, p.GTID, telemetry.KeyReason, p.Reason, telemetry.KeyHint, pausedHint)
+	n.o.Logger.Error("import paused: a transaction of the source cannot be applied", telemetry.KeyGTIDs, p.GTID, telemetry.KeyReason, p.Reason,
+		telemetry.KeyHint, pausedHint)
 	return nil
 }
 
