@@ -1,5 +1,5 @@
-// Package authcache keeps sealed passwords, so that the proxy can authenticate a client at any server
-// of the cluster.
+// Package authcache stores encrypted passwords, so that the proxy can authenticate a client to any
+// server of the cluster.
 package authcache
 
 import (
@@ -20,25 +20,25 @@ import (
 
 // Cache lets clients log in to a server that has just become the master.
 //
-// caching_sha2_password wants to see an account's whole password once after each start of
-// the server; a client without TLS that does not ask for the server's key cannot give it
-// and is locked out. So the proxies keep each password from its first whole login, and
-// give it to every server themselves.
+// caching_sha2_password requires one full authentication, with the password itself, for each
+// account after every start of the server. A client that neither uses TLS nor requests the server's
+// public key cannot complete it, and is locked out. The proxies therefore store each password from
+// its first full authentication, and send it to every server themselves.
 //
-// What is kept cannot be opened without the client: of the password p a record holds
+// A stored password cannot be decrypted without the client. For a password p, a record holds
 //
-//	verifier = SHA256(SHA256(p))       the same as the server keeps in its memory
-//	sealed   = AES-GCM(SHA256(p), p)   under a key made of SHA256(p)
+//	verifier = SHA256(SHA256(p))       the same value that the server caches in memory
+//	sealed   = AES-GCM(SHA256(p), p)   with a key derived from SHA256(p)
 //
-// and SHA256(p) comes out of the client's answer to the nonce of its login, if and only if
-// the client knows the password:
+// SHA256(p) can be recovered from the client's response to the login nonce if and only if the
+// client knows the password:
 //
 //	answer = SHA256(p) XOR SHA256(verifier, nonce)
 //
-// Cache may be used by several goroutines.
+// Cache is safe for concurrent use.
 type Cache struct {
 	mu      sync.Mutex
-	by      map[string][]Record // by user name, the newest first
+	byUser  map[string][]Record // newest first
 	changed chan struct{}
 }
 
@@ -47,93 +47,93 @@ type Record struct {
 	User     string    `json:"user"`
 	Verifier []byte    `json:"verifier"`
 	Sealed   []byte    `json:"sealed"`
-	Learned  time.Time `json:"learned"` // tells the newest; nothing else depends on it
+	Learned  time.Time `json:"learned"` // used only to order the records
 }
 
 const (
-	// maxPasswordUsers and maxPasswordsEach limit what is kept. Accounts of one user name
-	// can have a password for each host, and two of them while one is replaced.
-	maxPasswordUsers = 10_000
-	maxPasswordsEach = 8
-	maxPassword      = 256 // bytes; the plugin takes no longer ones
+	// maxPasswordUsers and maxPasswordsPerUser limit the size of the cache. A user name can have
+	// one password for each host, and two while a password is being rotated.
+	maxPasswordUsers    = 10_000
+	maxPasswordsPerUser = 8
+	maxPassword         = 256 // bytes; the plugin's limit
 )
 
-// New returns an empty store.
+// New returns an empty cache.
 func New() *Cache {
-	return &Cache{by: map[string][]Record{}, changed: make(chan struct{})}
+	return &Cache{byUser: map[string][]Record{}, changed: make(chan struct{})}
 }
 
-// Learn keeps a password with which a login has succeeded.
+// Learn stores a password after a successful login.
 func (p *Cache) Learn(user string, password []byte) {
 	if p == nil || len(password) == 0 || len(password) > maxPassword {
 		return
 	}
-	one := sha256.Sum256(password)
-	two := sha256.Sum256(one[:])
-	if p.has(user, two[:]) {
+	hash := sha256.Sum256(password)
+	verifier := sha256.Sum256(hash[:])
+	if p.has(user, verifier[:]) {
 		return
 	}
-	sealed, err := seal(user, one[:], password)
+	sealed, err := seal(user, hash[:], password)
 	if err != nil {
-		return // no random numbers: the client gives its password again next time
+		return // no random bytes; the client sends its password again at a later login
 	}
-	p.Merge([]Record{{User: user, Verifier: two[:], Sealed: sealed, Learned: time.Now().UTC().Truncate(time.Millisecond)}})
+	p.Merge([]Record{{User: user, Verifier: verifier[:], Sealed: sealed, Learned: time.Now().UTC().Truncate(time.Millisecond)}})
 }
 
 func (p *Cache) has(user string, verifier []byte) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return slices.ContainsFunc(p.by[user], func(r Record) bool { return bytes.Equal(r.Verifier, verifier) })
+	return slices.ContainsFunc(p.byUser[user], func(r Record) bool { return bytes.Equal(r.Verifier, verifier) })
 }
 
-// Find returns the password that a client has proved to know with its answer to a nonce.
+// Find returns the cached password that matches a client's response to a nonce.
 func (p *Cache) Find(user string, nonce, answer []byte) ([]byte, bool) {
 	if p == nil || len(answer) != sha256.Size || len(nonce) != wire.NonceSize {
 		return nil, false
 	}
 	p.mu.Lock()
-	records := p.by[user]
+	records := p.byUser[user]
 	p.mu.Unlock()
 	for _, r := range records {
 		mask := sha256.Sum256(append(bytes.Clone(r.Verifier), nonce...))
-		one := make([]byte, sha256.Size)
-		subtle.XORBytes(one, answer, mask[:])
-		if two := sha256.Sum256(one); subtle.ConstantTimeCompare(two[:], r.Verifier) != 1 {
+		hash := make([]byte, sha256.Size)
+		subtle.XORBytes(hash, answer, mask[:])
+		if verifier := sha256.Sum256(hash); subtle.ConstantTimeCompare(verifier[:], r.Verifier) != 1 {
 			continue
 		}
-		if password, err := unseal(user, one, r.Sealed); err == nil {
+		if password, err := unseal(user, hash, r.Sealed); err == nil {
 			return password, true
 		}
 	}
 	return nil, false
 }
 
-// Merge takes in what other members have learned and reports whether any of it is new.
+// Merge adds records from other members, and reports whether any of them is new.
 func (p *Cache) Merge(records []Record) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	news := false
+	added := false
 	for _, r := range records {
-		known := p.by[r.User]
-		if len(r.Verifier) != sha256.Size || len(r.Sealed) > 2*maxPassword || len(known) == 0 && len(p.by) >= maxPasswordUsers ||
+		known := p.byUser[r.User]
+		if len(r.Verifier) != sha256.Size || len(r.Sealed) > 2*maxPassword || len(known) == 0 && len(p.byUser) >= maxPasswordUsers ||
 			slices.ContainsFunc(known, func(k Record) bool { return bytes.Equal(k.Verifier, r.Verifier) }) {
 			continue
 		}
 		list := append(slices.Clone(known), r)
 		slices.SortFunc(list, newestFirst)
-		if len(list) > maxPasswordsEach {
-			list = list[:maxPasswordsEach]
+		if len(list) > maxPasswordsPerUser {
+			list = list[:maxPasswordsPerUser]
 		}
 		if !slices.ContainsFunc(list, func(k Record) bool { return bytes.Equal(k.Verifier, r.Verifier) }) {
-			continue // older than all that are kept
+			continue // older than all retained records
 		}
-		p.by[r.User], news = list, true
+		p.byUser[r.User], added = list, true
 	}
-	if news {
+	if added {
 		close(p.changed)
 		p.changed = make(chan struct{})
 	}
-	return news
+	return added
 }
 
 func newestFirst(a, b Record) int {
@@ -143,13 +143,12 @@ func newestFirst(a, b Record) int {
 	return bytes.Compare(a.Verifier, b.Verifier)
 }
 
-// Records returns all records in a fixed order, and a channel that is closed when there
-// are others.
+// Records returns all records in a fixed order, and a channel that is closed when they change.
 func (p *Cache) Records() ([]Record, <-chan struct{}) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var all []Record
-	for _, list := range p.by {
+	for _, list := range p.byUser {
 		all = append(all, list...)
 	}
 	slices.SortFunc(all, func(a, b Record) int {
@@ -161,8 +160,8 @@ func (p *Cache) Records() ([]Record, <-chan struct{}) {
 	return all, p.changed
 }
 
-func sealer(one []byte) (cipher.AEAD, error) {
-	m := hmac.New(sha256.New, one)
+func sealer(hash []byte) (cipher.AEAD, error) {
+	m := hmac.New(sha256.New, hash)
 	m.Write([]byte("phxsql sealed password 1"))
 	block, err := aes.NewCipher(m.Sum(nil))
 	if err != nil {
@@ -171,8 +170,8 @@ func sealer(one []byte) (cipher.AEAD, error) {
 	return cipher.NewGCM(block)
 }
 
-func seal(user string, one, password []byte) ([]byte, error) {
-	a, err := sealer(one)
+func seal(user string, hash, password []byte) ([]byte, error) {
+	a, err := sealer(hash)
 	if err != nil {
 		return nil, err
 	}
@@ -183,8 +182,8 @@ func seal(user string, one, password []byte) ([]byte, error) {
 	return a.Seal(nonce, nonce, password, []byte(user)), nil
 }
 
-func unseal(user string, one, sealed []byte) ([]byte, error) {
-	a, err := sealer(one)
+func unseal(user string, hash, sealed []byte) ([]byte, error) {
+	a, err := sealer(hash)
 	if err != nil {
 		return nil, err
 	}

@@ -9,16 +9,16 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// TestPasswordsOpenForWhoKnowsThem: a record gives its password to the right answer to a
-// nonce only, and holds nothing that opens it.
-func TestPasswordsOpenForWhoKnowsThem(t *testing.T) {
+// A record yields its password only for the correct response to a nonce, and does not contain its
+// own decryption key.
+func TestFindRequiresValidScramble(t *testing.T) {
 	p, other := New(), New()
 	p.Learn("app", []byte("first"))
 	p.Learn("app", []byte("second"))
 	p.Learn("app", []byte("second"))
 	records, _ := p.Records()
 	if len(records) != 2 || !other.Merge(records) || other.Merge(records) {
-		t.Fatalf("%d records, or news that are none", len(records))
+		t.Fatalf("%d records, or Merge returned the wrong result", len(records))
 	}
 	nonce := []byte("12345678901234567890")
 	for _, c := range []struct {
@@ -31,21 +31,21 @@ func TestPasswordsOpenForWhoKnowsThem(t *testing.T) {
 		}
 	}
 	if _, ok := other.Find("app", []byte("abcdefghijklmnopqrst"), wire.Scramble("first", nonce)); ok {
-		t.Error("an answer to another nonce was taken")
+		t.Error("a response to another nonce was accepted")
 	}
-	for _, r := range records { // all that a record holds, tried as its key
+	for _, r := range records { // try each field of the record as its key
 		for _, key := range [][]byte{r.Verifier, r.Sealed[:min(32, len(r.Sealed))]} {
 			if got, err := unseal("app", key, r.Sealed); err == nil {
-				t.Errorf("opened without the client: %q", got)
+				t.Errorf("decrypted without the client: %q", got)
 			}
 		}
 	}
 }
 
-// TestPasswordsAreLimited: the newest ones of a user are kept, on every member the same.
+// The newest passwords of a user are retained, regardless of the merge order.
 func TestPasswordsAreLimited(t *testing.T) {
 	var records []Record
-	for i := range 3 * maxPasswordsEach {
+	for i := range 3 * maxPasswordsPerUser {
 		v := sha256.Sum256(fmt.Append(nil, i))
 		records = append(records, Record{User: "app", Verifier: v[:], Learned: time.Unix(int64(i), 0)})
 	}
@@ -56,11 +56,11 @@ func TestPasswordsAreLimited(t *testing.T) {
 	}
 	a, _ := p.Records()
 	b, _ := q.Records()
-	if len(a) != maxPasswordsEach || fmt.Sprint(a) != fmt.Sprint(b) || a[0].Learned.Unix() != 3*maxPasswordsEach-1 {
+	if len(a) != maxPasswordsPerUser || fmt.Sprint(a) != fmt.Sprint(b) || a[0].Learned.Unix() != 3*maxPasswordsPerUser-1 {
 		t.Errorf("%v\n%v", a, b)
 	}
 	p.Merge([]Record{{User: "bad", Verifier: []byte("short")}})
-	if a, _ := p.Records(); len(a) != maxPasswordsEach {
-		t.Error("a record of a wrong form was kept")
+	if a, _ := p.Records(); len(a) != maxPasswordsPerUser {
+		t.Error("a malformed record was stored")
 	}
 }
