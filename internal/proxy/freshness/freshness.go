@@ -19,11 +19,12 @@ import (
 
 // Log is the cluster's log.
 type Log interface {
-	// ReadIndex is host.Group's: what any client knew before the call stands there or earlier.
+	// ReadIndex returns a log position at or after every write that was acknowledged before the
+	// call; see host.Group.
 	ReadIndex(ctx context.Context) (paxos.Instance, error)
 }
 
-// Journal follows the log.
+// Journal is this node's index of the chosen log entries.
 type Journal interface {
 	WaitThrough(ctx context.Context, i paxos.Instance) error
 	Through() paxos.Instance
@@ -32,30 +33,31 @@ type Journal interface {
 
 // Server is the local server.
 type Server interface {
-	// AwaitExecuted returns when it has executed all transactions of a set.
+	// AwaitExecuted waits until the server has executed all transactions of a GTID set.
 	AwaitExecuted(ctx context.Context, set string) error
-	// PID is that of its process. Another one may lack what the last had executed.
+	// PID returns the server's process ID. After a restart, the server may lack transactions that
+	// it had executed.
 	PID() int
 }
 
-// roundLimit bounds one round: those who wait longer take part in the next one.
-const roundLimit = 3 * time.Second
+// roundTimeout limits one round. Callers with a later deadline join the next round.
+const roundTimeout = 3 * time.Second
 
-// Reads makes reads wait. It may be used by several goroutines.
+// Reads delays reads until the local server is up to date. It is safe for concurrent use.
 type Reads struct {
 	log     Log
 	journal Journal
 	server  Server
 
-	mu      sync.Mutex
-	now     *round    // under way
-	next    *round    // for those who came since it began
-	fresh   time.Time // the server has all that was acknowledged then
-	through paxos.Instance
-	pid     int // of the process of which that is known
+	mu        sync.Mutex
+	current   *round    // in progress
+	next      *round    // for callers that arrived after the current round began
+	freshAsOf time.Time // the server has every write that was acknowledged before this time
+	through   paxos.Instance
+	pid       int // the server process to which freshAsOf and through apply
 }
 
-// round is one look at the log and the server.
+// round is one ReadIndex request, followed by a wait for the server to reach that position.
 type round struct {
 	done chan struct{}
 	err  error
@@ -66,24 +68,24 @@ func New(log Log, j Journal, server Server) *Reads {
 	return &Reads{log: log, journal: j, server: server}
 }
 
-// Wait returns when the local server has everything that was acknowledged before the call, or, with a
-// lag, before a moment that is at most so long ago.
+// Wait waits until the local server has applied every write that was acknowledged before the call
+// or, with a lag, before some point at most that long ago.
 func (r *Reads) Wait(ctx context.Context, lag time.Duration) error {
 	for {
-		mine := r.join(lag)
-		if mine == nil {
+		joined := r.join(lag)
+		if joined == nil {
 			return nil
 		}
 		select {
-		case <-mine.done:
+		case <-joined.done:
 		case <-ctx.Done():
 			return fmt.Errorf("wait for fresh data: %w", ctx.Err())
 		}
-		if mine.err == nil {
+		if joined.err == nil {
 			return nil
 		}
-		if err := ctx.Err(); err != nil || !errors.Is(mine.err, context.DeadlineExceeded) {
-			return fmt.Errorf("wait for fresh data: %w", mine.err)
+		if err := ctx.Err(); err != nil || !errors.Is(joined.err, context.DeadlineExceeded) {
+			return fmt.Errorf("wait for fresh data: %w", joined.err)
 		}
 	}
 }
@@ -92,35 +94,35 @@ func (r *Reads) Wait(ctx context.Context, lag time.Duration) error {
 func (r *Reads) join(lag time.Duration) *round {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if lag > 0 && time.Since(r.fresh) < lag && r.pid == r.server.PID() {
+	if lag > 0 && time.Since(r.freshAsOf) < lag && r.pid == r.server.PID() {
 		return nil
 	}
 	if r.next == nil {
 		r.next = &round{done: make(chan struct{})}
-		if r.now == nil {
-			go r.rounds()
+		if r.current == nil {
+			go r.runRounds()
 		}
 	}
 	return r.next
 }
 
-// rounds goes on while somebody waits.
-func (r *Reads) rounds() {
+// runRounds runs rounds for as long as callers are waiting.
+func (r *Reads) runRounds() {
 	for {
 		r.mu.Lock()
-		r.now, r.next = r.next, nil
-		now := r.now
+		r.current, r.next = r.next, nil
+		current := r.current
 		r.mu.Unlock()
-		if now == nil {
+		if current == nil {
 			return
 		}
-		now.err = r.look()
-		close(now.done)
+		current.err = r.runRound()
+		close(current.done)
 	}
 }
 
-func (r *Reads) look() error {
-	ctx, cancel := context.WithTimeout(context.Background(), roundLimit)
+func (r *Reads) runRound() error {
+	ctx, cancel := context.WithTimeout(context.Background(), roundTimeout)
 	defer cancel()
 	began, pid := time.Now(), r.server.PID()
 	i, err := r.log.ReadIndex(ctx)
@@ -134,13 +136,13 @@ func (r *Reads) look() error {
 		if err := r.journal.WaitThrough(ctx, i); err != nil {
 			return err
 		}
-		through = r.journal.Through() // before the set: that holds all of it
+		through = r.journal.Through() // read before the GTID set, so that the set covers this position
 		if err := r.server.AwaitExecuted(ctx, r.journal.Executed().String()); err != nil {
 			return err
 		}
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.fresh, r.through, r.pid = began, through, pid
+	r.freshAsOf, r.through, r.pid = began, through, pid
 	return nil
 }

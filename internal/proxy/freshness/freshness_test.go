@@ -12,57 +12,56 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// world is a log and a server whose answers take a while.
-type world struct {
-	mu         sync.Mutex
-	index      paxos.Instance
-	asked, set int
-	pid        int
-	err        error
+// fakeNode implements Log, Journal and Server. Its ReadIndex has a delay.
+type fakeNode struct {
+	mu                         sync.Mutex
+	index                      paxos.Instance
+	readIndexCalls, awaitCalls int
+	pid                        int
+	err                        error
 }
 
-func (w *world) ReadIndex(context.Context) (paxos.Instance, error) {
-	time.Sleep(10 * time.Millisecond) // of a synctest bubble
+func (w *fakeNode) ReadIndex(context.Context) (paxos.Instance, error) {
+	time.Sleep(10 * time.Millisecond) // fake time in a synctest bubble
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.asked++
+	w.readIndexCalls++
 	return w.index, w.err
 }
 
-func (w *world) WaitThrough(context.Context, paxos.Instance) error { return nil }
+func (w *fakeNode) WaitThrough(context.Context, paxos.Instance) error { return nil }
 
-func (w *world) Through() paxos.Instance {
+func (w *fakeNode) Through() paxos.Instance {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.index
 }
 
-func (w *world) Executed() *gtid.Set { return &gtid.Set{} }
+func (w *fakeNode) Executed() *gtid.Set { return &gtid.Set{} }
 
-func (w *world) AwaitExecuted(context.Context, string) error {
+func (w *fakeNode) AwaitExecuted(context.Context, string) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.set++
+	w.awaitCalls++
 	return nil
 }
 
-func (w *world) PID() int {
+func (w *fakeNode) PID() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.pid
 }
 
-func (w *world) change(f func()) {
+func (w *fakeNode) change(f func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	f()
 }
 
-// TestReadsShareQuestions: many reads cost few questions, and none takes an answer to a question that
-// was sent before it began.
-func TestReadsShareQuestions(t *testing.T) {
+// Concurrent reads share requests, but no read uses a request that was sent before it began.
+func TestConcurrentReadsShareReadIndex(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{index: 5, pid: 1}
+		w := &fakeNode{index: 5, pid: 1}
 		r := New(w, w, w)
 		var all sync.WaitGroup
 		read := func(lag time.Duration) {
@@ -71,15 +70,15 @@ func TestReadsShareQuestions(t *testing.T) {
 			}
 		}
 		all.Go(func() { read(0) })
-		synctest.Wait() // its question is on the way
+		synctest.Wait() // its request is in flight
 		for range 50 {
 			all.Go(func() { read(0) })
 		}
 		all.Wait()
 		expect := func(when string, asked, set int) {
 			t.Helper()
-			if w.asked != asked || w.set != set {
-				t.Errorf("%s: %d questions to the master and %d to the server, want %d and %d", when, w.asked, w.set, asked, set)
+			if w.readIndexCalls != asked || w.awaitCalls != set {
+				t.Errorf("%s: %d requests to the master and %d to the server, want %d and %d", when, w.readIndexCalls, w.awaitCalls, asked, set)
 			}
 		}
 		expect("51 reads", 2, 1)
@@ -97,9 +96,9 @@ func TestReadsShareQuestions(t *testing.T) {
 	})
 }
 
-func TestNoFreshDataIsAnError(t *testing.T) {
+func TestWaitFailsOnLogErrorOrTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{err: errors.New("closed"), pid: 1}
+		w := &fakeNode{err: errors.New("closed"), pid: 1}
 		r := New(w, w, w)
 		if err := r.Wait(t.Context(), time.Minute); !errors.Is(err, w.err) {
 			t.Errorf("the log is closed: %v", err)
@@ -107,7 +106,7 @@ func TestNoFreshDataIsAnError(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
 		if err := r.Wait(ctx, 0); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("no answer in time: %v", err)
+			t.Errorf("timeout: %v", err)
 		}
 		time.Sleep(time.Second) // the last round ends
 	})
