@@ -9,20 +9,20 @@ import (
 	"strings"
 )
 
-// A load balancer in front of the nodes tells each client's address in a PROXY protocol
-// header (https://www.haproxy.org/download/2.9/doc/proxy-protocol.txt). It is believed if
-// it comes from a trusted network, and must then be there: a connection without one would
-// have the balancer's own address.
+// A load balancer in front of the nodes sends each client's address in a PROXY protocol header
+// (https://www.haproxy.org/download/2.9/doc/proxy-protocol.txt). The header is accepted only from a
+// trusted network, and is mandatory there, because a connection without one would appear to come
+// from the balancer itself.
 
 const (
 	proxyV1    = "PROXY "
-	maxProxyV1 = 107 // the longest line, with its end
+	maxProxyV1 = 107 // maximum line length, including CRLF
 	// maxProxyV2 limits a header of version 2; balancers add fields (TLVs) of their own.
 	maxProxyV2 = 4096
 	proxyLocal = 0x20 // version 2, command LOCAL: the balancer's own health check
 )
 
-// IsHop reports whether a whole header of version 2 is a member's.
+// IsHop reports whether a complete version 2 header is a member's hop header.
 func IsHop(b []byte) bool {
 	at := hopPreamble + 2*4 + 4
 	if len(b) > 13 && b[13] == hopTCP6 {
@@ -31,9 +31,9 @@ func IsHop(b []byte) bool {
 	return StartsV2(b) && len(b) == at+3+hopFieldSize && b[at] == hopFieldType
 }
 
-// ParseBalancer reads a header of either version at the beginning of b. It returns the
-// client's address, invalid if the header tells none, and the header's length, or zero when
-// b is too short to tell.
+// ParseBalancer parses a header of either version at the beginning of b. It returns the client's
+// address, which is invalid if the header has none, and the header's length, which is zero if b is
+// incomplete.
 func ParseBalancer(b []byte) (netip.AddrPort, int, error) {
 	if StartsV2(b) {
 		return parseProxyV2(b)

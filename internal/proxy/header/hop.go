@@ -27,8 +27,8 @@ import (
 //	    field type u8 = 0xe5, length u16 = 65
 //	    version u8 = 1 to 4 | node u64 | time i64, ms since 1970 | nonce 16 bytes | MAC 32 bytes
 //
-// All integers are big-endian. The MAC is HMAC-SHA256, keyed by what the two members
-// know, of a fixed label and everything before the MAC.
+// All integers are big-endian. The MAC is HMAC-SHA256, keyed by a secret that the two members
+// share, of a fixed label and everything before the MAC.
 const (
 	hopSignature = "\r\n\r\n\x00\r\nQUIT\n"
 	hopPreamble  = len(hopSignature) + 4
@@ -128,9 +128,9 @@ func hopMAC(proof, b []byte) []byte {
 	return m.Sum(nil)
 }
 
-// ParseHop reads a header at the beginning of b. It returns the header's length,
-// or zero without an error when b is too short to tell. The sender must know one of the keys that
-// prove its membership.
+// ParseHop parses a hop header at the beginning of b. It returns the header's length, or zero
+// without an error if b is incomplete. The MAC must match one of the keys that proofsOf returns for
+// the sender.
 func ParseHop(b []byte, proofsOf func(node uint64) [][]byte) (Hop, int, error) {
 	if !StartsV2(b) {
 		return Hop{}, 0, fmt.Errorf("read hop: no signature: %w", ErrRefused)
@@ -153,7 +153,7 @@ func ParseHop(b []byte, proofsOf func(node uint64) [][]byte) (Hop, int, error) {
 	return h, size, nil
 }
 
-// checkHop reads a whole header.
+// checkHop parses and authenticates a complete header.
 func checkHop(b []byte, proofsOf func(node uint64) [][]byte) (Hop, error) {
 	n := 4
 	switch {

@@ -22,8 +22,8 @@ func testHop(client string) Hop {
 	}
 }
 
-// known are the keys by which members are known here: those of nodes 1 and 2.
-func known(keys ...[]byte) func(uint64) [][]byte {
+// keysOfNodes returns a key lookup that has the given keys for nodes 1 and 2.
+func keysOfNodes(keys ...[]byte) func(uint64) [][]byte {
 	return func(node uint64) [][]byte {
 		if node > 2 {
 			return nil
@@ -32,7 +32,8 @@ func known(keys ...[]byte) func(uint64) [][]byte {
 	}
 }
 
-// The header is accepted whatever the clocks say: a node whose time of day was wrong once refused its clients.
+// The header is accepted regardless of its timestamp, so that a node with a wrong clock does not
+// refuse clients.
 func TestHopRoundTrip(t *testing.T) {
 	for _, client := range []string{"192.0.2.7:40000", "[2001:db8::7]:40000"} {
 		h := testHop(client)
@@ -41,7 +42,7 @@ func TestHopRoundTrip(t *testing.T) {
 			t.Fatal(err)
 		}
 		b = append(b[len("before"):], "behind"...)
-		got, n, err := ParseHop(b, known(hopSecret))
+		got, n, err := ParseHop(b, keysOfNodes(hopSecret))
 		if err != nil || string(b[n:]) != "behind" {
 			t.Fatalf("%d bytes, %v", n, err)
 		}
@@ -49,15 +50,15 @@ func TestHopRoundTrip(t *testing.T) {
 			t.Errorf("got %+v", got)
 		}
 		for i := range n {
-			if _, m, err := ParseHop(b[:max(i, 1)], known(hopSecret)); m != 0 || err != nil {
+			if _, m, err := ParseHop(b[:max(i, 1)], keysOfNodes(hopSecret)); m != 0 || err != nil {
 				t.Fatalf("cut at %d: %d, %v", i, m, err)
 			}
 		}
 	}
 }
 
-// TestHopRefused: every byte of a header counts.
-func TestHopRefused(t *testing.T) {
+// Every byte of a header is authenticated.
+func TestParseHopRejectsTamperingAndWrongKeys(t *testing.T) {
 	b, err := AppendHop(nil, hopSecret, testHop("192.0.2.7:40000"))
 	if err != nil {
 		t.Fatal(err)
@@ -65,26 +66,26 @@ func TestHopRefused(t *testing.T) {
 	for i := range b {
 		bad := bytes.Clone(b)
 		bad[i] ^= 1
-		if _, n, err := ParseHop(bad, known(hopSecret)); n > 0 && err == nil {
+		if _, n, err := ParseHop(bad, keysOfNodes(hopSecret)); n > 0 && err == nil {
 			t.Errorf("byte %d changed: accepted", i)
 		}
 	}
-	if _, _, err := ParseHop(b, known([]byte("another secret"))); err == nil {
+	if _, _, err := ParseHop(b, keysOfNodes([]byte("another secret"))); err == nil {
 		t.Error("another secret: accepted")
 	}
-	if _, n, err := ParseHop(b, known([]byte("the new secret"), hopSecret)); n != len(b) || err != nil {
+	if _, n, err := ParseHop(b, keysOfNodes([]byte("the new secret"), hopSecret)); n != len(b) || err != nil {
 		t.Errorf("while the secret changes: %d, %v", n, err)
 	}
 }
 
-// TestHopIsNoPacket: a client's first packet is never taken for a header.
-func TestHopIsNoPacket(t *testing.T) {
+// A client's first packet is never mistaken for a header.
+func TestLoginPacketIsNotAHopHeader(t *testing.T) {
 	if StartsV2(wire.AppendPacket(nil, 1, (&wire.Login{User: "app"}).Append(nil))) || StartsV2([]byte{32, 0, 0, 1}) {
-		t.Error("a login was taken for a hop")
+		t.Error("a login was mistaken for a hop")
 	}
 }
 
-// TestHopLayout compares with bytes written down from the format's page.
+// TestHopLayout compares the encoding with bytes transcribed from docs/format/proxy.md.
 func TestHopLayout(t *testing.T) {
 	b, err := AppendHop(nil, hopSecret, testHop("192.0.2.7:40000"))
 	if err != nil {
@@ -105,7 +106,7 @@ func FuzzHop(f *testing.F) {
 	f.Add(b)
 	f.Add([]byte(hopSignature))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if _, n, err := ParseHop(b, known(hopSecret)); n > len(b) || n > 0 && err != nil {
+		if _, n, err := ParseHop(b, keysOfNodes(hopSecret)); n > len(b) || n > 0 && err != nil {
 			t.Fatalf("%d of %d bytes, %v", n, len(b), err)
 		}
 	})
