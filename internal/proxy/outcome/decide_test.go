@@ -27,7 +27,8 @@ func TestDecide(t *testing.T) {
 		{found, one, "0 0", []string{"REVOKE SELECT ON a.* FROM u@'%'", "REVOKE SELECT ON *.* FROM u", "REVOKE ALL ON `a%`.t FROM u", "REVOKE `r%` FROM u"}},
 		{found, one, "0 0", []string{"CREATE TABLE x (a INT)", "DROP TABLE k"}},
 		{found, one, "executed", []string{
-			"CREATE TABLE x SELECT * FROM k", "ALTER TABLE k ADD x INT", "DELETE FROM k", "SELECT f()", "CREATE DATABASE d", "CREATE USER u IDENTIFIED BY RANDOM PASSWORD",
+			"CREATE TABLE x SELECT * FROM k", "ALTER TABLE k ADD x INT", "DELETE FROM k", "SELECT f()", "CREATE DATABASE d",
+			"CREATE USER u IDENTIFIED BY RANDOM PASSWORD",
 		}},
 		{found, row, "1 9", []string{"INSERT INTO k VALUES (NULL, 'duplicate')", "insert `s`.k set a = 1"}},
 		{found, row, "executed", []string{
@@ -42,7 +43,8 @@ func TestDecide(t *testing.T) {
 		{found, keyed, "1 0", []string{update + "id = ?", "UPDATE s.k AS x SET x.a = 1 WHERE x.`Id` = '5' AND gone IS NOT NULL ORDER BY a LIMIT 1"}},
 		{found, keyed, "executed", []string{
 			update + "b = ?", update + "id = 5 OR a = 2", update + "id = 5 AND b = 1 || 1", update + "id = 5 = 0", update + "id = 5b", update + "NOT id = 5",
-			update + "a BETWEEN 1 AND id = 5", update + "@id = 5", update + "id > 5", "UPDATE k, u SET k.a = 1 WHERE k.id = 5", "UPDATE k JOIN u SET k.a = 1 WHERE k.id = 5",
+			update + "a BETWEEN 1 AND id = 5", update + "@id = 5", update + "id > 5", "UPDATE k, u SET k.a = 1 WHERE k.id = 5",
+			"UPDATE k JOIN u SET k.a = 1 WHERE k.id = 5",
 		}},
 	} {
 		for _, text := range c.texts {

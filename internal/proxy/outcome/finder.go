@@ -2,7 +2,7 @@
 // its master.
 //
 // The search begins when the next epoch is chosen, so no later value of the old one counts. It starts
-// after the session's previous response, so earlier commits are not taken for the command's. A session
+// after the session's previous response, so earlier commits are not attributed to the command. A session
 // is identified by its connection ID: an epoch has one server process, which repeats an ID only after
 // 2^32 others, and changing the ID in the log requires SESSION_VARIABLES_ADMIN.
 package outcome
@@ -27,16 +27,17 @@ import (
 // Lost identifies a command whose response was lost.
 type Lost struct {
 	Epoch uint64 // an instance of the epoch in which its server was the master
-	// After is an instance. Earlier commits of the session are at or before it, the command's after it.
+	// After is a log position. The session's earlier commits are at or before it, and the command's
+	// commits are after it.
 	After      uint64
 	Connection uint32
 	Rows       bool // the changed rows must be counted
 }
 
-// Done is what a command has committed.
+// Done describes what a command has committed.
 type Done struct {
 	Transactions int
-	// Rows is set if all changes are of one table. Only then are the other fields valid.
+	// Rows is set if all changes are to one table. Only then are the following fields valid.
 	Rows                       bool
 	Schema, Table              string
 	Inserted, Updated, Deleted uint64
@@ -47,77 +48,78 @@ type Done struct {
 	Numbered bool
 }
 
-// Log is the log that this node knows.
+// Log is this node's view of the replicated log.
 type Log interface {
 	Chosen() paxos.Instance
 }
 
-// Tables tells of the local server's tables.
+// Tables describes the local server's tables.
 type Tables interface {
-	// Generated is the AUTO_INCREMENT column of a table; "" if it has none. It fails if the change of
-	// one row may change others of the same table.
+	// Generated returns the AUTO_INCREMENT column of a table, or "" if it has none. It fails if
+	// changing one row may change other rows of the same table.
 	Generated(ctx context.Context, schema, table string) (string, error)
 }
 
-// Finder is a proxy.Outcomes. It may be used by several goroutines.
+// Finder implements proxy.Outcomes. It is safe for concurrent use.
 type Finder struct {
 	journal *journal.Journal
 	log     Log
 	tables  Tables
 	await   func(ctx context.Context, gtids string) error
 
-	mu    sync.Mutex // held while the log is read: all that ask after a failover want the same piece
-	piece piece
+	mu    sync.Mutex // held while the log is read, because all lookups after a failover need the same range
+	cache commitRange
 }
 
-// piece is what was read last: the transactions from one instance up to the end of an epoch.
-type piece struct {
+// commitRange caches the last range that was read: the transactions from one instance up to the end
+// of an epoch.
+type commitRange struct {
 	from, end paxos.Instance
 	list      []journal.Commit
 }
 
-// pieceAge is for how long a piece is kept: all who need it ask soon after a failover.
-const pieceAge = time.Minute
+// cacheTTL is how long a commitRange is cached. All lookups happen soon after a failover.
+const cacheTTL = time.Minute
 
-// New returns a finder that follows the journal. Await waits until the local server has executed a
+// New returns a Finder that reads the journal. Await waits until the local server has executed a
 // GTID set.
 func New(j *journal.Journal, log Log, t Tables, await func(ctx context.Context, gtids string) error) *Finder {
 	return &Finder{journal: j, log: log, tables: t, await: await}
 }
 
-// Chosen is proxy.Outcomes'.
+// Chosen implements proxy.Outcomes.
 func (f *Finder) Chosen() uint64 { return uint64(f.log.Chosen()) }
 
-// errCompressed says that transactions do not show who has committed them.
+// errCompressed means that the log does not show which session committed a transaction.
 var errCompressed = errors.New("the log contains compressed transactions, which do not identify their session")
 
-// Find is proxy.Outcomes'.
+// Find implements proxy.Outcomes.
 func (f *Finder) Find(ctx context.Context, l Lost) (Done, error) {
 	end, err := journal.EpochEnd(ctx, f.journal, paxos.Instance(l.Epoch))
 	if err != nil {
 		return Done{}, err
 	}
-	if paxos.Instance(l.After) >= end { // sent when the epoch was over: nothing of it counts
+	if paxos.Instance(l.After) >= end { // sent after the epoch had ended, so nothing that it wrote is valid
 		return Done{}, nil
 	}
 	list, err := f.commits(ctx, paxos.Instance(l.After), end)
 	if err != nil {
 		return Done{}, err
 	}
-	own, err := of(l, list)
+	own, err := committedBy(l, list)
 	if err != nil || len(own) == 0 {
 		return Done{}, err
 	}
 	d := Done{Transactions: len(own)}
 	if l.Rows && len(own) == 1 {
-		f.rows(ctx, own[0], &d)
+		f.countRows(ctx, own[0], &d)
 	}
 	return d, nil
 }
 
-// of picks what a connection has committed behind an instance. A transaction may stand in the log
-// twice: a master repeats what it had proposed when it does not know the outcome.
-func of(l Lost, list []journal.Commit) ([]gtid.GTID, error) {
+// committedBy returns the transactions that the connection committed after l.After. A transaction
+// may appear in the log twice, because a master repeats a proposal whose outcome is unknown.
+func committedBy(l Lost, list []journal.Commit) ([]gtid.GTID, error) {
 	var own []gtid.GTID
 	for _, c := range list {
 		switch {
@@ -134,35 +136,36 @@ func of(l Lost, list []journal.Commit) ([]gtid.GTID, error) {
 func (f *Finder) commits(ctx context.Context, after, end paxos.Instance) ([]journal.Commit, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.piece.end != end || f.piece.from > after+1 {
+	if f.cache.end != end || f.cache.from > after+1 {
 		from, list, err := journal.Commits(ctx, f.journal, after, end)
 		if err != nil {
 			return nil, err
 		}
-		f.piece = piece{from, end, list}
-		time.AfterFunc(pieceAge, func() { f.forget(end) })
+		f.cache = commitRange{from, end, list}
+		time.AfterFunc(cacheTTL, func() { f.evict(end) })
 	}
-	return f.piece.list, nil
+	return f.cache.list, nil
 }
 
-func (f *Finder) forget(end paxos.Instance) {
+func (f *Finder) evict(end paxos.Instance) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.piece.end == end {
-		f.piece = piece{}
+	if f.cache.end == end {
+		f.cache = commitRange{}
 	}
 }
 
-// rows tells what a transaction has done to the rows of its table, if that is known.
-func (f *Finder) rows(ctx context.Context, g gtid.GTID, d *Done) {
+// countRows records in d how a transaction changed the rows of its table, if that can be
+// determined.
+func (f *Finder) countRows(ctx context.Context, g gtid.GTID, d *Done) {
 	one := &gtid.Set{}
 	one.Add(g)
 	var table, first rowevent.Change
-	clear := true
+	singleTable := true
 	_, err := rowsearch.Search(ctx, f.journal, rowsearch.Query{GTIDs: one}, func(x rowsearch.Found) error {
 		c := x.Change
 		if c == nil || table.Table != "" && (c.Schema != table.Schema || c.Table != table.Table) {
-			clear = false
+			singleTable = false
 			return nil
 		}
 		table = rowevent.Change{Schema: c.Schema, Table: c.Table}
@@ -180,10 +183,10 @@ func (f *Finder) rows(ctx context.Context, g gtid.GTID, d *Done) {
 		}
 		return nil
 	})
-	if err != nil || !clear || table.Table == "" {
+	if err != nil || !singleTable || table.Table == "" {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, applyLimit)
+	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
 	if f.await(ctx, one.String()) != nil { // until then, the server can have an older definition
 		return
@@ -195,19 +198,21 @@ func (f *Finder) rows(ctx context.Context, g gtid.GTID, d *Done) {
 	if d.Inserted > 0 {
 		d.First, err = generated(first.After, d.Column)
 	}
-	d.Numbered = d.Updated == 1 && d.Inserted+d.Deleted == 0 && numbered(first, d.Column)
+	d.Numbered = d.Updated == 1 && d.Inserted+d.Deleted == 0 && identifiesRow(first, d.Column)
 	d.Rows = err == nil
 }
 
-// applyLimit bounds the wait for the local server. After it, the rows count as unknown.
-const applyLimit = 3 * time.Second
+// applyTimeout limits the wait for the local server. After it, the row changes are treated as
+// unknown.
+const applyTimeout = 3 * time.Second
 
-// maxExact is the first whole number that a comparison of floating point may take for another one.
+// maxExact is the smallest integer that a floating-point comparison may consider equal to another
+// integer.
 const maxExact = 1 << 53
 
-// numbered reports whether nothing that is equal to the value of the AUTO_INCREMENT column is equal
-// to that of another row.
-func numbered(c rowevent.Change, column string) bool {
+// identifiesRow reports whether the AUTO_INCREMENT column is the row's only key column, and its
+// value is small enough that an equality comparison cannot also match another row.
+func identifiesRow(c rowevent.Change, column string) bool {
 	if column == "" || len(c.Key) != 1 || !strings.EqualFold(c.Key[0], column) {
 		return false
 	}

@@ -15,24 +15,24 @@ func commit(at paxos.Instance, thread uint32, n int64) journal.Commit {
 	return journal.Commit{Instance: at, Thread: thread, Known: true, GTID: gtid.GTID{GNO: n}}
 }
 
-// TestWhoseTransactionsCount: those of the connection behind the last answer, each once.
-func TestWhoseTransactionsCount(t *testing.T) {
+// Only the connection's transactions after its last response are selected, each once.
+func TestCommittedBySelectsTransactionsOfConnection(t *testing.T) {
 	log := []journal.Commit{commit(5, 7, 1), commit(6, 8, 2), commit(7, 7, 3), commit(8, 7, 3), commit(9, 7, 4)}
 	for after, want := range map[uint64]string{4: "[1 3 4]", 5: "[3 4]", 8: "[4]", 9: "[]"} {
-		own, err := of(Lost{After: after, Connection: 7}, log)
+		own, err := committedBy(Lost{After: after, Connection: 7}, log)
 		got := []int64{}
 		for _, g := range own {
 			got = append(got, g.GNO)
 		}
 		if fmt.Sprint(got) != want || err != nil {
-			t.Errorf("behind instance %d: %v, %v, want %s", after, got, err, want)
+			t.Errorf("after instance %d: %v, %v, want %s", after, got, err, want)
 		}
 	}
 	hidden := append(log, journal.Commit{Instance: 10})
-	if _, err := of(Lost{After: 9, Connection: 7}, hidden); !errors.Is(err, errCompressed) {
-		t.Errorf("a transaction that does not tell whose it is: %v", err)
+	if _, err := committedBy(Lost{After: 9, Connection: 7}, hidden); !errors.Is(err, errCompressed) {
+		t.Errorf("a transaction without a connection ID: %v", err)
 	}
-	if _, err := of(Lost{After: 10, Connection: 7}, hidden); err != nil {
+	if _, err := committedBy(Lost{After: 10, Connection: 7}, hidden); err != nil {
 		t.Errorf("the same before the command: %v", err)
 	}
 }
@@ -43,7 +43,7 @@ func TestGeneratedValue(t *testing.T) {
 		t.Errorf("%d, %v", n, err)
 	}
 	if n, err := generated(row, ""); n != 0 || err != nil {
-		t.Errorf("a table without one: %d, %v", n, err)
+		t.Errorf("a table without an AUTO_INCREMENT column: %d, %v", n, err)
 	}
 	for _, column := range []string{"a", "gone"} {
 		if n, err := generated(row, column); err == nil {
@@ -52,7 +52,7 @@ func TestGeneratedValue(t *testing.T) {
 	}
 }
 
-func TestARowThatItsNumberTells(t *testing.T) {
+func TestAutoIncrementValueIdentifiesRow(t *testing.T) {
 	row := func(id string, key ...string) rowevent.Change {
 		return rowevent.Change{Key: key, Before: rowevent.Row{{Column: "Id", Text: id}}}
 	}
@@ -68,7 +68,7 @@ func TestARowThatItsNumberTells(t *testing.T) {
 		{row("5", "Id"), "", false},
 		{row("9007199254740992", "Id"), "id", false}, // 9007199254740993 would be equal
 	} {
-		if got := numbered(c.change, c.column); got != c.want {
+		if got := identifiesRow(c.change, c.column); got != c.want {
 			t.Errorf("%+v, column %q: %v", c.change, c.column, got)
 		}
 	}
