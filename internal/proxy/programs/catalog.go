@@ -1,9 +1,9 @@
-// Package programs knows which names lead to stored routines, triggers and views that can change or
-// read session state. After a crash, the proxy uses it to decide whether a session may hold state that
-// its statements do not show.
+// Package programs tracks the names that refer to stored routines, triggers and views which can
+// change or read session state. After a crash, the proxy uses it to decide whether a session may
+// hold state that its statements do not show.
 //
-// Definitions come from the local server. The log reports new ones before the server has them, and
-// removed ones are remembered for the sessions that could have used them.
+// Definitions come from the local server. The log reports new definitions before the server has
+// them, and dropped ones are remembered for the sessions that could have used them.
 package programs
 
 import (
@@ -35,10 +35,10 @@ type Catalog struct {
 	mu       sync.Mutex
 	loaded   []definition
 	observed []definition  // since the beginning of the last load
-	effects  effectsByName // of both; nil if it must be computed
+	effects  effectsByName // of loaded and observed; nil if it must be recomputed
 	retired  map[object]retirement
 	gaps     int  // calls of Invalidate
-	complete bool // a load has begun and succeeded after the last of them
+	complete bool // a load has begun and succeeded after the last gap
 }
 
 type retirement struct {
@@ -61,7 +61,7 @@ func New(source Source) *Catalog {
 	return &Catalog{source: source, reload: make(chan struct{}, 1), retired: map[object]retirement{}}
 }
 
-// Observe takes a committed statement.
+// Observe updates the catalog for a committed statement.
 func (c *Catalog) Observe(text string, mode sqltext.Mode) {
 	defined, relevant := statement.Programs(text, mode)
 	if !relevant {

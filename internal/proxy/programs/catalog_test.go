@@ -39,7 +39,7 @@ func TestEffectsFollowCallsRenamesAndDrops(t *testing.T) {
 	expect("s", "v", 25, 0, false)
 }
 
-// The server finds a routine whichever accents its name is written with.
+// The server resolves routine names without regard to accents.
 func TestRoutineNamesIgnoreAccents(t *testing.T) {
 	for _, c := range []struct {
 		definition, text string

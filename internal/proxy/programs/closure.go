@@ -27,7 +27,7 @@ type effectsByName map[statement.Name]map[statement.Name]statement.Effects
 // sysSchema stands for the routines of the sys schema, which keep their settings in user variables.
 var sysSchema = definition{Program: statement.Program{Name: statement.NameOf("sys"), Effects: statement.SetsUserVariables}}
 
-// closure adds to each program the effects of those that it uses, directly or not. It changes all.
+// closure adds to each program the effects of those that it uses, directly or not. It modifies the slice all.
 func closure(all []definition) effectsByName {
 	all = append(all, sysSchema)
 	result := effectsByName{}
