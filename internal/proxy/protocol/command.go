@@ -7,8 +7,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// ComInspect asks the master's proxy what a forwarded session holds. It is not a MySQL command. The
-// response is one packet.
+// ComInspect asks the master's proxy for the inventory of a forwarded session: the resources that
+// it holds. It is not a MySQL command. The response is one packet.
 const ComInspect = 0xf0
 
 // HasResponse reports whether the server responds to a command.
@@ -137,7 +137,7 @@ func ParseBinding(payload []byte, parameters int, caps uint32) (b Binding, ok bo
 	return b, !c.Bad && (count == parameters || count > parameters && b.Types != nil)
 }
 
-// WithTypes returns a copy of a command without types that states the given ones.
+// WithTypes returns a copy of a command that has no parameter types, with the given types added.
 func (b Binding) WithTypes(payload, types []byte) []byte {
 	return slices.Concat(payload[:b.flag], []byte{1}, types, payload[b.flag+1:])
 }

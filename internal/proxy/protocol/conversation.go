@@ -9,29 +9,29 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// ErrProtocol is wrapped by errors about a packet that is malformed or out of place.
+// ErrProtocol is wrapped by errors about a packet that is malformed or unexpected.
 var ErrProtocol = errors.New("protocol violation")
 
-// Conversation follows the command phase on one server connection.
+// Conversation tracks the command phase of one server connection.
 type Conversation struct {
 	// Upstream is updated by the messages of the master's proxy.
 	Upstream Upstream
 
 	viaMember   bool
 	parser      parser
-	begun       bool // a packet of the response has arrived
-	seq         byte // of the last packet in either direction
+	begun       bool // at least one packet of the response has arrived
+	seq         byte // sequence number of the last packet in either direction
 	uploading   bool // the client's next packet continues its last one
 	unsolicited bool
 	suspended   bool // see Suspend
 
-	held      []byte // the beginning of a packet that must be seen whole
+	held      []byte // the beginning of a packet that must be buffered until it is complete
 	skip      int    // the remaining bytes of a packet that is passed on as it arrives
 	continued bool   // the server's next packet continues its last one
 }
 
-// NewConversation begins after a login that ended with the given status. If viaMember is set, the
-// connection leads to another member's proxy, which sends messages.
+// NewConversation returns a Conversation for a login that ended with the given status. If viaMember
+// is set, the peer is another member's proxy, which sends out-of-band messages.
 func NewConversation(caps uint32, status uint16, viaMember bool) Conversation {
 	return Conversation{viaMember: viaMember, parser: parser{caps: caps, result: Result{Status: status}}}
 }
@@ -85,7 +85,7 @@ func (c *Conversation) FromServer(b []byte) (out []byte, done bool, err error) {
 		b, c.held = c.held, nil
 	}
 	pending := c.Pending()
-	out, moved := b[:0], false // out is in b until a packet grows
+	out, moved := b[:0], false // out aliases b until a packet grows
 	for at := 0; at < len(b) && !c.Upstream.Closed; {
 		used := c.passData(b[at:])
 		kept := b[at : at+used]
@@ -111,10 +111,12 @@ func (c *Conversation) FromServer(b []byte) (out []byte, done bool, err error) {
 	return out, pending && !c.Pending(), nil
 }
 
-// Suspend registers a COM_CHANGE_USER, whose response is for the Handshake. Messages can precede it.
+// Suspend registers a COM_CHANGE_USER, whose response is handled by the Handshake. Out-of-band
+// messages can precede that response.
 func (c *Conversation) Suspend() { c.suspended = c.viaMember }
 
-// SkipMessages consumes those messages, and returns the bytes for the Handshake.
+// SkipMessages consumes the messages that precede the response to a COM_CHANGE_USER, and returns
+// the bytes for the Handshake.
 func (c *Conversation) SkipMessages(b []byte) []byte {
 	if !c.suspended {
 		return b
@@ -153,8 +155,8 @@ func (c *Conversation) passData(b []byte) int {
 	return at - c.skip
 }
 
-// control consumes the packet or message at the beginning of b, if it is complete. Kept is for the
-// client. It begins where b does, unless it is longer than what was used.
+// control consumes the packet or message at the beginning of b, if it is complete. Kept holds the
+// bytes for the client. It aliases the start of b, unless it is longer than the bytes consumed.
 func (c *Conversation) control(b []byte) (used int, kept []byte, err error) {
 	p, size := &c.parser, packetSize(b)
 	switch {
@@ -213,7 +215,7 @@ func (c *Conversation) Ending() bool { return c.unsolicited || c.parser.command 
 // Status returns the status flags of the last result.
 func (c *Conversation) Status() uint16 { return c.parser.result.Status }
 
-// ErrorSeq returns the sequence number for an ERR packet that takes the place of the response, or of
+// ErrorSeq returns the sequence number for an ERR packet that replaces the response, or of
 // the next one. It reports false in the middle of a result.
 func (c *Conversation) ErrorSeq() (byte, bool) {
 	if !c.ClientBusy() {

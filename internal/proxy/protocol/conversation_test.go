@@ -15,12 +15,12 @@ type side bool
 
 const user, server side = false, true
 
-// step is bytes of one side and what must hold behind them.
+// step holds the bytes that one side sends, and the expected state after them.
 type step struct {
 	from  side
 	b     []byte
 	idle  bool
-	seq   int // the sequence number of an error packet; -1: no place for one
+	seq   int // the sequence number of an error packet; -1 if none can be sent
 	trans bool
 }
 
@@ -115,36 +115,37 @@ var conversations = []struct {
 	{"the largest packets", capsNew, []step{
 		{from: user, b: concat(command(wire.ComQuery, strings.Repeat("x", wire.MaxPayload-1)), wire.AppendPacket(nil, 1, []byte("\x01tail"))), seq: 2},
 		{from: server, b: concat(wire.AppendPacket(nil, 2, []byte{1}), columnPacket(3)), seq: -1},
-		{from: server, b: concat(wire.AppendPacket(nil, 4, append([]byte{wire.MarkEOF}, make([]byte, wire.MaxPayload-1)...)), wire.AppendPacket(nil, 5, nil)), seq: -1},
+		{from: server, b: concat(wire.AppendPacket(nil, 4, append([]byte{wire.MarkEOF}, make([]byte, wire.MaxPayload-1)...)),
+			wire.AppendPacket(nil, 5, nil)), seq: -1},
 		{from: server, b: endPacket(6, 2), idle: true, seq: -1},
 	}},
 }
 
-// TestConversations follows each conversation in whole steps and in pieces of
-// odd sizes: the outcome is the same and no byte changes.
+// TestConversations parses each conversation in whole steps and in chunks of odd sizes. The
+// resulting state must be the same, and no byte may change.
 func TestConversations(t *testing.T) {
 	for _, c := range conversations {
-		for _, piece := range []int{1 << 30, 1, 3, 7} {
-			if piece < 7 && len(c.steps[0].b) > 1<<20 {
+		for _, chunk := range []int{1 << 30, 1, 3, 7} {
+			if chunk < 7 && len(c.steps[0].b) > 1<<20 {
 				continue // slow, and shows nothing new
 			}
-			if piece == 7 && len(c.steps[0].b) > 1<<20 {
-				piece = 1<<20 + 7
+			if chunk == 7 && len(c.steps[0].b) > 1<<20 {
+				chunk = 1<<20 + 7
 			}
-			t.Run(fmt.Sprintf("%s/%d", c.name, piece), func(t *testing.T) { converse(t, c.caps, c.steps, piece) })
+			t.Run(fmt.Sprintf("%s/%d", c.name, chunk), func(t *testing.T) { converse(t, c.caps, c.steps, chunk) })
 		}
 	}
 }
 
 // converse also sends messages after each response, which must not reach the client.
-func converse(t *testing.T, caps uint32, steps []step, piece int) {
+func converse(t *testing.T, caps uint32, steps []step, chunk int) {
 	c := NewConversation(caps, 2, true)
 	for i, s := range steps {
 		in, position := bytes.Clone(s.b), uint64(i+1)
 		if s.from == server && s.idle {
 			in = DrainStarted.Append(AppendPosition(in, position))
 		}
-		if out, err := feed(&c, s.from, in, piece); err != nil || !bytes.Equal(out, s.b) {
+		if out, err := feed(&c, s.from, in, chunk); err != nil || !bytes.Equal(out, s.b) {
 			t.Fatalf("step %d: %d bytes passed, want %d: %v", i, len(out), len(s.b), err)
 		}
 		if open := c.Status()&(wire.StatusInTransaction|wire.StatusCursor) != 0; c.Idle() != s.idle || open != s.trans {
@@ -159,9 +160,9 @@ func converse(t *testing.T, caps uint32, steps []step, piece int) {
 	}
 }
 
-func feed(c *Conversation, from side, in []byte, piece int) (passed []byte, err error) {
+func feed(c *Conversation, from side, in []byte, chunk int) (passed []byte, err error) {
 	var a Assembler
-	for b := range slices.Chunk(in, piece) {
+	for b := range slices.Chunk(in, chunk) {
 		for from == user && len(b) > 0 {
 			var packet []byte
 			if packet, b = a.Next(b); packet != nil && !c.Continue(packet) {
@@ -188,14 +189,14 @@ func TestMalformedResponses(t *testing.T) {
 }
 
 func TestMessagesBeforeChangeUser(t *testing.T) {
-	for piece := 1; piece < 30; piece++ {
+	for chunk := 1; chunk < 30; chunk++ {
 		c, got := NewConversation(capsNew, 0, true), []byte(nil)
 		c.Suspend()
-		for b := range slices.Chunk(concat(AppendPosition(nil, 9), DrainStarted.Append(nil), okPacket(1, 2)), piece) {
+		for b := range slices.Chunk(concat(AppendPosition(nil, 9), DrainStarted.Append(nil), okPacket(1, 2)), chunk) {
 			got = append(got, c.SkipMessages(b)...)
 		}
 		if !bytes.Equal(got, okPacket(1, 2)) || !c.Upstream.Draining {
-			t.Errorf("in parts of %d: %x, %+v", piece, got, c.Upstream)
+			t.Errorf("in chunks of %d: %x, %+v", chunk, got, c.Upstream)
 		}
 	}
 }
@@ -207,10 +208,10 @@ func FuzzConversation(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, caps uint32, code byte, in []byte) {
 		var results [2]string
-		for i, piece := range []int{1, 1 << 30} {
+		for i, chunk := range []int{1, 1 << 30} {
 			c := NewConversation(caps, 0, true)
 			c.Begin(command(code, ""), nil, nil)
-			out, err := feed(&c, server, bytes.Clone(in), piece)
+			out, err := feed(&c, server, bytes.Clone(in), chunk)
 			results[i] = fmt.Sprint(string(out), err, c.Idle(), c.Upstream)
 		}
 		if results[0] != results[1] {

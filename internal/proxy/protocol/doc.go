@@ -1,4 +1,4 @@
-// Package protocol follows the MySQL client/server protocol of one proxied session. It takes part in
+// Package protocol parses the MySQL client/server protocol of one proxied session. It takes part in
 // the authentication, finds the end of each response, and separates the out-of-band messages of
 // another member's proxy from the server's packets.
 //

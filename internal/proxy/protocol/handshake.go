@@ -19,7 +19,7 @@ const (
 	PhaseLogin                 // the client's response to it comes next
 	PhaseAuth                  // the authentication exchange, up to OK or ERR
 	PhaseCommand               // commands and responses; see Conversation
-	PhaseOpaque                // bytes are relayed without being read, such as TLS that ends at the server
+	PhaseOpaque                // bytes are relayed without parsing, for example TLS that the server terminates
 )
 
 // MaxLoginPacket limits a packet in the connection phase. A longer one ends the session.
@@ -31,15 +31,16 @@ const capsCompress = wire.CapCompress | wire.CapZstdCompress
 // the server creates the key at its first start.
 type KeySource func() (*rsa.PrivateKey, error)
 
-// Config describes the proxy's part in a handshake.
+// Config describes the proxy's role in a handshake.
 type Config struct {
-	// Key and Passwords are nil on the way to another member, whose proxy handles the password.
+	// Key and Passwords are nil if the session is forwarded to another member, whose proxy handles
+	// the password.
 	Key       KeySource
 	Passwords *authcache.Cache
 	// NativeHash returns the mysql_native_password hash of an account whose logins the proxy converts
 	// to caching_sha2_password, and nil for others. It may be nil.
 	NativeHash func(user string) []byte
-	// EndsTLS is set if a client's TLS ends at the proxy, RequireTLS if a client must use it.
+	// EndsTLS is set if the proxy terminates client TLS, and RequireTLS if clients must use TLS.
 	EndsTLS, RequireTLS bool
 	// OverTCP is set if the local server is not reached through its Unix socket.
 	OverTCP bool
@@ -49,7 +50,7 @@ type Config struct {
 	Track bool
 }
 
-// Handshake follows the connection phase, and the authentication of COM_CHANGE_USER. Only Config and
+// Handshake tracks the connection phase, and the authentication of COM_CHANGE_USER. Only Config and
 // Phase may be changed by the caller.
 type Handshake struct {
 	Config
@@ -58,17 +59,17 @@ type Handshake struct {
 	Login    wire.Login // as the client has sent it
 	// Caps are the capabilities in effect with the client, apart from those in Compression.
 	Caps, Compression uint32
-	// Secure is set if the client's TLS ends at the proxy.
+	// Secure is set if the proxy terminates the client's TLS.
 	Secure bool
 	// Status and Schema are those at the end of the last login.
 	Status uint16
 	Schema string
 
-	serverTLS bool // the connection to the server is encrypted, too
-	auth      authentication
-	in        Assembler
-	seq       byte // of the last packet, as the client counts
-	waits     bool // the client has sent the last packet
+	serverTLS     bool // the connection to the server is encrypted, too
+	auth          authentication
+	in            Assembler
+	seq           byte // sequence number of the last packet, as the client sees it
+	clientWaiting bool // the last packet came from the client
 }
 
 // Step is the result of one packet in a handshake.
@@ -76,7 +77,7 @@ type Step struct {
 	ToServer, ToClient []byte
 	StartTLS           bool // the caller must start TLS with the client, and call TLSStarted
 	LoggedIn           bool
-	Refused            *wire.Error // by the server
+	Refused            *wire.Error // the server's error, if it refused the login
 }
 
 // FromServer consumes server bytes up to the end of the handshake, and returns the rest.
@@ -87,7 +88,7 @@ func (h *Handshake) FromServer(b []byte) (step Step, rest []byte) {
 			break
 		}
 		packet[3] += h.auth.shift
-		h.seq, h.waits = packet[3], false
+		h.seq, h.clientWaiting = packet[3], false
 		if h.bridgeServer(packet[wire.HeaderSize:], &step) {
 			continue
 		}
@@ -160,7 +161,7 @@ func (h *Handshake) FromClient(packet []byte) (step Step, err error) {
 	default:
 		err = fmt.Errorf("read login: the client sent data before the greeting: %w", ErrProtocol)
 	}
-	h.waits = len(step.ToClient) == 0
+	h.clientWaiting = len(step.ToClient) == 0
 	return step, err
 }
 
@@ -222,7 +223,7 @@ func (h *Handshake) TLSStarted(toServer bool) {
 
 // ChangeUser begins the authentication for a COM_CHANGE_USER.
 func (h *Handshake) ChangeUser(payload []byte) {
-	h.Login, h.Phase, h.seq, h.waits = wire.ParseChangeUser(payload, h.Caps), PhaseAuth, 0, true
+	h.Login, h.Phase, h.seq, h.clientWaiting = wire.ParseChangeUser(payload, h.Caps), PhaseAuth, 0, true
 	h.auth = authentication{change: true, nonce: h.auth.nonce, plugin: h.Login.Plugin, response: h.Login.Answer}
 }
 
@@ -232,7 +233,7 @@ func (h *Handshake) Connecting() bool { return h.Phase < PhaseCommand && !h.auth
 // Resumable reports whether the client has sent its credentials for the first login and waits for
 // the result, so that another server can complete the login.
 func (h *Handshake) Resumable() bool {
-	return h.Phase == PhaseAuth && !h.auth.change && (h.waits || h.auth.fast)
+	return h.Phase == PhaseAuth && !h.auth.change && (h.clientWaiting || h.auth.fast)
 }
 
 // Relogin returns the handshake response for another server, without the scramble. An established
@@ -248,8 +249,8 @@ func (h *Handshake) Relogin() wire.Login {
 	return l
 }
 
-// Moved records that the proxy has logged in at another server, which responded with ok. If the
-// login was Resumable, the step completes it.
+// Moved records that the proxy has logged in to another server, which responded with the OK packet
+// ok. If the login was Resumable, the returned step completes it.
 func (h *Handshake) Moved(g wire.Greeting, serverTLS bool, ok []byte) (step Step) {
 	h.Greeting, h.serverTLS, h.in = g, serverTLS, Assembler{}
 	if !h.Resumable() {
@@ -267,7 +268,7 @@ func (h *Handshake) ErrorSeq() (byte, bool) {
 	if h.Phase == PhaseGreeting {
 		return 0, true
 	}
-	return h.seq + 1, h.Phase == PhaseAuth && (h.waits || h.auth.fast)
+	return h.seq + 1, h.Phase == PhaseAuth && (h.clientWaiting || h.auth.fast)
 }
 
 // forward passes a client packet on, with the server's sequence number.

@@ -37,7 +37,7 @@ func AppendPosition(b []byte, instance uint64) []byte {
 	return binary.BigEndian.AppendUint64(Position.Append(b), instance)
 }
 
-// Upstream is what the master's proxy has reported.
+// Upstream is the state that the master's proxy has reported in messages.
 type Upstream struct {
 	Position uint64
 	Current  bool // Position was reported after the last response

@@ -8,11 +8,11 @@ import (
 
 // MySQL 5.7 cannot log in with caching_sha2_password as a replica, and MySQL 9 lacks
 // mysql_native_password. For an account with a Config.NativeHash, the proxy therefore uses the
-// latter with the client and the former with the server; see wire.BridgedPassword. The server decides
+// native plugin with the client and caching_sha2_password with the server; see wire.BridgedPassword. The server decides
 // whether the login succeeds.
 
-// bridgeServer handles a server packet of such a login, and reports whether it is hidden from the
-// client. It changes a request to switch the plugin in place.
+// bridgeServer handles a server packet of a bridged login, and reports whether it is hidden from
+// the client. It rewrites an authentication switch request in place.
 func (h *Handshake) bridgeServer(payload []byte, step *Step) (hidden bool) {
 	a := &h.auth
 	switch {
@@ -35,7 +35,7 @@ func (h *Handshake) bridgeServer(payload []byte, step *Step) (hidden bool) {
 		a.shift--
 	}
 	a.shift--
-	h.seq, h.waits = h.seq-1, true
+	h.seq, h.clientWaiting = h.seq-1, true
 	return true
 }
 

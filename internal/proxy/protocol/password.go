@@ -31,7 +31,7 @@ type authentication struct {
 }
 
 const (
-	// minCiphertext is the size of an RSA ciphertext for 1024 bits, less than the server's key has.
+	// minCiphertext is the ciphertext size of a 1024-bit RSA key. The server's key is longer.
 	minCiphertext = 128
 	codeDenied    = 1045 // ER_ACCESS_DENIED_ERROR
 	stateDenied   = "28000"

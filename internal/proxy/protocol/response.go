@@ -32,7 +32,7 @@ const (
 // maxColumns exceeds the number of columns in any result.
 const maxColumns = 1 << 20
 
-// parser follows the response to one command.
+// parser parses the response to one command.
 type parser struct {
 	command  byte
 	caps     uint32

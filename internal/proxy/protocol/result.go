@@ -18,7 +18,8 @@ type Result struct {
 	Info                   []byte
 	// Changes is what the session trackers report; see FilterChanges.
 	Changes []byte
-	// ResultSet is set if the packet begins with fe. EOF is set if it cannot carry Changes.
+	// ResultSet is set if the packet begins with 0xfe. EOF is set for a classic EOF packet, which
+	// cannot carry Changes.
 	ResultSet, EOF bool
 	// Failure can be set by an Observer on the last result of a response, to replace it with an error.
 	Failure *wire.Error
@@ -119,7 +120,7 @@ func (r *Result) AddChanges(earlier []byte) {
 	}
 }
 
-// Response is a whole response to a command that the proxy has sent for itself.
+// Response is a complete response to a command that the proxy itself issued.
 type Response struct {
 	Payloads [][]byte
 	Columns  []Column // without metadata, all fields are zero
