@@ -42,9 +42,10 @@ var noStatements = &statement.Analysis{}
 // valid until the command is done.
 func (s *Session) Describe(c *Command, payload []byte) { s.describe(c, payload, false) }
 
-// describe takes rewrite.Context.NoPartialRevokes.
+// describe is Describe with an explicit rewrite.Context.NoPartialRevokes.
 func (s *Session) describe(c *Command, payload []byte, noPartialRevokes bool) {
-	*c = Command{Analysis: noStatements, Mode: s.Mode(), Schema: s.settings.schema, session: s, payload: payload, original: payload, own: c.own, rewriter: s.rewriter}
+	*c = Command{Analysis: noStatements, Mode: s.Mode(), Schema: s.settings.schema, session: s, payload: payload, original: payload, own: c.own,
+		rewriter: s.rewriter}
 	if s.trackers.enabled && !s.trackers.refused && s.trackers.settingsKnown() {
 		c.settings = s.settings
 	}
@@ -247,7 +248,7 @@ func (c *Command) Send() (payload []byte, err error) {
 	ps, p, payload := &c.session.prepared, c.prepared, c.payload
 	id, ok := protocol.StatementID(payload)
 	switch {
-	case c.Code() == protocol.ComInspect: // to a server, this code is as unknown
+	case c.Code() == protocol.ComInspect: // replaced by a code that the server also rejects as unknown
 		return append([]byte{protocol.ComInspect + 1}, payload[1:]...), nil
 	case !ok, p == nil && !ps.usesServerID(id):
 		return payload, nil
@@ -317,7 +318,8 @@ func (c *Command) Refuse(conn Conn, e *wire.Error) error {
 func (s *Session) signal(conn Conn, e *wire.Error) error {
 	const maxMessage = 128 // characters in MESSAGE_TEXT
 	message := fmt.Sprintf("%.*s", maxMessage, e.Message)
-	_, err := conn.Do(protocol.Query(fmt.Sprintf("SIGNAL SQLSTATE %s SET MYSQL_ERRNO = %d, MESSAGE_TEXT = _utf8mb4 X'%x'", sqltext.Text(e.State), e.Code, message), s.caps))
+	_, err := conn.Do(protocol.Query(fmt.Sprintf("SIGNAL SQLSTATE %s SET MYSQL_ERRNO = %d, MESSAGE_TEXT = _utf8mb4 X'%x'", sqltext.Text(e.State), e.Code,
+		message), s.caps))
 	if err == nil {
 		s.last.setRowCount(-1)
 		s.last.setDiagnostics(1, nil)

@@ -46,7 +46,7 @@ func (r *review) tableOfQuery(t sqltext.Tokens) error {
 	return unreplicable("the table options of CREATE TABLE ... SELECT are not replicated in the SQL mode ANSI", createThenInsert)
 }
 
-// checkColumns takes the columns that CREATE TABLE ... SELECT defines, and the rest of the statement.
+// checkColumns examines the columns that CREATE TABLE ... SELECT defines, and the rest of the statement.
 func (r *review) checkColumns(columns, query sqltext.Tokens) error {
 	refuse := func(what string) error {
 		return unreplicable("CREATE TABLE ... SELECT does not replicate "+what, createThenInsert)
@@ -105,7 +105,7 @@ func hasExpression(column sqltext.Tokens) bool {
 	return false
 }
 
-// tableLike takes the source of CREATE TABLE ... LIKE. For a temporary one, the server logs the result of
+// tableLike examines the source of CREATE TABLE ... LIKE. For a temporary one, the server logs the result of
 // SHOW CREATE TABLE as if the client had sent it.
 func (r *review) tableLike(source sqltext.Tokens) error {
 	values, err := r.values("@@sql_mode", "@@character_set_client")

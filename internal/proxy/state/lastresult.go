@@ -84,7 +84,7 @@ func (l *lastResult) apply(s *statement.Statement, result outcome) {
 	}
 }
 
-// capture reads the values that only the server has. Afterwards the server's own are overwritten,
+// capture reads the values that only the server has. Afterward the server's own are overwritten,
 // until reinstate.
 func (l *lastResult) capture(server server) error {
 	if l.unknown&statement.ReadsDiagnostics != 0 {

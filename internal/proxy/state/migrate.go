@@ -69,7 +69,7 @@ func (s *Session) Review(ctx context.Context, inventory *Inventory, programs Pro
 }
 
 // Capture reads the state that the trackers do not report, after a successful Review. The session
-// cannot continue on this connection afterwards.
+// cannot continue on this connection afterward.
 func (s *Session) Capture(conn Conn, inventory *Inventory) error {
 	server, names := server{conn, s.caps}, s.user.names()
 	if inventory != nil {

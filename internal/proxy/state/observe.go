@@ -174,7 +174,7 @@ func (c *Command) recordStatements(code uint16) {
 	if code != 0 {
 		result = uncertain
 	}
-	for c.recorded < len(statements) { // it is not known which result was whose
+	for c.recorded < len(statements) { // the results cannot be matched to the statements
 		c.settings, c.late = nil, true
 		c.recordNext(result)
 	}
@@ -208,7 +208,7 @@ func (c *Command) recordNext(result outcome) {
 // hidden are the effects that leave the session in an unknown state.
 const hidden = statement.SetsUserVariables | statement.SetsSystemVariables | statement.TakesLocks | statement.CreatesTemporaryTables | statement.PreparesStatements
 
-// record applies one statement. In are its settings, or nil if they are not known.
+// record applies one statement. The argument in holds its settings, or nil if they are not known.
 func (c *Command) record(st *statement.Statement, result outcome, in *settings) {
 	s := c.session
 	s.unknown |= st.Effects&hidden | s.held.apply(st, result, in)

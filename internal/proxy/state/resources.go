@@ -25,7 +25,7 @@ type resources struct {
 // maxResources limits each list. Further entries count as unknown effects.
 const maxResources = 256
 
-// apply records a statement, and returns the effects that it cannot record exactly. In are the
+// apply records a statement, and returns the effects that it cannot record exactly. The argument in holds the
 // statement's settings, or nil if they are not known.
 func (r *resources) apply(s *statement.Statement, result outcome, in *settings) (unknown statement.Effects) {
 	if s.Lock != "" && len(r.locks) == maxResources {

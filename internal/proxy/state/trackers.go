@@ -70,7 +70,7 @@ type trackers struct {
 	// deferred are reports for the client that flush has collected. Its next OK packet gets them.
 	deferred []byte
 	stale    map[string]bool // variables whose value must be read
-	failure  string          // if set, why changes may have been missed for good
+	failure  string          // if set, why changes may have been missed permanently
 	// staleSchema is set if a change of the default schema may not have been reported.
 	staleSchema bool
 }

@@ -16,7 +16,7 @@ type transaction struct {
 	savepoints      savepoints
 	// An ERR packet has no status flags. These say what the failed statement may have done.
 	mayHaveBegun, mayHaveEnded, mayBeRolledBack bool
-	// aborted is set while the client believes in a transaction that was lost with its server. An empty
+	// aborted is set while the client is unaware that its transaction was lost with its server. An empty
 	// transaction stands in for it, so that the status flags remain what the client expects.
 	aborted bool
 	// inexact is set if the stand-in has other status flags than the lost transaction.
@@ -78,7 +78,8 @@ func (t *transaction) apply(s *statement.Statement, result outcome) {
 	}
 }
 
-// mayHaveSavepoint takes the effects of the stored programs that the session may have run.
+// mayHaveSavepoint marks the savepoints as unknown if a stored program with these effects may have
+// set one.
 func (t *transaction) mayHaveSavepoint(effects statement.Effects) {
 	p := &t.savepoints
 	p.unknown = p.unknown || p.called && effects&statement.SetsSavepoint != 0

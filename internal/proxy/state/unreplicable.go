@@ -133,7 +133,7 @@ func (r *review) statement(t sqltext.Tokens) error {
 	return nil
 }
 
-// checkFormatID takes an XA identifier. The XA_PREPARE event has a signed 32-bit field for its format ID.
+// checkFormatID examines an XA identifier. The XA_PREPARE event has a signed 32-bit field for its format ID.
 func checkFormatID(xid sqltext.Tokens) error {
 	parts := xid.Split(",")
 	if len(parts) != 3 {

@@ -53,7 +53,7 @@ func (u *userVariables) put(name string, v value) {
 	u.values[name], u.size = v, u.size+size
 }
 
-// assign records an assignment. In are the settings of its statement, or nil if they are not known.
+// assign records an assignment. The argument in holds the settings of its statement, or nil if they are not known.
 // They differ from the current ones in a prepared statement.
 func (u *userVariables) assign(a statement.Assignment, in, current *settings) {
 	v := value{text: a.Value, literal: a.Kind != sqltext.End}
