@@ -24,7 +24,7 @@ func (a *Analysis) Analyze(text string, mode sqltext.Mode, multi bool) {
 	var (
 		produced      Effects
 		certain       int  // the length of the statements so far
-		syntaxChanged bool // by one of them
+		syntaxChanged bool // one of those statements may have changed how text is tokenized
 	)
 	for s.advance(); s.token.Kind != sqltext.End; s.advance() {
 		s.statement(multi)
@@ -45,9 +45,10 @@ func (a *Analysis) Analyze(text string, mode sqltext.Mode, multi bool) {
 	}
 }
 
-// assumeAll returns the effects of a text whose tokens are uncertain, and appends its names. It may
-// change anything. To read a value, it must contain the word for it, in whichever kind of token.
-// ReadsPrepared stands for what the statements that were prepared before it read.
+// assumeAll returns the effects of a text whose tokens are uncertain, and appends its names. Such a
+// text may change any state. It can read a session value only if it contains the corresponding
+// keyword, in any kind of token. ReadsPrepared covers the values that earlier prepared statements
+// read.
 func assumeAll(text string, names []Name) (Effects, []Name) {
 	effects := All &^ (ReadsInsertID | ReadsFoundRows | ReadsRowCount | ReadsDiagnostics | ReadsPrepared)
 	separates := func(r rune) bool {
@@ -200,7 +201,7 @@ func (s *scanner) definition(head sqltext.Tokens, multi, first bool) {
 	}
 }
 
-// kindOf classifies the statements that their first token identifies.
+// kindOf classifies a statement by its first token, where that is sufficient.
 func kindOf(first sqltext.Token) Kind {
 	switch {
 	case first.Is("select", "(", "do", "table", "values"):

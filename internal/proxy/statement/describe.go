@@ -9,7 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// describe adds what follows from the grammar of a statement.
+// describe adds the effects that follow from the grammar of a statement.
 func (s *Statement) describe(t sqltext.Tokens) {
 	switch t[0].Lower() {
 	case "select":
@@ -87,7 +87,8 @@ func (s *Statement) describeShow(t sqltext.Tokens) {
 
 var likeToGlob = strings.NewReplacer(`\_`, "_", "%", "*", "_", "?")
 
-// mayListGTIDs takes the filter of SHOW VARIABLES. It is false for the lists of names that drivers send.
+// mayListGTIDs reports whether the filter of SHOW VARIABLES may match a GTID set variable. It is
+// false for the lists of names that drivers send.
 func mayListGTIDs(filter sqltext.Tokens) bool {
 	return len(filter) == 0 || slices.ContainsFunc(filter, func(t sqltext.Token) bool {
 		if t.Kind != sqltext.String {

@@ -16,8 +16,8 @@ type Program struct {
 // maxHead exceeds the number of tokens before the body of a view or a trigger.
 const maxHead = 48
 
-// Programs returns what a DDL statement defines. A renamed table or view uses its former name.
-// Relevant is also set if the statement can remove a program.
+// Programs returns the programs that a DDL statement defines. A renamed table or view is a program
+// that uses its former name. Relevant is also set if the statement can remove a program.
 func Programs(text string, mode sqltext.Mode) (defined []Program, relevant bool) {
 	var head sqltext.Tokens
 	l := sqltext.NewLexer(text, mode)

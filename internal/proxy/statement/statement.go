@@ -31,7 +31,7 @@ const (
 	ReadsFoundRows
 	ReadsRowCount
 	ReadsDiagnostics
-	ReadsPrepared // a statement of PREPARE
+	ReadsPrepared // a statement created by PREPARE
 
 	ReadsData
 	RunsDynamicSQL // or any other text that is not known
@@ -98,8 +98,8 @@ type Statement struct {
 	// Lock and Unlock name a user-level lock that is requested at most once, or certainly released.
 	Lock, Unlock string
 	UnlockAll    bool
-	// Name is that of the statement in Prepare, Execute and Deallocate, that of a new savepoint, or the
-	// argument of SetRole.
+	// Name is the prepared statement's name in Prepare, Execute and Deallocate, the name of a new
+	// savepoint, or the argument of SetRole.
 	Name string
 	// Source is the text for Prepare, if it is a literal.
 	Source Assignment
