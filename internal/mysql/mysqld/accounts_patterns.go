@@ -90,7 +90,8 @@ var (
 // host, k and v. They follow the revocations of step 1.
 // The server merges attributes, so concurrent calls do not overwrite each other's keys.
 func alterAttributes(changes string) string {
-	return "SELECT 2 step, CONCAT('ALTER USER IF EXISTS ', " + accountName + ", ' ATTRIBUTE ', QUOTE(JSON_OBJECT('" + patternAttribute + "', JSON_OBJECTAGG(k, v)))) q" +
+	return "SELECT 2 step, CONCAT('ALTER USER IF EXISTS ', " + accountName + ", ' ATTRIBUTE ', QUOTE(JSON_OBJECT('" + patternAttribute +
+		"', JSON_OBJECTAGG(k, v)))) q" +
 		" FROM (" + changes + ") c GROUP BY user, host"
 }
 

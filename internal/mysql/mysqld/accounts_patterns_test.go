@@ -73,7 +73,8 @@ func patternsFollowModel(t *testing.T, s *Server, db *sql.DB) {
 
 // The previous release has expanded patterns without recording it.
 func unrecordedExpansionIsRevoked(t *testing.T, s *Server) {
-	for _, q := range []string{"CREATE USER older", "GRANT SELECT ON `m%`.* TO older", "GRANT SELECT ON m_a.* TO older", "", "REVOKE SELECT ON `m%`.* FROM older", ""} {
+	for _, q := range []string{"CREATE USER older", "GRANT SELECT ON `m%`.* TO older", "GRANT SELECT ON m_a.* TO older", "",
+		"REVOKE SELECT ON `m%`.* FROM older", ""} {
 		if q != "" {
 			must(t, s, q)
 		} else if err := s.Accounts.GrantPatterns(bounded(t)); err != nil {

@@ -112,7 +112,8 @@ func revokeDynamicProcedure() string {
 		filler += " WHEN MAX(" + p.column + " = 'Y') = 0 THEN '" + p.name + "'"
 	}
 	return "(head TEXT, tail TEXT, accounts JSON) SQL SECURITY INVOKER BEGIN DECLARE filler TEXT; DECLARE EXIT HANDLER FOR 3879 BEGIN" +
-		" SET filler = (SELECT " + filler + " END FROM mysql.user, JSON_TABLE(accounts, '$[*]' COLUMNS (i FOR ORDINALITY, name TEXT CHARACTER SET utf8mb4 PATH '$')) j" +
+		" SET filler = (SELECT " + filler +
+		" END FROM mysql.user, JSON_TABLE(accounts, '$[*]' COLUMNS (i FOR ORDINALITY, name TEXT CHARACTER SET utf8mb4 PATH '$')) j" +
 		" WHERE i % 2 = 1 AND CAST(user AS BINARY) = CAST(name AS BINARY) AND host = JSON_UNQUOTE(JSON_EXTRACT(accounts, CONCAT('$[', i, ']'))));" +
 		" IF filler IS NULL THEN RESIGNAL; END IF;" + executeConcat("head", "', '", "filler", "' '", "tail") + " END;" +
 		executeConcat("head", "' '", "tail") + " END"

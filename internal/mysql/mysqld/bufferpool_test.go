@@ -37,7 +37,8 @@ func TestBufferPoolLoadsPagesByTablespaceName(t *testing.T) {
 	tables := map[string]string{"plain": "", "zipped": "ROW_FORMAT=COMPRESSED", "parted": "PARTITION BY HASH (id) PARTITIONS 2"}
 	for name, options := range tables {
 		must(t, s, fmt.Sprintf("CREATE TABLE shop.%s (id INT PRIMARY KEY, v VARBINARY(1000)) %s", name, options))
-		must(t, s, fmt.Sprintf("INSERT INTO shop.%s WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 900) SELECT i, RANDOM_BYTES(1000) FROM n", name))
+		must(t, s, fmt.Sprintf("INSERT INTO shop.%s WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 900) SELECT i, RANDOM_BYTES(1000) FROM n",
+			name))
 	}
 	pages, err := pool.Save(ctx)
 	if err != nil || len(pages) != 4 {
@@ -55,7 +56,8 @@ func TestBufferPoolLoadsPagesByTablespaceName(t *testing.T) {
 		start(t, s)
 	}
 	cached := func() int {
-		return scan[int](t, s, "SELECT COUNT(*) FROM information_schema.innodb_buffer_page b JOIN information_schema.innodb_tablespaces_brief t USING (space) WHERE t.name = 'shop/plain'")
+		return scan[int](t, s,
+			"SELECT COUNT(*) FROM information_schema.innodb_buffer_page b JOIN information_schema.innodb_tablespaces_brief t USING (space) WHERE t.name = 'shop/plain'")
 	}
 	awaitWarm := func() {
 		t.Helper()

@@ -180,8 +180,10 @@ func (f *FullTextIndexes) locate(ctx context.Context, t *fullTextTable) (err err
 		t.file, t.size = file, file.Size()
 		return nil
 	}
-	return f.db.QueryRowContext(ctx, `SELECT /*+ SET_VAR(information_schema_stats_expiry = 0) */ CONCAT_WS('/', table_schema, table_name, UNIX_TIMESTAMP(create_time)),
-		COALESCE(data_length + index_length, 0) FROM information_schema.tables WHERE table_schema = ? AND table_name = ?`, t.name.Schema, t.name.Name).Scan(&t.id, &t.size)
+	return f.db.QueryRowContext(ctx,
+		`SELECT /*+ SET_VAR(information_schema_stats_expiry = 0) */ CONCAT_WS('/', table_schema, table_name, UNIX_TIMESTAMP(create_time)),
+		COALESCE(data_length + index_length, 0) FROM information_schema.tables WHERE table_schema = ? AND table_name = ?`,
+		t.name.Schema, t.name.Name).Scan(&t.id, &t.size)
 }
 
 var errRebuildUnsafe = errors.New("a rebuild on one member could make it differ")

@@ -98,7 +98,8 @@ func TestFullTextFindsAllRowsAfterACrash(t *testing.T) {
 	}
 
 	restart(s.Shutdown(bounded(t)))
-	if list := s.FullText.Unrepaired(); len(list) != 3 || !errors.Is(list[0], errRebuildUnsafe) || !errors.Is(list[1], errRebuildUnsafe) || !strings.Contains(fmt.Sprint(list[2]), "large") {
+	if list := s.FullText.Unrepaired(); len(list) != 3 || !errors.Is(list[0], errRebuildUnsafe) || !errors.Is(list[1], errRebuildUnsafe) ||
+		!strings.Contains(fmt.Sprint(list[2]), "large") {
 		t.Errorf("unrepaired: %v", list)
 	}
 	session("ALTER TABLE large FORCE", "DROP TABLE zoned, mixed")

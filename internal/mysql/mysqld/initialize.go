@@ -29,7 +29,8 @@ const initTimeout = 10 * time.Minute
 
 var (
 	// ErrForeignData is returned for a data directory that this package did not create.
-	ErrForeignData = errors.New("the data directory was not created by phxsql (hint: choose another data directory, or load a dump of the old data into the cluster)")
+	ErrForeignData = errors.New(
+		"the data directory was not created by phxsql (hint: choose another data directory, or load a dump of the old data into the cluster)")
 	// ErrInitialized is returned if the data directory already exists.
 	ErrInitialized = errors.New("the data directory already exists")
 	// ErrNotInitialized is returned if Initialize has not been called yet.

@@ -72,19 +72,20 @@ func (s *Sessions) Contention(ctx context.Context, processes map[uint32]Process)
 func (s *Sessions) rowWaits(ctx context.Context, c *Contention) error {
 	sessionOf := map[uint64]uint32{}
 	err := s.inspect(ctx, "list transactions", `SELECT trx_id, trx_mysql_thread_id, trx_state = 'LOCK WAIT',
-		GREATEST(0, TIMESTAMPDIFF(SECOND, trx_started, CONVERT_TZ(NOW(), @@time_zone, 'SYSTEM'))) FROM information_schema.innodb_trx`, nil, func(row *sql.Rows) error {
-		var (
-			trx   uint64
-			id    uint32
-			waits bool
-			age   int64
-		)
-		err := row.Scan(&trx, &id, &waits, &age)
-		if sessionOf[trx], c.Transactions[id] = id, age; waits {
-			c.Waits[id] = LockWait{Lock: RowLock}
-		}
-		return err
-	})
+		GREATEST(0, TIMESTAMPDIFF(SECOND, trx_started, CONVERT_TZ(NOW(), @@time_zone, 'SYSTEM'))) FROM information_schema.innodb_trx`,
+		nil, func(row *sql.Rows) error {
+			var (
+				trx   uint64
+				id    uint32
+				waits bool
+				age   int64
+			)
+			err := row.Scan(&trx, &id, &waits, &age)
+			if sessionOf[trx], c.Transactions[id] = id, age; waits {
+				c.Waits[id] = LockWait{Lock: RowLock}
+			}
+			return err
+		})
 	if c.Unattributed = len(c.Waits) > MaxRowWaits; err != nil || len(c.Waits) == 0 || c.Unattributed {
 		return err
 	}
@@ -173,25 +174,26 @@ func (s *Sessions) metadataWaits(ctx context.Context, waits map[uint32]LockWait)
 		return err
 	}
 	queues := map[lockedObject]lockQueue{}
-	err = s.inspect(ctx, "list metadata locks", `SELECT object_type, COALESCE(object_schema, ''), COALESCE(object_name, ''), lock_type, lock_status = 'GRANTED', COALESCE(owner_thread_id, 0)
+	err = s.inspect(ctx, "list metadata locks",
+		`SELECT object_type, COALESCE(object_schema, ''), COALESCE(object_name, ''), lock_type, lock_status = 'GRANTED', COALESCE(owner_thread_id, 0)
 		FROM performance_schema.metadata_locks WHERE lock_status IN ('GRANTED', 'PENDING') LIMIT ?`, []any{maxMetadataLocks}, func(row *sql.Rows) error {
-		var (
-			o        lockedObject
-			lockType string
-			granted  bool
-			thread   uint64
-		)
-		err := row.Scan(&o.kind, &o.schema, &o.name, &lockType, &granted, &thread)
-		if queues[o].granted == nil {
-			queues[o] = lockQueue{map[string][]uint32{}, map[string][]uint32{}}
-		}
-		byType := queues[o].pending
-		if granted {
-			byType = queues[o].granted
-		}
-		byType[lockType] = append(byType[lockType], sessionOf[thread])
-		return err
-	})
+			var (
+				o        lockedObject
+				lockType string
+				granted  bool
+				thread   uint64
+			)
+			err := row.Scan(&o.kind, &o.schema, &o.name, &lockType, &granted, &thread)
+			if queues[o].granted == nil {
+				queues[o] = lockQueue{map[string][]uint32{}, map[string][]uint32{}}
+			}
+			byType := queues[o].pending
+			if granted {
+				byType = queues[o].granted
+			}
+			byType[lockType] = append(byType[lockType], sessionOf[thread])
+			return err
+		})
 	for o, q := range queues {
 		for lockType, waiters := range q.pending {
 			for _, id := range waiters {
@@ -219,9 +221,10 @@ func conflicting(byType map[string][]uint32, wanted string, waiter uint32) []uin
 
 // incompatible lists each pair of conflicting metadata lock types once. EXCLUSIVE conflicts with all.
 var incompatible = map[string][]string{
-	"INTENTION_EXCLUSIVE":  {"SHARED"},
-	"SHARED_UPGRADABLE":    {"SHARED_UPGRADABLE"},
-	"SHARED_READ_ONLY":     {"SHARED_WRITE", "SHARED_WRITE_LOW_PRIO"},
-	"SHARED_NO_WRITE":      {"SHARED_WRITE", "SHARED_WRITE_LOW_PRIO", "SHARED_UPGRADABLE", "SHARED_NO_WRITE"},
-	"SHARED_NO_READ_WRITE": {"SHARED_READ", "SHARED_WRITE", "SHARED_WRITE_LOW_PRIO", "SHARED_UPGRADABLE", "SHARED_READ_ONLY", "SHARED_NO_WRITE", "SHARED_NO_READ_WRITE"},
+	"INTENTION_EXCLUSIVE": {"SHARED"},
+	"SHARED_UPGRADABLE":   {"SHARED_UPGRADABLE"},
+	"SHARED_READ_ONLY":    {"SHARED_WRITE", "SHARED_WRITE_LOW_PRIO"},
+	"SHARED_NO_WRITE":     {"SHARED_WRITE", "SHARED_WRITE_LOW_PRIO", "SHARED_UPGRADABLE", "SHARED_NO_WRITE"},
+	"SHARED_NO_READ_WRITE": {"SHARED_READ", "SHARED_WRITE", "SHARED_WRITE_LOW_PRIO", "SHARED_UPGRADABLE",
+		"SHARED_READ_ONLY", "SHARED_NO_WRITE", "SHARED_NO_READ_WRITE"},
 }

@@ -26,7 +26,8 @@ func TestServersInContainersAreNotOrphans(t *testing.T) {
 		{"without our folder", "mount -t tmpfs none " + filepath.Dir(c.Dir) + " && ", false},
 	} {
 		// User and mount namespaces simulate a container.
-		cmd := exec.Command("unshare", "--user", "--map-root-user", "--mount", "sh", "-c", x.before+"echo ready && read end", "sh", "--defaults-file="+c.path(cnfName))
+		cmd := exec.Command("unshare", "--user", "--map-root-user", "--mount", "sh", "-c",
+			x.before+"echo ready && read end", "sh", "--defaults-file="+c.path(cnfName))
 		end, err := cmd.StdinPipe()
 		if err != nil {
 			t.Fatal(err)

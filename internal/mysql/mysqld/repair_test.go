@@ -36,7 +36,8 @@ func TestRepairExecutesPendingStatements(t *testing.T) {
 		t.Fatal(err)
 	}
 	interrupted := errors.New("interrupted")
-	if err := repair("INSERT INTO d.t VALUES (2)", []string{"REPLACE INTO d.t VALUES (3)", "REPLACE INTO d.t VALUES (4)"}, interrupted); !errors.Is(err, interrupted) {
+	if err := repair("INSERT INTO d.t VALUES (2)",
+		[]string{"REPLACE INTO d.t VALUES (3)", "REPLACE INTO d.t VALUES (4)"}, interrupted); !errors.Is(err, interrupted) {
 		t.Errorf("the failure is lost: %v", err)
 	}
 	if got := scan[string](t, replica, "SELECT GROUP_CONCAT(id ORDER BY id) FROM d.t"); got != "1,2,3,4" {

@@ -42,7 +42,8 @@ func (h *tableLocker) lock(ctx context.Context, status string) (*holder, error) 
 	}
 	request, abort := context.WithCancel(context.WithoutCancel(ctx))
 	s := &holder{conn: conn, abort: abort, granted: make(chan struct{})}
-	_, err = conn.ExecContext(ctx, "SET binlog_transaction_compression = OFF, autocommit = 0, wait_timeout = ?, lock_wait_timeout = ?", maxSessionTimeout, maxSessionTimeout)
+	_, err = conn.ExecContext(ctx,
+		"SET binlog_transaction_compression = OFF, autocommit = 0, wait_timeout = ?, lock_wait_timeout = ?", maxSessionTimeout, maxSessionTimeout)
 	if err == nil {
 		err = conn.QueryRowContext(ctx, "SELECT PS_CURRENT_THREAD_ID(), CONNECTION_ID()").Scan(&s.thread, &s.connection)
 	}

@@ -45,7 +45,8 @@ func TestTimeZonesAreFilled(t *testing.T) {
 		}
 	}
 	// Every name can be used, also those that share a zone.
-	if n := scan[string](t, s, "SELECT COALESCE(GROUP_CONCAT(Name), '') FROM mysql.time_zone_name WHERE CONVERT_TZ('2026-07-01 12:00:00', 'UTC', Name) IS NULL"); n != "" {
+	if n := scan[string](t, s,
+		"SELECT COALESCE(GROUP_CONCAT(Name), '') FROM mysql.time_zone_name WHERE CONVERT_TZ('2026-07-01 12:00:00', 'UTC', Name) IS NULL"); n != "" {
 		t.Errorf("%s do not work", n)
 	}
 }

@@ -43,8 +43,10 @@ func TestWorkingSetFindsTheSameRowsOnOtherPages(t *testing.T) {
 	for schema, order := range map[string]string{"master": fmt.Sprintf("CRC32(i + %d)", seed), "follower": fmt.Sprintf("i %% 3, SHA2(i + %d, 256)", seed)} {
 		must(t, s, "CREATE DATABASE "+schema)
 		for name, table := range tables {
-			must(t, s, fmt.Sprintf("CREATE TABLE %s.%s (n INT, v BINARY(255) DEFAULT '', u BINARY(150) DEFAULT '', %s) %s", schema, name, table.definition, table.options))
-			must(t, s, fmt.Sprintf("INSERT IGNORE INTO %s.%s (n, k) WITH RECURSIVE r (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM r WHERE i < %d) SELECT i, %s FROM r ORDER BY %s",
+			must(t, s, fmt.Sprintf("CREATE TABLE %s.%s (n INT, v BINARY(255) DEFAULT '', u BINARY(150) DEFAULT '', %s) %s",
+				schema, name, table.definition, table.options))
+			must(t, s, fmt.Sprintf(
+				"INSERT IGNORE INTO %s.%s (n, k) WITH RECURSIVE r (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM r WHERE i < %d) SELECT i, %s FROM r ORDER BY %s",
 				schema, name, rows, table.key, order))
 			must(t, s, fmt.Sprintf("ANALYZE LOCAL TABLE %s.%s", schema, name))
 		}
@@ -53,7 +55,8 @@ func TestWorkingSetFindsTheSameRowsOnOtherPages(t *testing.T) {
 	random := rand.New(rand.NewPCG(seed, 0))
 	for _, name := range slices.Sorted(maps.Keys(tables)) {
 		for range 3 {
-			from := scan[string](t, s, fmt.Sprintf("SELECT HEX(CAST(k AS BINARY)) FROM master.%s WHERE k IS NOT NULL ORDER BY k LIMIT 1 OFFSET %d", name, random.IntN(rows*8/10)))
+			from := scan[string](t, s, fmt.Sprintf("SELECT HEX(CAST(k AS BINARY)) FROM master.%s WHERE k IS NOT NULL ORDER BY k LIMIT 1 OFFSET %d",
+				name, random.IntN(rows*8/10)))
 			condition := fmt.Sprintf(cmp.Or(tables[name].condition, "k >= _utf8mb4 x'%s'"), from)
 			reads = append(reads, fmt.Sprintf("SELECT COUNT(*) FROM (SELECT k FROM %%s.%s WHERE %s ORDER BY k LIMIT %d) x", name, condition, rows/20))
 		}

@@ -87,7 +87,8 @@ func (c *catalog) load() {
 		c.routines[routine{name{r[0], r[1]}.lower(), strings.ToLower(r[2])}] = storedBody(r[3], r[4], r[0])
 	}
 	byName := map[name]*foreignKey{}
-	for _, r := range c.list("FROM information_schema.REFERENTIAL_CONSTRAINTS WHERE UPDATE_RULE IN ('CASCADE', 'SET NULL') OR DELETE_RULE IN ('CASCADE', 'SET NULL')",
+	for _, r := range c.list(
+		"FROM information_schema.REFERENTIAL_CONSTRAINTS WHERE UPDATE_RULE IN ('CASCADE', 'SET NULL') OR DELETE_RULE IN ('CASCADE', 'SET NULL')",
 		"CONSTRAINT_SCHEMA", "CONSTRAINT_NAME", "TABLE_NAME", "UNIQUE_CONSTRAINT_SCHEMA", "REFERENCED_TABLE_NAME", "LOWER(UPDATE_RULE)", "LOWER(DELETE_RULE)") {
 		c.foreignKeys = append(c.foreignKeys, foreignKey{name: r[1], child: name{r[0], r[2]}, parent: name{r[3], r[4]}, onUpdate: r[5], onDelete: r[6]})
 	}

@@ -50,7 +50,8 @@ type column struct {
 }
 
 func (s Session) columns(table name) ([]column, error) {
-	rows, err := s.list(fmt.Sprintf("FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = _utf8mb4 X'%x' AND TABLE_NAME = _utf8mb4 X'%x'", table.schema, table.name),
+	rows, err := s.list(fmt.Sprintf("FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = _utf8mb4 X'%x' AND TABLE_NAME = _utf8mb4 X'%x'",
+		table.schema, table.name),
 		"COLUMN_NAME", "DATA_TYPE", "COLUMN_KEY")
 	columns := make([]column, len(rows))
 	for i, r := range rows {

@@ -49,7 +49,8 @@ func TestUnterminated(t *testing.T) {
 func TestObject(t *testing.T) {
 	for text, want := range map[string]string{
 		"CREATE OR REPLACE ALGORITHM=MERGE DEFINER=event@10.0.0.1 SQL SECURITY INVOKER VIEW v": "VIEW",
-		"CREATE DEFINER=CURRENT_USER() EVENT e":                                                "EVENT", "DROP TEMPORARY TABLE event": "TABLE", "SELECT 1": "", "CREATE DEFINER": "",
+		"CREATE DEFINER=CURRENT_USER() EVENT e":                                                "EVENT",
+		"DROP TEMPORARY TABLE event":                                                           "TABLE", "SELECT 1": "", "CREATE DEFINER": "",
 		"CREATE DEFINER=u@ PROCEDURE p()": "PROCEDURE",
 	} {
 		if s := Tokenize(text, Mode{}); s.At(s.Object()).Text != want {

@@ -6,8 +6,9 @@ import (
 )
 
 func TestVariableColumns(t *testing.T) {
-	got := VariableColumns("CREATE TABLE `t` (`a` int, `d` date, `q` double GENERATED ALWAYS AS ((`a` / 3)) STORED, `p` int GENERATED ALWAYS AS ((`a` * 2)) STORED, " +
-		"`m` text GENERATED ALWAYS AS (monthname(`d`)) STORED, `r` int GENERATED ALWAYS AS ((`q` + 1)) VIRTUAL)")
+	got := VariableColumns(
+		"CREATE TABLE `t` (`a` int, `d` date, `q` double GENERATED ALWAYS AS ((`a` / 3)) STORED, `p` int GENERATED ALWAYS AS ((`a` * 2)) STORED, " +
+			"`m` text GENERATED ALWAYS AS (monthname(`d`)) STORED, `r` int GENERATED ALWAYS AS ((`q` + 1)) VIRTUAL)")
 	if !slices.Equal(got, []string{"q", "m", "r"}) {
 		t.Errorf("got %v", got)
 	}

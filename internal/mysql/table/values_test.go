@@ -28,8 +28,9 @@ func TestUnusualValues(t *testing.T) {
 		"emptyjson":   {"CREATE TABLE %s (id INT, v JSON NOT NULL)", "INSERT INTO %s (id) VALUES (1)"},
 		"ascii":       {"CREATE TABLE %s (s VARBINARY(9))", "INSERT INTO %s VALUES (x'41ff')", "ALTER TABLE %s MODIFY s VARCHAR(9) CHARSET ascii"},
 		"constant":    {"CREATE TABLE %s (n INT AS (7) STORED)", "INSERT INTO %s VALUES (), ()"},
-		"week":        {"CREATE TABLE %s (d DATE, w INT AS (EXTRACT(WEEK FROM d)) STORED)", "SET default_week_format = 3", "INSERT INTO %s (d) VALUES ('2027-01-01')"},
-		"introducer":  {"CREATE TABLE %s (n INT, s VARCHAR(9) AS (CONCAT(n, _latin1'\xe9')) STORED)", "INSERT INTO %s (n) VALUES (1)"},
+		"week": {"CREATE TABLE %s (d DATE, w INT AS (EXTRACT(WEEK FROM d)) STORED)", "SET default_week_format = 3",
+			"INSERT INTO %s (d) VALUES ('2027-01-01')"},
+		"introducer": {"CREATE TABLE %s (n INT, s VARCHAR(9) AS (CONCAT(n, _latin1'\xe9')) STORED)", "INSERT INTO %s (n) VALUES (1)"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			for _, statement := range statements {

@@ -71,4 +71,5 @@ func (e environment) statement() string {
 }
 
 // resetEnvironment undoes environment.statement.
-const resetEnvironment = Settings + ", div_precision_increment = DEFAULT, default_week_format = DEFAULT, lc_time_names = DEFAULT, block_encryption_mode = DEFAULT"
+const resetEnvironment = Settings +
+	", div_precision_increment = DEFAULT, default_week_format = DEFAULT, lc_time_names = DEFAULT, block_encryption_mode = DEFAULT"
