@@ -12,13 +12,13 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/header"
 )
 
-// seenBy notes for which clients the server was dialed.
-type seenBy struct {
+// dialRecorder records the client addresses with which the server was dialed.
+type dialRecorder struct {
 	mu      sync.Mutex
 	clients []string
 }
 
-func (s *seenBy) dial(socket string) func(context.Context, netip.AddrPort) (net.Conn, error) {
+func (s *dialRecorder) dial(socket string) func(context.Context, netip.AddrPort) (net.Conn, error) {
 	return func(ctx context.Context, client netip.AddrPort) (net.Conn, error) {
 		s.mu.Lock()
 		s.clients = append(s.clients, client.String())
@@ -28,7 +28,7 @@ func (s *seenBy) dial(socket string) func(context.Context, netip.AddrPort) (net.
 	}
 }
 
-func (s *seenBy) last() string {
+func (s *dialRecorder) last() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.clients) == 0 {
@@ -37,15 +37,15 @@ func (s *seenBy) last() string {
 	return s.clients[len(s.clients)-1]
 }
 
-// TestServerIsDialedForTheClient: directly, through another member, and through a member
-// whose header comes too late.
-func TestServerIsDialedForTheClient(t *testing.T) {
+// The server sees the client's address for a direct connection, through another member, and through
+// a member whose hop header arrives late.
+func TestServerIsDialedWithClientAddress(t *testing.T) {
 	s := realMysqld(t)
-	seen := &seenBy{}
-	master, _ := masterNode(t, func(o *Options) { s.withDoor(o); o.DialServer = seen.dial(s.socket) })
+	seen := &dialRecorder{}
+	master, _ := masterNode(t, func(o *Options) { s.withTLSTermination(o); o.DialServer = seen.dial(s.socket) })
 	master.SetClientAddresses(true)
 	opt := testOptions(s.socket)
-	s.withDoor(&opt)
+	s.withTLSTermination(&opt)
 	other := startNode(t, opt)
 	other.SetRoute(Remote(master.rw))
 	for _, n := range []*node{master, other} {
@@ -59,11 +59,11 @@ func TestServerIsDialedForTheClient(t *testing.T) {
 	}
 }
 
-// TestLateHeader sends the header of a forwarded client when the greeting has come already.
-func TestLateHeader(t *testing.T) {
+// The hop header of a forwarded client arrives after the greeting has been sent.
+func TestHopHeaderAfterGreetingSetsClientAddress(t *testing.T) {
 	s := realMysqld(t)
-	seen := &seenBy{}
-	master, _ := masterNode(t, func(o *Options) { s.withDoor(o); o.DialServer = seen.dial(s.socket) })
+	seen := &dialRecorder{}
+	master, _ := masterNode(t, func(o *Options) { s.withTLSTermination(o); o.DialServer = seen.dial(s.socket) })
 	master.SetClientAddresses(true)
 	conn := dial(t, master.rw)
 	_, first := readPacket(t, conn)
@@ -77,7 +77,7 @@ func TestLateHeader(t *testing.T) {
 	}
 	write(t, conn, b)
 	if _, mark := readPacket(t, conn); len(mark) != 0 {
-		t.Fatalf("got %q, want the mark", mark)
+		t.Fatalf("got %q, want the marker", mark)
 	}
 	c := &testClient{tb: t, conn: conn}
 	c.logIn("sha2", "sha2")
@@ -86,11 +86,11 @@ func TestLateHeader(t *testing.T) {
 	}
 }
 
-// TestTrustedProxy: the address that a load balancer tells counts, and a connection from its
-// network without a header is refused.
+// The client address from a load balancer's header is used, and a connection from its network
+// without a header is refused.
 func TestTrustedProxy(t *testing.T) {
 	s := realMysqld(t)
-	seen := &seenBy{}
+	seen := &dialRecorder{}
 	master, _ := masterNode(t, func(o *Options) {
 		o.DialServer, o.Trusted = seen.dial(s.socket), []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}
 	})

@@ -14,9 +14,8 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/state"
 )
 
-// The benchmarks compare ways to a server that answers a point select: directly
-// over its Unix socket, through a relay that is two io.Copy, through the proxy,
-// and through two proxies (a hop).
+// The benchmarks compare paths to a server that responds to a point select: directly over its Unix
+// socket, through a plain io.Copy relay, through the proxy, and through two proxies (a hop).
 
 func BenchmarkPointSelect(b *testing.B) {
 	socket := echoServer(b)
@@ -43,7 +42,7 @@ func BenchmarkPointSelect(b *testing.B) {
 	}
 }
 
-// BenchmarkBulk brings large results to the client.
+// BenchmarkBulk measures the throughput of large results.
 func BenchmarkBulk(b *testing.B) {
 	socket := bulkServer(b)
 	master := startNode(b, testOptions(socket))
@@ -76,7 +75,7 @@ func BenchmarkBulk(b *testing.B) {
 	}
 }
 
-// BenchmarkFollow is the cost of following alone, per answer.
+// BenchmarkFollow measures only the cost of parsing, per response.
 func BenchmarkFollow(b *testing.B) {
 	for _, c := range []struct {
 		name   string
@@ -103,8 +102,8 @@ func BenchmarkFollow(b *testing.B) {
 	}
 }
 
-// cpuTime is the process's CPU time in nanoseconds: client, proxy and server, but
-// not what else the machine does.
+// cpuTime returns the CPU time of this process in nanoseconds. It covers client, proxy and server,
+// but no other load on the machine.
 func cpuTime(b *testing.B) int64 {
 	var u unix.Rusage
 	if err := unix.Getrusage(unix.RUSAGE_SELF, &u); err != nil {
@@ -125,7 +124,7 @@ var (
 	}()
 )
 
-// pingPong sends a select and reads its answer, again and again.
+// pingPong repeatedly sends a SELECT and reads its response.
 func pingPong(b *testing.B, network, addr string, next func() bool) {
 	c := benchLogin(b, network, addr)
 	defer c.Close()
@@ -157,7 +156,8 @@ func benchLogin(b *testing.B, network, addr string) net.Conn {
 func echoServer(b *testing.B) string { return answeringServer(b, pointAnswer) }
 func bulkServer(b *testing.B) string { return answeringServer(b, bulkAnswer) }
 
-// answeringServer greets, accepts every login and gives one answer to everything.
+// answeringServer starts a server that accepts every login and sends the same response to every
+// command.
 func answeringServer(b *testing.B, answer []byte) string {
 	socket := filepath.Join(b.TempDir(), "s")
 	ln := listen(b, "unix", socket)

@@ -53,7 +53,8 @@ func TestDeadlockInACascadeIsReported(t *testing.T) {
 		"script":          {"DO 1", "BEGIN; DELETE FROM parent WHERE k = 2; COMMIT", nil, afterScript},
 	} {
 		t.Run(name, func(t *testing.T) {
-			other := session(t, "BEGIN", "INSERT INTO parent WITH RECURSIVE n AS (SELECT 10 i UNION SELECT i + 1 FROM n WHERE i < 99) TABLE n", "DO (SELECT k FROM child WHERE id = 2 FOR UPDATE)")
+			other := session(t, "BEGIN", "INSERT INTO parent WITH RECURSIVE n AS (SELECT 10 i UNION SELECT i + 1 FROM n WHERE i < 99) TABLE n",
+				"DO (SELECT k FROM child WHERE id = 2 FOR UPDATE)")
 			victim, result := session(t, c.before), make(chan error, 1)
 			go func() {
 				_, err := victim.ExecContext(t.Context(), c.statement, c.args...)

@@ -20,9 +20,9 @@ type testClient struct {
 	tb    testing.TB
 	conn  net.Conn
 	nonce []byte
-	// cannot is set for a client that does not give its password without TLS.
-	cannot bool
-	caps   uint32 // besides testCaps
+	// noFullAuth is set for a client that does not send its password without TLS.
+	noFullAuth bool
+	caps       uint32 // in addition to testCaps
 }
 
 const testCaps = wire.CapProtocol41 | wire.CapPluginAuth | wire.CapConnectWithDB | 1<<15
@@ -72,7 +72,7 @@ func scramble(password string, nonce []byte) []byte {
 	return one[:]
 }
 
-// finish carries the exchange to OK.
+// finish continues the authentication exchange until the OK packet.
 func (c *testClient) finish(password string) {
 	c.tb.Helper()
 	for {
@@ -83,7 +83,7 @@ func (c *testClient) finish(password string) {
 		case p[0] == wire.MarkEOF:
 			c.nonce = wire.TrimNUL(p[len(wire.CachingSHA2)+2:])
 			write(c.tb, c.conn, wire.AppendPacket(nil, seq+1, scramble(password, c.nonce)))
-		case p[0] == wire.MarkMore && p[1] == wire.AskFull && c.cannot:
+		case p[0] == wire.MarkMore && p[1] == wire.AskFull && c.noFullAuth:
 			c.tb.Fatal("the client was asked for its password")
 		case p[0] == wire.MarkMore && p[1] == wire.AskFull:
 			write(c.tb, c.conn, wire.AppendPacket(nil, seq+1, []byte{wire.AskKey}))

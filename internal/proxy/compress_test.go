@@ -9,9 +9,9 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 )
 
-// TestCompressionEndsHere: MySQL's own client gets large results and sends statements above 16 MiB, with each
-// algorithm, and the server knows of none.
-func TestCompressionEndsHere(t *testing.T) {
+// With each algorithm, the mysql client receives large results and sends statements above 16 MiB,
+// and the server sees an uncompressed connection.
+func TestProxyTerminatesCompression(t *testing.T) {
 	n := startNodes(t)
 	script := "SHOW STATUS LIKE 'Compression';\n" +
 		"SELECT LENGTH('" + strings.Repeat("long ", 3_500_000) + "');\nSELECT REPEAT('answer ', 1000000);\nSELECT 'end';\n"
@@ -23,7 +23,8 @@ func TestCompressionEndsHere(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				cmd := mysqltest.Engine(t).Command(t.Context(), "mysql", "--no-defaults", "--batch", "--skip-column-names", "--host="+host, "--port="+port, "--user=sha2", "--password=sha2",
+				cmd := mysqltest.Engine(t).Command(t.Context(), "mysql", "--no-defaults", "--batch", "--skip-column-names", "--host="+host, "--port="+port,
+					"--user=sha2", "--password=sha2",
 					"--compression-algorithms="+algorithm, "--ssl-mode="+tls, "--get-server-public-key", "--max-allowed-packet=64M")
 				cmd.Stdin = strings.NewReader(script)
 				var out, errs bytes.Buffer

@@ -14,14 +14,13 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
-// connect connects the session to the server that its port leads to and returns
-// the server's first bytes. While there is no route, or the server cannot be
-// reached, it waits for up to HoldLimit, so that a failover looks like a slow
-// connect. It answers false when the session is over.
+// connect connects the session to the server that its port routes to, and returns the server's
+// first bytes. While there is no route or the server is unreachable, it waits for up to HoldLimit,
+// so that a failover looks like a slow connect. It returns false if the session has ended.
 func (s *session) connect() ([]byte, bool) {
 	hold := s.port.proxy.limits.Load().hold
 	limit := time.Now().Add(hold)
-	backoff := retry.Backoff{Min: retryFirst, Max: retryLast}
+	backoff := retry.Backoff{Min: minRetryDelay, Max: maxRetryDelay}
 	waiting := false
 	defer func() {
 		if waiting {
@@ -35,18 +34,18 @@ func (s *session) connect() ([]byte, bool) {
 	}
 	for {
 		w := s.port.routeFor(s.forwarded())
-		if !s.patient && (w.route.Kind == RouteRemote || s.port.maybeMember(s.socket.RemoteAddr())) {
-			if s.patient = true; s.awaitHeader(hopPatience) {
+		if !s.awaitedHop && (w.route.Kind == RouteRemote || s.port.maybeMember(s.socket.RemoteAddr())) {
+			if s.awaitedHop = true; s.awaitHeader(hopHeaderTimeout) {
 				continue
 			}
 		}
 		err := errors.New(w.route.Reason)
 		if w.route.Kind != RouteNone {
 			var first []byte
-			if first, err = s.reach(w, limit); err == nil {
+			if first, err = s.tryConnect(w, limit); err == nil {
 				return first, true
 			}
-			if errors.Is(err, errTaken) {
+			if errors.Is(err, errIDInUse) {
 				continue
 			}
 		}
@@ -78,31 +77,30 @@ func (s *session) refuse(err error, waited bool, hold time.Duration) {
 	if waited {
 		d = hold
 	}
-	told := refusal(s.port.name, err.Error(), d)
+	clientErr := refusal(s.port.name, err.Error(), d)
 	if s.migration.inProgress() {
-		s.migration.abandon(errors.New(strings.TrimPrefix(told.Message, "phxsql: ")))
+		s.migration.abandon(errors.New(strings.TrimPrefix(clientErr.Message, "phxsql: ")))
 		return
 	}
-	if s.finish(ending{kind: endRefused, failure: told}) {
+	if s.finish(ending{kind: endRefused, failure: clientErr}) {
 		s.port.proxy.log.Debug("session refused", "port", s.port.name, "client", s.addr(), "err", err)
 	}
 }
 
-// await waits for a change of the route, or for d. It answers false when the
-// session is over.
-func await(changed, over <-chan struct{}, d time.Duration) bool {
+// await waits until the route changes or d elapses. It returns false if the session has ended.
+func await(changed, done <-chan struct{}, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {
 	case <-changed:
 	case <-t.C:
-	case <-over:
+	case <-done:
 		return false
 	}
 	return true
 }
 
-// awaitHeader reports whether the client's first bytes arrive within a time.
+// awaitHeader reports whether the client's first bytes arrive within limit.
 func (s *session) awaitHeader(limit time.Duration) bool {
 	await(s.inbound.identified, s.done, limit)
 	select {
@@ -126,18 +124,18 @@ var (
 	errGateClosed  = errors.New("this node has no valid lease")
 )
 
-// reach makes one attempt to connect along w. It is interrupted when the route
-// changes or the session is over.
-func (s *session) reach(w way, limit time.Time) ([]byte, error) {
+// tryConnect makes one attempt to connect using w. It is interrupted when the route changes or the
+// session ends.
+func (s *session) tryConnect(w resolvedRoute, limit time.Time) ([]byte, error) {
 	ctx, cancel := context.WithDeadline(context.Background(), limit)
 	defer cancel()
 	s.mu.Lock()
-	s.attempt, s.target, s.shown = cancel, w.route, netip.AddrPort{}
-	if s.port.proxy.showsClients() && w.route.Kind == RouteLocal {
-		s.shown = s.address(s.socket)
+	s.attempt, s.target, s.shownAddr = cancel, w.route, netip.AddrPort{}
+	if s.port.proxy.preservesClientAddrs() && w.route.Kind == RouteLocal {
+		s.shownAddr = s.address(s.socket)
 	}
-	shown := s.shown
-	over := s.why != nil || s.hopped() && w.route.away()
+	shown := s.shownAddr
+	over := s.ending != nil || s.hopped() && w.route.isRemote()
 	s.mu.Unlock()
 	if over || s.port.currentVersion() != w.version {
 		return nil, errInterrupted
@@ -146,14 +144,14 @@ func (s *session) reach(w way, limit time.Time) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	down := newSource(conn)
+	down := newConnReader(conn)
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(past) })
-	first, err := w.greet(conn, down, s.port.proxy.about(s.from(), s.socket), s.port.proxy.opt.ProofFor)
+	first, err := w.greet(conn, down, s.port.proxy.hopHeader(s.from(), s.socket), s.port.proxy.opt.ProofFor)
 	if !stop() && err == nil {
 		err = errInterrupted
 	}
 	if err == nil && s.port.rw {
-		err = s.port.logins.take(s, first, s.migration.inProgress())
+		err = s.port.logins.register(s, first, s.migration.inProgress())
 	}
 	if err == nil {
 		s.migration.checkEpoch(w)
@@ -167,15 +165,15 @@ func (s *session) reach(w way, limit time.Time) ([]byte, error) {
 	return first, nil
 }
 
-// adopt makes the connection the session's server, if it may still be.
-func (s *session) adopt(conn net.Conn, down *source, w way) error {
+// adopt makes conn the session's server connection, if the route and the lease are still valid.
+func (s *session) adopt(conn net.Conn, down *connReader, w resolvedRoute) error {
 	opt := &s.port.proxy.opt
 	if s.port.gated(w.route) && !opt.Gate() {
 		return errGateClosed
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.why != nil || s.hopped() && w.route.away() || s.port.currentVersion() != w.version {
+	if s.ending != nil || s.hopped() && w.route.isRemote() || s.port.currentVersion() != w.version {
 		return errInterrupted
 	}
 	h, m := &s.handshake, &s.migration
@@ -191,7 +189,7 @@ func (s *session) adopt(conn net.Conn, down *source, w way) error {
 	}
 	h.EndsTLS, h.RequireTLS = opt.TLS != nil && !w.passesTLS, s.port.proxy.requireTLS.Load()
 	socket.Mates(s.socket, conn)
-	s.server, s.down, s.attempt, s.viaMember, s.connected = conn, down, nil, w.hop >= header.Markers, time.Now()
+	s.server, s.serverReader, s.attempt, s.viaMember, s.connected = conn, down, nil, w.hop >= header.Markers, time.Now()
 	if m.version, m.closedByServer = w.version, false; m.stage == attached {
 		close(s.opened)
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
-// dial connects to where r leads, for a client at an address.
+// dial connects to the target of r on behalf of the client at from.
 func (pt *port) dial(ctx context.Context, r Route, from netip.AddrPort) (net.Conn, error) {
 	d := net.Dialer{Timeout: pt.proxy.opt.DialLimit, KeepAliveConfig: keepAlive}
 	if r.Kind == RouteLocal {
@@ -28,8 +28,8 @@ func (pt *port) dial(ctx context.Context, r Route, from netip.AddrPort) (net.Con
 	return pt.proxy.watch(c), nil
 }
 
-// dialServer connects to the local server, within the limit of its sessions. The server sees the
-// client's address if it is valid.
+// dialServer connects to the local server, subject to Options.ServerSessions. If from is valid, the
+// server sees it as the client's address.
 func (p *Proxy) dialServer(ctx context.Context, d net.Dialer, from netip.AddrPort) (net.Conn, error) {
 	if n := p.served.Add(1); p.opt.ServerSessions > 0 && n > int64(p.opt.ServerSessions) {
 		p.served.Add(-1)
@@ -61,13 +61,13 @@ func (c *serverConn) Close() error {
 	return c.Stream.Close()
 }
 
-// greet tells the client's address, if a member is at the other end, and waits for the server's
-// first bytes.
-func (w way) greet(conn net.Conn, down *source, about header.Hop, proofFor func(string) []byte) ([]byte, error) {
+// greet sends the hop header with the client's address if the target is a member, and waits for the
+// server's first bytes.
+func (w resolvedRoute) greet(conn net.Conn, down *connReader, hop header.Hop, proofFor func(string) []byte) ([]byte, error) {
 	marked := w.hop >= header.Markers
 	if w.route.Kind == RouteRemote {
-		about.Version = w.hop
-		b, err := header.AppendHop(nil, proofFor(w.route.Addr), about)
+		hop.Version = w.hop
+		b, err := header.AppendHop(nil, proofFor(w.route.Addr), hop)
 		if err != nil {
 			return nil, err
 		}
@@ -91,9 +91,10 @@ func (w way) greet(conn net.Conn, down *source, about header.Hop, proofFor func(
 	return first, nil
 }
 
-// markedGreeting reads the greeting for a forwarded client. What comes before its mark was
-// for somebody whom the member took for a client of its own. Errors have no mark.
-func markedGreeting(down *source) ([]byte, error) {
+// markedGreeting reads the greeting for a forwarded client, which follows a marker. Packets before
+// the marker were sent while the member still took the connection for a direct client, and are
+// discarded. Error packets have no marker.
+func markedGreeting(down *connReader) ([]byte, error) {
 	var got []byte
 	marker := string(protocol.Marker.Append(nil))
 	for {

@@ -13,26 +13,27 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/state"
 )
 
-// errDetached says that the session has lost its server, or has ended.
+// errDetached means that the session has lost its server, or has ended.
 var errDetached = errors.New("the connection to the server is lost")
 
 // dispatcher sends a session's commands to the server, one at a time.
 //
-// Only the goroutine that has acquired it writes commands and uses state. Once a client's command is
-// sent, state belongs to whoever holds the session's mu, which includes the observer of the response.
+// Only the goroutine that has acquired the dispatcher writes commands and uses state. Once a
+// client's command is sent, state is guarded by the session's mu, which the observer of the
+// response also holds.
 type dispatcher struct {
 	s *session
 
-	// The session's mu guards these.
-	busy       bool   // it is acquired
-	waiting    bool   // the client has sent a command that is neither forwarded nor answered
-	inAside    bool   // an Aside is responding
-	streaming  bool   // its response has no end
-	peerOpaque bool   // a member of an earlier release has stopped following the session
-	last       byte   // the code of the last command; 0 after the login
-	sentAt     uint64 // the newest chosen instance when it was sent
+	// The session's mu guards the following fields.
+	busy         bool   // the dispatcher is acquired
+	waiting      bool   // the client has sent a command that is neither forwarded nor answered
+	intercepting bool   // an Interceptor is responding
+	streaming    bool   // the Interceptor's response is an unbounded stream
+	peerOpaque   bool   // a forwarding member of an earlier release has stopped parsing the session
+	last         byte   // the code of the last command; 0 after the login
+	sentAt       uint64 // the newest chosen instance when it was sent
 
-	server  net.Conn // as it was when the dispatcher was acquired
+	server  net.Conn // the session's server when the dispatcher was acquired
 	packet  []byte   // the current command, as the client has sent it
 	command state.Command
 	state   state.Session
@@ -42,10 +43,10 @@ type dispatcher struct {
 	guard      guardState
 }
 
-// keptPacket is the largest command buffer that an idle session keeps.
-const keptPacket = 1 << 10
+// maxIdleBuffer is the largest command buffer that an idle session keeps.
+const maxIdleBuffer = 1 << 10
 
-// loggedIn starts afresh. The caller holds mu.
+// loggedIn resets the dispatcher after a login. The caller holds mu.
 func (d *dispatcher) loggedIn() {
 	d.last, d.reads = 0, readPolicy{}
 	d.state.LoggedIn(&d.s.handshake, d.s.port.proxy.opt.Trackers)
@@ -60,7 +61,7 @@ func (d *dispatcher) ready() bool {
 // acquire takes the dispatcher. The caller holds mu.
 func (d *dispatcher) acquire() { d.busy, d.server = true, d.s.server }
 
-// release gives the dispatcher up. Any error but errDetached ends the session.
+// release releases the dispatcher. Any error other than errDetached ends the session.
 func (d *dispatcher) release(err error) {
 	d.s.mu.Lock()
 	defer d.s.mu.Unlock()
@@ -76,18 +77,18 @@ func (d *dispatcher) release(err error) {
 func (d *dispatcher) submit(packet []byte) bool {
 	for s := d.s; ; {
 		s.mu.Lock()
-		for s.why == nil && !d.ready() {
+		for s.ending == nil && !d.ready() {
 			socket.Leave(s.socket)
 			s.changed.Wait()
 		}
-		if s.why != nil {
+		if s.ending != nil {
 			s.mu.Unlock()
 			return false
 		}
 		d.acquire()
 		draining := s.drainer.migrates()
 		s.mu.Unlock()
-		if len(packet) > chunkSize { // it has a buffer of its own
+		if len(packet) > chunkSize { // a packet this large already has its own buffer
 			d.packet = packet
 		} else {
 			d.packet = append(d.packet[:0], packet...)
@@ -181,7 +182,7 @@ func (d *dispatcher) forward(payload []byte, o protocol.Observer) error {
 		}
 	}
 	s.mu.Lock()
-	if !d.connected() && (s.why != nil || protocol.HasResponse(code) || len(payload) == wire.MaxPayload) {
+	if !d.connected() && (s.ending != nil || protocol.HasResponse(code) || len(payload) == wire.MaxPayload) {
 		s.mu.Unlock()
 		return errDetached // a command without a response is already part of the state
 	}
@@ -202,7 +203,7 @@ func (d *dispatcher) forward(payload []byte, o protocol.Observer) error {
 }
 
 // connected reports whether the session still has the dispatcher's server. The caller holds mu.
-func (d *dispatcher) connected() bool { return d.s.why == nil && d.s.server == d.server }
+func (d *dispatcher) connected() bool { return d.s.ending == nil && d.s.server == d.server }
 
 // dispatched records that the current command no longer waits. The caller holds mu.
 func (d *dispatcher) dispatched() {
@@ -220,7 +221,7 @@ func (d *dispatcher) respond(b []byte) error {
 	s.writing.Lock() // first, so that the session's last packet cannot overtake
 	defer s.writing.Unlock()
 	s.mu.Lock()
-	if s.why != nil {
+	if s.ending != nil {
 		s.mu.Unlock()
 		return errDetached
 	}

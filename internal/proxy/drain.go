@@ -8,27 +8,28 @@ import (
 	"time"
 )
 
-// Busy tells which connections of the local server, by connection id, must not
-// be closed: those in a transaction and those that run a statement. It is asked
-// for the sessions that the proxy cannot follow (TLS that is not for it).
+// Busy returns the connections of the local server, by connection ID, that must not be closed
+// because they are in a transaction or are running a statement. It is called for opaque sessions,
+// which the proxy cannot parse because their TLS passes through it.
 //
-// A transaction that has been started and has done nothing yet is not in
-// INNODB_TRX; performance_schema.events_transactions_current has it. Because an
-// answer may lack it, such sessions must also be quiet for longer.
+// A transaction that has started but has done nothing yet is not in INNODB_TRX, only in
+// performance_schema.events_transactions_current. Because the result may omit it, opaque sessions
+// must also be idle for longer.
 //
-// INNODB_TRX is a cache that the server renews only when nobody has read it for
-// 100 ms: whoever reads it more often sees the same old answer for ever. Drain
-// therefore asks at most every 120 ms; nothing else may read that table then.
+// INNODB_TRX is a cache that the server refreshes only if it has not been read for 100 ms, so more
+// frequent reads return the same stale result forever. Drain therefore calls Busy at most every 120
+// ms, and nothing else may read that table during a drain.
 type Busy func(ctx context.Context) (map[uint32]bool, error)
 
 // Drain takes the read-write sessions off the local server, each between two transactions, and
 // returns how many are left when ctx ends. New connections wait for the next route or for Resume.
 //
-// A session migrates before its next command, or after it has been quiet for DrainGrace. One that
-// cannot migrate is closed with a response, or when it is quiet. An opaque session is closed only when
-// it is quiet. A command can cross the close on its way; it is not executed, and Stats counts it.
+// A session migrates before its next command, or after it has been idle for DrainGrace. A session
+// that cannot migrate is closed together with a response, or when it is idle. An opaque session is
+// closed only when it is idle. A command can race with the close; it is then not executed, and is
+// counted in Stats.
 //
-// An error of busy does not stop the drain: the sessions in question stay.
+// An error from busy does not stop the drain: the affected sessions stay open.
 func (p *Proxy) Drain(ctx context.Context, busy Busy) (left int, err error) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
@@ -43,16 +44,15 @@ func (p *Proxy) Drain(ctx context.Context, busy Busy) (left int, err error) {
 	return left, err
 }
 
-// DrainAll closes the sessions of both ports, wherever they lead, as Drain does: for a
-// node that is about to stop. New connections to the read-write port wait, those to the
-// read-only port are refused. A session with another member that cannot be followed
-// (TLS that is not for it) stays until its client or that member closes it. It returns how
-// many sessions are left.
+// DrainAll drains the sessions of both ports, regardless of their route, before the node shuts
+// down. New connections to the read-write port wait, and those to the read-only port are refused.
+// An opaque session (TLS passthrough) that is forwarded to another member stays open until its
+// client or that member closes it. DrainAll returns the number of remaining sessions.
 func (p *Proxy) DrainAll(ctx context.Context, busy Busy) (left int) {
 	start := time.Now()
 	before := 0
 	var wait sync.WaitGroup
-	var still atomic.Int64
+	var remaining atomic.Int64
 	for _, pt := range []*port{p.rw, p.ro} {
 		ctx, stop := context.WithCancel(ctx)
 		defer stop()
@@ -62,24 +62,23 @@ func (p *Proxy) DrainAll(ctx context.Context, busy Busy) (left int) {
 		before += pt.countLocal()
 		ask := busy
 		if pt.rw {
-			ask = nil // the local server knows nothing of them
+			ask = nil // the local server has no information about these sessions
 		}
 		wait.Go(func() {
 			n, err := pt.sweepUntil(ctx, ask)
 			if err != nil {
 				p.log.Debug("cannot determine busy connections", "port", pt.name, "err", err)
 			}
-			still.Add(int64(n))
+			remaining.Add(int64(n))
 		})
 	}
 	wait.Wait()
-	left = int(still.Load())
+	left = int(remaining.Load())
 	p.log.Info("all sessions drained", "sessions", before, "left", left, "took", time.Since(start).String())
 	return left
 }
 
-// Resume ends a drain: connections that wait are routed again, and sessions that
-// are left stay.
+// Resume ends a drain. Waiting connections are routed again, and the remaining sessions stay open.
 func (p *Proxy) Resume() {
 	pt := p.rw
 	if !pt.endDrain() {
@@ -96,7 +95,7 @@ func (p *Proxy) Resume() {
 	p.log.Info("drain ended", "port", pt.name)
 }
 
-// startDrain makes new connections wait, also those that are being connected.
+// startDrain makes new connections wait, including those that are currently connecting to a server.
 func (pt *port) startDrain(d *drain) bool {
 	if !pt.drain.CompareAndSwap(nil, d) {
 		return false
@@ -116,7 +115,7 @@ func (pt *port) startDrain(d *drain) bool {
 	return true
 }
 
-// draining is the drain that is under way, the zero drain if there is none.
+// draining returns the drain in progress, or the zero value if there is none.
 func (pt *port) draining() drain {
 	if d := pt.drain.Load(); d != nil {
 		return *d
@@ -144,9 +143,9 @@ func (pt *port) countLocal() int {
 	return n
 }
 
-// sweepUntil looks at the sessions again and again and closes those that can be.
+// sweepUntil repeatedly sweeps the sessions, until none is left or ctx ends.
 func (pt *port) sweepUntil(ctx context.Context, busy Busy) (left int, err error) {
-	tick := time.NewTicker(sweepPause)
+	tick := time.NewTicker(sweepInterval)
 	defer tick.Stop()
 	var asked time.Time
 	for before := 0; ; before = left {
@@ -167,17 +166,17 @@ func (pt *port) sweepUntil(ctx context.Context, busy Busy) (left int, err error)
 
 func (pt *port) sweep(ctx context.Context, busy Busy, asked *time.Time) (left int, err error) {
 	grace := pt.proxy.opt.DrainGrace
-	var dark []*session // quiet, but not followed: the server must say
+	var opaque []*session // idle opaque sessions; only the server knows whether they are busy
 	for _, s := range pt.all() {
 		s.mu.Lock()
 		if s.drainer.counts() {
 			if left++; s.drainer.sweep(grace) {
-				dark = append(dark, s)
+				opaque = append(opaque, s)
 			}
 		}
 		s.mu.Unlock()
 	}
-	if len(dark) == 0 || busy == nil || time.Since(*asked) < askPause {
+	if len(opaque) == 0 || busy == nil || time.Since(*asked) < busyInterval {
 		return left, nil
 	}
 	defer func() { *asked = time.Now() }()
@@ -185,7 +184,7 @@ func (pt *port) sweep(ctx context.Context, busy Busy, asked *time.Time) (left in
 	if err != nil {
 		return left, fmt.Errorf("ask for busy connections: %w", err)
 	}
-	for _, s := range dark {
+	for _, s := range opaque {
 		s.mu.Lock()
 		if s.activity == s.drainer.activity && !ids[s.handshake.Greeting.Connection] && !unread(s.socket) {
 			s.stop(ending{kind: endDrained})

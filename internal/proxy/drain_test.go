@@ -16,7 +16,7 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// load is a pool under load: single statements, prepared ones, transactions.
+// load is a workload on a connection pool: single statements, prepared statements and transactions.
 type load struct {
 	done     sync.WaitGroup
 	stop     chan struct{}
@@ -25,8 +25,8 @@ type load struct {
 	first    atomic.Pointer[error]
 }
 
-// startLoad starts workers. Each pauses before every unit: on a busy machine units last
-// longer, and pauses are pauses still.
+// startLoad starts the workers. Each pauses before every unit of work, so that idle periods remain
+// even if a busy machine slows the units down.
 func startLoad(db *sql.DB, workers int, pause time.Duration) *load {
 	l := &load{stop: make(chan struct{})}
 	for w := range workers {
@@ -48,10 +48,10 @@ func startLoad(db *sql.DB, workers int, pause time.Duration) *load {
 	return l
 }
 
-// end stops the load and looks at what has failed. Where commands may cross the
-// end of their connection, the driver must call the connection lost, or have been told that the
-// command was not carried out.
-func (l *load) end(t *testing.T, mayCross func(failures int64) bool) {
+// end stops the load and checks the failures. If commands may race with the close of their
+// connection, the driver must report a lost connection, or an error that says that the command was
+// not executed.
+func (l *load) end(t *testing.T, mayRace func(failures int64) bool) {
 	t.Helper()
 	close(l.stop)
 	l.done.Wait()
@@ -61,9 +61,9 @@ func (l *load) end(t *testing.T, mayCross func(failures int64) bool) {
 	}
 	first := *l.first.Load()
 	t.Logf("%d of %d units of work failed; the first: %v", n, l.work.Load(), first)
-	var told *mysql.MySQLError
-	lost := errors.Is(first, mysql.ErrInvalidConn) || errors.As(first, &told) && strings.Contains(told.Message, "nothing was done")
-	if !mayCross(n) || !lost {
+	var serverErr *mysql.MySQLError
+	lost := errors.Is(first, mysql.ErrInvalidConn) || errors.As(first, &serverErr) && strings.Contains(serverErr.Message, "nothing was done")
+	if !mayRace(n) || !lost {
 		t.Error("the clients saw errors")
 	}
 }
@@ -99,7 +99,7 @@ func named(what string, err error) error {
 	return fmt.Errorf("%s: %w", what, err)
 }
 
-// busyByProcessList is the question that a node asks its server.
+// busyByProcessList implements Busy with the query that a node uses.
 func busyByProcessList(db *sql.DB) Busy {
 	return func(ctx context.Context) (map[uint32]bool, error) {
 		rows, err := db.QueryContext(ctx, `SELECT p.ID, p.COMMAND <> 'Sleep' OR t.trx_mysql_thread_id IS NOT NULL
@@ -121,11 +121,10 @@ func busyByProcessList(db *sql.DB) Busy {
 	}
 }
 
-// TestDrainUnderLoad drains a loaded master many times and counts what the
-// clients see. Busy sessions close with an answer: their clients see nothing.
-// Sessions with pauses close in a pause, and a command that crosses the end of
-// the connection on its way is lost; on a machine without a free processor that
-// way is long. These are counted and shown, but depend on the machine.
+// TestDrainUnderLoad repeatedly drains a loaded master and counts client errors. Busy sessions are
+// closed together with a response, so their clients see no error. Sessions with pauses are closed
+// while idle, and a command that races with the close is lost. That window is long on a machine
+// without a free CPU, so these failures are counted and logged, but depend on the machine.
 func TestDrainUnderLoad(t *testing.T) {
 	master, s := masterNode(t, nil)
 	other := startNode(t, testOptions(s.socket))
@@ -179,10 +178,10 @@ func drainUnderLoad(t *testing.T, master *node, s *realServer, addr string, paus
 		worst, sum = max(worst, d), sum+d
 		master.Resume()
 	}
-	// A command may cross the end of its connection on the wire: after a pause, and
-	// over a hop, where that end passes two programs. It was not executed then. A busy
-	// client of the master itself can be so slow only without a processor, and then
-	// the master has counted its command as late.
+	// A command may race with the close of its connection after a pause, or over a hop, where the
+	// close passes through two proxies. It was then not executed. A busy client that is connected
+	// directly to the master can lose that race only if it is starved of CPU, and then the master
+	// has counted its command as late.
 	l.end(t, func(failures int64) bool {
 		late := int64(master.Stats().RW.Late - before.Late)
 		return pause > 0 || addr != master.rw || failures <= late
@@ -193,7 +192,7 @@ func drainUnderLoad(t *testing.T, master *node, s *realServer, addr string, paus
 		l.work.Load(), sum/time.Duration(drains), worst, after.Drained-before.Drained, after.Late-before.Late)
 }
 
-// TestDrainWaitsForTheTransaction, and for nothing else.
+// A drain waits for an open transaction, but not for an idle session.
 func TestDrainWaitsForTheTransaction(t *testing.T) {
 	master, _ := masterNode(t, nil)
 	db := openDB(t, master.rw, "sha2", nil)
@@ -229,9 +228,9 @@ func TestDrainWaitsForTheTransaction(t *testing.T) {
 	}
 }
 
-// TestDrainGivesUp: who is left is counted, and goes on when the switchover is
+// A drain that times out counts the remaining sessions, which continue when the switchover is
 // abandoned.
-func TestDrainGivesUp(t *testing.T) {
+func TestDrainTimeoutKeepsRemainingSessions(t *testing.T) {
 	master, _ := masterNode(t, nil)
 	db := openDB(t, master.rw, "sha2", nil)
 	tx, err := db.Begin()
@@ -252,7 +251,7 @@ func TestDrainGivesUp(t *testing.T) {
 	}
 }
 
-// TestNewSessionsWaitForTheEndOfADrain.
+// A new connection waits until the drain ends.
 func TestNewSessionsWaitForTheEndOfADrain(t *testing.T) {
 	master, _ := masterNode(t, nil)
 	if left, err := master.Drain(t.Context(), nil); left != 0 || err != nil {
@@ -268,9 +267,9 @@ func TestNewSessionsWaitForTheEndOfADrain(t *testing.T) {
 	}
 }
 
-// A node that is about to stop lets go of everybody, also of those who are with the
-// master through it, and of readers: each when nothing of theirs is open.
-func TestDrainAllWaitsForTransactionsElsewhere(t *testing.T) {
+// A node that is shutting down closes all sessions, including those that it forwards to the master
+// and those on the read-only port, each when it has no open transaction.
+func TestDrainAllWaitsForForwardedAndReadOnlyTransactions(t *testing.T) {
 	master, s := masterNode(t, nil)
 	other := startNode(t, testOptions(s.socket))
 	other.SetRoute(Remote(master.rw))
@@ -313,9 +312,9 @@ func TestDrainAllWaitsForTransactionsElsewhere(t *testing.T) {
 	}
 }
 
-// A client that has logged in or prepared a statement goes on with that, later on a busy machine than
-// on an idle one. It used to see a lost connection.
-func TestDrainAllWaitsForWhatIsBegun(t *testing.T) {
+// A client that has just logged in or prepared a statement is about to send another command, which
+// can be delayed on a busy machine. It must not see a lost connection.
+func TestDrainAllWaitsForCommandAfterLoginOrPrepare(t *testing.T) {
 	master, s := masterNode(t, nil)
 	other := startNode(t, testOptions(s.socket))
 	other.SetRoute(Remote(master.rw))
@@ -337,7 +336,7 @@ func TestDrainAllWaitsForWhatIsBegun(t *testing.T) {
 	testenv.Eventually(t, "the drain has begun", func() bool { return other.Proxy.rw.draining().all })
 	time.Sleep(4 * DefaultDrainGrace)
 	if _, err := statement.Exec("prepared"); err != nil {
-		t.Errorf("what was prepared: %v", err)
+		t.Errorf("the prepared statement: %v", err)
 	}
 	if _, err := begins.ExecContext(t.Context(), "INSERT INTO k (v) VALUES ('begun')"); err != nil {
 		t.Errorf("the first statement: %v", err)
@@ -347,7 +346,8 @@ func TestDrainAllWaitsForWhatIsBegun(t *testing.T) {
 	}
 }
 
-// TestNewRouteEndsTheDrain: nobody is told of the route before. Who still saw the drain would wait on.
+// The drain must end before the new route is signaled. Otherwise a session that still saw the drain
+// would keep waiting.
 func TestNewRouteEndsTheDrain(t *testing.T) {
 	pt := startNode(t, testOptions("none")).Proxy.rw
 	changed, ended := (<-chan struct{})(nil), false
@@ -355,7 +355,7 @@ func TestNewRouteEndsTheDrain(t *testing.T) {
 		ended = true
 		select {
 		case <-changed:
-			t.Error("the route was told first")
+			t.Error("the route was signaled before the drain ended")
 		default:
 		}
 	}})
@@ -363,6 +363,6 @@ func TestNewRouteEndsTheDrain(t *testing.T) {
 	pt.setRoute(Remote("127.0.0.1:1"))
 	<-changed
 	if r := pt.routeFor(false).route; !ended || r.Kind != RouteRemote {
-		t.Errorf("ended %v, the port leads to %v", ended, r)
+		t.Errorf("ended %v, the port routes to %v", ended, r)
 	}
 }

@@ -14,12 +14,12 @@ import (
 // session, asks the forwarding member to do so, or closes it. The session's mu guards it.
 type drainer struct {
 	s          *session
-	activity   uint64 // the session's count at the last sweep
+	activity   uint64 // session.activity at the last sweep
 	quietSince time.Time
-	retryAt    time.Time // for another attempt to migrate the idle session
-	closing    error     // why it cannot migrate
+	retryAt    time.Time // when to retry migrating the idle session
+	closing    error     // why the session cannot migrate
 	notified   bool      // the forwarding member knows of the drain
-	polling    bool      // a goroutine sweeps it for a drain at the master
+	polling    bool      // a goroutine sweeps the session because the master is draining
 
 	inspected atomic.Bool // during this drain
 }
@@ -54,8 +54,9 @@ func (d *drainer) postpone(o *state.Obstacle) {
 	}
 }
 
-// counts reports whether a drain of this node waits for the session. One that is ending counts until
-// its client has been sent everything, including a response from the log.
+// counts reports whether a drain of this node waits for the session. A session that is ending
+// counts until all output has been sent to its client, including a response that is rebuilt from
+// the log.
 func (d *drainer) counts() bool {
 	s := d.s
 	if s.server == nil && s.migration.interrupted == nil || s.target.Kind != RouteLocal && !s.port.draining().all {
@@ -69,21 +70,21 @@ func (d *drainer) counts() bool {
 	}
 }
 
-// sweep takes the session off its server if it has been quiet for the given time. It reports true
-// for a quiet opaque session, of which only the server knows whether it is busy.
+// sweep takes the session off its server if it has been idle for the given time. It returns true
+// for an idle opaque session, because only the server knows whether that is busy.
 func (d *drainer) sweep(grace time.Duration) (ask bool) {
 	s, dispatcher := d.s, &d.s.dispatcher
 	if d.activity != s.activity || d.quietSince.IsZero() {
 		d.activity, d.quietSince, d.retryAt = s.activity, time.Now(), time.Time{}
 	}
 	switch quiet, phase := time.Since(d.quietSince), s.handshake.Phase; {
-	case s.why != nil || s.migration.stage != attached:
+	case s.ending != nil || s.migration.stage != attached:
 	case dispatcher.streaming || s.conversation.Streaming(): // the client continues elsewhere
 		s.stop(ending{kind: endDrained})
 	case phase == protocol.PhaseCommand && s.hop.Version >= header.Notices:
 		d.notify()
 	case quiet < grace, d.closing == nil && time.Now().Before(d.retryAt), unread(s.socket):
-	case phase == protocol.PhaseOpaque && quiet >= darkGraces*grace:
+	case phase == protocol.PhaseOpaque && quiet >= opaqueGraceFactor*grace:
 		return true
 	case phase < protocol.PhaseCommand && quiet >= loginGrace && s.handshake.Connecting():
 		s.stop(ending{kind: endDrained})
@@ -91,7 +92,7 @@ func (d *drainer) sweep(grace time.Duration) (ask bool) {
 	case d.migrates():
 		dispatcher.acquire()
 		go func() { dispatcher.release(s.migration.handOff()) }()
-	case d.closable() && (!d.restless() || quiet >= restlessGrace):
+	case d.closable() && (!d.expectsCommand() || quiet >= nextCommandGrace):
 		s.stop(d.ending())
 	}
 	return false
@@ -101,22 +102,23 @@ func (d *drainer) sweep(grace time.Duration) (ask bool) {
 // with it, so that a connection pool notices before it sends another command.
 func (d *drainer) responded() {
 	s := d.s
-	if cap(s.dispatcher.packet) > keptPacket {
+	if cap(s.dispatcher.packet) > maxIdleBuffer {
 		s.dispatcher.packet = nil
 	}
-	if d.active() && s.hop.Version < header.Notices && !d.migrates() && d.closable() && !d.restless() && time.Since(s.connected) >= settleTime {
+	if d.active() && s.hop.Version < header.Notices && !d.migrates() && d.closable() && !d.expectsCommand() && time.Since(s.connected) >= minDrainAge {
 		s.conclude(d.ending())
 	}
 }
 
-// closable reports whether the client loses nothing that it could still release.
+// closable reports whether the session can be closed: it has no open transaction, holds no
+// resource, and has no pending command.
 func (d *drainer) closable() bool {
 	s, st := d.s, &d.s.dispatcher.state
 	return !st.InTransaction() && st.Holds() == nil && s.inbound.quiet()
 }
 
-// restless reports whether the client is about to send another command.
-func (d *drainer) restless() bool {
+// expectsCommand reports whether the client is about to send another command.
+func (d *drainer) expectsCommand() bool {
 	last := d.s.dispatcher.last
 	return last == 0 || last == wire.ComStmtPrepare || last == wire.ComStmtLongData
 }
@@ -132,11 +134,12 @@ func (d *drainer) ending() ending {
 // earlier release. That member is sent a marker, and then the commands that were not executed.
 func (d *drainer) returnsCommands() bool {
 	s := d.s
-	return s.why.kind == endDrained && (s.hop.Version == header.Markers || s.hop.Version == header.Positions) &&
+	return s.ending.kind == endDrained && (s.hop.Version == header.Markers || s.hop.Version == header.Positions) &&
 		s.handshake.Phase == protocol.PhaseCommand && s.conversation.Idle() && !s.dispatcher.peerOpaque
 }
 
-// appendNotice appends a message if a drain has begun or ended since the forwarding member was told.
+// appendNotice appends a message if a drain has started or ended since the forwarding member was
+// last notified.
 func (d *drainer) appendNotice(b []byte) []byte {
 	if d.s.hop.Version < header.Notices || d.notified == d.active() {
 		return b
@@ -147,10 +150,10 @@ func (d *drainer) appendNotice(b []byte) []byte {
 	return protocol.DrainCanceled.Append(b)
 }
 
-// notify sends that message to an idle session. A busy one gets it after its response.
+// notify sends the drain notice for an idle session. For a busy session, it follows the response.
 func (d *drainer) notify() {
 	s := d.s
-	if s.why != nil || s.handshake.Phase != protocol.PhaseCommand || !s.dispatcher.ready() || !s.writing.TryLock() {
+	if s.ending != nil || s.handshake.Phase != protocol.PhaseCommand || !s.dispatcher.ready() || !s.writing.TryLock() {
 		return
 	}
 	client, notice := s.client, d.appendNotice(nil)
@@ -175,7 +178,7 @@ func (d *drainer) watchUpstream() {
 		grace, began := s.port.proxy.opt.DrainGrace, time.Now()
 		for ; ; await(nil, s.done, max(grace, min(time.Since(began)/8, inspectPause))) {
 			s.mu.Lock()
-			if d.polling = s.why == nil && s.conversation.Upstream.Draining; !d.polling {
+			if d.polling = s.ending == nil && s.conversation.Upstream.Draining; !d.polling {
 				s.mu.Unlock()
 				return
 			}

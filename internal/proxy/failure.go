@@ -30,20 +30,20 @@ func failure(code uint16, state, text string) wire.Error {
 	return wire.Error{Code: code, State: state, Message: "phxsql: " + text}
 }
 
-// executed is the error for a committed statement whose response cannot be rebuilt.
-var executed = failure(codeUnknown, stateGeneral, "the statement was carried out, but the master was lost before it responded: do not repeat it")
+// errCommitted is the error for a committed statement whose response cannot be rebuilt.
+var errCommitted = failure(codeUnknown, stateGeneral, "the statement was carried out, but the master was lost before it responded: do not repeat it")
 
 // maxReason keeps the end of a message within the limit of an ERR packet.
 const maxReason = 300
 
-// lost is the error for a session that ends while a command may be running.
-func lost(reason string) wire.Error {
+// outcomeUnknown is the error for a session that ends while a command may be running.
+func outcomeUnknown(reason string) wire.Error {
 	return failure(codeShutdown, stateLost, fmt.Sprintf(
 		"the session was ended: %.*s. If a COMMIT or a write was running, its outcome is not known: check before you repeat it", maxReason, reason))
 }
 
-// notDone is the error for a session that ends without having executed the current command.
-func notDone(reason string) wire.Error {
+// notExecuted is the error for a session that ends without having executed the current command.
+func notExecuted(reason string) wire.Error {
 	return failure(codeShutdown, stateLost, fmt.Sprintf(
 		"the session lost its server and could not be migrated: %.*s; nothing was done by this statement, and no transaction is open: connect again", maxReason, reason))
 }

@@ -11,23 +11,23 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
-// Reads says how fresh the data must be that a session of the read-only port reads.
+// Reads is the freshness requirement for reads on the read-only port.
 type Reads struct {
 	Wait bool
-	// Lag is how old they may be; 0 is not at all: each read sees whatever was acknowledged, to
-	// anybody, before it began.
+	// Lag is the maximum staleness. With 0, each read sees every write that was acknowledged to any
+	// client before the read began.
 	Lag time.Duration
 }
 
-// The words for Reads; a length of time is the third.
+// The keywords that ParseReads accepts in addition to a duration.
 const (
 	readsAny   = "any"
 	readsFresh = "fresh"
-	// maxReadsLag is the longest time that can be asked for.
+	// maxReadsLag is the largest staleness that can be requested.
 	maxReadsLag = time.Hour
 )
 
-// ParseReads reads any, fresh, or a length of time such as 500ms.
+// ParseReads parses "any", "fresh", or a duration such as 500ms.
 func ParseReads(text string) (Reads, error) {
 	switch strings.ToLower(text) {
 	case readsAny:
@@ -42,8 +42,8 @@ func ParseReads(text string) (Reads, error) {
 	return Reads{Wait: true, Lag: d}, nil
 }
 
-// SetReads says how fresh the data of the read-only port are for sessions that do not say it
-// themselves.
+// SetReads sets the default freshness requirement of the read-only port, for sessions that do not
+// set their own.
 func (p *Proxy) SetReads(r Reads) { p.reads.Store(&r) }
 
 // readPolicy is what a session of the read-only port has requested in its user variable.
@@ -85,8 +85,9 @@ func (p *readPolicy) await(s *session, c *state.Command) error {
 	return nil
 }
 
-// settleGTIDs lets a command of the read-only port see a GTID set without the gaps of batched apply. The
-// set cannot change under a global read lock, so it is completed for whichever command follows that.
+// settleGTIDs ensures that a command on the read-only port sees a GTID set without the gaps that
+// batched apply leaves. The set cannot change under a global read lock, so it is also completed for
+// the command that follows the lock.
 func (d *dispatcher) settleGTIDs(c *state.Command) error {
 	s := d.s
 	settle := s.port.proxy.opt.SettleGTIDs
@@ -138,7 +139,7 @@ func (p *readPolicy) refresh(s *session) {
 	*p = readPolicy{value: readsFresh}
 	if inspector := s.port.proxy.opt.Inspector; inspector != nil {
 		socket.Leave(s.socket)
-		ctx, cancel := s.context(inspectLimit)
+		ctx, cancel := s.context(inspectTimeout)
 		defer cancel()
 		if value, err := inspector.UserVariable(ctx, s.handshake.Greeting.Connection, statement.ReadPolicyVariable); err == nil {
 			p.value = value

@@ -11,13 +11,15 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
-// Guard accompanies statements on the local server that followers can reproduce only with its help. It
-// also sees the sessions that other members forward, whatever their release.
+// Guard intercepts statements on the local server that followers cannot reproduce without its help.
+// It also sees the sessions that other members forward, regardless of their release.
 type Guard interface {
-	// Concerns reports whether Admit must see a text. It is called for every query, and must be cheap.
+	// Concerns reports whether Admit must be called for a statement. It is called for every query,
+	// and must be cheap.
 	Concerns(text []byte) bool
-	// Admit precedes the execution. A *wire.Error refuses the command. Otherwise done, unless it is nil,
-	// is called when the response is complete; it must not block. The context ends with the session.
+	// Admit is called before the command is executed. A *wire.Error rejects the command. Otherwise
+	// done, unless it is nil, is called when the response is complete; it must not block. The
+	// context ends with the session.
 	Admit(ctx context.Context, c *GuardedCommand) (done func(), err error)
 }
 
@@ -33,9 +35,9 @@ type GuardedCommand struct {
 	Query func(sql string) (rows int, err error)
 }
 
-// GuardedSession is what the Guard remembers of a session.
+// GuardedSession is the Guard's per-session state.
 type GuardedSession struct {
-	Watched bool // the Guard sees every text, whatever Concerns says
+	Watched bool // the Guard sees every statement, regardless of Concerns
 	Notes   []string
 	// Definitions are statements that EXECUTE may run, and that the Guard must then check.
 	Definitions []string
@@ -45,10 +47,10 @@ type GuardedSession struct {
 // the oldest one is executed without the Guard.
 const maxGuardedStatements = 1024
 
-// guardState belongs to whoever may use the dispatcher's state.
+// guardState has the same ownership rules as the dispatcher's state.
 type guardState struct {
 	GuardedSession
-	prepared map[uint32]string // of a forwarded session, those that concern the Guard
+	prepared map[uint32]string // for a forwarded session, the prepared statements that concern the Guard
 	ctx      context.Context   // ends with the session; nil until it is needed
 }
 
@@ -83,7 +85,7 @@ func (d *dispatcher) admitGuarded(payload []byte, c *state.Command) (protocol.Ob
 		Connection: s.handshake.Greeting.Connection, Text: text, Executes: s.port.rw && !prepares, InTransaction: open,
 		Session: &d.guard.GuardedSession, Query: d.countRows,
 	})
-	if err != nil { // the Guard may have failed because the server has ended, which is no reason for a refusal
+	if err != nil { // the Guard may have failed because the server is gone, which must not be reported as a rejection
 		if _, lost := d.Do([]byte{wire.ComPing}); lost != nil {
 			return observer, lost
 		}

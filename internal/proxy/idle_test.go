@@ -13,8 +13,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/pki"
 )
 
-// TestIdleSessionsAreSmall: 5,000 of them fit into 100 MB. Nothing else of this process counts: the
-// other ends of the connections are bare descriptors.
+// 5,000 idle sessions fit into 100 MB. The other ends of the connections are kept as bare file
+// descriptors, so that they do not add to the measurement.
 func TestIdleSessionsAreSmall(t *testing.T) {
 	const (
 		sessions = 200
@@ -44,7 +44,7 @@ func TestIdleSessionsAreSmall(t *testing.T) {
 			for range 4 {
 				readPacket(t, client)
 			}
-			ends = append(ends, bare(t, client), bare(t, server))
+			ends = append(ends, detachFile(t, client), detachFile(t, server))
 		}
 		open()
 		before := memoryInUse()
@@ -62,18 +62,19 @@ func TestIdleSessionsAreSmall(t *testing.T) {
 	}
 }
 
-// memoryInUse is that of objects and stacks.
+// memoryInUse returns the bytes in use by heap objects and stacks.
 func memoryInUse() int {
 	var m runtime.MemStats
-	for range 6 { // pools keep what they have for two rounds
+	for range 6 { // a sync.Pool keeps its objects for two GC cycles
 		runtime.GC()
 	}
 	runtime.ReadMemStats(&m)
 	return int(m.HeapAlloc + m.StackInuse)
 }
 
-// bare closes a connection without ending it, and returns its other descriptor.
-func bare(t *testing.T, c net.Conn) *os.File {
+// detachFile closes a net.Conn but keeps the connection open through a duplicate file descriptor,
+// which it returns.
+func detachFile(t *testing.T, c net.Conn) *os.File {
 	t.Helper()
 	if s, ok := c.(*tls.Conn); ok {
 		c = s.NetConn()
@@ -86,8 +87,8 @@ func bare(t *testing.T, c net.Conn) *os.File {
 	return file
 }
 
-// logInTo is logIn for a session of its own number, with TLS up to the proxy if need be. Nothing is left
-// to do for the test's end.
+// logInTo is like logIn, with a given connection ID and optional TLS to the proxy. It registers no
+// cleanup.
 func (f *fakeServer) logInTo(t *testing.T, addr string, number uint32, secure bool) (client, server net.Conn) {
 	t.Helper()
 	client, err := net.Dial("tcp", addr)
@@ -106,7 +107,8 @@ func (f *fakeServer) logInTo(t *testing.T, addr string, number uint32, secure bo
 	login := loginResponse(caps, wire.CachingSHA2)
 	if secure {
 		write(t, client, wire.AppendPacket(nil, 1, login[wire.HeaderSize:][:wire.TLSRequestSize]))
-		client = tls.Client(client, &tls.Config{InsecureSkipVerify: true, CurvePreferences: []tls.CurveID{tls.X25519}}) //nolint:gosec // as MySQL's clients begin, to a proxy of the test's own
+		client = tls.Client(client, &tls.Config{InsecureSkipVerify: true,
+			CurvePreferences: []tls.CurveID{tls.X25519}}) //nolint:gosec // like MySQL's clients; the proxy belongs to the test
 		login[3]++
 	}
 	write(t, client, login)

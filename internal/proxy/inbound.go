@@ -25,7 +25,7 @@ type inbound struct {
 	loginSent  chan struct{} // closed when TLS can no longer begin
 	loginOnce  sync.Once
 	stopped    chan struct{} // closed when run has returned
-	unsent     []byte        // what was read but not sent on, when the session ended
+	unsent     []byte        // bytes that were read but not forwarded when the session ended
 
 	// The session's mu guards the rest.
 	packets protocol.Assembler
@@ -36,7 +36,7 @@ type inbound struct {
 func (in *inbound) run() {
 	defer close(in.stopped)
 	s := in.s
-	src := newSource(s.client)
+	src := newConnReader(s.client)
 	defer func() { src.release() }()
 	b, err := in.start(src)
 	if err != nil || len(b) == 0 {
@@ -46,7 +46,7 @@ func (in *inbound) run() {
 	for wanted := in.accept(b); wanted; {
 		src.release()
 		if src.conn != s.client { // TLS or compression has begun
-			src = newSource(s.client)
+			src = newConnReader(s.client)
 		}
 		stopped, err := src.each(func(b []byte) bool {
 			wanted = in.accept(b)
@@ -60,7 +60,7 @@ func (in *inbound) run() {
 }
 
 // start returns the first bytes after the header, once the server is connected.
-func (in *inbound) start(src *source) ([]byte, error) {
+func (in *inbound) start(src *connReader) ([]byte, error) {
 	b, err := src.next()
 	switch {
 	case err != nil || len(b) == 0:
@@ -84,7 +84,7 @@ func (in *inbound) start(src *source) ([]byte, error) {
 }
 
 // readHeader reads the header of a load balancer or a member, and returns the bytes after it.
-func (in *inbound) readHeader(src *source, buf []byte) ([]byte, error) {
+func (in *inbound) readHeader(src *connReader, buf []byte) ([]byte, error) {
 	s := in.s
 	for {
 		src.release()
@@ -122,7 +122,8 @@ func (in *inbound) parseHeader(b []byte) (o origin, n int, err error) {
 	return o, n, err
 }
 
-// identify records a header. A forwarded session that is on its way to a third member turns back.
+// identify records a header. If the session is a forwarded one and is already being routed to a
+// third member, that connection is aborted.
 func (in *inbound) identify(o origin) {
 	s := in.s
 	s.mu.Lock()
@@ -133,12 +134,12 @@ func (in *inbound) identify(o origin) {
 	}
 	s.port.stats.hops.Add(1)
 	switch {
-	case s.target.away() && s.server != nil:
+	case s.target.isRemote() && s.server != nil:
 		s.stop(ending{kind: endRefused})
-	case s.target.away() && s.attempt != nil:
+	case s.target.isRemote() && s.attempt != nil:
 		s.attempt()
 	case o.hop.Version >= header.Markers && s.greeted:
-		close(s.late)
+		close(s.lateHop)
 	}
 }
 
@@ -159,7 +160,7 @@ func (in *inbound) next(b []byte) (rest []byte, ok bool) {
 	s.mu.Lock()
 	s.activity++
 	phase, server, local := s.handshake.Phase, s.server, s.target.Kind == RouteLocal
-	if ended := s.why != nil; ended || phase == protocol.PhaseOpaque {
+	if ended := s.ending != nil; ended || phase == protocol.PhaseOpaque {
 		if s.mu.Unlock(); ended {
 			return b, false
 		}
@@ -197,7 +198,7 @@ func (in *inbound) next(b []byte) (rest []byte, ok bool) {
 	return rest, true
 }
 
-// passOpaque forwards bytes that are not followed.
+// passOpaque forwards the bytes of an opaque session without parsing them.
 func (in *inbound) passOpaque(server net.Conn, b []byte) bool {
 	if err := in.s.dispatcher.reads.await(in.s, nil); err != nil {
 		in.s.finish(ending{kind: endCut})
@@ -241,8 +242,8 @@ func (in *inbound) login(packet, rest []byte) ([]byte, bool) {
 	return rest, true
 }
 
-// closed handles the end of the client's bytes. A client that has closed only its side still gets the
-// server's response.
+// closed handles the end of the client's stream. A client that has only half-closed its connection
+// still gets the server's response.
 func (in *inbound) closed(err error) {
 	s := in.s
 	s.mu.Lock()
@@ -258,18 +259,18 @@ func (in *inbound) closed(err error) {
 	_ = half.CloseWrite()
 }
 
-// quiet reports whether no command of the client is on its way. The caller holds mu.
+// quiet reports whether no client command is pending or partially received. The caller holds mu.
 func (in *inbound) quiet() bool {
 	return !in.backlog && in.packets.Expected() == 0 && !in.s.dispatcher.waiting && !unread(in.s.socket)
 }
 
-// skipLongCommand reads the rest of a command of several packets that was not sent on, so that the
+// skipLongCommand discards the rest of a multi-packet command that was not forwarded, so that the
 // client can read an error. It returns the number of packets after the first.
 func (in *inbound) skipLongCommand() (skipped byte) {
 	if len(in.unsent) <= wire.MaxPayload || wire.PayloadLen(in.unsent) != wire.MaxPayload || in.s.hopped() {
 		return 0
 	}
-	_ = in.s.client.SetReadDeadline(time.Now().Add(returnLimit))
+	_ = in.s.client.SetReadDeadline(time.Now().Add(returnTimeout))
 	rest := io.MultiReader(bytes.NewReader(in.unsent), in.s.client)
 	in.unsent = nil
 	for head := make([]byte, wire.HeaderSize); ; skipped++ {
@@ -288,10 +289,10 @@ func (in *inbound) linger(returns bool) {
 	s := in.s
 	s.mu.Lock()
 	rest := io.MultiReader(bytes.NewReader(slices.Concat(in.packets.Flush(), in.unsent)), s.client)
-	followed := s.handshake.Phase == protocol.PhaseCommand
+	parsed := s.handshake.Phase == protocol.PhaseCommand
 	s.mu.Unlock()
 	if returns {
-		_ = s.client.SetDeadline(time.Now().Add(returnLimit))
+		_ = s.client.SetDeadline(time.Now().Add(returnTimeout))
 		if _, err := io.Copy(s.client, rest); err == nil {
 			if h, ok := s.client.(halfCloser); ok {
 				_ = h.CloseWrite()
@@ -299,12 +300,12 @@ func (in *inbound) linger(returns bool) {
 		}
 		return
 	}
-	_ = s.client.SetReadDeadline(time.Now().Add(lingerLimit))
+	_ = s.client.SetReadDeadline(time.Now().Add(lingerTimeout))
 	for head := make([]byte, wire.HeaderSize+1); ; {
 		if _, err := io.ReadFull(rest, head); err != nil {
 			return
 		}
-		if followed && protocol.HasResponse(head[wire.HeaderSize]) {
+		if parsed && protocol.HasResponse(head[wire.HeaderSize]) {
 			s.port.stats.late.Add(1)
 		}
 		_, _ = io.CopyN(io.Discard, rest, int64(wire.PayloadLen(head))-1) // the next read reports a failure

@@ -26,8 +26,8 @@ type inspections struct {
 	queries   sharedQueries[struct{}, map[uint32]*state.Inventory]
 }
 
-// pauseAfterInspection leaves the server about half of the time if inspections are slow, as with
-// thousands of sessions. After a fast one, a pause would only prolong the switchover.
+// pauseAfterInspection limits slow inspections, as with thousands of sessions, to about half of the
+// server's time. After a fast one, a pause would only prolong the switchover.
 func pauseAfterInspection(took time.Duration) time.Duration {
 	const fast = 10 * time.Millisecond
 	return min(took-fast, inspectPause)
@@ -70,7 +70,7 @@ func (in *inspections) local(s *session) *state.Inventory {
 }
 
 func (in *inspections) query() map[uint32]*state.Inventory {
-	ctx, cancel := context.WithTimeout(context.Background(), inspectLimit)
+	ctx, cancel := context.WithTimeout(context.Background(), inspectTimeout)
 	defer cancel()
 	results, err := in.inspector.Inspect(ctx)
 	if err != nil {

@@ -54,7 +54,7 @@ func (m *migration) resolve() error {
 		return d.respond(wire.AppendPacket(nil, i.seq, result.Append(nil)))
 	case outcome.Executed:
 		c.Committed(0, false)
-		return d.respond(wire.AppendError(nil, i.seq, executed))
+		return d.respond(wire.AppendError(nil, i.seq, errCommitted))
 	case outcome.Partial:
 		return &state.Obstacle{Reason: state.UnknownOutcome, Detail: "the master was lost after the statement had committed at least a part of its changes"}
 	}
@@ -66,7 +66,8 @@ func (m *migration) resolve() error {
 	return nil
 }
 
-// retry dispatches the command again at the new server. Within a lost transaction that refuses it.
+// retry dispatches the command again on the new server. If its transaction was lost, the command is
+// rejected.
 func (i *interruption) retry(d *dispatcher) error {
 	if !i.returned && (len(d.packet) >= wire.HeaderSize+wire.MaxPayload || d.command.Analysis.Has(statement.Call, statement.Kill) || renamesTables(d)) {
 		return d.refuse(&state.RolledBack, i.seq)

@@ -18,46 +18,46 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/state"
 )
 
-// book is a log that has a fixed number of transactions of whatever is looked for.
-type book struct {
+// fakeOutcomes reports a fixed number of committed transactions for every lookup.
+type fakeOutcomes struct {
 	chosen atomic.Uint64
 	has    atomic.Int64
 	asked  atomic.Pointer[outcome.Lost]
 }
 
-func (b *book) Chosen() uint64 { return b.chosen.Add(1) }
+func (b *fakeOutcomes) Chosen() uint64 { return b.chosen.Add(1) }
 
-func (b *book) Find(_ context.Context, l outcome.Lost) (outcome.Done, error) {
+func (b *fakeOutcomes) Find(_ context.Context, l outcome.Lost) (outcome.Done, error) {
 	b.asked.Store(&l)
 	return outcome.Done{Transactions: int(b.has.Load())}, nil
 }
 
-// lossy are two members, of which the first is the master until it is lost.
-type lossy struct {
+// failoverFixture has two members. The first is the master until it is lost.
+type failoverFixture struct {
 	*realServer
-	book          book
+	outcomes      fakeOutcomes
 	master, other *node
-	conn          *sql.Conn // of a client of the other one
+	conn          *sql.Conn // a client that is connected to the other member
 	// since is a connection ID that is higher than those of earlier tests, whose statements may still run.
 	since int64
 }
 
-func startLossy(t *testing.T) *lossy {
+func startFailoverFixture(t *testing.T) *failoverFixture {
 	t.Helper()
-	l := &lossy{realServer: realMysqld(t)}
+	l := &failoverFixture{realServer: realMysqld(t)}
 	passwords := authcache.New()
 	start := func() *node {
 		opt := testOptions(l.socket)
 		opt.Key = l.key
-		l.withDoor(&opt)
+		l.withTLSTermination(&opt)
 		l.withTracking(t, &opt)
-		opt.Passwords, opt.Outcomes = passwords, &l.book
+		opt.Passwords, opt.Outcomes = passwords, &l.outcomes
 		return startNode(t, opt)
 	}
 	l.master, l.other = start(), start()
 	l.master.SetRoute(Local())
 	l.other.SetRoute(Remote(l.master.rw))
-	l.forget(t)
+	l.flushAuthCache(t)
 	root, err := sql.Open("mysql", "root@unix("+l.socket+")/")
 	if err == nil {
 		defer root.Close()
@@ -75,20 +75,20 @@ func startLossy(t *testing.T) *lossy {
 	return l
 }
 
-func (l *lossy) run(t *testing.T, query string) {
+func (l *failoverFixture) run(t *testing.T, query string) {
 	t.Helper()
 	if _, err := l.conn.ExecContext(t.Context(), query); err != nil {
 		t.Fatalf("%s: %v", query, err)
 	}
 }
 
-// lose ends the master's node; the other one becomes the master.
-func (l *lossy) lose() {
+// loseMaster stops the master's node, and makes the other node the master.
+func (l *failoverFixture) loseMaster() {
 	_ = l.master.Close()
 	l.other.SetRoute(Local())
 }
 
-func (l *lossy) wants(t *testing.T, when, want string) {
+func (l *failoverFixture) checkVariable(t *testing.T, when, want string) {
 	t.Helper()
 	var got string
 	if err := l.conn.QueryRowContext(t.Context(), "SELECT @a").Scan(&got); err != nil || got != want {
@@ -96,34 +96,34 @@ func (l *lossy) wants(t *testing.T, when, want string) {
 	}
 }
 
-// TestATransactionIsGoneWithItsMaster: its client is told at the next statement that counts on it, and the
-// session goes on.
-func TestATransactionIsGoneWithItsMaster(t *testing.T) {
+// The client gets an error at the next statement that depends on the transaction, and the session
+// continues.
+func TestFailoverRollsBackOpenTransaction(t *testing.T) {
 	for _, next := range []string{"INSERT INTO k (v) VALUES ('gone')", "COMMIT", "ROLLBACK"} {
-		l := startLossy(t)
+		l := startFailoverFixture(t)
 		l.run(t, "START TRANSACTION")
 		l.run(t, "INSERT INTO k (v) VALUES ('gone')")
-		l.lose()
+		l.loseMaster()
 		if err := l.conn.PingContext(t.Context()); err != nil {
 			t.Errorf("ping: %v", err)
 		}
 		_, err := l.conn.ExecContext(t.Context(), next)
-		var told *mysql.MySQLError
+		var serverErr *mysql.MySQLError
 		if next == "ROLLBACK" {
 			if err != nil {
-				t.Errorf("a rollback of what is gone: %v", err)
+				t.Errorf("ROLLBACK of the lost transaction: %v", err)
 			}
-		} else if !errors.As(err, &told) || told.Number != state.RolledBack.Code {
+		} else if !errors.As(err, &serverErr) || serverErr.Number != state.RolledBack.Code {
 			t.Errorf("%s: %v, want error %d", next, err, state.RolledBack.Code)
 		}
-		l.wants(t, "after "+next, "7")
+		l.checkVariable(t, "after "+next, "7")
 	}
 }
 
-// A table swap relies on its place in the queue for a metadata lock, ahead of the writers. That place
-// is lost with the master.
-func TestAWaitingRenameIsNotRepeated(t *testing.T) {
-	l := startLossy(t)
+// A table swap relies on its position in the metadata lock queue, ahead of the writers. That
+// position is lost with the master.
+func TestBlockedRenameIsNotRetriedAfterFailover(t *testing.T) {
+	l := startFailoverFixture(t)
 	lock, err := openDB(t, l.master.rw, "sha2", func(c *mysql.Config) { c.TLSConfig = "skip-verify" }).Begin()
 	if err != nil {
 		t.Fatal(err)
@@ -139,28 +139,29 @@ func TestAWaitingRenameIsNotRepeated(t *testing.T) {
 		done <- err
 	}()
 	l.awaitRunning(t, swap)
-	l.lose()
-	if told, ok := errors.AsType[*mysql.MySQLError](<-done); !ok || told.Number != state.RolledBack.Code {
-		t.Errorf("got %v, want error %d", told, state.RolledBack.Code)
+	l.loseMaster()
+	if serverErr, ok := errors.AsType[*mysql.MySQLError](<-done); !ok || serverErr.Number != state.RolledBack.Code {
+		t.Errorf("got %v, want error %d", serverErr, state.RolledBack.Code)
 	}
 }
 
-// TestTheLastAnswerOfALostMaster: the log tells what has become of what was running.
-func TestTheLastAnswerOfALostMaster(t *testing.T) {
+// The log determines the outcome of a command that was running when the master was lost.
+func TestOutcomeOfInterruptedCommandComesFromLog(t *testing.T) {
 	for _, c := range []struct {
 		begin, query string
 		found        int64
-		want         string // of the error; "" is none
+		want         string // substring of the error; "" for no error
 	}{
 		{"", "SELECT SLEEP(5)", 0, ""},
 		{"START TRANSACTION", "SELECT SLEEP(5)", 0, "1213"},
 		{"", "DO SLEEP(5)", 2, "1053"},
 		{"", "INSERT INTO k (v) SELECT SLEEP(5)", 1, "1105"},
-		// So replicas begin, in a session that cannot move. Any error but that of a lost connection stops them.
+		// Replicas start like this, in a session that cannot migrate. Any error other than a lost
+		// connection stops them.
 		{"SET @source_binlog_checksum = @@global.binlog_checksum", "SET @replica_uuid = SLEEP(5)", 0, "1053"},
 	} {
-		l := startLossy(t)
-		l.book.has.Store(c.found)
+		l := startFailoverFixture(t)
+		l.outcomes.has.Store(c.found)
 		if c.begin != "" {
 			l.run(t, c.begin)
 		}
@@ -170,29 +171,29 @@ func TestTheLastAnswerOfALostMaster(t *testing.T) {
 			done <- err
 		}()
 		l.awaitRunning(t, c.query)
-		l.lose()
+		l.loseMaster()
 		err := <-done
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s %s, of which the log has %d: %v, want %q", c.begin, c.query, c.found, err, c.want)
 		}
-		if asked := l.book.asked.Load(); asked == nil || asked.Epoch == 0 || asked.After < asked.Epoch || asked.Connection == 0 {
+		if asked := l.outcomes.asked.Load(); asked == nil || asked.Epoch == 0 || asked.After < asked.Epoch || asked.Connection == 0 {
 			t.Errorf("%s: looked for %+v", c.query, asked)
 		}
 		if c.want != "1053" {
-			l.wants(t, "after "+c.query, "7")
+			l.checkVariable(t, "after "+c.query, "7")
 		}
 	}
 }
 
-// TestTheLastAnswerOfANodeThatStops: the master is lost while another node lets its clients go. They used
-// to see a lost connection.
-func TestTheLastAnswerOfANodeThatStops(t *testing.T) {
+// The master is lost while another node is draining its clients. They must get the outcome of their
+// command, not a lost connection.
+func TestOutcomeIsReportedDuringDrainAll(t *testing.T) {
 	for _, c := range []struct {
 		found int64
 		want  string
 	}{{0, "1213"}, {1, "1105"}} {
-		l := startLossy(t)
-		l.book.has.Store(c.found)
+		l := startFailoverFixture(t)
+		l.outcomes.has.Store(c.found)
 		const query = "INSERT INTO k (v) SELECT SLEEP(5)"
 		done := make(chan error)
 		go func() {
@@ -203,7 +204,7 @@ func TestTheLastAnswerOfANodeThatStops(t *testing.T) {
 		drained := make(chan int)
 		go func() { drained <- l.other.DrainAll(t.Context(), nil) }()
 		testenv.Eventually(t, "the drain has begun", func() bool { return l.other.Proxy.rw.draining().all })
-		if l.lose(); !l.other.Proxy.rw.draining().all {
+		if l.loseMaster(); !l.other.Proxy.rw.draining().all {
 			t.Error("the new route has ended the drain")
 		}
 		if err := <-done; err == nil || !strings.Contains(err.Error(), c.want) {
@@ -215,10 +216,10 @@ func TestTheLastAnswerOfANodeThatStops(t *testing.T) {
 	}
 }
 
-// TestNoMasterComes: a client whose answer was lost was told that its connection is refused, as if nothing had
-// been done. The next master may find its transaction in the log, and keep it.
-func TestNoMasterComes(t *testing.T) {
-	l := startLossy(t)
+// A client whose response was lost must not be told that its connection is refused, which would
+// imply that nothing was executed. The next master may find its transaction in the log and keep it.
+func TestOutcomeIsUnknownWithoutNewMaster(t *testing.T) {
+	l := startFailoverFixture(t)
 	l.other.SetLimits(10, time.Second)
 	const query = "INSERT INTO k (v) SELECT SLEEP(5)"
 	done := make(chan error)
@@ -229,14 +230,14 @@ func TestNoMasterComes(t *testing.T) {
 	l.awaitRunning(t, query)
 	_ = l.master.Close()
 	l.other.SetRoute(None("no master is known"))
-	var told *mysql.MySQLError
-	if err := <-done; !errors.As(err, &told) || told.Number != codeShutdown || !strings.Contains(told.Message, "its outcome is not known") {
-		t.Errorf("a write whose master is lost for long: %v", err)
+	var serverErr *mysql.MySQLError
+	if err := <-done; !errors.As(err, &serverErr) || serverErr.Number != codeShutdown || !strings.Contains(serverErr.Message, "its outcome is not known") {
+		t.Errorf("interrupted write without a new master: %v", err)
 	}
 }
 
 // awaitRunning returns when the server runs a statement of this test.
-func (l *lossy) awaitRunning(t *testing.T, query string) {
+func (l *failoverFixture) awaitRunning(t *testing.T, query string) {
 	t.Helper()
 	db, err := sql.Open("mysql", "root@unix("+l.socket+")/")
 	if err != nil {
@@ -252,14 +253,13 @@ func (l *lossy) awaitRunning(t *testing.T, query string) {
 	})
 }
 
-// TestReadsWaitForFreshData: a session says how fresh its data must be, and an error takes the place of
-// old ones.
+// A session sets its freshness requirement, and gets an error instead of stale data.
 func TestReadsWaitForFreshData(t *testing.T) {
 	var lags []time.Duration
 	fail := false
 	s := realMysqld(t)
 	n, _ := masterNode(t, func(o *Options) {
-		s.withDoor(o)
+		s.withTLSTermination(o)
 		o.Fresh = func(_ context.Context, lag time.Duration) error {
 			lags = append(lags, lag)
 			if fail {
@@ -276,11 +276,12 @@ func TestReadsWaitForFreshData(t *testing.T) {
 	}
 	for _, c := range []struct {
 		query string
-		waits int // for so many milliseconds of lag; -1: not at all
+		waits int // the expected lag argument in milliseconds; -1 for no wait
 		fails bool
 	}{
 		{"SELECT 1", 0, false}, {"SET @x = 1", -1, false}, {"SET @phxsql_reads = '20ms', @x = 2", -1, false}, {"SELECT 2", 20, false},
-		{"SET @x = (SELECT 1)", 20, false}, {"SELECT 3", 20, true}, {"SELECT @@GLOBAL.SERVER_ID", -1, false}, {"SELECT @@GLOBAL.gtid_executed", 20, false}, {"SELECT 4", 20, false}, {"SET @phxsql_reads = 'any'", -1, false}, {"SELECT 5", -1, false},
+		{"SET @x = (SELECT 1)", 20, false}, {"SELECT 3", 20, true}, {"SELECT @@GLOBAL.SERVER_ID", -1, false}, {"SELECT @@GLOBAL.gtid_executed", 20, false},
+		{"SELECT 4", 20, false}, {"SET @phxsql_reads = 'any'", -1, false}, {"SELECT 5", -1, false},
 		{"/* app */ set @`PHXSQL_reads` := '30ms'", -1, false}, {"SELECT 6", 30, false},
 		{"SET @phxsql_reads = CONCAT('an', 'y')", 0, false}, {"SELECT 7", 0, false}, // the server cannot show the value
 	} {
@@ -303,8 +304,8 @@ func TestReadsWaitForFreshData(t *testing.T) {
 	}
 }
 
-// TestAnswersWaitForTheLease: a master that is sure of itself again after a moment cuts nobody.
-func TestAnswersWaitForTheLease(t *testing.T) {
+// A master whose lease is renewed after a short gap closes no sessions.
+func TestResponsesWaitForLease(t *testing.T) {
 	var closed atomic.Bool
 	var held atomic.Int64
 	n, _ := masterNode(t, func(o *Options) {
@@ -328,6 +329,6 @@ func TestAnswersWaitForTheLease(t *testing.T) {
 	testenv.Eventually(t, "the answer waits", func() bool { return held.Load() > 2 })
 	closed.Store(false)
 	if err := <-done; err != nil {
-		t.Errorf("the answer after the pause: %v", err)
+		t.Errorf("the response after the gap: %v", err)
 	}
 }

@@ -12,31 +12,32 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// Drivers cancel a statement by KILL with the number that their session had at its login. When it has
-// moved, its server knows it by another one, and may have given the first to somebody else. The
-// invariants:
+// Drivers cancel a statement by sending KILL with the connection ID that their session received at
+// login. After a migration, the session has a different ID on its new server, which may have
+// assigned the original ID to another session. The invariants are:
 //
-//   - No session gets a number by which another living client of the same node knows its own.
-//   - KILL ends what its client means, or nothing: if two sessions may be meant, it is refused.
+//   - No session gets an ID that another connected client of the same node received at login.
+//   - KILL ends the session that its client intends, or none: if the ID is ambiguous, KILL is rejected.
 
-// loginNumbers are the numbers by which the living clients of a port know their sessions.
-type loginNumbers struct {
-	mu sync.Mutex
-	of map[uint32]*session
+// loginIDs maps the connection IDs that a port's clients received at login to their sessions.
+type loginIDs struct {
+	mu   sync.Mutex
+	byID map[uint32]*session
 }
 
-// loginNumber is a session's one; see loginNumbers, whose mu guards it.
-type loginNumber struct {
-	number  uint32
-	refused uint32 // the last one that was another client's
+// loginID is a session's entry in loginIDs, and is guarded by loginIDs.mu.
+type loginID struct {
+	id      uint32
+	refused uint32 // the last ID that was rejected because another client has it
 }
 
-// errTaken says that a server has given a session the number by which another client knows its own.
-var errTaken = errors.New("the connection ID belongs to another session")
+// errIDInUse means that the server assigned a connection ID that another client received at login.
+var errIDInUse = errors.New("the connection ID belongs to another session")
 
-// take looks at the greeting for a session, and notes the number in it if its client will see that. A
-// server that gives the same number again does not count, and it stays.
-func (l *loginNumbers) take(s *session, greeting []byte, again bool) error {
+// register checks the connection ID in a server's greeting, and records it unless the session is
+// migrating, in which case the client does not see it. If the server offers the same conflicting ID
+// twice in a row, the ID is accepted.
+func (l *loginIDs) register(s *session, greeting []byte, migrating bool) error {
 	if len(greeting) < wire.HeaderSize || len(greeting) < wire.HeaderSize+wire.PayloadLen(greeting) {
 		return nil
 	}
@@ -46,78 +47,81 @@ func (l *loginNumbers) take(s *session, greeting []byte, again bool) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if other := l.of[g.Connection]; other != nil && other != s && s.known.refused != g.Connection {
-		s.known.refused = g.Connection
-		return errTaken
+	if other := l.byID[g.Connection]; other != nil && other != s && s.loginID.refused != g.Connection {
+		s.loginID.refused = g.Connection
+		return errIDInUse
 	}
-	if again {
+	if migrating {
 		return nil
 	}
 	l.drop(s)
-	if l.of == nil {
-		l.of = map[uint32]*session{}
+	if l.byID == nil {
+		l.byID = map[uint32]*session{}
 	}
-	l.of[g.Connection], s.known.number = s, g.Connection
+	l.byID[g.Connection], s.loginID.id = s, g.Connection
 	return nil
 }
 
-func (l *loginNumbers) forget(s *session) {
+func (l *loginIDs) forget(s *session) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.drop(s)
 }
 
-func (l *loginNumbers) drop(s *session) {
-	if l.of[s.known.number] == s {
-		delete(l.of, s.known.number)
+func (l *loginIDs) drop(s *session) {
+	if l.byID[s.loginID.id] == s {
+		delete(l.byID, s.loginID.id)
 	}
 }
 
-func (l *loginNumbers) find(number uint32) *session {
+func (l *loginIDs) find(id uint32) *session {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.of[number]
+	return l.byID[id]
 }
 
-// Known returns the session that a client of this node knows by a number, if it has another one at its
-// server now.
-func (p *Proxy) Known(number uint32) []Client {
-	s := p.rw.logins.find(number)
+// Known returns the session whose client received the given connection ID at login on this node, if
+// the session now has a different ID on its server.
+func (p *Proxy) Known(id uint32) []Client {
+	s := p.rw.logins.find(id)
 	if s == nil {
 		return nil
 	}
 	from := s.from()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.hopped() || s.why != nil || s.handshake.Greeting.Connection == number {
+	if s.hopped() || s.ending != nil || s.handshake.Greeting.Connection == id {
 		return nil
 	}
 	return []Client{{Connection: s.handshake.Greeting.Connection, Port: p.rw.name, Addr: from, Via: p.opt.Node, User: s.handshake.Login.User}}
 }
 
-// Killer answers KILL in place of the server: it has the server end the session that the client means.
+// Killer intercepts KILL, and translates the connection ID so that the server ends the session that
+// the client intends.
 type Killer struct {
-	// Others returns what Known says at the other members.
+	// Others returns the results of Known on the other members.
 	Others func(ctx context.Context, number uint32) []Client
 }
 
-// othersLimit is how long the other members may take: one that does not answer serves nobody.
-const othersLimit = time.Second
+// othersTimeout limits the wait for the other members. A member that does not respond is assumed to
+// serve no clients.
+const othersTimeout = time.Second
 
-// maxKill is the longest text that is looked at. It is shorter than AsideHead, so that it is all there.
-const maxKill = 200
+// maxKillLength is the longest statement that is parsed as KILL. It is less than InterceptPrefix,
+// so Takes sees the whole text.
+const maxKillLength = 200
 
-// Takes implements Aside.
+// Takes implements Interceptor.
 func (k *Killer) Takes(command byte, argument []byte) bool {
 	_, _, ok := parseKill(command, argument)
 	return ok
 }
 
-func parseKill(command byte, argument []byte) (number uint32, query, ok bool) {
+func parseKill(command byte, argument []byte) (id uint32, query, ok bool) {
 	switch {
 	case command == wire.ComKill && len(argument) == 4:
 		return binary.LittleEndian.Uint32(argument), false, true
-	case command != wire.ComQuery || len(argument) > maxKill:
+	case command != wire.ComQuery || len(argument) > maxKillLength:
 		return 0, false, false
 	}
 	for _, c := range argument {
@@ -132,27 +136,27 @@ func parseKill(command byte, argument []byte) (number uint32, query, ok bool) {
 	return 0, false, false
 }
 
-// Answer implements Aside.
+// Answer implements Interceptor.
 func (k *Killer) Answer(ctx context.Context, x *Exchange) error {
-	number, query, _ := parseKill(x.Command, x.Argument)
+	id, query, _ := parseKill(x.Command, x.Argument)
 	if x.s.port.rw {
 		p := x.s.port.proxy
-		known := p.Known(number)
+		known := p.Known(id)
 		if k.Others != nil {
-			ctx, cancel := context.WithTimeout(ctx, othersLimit)
-			known = append(known, k.Others(ctx, number)...)
+			ctx, cancel := context.WithTimeout(ctx, othersTimeout)
+			known = append(known, k.Others(ctx, id)...)
 			cancel()
 		}
 		x.s.mu.Lock()
-		asker := Client{User: x.s.handshake.Login.User, Addr: x.s.address(x.s.socket)}
-		if query { // who asks has nothing to interrupt
-			asker.Connection = x.s.handshake.Greeting.Connection
+		caller := Client{User: x.s.handshake.Login.User, Addr: x.s.address(x.s.socket)}
+		if query { // the caller has no other statement to interrupt, so it is not the target
+			caller.Connection = x.s.handshake.Greeting.Connection
 		}
 		x.s.mu.Unlock()
 		var ok bool
-		if number, ok = meant(asker, number, known, p.Clients()); !ok {
+		if id, ok = resolveKillTarget(caller, id, known, p.Clients()); !ok {
 			_, err := x.Write(wire.AppendError(nil, 1, wire.Error{Code: codeNoSession, State: stateGeneral, Message: fmt.Sprintf(
-				"phxsql: connection ID %d is ambiguous: after a change of master, clients may still use their earlier IDs. See phxsql sessions", number)}))
+				"phxsql: connection ID %d is ambiguous: after a change of master, clients may still use their earlier IDs. See phxsql sessions", id)}))
 			return err
 		}
 	}
@@ -160,7 +164,7 @@ func (k *Killer) Answer(ctx context.Context, x *Exchange) error {
 	if query {
 		text = "KILL QUERY "
 	}
-	_, _, err := x.Query(fmt.Sprint(text, number))
+	_, _, err := x.Query(fmt.Sprint(text, id))
 	var refused *wire.Error
 	switch {
 	case errors.As(err, &refused):
@@ -172,18 +176,20 @@ func (k *Killer) Answer(ctx context.Context, x *Exchange) error {
 	return err
 }
 
-// meant returns the number that a session has now which a client calls by a number, and false if that is
-// not clear. Known are the sessions that had it at their logins, and here are all of this server.
+// resolveKillTarget returns the current connection ID of the session that the caller refers to by
+// id, and false if that is ambiguous. Known lists the sessions that received id at login, and local
+// lists all sessions of this server.
 //
-// An earlier number is known to the client itself; others have theirs from the server's list. So what
-// comes from the user and the host of such a client means its session. An asker whose number is known does
-// not mean itself: drivers cancel by a new session, which may have just the earlier number of the other.
-func meant(asker Client, number uint32, known, here []Client) (now uint32, ok bool) {
-	same := func(c Client) bool { return c.User == asker.User && c.Addr.Addr() == asker.Addr.Addr() }
+// Only the client itself knows its original ID; other callers take IDs from the server's process
+// list. A KILL from the same user and host as such a client therefore refers to that client's
+// session. If caller.Connection is set, the caller is not the target: drivers cancel from a new
+// session, which may have been assigned the original ID of the target.
+func resolveKillTarget(caller Client, id uint32, known, local []Client) (current uint32, ok bool) {
+	same := func(c Client) bool { return c.User == caller.User && c.Addr.Addr() == caller.Addr.Addr() }
 	taken, takenBySame := false, false
-	for _, c := range here {
-		if c.Connection == number {
-			taken, takenBySame = true, same(c) && number != asker.Connection
+	for _, c := range local {
+		if c.Connection == id {
+			taken, takenBySame = true, same(c) && id != caller.Connection
 		}
 	}
 	var candidates []Client
@@ -194,22 +200,22 @@ func meant(asker Client, number uint32, known, here []Client) (now uint32, ok bo
 	}
 	switch {
 	case taken && len(candidates) == 0:
-		return number, true
+		return id, true
 	case taken && takenBySame:
-		return number, false
+		return id, false
 	case len(candidates) == 0:
 		candidates = known
 	}
 	if len(candidates) == 0 {
-		return number, true // the server knows that there is none
+		return id, true // the server reports that the ID is unknown
 	}
 	if len(candidates) > 1 {
-		return number, false
+		return id, false
 	}
-	for _, c := range here {
+	for _, c := range local {
 		if c.Addr == candidates[0].Addr && c.Via == candidates[0].Via && c.Port == candidates[0].Port {
 			return c.Connection, true
 		}
 	}
-	return number, false // it is on its way to this server
+	return id, false // the session is still migrating to this server
 }

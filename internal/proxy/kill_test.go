@@ -13,11 +13,11 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// errInterruptedQuery is what the server tells a session whose statement KILL QUERY has ended.
+// errInterruptedQuery is the server's error for a statement that KILL QUERY has interrupted.
 const errInterruptedQuery = 1317
 
-// numberOf returns the number that a client knows its session by, at its login.
-func numberOf(t *testing.T, conn *sql.Conn) (id uint32) {
+// connectionID returns the session's current connection ID on the server.
+func connectionID(t *testing.T, conn *sql.Conn) (id uint32) {
 	t.Helper()
 	if err := conn.QueryRowContext(t.Context(), "SELECT CONNECTION_ID()").Scan(&id); err != nil {
 		t.Fatal(err)
@@ -25,9 +25,9 @@ func numberOf(t *testing.T, conn *sql.Conn) (id uint32) {
 	return id
 }
 
-// TestKillKnowsTheNumberOfTheLogin: drivers cancel a statement with it through any node, wherever the
-// session is by now.
-func TestKillKnowsTheNumberOfTheLogin(t *testing.T) {
+// Drivers can cancel a statement through any node with the connection ID from the login, even after
+// the session has migrated.
+func TestKillAcceptsLoginConnectionIDAfterMigration(t *testing.T) {
 	n := startNodes(t)
 	var login []uint32
 	var clients []*sql.Conn
@@ -36,7 +36,7 @@ func TestKillKnowsTheNumberOfTheLogin(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		clients, login = append(clients, conn), append(login, numberOf(t, conn))
+		clients, login = append(clients, conn), append(login, connectionID(t, conn))
 	}
 	for range 2 {
 		n.switchOver(t)
@@ -48,21 +48,21 @@ func TestKillKnowsTheNumberOfTheLogin(t *testing.T) {
 				}()
 				now := n.running(t, "SLEEP(90) = 0")
 				if now == login[i] {
-					t.Error("the session has not moved")
+					t.Error("the session has not migrated")
 				}
 				if _, err := openDB(t, through.rw, "sha2", nil).ExecContext(t.Context(), fmt.Sprint("KILL QUERY ", login[i])); err != nil {
 					t.Errorf("client %d: %v", i, err)
 					n.exec(t, fmt.Sprint("KILL QUERY ", now))
 				}
-				var told *mysql.MySQLError
-				if err := <-ended; !errors.As(err, &told) || told.Number != errInterruptedQuery {
+				var serverErr *mysql.MySQLError
+				if err := <-ended; !errors.As(err, &serverErr) || serverErr.Number != errInterruptedQuery {
 					t.Errorf("client %d: %v", i, err)
 				}
 			}
 		}
 	}
-	// The number of now is known as well, and ends the session.
-	if _, err := openDB(t, n.all[0].rw, "sha2", nil).ExecContext(t.Context(), fmt.Sprint("KILL ", numberOf(t, clients[1]))); err != nil {
+	// KILL also works with the current connection ID.
+	if _, err := openDB(t, n.all[0].rw, "sha2", nil).ExecContext(t.Context(), fmt.Sprint("KILL ", connectionID(t, clients[1]))); err != nil {
 		t.Error(err)
 	}
 	testenv.Eventually(t, "the client notices", func() bool { return clients[1].PingContext(t.Context()) != nil })
@@ -71,7 +71,7 @@ func TestKillKnowsTheNumberOfTheLogin(t *testing.T) {
 	}
 }
 
-// running returns the number of the session that runs a statement with a text.
+// running returns the connection ID of the session whose statement contains text.
 func (s *realServer) running(t *testing.T, text string) (id uint32) {
 	t.Helper()
 	db, err := sql.Open("mysql", "root@unix("+s.socket+")/")
@@ -85,41 +85,41 @@ func (s *realServer) running(t *testing.T, text string) (id uint32) {
 	return id
 }
 
-// TestNumbersStayAClientsOwn: nobody gets a number by which another living client knows its session,
-// neither at a login nor when a session moves.
-func TestNumbersStayAClientsOwn(t *testing.T) {
+// No session gets a connection ID that another connected client received at login, either at its
+// own login or when it migrates.
+func TestLoginConnectionIDsAreNotReused(t *testing.T) {
 	n := startNodes(t)
 	first, err := openDB(t, n.all[0].rw, "sha2", nil).Conn(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	logins, mine := &n.all[0].Proxy.rw.logins, numberOf(t, first)
-	other := &session{} // whose server was another one, with higher numbers
+	logins, mine := &n.all[0].Proxy.rw.logins, connectionID(t, first)
+	other := &session{} // logged in at an earlier server, with higher IDs
 	logins.mu.Lock()
 	for i := range uint32(20) {
-		logins.of[mine+1+i] = other
+		logins.byID[mine+1+i] = other
 	}
 	logins.mu.Unlock()
 	second, err := openDB(t, n.all[0].rw, "sha2", nil).Conn(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := numberOf(t, second); got <= mine+20 {
-		t.Errorf("a new client has the number %d, which is another's", got)
+	if got := connectionID(t, second); got <= mine+20 {
+		t.Errorf("a new client has ID %d, which belongs to another client", got)
 	}
-	last := numberOf(t, second)
+	last := connectionID(t, second)
 	logins.mu.Lock()
 	for i := range uint32(20) {
-		logins.of[last+1+i] = other
+		logins.byID[last+1+i] = other
 	}
 	logins.mu.Unlock()
 	n.switchOver(t)
-	if got := numberOf(t, first); got <= last+20 {
-		t.Errorf("a session that has moved has the number %d, which is another's", got)
+	if got := connectionID(t, first); got <= last+20 {
+		t.Errorf("a migrated session has ID %d, which belongs to another client", got)
 	}
 }
 
-func TestWhoIsMeant(t *testing.T) {
+func TestResolveKillTarget(t *testing.T) {
 	client := func(via uint64, addr, user string, now uint32) Client {
 		return Client{Connection: now, Port: "rw", Addr: netip.MustParseAddrPort(addr), Via: via, User: user}
 	}
@@ -127,9 +127,9 @@ func TestWhoIsMeant(t *testing.T) {
 	moved := client(2, "10.0.0.2:100", "app", 64)
 	for _, c := range []struct {
 		name        string
-		asker       Client
+		caller      Client
 		known, here []Client
-		want        uint32 // 0: it is refused
+		want        uint32 // 0 if KILL is rejected
 	}{
 		{"nobody has moved", app, nil, []Client{root}, 57},
 		{"nobody has it", app, nil, nil, 57},
@@ -145,14 +145,14 @@ func TestWhoIsMeant(t *testing.T) {
 		{"it is on its way", app, []Client{app}, []Client{root}, 0},
 		{"the same address at another node", app, []Client{app}, []Client{client(2, "10.0.0.1:100", "app", 70)}, 0},
 	} {
-		got, ok := meant(c.asker, 57, c.known, c.here)
+		got, ok := resolveKillTarget(c.caller, 57, c.known, c.here)
 		if ok != (c.want != 0) || ok && got != c.want {
 			t.Errorf("%s: %d, %v, want %d", c.name, got, ok, c.want)
 		}
 	}
 }
 
-func TestWhatAKillerTakes(t *testing.T) {
+func TestKillerInterceptsOnlyKillWithLiteralID(t *testing.T) {
 	k := &Killer{}
 	for text, want := range map[string]bool{"KILL 1": true, "  /* x */ kill query 1": true, "KILL @a": false, "SELECT 1": false, "": false} {
 		if got := k.Takes(wire.ComQuery, []byte(text)); got != want {
@@ -160,6 +160,6 @@ func TestWhatAKillerTakes(t *testing.T) {
 		}
 	}
 	if !k.Takes(wire.ComKill, []byte{1, 0, 0, 0}) || k.Takes(wire.ComKill, nil) || k.Takes(wire.ComPing, nil) {
-		t.Error("commands are taken for others")
+		t.Error("wrong result for COM_KILL or COM_PING")
 	}
 }

@@ -25,7 +25,7 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/programs"
 )
 
-// testLimit bounds every wait of these tests, on a busy machine.
+// testLimit is the timeout for every wait in these tests, long enough for a busy machine.
 const testLimit = 90 * time.Second
 
 func TestMain(m *testing.M) {
@@ -85,7 +85,7 @@ func startServer() (*realServer, error) {
 	return s, nil
 }
 
-// derive stands for the cluster's secret.
+// derive stands in for key derivation from the cluster secret.
 func derive(label string) []byte {
 	b := sha256.Sum256([]byte(label))
 	return b[:]
@@ -105,7 +105,7 @@ func (s *realServer) prepare() error {
 	return err
 }
 
-// needsTLS is what the node's agent asks its server.
+// needsTLS implements Options.NeedsTLS with the query that the agent uses.
 func (s *realServer) needsTLS(ctx context.Context, user string) bool {
 	db, err := sql.Open("mysql", "root@unix("+s.socket+")/")
 	if err != nil {
@@ -117,14 +117,14 @@ func (s *realServer) needsTLS(ctx context.Context, user string) bool {
 	return err != nil || n > 0
 }
 
-// withDoor lets TLS end at the proxy.
-func (s *realServer) withDoor(opt *Options) {
+// withTLSTermination makes the proxy terminate TLS.
+func (s *realServer) withTLSTermination(opt *Options) {
 	opt.TLS, opt.NeedsTLS, opt.Passwords = s.ports, s.needsTLS, authcache.New()
 }
 
-// forget empties the server's password cache, so that the next login to an
-// account of caching_sha2_password is a full one.
-func (s *realServer) forget(tb testing.TB) { s.exec(tb, "FLUSH PRIVILEGES") }
+// flushAuthCache empties the server's password cache, so that the next login to a
+// caching_sha2_password account requires full authentication.
+func (s *realServer) flushAuthCache(tb testing.TB) { s.exec(tb, "FLUSH PRIVILEGES") }
 
 func (s *realServer) exec(tb testing.TB, query string) {
 	tb.Helper()
@@ -165,10 +165,11 @@ type node struct {
 }
 
 func testOptions(socket string) Options {
-	return Options{Socket: socket, ProofFor: func(string) []byte { return hopSecret }, ProofsOf: known(hopSecret), Node: 1, HoldLimit: testLimit, LoginLimit: testLimit}
+	return Options{Socket: socket, ProofFor: func(string) []byte { return hopSecret }, ProofsOf: keysOfNodes(hopSecret),
+		Node: 1, HoldLimit: testLimit, LoginLimit: testLimit}
 }
 
-// startNode starts a proxy. It routes nowhere yet.
+// startNode starts a proxy without routes.
 func startNode(tb testing.TB, opt Options) *node {
 	tb.Helper()
 	p, err := New(opt)
@@ -239,8 +240,8 @@ func openDB(tb testing.TB, addr, user string, change func(*mysql.Config)) *sql.D
 
 var hopSecret = []byte("the members' secret")
 
-// known returns the keys of nodes 1 and 2.
-func known(keys ...[]byte) func(uint64) [][]byte {
+// keysOfNodes returns the keys of nodes 1 and 2.
+func keysOfNodes(keys ...[]byte) func(uint64) [][]byte {
 	return func(node uint64) [][]byte {
 		if node > 2 {
 			return nil

@@ -65,13 +65,13 @@ func (m *migration) enter(next stage) {
 func (m *migration) inProgress() bool {
 	m.s.mu.Lock()
 	defer m.s.mu.Unlock()
-	return m.stage == detached && m.s.why == nil
+	return m.stage == detached && m.s.ending == nil
 }
 
 // applies reports whether this node is responsible for migrating the session. The caller holds mu.
 func (m *migration) applies() bool {
 	s := m.s
-	return s.port.rw && !s.hopped() && s.why == nil && !s.inbound.eof && !s.conversation.Ending() &&
+	return s.port.rw && !s.hopped() && s.ending == nil && !s.inbound.eof && !s.conversation.Ending() &&
 		(s.handshake.Track && s.handshake.Phase == protocol.PhaseCommand || s.handshake.Resumable())
 }
 
@@ -79,15 +79,15 @@ func (m *migration) applies() bool {
 func (m *migration) detach() {
 	s := m.s
 	if t, ok := s.server.(tlsConn); ok {
-		s.server = t.below // closing TLS can block
+		s.server = t.transport // closing TLS can block
 	}
 	_ = s.server.Close()
 	s.server, s.conversation, s.position, s.drainer.closing = nil, protocol.Conversation{}, 0, nil
 	m.enter(detached)
 }
 
-// handOff detaches the session from a master that is draining, unless the session must stay for now.
-// It returns errDetached if it has left. The caller has acquired the dispatcher.
+// handOff detaches the session from a master that is draining, unless the session cannot migrate
+// yet. It returns errDetached if the session was detached. The caller has acquired the dispatcher.
 func (m *migration) handOff() error {
 	s, d := m.s, &m.s.dispatcher
 	var inventory *state.Inventory
@@ -96,7 +96,7 @@ func (m *migration) handOff() error {
 		inventory, err = s.port.proxy.inspections.inventory(s)
 	}
 	if err == nil {
-		ctx, cancel := s.context(inspectLimit)
+		ctx, cancel := s.context(inspectTimeout)
 		err = d.state.Review(ctx, inventory, s.port.proxy.opt.Programs)
 		cancel()
 	}
@@ -122,11 +122,11 @@ func (m *migration) handOff() error {
 	return cmp.Or(err, errDetached)
 }
 
-// lose detaches the session from a server that is lost. It reports false if the session must end,
+// detachFromLost detaches the session from a server that is lost. It reports false if the session must end,
 // because the log cannot show the outcome of its command. The caller holds mu.
-func (m *migration) lose() bool {
+func (m *migration) detachFromLost() bool {
 	s, c := m.s, &m.s.conversation
-	if !m.applies() || s.dispatcher.inAside || c.Streaming() {
+	if !m.applies() || s.dispatcher.intercepting || c.Streaming() {
 		return false
 	}
 	position, current := s.position, s.position != 0
@@ -151,12 +151,12 @@ func (m *migration) lose() bool {
 // session. The caller holds mu.
 func (m *migration) evict(reason string) bool {
 	switch {
-	case m.lose():
+	case m.detachFromLost():
 		return true
 	case m.applies():
 		m.fail(&state.Obstacle{Reason: state.UnknownOutcome, Detail: reason})
 	default:
-		m.s.stop(ending{kind: endCut, failure: lost(reason)})
+		m.s.stop(ending{kind: endCut, failure: outcomeUnknown(reason)})
 	}
 	return false
 }
@@ -170,19 +170,19 @@ func (m *migration) serverClosed() {
 	case s.server == nil, !s.port.rw:
 	case m.applies():
 		m.closedByServer = m.evict("the connection to the master is lost") && stage != restoring
-	case s.handshake.Phase == protocol.PhaseAuth && !s.visit.refused:
-		s.stop(ending{kind: endCut, failure: notDone(errLoginLost.Error())})
+	case s.handshake.Phase == protocol.PhaseAuth && !s.loginState.refused:
+		s.stop(ending{kind: endCut, failure: notExecuted(errLoginLost.Error())})
 	}
 }
 
 var errLoginLost = &state.Obstacle{Reason: state.Authentication, Detail: "the connection to the master was lost during the login"}
 
-// dismissed handles the marker with which a master of an earlier release ends a drained session. An
+// handleDrainMarker handles the marker with which a master of an earlier release ends a drained session. An
 // unanswered command was not executed. The caller holds mu, and then writes the last response.
-func (m *migration) dismissed() {
+func (m *migration) handleDrainMarker() {
 	s, c := m.s, &m.s.conversation
 	if !m.applies() || c.ClientBusy() && (!c.Unanswered() || len(s.dispatcher.packet) > wire.MaxPayload) || c.Streaming() {
-		s.conclude(ending{kind: endDrained, failure: notDone("the master is changing")})
+		s.conclude(ending{kind: endDrained, failure: notExecuted("the master is changing")})
 		return
 	}
 	if c.ClientBusy() {
@@ -193,7 +193,7 @@ func (m *migration) dismissed() {
 
 // fail ends a session that cannot migrate, and tells its client why. The caller holds mu.
 func (m *migration) fail(err error) {
-	if m.s.why == nil {
+	if m.s.ending == nil {
 		m.s.stop(m.failure(endCut, err))
 	}
 }
@@ -206,9 +206,9 @@ func (m *migration) failure(kind endKind, err error) ending {
 	}
 	m.s.port.stats.notMigrated[slices.Index(state.Reasons[:], o.Reason)].Add(1)
 	if m.interrupted != nil && !m.interrupted.resolved || m.s.conversation.ClientBusy() {
-		return ending{kind: kind, failure: lost(o.Error())}
+		return ending{kind: kind, failure: outcomeUnknown(o.Error())}
 	}
-	return ending{kind: kind, failure: notDone(o.Error()), always: true}
+	return ending{kind: kind, failure: notExecuted(o.Error()), always: true}
 }
 
 // password returns the password for the next server. The caller holds mu.

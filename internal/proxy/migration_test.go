@@ -19,7 +19,7 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/state"
 )
 
-// nodes are three members in front of one server, which stands for each master in turn.
+// nodes are three members in front of one server, which acts as each master in turn.
 type nodes struct {
 	*realServer
 	all    []*node
@@ -34,7 +34,7 @@ func startNodes(t *testing.T, changes ...func(*Options)) *nodes {
 	for range 3 {
 		opt := testOptions(s.socket)
 		opt.Key = s.key
-		s.withDoor(&opt)
+		s.withTLSTermination(&opt)
 		opt.Passwords = passwords
 		s.withTracking(t, &opt)
 		for _, change := range changes {
@@ -52,11 +52,11 @@ func startNodes(t *testing.T, changes ...func(*Options)) *nodes {
 		n.all = append(n.all, startNode(t, opt))
 	}
 	n.route()
-	n.forget(t) // so that the proxies see each password once
+	n.flushAuthCache(t) // so that the proxies see each password once
 	return n
 }
 
-// route tells all members who is the master.
+// route sets the routes of all members to the current master.
 func (n *nodes) route() {
 	master := n.all[n.master]
 	master.SetRoute(Local())
@@ -79,8 +79,8 @@ func (n *nodes) switchOver(t *testing.T) {
 	n.route()
 }
 
-// TestSessionsMove: whatever a session has set up is there at the next master, too.
-func TestSessionsMove(t *testing.T) {
+// All session state is restored on the next master.
+func TestSessionStateSurvivesMigration(t *testing.T) {
 	n := startNodes(t)
 	clients := map[string]*sql.Conn{}
 	ctx := t.Context()
@@ -89,8 +89,9 @@ func TestSessionsMove(t *testing.T) {
 		tls      string
 		compress bool
 	}{
-		"at the master": {n.all[0].rw, "", false}, "at another node": {n.all[2].rw, "", false}, "with TLS": {n.all[0].rw, "skip-verify", false}, "with TLS elsewhere": {n.all[2].rw, "skip-verify", false},
-		"compressed": {n.all[0].rw, "", true}, "compressed with TLS elsewhere": {n.all[2].rw, "skip-verify", true},
+		"at the master": {n.all[0].rw, "", false}, "at another node": {n.all[2].rw, "", false}, "with TLS": {n.all[0].rw, "skip-verify", false},
+		"with TLS elsewhere": {n.all[2].rw, "skip-verify", false},
+		"compressed":         {n.all[0].rw, "", true}, "compressed with TLS elsewhere": {n.all[2].rw, "skip-verify", true},
 	} {
 		db := openDB(t, c.addr, "sha2", func(cfg *mysql.Config) {
 			cfg.TLSConfig = c.tls
@@ -114,7 +115,8 @@ func TestSessionsMove(t *testing.T) {
 	}
 	prepared, before := map[string]*sql.Stmt{}, map[string]string{}
 	for name, conn := range clients {
-		for _, q := range []string{"SET NAMES latin1", "SET time_zone = '+01:00'", "SET @a = 'it''s'", "SET @d = 0." + strings.Repeat("1234567890", 3), "SET collation_database = latin1_bin", "USE information_schema", "SET sql_mode = no_such_mode"} {
+		for _, q := range []string{"SET NAMES latin1", "SET time_zone = '+01:00'", "SET @a = 'it''s'", "SET @d = 0." + strings.Repeat("1234567890", 3),
+			"SET collation_database = latin1_bin", "USE information_schema", "SET sql_mode = no_such_mode"} {
 			if _, err := conn.ExecContext(ctx, q); err != nil && !strings.Contains(q, "no_such") {
 				t.Fatal(name, q, err)
 			}
@@ -141,15 +143,14 @@ func TestSessionsMove(t *testing.T) {
 			}
 			id := one(name, "SELECT CONNECTION_ID()")
 			if id == before[name] {
-				t.Errorf("%s: it has not moved", name)
+				t.Errorf("%s: the session has not migrated", name)
 			}
 			before[name] = id
 		}
 	}
 }
 
-// TestSwitchoversUnderLoad: each client keeps its connection, gets no error, and nothing is done
-// twice or not at all.
+// Each client keeps its connection and gets no error, and every write is executed exactly once.
 func TestSwitchoversUnderLoad(t *testing.T) {
 	t.Run("current release", func(t *testing.T) { switchoversUnderLoad(t, header.Notices) })
 	t.Run("hop header of an earlier release", func(t *testing.T) { switchoversUnderLoad(t, header.Positions) })
@@ -200,7 +201,7 @@ func switchoversUnderLoad(t *testing.T, version header.Version) {
 	t.Logf("%d transactions", done.Load())
 }
 
-// work writes two rows in a transaction, or each in one of its own.
+// work writes two rows, in one transaction or with autocommit.
 func work(conn *sql.Conn, i int) error {
 	ctx := context.Background()
 	if i%3 == 0 {
@@ -223,9 +224,9 @@ func work(conn *sql.Conn, i int) error {
 	return tx.Commit()
 }
 
-// TestWhatCannotMove holds a switchover back, and its client is told what it has lost. Nobody gets a
-// lock while another session relies on it.
-func TestWhatCannotMove(t *testing.T) {
+// A session that cannot migrate delays a switchover, and its client is told what it has lost. No
+// other session can acquire a lock while this one relies on it.
+func TestUnmigratableSessionDelaysDrain(t *testing.T) {
 	n := startNodes(t)
 	for _, c := range []struct{ makes, held string }{
 		{"CREATE TEMPORARY TABLE mine (a INT)", "a temporary table"},
@@ -263,8 +264,8 @@ func TestWhatCannotMove(t *testing.T) {
 	}
 }
 
-// TestLocksEndWithTheirMaster: a client that relied on one is told, not given it again.
-func TestLocksEndWithTheirMaster(t *testing.T) {
+// A client that held a lock gets an error, and the lock is not acquired again.
+func TestUserLocksAreNotRestoredAfterFailover(t *testing.T) {
 	n := startNodes(t)
 	conn, err := openDB(t, n.all[1].rw, "sha2", nil).Conn(t.Context())
 	if err != nil {
@@ -274,7 +275,7 @@ func TestLocksEndWithTheirMaster(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.master = 2
-	n.all[1].SetRoute(Remote(n.all[2].rw)) // nothing was heard of the old one
+	n.all[1].SetRoute(Remote(n.all[2].rw)) // the old master is lost without a drain
 	n.route()
 	if _, err = conn.ExecContext(t.Context(), "DO 1"); err == nil || !strings.Contains(err.Error(), "the lock 'mine'") {
 		t.Error(err)
@@ -298,8 +299,8 @@ func TestLocksEndWithTheirMaster(t *testing.T) {
 	}
 }
 
-// TestStatementsKeepTheirMeaning: what was prepared in another schema, or in none, goes on there.
-func TestStatementsKeepTheirMeaning(t *testing.T) {
+// After a migration, a statement still uses the default schema that it was prepared with, if any.
+func TestPreparedStatementsKeepTheirSchema(t *testing.T) {
 	n := startNodes(t)
 	for _, first := range []string{"t", ""} {
 		conn, err := openDB(t, n.all[0].rw, "sha2", func(c *mysql.Config) { c.DBName = first }).Conn(t.Context())
@@ -371,8 +372,8 @@ func TestLongDecimalIsNotTruncated(t *testing.T) {
 	}
 }
 
-// TestKilledWhileIdle: a session that an administrator ends does not come back.
-func TestKilledWhileIdle(t *testing.T) {
+// A session that an administrator kills is not reconnected.
+func TestKilledIdleSessionIsNotRestored(t *testing.T) {
 	n := startNodes(t)
 	for _, addr := range []string{n.all[0].rw, n.all[1].rw} {
 		conn, err := openDB(t, addr, "sha2", nil).Conn(t.Context())
@@ -446,7 +447,7 @@ func TestMigrationRepeatsALoginThatTimesOut(t *testing.T) {
 				waits := s.handshake.Phase == protocol.PhaseAuth
 				s.mu.Unlock()
 				if waits && stall.Swap(false) {
-					s.loginLate()
+					s.loginTimedOut()
 				}
 			}
 			return true

@@ -9,7 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/header"
 )
 
-// origin is what a connection's header says about its client.
+// origin holds the client information from a connection's header.
 type origin struct {
 	source netip.AddrPort // the client's address, according to a trusted load balancer
 	hop    header.Hop     // set if another member has forwarded the connection
@@ -28,8 +28,8 @@ func (o *origin) address(socket net.Conn) netip.AddrPort {
 	return header.Unmapped(addrPort(socket.RemoteAddr()))
 }
 
-// about returns the hop header for a client, without its version.
-func (p *Proxy) about(client netip.AddrPort, socket net.Conn) header.Hop {
+// hopHeader returns the hop header for a client, without its version.
+func (p *Proxy) hopHeader(client netip.AddrPort, socket net.Conn) header.Hop {
 	return header.Hop{Client: client, Local: addrPort(socket.LocalAddr()), Node: p.opt.Node, Sent: time.Now()}
 }
 

@@ -12,7 +12,7 @@ import (
 // the session must be connected again.
 func (s *session) greet(b []byte) (again bool) {
 	s.mu.Lock()
-	down := s.down // the client can start TLS, which replaces it, as soon as it has the greeting
+	down := s.serverReader // the client can start TLS, which replaces it, as soon as it has the greeting
 	s.mu.Unlock()
 	defer down.release()
 	var greeting []byte
@@ -36,11 +36,11 @@ func (s *session) greet(b []byte) (again bool) {
 		return s.relay()
 	}
 	// The server is not read until the login is sent, because its connection may change to TLS.
-	for late := s.late; ; late = nil {
+	for late := s.lateHop; ; late = nil {
 		select {
 		case <-s.inbound.loginSent:
 			return s.relay()
-		case <-late: // the member discards the first greeting
+		case <-late: // the hop header arrived late; the member discards the first greeting
 			if again, ok := s.markGreeting(greeting); !ok {
 				return again
 			}
@@ -50,16 +50,17 @@ func (s *session) greet(b []byte) (again bool) {
 	}
 }
 
-// markGreeting sends the marker that a forwarding member expects, followed by b. If the server was
-// shown another address than the client's, the session must be connected again instead.
+// markGreeting sends the marker that a forwarding member expects, followed by b. If the server
+// connection was made with an address other than the client's, the session must be connected again
+// instead.
 func (s *session) markGreeting(b []byte) (again, ok bool) {
 	s.mu.Lock()
 	marks := s.hop.Version >= header.Markers
-	again = marks && s.shown.IsValid() && s.shown != s.hop.Client && s.why == nil
+	again = marks && s.shownAddr.IsValid() && s.shownAddr != s.hop.Client && s.ending == nil
 	if s.greeted = !again; again {
 		_ = s.server.Close()
 		s.server, s.handshake = nil, protocol.Handshake{}
-		s.opened, s.late = make(chan struct{}), make(chan struct{})
+		s.opened, s.lateHop = make(chan struct{}), make(chan struct{})
 	}
 	s.mu.Unlock()
 	return again, !again && (!marks || s.write(append(protocol.Marker.Append(nil), b...)) == nil)
@@ -68,8 +69,8 @@ func (s *session) markGreeting(b []byte) (again, ok bool) {
 // relay passes the server's bytes on until its connection ends. It reports whether the session
 // migrates.
 func (s *session) relay() bool {
-	defer s.down.release()
-	if stopped, _ := s.down.each(s.deliver); !stopped {
+	defer s.serverReader.release()
+	if stopped, _ := s.serverReader.each(s.deliver); !stopped {
 		s.migration.serverClosed()
 	}
 	return s.migration.inProgress()
@@ -81,18 +82,18 @@ func (s *session) deliver(b []byte) bool {
 	if gated && !s.awaitRevocations() {
 		return false
 	}
-	chosen := s.port.chosen(gated) // before the gate is checked, so that it is of this node's epoch
+	chosen := s.port.chosen(gated) // read before the gate is checked, so that it belongs to this node's epoch
 	if gated && !s.port.proxy.opt.Gate() && !s.awaitGate() {
 		return false
 	}
 	s.mu.Lock()
-	if s.why != nil || s.server == nil {
+	if s.ending != nil || s.server == nil {
 		s.mu.Unlock()
 		return false
 	}
 	client, server := s.client, s.server
-	step := s.follow(b, chosen)
-	out, ends, stays := step.ToClient, s.why != nil, s.server != nil
+	step := s.parseServerBytes(b, chosen)
+	out, ends, stays := step.ToClient, s.ending != nil, s.server != nil
 	if ends {
 		out = s.lastPacket(out)
 	}
@@ -106,19 +107,19 @@ func (s *session) deliver(b []byte) bool {
 		return stays && !ends
 	}
 	if !ordered {
-		s.down.leave()
+		s.serverReader.leave()
 		s.writing.Lock()
 	}
 	defer s.writing.Unlock()
-	if closes { // the client then has the end of the stream together with the response
+	if closes { // the client then receives EOF together with the response
 		cork(s.socket)
 	}
 	return s.send(client, out) == nil && stays && !ends
 }
 
-// follow passes server bytes through the protocol. It can end the session or detach it. The caller
-// holds mu.
-func (s *session) follow(b []byte, chosen uint64) (step protocol.Step) {
+// parseServerBytes passes server bytes through the protocol state machines. It can end the session
+// or detach it. The caller holds mu.
+func (s *session) parseServerBytes(b []byte, chosen uint64) (step protocol.Step) {
 	h, c := &s.handshake, &s.conversation
 	s.activity++
 	if h.Phase < protocol.PhaseCommand {
@@ -129,7 +130,7 @@ func (s *session) follow(b []byte, chosen uint64) (step protocol.Step) {
 	if h.Phase == protocol.PhaseCommand {
 		var err error
 		if b, done, err = c.FromServer(b); err != nil {
-			s.conclude(ending{kind: endCut, failure: lost(err.Error()), reported: true})
+			s.conclude(ending{kind: endCut, failure: outcomeUnknown(err.Error()), reported: true})
 			return protocol.Step{}
 		}
 		done = done || step.LoggedIn
@@ -137,7 +138,7 @@ func (s *session) follow(b []byte, chosen uint64) (step protocol.Step) {
 	switch {
 	case len(step.ToClient) > 0:
 		step.ToClient = append(step.ToClient, b...)
-	case !s.dispatcher.inAside:
+	case !s.dispatcher.intercepting:
 		step.ToClient = b
 	}
 	if done {
@@ -146,11 +147,11 @@ func (s *session) follow(b []byte, chosen uint64) (step protocol.Step) {
 	}
 	switch {
 	case c.Upstream.Closed:
-		s.migration.dismissed()
+		s.migration.handleDrainMarker()
 	case done && forClient:
 		step.ToClient = s.appendMessages(step.ToClient)
 		s.drainer.responded()
-	case h.Phase == protocol.PhaseOpaque && s.target.Kind == RouteRemote && s.down.ended():
+	case h.Phase == protocol.PhaseOpaque && s.target.Kind == RouteRemote && s.serverReader.ended():
 		s.conclude(ending{kind: endClosed})
 	}
 	s.drainer.watchUpstream()
@@ -160,8 +161,8 @@ func (s *session) follow(b []byte, chosen uint64) (step protocol.Step) {
 // authenticated handles the result of a login, if a step has one. The caller holds mu.
 func (s *session) authenticated(step protocol.Step) {
 	if step.Refused != nil {
-		s.visit.refused = true
-		tellVisit(s, LoginRefused, *step.Refused)
+		s.loginState.refused = true
+		reportEvent(s, LoginRefused, *step.Refused)
 	}
 	if !step.LoggedIn {
 		return
@@ -173,12 +174,13 @@ func (s *session) authenticated(step protocol.Step) {
 	if c, ok := s.client.(*wire.Compressed); ok {
 		c.LoggedIn()
 	}
-	s.visit.loggedIn = true
-	tellVisit(s, LoggedIn, wire.Error{})
+	s.loginState.loggedIn = true
+	reportEvent(s, LoggedIn, wire.Error{})
 	s.changed.Broadcast()
 }
 
-// appendMessages appends what a forwarding member is told after a response. The caller holds mu.
+// appendMessages appends the control messages that a forwarding member receives after a response.
+// The caller holds mu.
 func (s *session) appendMessages(b []byte) []byte {
 	if s.hop.Version >= header.Positions && s.port.proxy.opt.Outcomes != nil && !s.dispatcher.peerOpaque {
 		b = protocol.AppendPosition(b, s.position)
@@ -186,14 +188,14 @@ func (s *session) appendMessages(b []byte) []byte {
 	return s.drainer.appendNotice(b)
 }
 
-// awaitGate holds a response back while this node is not sure to be the master. It reports false if
-// the client must not get the response.
+// awaitGate holds a response back while this node cannot be sure that it is the master. It reports
+// false if the client must not get the response.
 //
-// If the gate opens again, no other node was the master meanwhile: all sessions are cut before it
-// opens for another epoch.
+// If the gate opens again, no other node was the master meanwhile, because all sessions are cut
+// before the gate opens for another epoch.
 func (s *session) awaitGate() bool {
-	s.down.leave()
-	for limit := time.Now().Add(gateLimit); await(nil, s.done, retryFirst); {
+	s.serverReader.leave()
+	for limit := time.Now().Add(gateTimeout); await(nil, s.done, minRetryDelay); {
 		if s.port.proxy.opt.Gate() {
 			return true
 		}

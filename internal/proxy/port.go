@@ -21,15 +21,15 @@ type port struct {
 	name   string
 	rw     bool
 	stats  portCounters
-	logins loginNumbers
+	logins loginIDs
 
 	// drain is set while the port's sessions are being closed.
 	drain atomic.Pointer[drain]
 
 	mu       sync.Mutex
 	route    Route
-	version  uint64        // counts changes of what routeFor answers
-	changed  chan struct{} // closed at the next one
+	version  uint64        // incremented when the result of routeFor changes
+	changed  chan struct{} // closed at the next change
 	sessions map[*session]struct{}
 	closed   bool
 }
@@ -37,7 +37,7 @@ type port struct {
 // drain is one run of Drain.
 type drain struct {
 	stop context.CancelFunc
-	all  bool // sessions with other members too
+	all  bool // also drains sessions that are forwarded to other members
 }
 
 func newPort(p *Proxy, name string, rw bool) *port {
@@ -49,30 +49,30 @@ func newPort(p *Proxy, name string, rw bool) *port {
 	}
 }
 
-// way is the answer of routeFor: a route with the signal of its change.
-type way struct {
+// resolvedRoute is the result of routeFor: a route, and a channel that signals its next change.
+type resolvedRoute struct {
 	route   Route
 	version uint64
 	changed <-chan struct{}
 	// hop and passesTLS describe the member of a RouteRemote.
 	hop       header.Version
 	passesTLS bool
-	// poll is set when the route can open without a signal.
+	// poll is set if the route can become available without a signal.
 	poll bool
 }
 
-// routeFor says where a new session goes now. A session that another member has
-// forwarded goes nowhere but to the local server.
-func (pt *port) routeFor(forwarded bool) way {
+// routeFor returns the current route for a new session. A session that another member has forwarded
+// is routed only to the local server.
+func (pt *port) routeFor(forwarded bool) resolvedRoute {
 	pt.mu.Lock()
-	w := way{route: pt.route, version: pt.version, changed: pt.changed}
+	w := resolvedRoute{route: pt.route, version: pt.version, changed: pt.changed}
 	pt.mu.Unlock()
 	switch {
 	case pt.draining().all:
 		w.route = None("this node is shutting down")
 	case pt.drain.Load() != nil:
 		w.route = None("a switchover is in progress")
-	case forwarded && w.route.away():
+	case forwarded && w.route.isRemote():
 		w.route = None("the connection was forwarded to this node, which is not the master")
 	case pt.rw && w.route.Kind == RouteLocal && !pt.proxy.opt.Gate():
 		w.route, w.poll = None("this node has no valid lease"), true
@@ -82,7 +82,7 @@ func (pt *port) routeFor(forwarded bool) way {
 	return w
 }
 
-// gated reports whether answers along r need an open gate.
+// gated reports whether responses on route r require an open gate.
 func (pt *port) gated(r Route) bool { return pt.rw && r.Kind == RouteLocal }
 
 // chosen is the newest instance that this node knows to be chosen, if sessions need it.
@@ -93,11 +93,11 @@ func (pt *port) chosen(needed bool) uint64 {
 	return 0
 }
 
-// maybeMember reports whether it matters to the local server, and is possible, that another
-// member has forwarded the client whose connection comes from an address.
+// maybeMember reports whether a connection from an address may have been forwarded by another
+// member, and that affects the client address that the local server sees.
 func (pt *port) maybeMember(from net.Addr) bool {
 	p := pt.proxy
-	return pt.rw && p.showsClients() && (p.opt.Member == nil || p.opt.Member(header.Unmapped(addrPort(from)).Addr()))
+	return pt.rw && p.preservesClientAddrs() && (p.opt.Member == nil || p.opt.Member(header.Unmapped(addrPort(from)).Addr()))
 }
 
 func (pt *port) currentVersion() uint64 {
@@ -106,9 +106,8 @@ func (pt *port) currentVersion() uint64 {
 	return pt.version
 }
 
-// setRoute changes the route. A session whose server is no longer the master's
-// ends as soon as another master is named, not before: without a master, the old
-// one may still finish what runs on it.
+// setRoute changes the route. A session whose server is no longer the master ends only when another
+// master is known. Until then, the old master may still finish running statements.
 func (pt *port) setRoute(r Route) {
 	pt.mu.Lock()
 	if pt.route == r {
@@ -118,7 +117,7 @@ func (pt *port) setRoute(r Route) {
 	old := pt.route
 	pt.route = r
 	if r.Kind != RouteNone && pt.rw && !pt.draining().all {
-		pt.endDrain() // before the signal: who still saw a drain would miss the new route
+		pt.endDrain() // before the signal, or a session that still saw the drain would miss the new route
 	}
 	all := pt.signal()
 	pt.mu.Unlock()
@@ -128,8 +127,7 @@ func (pt *port) setRoute(r Route) {
 	}
 }
 
-// signal tells waiting sessions to look again and returns all sessions. The
-// caller holds mu.
+// signal wakes the sessions that wait for a route, and returns all sessions. The caller holds mu.
 func (pt *port) signal() []*session {
 	pt.version++
 	close(pt.changed)
@@ -156,7 +154,7 @@ var (
 	errTooMany = errors.New("too many sessions")
 )
 
-// add takes a new session into the port.
+// add registers a new session with the port.
 func (pt *port) add(s *session) error {
 	pt.mu.Lock()
 	defer pt.mu.Unlock()
@@ -189,7 +187,7 @@ func (pt *port) serve(ln net.Listener) error {
 		default:
 			pt.proxy.log.Warn("accept failed", "port", pt.name, "err", err)
 			select {
-			case <-time.After(acceptPause):
+			case <-time.After(acceptRetryDelay):
 			case <-pt.proxy.done:
 				return nil
 			}
@@ -213,7 +211,7 @@ func (pt *port) accept(c net.Conn) {
 		pt.proxy.log.Debug("session refused", "port", pt.name, "client", s.addr(), "err", err)
 		f := wire.Error{Code: codeTooMany, State: stateRefused, Message: fmt.Sprintf(tooMany+" (phxsql: this port takes %d, see proxy.max_connections)",
 			pt.proxy.limits.Load().sessions)}
-		_ = s.socket.SetWriteDeadline(time.Now().Add(errorLimit))
+		_ = s.socket.SetWriteDeadline(time.Now().Add(errorWriteTimeout))
 		_, _ = s.socket.Write(wire.AppendError(nil, 0, f))
 	}
 	_ = s.socket.Close()

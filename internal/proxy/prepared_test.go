@@ -10,7 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// logIn connects a client that counts on nothing but the protocol.
+// logIn connects a minimal protocol-level client.
 func (n *nodes) logIn(t *testing.T, addr string, caps uint32) *testClient {
 	t.Helper()
 	conn, err := net.Dial("tcp", addr)
@@ -23,8 +23,8 @@ func (n *nodes) logIn(t *testing.T, addr string, caps uint32) *testClient {
 	return c
 }
 
-// prepare returns the number of a statement with one column, if it has parameters, and less than 255
-// of those.
+// prepare prepares a statement and returns its ID. The statement must have fewer than 255
+// parameters, and one column if it has any.
 func (c *testClient) prepare(text string) uint32 {
 	c.tb.Helper()
 	write(c.tb, c.conn, command(wire.ComStmtPrepare, text))
@@ -42,11 +42,11 @@ func (c *testClient) prepare(text string) uint32 {
 	return binary.LittleEndian.Uint32(p[1:])
 }
 
-func about(cmd byte, id uint32, rest string) []byte {
+func statementCommand(cmd byte, id uint32, rest string) []byte {
 	return command(cmd, string(binary.LittleEndian.AppendUint32(nil, id))+rest)
 }
 
-// execution has one parameter, a text.
+// execution returns a COM_STMT_EXECUTE packet with one string parameter.
 func (c *testClient) execution(id uint32, typed bool, text string) []byte {
 	flags, count, types := "\x00", "", "\x00"
 	if c.caps&wire.CapQueryAttributes != 0 {
@@ -58,10 +58,10 @@ func (c *testClient) execution(id uint32, typed bool, text string) []byte {
 			types += "\x04name"
 		}
 	}
-	return about(wire.ComStmtExecute, id, flags+"\x01\x00\x00\x00"+count+"\x00"+types+string(wire.AppendString(nil, text)))
+	return statementCommand(wire.ComStmtExecute, id, flags+"\x01\x00\x00\x00"+count+"\x00"+types+string(wire.AppendString(nil, text)))
 }
 
-// row returns the only field of a result, or the error in its place.
+// row returns the only field of a result, or the error if there is one.
 func (c *testClient) row() string {
 	c.tb.Helper()
 	var row string
@@ -83,9 +83,9 @@ func (c *testClient) execute(id uint32, typed bool, text string) string {
 	return c.row()
 }
 
-// TestStatementsKeepTheirNumbers: at each new master the client's statements are those that it has
-// prepared, new ones have numbers that it has never seen, and the types of parameters are known.
-func TestStatementsKeepTheirNumbers(t *testing.T) {
+// On each new master, the client's statement IDs refer to the same statements, new statements get
+// IDs that the client has never seen, and parameter types are preserved.
+func TestPreparedStatementIDsSurviveMigration(t *testing.T) {
 	n := startNodes(t)
 	for _, caps := range []uint32{0, wire.CapQueryAttributes} {
 		for _, at := range []int{0, 1, 2} {
@@ -94,13 +94,13 @@ func TestStatementsKeepTheirNumbers(t *testing.T) {
 			prepare := func(text string) uint32 {
 				id := c.prepare(text)
 				if seen[id] {
-					t.Errorf("the number %d has come twice", id)
+					t.Errorf("statement ID %d was assigned twice", id)
 				}
 				seen[id] = true
 				return id
 			}
 			for range 300 {
-				write(t, c.conn, about(wire.ComStmtClose, prepare("DO 1"), ""))
+				write(t, c.conn, statementCommand(wire.ComStmtClose, prepare("DO 1"), ""))
 			}
 			type statement struct {
 				id   uint32
@@ -117,13 +117,13 @@ func TestStatementsKeepTheirNumbers(t *testing.T) {
 			add(" first")
 			add(" second")
 			closed := prepare("SELECT ?")
-			write(t, c.conn, about(wire.ComStmtClose, closed, ""))
+			write(t, c.conn, statementCommand(wire.ComStmtClose, closed, ""))
 			for _, name := range []string{" third", " fourth"} {
 				n.switchOver(t)
 				for _, s := range open {
 					for _, text := range []string{"a", "b"} {
 						if got := c.execute(s.id, false, text); got != text+s.name {
-							t.Errorf("after a move: %q, want %q", got, text+s.name)
+							t.Errorf("after a migration: %q, want %q", got, text+s.name)
 						}
 					}
 				}
@@ -136,15 +136,15 @@ func TestStatementsKeepTheirNumbers(t *testing.T) {
 	}
 }
 
-// TestStatementsSentAhead: what the old master has not done goes to the same statements at the new one,
-// also behind many commands.
-func TestStatementsSentAhead(t *testing.T) {
+// Pipelined executions that the old master has not run use the same statements on the new master,
+// even if many commands are queued.
+func TestPipelinedExecutionsSurviveMigration(t *testing.T) {
 	n := startNodes(t)
-	for range 2 { // its first server, and another one
+	for range 2 { // on the session's first server, and on another one
 		c := n.logIn(t, n.all[(n.master+1)%3].rw, 0)
 		var ids [3]uint32
 		for round := range 3 {
-			write(t, c.conn, about(wire.ComStmtClose, c.prepare("DO 1"), ""))
+			write(t, c.conn, statementCommand(wire.ComStmtClose, c.prepare("DO 1"), ""))
 			ids[round] = c.prepare("SELECT CONCAT(?, '" + string(rune('a'+round)) + "')")
 			if got := c.execute(ids[round], true, "x"); !strings.HasPrefix(got, "x") {
 				t.Fatal(got)

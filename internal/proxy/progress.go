@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// drainProgress tells a drain that is busy migrating sessions from one that waits for clients.
+// drainProgress distinguishes a drain that is busy migrating sessions from one that is waiting for
+// clients.
 type drainProgress struct {
 	last       atomic.Pointer[time.Time]
 	inspecting atomic.Int32 // sessions that wait for their first inventory of this drain

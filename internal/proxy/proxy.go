@@ -24,8 +24,8 @@ type Proxy struct {
 	limits      atomic.Pointer[limits]
 	inspections inspections
 	tlsAccounts sharedQueries[string, bool] // Options.NeedsTLS by user name
-	loops       []*socket.Loop              // for the sessions' connections, in turns
-	taken       atomic.Uint32               // counts these connections
+	loops       []*socket.Loop              // event loops, assigned to connections round-robin
+	nextLoop    atomic.Uint32               // round-robin counter for loops
 
 	reads           atomic.Pointer[Reads]
 	requireTLS      atomic.Bool
@@ -36,7 +36,7 @@ type Proxy struct {
 	closed    bool
 }
 
-// New returns a proxy that routes nowhere yet: see SetRoute and SetLocal.
+// New returns a proxy that has no routes yet; see SetRoute and SetLocal.
 func New(opt Options) (*Proxy, error) {
 	if opt.Socket == "" {
 		return nil, fmt.Errorf("make proxy: no server socket is given")
@@ -48,7 +48,7 @@ func New(opt Options) (*Proxy, error) {
 	p.SetReads(Reads{})
 	p.rw = newPort(p, "rw", true)
 	p.ro = newPort(p, "ro", false)
-	for range max(1, runtime.NumCPU()/2) { // the servers and whatever else this node does need as much
+	for range max(1, runtime.NumCPU()/2) { // leave the other half of the CPUs to mysqld and the rest of the node
 		l, err := socket.NewLoop()
 		if err != nil {
 			p.endLoops()
@@ -65,31 +65,34 @@ func (p *Proxy) endLoops() {
 	}
 }
 
-// watch has a loop watch a connection of a session, and returns the one to use from now on.
+// watch registers a session's connection with an event loop, and returns the connection to use from
+// then on.
 func (p *Proxy) watch(c net.Conn) net.Conn {
-	return p.loops[int(p.taken.Add(1))%len(p.loops)].Watch(c)
+	return p.loops[int(p.nextLoop.Add(1))%len(p.loops)].Watch(c)
 }
 
-// limits are those of the options that may change while the proxy serves.
+// limits holds the options that can change at run time.
 type limits struct {
 	sessions int
 	hold     time.Duration
 }
 
-// SetLimits changes Options.MaxSessions and Options.HoldLimit. Sessions that are open
-// or wait already are left as they are.
+// SetLimits changes Options.MaxSessions and Options.HoldLimit. Sessions that are already open or
+// waiting are not affected.
 func (p *Proxy) SetLimits(maxSessions int, hold time.Duration) {
 	p.limits.Store(&limits{maxSessions, hold})
 }
 
-// SetRequireTLS says whether clients without TLS are refused from now on.
+// SetRequireTLS sets whether new clients without TLS are refused.
 func (p *Proxy) SetRequireTLS(on bool) { p.requireTLS.Store(on) }
 
-// SetClientAddresses says whether the local server sees each new client's own address from
-// now on. See Options.DialServer.
+// SetClientAddresses sets whether the local server sees the real address of each new client. See
+// Options.DialServer.
 func (p *Proxy) SetClientAddresses(on bool) { p.clientAddresses.Store(on) }
 
-func (p *Proxy) showsClients() bool { return p.opt.DialServer != nil && p.clientAddresses.Load() }
+func (p *Proxy) preservesClientAddrs() bool {
+	return p.opt.DialServer != nil && p.clientAddresses.Load()
+}
 
 // ServeRW accepts clients of the read-write port until ln or the proxy is
 // closed. It returns nil then.
@@ -111,16 +114,15 @@ func (p *Proxy) serve(pt *port, ln net.Listener) error {
 	return pt.serve(ln)
 }
 
-// SetRoute says where the read-write port leads from now on.
+// SetRoute sets the route of the read-write port.
 //
-// Waiting connections follow it at once. Open sessions that lead elsewhere end
-// when r names a master (Local or Remote); None leaves them to the node that
-// serves them. A route that names a master also ends a Drain, but not DrainAll.
+// Waiting connections use it immediately. Open sessions with a different target end if r names a
+// master (Local or Remote); None leaves them to the node that serves them. A route that names a
+// master also ends a Drain, but not DrainAll.
 func (p *Proxy) SetRoute(r Route) { p.rw.setRoute(r) }
 
-// SetLocal says whether the local server may serve the read-only port. When it
-// may not, new connections get an error with the reason, and open sessions of
-// that port end.
+// SetLocal sets whether the local server may serve the read-only port. If not, new connections get
+// an error with the reason, and the port's open sessions end.
 func (p *Proxy) SetLocal(ok bool, reason string) {
 	if ok {
 		p.ro.setRoute(Local())
@@ -130,13 +132,13 @@ func (p *Proxy) SetLocal(ok bool, reason string) {
 	p.cut(p.ro, reason)
 }
 
-// Cut ends all open sessions of the read-write port and returns how many they
-// were. A client that waits for an answer of which nothing was sent yet gets an
-// error packet, where the session is followed (its TLS, if any, ends here); the
-// others' connections just end. Connections that wait for a route go on waiting.
+// Cut ends all open sessions of the read-write port and returns their number. A client that is
+// waiting for a response of which nothing has been sent gets an error packet, unless its session is
+// opaque. The other connections are just closed. Connections that are waiting for a route keep
+// waiting.
 //
-// When Cut returns, nothing that was read from the server later than the call
-// has reached or will reach a client.
+// When Cut returns, no data that was read from the server after the call has reached or will reach
+// a client.
 func (p *Proxy) Cut(reason string) int { return p.cut(p.rw, reason) }
 
 func (p *Proxy) cut(pt *port, reason string) int {
@@ -146,13 +148,13 @@ func (p *Proxy) cut(pt *port, reason string) int {
 			cut = append(cut, s)
 		}
 	}
-	limit := time.NewTimer(cutLimit)
+	limit := time.NewTimer(cutTimeout)
 	defer limit.Stop()
 	for _, s := range cut {
 		select {
 		case <-s.gone:
 		case <-limit.C:
-			p.log.Warn("closing sessions is slow", "port", pt.name, "limit", cutLimit.String())
+			p.log.Warn("closing sessions is slow", "port", pt.name, "limit", cutTimeout.String())
 			return len(cut)
 		}
 	}
@@ -180,7 +182,7 @@ func (p *Proxy) Close() error {
 		pt.closed = true
 		pt.mu.Unlock()
 		for _, s := range pt.all() {
-			s.nodeEnds()
+			s.shutdown()
 		}
 	}
 	p.running.Wait()

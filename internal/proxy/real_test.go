@@ -37,10 +37,10 @@ func TestLoginsOfGoDriver(t *testing.T) {
 	for name, addr := range map[string]string{"master": master.rw, "hop": other.rw, "ro": master.ro} {
 		t.Run(name, func(t *testing.T) {
 			for _, user := range []string{"sha2", "old", "blank"} {
-				s.forget(t)
+				s.flushAuthCache(t)
 				selectOne(t, addr, user, nil)
 				selectOne(t, addr, user, nil)
-				s.forget(t)
+				s.flushAuthCache(t)
 				selectOne(t, addr, user, withTLS)
 				selectOne(t, addr, user, withTLS)
 			}
@@ -54,7 +54,7 @@ func TestLoginsOfGoDriver(t *testing.T) {
 
 func TestWrongPasswordIsTheServersError(t *testing.T) {
 	master, s := masterNode(t, nil)
-	s.forget(t)
+	s.flushAuthCache(t)
 	db := openDB(t, master.rw, "sha2", func(c *mysql.Config) { c.Passwd = "wrong" })
 	err := db.Ping()
 	if err == nil || !strings.Contains(err.Error(), "1045") {
@@ -75,7 +75,7 @@ func mysqlClient(t *testing.T, s *realServer, addr, user string, args ...string)
 	return strings.TrimSpace(string(out)), err
 }
 
-// TestLoginsOfTheRealClient does the same with the mysql program.
+// TestLoginsOfTheRealClient is like TestLoginsOfGoDriver, with the mysql client.
 func TestLoginsOfTheRealClient(t *testing.T) {
 	master, s := masterNode(t, nil)
 	other := startNode(t, testOptions(s.socket))
@@ -91,7 +91,7 @@ func TestLoginsOfTheRealClient(t *testing.T) {
 	} {
 		for _, user := range []string{"sha2", "old"} {
 			for _, addr := range []string{master.rw, other.rw} {
-				s.forget(t)
+				s.flushAuthCache(t)
 				out, err := mysqlClient(t, s, addr, user, append(args, "-e", "SELECT v FROM t.k WHERE id=2")...)
 				if err != nil || out != "two" {
 					t.Errorf("%s %v: %q, %v", user, args, out, err)
@@ -113,7 +113,7 @@ func TestErrorBeforeTheGreeting(t *testing.T) {
 	}
 }
 
-// TestLoadDataLocal sends a file through, and another command behind it.
+// TestLoadDataLocal sends a file through the proxy, followed by another command.
 func TestLoadDataLocal(t *testing.T) {
 	master, s := masterNode(t, nil)
 	file := filepath.Join(t.TempDir(), "rows")
@@ -127,17 +127,17 @@ func TestLoadDataLocal(t *testing.T) {
 	}
 }
 
-// TestChangeUser changes the account of an open plaintext session, with a full
-// RSA exchange in the middle of it, and goes on with commands.
+// TestChangeUser changes the account of an open plaintext session with a full RSA exchange, and
+// then runs further commands.
 func TestChangeUser(t *testing.T) {
 	master, s := masterNode(t, nil)
 	other := startNode(t, testOptions(s.socket))
 	other.SetRoute(Remote(master.rw))
 	for _, addr := range []string{master.rw, other.rw} {
 		c := &testClient{tb: t, conn: dial(t, addr)}
-		s.forget(t)
+		s.flushAuthCache(t)
 		c.logIn("blank", "")
-		s.forget(t)
+		s.flushAuthCache(t)
 		c.changeUser("sha2", "sha2")
 		if got := c.query("SELECT USER()"); !strings.Contains(got, "sha2@localhost") {
 			t.Errorf("after the change: %q", got)
@@ -149,7 +149,7 @@ func TestChangeUser(t *testing.T) {
 	}
 }
 
-// TestKilledSession: the server's own last words reach the client.
+// The server's own error for a killed session reaches the client.
 func TestKilledSession(t *testing.T) {
 	master, s := masterNode(t, nil)
 	db := openDB(t, master.rw, "sha2", nil)
@@ -173,9 +173,9 @@ func TestKilledSession(t *testing.T) {
 	}
 }
 
-// TestCutTellsTheClientThatWaits: the driver sees an error that says what it
-// must know, and its pool goes on with a new connection.
-func TestCutTellsTheClientThatWaits(t *testing.T) {
+// The driver gets an error that reports the lost connection, and its pool continues with a new
+// connection.
+func TestCutSendsErrorToWaitingClient(t *testing.T) {
 	master, s := masterNode(t, nil)
 	db := openDB(t, master.rw, "sha2", nil)
 	before := master.Stats().RW.FromClient
@@ -200,7 +200,7 @@ func TestCutTellsTheClientThatWaits(t *testing.T) {
 	}
 }
 
-// TestManyIdleSessions opens 2,000 sessions and looks at what each costs.
+// TestManyIdleSessions opens 2,000 sessions and measures the memory per session.
 func TestManyIdleSessions(t *testing.T) {
 	if raceEnabled {
 		testenv.RunBy(t, "test") // the race detector distorts memory use
@@ -223,7 +223,7 @@ func TestManyIdleSessions(t *testing.T) {
 	t.Logf("cut in %v", time.Since(start))
 }
 
-// liveBytes is what the heap and the stacks hold.
+// liveBytes returns the bytes in use by the heap and the stacks.
 func liveBytes() uint64 {
 	runtime.GC()
 	var m runtime.MemStats

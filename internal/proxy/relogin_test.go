@@ -12,17 +12,17 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/authcache"
 )
 
-// TestALoginGoesOnAtTheNextMaster: a driver that logs in when the master is lost notices nothing.
-func TestALoginGoesOnAtTheNextMaster(t *testing.T) {
+// The loss of the master during a login is invisible to the driver.
+func TestLoginContinuesOnNextMaster(t *testing.T) {
 	fastOK := func(seq byte) []byte {
 		return wire.AppendPacket(nil, seq, []byte{wire.MarkMore, wire.FastOK})
 	}
 	for _, c := range []struct {
 		when     string
-		login    bool // the server has got the login
-		said     []byte
+		login    bool // the server has received the login
+		response []byte
 		password string
-		want     string // of the error; "" is none
+		want     string // substring of the error; "" for no error
 	}{
 		{"before the login", false, nil, "sha2", ""},
 		{"before the first answer", true, nil, "sha2", ""},
@@ -50,7 +50,7 @@ func TestALoginGoesOnAtTheNextMaster(t *testing.T) {
 			write(t, old, greetingPacket(7, capsNew, wire.CachingSHA2))
 			if c.login {
 				readPacket(t, old)
-				write(t, old, c.said)
+				write(t, old, c.response)
 			}
 			_ = old.Close()
 			n.SetRoute(None("no master is known"))
@@ -62,7 +62,7 @@ func TestALoginGoesOnAtTheNextMaster(t *testing.T) {
 				return
 			}
 			next := f.accept(t)
-			for !hearsLogin(next) { // a change of the route has interrupted it
+			for !receivesLogin(next) { // a route change has interrupted this connection
 				next = f.accept(t)
 			}
 			write(t, next, append(fastOK(2), okPacket(3, 2)...))
@@ -84,8 +84,8 @@ func TestALoginGoesOnAtTheNextMaster(t *testing.T) {
 	}
 }
 
-// hearsLogin greets, and reports whether a login comes.
-func hearsLogin(server net.Conn) bool {
+// receivesLogin sends a greeting, and reports whether a login packet arrives.
+func receivesLogin(server net.Conn) bool {
 	if _, err := server.Write(greetingPacket(8, capsNew, wire.CachingSHA2)); err != nil {
 		return false
 	}

@@ -16,8 +16,8 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/state"
 )
 
-// While a session is detached, nobody acquires its dispatcher, and the goroutine of session.run uses
-// the state without a lock.
+// While a session is detached, its dispatcher is never acquired, and the goroutine of session.run
+// uses the state without a lock.
 
 // review reports whether a detached session may be able to continue. Otherwise it ends the session.
 func (m *migration) review() bool {
@@ -38,7 +38,7 @@ func (m *migration) review() bool {
 	default:
 		return true
 	}
-	if w := s.port.routeFor(false); closedByServer && w.version == version && await(w.changed, s.done, aloneLimit) && s.port.currentVersion() == version {
+	if w := s.port.routeFor(false); closedByServer && w.version == version && await(w.changed, s.done, masterLossTimeout) && s.port.currentVersion() == version {
 		s.finish(ending{kind: endClosed})
 		return false
 	}
@@ -50,9 +50,9 @@ func (m *migration) timeLeft() time.Duration {
 	return m.s.port.proxy.limits.Load().hold - time.Since(m.since)
 }
 
-// checkEpoch finds out whether the old server was lost although the route is unchanged: the same node
-// can be the master again.
-func (m *migration) checkEpoch(w way) {
+// checkEpoch determines whether the old server was lost even though the route is unchanged, because
+// the same node can become the master again.
+func (m *migration) checkEpoch(w resolvedRoute) {
 	s := m.s
 	s.mu.Lock()
 	same, epoch := m.closedByServer && m.version == w.version, m.epoch
@@ -60,7 +60,7 @@ func (m *migration) checkEpoch(w way) {
 	if !same || epoch == 0 || s.port.proxy.opt.Outcomes == nil {
 		return
 	}
-	ctx, cancel := s.context(epochLimit)
+	ctx, cancel := s.context(epochTimeout)
 	defer cancel()
 	if _, err := s.port.proxy.opt.Outcomes.Find(ctx, outcome.Lost{Epoch: epoch, After: math.MaxUint64}); err == nil {
 		s.mu.Lock()
@@ -74,7 +74,7 @@ func (m *migration) checkEpoch(w way) {
 func (m *migration) resume(greeting []byte) (again bool) {
 	s, d := m.s, &m.s.dispatcher
 	greeting = bytes.Clone(greeting)
-	s.down.release()
+	s.serverReader.release()
 	err := cmp.Or(m.resolve(), d.state.Check())
 	if err == nil {
 		ctx, cancel := s.context(m.timeLeft())
@@ -100,7 +100,7 @@ func (m *migration) resume(greeting []byte) (again bool) {
 		m.detach()
 	}
 	s.mu.Unlock()
-	return await(nil, s.done, retryLast)
+	return await(nil, s.done, maxRetryDelay)
 }
 
 // loginRefused reports whether another login would fail, too. SQLSTATE 08S01 is a failure of the
@@ -118,13 +118,13 @@ func (m *migration) logIn(greeting []byte) error {
 	s.mu.Lock()
 	password, err := m.password()
 	server, login := s.server, h.Relogin()
-	if err != nil || server == nil || s.why != nil {
+	if err != nil || server == nil || s.ending != nil {
 		s.mu.Unlock()
 		return cmp.Or(err, errDetached)
 	}
 	_ = server.SetDeadline(time.Now().Add(s.port.proxy.opt.LoginLimit))
 	s.mu.Unlock()
-	// Reads are not buffered, because the session takes over the socket afterwards.
+	// Reads are not buffered, because the session takes over the socket afterward.
 	conn := client.New(&readAhead{server, greeting}, client.Options{MaxPacket: protocol.MaxLoginPacket, Secure: s.target.Kind == RouteLocal && !h.OverTCP})
 	g, err := conn.ReadGreeting()
 	if err != nil {
@@ -144,10 +144,10 @@ func (m *migration) logIn(greeting []byte) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.server != server || s.why != nil {
+	if s.server != server || s.ending != nil {
 		return errDetached
 	}
-	s.server, s.down, s.conversation = secured, newSource(secured), protocol.NewConversation(h.Caps, 0, s.viaMember)
+	s.server, s.serverReader, s.conversation = secured, newConnReader(secured), protocol.NewConversation(h.Caps, 0, s.viaMember)
 	step := h.Moved(g, secured != server, ok)
 	s.authenticated(step)
 	m.enter(restoring)
@@ -171,7 +171,7 @@ func (m *migration) secure(conn *client.Conn, server net.Conn, login *wire.Login
 }
 
 // restore sets the session's state, or completes its first login, and then dispatches the interrupted
-// command. It runs beside the goroutine that reads the server.
+// command. It runs concurrently with the goroutine that reads the server.
 func (m *migration) restore(login protocol.Step) (err error) {
 	s, d := m.s, &m.s.dispatcher
 	if login.LoggedIn {

@@ -2,41 +2,42 @@ package proxy
 
 import "fmt"
 
-// RouteKind says where new sessions go.
+// RouteKind is the kind of target that new sessions are routed to.
 type RouteKind uint8
 
 // The kinds of routes.
 const (
-	RouteNone    RouteKind = iota // nowhere for now
+	RouteNone    RouteKind = iota // no target at present
 	RouteLocal                    // to the local server
 	RouteRemote                   // to another member's read-write port
-	RouteOutside                  // to a server outside of the cluster, byte for byte
+	RouteOutside                  // to a server outside the cluster, without parsing
 )
 
-// Route is where the read-write port leads.
+// Route is the target of the read-write port.
 type Route struct {
 	Kind   RouteKind
 	Addr   string // RouteRemote, RouteOutside: host:port; see Outside
-	Reason string // RouteNone: why, for people
+	Reason string // RouteNone: a human-readable reason
 }
 
-// Local is the route of the master itself.
+// Local returns the route that the master itself uses.
 func Local() Route { return Route{Kind: RouteLocal} }
 
-// Remote is the route to the master's read-write port.
+// Remote returns the route to the master's read-write port.
 func Remote(addr string) Route { return Route{Kind: RouteRemote, Addr: addr} }
 
-// Outside is the route while the cluster follows a server that is none of its own. Nothing that
-// passes is looked at: TLS goes through to that server, and sessions do not move. Of several addresses
-// with commas between them the first one that answers counts.
+// Outside returns the route for use while the cluster replicates from an external server. Traffic
+// is not parsed: TLS passes through to that server, and sessions do not migrate. If addr is a
+// comma-separated list, the first address that responds is used.
 func Outside(addr string) Route { return Route{Kind: RouteOutside, Addr: addr} }
 
-// away reports that the route leads to another machine's server.
-func (r Route) away() bool { return r.Kind == RouteRemote || r.Kind == RouteOutside }
+// isRemote reports whether the target is another member or an external server.
+func (r Route) isRemote() bool { return r.Kind == RouteRemote || r.Kind == RouteOutside }
 
-// None is the route while there is no master, or none that is known.
+// None returns the route for use while no master is known.
 func None(reason string) Route { return Route{Kind: RouteNone, Reason: reason} }
 
+// String describes the route for log messages.
 func (r Route) String() string {
 	switch r.Kind {
 	case RouteLocal:
@@ -49,5 +50,5 @@ func (r Route) String() string {
 	return fmt.Sprintf("none (%s)", r.Reason)
 }
 
-// sameTarget reports whether both lead to the same server.
+// sameTarget reports whether both routes have the same target server.
 func (r Route) sameTarget(o Route) bool { return r.Kind == o.Kind && r.Addr == o.Addr }

@@ -18,16 +18,16 @@ import (
 // The goroutine of run connects the session, relays the server's bytes, and closes both connections.
 // The goroutine of inbound.run reads the client. To end a session, call finish, which wakes both.
 type session struct {
-	port     *port
-	socket   net.Conn // the client's connection as it was accepted
-	down     *source  // reads the server
-	accepted time.Time
-	patient  bool // connect has waited for a hop header
+	port         *port
+	socket       net.Conn    // the client's connection as it was accepted
+	serverReader *connReader // reads the server
+	accepted     time.Time
+	awaitedHop   bool // connect has waited for a hop header
 
-	opened chan struct{} // closed when the first server is connected
-	late   chan struct{} // closed when a hop header arrives after the greeting
-	done   chan struct{} // closed when why is set
-	gone   chan struct{} // closed when the client has been sent the last byte
+	opened  chan struct{} // closed when the first server is connected
+	lateHop chan struct{} // closed when a hop header arrives after the greeting
+	done    chan struct{} // closed when ending is set
+	gone    chan struct{} // closed when the client has been sent the last byte
 
 	writing  sync.Mutex // orders the writes to the client
 	writeErr error
@@ -38,18 +38,18 @@ type session struct {
 	client    net.Conn // socket, with TLS and compression
 	server    net.Conn // nil without one
 	target    Route
-	viaMember bool               // the target is a proxy that sends messages
-	connected time.Time          // to the server
+	viaMember bool               // the target is a proxy that sends control messages
+	connected time.Time          // when the server connection was made
 	attempt   context.CancelFunc // interrupts the attempt to connect
-	shown     netip.AddrPort     // the client's address as the local server sees it
-	greeted   bool               // the greeting is on its way to the client
+	shownAddr netip.AddrPort     // the client's address as the local server sees it
+	greeted   bool               // the greeting is being sent to the client
 	// position is the newest chosen instance at the last response of the local server.
 	position    uint64
 	activity    uint64 // counts reads in both directions
-	why         *ending
-	certificate *x509.Certificate // the client's, if its TLS ends here
-	known       loginNumber
-	visit       visit
+	ending      *ending
+	certificate *x509.Certificate // the client's certificate, if the proxy terminates its TLS
+	loginID     loginID
+	loginState  loginState
 	origin
 
 	handshake    protocol.Handshake
@@ -84,14 +84,14 @@ func newSession(pt *port, c net.Conn) *session {
 	c = pt.proxy.watch(c)
 	s := &session{
 		port: pt, accepted: time.Now(), socket: c, client: c,
-		opened: make(chan struct{}), late: make(chan struct{}), done: make(chan struct{}), gone: make(chan struct{}),
+		opened: make(chan struct{}), lateHop: make(chan struct{}), done: make(chan struct{}), gone: make(chan struct{}),
 	}
 	s.inbound = inbound{s: s, trusted: pt.proxy.trusts(c), identified: make(chan struct{}), loginSent: make(chan struct{}), stopped: make(chan struct{})}
 	s.changed.L, s.dispatcher.s, s.migration.s, s.drainer.s = &s.mu, s, s, s
 	return s
 }
 
-// addr is the client's own address, also behind another member.
+// addr returns the client's real address, even if another member forwards the session.
 func (s *session) addr() string {
 	if a := s.from(); a.IsValid() {
 		return a.String()
@@ -119,7 +119,7 @@ func (s *session) run() {
 			break
 		}
 		s.port.stats.open.Add(1)
-		login := time.AfterFunc(s.port.proxy.opt.LoginLimit, s.loginLate)
+		login := time.AfterFunc(s.port.proxy.opt.LoginLimit, s.loginTimedOut)
 		if migrating {
 			again = s.migration.resume(first)
 		} else {
@@ -141,7 +141,7 @@ func (s *session) finish(e ending) bool {
 
 // stop is finish for a caller that holds mu.
 func (s *session) stop(e ending) bool {
-	if s.why != nil {
+	if s.ending != nil {
 		return false
 	}
 	s.conclude(e)
@@ -151,7 +151,7 @@ func (s *session) stop(e ending) bool {
 
 // conclude sets how the session ends, but lets a write to the client complete. The caller holds mu.
 func (s *session) conclude(e ending) {
-	s.why = &e
+	s.ending = &e
 	close(s.done)
 	s.changed.Broadcast()
 	_ = s.client.SetReadDeadline(past)
@@ -168,7 +168,7 @@ func (s *session) interrupt() {
 	}
 }
 
-// context returns a context that ends with the session, or after a time.
+// context returns a context that is canceled when the session ends or limit elapses.
 func (s *session) context(limit time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	go func() {
@@ -190,7 +190,7 @@ func (s *session) cut(reason string) bool {
 	case s.server == nil && s.attempt != nil:
 		s.attempt()
 	case s.server == nil:
-	case s.why != nil: // do not wait for a slow client
+	case s.ending != nil: // do not wait for a slow client
 		s.interrupt()
 	default:
 		return !s.migration.evict(reason)
@@ -198,7 +198,7 @@ func (s *session) cut(reason string) bool {
 	return false
 }
 
-// routeChanged tells the session that its port leads to r now.
+// routeChanged notifies the session that its port now routes to r.
 func (s *session) routeChanged(r Route) {
 	const reason = "another node is the master now"
 	s.mu.Lock()
@@ -209,7 +209,7 @@ func (s *session) routeChanged(r Route) {
 		s.attempt()
 	case server == nil, r.Kind == RouteNone:
 	case s.viaMember && (s.conversation.ClientBusy() || s.handshake.Phase != protocol.PhaseCommand):
-		time.AfterFunc(lastWords, func() {
+		time.AfterFunc(oldMasterGrace, func() {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			if s.server == server {
@@ -221,19 +221,19 @@ func (s *session) routeChanged(r Route) {
 	}
 }
 
-// nodeEnds ends the session because the node stops.
-func (s *session) nodeEnds() {
+// shutdown ends the session because the node is stopping.
+func (s *session) shutdown() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	f := lost("this node is shutting down")
+	f := outcomeUnknown("this node is shutting down")
 	if s.server == nil && s.migration.interrupted == nil {
 		f = failure(codeShutdown, stateLost, "this node is shutting down, and no server was reached yet: connect again, or to another node")
 	}
 	s.stop(ending{kind: endCut, failure: f})
 }
 
-// loginLate ends the session if its client has not logged in yet.
-func (s *session) loginLate() {
+// loginTimedOut ends the session if its client has not logged in yet.
+func (s *session) loginTimedOut() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.handshake.Connecting() {
@@ -244,15 +244,15 @@ func (s *session) loginLate() {
 // end closes both connections.
 func (s *session) end() {
 	s.mu.Lock()
-	why, server := *s.why, s.server
-	tellEnd(s, why)
+	why, server := *s.ending, s.server
+	reportEnd(s, why)
 	s.mu.Unlock()
 	if server != nil {
 		_ = server.Close()
 	}
 	<-s.inbound.stopped
 	skipped := s.inbound.skipLongCommand()
-	_ = s.client.SetWriteDeadline(time.Now().Add(errorLimit))
+	_ = s.client.SetWriteDeadline(time.Now().Add(errorWriteTimeout))
 	s.mu.Lock()
 	last, returns := s.lastPacket(nil), s.drainer.returnsCommands()
 	if len(last) > 0 && s.migration.interrupted == nil && !s.conversation.ClientBusy() {
@@ -273,30 +273,31 @@ func (s *session) end() {
 	_ = s.client.Close()
 }
 
-// lastPacket appends what tells the client why the session has ended, once, if the protocol allows it
-// at this point. The caller holds mu.
+// lastPacket appends the packet that tells the client why the session has ended. It does so at most
+// once, and only if the protocol allows it at this point. The caller holds mu.
 func (s *session) lastPacket(b []byte) []byte {
-	if s.why.reported {
+	if s.ending.reported {
 		return b
 	}
-	s.why.reported = true
+	s.ending.reported = true
 	seq, ok := s.conversation.ErrorSeq()
 	switch i := s.migration.interrupted; {
 	case s.drainer.returnsCommands():
 		return protocol.Marker.Append(b)
-	case s.why.failure.Code == 0, s.dispatcher.inAside, s.why.kind == endCut && s.hop.Version >= header.Positions: // that member reads the log
+	case s.ending.failure.Code == 0, s.dispatcher.intercepting, s.ending.kind == endCut &&
+		s.hop.Version >= header.Positions: // the forwarding member looks up the outcome in the log
 		return b
 	case s.handshake.Phase != protocol.PhaseCommand:
 		seq, ok = s.handshake.ErrorSeq()
 	case i != nil:
 		seq = i.seq
 	case !s.conversation.ClientBusy():
-		ok = s.why.always || s.dispatcher.waiting
+		ok = s.ending.always || s.dispatcher.waiting
 	}
 	if !ok {
 		return b
 	}
-	return wire.AppendError(b, seq, s.why.failure)
+	return wire.AppendError(b, seq, s.ending.failure)
 }
 
 // write sends the proxy's own packets to the client, after everything from the server.

@@ -15,7 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/header"
 )
 
-// fakeMaster is a master's proxy in front of a server that the test plays.
+// fakeMaster starts a master's proxy in front of a fake server that the test controls.
 func fakeMaster(t *testing.T, change func(*Options)) (*node, *fakeServer) {
 	t.Helper()
 	f := newFakeServer(t)
@@ -29,9 +29,9 @@ func fakeMaster(t *testing.T, change func(*Options)) (*node, *fakeServer) {
 	return n, f
 }
 
-// TestClosedGateHoldsTheAnswer is the promise of the read-write port: an answer
-// that was read from the server after the gate closed does not reach the client.
-func TestClosedGateHoldsTheAnswer(t *testing.T) {
+// This is the main guarantee of the read-write port: a response that was read from the server after
+// the gate closed does not reach the client.
+func TestClosedGateWithholdsResponse(t *testing.T) {
 	var open atomic.Bool
 	open.Store(true)
 	n, f := fakeMaster(t, func(o *Options) { o.Gate = open.Load })
@@ -51,8 +51,8 @@ func TestClosedGateHoldsTheAnswer(t *testing.T) {
 	}
 }
 
-// TestClosedGateDoesNotTouchTheReadOnlyPort: followers have no lease.
-func TestClosedGateDoesNotTouchTheReadOnlyPort(t *testing.T) {
+// The read-only port ignores the gate, because followers have no lease.
+func TestClosedGateDoesNotAffectReadOnlyPort(t *testing.T) {
 	n, f := fakeMaster(t, func(o *Options) { o.Gate = func() bool { return false } })
 	client, server := f.logIn(t, n.ro)
 	write(t, client, command(wire.ComQuery, "SELECT 1"))
@@ -63,7 +63,7 @@ func TestClosedGateDoesNotTouchTheReadOnlyPort(t *testing.T) {
 	}
 }
 
-// TestCutMidResult: an answer that has begun cannot be replaced by an error.
+// A response that has been partially sent cannot be replaced by an error.
 func TestCutMidResult(t *testing.T) {
 	n, f := fakeMaster(t, nil)
 	client, server := f.logIn(t, n.rw)
@@ -80,7 +80,7 @@ func TestCutMidResult(t *testing.T) {
 	readEnd(t, client)
 }
 
-// TestCutIdle: an idle client gets no packet that it has not asked for.
+// An idle client gets no unsolicited packet.
 func TestCutIdle(t *testing.T) {
 	n, f := fakeMaster(t, nil)
 	client, server := f.logIn(t, n.rw)
@@ -90,7 +90,7 @@ func TestCutIdle(t *testing.T) {
 	testenv.Eventually(t, "no session is left", func() bool { return n.Stats().RW.Open == 0 })
 }
 
-// TestCutSlowReader: a client that does not read does not hold up Cut.
+// A client that does not read does not block Cut.
 func TestCutSlowReader(t *testing.T) {
 	n, f := fakeMaster(t, nil)
 	client, server := f.logIn(t, n.rw)
@@ -139,8 +139,7 @@ func TestWaitForRouteIsLimited(t *testing.T) {
 	}
 }
 
-// TestNewMasterWhileConnecting: an attempt to reach a master that hangs ends
-// when another one is named.
+// An attempt to connect to a hung master is aborted when another master is known.
 func TestNewMasterWhileConnecting(t *testing.T) {
 	f := newFakeServer(t)
 	hung := listen(t, "tcp", "127.0.0.1:0") // never greets
@@ -159,7 +158,7 @@ func TestNewMasterWhileConnecting(t *testing.T) {
 	}
 }
 
-// TestRouteChangeEndsSessionsOfTheOldMaster, but a route to nowhere does not.
+// A route to a new master ends the sessions of the old one, but the route None does not.
 func TestRouteChangeEndsSessionsOfTheOldMaster(t *testing.T) {
 	n, f := fakeMaster(t, nil)
 	client, server := f.logIn(t, n.rw)
@@ -173,8 +172,8 @@ func TestRouteChangeEndsSessionsOfTheOldMaster(t *testing.T) {
 	readEnd(t, client)
 }
 
-// TestHopIsNotForwardedAgain: two nodes that take each other for the master do
-// not pass a connection back and forth.
+// Two nodes that each consider the other to be the master do not forward a connection back and
+// forth.
 func TestHopIsNotForwardedAgain(t *testing.T) {
 	f := newFakeServer(t)
 	opt := testOptions(f.socket)
@@ -186,16 +185,15 @@ func TestHopIsNotForwardedAgain(t *testing.T) {
 	if errorOf(t, p) != codeTooMany {
 		t.Errorf("got %q", p)
 	}
-	// On a busy machine a header can be late, and a session that is about to
-	// turn back has been opened already; it never goes on and on.
+	// On a busy machine, a header can arrive after the session has already been forwarded again.
+	// The number of such hops is still bounded.
 	if hops := a.Stats().RW.Hops; hops > 10 {
 		t.Errorf("%d connections came back", hops)
 	}
 }
 
-// TestHopWaitsForItsOwnGate: the node that is named master may open a moment
-// later.
-func TestHopWaitsForItsOwnGate(t *testing.T) {
+// A forwarded connection waits, because the new master may open its gate slightly later.
+func TestHopWaitsUntilNewMasterOpens(t *testing.T) {
 	master := newFakeServer(t)
 	a, b := startNode(t, testOptions("/nowhere")), startNode(t, testOptions(master.socket))
 	a.SetRoute(Remote(b.rw))
@@ -224,9 +222,9 @@ func TestForgedHopIsRefused(t *testing.T) {
 	readEnd(t, client)
 }
 
-// TestHopCarriesTheEnd: when the master's proxy closes a session with an answer,
-// the client behind another member has the end with the answer, too.
-func TestHopCarriesTheEnd(t *testing.T) {
+// When the master's proxy closes a session together with a response, a client of another member
+// also receives EOF together with the response.
+func TestHopForwardsCloseWithResponse(t *testing.T) {
 	f := newFakeServer(t)
 	master := startNode(t, testOptions(f.socket))
 	master.SetRoute(Local())
@@ -260,11 +258,11 @@ func TestLoginLimit(t *testing.T) {
 	_, _ = f.accept(t).Write(greetingPacket(1, capsNew, wire.CachingSHA2))
 	_ = client.SetReadDeadline(time.Now().Add(testLimit))
 	if _, err := io.Copy(io.Discard, client); errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Error("a client that does not log in is not ended")
+		t.Error("a client that does not log in was not disconnected")
 	}
 }
 
-// TestHalfClosedClient: a client that has closed its side gets its answer.
+// A client that has half-closed its connection still gets its response.
 func TestHalfClosedClient(t *testing.T) {
 	n, f := fakeMaster(t, nil)
 	client, server := f.logIn(t, n.rw)
@@ -282,8 +280,8 @@ func TestHalfClosedClient(t *testing.T) {
 	readEnd(t, client)
 }
 
-// TestClientGone: nothing is left of a client that vanished.
-func TestClientGone(t *testing.T) {
+// A connection reset by the client leaves no session behind.
+func TestClientResetClosesSession(t *testing.T) {
 	n, f := fakeMaster(t, nil)
 	client, server := f.logIn(t, n.rw)
 	_ = client.(*net.TCPConn).SetLinger(0)
@@ -293,7 +291,7 @@ func TestClientGone(t *testing.T) {
 	testenv.Eventually(t, "no session is left", func() bool { return n.Stats().RW.Open == 0 })
 }
 
-// TestClientLeavesTheQueue: a waiting client that goes away frees its place.
+// A waiting client that disconnects is no longer counted as waiting.
 func TestClientLeavesTheQueue(t *testing.T) {
 	n := startNode(t, testOptions("/nowhere"))
 	client := dial(t, n.rw)
@@ -302,9 +300,9 @@ func TestClientLeavesTheQueue(t *testing.T) {
 	testenv.Eventually(t, "nobody waits", func() bool { return n.Stats().RW.Waiting == 0 })
 }
 
-// TestRefusedByTheServer: a server that does not let the client's host in says so and closes,
-// and the client has the end at once, though it never says a word.
-func TestRefusedByTheServer(t *testing.T) {
+// A server that rejects the client's host sends an error and closes the connection. The client gets
+// EOF immediately, although it has sent nothing.
+func TestServerRefusalClosesClientConnection(t *testing.T) {
 	n, f := fakeMaster(t, nil)
 	client := dial(t, n.rw)
 	server := f.accept(t)

@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// sharedQueries lets the sessions that ask the server the same question at the same time share one
-// query. Queries run one at a time, and a result always comes from a query that began after the call.
-// The zero value is ready for use.
+// sharedQueries lets sessions that need the same query at the same time share one execution.
+// Queries run one at a time, and a result always comes from a query that began after the call. The
+// zero value is ready for use.
 type sharedQueries[K comparable, V any] struct {
 	// pause, if set, returns the time between a query of the given duration and the next one.
 	pause func(took time.Duration) time.Duration

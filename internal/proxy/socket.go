@@ -14,57 +14,58 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/socket"
 )
 
-// chunkSize is the size of the buffers between the two connections. The server
-// writes its results in pieces of net_buffer_length (16 KiB).
+// chunkSize is the size of the buffers between the two connections. The server writes its results
+// in units of net_buffer_length (16 KiB).
 const chunkSize = 32 << 10
 
 var chunks = sync.Pool{New: func() any { return new([chunkSize]byte) }}
 
-// source reads a connection without holding a buffer while nothing comes: it
-// takes one when the connection is readable. It belongs to one goroutine.
-type source struct {
-	conn net.Conn
-	raw  syscall.RawConn // nil for a connection that is not a socket
-	buf  *[chunkSize]byte
-	few  []byte // for what begins anew, where it cannot be waited for without a buffer
-	bulk bool   // more than a few bytes came last
-	n    int
-	err  error
-	try  func(fd uintptr) bool
+// connReader reads a connection without holding a buffer while it is idle: it takes one from the
+// pool when the connection becomes readable. It is not safe for concurrent use.
+type connReader struct {
+	conn  net.Conn
+	raw   syscall.RawConn // nil for a connection that is not a socket
+	buf   *[chunkSize]byte
+	small []byte // small buffer for blocking reads of a connection that is not a socket
+	bulk  bool   // the last read returned at least smallBufferSize bytes
+	n     int
+	err   error
+	try   func(fd uintptr) bool
 
-	watched *socket.Watched // the connection below, if a loop watches it
+	watched *socket.Watched // the underlying connection, if an event loop watches it
 
 	end    bool
 	one    [1]byte
-	ahead  *[chunkSize]byte // what comes next, if ended has read it
+	ahead  *[chunkSize]byte // data that ended has read ahead
 	nahead int
 	peek   func(fd uintptr)
 }
 
-func newSource(c net.Conn) *source {
-	s := &source{conn: c}
+func newConnReader(c net.Conn) *connReader {
+	s := &connReader{conn: c}
 	if t, ok := c.(tlsConn); ok {
-		s.raw, s.try = t.below.raw, s.readTLS
+		s.raw, s.try = t.transport.raw, s.readTLS
 	} else if s.raw = socket.Raw(c); s.raw != nil {
-		s.try, s.peek = s.read, s.look
+		s.try, s.peek = s.read, s.peekEOF
 	}
 	s.watched, _ = s.raw.(*socket.Watched)
 	return s
 }
 
-// maxTurn is how many pieces of one connection are taken before the loop serves others.
-const maxTurn = 8
+// maxReadsPerTurn is how many chunks are read from one connection before the event loop serves
+// others.
+const maxReadsPerTurn = 8
 
-// each gives all that comes to take, until take answers false. Otherwise it returns at the end of the stream, or
-// with an error. Where a loop watches the connection, its goroutine calls take.
-func (s *source) each(take func(b []byte) bool) (stopped bool, err error) {
+// each passes all incoming data to handle, until handle returns false, the stream ends, or an error
+// occurs. If an event loop watches the connection, handle runs on the loop's goroutine.
+func (s *connReader) each(handle func(b []byte) bool) (stopped bool, err error) {
 	if s.watched == nil {
 		for {
 			b, err := s.next()
 			if len(b) == 0 || err != nil {
 				return false, err
 			}
-			if !take(b) {
+			if !handle(b) {
 				return true, nil
 			}
 			s.release()
@@ -72,19 +73,19 @@ func (s *source) each(take func(b []byte) bool) (stopped bool, err error) {
 	}
 	err = s.watched.Lend(func(all bool) bool {
 		for n := 1; ; n++ {
-			b, waits := s.instantly()
+			b, waits := s.tryNext()
 			if len(b) == 0 {
 				return waits
 			}
-			left := all || len(b) == chunkSize || s.peek == nil // or there may be: see Lend
-			if stopped = !take(b); stopped {
+			more := all || len(b) == chunkSize || s.peek == nil // more data may be available; see Lend
+			if stopped = !handle(b); stopped {
 				return false
 			}
 			s.release()
-			if !left && s.ahead == nil {
+			if !more && s.ahead == nil {
 				return true
 			}
-			if n == maxTurn {
+			if n == maxReadsPerTurn {
 				s.watched.Leave()
 			}
 		}
@@ -95,15 +96,15 @@ func (s *source) each(take func(b []byte) bool) (stopped bool, err error) {
 	return stopped, err
 }
 
-// leave is called before the taker of each waits for something.
-func (s *source) leave() {
+// leave must be called before the handler passed to each blocks.
+func (s *connReader) leave() {
 	if s.watched != nil {
 		s.watched.Leave()
 	}
 }
 
-// instantly is next without waiting.
-func (s *source) instantly() (b []byte, waits bool) {
+// tryNext is the non-blocking form of next.
+func (s *connReader) tryNext() (b []byte, waits bool) {
 	if s.ahead != nil {
 		b, s.err = s.next()
 		return b, false
@@ -119,17 +120,17 @@ func (s *source) instantly() (b []byte, waits bool) {
 	return s.buf[:s.n], false
 }
 
-// next returns the next bytes; they are valid until release. No bytes without
-// an error is the end of the stream.
-func (s *source) next() ([]byte, error) {
+// next returns the next bytes, which are valid until release. An empty result without an error
+// means EOF.
+func (s *connReader) next() ([]byte, error) {
 	if s.ahead != nil {
 		s.release()
 		s.buf, s.ahead = s.ahead, nil
-		s.bulk = s.nahead >= fewBytes
+		s.bulk = s.nahead >= smallBufferSize
 		return s.buf[:s.nahead], nil
 	}
 	if s.raw == nil {
-		return s.wait()
+		return s.readBlocking()
 	}
 	s.n, s.err = 0, nil
 	if err := s.raw.Read(s.try); err != nil {
@@ -141,22 +142,22 @@ func (s *source) next() ([]byte, error) {
 	return s.buf[:s.n], nil
 }
 
-// fewBytes is enough for most commands.
-const fewBytes = 512
+// smallBufferSize is enough for most commands.
+const smallBufferSize = 512
 
-// wait is next for a connection that can only be read with a buffer at hand.
-// While little comes, it is a small one. What does not fit in comes with the next call.
-func (s *source) wait() ([]byte, error) {
-	if s.few == nil {
-		s.few = make([]byte, fewBytes)
+// readBlocking implements next for a connection that needs a buffer while it blocks. It uses a
+// small buffer while little data arrives. Data that does not fit is returned by the next call.
+func (s *connReader) readBlocking() ([]byte, error) {
+	if s.small == nil {
+		s.small = make([]byte, smallBufferSize)
 	}
-	b := s.few
+	b := s.small
 	if s.bulk {
-		s.take()
+		s.acquire()
 		b = s.buf[:]
 	}
 	n, err := s.conn.Read(b)
-	s.bulk = n >= fewBytes
+	s.bulk = n >= smallBufferSize
 	if n > 0 {
 		return b[:n], nil
 	}
@@ -165,8 +166,8 @@ func (s *source) wait() ([]byte, error) {
 }
 
 // read is called by the runtime's poller; false means "wait until readable".
-func (s *source) read(fd uintptr) bool {
-	s.take()
+func (s *connReader) read(fd uintptr) bool {
+	s.acquire()
 	n, err := socket.Read(fd, s.buf[:])
 	if n > 0 {
 		s.n = n
@@ -181,8 +182,8 @@ func (s *source) read(fd uintptr) bool {
 }
 
 // readTLS is read for a TLS connection.
-func (s *source) readTLS(fd uintptr) bool {
-	s.take()
+func (s *connReader) readTLS(fd uintptr) bool {
+	s.acquire()
 	n, err := s.conn.(tlsConn).tryRead(fd, s.buf[:])
 	if n > 0 {
 		s.n = n
@@ -190,16 +191,16 @@ func (s *source) readTLS(fd uintptr) bool {
 	}
 	s.release()
 	s.err = err
-	return !errors.Is(err, errNotYet)
+	return !errors.Is(err, errWouldBlock)
 }
 
-func (s *source) take() {
+func (s *connReader) acquire() {
 	if s.buf == nil {
 		s.buf = chunks.Get().(*[chunkSize]byte)
 	}
 }
 
-func (s *source) release() {
+func (s *connReader) release() {
 	if s.buf != nil {
 		chunks.Put(s.buf)
 		s.buf = nil
@@ -208,23 +209,23 @@ func (s *source) release() {
 
 // ended reports whether the peer has closed its side and everything before that
 // has been read. It never waits.
-func (s *source) ended() bool {
+func (s *connReader) ended() bool {
 	if s.peek == nil {
-		return s.endedAbove()
+		return s.endedLayered()
 	}
 	s.end = false
 	_ = s.raw.Control(s.peek)
 	return s.end
 }
 
-// endedAbove is ended for a connection over the socket, such as TLS, which may have read its end together
-// with the bytes before.
-func (s *source) endedAbove() bool {
+// endedLayered implements ended for a connection that is layered on the socket, such as TLS, which
+// may have read EOF together with the preceding bytes.
+func (s *connReader) endedLayered() bool {
 	if s.ahead != nil {
 		return false
 	}
 	b := chunks.Get().(*[chunkSize]byte)
-	n, err := s.glance(b[:])
+	n, err := s.readAvailable(b[:])
 	if n > 0 {
 		s.ahead, s.nahead = b, n
 	} else {
@@ -233,26 +234,27 @@ func (s *source) endedAbove() bool {
 	return errors.Is(err, io.EOF)
 }
 
-// glance reads what is there. Of a connection that can only wait, that is what it has read from its
-// socket before; the caller sees to it that nobody sets another deadline meanwhile.
-func (s *source) glance(b []byte) (n int, err error) {
+// readAvailable reads without blocking. For a connection that supports only blocking reads, it
+// returns the data that is already buffered; the caller must ensure that no other deadline is set
+// meanwhile.
+func (s *connReader) readAvailable(b []byte) (n int, err error) {
 	if t, ok := s.conn.(tlsConn); ok && s.raw != nil {
 		cerr := s.raw.Control(func(fd uintptr) { n, err = t.tryRead(fd, b) })
 		return n, errors.Join(err, cerr)
 	}
 	_ = s.conn.SetReadDeadline(past)
-	defer s.conn.SetReadDeadline(time.Time{}) //nolint:errcheck // the next read tells
+	defer s.conn.SetReadDeadline(time.Time{}) //nolint:errcheck // the next read reports a failure
 	return s.conn.Read(b)
 }
 
-func (s *source) look(fd uintptr) {
+func (s *connReader) peekEOF(fd uintptr) {
 	// Not unix.Recvfrom, which allocates the sender's address.
 	n, _, errno := unix.RawSyscall6(unix.SYS_RECVFROM, fd, uintptr(unsafe.Pointer(&s.one[0])), 1,
 		unix.MSG_PEEK|unix.MSG_DONTWAIT, 0, 0)
 	s.end = n == 0 && errno == 0
 }
 
-// unread reports whether bytes of the peer wait in the socket.
+// unread reports whether the socket has unread bytes.
 func unread(c net.Conn) bool {
 	raw := socket.Raw(c)
 	if raw == nil {
@@ -274,9 +276,9 @@ func cork(c net.Conn) {
 
 type halfCloser interface{ CloseWrite() error }
 
-// past is a deadline that has gone by.
+// past is a deadline that has already expired.
 var past = time.Unix(1, 0)
 
-// keepAlive finds clients and members that vanished without a word in about a
-// minute. Latency matters, so small writes are not delayed (the default of Go).
+// keepAlive detects dead clients and members in about a minute. Latency matters, so small writes
+// are not delayed (TCP_NODELAY, Go's default).
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 30 * time.Second, Interval: 10 * time.Second, Count: 3}

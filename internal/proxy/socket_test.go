@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// buffered is a connection that has bytes at hand whatever the deadline, as TLS does.
+// buffered is a connection that returns buffered bytes regardless of the deadline, as TLS does.
 type buffered struct {
 	net.Conn
 	rest *strings.Reader
@@ -16,15 +16,15 @@ type buffered struct {
 func (b buffered) Read(p []byte) (int, error)    { return b.rest.Read(p) }
 func (buffered) SetReadDeadline(time.Time) error { return nil }
 
-// Whether the peer has closed is asked between the reading of bytes and their writing.
-func TestLookingForTheEndKeepsWhatWasRead(t *testing.T) {
+// The proxy checks for EOF between reading bytes and writing them, so the check must not lose data.
+func TestEOFCheckPreservesBufferedData(t *testing.T) {
 	var text strings.Builder
 	for i := range 2*chunkSize + 100 {
 		text.WriteByte(byte(i % 251))
 	}
-	s := newSource(buffered{rest: strings.NewReader(text.String())})
+	s := newConnReader(buffered{rest: strings.NewReader(text.String())})
 	var got []byte
-	pieces := 0
+	reads := 0
 	for !s.ended() {
 		b, err := s.next()
 		if err != nil {
@@ -33,9 +33,9 @@ func TestLookingForTheEndKeepsWhatWasRead(t *testing.T) {
 		s.ended()
 		got = append(got, b...)
 		s.release()
-		pieces++
+		reads++
 	}
-	if string(got) != text.String() || pieces > 3 {
-		t.Errorf("got %d bytes of %d in %d pieces", len(got), text.Len(), pieces)
+	if string(got) != text.String() || reads > 3 {
+		t.Errorf("got %d bytes of %d in %d reads", len(got), text.Len(), reads)
 	}
 }

@@ -6,29 +6,29 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/state"
 )
 
-// Stats are counts of both ports since the start.
+// Stats holds the counters of both ports since the proxy started.
 type Stats struct {
 	RW, RO PortStats
 }
 
-// PortStats are the counts of one port.
+// PortStats holds the counters of one port.
 type PortStats struct {
-	Open       int64  // sessions with a server now
-	Waiting    int64  // connections that wait for a route now
+	Open       int64  // sessions that currently have a server
+	Waiting    int64  // connections that are currently waiting for a route
 	Accepted   uint64 // connections
-	Hops       uint64 // of them, forwarded by another member
+	Hops       uint64 // accepted connections that another member forwarded
 	Closed     uint64 // sessions that their client or server ended
 	Cut        uint64 // sessions ended by Cut, a closed gate, or another master
 	Drained    uint64 // sessions ended by Drain
 	Refused    uint64 // connections that got no server, and logins that failed in the proxy
-	Logins     uint64 // that went well, of clients of this node
-	Denied     uint64 // that were refused, by the server or the proxy
-	Late       uint64 // commands that came after their session's end was decided, as far as it is followed
-	Queries    uint64 // statements for the local server; of a session whose TLS passes through, reads
+	Logins     uint64 // successful logins of this node's own clients
+	Denied     uint64 // logins that the server or the proxy refused
+	Late       uint64 // commands that arrived after their session had ended, excluding opaque sessions
+	Queries    uint64 // statements for the local server; for an opaque session, reads from the client
 	FromClient uint64 // bytes
 	ToClient   uint64 // bytes
 	Migrated   uint64 // sessions that continued on another server
-	// NotMigrated counts the sessions that could not, in the order of state.Reasons.
+	// NotMigrated counts the sessions that could not migrate, in the order of state.Reasons.
 	NotMigrated [len(state.Reasons)]uint64
 }
 
@@ -68,7 +68,7 @@ func (c *portCounters) snapshot() PortStats {
 	return s
 }
 
-// Stats returns the counts at this moment.
+// Stats returns a snapshot of the counters.
 func (p *Proxy) Stats() Stats {
 	return Stats{RW: p.rw.stats.snapshot(), RO: p.ro.stats.snapshot()}
 }

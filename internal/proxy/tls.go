@@ -19,31 +19,33 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
-// Security is what the TLS sessions of clients need to end at this proxy.
+// Security provides the configuration with which the proxy terminates client TLS.
 type Security interface {
-	// Config is for whoever asks for TLS: clients, or a member that forwards one.
+	// Config returns the configuration for incoming TLS, from a client or from a member that
+	// forwards one.
 	Config(forwarded bool) *tls.Config
-	// Client is the certificate that a client has shown, here or to the member that
-	// forwards it; nil if it has shown none.
+	// Client returns the certificate that the client presented to this proxy or to the forwarding
+	// member, or nil if it presented none.
 	Client(cs tls.ConnectionState, forwarded bool) (*x509.Certificate, error)
-	// ToServer is for TLS to the local server, for a client with this certificate or nil.
+	// ToServer returns the configuration for TLS to the local server, on behalf of a client with
+	// this certificate, which may be nil.
 	ToServer(client *x509.Certificate) (*tls.Config, error)
-	// ToMember is for TLS to another member's read-write port.
+	// ToMember returns the configuration for TLS to another member's read-write port.
 	ToMember(client *x509.Certificate) (*tls.Config, error)
 }
 
-// needsLimit bounds the question whether an account needs TLS on the server's side.
-const needsLimit = 2 * time.Second
+// needsTLSTimeout limits a call of Options.NeedsTLS.
+const needsTLSTimeout = 2 * time.Second
 
-// startTLS answers a client's request for TLS: it makes the client's connection a TLS
-// connection that ends here, reads the login that comes through it, and sees to it that
-// the way on is as safe as the account and the network ask for. It returns the login.
+// startTLS handles a client's TLS request. It terminates the client's TLS, reads the login packet,
+// and starts TLS toward the server if the account or the network requires it. It returns the login
+// packet.
 //
-// The server's side of the session is not read meanwhile: see session.greet.
+// The server connection is not read meanwhile; see session.greet.
 func (in *inbound) startTLS(early []byte) ([]byte, error) {
 	s := in.s
 	sec, forwarded := s.port.proxy.opt.TLS, s.forwarded()
-	below := newBeneath(s.socket, early)
+	below := newTLSTransport(s.socket, early)
 	c := tls.Server(below, sec.Config(forwarded))
 	if err := c.Handshake(); err != nil {
 		return nil, fmt.Errorf("start TLS with the client: %w", err)
@@ -77,15 +79,15 @@ func (in *inbound) startTLS(early []byte) ([]byte, error) {
 		return nil, err
 	}
 	s.mu.Lock()
-	s.server, s.down = server, newSource(server)
+	s.server, s.serverReader = server, newConnReader(server)
 	s.handshake.TLSStarted(true)
 	s.mu.Unlock()
 	return packet, nil
 }
 
-// tlsToServer begins TLS with the server, or with the member on the way to it.
+// tlsToServer starts TLS with the server, or with the member that the session is forwarded to.
 func tlsToServer(c net.Conn, conf *tls.Config) (tlsConn, error) {
-	below := newBeneath(c, nil)
+	below := newTLSTransport(c, nil)
 	up := tls.Client(below, conf)
 	if err := up.Handshake(); err != nil {
 		return tlsConn{}, fmt.Errorf("start TLS with the server: %w", err)
@@ -93,8 +95,9 @@ func tlsToServer(c net.Conn, conf *tls.Config) (tlsConn, error) {
 	return tlsConn{up, below}, nil
 }
 
-// innerTLS is the configuration for the way on along r; nil if it needs no TLS: the local server
-// is behind a Unix socket, and only some accounts want to see TLS all the same.
+// innerTLS returns the TLS configuration for the server connection on route r, or nil if it needs
+// no TLS. The local server is reached over a Unix socket, so TLS is used only for accounts that
+// require it.
 func (p *Proxy) innerTLS(r Route, packet []byte, cert *x509.Certificate) (*tls.Config, error) {
 	opt := &p.opt
 	if r.Kind == RouteRemote {
@@ -105,7 +108,7 @@ func (p *Proxy) innerTLS(r Route, packet []byte, cert *x509.Certificate) (*tls.C
 		return nil, fmt.Errorf("read login: %w", protocol.ErrProtocol)
 	}
 	if opt.NeedsTLS != nil {
-		ctx, cancel := context.WithTimeout(context.Background(), needsLimit)
+		ctx, cancel := context.WithTimeout(context.Background(), needsTLSTimeout)
 		defer cancel()
 		if !p.tlsAccounts.get(o.User, func() bool { return opt.NeedsTLS(ctx, o.User) }) {
 			return nil, nil
@@ -138,7 +141,7 @@ func readLogin(c net.Conn) ([]byte, error) {
 	}
 }
 
-// readAhead is a connection of which some bytes have been read already.
+// readAhead is a connection from which some bytes have already been read.
 type readAhead struct {
 	net.Conn
 	early []byte
@@ -153,40 +156,40 @@ func (r *readAhead) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-// tlsConn ends both TLS and the stream below it.
+// tlsConn is a TLS connection whose CloseWrite also half-closes the underlying stream.
 type tlsConn struct {
 	*tls.Conn
-	below *beneath
+	transport *tlsTransport
 }
 
 func (c tlsConn) CloseWrite() error {
 	err := c.Conn.CloseWrite()
-	if h, ok := c.below.Conn.(halfCloser); ok {
+	if h, ok := c.transport.Conn.(halfCloser); ok {
 		err = errors.Join(err, h.CloseWrite())
 	}
 	return err
 }
 
-// beneath is the connection below TLS. A source can have it read without waiting: an idle session
-// then needs neither a buffer nor the stack of a goroutine deep within TLS.
-type beneath struct {
+// tlsTransport is the connection underneath TLS. A connReader can read it without blocking, so an
+// idle session needs neither a buffer nor a deep goroutine stack inside crypto/tls.
+type tlsTransport struct {
 	readAhead
-	raw   syscall.RawConn // nil if it is not a socket
-	fd    uintptr
-	waits bool
+	raw      syscall.RawConn // nil if it is not a socket
+	fd       uintptr
+	blocking bool
 }
 
-func newBeneath(c net.Conn, early []byte) *beneath {
-	return &beneath{readAhead: readAhead{c, early}, raw: socket.Raw(c), waits: true}
+func newTLSTransport(c net.Conn, early []byte) *tlsTransport {
+	return &tlsTransport{readAhead: readAhead{c, early}, raw: socket.Raw(c), blocking: true}
 }
 
-func (b *beneath) Read(p []byte) (int, error) {
-	if b.waits || len(b.early) > 0 {
+func (b *tlsTransport) Read(p []byte) (int, error) {
+	if b.blocking || len(b.early) > 0 {
 		return b.readAhead.Read(p)
 	}
 	switch n, err := socket.Read(b.fd, p); {
 	case errors.Is(err, unix.EAGAIN):
-		return 0, errNotYet
+		return 0, errWouldBlock
 	case err != nil:
 		return 0, os.NewSyscallError("read", err)
 	case n == 0 && len(p) > 0:
@@ -196,18 +199,19 @@ func (b *beneath) Read(p []byte) (int, error) {
 	}
 }
 
-// tryRead reads c, whose socket is fd, without waiting: errNotYet says that no whole record is there.
+// tryRead reads c, whose socket is fd, without blocking. It returns errWouldBlock if no complete
+// TLS record is available.
 func (c tlsConn) tryRead(fd uintptr, p []byte) (int, error) {
-	c.below.fd, c.below.waits = fd, false
-	defer func() { c.below.waits = true }()
+	c.transport.fd, c.transport.blocking = fd, false
+	defer func() { c.transport.blocking = true }()
 	return c.Read(p)
 }
 
-// notYet is an error after which TLS goes on.
-type notYet struct{}
+// wouldBlockError is a temporary error, so the TLS connection remains usable after it.
+type wouldBlockError struct{}
 
-var errNotYet error = notYet{}
+var errWouldBlock error = wouldBlockError{}
 
-func (notYet) Error() string   { return "no data is available yet" }
-func (notYet) Timeout() bool   { return true }
-func (notYet) Temporary() bool { return true }
+func (wouldBlockError) Error() string   { return "no data is available yet" }
+func (wouldBlockError) Timeout() bool   { return true }
+func (wouldBlockError) Temporary() bool { return true }

@@ -23,12 +23,12 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
-// doorNodes are a master whose TLS ends at the proxy, and a member that forwards to it.
-func doorNodes(t *testing.T, change ...func(*Options)) (master, other *node, s *realServer) {
+// tlsNodes starts a master whose proxy terminates TLS, and a member that forwards to it.
+func tlsNodes(t *testing.T, change ...func(*Options)) (master, other *node, s *realServer) {
 	t.Helper()
 	s = realMysqld(t)
 	with := func(opt *Options) {
-		s.withDoor(opt)
+		s.withTLSTermination(opt)
 		for _, f := range change {
 			f(opt)
 		}
@@ -41,14 +41,14 @@ func doorNodes(t *testing.T, change ...func(*Options)) (master, other *node, s *
 	return master, other, s
 }
 
-// TestTLSEndsHere logs in with TLS by every plugin, and looks whether the sessions are
-// followed afterwards, at the master and behind another member.
-func TestTLSEndsHere(t *testing.T) {
-	master, other, s := doorNodes(t)
+// TestProxyTerminatesTLS logs in over TLS with every plugin, and checks that the proxy parses the
+// sessions afterward, both at the master and at a forwarding member.
+func TestProxyTerminatesTLS(t *testing.T) {
+	master, other, s := tlsNodes(t)
 	for name, n := range map[string]*node{"master": master, "hop": other} {
 		t.Run(name, func(t *testing.T) {
 			for _, user := range []string{"sha2", "old", "blank", "tls"} {
-				s.forget(t)
+				s.flushAuthCache(t)
 				db := openDB(t, n.rw, user, withTLS)
 				for range 3 {
 					var got string
@@ -71,12 +71,11 @@ func TestTLSEndsHere(t *testing.T) {
 	}
 }
 
-// TestALoginWithinTLSNeedNotMentionIt: some drivers ask for TLS, and leave the capability out of the
-// login that follows.
-func TestALoginWithinTLSNeedNotMentionIt(t *testing.T) {
-	master, other, _ := doorNodes(t)
+// Some drivers request TLS, and then omit the SSL capability from the login packet.
+func TestLoginOverTLSWithoutSSLCapability(t *testing.T) {
+	master, other, _ := tlsNodes(t)
 	for _, n := range []*node{master, other} {
-		selectOne(t, n.rw, "sha2", withTLS) // the server knows the password from now on
+		selectOne(t, n.rw, "sha2", withTLS) // fills the server's password cache
 		conn := dial(t, n.rw)
 		_, p := readPacket(t, conn)
 		g, _ := wire.ParseGreeting(p)
@@ -93,10 +92,9 @@ func TestALoginWithinTLSNeedNotMentionIt(t *testing.T) {
 	}
 }
 
-// TestOneAuthorityVerifiesAllNodes: the mysql program checks the certificate and the name
-// in it, at both nodes, with the one file.
-func TestOneAuthorityVerifiesAllNodes(t *testing.T) {
-	master, other, s := doorNodes(t)
+// The mysql client verifies the certificate and host name of both nodes with the same CA file.
+func TestOneCAVerifiesAllNodes(t *testing.T) {
+	master, other, s := tlsNodes(t)
 	ca := filepath.Join(t.TempDir(), "ca.pem")
 	if err := os.WriteFile(ca, s.ports.Authority(), 0o600); err != nil {
 		t.Fatal(err)
@@ -104,7 +102,8 @@ func TestOneAuthorityVerifiesAllNodes(t *testing.T) {
 	for _, n := range []*node{master, other} {
 		for _, user := range []string{"sha2", "old", "tls"} {
 			addr := strings.Replace(n.rw, "127.0.0.1", "localhost", 1)
-			out, err := mysqlClient(t, s, addr, user, "--protocol=tcp", "--ssl-mode=VERIFY_IDENTITY", "--ssl-ca="+ca, "-e", "SELECT v FROM t.k WHERE id=2; SHOW STATUS LIKE 'Ssl_cipher'")
+			out, err := mysqlClient(t, s, addr, user, "--protocol=tcp", "--ssl-mode=VERIFY_IDENTITY", "--ssl-ca="+ca, "-e",
+				"SELECT v FROM t.k WHERE id=2; SHOW STATUS LIKE 'Ssl_cipher'")
 			if err != nil || !strings.HasPrefix(out, "two") || user == "tls" && !strings.Contains(out, "TLS") {
 				t.Errorf("%s: %q, %v", user, out, err)
 			}
@@ -120,7 +119,7 @@ func TestAccountBoundToACertificate(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	master, other, s := doorNodes(t, func(o *Options) { o.TLS = ports })
+	master, other, s := tlsNodes(t, func(o *Options) { o.TLS = ports })
 	s.exec(t, "DROP USER IF EXISTS bound@localhost")
 	s.exec(t, "CREATE USER bound@localhost IDENTIFIED BY 'bound' REQUIRE SUBJECT '/O=Shop/CN=till 7'")
 	for _, n := range []*node{master, other} {
@@ -134,7 +133,7 @@ func TestAccountBoundToACertificate(t *testing.T) {
 	}
 }
 
-// clientCertificate makes an authority as users have them, and a certificate under it.
+// clientCertificate creates a CA like a user's own, and a client certificate signed by it.
 func clientCertificate(t *testing.T) (ca, cert, key string) {
 	t.Helper()
 	dir := t.TempDir()
@@ -166,9 +165,9 @@ func clientCertificate(t *testing.T) (ca, cert, key string) {
 	return ca, cert, write("key.pem", "PRIVATE KEY", der, err)
 }
 
-// TestTLSRequired: a client without TLS is told what to do.
+// A client without TLS gets an error that explains how to enable it.
 func TestTLSRequired(t *testing.T) {
-	master, other, s := doorNodes(t)
+	master, other, s := tlsNodes(t)
 	for _, n := range []*node{master, other} {
 		n.SetRequireTLS(true)
 		out, err := mysqlClient(t, s, n.rw, "sha2", "--ssl-mode=DISABLED", "--get-server-public-key", "-e", "SELECT 1")
@@ -179,40 +178,40 @@ func TestTLSRequired(t *testing.T) {
 	}
 }
 
-// TestPlainLoginAfterTheServerForgot: once a client has given its whole password, others
-// that cannot give it log in to a server that has never seen it.
-func TestPlainLoginAfterTheServerForgot(t *testing.T) {
-	master, other, s := doorNodes(t)
+// Once one client has completed full authentication, clients that cannot send their password can
+// log in to a server that has not cached it.
+func TestPlaintextLoginWithColdServerCache(t *testing.T) {
+	master, other, s := tlsNodes(t)
 	plain := []string{"--ssl-mode=DISABLED", "-e", "SELECT 1"}
-	s.forget(t)
+	s.flushAuthCache(t)
 	if out, err := mysqlClient(t, s, master.rw, "sha2", plain...); err == nil {
-		t.Fatalf("nobody knows the password yet, and got %q", out)
+		t.Fatalf("login succeeded before the password was cached: %q", out)
 	}
 	selectOne(t, master.rw, "sha2", withTLS)
 	for _, n := range []*node{master, other} {
-		s.forget(t)
+		s.flushAuthCache(t)
 		if out, err := mysqlClient(t, s, n.rw, "sha2", plain...); err != nil || out != "1" {
 			t.Errorf("got %q, %v", out, err)
 		}
 	}
-	s.forget(t)
-	c := &testClient{tb: t, conn: dial(t, master.rw), cannot: true}
+	s.flushAuthCache(t)
+	c := &testClient{tb: t, conn: dial(t, master.rw), noFullAuth: true}
 	c.logIn("sha2", "sha2")
-	s.forget(t)
+	s.flushAuthCache(t)
 	c.changeUser("sha2", "sha2")
 	if got := c.query("SELECT 'again'"); !strings.Contains(got, "again") {
 		t.Errorf("after the change: %q", got)
 	}
-	s.forget(t)
+	s.flushAuthCache(t)
 	db := openDB(t, master.rw, "sha2", func(c *mysql.Config) { c.Passwd = "wrong" })
 	if err := db.Ping(); err == nil {
-		t.Error("a wrong password was taken")
+		t.Error("a wrong password was accepted")
 	}
 }
 
-// TestEndComesWithTheAnswer: behind another member, the end of a TLS session is known
-// together with its last answer, as without TLS.
-func TestEndComesWithTheAnswer(t *testing.T) {
+// On a forwarded session, the close of a TLS connection is detected together with its last
+// response, as it is without TLS.
+func TestTLSCloseIsDetectedWithLastResponse(t *testing.T) {
 	ports, err := pki.New(pki.Options{Derive: derive, Cluster: "test"})
 	if err != nil {
 		t.Fatal(err)
@@ -226,7 +225,7 @@ func TestEndComesWithTheAnswer(t *testing.T) {
 			done <- err
 			return
 		}
-		below := newBeneath(c, nil)
+		below := newTLSTransport(c, nil)
 		server := tls.Server(below, ports.Config(true))
 		if err = server.Handshake(); err == nil {
 			_, err = server.Read(make([]byte, 1)) // the client has seen the handshake's last bytes
@@ -243,13 +242,13 @@ func TestEndComesWithTheAnswer(t *testing.T) {
 		t.Fatal(err)
 	}
 	conn := dial(t, ln.Addr().String())
-	below := newBeneath(conn, nil)
+	below := newTLSTransport(conn, nil)
 	client := tls.Client(below, cfg)
 	write(t, client, []byte{1})
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
-	src := newSource(tlsConn{client, below})
+	src := newConnReader(tlsConn{client, below})
 	if b, err := src.next(); err != nil || string(b) != string(answer) || !src.ended() {
 		t.Errorf("got %q, %v, the end: %v", b, err, src.ended())
 	}

@@ -62,7 +62,8 @@ func TestUnreplicableStatementsAreRefused(t *testing.T) {
 		if c.refused && !strings.Contains(c.before, "TEMPORARY") && !strings.Contains(c.before, "BACKSLASH") { // these must precede the text
 			forms = append(forms, "together")
 		}
-		if c.refused && !strings.HasPrefix(c.before, "SET ROLE") && !strings.HasPrefix(c.before, "XA") && !strings.Contains(c.statement, "EVENT") { // the server cannot prepare these
+		if c.refused && !strings.HasPrefix(c.before, "SET ROLE") && !strings.HasPrefix(c.before, "XA") &&
+			!strings.Contains(c.statement, "EVENT") { // the server cannot prepare these
 			forms = append(forms, "binary", "PREPARE")
 		}
 		for _, form := range forms {

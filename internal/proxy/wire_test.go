@@ -14,7 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// Packets of tests, built by name.
+// Helpers that build packets for tests.
 
 const (
 	capsNew = wire.CapProtocol41 | wire.CapPluginAuth | wire.CapLenencAuth | wire.CapDeprecateEOF | wire.CapConnectWithDB | 1<<15
@@ -111,11 +111,11 @@ func dial(tb testing.TB, addr string) net.Conn {
 	return c
 }
 
-// fakeServer is a Unix socket on which a test plays the server.
+// fakeServer is a Unix socket on which a test acts as the server.
 type fakeServer struct {
 	socket string
 	ln     net.Listener
-	number uint32 // of the last login
+	number uint32 // connection ID of the last login
 }
 
 func newFakeServer(tb testing.TB) *fakeServer {
@@ -135,7 +135,7 @@ func (f *fakeServer) accept(tb testing.TB) net.Conn {
 	return c
 }
 
-// logIn plays a login without a password between a client and the fake server.
+// logIn performs a login without a password between a client and the fake server.
 func (f *fakeServer) logIn(tb testing.TB, addr string) (client, server net.Conn) {
 	tb.Helper()
 	client = dial(tb, addr)

@@ -12,24 +12,24 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
-// Aside answers some commands of clients in place of the server.
+// Interceptor responds to selected client commands in place of the server.
 type Aside interface {
-	// Takes reports whether it answers a command: its first byte, and the beginning of what is
-	// behind it, of which AsideHead bytes are enough. It is asked for each command, and must be
-	// quick.
+	// Takes reports whether the interceptor handles a command, given the command byte and a prefix
+	// of its argument. InterceptPrefix bytes must be enough to decide. It is called for every
+	// command, and must be cheap.
 	Takes(command byte, argument []byte) bool
-	// Answer answers a command. Earlier ones are answered fully, and later ones wait. An error
-	// ends the session.
+	// Answer responds to a command. All earlier responses are complete, and later commands wait. An
+	// error ends the session.
 	Answer(ctx context.Context, x *Exchange) error
 }
 
-// Asides are several: the first that takes a command answers it.
+// Interceptors is a chain in which the first interceptor that takes a command responds to it.
 type Asides []Aside
 
-// Takes implements Aside.
-func (a Asides) Takes(command byte, argument []byte) bool { return a.of(command, argument) != nil }
+// Takes implements Interceptor.
+func (a Asides) Takes(command byte, argument []byte) bool { return a.find(command, argument) != nil }
 
-func (a Asides) of(command byte, argument []byte) Aside {
+func (a Asides) find(command byte, argument []byte) Aside {
 	for _, one := range a {
 		if one.Takes(command, argument) {
 			return one
@@ -38,37 +38,38 @@ func (a Asides) of(command byte, argument []byte) Aside {
 	return nil
 }
 
-// Answer implements Aside.
+// Answer implements Interceptor.
 func (a Asides) Answer(ctx context.Context, x *Exchange) error {
-	return a.of(x.Command, asideHead(x.Argument)).Answer(ctx, x)
+	return a.find(x.Command, argumentPrefix(x.Argument)).Answer(ctx, x)
 }
 
-// AsideHead is how much of a command tells whether an Aside answers it.
-const AsideHead = 256 // some tools begin with a long comment
+// InterceptPrefix is the number of argument bytes from which an Interceptor decides whether it
+// handles a command.
+const AsideHead = 256 // some tools begin a statement with a long comment
 
-// Exchange is a command that waits for its answer, with the session that it came in. Its methods
-// belong to the goroutine that answers.
+// Exchange is an intercepted command that awaits its response, together with its session. Only the
+// responding goroutine may call its methods.
 type Exchange struct {
 	Command  byte
-	Argument []byte // what is behind it; of a query its text
+	Argument []byte // the payload after the command byte; for a query, its text
 	s        *session
 }
 
-func asideHead(argument []byte) []byte { return argument[:min(len(argument), AsideHead)] }
+func argumentPrefix(argument []byte) []byte { return argument[:min(len(argument), AsideHead)] }
 
-// exchange returns nil unless the local Aside answers a command.
+// exchange returns an Exchange if the local Interceptor handles the command, and nil otherwise.
 func (d *dispatcher) exchange(payload []byte) *Exchange {
-	s, aside := d.s, d.s.port.proxy.opt.Aside
-	if aside == nil || s.target.Kind != RouteLocal || len(payload) == 0 || len(payload) == wire.MaxPayload {
+	s, interceptor := d.s, d.s.port.proxy.opt.Aside
+	if interceptor == nil || s.target.Kind != RouteLocal || len(payload) == 0 || len(payload) == wire.MaxPayload {
 		return nil
 	}
-	if at, ok := protocol.ArgumentOffset(payload, s.handshake.Caps); ok && aside.Takes(payload[0], asideHead(payload[at:])) {
+	if at, ok := protocol.ArgumentOffset(payload, s.handshake.Caps); ok && interceptor.Takes(payload[0], argumentPrefix(payload[at:])) {
 		return &Exchange{Command: payload[0], Argument: payload[at:], s: s}
 	}
 	return nil
 }
 
-// run lets the Aside answer.
+// run calls the Interceptor to respond to the command.
 func (x *Exchange) run() error {
 	s, d := x.s, &x.s.dispatcher
 	socket.Leave(s.socket)
@@ -77,7 +78,7 @@ func (x *Exchange) run() error {
 		s.mu.Unlock()
 		return errDetached
 	}
-	d.inAside, d.last = true, x.Command
+	d.intercepting, d.last = true, x.Command
 	d.peerOpaque = d.peerOpaque || protocol.IsStream(x.Command) && s.hop.Version < header.Notices
 	s.mu.Unlock()
 	ctx, cancel := s.context(math.MaxInt64)
@@ -88,22 +89,23 @@ func (x *Exchange) run() error {
 		s.port.proxy.log.Debug("command handled by the proxy ended the session", "port", s.port.name, "err", err)
 		s.stop(ending{kind: endClosed})
 	}
-	d.inAside = s.why != nil // no error packet can follow
+	d.intercepting = s.ending != nil // no error packet can follow
 	s.mu.Unlock()
 	return d.respond(nil)
 }
 
-// Capabilities are those that client and server have agreed on.
+// Capabilities returns the capability flags that the client and the server negotiated.
 func (x *Exchange) Capabilities() uint32 { return x.s.handshake.Caps }
 
-// Status is the server's status after its last response.
+// Status returns the server's status flags after its last response.
 func (x *Exchange) Status() uint16 {
 	x.s.mu.Lock()
 	defer x.s.mu.Unlock()
 	return x.s.conversation.Status() &^ (wire.StatusStateChanged | wire.StatusMoreResults | wire.StatusCursor)
 }
 
-// Port is the one that the client has connected to, also if another member forwards the session.
+// Port returns the TCP port that the client connected to, even if another member forwards the
+// session.
 func (x *Exchange) Port() uint16 {
 	x.s.mu.Lock()
 	defer x.s.mu.Unlock()
@@ -121,20 +123,20 @@ func (x *Exchange) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// Stream declares that the response has no end of its own. The session ends with it, or when the client
-// closes the connection, or at a drain.
+// Stream declares that the response is an unbounded stream. The session ends when the stream ends,
+// when the client closes the connection, or at a drain.
 func (x *Exchange) Stream() {
 	x.s.mu.Lock()
 	x.s.dispatcher.streaming = true
 	x.s.mu.Unlock()
 	go func() {
-		_, _ = x.s.client.Read(make([]byte, 1)) // only the end is expected
+		_, _ = x.s.client.Read(make([]byte, 1)) // only EOF is expected
 		x.s.finish(ending{kind: endClosed})
 	}()
 }
 
-// Query runs a statement in the session and returns its rows, with nil for NULL. A refusal of the
-// server is a *wire.Error.
+// Query runs a statement in the session and returns its rows, with nil for NULL. A server error is
+// returned as a *wire.Error.
 func (x *Exchange) Query(sql string) (columns []string, rows [][][]byte, err error) {
 	r, err := x.execute(sql)
 	if err != nil {
@@ -150,7 +152,7 @@ func (x *Exchange) Query(sql string) (columns []string, rows [][][]byte, err err
 }
 
 // Amend runs a statement in the session and responds with the server's result, after passing each
-// value through edit. If that changes one, the statement has a warning with the given text.
+// value through edit. If any value changes, the statement gets a warning with the given text.
 func (x *Exchange) Amend(sql string, edit func(string) string, warning string) error {
 	r, err := x.execute(sql)
 	if err != nil {
@@ -164,8 +166,8 @@ func (x *Exchange) Amend(sql string, edit func(string) string, warning string) e
 	}
 	if changed {
 		r.Payloads[end] = protocol.WithWarnings(r.Payloads[end], 1)
-		// The server keeps the warning, because another member may hold the session's state. The
-		// second statement sets ROW_COUNT() to that of a query.
+		// The warning is stored in the server, because another member may hold the session's state.
+		// The second statement resets ROW_COUNT() to its value after a query.
 		for _, q := range []string{"SIGNAL SQLSTATE '01000' SET MESSAGE_TEXT = " + sqltext.Text(warning), "SHOW WARNINGS LIMIT 0"} {
 			if _, err := x.execute(q); err != nil {
 				return err
@@ -176,7 +178,7 @@ func (x *Exchange) Amend(sql string, edit func(string) string, warning string) e
 	return err
 }
 
-// execute runs a statement in the session. A refusal of the server is a *wire.Error.
+// execute runs a statement in the session. A server error is returned as a *wire.Error.
 func (x *Exchange) execute(sql string) (*protocol.Response, error) {
 	d, payload := &x.s.dispatcher, protocol.Query(sql, x.Capabilities())
 	d.state.Describe(&d.command, payload)

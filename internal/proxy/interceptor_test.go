@@ -9,14 +9,15 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// helper answers statements that begin with HELP: with what the server says, or with a stream.
-type helper struct{ streams chan error }
+// helpInterceptor responds to statements that begin with HELP, with a query result or with a
+// stream.
+type helpInterceptor struct{ streams chan error }
 
-func (helper) Takes(command byte, argument []byte) bool {
+func (helpInterceptor) Takes(command byte, argument []byte) bool {
 	return command == wire.ComQuery && strings.HasPrefix(string(argument), "HELP")
 }
 
-func (h helper) Answer(ctx context.Context, x *Exchange) error {
+func (h helpInterceptor) Answer(ctx context.Context, x *Exchange) error {
 	if string(x.Argument) == "HELP STREAM" {
 		x.Stream()
 		_, _ = x.Write(okPacket(1, 0))
@@ -35,13 +36,14 @@ func (h helper) Answer(ctx context.Context, x *Exchange) error {
 	return err
 }
 
-// The server sees nothing of a command that is answered in its place, but what the answer asks it,
-// and the client sees its answers in order.
-func TestAsideAnswersInPlaceOfTheServer(t *testing.T) {
-	n, f := fakeMaster(t, func(o *Options) { o.Aside = helper{} })
+// The server does not see an intercepted command, only the queries that the interceptor runs. The
+// client receives all responses in order.
+func TestInterceptorRespondsInPlaceOfServer(t *testing.T) {
+	n, f := fakeMaster(t, func(o *Options) { o.Aside = helpInterceptor{} })
 	client, server := f.logIn(t, n.rw)
-	// All at once: the first is answered by the server, and so is the last.
-	write(t, client, concat(command(wire.ComQuery, "SELECT 1"), command(wire.ComQuery, "HELP ME"), command(wire.ComQuery, "HELP"), command(wire.ComQuery, "SELECT 2")))
+	// The commands are pipelined. The server responds to the first and the last.
+	write(t, client, concat(command(wire.ComQuery, "SELECT 1"), command(wire.ComQuery, "HELP ME"), command(wire.ComQuery, "HELP"),
+		command(wire.ComQuery, "SELECT 2")))
 	expect := func(want string) {
 		t.Helper()
 		if _, p := readPacket(t, server); string(p[1:]) != want {
@@ -69,9 +71,9 @@ func TestAsideAnswersInPlaceOfTheServer(t *testing.T) {
 	answer("\x00")
 }
 
-// A stream ends with its client, and a drain does not wait for it.
+// A stream ends when its client disconnects, and a drain does not wait for it.
 func TestStreamEndsWithClientAndDrain(t *testing.T) {
-	h := helper{streams: make(chan error, 1)}
+	h := helpInterceptor{streams: make(chan error, 1)}
 	n, f := fakeMaster(t, func(o *Options) { o.Aside = h })
 	for _, end := range []string{"client", "drain"} {
 		client, _ := f.logIn(t, n.rw)

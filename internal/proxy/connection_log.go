@@ -1,0 +1,79 @@
+package proxy
+
+import (
+	"net/netip"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/proxy/protocol"
+)
+
+// ConnectionEvent reports a client's login, failed login or disconnection. Only the member that the
+// client is connected to reports it.
+type Visit struct {
+	Kind   VisitKind
+	At     time.Time
+	Client netip.AddrPort
+	Port   string // rw or ro
+	TLS    bool
+	// User, Schema and Plugin come from the login packet; they are empty if none was received.
+	User, Schema, Plugin string
+	// Server is the address of the member whose server has the session, or empty for this node.
+	// Connection is the session's connection ID there, or 0 if it has none yet.
+	Server     string
+	Connection uint32
+	// Lasted is how long the client has been connected.
+	Lasted time.Duration
+	// Code and Reason are the error that was sent to a client whose login was refused or whose
+	// session was cut.
+	Code   uint16
+	Reason string
+}
+
+// ConnectionEventKind is the type of a ConnectionEvent.
+type VisitKind uint8
+
+// The kinds of connection events.
+const (
+	LoggedIn VisitKind = iota // includes COM_CHANGE_USER
+	LoginRefused
+	SessionEnded
+)
+
+// loginState records which login events a session has had. The session's mu guards it.
+type loginState struct{ loggedIn, refused bool }
+
+// reportEvent counts a connection event and passes it to Options.Visits. The caller holds mu.
+func reportEvent(s *session, k VisitKind, f wire.Error) {
+	if s.hopped() {
+		return // the forwarding member reports it
+	}
+	switch k {
+	case LoggedIn:
+		s.port.stats.logins.Add(1)
+	case LoginRefused:
+		s.port.stats.denied.Add(1)
+	case SessionEnded:
+	}
+	listen := s.port.proxy.opt.Visits
+	if listen == nil {
+		return
+	}
+	login, now := &s.handshake.Login, time.Now()
+	listen(Visit{
+		Kind: k, At: now, Client: s.address(s.socket), Port: s.port.name, TLS: s.handshake.Secure, User: login.User, Schema: login.Database, Plugin: login.Plugin,
+		Server: s.target.Addr, Connection: s.handshake.Greeting.Connection, Lasted: now.Sub(s.accepted), Code: f.Code, Reason: f.Message,
+	})
+}
+
+// reportEnd reports the end of a session. A session that never tried to log in, such as a health
+// check, is reported only if it was refused.
+func reportEnd(s *session, why ending) {
+	v := &s.loginState
+	switch {
+	case v.loggedIn || s.handshake.Phase == protocol.PhaseOpaque:
+		reportEvent(s, SessionEnded, why.failure)
+	case !v.refused && why.kind == endRefused && why.failure.Message != "":
+		reportEvent(s, LoginRefused, why.failure)
+	}
+}
