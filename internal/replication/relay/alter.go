@@ -12,8 +12,8 @@ import (
 )
 
 // Alters applies ALTER TABLE statements to the replica while the master executes them; see package
-// alter. A Source calls it in log order, and goes back in the log whenever the replica reconnects.
-// The set given holds the transactions that the replica has or has been sent. Arguments are valid
+// alter. A Source calls it in log order, and rewinds whenever the replica reconnects. The parameter
+// given holds the transactions that the replica has executed or has been sent. Arguments are valid
 // only during a call, and only Applied may block.
 type Alters interface {
 	// Notice delivers a notice of kind entry.Alter.
@@ -43,7 +43,7 @@ func (d *dump) appliedEarly(t *entry.Txn, events []byte) (bool, error) {
 	return d.s.o.Alters.Applied(d.ctx, t.GTID)
 }
 
-// idleUntil sends what is buffered, and then only heartbeats until done is closed.
+// idleUntil flushes buffered events, and then sends only heartbeats until done is closed.
 func (d *dump) idleUntil(done <-chan struct{}) error {
 	var beat <-chan time.Time
 	if d.period > 0 {

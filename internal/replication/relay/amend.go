@@ -13,11 +13,12 @@ import (
 // server must be killed, which rolls it back.
 var ErrRefused = errors.New("a transaction cannot be replicated, and is rolled back")
 
-// Amender adds to a master's transactions what followers need and MySQL does not log.
+// Amender adds to a master's transactions the information that followers need but MySQL does not
+// log.
 type Amender interface {
-	// Amend receives the events that follow a transaction's GTID event while its commit waits. Unless
-	// whole is set, they are only the beginning. It must not change them. An error refuses the
-	// transaction.
+	// Amend receives the events that follow a transaction's GTID event while its commit waits.
+	// Unless whole is set, they are only the first part. Amend must not modify them. An error
+	// rejects the transaction.
 	Amend(ctx context.Context, events []byte, whole bool) (Amendment, error)
 }
 
@@ -29,7 +30,8 @@ type Amendment struct {
 	Growth int
 	// Rest, if set, rewrites each further part. Its result is valid until the next call.
 	Rest func(part []byte) ([]byte, error)
-	// Observe, if set, sees each further part as it was logged. An error refuses the transaction.
+	// Observe, if set, receives each further part as it was logged. An error rejects the
+	// transaction.
 	Observe func(part []byte, last bool) error
 }
 

@@ -18,16 +18,15 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/socket"
 )
 
-// loginTimeout bounds everything before the dump. A server that takes longer
-// counts as unreachable.
+// loginTimeout limits the connection setup before the dump. A server that takes longer is
+// considered unreachable.
 const loginTimeout = 10 * time.Second
 
-// heartbeatPeriod is how often an idle server shows that it lives, in
-// nanoseconds. Nothing depends on it: a Unix socket does not break silently.
+// heartbeatPeriod is the interval between the heartbeats of an idle server, in nanoseconds. Nothing
+// depends on them, because a Unix socket does not fail silently.
 const heartbeatPeriod = 10_000_000_000
 
-// attach runs one connection to its end. It reports whether the connection
-// reached the dump.
+// attach runs one connection until it ends. It reports whether the dump was started.
 func (t *Tail) attach(ctx context.Context) (connected bool, err error) {
 	dialer := net.Dialer{Timeout: loginTimeout}
 	conn, err := dialer.DialContext(ctx, "unix", t.o.Socket)
@@ -40,7 +39,7 @@ func (t *Tail) attach(ctx context.Context) (connected bool, err error) {
 
 	c := client.New(socket.Wrap(conn), client.Options{ReadBuffer: tailBuffer, Secure: true})
 	_ = conn.SetDeadline(time.Now().Add(loginTimeout))
-	if err := t.sameServer(conn.(*net.UnixConn)); err != nil {
+	if err := t.checkSameProcess(conn.(*net.UnixConn)); err != nil {
 		return false, err
 	}
 	login := client.Config{User: t.o.User, Password: t.o.Password, Collation: wire.CharsetUTF8MB4, PacketLimit: 1 << 24}
@@ -85,10 +84,10 @@ func (t *Tail) follow(ctx context.Context, c *client.Conn) (attached bool, err e
 	return true, group.Wait()
 }
 
-// sameServer makes sure that the process behind the socket is the one that this
-// Tail began with. Another process has another binlog: it may use a GTID again
-// for another transaction, and remembered positions mean nothing to it.
-func (t *Tail) sameServer(conn *net.UnixConn) error {
+// checkSameProcess verifies that the process listening on the socket is the one that this Tail
+// first connected to. A new process has a different binary log: it may reuse a GTID for another
+// transaction, and saved positions are invalid for it.
+func (t *Tail) checkSameProcess(conn *net.UnixConn) error {
 	raw, err := conn.SyscallConn()
 	if err != nil {
 		return fmt.Errorf("ask for the server's process: %w", err)
@@ -110,22 +109,22 @@ func (t *Tail) sameServer(conn *net.UnixConn) error {
 	return nil
 }
 
-// settings are what a master must be set to, with the reason for the operator.
-// Commits may be let pass until the server takes writes: a server that begins to receive
-// acknowledgements after it got its tail listens to that one from the first moment.
+// settings lists the variable values that a master requires, each with a hint for the operator.
+// Semi-sync may stay disabled while the server is read-only: if it is enabled after the tail has
+// attached, the server receives the tail's acknowledgements immediately.
 var settings = []struct{ variable, or, want, hint string }{
 	{"gtid_mode", "", "ON", "every transaction needs a GTID"},
 	{"binlog_checksum", "", "CRC32", "events are stored and served with their checksums"},
 	{"rpl_semi_sync_source_enabled", " OR @@GLOBAL.super_read_only", "1", "commits would not wait for the log"},
-	{"rpl_semi_sync_source_wait_point", "", "AFTER_SYNC", "others would see a transaction before it is chosen"},
+	{"rpl_semi_sync_source_wait_point", "", "AFTER_SYNC", "other sessions would see a transaction before it is chosen"},
 	{"rpl_semi_sync_source_wait_no_replica", "", "1", "commits would not wait while the agent reconnects"},
 	{"rpl_semi_sync_source_timeout", "", "18446744073709551615", "commits would stop waiting after that many milliseconds"},
 }
 
-// inspect refuses a server whose settings would lose commits or whose
-// transactions are not all in the log. It returns the server's own GTID set:
-// announced in the dump, it makes the server send everything that still waits.
-// It holds only what was acknowledged before, hence chosen.
+// inspect rejects a server whose settings could lose commits, or whose transactions are not all in
+// the log. It returns the server's gtid_executed. A dump request with that set makes the server
+// send all pending commits. The set contains only transactions that were acknowledged earlier, and
+// are therefore chosen.
 func (t *Tail) inspect(ctx context.Context, c *client.Conn) (*gtid.Set, error) {
 	sql := "SELECT @@GLOBAL.gtid_executed"
 	for _, s := range settings {
@@ -163,8 +162,8 @@ func (t *Tail) inspect(ctx context.Context, c *client.Conn) (*gtid.Set, error) {
 	return executed, t.proposeEmpty(harmless)
 }
 
-// requestDump registers as a semi-synchronous replica and asks for everything
-// that is not in the set.
+// requestDump registers as a semi-synchronous replica and requests all transactions that are not in
+// executed.
 func (t *Tail) requestDump(c *client.Conn, executed *gtid.Set) error {
 	for _, sql := range []string{
 		fmt.Sprintf("SET @source_heartbeat_period = %d, @master_heartbeat_period = %[1]d", heartbeatPeriod),
@@ -211,7 +210,7 @@ func appendDumpRequest(b []byte, id uint32, set *gtid.Set) []byte {
 	return append(b, encoded...)
 }
 
-// dumpRequest is what a replica asks for.
+// dumpRequest is a decoded COM_BINLOG_DUMP_GTID.
 type dumpRequest struct {
 	flags    uint16
 	serverID uint32

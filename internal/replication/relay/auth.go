@@ -13,8 +13,8 @@ import (
 const loginCaps = wire.CapLongPassword | wire.CapLongFlag | wire.CapProtocol41 | wire.CapTransactions |
 	wire.CapSecureConnection | wire.CapPluginAuth
 
-// accept is the server's side of the handshake. It lets in the one account, with any of
-// its passwords.
+// accept performs the server side of the handshake. It authenticates the single replication account
+// with any of its passwords.
 func (w *framer) accept(version, user string, passwords []string, id uint32) error {
 	nonce := wire.NewNonce()
 	if err := w.write(greeting(version, nonce, id).Append(nil)); err != nil {
@@ -45,7 +45,7 @@ func (w *framer) accept(version, user string, passwords []string, id uint32) err
 	}
 	if known&subtle.ConstantTimeCompare([]byte(got.User), []byte(user)) != 1 {
 		_ = w.fail(1045, "28000", "Access denied for user '"+clipText(got.User)+"'")
-		return fmt.Errorf("let in %q: wrong name or password", clipText(got.User))
+		return fmt.Errorf("authenticate %q: wrong user name or password", clipText(got.User))
 	}
 	if err := w.write([]byte{wire.MarkMore, wire.FastOK}); err != nil {
 		return err

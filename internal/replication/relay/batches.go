@@ -22,15 +22,15 @@ const (
 	renewAfter = 2000
 )
 
-// Batches keeps the GTID set of a replica that applies batches complete; see mysqld.Batches.
+// Batches adds the GTIDs of applied batches to a replica's gtid_executed; see mysqld.Batches.
 type Batches interface {
 	Ledger() *batch.Ledger
 	// Attach begins a stream, and adds the other transactions of the replica's batches to its set.
 	Attach(ctx context.Context, announced *gtid.Set) (batch.Stream, error)
-	// Renew restarts replication, to discard what the replica records for each batch, once it has
-	// executed the set.
+	// Renew waits until the replica has executed the set, and then restarts replication to discard
+	// the state that the replica accumulates for each batch.
 	Renew(ctx context.Context, executed string) error
-	// Run completes the replica's set until ctx ends.
+	// Run keeps adding the missing GTIDs to the replica's set until ctx is done.
 	Run(ctx context.Context)
 }
 
@@ -43,16 +43,17 @@ type batcher struct {
 	due time.Time
 }
 
-// errRenewed ends a dump whose replica connects again.
+// errRenewed ends a dump after replication was restarted. The replica then reconnects.
 var errRenewed = errors.New("replication was restarted to discard its relay logs")
 
-// gather keeps a complete transaction for a batch, if that is possible.
+// gather adds a complete transaction to the batch window, and reports whether that was possible.
 func (d *dump) gather(events []byte) bool {
 	o := &d.s.o
 	return o.Batches != nil && len(events) <= maxPacked && !d.cursor.InGap() && o.BatchedApply() && d.batcher.window.Add(events)
 }
 
-// gatherMore delays a busy source, unless somebody waits for the replica.
+// gatherMore delays a busy source so that transactions accumulate, unless a caller is waiting for
+// the replica.
 func (d *dump) gatherMore() {
 	if time.Until(d.batcher.due) < idleBurst*idleSpacing {
 		return
@@ -118,7 +119,8 @@ func (d batchOutput) Write(gtidEvent, rest []byte) error {
 	return d.out.write(d.packed)
 }
 
-// renewWhenDue is called between two entries of the log.
+// renewWhenDue restarts replication after every renewAfter batches. It is called between two log
+// entries.
 func (d *dump) renewWhenDue() error {
 	if d.batcher.sent < d.s.renewAfter {
 		return nil
@@ -128,7 +130,7 @@ func (d *dump) renewWhenDue() error {
 	switch {
 	case failed == nil:
 		return errRenewed
-	case err == nil: // as while a client holds the backup lock
+	case err == nil: // for example, while a client holds the backup lock
 		d.s.logger.Warn("replication_not_renewed", telemetry.KeyError, failed)
 	}
 	return err

@@ -42,7 +42,7 @@ type batchRig struct {
 	marked  []gtid.GTID // the transactions that insert into b.marks, in the order of the log
 	scanned paxos.Instance
 	rounds  int
-	gaps    int // faults that met a gtid_executed with gaps
+	gaps    int // faults injected while gtid_executed had gaps
 }
 
 func must(t *testing.T, err error) {
@@ -52,8 +52,9 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// TestBatchedApply checks at each fault that the follower's rows are those of its gtid_executed, and that
-// this is a prefix of the log. The oracles are the master and a row that each transaction inserts.
+// TestBatchedApply checks after each fault that the follower's rows match its gtid_executed, and
+// that this set is a prefix of the log. The oracles are the master and a marker row that each
+// transaction inserts.
 func TestBatchedApply(t *testing.T) {
 	b := newBatchRig(t)
 	faults := []func(){b.kill, b.stop, b.reconnect, b.readUnderLock, b.kill, b.restartReplication}
@@ -80,7 +81,8 @@ func newBatchRig(t *testing.T) *batchRig {
 	// Only the timeout ends a deadlock between a row lock and FLUSH TABLES.
 	master := newRig(t, "--innodb-flush-log-at-trx-commit=2", "--sync-binlog=0", "--innodb-lock-wait-timeout=5")
 	b := &batchRig{rig: master, dir: mysqltest.Dir(t), rng: rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))}
-	b.follower = managed.Start(t, mysqld.Config{Dir: b.dir, ServerID: 102, Logger: slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))})
+	b.follower = managed.Start(t, mysqld.Config{Dir: b.dir, ServerID: 102,
+		Logger: slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))})
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	b.from = mysqld.Source{Host: "127.0.0.1", Port: ln.Addr().(*net.TCPAddr).Port, User: "repl", Password: "relay-secret"}
@@ -140,7 +142,8 @@ func (b *batchRig) interrupt(fault func()) {
 	b.write(backlog)
 	target := b.journal.Executed().Count() - uint64(b.rng.IntN(backlog*3/4))
 	release()
-	// This polls without a pause and without hurrying the source, to catch the applier at work.
+	// Poll without sleeping and without calling Hurry, so that the fault occurs while the applier
+	// is busy.
 	ctx, cancel := context.WithTimeout(b.ctx, deadline)
 	defer cancel()
 	for {
@@ -288,7 +291,7 @@ func (b *batchRig) checkFullText() {
 	}
 }
 
-// checkBounds looks at what each batch would leave behind.
+// checkBounds verifies that Retrieved_Gtid_Set and the error log do not grow with each batch.
 func (b *batchRig) checkBounds() {
 	status, err := b.follower.Replica.Status(b.ctx)
 	must(b.t, err)
@@ -346,7 +349,8 @@ func (b *batchRig) checkFailure() {
 	conn, end, err := b.follower.Session(b.ctx)
 	must(b.t, err)
 	defer end()
-	for _, q := range []string{"SET sql_log_bin = 0", "SET GLOBAL super_read_only = OFF", "INSERT INTO b.parent VALUES (1020, 1)", "SET GLOBAL super_read_only = ON"} {
+	for _, q := range []string{"SET sql_log_bin = 0", "SET GLOBAL super_read_only = OFF",
+		"INSERT INTO b.parent VALUES (1020, 1)", "SET GLOBAL super_read_only = ON"} {
 		_, err := conn.ExecContext(b.ctx, q)
 		must(b.t, err)
 	}

@@ -26,7 +26,7 @@ var batchTables = []struct{ name, definition string }{
 	{"zoned", "(id INT PRIMARY KEY, ts TIMESTAMP, KEY day ((DATE(ts))))"},
 }
 
-// indexQueries read what CHECKSUM TABLE does not.
+// indexQueries read the secondary indexes, which CHECKSUM TABLE does not cover.
 var indexQueries = []string{
 	"SELECT SUM(CRC32(CONCAT(id, '/', k))) FROM b.plain FORCE INDEX (k)",
 	"SELECT SUM(CRC32(CONCAT(id, '/', u))) FROM b.uniq FORCE INDEX (u)",
@@ -95,7 +95,7 @@ func (w *batchWriter) step(ctx context.Context) error {
 	case n == 20:
 		statements = []string{fmt.Sprintf("ALTER TABLE plain COMMENT '%d'", w.rng.Int())}
 	case n == 21:
-		statements = []string{"FLUSH LOCAL TABLES parent"} // it gets another ID
+		statements = []string{"FLUSH LOCAL TABLES parent"} // assigns a new table ID
 	case n == 22:
 		x := fmt.Sprintf(" 'x%d'", w.id)
 		statements = []string{"XA START" + x, "INSERT INTO history (old) VALUES (0)", "XA END" + x, "XA PREPARE" + x, "XA COMMIT" + x}

@@ -5,9 +5,9 @@ import (
 	"testing"
 )
 
-// foreign are statements of a client with other characters than UTF-8; each @ is one that
-// is not ASCII.
-var foreign = []string{
+// nonUTF8Statements are run by a client whose character set is not UTF-8. Each @ stands for a
+// non-ASCII character.
+var nonUTF8Statements = []string{
 	"CREATE DATABASE `d@`",
 	"CREATE TABLE `d@`.`t@` (`c@` INT COMMENT '@', e ENUM('@', 'x') DEFAULT '@') COMMENT '@'",
 	"CREATE TABLE `d@`.`k@` (`c@` INT PRIMARY KEY COMMENT '@')",
@@ -40,9 +40,9 @@ var foreign = []string{
 	"CREATE DEFINER = 'g@' TRIGGER `d@`.`x@` BEFORE INSERT ON `d@`.`t@` FOR EACH ROW SET NEW.`n@` = LENGTH('@')",
 }
 
-// charactersOfClients: what clients write whose characters are not UTF-8 is the same on a
+// clientCharacterSets checks that statements from non-UTF-8 clients have the same effect on a
 // follower.
-func charactersOfClients(t *testing.T, r *rig, follower *server) {
+func clientCharacterSets(t *testing.T, r *rig, follower *server) {
 	db := r.master.conns(1)
 	do := func(q string) {
 		t.Helper()
@@ -52,8 +52,8 @@ func charactersOfClients(t *testing.T, r *rig, follower *server) {
 	}
 	do("SET sql_generate_invisible_primary_key = ON")
 	do("SET NAMES latin1")
-	for _, c := range []string{"\xe9", "é"} { // the second one is what a client sends that does not know its own characters
-		for _, q := range foreign {
+	for _, c := range []string{"\xe9", "é"} { // the second is UTF-8 from a client that declares the wrong character set
+		for _, q := range nonUTF8Statements {
 			do(strings.ReplaceAll(q, "@", c))
 		}
 	}

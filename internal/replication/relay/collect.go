@@ -10,9 +10,9 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/entry"
 )
 
-// beginTxn reads a GTID event and decides where its transaction goes.
+// beginTxn reads a GTID event and decides whether to group, chunk or skip its transaction.
 func (s *stream) beginTxn(h binlog.Header) error {
-	event, err := s.whole(h)
+	event, err := s.readEvent(h)
 	if err != nil {
 		return err
 	}
@@ -26,8 +26,7 @@ func (s *stream) beginTxn(h binlog.Header) error {
 	case s.t.proposed.Contains(tx.GTID):
 		s.mode = skipping
 	case s.t.before.Contains(tx.GTID):
-		// The log has another transaction of this name. To acknowledge this one
-		// would lose it.
+		// The log has a different transaction with this GTID. Acknowledging this one would lose it.
 		return fmt.Errorf("read dump: %w: %v is in the log from before", ErrDiverged, tx.GTID)
 	case tx.Length > uint64(s.t.o.ChunkSize):
 		if err := s.proposeGroup(); err != nil {
@@ -43,20 +42,19 @@ func (s *stream) beginTxn(h binlog.Header) error {
 	}
 	sent := s.t.begin()
 	if s.mode != skipping {
-		// A new transaction ends after all that came before, whatever was
-		// left out on this connection.
+		// A new transaction ends after all earlier ones, including those that the server did not
+		// send on this connection.
 		if sent.File == s.file && s.pos < sent.Pos {
 			s.pos = sent.Pos
 			s.moveTo(h.LogPos)
 		}
 		s.bl.Append(event)
 	}
-	return s.took(len(event))
+	return s.advance(len(event))
 }
 
-// joinGroup makes room for a transaction in the group that gathers, or begins a
-// new one. What is there does not wait for a transaction that has not wholly
-// arrived.
+// joinGroup reserves space for a transaction in the current group, or starts a new group. The
+// current group is proposed first if the transaction has not fully arrived or does not fit.
 func (s *stream) joinGroup(size, have int) error {
 	arrived := s.br.Buffered() >= size-have
 	if s.bl.Started() && (!arrived || s.bl.Len()+size > s.t.o.GroupSize) {
@@ -65,17 +63,17 @@ func (s *stream) joinGroup(size, have int) error {
 		}
 	}
 	if !s.bl.Started() {
-		room := size
+		capacity := size
 		if arrived {
-			room = min(have+s.br.Buffered(), s.t.o.GroupSize) // what may join
+			capacity = min(have+s.br.Buffered(), s.t.o.GroupSize) // buffered transactions may join the group
 		}
-		s.bl.Start(s.t.o.Epoch, s.t.o.Node, room)
+		s.bl.Start(s.t.o.Epoch, s.t.o.Node, capacity)
 	}
 	return nil
 }
 
-// inside reads an event that belongs to the transaction.
-func (s *stream) inside(h binlog.Header) error {
+// readTxnEvent reads an event of the current transaction.
+func (s *stream) readTxnEvent(h binlog.Header) error {
 	if h.Type == binlog.Heartbeat || h.Type == binlog.HeartbeatV2 {
 		return s.heartbeat(h)
 	}
@@ -105,19 +103,19 @@ func (s *stream) inside(h binlog.Header) error {
 			return err
 		}
 	}
-	return s.took(int(h.Size))
+	return s.advance(int(h.Size))
 }
 
 // readChunks reads n bytes of the event into as many chunks as it takes. A full
 // chunk is proposed only when more follows, so that the last one is never empty.
 func (s *stream) readChunks(n int) error {
 	for n > 0 {
-		room := s.t.o.ChunkSize - s.bl.Len()
-		if room <= 0 {
+		free := s.t.o.ChunkSize - s.bl.Len()
+		if free <= 0 {
 			if err := s.amendChunk(false); err != nil {
 				return err
 			}
-			if s.bl.Len() == 0 { // the amendment holds all of it back
+			if s.bl.Len() == 0 { // the amendment has buffered the entire chunk
 				continue
 			}
 			size := s.bl.Len()
@@ -129,7 +127,7 @@ func (s *stream) readChunks(n int) error {
 			s.bl.Start(s.t.o.Epoch, s.t.o.Node, s.t.o.ChunkSize)
 			continue
 		}
-		k := min(n, room)
+		k := min(n, free)
 		if err := s.read(s.bl.Extend(k)); err != nil {
 			return err
 		}
@@ -138,8 +136,9 @@ func (s *stream) readChunks(n int) error {
 	return nil
 }
 
-// took counts n bytes of the transaction and ends it with the last of them.
-func (s *stream) took(n int) error {
+// advance records that n bytes of the transaction were read, and finishes the transaction after its
+// last byte.
+func (s *stream) advance(n int) error {
 	s.left -= uint64(n)
 	if s.left > 0 {
 		return nil
@@ -152,7 +151,8 @@ func (s *stream) took(n int) error {
 	s.mode = between
 	switch was {
 	case skipping:
-		// Everything before it must be on its way: the position says so.
+		// Propose all earlier transactions first, because acknowledging this position covers them
+		// too.
 		if err := s.proposeGroup(); err != nil {
 			return err
 		}
@@ -180,7 +180,7 @@ func (s *stream) took(n int) error {
 	return nil
 }
 
-// proposeGroup proposes the whole transactions that have gathered.
+// proposeGroup proposes the complete transactions of the current group.
 func (s *stream) proposeGroup() error {
 	if !s.bl.Started() {
 		return nil

@@ -19,41 +19,39 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// sendBuffer is how much is gathered for one write to a replica, in bytes.
+// sendBuffer is the size of the write buffer for a replica, in bytes.
 const sendBuffer = 128 << 10
 
-// maxFilePos is where a new file name is made up, at the border of two
-// transactions. It keeps positions within the 32 bits that replicas of every
-// version count in.
+// maxFilePos is the position after which the dump rotates to a new synthetic file name, at the next
+// transaction boundary. It keeps positions within the 32 bits that all replica versions support.
 const maxFilePos = 1 << 30
 
 // dump is one replica's stream of transactions.
 type dump struct {
-	s      *Source
-	ctx    context.Context
-	cursor *journal.Cursor
-	lost   *gtid.Set // prepared by XA, missing and undecided; nil: not known yet
-	xa     queryevent.XAReader
-	out    eventWriter
-	v2     bool // the replica understands version 2 heartbeats
-	period time.Duration
-	beat   time.Time // when something was sent last
-	file   int
-	clock  binlog.Clock
-	packed []byte    // result of pack
-	given  *gtid.Set // what the replica has, or has been sent
+	s        *Source
+	ctx      context.Context
+	cursor   *journal.Cursor
+	lost     *gtid.Set // missing XA PREPAREs that are not yet committed or rolled back; nil until computed
+	xa       queryevent.XAReader
+	out      eventWriter
+	v2       bool // the replica understands version 2 heartbeats
+	period   time.Duration
+	lastSent time.Time // time of the last transaction or heartbeat
+	file     int
+	clock    binlog.Clock
+	packed   []byte    // result of pack
+	given    *gtid.Set // transactions that the replica has executed or has been sent
 
 	serial  rowevent.SerialDetector
 	keyless *rowevent.KeylessRewriter // writes to omitter, and that to out
 	omitter *rowevent.ColumnOmitter
-	defined *gtid.Set // what was given up to the last statement or XA transaction; never changed
-	defines bool      // the current transaction is one
+	defined *gtid.Set // immutable copy of given as of the last statement or XA transaction
+	defines bool      // the current transaction is a statement or XA transaction
 	spatial spatialGuard
 	batcher batcher
 }
 
-// dump streams to one replica until it leaves, the context ends or it must be
-// refused.
+// dump streams the log to one replica until the replica disconnects or is rejected, or ctx is done.
 func (s *Source) dump(ctx context.Context, w *framer, r dumpRequest, period time.Duration) error {
 	var stream batch.Stream
 	if s.o.Batches != nil {
@@ -98,9 +96,9 @@ func (s *Source) newDump(ctx context.Context, w *framer, r dumpRequest, period t
 	}
 }
 
-// admit judges a replica and finds where it begins.
+// admit validates a replica's GTID set and returns a cursor at its starting position.
 func (s *Source) admit(ctx context.Context, set *gtid.Set) (*journal.Cursor, error) {
-	if err := s.judge(ctx, set); err != nil {
+	if err := s.checkDivergence(ctx, set); err != nil {
 		return nil, err
 	}
 	if err := s.CheckOrder(ctx, set); err != nil {
@@ -113,7 +111,7 @@ func (d *dump) run() error {
 	if err := d.begin(); err != nil {
 		return err
 	}
-	if err := d.remind(d.cursor.Forgotten()); err != nil {
+	if err := d.fillTrimmedGaps(d.cursor.Forgotten()); err != nil {
 		return err
 	}
 	for {
@@ -154,8 +152,8 @@ func (d *dump) wait() error {
 	}
 }
 
-// begin sends what a replica expects first: the name of a file and how its
-// events are encoded. Neither has a position.
+// begin sends the events that a replica expects first: a rotate event with the file name, and a
+// format description event. Neither has a position.
 func (d *dump) begin() error {
 	if err := d.rotate(); err != nil {
 		return err
@@ -167,13 +165,13 @@ func (d *dump) begin() error {
 		return err
 	}
 	d.out.pos = uint64(binlog.MagicSize)
-	d.beat = time.Now()
+	d.lastSent = time.Now()
 	return d.out.flush()
 }
 
 func (d *dump) fileName() string { return fmt.Sprintf("chosen.%06d", d.file) }
 
-// rotate goes on to a new file name.
+// rotate switches to the next file name.
 func (d *dump) rotate() error {
 	d.file++
 	err := d.out.write(binlog.AppendRotate(nil, d.fileName(), uint64(binlog.MagicSize), d.s.o.ServerID))
@@ -181,10 +179,10 @@ func (d *dump) rotate() error {
 	return err
 }
 
-// heartbeatWhenDue keeps the replica patient while values pass that send it
-// nothing.
+// heartbeatWhenDue prevents the replica from timing out during a run of log entries that produce no
+// events for it.
 func (d *dump) heartbeatWhenDue() error {
-	if d.period <= 0 || time.Since(d.beat) < d.period {
+	if d.period <= 0 || time.Since(d.lastSent) < d.period {
 		return nil
 	}
 	return d.heartbeat()
@@ -201,12 +199,13 @@ func (d *dump) heartbeat() error {
 	if err := d.out.write(b); err != nil {
 		return err
 	}
-	d.out.pos = pos // a heartbeat stands in no file
-	d.beat = time.Now()
+	d.out.pos = pos // a heartbeat does not advance the file position
+	d.lastSent = time.Now()
 	return d.out.flush()
 }
 
-// send passes on what the next entry makes visible.
+// send reads the next log entry, and sends the transactions that it completes or delivers its
+// notice.
 func (d *dump) send() error {
 	v, err := d.cursor.Read()
 	if err != nil || v == nil {
@@ -244,7 +243,7 @@ func (d *dump) sendWhole(v *entry.Value) error {
 		if err := d.sendEvents(t, events); err != nil {
 			return err
 		}
-		if err := d.sent(t); err != nil {
+		if err := d.finishTxn(t); err != nil {
 			return err
 		}
 	}
@@ -256,7 +255,7 @@ func (d *dump) sendEvents(t *entry.Txn, events []byte) error {
 		return d.sendEmpty(events)
 	}
 	if d.cursor.InGap() {
-		forgotten, err := d.forgotten(t, bytes.NewReader(events), events)
+		forgotten, err := d.shouldSendEmpty(t, bytes.NewReader(events), events)
 		if err != nil {
 			return err
 		}
@@ -278,7 +277,7 @@ func (d *dump) sendEvents(t *entry.Txn, events []byte) error {
 	if applied {
 		return d.sendEmpty(events)
 	}
-	if events = d.mend(events); !d.gather(events) {
+	if events = d.rewriteCascades(events); !d.gather(events) {
 		return d.writeTxn(events)
 	}
 	if d.batcher.window.Full() {
@@ -287,8 +286,8 @@ func (d *dump) sendEvents(t *entry.Txn, events []byte) error {
 	return nil
 }
 
-// sendChunks reads the chunks of a transaction a second time, now that the last
-// one is chosen, and passes them on one at a time.
+// sendChunks rereads the chunks of a transaction once the last one is chosen, and sends them one at
+// a time.
 func (d *dump) sendChunks(t entry.Txn) error {
 	if d.cursor.Pass(t.GTID) {
 		return nil
@@ -300,12 +299,12 @@ func (d *dump) sendChunks(t entry.Txn) error {
 	}
 	empty := d.cursor.Voided(t.GTID)
 	if !empty && d.cursor.InGap() {
-		if empty, err = d.forgotten(&t, d.cursor.Chunks(), events); err != nil {
+		if empty, err = d.shouldSendEmpty(&t, d.cursor.Chunks(), events); err != nil {
 			return err
 		}
 	}
 	if empty {
-		return errors.Join(d.sendEmpty(events), d.sent(&t))
+		return errors.Join(d.sendEmpty(events), d.finishTxn(&t))
 	}
 	if err := d.prepareIndexes(events, func() io.Reader { return d.cursor.Chunks() }); err != nil {
 		return err
@@ -317,12 +316,12 @@ func (d *dump) sendChunks(t entry.Txn) error {
 	if _, err := d.appliedEarly(&t, events); err != nil { // too large to have been announced
 		return err
 	}
-	if t.Size <= maxMended {
+	if t.Size <= maxRewriteSize {
 		all := make([]byte, t.Size)
 		if _, err := io.ReadFull(c, all[copy(all, events):]); err != nil {
 			return fmt.Errorf("gather transaction: %w", err)
 		}
-		events = d.mend(all)
+		events = d.rewriteCascades(all)
 	}
 	var marker rowevent.DeleteMarker
 	events, _ = marker.Mark(events)
@@ -338,12 +337,12 @@ func (d *dump) sendChunks(t entry.Txn) error {
 	if !errors.Is(err, io.EOF) {
 		return err
 	}
-	return d.sent(&t)
+	return d.finishTxn(&t)
 }
 
-// sent ends a transaction.
-func (d *dump) sent(t *entry.Txn) error {
-	if d.out.inside() || d.keyless.Inside() {
+// finishTxn records that a transaction has been sent, and rotates the file if necessary.
+func (d *dump) finishTxn(t *entry.Txn) error {
+	if d.out.midEvent() || d.keyless.Inside() {
 		return fmt.Errorf("transaction %v ends within an event: %w", t.GTID, entry.ErrMalformed)
 	}
 	if d.given.Add(t.GTID); d.defines {
@@ -353,26 +352,26 @@ func (d *dump) sent(t *entry.Txn) error {
 	}
 	d.s.txns.Add(1)
 	d.s.bytes.Add(t.Size)
-	d.beat = time.Now()
+	d.lastSent = time.Now()
 	if d.out.pos > maxFilePos {
 		return d.rotate()
 	}
 	return nil
 }
 
-// eventWriter packs a stream of events into packets. Events may come in pieces
-// of any size, and one of any size needs no memory here.
+// eventWriter frames a stream of events as packets. The input may be split at any byte, and memory
+// use does not depend on the size of an event.
 type eventWriter struct {
 	packets wire.PacketWriter
-	pos     uint64 // what a replica has counted: 4 plus the sizes of events
+	pos     uint64 // the position as the replica computes it: 4 plus the event sizes
 
-	head  [binlog.HeaderSize]byte // of an event that is only begun
+	head  [binlog.HeaderSize]byte // partially received event header
 	nhead int
 	left  uint32 // bytes of the event that are not written yet
 }
 
-// inside reports whether an event is only partly written.
-func (o *eventWriter) inside() bool { return o.left > 0 || o.nhead > 0 }
+// midEvent reports whether an event is only partly written.
+func (o *eventWriter) midEvent() bool { return o.left > 0 || o.nhead > 0 }
 
 func (o *eventWriter) flush() error { return o.packets.W.Flush() }
 

@@ -10,20 +10,20 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/entry"
 )
 
-// A server that is read-only writes some statements into its own binary log all the same:
-// FLUSH STATUS and most other kinds of FLUSH, REPAIR TABLE, ANALYZE TABLE of a temporary
-// table (seen on 9.7.4). They change no data, but each takes a GTID that no other server has:
-// an errant transaction. The log gets an empty transaction of that GTID, and all
-// servers are equal again.
+// Even a read-only server writes some statements to its binary log: FLUSH STATUS and most other
+// kinds of FLUSH, REPAIR TABLE, and ANALYZE TABLE of a temporary table (observed on 9.7.4). They
+// change no data, but each creates an errant transaction, with a GTID that no other server has.
+// Adding an empty transaction with that GTID to the log makes the GTID sets of all servers equal
+// again.
 //
-// The server that made it holds it out of the log's order. So an empty transaction is no
-// proof that a server has executed what stands before it; see journal.Cursor.
+// The originating server has executed that GTID out of log order. An empty transaction therefore
+// does not prove that a server has executed the transactions before it; see journal.Cursor.
 
-// ErrantFunc returns those of the given transactions, which a server holds and the log does
-// not, that are known to change nothing.
+// ErrantFunc receives the transactions that a server has executed but the log lacks, and returns
+// the subset that is known to change no data.
 type ErrantFunc func(ctx context.Context, extra *gtid.Set) *gtid.Set
 
-// harmless returns those of the transactions that change nothing.
+// harmless returns the transactions in extra that change no data. A nil f returns none.
 func (f ErrantFunc) harmless(ctx context.Context, extra *gtid.Set) *gtid.Set {
 	if f == nil || extra.Empty() {
 		return &gtid.Set{}
@@ -31,8 +31,8 @@ func (f ErrantFunc) harmless(ctx context.Context, extra *gtid.Set) *gtid.Set {
 	return f(ctx, extra)
 }
 
-// proposeEmpty puts empty transactions into the log for what the server holds from the time
-// when it was a replica.
+// proposeEmpty proposes an empty transaction for each errant GTID that the server created while it
+// was a replica.
 func (t *Tail) proposeEmpty(set *gtid.Set) error {
 	var bl entry.Builder
 	flush := func() error {

@@ -13,14 +13,14 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/entry"
 )
 
-// A server that ran FLUSH STATUS as a replica holds that transaction out of order, here
-// transaction 5 before 3 and 4. It must still get the statements before it: a server that
-// was taken to have executed them would lose them in silence.
-func TestErrantTransactionsHideNothing(t *testing.T) {
+// A server that ran FLUSH STATUS as a replica has that transaction out of order, here 5 before 3
+// and 4. It must still receive the earlier statements. Assuming that it had executed them would
+// lose them silently.
+func TestErrantTransactionDoesNotSkipEarlierStatements(t *testing.T) {
 	l := memlog.New(t)
 	s := newTestSource(l, SourceOptions{Errant: func(_ context.Context, extra *gtid.Set) *gtid.Set {
 		known := &gtid.Set{}
-		known.Add(memlog.GTID(9)) // the log lacks it yet
+		known.Add(memlog.GTID(9)) // not in the log yet
 		extra.Subtract(known)
 		if !extra.Empty() {
 			return &gtid.Set{}
@@ -50,7 +50,7 @@ func TestErrantTransactionsHideNothing(t *testing.T) {
 			t.Errorf("transaction %d is %q", want, sql)
 		}
 	}
-	// What is not known to be harmless is refused as ever.
+	// An errant transaction that is not known to be harmless is still rejected.
 	var diverged *DivergenceError
 	if _, err := s.admit(t.Context(), memlog.Set(t, memlog.GTID(1).UUID.String()+":1-2:8")); !errors.As(err, &diverged) {
 		t.Errorf("a replica that has diverged is served: %v", err)

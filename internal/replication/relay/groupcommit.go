@@ -11,7 +11,7 @@ const (
 	groupSpacing = 12 * time.Millisecond
 	// groupSample is the period over which the load and the writers are observed.
 	groupSample = 100 * time.Millisecond
-	// writersPerWaiter limits the writers that wait for a group to one in this many.
+	// writersPerWaiter limits the share of writers that wait for a group to 1/writersPerWaiter.
 	writersPerWaiter = 3
 	// After maxMisses consecutive waits without a new commit, the number of groups that skip the
 	// wait doubles with each further one, up to maxSkipped.
@@ -28,7 +28,7 @@ type groupCommit struct {
 	spacing   time.Duration
 
 	sampled  time.Time
-	writers  [4]uint64 // since then, one bit for each connection ID modulo 256
+	writers  [4]uint64 // bitmap of the connection IDs, modulo 256, seen since sampled
 	target   int       // the size at which a group does not wait
 	proposed time.Time // of the previous group
 	waiting  int       // the size of the group when it began to wait; 0 if it has not

@@ -24,7 +24,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// rig is a master, its tail and the log of a cluster of one.
+// rig consists of a master, its tail and the log of a single-node cluster.
 type rig struct {
 	t       *testing.T
 	ctx     context.Context // of the whole test
@@ -34,12 +34,12 @@ type rig struct {
 	tail    *Tail
 	ended   chan error
 	stop    context.CancelFunc
-	killed  int // the newest session of a dump that was killed
+	killed  int // ID of the last dump session that was killed
 }
 
 const testEpoch, testNode = 7, 3
 
-// The servers are started once; the parts run in this order on one log.
+// The servers are started once. The subtests run in order and share one log.
 func TestWithServers(t *testing.T) {
 	r := newRig(t)
 	refused := make(chan error, 1)
@@ -60,9 +60,9 @@ func TestWithServers(t *testing.T) {
 		{"TailReconnects", func(t *testing.T) { tailReconnects(t, r) }},
 		{"LargeTransactions", func(t *testing.T) { largeTransactions(t, r, follower) }},
 		{"DroppedRoutines", func(t *testing.T) { droppedRoutines(t, r) }},
-		{"CharactersOfClients", func(t *testing.T) { charactersOfClients(t, r, follower) }},
+		{"CharactersOfClients", func(t *testing.T) { clientCharacterSets(t, r, follower) }},
 		{"RareCharacterSets", func(t *testing.T) { rareCharacterSets(t, r, follower) }},
-		{"TablesMadeOfQueries", func(t *testing.T) { tablesMadeOfQueries(t, r, follower) }},
+		{"TablesMadeOfQueries", func(t *testing.T) { createTableAsSelect(t, r, follower) }},
 		{"XAWithoutRows", func(t *testing.T) { xaWithoutRows(t, r, follower) }},
 		{"DisabledEvents", func(t *testing.T) { disabledEvents(t, r) }},
 		{"ConcurrentStatements", func(t *testing.T) { concurrentStatements(t, r, follower) }},
@@ -73,8 +73,8 @@ func TestWithServers(t *testing.T) {
 		{"FollowerResumes", func(t *testing.T) { followerResumes(t, r, follower, source) }},
 		{"DivergedFollower", func(t *testing.T) { divergedFollower(t, r, plain, addr, refused) }},
 		{"UnfitMaster", func(t *testing.T) { unfitMaster(t, r, plain) }},
-		{"TailNamesItsEnd", func(t *testing.T) { tailNamesItsEnd(t, r) }},
-		{"MasterAgain", func(t *testing.T) { masterAgain(t, r) }},
+		{"TailNamesItsEnd", func(t *testing.T) { tailReportsStopReason(t, r) }},
+		{"MasterAgain", func(t *testing.T) { repeatedPromotion(t, r) }},
 		{"DeposedTail", func(t *testing.T) { deposedTail(t, r) }},
 	} {
 		if !t.Run(part.name, func(t *testing.T) {
@@ -83,12 +83,12 @@ func TestWithServers(t *testing.T) {
 			defer r.use(old, follower, plain)
 			part.run(t)
 		}) {
-			return // the later parts stand on what this one left
+			return // later subtests depend on this one's state
 		}
 	}
 }
 
-// use makes failures belong to a part of the test.
+// use makes the rig and the servers report failures to t.
 func (r *rig) use(t *testing.T, servers ...*server) {
 	r.t = t
 	for _, s := range append(servers, r.master) {
@@ -126,12 +126,12 @@ func (r *rig) attach() {
 	wait, done := context.WithTimeout(r.t.Context(), deadline)
 	defer done()
 	if err := r.tail.WaitAttached(wait); err != nil {
-		r.t.Fatalf("%v; tail: %v", err, r.pending())
+		r.t.Fatalf("%v; tail: %v", err, r.tailError())
 	}
 }
 
-// pending is the tail's error if it has ended.
-func (r *rig) pending() error {
+// tailError returns the tail's error, or nil if it is still running.
+func (r *rig) tailError() error {
 	select {
 	case err := <-r.ended:
 		return err
@@ -163,14 +163,14 @@ func (r *rig) drain() {
 	ctx, cancel := context.WithTimeout(r.t.Context(), deadline)
 	defer cancel()
 	if err := r.tail.WaitDrained(ctx); err != nil {
-		r.t.Fatalf("%v: %+v; tail: %v", err, r.tail.Stats(), r.pending())
+		r.t.Fatalf("%v: %+v; tail: %v", err, r.tail.Stats(), r.tailError())
 	}
 	if err := r.journal.WaitThrough(ctx, r.log.Chosen()); err != nil {
 		r.t.Fatal(err)
 	}
 }
 
-// writers run f in n sessions at once.
+// writers runs f in n concurrent sessions.
 func (r *rig) writers(n int, f func(db *sql.DB, k int) error) {
 	r.t.Helper()
 	db := r.master.conns(n)
@@ -181,7 +181,7 @@ func (r *rig) writers(n int, f func(db *sql.DB, k int) error) {
 	}
 	wg.Wait()
 	if err := errors.Join(errs...); err != nil {
-		r.t.Fatalf("%v; tail: %v", err, r.pending())
+		r.t.Fatalf("%v; tail: %v", err, r.tailError())
 	}
 }
 
@@ -201,9 +201,8 @@ func (r *rig) schema() {
 	r.master.exec("CREATE TABLE t.a (id INT PRIMARY KEY AUTO_INCREMENT, w INT, v LONGTEXT)")
 }
 
-// everyKindOfTransaction: what one master writes, in every form that it has, arrives at a second server
-// through the log.
-// droppedRoutines looks at what a real server writes about routines.
+// droppedRoutines checks that the journal identifies dropped routines in the events of a real
+// server.
 func droppedRoutines(t *testing.T, r *rig) {
 	for _, q := range []string{
 		"USE t", "SET binlog_transaction_compression = 1",
@@ -220,8 +219,9 @@ func droppedRoutines(t *testing.T, r *rig) {
 	r.drain()
 	got, err := r.journal.Dropped(t.Context(), r.master.executed())
 	slices.SortFunc(got, func(a, b queryevent.Routine) int { return strings.Compare(a.Name, b.Name) })
-	want := []queryevent.Routine{{Type: queryevent.Function, Schema: "t", Name: "f"}, {Type: queryevent.Procedure, Schema: "t", Name: "größe"}, {Type: queryevent.Procedure, Schema: "t", Name: "p"}}
-	if slices.ContainsFunc(got, func(r queryevent.Routine) bool { return r.Type == queryevent.Library }) { // a server that has none passes over it
+	want := []queryevent.Routine{{Type: queryevent.Function, Schema: "t", Name: "f"}, {Type: queryevent.Procedure, Schema: "t", Name: "größe"},
+		{Type: queryevent.Procedure, Schema: "t", Name: "p"}}
+	if slices.ContainsFunc(got, func(r queryevent.Routine) bool { return r.Type == queryevent.Library }) { // older servers skip the versioned comment
 		want = slices.Insert(want, 2, queryevent.Routine{Type: queryevent.Library, Schema: "t", Name: "l"})
 	}
 	if err != nil || !slices.Equal(got, want) {
@@ -229,6 +229,8 @@ func droppedRoutines(t *testing.T, r *rig) {
 	}
 }
 
+// everyKindOfTransaction checks that every kind of transaction is replicated through the log to a
+// second server.
 func everyKindOfTransaction(t *testing.T, r *rig, follower *server) {
 	r.writers(8, insertMany(60))
 	m := r.master
@@ -256,8 +258,9 @@ func everyKindOfTransaction(t *testing.T, r *rig, follower *server) {
 	}
 }
 
-// cascadesAndTriggers: MySQL logs what its replicas refuse when foreign keys and triggers change the
-// same rows. In one value of the log, compressed, with a tag, and in chunks.
+// cascadesAndTriggers covers foreign keys and triggers that change the same rows, for which MySQL
+// logs events that its replicas reject. It tests plain, compressed, tagged and chunked
+// transactions.
 func cascadesAndTriggers(t *testing.T, r *rig, follower *server) {
 	for _, q := range []string{
 		"USE t",
@@ -281,15 +284,15 @@ func cascadesAndTriggers(t *testing.T, r *rig, follower *server) {
 	sameTables(t, r.master, follower, "t.parent", "t.child")
 }
 
-// killDump cuts the tail's connection at the server and waits for the next one.
+// killDump kills the tail's connection on the server and waits for the tail to reconnect.
 func (r *rig) killDump() {
 	r.t.Helper()
 	before := r.tail.Stats().Connections
-	testenv.Eventually(r.t, "the tail is back", func() bool {
+	testenv.Eventually(r.t, "the tail has reconnected", func() bool {
 		if s := r.tail.Stats(); s.Attached && s.Connections > before {
 			return true
 		}
-		if id := r.dumpID(); id > r.killed { // a killed one may take a while to go
+		if id := r.dumpID(); id > r.killed { // a killed session can take a while to exit
 			r.killed = id
 			_, _ = r.master.DB.Exec(fmt.Sprintf("KILL %d", id))
 		}
@@ -297,7 +300,7 @@ func (r *rig) killDump() {
 	})
 }
 
-// dumpID is the newest session that sends the binlog.
+// dumpID returns the ID of the newest binlog dump session.
 func (r *rig) dumpID() int {
 	r.t.Helper()
 	var id sql.NullInt64
@@ -308,8 +311,8 @@ func (r *rig) dumpID() int {
 	return int(id.Int64)
 }
 
-// tailReconnects: commits wait while the tail loses its connection, before and after their
-// values are chosen. None is lost, none stands twice in the log, none hangs.
+// tailReconnects breaks the tail's connection while commits are pending, both before and after
+// their values are chosen. No commit may be lost, logged twice or left hanging.
 func tailReconnects(t *testing.T, r *rig) {
 	for round := range 3 {
 		r.log.Hold(true)
@@ -342,9 +345,10 @@ func tailReconnects(t *testing.T, r *rig) {
 	t.Logf("tail %+v", r.tail.Stats())
 }
 
-// masterAgain: a server that is master again and again answers commits at once each time, and lets
-// go of each tail at once. What receives its acknowledgements looks up only once a second by itself.
-func masterAgain(t *testing.T, r *rig) {
+// repeatedPromotion checks that the first commit after each promotion and each detach of the tail
+// are fast, although the server's acknowledgement receiver thread wakes only once a second when
+// idle.
+func repeatedPromotion(t *testing.T, r *rig) {
 	r.drain()
 	r.stop()
 	<-r.ended
@@ -385,7 +389,7 @@ func masterAgain(t *testing.T, r *rig) {
 	r.attach()
 }
 
-// deposedTail: a deposed master's tail ends; what waits goes on waiting.
+// deposedTail checks that a deposed master's tail stops, and that pending commits stay blocked.
 func deposedTail(t *testing.T, r *rig) {
 	r.drain()
 	acked := r.tail.Stats().Acked
@@ -414,8 +418,8 @@ func deposedTail(t *testing.T, r *rig) {
 	}
 }
 
-// largeTransactions: one of 200 MB and one with events above the packet limit pass in
-// chunks, through a broken connection, too.
+// largeTransactions checks that a 200 MB transaction, which includes an event above the packet size
+// limit, is replicated in chunks.
 func largeTransactions(t *testing.T, r *rig, follower *server) {
 	m := r.master
 	m.exec("SET SESSION cte_max_recursion_depth = 1000")
@@ -435,11 +439,12 @@ func largeTransactions(t *testing.T, r *rig, follower *server) {
 	r.drain()
 	follower.waitFor(r.journal.Executed())
 	sameTables(t, m, follower, "t.a")
-	m.exec("TRUNCATE t.a") // the later parts are about other things
+	m.exec("TRUNCATE t.a") // later subtests do not need these rows
 	t.Logf("tail %+v", r.tail.Stats())
 }
 
-// followerResumes: a replica that is stopped, kicked and killed goes on where its engine is.
+// followerResumes checks that a replica resumes from its InnoDB state after it is stopped or
+// killed.
 func followerResumes(t *testing.T, r *rig, follower *server, source *Source) {
 	done := make(chan struct{})
 	go func() { defer close(done); r.writers(4, insertMany(150)) }()
@@ -465,12 +470,13 @@ func followerResumes(t *testing.T, r *rig, follower *server, source *Source) {
 	r.drain()
 	follower.waitFor(r.journal.Executed())
 	if e := follower.status("Last_IO_Error"); e != "" || sum != "" {
-		t.Errorf("the replica complains: %s%s", sum, e)
+		t.Errorf("replica I/O error: %s%s", sum, e)
 	}
 	t.Logf("dumps %d, then %+v", dumps, source.Stats())
 }
 
-// divergedFollower: a server with a transaction of its own making is refused, and says why.
+// divergedFollower checks that a server with an errant transaction is rejected, and reports the
+// reason.
 func divergedFollower(t *testing.T, r *rig, follower *server, addr net.Addr, refused <-chan error) {
 	r.drain()
 	follower.exec("CREATE DATABASE mine")
@@ -481,12 +487,13 @@ func divergedFollower(t *testing.T, r *rig, follower *server, addr net.Addr, ref
 	if !errors.As(err, &d) || !d.Extra.Equal(errant) {
 		t.Errorf("refused with %v, want the extra set %v", err, errant)
 	}
-	testenv.Eventually(t, "the replica says why", func() bool {
+	testenv.Eventually(t, "the replica reports the reason", func() bool {
 		return strings.Contains(follower.status("Last_IO_Error"), "never chosen")
 	})
 }
 
-// unfitMaster: a server whose settings would lose commits is refused before anything is read.
+// unfitMaster checks that a server whose settings could lose commits is rejected before any event
+// is read.
 func unfitMaster(t *testing.T, r *rig, plain *server) {
 	l := memlog.New(t)
 	o := r.options()
@@ -502,8 +509,9 @@ func unfitMaster(t *testing.T, r *rig, plain *server) {
 	}
 }
 
-// tailNamesItsEnd: a server that holds more than the log, or goes, ends the tail by name.
-func tailNamesItsEnd(t *testing.T, r *rig) {
+// tailReportsStopReason checks the tail's error when the server has more or fewer transactions than
+// the log, or is killed.
+func tailReportsStopReason(t *testing.T, r *rig) {
 	r.drain()
 	r.stop()
 	if err := <-r.ended; !errors.Is(err, context.Canceled) {
@@ -514,13 +522,13 @@ func tailNamesItsEnd(t *testing.T, r *rig) {
 	if err := tail.Run(t.Context()); !errors.Is(err, ErrDiverged) {
 		t.Errorf("tail ended with %v", err)
 	}
-	forgetful := NewTail(r.log, withMore{r.journal, memlog.GTID(7)}, r.options())
+	forgetful := NewTail(r.log, ledgerWithExtraGTID{r.journal, memlog.GTID(7)}, r.options())
 	if err := forgetful.Run(t.Context()); !errors.Is(err, ErrUnfit) || !strings.Contains(err.Error(), "lacks") {
 		t.Errorf("a server that lacks a part of the log: tail ended with %v", err)
 	}
 	r.attach()
-	// A rotation brings the GTIDs of statements without rows to the disk. A crash takes
-	// them away otherwise, and followers get them from a Source again.
+	// Rotating the binary log persists the GTIDs of statements without rows. Otherwise a crash
+	// loses them, and a follower receives them again from a Source.
 	r.master.exec("FLUSH BINARY LOGS")
 	r.drain()
 	r.master.Kill()
@@ -531,13 +539,13 @@ func tailNamesItsEnd(t *testing.T, r *rig) {
 	r.attach()
 }
 
-// withMore is a ledger of a log that holds one transaction more.
-type withMore struct {
+// ledgerWithExtraGTID is a Ledger that reports one additional transaction.
+type ledgerWithExtraGTID struct {
 	*journal.Journal
 	more gtid.GTID
 }
 
-func (l withMore) Executed() *gtid.Set {
+func (l ledgerWithExtraGTID) Executed() *gtid.Set {
 	set := l.Journal.Executed()
 	set.Add(l.more)
 	return set

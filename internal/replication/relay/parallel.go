@@ -2,22 +2,23 @@ package relay
 
 import "github.com/phxsql/phxsql/internal/mysql/binlog"
 
-// maxPacked limits the size of a transaction that is packed, in bytes: in a larger one its events
-// cost less than what is in them.
+// maxPacked is the size limit for packing a transaction, in bytes. In a larger one, the per-event
+// overhead is less than the cost of applying the contents.
 const maxPacked = 32 << 10
 
-// writeTxn writes the first events of a transaction, which begin with its GTID event.
+// writeTxn writes the first events of a transaction, starting with its GTID event.
 //
-// While all workers of a replica are busy, its coordinator calls sched_yield in a loop until
-// one is free (Mts_submode_logical_clock::get_least_occupied_worker): half of the processor
-// time of a replica under load. For a transaction that depends on one which is not committed
-// it sleeps instead. So each depends on the one that is as many places before it as
-// SourceOptions.Workers says: whenever the coordinator goes on, a worker is free.
+// While all workers of a replica are busy, its coordinator spins on sched_yield until one is free
+// (Mts_submode_logical_clock::get_least_occupied_worker), which takes half of the CPU time of a
+// loaded replica. If a transaction depends on an uncommitted one, the coordinator sleeps instead.
+// Each transaction is therefore made to depend on the one that is SourceOptions.Workers positions
+// earlier, so a worker is free whenever the coordinator wakes up.
 //
-// A transaction that scans a table without a key runs alone. Its locks would deadlock with those of other
-// workers, and MySQL ignores that error within a scan: the transaction is then rolled back, but not repeated.
+// A transaction that scans a table without a key runs alone. Its locks would deadlock with those of
+// other workers, and MySQL ignores that error within a scan: the transaction is then rolled back,
+// but not retried.
 //
-// A small transaction is packed, which saves the replica a tenth of its processor time.
+// A small transaction is packed, which saves a tenth of the replica's CPU time.
 func (d *dump) writeTxn(events []byte) error {
 	if err := d.writeGathered(); err != nil {
 		return err
@@ -51,7 +52,7 @@ func (d *dump) limitWorkers() (diskBound bool) {
 	return diskBound
 }
 
-// afterGTID returns what follows the first event, or nil if that is incomplete.
+// afterGTID returns the events after the first one, or nil if the first is incomplete.
 func afterGTID(events []byte) []byte {
 	h, err := binlog.ParseHeader(events)
 	if err != nil || int(h.Size) > len(events) {

@@ -13,9 +13,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// A replica whose workers are all busy spins: each transaction waits for the one that is as
-// many places before it as there are workers. Nothing else of it may change, and the log's
-// own bytes belong to other readers, too.
+// A replica spins if all its workers are busy, so each transaction must depend on the one that is a
+// worker count earlier. The rest of the transaction must not change, nor may the log's buffer,
+// which other readers share.
 func TestTransactionsWaitForAFreeWorker(t *testing.T) {
 	for _, c := range []struct {
 		name                 string
@@ -55,7 +55,7 @@ func TestTransactionsWaitForAFreeWorker(t *testing.T) {
 				t.Fatal(err)
 			}
 			if !bytes.Equal(events, before) {
-				t.Error("the log's own bytes were changed")
+				t.Error("the log's buffer was modified")
 			}
 			got := unpack(t, out.Bytes())
 			if !binlog.Verify(got[:size]) || !bytes.Equal(got[size:], events[size:]) {

@@ -2,15 +2,16 @@ package relay
 
 import "github.com/phxsql/phxsql/internal/mysql/binlog"
 
-// maxMended limits the transactions in chunks that are gathered in memory to be mended, in bytes. A
-// larger one only passes through rowevent.DeleteMarker.
-const maxMended = 16 << 20
+// maxRewriteSize is the size limit, in bytes, for buffering a chunked transaction in memory to
+// rewrite its cascades. A larger one only passes through rowevent.DeleteMarker.
+const maxRewriteSize = 16 << 20
 
-// mend returns the events of a whole transaction as a replica accepts them.
-func (d *dump) mend(events []byte) []byte {
+// rewriteCascades rewrites the foreign key cascades of a complete transaction so that a replica can
+// apply them.
+func (d *dump) rewriteCascades(events []byte) []byte {
 	h, err := binlog.ParseHeader(events)
 	if err != nil || int(h.Size) > len(events) || d.s.o.MendCascades == nil {
-		return events // write says what is wrong
+		return events // write reports malformed events
 	}
 	others, ok := d.s.o.MendCascades(events[h.Size:])
 	if !ok {
@@ -18,7 +19,8 @@ func (d *dump) mend(events []byte) []byte {
 	}
 	b, ok := binlog.AppendWithLength(nil, events[:h.Size], len(others))
 	if !ok {
-		// One with a tag tells the length that was. Replicas find the end by the events.
+		// A tagged GTID event keeps its original length field. Replicas detect the end of the
+		// transaction from its events.
 		b = append(b, events[:h.Size]...)
 	}
 	return append(b, others...)

@@ -11,16 +11,17 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 )
 
-// rowlessXA follows the prepared XA transactions that a master logs although they change nothing, as after
-// a failed INSERT and a SAVEPOINT. A replica stops at such an XA PREPARE with error 3898, so the log gets
-// empty transactions for it and for its decision. It belongs to the goroutine of Tail.Run.
+// rowlessXA tracks the prepared XA transactions that a master logs although they change nothing,
+// for example after a failed INSERT and a SAVEPOINT. A replica stops at such an XA PREPARE with
+// error 3898, so it and its XA COMMIT or XA ROLLBACK are replaced with empty transactions. Only the
+// goroutine of Tail.Run uses it.
 type rowlessXA struct {
 	reader    queryevent.XAReader
-	undecided map[string]bool    // by identifier
-	omitted   map[gtid.GTID]bool // the verdicts on those not yet proposed, which a reconnect delivers again
+	undecided map[string]bool    // by XID
+	omitted   map[gtid.GTID]bool // cached results for transactions not yet proposed, which are resent after a reconnect
 }
 
-// omitXAWithoutRows examines the transaction that has just been read.
+// omitXAWithoutRows replaces the transaction just read with an empty one if rowlessXA requires it.
 func (s *stream) omitXAWithoutRows() error {
 	if s.mode != grouping || !queryevent.MayBeXA(s.bl.Open()) {
 		return nil
@@ -30,7 +31,7 @@ func (s *stream) omitXAWithoutRows() error {
 	if err != nil || !omit {
 		return err
 	}
-	h, _ := binlog.ParseHeader(events) // it has been read
+	h, _ := binlog.ParseHeader(events) // already validated
 	empty, err := queryevent.AppendEmpty(nil, events, h.ServerID, time.Unix(int64(h.Timestamp), 0))
 	if err != nil {
 		return fmt.Errorf("read dump: %w: %w", ErrUnfit, err)

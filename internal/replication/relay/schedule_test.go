@@ -9,12 +9,14 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 )
 
-// disabledEvents holds what the journal says against a real server.
+// disabledEvents compares the journal's list of disabled scheduled events with that of a real
+// server.
 func disabledEvents(t *testing.T, r *rig) {
 	for _, q := range []string{
 		"CREATE DATABASE ev", "CREATE EVENT ev.off ON SCHEDULE EVERY 1 DAY DISABLE DO SELECT 1", "CREATE EVENT ev.`on` ON SCHEDULE EVERY 1 DAY DO SELECT 1",
 		"CREATE EVENT IF NOT EXISTS ev.off ON SCHEDULE EVERY 1 DAY DO SELECT 1", "ALTER EVENT ev.off COMMENT 'x'",
-		"CREATE EVENT ev.a ON SCHEDULE EVERY 1 DAY STARTS CURRENT_TIMESTAMP + INTERVAL 1 HOUR DO SELECT 1", "ALTER EVENT ev.a DISABLE", "ALTER EVENT ev.a RENAME TO ev.b",
+		"CREATE EVENT ev.a ON SCHEDULE EVERY 1 DAY STARTS CURRENT_TIMESTAMP + INTERVAL 1 HOUR DO SELECT 1",
+		"ALTER EVENT ev.a DISABLE", "ALTER EVENT ev.a RENAME TO ev.b",
 		"CREATE EVENT ev.c ON SCHEDULE EVERY 1 DAY DISABLE DO SELECT 1", "ALTER EVENT ev.c ENABLE", "ALTER EVENT ev.c DISABLE", "DROP EVENT ev.c",
 	} {
 		r.master.exec(q)

@@ -91,7 +91,7 @@ func (s *server) exec(q string) {
 	}
 }
 
-// conns is a pool for many sessions at once.
+// conns returns a pool of n connections.
 func (s *server) conns(n int) *sql.DB {
 	s.t.Helper()
 	db, err := s.Open(driverParams)
@@ -199,6 +199,6 @@ func replicateStatement(addr *net.TCPAddr, user, password string, heartbeat time
 		"SOURCE_HEARTBEAT_PERIOD = %.3f", addr.IP, addr.Port, quote(user), quote(password), heartbeat.Seconds())
 }
 
-// quote makes a string literal that holds under every sql_mode but needs no
-// backslash in the text.
+// quote returns a string literal that is valid under every sql_mode, provided that s has no
+// backslash.
 func quote(s string) string { return "'" + strings.ReplaceAll(s, "'", "''") + "'" }

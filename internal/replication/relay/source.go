@@ -20,17 +20,16 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// maxReplicas limits connections to a Source. There is one replica; a few more
-// connections are its own dying ones. What is above is closed at once.
+// maxReplicas limits the connections to a Source. There is only one replica, but a few of its old
+// connections may still be closing. Connections above the limit are closed immediately.
 const maxReplicas = 16
 
-// judgeTimeout is how long a replica with transactions that are not known to be
-// chosen waits for the log to catch up. At the limit its connection is closed
-// and it comes again.
-const judgeTimeout = 30 * time.Second
+// divergenceCheckTimeout is how long a replica waits for the log to catch up if it has transactions
+// that are not known to be chosen. After the timeout its connection is closed, and it reconnects.
+const divergenceCheckTimeout = 30 * time.Second
 
-// DivergenceError says that a replica holds transactions that the log does not
-// have: it must be rebuilt.
+// DivergenceError reports that a replica has transactions that are not in the log. The replica must
+// be rebuilt.
 type DivergenceError struct {
 	Extra *gtid.Set
 }
@@ -39,16 +38,15 @@ func (e *DivergenceError) Error() string {
 	return fmt.Sprintf("replica holds transactions that were never chosen: %s; rebuild it from another member", e.Extra.Abbreviated())
 }
 
-// SourceOptions says how a Source presents itself.
+// SourceOptions configures a Source.
 type SourceOptions struct {
 	User, Password string // the one account that may replicate; see also SetPassword
 
-	// ServerID and ServerUUID are those of the cluster's log: the same
-	// whoever serves it, and not those of any server.
+	// ServerID and ServerUUID identify the cluster's log. They are the same on every node, and
+	// differ from those of any mysqld.
 	ServerID   uint32
 	ServerUUID gtid.UUID
-	// ServerVersion is what the source says of itself, such as the local
-	// server's @@version.
+	// ServerVersion is the version that the source reports, such as the local server's @@version.
 	ServerVersion string
 
 	// Workers, if not nil, returns how many transactions the replica may apply at a time. That must
@@ -58,26 +56,24 @@ type SourceOptions struct {
 	Batches      Batches
 	BatchedApply func() bool
 
-	// CaughtUp returns the instance that the journal must have followed before
-	// a replica can be judged to hold what was never chosen, and false
-	// when that is not known yet.
+	// CaughtUp returns the instance that the journal must reach before a replica can be declared
+	// diverged, or false if that instance is not known yet.
 	CaughtUp func() (paxos.Instance, bool)
-	// Errant, if set, tells which transactions that the log does not have the replica may
-	// hold.
+	// Errant, if set, identifies the errant transactions that the replica is allowed to have.
 	Errant ErrantFunc
-	// MendCascades returns the events of a whole transaction, without that of its GTID, as
-	// replicas accept them; false if they may stay as they are. See rowevent.MendCascades.
+	// MendCascades rewrites the events of a complete transaction, excluding its GTID event, so that
+	// replicas can apply them. It returns false if no change is needed. See rowevent.MendCascades.
 	MendCascades func(events []byte) ([]byte, bool)
-	// OnRefuse, if set, is called when a replica is refused for good: with a
-	// *DivergenceError, a *TrimmedError or ErrSkipped. It must not block.
+	// OnRefuse, if set, is called when a replica is rejected permanently, with a *DivergenceError,
+	// a *TrimmedError or ErrSkipped. It must not block.
 	OnRefuse func(error)
 	// OmitSkipped, if set, reports that an operator has accepted the loss of the row changes that the
 	// replica has skipped. It then gets empty transactions for them instead of ErrSkipped.
 	OmitSkipped func() bool
 
-	// HoldForAudit, if set, is called with the text of each audit notice when the
-	// replica has been sent everything before it and nothing behind. Nothing is sent
-	// before it returns, which must be within seconds.
+	// HoldForAudit, if set, is called with the text of each audit notice, when the replica has been
+	// sent exactly the transactions before the notice. Sending pauses until it returns, which it
+	// must do within seconds.
 	HoldForAudit func(ctx context.Context, text []byte)
 	// Alters, if set, may apply ALTER TABLE statements before they are sent.
 	Alters Alters
@@ -92,10 +88,10 @@ type SourceOptions struct {
 	Logger *slog.Logger
 }
 
-// SourceStats is what a Source has done so far.
+// SourceStats holds the counters of a Source.
 type SourceStats struct {
-	Replicas     int    // dumps that run now
-	Dumps        uint64 // dumps that began
+	Replicas     int    // active dumps
+	Dumps        uint64 // dumps started
 	Transactions uint64
 	Batched      uint64 // transactions that were sent as part of a batch
 	Batches      uint64
@@ -113,7 +109,7 @@ type Source struct {
 	renewAfter int    // the constant, except in tests
 
 	mu        sync.Mutex
-	passwords []string // that are taken, the newest first; at most two
+	passwords []string // accepted passwords, newest first; at most two
 
 	endGuard atomic.Pointer[context.CancelFunc] // of the newest dump; see guardSpatialIndexes
 
@@ -137,8 +133,8 @@ func NewSource(log journal.Log, j *journal.Journal, o SourceOptions) *Source {
 	return &Source{log: log, journal: j, o: o, logger: o.Logger, passwords: []string{o.Password}, renewAfter: renewAfter}
 }
 
-// SetPassword has the source take another password too, and the present one until
-// ForgetOld. A replica that is connected stays.
+// SetPassword adds a new password. The current one stays valid until ForgetOld is called. A
+// connected replica is not disconnected.
 func (s *Source) SetPassword(password string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -147,7 +143,7 @@ func (s *Source) SetPassword(password string) {
 	}
 }
 
-// ForgetOld has the source take only the newest password.
+// ForgetOld discards all passwords except the newest.
 func (s *Source) ForgetOld() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -160,8 +156,7 @@ func (s *Source) accepted() []string {
 	return slices.Clone(s.passwords)
 }
 
-// Stats returns what the source has done so far. Through is the newest instance
-// that the newest dump has sent.
+// Stats returns the source's counters. Through is the last instance that the newest dump has sent.
 func (s *Source) Stats() SourceStats {
 	return SourceStats{
 		Replicas: int(s.replicas.Load()), Dumps: s.dumps.Load(), Transactions: s.txns.Load(), Bytes: s.bytes.Load(),
@@ -169,8 +164,8 @@ func (s *Source) Stats() SourceStats {
 	}
 }
 
-// Serve answers replicas on the listener until the context ends, and closes it.
-// All connections have ended when it returns.
+// Serve accepts replicas on the listener until ctx is done, and then closes the listener. All
+// connections are closed when it returns.
 func (s *Source) Serve(ctx context.Context, ln net.Listener) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -221,7 +216,7 @@ func (s *Source) serveConn(ctx context.Context, conn net.Conn) {
 	}
 }
 
-// commands answers a replica until it leaves; the dump is its last command.
+// commands handles a replica's commands until it disconnects. The dump is always the last command.
 func (s *Source) commands(ctx context.Context, w *framer) error {
 	var period time.Duration
 	for {
@@ -255,7 +250,7 @@ func (s *Source) commands(ctx context.Context, w *framer) error {
 			}
 			return s.dump(ctx, w, r, period)
 		default:
-			err = w.fail(1047, "08S01", fmt.Sprintf("command %d is not for a replica", b[0]))
+			err = w.fail(1047, "08S01", fmt.Sprintf("command %d is not supported by this source", b[0]))
 		}
 		if err != nil {
 			return err
@@ -263,7 +258,7 @@ func (s *Source) commands(ctx context.Context, w *framer) error {
 	}
 }
 
-// query answers the questions that a replica asks before it begins.
+// query handles the queries that a replica sends before it requests the dump.
 func (s *Source) query(w *framer, sql string) error {
 	text := strings.ToLower(strings.TrimSpace(sql))
 	switch {
@@ -271,15 +266,15 @@ func (s *Source) query(w *framer, sql string) error {
 		return w.ok()
 	case !strings.HasPrefix(text, "select "):
 	case strings.Contains(text, "unix_timestamp()"):
-		return w.answer("UNIX_TIMESTAMP()", strconv.FormatInt(time.Now().Unix(), 10))
+		return w.writeResult("UNIX_TIMESTAMP()", strconv.FormatInt(time.Now().Unix(), 10))
 	case strings.Contains(text, "@@global.server_id"):
-		return w.answer("@@GLOBAL.SERVER_ID", strconv.FormatUint(uint64(s.o.ServerID), 10))
+		return w.writeResult("@@GLOBAL.SERVER_ID", strconv.FormatUint(uint64(s.o.ServerID), 10))
 	case strings.Contains(text, "@@global.server_uuid"):
-		return w.answer("@@GLOBAL.SERVER_UUID", s.o.ServerUUID.String())
+		return w.writeResult("@@GLOBAL.SERVER_UUID", s.o.ServerUUID.String())
 	case strings.Contains(text, "@@global.gtid_mode"):
-		return w.answer("@@GLOBAL.GTID_MODE", "ON")
+		return w.writeResult("@@GLOBAL.GTID_MODE", "ON")
 	case strings.Contains(text, "_binlog_checksum"):
-		return w.answer("@source_binlog_checksum", "CRC32")
+		return w.writeResult("@source_binlog_checksum", "CRC32")
 	}
 	s.logger.Warn("replica_query_unknown", "query", clipText(sql))
 	return w.fail(1193, "HY000", "this source answers replicas only and does not know: "+clipText(sql))
@@ -303,10 +298,10 @@ func parseHeartbeatPeriod(sql string) (time.Duration, bool) {
 	return time.Duration(n), true
 }
 
-// judge returns nil when everything that the replica holds is chosen. What is
-// not known to be chosen may only be judged when the journal is current.
-func (s *Source) judge(ctx context.Context, set *gtid.Set) error {
-	ctx, cancel := context.WithTimeout(ctx, judgeTimeout)
+// checkDivergence returns nil if all of the replica's transactions are chosen or harmless. It
+// reports divergence only after the journal has caught up.
+func (s *Source) checkDivergence(ctx context.Context, set *gtid.Set) error {
+	ctx, cancel := context.WithTimeout(ctx, divergenceCheckTimeout)
 	defer cancel()
 	for {
 		if err := s.journal.Advance(ctx); err != nil {
@@ -325,7 +320,7 @@ func (s *Source) judge(ctx context.Context, set *gtid.Set) error {
 			}
 			return &DivergenceError{Extra: extra}
 		}
-		timer := time.NewTimer(200 * time.Millisecond) // CaughtUp may change alone
+		timer := time.NewTimer(200 * time.Millisecond) // CaughtUp can change without the journal advancing
 		select {
 		case <-s.journal.Moved(through):
 		case <-timer.C:

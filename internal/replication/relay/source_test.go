@@ -21,7 +21,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// unpack takes events out of the packets of a dump.
+// unpack extracts the events from the packets of a dump.
 func unpack(t testing.TB, b []byte) []byte {
 	t.Helper()
 	var events []byte
@@ -43,17 +43,17 @@ func unpack(t testing.TB, b []byte) []byte {
 	return events
 }
 
-func TestEventWriterPacksAnyPieces(t *testing.T) {
+func TestEventWriterFramesArbitrarilySplitInput(t *testing.T) {
 	testenv.NotShort(t)
 	f := newFakeServer()
 	f.txn(true, 100, 31)
 	f.txn(true, wire.MaxPayload-1, 2*wire.MaxPayload-1, wire.MaxPayload, 40)
-	for _, piece := range []int{1 << 30, 1 << 20, 65537, 1000} {
+	for _, chunk := range []int{1 << 30, 1 << 20, 65537, 1000} {
 		var out bytes.Buffer
 		w := eventWriter{packets: wire.PacketWriter{W: bufio.NewWriter(&out)}}
 		for b := f.events; len(b) > 0; {
-			n := min(piece, len(b))
-			if piece == 1000 { // the first events a byte at a time
+			n := min(chunk, len(b))
+			if chunk == 1000 { // the first events a byte at a time
 				if len(f.events)-len(b) < 300 {
 					n = 1
 				}
@@ -63,11 +63,11 @@ func TestEventWriterPacksAnyPieces(t *testing.T) {
 			}
 			b = b[n:]
 		}
-		if err := w.flush(); err != nil || w.inside() {
-			t.Fatalf("flush: %v, inside %v", err, w.inside())
+		if err := w.flush(); err != nil || w.midEvent() {
+			t.Fatalf("flush: %v, inside %v", err, w.midEvent())
 		}
 		if !bytes.Equal(unpack(t, out.Bytes()), f.events) {
-			t.Errorf("in pieces of %d the events change", piece)
+			t.Errorf("events differ when written in chunks of %d bytes", chunk)
 		}
 		if w.pos != uint64(len(f.events)) {
 			t.Errorf("position %d, want %d", w.pos, len(f.events))
@@ -75,7 +75,7 @@ func TestEventWriterPacksAnyPieces(t *testing.T) {
 	}
 }
 
-// values makes log values of what a fake server sends.
+// values converts the dump of a fake server into log values.
 func values(t testing.TB, f *fakeServer, chunkSize int) []entry.Value {
 	c := &collector{choose: true}
 	if _, err := read(t, c, &gtid.Set{}, bytes.NewReader(f.out), 1<<20, chunkSize); !errors.Is(err, io.EOF) {
@@ -84,7 +84,7 @@ func values(t testing.TB, f *fakeServer, chunkSize int) []entry.Value {
 	return c.values
 }
 
-// replica is the wire of a replica that has logged in.
+// dialReplica serves s and returns an authenticated connection to it.
 func dialReplica(t *testing.T, s *Source) *client.Conn {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -137,9 +137,9 @@ func nextEvent(t *testing.T, w *client.Conn) []byte {
 	return b[1:]
 }
 
-// A replica gets exactly the chosen transactions that it lacks, as soon as they
-// are complete, and heartbeats with a position that it can believe.
-func TestSourceSendsWhatTheReplicaLacks(t *testing.T) {
+// A replica receives exactly the chosen transactions that it lacks, as soon as they are complete,
+// and heartbeats with correct positions.
+func TestSourceSendsOnlyMissingTransactions(t *testing.T) {
 	l := memlog.New(t)
 	s := newTestSource(l, SourceOptions{})
 	f := newFakeServer()
@@ -209,8 +209,8 @@ func gtidEventOf(t *testing.T, f *fakeServer, n int64) []byte {
 	return nil
 }
 
-// Before the log has caught up nobody is called diverged.
-func TestDivergenceIsJudgedOnlyWhenCaughtUp(t *testing.T) {
+// No replica is reported as diverged before the log has caught up.
+func TestDivergenceIsReportedOnlyAfterCatchUp(t *testing.T) {
 	l := memlog.New(t)
 	asked := make(chan struct{}, 100)
 	refused := make(chan error, 1)
@@ -250,7 +250,7 @@ func TestDivergenceIsJudgedOnlyWhenCaughtUp(t *testing.T) {
 	}
 }
 
-func TestSourceAnswersReplicas(t *testing.T) {
+func TestSourceAnswersReplicaSetupQueries(t *testing.T) {
 	l := memlog.New(t)
 	s := newTestSource(l, SourceOptions{ServerUUID: gtid.UUID{0xab}})
 	w := dialReplica(t, s)
@@ -277,7 +277,7 @@ func TestSourceAnswersReplicas(t *testing.T) {
 	}
 }
 
-func TestSourceRefusesStrangers(t *testing.T) {
+func TestSourceRejectsInvalidCredentials(t *testing.T) {
 	l := memlog.New(t)
 	s := newTestSource(l, SourceOptions{})
 	for _, c := range []struct{ user, password string }{{"repl", "wrong"}, {"repl", ""}, {"other", "secret"}} {
@@ -292,16 +292,16 @@ func TestSourceRefusesStrangers(t *testing.T) {
 			t.Errorf("%+v: %v", c, err)
 		}
 		if err := <-done; err == nil {
-			t.Errorf("%+v was let in", c)
+			t.Errorf("%+v was accepted", c)
 		}
 		_ = conn.Close()
 	}
 }
 
-// While its password is changed the source takes two, and each login is by one of them.
-func TestSourceTakesTwoPasswords(t *testing.T) {
+// During a password rotation, the source accepts both the old and the new password.
+func TestSourceAcceptsBothPasswordsDuringRotation(t *testing.T) {
 	s := newTestSource(memlog.New(t), SourceOptions{})
-	judge := func(step string, want map[string]bool) {
+	check := func(step string, want map[string]bool) {
 		t.Helper()
 		for password, in := range want {
 			conn, server := net.Pipe()
@@ -317,16 +317,16 @@ func TestSourceTakesTwoPasswords(t *testing.T) {
 			_ = conn.Close()
 		}
 	}
-	judge("at first", map[string]bool{"secret": true, "two": false})
+	check("at first", map[string]bool{"secret": true, "two": false})
 	s.SetPassword("two")
 	s.SetPassword("two") // repeated: the old one stays
-	judge("meanwhile", map[string]bool{"secret": true, "two": true, "": false})
+	check("meanwhile", map[string]bool{"secret": true, "two": true, "": false})
 	s.ForgetOld()
 	s.ForgetOld()
-	judge("afterwards", map[string]bool{"secret": false, "two": true})
+	check("afterwards", map[string]bool{"secret": false, "two": true})
 	s.SetPassword("three")
-	s.SetPassword("four") // two rotations without an end between them
-	judge("again", map[string]bool{"two": false, "three": true, "four": true})
+	s.SetPassword("four") // two rotations without ForgetOld between them
+	check("again", map[string]bool{"two": false, "three": true, "four": true})
 }
 
 func TestHeartbeatPeriod(t *testing.T) {
@@ -359,11 +359,11 @@ func FuzzEventWriter(f *testing.F) {
 	s := newFakeServer()
 	s.txn(true, 100, 31)
 	f.Add(s.events, 7)
-	f.Fuzz(func(t *testing.T, b []byte, piece int) {
+	f.Fuzz(func(t *testing.T, b []byte, chunk int) {
 		w := eventWriter{packets: wire.PacketWriter{W: bufio.NewWriter(io.Discard)}}
-		piece = max(1, min(piece, 1<<20))
+		chunk = max(1, min(chunk, 1<<20))
 		for len(b) > 0 {
-			n := min(piece, len(b))
+			n := min(chunk, len(b))
 			if w.write(b[:n]) != nil {
 				return
 			}

@@ -22,16 +22,16 @@ type SpatialIndexes interface {
 	Hidden() bool
 }
 
-// spatialGuard is the state with which a dump decides when to hide and show indexes. They stay hidden
-// while row changes follow each other, so a backlog pays for it once.
+// spatialGuard is the state with which a dump decides when to hide and show indexes. They stay
+// hidden across consecutive row changes, so a backlog incurs the cost only once.
 type spatialGuard struct {
 	ctx    context.Context // ends with the dump, or when a newer one begins
 	finder *rowevent.GeometryFinder
 	ready  map[table.Name]bool // tables that need no call of Hide
 }
 
-// guardSpatialIndexes makes this dump the only one that changes indexes: the dump of a lost connection
-// can outlive the start of the next one, which takes over what is hidden.
+// guardSpatialIndexes makes this dump the only one that changes indexes. The dump of a lost
+// connection can still be running when the next one starts and takes over the hidden indexes.
 func (d *dump) guardSpatialIndexes() (end func()) {
 	ctx, cancel := context.WithCancel(d.ctx)
 	if previous := d.s.endGuard.Swap(&cancel); previous != nil {
@@ -44,7 +44,8 @@ func (d *dump) guardSpatialIndexes() (end func()) {
 	}
 }
 
-// prepareIndexes precedes a transaction, which begins with first. Each call of open returns all its events.
+// prepareIndexes hides or shows indexes as needed before a transaction is sent. The transaction
+// begins with first, and each call of open returns a reader of all its events.
 func (d *dump) prepareIndexes(first []byte, open func() io.Reader) error {
 	indexes, g := d.s.o.SpatialIndexes, &d.spatial
 	if indexes == nil {
@@ -66,7 +67,8 @@ func (d *dump) prepareIndexes(first []byte, open func() io.Reader) error {
 	if len(tables) == 0 && !indexes.Hidden() {
 		return nil
 	}
-	// A prepared XA transaction keeps its metadata locks, also across a promotion, so nothing could be shown.
+	// A prepared XA transaction keeps its metadata locks, even across a promotion, which would
+	// prevent making the indexes visible again.
 	if _, kind, err := d.xa.Read(open()); err != nil {
 		return err
 	} else if kind == queryevent.XAPrepared {
@@ -95,7 +97,8 @@ func (d *dump) hideIndexes(tables []table.Name) error {
 	return nil
 }
 
-// showIndexes precedes whatever depends on table definitions, and every wait for the log.
+// showIndexes makes hidden indexes visible. It is called before anything that depends on table
+// definitions, and before every wait for the log.
 func (d *dump) showIndexes() error {
 	indexes := d.s.o.SpatialIndexes
 	if indexes == nil || !indexes.Hidden() {
@@ -109,7 +112,8 @@ func (d *dump) showIndexes() error {
 	return failed
 }
 
-// whileIdle sends heartbeats while change runs, and returns its error as failed. Err ends the dump.
+// whileIdle runs change and sends heartbeats meanwhile. It returns the error of change as failed. A
+// non-nil err ends the dump.
 func (d *dump) whileIdle(change func(ctx context.Context, executed string) error) (failed, err error) {
 	ctx, cancel := context.WithCancel(d.spatial.ctx)
 	defer cancel()

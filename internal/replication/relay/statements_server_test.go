@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// sameAnswer waits for the follower, and compares the results of a query that returns one value.
-func (r *rig) sameAnswer(follower *server, query string) {
+// requireSameResult waits for the follower, and compares the results of a query that returns one value.
+func (r *rig) requireSameResult(follower *server, query string) {
 	r.t.Helper()
 	r.drain()
 	follower.waitFor(r.journal.Executed())
@@ -20,35 +20,35 @@ func (r *rig) sameAnswer(follower *server, query string) {
 }
 
 func rareCharacterSets(_ *testing.T, r *rig, follower *server) {
-	r.master.run1("CREATE DATABASE rare")
+	r.master.mustSession("CREATE DATABASE rare")
 	for _, c := range []struct{ set, name, comment string }{
 		{"dec8", "\xd7\xe9", "\xf7"}, {"hp8", "\xc5\xde", "\xcc"}, {"swe7", "{``\\", "}\\\\`"}, {"armscii8", "\xb2\xfd", "\xb3"},
 		{"geostd8", "\xc0\xe5", "\xc1"}, {"keybcs2", "\x80\xa9", "\x87"}, {"macce", "\x81\xfe", "\x88"},
 	} {
-		r.master.run1("USE rare", "SET NAMES "+c.set, fmt.Sprintf("CREATE VIEW `%s%s` AS SELECT 1", c.set, c.name),
+		r.master.mustSession("USE rare", "SET NAMES "+c.set, fmt.Sprintf("CREATE VIEW `%s%s` AS SELECT 1", c.set, c.name),
 			fmt.Sprintf("CREATE PROCEDURE `%s%s` () COMMENT '%s' DO 1", c.set, c.name, c.comment))
 	}
-	r.sameAnswer(follower, "SELECT GROUP_CONCAT(table_name ORDER BY table_name) FROM information_schema.views WHERE table_schema = 'rare'")
-	r.sameAnswer(follower, "SELECT GROUP_CONCAT(routine_name, routine_comment ORDER BY routine_name) FROM information_schema.routines WHERE routine_schema = 'rare'")
-	r.master.run1("DROP DATABASE rare")
+	r.requireSameResult(follower, "SELECT GROUP_CONCAT(table_name ORDER BY table_name) FROM information_schema.views WHERE table_schema = 'rare'")
+	r.requireSameResult(follower, "SELECT GROUP_CONCAT(routine_name, routine_comment ORDER BY routine_name) FROM information_schema.routines WHERE routine_schema = 'rare'")
+	r.master.mustSession("DROP DATABASE rare")
 }
 
-// The server logs its own CREATE TABLE for CREATE TABLE ... SELECT, and its own head of a routine, but
-// with the session's settings.
-func tablesMadeOfQueries(_ *testing.T, r *rig, follower *server) {
-	r.master.run1("CREATE DATABASE made", "USE made", "SET NAMES latin1, sql_mode = 'NO_BACKSLASH_ESCAPES,ANSI_QUOTES'",
+// The server generates the logged text of CREATE TABLE ... SELECT and of a routine's header, but
+// logs it with the session's settings.
+func createTableAsSelect(_ *testing.T, r *rig, follower *server) {
+	r.master.mustSession("CREATE DATABASE made", "USE made", "SET NAMES latin1, sql_mode = 'NO_BACKSLASH_ESCAPES,ANSI_QUOTES'",
 		`CREATE TABLE a (e ENUM('\', 'b') DEFAULT '\') SELECT 1 AS n`,
 		"CREATE TABLE IF NOT EXISTS \xe9 (c CHAR(9) DEFAULT '\xe9\\') PARTITION BY HASH (n) PARTITIONS 2 SELECT 1 AS n")
-	r.sameAnswer(follower, `SELECT GROUP_CONCAT(CONCAT_WS(' ', table_name, column_type, column_default) ORDER BY table_name, column_name)
+	r.requireSameResult(follower, `SELECT GROUP_CONCAT(CONCAT_WS(' ', table_name, column_type, column_default) ORDER BY table_name, column_name)
 		FROM information_schema.columns WHERE table_schema = 'made'`)
-	r.master.run1("USE made", "SET NAMES latin1, sql_mode = 'NO_BACKSLASH_ESCAPES'",
+	r.master.mustSession("USE made", "SET NAMES latin1, sql_mode = 'NO_BACKSLASH_ESCAPES'",
 		"CREATE FUNCTION f (a ENUM('\\')) RETURNS ENUM('\xe9', 'a\\b''c') DETERMINISTIC COMMENT '\xe9\\\nline' RETURN LENGTH('\\')")
-	r.sameAnswer(follower, "SELECT CONCAT(dtd_identifier, routine_comment, routine_definition) FROM information_schema.routines WHERE routine_schema = 'made'")
-	r.master.run1("DROP DATABASE made")
+	r.requireSameResult(follower, "SELECT CONCAT(dtd_identifier, routine_comment, routine_definition) FROM information_schema.routines WHERE routine_schema = 'made'")
+	r.master.mustSession("DROP DATABASE made")
 }
 
 func xaWithoutRows(t *testing.T, r *rig, follower *server) {
-	r.master.run1("CREATE DATABASE rowless", "CREATE TABLE rowless.t (id INT PRIMARY KEY)", "INSERT INTO rowless.t VALUES (0)")
+	r.master.mustSession("CREATE DATABASE rowless", "CREATE TABLE rowless.t (id INT PRIMARY KEY)", "INSERT INTO rowless.t VALUES (0)")
 	conn, err := r.master.DB.Conn(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -65,6 +65,6 @@ func xaWithoutRows(t *testing.T, r *rig, follower *server) {
 		}
 	}
 	conn.Close() // the pool has only this one
-	r.sameAnswer(follower, "SELECT GROUP_CONCAT(id ORDER BY id) FROM rowless.t")
-	r.master.run1("DROP DATABASE rowless")
+	r.requireSameResult(follower, "SELECT GROUP_CONCAT(id ORDER BY id) FROM rowless.t")
+	r.master.mustSession("DROP DATABASE rowless")
 }

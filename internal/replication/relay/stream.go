@@ -15,29 +15,28 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/entry"
 )
 
-// errStreamEnded says that the server ended the dump without an error.
+// errStreamEnded means that the server ended the dump without an error.
 var errStreamEnded = errors.New("server ended the dump")
 
-// packetHead is what stands before an event: frame, OK byte, semi-sync header.
+// packetHead is the size of the prefix of an event: packet header, OK byte and semi-sync header.
 const packetHead = wire.HeaderSize + 1 + semisync.HeaderSize
 
-// maxControl limits the events that are read as a whole: GTID, rotate,
-// heartbeat, format description, previous GTIDs of a server with very many
-// intervals.
+// maxControl limits the size of events that are buffered in full: GTID, rotate, heartbeat, format
+// description, and the previous GTIDs event of a server with very many intervals.
 const maxControl = 64 << 20
 
-// mode says what happens to the events of the transaction that is being read.
+// mode determines how the events of the current transaction are handled.
 type mode uint8
 
 const (
 	between  mode = iota // no transaction is being read
 	grouping             // into a Transactions value
 	chunking             // into Chunk values
-	skipping             // nowhere: it was proposed before
+	skipping             // discarded, because the transaction was already proposed
 )
 
-// stream reads the events of one dump. Event bytes go from the socket's buffer
-// straight into the value that they will be part of.
+// stream reads the events of one dump. Event bytes are copied from the socket's buffer directly
+// into the log value.
 type stream struct {
 	ctx  context.Context
 	t    *Tail
@@ -47,7 +46,7 @@ type stream struct {
 	group groupCommit
 
 	frame   int  // bytes of the current frame that are not read yet
-	more    bool // the current frame is a full one: another follows
+	more    bool // the current frame has the maximum size, so another follows
 	need    bool // the current event has the need-ACK flag
 	control []byte
 
@@ -68,15 +67,15 @@ func newStream(ctx context.Context, t *Tail, conn net.Conn, br *bufio.Reader) *s
 	return &stream{ctx: ctx, t: t, conn: conn, br: br, group: newGroupCommit(t.o.Saturated)}
 }
 
-// first reads the packet that a dump begins with. It shows whether the server
-// takes us for a semi-synchronous replica.
+// first reads the first packet of a dump, which shows whether the server treats the connection as a
+// semi-synchronous replica.
 func (s *stream) first() error { return s.next() }
 
-// run reads until the connection ends or something is wrong with it.
+// run reads events until the connection ends or an error occurs.
 func (s *stream) run() error {
 	for {
 		if s.idle() && !s.awaitMore() {
-			// While the log works on this group, the next one gathers.
+			// The next group accumulates while this one is replicated.
 			if err := s.proposeGroup(); err != nil {
 				return err
 			}
@@ -87,7 +86,8 @@ func (s *stream) run() error {
 	}
 }
 
-// idle reports whether whole transactions are here and nothing more has arrived.
+// idle reports whether complete transactions are waiting to be proposed and no further event has
+// arrived.
 func (s *stream) idle() bool {
 	return s.mode == between && s.bl.Started() && s.br.Buffered() < packetHead+binlog.HeaderSize
 }
@@ -109,13 +109,13 @@ func (s *stream) next() error {
 		return err
 	}
 	if s.mode != between {
-		return s.inside(h)
+		return s.readTxnEvent(h)
 	}
 	switch h.Type {
 	case binlog.GTID, binlog.GTIDTagged:
 		return s.beginTxn(h)
 	case binlog.Rotate:
-		event, err := s.whole(h)
+		event, err := s.readEvent(h)
 		if err != nil {
 			return err
 		}
@@ -134,7 +134,7 @@ func (s *stream) next() error {
 	return fmt.Errorf("read dump: %w: %v event at %s:%d is in no transaction with a GTID", ErrUnfit, h.Type, s.file, h.LogPos)
 }
 
-// header reads up to the event and looks at its header without consuming it.
+// header consumes the packet prefix, and parses the event header without consuming it.
 func (s *stream) header() (binlog.Header, error) {
 	b, err := s.br.Peek(wire.HeaderSize + 1)
 	if err != nil {
@@ -175,8 +175,8 @@ func (s *stream) notAnEvent(n int) error {
 	case len(b) > 0 && b[0] == wire.MarkERR:
 		err := parseServerError(b)
 		if e := (*wire.Error)(nil); errors.As(err, &e) && e.Code == 1236 {
-			// Fatal by the server's own account: purged, or another
-			// connection came with this replica's UUID.
+			// The server reports a fatal error: the binary logs were purged, or another connection
+			// used this replica's UUID.
 			return fmt.Errorf("read dump: %w: %w", ErrUnfit, err)
 		}
 		return fmt.Errorf("read dump: %w", err)
@@ -184,7 +184,7 @@ func (s *stream) notAnEvent(n int) error {
 	return fmt.Errorf("read dump: packet of %d bytes is not an event: %w", n, errProtocol)
 }
 
-// read fills p with the next bytes of the event, over the borders of frames.
+// read fills p with the next bytes of the event, across frame boundaries.
 func (s *stream) read(p []byte) error {
 	for len(p) > 0 {
 		if s.frame == 0 {
@@ -204,7 +204,7 @@ func (s *stream) read(p []byte) error {
 
 func (s *stream) nextFrame() error {
 	if !s.more {
-		return fmt.Errorf("read dump: event goes on after its last frame: %w", errProtocol)
+		return fmt.Errorf("read dump: event continues after its last frame: %w", errProtocol)
 	}
 	var head [wire.HeaderSize]byte
 	if _, err := io.ReadFull(s.br, head[:]); err != nil {
@@ -215,8 +215,7 @@ func (s *stream) nextFrame() error {
 	return nil
 }
 
-// endEvent makes sure that the event's packet ends where the event does, and
-// moves the position.
+// endEvent verifies that the packet ends with the event, and advances the position.
 func (s *stream) endEvent(h binlog.Header) error {
 	if s.more && s.frame == 0 {
 		if err := s.nextFrame(); err != nil {
@@ -232,8 +231,8 @@ func (s *stream) endEvent(h binlog.Header) error {
 	return nil
 }
 
-// moveTo takes the 32 bits of a position that an event has. The rest follows
-// from positions only going forward within a file.
+// moveTo sets the position from the low 32 bits that an event header stores. The high bits are
+// inferred, because positions only increase within a file.
 func (s *stream) moveTo(low uint32) {
 	pos := s.pos&^0xffffffff | uint64(low)
 	if pos < s.pos {
@@ -242,8 +241,8 @@ func (s *stream) moveTo(low uint32) {
 	s.pos = pos
 }
 
-// whole reads a small event into memory that is used again.
-func (s *stream) whole(h binlog.Header) ([]byte, error) {
+// readEvent reads an entire small event into a reused buffer.
+func (s *stream) readEvent(h binlog.Header) ([]byte, error) {
 	if h.Size > maxControl {
 		return nil, fmt.Errorf("read dump: %v event of %d bytes, limit %d: %w", h.Type, h.Size, maxControl, errProtocol)
 	}
@@ -274,10 +273,11 @@ func (s *stream) discard(h binlog.Header) error {
 	return s.endEvent(h)
 }
 
-// heartbeat takes the position from version 2 only: it has all 64 bits.
+// heartbeat reads a heartbeat event. Only version 2 updates the position, because it carries all 64
+// bits.
 func (s *stream) heartbeat(h binlog.Header) error {
 	h.LogPos = 0
-	event, err := s.whole(h)
+	event, err := s.readEvent(h)
 	if err != nil {
 		return err
 	}

@@ -21,7 +21,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// fakeServer makes the packets of a semi-synchronous dump.
+// fakeServer generates the packets of a semi-synchronous dump.
 type fakeServer struct {
 	out []byte
 	seq byte
@@ -56,10 +56,10 @@ func (f *fakeServer) packet(event []byte, need bool) {
 // sizes.
 func (f *fakeServer) txn(need bool, sizes ...int) {
 	f.gno++
-	f.again(f.gno, need, sizes...)
+	f.txnWithGNO(f.gno, need, sizes...)
 }
 
-func (f *fakeServer) again(gno int64, need bool, sizes ...int) {
+func (f *fakeServer) txnWithGNO(gno int64, need bool, sizes ...int) {
 	tx := binlog.Transaction{GTID: memlog.GTID(gno), Length: 1 << 60}
 	for _, size := range sizes {
 		tx.Length += uint64(size)
@@ -93,7 +93,8 @@ func (f *fakeServer) send(event []byte, need bool) {
 	f.events = append(f.events, event...)
 }
 
-// collector keeps what a tail proposes and has it chosen at once or never.
+// collector records the values that a tail proposes. If choose is set, they are chosen immediately;
+// otherwise never.
 type collector struct {
 	values []entry.Value
 	choose bool
@@ -111,7 +112,7 @@ func (c *collector) Propose(data []byte, done func(paxos.Instance, error)) error
 	return nil
 }
 
-// read runs the bytes of a dump through a tail until they end.
+// read feeds a dump to a tail until the input ends.
 func read(t testing.TB, p Proposer, known *gtid.Set, in io.Reader, groupSize, chunkSize int) (*Tail, error) {
 	tail := NewTail(p, nil, TailOptions{Epoch: 1, Node: 1, GroupSize: groupSize, ChunkSize: chunkSize, Logger: quiet()})
 	tail.proposed = known
@@ -119,8 +120,8 @@ func read(t testing.TB, p Proposer, known *gtid.Set, in io.Reader, groupSize, ch
 	return tail, newStream(t.Context(), tail, nil, bufio.NewReaderSize(in, tailBuffer)).run()
 }
 
-// together is all events of all values, checked to be whole transactions.
-func together(t *testing.T, values []entry.Value) []byte {
+// concatEvents returns the events of all values, and checks that they form complete transactions.
+func concatEvents(t *testing.T, values []entry.Value) []byte {
 	t.Helper()
 	l := memlog.New(t)
 	j := journal.New(l, journal.Base{}, quiet())
@@ -162,7 +163,7 @@ func TestStreamKeepsEveryByte(t *testing.T) {
 			if !errors.Is(err, io.EOF) {
 				t.Fatal(err)
 			}
-			if !bytes.Equal(together(t, c.values), f.events) {
+			if !bytes.Equal(concatEvents(t, c.values), f.events) {
 				t.Fatal("the events changed")
 			}
 			for i := range c.values {
@@ -178,7 +179,7 @@ func TestStreamKeepsEveryByte(t *testing.T) {
 	}
 }
 
-// slowReader gives a few bytes at a time, of changing number.
+// slowReader returns a small, varying number of bytes per read.
 type slowReader struct {
 	b []byte
 	n int
@@ -194,8 +195,9 @@ func (r *slowReader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// What arrived together goes together, and nothing waits for what did not.
-func TestStreamGroups(t *testing.T) {
+// Transactions that arrive together form one value, which does not wait for a partially received
+// transaction.
+func TestStreamGroupsBufferedTransactions(t *testing.T) {
 	f := newFakeServer()
 	for range 10 {
 		f.txn(true, 100, 31)
@@ -225,9 +227,9 @@ type readerFunc func([]byte) (int, error)
 
 func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 
-// What is known already is not proposed again, and its end is acknowledged only
-// after what came before it.
-func TestStreamSkipsWhatIsKnown(t *testing.T) {
+// A transaction that was already proposed is not proposed again. Its end position is acknowledged
+// only after the preceding transactions are chosen.
+func TestStreamSkipsAlreadyProposedTransactions(t *testing.T) {
 	f := newFakeServer()
 	f.txn(true, 100, 31)
 	first := f.pos
@@ -248,13 +250,13 @@ func TestStreamSkipsWhatIsKnown(t *testing.T) {
 		t.Errorf("chosen %v after the first value", s.Chosen)
 	}
 	if !known.Contains(memlog.GTID(1)) || !known.Contains(memlog.GTID(3)) {
-		t.Error("what is proposed is not known")
+		t.Error("proposed transactions were not recorded")
 	}
 }
 
-// A server that lacks a transaction of the log uses its GTID again. Taking that for a
-// repetition would acknowledge what is in no log.
-func TestStreamRefusesAGTIDOfTheLog(t *testing.T) {
+// A server that lacks a transaction of the log reuses its GTID. Treating the new transaction as a
+// duplicate would acknowledge it although it is not in the log.
+func TestStreamRejectsReusedGTID(t *testing.T) {
 	f := newFakeServer()
 	f.txn(true, 100, 31)
 	f.txn(true, 100, 31)
@@ -284,7 +286,7 @@ func TestPositionsBeyond32Bits(t *testing.T) {
 	}
 }
 
-func TestStreamRefuses(t *testing.T) {
+func TestStreamRejectsInvalidDumps(t *testing.T) {
 	for name, build := range map[string]func(f *fakeServer){
 		"anonymous transaction": func(f *fakeServer) {
 			f.send(binlog.AppendEvent(nil, binlog.Header{Type: binlog.AnonymousGTID}, make([]byte, 60), f.pos), false)
@@ -315,7 +317,7 @@ func TestStreamRefuses(t *testing.T) {
 	}
 }
 
-// endless is a transaction of any size without the memory for it.
+// endless is a reader that simulates an event of any size without allocating it.
 type endless struct {
 	head []byte
 	left int64
@@ -343,8 +345,7 @@ func (d *discardProposer) Propose(data []byte, done func(paxos.Instance, error))
 	return nil
 }
 
-// A transaction of 1 GB in events of 15 MB passes without more memory than a few
-// chunks.
+// A 1 GB transaction with 15 MB events needs memory for only a few chunks.
 func TestHugeTransactionNeedsLittleMemory(t *testing.T) {
 	testenv.NotShort(t)
 	const events, size = 70, 15 << 20
@@ -413,7 +414,7 @@ func BenchmarkTailFraming(b *testing.B) {
 		}
 	}
 	for n := 0; b.Loop(); n++ { // one transaction of five events each
-		if n%txns == 0 { // the same ones come again
+		if n%txns == 0 { // the input repeats, so reset the duplicate detection
 			tail.proposed, tail.tracker = &gtid.Set{}, semisync.Tracker{}
 		}
 		for range 5 {
@@ -429,7 +430,7 @@ func BenchmarkTailFraming(b *testing.B) {
 	}
 }
 
-// repeat gives the same bytes for ever, at most step at a time.
+// repeat is a reader that returns the same bytes forever, at most step per read.
 type repeat struct {
 	b        []byte
 	at, step int

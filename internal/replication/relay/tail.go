@@ -16,38 +16,39 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// How a Tail ends, beside the end of its context.
+// Errors that end a Tail, other than the cancellation of its context.
 var (
-	// ErrNotChosen says that a value was refused or that its outcome is
-	// unknown: this node has stopped leading. Commits that wait go on waiting.
+	// ErrNotChosen means that a value was rejected or its outcome is unknown, because this node is
+	// no longer the leader. Pending commits stay blocked.
 	ErrNotChosen = errors.New("value not known to be chosen")
-	// ErrServerGone says that the server process cannot be reached any more or
-	// is another one than before. What it had written is not acknowledged.
+	// ErrServerGone means that the server process is unreachable or has been replaced. Its pending
+	// commits are not acknowledged.
 	ErrServerGone = errors.New("server process gone")
-	// ErrUnfit says that the server is set up in a way that would lose commits,
-	// or wrote an event that cannot be carried.
+	// ErrUnfit means that the server's configuration could lose commits, or that it wrote an event
+	// that cannot be replicated.
 	ErrUnfit = errors.New("server unfit to be master")
-	// ErrDiverged says that the server holds transactions that are not in the
-	// log, or used a GTID of the log for another one. It must be rebuilt.
+	// ErrDiverged means that the server has transactions that are not in the log, or reused a GTID
+	// of the log for a different transaction. It must be rebuilt.
 	ErrDiverged = errors.New("server holds transactions that the log does not")
 )
 
-// Proposer queues values for the log. Propose may block for back-pressure and
-// keeps data. Done is called once per accepted value, in the order of Propose,
-// from any goroutine: a nil error says that the value was chosen at i.
+// Proposer queues values for the log. Propose may block to apply backpressure, and retains data. It
+// calls done once per accepted value, in proposal order, from any goroutine. A nil error means that
+// the value was chosen at i.
 type Proposer interface {
 	Propose(data []byte, done func(i paxos.Instance, err error)) error
 }
 
-// Ledger judges what was chosen; it is a *Journal.
+// Ledger determines which chosen values are valid, that is, not void. *journal.Journal implements
+// it.
 type Ledger interface {
-	// Executed returns all transactions that count so far.
+	// Executed returns all valid transactions in the log so far.
 	Executed() *gtid.Set
-	// Confirm returns nil when every value of the epoch through i counts.
+	// Confirm returns nil if every value of the epoch up to and including i is valid.
 	Confirm(ctx context.Context, epoch uint64, i paxos.Instance) error
 }
 
-// TailOptions says what a Tail attaches to. Zero sizes and times have defaults.
+// TailOptions configures a Tail. Zero sizes and durations select the defaults.
 type TailOptions struct {
 	Socket   string // the server's Unix socket
 	User     string // an account with all privileges
@@ -56,16 +57,16 @@ type TailOptions struct {
 	ReplicaID   uint32    // server id to register with; not the server's own
 	ReplicaUUID gtid.UUID // replica UUID to register with
 
-	Epoch, Node uint64 // what the values are marked with
+	Epoch, Node uint64 // recorded in each proposed value
 
-	// GroupSize is about the largest Transactions value in bytes, ChunkSize
-	// that of a Chunk: what does not fit is cut. Default 1 MiB each.
+	// GroupSize is the approximate maximum size of a Transactions value in bytes, and ChunkSize
+	// that of a Chunk. Larger transactions are split. Both default to 1 MiB.
 	GroupSize, ChunkSize int
-	// Patience is how long the server may be unreachable. Default 5 s.
+	// Patience is the timeout for an unreachable server. The default is 5 s.
 	Patience time.Duration
 
-	// Errant, if set, tells which transactions of the server the log may lack: it gets
-	// empty ones for them.
+	// Errant, if set, identifies the server's harmless errant transactions. The Tail proposes an
+	// empty transaction for each.
 	Errant ErrantFunc
 	// Amender, if set, sees each transaction before it is proposed.
 	Amender Amender
@@ -76,17 +77,17 @@ type TailOptions struct {
 	Logger *slog.Logger
 }
 
-// TailStats is what a Tail has done so far.
+// TailStats holds the state and counters of a Tail.
 type TailStats struct {
-	Attached     bool // a connection stands and the server treats it as semi-synchronous
+	Attached     bool // the tail is connected, and the server treats it as semi-synchronous
 	Sent         semisync.Position
 	Chosen       semisync.Position
 	Acked        semisync.Position
-	InFlight     int    // values on their way
+	InFlight     int    // values proposed but not yet chosen
 	Connections  uint64 // connections that reached the dump
 	Values       uint64
 	Transactions uint64
-	Skipped      uint64 // transactions that came again
+	Skipped      uint64 // duplicate transactions that the server resent
 	Bytes        uint64 // of events, as received
 	Acks         uint64
 }
@@ -100,28 +101,28 @@ type Tail struct {
 	logger *slog.Logger
 	cancel context.CancelCauseFunc
 
-	// The server sends what it wrote itself in this epoch, so nothing from before
-	// can come, and what was proposed comes again after a reconnect only. Both
-	// belong to Run's goroutine.
+	// The server sends only transactions that it wrote in this epoch. It therefore never sends one
+	// in before, and resends one in proposed only after a reconnect. Only Run's goroutine uses
+	// these fields.
 	before   *gtid.Set // in the log when the Tail began
 	proposed *gtid.Set // proposed by this Tail
 	rowless  rowlessXA
 
-	pid     int32 // of the server process
-	doneFn  func(paxos.Instance, error)
-	ackable chan struct{} // holds a token when an acknowledgement may be due
-	prompts chan struct{} // holds a token when an acknowledgement of nothing is asked for
+	pid       int32 // of the server process
+	doneFn    func(paxos.Instance, error)
+	ackable   chan struct{} // signaled when an acknowledgement may be due
+	emptyAcks chan struct{} // signaled to request an empty acknowledgement
 
 	mu        sync.Mutex
 	tracker   semisync.Tracker
 	newest    paxos.Instance // newest chosen instance
-	receiving bool           // something was received that is not proposed yet
+	receiving bool           // received data has not been proposed yet
 	stats     TailStats
-	changed   chan struct{} // closed when a waiter may look again; nil while nobody waits
+	changed   chan struct{} // closed to wake waiters; nil if there are none
 }
 
-// NewTail returns a Tail that proposes to p. The ledger must have followed the
-// log through the epoch's own instance.
+// NewTail returns a Tail that proposes to p. The ledger must have processed the log up to and
+// including the epoch's own entry.
 func NewTail(p Proposer, ledger Ledger, o TailOptions) *Tail {
 	if o.GroupSize <= 0 {
 		o.GroupSize = 1 << 20
@@ -136,16 +137,15 @@ func NewTail(p Proposer, ledger Ledger, o TailOptions) *Tail {
 		o.Patience = 5 * time.Second
 	}
 	t := &Tail{
-		o: o, p: p, ledger: ledger, logger: o.Logger, ackable: make(chan struct{}, 1), prompts: make(chan struct{}, 1),
+		o: o, p: p, ledger: ledger, logger: o.Logger, ackable: make(chan struct{}, 1), emptyAcks: make(chan struct{}, 1),
 		before: &gtid.Set{}, proposed: &gtid.Set{},
 	}
 	t.doneFn = t.done
 	return t
 }
 
-// Run attaches to the server and stays attached until the context ends, the
-// node stops leading or the server goes. It never returns nil; the sentinels
-// above tell the reasons apart.
+// Run attaches to the server and stays attached until ctx is done, the node loses leadership or the
+// server exits. It never returns nil. The package's sentinel errors identify the reason.
 func (t *Tail) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -160,7 +160,7 @@ func (t *Tail) Run(ctx context.Context) error {
 		switch {
 		case ctx.Err() != nil:
 			return fmt.Errorf("tail server: %w", context.Cause(ctx))
-		case lasting(err):
+		case isPermanent(err):
 			return fmt.Errorf("tail server: %w", err)
 		case connected:
 			backoff.Reset()
@@ -173,8 +173,8 @@ func (t *Tail) Run(ctx context.Context) error {
 	}
 }
 
-// lasting reports whether another connection would end the same way.
-func lasting(err error) bool {
+// isPermanent reports whether reconnecting would fail with the same error.
+func isPermanent(err error) bool {
 	for _, e := range []error{ErrNotChosen, ErrServerGone, ErrUnfit, ErrDiverged, ErrRefused, journal.ErrSuperseded} {
 		if errors.Is(err, e) {
 			return true
@@ -183,9 +183,9 @@ func lasting(err error) bool {
 	return false
 }
 
-// propose hands a value over. End is the end of its newest whole transaction: the
-// position that may be acknowledged once the value is chosen. It is zero for a
-// chunk that is not the last.
+// propose submits a value to the log. The position end, which follows the value's last complete
+// transaction, may be acknowledged once the value is chosen. It is zero for all chunks but the
+// last.
 func (t *Tail) propose(data []byte, txns []entry.Txn, end semisync.Position, size int) error {
 	t.mu.Lock()
 	t.stats.Values++
@@ -224,20 +224,19 @@ func (t *Tail) done(i paxos.Instance, err error) {
 func (t *Tail) wakeAcker() {
 	select {
 	case t.ackable <- struct{}{}:
-	default: // a token is there
+	default: // already signaled
 	}
 }
 
-// prompt has the server's receiver of acknowledgements look up from its connections, once,
-// if the tail is attached.
-func (t *Tail) prompt() {
+// requestEmptyAck wakes the server's acknowledgement receiver thread once, if the tail is attached.
+func (t *Tail) requestEmptyAck() {
 	select {
-	case t.prompts <- struct{}{}:
+	case t.emptyAcks <- struct{}{}:
 	default:
 	}
 }
 
-// skipped says that a transaction that was proposed came again.
+// skipped records that the server resent a transaction that was already proposed.
 func (t *Tail) skipped(end semisync.Position) {
 	t.mu.Lock()
 	t.tracker.Sent(end)
@@ -249,8 +248,8 @@ func (t *Tail) skipped(end semisync.Position) {
 	t.wakeAcker()
 }
 
-// begin says that a transaction has begun to arrive. It returns the end of the
-// newest one that was proposed or skipped.
+// begin records that a transaction has started to arrive. It returns the end position of the last
+// transaction that was proposed or skipped.
 func (t *Tail) begin() semisync.Position {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -276,7 +275,7 @@ func (t *Tail) detached() {
 	t.mu.Unlock()
 }
 
-// notify wakes those who wait for a condition; mu is held.
+// notify wakes all callers of waitFor. The caller holds mu.
 func (t *Tail) notify() {
 	if t.changed != nil {
 		close(t.changed)
@@ -284,7 +283,7 @@ func (t *Tail) notify() {
 	}
 }
 
-// Stats returns what the Tail has done so far.
+// Stats returns the Tail's state and counters.
 func (t *Tail) Stats() TailStats {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -300,14 +299,14 @@ func (t *Tail) WaitAttached(ctx context.Context) error {
 	return t.waitFor(ctx, func() bool { return t.stats.Attached })
 }
 
-// WaitDrained returns when everything that was received is chosen and
-// acknowledged. It says nothing about what the server has not sent yet: make
-// the server read-only first, which itself waits for the commits before it.
+// WaitDrained returns when all received transactions are chosen and acknowledged. It does not cover
+// transactions that the server has not sent yet, so first make the server read-only, which waits
+// for earlier commits.
 func (t *Tail) WaitDrained(ctx context.Context) error {
 	return t.waitFor(ctx, func() bool { return t.stats.Attached && !t.receiving && t.tracker.Drained() })
 }
 
-// waitFor waits for a condition over what mu guards.
+// waitFor waits until cond, which is called with mu held, returns true.
 func (t *Tail) waitFor(ctx context.Context, cond func() bool) error {
 	for {
 		t.mu.Lock()
@@ -328,14 +327,14 @@ func (t *Tail) waitFor(ctx context.Context, cond func() bool) error {
 	}
 }
 
-// acknowledge sends the newest position that may be acknowledged whenever there
-// is a newer one, until the context ends or the connection breaks.
+// acknowledge sends an acknowledgement whenever the position that may be acknowledged advances,
+// until ctx is done or the connection fails.
 func (t *Tail) acknowledge(ctx context.Context, send func(semisync.Position) error) error {
 	for {
 		select {
 		case <-t.ackable:
-		case <-t.prompts:
-			if err := send(semisync.Position{}); err != nil { // before every other: acknowledges nothing
+		case <-t.emptyAcks:
+			if err := send(semisync.Position{}); err != nil { // the zero position acknowledges nothing
 				return err
 			}
 			continue
@@ -349,8 +348,8 @@ func (t *Tail) acknowledge(ctx context.Context, send func(semisync.Position) err
 		if !ok {
 			continue
 		}
-		// Chosen is not enough: a value that was chosen after a newer epoch
-		// is void, and nobody will ever apply it.
+		// Being chosen is not sufficient: a value chosen after a newer epoch began is void, and is
+		// never applied.
 		if newest > 0 {
 			if err := t.ledger.Confirm(ctx, t.o.Epoch, newest); err != nil {
 				return err

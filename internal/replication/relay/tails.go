@@ -11,11 +11,11 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/semisync"
 )
 
-// errDetached ends a tail that is not wanted any more.
+// errDetached stops a tail that is no longer needed.
 var errDetached = errors.New("detached")
 
-// promptEvery is how often the server is prompted while its commits are released.
-const promptEvery = 2 * time.Millisecond
+// emptyAckInterval is the interval between empty acknowledgements while Detach disables semi-sync.
+const emptyAckInterval = 2 * time.Millisecond
 
 // Tails runs at most one Tail at a time.
 type Tails struct {
@@ -24,15 +24,15 @@ type Tails struct {
 	release func(context.Context)
 
 	mu   sync.Mutex              // held by Attach and Detach
-	end  context.CancelCauseFunc // of the present tail; nil when there is none
+	end  context.CancelCauseFunc // cancels the current tail; nil if there is none
 	done chan struct{}
 
 	abandon atomic.Pointer[context.CancelCauseFunc]
 	newest  atomic.Pointer[Tail]
 }
 
-// NewTails returns what runs the tails that newTail makes, until ctx ends. Release has the
-// server's commits wait for no tail any more, if it is read-only.
+// NewTails returns a Tails that runs the tails created by newTail until ctx is done. The function
+// release must stop commits from waiting for a tail, provided that the server is read-only.
 func NewTails(ctx context.Context, newTail func(epoch uint64) *Tail, release func(context.Context)) *Tails {
 	return &Tails{ctx: ctx, newTail: newTail, release: release}
 }
@@ -46,20 +46,20 @@ func (t *Tails) Acked() semisync.Position {
 	return semisync.Position{}
 }
 
-// Abandon makes the present tail end.
+// Abandon stops the current tail without waiting for it.
 func (t *Tails) Abandon() {
 	if end := t.abandon.Load(); end != nil {
 		(*end)(errDetached)
 	}
 }
 
-// Attach runs a tail of an epoch and returns when the server treats it as its
-// semi-sync replica. Ended is called if it ends by itself after that.
+// Attach starts a tail for an epoch, and returns when the server treats it as its semi-sync
+// replica. If the tail later stops without being detached, ended is called.
 func (t *Tails) Attach(ctx context.Context, epoch uint64, ended func(error)) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.end != nil {
-		return errors.New("attach tail: there is one already")
+		return errors.New("attach tail: a tail is already running")
 	}
 	tail := t.newTail(epoch)
 	t.newest.Store(tail)
@@ -88,19 +88,19 @@ func (t *Tails) Attach(ctx context.Context, epoch uint64, ended func(error)) err
 	t.abandon.Store(&end)
 	go func() {
 		<-done
-		if context.Cause(run) != errDetached { //nolint:errorlint // the very value
+		if context.Cause(run) != errDetached { //nolint:errorlint // identity comparison is intended
 			ended(failure)
 		}
 	}()
 	return nil
 }
 
-// Detach ends the tail, if there is one, and waits for its end. The server holds nothing of
-// unknown fate.
+// Detach stops the tail, if there is one, and waits for it to exit. The server must have no commits
+// with an unknown outcome.
 //
-// Its commits are released before. For that the server ends the thread that receives
-// acknowledgements, which looks up once a second unless something arrives, and nobody can
-// read a global variable meanwhile. So the tail prompts it, as long as it is there.
+// Detach first calls release to disable semi-sync. The server then stops its acknowledgement
+// receiver thread, which wakes only once a second unless data arrives, and reads of global
+// variables block meanwhile. The tail therefore sends empty acknowledgements until release returns.
 func (t *Tails) Detach(ctx context.Context) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -112,12 +112,12 @@ func (t *Tails) Detach(ctx context.Context) error {
 		defer close(released)
 		t.release(ctx)
 	}()
-	tail, tick := t.newest.Load(), time.NewTicker(promptEvery)
+	tail, tick := t.newest.Load(), time.NewTicker(emptyAckInterval)
 	defer tick.Stop()
 	for waits := true; waits; {
 		select {
 		case <-tick.C:
-			tail.prompt()
+			tail.requestEmptyAck()
 		case <-released:
 			waits = false
 		}
@@ -126,7 +126,7 @@ func (t *Tails) Detach(ctx context.Context) error {
 	return nil
 }
 
-// Close ends the tail, if there is one, whatever the server holds.
+// Close stops the tail, if there is one, even if the server has pending commits.
 func (t *Tails) Close() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -135,16 +135,16 @@ func (t *Tails) Close() {
 	}
 }
 
-// finish ends the tail that there is; mu is held.
+// finish stops the current tail and waits for it. The caller holds mu.
 func (t *Tails) finish() {
 	t.end(errDetached)
 	<-t.done
 	t.end = nil
 }
 
-// Progress is how much the newest tail has received, and how many of its values are on
-// their way to the other members.
-func (t *Tails) Progress() (bytes uint64, flying int) {
+// Progress returns the number of bytes that the newest tail has received, and the number of its
+// values that are in flight.
+func (t *Tails) Progress() (bytes uint64, inFlight int) {
 	tail := t.newest.Load()
 	if tail == nil {
 		return 0, 0

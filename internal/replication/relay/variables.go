@@ -8,14 +8,15 @@ import (
 
 // Variables are the session variables of a replica's applier; see mysqld.ApplierVariables.
 type Variables interface {
-	// Use gives the applier these values, and the global values of all other variables. If that
-	// changes anything, it first waits until the replica has executed the GTID set.
+	// Use sets these variables for the applier, and resets all others to their global values. If
+	// that changes anything, it first waits until the replica has executed the GTID set.
 	Use(ctx context.Context, executed string, values map[string]string) error
 	// Overridden reports whether the last call of Use had any effect.
 	Overridden() bool
 }
 
-// setVariables precedes a transaction, which begins with events, or a notice.
+// setVariables sets the applier's variables for the transaction that begins with events. Before a
+// notice, events is nil.
 func (d *dump) setVariables(events []byte) error {
 	variables := d.s.o.Variables
 	if variables == nil {

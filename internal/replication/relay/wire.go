@@ -12,15 +12,14 @@ import (
 )
 
 const (
-	// maxCommand limits a packet of the command phase, in bytes: a query, an
-	// answer, a GTID set. A larger one ends the connection.
+	// maxCommand limits the size of a command phase packet, such as a query, a response or a GTID
+	// set, in bytes. A larger packet ends the connection.
 	maxCommand = wire.MaxPayload - 1
 
 	tailBuffer = 128 << 10
 )
 
-// errProtocol is wrapped by errors about a peer that does not keep to the
-// client protocol.
+// errProtocol is wrapped by errors that report a violation of the client protocol.
 var errProtocol = errors.New("unexpected packet")
 
 // parseServerError reads the payload of an error packet.
@@ -35,7 +34,7 @@ func parseServerError(b []byte) error {
 type framer struct {
 	conn net.Conn
 	br   *bufio.Reader
-	seq  byte // of the next packet, either way
+	seq  byte // sequence ID of the next packet in either direction
 	out  []byte
 }
 
@@ -79,14 +78,14 @@ func (w *framer) ok() error {
 	return w.write([]byte{wire.MarkOK, 0, 0, wire.StatusAutocommit, 0, 0, 0})
 }
 
-// fail answers with an error packet.
+// fail sends an error packet.
 func (w *framer) fail(code uint16, state, message string) error {
 	b := []byte{wire.MarkERR, byte(code), byte(code >> 8), '#'}
 	return w.write(append(append(b, state...), message...))
 }
 
-// answer sends a result of one column and one row.
-func (w *framer) answer(column, value string) error {
+// writeResult sends a result of one column and one row.
+func (w *framer) writeResult(column, value string) error {
 	const typeVarString, length = 0xfd, 1024
 	def := wire.AppendString(nil, "def")
 	for _, s := range []string{"", "", "", column, ""} { // schema, table, its name, column, its name

@@ -14,8 +14,8 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// session runs statements in a session of its own. Its end leaves what it has
-// prepared to others.
+// session runs statements in a new session and closes it, so that other sessions can commit or roll
+// back the XA transactions that it prepared.
 func (s *server) session(queries ...string) error {
 	db, err := sql.Open("mysql", "root@unix("+s.Socket+")/?maxAllowedPacket=0")
 	if err != nil {
@@ -35,7 +35,7 @@ func (s *server) session(queries ...string) error {
 	return nil
 }
 
-func (s *server) run1(queries ...string) {
+func (s *server) mustSession(queries ...string) {
 	s.t.Helper()
 	if err := s.session(queries...); err != nil {
 		s.t.Fatal(err)
@@ -45,10 +45,10 @@ func (s *server) run1(queries ...string) {
 // prepare prepares an XA transaction that inserts a row.
 func (s *server) prepare(id, value string, before ...string) {
 	s.t.Helper()
-	s.run1(append(before, "XA START "+id, "INSERT INTO t.a (v) VALUES ("+value+")", "XA END "+id, "XA PREPARE "+id)...)
+	s.mustSession(append(before, "XA START "+id, "INSERT INTO t.a (v) VALUES ("+value+")", "XA END "+id, "XA PREPARE "+id)...)
 }
 
-// prepared lists what waits for a decision.
+// prepared lists the prepared XA transactions.
 func (s *server) prepared() []string {
 	s.t.Helper()
 	rows, err := s.DB.Query("XA RECOVER")
@@ -72,8 +72,9 @@ func (s *server) prepared() []string {
 	return ids
 }
 
-// again kills a replica, starts it by the recipe and makes it a replica again.
-func (s *server) again(addr net.Addr) {
+// crashAndRejoin kills a replica, restarts it with a fresh binary log and configures replication
+// again.
+func (s *server) crashAndRejoin(addr net.Addr) {
 	s.t.Helper()
 	s.Kill()
 	s.start()
@@ -82,7 +83,8 @@ func (s *server) again(addr net.Addr) {
 	s.replicate(addr)
 }
 
-// sameXA waits until the replica has everything and compares all that there is.
+// sameXA waits until the replica has caught up, and compares its rows and prepared XA transactions
+// with the master's.
 func (r *rig) sameXA(f *server) {
 	r.t.Helper()
 	r.drain()
@@ -102,37 +104,37 @@ func xaServers(t *testing.T) (r *rig, f *server, addr net.Addr) {
 	return r, f, addr
 }
 
-// A replica that is killed has forgotten the GTIDs of all XA PREPAREs, and the rows
-// of those that were not decided about. The master forgets nothing.
+// A killed replica loses the GTIDs of all XA PREPAREs, and the rows of those not yet committed or
+// rolled back. The master loses nothing.
 func TestXATransactionsSurviveKills(t *testing.T) {
 	r, f, addr := xaServers(t)
 	m := r.master
 	m.prepare("'early'", "'early'")
 	m.prepare("'c'", "'committed'")
-	m.run1("XA COMMIT 'c'")
+	m.mustSession("XA COMMIT 'c'")
 	m.prepare("'r'", "'rolled back'")
-	m.run1("XA ROLLBACK 'r'")
+	m.mustSession("XA ROLLBACK 'r'")
 	m.prepare("'big'", "REPEAT('abcdefgh', 400000)") // in chunks
-	m.run1("XA COMMIT 'big'")
+	m.mustSession("XA COMMIT 'big'")
 	m.prepare("'zip'", "REPEAT('z', 10000)", "SET binlog_transaction_compression = 1")
-	m.run1("XA COMMIT 'zip'")
+	m.mustSession("XA COMMIT 'zip'")
 	m.prepare("'zap'", "REPEAT('z', 10000)", "SET binlog_transaction_compression = 1")
 	m.prepare("'tag'", "'tagged'", "SET gtid_next = 'AUTOMATIC:blue'")
-	m.run1("XA COMMIT 'tag'")
-	m.run1("XA START 'one'", "INSERT INTO t.a (v) VALUES ('one phase')", "XA END 'one'", "XA COMMIT 'one' ONE PHASE")
+	m.mustSession("XA COMMIT 'tag'")
+	m.mustSession("XA START 'one'", "INSERT INTO t.a (v) VALUES ('one phase')", "XA END 'one'", "XA COMMIT 'one' ONE PHASE")
 	m.prepare("'again','b',7", "'first'")
-	m.run1("XA COMMIT 'again','b',7")
+	m.mustSession("XA COMMIT 'again','b',7")
 	m.prepare("'again','b',7", "'second'")
 	m.prepare("'huge'", "REPEAT('hgfedcba', 400000)")
 	m.exec("INSERT INTO t.a (v) VALUES ('after')")
 	m.prepare("'late'", "'late'")
-	for range 2 { // the second time with what the first one has left
+	for range 2 { // the second kill starts from the state after the first recovery
 		r.sameXA(f)
-		f.again(addr)
+		f.crashAndRejoin(addr)
 	}
 	r.sameXA(f)
 	if n := len(m.prepared()); n != 5 {
-		t.Errorf("%d transactions wait for a decision, want 5", n)
+		t.Errorf("%d transactions are prepared, want 5", n)
 	}
 
 	r.stop()
@@ -141,34 +143,34 @@ func TestXATransactionsSurviveKills(t *testing.T) {
 	<-r.ended
 	r.attach()
 	if n := len(m.prepared()); n != 5 {
-		t.Errorf("%d transactions wait for a decision on the master that was killed, want 5", n)
+		t.Errorf("%d transactions are prepared on the master that was killed, want 5", n)
 	}
 	f.Kill()
-	m.run1("XA COMMIT 'early'", "XA ROLLBACK 'zap'", "XA COMMIT 'huge'", "XA ROLLBACK 'late'")
-	f.again(addr)
+	m.mustSession("XA COMMIT 'early'", "XA ROLLBACK 'zap'", "XA COMMIT 'huge'", "XA ROLLBACK 'late'")
+	f.crashAndRejoin(addr)
 	r.sameXA(f)
-	m.run1("XA COMMIT 'again','b',7")
+	m.mustSession("XA COMMIT 'again','b',7")
 	r.sameXA(f)
-	f.again(addr)
+	f.crashAndRejoin(addr)
 	r.sameXA(f)
 
-	// What is forgotten may have been trimmed meanwhile. But nothing is that a
-	// replica needs after a kill.
+	// Transactions whose GTIDs the replica loses may have been trimmed, but the entries that it
+	// needs after a kill are retained.
 	m.prepare("'held'", "'held'")
 	m.prepare("'x'", "REPEAT('x', 3 << 20)")
-	m.run1("XA COMMIT 'x'", "INSERT INTO t.a (v) VALUES (REPEAT('x', 3 << 20))", "INSERT INTO t.a (v) VALUES ('end')")
+	m.mustSession("XA COMMIT 'x'", "INSERT INTO t.a (v) VALUES (REPEAT('x', 3 << 20))", "INSERT INTO t.a (v) VALUES ('end')")
 	r.sameXA(f)
 	r.trim(f)
-	f.again(addr)
+	f.crashAndRejoin(addr)
 	r.sameXA(f)
-	m.run1("XA COMMIT 'held'")
+	m.mustSession("XA COMMIT 'held'")
 	r.sameXA(f)
 	r.trim(f)
-	f.again(addr)
+	f.crashAndRejoin(addr)
 	r.sameXA(f)
 }
 
-// trim drops of the log what the replica does without.
+// trim removes the log entries that the replica no longer needs.
 func (r *rig) trim(f *server) {
 	r.t.Helper()
 	b, ok := r.journal.Cut(r.journal.Held(f.executed()), 0)
@@ -180,8 +182,8 @@ func (r *rig) trim(f *server) {
 	r.journal.Forget(b.Next)
 }
 
-// A replica is killed at any moment of a load of XA transactions.
-func TestXAStorm(t *testing.T) {
+// A replica is killed at random times during an XA workload.
+func TestXAWorkloadSurvivesRandomKills(t *testing.T) {
 	r, f, addr := xaServers(t)
 	const writers, kills = 2, 3
 	seed := testenv.Seed(t, 1)
@@ -194,11 +196,11 @@ func TestXAStorm(t *testing.T) {
 	for range kills {
 		before := r.journal.Executed().Count()
 		some := uint64(20 + rng.IntN(200))
-		testenv.Eventually(t, "the load goes on", func() bool {
+		testenv.Eventually(t, "the workload makes progress", func() bool {
 			_ = r.journal.Advance(t.Context())
 			return r.journal.Executed().Count() >= before+some
 		})
-		f.again(addr)
+		f.crashAndRejoin(addr)
 	}
 	stop.Store(true)
 	for range writers {
@@ -207,12 +209,12 @@ func TestXAStorm(t *testing.T) {
 		}
 	}
 	r.sameXA(f)
-	f.again(addr)
+	f.crashAndRejoin(addr)
 	r.sameXA(f)
-	t.Logf("%d transactions, %d wait for a decision", r.journal.Executed().Count(), len(r.master.prepared()))
+	t.Logf("%d transactions, %d still prepared", r.journal.Executed().Count(), len(r.master.prepared()))
 }
 
-// xaLoad prepares XA transactions and decides about most of them, some later.
+// xaLoad prepares XA transactions, and commits or rolls back most of them, some after a delay.
 func xaLoad(m *server, k int, seed uint64, stop *atomic.Bool) error {
 	rng := rand.New(rand.NewPCG(uint64(k), seed))
 	var open []string
@@ -222,7 +224,7 @@ func xaLoad(m *server, k int, seed uint64, stop *atomic.Bool) error {
 		return m.session([]string{"XA COMMIT ", "XA ROLLBACK "}[rng.IntN(2)] + id)
 	}
 	for n := 0; !stop.Load(); n++ {
-		id := fmt.Sprintf("'x%d-%d'", k, n%7) // used again
+		id := fmt.Sprintf("'x%d-%d'", k, n%7) // XIDs are reused
 		if slices.Contains(open, id) {
 			continue
 		}

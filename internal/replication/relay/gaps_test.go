@@ -13,7 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/entry"
 )
 
-// statement returns the events of a statement that stands alone.
+// statement returns the events of a transaction that consists of one statement.
 func statement(gno int64, sql string) []byte {
 	query := queryevent.Append(nil, sql, 1, time.Unix(1, 0), 0)
 	tx := binlog.Transaction{GTID: memlog.GTID(gno), LastCommitted: gno - 1, SequenceNumber: gno}
@@ -21,10 +21,10 @@ func statement(gno int64, sql string) []byte {
 	return append(binlog.AppendGTID(nil, tx, 1, time.Unix(1, 0), 0), query...)
 }
 
-// A server that crashed has forgotten a DROP TABLE IF EXISTS that dropped
-// nothing, and remembers the CREATE TABLE behind it. It must not execute the
-// first one now. What it lacks behind everything it has, it gets as it is.
-func TestForgottenStatementsAreNotRepeated(t *testing.T) {
+// In a crash, a server has lost the GTID of a no-op DROP TABLE IF EXISTS, but kept that of the
+// following CREATE TABLE. It must not execute the DROP now. Transactions after its last GTID are
+// sent unchanged.
+func TestStatementsInGTIDGapAreNotReexecuted(t *testing.T) {
 	l := memlog.New(t)
 	s := newTestSource(l, SourceOptions{})
 	l.Add(&entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1})
@@ -68,7 +68,7 @@ func TestForgottenStatementsAreNotRepeated(t *testing.T) {
 	}
 }
 
-// Rows that are missing before later ones are never sent: they would overwrite newer values.
+// Row changes in a gap of the GTID set are never sent, because they would overwrite newer values.
 func TestSkippedRowsAreRefused(t *testing.T) {
 	l := memlog.New(t)
 	var refused error

@@ -11,10 +11,11 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/entry"
 )
 
-// forgotten reports whether the replica has executed a transaction that it lacks
-// although it has later ones. All events come from r; first are at least the two
-// that it begins with.
-func (d *dump) forgotten(t *entry.Txn, r io.Reader, first []byte) (bool, error) {
+// shouldSendEmpty handles a transaction in a gap of the replica's GTID set. It reports true if the
+// replica has executed the transaction and lost only its GTID, or if an operator has accepted the
+// loss of the transaction. The reader r supplies all events, and first holds at least the first
+// two.
+func (d *dump) shouldSendEmpty(t *entry.Txn, r io.Reader, first []byte) (bool, error) {
 	if queryevent.IsStatement(first) {
 		d.s.logger.Info("statement_not_repeated", "gtid", t.GTID.String(), "reason", "the replica has later transactions")
 		return true, nil
@@ -34,7 +35,7 @@ func (d *dump) forgotten(t *entry.Txn, r io.Reader, first []byte) (bool, error) 
 		return true, nil
 	}
 	if kind != queryevent.XAPrepared {
-		return false, fmt.Errorf("%w: %v", ErrSkipped, t.GTID) // CheckOrder has refused such a replica
+		return false, fmt.Errorf("%w: %v", ErrSkipped, t.GTID) // CheckOrder has already rejected such a replica
 	}
 	if d.lost == nil {
 		if d.lost, err = d.cursor.Undecided(); err != nil {
@@ -49,18 +50,19 @@ func (d *dump) forgotten(t *entry.Txn, r io.Reader, first []byte) (bool, error) 
 func (d *dump) sendEmpty(events []byte) error {
 	h, err := binlog.ParseHeader(events)
 	if err != nil {
-		return fmt.Errorf("imitate transaction: %w", err)
+		return fmt.Errorf("build empty transaction: %w", err)
 	}
-	empty, err := queryevent.AppendEmpty(nil, events, h.ServerID, time.Now()) // of the same master's log: see binlog.Clock
+	empty, err := queryevent.AppendEmpty(nil, events, h.ServerID, time.Now()) // keep the master's server ID; see binlog.Clock
 	if err != nil {
-		return fmt.Errorf("imitate transaction: %w", err)
+		return fmt.Errorf("build empty transaction: %w", err)
 	}
 	return d.writeTxn(empty)
 }
 
-// remind sends empty transactions for what the replica has executed and forgotten,
-// and the log has trimmed. They have no logical clock: each waits for all before it.
-func (d *dump) remind(forgotten *gtid.Set) error {
+// fillTrimmedGaps sends empty transactions for GTIDs that the replica has executed but lost, and
+// that have been trimmed from the log. They have no logical clock, so each waits for all earlier
+// transactions.
+func (d *dump) fillTrimmedGaps(forgotten *gtid.Set) error {
 	if forgotten.Empty() {
 		return nil
 	}
@@ -79,7 +81,7 @@ func (d *dump) remind(forgotten *gtid.Set) error {
 		if err := d.out.write(b); err != nil {
 			return err
 		}
-		if err := d.sent(&entry.Txn{GTID: g, Size: t.Length}); err != nil {
+		if err := d.finishTxn(&entry.Txn{GTID: g, Size: t.Length}); err != nil {
 			return err
 		}
 	}
