@@ -1,7 +1,8 @@
-// Package batch presents consecutive transactions to a replica as one, which saves most of the applier's
-// CPU time.
+// Package batch merges consecutive transactions into one for a replica, which saves most of the
+// applier's CPU time.
 //
-// A batch carries the GTID of its last transaction, its label. The same transaction stores all its GTIDs in
-// a row of Table, so the data always says which transactions it contains. Window divides transactions into
-// batches and builds them. Ledger tracks the batches whose other GTIDs the server has not been told.
+// A batch carries the GTID of its last transaction, called its label. The batch also writes all its
+// GTIDs to a row of Table, so the data always records which transactions it contains. Window
+// divides transactions into batches and builds them. Ledger tracks the batches whose other GTIDs
+// have not yet been added to the server's gtid_executed.
 package batch

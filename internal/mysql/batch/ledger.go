@@ -11,14 +11,17 @@ import (
 )
 
 const (
-	// behindAfter is the age of an uncommitted batch from which the applier counts as behind.
+	// behindAfter is the age of an uncommitted batch beyond which the applier is considered to be
+	// lagging.
 	behindAfter = 500 * time.Millisecond
-	// urgentFor is how long the source does not gather after somebody has waited for the replica.
+	// urgentFor is how long the source keeps sending without delay after a caller has waited for
+	// the replica.
 	urgentFor = 100 * time.Millisecond
 	// maxIdle is how long an applier may stay without work while a backlog waits for a pause to end.
 	maxIdle = 500 * time.Millisecond
 )
 
+// Errors returned by Ledger.Reserve.
 var (
 	// ErrFull means that all rows of Table are in use. Changed reports when to try again.
 	ErrFull = errors.New("too many batches are in progress")
@@ -41,17 +44,17 @@ type pending struct {
 
 // Ledger tracks the pending batches of one server. It is safe for concurrent use.
 //
-// Invariant: the server's data contains exactly the transactions of its gtid_executed, and those of the
-// pending batches whose label is in that set. A row of Table is reused only after the server has stored its
-// GTIDs, so the same follows from Table after a crash.
+// Invariant: the server's data contains exactly the transactions of its gtid_executed, and those of
+// the pending batches whose label is in that set. A row of Table is reused only after the server
+// has stored its GTIDs, so after a crash the complete set can be recovered from Table.
 type Ledger struct {
 	// reading is held from a query of gtid_executed until its result is completed; see Executed.
 	reading sync.RWMutex
 
 	mu      sync.Mutex
 	pending []pending // in the order of the log
-	stored  []pending // no longer pending, but a running query may have missed that
-	used    uint64    // the slots of pending
+	stored  []pending // no longer pending, but a concurrent query may return a set from before they were stored
+	used    uint64    // bitmap of the slots of pending batches
 	stream  Stream
 	changed chan struct{}
 
@@ -65,7 +68,8 @@ type Ledger struct {
 	wake        chan struct{}
 }
 
-// Changed returns a channel that is closed when a batch is added or removed, or somebody begins to wait.
+// Changed returns a channel that is closed when a batch is added or removed, a pause or suspension
+// begins or ends, or Hurry is called.
 func (l *Ledger) Changed() <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -82,8 +86,9 @@ func signal(c *chan struct{}) {
 	}
 }
 
-// Attach begins a new stream for a replica that has executed or received a set, and ends all earlier
-// ones. It adds the transactions of the replica's batches to the set, and forgets the batches that are lost.
+// Attach begins a new stream and ends all earlier ones. The set received holds the GTIDs that the
+// replica has executed or received. Attach adds the other GTIDs of the replica's batches to it, and
+// discards the batches that the replica has lost.
 func (l *Ledger) Attach(received *gtid.Set) Stream {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -160,7 +165,8 @@ func (l *Ledger) Executed(query func() (*gtid.Set, error)) (all, missing *gtid.S
 	return all, missing, nil
 }
 
-// Stored reports that the server's gtid_executed contains a result of Executed.
+// Stored records that the server's gtid_executed now contains executed, which is a result of
+// Executed.
 func (l *Ledger) Stored(executed *gtid.Set) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -193,8 +199,8 @@ func (l *Ledger) Next() (label gtid.GTID, ok bool) {
 	return gtid.GTID{}, false
 }
 
-// Pressed reports whether GTIDs should be stored without a pause: somebody waits for them, or the source
-// will soon run out of rows.
+// Pressed reports whether GTIDs should be stored without delay, because a caller is waiting for
+// them or the source will soon run out of rows in Table.
 func (l *Ledger) Pressed() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -215,16 +221,17 @@ func (l *Ledger) Pending() int {
 	return len(l.pending)
 }
 
-// Suspend has transactions sent separately until resume is called.
+// Suspend disables batching until resume is called. Transactions are sent separately meanwhile.
 func (l *Ledger) Suspend() (resume func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.increment(&l.suspended)
 }
 
-// Pause is a Suspend that ends within a fraction of a second. A backlog waits for that, because the
-// source could meanwhile send more separate transactions than the applier executes in many seconds. If
-// pauses overlap for longer than maxIdle, the backlog is sent separately.
+// Pause is like Suspend, but must end within a fraction of a second. A backlog is held until then,
+// because the source could otherwise send more separate transactions than the applier can execute
+// in many seconds. If overlapping pauses last longer than maxIdle, the backlog is sent as separate
+// transactions.
 func (l *Ledger) Pause() (resume func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -246,8 +253,9 @@ func (l *Ledger) increment(counter *int) (undo func()) {
 	})
 }
 
-// Fail reports that the applier has stopped with an error. There are no batches until it has executed
-// the transactions of the pending ones, so the next error names the transaction that causes it.
+// Fail records that the applier has stopped with an error. Batching is disabled until the applier
+// has executed the transactions of the pending batches, so that the next error identifies the
+// failing transaction.
 func (l *Ledger) Fail() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -259,22 +267,23 @@ func (l *Ledger) Fail() {
 	}
 }
 
-// Failed reports whether the effect of Fail lasts.
+// Failed reports whether batching is still disabled by Fail.
 func (l *Ledger) Failed() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.failed != nil
 }
 
-// Serialize keeps batches from overlapping with other transactions for some time.
+// Serialize prevents batches from running concurrently with other transactions for the duration d.
 func (l *Ledger) Serialize(d time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.serialUntil = time.Now().Add(d)
 }
 
-// Hurry reports that somebody waits for the replica until done is called. The source then sends what it
-// has gathered, and GTIDs are stored as soon as their batch is committed.
+// Hurry records that the caller is waiting for the replica until done is called. Meanwhile the
+// source sends accumulated transactions immediately, and GTIDs are stored as soon as their batch is
+// committed.
 func (l *Ledger) Hurry() (done func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -291,8 +300,8 @@ func (l *Ledger) Hurry() (done func()) {
 
 func (l *Ledger) urgent() bool { return l.waiters > 0 || time.Now().Before(l.urgentUntil) }
 
-// Urgent returns a channel that is closed by the next call of Hurry, and nil if waiting for more
-// transactions has no use now.
+// Urgent returns a channel that the next call of Hurry closes, or nil if the source should not wait
+// for more transactions now.
 func (l *Ledger) Urgent() <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -305,7 +314,7 @@ func (l *Ledger) Urgent() <-chan struct{} {
 	return l.wake
 }
 
-// Applier describes the replica, except for its workers.
+// Applier returns the applier's state. The caller must set Workers and DiskBound.
 func (l *Ledger) Applier() Applier {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -21,8 +21,8 @@ func reserve(l *Ledger, s Stream, first, last int64) (int, error) {
 	return l.Reserve(s, gtid.GTID{Source: source, GNO: last}, span(first, last))
 }
 
-// A set with gaps would be taken for a follower that has skipped transactions.
-func TestQueryThatOverlapsStoringHasNoGaps(t *testing.T) {
+// A set with gaps would be mistaken for that of a follower that has skipped transactions.
+func TestExecutedHasNoGapsDuringConcurrentStore(t *testing.T) {
 	var l Ledger
 	if _, err := reserve(&l, l.Attach(&gtid.Set{}), 1, 10); err != nil {
 		t.Fatal(err)
@@ -64,7 +64,8 @@ func TestRowIsReusedOnlyAfterItsBatchIsStoredOrLost(t *testing.T) {
 	}
 }
 
-// A client that polls gtid_executed must not have a whole backlog applied one transaction at a time.
+// A client that polls gtid_executed must not cause a whole backlog to be applied one transaction at
+// a time.
 func TestBacklogWaitsForPauseToEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var l Ledger

@@ -9,12 +9,14 @@ const (
 	// maxTransactions and maxBytes limit a batch. Larger ones save nothing more.
 	maxTransactions = 256
 	maxBytes        = 512 << 10
-	// minTransactions is the size from which a batch saves more than its GTID bookkeeping costs. If
-	// somebody waits, that is done for each batch, and minUrgent applies.
+	// minTransactions is the smallest batch that saves more than its GTID bookkeeping costs. While
+	// a caller is waiting for the replica, the bookkeeping is done for each batch, so minUrgent
+	// applies instead.
 	minTransactions = 4
 	minUrgent       = 16
-	// minHeld is the size from which a batch indicates a backlog; see Ledger.Pause. A follower that keeps up
-	// does not gather during a pause, so its batches are smaller.
+	// minHeld is the smallest batch that indicates a backlog; see Ledger.Pause. The source of a
+	// follower that keeps up does not accumulate transactions during a pause, so its batches are
+	// smaller.
 	minHeld = 64
 )
 
@@ -30,31 +32,31 @@ const (
 
 // Applier describes the replica for which transactions are divided.
 type Applier struct {
-	Workers   int  // transactions that it applies at a time
+	Workers   int  // number of transactions applied in parallel
 	DiskBound bool // it reads rows from the disk
 	Behind    bool // it has not kept up with the batches so far
-	Urgent    bool // somebody waits for it
+	Urgent    bool // a caller is waiting for it
 	Serial    bool // batches must not overlap with other transactions
 }
 
-// unit is a batch, or a single transaction: the transactions from one index up to another.
+// unit is a batch or a single transaction, as the index range [from, to).
 type unit struct{ from, to int }
 
-// plan divides transactions into units. Large batches need the least CPU time, but are more likely to
-// depend on each other. So an applier that needs its parallelism gets the largest size that is not
-// clearly slower than another, down to single transactions.
+// plan divides transactions into units. Large batches need the least CPU time, but are more likely
+// to depend on each other. For an applier that needs parallelism, plan therefore picks the largest
+// size that is not clearly slower than a smaller one, down to single transactions.
 func plan(txns []transaction, a Applier) []unit {
-	least := minTransactions
+	minSize := minTransactions
 	if a.Urgent {
-		least = minUrgent
+		minSize = minUrgent
 	}
-	best := divide(txns, least, maxTransactions)
+	best := divide(txns, minSize, maxTransactions)
 	if !a.Behind && !a.DiskBound {
 		return best
 	}
 	shortest := duration(txns, best, a)
 	for _, size := range []int{64, 16, 1} {
-		units := divide(txns, least, size)
+		units := divide(txns, minSize, size)
 		if d := duration(txns, units, a); d < shortest*4/5 {
 			best, shortest = units, d
 		}
@@ -62,12 +64,12 @@ func plan(txns []transaction, a Applier) []unit {
 	return best
 }
 
-// divide returns units of either one transaction, or least to most.
-func divide(txns []transaction, least, most int) []unit {
+// divide splits txns into units of either one transaction or minSize to maxSize transactions.
+func divide(txns []transaction, minSize, maxSize int) []unit {
 	var units []unit
 	for from := 0; from < len(txns); {
 		to, size, zone := from+1, len(txns[from].statements), txns[from].session.TimeZone
-		for ; to < min(len(txns), from+most) && size < maxBytes; to++ {
+		for ; to < min(len(txns), from+maxSize) && size < maxBytes; to++ {
 			s := txns[to].session
 			if zone == nil {
 				zone = s.TimeZone
@@ -77,7 +79,7 @@ func divide(txns []transaction, least, most int) []unit {
 			}
 			size += len(txns[to].statements)
 		}
-		if to-from < least {
+		if to-from < minSize {
 			to = from + 1
 		}
 		units = append(units, unit{from, to})
@@ -86,7 +88,8 @@ func divide(txns []transaction, least, most int) []unit {
 	return units
 }
 
-// duration estimates when the applier commits the last unit. It starts and commits them in order.
+// duration estimates when the applier commits the last unit. The applier starts and commits units
+// in order.
 func duration(txns []transaction, units []unit, a Applier) int {
 	committed := make([]int, len(units))
 	committedAt := func(i int) int {
@@ -109,7 +112,7 @@ func duration(txns []transaction, units []unit, a Applier) int {
 			cost += t.rowEvents*perEvent + len(t.statements)/bytesPerCost
 			after = max(after, t.order.After)
 		}
-		// The number of earlier units that contain a transaction up to after.
+		// needed is the number of earlier units that contain a sequence number <= after.
 		needed, _ := slices.BinarySearchFunc(units[:i], after+1, func(u unit, sequence int64) int {
 			return int(txns[u.from].order.Sequence - sequence)
 		})

@@ -6,7 +6,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 )
 
-// chain returns transactions of which each depends on the one a distance before it.
+// chain returns n transactions, each of which depends on the one that is distance positions
+// earlier.
 func chain(n int, distance int64) []transaction {
 	txns := make([]transaction, n)
 	for i := range txns {
@@ -38,7 +39,7 @@ func TestPlanKeepsParallelismWhereItIsNeeded(t *testing.T) {
 	}
 }
 
-func TestBatchHasOneSession(t *testing.T) {
+func TestPlanSplitsBatchesAtSessionChanges(t *testing.T) {
 	txns := chain(20, 1)
 	txns[2].session.TimeZone, txns[6].session.TimeZone, txns[9].session.TimeZone = []byte("UTC"), []byte("UTC"), []byte("+09:00")
 	txns[15].session.Settings = "other"

@@ -17,8 +17,9 @@ const (
 	slots = 64
 )
 
-// StartStatements returns what a server must execute at each start, without binary logging. They create
-// Table, and add the GTIDs of batches that were committed just before a crash or a copy of the data.
+// StartStatements returns the statements that a server must execute at each start, without binary
+// logging. They create Table, and add the GTIDs of batches that were committed just before the
+// server crashed or its data was copied.
 func StartStatements() []string {
 	rows := make([]string, slots)
 	for slot := range rows {
@@ -56,7 +57,7 @@ func appendRecord(b []byte, h binlog.Header, slot int, set *gtid.Set) []byte {
 
 	text := set.String()
 	body = le.AppendUint16(le.AppendUint16(id, statementEnd), 2) // no extra data
-	body = append(body, 2, 0b01, 0b10)                           // of two columns, the first before and the second after
+	body = append(body, 2, 0b01, 0b10)                           // two columns: the before image has the first, the after image the second
 	body = le.AppendUint32(append(body, 0), uint32(slot))
 	body = append(le.AppendUint16(append(body, 0), uint16(len(text))), text...)
 	h.Type = binlog.UpdateRows

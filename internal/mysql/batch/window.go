@@ -15,7 +15,7 @@ const (
 	windowBytes        = 8 * maxBytes
 )
 
-// transaction is a transaction of a window. Its parts follow each other in memory.
+// transaction is one transaction in a Window. Its parts are contiguous in memory.
 type transaction struct {
 	gtid                           gtid.GTID
 	gtidEvent, rest                []byte
@@ -28,7 +28,7 @@ type transaction struct {
 // Window gathers consecutive transactions that can be part of a batch. The zero value is empty.
 type Window struct {
 	txns     []transaction
-	block    []byte // where the next transaction is copied to
+	block    []byte // buffer to which the next transaction is appended
 	size     int
 	sessions queryevent.RowSessions
 	merger   rowevent.Merger
@@ -41,8 +41,9 @@ func (w *Window) Len() int { return len(w.txns) }
 // Full reports whether the window should be written now.
 func (w *Window) Full() bool { return len(w.txns) >= windowTransactions || w.size >= windowBytes }
 
-// Add copies a complete transaction into the window, and reports false if it cannot be part of a batch.
-// It must consist of an untagged GTID, BEGIN, row changes that can be merged, and the commit of InnoDB.
+// Add copies a complete transaction into the window, and reports false if it cannot be part of a
+// batch. It must consist of an untagged GTID event, BEGIN, row events that can be merged, and an
+// XID event.
 func (w *Window) Add(events []byte) bool {
 	const blockSize = 256 << 10
 	if cap(w.block)-len(w.block) < len(events) {
@@ -93,8 +94,8 @@ type Output interface {
 	// Reserve returns the row of Table for a batch. If it reports false, the batch's transactions are
 	// written separately.
 	Reserve(label gtid.GTID, all *gtid.Set) (slot int, ok bool, err error)
-	// Write takes a transaction whose GTID event has its final numbers. Both parts are valid only
-	// during the call.
+	// Write receives a transaction whose GTID event has its final logical timestamps. Both slices
+	// are valid only during the call.
 	Write(gtidEvent, rest []byte) error
 }
 
