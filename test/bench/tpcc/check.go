@@ -8,7 +8,8 @@ import (
 	"strings"
 )
 
-// A condition of clause 3.3.2 must be true for every row of a join. NULL is a violation.
+// condition is a consistency condition of clause 3.3.2. It must be true for every row of a join;
+// NULL is a violation.
 type condition struct {
 	number int
 	holds  string
@@ -64,7 +65,8 @@ func Check(ctx context.Context, db *sql.DB, scale Scale, acknowledged Counts) er
 	}
 	var found Counts
 	initial := scale.Warehouses * districts * scale.Customers
-	err := db.QueryRowContext(ctx, "SELECT (SELECT COUNT(*) FROM orders) - ?, (SELECT COUNT(*) FROM history) - ?", initial, initial).Scan(&found.NewOrders, &found.Payments)
+	err := db.QueryRowContext(ctx, "SELECT (SELECT COUNT(*) FROM orders) - ?, (SELECT COUNT(*) FROM history) - ?",
+		initial, initial).Scan(&found.NewOrders, &found.Payments)
 	if err != nil {
 		errs = append(errs, fmt.Errorf("count orders and payments: %w", err))
 	} else if found != acknowledged {

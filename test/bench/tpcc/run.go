@@ -27,9 +27,9 @@ type Result struct {
 	Latencies []time.Duration
 }
 
-// Run executes the transaction mix of clause 5.2.3 on several connections, until more returns false.
-// That function is called concurrently, before each transaction. No transaction is interrupted, so
-// all outcomes are known.
+// Run executes the transaction mix of clause 5.2.3 on several connections, until the function more
+// returns false. Each connection calls more before each transaction, so calls are concurrent. No
+// transaction is interrupted, so all outcomes are known.
 func Run(ctx context.Context, db *sql.DB, scale Scale, terminals int, seed uint64, more func() bool) (Result, error) {
 	results, errs := make([]Result, terminals), make([]error, terminals)
 	var wg sync.WaitGroup

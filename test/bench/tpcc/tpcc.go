@@ -16,7 +16,8 @@ import (
 // Scale is the size of a database.
 type Scale struct {
 	Warehouses int
-	// Items must be at least 15. Customers is the number in each district, at least 3.
+	// Items must be at least 15. Customers is the number of customers per district, and must be at
+	// least 3.
 	Items, Customers int
 }
 
@@ -25,7 +26,7 @@ func Standard(warehouses int) Scale {
 	return Scale{Warehouses: warehouses, Items: 100_000, Customers: 3000}
 }
 
-// districts is the number in each warehouse.
+// districts is the number of districts in each warehouse.
 const districts = 10
 
 // delivered is the number of orders in each district that are delivered initially.

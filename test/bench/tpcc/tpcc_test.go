@@ -11,7 +11,8 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// Concurrent transactions keep a stock server consistent, and Check finds a violation of each condition.
+// Concurrent transactions keep an unmodified MySQL server consistent, and Check detects a violation
+// of each condition.
 func TestConsistencyConditions(t *testing.T) {
 	ctx, seed := t.Context(), testenv.Seed(t, 1)
 	server := mysqltest.Start(t, mysqltest.Options{})
@@ -38,7 +39,7 @@ func TestConsistencyConditions(t *testing.T) {
 		t.Error("a lost order was not found")
 	}
 
-	db.SetMaxOpenConns(1) // Check must see the uncommitted damage
+	db.SetMaxOpenConns(1) // Check must see the uncommitted corruption
 	db.SetMaxIdleConns(1)
 	for damage, violated := range map[string][]int{
 		"UPDATE warehouse SET w_ytd = w_ytd + 1 LIMIT 1":                   {1, 8},

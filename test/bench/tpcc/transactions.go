@@ -19,7 +19,7 @@ func (t *terminal) district() int { return t.between(1, districts) }
 
 func (t *terminal) customerID() int { return t.skewed(1023, customerShift, 1, t.Customers) }
 
-// otherWarehouse returns w if there is no other.
+// otherWarehouse returns a random warehouse other than w, or w if there is only one.
 func (t *terminal) otherWarehouse(w int) int {
 	if t.Warehouses == 1 {
 		return w
@@ -43,8 +43,8 @@ func (t *terminal) findCustomer(ctx context.Context, w, d int) int {
 	return ids[(len(ids)-1)/2]
 }
 
-// newOrder is clause 2.4. It reads all items with one statement, and inserts all lines with one. It
-// locks stock in key order, which avoids deadlocks.
+// newOrder implements clause 2.4. It uses one statement to read all items, and one to insert all
+// order lines. It locks stock rows in key order, which avoids deadlocks.
 func (t *terminal) newOrder(ctx context.Context, w int) {
 	d, c := t.district(), t.customerID()
 	items, suppliers := t.chooseItems(w)
@@ -58,7 +58,8 @@ func (t *terminal) newOrder(ctx context.Context, w int) {
 	var item int
 	var price float64
 	prices := map[int]float64{}
-	t.each(ctx, "SELECT i_id, i_price, i_name, i_data FROM item WHERE i_id IN "+placeholders(len(items)), items, []any{&item, &price}, func() { prices[item] = price })
+	t.each(ctx, "SELECT i_id, i_price, i_name, i_data FROM item WHERE i_id IN "+placeholders(len(items)), items,
+		[]any{&item, &price}, func() { prices[item] = price })
 	var lines [][]any
 	for _, supplier := range slices.Sorted(maps.Keys(suppliers)) {
 		for _, s := range t.lockStock(ctx, supplier, d, suppliers[supplier]) {
@@ -69,7 +70,8 @@ func (t *terminal) newOrder(ctx context.Context, w int) {
 			}
 			t.exec(ctx, "UPDATE stock SET s_quantity = ?, s_ytd = s_ytd + ?, s_order_cnt = s_order_cnt + 1, s_remote_cnt = s_remote_cnt + ? WHERE s_w_id = ? AND s_i_id = ?",
 				left, quantity, supplier != w, supplier, s.item)
-			lines = append(lines, []any{w, d, o, len(lines) + 1, s.item, supplier, nil, quantity, fmt.Sprintf("%.2f", float64(quantity)*prices[s.item]), s.info})
+			lines = append(lines, []any{w, d, o, len(lines) + 1, s.item, supplier, nil, quantity,
+				fmt.Sprintf("%.2f", float64(quantity)*prices[s.item]), s.info})
 		}
 	}
 	if t.err != nil {
@@ -111,7 +113,7 @@ func (t *terminal) lockStock(ctx context.Context, supplier, d int, items []any) 
 	return list
 }
 
-// payment is clause 2.5.
+// payment implements clause 2.5.
 func (t *terminal) payment(ctx context.Context, w int) {
 	d, amount := t.district(), fmt.Sprintf("%.2f", t.decimal(100, 500_000, 100))
 	cw, cd := w, d
@@ -134,7 +136,7 @@ func (t *terminal) payment(ctx context.Context, w int) {
 	t.exec(ctx, "INSERT INTO history VALUES (NULL, ?, ?, ?, ?, ?, NOW(), ?, ?)", cw, cd, c, w, d, amount, warehouse+"    "+district)
 }
 
-// orderStatus is clause 2.6.
+// orderStatus implements clause 2.6.
 func (t *terminal) orderStatus(ctx context.Context, w int) {
 	d := t.district()
 	c := t.findCustomer(ctx, w, d)
@@ -145,13 +147,15 @@ func (t *terminal) orderStatus(ctx context.Context, w int) {
 	t.each(ctx, "SELECT ol_i_id, ol_supply_w_id, ol_quantity, ol_amount, ol_delivery_d FROM order_line"+ofLines, []any{w, d, o}, nil, nil)
 }
 
-// delivery is clause 2.7. All its reads lock, because a snapshot could be older than the order.
+// delivery implements clause 2.7. It uses only locking reads, because a snapshot could be older
+// than the order.
 func (t *terminal) delivery(ctx context.Context, w int) {
 	carrier := t.between(1, 10)
 	for d := 1; d <= districts; d++ {
 		var o, c int
 		var amount string
-		if t.each(ctx, "SELECT no_o_id FROM new_order WHERE no_w_id = ? AND no_d_id = ? ORDER BY no_o_id LIMIT 1 FOR UPDATE", []any{w, d}, []any{&o}, nil) == 0 {
+		if t.each(ctx, "SELECT no_o_id FROM new_order WHERE no_w_id = ? AND no_d_id = ? ORDER BY no_o_id LIMIT 1 FOR UPDATE",
+			[]any{w, d}, []any{&o}, nil) == 0 {
 			continue
 		}
 		t.exec(ctx, "DELETE FROM new_order WHERE no_w_id = ? AND no_d_id = ? AND no_o_id = ?", w, d, o)
@@ -163,7 +167,7 @@ func (t *terminal) delivery(ctx context.Context, w int) {
 	}
 }
 
-// stockLevel is clause 2.8.
+// stockLevel implements clause 2.8.
 func (t *terminal) stockLevel(ctx context.Context, w int) {
 	d := t.district()
 	var next int
