@@ -17,49 +17,49 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
-// backups measures backup and restore of one cluster's data beside mysqldump and mydumper, and what a
-// running backup costs those who commit.
+// backups compares the backup and restore times of a cluster with those of mysqldump and mydumper,
+// and measures the effect of a running backup on commit latency.
 type backups struct {
 	*environment
 	size  int64 // of the data, in bytes
 	s     *phxsql
 	key   string
-	times map[string]*ways
+	times map[string]*toolResult
 }
 
-// ways are the times of one tool, and how much it has written.
-type ways struct {
+// toolResult holds one tool's backup and restore times, and the size of its backup.
+type toolResult struct {
 	backup, restore time.Duration
 	bytes           int64
 }
 
 const (
-	ownTool   = "phxsql"
-	dumpTool  = "mysqldump"
-	otherTool = "mydumper"
-	// chunkRows is how many rows one transaction brings that fills the tables.
+	phxsqlTool   = "phxsql"
+	dumpTool     = "mysqldump"
+	mydumperTool = "mydumper"
+	// chunkRows is the number of rows that each transaction of fill inserts.
 	chunkRows = 50_000
-	rowBytes  = 230 // on the disk, about
-	// backupLimit bounds each step.
-	backupLimit = 2 * time.Hour
-	quietLap    = 15 * time.Second
+	rowBytes  = 230 // approximate size on disk
+	// backupTimeout limits the whole backup benchmark.
+	backupTimeout    = 2 * time.Hour
+	baselineDuration = 15 * time.Second
 )
 
 func runBackups(ctx context.Context, e *environment) error {
 	size := int64(e.backup)
-	b := &backups{environment: e, times: map[string]*ways{ownTool: {}, dumpTool: {}, otherTool: {}}}
-	ctx, cancel := context.WithTimeout(ctx, backupLimit)
+	b := &backups{environment: e, times: map[string]*toolResult{phxsqlTool: {}, dumpTool: {}, mydumperTool: {}}}
+	ctx, cancel := context.WithTimeout(ctx, backupTimeout)
 	defer cancel()
-	// One node is filled three times as fast, and has as much to back up.
-	if err := b.with(ctx, "alone", size, b.backUp, b.restore, b.dump, b.dumpInParts); err != nil {
+	// A single node loads three times as fast, and has the same amount of data to back up.
+	if err := b.runSteps(ctx, "alone", size, b.backUp, b.restore, b.dump, b.runMydumper); err != nil {
 		return err
 	}
 	b.report()
-	return b.with(ctx, ownTool, size/10, b.backUp, b.commits)
+	return b.runSteps(ctx, phxsqlTool, size/10, b.backUp, b.measureCommitLatency)
 }
 
-// with starts a cluster with so many bytes of data, and takes steps with it.
-func (b *backups) with(ctx context.Context, name string, size int64, steps ...func(context.Context) error) error {
+// runSteps starts a cluster, loads size bytes of data and runs the steps in order.
+func (b *backups) runSteps(ctx context.Context, name string, size int64, steps ...func(context.Context) error) error {
 	sys, err := b.start(ctx, name)
 	if err != nil {
 		return err
@@ -76,7 +76,7 @@ func (b *backups) with(ctx context.Context, name string, size int64, steps ...fu
 	return nil
 }
 
-// fill makes rows like those of sysbench. None is like another one near it.
+// fill inserts rows like those of sysbench. Neighboring rows differ from each other.
 func (b *backups) fill(ctx context.Context) error {
 	digits := func(n int) string {
 		return "CONCAT_WS('-'" + strings.Repeat(", LPAD(FLOOR(RAND() * 1e11), 11, '0')", n) + ")"
@@ -85,15 +85,16 @@ func (b *backups) fill(ctx context.Context) error {
 	err := b.s.c.Exec(ctx,
 		"CREATE TABLE sbtest.seed"+columns+")", "CREATE TABLE sbtest.rows1"+columns+", KEY (k))", "CREATE TABLE sbtest.watch"+columns+")",
 		"SET SESSION cte_max_recursion_depth = 1000000",
-		fmt.Sprintf("INSERT INTO sbtest.seed (k, c, pad) WITH RECURSIVE n AS (SELECT 1 AS i UNION ALL SELECT i + 1 FROM n WHERE i < %d) SELECT /*+ SET_VAR(cte_max_recursion_depth = 1000000) */ FLOOR(RAND() * 1e9), %s, %s FROM n", chunkRows, digits(10), digits(5)))
+		fmt.Sprintf("INSERT INTO sbtest.seed (k, c, pad) WITH RECURSIVE n AS (SELECT 1 AS i UNION ALL SELECT i + 1 FROM n WHERE i < %d) SELECT /*+ SET_VAR(cte_max_recursion_depth = 1000000) */ FLOOR(RAND() * 1e9), %s, %s FROM n",
+			chunkRows, digits(10), digits(5)))
 	for filled := int64(0); err == nil && filled < b.size; filled += chunkRows * rowBytes {
 		err = b.s.c.Exec(ctx, "INSERT INTO sbtest.rows1 (k, c, pad) SELECT FLOOR(RAND() * 1e9), CONCAT(SUBSTRING(c, 12 * (k % 9) + 1), LEFT(c, 12 * (k % 9))), REVERSE(pad) FROM sbtest.seed")
 	}
 	return errors.Join(err, b.s.drain(ctx))
 }
 
-// backUp has backups made, and measures the second copy of the data, as fast as it goes: the first one
-// waits for the whole log.
+// backUp enables backups, and times the second full backup without throttling. The first one is not
+// timed, because it waits for the whole log.
 func (b *backups) backUp(ctx context.Context) error {
 	target := b.target()
 	if err := os.Mkdir(target, 0o700); err != nil {
@@ -106,7 +107,8 @@ func (b *backups) backUp(ctx context.Context) error {
 	}
 	_, public, _ := strings.Cut(out, "backup.public_key ")
 	public, _, _ = strings.Cut(public, " ")
-	if _, err := b.s.c.Run(ctx, "config", "set", "audit.enabled", "false", "copy.rate", "10GiB", "backup.verify", "0s", "backup.public_key", public, "backup.target", target); err != nil {
+	if _, err := b.s.c.Run(ctx, "config", "set", "audit.enabled", "false", "copy.rate", "10GiB", "backup.verify", "0s",
+		"backup.public_key", public, "backup.target", target); err != nil {
 		return err
 	}
 	if err := b.awaitCopy(ctx, time.Time{}); err != nil {
@@ -117,18 +119,18 @@ func (b *backups) backUp(ctx context.Context) error {
 		return err
 	}
 	took, err := b.copyNow(ctx)
-	if err != nil || b.times[ownTool].backup != 0 {
+	if err != nil || b.times[phxsqlTool].backup != 0 {
 		return err
 	}
 	both, err := sizeOf(target)
-	*b.times[ownTool] = ways{backup: took, bytes: both - first}
+	*b.times[phxsqlTool] = toolResult{backup: took, bytes: both - first}
 	return err
 }
 
-// target is where the cluster's backups go.
+// target returns the cluster's backup directory.
 func (b *backups) target() string { return filepath.Join(b.s.dir, "target") }
 
-// copyNow has a copy made, and returns how long it took.
+// copyNow takes a full backup and returns how long it took.
 func (b *backups) copyNow(ctx context.Context) (time.Duration, error) {
 	began := time.Now()
 	if _, err := b.s.c.Run(ctx, "backup", "now"); err != nil {
@@ -138,7 +140,7 @@ func (b *backups) copyNow(ctx context.Context) (time.Duration, error) {
 	return time.Since(began), err
 }
 
-// awaitCopy waits for a copy of the data that was complete after a time.
+// awaitCopy waits for a full backup that completed after the given time.
 func (b *backups) awaitCopy(ctx context.Context, after time.Time) error {
 	return drill.Eventually(ctx, func() error {
 		st, err := b.s.c.Status(ctx)
@@ -168,18 +170,19 @@ func sizeOf(dir string) (bytes int64, err error) {
 	return bytes, err
 }
 
-// commits has small transactions committed, in turns without and with a backup at the usual rate.
-func (b *backups) commits(ctx context.Context) error {
+// measureCommitLatency commits small transactions, alternately without and with a backup at the
+// default rate.
+func (b *backups) measureCommitLatency(ctx context.Context) error {
 	if _, err := b.s.c.Run(ctx, "config", "unset", "copy.rate"); err != nil {
 		return err
 	}
 	var without, with []time.Duration
 	for range b.rounds {
-		quiet, err := b.lap(ctx, func() error { <-time.After(quietLap); return nil }) // the length of a measurement
+		quiet, err := b.commitP99(ctx, func() error { <-time.After(baselineDuration); return nil }) // the length of a measurement
 		if err != nil {
 			return err
 		}
-		busy, err := b.lap(ctx, func() error { _, err := b.copyNow(ctx); return err })
+		busy, err := b.commitP99(ctx, func() error { _, err := b.copyNow(ctx); return err })
 		if err != nil {
 			return err
 		}
@@ -193,8 +196,8 @@ func (b *backups) commits(ctx context.Context) error {
 	return nil
 }
 
-// lap returns the 99th percentile of how long commits take while do runs.
-func (b *backups) lap(ctx context.Context, do func() error) (time.Duration, error) {
+// commitP99 returns the 99th percentile of the commit latency while do runs.
+func (b *backups) commitP99(ctx context.Context, do func() error) (time.Duration, error) {
 	var mu sync.Mutex
 	var took []time.Duration
 	var wg sync.WaitGroup
@@ -237,34 +240,34 @@ func (b *backups) restore(ctx context.Context) error {
 	defer os.RemoveAll(dir)
 	began := time.Now()
 	_, err := b.s.c.Run(ctx, "restore", "--from", b.target(), "--latest", "--key", b.key, "--dir", dir)
-	b.times[ownTool].restore = time.Since(began)
+	b.times[phxsqlTool].restore = time.Since(began)
 	return err
 }
 
-// client has a client program talk to the cluster's master, or to a server.
-func client(sys system) []string {
+// clientArgs returns the options that connect a client program to a system's master.
+func clientArgs(sys system) []string {
 	host, port, user, password := sys.address()
 	return []string{"--host=" + host, "--port=" + port, "--user=" + user, "--password=" + password}
 }
 
-// measure runs a program.
+// measure runs a program and stores its elapsed time in into.
 func measure(cmd *exec.Cmd, into *time.Duration) error {
-	var said strings.Builder
+	var output strings.Builder
 	if cmd.Stdout == nil {
-		cmd.Stdout = &said
+		cmd.Stdout = &output
 	}
-	cmd.Stderr = &said
+	cmd.Stderr = &output
 	began := time.Now()
 	err := cmd.Run()
 	*into = time.Since(began)
 	if err != nil {
-		return fmt.Errorf("run %s: %w: %s", cmd.Path, err, tail([]byte(said.String())))
+		return fmt.Errorf("run %s: %w: %s", cmd.Path, err, tail([]byte(output.String())))
 	}
 	return nil
 }
 
-// loaded gives load an empty server, and removes it.
-func (b *backups) loaded(ctx context.Context, load func(sys system) error) error {
+// withEmptyServer calls load with a new, empty server, and then removes the server.
+func (b *backups) withEmptyServer(ctx context.Context, load func(sys system) error) error {
 	sys, err := b.start(ctx, "standalone")
 	if err != nil {
 		return err
@@ -282,7 +285,7 @@ func (b *backups) dump(ctx context.Context) error {
 	}
 	defer f.Close()
 	w := b.times[dumpTool]
-	cmd := b.install.Command(ctx, "mysqldump", append(client(b.s), "--single-transaction", "--set-gtid-purged=OFF", "--no-tablespaces", "sbtest")...)
+	cmd := b.install.Command(ctx, "mysqldump", append(clientArgs(b.s), "--single-transaction", "--set-gtid-purged=OFF", "--no-tablespaces", "sbtest")...)
 	cmd.Stdout = f
 	if err := measure(cmd, &w.backup); err != nil {
 		return err
@@ -290,41 +293,43 @@ func (b *backups) dump(ctx context.Context) error {
 	if w.bytes, err = f.Seek(0, 1); err != nil {
 		return err
 	}
-	return b.loaded(ctx, func(sys system) error {
+	return b.withEmptyServer(ctx, func(sys system) error {
 		if _, err := f.Seek(0, 0); err != nil {
 			return err
 		}
-		cmd := b.install.Command(ctx, "mysql", append(client(sys), "--init-command=SET sql_log_bin = 0", "sbtest")...)
+		cmd := b.install.Command(ctx, "mysql", append(clientArgs(sys), "--init-command=SET sql_log_bin = 0", "sbtest")...)
 		cmd.Stdin = f
 		return measure(cmd, &w.restore)
 	})
 }
 
-func (b *backups) dumpInParts(ctx context.Context) error {
-	tool, err := install.FetchTool(ctx, otherTool)
+func (b *backups) runMydumper(ctx context.Context) error {
+	tool, err := install.FetchTool(ctx, mydumperTool)
 	if err != nil {
 		return err
 	}
 	dir := filepath.Join(b.dir, "dump")
 	defer os.RemoveAll(dir)
-	w := b.times[otherTool]
+	w := b.times[mydumperTool]
 	args := []string{"--threads=2", "--database=sbtest"}
-	if err := measure(tool.Command(ctx, append(client(b.s), append(args, "--outputdir="+dir, "--rows=500000", "--trx-consistency-only", "--no-locks")...)...), &w.backup); err != nil {
+	if err := measure(tool.Command(ctx, append(clientArgs(b.s), append(args, "--outputdir="+dir,
+		"--rows=500000", "--trx-consistency-only", "--no-locks")...)...), &w.backup); err != nil {
 		return err
 	}
 	if w.bytes, err = sizeOf(dir); err != nil {
 		return err
 	}
 	tool.Path = filepath.Join(filepath.Dir(tool.Path), "myloader")
-	return b.loaded(ctx, func(sys system) error {
-		return measure(tool.Command(ctx, append(client(sys), append(args, "--directory="+dir)...)...), &w.restore)
+	return b.withEmptyServer(ctx, func(sys system) error {
+		return measure(tool.Command(ctx, append(clientArgs(sys), append(args, "--directory="+dir)...)...), &w.restore)
 	})
 }
 
 func (b *backups) report() {
-	fmt.Printf("\n%d MiB of data\n\n| | backup | restore | in the store | backup / phxsql | restore / phxsql |\n| --- | --- | --- | --- | --- | --- |\n", b.size>>20)
-	own := b.times[ownTool]
-	for _, name := range []string{ownTool, dumpTool, otherTool} {
+	fmt.Printf("\n%d MiB of data\n\n| | backup | restore | in the store | backup / phxsql | restore / phxsql |\n| --- | --- | --- | --- | --- | --- |\n",
+		b.size>>20)
+	own := b.times[phxsqlTool]
+	for _, name := range []string{phxsqlTool, dumpTool, mydumperTool} {
 		w := b.times[name]
 		fmt.Printf("| %s | %.0f s | %.0f s | %d MiB | %.2f | %.2f |\n", name, w.backup.Seconds(), w.restore.Seconds(), w.bytes>>20,
 			w.backup.Seconds()/own.backup.Seconds(), w.restore.Seconds()/own.restore.Seconds())

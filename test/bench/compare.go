@@ -23,7 +23,7 @@ type cell struct {
 	system  string
 }
 
-// result is what the clients of a workload report.
+// result holds the figures that a workload's clients report.
 type result struct {
 	transactions float64
 	tps          float64
@@ -134,7 +134,7 @@ const warmUpThreads = 16
 // measure runs all rounds of a workload. The order of the systems rotates between rounds.
 func (b *bench) measure(ctx context.Context, test string) error {
 	for _, sys := range b.systems {
-		if _, err := b.one(ctx, sys, test, warmUpThreads); err != nil {
+		if _, err := b.measureOnce(ctx, sys, test, warmUpThreads); err != nil {
 			return err
 		}
 	}
@@ -142,7 +142,7 @@ func (b *bench) measure(ctx context.Context, test string) error {
 		for _, threads := range b.threads {
 			for i := range b.systems {
 				sys := b.systems[(i+round)%len(b.systems)]
-				s, err := b.one(ctx, sys, test, threads)
+				s, err := b.measureOnce(ctx, sys, test, threads)
 				if err != nil {
 					return err
 				}
@@ -156,7 +156,7 @@ func (b *bench) measure(ctx context.Context, test string) error {
 	return nil
 }
 
-func (b *bench) one(ctx context.Context, sys system, test string, threads int) (s sample, err error) {
+func (b *bench) measureOnce(ctx context.Context, sys system, test string, threads int) (s sample, err error) {
 	pids, err := sys.pids()
 	if err != nil {
 		return s, err

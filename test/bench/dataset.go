@@ -104,7 +104,7 @@ func populate(ctx context.Context, dir string, engine engine, loads []func(*serv
 	}
 	s := &servers{}
 	defer s.close()
-	starting, cancel := context.WithTimeout(ctx, startLimit)
+	starting, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	const options = "skip_log_bin\ninnodb_buffer_pool_size=512M\ninnodb_flush_log_at_trx_commit=0\ninnodb_doublewrite=0\n" +
 		"innodb_fast_shutdown=0\ninnodb_buffer_pool_dump_at_shutdown=OFF\n"

@@ -15,14 +15,14 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 )
 
-// galera is MariaDB's Galera Cluster. A commit waits until all members have received the
-// transaction in memory, and the member that is written to syncs it.
+// galera is a MariaDB Galera Cluster. A commit waits until all members have received the
+// transaction in memory, and the originating member syncs it to disk.
 type galera struct {
 	servers
 	maria mariadb
 }
 
-// mariadb is an installed server of MariaDB with Galera.
+// mariadb is an installation of MariaDB with Galera.
 type mariadb struct{ program, install, base, provider string }
 
 func findMariaDB() (m mariadb, err error) {
@@ -38,8 +38,8 @@ func findMariaDB() (m mariadb, err error) {
 		return m, fmt.Errorf("find MariaDB: %w", err)
 	}
 	m.base = filepath.Dir(filepath.Dir(real))
-	for _, place := range []string{"lib/libgalera_smm.so", "lib/galera*/libgalera_smm.so", "lib64/galera*/libgalera_smm.so"} {
-		if found, _ := filepath.Glob(filepath.Join(m.base, place)); len(found) > 0 {
+	for _, pattern := range []string{"lib/libgalera_smm.so", "lib/galera*/libgalera_smm.so", "lib64/galera*/libgalera_smm.so"} {
+		if found, _ := filepath.Glob(filepath.Join(m.base, pattern)); len(found) > 0 {
 			m.provider = found[0]
 			return m, nil
 		}
@@ -48,7 +48,8 @@ func findMariaDB() (m mariadb, err error) {
 }
 
 func (m mariadb) initialize(ctx context.Context, dir string) error {
-	out, err := exec.CommandContext(ctx, m.install, "--no-defaults", "--user=root", "--basedir="+m.base, "--datadir="+filepath.Join(dir, "data"), "--skip-test-db").CombinedOutput()
+	out, err := exec.CommandContext(ctx, m.install, "--no-defaults", "--user=root", "--basedir="+m.base,
+		"--datadir="+filepath.Join(dir, "data"), "--skip-test-db").CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("initialize MariaDB: %w: %s", err, tail(out))
 	}
@@ -101,7 +102,8 @@ func (s *galera) startAll(ctx context.Context, e *environment, dir string) error
 	return nil
 }
 
-// emptyData creates a directory that rsync can fill: started by root, its daemon writes as nobody.
+// emptyData creates a directory that rsync can write to. If root starts the rsync daemon, it runs
+// as the user nobody.
 func emptyData(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil || os.Geteuid() != 0 {
 		return err
@@ -152,7 +154,7 @@ func (s *galera) status(ctx context.Context, i int, name string) (value string, 
 }
 
 func (s *galera) drain(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, startLimit)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	committed := func(i int) (int, error) {
 		text, err := s.status(ctx, i, "wsrep_last_committed")

@@ -44,14 +44,15 @@ func (e *environment) limit(name string, servers int) (cgroups, error) {
 		if err := unix.Stat(e.dir, &st); err != nil {
 			return nil, err
 		}
-		if err := add("blkio", "blkio.throttle.read_iops_device", fmt.Sprintf("%d:%d %d", unix.Major(st.Dev), unix.Minor(st.Dev), e.readIOPS*servers)); err != nil {
+		if err := add("blkio", "blkio.throttle.read_iops_device",
+			fmt.Sprintf("%d:%d %d", unix.Major(st.Dev), unix.Minor(st.Dev), e.readIOPS*servers)); err != nil {
 			return nil, fmt.Errorf("limit disk reads: %w (TMPDIR must be on a whole block device, not a partition)", err)
 		}
 	}
 	return e.limits[name], nil
 }
 
-// limitCPU moves each node of a running system into a group of its own.
+// limitCPU moves each node of a running system into its own cgroup with a CPU quota.
 func (e *environment) limitCPU(sys system) error {
 	if e.cores == 0 {
 		return nil
@@ -68,7 +69,8 @@ func (e *environment) limitCPU(sys system) error {
 	return err
 }
 
-// addCgroup creates a group for a system, and writes to its files; names and values alternate.
+// addCgroup creates a cgroup for a system and writes to its files. In writes, file names and values
+// alternate.
 func (e *environment) addCgroup(name, controller string, writes ...string) error {
 	parent, err := ownCgroup(controller)
 	if err != nil {

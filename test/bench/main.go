@@ -51,7 +51,7 @@ type settings struct {
 	backlog    int
 }
 
-// environment is what all systems of a run share.
+// environment holds the state that all systems of a run share.
 type environment struct {
 	settings
 	dir     string // temporary
@@ -94,7 +94,7 @@ func run(ctx context.Context) (err error) {
 	case e.backup > 0:
 		benchmark, e.tests = runBackups, nil
 	case e.door:
-		benchmark, e.tests = runDoor, []string{doorTest, writeTest}
+		benchmark, e.tests = runProxyComparison, []string{proxyTest, writeTest}
 	case e.takeover:
 		benchmark, e.tests = runTakeover, []string{takeoverTest}
 	}

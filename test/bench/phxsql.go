@@ -108,7 +108,7 @@ func (s *phxsql) start(ctx context.Context, data string, v variant) error {
 			}
 		}
 	}
-	// A pass of the consistency check would read all rows during some measurements only.
+	// A consistency check reads all rows, and would distort only some of the measurements.
 	if _, err := s.c.Run(ctx, "config", "set", "audit.enabled", "false"); err != nil {
 		return err
 	}
@@ -195,7 +195,8 @@ func (s *phxsql) pids() ([][]int, error) {
 	return all, nil
 }
 
-// drain asks the servers, as for the other systems: the agents' status is up to a second old.
+// drain queries the servers, as for the other systems, because the agents' status can be a second
+// old.
 func (s *phxsql) drain(ctx context.Context) error {
 	if self, err := s.master.Self(ctx); err != nil || !self.Master {
 		return errors.Join(fmt.Errorf("node %d is no longer the master:\n%s", s.master.ID, s.master.LogTail()), err)

@@ -10,8 +10,9 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/netlab"
 )
 
-// semisync is lossless semi-synchronous replication: a commit waits for one replica. If it is
-// durable, that one has the transaction on disk; else, as most people run it, in memory.
+// semisync is lossless semi-synchronous replication: a commit waits for one replica. With durable
+// set, that replica has the transaction on disk. Otherwise it has it only in memory, which is the
+// common configuration.
 type semisync struct{ durable bool }
 
 const (

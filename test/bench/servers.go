@@ -17,7 +17,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 )
 
-// servers are plain servers: one alone, or three that replicate. Clients use the first.
+// servers is a standalone server, or three servers that replicate, without PhxSQL. Clients use the
+// first.
 type servers struct {
 	label string
 	dir   string      // removed by close, unless it is empty
@@ -28,13 +29,13 @@ type servers struct {
 }
 
 const (
-	// The account is in the data set. Its prefix keeps "phxsql init" from taking it for a client of an
-	// existing cluster.
+	// The account is part of the data set. Its prefix keeps "phxsql init" from mistaking it for a
+	// client account of an existing cluster.
 	account, secret = "phxsql_bench", "bench"
 	replicas        = 3
 )
 
-// common are the settings that all peers share with a PhxSQL node.
+// common holds the mysqld options that the compared MySQL systems share with a PhxSQL node.
 const common = `innodb_max_dirty_pages_pct_lwm=0
 binlog_transaction_dependency_history_size=25000
 performance_schema=ON
@@ -49,14 +50,14 @@ mysqlx=OFF
 secure_file_priv=NULL
 ` + mysqld.LeanPerformanceSchemaOptions
 
-// durable has a server sync every commit.
+// durable holds the options that make a server sync every commit.
 const durable = "sync_binlog=1\ninnodb_flush_log_at_trx_commit=1\n"
 
-// replication is a way for MySQL servers to replicate.
+// replication is a MySQL replication method.
 type replication interface {
-	// options are those of server i of the option file.
+	// options returns the option file lines for server i.
 	options(s *servers, i int) (string, error)
-	// join has the servers replicate. It is called when all of them run.
+	// join starts replication. It is called once all servers are running.
 	join(ctx context.Context, s *servers) error
 }
 
@@ -121,7 +122,7 @@ func (s *servers) start(ctx context.Context, e *environment, dir, options string
 	return s.run(ctx, dir, e.memoryOptions()+common+options, mysqlEngine{e.install})
 }
 
-// run starts a server on the data in a folder and returns when it answers.
+// run starts a server on dir/data and waits until it accepts connections.
 func (s *servers) run(ctx context.Context, dir, options string, engine engine) error {
 	port, err := freePort()
 	if err != nil {
@@ -161,8 +162,8 @@ func (s *servers) run(ctx context.Context, dir, options string, engine engine) e
 	}
 	s.dbs = append(s.dbs, db)
 	if err := drill.Eventually(ctx, func() error { return db.PingContext(ctx) }); err != nil {
-		said, _ := os.ReadFile(log.Name())
-		return fmt.Errorf("start server: %w: %s", err, tail(said))
+		output, _ := os.ReadFile(log.Name())
+		return fmt.Errorf("start server: %w: %s", err, tail(output))
 	}
 	return nil
 }

@@ -23,8 +23,8 @@ type response struct {
 	flags uint32
 }
 
-// delaySyncs holds up every later fsync and fdatasync of this process and its descendants, as a disk
-// without a write cache would. Concurrent syncs overlap. It needs root and Linux 5.19.
+// delaySyncs delays every later fsync and fdatasync of this process and its descendants, to
+// simulate a disk without a write cache. Concurrent syncs overlap. It needs root and Linux 5.19.
 func delaySyncs(delay time.Duration) error {
 	const load, jumpIfEqual, ret = unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, unix.BPF_RET | unix.BPF_K
 	filter := []unix.SockFilter{

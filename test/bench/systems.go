@@ -17,14 +17,14 @@ type system interface {
 	address() (host, port, user, password string)
 	// drain waits until every follower has applied everything.
 	drain(ctx context.Context) error
-	// databases has a connection pool for each server, the master's first.
+	// databases returns a connection pool for each server, the master's first.
 	databases() []*sql.DB
-	// pids are the processes of each node, the master's first.
+	// pids returns the process IDs of each node, the master's first.
 	pids() ([][]int, error)
 	close()
 }
 
-const startLimit = 3 * time.Minute
+const startTimeout = 3 * time.Minute
 
 const systemsHelp = `systems to compare; ratios are relative to the first:
   phxsql        three nodes
@@ -42,7 +42,7 @@ A PhxSQL system can be followed by :OPTION=VALUE for each mysqld option, and the
 
 // start starts a system on copies of the data set, within the resource limits.
 func (e *environment) start(ctx context.Context, name string) (sys system, err error) {
-	ctx, cancel := context.WithTimeout(ctx, startLimit)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	dir, servers := e.newDir(), replicas
 	var launch func() (system, error)

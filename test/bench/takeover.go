@@ -20,7 +20,8 @@ const (
 	// takeoverLead is how long the first master serves the load. At the make target's disk speed, three
 	// servers need 35 s to read the pages.
 	takeoverLead = 50 * time.Second
-	// baselineSeconds at the end of that time give the earlier rate.
+	// baselineSeconds is the period at the end of takeoverLead over which the baseline rate is
+	// measured.
 	baselineSeconds = 5
 )
 
@@ -118,9 +119,10 @@ func (e *environment) refill(ctx context.Context, s *phxsql) error {
 	return s.connect(ctx)
 }
 
-// reboot restarts nodes with an empty page cache. With cold, they also lose their lists of pages.
+// reboot restarts nodes with an empty page cache. If cold is set, it also deletes their buffer pool
+// dumps.
 func (e *environment) reboot(ctx context.Context, s *phxsql, nodes drill.Nodes, cold bool) error {
-	ctx, cancel := context.WithTimeout(ctx, startLimit)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	for _, n := range nodes {
 		err := n.Stop(ctx)

@@ -12,7 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
-// usage is what the processes of a system have consumed so far.
+// usage holds the resources that a system's processes have consumed so far.
 type usage struct {
 	cpu   [][]time.Duration // by node and process
 	total time.Duration

@@ -35,7 +35,7 @@ func (h *haproxy) address() (host, port, user, password string) {
 	return "127.0.0.1", strconv.Itoa(h.port), user, password
 }
 
-// fronted is a system whose clients use HAProxy, which counts as a node of its own.
+// fronted is a system whose clients connect through HAProxy, which is reported as a separate node.
 type fronted struct {
 	haproxy
 	cmd *exec.Cmd
@@ -90,10 +90,10 @@ listen mysql
     server s1 %s
 `
 
-// startHAProxies starts one that forwards TCP to a server, and one in which TLS ends. MySQL's clients
-// begin TLS within their protocol, which HAProxy does not know: a third one, whose processor time does
-// not count, puts TLS around what sysbench says.
-func (b *bench) startHAProxies(ctx context.Context, path, dir string, behind *servers) (ways []way, stop func(), err error) {
+// startHAProxies starts one HAProxy that forwards TCP to a server, and one that terminates TLS.
+// MySQL clients negotiate TLS within the MySQL protocol, which HAProxy does not support. A third
+// HAProxy, whose CPU time is not counted, therefore wraps sysbench's traffic in TLS.
+func (b *bench) startHAProxies(ctx context.Context, path, dir string, backend *servers) (routes []route, stop func(), err error) {
 	var all []*exec.Cmd
 	stop = func() {
 		for _, cmd := range all {
@@ -104,12 +104,12 @@ func (b *bench) startHAProxies(ctx context.Context, path, dir string, behind *se
 	if err != nil {
 		return nil, stop, err
 	}
-	plain, ends, begins := ports[0], ports[1], ports[2]
-	server := fmt.Sprintf("127.0.0.1:%d", behind.ports[0])
+	plain, tlsServer, tlsClient := ports[0], ports[1], ports[2]
+	server := fmt.Sprintf("127.0.0.1:%d", backend.ports[0])
 	for _, text := range []string{
 		fmt.Sprintf(haproxyConfig, plain, "", server),
-		fmt.Sprintf(haproxyConfig, ends, " ssl crt "+b.file("server.pem"), server),
-		fmt.Sprintf(haproxyConfig, begins, "", fmt.Sprintf("127.0.0.1:%d ssl verify none", ends)),
+		fmt.Sprintf(haproxyConfig, tlsServer, " ssl crt "+b.file("server.pem"), server),
+		fmt.Sprintf(haproxyConfig, tlsClient, "", fmt.Sprintf("127.0.0.1:%d ssl verify none", tlsServer)),
 	} {
 		cmd, err := startHAProxy(ctx, path, filepath.Join(dir, fmt.Sprintf("haproxy%d.cfg", len(all))), text, ports[len(all)])
 		if err != nil {
@@ -117,13 +117,14 @@ func (b *bench) startHAProxies(ctx context.Context, path, dir string, behind *se
 		}
 		all = append(all, cmd)
 	}
-	return []way{
-		{"haproxy", &haproxy{behind, plain}, all[0].Process.Pid, false},
-		{"haproxy", &haproxy{behind, begins}, all[1].Process.Pid, true},
+	return []route{
+		{"haproxy", &haproxy{backend, plain}, all[0].Process.Pid, false},
+		{"haproxy", &haproxy{backend, tlsClient}, all[1].Process.Pid, true},
 	}, stop, nil
 }
 
-// startHAProxy returns when the port of its configuration takes connections.
+// startHAProxy starts HAProxy with the configuration text, and waits until port accepts
+// connections.
 func startHAProxy(ctx context.Context, path, file, text string, port int) (*exec.Cmd, error) {
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		return nil, err
@@ -146,11 +147,11 @@ func startHAProxy(ctx context.Context, path, file, text string, port int) (*exec
 	return cmd, nil
 }
 
-// file is one of those that writeCertificates has written.
+// file returns the path of a file written by writeCertificates.
 func (b *bench) file(name string) string { return filepath.Join(b.certificates, name) }
 
-// writeCertificates writes an authority with certificates for servers and clients, under the names that
-// sysbench knows, and returns their folder.
+// writeCertificates writes a CA and its server and client certificates, under the file names that
+// sysbench expects, and returns their directory.
 func writeCertificates(dir string) (string, error) {
 	ca := &x509.Certificate{Subject: pkix.Name{CommonName: "bench"}, IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign}
 	server := &x509.Certificate{Subject: pkix.Name{CommonName: "server"}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1), net.ParseIP(netlab.Loopback())}}

@@ -11,11 +11,11 @@ import (
 	"github.com/go-sql-driver/mysql"
 )
 
-// idleSessions is how many sessions are open at the same time while nobody asks anything.
+// idleSessions is the number of concurrent idle sessions that are opened.
 const idleSessions = 5000
 
-// idle measures what idle sessions take in an agent's memory.
-func (b *bench) idle(ctx context.Context, p *phxsql) error {
+// measureIdleSessions measures an agent's memory use for idle sessions.
+func (b *bench) measureIdleSessions(ctx context.Context, p *phxsql) error {
 	fmt.Printf("\n### %d idle sessions\n\n| TLS | MiB of memory in the agent before | after |\n| --- | --- | --- |\n", idleSessions)
 	for _, tls := range []string{"false", "skip-verify"} {
 		before, err := resident(p.master.PID())
@@ -44,7 +44,7 @@ func (b *bench) idle(ctx context.Context, p *phxsql) error {
 			return err
 		}
 		fmt.Printf("| %v | %.0f | %.0f |\n", tls != "false", before, after)
-		for _, c := range open { // db.Close leaves those that are in use
+		for _, c := range open { // db.Close does not close connections that are in use
 			_ = c.Close()
 		}
 		if err := db.Close(); err != nil {
@@ -54,7 +54,7 @@ func (b *bench) idle(ctx context.Context, p *phxsql) error {
 	return nil
 }
 
-// resident is how much memory a process has, in MiB.
+// resident returns the resident set size of a process, in MiB.
 func resident(pid int) (float64, error) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {

@@ -10,11 +10,12 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/netlab"
 )
 
-// writeTest is a transaction of several statements: each takes the way to the server and back.
+// writeTest runs transactions of several statements, each of which needs a round trip to the
+// server.
 const writeTest = "oltp_write_only"
 
-// writes compares what a cluster's master commits for clients of its port with what it commits for those
-// that reach its server directly, or through HAProxy.
+// writes compares a master's write throughput through the read-write port, through HAProxy, and
+// directly on mysqld's Unix socket.
 func (b *bench) writes(ctx context.Context, path string) error {
 	dir := b.newDir()
 	sys, err := b.startPhxSQL(ctx, "phxsql", dir, variant{Options: drill.Options{Nodes: 3}})
@@ -32,14 +33,14 @@ func (b *bench) writes(ctx context.Context, path string) error {
 		return err
 	}
 	defer func() { _, _ = other.Process.Kill(), other.Wait() }()
-	ways := []system{sys, &haproxy{sys, ports[0]}, &direct{sys, socket}}
+	routes := []system{sys, &haproxy{sys, ports[0]}, &direct{sys, socket}}
 	got := map[string][]sample{}
-	key := func(way system, threads int) string { return fmt.Sprint(way.name(), threads) }
+	key := func(sys system, threads int) string { return fmt.Sprint(sys.name(), threads) }
 	for round := range b.rounds {
 		for _, threads := range b.threads {
-			for i := range ways {
-				w := ways[(i+round)%len(ways)]
-				v, err := b.one(ctx, w, writeTest, threads)
+			for i := range routes {
+				w := routes[(i+round)%len(routes)]
+				v, err := b.measureOnce(ctx, w, writeTest, threads)
 				if err != nil {
 					return err
 				}
@@ -48,10 +49,11 @@ func (b *bench) writes(ctx context.Context, path string) error {
 			}
 		}
 	}
-	fmt.Printf("\n### %s, transactions/s, medians of %d\n\n| threads | through the port | HAProxy | Unix socket | port / socket | HAProxy / socket |\n|%s\n", writeTest, b.rounds, strings.Repeat(" --- |", 6))
+	fmt.Printf("\n### %s, transactions/s, medians of %d\n\n| threads | through the port | HAProxy | Unix socket | port / socket | HAProxy / socket |\n|%s\n",
+		writeTest, b.rounds, strings.Repeat(" --- |", 6))
 	for _, threads := range b.threads {
 		var tps [3]float64
-		for i, w := range ways {
+		for i, w := range routes {
 			tps[i] = median(got[key(w, threads)], func(s sample) float64 { return s.tps })
 		}
 		fmt.Printf("| %d | %.0f | %.0f | %.0f | %.2f | %.2f |\n", threads, tps[0], tps[1], tps[2], tps[0]/tps[2], tps[1]/tps[2])
