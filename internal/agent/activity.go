@@ -15,11 +15,12 @@ func newActivity(a *Agent) *activity.Recorder {
 	return activity.New(o)
 }
 
-// adminTLS also serves browsers, unless mysqld has the certificate for clients.
+// adminTLS returns the TLS configuration of the admin port. It also serves browsers, unless client
+// TLS is terminated by mysqld.
 func adminTLS(a *Agent) *tls.Config {
 	cfg := api.ServerTLS(a.creds)
-	if a.door.ports == nil {
+	if a.frontend.ports == nil {
 		return cfg
 	}
-	return api.ForBrowsers(cfg, a.door.ports.Config(false))
+	return api.ForBrowsers(cfg, a.frontend.ports.Config(false))
 }

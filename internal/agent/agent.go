@@ -50,28 +50,28 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// dataGroup is the one log that a node replicates.
+// dataGroup is the Paxos group of the only log that a node replicates.
 const dataGroup paxos.Group = 1
 
-// stopLimit is how long a node that is stopped has to hand over and to end.
-const stopLimit = 20 * time.Second
+// stopTimeout is how long a stopping node may take to transfer leadership and shut down.
+const stopTimeout = 20 * time.Second
 
-// ErrRestart is returned by Run when the node has stopped in good order because it was
-// asked to restart: the caller starts it again.
+// ErrRestart is returned by Run when the node has shut down cleanly because a restart was
+// requested. The caller starts it again.
 var ErrRestart = errors.New("the node must be restarted")
 
-// Options are what a node needs besides its configuration.
+// Options holds what a node needs in addition to its configuration.
 type Options struct {
 	Logger   *slog.Logger
 	Events   *telemetry.Events    // may be nil
 	Registry *prometheus.Registry // may be nil
-	// Ready, if not nil, is called once when the admin API answers.
+	// Ready, if not nil, is called once, when the admin API is available.
 	Ready func()
-	// Restart, if not nil, looks whether this program could be started again as it
-	// lies on the disk now, with the configuration that lies there. Run returns
-	// ErrRestart when that is to be done. Without it a node refuses to restart.
+	// Restart, if not nil, checks that the node could restart with the executable and the
+	// configuration that are now on disk. Run returns ErrRestart to request that restart. If
+	// Restart is nil, the node refuses to restart.
 	Restart func(ctx context.Context) error
-	// Reload, if not nil, reads the configuration that the node would have then.
+	// Reload, if not nil, reads the configuration that the node would have after a restart.
 	Reload func() (config.Config, error)
 	// Version is the release of this program.
 	Version string
@@ -88,11 +88,11 @@ type Agent struct {
 	opt        Options
 	log        *slog.Logger
 	install    install.Install
-	noEngine   error // why there is none; a witness goes on without
+	noEngine   error // why no MySQL installation was found; a witness runs without one
 	advertised config.Addresses
 	creds      *identity.Credentials
 	secret     *identity.Secret
-	key        *identity.Key // nil until the data directory is this node's
+	key        *identity.Key // nil until this node has claimed the data directory
 	boot       string
 
 	listeners [4]net.Listener // rw, ro, peer, admin
@@ -104,26 +104,26 @@ type Agent struct {
 	proxy     *proxy.Proxy
 	programs  *programs.Catalog
 	relays
-	bases     rebuild.BaseStore
-	base      journal.Base // what the journal begins from
-	retention *retention.Retention
-	canaries  *health.Canaries
-	events    *eventlog.Log
-	auditor   *consistency.Auditor
-	intake    *flowcontrol.Intake
-	running   context.Context // ends with the node
-	salvage   *eventlog.Salvage
-	rebuild   *rebuild.Rebuilder
-	wish      *membership.Wish
-	roster    *membership.Roster
-	members   *membership.Service
-	bootstrap *bootstrap.Manager
-	addresses *peers.AddressCheck
-	keys      *membership.Keys
-	tokens    *membership.TokenService
-	accounts  *accounts.Keeper
-	loop      *control.Control
-	peers     *peers.Peers
+	bases       rebuild.BaseStore
+	base        journal.Base // the journal's starting state
+	retention   *retention.Retention
+	canaries    *health.Canaries
+	events      *eventlog.Log
+	auditor     *consistency.Auditor
+	intake      *flowcontrol.Intake
+	running     context.Context // canceled when the node stops
+	salvage     *eventlog.Salvage
+	rebuild     *rebuild.Rebuilder
+	pendingJoin *membership.Wish
+	roster      *membership.Roster
+	members     *membership.Service
+	bootstrap   *bootstrap.Manager
+	addresses   *peers.AddressCheck
+	keys        *membership.Keys
+	tokens      *membership.TokenService
+	accounts    *accounts.Keeper
+	loop        *control.Control
+	peers       *peers.Peers
 
 	restart *restart.Restarter
 	backups *backups
@@ -133,35 +133,36 @@ type Agent struct {
 	warmer      *warmup.Warmer
 	progress    *progress
 
-	door door
-	own  func() config.Common // what this node says of options that change results
+	frontend      frontend
+	commonOptions func() config.Common // this node's values of the options that affect query results
 
-	follower *upstream.Follower
-	readOnly *readOnlyMode
-	failback *upstream.Failback
-	changes  *undo.Changes
-	sessions *sessions.Clients
-	readers  *binlogReaders
-	activity *activity.Recorder
+	replicator *upstream.Follower
+	readOnly   *readOnlyMode
+	failback   *upstream.Failback
+	changes    *undo.Changes
+	sessions   *sessions.Clients
+	readers    *binlogReaders
+	activity   *activity.Recorder
 
 	stopping atomic.Bool
 	fatal    context.CancelCauseFunc
 	wg       sync.WaitGroup
 }
 
-// Run runs a node until ctx ends; then it hands leadership over if it has it,
-// stops its server, and returns nil. Every other end is an error; see ErrRestart.
+// Run runs a node until ctx is canceled. It then transfers leadership if the node is the leader,
+// stops mysqld, and returns nil. If the node stops for any other reason, Run returns an error; see
+// ErrRestart.
 func Run(ctx context.Context, cfg config.Config, opt Options) error {
-	a := &Agent{cfg: cfg, own: sync.OnceValue(cfg.Common), opt: opt, log: opt.Logger.With(telemetry.KeyNode, uint64(cfg.Node.ID)), boot: rand.Text()}
+	a := &Agent{cfg: cfg, commonOptions: sync.OnceValue(cfg.Common), opt: opt, log: opt.Logger.With(telemetry.KeyNode, uint64(cfg.Node.ID)), boot: rand.Text()}
 	a.canaries = health.New(time.Duration(cfg.Health.StallLimit), int64(cfg.Health.MinFree))
 	var err error
-	if a.wish, err = membership.ReadWish(cfg.Node.DataDir); err != nil {
+	if a.pendingJoin, err = membership.ReadWish(cfg.Node.DataDir); err != nil {
 		return err
 	}
 	if err := a.check(ctx); err != nil {
 		return err
 	}
-	// What runs in the background outlives ctx, which only asks for the end.
+	// Background work outlives ctx, whose cancellation only requests a shutdown.
 	run, fatal := context.WithCancelCause(context.WithoutCancel(ctx))
 	a.fatal, a.running = fatal, run
 	defer a.close()
@@ -179,11 +180,11 @@ func Run(ctx context.Context, cfg config.Config, opt Options) error {
 	select {
 	case <-ctx.Done():
 		a.log.Info("node stopping")
-		a.leave()
+		a.shutdown()
 		fatal(control.ErrStopped)
 	case <-a.restart.Asked():
 		a.log.Info("node restarting")
-		a.leave()
+		a.shutdown()
 		fatal(control.ErrStopped)
 		return ErrRestart
 	case <-run.Done():
@@ -195,7 +196,7 @@ func Run(ctx context.Context, cfg config.Config, opt Options) error {
 	return nil
 }
 
-// check refuses what cannot work before anything is touched.
+// check validates the machine, the secret and the MySQL installation before anything is modified.
 func (a *Agent) check(ctx context.Context) error {
 	if err := a.cfg.CheckMachine(); err != nil {
 		return err
@@ -214,23 +215,25 @@ func (a *Agent) check(ctx context.Context) error {
 		return err
 	}
 	if a.secret.Second() != nil {
-		a.log.Warn("a second secret is also accepted", telemetry.KeyFile, a.cfg.Cluster.SecretFile+identity.SecondSuffix, telemetry.KeyHint, "remove the file when all nodes have the new secret: see 'phxsql secret status'")
+		a.log.Warn("a second secret is also accepted", telemetry.KeyFile, a.cfg.Cluster.SecretFile+identity.SecondSuffix,
+			telemetry.KeyHint, "remove the file when all nodes have the new secret: see 'phxsql secret status'")
 	}
-	if a.creds, err = a.secret.CredentialsUnder(a.cfg.Node.ID, identity.Terms{Lifetime: a.cfg.Cluster.CertificateLifetime.D(), Key: func() *identity.Key { return a.key }}); err != nil {
+	if a.creds, err = a.secret.CredentialsUnder(a.cfg.Node.ID,
+		identity.Terms{Lifetime: a.cfg.Cluster.CertificateLifetime.D(), Key: func() *identity.Key { return a.key }}); err != nil {
 		return err
 	}
 	a.install, err = a.cfg.FindEngine(ctx)
 	if errors.Is(err, install.ErrNotFound) {
 		a.install, a.noEngine = install.Install{Server: "none"}, hint.Add(err, "install MySQL, or run 'phxsql engine fetch'")
 		if a.witness() || datadir.HasLog(a.cfg.Node.DataDir) {
-			return nil // a witness needs none; whether the node is one may stand in its log
+			return nil // a witness needs no MySQL, and the log may say that this node is a witness
 		}
 		return a.noEngine
 	}
 	return err
 }
 
-// adminNode is what the admin API asks: each part answers for what it does.
+// adminNode implements the admin API by embedding the component that serves each group of calls.
 type adminNode struct {
 	*Agent
 	*rebuild.Rebuilder
@@ -265,13 +268,13 @@ var _ interface {
 	api.Promoter
 } = adminNode{}
 
-// inbound gives what comes from other nodes to those whom it is for.
+// inbound dispatches messages from other nodes to the components that handle them.
 type inbound struct {
 	*host.Host
 	*peers.Peers
 }
 
-// start sets everything going. All of it ends with ctx.
+// start starts all components. They stop when ctx is canceled.
 func (a *Agent) start(ctx context.Context) {
 	a.roster.Connect()
 	if err := a.transport.Start(inbound{a.host, a.peers}); err != nil {
@@ -284,49 +287,53 @@ func (a *Agent) start(ctx context.Context) {
 	a.wg.Go(func() { a.must(a.roster.WatchIntegrity(ctx)) })
 	a.wg.Go(func() { a.keys.Follow(ctx, a.transport.Recheck) })
 	a.wg.Go(func() { a.keys.Keep(ctx) })
-	a.wg.Go(func() { a.keys.FollowSecret(ctx, a.door.renew) })
+	a.wg.Go(func() { a.keys.FollowSecret(ctx, a.frontend.renew) })
 	a.wg.Go(func() { a.peers.Announce(ctx, a.loop.Moved()) })
 	a.wg.Go(func() { a.retention.Run(ctx) })
 	a.wg.Go(func() { a.host.Scrub(ctx, a.group) })
 	a.wg.Go(func() { a.backups.Run(ctx) })
 	a.wg.Go(func() { a.fork.Run(ctx) })
-	a.wg.Go(func() { a.follower.Run(ctx) })
+	a.wg.Go(func() { a.replicator.Run(ctx) })
 	a.wg.Go(func() { a.accounts.Run(ctx) })
 	a.wg.Go(func() { a.db.errant.Run(ctx) })
 	a.wg.Go(func() { a.auditor.Serve(ctx) })
 	if !a.witness() {
-		go a.canaries.Probe(ctx, filepath.Dir(a.db.Socket()), filepath.Join(a.cfg.Node.DataDir, "log")) // hangs with the disk
+		go a.canaries.Probe(ctx, filepath.Dir(a.db.Socket()), filepath.Join(a.cfg.Node.DataDir, "log")) // not waited for: it blocks if the disk stalls
 		go a.warmer.Run(ctx)                                                                            // likewise
 		a.wg.Go(func() { a.programs.Run(ctx) })
 		a.wg.Go(func() { announceAlters(ctx, a) })
-		go rotateLogs(ctx, a.db, int64(a.cfg.Engine.MaxLogSize)) // hangs with the disk
-		a.wg.Go(func() { a.canaries.WatchCommits(ctx, ownCommits{a}, a.log) })
+		go rotateLogs(ctx, a.db, int64(a.cfg.Engine.MaxLogSize)) // not waited for: it blocks if the disk stalls
+		a.wg.Go(func() { a.canaries.WatchCommits(ctx, localCommits{a}, a.log) })
 	}
 	a.wg.Go(func() { a.intake.Run(ctx) })
 	a.wg.Go(func() { a.activity.Run(ctx) })
 	a.wg.Go(func() { a.members.Pursue(ctx) })
 	a.wg.Go(func() { a.must(a.bootstrap.Run(ctx)) })
 	a.wg.Go(func() { a.addresses.Run(ctx) })
-	a.wg.Go(func() { a.door.sharePasswords(ctx) })
-	a.wg.Go(func() { a.door.visits.run(ctx) })
+	a.wg.Go(func() { a.frontend.sharePasswords(ctx) })
+	a.wg.Go(func() { a.frontend.connLog.run(ctx) })
 	a.wg.Go(func() { a.rebuild.Run(ctx) })
-	a.wg.Go(func() { a.readers.knowFiles(ctx) })
+	a.wg.Go(func() { a.readers.ensureFilesKnown(ctx) })
 	a.wg.Go(func() { a.readers.kept.Run(ctx) })
 	a.wg.Go(func() { a.must(a.proxy.ServeRW(a.listeners[0])) })
 	a.wg.Go(func() { a.must(a.proxy.ServeRO(a.listeners[1])) })
-	so := api.ServerOptions{Node: adminNode{a, a.rebuild, a.members, a.tokens, a.accounts, a.restart, a.events, a.sessions, a.readers, a.settings, a.switchovers, a.backups, a.changes, a.follower, a.readOnly, a.failback, a.activity, a.bootstrap, readyProbe{a}}, Events: a.opt.Events, Logger: a.log, TLS: func() tlsConfig { return adminTLS(a) }}
+	so := api.ServerOptions{Node: adminNode{a, a.rebuild, a.members, a.tokens, a.accounts, a.restart, a.events, a.sessions, a.readers,
+		a.settings, a.switchovers, a.backups, a.changes, a.replicator, a.readOnly, a.failback, a.activity, a.bootstrap, readyProbe{a}},
+		Events: a.opt.Events, Logger: a.log, TLS: func() tlsConfig { return adminTLS(a) }}
 	so.Console = console.Files()
 	if !a.cfg.Cluster.TrustSecret {
 		so.Vouch = a.keys.Vouch
 	}
 	so.OpenMetrics = func() bool { return a.settings.Now().Admin.OpenMetrics }
 	if a.opt.Registry != nil {
-		own := &nodeMetrics{clients: a.proxy.Stats, readers: a.readers.kept.List, source: a.source.Stats, counters: a.db.Sessions.Counters, disks: map[string]string{
-			"log": datadir.LogDir(a.cfg.Node.DataDir), "data": filepath.Dir(a.cfg.SocketPath()),
-		}}
+		own := &nodeMetrics{clients: a.proxy.Stats, readers: a.readers.kept.List,
+			source: a.source.Stats, counters: a.db.Sessions.Counters, disks: map[string]string{
+				"log": datadir.LogDir(a.cfg.Node.DataDir), "data": filepath.Dir(a.cfg.SocketPath()),
+			}}
 		so.Metrics = prometheus.Gatherers{a.opt.Registry, own.gatherer()}
 	}
-	// It ends with the process: a disk that hangs must not keep this node from stopping.
+	// The file stays open until the process exits, so that a stalled disk cannot block the
+	// shutdown.
 	if actions, err := telemetry.OpenFile(filepath.Join(a.cfg.Node.DataDir, "actions.log")); err != nil {
 		a.log.Error("actions are not recorded", telemetry.KeyError, err)
 	} else {
@@ -336,15 +343,15 @@ func (a *Agent) start(ctx context.Context) {
 	a.wg.Go(func() { a.must(srv.Serve(ctx, a.listeners[3])) })
 }
 
-// must ends the node when a part of it fails.
+// must stops the node if a component has failed.
 func (a *Agent) must(err error) {
 	if err != nil {
 		a.fatal(err)
 	}
 }
 
-// close ends all parts, those that use others first. The server is dead or
-// stopped before its log is closed.
+// close stops all components, each before the components that it depends on. mysqld has exited
+// before the log is closed.
 func (a *Agent) close() {
 	a.fatal(control.ErrStopped)
 	if a.proxy != nil {
@@ -363,7 +370,7 @@ func (a *Agent) close() {
 	}
 	for _, l := range a.listeners {
 		if l != nil {
-			_ = l.Close() // those that no part has taken yet
+			_ = l.Close() // needed for listeners that no component owns yet
 		}
 	}
 	if a.host != nil {
@@ -377,14 +384,15 @@ func (a *Agent) close() {
 	}
 }
 
-// leave takes the node down. The sessions of a node that is not the master are closed
-// first, each when its client loses nothing; those of a master go with the switchover.
-func (a *Agent) leave() {
+// shutdown stops the node gracefully. On a node that is not the master, it first closes each
+// session at a point where the client loses nothing. A master's sessions are handled by the
+// switchover.
+func (a *Agent) shutdown() {
 	a.stopping.Store(true)
 	if s := a.loop.Last(); s != nil && s.View.Gate != decide.GateOpen {
 		ctx, cancel := context.WithTimeout(context.Background(), a.settings.Now().Switchover.Drain.D())
 		a.proxy.DrainAll(ctx, busySessions(a.db.Server))
 		cancel()
 	}
-	a.loop.Stop(stopLimit)
+	a.loop.Stop(stopTimeout)
 }

@@ -9,10 +9,10 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/relay"
 )
 
-// newAlterFollower builds the part that executes the master's long ALTER TABLE statements.
+// newAlterFollower builds the component that executes the master's long ALTER TABLE statements.
 func newAlterFollower(ctx context.Context, a *Agent) (*alter.Follower, error) {
 	return alter.NewFollower(ctx, alter.Options{
-		Dir: a.cfg.Node.DataDir, Server: a.db.Server, Executed: a.db.held, Logged: a.journal.Executed, ServerUUID: a.db.ServerUUID,
+		Dir: a.cfg.Node.DataDir, Server: a.db.Server, Executed: a.db.allExecuted, Logged: a.journal.Executed, ServerUUID: a.db.ServerUUID,
 		Source: relay.SourceOptions{
 			User: sourceUser, ServerID: sourceServerID, ServerUUID: deriveUUID(a.secret, "alter"), ServerVersion: a.install.Version.Release(),
 		},
@@ -20,7 +20,8 @@ func newAlterFollower(ctx context.Context, a *Agent) (*alter.Follower, error) {
 	})
 }
 
-// announceAlters announces this node's statements whenever it is the master, until ctx ends.
+// announceAlters announces long ALTER TABLE statements while this node is the master, until ctx is
+// canceled.
 func announceAlters(ctx context.Context, a *Agent) {
 	announcer := alter.Announcer{
 		Server: a.db.Alters, Refuses: a.inputs.Refuses, Engine: a.install.Version.Release(),

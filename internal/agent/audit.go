@@ -18,10 +18,10 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// buildAudits makes this member's part in audits.
+// buildAudits builds the component that runs consistency checks on this member.
 func (a *Agent) buildAudits(ctx context.Context) {
 	a.auditor = consistency.New(ctx, consistency.Options{
-		Self: a.cfg.Node.ID, Server: a.db, Log: auditLog{a}, Membership: consensusOf{a.group}, Peers: a.peers,
+		Self: a.cfg.Node.ID, Server: a.db, Log: auditLog{a}, Membership: consensusAdapter{a.group}, Peers: a.peers,
 		State: a.auditState, Settings: func() config.Audit { return a.settings.Now().Audit },
 		Readable: a.events.Readable, Record: a.events.Record, Logger: a.log,
 		Findings: a.db.Data.DifferencesFile(), Overwritten: filepath.Join(a.cfg.Node.DataDir, "repaired"),
@@ -34,24 +34,24 @@ func (a *Agent) buildAudits(ctx context.Context) {
 	})
 }
 
-// AuditNow runs a pass at once and returns what it found.
+// AuditNow runs a consistency check immediately and returns its findings.
 func (a *Agent) AuditNow(ctx context.Context, req api.AuditRequest) (api.AuditResult, error) {
 	return a.auditor.Now(ctx, req)
 }
 
-// serves reports that this node is the serving master.
+// serves reports whether this node is the serving master.
 func (a *Agent) serves() bool {
 	s := a.loop.Last()
 	return s != nil && s.State() == api.StateMaster
 }
 
-// auditState says whether this node's rows can be compared now.
+// auditState reports whether this node's rows can be compared now.
 func (a *Agent) auditState() consistency.State {
 	s := a.loop.Last()
 	if s == nil {
 		return consistency.State{Unable: "its server is not running"}
 	}
-	_, reads := outsider{a}.leads()
+	_, reads := upstreamNode{a}.leads()
 	st := consistency.State{Master: s.State() == api.StateMaster, Unproved: s.Unverified}
 	st.Proves = st.Master || reads && !st.Unproved && s.View.Restore.Differs == ""
 	switch {
@@ -67,20 +67,20 @@ func (a *Agent) auditState() consistency.State {
 	return st
 }
 
-// Executed is that of consistency.Server.
+// Executed implements consistency.Server.
 func (d *localServer) Executed(ctx context.Context) (*gtid.Set, error) { return d.executed(ctx) }
 
-// Repair is that of consistency.Server. The server keeps its role meanwhile.
+// Repair implements consistency.Server. The server's role cannot change during the repair.
 func (d *localServer) Repair(ctx context.Context, f func(*sql.Conn, func([]string) error) error) error {
 	d.role.Lock()
 	defer d.role.Unlock()
 	return d.Server.Repairs.Rows(ctx, func(conn *sql.Conn, p mysqld.Promise) error { return f(conn, p) })
 }
 
-// auditLog makes the relays what an audit wants of the log.
+// auditLog implements consistency.Log with the journal and flow control.
 type auditLog struct{ a *Agent }
 
-// Hold is that of consistency.Log.
+// Hold implements consistency.Log.
 func (l auditLog) Hold(ctx context.Context) (*gtid.Set, func(), error) {
 	executed := new(gtid.Set)
 	err := l.a.intake.ShutSettled(ctx, func(ctx context.Context) (bool, error) {
@@ -97,7 +97,7 @@ func (l auditLog) Hold(ctx context.Context) (*gtid.Set, func(), error) {
 	return executed, l.a.intake.Open, nil
 }
 
-// Place is that of consistency.Log.
+// Place implements consistency.Log.
 func (l auditLog) Place(ctx context.Context, round []byte) error {
 	return l.a.events.Place(ctx, entry.Audit, round)
 }

@@ -13,19 +13,20 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// callBackupNow asks who sends the backups for a copy: api.BackupRequest -> api.BackupResult.
+// callBackupNow asks the backup sender for a full backup: api.BackupRequest -> api.BackupResult.
 const callBackupNow = "backup_now"
 
-// callVerifyBackup asks who sends the backups for a trial restore: as callBackupNow.
+// callVerifyBackup asks the backup sender for a test restore. It uses the same types as
+// callBackupNow.
 const callVerifyBackup = "verify_backup"
 
-// backups is this node's part in the cluster's backups.
+// backups connects package backup to this node, and elects the member that sends the backups.
 type backups struct {
 	*backup.Backup
 	a *Agent
 }
 
-// buildBackups makes it.
+// buildBackups creates a.backups and registers its peer calls.
 func buildBackups(a *Agent) {
 	a.backups = &backups{a: a}
 	a.backups.Backup = backup.New(backup.Options{
@@ -43,7 +44,7 @@ func buildBackups(a *Agent) {
 	peers.Handle(a.peers, callVerifyBackup, a.backups.onVerify)
 }
 
-// elected reports that this node sends the backups.
+// elected reports whether this node is elected as the backup sender.
 func (b *backups) elected() bool {
 	now := time.Now()
 	var all []backup.Candidate
@@ -72,7 +73,7 @@ func (b *backups) named() bool {
 	return member != "" && (member == b.a.cfg.DisplayName() || member == strconv.FormatUint(uint64(b.a.cfg.Node.ID), 10))
 }
 
-// state is the one that this node is in.
+// state returns this node's state.
 func (b *backups) state() api.State {
 	if s := b.a.loop.Last(); s != nil {
 		return s.State()
@@ -80,7 +81,8 @@ func (b *backups) state() api.State {
 	return api.StateStarting
 }
 
-// chosen is what the master had chosen when it last said so.
+// chosen returns the last chosen log position that the master announced, and the time of that
+// announcement.
 func (b *backups) chosen() (paxos.Instance, time.Time, bool) {
 	now := time.Now()
 	if b.a.serves() {
@@ -107,8 +109,8 @@ func (b *backups) repaired() paxos.Instance {
 	return b.a.source.Stats().Through
 }
 
-// archived is through where the log may be trimmed without a gap in the backups: what any member
-// has sent, as far as is known here.
+// archived returns the position through which the log can be trimmed without a gap in the backups:
+// the highest position that any member is known to have archived.
 func (b *backups) archived() paxos.Instance {
 	if b.a.settings.Now().Backup.Target == "" {
 		return b.a.group.Chosen()
@@ -126,17 +128,17 @@ func (b *backups) archived() paxos.Instance {
 	return through
 }
 
-// BackupNow is described at api.BackupKeeper.
+// BackupNow implements api.BackupKeeper.
 func (b *backups) BackupNow(ctx context.Context, req api.BackupRequest) (api.BackupResult, error) {
 	return b.askSender(ctx, callBackupNow, req)
 }
 
-// VerifyBackup is described at api.BackupKeeper.
+// VerifyBackup implements api.BackupKeeper.
 func (b *backups) VerifyBackup(ctx context.Context, req api.BackupRequest) (api.BackupResult, error) {
 	return b.askSender(ctx, callVerifyBackup, req)
 }
 
-// askSender asks the member that sends the backups.
+// askSender forwards a request to the member that sends the backups.
 func (b *backups) askSender(ctx context.Context, call string, req api.BackupRequest) (api.BackupResult, error) {
 	var res api.BackupResult
 	if b.a.settings.Now().Backup.Target == "" {
@@ -149,23 +151,25 @@ func (b *backups) askSender(ctx context.Context, call string, req api.BackupRequ
 			return res, b.a.peers.Call(ctx, m.ID, call, req, &res)
 		}
 	}
-	return res, api.Unavailable("no_backup_sender", "no member is currently responsible for backups", "retry in a few seconds; see the problems in 'phxsql status'")
+	return res, api.Unavailable("no_backup_sender", "no member is currently responsible for backups",
+		"retry in a few seconds; see the problems in 'phxsql status'")
 }
 
 func (b *backups) onNow(_ context.Context, _ paxos.NodeID, _ api.BackupRequest) (api.BackupResult, error) {
-	return b.taken(b.Now(), nil)
+	return b.result(b.Now(), nil)
 }
 
 func (b *backups) onVerify(_ context.Context, _ paxos.NodeID, _ api.BackupRequest) (api.BackupResult, error) {
 	requested, err := b.Verify()
-	res, err := b.taken(!requested.IsZero(), err)
+	res, err := b.result(!requested.IsZero(), err)
 	res.Requested = requested
 	return res, err
 }
 
-// taken answers who does what was asked for.
-func (b *backups) taken(here bool, err error) (api.BackupResult, error) {
-	if err == nil && !here {
+// result builds the response to a backup request. It is an error if this node is no longer the
+// sender.
+func (b *backups) result(accepted bool, err error) (api.BackupResult, error) {
+	if err == nil && !accepted {
 		err = api.Unavailable("no_backup_sender", "another member is now responsible for backups", "try again")
 	}
 	return api.BackupResult{Member: b.a.cfg.Node.ID}, err

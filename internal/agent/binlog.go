@@ -16,10 +16,10 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// callReaders asks a member for the readers of the binary log there: nothing -> []api.Reader.
+// callReaders asks a member for the binary log readers connected to it: nothing -> []api.Reader.
 const callReaders = "binlog_readers"
 
-// binlogReaders answers the clients that read the binary log, and for them.
+// binlogReaders serves the clients that read the binary log, and the admin API calls about them.
 type binlogReaders struct {
 	*binlogserver.Server
 	self     paxos.NodeID
@@ -33,24 +33,26 @@ type binlogReaders struct {
 func newBinlogReaders(a *Agent) *binlogReaders {
 	b := &binlogReaders{self: a.cfg.Node.ID, peers: a.peers, journal: a.journal.Journal, caughtUp: a.caughtUp, log: a.component("binlog")}
 	b.Server = binlogserver.New(binlogserver.Options{
-		Journal: b.journal, ServerVersion: a.install.Version.Release(), ServerID: sourceServerID, Agent: mysqld.AgentUser, CaughtUp: b.caughtUp, Logger: b.log,
+		Journal: b.journal, ServerVersion: a.install.Version.Release(),
+		ServerID: sourceServerID, Agent: mysqld.AgentUser, CaughtUp: b.caughtUp, Logger: b.log,
 		FormerSource: a.failback.FormerSource, SettleGTIDs: a.db.Batches.Settle,
 	})
 	b.kept = readers.New(readers.Options{
-		Self: b.self, Dir: a.cfg.Node.DataDir, Journal: b.journal, First: a.group.First, Members: func() []paxos.Member { return a.group.Leader().Members.List },
-		Live: b.Server.Readers, Peers: a.peers, Change: a.settings.Change, Master: a.gateOpen, Record: a.events.Record, Logger: b.log,
+		Self: b.self, Dir: a.cfg.Node.DataDir, Journal: b.journal, First: a.group.First,
+		Members: func() []paxos.Member { return a.group.Leader().Members.List },
+		Live:    b.Server.Readers, Peers: a.peers, Change: a.settings.Change, Master: a.gateOpen, Record: a.events.Record, Logger: b.log,
 	})
 	peers.Handle(a.peers, callBeginFile, changeSettings(a.settings.Change).beginFile)
-	peers.Handle(a.peers, callReaders, func(context.Context, paxos.NodeID, peers.Nothing) ([]api.Reader, error) { return b.own(), nil })
+	peers.Handle(a.peers, callReaders, func(context.Context, paxos.NodeID, peers.Nothing) ([]api.Reader, error) { return b.localReaders(), nil })
 	return b
 }
 
-// Answer is what the proxy calls.
+// Answer serves a binary log command that the proxy has intercepted.
 func (b *binlogReaders) Answer(ctx context.Context, x *proxy.Exchange) error {
 	return b.Server.Answer(ctx, x, x.Command, x.Argument)
 }
 
-func (b *binlogReaders) own() []api.Reader {
+func (b *binlogReaders) localReaders() []api.Reader {
 	list := []api.Reader{}
 	for _, r := range b.Server.Readers() {
 		list = append(list, api.Reader{
@@ -61,10 +63,10 @@ func (b *binlogReaders) own() []api.Reader {
 	return list
 }
 
-// Readers lists the readers at all members that are up.
+// Readers lists the readers on all reachable members.
 func (b *binlogReaders) Readers(ctx context.Context) (api.ReaderList, error) {
 	lists, failed := peers.AskOthers[[]api.Reader](ctx, b.peers, callReaders, peers.Nothing{})
-	list := api.ReaderList{Readers: slices.Concat(append(lists, b.own())...), Kept: b.kept.List()}
+	list := api.ReaderList{Readers: slices.Concat(append(lists, b.localReaders())...), Kept: b.kept.List()}
 	for _, err := range failed {
 		list.Silent = append(list.Silent, err.Error())
 	}
@@ -74,12 +76,12 @@ func (b *binlogReaders) Readers(ctx context.Context) (api.ReaderList, error) {
 	return list, nil
 }
 
-// KeepReader has the log kept for a reader.
+// KeepReader registers a reader, so that the log is retained for it.
 func (b *binlogReaders) KeepReader(ctx context.Context, req api.KeepRequest) (api.KeptReader, error) {
 	return b.kept.Keep(ctx, req)
 }
 
-// ForgetReader ends that.
+// ForgetReader unregisters a reader.
 func (b *binlogReaders) ForgetReader(ctx context.Context, req api.KeepRequest) (api.KeptReader, error) {
 	return b.kept.Forget(ctx, req)
 }

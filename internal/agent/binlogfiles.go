@@ -14,40 +14,41 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// callBeginFile asks the leader to begin a file of the binary log: fileWish -> peers.Nothing.
+// callBeginFile asks the leader to start a new binary log file: beginFileRequest -> peers.Nothing.
 const callBeginFile = "binlog_begin_file"
 
-// fileWish is what a member says that does not know the files.
-type fileWish struct {
-	// Through is how far it has followed the log. A file that begins behind it will do.
+// beginFileRequest is sent by a member that does not know the binary log's file boundaries.
+type beginFileRequest struct {
+	// Through is the member's journal position. Any file that starts after it satisfies the
+	// request.
 	Through paxos.Instance `json:"through"`
 }
 
 const (
-	filesEvery = 10 * time.Second
-	// fileStep is the distance of the numbers of such files: more than masters and 128 MiB of
-	// transactions make, so that no member has come to such a number by itself.
+	fileCheckInterval = 10 * time.Second
+	// fileStep is the increment between the numbers of requested files. It exceeds what master
+	// changes and rotation at 128 MiB produce, so no member has reached such a number on its own.
 	fileStep = 1_000_000
 )
 
-// knowFiles has the files of the binary log begin anew while they are not known here: so it is
-// after an upgrade from a release that did not know them, if the log was trimmed before.
-func (b *binlogReaders) knowFiles(ctx context.Context) {
-	for range ticks.Every(ctx, filesEvery) {
+// ensureFilesKnown requests a new binary log file for as long as this node knows of none. That
+// happens after an upgrade from a release that did not track files, if the log was already trimmed.
+func (b *binlogReaders) ensureFilesKnown(ctx context.Context) {
+	for range ticks.Every(ctx, fileCheckInterval) {
 		through := b.journal.Through()
 		if need, sure := b.caughtUp(); !sure || through < need || len(b.journal.Binlog().Files) > 0 {
 			continue
 		}
-		if err := b.peers.CallLeader(ctx, callBeginFile, fileWish{Through: through}, nil); err != nil {
+		if err := b.peers.CallLeader(ctx, callBeginFile, beginFileRequest{Through: through}, nil); err != nil {
 			b.log.Debug("binary log files not initialized", telemetry.KeyError, err)
 		}
 	}
 }
 
-// changeSettings is what Shared.Change of package settings does.
+// changeSettings is the type of settings.Shared.Change.
 type changeSettings func(ctx context.Context, change func(now *journal.Settings) (entry.Change, error)) (*journal.Settings, error)
 
-func (change changeSettings) beginFile(ctx context.Context, _ paxos.NodeID, w fileWish) (peers.Nothing, error) {
+func (change changeSettings) beginFile(ctx context.Context, _ paxos.NodeID, w beginFileRequest) (peers.Nothing, error) {
 	_, err := change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		newest := now.Values[journal.FilesKey]
 		if newest.Instance > w.Through {

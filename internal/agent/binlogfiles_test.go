@@ -8,8 +8,8 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// A file begins once for all members that do not know the files.
-func TestFileBeginsOnceForAll(t *testing.T) {
+// Requests from several members that do not know the files start only one new file.
+func TestBeginFileDeduplicatesRequests(t *testing.T) {
 	now := &journal.Settings{Values: map[string]journal.Setting{}}
 	change := changeSettings(func(_ context.Context, f func(*journal.Settings) (entry.Change, error)) (*journal.Settings, error) {
 		c, err := f(now)
@@ -20,11 +20,11 @@ func TestFileBeginsOnceForAll(t *testing.T) {
 		return now, err
 	})
 	for _, c := range []struct {
-		wish fileWish
+		req  beginFileRequest
 		want string
-	}{{fileWish{50}, "1000000"}, {fileWish{60}, "1000000"}, {fileWish{100}, "2000000"}, {fileWish{120}, "2000000"}} {
-		if _, err := change.beginFile(t.Context(), 2, c.wish); err != nil || now.Values[journal.FilesKey].Value != c.want {
-			t.Errorf("for a member at %d: %+v, %v, want %s", c.wish.Through, now.Values, err, c.want)
+	}{{beginFileRequest{50}, "1000000"}, {beginFileRequest{60}, "1000000"}, {beginFileRequest{100}, "2000000"}, {beginFileRequest{120}, "2000000"}} {
+		if _, err := change.beginFile(t.Context(), 2, c.req); err != nil || now.Values[journal.FilesKey].Value != c.want {
+			t.Errorf("for a member at %d: %+v, %v, want %s", c.req.Through, now.Values, err, c.want)
 		}
 	}
 }

@@ -41,7 +41,7 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// build makes all parts; none of them works before start.
+// build creates all components. None of them runs until start is called.
 func (a *Agent) build(ctx context.Context) error {
 	if err := a.listen(); err != nil {
 		return err
@@ -56,14 +56,14 @@ func (a *Agent) build(ctx context.Context) error {
 	if _, err := datadir.CheckDisk(a.cfg.Node.DataDir, time.Duration(a.cfg.Consensus.Lease)/2); err != nil {
 		return err
 	}
-	if err := a.buildLog(); err != nil { // it tells whether this node is a witness
+	if err := a.buildLog(); err != nil { // the log determines whether this node is a witness
 		return err
 	}
-	if err := keepSeries(a); err != nil {
+	if err := checkAndRecordSeries(a); err != nil {
 		return err
 	}
-	a.door.cfg, a.door.secret, a.door.log = &a.cfg, a.secret, a.component("proxy")
-	if err := a.door.open(a.advertised, a.witness()); err != nil {
+	a.frontend.cfg, a.frontend.secret, a.frontend.log = &a.cfg, a.secret, a.component("proxy")
+	if err := a.frontend.open(a.advertised, a.witness()); err != nil {
 		return err
 	}
 	if err := a.buildDatabase(); err != nil {
@@ -81,7 +81,8 @@ func (a *Agent) build(ctx context.Context) error {
 	}
 	buildBackups(a)
 	a.changes = undo.NewChanges(undo.ChangesOptions{
-		Self: a.cfg.Node.ID, Journal: a.journal.Journal, Server: a.db, ServerVersion: a.install.Version.Release(), Peers: a.peers, Serves: a.serves, Chosen: a.group.Chosen,
+		Self: a.cfg.Node.ID, Journal: a.journal.Journal, Server: a.db,
+		ServerVersion: a.install.Version.Release(), Peers: a.peers, Serves: a.serves, Chosen: a.group.Chosen,
 		SpoolDir: a.cfg.Node.DataDir,
 	})
 	return a.buildPorts()
@@ -105,7 +106,7 @@ func (a *Agent) buildDatabase() error {
 	c := a.cfg.Server(a.install)
 	c.KeepBinlog, c.Logger = func(file string) error { return a.salvage.Keep(file) }, a.component("mysqld")
 	c.VolumeSize, _ = datadir.Volume(a.cfg.Node.DataDir)
-	a.door.prepare(&c)
+	a.frontend.configureServer(&c)
 	s, err := mysqld.Open(c)
 	if err != nil {
 		return err
@@ -116,18 +117,20 @@ func (a *Agent) buildDatabase() error {
 
 func (a *Agent) component(name string) *slog.Logger { return a.log.With(telemetry.KeyComponent, name) }
 
-// buildLog opens the log and the network of members.
+// buildLog opens the replicated log and the peer transport.
 func (a *Agent) buildLog() error {
 	var err error
-	a.wal, err = wal.Open(wal.Options{FS: a.canaries.FS(vfs.OS{}), Dir: filepath.Join(a.cfg.Node.DataDir, "log"), Salvage: true, Index: true, Logger: a.component("wal")})
+	a.wal, err = wal.Open(wal.Options{FS: a.canaries.FS(vfs.OS{}),
+		Dir: filepath.Join(a.cfg.Node.DataDir, "log"), Salvage: true, Index: true, Logger: a.component("wal")})
 	if err != nil {
 		return err
 	}
 	a.transport, err = transport.New(transport.Options{
-		Node: a.cfg.Node.ID, Listener: a.listeners[2], Self: func() transport.Hello { return a.roster.Hello() }, Credentials: a.creds, Logger: a.component("transport"),
+		Node: a.cfg.Node.ID, Listener: a.listeners[2], Self: func() transport.Hello { return a.roster.Hello() },
+		Credentials: a.creds, Logger: a.component("transport"),
 		Accepted: func(id paxos.NodeID) { a.host.Reconnected(id) },
 		Locate:   func(id paxos.NodeID) string { return a.peers.Locate(id) },
-		Admit: func(h transport.Hello) error { // who it is, and whether that is true
+		Admit: func(h transport.Hello) error { // checks the peer's membership, then its key
 			if err := a.roster.Admit(h); err != nil {
 				return err
 			}
@@ -163,7 +166,8 @@ func (a *Agent) buildLog() error {
 		return err
 	}
 	a.roster = membership.NewRoster(membership.RosterOptions{
-		Self: a.cfg.Node.ID, Binding: binding, Log: a.wal.Identity(), Group: a.group, Transport: a.transport, Wish: a.wish, Refused: a.host.Refused, Logger: a.log,
+		Self: a.cfg.Node.ID, Binding: binding, Log: a.wal.Identity(), Group: a.group,
+		Transport: a.transport, Wish: a.pendingJoin, Refused: a.host.Refused, Logger: a.log,
 	})
 	a.peers = peers.New(peers.Options{
 		Self: a.cfg.Node.ID, Boot: a.boot, Transport: a.transport, Group: a.group, Known: a.roster.Known, Cluster: a.roster.Cluster,
@@ -182,7 +186,7 @@ func randBelow(n int64) int64 {
 	return v.Int64()
 }
 
-// checkMembership refuses a log that is not this node's own.
+// checkMembership rejects a log that does not belong to this node.
 func (a *Agent) checkMembership() error {
 	ms := a.group.Leader().Members
 	if ms.Blank() {
@@ -190,24 +194,26 @@ func (a *Agent) checkMembership() error {
 	}
 	m, ok := ms.Find(a.cfg.Node.ID)
 	if ok && m.Log != "" && m.Log != a.wal.Identity() {
-		return hint.Add(fmt.Errorf("open log: member %d of cluster %s has log %s, but this log is %s", m.ID, ms.Cluster, m.Log, a.wal.Identity()), "this may be a copy of another node's data directory; each node needs its own")
+		return hint.Add(fmt.Errorf("open log: member %d of cluster %s has log %s, but this log is %s", m.ID, ms.Cluster,
+			m.Log, a.wal.Identity()), "this may be a copy of another node's data directory; each node needs its own")
 	}
 	return a.roster.Fenced()
 }
 
 func (a *Agent) buildPorts() error {
-	a.door.join(a.db.Server, a.peers, a.transport, a.keys)
-	g := &gates{busy: busySessions(a.db.Server), addr: a.peers.RWAddr, outside: outsider{a}.addr, lease: a.group.LeaseValid, term: func() paxos.Ballot { return a.group.Leader().Term }, serves: a.door.publishAuthority}
+	a.frontend.attach(a.db.Server, a.peers, a.transport, a.keys)
+	g := &gates{busy: busySessions(a.db.Server), addr: a.peers.RWAddr, outside: upstreamNode{a}.addr,
+		lease: a.group.LeaseValid, term: func() paxos.Ballot { return a.group.Leader().Term }, serves: a.frontend.publishAuthority}
 	po := proxy.Options{
 		Socket: a.db.Socket(), Gate: g.allows, Key: serverKey(filepath.Join(filepath.Dir(a.db.Socket()), "data", "private_key.pem")),
-		ProofFor: a.door.proofFor, ProofsOf: a.door.proofsOf, Node: uint64(a.cfg.Node.ID), HoldLimit: time.Duration(a.cfg.Proxy.ConnectTimeout),
+		ProofFor: a.frontend.proofFor, ProofsOf: a.frontend.proofsOf, Node: uint64(a.cfg.Node.ID), HoldLimit: time.Duration(a.cfg.Proxy.ConnectTimeout),
 		MaxSessions: a.cfg.Proxy.MaxConnections, ServerSessions: a.cfg.Engine.MaxConnections, Logger: a.component("proxy"),
 	}
 	a.failback = upstream.NewFailback(a.journal.Journal, a.peers, a.settings.Change)
 	po.NativeHash = a.failback.NativeHash
 	a.readers = newBinlogReaders(a)
 	po.Aside = proxy.Asides{a.readers, sessions.Killer(a.peers)}
-	a.door.complete(&po)
+	a.frontend.configureProxy(&po)
 	po.Fresh, po.SettleGTIDs = freshness.New(a.group, a.journal, a.db).Wait, a.db.Batches.Settle
 	po.Outcomes = outcome.New(a.journal.Journal, a.group, a.db.Tables, a.db.AwaitExecuted)
 	a.programs = newPrograms(a)
@@ -219,15 +225,15 @@ func (a *Agent) buildPorts() error {
 	a.proxy, g.proxy = p, p
 	a.sessions = sessions.New(a.cfg.Node.ID, p, a.db.Server, a.peers)
 	a.progress = newProgress(a.journal, a.db, a.peers, newReadiness(a))
-	unproved := a.needsProof()
+	unproved := a.needsVerification()
 	a.loop = control.New(control.Options{
-		Self: a.cfg.Node.ID, Consensus: consensusOf{a.group}, Journal: a.journal, Server: a.db, Tail: a.tail, Gate: g, Restorer: a.rebuild,
+		Self: a.cfg.Node.ID, Consensus: consensusAdapter{a.group}, Journal: a.journal, Server: a.db, Tail: a.tail, Gate: g, Restorer: a.rebuild,
 		Peers: a.peers.Table, Canaries: a.canaries, Findings: &a.auditor.Eligibility, Reporter: a.reporter(), Logger: a.log,
 		Approach: func(ctx context.Context, next paxos.NodeID) bool {
 			return a.intake.Approach(ctx, func(ctx context.Context) error { return a.progress.await(ctx, next, a.group.Chosen()) })
 		},
 		Objection:    func(to paxos.NodeID) decide.Problem { return a.switchovers.objection(to) },
-		AwaitApplied: a.progress.await, Heard: a.caughtUp, DiskFull: a.host.DiskFull, Expelled: a.peers.Expelled, Wanted: a.wish.Role,
+		AwaitApplied: a.progress.await, Heard: a.caughtUp, DiskFull: a.host.DiskFull, Expelled: a.peers.Expelled, Wanted: a.pendingJoin.Role,
 		Rank:     a.rank,
 		Held:     func() bool { return a.settings.Held() },
 		ReadOnly: func() bool { return a.settings.ReadOnly() || a.retention.RefusesWrites() },
@@ -240,18 +246,20 @@ func (a *Agent) buildPorts() error {
 		HasData:    a.db.Data.Initialized() || a.db.Data.Damaged() != nil, Unverified: a.db.Data.Unproved() || unproved, FromLog: unproved,
 	})
 	a.retention = retention.New(retention.Options{
-		Self: a.cfg.Node.ID, Dir: filepath.Join(a.cfg.Node.DataDir, "log"), Group: a.group, Journal: a.journal.Journal, Server: a.db.Server, WAL: a.wal, Bases: a.bases, Peers: a.peers.Table, Loop: a.loop,
-		Limits: func() config.Log { return a.settings.Now().Log }, Saved: a.events.Saved, Archived: a.backups.archived, Readers: a.readers.kept.Needs, Logger: a.log,
+		Self: a.cfg.Node.ID, Dir: filepath.Join(a.cfg.Node.DataDir, "log"), Group: a.group,
+		Journal: a.journal.Journal, Server: a.db.Server, WAL: a.wal, Bases: a.bases, Peers: a.peers.Table, Loop: a.loop,
+		Limits: func() config.Log { return a.settings.Now().Log }, Saved: a.events.Saved,
+		Archived: a.backups.archived, Readers: a.readers.kept.Needs, Logger: a.log,
 	})
 	a.buildMembers()
-	a.follower = newFollower(a)
+	a.replicator = newReplicator(a)
 	a.readOnly = newReadOnlyMode(a)
 	a.activity = newActivity(a)
 	a.warmer = newWarmer(a)
 	return nil
 }
 
-// buildMembers makes what keeps the membership, and what acts on members by name.
+// buildMembers builds the components that manage membership or operate on individual members.
 func (a *Agent) buildMembers() {
 	a.switchovers = (&switchovers{peers: a.peers, loop: a.loop, auditor: a.auditor, settings: a.settings.Now, members: func() []api.MemberStatus {
 		st, _ := a.Status(context.Background()) // never fails
@@ -259,13 +267,13 @@ func (a *Agent) buildMembers() {
 	}}).register()
 	a.members = membership.New(membership.Options{
 		Self: a.cfg.Node.ID, Name: a.cfg.DisplayName(), Peer: a.advertised.Peer, Engine: a.install.Version.Release(), Credentials: a.creds,
-		Group: a.group, Transport: a.transport, Roster: a.roster, Keys: a.keys, Wish: a.wish, Peers: a.peers, Node: ownNode{a}, Members: otherNodes{a},
+		Group: a.group, Transport: a.transport, Roster: a.roster, Keys: a.keys, Wish: a.pendingJoin, Peers: a.peers, Node: localNode{a}, Members: remoteNodes{a},
 		Settings: a.journal.Settings, Change: a.settings.Change, Stopped: a.loop.Done(), Logger: a.log,
 		AdmitEngine: admitEngine(a), Moving: func(ctx context.Context, from, to string) error { return a.bootstrap.ReplaceHost(ctx, from, to) },
 	})
 	a.bootstrap = bootstrap.NewManager(bootstrap.Options{
-		Config: &a.cfg, Peer: a.advertised.Peer, Boot: a.boot, Log: a.wal.Identity(), Credentials: a.creds, Group: a.group, Leading: ownNode{a}.leading,
-		Roster: a.roster, Wish: a.wish, Members: a.members, Node: ownNode{a}, Peers: a.peers,
+		Config: &a.cfg, Peer: a.advertised.Peer, Boot: a.boot, Log: a.wal.Identity(), Credentials: a.creds, Group: a.group, Leading: localNode{a}.leading,
+		Roster: a.roster, Wish: a.pendingJoin, Members: a.members, Node: localNode{a}, Peers: a.peers,
 		Settings: a.journal.Settings, Change: a.settings.Change, Password: a.opt.Password, Reload: a.opt.Reload, Paused: a.fork.Pending, Logger: a.log,
 	})
 	a.tokens = membership.NewTokens(membership.TokenOptions{
@@ -274,18 +282,21 @@ func (a *Agent) buildMembers() {
 		Known: func(id paxos.NodeID) bool { _, ok := a.group.Leader().Members.Find(id); return ok },
 	})
 	a.restart = restart.New(restart.Options{
-		Self: a.cfg.Node.ID, Group: a.group, Peers: a.peers, Find: a.switchovers.find, Serves: a.gateOpen, Check: a.opt.Restart, Runs: a.engineRelease(), Config: nextConfig(a), Logger: a.log,
+		Self: a.cfg.Node.ID, Group: a.group, Peers: a.peers, Find: a.switchovers.find, Serves: a.gateOpen,
+		Check: a.opt.Restart, Runs: a.engineRelease(), Config: nextConfig(a), Logger: a.log,
 	})
 	a.accounts = accounts.New(accounts.Options{
-		Self: a.cfg.Node.ID, Clients: a.db.Accounts, Agents: a.db.Agents, Role: keptRole{a}, Source: a.source, Journal: a.journal, Peers: a.peers, Key: a.key,
-		Members: func() []paxos.Member { return a.group.Leader().Members.List }, Master: a.serves, Change: a.settings.Change, Stopped: a.loop.Done(), Logger: a.log,
+		Self: a.cfg.Node.ID, Clients: a.db.Accounts, Agents: a.db.Agents,
+		Role: roleGuard{a}, Source: a.source, Journal: a.journal, Peers: a.peers, Key: a.key,
+		Members: func() []paxos.Member { return a.group.Leader().Members.List },
+		Master:  a.serves, Change: a.settings.Change, Stopped: a.loop.Done(), Logger: a.log,
 		Revocations: a.revocations,
 	})
 }
 
-// consensusOf makes a host.Group what the loop wants of the consensus.
-type consensusOf struct{ *host.Group }
+// consensusAdapter adapts a host.Group to the control loop's consensus interface.
+type consensusAdapter struct{ *host.Group }
 
-func (c consensusOf) Leadership() paxos.Leadership { return c.Leader().Leadership }
+func (c consensusAdapter) Leadership() paxos.Leadership { return c.Leader().Leadership }
 
-func (c consensusOf) Members() paxos.Members { return c.Leader().Members }
+func (c consensusAdapter) Members() paxos.Members { return c.Leader().Members }

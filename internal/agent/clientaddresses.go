@@ -13,14 +13,14 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy"
 )
 
-// addressesKey is the setting by which the server sees the clients' own addresses. It is
-// set when a cluster is made; a cluster from before keeps its rule, by which every client
-// is one of localhost, until an administrator sets it.
+// addressesKey is the setting that lets mysqld see the real client addresses. It is set when a
+// cluster is created. In a cluster that predates the setting, all clients appear as localhost until
+// an administrator sets it.
 const addressesKey = "proxy.client_addresses"
 
-// dial connects to the server for a client. Where the system does not let the server see
-// addresses, the client is one of localhost: see problems.
-func (d *door) dial(ctx context.Context, client netip.AddrPort) (net.Conn, error) {
+// dial connects to mysqld on behalf of a client. If the operating system prevents passing the
+// address, the client appears as localhost; see problems.
+func (d *frontend) dial(ctx context.Context, client netip.AddrPort) (net.Conn, error) {
 	if d.addresses.Fault() == nil {
 		return d.addresses.Dial(ctx, client)
 	}
@@ -28,10 +28,10 @@ func (d *door) dial(ctx context.Context, client netip.AddrPort) (net.Conn, error
 	return n.DialContext(ctx, "unix", d.db.Socket())
 }
 
-// follow works by the settings.
-func (d *door) follow(p *proxy.Proxy, c *config.Config) {
-	d.shows.Store(c.Proxy.ClientAddresses)
-	d.visits.on.Store(c.Proxy.LogClients)
+// applySettings applies changed settings to the client ports.
+func (d *frontend) applySettings(p *proxy.Proxy, c *config.Config) {
+	d.passAddresses.Store(c.Proxy.ClientAddresses)
+	d.connLog.on.Store(c.Proxy.LogClients)
 	p.SetRequireTLS(requiresTLS(c))
 	p.SetClientAddresses(c.Proxy.ClientAddresses)
 }
@@ -43,9 +43,9 @@ func requiresTLS(c *config.Config) bool {
 	return c.Proxy.RequireTLS || required
 }
 
-// problems tells what is not as the settings ask.
-func (d *door) problems() []api.Problem {
-	if d.addresses == nil || !d.shows.Load() || d.addresses.Fault() == nil {
+// problems reports a problem if client addresses are enabled but cannot be passed to mysqld.
+func (d *frontend) problems() []api.Problem {
+	if d.addresses == nil || !d.passAddresses.Load() || d.addresses.Fault() == nil {
 		return nil
 	}
 	return []api.Problem{{
@@ -55,24 +55,23 @@ func (d *door) problems() []api.Problem {
 	}}
 }
 
-// member reports whether another node may be behind an address.
-func (d *door) member(a netip.Addr) bool {
+// mayBeMember reports whether an address could belong to another node.
+func (d *frontend) mayBeMember(a netip.Addr) bool {
 	if a.IsLoopback() {
 		return true
 	}
 	for _, p := range d.transport.Status().Peers {
 		host, _, _ := net.SplitHostPort(p.Addr)
 		if ip, err := netip.ParseAddr(host); err != nil || ip.Unmap() == a {
-			return true // a name may be anybody's
+			return true // a host name could resolve to any address
 		}
 	}
 	return false
 }
 
-// checkAccounts refuses to show the server the clients' addresses while there are accounts
-// that nobody could use any more.
-func (d *door) checkAccounts(ctx context.Context, set map[string]string) error {
-	if set[addressesKey] != "true" || d.shows.Load() || d.db == nil {
+// checkAccounts rejects enabling client addresses if that would lock out existing accounts.
+func (d *frontend) checkAccounts(ctx context.Context, set map[string]string) error {
+	if set[addressesKey] != "true" || d.passAddresses.Load() || d.db == nil {
 		return nil
 	}
 	out, err := d.db.Accounts.OfLocalhost(ctx)
@@ -82,6 +81,7 @@ func (d *door) checkAccounts(ctx context.Context, set map[string]string) error {
 	if len(out) == 0 {
 		return nil
 	}
-	return api.Refused("accounts_locked_out", "these accounts would become unusable, because clients do not connect from localhost: "+strings.Join(out, ", "),
+	return api.Refused("accounts_locked_out",
+		"these accounts would become unusable, because clients do not connect from localhost: "+strings.Join(out, ", "),
 		"change each account's host to that of its clients (RENAME USER 'a'@'localhost' TO 'a'@'10.%'), or drop or lock it; then retry")
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// checkClock refuses a clock by which leases cannot be measured.
+// checkClock returns an error if the system clock is unusable for measuring leases.
 func checkClock() error {
 	read := func() (time.Duration, error) {
 		var ts unix.Timespec
@@ -38,7 +38,7 @@ func checkClock() error {
 	return nil
 }
 
-// clock is the clock by which leases are measured.
+// clock returns the clock that measures leases.
 func clock(log *slog.Logger) (func() paxos.Time, error) {
 	path := os.Getenv(host.EnvSkew)
 	if path == "" {

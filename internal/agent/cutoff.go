@@ -10,56 +10,57 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// hushed is how old a member's last word may be where nobody leads: members speak once a second.
-const hushed = 1500 * time.Millisecond
+// leaderlessTimeout is the maximum age of a live member's last announcement while there is no
+// leader. Members announce once a second.
+const leaderlessTimeout = 1500 * time.Millisecond
 
-// patience is for how long a silent member counts as alive. A node that hears no leader and
-// believed the others' last words for longer would show a master of before.
-func patience(alone bool) time.Duration {
-	if alone {
-		return hushed
+// aliveTimeout returns how long a silent member counts as alive. It is shorter without a leader,
+// because the node would otherwise report a former master from stale announcements.
+func aliveTimeout(leaderless bool) time.Duration {
+	if leaderless {
+		return leaderlessTimeout
 	}
 	return peers.AliveFor
 }
 
-// word is what another member said last.
-type word struct {
+// peerReport summarizes another member's last announcement.
+type peerReport struct {
 	age    time.Duration
-	admin  string       // its address
-	leader paxos.NodeID // whom it follows
+	admin  string       // its admin address
+	leader paxos.NodeID // the leader that it follows
 }
 
-// cutOff tells whether this node hears too little to know how the cluster is.
+// cutOff returns a non-nil result if this node reaches too few members to know the cluster's state.
 func cutOff(a *Agent, ms paxos.Members, now time.Time) *api.CutOff {
 	lead := a.group.Leader()
-	led := lead.Leader != 0 && (lead.Leader != a.cfg.Node.ID || a.group.LeaseRemaining() > 0)
-	said := map[paxos.NodeID]word{}
+	hasLeader := lead.Leader != 0 && (lead.Leader != a.cfg.Node.ID || a.group.LeaseRemaining() > 0)
+	reports := map[paxos.NodeID]peerReport{}
 	for _, m := range ms.List {
 		if an, age, ok := a.peers.Get(m.ID, now); ok && m.ID != a.cfg.Node.ID {
-			said[m.ID] = word{age, an.Member.AdminAddr, an.Member.Lease.Holder}
+			reports[m.ID] = peerReport{age, an.Member.AdminAddr, an.Member.Lease.Holder}
 		}
 	}
-	return hears(ms, a.cfg.Node.ID, !led, now, said)
+	return detectCutOff(ms, a.cfg.Node.ID, !hasLeader, now, reports)
 }
 
-// hears is nil if a majority of the voters was heard lately, and the leader whom they follow.
-// Alone says that nobody leads as far as this node knows.
-func hears(ms paxos.Members, self paxos.NodeID, alone bool, now time.Time, said map[paxos.NodeID]word) *api.CutOff {
+// detectCutOff returns nil if this node has recent announcements from a majority of the voters and
+// from their leader. leaderless means that this node knows of no leader.
+func detectCutOff(ms paxos.Members, self paxos.NodeID, leaderless bool, now time.Time, reports map[paxos.NodeID]peerReport) *api.CutOff {
 	c := &api.CutOff{Hears: []paxos.NodeID{}, Ask: []string{}}
-	var ages []time.Duration // of the voters' last words
-	voices := 0
+	var ages []time.Duration // of the voters' last announcements
+	reachable := 0
 	for _, m := range ms.List {
-		w, ok := said[m.ID]
-		ok = ok || m.ID == self // whose word is always new
+		w, ok := reports[m.ID]
+		ok = ok || m.ID == self // this node always counts as reachable
 		if !m.Votes() {
 			continue
 		}
 		if ok {
 			ages = append(ages, w.age)
 		}
-		heard := ok && w.age < patience(alone)
+		heard := ok && w.age < aliveTimeout(leaderless)
 		if heard {
-			voices++
+			reachable++
 		}
 		if m.ID == self {
 			continue
@@ -70,42 +71,43 @@ func hears(ms paxos.Members, self paxos.NodeID, alone bool, now time.Time, said 
 		}
 	}
 	quorum := ms.Quorum()
-	if voices < quorum {
-		if len(ages) >= quorum { // the last moment at which so many had been heard
+	if reachable < quorum {
+		if len(ages) >= quorum { // the last time that a quorum was reachable
 			slices.Sort(ages)
 			c.Since = now.Add(-ages[quorum-1]).UTC()
 		}
-	} else if c.Leader = unheardLeader(c.Hears, self, alone, said); c.Leader == 0 {
+	} else if c.Leader = unreachableLeader(c.Hears, self, leaderless, reports); c.Leader == 0 {
 		return nil
-	} else if w, ok := said[c.Leader]; ok {
+	} else if w, ok := reports[c.Leader]; ok {
 		c.Since = now.Add(-w.age).UTC()
 	}
 	for _, m := range ms.List {
-		if w := said[m.ID]; w.admin != "" && (c.Leader != 0 || w.age >= patience(alone)) {
+		if w := reports[m.ID]; w.admin != "" && (c.Leader != 0 || w.age >= aliveTimeout(leaderless)) {
 			c.Ask = append(c.Ask, w.admin)
 		}
 	}
 	return c
 }
 
-// unheardLeader is whom those that are heard follow, if this node follows nobody and does not hear
-// that one; else 0.
-func unheardLeader(heard []paxos.NodeID, self paxos.NodeID, alone bool, said map[paxos.NodeID]word) paxos.NodeID {
-	if !alone {
+// unreachableLeader returns the leader that the reachable members follow, if this node has no
+// leader and cannot reach that one. Otherwise it returns 0.
+func unreachableLeader(heard []paxos.NodeID, self paxos.NodeID, leaderless bool, reports map[paxos.NodeID]peerReport) paxos.NodeID {
+	if !leaderless {
 		return 0
 	}
 	for _, id := range heard {
-		if l := said[id].leader; l != 0 && l != self && !slices.Contains(heard, l) {
+		if l := reports[id].leader; l != 0 && l != self && !slices.Contains(heard, l) {
 			return l
 		}
 	}
 	return 0
 }
 
-// noMaster is the problem of a cluster in which nobody takes writes, as far as this node knows;
-// that is little if it is cut off, or does not belong to the cluster.
+// noMaster returns the problem to report when this node knows of no member that accepts writes. It
+// gives few details if the node is cut off or is not a member.
 func noMaster(st api.Status) api.Problem {
-	p := api.Problem{Name: "no_master", Reason: "this node knows of no member that accepts writes", Hint: "query another member: add --addr HOST:3309 to the command"}
+	p := api.Problem{Name: "no_master", Reason: "this node knows of no member that accepts writes",
+		Hint: "query another member: add --addr HOST:3309 to the command"}
 	if st.CutOff != nil {
 		p.Hint = st.CutOff.Problem().Hint
 	}
@@ -124,9 +126,9 @@ func noMaster(st api.Status) api.Problem {
 	return p
 }
 
-// nameMaster corrects what members say that hear no leader while this node knows of a master: not
-// the cluster has none, the way between the two is broken.
-func nameMaster(members []api.MemberStatus) {
+// clarifyNoLeader rewrites the no_leader problem of members if this node knows of a master. The
+// cluster then has a leader, and the fault is in the network between that member and the master.
+func clarifyNoLeader(members []api.MemberStatus) {
 	i := slices.IndexFunc(members, func(m api.MemberStatus) bool { return m.Master })
 	if i < 0 {
 		return
@@ -137,7 +139,7 @@ func nameMaster(members []api.MemberStatus) {
 		if j < 0 || k == i {
 			continue
 		}
-		m.Problems = slices.Clone(m.Problems) // others read what it announced
+		m.Problems = slices.Clone(m.Problems) // the announced slice is shared
 		m.Problems[j].Reason = fmt.Sprintf("it cannot reach the master, member %d: clients of its read-write port are refused, and its data is becoming stale", members[i].ID)
 		m.Problems[j].Hint = "if this persists, repair the network between the two"
 	}

@@ -8,11 +8,11 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// ownData are this node's data as package rebuild sees them.
-type ownData struct{ *Agent }
+// localData exposes the state of this node's data to package rebuild.
+type localData struct{ *Agent }
 
-// State tells how the data are.
-func (d ownData) State() (rebuild.State, bool) {
+// State returns the state of the local data.
+func (d localData) State() (rebuild.State, bool) {
 	s := d.loop.Last()
 	if s == nil {
 		return rebuild.State{}, false
@@ -25,33 +25,33 @@ func (d ownData) State() (rebuild.State, bool) {
 	}, true
 }
 
-func (d ownData) Altering(ctx context.Context) bool { return d.db.alters.Unsettled(ctx) }
+func (d localData) Altering(ctx context.Context) bool { return d.db.alters.Unsettled(ctx) }
 
-// Replaced forgets what was true of the data that were there before.
-func (d ownData) Replaced() {
+// Replaced discards cached state that describes the previous data.
+func (d localData) Replaced() {
 	d.db.uuid.Store(nil)
 	d.retention.Forget()
 	d.auditor.Eligibility.Replaced()
 }
 
-func (d ownData) Lacks(oldest paxos.Instance) { d.loop.Lacks(oldest) }
+func (d localData) Lacks(oldest paxos.Instance) { d.loop.Lacks(oldest) }
 
-func (d ownData) PreferCopy(data int, reason string) {
+func (d localData) PreferCopy(data int, reason string) {
 	d.loop.PreferCopy(data, reason)
 }
 
-func (d ownData) Verified(data int, how string) { d.loop.Verified(data, how) }
+func (d localData) Verified(data int, how string) { d.loop.Verified(data, how) }
 
-func (d ownData) Unverifiable(reason string) { d.loop.Unverifiable(reason) }
+func (d localData) Unverifiable(reason string) { d.loop.Unverifiable(reason) }
 
-func (d ownData) Refuse(data int, where string, master paxos.NodeID) {
+func (d localData) Refuse(data int, where string, master paxos.NodeID) {
 	d.loop.Refuse(data, where, master)
 }
 
-// keptRole keeps this node's server in its role while its accounts change.
-type keptRole struct{ *Agent }
+// roleGuard prevents the local server's role from changing while its accounts are modified.
+type roleGuard struct{ *Agent }
 
-func (k keptRole) Keep() (release func(), ok bool) {
+func (k roleGuard) Keep() (release func(), ok bool) {
 	s := k.loop.Last()
 	if s == nil || s.View.Stopping || !s.Whole() || !k.db.role.TryLock() {
 		return nil, false
@@ -63,6 +63,6 @@ func (k keptRole) Keep() (release func(), ok bool) {
 	return k.db.role.Unlock, true
 }
 
-func (k keptRole) RenewSource(ctx context.Context, password string) error {
+func (k roleGuard) RenewSource(ctx context.Context, password string) error {
 	return k.db.renewSource(ctx, password)
 }

@@ -10,9 +10,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// rank is a member's place among those that should lead: 0 is the best. While the cluster moves to a
-// later series of MySQL, members that have it come last: the others could not replicate from them for
-// certain.
+// rank returns a member's priority for leadership; 0 is the highest. During an upgrade to a later
+// MySQL series, upgraded members rank last, because replication from them to the others is not
+// guaranteed to work.
 func (a *Agent) rank(id paxos.NodeID) int {
 	members := a.group.Leader().Members.List
 	rank, own := a.settings.Now().Switchover.Rank(id), a.engineOf(id)
@@ -24,7 +24,7 @@ func (a *Agent) rank(id paxos.NodeID) int {
 	return rank
 }
 
-// engineOf is the release that a member runs; empty if it is not up.
+// engineOf returns the MySQL release that a member runs, or "" if the member is down.
 func (a *Agent) engineOf(id paxos.NodeID) string {
 	if id == a.cfg.Node.ID {
 		return a.install.Version.Release()
@@ -33,7 +33,7 @@ func (a *Agent) engineOf(id paxos.NodeID) string {
 	return an.Member.Engine.Version
 }
 
-// engineRelease is that of this node; empty for a witness.
+// engineRelease returns this node's MySQL release, or "" for a witness.
 func (a *Agent) engineRelease() string {
 	if a.noEngine != nil || a.witness() {
 		return ""
@@ -41,9 +41,9 @@ func (a *Agent) engineRelease() string {
 	return a.install.Version.Release()
 }
 
-// keepSeries refuses to start a member on a later series than it may run, and otherwise records the
-// series. A node that belongs to no cluster has no data to protect.
-func keepSeries(a *Agent) error {
+// checkAndRecordSeries refuses to start a member on a later MySQL series than it may run, and
+// otherwise records the series. A node that belongs to no cluster has no data to protect.
+func checkAndRecordSeries(a *Agent) error {
 	switch {
 	case a.witness():
 		return nil
@@ -91,9 +91,10 @@ func mixedVendors(members []api.MemberStatus) []api.Problem {
 			first = &m
 		case m.Engine.Vendor != first.Engine.Vendor:
 			return []api.Problem{{
-				Name:   "mixed_vendors",
-				Reason: fmt.Sprintf("node %d runs %s and node %d runs %s, so their accounts are not compared, and cloning may fail", first.ID, first.Engine.Vendor, m.ID, m.Engine.Vendor),
-				Hint:   "install the same server on all members, then run 'phxsql rolling-restart'",
+				Name: "mixed_vendors",
+				Reason: fmt.Sprintf("node %d runs %s and node %d runs %s, so their accounts are not compared, and cloning may fail",
+					first.ID, first.Engine.Vendor, m.ID, m.Engine.Vendor),
+				Hint: "install the same server on all members, then run 'phxsql rolling-restart'",
 			}}
 		}
 	}

@@ -11,7 +11,8 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/health"
 )
 
-// buildEvents makes what keeps and judges events. It comes before the loop is made.
+// buildEvents builds the event log and the salvage of discarded transactions. It must run before
+// the control loop is built.
 func (a *Agent) buildEvents() error {
 	var err error
 	var alive time.Time
@@ -31,7 +32,7 @@ func (a *Agent) buildEvents() error {
 	return nil
 }
 
-// reporter is whom the loop tells what happens.
+// reporter returns the callbacks through which the control loop reports events.
 func (a *Agent) reporter() control.Reporter {
 	return control.Reporter{
 		Record: a.events.Record, Loss: a.peers.Loss, Lease: func() time.Duration { return a.settings.Now().Consensus.Lease.D() },
@@ -39,12 +40,12 @@ func (a *Agent) reporter() control.Reporter {
 	}
 }
 
-// startEvents sets them going, and says what became of the last life.
+// startEvents starts the event log and records how the node's previous run ended.
 func (a *Agent) startEvents(ctx context.Context) {
 	a.wg.Go(func() { a.events.Run(ctx) })
 	a.progress.readiness.start(ctx, a)
 	if e, open := a.events.Verdict(); open {
-		a.loop.RowsDiffer(e.Reason) // before its first decision
+		a.loop.RowsDiffer(e.Reason) // before the loop's first decision
 	}
 	a.events.Begin()
 }

@@ -30,7 +30,8 @@ func newReadiness(a *Agent) *readiness {
 			Lagging: e.Behind > 0 && (s.Lag >= time.Second || s.Seen.Lag >= backlog.NoticeableLag),
 		}
 	}
-	return &readiness{Monitor: backlog.NewMonitor(backlog.Options{State: state, Journal: a.journal.Journal, Log: a.group, Replica: a.db.Replica, Logger: a.log})}
+	return &readiness{Monitor: backlog.NewMonitor(backlog.Options{State: state,
+		Journal: a.journal.Journal, Log: a.group, Replica: a.db.Replica, Logger: a.log})}
 }
 
 func (r *readiness) start(ctx context.Context, a *Agent) {
@@ -38,7 +39,7 @@ func (r *readiness) start(ctx context.Context, a *Agent) {
 	a.wg.Go(func() { r.keyless.Run(ctx, a.db.Tables, a.log) })
 }
 
-// outageOf describes the present outage as this node knows it.
+// outageOf describes the current outage as seen by this node.
 func outageOf(a *Agent, now time.Time) *api.Outage {
 	o := &api.Outage{Leader: a.group.Leader().Leader}
 	if s := a.loop.Last(); s != nil && s.LastService().Master != 0 {

@@ -16,7 +16,7 @@ func newForkKeeper(a *Agent) (*diskcopy.Keeper, error) {
 	})
 }
 
-// config is the configuration of backups, without a target that a fork must not use.
+// config returns the backup configuration, with the target cleared if a fork must not use it.
 func (b *backups) config() config.Backup {
 	c := b.a.settings.Now().Backup
 	if !b.a.fork.Allows(c.Target) {
@@ -25,9 +25,9 @@ func (b *backups) config() config.Backup {
 	return c
 }
 
-// sends reports that this node is elected, and is not joining: a node that joins a fork first replays
-// the settings of the original.
+// sends reports whether this node is the elected sender and is not joining. A node that joins a
+// fork first replays the settings of the original cluster.
 func (b *backups) sends() bool {
-	_, joining := b.a.wish.Get()
+	_, joining := b.a.pendingJoin.Get()
 	return !joining && b.elected()
 }

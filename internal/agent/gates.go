@@ -17,33 +17,35 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// gates makes a proxy what the loop wants of the client ports. Its methods are
-// called by the loop only, but for allows.
+// gates implements control.Gate with the proxy. Only the control loop calls its methods, except for
+// allows.
 type gates struct {
 	proxy *proxy.Proxy
 	busy  proxy.Busy
 	// addr finds the read-write port of a member.
 	addr  func(paxos.NodeID) (string, bool)
 	lease func() bool
-	term  func() paxos.Ballot // in which this node leads; zero if it does not
-	// outside is where the server is that the cluster follows.
+	term  func() paxos.Ballot // the term in which this node leads, or zero
+	// outside returns the address of the source server that the cluster replicates from.
 	outside func() (string, bool)
 	serves  func() // called when the local server begins to serve
 
-	open    atomic.Pointer[paxos.Ballot] // the term for which the gate is open; nil: it is closed
-	drained atomic.Bool
-	undrain context.CancelFunc
-	cut     chan struct{} // closed when the last cut is done; nil before the first
-	leads   bool          // the read-write port leads out of the cluster
+	open          atomic.Pointer[paxos.Ballot] // the term for which the gate is open; nil if it is closed
+	drained       atomic.Bool
+	undrain       context.CancelFunc
+	cut           chan struct{} // closed when the last disconnection of sessions is done; nil before the first
+	routesOutside bool          // the read-write port forwards to an external server
 }
 
-// allows is asked for every piece of an answer on its way to a client.
+// allows reports whether a chunk of a response may be forwarded to a client. It is called for every
+// chunk.
 func (g *gates) allows() bool {
 	term := g.open.Load()
 	return term != nil && g.term() == *term && g.lease()
 }
 
-// Open waits for an unfinished cut, so that it does not reach new sessions.
+// Open opens the gate for a term. It first waits for a pending disconnection, which must not affect
+// new sessions.
 func (g *gates) Open(term paxos.Ballot) {
 	if g.cut != nil {
 		<-g.cut
@@ -52,8 +54,8 @@ func (g *gates) Open(term paxos.Ballot) {
 	g.open.Store(&term)
 }
 
-// Close takes effect at once: from now on nothing that comes from the local
-// server reaches a client. The connections are cut aside.
+// Close takes effect immediately: no further data from the local server reaches a client. The
+// connections are closed in the background.
 func (g *gates) Close(reason string) {
 	g.Pause(reason)
 	before, done := g.cut, make(chan struct{})
@@ -67,7 +69,7 @@ func (g *gates) Close(reason string) {
 	}()
 }
 
-// Pause is Close without the cut: the proxy holds back what the server answers.
+// Pause is like Close, but keeps the connections open. The proxy withholds the server's responses.
 func (g *gates) Pause(reason string) {
 	g.open.Store(nil)
 	g.endDrain()
@@ -87,7 +89,7 @@ func (g *gates) Drain(done func()) {
 	}()
 }
 
-// Drained reports that no session is left.
+// Drained reports whether all sessions have been drained.
 func (g *gates) Drained() bool { return g.drained.Load() }
 
 // DrainProgress implements control.Gate.
@@ -102,7 +104,7 @@ func (g *gates) endDrain() {
 	g.drained.Store(false)
 }
 
-// OpenReads lets clients of the read-only port in.
+// OpenReads admits clients to the read-only port.
 func (g *gates) OpenReads() {
 	g.serves()
 	g.proxy.SetLocal(true, "")
@@ -110,10 +112,10 @@ func (g *gates) OpenReads() {
 
 func (g *gates) CloseReads(reason string) { go g.proxy.SetLocal(false, reason) }
 
-// RouteTo sends new sessions to where the master is.
+// RouteTo routes new sessions to the master.
 func (g *gates) RouteTo(r decide.Route) {
-	led := g.leads
-	g.leads = r.Kind == decide.RouteOutside
+	wasOutside := g.routesOutside
+	g.routesOutside = r.Kind == decide.RouteOutside
 	switch r.Kind {
 	case decide.RouteOutside:
 		if addr, ok := g.outside(); ok {
@@ -131,7 +133,7 @@ func (g *gates) RouteTo(r decide.Route) {
 		g.proxy.SetRoute(proxy.None("the master has not announced its address"))
 	default:
 		g.proxy.SetRoute(proxy.None("no master is known"))
-		if led { // its sessions would only hear that the server there is read-only
+		if wasOutside { // existing sessions would only get read-only errors from the source server
 			go g.proxy.Cut("the cluster is taking over from its source server")
 		}
 	}
@@ -140,7 +142,7 @@ func (g *gates) RouteTo(r decide.Route) {
 // keyLimit bounds the size of the server's key file.
 const keyLimit = 64 << 10
 
-// serverKey returns the private key that the server made at its first start.
+// serverKey returns a loader of the private key that mysqld generated at its first start.
 func serverKey(path string) protocol.KeySource {
 	var known atomic.Pointer[rsa.PrivateKey]
 	return func() (*rsa.PrivateKey, error) {
@@ -186,8 +188,7 @@ func parseKey(b []byte) (*rsa.PrivateKey, error) {
 	return k, nil
 }
 
-// busySessions tells the proxy which connections of the server are in a
-// transaction.
+// busySessions returns a function that lists the server connections with an open transaction.
 func busySessions(s *mysqld.Server) proxy.Busy {
 	return func(ctx context.Context) (map[uint32]bool, error) {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)

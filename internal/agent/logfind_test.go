@@ -11,7 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
-// makeKinds makes rows with every type of column in the schema shop.
+// makeKinds creates rows with every column type in the schema shop.
 func makeKinds(t *testing.T, conn *sql.Conn) {
 	t.Helper()
 	b, err := os.ReadFile("../mysql/rowevent/testdata/kinds.sql")
@@ -23,7 +23,7 @@ func makeKinds(t *testing.T, conn *sql.Conn) {
 		t.Fatal(err)
 	}
 	text := string(b)
-	if strings.HasPrefix(version, "8.") { // it has no vectors
+	if strings.HasPrefix(version, "8.") { // MySQL 8 has no VECTOR type
 		text = strings.NewReplacer("VECTOR(3)", "BLOB", "VECTOR(1)", "BLOB", "STRING_TO_VECTOR", "CONCAT").Replace(text)
 	}
 	for q := range strings.SplitSeq(text, ";\n") {
@@ -36,8 +36,8 @@ func makeKinds(t *testing.T, conn *sql.Conn) {
 	}
 }
 
-// asFound selects a column as the log shows it.
-func asFound(name, kind string) string {
+// logFormatExpr returns an SQL expression that formats a column the way a log search does.
+func logFormatExpr(name, kind string) string {
 	switch name = "`" + name + "`"; kind {
 	case "binary", "varbinary", "tinyblob", "blob", "mediumblob", "longblob":
 		return "CONCAT('0x', HEX(" + name + "))"
@@ -51,7 +51,7 @@ func asFound(name, kind string) string {
 	return name
 }
 
-// findsRows: the log shows the rows as the server does, whatever their columns are.
+// findsRows checks that a log search returns the same values as the server, for every column type.
 func findsRows(t *testing.T, n *node, db *sql.DB) {
 	conn, err := db.Conn(t.Context())
 	if err != nil {
@@ -85,7 +85,7 @@ func compareFound(t *testing.T, ctx context.Context, conn *sql.Conn, key string,
 	var want sql.NullString
 	err := conn.QueryRowContext(ctx, "SELECT data_type FROM information_schema.columns WHERE table_schema = 'shop' AND table_name = 'kinds' AND column_name = ?", v.Column).Scan(&kind)
 	if err == nil {
-		err = conn.QueryRowContext(ctx, "SELECT "+asFound(v.Column, kind)+" FROM shop.kinds WHERE id = "+key).Scan(&want)
+		err = conn.QueryRowContext(ctx, "SELECT "+logFormatExpr(v.Column, kind)+" FROM shop.kinds WHERE id = "+key).Scan(&want)
 	}
 	if err != nil {
 		t.Fatalf("%s: %v", v.Column, err)
@@ -99,7 +99,7 @@ func compareFound(t *testing.T, ctx context.Context, conn *sql.Conn, key string,
 	}
 }
 
-// sameNumbers compares what may be written in several ways.
+// sameNumbers compares floating-point values, which may be formatted differently.
 func sameNumbers(kind, got, want string) bool {
 	if kind != "float" && kind != "double" && kind != "vector" {
 		return false

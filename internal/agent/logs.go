@@ -11,8 +11,8 @@ import (
 // rotateEvery is how often the sizes of mysqld's log files are checked.
 const rotateEvery = 5 * time.Second
 
-// rotateLogs limits the size of mysqld's log files until ctx ends. It reports only failures that
-// last, because the server may stop at any time.
+// rotateLogs limits the size of mysqld's log files until ctx is canceled. It reports only repeated
+// failures, because the server may stop at any time.
 func rotateLogs(ctx context.Context, db *localServer, limit int64) {
 	failures := 0
 	for range ticks.Every(ctx, rotateEvery) {

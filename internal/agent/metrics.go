@@ -14,12 +14,13 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/relay"
 )
 
-// countersLimit is how long mysqld may take to tell its numbers; then a scrape goes without them.
-const countersLimit = time.Second
+// countersTimeout bounds the query for mysqld's status counters. After it, the scrape omits them.
+const countersTimeout = time.Second
 
-// nodeMetrics are the metrics of what a node has besides its status: disks, clients, statements.
+// nodeMetrics collects the metrics that are not part of the node's status: disks, clients and
+// statements.
 type nodeMetrics struct {
-	disks    map[string]string // label -> folder
+	disks    map[string]string // label -> directory
 	clients  func() proxy.Stats
 	readers  func() []api.KeptReader
 	source   func() relay.SourceStats
@@ -27,7 +28,7 @@ type nodeMetrics struct {
 	telemetry.Descriptions
 }
 
-// serverCounters are the names that mysqld has for metrics.
+// serverCounters maps metrics to mysqld's status variables.
 var serverCounters = []struct {
 	metric, name string
 	kind         prometheus.ValueType
@@ -40,7 +41,7 @@ var serverCounters = []struct {
 	{"phxsql_mysql_failed_logins_total", "Aborted_connects", prometheus.CounterValue},
 }
 
-// gatherer makes a registry with them.
+// gatherer returns a registry that contains these metrics.
 func (m *nodeMetrics) gatherer() prometheus.Gatherer {
 	m.Descriptions = telemetry.Descriptions{}
 	for _, d := range []struct {
@@ -76,7 +77,7 @@ func (m *nodeMetrics) gatherer() prometheus.Gatherer {
 	return r
 }
 
-// Collect looks at everything. What cannot be told is left out.
+// Collect implements prometheus.Collector. It omits values that are unavailable.
 func (m *nodeMetrics) Collect(ch chan<- prometheus.Metric) {
 	send := func(name string, kind prometheus.ValueType, v float64, labels ...string) {
 		ch <- prometheus.MustNewConstMetric(m.Descriptions[name], kind, v, labels...)
@@ -118,7 +119,7 @@ func (m *nodeMetrics) Collect(ch chan<- prometheus.Metric) {
 	send("phxsql_relay_transactions_total", prometheus.CounterValue, float64(sent.Transactions))
 	send("phxsql_relay_batched_transactions_total", prometheus.CounterValue, float64(sent.Batched))
 	send("phxsql_relay_batches_total", prometheus.CounterValue, float64(sent.Batches))
-	ctx, cancel := context.WithTimeout(context.Background(), countersLimit)
+	ctx, cancel := context.WithTimeout(context.Background(), countersTimeout)
 	defer cancel()
 	names := make([]string, len(serverCounters))
 	for i, c := range serverCounters {

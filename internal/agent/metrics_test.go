@@ -13,8 +13,8 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/relay"
 )
 
-// Disks, clients and statements have metrics, each with its row in docs/metrics.md. A server
-// that does not answer costs its own ones only.
+// Disks, clients and statements have metrics, each with a row in docs/metrics.md. If mysqld does
+// not respond, only its own metrics are missing.
 func TestNodeMetrics(t *testing.T) {
 	var down error
 	m := &nodeMetrics{
@@ -27,7 +27,7 @@ func TestNodeMetrics(t *testing.T) {
 		},
 	}
 	g := m.gatherer()
-	look := func() string {
+	scrape := func() string {
 		t.Helper()
 		families, err := g.Gather()
 		if err != nil {
@@ -39,14 +39,15 @@ func TestNodeMetrics(t *testing.T) {
 		}
 		return b.String()
 	}
-	all := look()
-	for _, want := range []string{"phxsql_disk_free_bytes", "phxsql_clients\"", "phxsql_client_errors_total", "phxsql_reader_behind_bytes", "phxsql_reader_reads", "phxsql_mysql_queries_total"} {
+	all := scrape()
+	for _, want := range []string{"phxsql_disk_free_bytes", "phxsql_clients\"", "phxsql_client_errors_total",
+		"phxsql_reader_behind_bytes", "phxsql_reader_reads", "phxsql_mysql_queries_total"} {
 		if !strings.Contains(all, want) {
 			t.Errorf("no %s in %s", want, all)
 		}
 	}
 	down = errors.New("stopped")
-	if all = look(); strings.Contains(all, "phxsql_mysql") || !strings.Contains(all, "phxsql_clients") {
+	if all = scrape(); strings.Contains(all, "phxsql_mysql") || !strings.Contains(all, "phxsql_clients") {
 		t.Errorf("with a server that is down: %s", all)
 	}
 	doc, err := os.ReadFile("../../docs/metrics.md")

@@ -24,10 +24,10 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/identity"
 )
 
-// realLimit bounds every wait of the test with a real server.
-const realLimit = 90 * time.Second
+// realTimeout bounds every wait of the test with a real server.
+const realTimeout = 90 * time.Second
 
-// realConfig is that of a node on free ports of the loopback.
+// realConfig returns the configuration of a node on free loopback ports.
 func realConfig(t *testing.T) config.Config {
 	t.Helper()
 	mysqltest.Engine(t)
@@ -82,7 +82,7 @@ func startNode(t *testing.T, cfg config.Config) *node {
 	return n
 }
 
-// end stops the node and returns what Run did.
+// end stops the node and returns the result of Run.
 func (n *node) end() error {
 	n.stop()
 	err := <-n.ended
@@ -94,7 +94,7 @@ func (n *node) end() error {
 // beyond the given one.
 func (n *node) waitMaster(t *testing.T, beyond uint64) api.MemberStatus {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), realLimit)
+	ctx, cancel := context.WithTimeout(t.Context(), realTimeout)
 	defer cancel()
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
@@ -111,8 +111,8 @@ func (n *node) waitMaster(t *testing.T, beyond uint64) api.MemberStatus {
 	}
 }
 
-// One node with a real server: made, written to, its server killed, stopped and
-// started again with another secret.
+// TestNode runs one node with a real server. It initializes the cluster, writes to it, kills
+// mysqld, stops the node, and restarts it with another secret.
 func TestNode(t *testing.T) {
 	t.Parallel()
 	cfg := realConfig(t)
@@ -120,7 +120,7 @@ func TestNode(t *testing.T) {
 	if err := Run(t.Context(), cfg, Options{Logger: slog.New(slog.DiscardHandler)}); err == nil || !strings.Contains(err.Error(), "is in use by") {
 		t.Errorf("a second node on the same ports: %v", err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 4*realLimit) // all of it, on a busy machine
+	ctx, cancel := context.WithTimeout(t.Context(), 4*realTimeout) // for the whole test, on a busy machine
 	defer cancel()
 	req := api.InitRequest{Members: []api.InitMember{{ID: 1, Peer: cfg.Listen.Peer}}, User: "app", Password: "correct horse"}
 	interrupted := req
@@ -161,7 +161,7 @@ func TestNode(t *testing.T) {
 	}
 	findsRows(t, n, db)
 	undoesTransactions(t, ctx, n, db)
-	// Passwords that are made of the cluster's secret, which is another one afterwards.
+	// Rotate to passwords derived from the cluster's secret, which is replaced below.
 	if res, err := n.client.RotateAccounts(ctx, api.RotateRequest{}); err != nil || len(res.Done) != 1 {
 		t.Errorf("rotation: %+v, %v", res, err)
 	}
@@ -193,9 +193,9 @@ func TestNode(t *testing.T) {
 	}
 }
 
-// plantGrants leaves a server as one that has ended within DROP PROCEDURE and DROP
-// FUNCTION: it has executed them, and keeps what was granted. The grants that DROP
-// DATABASE leaves are there by right, though the routine was dropped before, too.
+// plantGrants simulates a server that crashed during DROP PROCEDURE or DROP FUNCTION: the statement
+// is executed, but the grants remain. The grants that DROP DATABASE leaves are legitimate, even
+// though a routine of that name was dropped earlier.
 func plantGrants(t *testing.T, ctx context.Context, cfg config.Config, db *sql.DB) {
 	t.Helper()
 	for _, q := range []string{
@@ -239,7 +239,7 @@ func plantGrants(t *testing.T, ctx context.Context, cfg config.Config, db *sql.D
 	}
 }
 
-// checkGrants looks at what is left of that after a start.
+// checkGrants verifies which of the planted grants remain after a restart.
 func checkGrants(t *testing.T, ctx context.Context, db *sql.DB) {
 	t.Helper()
 	var grants string

@@ -12,12 +12,12 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/relay"
 )
 
-// orderCheckEvery is the interval at which a follower looks for a transaction that it has skipped.
+// orderCheckEvery is the interval at which a follower checks for a skipped transaction.
 const orderCheckEvery = 250 * time.Millisecond
 
-// watchOrder reports a server that skips a transaction while it replicates, until ctx ends. The log is
-// read only for a server that lacks something that was chosen an interval ago, and the same gap must be
-// found twice.
+// watchOrder reports a server that skips a transaction during replication, until ctx is canceled.
+// It reads the log only if the server lacks a transaction that was chosen one interval ago, and it
+// must find the same gap twice.
 func watchOrder(ctx context.Context, a *Agent) {
 	var earlier, checked *gtid.Set
 	var suspicion string
@@ -54,7 +54,7 @@ func expediteScans(ctx context.Context, a *Agent) {
 		if s == nil || !s.View.Lead.Self || s.View.Outside != decide.OutsideNone || s.View.Engine.Lagging < expediteAfter {
 			return false
 		}
-		executed, err := a.db.held(ctx)
+		executed, err := a.db.allExecuted(ctx)
 		return err == nil && a.source.Settled(executed)
 	}
 	for range ticks.Every(ctx, expediteAfter) {

@@ -18,28 +18,27 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// The passwords of earlier logins (see authcache.Cache) are the same on all members: each
-// tells the others what it has learned, and asks them now and then. They lie in a file that
-// only holders of the cluster's secret can read, so that clients get in after a restart of
-// all members, too.
+// The password cache (see authcache.Cache) is the same on all members: each sends new records to
+// the others, and polls them periodically. It is stored in a file encrypted with the cluster's
+// secret, so that clients can also log in after a restart of all members.
 
-// callPasswords exchanges them: passwordsMessage -> passwordsMessage.
+// callPasswords exchanges cached passwords: passwordsMessage -> passwordsMessage.
 const callPasswords = "client_passwords"
 
 const (
-	passwordsFile  = "passwords"
-	passwordsLabel = "client passwords file"
-	passwordsEvery = time.Minute
-	passwordsFirst = 2 * time.Second // after the start, and when nobody has answered
-	passwordsLimit = 5 * time.Second
+	passwordsFile       = "passwords"
+	passwordsLabel      = "client passwords file"
+	passwordsInterval   = time.Minute
+	passwordsRetryDelay = 2 * time.Second // after startup, and when no peer has responded
+	passwordsTimeout    = 5 * time.Second
 )
 
 type passwordsMessage struct {
-	Digest  string             `json:"digest"` // of all that the sender has
+	Digest  string             `json:"digest"` // of all the sender's records
 	Records []authcache.Record `json:"records,omitempty"`
 }
 
-func (d *door) openPasswords() {
+func (d *frontend) openPasswords() {
 	if !d.cfg.Proxy.KeepPasswords {
 		_ = os.Remove(filepath.Join(d.cfg.Node.DataDir, passwordsFile))
 		return
@@ -53,7 +52,7 @@ func (d *door) openPasswords() {
 	peers.Handle(d.peers, callPasswords, d.onPasswords)
 }
 
-func (d *door) onPasswords(_ context.Context, _ paxos.NodeID, m passwordsMessage) (passwordsMessage, error) {
+func (d *frontend) onPasswords(_ context.Context, _ paxos.NodeID, m passwordsMessage) (passwordsMessage, error) {
 	d.passwords.Merge(m.Records)
 	records, _ := d.passwords.Records()
 	mine := passwordsMessage{Digest: digestOf(records)}
@@ -71,8 +70,9 @@ func digestOf(records []authcache.Record) string {
 	return hex.EncodeToString(h.Sum(nil))
 }
 
-// sharePasswords keeps the members' passwords and the file equal until ctx ends.
-func (d *door) sharePasswords(ctx context.Context) {
+// sharePasswords synchronizes the password cache with the other members and the file, until ctx is
+// canceled.
+func (d *frontend) sharePasswords(ctx context.Context) {
 	if d.passwords == nil {
 		return
 	}
@@ -86,9 +86,9 @@ func (d *door) sharePasswords(ctx context.Context) {
 			}
 			stored, m.Records = m.Digest, records
 		}
-		pause := passwordsEvery
+		pause := passwordsInterval
 		if !d.exchangePasswords(ctx, m) {
-			pause = passwordsFirst
+			pause = passwordsRetryDelay
 		}
 		t := time.NewTimer(pause)
 		select {
@@ -105,9 +105,9 @@ func (d *door) sharePasswords(ctx context.Context) {
 	}
 }
 
-// exchangePasswords reports whether somebody has answered, if there is anybody.
-func (d *door) exchangePasswords(ctx context.Context, m passwordsMessage) bool {
-	ctx, cancel := context.WithTimeout(ctx, passwordsLimit)
+// exchangePasswords reports whether at least one peer has responded, or there are no peers.
+func (d *frontend) exchangePasswords(ctx context.Context, m passwordsMessage) bool {
+	ctx, cancel := context.WithTimeout(ctx, passwordsTimeout)
 	defer cancel()
 	answers, failed := peers.AskOthers[passwordsMessage](ctx, d.peers, callPasswords, m)
 	for _, x := range answers {
@@ -116,7 +116,7 @@ func (d *door) exchangePasswords(ctx context.Context, m passwordsMessage) bool {
 	return len(answers) > 0 || len(failed) == 0
 }
 
-func (d *door) storePasswords(records []authcache.Record) error {
+func (d *frontend) storePasswords(records []authcache.Record) error {
 	text, err := json.Marshal(records)
 	if err != nil {
 		return fmt.Errorf("encode passwords: %w", err)
@@ -135,7 +135,7 @@ func (d *door) storePasswords(records []authcache.Record) error {
 	return nil
 }
 
-func (d *door) loadPasswords() ([]authcache.Record, error) {
+func (d *frontend) loadPasswords() ([]authcache.Record, error) {
 	sealed, err := os.ReadFile(filepath.Join(d.cfg.Node.DataDir, passwordsFile))
 	if err != nil {
 		return nil, fmt.Errorf("read passwords: %w", err)

@@ -17,7 +17,7 @@ type preparedCheck struct {
 	log  *journal.Journal // set before the server first starts; nil if there is nothing to compare with
 	done atomic.Bool
 
-	// These belong to Observe.
+	// Only Observe uses these fields.
 	executed *gtid.Set
 	since    time.Time // of the last progress or check
 }
@@ -46,8 +46,8 @@ func (d *localServer) unblockReplication(ctx context.Context, executed *gtid.Set
 	return err
 }
 
-// reconcilePrepared calls mysqld.Server.ReconcilePrepared if that is due. The server is read-only, its
-// applier is stopped, and role is held.
+// reconcilePrepared calls mysqld.Server.ReconcilePrepared if that is due. The server must be
+// read-only with its applier stopped, and the caller holds d.role.
 func (d *localServer) reconcilePrepared(ctx context.Context) error {
 	if d.xa.done.Load() && !d.Evicted() || d.xa.log == nil {
 		return nil
@@ -64,8 +64,8 @@ func (d *localServer) reconcilePrepared(ctx context.Context) error {
 	return err
 }
 
-// reconcilePreparedLater does what StartReplica has postponed, once the log contains all of the server's
-// transactions. Role is not held.
+// reconcilePreparedLater does the work that StartReplica has postponed, once the log contains all
+// of the server's transactions. The caller does not hold d.role.
 func (d *localServer) reconcilePreparedLater(ctx context.Context) error {
 	if d.xa.done.Load() || d.xa.log == nil || d.Alters.Holding() || !d.role.TryLock() {
 		return nil

@@ -7,29 +7,29 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// callApplied asks a member to answer when its server has executed something: appliedRequest
-// -> nothing.
+// callApplied asks a member to respond once its server has applied the log through a position:
+// appliedRequest -> nothing.
 const callApplied = "applied"
 
 type appliedRequest struct {
 	Through paxos.Instance `json:"through"`
 }
 
-// progress tells the other members how far this node's server is, and asks how far theirs are.
+// progress lets members wait for each other's servers to reach a log position.
 type progress struct {
-	journal   journalOf
+	journal   journalAdapter
 	db        *localServer
 	peers     *peers.Peers
 	readiness *readiness
 }
 
-func newProgress(j journalOf, db *localServer, others *peers.Peers, r *readiness) *progress {
+func newProgress(j journalAdapter, db *localServer, others *peers.Peers, r *readiness) *progress {
 	p := &progress{j, db, others, r}
 	peers.Handle(others, callApplied, p.onApplied)
 	return p
 }
 
-// onApplied answers when the local server has executed everything through an instance.
+// onApplied responds when the local server has applied the log through an instance.
 func (p *progress) onApplied(ctx context.Context, _ paxos.NodeID, req appliedRequest) (peers.Nothing, error) {
 	if err := p.journal.Wait(ctx, req.Through); err != nil {
 		return peers.Nothing{}, err
@@ -37,7 +37,7 @@ func (p *progress) onApplied(ctx context.Context, _ paxos.NodeID, req appliedReq
 	return peers.Nothing{}, p.db.WaitExecuted(ctx, p.journal.Executed())
 }
 
-// await returns when a member's server has executed everything through an instance.
+// await returns when a member's server has applied the log through an instance.
 func (p *progress) await(ctx context.Context, who paxos.NodeID, through paxos.Instance) error {
 	return p.peers.Call(ctx, who, callApplied, appliedRequest{through}, nil)
 }

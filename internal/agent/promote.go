@@ -12,7 +12,7 @@ import (
 // callPromote asks an ineligible member to become the master: api.PromoteRequest -> api.PromoteResult.
 const callPromote = "promote"
 
-// Promote forces the promotion of a member; it may be asked of any member.
+// Promote forces the promotion of a member. It can be called on any member.
 func (s *switchovers) Promote(ctx context.Context, req api.PromoteRequest) (res api.PromoteResult, err error) {
 	target, err := s.find(req.Member)
 	if err != nil {
@@ -33,13 +33,14 @@ func (s *switchovers) onPromote(ctx context.Context, _ paxos.NodeID, req api.Pro
 			return api.PromoteResult{}, err
 		}
 	}
-	stake, err := s.loop.Promote(ctx, req.AcceptDataLoss)
-	return api.PromoteResult{Reason: stake}, err
+	risk, err := s.loop.Promote(ctx, req.AcceptDataLoss)
+	return api.PromoteResult{Reason: risk}, err
 }
 
-// noEligibleMember reports that the cluster is waiting because every running voter is ineligible.
+// noEligibleMember reports whether the cluster is waiting because every running voter is
+// ineligible.
 func noEligibleMember(members []api.MemberStatus) (api.Problem, bool) {
-	var stakes, down []string
+	var risks, down []string
 	for _, m := range members {
 		switch {
 		case api.RoleOf(m.Role) != paxos.Voter:
@@ -48,7 +49,7 @@ func noEligibleMember(members []api.MemberStatus) (api.Problem, bool) {
 		case m.Ineligible == "":
 			return api.Problem{}, false
 		default:
-			stakes = append(stakes, fmt.Sprintf("node %d: %s", m.ID, m.Ineligible))
+			risks = append(risks, fmt.Sprintf("node %d: %s", m.ID, m.Ineligible))
 		}
 	}
 	hint := "'phxsql promote NODE --accept-data-loss' makes a member the master anyway; its rows then replace those of all other members"
@@ -57,6 +58,6 @@ func noEligibleMember(members []api.MemberStatus) (api.Problem, bool) {
 	}
 	return api.Problem{
 		Name: "no_eligible_member", Hint: hint,
-		Reason: "no running member is promoted automatically, because acknowledged changes could be lost: " + strings.Join(stakes, "; "),
-	}, len(stakes) > 0
+		Reason: "no running member is promoted automatically, because acknowledged changes could be lost: " + strings.Join(risks, "; "),
+	}, len(risks) > 0
 }

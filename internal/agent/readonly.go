@@ -76,7 +76,7 @@ func (m *readOnlyMode) onRequest(ctx context.Context, _ paxos.NodeID, req api.Re
 	return res, nil
 }
 
-// await returns when this node serves in a mode.
+// await returns when this node is serving in the requested mode.
 func (m *readOnlyMode) await(ctx context.Context, on bool) error {
 	m.loop.Wake()
 	for until := time.Now().Add(modeLimit); ; {
@@ -86,7 +86,8 @@ func (m *readOnlyMode) await(ctx context.Context, on bool) error {
 		case s != nil && !s.View.Lead.Self:
 			return peers.LeaderMoved()
 		case time.Now().After(until):
-			return api.Unavailable("no_master", "the mode is stored, but no master has applied it yet", "see the problems in 'phxsql status', and repeat the command")
+			return api.Unavailable("no_master", "the mode is stored, but no master has applied it yet",
+				"see the problems in 'phxsql status', and repeat the command")
 		}
 		if err := retry.Sleep(ctx, modePoll); err != nil {
 			return err

@@ -17,8 +17,9 @@ type readyView struct {
 	state                      api.State
 	stopping, joining, forming bool
 	lagging, barred            bool
-	// led says that this node holds the lease, or is connected to a leader that serves clients.
-	led bool
+	// hasMaster is true if this node holds the lease, or is connected to a leader that serves
+	// clients.
+	hasMaster bool
 	// unconnected are the members that the leader is connected to, and this node is not.
 	unconnected []paxos.NodeID
 }
@@ -33,7 +34,7 @@ func (v readyView) reason() string {
 		return "the node's state is " + string(v.state)
 	case v.joining:
 		return "the node is joining"
-	case !v.led:
+	case !v.hasMaster:
 		return "the node is not connected to a master"
 	case v.forming:
 		return "the cluster is being created"
@@ -53,20 +54,20 @@ func (v readyView) reason() string {
 // death of a process at once, and the lease, which shows a partition.
 type readyProbe struct{ a *Agent }
 
-// NotReady is described at api.ReadinessReporter.
+// NotReady implements api.ReadinessReporter.
 func (p readyProbe) NotReady(context.Context) string {
 	a := p.a
 	s, lead := a.loop.Last(), a.group.Leader()
 	if s == nil {
 		return readyView{state: api.StateStarting}.reason()
 	}
-	_, joining := a.wish.Get()
+	_, joining := a.pendingJoin.Get()
 	v := readyView{
 		state: s.State(), stopping: a.stopping.Load(), joining: joining, forming: a.bootstrap.Forming(),
-		lagging: !a.witness() && s.Lag > peers.NearLag, barred: a.group.Barred() > 0, led: a.group.LeaseValid(),
+		lagging: !a.witness() && s.Lag > peers.NearLag, barred: a.group.Barred() > 0, hasMaster: a.group.LeaseValid(),
 	}
 	if leader, alive := a.peers.Alive(lead.Leader); alive && a.peers.Reaches(lead.Leader) {
-		v.led = leader.Member.Master || s.View.Outside != decide.OutsideNone
+		v.hasMaster = leader.Member.Master || s.View.Outside != decide.OutsideNone
 		for _, id := range slices.Sorted(maps.Keys(leader.Connected)) {
 			if m, _ := lead.Members.Find(id); m.Votes() && !a.peers.Reaches(id) {
 				v.unconnected = append(v.unconnected, id)

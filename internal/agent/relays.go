@@ -33,8 +33,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// The server ids with which this program itself takes part in replication. Node
-// ids are small, so no server has one of them.
+// The server IDs that the agent itself uses in replication. Node IDs are small, so no mysqld has
+// either of them.
 const (
 	sourceServerID = 1<<32 - 2
 	tailServerID   = 1<<32 - 3
@@ -43,9 +43,9 @@ const (
 // sourceUser is the one account that the local server replicates with.
 const sourceUser = "phxsql_source"
 
-// relays are the parts that carry transactions between the server and the log.
+// relays holds the components that carry transactions between the server and the log.
 type relays struct {
-	journal  journalOf
+	journal  journalAdapter
 	source   *relay.Source
 	sourceLn net.Listener
 	tail     *relay.Tails
@@ -53,31 +53,32 @@ type relays struct {
 
 	inspector   *mysqld.Inspector
 	inputs      *inputs.Master
-	revocations *accounts.Revocations // it watches what the tail proposes
+	revocations *accounts.Revocations // watches the values that the tail proposes
 }
 
-// journalOf makes a journal.Journal what the loop wants of it.
-type journalOf struct{ *journal.Journal }
+// journalAdapter adapts a journal.Journal to the control loop's interface.
+type journalAdapter struct{ *journal.Journal }
 
-// Position reads the instance first: the epoch may be newer, never older.
-func (j journalOf) Position() (paxos.Instance, uint64, paxos.NodeID) {
+// Position returns the journal's instance, epoch and the epoch's node. It reads the instance first,
+// so the epoch may be newer than the instance, but never older.
+func (j journalAdapter) Position() (paxos.Instance, uint64, paxos.NodeID) {
 	at := j.Through()
 	e := j.Epoch()
 	return at, e.Number, paxos.NodeID(e.Node)
 }
 
-func (j journalOf) Wait(ctx context.Context, through paxos.Instance) error {
+func (j journalAdapter) Wait(ctx context.Context, through paxos.Instance) error {
 	return j.WaitThrough(ctx, through)
 }
 
-// buildRelays makes the journal, the source for the local server, and the tail.
-// The source listens on a port of the loopback that nobody else needs to know.
+// buildRelays builds the journal, the replication source for the local server, and the tail. The
+// source listens on a private loopback port.
 func (a *Agent) buildRelays(ctx context.Context) error {
 	snapshot, err := a.bases.ReadSnapshot()
 	if err != nil {
 		a.log.Warn("reading the whole log", telemetry.KeyError, err)
 	}
-	a.journal = journalOf{journal.FromSnapshot(a.group, a.base, snapshot, a.component("journal"))}
+	a.journal = journalAdapter{journal.FromSnapshot(a.group, a.base, snapshot, a.component("journal"))}
 	a.db.dropped, a.db.events.disabled = a.journal.Dropped, a.disabledEvents
 	a.db.xa.log = a.journal.Journal
 	a.db.events.allowed = eventsAllowed(a.journal.Journal, a.cfg.Engine.RunEvents)
@@ -105,10 +106,11 @@ func (a *Agent) buildRelays(ctx context.Context) error {
 		return err
 	}
 	a.settings = settings.New(settings.Options{
-		Self: a.cfg.Node.ID, File: &a.cfg, Own: a.own, Journal: a.journal.Journal, Group: a.group, Peers: a.peers, Server: a.db.Server,
-		Install: a.install, Witness: a.witness(), Describe: map[string]func(string) string{upstream.Key: upstream.Describe, upstream.FormerKey: upstream.DescribeFormer},
+		Self: a.cfg.Node.ID, File: &a.cfg, Own: a.commonOptions, Journal: a.journal.Journal, Group: a.group, Peers: a.peers, Server: a.db.Server,
+		Install: a.install, Witness: a.witness(),
+		Describe: map[string]func(string) string{upstream.Key: upstream.Describe, upstream.FormerKey: upstream.DescribeFormer},
 		Check: func(ctx context.Context, set map[string]string) error {
-			return errors.Join(a.door.checkAccounts(ctx, set), a.backups.CheckTarget(ctx, set["backup.target"]))
+			return errors.Join(a.frontend.checkAccounts(ctx, set), a.backups.CheckTarget(ctx, set["backup.target"]))
 		},
 		Logger: a.log,
 	})
@@ -122,7 +124,8 @@ func (a *Agent) buildRelays(ctx context.Context) error {
 	}
 	a.intake = flowcontrol.New(ctx, flowcontrol.Options{
 		Self: a.cfg.Node.ID, Log: a.group, Peers: a.peers.Table, Members: func() []paxos.Member { return a.group.Leader().Members.List },
-		Serves: func() bool { _, reads := outsider{a}.leads(); return reads || a.gateOpen() }, MaxLag: func() time.Duration { return a.settings.Now().Flow.MaxLag.D() }, Logger: a.log,
+		Serves: func() bool { _, reads := upstreamNode{a}.leads(); return reads || a.gateOpen() },
+		MaxLag: func() time.Duration { return a.settings.Now().Flow.MaxLag.D() }, Logger: a.log,
 	})
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -138,13 +141,14 @@ func (a *Agent) buildRelays(ctx context.Context) error {
 		Batches: a.db.Batches, BatchedApply: func() bool { return a.settings.Now().Replication.BatchedApply },
 		Variables: a.db.Variables, VariableColumns: a.db.Replica.VariableColumns,
 		OmitSkipped: func() bool { s := a.loop.Last(); return s != nil && s.View.Restore.Accepted },
-		CaughtUp:    a.caughtUp, Errant: a.db.errant.Harmless, OnRefuse: a.sourceRefused, HoldForAudit: func(ctx context.Context, text []byte) { a.auditor.Hold(ctx, text) }, Logger: a.component("source"),
+		CaughtUp:    a.caughtUp, Errant: a.db.errant.Harmless, OnRefuse: a.sourceRefused,
+		HoldForAudit: func(ctx context.Context, text []byte) { a.auditor.Hold(ctx, text) }, Logger: a.component("source"),
 	})
 	a.rebuild = rebuild.New(rebuild.Options{
 		Self: a.cfg.Node.ID, Version: a.install.Version.Release(), Admin: a.advertised.Admin, Credentials: a.creds,
 		Rate: int64(a.cfg.Copy.Rate), ReplayRate: int64(a.cfg.Copy.ReplayRate), Server: a.db.Server, Journal: a.journal.Journal, Group: a.group,
 		Verification: rebuild.VerificationFile(filepath.Join(a.cfg.Node.DataDir, "verification.json")),
-		Base:         a.bases, Peers: a.peers, Node: ownData{a}, CommitTime: a.intake.CommitTime, KeepRole: keptRole{a}.Keep,
+		Base:         a.bases, Peers: a.peers, Node: localData{a}, CommitTime: a.intake.CommitTime, KeepRole: roleGuard{a}.Keep,
 		Compare: func(ctx context.Context, master paxos.NodeID, from *consistency.Cursor) (consistency.ProveAnswer, error) {
 			return a.auditor.Prove(ctx, master, from)
 		},
@@ -163,9 +167,9 @@ func deriveUUID(secret *identity.Secret, use string) gtid.UUID {
 	return u
 }
 
-// caughtUp returns an instance that holds, or follows, everything that was chosen
-// when this node started, as soon as one is known: that of a leader which knows
-// all of it, and is the master or reads what the cluster follows.
+// caughtUp returns an instance at or after everything that was chosen when this node started, and
+// whether one is known yet. The instance comes from a leader that knows all chosen entries, and is
+// the master or replicates from the cluster's source server.
 func (a *Agent) caughtUp() (paxos.Instance, bool) {
 	v := a.group.Leader()
 	if v.Leader == a.cfg.Node.ID {
@@ -176,7 +180,7 @@ func (a *Agent) caughtUp() (paxos.Instance, bool) {
 	return max(an.Member.Log.Chosen, a.rebuild.Through()), ok && (an.Member.Master || reads)
 }
 
-// startRelays follows the log and serves the local server until ctx ends.
+// startRelays follows the log and serves it to the local server until ctx is canceled.
 func (a *Agent) startRelays(ctx context.Context) {
 	a.wg.Go(func() {
 		if err := a.journal.Follow(ctx); ctx.Err() == nil {
@@ -188,7 +192,7 @@ func (a *Agent) startRelays(ctx context.Context) {
 		if a.witness() {
 			loop = nil
 		}
-		a.settings.Run(ctx, loop, a.follow)
+		a.settings.Run(ctx, loop, a.applySettings)
 	})
 	a.wg.Go(func() { watchOrder(ctx, a) })
 	a.wg.Go(func() { expediteScans(ctx, a) })
@@ -211,7 +215,7 @@ func (a *Agent) closeRelays() {
 	}
 }
 
-// sourceRefused notes why the local server cannot replicate from the log.
+// sourceRefused tells the control loop why the local server cannot replicate from the log.
 func (a *Agent) sourceRefused(err error) {
 	var trimmed *journal.TrimmedError
 	if errors.As(err, &trimmed) {
@@ -221,13 +225,13 @@ func (a *Agent) sourceRefused(err error) {
 	}
 }
 
-// follow has the parts of this node work by other settings.
-func (a *Agent) follow(c *config.Config) {
+// applySettings applies changed settings to this node's components.
+func (a *Agent) applySettings(c *config.Config) {
 	a.proxy.SetLimits(c.Proxy.MaxConnections, c.Proxy.ConnectTimeout.D())
-	if r, err := proxy.ParseReads(c.Proxy.Reads); err == nil { // checked with the configuration
+	if r, err := proxy.ParseReads(c.Proxy.Reads); err == nil { // validated when the configuration was loaded
 		a.proxy.SetReads(r)
 	}
-	a.door.follow(a.proxy, c)
+	a.frontend.applySettings(a.proxy, c)
 	a.rebuild.SetRate(int64(c.Copy.Rate))
 	if err := a.group.SetLease(c.Consensus.Lease.D()); err != nil {
 		a.log.Warn("lease not changed", telemetry.KeyError, err)

@@ -11,16 +11,16 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// droppedRoutines finds in the log which routines a server has dropped; see
+// droppedRoutines searches the log for the routines that a server has dropped; see
 // journal.Journal.Dropped.
 type droppedRoutines func(ctx context.Context, executed *gtid.Set) ([]queryevent.Routine, error)
 
-// endDropped carries out what an earlier life of the server, or of the one that its data
-// are a copy of, has left undone of DROP PROCEDURE, DROP FUNCTION and DROP LIBRARY: see
-// queryevent.Routine. It is done once in each life, while no replication runs and before clients
-// write: what is made by them would be taken for a remainder. Role is held.
-func (d *localServer) endDropped(ctx context.Context) error {
-	if d.ended.Load() || d.dropped == nil {
+// finishDrops completes DROP PROCEDURE, DROP FUNCTION and DROP LIBRARY statements that were
+// interrupted in an earlier run of this server or of its clone donor; see queryevent.Routine. It
+// runs once per server process, while replication is stopped and before clients write, because
+// objects that they create would be mistaken for leftovers. The caller holds d.role.
+func (d *localServer) finishDrops(ctx context.Context) error {
+	if d.dropsFinished.Load() || d.dropped == nil {
 		return nil
 	}
 	left, err := d.Repairs.UngroundedGrants(ctx)
@@ -28,15 +28,15 @@ func (d *localServer) endDropped(ctx context.Context) error {
 		return err
 	}
 	if len(left) > 0 {
-		if err := d.endThose(ctx); err != nil {
+		if err := d.removeLeftoverGrants(ctx); err != nil {
 			return fmt.Errorf("clean up after dropped routines: %w", err)
 		}
 	}
-	d.ended.Store(true)
+	d.dropsFinished.Store(true)
 	return nil
 }
 
-func (d *localServer) endThose(ctx context.Context) error {
+func (d *localServer) removeLeftoverGrants(ctx context.Context) error {
 	executed, err := d.executed(ctx)
 	if err != nil {
 		return err
@@ -52,10 +52,10 @@ func (d *localServer) endThose(ctx context.Context) error {
 	return d.Repairs.EndDropped(ctx, list)
 }
 
-// endDroppedLater does what StartReplica has put off, once the log knows of all that the
-// server holds. Replication stands still for that moment. Role is not held.
-func (d *localServer) endDroppedLater(ctx context.Context) error {
-	if d.ended.Load() || d.dropped == nil || d.Alters.Holding() || !d.role.TryLock() { // who changes the role does it
+// finishDropsLater does the work that StartReplica has postponed, once the log contains all of the
+// server's transactions. It briefly stops the applier. The caller does not hold d.role.
+func (d *localServer) finishDropsLater(ctx context.Context) error {
+	if d.dropsFinished.Load() || d.dropped == nil || d.Alters.Holding() || !d.role.TryLock() { // a role change in progress does the cleanup itself
 		return nil
 	}
 	defer d.role.Unlock()
@@ -71,5 +71,5 @@ func (d *localServer) endDroppedLater(ctx context.Context) error {
 	}
 	d.renewal.Lock()
 	defer d.renewal.Unlock()
-	return d.Replica.WithoutApplier(ctx, d.endDropped)
+	return d.Replica.WithoutApplier(ctx, d.finishDrops)
 }

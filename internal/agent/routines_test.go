@@ -16,10 +16,10 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// A server does not follow before what its earlier lives have left undone is done.
-func TestAReplicaFirstEndsWhatWasDropped(t *testing.T) {
+// A server completes the interrupted drops of earlier runs when it starts to replicate.
+func TestReplicaFinishesInterruptedDrops(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 4*realLimit)
+	ctx, cancel := context.WithTimeout(t.Context(), 4*realTimeout)
 	defer cancel()
 	s := managed.Open(t, mysqld.Config{MaxConnections: 20})
 	var asked int
@@ -34,18 +34,18 @@ func TestAReplicaFirstEndsWhatWasDropped(t *testing.T) {
 	}
 	keepGrant(t, ctx, s)
 
-	// While the log is too short it follows: nobody could ever lead otherwise, and the
-	// log would stay as it is.
+	// Replication starts even while the log is incomplete. Otherwise no member could ever lead, and
+	// the log would stay incomplete.
 	if err := d.StartReplica(ctx); err != nil {
 		t.Fatal(err)
 	}
 	follows := func(when string, grants int) {
 		t.Helper()
 		if o, err := d.Observe(ctx); err != nil || o.Replica != decide.ReplicaRunning {
-			t.Errorf("%s: it does not follow: %+v, %v", when, o, err)
+			t.Errorf("%s: not replicating: %+v, %v", when, o, err)
 		}
 		if left, err := s.Repairs.UngroundedGrants(ctx); err != nil || len(left) != grants {
-			t.Errorf("%s: left are %v, %v, want %d", when, left, err, grants)
+			t.Errorf("%s: remaining grants %v, %v, want %d", when, left, err, grants)
 		}
 	}
 	follows("while the log is too short", 2)
@@ -54,21 +54,21 @@ func TestAReplicaFirstEndsWhatWasDropped(t *testing.T) {
 	follows("afterwards", 1)
 	left, err := s.Repairs.UngroundedGrants(ctx)
 	if want := []mysqld.Routine{{Type: "FUNCTION", Schema: "d", Name: "p"}}; err != nil || !slices.Equal(left, want) {
-		t.Errorf("left are %v, %v, want %v", left, err, want)
+		t.Errorf("remaining grants %v, %v, want %v", left, err, want)
 	}
 	if err := d.StopReplica(ctx); err != nil {
 		t.Fatal(err)
 	}
 	before := asked
 	if err := d.StartReplica(ctx); err != nil || asked != before {
-		t.Errorf("asked again in the same life, %v", err)
+		t.Errorf("the log was searched again for the same server process, %v", err)
 	}
 	holdsCommitsLate(t, ctx, d)
 }
 
-// holdsCommitsLate makes a replica a master. Its server begins to listen for acknowledgements
-// when it has its tail, and never takes writes before: one that began earlier may look up from
-// the connections of earlier tails only after a second.
+// holdsCommitsLate promotes a replica. The server must start to listen for acknowledgments only
+// once the tail is attached, and accept no writes before that. A server that started to listen
+// earlier may keep polling the connections of earlier tails for a second.
 func holdsCommitsLate(t *testing.T, ctx context.Context, d *localServer) {
 	t.Helper()
 	if err := errors.Join(d.StopReplica(ctx), d.OwnPrepared(ctx)); err != nil {

@@ -15,30 +15,31 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// longestPause is that before an event is tried again.
-const longestPause = 15 * time.Second
+// maxEventRetryDelay is the maximum backoff between attempts to enable scheduled events.
+const maxEventRetryDelay = 15 * time.Second
 
-// scheduledEvents has the server's scheduled events run while it is the master. That is done
-// beside everything else: no event, whatever its name or schema, keeps a member from
-// being the master.
+// scheduledEvents enables the server's scheduled events while it is the master. It works in the
+// background, so that no event, whatever its name or schema, can block a promotion.
 type scheduledEvents struct {
-	// disabled tells which events are to stay off; it is set before the server first starts.
+	// disabled reports which events must stay disabled. It is set before the server first starts.
 	disabled func(ctx context.Context) (func(schema, name string) bool, error)
 	// allowed returns engine.run_events and a channel that is closed when the settings change.
 	allowed func() (bool, <-chan struct{})
-	// offAsOnSource reports whether events get their status although the scheduler stays off.
+	// offAsOnSource reports whether the events' status is restored although the scheduler stays
+	// off.
 	offAsOnSource func() bool
 
 	mu      sync.Mutex
-	end     context.CancelFunc // of what runs; nil if nothing does
+	end     context.CancelFunc // cancels the background goroutine; nil if none is running
 	ended   chan struct{}
 	problem error // why some events are off, or nil
 }
 
-// EnableEvents begins to enable what came by replication, and returns at once. What fails
-// is tried again until DisableEvents or MakeReadOnly, or the end of the server.
+// EnableEvents starts enabling the replicated events in the background. Failures are retried until
+// DisableEvents or MakeReadOnly is called, or the server exits.
 //
-// As the only step of a promotion that clients do not wait for, it also deletes the relay logs.
+// It also deletes the relay logs, because it is the only step of a promotion that clients do not
+// wait for.
 func (d *localServer) EnableEvents(step context.Context) error {
 	d.events.stop()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -64,7 +65,7 @@ func (d *localServer) EnableEvents(step context.Context) error {
 
 // keepEnabling makes the event scheduler follow engine.run_events until ctx ends.
 func (d *localServer) keepEnabling(ctx context.Context) {
-	backoff := retry.Backoff{Min: time.Second, Max: longestPause}
+	backoff := retry.Backoff{Min: time.Second, Max: maxEventRetryDelay}
 	for enabled := false; ctx.Err() == nil; {
 		allowed, changed := d.events.allowed()
 		var err error
@@ -133,13 +134,13 @@ func (d *localServer) enableEvents(ctx context.Context) error {
 	return d.Server.Events.Enable(ctx, disabled)
 }
 
-// DisableEvents keeps further events from starting.
+// DisableEvents prevents further events from starting.
 func (d *localServer) DisableEvents(ctx context.Context) error {
 	d.events.stop()
 	return d.Server.Events.Disable(ctx)
 }
 
-// stop ends what EnableEvents has begun.
+// stop cancels the goroutine that EnableEvents started, and waits for it.
 func (e *scheduledEvents) stop() {
 	e.mu.Lock()
 	end, ended := e.end, e.ended
@@ -151,7 +152,7 @@ func (e *scheduledEvents) stop() {
 	}
 }
 
-// report notes how the last try ended, and returns what the one before said.
+// report records the result of the latest attempt and returns the previous one.
 func (e *scheduledEvents) report(err error) (was error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -159,7 +160,7 @@ func (e *scheduledEvents) report(err error) (was error) {
 	return was
 }
 
-// problems says which events of the master do not run.
+// problems reports scheduled events that are not running on the master.
 func (e *scheduledEvents) problems() []api.Problem {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -172,7 +173,7 @@ func (e *scheduledEvents) problems() []api.Problem {
 	}}
 }
 
-// disabledEvents reads in the log which scheduled events are disabled.
+// disabledEvents determines from the log which scheduled events are disabled.
 func (a *Agent) disabledEvents(ctx context.Context) (func(schema, name string) bool, error) {
 	if err := a.journal.Wait(ctx, a.group.Chosen()); err != nil {
 		return nil, err

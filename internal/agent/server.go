@@ -19,41 +19,42 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// localServer makes a mysqld.Server what the loop wants of a database.
+// localServer adapts a mysqld.Server to the control loop's server interface.
 type localServer struct {
 	*mysqld.Server
 	log    *slog.Logger
 	events scheduledEvents
-	// retries is described at upstream.Follower.Retries. It is set before the server first starts.
+	// retries is described at upstream.Replicator.Retries. It is set before the server first
+	// starts.
 	retries func(executed *gtid.Set, errno int, message string) bool
-	errant  *errant.Keeper  // nil: there is no log to compare with
+	errant  *errant.Keeper  // nil if there is no log to compare with
 	alters  *alter.Follower // set before the server first starts
-	source  mysqld.Source   // the node's own log, served as a binlog; role is held for it
+	source  mysqld.Source   // the node's own log, served as a binary log; guarded by role
 	uuid    atomic.Pointer[gtid.UUID]
 
-	life  atomic.Pointer[life] // of the server that runs; nil while nobody is to be told of its end
-	owned atomic.Bool          // what is prepared in it is its own
+	process atomic.Pointer[serverProcess] // the running process; nil while its exit must not be reported
+	owned   atomic.Bool                   // the server owns its prepared XA transactions; see OwnPrepared
 	// fenced is set from the start of Fence until the server has another role. It changes under role.
 	fenced atomic.Bool
-	// ended says that what its routines' drops have left undone is done; see endDropped.
-	ended   atomic.Bool
-	dropped droppedRoutines // set before the server first starts
-	xa      preparedCheck
+	// dropsFinished is set once interrupted drops of routines are complete; see finishDrops.
+	dropsFinished atomic.Bool
+	dropped       droppedRoutines // set before the server first starts
+	xa            preparedCheck
 
-	role sync.Mutex // held while the server's role changes, and while its accounts do
-	// renewal is held while the receiver stands still for a new password, so that
-	// nobody takes that for an end of replication.
+	role sync.Mutex // held while the server's role or its accounts change
+	// renewal is held while the receiver is stopped for a password change, so that the pause is not
+	// mistaken for stopped replication.
 	renewal sync.Mutex
-	// holdup belongs to Observe, of which one runs at a time.
-	holdup holdup
+	// stall is used only by Observe, which never runs concurrently.
+	stall applierStall
 }
 
-// life is the time of one server process.
-type life struct {
+// serverProcess represents one run of mysqld.
+type serverProcess struct {
 	exited func(reason string)
 }
 
-// ServerUUID is the identity under which the server writes; zero before it first ran.
+// ServerUUID returns the server's UUID, or zero before its first start.
 func (d *localServer) ServerUUID() gtid.UUID {
 	if u := d.uuid.Load(); u != nil {
 		return *u
@@ -61,7 +62,7 @@ func (d *localServer) ServerUUID() gtid.UUID {
 	return gtid.UUID{}
 }
 
-// Crashed tells how long the supervisor refuses another start.
+// Crashed returns how long the supervisor delays the next start after a crash.
 func (d *localServer) Crashed() time.Duration { return d.Crashes().Wait(time.Now()) }
 
 func (d *localServer) Init(ctx context.Context, unproved bool) error {
@@ -85,21 +86,21 @@ func (d *localServer) Start(ctx context.Context, exited func(reason string)) err
 	if err != nil {
 		return errors.Join(err, d.Server.Kill())
 	}
-	if err := d.begin(ctx); err != nil {
+	if err := d.prepareAsReplica(ctx); err != nil {
 		return errors.Join(err, d.Server.Kill())
 	}
 	d.owned.Store(false)
 	d.fenced.Store(false)
-	d.ended.Store(false)
+	d.dropsFinished.Store(false)
 	d.xa.done.Store(false)
-	d.watch(&life{exited})
+	d.watch(&serverProcess{exited})
 	return nil
 }
 
-// begin prepares a server that has just started, and holds nothing of unknown fate, for its
-// time as a replica.
-func (d *localServer) begin(ctx context.Context) error {
-	set, err := d.held(ctx)
+// prepareAsReplica prepares a newly started server, which has no in-doubt transactions, to run as a
+// replica.
+func (d *localServer) prepareAsReplica(ctx context.Context) error {
+	set, err := d.allExecuted(ctx)
 	if err != nil {
 		return err
 	}
@@ -109,14 +110,13 @@ func (d *localServer) begin(ctx context.Context) error {
 	return d.Binlog.ReleaseCommits(ctx)
 }
 
-// watch tells of the end of the server's process, but not of one that OwnPrepared
-// has ended.
-func (d *localServer) watch(l *life) {
-	d.life.Store(l)
+// watch reports the exit of the server process, unless OwnPrepared caused it.
+func (d *localServer) watch(l *serverProcess) {
+	d.process.Store(l)
 	ended := d.Exited()
 	go func() {
 		<-ended
-		if d.life.CompareAndSwap(l, nil) {
+		if d.process.CompareAndSwap(l, nil) {
 			l.exited(d.lastReason())
 		}
 	}()
@@ -130,17 +130,17 @@ func (d *localServer) lastReason() string {
 	return e.Reason
 }
 
-// OwnPrepared makes the XA transactions that replication has prepared the server's
-// own, once, before it becomes the master. It may start the server anew for that. What
-// routines' drops have left undone is done before.
+// OwnPrepared makes the server take over the XA transactions that replication has prepared. That
+// happens once, before the server becomes the master, and may restart it. Interrupted drops of
+// routines are completed first.
 func (d *localServer) OwnPrepared(ctx context.Context) error {
 	d.role.Lock()
-	err := errors.Join(d.endDropped(ctx), d.reconcilePrepared(ctx))
+	err := errors.Join(d.finishDrops(ctx), d.reconcilePrepared(ctx))
 	d.role.Unlock()
 	if err != nil || d.owned.Load() {
 		return err
 	}
-	l := d.life.Swap(nil)
+	l := d.process.Swap(nil)
 	if l == nil {
 		return mysqld.ErrNotRunning
 	}
@@ -150,12 +150,12 @@ func (d *localServer) OwnPrepared(ctx context.Context) error {
 		return errors.Join(err, mysqld.ErrNotRunning)
 	}
 	d.owned.Store(err == nil)
-	d.watch(&life{l.exited})
+	d.watch(&serverProcess{l.exited})
 	return err
 }
 
-// restarting reports that OwnPrepared is under way.
-func (d *localServer) restarting() bool { return d.life.Load() == nil }
+// restarting reports whether OwnPrepared is in progress.
+func (d *localServer) restarting() bool { return d.process.Load() == nil }
 
 // Stop gives a running ALTER TABLE a moment to roll back; after that, Shutdown kills the server.
 func (d *localServer) Stop(ctx context.Context) error {
@@ -166,8 +166,8 @@ func (d *localServer) Stop(ctx context.Context) error {
 	return d.Shutdown(ctx)
 }
 
-// Kill returns at once; exited tells the end. A process that even SIGKILL does
-// not end hangs in its disk: exited is then not called.
+// Kill returns immediately; the exited callback reports the exit. If the process is blocked on disk
+// I/O, even SIGKILL does not end it, and exited is not called.
 func (d *localServer) Kill(report func(error)) {
 	go func() {
 		if err := d.Server.Kill(); err != nil {
@@ -176,9 +176,9 @@ func (d *localServer) Kill(report func(error)) {
 	}()
 }
 
-// releaseCommits prepares a master that is read-only for its time as a replica, and for the
-// tail of its next time as a master, which does not wait for what stands in the binary log now.
-// Failures are not told: StartReplica releases commits, too, and the tail comes in any case.
+// releaseCommits prepares a read-only master to run as a replica. It also rotates the binary log,
+// so that the tail of the next term as master need not wait for the current contents. Errors are
+// ignored: StartReplica also releases commits, and the tail attaches in any case.
 func (d *localServer) releaseCommits(ctx context.Context) {
 	if d.Binlog.ReleaseCommits(ctx) == nil {
 		_ = d.Binlog.Rotate(ctx)
@@ -193,9 +193,9 @@ func (d *localServer) StartReplica(ctx context.Context) error {
 	case <-ctx.Done():
 		return fmt.Errorf("roll back ALTER TABLE: %w", ctx.Err())
 	}
-	// A log that does not know of everything yet is no reason to wait: after an outage of
-	// all members it knows only when one of them leads, and for that it must follow first.
-	if err := d.endDropped(ctx); err != nil && !errors.Is(err, journal.ErrLogShort) {
+	// Do not wait for an incomplete log. After an outage of all members, the log is complete only
+	// once a member leads, and a member must replicate before it can lead.
+	if err := d.finishDrops(ctx); err != nil && !errors.Is(err, journal.ErrLogShort) {
 		return err
 	}
 	d.owned.Store(false)
@@ -209,8 +209,8 @@ func (d *localServer) StartReplica(ctx context.Context) error {
 	return d.Server.Replica.Start(ctx, d.source)
 }
 
-// StopReplica is the first step on every way from a replica to a master: it waits until
-// no account is being changed. See accounts.
+// StopReplica is the first step of every promotion. It waits until no account change is in
+// progress; see package accounts.
 func (d *localServer) StopReplica(ctx context.Context) error {
 	d.role.Lock()
 	defer d.role.Unlock()
@@ -218,8 +218,8 @@ func (d *localServer) StopReplica(ctx context.Context) error {
 	return d.Server.Replica.Stop(ctx, false)
 }
 
-// MakeWritable has commits wait for the log, which the tail follows already, and looks twice
-// whether they do: nobody gets in before it returns.
+// MakeWritable makes commits wait for the log and clears read-only mode. The tail is already
+// attached. It verifies twice that commits wait, and no client is admitted before it returns.
 func (d *localServer) MakeWritable(ctx context.Context) error {
 	d.role.Lock()
 	defer d.role.Unlock()
@@ -253,8 +253,8 @@ func (d *localServer) Fence(ctx context.Context) error {
 	return d.Binlog.SetReadOnly(ctx, true)
 }
 
-// MakeReadOnly ends what clients still run, because super_read_only waits for it.
-// Their sockets are cut already; a session that waits in its commit goes on.
+// MakeReadOnly kills the remaining client sessions, because setting super_read_only waits for them.
+// Their sockets are already closed. A session that is waiting in its commit continues.
 func (d *localServer) MakeReadOnly(ctx context.Context) error {
 	d.events.stop()
 	d.role.Lock()
@@ -265,7 +265,7 @@ func (d *localServer) MakeReadOnly(ctx context.Context) error {
 	return d.Binlog.SetReadOnly(ctx, true)
 }
 
-// renewSource has the server replicate with another password; role is held.
+// renewSource changes the password with which the server replicates. The caller holds d.role.
 func (d *localServer) renewSource(ctx context.Context, password string) error {
 	d.renewal.Lock()
 	defer d.renewal.Unlock()
@@ -276,18 +276,17 @@ func (d *localServer) renewSource(ctx context.Context, password string) error {
 	return d.Replica.Login(ctx, d.source)
 }
 
-// executed is the set of transactions that the server holds, but for those that the log
-// lacks and that change nothing.
+// executed returns the server's GTID set, without errant transactions that change nothing.
 func (d *localServer) executed(ctx context.Context) (*gtid.Set, error) {
-	set, err := d.held(ctx)
+	set, err := d.allExecuted(ctx)
 	if err == nil && d.errant != nil {
 		d.errant.Without(ctx, set)
 	}
 	return set, err
 }
 
-// held is the set of all transactions that the server holds.
-func (d *localServer) held(ctx context.Context) (*gtid.Set, error) {
+// allExecuted returns the server's complete GTID set.
+func (d *localServer) allExecuted(ctx context.Context) (*gtid.Set, error) {
 	text, err := d.GTIDExecuted(ctx)
 	if err != nil {
 		return nil, err
@@ -299,7 +298,7 @@ func (d *localServer) held(ctx context.Context) (*gtid.Set, error) {
 	return set, nil
 }
 
-// Observe asks the server how far it is.
+// Observe queries the server's GTID set, read-only mode and replication status.
 func (d *localServer) Observe(ctx context.Context) (control.Observation, error) {
 	var o control.Observation
 	var err error
@@ -326,7 +325,7 @@ func (d *localServer) Observe(ctx context.Context) (control.Observation, error) 
 		o.Replica, o.ReplicaError = decide.ReplicaBroken, broken.Error()
 	default:
 		o.Replica = decide.ReplicaRunning
-		return o, errors.Join(d.endHoldup(ctx, o.Executed), d.unblockReplication(ctx, o.Executed), d.endDroppedLater(ctx), d.reconcilePreparedLater(ctx))
+		return o, errors.Join(d.resolveStall(ctx, o.Executed), d.unblockReplication(ctx, o.Executed), d.finishDropsLater(ctx), d.reconcilePreparedLater(ctx))
 	}
 	return o, nil
 }
@@ -338,7 +337,7 @@ func (d *localServer) WaitExecuted(ctx context.Context, set *gtid.Set) error {
 	return d.Replica.WaitForExecuted(ctx, set.String())
 }
 
-// AwaitExecuted is WaitExecuted for reads: it ends nobody's session.
+// AwaitExecuted is the variant of WaitExecuted for reads: it kills no sessions.
 func (d *localServer) AwaitExecuted(ctx context.Context, set string) error {
 	if set == "" {
 		return nil

@@ -19,7 +19,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-var engineWords = map[decide.EngineState]string{
+var engineStateNames = map[decide.EngineState]string{
 	decide.EngineAbsent: "none", decide.EngineInitialising: "initialising", decide.EngineStopped: "stopped",
 	decide.EngineStarting: "starting", decide.EngineRunning: "running", decide.EngineStopping: "stopping",
 	decide.EngineCrashed: "crashed",
@@ -38,32 +38,33 @@ func fullTextProblems(tables []error) []api.Problem {
 		return nil
 	}
 	return []api.Problem{{
-		Name:   "fulltext_not_rebuilt",
-		Reason: fmt.Sprintf("FULLTEXT searches on this member may miss rows after a crash or a clone; tables not rebuilt: %d, the first is %v", len(tables), tables[0]),
-		Hint:   "raise engine.fulltext_rebuild_limit and restart this node, or run ALTER TABLE ... FORCE on the master; the node's log lists all tables",
+		Name: "fulltext_not_rebuilt",
+		Reason: fmt.Sprintf("FULLTEXT searches on this member may miss rows after a crash or a clone; tables not rebuilt: %d, the first is %v",
+			len(tables), tables[0]),
+		Hint: "raise engine.fulltext_rebuild_limit and restart this node, or run ALTER TABLE ... FORCE on the master; the node's log lists all tables",
 	}}
 }
 
-// lookPause is more than the time between two looks at what the server has executed.
-const lookPause = 2 * time.Second
+// minObservedLag exceeds the interval at which the server's GTID set is polled.
+const minObservedLag = 2 * time.Second
 
-// lagOf is how old the oldest transaction is that a server lacks. MySQL tells none while its
-// applier waits, as for room on the disk; then what this node has seen by itself counts, unless it
-// is no more than the pause between two looks, or not known.
-func lagOf(told, seen time.Duration) time.Duration {
-	if seen < lookPause || seen == math.MaxInt64 {
-		return told
+// lagOf returns the age of the oldest transaction that a server has not applied. MySQL reports no
+// lag while its applier is waiting, for example for disk space. The lag that the node has observed
+// is then used, unless it is unknown or within the polling interval.
+func lagOf(reported, observed time.Duration) time.Duration {
+	if observed < minObservedLag || observed == math.MaxInt64 {
+		return reported
 	}
-	return max(told, seen)
+	return max(reported, observed)
 }
 
-// gateOpen reports that this node is the master and clients may write.
+// gateOpen reports whether this node is the master and clients may write.
 func (a *Agent) gateOpen() bool {
 	s := a.loop.Last()
 	return s != nil && s.View.Gate == decide.GateOpen
 }
 
-// member is what this node says about itself.
+// member returns this node's own status.
 func (a *Agent) member() api.MemberStatus {
 	s := a.loop.Last()
 	if s == nil {
@@ -75,13 +76,14 @@ func (a *Agent) member() api.MemberStatus {
 		Lease:           api.Lease{Holder: s.View.Lead.Leader},
 		LagTransactions: s.View.Engine.Behind,
 		Engine: api.Engine{
-			State: engineWords[s.View.Engine.State], Version: a.install.Version.Release(), Vendor: a.install.Version.Flavor,
+			State: engineStateNames[s.View.Engine.State], Version: a.install.Version.Release(), Vendor: a.install.Version.Flavor,
 			Reason: rowdata.Message(s.View.Engine.Reason), PID: a.db.PID(),
 		},
 		RWAddr: a.advertised.RW, ROAddr: a.advertised.RO, PeerAddr: a.advertised.Peer, AdminAddr: a.advertised.Admin,
 		Problems: apiProblems(s.Problems), Ineligible: rowdata.Message(s.View.Ineligible()),
 	}
-	if i, why := slices.IndexFunc(m.Problems, func(p api.Problem) bool { return p.Name == decide.RowsDiffer }), a.auditor.Eligibility.RecheckWaits(); i >= 0 && why != "" {
+	if i, why := slices.IndexFunc(m.Problems, func(p api.Problem) bool { return p.Name == decide.RowsDiffer }),
+		a.auditor.Eligibility.RecheckWaits(); i >= 0 && why != "" {
 		m.Problems[i].Reason += "; the repair is waiting: " + why
 	}
 	if s.View.Engine.Behind > 0 {
@@ -100,7 +102,7 @@ func (a *Agent) member() api.MemberStatus {
 	}
 	m.Problems = slices.Insert(m.Problems, 0, a.peers.Refused()...)
 	m.Problems = slices.Insert(m.Problems, 0, a.roster.Problems()...)
-	m.Problems = append(m.Problems, a.door.problems()...)
+	m.Problems = append(m.Problems, a.frontend.problems()...)
 	m.Problems = append(m.Problems, fullTextProblems(a.db.FullText.Unrepaired())...)
 	m.Problems = append(m.Problems, a.addresses.Problems()...)
 	m.Problems = append(m.Problems, a.settings.Problems(s.Serves())...)
@@ -109,7 +111,7 @@ func (a *Agent) member() api.MemberStatus {
 	}
 	m.Log = api.Log{First: a.group.First(), Chosen: a.group.Chosen(), Applied: s.Applied, Bytes: a.wal.Size(), Held: a.retention.Held()}
 	if m.Engine.GTIDExecuted != "" && a.arriving(s) {
-		m.Log.Applied = max(m.Log.Applied, a.journal.Held(s.Seen.Executed)) // what it had to execute first is known in one step only
+		m.Log.Applied = max(m.Log.Applied, a.journal.Held(s.Seen.Executed)) // s.Applied advances only once the whole initial backlog is applied
 	}
 	if master, alive := a.peers.Alive(a.peers.Master()); alive {
 		backlog.AddUnfetched(&m, master.Member)
@@ -127,14 +129,15 @@ func (a *Agent) member() api.MemberStatus {
 	m.Problems = append(m.Problems, a.retention.Problems(m.Log, s.Serves())...)
 	m.Copy, m.Load = a.rebuild.Progress(), a.activity.Load()
 	m.Repaired, m.Audit = a.auditor.Repaired(), a.auditor.Progress()
-	if m.Follow = a.follower.Status(); m.Follow != nil && m.Follow.Problem != nil {
+	if m.Follow = a.replicator.Status(); m.Follow != nil && m.Follow.Problem != nil {
 		m.Problems = append(m.Problems, *m.Follow.Problem)
 	}
 	m.Backup = a.backups.Status()
 	m.Problems = append(m.Problems, a.backups.Problems()...)
 	m.Problems = append(m.Problems, a.bootstrap.Risks()...)
 	m.Secrets = a.keys.Secrets()
-	for _, problem := range []func() (api.Problem, bool){a.wish.Problem, a.keys.Problem, a.bootstrap.Problem, a.fork.Problem, a.auditor.Eligibility.Problem} {
+	for _, problem := range []func() (api.Problem, bool){a.pendingJoin.Problem, a.keys.Problem,
+		a.bootstrap.Problem, a.fork.Problem, a.auditor.Eligibility.Problem} {
 		if p, ok := problem(); ok {
 			m.Problems = append(m.Problems, p)
 		}
@@ -155,7 +158,7 @@ func (a *Agent) Status(context.Context) (api.Status, error) {
 	_, belongs := members.Find(a.cfg.Node.ID)
 	if belongs {
 		st.CutOff = cutOff(a, members, now)
-	} else { // removed, or on its way: the others need not speak to it
+	} else { // removed or still joining, so the members may not send it announcements
 		st.Members = append(st.Members, a.member())
 	}
 	for _, m := range members.List {
@@ -164,7 +167,7 @@ func (a *Agent) Status(context.Context) (api.Status, error) {
 		st.Members = append(st.Members, ms)
 	}
 	slices.SortFunc(st.Members, func(x, y api.MemberStatus) int { return cmp.Compare(x.ID, y.ID) })
-	nameMaster(st.Members)
+	clarifyNoLeader(st.Members)
 	if !master && upstream.Outside(a.journal.Journal) == decide.OutsideNone {
 		if st.CutOff == nil && belongs {
 			st.Outage = outageOf(a, now)
@@ -188,8 +191,9 @@ func (a *Agent) Status(context.Context) (api.Status, error) {
 	return st, nil
 }
 
-// memberStatus is what is known about one member. Alone says that this node hears no majority.
-func (a *Agent) memberStatus(m paxos.Member, now time.Time, alone bool) api.MemberStatus {
+// memberStatus returns what is known about one member. isCutOff means that this node reaches no
+// majority.
+func (a *Agent) memberStatus(m paxos.Member, now time.Time, isCutOff bool) api.MemberStatus {
 	if m.ID == a.cfg.Node.ID {
 		return a.member()
 	}
@@ -209,7 +213,7 @@ func (a *Agent) memberStatus(m paxos.Member, now time.Time, alone bool) api.Memb
 	if !ok {
 		ms.Heard = -1 * api.Seconds(time.Second)
 	}
-	ms.Alive = ok && age < patience(alone) && !a.peers.Disconnected(m.ID)
+	ms.Alive = ok && age < aliveTimeout(isCutOff) && !a.peers.Disconnected(m.ID)
 	if !ms.Alive {
 		ms.State, ms.Master = api.StateUnknown, false
 		ms.Problems = append(ms.Problems, a.peers.Unreachable(m.ID))

@@ -19,14 +19,14 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// callSwitchover asks the master to hand over: switchoverRequest -> nothing.
+// callSwitchover asks the master to transfer leadership: switchoverRequest -> nothing.
 const callSwitchover = "switchover"
 
 type switchoverRequest struct {
-	To paxos.NodeID `json:"to"` // 0: anybody
+	To paxos.NodeID `json:"to"` // 0 means any member
 }
 
-// switchovers make another member the master when somebody asks for it.
+// switchovers serves requests to make another member the master.
 type switchovers struct {
 	peers    *peers.Peers
 	loop     *control.Control
@@ -35,7 +35,7 @@ type switchovers struct {
 	members  func() []api.MemberStatus
 }
 
-// register makes it known to the other members.
+// register installs the handlers of the peer calls.
 func (s *switchovers) register() *switchovers {
 	peers.Handle(s.peers, callSwitchover, s.onSwitchover)
 	peers.Handle(s.peers, callPromote, s.onPromote)
@@ -76,7 +76,7 @@ func (s *switchovers) serves() bool {
 	return last != nil && last.State() == api.StateMaster
 }
 
-// objection is control.Options.Objection.
+// objection implements control.Options.Objection.
 func (s *switchovers) objection(to paxos.NodeID) decide.Problem {
 	if refusal := s.auditor.Unverified(to); refusal != nil {
 		return decide.Problem{Name: refusal.Name, Reason: refusal.Reason, Hint: refusal.Hint}
@@ -84,7 +84,7 @@ func (s *switchovers) objection(to paxos.NodeID) decide.Problem {
 	return decide.Problem{}
 }
 
-// Switchover makes a member the master; it may be asked of any member.
+// Switchover makes a member the master. It can be called on any member.
 func (s *switchovers) Switchover(ctx context.Context, to string) error {
 	target, err := s.find(to)
 	if err != nil {
@@ -93,12 +93,13 @@ func (s *switchovers) Switchover(ctx context.Context, to string) error {
 	return s.peers.CallMaster(ctx, target, callSwitchover, switchoverRequest{target}, nil)
 }
 
-// giveWay asks a member that is the master to make any other one that.
-func (s *switchovers) giveWay(ctx context.Context, master paxos.NodeID) error {
+// stepDown asks the master to transfer leadership to any other member.
+func (s *switchovers) stepDown(ctx context.Context, master paxos.NodeID) error {
 	return s.peers.Call(ctx, master, callSwitchover, switchoverRequest{}, nil)
 }
 
-// find returns the member with an ID, name or host name; 0, anybody, for the empty string.
+// find returns the member with an ID, name or host name. For the empty string it returns 0, which
+// means any member.
 func (s *switchovers) find(who string) (paxos.NodeID, error) {
 	if who == "" {
 		return 0, nil

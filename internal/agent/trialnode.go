@@ -71,7 +71,8 @@ func trialWrite(ctx context.Context, node *Agent) error {
 	}
 	db := sql.OpenDB(connector)
 	defer db.Close()
-	for _, q := range []string{"CREATE DATABASE " + name, "CREATE TABLE " + name + ".t (id INT PRIMARY KEY)", "INSERT INTO " + name + ".t VALUES (1)", "COMMIT"} {
+	for _, q := range []string{"CREATE DATABASE " + name,
+		"CREATE TABLE " + name + ".t (id INT PRIMARY KEY)", "INSERT INTO " + name + ".t VALUES (1)", "COMMIT"} {
 		if _, err := db.ExecContext(ctx, q); err != nil {
 			return fmt.Errorf("write through the read-write port: %w", err)
 		}

@@ -11,14 +11,14 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
-// undoing takes back transactions of a node, as a user does.
-type undoing struct {
+// undoTester undoes transactions on a node through the admin API.
+type undoTester struct {
 	*testing.T
 	node *node
 	conn *sql.Conn
 }
 
-func (u *undoing) exec(statements ...string) {
+func (u *undoTester) exec(statements ...string) {
 	u.Helper()
 	for _, q := range statements {
 		if _, err := u.conn.ExecContext(u.Context(), q); err != nil {
@@ -27,20 +27,21 @@ func (u *undoing) exec(statements ...string) {
 	}
 }
 
-// last runs statements in one transaction and returns its name.
-func (u *undoing) last(table string, statements ...string) string {
+// last runs statements in one transaction and returns the GTID of the table's last change.
+func (u *undoTester) last(table string, statements ...string) string {
 	u.Helper()
 	u.exec("START TRANSACTION")
 	u.exec(statements...)
 	u.exec("COMMIT")
 	var name string
-	if err := u.node.client.FindChanges(u.Context(), api.LogQuery{Tables: []string{table}}, func(c api.LogChange) error { name = c.GTID; return nil }); err != nil {
+	if err := u.node.client.FindChanges(u.Context(), api.LogQuery{Tables: []string{table}},
+		func(c api.LogChange) error { name = c.GTID; return nil }); err != nil {
 		u.Fatal(err)
 	}
 	return name
 }
 
-func (u *undoing) rows(query string) string {
+func (u *undoTester) rows(query string) string {
 	u.Helper()
 	var text sql.NullString
 	if err := u.conn.QueryRowContext(u.Context(), query).Scan(&text); err != nil {
@@ -49,7 +50,7 @@ func (u *undoing) rows(query string) string {
 	return text.String
 }
 
-func (u *undoing) undo(req api.UndoRequest, rows, changed int) api.UndoResult {
+func (u *undoTester) undo(req api.UndoRequest, rows, changed int) api.UndoResult {
 	u.Helper()
 	res, err := u.node.client.Undo(u.Context(), req)
 	if err != nil || res.Rows != rows || res.Changed != changed || res.Committed != req.Commit || len(res.Steps) != rows+changed {
@@ -58,8 +59,8 @@ func (u *undoing) undo(req api.UndoRequest, rows, changed int) api.UndoResult {
 	return res
 }
 
-// checksum is that of a table's rows.
-func (u *undoing) checksum(table string) string {
+// checksum returns the checksum of a table's rows.
+func (u *undoTester) checksum(table string) string {
 	u.Helper()
 	var name, sum string
 	if err := u.conn.QueryRowContext(u.Context(), "CHECKSUM TABLE "+table).Scan(&name, &sum); err != nil {
@@ -75,7 +76,7 @@ func undoesTransactions(t *testing.T, ctx context.Context, n *node, db *sql.DB) 
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	u := &undoing{t, n, conn}
+	u := &undoTester{t, n, conn}
 	u.exec("USE shop")
 	for _, table := range []string{"shop.kinds", "shop.turned", "shop.nokey"} {
 		u.everyType(table)
@@ -86,8 +87,8 @@ func undoesTransactions(t *testing.T, ctx context.Context, n *node, db *sql.DB) 
 	u.findsStatements()
 }
 
-// everyType: a table whose rows were deleted comes back to the bit.
-func (u *undoing) everyType(table string) {
+// everyType checks that undoing a DELETE restores a table exactly.
+func (u *undoTester) everyType(table string) {
 	u.Helper()
 	before, count := u.checksum(table), 0
 	if err := u.conn.QueryRowContext(u.Context(), "SELECT COUNT(*) FROM "+table).Scan(&count); err != nil || count == 0 {
@@ -96,27 +97,30 @@ func (u *undoing) everyType(table string) {
 	gone := u.last(table, "DELETE FROM "+table)
 	u.undo(api.UndoRequest{GTIDs: gone}, count, 0)
 	if n := u.rows("SELECT COUNT(*) FROM " + table); n != "0" {
-		u.Fatalf("%s has %s rows after an undo that was only shown", table, n)
+		u.Fatalf("%s has %s rows after a dry run of undo", table, n)
 	}
 	u.undo(api.UndoRequest{GTIDs: gone, Commit: true}, count, 0)
 	if after := u.checksum(table); after != before {
 		u.Errorf("%s is not what it was: %s, %s", table, before, after)
 	}
-	// What was written is found as it is: so every type is compared rightly.
+	// The restored rows cause no conflicts, so every column type is compared correctly.
 	back := u.last(table)
 	u.undo(api.UndoRequest{GTIDs: back}, count, 0)
 }
 
-func (u *undoing) changedSince() {
+func (u *undoTester) changedSince() {
 	u.Helper()
 	const all = "SELECT GROUP_CONCAT(id, '=', x ORDER BY id) FROM shop.since"
 	u.exec("CREATE TABLE since (id INT PRIMARY KEY, x VARCHAR(9), UNIQUE (x))", "INSERT INTO since VALUES (1,'a'),(2,'b'),(3,'c'),(4,'d')")
-	wrong := u.last("shop.since", "SAVEPOINT a", "UPDATE since SET x = CONCAT(x, x)", "SAVEPOINT b", "DELETE FROM since", "ROLLBACK TO b", "DELETE FROM since WHERE id = 4", "INSERT INTO since VALUES (5, 'e')")
-	u.exec("UPDATE since SET x = 'new' WHERE id = 2", "DELETE FROM since WHERE id = 3", "INSERT INTO since VALUES (4, 'again')", "UPDATE since SET x = 'f' WHERE id = 5")
+	wrong := u.last("shop.since", "SAVEPOINT a", "UPDATE since SET x = CONCAT(x, x)", "SAVEPOINT b",
+		"DELETE FROM since", "ROLLBACK TO b", "DELETE FROM since WHERE id = 4", "INSERT INTO since VALUES (5, 'e')")
+	u.exec("UPDATE since SET x = 'new' WHERE id = 2", "DELETE FROM since WHERE id = 3",
+		"INSERT INTO since VALUES (4, 'again')", "UPDATE since SET x = 'f' WHERE id = 5")
 	u.undo(api.UndoRequest{GTIDs: wrong}, 1, 5) // row 4 has two changes
 	var refused *api.Error
 	_, err := u.node.client.Undo(u.Context(), api.UndoRequest{GTIDs: wrong, Commit: true})
-	if got := u.rows(all); got != "1=aa,2=new,4=again,5=f" || !errors.As(err, &refused) || refused.Name != "undo_conflict" || !strings.Contains(refused.Reason, "shop.since id=2") {
+	if got := u.rows(all); got != "1=aa,2=new,4=again,5=f" || !errors.As(err, &refused) ||
+		refused.Name != "undo_conflict" || !strings.Contains(refused.Reason, "shop.since id=2") {
 		u.Errorf("after an undo with conflicts: %s; %v", got, err)
 	}
 	u.undo(api.UndoRequest{GTIDs: wrong, Commit: true, Overwrite: true}, 6, 0)
@@ -125,16 +129,19 @@ func (u *undoing) changedSince() {
 	}
 }
 
-func (u *undoing) withForeignKeys() {
+func (u *undoTester) withForeignKeys() {
 	u.Helper()
-	u.exec("CREATE TABLE parent (id INT PRIMARY KEY)", "CREATE TABLE child (id INT PRIMARY KEY, p INT, FOREIGN KEY (p) REFERENCES parent (id) ON DELETE CASCADE)",
-		"CREATE TABLE seen (n INT AUTO_INCREMENT PRIMARY KEY, id INT)", "CREATE TRIGGER gone AFTER DELETE ON parent FOR EACH ROW INSERT INTO seen (id) VALUES (OLD.id)",
+	u.exec("CREATE TABLE parent (id INT PRIMARY KEY)",
+		"CREATE TABLE child (id INT PRIMARY KEY, p INT, FOREIGN KEY (p) REFERENCES parent (id) ON DELETE CASCADE)",
+		"CREATE TABLE seen (n INT AUTO_INCREMENT PRIMARY KEY, id INT)",
+		"CREATE TRIGGER gone AFTER DELETE ON parent FOR EACH ROW INSERT INTO seen (id) VALUES (OLD.id)",
 		"CREATE TRIGGER made AFTER INSERT ON parent FOR EACH ROW INSERT INTO seen (id) VALUES (NEW.id)")
 	made := u.last("shop.parent", "INSERT INTO parent VALUES (1), (2)")
 	u.exec("INSERT INTO child VALUES (10, 1), (11, 1)")
 	var refused *api.Error
-	if _, err := u.node.client.Undo(u.Context(), api.UndoRequest{GTIDs: made, Commit: true}); !errors.As(err, &refused) || refused.Name != "cannot_undo" || !strings.Contains(refused.Reason, "child") {
-		u.Errorf("a parent is taken from its children: %v", err)
+	if _, err := u.node.client.Undo(u.Context(), api.UndoRequest{GTIDs: made, Commit: true}); !errors.As(err, &refused) ||
+		refused.Name != "cannot_undo" || !strings.Contains(refused.Reason, "child") {
+		u.Errorf("undo deletes a parent row that has children: %v", err)
 	}
 	const all = "SELECT CONCAT_WS('/', (SELECT GROUP_CONCAT(id) FROM shop.parent), (SELECT GROUP_CONCAT(id ORDER BY id) FROM shop.child), (SELECT COUNT(*) FROM shop.seen))"
 	gone := u.last("shop.parent", "DELETE FROM parent WHERE id = 1")
@@ -149,10 +156,11 @@ func (u *undoing) withForeignKeys() {
 	}
 }
 
-// findsStatements checks that a search by key shows the statements that decided the fate of a row.
-func (u *undoing) findsStatements() {
+// findsStatements checks that a search by key also returns the statements that affected the row.
+func (u *undoTester) findsStatements() {
 	u.Helper()
-	u.exec("CREATE DATABASE gone", "CREATE TABLE gone.t (id INT PRIMARY KEY)", "XA START 'z'", "INSERT gone.t VALUES (1), (2)", "XA END 'z'", "XA PREPARE 'z'",
+	u.exec("CREATE DATABASE gone", "CREATE TABLE gone.t (id INT PRIMARY KEY)",
+		"XA START 'z'", "INSERT gone.t VALUES (1), (2)", "XA END 'z'", "XA PREPARE 'z'",
 		"XA ROLLBACK 'z'", "TRUNCATE gone.t", "DROP DATABASE gone")
 	var found []string
 	err := u.node.client.FindChanges(u.Context(), api.LogQuery{Tables: []string{"gone.t"}, Keys: []string{"1"}}, func(c api.LogChange) error {
@@ -164,7 +172,7 @@ func (u *undoing) findsStatements() {
 	}
 }
 
-func (u *undoing) refusals() {
+func (u *undoTester) refusals() {
 	u.Helper()
 	ddl := u.last("shop.kinds", "ALTER TABLE kinds COMMENT 'x'")
 	changed := u.last("shop.since", "DELETE FROM since")
@@ -173,7 +181,8 @@ func (u *undoing) refusals() {
 		ddl: "more than row changes", changed: "columns of shop.since are not what they were", "6e3b1a5e-7c1d-11f0-8a52-0242ac120002:1": "does not contain",
 	} {
 		var refused *api.Error
-		if _, err := u.node.client.Undo(u.Context(), api.UndoRequest{GTIDs: gtids}); !errors.As(err, &refused) || !strings.Contains(refused.Reason, why) || refused.Hint == "" {
+		if _, err := u.node.client.Undo(u.Context(), api.UndoRequest{GTIDs: gtids}); !errors.As(err, &refused) ||
+			!strings.Contains(refused.Reason, why) || refused.Hint == "" {
 			u.Errorf("%s: %v", why, err)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/authcache"
 )
 
-func testDoor(t *testing.T, options map[string]string) *door {
+func testFrontend(t *testing.T, options map[string]string) *frontend {
 	t.Helper()
 	secret, err := identity.NewSecret(bytes.Repeat([]byte("s"), 32))
 	if err != nil {
@@ -26,13 +26,13 @@ func testDoor(t *testing.T, options map[string]string) *door {
 	if err := os.MkdirAll(filepath.Join(c.Node.DataDir, "mysqld", "data"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	return &door{cfg: &c, secret: secret, log: slog.New(slog.DiscardHandler)}
+	return &frontend{cfg: &c, secret: secret, log: slog.New(slog.DiscardHandler)}
 }
 
-// TestWhereTLSEnds: options about the TLS of clients are the node's, and never the server's
-// as well; with one that the node cannot fulfil they are the server's alone.
-func TestWhereTLSEnds(t *testing.T) {
-	d := testDoor(t, map[string]string{"require-secure-transport": "ON", "tls_version": "TLSv1.3", "max_allowed_packet": "1G"})
+// Client TLS options apply to the proxy and are removed from mysqld's options. If the proxy does
+// not support one of them, they all apply to mysqld only.
+func TestTLSTerminationDependsOnOptions(t *testing.T) {
+	d := testFrontend(t, map[string]string{"require-secure-transport": "ON", "tls_version": "TLSv1.3", "max_allowed_packet": "1G"})
 	if err := d.openTLS(config.Addresses{RW: "db1:3306"}, false); err != nil {
 		t.Fatal(err)
 	}
@@ -48,7 +48,7 @@ func TestWhereTLSEnds(t *testing.T) {
 		t.Errorf("options of the server: %v", d.options)
 	}
 
-	d = testDoor(t, map[string]string{"ssl_crl": "revoked.pem", "ssl_cert": "own.pem"})
+	d = testFrontend(t, map[string]string{"ssl_crl": "revoked.pem", "ssl_cert": "own.pem"})
 	if err := d.openTLS(config.Addresses{}, false); err != nil {
 		t.Fatal(err)
 	}
@@ -56,15 +56,15 @@ func TestWhereTLSEnds(t *testing.T) {
 		t.Errorf("TLS ends at the node; options of the server: %v", d.options)
 	}
 
-	d = testDoor(t, map[string]string{"ssl_cert": "own.pem", "ssl_key": "own.key"})
+	d = testFrontend(t, map[string]string{"ssl_cert": "own.pem", "ssl_key": "own.key"})
 	if err := d.openTLS(config.Addresses{}, false); err == nil {
-		t.Error("a certificate that is not there is no error")
+		t.Error("a missing certificate was accepted")
 	}
 }
 
-// MySQL's own option for it was refused, though the node can follow it: in a file, and set for all
-// members, which goes before the file.
-func TestServersOptionRequiresTLS(t *testing.T) {
+// The proxy honors MySQL's require_secure_transport, both from the file and from the cluster
+// settings, which override the file.
+func TestRequireSecureTransportOption(t *testing.T) {
 	const key = "engine.options.require_secure_transport"
 	for _, c := range []struct {
 		own    bool // proxy.require_tls
@@ -100,23 +100,23 @@ func TestServersOptionRequiresTLS(t *testing.T) {
 	}
 }
 
-// A crash while ca.pem was written left an empty file for good. What is the user's or the
-// server's own stays.
-func TestAuthorityIsPublishedWhole(t *testing.T) {
-	d := testDoor(t, nil)
+// A ca.pem that a crash has truncated is rewritten. A file from the user or from mysqld is kept.
+func TestTruncatedCACertificateIsRewritten(t *testing.T) {
+	d := testFrontend(t, nil)
 	if err := d.openTLS(config.Addresses{}, false); err != nil {
 		t.Fatal(err)
 	}
 	path, whole := filepath.Join(d.cfg.Node.DataDir, "mysqld", "data", "ca.pem"), string(d.ports.Authority())
 	d.publishAuthority()
 	if b, err := os.ReadFile(path); err != nil || string(b) != whole {
-		t.Errorf("where there was none: %q, %v", b, err)
+		t.Errorf("without an existing file: %q, %v", b, err)
 	}
 	earlier, err := pki.New(pki.Options{Derive: func(string) []byte { return make([]byte, 32) }, Cluster: "earlier"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for was, want := range map[string]string{string(earlier.Authority()): whole, "": whole, whole[:100]: whole, whole: whole, "another": "another", whole + "more": whole + "more"} {
+	for was, want := range map[string]string{string(earlier.Authority()): whole, "": whole,
+		whole[:100]: whole, whole: whole, "another": "another", whole + "more": whole + "more"} {
 		if err := os.WriteFile(path, []byte(was), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -127,10 +127,9 @@ func TestAuthorityIsPublishedWhole(t *testing.T) {
 	}
 }
 
-// TestPasswordsFile: what was stored is there after a restart, and nobody reads the file
-// without the secret.
+// Stored passwords can be loaded again, and the file is unreadable without the secret.
 func TestPasswordsFile(t *testing.T) {
-	d := testDoor(t, nil)
+	d := testFrontend(t, nil)
 	want := []authcache.Record{{User: "app", Verifier: bytes.Repeat([]byte{1}, 32), Sealed: []byte("sealed")}}
 	if err := d.storePasswords(want); err != nil {
 		t.Fatal(err)
@@ -141,7 +140,7 @@ func TestPasswordsFile(t *testing.T) {
 	}
 	b, err := os.ReadFile(filepath.Join(d.cfg.Node.DataDir, passwordsFile))
 	if err != nil || bytes.Contains(b, []byte("app")) {
-		t.Errorf("the file says whose passwords there are: %q, %v", b, err)
+		t.Errorf("the file reveals user names: %q, %v", b, err)
 	}
 	if d.secret, err = identity.NewSecret(bytes.Repeat([]byte("x"), 32)); err != nil {
 		t.Fatal(err)

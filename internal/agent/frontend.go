@@ -30,9 +30,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// door is what the client ports need besides the proxy: certificates, the passwords of
-// earlier logins, and the way to show the server the clients' addresses.
-type door struct {
+// frontend holds what the client ports need in addition to the proxy: certificates, the password
+// cache, and the mechanism that passes client addresses to mysqld.
+type frontend struct {
 	cfg       *config.Config
 	secret    *identity.Secret
 	log       *slog.Logger
@@ -41,17 +41,17 @@ type door struct {
 	transport *transport.Transport
 	keys      *membership.Keys
 
-	ports     *pki.Ports        // nil: TLS goes through to the server
-	options   map[string]string // of the server
-	passwords *authcache.Cache  // nil: none are kept
-	reseal    chan struct{}     // has their file written with another secret
-	addresses *clientaddr.Addresses
-	visits    *visitLog
-	shows     atomic.Bool // the cluster's setting: the server sees the clients' addresses
+	ports         *pki.Ports        // nil if TLS is passed through to mysqld
+	options       map[string]string // mysqld's options
+	passwords     *authcache.Cache  // nil if caching is disabled
+	reseal        chan struct{}     // requests a rewrite of the password file with a new secret
+	addresses     *clientaddr.Addresses
+	connLog       *connectionLog
+	passAddresses atomic.Bool // the cluster setting that lets mysqld see client addresses
 }
 
-// open makes everything that the server's start needs.
-func (d *door) open(advertised config.Addresses, witness bool) error {
+// open initializes the parts that must exist before mysqld starts.
+func (d *frontend) open(advertised config.Addresses, witness bool) error {
 	if err := d.openTLS(advertised, witness); err != nil || witness {
 		return err
 	}
@@ -60,44 +60,44 @@ func (d *door) open(advertised config.Addresses, witness bool) error {
 	return err
 }
 
-// join names the parts of the node that came later than the server's start.
-func (d *door) join(db *mysqld.Server, p *peers.Peers, t *transport.Transport, k *membership.Keys) {
+// attach supplies the components that are built after open.
+func (d *frontend) attach(db *mysqld.Server, p *peers.Peers, t *transport.Transport, k *membership.Keys) {
 	d.db, d.peers, d.transport, d.keys, d.reseal = db, p, t, k, make(chan struct{}, 1)
-	d.visits = newVisitLog(filepath.Join(d.cfg.Node.DataDir, "clients.log"), d.cfg.Node.ID, d.log, func(addr string) paxos.NodeID {
-		id, _ := d.behind(addr)
+	d.connLog = newConnectionLog(filepath.Join(d.cfg.Node.DataDir, "clients.log"), d.cfg.Node.ID, d.log, func(addr string) paxos.NodeID {
+		id, _ := d.memberAt(addr)
 		return id
 	})
 	d.openPasswords()
 }
 
-// complete adds the door's part to the proxy's options.
-func (d *door) complete(o *proxy.Options) {
-	o.TLS, o.NeedsTLS, o.Passwords, o.Member = d.security(), d.needsTLS, d.passwords, d.member
-	o.Visits = d.visits.note
+// configureProxy sets the proxy options that the frontend provides.
+func (d *frontend) configureProxy(o *proxy.Options) {
+	o.TLS, o.NeedsTLS, o.Passwords, o.Member = d.security(), d.needsTLS, d.passwords, d.mayBeMember
+	o.Visits = d.connLog.enqueue
 	o.Peer = d.peer
 	o.Inspector, o.Trackers = d.db.Sessions, trackerSettings(d.options)
-	o.Trusted, _ = d.cfg.Proxy.Trusted() // checked with the configuration
+	o.Trusted, _ = d.cfg.Proxy.Trusted() // validated when the configuration was loaded
 	if d.addresses != nil {
 		o.DialServer = d.dial
 	}
 }
 
-// prepare completes the configuration of the server.
-func (d *door) prepare(c *mysqld.Config) {
+// configureServer sets the mysqld options that the frontend provides.
+func (d *frontend) configureServer(c *mysqld.Config) {
 	c.Options = d.options
 	if d.addresses != nil {
 		c.Clients, c.Wrap = d.addresses.Server(), d.addresses.Wrap
 	}
 }
 
-// tlsFolder is where, beside the server's data, the certificate lies that it shows the
-// proxy.
-const tlsFolder = "tls"
+// tlsDir is the directory, next to mysqld's data directory, for the certificate that mysqld
+// presents to the proxy.
+const tlsDir = "tls"
 
-// openTLS decides where the TLS of clients ends. The options of the server that are about
-// clients' TLS are the proxy's from now on. With options that it cannot fulfil, such as
-// lists of revoked certificates, TLS goes through to the server as it is.
-func (d *door) openTLS(advertised config.Addresses, witness bool) error {
+// openTLS decides where client TLS is terminated. The proxy takes over mysqld's options for client
+// TLS. If one of them is unsupported, such as a certificate revocation list, TLS is passed through
+// to mysqld.
+func (d *frontend) openTLS(advertised config.Addresses, witness bool) error {
 	dir := filepath.Dir(d.cfg.SocketPath())
 	t := config.ClientTLSOf(d.cfg)
 	if d.options = t.Options; t.ServerOption != "" {
@@ -106,7 +106,7 @@ func (d *door) openTLS(advertised config.Addresses, witness bool) error {
 	}
 	var lowest, highest uint16
 	if t.Versions != nil {
-		lowest, highest = versions(*t.Versions)
+		lowest, highest = parseTLSVersions(*t.Versions)
 	}
 	hosts := []string{"localhost", "127.0.0.1", "::1"}
 	for _, addr := range []string{advertised.RW, advertised.RO} {
@@ -118,7 +118,7 @@ func (d *door) openTLS(advertised config.Addresses, witness bool) error {
 		hosts = append(hosts, h)
 	}
 	ports, err := pki.New(pki.Options{
-		Derive: d.secret.Derive, Cluster: d.secret.Fingerprint(), Accepted: accepted(d.secret), Hosts: unique(hosts),
+		Derive: d.secret.Derive, Cluster: d.secret.Fingerprint(), Accepted: secondSecret(d.secret), Hosts: unique(hosts),
 		Lowest: lowest, Highest: highest, Cert: t.Cert, Key: t.Key, ClientCA: t.ClientCA, Made: filepath.Join(dir, "data"),
 	})
 	if err != nil {
@@ -128,7 +128,7 @@ func (d *door) openTLS(advertised config.Addresses, witness bool) error {
 		d.ports = ports
 		return nil
 	}
-	files := filepath.Join(dir, tlsFolder)
+	files := filepath.Join(dir, tlsDir)
 	if err := ports.ServerFiles(files); err != nil {
 		return err
 	}
@@ -142,36 +142,36 @@ func (d *door) openTLS(advertised config.Addresses, witness bool) error {
 	return nil
 }
 
-// accepted is the cluster's second secret for the certificates of client ports.
-func accepted(s *identity.Secret) *pki.Source {
+// secondSecret returns the cluster's second secret as a source of client port certificates, or nil.
+func secondSecret(s *identity.Secret) *pki.Source {
 	if s.Second() == nil {
 		return nil
 	}
 	return &pki.Source{Derive: s.Second().Derive, Cluster: s.Second().Fingerprint()}
 }
 
-// renew goes by the cluster's present secrets.
-func (d *door) renew() {
+// renew updates the certificates and the password file after the cluster's secrets have changed.
+func (d *frontend) renew() {
 	if d.ports != nil {
-		if err := d.ports.Renew(pki.Source{Derive: d.secret.Derive, Cluster: d.secret.Fingerprint()}, accepted(d.secret)); err != nil {
+		if err := d.ports.Renew(pki.Source{Derive: d.secret.Derive, Cluster: d.secret.Fingerprint()}, secondSecret(d.secret)); err != nil {
 			d.log.Error("client port certificates not renewed", telemetry.KeyError, err, telemetry.KeyHint, "restart this node")
 		}
-		if _, err := os.Stat(d.authorityPath()); err == nil { // else the server has not served yet
+		if _, err := os.Stat(d.authorityPath()); err == nil { // otherwise mysqld has not served clients yet
 			d.publishAuthority()
 		}
 	}
 	select {
 	case d.reseal <- struct{}{}:
-	default: // it is due already
+	default: // a rewrite is already pending
 	}
 }
 
-// versions reads mysqld's list of TLS versions; zero is no limit.
-func versions(list string) (lowest, highest uint16) {
+// parseTLSVersions parses mysqld's list of TLS versions. Zero means no limit.
+func parseTLSVersions(list string) (lowest, highest uint16) {
 	for name := range strings.SplitSeq(list, ",") {
 		v := map[string]uint16{"tlsv1.2": tls.VersionTLS12, "tlsv1.3": tls.VersionTLS13}[strings.ToLower(strings.TrimSpace(name))]
 		if v == 0 {
-			continue // mysqld has no older ones any more
+			continue // mysqld no longer supports older versions
 		}
 		if lowest == 0 || v < lowest {
 			lowest = v
@@ -181,8 +181,8 @@ func versions(list string) (lowest, highest uint16) {
 	return lowest, highest
 }
 
-// withdrawAuthority undoes publishAuthority: a server that is to make its own certificates
-// makes none beside a file of that name.
+// withdrawAuthority undoes publishAuthority, because mysqld does not generate its own certificates
+// if ca.pem exists.
 func withdrawAuthority(dir string) error {
 	path := filepath.Join(dir, "data", "ca.pem")
 	if b, err := os.ReadFile(path); err == nil && pki.IsAuthority(b) {
@@ -202,8 +202,8 @@ func unique(list []string) []string {
 	return out
 }
 
-// security is the proxy's view of the certificates; nil where TLS goes through.
-func (d *door) security() proxy.Security {
+// security returns the certificates for the proxy, or nil if TLS is passed through.
+func (d *frontend) security() proxy.Security {
 	if d.ports == nil {
 		return nil
 	}
@@ -211,8 +211,8 @@ func (d *door) security() proxy.Security {
 }
 
 // peer implements proxy.Options.Peer.
-func (d *door) peer(addr string) (v header.Version, passesTLS bool) {
-	switch _, an := d.behind(addr); {
+func (d *frontend) peer(addr string) (v header.Version, passesTLS bool) {
+	switch _, an := d.memberAt(addr); {
 	case an == nil:
 	case an.DrainNotices:
 		return header.Notices, !an.EndsTLS
@@ -224,9 +224,9 @@ func (d *door) peer(addr string) (v header.Version, passesTLS bool) {
 	return header.Markers, false
 }
 
-// behind is the member whose read-write port is at an address, and what it has announced; nil if there
-// is none.
-func (d *door) behind(addr string) (paxos.NodeID, *peers.Announcement) {
+// memberAt returns the member whose read-write port has the given address, and its announcement.
+// The announcement is nil if there is no such member.
+func (d *frontend) memberAt(addr string) (paxos.NodeID, *peers.Announcement) {
 	for _, p := range d.transport.Status().Peers {
 		found, _ := d.peers.RWAddr(p.ID)
 		if an, _, ok := d.peers.Get(p.ID, time.Now()); ok && (an.Member.RWAddr == addr || found == addr) {
@@ -236,18 +236,21 @@ func (d *door) behind(addr string) (paxos.NodeID, *peers.Announcement) {
 	return 0, nil
 }
 
-// hopLabel is the use of the keys with which members forward clients to each other.
+// hopLabel is the purpose label of the keys with which members forward clients to each other.
 const hopLabel = "proxy hop"
 
-func (d *door) proofFor(addr string) []byte {
-	id, _ := d.behind(addr)
+func (d *frontend) proofFor(addr string) []byte {
+	id, _ := d.memberAt(addr)
 	return d.keys.ProofFor(id, hopLabel)
 }
 
-func (d *door) proofsOf(node uint64) [][]byte { return d.keys.ProofsOf(paxos.NodeID(node), hopLabel) }
+func (d *frontend) proofsOf(node uint64) [][]byte {
+	return d.keys.ProofsOf(paxos.NodeID(node), hopLabel)
+}
 
-// needsTLS asks the local server whether a login needs TLS up to it. When in doubt it does.
-func (d *door) needsTLS(ctx context.Context, user string) bool {
+// needsTLS reports whether a user's login requires TLS between the proxy and mysqld. If in doubt,
+// it reports true.
+func (d *frontend) needsTLS(ctx context.Context, user string) bool {
 	needs, err := d.db.Accounts.WantsTLS(ctx, user)
 	if err != nil {
 		d.log.Debug("cannot determine whether an account requires TLS", telemetry.KeyError, err)
@@ -255,14 +258,14 @@ func (d *door) needsTLS(ctx context.Context, user string) bool {
 	return needs
 }
 
-func (d *door) authorityPath() string {
+func (d *frontend) authorityPath() string {
 	return filepath.Join(filepath.Dir(d.cfg.SocketPath()), "data", "ca.pem")
 }
 
-// publishAuthority puts the certificate of the cluster's authority where users look for
-// it: a server that makes its own certificates leaves it there. Another file of that name
-// stays, unless it is one that a crash has cut short, or from before the cluster's secret changed.
-func (d *door) publishAuthority() {
+// publishAuthority writes the cluster's CA certificate to where users expect it: the path at which
+// mysqld puts a CA certificate that it generates. An existing file is kept, unless a crash has
+// truncated it or it belongs to a previous cluster secret.
+func (d *frontend) publishAuthority() {
 	if d.ports == nil {
 		return
 	}

@@ -1,0 +1,48 @@
+package agent
+
+import (
+	"context"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+)
+
+// Replication can deadlock with clients of the read-only port. LOCK TABLES keeps the locks that it
+// has acquired while it waits for a table locked by a prepared XA transaction. The XA COMMIT or XA
+// ROLLBACK is queued behind a transaction that needs one of the acquired locks. MySQL does not
+// detect this deadlock, and keeps waiting even after the client has disconnected.
+const (
+	stallTimeout       = 20 * time.Second // how long a client may wait for locks while replication is also waiting
+	stallCheckInterval = 5 * time.Second  // the interval between two checks
+)
+
+// applierStall tracks how long a replica has applied nothing.
+type applierStall struct {
+	executed  *gtid.Set
+	since     time.Time
+	lastCheck time.Time
+}
+
+// due reports whether it is time to check what blocks replication. executed is the server's current
+// GTID set.
+func (h *applierStall) due(executed *gtid.Set, now time.Time) bool {
+	if h.executed == nil || !h.executed.Equal(executed) {
+		h.executed, h.since = executed, now
+		return false
+	}
+	if now.Sub(h.since) < stallTimeout || now.Sub(h.lastCheck) < stallCheckInterval {
+		return false
+	}
+	h.lastCheck = now
+	return true
+}
+
+// resolveStall kills client sessions that wait for locks while replication is also waiting, once
+// the stall has lasted for stallTimeout.
+func (d *localServer) resolveStall(ctx context.Context, executed *gtid.Set) error {
+	if !d.stall.due(executed, time.Now()) {
+		return nil
+	}
+	_, err := d.Sessions.EndLockWaiters(ctx, stallTimeout)
+	return err
+}

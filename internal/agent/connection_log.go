@@ -1,0 +1,133 @@
+package agent
+
+import (
+	"context"
+	"encoding/json"
+	"log/slog"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/internal/proxy"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// maxQueuedLines is how many lines may wait to be written. Further lines are counted and dropped.
+const maxQueuedLines = 4096
+
+// maxFieldBytes limits the length of each client-supplied field of a line.
+const maxFieldBytes = 512
+
+// connectionLog records client logins and disconnections, if enabled.
+type connectionLog struct {
+	path    string
+	node    paxos.NodeID
+	log     *slog.Logger
+	on      atomic.Bool // the cluster's setting
+	queue   chan proxy.Visit
+	dropped atomic.Uint64 // lines dropped since the last write
+	// member returns the ID of the member with a read-write address.
+	member func(addr string) paxos.NodeID
+}
+
+func newConnectionLog(path string, node paxos.NodeID, log *slog.Logger, member func(string) paxos.NodeID) *connectionLog {
+	return &connectionLog{path: path, node: node, log: log, queue: make(chan proxy.Visit, maxQueuedLines), member: member}
+}
+
+// enqueue is called by the proxy for each connection event. It never blocks.
+func (l *connectionLog) enqueue(v proxy.Visit) {
+	if !l.on.Load() {
+		return
+	}
+	select {
+	case l.queue <- v:
+	default:
+		l.dropped.Add(1)
+	}
+}
+
+// connectionLogLine is a line of the file.
+type connectionLogLine struct {
+	Time      time.Time    `json:"time"`
+	Event     string       `json:"event"`
+	Count     uint64       `json:"count,omitempty"` // number of dropped lines
+	Node      paxos.NodeID `json:"node"`
+	Port      string       `json:"port,omitempty"`
+	Client    string       `json:"client,omitempty"`
+	User      string       `json:"user,omitempty"`
+	Schema    string       `json:"schema,omitempty"`
+	TLS       *bool        `json:"tls,omitempty"`
+	Plugin    string       `json:"plugin,omitempty"`
+	Session   string       `json:"session,omitempty"`
+	Connected api.Seconds  `json:"connected_seconds"`
+	Code      uint16       `json:"code,omitempty"`
+	Reason    string       `json:"reason,omitempty"`
+}
+
+var connectionEventNames = map[proxy.VisitKind]string{proxy.LoggedIn: "login", proxy.LoginRefused: "refused", proxy.SessionEnded: "end"}
+
+func (l *connectionLog) line(v proxy.Visit) connectionLogLine {
+	text := func(s string) string { return strings.ToValidUTF8(s[:min(len(s), maxFieldBytes)], "?") }
+	line := connectionLogLine{
+		Time: v.At.UTC().Truncate(time.Millisecond), Event: connectionEventNames[v.Kind], Node: l.node, Port: v.Port, User: text(v.User), Schema: text(v.Schema),
+		TLS: &v.TLS, Plugin: text(v.Plugin), Connected: api.Seconds(v.Lasted), Code: v.Code, Reason: text(v.Reason),
+	}
+	if v.Client.IsValid() {
+		line.Client = v.Client.String()
+	}
+	if v.Connection != 0 {
+		member := l.node
+		if v.Server != "" {
+			member = l.member(v.Server)
+		}
+		line.Session = api.Session{Server: member, ID: v.Connection}.Name()
+	}
+	return line
+}
+
+// run writes lines until ctx is canceled. The file is created for the first line.
+func (l *connectionLog) run(ctx context.Context) {
+	var file *telemetry.File
+	defer func() {
+		if file != nil {
+			_ = file.Close()
+		}
+	}()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case v := <-l.queue:
+			var err error
+			if file == nil {
+				file, err = telemetry.OpenFile(l.path)
+			}
+			if err == nil {
+				err = l.write(file, v)
+			}
+			if err != nil {
+				l.dropped.Add(1)
+				l.log.Warn("client connections are not recorded", telemetry.KeyError, err)
+			}
+		}
+	}
+}
+
+func (l *connectionLog) write(file *telemetry.File, v proxy.Visit) error {
+	lines := []connectionLogLine{l.line(v)}
+	if left := l.dropped.Swap(0); left > 0 {
+		lines = append(lines, connectionLogLine{Time: lines[0].Time, Event: "left_out", Count: left, Node: l.node})
+	}
+	var b []byte
+	for _, line := range lines {
+		text, err := json.Marshal(line)
+		if err != nil {
+			return err
+		}
+		b = append(append(b, text...), '\n')
+	}
+	_, err := file.Write(b)
+	return err
+}
