@@ -7,7 +7,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Kind names an action; also the word that stories and logs use for it.
+// Kind identifies a type of action. Its value appears in logs and in data-driven tests.
 type Kind string
 
 // The kinds of actions.
@@ -43,8 +43,8 @@ const (
 	KindSetAside      Kind = "set_aside"
 )
 
-// Slow reports whether actions of the kind take long. They are carried out one
-// at a time; all others are carried out at once, in the order given.
+// Slow reports whether actions of this kind are long-running. Slow actions run one at a time; all
+// others run immediately, in the order given.
 func (k Kind) Slow() bool {
 	switch k {
 	case KindInitEngine, KindStartEngine, KindStopEngine, KindStartReplica, KindStopReplica,
@@ -55,81 +55,81 @@ func (k Kind) Slow() bool {
 	return false
 }
 
-// Action is one thing to do. The set of actions is closed.
+// Action is one step for the control loop to execute. Only this package defines actions.
 type Action interface {
 	Kind() Kind
 	fmt.Stringer
 }
 
 type (
-	// InitEngine makes the server's data directory.
+	// InitEngine initializes the server's data directory.
 	InitEngine struct{}
-	// StartEngine starts the server by the restart recipe.
+	// StartEngine starts the server, using the crash recovery procedure.
 	StartEngine struct{}
-	// StopEngine ends a server that holds nothing of unknown fate, politely.
+	// StopEngine cleanly shuts down a server that has no in-doubt transactions.
 	StopEngine struct{}
-	// KillEngine ends the server at once, with SIGKILL, and gives up the slow
-	// action under way.
+	// KillEngine kills the server with SIGKILL, and cancels the slow action in progress.
 	KillEngine struct{ Reason string }
-	// StartReplica makes the server follow the node's own log.
+	// StartReplica makes the server replicate from the node's own log.
 	StartReplica struct{}
-	// StopReplica stops following. What is configured stays, and is replaced by
-	// the next StartReplica: to forget it would only cost time in a failover.
+	// StopReplica stops replication. The replication configuration remains until the next
+	// StartReplica replaces it, because resetting it would only slow down a failover.
 	StopReplica struct{}
-	// ProposeEpoch proposes the epoch value of this leadership.
+	// ProposeEpoch proposes the epoch value of this term.
 	ProposeEpoch struct{ Number uint64 }
 	// AttachTail attaches the semi-sync replica, announcing exactly the chosen set.
 	AttachTail struct{ Epoch uint64 }
-	// DetachTail ends the tail, or cleans up one that has ended.
+	// DetachTail stops the tail, or cleans up after one that has failed.
 	DetachTail struct{}
-	// MakeWritable ends super_read_only.
+	// MakeWritable clears super_read_only.
 	MakeWritable struct{}
-	// MakeReadOnly sets super_read_only. It returns when no commit waits any more.
+	// MakeReadOnly sets super_read_only. It returns when no commit is pending.
 	MakeReadOnly struct{}
-	// Fence sets super_read_only on a master that goes on serving. It returns when no commit is
+	// Fence sets super_read_only on a master that continues to serve. It returns when no commit is
 	// pending.
 	Fence struct{}
-	// EnableEvents lets scheduled events run here.
+	// EnableEvents enables scheduled events on this server.
 	EnableEvents struct{}
-	// DisableEvents is the reverse.
+	// DisableEvents disables scheduled events on this server.
 	DisableEvents struct{}
-	// OpenGate lets sessions of the read-write port pass to the local server.
+	// OpenGate admits sessions of the read-write port to the local server.
 	OpenGate struct{}
-	// CloseGate keeps everything from the clients of the read-write port at once. Their sessions are cut,
-	// but not if it is for a moment, maybe: the lease has ended, and this node still leads.
+	// CloseGate immediately stops all responses to clients of the read-write port, and disconnects
+	// them. If Brief is set, the sessions are kept: the lease has expired but this node still
+	// leads, so the gate may reopen soon.
 	CloseGate struct {
 		Reason string
 		Brief  bool
 	}
-	// Drain lets sessions finish their transactions and holds new ones.
+	// Drain lets sessions finish their transactions and delays new ones.
 	Drain struct{}
-	// OpenReads lets sessions of the read-only port pass.
+	// OpenReads admits sessions to the read-only port.
 	OpenReads struct{}
-	// CloseReads cuts all sessions of the read-only port.
+	// CloseReads disconnects all sessions of the read-only port.
 	CloseReads struct{ Reason string }
-	// HandOver offers leadership to another member.
+	// HandOver transfers leadership to another member.
 	HandOver struct {
 		To     paxos.NodeID
 		Reason string
 	}
-	// SetCandidacy tells the consensus whether this node may lead.
+	// SetCandidacy tells the consensus layer whether this node may lead.
 	SetCandidacy struct{ Candidacy Candidacy }
-	// RouteTo says where new sessions of the read-write port go.
+	// RouteTo sets the destination of new sessions of the read-write port.
 	RouteTo struct{ Route Route }
-	// AcceptSwitchover begins a requested switchover to a target that was checked.
+	// AcceptSwitchover starts a requested switchover to a validated target.
 	AcceptSwitchover struct{ Target paxos.NodeID }
-	// EndSwitchover ends one. A Problem without name is success.
+	// EndSwitchover finishes a switchover. A Problem with an empty name means success.
 	EndSwitchover struct{ Problem Problem }
-	// PlaceLog makes the node's log begin behind what the server holds.
+	// PlaceLog repositions the node's log so that it starts after the server's transactions.
 	PlaceLog struct{}
-	// FetchCopy gets another member's data and lays them beside the server's own.
+	// FetchCopy clones another member's data into a directory next to the server's own.
 	FetchCopy struct{ Reason string }
-	// AdoptCopy puts the copy in the place of the server's data, which are kept aside.
+	// AdoptCopy replaces the server's data with the clone. The old data is moved aside.
 	AdoptCopy struct{}
-	// SetAside puts new, empty data in the place of those that the server cannot run
-	// on, which are kept aside.
+	// SetAside moves aside data that the server cannot run on, and replaces it with an empty data
+	// directory.
 	SetAside struct{ Reason string }
-	// Report names a problem that exists now. What is not reported again is over.
+	// Report describes a current problem. A problem that is not reported again is resolved.
 	Report struct{ Problem Problem }
 )
 

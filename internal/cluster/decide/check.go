@@ -6,10 +6,10 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Check returns an error when the actions break an invariant of the package for
-// the view they were decided from. The shell panics on one: the program is wrong.
+// Check returns an error if the actions violate an invariant of this package, given the view that
+// they were decided from. Such an error is a bug, and the control loop panics on it.
 func Check(v View, actions []Action) error {
-	v.settle()
+	v.normalize()
 	c := checker{v: &v, closed: v.Gate == GateClosed}
 	for _, a := range actions {
 		if err := c.action(a); err != nil {
@@ -27,14 +27,14 @@ type checker struct {
 }
 
 type rule struct {
-	holds bool
-	say   string
+	holds     bool
+	violation string
 }
 
 func verify(rules ...rule) error {
 	for _, r := range rules {
 		if !r.holds {
-			return fmt.Errorf("not allowed: %s", r.say)
+			return fmt.Errorf("not allowed: %s", r.violation)
 		}
 	}
 	return nil
@@ -66,15 +66,15 @@ func (c *checker) action(a Action) error {
 	case HandOver:
 		return verify(rule{c.closed, "the gate is not closed"}, rule{v.Lead.Self, "this node does not lead"},
 			rule{a.To != v.Self && a.To != 0, "no other member"}, rule{v.Lead.HandingOver == 0, "already under way"},
-			rule{!e.Dirty || e.State != EngineRunning || c.killed, "the server is dirty and lives"})
+			rule{!e.Dirty || e.State != EngineRunning || c.killed, "the server is dirty and still running"})
 	case AttachTail:
-		return verify(running, clean, c.mayMaster(), rule{v.Tail == TailOff && !e.Writable, "wrong order"})
+		return verify(running, clean, c.mayPromote(), rule{v.Tail == TailOff && !e.Writable, "wrong order"})
 	case MakeWritable:
-		return verify(running, c.mayMaster(), rule{v.Tail == TailAttached, "no tail"}, readWrite)
+		return verify(running, c.mayPromote(), rule{v.Tail == TailAttached, "no tail"}, readWrite)
 	case Fence:
-		return verify(running, c.mayMaster(), rule{v.Tail == TailAttached, "no tail"}, rule{v.ReadOnly && !e.Events, "wrong order"})
+		return verify(running, c.mayPromote(), rule{v.Tail == TailAttached, "no tail"}, rule{v.ReadOnly && !e.Events, "wrong order"})
 	case EnableEvents:
-		return verify(running, c.mayMaster(), rule{v.Tail == TailAttached && e.Writable, "wrong order"}, readWrite)
+		return verify(running, c.mayPromote(), rule{v.Tail == TailAttached && e.Writable, "wrong order"}, readWrite)
 	case StartReplica:
 		return verify(running, clean, rule{v.Tail == TailOff && !e.Writable, "the server is a master"}, rule{e.Errant == "", "diverged"})
 	case StopReplica:
@@ -89,7 +89,8 @@ func (c *checker) action(a Action) error {
 	case AdoptCopy:
 		return verify(clean, rule{v.Restore.Ready, "there is no copy"}, rule{down(e.State), "the server is not down"})
 	case SetAside:
-		return verify(clean, rule{v.Restore.Need == NeedFresh && !v.Restore.Ready, "the data are not at fault"}, rule{down(e.State), "the server is not down"},
+		return verify(clean, rule{v.Restore.Need == NeedFresh && !v.Restore.Ready, "the data is not damaged"},
+			rule{down(e.State), "the server is not down"},
 			rule{!v.Lead.Self, "this node leads"})
 	case PlaceLog:
 		return verify(clean, rule{!v.Lead.Self, "this node leads"}, rule{v.Restore.Need == NeedPlace, "the log goes on"})
@@ -102,19 +103,20 @@ func (c *checker) action(a Action) error {
 	return nil
 }
 
-// mayMaster is what every step of the promotion needs.
-func (c *checker) mayMaster() rule {
+// mayPromote returns the precondition of every step of a promotion.
+func (c *checker) mayPromote() rule {
 	v := c.v
 	if v.Ineligible() != "" {
 		return rule{false, "this node is ineligible"}
 	}
-	return rule{v.Member && v.Role == paxos.Voter && v.current() && v.Engine.Applied && v.Engine.Replica == ReplicaOff && v.Engine.Errant == "" && !v.Stopping && v.Outside == OutsideNone,
+	return rule{v.Member && v.Role == paxos.Voter && v.current() && v.Engine.Applied &&
+		v.Engine.Replica == ReplicaOff && v.Engine.Errant == "" && !v.Stopping && v.Outside == OutsideNone,
 		"not the leader of the newest epoch with everything executed"}
 }
 
 func (c *checker) open() error {
 	v := c.v
-	err := verify(c.mayMaster(), rule{v.Lead.Lease, "no lease"}, rule{v.Engine.State == EngineRunning, "the server is not running"},
+	err := verify(c.mayPromote(), rule{v.Lead.Lease, "no lease"}, rule{v.Engine.State == EngineRunning, "the server is not running"},
 		rule{v.Tail == TailAttached && (v.ReadOnly && v.Engine.Fenced || !v.ReadOnly && v.Engine.Writable), "wrong order"},
 		rule{!c.killed, "the server was killed"},
 		rule{v.Lead.HandingOver == 0, "leadership is being handed over"},

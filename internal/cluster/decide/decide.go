@@ -7,31 +7,32 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Limits of the decisions.
+// Timeouts and thresholds of the decisions.
 const (
-	// LeaseGrace is how long a leader may be without lease before its server is
-	// given up. The gate is closed during all of it; the grace only spares a
-	// restart when the lease comes back under the same ballot.
+	// LeaseGrace is how long a leader may be without a lease before its server is killed. The gate
+	// is closed throughout; the grace period only avoids a restart if the lease is renewed under
+	// the same ballot.
 	LeaseGrace = time.Second
-	// MaxFailures is how often in a row a step of the promotion may fail before
-	// leadership is offered to another member.
+	// MaxFailures is how many consecutive times a step of a promotion may fail before leadership is
+	// transferred to another member.
 	MaxFailures = 3
-	// CatchUpPatience is how long a leader waits for its server to execute what
-	// precedes its epoch, before it looks for a member that is further. It is longer
-	// than a change of the leader takes.
+	// CatchUpTimeout is how long a leader waits for its server to apply the transactions that
+	// precede its epoch, before it looks for a member with a smaller backlog. It is longer than a
+	// leadership transfer takes.
 	CatchUpPatience = time.Second
-	// FurtherBy is how many transactions fewer a member must lack to be offered
-	// leadership for it, unless it lacks none: about what a server executes in a second.
+	// MinBacklogAdvantage is by how many transactions a member's backlog must be smaller for
+	// leadership to be transferred to it, unless it has no backlog. A server applies about that
+	// many in a second.
 	FurtherBy = 2000
 	// applyRate is the assumed number of transactions per second with which a
 	// candidate catches up; maxDelay limits the delay derived from it.
 	applyRate = 2000
 	maxDelay  = 3 * time.Second
 	delayStep = 50 * time.Millisecond
-	// rankDelay comes on top for each member that people would rather have as the master.
+	// rankDelay is added to the election delay for each member that is preferred as the master.
 	rankDelay = 150 * time.Millisecond
-	// unprovedDelay comes on top for a candidate whose data are unproved.
-	unprovedDelay = time.Second
+	// unverifiedDelay is added to the election delay of a candidate with unverified data.
+	unverifiedDelay = time.Second
 )
 
 // plan collects the actions of one decision.
@@ -43,11 +44,11 @@ type plan struct {
 	opening bool // the gate is opened by this plan
 }
 
-// Decide returns what this node should do now, in order: closing and killing
-// first, then at most one slow step, and what opens last. Nothing is returned
-// for what is already so or already under way.
+// Decide returns the actions that this node should take now, in order: closing the gate and killing
+// the server first, then at most one slow action, and opening the ports last. It omits actions that
+// are already done or in progress.
 func Decide(v View) []Action {
-	v.settle()
+	v.normalize()
 	p := plan{v: &v, closing: v.Gate == GateClosed}
 	p.guard()
 	p.switchover()
@@ -61,8 +62,8 @@ func Decide(v View) []Action {
 
 func (p *plan) do(a Action) { p.actions = append(p.actions, a) }
 
-// later plans a slow action, unless one is under way or it has just failed.
-func (p *plan) later(a Action) {
+// doSlow plans a slow action, unless one is in progress or this one is in backoff after a failure.
+func (p *plan) doSlow(a Action) {
 	f := p.v.Failed
 	if p.slow || p.v.Busy != "" || (f.Action == a.Kind() && f.Wait > 0) {
 		return
@@ -75,12 +76,13 @@ func (p *plan) closeGate(reason string) {
 	if !p.closing {
 		p.closing = true
 		l := p.v.Lead
-		p.do(CloseGate{Reason: reason, Brief: p.v.Member && !p.v.Stopping && l.Self && !l.Lease && l.Lapsed <= LeaseGrace && p.v.Engine.State == EngineRunning})
+		p.do(CloseGate{Reason: reason, Brief: p.v.Member && !p.v.Stopping && l.Self &&
+			!l.Lease && l.Lapsed <= LeaseGrace && p.v.Engine.State == EngineRunning})
 	}
 }
 
-// kill ends the server, the gate having been closed before. The slow action
-// under way ends with it, and no other one is planned on a dying server.
+// kill closes the gate and then kills the server. That cancels the slow action in progress, and no
+// further one is planned for the dying server.
 func (p *plan) kill(reason string) {
 	p.closeGate(reason)
 	p.slow = true
@@ -88,29 +90,28 @@ func (p *plan) kill(reason string) {
 	p.v.Engine.State = EngineStopping
 }
 
-// guard closes what must not be open and kills what must not live on. It comes
-// before everything else and depends on nothing else.
+// guard enforces safety: it closes the gate and kills a dirty server when required. It runs first
+// and depends on no other step.
 func (p *plan) guard() {
 	v := p.v
-	if reason := v.barred(); reason != "" {
+	if reason := v.closeReason(); reason != "" {
 		p.closeGate(reason)
 	}
 	if v.Engine.State != EngineRunning || !v.Engine.Dirty {
 		return
 	}
-	if reason := v.doomed(); reason != "" {
+	if reason := v.killReason(); reason != "" {
 		p.kill(reason)
 	}
 }
 
-// settle makes the cautious reading of a view explicit.
-func (v *View) settle() {
+// normalize conservatively marks a writable or fenced server as dirty.
+func (v *View) normalize() {
 	v.Engine.Dirty = v.Engine.Dirty || v.Engine.Writable || v.Engine.Fenced
 }
 
-// barred returns why no client may reach the local server through the
-// read-write port, or nothing.
-func (v *View) barred() string {
+// closeReason returns why the gate must be closed, or "".
+func (v *View) closeReason() string {
 	switch {
 	case !v.Member || v.Role != paxos.Voter:
 		return "this node is not a voting member"
@@ -140,8 +141,8 @@ func (v *View) barred() string {
 	return ""
 }
 
-// doomed returns why a dirty server must die, or nothing.
-func (v *View) doomed() string {
+// killReason returns why a dirty server must be killed, or "".
+func (v *View) killReason() string {
 	switch {
 	case !v.Lead.Self:
 		return "leadership is lost"
@@ -161,52 +162,52 @@ func (v *View) doomed() string {
 	return ""
 }
 
-// step plans the next step of the way that this node is on.
+// step plans the next step for this node's current role.
 func (p *plan) step() {
 	v := p.v
 	switch {
 	case v.Stopping:
 		p.stop()
 	case v.Member && v.Role != paxos.Voter:
-		p.accompany()
+		p.stepNonVoter()
 	case v.Member && v.Lead.Self:
 		p.lead()
 	case v.Member:
 		p.follow()
-	case v.Role == paxos.Witness: // on its way into a cluster
-		p.accompany()
-	default: // blank: the server may warm up while it waits
-		if !p.restore() {
+	case v.Role == paxos.Witness: // joining a cluster
+		p.stepNonVoter()
+	default: // not in a cluster yet: start the server while waiting
+		if !p.rebuild() {
 			p.engineUp()
 		}
 	}
 }
 
-// accompany is for members that never lead: a witness has no server, a learner
-// follows.
-func (p *plan) accompany() {
+// stepNonVoter plans for members that never lead: a witness runs no server, and a learner
+// replicates.
+func (p *plan) stepNonVoter() {
 	v := p.v
 	switch {
-	case v.Role == paxos.Learner && v.Wants != paxos.Witness: // that one is about to need no server
+	case v.Role == paxos.Learner && v.Wants != paxos.Witness: // a future witness needs no server
 		p.follow()
 	case v.Engine.State == EngineRunning && !v.Engine.Dirty:
 		if v.Tail != TailOff {
-			p.later(DetachTail{})
+			p.doSlow(DetachTail{})
 			return
 		}
-		p.later(StopEngine{})
+		p.doSlow(StopEngine{})
 	case v.Restore.Need == NeedPlace && !v.Engine.Dirty && !v.Lead.Self:
-		p.later(PlaceLog{})
+		p.doSlow(PlaceLog{})
 	}
 }
 
-// restore plans the way back of a node that cannot go on by its log alone. It
-// reports false when there is no need.
-func (p *plan) restore() bool {
+// rebuild plans the recovery of a node that cannot catch up from its log alone. It reports false if
+// no rebuild is needed.
+func (p *plan) rebuild() bool {
 	v := p.v
 	r := v.Restore
 	switch {
-	case !v.replaces():
+	case !v.replacingData():
 		return false
 	case v.Engine.Dirty && v.Engine.State == EngineRunning:
 		return true
@@ -216,53 +217,53 @@ func (p *plan) restore() bool {
 		p.engineUp()
 	case r.Need == NeedFresh:
 		if down(v.Engine.State) && !v.Engine.Dirty {
-			p.later(SetAside{Reason: r.Reason})
+			p.doSlow(SetAside{Reason: r.Reason})
 		}
 	case !p.engineUp():
 	case v.Tail != TailOff:
-		p.later(DetachTail{})
+		p.doSlow(DetachTail{})
 	case v.Engine.Replica != ReplicaOff:
-		p.later(StopReplica{})
+		p.doSlow(StopReplica{})
 	case r.Need == NeedCopy:
 		p.closeGate("the server's data is being replaced")
-		p.later(FetchCopy{Reason: r.Reason})
+		p.doSlow(FetchCopy{Reason: r.Reason})
 	case !v.Lead.Self:
-		p.later(PlaceLog{})
+		p.doSlow(PlaceLog{})
 	}
 	return true
 }
 
-// adopt exchanges the data of a server that is down, or takes it down for that.
+// adopt switches to the cloned data, after stopping the server if it is running.
 func (p *plan) adopt() {
 	switch v := p.v; v.Engine.State {
 	case EngineRunning:
 		if v.Tail != TailOff {
-			p.later(DetachTail{})
+			p.doSlow(DetachTail{})
 			return
 		}
-		p.later(StopEngine{})
+		p.doSlow(StopEngine{})
 	default:
 		if down(v.Engine.State) && !v.Engine.Dirty {
-			p.later(AdoptCopy{})
+			p.doSlow(AdoptCopy{})
 		}
 	}
 }
 
-// down reports that there is no process of the server.
+// down reports whether the server has no process.
 func down(s EngineState) bool {
 	return s == EngineStopped || s == EngineAbsent || s == EngineCrashed
 }
 
-// engineUp plans what brings the server up and reports whether it runs.
+// engineUp plans the steps that start the server, and reports whether it is already running.
 func (p *plan) engineUp() bool {
 	switch e := p.v.Engine; e.State {
 	case EngineAbsent:
-		p.later(InitEngine{})
+		p.doSlow(InitEngine{})
 	case EngineStopped:
-		p.later(StartEngine{})
+		p.doSlow(StartEngine{})
 	case EngineCrashed:
 		if e.Wait <= 0 {
-			p.later(StartEngine{})
+			p.doSlow(StartEngine{})
 		}
 	case EngineRunning:
 		return true
@@ -273,7 +274,7 @@ func (p *plan) engineUp() bool {
 // follow keeps the server a replica of the node's own log.
 func (p *plan) follow() {
 	v := p.v
-	if p.restore() {
+	if p.rebuild() {
 		return
 	}
 	if !p.engineUp() || v.Engine.Dirty {
@@ -281,33 +282,33 @@ func (p *plan) follow() {
 	}
 	switch {
 	case v.Tail != TailOff:
-		p.later(DetachTail{})
+		p.doSlow(DetachTail{})
 	case v.Engine.Stranded:
 		p.kill("its disk was full and has free space again, but it has not resumed")
 	case v.Engine.Errant != "":
 		if v.Engine.Replica != ReplicaOff {
-			p.later(StopReplica{})
+			p.doSlow(StopReplica{})
 		}
 	case v.Engine.Events:
-		p.later(DisableEvents{})
+		p.doSlow(DisableEvents{})
 	default:
 		p.replicate()
 	}
 }
 
-// replicate starts replication, again after a pause when it has broken.
+// replicate starts replication, or restarts it after a backoff if it is broken.
 func (p *plan) replicate() {
 	switch e := p.v.Engine; e.Replica {
 	case ReplicaOff:
-		p.later(StartReplica{})
+		p.doSlow(StartReplica{})
 	case ReplicaBroken:
 		if e.ReplicaWait <= 0 {
-			p.later(StartReplica{})
+			p.doSlow(StartReplica{})
 		}
 	}
 }
 
-// stop takes the server down. Whoever could take over was asked before.
+// stop shuts the server down. A leadership transfer has already been attempted.
 func (p *plan) stop() {
 	v := p.v
 	if v.Engine.State == EngineStarting {
@@ -319,18 +320,18 @@ func (p *plan) stop() {
 	}
 	switch {
 	case v.Engine.Dirty && v.StopLeft > 0:
-		p.later(MakeReadOnly{})
+		p.doSlow(MakeReadOnly{})
 	case v.Engine.Dirty: // killed by the guard
 	case v.Tail != TailOff:
-		p.later(DetachTail{})
+		p.doSlow(DetachTail{})
 	case v.StopLeft <= 0:
 		p.kill("this node is stopping and the server does not shut down")
 	default:
-		p.later(StopEngine{})
+		p.doSlow(StopEngine{})
 	}
 }
 
-// reads keeps the read-only port open while the server shows a prefix of the log.
+// reads keeps the read-only port open while the server's data matches a prefix of the log.
 func (p *plan) reads() {
 	v := p.v
 	reason := ""
@@ -345,7 +346,7 @@ func (p *plan) reads() {
 		reason = "the server has diverged"
 	case v.Restore.Differs != "":
 		reason = "the server's data differs from the master's"
-	case v.Restore.active() && !v.lastData():
+	case v.Restore.active() && !v.hasOnlyCopy():
 		reason = "the server's data is being replaced"
 	case v.Restore.Unproved:
 		reason = "the server's data is new and has not been verified against another member yet"
@@ -358,21 +359,21 @@ func (p *plan) reads() {
 	}
 }
 
-// candidacy keeps the consensus informed of whether this node may lead.
+// candidacy tells the consensus layer whether this node may lead, and with what election delay.
 func (p *plan) candidacy() {
 	v := p.v
 	_, severe := v.severe()
 	want := Candidacy{Able: v.Member && v.Role == paxos.Voter && !v.Stopping && !severe &&
-		v.Engine.State == EngineRunning && v.Engine.Errant == "" && !v.replaces() && v.Ineligible() == "" &&
-		(v.Lead.Self || !v.Held && (v.Engine.Replica == ReplicaRunning || v.Engine.Retrying) && !(v.Restore.Unproved && v.outdone()))}
+		v.Engine.State == EngineRunning && v.Engine.Errant == "" && !v.replacingData() && v.Ineligible() == "" &&
+		(v.Lead.Self || !v.Held && (v.Engine.Replica == ReplicaRunning || v.Engine.Retrying) && !(v.Restore.Unproved && v.hasBetterCandidate()))}
 	if want.Able && !v.Lead.Self {
 		want.Delay = min(maxDelay, time.Duration(v.Engine.Behind)*time.Second/applyRate).Truncate(delayStep)
 		want.Delay = min(maxDelay, want.Delay+time.Duration(v.Rank)*rankDelay)
-		if v.wary() {
-			want.Delay = maxDelay // the others first
+		if v.deprioritized() {
+			want.Delay = maxDelay // let other members be elected first
 		}
 		if v.Restore.Unproved && !v.Restore.Accepted {
-			want.Delay = maxDelay + unprovedDelay // and those who are only wary
+			want.Delay = maxDelay + unverifiedDelay // after deprioritized members, too
 		}
 	}
 	if want != v.Candidacy {
@@ -380,7 +381,7 @@ func (p *plan) candidacy() {
 	}
 }
 
-// route sends new sessions where the master is.
+// route routes new sessions to the master.
 func (p *plan) route() {
 	v := p.v
 	want := Route{}

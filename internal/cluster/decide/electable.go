@@ -46,8 +46,9 @@ func (v *View) switchTarget() paxos.NodeID {
 
 func targetRestarted(wait time.Duration) Problem {
 	return Problem{
-		Name:   "target_restarted",
-		Reason: fmt.Sprintf("the target cannot be elected for another %v: a restarted member does not vote for one consensus.lease", wait.Round(time.Millisecond)),
-		Hint:   "retry after that time, or increase switchover.limit",
+		Name: "target_restarted",
+		Reason: fmt.Sprintf("the target cannot be elected for another %v: a restarted member does not vote for one consensus.lease",
+			wait.Round(time.Millisecond)),
+		Hint: "retry after that time, or increase switchover.limit",
 	}
 }

@@ -6,16 +6,16 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Ineligible returns why this node must not be promoted, or "". Such a node still votes, and sends
-// its log to a candidate that lacks entries. A server that has been made writable is exempt, because
-// its data is authoritative, and so is one that an operator has chosen.
+// Ineligible returns why this node must not be promoted, or "". An ineligible node still votes, and
+// sends its log to a candidate that lacks entries. A server that has been made writable is exempt,
+// because its data is authoritative, and so is one that an operator has chosen.
 func (v *View) Ineligible() string {
 	switch r := v.Restore; {
 	case v.Engine.Dirty || r.Accepted:
 		return ""
 	case r.Differs != "":
 		return r.Differs
-	case r.Unproved && v.Outside == OutsideNone && v.verifiedMayReturn(): // otherwise a leader is not promoted
+	case r.Unproved && v.Outside == OutsideNone && v.verifiedMayReturn(): // with an external source, a leader is not promoted
 		return "its data is new and has not been verified against a master, and a member with verified data may return"
 	}
 	return ""

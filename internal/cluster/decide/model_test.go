@@ -9,8 +9,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// model is a shell without I/O: it carries actions out on the view alone. Fast
-// ones take effect at once, a slow one when done is called.
+// model simulates the control loop without I/O: it applies actions to the view only. Fast actions
+// take effect immediately, and a slow one when done is called.
 type model struct{ v View }
 
 func (m *model) apply(a Action) {
@@ -52,7 +52,7 @@ func (m *model) apply(a Action) {
 	}
 }
 
-// engineGone is what the end of the server process means for the rest.
+// engineGone applies the effects of the server's exit to the view.
 func (m *model) engineGone() {
 	if m.v.Tail == TailAttached {
 		m.v.Tail = TailFailed
@@ -63,7 +63,7 @@ func (m *model) engineGone() {
 	e.Fenced = false
 }
 
-// done ends the slow action under way with success.
+// done completes the slow action in progress successfully.
 func (m *model) done() {
 	v, e := &m.v, &m.v.Engine
 	switch v.Busy {
@@ -107,7 +107,7 @@ func (m *model) done() {
 	v.Busy = ""
 }
 
-// fail ends the slow action under way without success.
+// fail makes the slow action in progress fail.
 func (m *model) fail(reason string) {
 	v := &m.v
 	if v.Failed.Action != v.Busy {
@@ -121,7 +121,7 @@ func (m *model) fail(reason string) {
 	v.Busy = ""
 }
 
-// set changes one thing in the view, as a story says it.
+// set changes one property of the view, as directed by a test script.
 func (m *model) set(key string, vals []string) error {
 	v, val := &m.v, ""
 	if len(vals) > 0 {
@@ -153,7 +153,7 @@ func (m *model) set(key string, vals []string) error {
 		v.Lead.Lapsed = d
 	case "handed-over":
 		v.Lead.HandingOver = 0
-	case "chosen": // the own epoch came back from the log
+	case "chosen": // this node's epoch was read back from the log
 		v.Epoch.State, v.Epoch.Newest, v.Epoch.Node = EpochChosen, v.Epoch.Own, v.Self
 	case "newest":
 		v.Epoch.Newest = n
@@ -176,7 +176,7 @@ func (m *model) setMore(key, val string, n uint64, yes bool, d time.Duration) er
 		v.Engine.State, v.Engine.Wait = EngineStopped, 0
 	case "wait":
 		v.Engine.Wait = d
-	case "retry": // the pause after a failed step is over
+	case "retry": // the backoff after a failed step is over
 		v.Failed.Wait = 0
 	case "replica":
 		v.Engine.Replica = map[string]ReplicaState{"off": ReplicaOff, "running": ReplicaRunning, "broken": ReplicaBroken}[val]
@@ -196,7 +196,7 @@ func (m *model) setMore(key, val string, n uint64, yes bool, d time.Duration) er
 		v.Engine.Errant = val
 	case "need":
 		v.Restore.Need, v.Restore.Reason = map[string]Need{"place": NeedPlace, "copy": NeedCopy, "fresh": NeedFresh}[val], "it lacks what no log has"
-	case "outside": // what the log says of a server that the cluster follows
+	case "outside": // the state of replication from an external server
 		now := map[string]Outside{"none": OutsideNone, "followed": OutsideFollowed, "leaves": OutsideLeaves}[val]
 		if now == OutsideNone { // see package control
 			v.Epoch.State, v.Engine.Applied = EpochSpent, false

@@ -6,21 +6,21 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// People's wish counts among members that are well and lack little, and nowhere else.
-func TestPreferredMembersLead(t *testing.T) {
-	well := func(id paxos.NodeID, rank int, behind uint64) Peer {
+// The operator's preference applies only among healthy members with little lag.
+func TestBestPrefersRankAmongHealthyMembers(t *testing.T) {
+	healthy := func(id paxos.NodeID, rank int, behind uint64) Peer {
 		return Peer{ID: id, Role: paxos.Voter, Alive: true, Able: true, Rank: rank, Behind: behind}
 	}
-	wary := well(3, 0, 0)
+	wary := healthy(3, 0, 0)
 	wary.Wary = true
 	for name, c := range map[string]struct {
 		peers []Peer
 		want  paxos.NodeID
 	}{
-		"the preferred one lacks a little": {[]Peer{well(2, 1, 0), well(3, 0, 100)}, 3},
-		"it lacks much":                    {[]Peer{well(2, 1, 0), well(3, 0, MaxSwitchBehind+1)}, 2},
-		"it is wary":                       {[]Peer{well(2, 1, 0), wary}, 2},
-		"nobody is preferred":              {[]Peer{well(2, 0, 7), well(3, 0, 5)}, 3},
+		"the preferred one lacks a little": {[]Peer{healthy(2, 1, 0), healthy(3, 0, 100)}, 3},
+		"it lacks much":                    {[]Peer{healthy(2, 1, 0), healthy(3, 0, MaxSwitchBehind+1)}, 2},
+		"it is wary":                       {[]Peer{healthy(2, 1, 0), wary}, 2},
+		"nobody is preferred":              {[]Peer{healthy(2, 0, 7), healthy(3, 0, 5)}, 3},
 	} {
 		v := View{Self: 1, Peers: c.peers}
 		if got := v.best(); got != c.want {

@@ -2,22 +2,22 @@ package decide
 
 import "time"
 
-// The lengths of a probation.
+// Probation periods.
 const (
-	// FirstProbation is how long a member that was unfit must be well before it
-	// is as good as the others again; each further time doubles it.
+	// FirstProbation is how long a member that was unhealthy must stay healthy before it ranks
+	// equal to the others again. The period doubles with each recurrence.
 	FirstProbation = 5 * time.Second
-	// LongestProbation is the most that the doubling comes to.
+	// LongestProbation caps the doubling.
 	LongestProbation = 5 * time.Minute
-	// forgetAfter is how long a member must be well after a probation, until the
-	// next one is the first again.
+	// forgetAfter is how long a member must stay healthy after a probation for the period to be
+	// reset to FirstProbation.
 	forgetAfter = 10 * time.Minute
 )
 
-// Probation damps flapping: who could not lead a moment ago leads only when no other
-// member would. The zero value is a member that was always well.
+// Probation damps flapping: a member that was recently unable to lead is elected only if no other
+// member is. The zero value describes a member that has always been healthy.
 type Probation struct {
-	// Times counts how often the member has become unfit lately.
+	// Times counts how often the member has recently become unhealthy.
 	Times int
 
 	unfit  bool
@@ -25,9 +25,9 @@ type Probation struct {
 	forget time.Duration
 }
 
-// Note takes in whether the member is fit to lead now. The time is that of any clock
-// that does not go back. It returns how long the probation still lasts: its whole length
-// while the member is unfit, zero when it is over.
+// Note records whether the member is currently fit to lead. now is the reading of any monotonic
+// clock. Note returns the remaining probation: the full period while the member is unfit, and zero
+// once it is over.
 func (p *Probation) Note(now time.Duration, fit bool) time.Duration {
 	if fit {
 		p.unfit = false

@@ -8,16 +8,16 @@ func (p *plan) lead() {
 	if v.Lead.HandingOver != 0 {
 		return
 	}
-	if reason := v.unfit(); reason != "" && p.giveUp(reason) {
+	if reason := v.unfit(); reason != "" && p.stepDown(reason) {
 		return
 	}
-	if h, ok := v.yields(); ok && p.giveWay(h.Reason) {
+	if h, ok := v.yields(); ok && p.yieldIfBetter(h.Reason) {
 		return
 	}
-	if to := v.further(); to != 0 && p.offer(to, "this server has a larger backlog than another member") {
+	if to := v.lessLaggedPeer(); to != 0 && p.stepDownTo(to, "this server has a larger backlog than another member") {
 		return
 	}
-	if v.Restore.Unproved && !v.Engine.Dirty && v.Switch == nil && p.giveWay("its data has not been verified against another member yet") {
+	if v.Restore.Unproved && !v.Engine.Dirty && v.Switch == nil && p.yieldIfBetter("its data has not been verified against another member yet") {
 		return
 	}
 	if !v.current() && v.Epoch.State != EpochProposed {
@@ -25,15 +25,15 @@ func (p *plan) lead() {
 			p.do(ProposeEpoch{Number: v.Epoch.Newest + 1})
 		}
 	}
-	if v.replaces() {
-		p.restore()
+	if v.replacingData() {
+		p.rebuild()
 		return
 	}
 	if !p.engineUp() || v.Engine.Errant != "" {
 		return
 	}
 	if v.Outside != OutsideNone {
-		p.attend()
+		p.followExternal()
 		return
 	}
 	if !v.current() || !v.Engine.Applied || v.Ineligible() != "" {
@@ -43,46 +43,46 @@ func (p *plan) lead() {
 	p.promote()
 }
 
-// attend keeps the leader's server a replica while the cluster follows a server outside. One that
-// was the master becomes read-only first, which waits for every commit.
-func (p *plan) attend() {
+// followExternal keeps the leader's server a replica while the cluster replicates from an external
+// server. A former master first becomes read-only, which waits for all pending commits.
+func (p *plan) followExternal() {
 	if p.v.Engine.Dirty {
 		p.closeGate("the cluster replicates from another server")
-		p.later(MakeReadOnly{})
+		p.doSlow(MakeReadOnly{})
 		return
 	}
 	p.follow()
 }
 
-// promote takes a server that has executed everything before the epoch on to
-// the master's role, one step at a time.
+// promote plans the next step of the promotion of a server that has applied everything before the
+// epoch.
 func (p *plan) promote() {
 	v := p.v
 	switch {
 	case v.Engine.Replica != ReplicaOff:
-		p.later(StopReplica{})
+		p.doSlow(StopReplica{})
 	case v.Tail == TailOff:
-		p.later(AttachTail{Epoch: v.Epoch.Own})
+		p.doSlow(AttachTail{Epoch: v.Epoch.Own})
 	case v.Tail == TailFailed:
-		p.later(DetachTail{})
+		p.doSlow(DetachTail{})
 	case v.Switch != nil && v.Switch.Accepted:
 		p.release()
 	case v.ReadOnly && v.Engine.Events:
-		p.later(DisableEvents{})
+		p.doSlow(DisableEvents{})
 	case v.ReadOnly && !v.Engine.Fenced:
-		p.later(Fence{})
+		p.doSlow(Fence{})
 	case !v.ReadOnly && !v.Engine.Writable:
-		p.later(MakeWritable{})
-	case v.Gate != GateOpen && v.barred() == "":
+		p.doSlow(MakeWritable{})
+	case v.Gate != GateOpen && v.closeReason() == "":
 		p.opening = true
 		p.do(OpenGate{})
 	case !v.ReadOnly && !v.Engine.Events:
-		p.later(EnableEvents{}) // a convenience: nobody waits for it, and it may fail
+		p.doSlow(EnableEvents{}) // not essential: no client waits for it, and it may fail
 	}
 }
 
-// unfit returns why a leader should give leadership to another member, or
-// nothing. It stays the leader when nobody else is able.
+// unfit returns why a leader should transfer leadership, or "". It remains the leader if no other
+// member is able to lead.
 func (v *View) unfit() string {
 	switch {
 	case v.Engine.State != EngineRunning:
@@ -91,7 +91,7 @@ func (v *View) unfit() string {
 		return "the server has diverged"
 	case v.Ineligible() != "":
 		return v.Ineligible()
-	case v.replaces():
+	case v.replacingData():
 		return "the server needs a clone of another member"
 	case v.Engine.Replica == ReplicaBroken && !v.Engine.Retrying:
 		return "replication has stopped before all transactions were applied"
@@ -104,14 +104,14 @@ func (v *View) unfit() string {
 	return ""
 }
 
-// giveUp offers leadership to the best follower, after the gate is closed and a
-// dirty server killed. It reports false when there is none.
-func (p *plan) giveUp(reason string) bool {
-	return p.offer(p.v.best(), reason)
+// stepDown closes the gate, kills a dirty server, and transfers leadership to the best follower. It
+// reports false if there is none.
+func (p *plan) stepDown(reason string) bool {
+	return p.stepDownTo(p.v.best(), reason)
 }
 
-// offer is giveUp with a given follower; it reports false for zero.
-func (p *plan) offer(to paxos.NodeID, reason string) bool {
+// stepDownTo is like stepDown, with a given follower. It reports false if to is zero.
+func (p *plan) stepDownTo(to paxos.NodeID, reason string) bool {
 	v := p.v
 	if to == 0 {
 		return false
@@ -125,17 +125,17 @@ func (p *plan) offer(to paxos.NodeID, reason string) bool {
 	return true
 }
 
-// giveWay is giveUp for a leader that could go on: only somebody who is better off
-// and lacks nothing that takes long is offered leadership.
-func (p *plan) giveWay(reason string) bool {
+// yieldIfBetter is like stepDown, for a leader that could continue. It transfers leadership only to
+// a member that is not deprioritized and has little lag.
+func (p *plan) yieldIfBetter(reason string) bool {
 	to, ok := p.v.peer(p.v.best())
-	if !ok || to.Wary || !to.close() {
+	if !ok || to.Wary || !to.nearlyCaughtUp() {
 		return false
 	}
-	return p.giveUp(reason)
+	return p.stepDown(reason)
 }
 
-// switchover accepts, refuses, and ends a request.
+// switchover accepts, rejects or finishes a switchover request.
 func (p *plan) switchover() {
 	v := p.v
 	s := v.Switch
@@ -143,7 +143,7 @@ func (p *plan) switchover() {
 		return
 	}
 	if !s.Accepted {
-		target, refusal := v.examine()
+		target, refusal := v.validateSwitchover()
 		if refusal.Name != "" {
 			p.do(EndSwitchover{Problem: refusal})
 		} else if t, _ := v.peer(target); v.electableIn(t) == 0 { // until then, clients are unaffected
@@ -156,18 +156,19 @@ func (p *plan) switchover() {
 	}
 }
 
-// MaxSwitchBehind is how many transactions a target may be behind when a
-// switchover begins if it is not near; the rest is applied while the master holds new ones.
+// MaxSwitchBehind is how many transactions a target without low time lag (see Peer.Near) may be
+// behind when a switchover starts. It applies them while the master delays new ones.
 const MaxSwitchBehind = 5000
 
-// targetBehind refuses a target for which clients would have to wait long.
-var targetBehind = Problem{Name: "target_behind", Reason: "the target has not executed enough of the log", Hint: "wait until its replication lag in 'phxsql status' is low"}
+// targetBehind rejects a target whose backlog would make clients wait too long.
+var targetBehind = Problem{Name: "target_behind", Reason: "the target has not executed enough of the log",
+	Hint: "wait until its replication lag in 'phxsql status' is low"}
 
-// close reports that a member executes what it lacks in a few seconds.
-func (p Peer) close() bool { return p.Near || p.Behind <= MaxSwitchBehind }
+// nearlyCaughtUp reports whether a member can apply its backlog within a few seconds.
+func (p Peer) nearlyCaughtUp() bool { return p.Near || p.Behind <= MaxSwitchBehind }
 
-// examine checks a new request, and finds the target when none is named.
-func (v *View) examine() (paxos.NodeID, Problem) {
+// validateSwitchover checks a new request, and chooses the target if none is named.
+func (v *View) validateSwitchover() (paxos.NodeID, Problem) {
 	if !v.current() || v.Gate != GateOpen {
 		return 0, Problem{Name: "not_master", Reason: "this node is not the serving master", Hint: "retry when 'phxsql status' shows a master"}
 	}
@@ -186,10 +187,11 @@ func (v *View) examine() (paxos.NodeID, Problem) {
 	case t.Role != paxos.Voter:
 		return 0, Problem{Name: "target_not_voter", Reason: "the target cannot lead: it is a witness or a learner", Hint: "specify a voting member"}
 	case !t.Alive:
-		return 0, Problem{Name: "target_down", Reason: "the target has not been heard from recently", Hint: "start it, or check the network between the members"}
+		return 0, Problem{Name: "target_down", Reason: "the target has not been heard from recently",
+			Hint: "start it, or check the network between the members"}
 	case !t.Able:
 		return 0, Problem{Name: "target_not_able", Reason: "the target reports that it cannot lead", Hint: "see its problems in 'phxsql status'"}
-	case !t.close():
+	case !t.nearlyCaughtUp():
 		return 0, targetBehind
 	case !v.electableInTime(t):
 		return 0, targetRestarted(v.electableIn(t))
@@ -197,7 +199,7 @@ func (v *View) examine() (paxos.NodeID, Problem) {
 	return target, Problem{}
 }
 
-// switchOutcome tells whether an accepted switchover is over, and how.
+// switchOutcome reports whether an accepted switchover has finished, and with what result.
 func (v *View) switchOutcome() (bool, Problem) {
 	s := v.Switch
 	t, _ := v.peer(s.Target)
@@ -207,11 +209,13 @@ func (v *View) switchOutcome() (bool, Problem) {
 	case v.Lead.Leader != 0 && !v.Lead.Self && v.Lead.Leader != s.Target:
 		return true, Problem{Name: "other_leader", Reason: "another member has taken over", Hint: "'phxsql status' shows the new master; retry if needed"}
 	case s.Left <= 0 && v.Lead.Leader == s.Target:
-		return true, Problem{Name: "target_slow", Reason: "the target is the leader, but did not begin accepting writes in time", Hint: "see its problems in 'phxsql status'"}
+		return true, Problem{Name: "target_slow", Reason: "the target is the leader, but did not begin accepting writes in time",
+			Hint: "see its problems in 'phxsql status'"}
 	case s.Left <= 0:
-		return true, Problem{Name: "timeout", Reason: "the switchover timed out; the old master continues to serve", Hint: "long transactions or a slow target delay it; allow more time"}
+		return true, Problem{Name: "timeout", Reason: "the switchover timed out; the old master continues to serve",
+			Hint: "long transactions or a slow target delay it; allow more time"}
 	case !v.Lead.Self:
-		return false, Problem{} // on the way
+		return false, Problem{} // the transfer is in progress
 	case s.Far && v.Gate == GateOpen:
 		return true, targetBehind
 	case !t.Alive || !t.Able:
@@ -219,17 +223,19 @@ func (v *View) switchOutcome() (bool, Problem) {
 	case t.Declined:
 		return true, Problem{Name: "target_declined", Reason: "the target did not take leadership", Hint: "check its log, then retry"}
 	case v.Failed.Action == KindMakeReadOnly && v.Failed.Times > 0:
-		return true, Problem{Name: "cannot_quiesce", Reason: "commits in progress do not finish: " + v.Failed.Reason, Hint: "the quorum may be slow; try again"}
+		return true, Problem{Name: "cannot_quiesce",
+			Reason: "commits in progress do not finish: " + v.Failed.Reason, Hint: "the quorum may be slow; try again"}
 	}
 	return false, Problem{}
 }
 
-// release is the master's part of a planned switchover: let the target come near, drain, cut,
-// make the server read-only (which waits for every commit), wait for the target, transfer.
+// release plans the master's steps of a planned switchover: let the target catch up, drain the
+// sessions, close the gate, make the server read-only (which waits for all commits), wait for the
+// target, and transfer leadership.
 func (p *plan) release() {
 	v, s := p.v, p.v.Switch
 	if over, _ := v.switchOutcome(); over {
-		return // the next decision resumes
+		return // the next decision resumes normal service
 	}
 	t, _ := v.peer(s.Target)
 	switch {
@@ -240,7 +246,7 @@ func (p *plan) release() {
 		return
 	case v.Engine.Dirty:
 		p.closeGate("planned switchover")
-		p.later(MakeReadOnly{})
+		p.doSlow(MakeReadOnly{})
 	case t.Applied:
 		p.closeGate("planned switchover")
 		p.do(HandOver{To: s.Target, Reason: "planned switchover"})

@@ -19,7 +19,7 @@ func left(t *rapid.T, name string) time.Duration {
 	return time.Duration(rapid.IntRange(-1, 2).Draw(t, name)) * time.Second
 }
 
-// anyView draws a view without regard to whether it could come about.
+// anyView draws an arbitrary view, which need not be reachable.
 func anyView(t *rapid.T) View {
 	v := View{
 		Self: 1, Member: yes(t, "member"), Role: pick[paxos.Role](t, "role", 3) + 1,
@@ -63,14 +63,15 @@ func anyView(t *rapid.T) View {
 		v.Peers = append(v.Peers, Peer{
 			ID: id, Role: pick[paxos.Role](t, "peer-role", 3) + 1, Alive: yes(t, "alive"), Able: yes(t, "able"),
 			Gate: yes(t, "peer-gate"), Applied: yes(t, "peer-applied"), Declined: yes(t, "declined"),
-			Unproved: yes(t, "peer-unproved"), Current: yes(t, "current"), Near: yes(t, "near"), Behind: uint64(rapid.IntRange(0, 9000).Draw(t, "peer-behind")),
+			Unproved: yes(t, "peer-unproved"), Current: yes(t, "current"),
+			Near: yes(t, "near"), Behind: uint64(rapid.IntRange(0, 9000).Draw(t, "peer-behind")),
 		})
 	}
 	return v
 }
 
-// Whatever a node believes to know, its decisions keep the invariants.
-func TestAnyView(t *testing.T) {
+// Decisions satisfy the invariants for any view.
+func TestInvariantsHoldForAnyView(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		v := anyView(t)
 		acts := Decide(v)
@@ -104,7 +105,7 @@ func TestAnyView(t *testing.T) {
 	})
 }
 
-// disturb lets something happen to the node.
+// disturb applies a random event to the node.
 func (m *model) disturb(t *rapid.T) {
 	v := &m.v
 	switch rapid.IntRange(0, 10).Draw(t, "event") {
@@ -139,11 +140,11 @@ func (m *model) disturb(t *rapid.T) {
 	case 10:
 		v.ReadOnly = !v.ReadOnly
 	}
-	m.world()
+	m.advance()
 }
 
-// world is what happens by itself.
-func (m *model) world() {
+// advance applies the changes that happen without an action.
+func (m *model) advance() {
 	v := &m.v
 	if v.Engine.State == EngineStopping {
 		v.Engine.State = EngineStopped
@@ -157,8 +158,8 @@ func (m *model) world() {
 	v.Failed.Wait = 0
 }
 
-// Through any story the invariants hold, and when all is quiet the only able
-// member of the cluster serves.
+// The invariants hold for any sequence of events. Once the events stop, the only able member of the
+// cluster serves.
 func TestAnyStory(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := &model{v: View{Self: 1, Member: true, Role: paxos.Voter}}
@@ -181,7 +182,7 @@ func TestAnyStory(t *testing.T) {
 				t.Fatal(err)
 			}
 			m.done()
-			m.world()
+			m.advance()
 		}
 		if m.v.Gate != GateOpen {
 			t.Fatalf("not serving at the end: %+v", m.v)
@@ -192,33 +193,32 @@ func TestAnyStory(t *testing.T) {
 	})
 }
 
-// However fast each server executes what it lacks, and however late reports of it come,
-// leadership goes on to a member that is further a few times at most, and never away from
-// a server that lacks nothing.
-func TestFurtherSettles(t *testing.T) {
+// For any apply rates and any announcement delays, leadership is transferred to a member with a
+// smaller backlog only a few times, and never away from a server without a backlog.
+func TestBacklogTransfersTerminate(t *testing.T) {
 	const tick, most = 250 * time.Millisecond, 100_000
 	rapid.Check(t, func(t *rapid.T) {
-		lack, told, current := map[paxos.NodeID]uint64{}, map[paxos.NodeID]uint64{}, map[paxos.NodeID]bool{}
+		backlog, announced, current := map[paxos.NodeID]uint64{}, map[paxos.NodeID]uint64{}, map[paxos.NodeID]bool{}
 		for id := paxos.NodeID(1); id <= 3; id++ {
-			lack[id] = uint64(rapid.IntRange(0, most).Draw(t, "lack"))
+			backlog[id] = uint64(rapid.IntRange(0, most).Draw(t, "lack"))
 		}
 		leader, lagging, changes := paxos.NodeID(1), time.Duration(0), 0
 		for range 60 {
-			for id := range lack {
+			for id := range backlog {
 				done := uint64(rapid.SampledFrom([]int{0, 10, 500, 20_000}).Draw(t, "executed"))
-				lack[id] -= min(done, lack[id])
+				backlog[id] -= min(done, backlog[id])
 				if yes(t, "report") {
-					told[id], current[id] = lack[id], true
+					announced[id], current[id] = backlog[id], true
 				}
 			}
 			v := View{
 				Self: leader, Member: true, Role: paxos.Voter, Lead: Lead{Leader: leader, Self: true, Ready: true, Lease: true},
 				Epoch:  Epoch{State: EpochChosen, Own: 5, Newest: 5, Node: leader},
-				Engine: Engine{State: EngineRunning, Replica: ReplicaRunning, Behind: lack[leader], Applied: lack[leader] == 0, Lagging: lagging},
+				Engine: Engine{State: EngineRunning, Replica: ReplicaRunning, Behind: backlog[leader], Applied: backlog[leader] == 0, Lagging: lagging},
 			}
-			for id := range lack {
+			for id := range backlog {
 				if id != leader {
-					v.Peers = append(v.Peers, Peer{ID: id, Role: paxos.Voter, Alive: true, Able: true, Behind: told[id], Current: current[id]})
+					v.Peers = append(v.Peers, Peer{ID: id, Role: paxos.Voter, Alive: true, Able: true, Behind: announced[id], Current: current[id]})
 				}
 			}
 			lagging += tick
@@ -226,15 +226,15 @@ func TestFurtherSettles(t *testing.T) {
 				h, ok := a.(HandOver)
 				switch {
 				case !ok:
-				case lack[leader] == 0 || lack[h.To] >= lack[leader]:
-					t.Fatalf("from one that lacks %d to one that lacks %d", lack[leader], lack[h.To])
+				case backlog[leader] == 0 || backlog[h.To] >= backlog[leader]:
+					t.Fatalf("transfer from a backlog of %d to one of %d", backlog[leader], backlog[h.To])
 				default:
 					leader, lagging, current = h.To, 0, map[paxos.NodeID]bool{}
 					changes++
 				}
 			}
 		}
-		if changes > 4 { // each time it is a quarter, and 2,000 less
+		if changes > 4 { // each transfer cuts the backlog to a quarter, and by at least 2,000
 			t.Fatalf("leadership changed %d times", changes)
 		}
 	})

@@ -7,17 +7,16 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// stillLimit is how long a replica may execute nothing of what it lacks before that is said.
-const stillLimit = 10 * time.Second
+// stallThreshold is how long a lagging replica may apply nothing before that is reported.
+const stallThreshold = 10 * time.Second
 
-// Rebuilding is the name of the problem of a member that needs another one's data.
+// Rebuilding is the problem name for a member that needs a clone of another member.
 const Rebuilding = "rebuilding"
 
-// RowsDiffer is the name of the problem of a member whose data is known to differ from the master's.
+// RowsDiffer is the problem name for a member whose data is known to differ from the master's.
 const RowsDiffer = "rows_differ"
 
-// report names everything that is not well. The set of problems of a node is
-// what its last decision reported.
+// report emits all current problems. A node's problems are those of its latest decision.
 func (p *plan) report() {
 	for _, h := range p.v.Health {
 		p.do(Report{Problem: h})
@@ -33,21 +32,26 @@ func (v *View) problems() []Problem {
 	e := v.Engine
 	switch {
 	case v.Removed:
-		add("removed", "this node was removed from the cluster", "stop it, and delete its data once the cluster is healthy. It can return only as a new node, "+
-			"with a new node.id, an empty data directory and 'phxsql join'")
+		add("removed", "this node was removed from the cluster",
+			"stop it, and delete its data once the cluster is healthy. It can return only as a new node, "+
+				"with a new node.id, an empty data directory and 'phxsql join'")
 	case !v.Member && v.Role != 0:
 		add("joining", "this node is joining the cluster", "the join continues automatically")
 	case !v.Member:
-		add("blank", "this node does not belong to a cluster", "run 'phxsql init' on one node, and list all members. If this node was a member, mount its data disk and restart it instead")
+		add("blank", "this node does not belong to a cluster",
+			"run 'phxsql init' on one node, and list all members. If this node was a member, mount its data disk and restart it instead")
 	}
 	if e.State == EngineCrashed {
-		add("engine_crashed", fmt.Sprintf("the server exited unexpectedly (%d times): %s", e.Crashes, e.Reason), "see the server's error log in the node's directory")
+		add("engine_crashed", fmt.Sprintf("the server exited unexpectedly (%d times): %s", e.Crashes, e.Reason),
+			"see the server's error log in the node's directory")
 	}
 	if e.Errant != "" {
-		add("diverged", "the server holds transactions that the log does not: "+e.Errant, "it clones another member automatically; its own data is moved to data.old")
+		add("diverged", "the server holds transactions that the log does not: "+e.Errant,
+			"it clones another member automatically; its own data is moved to data.old")
 	}
 	if v.Restore.Differs != "" {
-		add(RowsDiffer, v.Restore.Differs, "this member serves no reads and is not promoted until it has been repaired or rebuilt, which is automatic; 'phxsql why' has the details")
+		add(RowsDiffer, v.Restore.Differs,
+			"this member serves no reads and is not promoted until it has been repaired or rebuilt, which is automatic; 'phxsql why' has the details")
 	}
 	if v.Restore.active() && e.Errant == "" {
 		text := "this is automatic: 'phxsql status' shows the progress"
@@ -57,17 +61,19 @@ func (v *View) problems() []Problem {
 		add(Rebuilding, v.Restore.Reason, text)
 	}
 	if v.Restore.Unproved && !v.Restore.active() {
-		reason, hint := "the server's data is new: it is verified against the master before it serves reads", "this is automatic: 'phxsql status' shows the progress"
+		reason, hint := "the server's data is new: it is verified against the master before it serves reads",
+			"this is automatic: 'phxsql status' shows the progress"
 		if v.Restore.Proof != "" {
-			reason, hint = "the server's data is new, and cannot be verified against another member now: "+v.Restore.Proof, "retried automatically; a master must be serving and able to reach this node"
+			reason, hint = "the server's data is new, and cannot be verified against another member now: "+v.Restore.Proof,
+				"retried automatically; a master must be serving and able to reach this node"
 		}
 		add("unproved", reason, hint)
 	}
 	if e.Replica == ReplicaBroken && !e.Retrying {
 		add("replication_stopped", e.ReplicaError, "retried automatically; see the server's error log")
 	}
-	if e.Replica == ReplicaRunning && e.Still > stillLimit {
-		add("replication_stands", fmt.Sprintf("the server is lagging and has applied no transaction for more than %v", stillLimit),
+	if e.Replica == ReplicaRunning && e.Still > stallThreshold {
+		add("replication_stands", fmt.Sprintf("the server is lagging and has applied no transaction for more than %v", stallThreshold),
 			"this is normal during a long transaction; otherwise a client of the read-only port may hold a lock: see the server's process list")
 	}
 	if v.Failed.Times > 0 {
@@ -82,13 +88,14 @@ func (v *View) problems() []Problem {
 	return append(ps, v.leadProblems()...)
 }
 
-// leadProblems explains a leader that does not serve though nothing is under way.
+// leadProblems reports a leader that can neither serve nor transfer leadership.
 func (v *View) leadProblems() []Problem {
 	if !v.Lead.Self || v.Role != paxos.Voter {
 		return nil
 	}
 	if reason := v.unfit(); reason != "" && v.best() == 0 {
-		return []Problem{{Name: "nobody_able", Reason: "this leader cannot serve (" + reason + ") and no other member can", Hint: "see the problems of the other members"}}
+		return []Problem{{Name: "nobody_able", Reason: "this leader cannot serve (" + reason + ") and no other member can",
+			Hint: "see the problems of the other members"}}
 	}
 	return nil
 }

@@ -8,15 +8,15 @@ import (
 	"github.com/cockroachdb/datadriven"
 )
 
-// TestStories plays the text stories in testdata. Commands:
+// TestStories runs the data-driven tests in testdata. Commands:
 //
 //	set KEY[=VALUE]...   change the view, then decide
-//	peer                 one line for each peer, then decide
-//	done                 the slow action under way succeeds, then decide
-//	fail REASON          it fails, then decide
+//	peer                 set the peers, one per line, then decide
+//	done                 the slow action in progress succeeds, then decide
+//	fail REASON          the slow action in progress fails, then decide
 //
-// The answer lists the actions until nothing more is decided, fast ones taking
-// effect at once, and the names of the problems reported last.
+// The output lists the actions until no more are decided, with fast ones taking effect immediately,
+// followed by the names of the problems reported last.
 func TestStories(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		m := &model{v: View{Self: 1}}
@@ -55,7 +55,7 @@ func (m *model) command(d *datadriven.TestData) error {
 	return nil
 }
 
-// settle decides and applies until nothing but reports is decided.
+// settle decides and applies actions until only reports remain.
 func (m *model) settle() (string, error) {
 	var b strings.Builder
 	for range 20 {

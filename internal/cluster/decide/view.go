@@ -11,18 +11,19 @@ import (
 // that has just started: no membership, no server, gate closed.
 type View struct {
 	Self   paxos.NodeID
-	Member bool       // the membership in the log names this node
+	Member bool       // the membership in the log includes this node
 	Role   paxos.Role // meaningful only for a member
-	Wants  paxos.Role // the role that a node on its way into a cluster will have; 0: none
-	// Removed says that this node was a member and is none any more.
+	Wants  paxos.Role // the role that a joining node will have; 0 if it is not joining
+	// Removed is set if this node has been removed from the cluster.
 	Removed bool
 
-	// Rank is this node's place among those that people want to lead: 0 is the best.
+	// Rank is this node's position in the operator's preference for the master; 0 is the most
+	// preferred.
 	Rank int
-	// Held says that people keep another member the master for a while.
+	// Held is set while an operator temporarily pins another member as the master.
 	Held bool
 
-	// Outside is what the log says of a server outside of the cluster that the cluster follows.
+	// Outside is the state of replication from an external server, according to the log.
 	Outside Outside
 	// ReadOnly is set while the cluster is in read-only mode: its master serves, but is fenced.
 	ReadOnly bool
@@ -32,69 +33,69 @@ type View struct {
 	Engine Engine
 	Tail   Tail
 	Gate   Gate
-	// Drained says, while the gate drains, that no transaction is open any more.
+	// Drained is set when the gate is draining and no transaction is open.
 	Drained bool
-	// Reads says that the read-only port is open.
+	// Reads is set while the read-only port is open.
 	Reads bool
-	// Candidacy and Route are what was last set, so that only changes are ordered.
+	// Candidacy and Route are the values last set, so that actions are emitted only for changes.
 	Candidacy Candidacy
 	Route     Route
 
-	// Busy is the slow action under way; empty when the worker is idle.
+	// Busy is the slow action in progress, or empty if there is none.
 	Busy Kind
-	// Failed is the slow action that failed last and was not repeated with
-	// success since. Accepting or ending a switchover forgets it.
+	// Failed is the last slow action that failed and has not succeeded since. Accepting or
+	// finishing a switchover clears it.
 	Failed Failure
 
 	Restore Restore
 
 	Switch *Switchover
 	Peers  []Peer
-	// Health lists what the canaries found.
+	// Health lists the problems that the health checks have found.
 	Health []Problem
 
-	// Stopping says that this node is going down; StopLeft is how long it may
-	// still take to be polite.
+	// Stopping is set while this node shuts down. StopLeft is the time remaining for a graceful
+	// shutdown.
 	Stopping bool
 	StopLeft time.Duration
 }
 
-// Outside is how the cluster stands to a server outside of it. While it follows one, that
-// server's transactions come into the log and no member is a master: all execute them.
+// Outside is the state of the cluster's replication from an external server. While the cluster
+// replicates, that server's transactions are appended to the log, all members apply them, and no
+// member is the master.
 type Outside uint8
 
-// The ways to stand to a server outside.
+// The states of replication from an external server.
 const (
-	OutsideNone     Outside = iota // the cluster follows nobody
-	OutsideFollowed                // the read-write port leads to the server that is followed
-	OutsideLeaves                  // the cluster is about to take over: nobody writes
+	OutsideNone     Outside = iota // there is no external source
+	OutsideFollowed                // the read-write port forwards to the external source
+	OutsideLeaves                  // the cluster is about to take over; no writes are accepted
 )
 
-// Lead is what the consensus says about leadership.
+// Lead is the leadership state according to the consensus layer.
 type Lead struct {
-	Leader paxos.NodeID // zero: nobody is known
+	Leader paxos.NodeID // zero if no leader is known
 	Self   bool         // this node leads
 	Ready  bool         // this leader may propose
-	Lease  bool         // the leader's lease runs now
-	// Lapsed is for how long a leading node has been without lease.
+	Lease  bool         // the leader's lease is currently valid
+	// Lapsed is how long this node has been the leader without a lease.
 	Lapsed time.Duration
-	// HandingOver is the node that leadership was offered to a moment ago.
+	// HandingOver is the target of a leadership transfer in progress, or zero.
 	HandingOver paxos.NodeID
 }
 
-// EpochState is how far this leadership's own epoch value has come.
+// EpochState is the progress of the epoch value of this node's term.
 type EpochState uint8
 
-// The states of an epoch. It belongs to one leadership: with a new ballot the
-// state is EpochNone again.
+// The states of an epoch. An epoch belongs to one term: a new ballot resets the state to EpochNone.
 const (
 	EpochNone     EpochState = iota // not proposed
-	EpochProposed                   // proposed, fate unknown
+	EpochProposed                   // proposed, outcome unknown
 	EpochChosen                     // chosen, and read back from the log
-	EpochSpent                      // a tail that was attached under it has ended
+	EpochSpent                      // unusable, because the tail attached in this epoch has ended
 )
 
-// Epoch is what is known about epochs.
+// Epoch describes this node's epoch and the newest epoch in the log.
 type Epoch struct {
 	State  EpochState
 	Own    uint64       // the number this node proposed, from EpochProposed on
@@ -102,18 +103,18 @@ type Epoch struct {
 	Node   paxos.NodeID // the node of the newest epoch
 }
 
-// EngineState is the life of the server process.
+// EngineState is the lifecycle state of the server process.
 type EngineState uint8
 
 // The states of the server process.
 const (
 	EngineAbsent       EngineState = iota // no data directory yet
-	EngineInitialising                    // the data directory is being made
+	EngineInitialising                    // the data directory is being initialized
 	EngineStopped                         // ready to be started
 	EngineStarting
-	EngineRunning // answers the agent
+	EngineRunning // responds to the agent
 	EngineStopping
-	EngineCrashed // ended by itself; Wait says when it may be started again
+	EngineCrashed // exited unexpectedly; Engine.Wait is the time until it may be restarted
 )
 
 // ReplicaState is the state of replication from the node's own log.
@@ -126,94 +127,96 @@ const (
 	ReplicaBroken // configured, but a thread has stopped
 )
 
-// Engine is what is known about the server.
+// Engine is the known state of the server.
 type Engine struct {
 	State EngineState
-	// Wait is the rest of the pause after a crash, Crashes the number of them
-	// without a healthy time in between, Reason what the last one said.
+	// Wait is the remaining backoff after a crash. Crashes counts the crashes since the last
+	// healthy period, and Reason describes the last one.
 	Wait    time.Duration
 	Crashes int
 	Reason  string
 
 	Replica      ReplicaState
 	ReplicaError string
-	// Retrying means that the replica is broken at an imported transaction which may fail on every
-	// member. That is no fault of this one, and a leader is needed to void the transaction.
+	// Retrying means that replication has stopped at an imported transaction that may fail on every
+	// member. That is not this member's fault, and a leader is needed to void the transaction.
 	Retrying bool
-	// ReplicaWait is the rest of the pause before a broken replica is restarted.
+	// ReplicaWait is the remaining backoff before broken replication is restarted.
 	ReplicaWait time.Duration
 
 	Writable bool // super_read_only is known to be off
-	// Fenced is set if the server is ready to serve as a read-only master: super_read_only is in
-	// force, and what it logs nevertheless, such as FLUSH, waits for the log. It is still dirty.
+	// Fenced is set if the server is ready to serve as a read-only master: super_read_only is on,
+	// and statements that are still logged, such as FLUSH, wait for the log. The server is still
+	// dirty.
 	Fenced bool
 	Events bool // scheduled events are on, or may be
-	// Dirty says that the server may hold transactions whose fate is unknown:
-	// it was made writable, and not yet read-only again with all of them chosen.
+	// Dirty is set if the server may hold in-doubt transactions: it was made writable, and has not
+	// yet become read-only again with all of its transactions chosen.
 	Dirty bool
 
-	// Applied says that the server has executed everything before the epoch of
-	// this leadership. It means nothing in other epoch states than EpochChosen.
+	// Applied is set if the server has applied everything before this term's epoch. It is
+	// meaningful only in state EpochChosen.
 	Applied bool
 	// Behind counts chosen transactions that the server has not executed.
 	Behind uint64
-	// Lagging is for how long this leadership has waited for the server to execute
-	// what precedes its epoch.
+	// Lagging is how long this leader has waited for the server to apply the transactions that
+	// precede its epoch.
 	Lagging time.Duration
-	// Still is for how long a replica has executed nothing although it lacks something.
+	// Still is how long a replica with a backlog has applied nothing.
 	Still time.Duration
-	// Stranded says that the disk of the server's data was full, has room again, and
-	// the server does not go on with what it lacks.
+	// Stranded is set if the server's data disk was full and has free space again, but the server
+	// has not resumed applying its backlog.
 	Stranded bool
-	// Errant is a GTID set that the server has and the log has not, measured
-	// only when the log was caught up. Empty is well.
+	// Errant is the set of GTIDs that the server has and the log does not. It is measured only when
+	// the log is up to date, and is empty if there are no errant transactions.
 	Errant string
 }
 
-// Need is what a node needs besides its own log to go on.
+// Need is the kind of rebuild that a node requires.
 type Need uint8
 
-// The needs of a node.
+// The kinds of rebuild.
 const (
 	NeedNothing Need = iota
-	// NeedPlace: the other members have trimmed what this node's log lacks. The log
-	// must begin anew behind what the server holds.
+	// NeedPlace means that the other members have trimmed entries that this node's log lacks. The
+	// log must be repositioned to start after the server's transactions.
 	NeedPlace
-	// NeedCopy: the server lacks what no log has any more, or holds what the log does
-	// not. It needs another member's data.
+	// NeedCopy means that the server lacks transactions that no log has any more, or has
+	// transactions that the log does not. It needs a clone of another member.
 	NeedCopy
-	// NeedFresh: the server cannot run on its data. They make way for new ones, which
-	// the log or a copy fills.
+	// NeedFresh means that the server cannot run on its data. The data is replaced with an empty
+	// data directory, which is filled from the log or by a clone.
 	NeedFresh
 )
 
-// Restore is the way back of a node that cannot go on by its log alone.
+// Rebuild is the recovery state of a node that cannot catch up from its log alone.
 type Restore struct {
 	Need   Need
 	Reason string
-	// Lasted is for how long the node has had this need.
+	// Lasted is how long the node has had this need.
 	Lasted time.Duration
-	// Ready says that a complete copy of another member's data lies beside the own.
+	// Ready is set when a complete clone of another member is waiting next to the server's data.
 	Ready bool
-	// Unproved says that the server's data are new, and were not compared with another
-	// member's yet; Proof what they wait for, empty while they are being compared.
+	// Unproved is set if the server's data is new and has not been compared with another member's
+	// yet. Proof is why the comparison cannot run; it is empty while the comparison is running.
 	Unproved bool
 	Proof    string
 	// Differs is why the server's data is known to differ from the master's; empty if it is not.
 	Differs string
-	// Accepted says that an operator has chosen this node as the next master despite Differs or Unproved.
+	// Accepted is set if an operator has chosen this node as the next master despite Differs or
+	// Unproved.
 	Accepted bool
 }
 
 func (r Restore) active() bool { return r.Need != NeedNothing || r.Ready }
 
-// SettledAfter is how long a need must last before a follower that could take over gives up
-// its data for it: by then the others know of it, and it knows of theirs.
+// SettledAfter is how long a need must last before a follower that could take over discards its
+// data. By then, the members know of each other's needs.
 const SettledAfter = 3 * time.Second
 
-// lastFollower reports that this node needs another member's data, and that the master would
-// have nobody to take over if it gave up its own now. Of two such nodes the one with the
-// lower id goes first.
+// lastFollower reports whether this node needs a clone, but is the only follower that could take
+// over from the master, and must therefore keep its data for now. Of two such nodes, the one with
+// the lower ID is rebuilt first.
 func (v *View) lastFollower() bool {
 	e, r := v.Engine, v.Restore
 	could := v.Member && v.Role == paxos.Voter && !v.Lead.Self && e.State == EngineRunning && e.Replica == ReplicaRunning &&
@@ -226,15 +229,15 @@ func (v *View) lastFollower() bool {
 	})
 }
 
-// lastData reports that this node leads, needs another member's data, and no other member
-// has any. What it has is better than nothing, if it holds all that was chosen.
-func (v *View) lastData() bool {
+// hasOnlyCopy reports whether this node is the leader and needs a clone, but no other member has
+// data. Its own data is then used, provided that it contains all chosen transactions.
+func (v *View) hasOnlyCopy() bool {
 	return v.Lead.Self && v.Restore.Need == NeedCopy && !v.Restore.Ready && !v.Helped() && v.Ineligible() == ""
 }
 
-// replaces reports that the server's data are on their way out.
-func (v *View) replaces() bool {
-	return v.Restore.active() && !v.lastFollower() && !v.lastData()
+// replacingData reports whether the server's data is being replaced.
+func (v *View) replacingData() bool {
+	return v.Restore.active() && !v.lastFollower() && !v.hasOnlyCopy()
 }
 
 // Tail is the state of the one semi-sync replica of the local server.
@@ -244,17 +247,17 @@ type Tail uint8
 const (
 	TailOff Tail = iota
 	TailAttached
-	TailFailed // ended by itself
+	TailFailed // ended unexpectedly
 )
 
-// Gate is the state of the read-write port towards the local server.
+// Gate is the state of access from the read-write port to the local server.
 type Gate uint8
 
 // The states of the gate.
 const (
 	GateClosed   Gate = iota // no session reaches the local server
-	GateOpen                 // sessions pass
-	GateDraining             // sessions finish their transaction, new ones are held
+	GateOpen                 // sessions are admitted
+	GateDraining             // sessions finish their transactions; new transactions wait
 )
 
 // Candidacy is whether, and after what delay, a node stands for election.
@@ -268,10 +271,10 @@ type RouteKind uint8
 
 // The routes of the read-write port.
 const (
-	RouteNone    RouteKind = iota // held, then refused: no master is known
+	RouteNone    RouteKind = iota // no master is known: sessions wait, then are refused
 	RouteLocal                    // to the local server
 	RouteRemote                   // to the read-write port of Node
-	RouteOutside                  // to the server outside that the cluster follows
+	RouteOutside                  // to the external source server
 )
 
 // Route is the destination of new sessions of the read-write port.
@@ -283,62 +286,61 @@ type Route struct {
 // Failure is a slow action that failed.
 type Failure struct {
 	Action Kind
-	Times  int           // in a row
-	Wait   time.Duration // until it may be tried again
+	Times  int           // consecutive failures
+	Wait   time.Duration // until it may be retried
 	Reason string
 }
 
-// Peer is what another member said last.
+// Peer is another member's state, according to its last announcement.
 type Peer struct {
 	ID     paxos.NodeID
 	Role   paxos.Role
-	Alive  bool // heard of recently
+	Alive  bool // it has announced itself recently
 	Able   bool // its server is healthy
-	Wary   bool // it would lead only when nobody else does
+	Wary   bool // it is deprioritized: it leads only if no other member does
 	Gate   bool // its gate is open
 	Rank   int  // see View.Rank
 	Behind uint64
-	// Near says that what it has executed is not old, however much it lacks: under full load
-	// that is as much as is written meanwhile.
+	// Near is set if its time lag is low, however many transactions it is behind. Under full load,
+	// that number is whatever is written during the lag.
 	Near bool
-	// Current says that Behind counts everything that precedes the epoch of this
-	// node's leadership: only then it can be compared.
+	// Current is set if Behind covers everything that precedes this node's epoch. Only then is
+	// Behind comparable with this node's backlog.
 	Current bool
-	// Applied says that it has executed everything that this node's log holds.
+	// Applied is set if it has applied everything in this node's log.
 	Applied bool
-	// Unproved says that its data is new and not verified.
+	// Unproved is set if its data is new and has not been verified.
 	Unproved bool
-	// Rebuilding says that it needs another member's data.
+	// Rebuilding is set if it needs a clone of another member.
 	Rebuilding bool
-	// Declined says that leadership was offered to it and it did not take it,
-	// a short while ago.
+	// Declined is set if a recent leadership transfer to it has failed.
 	Declined bool
 	// Barred is the time until it takes part in elections after a restart.
 	Barred time.Duration
 }
 
-// Switchover is a planned change of the master, asked of the present one.
+// Switchover is a planned change of master, requested from the current master.
 type Switchover struct {
 	Target   paxos.NodeID // zero: the best follower
 	Accepted bool
-	// Approaching says that the target executes most of what it lacks while clients write on;
-	// Far, that it has not come near in time.
+	// Approaching is set while the target applies most of its backlog and clients continue to
+	// write. Far is set if the target did not catch up in time.
 	Approaching, Far bool
-	// Left is the time until the request is given up, DrainLeft until
-	// transactions that are still open are cut.
+	// Left is the time until the request times out. DrainLeft is the time until open transactions
+	// are aborted.
 	Left      time.Duration
 	DrainLeft time.Duration
 }
 
-// Problem is something that is not well, with a reason and a hint for people.
+// Problem describes a fault, with a reason and a hint for the operator.
 type Problem struct {
 	Name   string
 	Reason string
 	Hint   string
 	// Severe makes a node unable to lead.
 	Severe bool
-	// Wary makes a node lead only when no other member would. With Yield, too, a
-	// leader hands over to a member that is not wary.
+	// Wary deprioritizes a node: it leads only if no other member does. If Yield is also set, a
+	// leader transfers leadership to a member that is not deprioritized.
 	Wary, Yield bool
 }
 
@@ -360,16 +362,15 @@ func (v *View) peer(id paxos.NodeID) (Peer, bool) {
 	return Peer{}, false
 }
 
-// Helped reports that another member is well and has data.
+// HasHealthyPeer reports whether another member is healthy and has data.
 func (v *View) Helped() bool {
 	return slices.ContainsFunc(v.Peers, func(p Peer) bool {
 		return p.Role != paxos.Witness && p.Alive && (p.Able || p.Gate)
 	})
 }
 
-// outdone reports that a member lives whose data are proved and which could lead, or
-// does.
-func (v *View) outdone() bool {
+// hasBetterCandidate reports whether a live member with verified data is the master or could lead.
+func (v *View) hasBetterCandidate() bool {
 	return slices.ContainsFunc(v.Peers, func(p Peer) bool {
 		return p.Role == paxos.Voter && p.Alive && (p.Able && !p.Wary || p.Gate)
 	})
@@ -385,13 +386,13 @@ func (v *View) severe() (Problem, bool) {
 	return Problem{}, false
 }
 
-// wary reports a health problem because of which others should lead.
-func (v *View) wary() bool {
+// deprioritized reports whether a health problem makes other members preferable as the leader.
+func (v *View) deprioritized() bool {
 	return slices.ContainsFunc(v.Health, func(h Problem) bool { return h.Wary })
 }
 
-// yields returns the first health problem because of which a leader gives way to a
-// member that has none.
+// yields returns the first health problem that makes a leader transfer leadership to a healthy
+// member.
 func (v *View) yields() (Problem, bool) {
 	for _, h := range v.Health {
 		if h.Yield {
@@ -401,17 +402,17 @@ func (v *View) yields() (Problem, bool) {
 	return Problem{}, false
 }
 
-// best returns the follower that should take over, or zero: able, alive, not wary if
-// there is one, and the least behind; among equals the lowest id. A healthy follower that can
-// be elected at once comes first.
+// best returns the follower that should take over, or zero. It must be alive and able to lead. The
+// order of preference is: not deprioritized, smallest backlog, lowest ID. A healthy follower that
+// can be elected immediately comes first.
 func (v *View) best() paxos.NodeID {
-	if ready := v.bestOf(func(p Peer) bool { return p.Barred == 0 && !p.Wary && p.close() }); ready != 0 {
+	if ready := v.bestOf(func(p Peer) bool { return p.Barred == 0 && !p.Wary && p.nearlyCaughtUp() }); ready != 0 {
 		return ready
 	}
 	return v.bestOf(func(Peer) bool { return true })
 }
 
-// bestOf is best among those that the condition holds for.
+// bestOf is like best, restricted to the peers that satisfy a condition.
 func (v *View) bestOf(suits func(Peer) bool) paxos.NodeID {
 	var best Peer
 	for _, p := range v.Peers {
@@ -424,16 +425,16 @@ func (v *View) bestOf(suits func(Peer) bool) paxos.NodeID {
 	return best.ID
 }
 
-// further returns the best follower that has executed so much more of what precedes the
-// epoch that it would serve sooner than this leader, which has waited for its own server
-// long enough; or zero. What a follower lacks can only become less while nobody serves:
-// each such change of the leader is to one that lacks nothing, or a quarter of it.
-func (v *View) further() paxos.NodeID {
+// lessLaggedPeer returns the best follower whose backlog is so much smaller that it would serve
+// sooner than this leader, once the leader has waited for CatchUpTimeout. Otherwise it returns
+// zero. The transfers terminate: backlogs only shrink while there is no master, and each transfer
+// goes to a member with at most a quarter of the leader's backlog.
+func (v *View) lessLaggedPeer() paxos.NodeID {
 	e := v.Engine
 	if !v.current() || e.Applied || e.Behind == 0 || e.Lagging < CatchUpPatience {
 		return 0
 	}
-	wary := v.wary()
+	wary := v.deprioritized()
 	return v.bestOf(func(p Peer) bool {
 		enough := p.Behind == 0 || p.Behind <= e.Behind/4 && e.Behind-p.Behind >= FurtherBy
 		return p.Current && enough && (wary || !p.Wary)
@@ -445,7 +446,7 @@ func (p Peer) before(o Peer) bool {
 	switch {
 	case p.Wary != o.Wary:
 		return !p.Wary
-	case p.Rank != o.Rank && p.close() && o.close():
+	case p.Rank != o.Rank && p.nearlyCaughtUp() && o.nearlyCaughtUp():
 		return p.Rank < o.Rank
 	case p.Behind != o.Behind:
 		return p.Behind < o.Behind
