@@ -12,18 +12,17 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// attachLimit is how long the server may take to accept the tail.
-const attachLimit = 10 * time.Second
+// attachTimeout is how long the server may take to accept the tail.
+const attachTimeout = 10 * time.Second
 
-// limits are how long slow actions may take. What takes longer has failed and
-// is tried again.
-var limits = map[decide.Kind]time.Duration{
+// actionTimeouts bounds the slow actions. An action that times out has failed and is retried.
+var actionTimeouts = map[decide.Kind]time.Duration{
 	decide.KindInitEngine:    5 * time.Minute,
-	decide.KindStartEngine:   7 * 24 * time.Hour, // a server that does nothing is given up by itself
+	decide.KindStartEngine:   7 * 24 * time.Hour, // a start that makes no progress is aborted separately
 	decide.KindStopEngine:    time.Minute,
 	decide.KindStartReplica:  30 * time.Second,
 	decide.KindStopReplica:   time.Minute,
-	decide.KindAttachTail:    7 * 24 * time.Hour, // it may start the server anew; attachLimit bounds the rest
+	decide.KindAttachTail:    7 * 24 * time.Hour, // it may restart the server; attachTimeout bounds the rest
 	decide.KindDetachTail:    5 * time.Second,
 	decide.KindMakeWritable:  10 * time.Second,
 	decide.KindMakeReadOnly:  10 * time.Second,
@@ -31,13 +30,13 @@ var limits = map[decide.Kind]time.Duration{
 	decide.KindEnableEvents:  10 * time.Second,
 	decide.KindDisableEvents: 10 * time.Second,
 	decide.KindPlaceLog:      time.Minute,
-	decide.KindFetchCopy:     7 * 24 * time.Hour, // a copy that stands still ends by itself
+	decide.KindFetchCopy:     7 * 24 * time.Hour, // a stalled clone is aborted separately
 	decide.KindAdoptCopy:     10 * time.Minute,
-	decide.KindSetAside:      20 * time.Minute, // it makes new data and starts a server on them
+	decide.KindSetAside:      20 * time.Minute, // it initializes a data directory and starts a server on it
 }
 
-// carry carries one action out: at once, or, a slow one, by starting it.
-func (l *loop) carry(a decide.Action) {
+// execute runs a fast action immediately, or starts a slow one.
+func (l *loop) execute(a decide.Action) {
 	switch a := a.(type) {
 	case decide.CloseGate:
 		if a.Brief {
@@ -46,7 +45,7 @@ func (l *loop) carry(a decide.Action) {
 			l.o.Gate.Close(a.Reason)
 		}
 		l.clients.pause(a.Brief, l.lead.epoch.Own)
-		view := l.view() // in which it is still open
+		view := l.view() // the gate is still open in this view
 		l.report.closes(&view, l.tail.explain(a.Reason), l.health.stalled())
 		l.log.Info("gate closed", telemetry.KeyReason, a.Reason)
 		l.clients.set(decide.GateClosed)
@@ -60,7 +59,7 @@ func (l *loop) carry(a decide.Action) {
 		l.log.Info("gate opened", telemetry.KeyEpoch, l.lead.epoch.Own)
 		l.report.opened(l.lead.epoch.Own, l.outage.latest, time.Now())
 	case decide.Drain:
-		l.o.Gate.Drain(func() { l.post(func() {}) }) // clients wait from then on
+		l.o.Gate.Drain(func() { l.post(func() {}) }) // wake the loop at once, because clients are waiting
 		l.clients.set(decide.GateDraining)
 	case decide.OpenReads:
 		l.o.Gate.OpenReads()
@@ -73,7 +72,7 @@ func (l *loop) carry(a decide.Action) {
 		l.clients.routed(a.Route)
 	case decide.SetCandidacy:
 		l.o.Consensus.SetCandidacy(a.Candidacy.Able, a.Candidacy.Delay)
-		l.lead.stand(a.Candidacy)
+		l.lead.setCandidacy(a.Candidacy)
 	case decide.KillEngine:
 		l.kill(a.Reason)
 	case decide.ProposeEpoch:
@@ -82,10 +81,10 @@ func (l *loop) carry(a decide.Action) {
 		l.handOver(a)
 	case decide.AcceptSwitchover:
 		l.log.Info("planned switchover started", telemetry.KeyTo, uint64(a.Target))
-		l.report.asked(l.lead.epoch.Own, a.Target)
-		l.plans.accept(a.Target)
-		l.plans.switchover.begin(l.ctx, &l.o, l.inbox, l.now)
-		l.work.forget()
+		l.report.switchoverStarted(l.lead.epoch.Own, a.Target)
+		l.requests.accept(a.Target)
+		l.requests.switchover.begin(l.ctx, &l.o, l.inbox, l.now)
+		l.work.clearFailure()
 	case decide.EndSwitchover:
 		l.endSwitchover(a.Problem)
 	default:
@@ -100,31 +99,31 @@ func (l *loop) kill(reason string) {
 	l.o.Server.Kill(func(err error) {
 		l.log.Error("cannot kill mysqld", telemetry.KeyError, err, telemetry.KeyHint, "check whether the disk of its data directory is hung")
 	})
-	l.work.giveUp()
+	l.work.abort()
 }
 
-// serverGone forgets what was true of a server that has ended or is about to.
+// serverGone resets the state of a server that has exited or is about to.
 func (l *loop) serverGone() {
 	l.clients.endPause(l.o.Gate, "mysqld has exited")
 	if l.tail.view == decide.TailAttached {
 		l.tailGone()
 	}
 	l.server.gone()
-	l.plans.quiet(0)
+	l.requests.quiet(0)
 }
 
-// tailGone notes the end of an attached tail. Its epoch ends with it: only a new
-// one tells what of its proposals was chosen.
+// tailGone records that an attached tail has ended. Its epoch ends with it, because only a new
+// epoch determines which of its proposals were chosen.
 func (l *loop) tailGone() {
 	l.o.Tail.Abandon()
 	l.tail.failed()
-	l.lead.spend()
+	l.lead.endEpoch()
 }
 
-// proposeEpoch proposes the epoch of this term. While its fate is unknown the
-// epoch counts as proposed; it is proposed again only when it was not taken.
+// proposeEpoch proposes the epoch of this term. The epoch counts as proposed while its outcome is
+// unknown, and is proposed again only if the proposal has failed.
 func (l *loop) proposeEpoch(number uint64) {
-	l.report.follows(l.lead.epoch.Node)
+	l.report.setPreviousMaster(l.lead.epoch.Node)
 	l.lead.propose(number)
 	term := l.lead.term
 	val := entry.Value{Kind: entry.Epoch, Epoch: number, Node: uint64(l.members.self), ServerUUID: l.o.Server.ServerUUID()}
@@ -147,7 +146,7 @@ func (l *loop) proposeEpoch(number uint64) {
 		l.lead.placed(i)
 		go func() {
 			if l.o.Journal.Wait(l.ctx, i) == nil {
-				l.post(func() {}) // it can be read now
+				l.post(func() {}) // wake the loop: the epoch can be read now
 			}
 		}()
 	}
@@ -161,7 +160,7 @@ func (l *loop) proposeEpoch(number uint64) {
 
 func (l *loop) handOver(a decide.HandOver) {
 	l.log.Info("transferring leadership", telemetry.KeyTo, uint64(a.To), telemetry.KeyReason, a.Reason)
-	limit := l.now.Add(handLimit)
+	limit := l.now.Add(transferTimeout)
 	if err := l.o.Consensus.Transfer(a.To); err != nil {
 		l.log.Warn("leadership transfer failed", telemetry.KeyTo, uint64(a.To), telemetry.KeyError, err)
 		limit = l.now
@@ -169,11 +168,11 @@ func (l *loop) handOver(a decide.HandOver) {
 	l.lead.offer(a.To, limit)
 }
 
-// begin starts a slow action. There is one at a time; it is over when finished
-// was called, even if the server it was meant for is gone.
+// begin starts a slow action. Only one runs at a time. It is in progress until finished is called,
+// even if its server has exited.
 func (l *loop) begin(a decide.Action) {
 	k := a.Kind()
-	ctx, cancel := context.WithTimeout(l.ctx, l.plans.limit(k, l.now))
+	ctx, cancel := context.WithTimeout(l.ctx, l.requests.timeout(k, l.now))
 	l.work.begin(k, cancel)
 	l.server.prepare(k)
 	switch k {
@@ -193,7 +192,7 @@ func (l *loop) begin(a decide.Action) {
 	}()
 }
 
-// slow returns what a slow action does outside of the loop.
+// slow returns the function that executes a slow action outside the loop's goroutine.
 func (l *loop) slow(a decide.Action) func(context.Context) error {
 	s := l.o.Server
 	switch a := a.(type) {
@@ -238,17 +237,17 @@ func (l *loop) slow(a decide.Action) func(context.Context) error {
 	panic(fmt.Sprintf("control: unknown action %s", a))
 }
 
-// attach returns what attaches the tail. What replication has prepared in a server that nobody
-// has written to is made its own before.
+// attach returns the function that attaches the tail. If the server has not been writable, it first
+// takes over the XA transactions that replication has prepared.
 func (l *loop) attach(epoch uint64) func(context.Context) error {
-	n, quiet := l.tail.run, !l.server.view.Dirty
+	n, clean := l.tail.run, !l.server.view.Dirty
 	return func(ctx context.Context) error {
-		if quiet {
+		if clean {
 			if err := l.o.Server.OwnPrepared(ctx); err != nil {
 				return err
 			}
 		}
-		ctx, cancel := context.WithTimeout(ctx, attachLimit)
+		ctx, cancel := context.WithTimeout(ctx, attachTimeout)
 		defer cancel()
 		return l.o.Tail.Attach(ctx, epoch, func(err error) {
 			l.post(func() {
@@ -261,11 +260,11 @@ func (l *loop) attach(epoch uint64) func(context.Context) error {
 	}
 }
 
-// finished notes the end of a slow action.
+// finished handles the completion of a slow action.
 func (l *loop) finished(k decide.Kind, run int, err error) {
 	l.work.end()
 	l.now = time.Now()
-	if run != l.server.run && k != decide.KindDetachTail { // meant for a server that is gone
+	if run != l.server.run && k != decide.KindDetachTail { // the action's server process has exited
 		if k == decide.KindAttachTail && err == nil {
 			l.tail.failed()
 		}
@@ -282,7 +281,7 @@ func (l *loop) finished(k decide.Kind, run int, err error) {
 	l.succeeded(k)
 }
 
-// marks are what a promotion has come to when a slow action has succeeded.
+// marks maps a slow action to the promotion phase that its success completes.
 var marks = map[decide.Kind]string{
 	decide.KindStopReplica: markStopped, decide.KindAttachTail: markAttached, decide.KindMakeWritable: markWritable,
 	decide.KindFence: markWritable,
@@ -305,11 +304,11 @@ func (l *loop) succeeded(k decide.Kind) {
 		}
 	case decide.KindDetachTail:
 		if l.tail.view == decide.TailAttached {
-			l.tailGone() // spends the epoch
+			l.tailGone() // ends the epoch
 		}
 		l.tail.detached()
 	case decide.KindMakeReadOnly:
-		l.becameQuiet()
+		l.writesDrained()
 	case decide.KindAdoptCopy, decide.KindSetAside:
 		l.serverGone()
 		l.data.replaced()
@@ -317,8 +316,8 @@ func (l *loop) succeeded(k decide.Kind) {
 	}
 }
 
-// failed notes a failure and when to try again. A server that does not start
-// counts as one that has crashed.
+// failed records a failure and the time of the retry. A failed start of the server counts as a
+// crash.
 func (l *loop) failed(k decide.Kind, err error) {
 	l.log.Warn("step failed", telemetry.KeyAction, string(k), telemetry.KeyError, err)
 	l.server.failed(k)
@@ -327,7 +326,7 @@ func (l *loop) failed(k decide.Kind, err error) {
 		l.crashed(err.Error())
 		return
 	case decide.KindFetchCopy:
-		if l.data.unprefer() {
+		if l.data.fallBackToLog() {
 			l.log.Info("replaying the log instead of cloning", telemetry.KeyError, err)
 			return
 		}
@@ -335,11 +334,11 @@ func (l *loop) failed(k decide.Kind, err error) {
 	l.work.failed(k, err, l.now)
 }
 
-// exited notes the end of the server's process.
+// exited handles the exit of the server process.
 func (l *loop) exited(run int, reason string) {
 	l.now = time.Now()
 	switch {
-	case l.server.view.State == decide.EngineStopping: // asked for
+	case l.server.view.State == decide.EngineStopping: // the exit was requested
 		l.serverGone()
 		l.server.ended(reason)
 		l.log.Info("mysqld exited", telemetry.KeyExit, reason)
@@ -350,10 +349,10 @@ func (l *loop) exited(run int, reason string) {
 
 func (l *loop) crashed(reason string) {
 	if l.clients.gate == decide.GateClosed { // otherwise the Ended event reports it
-		l.report.tell(events.Event{Kind: events.Crashed, Reason: reason})
+		l.report.record(events.Event{Kind: events.Crashed, Reason: reason})
 	}
 	l.serverGone()
 	l.server.crashed(reason, l.o.Server.Crashed(), l.now)
-	l.work.giveUp()
+	l.work.abort()
 	l.log.Warn("mysqld exited unexpectedly", telemetry.KeyExit, reason, telemetry.KeyAttempt, l.server.view.Crashes)
 }

@@ -9,81 +9,81 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// mostPlaces limits what applied keeps while the server is behind. At the limit every
-// other place is dropped and new ones are kept half as often, so that it gets on in larger
-// steps.
-const mostPlaces = 512
+// maxSamples limits the samples that appliedTracker keeps while the server is behind. At the limit,
+// every second sample is dropped and the sampling rate is halved, so the position advances in
+// larger steps.
+const maxSamples = 512
 
-// applied tells through which instance of the log the server has executed everything.
-// Under load it never holds all that the log has by the time it answers; so the ends that
-// the log had at earlier looks are kept until the server has executed what precedes them.
-type applied struct {
+// appliedTracker determines the log position through which the server has applied everything. Under
+// load, the server has never applied the whole log by the time it responds. Earlier ends of the log
+// are therefore kept as samples until the server has applied them.
+type appliedTracker struct {
 	through paxos.Instance
-	at      time.Time // when the log ended there; zero: nothing is known yet
-	places  []place   // later ones hold more
-	// One of stride looks is kept; skipped is how many were not since the last one.
+	at      time.Time   // when the log ended at that position; zero if unknown
+	samples []logSample // in log order
+	// One of every stride observations is kept. skipped counts those dropped since the last sample.
 	stride, skipped int
 }
 
-// place is an end of the log, with all transactions before it.
-type place struct {
+// logSample is the end of the log at some time, with the set of all transactions up to it.
+type logSample struct {
 	through paxos.Instance
 	all     *gtid.Set
-	at      time.Time // of the look
+	at      time.Time // when the sample was taken
 }
 
-// lag is how old what the server has executed is: it holds everything that the log held so
-// long ago. While that is not known it is longer than anything.
-func (a *applied) lag(now time.Time) time.Duration {
+// lag returns the replication lag: the server has applied everything that the log held that long
+// ago. It returns the maximum duration while the lag is unknown.
+func (a *appliedTracker) lag(now time.Time) time.Duration {
 	switch {
 	case a.at.IsZero():
 		return math.MaxInt64
-	case len(a.places) == 0:
+	case len(a.samples) == 0:
 		return 0
 	}
 	return now.Sub(a.at)
 }
 
-func (a *applied) reach(p place) {
+func (a *appliedTracker) reach(p logSample) {
 	if p.through >= a.through {
 		a.through, a.at = p.through, p.at
 	}
 }
 
-// note records what the server has executed, and the log's end at that time or later.
-func (a *applied) note(end place, executed *gtid.Set) {
+// note records the server's GTID set, and the end of the log at that time or later.
+func (a *appliedTracker) note(end logSample, executed *gtid.Set) {
 	if executed.ContainsSet(end.all) {
 		a.reach(end)
-		a.places = nil
+		a.samples = nil
 		return
 	}
-	switch last := len(a.places) - 1; {
+	switch last := len(a.samples) - 1; {
 	case last < 0:
-		a.places, a.stride, a.skipped = append(a.places, end), 1, 0
-	case a.places[last].through >= end.through:
+		a.samples, a.stride, a.skipped = append(a.samples, end), 1, 0
+	case a.samples[last].through >= end.through:
 	default:
 		if a.skipped++; a.skipped >= a.stride {
-			a.places, a.skipped = append(a.places, end), 0
+			a.samples, a.skipped = append(a.samples, end), 0
 		}
 	}
-	n := 0 // of them are executed
-	for n < len(a.places) && executed.ContainsSet(a.places[n].all) {
-		a.reach(a.places[n])
+	n := 0 // number of samples that the server has applied
+	for n < len(a.samples) && executed.ContainsSet(a.samples[n].all) {
+		a.reach(a.samples[n])
 		n++
 	}
-	a.places = slices.Delete(a.places, 0, n)
-	if len(a.places) > mostPlaces {
+	a.samples = slices.Delete(a.samples, 0, n)
+	if len(a.samples) > maxSamples {
 		a.thin()
 	}
 }
 
-func (a *applied) thin() {
-	kept := a.places[:0]
-	for i, p := range a.places {
+func (a *appliedTracker) thin() {
+	kept := a.samples[:0]
+	for i, p := range a.samples {
 		if i%2 == 0 {
 			kept = append(kept, p)
 		}
 	}
-	clear(a.places[len(kept):])
-	a.places, a.stride = kept, 2*a.stride
+	clear(a.samples[len(kept):])
+	a.samples, a.stride = kept, 2*a.stride
 }

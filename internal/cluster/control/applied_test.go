@@ -9,8 +9,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// A server that always lacks the newest transactions gets on all the same; one that is
-// far behind is never taken for further than it is, and costs a bounded number of places.
+// The applied position advances even if the server always lacks the newest transactions. For a
+// server that is far behind, it is never overestimated, and the number of samples is bounded.
 func TestAppliedUnderLoad(t *testing.T) {
 	upTo := func(n int) *gtid.Set {
 		if n == 0 {
@@ -22,44 +22,44 @@ func TestAppliedUnderLoad(t *testing.T) {
 		}
 		return set
 	}
-	var a applied
-	look := func(end, executed int) {
+	var a appliedTracker
+	observe := func(end, executed int) {
 		t.Helper()
-		a.note(place{through: paxos.Instance(end), all: upTo(end)}, upTo(executed))
+		a.note(logSample{through: paxos.Instance(end), all: upTo(end)}, upTo(executed))
 		if int(a.through) > executed {
 			t.Fatalf("applied through %d, executed %d", a.through, executed)
 		}
-		if len(a.places) > mostPlaces {
-			t.Fatalf("%d places", len(a.places))
+		if len(a.samples) > maxSamples {
+			t.Fatalf("%d samples", len(a.samples))
 		}
 	}
 	end := 0
 	for ; end < 1000; end++ {
-		look(end, max(0, end-10))
+		observe(end, max(0, end-10))
 	}
 	if a.through != 989 {
 		t.Errorf("it lacks ten transactions; applied through %d of %d", a.through, end)
 	}
-	for ; end < 6000; end++ { // it stands still
-		look(end, 990)
+	for ; end < 6000; end++ { // the server is stalled
+		observe(end, 990)
 	}
-	const coarse = 5000 / (mostPlaces / 2) * 2
+	const coarse = 5000 / (maxSamples / 2) * 2
 	for done := 990; done <= 5990; done += 5 {
-		look(end, done)
+		observe(end, done)
 		if int(a.through) < done-coarse {
 			t.Fatalf("executed %d, applied through %d", done, a.through)
 		}
 		end++
 	}
-	if look(end, end); int(a.through) != end || len(a.places) > 0 {
-		t.Errorf("it lacks nothing; applied through %d of %d, %d places", a.through, end, len(a.places))
+	if observe(end, end); int(a.through) != end || len(a.samples) > 0 {
+		t.Errorf("it lacks nothing; applied through %d of %d, %d samples", a.through, end, len(a.samples))
 	}
 }
 
-// How old what the server has executed is does not depend on how much is written.
+// The lag does not depend on the write rate.
 func TestAppliedLag(t *testing.T) {
 	now := time.Unix(1000, 0)
-	for _, rate := range []int{1, 100_000} { // transactions in a look
+	for _, rate := range []int{1, 100_000} { // transactions per observation
 		set := func(n int) *gtid.Set {
 			s, err := gtid.ParseSet(fmt.Sprintf("3e11fa47-71ca-11e1-9e33-c80aa9429562:1-%d", n))
 			if err != nil {
@@ -67,26 +67,26 @@ func TestAppliedLag(t *testing.T) {
 			}
 			return s
 		}
-		var a applied
-		const back = 8 // looks
+		var a appliedTracker
+		const back = 8 // observations
 		first := now.Add(time.Second)
-		for n := 1; n < 10*mostPlaces; n++ {
+		for n := 1; n < 10*maxSamples; n++ {
 			at := now.Add(time.Duration(n) * time.Second)
 			executed := set(max(1, rate*(n-back)+rate/2))
-			if n <= back { // the server has not even executed what there was at first
+			if n <= back { // the server has not even applied the initial log
 				executed = set(1)
 			}
-			a.note(place{paxos.Instance(n), set(1 + rate*n), at}, executed)
+			a.note(logSample{paxos.Instance(n), set(1 + rate*n), at}, executed)
 			got := a.lag(at)
 			if n < back && got < time.Hour {
-				t.Fatalf("it has not executed what there was at first, and is %v behind", got)
+				t.Fatalf("the initial log is not applied, but the lag is %v", got)
 			}
 			if n > back+1 && (got < back*time.Second || got > (back+2)*time.Second) {
-				t.Fatalf("%d looks of %d transactions since %v: %v behind", n, rate, first, got)
+				t.Fatalf("%d observations of %d transactions since %v: %v behind", n, rate, first, got)
 			}
 		}
 		end := now.Add(time.Hour)
-		if a.note(place{1 << 20, set(1), end}, set(1)); a.lag(end.Add(time.Minute)) != 0 {
+		if a.note(logSample{1 << 20, set(1), end}, set(1)); a.lag(end.Add(time.Minute)) != 0 {
 			t.Error("it has executed everything and is behind")
 		}
 	}

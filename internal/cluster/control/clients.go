@@ -9,10 +9,10 @@ import (
 // clients is the state of the client ports.
 type clients struct {
 	gate    decide.Gate
-	drained bool // the gate drains, and no transaction is open any more
+	drained bool // the gate is draining, and no transaction is open
 	reads   bool
 	route   decide.Route
-	paused  uint64 // the epoch whose sessions stay although the gate is closed; 0 if there is none
+	paused  uint64 // the epoch whose sessions are kept while the gate is closed; 0 if there is none
 }
 
 func (c *clients) pause(brief bool, epoch uint64) {
@@ -25,29 +25,28 @@ func (c *clients) set(g decide.Gate)      { c.gate, c.drained = g, false }
 func (c *clients) openReads(yes bool)     { c.reads = yes }
 func (c *clients) routed(to decide.Route) { c.route = to }
 
-// look notices that the gate has drained.
-func (c *clients) look(g Gate) { c.drained = c.gate == decide.GateDraining && g.Drained() }
+// refresh checks whether the gate has drained.
+func (c *clients) refresh(g Gate) { c.drained = c.gate == decide.GateDraining && g.Drained() }
 
-// replica is the state of the tail, the one semi-sync replica of the local server.
-type replica struct {
+// tailState is the state of the tail, the only semi-sync replica of the local server.
+type tailState struct {
 	view  decide.Tail
-	run   int // counts tails
-	ended int // the newest one that ended by itself
-	// failure is the error with which the newest one ended, if it did.
+	run   int // generation number of the current tail
+	ended int // generation of the last tail that ended unexpectedly
+	// failure is the error with which the current tail ended, if any.
 	failure string
 }
 
-func (r *replica) begin() { r.run, r.failure = r.run+1, "" }
+func (r *tailState) begin() { r.run, r.failure = r.run+1, "" }
 
-// attached notes that the newest tail is attached, and reports whether it has not ended
-// already.
-func (r *replica) attached() bool {
+// attached records that the current tail is attached, and reports whether it is still running.
+func (r *tailState) attached() bool {
 	r.view = decide.TailAttached
 	return r.ended != r.run
 }
 
-// ends notes that a tail has ended by itself, and reports whether it was attached.
-func (r *replica) ends(n int, err error) bool {
+// ends records that a tail has ended unexpectedly, and reports whether it was attached.
+func (r *tailState) ends(n int, err error) bool {
 	if n != r.run {
 		return false
 	}
@@ -55,18 +54,18 @@ func (r *replica) ends(n int, err error) bool {
 	return r.view == decide.TailAttached
 }
 
-// explain adds the failure to the reason for which the gate closes.
-func (r *replica) explain(reason string) string {
+// explain appends the tail's error to the reason for closing the gate.
+func (r *tailState) explain(reason string) string {
 	if r.view != decide.TailFailed || r.failure == "" {
 		return reason
 	}
 	return reason + ": " + r.failure
 }
 
-func (r *replica) failed()   { r.view = decide.TailFailed }
-func (r *replica) detached() { r.view = decide.TailOff }
+func (r *tailState) failed()   { r.view = decide.TailFailed }
+func (r *tailState) detached() { r.view = decide.TailOff }
 
-// endPause cuts the sessions that the gate has kept when it was closed for a moment.
+// endPause disconnects the sessions that were kept while the gate was paused.
 func (c *clients) endPause(g Gate, reason string) {
 	if c.paused != 0 {
 		g.Close(reason)

@@ -6,36 +6,36 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Control is the loop as the rest of the node sees it. Its methods may be called from any
-// goroutine. Those that tell the loop something return when it has room to hear it.
+// Control is the control loop's interface to the rest of the node. Its methods are safe for
+// concurrent use. Those that notify the loop block while its queue is full.
 type Control struct{ l *loop }
 
-// New returns a loop that Run sets going.
+// New returns a control loop. Call Run to start it.
 func New(o Options) *Control { return &Control{newLoop(o)} }
 
-// Run runs the loop until ctx ends or the node has been stopped.
+// Run runs the loop until ctx is canceled or the node has stopped.
 func (c *Control) Run(ctx context.Context) { c.l.serve(ctx) }
 
-// Done is closed when Run has ended.
+// Done returns a channel that is closed when Run has returned.
 func (c *Control) Done() <-chan struct{} { return c.l.done }
 
-// Last is the newest snapshot; nil before the first turn.
+// Last returns the latest snapshot, or nil before the first iteration.
 func (c *Control) Last() *Snapshot { return c.l.last.Load() }
 
-// Moved receives when something has changed that other members should know of.
+// Moved returns a channel that signals changes that should be announced to the other members.
 func (c *Control) Moved() <-chan struct{} { return c.l.moved }
 
-// Wake has the loop look at the world at once.
+// Wake makes the loop run an iteration immediately.
 func (c *Control) Wake() { c.l.post(func() {}) }
 
-// Enforce returns when the loop has acted on the present state of Options.Findings.
-func (c *Control) Enforce(ctx context.Context) error { return c.l.ask(ctx, c.l.turn) }
+// Enforce returns when the loop has acted on the current state of Options.Findings.
+func (c *Control) Enforce(ctx context.Context) error { return c.l.ask(ctx, c.l.iterate) }
 
-// Lacks says that all others have trimmed what this node's log needs next: theirs begin with a
-// later instance.
+// Lacks reports that all other members have trimmed the entries that this node's log needs next.
+// Their logs start at oldest.
 func (c *Control) Lacks(oldest paxos.Instance) { c.l.post(func() { c.l.data.lacks(oldest) }) }
 
-// Refused says why the server cannot replicate from this node's log.
+// Refused reports why the server cannot replicate from this node's log.
 func (c *Control) Refused(reason string) {
 	c.l.post(func() {
 		if c.l.server.replicates() {
@@ -44,8 +44,7 @@ func (c *Control) Refused(reason string) {
 	})
 }
 
-// RestartServer has the server of a follower start again. One that does anything else goes
-// on as it is.
+// RestartServer restarts the server if it is replicating. Otherwise it has no effect.
 func (c *Control) RestartServer(reason string) {
 	c.l.post(func() {
 		if c.l.server.replicates() {
@@ -54,29 +53,31 @@ func (c *Control) RestartServer(reason string) {
 	})
 }
 
-// PreferCopy says that a copy of another member's data takes less time than the log, which
-// fills these data.
+// PreferCopy reports that cloning another member is faster than filling the data by replaying the
+// log. data is the generation from Snapshot.Data.
 func (c *Control) PreferCopy(data int, reason string) {
 	c.l.post(func() { c.l.data.prefer(data, reason) })
 }
 
-// Distrust says that the data are those of a node on its way into a cluster: they have to be
-// compared with another member's.
+// Distrust marks the data of a joining node as unverified: it must be compared with another
+// member's.
 func (c *Control) Distrust() { c.l.post(func() { c.l.data.distrust() }) }
 
-// Verified says that the data are like the master's, and how that was found out; Refuse, where
-// they are not; Unverifiable, why they are not being compared, empty if they are.
+// Verified reports that the given generation of the data matches the master's, and how that was
+// established.
 func (c *Control) Verified(data int, how string) { c.l.post(func() { c.l.verified(data, how) }) }
 
-// Refuse is described at Verified.
+// Refuse reports where the given generation of the data differs from the master's.
 func (c *Control) Refuse(data int, where string, master paxos.NodeID) {
 	c.l.post(func() { c.l.refuse(data, where, master) })
 }
 
-// Unverifiable is described at Verified.
+// Unverifiable reports why the data cannot be compared now. An empty reason means that the
+// comparison is running.
 func (c *Control) Unverifiable(reason string) { c.l.post(func() { c.l.data.blocked(reason) }) }
 
-// RowsDiffer says that an audit has found this node's rows to differ from the others'.
+// RowsDiffer reports that a consistency check has found that this node's rows differ from the other
+// members'.
 func (c *Control) RowsDiffer(reason string) { c.l.post(func() { mismatch{c.l}.rowsDiffer(reason) }) }
 
 // Skipped reports that the server has skipped a transaction with row changes. The node stops serving

@@ -9,43 +9,42 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// errantFor is how long a server must be seen to hold too much before its data are
-// replaced.
-const errantFor = 2 * time.Second
+// errantGrace is how long a server must have errant transactions before its data is replaced.
+const errantGrace = 2 * time.Second
 
-// data is what is known of the server's data: whether they can be relied on, and what the node
-// needs besides its log.
+// data is the state of the server's data: whether it can be trusted, and what kind of rebuild the
+// node needs.
 type data struct {
 	view   decide.Restore
-	needAt time.Time // since when the need of the view is what it is
+	needAt time.Time // when view.Need last changed
 
-	count int // counts data: what is said of older ones is dropped
-	// unverified says that the data are new, and were not compared with another member's yet;
-	// inherited, that this was so before this node started.
+	generation int // incremented for new data; reports about older generations are ignored
+	// unverified is set if the data is new and has not been compared with another member's yet.
+	// inherited is set if that was already so before this node started.
 	unverified, inherited bool
-	fromLog               bool // the new data were empty, and the log is what fills them
-	followed              bool // they have followed the log to its end, so that they can be compared
-	// waits says why they are not being compared; empty: they are.
-	waits string
-	goal  paxos.Instance // what they must have executed to be followed; 0: not known yet
+	fromLog               bool // the new data started empty and is filled by replaying the log
+	followed              bool // the data has caught up with the log, so it can be compared
+	// verifyBlocker is why the data cannot be compared; empty while the comparison is running.
+	verifyBlocker string
+	goal          paxos.Instance // the position to apply before followed is set; 0 if not known yet
 
-	lost string // why the server needs another member's data
-	// preferred says that it does not need them: a copy is only shorter than the log.
-	preferred bool
-	lack      paxos.Instance // what the other members' logs begin with, if this node needs older ones
-	copied    bool           // a complete copy lies beside the data
-	judge     paxos.Instance // it follows everything that the copy holds
-	errantAt  time.Time      // since when the server holds too much
-	differs   bool           // the data are not those of the others
-	keep      bool           // what is replaced is worth a look
-	wrong     string         // what an audit has found about them; empty: nothing
-	findings  string         // the differences that are being repaired; empty: none
-	accepted  bool           // see decide.Restore
-	gap       string         // describes a transaction that the server has skipped; empty: none
-	cause     events.Cause   // of the rebuild in progress; CauseJoined on a new member, CauseDiverged if the log could not be applied
+	cloneReason string // why the server needs a clone of another member
+	// preferred is set if the clone is not required, but only faster than replaying the log.
+	preferred    bool
+	peersFirst   paxos.Instance // the first position in the other members' logs, if this node needs earlier entries
+	copied       bool           // a complete clone is waiting next to the data
+	cloneEnd     paxos.Instance // a log position after all transactions in the clone
+	errantAt     time.Time      // since when the server has had errant transactions
+	differs      bool           // the data differs from the other members'
+	keep         bool           // the replaced data is kept for inspection
+	unrepairable string         // an unrepairable difference that a consistency check has found, or empty
+	findings     string         // the differences that are being repaired, or empty
+	accepted     bool           // see decide.Rebuild
+	gap          string         // describes a transaction that the server has skipped, or is empty
+	cause        events.Cause   // of the rebuild in progress; CauseJoined on a new member, CauseDiverged if the log could not be applied
 }
 
-// errant notes whether the server holds what the log does not.
+// errant records whether the server has errant transactions.
 func (d *data) errant(yes bool, now time.Time) {
 	switch {
 	case !yes:
@@ -55,39 +54,39 @@ func (d *data) errant(yes bool, now time.Time) {
 	}
 }
 
-// replaced notes that the server has other data.
+// replaced resets the state after the server's data has been replaced.
 func (d *data) replaced() {
-	*d = data{count: d.count + 1, unverified: true, fromLog: !d.copied, judge: d.judge, lack: d.lack, keep: d.keep, cause: d.cause}
+	*d = data{generation: d.generation + 1, unverified: true, fromLog: !d.copied, cloneEnd: d.cloneEnd, peersFirst: d.peersFirst, keep: d.keep, cause: d.cause}
 }
 
-// distrust notes that the data are those of a node on its way into a cluster.
+// distrust marks the data of a joining node as unverified.
 func (d *data) distrust() {
 	if !d.unverified {
 		d.unverified, d.inherited, d.fromLog, d.followed, d.goal = true, true, true, false, 0
 		d.cause = cmp.Or(d.cause, events.CauseJoined)
-		d.count++
+		d.generation++
 	}
 }
 
-// follow reports that new data can be compared with another member's from now on: the server
-// has executed what the log held when that was first asked, and is near its end. Under load it
-// always lacks something.
-func (d *data) follow(read paxos.Instance, a *applied, near bool) bool {
+// follow reports whether new data has caught up enough to be compared with another member's: the
+// server has applied what the log held at the first call, and its lag is low. Under load, it never
+// catches up completely.
+func (d *data) follow(read paxos.Instance, a *appliedTracker, near bool) bool {
 	if d.goal == 0 {
-		d.goal = max(d.judge, read)
+		d.goal = max(d.cloneEnd, read)
 	}
 	d.followed = a.through >= d.goal && near
 	return d.followed
 }
 
-// verified notes that the data are good.
-func (d *data) verified() { d.unverified, d.followed, d.waits, d.cause = false, false, "", "" }
+// verified records that the data has passed verification.
+func (d *data) verified() { d.unverified, d.followed, d.verifyBlocker, d.cause = false, false, "", "" }
 
-// refuse notes that the data are not those of the master: they have to be replaced.
-func (d *data) refuse(reason string) { d.differs, d.lost, d.followed = true, reason, false }
+// refuse records that the data has failed verification and must be replaced.
+func (d *data) refuse(reason string) { d.differs, d.cloneReason, d.followed = true, reason, false }
 
-// differ notes that the data lack something or have too much of it.
-func (d *data) differ(reason string) { d.differs, d.lost = true, reason }
+// differ records that the data has missing or extra rows.
+func (d *data) differ(reason string) { d.differs, d.cloneReason = true, reason }
 
 // applyFailed is like differ, for data to which the log cannot be applied.
 func (d *data) applyFailed(reason string) {
@@ -95,41 +94,42 @@ func (d *data) applyFailed(reason string) {
 	d.cause = events.CauseDiverged
 }
 
-// need notes why the server cannot go on by the log.
-func (d *data) need(reason string) { d.lost = reason }
+// need records why the server cannot catch up from the log.
+func (d *data) need(reason string) { d.cloneReason = reason }
 
-func (d *data) lacks(oldest paxos.Instance) { d.lack = oldest }
+func (d *data) lacks(oldest paxos.Instance) { d.peersFirst = oldest }
 
-// prefer notes that a copy is shorter than the log.
+// prefer records that cloning is faster than replaying the log.
 func (d *data) prefer(count int, reason string) {
-	if count == d.count && d.unverified && d.fromLog && !d.followed && d.lost == "" {
-		d.lost, d.preferred = reason, true
+	if count == d.generation && d.unverified && d.fromLog && !d.followed && d.cloneReason == "" {
+		d.cloneReason, d.preferred = reason, true
 	}
 }
 
-// unprefer goes back to the log, if that is a way at all: there was no copy.
-func (d *data) unprefer() bool {
+// fallBackToLog returns to replaying the log after a failed clone. It reports false if the clone
+// was required.
+func (d *data) fallBackToLog() bool {
 	if !d.preferred {
 		return false
 	}
-	d.lost, d.preferred, d.fromLog = "", false, false
+	d.cloneReason, d.preferred, d.fromLog = "", false, false
 	return true
 }
 
-// fetch notes that a copy is fetched; errant says that the server holds what the log does
-// not.
+// fetch records that a clone is starting. errant means that the server has errant transactions.
 func (d *data) fetch(errant bool) { d.keep = errant || d.difference() != "" }
 
-// fetched notes that the copy is complete; everything it holds precedes an instance.
-func (d *data) fetched(at paxos.Instance) { d.copied, d.judge = true, max(d.judge, at) }
+// fetched records that the clone is complete. All of its transactions precede the given instance.
+func (d *data) fetched(at paxos.Instance) { d.copied, d.cloneEnd = true, max(d.cloneEnd, at) }
 
-// blocked says why the data are not being compared; empty: they are.
-func (d *data) blocked(reason string) { d.waits = reason }
+// blocked records why the data cannot be compared; empty means that the comparison is running.
+func (d *data) blocked(reason string) { d.verifyBlocker = reason }
 
-// show makes the need of the node that of the view.
-func (d *data) show(need decide.Need, reason string, now time.Time) {
+// updateView updates the view with the node's current need.
+func (d *data) updateView(need decide.Need, reason string, now time.Time) {
 	if need != d.view.Need || d.needAt.IsZero() {
 		d.needAt = now
 	}
-	d.view = decide.Restore{Lasted: now.Sub(d.needAt), Need: need, Reason: reason, Ready: d.copied, Unproved: d.unverified, Proof: d.waits, Differs: d.difference(), Accepted: d.accepted}
+	d.view = decide.Restore{Lasted: now.Sub(d.needAt), Need: need, Reason: reason, Ready: d.copied,
+		Unproved: d.unverified, Proof: d.verifyBlocker, Differs: d.difference(), Accepted: d.accepted}
 }

@@ -7,7 +7,7 @@ import (
 
 func TestDrainIsExtendedWhileSessionsMigrate(t *testing.T) {
 	start := time.Now()
-	var p plans
+	var p requests
 	p.ask(&switchover{deadline: start.Add(16 * time.Second), drain: 2 * time.Second})
 	p.switchover.approached(false, start)
 	for _, step := range []struct {

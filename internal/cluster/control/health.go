@@ -10,32 +10,31 @@ import (
 )
 
 const (
-	stallLimit = 6 * time.Second       // a server that did not answer for so long is stalled, whatever it does
-	idleAfter  = time.Second           // of silence; from then on it is watched whether the server does anything
-	idleBusy   = 30 * time.Millisecond // time on a processor of a server that does nothing
+	stallLimit = 6 * time.Second       // a server that has not responded for this long is stalled, even if it uses CPU
+	idleAfter  = time.Second           // after this long without a response, the server's CPU time is monitored
+	idleBusy   = 30 * time.Millisecond // the most CPU time that an idle server uses
 )
 
 // healthState holds the problems of this node.
 type healthState struct {
 	list []decide.Problem
 
-	silent time.Duration // for how long the server has not answered
-	// idleFrom is the server's time on a processor when its silence was first noticed.
+	silent time.Duration // how long the server has not responded
+	// idleFrom is the server's CPU time when it was first found unresponsive.
 	idleFrom *time.Duration
-	// startBusy is the server's time on a processor at the last look while it was started
-	// anew.
+	// startBusy is the server's CPU time at the last check during a restart.
 	startBusy time.Duration
 	begun     time.Time
 	probation decide.Probation
-	lastUnfit string // why this node was unfit last
+	lastUnfit string // the last problem that made this node unable to lead
 }
 
-// answered ends the silence of the server.
+// answered records that the server has responded.
 func (h *healthState) answered() { h.silent = 0 }
 
-// look judges the node anew. Passed is the time since the last look in which this process
-// itself ran. Runs says that the server does.
-func (h *healthState) look(o *Options, runs bool, passed time.Duration, now time.Time) {
+// refresh reevaluates the node's health. passed is the time since the last call, excluding pauses
+// of this process. runs is whether the server is running.
+func (h *healthState) refresh(o *Options, runs bool, passed time.Duration, now time.Time) {
 	h.list = nil
 	if o.DiskFull != nil && o.DiskFull() {
 		h.list = append(h.list, decide.Problem{
@@ -54,10 +53,10 @@ func (h *healthState) look(o *Options, runs bool, passed time.Duration, now time
 	if o.Canaries != nil {
 		h.list = append(h.list, o.Canaries.Judge(passed)...)
 	}
-	h.probe(now)
+	h.updateProbation(now)
 }
 
-// stalled returns for how long a hung server has not answered, and zero for any other.
+// stalled returns how long a hung server has not responded, or zero if it is not hung.
 func (h *healthState) stalled() time.Duration {
 	if !h.has("engine_stalled") {
 		return 0
@@ -65,12 +64,13 @@ func (h *healthState) stalled() time.Duration {
 	return h.silent
 }
 
-// has reports a problem by its name.
+// has reports whether the named problem is present.
 func (h *healthState) has(name string) bool {
 	return slices.ContainsFunc(h.list, func(p decide.Problem) bool { return p.Name == name })
 }
 
-// unfit names the problems because of which this node cannot lead; empty: there are none.
+// unfit returns the names and reasons of the problems that make this node unable to lead, or empty
+// strings.
 func (h *healthState) unfit() (names, reasons string) {
 	var n, r []string
 	for _, p := range h.list {
@@ -81,14 +81,14 @@ func (h *healthState) unfit() (names, reasons string) {
 	return strings.Join(n, " "), strings.Join(r, "; ")
 }
 
-// hung reports a server that runs and does not answer. One that does nothing at all is
-// hung sooner than one that works on something.
+// hung reports whether the server is running but unresponsive. An idle server is considered hung
+// sooner than one that uses CPU.
 func (h *healthState) hung(o *Options, runs bool, passed time.Duration) bool {
 	h.silent += passed
 	switch {
 	case !runs:
 		h.silent = 0
-	case h.starts(o):
+	case h.restartProgressing(o):
 		h.silent, h.idleFrom = 0, nil
 	case h.silent > stallLimit:
 		return true
@@ -105,10 +105,10 @@ func (h *healthState) hung(o *Options, runs bool, passed time.Duration) bool {
 	return false
 }
 
-// starts reports that the server is started anew within a promotion and gets on with it:
-// it has had time on a processor since the last look, or is another process by now. It
-// cannot answer, however long the recovery of its data takes.
-func (h *healthState) starts(o *Options) bool {
+// restartProgressing reports whether the server is restarting as part of a promotion and is making
+// progress: it has used CPU since the last check, or is a new process. It cannot respond during
+// recovery, however long that takes.
+func (h *healthState) restartProgressing(o *Options) bool {
 	if o.Restarting == nil || o.Busy == nil || !o.Restarting() {
 		return false
 	}
@@ -121,8 +121,8 @@ func (h *healthState) starts(o *Options) bool {
 	return n != before
 }
 
-// probe damps flapping: who was unfit is on probation for a while.
-func (h *healthState) probe(now time.Time) {
+// updateProbation damps flapping: a node that was unable to lead is deprioritized for a while.
+func (h *healthState) updateProbation(now time.Time) {
 	if h.begun.IsZero() {
 		h.begun = now
 	}

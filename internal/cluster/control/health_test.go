@@ -8,7 +8,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/decide"
 )
 
-// canaries find what a test says.
+// canaries reports the problem that a test has set.
 type canaries struct {
 	found atomic.Pointer[decide.Problem]
 }
@@ -29,9 +29,8 @@ func names(ps []decide.Problem) string {
 	return text
 }
 
-// A server that does nothing and does not answer is given up sooner than one that
-// works on something.
-func TestLoopTellsHungFromBusyServers(t *testing.T) {
+// An unresponsive server is considered hung sooner if it is idle than if it uses CPU.
+func TestIdleServerIsHungSoonerThanBusyServer(t *testing.T) {
 	for _, c := range []struct {
 		busy time.Duration // per turn
 		want time.Duration
@@ -45,21 +44,21 @@ func TestLoopTellsHungFromBusyServers(t *testing.T) {
 			}
 		}
 		if silent < c.want || silent > c.want+2*tickSteady {
-			t.Errorf("a server that is busy for %v a turn is hung after %v, not %v", c.busy, silent, c.want)
+			t.Errorf("a server that is busy for %v per iteration is hung after %v, not %v", c.busy, silent, c.want)
 		}
 	}
 }
 
-// A server that is started anew within a promotion cannot answer, and is not hung while it
-// gets on; one that does nothing is.
-func TestLoopLetsAServerStart(t *testing.T) {
+// A server that restarts during a promotion cannot respond. It is hung only if it makes no
+// progress.
+func TestRestartingServerIsNotHung(t *testing.T) {
 	used, busy := 10*time.Second, 10*time.Millisecond
 	h, o := &healthState{}, &Options{Canaries: &canaries{}, Busy: func() (time.Duration, bool) { used += busy; return used, true }}
 	starting := true
 	o.Restarting = func() bool { return starting }
 	for range 1000 {
 		if h.hung(o, true, tickSteady) {
-			t.Fatal("it starts, and is called hung")
+			t.Fatal("a restarting server is reported as hung")
 		}
 	}
 	hungAfter := func() (silent time.Duration) {
@@ -72,7 +71,7 @@ func TestLoopLetsAServerStart(t *testing.T) {
 	}
 	busy = 0
 	if silent := hungAfter(); silent < 3*time.Second || silent > 3*time.Second+4*tickSteady {
-		t.Errorf("its start stands still; it is hung after %v", silent)
+		t.Errorf("a stalled start is reported as hung after %v", silent)
 	}
 	h.silent, busy, starting = 0, 50*time.Millisecond, false
 	if silent := hungAfter(); silent < stallLimit || silent > stallLimit+4*tickSteady {
@@ -80,23 +79,23 @@ func TestLoopLetsAServerStart(t *testing.T) {
 	}
 }
 
-// Who was unfit is on probation, and says so.
-func TestLoopPutsTheIllOnProbation(t *testing.T) {
+// A node that was unable to lead reports that it is on probation.
+func TestRecoveredNodeIsOnProbation(t *testing.T) {
 	h, now := &healthState{}, time.Now()
 	see := func(ps ...decide.Problem) string {
 		h.list = ps
-		h.probe(now)
+		h.updateProbation(now)
 		return names(h.list)
 	}
 	if got := see(); got != "" {
-		t.Errorf("who was never unfit: %s", got)
+		t.Errorf("always healthy: %s", got)
 	}
 	if got := see(decide.Problem{Name: "log_stalled", Severe: true}); got != "log_stalled " {
-		t.Errorf("who is unfit: %s", got)
+		t.Errorf("while unhealthy: %s", got)
 	}
 	now = now.Add(time.Second)
 	if got := see(); got != "on_probation " || !h.list[0].Wary || h.list[0].Severe {
-		t.Errorf("who was unfit: %+v", h.list)
+		t.Errorf("after recovery: %+v", h.list)
 	}
 	now = now.Add(decide.FirstProbation)
 	if got := see(); got != "" {

@@ -2,7 +2,7 @@ package control
 
 import "context"
 
-// inbox brings functions into the one goroutine that owns the loop's state.
+// inbox passes functions to the goroutine that owns the loop's state.
 type inbox struct {
 	calls chan func()
 	done  chan struct{} // closed when that goroutine has ended
@@ -10,7 +10,7 @@ type inbox struct {
 
 func newInbox() inbox { return inbox{calls: make(chan func(), 256), done: make(chan struct{})} }
 
-// post has f run by the loop; it is dropped when the loop has ended.
+// post queues f to run in the loop. f is dropped if the loop has ended.
 func (b inbox) post(f func()) {
 	select {
 	case b.calls <- f:
@@ -32,7 +32,8 @@ func (b inbox) ask(ctx context.Context, f func()) error {
 	}
 }
 
-// takeAll runs what waits, but not what comes in meanwhile without end.
+// takeAll runs the queued functions. It stops after one queue's worth, so that new arrivals cannot
+// starve the loop.
 func (b inbox) takeAll() {
 	for range cap(b.calls) {
 		select {

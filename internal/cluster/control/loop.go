@@ -13,41 +13,41 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// The rhythm of the loop.
+// The loop's intervals and limits.
 const (
-	tickSteady = 100 * time.Millisecond // nothing is under way
-	tickMoving = 10 * time.Millisecond  // this node leads and does not serve, or a switchover is under way
-	maxRounds  = 16                     // decisions in a row; more is a fault of ours
+	tickSteady = 100 * time.Millisecond // nothing is in progress
+	tickMoving = 10 * time.Millisecond  // this node leads but does not serve yet, or a switchover is in progress
+	maxRounds  = 16                     // consecutive decisions per iteration; needing more is a bug
 )
 
-// loop asks for decisions and has them carried out. One goroutine, serve, owns all fields but
-// inbox, last and moved; the others reach them through the inbox.
+// loop obtains decisions and executes them. The goroutine that runs serve owns all fields except
+// inbox, last and moved. Other goroutines access the state through the inbox.
 type loop struct {
 	o   Options
 	log *slog.Logger
 
 	inbox
 	last  atomic.Pointer[Snapshot]
-	moved chan struct{} // has room for one: the snapshot has changed in a way that others should know
+	moved chan struct{} // capacity 1; signals a change that should be announced to the other members
 
-	ctx      context.Context
-	now      time.Time // of this turn, or of what came in last
-	turned   time.Time // the last look at the world
-	caughtUp bool      // the journal knows everything that was chosen when the node started
-	problems []decide.Problem
+	ctx         context.Context
+	now         time.Time // the time of this iteration, or of the last posted event
+	refreshedAt time.Time // the time of the last refresh
+	caughtUp    bool      // the journal includes everything that was chosen when the node started
+	problems    []decide.Problem
 
-	members members
-	lead    leadership
-	server  server
-	tail    replica
-	data    data
-	health  healthState
-	clients clients
-	outside outside
-	work    work
-	plans   plans
-	report  reports
-	outage  outage
+	members  members
+	lead     leadership
+	server   server
+	tail     tailState
+	data     data
+	health   healthState
+	clients  clients
+	outside  outside
+	work     work
+	requests requests
+	report   reports
+	outage   outage
 }
 
 func newLoop(o Options) *loop {
@@ -63,17 +63,17 @@ func newLoop(o Options) *loop {
 	return l
 }
 
-// serve runs until ctx ends or the node has been stopped.
+// serve runs until ctx is canceled or the node has stopped.
 func (l *loop) serve(ctx context.Context) {
 	defer close(l.done)
 	l.ctx = ctx
-	l.takeAll() // what is known before the first decision
+	l.takeAll() // apply what was posted before the first decision
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
 		changed := l.o.Consensus.Changed()
-		l.turn()
-		if l.plans.stopped(l.work.busy, l.server.view.State) {
+		l.iterate()
+		if l.requests.stopped(l.work.busy, l.server.view.State) {
 			return
 		}
 		timer.Reset(ticks.Next(l.pace()))
@@ -90,14 +90,15 @@ func (l *loop) serve(ctx context.Context) {
 }
 
 func (l *loop) pace() time.Duration {
-	if (l.lead.view.Self && l.clients.gate != decide.GateOpen && l.outside.view != decide.OutsideFollowed) || l.plans.switchover != nil || l.plans.stopping {
+	if (l.lead.view.Self && l.clients.gate != decide.GateOpen && l.outside.view != decide.OutsideFollowed) || l.requests.switchover != nil || l.requests.stopping {
 		return tickMoving
 	}
 	return tickSteady
 }
 
-// turn looks at the world, decides until nothing more is decided, and publishes.
-func (l *loop) turn() {
+// iterate refreshes the state and executes decisions until no actions remain, then publishes a
+// snapshot.
+func (l *loop) iterate() {
 	for range maxRounds {
 		l.refresh(time.Now())
 		view := l.view()
@@ -114,7 +115,7 @@ func (l *loop) turn() {
 			}
 			moved = true
 			l.log.Debug("decided", telemetry.KeyAction, a.String())
-			l.carry(a)
+			l.execute(a)
 		}
 		if !moved {
 			break
@@ -124,7 +125,7 @@ func (l *loop) turn() {
 	l.publish()
 }
 
-// view is everything that decisions depend on, put together from the parts.
+// view assembles the input of decide.Decide from the loop's parts.
 func (l *loop) view() decide.View {
 	v := decide.View{
 		Self: l.members.self, Member: l.members.member, Role: l.members.role, Wants: l.members.wants, Removed: l.members.removed, Peers: l.members.peers,
@@ -133,10 +134,10 @@ func (l *loop) view() decide.View {
 		Engine: l.server.at(l.now), Tail: l.tail.view, Restore: l.data.view, Health: l.health.list,
 		Gate: l.clients.gate, Drained: l.clients.drained, Reads: l.clients.reads, Route: l.clients.route,
 		Busy: l.work.busy, Failed: l.work.at(l.now),
-		Switch: l.plans.at(l.now), Stopping: l.plans.stopping,
+		Switch: l.requests.at(l.now), Stopping: l.requests.stopping,
 	}
 	if v.Stopping {
-		v.StopLeft = until(l.plans.stopAt, l.now)
+		v.StopLeft = until(l.requests.stopAt, l.now)
 	}
 	if v.Epoch.State == decide.EpochChosen && !v.Engine.Applied {
 		v.Engine.Lagging = l.now.Sub(l.lead.chosenAt)
@@ -144,25 +145,25 @@ func (l *loop) view() decide.View {
 	return v
 }
 
-// observe asks the server how far it is, one question at a time.
+// observe polls the server's state in the background, with at most one query in flight.
 func (l *loop) observe() {
 	read, _, _ := l.o.Journal.Position()
-	if !l.server.ask(l.now, read) {
+	if !l.server.beginPoll(l.now, read) {
 		return
 	}
 	run, steps := l.server.run, l.work.steps
 	go func() {
-		ctx, cancel := context.WithTimeout(l.ctx, observeLimit)
+		ctx, cancel := context.WithTimeout(l.ctx, observeTimeout)
 		defer cancel()
 		o, err := l.o.Server.Observe(ctx)
 		l.post(func() { l.observed(run, steps, o, err) })
 	}()
 }
 
-// observed takes an observation in. What a slow action may have changed meanwhile
-// is not judged by it.
+// observed processes an observation. It does not evaluate state that a slow action may have changed
+// in the meantime.
 func (l *loop) observed(run, steps int, o Observation, err error) {
-	if !l.server.answered(run) {
+	if !l.server.endPoll(run) {
 		return
 	}
 	if err != nil {
@@ -172,16 +173,16 @@ func (l *loop) observed(run, steps int, o Observation, err error) {
 	now := time.Now()
 	read, _, _ := l.o.Journal.Position()
 	known := l.caughtUp && l.tail.view == decide.TailOff && !l.server.view.Dirty
-	l.server.saw(o, place{read, l.o.Journal.Executed(), now}, known && read >= l.data.judge && !l.lead.view.Self)
+	l.server.recordProgress(o, logSample{read, l.o.Journal.Executed(), now}, known && read >= l.data.cloneEnd && !l.lead.view.Self)
 	l.health.answered()
 	if known {
 		l.report.judge(l.o.Journal, o.Executed)
 	}
-	l.judgeCopy(read)
+	l.checkNewDataCaughtUp(read)
 	if steps != l.work.steps || l.work.busy != "" {
 		return
 	}
-	if l.server.judge(o, l.now, l.log) {
+	if l.server.reconcile(o, l.now, l.log) {
 		l.dataDiffer(o.ReplicaError)
 	}
 }

@@ -18,30 +18,30 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// world is everything around a loop, without processes, disks and networks. It
-// traces what the loop did: fast actions and slow ones, each in order.
+// world fakes all of the loop's dependencies, without processes, disks or networks. It traces the
+// loop's fast and slow actions, each in order.
 type world struct {
-	mu       sync.Mutex
-	fast     []string
-	tardy    []string
-	lead     paxos.Leadership
-	lease    bool
-	changed  chan struct{}
-	chosen   paxos.Instance
-	epoch    entry.Value
-	members  paxos.Members
-	exited   func(string)
-	ended    func(error)
-	drained  bool
-	empty    func()                   // to be called when the gate has drained
-	hold     map[string]chan struct{} // slow actions that wait
-	fail     map[string]error
-	running  bool
-	replica  bool
-	errno    int    // stops the applier
-	unplaced bool   // no log goes on from what the server holds
-	lacks    string // GTIDs of the log that the server never executes
-	has      string // GTIDs that the server has executed
+	mu        sync.Mutex
+	fast      []string
+	slowTrace []string
+	lead      paxos.Leadership
+	lease     bool
+	changed   chan struct{}
+	chosen    paxos.Instance
+	epoch     entry.Value
+	members   paxos.Members
+	exited    func(string)
+	ended     func(error)
+	drained   bool
+	empty     func()                   // to be called when the gate has drained
+	hold      map[string]chan struct{} // slow actions that wait
+	fail      map[string]error
+	running   bool
+	replica   bool
+	errno     int    // stops the applier
+	unplaced  bool   // no log continues from the server's position
+	lacks     string // GTIDs of the log that the server never executes
+	has       string // GTIDs that the server has executed
 }
 
 func newWorld() *world {
@@ -56,10 +56,10 @@ func (w *world) did(what string) {
 	w.fast = append(w.fast, what)
 }
 
-// slow notes an action, and waits while a test holds it.
+// slow traces an action, and blocks while a test holds it.
 func (w *world) slow(ctx context.Context, what string) error {
 	w.mu.Lock()
-	w.tardy = append(w.tardy, what)
+	w.slowTrace = append(w.slowTrace, what)
 	hold, err := w.hold[what], w.fail[what]
 	w.mu.Unlock()
 	if hold != nil {
@@ -76,8 +76,8 @@ func (w *world) slow(ctx context.Context, what string) error {
 func (w *world) take() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	s := strings.Join(w.fast, " ") + " | " + strings.Join(w.tardy, " ")
-	w.fast, w.tardy = nil, nil
+	s := strings.Join(w.fast, " ") + " | " + strings.Join(w.slowTrace, " ")
+	w.fast, w.slowTrace = nil, nil
 	return s
 }
 
@@ -199,7 +199,7 @@ func (w *world) Observe(context.Context) (Observation, error) {
 	return o, nil
 }
 
-// WaitExecuted returns when the server replicates: there is something to execute.
+// WaitExecuted returns once the server is replicating and has no backlog.
 func (w *world) WaitExecuted(ctx context.Context, _ *gtid.Set) error {
 	for ctx.Err() == nil {
 		w.mu.Lock()
@@ -295,9 +295,9 @@ func expect(t *testing.T, w *world, want string) {
 	}
 }
 
-// New data that always lack the newest transactions are compared all the same, once the
-// server has executed what there was when it began; one that is far behind is not.
-func TestLoopFollowsTheLogUnderLoad(t *testing.T) {
+// New data is compared even if it always lacks the newest transactions, once the server has applied
+// what the log held at the start. Data that is far behind is not compared.
+func TestNewDataIsComparedUnderLoad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, l := newTestLoop(t)
 		w.setLead(paxos.Leadership{Leader: 2}, false)
@@ -322,13 +322,13 @@ func TestLoopFollowsTheLogUnderLoad(t *testing.T) {
 				return
 			}
 		}
-		t.Error("it has executed all that there was, and lacks three transactions; it is not compared")
+		t.Error("the data is not compared although it is only three transactions behind")
 	})
 }
 
 // New data is not promoted while another voter may have verified data. Without one, there is nothing
 // to compare it with.
-func TestLoopAloneIsProved(t *testing.T) {
+func TestOnlyVoterIsPromotedWithoutVerification(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, l := newTestLoop(t)
 		l.post(func() { l.data.distrust() })
@@ -336,19 +336,19 @@ func TestLoopAloneIsProved(t *testing.T) {
 		w.elect(1)
 		settle()
 		if s := l.last.Load(); !s.Unverified || s.Serves() {
-			t.Errorf("unproved %v, gate %d", s.Unverified, s.View.Gate)
+			t.Errorf("unverified %v, gate %d", s.Unverified, s.View.Gate)
 		}
 		w.mu.Lock()
 		w.members.List = w.members.List[:1]
 		w.mu.Unlock()
 		settle()
 		if s := l.last.Load(); s.Unverified || !s.Serves() {
-			t.Errorf("unproved %v, gate %d", s.Unverified, s.View.Gate)
+			t.Errorf("unverified %v, gate %d", s.Unverified, s.View.Gate)
 		}
 	})
 }
 
-// Clients wait from the end of a drain on: it is not found out at the next tick.
+// Clients are waiting once a drain has finished, so the loop must not wait for its next tick.
 func TestLoopClosesADrainedGateAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, l := newTestLoop(t)
@@ -371,7 +371,7 @@ func TestLoopClosesADrainedGateAtOnce(t *testing.T) {
 	})
 }
 
-func TestBackoffGrowsAndEnds(t *testing.T) {
+func TestBackoffGrowsAndIsCapped(t *testing.T) {
 	var ds []time.Duration
 	for n := range 20 {
 		ds = append(ds, backoff(n))

@@ -21,16 +21,17 @@ type outage struct {
 	active bool    // no master is known to accept writes now
 	own    Service // as this node observed it; only this is announced, so delays do not accumulate
 	latest Service // the latest of all members: this node may have been partitioned or restarted
-	boot   string  // the master's process, if that is another member
+	boot   string  // the master's boot ID, if the master is another member
 }
 
-// served notes that a master accepts writes now.
+// served records that a master is accepting writes.
 func (o *outage) served(master paxos.NodeID, epoch uint64, now time.Time) {
 	o.active, o.own = false, Service{master, epoch, now}
 	o.latest = o.own
 }
 
-// interrupted notes that none does. If the outage is new, it went unnoticed for the given time.
+// interrupted records that no master is accepting writes. If the outage is new, it went unnoticed
+// for the given time.
 func (o *outage) interrupted(unnoticed time.Duration, now time.Time) {
 	if !o.active && o.own.Master != 0 {
 		if now.Sub(o.own.Until) < 4*tickSteady { // the loop wakes on a change, unless this process was frozen
@@ -41,7 +42,7 @@ func (o *outage) interrupted(unnoticed time.Duration, now time.Time) {
 	o.active, o.latest = true, o.own
 }
 
-// hear takes in what another member announced at a time.
+// hear merges the outage that another member announced at the given time.
 func (o *outage) hear(said *peers.Outage, at time.Time) {
 	if said == nil {
 		return
@@ -51,8 +52,8 @@ func (o *outage) hear(said *peers.Outage, at time.Time) {
 	}
 }
 
-// look checks whether any member accepts writes.
-func (o *outage) look(opt *Options, lead *leadership, gate decide.Gate, outside decide.Outside, now time.Time) {
+// refresh checks whether any member accepts writes.
+func (o *outage) refresh(opt *Options, lead *leadership, gate decide.Gate, outside decide.Outside, now time.Time) {
 	if outside != decide.OutsideNone { // the cluster replicates from an external server and needs no master
 		*o = outage{}
 		return
@@ -68,8 +69,8 @@ func (o *outage) look(opt *Options, lead *leadership, gate decide.Gate, outside 
 		o.boot = leader.Boot
 		return
 	}
-	// A master that did not announce its end went silent one lease before it lost leadership. That
-	// holds even if its next process is heard within that lease.
+	// A master that did not announce its demotion stopped responding one lease before it lost
+	// leadership. That holds even if it restarts and announces itself within that lease.
 	last, _, _ := opt.Peers.Get(o.own.Master, now)
 	crashed := !o.active && o.boot != "" && last.Boot != o.boot
 	if crashed && lead.view.Leader == o.own.Master && lead.epoch.Newest == o.own.Epoch {

@@ -37,7 +37,8 @@ func TestOutageBeginsWithTheLatestService(t *testing.T) {
 // A gate that opens without an election ends an outage, too.
 func TestEveryOutageIsRecorded(t *testing.T) {
 	var last events.Event
-	r := reports{time: timeline{log: slog.New(slog.DiscardHandler)}, to: Reporter{Record: func(e events.Event) { last = e }, Commit: func(func(gtid.GTID)) {}}}
+	r := reports{time: timeline{log: slog.New(slog.DiscardHandler)},
+		to: Reporter{Record: func(e events.Event) { last = e }, Commit: func(func(gtid.GTID)) {}}}
 	at := time.Unix(100, 0)
 	for epoch, want := range map[uint64]events.Kind{4: events.Resumed, 5: events.Began} {
 		v := decide.View{Gate: decide.GateOpen, Epoch: decide.Epoch{Own: 4}}
@@ -64,7 +65,7 @@ func TestOutageOfAMasterThatRestartsWithinItsLease(t *testing.T) {
 		case lease:
 			lead.view.Leader = 0
 		}
-		o.look(opt, &lead, decide.GateClosed, decide.OutsideNone, killed.Add(since))
+		o.refresh(opt, &lead, decide.GateClosed, decide.OutsideNone, killed.Add(since))
 	}
 	if want := (Service{1, 4, killed}); o.latest != want || !o.active {
 		t.Errorf("the last service is %+v, want %+v", o.latest, want)

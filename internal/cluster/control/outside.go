@@ -2,13 +2,13 @@ package control
 
 import "github.com/phxsql/phxsql/internal/cluster/decide"
 
-// outside is how the cluster stands to a server outside of it.
+// outside is the state of the cluster's replication from an external server.
 type outside struct{ view decide.Outside }
 
-// look reads that from the log, and reports true when the cluster has ceased to follow one. What came
-// from there came under the epoch of this node's term, if it led: only another epoch follows all
-// of it. Now may be nil: then it follows nobody.
-func (o *outside) look(now func() decide.Outside) (ended bool) {
+// refresh reads the state from the log, and reports true if replication from an external server has
+// just ended. If this node was the leader, the imported transactions belong to its current epoch,
+// so only a new epoch comes after all of them. now may be nil, which means no external source.
+func (o *outside) refresh(now func() decide.Outside) (ended bool) {
 	if now == nil {
 		return false
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Consensus is what the loop needs of the replicated log.
+// Consensus is the loop's interface to the replicated log.
 type Consensus interface {
 	Propose(data []byte, done func(i paxos.Instance, err error)) error
 	Leadership() paxos.Leadership
@@ -23,36 +23,35 @@ type Consensus interface {
 	Chosen() paxos.Instance
 }
 
-// Journal is what the loop needs of the log's effective content.
+// Journal is the loop's interface to the log's effective content.
 type Journal interface {
-	// Position is the instance through which the journal has read, with the
-	// newest epoch there and its node.
+	// Position returns the instance through which the journal has read, and the newest epoch at
+	// that point with its node.
 	Position() (paxos.Instance, uint64, paxos.NodeID)
-	// Executed is the set of all transactions that count.
+	// Executed returns the set of all transactions in the log that are not void.
 	Executed() *gtid.Set
 	// Wait returns when the journal has read through an instance.
 	Wait(ctx context.Context, through paxos.Instance) error
 }
 
-// Server is the local database server. Its methods return when they are done; Kill
-// returns at once.
+// Server is the local database server. Its methods block until they are done, except for Kill.
 type Server interface {
 	ServerUUID() gtid.UUID
-	// Init makes the data; unverified says that others will fill them, who are to be
-	// compared with.
+	// Init initializes the data directory. unverified means that it will be filled from other
+	// members and must then be compared with them.
 	Init(ctx context.Context, unverified bool) error
-	// Start returns when the server answers. exited is called once when the
-	// process has ended, for whatever reason, unless Start fails.
+	// Start returns when the server responds. Unless Start fails, exited is called once when the
+	// process exits for any reason.
 	Start(ctx context.Context, exited func(reason string)) error
 	Stop(ctx context.Context) error
-	// Kill returns at once; report is called if it does not work.
+	// Kill returns immediately. report is called if the kill fails.
 	Kill(report func(error))
-	// Crashed tells how long another start is refused.
+	// Crashed returns how long the next start is delayed after a crash.
 	Crashed() time.Duration
 	StartReplica(ctx context.Context) error
 	StopReplica(ctx context.Context) error
-	// OwnPrepared makes what replication has prepared by XA the server's own. It
-	// may start a read-only server anew; exited is called only if it stays away.
+	// OwnPrepared makes the server take over the XA transactions that replication has prepared. It
+	// may restart a read-only server; exited is called only if that restart fails.
 	OwnPrepared(ctx context.Context) error
 	MakeWritable(ctx context.Context) error
 	MakeReadOnly(ctx context.Context) error
@@ -65,55 +64,57 @@ type Server interface {
 	WaitExecuted(ctx context.Context, set *gtid.Set) error
 }
 
-// Observation is what the server says about itself.
+// Observation is the state that the server reports.
 type Observation struct {
 	Executed     *gtid.Set
 	ReadOnly     bool
 	Lag          time.Duration
 	Replica      decide.ReplicaState
 	ReplicaError string
-	// ReplicaErrno is the server's number of the error that stops the applier.
+	// ReplicaErrno is the MySQL error number that has stopped the applier.
 	ReplicaErrno int
 	// Retrying is described at decide.Engine.
 	Retrying bool
 }
 
-// Restorer brings a node back that its log cannot bring back.
+// Restorer rebuilds a node that cannot catch up from its log.
 type Restorer interface {
-	// FetchCopy lays another member's data beside the own. It returns an instance
-	// that follows everything they hold.
+	// FetchCopy clones another member's data into a directory next to the local data. It returns an
+	// instance after all transactions in the clone.
 	FetchCopy(ctx context.Context) (paxos.Instance, error)
-	// AdoptCopy puts the copy in the place of the data; keep says that these are worth
-	// a look.
+	// AdoptCopy replaces the data with the clone. keep means that the old data is kept for
+	// inspection.
 	AdoptCopy(ctx context.Context, keep bool) error
-	// SetAside puts new data in the place of those that the server cannot run on.
+	// SetAside replaces data that the server cannot run on with a new data directory.
 	SetAside(ctx context.Context) error
-	// PlaceLog makes the log begin behind what the server holds. It reports false
-	// when no log goes on from there: the server needs a copy.
+	// PlaceLog repositions the log to start after the server's transactions. It reports false if no
+	// member's log continues from there, in which case the server needs a clone.
 	PlaceLog(ctx context.Context) (bool, error)
-	// Restored is told when new data are good.
+	// Restored is called when new data has been verified.
 	Restored()
 }
 
-// Tail is the semi-sync replica of the local server. Attach returns when it is
-// attached; ended is called once when it ends by itself.
+// Tail is the semi-sync replica of the local server. Attach returns when it is attached; ended is
+// called once if it ends unexpectedly.
 type Tail interface {
 	Attach(ctx context.Context, epoch uint64, ended func(error)) error
 	Detach(ctx context.Context) error
-	// Abandon makes the tail end and returns at once; Detach is still due.
+	// Abandon stops the tail without waiting. Detach must still be called.
 	Abandon()
 }
 
-// Gate is the client ports.
+// Gate controls the client ports.
 type Gate interface {
-	// Open lets clients in while this node leads in a term.
+	// Open admits clients for as long as this node leads in the given term.
 	Open(term paxos.Ballot)
 	Close(reason string)
-	// Pause is Close, but the sessions stay: the next call is Open, in the same epoch, or Close.
+	// Pause is like Close, but keeps the sessions. The next call is Open, in the same epoch, or
+	// Close.
 	Pause(reason string)
-	// Drain has clients wait as their transactions end. Done is called when none is open any more.
+	// Drain makes each client wait once its transaction ends. done is called when no transaction is
+	// open.
 	Drain(done func())
-	// Drained says that no transaction of a client is open any more.
+	// Drained reports whether all client transactions have ended.
 	Drained() bool
 	// DrainProgress returns when the migration of sessions has last made progress.
 	DrainProgress() time.Time
@@ -122,24 +123,24 @@ type Gate interface {
 	RouteTo(r decide.Route)
 }
 
-// Canaries find what stands still on this node.
+// Canaries detect stalls on this node.
 type Canaries interface {
-	// Judge is called with the time since it was called last.
+	// Judge returns the current problems. passed is the time since the previous call.
 	Judge(passed time.Duration) []decide.Problem
-	// Limit is how long something may stand still.
+	// Limit returns how long an operation may stall.
 	Limit() time.Duration
 }
 
 // Findings are the results of consistency checks for this node's data. The methods return at once.
 type Findings interface {
-	// Differences returns why the data is known to differ from the master's, or "". Master reports
-	// that another member is serving.
+	// Differences returns why the data is known to differ from the master's, or "". master is
+	// whether another member is serving.
 	Differences(master bool) string
-	// Authoritative is called when this node has become the master despite that.
+	// Authoritative is called when this node has become the master despite differences.
 	Authoritative()
 }
 
-// Options are what a loop needs. Functions that may be nil say so.
+// Options holds the loop's dependencies. Those that may be nil are marked.
 type Options struct {
 	Self      paxos.NodeID
 	Consensus Consensus
@@ -154,44 +155,44 @@ type Options struct {
 	Reporter  Reporter
 	Logger    *slog.Logger
 
-	// Approach has a member execute most of what it lacks while clients write on, and returns when
-	// that is done. It reports false if the member was too far away for that. Nil: nobody does it.
+	// Approach lets a member apply most of its backlog while clients continue to write, and returns
+	// when that is done. It reports false if the member is too far behind. If nil, the step is
+	// skipped.
 	Approach func(ctx context.Context, to paxos.NodeID) (near bool)
 	// Objection returns a reason to abandon a planned switchover now that the server is read-only, or
 	// the zero Problem. It must not block. Nil never objects.
 	Objection func(to paxos.NodeID) decide.Problem
-	// AwaitApplied asks a member to say when it has executed everything through an instance.
+	// AwaitApplied returns when a member has applied the log through an instance.
 	AwaitApplied func(ctx context.Context, to paxos.NodeID, through paxos.Instance) error
-	// Heard returns an instance behind everything that was chosen when the node started,
-	// once one is known. Only a journal that has come so far can tell that a server holds too
-	// much.
+	// Heard returns an instance after everything that was chosen when the node started, once one is
+	// known. Errant transactions can be detected only after the journal has reached it.
 	Heard func() (paxos.Instance, bool)
-	// DiskFull reports that the log waits for room; nil when nobody can tell.
+	// DiskFull reports whether the log is waiting for disk space. May be nil.
 	DiskFull func() bool
-	// Busy is the time that the server has had on a processor; nil without canaries.
+	// Busy returns the server's CPU time. It is nil if Canaries is nil.
 	Busy func() (time.Duration, bool)
-	// Restarting reports that the server is started anew within a promotion; nil: never.
+	// Restarting reports whether the server is restarting as part of a promotion. May be nil.
 	Restarting func() bool
-	// Wanted is the role that a node on its way into a cluster will have; nil or 0: it is on
-	// no way.
+	// Wanted returns the role that a joining node will have, or 0 if the node is not joining. May
+	// be nil.
 	Wanted func() paxos.Role
-	// Rank is a member's place among those that people want to lead: 0 is the best. Nil: they
-	// have no wish.
+	// Rank returns a member's position in the operator's preference for the master; 0 is the most
+	// preferred. Nil means no preference.
 	Rank func(paxos.NodeID) int
-	// Held reports that people keep another member the master. Nil: they never do.
+	// Held reports whether an operator has pinned another member as the master. May be nil.
 	Held func() bool
 	// ReadOnly reports whether the cluster is in read-only mode, as far as the log has been read,
-	// or has no space for writes. Nil: it never is.
+	// or has no space for writes. May be nil.
 	ReadOnly func() bool
-	// Outside tells whether the log says that the cluster follows another server, as far as it
-	// has been read. Nil: it never does.
+	// Outside returns the state of replication from an external server, as far as the log has been
+	// read. May be nil.
 	Outside func() decide.Outside
-	// Expelled reports that the others say that this node is no member any more: it was
-	// removed while it was down. May be nil.
+	// Expelled reports whether the other members say that this node was removed while it was down.
+	// May be nil.
 	Expelled func() bool
 
-	// HasData says that there are data for a server. Unverified says that they are new and
-	// were not compared with another member's, and FromLog that they are empty: the log fills
-	// them.
+	// HasData is set if a data directory exists. Unverified is set if the data is new and has not
+	// been compared with another member's. FromLog is set if it is empty and will be filled from
+	// the log.
 	HasData, Unverified, FromLog bool
 }

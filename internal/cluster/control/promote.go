@@ -11,34 +11,35 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// electionLimit is how long an operator's decision stands without this node being the leader. It must
-// not take effect much later, when a better member may have returned.
-const electionLimit = 30 * time.Second
+// electionTimeout is how long a forced promotion stays pending while this node is not the leader.
+// It must not take effect much later, when a better member may have returned.
+const electionTimeout = 30 * time.Second
 
 const cannotApplyHint = "bring back the old master, promote another member, or restore a backup"
 
 // promotion is an operator's request to promote this node although it is ineligible.
 type promotion struct {
-	stake    string // why it is ineligible
+	risk     string // why the node is ineligible
 	deadline time.Time
-	answer   chan error // has room for one
+	answer   chan error // capacity 1
 }
 
 // Promote makes this node the master although it is ineligible, provided that no other member can be.
 // It returns why the node was ineligible. Without confirm, it changes nothing and returns a refusal
 // that says what is at stake. The promotion continues if ctx ends.
-func (c *Control) Promote(ctx context.Context, confirm bool) (stake string, err error) {
+func (c *Control) Promote(ctx context.Context, confirm bool) (risk string, err error) {
 	p := &promotion{answer: make(chan error, 1)}
 	if err := c.l.ask(ctx, func() { promoter{c.l}.promote(p, confirm) }); err != nil {
 		return "", err
 	}
 	select {
 	case err := <-p.answer:
-		return p.stake, err
+		return p.risk, err
 	case <-c.l.done:
 		return "", ErrStopped
 	case <-ctx.Done():
-		return "", api.Unavailable("promotion_pending", "the member is not the master yet", "the promotion continues; 'phxsql status' shows what it is waiting for")
+		return "", api.Unavailable("promotion_pending", "the member is not the master yet",
+			"the promotion continues; 'phxsql status' shows what it is waiting for")
 	}
 }
 
@@ -48,15 +49,15 @@ type promoter struct{ *loop }
 func (l promoter) promote(p *promotion, confirm bool) {
 	l.refresh(time.Now())
 	v := l.view()
-	p.stake, p.deadline = v.Ineligible(), l.now.Add(electionLimit)
+	p.risk, p.deadline = v.Ineligible(), l.now.Add(electionTimeout)
 	if refusal := l.refusePromotion(&v, confirm); refusal != nil {
 		p.answer <- refusal
 		return
 	}
-	l.log.Warn("promotion forced by an operator", telemetry.KeyReason, p.stake)
-	l.plans.promote(p)
+	l.log.Warn("promotion forced by an operator", telemetry.KeyReason, p.risk)
+	l.requests.promote(p)
 	if l.data.accept(); l.work.busy == decide.KindFetchCopy {
-		l.work.giveUp()
+		l.work.abort()
 	}
 }
 
@@ -66,8 +67,9 @@ func (l promoter) refusePromotion(v *decide.View, confirm bool) *api.Error {
 	case !v.Member || v.Role != paxos.Voter:
 		return api.Refused("target_not_voter", "the member cannot lead: it is a witness or a learner", "specify a voting member")
 	case v.Replaceable() || v.Gate == decide.GateOpen:
-		return api.Refused("eligible_member", "the cluster has a master, or a member that can become the master by itself", "to choose the master, use 'phxsql switchover'")
-	case l.plans.promotion != nil:
+		return api.Refused("eligible_member", "the cluster has a master, or a member that can become the master by itself",
+			"to choose the master, use 'phxsql switchover'")
+	case l.requests.promotion != nil:
 		return api.Refused("busy", "the member is already being promoted", seeStatus)
 	case l.server.cannotApply():
 		return api.Refused("target_not_able", "the member cannot apply the log to its rows: "+v.Engine.ReplicaError, cannotApplyHint)
@@ -76,7 +78,8 @@ func (l promoter) refusePromotion(v *decide.View, confirm bool) *api.Error {
 	case v.Engine.State != decide.EngineRunning || v.Engine.Errant != "" || v.Restore.Ready:
 		return api.Refused("target_not_able", "the member's server is not running, has errant transactions, or is switching to a clone", seeStatus)
 	case !confirm:
-		return api.Refused("confirmation_required", "the member is ineligible: "+v.Ineligible()+". If it is promoted, its rows replace those of all other members, and acknowledged changes may be lost",
+		return api.Refused("confirmation_required",
+			"the member is ineligible: "+v.Ineligible()+". If it is promoted, its rows replace those of all other members, and acknowledged changes may be lost",
 			"start a member with correct data instead, or repeat the command with --accept-data-loss")
 	}
 	return nil
@@ -84,7 +87,7 @@ func (l promoter) refusePromotion(v *decide.View, confirm bool) *api.Error {
 
 // refreshPromotion withdraws an operator's decision that no longer applies.
 func (l promoter) refreshPromotion() {
-	p := l.plans.promotion
+	p := l.requests.promotion
 	if p == nil || l.server.view.Dirty {
 		return
 	}
@@ -97,32 +100,33 @@ func (l promoter) refreshPromotion() {
 	case l.server.cannotApply():
 		l.endPromotion(api.Refused("target_not_able", "the member cannot apply the log to its rows: "+l.server.view.ReplicaError, cannotApplyHint))
 	case l.lead.view.Self:
-		p.deadline = l.now.Add(electionLimit)
+		p.deadline = l.now.Add(electionTimeout)
 	case l.now.After(p.deadline):
-		l.endPromotion(api.Unavailable("not_elected", "the member was not elected", "a majority of the members must be up, and the member must be replicating; see 'phxsql status'"))
+		l.endPromotion(api.Unavailable("not_elected", "the member was not elected",
+			"a majority of the members must be up, and the member must be replicating; see 'phxsql status'"))
 	}
 }
 
-// promoted reports that the operator's decision has taken effect.
+// promoted records that a forced promotion has taken effect.
 func (l promoter) promoted() {
-	if p := l.plans.promotion; p != nil {
-		l.report.tell(events.Event{Kind: events.Promoted, Epoch: l.lead.epoch.Own, Reason: "an operator has promoted this member although " + p.stake})
+	if p := l.requests.promotion; p != nil {
+		l.report.record(events.Event{Kind: events.Promoted, Epoch: l.lead.epoch.Own, Reason: "an operator has promoted this member although " + p.risk})
 		l.endPromotion(nil)
 	}
 }
 
 func (l promoter) endPromotion(err error) {
-	l.plans.promotion.answer <- err
-	l.plans.promote(nil)
+	l.requests.promotion.answer <- err
+	l.requests.promote(nil)
 	l.data.withdraw()
 }
 
-func (p *plans) promote(to *promotion) { p.promotion = to }
+func (p *requests) promote(to *promotion) { p.promotion = to }
 
-// accept notes an operator's decision, which calls off a rebuild for a difference.
+// accept records a forced promotion, which cancels a rebuild that a data difference has triggered.
 func (d *data) accept() {
 	if d.accepted = true; d.differs {
-		d.wrong, d.gap = d.difference(), ""
+		d.unrepairable, d.gap = d.difference(), ""
 		d.postpone()
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// members is what the membership says of this node, and what the others say of themselves.
+// members holds this node's membership state and the announced state of its peers.
 type members struct {
 	self    paxos.NodeID
 	member  bool
@@ -22,8 +22,8 @@ type members struct {
 	peers   []decide.Peer
 }
 
-// look reads the membership. Alone says that nobody is known to lead.
-func (m *members) look(o *Options, alone bool) {
+// refresh reads the membership. leaderless means that no leader is known.
+func (m *members) refresh(o *Options, leaderless bool) {
 	all := o.Consensus.Members()
 	own, ok := all.Find(m.self)
 	m.member, m.role, m.wants = ok, own.Role, 0
@@ -33,44 +33,44 @@ func (m *members) look(o *Options, alone bool) {
 	if !ok {
 		m.role = m.wants
 	}
-	m.removed = !ok && m.role == 0 && !all.Blank() || ok && alone && o.Expelled != nil && o.Expelled()
+	m.removed = !ok && m.role == 0 && !all.Blank() || ok && leaderless && o.Expelled != nil && o.Expelled()
 }
 
-// hear notes what the others say.
-func (m *members) hear(peers []decide.Peer) { m.peers = peers }
+// setPeers records the announced state of the peers.
+func (m *members) setPeers(peers []decide.Peer) { m.peers = peers }
 
-// helped reports that another member is well and has data.
-func (m *members) helped() bool {
+// hasHealthyPeer reports whether another member is healthy and has data.
+func (m *members) hasHealthyPeer() bool {
 	v := decide.View{Peers: m.peers}
 	return v.Helped()
 }
 
-// refresh brings the parts up to date with everything that can simply be looked at. What
-// needs waiting arrives through post.
+// refresh updates the parts with all state that can be read without blocking. Results of blocking
+// operations arrive through post.
 func (l *loop) refresh(now time.Time) {
-	passed := min(now.Sub(l.turned), 4*tickSteady) // this process may have stood still itself
-	l.now, l.turned = now, now
-	l.members.look(&l.o, l.lead.view.Leader == 0)
-	if l.outside.look(l.o.Outside) {
-		l.lead.spend()
+	passed := min(now.Sub(l.refreshedAt), 4*tickSteady) // this process may have been paused
+	l.now, l.refreshedAt = now, now
+	l.members.refresh(&l.o, l.lead.view.Leader == 0)
+	if l.outside.refresh(l.o.Outside) {
+		l.lead.endEpoch()
 		l.server.hasApplied(false)
 	}
 	l.refreshLead()
 	l.refreshEpoch()
-	l.members.hear(l.others())
-	l.outage.look(&l.o, &l.lead, l.clients.gate, l.outside.view, now)
+	l.members.setPeers(l.others())
+	l.outage.refresh(&l.o, &l.lead, l.clients.gate, l.outside.view, now)
 	promoter{l}.refreshPromotion()
 	mismatch{l}.refreshRowsDiffer()
-	l.health.look(&l.o, l.server.view.State == decide.EngineRunning, passed, now)
+	l.health.refresh(&l.o, l.server.view.State == decide.EngineRunning, passed, now)
 	l.report.unable(&l.health, l.lead.epoch.Newest)
-	l.refreshRestore()
-	l.server.look(l.health.has(health.DiskFull), l.health.silent > strandedAfter, now)
-	l.clients.look(l.o.Gate)
-	l.plans.extendDrain(l.o.Gate.DrainProgress())
+	l.refreshRebuild()
+	l.server.refresh(l.health.has(health.DiskFull), l.health.silent > resumeTimeout, now)
+	l.clients.refresh(l.o.Gate)
+	l.requests.extendDrain(l.o.Gate.DrainProgress())
 }
 
-// refreshLead reads who leads. A new term of this node forgets the epoch of the
-// last one.
+// refreshLead reads the current leader. A new term of this node discards the epoch of the previous
+// term.
 func (l *loop) refreshLead() {
 	ld := l.o.Consensus.Leadership()
 	if ld.Term != l.lead.term {
@@ -82,9 +82,9 @@ func (l *loop) refreshLead() {
 	ready, lease := false, false
 	if !ld.Term.IsZero() {
 		read, _, _ := l.o.Journal.Position()
-		ready, lease = ld.Ready && l.lead.knowsAll(l.o.Consensus.Chosen, read), l.o.Consensus.LeaseValid()
+		ready, lease = ld.Ready && l.lead.journalCaughtUp(l.o.Consensus.Chosen, read), l.o.Consensus.LeaseValid()
 	}
-	l.lead.see(ld, ready, lease, l.now)
+	l.lead.update(ld, ready, lease, l.now)
 	if ready {
 		l.report.time.mark(markReady, l.now)
 	}
@@ -93,9 +93,9 @@ func (l *loop) refreshLead() {
 func (l *loop) newTerm(ld paxos.Leadership) {
 	l.lead.begin(ld.Term, l.now)
 	l.server.hasApplied(false)
-	// What failed under another leadership is tried again before this one is given
-	// up: two members that remember failures would only hand over to each other.
-	l.work.forgive()
+	// Retry what failed in an earlier term before stepping down in this one. Otherwise two members
+	// with recorded failures would transfer leadership back and forth.
+	l.work.resetBackoff()
 	if ld.Term.IsZero() {
 		l.report.time.drop()
 		return
@@ -103,8 +103,8 @@ func (l *loop) newTerm(ld paxos.Leadership) {
 	l.report.elected(ld.Given, &l.lead, l.now)
 }
 
-// refreshEpoch reads the newest epoch, and notices when the own one comes back
-// from the log.
+// refreshEpoch reads the newest epoch, and detects when this node's epoch is read back from the
+// log.
 func (l *loop) refreshEpoch() {
 	read, newest, node := l.o.Journal.Position()
 	if l.lead.readEpoch(read, newest, node, l.now) {
@@ -118,13 +118,13 @@ func (l *loop) refreshEpoch() {
 	}
 }
 
-// waitApplied has the loop told when the server has executed everything before
-// the own epoch. No other epoch can follow unnoticed, and values of older ones
-// do not count after it, so that is everything there is.
+// waitApplied notifies the loop when the server has applied everything before this node's epoch.
+// That is the whole log: a newer epoch cannot go unnoticed, and values of older epochs are void
+// after it.
 func (l *loop) waitApplied() {
 	run, term, epoch, need := l.server.run, l.lead.term, l.lead.epoch.Own, l.o.Journal.Executed()
 	if l.server.view.State != decide.EngineRunning || l.lead.epoch.State != decide.EpochChosen || l.server.view.Applied {
-		return // asked again when it runs
+		return // called again when the server has started
 	}
 	go func() {
 		err := l.o.Server.WaitExecuted(l.ctx, need)
@@ -158,7 +158,7 @@ func (o *Options) lease() time.Duration {
 	return o.Reporter.Lease()
 }
 
-// others are the other members, as they say.
+// others returns the announced state of the other members.
 func (l *loop) others() []decide.Peer {
 	var list []decide.Peer
 	for _, m := range l.o.Consensus.Members().List {
@@ -174,7 +174,7 @@ func (l *loop) others() []decide.Peer {
 			p.Rebuilding = slices.ContainsFunc(a.Member.Problems, func(p api.Problem) bool { return p.Name == decide.Rebuilding })
 			p.Current = l.lead.epochAt != 0 && a.Counted >= l.lead.epochAt
 		}
-		p.Applied = l.plans.hasApplied(m.ID, a.Member.Log.Applied, p.Alive)
+		p.Applied = l.requests.hasApplied(m.ID, a.Member.Log.Applied, p.Alive)
 		list = append(list, p)
 	}
 	return list

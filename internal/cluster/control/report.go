@@ -10,19 +10,20 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Reporter is told what happens. Each function may be nil, and returns at once.
+// Reporter receives the loop's events. Each function may be nil, and must not block.
 type Reporter struct {
 	Record func(events.Event)
-	// Loss says what this node sees of a leader that is gone.
+	// Loss returns the apparent cause of the loss of a leader.
 	Loss func(old paxos.NodeID) (events.Cause, string)
-	// Lease is how long the others have waited for a silent leader.
+	// Lease returns how long the members wait for an unresponsive leader.
 	Lease func() time.Duration
-	// Commit calls f once with the next transaction that counts; nil takes it back.
+	// Commit arranges for f to be called once, with the next committed transaction. A nil f cancels
+	// that.
 	Commit func(f func(gtid.GTID))
-	// SetMaster remembers that this node is the master of an epoch, or no longer.
+	// SetMaster records that this node has become, or has ceased to be, the master of an epoch.
 	SetMaster func(epoch uint64, open bool)
-	// Judge compares what an earlier life of the server left with what is known now. Engine is
-	// what the server holds, nil if that is not known.
+	// Judge determines the outcome of the transactions that an earlier server process left behind.
+	// engine is the server's GTID set, or nil if unknown.
 	Judge func(newest uint64, through paxos.Instance, log, engine *gtid.Set)
 }
 
@@ -31,15 +32,15 @@ type reports struct {
 	to   Reporter
 	time timeline
 
-	before  paxos.NodeID // the master of the epoch before the own one
+	before  paxos.NodeID // the master of the epoch before this node's
 	cause   events.Cause // why this node leads
 	reason  string
-	ended   events.Event // why its gate closed last; zero after it has opened again
-	leaving bool         // the node is being stopped and offers leadership
+	ended   events.Event // why the gate last closed; zero after it has reopened
+	leaving bool         // the node is shutting down and is transferring leadership
 	unfit   string       // the health problem that was reported last
 }
 
-func (r *reports) tell(e events.Event) {
+func (r *reports) record(e events.Event) {
 	if r.to.Record != nil {
 		r.to.Record(e)
 	}
@@ -51,20 +52,21 @@ func (r *reports) setMaster(epoch uint64, open bool) {
 	}
 }
 
-// asked says that a switchover begins, unless the stop of this node is the reason.
-func (r *reports) asked(epoch uint64, target paxos.NodeID) {
+// switchoverStarted records the start of a switchover, unless this node's shutdown is the reason.
+func (r *reports) switchoverStarted(epoch uint64, target paxos.NodeID) {
 	if !r.leaving {
-		r.tell(events.Event{Kind: events.SwitchAsked, Epoch: epoch, Peer: target})
+		r.record(events.Event{Kind: events.SwitchAsked, Epoch: epoch, Peer: target})
 	}
 }
 
-// follows notes whose epoch precedes the own one; leave, that this node stops.
-func (r *reports) follows(master paxos.NodeID) { r.before = master }
-func (r *reports) leave(yes bool)              { r.leaving = yes }
+// setPreviousMaster records the master of the preceding epoch. leave records that this node is
+// shutting down.
+func (r *reports) setPreviousMaster(master paxos.NodeID) { r.before = master }
+func (r *reports) leave(yes bool)                        { r.leaving = yes }
 
-// elected finds out why this node leads now, and begins the measurement of its promotion by
-// what was known of others. Given says that the leader before gave it leadership: then nobody
-// was without a master for a lease.
+// elected determines why this node has become the leader, and starts the promotion's timeline from
+// what is known of the previous leader. given means that the previous leader transferred
+// leadership, so the cluster did not wait for a lease to expire.
 func (r *reports) elected(given bool, d *leadership, now time.Time) {
 	began := now
 	switch {
@@ -88,8 +90,8 @@ func (r *reports) elected(given bool, d *leadership, now time.Time) {
 	r.time.mark(markElected, now)
 }
 
-// opened says that clients get through, and waits for the first transaction. The outage began at
-// the end of the last service, which may be several elections ago.
+// opened records that the gate has opened, and arranges to record the first commit. The outage
+// began at the end of the last service, which may be several elections ago.
 func (r *reports) opened(epoch uint64, last Service, now time.Time) {
 	took, phases := r.time.finish(now, epoch)
 	r.setMaster(epoch, true)
@@ -104,14 +106,14 @@ func (r *reports) opened(epoch uint64, last Service, now time.Time) {
 	}
 	switch {
 	case phases == nil && ended.Epoch == epoch:
-		r.tell(events.Event{At: now, Kind: events.Resumed, Epoch: epoch, Took: e.Took + ended.Took})
+		r.record(events.Event{At: now, Kind: events.Resumed, Epoch: epoch, Took: e.Took + ended.Took})
 		return
 	case phases == nil: // a new epoch without an election
 		e.Cause, e.Reason = ended.Cause, ended.Reason
 	case r.before == 0:
 		e.Cause, e.Reason = events.CauseFirst, "the cluster is new"
 	}
-	r.tell(e)
+	r.record(e)
 	record := r.to.Record
 	r.to.Commit(func(g gtid.GTID) {
 		at := time.Now()
@@ -119,8 +121,8 @@ func (r *reports) opened(epoch uint64, last Service, now time.Time) {
 	})
 }
 
-// closes says that the gate closes, and why. It is given the view in which it is still open.
-// Stalled is for how long the server has not answered before that.
+// closes records that the gate is closing, and why. v is the view in which it is still open.
+// stalled is how long the server had been unresponsive.
 func (r *reports) closes(v *decide.View, reason string, stalled time.Duration) {
 	if v.Gate == decide.GateClosed {
 		return
@@ -135,7 +137,7 @@ func (r *reports) closes(v *decide.View, reason string, stalled time.Duration) {
 	}
 	e.Cause, e.Reason = endCause(v, r.leaving, reason)
 	r.ended = e
-	r.tell(e)
+	r.record(e)
 }
 
 // endCause returns why this node is no longer the master, as a cause and as text.
@@ -174,17 +176,16 @@ func endCause(v *decide.View, leaving bool, reason string) (events.Cause, string
 	return events.CausePromotion, reason
 }
 
-// unable says that this node cannot be master any more, when that begins.
+// unable records an event when this node becomes unable to be the master.
 func (r *reports) unable(h *healthState, epoch uint64) {
 	names, reasons := h.unfit()
 	if names != r.unfit && names != "" {
-		r.tell(events.Event{Kind: events.Unfit, Epoch: epoch, Cause: events.CauseHealth, Reason: reasons})
+		r.record(events.Event{Kind: events.Unfit, Epoch: epoch, Cause: events.CauseHealth, Reason: reasons})
 	}
 	r.unfit = names
 }
 
-// judge has what an earlier life of the server left behind judged. Engine is what the server
-// holds, nil if that is not known.
+// judge calls Reporter.Judge. engine is the server's GTID set, or nil if unknown.
 func (r *reports) judge(j Journal, engine *gtid.Set) {
 	if r.to.Judge == nil {
 		return

@@ -37,15 +37,16 @@ func TestEndCause(t *testing.T) {
 	}
 }
 
-// A master that gave leadership away was there until then: only the end of a silent one is waited for.
-func TestOnlyASilentMasterCostsALease(t *testing.T) {
+// The outage includes one lease only if the old master stopped responding, and not if it
+// transferred leadership.
+func TestOutageIncludesLeaseOnlyWithoutTransfer(t *testing.T) {
 	const lease, promotion = 900 * time.Millisecond, 50 * time.Millisecond
 	for given, want := range map[bool]time.Duration{true: promotion, false: lease + promotion} {
 		r := reports{time: timeline{log: slog.New(slog.DiscardHandler)}, to: Reporter{Lease: func() time.Duration { return lease }}}
 		d := leadership{declined: map[paxos.NodeID]time.Time{}}
 		at := time.Unix(100, 0)
-		d.see(paxos.Leadership{Leader: 1}, false, false, at.Add(-time.Second))
-		d.see(paxos.Leadership{}, false, false, at)
+		d.update(paxos.Leadership{Leader: 1}, false, false, at.Add(-time.Second))
+		d.update(paxos.Leadership{}, false, false, at)
 		r.elected(given, &d, at.Add(20*time.Millisecond))
 		took, phases := r.time.finish(at.Add(promotion), 2)
 		if took != want || given != (r.cause == events.CauseGaveAway) {

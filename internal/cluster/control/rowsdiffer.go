@@ -12,26 +12,26 @@ import (
 // mismatch is the part of the loop that acts on data that is known to differ.
 type mismatch struct{ *loop }
 
-// rowsDiffer notes that this node's rows are not the master's, and cannot be repaired. A report about
-// new data is out of date: their verification has its own result.
+// rowsDiffer records that this node's rows differ from the master's and cannot be repaired. A
+// report about unverified data is ignored as stale, because verification has its own result.
 func (l mismatch) rowsDiffer(reason string) {
 	switch {
 	case l.clients.gate == decide.GateOpen:
 		l.log.Warn("row differences are ignored: the master is authoritative", telemetry.KeyReason, reason)
-	case !l.data.unverified && l.data.wrong == "":
+	case !l.data.unverified && l.data.unrepairable == "":
 		l.log.Error("this node's rows differ", telemetry.KeyReason, reason)
 		l.data.distrustRows(reason)
 	}
 }
 
-// skipped implements Control.Skipped. A server that has been made writable has executed the whole
-// log, so a report about it is out of date. So is one about a loss that an operator has accepted.
+// skipped implements Control.Skipped. A server that has been made writable has applied the whole
+// log, so a report about it is stale. So is a report about a loss that an operator has accepted.
 func (l mismatch) skipped(reason string) {
 	if l.server.view.Dirty || l.data.accepted || l.data.gap != "" {
 		return
 	}
 	l.log.Error("mysqld has skipped a transaction", telemetry.KeyReason, reason, telemetry.KeyHint, "the node is rebuilt from a clone, and its data is kept")
-	l.report.tell(events.Event{Kind: events.Diverged, Cause: events.CauseDiverged, Reason: reason})
+	l.report.record(events.Event{Kind: events.Diverged, Cause: events.CauseDiverged, Reason: reason})
 	l.data.skip(reason)
 }
 
@@ -46,10 +46,10 @@ func (l mismatch) refreshRowsDiffer() {
 		d.found(l.o.Findings.Differences(!l.lead.view.Self && slices.ContainsFunc(l.members.peers, func(p decide.Peer) bool { return p.Alive && p.Gate })))
 	}
 	switch {
-	case d.wrong == "" || d.accepted:
-	case d.lost == "" && l.members.helped():
-		d.differ(d.lossByAudit())
-	case d.lost == d.lossByAudit() && !d.copied && !l.members.helped():
+	case d.unrepairable == "" || d.accepted:
+	case d.cloneReason == "" && l.members.hasHealthyPeer():
+		d.differ(d.auditCloneReason())
+	case d.cloneReason == d.auditCloneReason() && !d.copied && !l.members.hasHealthyPeer():
 		d.postpone()
 	}
 }
@@ -60,14 +60,14 @@ func (l mismatch) authoritative() bool {
 	return l.clients.gate == decide.GateOpen || l.data.accepted && l.lead.view.Self && l.outside.view == decide.OutsideFollowed
 }
 
-// trustData ends all doubts about the data of a node that has become authoritative.
+// trustData marks the data of a node that has become authoritative as verified and correct.
 func (l mismatch) trustData() {
 	how := "no other member has verified data to compare it with"
 	if l.data.accepted {
 		how = "an operator has promoted it without verification"
 		promoter(l).promoted()
 	}
-	l.verified(l.data.count, how)
+	l.verified(l.data.generation, how)
 	if l.data.difference() == "" {
 		return
 	}
@@ -80,9 +80,9 @@ func (l mismatch) trustData() {
 // difference returns why the data is known to differ from the master's, or "".
 func (d *data) difference() string {
 	if d.differs {
-		return cmp.Or(d.gap, d.wrong, d.lost)
+		return cmp.Or(d.gap, d.unrepairable, d.cloneReason)
 	}
-	return cmp.Or(d.wrong, d.findings)
+	return cmp.Or(d.unrepairable, d.findings)
 }
 
 // skip notes that the server has skipped a transaction.
@@ -95,18 +95,18 @@ func (d *data) skip(reason string) {
 func (d *data) found(findings string) { d.findings = findings }
 
 // distrustRows notes a difference that cannot be repaired.
-func (d *data) distrustRows(reason string) { d.wrong = reason }
+func (d *data) distrustRows(reason string) { d.unrepairable = reason }
 
-// lossByAudit is why other data are needed because of that.
-func (d *data) lossByAudit() string { return "a consistency check found that " + d.wrong }
+// auditCloneReason returns the reason for a clone that an unrepairable difference requires.
+func (d *data) auditCloneReason() string { return "a consistency check found that " + d.unrepairable }
 
-// postpone puts the exchange of the data off.
-func (d *data) postpone() { d.lost, d.differs = "", false }
+// postpone defers the replacement of the data.
+func (d *data) postpone() { d.cloneReason, d.differs = "", false }
 
-// trustRows notes that the data are right from now on.
+// trustRows records that the data is considered correct from now on.
 func (d *data) trustRows() {
 	if d.differs {
 		d.postpone()
 	}
-	d.wrong, d.findings = "", ""
+	d.unrepairable, d.findings = "", ""
 }

@@ -15,47 +15,48 @@ import (
 )
 
 const (
-	observeEvery = 200 * time.Millisecond // how often the server is asked how far it is
-	observeStill = 500 * time.Millisecond // the same while it has executed all that the log has
-	observeLimit = 5 * time.Second        // how long one answer may take
-	// healthyAfter is how long a server must run for its crashes to be forgotten.
+	observeEvery   = 200 * time.Millisecond // the interval at which the server is polled
+	observeIdle    = 500 * time.Millisecond // the interval while it has applied the whole log
+	observeTimeout = 5 * time.Second        // bounds one poll
+	// healthyAfter is how long a server must run for its crash count to be reset.
 	healthyAfter = time.Minute
-	// faultTimes is how often in a row a server must end, without a healthy minute in
-	// between, before its data are held to be at fault.
-	faultTimes = 4
-	// differTimes is how often in a row replication must stop on a difference of the
-	// data before they are replaced.
-	differTimes = 5
-	// A server whose disk was full is given strandedAfter to go on when there is room again.
-	// strandedFor is for how long it may wait because of that: longer than MySQL does.
-	strandedAfter = 3 * time.Second
-	strandedFor   = 90 * time.Second
+	// maxDataFaults is how many consecutive crashes, without a healthy minute in between, mark the
+	// server's data as damaged.
+	maxDataFaults = 4
+	// maxApplyFailures is how many consecutive times replication must stop on a data difference
+	// before the data is replaced.
+	maxApplyFailures = 5
+	// resumeTimeout is how long a server has to resume once its full disk has free space again.
+	// diskFullWindow is how long a stall is attributed to the full disk; it exceeds MySQL's own
+	// wait.
+	resumeTimeout  = 3 * time.Second
+	diskFullWindow = 90 * time.Second
 )
 
-// server is the local server, through the lives of its process.
+// server is the state of the local server across restarts of its process.
 type server struct {
 	view decide.Engine
 
-	run         int // counts lives; what belongs to an older one is dropped
+	run         int // generation of the process; results from older generations are dropped
 	waitUntil   time.Time
 	startedAt   time.Time
 	replicaAt   time.Time // when a broken replica may be started again
 	replicaFail int
 	applyFails  bool // the last stop was an error of the applier
-	faults      int  // how often in a row it has ended for what may be a fault of its data
+	faults      int  // consecutive crashes that may be due to damaged data
 
-	observing bool
-	seen      Observation
-	seenAt    time.Time
-	applied   applied
-	counted   paxos.Instance // what it lacks is counted through it
-	movedAt   time.Time      // when it was last seen to have executed something
-	stillAt   time.Time      // since when it replicates and lacks something
-	roomAt    time.Time      // when the disk of its data was last seen full
-	roomRun   int            // the life at that time
+	observing    bool
+	seen         Observation
+	seenAt       time.Time
+	applied      appliedTracker
+	counted      paxos.Instance // the log position through which the backlog is counted
+	movedAt      time.Time      // when it was last seen to apply a transaction
+	backlogSince time.Time      // since when it has been replicating with a backlog
+	diskFullAt   time.Time      // when its data disk was last seen full
+	diskFullRun  int            // the process generation at that time
 }
 
-// prepare notes what is true from the moment a slow action begins.
+// prepare records the state changes that apply from the start of a slow action.
 func (s *server) prepare(k decide.Kind) {
 	switch k {
 	case decide.KindInitEngine:
@@ -72,14 +73,14 @@ func (s *server) prepare(k decide.Kind) {
 	}
 }
 
-// succeeded notes what a slow action has changed.
+// succeeded records the effects of a successful slow action.
 func (s *server) succeeded(k decide.Kind, now time.Time) {
 	switch k {
 	case decide.KindInitEngine, decide.KindStopEngine:
 		s.view.State = decide.EngineStopped
 	case decide.KindStartEngine:
 		s.view.State, s.view.Reason = decide.EngineRunning, ""
-		s.startedAt, s.seenAt = now, now.Add(-observeStill)
+		s.startedAt, s.seenAt = now, now.Add(-observeIdle)
 	case decide.KindStartReplica:
 		s.view.Replica = decide.ReplicaRunning
 	case decide.KindStopReplica:
@@ -97,7 +98,7 @@ func (s *server) succeeded(k decide.Kind, now time.Time) {
 	}
 }
 
-// failed takes back what prepare said. A failed start is a crash.
+// failed reverts the changes of prepare. A failed start is handled as a crash.
 func (s *server) failed(k decide.Kind) {
 	switch k {
 	case decide.KindInitEngine:
@@ -107,11 +108,11 @@ func (s *server) failed(k decide.Kind) {
 	case decide.KindMakeWritable, decide.KindFence:
 		s.view.Writable, s.view.Fenced = false, false // the statement may still take effect
 	case decide.KindSetAside:
-		s.faults = 0 // the data are not known to be at fault: the server is tried again first
+		s.faults = 0 // the data is not known to be damaged, so retry the server first
 	}
 }
 
-// gone forgets what was true of a server that has ended or is about to.
+// gone resets the state of a server that has exited or is about to.
 func (s *server) gone() {
 	s.run++
 	e := &s.view
@@ -121,20 +122,20 @@ func (s *server) gone() {
 
 func (s *server) killed() { s.view.State = decide.EngineStopping }
 
-// ended notes an end that was asked for.
+// ended records a requested exit.
 func (s *server) ended(reason string) {
 	s.view.State, s.view.Reason = decide.EngineStopped, reason
 }
 
-// killedAtStart notes the end of one that was killed before it answered: nobody else reports
-// that.
+// killedAtStart records the exit of a server that was killed during startup, for which there is no
+// exit callback.
 func (s *server) killedAtStart() {
 	if s.view.State == decide.EngineStopping {
 		s.view.State = decide.EngineStopped
 	}
 }
 
-// crashed notes an end that nobody asked for. The supervisor refuses another start for a while.
+// crashed records an unexpected exit. refused is how long the supervisor delays the next start.
 func (s *server) crashed(reason string, refused time.Duration, now time.Time) {
 	s.view.State, s.view.Reason = decide.EngineCrashed, reason
 	s.view.Crashes++
@@ -142,26 +143,27 @@ func (s *server) crashed(reason string, refused time.Duration, now time.Time) {
 	s.waitUntil = now.Add(max(refused, backoff(s.view.Crashes)))
 }
 
-// replaced notes that the server has other data, and has ended.
+// replaced records that the server has stopped and its data has been replaced.
 func (s *server) replaced() {
 	s.view.State, s.view.Crashes, s.view.Reason = decide.EngineStopped, 0, ""
 	s.faults, s.replicaFail = 0, 0
-	s.applied, s.seen = applied{}, Observation{}
+	s.applied, s.seen = appliedTracker{}, Observation{}
 }
 
-// harmless ends of a server are no fault of its data: somebody killed it, its start took long or
-// was refused, its disk is full, or an option that is fixed at initialization has been changed. New
-// data would accept such an option, and then differ from the other members'.
+// harmless lists exit reasons that do not indicate damaged data: the server was killed, its start
+// timed out or was refused, its disk is full, or an option that is fixed at initialization has
+// changed. A new data directory would accept such an option, and then differ from the other
+// members'.
 var harmless = []string{
 	"signal: killed", "signal: terminated", "does not answer", "context canceled", "deadline exceeded", "replaced by another series",
 	"no space left on device", "disk is full", "disk full",
 	"different lower_case_table_names settings", "innodb_page_size start-up parameter",
 }
 
-// damagedHeader accompanies the complaint about the page size if that was read from a damaged file.
+// damagedHeader accompanies the page size error if the page size was read from a damaged file.
 const damagedHeader = "space id in fsp header"
 
-// countFault counts an end of the server that may be a fault of its data.
+// countFault counts an exit that may be due to damaged data.
 func (s *server) countFault(reason string) {
 	reason = strings.ToLower(reason)
 	if slices.ContainsFunc(harmless, func(h string) bool { return strings.Contains(reason, h) }) && !strings.Contains(reason, damagedHeader) {
@@ -171,45 +173,45 @@ func (s *server) countFault(reason string) {
 	s.faults++
 }
 
-// spoiled reports that the server cannot run on its data.
-func (s *server) spoiled() bool {
-	return s.faults >= faultTimes && s.view.State == decide.EngineCrashed
+// dataDamaged reports whether the server cannot run on its data.
+func (s *server) dataDamaged() bool {
+	return s.faults >= maxDataFaults && s.view.State == decide.EngineCrashed
 }
 
-// look forgets old crashes, and notes a server that does not go on although there is room on
-// its disk again.
-func (s *server) look(diskFull, silent bool, now time.Time) {
-	s.view.Stranded = s.stranded(diskFull, silent, now)
-	if s.view.Behind == 0 || s.view.Replica != decide.ReplicaRunning || s.stillAt.IsZero() {
-		s.stillAt = now
+// refresh resets old crash counts, and detects a server that has not resumed after its disk was
+// full.
+func (s *server) refresh(diskFull, silent bool, now time.Time) {
+	s.view.Stranded = s.stuckAfterDiskFull(diskFull, silent, now)
+	if s.view.Behind == 0 || s.view.Replica != decide.ReplicaRunning || s.backlogSince.IsZero() {
+		s.backlogSince = now
 	}
-	s.view.Still = now.Sub(later(s.stillAt, s.movedAt))
+	s.view.Still = now.Sub(later(s.backlogSince, s.movedAt))
 	if s.view.State == decide.EngineRunning && s.view.Crashes > 0 && now.Sub(s.startedAt) > healthyAfter {
 		s.view.Crashes, s.faults = 0, 0
 	}
 }
 
-// stranded reports that the server ran when the disk of its data was full, and executes
-// nothing of what it lacks although there is room again: a thread of MySQL that found the
-// disk full looks again only after a minute (MY_WAIT_FOR_USER_TO_FIX_PANIC in mysys).
-func (s *server) stranded(diskFull, silent bool, now time.Time) bool {
+// stuckAfterDiskFull reports whether the server was running when its data disk was full, and is not
+// applying its backlog although there is free space again. A MySQL thread that finds the disk full
+// retries only after a minute (MY_WAIT_FOR_USER_TO_FIX_PANIC in mysys).
+func (s *server) stuckAfterDiskFull(diskFull, silent bool, now time.Time) bool {
 	if diskFull {
-		s.roomAt, s.roomRun = now, s.run
+		s.diskFullAt, s.diskFullRun = now, s.run
 		return false
 	}
-	if s.view.State != decide.EngineRunning || s.roomAt.IsZero() || s.roomRun != s.run || now.Sub(s.roomAt) > strandedFor {
+	if s.view.State != decide.EngineRunning || s.diskFullAt.IsZero() || s.diskFullRun != s.run || now.Sub(s.diskFullAt) > diskFullWindow {
 		return false
 	}
 	lacks := s.view.Behind > 0 || s.view.Replica == decide.ReplicaBroken || silent
-	return lacks && now.Sub(s.roomAt) > strandedAfter && now.Sub(s.movedAt) > strandedAfter
+	return lacks && now.Sub(s.diskFullAt) > resumeTimeout && now.Sub(s.movedAt) > resumeTimeout
 }
 
-// ask reports that it is time to ask the server how far it is, and that nobody does yet. The log
-// goes through the given instance.
-func (s *server) ask(now time.Time, through paxos.Instance) bool {
+// beginPoll reports whether a poll of the server is due and none is in flight, and if so marks one
+// as in flight. through is the end of the log.
+func (s *server) beginPoll(now time.Time, through paxos.Instance) bool {
 	pause := observeEvery
 	if s.counted == through && s.view.Behind == 0 && s.view.Replica != decide.ReplicaBroken {
-		pause = observeStill
+		pause = observeIdle
 	}
 	if s.observing || s.view.State != decide.EngineRunning || now.Sub(s.seenAt) < pause {
 		return false
@@ -218,15 +220,15 @@ func (s *server) ask(now time.Time, through paxos.Instance) bool {
 	return true
 }
 
-// answered ends what ask began, and reports whether the answer is of the present life.
-func (s *server) answered(run int) bool {
+// endPoll marks the poll as finished, and reports whether its result is from the current process.
+func (s *server) endPoll(run int) bool {
 	s.observing = false
 	return run == s.run && s.view.State == decide.EngineRunning
 }
 
-// saw notes what the server has executed, and the end of the log at that time or later.
-// Errant says that the log is known well enough to tell what the server holds too much.
-func (s *server) saw(o Observation, end place, errant bool) {
+// recordProgress records the server's GTID set, and the end of the log at that time or later.
+// errant means that the log is complete enough to detect errant transactions.
+func (s *server) recordProgress(o Observation, end logSample, errant bool) {
 	if s.seen.Executed == nil || !s.seen.Executed.Equal(o.Executed) {
 		s.movedAt = end.at
 	}
@@ -247,15 +249,15 @@ func minus(a, b *gtid.Set) *gtid.Set {
 
 // cannotApply reports whether the applier has stopped repeatedly, so that the server cannot reach the end of the log.
 func (s *server) cannotApply() bool {
-	return s.view.Replica == decide.ReplicaBroken && s.applyFails && s.replicaFail >= differTimes
+	return s.view.Replica == decide.ReplicaBroken && s.applyFails && s.replicaFail >= maxApplyFailures
 }
 
-// judge notes what an answer that came while no slow action ran says of the server's role.
-// It reports true when replication stops repeatedly with an error that only other data can resolve.
-func (s *server) judge(o Observation, now time.Time, log *slog.Logger) (differs bool) {
+// reconcile updates the server's role from an observation made while no slow action was running. It
+// reports true if replication stops repeatedly with an error that only new data can resolve.
+func (s *server) reconcile(o Observation, now time.Time, log *slog.Logger) (differs bool) {
 	e := &s.view
 	if e.Writable && o.ReadOnly {
-		e.Writable = false // an earlier super_read_only that was given up came through late
+		e.Writable = false // an abandoned SET of super_read_only took effect late
 	}
 	if e.Fenced && !o.ReadOnly {
 		e.Fenced = false // the reverse
@@ -282,7 +284,7 @@ func (s *server) judge(o Observation, now time.Time, log *slog.Logger) (differs 
 		return false
 	}
 	s.applyFails = o.ReplicaErrno != 0
-	differs = s.applyFails && !errcode.Transient(o.ReplicaErrno) && s.replicaFail >= differTimes
+	differs = s.applyFails && !errcode.Transient(o.ReplicaErrno) && s.replicaFail >= maxApplyFailures
 	if e.Replica == decide.ReplicaRunning {
 		s.replicaFail++
 		s.replicaAt = now.Add(backoff(s.replicaFail))
@@ -292,10 +294,10 @@ func (s *server) judge(o Observation, now time.Time, log *slog.Logger) (differs 
 	return differs
 }
 
-// hasApplied says whether the server has executed everything before the own epoch.
+// hasApplied records whether the server has applied everything before this node's epoch.
 func (s *server) hasApplied(yes bool) { s.view.Applied = yes }
 
-// at is the server as decisions see it at a time.
+// at returns the server's part of the view at the given time.
 func (s *server) at(now time.Time) decide.Engine {
 	e := s.view
 	e.Wait, e.ReplicaWait = until(s.waitUntil, now), until(s.replicaAt, now)
@@ -304,8 +306,8 @@ func (s *server) at(now time.Time) decide.Engine {
 
 func until(t, now time.Time) time.Duration { return max(0, t.Sub(now)) }
 
-// backoff is the pause before try n (from 1) of something that failed: none at
-// first, then doubling from 100 ms to 15 s.
+// backoff returns the delay after the nth consecutive failure: none after the first, then doubling
+// from 100 ms to 15 s.
 func backoff(n int) time.Duration {
 	if n <= 1 {
 		return 0
@@ -314,7 +316,7 @@ func backoff(n int) time.Duration {
 	return b.Delay(n - 2)
 }
 
-// replicates reports that the server replicates, or should.
+// replicates reports whether replication is running or should be.
 func (s *server) replicates() bool { return s.view.Replica != decide.ReplicaOff }
 
 func later(a, b time.Time) time.Time {

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// A node whose disk was full took its data for damaged after four starts, and wanted new ones.
-func TestWhatSpeaksAgainstTheData(t *testing.T) {
+// Crashes with other causes, such as a full disk, must not mark the data as damaged.
+func TestExitReasonsThatIndicateDamagedData(t *testing.T) {
 	for reason, want := range map[string]bool{
 		"exit status 1: [ERROR] [MY-012960] [InnoDB] Cannot create redo log files":                                     true,
 		"exit status 1: [ERROR] [MY-012640] [InnoDB] Error number 28 means 'No space left on device'":                  false,
@@ -18,11 +18,11 @@ func TestWhatSpeaksAgainstTheData(t *testing.T) {
 		"Space ID in fsp header is 16, but in the page header it is 18. | uses page size 1024, but the innodb_page_size start-up parameter is 16384": true,
 	} {
 		s := &server{}
-		for range faultTimes {
+		for range maxDataFaults {
 			s.crashed(reason, 0, time.Now())
 		}
-		if s.spoiled() != want {
-			t.Errorf("after %d ends by %q the data count as damaged: %v", faultTimes, reason, !want)
+		if s.dataDamaged() != want {
+			t.Errorf("after %d exits with %q the data counts as damaged: %v", maxDataFaults, reason, !want)
 		}
 	}
 }

@@ -10,54 +10,54 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Snapshot is what the loop publishes after each turn. It is never changed.
+// Snapshot is the state that the loop publishes after each iteration. It is immutable.
 type Snapshot struct {
 	View     decide.View
 	Seen     Observation
-	Applied  paxos.Instance // the server has executed everything through it
-	Lag      time.Duration  // how old what the server has executed is
-	Counted  paxos.Instance // what the server lacks is counted through it
+	Applied  paxos.Instance // the server has applied the log through this position
+	Lag      time.Duration  // the replication lag
+	Counted  paxos.Instance // the log position through which the backlog is counted
 	Problems []decide.Problem
 
-	Data       int    // which data the server has; what is said of others does not count for them
-	Unverified bool   // they are new, and were not compared with the master's yet
-	Followed   bool   // they have followed the log to its end
-	FromLog    bool   // they were empty, and the log is what fills them
-	Skipped    string // see Control.Skipped; empty: the server is not known to have skipped anything
+	Data       int    // generation of the server's data; reports about other generations are ignored
+	Unverified bool   // the data is new and has not been compared with the master's yet
+	Followed   bool   // the new data has caught up with the log
+	FromLog    bool   // the new data started empty and is filled from the log
+	Skipped    string // see Control.Skipped; empty if no skipped transaction is known
 
 	outage outage
 }
 
-// publish makes the snapshot of this turn visible, and signals a change that
-// others should know of.
+// publish stores this iteration's snapshot, and signals changes that should be announced.
 func (l *loop) publish() {
 	s := &Snapshot{
-		View: l.view(), Seen: l.server.seen, Applied: l.server.applied.through, Lag: l.server.applied.lag(l.now), Counted: l.server.counted, Problems: l.problems,
-		Data: l.data.count, Unverified: l.data.unverified, Followed: l.data.followed, FromLog: l.data.fromLog,
+		View: l.view(), Seen: l.server.seen, Applied: l.server.applied.through,
+		Lag: l.server.applied.lag(l.now), Counted: l.server.counted, Problems: l.problems,
+		Data: l.data.generation, Unverified: l.data.unverified, Followed: l.data.followed, FromLog: l.data.fromLog,
 		Skipped: l.data.gap, outage: l.outage,
 	}
 	old := l.last.Swap(s)
-	if old == nil || old.news() != s.news() || !reflect.DeepEqual(old.Problems, s.Problems) {
+	if old == nil || old.announcedState() != s.announcedState() || !reflect.DeepEqual(old.Problems, s.Problems) {
 		select {
 		case l.moved <- struct{}{}:
-		default: // it is to be sent anyway
+		default: // a signal is already pending
 		}
 	}
 }
 
-// news is what others react to.
-type news struct {
+// announcedState holds the fields whose change triggers an immediate announcement.
+type announcedState struct {
 	gate   decide.Gate
 	able   bool
 	leader paxos.NodeID
 	epoch  uint64
 	state  api.State
-	// applied makes the end of a catch-up known at once; zero while it lasts.
+	// applied is zero during a catch-up, so that its end is announced immediately.
 	applied paxos.Instance
 }
 
-func (s *Snapshot) news() news {
-	n := news{
+func (s *Snapshot) announcedState() announcedState {
+	n := announcedState{
 		gate: s.View.Gate, able: s.View.Candidacy.Able, leader: s.View.Lead.Leader, epoch: s.View.Epoch.Newest, state: s.State(),
 	}
 	if s.View.Engine.Behind == 0 {
@@ -66,10 +66,10 @@ func (s *Snapshot) news() news {
 	return n
 }
 
-// Serves reports that this node is the master and admits clients.
+// Serves reports whether this node is the master and admits clients.
 func (s *Snapshot) Serves() bool { return s.View.Gate == decide.GateOpen }
 
-// InMode reports that this node serves, and that its server has entered or left read-only mode.
+// InMode reports whether this node is serving and its server is in the given mode.
 func (s *Snapshot) InMode(readOnly bool) bool {
 	v := &s.View
 	if !s.Serves() || v.ReadOnly != readOnly || v.Busy == decide.KindMakeWritable || v.Busy == decide.KindFence {
@@ -78,22 +78,22 @@ func (s *Snapshot) InMode(readOnly bool) bool {
 	return readOnly && v.Engine.Fenced || !readOnly && v.Engine.Writable
 }
 
-// Whole reports that neither the log nor the data of this node have to be replaced.
+// Whole reports whether this node needs no rebuild of its log or its data.
 func (s *Snapshot) Whole() bool {
 	return s.View.Restore.Need == decide.NeedNothing && !s.View.Restore.Ready
 }
 
-// Repairing reports that this node is out of service until its rows have been repaired.
+// Repairing reports whether this node is out of service until its rows have been repaired.
 func (s *Snapshot) Repairing() bool {
 	return s.View.Restore.Differs != "" && !s.Unverified && s.Whole() && s.View.Engine.Replica == decide.ReplicaRunning
 }
 
-// Wary reports that others should lead rather than this node.
+// Wary reports whether this node is deprioritized as a leader.
 func (s *Snapshot) Wary() bool {
 	return s.Unverified || slices.ContainsFunc(s.View.Health, func(p decide.Problem) bool { return p.Wary })
 }
 
-// State says in one word what the node is doing.
+// State returns the node's state as shown in the admin API.
 func (s *Snapshot) State() api.State {
 	v := &s.View
 	switch {

@@ -18,41 +18,42 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// story is a loop in a world, and what was asked of it.
+// story is the state of one data-driven test: a loop, its fake environment, and the result of the
+// pending request.
 type story struct {
 	w      *world
 	l      *loop
 	answer chan error
 }
 
-// TestStories plays the text stories in testdata. Commands, each followed by a second in which
-// the loop comes to rest:
+// TestStories runs the data-driven tests in testdata. After each command, the loop has one second
+// to settle:
 //
 //	elect N              this node leads, in term N
-//	leader N             node N leads; 0: nobody does
-//	lapse                this node leads on without a lease
+//	leader N             node N leads; 0 means no leader
+//	lapse                this node still leads, but without a lease
 //	hear N [master] [counted]
-//	                     node N says that it is able, and what else holds for it
-//	exit REASON          the server's process ends
-//	tail-ends            the tail ends by itself
-//	hold ACTION          that slow action takes until release
+//	                     node N announces that it can lead, with the given flags
+//	exit REASON          the server's process exits
+//	tail-ends            the tail ends unexpectedly
+//	hold ACTION          that slow action blocks until release
 //	release ACTION
-//	fail ACTION          that slow action fails from now on; without one none does
+//	fail ACTION          that slow action fails from now on; without ACTION, none fails
 //	set KEY=VALUE...     lacks, has: GTIDs; chosen: the log's end; unplaced
-//	switchover N [LIMIT] to node N; answer waits for its end
+//	switchover N [LIMIT] to node N; answer waits for the result
 //	answer
-//	stop                 the node is asked to stop, and waits for it
-//	log-begins-at N      all others have trimmed what precedes N
+//	stop                 stops the node and waits for it
+//	log-begins-at N      all other members have trimmed the entries before N
 //	data verified|refused|preferred [old]
-//	                     what is found out about the data, or about older ones
-//	failures             tells how often the slow action that failed last did
+//	                     a report about the data, or about an older generation
+//	failures             prints the failure count of the last failed slow action
 //	differs              a check has found rows that cannot be repaired
 //	promote [confirmed]  an operator promotes this node; answer waits for the result
 //	wait DURATION        advances the fake clock of synctest
 //	skipped              the server has skipped a transaction
-//	distrust             the data are those of a node on its way into a cluster
+//	distrust             marks the data as that of a joining node
 //
-// The answer is what the loop did at once, then the slow actions, each in order, and the state.
+// The output lists the fast actions, then the slow actions, each in order, and the state.
 func TestStories(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		synctest.Test(t, func(t *testing.T) {
@@ -73,7 +74,7 @@ func TestStories(t *testing.T) {
 				fast, slow, _ := strings.Cut(w.take(), " | ")
 				return fmt.Sprintf("%sat once: %s\nslowly: %s\nstate: %s\n", said, cmp.Or(fast, "-"), cmp.Or(slow, "-"), describe(l.last.Load()))
 			})
-			w.know("lacks", "") // who waits for it ends
+			w.set("lacks", "") // unblocks WaitExecuted
 			settle()
 		})
 	})
@@ -131,7 +132,7 @@ func (s *story) command(what string, args []string) (said string, err error) {
 	case "set":
 		for _, a := range args {
 			key, value, _ := strings.Cut(a, "=")
-			w.know(key, value)
+			w.set(key, value)
 		}
 	case "switchover":
 		limit, err := time.ParseDuration(args[1])
@@ -192,8 +193,8 @@ func (s *story) command(what string, args []string) (said string, err error) {
 	return "", nil
 }
 
-// know changes what the world says.
-func (w *world) know(key, value string) {
+// set changes a property of the fake environment.
+func (w *world) set(key, value string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch key {

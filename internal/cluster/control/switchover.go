@@ -12,18 +12,18 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// The limits of a planned switchover where no others are set, and of a stop.
+// Default timeouts of a planned switchover, and the grace period of a shutdown.
 const (
-	SwitchLimit = 15 * time.Second // then it is aborted
-	DrainLimit  = 2 * time.Second  // then transactions that are still open are cut
-	stopGrace   = 2 * time.Second  // beyond its limit, for an orderly stop to notice the limit itself
+	SwitchLimit = 15 * time.Second // after this, the switchover is aborted
+	DrainLimit  = 2 * time.Second  // after this, open transactions are aborted
+	stopGrace   = 2 * time.Second  // extra time for the loop to act on the shutdown deadline itself
 )
 
-// ErrStopped is returned to whoever asks a node that is going down.
+// ErrStopped is returned for requests to a node that is shutting down.
 var ErrStopped = errors.New("this node is shutting down")
 
-// plans are what people have asked for: a switchover, and the stop of this node.
-type plans struct {
+// requests holds the pending operator requests: a switchover, a forced promotion, and a shutdown.
+type requests struct {
 	switchover *switchover    // nil: none
 	promotion  *promotion     // nil: none
 	quietAt    paxos.Instance // the log's end when the server became read-only for a switchover
@@ -31,32 +31,33 @@ type plans struct {
 	stopAt     time.Time
 }
 
-// switchover is a request under way.
+// switchover is a switchover request in progress.
 type switchover struct {
 	target     paxos.NodeID // zero: the best follower
 	accepted   bool
 	deadline   time.Time
-	drain      time.Duration // how long transactions may stay open once the target is near
-	drainUntil time.Time     // zero: it is not yet
+	drain      time.Duration // how long transactions may stay open once the target has caught up
+	drainUntil time.Time     // zero until the target has caught up
 	drainLimit time.Time     // the latest drainUntil
 	begun      time.Time
-	approach   context.CancelFunc // not nil: the target comes near
-	far        bool               // it did not
+	approach   context.CancelFunc // non-nil while the target is catching up
+	far        bool               // the target did not catch up in time
 	appliedBy  paxos.NodeID       // the target, once it has executed everything
-	answer     chan error         // has room for one
+	answer     chan error         // capacity 1
 }
 
-func (p *plans) ask(s *switchover)       { p.switchover = s }
-func (p *plans) quiet(at paxos.Instance) { p.quietAt = at }
-func (p *plans) stop(at time.Time)       { p.stopping, p.stopAt = true, at }
-func (p *plans) accepted() bool          { return p.switchover != nil && p.switchover.accepted }
+func (p *requests) ask(s *switchover)       { p.switchover = s }
+func (p *requests) quiet(at paxos.Instance) { p.quietAt = at }
+func (p *requests) stop(at time.Time)       { p.stopping, p.stopAt = true, at }
+func (p *requests) accepted() bool          { return p.switchover != nil && p.switchover.accepted }
 
-func (p *plans) accept(target paxos.NodeID) {
+func (p *requests) accept(target paxos.NodeID) {
 	p.switchover.accepted, p.switchover.target, p.quietAt = true, target, 0
 }
 
-// begin has the target execute most of what it lacks while clients write on: they would have to
-// wait for it. One that has not come near when half of the time is over is too far away.
+// begin lets the target apply most of its backlog while clients continue to write, so that they
+// need not wait for it. A target that has not caught up after half of the timeout is too far
+// behind.
 func (s *switchover) begin(ctx context.Context, o *Options, loop inbox, now time.Time) {
 	if o.Approach == nil {
 		s.approached(false, now)
@@ -71,7 +72,7 @@ func (s *switchover) begin(ctx context.Context, o *Options, loop inbox, now time
 	}()
 }
 
-// approached notes how the target's approach has ended.
+// approached records the result of the target's catch-up.
 func (s *switchover) approached(far bool, now time.Time) {
 	s.approach, s.far, s.drainUntil = nil, far, now.Add(s.drain)
 	s.drainLimit = now.Add(until(s.deadline, now) / 2)
@@ -79,15 +80,15 @@ func (s *switchover) approached(far bool, now time.Time) {
 
 // extendDrain postpones the end of a drain while sessions are still migrating, which takes seconds for
 // thousands of them. Half of the switchover's time remains for the later steps.
-func (p *plans) extendDrain(progress time.Time) {
+func (p *requests) extendDrain(progress time.Time) {
 	if s := p.switchover; s != nil && !s.drainUntil.IsZero() {
 		extension := min(progress.Add(s.drain/4).Sub(s.drainUntil), s.drainLimit.Sub(s.drainUntil))
 		s.drainUntil = s.drainUntil.Add(max(extension, 0))
 	}
 }
 
-// end forgets the switchover and returns it.
-func (p *plans) end() *switchover {
+// end removes the switchover and returns it.
+func (p *requests) end() *switchover {
 	s := p.switchover
 	if s.approach != nil {
 		s.approach()
@@ -96,36 +97,37 @@ func (p *plans) end() *switchover {
 	return s
 }
 
-// hasApplied reports that a member has executed everything that this node's log holds, given
-// how far it says that it is.
-func (p *plans) hasApplied(id paxos.NodeID, applied paxos.Instance, alive bool) bool {
+// hasApplied reports whether a member has applied all of this node's log, given its announced
+// position.
+func (p *requests) hasApplied(id paxos.NodeID, applied paxos.Instance, alive bool) bool {
 	return alive && p.quietAt != 0 && applied >= p.quietAt || p.switchover != nil && p.switchover.appliedBy == id
 }
 
-// at is the switchover as decisions see it at a time; nil: there is none.
-func (p *plans) at(now time.Time) *decide.Switchover {
+// at returns the switchover's part of the view at the given time, or nil if there is none.
+func (p *requests) at(now time.Time) *decide.Switchover {
 	s := p.switchover
 	if s == nil {
 		return nil
 	}
-	v := &decide.Switchover{Target: s.target, Accepted: s.accepted, Approaching: s.approach != nil, Far: s.far, Left: until(s.deadline, now), DrainLeft: s.drain}
+	v := &decide.Switchover{Target: s.target, Accepted: s.accepted,
+		Approaching: s.approach != nil, Far: s.far, Left: until(s.deadline, now), DrainLeft: s.drain}
 	if !s.drainUntil.IsZero() {
 		v.DrainLeft = until(s.drainUntil, now)
 	}
 	return v
 }
 
-// stopped reports that a node that was asked to stop has nothing left to do.
-func (p *plans) stopped(busy decide.Kind, server decide.EngineState) bool {
+// stopped reports whether a requested shutdown is complete.
+func (p *requests) stopped(busy decide.Kind, server decide.EngineState) bool {
 	if !p.stopping || busy != "" {
 		return false
 	}
 	return server == decide.EngineAbsent || server == decide.EngineStopped || server == decide.EngineCrashed
 }
 
-// limit is how long a slow action may take: no longer than what was asked for.
-func (p *plans) limit(k decide.Kind, now time.Time) time.Duration {
-	limit := limits[k]
+// timeout returns how long a slow action may take, capped by the deadline of a pending request.
+func (p *requests) timeout(k decide.Kind, now time.Time) time.Duration {
+	limit := actionTimeouts[k]
 	switch {
 	case p.stopping && k != decide.KindStopEngine: // see Control.Stop
 		return min(limit, max(time.Second, until(p.stopAt, now)))
@@ -135,18 +137,18 @@ func (p *plans) limit(k decide.Kind, now time.Time) time.Duration {
 	return limit
 }
 
-// Switchover hands the mastership to a member, 0 for the best one, and returns when that is
-// over: it is aborted after a limit, and open transactions are ended after drain.
+// Switchover makes a member the master, or the best one if to is 0, and returns when that has
+// finished. It is aborted after limit. Open transactions are aborted after drain.
 func (c *Control) Switchover(ctx context.Context, to paxos.NodeID, limit, drain time.Duration) error {
 	l := c.l
 	answer := make(chan error, 1)
 	err := l.ask(ctx, func() {
-		if l.plans.switchover != nil {
+		if l.requests.switchover != nil {
 			answer <- api.Refused("busy", "another switchover is in progress", "wait until it has finished")
 			return
 		}
 		now := time.Now()
-		l.plans.ask(&switchover{target: to, begun: now, deadline: now.Add(limit), drain: drain, answer: answer})
+		l.requests.ask(&switchover{target: to, begun: now, deadline: now.Add(limit), drain: drain, answer: answer})
 	})
 	if err != nil {
 		return err
@@ -157,13 +159,13 @@ func (c *Control) Switchover(ctx context.Context, to paxos.NodeID, limit, drain 
 	case <-l.done:
 		return ErrStopped
 	case <-ctx.Done():
-		return ctx.Err() // it goes on; its outcome is in the log
+		return ctx.Err() // the switchover continues, and its outcome is logged
 	}
 }
 
 func (l *loop) endSwitchover(p decide.Problem) {
-	sw := l.plans.end()
-	l.work.forget()
+	sw := l.requests.end()
+	l.work.clearFailure()
 	took := time.Since(sw.begun)
 	if p.Name == "" {
 		l.log.Info("planned switchover done", telemetry.KeyTo, uint64(sw.target), telemetry.KeyDuration, took)
@@ -172,19 +174,19 @@ func (l *loop) endSwitchover(p decide.Problem) {
 	}
 	l.log.Warn("planned switchover failed", telemetry.KeyTo, uint64(sw.target), telemetry.KeyProblem, p.Name,
 		telemetry.KeyReason, p.Reason, telemetry.KeyDuration, took)
-	l.report.tell(events.Event{Kind: events.SwitchFailed, Epoch: l.lead.epoch.Newest, Peer: sw.target, Reason: p.Name + ": " + p.Reason})
+	l.report.record(events.Event{Kind: events.SwitchFailed, Epoch: l.lead.epoch.Newest, Peer: sw.target, Reason: p.Name + ": " + p.Reason})
 	sw.answer <- api.Refused(p.Name, p.Reason, p.Hint)
 }
 
-// becameQuiet notes the end of the log, now that nothing is written any more, and
-// asks the target of a switchover to say when it has executed it.
-func (l *loop) becameQuiet() {
+// writesDrained records the end of the log now that writes have stopped, and asks the target of a
+// switchover to confirm when it has applied it.
+func (l *loop) writesDrained() {
 	at := l.o.Consensus.Chosen()
-	l.plans.quiet(at)
-	if !l.plans.accepted() {
+	l.requests.quiet(at)
+	if !l.requests.accepted() {
 		return
 	}
-	sw := l.plans.switchover
+	sw := l.requests.switchover
 	if l.o.Objection != nil {
 		if p := l.o.Objection(sw.target); p.Name != "" {
 			l.endSwitchover(p)
@@ -197,15 +199,15 @@ func (l *loop) becameQuiet() {
 		defer cancel()
 		if err := l.o.AwaitApplied(ctx, sw.target, at); err != nil {
 			l.log.Debug("target did not confirm the switchover", telemetry.KeyTo, uint64(sw.target), telemetry.KeyError, err)
-			return // its announcements tell it too, only later
+			return // its announcements carry the same information, only later
 		}
 		l.post(func() { sw.appliedBy = sw.target })
 	}()
 }
 
-// Stop takes the node down: leadership goes to another member if one is able, then the
-// server ends. It returns when Run is about to, or when the time is over; a shutdown of the server
-// that has begun by then may finish.
+// Stop shuts the node down: it transfers leadership if another member is able to lead, then stops
+// the server. It returns when Run is about to return, or after limit. A shutdown of the server that
+// has started by then is allowed to finish.
 func (c *Control) Stop(limit time.Duration) {
 	l := c.l
 	at := time.Now().Add(limit)
@@ -224,9 +226,9 @@ func (c *Control) Stop(limit time.Duration) {
 		}
 	}
 	l.post(func() {
-		l.plans.stop(at)
+		l.requests.stop(at)
 		if l.work.busy == decide.KindFetchCopy {
-			l.work.giveUp() // a copy would delay the stop, and begins anew anyway
+			l.work.abort() // a clone would delay the shutdown, and starts over anyway
 		}
 	})
 	ended := func(within time.Duration) bool {
@@ -240,7 +242,7 @@ func (c *Control) Stop(limit time.Duration) {
 	if ended(time.Until(at) + stopGrace) {
 		return
 	}
-	if s := c.Last(); s != nil && s.View.Busy == decide.KindStopEngine && ended(limits[decide.KindStopEngine]) {
+	if s := c.Last(); s != nil && s.View.Busy == decide.KindStopEngine && ended(actionTimeouts[decide.KindStopEngine]) {
 		return // a large buffer pool takes longer to flush
 	}
 	l.log.Error("shutdown timed out: killing mysqld", telemetry.KeyHint, "no data is lost; mysqld's error log shows what it was waiting for")

@@ -8,17 +8,17 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// The marks of a failover, in the order in which they are passed.
+// The milestones of a failover, in order.
 const (
-	markDetected = "detected"      // the old leader's lease is over here; not where it gave leadership away
+	markDetected = "detected"      // the old leader's lease has expired on this node; omitted after a transfer
 	markElected  = "elected"       // this node leads
-	markReady    = "ready"         // and knows everything that was chosen before
-	markEpoch    = "epoch_chosen"  // its epoch value came back from the log
+	markReady    = "ready"         // it knows all previously chosen entries
+	markEpoch    = "epoch_chosen"  // its epoch value was read back from the log
 	markApplied  = "applied"       // the server has executed everything before it
 	markStopped  = "replica_off"   // replication is off
-	markAttached = "tail_attached" // the tail listens
-	markWritable = "writable"      // the server takes writes
-	markOpen     = "gate_open"     // clients get through
+	markAttached = "tail_attached" // the tail is attached
+	markWritable = "writable"      // the server accepts writes
+	markOpen     = "gate_open"     // clients are admitted
 )
 
 // timeline measures how long each phase of one promotion took. It belongs to
@@ -39,8 +39,7 @@ func (t *timeline) begin(cause string, at time.Time) {
 	t.took, t.seen = nil, map[string]bool{}
 }
 
-// mark ends the phase that leads to a mark; later marks of the same name do not
-// count.
+// mark ends the phase that leads to a milestone. Repeated marks with the same name are ignored.
 func (t *timeline) mark(name string, now time.Time) {
 	if t.seen == nil || t.seen[name] {
 		return
@@ -67,5 +66,5 @@ func (t *timeline) finish(now time.Time, epoch uint64) (time.Duration, []events.
 	return now.Sub(t.start), t.took
 }
 
-// drop gives up a promotion that has not come to its end.
+// drop discards an unfinished promotion.
 func (t *timeline) drop() { t.seen = nil }

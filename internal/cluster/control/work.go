@@ -7,11 +7,11 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/decide"
 )
 
-// work is the slow action under way, and the one that failed last.
+// work tracks the slow action in progress and the last one that failed.
 type work struct {
 	busy      decide.Kind
 	cancel    context.CancelFunc // nil when there is none
-	steps     int                // begins and ends
+	steps     int                // incremented at each start and end of an action
 	failure   decide.Failure
 	failUntil time.Time
 }
@@ -26,8 +26,8 @@ func (w *work) end() {
 	w.steps++
 }
 
-// giveUp ends what is under way; it is over when finished was called.
-func (w *work) giveUp() {
+// abort cancels the action in progress. It stays in progress until finished is called.
+func (w *work) abort() {
 	if w.cancel != nil {
 		w.cancel()
 	}
@@ -49,11 +49,11 @@ func (w *work) failed(k decide.Kind, err error, now time.Time) {
 	w.failUntil = now.Add(max(100*time.Millisecond, backoff(f.Times)))
 }
 
-// forget drops the last failure; forgive lets what failed be tried again at once, too.
-func (w *work) forget()  { w.failure = decide.Failure{} }
-func (w *work) forgive() { w.failure, w.failUntil = decide.Failure{}, time.Time{} }
+// clearFailure discards the last failure. resetBackoff also allows an immediate retry.
+func (w *work) clearFailure() { w.failure = decide.Failure{} }
+func (w *work) resetBackoff() { w.failure, w.failUntil = decide.Failure{}, time.Time{} }
 
-// failed is the last failure as decisions see it at a time.
+// at returns the last failure's part of the view at the given time.
 func (w *work) at(now time.Time) decide.Failure {
 	f := w.failure
 	f.Wait = until(w.failUntil, now)

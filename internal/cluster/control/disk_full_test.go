@@ -11,9 +11,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// A follower's server that stands still after its disk was full is started anew, once, when
-// there is room again and it does not go on. One that lacks nothing is left alone.
-func TestLoopStartsAStrandedServerAnew(t *testing.T) {
+// A follower's server that stays stalled after its full disk has free space again is restarted,
+// once. A server without a backlog is not restarted.
+func TestLoopRestartsServerStuckAfterDiskFull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, l := newTestLoop(t)
 		c := &canaries{}
@@ -35,24 +35,24 @@ func TestLoopStartsAStrandedServerAnew(t *testing.T) {
 		full(true)
 		expect(t, w, "unable | ")
 		full(false)
-		time.Sleep(2 * strandedAfter)
+		time.Sleep(2 * resumeTimeout)
 		if got := w.take(); strings.Contains(got, "kill") {
-			t.Errorf("it lacks nothing: %s", got)
+			t.Errorf("killed without a backlog: %s", got)
 		}
 		full(true)
 		lack("3e11fa47-71ca-11e1-9e33-c80aa9429562:1-500")
-		time.Sleep(2 * strandedAfter)
+		time.Sleep(2 * resumeTimeout)
 		if got := w.take(); strings.Contains(got, "kill") {
-			t.Errorf("there is no room yet: %s", got)
+			t.Errorf("killed while the disk is full: %s", got)
 		}
 		full(false)
-		time.Sleep(2 * strandedAfter)
+		time.Sleep(2 * resumeTimeout)
 		if got := w.take(); !strings.HasSuffix(got, "start replica") || strings.Count(got, "kill") != 1 {
-			t.Errorf("there is room: %s", got)
+			t.Errorf("with free space again: %s", got)
 		}
-		time.Sleep(strandedFor)
+		time.Sleep(diskFullWindow)
 		if got := w.take(); strings.Contains(got, "kill") {
-			t.Errorf("once is enough: %s", got)
+			t.Errorf("killed a second time: %s", got)
 		}
 	})
 }
