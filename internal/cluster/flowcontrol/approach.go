@@ -6,27 +6,27 @@ import (
 	"time"
 )
 
-// approachNear is how long a member that is near needs for what it lacks: hardly longer than it
-// takes to ask it.
+// approachNear is the catch-up time at which a member counts as caught up. It is barely more than a
+// round trip.
 const approachNear = 20 * time.Millisecond
 
-// Approach lets a member catch up while clients write on, so that they do not have to wait for
-// that when writes stop: until it is near, half as much is let in as it executes. As long as its
-// speed is not known, that is a quarter of what came in before. Executed returns when the member has
-// executed what the log holds at the time of the call.
+// Approach lets a member catch up while clients continue to write, so that they need not wait for
+// it once writes stop. Until the member has caught up, writes are limited to half of its apply
+// rate. While that rate is unknown, they are limited to a quarter of the previous write rate.
+// executed must return when the member has applied what the log holds at the time of the call.
 //
-// Approach returns when the member is near or cannot be asked, or when ctx ends. It reports
-// false if the member has not even executed what the log held at the beginning.
+// Approach returns when the member has caught up or is unreachable, or when ctx is canceled. It
+// reports false if the member has not even applied what the log held at the start.
 func (in *Intake) Approach(ctx context.Context, executed func(context.Context) error) bool {
 	defer in.flow.pace.begin()()
 	speed := float64(in.inflow.rate.Load()) / 2 // bytes per second
-	// What it had executed when it answered last.
+	// The member's progress at its last response.
 	var last struct {
 		bytes int64
 		at    time.Time
 	}
 	for {
-		in.flow.pace.rate.Store(max(flowLeast, int64(speed/2)))
+		in.flow.pace.rate.Store(max(minRate, int64(speed/2)))
 		began, bytes := time.Now(), in.inflow.bytes.Load()
 		if err := executed(ctx); err != nil {
 			return !last.at.IsZero() || ctx.Err() == nil
@@ -42,10 +42,10 @@ func (in *Intake) Approach(ctx context.Context, executed func(context.Context) e
 	}
 }
 
-// pace is a limit for a time. Who is held up when it ends goes on at once.
+// pace is a temporary rate limit. Delayed values proceed immediately when it ends.
 type pace struct {
-	rate atomic.Int64                  // bytes per second; 0: none
-	end  atomic.Pointer[chan struct{}] // closed when it ends; nil: there is none
+	rate atomic.Int64                  // bytes per second; 0 means no limit
+	end  atomic.Pointer[chan struct{}] // closed when the limit ends; nil if there is none
 }
 
 func (p *pace) begin() (end func()) {
@@ -58,7 +58,7 @@ func (p *pace) begin() (end func()) {
 	}
 }
 
-// over is closed when the limit ends; nil if there is none.
+// over returns a channel that is closed when the limit ends, or nil if there is no limit.
 func (p *pace) over() <-chan struct{} {
 	if c := p.end.Load(); c != nil {
 		return *c
@@ -66,18 +66,18 @@ func (p *pace) over() <-chan struct{} {
 	return nil
 }
 
-// inflow is how much comes in.
+// inflow measures the incoming write rate.
 type inflow struct {
-	bytes atomic.Int64 // so far
-	rate  atomic.Int64 // in a second, lately
+	bytes atomic.Int64 // total
+	rate  atomic.Int64 // recent bytes per second
 
-	// Of the last turn; they belong to who calls it.
+	// The previous sample. Only the caller of sample accesses these fields.
 	counted int64
 	at      time.Time
 }
 
-// turn measures the rate since the turn before.
-func (f *inflow) turn(now time.Time) {
+// sample measures the rate since the previous call.
+func (f *inflow) sample(now time.Time) {
 	n := f.bytes.Load()
 	if passed := now.Sub(f.at); !f.at.IsZero() && passed > 0 {
 		f.rate.Store(int64(float64(n-f.counted) / passed.Seconds()))

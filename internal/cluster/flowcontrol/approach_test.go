@@ -11,14 +11,14 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// executor is a log with one member that executes it at its own speed.
+// executor is a fake log with one member that applies it at a fixed rate.
 type executor struct {
 	speed float64 // bytes per second
 
 	mu      sync.Mutex
-	lacks   float64
-	at      time.Time     // when it lacked so much
-	last    time.Time     // when a value came last
+	backlog float64
+	at      time.Time     // when backlog was last updated
+	last    time.Time     // when the last value arrived
 	longest time.Duration // between two values
 }
 
@@ -26,7 +26,7 @@ func (e *executor) Propose(data []byte, done func(paxos.Instance, error)) error 
 	e.mu.Lock()
 	now := time.Now()
 	e.behind(now)
-	e.lacks += float64(len(data))
+	e.backlog += float64(len(data))
 	if !e.last.IsZero() {
 		e.longest = max(e.longest, now.Sub(e.last))
 	}
@@ -36,10 +36,10 @@ func (e *executor) Propose(data []byte, done func(paxos.Instance, error)) error 
 	return nil
 }
 
-// behind is how long the member needs for what it lacks; mu is held.
+// behind returns how long the member needs to apply its backlog. mu is held.
 func (e *executor) behind(now time.Time) time.Duration {
-	e.lacks, e.at = max(0, e.lacks-e.speed*now.Sub(e.at).Seconds()), now
-	return time.Duration(e.lacks / e.speed * float64(time.Second))
+	e.backlog, e.at = max(0, e.backlog-e.speed*now.Sub(e.at).Seconds()), now
+	return time.Duration(e.backlog / e.speed * float64(time.Second))
 }
 
 // executed returns when the member has executed what the log holds now.
@@ -55,8 +55,7 @@ func (e *executor) executed(ctx context.Context) error {
 	}
 }
 
-// approached lets clients write at a speed for a while, then has the member approach for a
-// limited time.
+// approached lets clients write at a given rate for a while, then runs Approach with a timeout.
 func approached(t *testing.T, write, execute float64, limit time.Duration) (near bool, took, behind, longest time.Duration) {
 	e := &executor{speed: execute, at: time.Now()}
 	ctx, cancel := context.WithCancel(t.Context())
@@ -85,29 +84,28 @@ func approached(t *testing.T, write, execute float64, limit time.Duration) (near
 	behind, longest = e.behind(time.Now()), e.longest
 	e.mu.Unlock()
 	if in.flow.pace.rate.Load() != 0 {
-		t.Error("commits go on being slow")
+		t.Error("commits are still throttled")
 	}
 	return near, took, behind, longest
 }
 
-// However much more clients write than the next master executes, it comes near within a few times
-// what it lacked, and they write on meanwhile.
+// However far the write rate exceeds the next master's apply rate, that member catches up within a
+// small multiple of its initial lag, and clients continue to write.
 func TestApproach(t *testing.T) {
 	const execute = 1e6
 	for _, write := range []float64{0.5e6, 1.1e6, 1.5e6, 2.5e6} {
 		synctest.Test(t, func(t *testing.T) {
 			lacked := time.Duration(max(0, write/execute-1) * float64(2*time.Second))
 			near, took, behind, longest := approached(t, write, execute, time.Minute)
-			if !near || behind > 2*approachNear || took > 4*lacked+approachNear || longest > flowHold {
+			if !near || behind > 2*approachNear || took > 4*lacked+approachNear || longest > maxDelay {
 				t.Errorf("writes %.1f times what is executed: near %v after %v, %v behind, %v without a commit", write/execute, near, took, behind, longest)
 			}
 		})
 	}
 }
 
-// A member that has not come to where the log was at the beginning is far away; one that has is
-// not, though the time was too short.
-func TestApproachEnds(t *testing.T) {
+// On a timeout, Approach reports false only if the member has not reached the log's initial end.
+func TestApproachResultOnTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		if near, took, _, _ := approached(t, 2e6, 1e6, time.Second); near || took != time.Second {
 			t.Errorf("near %v after %v", near, took)
@@ -120,9 +118,9 @@ func TestApproachEnds(t *testing.T) {
 	})
 }
 
-// A transaction that is held up when the member has come near goes on at once, and later ones are
-// held up again by what else holds them up.
-func TestApproachLetsGo(t *testing.T) {
+// A delayed transaction proceeds as soon as Approach returns. Later ones are still subject to the
+// regular rate limit.
+func TestApproachReleasesDelayedValues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := &executor{speed: 1e6, at: time.Now()}
 		in := New(t.Context(), Options{Log: e, Peers: peers.NewTable(), Serves: func() bool { return true }})
@@ -141,7 +139,7 @@ func TestApproachLetsGo(t *testing.T) {
 		if d := <-took; d != near {
 			t.Errorf("a transaction waited for %v, the member was near after %v", d, near)
 		}
-		in.flow.rate.Store(flowLeast)
+		in.flow.rate.Store(minRate)
 		if d := propose(); d < near {
 			t.Errorf("a later one waited for %v only", d)
 		}

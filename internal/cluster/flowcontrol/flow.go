@@ -12,91 +12,91 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// A master writes with many threads what a follower may be slower to execute. What the
-// best follower has not executed yet is what clients wait for after a failover. So the
-// master takes in no more, in the long run, than the best follower can execute, once that
-// one is flow.max_lag behind: its transactions are held up, each a little, on their way
-// into the log. How far a follower is behind is how long it would need to execute what it
-// lacks, at the speed that it has shown.
+// A master writes with many threads, and a follower may apply more slowly. After a failover,
+// clients wait for the backlog of the best follower. Once that follower lags by flow.max_lag, the
+// master therefore limits its sustained write rate to the follower's apply rate, by slightly
+// delaying each transaction before it enters the log. A follower's lag is the time that it would
+// need to apply its backlog at its measured rate.
 //
-// A member with new data has more to catch up with than the others, and nobody waits for
-// it as long as it is far away. Under a load that never lulls it would stay there, because
-// what is taken in is as much as another one like it can execute, or more. So the master
-// takes in a little less than such a member executes, until it is near; not if that would
-// be less than half of what the best follower can do.
+// A member with new data has a larger backlog than the others, and does not count as the best
+// follower while it is far behind. Under sustained load it would never catch up, because the master
+// admits at least as much as a comparable follower can apply. The master therefore admits slightly
+// less than such a member applies, until it has caught up, unless that is less than half of the
+// best follower's apply rate.
 
 const (
-	flowEvery = 200 * time.Millisecond // how often it is looked how far the followers are
-	// flowHold is the longest time for which one value of the log is held up. So commits
-	// become slow and never stop: all that wait go on with the next value.
-	flowHold = 200 * time.Millisecond
-	// flowBurst is how long the master may be ahead of its rate.
+	flowEvery = 200 * time.Millisecond // the interval at which the followers' progress is evaluated
+	// maxDelay is the longest delay of one log value. Commits therefore slow down but never stop:
+	// all waiting commits proceed with the next value.
+	maxDelay = 200 * time.Millisecond
+	// flowBurst is how far the master may run ahead of its rate limit.
 	flowBurst = 20 * time.Millisecond
-	// flowLeast is the lowest rate, in bytes per second.
-	flowLeast = 64 << 10
-	// flowAim is what part of the limit the lag comes to when the master could always
-	// write more. Below flowFree of the limit nothing is held up.
-	flowAim, flowFree = 0.8, 0.1
-	// flowSlow and flowFast bound the rate, in parts of what the follower executes.
-	flowSlow, flowFast = 0.5, 8
-	// arrivingLag is what the lag of a member with new data comes to, times flowAim: it can
-	// be compared and get its role, see peers.NearLag. arrivingSlow is flowSlow for it:
-	// from L behind it is near after 5 L. arrivingStuck is flowStuck for it, and its rate is
-	// measured over arrivingLook: how far one is that is far away is known in steps of a
-	// few megabytes.
-	arrivingLag   = peers.NearLag / 2
-	arrivingSlow  = 0.8
-	arrivingStuck = 30 * time.Second
-	arrivingLook  = 5 * time.Second
-	// flowStuck is how long a follower may execute nothing at all before nobody waits for
-	// it: slower commits would not help one that is in a huge transaction.
+	// minRate is the lowest rate limit, in bytes per second.
+	minRate = 64 << 10
+	// targetLagRatio is the fraction of the lag limit that the lag converges to under saturating
+	// load. Below unthrottledLagRatio of the limit, nothing is delayed.
+	targetLagRatio, unthrottledLagRatio = 0.8, 0.1
+	// minRateFactor and maxRateFactor bound the rate limit, as multiples of the follower's apply
+	// rate.
+	minRateFactor, maxRateFactor = 0.5, 8
+	// These constants apply to a member with new data. arrivingLag is its lag limit, which is low
+	// enough for it to be verified and to get its role; see peers.NearLag. arrivingRateFactor
+	// replaces minRateFactor: a member that lags by L catches up after 5 L. arrivingStuck replaces
+	// flowStuck. Its rate is measured over arrivingWindow, because the position of a member that is
+	// far behind is known only in steps of a few megabytes.
+	arrivingLag        = peers.NearLag / 2
+	arrivingRateFactor = 0.8
+	arrivingStuck      = 30 * time.Second
+	arrivingWindow     = 5 * time.Second
+	// flowStuck is how long a follower may apply nothing before it is ignored. Slower commits would
+	// not help a follower that is applying a huge transaction.
 	flowStuck = 4 * time.Second
-	// flowBusy is for how long it is known what a follower can do that is not busy any more.
-	flowBusy = 10 * time.Second
-	// flowMarks is how many marks there are for each limit's length of time, and flowPast
-	// for how many of these lengths they are kept. Who is further behind counts as if it
-	// were there.
+	// capacityTTL is how long a follower's measured capacity stays valid after it is no longer
+	// saturated.
+	capacityTTL = 10 * time.Second
+	// flowMarks is the number of marks per period of one lag limit, and flowPast is the number of
+	// such periods that are kept. A larger lag is capped at that horizon.
 	flowMarks, flowPast = 32, 12
 )
 
-// mark says how far the log was at a moment.
+// mark records the end of the log at some time.
 type mark struct {
 	at      time.Time
 	through paxos.Instance
-	bytes   int64 // of all values through it, counted from somewhere
+	bytes   int64 // cumulative size of the values through it, from an arbitrary origin
 }
 
-// follower is what is remembered of one.
+// follower is the tracked state of one follower.
 type follower struct {
 	progress
-	moved time.Time // when it last got on, or had nothing to do
-	from  progress  // where the present measurement of its rate begins
-	rate  float64   // bytes per second that it executes, at least
-	// busy is when it last had something to execute all the time: then rate is all that it
-	// can do. Of one that keeps up nobody knows what it could do.
+	moved time.Time // when it last made progress, or had no backlog
+	from  progress  // the start of the current rate measurement
+	rate  float64   // a lower bound of its apply rate, in bytes per second
+	// busy is when it was last saturated, so that rate was its capacity. The capacity of a follower
+	// that keeps up is unknown.
 	busy time.Time
 	lag  time.Duration
-	near bool // it was close once since it is known: until then nobody waits for it
+	near bool // it has caught up at least once; until then it is ignored
 }
 
-// known reports that it cannot do more than its rate.
-func (m *follower) known() bool { return !m.busy.IsZero() && m.at.Sub(m.busy) < flowBusy }
+// capacityKnown reports whether rate is the follower's capacity, and not only a lower bound.
+func (m *follower) capacityKnown() bool { return !m.busy.IsZero() && m.at.Sub(m.busy) < capacityTTL }
 
-// flow limits what the master takes in. It is safe for concurrent use.
+// flow limits the master's write rate. It is safe for concurrent use.
 type flow struct {
 	rate atomic.Int64 // bytes per second; 0: no limit
-	pace pace         // another one, see Intake.Approach
+	pace pace         // a second, temporary limit; see Intake.Approach
 
-	mu        sync.Mutex
-	newest    mark // without its time
-	marks     []mark
-	dropped   bool // the first marks of the term are gone
-	followers map[paxos.NodeID]*follower
-	ahead     time.Time     // when what was let through would be through at the rate
-	lag       time.Duration // of the best follower
-	waits     paxos.NodeID  // the member with new data that the rate is for; 0: the best follower
-	held      time.Time     // when it last was for one; zero: never
-	waited    time.Duration // in all
+	mu           sync.Mutex
+	newest       mark // its time is not set
+	marks        []mark
+	dropped      bool // the first marks of the term have been dropped
+	followers    map[paxos.NodeID]*follower
+	ahead        time.Time     // when the admitted bytes will have been used up at the rate limit
+	lag          time.Duration // of the best follower
+	throttledFor paxos.NodeID  // the member with new data that determines the rate; 0 for the best follower
+	held         time.Time     // when such a member last determined the rate; zero if never
+	waited       time.Duration // total delay
 }
 
 // chosen counts a value that was chosen.
@@ -106,8 +106,8 @@ func (f *flow) chosen(i paxos.Instance, n int) {
 	f.newest.through, f.newest.bytes = i, f.newest.bytes+int64(n)
 }
 
-// most is how many bytes per second may come in; 0: any.
-func (f *flow) most() int64 {
+// effectiveRate returns the lower of the two limits in bytes per second, or 0 if there is none.
+func (f *flow) effectiveRate() int64 {
 	rate, pace := f.rate.Load(), f.pace.rate.Load()
 	if rate == 0 || pace != 0 && pace < rate {
 		return pace
@@ -115,9 +115,9 @@ func (f *flow) most() int64 {
 	return rate
 }
 
-// hold returns for how long a value of n bytes has to wait, and counts it.
-func (f *flow) hold(n int, now time.Time) time.Duration {
-	rate := f.most()
+// reserve accounts for a value of n bytes and returns how long it must be delayed.
+func (f *flow) reserve(n int, now time.Time) time.Duration {
+	rate := f.effectiveRate()
 	if rate == 0 {
 		return 0
 	}
@@ -127,7 +127,7 @@ func (f *flow) hold(n int, now time.Time) time.Duration {
 		f.ahead = early
 	}
 	f.ahead = f.ahead.Add(time.Duration(float64(n) / float64(rate) * float64(time.Second)))
-	if most := now.Add(flowHold); f.ahead.After(most) {
+	if most := now.Add(maxDelay); f.ahead.After(most) {
 		f.ahead = most
 	}
 	d := max(0, f.ahead.Sub(now))
@@ -135,53 +135,53 @@ func (f *flow) hold(n int, now time.Time) time.Duration {
 	return d
 }
 
-// reset forgets everything that belongs to one term of a master.
+// reset discards all state of the master's term.
 func (f *flow) reset() {
 	f.rate.Store(0)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.newest, f.marks, f.dropped, f.followers, f.lag, f.waits, f.held, f.ahead = mark{}, nil, false, nil, 0, 0, time.Time{}, time.Time{}
+	f.newest, f.marks, f.dropped, f.followers, f.lag, f.throttledFor, f.held, f.ahead = mark{}, nil, false, nil, 0, 0, time.Time{}, time.Time{}
 }
 
-// turn looks how far the followers are and sets the rate.
-func (f *flow) turn(now time.Time, limit time.Duration, list []progress) {
+// update evaluates the followers' progress and sets the rate limit.
+func (f *flow) update(now time.Time, limit time.Duration, list []progress) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.note(now, limit)
-	f.hear(limit, list)
-	best := f.least(func(m *follower) bool { return m.able && m.near && m.at.Sub(m.moved) <= flowStuck })
-	next := f.least(func(m *follower) bool { return m.arriving && m.at.Sub(m.moved) <= arrivingStuck })
-	f.lag, f.waits = 0, 0
+	f.addMark(now, limit)
+	f.updateFollowers(limit, list)
+	best := f.leastLagged(func(m *follower) bool { return m.able && m.near && m.at.Sub(m.moved) <= flowStuck })
+	next := f.leastLagged(func(m *follower) bool { return m.arriving && m.at.Sub(m.moved) <= arrivingStuck })
+	f.lag, f.throttledFor = 0, 0
 	rate, least := int64(0), int64(0)
 	if best != nil {
-		f.lag, rate, least = best.lag, best.allows(limit, flowSlow), int64(flowSlow*best.rate)
+		f.lag, rate, least = best.lag, best.allowedRate(limit, minRateFactor), int64(minRateFactor*best.rate)
 	}
 	if next != nil {
-		if r := next.allows(arrivingLag, arrivingSlow); r > least && (rate == 0 || r < rate) {
-			rate, f.waits, f.held = r, next.id, now
+		if r := next.allowedRate(arrivingLag, arrivingRateFactor); r > least && (rate == 0 || r < rate) {
+			rate, f.throttledFor, f.held = r, next.id, now
 		}
 	}
 	f.rate.Store(rate)
 }
 
-// allows is the rate at which a follower's lag comes to flowAim of a limit: at least slow
-// times what it executes. 0: any.
-func (m *follower) allows(limit time.Duration, slow float64) int64 {
+// allowedRate returns the write rate at which the follower's lag converges to targetLagRatio of
+// limit. It is at least slow times the follower's apply rate. 0 means no limit.
+func (m *follower) allowedRate(limit time.Duration, slow float64) int64 {
 	part := float64(m.lag) / float64(limit)
-	if part < flowFree || !m.known() {
+	if part < unthrottledLagRatio || !m.capacityKnown() {
 		return 0
 	}
-	return max(flowLeast, int64(m.rate*min(flowFast, max(slow, flowAim/part))))
+	return max(minRate, int64(m.rate*min(maxRateFactor, max(slow, targetLagRatio/part))))
 }
 
-// note sets a mark when it is time for one, and drops those that nobody needs; mu is held.
-func (f *flow) note(now time.Time, limit time.Duration) {
+// addMark adds a mark if one is due, and drops expired ones. mu is held.
+func (f *flow) addMark(now time.Time, limit time.Duration) {
 	last := len(f.marks) - 1
 	m := mark{now, f.newest.through, f.newest.bytes}
 	switch {
 	case m.through == 0: // nothing was chosen yet
 	case last >= 0 && f.marks[last].through == m.through:
-		f.marks[last].at = now // nothing came: what comes is younger
+		f.marks[last].at = now // nothing was written, so later values are newer than now
 	case last < 0 || now.Sub(f.marks[last].at) >= limit/flowMarks:
 		f.marks = append(f.marks, m)
 	}
@@ -191,23 +191,23 @@ func (f *flow) note(now time.Time, limit time.Duration) {
 	}
 }
 
-// hear notes what the followers say, and forgets those that say nothing; mu is held.
-func (f *flow) hear(limit time.Duration, list []progress) {
+// updateFollowers records the followers' announced progress, and drops followers that are not
+// listed. mu is held.
+func (f *flow) updateFollowers(limit time.Duration, list []progress) {
 	known := map[paxos.NodeID]*follower{}
 	for _, s := range list {
 		m := f.followers[s.id]
 		if m == nil {
 			m = &follower{progress: s, moved: s.at, from: s}
 		}
-		f.judge(m, s, limit)
+		f.updateFollower(m, s, limit)
 		known[s.id] = m
 	}
 	f.followers = known
 }
 
-// least is the follower that is least behind of those that suit, nil if there is none; mu
-// is held.
-func (f *flow) least(suits func(*follower) bool) *follower {
+// leastLagged returns the matching follower with the lowest lag, or nil. mu is held.
+func (f *flow) leastLagged(suits func(*follower) bool) *follower {
 	var best *follower
 	for _, m := range f.followers {
 		if suits(m) && (best == nil || m.lag < best.lag || m.lag == best.lag && m.id < best.id) {
@@ -217,53 +217,53 @@ func (f *flow) least(suits func(*follower) bool) *follower {
 	return best
 }
 
-// judge notes what a follower says; mu is held.
-func (f *flow) judge(m *follower, s progress, limit time.Duration) {
+// updateFollower updates one follower's rate and lag from its announced progress. mu is held.
+func (f *flow) updateFollower(m *follower, s progress, limit time.Duration) {
 	if len(f.marks) == 0 {
 		m.progress, m.from, m.moved = s, s, s.at
 		return
 	}
-	look := time.Duration(1)
+	window := time.Duration(1)
 	if s.arriving {
-		look = arrivingLook
+		window = arrivingWindow
 	}
 	done := f.bytesAt(s.applied)
-	lacks := f.bytesBy(s.at) - done
-	if passed := s.at.Sub(m.from.at); passed >= look && s.applied > m.applied {
+	backlog := f.bytesBy(s.at) - done
+	if passed := s.at.Sub(m.from.at); passed >= window && s.applied > m.applied {
 		rate, began := (done-f.bytesAt(m.from.applied))/passed.Seconds(), m.from.at
 		m.from = s
-		known := m.known()
+		known := m.capacityKnown()
 		if done <= f.bytesBy(m.at) {
 			m.busy = s.at
 		}
 		switch {
-		case !s.arriving && !began.After(f.held) && m.lag < time.Duration(flowAim*float64(limit)):
-			m.rate = max(m.rate, rate) // it was given no more, for another one's sake
+		case !s.arriving && !began.After(f.held) && m.lag < time.Duration(targetLagRatio*float64(limit)):
+			m.rate = max(m.rate, rate) // its input was throttled for another member
 		case m.busy.Equal(s.at) && known:
 			m.rate += (rate - m.rate) / 2
 		case m.busy.Equal(s.at), rate > m.rate:
 			m.rate = rate
 		}
 	}
-	if s.applied > m.applied || lacks <= 0 {
+	if s.applied > m.applied || backlog <= 0 {
 		m.moved = s.at
 	}
-	if lacks <= 0 {
+	if backlog <= 0 {
 		m.from = s
 	}
 	m.progress, m.lag = s, 0
 	switch {
-	case lacks > 0 && m.known():
-		m.lag = time.Duration(min(lacks/m.rate, float64(flowPast*limit)/float64(time.Second)) * float64(time.Second))
-	case lacks > 0: // as if it executed as fast as it came
+	case backlog > 0 && m.capacityKnown():
+		m.lag = time.Duration(min(backlog/m.rate, float64(flowPast*limit)/float64(time.Second)) * float64(time.Second))
+	case backlog > 0: // assume that it applies at the original write rate
 		m.lag = max(0, s.at.Sub(f.timeAt(s.applied)))
 	}
-	// In a term's first time, all that it has executed of the term makes it close.
+	// Early in a term, a follower counts as caught up once it has applied anything from this term.
 	m.near = m.near || s.applied >= f.marks[0].through && (!f.dropped || m.lag <= limit)
 }
 
-// bytesAt is how many bytes there are through an instance; mu is held, there is a mark.
-// Before the first mark all instances count as large as those behind it.
+// bytesAt returns the cumulative bytes through an instance. Before the first mark, it extrapolates
+// with the average size of the later instances. mu is held, and there is at least one mark.
 func (f *flow) bytesAt(i paxos.Instance) float64 {
 	if first, last := f.marks[0], f.marks[len(f.marks)-1]; i < first.through && first.through < last.through {
 		each := float64(last.bytes-first.bytes) / float64(last.through-first.through)
@@ -274,10 +274,10 @@ func (f *flow) bytesAt(i paxos.Instance) float64 {
 	if i <= a.through || b.through == a.through {
 		return float64(a.bytes)
 	}
-	return within(a, b, float64(i-a.through)/float64(b.through-a.through))
+	return interpolate(a, b, float64(i-a.through)/float64(b.through-a.through))
 }
 
-// timeAt is when the log came to an instance; mu is held, there is a mark.
+// timeAt returns when the log reached an instance. mu is held, and there is at least one mark.
 func (f *flow) timeAt(i paxos.Instance) time.Time {
 	k, _ := slices.BinarySearchFunc(f.marks, i, func(m mark, i paxos.Instance) int { return cmp.Compare(m.through, i) })
 	a, b := f.around(k)
@@ -287,32 +287,33 @@ func (f *flow) timeAt(i paxos.Instance) time.Time {
 	return a.at.Add(time.Duration(min(1, float64(i-a.through)/float64(b.through-a.through)) * float64(b.at.Sub(a.at))))
 }
 
-// bytesBy is how many bytes there were at a moment; mu is held, there is a mark.
+// bytesBy returns the cumulative bytes at a given time. mu is held, and there is at least one mark.
 func (f *flow) bytesBy(at time.Time) float64 {
 	k, _ := slices.BinarySearchFunc(f.marks, at, func(m mark, at time.Time) int { return m.at.Compare(at) })
 	a, b := f.around(k)
 	if !at.After(a.at) || !b.at.After(a.at) {
 		return float64(a.bytes)
 	}
-	return within(a, b, at.Sub(a.at).Seconds()/b.at.Sub(a.at).Seconds())
+	return interpolate(a, b, at.Sub(a.at).Seconds()/b.at.Sub(a.at).Seconds())
 }
 
-// around are the marks before and at a place, those at the ends beyond them.
+// around returns the marks at indexes k-1 and k, clamped to the valid range.
 func (f *flow) around(k int) (a, b mark) {
 	last := len(f.marks) - 1
 	return f.marks[min(max(k-1, 0), last)], f.marks[min(k, last)]
 }
 
-func within(a, b mark, part float64) float64 {
+func interpolate(a, b mark, part float64) float64 {
 	return float64(a.bytes) + min(1, part)*float64(b.bytes-a.bytes)
 }
 
-// status is what the flow does now; nil if nothing is held up and nothing ever was.
+// status returns the current throttling state, or nil if there is no lag and nothing was ever
+// delayed.
 func (f *flow) status() *api.Flow {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.waited == 0 && f.lag == 0 {
 		return nil
 	}
-	return &api.Flow{Lag: api.Seconds(f.lag), Rate: f.rate.Load(), For: f.waits, Waited: api.Seconds(f.waited)}
+	return &api.Flow{Lag: api.Seconds(f.lag), Rate: f.rate.Load(), For: f.throttledFor, Waited: api.Seconds(f.waited)}
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// flowRun is a master and its followers in made-up time.
+// flowRun simulates a master and its followers in virtual time.
 type flowRun struct {
 	f      flow
 	limit  time.Duration
@@ -22,37 +22,37 @@ type flowRun struct {
 	demand float64 // bytes per second that clients would write
 	value  int     // bytes of one value
 	speed  map[paxos.NodeID]float64
-	// arriving is how many values there are from one place to the next at which it is known
-	// that a member with new data is there.
+	// arriving is, for each member with new data, the granularity of its announced position in
+	// values.
 	arriving map[paxos.NodeID]int
-	late     int                        // how many steps old is what the others say
+	late     int                        // the age of the announcements, in steps
 	was      map[paxos.NodeID][]float64 // applied, at each step
 
-	free    time.Time // when the master can propose again
-	written float64   // bytes
-	due     float64   // demand that was not proposed yet
-	count   paxos.Instance
-	applied map[paxos.NodeID]float64 // values
-	said    map[paxos.NodeID]progress
-	turned  time.Time
-	longest time.Duration
+	free      time.Time // when the master can propose again
+	written   float64   // bytes
+	due       float64   // demand that was not proposed yet
+	count     paxos.Instance
+	applied   map[paxos.NodeID]float64 // values
+	announced map[paxos.NodeID]progress
+	turned    time.Time
+	longest   time.Duration
 }
 
 func newFlowRun(limit time.Duration) *flowRun {
 	return &flowRun{limit: limit, now: time.Unix(1000, 0), value: 10_000, speed: map[paxos.NodeID]float64{},
-		applied: map[paxos.NodeID]float64{}, was: map[paxos.NodeID][]float64{}, said: map[paxos.NodeID]progress{}}
+		applied: map[paxos.NodeID]float64{}, was: map[paxos.NodeID][]float64{}, announced: map[paxos.NodeID]progress{}}
 }
 
 const flowStep = 5 * time.Millisecond
 
-// run lets time pass. Followers speak once a second.
+// run advances the simulation. Followers announce their progress once a second.
 func (r *flowRun) run(d time.Duration) {
 	for end := r.now.Add(d); r.now.Before(end); r.now = r.now.Add(flowStep) {
 		// Clients that wait do not write more meanwhile: at most one value is due.
 		r.due = min(r.due, float64(r.value)) + r.demand*flowStep.Seconds()
 		for r.due >= float64(r.value) && !r.free.After(r.now) {
 			r.due -= float64(r.value)
-			wait := r.f.hold(r.value, r.now)
+			wait := r.f.reserve(r.value, r.now)
 			r.longest = max(r.longest, wait)
 			r.free = r.now.Add(wait)
 			r.count++
@@ -62,7 +62,7 @@ func (r *flowRun) run(d time.Duration) {
 		for id, s := range r.speed {
 			r.applied[id] = min(float64(r.count), r.applied[id]+s*flowStep.Seconds()/float64(r.value))
 			r.was[id] = append(r.was[id], r.applied[id])
-			if r.now.Sub(r.said[id].at) >= time.Second+time.Duration(id)*7*time.Millisecond {
+			if r.now.Sub(r.announced[id].at) >= time.Second+time.Duration(id)*7*time.Millisecond {
 				at := paxos.Instance(r.applied[id])
 				step, arriving := r.arriving[id]
 				if !arriving {
@@ -70,42 +70,42 @@ func (r *flowRun) run(d time.Duration) {
 				} else {
 					at -= at % paxos.Instance(step)
 				}
-				r.said[id] = progress{id: id, applied: at, at: r.now, able: !arriving, arriving: arriving}
+				r.announced[id] = progress{id: id, applied: at, at: r.now, able: !arriving, arriving: arriving}
 			}
 		}
 		if r.now.Sub(r.turned) >= flowEvery {
 			r.turned = r.now
 			var list []progress
 			for id := range r.speed {
-				list = append(list, r.said[id])
+				list = append(list, r.announced[id])
 			}
-			r.f.turn(r.now, r.limit, list)
+			r.f.update(r.now, r.limit, list)
 		}
 	}
 }
 
-// lag is how long a follower would need for what it lacks.
+// lag returns how long a follower would need to apply its backlog.
 func (r *flowRun) lag(id paxos.NodeID) time.Duration {
 	return time.Duration((float64(r.count) - r.applied[id]) * float64(r.value) / r.speed[id] * float64(time.Second))
 }
 
-// rate is what the master writes in a second on the average of d.
+// rate runs the simulation for d and returns the master's average write rate.
 func (r *flowRun) rate(d time.Duration) float64 {
 	before := r.written
 	r.run(d)
 	return (r.written - before) / d.Seconds()
 }
 
-// A master that could write faster than its follower executes comes down to what the
-// follower can, and the follower stays within the limit.
-func TestFlowKeepsTheBestFollowerClose(t *testing.T) {
+// A master that could write faster than its follower applies is throttled to the follower's rate,
+// and the lag stays within the limit.
+func TestFlowBoundsLagOfBestFollower(t *testing.T) {
 	testenv.NotShort(t)
 	for _, limit := range []time.Duration{2 * time.Second, 5 * time.Second, 30 * time.Second} {
 		for _, times := range []float64{1.2, 3, 20} {
 			r := newFlowRun(limit)
 			r.speed[2], r.speed[3] = 4e6, 1e6 // the slower one does not matter
 			r.demand = times * r.speed[2]
-			r.run(2*time.Minute + 10*limit) // what came before the follower was heard of is executed
+			r.run(2*time.Minute + 10*limit) // apply the backlog from before the follower's first announcement
 			most := time.Duration(0)
 			before := r.written
 			for range 100 {
@@ -119,14 +119,14 @@ func TestFlowKeepsTheBestFollowerClose(t *testing.T) {
 			if got < 0.9*r.speed[2] || got > 1.1*r.speed[2] {
 				t.Errorf("limit %v, %v times: writes %.0f bytes in a second, the follower executes %.0f", limit, times, got, r.speed[2])
 			}
-			if r.longest > flowHold {
+			if r.longest > maxDelay {
 				t.Errorf("a value waits for %v", r.longest)
 			}
 		}
 	}
 }
 
-// Who keeps up is not waited for, however much is written.
+// Nothing is delayed while a follower keeps up, whatever the write rate.
 func TestFlowCostsNothingWhileFollowersKeepUp(t *testing.T) {
 	r := newFlowRun(5 * time.Second)
 	r.speed[2], r.speed[3] = 10e6, 2e6
@@ -134,7 +134,7 @@ func TestFlowCostsNothingWhileFollowersKeepUp(t *testing.T) {
 	if got := r.rate(time.Minute); got < 8.9e6 || r.f.waited > 0 {
 		t.Errorf("writes %.0f bytes in a second, waited %v", got, r.f.waited)
 	}
-	r.demand = 0 // nothing for a while, then a burst: what was idle is not late
+	r.demand = 0 // an idle period, then a burst: idle time does not count as lag
 	r.run(time.Minute)
 	r.demand = 9e6
 	if r.run(10 * time.Second); r.f.waited > 0 {
@@ -142,8 +142,8 @@ func TestFlowCostsNothingWhileFollowersKeepUp(t *testing.T) {
 	}
 }
 
-// The rate follows a follower that becomes slower and faster, and in the end is free.
-func TestFlowFollows(t *testing.T) {
+// The rate limit tracks a follower that slows down and speeds up, and is finally lifted.
+func TestFlowTracksFollowerRate(t *testing.T) {
 	r := newFlowRun(5 * time.Second)
 	r.speed[2], r.demand = 8e6, 20e6
 	r.run(time.Minute)
@@ -162,14 +162,14 @@ func TestFlowFollows(t *testing.T) {
 	}
 }
 
-// Under a load that never lulls a member with new data comes near, from as far as a copy or
-// the whole log leaves it behind, and stays there; commits get at least what is promised.
+// Under sustained load, a member with new data catches up from the lag that a clone or a full
+// replay leaves, and stays caught up. Commits keep at least the guaranteed rate.
 func TestFlowLetsNewDataCatchUp(t *testing.T) {
 	testenv.NotShort(t)
 	for name, c := range map[string]struct {
 		follower, arriving, demand float64 // bytes per second
 		behind                     time.Duration
-		least                      float64 // what is written at least
+		least                      float64 // the minimum write rate
 	}{
 		"like the follower":      {4e6, 4e6, 20e6, time.Minute, 3e6},
 		"a little slower":        {4e6, 3e6, 20e6, time.Minute, 2.2e6},
@@ -203,31 +203,31 @@ func TestFlowLetsNewDataCatchUp(t *testing.T) {
 				t.Fatalf("%s: %v behind after it was near", name, r.lag(4))
 			}
 		}
-		if r.longest > flowHold {
+		if r.longest > maxDelay {
 			t.Errorf("%s: a value waits for %v", name, r.longest)
 		}
 	}
 }
 
-// Commits are not held up for a member with new data that gets on so slowly that they
-// would become less than half as fast, nor for one that does not get on at all.
+// Commits are not delayed for a member with new data that is so slow that the write rate would drop
+// below half, or that makes no progress.
 func TestFlowDoesNotWaitForSlowNewData(t *testing.T) {
 	r := newFlowRun(5 * time.Second)
 	r.speed[2], r.demand = 6e6, 20e6
 	r.run(2 * time.Minute)
 	for _, speed := range []float64{1e6, 0} {
 		r.speed[4], r.arriving = speed, map[paxos.NodeID]int{4: 400}
-		r.run(arrivingStuck + 10*time.Second) // it is seen
-		if got := r.rate(2 * time.Minute); got < 0.9*r.speed[2] || r.f.waits != 0 {
-			t.Errorf("new data at %.0f: writes %.0f bytes in a second, waits for %d", speed, got, r.f.waits)
+		r.run(arrivingStuck + 10*time.Second) // let the master observe it
+		if got := r.rate(2 * time.Minute); got < 0.9*r.speed[2] || r.f.throttledFor != 0 {
+			t.Errorf("new data at %.0f: writes %.0f bytes in a second, waits for %d", speed, got, r.f.throttledFor)
 		}
 	}
 }
 
-// Commits get half of what the best follower can do, also when a member with new data gets
-// slower and slower, and when what the follower says is so old that it seems to have
-// something to execute all the time.
-func TestFlowKeepsItsBoundForNewDataThatGetSlower(t *testing.T) {
+// The write rate stays at half of the best follower's capacity or more, even if a member with new
+// data keeps slowing down, and even if the follower's announcements are so stale that it appears
+// saturated.
+func TestFlowKeepsMinimumRateWhenNewMemberSlowsDown(t *testing.T) {
 	testenv.NotShort(t)
 	for _, late := range []time.Duration{0, 1200 * time.Millisecond} {
 		for _, demand := range []float64{5e6, 20e6} {
@@ -250,9 +250,9 @@ func TestFlowKeepsItsBoundForNewDataThatGetSlower(t *testing.T) {
 	}
 }
 
-// Nobody waits for a follower that slower commits would not help: one that is dead, that
-// is stuck, or that comes back from far away. When it is near again, it counts.
-func TestFlowDoesNotWaitInVain(t *testing.T) {
+// The master does not throttle for a follower that slower commits would not help: one that is dead,
+// is stuck, or returns far behind. The follower counts again once it has caught up.
+func TestFlowIgnoresDeadStuckAndDistantFollowers(t *testing.T) {
 	r := newFlowRun(5 * time.Second)
 	r.speed[2], r.demand = 4e6, 10e6
 	r.run(time.Minute)
@@ -287,8 +287,8 @@ func TestFlowDoesNotWaitInVain(t *testing.T) {
 	}
 }
 
-// A follower that has never had much to do has not shown what it can do. A burst is not
-// held up for that.
+// The capacity of a follower that has never been saturated is unknown, so its low measured rate
+// does not throttle a burst.
 func TestFlowLetsABurstThrough(t *testing.T) {
 	r := newFlowRun(5 * time.Second)
 	r.speed[2] = 10e6
@@ -303,9 +303,9 @@ func TestFlowLetsABurstThrough(t *testing.T) {
 	}
 }
 
-// In a later term, too, nobody waits for a follower that comes back from far away: what
-// this node wrote as a master before does not make it close.
-func TestFlowOfALaterTerm(t *testing.T) {
+// A follower that returns far behind is ignored in a later term, too. Having applied this node's
+// earlier term does not make it caught up.
+func TestFlowIgnoresDistantFollowerInLaterTerm(t *testing.T) {
 	r := newFlowRun(5 * time.Second)
 	r.speed[2], r.demand = 10e6, 2e6
 	r.run(time.Minute)
@@ -319,26 +319,27 @@ func TestFlowOfALaterTerm(t *testing.T) {
 	}
 }
 
-// Even while a follower executes next to nothing commits go on.
-func TestFlowNeverStops(t *testing.T) {
+// Commits continue even while a follower applies almost nothing.
+func TestFlowNeverStopsCommits(t *testing.T) {
 	r := newFlowRun(2 * time.Second)
 	r.value = 8 << 20
 	r.speed[2], r.demand = 1e6, 1e9
 	r.run(5 * time.Second)
-	if got := r.rate(8 * time.Second); r.longest > flowHold || got < float64(r.value)/flowHold.Seconds()/2 {
+	if got := r.rate(8 * time.Second); r.longest > maxDelay || got < float64(r.value)/maxDelay.Seconds()/2 {
 		t.Errorf("%.0f bytes in a second, a value waits for %v", got, r.longest)
 	}
 	r.f.reset()
-	if d := r.f.hold(1<<30, r.now); d != 0 {
+	if d := r.f.reserve(1<<30, r.now); d != 0 {
 		t.Errorf("after the reset a value waits for %v", d)
 	}
 }
 
-// Who could be the next master is waited for: a member whose new data are being compared
-// only while there is no other one.
-func TestStandings(t *testing.T) {
+// The master throttles for members that could be the next master. A member that is being verified
+// counts only if there is no other.
+func TestProgressSelectsMasterCandidates(t *testing.T) {
 	now := time.Unix(1000, 0)
-	list := []paxos.Member{{ID: 1, Role: paxos.Voter}, {ID: 2, Role: paxos.Voter}, {ID: 3, Role: paxos.Voter}, {ID: 4, Role: paxos.Learner}, {ID: 5, Role: paxos.Witness}}
+	list := []paxos.Member{{ID: 1, Role: paxos.Voter}, {ID: 2, Role: paxos.Voter},
+		{ID: 3, Role: paxos.Voter}, {ID: 4, Role: paxos.Learner}, {ID: 5, Role: paxos.Witness}}
 	says := func(state api.State, able bool) peers.Announcement {
 		return peers.Announcement{Boot: "b", Seq: 1, Able: able, Member: api.MemberStatus{State: state}}
 	}
@@ -374,10 +375,11 @@ func TestStandings(t *testing.T) {
 	}
 }
 
-// Who has new data, or waits for its role, counts for itself, whatever its role is.
-func TestStandingsOfThoseThatArrive(t *testing.T) {
+// A member that has new data or is waiting for its role is tracked, whatever its role.
+func TestProgressIncludesArrivingMembers(t *testing.T) {
 	now := time.Unix(1000, 0)
-	list := []paxos.Member{{ID: 1, Role: paxos.Voter}, {ID: 2, Role: paxos.Voter}, {ID: 3, Role: paxos.Voter}, {ID: 4, Role: paxos.Learner}, {ID: 5, Role: paxos.Learner}}
+	list := []paxos.Member{{ID: 1, Role: paxos.Voter}, {ID: 2, Role: paxos.Voter},
+		{ID: 3, Role: paxos.Voter}, {ID: 4, Role: paxos.Learner}, {ID: 5, Role: paxos.Learner}}
 	p := peers.NewTable()
 	for id, an := range map[paxos.NodeID]peers.Announcement{
 		2: {Able: true, Member: api.MemberStatus{State: api.StateFollower}},
@@ -395,7 +397,7 @@ func TestStandingsOfThoseThatArrive(t *testing.T) {
 	p.Put(2, peers.Announcement{Seq: 2, Member: api.MemberStatus{State: api.StateFollower}}, now)
 	want = []progress{{id: 3, at: now, able: true, arriving: true}, {id: 4, at: now, arriving: true}}
 	if got := progressOf(p, list, 1, now); !slices.Equal(got, want) {
-		t.Errorf("nobody has proved data: got %+v", got)
+		t.Errorf("no member has verified data: got %+v", got)
 	}
 }
 
@@ -408,8 +410,9 @@ func (p *proposals) Propose(_ []byte, done func(paxos.Instance, error)) error {
 	return nil
 }
 
-// An audit holds commits up under a load that never lulls: who waits at the valve is not on its way.
-func TestShutWaitsForWhatIsOnItsWay(t *testing.T) {
+// A consistency check must be able to block commits under sustained load, so a value that waits at
+// the valve does not count as in flight.
+func TestShutWaitsForInFlightValues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := make(slowLog, 3)
 		in := New(t.Context(), Options{Log: l})
@@ -425,7 +428,7 @@ func TestShutWaitsForWhatIsOnItsWay(t *testing.T) {
 		go propose()
 		synctest.Wait()
 		if len(shut) != 0 || len(l) != 1 {
-			t.Fatalf("%d values are on their way, shut: %d", len(l), len(shut))
+			t.Fatalf("%d values are in flight, shut: %d", len(l), len(shut))
 		}
 		(<-l)(1, nil)
 		if err := <-shut; err != nil || len(l) != 0 {
@@ -436,7 +439,7 @@ func TestShutWaitsForWhatIsOnItsWay(t *testing.T) {
 	})
 }
 
-// slowLog has what its values wait for.
+// slowLog queues the completion callbacks of its values for the test to call.
 type slowLog chan func(paxos.Instance, error)
 
 func (l slowLog) Propose(_ []byte, done func(paxos.Instance, error)) error {
@@ -444,8 +447,8 @@ func (l slowLog) Propose(_ []byte, done func(paxos.Instance, error)) error {
 	return nil
 }
 
-// Values wait on their way into the log, but not when the master gives its role away,
-// nor when the node ends.
+// Values are delayed before they enter the log, except while the master steps down or the node
+// stops.
 func TestThrottledProposals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, end := context.WithCancel(t.Context())
@@ -466,7 +469,7 @@ func TestThrottledProposals(t *testing.T) {
 		total := time.Duration(0)
 		for range 100 {
 			d := propose()
-			if total += d; d > flowHold {
+			if total += d; d > maxDelay {
 				t.Errorf("a value waits %v", d)
 			}
 		}
@@ -476,8 +479,8 @@ func TestThrottledProposals(t *testing.T) {
 		if f.newest != (mark{through: 101, bytes: 101 * 100 << 10}) {
 			t.Errorf("counted %+v", f.newest)
 		}
-		f.rate.Store(flowLeast)
-		if d := propose(); d < flowHold/2 {
+		f.rate.Store(minRate)
+		if d := propose(); d < maxDelay/2 {
 			t.Errorf("at the lowest rate a value waits %v", d)
 		}
 		open = false

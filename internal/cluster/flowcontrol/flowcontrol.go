@@ -18,46 +18,46 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Log is where values go; see host.Group.
+// Log is the replicated log that receives the values; see host.Group.
 type Log interface {
 	Propose(data []byte, done func(paxos.Instance, error)) error
 }
 
-// Options are what an intake needs.
+// Options configures an Intake.
 type Options struct {
 	Self  paxos.NodeID
 	Log   Log
-	Peers *peers.Table // what the followers say of themselves
-	// Members are those of the cluster now.
+	Peers *peers.Table // the followers' announcements
+	// Members returns the current members of the cluster.
 	Members func() []paxos.Member
-	// Serves reports that this node is the master and clients may write. What is under way
-	// when it gives its role away is not held up.
+	// Serves reports whether this node is the master and clients may write. Values in flight while
+	// it steps down are not delayed.
 	Serves func() bool
-	// MaxLag is the present limit of the lag of the best follower; 0: no limit.
+	// MaxLag returns the current lag limit for the best follower; 0 means no limit.
 	MaxLag func() time.Duration
 	Logger *slog.Logger
 }
 
-// Intake is the way into the log. It is safe for concurrent use.
+// Intake admits the master's values to the log. It is safe for concurrent use.
 type Intake struct {
 	o       Options
-	end     context.Context // nothing is held up after it
+	end     context.Context // nothing is delayed after it is canceled
 	flow    flow
 	valve   valve
 	commits meter
 	inflow  inflow
 }
 
-// New returns an intake that is open. Nothing waits in it any more when ctx has ended.
+// New returns an open Intake. It stops delaying values when ctx is canceled.
 func New(ctx context.Context, o Options) *Intake { return &Intake{o: o, end: ctx} }
 
-// Propose queues a value for the log. It returns when the value is on its way; done is
-// called once with its instance, or with why it has none, perhaps before Propose returns: the
-// caller holds no lock that done takes.
+// Propose queues a value for the log, and returns when the value is in flight. done is called once,
+// with the value's instance or an error. That may happen before Propose returns, so the caller must
+// not hold a lock that done takes.
 func (in *Intake) Propose(data []byte, done func(paxos.Instance, error)) error {
 	in.inflow.bytes.Add(int64(len(data)))
-	if in.flow.most() != 0 && in.o.Serves() {
-		t := time.NewTimer(in.flow.hold(len(data), time.Now()))
+	if in.flow.effectiveRate() != 0 && in.o.Serves() {
+		t := time.NewTimer(in.flow.reserve(len(data), time.Now()))
 		select {
 		case <-t.C:
 		case <-in.flow.pace.over():
@@ -82,34 +82,35 @@ func (in *Intake) Propose(data []byte, done func(paxos.Instance, error)) error {
 	return err
 }
 
-// Shut keeps new values out until Open is called, and returns when none is on its way any more.
-// One at a time may shut it.
+// Shut blocks new values until Open is called, and returns when no value is in flight. Only one
+// caller at a time may shut the intake.
 func (in *Intake) Shut(ctx context.Context) error { return in.valve.shut(ctx) }
 
-// Open ends what Shut began.
+// Open admits values again after Shut.
 func (in *Intake) Open() { in.valve.open() }
 
-// CommitTime is what 95 of 100 values of the last second waited for a majority at most; 0
-// if there were none.
+// CommitTime returns the 95th percentile of the time that values waited for a quorum in the last
+// second, or 0 if there were none.
 func (in *Intake) CommitTime() time.Duration { return in.commits.recent() }
 
-// Flow tells what is held up now; nil if nothing is and nothing ever was.
+// Flow returns the current throttling state, or nil if there is no lag and nothing was ever
+// delayed.
 func (in *Intake) Flow() *api.Flow { return in.flow.status() }
 
-// Run looks how far the followers are, and sets the rate by it, until ctx ends.
+// Run adjusts the rate limit to the followers' progress until ctx is canceled.
 func (in *Intake) Run(ctx context.Context) {
 	measured, limited := time.Now(), false
 	for range ticks.Every(ctx, flowEvery) {
 		now := time.Now()
-		in.inflow.turn(now)
+		in.inflow.sample(now)
 		if now.Sub(measured) >= meterEvery {
-			in.commits.turn()
+			in.commits.rotate()
 			measured = now
 		}
 		if limit := in.o.MaxLag(); limit == 0 || !in.o.Serves() {
 			in.flow.reset()
 		} else {
-			in.flow.turn(now, limit, progressOf(in.o.Peers, in.o.Members(), in.o.Self, now))
+			in.flow.update(now, limit, progressOf(in.o.Peers, in.o.Members(), in.o.Self, now))
 		}
 		if now := in.flow.rate.Load() != 0; now != limited {
 			limited = now

@@ -13,10 +13,10 @@ type meter struct {
 	last time.Duration
 }
 
-// meterEvery is how long the meter measures before it tells.
+// meterEvery is the length of the meter's measurement window.
 const meterEvery = time.Second
 
-// commitBuckets cover 16 µs to about a minute, some for each doubling.
+// The histogram covers 16 µs to about a minute, with commitParts buckets for each doubling.
 const (
 	commitParts   = 16
 	commitBuckets = 22 * commitParts
@@ -43,15 +43,15 @@ func (m *meter) note(d time.Duration) {
 	m.now[b]++
 }
 
-// turn ends a second of measurement.
-func (m *meter) turn() {
+// rotate ends the current measurement window and starts a new one.
+func (m *meter) rotate() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.last = m.percentile(95)
 	m.now = [commitBuckets]uint32{}
 }
 
-// percentile is 0 when there is nothing; mu is held.
+// percentile returns the pth percentile of the current window, or 0 if it is empty. mu is held.
 func (m *meter) percentile(p uint32) time.Duration {
 	total := uint32(0)
 	for _, n := range m.now {
@@ -67,7 +67,7 @@ func (m *meter) percentile(p uint32) time.Duration {
 	return 0
 }
 
-// recent is what 95 of 100 values of the last second took at most; 0 if there were none.
+// recent returns the 95th percentile of the last window, or 0 if it was empty.
 func (m *meter) recent() time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()

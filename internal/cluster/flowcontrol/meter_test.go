@@ -9,7 +9,7 @@ import (
 
 func TestCommitMeter(t *testing.T) {
 	var m meter
-	m.turn()
+	m.rotate()
 	if m.recent() != 0 {
 		t.Errorf("nothing took %v", m.recent())
 	}
@@ -19,7 +19,7 @@ func TestCommitMeter(t *testing.T) {
 			m.note(80 * time.Millisecond)
 		}
 	}
-	m.turn()
+	m.rotate()
 	if got := m.recent(); got < 60*time.Millisecond || got > 80*time.Millisecond {
 		t.Errorf("95 of 100 took at most %v", got)
 	}

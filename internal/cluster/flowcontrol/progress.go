@@ -8,21 +8,21 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// progress is how far a follower was when it last said so.
+// progress is a follower's position according to its last announcement.
 type progress struct {
 	id       paxos.NodeID
 	applied  paxos.Instance
-	at       time.Time // when it said so
+	at       time.Time // the time of the announcement
 	able     bool      // it could be the next master
 	arriving bool      // it has new data, or waits for its role
 }
 
-// progressOf is how far those are of the members but self that could be the next master, with proved
-// data if there is one, else those that would lead rather than nobody; and of those that
-// have new data.
+// progressOf returns the progress of the other members that could be the next master, and of those
+// with new data. Members that are being verified count as candidates only if no member with
+// verified data does.
 func progressOf(p *peers.Table, list []paxos.Member, self paxos.NodeID, now time.Time) []progress {
 	var out []progress
-	var proving []int // of them
+	var proving []int // indexes into out
 	proved := false
 	for _, m := range list {
 		an, age, ok := p.Get(m.ID, now)

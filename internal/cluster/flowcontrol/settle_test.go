@@ -11,9 +11,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// A server commits a group of transactions when all are acknowledged. An audit that let only the
-// first of them through held up all commits for two seconds.
-func TestShutDoesNotPartAGroup(t *testing.T) {
+// A server commits a group of transactions only when all are acknowledged. A consistency check that
+// admits only part of a group must not stall all commits.
+func TestShutDoesNotSplitCommitGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		in := New(t.Context(), Options{Log: new(proposals)})
 		var acknowledged atomic.Int32
@@ -23,10 +23,10 @@ func TestShutDoesNotPartAGroup(t *testing.T) {
 			}
 		}
 		send()
-		looks := 0
+		polls := 0
 		began := time.Now()
 		err := in.ShutSettled(t.Context(), func(context.Context) (bool, error) {
-			if looks++; looks == 1 {
+			if polls++; polls == 1 {
 				go send() // the second one of the group comes too late
 			}
 			return acknowledged.Load() == 2, nil
@@ -50,8 +50,8 @@ func TestShutDoesNotPartAGroup(t *testing.T) {
 	})
 }
 
-// Commits go on after an audit that has found no moment for its round.
-func TestShutGivesUp(t *testing.T) {
+// Commits resume after a consistency check that has found no point at which the server is settled.
+func TestShutSettledReopensAfterError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		in := New(t.Context(), Options{Log: new(proposals)})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)

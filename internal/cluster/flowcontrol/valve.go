@@ -5,15 +5,15 @@ import (
 	"sync"
 )
 
-// valve is where the master's new transactions can be kept from the log for a moment.
+// valve briefly blocks the master's new transactions from entering the log.
 type valve struct {
-	mu     sync.Mutex
-	closed chan struct{} // closed when it opens again; nil: it is open
-	inside int
-	empty  chan struct{} // closed when nobody is inside; nil while nobody waits
+	mu       sync.Mutex
+	closed   chan struct{} // closed when the valve reopens; nil while it is open
+	inFlight int
+	empty    chan struct{} // closed when no value is in flight; nil unless shut is waiting
 }
 
-// enter waits until the valve is open, and counts who is inside.
+// enter waits until the valve is open, then counts a value as in flight.
 func (v *valve) enter() {
 	v.mu.Lock()
 	for v.closed != nil {
@@ -22,25 +22,25 @@ func (v *valve) enter() {
 		<-wait
 		v.mu.Lock()
 	}
-	v.inside++
+	v.inFlight++
 	v.mu.Unlock()
 }
 
 func (v *valve) leave() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if v.inside--; v.inside == 0 && v.empty != nil {
+	if v.inFlight--; v.inFlight == 0 && v.empty != nil {
 		close(v.empty)
 		v.empty = nil
 	}
 }
 
-// shut keeps everybody out until open is called, and returns when nobody is inside.
-// One at a time may shut it.
+// shut blocks new values until open is called, and returns when none is in flight. Only one caller
+// at a time may shut the valve.
 func (v *valve) shut(ctx context.Context) error {
 	v.mu.Lock()
 	v.closed = make(chan struct{})
-	if v.inside == 0 {
+	if v.inFlight == 0 {
 		v.mu.Unlock()
 		return nil
 	}

@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 )
 
-// Nobody is inside when the valve is shut, and nobody gets in before it opens.
+// No value is in flight when shut returns, and none is admitted before the valve opens.
 func TestValve(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var v valve
@@ -18,9 +18,9 @@ func TestValve(t *testing.T) {
 		synctest.Wait()
 		select {
 		case <-entered:
-			t.Fatal("somebody got in")
+			t.Fatal("a value was admitted")
 		case <-shut:
-			t.Fatal("it is shut with somebody inside")
+			t.Fatal("shut returned with a value in flight")
 		default:
 		}
 		v.leave()
