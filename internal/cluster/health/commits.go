@@ -9,22 +9,22 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/ticks"
 )
 
-// Commits is what is looked at to find commits that stand still.
+// Commits provides the measurements that detect stalled commits.
 type Commits interface {
-	// Serves reports that clients may write here.
+	// Serves reports whether clients may write on this node.
 	Serves() bool
-	// Committing is how many sessions wait in their commit.
+	// Committing returns how many sessions are waiting in their commit.
 	Committing(ctx context.Context) (int, error)
-	// Progress is how many bytes of transactions the server has handed out, and how many
-	// values of the log are on their way to the other members.
-	Progress() (bytes uint64, flying int)
-	// PID is the server's process.
+	// Progress returns how many bytes of transactions the server has sent, and how many log values
+	// are in flight to the other members.
+	Progress() (bytes uint64, inFlight int)
+	// PID returns the server's process ID.
 	PID() int
 }
 
-// WatchCommits finds commits that stand still inside of the server: sessions wait in their
-// commit, nothing arrives from it, nothing is on its way to the other members, and the server
-// writes nothing, as it would for a large transaction. It ends with ctx.
+// WatchCommits detects commits that are stalled inside the server: sessions are waiting in their
+// commit, the server sends nothing, no value is in flight, and the server is not writing to disk as
+// it would for a large transaction. It runs until ctx is canceled.
 func (c *Canaries) WatchCommits(ctx context.Context, of Commits, log *slog.Logger) {
 	var got, wrote uint64
 	for range ticks.Every(ctx, commitEvery) {
@@ -34,14 +34,14 @@ func (c *Canaries) WatchCommits(ctx context.Context, of Commits, log *slog.Logge
 		}
 		n, err := of.Committing(ctx)
 		if err != nil {
-			log.Debug("commits not counted", telemetry.KeyError, err)
-			continue // a server that does not answer is noticed elsewhere
+			log.Debug("cannot count pending commits", telemetry.KeyError, err)
+			continue // an unresponsive server is detected elsewhere
 		}
-		bytes, flying := of.Progress()
+		bytes, inFlight := of.Progress()
 		_, written := proc.IO(of.PID())
-		still := n > 0 && flying == 0 && bytes == got && written-wrote < commitPace
+		stalled := n > 0 && inFlight == 0 && bytes == got && written-wrote < minCommitBytes
 		got, wrote = bytes, written
-		if !still {
+		if !stalled {
 			c.commits.Store(0)
 			continue
 		}

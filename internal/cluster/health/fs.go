@@ -2,10 +2,10 @@ package health
 
 import "github.com/phxsql/phxsql/vfs"
 
-// FS returns a file system through which the canaries see what reaches the disk of the log.
+// FS wraps the log's file system, so that stalled writes and syncs are detected.
 func (c *Canaries) FS(fs vfs.FS) vfs.FS { return watchedFS{fs, &c.log} }
 
-// watchedFS lets the canaries see the operations of the log that reach the disk.
+// watchedFS tracks the log's writes and syncs.
 type watchedFS struct {
 	vfs.FS
 	w *watch

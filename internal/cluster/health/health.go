@@ -21,46 +21,45 @@ import (
 	"github.com/phxsql/phxsql/vfs"
 )
 
-// The rhythm of the canaries.
+// Intervals and thresholds of the health checks.
 const (
 	probeEvery  = time.Second
 	commitEvery = 500 * time.Millisecond
-	// commitPace is how many bytes a server that is busy with a large commit writes
-	// at least within commitEvery.
-	commitPace = 512 << 10
+	// minCommitBytes is the least that a server writes within commitEvery during a large commit.
+	minCommitBytes = 512 << 10
 )
 
-// Canaries watch one node. What stands still for longer than the limit makes the node
-// unable to lead. They are safe for concurrent use, but for Judge.
+// Canaries are the health checks of one node. An operation that stalls for longer than the limit
+// makes the node unable to lead. All methods except Judge are safe for concurrent use.
 type Canaries struct {
-	limit   time.Duration
-	minFree int64
-	log     watch
-	data    watch
-	commits atomic.Int64                   // for how long commits have stood still, in nanoseconds
-	found   atomic.Pointer[decide.Problem] // by the newest probe that came back
-	room    atomic.Pointer[decide.Problem]
+	limit    time.Duration
+	minFree  int64
+	log      watch
+	data     watch
+	commits  atomic.Int64                   // how long commits have been stalled, in nanoseconds
+	found    atomic.Pointer[decide.Problem] // the result of the last completed probe
+	lowSpace atomic.Pointer[decide.Problem]
 
-	logAge, dataAge age // Judge's
+	logAge, dataAge age // used only by Judge
 }
 
-// New returns canaries that find what stands still for longer than limit, and disks with less
-// room than minFree bytes.
+// New returns health checks that report stalls longer than limit, and disks with fewer than minFree
+// bytes free.
 func New(limit time.Duration, minFree int64) *Canaries {
 	return &Canaries{limit: limit, minFree: minFree}
 }
 
-// Limit is how long something may stand still.
+// Limit returns how long an operation may stall.
 func (c *Canaries) Limit() time.Duration { return c.limit }
 
-// watch knows which of some operations are under way. It is safe for concurrent use.
+// watch tracks operations in progress. It is safe for concurrent use.
 type watch struct {
 	mu      sync.Mutex
 	last    uint64
 	running map[uint64]struct{}
 }
 
-// begin notes an operation until the function that it returns is called.
+// begin registers an operation until the returned function is called.
 func (w *watch) begin() (end func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -77,7 +76,7 @@ func (w *watch) begin() (end func()) {
 	}
 }
 
-// oldest is the number of the oldest operation under way; zero: there is none.
+// oldest returns the number of the oldest operation in progress, or zero if there is none.
 func (w *watch) oldest() uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -90,14 +89,14 @@ func (w *watch) oldest() uint64 {
 	return first
 }
 
-// age is for how long the oldest operation of a watch has been seen under way. Time in
-// which nobody looked, because this process stood still, does not count.
+// age measures how long the oldest operation of a watch has been in progress. Time during which
+// this process was paused does not count.
 type age struct {
 	of   uint64
 	time time.Duration
 }
 
-func (a *age) look(w *watch, passed time.Duration) time.Duration {
+func (a *age) update(w *watch, passed time.Duration) time.Duration {
 	n := w.oldest()
 	if n == 0 || n != a.of {
 		*a = age{of: n}
@@ -107,7 +106,8 @@ func (a *age) look(w *watch, passed time.Duration) time.Duration {
 	return a.time
 }
 
-// Judge says what stands still. One goroutine calls it, with the time since it did last.
+// Judge returns the current problems. Only one goroutine may call it; passed is the time since the
+// previous call.
 func (c *Canaries) Judge(passed time.Duration) []decide.Problem {
 	var ps []decide.Problem
 	stalled := func(name string, d time.Duration, what, hint string) {
@@ -115,10 +115,12 @@ func (c *Canaries) Judge(passed time.Duration) []decide.Problem {
 			ps = append(ps, decide.Problem{Name: name, Severe: true, Reason: fmt.Sprintf("%s for %v", what, d.Truncate(time.Second)), Hint: hint})
 		}
 	}
-	stalled("log_stalled", c.logAge.look(&c.log, passed), "the log disk has not responded", "check the log disk for errors and load, and its network if it is remote")
-	stalled("data_stalled", c.dataAge.look(&c.data, passed), "the data disk has not responded", "check the data disk for errors and load, and its network if it is remote")
+	stalled("log_stalled", c.logAge.update(&c.log, passed), "the log disk has not responded",
+		"check the log disk for errors and load, and its network if it is remote")
+	stalled("data_stalled", c.dataAge.update(&c.data, passed), "the data disk has not responded",
+		"check the data disk for errors and load, and its network if it is remote")
 	stalled("commit_stalled", time.Duration(c.commits.Load()), "no commit has reached the binary log", "check the server's process list, error log and disk")
-	for _, p := range []*decide.Problem{c.found.Load(), c.room.Load()} {
+	for _, p := range []*decide.Problem{c.found.Load(), c.lowSpace.Load()} {
 		if p != nil {
 			ps = append(ps, *p)
 		}
@@ -126,20 +128,21 @@ func (c *Canaries) Judge(passed time.Duration) []decide.Problem {
 	return ps
 }
 
-// FileName is the file that Probe writes. Its time tells when the node was last alive.
+// FileName is the file that Probe writes. Its modification time shows when the node was last alive.
 const FileName = "canary"
 
-// Probe writes and syncs a small file in dir every second, and looks at the room on its disk
-// and on that of the log, until ctx ends. It hangs when a disk does: nobody should wait for it.
+// Probe writes and syncs a small file in dir every second, and checks the free space of that disk
+// and of the log's, until ctx is canceled. It blocks if a disk stalls, so callers must not wait for
+// it.
 func (c *Canaries) Probe(ctx context.Context, dir, log string) {
 	t := ticks.New(probeEvery)
 	defer t.Stop()
 	for {
 		end := c.data.begin()
-		found, room := probeFile(filepath.Join(dir, FileName)), c.lookAtRoom(dir, log)
+		found, lowSpace := probeFile(filepath.Join(dir, FileName)), c.checkFreeSpace(dir, log)
 		end()
 		c.found.Store(found)
-		c.room.Store(room)
+		c.lowSpace.Store(lowSpace)
 		select {
 		case <-ctx.Done():
 			return
@@ -149,10 +152,10 @@ func (c *Canaries) Probe(ctx context.Context, dir, log string) {
 	}
 }
 
-// DiskFull is the name of a disk of the server's data that has no room at all.
+// DiskFull is the problem name for a data disk without any free space.
 const DiskFull = "data_disk_full"
 
-// probeFile finds out whether a file can be written and synced.
+// probeFile checks whether a file can be written and synced.
 func probeFile(path string) *decide.Problem {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o640)
 	if err == nil {
@@ -163,7 +166,7 @@ func probeFile(path string) *decide.Problem {
 		err = errors.Join(err, f.Close())
 	}
 	switch {
-	case err == nil || errors.Is(err, os.ErrNotExist): // the folder is not made yet
+	case err == nil || errors.Is(err, os.ErrNotExist): // the directory may not exist yet
 		return nil
 	case errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT):
 		return &decide.Problem{
@@ -177,11 +180,11 @@ func probeFile(path string) *decide.Problem {
 	}
 }
 
-// lookAtRoom finds out whether a disk is almost full. One that was stays so until a
-// quarter more is free.
-func (c *Canaries) lookAtRoom(dirs ...string) *decide.Problem {
+// checkFreeSpace reports a disk that is almost full. The problem clears only when the free space
+// exceeds the minimum by a quarter.
+func (c *Canaries) checkFreeSpace(dirs ...string) *decide.Problem {
 	need := c.minFree
-	if c.room.Load() != nil {
+	if c.lowSpace.Load() != nil {
 		need += need / 4
 	}
 	for _, dir := range dirs {

@@ -19,54 +19,54 @@ func names(ps []decide.Problem) string {
 	return text
 }
 
-func TestCanariesSingWhenSomethingStandsStill(t *testing.T) {
+func TestCanariesReportStalls(t *testing.T) {
 	c := &Canaries{limit: 3 * time.Second}
 	const turn = 200 * time.Millisecond
-	look := func(n int) (last string) {
+	judge := func(n int) (last string) {
 		for range n {
 			last = names(c.Judge(turn))
 		}
 		return last
 	}
-	// Many operations, each of them done in time, are no stall.
+	// Many operations that each finish in time are not a stall.
 	for range 40 {
 		end := c.log.begin()
-		if got := look(1); got != "" {
+		if got := judge(1); got != "" {
 			t.Fatalf("a busy log is %s", got)
 		}
 		end()
 	}
 	end := c.log.begin()
-	other := c.log.begin() // one that comes and goes does not hide it
-	if got := look(16); got != "" {
+	other := c.log.begin() // a later operation that completes does not hide the stall
+	if got := judge(16); got != "" {
 		t.Errorf("before the limit: %s", got)
 	}
 	other()
-	if got := look(1); got != "log_stalled " {
-		t.Errorf("behind the limit: %q", got)
+	if got := judge(1); got != "log_stalled " {
+		t.Errorf("after the limit: %q", got)
 	}
 	defer c.data.begin()()
 	c.commits.Store(int64(4 * time.Second))
 	end()
-	if got := look(20); got != "data_stalled commit_stalled " {
-		t.Errorf("the log is well, the data and commits are not: %q", got)
+	if got := judge(20); got != "data_stalled commit_stalled " {
+		t.Errorf("healthy log, stalled data disk and commits: %q", got)
 	}
 	for _, p := range c.Judge(0) {
 		if !p.Severe || p.Hint == "" {
-			t.Errorf("%s has no hint, or does not matter", p.Name)
+			t.Errorf("%s has no hint, or is not severe", p.Name)
 		}
 	}
 }
 
-// A process that stood still itself has not seen anything else stand still.
-func TestCanariesDoNotCountTimeThatNobodySaw(t *testing.T) {
+// Time during which this process was paused does not count as a stall.
+func TestCanariesIgnoreProcessPauses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &Canaries{limit: 3 * time.Second}
 		defer c.log.begin()()
 		c.Judge(200 * time.Millisecond)
 		time.Sleep(time.Hour)
 		if got := names(c.Judge(200 * time.Millisecond)); got != "" {
-			t.Errorf("after an hour without a look: %s", got)
+			t.Errorf("after a pause of an hour: %s", got)
 		}
 	})
 }
@@ -74,28 +74,28 @@ func TestCanariesDoNotCountTimeThatNobodySaw(t *testing.T) {
 func TestCanariesProbeTheDisk(t *testing.T) {
 	dir := t.TempDir()
 	if p := probeFile(filepath.Join(dir, "canary")); p != nil {
-		t.Errorf("a disk that is well: %+v", p)
+		t.Errorf("a healthy disk: %+v", p)
 	}
 	if p := probeFile(filepath.Join(dir, "not made yet", "canary")); p != nil {
-		t.Errorf("a folder that is not made yet: %+v", p)
+		t.Errorf("a missing directory: %+v", p)
 	}
 	if err := os.Mkdir(filepath.Join(dir, "folder"), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	if p := probeFile(filepath.Join(dir, "folder")); p == nil || p.Name != "data_disk_fails" || !p.Severe {
-		t.Errorf("what cannot be written: %+v", p)
+		t.Errorf("an unwritable path: %+v", p)
 	}
 	c := &Canaries{minFree: 1}
-	if p := c.lookAtRoom(dir); p != nil {
-		t.Errorf("a disk with room: %+v", p)
+	if p := c.checkFreeSpace(dir); p != nil {
+		t.Errorf("a disk with free space: %+v", p)
 	}
 	c.minFree = 1 << 60
-	if p := c.lookAtRoom(dir); p == nil || p.Severe || !p.Wary || !p.Yield {
+	if p := c.checkFreeSpace(dir); p == nil || p.Severe || !p.Wary || !p.Yield {
 		t.Errorf("a disk that is almost full: %+v", p)
 	}
 }
 
-func TestCanariesSeeTheLog(t *testing.T) {
+func TestWatchedFSTracksWritesAndSyncs(t *testing.T) {
 	var w watch
 	fs := watchedFS{vfs.NewMem(), &w}
 	if err := fs.MkdirAll("d"); err != nil {
