@@ -36,8 +36,8 @@ func (p *Peers) Locate(id paxos.NodeID) string {
 	return ""
 }
 
-// RWAddr returns the address of a member's read-write port. If the member's name has not led to it,
-// that is the IP address at which it was found.
+// RWAddr returns the address of a member's read-write port. If the member was not reachable by its
+// host name, the address uses the IP at which it was found.
 func (p *Peers) RWAddr(id paxos.NodeID) (string, bool) {
 	a, _, ok := p.Get(id, time.Now())
 	addr := a.Member.RWAddr
@@ -66,7 +66,7 @@ const (
 type AddressCheck struct {
 	peers    *Peers
 	dial     func(ctx context.Context, network, addr string) (net.Conn, error)
-	verified map[paxos.NodeID]string // the process whose read-write port has answered; for Run alone
+	verified map[paxos.NodeID]string // the boot ID whose read-write port has responded; used only by Run
 
 	mu     sync.Mutex
 	failed map[paxos.NodeID]addressFailure
@@ -101,8 +101,9 @@ func (c *AddressCheck) Run(ctx context.Context) {
 	}
 }
 
-// check connects to a read-write port only if the peer connection says nothing about its host, and
-// only until that succeeds: the server counts each attempt as an aborted connection.
+// check dials a read-write port only if the peer connection does not already prove that its host is
+// reachable, and only until that succeeds, because the server counts each attempt as an aborted
+// connection.
 func (c *AddressCheck) check(ctx context.Context, s transport.PeerStatus) string {
 	a, alive := c.peers.Alive(s.ID)
 	rw := a.Member.RWAddr

@@ -13,28 +13,28 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// announceEvery is the longest silence of a node towards the others, and AliveFor how
-// long an announcement keeps a node alive in their eyes.
+// announceEvery is the maximum interval between a node's announcements. AliveFor is how long a node
+// counts as alive after an announcement.
 const (
 	announceEvery = time.Second
 	AliveFor      = 3500 * time.Millisecond
-	// NearLag is how old what a server has executed may be for it to take part in a
-	// comparison of rows, to get a vote, and to be handed the mastership. It is a time and
-	// not a number of transactions: under a load that never lulls a server lacks as many as
-	// are written meanwhile.
+	// NearLag is the maximum replication lag at which a server may take part in a row comparison,
+	// get a vote, or become the master by a switchover. It is a time and not a number of
+	// transactions, because under sustained load a server is always behind by whatever is written
+	// in the meantime.
 	NearLag = 5 * time.Second
-	// maxAnnouncement limits what is read from a peer.
+	// maxAnnouncement limits the size of a received announcement, in bytes.
 	maxAnnouncement = 1 << 20
 )
 
-// Announcement is what a node tells the others about itself, about once a second and at
-// every change. It is JSON: it is small, rare, and people read it.
+// Announcement is the status that a node sends to the others, about once a second and on every
+// change. It is encoded as JSON because it is small, infrequent, and read by humans.
 type Announcement struct {
-	// Seq grows with every announcement of one process; Boot tells processes apart.
+	// Boot identifies the sender's process. Seq increases with every announcement of that process.
 	Boot string `json:"boot"`
 	Seq  uint64 `json:"seq"`
 	Able bool   `json:"able"`
-	Wary bool   `json:"wary,omitempty"` // it would lead only when nobody else does
+	Wary bool   `json:"wary,omitempty"` // deprioritized: it leads only if no other member does
 	// Unverified says that the sender's data is new, and Repairing that it is out of service until its
 	// rows have been repaired. Older releases omit both.
 	Unverified bool `json:"unverified,omitempty"`
@@ -44,37 +44,37 @@ type Announcement struct {
 	// Outage is set while the sender knows of no member that accepts writes, if it knew of one
 	// before. Older releases omit it.
 	Outage *Outage `json:"outage,omitempty"`
-	// Counted is the instance through which its lag is counted; 0 when it is not known.
+	// Counted is the instance through which the sender's backlog is counted, or 0 if unknown.
 	Counted paxos.Instance `json:"counted,omitempty"`
-	// Near says that what the server has executed is no older than NearLag.
+	// Near is set if the sender's replication lag is at most NearLag.
 	Near bool `json:"near,omitempty"`
-	// Arriving says that the sender follows the log on its way to where it can be relied
-	// on: the master lets it catch up.
+	// Arriving is set if the sender is replicating but is not yet a full member. The master
+	// throttles writes so that it can catch up.
 	Arriving bool `json:"arriving,omitempty"`
 	// Cluster and Log are the identities of the sender's cluster and log.
 	Cluster string `json:"cluster"`
-	// Notices says that the sender reads notices of the log.
+	// Notices is set if the sender supports notice entries in the log.
 	Notices bool `json:"notices,omitempty"`
-	// Leases says that the sender can change the length of leases while it runs.
+	// Leases is set if the sender can change the lease duration at run time.
 	Leases bool `json:"leases,omitempty"`
-	// AnyOption says that the sender takes any option of mysqld that is set for all members, not
-	// only those that they must have in common.
+	// AnyOption is set if the sender accepts any mysqld option as a cluster setting, and not only
+	// those that members must have in common.
 	AnyOption bool `json:"any_option,omitempty"`
-	// Pauses says that the sender does not take over while people keep the master where it is.
+	// Pauses is set if the sender does not take over while failover is paused.
 	Pauses bool `json:"pauses,omitempty"`
-	// Follows says that the sender knows that no member takes writes while the cluster follows a
-	// server outside of it.
+	// Follows is set if the sender knows that no member accepts writes while the cluster replicates
+	// from an external server.
 	Follows bool `json:"follows,omitempty"`
-	// Closes says that the sender follows settings of all members that let fewer people in: closed
-	// metrics, and mysqld's option by which clients need TLS.
+	// Closes is set if the sender obeys the cluster settings that restrict access:
+	// admin.open_metrics and mysqld's require_secure_transport.
 	Closes bool `json:"closes,omitempty"`
-	// EndsTLS says that the TLS of clients ends at the sender's client ports.
+	// EndsTLS is set if the sender terminates client TLS at its client ports.
 	EndsTLS bool `json:"ends_tls,omitempty"`
-	// KeepsReaders says that the sender keeps the log for readers that people have named, and
-	// Readers is what it knows of them.
+	// KeepsReaders is set if the sender retains the log for registered readers. Readers holds their
+	// positions as known to the sender.
 	KeepsReaders bool             `json:"keeps_readers,omitempty"`
 	Readers      []api.KeptReader `json:"readers,omitempty"`
-	// TellsPlace says that the sender tells members that forward sessions how far the log is.
+	// TellsPlace is set if the sender reports the log position to members that forward sessions.
 	TellsPlace bool `json:"tells_place,omitempty"`
 	// DrainNotices says that the sender supports version 4 of the hop header.
 	DrainNotices bool `json:"drain_notices,omitempty"`
@@ -89,10 +89,10 @@ type Announcement struct {
 	// Connected are the nodes that the sender is connected to, with their IP addresses. Older
 	// releases omit it.
 	Connected map[paxos.NodeID]string `json:"connected,omitempty"`
-	// Key is the sender's own.
+	// Key is the sender's public key.
 	Key identity.PublicKey `json:"key,omitempty"`
-	// Options are what the sender's file and machine say of the options of mysqld that all
-	// members have in common; see config.Common.
+	// Options holds the sender's local values of the mysqld options that all members have in
+	// common; see config.Common.
 	Options map[string]string `json:"options,omitempty"`
 	Log     string            `json:"log"`
 	Member  api.MemberStatus  `json:"member"`
@@ -124,8 +124,8 @@ func decodeAnnouncement(b []byte) (Announcement, error) {
 	return a, nil
 }
 
-// Announce tells the others about this node until ctx ends: about once a second, and at
-// once when moved says that something has changed.
+// Announce sends this node's status to the others until ctx is canceled: about once a second, and
+// immediately when moved signals a change.
 func (p *Peers) Announce(ctx context.Context, moved <-chan struct{}) {
 	t := ticks.New(announceEvery)
 	defer t.Stop()
@@ -158,12 +158,12 @@ func (p *Peers) announceOnce(seq uint64) {
 	}
 	for _, m := range p.o.Known() {
 		if m.ID != p.o.Self {
-			_ = p.o.Transport.SendApp(m.ID, b) // a peer that is down hears of it later
+			_ = p.o.Transport.SendApp(m.ID, b) // a peer that is down gets a later announcement
 		}
 	}
 }
 
-// HandleApp takes announcements from the transport.
+// HandleApp receives announcements from the transport.
 func (p *Peers) HandleApp(from paxos.NodeID, payload []byte) {
 	a, err := decodeAnnouncement(payload)
 	if err != nil {

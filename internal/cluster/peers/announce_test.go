@@ -9,7 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
-func TestAnnouncementSurvivesTheWire(t *testing.T) {
+func TestAnnouncementRoundTrip(t *testing.T) {
 	a := Announcement{Boot: "b", Seq: 7, Able: true, Cluster: "c", Log: "l", Member: api.MemberStatus{ID: 2, Master: true, RWAddr: "x:1"}}
 	b, err := a.encode()
 	if err != nil {
@@ -29,8 +29,8 @@ func TestAnnouncementSurvivesTheWire(t *testing.T) {
 	}
 }
 
-// What was overtaken on the way does not count; a new process starts to count anew.
-func TestPeersKeepTheNewest(t *testing.T) {
+// Reordered announcements are dropped. A new process restarts the sequence.
+func TestTableKeepsNewestAnnouncement(t *testing.T) {
 	p, now := NewTable(), time.Now()
 	for _, c := range []struct {
 		boot string

@@ -18,11 +18,12 @@ type refusal struct {
 	Status  int        `json:"status,omitempty"`
 }
 
-// Nothing is a request or an answer without content.
+// Nothing is an empty request or response.
 type Nothing struct{}
 
-// Call asks another node, or this one when to names it. Payloads are JSON: they are small
-// and rare. A refusal comes back as the *api.Error that the node answered with.
+// Call invokes a method on another node, or locally if to is this node. Payloads are JSON because
+// they are small and infrequent. A refusal is returned as the *api.Error that the node responded
+// with.
 func (p *Peers) Call(ctx context.Context, to paxos.NodeID, method string, req, res any) error {
 	payload, err := json.Marshal(req)
 	if err != nil {
@@ -51,7 +52,7 @@ func (p *Peers) Call(ctx context.Context, to paxos.NodeID, method string, req, r
 	return nil
 }
 
-// Handle registers the method that answers a call. It comes before the transport starts.
+// Handle registers the handler of a method. It must be called before the transport starts.
 func Handle[Req, Res any](p *Peers, method string, f func(ctx context.Context, from paxos.NodeID, req Req) (Res, error)) {
 	h := func(ctx context.Context, from paxos.NodeID, payload []byte) ([]byte, error) {
 		var req Req
@@ -72,15 +73,15 @@ func Handle[Req, Res any](p *Peers, method string, f func(ctx context.Context, f
 	p.o.Transport.Handle(method, h)
 }
 
-// AskLimit is how long AskOthers waits for an answer.
+// AskLimit is how long AskOthers waits for a response.
 const AskLimit = 5 * time.Second
 
-// reachLimit is how long AskOthers waits for a node that has no connection, and for its answer: a
-// dead one would hold up commands of people for the whole AskLimit.
-const reachLimit = time.Second
+// disconnectedTimeout is how long AskOthers waits for a node that is not connected. A dead node
+// would otherwise delay operator commands for the whole AskLimit.
+const disconnectedTimeout = time.Second
 
-// AskOthers calls a method on all other nodes at once and returns what came back in time,
-// with the reasons of those that did not answer.
+// AskOthers calls a method on all other nodes concurrently. It returns the responses that arrived
+// in time, and the errors of the other calls.
 func AskOthers[Res any](ctx context.Context, p *Peers, method string, req any) (got []Res, failed []error) {
 	ctx, cancel := context.WithTimeout(ctx, AskLimit)
 	defer cancel()
@@ -94,7 +95,7 @@ func AskOthers[Res any](ctx context.Context, p *Peers, method string, req any) (
 			ctx := ctx
 			if !p.Reaches(m.ID) {
 				var cancel context.CancelFunc
-				ctx, cancel = context.WithTimeout(ctx, reachLimit)
+				ctx, cancel = context.WithTimeout(ctx, disconnectedTimeout)
 				defer cancel()
 			}
 			var res Res

@@ -32,14 +32,15 @@ func (s silent) Status() transport.Status {
 	return transport.Status{Peers: all}
 }
 
-// A KILL, or 'phxsql sessions', waited 5 s for a node that was dead.
-func TestDeadNodesAreNotWaitedForLong(t *testing.T) {
+// KILL and 'phxsql sessions' must not wait the whole AskLimit for a dead node.
+func TestAskOthersTimesOutEarlyForDisconnectedNodes(t *testing.T) {
 	for _, c := range []struct {
 		connected []paxos.NodeID
 		want      time.Duration
-	}{{nil, reachLimit}, {[]paxos.NodeID{2}, AskLimit}} {
+	}{{nil, disconnectedTimeout}, {[]paxos.NodeID{2}, AskLimit}} {
 		synctest.Test(t, func(t *testing.T) {
-			p := New(Options{Self: 1, Transport: silent{connected: c.connected}, Known: func() []paxos.Member { return []paxos.Member{{ID: 1}, {ID: 2}, {ID: 3}} }})
+			p := New(Options{Self: 1, Transport: silent{connected: c.connected},
+				Known: func() []paxos.Member { return []paxos.Member{{ID: 1}, {ID: 2}, {ID: 3}} }})
 			began := time.Now()
 			if got, failed := AskOthers[Nothing](t.Context(), p, callPing, Nothing{}); len(got) != 0 || len(failed) != 2 || time.Since(began) != c.want {
 				t.Errorf("%d answers and %d errors after %v, want 2 errors after %v", len(got), len(failed), time.Since(began), c.want)

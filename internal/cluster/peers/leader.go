@@ -14,48 +14,48 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// leaderWait is how long what is asked of the leader waits for one that is ready: about
-// an election with room to spare. leaderLook is how often it is looked.
+// leaderWait is how long a request waits for a ready leader: about one election, plus a margin.
+// leaderRetryInterval is the delay between attempts.
 const (
-	leaderWait = 5 * time.Second
-	leaderLook = 100 * time.Millisecond
+	leaderWait          = 5 * time.Second
+	leaderRetryInterval = 100 * time.Millisecond
 )
 
-// These refusals say that nothing was done because nobody was ready to lead.
+// These error names mean that the request was not executed, because no leader was ready.
 const noLeader, leaderMoved, noMaster = "no_leader", "leader_moved", "no_master"
 
-// LeaderMoved is the refusal of a node that does not lead any more.
+// LeaderMoved returns the refusal of a node that is no longer the leader.
 func LeaderMoved() *api.Error {
 	return api.Unavailable(leaderMoved, "the leader has changed", "try again")
 }
 
-// NotMaster is the refusal of a node that only answers as the master.
+// NotMaster returns the refusal of a request that only the master can serve.
 func NotMaster() *api.Error {
 	return api.Unavailable("not_master", "this node is not the master", "retry when 'phxsql status' shows a master")
 }
 
-// CallLeader asks the node that leads; see untilLed.
+// CallLeader calls a method on the leader; see retryUntilLeader.
 func (p *Peers) CallLeader(ctx context.Context, method string, req, res any) error {
-	return untilLed(ctx, func() error { return p.callLeaderNow(ctx, method, req, res) })
+	return retryUntilLeader(ctx, func() error { return p.callLeaderNow(ctx, method, req, res) })
 }
 
-// CallMaster asks the master for something about a member, unless that one is the master
-// itself; see untilLed.
+// CallMaster calls a method on the master; see retryUntilLeader. It does nothing if the member
+// unless is already the master.
 func (p *Peers) CallMaster(ctx context.Context, unless paxos.NodeID, method string, req, res any) error {
-	return untilLed(ctx, func() error {
-		master := p.Master() // as it said last: it may have died since
+	return retryUntilLeader(ctx, func() error {
+		master := p.Master() // from its last announcement; it may have failed since
 		switch {
 		case master == 0 || !p.Reaches(master):
 			return api.Unavailable(noMaster, "no member currently accepts writes", "see the problems in 'phxsql status'")
 		case unless == master:
 			return nil
 		}
-		return unanswered(master, p.Call(ctx, master, method, req, res))
+		return wrapUnknownOutcome(master, p.Call(ctx, master, method, req, res))
 	})
 }
 
-// AskMaster asks the master, whichever member that is. Unlike CallMaster it does not wait for one:
-// people do.
+// AskMaster calls a method on the current master. Unlike CallMaster, it fails immediately if there
+// is none, because a user is waiting.
 func (p *Peers) AskMaster(ctx context.Context, method string, req, res any) error {
 	master := p.Master()
 	if master == 0 {
@@ -64,16 +64,16 @@ func (p *Peers) AskMaster(ctx context.Context, method string, req, res any) erro
 	return p.Call(ctx, master, method, req, res)
 }
 
-// untilLed asks for what the leader or the master has to do. In the moments after one has
-// died or has won nobody may be ready: it is asked again until somebody is, for leaderWait.
-func untilLed(ctx context.Context, ask func() error) error {
+// retryUntilLeader runs a request to the leader or the master. Shortly after a failure or an
+// election, no member may be ready, so it retries for up to leaderWait.
+func retryUntilLeader(ctx context.Context, ask func() error) error {
 	for until := time.Now().Add(leaderWait); ; {
 		err := ask()
 		var named *api.Error
 		if !errors.As(err, &named) || !slices.Contains([]string{noLeader, leaderMoved, noMaster}, named.Name) || !time.Now().Before(until) {
 			return err
 		}
-		if retry.Sleep(ctx, leaderLook) != nil {
+		if retry.Sleep(ctx, leaderRetryInterval) != nil {
 			return err
 		}
 	}
@@ -87,14 +87,15 @@ func (p *Peers) callLeaderNow(ctx context.Context, method string, req, res any) 
 	case v.Leader == 0:
 		return api.Unavailable(noLeader, "there is currently no leader", "a majority of the members must be up and able to reach each other")
 	case !p.Reaches(v.Leader):
-		return api.Unavailable(noLeader, fmt.Sprintf("the last known leader, member %d, is unreachable", v.Leader), "a majority of the members must be up and able to reach each other")
+		return api.Unavailable(noLeader, fmt.Sprintf("the last known leader, member %d, is unreachable", v.Leader),
+			"a majority of the members must be up and able to reach each other")
 	}
-	return unanswered(v.Leader, p.Call(ctx, v.Leader, method, req, res))
+	return wrapUnknownOutcome(v.Leader, p.Call(ctx, v.Leader, method, req, res))
 }
 
-// unanswered says that a node was asked and was not heard of any more. What it did answer
-// is passed on.
-func unanswered(by paxos.NodeID, err error) error {
+// wrapUnknownOutcome converts the error of a call without a response into an unknown_outcome error.
+// Errors that the node responded with are returned unchanged.
+func wrapUnknownOutcome(by paxos.NodeID, err error) error {
 	var named *api.Error
 	var answered *transport.CallError
 	if err == nil || errors.As(err, &named) || errors.As(err, &answered) {

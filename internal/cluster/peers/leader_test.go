@@ -13,25 +13,26 @@ import (
 	"github.com/phxsql/phxsql/internal/consensus/transport"
 )
 
-// What is asked while nobody is ready to lead waits for a moment, not longer; every other
-// answer is passed on at once.
+// A request is retried for a limited time while no leader is ready. Any other result is returned
+// immediately.
 func TestRequestsWaitForALeader(t *testing.T) {
 	lost := errors.New("connection lost")
 	for name, c := range map[string]struct {
-		answers []error // the last one is given again
+		answers []error // the last one repeats
 		limit   time.Duration
 		asked   int
 		took    time.Duration
 		want    error
 	}{
-		"ready":         {answers: []error{nil}, asked: 1},
-		"has just won":  {answers: []error{LeaderMoved(), api.Unavailable(noLeader, "", ""), nil}, asked: 3, took: 2 * leaderLook},
-		"no master":     {answers: []error{api.Unavailable(noMaster, "", ""), nil}, asked: 2, took: leaderLook},
-		"nobody ever":   {answers: []error{LeaderMoved()}, asked: int(leaderWait/leaderLook) + 1, took: leaderWait, want: LeaderMoved()},
-		"hurry":         {answers: []error{LeaderMoved()}, limit: 3*leaderLook + 1, asked: 4, took: 3*leaderLook + 1, want: LeaderMoved()},
-		"refused":       {answers: []error{api.Refused("would_lose_majority", "", ""), nil}, asked: 1, want: api.Refused("would_lose_majority", "", "")},
-		"not known":     {answers: []error{lost, nil}, asked: 1, want: lost},
-		"refused later": {answers: []error{LeaderMoved(), api.Refused("leads", "", ""), nil}, asked: 2, took: leaderLook, want: api.Refused("leads", "", "")},
+		"ready":        {answers: []error{nil}, asked: 1},
+		"has just won": {answers: []error{LeaderMoved(), api.Unavailable(noLeader, "", ""), nil}, asked: 3, took: 2 * leaderRetryInterval},
+		"no master":    {answers: []error{api.Unavailable(noMaster, "", ""), nil}, asked: 2, took: leaderRetryInterval},
+		"nobody ever":  {answers: []error{LeaderMoved()}, asked: int(leaderWait/leaderRetryInterval) + 1, took: leaderWait, want: LeaderMoved()},
+		"hurry":        {answers: []error{LeaderMoved()}, limit: 3*leaderRetryInterval + 1, asked: 4, took: 3*leaderRetryInterval + 1, want: LeaderMoved()},
+		"refused":      {answers: []error{api.Refused("would_lose_majority", "", ""), nil}, asked: 1, want: api.Refused("would_lose_majority", "", "")},
+		"not known":    {answers: []error{lost, nil}, asked: 1, want: lost},
+		"refused later": {answers: []error{LeaderMoved(), api.Refused("leads", "", ""), nil},
+			asked: 2, took: leaderRetryInterval, want: api.Refused("leads", "", "")},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			ctx := t.Context()
@@ -41,7 +42,7 @@ func TestRequestsWaitForALeader(t *testing.T) {
 				defer cancel()
 			}
 			began, asked := time.Now(), 0
-			err := untilLed(ctx, func() error {
+			err := retryUntilLeader(ctx, func() error {
 				asked++
 				return c.answers[min(asked, len(c.answers))-1]
 			})
@@ -55,22 +56,22 @@ func TestRequestsWaitForALeader(t *testing.T) {
 	}
 }
 
-// A leader that is lost while it is asked leaves it open what was done; what it answered
-// is passed on as it is.
-func TestALeaderThatDoesNotAnswer(t *testing.T) {
+// If the leader is lost during a call, the outcome is unknown. An error that it responded with is
+// returned unchanged.
+func TestLostLeaderMeansUnknownOutcome(t *testing.T) {
 	refused, failed := api.Refused("leads", "", ""), &transport.CallError{Peer: 2, Text: "disk full"}
 	for _, err := range []error{nil, refused, fmt.Errorf("ask: %w", failed)} {
-		if got := unanswered(2, err); got != err {
+		if got := wrapUnknownOutcome(2, err); got != err {
 			t.Errorf("%v became %v", err, got)
 		}
 	}
-	got := unanswered(2, errors.Join(transport.ErrConnectionLost, errors.New("peer went silent")))
+	got := wrapUnknownOutcome(2, errors.Join(transport.ErrConnectionLost, errors.New("peer went silent")))
 	if p := refusedBy(got); p.Name != "unknown_outcome" || p.Hint == "" || strings.Contains(p.Reason, "\n") || !errors.Is(got, transport.ErrConnectionLost) {
 		t.Errorf("%+v", p)
 	}
 }
 
-// refusedBy is the refusal in an error; without a name if there is none.
+// refusedBy returns the refusal in an error, or the zero Problem.
 func refusedBy(err error) api.Problem {
 	var e *api.Error
 	if errors.As(err, &e) {

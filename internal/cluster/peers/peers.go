@@ -24,44 +24,44 @@ type Group interface {
 	Leader() host.View
 }
 
-// Options are what Peers needs. The functions are called from any goroutine, the first
-// time when the transport has been started.
+// Options configures Peers. The functions may be called from any goroutine once the transport has
+// started.
 type Options struct {
 	Self      paxos.NodeID
-	Boot      string // tells this process from earlier ones of the same node
+	Boot      string // distinguishes this process from earlier ones of the same node
 	Transport Transport
 	Group     Group
-	// Known returns everybody whom this node talks to: the members, and nodes on their way.
+	// Known returns all nodes that this node communicates with: members and joining nodes.
 	Known func() []paxos.Member
-	// Cluster is the identity of the cluster that this node belongs to or will; empty: none.
+	// Cluster returns the identity of the cluster that this node belongs to or is joining, or "".
 	Cluster func() string
-	// Describe says what this node announces, false if it does not know yet. The fields of
-	// the process and the cluster are filled in.
+	// Describe returns this node's announcement, or false if it is not available yet. Peers fills
+	// in the fields that identify the process and the cluster.
 	Describe func() (Announcement, bool)
-	// Serves reports that this node is the master and clients may write.
+	// Serves reports whether this node is the master and clients may write.
 	Serves func() bool
-	// Changed is called when another node announces something that a decision depends on.
-	// It must not wait.
+	// Changed is called when another node announces a change that affects decisions. It must not
+	// block.
 	Changed func()
 	Logger  *slog.Logger
 }
 
-// Peers are the other nodes, as this one hears and reaches them. It is safe for concurrent
-// use.
+// Peers holds the announcements of the other nodes, and makes calls to them. It is safe for
+// concurrent use.
 type Peers struct {
 	*Table
 	o     Options
 	calls map[string]transport.CallHandler // written before the transport starts
 }
 
-// New returns the peers of a node. Handle comes next, then Announce.
+// New returns the peers of a node. Register handlers with Handle, then call Announce.
 func New(o Options) *Peers {
 	p := &Peers{Table: NewTable(), o: o, calls: map[string]transport.CallHandler{}}
 	Handle(p, callPing, func(context.Context, paxos.NodeID, Nothing) (Nothing, error) { return Nothing{}, nil })
 	return p
 }
 
-// Alive returns what a node announced last if that was a moment ago.
+// Alive returns a node's last announcement, and whether it is newer than AliveFor.
 func (p *Peers) Alive(id paxos.NodeID) (Announcement, bool) {
 	a, age, ok := p.Get(id, time.Now())
 	return a, ok && age < AliveFor
@@ -80,11 +80,11 @@ func (p *Peers) Master() paxos.NodeID {
 	return 0
 }
 
-// Reaches reports that there is a connection to a node, or that it is this one.
+// Reaches reports whether a node is connected, or is this node.
 func (p *Peers) Reaches(id paxos.NodeID) bool { return id == p.o.Self || p.link(id).Connected }
 
-// Disconnected reports that there is no connection with a node in either direction. When its process
-// ends, that is so at once, while its last announcement is still recent.
+// Disconnected reports whether there is no connection with a node in either direction. That is true
+// as soon as its process exits, while its last announcement is still recent.
 func (p *Peers) Disconnected(id paxos.NodeID) bool {
 	s := p.link(id)
 	return !s.Connected && !s.Accepted
@@ -100,21 +100,21 @@ func (p *Peers) link(id paxos.NodeID) transport.PeerStatus {
 	return transport.PeerStatus{}
 }
 
-// answerLimit is how long a member may take to show that it is up.
-const answerLimit = 2 * time.Second
+// pingTimeout is how long a member may take to respond to a ping.
+const pingTimeout = 2 * time.Second
 
-// callPing asks for a sign of life: Nothing -> Nothing.
+// callPing is the liveness check: Nothing -> Nothing.
 const callPing = "ping"
 
-// Ping asks a node for a sign of life.
+// Ping checks that a node responds.
 func (p *Peers) Ping(ctx context.Context, id paxos.NodeID) error {
 	return p.Call(ctx, id, callPing, Nothing{}, nil)
 }
 
-// Answering returns the members that give a sign of life now. What they announced last may
-// be from before they died.
+// Answering returns the members that respond to a ping now. A recent announcement is not enough,
+// because its sender may have failed since.
 func (p *Peers) Answering(ctx context.Context, list []paxos.Member) []paxos.Member {
-	ctx, cancel := context.WithTimeout(ctx, answerLimit)
+	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()
 	var mu sync.Mutex
 	var wg sync.WaitGroup

@@ -13,8 +13,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// lostLogHint is what to do about a member that has lost its log. It must not vote with
-// another one: it has forgotten what it promised.
+// lostLogHint is the hint for a member that has lost its log. It must not vote with a new log,
+// because it has lost its Paxos promises.
 const lostLogHint = "restore its original data directory, or replace it with a machine that has a new node.id: phxsql join --replace"
 
 // duplicateHint is shown on both machines. Neither knows whether it is the copy, which may have
@@ -22,11 +22,11 @@ const lostLogHint = "restore its original data directory, or replace it with a m
 const duplicateHint = "two machines run with this node.id: keep the one at the member's address in 'phxsql member list'; " +
 	"stop the other, and fork it or let it join with a new ID and an empty data directory"
 
-// ConflictHint is what to do about members whose logs have different histories.
+// ConflictHint is the hint for members whose logs have different histories.
 const ConflictHint = "both histories are kept; delete no data directory before you have chosen one: see docs/operating/snapshots.md"
 
-// refusalHints are the reasons for which nodes refuse each other that do not pass by
-// themselves, and what to do about them.
+// refusalHints maps the persistent reasons for which nodes refuse each other to a hint for the
+// operator.
 var refusalHints = map[string]string{
 	transport.Reason(transport.ErrWrongLog):           lostLogHint,
 	transport.Reason(transport.ErrWrongSecret):        "compare cluster.secret_file and the clocks on both machines, and stop any node that does not belong to this cluster",
@@ -37,11 +37,11 @@ var refusalHints = map[string]string{
 	transport.Reason(transport.ErrDuplicateNode):      duplicateHint,
 }
 
-// refusedFor is how long a refusal counts.
+// refusedFor is how long a refusal is reported.
 const refusedFor = 30 * time.Second
 
-// Refused lists recent refusals between this node and others, in either direction, that
-// are not about a connection of its own to a member.
+// Refused lists recent refusals between this node and others, in either direction, except those of
+// its own connections to members.
 func (p *Peers) Refused() []api.Problem {
 	var ps []api.Problem
 	for _, r := range p.o.Transport.Status().Refused {
@@ -58,7 +58,8 @@ func (p *Peers) Refused() []api.Problem {
 	return ps
 }
 
-// Unreachable says why a silent member cannot be heard of, as far as the transport knows.
+// Unreachable returns the problem of an unreachable member, with the cause that the transport
+// reports.
 func (p *Peers) Unreachable(id paxos.NodeID) api.Problem {
 	problem := api.Problem{
 		Name: "unreachable", Reason: "this member has not been heard from recently",
@@ -76,8 +77,8 @@ func (p *Peers) Unreachable(id paxos.NodeID) api.Problem {
 	return problem
 }
 
-// Expelled reports that other members refuse this node because it is no member any more,
-// and that none is heard of.
+// Expelled reports whether other members refuse this node because it is no longer a member, and
+// none of them sends it announcements.
 func (p *Peers) Expelled() bool {
 	for _, m := range p.o.Known() {
 		if _, ok := p.Alive(m.ID); ok {
@@ -90,7 +91,7 @@ func (p *Peers) Expelled() bool {
 	})
 }
 
-// Loss says what the transport knows of a leader that is gone.
+// Loss returns the apparent cause of the loss of a leader, based on the transport's state.
 func (p *Peers) Loss(old paxos.NodeID) (events.Cause, string) {
 	for _, s := range p.o.Transport.Status().Peers {
 		if s.ID != old {

@@ -7,23 +7,23 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Table keeps what each other node announced last. It is safe for concurrent use.
+// Table keeps the last announcement of each other node. It is safe for concurrent use.
 type Table struct {
 	mu sync.Mutex
-	by map[paxos.NodeID]heard
+	by map[paxos.NodeID]tableEntry
 }
 
-type heard struct {
+type tableEntry struct {
 	Announcement
 	at    time.Time
-	first time.Time // when this process of the node was first heard
+	first time.Time // when the first announcement of this process arrived
 }
 
 // NewTable returns an empty table.
-func NewTable() *Table { return &Table{by: map[paxos.NodeID]heard{}} }
+func NewTable() *Table { return &Table{by: map[paxos.NodeID]tableEntry{}} }
 
-// Put takes in an announcement that came at a time. It reports false for one that was
-// overtaken by a later one of the same process: that is dropped.
+// Put stores an announcement received at now. It drops the announcement and reports false if a
+// later one from the same process has already arrived.
 func (t *Table) Put(from paxos.NodeID, a Announcement, now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -34,7 +34,7 @@ func (t *Table) Put(from paxos.NodeID, a Announcement, now time.Time) bool {
 		}
 		first = old.first
 	}
-	t.by[from] = heard{Announcement: a, at: now, first: first}
+	t.by[from] = tableEntry{Announcement: a, at: now, first: first}
 	return true
 }
 
@@ -57,7 +57,7 @@ func (t *Table) Barred(id paxos.NodeID, lease time.Duration, now time.Time) time
 	return max(0, from.Add(length+barredMargin).Sub(now))
 }
 
-// All returns the last announcements that are no older than a time.
+// All returns each node's last announcement, if it is no older than age.
 func (t *Table) All(age time.Duration) []Announcement {
 	t.mu.Lock()
 	defer t.mu.Unlock()
