@@ -26,16 +26,16 @@ import (
 
 const (
 	eventsFileName = "events.jsonl"
-	// publishEvery is how often what the log has not said yet is offered to it again.
-	publishEvery = time.Second
-	publishLimit = 3 * time.Second
-	// maxBurst bounds the events of one node: so many at once, then one every
-	// burstEvery. What is more is only in the node's own log file.
+	// publishEvery is the retry interval for events that are not in the log yet.
+	publishEvery   = time.Second
+	publishTimeout = 3 * time.Second
+	// maxBurst and burstEvery rate-limit a node's events: a burst of maxBurst, then one per
+	// burstEvery. Excess events appear only in the node's own log file.
 	maxBurst   = 60
 	burstEvery = 2 * time.Second
-	// maxHeard bounds what waits to be written down; the oldest goes, as it would from
-	// the book.
-	maxHeard = events.Keep
+	// maxReceived bounds the queue of events to write to disk. The oldest is dropped, as it would
+	// be from the events.Book.
+	maxReceived = events.Keep
 )
 
 // Group is the replicated log; see host.Group.
@@ -45,57 +45,57 @@ type Group interface {
 	TryPropose(data []byte, done func(paxos.Instance, error)) error
 }
 
-// Journal is what the log says so far; see journal.Journal.
+// Journal reports how far the log has been read; see journal.Journal.
 type Journal interface {
 	Through() paxos.Instance
 	Epoch() journal.Epoch
 }
 
-// Options are what a log of events needs.
+// Options configures a Log.
 type Options struct {
 	Self    paxos.NodeID
-	Boot    string    // tells this process from earlier ones of the same node
-	Dir     string    // the node's folder
-	Alive   time.Time // when the last life of this node gave its last sign; zero if not known
+	Boot    string    // distinguishes this process from earlier ones of the same node
+	Dir     string    // the node's data directory
+	Alive   time.Time // when the node's previous process was last alive; zero if unknown
 	Group   Group
 	Journal Journal
 	Peers   *peers.Peers
-	// Diverged is called when the log says that this node's rows differ from the master's. It
-	// must not wait.
+	// Diverged is called when an event in the log reports that this node's rows differ from the
+	// master's. It must not block.
 	Diverged func(reason string)
 	Logger   *slog.Logger
 }
 
-// Log carries the events of a node. Its methods may be called from any goroutine; Run owns the
-// file.
+// Log records and replicates a node's events. Its methods are safe for concurrent use; only Run
+// accesses the file.
 type Log struct {
 	o    Options
 	file *eventsFile
-	wake chan struct{} // has room for one
+	wake chan struct{} // capacity 1
 
 	mu       sync.Mutex
 	book     events.Book
-	heard    []heardNotice  // came from the log and is not on the disk yet
-	happened []events.Event // the same of what this node has to say
-	writing  paxos.Instance // the first of heard that serve is writing; 0: none
-	n        uint64         // events of this life
-	tokens   float64        // see maxBurst
-	spent    time.Time      // when tokens was brought up to date
+	received []receivedNotice // events from the log that are not on disk yet
+	local    []events.Event   // this node's events that are not on disk yet
+	writing  paxos.Instance   // the first instance that flush is writing, or 0
+	n        uint64           // number of events of this process
+	tokens   float64          // see maxBurst
+	spent    time.Time        // when tokens was last refilled
 	dropped  uint64
-	present  mastery // this life's
-	past     mastery // that of the life before
+	present  masterState // of this process
+	past     masterState // of the previous process
 	machine  string
-	fetched  paxos.Instance // the older events of others were asked for when the log began here
+	fetched  paxos.Instance // the log's first instance when older events were last fetched
 }
 
-// heardNotice is an event as the log says it.
-type heardNotice struct {
+// receivedNotice is an encoded event from the log.
+type receivedNotice struct {
 	at   paxos.Instance
 	text []byte
 }
 
-// Open reads the events that this node knows, and registers what other nodes may call. Notice
-// has to hear the notices of the log then.
+// Open reads the stored events and registers the peer calls. The caller must then register Notice
+// as a listener of the journal.
 func Open(o Options) (*Log, error) {
 	l := &Log{o: o, wake: make(chan struct{}, 1), tokens: maxBurst, machine: machineBoot()}
 	var list []events.Event
@@ -106,7 +106,7 @@ func Open(o Options) (*Log, error) {
 	for _, e := range list {
 		l.book.Add(e)
 	}
-	if l.past, err = readMastery(o.Dir); err != nil {
+	if l.past, err = readMasterState(o.Dir); err != nil {
 		return nil, err
 	}
 	peers.Handle(o.Peers, callNotice, l.onNotice)
@@ -114,21 +114,21 @@ func Open(o Options) (*Log, error) {
 	return l, nil
 }
 
-// Notice takes a notice of the log in. It is a journal.Listener.
+// Notice receives a notice from the log. It is a journal.Listener.
 func (l *Log) Notice(at paxos.Instance, kind entry.Kind, text []byte) {
 	if kind != entry.Event {
-		return // of a later release, or read where the local server is served
+		return // from a later release, or handled by the local server's replication source
 	}
 	l.mu.Lock()
-	l.heard = append(l.heard, heardNotice{at, text})
-	if len(l.heard) > maxHeard {
-		l.heard = l.heard[1:]
+	l.received = append(l.received, receivedNotice{at, text})
+	if len(l.received) > maxReceived {
+		l.received = l.received[1:]
 	}
 	l.mu.Unlock()
 	l.poke()
 }
 
-// Record notes what happened on this node.
+// Record records an event that has occurred on this node.
 func (l *Log) Record(e events.Event) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -146,7 +146,7 @@ func (l *Log) Record(e events.Event) {
 		e.At = now
 	}
 	e.At = e.At.UTC().Round(0)
-	l.happened = append(l.happened, e)
+	l.local = append(l.local, e)
 	l.poke()
 }
 
@@ -157,16 +157,16 @@ func (l *Log) poke() {
 	}
 }
 
-// Saved is the newest instance through which every event of the log is on the disk.
+// Saved returns the highest instance through which all events of the log are on disk.
 func (l *Log) Saved() paxos.Instance {
-	through := l.o.Journal.Through() // before heard: what is followed later is not in question
+	through := l.o.Journal.Through() // read before the queue, so that later entries do not matter
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.writing != 0 {
 		return min(through, l.writing-1)
 	}
-	if len(l.heard) > 0 {
-		return min(through, l.heard[0].at-1)
+	if len(l.received) > 0 {
+		return min(through, l.received[0].at-1)
 	}
 	return through
 }
@@ -178,13 +178,13 @@ func (l *Log) Newest(n int) []events.Event {
 	return l.book.Newest(n)
 }
 
-// Run writes down and publishes until ctx ends, and writes down what is left.
+// Run stores and publishes events until ctx is canceled, then stores the remaining ones.
 func (l *Log) Run(ctx context.Context) {
 	t := ticks.New(publishEvery)
 	defer t.Stop()
-	defer func() { l.writeDown(); l.file.close() }()
+	defer func() { l.flush(); l.file.close() }()
 	for {
-		l.writeDown()
+		l.flush()
 		l.publish(ctx)
 		l.fetch(ctx)
 		select {
@@ -197,11 +197,11 @@ func (l *Log) Run(ctx context.Context) {
 	}
 }
 
-// writeDown puts onto the disk what came in.
-func (l *Log) writeDown() {
+// flush writes the queued events to disk.
+func (l *Log) flush() {
 	l.mu.Lock()
-	heard, happened, life, dropped := l.heard, l.happened, l.present, l.dropped
-	l.heard, l.happened, l.dropped, l.present.changed = nil, nil, 0, false
+	heard, happened, state, dropped := l.received, l.local, l.present, l.dropped
+	l.received, l.local, l.dropped, l.present.changed = nil, nil, 0, false
 	if len(heard) > 0 {
 		l.writing = heard[0].at
 	}
@@ -218,8 +218,8 @@ func (l *Log) writeDown() {
 		}
 		fresh = append(fresh, e)
 	}
-	l.take(append(fresh, happened...))
-	if err := life.write(l.o.Dir); err != nil {
+	l.store(append(fresh, happened...))
+	if err := state.write(l.o.Dir); err != nil {
 		l.o.Logger.Warn("master state not recorded", telemetry.KeyError, err)
 	}
 	l.mu.Lock()
@@ -227,8 +227,8 @@ func (l *Log) writeDown() {
 	l.mu.Unlock()
 }
 
-// take adds events to the book and to its file.
-func (l *Log) take(list []events.Event) {
+// store adds events to the in-memory history and to the file.
+func (l *Log) store(list []events.Event) {
 	l.mu.Lock()
 	var fresh []events.Event
 	for _, e := range list {
@@ -251,8 +251,8 @@ func (l *Log) take(list []events.Event) {
 	}
 }
 
-// Readable reports whether every member reads notices: it has said so, or there is
-// one in the log, which no older one could have got past.
+// Readable reports whether every member supports notices: either all have announced it, or the log
+// contains a notice, which an older release could not have read past.
 func (l *Log) Readable() bool {
 	l.mu.Lock()
 	known := l.book.Through() != 0
@@ -271,9 +271,8 @@ func (l *Log) Readable() bool {
 	return true
 }
 
-// publish offers to the log what it has not said yet, in order. What fails, or of
-// which nobody knows whether it was chosen, is offered again: its id tells that it is
-// the same.
+// publish proposes the events that are not in the log yet, in order. An event whose proposal fails
+// or has an unknown outcome is proposed again; its ID identifies duplicates.
 func (l *Log) publish(ctx context.Context) {
 	l.mu.Lock()
 	pending := l.book.Pending()
@@ -286,7 +285,7 @@ func (l *Log) publish(ctx context.Context) {
 		if leader == 0 {
 			return
 		}
-		ctx, cancel := context.WithTimeout(ctx, publishLimit)
+		ctx, cancel := context.WithTimeout(ctx, publishTimeout)
 		err := l.o.Peers.Call(ctx, leader, callNotice, noticeRequest{Kind: entry.Event, Text: string(e.Encode())}, nil)
 		cancel()
 		if err != nil {
@@ -294,11 +293,11 @@ func (l *Log) publish(ctx context.Context) {
 			return
 		}
 	}
-	// They come back from the log, and are no longer pending then.
+	// The events stay pending until they are read back from the log.
 }
 
-// fetch asks another member for older events where the own log begins too late for
-// them: on a new node, and where the log began anew.
+// fetch gets older events from the leader if the local log starts after them, as on a new node or
+// after the log was repositioned.
 func (l *Log) fetch(ctx context.Context) {
 	first := l.o.Group.First()
 	l.mu.Lock()
@@ -308,7 +307,7 @@ func (l *Log) fetch(ctx context.Context) {
 	if done || leader == 0 || leader == l.o.Self {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, publishLimit)
+	ctx, cancel := context.WithTimeout(ctx, publishTimeout)
 	defer cancel()
 	var res historyAnswer
 	if err := l.o.Peers.Call(ctx, leader, callHistory, peers.Nothing{}, &res); err != nil {
@@ -322,14 +321,15 @@ func (l *Log) fetch(ctx context.Context) {
 			older = append(older, e)
 		}
 	}
-	l.take(older)
+	l.store(older)
 	l.mu.Lock()
 	l.fetched = first
 	l.mu.Unlock()
 }
 
-// Verdict is the newest judgement that this node's rows differ, unless it has got other
-// data since, or was the master: then its rows are what clients have seen.
+// Verdict returns the latest event that reports that this node's rows differ. It reports false if
+// the node has since been rebuilt, or has been the master, whose rows are the ones that clients
+// have seen.
 func (l *Log) Verdict() (events.Event, bool) {
 	var found events.Event
 	open := false

@@ -14,13 +14,12 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 )
 
-// maxEventLines is how many lines the file of events may have before it is written
-// anew with those that count.
+// maxEventLines is the number of lines above which the events file is compacted.
 const maxEventLines = 4 * events.Keep
 
-// eventsFile holds the newest events, one JSON object a line. An event that came
-// from the log has an instance; a later line of the same id counts more. A line that
-// a crash has torn is passed over.
+// eventsFile holds the newest events, one JSON object per line. An event from the log has an
+// instance. A later line overrides an earlier one with the same ID. A line torn by a crash is
+// skipped.
 type eventsFile struct {
 	path  string
 	f     *os.File
@@ -52,7 +51,8 @@ func openEventsFile(path string) (*eventsFile, []events.Event, error) {
 	return e, list, err
 }
 
-// append adds events and makes them durable; all is what counts with them.
+// append adds events and makes them durable. all is the complete history including them, and is
+// used for compaction.
 func (e *eventsFile) append(fresh, all []events.Event) error {
 	if e.lines+len(fresh) > maxEventLines {
 		return e.rewrite(all)
@@ -100,36 +100,36 @@ func encodeLines(b *bytes.Buffer, list []events.Event) error {
 	return nil
 }
 
-// mastery is what a node remembers of its last epoch as master, so that its next process can say
-// what became of it. It is written aside: nothing depends on it.
-type mastery struct {
+// masterState records a node's last epoch as master, so that its next process can report how that
+// ended. It is written in the background, and nothing depends on it.
+type masterState struct {
 	Format int    `json:"format"` // 1
-	Epoch  uint64 `json:"epoch"`  // the newest in which its gate was open
+	Epoch  uint64 `json:"epoch"`  // the last epoch in which the gate was open
 	Open   bool   `json:"open"`   // its gate was open
-	// Machine is drawn by the kernel at each start of the machine.
+	// Machine is the kernel's boot ID, which changes at each boot.
 	Machine string `json:"machine"`
 
 	changed bool
 }
 
-const masteryName = "mastery.json"
+const masterStateFile = "mastery.json"
 
-func readMastery(dir string) (mastery, error) {
-	b, err := os.ReadFile(filepath.Join(dir, masteryName))
+func readMasterState(dir string) (masterState, error) {
+	b, err := os.ReadFile(filepath.Join(dir, masterStateFile))
 	if errors.Is(err, os.ErrNotExist) {
-		return mastery{}, nil
+		return masterState{}, nil
 	}
 	if err != nil {
-		return mastery{}, fmt.Errorf("read %s: %w", masteryName, err)
+		return masterState{}, fmt.Errorf("read %s: %w", masterStateFile, err)
 	}
-	var m mastery
+	var m masterState
 	if json.Unmarshal(b, &m) != nil || m.Format != 1 {
-		return mastery{}, nil //nolint:nilerr // nothing depends on it
+		return masterState{}, nil //nolint:nilerr // nothing depends on it
 	}
 	return m, nil
 }
 
-func (m mastery) write(dir string) error {
+func (m masterState) write(dir string) error {
 	if !m.changed {
 		return nil
 	}
@@ -137,10 +137,10 @@ func (m mastery) write(dir string) error {
 	if err != nil {
 		return err
 	}
-	return datadir.WriteFile(filepath.Join(dir, masteryName), append(b, '\n'))
+	return datadir.WriteFile(filepath.Join(dir, masterStateFile), append(b, '\n'))
 }
 
-// machineBoot names this start of the machine; empty if the kernel does not tell.
+// machineBoot returns the kernel's boot ID, or "" if it is unavailable.
 func machineBoot() string {
 	b, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {

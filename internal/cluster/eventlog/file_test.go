@@ -11,7 +11,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// The file keeps what was written before a crash, and does not grow without end.
+// The file keeps what was written before a crash, and its size is bounded.
 func TestEventsFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), eventsFileName)
 	f, list, err := openEventsFile(path)

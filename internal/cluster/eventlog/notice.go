@@ -11,7 +11,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// The calls between agents that carry events.
+// The peer calls that carry events.
 const (
 	callNotice  = "notice"  // noticeRequest -> noticeAnswer: to the leader, puts a notice into the log
 	callHistory = "history" // nothing -> historyAnswer: the newest events that the node knows
@@ -30,19 +30,19 @@ type historyAnswer struct {
 	Events []events.Event `json:"events"`
 }
 
-// maxHistoryBytes bounds the answer to callHistory; the newest are given.
+// maxHistoryBytes bounds the response to callHistory, which contains the newest events.
 const maxHistoryBytes = 3 << 20
 
-// SetMaster remembers that this node is the master of an epoch, or no longer.
+// SetMaster records that this node has become, or has ceased to be, the master of an epoch.
 func (l *Log) SetMaster(epoch uint64, open bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.present = mastery{Format: 1, Epoch: epoch, Open: open, Machine: l.machine, changed: true}
+	l.present = masterState{Format: 1, Epoch: epoch, Open: open, Machine: l.machine, changed: true}
 	l.poke()
 }
 
-// lastEpoch is the newest epoch in which this node was the master, in this life or
-// the one before; 0 if it is not known.
+// lastEpoch returns the last epoch in which this process or the previous one was the master, or 0
+// if unknown.
 func (l *Log) lastEpoch() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -81,7 +81,7 @@ func (l *Log) onHistory(context.Context, paxos.NodeID, peers.Nothing) (historyAn
 	return historyAnswer{list[from:]}, nil
 }
 
-// Place puts a notice of this node into the log, if it leads.
+// Place appends a notice from this node to the log. The node must be the leader.
 func (l *Log) Place(ctx context.Context, kind entry.Kind, text []byte) error {
 	_, err := l.onNotice(ctx, l.o.Self, noticeRequest{Kind: kind, Text: string(text)})
 	return err
@@ -90,15 +90,17 @@ func (l *Log) Place(ctx context.Context, kind entry.Kind, text []byte) error {
 // Why returns the newest events that this node knows, oldest first.
 func (l *Log) Why(_ context.Context, n int) ([]events.Event, error) { return l.Newest(n), nil }
 
-// Begin says what became of the last life of this node, if it ended as the master.
+// Begin records how the node's previous process ended, if it was the master at the time.
 func (l *Log) Begin() {
 	past := l.past
 	if !past.Open {
 		return
 	}
-	e := events.Event{Kind: events.Returned, Alive: l.o.Alive, Epoch: past.Epoch, Cause: events.CauseAgent, Reason: "the agent's process exited unexpectedly while it was the master: it was killed or it crashed; see its log"}
+	e := events.Event{Kind: events.Returned, Alive: l.o.Alive, Epoch: past.Epoch, Cause: events.CauseAgent,
+		Reason: "the agent's process exited unexpectedly while it was the master: it was killed or it crashed; see its log"}
 	if now := machineBoot(); past.Machine != "" && now != "" && past.Machine != now {
-		e.Cause, e.Reason = events.CauseMachine, "the machine restarted while it was the master: power loss, a kernel panic, or a reboot that killed the agent"
+		e.Cause, e.Reason = events.CauseMachine,
+			"the machine restarted while it was the master: power loss, a kernel panic, or a reboot that killed the agent"
 	}
 	l.Record(e)
 }

@@ -14,17 +14,18 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Salvage keeps and judges what the restart recipe of the server removes. It is safe for
-// concurrent use.
+// Salvage keeps the binary logs that crash recovery removes, and determines the outcome of their
+// transactions. It is safe for concurrent use.
 type Salvage struct {
 	events  *Log
-	acked   func() semisync.Position // what the newest tail has acknowledged; zero if it is not known
+	acked   func() semisync.Position // the position that the latest tail has acknowledged; zero if unknown
 	folder  discarded.Folder
-	waiting atomic.Bool // there is something to judge
-	mu      sync.Mutex  // one judgement at a time
+	waiting atomic.Bool // some kept binary logs are not checked yet
+	mu      sync.Mutex  // serializes the checks
 }
 
-// NewSalvage returns what keeps evidence in a folder, and judges what lies there already.
+// NewSalvage returns a Salvage that keeps binary logs in dir. Unchecked ones that are already there
+// are checked, too.
 func NewSalvage(l *Log, dir string, acked func() semisync.Position) *Salvage {
 	s := &Salvage{events: l, acked: acked, folder: discarded.Folder{Dir: dir}}
 	if waiting, err := s.folder.Pending(); err == nil && len(waiting) > 0 {
@@ -33,7 +34,7 @@ func NewSalvage(l *Log, dir string, acked func() semisync.Position) *Salvage {
 	return s
 }
 
-// Keep is called before a start of the server with its newest binary log.
+// Keep saves the server's newest binary log. It is called before each start of the server.
 func (s *Salvage) Keep(file string) error {
 	l := discarded.Life{Taken: time.Now().UTC(), Epoch: s.events.lastEpoch()}
 	if p := s.acked(); p.File == filepath.Base(file) {
@@ -46,10 +47,10 @@ func (s *Salvage) Keep(file string) error {
 	return err
 }
 
-// Judge judges the binary logs that were kept. What a master wrote in its epoch
-// counts only if it stands in the log before the next epoch: when that is known, so
-// is the fate of all of it, and never changes. It is judged before this server is a
-// master again: it would use the GTIDs of what it rolled back for other transactions.
+// Judge checks the kept binary logs. A transaction that a master wrote in its epoch is committed
+// only if it is in the log before the next epoch. Once that epoch is known, the outcome of all of
+// them is final. The check must happen before this server becomes the master again, because it
+// would reuse the GTIDs of the rolled-back transactions.
 func (s *Salvage) Judge(newest uint64, through paxos.Instance, log, engine *gtid.Set) {
 	if !s.waiting.Load() || newest <= s.events.lastEpoch() {
 		return
@@ -64,7 +65,7 @@ func (s *Salvage) Judge(newest uint64, through paxos.Instance, log, engine *gtid
 		}
 		for _, p := range waiting {
 			if p.Epoch >= newest {
-				s.waiting.Store(true) // taken a moment ago
+				s.waiting.Store(true) // saved just now; its epoch has not ended yet
 				continue
 			}
 			if err := s.judgeOne(p, through, discarded.Known{Log: log, Engine: engine}); err != nil {
@@ -85,7 +86,8 @@ func (s *Salvage) judgeOne(p discarded.Pending, through paxos.Instance, known di
 	}
 	s.events.o.Logger.Info("binary log checked", telemetry.KeyFile, p.File, telemetry.KeyCount, k.Count, telemetry.KeyGTIDs, d.GTIDs, telemetry.KeyDir, path)
 	if !d.Clean() {
-		s.events.o.Logger.Error("transactions taken back that may have been acknowledged", telemetry.KeyGTIDs, d.GTIDs, telemetry.KeyReason, d.Sentence(), telemetry.KeyDir, path, telemetry.KeyHint, "keep the directory and report this")
+		s.events.o.Logger.Error("transactions taken back that may have been acknowledged", telemetry.KeyGTIDs, d.GTIDs,
+			telemetry.KeyReason, d.Sentence(), telemetry.KeyDir, path, telemetry.KeyHint, "keep the directory and report this")
 	}
 	s.events.Record(events.Event{Kind: events.Discarded, Epoch: p.Epoch, Discard: d})
 	return nil
