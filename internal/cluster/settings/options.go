@@ -21,29 +21,29 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Options of mysqld that change results are the same on all members: see config.Common.
-// The master puts into the log what counts: at first what its own file and machine say,
-// later what all members say when they agree. So a file may be changed on one member after
-// the other, and nothing changes for clients until the last one has it.
+// The mysqld options that affect results are the same on all members; see config.Common. The master
+// stores the effective values in the log: initially its own local values, and later the values that
+// all members agree on. Configuration files can therefore be changed one member at a time, and
+// nothing changes for clients until the last member has the new value.
 
-// commonKey is the key of the settings for that, a config.Common as JSON.
+// commonKey is the settings key of the common options. Its value is a config.Common in JSON.
 const commonKey = "engine.common"
 
 const (
 	optionsEvery = time.Second
-	applyLimit   = 5 * time.Second // for changing the variables of the running server
-	// renewAfter is how long a server goes on that must start again for other options. The
-	// members take turns: the second one waits twice as long, and so on.
-	renewAfter = 5 * time.Second
+	applyTimeout = 5 * time.Second // for changing the variables of the running server
+	// restartStagger is how long a server keeps running when changed options require a restart. The
+	// restarts are staggered: the second member waits twice as long, and so on.
+	restartStagger = 5 * time.Second
 )
 
-// optionKeeper has the server follow the common options, and a master settle them.
+// optionKeeper applies the common options to the server and, on the master, stores them in the log.
 type optionKeeper struct {
 	*Shared
 	loop *control.Control
 }
 
-// set gives a key a value that no person has chosen. Only the leader can.
+// set changes a key on behalf of the system, not of an operator. It works only on the leader.
 func (sh *Shared) set(ctx context.Context, key, value string) error {
 	_, err := sh.Change(ctx, func(*journal.Settings) (entry.Change, error) {
 		return entry.Change{Set: map[string]string{key: value}}, nil
@@ -51,7 +51,7 @@ func (sh *Shared) set(ctx context.Context, key, value string) error {
 	return err
 }
 
-// commonOf reads what the log says; nil if it says nothing yet.
+// commonOf returns the common options in the log, or nil if there are none yet.
 func commonOf(s *journal.Settings) config.Common {
 	v, ok := s.Values[commonKey]
 	if !ok {
@@ -64,9 +64,9 @@ func commonOf(s *journal.Settings) config.Common {
 	return c
 }
 
-// run works until ctx ends.
+// run reconciles the options until ctx is canceled.
 func (k optionKeeper) run(ctx context.Context) {
-	var since time.Time // when something was first left
+	var since time.Time // when a restart first became necessary
 	for range ticks.Every(ctx, optionsEvery) {
 		if k.loop.Last() == nil {
 			continue
@@ -80,13 +80,13 @@ func (k optionKeeper) run(ctx context.Context) {
 		if err != nil && ctx.Err() == nil {
 			k.o.Logger.Debug("options not changed yet", telemetry.KeyError, err)
 		}
-		k.left.Store(&left)
+		k.unapplied.Store(&left)
 		switch {
 		case !restart:
 			since = time.Time{}
 		case since.IsZero():
 			since = time.Now()
-		case time.Since(since) > k.turn() && k.follows():
+		case time.Since(since) > k.restartDelay() && k.follows():
 			k.o.Logger.Info("restarting mysqld to apply the cluster's options", telemetry.KeyReason, strings.Join(left, ", "))
 			k.loop.RestartServer("it must restart with different options")
 			since = time.Time{}
@@ -95,28 +95,27 @@ func (k optionKeeper) run(ctx context.Context) {
 }
 
 func (k optionKeeper) apply(ctx context.Context) (left []string, restart bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, applyLimit)
+	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
 	return k.o.Server.Options.Apply(ctx)
 }
 
-// follows reports that this node does nothing but follow, so that its server may start
-// again.
+// follows reports whether this node is an idle follower, so that its server may be restarted.
 func (k optionKeeper) follows() bool {
 	s := k.loop.Last()
 	return s.State() == api.StateFollower && s.View.Busy == "" && !s.View.Lead.Self
 }
 
-// turn is for how long this node waits for the members before it.
-func (k optionKeeper) turn() time.Duration {
+// restartDelay returns how long this node waits for the members before it to restart.
+func (k optionKeeper) restartDelay() time.Duration {
 	turn := slices.IndexFunc(k.o.Group.Leader().Members.List, func(m paxos.Member) bool { return m.ID == k.o.Self })
-	return renewAfter * time.Duration(max(turn, 0)+1)
+	return restartStagger * time.Duration(max(turn, 0)+1)
 }
 
-// agree puts into the log what all members have in common, if that is something else
-// than what stands there. Only the master calls it.
+// agree stores the members' common options in the log if they have changed. Only the master calls
+// it.
 func (k optionKeeper) agree(ctx context.Context) error {
-	all, complete := k.said()
+	all, complete := k.announcedOptions()
 	if all == nil {
 		return nil
 	}
@@ -125,8 +124,8 @@ func (k optionKeeper) agree(ctx context.Context) error {
 	if want == nil {
 		return nil
 	}
-	// What no server starts with must not reach the others.
-	if err := k.try(ctx, want, sharedValues(now)); err != nil {
+	// Options that prevent mysqld from starting must not reach the other members.
+	if err := k.validate(ctx, want, sharedValues(now)); err != nil {
 		return err
 	}
 	text, err := json.Marshal(want)
@@ -136,8 +135,8 @@ func (k optionKeeper) agree(ctx context.Context) error {
 	return k.set(ctx, commonKey, string(text))
 }
 
-// try has the engine look at the options as a member would be started with them.
-func (sh *Shared) try(ctx context.Context, common config.Common, values map[string]string) error {
+// validate has mysqld check the options that a member would be started with.
+func (sh *Shared) validate(ctx context.Context, common config.Common, values map[string]string) error {
 	c, err := sh.o.File.WithCommon(common).Overlay(values)
 	if err != nil {
 		return err
@@ -148,9 +147,10 @@ func (sh *Shared) try(ctx context.Context, common config.Common, values map[stri
 	return nil
 }
 
-// said is what the members with a server say, this node first; nil if one that is
-// up has a release that does not say it. Complete reports that all of them are up.
-func (k optionKeeper) said() (all []config.Common, complete bool) {
+// announcedOptions returns the local options of the members that have a server, this node's first.
+// It returns nil if a live member runs a release that does not announce them. complete reports
+// whether all of those members are up.
+func (k optionKeeper) announcedOptions() (all []config.Common, complete bool) {
 	all, complete = []config.Common{k.o.Own()}, true
 	now := time.Now()
 	for _, m := range k.o.Group.Leader().Members.List {
@@ -170,8 +170,8 @@ func (k optionKeeper) said() (all []config.Common, complete bool) {
 	return all, complete
 }
 
-// agreed returns what is to count from now on, or nil if nothing is to change. At first it
-// is what the master says, who is the first one of all.
+// agreed returns the new common options, or nil if they do not change. Initially they are those of
+// the master, which is the first element of all.
 func agreed(now config.Common, all []config.Common, complete bool) config.Common {
 	want := all[0]
 	if now == nil {
@@ -184,15 +184,16 @@ func agreed(now config.Common, all []config.Common, complete bool) config.Common
 	return want
 }
 
-// Problems tells where this node's server differs from the cluster.
+// Problems reports where this node's server differs from the cluster's settings.
 func (sh *Shared) Problems(master bool) []api.Problem {
 	ps := sh.pauseProblem()
-	if left := sh.left.Load(); left != nil && len(*left) > 0 {
+	if left := sh.unapplied.Load(); left != nil && len(*left) > 0 {
 		hint := "it restarts with them automatically when it is its turn"
 		if master {
 			hint = "run 'phxsql switchover': the former master then restarts with them; in a single-member cluster, restart the node"
 		}
-		ps = append(ps, api.Problem{Name: "options_differ", Reason: "mysqld is not running with the cluster's options yet: " + strings.Join(*left, ", "), Hint: hint})
+		ps = append(ps, api.Problem{Name: "options_differ",
+			Reason: "mysqld is not running with the cluster's options yet: " + strings.Join(*left, ", "), Hint: hint})
 	}
 	s, _ := sh.o.Journal.Settings()
 	common := commonOf(s)

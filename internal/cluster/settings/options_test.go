@@ -8,9 +8,9 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/config"
 )
 
-// Options that change results must not jump with a failover, nor while files are changed on
-// one member after the other.
-func TestOptionsCountWhenAllMembersAgree(t *testing.T) {
+// Options that affect results must not change with a failover, or while the files are changed one
+// member at a time.
+func TestOptionsChangeOnlyWhenAllMembersAgree(t *testing.T) {
 	a, b := config.Common{config.ZoneOption: "UTC"}, config.Common{config.ZoneOption: "UTC", "sql_mode": "ANSI"}
 	for name, tt := range map[string]struct {
 		now      config.Common

@@ -17,29 +17,31 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// A pause keeps the master where it is for a while: no other member stands for election. It ends
-// by itself. Without a leader the log takes no change: then every member that is reached forgets
-// the pause first, and they elect one.
+// A pause disables failover for a limited time: no other member stands for election. It expires
+// automatically. The log cannot be changed without a leader, so to end a pause early, every
+// reachable member first disregards it, which lets them elect a leader.
 
-// pauseKey is the key of the settings for that, a pause as JSON.
+// pauseKey is the settings key of the pause. Its value is a pause in JSON.
 const pauseKey = "switchover.pause"
 
-// maxPause bounds a pause: if the master is lost meanwhile, nobody serves until its end.
+// maxPause bounds a pause. If the master fails during it, the cluster accepts no writes until it
+// ends.
 const maxPause = 4 * time.Hour
 
 const (
 	callPause  = "pause"  // asks the leader: api.PauseRequest -> api.PauseResult
-	callHeard  = "heard"  // waits until a member knows the log through an instance: paxos.Instance -> bool
-	callResume = "resume" // tells a member to forget the pause at an instance: paxos.Instance -> bool
+	callHeard  = "heard"  // waits until a member has read the log through an instance: paxos.Instance -> bool
+	callResume = "resume" // tells a member to disregard the pause at an instance: paxos.Instance -> bool
 )
 
-// pause is what stands in the log.
+// pause is the value stored in the log.
 type pause struct {
 	Master paxos.NodeID `json:"master"`
 	Until  time.Time    `json:"until"`
 }
 
-// pauseOf reads the pause of the log and where it stands; false if there is none any more.
+// pauseOf returns the pause in the settings and its log position. ok is false if no pause is in
+// effect.
 func pauseOf(s *journal.Settings, now time.Time) (p pause, at paxos.Instance, ok bool) {
 	v, set := s.Values[pauseKey]
 	if !set || json.Unmarshal([]byte(v.Value), &p) != nil {
@@ -48,7 +50,8 @@ func pauseOf(s *journal.Settings, now time.Time) (p pause, at paxos.Instance, ok
 	return p, v.Instance, now.Before(p.Until) && p.Until.Sub(now) <= maxPause
 }
 
-// Held reports that another member is to stay the master: this node must not take over.
+// Held reports whether a pause keeps another member the master, so that this node must not take
+// over.
 func (sh *Shared) Held() bool {
 	_, held := sh.heldBy()
 	return held
@@ -58,30 +61,30 @@ func (sh *Shared) Held() bool {
 func (sh *Shared) Paused() bool {
 	s, _ := sh.o.Journal.Settings()
 	_, at, ok := pauseOf(s, time.Now())
-	return ok && uint64(at) > sh.forgotten.Load()
+	return ok && uint64(at) > sh.resumedAt.Load()
 }
 
 func (sh *Shared) heldBy() (pause, bool) {
 	s, _ := sh.o.Journal.Settings()
 	p, at, ok := pauseOf(s, time.Now())
-	if !ok || p.Master == sh.o.Self || uint64(at) <= sh.forgotten.Load() {
+	if !ok || p.Master == sh.o.Self || uint64(at) <= sh.resumedAt.Load() {
 		return p, false
 	}
 	_, member := sh.o.Group.Leader().Members.Find(p.Master)
 	return p, member
 }
 
-// Pause keeps the master where it is, or ends that. It may be asked of any member.
+// Pause pauses failover, or ends a pause. It can be called on any member.
 func (sh *Shared) Pause(ctx context.Context, req api.PauseRequest) (api.PauseResult, error) {
 	if req.For == 0 {
 		s, _ := sh.o.Journal.Settings()
 		if _, at, ok := pauseOf(s, time.Now()); ok {
 			_, _ = sh.onResume(ctx, sh.o.Self, at)
-			peers.AskOthers[bool](ctx, sh.o.Peers, callResume, at) // those that are not reached follow the log
+			peers.AskOthers[bool](ctx, sh.o.Peers, callResume, at) // unreachable members learn it from the log
 		}
 	}
 	var res api.PauseResult
-	for until := time.Now().Add(settingsLimit); ; {
+	for until := time.Now().Add(changeTimeout); ; {
 		err := sh.o.Peers.CallLeader(ctx, callPause, req, &res)
 		// After the end of a pause the members may elect a leader first.
 		var named *api.Error
@@ -95,8 +98,8 @@ func (sh *Shared) Pause(ctx context.Context, req api.PauseRequest) (api.PauseRes
 }
 
 func (sh *Shared) onResume(_ context.Context, from paxos.NodeID, at paxos.Instance) (bool, error) {
-	if uint64(at) > sh.forgotten.Load() {
-		sh.forgotten.Store(uint64(at))
+	if uint64(at) > sh.resumedAt.Load() {
+		sh.resumedAt.Store(uint64(at))
 		sh.o.Logger.Info("pause ended: this node may take over again", telemetry.KeyMember, uint64(from))
 	}
 	return true, nil
@@ -106,11 +109,13 @@ func (sh *Shared) onHeard(ctx context.Context, _ paxos.NodeID, at paxos.Instance
 	return true, sh.o.Journal.WaitThrough(ctx, at)
 }
 
-// onPause changes the log. Whoever leads is the master, or about to be.
+// onPause stores the pause in the log. It runs on the leader, which is the master or is about to
+// be.
 func (sh *Shared) onPause(ctx context.Context, _ paxos.NodeID, req api.PauseRequest) (api.PauseResult, error) {
 	length := time.Duration(req.For)
 	if length < 0 || length > maxPause {
-		return api.PauseResult{}, api.BadRequest("bad_pause", fmt.Sprintf("a pause of %v", length), fmt.Sprintf("use at most %v; it can be repeated", maxPause))
+		return api.PauseResult{}, api.BadRequest("bad_pause", fmt.Sprintf("a pause of %v", length),
+			fmt.Sprintf("use at most %v; it can be repeated", maxPause))
 	}
 	var res api.PauseResult
 	s, err := sh.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
@@ -129,20 +134,22 @@ func (sh *Shared) onPause(ctx context.Context, _ paxos.NodeID, req api.PauseRequ
 		return entry.Change{By: req.By, Set: map[string]string{pauseKey: string(text)}}, err
 	})
 	if err == nil && length != 0 {
-		// Members hear a moment later what is chosen. If the master were lost before, they would take over.
+		// Members learn of a chosen value with a delay, and would take over if the master failed
+		// before that.
 		peers.AskOthers[bool](ctx, sh.o.Peers, callHeard, s.Values[pauseKey].Instance)
 	}
 	return res, err
 }
 
-// pauseProblem tells people why this node does not take over.
+// pauseProblem reports why this node does not take over.
 func (sh *Shared) pauseProblem() []api.Problem {
 	p, held := sh.heldBy()
 	if !held {
 		return nil
 	}
 	return []api.Problem{{
-		Name: "paused", Reason: fmt.Sprintf("member %d remains the master until %s: this node does not take over under any circumstances", p.Master, p.Until.Format(time.RFC3339)),
+		Name: "paused", Reason: fmt.Sprintf("member %d remains the master until %s: this node does not take over under any circumstances",
+			p.Master, p.Until.Format(time.RFC3339)),
 		Hint: "'phxsql resume' ends the pause",
 	}}
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// A pause ends by itself, also where a clock is wrong or the text is of another release.
-func TestAPauseEnds(t *testing.T) {
+// A pause expires, even if a clock is wrong or another release has written the value.
+func TestPauseExpires(t *testing.T) {
 	now := time.Date(2026, 12, 22, 12, 0, 0, 0, time.UTC)
 	for text, want := range map[string]bool{
 		`{"master":1,"until":"2026-12-22T12:00:01Z"}`: true,
@@ -23,6 +23,6 @@ func TestAPauseEnds(t *testing.T) {
 		}
 	}
 	if _, _, ok := pauseOf(&journal.Settings{}, now); ok {
-		t.Error("nobody has asked for a pause")
+		t.Error("empty settings contain a pause")
 	}
 }

@@ -23,7 +23,7 @@ func (sh *Shared) ReadOnly() bool {
 	return on
 }
 
-// ChangeReadOnly stores the mode in the log. Only the leader can.
+// ChangeReadOnly stores the mode in the log. It works only on the leader.
 func (sh *Shared) ChangeReadOnly(ctx context.Context, on bool, by string) error {
 	_, err := sh.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		switch _, is := now.Values[ReadOnlyKey]; {
@@ -46,7 +46,8 @@ func (sh *Shared) checkReadOnly() error {
 		}
 		switch an, _, heard := sh.o.Peers.Get(m.ID, time.Now()); {
 		case !heard:
-			return api.Refused("old_release", fmt.Sprintf("member %d is down, and may run a release without read-only mode", m.ID), "start or remove it first")
+			return api.Refused("old_release",
+				fmt.Sprintf("member %d is down, and may run a release without read-only mode", m.ID), "start or remove it first")
 		case !an.ReadOnlyMode:
 			return api.Refused("old_release", fmt.Sprintf("member %d runs a release without read-only mode", m.ID), "upgrade it first")
 		}

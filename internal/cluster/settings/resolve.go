@@ -5,8 +5,9 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// Resolve returns the configuration that a node with a file works by under the settings of a log.
-// An error tells which of them do not fit the file; the others count all the same. Nil is none.
+// Resolve returns the effective configuration of a node, given its file and the settings in the
+// log. An error lists the settings that conflict with the file; the others still apply. A nil s
+// means no settings.
 func Resolve(file config.Config, s *journal.Settings) (config.Config, error) {
 	if s == nil {
 		s = &journal.Settings{}

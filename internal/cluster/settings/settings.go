@@ -33,11 +33,11 @@ import (
 // callSettings asks the leader for a change: settingsRequest -> api.SettingsResult.
 const callSettings = "settings"
 
-// leaseKey is the setting that members must know how to follow.
+// leaseKey is the setting for the lease duration. Changing it requires support from all members.
 const leaseKey = "consensus.lease"
 
-// settingsLimit is how long a change may take to be chosen.
-const settingsLimit = 30 * time.Second
+// changeTimeout is how long a change may take to be chosen.
+const changeTimeout = 30 * time.Second
 
 // Group is the replicated log; see host.Group.
 type Group interface {
@@ -46,45 +46,44 @@ type Group interface {
 	Propose(data []byte, done func(paxos.Instance, error)) error
 }
 
-// Options are what Shared needs.
+// Options configures Shared.
 type Options struct {
 	Self    paxos.NodeID
-	File    *config.Config       // this node's own
-	Own     func() config.Common // what this node's file and machine say of options that change results
+	File    *config.Config       // this node's configuration file
+	Own     func() config.Common // this node's local values of the options that affect results
 	Journal *journal.Journal
 	Group   Group
 	Peers   *peers.Peers
 	Server  *mysqld.Server
-	Install install.Install // that options are tried with
+	Install install.Install // the MySQL installation that validates options
 	Witness bool            // this node has no server
-	// Check refuses values that this node's server could not work with.
+	// Check rejects values that this node's server cannot work with.
 	Check func(ctx context.Context, set map[string]string) error
 	// Describe renders, by key, values that the history must not show as they are stored.
 	Describe map[string]func(value string) string
 	Logger   *slog.Logger
 }
 
-// Shared are the settings of all members, as this node knows them. It is safe for concurrent
-// use.
+// Shared holds the cluster-wide settings as known to this node. It is safe for concurrent use.
 type Shared struct {
 	o        Options
 	changing sync.Mutex // one change at a time, on the leader
-	now      atomic.Pointer[settled]
-	// forgotten is where the newest pause stands that people have ended: see Pause.
-	forgotten atomic.Uint64
-	left      atomic.Pointer[[]string] // of the common options, what the running server does not follow yet
+	now      atomic.Pointer[effective]
+	// resumedAt is the log position of the last pause that an operator has ended; see Pause.
+	resumedAt atomic.Uint64
+	unapplied atomic.Pointer[[]string] // the common options that the running server does not use yet
 }
 
-// settled is never changed.
-type settled struct {
+// effective is a resolved configuration with the settings that it is based on. It is immutable.
+type effective struct {
 	config.Config
 	log *journal.Settings
 }
 
-// New returns the settings of a node, and registers what other nodes may call.
+// New returns the settings of a node, and registers the peer calls.
 func New(o Options) *Shared {
 	s := &Shared{o: o}
-	s.settle()
+	s.reload()
 	peers.Handle(o.Peers, callSettings, s.onSettings)
 	peers.Handle(o.Peers, callPause, s.onPause)
 	peers.Handle(o.Peers, callHeard, s.onHeard)
@@ -92,14 +91,14 @@ func New(o Options) *Shared {
 	return s
 }
 
-// At is where the newest change stands that this node works by.
+// At returns the log position of the last change that is in effect on this node.
 func (sh *Shared) At() paxos.Instance { return sh.now.Load().log.At }
 
-// Now is the configuration that this node works by now. It is never changed.
+// Now returns this node's effective configuration. The result is immutable.
 func (sh *Shared) Now() *config.Config { return &sh.now.Load().Config }
 
-// Run works by the settings of the log until ctx ends. Follow is called with the
-// configuration, at first and after each change. Loop is nil for a node without a server.
+// Run applies the settings in the log until ctx is canceled. It calls follow with the configuration
+// initially and after each change. loop is nil for a node without a server.
 func (sh *Shared) Run(ctx context.Context, loop *control.Control, follow func(*config.Config)) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -108,7 +107,7 @@ func (sh *Shared) Run(ctx context.Context, loop *control.Control, follow func(*c
 		wg.Go(func() { optionKeeper{sh, loop}.run(ctx) })
 	}
 	for {
-		changed := sh.settle()
+		changed := sh.reload()
 		follow(sh.Now())
 		select {
 		case <-changed:
@@ -118,16 +117,16 @@ func (sh *Shared) Run(ctx context.Context, loop *control.Control, follow func(*c
 	}
 }
 
-// settle takes the present settings over and returns a channel that is closed when
-// there are others.
-func (sh *Shared) settle() <-chan struct{} {
+// reload makes the current settings effective, and returns a channel that is closed when they
+// change.
+func (sh *Shared) reload() <-chan struct{} {
 	s, changed := sh.o.Journal.Settings()
 	c, err := sh.o.File.WithCommon(commonOf(s)).Overlay(sharedValues(s))
 	if err != nil {
 		sh.o.Logger.Warn("settings conflict with this node's configuration file", telemetry.KeyError, err)
 		c = reconciled(c)
 	}
-	sh.now.Store(&settled{c, s})
+	sh.now.Store(&effective{c, s})
 	zone := c.Engine.TimeZone
 	if zone == "" {
 		zone = sh.o.Own()[config.ZoneOption]
@@ -137,8 +136,8 @@ func (sh *Shared) settle() <-chan struct{} {
 	return changed
 }
 
-// sharedValues are the values of the keys that this release knows. A newer one may
-// have set others.
+// sharedValues returns the values of the keys that this release knows. A newer release may have set
+// others.
 func sharedValues(s *journal.Settings) map[string]string {
 	values := map[string]string{}
 	for key, v := range s.Values {
@@ -149,8 +148,8 @@ func sharedValues(s *journal.Settings) map[string]string {
 	return values
 }
 
-// reconciled makes values fit each other that come partly from the log and partly from
-// this node's file.
+// reconciled adjusts conflicting values, some of which come from the log and some from this node's
+// file.
 func reconciled(c config.Config) config.Config {
 	if c.Log.Limit != 0 {
 		c.Log.Keep = min(c.Log.Keep, c.Log.Limit/2)
@@ -193,7 +192,7 @@ func (sh *Shared) Settings(context.Context) (api.SettingsResult, error) {
 	return res, nil
 }
 
-// behindSettings are the members that are not known to work by the settings at an
+// behindSettings returns the members that are not known to have applied the settings at an
 // instance.
 func (sh *Shared) behindSettings(at paxos.Instance) []paxos.NodeID {
 	ids := []paxos.NodeID{}
@@ -216,7 +215,7 @@ func (sh *Shared) SettingsHistory(context.Context) (api.SettingsHistory, error) 
 	for _, c := range s.History {
 		set := maps.Clone(c.Set)
 		var public []string
-		for key, v := range set { // what tells nobody anything
+		for key, v := range set { // replace opaque internal values with descriptions
 			switch {
 			case config.IsShared(key):
 				public = append(public, key)
@@ -233,7 +232,7 @@ func (sh *Shared) SettingsHistory(context.Context) (api.SettingsHistory, error) 
 	return res, nil
 }
 
-// ChangeSettings changes settings of the whole cluster; it may be asked of any member.
+// ChangeSettings changes settings of the whole cluster. It can be called on any member.
 func (sh *Shared) ChangeSettings(ctx context.Context, req api.SettingsRequest) (api.SettingsResult, error) {
 	set := map[string]string{}
 	for key, v := range req.Set {
@@ -248,7 +247,7 @@ func (sh *Shared) ChangeSettings(ctx context.Context, req api.SettingsRequest) (
 	return res, sh.o.Peers.CallLeader(ctx, callSettings, req, &res)
 }
 
-// onSettings checks a change, proposes it, and returns when it counts.
+// onSettings validates a change, proposes it, and returns when it has taken effect.
 func (sh *Shared) onSettings(ctx context.Context, _ paxos.NodeID, req api.SettingsRequest) (api.SettingsResult, error) {
 	_, err := sh.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		if err := sh.checkLeases(req); err != nil {
@@ -270,7 +269,7 @@ func (sh *Shared) onSettings(ctx context.Context, _ paxos.NodeID, req api.Settin
 		values := sharedValues(now)
 		maps.Copy(values, c.Set)
 		maps.DeleteFunc(values, func(key, _ string) bool { return slices.Contains(c.Unset, key) })
-		if err := sh.try(ctx, commonOf(now), values); err != nil {
+		if err := sh.validate(ctx, commonOf(now), values); err != nil {
 			return c, api.BadRequest("bad_setting", err.Error(), "nothing was changed")
 		}
 		return c, nil
@@ -281,13 +280,13 @@ func (sh *Shared) onSettings(ctx context.Context, _ paxos.NodeID, req api.Settin
 	return sh.Settings(ctx)
 }
 
-// changesServer reports whether a change reaches the options of mysqld.
+// changesServer reports whether a change affects mysqld's options.
 func changesServer(c entry.Change) bool {
 	return slices.ContainsFunc(append(slices.Collect(maps.Keys(c.Set)), c.Unset...), config.IsOption)
 }
 
-// settingsChange is what has to change for a request. Everything that is wrong with it
-// is said at once.
+// settingsChange computes the change that a request requires. It reports all invalid values at
+// once.
 func settingsChange(file *config.Config, now *journal.Settings, req api.SettingsRequest) (entry.Change, error) {
 	c := entry.Change{By: req.By}
 	values := sharedValues(now)
@@ -315,7 +314,7 @@ func settingsChange(file *config.Config, now *journal.Settings, req api.Settings
 		return c, api.BadRequest("bad_setting", err.Error(), "nothing was changed")
 	}
 	for key := range req.Set {
-		v := overlaid.SharedValue(key) // the way it is always written
+		v := overlaid.SharedValue(key) // the canonical form
 		if old, set := now.Values[key]; !set || old.Value != v {
 			if c.Set == nil {
 				c.Set = map[string]string{}
@@ -327,12 +326,12 @@ func settingsChange(file *config.Config, now *journal.Settings, req api.Settings
 	return c, nil
 }
 
-// Change proposes a change of the present settings, and returns the settings
-// when it counts. A change of nothing is not proposed. Only the leader can.
+// Change proposes a change to the current settings, and returns the settings once it has taken
+// effect. An empty change is not proposed. It works only on the leader.
 func (sh *Shared) Change(ctx context.Context, change func(now *journal.Settings) (entry.Change, error)) (*journal.Settings, error) {
 	sh.changing.Lock()
 	defer sh.changing.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, settingsLimit)
+	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
 	if !sh.o.Group.Leader().Ready {
 		return nil, peers.LeaderMoved()
@@ -357,12 +356,11 @@ func (sh *Shared) Change(ctx context.Context, change func(now *journal.Settings)
 	if !slices.ContainsFunc(now.History, func(h journal.SettingsChange) bool { return h.Instance == at }) {
 		return nil, api.Refused("other_change", "a concurrent settings change took precedence", "check 'phxsql config show' and retry")
 	}
-	sh.settle() // so that this node answers by it; followSettings does the rest
+	sh.reload() // so that this node's responses reflect the change; Run does the rest
 	return now, nil
 }
 
-// proposeChange returns where the change stands in the log, when the journal has
-// followed it.
+// proposeChange proposes a change, and returns its log position once the journal has read it.
 func (sh *Shared) proposeChange(ctx context.Context, c entry.Change) (paxos.Instance, error) {
 	text, err := c.Encode()
 	if err != nil {
@@ -387,18 +385,19 @@ func (sh *Shared) proposeChange(ctx context.Context, c entry.Change) (paxos.Inst
 		o.err = sh.o.Journal.WaitThrough(ctx, o.at)
 	}
 	if o.err != nil {
-		return 0, api.Unavailable("unknown_outcome", "it is not known whether the change was made: "+o.err.Error(), "check 'phxsql config history'; a majority must be up").Because(o.err)
+		return 0, api.Unavailable("unknown_outcome", "it is not known whether the change was made: "+o.err.Error(),
+			"check 'phxsql config history'; a majority must be up").Because(o.err)
 	}
 	return o.at, nil
 }
 
-// checkReaders refuses a change that a member could not read: it would stop.
+// checkReaders rejects a change if a member could not read it, because that member would stop.
 func (sh *Shared) checkReaders() error {
 	return sh.refuseOld("cannot read settings", func(an peers.Announcement) bool { return an.Member.SettingsAt != nil })
 }
 
-// checkLeases refuses a change of the lease while a member would not follow it: leases
-// stay safe then, but would not have the length that the settings say.
+// checkLeases rejects a change of the lease while a member would ignore it. Leases would stay safe,
+// but would not have the configured duration.
 func (sh *Shared) checkLeases(req api.SettingsRequest) error {
 	if _, set := req.Set[leaseKey]; !set && !slices.Contains(req.Unset, leaseKey) {
 		return nil
@@ -406,9 +405,9 @@ func (sh *Shared) checkLeases(req api.SettingsRequest) error {
 	return sh.refuseOld("cannot change leases at run time", func(an peers.Announcement) bool { return an.Leases })
 }
 
-// closing are keys that let fewer people in. A member that does not know them would stay open, and
-// nobody would notice.
-var closing = []string{"admin.open_metrics", "engine.options.require_secure_transport"}
+// accessRestrictionKeys are the keys that restrict access. A member that does not know them would
+// silently stay open.
+var accessRestrictionKeys = []string{"admin.open_metrics", "engine.options.require_secure_transport"}
 
 // retentionKeys are ignored by earlier releases, which would then delete what they retain.
 var retentionKeys = []string{"backup.keep_daily", "backup.keep_weekly", "backup.keep_monthly", "backup.member", "backup.time", "log.keep_for"}
@@ -420,7 +419,8 @@ func (sh *Shared) checkRetention(req api.SettingsRequest) error {
 	if name != "" && !slices.ContainsFunc(sh.o.Group.Leader().Members.List, func(m paxos.Member) bool {
 		return m.Role != paxos.Witness && (name == m.Name || name == strconv.FormatUint(uint64(m.ID), 10))
 	}) {
-		return api.BadRequest("bad_setting", fmt.Sprintf("backup.member: no member with data has the ID or name %q", name), "'phxsql status' lists the members")
+		return api.BadRequest("bad_setting",
+			fmt.Sprintf("backup.member: no member with data has the ID or name %q", name), "'phxsql status' lists the members")
 	}
 	for key, value := range req.Set {
 		var limit config.Size
@@ -431,14 +431,14 @@ func (sh *Shared) checkRetention(req api.SettingsRequest) error {
 	return nil
 }
 
-// checkOptions refuses what a member would not follow.
+// checkOptions rejects settings that a member would ignore.
 func (sh *Shared) checkOptions(req api.SettingsRequest) error {
 	if _, set := req.Set["proxy.reads"]; set {
 		if err := sh.refuseOld("does not follow proxy.reads", func(an peers.Announcement) bool { return an.TellsPlace }); err != nil {
 			return err
 		}
 	}
-	for _, key := range closing {
+	for _, key := range accessRestrictionKeys {
 		if _, set := req.Set[key]; !set {
 			continue
 		}
@@ -448,13 +448,14 @@ func (sh *Shared) checkOptions(req api.SettingsRequest) error {
 	}
 	for key := range req.Set {
 		if config.IsOption(key) && !config.IsCommon(key) {
-			return sh.refuseOld("cannot take "+key+" for all members", func(an peers.Announcement) bool { return an.AnyOption || an.Member.Role == "witness" })
+			return sh.refuseOld("cannot take "+key+" for all members",
+				func(an peers.Announcement) bool { return an.AnyOption || an.Member.Role == "witness" })
 		}
 	}
 	return nil
 }
 
-// refuseOld refuses what a member that is up cannot do.
+// refuseOld returns an error if a live member runs a release that lacks a capability.
 func (sh *Shared) refuseOld(what string, can func(peers.Announcement) bool) error {
 	var old []string
 	now := time.Now()

@@ -26,23 +26,24 @@ func TestSettingsChange(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(c.Set) != 1 || c.Set["log.limit"] != "4GiB" {
-		t.Errorf("what holds already is set again, or not in the usual form: %v", c.Set)
+		t.Errorf("an unchanged value is set again, or a value is not canonical: %v", c.Set)
 	}
 	if !slices.Equal(c.Unset, []string{"proxy.max_connections"}) {
 		t.Errorf("unset %v", c.Unset)
 	}
 	for name, req := range map[string]api.SettingsRequest{
-		"log.limit":                      {Set: map[string]string{"log.keep": "5GiB", "log.limit": "8GiB"}},
-		"set and":                        {Set: map[string]string{"log.keep": "1GiB"}, Unset: []string{"log.keep"}},
-		"per-node setting":               {Unset: []string{"node.id"}},
-		"three heartbeats":               {Set: map[string]string{"consensus.lease": "200ms"}},
-		"between 100ms and 1m":           {Set: map[string]string{"consensus.lease": "2m"}},
-		"while the cluster":              {Set: map[string]string{"consensus.heartbeat": "50ms"}},
-		"contains credentials":           {Set: map[string]string{"backup.target": "s3://b/f?endpoint=http://KEY:SECRET@store.invalid", "backup.public_key": "none"}},
-		"purge binary logs":              {Set: map[string]string{"engine.options.binlog_space_limit": "1G"}},
-		"engine.options.long_query_time": {Set: map[string]string{"long_query_time": "1"}},
+		"log.limit":            {Set: map[string]string{"log.keep": "5GiB", "log.limit": "8GiB"}},
+		"set and":              {Set: map[string]string{"log.keep": "1GiB"}, Unset: []string{"log.keep"}},
+		"per-node setting":     {Unset: []string{"node.id"}},
+		"three heartbeats":     {Set: map[string]string{"consensus.lease": "200ms"}},
+		"between 100ms and 1m": {Set: map[string]string{"consensus.lease": "2m"}},
+		"while the cluster":    {Set: map[string]string{"consensus.heartbeat": "50ms"}},
+		"contains credentials": {Set: map[string]string{"backup.target": "s3://b/f?endpoint=http://KEY:SECRET@store.invalid",
+			"backup.public_key": "none"}},
+		"purge binary logs":                                   {Set: map[string]string{"engine.options.binlog_space_limit": "1G"}},
+		"engine.options.long_query_time":                      {Set: map[string]string{"long_query_time": "1"}},
 		`"engine.max_connections" or "proxy.max_connections"`: {Set: map[string]string{"max_connections": "1"}},
-		"did you mean": {Set: map[string]string{"log.limt": "2GiB"}},
+		"did you mean":                                        {Set: map[string]string{"log.limt": "2GiB"}},
 	} {
 		_, err := settingsChange(&file, now, req)
 		var refused *api.Error
@@ -52,9 +53,9 @@ func TestSettingsChange(t *testing.T) {
 	}
 }
 
-// A value for all members may not fit what this node's own file says: then what is
-// worked by fits nevertheless.
-func TestSettingsFitTheFile(t *testing.T) {
+// If a cluster setting conflicts with this node's file, the effective configuration is still
+// consistent.
+func TestConflictsWithFileAreReconciled(t *testing.T) {
 	file := config.Default()
 	file.Log = config.Log{Keep: 4 << 30, Limit: 9 << 30}
 	c, err := file.Overlay(map[string]string{"log.limit": "2GiB"})
@@ -62,7 +63,7 @@ func TestSettingsFitTheFile(t *testing.T) {
 		t.Fatal("not noticed")
 	}
 	if c = reconciled(c); c.Log != (config.Log{Keep: 1 << 30, Limit: 2 << 30}) {
-		t.Errorf("worked by %+v", c.Log)
+		t.Errorf("effective configuration: %+v", c.Log)
 	}
 	file = config.Default()
 	file.Consensus.Heartbeat, file.Consensus.Lease = config.Duration(time.Second), config.Duration(9*time.Second)

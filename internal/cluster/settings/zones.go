@@ -10,25 +10,24 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/zoneinfo"
 )
 
-// zonesKey is the key of the settings that says which release of time zones is in the
-// tables.
+// zonesKey is the settings key that records the release of the time zone data in the tables.
 const zonesKey = "engine.time_zones"
 
 const (
-	zonesEvery = time.Second     // how often it is looked whether this node has become the master
-	zonesAgain = time.Hour       // how often a master looks for later time zones on its machine
-	zonesLimit = 2 * time.Minute // for filling the tables, commit included
+	zonesEvery   = time.Second     // how often the node checks whether it has become the master
+	zonesRecheck = time.Hour       // how often a master checks its machine for newer time zone data
+	zonesTimeout = 2 * time.Minute // for filling the tables, commit included
 )
 
-// zoneKeeper has the tables of time zones filled while this node is the master: in a
-// new cluster, in one that was made by an older release, and when the machine has later
-// ones. Clients are served meanwhile.
+// zoneKeeper loads the time zone tables while this node is the master: in a new cluster, in one
+// created by an older release, and when the machine has newer data. Clients are served in the
+// meantime.
 type zoneKeeper struct {
 	*Shared
 	loop *control.Control
 }
 
-// run works until ctx ends.
+// run keeps the tables up to date until ctx is canceled.
 func (k zoneKeeper) run(ctx context.Context) {
 	var next time.Time
 	for range ticks.Every(ctx, zonesEvery) {
@@ -39,16 +38,17 @@ func (k zoneKeeper) run(ctx context.Context) {
 		if time.Now().Before(next) {
 			continue
 		}
-		next = time.Now().Add(zonesAgain)
+		next = time.Now().Add(zonesRecheck)
 		if err := k.fill(ctx); err != nil && ctx.Err() == nil {
 			next = time.Now().Add(10 * time.Second)
-			k.o.Logger.Warn("time zone tables not loaded", telemetry.KeyError, err, telemetry.KeyHint, "retried automatically; until then CONVERT_TZ does not accept named time zones")
+			k.o.Logger.Warn("time zone tables not loaded", telemetry.KeyError, err, telemetry.KeyHint,
+				"retried automatically; until then CONVERT_TZ does not accept named time zones")
 		}
 	}
 }
 
 func (k zoneKeeper) fill(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, zonesLimit)
+	ctx, cancel := context.WithTimeout(ctx, zonesTimeout)
 	defer cancel()
 	some, err := k.o.Server.Zones.Known(ctx)
 	if err != nil {
@@ -62,8 +62,8 @@ func (k zoneKeeper) fill(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// The release comes first: were it refused afterwards, the tables would be written again
-	// and again.
+	// Record the release first. If that failed after the load, the tables would be reloaded over
+	// and over.
 	if err := k.set(ctx, zonesKey, release); err != nil {
 		return err
 	}
