@@ -11,7 +11,7 @@ const (
 	maxAutoLimit = 32 << 30
 	// unknownLimit applies if the size of the volume is unknown.
 	unknownLimit = 8 << 30
-	// The log leaves a tenth of the volume free, within these bounds. That space takes the writes
+	// The log leaves a tenth of the volume free, within these bounds. That space absorbs the writes
 	// between two purges.
 	minReserve, maxReserve = 256 << 20, 2 << 30
 	// segment is the unit in which the log frees space.
@@ -26,10 +26,11 @@ type usage struct {
 	values     int64 // in the log, without the overhead of its records
 }
 
-// budget is what the configuration and the volume allow the log.
+// budget is the space that the configuration and the volume allow the log.
 type budget struct {
 	limit int64 // bytes on disk, above which lagging members and readers lose their entries
-	// keep is always retained, and up to history for log.keep_for. Both are bytes of values.
+	// keep is the amount that is always retained, and history is the most that log.keep_for
+	// retains. Both are bytes of values.
 	keep, history int64
 	// urgent means that the log must be purged as often as possible.
 	urgent bool

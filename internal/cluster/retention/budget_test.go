@@ -17,15 +17,18 @@ func TestBudget(t *testing.T) {
 		use  usage
 		want budget
 	}{
-		"small volume":         {auto, usage{size: gib, free: 800 * mib, data: 200 * mib}, budget{limit: 256 * mib, keep: 128 * mib, history: 128 * mib}},
-		"volume has grown":     {auto, usage{size: 20 * gib, free: 19 * gib, data: 200 * mib}, budget{limit: 5 * gib, keep: 256 * mib, history: 2560 * mib}},
-		"large volume":         {auto, usage{size: 4000 * gib, free: 3000 * gib}, budget{limit: 32 * gib, keep: 256 * mib, history: 16 * gib}},
-		"unknown volume":       {auto, usage{}, budget{limit: 8 * gib, keep: 256 * mib, history: 4 * gib}},
-		"space for a copy":     {auto, usage{size: 20 * gib, free: 11 * gib, data: 9 * gib}, budget{limit: 5 * gib, keep: 256 * mib, history: 256 * mib}},
-		"large keep":           {config.Log{Keep: 4 * gib}, usage{size: 20 * gib, free: 19 * gib}, budget{limit: 8 * gib, keep: 4 * gib, history: 4 * gib}},
-		"configured limit":     {config.Log{Keep: mib, Limit: 16 * mib}, usage{size: 20 * gib, free: 19 * gib}, budget{limit: 16 * mib, keep: mib, history: 8 * mib}},
-		"limit exceeds volume": {config.Log{Keep: 256 * mib, Limit: 8 * gib}, usage{size: gib, free: 256 * mib, log: 512 * mib, values: 500 * mib}, budget{512 * mib, 256 * mib, 256 * mib, true}},
-		"small transactions":   {auto, usage{size: 8 * gib, free: 6 * gib, log: gib + segment, values: 128 * mib}, budget{limit: 2 * gib, keep: 128 * mib, history: 128 * mib}},
+		"small volume":     {auto, usage{size: gib, free: 800 * mib, data: 200 * mib}, budget{limit: 256 * mib, keep: 128 * mib, history: 128 * mib}},
+		"volume has grown": {auto, usage{size: 20 * gib, free: 19 * gib, data: 200 * mib}, budget{limit: 5 * gib, keep: 256 * mib, history: 2560 * mib}},
+		"large volume":     {auto, usage{size: 4000 * gib, free: 3000 * gib}, budget{limit: 32 * gib, keep: 256 * mib, history: 16 * gib}},
+		"unknown volume":   {auto, usage{}, budget{limit: 8 * gib, keep: 256 * mib, history: 4 * gib}},
+		"space for a copy": {auto, usage{size: 20 * gib, free: 11 * gib, data: 9 * gib}, budget{limit: 5 * gib, keep: 256 * mib, history: 256 * mib}},
+		"large keep":       {config.Log{Keep: 4 * gib}, usage{size: 20 * gib, free: 19 * gib}, budget{limit: 8 * gib, keep: 4 * gib, history: 4 * gib}},
+		"configured limit": {config.Log{Keep: mib, Limit: 16 * mib},
+			usage{size: 20 * gib, free: 19 * gib}, budget{limit: 16 * mib, keep: mib, history: 8 * mib}},
+		"limit exceeds volume": {config.Log{Keep: 256 * mib, Limit: 8 * gib},
+			usage{size: gib, free: 256 * mib, log: 512 * mib, values: 500 * mib}, budget{512 * mib, 256 * mib, 256 * mib, true}},
+		"small transactions": {auto, usage{size: 8 * gib, free: 6 * gib, log: gib + segment, values: 128 * mib},
+			budget{limit: 2 * gib, keep: 128 * mib, history: 128 * mib}},
 	} {
 		if got := budgetFor(c.log, c.use); got != c.want {
 			t.Errorf("%s: got %+v, want %+v", name, got, c.want)

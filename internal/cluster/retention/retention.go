@@ -28,34 +28,38 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// The rhythm of the retention of the log.
+// Intervals and timeouts of log retention.
 const (
 	retainEvery = 2 * time.Second
-	// urgentEvery replaces both periods while the volume is about to fill up.
+	// urgentEvery replaces retainEvery and flushEvery while the volume is about to fill up.
 	urgentEvery = 250 * time.Millisecond
 	// measureEvery is how often the size of the data is read.
 	measureEvery = time.Minute
-	// flushEvery is how often the engine's own log is forced to the disk, so that
-	// what it has executed is not needed from the log any more.
-	flushEvery = 5 * time.Second
-	flushLimit = 30 * time.Second
+	// flushEvery is how often InnoDB's redo log is flushed to disk, so that the applied
+	// transactions are no longer needed in the replicated log.
+	flushEvery   = 5 * time.Second
+	flushTimeout = 30 * time.Second
 )
 
-// Retention knows what of the log is still needed. The log is trimmed to what the
-// engines of all members have on their disks, less log.keep and log.keep_for; see budget. What an engine shows as
-// executed is not yet on its disk: only what it had executed before its last forced
-// flush counts. Readers that the log is kept for and backups hold it back as well. Above log.limit it is trimmed to what the engines of a majority, with
-// data that are proved, have on their disks; but never beyond what the own engine lacks, nor a copy under way.
+// Retention determines which part of the log is still needed, and trims the rest.
+//
+// The log is trimmed through the position that is durable in the servers of all members, less
+// log.keep and log.keep_for; see budget. An executed transaction is not necessarily durable: only
+// those executed before the server's last forced flush count. Registered readers and backups also
+// retain the log.
+//
+// Above log.limit, the log is trimmed through the position that is durable on a majority of members
+// with verified data, but never past what the local server or a clone in progress still needs.
 type Retention struct {
 	o Options
 
-	held    atomic.Uint64 // everything through it is on the disk of the own engine
-	flushed time.Time
-	dirty   *gtid.Set // what was executed at the last flush
-	stored  *journal.Snapshot
-	holders atomic.Pointer[holders]
-	full    atomic.Bool // the log is near its limit and cannot be trimmed
-	extent  atomic.Pointer[extent]
+	durable    atomic.Uint64 // the position through which the local server's data is durable
+	flushed    time.Time
+	flushedSet *gtid.Set // the server's GTID set at the last flush
+	stored     *journal.Snapshot
+	holders    atomic.Pointer[holders]
+	full       atomic.Bool // the log is near its limit and cannot be trimmed
+	extent     atomic.Pointer[extent]
 
 	space     space
 	exhausted atomic.Bool                    // of space
@@ -72,7 +76,7 @@ type extent struct {
 	since time.Time
 }
 
-// Options are what a retention needs.
+// Options configures a Retention.
 type Options struct {
 	Self    paxos.NodeID
 	Dir     string // of the log
@@ -83,12 +87,14 @@ type Options struct {
 	Bases   rebuild.BaseStore
 	Peers   *peers.Table
 	Loop    *control.Control
-	Limits  func() config.Log     // that hold now
-	Saved   func() paxos.Instance // through which everything that the log says for people is kept elsewhere
-	// Archived is through where the backups have the log. What they lack is kept, up to log.limit.
+	Limits  func() config.Log     // returns the current limits
+	Saved   func() paxos.Instance // returns the position through which the log's events are stored elsewhere
+	// Archived returns the position through which the log is backed up. Later entries are retained,
+	// up to log.limit.
 	Archived func() paxos.Instance
-	// Readers are those of the binary log that it is kept for, up to log.limit, with the instance
-	// through which each needs nothing, nor the margin bytes before the place where it is.
+	// Readers returns, for each registered binary log reader, the instance through which it needs
+	// no entries, allowing for margin bytes before its position. Later entries are retained, up to
+	// log.limit.
 	Readers func(margin uint64) map[string]paxos.Instance
 	Logger  *slog.Logger
 }
@@ -105,20 +111,19 @@ func (r *Retention) Extent() (limit int64, since time.Time) {
 	return 0, time.Time{}
 }
 
-// Held is the instance through which everything is on the disk of the own engine; Forget says
-// that the engine has other data.
-func (r *Retention) Held() paxos.Instance { return paxos.Instance(r.held.Load()) }
+// Held returns the instance through which the local server's data is durable.
+func (r *Retention) Held() paxos.Instance { return paxos.Instance(r.durable.Load()) }
 
-// Forget is described at Held.
-func (r *Retention) Forget() { r.held.Store(0) }
+// Forget resets Held after the server's data has been replaced.
+func (r *Retention) Forget() { r.durable.Store(0) }
 
-// holders are who holds the log back.
+// holders lists the members and readers that prevent trimming.
 type holders struct {
 	members []paxos.NodeID
 	readers []string
 }
 
-// HeldBy are the members that hold the log back.
+// HeldBy returns the members that prevent trimming.
 func (r *Retention) HeldBy() []paxos.NodeID {
 	if h := r.holders.Load(); h != nil {
 		return h.members
@@ -126,7 +131,7 @@ func (r *Retention) HeldBy() []paxos.NodeID {
 	return nil
 }
 
-// HeldByReaders are the readers of the binary log that hold it back.
+// HeldByReaders returns the binary log readers that prevent trimming.
 func (r *Retention) HeldByReaders() []string {
 	if h := r.holders.Load(); h != nil {
 		return h.readers
@@ -145,14 +150,14 @@ func (r *Retention) Run(ctx context.Context) {
 		if wait = retainEvery; b.urgent {
 			wait, flushAfter = urgentEvery, urgentEvery
 		}
-		r.noteHeld(ctx, flushAfter)
+		r.updateDurable(ctx, flushAfter)
 		r.trim(u, b)
 		r.purgeBinlogs(ctx, b)
 		r.storeSnapshot()
 	}
 }
 
-// measure reads the volume anew, so a volume that has grown takes effect at once.
+// measure reads the volume's size each time, so that a resize takes effect immediately.
 func (r *Retention) measure() usage {
 	u := usage{log: r.o.WAL.Size(), values: int64(r.ages.Bytes())}
 	u.size, u.free = datadir.Volume(r.o.Dir)
@@ -213,8 +218,9 @@ func (r *Retention) storeSnapshot() {
 	}
 }
 
-// noteHeld finds out what is on the disks here.
-func (r *Retention) noteHeld(ctx context.Context, flushAfter time.Duration) {
+// updateDurable flushes the server and the log, and records the position that is then durable on
+// this node.
+func (r *Retention) updateDurable(ctx context.Context, flushAfter time.Duration) {
 	s := r.o.Loop.Last()
 	if s == nil || time.Since(r.flushed) < flushAfter {
 		return
@@ -225,10 +231,10 @@ func (r *Retention) noteHeld(ctx context.Context, flushAfter time.Duration) {
 			return
 		}
 		set := s.Seen.Executed
-		if set == nil || r.dirty != nil && r.dirty.Equal(set) && r.o.Journal.Held(set) <= paxos.Instance(r.held.Load()) {
+		if set == nil || r.flushedSet != nil && r.flushedSet.Equal(set) && r.o.Journal.Held(set) <= paxos.Instance(r.durable.Load()) {
 			return
 		}
-		ctx, cancel := context.WithTimeout(ctx, flushLimit)
+		ctx, cancel := context.WithTimeout(ctx, flushTimeout)
 		defer cancel()
 		text, err := r.o.Server.Flush(ctx)
 		if err == nil {
@@ -238,19 +244,19 @@ func (r *Retention) noteHeld(ctx context.Context, flushAfter time.Duration) {
 			r.o.Logger.Debug("engine not flushed", telemetry.KeyError, err)
 			return
 		}
-		r.dirty, held = set, r.o.Journal.Held(set)
+		r.flushedSet, held = set, r.o.Journal.Held(set)
 	}
 	r.flushed = time.Now()
-	if _, err := r.o.WAL.Sync(); err != nil { // that it is chosen is not yet durable
+	if _, err := r.o.WAL.Sync(); err != nil { // the record that it is chosen may not be durable yet
 		return
 	}
-	r.held.Store(uint64(held))
+	r.durable.Store(uint64(held))
 }
 
-// trim gives up what nobody needs.
+// trim removes the entries that are no longer needed.
 func (r *Retention) trim(u usage, b budget) {
 	defer r.publishExtent(b)
-	hs := r.holdings()
+	hs := r.memberPositions()
 	size, limit, keep, expired := r.o.WAL.Size(), b.limit, uint64(b.keep), r.expired(b)
 	readers := r.o.Readers(keep)
 	through := min(lowest(hs), r.o.Archived())
@@ -258,7 +264,7 @@ func (r *Retention) trim(u usage, b budget) {
 		through = min(through, needs)
 	}
 	if size > limit {
-		through = max(lowest(hs), forced(hs))
+		through = max(lowest(hs), forcedTrimPosition(hs))
 	}
 	through = min(through, r.o.Saved(), expired)
 	base, ok := r.o.Journal.Cut(through, keep)
@@ -276,69 +282,69 @@ func (r *Retention) trim(u usage, b budget) {
 	}
 	r.o.WAL.TrimBelow(r.o.Bases.Group, uint64(base.Next))
 	if _, err := r.o.WAL.Sync(); err != nil {
-		return // the host says it
+		return // the host reports the error
 	}
 	r.o.Journal.Forget(base.Next)
 	r.o.Logger.Info("log trimmed", telemetry.KeyInstance, uint64(base.Next), telemetry.KeyBytes, r.o.WAL.Size())
 }
 
-// alarmed reports that a log is so near its limit that somebody should know: more could
-// be trimmed, but for members that need it, and nothing can now. It lasts until the log is
-// smaller, or nobody keeps it: members that need a little less every time do not end it.
+// alarmed reports whether the log is near its limit and needs attention: more could be trimmed if
+// members did not need it, and nothing can be trimmed now. The alarm lasts until the log is smaller
+// or nothing retains it; small trims do not clear it.
 func alarmed(was bool, size, limit int64, more, now bool) bool {
 	return more && size > limit/4*3 && (was || !now)
 }
 
-// holding is how far one member does without the log.
-type holding struct {
+// memberPosition is the position through which one member no longer needs the log.
+type memberPosition struct {
 	id      paxos.NodeID
 	self    bool
-	engine  bool // it votes and has an engine
-	witness bool // it votes and has none
-	copying bool // it is alive and its data are being filled: it needs what follows
-	// unproved says that its data are no copy yet that anybody may rely on.
-	unproved bool
-	held     paxos.Instance
+	engine  bool // it votes and has a server
+	witness bool // it votes and has no server
+	copying bool // it is alive and is being cloned, so it needs the later entries
+	// unverified is set if its data does not count as a reliable copy yet.
+	unverified bool
+	held       paxos.Instance
 
 	alive, exhausted bool // see space
 }
 
-func (r *Retention) holdings() []holding {
+func (r *Retention) memberPositions() []memberPosition {
 	now := time.Now()
-	var hs []holding
+	var hs []memberPosition
 	for _, m := range r.o.Group.Leader().Members.List {
-		h := holding{id: m.ID, engine: m.Role == paxos.Voter, witness: m.Role == paxos.Witness, self: m.ID == r.o.Self}
+		h := memberPosition{id: m.ID, engine: m.Role == paxos.Voter, witness: m.Role == paxos.Witness, self: m.ID == r.o.Self}
 		if h.self {
-			h.held, h.alive = paxos.Instance(r.held.Load()), true
+			h.held, h.alive = paxos.Instance(r.durable.Load()), true
 			s := r.o.Loop.Last()
-			h.unproved = s == nil || s.Unverified
+			h.unverified = s == nil || s.Unverified
 		} else if an, age, ok := r.o.Peers.Get(m.ID, now); ok {
 			h.held = an.Member.Log.Held
 			h.alive, h.exhausted = age < peers.AliveFor, reportsExhaustion(an.Member)
 			h.copying = h.alive && an.Member.Copy != nil
-			h.unproved = an.Member.Copy != nil || an.Member.State == api.StateProving
+			h.unverified = an.Member.Copy != nil || an.Member.State == api.StateProving
 		}
 		hs = append(hs, h)
 	}
 	return hs
 }
 
-func lowest(hs []holding) paxos.Instance {
+func lowest(hs []memberPosition) paxos.Instance {
 	if len(hs) == 0 {
 		return 0
 	}
-	return slices.MinFunc(hs, func(x, y holding) int { return cmpInstance(x.held, y.held) }).held
+	return slices.MinFunc(hs, func(x, y memberPosition) int { return cmpInstance(x.held, y.held) }).held
 }
 
-// forced is how far the log may be trimmed when it is too large: the engines of a
-// majority of all that vote must hold it, or the loss of one disk would lose what
-// was acknowledged.
-func forced(hs []holding) paxos.Instance {
+// forcedTrimPosition returns how far the log may be trimmed when it exceeds its limit. The entries
+// must be durable in the servers of a majority of all voting members, or the loss of one disk could
+// lose acknowledged transactions.
+func forcedTrimPosition(hs []memberPosition) paxos.Instance {
 	var engines []paxos.Instance
 	bound := paxos.Instance(1<<63 - 1)
 	votes := 0
 	for _, h := range hs {
-		if h.engine && !h.unproved {
+		if h.engine && !h.unverified {
 			engines = append(engines, h.held)
 		}
 		if h.engine || h.witness {
@@ -366,9 +372,9 @@ func cmpInstance(x, y paxos.Instance) int {
 	return 0
 }
 
-// heldBy tells who holds the log back: those that need something before the instance that it could
-// be trimmed to but for them.
-func heldBy(hs []holding, readers map[string]paxos.Instance, most paxos.Instance) *holders {
+// heldBy returns the members and readers that need entries before most, the position to which the
+// log could otherwise be trimmed.
+func heldBy(hs []memberPosition, readers map[string]paxos.Instance, most paxos.Instance) *holders {
 	var by holders
 	for _, h := range hs {
 		if h.held+1 < most {
@@ -384,7 +390,7 @@ func heldBy(hs []holding, readers map[string]paxos.Instance, most paxos.Instance
 	return &by
 }
 
-// large is the alarm of a log that is near its limit and cannot be trimmed.
+// large returns the problem of a log that is near its limit and cannot be trimmed.
 func (r *Retention) large(l api.Log) api.Problem {
 	p := api.Problem{Name: "log_large", Reason: fmt.Sprintf("the log size is %v, and its limit is %v", config.Size(l.Bytes), config.Size(l.Limit>>20<<20))}
 	if len(l.HeldBy) > 0 || len(l.HeldByReaders) == 0 {

@@ -9,9 +9,10 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// A log that holds the only safe copy of its entries is not purged at its limit; see forced. Before
-// it fills the volumes that the quorum needs, the master refuses writes. A full volume would also
-// stop what ends the condition: XA COMMIT, a change of the membership, and the purge itself.
+// A log that holds the only safe copy of its entries is not purged at its limit; see
+// forcedTrimPosition. The master refuses writes before the log fills the volumes that the quorum
+// needs. A full volume would also block the remedies: XA COMMIT, a membership change, and the purge
+// itself.
 
 // fillsDisk is the problem by which members tell the master that their space is exhausted.
 const fillsDisk = "log_fills_disk"
@@ -26,8 +27,8 @@ type space struct {
 	exhausted bool
 }
 
-// note takes the outcome of an attempt to purge. Retained says that the log has expired entries.
-// Exhaustion outlasts a purge that frees too little.
+// note records the outcome of an attempt to purge. retained means that the log has expired entries.
+// A purge that frees too little does not clear exhaustion.
 func (s *space) note(now time.Time, u usage, limit int64, retained, purged bool) {
 	if purged || !retained {
 		s.moved = now
@@ -43,7 +44,7 @@ func (s *space) note(now time.Time, u usage, limit int64, retained, purged bool)
 
 // lackingSpace returns the exhausted members if the others cannot commit without them. Otherwise
 // writes continue: the volume of a minority must not stop the cluster.
-func lackingSpace(hs []holding) (ids []paxos.NodeID) {
+func lackingSpace(hs []memberPosition) (ids []paxos.NodeID) {
 	votes, able, engines := 0, 0, 0
 	for _, h := range hs {
 		if !h.engine && !h.witness {
@@ -66,7 +67,7 @@ func lackingSpace(hs []holding) (ids []paxos.NodeID) {
 }
 
 // publishSpace makes the findings of a purge visible to other goroutines.
-func (r *Retention) publishSpace(hs []holding) {
+func (r *Retention) publishSpace(hs []memberPosition) {
 	r.exhausted.Store(r.space.exhausted)
 	for i := range hs {
 		if hs[i].self {
@@ -80,7 +81,7 @@ func (r *Retention) publishSpace(hs []holding) {
 	}
 }
 
-// RefusesWrites reports that a master must be read-only until the log has been purged.
+// RefusesWrites reports whether a master must be read-only until the log has been purged.
 func (r *Retention) RefusesWrites() bool {
 	ids := r.lacking.Load()
 	return ids != nil && len(*ids) > 0

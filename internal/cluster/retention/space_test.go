@@ -40,10 +40,11 @@ func TestWritesAreRefusedOnlyWithoutAQuorumThatHasSpace(t *testing.T) {
 	for members, want := range map[string][]paxos.NodeID{
 		"d": nil, "D": {1}, "Ddd": nil, "DDd": {1, 2}, "Dd-": {1}, "d--": nil, "d-W": {3}, "D-w": {1}, "Ddw": nil, "dL": nil, "Dww": {1},
 	} {
-		var hs []holding
+		var hs []memberPosition
 		for i, c := range members {
-			hs = append(hs, holding{
-				id: paxos.NodeID(i + 1), engine: c == 'd' || c == 'D' || c == '-', witness: c == 'w' || c == 'W', alive: c != '-', exhausted: c >= 'A' && c <= 'Z',
+			hs = append(hs, memberPosition{
+				id: paxos.NodeID(i + 1), engine: c == 'd' || c == 'D' || c == '-',
+				witness: c == 'w' || c == 'W', alive: c != '-', exhausted: c >= 'A' && c <= 'Z',
 			})
 		}
 		if got := lackingSpace(hs); !slices.Equal(got, want) {
