@@ -28,75 +28,75 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Key is in front of a reader's name in the settings, for those that the log is kept for.
+// Key is the prefix of the settings keys of registered readers. The reader's name follows it.
 const Key = "reader."
 
 const (
 	callKeep   = "reader_keep"   // asks the leader: api.KeepRequest -> api.KeptReader
 	callForget = "reader_forget" // the same
 
-	lookEvery = 2 * time.Second
-	// saveEvery is how often the places are written down that have changed.
+	pollInterval = 2 * time.Second
+	// saveEvery is how often changed positions are written to disk.
 	saveEvery = 20 * time.Second
 	fileName  = "readers.json"
-	// knownAfter is how long after its start a node may not have heard of all others.
+	// knownAfter is how long after its start a node may still lack announcements from some members.
 	knownAfter = time.Minute
-	// maxKept limits how many readers the log is kept for.
+	// maxKept limits the number of registered readers.
 	maxKept = 64
 )
 
-// Options are what Kept needs.
+// Options configures Kept.
 type Options struct {
 	Self    paxos.NodeID
-	Dir     string // the node's folder
+	Dir     string // the node's data directory
 	Journal *journal.Journal
-	First   func() paxos.Instance // of the log here
+	First   func() paxos.Instance // returns the first instance of the local log
 	Members func() []paxos.Member
-	Live    func() []binlogserver.Reader // at this node
+	Live    func() []binlogserver.Reader // returns the readers connected to this node
 	Peers   *peers.Peers
 	Change  func(ctx context.Context, change func(now *journal.Settings) (entry.Change, error)) (*journal.Settings, error)
-	// Master reports that this node is the one that tells of a lost reader.
+	// Master reports whether this node is the master, which reports lost readers.
 	Master func() bool
 	Record func(events.Event)
 	Logger *slog.Logger
 }
 
-// Kept knows the readers for which the log is kept. It is safe for concurrent use.
+// Kept tracks the registered readers. It is safe for concurrent use.
 type Kept struct {
 	o     Options
 	began time.Time
 
 	mu          sync.Mutex
-	places      places
+	positions   positions
 	connections map[connection]int64
 	lost        map[string]bool
 	saved       time.Time
 	changed     bool
 }
 
-// New returns what knows them, with what this node knew last, and registers what others may call.
+// New returns a Kept with the positions that this node last stored, and registers the peer calls.
 func New(o Options) *Kept {
-	k := &Kept{o: o, began: time.Now(), places: places{}, connections: map[connection]int64{}, lost: map[string]bool{}}
+	k := &Kept{o: o, began: time.Now(), positions: positions{}, connections: map[connection]int64{}, lost: map[string]bool{}}
 	b, err := os.ReadFile(filepath.Join(o.Dir, fileName))
 	if err == nil {
-		err = json.Unmarshal(b, &k.places)
+		err = json.Unmarshal(b, &k.positions)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		o.Logger.Warn("reader positions not known: the log is retained until they are", telemetry.KeyError, err)
-		k.places = nil
+		k.positions = nil
 	}
-	if k.places == nil {
-		k.places = places{}
+	if k.positions == nil {
+		k.positions = positions{}
 	}
 	peers.Handle(o.Peers, callKeep, k.onKeep)
 	peers.Handle(o.Peers, callForget, k.onForget)
 	return k
 }
 
-// Run follows the readers until ctx ends.
+// Run tracks the readers' positions until ctx is canceled.
 func (k *Kept) Run(ctx context.Context) {
-	for now := range ticks.Every(ctx, lookEvery) {
-		k.look(now)
+	for now := range ticks.Every(ctx, pollInterval) {
+		k.poll(now)
 		if err := k.save(now); err != nil {
 			k.o.Logger.Warn("reader positions not recorded", telemetry.KeyError, err)
 		}
@@ -106,29 +106,29 @@ func (k *Kept) Run(ctx context.Context) {
 	}
 }
 
-// look takes in what can be known now.
-func (k *Kept) look(now time.Time) {
+// poll updates the positions from all sources.
+func (k *Kept) poll(now time.Time) {
 	live, first := k.o.Live(), k.firstAnywhere(now)
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	before := maps.Clone(k.places)
+	before := maps.Clone(k.positions)
 	k.refresh(now)
-	k.places.see(k.o.Self, now, live, k.connections)
+	k.positions.observe(k.o.Self, now, live, k.connections)
 	maps.DeleteFunc(k.connections, func(c connection, _ int64) bool {
 		return !slices.ContainsFunc(live, func(r binlogserver.Reader) bool { return r.Connection == c.id && r.Since.Equal(c.since) })
 	})
-	k.changed = k.changed || !maps.Equal(before, k.places)
-	k.judge(first, now.Sub(k.began) > knownAfter)
+	k.changed = k.changed || !maps.Equal(before, k.positions)
+	k.detectLost(first, now.Sub(k.began) > knownAfter)
 }
 
-// judge finds out who is lost when first is the oldest instance that a member has; mu is held. What
-// was lost before this node started is not told once more.
-func (k *Kept) judge(first paxos.Instance, known bool) {
-	maps.DeleteFunc(k.lost, func(name string, _ bool) bool { _, ok := k.places[name]; return !ok })
+// detectLost marks the readers whose position precedes first, the oldest instance that any member
+// has. A reader that was lost before this node started is not reported again. mu is held.
+func (k *Kept) detectLost(first paxos.Instance, known bool) {
+	maps.DeleteFunc(k.lost, func(name string, _ bool) bool { _, ok := k.positions[name]; return !ok })
 	if !known {
 		return
 	}
-	for name, r := range k.places {
+	for name, r := range k.positions {
 		was, judged := k.lost[name]
 		k.lost[name] = r.Through != 0 && r.Through+1 < first
 		if k.lost[name] && judged && !was && k.o.Master() {
@@ -141,19 +141,19 @@ func lostText(name string, r api.KeptReader) string {
 	return fmt.Sprintf("the log reached its limit and was trimmed past the position of reader %s, %s:%d", name, r.File, r.Position)
 }
 
-// refresh takes in what the log and the others say; mu is held.
+// refresh merges the registrations in the log and the other members' announcements. mu is held.
 func (k *Kept) refresh(now time.Time) {
 	s, _ := k.o.Journal.Settings()
-	k.places.keep(named(s))
+	k.positions.setRegistered(registered(s))
 	for _, m := range k.o.Members() {
 		if an, _, ok := k.o.Peers.Get(m.ID, now); ok && m.ID != k.o.Self {
-			k.places.hear(an.Readers)
+			k.positions.merge(an.Readers)
 		}
 	}
 }
 
-// named are the readers that the log is kept for, with the instance since which it is.
-func named(s *journal.Settings) map[string]paxos.Instance {
+// registered returns the registered readers, with the instance at which each was registered.
+func registered(s *journal.Settings) map[string]paxos.Instance {
 	names := map[string]paxos.Instance{}
 	for key, v := range s.Values {
 		if name, ok := strings.CutPrefix(key, Key); ok {
@@ -163,7 +163,8 @@ func named(s *journal.Settings) map[string]paxos.Instance {
 	return names
 }
 
-// firstAnywhere is the oldest instance that a member still has. One that is away may come back.
+// firstAnywhere returns the oldest instance that any member still has, including members that are
+// down and may return.
 func (k *Kept) firstAnywhere(now time.Time) paxos.Instance {
 	first := k.o.First()
 	for _, m := range k.o.Members() {
@@ -174,11 +175,12 @@ func (k *Kept) firstAnywhere(now time.Time) paxos.Instance {
 	return first
 }
 
-// save writes down what is known, now and then. A disk that hangs holds up nobody else.
+// save periodically writes the positions to disk. It does so without the lock, so that a stalled
+// disk blocks no other caller.
 func (k *Kept) save(now time.Time) error {
 	k.mu.Lock()
 	due := k.changed && now.Sub(k.saved) >= saveEvery
-	b, err := json.Marshal(k.places)
+	b, err := json.Marshal(k.positions)
 	if due {
 		k.saved, k.changed = now, false
 	}
@@ -189,23 +191,23 @@ func (k *Kept) save(now time.Time) error {
 	return datadir.WriteFile(filepath.Join(k.o.Dir, fileName), b)
 }
 
-// Known is what this node tells the others.
+// Known returns the positions that this node announces.
 func (k *Kept) Known() []api.KeptReader {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return slices.SortedFunc(maps.Values(k.places), func(a, b api.KeptReader) int { return cmp.Compare(a.Name, b.Name) })
+	return slices.SortedFunc(maps.Values(k.positions), func(a, b api.KeptReader) int { return cmp.Compare(a.Name, b.Name) })
 }
 
-// Needs returns, for each reader that the log is kept for, the instance through which it needs
-// nothing. Tools write down their place only now and then, so margin bytes before the place that a
-// reader has been sent are needed, too. What is lost is not waited for.
+// Needs returns, for each registered reader, the instance through which it needs no entries.
+// Clients checkpoint their position only occasionally, so the margin bytes before the last position
+// sent are needed, too. Lost readers are omitted.
 func (k *Kept) Needs(margin uint64) map[string]paxos.Instance {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	s, _ := k.o.Journal.Settings()
-	k.places.keep(named(s)) // one that was named a moment ago counts at once
+	k.positions.setRegistered(registered(s)) // a new registration takes effect immediately
 	needs := map[string]paxos.Instance{}
-	for name, r := range k.places {
+	for name, r := range k.positions {
 		if !k.lost[name] {
 			needs[name] = journal.Before(k.o.Journal, r.Through, margin)
 		}
@@ -213,7 +215,7 @@ func (k *Kept) Needs(margin uint64) map[string]paxos.Instance {
 	return needs
 }
 
-// List returns them for people.
+// List returns the registered readers for display.
 func (k *Kept) List() []api.KeptReader {
 	now, files := time.Now(), k.o.Journal.Binlog().Files
 	k.mu.Lock()
@@ -223,7 +225,7 @@ func (k *Kept) List() []api.KeptReader {
 	list := k.Known()
 	for i := range list {
 		r := &list[i]
-		r.Reads, r.Lost = now.Sub(r.Seen) < readsFor, lost[r.Name]
+		r.Reads, r.Lost = now.Sub(r.Seen) < activeFor, lost[r.Name]
 		if r.File != "" {
 			r.Behind = binlogserver.Behind(files, r.File, r.Position)
 		}
@@ -231,7 +233,7 @@ func (k *Kept) List() []api.KeptReader {
 	return list
 }
 
-// Problems are those that people should know of. The master tells them.
+// Problems reports lost readers. Only the master reports them.
 func (k *Kept) Problems() []api.Problem {
 	if !k.o.Master() {
 		return nil
@@ -242,7 +244,7 @@ func (k *Kept) Problems() []api.Problem {
 	for _, name := range slices.Sorted(maps.Keys(k.lost)) {
 		if k.lost[name] {
 			list = append(list, api.Problem{
-				Name: "reader_lost", Reason: lostText(name, k.places[name]),
+				Name: "reader_lost", Reason: lostText(name, k.positions[name]),
 				Hint: fmt.Sprintf("the reader must take a new snapshot and continue from there; run 'phxsql readers forget %s' if it will not return", name),
 			})
 		}
@@ -250,12 +252,12 @@ func (k *Kept) Problems() []api.Problem {
 	return list
 }
 
-// Keep has the log kept for a reader. It may be asked of any member.
+// Keep registers a reader, so that the log is retained for it. It can be called on any member.
 func (k *Kept) Keep(ctx context.Context, req api.KeepRequest) (res api.KeptReader, err error) {
 	return res, k.o.Peers.CallLeader(ctx, callKeep, req, &res)
 }
 
-// Forget ends that. It may be asked of any member.
+// Forget unregisters a reader. It can be called on any member.
 func (k *Kept) Forget(ctx context.Context, req api.KeepRequest) (res api.KeptReader, err error) {
 	return res, k.o.Peers.CallLeader(ctx, callForget, req, &res)
 }
@@ -265,15 +267,16 @@ func (k *Kept) onKeep(ctx context.Context, _ paxos.NodeID, req api.KeepRequest) 
 		if _, ok := now.Values[Key+req.Name]; ok {
 			return entry.Change{}, nil
 		}
-		if len(named(now)) >= maxKept {
-			return entry.Change{}, api.Refused("too_many_readers", fmt.Sprintf("the log is already retained for %d readers", maxKept), "remove one with 'phxsql readers forget NAME'")
+		if len(registered(now)) >= maxKept {
+			return entry.Change{}, api.Refused("too_many_readers",
+				fmt.Sprintf("the log is already retained for %d readers", maxKept), "remove one with 'phxsql readers forget NAME'")
 		}
 		return entry.Change{By: req.By, Set: map[string]string{Key + req.Name: "kept"}}, k.checkOthers()
 	})
-	return k.one(req.Name), err
+	return k.lookup(req.Name), err
 }
 
-// checkOthers refuses to promise what a member of an earlier release would break.
+// checkOthers rejects a registration while a member runs a release that would ignore it.
 func (k *Kept) checkOthers() error {
 	for _, m := range k.o.Members() {
 		if an, alive := k.o.Peers.Alive(m.ID); alive && m.ID != k.o.Self && !an.KeepsReaders {
@@ -284,20 +287,21 @@ func (k *Kept) checkOthers() error {
 }
 
 func (k *Kept) onForget(ctx context.Context, _ paxos.NodeID, req api.KeepRequest) (api.KeptReader, error) {
-	was := k.one(req.Name)
+	was := k.lookup(req.Name)
 	_, err := k.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		if _, ok := now.Values[Key+req.Name]; !ok {
-			return entry.Change{}, api.NotFound("unknown_reader", fmt.Sprintf("the log is not retained for a reader named %s", req.Name), "'phxsql readers' lists the registered readers")
+			return entry.Change{}, api.NotFound("unknown_reader",
+				fmt.Sprintf("the log is not retained for a reader named %s", req.Name), "'phxsql readers' lists the registered readers")
 		}
 		return entry.Change{By: req.By, Unset: []string{Key + req.Name}}, nil
 	})
-	k.look(time.Now())
+	k.poll(time.Now())
 	return was, err
 }
 
-// one is what is known of a reader.
-func (k *Kept) one(name string) api.KeptReader {
-	k.look(time.Now())
+// lookup returns the current state of a reader.
+func (k *Kept) lookup(name string) api.KeptReader {
+	k.poll(time.Now())
 	for _, r := range k.List() {
 		if r.Name == name {
 			return r

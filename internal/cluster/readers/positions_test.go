@@ -11,29 +11,29 @@ import (
 
 var noon = time.Date(2026, 12, 23, 12, 0, 0, 0, time.UTC)
 
-// member is one that sees readers and hears what others know.
+// member is a fake member that observes readers and merges announcements.
 type member struct {
 	id          paxos.NodeID
-	places      places
+	positions   positions
 	connections map[connection]int64
 }
 
 func newMember(id paxos.NodeID, names ...string) *member {
-	m := &member{id, places{}, map[connection]int64{}}
+	m := &member{id, positions{}, map[connection]int64{}}
 	for _, name := range names {
-		m.places.keep(map[string]paxos.Instance{name: 7})
+		m.positions.setRegistered(map[string]paxos.Instance{name: 7})
 	}
 	return m
 }
 
 func (m *member) see(at time.Duration, live ...binlogserver.Reader) {
-	m.places.see(m.id, noon.Add(at), live, m.connections)
+	m.positions.observe(m.id, noon.Add(at), live, m.connections)
 }
 
 func (m *member) tell(others ...*member) {
 	for _, o := range others {
-		for _, r := range m.places {
-			o.places.hear([]api.KeptReader{r})
+		for _, r := range m.positions {
+			o.positions.merge([]api.KeptReader{r})
 		}
 	}
 }
@@ -42,14 +42,14 @@ func reads(id uint32, through paxos.Instance) binlogserver.Reader {
 	return binlogserver.Reader{Connection: id, Account: "cdc@%", Name: "server-7", Since: noon, Through: through}
 }
 
-// A reader is followed from member to member. What counts is its newest connection, also if that
-// begins further back; one that a dead client has left behind does not.
-func TestPlaceOfAReaderThatMoves(t *testing.T) {
+// A reader is tracked from member to member. Its newest connection counts, even if it starts at an
+// earlier position. A connection that a dead client has left behind does not.
+func TestPositionFollowsNewestConnection(t *testing.T) {
 	a, b, c := newMember(1, "cdc"), newMember(2, "cdc"), newMember(3, "cdc")
 	want := func(what string, through paxos.Instance) {
 		t.Helper()
 		for _, m := range []*member{a, b, c} {
-			if got := m.places["cdc"].Through; got != through {
+			if got := m.positions["cdc"].Through; got != through {
 				t.Errorf("%s: member %d knows %d, want %d", what, m.id, got, through)
 			}
 		}
@@ -58,7 +58,7 @@ func TestPlaceOfAReaderThatMoves(t *testing.T) {
 	a.see(0, reads(4, 100))
 	a.tell(b, c)
 	want("at the first member", 100)
-	b.see(time.Second, reads(9, 80)) // its own clock, and an older place
+	b.see(time.Second, reads(9, 80)) // a different clock, and an earlier position
 	a.see(2*time.Second, reads(4, 100))
 	a.tell(b, c)
 	b.tell(a, c)
@@ -68,15 +68,15 @@ func TestPlaceOfAReaderThatMoves(t *testing.T) {
 	b.tell(a, c)
 	a.tell(b, c)
 	want("a dead connection lingers", 130)
-	c.tell(a, b) // old news
+	c.tell(a, b) // a stale announcement
 	want("what was known before", 130)
 	b.see(time.Minute)
-	a.see(time.Minute, reads(4, 101)) // it was not dead: two tools have one name
+	a.see(time.Minute, reads(4, 101)) // the connection was not dead: two clients share one name
 	a.tell(b, c)
 	want("the other one has gone", 101)
 }
 
-func TestWhoIsMeantByAName(t *testing.T) {
+func TestNameMatchesReaderAccountOrUser(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		r    binlogserver.Reader
@@ -86,29 +86,29 @@ func TestWhoIsMeantByAName(t *testing.T) {
 		{"cdc@%", reads(1, 5), true},
 		{"server-7", reads(1, 5), true},
 		{"server", reads(1, 5), false},
-		{"cdc", binlogserver.Reader{Connection: 1, Through: 5, Account: "cdc@%", Ends: true}, false}, // a look with mysqlbinlog
+		{"cdc", binlogserver.Reader{Connection: 1, Through: 5, Account: "cdc@%", Ends: true}, false}, // a one-time read with mysqlbinlog
 	} {
 		m := newMember(1, c.name)
 		m.see(0, c.r)
-		if got := m.places[c.name].Through == 5; got != c.want {
+		if got := m.positions[c.name].Through == 5; got != c.want {
 			t.Errorf("%q for %+v: %v", c.name, c.r, got)
 		}
 	}
 }
 
-// What nobody names any more is forgotten, whatever others still say.
-func TestForgottenReader(t *testing.T) {
+// An unregistered reader is dropped, even if other members still announce it.
+func TestUnregisteredReaderIsDropped(t *testing.T) {
 	a, b := newMember(1, "cdc"), newMember(2, "cdc")
 	a.see(0, reads(4, 100))
 	a.tell(b)
-	b.places.keep(nil)
+	b.positions.setRegistered(nil)
 	a.tell(b)
-	if len(b.places) != 0 {
-		t.Errorf("%+v", b.places)
+	if len(b.positions) != 0 {
+		t.Errorf("%+v", b.positions)
 	}
-	b.places.keep(map[string]paxos.Instance{"cdc": 200})
+	b.positions.setRegistered(map[string]paxos.Instance{"cdc": 200})
 	a.tell(b)
-	if got := b.places["cdc"].Through; got != 0 {
-		t.Errorf("named again, it is at %d", got)
+	if got := b.positions["cdc"].Through; got != 0 {
+		t.Errorf("registered again, it is at %d", got)
 	}
 }

@@ -1,0 +1,87 @@
+package readers
+
+import (
+	"cmp"
+	"maps"
+	"strings"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/replication/binlogserver"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// activeFor is how long a reader counts as active after it was last seen. Announcements are sent
+// once a second, and those of a failed member remain in use for a while.
+const activeFor = 10 * time.Second
+
+// positions maps the names of the registered readers to their positions. Its owner merges local
+// observations and other members' announcements into it, in any order.
+type positions map[string]api.KeptReader
+
+// newer orders two records of one reader: first by connection, because a client may go back to an
+// older position when it reconnects, then by position.
+func newer(a, b api.KeptReader) bool {
+	return cmp.Or(cmp.Compare(a.Connection, b.Connection), cmp.Compare(a.Through, b.Through), a.Seen.Compare(b.Seen)) > 0
+}
+
+// setRegistered updates the set of registered readers, given the instance at which each was
+// registered. It drops all others, and the old position of a reader that was registered again.
+func (p positions) setRegistered(names map[string]paxos.Instance) {
+	maps.DeleteFunc(p, func(name string, r api.KeptReader) bool { return names[name] != r.Kept })
+	for name, since := range names {
+		if _, ok := p[name]; !ok {
+			p[name] = api.KeptReader{Name: name, Kept: since}
+		}
+	}
+}
+
+// merge merges the positions that another member has announced.
+func (p positions) merge(list []api.KeptReader) {
+	for _, r := range list {
+		if old, ok := p[r.Name]; ok && r.Kept == old.Kept && newer(r, old) {
+			p[r.Name] = r
+		}
+	}
+}
+
+// observe merges the positions of the readers connected to this member. A connection counts only if
+// there is no newer one, because a dead connection may linger on another member. connections holds
+// the sequence numbers of the connections seen before.
+func (p positions) observe(self paxos.NodeID, now time.Time, live []binlogserver.Reader, connections map[connection]int64) {
+	for name, old := range p {
+		for _, r := range live {
+			if r.Ends || !isNamed(r, name) {
+				continue
+			}
+			key := connection{name, r.Connection, r.Since}
+			number, known := connections[key]
+			if !known || number < old.Connection && now.Sub(old.Seen) > activeFor {
+				number = max(now.UnixMilli(), old.Connection+1)
+				connections[key] = number
+			}
+			at := api.KeptReader{Name: name, Kept: old.Kept, Connection: number,
+				Through: r.Through, File: r.File, Position: r.Position, Server: self, Seen: now.UTC()}
+			if newer(at, old) {
+				old = at
+			}
+		}
+		p[name] = old
+	}
+}
+
+// connection identifies a reader's connection to this member.
+type connection struct {
+	name  string
+	id    uint32
+	since time.Time
+}
+
+// isNamed reports whether name matches a reader's own name, its account, or its user name.
+func isNamed(r binlogserver.Reader, name string) bool {
+	user := r.Account
+	if at := strings.LastIndexByte(user, '@'); at >= 0 {
+		user = user[:at]
+	}
+	return name == r.Name || name == r.Account || name == user
+}
