@@ -11,7 +11,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// ownEngine tells which engine this node has, and which it would have after a restart.
+// ownEngine returns the MySQL release that this node runs, and the one that it would run after a
+// restart.
 func (r *Restarter) ownEngine(ctx context.Context) api.MemberEngine {
 	e := api.MemberEngine{Member: r.o.Self, Runs: r.o.Runs}
 	if e.Runs == "" {
@@ -37,7 +38,7 @@ func (r *Restarter) installed(ctx context.Context) (next, latest string, err err
 	return in.Version.Release(), upgrade.Version.Release(), err
 }
 
-// AllowSeries implements api.EngineKeeper; it may be asked of any member.
+// AllowSeries implements api.EngineKeeper. It can be called on any member.
 func (r *Restarter) AllowSeries(ctx context.Context, req api.SeriesRequest) (api.SeriesRequest, error) {
 	return req, r.o.Peers.Call(ctx, req.Member, callAllowSeries, req, nil)
 }
@@ -53,7 +54,7 @@ func (r *Restarter) onAllowSeries(_ context.Context, _ paxos.NodeID, req api.Ser
 	return peers.Nothing{}, nil
 }
 
-// Engines tells the same of all members.
+// Engines returns the current and next MySQL release of every member.
 func (r *Restarter) Engines(ctx context.Context) ([]api.MemberEngine, error) {
 	ctx, cancel := context.WithTimeout(ctx, peers.AskLimit)
 	defer cancel()

@@ -17,11 +17,11 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// The calls of a restart.
+// The peer calls of a rolling restart.
 const (
-	callRestart     = "member_restart" // restartRequest: to the leader, who lets one member go at a time
+	callRestart     = "member_restart" // restartRequest: to the leader, which restarts one member at a time
 	callRestartSelf = "restart_self"   // nothing -> nothing: to the member
-	callNextEngine  = "next_engine"    // nothing -> api.MemberEngine: the called one's
+	callNextEngine  = "next_engine"    // nothing -> api.MemberEngine: of the called member
 	callAllowSeries = "allow_series"   // api.SeriesRequest -> nothing: to the member
 )
 
@@ -30,11 +30,10 @@ type restartRequest struct {
 }
 
 const (
-	// restartDelay lets the answer out before the node that gives it goes down.
+	// restartDelay lets the response be sent before the node shuts down.
 	restartDelay = 100 * time.Millisecond
-	// restartLimit is how long a member that does not come back keeps others from
-	// being restarted.
-	restartLimit = 2 * time.Minute
+	// restartTimeout is how long a member that does not come back blocks the restart of others.
+	restartTimeout = 2 * time.Minute
 )
 
 // Group is the replicated log; see host.Group.
@@ -42,40 +41,41 @@ type Group interface {
 	Leader() host.View
 }
 
-// Options are what a restarter needs.
+// Options configures a Restarter.
 type Options struct {
 	Self  paxos.NodeID
 	Group Group
 	Peers *peers.Peers
-	// Find finds a member by its name or id.
+	// Find looks up a member by name or ID.
 	Find func(who string) (paxos.NodeID, error)
-	// Serves reports that clients may write here: such a node does not restart.
+	// Serves reports whether clients may write on this node, in which case it refuses to restart.
 	Serves func() bool
-	// Check looks whether this program could be started again as it lies on the disk now, with
-	// the configuration that lies there. Nil: this node cannot restart itself.
+	// Check verifies that the node could restart with the executable and the configuration that are
+	// now on disk. If it is nil, the node cannot restart itself.
 	Check func(ctx context.Context) error
-	// Runs is the release of this node's engine; empty if it needs none.
+	// Runs is the MySQL release that this node runs, or empty if it needs none.
 	Runs string
 	// Config returns the configuration that the node would restart with.
 	Config func() (config.Config, error)
 	Logger *slog.Logger
 }
 
-// Restarter lets members go, and this node. It is safe for concurrent use.
+// Restarter coordinates restarts on the leader, and restarts this node on request. It is safe for
+// concurrent use.
 type Restarter struct {
-	o     Options
-	going chan struct{} // closed when this node is to restart
-	once  sync.Once
+	o         Options
+	requested chan struct{} // closed when this node must restart
+	once      sync.Once
 
-	letGo sync.Mutex // held while the leader decides
-	away  paxos.NodeID
-	boot  string // of the process that was let go
-	until time.Time
+	mu         sync.Mutex // held while the leader decides
+	restarting paxos.NodeID
+	boot       string // the boot ID of the process that was told to restart
+	until      time.Time
 }
 
-// New returns the restarter of a node, and registers what other nodes may call.
+// New returns the Restarter of a node, and registers the peer calls.
 func New(o Options) *Restarter {
-	r := &Restarter{o: o, going: make(chan struct{})}
+	r := &Restarter{o: o, requested: make(chan struct{})}
 	peers.Handle(o.Peers, callRestart, r.onRestart)
 	peers.Handle(o.Peers, callRestartSelf, r.onRestartSelf)
 	peers.Handle(o.Peers, callAllowSeries, r.onAllowSeries)
@@ -85,12 +85,12 @@ func New(o Options) *Restarter {
 	return r
 }
 
-// Asked is closed when this node is to restart.
-func (r *Restarter) Asked() <-chan struct{} { return r.going }
+// Asked returns a channel that is closed when this node must restart.
+func (r *Restarter) Asked() <-chan struct{} { return r.requested }
 
-func (r *Restarter) ask() { r.once.Do(func() { close(r.going) }) }
+func (r *Restarter) ask() { r.once.Do(func() { close(r.requested) }) }
 
-// RestartMember has a member restart; it may be asked of any member.
+// RestartMember restarts a member. It can be called on any member.
 func (r *Restarter) RestartMember(ctx context.Context, who string) error {
 	id, err := r.o.Find(who)
 	if err != nil {
@@ -99,11 +99,10 @@ func (r *Restarter) RestartMember(ctx context.Context, who string) error {
 	return r.o.Peers.CallLeader(ctx, callRestart, restartRequest{id}, nil)
 }
 
-// onRestart lets a member go, if the others are a majority without it and no other one
-// is away already.
+// onRestart restarts a member if a quorum remains without it and no other member is restarting.
 func (r *Restarter) onRestart(ctx context.Context, _ paxos.NodeID, req restartRequest) (peers.Nothing, error) {
-	r.letGo.Lock()
-	defer r.letGo.Unlock()
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	ms := r.o.Group.Leader().Members
 	m, ok := ms.Find(req.ID)
 	switch {
@@ -111,31 +110,29 @@ func (r *Restarter) onRestart(ctx context.Context, _ paxos.NodeID, req restartRe
 		return peers.Nothing{}, api.NotFound("unknown_member", fmt.Sprintf("%d is not a member", req.ID), "'phxsql member list' shows the members")
 	case req.ID == r.o.Self:
 		return peers.Nothing{}, api.Refused("leads", fmt.Sprintf("member %d is the leader", req.ID), "run 'phxsql switchover' first")
-	case r.away != 0 && r.away != req.ID && !r.isBack(r.away, r.boot) && time.Now().Before(r.until):
-		return peers.Nothing{}, api.Refused("other_restart", fmt.Sprintf("member %d is restarting", r.away), "wait until it is back")
+	case r.restarting != 0 && r.restarting != req.ID && !r.isBack(r.restarting, r.boot) && time.Now().Before(r.until):
+		return peers.Nothing{}, api.Refused("other_restart", fmt.Sprintf("member %d is restarting", r.restarting), "wait until it is back")
 	}
-	if err := r.checkWithout(ctx, ms, m); err != nil {
+	if err := r.checkQuorumWithout(ctx, ms, m); err != nil {
 		return peers.Nothing{}, err
 	}
 	an, _, _ := r.o.Peers.Get(req.ID, time.Now())
 	if err := r.o.Peers.Call(ctx, req.ID, callRestartSelf, peers.Nothing{}, nil); err != nil {
 		return peers.Nothing{}, err
 	}
-	r.away, r.boot, r.until = req.ID, an.Boot, time.Now().Add(restartLimit)
+	r.restarting, r.boot, r.until = req.ID, an.Boot, time.Now().Add(restartTimeout)
 	r.o.Logger.Info("member restarting", telemetry.KeyMember, uint64(req.ID))
 	return peers.Nothing{}, nil
 }
 
-// isBack reports that a member was heard of that is another process than the one with
-// the given boot.
+// isBack reports whether a member is alive with a boot ID other than the given one.
 func (r *Restarter) isBack(id paxos.NodeID, boot string) bool {
 	said, alive := r.o.Peers.Alive(id)
 	return alive && said.Boot != boot
 }
 
-// checkWithout refuses to let a voter go without which those that are up are no
-// majority.
-func (r *Restarter) checkWithout(ctx context.Context, ms paxos.Members, away paxos.Member) error {
+// checkQuorumWithout rejects the restart of a voter if the other live voters are not a majority.
+func (r *Restarter) checkQuorumWithout(ctx context.Context, ms paxos.Members, away paxos.Member) error {
 	if !away.Votes() {
 		return nil
 	}
@@ -159,7 +156,7 @@ func (r *Restarter) checkWithout(ctx context.Context, ms paxos.Members, away pax
 	return nil
 }
 
-// onRestartSelf agrees to restart this node, and does it.
+// onRestartSelf checks that this node can restart, and schedules the restart.
 func (r *Restarter) onRestartSelf(ctx context.Context, _ paxos.NodeID, _ peers.Nothing) (peers.Nothing, error) {
 	if r.o.Check == nil {
 		return peers.Nothing{}, api.Refused("cannot_restart", "this node cannot restart itself", "restart its service manually")
@@ -168,7 +165,8 @@ func (r *Restarter) onRestartSelf(ctx context.Context, _ paxos.NodeID, _ peers.N
 		return peers.Nothing{}, api.Refused("is_master", "this node is the master", "run 'phxsql switchover' first")
 	}
 	if err := r.o.Check(ctx); err != nil {
-		return peers.Nothing{}, api.Refused("restart_would_fail", "this node would fail to restart: "+err.Error(), "correct its configuration or its executable; it keeps running unchanged").Because(err)
+		return peers.Nothing{}, api.Refused("restart_would_fail", "this node would fail to restart: "+err.Error(),
+			"correct its configuration or its executable; it keeps running unchanged").Because(err)
 	}
 	time.AfterFunc(restartDelay, r.ask)
 	return peers.Nothing{}, nil

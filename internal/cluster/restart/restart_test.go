@@ -8,24 +8,24 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 )
 
-// A member that was let go is back when another process speaks under its id.
+// A restarted member is back when a new process announces itself under its ID.
 func TestIsBack(t *testing.T) {
 	r := &Restarter{o: Options{Peers: &peers.Peers{Table: peers.NewTable()}}}
 	if r.isBack(2, "old") {
-		t.Error("nothing was heard of it")
+		t.Error("back without any announcement")
 	}
 	r.o.Peers.Put(2, peers.Announcement{Boot: "old", Member: api.MemberStatus{ID: 2}}, time.Now())
 	if r.isBack(2, "old") {
-		t.Error("it has not gone yet")
+		t.Error("back while the old process is running")
 	}
 	r.o.Peers.Put(2, peers.Announcement{Boot: "new", Member: api.MemberStatus{ID: 2}}, time.Now())
 	if !r.isBack(2, "old") {
-		t.Error("it is back")
+		t.Error("not back after a new process has announced itself")
 	}
 }
 
-func TestRestartIsAskedOnce(t *testing.T) {
-	r := Restarter{going: make(chan struct{})}
+func TestRestartRequestIsIdempotent(t *testing.T) {
+	r := Restarter{requested: make(chan struct{})}
 	r.ask()
 	r.ask()
 	<-r.Asked()
