@@ -16,14 +16,15 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// The calls between members about their clients.
+// The peer calls about client sessions.
 const (
 	callSessions   = "client_sessions"    // nothing -> []api.Session: those of the called node's server
 	callEndSession = "client_session_end" // api.EndRequest -> api.EndResult
 	callKnown      = "client_known"       // uint32 -> []proxy.Client: see proxy.Proxy.Known
 )
 
-// Clients answers for the clients of the cluster. It is safe for concurrent use.
+// Clients serves the admin API calls about the cluster's client sessions. It is safe for concurrent
+// use.
 type Clients struct {
 	self  paxos.NodeID
 	proxy *proxy.Proxy
@@ -31,10 +32,12 @@ type Clients struct {
 	peers *peers.Peers
 }
 
-// New returns what answers on this node, and registers what other nodes may call.
+// New returns the Clients of this node, and registers the peer calls.
 func New(self paxos.NodeID, p *proxy.Proxy, db *mysqld.Server, others *peers.Peers) *Clients {
 	c := &Clients{self: self, proxy: p, db: db, peers: others}
-	peers.Handle(others, callSessions, func(ctx context.Context, _ paxos.NodeID, _ peers.Nothing) ([]api.Session, error) { return c.own(ctx) })
+	peers.Handle(others, callSessions, func(ctx context.Context, _ paxos.NodeID, _ peers.Nothing) ([]api.Session, error) {
+		return c.localSessions(ctx)
+	})
 	peers.Handle(others, callEndSession, func(ctx context.Context, _ paxos.NodeID, req api.EndRequest) (api.EndResult, error) {
 		return c.end(ctx, req)
 	})
@@ -44,16 +47,17 @@ func New(self paxos.NodeID, p *proxy.Proxy, db *mysqld.Server, others *peers.Pee
 	return c
 }
 
-// Killer answers KILL of all clients.
+// Killer returns the handler of clients' KILL statements, which finds the target session on any
+// member.
 func Killer(others *peers.Peers) *proxy.Killer {
 	return &proxy.Killer{Others: func(ctx context.Context, number uint32) []proxy.Client {
-		lists, _ := peers.AskOthers[[]proxy.Client](ctx, others, callKnown, number) // who is silent serves nobody, or is of an earlier release
+		lists, _ := peers.AskOthers[[]proxy.Client](ctx, others, callKnown, number) // a member that does not respond has no clients, or runs an earlier release
 		return slices.Concat(lists...)
 	}}
 }
 
-// own are the sessions with this node's server, with what the server says of each.
-func (c *Clients) own(ctx context.Context) ([]api.Session, error) {
+// localSessions returns the sessions on this node's server, with their process list state.
+func (c *Clients) localSessions(ctx context.Context) ([]api.Session, error) {
 	clients := c.proxy.Clients()
 	if len(clients) == 0 {
 		return []api.Session{}, nil
@@ -73,8 +77,8 @@ func (c *Clients) own(ctx context.Context) ([]api.Session, error) {
 	return all, nil
 }
 
-// Describe combines what the proxy and the server know of a session. The client is zero for a session
-// that does not go through the proxy.
+// Describe combines the proxy's and the server's information about a session. x is zero for a
+// session that does not go through the proxy.
 func Describe(server paxos.NodeID, id uint32, x proxy.Client, p mysqld.Process) api.Session {
 	s := api.Session{
 		Server: server, ID: id, Via: paxos.NodeID(x.Via), Port: x.Port, TLS: x.TLS,
@@ -89,7 +93,7 @@ func Describe(server paxos.NodeID, id uint32, x proxy.Client, p mysqld.Process) 
 // Sessions lists the clients of all members that are up.
 func (c *Clients) Sessions(ctx context.Context) (api.SessionList, error) {
 	lists, failed := peers.AskOthers[[]api.Session](ctx, c.peers, callSessions, peers.Nothing{})
-	own, err := c.own(ctx)
+	own, err := c.localSessions(ctx)
 	if err != nil {
 		failed = append(failed, fmt.Errorf("member %d: %w", c.self, err))
 	}
@@ -103,20 +107,21 @@ func (c *Clients) Sessions(ctx context.Context) (api.SessionList, error) {
 	return list, nil
 }
 
-// EndSession ends a session on whichever member it is.
+// EndSession terminates a session on the member that serves it.
 func (c *Clients) EndSession(ctx context.Context, req api.EndRequest) (api.EndResult, error) {
 	var res api.EndResult
 	return res, c.peers.Call(ctx, req.Server, callEndSession, req, &res)
 }
 
 func (c *Clients) end(ctx context.Context, req api.EndRequest) (api.EndResult, error) {
-	all, err := c.own(ctx)
+	all, err := c.localSessions(ctx)
 	if err != nil {
 		return api.EndResult{}, err
 	}
 	i := slices.IndexFunc(all, func(s api.Session) bool { return s.ID == req.ID })
 	if i < 0 {
-		return api.EndResult{}, api.NotFound("no_such_session", fmt.Sprintf("member %d has no client session %d", req.Server, req.ID), "it may have ended; 'phxsql sessions' lists the sessions")
+		return api.EndResult{}, api.NotFound("no_such_session", fmt.Sprintf("member %d has no client session %d", req.Server, req.ID),
+			"it may have ended; 'phxsql sessions' lists the sessions")
 	}
 	return api.EndResult{Session: all[i]}, c.db.Sessions.End(ctx, uint64(req.ID))
 }
