@@ -26,14 +26,14 @@ import (
 )
 
 const (
-	// fileName keeps the harmless transactions that the log lacks: a server may remember
-	// them when its binary log, which says what they were, is gone.
+	// fileName stores the harmless GTIDs that are not in the log yet. A server may keep them in
+	// gtid_executed after the binary log that shows their content is gone.
 	fileName = "errant.gtid"
 	// call asks the master for empty transactions.
 	call = "errant" // request
-	// askEvery is the pause before the master is asked again.
+	// askEvery is the retry interval for requests to the master.
 	askEvery = time.Second
-	// maxAsked bounds one request; what is more comes with the next one.
+	// maxAsked limits the GTIDs in one request. The rest is sent in the next one.
 	maxAsked = 1000
 )
 
@@ -41,16 +41,16 @@ type request struct {
 	Set string `json:"set"`
 }
 
-// Options are what a keeper needs.
+// Options configures a Keeper.
 type Options struct {
 	Self    paxos.NodeID
 	Dir     string // the node's data directory
 	Journal *journal.Journal
 	Binlog  *mysqld.Binlog
 	Peers   *peers.Peers
-	// Server is the identity under which the local server writes.
+	// Server returns the local server's UUID.
 	Server func() gtid.UUID
-	// Master reports that the local server is the cluster's master.
+	// Master reports whether the local server is the cluster's master.
 	Master func() bool
 	// Markers returns GTIDs that are harmless although they are not in the server's binary log: their
 	// changes belong to a transaction that is in the log. See package alter.
@@ -58,17 +58,16 @@ type Options struct {
 	Logger  *slog.Logger
 }
 
-// Keeper knows the harmless transactions of the local server that the log lacks. It is safe for
-// concurrent use.
+// Keeper tracks the local server's harmless errant transactions. It is safe for concurrent use.
 type Keeper struct {
 	o    Options
-	wake chan struct{} // has room for one
+	wake chan struct{} // capacity 1
 
-	mu  sync.Mutex // held while the binary log is read, too
+	mu  sync.Mutex // also held while the binary log is read
 	set *gtid.Set  // harmless, and not in the log
 }
 
-// New reads what is remembered, and registers what other nodes may call.
+// New reads the stored GTID set, and registers the peer call.
 func New(o Options) (*Keeper, error) {
 	e := &Keeper{o: o, wake: make(chan struct{}, 1), set: &gtid.Set{}}
 	peers.Handle(o.Peers, call, e.onRequest)
@@ -87,8 +86,8 @@ func New(o Options) (*Keeper, error) {
 
 func (e *Keeper) path() string { return filepath.Join(e.o.Dir, fileName) }
 
-// Harmless returns those of the transactions, which the server holds and the log does not,
-// that change nothing. It is a relay.ErrantFunc.
+// Harmless returns the subset of the errant transactions in extra that change nothing. It is a
+// relay.ErrantFunc.
 func (e *Keeper) Harmless(ctx context.Context, extra *gtid.Set) *gtid.Set {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -105,14 +104,14 @@ func (e *Keeper) Harmless(ctx context.Context, extra *gtid.Set) *gtid.Set {
 		if found.Union(minus(unknown, statements)); !found.Empty() {
 			set := e.set.Clone()
 			set.Union(found)
-			e.keep(set)
+			e.store(set)
 		}
 	}
 	return minus(extra, minus(extra, e.set))
 }
 
-// keep remembers a set, on the disk first; mu is held.
-func (e *Keeper) keep(set *gtid.Set) {
+// store replaces the set, writing it to disk first. mu is held.
+func (e *Keeper) store(set *gtid.Set) {
 	if err := datadir.WriteFile(e.path(), []byte(set.String())); err != nil {
 		e.o.Logger.Warn("harmless errant transactions not recorded", telemetry.KeyError, err)
 	}
@@ -123,17 +122,17 @@ func (e *Keeper) keep(set *gtid.Set) {
 	}
 }
 
-// Started forgets what the server, which has just started, has forgotten: it uses these
-// GTIDs again, for other transactions.
+// Started drops the GTIDs that the newly started server no longer has, because it will reuse them
+// for other transactions.
 func (e *Keeper) Started(executed *gtid.Set) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if gone := minus(e.set, executed); !gone.Empty() {
-		e.keep(minus(e.set, gone))
+		e.store(minus(e.set, gone))
 	}
 }
 
-// missing is what the log still lacks.
+// missing returns the harmless GTIDs that are still not in the log.
 func (e *Keeper) missing() *gtid.Set {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -141,13 +140,13 @@ func (e *Keeper) missing() *gtid.Set {
 		return e.set
 	}
 	if left := minus(e.set, e.o.Journal.Executed()); !left.Equal(e.set) {
-		e.keep(left)
+		e.store(left)
 	}
 	return e.set
 }
 
-// Run has the master write empty transactions for what the log lacks, until ctx ends. When
-// this node is the master itself, its tail has done that.
+// Run asks the master to write empty transactions for the missing GTIDs, until ctx is canceled. If
+// this node is the master, its tail has already done that.
 func (e *Keeper) Run(ctx context.Context) {
 	t := ticks.New(askEvery)
 	defer t.Stop()
@@ -197,7 +196,7 @@ func (e *Keeper) onRequest(ctx context.Context, _ paxos.NodeID, req request) (pe
 	return peers.Nothing{}, e.o.Binlog.ExecuteEmpty(ctx, set)
 }
 
-// Without removes from what the server holds the harmless transactions that the log lacks.
+// Without removes the harmless errant transactions from held, the server's GTID set.
 func (e *Keeper) Without(ctx context.Context, held *gtid.Set) {
 	if !e.o.Journal.Contains(held) {
 		held.Subtract(e.Harmless(ctx, minus(held, e.o.Journal.Executed())))
