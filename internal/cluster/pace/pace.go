@@ -8,7 +8,7 @@ const (
 	// Commits may take a tenth longer than usual, plus the uncertainty of the measurement.
 	slack = 10
 	grace = 300 * time.Microsecond
-	// memory is the weight of the past in the baseline.
+	// memory is the smoothing factor of the baseline: a new measurement has the weight 1/memory.
 	memory = 16
 )
 
