@@ -17,57 +17,58 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// errStopped is returned to whoever asks a node that is going down.
+// errStopped is returned for requests to a node that is shutting down.
 var errStopped = errors.New("this node is stopping")
 
-// Role keeps the server a master or a replica while its accounts change.
+// Role prevents the server's role from changing while its accounts are modified.
 type Role interface {
-	// Keep returns what ends that, false if the role or the data are about to change.
+	// Keep locks the role and returns a function that unlocks it. It reports false if the role or
+	// the data is about to change.
 	Keep() (release func(), ok bool)
-	// RenewSource has the server replicate with another password.
+	// RenewSource changes the password with which the server replicates.
 	RenewSource(ctx context.Context, password string) error
 }
 
-// Source is what the server replicates from; see relay.Source.
+// Source is the server's replication source; see relay.Source.
 type Source interface {
 	SetPassword(password string)
 	ForgetOld()
 }
 
-// Journal is what the log says; see journal.Journal.
+// Journal provides the settings and the position of the log; see journal.Journal.
 type Journal interface {
 	Settings() (*journal.Settings, <-chan struct{})
 	Through() paxos.Instance
 }
 
-// Options are what this package needs.
+// Options configures a Keeper.
 type Options struct {
 	Self    paxos.NodeID
-	Clients *mysqld.Accounts      // in this node's server
-	Agents  *mysqld.AgentAccounts // there, too
+	Clients *mysqld.Accounts      // the client accounts in this node's server
+	Agents  *mysqld.AgentAccounts // the agent's accounts in this node's server
 	Role    Role
 	Source  Source
 	Journal Journal
 	Peers   *peers.Peers
 	Key     *identity.Key // of this node
 	Members func() []paxos.Member
-	Master  func() bool // whether this node is it
-	// Change makes a change of the settings in the log; only the leader can.
+	Master  func() bool // reports whether this node is the master
+	// Change changes the settings in the log. It works only on the leader.
 	Change  func(ctx context.Context, change func(now *journal.Settings) (entry.Change, error)) (*journal.Settings, error)
 	Stopped <-chan struct{} // closed when this node has stopped
 	Logger  *slog.Logger
 
-	// Revocations are those that the proxy waits for. It may be nil.
+	// Revocations tracks the REVOKE statements that the proxy waits for. It may be nil.
 	Revocations *Revocations
 }
 
-// Keeper is this node's part. It is safe for concurrent use.
+// Keeper manages the accounts on this node. It is safe for concurrent use.
 type Keeper struct {
 	o    Options
 	done atomic.Uint64 // see Rotated
 }
 
-// New returns the keeper of a node, and registers what other nodes may call.
+// New returns the Keeper of a node, and registers the peer calls.
 func New(o Options) *Keeper {
 	if o.Revocations == nil {
 		o.Revocations = NewRevocations(o.Clients, nil)

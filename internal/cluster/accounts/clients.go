@@ -15,8 +15,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// callReset asks the master for another password of a client's account:
-// api.ResetRequest -> api.ResetResult.
+// callReset asks the master to reset the password of a client account: api.ResetRequest ->
+// api.ResetResult.
 const callReset = "accounts_reset"
 
 // CallResetOfSource is the same call to the leader of a cluster that replicates from a source
@@ -28,7 +28,8 @@ func (a *Keeper) Accounts(ctx context.Context) (api.AccountList, error) {
 	list := api.AccountList{Accounts: []api.Account{}}
 	accounts, err := a.o.Clients.List(ctx)
 	if err != nil {
-		return list, api.Unavailable("no_server", "this node's server does not respond", "query another node with --addr, or see 'phxsql status'").Because(err)
+		return list, api.Unavailable("no_server", "this node's server does not respond",
+			"query another node with --addr, or see 'phxsql status'").Because(err)
 	}
 	for _, c := range accounts {
 		list.Accounts = append(list.Accounts, api.Account(c))
@@ -36,21 +37,21 @@ func (a *Keeper) Accounts(ctx context.Context) (api.AccountList, error) {
 	return list, nil
 }
 
-// ResetAccount gives a client's account another password, on whichever node is the master.
+// ResetAccount resets the password of a client account on the master.
 func (a *Keeper) ResetAccount(ctx context.Context, req api.ResetRequest) (api.ResetResult, error) {
 	var res api.ResetResult
 	if req.OfSource {
 		err := a.o.Peers.CallLeader(ctx, CallResetOfSource, req, &res)
 		return res, err
 	}
-	drawn := req.Password == ""
-	if drawn {
+	generated := req.Password == ""
+	if generated {
 		req.Password = rand.Text()
 	}
 	if err := a.o.Peers.AskMaster(ctx, callReset, req, &res); err != nil {
 		return api.ResetResult{}, err
 	}
-	if drawn {
+	if generated {
 		res.Password = req.Password
 	}
 	return res, nil
@@ -88,7 +89,8 @@ func (a *Keeper) onReset(ctx context.Context, _ paxos.NodeID, req api.ResetReque
 	return api.ResetResult{Account: api.Account(account)}, nil
 }
 
-// findAccount returns the account that a request names, or none if it may be made.
+// findAccount returns the account that a request names, or the zero account if it does not exist
+// and may be created.
 func (a *Keeper) findAccount(ctx context.Context, req api.ResetRequest) (mysqld.ClientAccount, error) {
 	var found []mysqld.ClientAccount
 	all, err := a.o.Clients.List(ctx)

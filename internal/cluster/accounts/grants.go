@@ -8,20 +8,20 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// grantsPause is for how long the master leaves accounts alone after it could not grant
-// something: a client may hold a lock for as long as it likes.
-const grantsPause = 10 * time.Second
+// grantsRetryDelay is how long the master waits after a failed grant. A client may hold a lock
+// indefinitely.
+const grantsRetryDelay = 10 * time.Second
 
-// granter gives accounts of clients on the master what they have by right and the server
-// does not give them by itself: the privileges of this release to administrators that an
-// earlier one has made, and grants on patterns for new schemas.
+// granter runs on the master and grants the privileges that client accounts are entitled to, but
+// that the server does not grant itself: this release's privileges for administrators created by an
+// earlier release, and pattern grants for new schemas.
 type granter struct {
-	renewed bool           // administrators, since this node is the master
-	through paxos.Instance // nothing was missing when the log had come so far
+	renewed bool           // the administrators have been updated since this node became the master
+	through paxos.Instance // the log position at which no grant was missing
 	pause   time.Time
 }
 
-// step is called with where the log is now.
+// step grants any missing privileges. through is the current log position.
 func (g *granter) step(ctx context.Context, a *Keeper, through paxos.Instance) {
 	if !a.o.Master() {
 		g.renewed = false
@@ -30,7 +30,7 @@ func (g *granter) step(ctx context.Context, a *Keeper, through paxos.Instance) {
 	if through == g.through && g.renewed || time.Now().Before(g.pause) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, accountsLimit)
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	err := error(nil)
 	if !g.renewed {
@@ -41,7 +41,7 @@ func (g *granter) step(ctx context.Context, a *Keeper, through paxos.Instance) {
 		err = a.o.Revocations.grantPatterns(ctx)
 	}
 	if err != nil {
-		g.pause = time.Now().Add(grantsPause)
+		g.pause = time.Now().Add(grantsRetryDelay)
 		a.o.Logger.Warn("client privileges not granted yet", telemetry.KeyError, err, telemetry.KeyHint, "retried automatically")
 		return
 	}

@@ -18,14 +18,14 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Revocations implements proxy.Revocations for REVOKE statements on schema patterns, which leave the
-// grants that the pattern was expanded into. It sees a statement before the commit is acknowledged,
-// and therefore before the server responds. It is safe for concurrent use.
+// Revocations implements proxy.Revocations for REVOKE statements on schema patterns, which do not
+// remove the grants that the pattern was expanded into. It sees a statement before the commit is
+// acknowledged, and therefore before the server responds. It is safe for concurrent use.
 type Revocations struct {
 	accounts      *mysqld.Accounts
 	awaitExecuted func(ctx context.Context, gtids string) error
-	// turn is held while expansions are changed, so that none is added after its REVOKE is complete.
-	turn chan struct{}
+	// lock is held while expansions are changed, so that none is added after its REVOKE is complete.
+	lock chan struct{}
 
 	any     atomic.Bool // pending is not empty
 	mu      sync.Mutex
@@ -39,12 +39,13 @@ type revocation struct {
 	missed []rewrite.PatternRevoke
 }
 
-// keepRevocations is how long a statement is remembered that no response waits for, as in an event.
+// keepRevocations is how long a statement is remembered if no response waits for it, as in a
+// scheduled event.
 const keepRevocations = time.Minute
 
 // NewRevocations returns the Revocations of a server.
 func NewRevocations(accounts *mysqld.Accounts, awaitExecuted func(ctx context.Context, gtids string) error) *Revocations {
-	return &Revocations{accounts: accounts, awaitExecuted: awaitExecuted, turn: make(chan struct{}, 1), pending: map[uint32]*revocation{}}
+	return &Revocations{accounts: accounts, awaitExecuted: awaitExecuted, lock: make(chan struct{}, 1), pending: map[uint32]*revocation{}}
 }
 
 // Watch returns the proposer for a new epoch, which examines values and passes them to next.
@@ -115,7 +116,7 @@ func (r *Revocations) Complete(ctx context.Context, connection uint32) error {
 	if err := r.awaitExecuted(ctx, p.last.String()); err != nil {
 		return err
 	}
-	if err := r.inTurn(ctx, r.accounts.RevokeExpansions); err != nil {
+	if err := r.withLock(ctx, r.accounts.RevokeExpansions); err != nil {
 		return err
 	}
 	for _, revoke := range p.missed {
@@ -137,17 +138,17 @@ func (r *Revocations) grantPatterns(ctx context.Context) error {
 			return err
 		}
 	}
-	err := r.inTurn(ctx, r.accounts.GrantPatterns)
+	err := r.withLock(ctx, r.accounts.GrantPatterns)
 	if err == nil {
 		r.forget(func(_ uint32, p *revocation) bool { return time.Since(p.at) > keepRevocations })
 	}
 	return err
 }
 
-func (r *Revocations) inTurn(ctx context.Context, f func(context.Context) error) error {
+func (r *Revocations) withLock(ctx context.Context, f func(context.Context) error) error {
 	select {
-	case r.turn <- struct{}{}:
-		defer func() { <-r.turn }()
+	case r.lock <- struct{}{}:
+		defer func() { <-r.lock }()
 		return f(ctx)
 	case <-ctx.Done():
 		return fmt.Errorf("wait for other changes to grants on patterns: %w", ctx.Err())

@@ -18,37 +18,36 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// The passwords of the agents' accounts in their servers are rotated through the log:
-// the leader draws a number and puts it there, as the value of a key of the settings.
-// Each node makes its own passwords of the number and its own key, which is not in the
-// log. So the log and whoever reads it learn nothing, every node comes to
-// know it in order, also one that was down or gets its log's beginning from another
-// node's base, and a rotation that is interrupted anywhere is simply due again.
+// The passwords of the agents' accounts are rotated through the log. The leader generates a random
+// nonce and stores it as a setting. Each node derives its passwords from the nonce and its own key,
+// which is not in the log. The log therefore reveals no password. Every node receives the nonce in
+// log order, even one that was down or whose log starts from another node's base. A rotation that
+// is interrupted at any point is simply repeated.
 
-// RotationKey is the key of that number.
+// RotationKey is the settings key of the rotation nonce.
 const RotationKey = "accounts.rotation"
 
 // callRotate asks the leader for a rotation: api.RotateRequest -> api.RotateResult.
 const callRotate = "accounts_rotate"
 
 const (
-	accountsEvery = 500 * time.Millisecond // how often it is looked whether one is due
-	// oldPasswords is how long the server takes the old passwords beside the new ones:
-	// longer than any login lasts that has begun with one.
-	oldPasswords  = 5 * time.Second
-	accountsLimit = 5 * time.Second  // for one step on a node
-	rotateLimit   = 60 * time.Second // for the members that are up to carry one out
+	accountsEvery = 500 * time.Millisecond // how often the node checks for a pending rotation
+	// oldPasswordGrace is how long the server accepts the old passwords as well as the new ones. It
+	// exceeds the duration of any login that started with an old one.
+	oldPasswordGrace = 5 * time.Second
+	stepTimeout      = 5 * time.Second  // for one step on a node
+	rotateTimeout    = 60 * time.Second // for the live members to complete a rotation
 )
 
-// Rotated is where the newest rotation stands that this node has carried out.
+// Rotated returns the log position of the last rotation that this node has completed.
 func (a *Keeper) Rotated() paxos.Instance { return paxos.Instance(a.done.Load()) }
 
-// Run carries out rotations and grants what accounts have by right, until ctx ends.
+// Run performs rotations and grants missing privileges until ctx is canceled.
 func (a *Keeper) Run(ctx context.Context) {
 	var due journal.Setting
 	var forget time.Time
 	var grants granter
-	source, sourceOf := "", paxos.Instance(0) // the next password of replication, and of which rotation it is
+	source, sourceOf := "", paxos.Instance(0) // the next replication password, and the rotation that it belongs to
 	for range ticks.Every(ctx, accountsEvery) {
 		grants.step(ctx, a, a.o.Journal.Through())
 		s, _ := a.o.Journal.Settings()
@@ -62,7 +61,7 @@ func (a *Keeper) Run(ctx context.Context) {
 				source, sourceOf = rand.Text(), v.Instance
 			}
 			if err = a.changeAccounts(ctx, func(ctx context.Context) error { return a.rotate(ctx, a.accountSecret(v.Value), source) }); err == nil {
-				due, forget = v, time.Now().Add(oldPasswords)
+				due, forget = v, time.Now().Add(oldPasswordGrace)
 			}
 		} else if time.Now().After(forget) {
 			if err = a.changeAccounts(ctx, a.o.Agents.ForgetOld); err == nil {
@@ -81,8 +80,8 @@ func (a *Keeper) Run(ctx context.Context) {
 	}
 }
 
-// rotate gives the accounts in the server new passwords, and has replication from this
-// agent use a new one. The old ones are still taken.
+// rotate sets new passwords for the agent's accounts and for replication from this agent. The old
+// passwords are still accepted.
 func (a *Keeper) rotate(ctx context.Context, secret, source string) error {
 	if err := a.o.Agents.Rotate(ctx, secret); err != nil {
 		return err
@@ -91,32 +90,32 @@ func (a *Keeper) rotate(ctx context.Context, secret, source string) error {
 	return a.o.Role.RenewSource(ctx, source)
 }
 
-// accountSecret is this node's own password for a number from the log.
-func (a *Keeper) accountSecret(number string) string {
-	key := a.o.Key.Derive(fmt.Sprintf("account of node %d, %s", a.o.Self, number))
+// accountSecret derives this node's password from a rotation nonce.
+func (a *Keeper) accountSecret(nonce string) string {
+	key := a.o.Key.Derive(fmt.Sprintf("account of node %d, %s", a.o.Self, nonce))
 	return hex.EncodeToString(key)[:mysqld.SecretSize]
 }
 
-// changeAccounts calls f while the server keeps its role.
+// changeAccounts calls f while the server's role is locked.
 func (a *Keeper) changeAccounts(ctx context.Context, f func(context.Context) error) error {
 	release, ok := a.o.Role.Keep()
 	if !ok {
 		return mysqld.ErrNotNow
 	}
 	defer release()
-	ctx, cancel := context.WithTimeout(ctx, accountsLimit)
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	return f(ctx)
 }
 
-// RotateAccounts rotates the accounts of all members; it may be asked of any member.
+// RotateAccounts rotates the passwords of all members. It can be called on any member.
 func (a *Keeper) RotateAccounts(ctx context.Context, req api.RotateRequest) (api.RotateResult, error) {
 	var res api.RotateResult
 	return res, a.o.Peers.CallLeader(ctx, callRotate, req, &res)
 }
 
-// onRotate begins a rotation and returns when all members that are up have carried it
-// out. The others do when they are back.
+// onRotate starts a rotation and returns when all live members have completed it. The others
+// complete it when they return.
 func (a *Keeper) onRotate(ctx context.Context, _ paxos.NodeID, req api.RotateRequest) (api.RotateResult, error) {
 	s, err := a.o.Change(ctx, func(*journal.Settings) (entry.Change, error) {
 		return entry.Change{By: req.By, Set: map[string]string{RotationKey: rand.Text()}}, nil
@@ -126,7 +125,7 @@ func (a *Keeper) onRotate(ctx context.Context, _ paxos.NodeID, req api.RotateReq
 	}
 	at := s.Values[RotationKey].Instance
 	a.o.Logger.Info("account rotation started", telemetry.KeyInstance, uint64(at))
-	ctx, cancel := context.WithTimeout(ctx, rotateLimit)
+	ctx, cancel := context.WithTimeout(ctx, rotateTimeout)
 	defer cancel()
 	t := time.NewTicker(accountsEvery)
 	defer t.Stop()
@@ -145,8 +144,8 @@ func (a *Keeper) onRotate(ctx context.Context, _ paxos.NodeID, req api.RotateReq
 	}
 }
 
-// rotation tells who has carried a rotation out. Pending reports that a member has not
-// that is up.
+// rotation returns which members have completed a rotation. pending reports whether a live member
+// has not.
 func (a *Keeper) rotation(at paxos.Instance) (res api.RotateResult, pending bool) {
 	res = api.RotateResult{At: at, Done: []paxos.NodeID{}, Waiting: []paxos.NodeID{}}
 	for _, m := range a.o.Members() {
