@@ -22,7 +22,8 @@ import (
 
 var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// The model keeps every execution. The server's sums wrap around, and it restarts now and then.
+// The model keeps every execution. The server's sums wrap around, and the server restarts
+// occasionally.
 func TestStatementsMatchTheExecutions(t *testing.T) {
 	testenv.NotShort(t)
 	type execution struct {

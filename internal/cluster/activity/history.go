@@ -18,7 +18,8 @@ func finest(all []resolution, from, now time.Time) int {
 	return len(all) - 1
 }
 
-// slots is how many steps are kept: a range of the whole length can start and end within a step.
+// slots returns how many steps are kept. The two extra ones are needed because a range of the full
+// length can start and end within a step.
 func (r resolution) slots() int { return int(r.length/r.step) + 2 }
 
 // series holds values in order of time, at most resolution.slots of them.
@@ -50,7 +51,8 @@ func (s series[T]) within(r resolution, span api.TimeRange) series[T] {
 	return s[index(span.From.Truncate(r.step)):index(span.To)]
 }
 
-var loadResolutions = []resolution{{sampleEvery, 5 * time.Minute}, {10 * time.Second, time.Hour}, {time.Minute, 6 * time.Hour}, {4 * time.Minute, api.HistoryLength}}
+var loadResolutions = []resolution{{sampleEvery, 5 * time.Minute}, {10 * time.Second, time.Hour},
+	{time.Minute, 6 * time.Hour}, {4 * time.Minute, api.HistoryLength}}
 
 // meanLoad is a member's load in one step, and the number of samples in it.
 type meanLoad struct {

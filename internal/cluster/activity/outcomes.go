@@ -10,8 +10,8 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/state"
 )
 
-// reportAfter are the times after a change of master at which a node reports what became of its
-// clients' sessions. Idle sessions can follow late.
+// reportAfter lists the delays after a change of master at which a node reports the outcome of its
+// client sessions. Idle sessions may migrate late.
 var reportAfter = []time.Duration{2 * time.Second, 30 * time.Second, 10 * time.Minute}
 
 // sessionOutcomes turns the proxy's counters into a few events for each change of master.

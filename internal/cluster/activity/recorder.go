@@ -26,24 +26,26 @@ import (
 )
 
 const (
-	// sampleEvery is the period of the load's measurement, and digestsEvery that of the statements'.
+	// sampleEvery is the sampling interval of the load, and digestsEvery is that of the statement
+	// digests.
 	sampleEvery, digestsEvery = 2 * time.Second, 10 * time.Second
 	// resetEvery limits how often a full digest table is emptied.
 	resetEvery = time.Minute
-	// askLimit is how long a member may take to answer, so that one that hangs does not fail a request.
-	askLimit = 3 * time.Second
+	// callTimeout is how long a member may take to respond, so that a hung member does not fail the
+	// whole request.
+	callTimeout = 3 * time.Second
 
 	callHistory  = "load_history"    // nothing -> history
 	callTop      = "top_sql"         // topQuery -> topAnswer
 	callSessions = "active_sessions" // api.SessionQuery -> api.ActiveSessions
 )
 
-// Options are what a Recorder needs.
+// Options configures a Recorder.
 type Options struct {
 	Self  paxos.NodeID
 	Peers *peers.Peers
 	Proxy *proxy.Proxy
-	// Server is this node's own; nil on a witness.
+	// Server queries this node's mysqld. It is nil on a witness.
 	Server *mysqld.Sessions
 	// Status returns this node's view of the cluster.
 	Status func(context.Context) (api.Status, error)
@@ -92,7 +94,7 @@ func (r *Recorder) Run(ctx context.Context) {
 		wg.Go(func() {
 			for range ticks.Every(ctx, digestsEvery) {
 				r.digestsMu.Lock()
-				_ = r.sampleDigests(ctx) // TopSQL reports an error that lasts
+				_ = r.sampleDigests(ctx) // TopSQL reports a persistent error
 				r.digestsMu.Unlock()
 			}
 		})
@@ -129,7 +131,7 @@ func (r *Recorder) addLoad(now time.Time, members []api.MemberStatus) {
 	r.history.add(now.Add(sampleEvery/2), loads) // a tick can come just before its step
 }
 
-// fetchHistory gets the time before this node's start from the first members that can be reached.
+// fetchHistory fetches the history from before this node's start from the first reachable members.
 func (r *Recorder) fetchHistory(ctx context.Context) {
 	for range ticks.Every(ctx, sampleEvery) {
 		st, err := r.o.Status(ctx)
@@ -177,7 +179,8 @@ type topAnswer struct {
 	Incomplete []string             `json:"incomplete"`
 }
 
-// startSlack is for how long after the start of a range a member may have started without a notice.
+// startSlack is how long after the start of a range a member may have started without the result
+// being marked as incomplete.
 const startSlack = time.Minute
 
 func (r *Recorder) ownTop(ctx context.Context, _ paxos.NodeID, q topQuery) (a topAnswer, err error) {
@@ -229,7 +232,7 @@ func (r *Recorder) ActiveSessions(ctx context.Context, q api.SessionQuery) api.A
 // askServers calls all members that have a server, including this one. It does not wait for those that
 // are known to be unreachable.
 func askServers[Res any](ctx context.Context, o Options, method string, req any) (got []Res, failed []string) {
-	ctx, cancel := context.WithTimeout(ctx, askLimit)
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	st, err := o.Status(ctx)
 	if err != nil {

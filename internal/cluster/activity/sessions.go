@@ -21,7 +21,8 @@ import (
 // server's work grows with their number.
 const minReuse, reusePerSession = time.Second, 2 * time.Millisecond
 
-// sessionCache lists the sessions of this node's server. Its cost does not depend on how many ask.
+// sessionCache lists the sessions of this node's server. Its cost does not depend on the number of
+// callers.
 type sessionCache struct {
 	self    paxos.NodeID
 	server  *mysqld.Sessions
@@ -82,7 +83,8 @@ func (c *sessionCache) read(ctx context.Context) (res api.ActiveSessions, err er
 	for id, p := range processes {
 		client, isClient := clients[id]
 		w := locks.Waits[id]
-		s := api.ActiveSession{Session: sessions.Describe(c.self, id, client, p), Internal: !isClient, Lock: w.Lock, Object: w.Object, BlockedBy: w.Blockers, Blocks: blocks[id]}
+		s := api.ActiveSession{Session: sessions.Describe(c.self, id, client, p),
+			Internal: !isClient, Lock: w.Lock, Object: w.Object, BlockedBy: w.Blockers, Blocks: blocks[id]}
 		if age, ok := locks.Transactions[id]; ok {
 			s.Transaction, s.Suspect = &age, locks.Unattributed && s.Lock == ""
 		}
@@ -111,7 +113,7 @@ func count(res *api.ActiveSessions) {
 	}
 }
 
-// addStatements completes the sessions that are not just idle.
+// addStatements adds the current statement to the sessions that are not idle.
 func (c *sessionCache) addStatements(ctx context.Context, list []api.ActiveSession) error {
 	var ids []uint32
 	for _, s := range list {
@@ -173,5 +175,6 @@ func byNotability(a, b api.ActiveSession) int {
 		}
 		return s.Seconds
 	}
-	return cmp.Or(cmp.Compare(class(a), class(b)), cmp.Compare(b.Blocks, a.Blocks), cmp.Compare(age(b), age(a)), cmp.Compare(a.Server, b.Server), cmp.Compare(a.ID, b.ID))
+	return cmp.Or(cmp.Compare(class(a), class(b)), cmp.Compare(b.Blocks, a.Blocks),
+		cmp.Compare(age(b), age(a)), cmp.Compare(a.Server, b.Server), cmp.Compare(a.ID, b.ID))
 }

@@ -127,14 +127,16 @@ func TestBlockersOnARealServer(t *testing.T) {
 	}
 	c.end()
 
-	// All who wait for one row are blocked by its holder, which comes first beyond the limit too.
+	// All waiters for one row are blocked by its holder, which is listed first even above
+	// mysqld.MaxRowWaits.
 	holder := c.start("BEGIN", update, "DO 1")
 	for _, waiting := range []int{20, mysqld.MaxRowWaits + 1} {
 		for len(c.ids) <= waiting {
 			c.start(update)
 		}
 		list := c.await(waiting)
-		if first, many := list.Sessions[0], waiting > mysqld.MaxRowWaits; first.ID != holder || first.Suspect != many || !many && first.Blocks != waiting || many == (list.Incomplete == nil) {
+		if first, many := list.Sessions[0], waiting > mysqld.MaxRowWaits; first.ID != holder ||
+			first.Suspect != many || !many && first.Blocks != waiting || many == (list.Incomplete == nil) {
 			t.Errorf("%d waiting: %+v, %q", waiting, first, list.Incomplete)
 		}
 	}

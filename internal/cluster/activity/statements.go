@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// keptPerStep statements are kept of a finished step, and keptOpen of the current one. The others
-	// are added up.
+	// A finished step keeps keptPerStep statements, and the current step keeps keptOpen. The
+	// remaining statements are aggregated.
 	keptPerStep, keptOpen = 40, 400
 	// maxListed limits the statements in a result.
 	maxListed = 100
@@ -25,7 +25,7 @@ const (
 
 var statementResolutions = []resolution{{10 * time.Second, 5 * time.Minute}, {time.Minute, time.Hour}, {10 * time.Minute, api.HistoryLength}}
 
-// systemStatement matches the digest text of what monitors or configures a server.
+// systemStatement matches the digest text of statements that monitor or configure a server.
 var systemStatement = regexp.MustCompile("(?i)^(SELECT (@@|`WAIT_FOR_EXECUTED_GTID_SET`)|SHOW |SET |FLUSH |KILL |CLONE |(START|STOP|RESET) REPLICA|CHANGE REPLICATION)|`(performance_schema|information_schema|mysql|sys)` \\.")
 
 // totals are the sums of one step. Equal statements share their text.
@@ -39,10 +39,10 @@ func sum(a, b api.StatementTotals) api.StatementTotals {
 	}
 }
 
-// others is the statement under which s is counted if it is not listed.
+// others returns the aggregate entry under which s is counted if it is not listed.
 func others(s api.Statement) api.Statement { return api.Statement{System: s.System} }
 
-// trimmed returns the same sums with at most n statements besides the others.
+// trimmed returns the same sums with at most n individual statements, and the rest aggregated.
 func (t totals) trimmed(n int) totals {
 	if len(t) <= n {
 		return t
@@ -112,7 +112,8 @@ func identify(d mysqld.Digest) api.Statement {
 // difference subtracts modulo 2^64, which a busy server's sum of picoseconds exceeds within days.
 func difference(d, before mysqld.Digest) api.StatementTotals {
 	return api.StatementTotals{
-		Executions: d.Count - before.Count, Seconds: float64(d.Picoseconds-before.Picoseconds) / 1e12, LockSeconds: float64(d.LockPicoseconds-before.LockPicoseconds) / 1e12,
+		Executions: d.Count - before.Count, Seconds: float64(d.Picoseconds-before.Picoseconds) / 1e12,
+		LockSeconds:  float64(d.LockPicoseconds-before.LockPicoseconds) / 1e12,
 		RowsExamined: d.RowsExamined - before.RowsExamined, RowsSent: d.RowsSent - before.RowsSent, RowsAffected: d.RowsAffected - before.RowsAffected,
 		Errors: d.Errors - before.Errors, FullScans: d.FullScans - before.FullScans,
 	}
