@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	// lookEvery is the interval at which the master looks for statements. One that is seen at work
-	// twice in a row is announced.
-	lookEvery = 250 * time.Millisecond
+	// pollInterval is the interval at which the master polls for statements. One that is running in
+	// two consecutive polls is announced.
+	pollInterval = 250 * time.Millisecond
 	// repeatEvery is the interval at which a notice is repeated for followers that have restarted.
 	repeatEvery = 5 * time.Second
 )
@@ -33,7 +33,7 @@ type Announcer struct {
 	Refuses func(ctx context.Context, l mysqld.TableLock, text string) error
 	Logger  *slog.Logger
 
-	previous []mysqld.TableLock // the result of the last look
+	previous []mysqld.TableLock // the result of the last poll
 	refused  map[mysqld.StatementID]bool
 	current  *announced
 }
@@ -47,13 +47,13 @@ type announced struct {
 // Run announces statements until ctx ends.
 func (a *Announcer) Run(ctx context.Context) {
 	a.refused = map[mysqld.StatementID]bool{}
-	for range ticks.Every(ctx, lookEvery) {
+	for range ticks.Every(ctx, pollInterval) {
 		if !a.Active() && a.current == nil {
 			a.previous = nil
 			continue
 		}
 		step, cancel := context.WithTimeout(ctx, repeatEvery)
-		err := a.look(step)
+		err := a.poll(step)
 		cancel()
 		if err != nil {
 			a.Logger.Debug("ALTER TABLE not announced", telemetry.KeyError, err)
@@ -61,10 +61,10 @@ func (a *Announcer) Run(ctx context.Context) {
 	}
 }
 
-func (a *Announcer) look(ctx context.Context) error {
+func (a *Announcer) poll(ctx context.Context) error {
 	locks, err := a.Server.Locks(ctx)
 	if c := a.current; c != nil && (!a.Active() || err == nil && !stillHeld(locks, c.lock)) {
-		// If this notice is lost, followers give up when the others are not repeated.
+		// If this notice is lost, followers roll back once the announcement is no longer repeated.
 		a.current = nil
 		return a.place(ctx, notice{ID: c.notice.ID, Ended: true})
 	}
@@ -77,7 +77,7 @@ func (a *Announcer) look(ctx context.Context) error {
 		clear(a.refused)
 	}
 	working := slices.DeleteFunc(slices.Clone(locks), func(l mysqld.TableLock) bool {
-		return a.refused[l.Statement] || !slices.ContainsFunc(previous, func(p mysqld.TableLock) bool { return atWork(p, l) })
+		return a.refused[l.Statement] || !slices.ContainsFunc(previous, func(p mysqld.TableLock) bool { return inSameLongPhase(p, l) })
 	})
 	if a.current == nil && len(working) > 0 {
 		first := working[0].Statement
@@ -94,8 +94,8 @@ func (a *Announcer) look(ctx context.Context) error {
 	return nil
 }
 
-// atWork reports whether two successive looks show one statement in the same long phase.
-func atWork(first, second mysqld.TableLock) bool {
+// inSameLongPhase reports whether two consecutive polls show one statement in the same long phase.
+func inSameLongPhase(first, second mysqld.TableLock) bool {
 	return stillHeld([]mysqld.TableLock{second}, first) && first.Type == second.Type && first.InPlace() == second.InPlace() &&
 		(second.InPlace() || second.Type == mysqld.LockNoWrite)
 }
@@ -117,7 +117,8 @@ func (a *Announcer) choose(ctx context.Context, owned []mysqld.TableLock) error 
 	var n notice
 	var refusal error
 	for _, l := range owned {
-		n = notice{ID: rand.Text(), Schema: l.Schema, Table: l.Table, InPlace: l.InPlace(), BlocksWrites: l.Type == mysqld.LockNoWrite, Engine: a.Engine, Statement: statement}
+		n = notice{ID: rand.Text(), Schema: l.Schema, Table: l.Table, InPlace: l.InPlace(),
+			BlocksWrites: l.Type == mysqld.LockNoWrite, Engine: a.Engine, Statement: statement}
 		if refusal = undescribed; refusal == nil {
 			_, refusal = planOf(n)
 		}

@@ -23,7 +23,7 @@ const (
 	fastPoll = 10 * time.Millisecond
 )
 
-// errUnreleased means that invariant 4 applies.
+// errUnreleased means that invariant 4 of the package comment applies.
 var errUnreleased = errors.New("the statement has committed without being released")
 
 // attempt is one execution of an announced statement.
@@ -37,18 +37,18 @@ type attempt struct {
 	done   chan struct{} // closed when the statement has committed or cannot commit any more
 
 	// Guarded by f.mu.
-	heard   time.Time // the last notice
-	barrier *gtid.Set // what the server must execute before the statement commits
-	chosen  gtid.GTID // the master's transaction; zero until it is in the log
+	lastNotice time.Time // when the last notice arrived
+	barrier    *gtid.Set // what the server must execute before the statement commits
+	chosen     gtid.GTID // the master's transaction; zero until it is in the log
 }
 
 func newAttempt(f *Follower, n notice, p plan, start *gtid.Set) *attempt {
-	a := &attempt{f: f, notice: n, plan: p, start: start, done: make(chan struct{}), heard: time.Now(), barrier: &gtid.Set{}}
+	a := &attempt{f: f, notice: n, plan: p, start: start, done: make(chan struct{}), lastNotice: time.Now(), barrier: &gtid.Set{}}
 	a.ctx, a.cancel = context.WithCancelCause(f.ctx)
 	return a
 }
 
-// choose notes the master's transaction, and those that precede it; f.mu is held.
+// choose records the master's transaction, and those that precede it. f.mu is held.
 func (a *attempt) choose(g gtid.GTID, before *gtid.Set) {
 	a.chosen = g
 	if !a.plan.commutes {
@@ -61,7 +61,7 @@ func (a *attempt) observe(executed *gtid.Set) (view, gtid.GTID) {
 	a.f.mu.Lock()
 	defer a.f.mu.Unlock()
 	return view{
-		commutes: a.plan.commutes, chosen: a.chosen != (gtid.GTID{}), inOrder: executed.ContainsSet(a.barrier), silent: time.Since(a.heard),
+		commutes: a.plan.commutes, chosen: a.chosen != (gtid.GTID{}), inOrder: executed.ContainsSet(a.barrier), silent: time.Since(a.lastNotice),
 	}, a.chosen
 }
 
@@ -126,7 +126,7 @@ func (a *attempt) hold(src mysqld.Source) (*mysqld.HeldAlter, error) {
 			return nil, err
 		}
 		held, err := a.f.o.Server.Alters.Hold(a.ctx, a.notice.Schema, a.notice.Table, src)
-		if errors.Is(err, mysqld.ErrNotReplicating) { // a source reads on for a moment after a promotion
+		if errors.Is(err, mysqld.ErrNotReplicating) { // the replication source keeps reading briefly after a promotion
 			return nil, errCanceled
 		}
 		if !errors.Is(err, mysqld.ErrNotNow) {

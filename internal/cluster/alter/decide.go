@@ -6,11 +6,11 @@ import (
 )
 
 const (
-	// blockLimit is how long replication may wait for a lock while it must proceed before the
-	// statement can commit. It then probably waits for the statement.
+	// blockLimit is how long replication may wait for a lock when it must make progress before the
+	// statement can commit. After that, the statement is probably what blocks it.
 	blockLimit = 2 * time.Second
-	// commitLimit is how long a released statement may wait for its lock while replication waits,
-	// too. A prepared XA transaction can make them wait for each other.
+	// commitLimit is how long a released statement and replication may both wait for locks. A
+	// prepared XA transaction can deadlock them.
 	commitLimit = 5 * time.Second
 	// silenceLimit is how long a statement runs without a repeated notice.
 	silenceLimit = 6 * repeatEvery
@@ -28,8 +28,8 @@ var (
 	errCanceled  = errors.New("replication is being restarted or stopped")
 )
 
-// view is what is known about a statement that has not committed. Each duration is that of a
-// condition that holds now, and zero otherwise.
+// view is the state of a statement that has not committed. Each duration is how long its condition
+// has held, or zero if it does not hold now.
 type view struct {
 	commutes  bool
 	preparing bool // it has yet to get the first of two exclusive locks

@@ -29,7 +29,7 @@ func TestNextKeepsInvariants(t *testing.T) {
 		case v.chosen && v.inOrder && !v.released && step != release:
 			t.Fatal("not released in its turn")
 		case idle && v.blocked > blockLimit && !v.commutes:
-			t.Fatal("waits for replication, which waits for it")
+			t.Fatal("deadlocked with replication")
 		case idle && v.blocked > blockLimit+v.running-v.blocked:
 			t.Fatal("blocks replication for longer than it has worked")
 		case idle && !v.chosen && v.silent > silenceLimit:

@@ -22,7 +22,7 @@ import (
 // statement.
 const recentStatements = 256
 
-// Options are what a Follower needs.
+// Options configures a Follower.
 type Options struct {
 	Dir    string // the node's data directory
 	Server *mysqld.Server
@@ -44,7 +44,7 @@ type Follower struct {
 	markers *markers
 
 	mu       sync.Mutex
-	through  paxos.Instance // of the newest notice or epoch; older ones are being read again
+	through  paxos.Instance // position of the newest notice or epoch; earlier ones are replays and are ignored
 	current  *attempt       // nil unless one is running
 	pending  *attempt       // waits for the end of current
 	finished string         // the ID of a statement that is not tried again
@@ -57,7 +57,7 @@ func NewFollower(ctx context.Context, o Options) (*Follower, error) {
 	return &Follower{o: o, ctx: ctx, markers: m}, err
 }
 
-// Notice is part of relay.Alters.
+// Notice implements relay.Alters.
 func (f *Follower) Notice(at paxos.Instance, text []byte, given *gtid.Set) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -71,7 +71,7 @@ func (f *Follower) Notice(at paxos.Instance, text []byte, given *gtid.Set) {
 		return
 	}
 	if a := f.newest(); a != nil && a.notice.ID == n.ID && !n.Ended {
-		a.heard = time.Now()
+		a.lastNotice = time.Now()
 		return
 	}
 	f.abandon(errEnded)
@@ -136,7 +136,7 @@ func (f *Follower) startPending() {
 	}()
 }
 
-// NewEpoch is part of relay.Alters.
+// NewEpoch implements relay.Alters.
 func (f *Follower) NewEpoch(at paxos.Instance) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -146,7 +146,7 @@ func (f *Follower) NewEpoch(at paxos.Instance) {
 	}
 }
 
-// Statement is part of relay.Alters.
+// Statement implements relay.Alters.
 func (f *Follower) Statement(g gtid.GTID, events []byte, given *gtid.Set) <-chan struct{} {
 	logged, parsed := queryevent.ParseLogged(events)
 	f.mu.Lock()
@@ -177,7 +177,7 @@ func (f *Follower) Statement(g gtid.GTID, events []byte, given *gtid.Set) <-chan
 	return a.done
 }
 
-// Applied is part of relay.Alters.
+// Applied implements relay.Alters.
 func (f *Follower) Applied(ctx context.Context, g gtid.GTID) (bool, error) {
 	marker, released := f.markers.pairs()[g]
 	if !released {

@@ -23,7 +23,8 @@ const (
 	keptMarkers = 16
 )
 
-// markers are the pairs of invariant 3. They are safe for concurrent use.
+// markers stores the pairs of marker and master's GTID; see invariant 3 of the package comment. It
+// is safe for concurrent use.
 type markers struct {
 	path string
 

@@ -9,7 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/entry"
 )
 
-// noticeFormat changes with anything that a follower must not ignore.
+// noticeFormat must be incremented for any change that a follower must not ignore.
 const noticeFormat = 1
 
 // notice is the text of a log value of kind entry.Alter.

@@ -17,7 +17,8 @@ var (
 
 // plan is how a follower executes a statement.
 type plan struct {
-	// passPreparation means that the statement needs an exclusive lock before its work, too.
+	// passPreparation means that the statement also needs an exclusive lock before it starts its
+	// work.
 	passPreparation bool
 	// commutes means that it may commit before row changes that precede it in the log. A follower
 	// needs this if it finishes first, because its waiting lock request then blocks those changes.
