@@ -19,28 +19,29 @@ type observation struct {
 	at       time.Time
 	executed uint64 // the number of transactions that the server has executed
 	pending  uint64
-	// current is the oldest pending transaction if it is long or makes the applier stall. Completed of
-	// total work units are done; total is zero if the server reports no progress.
+	// current is the oldest pending transaction, if it is long or stalls the applier. completed and
+	// total are its work units; total is zero if the server reports no progress.
 	current          *transaction
 	completed, total uint64
 	began            time.Time      // when current began, if that was before it became pending
-	queued           []*transaction // the other long ones
+	queued           []*transaction // the other long transactions
 	scanned          bool           // queued is complete
 	lock             string         // what the applier waits for, if anything
-	lockDelay        api.Estimate   // for how long a promotion would wait for that
+	lockDelay        api.Estimate   // how long a promotion would wait for that lock
 }
 
 // estimator turns consecutive observations into estimates. It does no I/O.
 type estimator struct {
 	small     meter
-	smallRate float64 // outlasts the backlog in which it was measured
+	smallRate float64 // kept after the backlog in which it was measured is gone
 
 	current gtid.GTID
 	since   time.Time // when current was first seen running
 	work    meter
 }
 
-// idle notes that there is no backlog. The throughput is then the master's, not the applier's limit.
+// idle records that there is no backlog. The throughput then reflects the master's write rate, not
+// the applier's capacity.
 func (e *estimator) idle() { *e = estimator{smallRate: e.smallRate} }
 
 func (e *estimator) estimate(o observation) *api.Backlog {
@@ -132,7 +133,8 @@ func (e *estimator) follow(o observation) (api.Operation, api.Estimate) {
 	return op, api.Estimate{Complete: o.lock != "" && elapsed == 0} // it is short, and has not begun
 }
 
-// progress returns nil unless work has begun and its total, which is an estimate, still holds.
+// progress returns the completed fraction. It returns nil if work has not begun or has exceeded its
+// estimated total.
 func progress(completed, total uint64) *float64 {
 	if completed == 0 || completed > total {
 		return nil

@@ -10,7 +10,8 @@ import (
 )
 
 func statement(number int64, onMaster time.Duration) *transaction {
-	return &transaction{gtid: gtid.GTID{GNO: number}, cause: api.CauseStatement, long: true, op: api.Operation{Kind: "ALTER TABLE", OnMaster: api.Seconds(onMaster)}}
+	return &transaction{gtid: gtid.GTID{GNO: number}, cause: api.CauseStatement,
+		long: true, op: api.Operation{Kind: "ALTER TABLE", OnMaster: api.Seconds(onMaster)}}
 }
 
 // A model applier works through small transactions, a long statement and more small ones. The time on
@@ -48,14 +49,18 @@ func TestEstimateWithoutProgress(t *testing.T) {
 		want  string
 	}{
 		"time on the master": {observation{pending: 1, current: alter, scanned: true}, 5 * time.Second, "statement: about 15s"},
-		"begun early":        {observation{pending: 1, current: alter, scanned: true, began: time.Time{}.Add(-18 * time.Second)}, 0, "statement: about 2.0s"},
-		"overdue":            {observation{pending: 1, current: alter, scanned: true}, time.Minute, "statement: unknown"},
-		"wrong total":        {observation{pending: 1, current: alter, scanned: true, completed: 9, total: 5}, time.Minute, "statement: unknown"},
-		"no rate":            {observation{pending: 5000, current: alter, scanned: true}, 0, "statement: unknown, at least 20s"},
-		"log not read":       {observation{pending: 1}, 0, "transactions: unknown"},
-		"longer one queued":  {observation{pending: 2, current: statement(2, 3*time.Second), queued: []*transaction{alter}, scanned: true}, 0, "statement: about 23s"},
-		"lock at the end":    {observation{pending: 1, current: alter, scanned: true, completed: 1, total: 1, lock: "a lock", lockDelay: known(2 * time.Second)}, time.Hour, "lock: about 2.0s"},
-		"lock":               {observation{pending: 1, current: alter, scanned: true, lock: "a lock", lockDelay: known(2 * time.Second)}, time.Hour, "lock: about 22s"},
+		"begun early": {observation{pending: 1, current: alter, scanned: true, began: time.Time{}.Add(-18 * time.Second)},
+			0, "statement: about 2.0s"},
+		"overdue":      {observation{pending: 1, current: alter, scanned: true}, time.Minute, "statement: unknown"},
+		"wrong total":  {observation{pending: 1, current: alter, scanned: true, completed: 9, total: 5}, time.Minute, "statement: unknown"},
+		"no rate":      {observation{pending: 5000, current: alter, scanned: true}, 0, "statement: unknown, at least 20s"},
+		"log not read": {observation{pending: 1}, 0, "transactions: unknown"},
+		"longer one queued": {observation{pending: 2, current: statement(2, 3*time.Second), queued: []*transaction{alter}, scanned: true},
+			0, "statement: about 23s"},
+		"lock at the end": {observation{pending: 1, current: alter, scanned: true, completed: 1,
+			total: 1, lock: "a lock", lockDelay: known(2 * time.Second)}, time.Hour, "lock: about 2.0s"},
+		"lock": {observation{pending: 1, current: alter, scanned: true, lock: "a lock", lockDelay: known(2 * time.Second)},
+			time.Hour, "lock: about 22s"},
 	} {
 		var e estimator
 		e.estimate(k.observation)

@@ -54,8 +54,8 @@ type Report struct {
 	at time.Time
 }
 
-// Monitor measures the backlog of the local server. Without one, it neither queries the server nor
-// reads the log. Report is safe for concurrent use; Run owns the other fields.
+// Monitor measures the backlog of the local server. While there is no backlog, it neither queries
+// the server nor reads the log. Report is safe for concurrent use; Run owns the other fields.
 type Monitor struct {
 	o      Options
 	report atomic.Pointer[Report]
@@ -166,12 +166,13 @@ func splitAlter(appliers []mysqld.Applier) (alter mysqld.Applier, others []mysql
 	return alter, others
 }
 
-// readLog finds out what is pending.
+// readLog determines which transactions are pending.
 func (m *Monitor) readLog(ctx context.Context, s State) (o observation, err error) {
 	ctx, cancel := context.WithTimeout(ctx, scanBudget)
 	defer cancel()
 	o = observation{executed: s.Executed.Count(), pending: s.Pending}
-	// A backlog of few transactions is old when it is first measured, so its first one is slow.
+	// A backlog is measured only once it is old. If it has few transactions, the first one must be
+	// slow.
 	stalled := o.executed == m.executed || m.scanner == nil && o.pending <= fewTransactions
 	m.executed = o.executed
 	if m.scanner == nil {
@@ -226,7 +227,7 @@ func (m *Monitor) readProgress(ctx context.Context, o *observation, appliers []m
 	}
 	holder, err := m.o.Replica.LockHolder(ctx, appliers[i].Session)
 	o.lock, o.lockDelay = metadataLock(holder)+heldBy(holder), known(mysqld.LockTolerance)
-	if m.alter != nil { // a promotion does not end it as it ends the sessions of clients
+	if m.alter != nil { // a promotion kills client sessions, but not the ALTER TABLE
 		o.lock, o.lockDelay = metadataLock(holder)+" while an ALTER TABLE runs", api.Estimate{}
 	}
 	return err

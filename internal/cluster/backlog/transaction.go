@@ -19,8 +19,9 @@ const (
 	headSize = 128 << 10
 	// sampleSize is how much of a transaction is decoded. The rows of the rest are extrapolated.
 	sampleSize = 64 << 20
-	// A transaction is long if it is larger than largeSize, or if it took longTime on the master and is
-	// a statement or larger than smallSize. The time of a smaller one is mostly its client's.
+	// A transaction is long if it is larger than largeSize, or if it took longTime on the master
+	// and is a statement or larger than smallSize. A smaller transaction spends most of its time
+	// waiting for its client.
 	largeSize = 8 << 20
 	smallSize = 1 << 20
 	longTime  = 2 * time.Second
@@ -34,7 +35,7 @@ type transaction struct {
 	// previous is the pending transaction before it, if any. Transactions commit in order.
 	previous gtid.GTID
 	cause    api.Cause
-	long     bool // false: it is examined only because the applier has stalled on it
+	long     bool // false if it is examined only because the applier has stalled on it
 	op       api.Operation
 	changes  uint64 // the number of row changes that the applier makes for it
 }
