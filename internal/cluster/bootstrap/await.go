@@ -26,16 +26,16 @@ import (
 )
 
 const (
-	// vetoPause is the wait after Origin.Check has refused.
+	// vetoPause is the retry delay after Origin.Check has returned an error.
 	vetoPause = 5 * time.Second
 	// listenFor is how long a node listens before it creates a cluster. In that time, running members
 	// that it has not listed contact it: see Manager.step.
-	listenFor = surveyLimit + 3*manageEvery
+	listenFor = surveyTimeout + 3*manageEvery
 )
 
 // Origin provides the content of a new cluster.
 type Origin interface {
-	// Check returns an error while no cluster must be created. It is asked again later.
+	// Check returns an error if a cluster must not be created now. It is retried later.
 	Check(ctx context.Context) error
 	// Fill writes the initial data, if there is any, into the data directory of the first node.
 	Fill(ctx context.Context, cfg config.Config) error
@@ -85,7 +85,7 @@ type waiter struct {
 	self api.Discovery
 }
 
-// learn notes hosts on which a cluster has members, and returns this node's report.
+// learn records hosts on which a cluster has members, and returns this node's report.
 func (w *waiter) learn(hosts []string) api.Discovery {
 	var former string
 	if w.cfg.Bootstrap.RestoreFrom == "" { // with it, the operator has asked for a new cluster
@@ -117,7 +117,8 @@ func newWaiter(cfg config.Config, origin Origin, log *slog.Logger) (*waiter, err
 	w.problem.Store(&starting)
 	index := slices.Index(w.self.Hosts, w.self.Host)
 	if index < 0 {
-		return nil, hint.Add(fmt.Errorf("bootstrap: this node's host %s is not in bootstrap.members", w.self.Host), "add it to the list, or set advertise.host to its name there")
+		return nil, hint.Add(fmt.Errorf("bootstrap: this node's host %s is not in bootstrap.members", w.self.Host),
+			"add it to the list, or set advertise.host to its name there")
 	}
 	secret, err := identity.LoadSecret(cfg.Cluster.SecretFile)
 	if err != nil {
@@ -172,7 +173,8 @@ func (w *waiter) report(p api.Problem, failures error) {
 	w.log.Warn("waiting for a cluster", args...)
 }
 
-// prepare records a plan in the data directory. After a crash, datadir.Settle has it decided again.
+// prepare records a plan in the data directory. After a crash, datadir.Settle discards an
+// incomplete plan, so that it is decided again.
 func (w *waiter) prepare(ctx context.Context, p Plan) error {
 	cfg := w.cfg
 	cfg.Node.ID = p.ID

@@ -136,7 +136,7 @@ func superseded(self api.Discovery, now reports) bool {
 	return false
 }
 
-// admission adds the node on a host as a learner, and removes the member that had the host before.
+// admission adds the node on a host as a learner, and removes the previous member on that host.
 type admission struct {
 	host         string
 	id, replaces paxos.NodeID
@@ -147,7 +147,8 @@ func admissions(leader api.Discovery, now reports) []admission {
 	var list []admission
 	for _, h := range leader.Hosts {
 		r := now[h]
-		if _, known := memberWithID(leader.Leader, r.ID); known || !r.Joining || r.Cluster != leader.Cluster || slices.Contains(leader.Leader.Retired, r.ID) {
+		if _, known := memberWithID(leader.Leader, r.ID); known || !r.Joining ||
+			r.Cluster != leader.Cluster || slices.Contains(leader.Leader.Retired, r.ID) {
 			continue
 		}
 		former, _ := memberOn(leader.Leader, h)
@@ -156,8 +157,8 @@ func admissions(leader api.Discovery, now reports) []admission {
 	return list
 }
 
-// surplus returns the next member that a leader removes to follow a committed list, or 0. The leader
-// itself is the last.
+// surplus returns the next member that a leader removes to match a committed host list, or 0. The
+// leader removes itself last.
 func surplus(leader api.Discovery, now reports) paxos.NodeID {
 	for _, h := range leader.Hosts {
 		m, ok := memberOn(leader.Leader, h)

@@ -27,25 +27,28 @@ func TestPlan(t *testing.T) {
 	for name, c := range map[string]struct {
 		self    string
 		hosts   []string
-		others  reports // replace the reports of empty hosts; a zero report is silence
+		others  reports // replace the reports of empty hosts; a zero report means no response
 		want    Plan
 		problem string
 	}{
-		"all are empty":              {"a", three, nil, Plan{ID: 1}, ""},
-		"only the first creates":     {"b", three, nil, Plan{}, "not_created"},
-		"one is unreachable":         {"a", three, reports{"c": {}}, Plan{}, "hosts_unreachable"},
-		"two of three disks lost":    {"a", three, reports{"c": {Host: "c", Cluster: "X"}}, Plan{}, "no_leader"},
-		"three of five are empty":    {"a", allHosts, reports{"d": {}, "e": {}}, Plan{}, "hosts_unreachable"},
-		"one has another list":       {"a", three, reports{"b": emptyHosts(allHosts)["b"]}, Plan{}, "lists_differ"},
-		"one restarted in between":   {"a", three, reports{"b": {Host: "b", Boot: "2", Hosts: three, Empty: true}}, Plan{}, "not_created"},
-		"the first lost its disk":    {"a", three, reports{"b": leader("b", "X", three, founders)}, Plan{101, "X"}, ""},
-		"a new host":                 {"d", allHosts, reports{"b": leader("b", "X", allHosts, founders)}, Plan{4, "X"}, ""},
-		"an unlisted host":           {"d", allHosts, reports{"b": leader("b", "X", three, founders)}, Plan{}, "not_listed"},
-		"two clusters":               {"a", three, reports{"b": leader("b", "X", three, founders), "c": leader("c", "Y", three, founders)}, Plan{}, "several_clusters"},
-		"all disks lost":             {"a", three, reports{"c": {Host: "c", Boot: "1", Hosts: three, Empty: true, Former: "X"}}, Plan{}, "creation_refused"},
-		"an unlisted member is down": {"a", three, reports{"a": {Host: "a", Boot: "1", Hosts: three, Empty: true, Known: []string{"d"}}}, Plan{}, "hosts_unreachable"},
+		"all are empty":            {"a", three, nil, Plan{ID: 1}, ""},
+		"only the first creates":   {"b", three, nil, Plan{}, "not_created"},
+		"one is unreachable":       {"a", three, reports{"c": {}}, Plan{}, "hosts_unreachable"},
+		"two of three disks lost":  {"a", three, reports{"c": {Host: "c", Cluster: "X"}}, Plan{}, "no_leader"},
+		"three of five are empty":  {"a", allHosts, reports{"d": {}, "e": {}}, Plan{}, "hosts_unreachable"},
+		"one has another list":     {"a", three, reports{"b": emptyHosts(allHosts)["b"]}, Plan{}, "lists_differ"},
+		"one restarted in between": {"a", three, reports{"b": {Host: "b", Boot: "2", Hosts: three, Empty: true}}, Plan{}, "not_created"},
+		"the first lost its disk":  {"a", three, reports{"b": leader("b", "X", three, founders)}, Plan{101, "X"}, ""},
+		"a new host":               {"d", allHosts, reports{"b": leader("b", "X", allHosts, founders)}, Plan{4, "X"}, ""},
+		"an unlisted host":         {"d", allHosts, reports{"b": leader("b", "X", three, founders)}, Plan{}, "not_listed"},
+		"two clusters": {"a", three,
+			reports{"b": leader("b", "X", three, founders), "c": leader("c", "Y", three, founders)}, Plan{}, "several_clusters"},
+		"all disks lost": {"a", three, reports{"c": {Host: "c", Boot: "1", Hosts: three, Empty: true, Former: "X"}}, Plan{}, "creation_refused"},
+		"an unlisted member is down": {"a", three,
+			reports{"a": {Host: "a", Boot: "1", Hosts: three, Empty: true, Known: []string{"d"}}}, Plan{}, "hosts_unreachable"},
 		"an unlisted member leads": {
-			"a", three, reports{"a": {Host: "a", Boot: "1", Hosts: three, Empty: true, Known: []string{"d"}}, "d": leader("d", "X", allHosts, founders)}, Plan{101, "X"}, "",
+			"a", three, reports{"a": {Host: "a", Boot: "1", Hosts: three, Empty: true, Known: []string{"d"}},
+				"d": leader("d", "X", allHosts, founders)}, Plan{101, "X"}, "",
 		},
 		"a retired ID":     {"b", three, reports{"a": leader("a", "X", three, api.Membership{Retired: []paxos.NodeID{102, 2}})}, Plan{202, "X"}, ""},
 		"an ID with a key": {"b", three, reports{"a": leader("a", "X", three, api.Membership{Registered: []paxos.NodeID{2}})}, Plan{102, "X"}, ""},

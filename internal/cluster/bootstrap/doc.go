@@ -1,5 +1,5 @@
 // Package bootstrap lets nodes that know only each other's host names manage the membership: they
-// create the cluster, join it, replace their former selves and follow a changed list of hosts.
+// create the cluster, join it, replace their previous identities and follow a changed list of hosts.
 //
 // A node without an ID runs Await before it opens a log or its peer port. A running node runs a
 // Manager. Both collect reports from the listed hosts and act on the pure functions in decide.go.

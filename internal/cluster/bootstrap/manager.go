@@ -23,7 +23,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Settings in the replicated log. No file can have them, and older releases ignore them.
+// Keys of settings in the replicated log. They cannot be set in a configuration file, and older
+// releases ignore them.
 const (
 	// HostsKey is the list from 'phxsql member set'. It overrides bootstrap.members.
 	HostsKey = "members.hosts"
@@ -35,7 +36,7 @@ const (
 	callSetHosts = "member_set" // api.HostsRequest -> api.HostsRequest, to the leader
 	manageEvery  = 500 * time.Millisecond
 	assessEvery  = 2 * time.Second
-	stepLimit    = 30 * time.Second
+	stepTimeout  = 30 * time.Second
 )
 
 // ErrSuperseded ends a node whose ID can no longer be used. When it is started again, it sets its
@@ -73,11 +74,11 @@ type Manager struct {
 	o        Options
 	problem  atomic.Pointer[api.Problem]
 	risks    atomic.Pointer[[]api.Problem]
-	tidied   bool      // for Run alone
+	tidied   bool      // used only by Run
 	assessed time.Time // likewise
 }
 
-// NewManager returns the manager of a node, and registers what other nodes may call.
+// NewManager returns the Manager of a node, and registers the peer calls.
 func NewManager(o Options) *Manager {
 	m := &Manager{o: o}
 	peers.Handle(o.Peers, callSetHosts, m.onSetHosts)
@@ -88,7 +89,8 @@ func (m *Manager) check() error {
 	if m.o.Config.Bootstrap.Members != "" {
 		return nil
 	}
-	return api.Refused("manual_membership", fmt.Sprintf("node %d has no bootstrap.members", m.o.Config.Node.ID), "use 'phxsql member add' and 'phxsql member remove'")
+	return api.Refused("manual_membership", fmt.Sprintf("node %d has no bootstrap.members", m.o.Config.Node.ID),
+		"use 'phxsql member add' and 'phxsql member remove'")
 }
 
 // Discovery returns this node's report.
@@ -96,7 +98,7 @@ func (m *Manager) Discovery() (api.Discovery, error) { return m.report(), m.chec
 
 func (m *Manager) report() api.Discovery {
 	leading := m.o.Leading()
-	s, _ := m.o.Settings() // before the members: an ID that is retired and then absent stays absent
+	s, _ := m.o.Settings() // read before the members: an ID that is retired and then absent stays absent
 	view := m.o.Group.Leader()
 	_, joining := m.o.Wish.Get()
 	d := api.Discovery{
@@ -122,7 +124,7 @@ func (m *Manager) report() api.Discovery {
 	return d
 }
 
-// SetHosts commits the list of intended members. It may be asked of any member.
+// SetHosts commits the list of intended members. It can be called on any member.
 func (m *Manager) SetHosts(ctx context.Context, req api.HostsRequest) (api.HostsRequest, error) {
 	return req, m.o.Peers.CallLeader(ctx, callSetHosts, req, nil)
 }
@@ -137,7 +139,7 @@ func (m *Manager) onSetHosts(ctx context.Context, _ paxos.NodeID, req api.HostsR
 	return req, m.set(ctx, HostsKey, strings.Join(req.Hosts, ","))
 }
 
-// ReplaceHost follows the move of a member in the committed list, if there is one.
+// ReplaceHost updates the committed host list, if there is one, after a member has moved.
 func (m *Manager) ReplaceHost(ctx context.Context, from, to string) error {
 	s, _ := m.o.Settings()
 	hosts := config.SplitHosts(s.Values[HostsKey].Value)
@@ -179,7 +181,7 @@ func (m *Manager) Problem() (api.Problem, bool) {
 	return api.Problem{}, false
 }
 
-// Risks lists what in this node's configuration would mislead it after the loss of its disk.
+// Risks lists the settings that would make this node act incorrectly after the loss of its disk.
 func (m *Manager) Risks() []api.Problem {
 	if ps := m.risks.Load(); ps != nil {
 		return *ps
@@ -227,7 +229,7 @@ func (m *Manager) Run(ctx context.Context) error {
 }
 
 func (m *Manager) step(ctx context.Context, c *api.Client) error {
-	ctx, cancel := context.WithTimeout(ctx, stepLimit)
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	self, view, dir := m.report(), m.o.Group.Leader(), m.o.Config.Node.DataDir
 	_, member := view.Members.Find(self.ID)
@@ -304,8 +306,8 @@ func (m *Manager) reconcile(ctx context.Context, c *api.Client, self api.Discove
 	return errors.Join(errs...)
 }
 
-// complete creates the first account, once. Until a majority votes there is none, so that no write
-// of a client depends on a single disk.
+// complete creates the first account, once. It waits until a majority of the members vote, so that
+// no client write depends on a single disk.
 func (m *Manager) complete(ctx context.Context, self api.Discovery) error {
 	state, b := m.o.Node.State().State, m.o.Config.Bootstrap
 	if !m.Forming() || !replicated(self) || state != api.StateMaster && state != api.StateFollower {

@@ -36,7 +36,7 @@ type modelNode struct {
 	hosts       []string // its configuration
 	boot        string   // empty while it is down
 	partitioned bool
-	// A survey asks one host in each step, and what it decides is done in a later step.
+	// A survey queries one host per step, and its decision is executed in a later step.
 	self        api.Discovery
 	before, now reports
 	unasked     []string
@@ -68,7 +68,7 @@ func (n *modelNode) member() bool {
 
 func (n *modelNode) stop() { *n = modelNode{host: n.host, disk: n.disk, partitioned: n.partitioned} }
 
-// leader elects one if a majority of the voters is up.
+// leader returns the cluster's leader, electing one if a majority of the voters is up.
 func (w *world) leader(c *modelCluster) *modelNode {
 	voters, up := 0, []*modelNode(nil)
 	for _, m := range c.state.Members {

@@ -14,14 +14,14 @@ import (
 
 const (
 	surveyEvery = 250 * time.Millisecond
-	// surveyLimit is how long a host may take to respond. After that it counts as unreachable.
-	surveyLimit = 1500 * time.Millisecond
+	// surveyTimeout is how long a host may take to respond. After that it counts as unreachable.
+	surveyTimeout = 1500 * time.Millisecond
 )
 
 // survey asks the other hosts in self.Hosts and self.Known for their reports, and adds self. The error describes
 // those that did not respond.
 func survey(ctx context.Context, c *api.Client, cfg *config.Config, self api.Discovery) (reports, error) {
-	ctx, cancel := context.WithTimeout(ctx, surveyLimit)
+	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
 	var known []string
 	if self.ID != 0 {

@@ -11,8 +11,9 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 )
 
-// tracePath is the file that says that a host has been a member. It lies beside the cluster secret,
-// which a node needs in order to start, and so outlives the loss of the data directory.
+// tracePath returns the path of the file that records that a host has been a member. The file is
+// next to the cluster secret, which a node needs in order to start, and so survives the loss of the
+// data directory.
 func tracePath(cfg *config.Config, host string) string {
 	return cfg.Cluster.SecretFile + "." + host + ".member"
 }
@@ -30,8 +31,8 @@ func writeTrace(cfg *config.Config, host, cluster string) error {
 	return datadir.WriteFile(tracePath(cfg, host), []byte(cluster+"\n"))
 }
 
-// risks returns what in a member's configuration would mislead the node if it lost its disk. traceErr
-// is why its trace cannot be written. committed says that self.Hosts come from the log.
+// risks returns the settings that would make a member act incorrectly if it lost its disk. traceErr
+// is why its trace file cannot be written. committed means that self.Hosts comes from the log.
 func risks(cfg *config.Config, self api.Discovery, committed bool, traceErr error) []api.Problem {
 	var ps []api.Problem
 	b, listed := cfg.Bootstrap, cfg.Bootstrap.Hosts()
