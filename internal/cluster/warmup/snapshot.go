@@ -18,8 +18,8 @@ const (
 	// chunkBytes keeps a response within the transport's limit for calls.
 	chunkBytes = 1 << 20
 	// maxEncoded limits a snapshot, compressed or not. It allows for base64 and for names.
-	maxEncoded = 2 * (mysqld.MaxPageSetBytes + mysqld.MaxRangeBytes)
-	fetchLimit = time.Minute
+	maxEncoded   = 2 * (mysqld.MaxPageSetBytes + mysqld.MaxRangeBytes)
+	fetchTimeout = time.Minute
 )
 
 // snapshot is a working set as two compressed JSON documents: the pages and the key ranges. Earlier
@@ -54,7 +54,7 @@ func (s *snapshot) decode() (set mysqld.WorkingSet, err error) {
 	return set, nil
 }
 
-// Request asks for a part of the master's snapshot, unless that has the version Known.
+// Request asks for a chunk of the master's snapshot, unless the snapshot's version is Known.
 type Request struct {
 	Known  string `json:"known"`
 	Offset uint   `json:"offset"`
@@ -79,7 +79,7 @@ func (w *Warmer) Answer(req Request) Chunk {
 
 // fetch returns the master's snapshot, or nil if it has no new one or replaces it meanwhile.
 func (w *Warmer) fetch(ctx context.Context) (*snapshot, error) {
-	ctx, cancel := context.WithTimeout(ctx, fetchLimit)
+	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
 	s := &snapshot{}
 	for range maxEncoded / chunkBytes {

@@ -25,8 +25,9 @@ const (
 	// restFactor is the pause after a refresh, as a multiple of its duration. It limits the cost for
 	// any size of buffer pool and any speed of disk.
 	restFactor = 20
-	// fillingPercent is the growth of the buffer pool during a load after which there is no pause. Such
-	// reads are not repeated, and the master may have been filling its own pool when it made the list.
+	// fillingPercent is the growth of the buffer pool during a load above which the pause is
+	// skipped. Those reads are not repeated, and the master may still have been filling its own
+	// pool when it made the list.
 	fillingPercent = 1
 )
 

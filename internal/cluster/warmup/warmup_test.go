@@ -68,7 +68,7 @@ func (p *fakePool) Load(ctx context.Context, set mysqld.WorkingSet) error {
 	return retry.Sleep(ctx, p.loadTime)
 }
 
-// warmer returns that of a master if ask is nil.
+// warmer returns a follower's Warmer, or a master's if ask is nil.
 func warmer(pool *fakePool, ask func(Request) Chunk) *Warmer {
 	return New(Options{
 		Pool: pool, Running: func() bool { return true }, Candidate: func() bool { return ask != nil }, Logger: slog.New(slog.DiscardHandler),
@@ -76,7 +76,7 @@ func warmer(pool *fakePool, ask func(Request) Chunk) *Warmer {
 	})
 }
 
-// largeSet needs several chunks.
+// largeSet returns a page set that needs several chunks.
 func largeSet(seed byte) mysqld.PageSet {
 	bitmap := make([]byte, chunkBytes*3/2)
 	rand.NewChaCha8([32]byte{seed}).Read(bitmap)
