@@ -29,8 +29,8 @@ const (
 	timeZone = "time_zone"
 	// maxCached limits each cache of tables or sessions. At the limit it is emptied.
 	maxCached = 50_000
-	// verifyLimit is how long the verification of assumed values may wait for the server.
-	verifyLimit = time.Minute
+	// verifyTimeout is how long the verification of assumed values may wait for the server.
+	verifyTimeout = time.Minute
 )
 
 // variables are the values of session variables, by name.
@@ -132,7 +132,7 @@ func withValues(event []byte, values variables) []byte {
 	return queryevent.WithVariables(event, values)
 }
 
-// firstEvent returns nil if it is incomplete.
+// firstEvent returns the first event, or nil if it is incomplete.
 func firstEvent(events []byte) []byte {
 	h, err := binlog.ParseHeader(events)
 	if err != nil || int(h.Size) > len(events) {
@@ -181,7 +181,8 @@ type traits struct {
 
 var descendingKey = regexp.MustCompile(`\n  (PRIMARY|UNIQUE) KEY .* DESC[,)]`)
 
-// traitsOf assumes a zoned and recursive table if the definition cannot be read now.
+// traitsOf returns a table's traits. It assumes zoned and recursive if the definition cannot be
+// read now.
 func (a *Amender) traitsOf(ctx context.Context, schema, name []byte) traits {
 	a.key = tableKey(a.key, schema, name)
 	t, known := a.traits[string(a.key)]
@@ -255,8 +256,8 @@ func (a *Amender) statement(ctx context.Context, event []byte, fills bool) ([]by
 	return withValues(event, values), nil
 }
 
-// checkDefinition refuses DDL that the Guard has not seen, if it has computed values with another value of a
-// pinned variable than followers use for later changes of those rows.
+// checkDefinition refuses DDL that bypassed the Guard, if the session's value of a pinned variable
+// differs from the global value that followers use for later changes to those rows.
 func (a *Amender) checkDefinition(ctx context.Context, event []byte, text string) error {
 	server := a.m.o.Server
 	if h, _ := binlog.ParseHeader(event); h.ServerID != server.ServerID() {
@@ -293,7 +294,8 @@ func (a *Amender) checkNumbering(ctx context.Context, name table.Name, n rewrite
 	if order, counter := needs(n, layout); err == nil && layout.Exists && (prepared || !order && !counter) && (!parallel || layout.Keyed && !n.Primary) {
 		return nil
 	}
-	return errors.Join(fmt.Errorf("ALTER TABLE %v numbers rows, and the node did not see it in time to log their order and counter (hint: %s)", name, numberingHint), err)
+	return errors.Join(fmt.Errorf("ALTER TABLE %v numbers rows, and the node did not see it in time to log their order and counter (hint: %s)",
+		name, numberingHint), err)
 }
 
 const numberingHint = "send it as a statement of its own, without LOCK TABLES and without TLS passthrough"
@@ -304,8 +306,9 @@ func needs(n rewrite.Numbering, l mysqld.Layout) (order, counter bool) {
 	return numbers && !l.Keyed, numbers && l.AutoIncrement != ""
 }
 
-// session returns variables of a connection whose commit waits. If they cannot be read, it assumes the
-// last known ones, and reports the tables unless it can confirm them afterward.
+// session returns the variables of a connection whose commit is waiting. If they cannot be read, it
+// assumes the last known values, and reports the tables as suspect unless it can confirm those
+// values afterward.
 func (a *Amender) session(ctx context.Context, connection uint32, names []string, tables []table.Name) variables {
 	server := a.m.o.Server
 	read := func(ctx context.Context) (variables, error) {
@@ -330,10 +333,11 @@ func (a *Amender) session(ctx context.Context, connection uint32, names []string
 		}
 	}
 	go func() {
-		ctx, cancel := context.WithTimeout(ctx, verifyLimit)
+		ctx, cancel := context.WithTimeout(ctx, verifyTimeout)
 		defer cancel()
 		if actual, failed := read(ctx); len(tables) > 0 && !maps.Equal(actual, values) {
-			a.m.o.Logger.Warn("session variables were not logged; the tables will be compared", telemetry.KeyName, fmt.Sprint(tables), telemetry.KeyError, errors.Join(err, failed))
+			a.m.o.Logger.Warn("session variables were not logged; the tables will be compared",
+				telemetry.KeyName, fmt.Sprint(tables), telemetry.KeyError, errors.Join(err, failed))
 			a.m.o.Suspect(tables)
 		}
 	}()

@@ -23,10 +23,10 @@ import (
 // and those that are running with another value are interrupted.
 
 const (
-	// announceLimit is how long an announcement lasts if its statement does not reach the log.
-	announceLimit = 30 * time.Second
-	// interruptLimit bounds the delay of a commit by commands that do not end.
-	interruptLimit = 2 * time.Second
+	// announceTTL is how long an announcement lasts if its statement does not reach the log.
+	announceTTL = 30 * time.Second
+	// interruptTimeout bounds the delay of a commit by commands that do not end.
+	interruptTimeout = 2 * time.Second
 )
 
 // announcement is DDL that the server may not have committed yet.
@@ -37,7 +37,7 @@ type announcement struct {
 }
 
 func (a announcement) expired() bool {
-	return a.gtid == gtid.GTID{} && time.Since(a.at) > announceLimit
+	return a.gtid == gtid.GTID{} && time.Since(a.at) > announceTTL
 }
 
 // running is a command of a session that has changed a pinned variable.
@@ -78,7 +78,8 @@ func (m *Master) tracks(connection uint32) bool {
 	return false
 }
 
-// allAnnounced first removes the announcements of statements that have been executed.
+// allAnnounced returns the tables of all pending announcements, after removing those whose
+// statements have been executed.
 func (m *Master) allAnnounced(ctx context.Context) (announced dependents, err error) {
 	c := &m.dependents
 	c.mu.Lock()
@@ -107,8 +108,9 @@ func (c *dependentsCache) announced(variable int) map[string]string {
 	return names
 }
 
-// announce notes a statement. If it defines an expression with a pinned variable, the result interrupts
-// the commands that could open its table with another value; otherwise it is nil.
+// announce records a DDL statement. If it defines an expression with a pinned variable, the
+// returned function interrupts the commands that could open its table with another value. Otherwise
+// the result is nil.
 func (m *Master) announce(q queryevent.Query, g gtid.GTID) (interrupt func(context.Context)) {
 	if !mayDepend(q.Text) {
 		return nil
@@ -134,7 +136,7 @@ func (m *Master) announce(q queryevent.Query, g gtid.GTID) (interrupt func(conte
 	c.pending[name] = a
 	commands := slices.Collect(maps.Keys(c.running))
 	return func(ctx context.Context) {
-		ctx, cancel := context.WithTimeout(ctx, interruptLimit)
+		ctx, cancel := context.WithTimeout(ctx, interruptTimeout)
 		defer cancel()
 		for _, r := range commands {
 			if m.conflicts(ctx, r, name, a) {
@@ -144,7 +146,8 @@ func (m *Master) announce(q queryevent.Query, g gtid.GTID) (interrupt func(conte
 	}
 }
 
-// conflicts reports true if the session's values cannot be read.
+// conflicts reports whether a running command may open the table with another value of a pinned
+// variable. It reports true if the session's values cannot be read.
 func (m *Master) conflicts(ctx context.Context, r *running, name table.Name, a announcement) bool {
 	if !containsAny(r.text, strings.ToLower(name.Name)) {
 		return false

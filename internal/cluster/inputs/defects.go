@@ -136,7 +136,8 @@ func (e *examination) finish(ctx context.Context) (empty bool, err error) {
 	kept, err := mysqld.Inspect(ctx, o.Server, func(ctx context.Context) (int, error) { return o.Server.UndoRecords(ctx, connection) })
 	if err != nil || kept >= e.writes.UndoRecords {
 		if err = errors.Join(err, e.failed); err != nil {
-			o.Logger.Warn("a foreign key action was not verified; the tables will be compared", telemetry.KeyName, fmt.Sprint(e.tables), telemetry.KeyError, err)
+			o.Logger.Warn("a foreign key action was not verified; the tables will be compared",
+				telemetry.KeyName, fmt.Sprint(e.tables), telemetry.KeyError, err)
 			o.Suspect(e.tables)
 		}
 		return false, nil

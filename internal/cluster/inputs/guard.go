@@ -148,7 +148,7 @@ func (m *Master) calledWithDDL(ctx context.Context, s script) ([]mysqld.ObjectTe
 	return slices.DeleteFunc(slices.Clone(procedures), func(p mysqld.ObjectText) bool { return !slices.Contains(s.calls, strings.ToLower(p.Name)) }), err
 }
 
-// startWatch returns when the tables that exist are held.
+// startWatch starts a watch for a command, and returns once the existing tables are held.
 func (m *Master) startWatch(ctx context.Context, c *proxy.GuardedCommand, s script, hidden []hiddenText) (done func(), err error) {
 	w := &watch{m: m, connection: c.Connection, holds: map[table.Name]*mysqld.TableHold{}, created: make(chan newTable), prepared: map[string]bool{}}
 	if err := m.findTables(ctx, w, s, hidden); err != nil {
@@ -235,7 +235,8 @@ func (m *Master) findTables(ctx context.Context, w *watch, s script, hidden []hi
 	return nil
 }
 
-// admitNumbering refuses a single ALTER TABLE whose inputs are known in advance to be out of reach.
+// admitNumbering refuses a single ALTER TABLE if it is known in advance that its inputs cannot be
+// logged.
 func (m *Master) admitNumbering(ctx context.Context, c *proxy.GuardedCommand, w *watch, n rewrite.Numbering) error {
 	server, t := m.o.Server, w.wanted[0]
 	layout, err := server.Layout(ctx, t)

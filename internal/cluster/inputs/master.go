@@ -13,12 +13,12 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// Options are what a Master needs of its node.
+// Options holds the dependencies of a Master.
 type Options struct {
 	Server *mysqld.Inspector
 	// Suspect requests a comparison of tables in which followers may have computed other values.
 	Suspect func(tables []table.Name)
-	// Refuse gives an error to the client of a connection whose commit is refused.
+	// Refuse sends an error to the client of a connection whose commit is refused.
 	Refuse func(connection uint32, e *wire.Error)
 	Logger *slog.Logger
 }

@@ -67,8 +67,8 @@ func mentionsPinned[T string | []byte](text T) bool {
 	return containsAny(text, pinned[0].name, pinned[1].name, pinned[2].name)
 }
 
-// dependents maps, for each pinned variable, the qualifiedKey of each object that opens a table which
-// depends on it to that table.
+// dependents has one map for each pinned variable. A key is the qualifiedKey of an object that
+// opens a table that depends on the variable, and its value is that table.
 type dependents [len(pinned)]map[string]string
 
 func (d *dependents) any() bool {
@@ -87,7 +87,7 @@ type dependentsCache struct {
 // mayDepend reports false if a text has no expression that depends on a pinned variable.
 func mayDepend(text string) bool { return containsAny(text, "/", "aes_", "name", "%") }
 
-// Observe takes each statement of the log, before any server commits it. It returns at once.
+// Observe receives each statement of the log, before any server commits it. It does not block.
 func (m *Master) Observe(s journal.Statement) {
 	if interrupt := m.announce(s.Query, s.GTID); interrupt != nil {
 		go interrupt(context.Background())
@@ -131,7 +131,8 @@ func (m *Master) readDependents(ctx context.Context) (*dependents, error) {
 	return current, nil
 }
 
-// findDependents includes virtual columns without an index if virtual is set.
+// findDependents reads the dependents from the server. If virtual is set, it includes virtual
+// columns without an index.
 func findDependents(ctx context.Context, server *mysqld.Inspector, virtual bool) (*dependents, error) {
 	expressions, err := server.StoredExpressions(ctx, virtual)
 	if err != nil {
@@ -189,8 +190,8 @@ func dependentIn(text, schema string, names map[string]string) string {
 	return ""
 }
 
-// admitPinned refuses a command that would use or define such a table with another value than the global one.
-// Its caller calls done when the command has ended or is refused.
+// admitPinned refuses a command that would use or define a dependent table while a pinned variable
+// differs from its global value. The caller calls done when the command has ended or is refused.
 func (m *Master) admitPinned(ctx context.Context, c *proxy.GuardedCommand, s script) (done func(), err error) {
 	if !c.Session.Watched || s.onlySets {
 		return nil, m.checkPinned(ctx, c, s, func(int) string { return "" })
@@ -218,7 +219,8 @@ func (m *Master) admitPinned(ctx context.Context, c *proxy.GuardedCommand, s scr
 	})
 }
 
-// checkPinned takes a function that returns, for each variable, a dependent table that the command uses.
+// checkPinned refuses a command that depends on a pinned variable with a non-global value. uses
+// returns, for each variable, a dependent table that the command uses.
 func (m *Master) checkPinned(ctx context.Context, c *proxy.GuardedCommand, s script, uses func(variable int) string) error {
 	for i, p := range pinned {
 		table := "the table that it defines"

@@ -41,7 +41,7 @@ func (m *Master) logInputs(ctx context.Context, t target, hold *mysqld.TableHold
 	if order && err == nil {
 		err = scratch.LogRows(ctx)
 	}
-	if err == nil { // after a failure, a commit can still be on its way to the tail
+	if err == nil { // after a failure, a commit can still be in flight to the tail
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		delete(m.scratches, name)
@@ -65,7 +65,8 @@ func (m *Master) redirectRows(scratch rowevent.MapHead, events []byte) (relay.Am
 	if err != nil {
 		return relay.Amendment{}, err
 	}
-	// The ALTER can commit as soon as this transaction has, before its session learns of that.
+	// The ALTER can commit as soon as this transaction has committed, even before this
+	// transaction's session gets the result.
 	t.watch.setPrepared(t.table, true)
 	r, growth := rowevent.NewReinsertion(scratch, t.table.Schema, t.table.Name)
 	events, err = r.Rewrite(events)

@@ -21,7 +21,7 @@ func mentionsNumbering[T string | []byte](text T) bool {
 	return containsAny(text, "auto_increment", "serial")
 }
 
-// script is what matters about the text of a command, which can hold several statements.
+// script summarizes the text of a command, which can hold several statements.
 type script struct {
 	numbered         []rewrite.Numbering // with the schema of any earlier USE
 	single           bool                // it is one statement
@@ -31,7 +31,7 @@ type script struct {
 	definesProcedure bool
 	setsInsertID     bool
 	indexes          bool              // it defines an index
-	zone             string            // that it sets, in lowercase
+	zone             string            // the time zone that it sets, in lowercase
 	quotesNumbering  bool              // a string in it may become part of a statement that numbers rows
 	assigned         map[string]string // the pinned variables that it sets, and their values in lowercase
 	quotedDDL        []string          // strings in it that define an expression with a pinned variable
@@ -109,10 +109,12 @@ func expressionsOfBody(body string) (expressions []sqltext.Tokens) {
 	return expressions
 }
 
-// maxTokens limits the tokens that are kept of a text. Beyond it, only the verb of each statement is.
+// maxTokens limits the tokens kept from a text. Beyond the limit, only the verb of each statement
+// is kept.
 const maxTokens = 1 << 18
 
-// statementsOf splits a text at its semicolons. Of a statement that changes rows, it keeps only the verb.
+// statementsOf splits a text at its semicolons. For a statement that changes rows, it keeps only
+// the verb.
 func statementsOf(text string) (statements []sqltext.Tokens) {
 	lexer, kept := sqltext.NewLexer(text, ansi), 0
 	var current sqltext.Tokens
@@ -134,7 +136,7 @@ func statementsOf(text string) (statements []sqltext.Tokens) {
 
 func changesRows(t sqltext.Tokens) bool { return t.Is(0, "insert", "replace", "update", "delete") }
 
-// statementText leaves out comments, and the markers of executable ones.
+// statementText joins tokens into text, without comments or the markers of executable comments.
 func statementText(t sqltext.Tokens) string {
 	var b strings.Builder
 	for _, k := range t {
@@ -155,13 +157,15 @@ func (s *script) readSet(t sqltext.Tokens) {
 	}
 }
 
-// assign ignores a return to the default, because the statements before it run with the earlier value.
+// assign records an assignment to a session variable. It ignores a later reset to the default,
+// because the statements before the reset run with the earlier value.
 func (s *script) assign(name, value string) {
 	if name == timeZone {
 		s.zone = value
 	}
 	s.setsInsertID = s.setsInsertID || name == "insert_id"
-	if _, assigned := s.assigned[name]; assigned && value == "default" || !slices.ContainsFunc(pinned[:], func(p pinnedVariable) bool { return p.name == name }) {
+	if _, assigned := s.assigned[name]; assigned && value == "default" ||
+		!slices.ContainsFunc(pinned[:], func(p pinnedVariable) bool { return p.name == name }) {
 		return
 	}
 	if s.assigned == nil {
@@ -170,7 +174,8 @@ func (s *script) assign(name, value string) {
 	s.assigned[name] = value
 }
 
-// definesIndex counts a CHECK constraint too, because it also makes followers compute virtual columns.
+// definesIndex reports whether a statement defines an index. A CHECK constraint counts too, because
+// it also makes followers compute virtual columns.
 func definesIndex(t sqltext.Tokens) bool {
 	for i := range t {
 		if t.Is(i, "index", "unique", "key", "check") && !t.Is(i-1, "primary", "drop") {

@@ -22,21 +22,21 @@ const (
 	// maxHeld limits the tables that are held for one command at a time. Each takes a connection. A
 	// statement that numbers the rows of a further table is refused when it commits.
 	maxHeld = 32
-	// holdLimit is how long a commit waits until a watch holds the table that it creates.
-	holdLimit = time.Second
-	// idleLimit ends a watch whose connection executes nothing, in case its response was lost.
-	idleLimit = 5 * time.Second
+	// holdTimeout is how long a commit waits until a watch holds the table that it creates.
+	holdTimeout = time.Second
+	// idleTimeout ends a watch whose connection executes nothing, in case its response was lost.
+	idleTimeout = 5 * time.Second
 )
 
 // errDocumentID refuses a table whose rows followers could not insert again.
 var errDocumentID = errors.New("the table has a column FTS_DOC_ID and no key; add a primary key first")
 
-// watch accompanies one command that may number rows. It holds the tables in question, so that no ALTER
-// commits unseen, and lets all other DDL pass.
+// watch monitors one command that may number rows. It locks the affected tables, so that no such
+// ALTER commits undetected, and lets all other DDL proceed.
 type watch struct {
 	m          *Master
 	connection uint32
-	wanted     []table.Name // those that are not held yet; like holds, they belong to run
+	wanted     []table.Name // tables that are not held yet; like holds, used only by run
 	holds      map[table.Name]*mysqld.TableHold
 	anyTable   bool // the command does not name all tables
 	created    chan newTable
@@ -53,7 +53,7 @@ type newTable struct {
 
 func foldedName(t table.Name) string { return strings.ToLower(t.Quoted()) }
 
-// setPrepared returns the previous value.
+// setPrepared records whether a table's inputs are in the log, and returns the previous value.
 func (w *watch) setPrepared(t table.Name, prepared bool) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -74,7 +74,7 @@ func (w *watch) commits(ctx context.Context, t table.Name) (prepared bool) {
 	if w == nil {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, holdLimit)
+	ctx, cancel := context.WithTimeout(ctx, holdTimeout)
 	defer cancel()
 	request := newTable{t, make(chan struct{})}
 	select {
@@ -116,10 +116,10 @@ func (w *watch) hold(ctx context.Context) error {
 	return nil
 }
 
-// run returns when ctx ends or the connection has gone.
+// run monitors the command until ctx is canceled or the connection has been idle for idleTimeout.
 func (w *watch) run(ctx context.Context) {
 	backoff := retry.Backoff{Min: 2 * time.Millisecond, Max: 50 * time.Millisecond}
-	for active := time.Now(); time.Since(active) < idleLimit; {
+	for active := time.Now(); time.Since(active) < idleTimeout; {
 		select {
 		case <-ctx.Done():
 			return
@@ -158,7 +158,7 @@ func (w *watch) follow(ctx context.Context, t table.Name) {
 	}
 }
 
-// step logs the inputs of an ALTER that is ready for it, and gives way to anything else that waits.
+// step logs the inputs of an ALTER that is ready for that, and yields the lock to any other waiter.
 func (w *watch) step(ctx context.Context, t table.Name) error {
 	server, hold := w.m.o.Server, w.holds[t]
 	if !hold.Granted() { // from here on, no DDL on the table can commit

@@ -22,7 +22,8 @@ import (
 
 const keyHint = " (hint: roll the transaction back, and add a primary key or use XA COMMIT ... ONE PHASE)"
 
-// admitXA refuses such an XA PREPARE. Done can be nil.
+// admitXA refuses an XA PREPARE that a replica could not reproduce, as described above. done can be
+// nil.
 func (m *Master) admitXA(ctx context.Context, c *proxy.GuardedCommand) (done func(), err error) {
 	if !containsAny(c.Text, "prepare") {
 		return nil, nil
@@ -82,7 +83,8 @@ func (m *Master) serializeXA(ctx context.Context) (release func(), err error) {
 	}, nil
 }
 
-// checkKeyless takes a table that the transaction has written, or in which the command will change rows.
+// checkKeyless checks a table without a key that the transaction has written, or in which the
+// command will change rows.
 func (m *Master) checkKeyless(ctx context.Context, connection uint32, name table.Name, written, scans bool) error {
 	server, ownLocks := m.o.Server, 0
 	if written {
@@ -107,8 +109,9 @@ func (m *Master) checkKeyless(ctx context.Context, connection uint32, name table
 	return nil
 }
 
-// readXA finds an XA PREPARE in a text. Changed are the targets of the single-table UPDATE and DELETE
-// statements that precede it within its transaction, and alone is set if the text has only XA statements.
+// readXA finds an XA PREPARE in a text. changed lists the targets of the single-table UPDATE and
+// DELETE statements that precede it within its transaction. alone is set if the text has only XA
+// statements.
 func readXA(text string) (changed []table.Name, prepares, alone bool) {
 	var pending []table.Name
 	var schema string

@@ -8,9 +8,10 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy"
 )
 
-// admitZone precedes a command that may change the time zone. The log has one zone for each transaction,
-// so that is refused once the transaction has written to a table that depends on it. After other writes,
-// the zone that MySQL may have logged for them is no longer the one that matters.
+// admitZone checks a command that may change the time zone. The log has one zone for each
+// transaction, so the change is refused once the transaction has written to a table that depends on
+// the zone. After other writes, it is allowed, but the zone that MySQL may have logged for them is
+// then out of date.
 func (m *Master) admitZone(ctx context.Context, c *proxy.GuardedCommand, s script) error {
 	if s.zone == "" || !m.o.Server.Enabled() {
 		return nil
