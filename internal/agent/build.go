@@ -267,7 +267,8 @@ func (a *Agent) buildMembers() {
 	}}).register()
 	a.members = membership.New(membership.Options{
 		Self: a.cfg.Node.ID, Name: a.cfg.DisplayName(), Peer: a.advertised.Peer, Engine: a.install.Version.Release(), Credentials: a.creds,
-		Group: a.group, Transport: a.transport, Roster: a.roster, Keys: a.keys, Wish: a.pendingJoin, Peers: a.peers, Node: localNode{a}, Members: remoteNodes{a},
+		Group: a.group, Transport: a.transport, Roster: a.roster, Keys: a.keys, Wish: a.pendingJoin, Peers: a.peers,
+		Node: localNode{a}, Members: remoteNodes{a},
 		Settings: a.journal.Settings, Change: a.settings.Change, Stopped: a.loop.Done(), Logger: a.log,
 		AdmitEngine: admitEngine(a), Moving: func(ctx context.Context, from, to string) error { return a.bootstrap.ReplaceHost(ctx, from, to) },
 	})

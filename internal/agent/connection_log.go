@@ -71,7 +71,8 @@ var connectionEventNames = map[proxy.VisitKind]string{proxy.LoggedIn: "login", p
 func (l *connectionLog) line(v proxy.Visit) connectionLogLine {
 	text := func(s string) string { return strings.ToValidUTF8(s[:min(len(s), maxFieldBytes)], "?") }
 	line := connectionLogLine{
-		Time: v.At.UTC().Truncate(time.Millisecond), Event: connectionEventNames[v.Kind], Node: l.node, Port: v.Port, User: text(v.User), Schema: text(v.Schema),
+		Time: v.At.UTC().Truncate(time.Millisecond), Event: connectionEventNames[v.Kind], Node: l.node, Port: v.Port,
+		User: text(v.User), Schema: text(v.Schema),
 		TLS: &v.TLS, Plugin: text(v.Plugin), Connected: api.Seconds(v.Lasted), Code: v.Code, Reason: text(v.Reason),
 	}
 	if v.Client.IsValid() {

@@ -118,7 +118,8 @@ func noMaster(st api.Status) api.Problem {
 	if s := st.Outage.Seconds; s != nil {
 		since = "for " + api.RoundedTime(time.Duration(*s))
 	}
-	p.Reason = "no member has accepted writes " + since + ": clients of the read-write ports wait, and are refused after a timeout; the read-only ports remain available"
+	p.Reason = "no member has accepted writes " + since +
+		": clients of the read-write ports wait, and are refused after a timeout; the read-only ports remain available"
 	p.Hint = outageHint(st.Outage, st.Members)
 	if _, waits := noEligibleMember(st.Members); waits {
 		p.Reason, p.Hint = "no member has accepted writes "+since, "see no_eligible_member"
@@ -140,7 +141,8 @@ func clarifyNoLeader(members []api.MemberStatus) {
 			continue
 		}
 		m.Problems = slices.Clone(m.Problems) // the announced slice is shared
-		m.Problems[j].Reason = fmt.Sprintf("it cannot reach the master, member %d: clients of its read-write port are refused, and its data is becoming stale", members[i].ID)
+		m.Problems[j].Reason = fmt.Sprintf(
+			"it cannot reach the master, member %d: clients of its read-write port are refused, and its data is becoming stale", members[i].ID)
 		m.Problems[j].Hint = "if this persists, repair the network between the two"
 	}
 }

@@ -83,7 +83,8 @@ func compareFound(t *testing.T, ctx context.Context, conn *sql.Conn, key string,
 	t.Helper()
 	var kind string
 	var want sql.NullString
-	err := conn.QueryRowContext(ctx, "SELECT data_type FROM information_schema.columns WHERE table_schema = 'shop' AND table_name = 'kinds' AND column_name = ?", v.Column).Scan(&kind)
+	err := conn.QueryRowContext(ctx,
+		"SELECT data_type FROM information_schema.columns WHERE table_schema = 'shop' AND table_name = 'kinds' AND column_name = ?", v.Column).Scan(&kind)
 	if err == nil {
 		err = conn.QueryRowContext(ctx, "SELECT "+logFormatExpr(v.Column, kind)+" FROM shop.kinds WHERE id = "+key).Scan(&want)
 	}

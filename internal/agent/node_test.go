@@ -243,7 +243,8 @@ func plantGrants(t *testing.T, ctx context.Context, cfg config.Config, db *sql.D
 func checkGrants(t *testing.T, ctx context.Context, db *sql.DB) {
 	t.Helper()
 	var grants string
-	err := db.QueryRowContext(ctx, "SELECT GROUP_CONCAT(db, '.', routine_name ORDER BY db, routine_name) FROM mysql.procs_priv WHERE user = 'reader'").Scan(&grants)
+	err := db.QueryRowContext(ctx,
+		"SELECT GROUP_CONCAT(db, '.', routine_name ORDER BY db, routine_name) FROM mysql.procs_priv WHERE user = 'reader'").Scan(&grants)
 	if want := "o.p,t.stays"; err != nil || grants != want {
 		t.Errorf("granted on %s, %v, want %s", grants, err, want)
 	}

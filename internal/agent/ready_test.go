@@ -9,7 +9,8 @@ import (
 
 func TestReadiness(t *testing.T) {
 	const follower, master = api.StateFollower, api.StateMaster
-	for _, v := range []readyView{{state: follower, hasMaster: true}, {state: api.StateWitness, hasMaster: true}, {state: master, hasMaster: true, lagging: true}} {
+	for _, v := range []readyView{{state: follower, hasMaster: true}, {state: api.StateWitness, hasMaster: true},
+		{state: master, hasMaster: true, lagging: true}} {
 		if reason := v.reason(); reason != "" {
 			t.Errorf("%+v is not ready: %s", v, reason)
 		}

@@ -92,7 +92,8 @@ func (d *localServer) keepEnabling(ctx context.Context) {
 	}
 }
 
-var errEventsPaused = hint.Add(errors.New(config.RunEventsKey+" is false, as it is after a restore, or an import from a server whose scheduler was off"), "to run them: phxsql config set "+config.RunEventsKey+" true")
+var errEventsPaused = hint.Add(errors.New(config.RunEventsKey+" is false, as it is after a restore, or an import from a server whose scheduler was off"),
+	"to run them: phxsql config set "+config.RunEventsKey+" true")
 
 // pauseEvents stops the event scheduler. It returns errEventsPaused if any events exist.
 func (d *localServer) pauseEvents(ctx context.Context) error {

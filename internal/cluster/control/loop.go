@@ -90,7 +90,8 @@ func (l *loop) serve(ctx context.Context) {
 }
 
 func (l *loop) pace() time.Duration {
-	if (l.lead.view.Self && l.clients.gate != decide.GateOpen && l.outside.view != decide.OutsideFollowed) || l.requests.switchover != nil || l.requests.stopping {
+	if (l.lead.view.Self && l.clients.gate != decide.GateOpen && l.outside.view != decide.OutsideFollowed) ||
+		l.requests.switchover != nil || l.requests.stopping {
 		return tickMoving
 	}
 	return tickSteady
