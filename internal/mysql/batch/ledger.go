@@ -19,6 +19,10 @@ const (
 	urgentFor = 100 * time.Millisecond
 	// maxIdle is how long an applier may stay without work while a backlog waits for a pause to end.
 	maxIdle = 500 * time.Millisecond
+	// A pause has met a backlog once it has split maxSplit transactions from batches of at least
+	// minHeld. Applying that many separately takes about as long as the pause. A follower that keeps
+	// up accumulates no transactions during a pause, so its batches are smaller.
+	minHeld, maxSplit = 64, 1024
 )
 
 // Errors returned by Ledger.Reserve.
@@ -60,6 +64,7 @@ type Ledger struct {
 
 	suspended   int       // calls of Suspend that have not ended
 	paused      int       // calls of Pause that have not ended
+	split       uint64    // transactions of large batches that were sent separately during this pause
 	idleSince   time.Time // when the last batch was removed or the first pause began, whichever is later
 	failed      *gtid.Set // transactions to apply separately
 	serialUntil time.Time
@@ -129,10 +134,7 @@ func (l *Ledger) Reserve(s Stream, label gtid.GTID, all *gtid.Set) (slot int, er
 		return 0, ErrSuspended
 	}
 	if l.paused > 0 {
-		if l.worthWaiting(all.Count()) {
-			return 0, ErrPaused
-		}
-		return 0, ErrSuspended
+		return 0, l.holdOrSplit(all.Count())
 	}
 	if slot = bits.TrailingZeros64(^l.used); slot == slots {
 		return 0, ErrFull
@@ -142,9 +144,16 @@ func (l *Ledger) Reserve(s Stream, label gtid.GTID, all *gtid.Set) (slot int, er
 	return slot, nil
 }
 
-// worthWaiting reports whether a batch should wait for the end of a pause. The caller holds mu.
-func (l *Ledger) worthWaiting(transactions uint64) bool {
-	return transactions >= minHeld && (len(l.pending) > 0 || time.Since(l.idleSince) < maxIdle)
+// holdOrSplit returns the result of Reserve during a pause. The caller holds mu.
+func (l *Ledger) holdOrSplit(transactions uint64) error {
+	if transactions < minHeld {
+		return ErrSuspended
+	}
+	if l.split >= maxSplit && (len(l.pending) > 0 || time.Since(l.idleSince) < maxIdle) {
+		return ErrPaused
+	}
+	l.split += transactions
+	return ErrSuspended
 }
 
 // Executed calls query for the server's gtid_executed. It returns the transactions that the data contains,
@@ -236,7 +245,7 @@ func (l *Ledger) Pause() (resume func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.paused == 0 {
-		l.idleSince = time.Now()
+		l.idleSince, l.split = time.Now(), 0
 	}
 	return l.increment(&l.paused)
 }

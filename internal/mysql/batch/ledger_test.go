@@ -78,6 +78,9 @@ func TestBacklogWaitsForPauseToEnd(t *testing.T) {
 		}
 		expect("before the pause", 1, 256, nil)
 		resume := l.Pause()
+		for range maxSplit / 256 {
+			expect("at the start of the pause", 257, 512, ErrSuspended)
+		}
 		expect("a small batch", 257, 266, ErrSuspended)
 		time.Sleep(2 * maxIdle)
 		expect("while the applier has work", 257, 512, ErrPaused)

@@ -14,10 +14,6 @@ const (
 	// applies instead.
 	minTransactions = 4
 	minUrgent       = 16
-	// minHeld is the smallest batch that indicates a backlog; see Ledger.Pause. The source of a
-	// follower that keeps up does not accumulate transactions during a pause, so its batches are
-	// smaller.
-	minHeld = 64
 )
 
 // The applier's costs in microseconds. Only their proportions matter.
