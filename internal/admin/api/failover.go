@@ -54,7 +54,7 @@ func RoundedTime(d time.Duration) string {
 type Operation struct {
 	// Kind is the type of statement, such as ALTER TABLE or UPDATE.
 	Kind string `json:"kind"`
-	// Statement is the text of table DDL, without string literals and comments.
+	// Statement is the text of table DDL other than CREATE TABLE, without string literals and comments.
 	Statement string `json:"statement,omitempty"`
 	// Table is schema.name; of a transaction, the table with the most changed rows.
 	Table string `json:"table,omitempty"`

@@ -30,7 +30,11 @@ func describeStatement(s sqltext.Tokens, schema string) api.Operation {
 	if s.Is(object, "index") {
 		at = s.Find(object, "on") + 1
 	}
-	op := api.Operation{Kind: kindOf(s.At(0), s.At(object)), Statement: printable(withoutLiterals(s))}
+	op := api.Operation{Kind: kindOf(s.At(0), s.At(object))}
+	// The logged form of CREATE TABLE ... SELECT names columns after their expressions, literals included.
+	if !s.Is(0, "create") || !s.Is(object, "table") {
+		op.Statement = printable(withoutLiterals(s))
+	}
 	if qualifier, name, next := s.QualifiedName(at); at > 0 && next > at {
 		op.Table = tableText(cmp.Or(qualifier, schema), name)
 	}

@@ -18,11 +18,12 @@ func TestDescribeStatement(t *testing.T) {
 			Table: "a b.?[2J?", Statement: "CREATE UNIQUE INDEX i ON `a b`.`?[2J?` (c)"},
 		"ALTER TABLE t ALTER c SET DEFAULT 0x7077, COMMENT 'cut of": {Kind: "ALTER TABLE",
 			Table: "d.t", Statement: "ALTER TABLE t ALTER c SET DEFAULT ?, COMMENT ?"},
-		"OPTIMIZE LOCAL TABLE x.t":                 {Kind: "OPTIMIZE TABLE", Table: "x.t", Statement: "OPTIMIZE LOCAL TABLE x.t"},
-		"DROP TABLE IF EXISTS t":                   {Kind: "DROP TABLE", Table: "d.t", Statement: "DROP TABLE IF EXISTS t"},
-		"ALTER USER u IDENTIFIED WITH x AS 0x7077": {Kind: "ALTER USER"},
-		"SET PASSWORD = 'pw'":                      {Kind: "SET"},
-		"":                                         {Kind: "statement"},
+		"OPTIMIZE LOCAL TABLE x.t":                                 {Kind: "OPTIMIZE TABLE", Table: "x.t", Statement: "OPTIMIZE LOCAL TABLE x.t"},
+		"CREATE TABLE `t` (`secret` varchar(6)) START TRANSACTION": {Kind: "CREATE TABLE", Table: "d.t"},
+		"DROP TABLE IF EXISTS t":                                   {Kind: "DROP TABLE", Table: "d.t", Statement: "DROP TABLE IF EXISTS t"},
+		"ALTER USER u IDENTIFIED WITH x AS 0x7077":                 {Kind: "ALTER USER"},
+		"SET PASSWORD = 'pw'":                                      {Kind: "SET"},
+		"":                                                         {Kind: "statement"},
 	} {
 		if got := describeStatement(sqltext.Tokenize(text, sqltext.Mode{}), "d"); got != want {
 			t.Errorf("%q:\n got %#v\nwant %#v", text, got, want)
