@@ -14,9 +14,6 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// noSuchThread is the error code of KILL for a session that has ended.
-const noSuchThread = 1094
-
 // pendingName is the file with the pending statements of a repair; see Promise. It is in the data
 // directory, because it applies only to that data.
 const pendingName = "phxsql_repair.json"
@@ -76,7 +73,7 @@ func (r *Repairs) Rows(ctx context.Context, f func(*sql.Conn, Promise) error) (e
 	}
 	end, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
-	if _, lost := guard.ExecContext(end, fmt.Sprintf("KILL %d", id)); lost != nil && !errcode.Is(lost, noSuchThread) {
+	if _, lost := guard.ExecContext(end, fmt.Sprintf("KILL %d", id)); lost != nil && !errcode.Is(lost, errNoSuchThread) {
 		err = errors.Join(err, lost)
 	}
 	if broken := r.executePending(end, guard); broken != nil {

@@ -90,7 +90,7 @@ func readRowsHead(kind binlog.Type, event []byte) (rowsHead, bool) {
 var unzip = sync.OnceValue(func() *zstd.Decoder {
 	d, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxMemory(maxUnpacked))
 	if err != nil {
-		panic("rowlog: make a zstd reader: " + err.Error()) // the options are invalid
+		panic("rowevent: create a zstd reader: " + err.Error()) // the options are invalid
 	}
 	return d
 })

@@ -243,7 +243,7 @@ var (
 	zstdWriters = sync.Pool{New: func() any {
 		e, err := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(chunkSize), zstd.WithLowerEncoderMem(true))
 		if err != nil {
-			panic(fmt.Sprintf("mysqlwire: make a zstd writer: %v", err)) // the options are invalid
+			panic(fmt.Sprintf("wire: create a zstd writer: %v", err)) // the options are invalid
 		}
 		return e
 	}}
