@@ -17,11 +17,12 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/textfile"
 )
 
-// maxKeysFile limits a file of access keys in bytes.
+// maxKeysFile is the maximum size of a credentials file in bytes.
 const maxKeysFile = 1 << 20
 
-// ReadAccessKeys reads the keys of an object store from a file as Amazon's tools write it, of which
-// the section [default] counts, or the first one. Without a file the environment tells them.
+// ReadAccessKeys reads object store credentials from a file in the AWS credentials format. It uses
+// the [default] section, or the first section if there is no default. If path is empty, it reads
+// the environment.
 func ReadAccessKeys(path string) (AccessKeys, error) {
 	if path == "" {
 		return AccessKeys{
@@ -35,7 +36,8 @@ func ReadAccessKeys(path string) (AccessKeys, error) {
 	}
 	k := parseAccessKeys(b)
 	if !k.static() && k.Web.TokenFile == "" {
-		return k, hint.Add(fmt.Errorf("read the object store's access keys: %s contains none", path), "it needs lines with aws_access_key_id = ... and aws_secret_access_key = ...")
+		return k, hint.Add(fmt.Errorf("read the object store's access keys: %s contains none", path),
+			"it needs lines with aws_access_key_id = ... and aws_secret_access_key = ...")
 	}
 	return k, nil
 }
@@ -44,12 +46,12 @@ func (k AccessKeys) static() bool { return k.ID != "" && k.Secret != "" }
 
 func parseAccessKeys(b []byte) AccessKeys {
 	sections := map[string]*AccessKeys{}
-	first, now := "", ""
+	first, section := "", ""
 	lines := bufio.NewScanner(strings.NewReader(textfile.Decode(b)))
 	for lines.Scan() {
 		line := strings.TrimSpace(lines.Text())
 		if strings.HasPrefix(line, "[") {
-			now = strings.Trim(line, "[] ")
+			section = strings.Trim(line, "[] ")
 			continue
 		}
 		key, value, ok := strings.Cut(line, "=")
@@ -57,25 +59,25 @@ func parseAccessKeys(b []byte) AccessKeys {
 			continue
 		}
 		if len(sections) == 0 {
-			first = now
+			first = section
 		}
-		if sections[now] == nil {
-			sections[now] = &AccessKeys{}
+		if sections[section] == nil {
+			sections[section] = &AccessKeys{}
 		}
 		value = strings.TrimSpace(value)
 		switch strings.ToLower(strings.TrimSpace(key)) {
 		case "aws_access_key_id":
-			sections[now].ID = value
+			sections[section].ID = value
 		case "aws_secret_access_key":
-			sections[now].Secret = value
+			sections[section].Secret = value
 		case "aws_session_token":
-			sections[now].Session = value
+			sections[section].Session = value
 		case "web_identity_token_file":
-			sections[now].Web.TokenFile = value
+			sections[section].Web.TokenFile = value
 		case "role_arn":
-			sections[now].Web.Role = value
+			sections[section].Web.Role = value
 		case "sts_endpoint":
-			sections[now].Web.Endpoint = value
+			sections[section].Web.Endpoint = value
 		}
 	}
 	if k := sections["default"]; k != nil {
@@ -97,7 +99,7 @@ type keySource struct {
 	role      roleSession
 
 	temporary atomic.Bool // the keys come from a web identity
-	rejected  atomic.Bool // the store has refused their session token
+	rejected  atomic.Bool // the store has rejected the session token
 }
 
 func newKeySource(path string, transport http.RoundTripper) (*keySource, error) {
@@ -107,7 +109,8 @@ func newKeySource(path string, transport http.RoundTripper) (*keySource, error) 
 	case keys.Web.TokenFile != "":
 		err = keys.Web.check()
 	default:
-		err = hint.Add(errors.New("no access keys for the object store are configured"), "specify a file with the keys in backup.credentials_file, or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
+		err = hint.Add(errors.New("no access keys for the object store are configured"),
+			"specify a file with the keys in backup.credentials_file, or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
 	}
 	return &keySource{path: path, last: keys, transport: transport}, err
 }

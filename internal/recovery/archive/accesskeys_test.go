@@ -39,6 +39,6 @@ func TestAccessKeys(t *testing.T) {
 	}
 	t.Setenv("AWS_ACCESS_KEY_ID", "E")
 	if got, err := ReadAccessKeys(""); err != nil || got.ID != "E" {
-		t.Errorf("of the environment: %+v, %v", got, err)
+		t.Errorf("from the environment: %+v, %v", got, err)
 	}
 }

@@ -125,8 +125,8 @@ var ErrMixed = hint.Add(errors.New("the archive mixes two histories of the clust
 // backup belongs to that history. Objects of earlier releases have no link.
 type continuity struct {
 	backup Anchor                      // see Manifest.Anchor
-	end    paxos.Instance              // of the objects so far
-	recent map[paxos.Instance]entrySum // of the anchorEntries instances through end
+	end    paxos.Instance              // last instance of the objects verified so far
+	recent map[paxos.Instance]entrySum // hashes of the last anchorEntries instances through end
 }
 
 // add verifies an object against those before it.

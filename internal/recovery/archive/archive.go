@@ -10,14 +10,14 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// The folders of a store. Those of a cluster are within one of its name.
+// The folders of a store. Each cluster's objects are under a folder named after the cluster.
 //
-//	clusters/CLUSTER                         whose archives there are
-//	CLUSTER/log/LAST-FIRST-TIME              a part of the log
-//	CLUSTER/copies/THROUGH-FIRST-TIME-BYTES-ID   what a copy is
-//	CLUSTER/data/COPY.PART                   its data, in parts
-//	CLUSTER/current                          through when the log is here
-//	CLUSTER/trial                            what came of the newest trial restore
+//	clusters/CLUSTER                             registers the archive of a cluster
+//	CLUSTER/log/LAST-FIRST-TIME                  a range of log entries
+//	CLUSTER/copies/THROUGH-FIRST-TIME-BYTES-ID   the manifest of a full backup
+//	CLUSTER/data/COPY.PART                       one part of a full backup's data
+//	CLUSTER/current                              how far the log has been archived
+//	CLUSTER/trial                                the result of the latest trial restore
 const (
 	clustersFolder = "clusters"
 	logFolder      = "log"
@@ -26,14 +26,15 @@ const (
 	currentName    = "current"
 )
 
-// Archive is what a store has of one timeline of a cluster. Cluster is its name; see Timeline.Name.
+// Archive holds the objects of one timeline of a cluster in a store. Cluster is the archive's name;
+// see Timeline.Name.
 type Archive struct {
-	store   Store
-	Cluster string
-	memory  *Memory // see Remember
+	store    Store
+	Cluster  string
+	keyCache *Memory // see SetKeyCache
 }
 
-// Of returns the archive of a cluster. It asks nobody.
+// Of returns the archive of a cluster without accessing the store.
 func Of(store Store, cluster string) *Archive {
 	return &Archive{Sub(store, cluster), cluster, NewMemory()}
 }
@@ -50,7 +51,7 @@ func Clusters(ctx context.Context, store Store) ([]string, error) {
 	return names, nil
 }
 
-// Register tells a store that there is an archive of the cluster.
+// Register records a cluster's first timeline in a store.
 func Register(ctx context.Context, store Store, cluster string) error {
 	return Timeline{Cluster: cluster, Number: 1}.Register(ctx, store)
 }
@@ -66,7 +67,7 @@ type Current struct {
 	Anchor Anchor `json:"anchor,omitzero"`
 }
 
-// PutCurrent writes it.
+// PutCurrent records how far the log has been archived.
 func (a *Archive) PutCurrent(ctx context.Context, c Current) error {
 	b, err := json.Marshal(c)
 	if err != nil {
@@ -90,10 +91,10 @@ func (a *Archive) current(ctx context.Context) (Current, error) {
 	return c, nil
 }
 
-// Spans returns what the archive has of the log from an instance on, in the order of their ends.
+// Spans lists the log objects that end at or after instance from, ordered by their last instance.
 func (a *Archive) Spans(ctx context.Context, from paxos.Instance) ([]Span, error) {
 	var spans []Span
-	for o, err := range a.store.List(ctx, logFolder, before(from)) {
+	for o, err := range a.store.List(ctx, logFolder, listStartKey(from)) {
 		if err != nil {
 			return nil, err
 		}
@@ -114,13 +115,13 @@ func (a *Archive) PutLog(ctx context.Context, entries []paxos.Entry, newest time
 func (a *Archive) PutLogAfter(ctx context.Context, link Anchor, entries []paxos.Entry, newest time.Time, to Recipients) (Span, error) {
 	s := Span{First: entries[0].Instance, Last: entries[len(entries)-1].Instance, Newest: newest}
 	name := s.path()
-	b, err := sealLinked(link, encodeLog(a.Cluster, entries), a.noting(name, to))
+	b, err := sealLinked(link, encodeLog(a.Cluster, entries), a.cachingRecipients(name, to))
 	if err != nil {
 		return s, err
 	}
 	s.Size = int64(len(b))
 	if err = a.store.Put(ctx, name, b); err != nil {
-		a.memory.forget(name) // the store may hold an earlier version, which has another key
+		a.keyCache.remove(name) // the store may hold an earlier version, which has another key
 	}
 	return s, err
 }
@@ -134,7 +135,7 @@ func (a *Archive) ReadLog(ctx context.Context, s Span, keys Keys) ([]paxos.Entry
 func (a *Archive) readLog(ctx context.Context, s Span, keys Keys) (logObject, error) {
 	b, err := a.store.Get(ctx, s.path())
 	if err == nil {
-		keys, err = keys.of(s.path())
+		keys, err = keys.forObject(s.path())
 	}
 	if err != nil {
 		return logObject{}, s.failed(err)
@@ -146,7 +147,7 @@ func (a *Archive) readLog(ctx context.Context, s Span, keys Keys) (logObject, er
 	return o, nil
 }
 
-// DeleteLog removes a span.
+// DeleteLog deletes a log object.
 func (a *Archive) DeleteLog(ctx context.Context, s Span) error {
 	return a.deleteAll(ctx, []string{s.path()})
 }

@@ -45,12 +45,13 @@ type checker struct {
 	progress    func(done, total int64)
 	done, total int64
 	failed      map[string]error // by path
-	// A damaged encryption header looks like a wrong key. It is a defect if other objects open.
+	// A damaged encryption header looks like a wrong key. It counts as damage if other objects can
+	// be decrypted.
 	wrongKey error
 	opened   bool
 }
 
-// record returns the errors that end the check.
+// record records the result of reading one object. It returns only errors that abort the check.
 func (c *checker) record(size int64, err error) error {
 	object, ok := errors.AsType[*ObjectError](err)
 	switch {

@@ -10,17 +10,17 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Whatever object is cut or missing is named, and nothing else is.
-func TestCheckNamesWhatIsDamaged(t *testing.T) {
+// Check reports each truncated or missing object, and no others.
+func TestCheckReportsDamagedObjects(t *testing.T) {
 	to, keys := testKeys(t)
-	mem, ctx := newMemory(), t.Context()
+	mem, ctx := newMemStore(), t.Context()
 	a := Of(mem, "C")
 	for i := paxos.Instance(1); i <= 3; i++ {
-		if _, err := a.PutLog(ctx, []paxos.Entry{{Instance: i, Kind: paxos.Noop}}, began, to); err != nil {
+		if _, err := a.PutLog(ctx, []paxos.Entry{{Instance: i, Kind: paxos.Noop}}, startTime, to); err != nil {
 			t.Fatal(err)
 		}
 	}
-	c := Copy{Through: 2, Next: 2, Newest: began, Bytes: 9}
+	c := Copy{Through: 2, Next: 2, Newest: startTime, Bytes: 9}
 	if _, err := a.PutCopy(ctx, c, Manifest{}, to, func(w io.Writer) error { _, err := io.WriteString(w, "some data"); return err }); err != nil {
 		t.Fatal(err)
 	}
@@ -36,7 +36,7 @@ func TestCheckNamesWhatIsDamaged(t *testing.T) {
 		return v.Defects(), nil
 	}
 	if damages, err := check(); err != nil || len(damages) != 0 || last[0] != last[1] || last[0] < 9 {
-		t.Fatalf("a sound archive: %v, %v, %v", damages, err, last)
+		t.Fatalf("an intact archive: %v, %v, %v", damages, err, last)
 	}
 	for name, whole := range mem.objects {
 		if len(whole) == 0 {
@@ -44,7 +44,7 @@ func TestCheckNamesWhatIsDamaged(t *testing.T) {
 		}
 		mem.objects[name] = whole[:len(whole)-2]
 		if damages, err := check(); err != nil || len(damages) != 1 || !errors.Is(damages[0], ErrDamaged) {
-			t.Errorf("%s is cut: %v, %v", name, damages, err)
+			t.Errorf("%s is truncated: %v, %v", name, damages, err)
 		}
 		mem.objects[name] = whole
 	}
@@ -60,6 +60,6 @@ func TestCheckNamesWhatIsDamaged(t *testing.T) {
 		t.Errorf("a part is missing: %v, %v", damages, err)
 	}
 	if _, err := a.Check(ctx, Keys{}, func(int64, int64) {}); err == nil {
-		t.Error("without a key nothing can be checked")
+		t.Error("Check succeeded without a key")
 	}
 }

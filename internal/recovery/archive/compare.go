@@ -13,7 +13,7 @@ import (
 // Relation is how an archive relates to a member's log.
 type Relation int
 
-// The relations.
+// Values of Relation.
 const (
 	// Unverified means that the archive is empty, or ends before the member's log begins.
 	Unverified Relation = iota

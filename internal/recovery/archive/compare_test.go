@@ -23,9 +23,10 @@ func (l memberLog) Chosen() paxos.Instance                           { return pa
 func (l memberLog) WaitChosen(context.Context, paxos.Instance) error { return nil }
 func (l memberLog) Read(i paxos.Instance) (paxos.Entry, error)       { return l[i-1], nil }
 
-// grow continues a script with entries that no other branch has, and with entries that any may have.
+// grow appends entries to a copy of a script: some unique to this branch, and some no-ops that any
+// branch may have.
 func grow(t *rapid.T, s script, branch string) *script {
-	s.entries, s.counted = slices.Clone(s.entries), nil
+	s.entries, s.committed = slices.Clone(s.entries), nil
 	for n := range rapid.IntRange(1, 8).Draw(t, "steps") {
 		switch kind := rapid.IntRange(0, 3).Draw(t, "kind"); {
 		case n == 0 || kind == 0:
@@ -43,7 +44,7 @@ func grow(t *rapid.T, s script, branch string) *script {
 
 // branches returns two histories with a common beginning, whose clocks differ in either direction.
 func branches(t *rapid.T) (common int, a, b memberLog, skew time.Duration) {
-	s := script{clock: began, epoch: 1}
+	s := script{clock: startTime, epoch: 1}
 	s.add(entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1})
 	s = *grow(t, s, "common")
 	a = grow(t, s, "a").entries
@@ -52,7 +53,7 @@ func branches(t *rapid.T) (common int, a, b memberLog, skew time.Duration) {
 	return len(s.entries), a, grow(t, s, "b").entries, skew
 }
 
-// upload archives a log from an instance on, with anchors or as earlier releases do.
+// upload archives a log starting at next, with anchors or, like earlier releases, without them.
 func upload(t *rapid.T, a *Archive, log memberLog, next paxos.Instance, anchors bool) {
 	var current Current
 	for ; next <= log.Chosen(); next = current.End + 1 {
@@ -73,7 +74,7 @@ func upload(t *rapid.T, a *Archive, log memberLog, next paxos.Instance, anchors 
 func TestCompareDetectsAnotherHistory(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		common, first, second, skew := branches(t)
-		a, anchors := Of(newMemory(), "C"), rapid.Bool().Draw(t, "anchors")
+		a, anchors := Of(newMemStore(), "C"), rapid.Bool().Draw(t, "anchors")
 		archived := first[:rapid.IntRange(2, len(first)).Draw(t, "archived")]
 		upload(t, a, archived, 1, anchors)
 		check := func(log memberLog, want ...Relation) {
@@ -108,7 +109,7 @@ func TestRestoreRejectsMixedHistories(t *testing.T) {
 		cut := rapid.IntRange(common+1, min(len(first), len(second))).Draw(t, "cut")
 		own, _ := AnchorAt(first, paxos.Instance(cut))
 		foreign, _ := AnchorAt(second, paxos.Instance(cut))
-		a := Of(newMemory(), "C")
+		a := Of(newMemStore(), "C")
 		upload(t, a, first[:cut], 1, true)
 		if err := read(a, own); err != nil {
 			t.Fatal(err)

@@ -17,17 +17,18 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Copy is a copy of a server's data, as its name tells it.
+// Copy describes a full backup of a server's data. All fields except Made are encoded in the object
+// name.
 type Copy struct {
-	// Through follows everything that the data hold; Next is the first instance of the log that
-	// goes on from them.
+	// Through is an instance at or after every transaction in the data. Next is the first instance
+	// to replay on top of the data.
 	Through, Next paxos.Instance
-	// Newest is not before the commit time of anything that the data hold. Any moment from then
-	// on can be had with this copy.
+	// Newest is an upper bound on the commit times of the transactions in the data. The backup can
+	// restore any point in time from then on.
 	Newest time.Time
-	Bytes  int64 // of the data, before they were sealed
+	Bytes  int64 // size of the data before compression and encryption
 	ID     string
-	// Made is when the copy was complete, by the store's clock.
+	// Made is when the backup was completed, by the store's clock.
 	Made time.Time
 }
 
@@ -42,22 +43,22 @@ func parseCopy(o Object) (Copy, bool) {
 	}
 	through, err1 := parseInstance(f[0])
 	next, err2 := parseInstance(f[1])
-	newest, err3 := time.Parse(stampForm, f[2])
+	newest, err3 := time.Parse(stampLayout, f[2])
 	size, err4 := strconv.ParseInt(f[3], 10, 64)
 	c := Copy{Through: through, Next: next, Newest: newest, Bytes: size, ID: f[4], Made: o.Time}
 	return c, errors.Join(err1, err2, err3, err4) == nil && next > 0 && next <= through+1 && size >= 0 && c.name() == o.Name
 }
 
-// Manifest is what must be known of a copy before its data can be used.
+// Manifest is the metadata needed to restore a full backup.
 type Manifest struct {
 	Format  int    `json:"format"` // 1
 	Cluster string `json:"cluster"`
-	// Base is what a journal begins from behind the data; see package rebuild.
+	// Base is the state from which a journal continues after the data; see package rebuild.
 	Base json.RawMessage `json:"base"`
-	// Executed are all transactions that the server had executed when the copy was complete, as a
-	// GTID set: no less than the data hold.
+	// Executed is the server's executed GTID set when the backup was completed. It includes every
+	// transaction in the data, and possibly more.
 	Executed string `json:"executed"`
-	Engine   string `json:"engine"` // release of the server
+	Engine   string `json:"engine"` // server version
 	Parts    int    `json:"parts"`
 	// Repaired is the instance through which the data include all row repairs; see Repair.
 	Repaired paxos.Instance `json:"repaired,omitempty"`
@@ -65,27 +66,28 @@ type Manifest struct {
 	Anchor Anchor `json:"anchor,omitzero"`
 }
 
-// maxManifest limits a manifest in bytes.
+// maxManifest is the maximum size of a manifest in bytes.
 const maxManifest = 64 << 20
 
-// partSize is how much of the sealed data one object holds. It is held in memory.
+// partSize is the size of each part of a full backup's sealed data. A part is buffered in memory.
 const partSize = 16 << 20
 
 func partName(copyName string, n int) string {
 	return fmt.Sprintf("%s/%s.%08d", dataFolder, copyName, n)
 }
 
-// PutCopy seals and writes what data writes, and then what it is: only that makes the copy one.
-// ID is drawn; Parts of the manifest are counted. Of a copy that fails nothing stays, if possible.
+// PutCopy seals and uploads the stream that data writes, and then the manifest, which commits the
+// full backup. It generates a random c.ID and sets m.Parts. On failure, it tries to delete what it
+// has uploaded.
 func (a *Archive) PutCopy(ctx context.Context, c Copy, m Manifest, to Recipients, data func(io.Writer) error) (_ Copy, err error) {
 	c.ID = rand.Text()[:8]
-	p := &partWriter{ctx: ctx, store: a.store, name: c.name(), last: time.Now()}
+	p := &partWriter{ctx: ctx, store: a.store, name: c.name(), lastUpload: time.Now()}
 	defer func() {
 		if err != nil {
-			p.giveUp()
+			p.abort()
 		}
 	}()
-	w, err := Seal(p, a.noting(dataFolder+"/"+c.name(), to))
+	w, err := Seal(p, a.cachingRecipients(dataFolder+"/"+c.name(), to))
 	if err != nil {
 		return c, err
 	}
@@ -100,7 +102,7 @@ func (a *Archive) PutCopy(ctx context.Context, c Copy, m Manifest, to Recipients
 	if err != nil {
 		return c, fmt.Errorf("encode manifest: %w", err)
 	}
-	b, err := sealBytes(text, a.noting(c.path(), to))
+	b, err := sealBytes(text, a.cachingRecipients(c.path(), to))
 	if err != nil {
 		return c, err
 	}
@@ -110,33 +112,34 @@ func (a *Archive) PutCopy(ctx context.Context, c Copy, m Manifest, to Recipients
 	if err := p.put(receipt{c, p.stored, m.Repaired}.path(), nil); err != nil {
 		return c, err
 	}
-	a.memory.forgetBefore(c)
+	a.keyCache.removeBefore(c)
 	return c, nil
 }
 
-// partWriter cuts a stream into objects.
+// partWriter splits a stream into objects.
 type partWriter struct {
-	ctx     context.Context
-	store   Store
-	name    string
-	parts   int
-	stored  int64     // bytes
-	written []string  // includes failed writes, which may have taken effect
-	last    time.Time // when the newest part was there
-	buf     bytes.Buffer
+	ctx        context.Context
+	store      Store
+	name       string
+	parts      int
+	stored     int64     // bytes
+	written    []string  // includes failed writes, which may have taken effect
+	lastUpload time.Time // when the last part was uploaded
+	buf        bytes.Buffer
 }
 
-// giveUpFor limits the removal of what a copy has left that failed. Sweep removes the rest.
-const giveUpFor = 5 * time.Second
+// abortTimeout limits the time spent deleting the objects of a failed backup. Sweep deletes the
+// rest.
+const abortTimeout = 5 * time.Second
 
 func (p *partWriter) put(path string, data []byte) error {
 	p.written = append(p.written, path)
 	return p.store.Put(p.ctx, path, data)
 }
 
-// giveUp deletes what was written, newest first, so that a full target has free space again.
-func (p *partWriter) giveUp() {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(p.ctx), giveUpFor)
+// abort deletes what was written, newest first, so that a full target has free space again.
+func (p *partWriter) abort() {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(p.ctx), abortTimeout)
 	defer cancel()
 	for _, path := range slices.Backward(p.written) {
 		if p.store.Delete(ctx, path) != nil {
@@ -167,17 +170,17 @@ func (p *partWriter) flush() error {
 	if err := p.put(partName(p.name, p.parts+1), p.buf.Bytes()); err != nil {
 		return err
 	}
-	if time.Since(p.last) > strayFor/2 {
-		return errSlow
+	if time.Since(p.lastUpload) > abandonedAfter/2 {
+		return errUploadStalled
 	}
-	p.last = time.Now()
+	p.lastUpload = time.Now()
 	p.parts++
 	p.stored += int64(p.buf.Len())
 	p.buf.Reset()
 	return nil
 }
 
-// Manifest reads what a copy is.
+// Manifest reads the manifest of a full backup.
 func (a *Archive) Manifest(ctx context.Context, c Copy, keys Keys) (Manifest, error) {
 	var m Manifest
 	name := c.path()
@@ -186,7 +189,7 @@ func (a *Archive) Manifest(ctx context.Context, c Copy, keys Keys) (Manifest, er
 		return m, c.failed(err)
 	}
 	var text []byte
-	if keys, err = keys.of(name); err == nil {
+	if keys, err = keys.forObject(name); err == nil {
 		text, err = unsealBytes(b, keys, maxManifest)
 	}
 	if err == nil {
@@ -201,9 +204,10 @@ func (a *Archive) Manifest(ctx context.Context, c Copy, keys Keys) (Manifest, er
 	return m, nil
 }
 
-// Data returns the data of a copy. Only io.EOF says that all of them were whole.
+// Data returns a reader of a full backup's data. The data is verified only once the reader returns
+// io.EOF.
 func (a *Archive) Data(ctx context.Context, c Copy, m Manifest, keys Keys) (io.ReadCloser, error) {
-	keys, err := keys.of(dataFolder + "/" + c.name())
+	keys, err := keys.forObject(dataFolder + "/" + c.name())
 	if err != nil {
 		return nil, err
 	}
@@ -232,17 +236,17 @@ func (d *dataReader) Read(b []byte) (int, error) {
 // explain prefers the store's error, because the decoders report every failed read as damage.
 func (d *dataReader) explain(err error) error { return d.backup.failed(cmp.Or(d.parts.err, err)) }
 
-// partReader reads the objects of a stream, the next one while one is used.
+// partReader reads the parts of a stream in order, and prefetches the next one.
 type partReader struct {
 	ctx   context.Context
 	store Store
 	name  string
 	parts int
 
-	begun int
-	ahead chan part
-	rest  []byte
-	err   error // the first failure of the store
+	started  int
+	prefetch chan part
+	rest     []byte
+	err      error // the first failure of the store
 }
 
 type part struct {
@@ -250,15 +254,15 @@ type part struct {
 	err  error
 }
 
-// fetch begins to read the next object, if there is one.
+// fetch starts reading the next part, if there is one.
 func (p *partReader) fetch() {
-	p.ahead = nil
-	if p.begun == p.parts {
+	p.prefetch = nil
+	if p.started == p.parts {
 		return
 	}
-	p.begun++
-	name, c := partName(p.name, p.begun), make(chan part, 1)
-	p.ahead = c
+	p.started++
+	name, c := partName(p.name, p.started), make(chan part, 1)
+	p.prefetch = c
 	go func() {
 		data, err := p.store.Get(p.ctx, name)
 		c <- part{data, err}
@@ -267,15 +271,15 @@ func (p *partReader) fetch() {
 
 func (p *partReader) Read(b []byte) (int, error) {
 	for len(p.rest) == 0 {
-		if p.begun == 0 {
+		if p.started == 0 {
 			p.fetch()
 		}
-		if p.ahead == nil {
+		if p.prefetch == nil {
 			return 0, cmp.Or(p.err, io.EOF)
 		}
-		got := <-p.ahead
+		got := <-p.prefetch
 		if got.err != nil {
-			p.ahead, p.err = nil, got.err
+			p.prefetch, p.err = nil, got.err
 			return 0, got.err
 		}
 		p.rest = got.data

@@ -15,16 +15,16 @@ var ErrNoBackup = errors.New("the archive has no full backup")
 
 const listHint = "'phxsql backup list' shows the points in time that can be restored"
 
-// reach is the log from some instance up to its first gap.
-type reach struct {
+// contiguousLog is the log from some instance up to its first gap.
+type contiguousLog struct {
 	spans []Span
 	last  paxos.Instance
 	to    time.Time // every commit up to this time is included
 	gap   *GapError // nil if it reaches the end of the archive
 }
 
-func (v *Inventory) reach(spans []Span, next paxos.Instance) reach {
-	r := reach{last: next - 1}
+func (v *Inventory) contiguousFrom(spans []Span, next paxos.Instance) contiguousLog {
+	r := contiguousLog{last: next - 1}
 	r.spans, r.gap = Chain(spans, next)
 	if n := len(r.spans); n > 0 {
 		r.last, r.to = r.spans[n-1].Last, r.spans[n-1].Newest
@@ -73,7 +73,7 @@ func (v *Inventory) cover(c Copy, spans []Span) Coverage {
 	if err := v.copyDefect(c); err != nil {
 		return Coverage{Copy: c, Limit: c.failed(err)}
 	}
-	log := v.reach(spans, c.Next)
+	log := v.contiguousFrom(spans, c.Next)
 	cover := Coverage{Copy: c, To: log.to}
 	if log.gap != nil {
 		cover.Limit = log.gap
@@ -95,7 +95,8 @@ func (v *Inventory) cover(c Copy, spans []Span) Coverage {
 	return cover
 }
 
-// check returns why the backup cannot restore a point in time that is not before it, or nil.
+// check returns the reason why the backup cannot restore m, or nil. The point in time must not
+// precede the backup.
 func (c Coverage) check(m Moment) error {
 	switch {
 	case c.To.IsZero(), m.latest():

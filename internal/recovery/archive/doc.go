@@ -1,6 +1,6 @@
 // Package archive implements the external storage for point-in-time recovery: full backups, and the
 // replicated log without gaps. It defines stores, object names and formats. Package backup decides
-// who writes an archive and when, and package restore uses its contents.
+// which node writes it and when, and package restore uses its contents.
 //
 // The chosen log is identical on all members, and an instance number identifies a value
 // permanently. Objects are therefore named after the instances that they contain, and any member

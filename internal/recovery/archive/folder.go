@@ -17,28 +17,29 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// folder is a store in a folder, such as one that all nodes have mounted.
+// folder is a Store in a directory, such as a network file system that all nodes have mounted.
 type folder struct {
 	root  string
 	inUse func() bool // see Options.InUse
 }
 
 const (
-	// unfinished begins the names of files that are being written.
-	unfinished = ".unfinished-"
-	// unfinishedFor is after how long such a file is one that a crash has left.
-	unfinishedFor = 24 * time.Hour
+	// tempPrefix is the name prefix of files that are being written.
+	tempPrefix = ".unfinished-"
+	// tempFileMaxAge is the age after which a temporary file is treated as left over from a crash.
+	tempFileMaxAge = 24 * time.Hour
 )
 
-// check makes sure that the folder itself is there: one that is not mounted must not be made
-// on the disk beneath.
+// check verifies that the root directory exists. If the file system is not mounted, the directory
+// must not be created on the underlying disk.
 func (f folder) check() error {
 	st, err := os.Stat(f.root)
 	if err == nil && !st.IsDir() {
 		err = errors.New("it is not a directory")
 	}
 	if err != nil {
-		return hint.Add(fmt.Errorf("open target %s: %w", f.root, err), "create or mount the directory on every node; it must be writable by the user that runs phxsql")
+		return hint.Add(fmt.Errorf("open target %s: %w", f.root, err),
+			"create or mount the directory on every node; it must be writable by the user that runs phxsql")
 	}
 	if f.inUse == nil || !f.inUse() {
 		return nil
@@ -62,23 +63,23 @@ func (f folder) Put(ctx context.Context, name string, data []byte) error {
 	if err := f.makeFolder(filepath.Dir(path)); err != nil {
 		return err
 	}
-	tmp := filepath.Join(filepath.Dir(path), unfinished+rand.Text())
+	tmp := filepath.Join(filepath.Dir(path), tempPrefix+rand.Text())
 	err := writeSynced(tmp, data)
 	if err == nil {
-		err = ctx.Err() // nobody waits any more: what is written later must not take its place
+		err = ctx.Err() // after cancellation, this write must not replace a later one
 	}
 	if err == nil {
 		err = os.Rename(tmp, path)
 	}
 	if err != nil {
-		_ = os.Remove(tmp) // List removes what stays
-		return advised(fmt.Errorf("write %s: %w", path, err))
+		_ = os.Remove(tmp) // List removes leftover files
+		return withHint(fmt.Errorf("write %s: %w", path, err))
 	}
 	return syncFolder(filepath.Dir(path))
 }
 
-// advised adds what a person can do.
-func advised(err error) error {
+// withHint adds a hint for the operator to out-of-space and permission errors.
+func withHint(err error) error {
 	switch {
 	case errors.Is(err, unix.ENOSPC), errors.Is(err, unix.EDQUOT):
 		return hint.Add(err, fullHint)
@@ -88,7 +89,7 @@ func advised(err error) error {
 	return err
 }
 
-// makeFolder makes a folder and what it is in, so that a crash does not undo it.
+// makeFolder durably creates a directory and its parents.
 func (f folder) makeFolder(dir string) error {
 	if _, err := os.Stat(dir); err == nil || dir == f.root {
 		return nil
@@ -97,7 +98,7 @@ func (f folder) makeFolder(dir string) error {
 		return err
 	}
 	if err := os.Mkdir(dir, 0o750); err != nil && !errors.Is(err, fs.ErrExist) {
-		return advised(fmt.Errorf("create directory: %w", err))
+		return withHint(fmt.Errorf("create directory: %w", err))
 	}
 	return syncFolder(filepath.Dir(dir))
 }
@@ -150,7 +151,7 @@ func (f folder) Get(ctx context.Context, name string) ([]byte, error) {
 	return b, nil
 }
 
-// errTooLarge refuses an object that is none of an archive.
+// errTooLarge means that an object exceeds MaxObject, and so cannot belong to an archive.
 var errTooLarge = fmt.Errorf("it is larger than any object of an archive: %w", ErrDamaged)
 
 func (f folder) List(ctx context.Context, folder, after string) iter.Seq2[Object, error] {
@@ -170,7 +171,7 @@ func (f folder) List(ctx context.Context, folder, after string) iter.Seq2[Object
 				yield(Object{}, err)
 				return
 			}
-			if e.Name() <= after && !strings.HasPrefix(e.Name(), unfinished) || !e.Type().IsRegular() {
+			if e.Name() <= after && !strings.HasPrefix(e.Name(), tempPrefix) || !e.Type().IsRegular() {
 				continue
 			}
 			st, err := e.Info()
@@ -181,8 +182,8 @@ func (f folder) List(ctx context.Context, folder, after string) iter.Seq2[Object
 				yield(Object{}, fmt.Errorf("list %s: %w", dir, err))
 				return
 			}
-			if strings.HasPrefix(e.Name(), unfinished) {
-				if time.Since(st.ModTime()) > unfinishedFor {
+			if strings.HasPrefix(e.Name(), tempPrefix) {
+				if time.Since(st.ModTime()) > tempFileMaxAge {
 					_ = os.Remove(filepath.Join(dir, e.Name())) // the next listing tries again
 				}
 				continue
@@ -205,6 +206,6 @@ func (f folder) Delete(ctx context.Context, name string) error {
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("delete %s: %w", path, err)
 	}
-	_ = os.Remove(filepath.Dir(path)) // only one that is empty goes
+	_ = os.Remove(filepath.Dir(path)) // succeeds only if the directory is empty
 	return nil
 }

@@ -113,11 +113,12 @@ func (v *Inventory) addLog(o Object) {
 	}
 }
 
-// IgnoreDamageMarkers forgets what earlier readers found. It is for callers that read the objects
-// themselves, because an operator may have replaced a damaged object.
+// IgnoreDamageMarkers discards the damage that earlier readers recorded. It is for callers that
+// read the objects themselves, because an operator may have replaced a damaged object.
 func (v *Inventory) IgnoreDamageMarkers() { clear(v.damaged) }
 
-// IgnoreRepairs makes points in time restorable whose rows may differ from the master's.
+// IgnoreRepairs disregards row repairs, which allows restoring points in time whose rows may differ
+// from the master's.
 func (v *Inventory) IgnoreRepairs() { v.repairs = nil }
 
 // Spans returns the log objects that are not known to be damaged.
@@ -185,7 +186,7 @@ func (v *Inventory) Gaps(next paxos.Instance) []*GapError { return v.gaps(v.Span
 
 func (v *Inventory) gaps(spans []Span, next paxos.Instance) []*GapError {
 	var gaps []*GapError
-	for gap := v.reach(spans, next).gap; gap != nil; gap = v.reach(spans, gap.Last+1).gap {
+	for gap := v.contiguousFrom(spans, next).gap; gap != nil; gap = v.contiguousFrom(spans, gap.Last+1).gap {
 		gaps = append(gaps, gap)
 	}
 	return gaps
@@ -209,7 +210,7 @@ func (v *Inventory) Defects() []error {
 		if err := v.copyDefect(c); err != nil {
 			defects = append(defects, c.failed(err))
 		} else if v.longTerm[c.ID] {
-			if log := v.reach(v.spans, c.Next); log.last < c.Through {
+			if log := v.contiguousFrom(v.spans, c.Next); log.last < c.Through {
 				defects = append(defects, c.failed(log.gap))
 			}
 		}

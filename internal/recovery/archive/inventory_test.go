@@ -17,7 +17,7 @@ import (
 )
 
 // In these tests, instance i commits at minute(i).
-func minute(i paxos.Instance) time.Time { return began.Add(time.Duration(i) * time.Minute) }
+func minute(i paxos.Instance) time.Time { return startTime.Add(time.Duration(i) * time.Minute) }
 
 type tester interface {
 	Context() context.Context
@@ -63,8 +63,8 @@ func checkAndSave(t tester, a *Archive) {
 	}
 }
 
-// harmed is an archive in which objects were deleted or corrupted, and a model of what is left.
-type harmed struct {
+// damagedArchive is an archive in which objects were deleted or corrupted, and a model of what is left.
+type damagedArchive struct {
 	*Archive
 	spans   []Span
 	copies  []Copy
@@ -72,13 +72,13 @@ type harmed struct {
 	corrupt bool
 }
 
-const harmedEnd = 12
+const damagedArchiveEnd = 12
 
-func drawHarmed(t *rapid.T) harmed {
-	mem := newMemory()
-	h := harmed{Archive: Of(mem, "C"), lost: map[string]bool{}}
-	for next := paxos.Instance(1); next <= harmedEnd; {
-		last := min(harmedEnd, next+paxos.Instance(rapid.IntRange(0, 3).Draw(t, "length")))
+func drawDamagedArchive(t *rapid.T) damagedArchive {
+	mem := newMemStore()
+	h := damagedArchive{Archive: Of(mem, "C"), lost: map[string]bool{}}
+	for next := paxos.Instance(1); next <= damagedArchiveEnd; {
+		last := min(damagedArchiveEnd, next+paxos.Instance(rapid.IntRange(0, 3).Draw(t, "length")))
 		h.spans = append(h.spans, putLog(t, h.Archive, next, last))
 		if next == 1 || rapid.Bool().Draw(t, "backup") {
 			h.copies = append(h.copies, putCopy(t, h.Archive, paxos.Instance(rapid.IntRange(1, int(next)).Draw(t, "base")), last))
@@ -97,22 +97,22 @@ func drawHarmed(t *rapid.T) harmed {
 	return h
 }
 
-func (h harmed) restorable(i paxos.Instance) bool {
+func (h damagedArchive) restorable(i paxos.Instance) bool {
 	return slices.ContainsFunc(h.copies, func(c Copy) bool {
 		return c.Through <= i && !h.lost[c.path()] && !h.lost[partName(c.name(), 1)] &&
 			!slices.ContainsFunc(h.spans, func(s Span) bool { return s.Last >= c.Next && s.First <= i && h.lost[s.path()] })
 	})
 }
 
-// The listed ranges and the choice of a restore agree with a model. Deletions need no key to be seen.
+// The listed ranges and the restore candidates match a model. Deletions are detected without a key.
 func TestInventoryMatchesTheSurvivingObjects(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		h := drawHarmed(t)
+		h := drawDamagedArchive(t)
 		if h.corrupt {
 			checkAndSave(t, h.Archive)
 		}
 		v := inventory(t, h.Archive)
-		for i := range paxos.Instance(harmedEnd + 1) {
+		for i := range paxos.Instance(damagedArchiveEnd + 1) {
 			at := minute(i)
 			_, err := v.Candidates(Moment{At: at})
 			listed := slices.ContainsFunc(v.Ranges(), func(r Range) bool { return !at.Before(r.From) && !at.After(r.To) })
@@ -120,7 +120,7 @@ func TestInventoryMatchesTheSurvivingObjects(t *testing.T) {
 				t.Fatalf("instance %d: restorable %v, listed %v, restore says %v", i, want, listed, err)
 			}
 		}
-		if err := v.Latest(); (err == nil) != h.restorable(harmedEnd) {
+		if err := v.Latest(); (err == nil) != h.restorable(damagedArchiveEnd) {
 			t.Fatalf("the latest point: %v", err)
 		}
 		expired := h.lost[h.copies[0].path()] && h.lost[partName(h.copies[0].name(), 1)] // looks the same
@@ -131,15 +131,15 @@ func TestInventoryMatchesTheSurvivingObjects(t *testing.T) {
 }
 
 // Expiry never relies on a damaged backup.
-func TestSweepOfHarmedArchive(t *testing.T) {
+func TestSweepKeepsDamagedArchiveRestorable(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		h, horizon := drawHarmed(t), paxos.Instance(rapid.IntRange(1, harmedEnd).Draw(t, "horizon"))
+		h, horizon := drawDamagedArchive(t), paxos.Instance(rapid.IntRange(1, damagedArchiveEnd).Draw(t, "horizon"))
 		checkAndSave(t, h.Archive)
-		if err := h.Sweep(t.Context(), Retention{Horizon: minute(horizon)}, began); err != nil {
+		if err := h.Sweep(t.Context(), Retention{Horizon: minute(horizon)}, startTime); err != nil {
 			t.Fatal(err)
 		}
 		v := inventory(t, h.Archive)
-		for i := horizon; i <= harmedEnd; i++ {
+		for i := horizon; i <= damagedArchiveEnd; i++ {
 			if _, err := v.Candidates(Moment{At: minute(i)}); (err == nil) != h.restorable(i) {
 				t.Fatalf("instance %d: %v", i, err)
 			}
@@ -151,7 +151,7 @@ func TestSweepOfHarmedArchive(t *testing.T) {
 }
 
 func TestRepairLimitsEarlierBackups(t *testing.T) {
-	a := Of(newMemory(), "C")
+	a := Of(newMemStore(), "C")
 	putLog(t, a, 1, 20)
 	putCopy(t, a, 1, 2)
 	putCopy(t, a, 7, 9) // cloned before the repair was performed
@@ -171,9 +171,9 @@ func TestRepairLimitsEarlierBackups(t *testing.T) {
 	}
 }
 
-func TestDamageMarkerEndsWithTheDamage(t *testing.T) {
+func TestDamageMarkerClearedWhenObjectIsReplaced(t *testing.T) {
 	for _, rewritten := range []bool{false, true} {
-		mem := newMemory()
+		mem := newMemStore()
 		a := Of(mem, "C")
 		name := "C/" + putLog(t, a, 1, 3).path()
 		putCopy(t, a, 1, 2)
@@ -182,7 +182,7 @@ func TestDamageMarkerEndsWithTheDamage(t *testing.T) {
 		if checkAndSave(t, a); inventory(t, a).Latest() == nil {
 			t.Fatal("the damage was not recorded")
 		}
-		if mem.now = began; rewritten {
+		if mem.now = startTime; rewritten {
 			putLog(t, a, 1, 3)
 		} else {
 			mem.objects[name] = intact
@@ -199,15 +199,15 @@ type failingParts struct{ Store }
 
 func (f failingParts) Get(ctx context.Context, name string) ([]byte, error) {
 	if strings.Contains(name, "/data/") {
-		return nil, errHangs
+		return nil, errBucketTimeout
 	}
 	return f.Store.Get(ctx, name)
 }
 
 func TestStoreFailureIsNotDamage(t *testing.T) {
-	a := Of(failingParts{newMemory()}, "C")
+	a := Of(failingParts{newMemStore()}, "C")
 	putCopy(t, a, 1, 1)
-	if _, err := a.Check(t.Context(), Keys{}, func(int64, int64) {}); !errors.Is(err, errHangs) || IsLost(err) {
+	if _, err := a.Check(t.Context(), Keys{}, func(int64, int64) {}); !errors.Is(err, errBucketTimeout) || IsLost(err) {
 		t.Errorf("got %v", err)
 	}
 }

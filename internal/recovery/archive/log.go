@@ -14,43 +14,44 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// heldSpans is how many objects of the log are held in memory: the readers of a Log are close to
-// each other, and what a large transaction needs again is read again.
-const heldSpans = 4
+// maxCachedSpans is the number of log objects cached in memory. A few are enough, because the
+// readers of a Log are at nearby positions. Evicted objects that a large transaction needs are
+// fetched again.
+const maxCachedSpans = 4
 
-// Log is the chosen log up to a moment, read from an archive. Advance must run for it to go on.
-// It is a journal.Log, and safe for concurrent use.
+// Log is the chosen log up to a point in time, read from an archive. Entries become visible as
+// Advance reads them. Log implements journal.Log and is safe for concurrent use.
 type Log struct {
 	archive *Archive
 	keys    Keys
 	base    journal.Base
 	moment  Moment
-	to      time.Time      // see reach
-	end     paxos.Instance // of what there is without a gap
-	gap     *GapError      // behind it; nil if nothing follows
+	to      time.Time      // see contiguousLog
+	end     paxos.Instance // last instance before the first gap
+	gap     *GapError      // the gap after end; nil if end is the end of the archive
 
 	reading    sync.Mutex // held while an object is read; guards the following
 	spans      []Span     // without a gap, in order
 	unreadable []Span
 	history    continuity
-	held       []heldSpan // the newest use last
+	cache      []cachedSpan // most recently used last
 
 	mu      sync.Mutex
-	ctx     context.Context // of Advance
+	ctx     context.Context // the context passed to Advance
 	chosen  paxos.Instance
-	last    *paxos.Entry // in the place of the one at chosen, when the moment is within it
+	last    *paxos.Entry // replaces the entry at chosen if the point in time falls within that entry
 	newest  time.Time
 	changed chan struct{}
 }
 
-type heldSpan struct {
+type cachedSpan struct {
 	first   paxos.Instance
 	entries []paxos.Entry
 }
 
 // Log returns the log from a base up to a point in time.
 func (v *Inventory) Log(ctx context.Context, base journal.Base, m Moment, keys Keys) *Log {
-	r := v.reach(v.Spans(), base.Next)
+	r := v.contiguousFrom(v.Spans(), base.Next)
 	return &Log{
 		archive: v.archive, keys: keys, base: base, moment: m, to: r.to, end: r.last, gap: r.gap, spans: r.spans,
 		ctx: ctx, chosen: base.Next - 1, changed: make(chan struct{}),
@@ -61,17 +62,17 @@ func (v *Inventory) Log(ctx context.Context, base journal.Base, m Moment, keys K
 // must be called before Advance.
 func (l *Log) Expect(backup Anchor) { l.history.backup = backup }
 
-// First, Chosen, WaitChosen and Read are described at journal.Log.
+// First implements journal.Log.
 func (l *Log) First() paxos.Instance { return l.base.Next }
 
-// Chosen is described at journal.Log.
+// Chosen implements journal.Log.
 func (l *Log) Chosen() paxos.Instance {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.chosen
 }
 
-// WaitChosen is described at journal.Log.
+// WaitChosen implements journal.Log.
 func (l *Log) WaitChosen(ctx context.Context, i paxos.Instance) error {
 	for {
 		l.mu.Lock()
@@ -88,7 +89,7 @@ func (l *Log) WaitChosen(ctx context.Context, i paxos.Instance) error {
 	}
 }
 
-// Read is described at journal.Log.
+// Read implements journal.Log.
 func (l *Log) Read(i paxos.Instance) (paxos.Entry, error) {
 	l.mu.Lock()
 	ctx, chosen, last := l.ctx, l.chosen, l.last
@@ -102,13 +103,13 @@ func (l *Log) Read(i paxos.Instance) (paxos.Entry, error) {
 	return l.read(ctx, i)
 }
 
-// read finds an entry that the archive has.
+// read returns an archived entry from the cache or the store.
 func (l *Log) read(ctx context.Context, i paxos.Instance) (paxos.Entry, error) {
 	l.reading.Lock()
 	defer l.reading.Unlock()
-	for n, h := range l.held {
+	for n, h := range l.cache {
 		if i >= h.first && i-h.first < paxos.Instance(len(h.entries)) {
-			l.held = append(slices.Delete(l.held, n, n+1), h)
+			l.cache = append(slices.Delete(l.cache, n, n+1), h)
 			return h.entries[i-h.first], nil
 		}
 	}
@@ -116,10 +117,10 @@ func (l *Log) read(ctx context.Context, i paxos.Instance) (paxos.Entry, error) {
 	if err != nil {
 		return paxos.Entry{}, err
 	}
-	if len(l.held) == heldSpans {
-		l.held = slices.Delete(l.held, 0, 1)
+	if len(l.cache) == maxCachedSpans {
+		l.cache = slices.Delete(l.cache, 0, 1)
 	}
-	l.held = append(l.held, heldSpan{s.First, entries})
+	l.cache = append(l.cache, cachedSpan{s.First, entries})
 	return entries[i-s.First], nil
 }
 
@@ -151,13 +152,14 @@ func (l *Log) fetch(ctx context.Context, i paxos.Instance) (Span, []paxos.Entry,
 	}
 }
 
-// Advance reads the log to the moment, and returns where it ends. What it has read others may read
-// meanwhile. It refuses a moment that the archive does not hold: nothing is left out in silence.
+// Advance reads the log up to the point in time, and returns the last instance to apply. Other
+// goroutines may read entries as soon as Advance has passed them. It fails if the archive does not
+// cover the point in time, so transactions are never omitted silently.
 func (l *Log) Advance(ctx context.Context) (end paxos.Instance, err error) {
 	l.mu.Lock()
 	l.ctx = ctx
 	l.mu.Unlock()
-	c := cutter{moment: l.moment, txns: journal.NewTransactions(l.ahead(), l.base)}
+	c := cutter{moment: l.moment, txns: journal.NewTransactions(l.lookahead(), l.base)}
 	for i := l.base.Next; i <= l.end; i++ {
 		if err := ctx.Err(); err != nil {
 			return 0, err
@@ -174,12 +176,12 @@ func (l *Log) Advance(ctx context.Context) (end paxos.Instance, err error) {
 	return l.end, l.checkEnd()
 }
 
-// ahead is the log as Advance reads it: it sees what nobody else does yet.
-func (l *Log) ahead() journal.Log { return unread{l} }
+// lookahead returns Advance's view of the log, which includes entries that are not yet published.
+func (l *Log) lookahead() journal.Log { return lookaheadLog{l} }
 
-type unread struct{ *Log }
+type lookaheadLog struct{ *Log }
 
-func (u unread) Read(i paxos.Instance) (paxos.Entry, error) { return u.read(u.ctx, i) }
+func (u lookaheadLog) Read(i paxos.Instance) (paxos.Entry, error) { return u.read(u.ctx, i) }
 
 func (l *Log) publish(i paxos.Instance, last *paxos.Entry, newest time.Time) {
 	l.mu.Lock()
@@ -189,7 +191,7 @@ func (l *Log) publish(i paxos.Instance, last *paxos.Entry, newest time.Time) {
 	l.changed = make(chan struct{})
 }
 
-// cut ends the log at i, of which so many transactions stand before the moment.
+// cut ends the log at instance i, whose first keep transactions precede the point in time.
 func (l *Log) cut(i paxos.Instance, keep int, newest time.Time) (paxos.Instance, error) {
 	if keep == 0 {
 		return i - 1, nil
@@ -217,10 +219,12 @@ func (l *Log) checkEnd() error {
 	case !m.At.IsZero():
 		return endsBefore(l.to, m)
 	}
-	return hint.Add(errors.New("the archive has no transaction "+l.moment.Before.String()+" after the full backup"), "'phxsql log dump' lists transactions; --latest restores everything that the archive contains")
+	return hint.Add(errors.New("the archive has no transaction "+l.moment.Before.String()+" after the full backup"),
+		"'phxsql log dump' lists transactions; --latest restores everything that the archive contains")
 }
 
-// Progress returns how far Advance is, in instances, and the latest commit time that it has seen.
+// Progress returns the number of instances that Advance has read, the total, and the latest commit
+// time seen.
 func (l *Log) Progress() (done, all uint64, newest time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -21,23 +21,23 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// script draws a log as masters write it, and knows which transactions count: those of values
-// under the newest epoch, a large one where its last chunk stands.
+// script generates a log like one that masters write, and tracks the committed transactions: those
+// in values of the newest epoch. A large transaction commits at its last chunk.
 type script struct {
-	entries []paxos.Entry
-	counted []counted
-	epoch   uint64
-	gno     int64
-	clock   time.Time
+	entries   []paxos.Entry
+	committed []committedTxn
+	epoch     uint64
+	gno       int64
+	clock     time.Time
 }
 
-type counted struct {
+type committedTxn struct {
 	at   paxos.Instance
 	gtid gtid.GTID
 	time time.Time
 }
 
-var began = time.Date(2026, 12, 18, 10, 0, 0, 0, time.UTC)
+var startTime = time.Date(2026, 12, 18, 10, 0, 0, 0, time.UTC)
 
 func (s *script) next() paxos.Instance { return paxos.Instance(len(s.entries) + 1) }
 
@@ -45,7 +45,8 @@ func (s *script) add(v entry.Value) {
 	s.entries = append(s.entries, paxos.Entry{Instance: s.next(), Kind: paxos.Normal, Data: v.Encode()})
 }
 
-// txn makes a transaction of a size, at a time that is mostly later than the last one's.
+// txn generates a transaction of the given size. Its commit time is usually later than the previous
+// one.
 func (s *script) txn(t *rapid.T, size int) (entry.Txn, []byte, time.Time) {
 	s.gno++
 	s.clock = s.clock.Add(time.Duration(rapid.IntRange(-300, 2000).Draw(t, "later")) * time.Millisecond)
@@ -69,7 +70,7 @@ func (s *script) step(t *rapid.T) {
 			x, b, at := s.txn(t, 10)
 			v.Txns, v.Events = append(v.Txns, x), append(v.Events, b...)
 			if v.Node == 1 {
-				s.counted = append(s.counted, counted{s.next(), x.GTID, at})
+				s.committed = append(s.committed, committedTxn{s.next(), x.GTID, at})
 			}
 		}
 		s.add(v)
@@ -80,7 +81,7 @@ func (s *script) step(t *rapid.T) {
 			s.add(entry.Value{Kind: entry.Chunk, Epoch: s.epoch, Node: 1, Txns: []entry.Txn{x}, Offset: uint64(from), Last: to == len(b), Events: b[from:to]})
 			from = to
 		}
-		s.counted = append(s.counted, counted{s.next() - 1, x.GTID, at})
+		s.committed = append(s.committed, committedTxn{s.next() - 1, x.GTID, at})
 	case "notice":
 		s.add(entry.Value{Kind: entry.Event, Epoch: s.epoch, Node: 1, Events: []byte("{}")})
 	case "members":
@@ -89,7 +90,7 @@ func (s *script) step(t *rapid.T) {
 }
 
 func drawScript(t *rapid.T) *script {
-	s := &script{clock: began, epoch: 1}
+	s := &script{clock: startTime, epoch: 1}
 	s.add(entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1, ServerUUID: gtid.UUID{1}})
 	for range rapid.IntRange(1, 30).Draw(t, "steps") {
 		s.step(t)
@@ -97,10 +98,10 @@ func drawScript(t *rapid.T) *script {
 	return s
 }
 
-// upTo is the naive model: the transactions that count up to the first one behind the moment.
+// upTo is the naive model: it returns the committed transactions that precede the first one past m.
 func (s *script) upTo(m Moment) (set *gtid.Set, found bool) {
 	set = &gtid.Set{}
-	for _, c := range s.counted {
+	for _, c := range s.committed {
 		if m.excludes(c.gtid, c.time) {
 			return set, true
 		}
@@ -109,8 +110,8 @@ func (s *script) upTo(m Moment) (set *gtid.Set, found bool) {
 	return set, false
 }
 
-// write archives the script as several writers do that do not know of each other: each goes on
-// from where it likes, if that leaves no gap.
+// write archives the script like several uncoordinated writers: each object starts at a random
+// position that leaves no gap.
 func (s *script) write(t *rapid.T, a *Archive, to Recipients) {
 	done := 0
 	for done < len(s.entries) {
@@ -151,12 +152,12 @@ func executed(ctx context.Context, a *Archive, base journal.Base, m Moment, keys
 	return j.Executed(), nil
 }
 
-// The archive gives exactly the transactions that count up to the moment, whoever wrote it and
-// however its objects overlap.
+// The archive yields exactly the transactions committed up to the point in time, regardless of how
+// many writers there were and how its objects overlap.
 func TestArchiveGivesExactlyTheMoment(t *testing.T) {
 	to, keys := testKeys(t)
 	rapid.Check(t, func(t *rapid.T) {
-		s, a := drawScript(t), Of(newMemory(), "CLUSTER")
+		s, a := drawScript(t), Of(newMemStore(), "CLUSTER")
 		s.write(t, a, to)
 		current := Current{Through: s.next() - 1, At: s.clock.Add(time.Hour)}
 		if err := a.PutCurrent(t.Context(), current); err != nil {
@@ -165,12 +166,12 @@ func TestArchiveGivesExactlyTheMoment(t *testing.T) {
 		var m Moment
 		switch rapid.IntRange(0, 2).Draw(t, "moment") {
 		case 1:
-			m.At = began.Add(time.Duration(rapid.IntRange(0, 30_000).Draw(t, "at")) * time.Millisecond)
+			m.At = startTime.Add(time.Duration(rapid.IntRange(0, 30_000).Draw(t, "at")) * time.Millisecond)
 		case 2:
-			if len(s.counted) == 0 {
+			if len(s.committed) == 0 {
 				return
 			}
-			m.Before = rapid.SampledFrom(s.counted).Draw(t, "before").gtid
+			m.Before = rapid.SampledFrom(s.committed).Draw(t, "before").gtid
 		}
 		want, _ := s.upTo(m)
 		got, err := executed(t.Context(), a, journal.Base{Next: 1}, m, keys)
@@ -180,13 +181,14 @@ func TestArchiveGivesExactlyTheMoment(t *testing.T) {
 	})
 }
 
-// Whatever object is missing or damaged, a moment behind it is refused, and one before it is had.
+// If any object is missing or damaged, restoring a later point in time fails and restoring an
+// earlier one succeeds.
 func TestGapsAndDamageAreNeverRestoredOver(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		s, mem := drawScript(t), newMemory()
+		s, mem := drawScript(t), newMemStore()
 		a := Of(mem, "CLUSTER")
-		for n := range s.entries { // one object each: each of them matters
-			if _, err := a.PutLog(t.Context(), s.entries[n:n+1], began, Recipients{}); err != nil {
+		for n := range s.entries { // one object per entry, so every object is required
+			if _, err := a.PutLog(t.Context(), s.entries[n:n+1], startTime, Recipients{}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -202,7 +204,7 @@ func TestGapsAndDamageAreNeverRestoredOver(t *testing.T) {
 		} else {
 			mem.objects[name] = mem.objects[name][:rapid.IntRange(0, len(mem.objects[name])-1).Draw(t, "cut")]
 		}
-		for _, c := range s.counted {
+		for _, c := range s.committed {
 			want, _ := s.upTo(Moment{Before: c.gtid})
 			got, err := executed(t.Context(), a, journal.Base{Next: 1}, Moment{Before: c.gtid}, Keys{})
 			if c.at >= hit.First && err == nil || c.at < hit.First && (err != nil || !got.Equal(want)) {
@@ -217,33 +219,34 @@ func TestGapsAndDamageAreNeverRestoredOver(t *testing.T) {
 	})
 }
 
-// A moment behind the archive's end is refused, unless the cluster was idle since.
-func TestMomentsBehindTheEnd(t *testing.T) {
-	s, a, ctx := &script{epoch: 1}, Of(newMemory(), "CLUSTER"), t.Context()
+// A point in time after the archive's last commit is rejected, unless the cluster is known to have
+// been idle since.
+func TestPointInTimeAfterEndRequiresIdleCluster(t *testing.T) {
+	s, a, ctx := &script{epoch: 1}, Of(newMemStore(), "CLUSTER"), t.Context()
 	s.add(entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1, ServerUUID: gtid.UUID{1}})
 	if _, err := a.PutLog(ctx, s.entries, time.Time{}, Recipients{}); err != nil {
 		t.Fatal(err)
 	}
-	at := Moment{At: began.Add(time.Minute)}
+	at := Moment{At: startTime.Add(time.Minute)}
 	if _, err := executed(ctx, a, journal.Base{Next: 1}, at, Keys{}); err == nil {
-		t.Error("a moment was had that nothing is known of")
+		t.Error("restored a point in time that the archive does not cover")
 	}
-	for through, had := range map[paxos.Instance]bool{1: true, 2: false} {
-		if err := a.PutCurrent(ctx, Current{Through: through, At: began.Add(time.Hour)}); err != nil {
+	for through, wantOK := range map[paxos.Instance]bool{1: true, 2: false} {
+		if err := a.PutCurrent(ctx, Current{Through: through, At: startTime.Add(time.Hour)}); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := executed(ctx, a, journal.Base{Next: 1}, at, Keys{}); (err == nil) != had {
+		if _, err := executed(ctx, a, journal.Base{Next: 1}, at, Keys{}); (err == nil) != wantOK {
 			t.Errorf("current through %d: %v", through, err)
 		}
 	}
 }
 
-// A reader goes on while a writer puts the objects that it knows into one.
-func TestObjectsAreMergedWhileTheyAreRead(t *testing.T) {
-	s, a, ctx := &script{epoch: 1}, Of(newMemory(), "CLUSTER"), t.Context()
+// A reader continues when a writer merges the objects that the reader has listed.
+func TestReadSurvivesConcurrentMerge(t *testing.T) {
+	s, a, ctx := &script{epoch: 1}, Of(newMemStore(), "CLUSTER"), t.Context()
 	for n := range 9 {
 		s.add(entry.Value{Kind: entry.Event, Events: []byte{byte(n)}})
-		if _, err := a.PutLog(ctx, s.entries[n:], began, Recipients{}); err != nil {
+		if _, err := a.PutLog(ctx, s.entries[n:], startTime, Recipients{}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -252,7 +255,7 @@ func TestObjectsAreMergedWhileTheyAreRead(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := a.PutLog(ctx, s.entries, began, Recipients{}); err != nil {
+	if _, err := a.PutLog(ctx, s.entries, startTime, Recipients{}); err != nil {
 		t.Fatal(err)
 	}
 	for _, s := range spans {
@@ -263,15 +266,15 @@ func TestObjectsAreMergedWhileTheyAreRead(t *testing.T) {
 	if end, err := l.Advance(ctx); end != 9 || err != nil {
 		t.Fatalf("it ends at %d, %v", end, err)
 	}
-	for _, want := range []int{3, 8, 0} { // those behind are asked for, too
+	for _, want := range []int{3, 8, 0} { // also read backward
 		if e, err := l.Read(s.entries[want].Instance); err != nil || !slices.Equal(e.Data, s.entries[want].Data) {
 			t.Errorf("instance %d: got %+v, %v", want+1, e, err)
 		}
 	}
 }
 
-// Objects of another cluster, or under another's name, are refused.
-func TestObjectsAreWhatTheirNamesSay(t *testing.T) {
+// Objects of another cluster, and objects whose content does not match their name, are rejected.
+func TestDecodeLogRejectsMismatchedObjects(t *testing.T) {
 	s := &script{epoch: 1}
 	for range 3 {
 		s.add(entry.Value{Kind: entry.Event, Events: []byte("{}")})
@@ -327,7 +330,7 @@ func TestGoldenObjects(t *testing.T) {
 	if got := partName(c.name(), 3); got != "data/00000000000000000009-00000000000000000007-20261218T104207.123456Z-1073741824-ABCDEFGH.00000003" {
 		t.Error(got)
 	}
-	// What was sealed once is opened for ever.
+	// Objects sealed by earlier releases must remain readable.
 	key, err := os.ReadFile("testdata/sealed-1.key")
 	if err != nil {
 		t.Fatal(err)

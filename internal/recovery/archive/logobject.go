@@ -7,7 +7,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// The content of an object of the log, before it is sealed. All integers are little-endian.
+// The content of a log object, before it is sealed. All integers are little-endian.
 //
 //	+-------------+------------+------------+-----------+-----------+
 //	| version     | size of    | the        | first     | number of |
@@ -22,7 +22,7 @@ const (
 	logFixedHeader = 2 + 8 + 4
 )
 
-// SizeOf is about how many bytes an entry takes in an object.
+// SizeOf returns the approximate size of an entry in a log object, in bytes.
 func SizeOf(e paxos.Entry) int { return entryHeadSize + len(e.Data) }
 
 func encodeLog(cluster string, entries []paxos.Entry) []byte {
@@ -53,7 +53,7 @@ type logObject struct {
 	entries []paxos.Entry
 }
 
-// openLog opens what an object holds, and checks that it is what its name says.
+// openLog unseals a log object, and verifies that its content matches its name.
 func openLog(cluster string, s Span, sealed []byte, keys Keys) (logObject, error) {
 	link, b, err := unsealLinked(sealed, keys, maxLogContent)
 	if err != nil {

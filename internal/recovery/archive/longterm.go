@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Retention says what Archive.Sweep keeps.
+// Retention is the policy that determines what Archive.Sweep keeps.
 type Retention struct {
 	// Horizon is the oldest point in time that must be restorable.
 	Horizon time.Time
@@ -45,7 +45,8 @@ func (r Retention) longTerm(all []Coverage) map[string]bool {
 	return ids
 }
 
-// longTermPath is the marker of a full backup whose later log has expired, which is no defect.
+// longTermPath returns the path of the marker for a long-term backup. The marker records that the
+// log after the backup has expired, so its absence is not a defect.
 func longTermPath(id string) string { return copiesFolder + "/" + longTermPrefix + id }
 
 // LongTerm returns the usable full backups that are kept without the later log, oldest first. Each

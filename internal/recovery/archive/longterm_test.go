@@ -12,7 +12,7 @@ import (
 
 // A full backup and a sweep run every day, from 18 December to 27 March.
 func TestLongTermRetention(t *testing.T) {
-	mem, ctx := newMemory(), t.Context()
+	mem, ctx := newMemStore(), t.Context()
 	a := Of(mem, "C")
 	check := func(err error) {
 		t.Helper()
@@ -22,7 +22,7 @@ func TestLongTermRetention(t *testing.T) {
 	}
 	var r Retention
 	for n := range 100 {
-		now, last := began.AddDate(0, 0, n), paxos.Instance(2*n+2)
+		now, last := startTime.AddDate(0, 0, n), paxos.Instance(2*n+2)
 		for i, at := range []time.Time{now.Add(-time.Hour), now} {
 			_, err := a.PutLog(ctx, []paxos.Entry{{Instance: last - 1 + paxos.Instance(i), Kind: paxos.Noop}}, at, Recipients{})
 			check(err)

@@ -12,8 +12,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// A marker is an empty object whose name records a fact about its neighbors, so a listing is enough
-// to learn it. Earlier releases ignore markers.
+// A marker is an empty object whose name records a fact about other objects in its folder, so a
+// listing is enough to read it. Earlier releases ignore markers.
 const (
 	receiptPrefix  = ".complete-"
 	repairPrefix   = ".repair-"
@@ -47,7 +47,7 @@ func parseReceipt(name string) (receipt, bool) {
 // Repair records that a consistency check changed rows outside the log. Replaying the log on an
 // earlier full backup does not reproduce that change.
 type Repair struct {
-	Instance paxos.Instance // of the notice that started the repair
+	Instance paxos.Instance // position of the notice that started the repair
 	Exact    time.Time      // the last point in time before the rows diverged
 }
 
@@ -59,7 +59,7 @@ func parseRepair(name string) (Repair, bool) {
 	rest, ok := strings.CutPrefix(name, repairPrefix)
 	number, at, _ := strings.Cut(rest, "-")
 	instance, err1 := parseInstance(number)
-	exact, err2 := time.Parse(stampForm, at)
+	exact, err2 := time.Parse(stampLayout, at)
 	return Repair{instance, exact}, ok && err1 == nil && err2 == nil
 }
 
@@ -80,7 +80,8 @@ func (v *Inventory) LastRepair() paxos.Instance {
 type InexactError struct{ Repair }
 
 func (e *InexactError) Error() string {
-	return fmt.Sprintf("a consistency check repaired rows outside the log, so from %v until the next full backup a restore may differ from the master", Moment{At: e.Exact})
+	return fmt.Sprintf("a consistency check repaired rows outside the log, so from %v until the next full backup a restore may differ from the master",
+		Moment{At: e.Exact})
 }
 
 // ErrorHint returns what to do next.

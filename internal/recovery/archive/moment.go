@@ -14,11 +14,13 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Moment is a place between two transactions of the log. The zero Moment is the log's end.
+// Moment is a point in time to restore: a position between two transactions of the log. The zero
+// Moment is the end of the log.
 type Moment struct {
-	// At ends the log before the first transaction that was committed later. Zero is none.
+	// At, if not zero, ends the log before the first transaction that was committed after this
+	// time.
 	At time.Time
-	// Before ends it before this transaction. The zero GTID is none.
+	// Before, if not zero, ends the log before this transaction.
 	Before gtid.GTID
 }
 
@@ -32,26 +34,26 @@ func (m Moment) String() string {
 	return "the newest one"
 }
 
-// latest reports that nothing but the end of the log ends it.
+// latest reports whether m is the end of the log.
 func (m Moment) latest() bool { return m == Moment{} }
 
-// excludes reports whether a transaction that counts is the first one behind the moment.
+// excludes reports whether the log must end before a committed transaction.
 func (m Moment) excludes(g gtid.GTID, committed time.Time) bool {
 	return m.Before != (gtid.GTID{}) && g == m.Before || !m.At.IsZero() && committed.After(m.At)
 }
 
-// errBehind ends the reading of a value.
-var errBehind = errors.New("behind the moment")
+// errPastMoment stops the iteration over the transactions of an entry.
+var errPastMoment = errors.New("behind the moment")
 
-// cutter finds a moment in the log.
+// cutter locates a point in time in the log.
 type cutter struct {
 	moment Moment
 	txns   *journal.Transactions
 	newest time.Time // the latest commit time that was seen
 }
 
-// at looks at instance i, and returns how many of its transactions stand before the moment, if
-// one stands behind it.
+// at scans instance i. If one of its transactions is past the point in time, found is true and keep
+// is the number of transactions before that one.
 func (c *cutter) at(i paxos.Instance) (keep int, found bool, err error) {
 	err = c.txns.At(i, func(g gtid.GTID, events io.Reader) error {
 		committed, err := CommitTime(events)
@@ -59,14 +61,14 @@ func (c *cutter) at(i paxos.Instance) (keep int, found bool, err error) {
 			return fmt.Errorf("read %v at instance %d: %w", g, i, err)
 		}
 		if c.moment.excludes(g, committed) {
-			return errBehind
+			return errPastMoment
 		}
 		if keep++; committed.After(c.newest) {
 			c.newest = committed
 		}
 		return nil
 	})
-	if errors.Is(err, errBehind) {
+	if errors.Is(err, errPastMoment) {
 		return keep, true, nil
 	}
 	return keep, false, err
@@ -81,7 +83,7 @@ func CommitTime(events io.Reader) (time.Time, error) {
 	return at, err
 }
 
-// truncate returns an entry with only the first transactions of a value.
+// truncate returns e with only its first keep transactions.
 func truncate(e paxos.Entry, keep int) (paxos.Entry, error) {
 	v, err := entry.Decode(e.Data)
 	if err != nil {
@@ -96,8 +98,8 @@ func truncate(e paxos.Entry, keep int) (paxos.Entry, error) {
 	return e, nil
 }
 
-// CommitTimes returns the latest commit time that a value names, or zero. It looks at values that
-// do not count, too: what it says is never too early.
+// CommitTimes returns the latest commit time in an entry, or zero. It includes void values, so the
+// result is an upper bound.
 func CommitTimes(e paxos.Entry) (time.Time, error) {
 	var newest time.Time
 	if e.Kind != paxos.Normal {

@@ -29,12 +29,12 @@ type AccessKeys struct {
 // s3Page is the largest number of names that a store returns for one listing request.
 const s3Page = 1000
 
-// bucket is a store that speaks S3.
+// bucket is a Store that uses the S3 API.
 type bucket struct {
 	config.Bucket
 	client     *minio.Client
 	keys       *keySource
-	patience   patience
+	timeout    baseTimeout
 	options    Options
 	authorized atomic.Bool // a request has succeeded
 }
@@ -59,17 +59,17 @@ func openS3(p config.Bucket, o Options, transport http.RoundTripper) (Store, err
 	if o.OnRetry == nil {
 		o.OnRetry = func(error) {}
 	}
-	return &bucket{Bucket: p, client: c, keys: keys, patience: patience(usualPatience), options: o}, nil
+	return &bucket{Bucket: p, client: c, keys: keys, timeout: baseTimeout(defaultTimeout), options: o}, nil
 }
 
-var errHangs = errors.New("the object store does not respond in time")
+var errBucketTimeout = errors.New("the object store does not respond in time")
 
 // do sends a request that transfers up to size bytes, with a time limit for each attempt.
 func (b *bucket) do(ctx context.Context, verb, name string, size int, request func(context.Context) error) error {
 	return b.attempt(ctx, func() error {
-		ctx, cancel := b.patience.bound(ctx, size, errHangs)
+		ctx, cancel := b.timeout.bound(ctx, size, errBucketTimeout)
 		defer cancel()
-		return b.fault(ctx, verb, name, request(ctx))
+		return b.wrapError(ctx, verb, name, request(ctx))
 	})
 }
 
@@ -120,23 +120,23 @@ func (b *bucket) list(ctx context.Context, folder, after string, yield func(Obje
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	hangs := time.AfterFunc(time.Duration(b.patience), func() { cancel(errHangs) })
-	defer hangs.Stop()
+	idleTimer := time.AfterFunc(time.Duration(b.timeout), func() { cancel(errBucketTimeout) })
+	defer idleTimer.Stop()
 	for o := range b.client.ListObjectsIter(ctx, b.Name, options) {
 		if o.Err != nil {
-			return b.fault(ctx, "list", folder, o.Err)
+			return b.wrapError(ctx, "list", folder, o.Err)
 		}
 		name := strings.TrimPrefix(o.Key, options.Prefix)
 		if name == "" || strings.Contains(name, "/") {
 			continue
 		}
-		hangs.Stop()
+		idleTimer.Stop()
 		if !yield(Object{Name: name, Size: o.Size, Time: o.LastModified}) {
 			return nil
 		}
-		hangs.Reset(time.Duration(b.patience))
+		idleTimer.Reset(time.Duration(b.timeout))
 	}
-	return b.fault(ctx, "list", folder, ctx.Err())
+	return b.wrapError(ctx, "list", folder, ctx.Err())
 }
 
 func (b *bucket) Delete(ctx context.Context, name string) error {
@@ -149,12 +149,12 @@ func (b *bucket) Delete(ctx context.Context, name string) error {
 	return err
 }
 
-// fault says what failed, and what a person can do.
-func (b *bucket) fault(ctx context.Context, verb, name string, err error) error {
+// wrapError adds the failed operation and a hint for the operator to err.
+func (b *bucket) wrapError(ctx context.Context, verb, name string, err error) error {
 	if err == nil {
 		return nil
 	}
-	if cause := context.Cause(ctx); errors.Is(cause, errHangs) {
+	if cause := context.Cause(ctx); errors.Is(cause, errBucketTimeout) {
 		err = cause
 	}
 	var r minio.ErrorResponse

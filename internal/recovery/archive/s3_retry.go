@@ -15,7 +15,8 @@ import (
 
 // Values for Options.RetryFor.
 const (
-	// RetryTransfer outlasts an outage of the store, so that hours of transfer are not discarded.
+	// RetryTransfer is long enough to survive an outage of the store, so that hours of transfer are
+	// not discarded.
 	RetryTransfer = 10 * time.Minute
 	// RetryInteractive is for commands whose user waits for the answer.
 	RetryInteractive = 3 * time.Second

@@ -15,8 +15,8 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/config"
 )
 
-// RoundTrip answers in the process, so that host names are never resolved.
-func (s *smallPages) RoundTrip(r *http.Request) (*http.Response, error) {
+// RoundTrip serves the request in process, so that host names are never resolved.
+func (s *fakeS3) RoundTrip(r *http.Request) (*http.Response, error) {
 	w := httptest.NewRecorder()
 	if r = r.Clone(r.Context()); r.Body == nil {
 		r.Body = http.NoBody
@@ -27,7 +27,8 @@ func (s *smallPages) RoundTrip(r *http.Request) (*http.Response, error) {
 
 func writeKeys(t *testing.T, path, id, secret, token string) {
 	t.Helper()
-	if err := os.WriteFile(path, fmt.Appendf(nil, "aws_access_key_id=%s\naws_secret_access_key=%s\naws_session_token=%s\n", id, secret, token), 0o600); err != nil {
+	if err := os.WriteFile(path, fmt.Appendf(nil, "aws_access_key_id=%s\naws_secret_access_key=%s\naws_session_token=%s\n",
+		id, secret, token), 0o600); err != nil {
 		t.Error(err)
 	}
 }
@@ -38,13 +39,13 @@ func withKeys(t *testing.T, id, secret string, retryFor time.Duration) Options {
 	return o
 }
 
-func openInProcess(t *testing.T, options string) (*smallPages, *bucket) {
+func openInProcess(t *testing.T, options string) (*fakeS3, *bucket) {
 	t.Helper()
 	target, err := config.ParseTarget("s3://vault?endpoint=http://localhost:1" + options)
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &smallPages{memory: newMemory()}
+	s := &fakeS3{memStore: newMemStore()}
 	store, err := openS3(*target.Bucket, withKeys(t, "me", "secret", RetryTransfer), s)
 	if err != nil {
 		t.Fatal(err)
@@ -52,14 +53,14 @@ func openInProcess(t *testing.T, options string) (*smallPages, *bucket) {
 	return s, store.(*bucket)
 }
 
-// Every request, including each page of a listing, first meets an outage.
-func TestRequestsOutlastOutages(t *testing.T) {
+// Every request, including each page of a listing, fails during an outage before it succeeds.
+func TestRequestsAreRetriedThroughOutages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, b := openInProcess(t, "")
 		outage, since := 2*time.Minute, time.Now()
-		s.broken = func(w http.ResponseWriter, _ *http.Request) bool {
+		s.intercept = func(w http.ResponseWriter, _ *http.Request) bool {
 			if time.Since(since) < outage {
-				refuse(w, http.StatusServiceUnavailable, "SlowDown")
+				writeS3Error(w, http.StatusServiceUnavailable, "SlowDown")
 				return true
 			}
 			since = time.Now()
@@ -79,10 +80,10 @@ func TestRotatedKeysAreReloaded(t *testing.T) {
 		if err := errors.Join(os.Remove(b.options.CredentialsFile), b.Put(t.Context(), "x", []byte("x"))); err != nil {
 			t.Fatalf("while the file is being replaced: %v", err)
 		}
-		s.broken = func(w http.ResponseWriter, r *http.Request) bool {
+		s.intercept = func(w http.ResponseWriter, r *http.Request) bool {
 			old := !strings.Contains(r.Header.Get("Authorization"), "Credential=new/") || r.Header.Get("X-Amz-Security-Token") != "token"
 			if old {
-				refuse(w, http.StatusBadRequest, "ExpiredToken")
+				writeS3Error(w, http.StatusBadRequest, "ExpiredToken")
 			}
 			return old
 		}
@@ -95,7 +96,7 @@ func TestRotatedKeysAreReloaded(t *testing.T) {
 
 func TestVirtualHostAddressing(t *testing.T) {
 	s, b := openInProcess(t, "&addressing=virtual")
-	s.broken = func(_ http.ResponseWriter, r *http.Request) bool {
+	s.intercept = func(_ http.ResponseWriter, r *http.Request) bool {
 		if r.URL.Host != "vault.localhost:1" {
 			t.Errorf("path-style request: %v", r.URL)
 		}
@@ -115,10 +116,10 @@ func TestBucketsThatForbidOverwriting(t *testing.T) {
 		if err := CheckOverwrite(t.Context(), b, "C"); err != nil || len(s.objects) > 0 {
 			t.Fatalf("an ordinary bucket: %v, left %v", err, s.objects)
 		}
-		s.broken = func(w http.ResponseWriter, r *http.Request) bool {
+		s.intercept = func(w http.ResponseWriter, r *http.Request) bool {
 			locked := r.Method != http.MethodGet && len(s.objects) > 0
 			if locked {
-				refuse(w, status, "Locked")
+				writeS3Error(w, status, "Locked")
 			}
 			return locked
 		}

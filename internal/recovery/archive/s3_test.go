@@ -27,23 +27,23 @@ import (
 // s3Server is a real server for TestRealObjectStore.
 var s3Server = flag.String("s3", "", "the `program` versitygw; 'make s3' builds it")
 
-// smallPages answers like an object store, from memory, with few names on a page. It is for what
-// a sound store does not do when it is asked to; *s3Server is for what it does.
-type smallPages struct {
-	*memory
-	// broken answers in the store's place, if it returns true.
-	broken func(http.ResponseWriter, *http.Request) bool
+// fakeS3 is an in-memory object store with small listing pages. It simulates failures that a
+// healthy server cannot produce on demand; *s3Server covers normal behavior.
+type fakeS3 struct {
+	*memStore
+	// intercept, if set, is called first, and returns true if it has handled the request.
+	intercept func(http.ResponseWriter, *http.Request) bool
 }
 
-func (s *smallPages) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if s.broken != nil && s.broken(w, r) {
+func (s *fakeS3) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if s.intercept != nil && s.intercept(w, r) {
 		return
 	}
 	key, ok := strings.CutPrefix(r.URL.Path, "/vault/")
 	q := r.URL.Query()
 	switch {
 	case !ok:
-		refuse(w, http.StatusNotFound, "NoSuchBucket")
+		writeS3Error(w, http.StatusNotFound, "NoSuchBucket")
 	case q.Has("location"):
 		fmt.Fprint(w, `<LocationConstraint xmlns="http://s3.amazonaws.com/doc/2006-03-01/"></LocationConstraint>`)
 	case r.Method == http.MethodGet && key == "":
@@ -56,35 +56,35 @@ func (s *smallPages) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	default:
 		b, err := s.Get(r.Context(), key)
 		if err != nil {
-			refuse(w, http.StatusNotFound, "NoSuchKey")
+			writeS3Error(w, http.StatusNotFound, "NoSuchKey")
 			return
 		}
 		w.Header().Set("ETag", `"x"`)
-		http.ServeContent(w, r, "", began, bytes.NewReader(b))
+		http.ServeContent(w, r, "", startTime, bytes.NewReader(b))
 	}
 }
 
-func refuse(w http.ResponseWriter, status int, code string) {
+func writeS3Error(w http.ResponseWriter, status int, code string) {
 	w.Header().Set("Content-Type", "application/xml")
 	w.WriteHeader(status)
 	fmt.Fprintf(w, "<Error><Code>%s</Code><Message>no</Message></Error>", code)
 }
 
-func (s *smallPages) put(w http.ResponseWriter, r *http.Request, key string) {
+func (s *fakeS3) put(w http.ResponseWriter, r *http.Request, key string) {
 	b, err := io.ReadAll(r.Body)
 	if err == nil && strings.HasPrefix(r.Header.Get("X-Amz-Content-Sha256"), "STREAMING-") {
 		b, err = unchunk(b)
 	}
 	sum := md5.Sum(b)
 	if want := r.Header.Get("Content-Md5"); err != nil || want != base64.StdEncoding.EncodeToString(sum[:]) {
-		refuse(w, http.StatusBadRequest, "BadDigest")
+		writeS3Error(w, http.StatusBadRequest, "BadDigest")
 		return
 	}
 	_ = s.Put(r.Context(), key, b)
 	w.Header().Set("ETag", `"`+hex.EncodeToString(sum[:])+`"`)
 }
 
-// unchunk takes the chunks' signatures out of a body.
+// unchunk decodes an aws-chunked body and discards the chunk signatures.
 func unchunk(b []byte) (out []byte, err error) {
 	r := bufio.NewReader(bytes.NewReader(b))
 	for {
@@ -105,7 +105,7 @@ func unchunk(b []byte) (out []byte, err error) {
 	}
 }
 
-func (s *smallPages) list(w http.ResponseWriter, r *http.Request, q url.Values) {
+func (s *fakeS3) list(w http.ResponseWriter, r *http.Request, q url.Values) {
 	type content struct {
 		Key, LastModified string
 		Size              int64
@@ -123,16 +123,16 @@ func (s *smallPages) list(w http.ResponseWriter, r *http.Request, q url.Values) 
 			page.IsTruncated = true
 			break
 		}
-		page.Contents = append(page.Contents, content{folder + "/" + o.Name, began.Format(time.RFC3339), o.Size})
+		page.Contents = append(page.Contents, content{folder + "/" + o.Name, startTime.Format(time.RFC3339), o.Size})
 		page.NextContinuationToken = folder + "/" + o.Name
 	}
 	w.Header().Set("Content-Type", "application/xml")
 	_ = xml.NewEncoder(w).Encode(page)
 }
 
-func openSmallPages(t *testing.T, name string) (*smallPages, *bucket) {
+func openFakeS3(t *testing.T, name string) (*fakeS3, *bucket) {
 	t.Helper()
-	s := &smallPages{memory: newMemory()}
+	s := &fakeS3{memStore: newMemStore()}
 	srv := httptest.NewServer(s)
 	t.Cleanup(srv.Close)
 	store, err := Open("s3://"+name+"?endpoint="+srv.URL, withKeys(t, "me", "secret", time.Minute))
@@ -143,11 +143,11 @@ func openSmallPages(t *testing.T, name string) (*smallPages, *bucket) {
 }
 
 func TestBucketStore(t *testing.T) {
-	_, b := openSmallPages(t, "vault/some/folder")
+	_, b := openFakeS3(t, "vault/some/folder")
 	checkStore(t, Sub(b, "CLUSTER"))
 }
 
-// A real server decides what is S3.
+// The store works with a real S3 server.
 func TestRealObjectStore(t *testing.T) {
 	if *s3Server == "" {
 		testenv.RunBy(t, "s3")
@@ -172,17 +172,18 @@ func TestRealObjectStore(t *testing.T) {
 	}
 }
 
-// What a store does when it is unwell is either overcome or an error that says what to do, soon.
-func TestUnwellObjectStore(t *testing.T) {
+// Each failure of the object store is either retried successfully or reported promptly, with a hint
+// where one applies.
+func TestObjectStoreFailures(t *testing.T) {
 	ctx := t.Context()
-	s, b := openSmallPages(t, "vault")
+	s, b := openFakeS3(t, "vault")
 	if err := b.Put(ctx, "log/x", bytes.Repeat([]byte("x"), 1<<20)); err != nil {
 		t.Fatal(err)
 	}
 	var calls atomic.Int32
 	for name, broken := range map[string]func(http.ResponseWriter, *http.Request) bool{
 		"it is busy once": func(w http.ResponseWriter, _ *http.Request) bool {
-			refuse(w, http.StatusServiceUnavailable, "SlowDown")
+			writeS3Error(w, http.StatusServiceUnavailable, "SlowDown")
 			return true
 		},
 		"the connection is broken": func(http.ResponseWriter, *http.Request) bool { panic(http.ErrAbortHandler) },
@@ -193,22 +194,22 @@ func TestUnwellObjectStore(t *testing.T) {
 			}
 			w.Header().Set("Content-Length", strconv.Itoa(1<<20))
 			w.Header().Set("ETag", `"x"`)
-			w.Header().Set("Last-Modified", began.Format(http.TimeFormat))
+			w.Header().Set("Last-Modified", startTime.Format(http.TimeFormat))
 			_, _ = w.Write(make([]byte, 1000))
 			panic(http.ErrAbortHandler)
 		},
 	} {
 		calls.Store(0)
-		s.broken = func(w http.ResponseWriter, r *http.Request) bool { return calls.Add(1) == 1 && broken(w, r) }
+		s.intercept = func(w http.ResponseWriter, r *http.Request) bool { return calls.Add(1) == 1 && broken(w, r) }
 		if got, err := b.Get(ctx, "log/x"); err != nil || len(got) != 1<<20 || got[0] != 'x' {
 			t.Errorf("%s: read %d bytes, %v", name, len(got), err)
 		}
 		if calls.Load() == 0 {
-			t.Errorf("%s: it was not tried", name)
+			t.Errorf("%s: the fault was not injected", name)
 		}
 	}
-	s.broken = func(w http.ResponseWriter, _ *http.Request) bool {
-		refuse(w, http.StatusForbidden, "AccessDenied")
+	s.intercept = func(w http.ResponseWriter, _ *http.Request) bool {
+		writeS3Error(w, http.StatusForbidden, "AccessDenied")
 		return true
 	}
 	if err := b.Put(ctx, "log/y", nil); err == nil || hintOf(err) == "" {
@@ -219,28 +220,28 @@ func TestUnwellObjectStore(t *testing.T) {
 			t.Errorf("refused: listed %v, %v", o, err)
 		}
 	}
-	s.broken = func(w http.ResponseWriter, _ *http.Request) bool {
-		refuse(w, http.StatusInsufficientStorage, "XMinioStorageFull")
+	s.intercept = func(w http.ResponseWriter, _ *http.Request) bool {
+		writeS3Error(w, http.StatusInsufficientStorage, "XMinioStorageFull")
 		return true
 	}
 	if err := b.Put(ctx, "log/y", nil); err == nil || hintOf(err) != fullHint {
 		t.Errorf("full: %v", err)
 	}
-	s.broken = func(_ http.ResponseWriter, r *http.Request) bool {
-		_, _ = io.Copy(io.Discard, r.Body) // only then it notices that the client has gone
+	s.intercept = func(_ http.ResponseWriter, r *http.Request) bool {
+		_, _ = io.Copy(io.Discard, r.Body) // the server detects a disconnect only after reading the body
 		<-r.Context().Done()
 		return true
 	}
-	b.patience, b.options.RetryFor = patience(100*time.Millisecond), 0
-	if err := b.Put(ctx, "log/y", nil); !errors.Is(err, errHangs) {
+	b.timeout, b.options.RetryFor = baseTimeout(100*time.Millisecond), 0
+	if err := b.Put(ctx, "log/y", nil); !errors.Is(err, errBucketTimeout) {
 		t.Errorf("it hangs: %v", err)
 	}
 	for o, err := range b.List(ctx, "log", "") {
-		if !errors.Is(err, errHangs) {
+		if !errors.Is(err, errBucketTimeout) {
 			t.Errorf("it hangs: listed %v, %v", o, err)
 		}
 	}
-	_, none := openSmallPages(t, "elsewhere")
+	_, none := openFakeS3(t, "elsewhere")
 	if err := none.Put(ctx, "log/y", nil); err == nil || !strings.Contains(hintOf(err), "create the bucket") {
 		t.Errorf("no bucket: %v", err)
 	}

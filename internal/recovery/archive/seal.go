@@ -17,8 +17,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// What an archive holds of the data and the log is sealed: compressed, with a checksum over all
-// of it, and encrypted for keys whose secret halves the cluster does not have.
+// Backup data and log objects are sealed: checksummed as a whole, compressed, and encrypted with
+// public keys whose secret keys the cluster does not have.
 //
 //	+--------------------------+------------------------------------------------+
 //	| "phxsql sealed 1 age\n"  | age( zstd( content | SHA-256 of the content )) |
@@ -29,13 +29,14 @@ const (
 	sealedNone = "phxsql sealed 1 none\n"
 )
 
-// ErrDamaged says that what was sealed is not whole, or was changed.
+// ErrDamaged means that an object is truncated or was modified.
 var ErrDamaged = errors.New("it is damaged or truncated")
 
-// ErrWrongKey says that an archive is encrypted for other keys.
+// ErrWrongKey means that an archive is encrypted for other keys.
 var ErrWrongKey = errors.New("none of the keys can decrypt the archive")
 
-// Recipients are whom an archive is sealed for. The zero Recipients encrypts nothing.
+// Recipients are the public keys for which an archive is encrypted. The zero value disables
+// encryption.
 type Recipients struct{ list []age.Recipient }
 
 // ParseRecipients parses the value of backup.public_key.
@@ -44,13 +45,13 @@ func ParseRecipients(text string) (Recipients, error) {
 	return Recipients{list}, err
 }
 
-// Keys open what is sealed.
+// Keys are the secret keys that decrypt sealed objects.
 type Keys struct {
-	list   []age.Identity
-	memory *Memory // nil, or it has the keys of each object
+	list     []age.Identity
+	keyCache *Memory // if not nil, supplies the key of each object
 }
 
-// ParseKeys reads a file of secret keys as NewKey writes it.
+// ParseKeys parses a file of secret keys in the format that NewKey returns.
 func ParseKeys(text []byte) (Keys, error) {
 	list, err := age.ParseIdentities(bytes.NewReader(bytes.ReplaceAll(bytes.TrimPrefix(text, []byte("\ufeff")), []byte("\r\n"), []byte("\n"))))
 	if err != nil {
@@ -59,7 +60,8 @@ func ParseKeys(text []byte) (Keys, error) {
 	return Keys{list: list}, nil
 }
 
-// NewKey draws a pair of keys. File is the text of a file that holds both.
+// NewKey generates a key pair. It returns the public key, and the contents of a key file with both
+// keys.
 func NewKey() (public string, file []byte, err error) {
 	id, err := age.GenerateX25519Identity()
 	if err != nil {
@@ -69,14 +71,15 @@ func NewKey() (public string, file []byte, err error) {
 	return public, fmt.Appendf(nil, "# opens the backups that are made for %s\n%s\n", public, id), nil
 }
 
-// sealer writes what is sealed.
+// sealer checksums, compresses and encrypts a stream.
 type sealer struct {
 	z   *zstd.Encoder
 	sum hash.Hash
 	c   io.Closer // the encryption; nil if there is none
 }
 
-// Seal returns a writer of content. What it has sealed is complete when Close returns nil.
+// Seal returns a writer that seals its input and writes it to w. The output is complete once Close
+// returns nil.
 func Seal(w io.Writer, to Recipients) (io.WriteCloser, error) { return seal(w, to, Anchor{}) }
 
 func seal(w io.Writer, to Recipients, link Anchor) (io.WriteCloser, error) {
@@ -106,7 +109,7 @@ func seal(w io.Writer, to Recipients, link Anchor) (io.WriteCloser, error) {
 	return s, nil
 }
 
-// sealWindow bounds the memory that sealing and opening take.
+// sealWindow is the zstd window size, which bounds the memory used for sealing and unsealing.
 const sealWindow = 1 << 20
 
 func (s *sealer) Write(b []byte) (int, error) {
@@ -123,18 +126,18 @@ func (s *sealer) Close() error {
 	return err
 }
 
-// opener reads what is sealed.
-type opener struct {
+// unsealer decrypts, decompresses and verifies a sealed stream.
+type unsealer struct {
 	link Anchor
 	z    *zstd.Decoder
 	sum  hash.Hash
 	buf  []byte
-	tail []byte // what of buf was not given out yet: at the end, the checksum
+	tail []byte // the part of buf not yet returned; at the end of the stream, the checksum
 	err  error
 }
 
-// Unseal returns a reader of the content. Only its io.EOF says that all of it was whole. It must
-// be closed.
+// Unseal returns a reader of the content of a sealed stream. The content is verified only once the
+// reader returns io.EOF. The caller must close the reader.
 func Unseal(r io.Reader, keys Keys) (io.ReadCloser, error) {
 	o, err := unseal(r, keys)
 	if err != nil {
@@ -143,7 +146,7 @@ func Unseal(r io.Reader, keys Keys) (io.ReadCloser, error) {
 	return o, nil
 }
 
-func unseal(r io.Reader, keys Keys) (*opener, error) {
+func unseal(r io.Reader, keys Keys) (*unsealer, error) {
 	head := make([]byte, len(sealedAge))
 	if _, err := io.ReadFull(r, head); err != nil {
 		return nil, fmt.Errorf("open sealed content: %w", damaged(err))
@@ -174,7 +177,7 @@ func unseal(r io.Reader, keys Keys) (*opener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open sealed content: %w", damaged(err))
 	}
-	return &opener{link: link, z: z, sum: sha256.New(), buf: make([]byte, 64<<10)}, nil
+	return &unsealer{link: link, z: z, sum: sha256.New(), buf: make([]byte, 64<<10)}, nil
 }
 
 func decrypt(r io.Reader, keys Keys) (io.Reader, error) {
@@ -193,11 +196,11 @@ func decrypt(r io.Reader, keys Keys) (io.Reader, error) {
 	return c, nil
 }
 
-// damaged makes an error of a decoder one that says what it means, and leaves those of whoever
-// gives the bytes.
+// damaged wraps a decoder's error in ErrDamaged. An error of the underlying reader remains in the
+// chain.
 func damaged(err error) error { return fmt.Errorf("%w: %w", ErrDamaged, err) }
 
-func (o *opener) Read(b []byte) (int, error) {
+func (o *unsealer) Read(b []byte) (int, error) {
 	for len(o.tail) <= sha256.Size && o.err == nil {
 		held := copy(o.buf, o.tail)
 		n, err := o.z.Read(o.buf[held:])
@@ -220,12 +223,12 @@ func (o *opener) Read(b []byte) (int, error) {
 	return 0, io.EOF
 }
 
-func (o *opener) Close() error {
+func (o *unsealer) Close() error {
 	o.z.Close()
 	return nil
 }
 
-// sealBytes seals a small content.
+// sealBytes seals content that fits in memory.
 func sealBytes(content []byte, to Recipients) ([]byte, error) {
 	return sealLinked(Anchor{}, content, to)
 }
@@ -242,21 +245,21 @@ func sealLinked(link Anchor, content []byte, to Recipients) ([]byte, error) {
 	return out.Bytes(), err
 }
 
-// unsealBytes opens a small content, of at most a size.
-func unsealBytes(b []byte, keys Keys, most int64) ([]byte, error) {
-	_, content, err := unsealLinked(b, keys, most)
+// unsealBytes unseals content of at most limit bytes.
+func unsealBytes(b []byte, keys Keys, limit int64) ([]byte, error) {
+	_, content, err := unsealLinked(b, keys, limit)
 	return content, err
 }
 
-func unsealLinked(b []byte, keys Keys, most int64) (Anchor, []byte, error) {
+func unsealLinked(b []byte, keys Keys, limit int64) (Anchor, []byte, error) {
 	r, err := unseal(bytes.NewReader(b), keys)
 	if err != nil {
 		return Anchor{}, nil, err
 	}
 	defer r.Close() //nolint:errcheck // returns nil
-	content, err := io.ReadAll(io.LimitReader(r, most+1))
-	if err == nil && int64(len(content)) > most {
-		err = fmt.Errorf("open sealed content: it has more than %d bytes: %w", most, ErrDamaged)
+	content, err := io.ReadAll(io.LimitReader(r, limit+1))
+	if err == nil && int64(len(content)) > limit {
+		err = fmt.Errorf("open sealed content: it has more than %d bytes: %w", limit, ErrDamaged)
 	}
 	return r.link, content, err
 }

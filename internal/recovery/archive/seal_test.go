@@ -28,9 +28,9 @@ func testKeys(t testing.TB) (Recipients, Keys) {
 	return to, keys
 }
 
-// A sealed content comes back as it was; cut at any byte, or changed at any, it is refused before
-// its end, whether it is encrypted or not.
-func TestSealNoticesEveryCutAndEveryChange(t *testing.T) {
+// Sealed content round-trips. Truncation or modification at any byte is detected before EOF, with
+// and without encryption.
+func TestSealDetectsTruncationAndCorruption(t *testing.T) {
 	testenv.NotShort(t)
 	to, keys := testKeys(t)
 	rnd := rand.New(rand.NewPCG(testenv.Seed(t, 1), 2))
@@ -48,18 +48,18 @@ func TestSealNoticesEveryCutAndEveryChange(t *testing.T) {
 		}
 		for at := range sealed {
 			if _, err := unsealBytes(sealed[:at], keys, 1<<20); err == nil {
-				t.Errorf("%s: a cut after %d of %d bytes is not noticed", name, at, len(sealed))
+				t.Errorf("%s: truncation after %d of %d bytes is not detected", name, at, len(sealed))
 			}
 			bad := bytes.Clone(sealed)
 			bad[at] ^= 1 << rnd.IntN(8)
 			if got, err := unsealBytes(bad, keys, 1<<20); err == nil && !bytes.Equal(got, content) {
-				t.Errorf("%s: a change of byte %d is not noticed", name, at)
+				t.Errorf("%s: a change of byte %d is not detected", name, at)
 			}
 		}
 	}
 }
 
-// Content of any size passes through without being held in memory whole, and in pieces of any size.
+// Large content can be streamed in writes of arbitrary size, without buffering all of it.
 func TestSealStreams(t *testing.T) {
 	to, keys := testKeys(t)
 	content := make([]byte, 3<<20)
@@ -87,7 +87,7 @@ func TestSealStreams(t *testing.T) {
 	}
 }
 
-func TestKeysAreRefusedWithWhatToDo(t *testing.T) {
+func TestInvalidKeysAreRejected(t *testing.T) {
 	to, _ := testKeys(t)
 	_, other := testKeys(t)
 	sealed, err := sealBytes([]byte("x"), to)
@@ -110,16 +110,16 @@ func TestKeysAreRefusedWithWhatToDo(t *testing.T) {
 	}
 	for _, bad := range []string{"", " , ", "age1xyz", "hunter2"} {
 		if _, err := ParseRecipients(bad); err == nil {
-			t.Errorf("%q is taken for a public key", bad)
+			t.Errorf("%q was accepted as a public key", bad)
 		}
 	}
 	if _, err := ParseKeys([]byte("age1abc")); err == nil {
-		t.Error("a public key is taken for a secret one")
+		t.Error("a public key was accepted as a secret key")
 	}
 }
 
-// A file may hold the keys of several times.
-func TestKeysOfSeveralTimes(t *testing.T) {
+// A key file may hold several keys, for example after key rotation.
+func TestKeyFileWithMultipleKeys(t *testing.T) {
 	var files [][]byte
 	var sealed [][]byte
 	for range 2 {
@@ -143,7 +143,7 @@ func TestKeysOfSeveralTimes(t *testing.T) {
 	}
 	for n, b := range sealed {
 		if got, err := unsealBytes(b, keys, 10); err != nil || string(got) != "x" {
-			t.Errorf("of time %d: %q, %v", n+1, got, err)
+			t.Errorf("key %d: %q, %v", n+1, got, err)
 		}
 	}
 }

@@ -11,28 +11,31 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Span is a part of the log that one object holds.
+// Span is the range of the log that one object holds.
 type Span struct {
 	First, Last paxos.Instance
-	// Newest is not before the commit time of anything through Last; zero if nothing was
-	// committed yet.
+	// Newest is an upper bound on the commit times of all transactions through Last. It is zero if
+	// nothing has been committed yet.
 	Newest time.Time
-	// Size is that of the object, in bytes.
+	// Size is the size of the object in bytes.
 	Size int64
 }
 
-// stampForm is how times stand in names: sorted like the times, in UTC, to the microsecond.
-const stampForm = "20060102T150405.000000Z"
+// stampLayout is the format of times in object names: UTC with microseconds. It sorts
+// chronologically.
+const stampLayout = "20060102T150405.000000Z"
 
-func stamp(t time.Time) string { return t.UTC().Format(stampForm) }
+func stamp(t time.Time) string { return t.UTC().Format(stampLayout) }
 
-// name is LAST-FIRST-TIME: a listing that begins behind an instance yields what holds later ones.
+// name returns LAST-FIRST-TIME. Names sort by Last, so a listing can skip the spans that end before
+// an instance.
 func (s Span) name() string {
 	return fmt.Sprintf("%020d-%020d-%s", s.Last, s.First, stamp(s.Newest))
 }
 
-// before is the text behind which a listing yields all spans that hold i or a later instance.
-func before(i paxos.Instance) string { return fmt.Sprintf("%020d", i) }
+// listStartKey returns the key after which a listing yields all spans that hold i or a later
+// instance.
+func listStartKey(i paxos.Instance) string { return fmt.Sprintf("%020d", i) }
 
 func parseSpan(o Object) (Span, bool) {
 	f := strings.SplitN(o.Name, "-", 3)
@@ -41,7 +44,7 @@ func parseSpan(o Object) (Span, bool) {
 	}
 	last, err1 := parseInstance(f[0])
 	first, err2 := parseInstance(f[1])
-	newest, err3 := time.Parse(stampForm, f[2])
+	newest, err3 := time.Parse(stampLayout, f[2])
 	s := Span{First: first, Last: last, Newest: newest, Size: o.Size}
 	return s, err1 == nil && err2 == nil && err3 == nil && first > 0 && first <= last && s.name() == o.Name
 }
@@ -51,9 +54,9 @@ func parseInstance(s string) (paxos.Instance, error) {
 	return paxos.Instance(n), err
 }
 
-// GapError says that an archive lacks a part of the log.
+// GapError means that a range of the log is missing from an archive.
 type GapError struct {
-	First, Last paxos.Instance // what is not there
+	First, Last paxos.Instance // the missing instances
 }
 
 func (e *GapError) Error() string {
@@ -63,15 +66,15 @@ func (e *GapError) Error() string {
 // ErrorHint returns what to do next.
 func (e *GapError) ErrorHint() string { return listHint }
 
-// Chain returns as few spans as hold everything from next on without a gap, in order; and the
-// first gap, nil if nothing follows.
+// Chain returns, in order, the fewest spans that cover the log from next up to the first gap. It
+// also returns that gap, or nil if no spans follow.
 func Chain(spans []Span, next paxos.Instance) ([]Span, *GapError) {
 	spans = slices.SortedFunc(slices.Values(spans), func(x, y Span) int { return cmp.Compare(x.First, y.First) })
 	var list []Span
 	for {
 		var best Span
 		for len(spans) > 0 && spans[0].First <= next {
-			if spans[0].Last >= best.Last { // of two that reach equally far, the smaller one
+			if spans[0].Last >= best.Last { // if two end at the same instance, prefer the shorter
 				best = spans[0]
 			}
 			spans = spans[1:]

@@ -12,34 +12,34 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/config"
 )
 
-// MaxObject is the largest object of an archive in bytes: it is held in memory.
+// MaxObject is the maximum size of an object in bytes. Objects are buffered in memory.
 const MaxObject = 64 << 20
 
-// ErrNotFound says that a store has no object of a name.
+// ErrNotFound means that a store has no object with the given name.
 var ErrNotFound = errors.New("no such object")
 
-// Object is what a listing tells of one.
+// Object is an entry of a listing.
 type Object struct {
 	Name string // within its folder
 	Size int64
 	Time time.Time // when it was written, by the store's clock
 }
 
-// Store keeps objects of at most MaxObject bytes. Their names have slashes between folders. What
-// one call has written the next one sees, whoever makes it.
+// Store holds objects of at most MaxObject bytes. Names are slash-separated paths. A store must
+// provide read-after-write consistency across all clients.
 type Store interface {
-	// Put writes an object whole or not at all. It takes the place of one of the same name.
+	// Put writes an object atomically, replacing any object with the same name.
 	Put(ctx context.Context, name string, data []byte) error
 	// Get returns a whole object, or ErrNotFound.
 	Get(ctx context.Context, name string) ([]byte, error)
-	// List yields the objects of a folder whose names come after a text, in the order of their
-	// names, page by page. After an error nothing follows.
+	// List yields the objects of a folder whose names sort after the given string, in name order,
+	// fetching them page by page. An error ends the sequence.
 	List(ctx context.Context, folder, after string) iter.Seq2[Object, error]
-	// Delete removes an object. One that is not there is no error.
+	// Delete removes an object. A missing object is not an error.
 	Delete(ctx context.Context, name string) error
 }
 
-// fullHint is what to do about a store without room.
+// fullHint is the hint for a store that is out of space.
 const fullHint = "free space on the target; with a shorter backup.keep, old backups are deleted within an hour"
 
 // Options configure access to a store.
@@ -63,7 +63,7 @@ func Open(target string, o Options) (Store, error) {
 		return nil, err
 	}
 	if t.Bucket == nil {
-		return newPatientStore(folder{root: t.Dir, inUse: o.InUse}, patience(usualPatience)), nil
+		return newTimeoutStore(folder{root: t.Dir, inUse: o.InUse}, baseTimeout(defaultTimeout)), nil
 	}
 	transport, err := minio.DefaultTransport(t.Bucket.Endpoint.Scheme == "https")
 	if err != nil {
@@ -72,7 +72,7 @@ func Open(target string, o Options) (Store, error) {
 	return openS3(*t.Bucket, o, transport)
 }
 
-// Sub is a folder of a store, as a store.
+// Sub returns a Store rooted at a folder of s.
 func Sub(s Store, name string) Store { return sub{s, name + "/"} }
 
 type sub struct {

@@ -15,26 +15,26 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/config"
 )
 
-// memory is a store for tests of what is above stores.
-type memory struct {
+// memStore is an in-memory Store for tests of the layers above it.
+type memStore struct {
 	mu      sync.Mutex
 	objects map[string][]byte
 	times   map[string]time.Time
 	now     time.Time
 }
 
-func newMemory() *memory {
-	return &memory{objects: map[string][]byte{}, times: map[string]time.Time{}}
+func newMemStore() *memStore {
+	return &memStore{objects: map[string][]byte{}, times: map[string]time.Time{}}
 }
 
-func (m *memory) Put(_ context.Context, name string, data []byte) error {
+func (m *memStore) Put(_ context.Context, name string, data []byte) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.objects[name], m.times[name] = bytes.Clone(data), m.now
 	return nil
 }
 
-func (m *memory) Get(_ context.Context, name string) ([]byte, error) {
+func (m *memStore) Get(_ context.Context, name string) ([]byte, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if b, ok := m.objects[name]; ok {
@@ -43,7 +43,7 @@ func (m *memory) Get(_ context.Context, name string) ([]byte, error) {
 	return nil, fmt.Errorf("read %s: %w", name, ErrNotFound)
 }
 
-func (m *memory) List(_ context.Context, folder, after string) iter.Seq2[Object, error] {
+func (m *memStore) List(_ context.Context, folder, after string) iter.Seq2[Object, error] {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	var list []Object
@@ -62,14 +62,14 @@ func (m *memory) List(_ context.Context, folder, after string) iter.Seq2[Object,
 	}
 }
 
-func (m *memory) Delete(_ context.Context, name string) error {
+func (m *memStore) Delete(_ context.Context, name string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	delete(m.objects, name)
 	return nil
 }
 
-// names lists what a store has.
+// names returns the object names in a listing.
 func names(t testing.TB, s Store, folder, after string) []string {
 	t.Helper()
 	var list []string
@@ -82,7 +82,7 @@ func names(t testing.TB, s Store, folder, after string) []string {
 	return list
 }
 
-// checkStore tries what every store promises.
+// checkStore verifies the contract of Store.
 func checkStore(t *testing.T, s Store) {
 	ctx := t.Context()
 	if _, err := s.Get(ctx, "log/none"); !errors.Is(err, ErrNotFound) {
@@ -106,10 +106,10 @@ func checkStore(t *testing.T, s Store) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	if got := names(t, s, "log", "0007"); !slices.Equal(got, want[7:]) {
-		t.Errorf("behind 0007: got %q", got)
+		t.Errorf("after 0007: got %q", got)
 	}
 	if got := names(t, s, "log", "0007-x"); !slices.Equal(got, want[8:]) {
-		t.Errorf("behind 0007-x: got %q", got)
+		t.Errorf("after 0007-x: got %q", got)
 	}
 	large := bytes.Repeat([]byte("0123456789abcdef"), 1<<16)
 	if err := s.Put(ctx, "log/0003-x", large); err != nil {
@@ -118,7 +118,7 @@ func checkStore(t *testing.T, s Store) {
 	if got, err := s.Get(ctx, "log/0003-x"); err != nil || !bytes.Equal(got, large) {
 		t.Errorf("a replaced object has %d bytes, %v", len(got), err)
 	}
-	for range 2 { // the second time there is none
+	for range 2 { // deleting a missing object is not an error
 		if err := s.Delete(ctx, "log/0003-x"); err != nil {
 			t.Error(err)
 		}
@@ -136,28 +136,29 @@ func TestFolderStore(t *testing.T) {
 	checkStore(t, Sub(s, "CLUSTER"))
 }
 
-func TestMemoryStore(t *testing.T) { checkStore(t, newMemory()) }
+func TestMemoryStore(t *testing.T) { checkStore(t, newMemStore()) }
 
-// A folder that is not mounted is not made on the disk beneath.
-func TestFolderThatIsNotThere(t *testing.T) {
+// A directory that is not mounted is not created on the underlying disk.
+func TestMissingFolderIsNotCreated(t *testing.T) {
 	s, err := Open(t.TempDir()+"/mnt", Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := s.Put(t.Context(), "log/x", nil); err == nil {
-		t.Error("it was made")
+		t.Error("the directory was created")
 	}
 	if _, err := s.Get(t.Context(), "log/x"); err == nil || errors.Is(err, ErrNotFound) {
 		t.Errorf("read: %v", err)
 	}
 }
 
-func TestTargetsAreCheckedWithoutAsking(t *testing.T) {
+func TestTargetsAreValidatedOffline(t *testing.T) {
 	for target, want := range map[string]string{
 		"/mnt/backup": "", "s3://b": "", "s3://b/some/folder?endpoint=http://127.0.0.1:9000&region=x": "", "s3://b?endpoint=127.0.0.1:9000": "",
 		"backup": "not an absolute path", "": "not an absolute path", "gs://b": "not a supported backup target", "s3://": "no bucket", "s3:///x": "no bucket",
 		"s3://b?addressing=dns": "addressing style", "s3://b?endpoint=127.0.0.1&addressing=virtual": "host name",
-		"s3://me:secret@b": "password", "s3://b?endpoint=ftp://h": "not a valid object store endpoint", "s3://b?endpont=h": "unknown option", "s3://b?endpoint=http://h/path": "not a valid object store endpoint",
+		"s3://me:secret@b": "password", "s3://b?endpoint=ftp://h": "not a valid object store endpoint",
+		"s3://b?endpont=h": "unknown option", "s3://b?endpoint=http://h/path": "not a valid object store endpoint",
 	} {
 		_, err := config.ParseTarget(target)
 		if want == "" && err != nil || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {

@@ -52,8 +52,8 @@ func ParseTimeline(name string) Timeline {
 	return Timeline{Cluster: name, Number: 1}
 }
 
-// Timelines returns the timelines in a store, ordered by cluster and number. A cluster selects only
-// its own.
+// Timelines returns the timelines in a store, ordered by cluster and number. If cluster is not
+// empty, it returns only that cluster's timelines.
 func Timelines(ctx context.Context, store Store, cluster string) ([]Timeline, error) {
 	names, err := Clusters(ctx, store)
 	if err != nil {
@@ -98,8 +98,8 @@ func (t Timeline) Register(ctx context.Context, store Store) error {
 // ErrAmbiguous means that two timelines were written at the same time.
 var ErrAmbiguous = errors.New("the history is ambiguous")
 
-// ChooseTimeline returns the one of a cluster's timelines that was current at a point in time. It
-// refuses if an earlier timeline was still written after that one began.
+// ChooseTimeline returns the timeline in all that was current at a point in time. It returns
+// ErrAmbiguous if an earlier timeline was still being written after that one began.
 func ChooseTimeline(ctx context.Context, store Store, all []Timeline, m Moment) (Timeline, error) {
 	n := len(all) - 1
 	for n > 0 && !m.At.IsZero() && m.At.Before(all[n].Began) {

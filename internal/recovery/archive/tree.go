@@ -11,8 +11,8 @@ import (
 	"path/filepath"
 )
 
-// WriteTree writes the folders and files of a folder, which nobody changes, as a tar stream. Each
-// file is read through read.
+// WriteTree writes the contents of dir as a tar stream. The directory must not change meanwhile.
+// Each file's reader is wrapped with read.
 func WriteTree(w io.Writer, dir string, read func(io.Reader) io.Reader) error {
 	t := tar.NewWriter(w)
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
@@ -49,9 +49,9 @@ func WriteTree(w io.Writer, dir string, read func(io.Reader) io.Reader) error {
 	return t.Close()
 }
 
-// ReadTree makes the folders and files of a tar stream in a folder, which is made and must be new.
-// Nothing of the stream gets outside of it. The stream is read to its end, and everything is on
-// the disk when ReadTree returns nil.
+// ReadTree extracts a tar stream into dir, which it creates and which must not exist. Paths in the
+// stream cannot escape dir. When ReadTree returns nil, it has read the stream to its end and all
+// files are durable.
 func ReadTree(ctx context.Context, r io.Reader, dir string) error {
 	if err := os.Mkdir(dir, 0o750); err != nil {
 		return fmt.Errorf("unpack data: %w", err)
@@ -60,7 +60,7 @@ func ReadTree(ctx context.Context, r io.Reader, dir string) error {
 	if err != nil {
 		return fmt.Errorf("unpack data: %w", err)
 	}
-	defer root.Close() //nolint:errcheck // only names
+	defer root.Close() //nolint:errcheck // used only to resolve paths
 	t := tar.NewReader(r)
 	for {
 		h, err := t.Next()
@@ -77,7 +77,7 @@ func ReadTree(ctx context.Context, r io.Reader, dir string) error {
 			return fmt.Errorf("unpack data: %w", err)
 		}
 	}
-	if _, err := io.Copy(io.Discard, r); err != nil { // only its end says that it was whole
+	if _, err := io.Copy(io.Discard, r); err != nil { // the checksum is verified at the end of the stream
 		return fmt.Errorf("unpack data: %w", err)
 	}
 	return syncFolders(dir)
@@ -99,7 +99,7 @@ func unpack(root *os.Root, h *tar.Header, r io.Reader) error {
 	return fmt.Errorf("%s is neither a file nor a directory: %w", h.Name, ErrDamaged)
 }
 
-// syncFolders makes the names of all files durable.
+// syncFolders makes all directory entries under dir durable.
 func syncFolders(dir string) error {
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || !d.IsDir() {

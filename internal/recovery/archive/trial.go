@@ -8,21 +8,22 @@ import (
 	"time"
 )
 
-// Trial is what came of the newest trial restore. It stands in the archive unsealed, so it names
-// nothing that clients have stored.
+// Trial is the result of the latest trial restore. It is stored unencrypted, so it must not contain
+// user data.
 type Trial struct {
 	At time.Time `json:"at"` // when it ended
-	// Good is when the last one ended that found everything right; zero: none has yet.
+	// Good is when the last successful trial restore ended, or zero if there was none.
 	Good time.Time `json:"good,omitzero"`
-	Copy string    `json:"copy"` // the ID of the copy that it began with
-	// Wrong is what was wrong; empty: nothing. Failures counts the trials since the last good one.
+	Copy string    `json:"copy"` // the ID of the full backup that was restored
+	// Wrong describes the failure, and is empty on success. Failures counts the trial restores
+	// since the last successful one.
 	Wrong    string `json:"wrong,omitempty"`
 	Failures int    `json:"failures,omitempty"`
 }
 
 const trialName = "trial"
 
-// PutTrial writes it.
+// PutTrial records the result of a trial restore.
 func (a *Archive) PutTrial(ctx context.Context, t Trial) error {
 	b, err := json.Marshal(t)
 	if err != nil {
@@ -31,8 +32,8 @@ func (a *Archive) PutTrial(ctx context.Context, t Trial) error {
 	return a.store.Put(ctx, trialName, append(b, '\n'))
 }
 
-// Trial returns the newest one; the zero Trial if there was none, or if what is there cannot be
-// read: the next one writes it anew.
+// Trial returns the result of the latest trial restore. It returns the zero Trial if the record is
+// missing or cannot be parsed; the next trial restore rewrites it.
 func (a *Archive) Trial(ctx context.Context) (Trial, error) {
 	var t Trial
 	b, err := a.store.Get(ctx, trialName)

@@ -32,7 +32,8 @@ func (w WebIdentity) check() error {
 	u, err := url.Parse(w.Endpoint)
 	switch {
 	case w.Endpoint == "":
-		return hint.Add(errors.New("a web identity token is configured, but no token service"), "set AWS_ENDPOINT_URL_STS, or sts_endpoint in the credentials file")
+		return hint.Add(errors.New("a web identity token is configured, but no token service"),
+			"set AWS_ENDPOINT_URL_STS, or sts_endpoint in the credentials file")
 	case err != nil || u.Host == "" || u.User != nil || u.Scheme != "https" && u.Scheme != "http":
 		return hint.Add(errors.New("the address of the token service is invalid"), "use https://HOST or https://HOST:PORT")
 	}
@@ -110,7 +111,8 @@ func (s *roleSession) get(ctx context.Context, w WebIdentity, transport http.Rou
 	case s.identity == w && time.Now().Before(s.expires):
 		s.renew = time.Now().Add(stsPause)
 	default:
-		return AccessKeys{}, hint.Add(fmt.Errorf("get credentials for the web identity from %s: %w", w.Endpoint, err), "check the token file, the role's trust policy and the token service")
+		return AccessKeys{}, hint.Add(fmt.Errorf("get credentials for the web identity from %s: %w", w.Endpoint, err),
+			"check the token file, the role's trust policy and the token service")
 	}
 	return s.keys, nil
 }

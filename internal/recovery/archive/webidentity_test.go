@@ -25,13 +25,14 @@ func (s *tokenService) serve(w http.ResponseWriter, r *http.Request) bool {
 	defer s.mu.Unlock()
 	if r.URL.Path != "/sts" {
 		if r.Header.Get("X-Amz-Security-Token") != fmt.Sprint("session-", s.sessions) {
-			refuse(w, http.StatusBadRequest, "ExpiredToken")
+			writeS3Error(w, http.StatusBadRequest, "ExpiredToken")
 			return true
 		}
 		return false
 	}
 	s.requests++
-	if token := r.PostFormValue("WebIdentityToken"); token != s.token || r.PostFormValue("Action") != "AssumeRoleWithWebIdentity" || r.PostFormValue("RoleArn") != "role" {
+	if token := r.PostFormValue("WebIdentityToken"); token != s.token || r.PostFormValue("Action") != "AssumeRoleWithWebIdentity" ||
+		r.PostFormValue("RoleArn") != "role" {
 		w.WriteHeader(http.StatusForbidden)
 		fmt.Fprintf(w, "<ErrorResponse><Error><Code>InvalidIdentityToken</Code><Message>%s is wrong</Message></Error></ErrorResponse>", token)
 		return true
@@ -55,7 +56,7 @@ func TestWebIdentity(t *testing.T) {
 	for _, source := range []string{"environment", "file"} {
 		t.Run(source, func(t *testing.T) {
 			sts := &tokenService{token: "first"}
-			server := httptest.NewServer(&smallPages{newMemory(), sts.serve})
+			server := httptest.NewServer(&fakeS3{newMemStore(), sts.serve})
 			defer server.Close()
 			dir := t.TempDir()
 			write := func(name, text string) string {
@@ -100,7 +101,8 @@ func TestWebIdentity(t *testing.T) {
 			put("failed renewal", 3)
 			put("pause after it", 3)
 			b.keys.role.expires, b.options.RetryFor = time.Now(), 0
-			if err := store.Put(t.Context(), "a/b", nil); err == nil || !strings.Contains(err.Error(), "InvalidIdentityToken") || strings.Contains(err.Error(), "second") {
+			if err := store.Put(t.Context(), "a/b", nil); err == nil || !strings.Contains(err.Error(), "InvalidIdentityToken") ||
+				strings.Contains(err.Error(), "second") {
 				t.Errorf("expired keys and a refused token: %v", err)
 			}
 		})

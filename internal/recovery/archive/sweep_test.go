@@ -11,7 +11,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// restorable is the naive question: does a copy with the log behind it give the moment?
+// restorable is the naive model: it reports whether some full backup and the log after it can
+// restore a point in time.
 func restorable(copies []Copy, spans []Span, at time.Time, through paxos.Instance) bool {
 	for _, c := range copies {
 		list, _ := Chain(spans, c.Next)
@@ -26,12 +27,12 @@ func restorable(copies []Copy, spans []Span, at time.Time, through paxos.Instanc
 	return false
 }
 
-// What goes is needed by no moment that is kept.
-func TestSweepKeepsWhatNewerPartsNeed(t *testing.T) {
+// Sweep deletes nothing that is needed to restore a point in time within the retention period.
+func TestSweepKeepsRetentionPeriodRestorable(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		mem := newMemory()
+		mem := newMemStore()
 		a, ctx := Of(mem, "C"), t.Context()
-		at := func(i paxos.Instance) time.Time { return began.Add(time.Duration(i) * time.Minute) } // instance i commits then
+		at := func(i paxos.Instance) time.Time { return startTime.Add(time.Duration(i) * time.Minute) } // instance i commits then
 		const last = 60
 		for first := paxos.Instance(1); first <= last; {
 			end := min(last, first+paxos.Instance(rapid.IntRange(0, 9).Draw(t, "more")))
@@ -55,7 +56,7 @@ func TestSweepKeepsWhatNewerPartsNeed(t *testing.T) {
 		}
 		copies, spans := listing(t, a)
 		horizon := at(paxos.Instance(rapid.IntRange(0, last).Draw(t, "horizon")))
-		if err := a.Sweep(ctx, Retention{Horizon: horizon}, began); err != nil {
+		if err := a.Sweep(ctx, Retention{Horizon: horizon}, startTime); err != nil {
 			t.Fatal(err)
 		}
 		left, leftSpans := listing(t, a)
@@ -67,14 +68,14 @@ func TestSweepKeepsWhatNewerPartsNeed(t *testing.T) {
 				continue
 			}
 			if restorable(copies, spans, at(i), i) && !restorable(left, leftSpans, at(i), i) {
-				t.Fatalf("the moment of instance %d is gone; the horizon is %v", i, horizon)
+				t.Fatalf("instance %d is no longer restorable; the horizon is %v", i, horizon)
 			}
 		}
 		for _, c := range left {
 			if r, err := a.Data(ctx, c, Manifest{Parts: 1}, Keys{}); err != nil {
-				t.Fatalf("data of a copy that is kept: %v", err)
+				t.Fatalf("data of a retained backup: %v", err)
 			} else if b, err := io.ReadAll(r); err != nil || !bytes.Equal(b, []byte("x")) {
-				t.Fatalf("data of a copy that is kept: %q, %v", b, err)
+				t.Fatalf("data of a retained backup: %q, %v", b, err)
 			}
 		}
 	})
@@ -85,16 +86,17 @@ func listing(t *rapid.T, a *Archive) ([]Copy, []Span) {
 	return v.Copies, v.Spans()
 }
 
-// What a copy that was cut off has left goes in the end, and what is being written does not.
-func TestSweepOfUnfinishedCopies(t *testing.T) {
-	mem := newMemory()
-	mem.now = began
+// Sweep eventually deletes the parts of an interrupted backup, but not those of an upload in
+// progress.
+func TestSweepDeletesAbandonedParts(t *testing.T) {
+	mem := newMemStore()
+	mem.now = startTime
 	a := Of(mem, "C")
 	if err := mem.Put(t.Context(), "C/"+partName("some-copy.0", 1), []byte("x")); err != nil {
 		t.Fatal(err)
 	}
-	for n, after := range []time.Duration{time.Hour, strayFor + time.Hour} {
-		if err := a.Sweep(t.Context(), Retention{Horizon: began}, began.Add(after)); err != nil {
+	for n, after := range []time.Duration{time.Hour, abandonedAfter + time.Hour} {
+		if err := a.Sweep(t.Context(), Retention{Horizon: startTime}, startTime.Add(after)); err != nil {
 			t.Fatal(err)
 		}
 		if want := 1 - n; len(mem.objects) != want {

@@ -10,9 +10,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// What a process has written it can read back without the secret key, and notice what was changed;
-// nobody else can, and it cannot either when a new copy is there.
-func TestMemory(t *testing.T) {
+// A process can read back and verify its own objects without the secret key. Other processes
+// cannot, and keys that a new full backup supersedes are dropped.
+func TestKeyCacheDecryptsOwnObjects(t *testing.T) {
 	public, _, err := NewKey()
 	if err != nil {
 		t.Fatal(err)
@@ -44,7 +44,7 @@ func TestMemory(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !m.HasCopy(c) || !m.HasLog(s) || m.HasLog(old) {
-		t.Errorf("it remembers the copy %v, the log behind it %v, the log before it %v", m.HasCopy(c), m.HasLog(s), m.HasLog(old))
+		t.Errorf("keys cached: the backup %v, the log after it %v, the log before it %v", m.HasCopy(c), m.HasLog(s), m.HasLog(old))
 	}
 	if entries, err := a.ReadLog(ctx, s, m.Keys()); err != nil || len(entries) != 5 {
 		t.Errorf("%d entries, %v", len(entries), err)
@@ -61,7 +61,7 @@ func TestMemory(t *testing.T) {
 		t.Errorf("the data are %q, %v", b, err)
 	}
 	if _, err := a.ReadLog(ctx, old, m.Keys()); !errors.Is(err, ErrForgotten) || errors.Is(err, ErrDamaged) {
-		t.Errorf("what was forgotten: %v", err)
+		t.Errorf("an object whose key was dropped: %v", err)
 	}
 	if _, err := a.ReadLog(ctx, s, NewMemory().Keys()); !errors.Is(err, ErrForgotten) {
 		t.Errorf("another process: %v", err)
@@ -74,7 +74,7 @@ func TestMemory(t *testing.T) {
 	if n := bytes.Count(b, []byte("-> X25519")); n != 1 {
 		t.Errorf("the object can be opened by %d keys", n)
 	}
-	for _, i := range []int{len(b) / 4, len(b) / 2, len(b) - 1} { // the header, what follows, the end
+	for _, i := range []int{len(b) / 4, len(b) / 2, len(b) - 1} { // the header, the body, the last byte
 		bad := bytes.Clone(b)
 		bad[i] ^= 1
 		if err := store.Put(ctx, name, bad); err != nil {
@@ -85,11 +85,11 @@ func TestMemory(t *testing.T) {
 		}
 	}
 	if err := a.DeleteLog(ctx, s); err != nil || m.HasLog(s) {
-		t.Errorf("the key of what is deleted is kept, %v", err)
+		t.Errorf("the key of a deleted object is still cached, %v", err)
 	}
 }
 
-func TestTrialIsKept(t *testing.T) {
+func TestTrialRoundTrip(t *testing.T) {
 	ctx, store := t.Context(), folder{root: t.TempDir()}
 	a := Of(store, "SHOP")
 	if got, err := a.Trial(ctx); err != nil || got != (Trial{}) {
@@ -106,6 +106,6 @@ func TestTrialIsKept(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, err := a.Trial(ctx); err != nil || got != (Trial{}) {
-		t.Errorf("one that cannot be read: %+v, %v", got, err)
+		t.Errorf("a corrupt record: %+v, %v", got, err)
 	}
 }

@@ -7,11 +7,12 @@ import (
 	"time"
 )
 
-// strayFor is how long the parts of an unfinished full backup are kept after the last was written.
-const strayFor = 12 * time.Hour
+// abandonedAfter is how long the parts of an unfinished full backup are kept after the last one was
+// written.
+const abandonedAfter = 12 * time.Hour
 
-// errSlow fails a full backup whose parts could be mistaken for those of an abandoned one.
-var errSlow = errors.New("the upload has stalled for too long")
+// errUploadStalled fails a full backup whose parts could be mistaken for those of an abandoned one.
+var errUploadStalled = errors.New("the upload has stalled for too long")
 
 // Sweep deletes the objects that the retention does not need, and the parts of abandoned full backups.
 func (a *Archive) Sweep(ctx context.Context, r Retention, now time.Time) error {
@@ -33,7 +34,7 @@ func (a *Archive) Sweep(ctx context.Context, r Retention, now time.Time) error {
 
 func (a *Archive) deleteAll(ctx context.Context, paths []string) error {
 	for _, path := range paths {
-		a.memory.forget(path)
+		a.keyCache.remove(path)
 		if err := a.store.Delete(ctx, path); err != nil {
 			return err
 		}
@@ -41,11 +42,11 @@ func (a *Archive) deleteAll(ctx context.Context, paths []string) error {
 	return nil
 }
 
-// expiry divides the full backups of an archive.
+// expiry classifies the full backups of an archive by retention.
 type expiry struct {
 	old      []Copy // deleted
 	longTerm []Copy // kept with the log that makes each consistent
-	recent   []Copy // kept with all later log: from the newest usable one before the horizon on
+	recent   []Copy // kept with all later log entries; starts at the newest usable backup before the horizon
 }
 
 func (v *Inventory) expiry(r Retention) (e expiry) {
@@ -123,18 +124,18 @@ func (v *Inventory) abandoned(now time.Time) []string {
 	}
 	var paths []string
 	for backup, parts := range v.parts {
-		if !complete[backup] && !slices.ContainsFunc(parts, func(o Object) bool { return now.Sub(o.Time) <= strayFor }) {
+		if !complete[backup] && !slices.ContainsFunc(parts, func(o Object) bool { return now.Sub(o.Time) <= abandonedAfter }) {
 			paths = append(paths, partPaths(parts)...)
 		}
 	}
 	return paths
 }
 
-// replaced returns the damaged log objects whose instances other objects hold.
+// replaced returns the damaged log objects whose instances are covered by other objects.
 func (v *Inventory) replaced() []string {
 	var paths []string
 	for _, s := range v.spans {
-		if v.spanDefect(s) != nil && v.reach(v.Spans(), s.First).last >= s.Last {
+		if v.spanDefect(s) != nil && v.contiguousFrom(v.Spans(), s.First).last >= s.Last {
 			paths = append(paths, s.path())
 		}
 	}

@@ -1,0 +1,136 @@
+package archive
+
+import (
+	"bytes"
+	"errors"
+	"strings"
+	"sync"
+
+	"filippo.io/age"
+)
+
+// ErrKeyNotCached means that the KeyCache has no key for an object, for example because another
+// process wrote it.
+var ErrForgotten = errors.New("it can be decrypted only with the secret key, or by the process that wrote it")
+
+// maxCachedKeys limits the size of a KeyCache. Objects written while it is full cannot be read
+// back.
+const maxCachedKeys = 200_000
+
+// KeyCache holds the per-object encryption keys of the objects that a process writes, so that the
+// process can read them back without the secret key. A key is dropped when its object is deleted,
+// or superseded by the next full backup. The cache is never persisted. It can decrypt only the
+// newest full backup and the log after it, which is no more than a member stores anyway. It is safe
+// for concurrent use.
+type Memory struct {
+	mu   sync.Mutex
+	keys map[string][]byte // by the name of an object or of a backup's data; nil if not encrypted
+}
+
+// NewKeyCache returns an empty cache.
+func NewMemory() *Memory { return &Memory{keys: map[string][]byte{}} }
+
+// Keys returns Keys that decrypt the objects whose keys are cached.
+func (m *Memory) Keys() Keys { return Keys{keyCache: m} }
+
+func (m *Memory) put(name string, key []byte) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if len(m.keys) < maxCachedKeys {
+		m.keys[name] = key
+	}
+}
+
+func (m *Memory) remove(name string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	delete(m.keys, name)
+}
+
+func (m *Memory) find(name string) (key []byte, known bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	key, known = m.keys[name]
+	return key, known
+}
+
+// Clear drops all keys.
+func (m *Memory) Clear() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	clear(m.keys)
+}
+
+// removeBefore drops all keys except those of a full backup and the log after it.
+func (m *Memory) removeBefore(c Copy) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for name := range m.keys {
+		folder, rest, _ := strings.Cut(name, "/")
+		s, span := parseSpan(Object{Name: rest})
+		if folder == logFolder && span && s.Last >= c.Next || folder != logFolder && rest == c.name() {
+			continue
+		}
+		delete(m.keys, name)
+	}
+}
+
+// SetKeyCache makes the archive record the keys of the objects that it writes in m, instead of in
+// its own cache.
+func (a *Archive) Remember(m *Memory) { a.keyCache = m }
+
+// HasCopy reports whether the key of a full backup's data is cached.
+func (m *Memory) HasCopy(c Copy) bool {
+	_, known := m.find(dataFolder + "/" + c.name())
+	return known
+}
+
+// HasLog reports whether the key of a log object is cached.
+func (m *Memory) HasLog(s Span) bool {
+	_, known := m.find(logFolder + "/" + s.name())
+	return known
+}
+
+// cachingRecipients wraps to so that sealing the named object also caches its key.
+func (a *Archive) cachingRecipients(name string, to Recipients) Recipients {
+	if len(to.list) == 0 {
+		a.keyCache.put(name, nil)
+		return to
+	}
+	first := &cachingRecipient{Recipient: to.list[0], onKey: func(key []byte) { a.keyCache.put(name, key) }}
+	return Recipients{append([]age.Recipient{first}, to.list[1:]...)}
+}
+
+// cachingRecipient passes the file key to a callback. It does not affect the encrypted output.
+type cachingRecipient struct {
+	age.Recipient
+	onKey func(key []byte)
+}
+
+// WrapWithLabels implements age.RecipientWithLabels.
+func (n *cachingRecipient) WrapWithLabels(key []byte) ([]*age.Stanza, []string, error) {
+	n.onKey(bytes.Clone(key))
+	if r, ok := n.Recipient.(age.RecipientWithLabels); ok {
+		return r.WrapWithLabels(key)
+	}
+	s, err := n.Wrap(key)
+	return s, nil, err
+}
+
+// forObject returns the keys that decrypt the named object.
+func (k Keys) forObject(name string) (Keys, error) {
+	if k.keyCache == nil {
+		return k, nil
+	}
+	key, known := k.keyCache.find(name)
+	if !known {
+		return k, ErrForgotten
+	}
+	return Keys{list: []age.Identity{objectKey(key)}}, nil
+}
+
+// objectKey is the file key of a single object.
+type objectKey []byte
+
+// Unwrap implements age.Identity. A wrong key is detected by the header's MAC.
+func (k objectKey) Unwrap([]*age.Stanza) ([]byte, error) { return bytes.Clone(k), nil }

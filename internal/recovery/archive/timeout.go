@@ -1,0 +1,106 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/platform/hint"
+)
+
+const (
+	// defaultTimeout and minThroughput determine the deadline of an operation, so that a hung store
+	// causes an error.
+	defaultTimeout = 30 * time.Second
+	minThroughput  = 128 << 10 // bytes per second
+	// maxInFlight limits concurrent operations, including those that have timed out but not
+	// returned.
+	maxInFlight = 4
+)
+
+// baseTimeout is the time allowed for an operation in addition to its transfer time.
+type baseTimeout time.Duration
+
+func (p baseTimeout) bound(ctx context.Context, bytes int, cause error) (context.Context, context.CancelFunc) {
+	return context.WithTimeoutCause(ctx, time.Duration(p)+time.Duration(bytes/minThroughput)*time.Second, cause)
+}
+
+var errFolderTimeout = hint.Add(errors.New("the directory does not respond in time"), "check that the mounted file system is reachable from this machine")
+
+// timeoutStore adds a timeout to each operation. A system call on a mounted file system whose
+// server is down cannot be interrupted, so its goroutine is abandoned and exits when the server is
+// back.
+type timeoutStore struct {
+	Store
+	timeout  baseTimeout
+	inFlight chan struct{} // semaphore with one slot per operation
+}
+
+func newTimeoutStore(s Store, p baseTimeout) *timeoutStore {
+	return &timeoutStore{s, p, make(chan struct{}, maxInFlight)}
+}
+
+// callWithTimeout calls do in a goroutine, and returns when it finishes or times out.
+func callWithTimeout[T any](ctx context.Context, p *timeoutStore, bytes int, do func(context.Context) (T, error)) (T, error) {
+	ctx, cancel := p.timeout.bound(ctx, bytes, errFolderTimeout)
+	defer cancel()
+	type outcome struct {
+		value T
+		err   error
+	}
+	done := make(chan outcome, 1)
+	var none T
+	select {
+	case p.inFlight <- struct{}{}:
+	case <-ctx.Done():
+		return none, context.Cause(ctx)
+	}
+	go func() {
+		defer func() { <-p.inFlight }()
+		v, err := do(ctx)
+		done <- outcome{v, err}
+	}()
+	select {
+	case o := <-done:
+		return o.value, o.err
+	case <-ctx.Done():
+		return none, context.Cause(ctx)
+	}
+}
+
+func (p *timeoutStore) Put(ctx context.Context, name string, data []byte) error {
+	_, err := callWithTimeout(ctx, p, len(data), func(ctx context.Context) (struct{}, error) { return struct{}{}, p.Store.Put(ctx, name, data) })
+	return err
+}
+
+func (p *timeoutStore) Get(ctx context.Context, name string) ([]byte, error) {
+	return callWithTimeout(ctx, p, MaxObject, func(ctx context.Context) ([]byte, error) { return p.Store.Get(ctx, name) })
+}
+
+func (p *timeoutStore) Delete(ctx context.Context, name string) error {
+	_, err := callWithTimeout(ctx, p, 0, func(ctx context.Context) (struct{}, error) { return struct{}{}, p.Store.Delete(ctx, name) })
+	return err
+}
+
+func (p *timeoutStore) List(ctx context.Context, folder, after string) iter.Seq2[Object, error] {
+	return func(yield func(Object, error) bool) {
+		list, err := callWithTimeout(ctx, p, MaxObject, func(ctx context.Context) (list []Object, err error) {
+			for o, err := range p.Store.List(ctx, folder, after) {
+				if err != nil {
+					return list, err
+				}
+				list = append(list, o)
+			}
+			return list, nil
+		})
+		for _, o := range list {
+			if !yield(o, nil) {
+				return
+			}
+		}
+		if err != nil {
+			yield(Object{}, err)
+		}
+	}
+}
