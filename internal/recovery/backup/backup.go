@@ -23,25 +23,25 @@ import (
 )
 
 const (
-	// lookEvery is how often it is looked whether this node has the task, and what the master
-	// has chosen meanwhile.
-	lookEvery = time.Second
-	// gatherFor is how long the log is gathered for one object: a commit is in the target that
-	// much later, and what the store takes.
-	gatherFor = time.Second
-	// currentEvery is how often the target is told that nothing was committed.
-	currentEvery = 5 * time.Second
-	// firstWait and longestWait are the pauses after a target has failed.
-	firstWait   = time.Second
-	longestWait = 10 * time.Second
-	// longestCopyWait replaces longestWait for full backups, whose attempts are expensive.
-	longestCopyWait = time.Minute
-	// troubleAfter is for how long a target may fail before it is a problem: one that was
-	// restarted is none.
-	troubleAfter = 15 * time.Second
+	// pollInterval is how often the node checks whether it is the backup sender, and how far the
+	// master has chosen the log.
+	pollInterval = time.Second
+	// batchDelay is how long log entries are batched into one object. A commit reaches the target
+	// after this delay plus the store's latency.
+	batchDelay = time.Second
+	// idleUpdateInterval is how often archive.Current is rewritten while nothing is committed.
+	idleUpdateInterval = 5 * time.Second
+	// minBackoff and maxBackoff bound the delay between retries after a failure.
+	minBackoff = time.Second
+	maxBackoff = 10 * time.Second
+	// maxCopyBackoff replaces maxBackoff for full backups, whose attempts are expensive.
+	maxCopyBackoff = time.Minute
+	// problemDelay is how long a failure must last before it is reported, so that a restart of the
+	// target is not reported.
+	problemDelay = 15 * time.Second
 )
 
-// Journal knows where the log goes on for a server; see journal.Journal.
+// Journal finds the log position that follows a server's executed GTID set; see journal.Journal.
 type Journal interface {
 	Locate(set *gtid.Set) (journal.Base, error)
 }
@@ -53,14 +53,14 @@ type Server interface {
 	GTIDExecuted(ctx context.Context) (string, error)
 }
 
-// Options are what a Backup needs.
+// Options are the dependencies of a Backup.
 type Options struct {
 	Log     journal.Log
 	Journal Journal
 	Server  Server
-	Size    func() (int64, error) // of the server's data, in bytes
-	Engine  string                // release of the server
-	// Cluster is the identity of the cluster; empty while there is none.
+	Size    func() (int64, error) // size of the server's data in bytes
+	Engine  string                // server version
+	// Cluster returns the cluster ID, or "" if there is none yet.
 	Cluster func() string
 	Config  func() config.Backup
 	Self    paxos.NodeID
@@ -76,85 +76,86 @@ type Options struct {
 	// Settle waits until no concurrent ALTER TABLE is running, and prevents one until end is called,
 	// which may be done repeatedly. It may be nil.
 	Settle func(ctx context.Context) (end func(), err error)
-	// Elected says that this node has the task.
+	// Elected reports whether this node is the backup sender; see Elect.
 	Elected func() bool
-	// Chosen is what the master had chosen at a time; false: nobody says it now.
+	// Chosen returns the master's last chosen instance and the time of that report. It returns
+	// false if no report is available.
 	Chosen func() (paxos.Instance, time.Time, bool)
-	// Pace paces the sending of a copy; see rebuild.Rebuilder.BeginBackup.
+	// Pace throttles the upload of a full backup; see rebuild.Rebuilder.BeginBackup.
 	Pace func() (pace func(ctx context.Context, bytes int), done func())
-	// Trials restores backups on trial. The zero Trials does not.
+	// Trials configures trial restores. The zero value disables them.
 	Trials Trials
 	Logger *slog.Logger
 }
 
-// Backup sends backups when this node has the task. It is safe for concurrent use.
+// Backup uploads backups while this node is the elected sender. It is safe for concurrent use.
 type Backup struct {
-	o      Options
-	wishes *wishes
-	// memory opens what this process has sent to the place remembered: a target, the key that it
-	// is encrypted for, and a cluster. They belong to Run.
-	memory     *archive.Memory
-	remembered string
-	timeline   string       // the name of the archive that memory belongs to
-	usedTarget atomic.Value // a string; see usedTargetName
+	o        Options
+	requests *pendingRequests
+	// keyCache decrypts the objects that this process has uploaded for keyCacheScope, which
+	// identifies a target, a public key and a cluster. Both fields are owned by Run.
+	keyCache      *archive.Memory
+	keyCacheScope string
+	timeline      string       // the name of the archive that keyCache belongs to
+	usedTarget    atomic.Value // a string; see usedTargetName
 
 	mu      sync.Mutex
-	status  *api.Backup // nil: this node does not have the task
-	failing map[string]trouble
+	status  *api.Backup // nil if this node is not the sender
+	failing map[string]failure
 }
 
-// trouble is what goes wrong, and since when.
-type trouble struct {
+// failure is the latest error of a task, and the time when the task began to fail.
+type failure struct {
 	since time.Time
 	err   error
 }
 
-// New returns the backups of a node.
+// New returns the Backup of a node.
 func New(o Options) *Backup {
 	if o.Settle == nil {
 		o.Settle = func(context.Context) (func(), error) { return func() {}, nil }
 	}
-	return &Backup{o: o, wishes: newWishes(), failing: map[string]trouble{}}
+	return &Backup{o: o, requests: newPendingRequests(), failing: map[string]failure{}}
 }
 
-// Run works until ctx ends.
+// Run uploads backups whenever this node is the sender, until ctx is canceled.
 func (b *Backup) Run(ctx context.Context) {
 	for _, dir := range []string{b.cloneDir(), b.trialDir(), filepath.Join(b.serverDir(), cloneName), filepath.Join(b.dataDir(), trialName)} {
-		_ = os.RemoveAll(dir) // a crash may have left it; the next copy or trial removes it, too
+		_ = os.RemoveAll(dir) // left over from a crash; the next full backup or trial restore also removes it
 	}
 	b.loadUsedTarget()
 	previous := ""
-	for range ticks.Every(ctx, lookEvery) {
+	for range ticks.Every(ctx, pollInterval) {
 		c, cluster := b.o.Config(), b.o.Cluster()
 		b.trackTarget(previous, c.Target)
 		if previous = c.Target; c.Target != "" && cluster != "" && b.o.Elected() {
 			b.serve(ctx, c, cluster)
-		} else if b.wishes.present().copy { // a request outlives a change of the settings, but not of the sender
+		} else if b.requests.get().copy { // a request survives a change of the settings, but not of the sender
 			b.o.Logger.Warn("requested full backup canceled: this member no longer sends backups")
-			b.wishes.fulfilled(wish{copy: true})
+			b.requests.remove(requestSet{copy: true})
 		}
 	}
 }
 
-// serve sends backups while this node has the task and the target is the same.
+// serve uploads backups until this node is no longer the sender or the backup settings change.
 func (b *Backup) serve(ctx context.Context, c config.Backup, cluster string) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	b.set(func(s *api.Backup) { *s = api.Backup{Target: c.Target} })
-	defer b.rest()
+	b.updateStatus(func(s *api.Backup) { *s = api.Backup{Target: c.Target} })
+	defer b.stopSending()
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() {
-		b.repeat(ctx, "target", longestWait, func(ctx context.Context) error {
+		b.repeat(ctx, "target", maxBackoff, func(ctx context.Context) error {
 			s, err := b.open(c, cluster) // fails until a bucket's credentials exist
-			if b.note("target", err); err == nil {
+			if b.recordResult("target", err); err == nil {
 				err = s.run(ctx)
-				b.set(func(s *api.Backup) { *s = api.Backup{Target: c.Target} })
+				b.updateStatus(func(s *api.Backup) { *s = api.Backup{Target: c.Target} })
 			}
 			return err
 		})
 	})
-	t := time.NewTicker(lookEvery)
+	t := time.NewTicker(pollInterval)
 	defer t.Stop()
 	for ctx.Err() == nil && b.o.Config() == c && b.o.Elected() {
 		select {
@@ -165,31 +166,31 @@ func (b *Backup) serve(ctx context.Context, c config.Backup, cluster string) {
 	cancel()
 }
 
-// open prepares for a target. It asks nobody.
+// open creates a session for a target without accessing it.
 func (b *Backup) open(c config.Backup, cluster string) (*session, error) {
 	to, err := archive.ParseRecipients(c.PublicKey)
 	if err != nil {
 		return nil, err
 	}
 	options := b.storeOptions(c.Target)
-	options.RetryFor, options.OnRetry = archive.RetryTransfer, func(err error) { b.note("store", err) }
+	options.RetryFor, options.OnRetry = archive.RetryTransfer, func(err error) { b.recordResult("store", err) }
 	store, err := archive.Open(c.Target, options)
 	if err != nil {
 		return nil, err
 	}
-	if place := c.Target + " " + c.PublicKey + " " + cluster; b.remembered != place {
-		// With another key, what is there already is of no use to those who have the new one only.
-		if b.remembered != "" {
-			b.wishes.add(wish{copy: true})
+	if scope := c.Target + " " + c.PublicKey + " " + cluster; b.keyCacheScope != scope {
+		// After a key change, the existing backups cannot be decrypted with the new key alone.
+		if b.keyCacheScope != "" {
+			b.requests.add(requestSet{copy: true})
 		}
-		b.memory, b.remembered = archive.NewMemory(), place
+		b.keyCache, b.keyCacheScope = archive.NewMemory(), scope
 	}
 	return &session{b: b, config: c, store: store, timeline: archive.Timeline{Cluster: cluster}, to: to}, nil
 }
 
-// repeat has work done again, with growing pauses, until ctx ends.
+// repeat retries work with exponential backoff until ctx is canceled.
 func (b *Backup) repeat(ctx context.Context, what string, longest time.Duration, work func(context.Context) error) {
-	backoff := retry.Backoff{Min: firstWait, Max: longest}
+	backoff := retry.Backoff{Min: minBackoff, Max: longest}
 	for ctx.Err() == nil {
 		began := time.Now()
 		err := work(ctx)
@@ -200,14 +201,14 @@ func (b *Backup) repeat(ctx context.Context, what string, longest time.Duration,
 			backoff.Reset()
 		}
 		wait := backoff.Next()
-		b.note(what, err)
+		b.recordResult(what, err)
 		b.o.Logger.Warn("backup interrupted", telemetry.KeyAction, what, telemetry.KeyError, err, telemetry.KeyWait, wait)
 		_ = retry.Sleep(ctx, wait)
 	}
 }
 
-// note takes in whether a part of the work goes well.
-func (b *Backup) note(what string, err error) {
+// recordResult records the failure of a task, or clears it if err is nil.
+func (b *Backup) recordResult(what string, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if err == nil {
@@ -222,8 +223,8 @@ func (b *Backup) note(what string, err error) {
 	b.failing[what] = t
 }
 
-// set changes the status.
-func (b *Backup) set(change func(*api.Backup)) {
+// updateStatus changes the status.
+func (b *Backup) updateStatus(change func(*api.Backup)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	s := api.Backup{}
@@ -234,28 +235,28 @@ func (b *Backup) set(change func(*api.Backup)) {
 	b.status = &s
 }
 
-// rest says that this node does not have the task any more.
-func (b *Backup) rest() {
+// stopSending clears the sender's state when this node is no longer the sender.
+func (b *Backup) stopSending() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.status = nil
 	clear(b.failing)
-	b.wishes.fulfilled(wish{trial: true})
+	b.requests.remove(requestSet{trial: true})
 }
 
-// Status tells what this node sends; nil if it does not have the task.
+// Status returns the backup status, or nil if this node is not the sender.
 func (b *Backup) Status() *api.Backup {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.status
 }
 
-// problem is how a kind of trouble is told: what it is called, for how long it may last before, and
-// what becomes of it.
+// problem defines how a task's failure is reported: the problem name, how long the failure must
+// last first, and the hint.
 type problem struct {
-	what, name string
+	task, name string
 	after      time.Duration
-	next       string
+	hint       string
 }
 
 const stoppedHint = "retried automatically; the cluster keeps running, but new commits are not backed up"
@@ -263,27 +264,27 @@ const stoppedHint = "retried automatically; the cluster keeps running, but new c
 // problems is in order of precedence: only the first of each name is reported.
 var problems = []problem{
 	{"target", api.ProblemBackupStopped, 0, stoppedHint},
-	{"log", api.ProblemBackupStopped, troubleAfter, stoppedHint},
-	{"store", api.ProblemBackupStopped, troubleAfter, stoppedHint},
-	{"survey", api.ProblemBackupStopped, troubleAfter, stoppedHint},
-	{"copy", api.ProblemBackupStopped, troubleAfter, "retried automatically; older full backups remain usable until they expire"},
+	{"log", api.ProblemBackupStopped, problemDelay, stoppedHint},
+	{"store", api.ProblemBackupStopped, problemDelay, stoppedHint},
+	{"survey", api.ProblemBackupStopped, problemDelay, stoppedHint},
+	{"copy", api.ProblemBackupStopped, problemDelay, "retried automatically; older full backups remain usable until they expire"},
 	{"restore", "backup_not_restorable", 0, trialHint},
 	{"archive", "backup_not_restorable", 0, "a new full backup starts automatically"},
 	{"timelines", "backup_ambiguous", 0, "see \"Timelines\" in docs/operating/backup.md"},
 	{"trial", "backup_not_tried", 15 * time.Minute, "retried automatically; backup.verify sets the interval of trial restores"},
 }
 
-// Problems tells what keeps the backups from going on.
+// Problems returns the current backup problems.
 func (b *Backup) Problems() []api.Problem {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	var ps []api.Problem
 	for _, p := range problems {
-		t, failing := b.failing[p.what]
+		t, failing := b.failing[p.task]
 		if !failing || time.Since(t.since) < p.after || len(ps) > 0 && ps[len(ps)-1].Name == p.name {
 			continue
 		}
-		next := p.next
+		next := p.hint
 		if h := api.HintOf(t.err); h != "" {
 			next = h + "; " + next
 		}
@@ -297,6 +298,6 @@ func (b *Backup) Now() bool {
 	if b.Status() == nil {
 		return false
 	}
-	b.wishes.add(wish{copy: true})
+	b.requests.add(requestSet{copy: true})
 	return true
 }

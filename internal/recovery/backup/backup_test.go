@@ -15,45 +15,45 @@ import (
 	"github.com/phxsql/phxsql/internal/recovery/archive"
 )
 
-// down is a server that does not answer.
-type down struct{ dir string }
+// downServer is a Server whose calls all fail.
+type downServer struct{ dir string }
 
 var errDown = errors.New("the server is down")
 
-func (d down) Socket() string                                     { return filepath.Join(d.dir, "mysqld.sock") }
-func (d down) Session(context.Context) (*sql.Conn, func(), error) { return nil, nil, errDown }
-func (d down) GTIDExecuted(context.Context) (string, error)       { return "", errDown }
-func named(b *Backup) (list []string, hints string) {
+func (d downServer) Socket() string                                     { return filepath.Join(d.dir, "mysqld.sock") }
+func (d downServer) Session(context.Context) (*sql.Conn, func(), error) { return nil, nil, errDown }
+func (d downServer) GTIDExecuted(context.Context) (string, error)       { return "", errDown }
+func problemTexts(b *Backup) (list []string, hints string) {
 	for _, p := range b.Problems() {
 		list, hints = append(list, p.Reason), hints+p.Hint
 	}
 	return list, hints
 }
 
-// A target that is away is a problem with a hint, and none any more when it is back: the log is
-// there then, whatever the server does.
-func TestTargetThatComesBack(t *testing.T) {
+// An unavailable target is reported as a problem with a hint. When it returns, that problem clears
+// and the log is archived, even though the server is down.
+func TestArchivingResumesWhenTargetReturns(t *testing.T) {
 	target := filepath.Join(t.TempDir(), "mnt")
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		log := &chosen{first: 1, end: 7, size: 10}
+		log := &fakeLog{first: 1, end: 7, size: 10}
 		b, stop := runSender(t, dir, target, log, false)
 		defer stop()
-		if list, hints := named(b); len(list) != 1 || !strings.Contains(list[0], "open target") || !strings.Contains(hints, "mount") {
+		if list, hints := problemTexts(b); len(list) != 1 || !strings.Contains(list[0], "open target") || !strings.Contains(hints, "mount") {
 			t.Errorf("without the folder: %q, %s", list, hints)
 		}
 		if err := os.Mkdir(target, 0o750); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(2 * longestCopyWait)
-		if list, _ := named(b); len(list) != 1 || !strings.Contains(list[0], errDown.Error()) {
+		time.Sleep(2 * maxCopyBackoff)
+		if list, _ := problemTexts(b); len(list) != 1 || !strings.Contains(list[0], errDown.Error()) {
 			t.Errorf("with the folder, without the server: %q", list)
 		}
 		s := b.Status()
 		if s == nil || s.Through != log.end || !s.At.IsZero() {
 			t.Errorf("the status is %+v", s)
 		}
-		if err := whole(t.Context(), archive.Of(open(t, target), "C"), log); err != nil {
+		if err := checkArchivedLog(t.Context(), archive.Of(open(t, target), "C"), log); err != nil {
 			t.Error(err)
 		}
 	})
@@ -68,10 +68,11 @@ func open(t *testing.T, target string) archive.Store {
 	return s
 }
 
-// What a crash has left of a copy or a trial goes when the node starts.
-func TestLeftoversGo(t *testing.T) {
+// Directories that a crash left behind during a full backup or a trial restore are removed at
+// startup.
+func TestRunRemovesLeftoverDirectories(t *testing.T) {
 	data := t.TempDir()
-	b := New(Options{Server: down{filepath.Join(data, "mysqld")}})
+	b := New(Options{Server: downServer{filepath.Join(data, "mysqld")}})
 	for _, dir := range []string{b.cloneDir(), b.trialDir()} {
 		if err := os.MkdirAll(filepath.Join(dir, "shop"), 0o750); err != nil {
 			t.Fatal(err)
@@ -87,11 +88,11 @@ func TestLeftoversGo(t *testing.T) {
 	}
 }
 
-// With another key, what is in the target is of no use to those who have the new one only.
-func TestAnotherKeyGetsANewCopy(t *testing.T) {
+// After a key change, the existing backups cannot be decrypted with the new key alone.
+func TestKeyChangeRequestsFullBackup(t *testing.T) {
 	b := New(Options{})
 	c := config.Backup{Target: t.TempDir()}
-	for n, asks := range []bool{false, false, true} {
+	for n, wantCopy := range []bool{false, false, true} {
 		if c.PublicKey = config.NoKey; n == 2 {
 			public, _, err := archive.NewKey()
 			if err != nil {
@@ -102,22 +103,22 @@ func TestAnotherKeyGetsANewCopy(t *testing.T) {
 		if _, err := b.open(c, "SHOP"); err != nil {
 			t.Fatal(err)
 		}
-		if got := b.wishes.present(); got.copy != asks {
-			t.Errorf("time %d: %+v", n+1, got)
+		if got := b.requests.get(); got.copy != wantCopy {
+			t.Errorf("call %d: %+v", n+1, got)
 		}
 	}
 }
 
-// A wish is not lost when it fails, and one does not take the place of another.
-func TestWishes(t *testing.T) {
-	w := newWishes()
-	w.add(wish{trial: true})
-	w.add(wish{copy: true})
+// Adding or removing one kind of request does not affect the other.
+func TestPendingRequestsAreIndependent(t *testing.T) {
+	w := newPendingRequests()
+	w.add(requestSet{trial: true})
+	w.add(requestSet{copy: true})
 	if err := w.await(t.Context(), time.Hour); err != nil {
 		t.Fatal(err)
 	}
-	w.fulfilled(wish{trial: true})
-	if got := w.present(); got != (wish{copy: true}) {
-		t.Errorf("left are %+v", got)
+	w.remove(requestSet{trial: true})
+	if got := w.get(); got != (requestSet{copy: true}) {
+		t.Errorf("pending: %+v", got)
 	}
 }

@@ -8,12 +8,12 @@ import (
 	"github.com/phxsql/phxsql/internal/recovery/archive"
 )
 
-// NoTarget refuses what needs a target.
+// NoTarget returns the error for an operation that requires a backup target.
 func NoTarget() error {
 	return api.Refused("no_backup_target", "this cluster has no backup target", "phxsql config set backup.target=... backup.public_key=...")
 }
 
-// Backups looks into the target; see api.BackupKeeper.
+// Backups lists the backups in the target; see api.BackupKeeper.
 func (b *Backup) Backups(ctx context.Context) (api.BackupList, error) {
 	c := b.o.Config()
 	list := api.BackupList{Target: c.Target}
@@ -28,7 +28,7 @@ func (b *Backup) Backups(ctx context.Context) (api.BackupList, error) {
 	return list, unavailable(err)
 }
 
-// unavailable says that the target does not answer as it should.
+// unavailable converts a failure of the target to an API error.
 func unavailable(err error) error {
 	if err == nil {
 		return nil
@@ -36,7 +36,8 @@ func unavailable(err error) error {
 	return api.Unavailable("backup_target", err.Error(), api.HintOf(err)).Because(err)
 }
 
-// List describes what a store has, by cluster and timeline. Self names the cluster that asks, if one does.
+// List describes the backups in a store, by cluster and timeline. Self is the caller's cluster ID,
+// if it has one.
 func List(ctx context.Context, store archive.Store, self string) ([]api.BackupCluster, error) {
 	all, err := archive.Timelines(ctx, store, "")
 	if err != nil {
@@ -49,7 +50,8 @@ func List(ctx context.Context, store archive.Store, self string) ([]api.BackupCl
 		if err != nil {
 			return nil, fmt.Errorf("read the backups of cluster %s: %w", name, err)
 		}
-		e := api.BackupCluster{Cluster: t.Cluster, Self: t.Cluster == self, Ranges: []api.BackupRange{}, Copies: len(c.Copies), CopyBytes: c.CopyBytes, LogBytes: c.LogBytes}
+		e := api.BackupCluster{Cluster: t.Cluster, Self: t.Cluster == self, Ranges: []api.BackupRange{},
+			Copies: len(c.Copies), CopyBytes: c.CopyBytes, LogBytes: c.LogBytes}
 		if t.Number > 1 || n+1 < len(all) && all[n+1].Cluster == t.Cluster {
 			e.Timeline = timelineStatus(t)
 		}

@@ -22,7 +22,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// cloneName is the folder, in the staging directory or beside the server's data, in which a copy waits for the target.
+// cloneName is the directory in which a clone is staged for upload. It is in the staging directory,
+// or next to the server's data.
 const cloneName = "data.backup"
 
 func (b *Backup) serverDir() string { return filepath.Dir(b.o.Server.Socket()) }
@@ -55,12 +56,12 @@ func (s *session) makeCopy(ctx context.Context, v *archive.Inventory) error {
 		return err
 	}
 	dir := s.b.cloneDir()
-	if err := errors.Join(os.RemoveAll(dir), s.b.checkRoom(total)); err != nil {
+	if err := errors.Join(os.RemoveAll(dir), s.b.checkFreeSpace(total)); err != nil {
 		return err
 	}
 	defer os.RemoveAll(dir)
 	s.progress(0, total)
-	defer s.b.set(func(st *api.Backup) { st.Copying = nil })
+	defer s.b.updateStatus(func(st *api.Backup) { st.Copying = nil })
 	o.Logger.Info("full backup started", telemetry.KeyBytes, total)
 	if err := s.cloneAndUpload(ctx, base, dir, total, cloned); err != nil {
 		return err
@@ -87,7 +88,7 @@ func (s *session) cloneAndUpload(ctx context.Context, base journal.Base, dir str
 	if err != nil {
 		return err
 	}
-	// Through must cover every commit up to Newest, and Newest every commit that the data hold.
+	// Through must cover every commit up to Newest, and Newest every commit in the data.
 	c.Through, c.Newest = archived.Last, archived.Newest
 	if m.Anchor, err = archive.AnchorAt(o.Log, c.Through); err != nil {
 		return err
@@ -99,8 +100,8 @@ func (s *session) cloneAndUpload(ctx context.Context, base journal.Base, dir str
 	return err
 }
 
-// locate returns where the log goes on for what the server holds now, and so for what it holds a
-// little later, too.
+// locate returns the log position that follows the server's current data. Replay from there is also
+// valid for a clone taken slightly later.
 func (s *session) locate(ctx context.Context) (base journal.Base, err error) {
 	text, err := s.b.o.Server.GTIDExecuted(ctx)
 	if err != nil {
@@ -114,14 +115,14 @@ func (s *session) locate(ctx context.Context) (base journal.Base, err error) {
 }
 
 func (s *session) progress(sent, total int64) {
-	s.b.set(func(st *api.Backup) { st.Copying = &api.BackupCopy{Bytes: min(sent, total), Total: total} })
+	s.b.updateStatus(func(st *api.Backup) { st.Copying = &api.BackupCopy{Bytes: min(sent, total), Total: total} })
 }
 
-// send packs a folder at the pace of copies.
+// send writes a directory as a tar stream, throttled by Options.Pace.
 func (s *session) send(ctx context.Context, w io.Writer, dir string, total int64) error {
 	pace, done := s.b.o.Pace()
 	defer done()
-	sent, told := int64(0), time.Now()
+	sent, reported := int64(0), time.Now()
 	return archive.WriteTree(w, dir, func(r io.Reader) io.Reader {
 		return readerFunc(func(b []byte) (int, error) {
 			if err := ctx.Err(); err != nil {
@@ -131,8 +132,8 @@ func (s *session) send(ctx context.Context, w io.Writer, dir string, total int64
 			if n > 0 {
 				pace(ctx, n)
 			}
-			if sent += int64(n); time.Since(told) > lookEvery {
-				told = time.Now()
+			if sent += int64(n); time.Since(reported) > pollInterval {
+				reported = time.Now()
 				s.progress(sent, total)
 			}
 			return n, err
@@ -144,7 +145,8 @@ type readerFunc func([]byte) (int, error)
 
 func (f readerFunc) Read(b []byte) (int, error) { return f(b) }
 
-// awaitThrough waits until the log is in the archive through an instance, and returns its end.
+// awaitThrough waits until the log is archived through instance i, and returns the end of the
+// archived log.
 func (s *session) awaitThrough(ctx context.Context, i paxos.Instance) (archived *archive.Span, err error) {
 	err = await(ctx, func() bool {
 		archived = s.archived.Load()
@@ -155,25 +157,26 @@ func (s *session) awaitThrough(ctx context.Context, i paxos.Instance) (archived 
 
 func await(ctx context.Context, done func() bool) error {
 	for !done() {
-		if err := retry.Sleep(ctx, lookEvery/4); err != nil {
+		if err := retry.Sleep(ctx, pollInterval/4); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// checkRoom makes sure that a copy fits on the staging disk: one waits there until it is sent, and
-// one is restored there on trial.
-func (b *Backup) checkRoom(bytes int64) error {
+// checkFreeSpace verifies that a full backup fits on the staging disk, which holds clones until
+// they are uploaded, and trial restores.
+func (b *Backup) checkFreeSpace(bytes int64) error {
 	if dir := b.o.StagingDir; dir != "" {
 		if err := os.Mkdir(dir, 0o750); err != nil && !errors.Is(err, os.ErrExist) {
 			return hint.Add(fmt.Errorf("use backup.staging_dir: %w", err), "create or mount it, writable by the user that runs the node")
 		}
 	}
-	return datadir.CheckRoom(cmp.Or(b.o.StagingDir, b.serverDir()), bytes, "free space on that disk, or set backup.staging_dir: a full backup temporarily needs as much space as the data")
+	return datadir.CheckRoom(cmp.Or(b.o.StagingDir, b.serverDir()), bytes,
+		"free space on that disk, or set backup.staging_dir: a full backup temporarily needs as much space as the data")
 }
 
-// clone has the server copy its data into a new folder. It goes on serving.
+// clone makes the server clone its data into a new directory. The server stays online.
 func clone(ctx context.Context, s Server, dir string) error {
 	conn, end, err := s.Session(ctx)
 	if err != nil {
@@ -184,12 +187,12 @@ func clone(ctx context.Context, s Server, dir string) error {
 	if err := conn.QueryRowContext(ctx, "SELECT CONNECTION_ID()").Scan(&id); err != nil {
 		return fmt.Errorf("copy the data: %w", err)
 	}
-	stop := context.AfterFunc(ctx, func() { // the server itself does not notice
+	stop := context.AfterFunc(ctx, func() { // the server does not detect the cancellation itself
 		bound, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 		defer cancel()
 		if other, end, err := s.Session(bound); err == nil {
 			defer end()
-			_, _ = other.ExecContext(bound, "KILL ?", id) // one that has ended is as good
+			_, _ = other.ExecContext(bound, "KILL ?", id) // fails harmlessly if the session has already ended
 		}
 	})
 	defer stop()

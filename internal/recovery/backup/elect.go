@@ -11,15 +11,17 @@ import (
 type Candidate struct {
 	ID     paxos.NodeID
 	Master bool
-	// Chosen says that backup.member names it.
+	// Chosen reports whether backup.member names this member.
 	Chosen bool
-	// Sends says that it has the task already, Copying that it makes a copy.
+	// Sends reports whether the member is already the sender, and Copying whether it is taking a
+	// full backup.
 	Sends, Copying bool
 }
 
-// Elect returns who has the task: who makes a copy ends it; the chosen follower goes before other
-// followers, and those before the master; who has it keeps it. All members come to the same answer
-// as soon as they know the same, and two at once do no harm. Zero: nobody can.
+// Elect returns the member that should send the backups, or 0 if there is no candidate. In order of
+// preference: a member that is taking a full backup, the follower named by backup.member, a
+// follower that is already the sender, any other follower, the master. Members with the same view
+// elect the same sender, and two concurrent senders are harmless.
 func Elect(all []Candidate) paxos.NodeID {
 	if len(all) == 0 {
 		return 0

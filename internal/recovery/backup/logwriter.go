@@ -11,42 +11,42 @@ import (
 )
 
 const (
-	// objectSize is how much of the log one object holds, before it is sealed, at least when
-	// there is as much.
+	// objectSize is the target size of a log object before sealing. An object is smaller only if no
+	// more entries are available.
 	objectSize = 8 << 20
-	// mergeCount is how many small objects are written as one.
+	// mergeCount is the number of small objects that are merged into one.
 	mergeCount = 256
 )
 
-// logWriter sends the log to an archive. It belongs to one goroutine.
+// logWriter uploads the log to an archive. It is not safe for concurrent use.
 type logWriter struct {
 	archive *archive.Archive
 	to      archive.Recipients
 	log     journal.Log
-	size    int // of the objects; see objectSize
+	size    int // target object size; see objectSize
 
-	next   paxos.Instance // the first one that the archive lacks; 0: not known
-	newest time.Time      // see archive.Span
-	small  []small        // what follows each other and was not merged yet
+	next     paxos.Instance // first instance that is not archived; 0 if unknown
+	newest   time.Time      // see archive.Span
+	unmerged []unmergedSpan // consecutive objects that are not merged yet
 	// interrupted is set when a gap or a repair may have changed what can be restored.
 	interrupted bool
 	diverged    divergence
 }
 
-type small struct {
+type unmergedSpan struct {
 	archive.Span
-	bytes int // before it was sealed, or less
+	bytes int // size before sealing, or a lower estimate
 }
 
-// locate finds out where the archive's log ends, and goes on from there, or from where this node's
-// log begins if that is later: there is a gap then, see session.survey.
+// locate positions the writer at the end of the archived log, or at the start of this node's log if
+// that is later. The latter leaves a gap; see session.survey.
 func (w *logWriter) locate(ctx context.Context, now time.Time) error {
 	first := w.log.First()
 	spans, err := w.archive.Spans(ctx, max(first, 2)-1)
 	if err != nil {
 		return err
 	}
-	w.small, w.newest, w.next, w.interrupted = nil, time.Time{}, first, true
+	w.unmerged, w.newest, w.next, w.interrupted = nil, time.Time{}, first, true
 	for _, s := range spans {
 		if s.Newest.After(w.newest) {
 			w.newest = s.Newest
@@ -55,16 +55,16 @@ func (w *logWriter) locate(ctx context.Context, now time.Time) error {
 	list, _ := archive.Chain(spans, first)
 	for _, s := range list {
 		w.next = s.Last + 1
-		w.small = append(w.small, small{s, int(s.Size)})
+		w.unmerged = append(w.unmerged, unmergedSpan{s, int(s.Size)})
 	}
 	if len(spans) == 0 {
-		// Nothing is known of what was committed before: it was before now.
+		// Earlier commit times are unknown, so now is their upper bound.
 		w.newest = now
 	}
 	return nil
 }
 
-// write sends what follows, at most one object of it, and reports whether more does.
+// write uploads at most one object of new entries, and reports whether more entries remain.
 func (w *logWriter) write(ctx context.Context) (more bool, err error) {
 	end := w.log.Chosen()
 	if end < w.next {
@@ -100,7 +100,7 @@ func (w *logWriter) put(ctx context.Context, end paxos.Instance) error {
 		return err
 	}
 	w.newest, w.next = newest, s.Last+1
-	w.small = append(w.small, small{s, size})
+	w.unmerged = append(w.unmerged, unmergedSpan{s, size})
 	return nil
 }
 
@@ -112,7 +112,7 @@ func (w *logWriter) putLinked(ctx context.Context, entries []paxos.Entry, newest
 	return w.archive.PutLogAfter(ctx, link, entries, newest, w.to)
 }
 
-// gather reads entries until there are as many bytes as are wanted.
+// gather reads entries from the log until it has want bytes or reaches end.
 func (w *logWriter) gather(from, end paxos.Instance, want int) (entries []paxos.Entry, size int, err error) {
 	for i := from; i <= end && size < want; i++ {
 		e, err := w.log.Read(i)
@@ -126,29 +126,30 @@ func (w *logWriter) gather(from, end paxos.Instance, want int) (entries []paxos.
 	return entries, size, nil
 }
 
-// merge writes what many small objects hold as one, and deletes them. It reads this node's own
-// log: what is in the archive is sealed for others. What it cannot read stays as it is.
+// merge replaces a run of small objects with one object. It reads the entries from this node's log,
+// because the archived objects are encrypted. Objects whose entries it cannot read are left
+// unchanged.
 func (w *logWriter) merge(ctx context.Context) error {
 	size := 0
-	for n, s := range w.small {
+	for n, s := range w.unmerged {
 		if size += s.bytes; size < w.size && n+1 < mergeCount {
 			continue
 		}
-		run := w.small[:n+1]
-		w.small = w.small[n+1:]
+		run := w.unmerged[:n+1]
+		w.unmerged = w.unmerged[n+1:]
 		return w.mergeRun(ctx, run)
 	}
 	return nil
 }
 
-func (w *logWriter) mergeRun(ctx context.Context, run []small) error {
+func (w *logWriter) mergeRun(ctx context.Context, run []unmergedSpan) error {
 	first, last := run[0].First, run[len(run)-1].Last
 	if len(run) == 1 || first < w.log.First() {
 		return nil
 	}
 	entries, _, err := w.gather(first, last, 2*w.size)
 	if err != nil || len(entries) < int(last-first)+1 {
-		return nil //nolint:nilerr // trimmed meanwhile, or larger than it seemed: they stay
+		return nil //nolint:nilerr // trimmed meanwhile, or larger than estimated: keep the small objects
 	}
 	whole, err := w.putLinked(ctx, entries, run[len(run)-1].Newest)
 	if err != nil {

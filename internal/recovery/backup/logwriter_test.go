@@ -17,15 +17,15 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// chosen is a log of notices that anybody may read, from first on.
-type chosen struct {
+// fakeLog is a chosen log of dummy entries, from first through end.
+type fakeLog struct {
 	first, end paxos.Instance
 	size       int
 }
 
-func (c *chosen) First() paxos.Instance  { return c.first }
-func (c *chosen) Chosen() paxos.Instance { return c.end }
-func (c *chosen) WaitChosen(ctx context.Context, i paxos.Instance) error {
+func (c *fakeLog) First() paxos.Instance  { return c.first }
+func (c *fakeLog) Chosen() paxos.Instance { return c.end }
+func (c *fakeLog) WaitChosen(ctx context.Context, i paxos.Instance) error {
 	if i <= c.end {
 		return nil
 	}
@@ -33,23 +33,23 @@ func (c *chosen) WaitChosen(ctx context.Context, i paxos.Instance) error {
 	return ctx.Err()
 }
 
-func (c *chosen) Read(i paxos.Instance) (paxos.Entry, error) {
+func (c *fakeLog) Read(i paxos.Instance) (paxos.Entry, error) {
 	if i < c.first || i > c.end {
 		return paxos.Entry{}, errors.New("no such instance")
 	}
 	return paxos.Entry{Instance: i, Kind: paxos.Membership, Data: bytes.Repeat([]byte{byte(i)}, c.size)}, nil
 }
 
-// store is one in memory that fails when it is told to, before or after it has done what it was
-// asked: who asked cannot tell.
-type store struct {
+// flakyStore is an in-memory store that fails whenever fail returns true, either before or after
+// the operation takes effect. The caller cannot tell which.
+type flakyStore struct {
 	objects map[string][]byte
 	fail    func() bool
 }
 
 var errRefused = errors.New("the store refuses")
 
-func (s *store) change(do func()) error {
+func (s *flakyStore) change(do func()) error {
 	if s.fail() {
 		return errRefused
 	}
@@ -60,22 +60,22 @@ func (s *store) change(do func()) error {
 	return nil
 }
 
-func (s *store) Put(_ context.Context, name string, data []byte) error {
+func (s *flakyStore) Put(_ context.Context, name string, data []byte) error {
 	return s.change(func() { s.objects[name] = bytes.Clone(data) })
 }
 
-func (s *store) Delete(_ context.Context, name string) error {
+func (s *flakyStore) Delete(_ context.Context, name string) error {
 	return s.change(func() { delete(s.objects, name) })
 }
 
-func (s *store) Get(_ context.Context, name string) ([]byte, error) {
+func (s *flakyStore) Get(_ context.Context, name string) ([]byte, error) {
 	if b, ok := s.objects[name]; ok {
 		return b, nil
 	}
 	return nil, archive.ErrNotFound
 }
 
-func (s *store) List(_ context.Context, folder, after string) iter.Seq2[archive.Object, error] {
+func (s *flakyStore) List(_ context.Context, folder, after string) iter.Seq2[archive.Object, error] {
 	var names []string
 	for name := range s.objects {
 		if rest, ok := strings.CutPrefix(name, folder+"/"); ok && rest > after {
@@ -96,15 +96,15 @@ func (s *store) List(_ context.Context, folder, after string) iter.Seq2[archive.
 	}
 }
 
-// Writers that take turns, fail anywhere and merge what others wrote never leave a gap, and a
-// reader finds every instance as it was chosen.
+// Writers that alternate, fail at any point and merge each other's objects never leave a gap, and a
+// reader finds the chosen value of every instance.
 func TestWritersLeaveNoGap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		mem := &store{objects: map[string][]byte{}}
+		mem := &flakyStore{objects: map[string][]byte{}}
 		failing := rapid.IntRange(0, 4).Draw(t, "failing")
 		mem.fail = func() bool { return rapid.IntRange(0, 99).Draw(t, "fail") < failing }
 		a := archive.Of(mem, "C")
-		log := &chosen{first: 1, size: rapid.SampledFrom([]int{1, 300}).Draw(t, "size")}
+		log := &fakeLog{first: 1, size: rapid.SampledFrom([]int{1, 300}).Draw(t, "size")}
 		var writers [2]*logWriter
 		for range rapid.IntRange(5, 60).Draw(t, "steps") {
 			log.end += paxos.Instance(rapid.IntRange(0, 8).Draw(t, "chosen"))
@@ -117,7 +117,7 @@ func TestWritersLeaveNoGap(t *testing.T) {
 				}
 			}
 			if _, err := writers[n].write(t.Context()); err != nil {
-				writers[n] = nil // it begins anew
+				writers[n] = nil // restart the writer
 			}
 		}
 		mem.fail = func() bool { return false }
@@ -131,14 +131,14 @@ func TestWritersLeaveNoGap(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if err := whole(t.Context(), a, log); err != nil {
+		if err := checkArchivedLog(t.Context(), a, log); err != nil {
 			t.Fatal(err)
 		}
 	})
 }
 
-// whole looks whether the archive has the log.
-func whole(ctx context.Context, a *archive.Archive, log *chosen) error {
+// checkArchivedLog verifies that the archive contains the entire log.
+func checkArchivedLog(ctx context.Context, a *archive.Archive, log *fakeLog) error {
 	spans, err := a.Spans(ctx, 1)
 	if err != nil {
 		return err
@@ -155,7 +155,7 @@ func whole(ctx context.Context, a *archive.Archive, log *chosen) error {
 		}
 		for _, e := range entries {
 			if want, _ := log.Read(e.Instance); e.Kind != want.Kind || !bytes.Equal(e.Data, want.Data) {
-				return fmt.Errorf("instance %d is another one", e.Instance)
+				return fmt.Errorf("instance %d differs", e.Instance)
 			}
 		}
 		next = s.Last + 1
@@ -166,10 +166,10 @@ func whole(ctx context.Context, a *archive.Archive, log *chosen) error {
 	return nil
 }
 
-// Many small objects become few.
+// Every mergeCount small objects are merged into one.
 func TestSmallObjectsAreMerged(t *testing.T) {
-	mem := &store{objects: map[string][]byte{}, fail: func() bool { return false }}
-	a, log := archive.Of(mem, "C"), &chosen{first: 1, size: 10}
+	mem := &flakyStore{objects: map[string][]byte{}, fail: func() bool { return false }}
+	a, log := archive.Of(mem, "C"), &fakeLog{first: 1, size: 10}
 	w := &logWriter{archive: a, log: log, size: objectSize}
 	if err := w.locate(t.Context(), time.Now()); err != nil {
 		t.Fatal(err)
@@ -183,15 +183,15 @@ func TestSmallObjectsAreMerged(t *testing.T) {
 	if len(mem.objects) != 3 {
 		t.Errorf("%d objects are left of %d", len(mem.objects), 3*mergeCount)
 	}
-	if err := whole(t.Context(), a, log); err != nil {
+	if err := checkArchivedLog(t.Context(), a, log); err != nil {
 		t.Error(err)
 	}
 }
 
-// A log that was trimmed before the archive had it goes on from where it begins now.
-func TestTrimmedLogGoesOn(t *testing.T) {
-	mem := &store{objects: map[string][]byte{}, fail: func() bool { return false }}
-	a, log := archive.Of(mem, "C"), &chosen{first: 1, end: 10}
+// If entries were trimmed before they were archived, archiving resumes at the new start of the log.
+func TestArchivingResumesAfterTrimmedEntries(t *testing.T) {
+	mem := &flakyStore{objects: map[string][]byte{}, fail: func() bool { return false }}
+	a, log := archive.Of(mem, "C"), &fakeLog{first: 1, end: 10}
 	for _, first := range []paxos.Instance{1, 21, 31} {
 		log.first = first
 		w := &logWriter{archive: a, log: log, size: 1000}
@@ -212,7 +212,7 @@ func TestTrimmedLogGoesOn(t *testing.T) {
 		t.Errorf("got %v, %v", list, gap)
 	}
 	if list, gap := archive.Chain(spans, 21); gap != nil || list[len(list)-1].Last != 50 {
-		t.Errorf("behind the gap: %v, %v", list, gap)
+		t.Errorf("after the gap: %v, %v", list, gap)
 	}
 }
 

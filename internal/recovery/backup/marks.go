@@ -5,12 +5,13 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// maxMarks limits marks. When there are as many the newest one takes the place of the last: the
-// answer gets coarser, not wrong.
+// maxMarks limits the length of marks. At the limit, a new mark replaces the last one, which loses
+// precision but not correctness.
 const maxMarks = 1000
 
-// marks are what was chosen at times, in order. While clients write there is always more chosen
-// than archived; which moment the archive has reached can only be told later.
+// marks is a queue of samples of the master's chosen position over time. Under write load the
+// archive always lags the chosen log, so the point in time that it has reached is known only from
+// earlier samples.
 type marks struct{ list []archive.Current }
 
 func (m *marks) add(c archive.Current) {
@@ -21,8 +22,8 @@ func (m *marks) add(c archive.Current) {
 	m.list = append(m.list, c)
 }
 
-// reached returns the last mark that an archive has come to with everything through an instance,
-// and forgets those before it.
+// reached returns the last mark covered by an archive that is complete through an instance. It
+// removes that mark and all earlier ones.
 func (m *marks) reached(through paxos.Instance) (last archive.Current, ok bool) {
 	for len(m.list) > 0 && m.list[0].Through <= through {
 		last, ok = m.list[0], true

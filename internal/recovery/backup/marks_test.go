@@ -8,7 +8,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// An archive that is always behind a busy master still says how far behind.
+// An archive that always lags a busy master still reports the point in time that it has reached.
 func TestMarksUnderLoad(t *testing.T) {
 	var m marks
 	at := func(s int) time.Time { return time.Unix(int64(s), 0) }
@@ -19,7 +19,7 @@ func TestMarksUnderLoad(t *testing.T) {
 			t.Fatalf("after %d seconds: got %+v, %v", s, got, ok)
 		}
 	}
-	// A target that was away for long.
+	// The target is unavailable for a long time.
 	for s := range 3 * maxMarks {
 		m.add(archive.Current{Through: paxos.Instance(1e9 + s), At: at(1e6 + s)})
 	}
@@ -29,7 +29,7 @@ func TestMarksUnderLoad(t *testing.T) {
 	if got, ok := m.reached(2e9); !ok || !got.At.Equal(at(1e6+3*maxMarks-1)) {
 		t.Errorf("got %+v, %v", got, ok)
 	}
-	// An idle cluster: the same instance, later and later.
+	// An idle cluster reports the same instance at later times.
 	m.add(archive.Current{Through: 3e9, At: at(2e6)})
 	m.add(archive.Current{Through: 3e9, At: at(2e6 + 9)})
 	if got, ok := m.reached(3e9); !ok || !got.At.Equal(at(2e6+9)) || len(m.list) != 0 {

@@ -35,7 +35,7 @@ func (s *session) refillLog(ctx context.Context, v *archive.Inventory, next paxo
 	return nil
 }
 
-// newestBefore returns a time that is not before any commit that precedes an instance.
+// newestBefore returns an upper bound on the commit times before instance i.
 func newestBefore(spans []archive.Span, i paxos.Instance, fallback time.Time) time.Time {
 	if n := slices.IndexFunc(spans, func(s archive.Span) bool { return s.Last+1 >= i }); n >= 0 {
 		return spans[n].Newest
@@ -43,8 +43,8 @@ func newestBefore(spans []archive.Span, i paxos.Instance, fallback time.Time) ti
 	return fallback
 }
 
-// resealLog rewrites the log objects from an instance on that another process wrote, so that a trial
-// can open them; see archive.Memory. It skips what this node has trimmed.
+// resealLog rewrites the log objects from next on that another process wrote, so that a trial
+// restore can decrypt them; see archive.KeyCache. It skips entries that this node has trimmed.
 func (s *session) resealLog(ctx context.Context, next paxos.Instance) error {
 	s.rewriting.Lock()
 	defer s.rewriting.Unlock()
@@ -54,7 +54,7 @@ func (s *session) resealLog(ctx context.Context, next paxos.Instance) error {
 	}
 	chain, _ := archive.Chain(spans, next)
 	for _, span := range chain {
-		if s.b.memory.HasLog(span) {
+		if s.b.keyCache.HasLog(span) {
 			continue
 		}
 		w := s.writer()

@@ -33,7 +33,7 @@ type auditPass struct {
 	number uint64
 }
 
-// divergence is the result of a search, which the further rounds of a long repair reuse.
+// divergence caches the result of lastExact for the later rounds of a long repair.
 type divergence struct {
 	pass  auditPass
 	table consistency.Table

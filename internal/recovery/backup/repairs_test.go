@@ -16,14 +16,14 @@ import (
 
 var orders = consistency.Table{Schema: "shop", Name: "orders"}
 
-// story is a log with one word per instance: "compareN" and "repairN" are rounds of pass N for the
+// scriptedLog is a log with one word per instance: "compareN" and "repairN" are rounds of pass N for the
 // table orders, and any other word alters the table of that name. Instance i commits at second i.
-type story struct {
-	*chosen
+type scriptedLog struct {
+	*fakeLog
 	words []string
 }
 
-func (s story) Read(i paxos.Instance) (e paxos.Entry, err error) {
+func (s scriptedLog) Read(i paxos.Instance) (e paxos.Entry, err error) {
 	word, v := s.words[i-1], entry.Value{Kind: entry.Audit, Epoch: 1, Node: 1}
 	if repair := strings.HasPrefix(word, "repair"); repair || strings.HasPrefix(word, "compare") {
 		round := consistency.Round{ID: word, Pass: uint64(word[len(word)-1]), Repair: repair, Pieces: []consistency.Piece{{Table: orders}}}
@@ -49,10 +49,10 @@ func TestRepairIsTracedToItsAlter(t *testing.T) {
 		"orders compare1 repair1 compare2 repair2":        1, // a lagging follower is repaired later
 		"orders compare1 repair1 orders compare2 repair2": 4,
 		"orders compare1 compare2 repair2":                now,
-		"orders compareEnd1 compare2 repair2":             1, // a pass was already in the table
+		"orders compareEnd1 compare2 repair2":             1, // the first pass had already started on the table
 		"users compare1 repair1":                          now,
 	} {
-		log := story{&chosen{first: 1}, strings.Fields(text)}
+		log := scriptedLog{&fakeLog{first: 1}, strings.Fields(text)}
 		got := lastExact(log, paxos.Instance(len(log.words)), orders, time.Unix(now, -1000))
 		if !got.Equal(time.Unix(want, -1000)) {
 			t.Errorf("%s: exact until %v, want just before second %d", text, got, want)

@@ -12,8 +12,8 @@ import (
 
 // The bounds on the time between two checks of the schedule.
 const (
-	shortestIdle = 10 * time.Second
-	longestIdle  = time.Hour
+	minIdle = 10 * time.Second
+	maxIdle = time.Hour
 )
 
 // makeCopies makes full backups and trial restores when they are due or requested, until one fails.
@@ -26,29 +26,29 @@ func (s *session) makeCopies(ctx context.Context) error {
 		return err
 	}
 	if s.setTrial(t); t.Wrong != "" {
-		s.b.note("restore", errors.New(t.Wrong))
+		s.b.recordResult("restore", errors.New(t.Wrong))
 	}
 	for {
-		asked, request := s.b.takeWishes()
+		asked, request := s.b.takeRequests()
 		newest, err := s.copyIfDue(ctx, asked)
 		if err != nil {
-			s.b.wishes.add(asked)
+			s.b.requests.add(asked)
 			return err
 		}
-		s.b.note("copy", nil)
+		s.b.recordResult("copy", nil)
 		if try, _ := s.planTrial(newest, asked.trial); try {
-			s.answer(request, s.try(ctx, newest))
+			s.completeRequest(request, s.runTrial(ctx, newest))
 			continue // a failed trial is followed by a new full backup
 		}
-		s.answer(request, trialResult{err: errNoFollower})
-		if err := s.b.wishes.await(ctx, s.idleFor(newest)); err != nil {
+		s.completeRequest(request, trialResult{err: errNoFollower})
+		if err := s.b.requests.await(ctx, s.idleFor(newest)); err != nil {
 			return err
 		}
 	}
 }
 
 // copyIfDue makes a full backup if one is needed, and returns the newest one.
-func (s *session) copyIfDue(ctx context.Context, asked wish) (archive.Copy, error) {
+func (s *session) copyIfDue(ctx context.Context, asked requestSet) (archive.Copy, error) {
 	v, err := s.sweep(ctx) // first, so that a full target gets free space
 	if err != nil {
 		return archive.Copy{}, err
@@ -97,10 +97,10 @@ func (s *session) untilDue(newest archive.Copy) time.Duration {
 // idleFor returns the time until the next full backup or repeated trial.
 func (s *session) idleFor(newest archive.Copy) time.Duration {
 	left := s.untilDue(newest)
-	if again := time.Until(s.tryAgain); again > 0 {
+	if again := time.Until(s.nextTrialAt); again > 0 {
 		left = min(left, again)
 	}
-	return min(max(left, shortestIdle), longestIdle)
+	return min(max(left, minIdle), maxIdle)
 }
 
 // replacementsPerHour keeps a store that loses every upload, or rows that need repair all the time,

@@ -14,7 +14,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// session is the time for which this node sends backups to one target.
+// session is the state of the sender for one target.
 type session struct {
 	b      *Backup
 	config config.Backup
@@ -25,18 +25,18 @@ type session struct {
 	// The goroutine that sends the log sets these before archived, for which the others wait.
 	timeline archive.Timeline
 	archive  *archive.Archive
-	anchor   archive.Anchor // the one that it stored last
+	anchor   archive.Anchor // the anchor that was last stored
 
 	archived atomic.Pointer[archive.Span] // Last and Newest describe the end of the archived log
-	chosen   marks                        // of the goroutine that sends the log
+	chosen   marks                        // owned by the goroutine that sends the log
 
-	trial    archive.Trial // the newest one; of the goroutine that makes copies
-	copied   time.Time     // when this session completed its last full backup
-	tryAgain time.Time     // none is begun by itself before
-	tryPause time.Duration // see trialAgain
-	restarts int           // of the requested trial
+	trial        archive.Trial // the latest result; owned by the goroutine that takes full backups
+	copied       time.Time     // when this session completed its last full backup
+	nextTrialAt  time.Time     // no automatic trial restore starts before this time
+	trialBackoff time.Duration // see minTrialBackoff
+	restarts     int           // number of restarts of the requested trial restore
 
-	rewriting   sync.Mutex // held while log objects are written again, so that the remembered key is the stored one
+	rewriting   sync.Mutex // held while log objects are rewritten, so that the cached key matches the stored object
 	surveying   sync.Mutex // orders the surveys and guards hadBackup
 	hadBackup   bool
 	restorable  atomic.Bool // according to the last survey
@@ -49,9 +49,9 @@ func (s *session) run(ctx context.Context) error {
 	defer s.end(nil)
 	s.b.o.Logger.Info("backups started", telemetry.KeyTo, s.config.Target)
 	var wg sync.WaitGroup
-	wg.Go(func() { s.b.repeat(ctx, "log", longestWait, s.followLog) })
-	wg.Go(func() { s.b.repeat(ctx, "survey", longestWait, s.watchTarget) })
-	wg.Go(func() { s.b.repeat(ctx, "copy", longestCopyWait, s.makeCopies) })
+	wg.Go(func() { s.b.repeat(ctx, "log", maxBackoff, s.followLog) })
+	wg.Go(func() { s.b.repeat(ctx, "survey", maxBackoff, s.watchTarget) })
+	wg.Go(func() { s.b.repeat(ctx, "copy", maxCopyBackoff, s.makeCopies) })
 	wg.Wait()
 	return context.Cause(ctx)
 }
@@ -70,17 +70,17 @@ func (s *session) followLog(ctx context.Context) error {
 		return err
 	}
 	s.b.o.Logger.Info("log archiving started", telemetry.KeyInstance, uint64(w.next))
-	told, err := s.archive.Current(ctx) // it stays valid while no master is known
+	stored, err := s.archive.Current(ctx) // it stays valid while no master is known
 	if err != nil {
 		return err
 	}
-	told.End = 0
+	stored.End = 0
 	for more := false; ; {
-		if err := s.advance(ctx, w, &told); err != nil {
+		if err := s.advance(ctx, w, &stored); err != nil {
 			return err
 		}
 		if w.next > w.log.Chosen() {
-			s.b.note("log", nil)
+			s.b.recordResult("log", nil)
 		}
 		if !more && !s.awaitLog(ctx, w.next) {
 			if err := ctx.Err(); err != nil {
@@ -94,22 +94,23 @@ func (s *session) followLog(ctx context.Context) error {
 		if more, err = w.write(ctx); err != nil {
 			return err
 		}
-		s.b.note("log", nil)
+		s.b.recordResult("log", nil)
 	}
 }
 
-// awaitLog waits for an instance, but not for long, and then for what comes with it.
+// awaitLog waits up to pollInterval for instance next to be chosen, and then for batchDelay to
+// collect further entries. It returns false on timeout or cancellation.
 func (s *session) awaitLog(ctx context.Context, next paxos.Instance) bool {
-	wait, cancel := context.WithTimeout(ctx, lookEvery)
+	wait, cancel := context.WithTimeout(ctx, pollInterval)
 	defer cancel()
 	if s.b.o.Log.WaitChosen(wait, next) != nil {
 		return false
 	}
-	return retry.Sleep(ctx, gatherFor) == nil
+	return retry.Sleep(ctx, batchDelay) == nil
 }
 
-// advance records the writer's position, first in the archive and then in the status. Stored is what
-// the archive was last told.
+// advance records the writer's position, first in the archive and then in the status. Stored is the
+// record last written to the archive.
 func (s *session) advance(ctx context.Context, w *logWriter, stored *archive.Current) error {
 	if chosen, at, ok := s.b.o.Chosen(); ok {
 		s.chosen.add(archive.Current{Through: chosen, At: at})
@@ -118,7 +119,7 @@ func (s *session) advance(ctx context.Context, w *logWriter, stored *archive.Cur
 	if !ok {
 		now = *stored
 	}
-	if now.End = w.next - 1; now.End != stored.End || now.At.Sub(stored.At) >= currentEvery {
+	if now.End = w.next - 1; now.End != stored.End || now.At.Sub(stored.At) >= idleUpdateInterval {
 		if err := s.putCurrent(ctx, now); err != nil {
 			return err
 		}
@@ -131,7 +132,7 @@ func (s *session) advance(ctx context.Context, w *logWriter, stored *archive.Cur
 		w.interrupted = false
 	}
 	s.archived.Store(&archive.Span{Last: now.End, Newest: w.newest})
-	s.b.set(func(st *api.Backup) {
+	s.b.updateStatus(func(st *api.Backup) {
 		if st.Through = now.End; s.restorable.Load() && stored.At.After(st.At) {
 			st.At = stored.At
 		}

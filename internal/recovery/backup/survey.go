@@ -10,11 +10,11 @@ import (
 	"github.com/phxsql/phxsql/internal/recovery/archive"
 )
 
-// The target is listed every surveyEvery, plus the same time for each surveyPage objects. That
+// The target is listed every surveyInterval, plus the same time for each surveyPage objects. That
 // limits the rate of requests for a large archive.
 const (
-	surveyEvery = 10 * time.Second
-	surveyPage  = 4000
+	surveyInterval = 10 * time.Second
+	surveyPage     = 4000
 )
 
 // watchTarget surveys the target and refills gaps in the log, until that fails.
@@ -37,8 +37,8 @@ func (s *session) watchTarget(ctx context.Context) error {
 		if err := s.checkTimelines(ctx); err != nil {
 			return err
 		}
-		s.b.note("survey", nil)
-		if err := retry.Sleep(ctx, surveyEvery*time.Duration(1+v.Objects/surveyPage)); err != nil {
+		s.b.recordResult("survey", nil)
+		if err := retry.Sleep(ctx, surveyInterval*time.Duration(1+v.Objects/surveyPage)); err != nil {
 			return err
 		}
 	}
@@ -60,11 +60,11 @@ func (s *session) survey(ctx context.Context) (*archive.Inventory, error) {
 	if errors.Is(reason, archive.ErrNoBackup) && !s.hadBackup {
 		reason = nil // waiting for the first full backup is not a problem
 	}
-	s.b.note("archive", reason)
+	s.b.recordResult("archive", reason)
 	all := v.Coverage()
 	s.replacement.set(len(all) == 0 || all[len(all)-1].Limit != nil)
 	if s.replacement.due() {
-		s.b.wishes.add(wish{}) // wakes makeCopies
+		s.b.requests.add(requestSet{}) // wakes makeCopies
 	}
 	return v, nil
 }
@@ -75,7 +75,7 @@ func (s *session) publish(v *archive.Inventory, unrestorable error) {
 		end = ranges[len(ranges)-1].To
 	}
 	defects := len(v.Defects())
-	s.b.set(func(st *api.Backup) {
+	s.b.updateStatus(func(st *api.Backup) {
 		st.Copies, st.Copied, st.Defects, st.Unrestorable = len(v.Copies), newestCopy(v).Made, defects, errorText(unrestorable)
 		if unrestorable != nil || end.After(st.At) {
 			st.At = end

@@ -20,14 +20,14 @@ import (
 
 // runSender sends a log for a minute of simulated time, and then until stop is called. Its server is
 // down, so each attempt at a full backup is reported as errDown.
-func runSender(t *testing.T, dataDir, target string, log *chosen, usedByOthers bool) (b *Backup, stop func()) {
+func runSender(t *testing.T, dataDir, target string, log *fakeLog, usedByOthers bool) (b *Backup, stop func()) {
 	b = newSender(dataDir, target, log, usedByOthers)
 	return b, run(t, b)
 }
 
-func newSender(dataDir, target string, log *chosen, usedByOthers bool) *Backup {
+func newSender(dataDir, target string, log *fakeLog, usedByOthers bool) *Backup {
 	return New(Options{
-		Log: log, Server: down{filepath.Join(dataDir, "mysqld")}, Cluster: func() string { return "C" }, Elected: func() bool { return true },
+		Log: log, Server: downServer{filepath.Join(dataDir, "mysqld")}, Cluster: func() string { return "C" }, Elected: func() bool { return true },
 		Config: func() config.Backup {
 			return config.Backup{Target: target, PublicKey: config.NoKey, Keep: config.Duration(time.Hour), Interval: config.Duration(time.Hour)}
 		},
@@ -36,7 +36,7 @@ func newSender(dataDir, target string, log *chosen, usedByOthers bool) *Backup {
 	})
 }
 
-// run lets a sender work for a minute.
+// run starts a sender and lets it run for a minute.
 func run(t *testing.T, b *Backup) (stop func()) {
 	ctx, cancel := context.WithCancel(t.Context())
 	go b.Run(ctx)
@@ -48,7 +48,7 @@ func run(t *testing.T, b *Backup) (stop func()) {
 func TestRequestOutlivesChangedSettings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
-		b := newSender(dir, backedUp(t, dir), &chosen{first: 1, end: 7, size: 10}, false)
+		b := newSender(dir, backedUp(t, dir), &fakeLog{first: 1, end: 7, size: 10}, false)
 		c := b.o.Config()
 		var daily atomic.Int32
 		b.o.Config = func() config.Backup {
@@ -71,7 +71,7 @@ func TestRequestOutlivesChangedSettings(t *testing.T) {
 // backedUp returns a target with the log through instance 7 and a full backup.
 func backedUp(t *testing.T, dataDir string) string {
 	target := t.TempDir()
-	_, stop := runSender(t, dataDir, target, &chosen{first: 1, end: 7, size: 10}, false)
+	_, stop := runSender(t, dataDir, target, &fakeLog{first: 1, end: 7, size: 10}, false)
 	stop()
 	_, err := archive.Of(open(t, target), "C").PutCopy(t.Context(), archive.Copy{Next: 1, Through: 7, Newest: time.Now()},
 		archive.Manifest{}, archive.Recipients{}, func(io.Writer) error { return nil })
@@ -82,7 +82,7 @@ func backedUp(t *testing.T, dataDir string) string {
 }
 
 func reasons(b *Backup) string {
-	list, _ := named(b)
+	list, _ := problemTexts(b)
 	return strings.Join(list, "; ")
 }
 
@@ -97,7 +97,7 @@ func TestEmptyMountPointIsNotWritten(t *testing.T) {
 			if newMember {
 				dir = t.TempDir()
 			}
-			b, stop := runSender(t, dir, target, &chosen{first: 1, end: 9, size: 10}, newMember)
+			b, stop := runSender(t, dir, target, &fakeLog{first: 1, end: 9, size: 10}, newMember)
 			defer stop()
 			if written, _ := os.ReadDir(target); len(written) > 0 || !strings.Contains(reasons(b), "not mounted") {
 				t.Errorf("new member %v: wrote %v, problems %q", newMember, written, reasons(b))
@@ -106,7 +106,7 @@ func TestEmptyMountPointIsNotWritten(t *testing.T) {
 	}
 }
 
-func TestStatusFollowsTheArchive(t *testing.T) {
+func TestStatusReflectsArchiveState(t *testing.T) {
 	for name, c := range map[string]struct {
 		first   paxos.Instance // of the sender's log
 		deleted string
@@ -122,7 +122,7 @@ func TestStatusFollowsTheArchive(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			dir := t.TempDir()
 			target := backedUp(t, dir)
-			b, stop := runSender(t, dir, target, &chosen{first: c.first, end: 12, size: 10}, false)
+			b, stop := runSender(t, dir, target, &fakeLog{first: c.first, end: 12, size: 10}, false)
 			defer stop()
 			synctest.Wait()
 			if err := os.RemoveAll(filepath.Join(target, "C", c.deleted)); err != nil {
@@ -130,7 +130,7 @@ func TestStatusFollowsTheArchive(t *testing.T) {
 			}
 			time.Sleep(3 * time.Minute)
 			st, problems, healthy := b.Status(), reasons(b), c.problem == ""
-			current, replacing := time.Since(st.At) < surveyEvery, strings.Contains(problems, errDown.Error())
+			current, replacing := time.Since(st.At) < surveyInterval, strings.Contains(problems, errDown.Error())
 			if current != healthy || replacing == healthy || (st.Unrestorable == "") != healthy || !strings.Contains(problems, c.problem) {
 				t.Errorf("%s: status %+v, problems %q", name, st, problems)
 			}

@@ -58,13 +58,13 @@ func (b *Backup) storeOptions(target string) archive.Options {
 	}
 }
 
-// probeLimit bounds the delay that CheckTarget adds to a change of the settings.
-const probeLimit = 3 * time.Second
+// probeTimeout bounds the delay that CheckTarget adds to a change of the settings.
+const probeTimeout = 3 * time.Second
 
 // CheckTarget refuses a bucket that forbids overwriting. It accepts a target that cannot be reached
 // now; the member that sends the backups checks again.
 func (b *Backup) CheckTarget(ctx context.Context, target string) error {
-	ctx, cancel := context.WithTimeout(ctx, probeLimit)
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	store, err := archive.Open(target, archive.Options{CredentialsFile: b.o.CredentialsFile})
 	if err == nil {

@@ -16,11 +16,11 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// aheadFor is how long the master must report a log that ends before the archive's. A single report
-// may have been delayed.
-const aheadFor = 5 * time.Second
+// aheadConfirmDelay is how long the master must keep reporting a log that ends before the
+// archive's, because a single report may be stale.
+const aheadConfirmDelay = 5 * time.Second
 
-// errDiverged ends a session whose timeline has received another history.
+// errDiverged ends a session when a different history has been written to its timeline.
 var errDiverged = errors.New("another cluster with the same ID writes to the target")
 
 // enterTimeline selects the timeline that this member's log continues, or begins a new one.
@@ -35,17 +35,18 @@ func (s *session) enterTimeline(ctx context.Context) error {
 	if isNew {
 		s.b.o.Logger.Warn("backups continue in a new timeline", telemetry.KeyName, t.ID(), telemetry.KeyReason, t.Reason)
 		if tell := s.b.o.Trials.Tell; tell != nil {
-			tell(events.Event{Kind: events.BackupTimeline, Reason: fmt.Sprintf("backups continue in the new timeline %s, and the earlier ones are kept: %s", t.ID(), t.Reason)})
+			tell(events.Event{Kind: events.BackupTimeline,
+				Reason: fmt.Sprintf("backups continue in the new timeline %s, and the earlier ones are kept: %s", t.ID(), t.Reason)})
 		}
 	}
 	if s.b.timeline != t.Name() {
-		s.b.memory.Clear() // timelines have objects of the same name
+		s.b.keyCache.Clear() // timelines have objects of the same name
 		s.b.timeline = t.Name()
 	}
 	s.timeline, s.archive, s.hadBackup = t, archive.Of(s.store, t.Name()), t.Number > 1
-	s.archive.Remember(s.b.memory)
+	s.archive.Remember(s.b.keyCache)
 	if t.Number > 1 {
-		s.b.set(func(st *api.Backup) { st.Timeline = timelineStatus(t) })
+		s.b.updateStatus(func(st *api.Backup) { st.Timeline = timelineStatus(t) })
 	}
 	return nil
 }
@@ -92,18 +93,18 @@ func (s *session) compare(ctx context.Context, a *archive.Archive) (archive.Comp
 
 // awaitChosen waits until this member has an archived instance, or the master is known to lack it.
 func (s *session) awaitChosen(ctx context.Context, i paxos.Instance) (lost bool, err error) {
-	var since time.Time // of the master's reports that lack the instance
+	var since time.Time // time of the master's first report that lacks the instance
 	for began := time.Now(); s.b.o.Log.Chosen() < i; {
 		switch chosen, at, ok := s.b.o.Chosen(); {
 		case !ok || chosen >= i || at.Before(began):
 			since = time.Time{}
 		case since.IsZero():
 			since = at
-		case at.Sub(since) >= aheadFor:
+		case at.Sub(since) >= aheadConfirmDelay:
 			return true, nil
 		}
-		s.b.note("log", fmt.Errorf("the archive has instance %d, and this member's log ends at %d", i, s.b.o.Log.Chosen()))
-		if err := retry.Sleep(ctx, lookEvery/4); err != nil {
+		s.b.recordResult("log", fmt.Errorf("the archive has instance %d, and this member's log ends at %d", i, s.b.o.Log.Chosen()))
+		if err := retry.Sleep(ctx, pollInterval/4); err != nil {
 			return false, err
 		}
 	}
@@ -143,7 +144,7 @@ func (s *session) checkTimelines(ctx context.Context) error {
 		problem = hint.Add(fmt.Errorf("the target has another recent history of this cluster, so a restore must specify --cluster %s", s.timeline.ID()),
 			"stop any copy of this cluster, and delete the timelines that you do not need")
 	}
-	s.b.note("timelines", problem)
+	s.b.recordResult("timelines", problem)
 	return nil
 }
 

@@ -11,8 +11,8 @@ import (
 )
 
 func TestRevertedClusterBeginsTimeline(t *testing.T) {
-	original := &chosen{first: 1, end: 7, size: 10}
-	for name, reverted := range map[string]*chosen{"shorter": {first: 1, end: 5, size: 10}, "different": {first: 1, end: 9, size: 11}} {
+	original := &fakeLog{first: 1, end: 7, size: 10}
+	for name, reverted := range map[string]*fakeLog{"shorter": {first: 1, end: 5, size: 10}, "different": {first: 1, end: 9, size: 11}} {
 		synctest.Test(t, func(t *testing.T) {
 			dir := t.TempDir()
 			target := backedUp(t, dir)
@@ -35,15 +35,15 @@ func TestRevertedClusterBeginsTimeline(t *testing.T) {
 				}
 				stop()
 			}
-			for timeline, log := range map[string]*chosen{"C": original, "C.2": reverted} {
-				if err := whole(t.Context(), archive.Of(store, timeline), log); err != nil {
+			for timeline, log := range map[string]*fakeLog{"C": original, "C.2": reverted} {
+				if err := checkArchivedLog(t.Context(), archive.Of(store, timeline), log); err != nil {
 					t.Errorf("%s: timeline %s: %v", name, timeline, err)
 				}
 			}
 			if latest, earlier := choose(archive.Moment{}), choose(archive.Moment{At: before}); latest != "C.2" || earlier != "C.1" {
 				t.Errorf("%s: the latest point is in %s, an earlier one in %s", name, latest, earlier)
 			}
-			b, stop := runSender(t, dir, target, &chosen{first: 1, end: 8, size: 10}, false)
+			b, stop := runSender(t, dir, target, &fakeLog{first: 1, end: 8, size: 10}, false)
 			defer stop()
 			if (name == "different") != strings.Contains(reasons(b), "must specify --cluster C.1") {
 				t.Errorf("%s: the problems are %q", name, reasons(b))
@@ -55,13 +55,13 @@ func TestRevertedClusterBeginsTimeline(t *testing.T) {
 	}
 }
 
-func TestSenderWithoutMasterKeepsTheTimeOfTheArchive(t *testing.T) {
+func TestCurrentIsUnchangedWithoutMaster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
 		target := backedUp(t, dir)
 		stored := archive.Of(open(t, target), "C")
 		before, _ := stored.Current(t.Context())
-		b := newSender(dir, target, &chosen{first: 1, end: 7, size: 10}, false)
+		b := newSender(dir, target, &fakeLog{first: 1, end: 7, size: 10}, false)
 		b.o.Chosen = func() (paxos.Instance, time.Time, bool) { return 0, time.Time{}, false }
 		run(t, b)()
 		if after, err := stored.Current(t.Context()); err != nil || before.At.IsZero() || after != before {
@@ -74,9 +74,9 @@ func TestSenderWithoutMasterKeepsTheTimeOfTheArchive(t *testing.T) {
 func TestConcurrentWriterEndsTimeline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		target := t.TempDir()
-		b, stop := runSender(t, t.TempDir(), target, &chosen{first: 1, end: 7, size: 10}, false)
+		b, stop := runSender(t, t.TempDir(), target, &fakeLog{first: 1, end: 7, size: 10}, false)
 		defer stop()
-		other, err := archive.AnchorAt(&chosen{first: 1, end: 7, size: 11}, 7)
+		other, err := archive.AnchorAt(&fakeLog{first: 1, end: 7, size: 11}, 7)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -23,78 +23,80 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// A backup that was never restored is none. So a follower restores the newest one aside now and
-// then, from what lies in the target, and compares all rows with what an audit found in the
-// cluster at the same places of the log. It can open only what it has sealed itself: see
-// archive.Memory. Where that does not reach, a new copy is made first.
+// Backups are verified by restoring them. A follower periodically restores the newest backup from
+// the target into a scratch directory, and compares all rows with the results of a consistency
+// check of the cluster at the same log positions. It can decrypt only objects that it has written
+// itself; see archive.KeyCache. If those are not enough, it takes a new full backup first.
 
 const (
-	// trialName is the folder in the staging or data directory in which a trial restores.
+	// trialName is the scratch directory of trial restores, in the staging or data directory.
 	trialName = "trial"
-	// trialLimit is how long a trial may take.
-	trialLimit = 24 * time.Hour
-	// recordFor is how long an audit is waited for. What it has not compared by then no trial does.
-	recordFor = 2 * time.Hour
-	// trialAgain is after how long a trial that could not be carried out is retried, at first;
-	// each time twice as long, up to trialLater.
-	trialAgain = time.Minute
-	trialLater = time.Hour
+	// trialTimeout limits the duration of a trial restore.
+	trialTimeout = 24 * time.Hour
+	// recordTimeout limits the wait for the consistency check. The trial restore does not compare
+	// rows that the check has not reached by then.
+	recordTimeout = 2 * time.Hour
+	// minTrialBackoff is the first retry delay after a trial restore could not be completed. It
+	// doubles each time, up to maxTrialBackoff.
+	minTrialBackoff = time.Minute
+	maxTrialBackoff = time.Hour
 )
 
-// Trials is what trial restores need of a node.
+// Trials holds the dependencies of trial restores.
 type Trials struct {
 	Config  func() *config.Config
 	Install install.Install
 	Group   paxos.Group
 	// Serve is described at restore.Trial.
 	Serve func(context.Context, config.Config) error
-	// Record runs an audit, and returns what this member found, or what it has found after most.
-	Record func(ctx context.Context, most time.Duration) (*consistency.Recording, error)
-	// Follows reports that this node is no master, nor about to be one: only then it may be
-	// kept busy.
+	// Record runs a consistency check and returns this member's results. After the timeout it
+	// returns the results so far.
+	Record func(ctx context.Context, timeout time.Duration) (*consistency.Recording, error)
+	// Follows reports whether this node is neither the master nor about to become it. Only then may
+	// it take on the load of a trial restore.
 	Follows func() bool
-	// Tell tells all members what came of one.
+	// Tell publishes an event, such as the result of a trial restore, to all members.
 	Tell func(events.Event)
 }
 
-// These end a trial.
+// These errors abort a trial restore.
 var (
-	errNoFollower = errors.New("this node is not currently following a master")
-	errCopyAsked  = errors.New("a new full backup was requested")
+	errNoFollower    = errors.New("this node is not currently following a master")
+	errCopyRequested = errors.New("a new full backup was requested")
 )
 
-// planTrial says whether the newest copy is to be restored now, and whether a new one has to be made
-// before. Opens says that this process can open it.
-func planTrial(last archive.Trial, newest archive.Copy, opens bool, every time.Duration, now time.Time) (try, newBackup bool) {
+// planTrial reports whether a trial restore is due, and whether a new full backup must be taken
+// first. The argument decryptable is whether this process can decrypt the newest backup.
+func planTrial(last archive.Trial, newest archive.Copy, decryptable bool, every time.Duration, now time.Time) (try, newBackup bool) {
 	since := now.Sub(last.At)
 	switch {
-	case last.Wrong != "" && last.Copy == newest.ID: // it is of no use: another one, but not again and again
+	case last.Wrong != "" && last.Copy == newest.ID: // the backup is unusable: replace it at once the first time, then once per interval
 		try = last.Failures == 1 || since >= every
 		return try, try
 	case last.Wrong != "", since >= every:
 		try = true
-	case last.Copy != newest.ID: // so that a copy is tried when it is new, and not before the next one
+	case last.Copy != newest.ID: // verify a backup while it is new, not just before the next one replaces it
 		try = since >= every/2
 	}
-	return try, try && !opens
+	return try, try && !decryptable
 }
 
-// planTrial does so for this node.
+// planTrial applies the function planTrial to this node's state and settings.
 func (s *session) planTrial(newest archive.Copy, asked bool) (try, newBackup bool) {
 	if s.b.o.Trials.Record == nil || !s.b.o.Trials.Follows() || newest.ID == "" {
 		return false, false
 	}
-	opens := s.b.memory.HasCopy(newest)
+	decryptable := s.b.keyCache.HasCopy(newest)
 	every := s.config.Verify.D()
 	switch {
 	case asked:
-		return true, !opens
-	case every == 0 || s.replacement.pending() || time.Now().Before(s.tryAgain):
+		return true, !decryptable
+	case every == 0 || s.replacement.pending() || time.Now().Before(s.nextTrialAt):
 		return false, false
 	case s.config.Time != "" && s.trial.Wrong == "": // only after a full backup, which keeps it near that time
-		return opens && s.trial.Copy != newest.ID && time.Since(s.trial.At) >= every/2, false
+		return decryptable && s.trial.Copy != newest.ID && time.Since(s.trial.At) >= every/2, false
 	}
-	return planTrial(s.trial, newest, opens, every, time.Now())
+	return planTrial(s.trial, newest, decryptable, every, time.Now())
 }
 
 // trialResult is the outcome of a trial restore. At most one of its errors is set.
@@ -108,17 +110,17 @@ type trialResult struct {
 // resolves.
 func (r trialResult) interrupted() bool {
 	_, repaired := errors.AsType[*archive.InexactError](r.err)
-	return repaired || errors.Is(r.err, errCopyAsked) || errors.Is(r.err, archive.ErrForgotten) ||
+	return repaired || errors.Is(r.err, errCopyRequested) || errors.Is(r.err, archive.ErrForgotten) ||
 		errors.Is(r.err, errNoFollower) || errors.Is(r.err, context.Canceled)
 }
 
-// try runs a trial restore of the newest full backup and publishes the result.
-func (s *session) try(ctx context.Context, newest archive.Copy) trialResult {
+// runTrial runs a trial restore of the newest full backup and publishes the result.
+func (s *session) runTrial(ctx context.Context, newest archive.Copy) trialResult {
 	o, began := &s.b.o, time.Now()
 	o.Logger.Info("trial restore started", telemetry.KeyBytes, newest.Bytes)
-	s.b.set(func(st *api.Backup) { st.Trying = true })
-	defer s.b.set(func(st *api.Backup) { st.Trying, st.TrialProgress = false, nil })
-	r := s.restoreAside(ctx, newest)
+	s.b.updateStatus(func(st *api.Backup) { st.Trying = true })
+	defer s.b.updateStatus(func(st *api.Backup) { st.Trying, st.TrialProgress = false, nil })
+	r := s.recordAndRestore(ctx, newest)
 	if r.err == nil {
 		if err := s.saveTrial(ctx, newest, r.wrong); err != nil {
 			r = trialResult{err: err}
@@ -128,8 +130,8 @@ func (s *session) try(ctx context.Context, newest archive.Copy) trialResult {
 		s.postponeTrial(r)
 		return r
 	}
-	s.tryPause, s.tryAgain = 0, time.Time{}
-	s.b.note("trial", nil)
+	s.trialBackoff, s.nextTrialAt = 0, time.Time{}
+	s.b.recordResult("trial", nil)
 	e := events.Event{Kind: events.BackupTried, Took: time.Since(began), Reason: errorText(r.wrong)}
 	if r.wrong != nil {
 		o.Logger.Error("the latest backup cannot be restored", telemetry.KeyError, r.wrong, telemetry.KeyHint, trialHint)
@@ -143,12 +145,12 @@ func (s *session) try(ctx context.Context, newest archive.Copy) trialResult {
 
 // saveTrial records a completed trial in the status and in the archive.
 func (s *session) saveTrial(ctx context.Context, backup archive.Copy, wrong error) error {
-	s.b.note("restore", wrong)
+	s.b.recordResult("restore", wrong)
 	t := archive.Trial{At: time.Now(), Good: s.trial.Good, Copy: backup.ID}
 	if wrong == nil {
 		t.Good = t.At
 	} else {
-		t.Wrong, t.Failures = unnamed(wrong), s.trial.Failures+1
+		t.Wrong, t.Failures = redactedReason(wrong), s.trial.Failures+1
 	}
 	if err := errors.Join(s.archive.MarkDamaged(ctx, wrong), s.archive.PutTrial(ctx, t)); err != nil {
 		return err
@@ -160,25 +162,25 @@ func (s *session) saveTrial(ctx context.Context, backup archive.Copy, wrong erro
 // postponeTrial schedules another attempt after a trial that was not completed.
 func (s *session) postponeTrial(r trialResult) {
 	s.b.o.Logger.Info("trial restore not finished", telemetry.KeyError, r.err)
-	if errors.Is(r.err, errCopyAsked) {
+	if errors.Is(r.err, errCopyRequested) {
 		return // it follows the new full backup
 	}
 	if errors.Is(r.err, archive.ErrForgotten) {
-		s.b.memory.Clear() // forces a new full backup
+		s.b.keyCache.Clear() // forces a new full backup
 	}
-	s.tryPause = min(max(2*s.tryPause, trialAgain), trialLater)
-	s.tryAgain = time.Now().Add(s.tryPause)
+	s.trialBackoff = min(max(2*s.trialBackoff, minTrialBackoff), maxTrialBackoff)
+	s.nextTrialAt = time.Now().Add(s.trialBackoff)
 	if !errors.Is(r.err, errNoFollower) {
-		s.b.note("trial", r.err)
+		s.b.recordResult("trial", r.err)
 	}
 }
 
-// trialHint is what to do about a backup that cannot be restored.
+// trialHint is the hint for a backup that cannot be restored.
 const trialHint = "a new full backup is taken and verified automatically; 'phxsql backup check' lists damaged objects in the older ones"
 
 func (s *session) setTrial(t archive.Trial) {
 	s.trial = t
-	s.b.set(func(st *api.Backup) { st.Trial = trialStatus(t) })
+	s.b.updateStatus(func(st *api.Backup) { st.Trial = trialStatus(t) })
 }
 
 func trialStatus(t archive.Trial) *api.BackupTrial {
@@ -188,8 +190,9 @@ func trialStatus(t archive.Trial) *api.BackupTrial {
 	return &api.BackupTrial{At: t.At, Good: t.Good, Wrong: rowdata.Message(t.Wrong)}
 }
 
-// unnamed says what is wrong without what clients have stored: the archive has it unsealed.
-func unnamed(err error) string {
+// redactedReason describes a failure without user data, because the archive stores the text
+// unencrypted.
+func redactedReason(err error) string {
 	var differs *restore.DifferError
 	var gap *archive.GapError
 	switch {
@@ -201,18 +204,18 @@ func unnamed(err error) string {
 	return "it could not be restored"
 }
 
-// restoreAside records the cluster's checksums and restores a full backup against them.
-func (s *session) restoreAside(ctx context.Context, backup archive.Copy) trialResult {
+// recordAndRestore records the cluster's checksums, restores a full backup, and compares the two.
+func (s *session) recordAndRestore(ctx context.Context, backup archive.Copy) trialResult {
 	o := &s.b.o
-	ctx, end := context.WithTimeout(ctx, trialLimit)
+	ctx, end := context.WithTimeout(ctx, trialTimeout)
 	defer end()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	if err := errors.Join(os.RemoveAll(s.b.trialDir()), s.b.checkRoom(backup.Bytes)); err != nil {
+	if err := errors.Join(os.RemoveAll(s.b.trialDir()), s.b.checkFreeSpace(backup.Bytes)); err != nil {
 		return trialResult{err: err}
 	}
 	go s.guardTrial(ctx, cancel)
-	want, err := o.Trials.Record(ctx, recordFor)
+	want, err := o.Trials.Record(ctx, recordTimeout)
 	if errors.Is(err, consistency.ErrDiffered) {
 		return trialResult{wrong: err}
 	}
@@ -234,27 +237,28 @@ func (s *session) restoreAgainst(ctx context.Context, backup archive.Copy, want 
 	defer done()
 	store := &trialStore{Store: s.store, pace: pace}
 	rows, err := restore.Try(ctx, restore.Options{
-		Store: store, Cluster: s.timeline.ID(), Backup: backup.ID, Keys: s.b.memory.Keys(),
+		Store: store, Cluster: s.timeline.ID(), Backup: backup.ID, Keys: s.b.keyCache.Keys(),
 		Config: restore.TrialConfig(*o.Trials.Config(), s.b.trialDir()), Group: o.Trials.Group, Install: o.Trials.Install,
 		Logger: o.Logger,
 		Tell: func(p restore.Progress) {
-			s.b.set(func(st *api.Backup) { st.TrialProgress = new(api.RestoreProgress(p)) })
+			s.b.updateStatus(func(st *api.Backup) { st.TrialProgress = new(api.RestoreProgress(p)) })
 		},
 	}, restore.Trial{Want: want, Serve: o.Trials.Serve})
-	if r := (trialResult{err: cmp.Or(context.Cause(ctx), err)}); err != nil && (ctx.Err() != nil || store.fails.Load() || r.interrupted()) {
+	if r := (trialResult{err: cmp.Or(context.Cause(ctx), err)}); err != nil && (ctx.Err() != nil || store.failed.Load() || r.interrupted()) {
 		return r
 	}
 	return trialResult{rows: rows, wrong: err}
 }
 
-// trialDir is where trials restore.
+// trialDir returns the scratch directory of trial restores.
 func (b *Backup) trialDir() string {
 	return filepath.Join(cmp.Or(b.o.StagingDir, b.dataDir()), trialName)
 }
 
-// guardTrial ends a trial when the node is needed for something else, or its disk gets full.
+// guardTrial cancels a trial restore when the node stops being a follower, a full backup is needed,
+// or the disk is nearly full.
 func (s *session) guardTrial(ctx context.Context, cancel func(error)) {
-	t := time.NewTicker(lookEvery)
+	t := time.NewTicker(pollInterval)
 	defer t.Stop()
 	for {
 		select {
@@ -262,12 +266,12 @@ func (s *session) guardTrial(ctx context.Context, cancel func(error)) {
 			return
 		case <-t.C:
 		}
-		err := s.b.checkRoom(0)
+		err := s.b.checkFreeSpace(0)
 		switch {
 		case !s.b.o.Trials.Follows():
 			err = errNoFollower
-		case s.b.wishes.present().copy, s.replacement.due():
-			err = errCopyAsked
+		case s.b.requests.get().copy, s.replacement.due():
+			err = errCopyRequested
 		}
 		if err != nil {
 			cancel(err)
@@ -276,22 +280,23 @@ func (s *session) guardTrial(ctx context.Context, cancel func(error)) {
 	}
 }
 
-// trialStore reads at the pace of copies, and knows whether the store failed.
+// trialStore throttles reads like the upload of a full backup, and records whether the store
+// failed.
 type trialStore struct {
 	archive.Store
-	pace  func(ctx context.Context, bytes int)
-	fails atomic.Bool
+	pace   func(ctx context.Context, bytes int)
+	failed atomic.Bool
 }
 
-func (t *trialStore) note(ctx context.Context, err error) {
+func (t *trialStore) recordError(ctx context.Context, err error) {
 	if err != nil && ctx.Err() == nil && !archive.IsLost(err) {
-		t.fails.Store(true)
+		t.failed.Store(true)
 	}
 }
 
 func (t *trialStore) Get(ctx context.Context, name string) ([]byte, error) {
 	b, err := t.Store.Get(ctx, name)
-	t.note(ctx, err)
+	t.recordError(ctx, err)
 	t.pace(ctx, len(b))
 	return b, err
 }
@@ -299,7 +304,7 @@ func (t *trialStore) Get(ctx context.Context, name string) ([]byte, error) {
 func (t *trialStore) List(ctx context.Context, folder, after string) iter.Seq2[archive.Object, error] {
 	return func(yield func(archive.Object, error) bool) {
 		for o, err := range t.Store.List(ctx, folder, after) {
-			t.note(ctx, err)
+			t.recordError(ctx, err)
 			if !yield(o, err) {
 				return
 			}

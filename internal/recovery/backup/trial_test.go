@@ -18,7 +18,7 @@ func TestPlanTrial(t *testing.T) {
 	for _, c := range []struct {
 		name           string
 		last           archive.Trial
-		opens          bool
+		decryptable    bool
 		try, newBackup bool
 	}{
 		{"there was none", archive.Trial{}, true, true, false},
@@ -32,15 +32,15 @@ func TestPlanTrial(t *testing.T) {
 		{"the next one was, too, a day ago", archive.Trial{At: ago(24), Copy: "B", Wrong: "x", Failures: 2}, true, true, true},
 		{"a new copy after a damaged one", archive.Trial{At: ago(0), Copy: "A", Wrong: "x", Failures: 1}, true, true, false},
 	} {
-		try, newBackup := planTrial(c.last, newest, c.opens, 24*time.Hour, now)
+		try, newBackup := planTrial(c.last, newest, c.decryptable, 24*time.Hour, now)
 		if try != c.try || newBackup != c.newBackup {
 			t.Errorf("%s: try %v, with a new copy %v", c.name, try, newBackup)
 		}
 	}
 }
 
-// What stands in the archive unsealed names nothing that clients have stored.
-func TestUnnamed(t *testing.T) {
+// The failure reason, which is stored unencrypted, contains no user data.
+func TestRedactedReasonOmitsUserData(t *testing.T) {
 	for _, c := range []struct {
 		err  error
 		want string
@@ -49,7 +49,7 @@ func TestUnnamed(t *testing.T) {
 		{&restore.DifferError{Where: "shop.orders"}, "differ from the cluster's"},
 		{errors.New("duplicate entry 'ann'"), "could not be restored"},
 	} {
-		got := unnamed(c.err)
+		got := redactedReason(c.err)
 		if !strings.Contains(got, c.want) || strings.Contains(got, "orders") || strings.Contains(got, "ann") {
 			t.Errorf("%v: %s", c.err, got)
 		}

@@ -14,11 +14,12 @@ const maxRestarts = 3
 // in api.Backup.Verification, or zero if this node does not send the backups.
 func (b *Backup) Verify() (time.Time, error) {
 	if t := b.o.Trials; t.Follows != nil && !t.Follows() {
-		return time.Time{}, api.Refused("no_follower", "only a follower runs trial restores, and none is available", "see the members in 'phxsql status', or run 'phxsql restore' on another machine")
+		return time.Time{}, api.Refused("no_follower", "only a follower runs trial restores, and none is available",
+			"see the members in 'phxsql status', or run 'phxsql restore' on another machine")
 	}
 	size, err := b.o.Size()
 	if err == nil {
-		err = b.checkRoom(size)
+		err = b.checkFreeSpace(size)
 	}
 	if err != nil {
 		return time.Time{}, api.Refused("no_room", err.Error(), api.HintOf(err))
@@ -31,35 +32,38 @@ func (b *Backup) Verify() (time.Time, error) {
 	status := *b.status
 	status.Verification = &api.BackupVerification{Requested: time.Now()}
 	b.status = &status
-	b.wishes.add(wish{trial: true})
+	b.requests.add(requestSet{trial: true})
 	return status.Verification.Requested, nil
 }
 
-// takeWishes removes the pending wishes. If a trial is among them, it also returns that request.
-func (b *Backup) takeWishes() (wish, *api.BackupVerification) {
+// takeRequests removes and returns the pending requests. If they include a trial restore, it also
+// returns its status record.
+func (b *Backup) takeRequests() (requestSet, *api.BackupVerification) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	asked := b.wishes.present()
-	if b.wishes.fulfilled(asked); !asked.trial {
+	asked := b.requests.get()
+	if b.requests.remove(asked); !asked.trial {
 		return asked, nil
 	}
 	return asked, b.status.Verification
 }
 
-// answer publishes the result of a requested trial, or starts an interrupted one again.
-func (s *session) answer(request *api.BackupVerification, r trialResult) {
+// completeRequest publishes the result of a requested trial restore, or requeues an interrupted
+// one.
+func (s *session) completeRequest(request *api.BackupVerification, r trialResult) {
 	if request == nil {
 		return
 	}
 	if r.interrupted() && s.restarts < maxRestarts {
 		s.restarts++
-		s.b.wishes.add(wish{trial: true})
+		s.b.requests.add(requestSet{trial: true})
 		return
 	}
 	s.restarts = 0
-	s.b.set(func(st *api.Backup) {
+	s.b.updateStatus(func(st *api.Backup) {
 		if st.Verification == request { // a newer request needs a newer trial
-			st.Verification = &api.BackupVerification{Requested: request.Requested, Ended: time.Now(), Rows: r.rows, Wrong: rowdata.Message(errorText(r.wrong)), Error: rowdata.Message(errorText(r.err))}
+			st.Verification = &api.BackupVerification{Requested: request.Requested, Ended: time.Now(), Rows: r.rows,
+				Wrong: rowdata.Message(errorText(r.wrong)), Error: rowdata.Message(errorText(r.err))}
 		}
 	})
 }

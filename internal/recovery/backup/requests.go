@@ -1,0 +1,57 @@
+package backup
+
+import (
+	"context"
+	"sync"
+	"time"
+)
+
+// pendingRequests holds the requests for a full backup or a trial restore that have not been served
+// yet.
+type pendingRequests struct {
+	mu      sync.Mutex
+	pending requestSet
+	notify  chan struct{} // buffer of one
+}
+
+type requestSet struct{ copy, trial bool }
+
+func newPendingRequests() *pendingRequests { return &pendingRequests{notify: make(chan struct{}, 1)} }
+
+// add merges more into the pending requests, and wakes await.
+func (w *pendingRequests) add(more requestSet) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.pending.copy, w.pending.trial = w.pending.copy || more.copy, w.pending.trial || more.trial
+	select {
+	case w.notify <- struct{}{}:
+	default:
+	}
+}
+
+// get returns the pending requests.
+func (w *pendingRequests) get() requestSet {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.pending
+}
+
+// remove drops requests that were served, or that this node can no longer serve.
+func (w *pendingRequests) remove(done requestSet) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.pending.copy, w.pending.trial = w.pending.copy && !done.copy, w.pending.trial && !done.trial
+}
+
+// await returns when a request is added or the timeout expires.
+func (w *pendingRequests) await(ctx context.Context, timeout time.Duration) error {
+	t := time.NewTimer(timeout)
+	defer t.Stop()
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-w.notify:
+	case <-t.C:
+	}
+	return nil
+}
