@@ -14,23 +14,24 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// askLimit is how long another member may take to show that it is there.
-const askLimit = 3 * time.Second
+// probeTimeout limits the attempt to connect to another member.
+const probeTimeout = 3 * time.Second
 
-// Other is another member, as it looks from this machine.
+// Other is the result of probing another member from this machine.
 type Other struct {
 	ID   paxos.NodeID `json:"id"`
 	Addr string       `json:"addr"`
-	// Up: something accepts connections at its address. Whatever that is, nobody can say that
-	// the member is gone.
+	// Up reports that the member's address accepts connections. The listener may be another
+	// program, but the member cannot be assumed lost.
 	Up bool `json:"up"`
-	// Blind: this machine could not ask, so silence says nothing.
+	// Blind reports that the probe failed because of this machine or its network, so the member's
+	// state is unknown.
 	Blind bool `json:"blind,omitempty"`
-	// Reason is why nothing was reached.
+	// Reason is why the connection failed.
 	Reason string `json:"reason,omitempty"`
 }
 
-// FindOthers looks which other members are up.
+// FindOthers probes the other members and stores the results in s.Others.
 func (s *Survivor) FindOthers(ctx context.Context) {
 	others := s.others()
 	s.Others = make([]Other, len(others))
@@ -41,18 +42,19 @@ func (s *Survivor) FindOthers(ctx context.Context) {
 	wg.Wait()
 }
 
-// Probe looks whether something accepts connections at the address of a member.
+// Probe checks whether a member's address accepts connections.
 func Probe(ctx context.Context, m paxos.Member) Other {
-	c, err := (&net.Dialer{Timeout: askLimit}).DialContext(ctx, "tcp", m.Addr)
+	c, err := (&net.Dialer{Timeout: probeTimeout}).DialContext(ctx, "tcp", m.Addr)
 	if err != nil {
-		return Other{ID: m.ID, Addr: m.Addr, Blind: blind(err), Reason: reason(err)}
+		return Other{ID: m.ID, Addr: m.Addr, Blind: isLocalFailure(err), Reason: reason(err)}
 	}
 	_ = c.Close()
 	return Other{ID: m.ID, Addr: m.Addr, Up: true}
 }
 
-// blind reports whether an error is about this machine or its network, not about the other one.
-func blind(err error) bool {
+// isLocalFailure reports whether a dial error is caused by this machine or its network rather than
+// by the peer.
+func isLocalFailure(err error) bool {
 	if dns := new(net.DNSError); errors.As(err, &dns) {
 		return !dns.IsNotFound
 	}
@@ -64,7 +66,7 @@ func blind(err error) bool {
 	return false
 }
 
-// reason is an error without the address that stands beside it.
+// reason returns the text of a dial error without the address, which is reported separately.
 func reason(err error) string {
 	if op := new(net.OpError); errors.As(err, &op) {
 		err = op.Err
@@ -72,8 +74,8 @@ func reason(err error) string {
 	return err.Error()
 }
 
-// refuseOthers says why the other members must be taken for alive.
-func refuseOthers(others []Other) error {
+// checkOthersDown returns an error if any other member may still be running.
+func checkOthersDown(others []Other) error {
 	for _, o := range others {
 		if o.Up {
 			return hint.Add(fmt.Errorf("member %d is up: %s accepts connections", o.ID, o.Addr),

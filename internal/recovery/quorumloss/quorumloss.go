@@ -25,44 +25,46 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// dataGroup is the group of the one log that a node replicates.
+// dataGroup is the WAL group of the node's only replicated log.
 const dataGroup wal.Group = 1
 
-// ErrNoCluster refuses a log that has no membership.
+// ErrNoCluster means that the log contains no membership.
 var ErrNoCluster = errors.New("belongs to no cluster")
 
-// Report is what a member has.
+// Report describes the state of a member's log.
 type Report struct {
 	Self    paxos.NodeID  `json:"self"`
 	Members paxos.Members `json:"members"`
-	// Changes are memberships that were under way. The others may have made them valid.
+	// Changes are membership changes that were in flight. The other members may have chosen them.
 	Changes []paxos.Members `json:"changes,omitempty"`
-	// Last is the end of the member's log, and Ballot that under which it was accepted. Of two
-	// members the one with the higher ballot has more; with the same one, the longer log.
+	// Last is the end of the member's log, and Ballot is the ballot under which that entry was
+	// accepted. Of two members, the one with the higher ballot is more up to date; with equal
+	// ballots, the one with the longer log.
 	Last   paxos.Instance `json:"last"`
 	Ballot paxos.Ballot   `json:"ballot"`
-	// GTID and At are of the last transaction in the log, At by the master's clock.
+	// GTID and At identify the last transaction in the log. At is by the master's clock.
 	GTID string    `json:"gtid,omitempty"`
 	At   time.Time `json:"at,omitzero"`
-	// Damaged is how many records of the log cannot be read.
+	// Damaged is the number of unreadable log records.
 	Damaged int     `json:"damaged,omitempty"`
 	Others  []Other `json:"others"`
 }
 
-// Survivor is the log of a node that is stopped.
+// Survivor is the open log of a stopped node.
 type Survivor struct {
 	Report
 	cfg config.Config
 	log *wal.Log
 }
 
-// Open takes the log of a node and looks into it. It changes nothing.
+// Open locks and inspects the log of a stopped node. It changes nothing.
 func Open(cfg config.Config) (*Survivor, error) {
 	if cfg.Running() {
 		return nil, hint.Add(fmt.Errorf("node %d is running", cfg.Node.ID), "stop it first: systemctl stop phxsql")
 	}
 	if !datadir.HasLog(cfg.Node.DataDir) {
-		return nil, hint.Add(fmt.Errorf("%s does not contain a node's log", cfg.Node.DataDir), "specify the configuration of a member whose data directory is intact")
+		return nil, hint.Add(fmt.Errorf("%s does not contain a node's log", cfg.Node.DataDir),
+			"specify the configuration of a member whose data directory is intact")
 	}
 	log, err := wal.Open(wal.Options{FS: vfs.OS{}, Dir: datadir.LogDir(cfg.Node.DataDir), Salvage: true})
 	if errors.Is(err, wal.ErrInUse) {
@@ -72,16 +74,16 @@ func Open(cfg config.Config) (*Survivor, error) {
 		return nil, err
 	}
 	s := &Survivor{cfg: cfg, log: log}
-	if err := s.look(); err != nil {
+	if err := s.inspect(); err != nil {
 		return nil, errors.Join(err, log.Close())
 	}
 	return s, nil
 }
 
-// Close gives the log back.
+// Close closes the log and releases its lock.
 func (s *Survivor) Close() error { return s.log.Close() }
 
-func (s *Survivor) look() error {
+func (s *Survivor) inspect() error {
 	st, err := replica.Recover(s.log, dataGroup)
 	if err != nil {
 		return err
@@ -105,7 +107,7 @@ func (s *Survivor) look() error {
 	for i := s.Last; i > 0 && s.GTID == ""; i-- {
 		e, ok := s.read(i)
 		if !ok {
-			break // trimmed, or damaged: what is older says nothing more
+			break // trimmed or damaged: older entries would not identify the last transaction
 		}
 		if i == s.Last {
 			s.Ballot = e.Ballot
@@ -123,7 +125,8 @@ func (s *Survivor) read(i paxos.Instance) (e paxos.Entry, ok bool) {
 	return e, err == nil
 }
 
-// lastTransaction is the last one in an entry, with its time; empty if there is none.
+// lastTransaction returns the GTID and time of the last transaction in an entry, or zero values if
+// there is none.
 func lastTransaction(e paxos.Entry) (string, time.Time) {
 	if e.Kind != paxos.Normal {
 		return "", time.Time{}
@@ -134,26 +137,26 @@ func lastTransaction(e paxos.Entry) (string, time.Time) {
 	}
 	t := v.Txns[len(v.Txns)-1]
 	at := time.Time{}
-	// Each event begins with its time, in seconds.
+	// Each event begins with a timestamp in seconds.
 	if n := len(v.Events) - int(t.Size); n >= 0 && len(v.Events) >= n+4 {
 		at = time.Unix(int64(binary.LittleEndian.Uint32(v.Events[n:])), 0).UTC()
 	}
 	return t.GTID.String(), at
 }
 
-// Complete reports that no acknowledged transaction can be missing: without this member
-// there is no majority, so it was asked for each of them.
+// Complete reports whether the log must contain every acknowledged transaction: it is undamaged,
+// and the other members cannot form a majority, so every quorum included this member.
 func (r *Report) Complete() bool {
 	return r.Damaged == 0 && !r.majority(func(id paxos.NodeID) bool { return id != r.Self })
 }
 
-// majority reports whether the members that are left are enough to go on, by any membership
-// that may be valid.
-func (r *Report) majority(left func(paxos.NodeID) bool) bool {
+// majority reports whether the members selected by remaining form a quorum in any membership that
+// may be in effect.
+func (r *Report) majority(remaining func(paxos.NodeID) bool) bool {
 	for _, ms := range append(r.Changes, r.Members) {
 		votes := 0
 		for _, m := range ms.List {
-			if m.Votes() && left(m.ID) {
+			if m.Votes() && remaining(m.ID) {
 				votes++
 			}
 		}
@@ -164,7 +167,7 @@ func (r *Report) majority(left func(paxos.NodeID) bool) bool {
 	return false
 }
 
-// others are all other nodes that are members or may be.
+// others returns all other nodes in the current or an in-flight membership.
 func (r *Report) others() []paxos.Member {
 	var list []paxos.Member
 	for _, ms := range append([]paxos.Members{r.Members}, r.Changes...) {
@@ -177,8 +180,8 @@ func (r *Report) others() []paxos.Member {
 	return list
 }
 
-// Refuse says why the member must not go on alone, nil if nothing speaks against it that can be
-// seen from here.
+// Refuse returns the reason why the member must not continue alone, or nil if none is visible from
+// this machine.
 func (r *Report) Refuse() error {
 	m, ok := r.Members.Find(r.Self)
 	switch {
@@ -187,12 +190,12 @@ func (r *Report) Refuse() error {
 	case m.Role == paxos.Witness:
 		return hint.Add(fmt.Errorf("node %d is a witness and has no data", r.Self), "use a member that has data")
 	}
-	return refuseOthers(r.Others)
+	return checkOthersDown(r.Others)
 }
 
-// refuseLost judges what a person says: which members are lost for good. With a majority of the
-// others the cluster goes on as it is.
-func (r *Report) refuseLost(lost []paxos.NodeID) error {
+// validateLost checks the operator's list of permanently lost members. It fails if the remaining
+// members form a majority, because the cluster can then continue without recovery.
+func (r *Report) validateLost(lost []paxos.NodeID) error {
 	others := r.others()
 	for _, id := range lost {
 		if !slices.ContainsFunc(others, func(m paxos.Member) bool { return m.ID == id }) {
@@ -208,17 +211,18 @@ func (r *Report) refuseLost(lost []paxos.NodeID) error {
 			left = append(left, fmt.Sprint(m.ID))
 		}
 	}
-	return hint.Add(fmt.Errorf("according to --lost, members %s are not lost, and they form a majority", strings.Join(left, ", ")), "start them: the cluster resumes automatically, and no data is lost")
+	return hint.Add(fmt.Errorf("according to --lost, members %s are not lost, and they form a majority", strings.Join(left, ", ")),
+		"start them: the cluster resumes automatically, and no data is lost")
 }
 
-// Found makes the member the only one of a new cluster, whose identity it returns. The
-// others belong to the old one and are refused from then on. The caller names the members that
-// are lost for good: so many that the rest is no majority.
-func (s *Survivor) Found(gone []paxos.NodeID) (string, error) {
+// ForceNewCluster makes the member the only member of a new cluster, and returns the new cluster
+// ID. The other members belong to the old cluster and are rejected from then on. The caller lists
+// the permanently lost members; the rest must not form a majority.
+func (s *Survivor) Found(lost []paxos.NodeID) (string, error) {
 	if err := s.Refuse(); err != nil {
 		return "", err
 	}
-	if err := s.refuseLost(gone); err != nil {
+	if err := s.validateLost(lost); err != nil {
 		return "", err
 	}
 	m, _ := s.Members.Find(s.Self)
@@ -230,7 +234,7 @@ func (s *Survivor) Found(gone []paxos.NodeID) (string, error) {
 	return ms.Cluster, s.Replace(ms)
 }
 
-// OtherIDs are the IDs of all other nodes that are members or may be.
+// OtherIDs returns the IDs of all other nodes in the current or an in-flight membership.
 func (r *Report) OtherIDs() []paxos.NodeID {
 	var ids []paxos.NodeID
 	for _, o := range r.others() {

@@ -20,14 +20,14 @@ func voters(ids ...paxos.NodeID) paxos.Members {
 	return ms
 }
 
-// What people say is lost must leave no majority, by any membership that may be valid.
-func TestAMajorityIsNotGivenUp(t *testing.T) {
+// The members declared lost must leave no majority in any membership that may be in effect.
+func TestRecoveryRejectedWhileMajorityRemains(t *testing.T) {
 	five := Report{Self: 2, Members: voters(1, 2, 3, 4, 5)}
 	grown := Report{Self: 1, Members: voters(1, 2), Changes: []paxos.Members{voters(1, 2, 3)}}
 	for _, c := range []struct {
 		r    *Report
 		lost []paxos.NodeID
-		want string // of the refusal; empty: none
+		want string // substring of the error; empty for success
 	}{
 		{&five, []paxos.NodeID{1, 3}, "members 2, 4, 5 are not lost"},
 		{&five, []paxos.NodeID{1, 3, 5}, ""},
@@ -38,14 +38,14 @@ func TestAMajorityIsNotGivenUp(t *testing.T) {
 		{&grown, []paxos.NodeID{2}, "members 1, 3 are not lost"},
 		{&grown, []paxos.NodeID{2, 3}, ""},
 	} {
-		err := c.r.refuseLost(c.lost)
+		err := c.r.validateLost(c.lost)
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("node %d of %d without %v: %v, want %q", c.r.Self, len(c.r.Members.List), c.lost, err, c.want)
 		}
 	}
 }
 
-func TestWhatMayBeMissing(t *testing.T) {
+func TestCompleteOnlyIfEveryQuorumIncludesMember(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		r    Report
@@ -63,22 +63,22 @@ func TestWhatMayBeMissing(t *testing.T) {
 	}
 }
 
-// Whatever accepts connections may be a member, also one that hangs. Silence counts only if this
-// machine could ask.
-func TestOthersThatMayLive(t *testing.T) {
+// Any listener may be a member, even one that hangs. A failed connection counts as down only if the
+// cause is not local.
+func TestProbeDetectsMembersThatMayBeUp(t *testing.T) {
 	ln, err := net.Listen("tcp", net.JoinHostPort(netlab.Loopback(), "0"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	m := paxos.Member{ID: 2, Role: paxos.Voter, Addr: ln.Addr().String()}
-	if o := Probe(t.Context(), m); !o.Up || refuseOthers([]Other{o}) == nil {
-		t.Errorf("a member that says nothing is %+v", o)
+	if o := Probe(t.Context(), m); !o.Up || checkOthersDown([]Other{o}) == nil {
+		t.Errorf("an unresponsive member is %+v", o)
 	}
 	if err := ln.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if o := Probe(t.Context(), m); o.Up || o.Blind || o.Reason == "" || refuseOthers([]Other{o}) != nil {
-		t.Errorf("one that is gone is %+v", o)
+	if o := Probe(t.Context(), m); o.Up || o.Blind || o.Reason == "" || checkOthersDown([]Other{o}) != nil {
+		t.Errorf("a stopped member is %+v", o)
 	}
 	for err, want := range map[error]bool{
 		&net.OpError{Op: "dial", Err: syscall.ENETUNREACH}:   true,
@@ -87,11 +87,11 @@ func TestOthersThatMayLive(t *testing.T) {
 		&net.DNSError{Err: "server misbehaving"}:             true,
 		context.DeadlineExceeded:                             false,
 	} {
-		if blind(err) != want {
-			t.Errorf("%v: blind is %v", err, !want)
+		if isLocalFailure(err) != want {
+			t.Errorf("%v: isLocalFailure is %v", err, !want)
 		}
 	}
-	if refuseOthers([]Other{{ID: 2, Blind: true}}) == nil {
-		t.Error("a machine without a network goes on alone")
+	if checkOthersDown([]Other{{ID: 2, Blind: true}}) == nil {
+		t.Error("recovery is allowed on a machine without a network")
 	}
 }
