@@ -1,9 +1,9 @@
-// Package diskcopy gives an identity to a data directory that was copied to another host, where its
-// node refuses to start: Fork makes it a separate cluster, and Move makes it the member itself. Both
-// need the node stopped, and do nothing if they are repeated.
+// Package diskcopy assigns an identity to a data directory that was copied to another host, where
+// its node refuses to start. Fork makes it a separate cluster, and Move makes it the original
+// member at a new address. Both require a stopped node and are idempotent.
 //
-// Invariant: a fork never contacts the members of its original, and never writes to a backup target
-// that holds backups of the original. See Keeper.
+// Invariant: a fork never contacts the members of the original cluster, and never writes to a
+// backup target that holds the original's backups. See ForkGuard.
 package diskcopy
 
 import (
@@ -27,7 +27,7 @@ import (
 // Outcome says what was done to a data directory.
 type Outcome string
 
-// The outcomes.
+// Values of Outcome.
 const (
 	Unchanged Outcome = "unchanged" // it is empty, or belongs to this host
 	Forked    Outcome = "forked"    // it is the only member of a new cluster
@@ -35,7 +35,7 @@ const (
 	Moved     Outcome = "moved"
 )
 
-// Result is the outcome, with the cluster and the address that the node has now.
+// Result is the outcome of Fork or Move, with the node's resulting cluster ID and peer address.
 type Result struct {
 	Outcome Outcome `json:"outcome"`
 	Cluster string  `json:"cluster,omitempty"`
@@ -47,8 +47,8 @@ type disk struct {
 	*quorumloss.Survivor
 	cfg     config.Config
 	binding membership.Binding
-	peer    string // what the node advertises now
-	foreign string // the address to which the directory belongs, unless that is peer
+	peer    string // the peer address that the node advertises now
+	foreign string // the address to which the directory is bound; empty if that is peer
 }
 
 // withDisk calls f if the data directory belongs to a cluster.
@@ -78,7 +78,7 @@ func withDisk(cfg config.Config, f func(*disk) (Outcome, error)) (res Result, er
 	return res, errors.Join(err, d.Close())
 }
 
-// ForkOptions say which copy becomes a separate cluster.
+// ForkOptions select the copy that becomes a separate cluster.
 type ForkOptions struct {
 	// From is the ID of the original cluster.
 	From string
@@ -128,11 +128,11 @@ func (d *disk) fork(o ForkOptions) (Outcome, error) {
 	case !member || joins || m.Role == paxos.Witness:
 		return "", hint.Add(fmt.Errorf("fork: node %d is a witness or not a full member", d.Self), "use the copy of another member")
 	}
-	return Forked, d.found(o.From, m)
+	return Forked, d.createCluster(o.From, m)
 }
 
-func (d *disk) found(from string, m paxos.Member) error {
-	p := pending{Format: 1, From: from, Cluster: rand.Text()[:16], Others: d.OtherIDs()}
+func (d *disk) createCluster(from string, m paxos.Member) error {
+	p := pendingFork{Format: 1, From: from, Cluster: rand.Text()[:16], Others: d.OtherIDs()}
 	if err := p.write(d.cfg.Node.DataDir); err != nil {
 		return err
 	}
@@ -143,15 +143,15 @@ func (d *disk) found(from string, m paxos.Member) error {
 	return d.completeFork(p)
 }
 
-// completeFork follows the change of the log, and can be repeated.
-func (d *disk) completeFork(p pending) error {
+// completeFork performs the steps after the log's membership is replaced. It is idempotent.
+func (d *disk) completeFork(p pendingFork) error {
 	if err := membership.WriteLost(d.cfg.Node.DataDir, p.Others); err != nil {
 		return err
 	}
 	return membership.Binding{Peer: d.peer}.Write(d.cfg.Node.DataDir)
 }
 
-// MoveOptions say which member has moved to this host.
+// MoveOptions identify the member that has moved to this host.
 type MoveOptions struct {
 	// From is its former host, or host and port.
 	From string
@@ -176,7 +176,8 @@ func (d *disk) move(ctx context.Context, o MoveOptions) (Outcome, error) {
 	case !member:
 		return "", hint.Add(fmt.Errorf("move: node %d is no longer a member of cluster %s", d.Self, d.Members.Cluster), "join with an empty data directory")
 	case !from(d.foreign):
-		return "", hint.Add(fmt.Errorf("move: the data directory belongs to %s, not to %s", d.foreign, o.From), "correct --from, or use 'phxsql fork' for a copy")
+		return "", hint.Add(fmt.Errorf("move: the data directory belongs to %s, not to %s", d.foreign, o.From),
+			"correct --from, or use 'phxsql fork' for a copy")
 	}
 	for id, addr := range o.Others {
 		if _, _, err := net.SplitHostPort(addr); err != nil {
@@ -190,7 +191,8 @@ func (d *disk) move(ctx context.Context, o MoveOptions) (Outcome, error) {
 		return "", hint.Add(fmt.Errorf("move: member %d has the address %s", d.Members.List[i].ID, d.peer), "check that this is the right data directory")
 	}
 	if quorumloss.Probe(ctx, m).Up {
-		return "", hint.Add(fmt.Errorf("move: member %d is still up: %s accepts connections", d.Self, m.Addr), "stop it for good, or use 'phxsql fork' for a copy")
+		return "", hint.Add(fmt.Errorf("move: member %d is still up: %s accepts connections", d.Self, m.Addr),
+			"stop it permanently, or use 'phxsql fork' for a copy")
 	}
 	return Moved, membership.Binding{Peer: d.peer, Moves: max(m.Moves, d.binding.Moves) + 1, Others: o.Others}.Write(d.cfg.Node.DataDir)
 }

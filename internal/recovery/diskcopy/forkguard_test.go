@@ -21,7 +21,7 @@ func TestForkRefusesEveryTimelineOfItsOriginal(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := k.refuse(t.Context(), target, []string{"ORIGINAL"}); (err != nil) != refused {
+		if err := k.checkNoOriginalBackups(t.Context(), target, []string{"ORIGINAL"}); (err != nil) != refused {
 			t.Errorf("%s: %v", timeline.ID(), err)
 		}
 	}

@@ -28,25 +28,25 @@ import (
 
 const (
 	pendingFileName = "fork.json"
-	// originalsKey is the setting with the IDs of the clusters that this one was forked from, separated
-	// by commas. No file can have it.
+	// originalsKey is the replicated setting that lists the IDs of the clusters that this one was
+	// forked from, separated by commas. It cannot be set in a configuration file.
 	originalsKey = "fork.originals"
 
-	keepEvery  = 500 * time.Millisecond
-	checkEvery = 10 * time.Second // a target that was refused
-	stepLimit  = 30 * time.Second
+	pollInterval    = 500 * time.Millisecond
+	recheckInterval = 10 * time.Second // for a target that was rejected
+	stepTimeout     = 30 * time.Second
 )
 
-// pending is a fork whose settings are still those of the original. It applies only if the log has
-// Cluster: it is written first.
-type pending struct {
+// pendingFork records a fork whose settings are still those of the original. It is written before
+// the log is changed, so it applies only if the log's cluster ID is Cluster.
+type pendingFork struct {
 	Format  int            `json:"format"` // 1
 	From    string         `json:"from"`
 	Cluster string         `json:"cluster"`
 	Others  []paxos.NodeID `json:"others"` // members of the original
 }
 
-func readPending(dir string) (p pending, err error) {
+func readPending(dir string) (p pendingFork, err error) {
 	text, err := os.ReadFile(filepath.Join(dir, pendingFileName))
 	if err == nil {
 		err = json.Unmarshal(text, &p)
@@ -57,7 +57,7 @@ func readPending(dir string) (p pending, err error) {
 	return p, nil
 }
 
-func (p pending) write(dir string) error {
+func (p pendingFork) write(dir string) error {
 	text, err := json.Marshal(p)
 	if err == nil {
 		err = datadir.WriteFile(filepath.Join(dir, pendingFileName), append(text, '\n'))
@@ -68,22 +68,22 @@ func (p pending) write(dir string) error {
 	return nil
 }
 
-// KeeperOptions configure a Keeper.
+// ForkGuardOptions configure a ForkGuard.
 type KeeperOptions struct {
 	Dir, Cluster string
 	Settings     func() (*journal.Settings, <-chan struct{})
 	Change       func(ctx context.Context, change func(now *journal.Settings) (entry.Change, error)) (*journal.Settings, error)
-	// Target is the backup target in effect, and Open opens one.
+	// Target returns the backup target in effect. Open opens a target.
 	Target func() string
 	Open   func(target string) (archive.Store, error)
 	Logger *slog.Logger
 }
 
-// Keeper keeps a running fork apart from its original. In any other cluster it allows everything. It
-// is safe for concurrent use.
+// ForkGuard isolates a running fork from the original cluster. In a cluster that is not a fork, it
+// allows everything. It is safe for concurrent use.
 type Keeper struct {
 	o       KeeperOptions
-	pending atomic.Pointer[pending]
+	pending atomic.Pointer[pendingFork]
 	verdict atomic.Pointer[verdict]
 }
 
@@ -94,7 +94,7 @@ type verdict struct {
 	at     time.Time
 }
 
-// NewKeeper returns the keeper of a node.
+// NewForkGuard returns the ForkGuard of a node.
 func NewKeeper(o KeeperOptions) (*Keeper, error) {
 	k := &Keeper{o: o}
 	k.verdict.Store(&verdict{})
@@ -105,15 +105,15 @@ func NewKeeper(o KeeperOptions) (*Keeper, error) {
 	return k, err
 }
 
-// Pending reports that the replicated settings are still those of the original.
+// Pending reports whether the replicated settings are still those of the original.
 func (k *Keeper) Pending() bool { return k.pending.Load() != nil }
 
 func originals(s *journal.Settings) []string {
 	return strings.Fields(strings.ReplaceAll(s.Values[originalsKey].Value, ",", " "))
 }
 
-// Allows reports whether this node may write to a backup target. A fork may once it has found no
-// backups of its originals there.
+// Allows reports whether this node may write to a backup target. A fork may do so only after
+// verifying that the target holds no backups of its originals.
 func (k *Keeper) Allows(target string) bool {
 	if k.Pending() {
 		return false
@@ -123,19 +123,21 @@ func (k *Keeper) Allows(target string) bool {
 	return s.Values[originalsKey].Value == "" || v.target == target && v.err == nil
 }
 
-// Problem says why the backup target is not used.
+// Problem returns the reason why the backup target is rejected, if it is.
 func (k *Keeper) Problem() (api.Problem, bool) {
 	v := k.verdict.Load()
 	if v.err == nil {
 		return api.Problem{}, false
 	}
-	return api.Problem{Name: "backup_target_refused", Reason: "this cluster is a fork, and takes no backups: " + v.err.Error(), Hint: "give it a backup.target of its own, or none"}, true
+	return api.Problem{Name: "backup_target_refused", Reason: "this cluster is a fork, and takes no backups: " + v.err.Error(),
+		Hint: "give it a backup.target of its own, or none"}, true
 }
 
-// Run works until ctx ends.
+// Run completes a pending fork and then checks the backup target periodically, until ctx is
+// canceled.
 func (k *Keeper) Run(ctx context.Context) {
-	for range ticks.Every(ctx, keepEvery) {
-		step, cancel := context.WithTimeout(ctx, stepLimit)
+	for range ticks.Every(ctx, pollInterval) {
+		step, cancel := context.WithTimeout(ctx, stepTimeout)
 		if p := k.pending.Load(); p == nil {
 			k.checkTarget(step)
 		} else if err := k.separate(step, p); err != nil {
@@ -146,7 +148,7 @@ func (k *Keeper) Run(ctx context.Context) {
 }
 
 // separate records the original, and removes its backup target, its hosts and its join tokens.
-func (k *Keeper) separate(ctx context.Context, p *pending) error {
+func (k *Keeper) separate(ctx context.Context, p *pendingFork) error {
 	_, err := k.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		list := originals(now)
 		if slices.Contains(list, p.From) {
@@ -177,13 +179,14 @@ func (k *Keeper) checkTarget(ctx context.Context) {
 	switch list := originals(s); {
 	case len(list) == 0 || target == "":
 		k.verdict.Store(&verdict{})
-	case was.target != target || was.err != nil && time.Since(was.at) >= checkEvery:
-		k.verdict.Store(&verdict{target, k.refuse(ctx, target, list), time.Now()})
+	case was.target != target || was.err != nil && time.Since(was.at) >= recheckInterval:
+		k.verdict.Store(&verdict{target, k.checkNoOriginalBackups(ctx, target, list), time.Now()})
 	}
 }
 
-// refuse looks into the target, because one location can have several names.
-func (k *Keeper) refuse(ctx context.Context, target string, originals []string) error {
+// checkNoOriginalBackups inspects the target's contents rather than its name, because one location
+// can have several names.
+func (k *Keeper) checkNoOriginalBackups(ctx context.Context, target string, originals []string) error {
 	store, err := k.o.Open(target)
 	if err != nil {
 		return err
