@@ -8,13 +8,13 @@ import (
 	"strings"
 )
 
-// alarms are what an agent writes when it finds a promise broken. It may have mended the
-// harm by itself, so that nothing is to be seen of it at the end.
+// alarms are the log messages with which an agent reports a violated guarantee. The agent may have
+// repaired the damage itself, so the final state does not always show it.
 var alarms = []string{
 	"transactions taken back that may have been acknowledged",
 	"the server holds transactions that the log does not",
 	"this node's rows differ",
-	"rows taken from the master", // repaired by an audit, but why did they differ?
+	"rows taken from the master", // a consistency check repaired them, but they should not have differed
 	"new data refused",
 	"replication has stopped",
 	"histories conflict",
@@ -22,13 +22,13 @@ var alarms = []string{
 	alarmLostState,
 }
 
-// The alarms that faults can explain.
+// Alarms that are expected after certain faults.
 const (
-	alarmRestored  = "node is restored" // with another one's data
+	alarmRestored  = "node is restored" // from another node's data
 	alarmLostState = "this node has lost state and does not vote"
 )
 
-// explained reports that an alarm is expected in this drill.
+// explained reports whether the faults of this drill make an alarm expected.
 func (r *run) explained(alarm string) bool {
 	return slices.ContainsFunc(r.verdict.Bouts, func(b Bout) bool {
 		switch b.Family {
@@ -41,14 +41,13 @@ func (r *run) explained(alarm string) bool {
 	})
 }
 
-// crashes begin the last words of a process whose invariant was broken.
-var crashes = []string{"panic: ", "fatal error: "}
+// crashPrefixes start the output of a Go process that has crashed.
+var crashPrefixes = []string{"panic: ", "fatal error: "}
 
-// maxAlarmLine is the longest line of a log that is looked at, bytes.
+// maxAlarmLine is the maximum length of a log line in bytes.
 const maxAlarmLine = 1 << 20
 
-// findAlarms returns the first line of a log for each alarm and each crash that is in it and
-// that is not explained.
+// findAlarms returns the first log line for each unexplained alarm and for each kind of crash.
 func findAlarms(path string, explained func(alarm string) bool) ([]string, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -71,7 +70,7 @@ func findAlarms(path string, explained func(alarm string) bool) ([]string, error
 				note(a, lines.Text())
 			}
 		}
-		for _, c := range crashes {
+		for _, c := range crashPrefixes {
 			if strings.HasPrefix(lines.Text(), c) {
 				note(c, lines.Text())
 			}
@@ -83,15 +82,15 @@ func findAlarms(path string, explained func(alarm string) bool) ([]string, error
 	return found, nil
 }
 
-// hearAlarms notes what the agents themselves have found broken.
-func (r *run) hearAlarms() error {
+// checkAlarms records the violations that the agents have logged.
+func (r *run) checkAlarms() error {
 	for _, n := range r.c.Nodes {
 		found, err := findAlarms(n.Log(), r.explained)
 		if err != nil {
 			return err
 		}
 		for _, line := range found {
-			r.broken("node %d says: %s", n.ID, line)
+			r.violation("node %d logged: %s", n.ID, line)
 		}
 	}
 	return nil

@@ -24,11 +24,12 @@ goroutine 1 [running]:
 	}
 	none := func(string) bool { return false }
 	found, err := findAlarms(path, none)
-	if err != nil || len(found) != 3 || !strings.HasPrefix(found[0], "time=2") || !strings.HasPrefix(found[1], "time=3") || !strings.HasPrefix(found[2], "panic: agent") {
+	if err != nil || len(found) != 3 || !strings.HasPrefix(found[0], "time=2") || !strings.HasPrefix(found[1], "time=3") ||
+		!strings.HasPrefix(found[2], "panic: agent") {
 		t.Errorf("found %q: %v", found, err)
 	}
 	if _, err := findAlarms(path+".gone", none); err == nil {
-		t.Error("a log that is not there has no alarms")
+		t.Error("no error for a missing log")
 	}
 }
 
@@ -43,9 +44,9 @@ func TestOnlyDataFaultsExplainAnAlarm(t *testing.T) {
 	}
 }
 
-// An alarm that nobody sounds any more would never be heard.
-func TestAlarmsAreWhatAgentsSay(t *testing.T) {
-	said := map[string]bool{}
+// An alarm whose message no longer occurs in the source would never be detected.
+func TestAlarmMessagesExistInSource(t *testing.T) {
+	found := map[string]bool{}
 	err := filepath.WalkDir("../..", func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
@@ -58,7 +59,7 @@ func TestAlarmsAreWhatAgentsSay(t *testing.T) {
 		}
 		text, err := os.ReadFile(path)
 		for _, a := range alarms {
-			said[a] = said[a] || strings.Contains(string(text), `"`+a+`"`)
+			found[a] = found[a] || strings.Contains(string(text), `"`+a+`"`)
 		}
 		return err
 	})
@@ -66,8 +67,8 @@ func TestAlarmsAreWhatAgentsSay(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, a := range alarms {
-		if !said[a] {
-			t.Errorf("no agent says %q", a)
+		if !found[a] {
+			t.Errorf("no source file contains %q", a)
 		}
 	}
 }

@@ -14,13 +14,13 @@ import (
 const (
 	// storeFaultEvery is the mean time between two faults of the backup target.
 	storeFaultEvery = 4 * time.Second
-	// backupLimit is how long backups may take to catch up after the faults.
-	backupLimit = 5 * time.Minute
+	// backupTimeout is how long backups may take to catch up after the faults.
+	backupTimeout = 5 * time.Minute
 )
 
 // backups makes a drilled cluster write encrypted backups, and injects faults into their target.
 type backups struct {
-	*crew
+	*clientGroup
 	c           *Cluster
 	random      *rand.Rand
 	target, key string
@@ -40,7 +40,7 @@ func startBackups(ctx context.Context, c *Cluster, seed uint64) (*backups, error
 		return nil, err
 	}
 	public := regexp.MustCompile(`\bage1\w{50,}`).FindString(out)
-	limited, cancel := context.WithTimeout(ctx, startLimit)
+	limited, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	err = Eventually(limited, func() error {
 		_, err := c.Run(ctx, "config", "set", "backup.verify", "0s", "backup.public_key", public, "backup.target", b.target)
@@ -52,17 +52,17 @@ func startBackups(ctx context.Context, c *Cluster, seed uint64) (*backups, error
 	if err != nil {
 		return nil, fmt.Errorf("start backups: %w", err)
 	}
-	b.since, b.crew = time.Now(), newCrew(ctx)
+	b.since, b.clientGroup = time.Now(), newClientGroup(ctx)
 	b.wg.Go(b.injectFaults)
 	return b, nil
 }
 
-// await waits until the status promises that a point in time can be restored.
+// await waits until the status reports that a point in time can be restored.
 func (b *backups) await(ctx context.Context, at time.Time) error {
-	ctx, cancel := context.WithTimeout(ctx, backupLimit)
+	ctx, cancel := context.WithTimeout(ctx, backupTimeout)
 	defer cancel()
 	return Eventually(ctx, func() error {
-		wait(ctx, watchEvery)
+		wait(ctx, watchInterval)
 		st, err := b.c.Status(ctx)
 		if restorable, _ := st.BackupRestorable(); err == nil && (!restorable || !st.BackupAt().After(at)) {
 			err = errors.New("the status does not report current backups")

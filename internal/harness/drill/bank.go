@@ -11,28 +11,28 @@ import (
 	"time"
 )
 
-// The bank.
+// Parameters of the bank workload.
 const (
-	bankSchema   = "bank"
-	accounts     = 12
-	openingMoney = 1000
-	bankTotal    = accounts * openingMoney
-	bankPause    = 30 * time.Millisecond
-	auditPause   = 60 * time.Millisecond
+	bankSchema     = "bank"
+	accounts       = 12
+	initialBalance = 1000
+	bankTotal      = accounts * initialBalance
+	bankPause      = 30 * time.Millisecond
+	auditPause     = 60 * time.Millisecond
 )
 
-// bank moves money between accounts, and keeps a book of it in the same transaction.
-// Auditors add up all accounts on every port, the read-only ports included.
+// bank transfers money between accounts, and records each transfer in a ledger in the same
+// transaction. Auditors sum all accounts on every port, including the read-only ports.
 type bank struct {
-	*crew
+	*clientGroup
 	site   Site
 	random *rand.Rand
 	next   atomic.Int64
 
-	mu     sync.Mutex
-	moves  map[int64]Outcome
-	audits int
-	wrong  []string
+	mu        sync.Mutex
+	transfers map[int64]Outcome
+	audits    int
+	wrong     []string
 }
 
 func startBank(ctx context.Context, s Site) (Load, error) {
@@ -46,15 +46,15 @@ func startBank(ctx context.Context, s Site) (Load, error) {
 		if i > 0 {
 			values += ", "
 		}
-		values += fmt.Sprintf("(%d, %d)", i, openingMoney)
+		values += fmt.Sprintf("(%d, %d)", i, initialBalance)
 	}
 	if err := prepare(ctx, s.Target, append(statements, "INSERT IGNORE INTO bank.accounts VALUES "+values)...); err != nil {
 		return nil, err
 	}
-	b := &bank{crew: newCrew(ctx), site: s, random: s.random("bank"), moves: map[int64]Outcome{}}
+	b := &bank{clientGroup: newClientGroup(ctx), site: s, random: s.random("bank"), transfers: map[int64]Outcome{}}
 	for _, p := range s.Target.Ports() {
 		for range 2 {
-			if err := b.client(s, p.RW, bankSchema, bankPause, b.move); err != nil {
+			if err := b.client(s, p.RW, bankSchema, bankPause, b.transfer); err != nil {
 				return nil, err
 			}
 		}
@@ -68,8 +68,8 @@ func startBank(ctx context.Context, s Site) (Load, error) {
 	return b, nil
 }
 
-// move is one transfer.
-func (b *bank) move(conn *sql.Conn) error {
+// transfer runs one transfer.
+func (b *bank) transfer(conn *sql.Conn) error {
 	id, from := b.next.Add(1), b.random.IntN(accounts)
 	to, amount := (from+1+b.random.IntN(accounts-1))%accounts, 1+b.random.IntN(50)
 	begin := b.site.Rec.Now()
@@ -85,16 +85,17 @@ func (b *bank) move(conn *sql.Conn) error {
 		}
 		return nil
 	})
-	b.site.Rec.Write("bank", begin, b.site.Rec.Now(), o, map[string]int64{"id": id, "from": int64(from), "to": int64(to), "amount": int64(amount)}, err)
+	b.site.Rec.Write("bank", begin, b.site.Rec.Now(), o,
+		map[string]int64{"id": id, "from": int64(from), "to": int64(to), "amount": int64(amount)}, err)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.moves[id] = o
+	b.transfers[id] = o
 	return err
 }
 
 // audit adds up all accounts in one statement.
 func (b *bank) audit(conn *sql.Conn, where string) error {
-	ctx, cancel := context.WithTimeout(context.Background(), registerLimit)
+	ctx, cancel := context.WithTimeout(context.Background(), registerTimeout)
 	defer cancel()
 	begin := b.site.Rec.Now()
 	var n, total int64
@@ -107,13 +108,14 @@ func (b *bank) audit(conn *sql.Conn, where string) error {
 	b.audits++
 	// A follower may not have the accounts yet.
 	if n != 0 && (n != accounts || total != bankTotal) && len(b.wrong) < 20 {
-		b.wrong = append(b.wrong, fmt.Sprintf("%s, %v into the drill: %d accounts hold %d, not %d hold %d", where, time.Duration(begin).Round(time.Millisecond), n, total, accounts, bankTotal))
+		b.wrong = append(b.wrong, fmt.Sprintf("%s, %v into the drill: %d accounts hold %d, not %d hold %d",
+			where, time.Duration(begin).Round(time.Millisecond), n, total, accounts, bankTotal))
 	}
 	return nil
 }
 
-// Judge looks for every acknowledged transfer in the book of every node, and holds the
-// accounts against the book.
+// Judge verifies that every node's ledger has every acknowledged transfer, and that the balances
+// match the ledger.
 func (b *bank) Judge(ctx context.Context) (Finding, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -126,7 +128,7 @@ func (b *bank) Judge(ctx context.Context) (Finding, error) {
 		wrong = append(wrong, w...)
 	}
 	n := map[Outcome]int{}
-	for _, o := range b.moves {
+	for _, o := range b.transfers {
 		n[o]++
 	}
 	facts := fmt.Sprintf("%d transfers acknowledged, %d refused, %d unknown; %d audits", n[Acknowledged], n[Refused], n[Unknown], b.audits)
@@ -150,19 +152,19 @@ func (b *bank) judgeNode(ctx context.Context, p Ports) ([]string, error) {
 	defer rows.Close()
 	want := map[int64]int64{}
 	for i := range int64(accounts) {
-		want[i] = openingMoney
+		want[i] = initialBalance
 	}
-	there := map[int64]bool{}
+	present := map[int64]bool{}
 	for rows.Next() {
 		var id, from, to, amount int64
 		if err := rows.Scan(&id, &from, &to, &amount); err != nil {
 			return nil, err
 		}
-		there[id] = true
+		present[id] = true
 		want[from] -= amount
 		want[to] += amount
 	}
-	return append(judgeSet(p.Node, "transfers", b.moves, there), judgeBalances(p.Node, balance, want)...), rows.Err()
+	return append(judgeSet(p.Node, "transfers", b.transfers, present), judgeBalances(p.Node, balance, want)...), rows.Err()
 }
 
 func judgeBalances(node int, got, want map[int64]int64) []string {
@@ -175,7 +177,7 @@ func judgeBalances(node int, got, want map[int64]int64) []string {
 	return wrong
 }
 
-// pairs returns the rows of a query of two numbers.
+// pairs runs a query with two integer columns, and returns its rows as a map.
 func pairs(ctx context.Context, db *sql.DB, q string) (map[int64]int64, error) {
 	rows, err := db.QueryContext(ctx, q)
 	if err != nil {
@@ -184,7 +186,7 @@ func pairs(ctx context.Context, db *sql.DB, q string) (map[int64]int64, error) {
 	return scanPairs(rows)
 }
 
-// scanPairs reads and closes rows of two numbers.
+// scanPairs reads rows with two integer columns into a map, and closes them.
 func scanPairs(rows *sql.Rows) (map[int64]int64, error) {
 	defer rows.Close()
 	m := map[int64]int64{}

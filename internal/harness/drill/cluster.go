@@ -28,36 +28,36 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// pollEvery is how often a condition of the cluster is looked at.
-const pollEvery = 25 * time.Millisecond
+// pollInterval is how often a condition of the cluster is checked.
+const pollInterval = 25 * time.Millisecond
 
 // SmallBufferPool is a value of Options.BufferPool with which servers start faster.
 const SmallBufferPool = "56MiB"
 
-// Options say what cluster to run.
+// Options configure a test cluster.
 type Options struct {
-	Dir     string // everything the cluster writes
+	Dir     string // directory for all of the cluster's files
 	Program string // the phxsql binary
 	Nodes   int
-	// Namespaces gives every node a network of its own (needs root), so that
-	// it can be cut off from its peers while its clients still reach it.
+	// Namespaces gives each node its own network namespace (requires root), so that it can be
+	// partitioned from its peers while its clients still reach it.
 	Namespaces bool
-	// Disks puts every node's data on a disk of its own that can lose power, fill up
-	// and hang (needs root and /dev/fuse).
+	// Disks puts each node's data on its own simulated disk, which can lose power, fill up and hang
+	// (requires root and /dev/fuse).
 	Disks bool
-	// Clocks gives every node a clock of its own that can be made wrong.
+	// Clocks gives each node its own clock, which can be skewed.
 	Clocks bool
-	// LogPipes puts a pipe before every node's log, whose reader can stand still.
+	// LogPipes routes each node's log output through a pipe whose reader can be stalled.
 	LogPipes bool
 	// BufferPool is the size of every server's buffer pool; empty: 64MiB.
 	BufferPool string
-	// Extra is added to every node's configuration, TOML.
+	// Extra is TOML that is appended to every node's configuration.
 	Extra string
-	// Say gets a line about what happens.
+	// Say prints a progress message.
 	Say func(format string, args ...any)
 }
 
-// Cluster is a running cluster. Its methods are for one goroutine.
+// Cluster is a running cluster. It is not safe for concurrent use.
 type Cluster struct {
 	opt      Options
 	Nodes    Nodes
@@ -109,10 +109,11 @@ func New(opt Options) (*Cluster, error) {
 
 func (c *Cluster) path(name string) string { return filepath.Join(c.opt.Dir, name) }
 
-// newNode chooses a node's addresses and writes its configuration. Certificates live so
-// short that every run which takes longer meets their renewal.
+// newNode chooses a node's addresses and writes its configuration. The certificate lifetime is
+// short, so that longer runs also exercise renewal.
 func (c *Cluster) newNode(i int, secret string) (*Node, error) {
-	n := &Node{ID: i, cluster: c, config: c.path(fmt.Sprintf("node%d.toml", i)), dir: c.path(fmt.Sprintf("node%d", i)), clock: clock{path: c.path(fmt.Sprintf("node%d.clock", i))}}
+	n := &Node{ID: i, cluster: c, config: c.path(fmt.Sprintf("node%d.toml", i)),
+		dir: c.path(fmt.Sprintf("node%d", i)), clock: clock{path: c.path(fmt.Sprintf("node%d.clock", i))}}
 	client, peer := netlab.Loopback(), netlab.Loopback()
 	ports := []int{3306, 3307, 3308, 3309}
 	if c.net != nil {
@@ -135,8 +136,8 @@ func (c *Cluster) newNode(i int, secret string) (*Node, error) {
 	return n, os.WriteFile(n.config, []byte(text), 0o600)
 }
 
-// Add makes a node beside the cluster, that has nothing but its configuration: not even
-// the cluster's secret. Join brings it in. Not with Options.Namespaces.
+// Add creates a node outside the cluster. It has only a configuration file, and not the cluster
+// secret. Node.Join adds it to the cluster. Add does not support Options.Namespaces.
 func (c *Cluster) Add(id int) (*Node, error) {
 	n, err := c.newNode(id, fmt.Sprintf("node%d.secret", id))
 	if err != nil {
@@ -146,7 +147,7 @@ func (c *Cluster) Add(id int) (*Node, error) {
 	return n, c.Reconnect()
 }
 
-// Forget ends a node and leaves it out of everything that follows.
+// Forget kills a node and removes it from c.Nodes.
 func (c *Cluster) Forget(n *Node) error {
 	err := n.KillAll()
 	n.client.Close()
@@ -154,8 +155,9 @@ func (c *Cluster) Forget(n *Node) error {
 	return errors.Join(err, c.Reconnect(), os.Remove(n.config))
 }
 
-// Reconnect makes clients for the nodes that there are, with the cluster's present secret. Each node
-// is asked in its own name, as its users would.
+// Reconnect recreates the API clients for the current nodes with the current cluster secret. Each
+// client authenticates with the credentials of the node that it calls, as an operator on that node
+// would.
 func (c *Cluster) Reconnect() error {
 	secret, err := identity.LoadSecret(c.path("cluster.secret"))
 	if err != nil {
@@ -182,7 +184,7 @@ func (c *Cluster) Reconnect() error {
 	return nil
 }
 
-// Start starts all nodes, makes them a cluster, and waits until they serve.
+// Start starts all nodes, initializes the cluster, and waits until it is healthy.
 func (c *Cluster) Start(ctx context.Context) error {
 	for _, n := range c.Nodes {
 		if err := n.Start(); err != nil {
@@ -195,7 +197,7 @@ func (c *Cluster) Start(ctx context.Context) error {
 	return c.WaitHealthy(ctx)
 }
 
-// init makes the cluster by the command that a user types.
+// init initializes the cluster with "phxsql init", as a user would.
 func (c *Cluster) init(ctx context.Context) error {
 	for _, n := range c.Nodes {
 		up, giveUp := context.WithCancel(ctx)
@@ -215,7 +217,8 @@ func (c *Cluster) init(ctx context.Context) error {
 	for _, n := range c.Nodes {
 		members = append(members, fmt.Sprintf("%d=%s", n.ID, n.Peer))
 	}
-	cmd := exec.CommandContext(ctx, c.opt.Program, "init", "--config", c.Nodes[0].config, "--members", strings.Join(members, ","), "--user", c.User, "--password-stdin")
+	cmd := exec.CommandContext(ctx, c.opt.Program, "init", "--config", c.Nodes[0].config,
+		"--members", strings.Join(members, ","), "--user", c.User, "--password-stdin")
 	cmd.Stdin = strings.NewReader(c.Password + "\n")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("make cluster: %w: %s", err, bytes.TrimSpace(out))
@@ -223,11 +226,11 @@ func (c *Cluster) init(ctx context.Context) error {
 	return nil
 }
 
-// Close kills what runs and removes the namespaces. The folder stays.
+// Close kills all processes and removes the namespaces. It keeps the directory.
 func (c *Cluster) Close() {
-	c.Nodes.mendDisks() // nothing that waits for a disk can be killed
+	c.Nodes.healDisks() // a process that is blocked on a disk cannot be killed
 	for _, n := range c.Nodes {
-		_ = n.KillAll() // what cannot be killed is gone, or has been reported
+		_ = n.KillAll() // a failure means that the process has exited, or was already reported
 		if n.client != nil {
 			n.client.Close()
 		}
@@ -255,13 +258,13 @@ func (c *Cluster) Run(ctx context.Context, args ...string) (string, error) {
 	return out.String(), nil
 }
 
-// API is the admin API of all nodes.
+// API returns an admin API client for all nodes.
 func (c *Cluster) API() *api.Client { return c.client }
 
 // Status asks any node for the status of the cluster.
 func (c *Cluster) Status(ctx context.Context) (api.Status, error) { return c.client.Status(ctx) }
 
-// Master returns the node that says of itself that it takes writes.
+// Master waits for a node that reports itself as the master, and returns it.
 func (c *Cluster) Master(ctx context.Context) (*Node, error) {
 	var found *Node
 	err := Eventually(ctx, func() error {
@@ -276,7 +279,7 @@ func (c *Cluster) Master(ctx context.Context) (*Node, error) {
 	return found, err
 }
 
-// MasterBesides returns an error unless another node than this one is master.
+// MasterBesides returns an error unless a node other than old is the master.
 func (c *Cluster) MasterBesides(ctx context.Context, old *Node) error {
 	for _, n := range c.Nodes {
 		if n != old && n.isMaster(ctx) {
@@ -300,7 +303,7 @@ func (n *Node) isMaster(ctx context.Context) bool {
 // follower with nothing left to apply.
 func (c *Cluster) WaitHealthy(ctx context.Context) error { return c.waitFor(ctx, false) }
 
-// WaitServing is WaitHealthy under load: the followers may have something left to apply.
+// WaitServing is like WaitHealthy, but allows replication lag, as under load.
 func (c *Cluster) WaitServing(ctx context.Context) error { return c.waitFor(ctx, true) }
 
 func (c *Cluster) waitFor(ctx context.Context, lagging bool) error {
@@ -312,8 +315,8 @@ func (c *Cluster) waitFor(ctx context.Context, lagging bool) error {
 	return fmt.Errorf("wait until the cluster is healthy: %w\n%s\n%s", err, text, c.Nodes.logTails())
 }
 
-// unhealthy says what is not well, by each node's own word. Unless lagging is
-// allowed, everybody must have applied what the master knows to be chosen.
+// unhealthy returns why the cluster is not healthy, based on each node's own status, or nil. Unless
+// lagging is set, every node must have applied the log through the master's chosen position.
 func (c *Cluster) unhealthy(ctx context.Context, lagging bool) error {
 	own := make([]api.MemberStatus, len(c.Nodes))
 	var master *api.MemberStatus
@@ -332,7 +335,7 @@ func (c *Cluster) unhealthy(ctx context.Context, lagging bool) error {
 		case m.Master:
 			master = &own[i]
 		case m.State == api.StateWitness:
-			m.Log.Applied = m.Log.Chosen // it has nothing to apply
+			m.Log.Applied = m.Log.Chosen // a witness has nothing to apply
 		case m.State != api.StateFollower:
 			return fmt.Errorf("node %d is %s: %v", n.ID, m.State, m.Problems)
 		}
@@ -353,7 +356,7 @@ func lostState(m api.MemberStatus) bool {
 	return slices.ContainsFunc(m.Problems, func(p api.Problem) bool { return p.Name == "lost_state" })
 }
 
-// self is what the node says about itself.
+// self returns the status that the node reports for itself.
 func (n *Node) self(ctx context.Context) (api.MemberStatus, error) {
 	if !n.Running() {
 		return api.MemberStatus{}, fmt.Errorf("node %d is not running", n.ID)
@@ -370,13 +373,13 @@ func (n *Node) self(ctx context.Context) (api.MemberStatus, error) {
 	return api.MemberStatus{}, fmt.Errorf("node %d does not report its own status", n.ID)
 }
 
-// Namespaces reports that nodes can be cut off from each other.
+// Namespaces reports whether nodes can be partitioned from each other.
 func (c *Cluster) Namespaces() bool { return c.net != nil }
 
 // Size is the number of nodes.
 func (c *Cluster) Size() int { return len(c.Nodes) }
 
-// Heal undoes all faults of processes and of the network.
+// Heal undoes all process and network faults.
 func (c *Cluster) Heal() error {
 	var errs []error
 	for _, n := range c.Nodes {
@@ -388,7 +391,7 @@ func (c *Cluster) Heal() error {
 	return errors.Join(errs...)
 }
 
-// DSN is the address of a port for go-sql-driver.
+// DSN returns the go-sql-driver data source name for a port.
 func (c *Cluster) DSN(addr, database string) string {
 	cfg := mysql.NewConfig()
 	cfg.User, cfg.Passwd, cfg.Net, cfg.Addr, cfg.DBName = c.User, c.Password, "tcp", addr, database
@@ -397,8 +400,8 @@ func (c *Cluster) DSN(addr, database string) string {
 	return cfg.FormatDSN()
 }
 
-// Open returns a pool for a port. The driver keeps lost connections to itself:
-// they are what drills are about.
+// Open returns a connection pool for a port. The driver's logging is disabled, because lost
+// connections are expected in a drill.
 func (c *Cluster) Open(addr, database string, with ...Setting) (*sql.DB, error) {
 	cfg, err := mysql.ParseDSN(c.DSN(addr, database))
 	if err != nil {
@@ -440,10 +443,9 @@ func (c *Cluster) Exec(ctx context.Context, statements ...string) error {
 	return errors.New("execute: no node is running")
 }
 
-// Eventually calls f until it succeeds or the context ends, and returns its last
-// error then.
+// Eventually calls f until it succeeds. If the context ends first, it returns the last error of f.
 func Eventually(ctx context.Context, f func() error) error {
-	t := time.NewTicker(pollEvery)
+	t := time.NewTicker(pollInterval)
 	defer t.Stop()
 	for {
 		err := f()
@@ -458,7 +460,7 @@ func Eventually(ctx context.Context, f func() error) error {
 	}
 }
 
-// discardLog closes a node's log file once.
+// discardLog closes a node's log file, if there is one.
 func discardLog(c io.Closer) {
 	if c != nil {
 		c.Close()

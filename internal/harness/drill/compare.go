@@ -12,17 +12,17 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/consistency"
 )
 
-// catchUp is how long members may hold different transactions while nobody writes: the
-// master itself does at times, for one when somebody may use a new schema by a pattern.
-const catchUp = 10 * time.Second
+// convergeTimeout is how long members may have different GTID sets while no client writes. The
+// master sometimes writes transactions itself, for example when a grant with a wildcard matches a
+// new schema.
+const convergeTimeout = 10 * time.Second
 
-// Compare checks that all nodes hold the same: tables row by row, what made
-// them, accounts, routines, views, triggers, and the GTID sets. The cluster must
-// be well and nobody writing.
+// Compare checks that all nodes have the same rows, table definitions, accounts, routines, views,
+// triggers and GTID sets. The cluster must be healthy and idle.
 func (c *Cluster) Compare(ctx context.Context) error {
 	for began := time.Now(); ; {
 		moving, err := compareOnce(ctx, c)
-		if err == nil || !moving || time.Since(began) > catchUp {
+		if err == nil || !moving || time.Since(began) > convergeTimeout {
 			return err
 		}
 		select {
@@ -33,8 +33,8 @@ func (c *Cluster) Compare(ctx context.Context) error {
 	}
 }
 
-// compareOnce also says whether the nodes were at different places, or moved meanwhile: then
-// a difference proves nothing yet.
+// compareOnce compares the nodes once. It sets moving if their GTID sets differed or changed during
+// the comparison, in which case a difference is inconclusive.
 func compareOnce(ctx context.Context, c *Cluster) (moving bool, err error) {
 	first, executed := "", ""
 	for _, n := range c.Nodes.withData() {
@@ -61,7 +61,7 @@ func compareOnce(ctx context.Context, c *Cluster) (moving bool, err error) {
 	return moving, nil
 }
 
-// executedBy is the GTID set of a node's server.
+// executedBy returns gtid_executed of a node's server.
 func executedBy(ctx context.Context, c *Cluster, n *Node) (string, error) {
 	db, err := c.Open(n.RO, "")
 	if err != nil {
@@ -70,7 +70,7 @@ func executedBy(ctx context.Context, c *Cluster, n *Node) (string, error) {
 	defer db.Close()
 	lines, err := query(ctx, db, "SELECT @@GLOBAL.gtid_executed")
 	if err != nil {
-		return "", fmt.Errorf("read what node %d has executed: %w", n.ID, err)
+		return "", fmt.Errorf("read gtid_executed of node %d: %w", n.ID, err)
 	}
 	return strings.Join(lines, "\n"), nil
 }
@@ -100,20 +100,20 @@ func Difference(a, b string) string {
 	return strings.Join(out[:min(20, len(out))], "\n")
 }
 
-// portraits are queries whose answers must be the same everywhere. Accounts, grants,
-// routines and triggers are compared as audits do.
-var portraits = []string{
+// stateQueries must return the same results on every node. Accounts, grants, routines and triggers
+// are compared in the same way as by a consistency check.
+var stateQueries = []string{
 	"SELECT table_schema, table_name, table_type, engine FROM information_schema.tables WHERE table_schema NOT IN ('mysql','sys','information_schema','performance_schema') ORDER BY 1, 2",
 	"SELECT table_schema, table_name, column_name, ordinal_position, column_type, is_nullable, column_default FROM information_schema.columns WHERE table_schema NOT IN ('mysql','sys','information_schema','performance_schema') ORDER BY 1, 2, 4",
 	"SELECT table_schema, table_name, view_definition FROM information_schema.views WHERE table_schema NOT IN ('mysql','sys') ORDER BY 1, 2",
 	"SELECT event_schema, event_name, event_definition FROM information_schema.events ORDER BY 1, 2",
 	"SELECT table_schema, table_name, index_name, seq_in_index, column_name, non_unique FROM information_schema.statistics WHERE table_schema NOT IN ('mysql','sys','information_schema','performance_schema') ORDER BY 1, 2, 3, 4",
-	// Those on routines that do not exist, too, which audits leave out.
+	// This includes grants on routines that do not exist, which consistency checks ignore.
 	"SELECT db, user, host, routine_name, routine_type, proc_priv FROM mysql.procs_priv ORDER BY 1, 2, 3, 4",
 }
 
-// Portrait describes everything a node holds, as text. The GTID set is not in it: masters
-// write transactions of their own, after a promotion for one.
+// DumpState returns a text description of all data on a node. It omits the GTID set, because
+// masters write transactions of their own, for example after a promotion.
 func (c *Cluster) Portrait(ctx context.Context, n *Node) (string, error) {
 	db, err := c.Open(n.RO, "")
 	if err != nil {
@@ -121,7 +121,7 @@ func (c *Cluster) Portrait(ctx context.Context, n *Node) (string, error) {
 	}
 	defer db.Close()
 	var out strings.Builder
-	for _, q := range portraits {
+	for _, q := range stateQueries {
 		lines, err := query(ctx, db, q)
 		if err != nil {
 			return "", fmt.Errorf("%s: %w", q, err)
@@ -145,9 +145,11 @@ func (c *Cluster) Portrait(ctx context.Context, n *Node) (string, error) {
 	return out.String() + sums, nil
 }
 
-// checksums are those of all tables that a condition on information_schema.tables chooses.
+// checksums returns the checksums of the tables that match a condition on
+// information_schema.tables.
 func checksums(ctx context.Context, db *sql.DB, which string) (string, error) {
-	tables, err := query(ctx, db, "SELECT CONCAT('`', REPLACE(table_schema, '`', '``'), '`.`', REPLACE(table_name, '`', '``'), '`') FROM information_schema.tables WHERE table_type = 'BASE TABLE' AND "+which+" ORDER BY 1")
+	tables, err := query(ctx, db, "SELECT CONCAT('`', REPLACE(table_schema, '`', '``'), '`.`', REPLACE(table_name, '`', '``'), '`') FROM information_schema.tables WHERE table_type = 'BASE TABLE' AND "+
+		which+" ORDER BY 1")
 	if err != nil {
 		return "", err
 	}
@@ -162,7 +164,7 @@ func checksums(ctx context.Context, db *sql.DB, which string) (string, error) {
 	return out.String(), nil
 }
 
-// query returns the rows of a query, a line each.
+// query returns the rows of a query, one line per row.
 func query(ctx context.Context, db *sql.DB, q string) ([]string, error) {
 	rows, err := db.QueryContext(ctx, q)
 	if err != nil {

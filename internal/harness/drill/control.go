@@ -19,16 +19,16 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
-// plain is one MySQL server as it comes, without PhxSQL: the control that shows what
-// MySQL itself does under the same load.
-type plain struct {
+// plainServer is a single stock MySQL server without PhxSQL. It is the control that shows how MySQL
+// itself behaves under the same workload.
+type plainServer struct {
 	dir  string
 	addr string
 	cmd  *exec.Cmd
 	log  *os.File
 }
 
-// plainOptions are those of a node that matter to what clients see.
+// plainOptions are the options of a node that affect what clients observe.
 const plainOptions = `[mysqld]
 innodb_buffer_pool_size=64M
 performance_schema=OFF
@@ -40,8 +40,8 @@ secure_file_priv=NULL
 server_id=1
 `
 
-// startPlain starts a server in an empty folder.
-func startPlain(ctx context.Context, dir string, in install.Install) (*plain, error) {
+// startPlain starts a server in an empty directory.
+func startPlain(ctx context.Context, dir string, in install.Install) (*plainServer, error) {
 	ports, err := netlab.FreePorts(netlab.Loopback(), 1)
 	if err != nil {
 		return nil, err
@@ -49,7 +49,7 @@ func startPlain(ctx context.Context, dir string, in install.Install) (*plain, er
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("create server directory: %w", err)
 	}
-	p := &plain{dir: dir, addr: net.JoinHostPort(netlab.Loopback(), strconv.Itoa(ports[0]))}
+	p := &plainServer{dir: dir, addr: net.JoinHostPort(netlab.Loopback(), strconv.Itoa(ports[0]))}
 	data, conf := filepath.Join(dir, "data"), filepath.Join(dir, "my.cnf")
 	user := []string{}
 	if os.Geteuid() == 0 {
@@ -57,7 +57,7 @@ func startPlain(ctx context.Context, dir string, in install.Install) (*plain, er
 	}
 	init := append([]string{"--no-defaults", "--initialize-insecure", "--datadir=" + data}, user...)
 	if out, err := in.Command(ctx, "mysqld", init...).CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("initialise server: %w: %s", err, out)
+		return nil, fmt.Errorf("initialize server: %w: %s", err, out)
 	}
 	text := plainOptions + fmt.Sprintf("bind_address=%s\nport=%d\nsocket=%s\ndatadir=%s\n", netlab.Loopback(), ports[0], filepath.Join(dir, "s"), data)
 	if err := os.WriteFile(conf, []byte(text), 0o600); err != nil {
@@ -80,26 +80,26 @@ func startPlain(ctx context.Context, dir string, in install.Install) (*plain, er
 	return p, nil
 }
 
-func (p *plain) close() {
-	_ = p.cmd.Process.Kill() // it may have ended by itself
+func (p *plainServer) close() {
+	_ = p.cmd.Process.Kill() // it may have exited already
 	_ = p.cmd.Wait()
 	p.log.Close()
 }
 
-// Ports are three times the one port, for as many clients as a cluster has.
-func (p *plain) Ports() []Ports {
+// Ports returns the server's only port three times, so that it gets as many clients as a cluster.
+func (p *plainServer) Ports() []Ports {
 	return []Ports{{1, p.addr, p.addr}, {2, p.addr, p.addr}, {3, p.addr, p.addr}}
 }
 
 // Open returns a pool for the port.
-func (p *plain) Open(addr, database string, with ...Setting) (*sql.DB, error) {
+func (p *plainServer) Open(addr, database string, with ...Setting) (*sql.DB, error) {
 	cfg := mysql.NewConfig()
 	cfg.User, cfg.Net, cfg.Addr, cfg.DBName = "root", "tcp", addr, database
 	return openPool(cfg, with)
 }
 
 // Exec runs statements.
-func (p *plain) Exec(ctx context.Context, statements ...string) error {
+func (p *plainServer) Exec(ctx context.Context, statements ...string) error {
 	db, err := p.Open(p.addr, "")
 	if err != nil {
 		return err
@@ -113,14 +113,14 @@ func (p *plain) Exec(ctx context.Context, statements ...string) error {
 	return nil
 }
 
-// Control puts loads on one plain server for a time, without any fault, and judges
-// them as a drill does. What it finds is MySQL's own.
-func Control(ctx context.Context, dir string, kinds []LoadKind, lasting time.Duration) (fs []Finding, err error) {
+// Control runs workloads against a stock server for a duration, without faults, and checks them as
+// a drill does. Any anomaly that it finds is caused by MySQL itself.
+func Control(ctx context.Context, dir string, kinds []LoadKind, duration time.Duration) (fs []Finding, err error) {
 	in, err := install.Ensure(ctx, install.Options{})
 	if err != nil {
 		return nil, err
 	}
-	begin, cancel := context.WithTimeout(ctx, startLimit)
+	begin, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	p, err := startPlain(begin, dir, in)
 	if err != nil {
@@ -136,7 +136,7 @@ func Control(ctx context.Context, dir string, kinds []LoadKind, lasting time.Dur
 		return nil, err
 	}
 	defer stopLoads(loads)
-	wait(ctx, lasting)
+	wait(ctx, duration)
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}

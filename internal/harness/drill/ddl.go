@@ -11,43 +11,44 @@ import (
 	mysql "github.com/go-sql-driver/mysql"
 )
 
-// The storm of definitions.
+// Parameters of the ddl workload.
 const (
 	ddlSchema = "storm"
 	ddlPause  = 200 * time.Millisecond
-	ddlLimit  = 15 * time.Second // of one statement
+	ddlLimit  = 15 * time.Second // timeout of one statement
 )
 
-// ddl makes, changes and drops what a schema can hold, and accounts with grants, one
-// statement at a time. What members hold at the end is compared by Cluster.Compare;
-// Judge only looks for what was acknowledged last.
+// ddl creates, alters and drops schema objects, accounts and grants, one statement at a time.
+// Cluster.Compare compares the final state of the members; Judge checks only the last acknowledged
+// statement for each table.
 type ddl struct {
-	*crew
+	*clientGroup
 	site  Site
 	round int
 
-	mu                            sync.Mutex
-	kept, dropped                 []string // tables whose last statement was acknowledged
-	acknowledged, refused, unsure int
+	mu                             sync.Mutex
+	kept, dropped                  []string // tables whose last statement was acknowledged
+	acknowledged, refused, unknown int
 }
 
 func startDDL(ctx context.Context, s Site) (Load, error) {
 	if err := prepare(ctx, s.Target, "CREATE DATABASE IF NOT EXISTS "+ddlSchema); err != nil {
 		return nil, err
 	}
-	d := &ddl{crew: newCrew(ctx), site: s}
-	// One client only, so that names and their order are its own; it takes the first port.
-	return d, d.client(s, s.Target.Ports()[0].RW, ddlSchema, ddlPause, d.storm)
+	d := &ddl{clientGroup: newClientGroup(ctx), site: s}
+	// A single client, on the first port, keeps the names and their order deterministic.
+	return d, d.client(s, s.Target.Ports()[0].RW, ddlSchema, ddlPause, d.runRound)
 }
 
-// madeAt is the step that makes the table of a round.
-const madeAt = 1
+// createTableStep is the index of the step that creates the table of a round.
+const createTableStep = 1
 
-// steps are the statements of a round.
+// steps returns the statements of a round.
 func (d *ddl) steps(n int) []string {
 	t, u, other := fmt.Sprintf("t%d", n), fmt.Sprintf("'storm%d'@'%%'", n), fmt.Sprintf("%s%d", ddlSchema, n)
 	return []string{
-		// It changes nothing. A member that repeats it later drops the table that comes now.
+		// This is a no-op, but a member that replays it late would drop the table that is created
+		// next.
 		"DROP TABLE IF EXISTS " + t,
 		"CREATE TABLE " + t + " (id INT AUTO_INCREMENT PRIMARY KEY, a INT, b VARCHAR(40) DEFAULT 'x')",
 		"INSERT INTO " + t + " (a) VALUES (1), (2), (3)",
@@ -73,7 +74,7 @@ func (d *ddl) steps(n int) []string {
 		"TRUNCATE TABLE c" + fmt.Sprint(n),
 		"RENAME TABLE c" + fmt.Sprint(n) + " TO e" + fmt.Sprint(n),
 		"ALTER USER " + u + " ACCOUNT LOCK",
-		// Dropping a database leaves what is granted on its routines.
+		// Dropping a database does not revoke the grants on its routines.
 		"CREATE DATABASE " + other,
 		"CREATE PROCEDURE " + other + ".p() SELECT 1",
 		"GRANT EXECUTE ON PROCEDURE " + other + ".p TO " + u,
@@ -82,7 +83,7 @@ func (d *ddl) steps(n int) []string {
 	}
 }
 
-// undo are the statements that end every second round.
+// undo returns the statements that drop the objects at the end of every second round.
 func (d *ddl) undo(n int) []string {
 	return []string{
 		fmt.Sprintf("DROP VIEW v%d", n), fmt.Sprintf("DROP PROCEDURE p%d", n), fmt.Sprintf("DROP TRIGGER g%d", n),
@@ -90,9 +91,9 @@ func (d *ddl) undo(n int) []string {
 	}
 }
 
-// storm is one round. A statement that the server refuses, because what it needs was
-// lost with an unknown one, is no failure.
-func (d *ddl) storm(conn *sql.Conn) error {
+// runRound runs one round. A statement may be rejected because it depends on an earlier one whose
+// outcome was unknown; that is not a failure.
+func (d *ddl) runRound(conn *sql.Conn) error {
 	d.round++
 	steps := d.steps(d.round)
 	if d.round%2 == 0 {
@@ -104,7 +105,7 @@ func (d *ddl) storm(conn *sql.Conn) error {
 		o, err := d.statement(conn, q)
 		d.mu.Lock()
 		switch {
-		case o == Acknowledged && i == madeAt:
+		case o == Acknowledged && i == createTableStep:
 			d.kept = append(d.kept, table)
 		case i == len(steps)-1 && d.round%2 == 0 && len(d.kept) > 0 && d.kept[len(d.kept)-1] == table && o != Refused:
 			d.kept = d.kept[:len(d.kept)-1] // the DROP TABLE was sent
@@ -138,34 +139,35 @@ func (d *ddl) statement(conn *sql.Conn, q string) (Outcome, error) {
 	case Refused:
 		d.refused++
 	default:
-		d.unsure++
+		d.unknown++
 	}
 	return o, err
 }
 
-// classifyStatement is classify for statements that fail for many reasons, such as: no such
-// table.
+// classifyStatement is like classify, for statements that can fail for many reasons, such as a
+// missing table.
 func classifyStatement(err error) Outcome {
 	o := classify(err)
-	var said *mysql.MySQLError
-	if o == Unknown && errors.As(err, &said) && said.Number != codeShutdown && said.Number != codeInterrupted {
+	var serverErr *mysql.MySQLError
+	if o == Unknown && errors.As(err, &serverErr) && serverErr.Number != codeShutdown && serverErr.Number != codeInterrupted {
 		return Refused
 	}
 	return o
 }
 
-// The errors of a server that leave open what was done.
+// Server error codes after which the statement may have taken effect.
 const (
 	codeShutdown    = 1053
 	codeCarriedOut  = 1105
 	codeInterrupted = 1317
 )
 
-// Judge looks for the tables whose making or dropping was acknowledged.
+// Judge verifies the tables whose CREATE or DROP was acknowledged.
 func (d *ddl) Judge(ctx context.Context) (Finding, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	f := Finding{Load: "ddl", Acked: d.acknowledged, Facts: fmt.Sprintf("%d statements acknowledged, %d refused, %d unknown", d.acknowledged, d.refused, d.unsure)}
+	f := Finding{Load: "ddl", Acked: d.acknowledged,
+		Facts: fmt.Sprintf("%d statements acknowledged, %d refused, %d unknown", d.acknowledged, d.refused, d.unknown)}
 	for _, p := range d.site.Target.Ports() {
 		db, err := d.site.Target.Open(p.RO, "")
 		if err != nil {
@@ -176,17 +178,17 @@ func (d *ddl) Judge(ctx context.Context) (Finding, error) {
 		if err != nil {
 			return f, fmt.Errorf("read tables of node %d: %w", p.Node, err)
 		}
-		there := map[string]bool{}
+		present := map[string]bool{}
 		for _, n := range names {
-			there[n] = true
+			present[n] = true
 		}
 		for _, t := range d.kept {
-			if !there[t] {
+			if !present[t] {
 				f.Wrong = append(f.Wrong, fmt.Sprintf("node %d: table %s was created but does not exist", p.Node, t))
 			}
 		}
 		for _, t := range d.dropped {
-			if there[t] {
+			if present[t] {
 				f.Wrong = append(f.Wrong, fmt.Sprintf("node %d: table %s was dropped but still exists", p.Node, t))
 			}
 		}

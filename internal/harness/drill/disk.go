@@ -12,20 +12,20 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/powerloss"
 )
 
-// The parts of a node's disk that faults of their own can have. Both are folders of
-// the data directory; an empty name is all of it.
+// The parts of a node's disk into which faults can be injected separately. Both are subdirectories
+// of the data directory; an empty name means the whole disk.
 const (
 	LogPart  = "log"
 	DataPart = "mysqld"
 )
 
-// mountDisks puts every node's data on a disk of its own, if that is asked for.
+// mountDisks puts each node's data on its own simulated disk if Options.Disks is set.
 func (c *Cluster) mountDisks() error {
 	if !c.opt.Disks {
 		return nil
 	}
 	for _, n := range c.Nodes {
-		// MySQL counts on a file system with a journal, the agent does not.
+		// MySQL relies on a journaling file system; the agent does not.
 		d, err := powerloss.Mount(powerloss.Options{Dir: n.dir, Store: n.dir + ".store", Journal: []string{DataPart}})
 		if err != nil {
 			return err
@@ -35,7 +35,7 @@ func (c *Cluster) mountDisks() error {
 	return nil
 }
 
-func (n *Node) mendDisk() {
+func (n *Node) healDisk() {
 	if n.disk != nil {
 		n.disk.Mend()
 	}
@@ -47,7 +47,7 @@ func (c *Cluster) closeDisks() error {
 		if n.disk == nil {
 			continue
 		}
-		if text, err := os.ReadFile(filepath.Join(n.dir, DataPart, "error.log")); err == nil { // the rest goes with the disk
+		if text, err := os.ReadFile(filepath.Join(n.dir, DataPart, "error.log")); err == nil { // all other files are discarded with the disk
 			errs = append(errs, os.WriteFile(n.dir+".mysqld.log", text, 0o600))
 		}
 		errs = append(errs, n.disk.Close())
@@ -56,16 +56,16 @@ func (c *Cluster) closeDisks() error {
 	return errors.Join(errs...)
 }
 
-// Disk is the disk of the node's data; nil without Options.Disks.
+// Disk returns the simulated disk of the node's data, or nil without Options.Disks.
 func (n *Node) Disk() *powerloss.Disk { return n.disk }
 
-// LosePower cuts the power of nodes at one moment: their processes are gone, and what
-// was not synced with them. Of that, chance lets a part survive; with a nil chance
-// nothing does. Only with Options.Disks.
+// LosePower cuts the power of the nodes simultaneously: their processes are killed, and unsynced
+// data is lost. If chance is not nil, a random part of that data survives. It requires
+// Options.Disks.
 func (c *Cluster) LosePower(nodes []*Node, chance *rand.Rand) error {
 	var errs []error
 	nodes = slices.DeleteFunc(slices.Clone(nodes), func(n *Node) bool {
-		if n.disk == nil { // it was added: its machine's disk loses nothing
+		if n.disk == nil { // a node from Add uses the real disk, which loses nothing
 			errs = append(errs, n.KillAll())
 		}
 		return n.disk == nil
@@ -77,7 +77,7 @@ func (c *Cluster) LosePower(nodes []*Node, chance *rand.Rand) error {
 		errs = append(errs, n.losePower())
 	}
 	for _, n := range nodes {
-		// Who waits for the disk dies only now.
+		// A process that is blocked on the disk exits only after this call.
 		if err := n.disk.Cut(chance); err != nil {
 			return errors.Join(append(errs, err)...)
 		}
@@ -88,7 +88,7 @@ func (c *Cluster) LosePower(nodes []*Node, chance *rand.Rand) error {
 	return errors.Join(errs...)
 }
 
-// losePower kills what runs, without waiting for its end.
+// losePower kills the node's processes without waiting for them to exit.
 func (n *Node) losePower() error {
 	if !n.Running() {
 		return nil
@@ -98,7 +98,7 @@ func (n *Node) losePower() error {
 		return kerr
 	}
 	if err != nil {
-		return nil //nolint:nilerr // it has no server now
+		return nil //nolint:nilerr // no server is running
 	}
 	if err := ignoreGone(syscall.Kill(pid, syscall.SIGKILL)); err != nil {
 		return fmt.Errorf("cut power of node %d: %w", n.ID, err)

@@ -16,7 +16,7 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/history"
 )
 
-func TestASeedRepeatsItsSchedule(t *testing.T) {
+func TestScheduleIsDeterministic(t *testing.T) {
 	type drawn struct {
 		kind    string
 		hold    time.Duration
@@ -45,8 +45,8 @@ func TestASeedRepeatsItsSchedule(t *testing.T) {
 		if row++; d.overlap == Apart {
 			row = 0
 		}
-		if row >= maxRow {
-			t.Fatalf("more than %d faults in one episode", maxRow)
+		if row >= maxEpisodeFaults {
+			t.Fatalf("more than %d faults in one episode", maxEpisodeFaults)
 		}
 	}
 	if len(seen) != len(Kinds) {
@@ -63,7 +63,7 @@ func TestKindsAreChosenByNameAndFamily(t *testing.T) {
 	names := map[string]bool{}
 	for _, k := range Kinds {
 		if names[k.Name] || k.Weight < 1 || k.Hold[1] < k.Hold[0] || k.Family == "" {
-			t.Errorf("kind %q is not in order", k.Name)
+			t.Errorf("kind %q is invalid", k.Name)
 		}
 		names[k.Name] = true
 		if f := k.Make(rand.New(rand.NewPCG(1, 1))); f.Name == "" || f.Break == nil {
@@ -71,10 +71,10 @@ func TestKindsAreChosenByNameAndFamily(t *testing.T) {
 		}
 	}
 	if slices.ContainsFunc(all, func(k Kind) bool { return k.Beyond != "" }) {
-		t.Error("a fault that does not keep what is assumed is drawn without being asked for")
+		t.Error("a fault outside the failure model is selected by default")
 	}
 	if some, err := FindKinds([]string{"clock-slow-master"}, lab); err != nil || len(some) != 1 {
-		t.Errorf("asked for, it is not drawn: %d, %v", len(some), err)
+		t.Errorf("a fault requested by name is not selected: %d, %v", len(some), err)
 	}
 	loopback, err := FindKinds(nil, Options{Nodes: 3})
 	if err != nil || len(loopback) >= len(all) || slices.ContainsFunc(loopback, func(k Kind) bool { return k.Family == "partition" }) {
@@ -99,22 +99,23 @@ func TestWorkloadsAreChosenByName(t *testing.T) {
 		t.Error(two, err)
 	}
 	if _, err := FindLoads([]string{"bonk"}); err == nil {
-		t.Error("a workload of no name was found")
+		t.Error("an unknown workload was accepted")
 	}
 }
 
-func TestJudgeOfASet(t *testing.T) {
+func TestSetCheckFindsViolations(t *testing.T) {
 	told := map[int64]Outcome{1: Acknowledged, 2: Refused, 3: Unknown, 4: Unknown}
 	if w := judgeSet(1, "rows", told, map[int64]bool{1: true, 3: true}); len(w) != 0 {
 		t.Error(w)
 	}
 	w := judgeSet(1, "rows", told, map[int64]bool{2: true, 7: true})
-	if len(w) != 3 || !strings.Contains(w[0], "lost, such as [1]") || !strings.Contains(w[1], "there, such as [2]") || !strings.Contains(w[2], "nobody, such as [7]") {
+	if len(w) != 3 || !strings.Contains(w[0], "lost, such as [1]") || !strings.Contains(w[1], "there, such as [2]") ||
+		!strings.Contains(w[2], "nobody, such as [7]") {
 		t.Error(w)
 	}
 }
 
-func TestJudgeOfBalances(t *testing.T) {
+func TestBalanceCheckFindsMismatch(t *testing.T) {
 	if w := judgeBalances(1, map[int64]int64{1: 5, 2: 5}, map[int64]int64{1: 5, 2: 6}); len(w) != 1 || !strings.Contains(w[0], "account 2 holds 5, by the book 6") {
 		t.Error(w)
 	}
@@ -175,7 +176,7 @@ time=2026-11-22T20:22:04.029Z level=INFO msg="this node is the master" node=2 ep
 	}
 }
 
-func TestFirstCommitsEndFailovers(t *testing.T) {
+func TestFirstCommitPhaseIsAdded(t *testing.T) {
 	begun := time.Unix(100, 0)
 	at := func(ms int64) time.Time { return begun.Add(time.Duration(ms) * time.Millisecond) }
 	fs := []Failover{{Open: at(10), Took: "1s", Phases: []Phase{{"elected", "5ms"}}}, {Open: at(100)}, {Open: at(200)}, {Open: at(900)}}
@@ -198,11 +199,12 @@ func TestFirstCommitsEndFailovers(t *testing.T) {
 	}
 }
 
-func TestPageShowsWhatHappened(t *testing.T) {
+func TestReportPageShowsFaultsAndFindings(t *testing.T) {
 	sec := int64(time.Second)
 	v := &Verdict{
 		Seed: 42, Command: "phxsql drill --seed 42", Nodes: 3, Took: 12 * time.Second,
-		Bouts:    []Bout{{N: 1, Kind: "kill-master", Text: "kill <it>", Master: 2, Broken: 2 * sec, Mended: 4 * sec, Well: 5 * sec, Pause: 1500 * time.Millisecond}},
+		Bouts: []Bout{{N: 1, Kind: "kill-master", Text: "kill <it>", Master: 2,
+			Broken: 2 * sec, Mended: 4 * sec, Well: 5 * sec, Pause: 1500 * time.Millisecond}},
 		Changes:  []Change{{sec, 1, api.StateFollower}, {sec, 2, api.StateMaster}, {3 * sec, 2, stateSilent}},
 		Findings: []Finding{{Load: "set", Facts: "10 inserts", Wrong: []string{"node 1: one row is lost"}}},
 	}
@@ -214,14 +216,15 @@ func TestPageShowsWhatHappened(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"seed 42", "a promise was broken", "kill &lt;it&gt;", "node 2 is silent from 3.00s to 10.00s", "one row is lost", `class="fault" x="350"`} {
+	for _, want := range []string{"seed 42", "a promise was broken", "kill &lt;it&gt;", "node 2 is silent from 3.00s to 10.00s",
+		"one row is lost", `class="fault" x="350"`} {
 		if !strings.Contains(string(b), want) {
 			t.Errorf("the page lacks %q", want)
 		}
 	}
 }
 
-func TestVerdictsAreTold(t *testing.T) {
+func TestVerdictString(t *testing.T) {
 	for _, c := range []struct {
 		v    Verdict
 		want string
@@ -232,12 +235,12 @@ func TestVerdictsAreTold(t *testing.T) {
 		{Verdict{Findings: []Finding{{Load: "set"}}}, "not everything could be judged"},
 	} {
 		if got := c.v.String(); !strings.Contains(got, c.want) {
-			t.Errorf("%+v is told as %s", c.v, got)
+			t.Errorf("%+v is formatted as %s", c.v, got)
 		}
 	}
 }
 
-func TestASoakGoesOn(t *testing.T) {
+func TestSoakResumesFromSavedState(t *testing.T) {
 	dir := t.TempDir()
 	s := Soak{Dir: dir}
 	st, err := s.load(7)
@@ -262,21 +265,21 @@ func TestPacerSpacesOperations(t *testing.T) {
 	p, begin := newPacer(100), time.Unix(1000, 0)
 	at := func(after time.Duration) time.Duration { return p.turn(begin.Add(after)).Sub(begin) }
 	ms := time.Millisecond
-	for i, want := range []time.Duration{0, 10 * ms, 20 * ms} { // all come at once
+	for i, want := range []time.Duration{0, 10 * ms, 20 * ms} { // all arrive at the same time
 		if got := at(0); got != want {
 			t.Errorf("turn %d is at %v, want %v", i, got, want)
 		}
 	}
 	if got := at(500 * ms); got != 500*ms {
-		t.Errorf("who comes later waits until %v", got)
+		t.Errorf("a later caller waits until %v", got)
 	}
 	if got := at(500 * ms); got != 510*ms {
-		t.Errorf("turns that nobody took were made up for: the next is at %v", got)
+		t.Errorf("unused slots accumulated: the next is at %v", got)
 	}
 	if newPacer(0) != nil {
 		t.Error("rate 0 spaces operations")
 	}
-	newPacer(0).wait(t.Context()) // at once
+	newPacer(0).wait(t.Context()) // returns immediately
 }
 
 func TestResultsOfFaultsThatOverlap(t *testing.T) {
@@ -285,7 +288,7 @@ func TestResultsOfFaultsThatOverlap(t *testing.T) {
 		{Kind: "b", Family: "f", Overlap: OnTop, Mended: 30, Pause: 9},
 		{Kind: "c", Family: "g", Mended: 30, Well: 37, Pause: 3},
 		{Kind: "d", Family: "g", Outage: true, Refused: "no", Mended: 40, Well: 41, Pause: 2},
-		{Kind: "e", Mended: 50}, // it did not come back
+		{Kind: "e", Mended: 50}, // the cluster did not recover
 	})
 	want := []Result{
 		{Fault: "a", Family: "f", Pause: 4, Back: 5},
@@ -308,19 +311,20 @@ func TestPercentiles(t *testing.T) {
 		want    time.Duration
 	}{{ds, 50, 100}, {ds, 99, 198}, {ds, 100, 200}, {ds[:1], 50, 1}, {ds[:3], 50, 2}, {ds[:3], 99, 3}} {
 		if got := percentile(c.ds, c.percent); got != c.want {
-			t.Errorf("%d of 100 in %d are within %d, want %d", c.percent, len(c.ds), got, c.want)
+			t.Errorf("percentile %d of %d values is %d, want %d", c.percent, len(c.ds), got, c.want)
 		}
 	}
 }
 
-func TestSoakIsSummedUp(t *testing.T) {
+func TestSoakMarkdownSummary(t *testing.T) {
 	var st SoakState
 	bout := func(kind, family string, pause time.Duration, outage bool) Bout {
 		return Bout{Kind: kind, Family: family, Pause: pause, Outage: outage, Mended: 1, Well: 1 + int64(time.Second)}
 	}
 	st.add(&Verdict{
 		Seed: 1, OK: true, Took: time.Minute, Failovers: make([]Failover, 3),
-		Bouts:    []Bout{bout("kill-master", "kill", time.Second, false), bout("kill-master", "kill", 3*time.Second, false), bout("kill-all", "kill", 9*time.Second, true)},
+		Bouts: []Bout{bout("kill-master", "kill", time.Second, false), bout("kill-master", "kill", 3*time.Second, false),
+			bout("kill-all", "kill", 9*time.Second, true)},
 		Findings: []Finding{{Load: "set", Acked: 40}, {Load: "bank", Acked: 2}},
 	})
 	text := st.Markdown()
@@ -340,16 +344,17 @@ func TestSoakIsSummedUp(t *testing.T) {
 	}
 }
 
-func TestOldAnswersArePartedFromTheRest(t *testing.T) {
-	rest, old := withoutStale([]history.Anomaly{{Name: history.StaleRead}, {Name: history.G0}, {Name: history.GSingle + history.RealTimeTag}, {Name: history.LostWrite}})
+func TestStaleReadsAreSeparatedFromOtherAnomalies(t *testing.T) {
+	rest, old := withoutStale([]history.Anomaly{{Name: history.StaleRead}, {Name: history.G0},
+		{Name: history.GSingle + history.RealTimeTag}, {Name: history.LostWrite}})
 	if len(old) != 2 || len(rest) != 2 || rest[0].Name != history.G0 || rest[1].Name != history.LostWrite {
-		t.Errorf("the rest is %v, old are %v", rest, old)
+		t.Errorf("other anomalies %v, stale reads %v", rest, old)
 	}
 }
 
-// TestWhatClientsAreToldOfALostAnswer: what is said to be done must be there, what is said not to be
-// done must not.
-func TestWhatClientsAreToldOfALostAnswer(t *testing.T) {
+// A write that is reported as executed must be present, and one that is reported as not executed
+// must be absent.
+func TestClassifyLostResponseErrors(t *testing.T) {
 	for _, c := range []struct {
 		err  error
 		want Outcome

@@ -10,16 +10,16 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
-// episode breaks the cluster by one fault, or by several that overlap, heals it, and
-// waits until all is well. False says that it did not come back.
+// episode injects one fault or several overlapping ones, repairs them, and waits until the cluster
+// is healthy. It returns false if the cluster does not recover.
 func (r *run) episode(ctx context.Context, planned []Planned) bool {
 	first := len(r.verdict.Bouts)
-	var open []func() error // mends of faults that last
-	mend := func() bool {
+	var open []func() error // repairs of the faults that are still active
+	repair := func() bool {
 		ok := true
 		for _, m := range open {
 			if err := m(); err != nil {
-				r.broken("mend: %v", err)
+				r.violation("mend: %v", err)
 				ok = false
 			}
 		}
@@ -35,30 +35,30 @@ func (r *run) episode(ctx context.Context, planned []Planned) bool {
 		if i > 0 && r.interrupted() {
 			break
 		}
-		f, ok := r.strike(ctx, p, len(planned) > 1, &open)
+		f, ok := r.inject(ctx, p, len(planned) > 1, &open)
 		if !ok {
 			return false
 		}
 		last := i == len(planned)-1
 		if !last && p.Overlap == OnTop {
-			r.pass(ctx, min(p.Gap, f.Hold))
+			r.sleep(ctx, min(p.Gap, f.Hold))
 			continue
 		}
-		if !mend() {
+		if !repair() {
 			return false
 		}
 		if !last {
-			r.pass(ctx, p.Gap)
+			r.sleep(ctx, p.Gap)
 		}
 	}
-	if !mend() { // what an interrupt left
+	if !repair() { // faults left active by an interrupt
 		return false
 	}
 	return r.recover(ctx, first)
 }
 
-// pass lets time pass, unless the drill is interrupted.
-func (r *run) pass(ctx context.Context, d time.Duration) {
+// sleep waits for d, or until the drill is interrupted.
+func (r *run) sleep(ctx context.Context, d time.Duration) {
 	select {
 	case <-r.interrupt:
 	case <-ctx.Done():
@@ -66,21 +66,22 @@ func (r *run) pass(ctx context.Context, d time.Duration) {
 	}
 }
 
-// strike breaks the cluster once and lets the fault last.
-func (r *run) strike(ctx context.Context, p Planned, overlaps bool, open *[]func() error) (Fault, bool) {
+// inject injects one fault and holds it.
+func (r *run) inject(ctx context.Context, p Planned, overlaps bool, open *[]func() error) (Fault, bool) {
 	f := p.Fault()
 	master, err := r.masterNow(ctx, overlaps)
 	if err != nil {
-		r.broken("before %s: %v", f.Name, err)
+		r.violation("before %s: %v", f.Name, err)
 		return f, false
 	}
-	b := Bout{N: len(r.verdict.Bouts) + 1, Kind: p.Kind.Name, Family: p.Kind.Family, Outage: f.Outage, Text: f.Name, Master: master.ID, Overlap: p.Overlap, Broken: r.rec.Now()}
+	b := Bout{N: len(r.verdict.Bouts) + 1, Kind: p.Kind.Name, Family: p.Kind.Family, Outage: f.Outage, Text: f.Name,
+		Master: master.ID, Overlap: p.Overlap, Broken: r.rec.Now()}
 	r.say("fault %d: %s (master is node %d)%s", b.N, f.Name, master.ID, follows(p.Overlap))
 	err = f.Break(ctx, r.c, master)
 	if errors.Is(err, errRefused) {
 		b.Refused = err.Error()
 	} else if err != nil {
-		r.broken("fault %d: %s: %v", b.N, f.Name, err)
+		r.violation("fault %d: %s: %v", b.N, f.Name, err)
 		return f, false
 	}
 	if f.Mend != nil {
@@ -92,8 +93,8 @@ func (r *run) strike(ctx context.Context, p Planned, overlaps bool, open *[]func
 	}
 	until := time.Now().Add(f.Hold)
 	if !f.Outage && !overlaps {
-		if err := r.waitAck(ctx, serveLimit); err != nil {
-			r.broken("fault %d: %s: a majority was healthy, but %v", b.N, f.Name, err)
+		if err := r.waitAck(ctx, serveTimeout); err != nil {
+			r.violation("fault %d: %s: a majority was healthy, but %v", b.N, f.Name, err)
 			return f, false
 		}
 	}
@@ -101,16 +102,16 @@ func (r *run) strike(ctx context.Context, p Planned, overlaps bool, open *[]func
 	return f, true
 }
 
-// afterTakeover is how long a fault goes on after another node has taken over.
+// afterTakeover is how long a fault is held after another node has become the master.
 const afterTakeover = 1500 * time.Millisecond
 
-// hold lets a fault last until a time, or until the drill is interrupted. Unless it
-// lingers, it ends a little after another node has become master and a write was
-// acknowledged: the cluster has got over it.
+// hold keeps a fault active until a deadline, or until the drill is interrupted. Unless lingers is
+// set, it returns shortly after the failover is complete: another node is the master and has
+// acknowledged a write.
 func (r *run) hold(ctx context.Context, until time.Time, master *Node, lingers bool) {
 	over := lingers
 	for time.Now().Before(until) && !r.interrupted() {
-		wait(ctx, min(watchEvery, time.Until(until)))
+		wait(ctx, min(watchInterval, time.Until(until)))
 		if over || !r.takenOver(ctx, master) {
 			continue
 		}
@@ -121,10 +122,9 @@ func (r *run) hold(ctx context.Context, until time.Time, master *Node, lingers b
 	}
 }
 
-// takenOver reports that another node is master, and that a write which began after that
-// was seen is acknowledged before long.
+// takenOver reports whether another node is the master and promptly acknowledges a new write.
 func (r *run) takenOver(ctx context.Context, old *Node) bool {
-	return r.c.MasterBesides(ctx, old) == nil && r.waitAck(ctx, watchEvery) == nil
+	return r.c.MasterBesides(ctx, old) == nil && r.waitAck(ctx, watchInterval) == nil
 }
 
 func follows(o Overlap) string {
@@ -134,10 +134,10 @@ func follows(o Overlap) string {
 	return ", the next follows " + string(o)
 }
 
-// masterNow is the master; while faults overlap there may be none, and any node that
-// runs stands for it.
+// masterNow returns the master. While faults overlap there may be none, and it returns any running
+// node instead.
 func (r *run) masterNow(ctx context.Context, overlaps bool) (*Node, error) {
-	limit := serveLimit
+	limit := serveTimeout
 	if overlaps {
 		limit = 2 * time.Second
 	}
@@ -155,49 +155,50 @@ func (r *run) masterNow(ctx context.Context, overlaps bool) (*Node, error) {
 	return r.c.Nodes[0], nil
 }
 
-// recover waits until the cluster serves and every node is well.
+// recover waits until the cluster accepts writes and every node is healthy.
 func (r *run) recover(ctx context.Context, first int) bool {
 	if err := r.c.Heal(); err != nil {
-		r.broken("heal: %v", err)
+		r.violation("heal: %v", err)
 		return false
 	}
-	bouts := r.verdict.Bouts
-	b := &bouts[len(bouts)-1]
-	if err := r.waitAck(ctx, serveLimit); err != nil {
-		r.broken("fault %d: %s: after the repair %v", b.N, b.Text, err)
+	faults := r.verdict.Bouts
+	b := &faults[len(faults)-1]
+	if err := r.waitAck(ctx, serveTimeout); err != nil {
+		r.violation("fault %d: %s: after the repair %v", b.N, b.Text, err)
 		return false
 	}
-	well, cancel := context.WithTimeout(ctx, wellLimit)
+	healthyCtx, cancel := context.WithTimeout(ctx, healthyTimeout)
 	defer cancel()
-	if err := r.c.waitRoles(well); err != nil {
-		r.broken("fault %d: %s: %v", b.N, b.Text, err)
+	if err := r.c.waitRoles(healthyCtx); err != nil {
+		r.violation("fault %d: %s: %v", b.N, b.Text, err)
 		return false
 	}
 	b.Well = r.rec.Now()
 	for _, n := range r.c.Nodes {
-		n.bare = false
+		n.dataLost = false
 	}
-	for i := first; i < len(bouts); i++ {
+	for i := first; i < len(faults); i++ {
 		to := b.Well
-		if i+1 < len(bouts) {
-			to = bouts[i+1].Broken
+		if i+1 < len(faults) {
+			to = faults[i+1].Broken
 		}
-		bouts[i].Pause = r.rec.Pause(bouts[i].Broken, to)
+		faults[i].Pause = r.rec.Pause(faults[i].Broken, to)
 	}
-	r.say("fault %d: %s without commits, all nodes healthy %s after the repair", b.N, short(r.rec.Pause(bouts[first].Broken, b.Well)), short(time.Duration(b.Well-b.Mended)))
+	r.say("fault %d: %s without commits, all nodes healthy %s after the repair",
+		b.N, formatSeconds(r.rec.Pause(faults[first].Broken, b.Well)), formatSeconds(time.Duration(b.Well-b.Mended)))
 	return true
 }
 
-func short(d time.Duration) string { return fmt.Sprintf("%.2fs", d.Seconds()) }
+func formatSeconds(d time.Duration) string { return fmt.Sprintf("%.2fs", d.Seconds()) }
 
-// judge ends the loads and holds everything that clients were told against every node.
+// judge stops the workloads and checks the responses that clients received against every node.
 func (r *run) judge(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, judgeLimit)
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	r.say("judging")
 	stopLoads(r.loads)
 	if err := r.c.WaitHealthy(ctx); err != nil {
-		r.broken("after the load: %v", err)
+		r.violation("after the load: %v", err)
 		return nil
 	}
 	return r.judgeLoads(ctx, func() error {
@@ -210,7 +211,7 @@ func (r *run) judge(ctx context.Context) error {
 
 // agree runs a consistency check after generated SQL. It must find no difference.
 func (r *run) agree(ctx context.Context) error {
-	if !slices.ContainsFunc(r.loads, func(l Load) bool { _, ok := l.(*ordinary); return ok }) {
+	if !slices.ContainsFunc(r.loads, func(l Load) bool { _, ok := l.(*sqlLoad); return ok }) {
 		return nil
 	}
 	res, err := r.c.client.AuditNow(ctx, api.AuditRequest{AcceptMaster: []string{api.AllTables}}) // so that an outvoted master is reported here, too
@@ -224,7 +225,7 @@ func (r *run) agree(ctx context.Context) error {
 	return nil
 }
 
-// judgeLoads judges each load, which must have been stopped, and compares the members.
+// judgeLoads checks each workload, which must be stopped, and compares the members.
 func (r *run) judgeLoads(ctx context.Context, compare func() error) error {
 	ok := true
 	var errs []error
@@ -238,7 +239,7 @@ func (r *run) judgeLoads(ctx context.Context, compare func() error) error {
 		r.verdict.Findings = append(r.verdict.Findings, f)
 	}
 	if err := compare(); err != nil {
-		r.broken("members differ: %v", err)
+		r.violation("members differ: %v", err)
 	}
 	r.verdict.OK = ok && len(r.verdict.Broken)+len(errs) == 0
 	return errors.Join(errs...)

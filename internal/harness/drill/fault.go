@@ -9,17 +9,17 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
-// Fault breaks a cluster and mends what does not mend itself.
+// Fault is a failure that can be injected into a cluster, with the action that repairs it.
 type Fault struct {
 	Name string
-	// Break does it. The master is the node that was master before.
+	// Break injects the fault. The master argument is the master before the fault.
 	Break func(ctx context.Context, c *Cluster, master *Node) error
-	// Mend undoes it after Hold; nil when nothing is to be undone. A killed
-	// process is started again: that is a machine's init system, not a person.
+	// Mend repairs the fault after Hold, and is nil if nothing needs repair. Restarting a killed
+	// process simulates the init system, not an operator.
 	Mend func(ctx context.Context, c *Cluster, master *Node) error
 	// Hold is how long the fault lasts.
 	Hold time.Duration
-	// Outage says that no node can serve until Mend.
+	// Outage is set if the cluster cannot serve until Mend.
 	Outage bool
 }
 
@@ -45,8 +45,8 @@ var (
 		Mend:  func(_ context.Context, _ *Cluster, m *Node) error { return m.Resume() },
 		Hold:  10 * time.Second,
 	}
-	// PauseMasterBriefly stops the master's agent for about as long as a lease,
-	// again and again, so that answers are on their way at its end.
+	// PauseMasterBriefly repeatedly pauses the master's agent for about the lease duration, so that
+	// responses are in flight when the lease expires.
 	PauseMasterBriefly = Fault{
 		Name: "pause the master's agent for about a lease, five times",
 		Break: func(ctx context.Context, _ *Cluster, m *Node) error {
@@ -63,7 +63,7 @@ var (
 			return nil
 		},
 	}
-	// PauseMasterServer stops the master's mysqld; its agent lives and must notice.
+	// PauseMasterServer pauses the master's mysqld. Its agent keeps running and must detect that.
 	PauseMasterServer = Fault{
 		Name:  "pause the master's mysqld",
 		Break: func(_ context.Context, _ *Cluster, m *Node) error { return m.PauseServer() },
@@ -109,12 +109,13 @@ func (c *Cluster) other(m *Node) *Node {
 	return c.Nodes[m.ID%len(c.Nodes)]
 }
 
-// promoting is a node besides one that says of itself that it is to be or is master.
-func (c *Cluster) promoting(ctx context.Context, but *Node) *Node {
+// promoting returns a node, other than except, that reports being promoted or being the master. It
+// returns nil if there is none.
+func (c *Cluster) promoting(ctx context.Context, except *Node) *Node {
 	ctx, cancel := context.WithTimeout(ctx, 300*time.Millisecond)
 	defer cancel()
 	for _, n := range c.Nodes {
-		if n == but || n.paused {
+		if n == except || n.paused {
 			continue
 		}
 		if m, err := n.self(ctx); err == nil && (m.State == api.StatePromoting || m.Master) {
@@ -126,7 +127,7 @@ func (c *Cluster) promoting(ctx context.Context, but *Node) *Node {
 
 func nodeName(n *Node) string { return fmt.Sprint(n.ID) }
 
-// errRefused wraps what the cluster refused to do: no failure of the drill.
+// errRefused wraps an operation that the cluster refused, which is not a failure of the drill.
 var errRefused = errors.New("refused")
 
 func refusal(err error) error {
@@ -136,7 +137,8 @@ func refusal(err error) error {
 	return fmt.Errorf("%w: %w", errRefused, err)
 }
 
-// wait lets time pass: a fault lasts for a time, it has no condition.
+// wait sleeps for d or until ctx ends. Faults last for a fixed time, so there is no condition to
+// poll.
 func wait(ctx context.Context, d time.Duration) {
 	select {
 	case <-ctx.Done():
@@ -144,13 +146,13 @@ func wait(ctx context.Context, d time.Duration) {
 	}
 }
 
-// faultLimit bounds one fault with everything around it.
-const faultLimit = 90 * time.Second
+// faultTimeout limits one fault, including the recovery.
+const faultTimeout = 90 * time.Second
 
-// Endure breaks the cluster once under the workload's load, and waits until it
-// serves and every node is well again.
+// Endure injects one fault while the workload runs, and waits until the cluster accepts writes and
+// every node is healthy again.
 func (w *Workload) Endure(ctx context.Context, f Fault) (Result, error) {
-	ctx, cancel := context.WithTimeout(ctx, faultLimit)
+	ctx, cancel := context.WithTimeout(ctx, faultTimeout)
 	defer cancel()
 	c, ok := w.target.(*Cluster)
 	if !ok {
@@ -196,9 +198,8 @@ func (w *Workload) Endure(ctx context.Context, f Fault) (Result, error) {
 	return r, nil
 }
 
-// waitRoles waits until one node is master and the others follow, however far;
-// under load a follower always lacks a little.
-// WaitRoles is WaitHealthy under load: followers may lack what is newest.
+// WaitRoles waits until one node is the master and the others are followers. Unlike WaitHealthy, it
+// allows replication lag, which is always present under load.
 func (c *Cluster) WaitRoles(ctx context.Context) error { return c.waitRoles(ctx) }
 
 func (c *Cluster) waitRoles(ctx context.Context) error {

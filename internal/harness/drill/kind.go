@@ -8,30 +8,32 @@ import (
 	"time"
 )
 
-// Kind is a kind of fault that a schedule can draw. Kinds is open: append to it in an
-// init function of a file of its own; kinds_*.go are examples. Node.Heal and Cluster.Heal
-// undo every fault: teach them what they do not know yet. An error of a fault's Break is
-// a broken promise, unless refusal made it.
+// Kind is a kind of fault that a schedule can select. To add one, append it to Kinds in an init
+// function; see kinds_*.go for examples. Node.Heal and Cluster.Heal must be able to undo every
+// fault, so extend them as needed. An error from a fault's Break counts as a violated guarantee,
+// unless it was created by refusal.
 type Kind struct {
-	// Name is how it is asked for, Family names a group of kinds.
+	// Name selects this kind, and Family selects a group of kinds.
 	Name, Family string
-	// Weight is how often it is drawn, beside the others; 10 is usual.
+	// Weight is the relative probability of selection; 10 is typical.
 	Weight int
-	// Hold is the range of how long it lasts.
+	// Hold is the range of the fault's duration.
 	Hold [2]time.Duration
-	// Unfit says why it cannot be done to such a cluster; empty if it can. Nil: always.
+	// Unsupported returns why the fault cannot be injected into a cluster with these options, or ""
+	// if it can. If nil, the fault is always supported.
 	Unfit func(o Options) string
-	// Prepare changes the options of a cluster that is to bear this kind; nil: nothing.
+	// Prepare, if not nil, adjusts the cluster options for this kind.
 	Prepare func(o *Options)
-	// Beyond says which assumption of the cluster it does not keep. Such a kind is drawn
-	// only when it is asked for by its own name, and old answers are noted then, not wrong.
+	// ViolatedAssumption names the assumption of the failure model that this kind violates, if any.
+	// Such a kind is selected only by its own name, and stale reads are then noted rather than
+	// treated as violations.
 	Beyond string
-	// OnRequest says that it is drawn only when it or its family is asked for.
+	// OnRequest is set if the kind is selected only by its name or family.
 	OnRequest bool
-	// Make makes one such fault. Whom it hits is decided by the dice alone, and by who
-	// is master when it breaks. It must bear that nodes are down or paused already: faults
-	// overlap.
-	Make func(dice *rand.Rand) Fault
+	// Make creates one fault of this kind. Its victims depend only on rng and on which node is the
+	// master at injection. Faults can overlap, so it must tolerate nodes that are already down or
+	// paused.
+	Make func(rng *rand.Rand) Fault
 }
 
 // Kinds are all kinds of faults.
@@ -41,7 +43,7 @@ func seconds(from, to float64) [2]time.Duration {
 	return [2]time.Duration{time.Duration(from * float64(time.Second)), time.Duration(to * float64(time.Second))}
 }
 
-// needsNamespaces is the Unfit of what cuts networks.
+// needsNamespaces is the Kind.Unsupported of network faults.
 func needsNamespaces(o Options) string {
 	if !o.Namespaces {
 		return "it partitions the network, which requires root"
@@ -49,13 +51,13 @@ func needsNamespaces(o Options) string {
 	return ""
 }
 
-// FindKinds returns the kinds of these names or families that a cluster can bear; all
-// for none. What was asked for by its own name and cannot be done is an error.
+// FindKinds returns the kinds with the given names or families that the cluster supports, or all
+// default kinds if names is empty. It fails if a kind that is requested by name is unsupported.
 func FindKinds(names []string, o Options) ([]Kind, error) {
 	var out []Kind
 	for _, k := range Kinds {
 		if k.Beyond == "" && (len(names) == 0 && !k.OnRequest || slices.Contains(names, k.Family)) {
-			if k.unfit(o) == "" {
+			if k.unsupportedReason(o) == "" {
 				out = append(out, k)
 			}
 			continue
@@ -63,7 +65,7 @@ func FindKinds(names []string, o Options) ([]Kind, error) {
 		if !slices.Contains(names, k.Name) {
 			continue
 		}
-		if why := k.unfit(o); why != "" {
+		if why := k.unsupportedReason(o); why != "" {
 			return nil, fmt.Errorf("choose fault %s: %s", k.Name, why)
 		}
 		out = append(out, k)
@@ -79,7 +81,7 @@ func FindKinds(names []string, o Options) ([]Kind, error) {
 	return out, nil
 }
 
-// FamiliesWithoutDisks are the families of faults that need no disk of their own.
+// FamiliesWithoutDisks returns the default fault families that do not need simulated disks.
 func FamiliesWithoutDisks() []string {
 	var out []string
 	for _, k := range Kinds {
@@ -90,7 +92,7 @@ func FamiliesWithoutDisks() []string {
 	return out
 }
 
-func (k Kind) unfit(o Options) string {
+func (k Kind) unsupportedReason(o Options) string {
 	if k.Unfit == nil {
 		return ""
 	}

@@ -9,19 +9,19 @@ import (
 	"github.com/phxsql/phxsql/internal/consensus/host"
 )
 
-// driftPPM is how much too fast or too slow a clock may be, in millionths, so that the rates
-// of two of them differ by hardly less than the default of consensus.clock_error, 1 %.
+// driftPPM is the maximum rate error of a clock in parts per million. Two clocks then differ by
+// just under 1%, the default of consensus.clock_error.
 const driftPPM = 4_950
 
-// driftApart gives each clock a wrong rate, so that two of them are as far apart as is
-// allowed. The rates stay until they are drawn again: no promise depends on them.
-func driftApart(dice *rand.Rand) Fault {
+// driftApart skews the rate of every clock, so that two of them differ by the allowed maximum. The
+// rates remain until they are next selected, because no guarantee depends on them.
+func driftApart(rng *rand.Rand) Fault {
 	return Fault{
 		Name: "clock rates differ by the maximum that is allowed",
 		Break: func(_ context.Context, c *Cluster, _ *Node) error {
 			var errs []error
-			for i, n := range shuffled(c, nil, dice) {
-				s := host.Skew{Ahead: n.clock.skew.Ahead, PPM: dice.Int64N(2*driftPPM+1) - driftPPM}
+			for i, n := range shuffled(c, nil, rng) {
+				s := host.Skew{Ahead: n.clock.skew.Ahead, PPM: rng.Int64N(2*driftPPM+1) - driftPPM}
 				switch i {
 				case 0:
 					s.PPM = -driftPPM
@@ -35,13 +35,12 @@ func driftApart(dice *rand.Rand) Fault {
 	}
 }
 
-// jumpAhead has the master's clock jump ahead, by less than a lease or by much more. What
-// only the leader believes to be over can harm nobody; a follower's jump would be a rate
-// that is not allowed.
-func jumpAhead(dice *rand.Rand) Fault {
-	by := timeBetween(dice, 100*time.Millisecond, 2*time.Second)
-	if dice.IntN(3) == 0 {
-		by += timeBetween(dice, time.Minute, 48*time.Hour)
+// jumpAhead advances the master's clock, by about a lease or by much more. A lease that expires
+// early on the leader is safe; a jump on a follower would exceed the allowed clock error.
+func jumpAhead(rng *rand.Rand) Fault {
+	by := timeBetween(rng, 100*time.Millisecond, 2*time.Second)
+	if rng.IntN(3) == 0 {
+		by += timeBetween(rng, time.Minute, 48*time.Hour)
 	}
 	return Fault{
 		Name: "the master's clock jumps ahead",
@@ -54,22 +53,22 @@ func jumpAhead(dice *rand.Rand) Fault {
 	}
 }
 
-// slowClock has the master's clock run far slower than is allowed, and cuts it off: it
-// believes in its lease while another has one.
-func slowClock(dice *rand.Rand) Fault {
-	var lost ways
-	var hit *Node
+// slowClock slows the master's clock far beyond the allowed error and partitions the master, so
+// that it considers its lease valid while another node holds one.
+func slowClock(rng *rand.Rand) Fault {
+	var lost netPaths
+	var victim *Node
 	return Fault{
 		Name: "the master's clock almost stops, and the master is partitioned",
 		Break: func(_ context.Context, c *Cluster, m *Node) error {
-			hit = m
+			victim = m
 			if c.net != nil {
 				lost = between([]*Node{m}, c.without([]*Node{m}), true)
 			}
-			return errors.Join(m.clock.set(host.Skew{PPM: -900_000 - dice.Int64N(90_000), Ahead: m.clock.skew.Ahead}), lost.cut())
+			return errors.Join(m.clock.set(host.Skew{PPM: -900_000 - rng.Int64N(90_000), Ahead: m.clock.skew.Ahead}), lost.cut())
 		},
 		Mend: func(context.Context, *Cluster, *Node) error {
-			return errors.Join(hit.clock.set(host.Skew{Ahead: hit.clock.skew.Ahead}), lost.restore())
+			return errors.Join(victim.clock.set(host.Skew{Ahead: victim.clock.skew.Ahead}), lost.restore())
 		},
 	}
 }

@@ -9,60 +9,60 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/netlab"
 )
 
-// shapes draws what a node's link does to what it sends and what it receives.
-type shapes func(dice *rand.Rand) (out, in netlab.Shape)
+// linkShaper selects the traffic shaping of a node's outgoing and incoming packets.
+type linkShaper func(rng *rand.Rand) (out, in netlab.Shape)
 
-// timeBetween draws a time.
-func timeBetween(dice *rand.Rand, from, to time.Duration) time.Duration {
-	return from + time.Duration(dice.Int64N(int64(to-from)))
+// timeBetween returns a random duration in [from, to).
+func timeBetween(rng *rand.Rand, from, to time.Duration) time.Duration {
+	return from + time.Duration(rng.Int64N(int64(to-from)))
 }
 
-// slow delays what is sent and received by as much.
-func slow(from, to time.Duration) shapes {
-	return func(dice *rand.Rand) (netlab.Shape, netlab.Shape) {
-		s := netlab.Shape{Delay: timeBetween(dice, from, to)}
+// slow adds the same random latency in both directions.
+func slow(from, to time.Duration) linkShaper {
+	return func(rng *rand.Rand) (netlab.Shape, netlab.Shape) {
+		s := netlab.Shape{Delay: timeBetween(rng, from, to)}
 		return s, s
 	}
 }
 
-// oneWay shapes only what is sent, or only what is received.
-func oneWay(make shapes) shapes {
-	return func(dice *rand.Rand) (out, in netlab.Shape) {
-		out, in = make(dice)
-		if dice.IntN(2) == 0 {
+// oneWay applies the shaping in one random direction only.
+func oneWay(make linkShaper) linkShaper {
+	return func(rng *rand.Rand) (out, in netlab.Shape) {
+		out, in = make(rng)
+		if rng.IntN(2) == 0 {
 			return out, netlab.Shape{}
 		}
 		return netlab.Shape{}, in
 	}
 }
 
-// thin lets only so many bytes per second through.
-func thin(dice *rand.Rand) (out, in netlab.Shape) {
-	s := netlab.Shape{Rate: 32<<10 + dice.IntN(480<<10)}
+// lowBandwidth limits the bandwidth in both directions.
+func lowBandwidth(rng *rand.Rand) (out, in netlab.Shape) {
+	s := netlab.Shape{Rate: 32<<10 + rng.IntN(480<<10)}
 	return s, s
 }
 
-// lossy loses a part of the packets.
-func lossy(dice *rand.Rand) (out, in netlab.Shape) {
-	s := netlab.Shape{Loss: 0.05 + dice.Float64()/4}
+// lossy drops a fraction of the packets.
+func lossy(rng *rand.Rand) (out, in netlab.Shape) {
+	s := netlab.Shape{Loss: 0.05 + rng.Float64()/4}
 	return s, s
 }
 
-// shapeLinks shapes the links of the nodes that it aims at.
-func shapeLinks(name string, outage bool, at aim, how shapes) func(*rand.Rand) Fault {
-	return func(dice *rand.Rand) Fault {
-		var hit []*Node
+// shapeLinks applies traffic shaping to the links of the selected nodes.
+func shapeLinks(name string, outage bool, at victimSelector, how linkShaper) func(*rand.Rand) Fault {
+	return func(rng *rand.Rand) Fault {
+		var victims []*Node
 		return Fault{
 			Name: name, Outage: outage,
 			Break: func(_ context.Context, c *Cluster, m *Node) error {
-				hit = at(c, m, dice)
+				victims = at(c, m, rng)
 				var errs []error
-				for _, n := range hit {
-					errs = append(errs, n.Shape(how(dice)))
+				for _, n := range victims {
+					errs = append(errs, n.Shape(how(rng)))
 				}
 				return errors.Join(errs...)
 			},
-			Mend: func(context.Context, *Cluster, *Node) error { return unshape(hit) },
+			Mend: func(context.Context, *Cluster, *Node) error { return unshape(victims) },
 		}
 	}
 }
@@ -75,20 +75,21 @@ func unshape(nodes []*Node) error {
 	return errors.Join(errs...)
 }
 
-// swing makes the master's link slow and fast again, in turns of about a lease.
-func swing(dice *rand.Rand) Fault {
+// alternateLatency switches the master's link between high and normal latency, in periods of about
+// a lease.
+func alternateLatency(rng *rand.Rand) Fault {
 	return Fault{
 		Name: "the master's link alternates between high and normal latency", Outage: true,
 		Break: func(ctx context.Context, _ *Cluster, m *Node) error {
-			for range 3 + dice.IntN(4) {
-				if err := m.Shape(slow(100*time.Millisecond, 1500*time.Millisecond)(dice)); err != nil {
+			for range 3 + rng.IntN(4) {
+				if err := m.Shape(slow(100*time.Millisecond, 1500*time.Millisecond)(rng)); err != nil {
 					return err
 				}
-				wait(ctx, timeBetween(dice, 200*time.Millisecond, 1500*time.Millisecond))
+				wait(ctx, timeBetween(rng, 200*time.Millisecond, 1500*time.Millisecond))
 				if err := unshape([]*Node{m}); err != nil {
 					return err
 				}
-				wait(ctx, timeBetween(dice, 50*time.Millisecond, 800*time.Millisecond))
+				wait(ctx, timeBetween(rng, 50*time.Millisecond, 800*time.Millisecond))
 			}
 			return nil
 		},
@@ -96,8 +97,9 @@ func swing(dice *rand.Rand) Fault {
 }
 
 func init() {
-	add := func(name, text string, weight int, outage bool, at aim, how shapes) {
-		Kinds = append(Kinds, Kind{Name: name, Family: "link", Weight: weight, Hold: seconds(2, 8), Unfit: needsNamespaces, Make: shapeLinks(text, outage, at, how)})
+	add := func(name, text string, weight int, outage bool, at victimSelector, how linkShaper) {
+		Kinds = append(Kinds, Kind{Name: name, Family: "link", Weight: weight, Hold: seconds(2, 8), Unfit: needsNamespaces,
+			Make: shapeLinks(text, outage, at, how)})
 	}
 	ms := time.Millisecond
 	add("slow-link-master", "the master's link has high latency", 6, false, onMaster, slow(5*ms, 100*ms))
@@ -105,9 +107,9 @@ func init() {
 	add("slow-way-master", "the master's link has high latency in one direction", 6, true, onMaster, oneWay(slow(100*ms, 1500*ms)))
 	add("slow-link-follower", "a follower's link has high latency", 4, false, onFollower, slow(20*ms, 1000*ms))
 	add("slow-links", "all links have high latency", 5, false, onAll, slow(5*ms, 60*ms))
-	add("thin-link-master", "the master's link has low bandwidth", 5, true, onMaster, thin)
-	add("thin-link-follower", "a follower's link has low bandwidth", 4, false, onFollower, thin)
+	add("thin-link-master", "the master's link has low bandwidth", 5, true, onMaster, lowBandwidth)
+	add("thin-link-follower", "a follower's link has low bandwidth", 4, false, onFollower, lowBandwidth)
 	add("lossy-link-master", "the master's link loses packets", 5, true, onMaster, lossy)
 	add("lossy-links", "all links lose packets", 4, true, onAll, lossy)
-	Kinds = append(Kinds, Kind{Name: "swing-link-master", Family: "link", Weight: 6, Hold: seconds(0, 0.5), Unfit: needsNamespaces, Make: swing})
+	Kinds = append(Kinds, Kind{Name: "swing-link-master", Family: "link", Weight: 6, Hold: seconds(0, 0.5), Unfit: needsNamespaces, Make: alternateLatency})
 }

@@ -10,21 +10,21 @@ import (
 	"time"
 )
 
-// What a client takes to get a lock. A table that is dropped meanwhile costs a try.
+// Limits on acquiring a lock. An attempt fails if a table is dropped concurrently.
 const (
 	lockLimit = 5 * time.Second
 	lockTries = 5
 )
 
-// holdLocks has a client of every follower's read-only port hold what replication waits
-// for, and kills the master. Whether there is a master must not be for readers to decide.
-func holdLocks(dice *rand.Rand) Fault {
+// holdLocks takes locks that block replication on every follower's read-only port, and then kills
+// the master. Readers must not be able to prevent a failover.
+func holdLocks(rng *rand.Rand) Fault {
 	var held []*sql.DB
 	return Fault{
 		Name: "readers of all followers hold locks, and the master is killed",
 		Break: func(ctx context.Context, c *Cluster, m *Node) error {
-			everything := dice.IntN(2) == 0
-			for _, n := range shuffled(c, m, dice) {
+			everything := rng.IntN(2) == 0
+			for _, n := range shuffled(c, m, rng) {
 				db, err := c.holdLock(ctx, n, everything)
 				if err != nil {
 					c.opt.Say("node %d: no lock is held: %v", n.ID, err)
@@ -32,7 +32,7 @@ func holdLocks(dice *rand.Rand) Fault {
 				}
 				held = append(held, db)
 			}
-			wait(ctx, time.Duration(500+dice.IntN(1000))*time.Millisecond) // replication runs into them
+			wait(ctx, time.Duration(500+rng.IntN(1000))*time.Millisecond) // let replication block on the locks
 			return m.KillAll()
 		},
 		Mend: func(_ context.Context, _ *Cluster, m *Node) error {
@@ -44,8 +44,8 @@ func holdLocks(dice *rand.Rand) Fault {
 	}
 }
 
-// holdLock has a client of a node's read-only port take a lock and keep its session, which
-// ends with the pool that is returned. A node that is down gives none.
+// holdLock takes a lock through a node's read-only port. The session keeps it until the returned
+// pool is closed. It fails if the node is down.
 func (c *Cluster) holdLock(ctx context.Context, n *Node, everything bool) (*sql.DB, error) {
 	if !n.Running() || n.paused || n.hung || n.Witness {
 		return nil, errNotYet
@@ -68,12 +68,12 @@ func (c *Cluster) holdLock(ctx context.Context, n *Node, everything bool) (*sql.
 	return nil, errors.Join(err, db.Close())
 }
 
-// lockSchemas are those whose tables readers lock: they are written to all the time, and
-// nothing keeps locks in them for long, as prepared XA transactions do.
+// lockSchemas are the schemas whose tables the readers lock. They are written continuously, and
+// have no long-lived locks such as those of prepared XA transactions.
 var lockSchemas = []string{schema, bankSchema, listsSchema, registersSchema}
 
-// takeLock takes a lock in the one session of a pool: on everything, or on every table of
-// lockSchemas.
+// takeLock takes a read lock in the only session of a pool: the global one if everything is set,
+// and otherwise one on every table of lockSchemas.
 func takeLock(ctx context.Context, db *sql.DB, everything bool) error {
 	tables, err := query(ctx, db, "SELECT CONCAT(table_schema, '.', table_name) FROM information_schema.tables WHERE table_schema IN ('"+
 		strings.Join(lockSchemas, "', '")+"') AND table_type = 'BASE TABLE'")

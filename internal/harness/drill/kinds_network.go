@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// ways are directions in which packets are lost.
-type ways [][2]*Node
+// netPaths are (sender, receiver) pairs whose packets are dropped.
+type netPaths [][2]*Node
 
-func (w ways) cut() error {
+func (w netPaths) cut() error {
 	var errs []error
 	for _, p := range w {
 		errs = append(errs, p[0].Cut(p[1]))
@@ -18,7 +18,7 @@ func (w ways) cut() error {
 	return errors.Join(errs...)
 }
 
-func (w ways) restore() error {
+func (w netPaths) restore() error {
 	var errs []error
 	for _, p := range w {
 		errs = append(errs, p[0].Uncut(p[1]))
@@ -26,9 +26,9 @@ func (w ways) restore() error {
 	return errors.Join(errs...)
 }
 
-// between are all ways from one group to another, and back if both is true.
-func between(as, bs []*Node, both bool) ways {
-	var w ways
+// between returns all paths from one group to another, and the reverse paths if both is true.
+func between(as, bs []*Node, both bool) netPaths {
+	var w netPaths
 	for _, a := range as {
 		for _, b := range bs {
 			if a == b {
@@ -43,7 +43,7 @@ func between(as, bs []*Node, both bool) ways {
 	return w
 }
 
-// without are the nodes that are not in a group.
+// without returns the nodes that are not in group.
 func (c *Cluster) without(group []*Node) []*Node {
 	var out []*Node
 	for _, n := range c.Nodes {
@@ -58,14 +58,14 @@ func (c *Cluster) without(group []*Node) []*Node {
 	return out
 }
 
-// partition loses packets on the ways that it chooses.
-func partition(name string, outage bool, choose func(*Cluster, *Node, *rand.Rand) ways) func(*rand.Rand) Fault {
-	return func(dice *rand.Rand) Fault {
-		var lost ways
+// partition drops the packets on the paths that choose returns.
+func partition(name string, outage bool, choose func(*Cluster, *Node, *rand.Rand) netPaths) func(*rand.Rand) Fault {
+	return func(rng *rand.Rand) Fault {
+		var lost netPaths
 		return Fault{
 			Name: name, Outage: outage,
 			Break: func(_ context.Context, c *Cluster, m *Node) error {
-				lost = choose(c, m, dice)
+				lost = choose(c, m, rng)
 				return lost.cut()
 			},
 			Mend: func(context.Context, *Cluster, *Node) error { return lost.restore() },
@@ -73,50 +73,58 @@ func partition(name string, outage bool, choose func(*Cluster, *Node, *rand.Rand
 	}
 }
 
-// apart cuts a group off from all others.
-func apart(at aim) func(*Cluster, *Node, *rand.Rand) ways {
-	return func(c *Cluster, m *Node, dice *rand.Rand) ways {
-		group := at(c, m, dice)
+// isolateGroup partitions the selected nodes from all others.
+func isolateGroup(at victimSelector) func(*Cluster, *Node, *rand.Rand) netPaths {
+	return func(c *Cluster, m *Node, rng *rand.Rand) netPaths {
+		group := at(c, m, rng)
 		return between(group, c.without(group), true)
 	}
 }
 
 func init() {
-	add := func(name, text string, weight int, outage bool, choose func(*Cluster, *Node, *rand.Rand) ways) {
-		Kinds = append(Kinds, Kind{Name: name, Family: "partition", Weight: weight, Hold: seconds(1, 8), Unfit: needsNamespaces, Make: partition(text, outage, choose)})
+	add := func(name, text string, weight int, outage bool, choose func(*Cluster, *Node, *rand.Rand) netPaths) {
+		Kinds = append(Kinds, Kind{Name: name, Family: "partition", Weight: weight, Hold: seconds(1, 8), Unfit: needsNamespaces,
+			Make: partition(text, outage, choose)})
 	}
-	add("cut-master", "partition the master from its peers", 14, false, apart(onMaster))
-	add("cut-follower", "partition a follower from its peers", 8, false, apart(onFollower))
-	add("cut-minority", "partition a minority that includes the master", 8, false, apart(onMinority))
-	add("cut-all", "partition every node from every other", 5, true, func(c *Cluster, _ *Node, _ *rand.Rand) ways { return between(c.Nodes, c.Nodes, false) })
-	add("deaf-master", "the master can send, but not receive", 8, true, func(c *Cluster, m *Node, _ *rand.Rand) ways { return between(c.without([]*Node{m}), []*Node{m}, false) })
-	add("mute-master", "the master can receive, but not send", 8, true, func(c *Cluster, m *Node, _ *rand.Rand) ways { return between([]*Node{m}, c.without([]*Node{m}), false) })
-	add("one-way", "one node cannot receive from one other node", 8, true, func(c *Cluster, _ *Node, dice *rand.Rand) ways {
-		return ways{[2]*Node(shuffled(c, nil, dice)[:2])}
+	add("cut-master", "partition the master from its peers", 14, false, isolateGroup(onMaster))
+	add("cut-follower", "partition a follower from its peers", 8, false, isolateGroup(onFollower))
+	add("cut-minority", "partition a minority that includes the master", 8, false, isolateGroup(onMinority))
+	add("cut-all", "partition every node from every other", 5, true,
+		func(c *Cluster, _ *Node, _ *rand.Rand) netPaths { return between(c.Nodes, c.Nodes, false) })
+	add("deaf-master", "the master can send, but not receive", 8, true,
+		func(c *Cluster, m *Node, _ *rand.Rand) netPaths {
+			return between(c.without([]*Node{m}), []*Node{m}, false)
+		})
+	add("mute-master", "the master can receive, but not send", 8, true,
+		func(c *Cluster, m *Node, _ *rand.Rand) netPaths {
+			return between([]*Node{m}, c.without([]*Node{m}), false)
+		})
+	add("one-way", "one node cannot receive from one other node", 8, true, func(c *Cluster, _ *Node, rng *rand.Rand) netPaths {
+		return netPaths{[2]*Node(shuffled(c, nil, rng)[:2])}
 	})
-	add("bridge", "two partitions that only one node bridges", 8, true, func(c *Cluster, _ *Node, dice *rand.Rand) ways {
-		ns := shuffled(c, nil, dice)
+	add("bridge", "two partitions that only one node bridges", 8, true, func(c *Cluster, _ *Node, rng *rand.Rand) netPaths {
+		ns := shuffled(c, nil, rng)
 		half := len(ns) / 2
 		return between(ns[:half], ns[half+1:], true)
 	})
 	Kinds = append(Kinds, Kind{Name: "flap", Family: "partition", Weight: 8, Hold: seconds(0, 0.5), Unfit: needsNamespaces, Make: flap})
 }
 
-// flap cuts the master off and lets it back, again and again.
-func flap(dice *rand.Rand) Fault {
+// flap repeatedly partitions and reconnects the master.
+func flap(rng *rand.Rand) Fault {
 	return Fault{
 		Name: "the master's network flaps", Outage: true,
 		Break: func(ctx context.Context, c *Cluster, m *Node) error {
 			w := between([]*Node{m}, c.without([]*Node{m}), true)
-			for range 3 + dice.IntN(6) {
+			for range 3 + rng.IntN(6) {
 				if err := w.cut(); err != nil {
 					return err
 				}
-				wait(ctx, time.Duration(100+dice.IntN(1500))*time.Millisecond)
+				wait(ctx, time.Duration(100+rng.IntN(1500))*time.Millisecond)
 				if err := w.restore(); err != nil {
 					return err
 				}
-				wait(ctx, time.Duration(50+dice.IntN(800))*time.Millisecond)
+				wait(ctx, time.Duration(50+rng.IntN(800))*time.Millisecond)
 			}
 			return nil
 		},

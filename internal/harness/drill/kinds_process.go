@@ -8,69 +8,69 @@ import (
 	"time"
 )
 
-// Whom a fault hits, given the master before it.
-type aim func(c *Cluster, master *Node, dice *rand.Rand) []*Node
+// victimSelector selects the nodes that a fault affects, given the master before the fault.
+type victimSelector func(c *Cluster, master *Node, rng *rand.Rand) []*Node
 
 func onMaster(_ *Cluster, m *Node, _ *rand.Rand) []*Node { return []*Node{m} }
 
-// shuffled are all nodes but one, in some order.
-func shuffled(c *Cluster, but *Node, dice *rand.Rand) []*Node {
+// shuffled returns the nodes other than except, in random order.
+func shuffled(c *Cluster, except *Node, rng *rand.Rand) []*Node {
 	var ns []*Node
 	for _, n := range c.Nodes {
-		if n != but {
+		if n != except {
 			ns = append(ns, n)
 		}
 	}
-	dice.Shuffle(len(ns), func(i, j int) { ns[i], ns[j] = ns[j], ns[i] })
+	rng.Shuffle(len(ns), func(i, j int) { ns[i], ns[j] = ns[j], ns[i] })
 	return ns
 }
 
-func onFollower(c *Cluster, m *Node, dice *rand.Rand) []*Node { return shuffled(c, m, dice)[:1] }
+func onFollower(c *Cluster, m *Node, rng *rand.Rand) []*Node { return shuffled(c, m, rng)[:1] }
 
-// onMinority is the master with as many others as may fail.
-func onMinority(c *Cluster, m *Node, dice *rand.Rand) []*Node {
-	return append(shuffled(c, m, dice)[:(len(c.Nodes)-1)/2-1], m)
+// onMinority selects the largest minority that includes the master.
+func onMinority(c *Cluster, m *Node, rng *rand.Rand) []*Node {
+	return append(shuffled(c, m, rng)[:(len(c.Nodes)-1)/2-1], m)
 }
 
-// onMajority is the smallest majority, the master in it or not.
-func onMajority(c *Cluster, _ *Node, dice *rand.Rand) []*Node {
-	return shuffled(c, nil, dice)[:len(c.Nodes)/2+1]
+// onMajority selects a smallest majority, which may include the master.
+func onMajority(c *Cluster, _ *Node, rng *rand.Rand) []*Node {
+	return shuffled(c, nil, rng)[:len(c.Nodes)/2+1]
 }
 
-func onAll(c *Cluster, _ *Node, dice *rand.Rand) []*Node { return shuffled(c, nil, dice) }
+func onAll(c *Cluster, _ *Node, rng *rand.Rand) []*Node { return shuffled(c, nil, rng) }
 
-// strike is a fault that does the same to each of the nodes it aims at, and heals them.
-func strike(name string, outage bool, at aim, do func(*Node) error) func(*rand.Rand) Fault {
-	return func(dice *rand.Rand) Fault {
-		var hit []*Node
+// processFault applies do to each selected node, and later heals those nodes.
+func processFault(name string, outage bool, at victimSelector, do func(*Node) error) func(*rand.Rand) Fault {
+	return func(rng *rand.Rand) Fault {
+		var victims []*Node
 		return Fault{
 			Name: name, Outage: outage,
 			Break: func(_ context.Context, c *Cluster, m *Node) error {
-				hit = at(c, m, dice)
-				return Nodes(hit).each(func(n *Node) error {
+				victims = at(c, m, rng)
+				return Nodes(victims).each(func(n *Node) error {
 					if !n.Running() {
 						return nil // an earlier fault has killed it
 					}
 					return do(n)
 				})
 			},
-			Mend: func(_ context.Context, c *Cluster, _ *Node) error { return Nodes(hit).each((*Node).Heal) },
+			Mend: func(_ context.Context, c *Cluster, _ *Node) error { return Nodes(victims).each((*Node).Heal) },
 		}
 	}
 }
 
-// killServer kills a mysqld, if there is one at this moment.
+// killServer kills the node's mysqld if it is running.
 func killServer(n *Node) error {
 	if _, err := n.ServerPID(); err != nil {
-		return nil //nolint:nilerr // there is none
+		return nil //nolint:nilerr // no server is running
 	}
 	return ignoreGone(n.KillServer())
 }
 
-// hangServer stops a mysqld where it is, if there is one at this moment.
+// hangServer pauses the node's mysqld if it is running.
 func hangServer(n *Node) error {
 	if _, err := n.ServerPID(); err != nil {
-		return nil //nolint:nilerr // there is none
+		return nil //nolint:nilerr // no server is running
 	}
 	return ignoreGone(n.PauseServer())
 }
@@ -79,8 +79,8 @@ func pauseBoth(n *Node) error { return errors.Join(n.Pause(), hangServer(n)) }
 
 func init() {
 	brief, long := seconds(0.2, 3), seconds(1, 7)
-	kill := func(name, text string, weight int, outage bool, at aim, do func(*Node) error) {
-		Kinds = append(Kinds, Kind{Name: name, Family: "kill", Weight: weight, Hold: brief, Make: strike(text, outage, at, do)})
+	kill := func(name, text string, weight int, outage bool, at victimSelector, do func(*Node) error) {
+		Kinds = append(Kinds, Kind{Name: name, Family: "kill", Weight: weight, Hold: brief, Make: processFault(text, outage, at, do)})
 	}
 	kill("kill-master", "kill the master's agent and mysqld", 20, false, onMaster, (*Node).KillAll)
 	kill("kill-master-agent", "kill the master's agent", 10, false, onMaster, (*Node).KillAgent)
@@ -91,8 +91,8 @@ func init() {
 	kill("kill-majority", "kill a majority", 8, true, onMajority, (*Node).KillAll)
 	kill("kill-all", "kill all nodes", 8, true, onAll, (*Node).KillAll)
 	kill("kill-all-mysqld", "kill every mysqld", 5, true, onAll, killServer)
-	pause := func(name, text string, weight int, outage bool, at aim, do func(*Node) error) {
-		Kinds = append(Kinds, Kind{Name: name, Family: "pause", Weight: weight, Hold: long, Make: strike(text, outage, at, do)})
+	pause := func(name, text string, weight int, outage bool, at victimSelector, do func(*Node) error) {
+		Kinds = append(Kinds, Kind{Name: name, Family: "pause", Weight: weight, Hold: long, Make: processFault(text, outage, at, do)})
 	}
 	pause("pause-master", "pause the master's agent", 10, false, onMaster, (*Node).Pause)
 	pause("pause-master-node", "pause the master's agent and mysqld", 8, false, onMaster, pauseBoth)
@@ -100,8 +100,10 @@ func init() {
 	pause("pause-majority", "pause the agents of a majority", 6, true, onMajority, (*Node).Pause)
 	pause("pause-all", "pause all agents and servers", 5, true, onAll, pauseBoth)
 	Kinds = append(Kinds,
-		Kind{Name: "hang-master-mysqld", Family: "hang", Weight: 8, Hold: seconds(4, 14), Make: strike("hang the master's mysqld", true, onMaster, hangServer)},
-		Kind{Name: "hang-follower-mysqld", Family: "hang", Weight: 5, Hold: long, Make: strike("hang a follower's mysqld", false, onFollower, hangServer)},
+		Kind{Name: "hang-master-mysqld", Family: "hang", Weight: 8, Hold: seconds(4, 14),
+			Make: processFault("hang the master's mysqld", true, onMaster, hangServer)},
+		Kind{Name: "hang-follower-mysqld", Family: "hang", Weight: 5, Hold: long,
+			Make: processFault("hang a follower's mysqld", false, onFollower, hangServer)},
 		Kind{Name: "stutter-master", Family: "pause", Weight: 8, Hold: seconds(0, 0.5), Make: stutter},
 		Kind{Name: "crawl-master", Family: "pause", Weight: 8, Hold: seconds(0, 1), Make: crawl},
 		Kind{Name: "restart-master", Family: "orderly", Weight: 6, Hold: seconds(0, 1), Make: restartMaster},
@@ -109,13 +111,13 @@ func init() {
 	)
 }
 
-// stutter stops the master's agent for about as long as a lease, again and again.
-func stutter(dice *rand.Rand) Fault {
+// stutter repeatedly pauses the master's agent for about the lease duration.
+func stutter(rng *rand.Rand) Fault {
 	return Fault{
 		Name: "repeatedly pause the master's agent for about a lease", Outage: true,
 		Break: func(ctx context.Context, _ *Cluster, m *Node) error {
-			for range 3 + dice.IntN(3) {
-				if err := m.pulse(ctx, time.Duration(500+dice.IntN(900))*time.Millisecond, time.Duration(50+dice.IntN(400))*time.Millisecond); err != nil {
+			for range 3 + rng.IntN(3) {
+				if err := m.pulse(ctx, time.Duration(500+rng.IntN(900))*time.Millisecond, time.Duration(50+rng.IntN(400))*time.Millisecond); err != nil {
 					return err
 				}
 			}
@@ -125,25 +127,25 @@ func stutter(dice *rand.Rand) Fault {
 	}
 }
 
-// crawl pauses the master's agent until another node has taken over, and then lets it go
-// on for moments only, again and again: it finds the commands that clients have sent
-// meanwhile, and that it is deposed, at about the same time.
-func crawl(dice *rand.Rand) Fault {
+// crawl pauses the master's agent until another node has taken over, and then resumes it in very
+// short bursts. The agent thus receives the queued client commands at about the same time as it
+// learns that it is deposed.
+func crawl(rng *rand.Rand) Fault {
 	return Fault{
 		Name: "pause the master's agent until another takes over, then resume it slowly",
 		Break: func(ctx context.Context, c *Cluster, m *Node) error {
 			if !m.Running() {
 				return nil
 			}
-			if err := m.ignoreEnd(m.Pause()); err != nil {
+			if err := m.ignoreExited(m.Pause()); err != nil {
 				return err
 			}
 			short, cancel := context.WithTimeout(ctx, takeoverLimit)
 			defer cancel()
 			_ = Eventually(short, func() error { return c.MasterBesides(short, m) }) // overlapping faults may prevent it
-			wait(ctx, time.Duration(500+dice.IntN(2000))*time.Millisecond)           // clients see it, and use old connections
+			wait(ctx, time.Duration(500+rng.IntN(2000))*time.Millisecond)            // let clients see the failover and use their old connections
 			for range 200 {
-				if err := m.pulse(ctx, time.Duration(2+dice.IntN(10))*time.Millisecond, time.Duration(30+dice.IntN(470))*time.Microsecond); err != nil {
+				if err := m.pulse(ctx, time.Duration(2+rng.IntN(10))*time.Millisecond, time.Duration(30+rng.IntN(470))*time.Microsecond); err != nil {
 					return err
 				}
 			}
@@ -153,26 +155,26 @@ func crawl(dice *rand.Rand) Fault {
 	}
 }
 
-// pulse stops the agent for a time and then lets it go on for a time. One that does not
-// run, or ends meanwhile, is left alone.
+// pulse pauses the agent for one duration and then lets it run for another. It ignores an agent
+// that is not running or exits meanwhile.
 func (n *Node) pulse(ctx context.Context, stopped, running time.Duration) error {
 	if !n.Running() {
 		return nil
 	}
-	if err := n.ignoreEnd(n.Pause()); err != nil {
+	if err := n.ignoreExited(n.Pause()); err != nil {
 		return err
 	}
 	wait(ctx, stopped)
-	if err := n.ignoreEnd(n.Resume()); err != nil {
+	if err := n.ignoreExited(n.Resume()); err != nil {
 		return err
 	}
 	wait(ctx, running)
 	return nil
 }
 
-// ignoreEnd drops the error of a signal to an agent that has ended by itself, as it does
-// when its disk fails.
-func (n *Node) ignoreEnd(err error) error {
+// ignoreExited discards the error of signaling an agent that has already exited, as it does when
+// its disk fails.
+func (n *Node) ignoreExited(err error) error {
 	if errors.Is(err, os.ErrProcessDone) || !n.Running() {
 		return nil
 	}
@@ -182,7 +184,7 @@ func (n *Node) ignoreEnd(err error) error {
 // takeoverLimit is how long a fault waits for another node to take over.
 const takeoverLimit = 20 * time.Second
 
-// restartMaster stops the master as an operator does, and starts it again.
+// restartMaster stops the master gracefully, and starts it again.
 func restartMaster(*rand.Rand) Fault {
 	return Fault{
 		Name: "stop the master gracefully",
@@ -196,12 +198,12 @@ func restartMaster(*rand.Rand) Fault {
 	}
 }
 
-// switchOver asks for another master. The cluster may refuse, with a reason.
-func switchOver(dice *rand.Rand) Fault {
+// switchOver requests a switchover. The cluster may refuse it.
+func switchOver(rng *rand.Rand) Fault {
 	return Fault{
 		Name: "planned switchover",
 		Break: func(ctx context.Context, c *Cluster, m *Node) error {
-			_, err := c.Run(ctx, "switchover", "--to", nodeName(shuffled(c, m, dice)[0]))
+			_, err := c.Run(ctx, "switchover", "--to", nodeName(shuffled(c, m, rng)[0]))
 			return refusal(err)
 		},
 	}

@@ -12,13 +12,14 @@ import (
 	"time"
 )
 
-// familySnapshot are the faults in which a node starts from an older copy of its disk.
+// familySnapshot is the family of faults in which a node starts from an older copy of its disk.
 const familySnapshot = "snapshot"
 
-// witnessTime is how long the cluster stays healthy so that all members record a node's start.
-const witnessTime = 2 * time.Second
+// settleTime is how long the cluster stays healthy so that all members record a node's start.
+const settleTime = 2 * time.Second
 
-// exposureTime is how long writes go on, after the first one, that only a bare majority has.
+// exposureTime is how long writes continue, after the first one, while only a bare majority stores
+// them.
 const exposureTime = 1500 * time.Millisecond
 
 // copyDir replaces the content of a directory with that of another one. The directory itself stays,
@@ -70,15 +71,15 @@ func killAndWait(ctx context.Context, n *Node) error {
 	})
 }
 
-// witness starts all nodes, and returns when all vote and have recorded each other's starts.
-func (c *Cluster) witness(ctx context.Context) error {
+// healAndSettle starts all nodes, and returns when all vote and have recorded each other's starts.
+func (c *Cluster) healAndSettle(ctx context.Context) error {
 	if err := c.Heal(); err != nil {
 		return err
 	}
 	if err := awaitRestart(ctx, func() error { return c.unhealthy(ctx, true) }); err != nil {
 		return err
 	}
-	wait(ctx, witnessTime)
+	wait(ctx, settleTime)
 	return nil
 }
 
@@ -95,11 +96,12 @@ func (f *diskFault) save(ctx context.Context) error {
 	return SaveDisk(ctx, f.victim, dir)
 }
 
-// revertToMinority has writes committed that a minority lacks. It then kills all nodes, and starts
-// only that minority and the victim with a snapshot: a quorum without those writes.
-func (f *diskFault) revertToMinority(ctx context.Context, dice *rand.Rand, snapshot string) error {
+// revertToMinority commits writes while a minority is down. It then kills all nodes, and starts
+// only that minority and the victim, reverted to a snapshot. They form a quorum that lacks those
+// writes.
+func (f *diskFault) revertToMinority(ctx context.Context, rng *rand.Rand, snapshot string) error {
 	others := slices.DeleteFunc(slices.Clone(f.c.Nodes), func(n *Node) bool { return n == f.victim })
-	dice.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
+	rng.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
 	behind := others[:len(f.c.Nodes)/2]
 	if err := behind.each((*Node).KillAll); err != nil {
 		return err
@@ -133,37 +135,39 @@ func (f *diskFault) abstains(ctx context.Context, behind Nodes) error {
 	return nil
 }
 
-// awaitRestart is Eventually for what takes a start of mysqld, with which frequent polls would compete.
+// awaitRestart is Eventually with a longer poll interval, so that polling does not slow down a
+// starting mysqld.
 func awaitRestart(ctx context.Context, f func() error) error {
-	ctx, cancel := context.WithTimeout(ctx, wellLimit)
+	ctx, cancel := context.WithTimeout(ctx, healthyTimeout)
 	defer cancel()
 	return Eventually(ctx, func() error {
 		err := f()
 		if err != nil {
-			wait(ctx, watchEvery)
+			wait(ctx, watchInterval)
 		}
 		return err
 	})
 }
 
-// withSnapshot makes a fault that takes a snapshot of a node, lets the node go on, and then strikes.
-func withSnapshot(name string, strike func(context.Context, *diskFault, *rand.Rand) error) func(*rand.Rand) Fault {
-	return func(dice *rand.Rand) Fault {
+// withSnapshot creates a fault that takes a snapshot of a node's disk, restarts the node, and then
+// calls inject.
+func withSnapshot(name string, inject func(context.Context, *diskFault, *rand.Rand) error) func(*rand.Rand) Fault {
+	return func(rng *rand.Rand) Fault {
 		f := &diskFault{}
 		return Fault{
 			Name: name, Outage: true,
 			Break: func(ctx context.Context, c *Cluster, _ *Node) error {
-				f.c, f.victim = c, c.Nodes[dice.IntN(len(c.Nodes))]
-				if err := c.witness(ctx); err != nil { // only one disk at a time may be outdated
+				f.c, f.victim = c, c.Nodes[rng.IntN(len(c.Nodes))]
+				if err := c.healAndSettle(ctx); err != nil { // only one disk at a time may be outdated
 					return err
 				}
 				if err := f.save(ctx); err != nil {
 					return err
 				}
-				if err := c.witness(ctx); err != nil {
+				if err := c.healAndSettle(ctx); err != nil {
 					return err
 				}
-				return strike(ctx, f, dice)
+				return inject(ctx, f, rng)
 			},
 			Mend: func(_ context.Context, c *Cluster, _ *Node) error {
 				err := c.Heal()
@@ -176,22 +180,22 @@ func withSnapshot(name string, strike func(context.Context, *diskFault, *rand.Ra
 	}
 }
 
-func revertDisk(ctx context.Context, f *diskFault, dice *rand.Rand) error {
-	return f.revertToMinority(ctx, dice, f.saved[0])
+func revertDisk(ctx context.Context, f *diskFault, rng *rand.Rand) error {
+	return f.revertToMinority(ctx, rng, f.saved[0])
 }
 
 // duplicateDisk runs the snapshot as the member until it votes, and then the original disk again.
-func duplicateDisk(ctx context.Context, f *diskFault, dice *rand.Rand) error {
+func duplicateDisk(ctx context.Context, f *diskFault, rng *rand.Rand) error {
 	if err := f.save(ctx); err != nil {
 		return err
 	}
 	if err := RevertDisk(ctx, f.victim, f.saved[0]); err != nil {
 		return err
 	}
-	if err := f.c.witness(ctx); err != nil {
+	if err := f.c.healAndSettle(ctx); err != nil {
 		return err
 	}
-	return f.revertToMinority(ctx, dice, f.saved[1])
+	return f.revertToMinority(ctx, rng, f.saved[1])
 }
 
 func init() {

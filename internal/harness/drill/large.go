@@ -11,40 +11,40 @@ import (
 	"time"
 )
 
-// The large transactions.
+// Parameters of the large workload.
 const (
 	largeSchema = "large"
 	largeRow    = 1 << 20 // bytes of data in a row
-	largeSeed   = 32      // bytes that a row repeats
-	// LargestTransaction is the most that Plan.Large can be, in bytes.
+	largeSeed   = 32      // size in bytes of the pattern that a row repeats
+	// LargestTransaction is the maximum of Plan.Large, in bytes.
 	LargestTransaction = 200 << 20
-	// DefaultLarge is the size of the largest transactions unless another is asked for.
-	DefaultLarge = 24 << 20
-	largeKept    = 3 // older ones are deleted
-	largeLimit   = 90 * time.Second
-	largePause   = 4 * time.Second // least time between two of them
-	largeShare   = 5               // and so many times as long as the last one took
-	lookPause    = 1500 * time.Millisecond
+	// DefaultLarge is the default of Plan.Large, in bytes.
+	DefaultLarge   = 24 << 20
+	largeKept      = 3 // older ones are deleted
+	largeLimit     = 90 * time.Second
+	largePause     = 4 * time.Second // minimum pause between two transactions
+	largeShare     = 5               // the pause is also at least this multiple of the last transaction's duration
+	largeReadPause = 1500 * time.Millisecond
 )
 
-// large writes transactions of many rows, one after the other, and deletes the oldest.
-// Readers of every port must see all rows of a transaction, or none.
+// large writes large multi-row transactions one at a time, and deletes the oldest. Readers on every
+// port must see either all rows of a transaction or none.
 type large struct {
-	*crew
+	*clientGroup
 	site   Site
 	random *mrand.Rand
 
-	mu       sync.Mutex
-	rows     map[int64]int64   // of each transaction
-	written  map[int64]Outcome // of the writing
-	deleted  map[int64]Outcome // of the deletion; 0: none was sent
-	next     int64
-	oldest   int64
-	bytes    int64 // acknowledged
-	looks    int
-	wrong    []string
-	resting  time.Time // until when the writer rests
-	mostRows int64     // of a transaction
+	mu          sync.Mutex
+	rows        map[int64]int64   // row count of each transaction
+	written     map[int64]Outcome // outcome of the insert
+	deleted     map[int64]Outcome // outcome of the delete; 0 if none was sent
+	next        int64
+	oldest      int64
+	bytes       int64 // acknowledged
+	reads       int
+	wrong       []string
+	pausedUntil time.Time // the writer is idle until then
+	maxRows     int64     // per transaction
 }
 
 func startLarge(ctx context.Context, s Site) (Load, error) {
@@ -57,15 +57,16 @@ func startLarge(ctx context.Context, s Site) (Load, error) {
 	if size == 0 {
 		size = DefaultLarge
 	}
-	l := &large{crew: newCrew(ctx), site: s, random: s.random("large"), rows: map[int64]int64{}, written: map[int64]Outcome{}, deleted: map[int64]Outcome{}, oldest: 1, mostRows: max(1, size/largeRow)}
+	l := &large{clientGroup: newClientGroup(ctx), site: s, random: s.random("large"), rows: map[int64]int64{},
+		written: map[int64]Outcome{}, deleted: map[int64]Outcome{}, oldest: 1, maxRows: max(1, size/largeRow)}
 	ports := s.Target.Ports()
-	if err := l.client(s, ports[l.random.IntN(len(ports))].RW, largeSchema, lookPause, l.write); err != nil {
+	if err := l.client(s, ports[l.random.IntN(len(ports))].RW, largeSchema, largeReadPause, l.write); err != nil {
 		return nil, err
 	}
 	for _, p := range ports {
 		for _, addr := range []string{p.RW, p.RO} {
 			where := fmt.Sprintf("node %d, %s", p.Node, addr)
-			if err := l.client(s, addr, largeSchema, lookPause, func(conn *sql.Conn) error { return l.look(conn, where) }); err != nil {
+			if err := l.client(s, addr, largeSchema, largeReadPause, func(conn *sql.Conn) error { return l.checkRowCounts(conn, where) }); err != nil {
 				l.Stop()
 				return nil, err
 			}
@@ -77,7 +78,7 @@ func startLarge(ctx context.Context, s Site) (Load, error) {
 // write writes the next transaction, or deletes the oldest if there are too many.
 func (l *large) write(conn *sql.Conn) error {
 	l.mu.Lock()
-	rest, many := time.Until(l.resting), l.next-l.oldest >= largeKept
+	rest, many := time.Until(l.pausedUntil), l.next-l.oldest >= largeKept
 	l.mu.Unlock()
 	if rest > 0 {
 		return nil
@@ -89,14 +90,14 @@ func (l *large) write(conn *sql.Conn) error {
 	err := l.insert(conn)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.resting = time.Now().Add(max(largePause, largeShare*time.Since(begun)))
+	l.pausedUntil = time.Now().Add(max(largePause, largeShare*time.Since(begun)))
 	return err
 }
 
 func (l *large) insert(conn *sql.Conn) error {
 	l.mu.Lock()
 	l.next++
-	id, n := l.next, l.mostRows/4+l.random.Int64N(l.mostRows-l.mostRows/4+1)
+	id, n := l.next, l.maxRows/4+l.random.Int64N(l.maxRows-l.maxRows/4+1)
 	n = max(1, n)
 	l.rows[id], l.written[id] = n, Unknown // readers may see it from now on
 	l.mu.Unlock()
@@ -141,8 +142,8 @@ func (l *large) delete(conn *sql.Conn) error {
 	return err
 }
 
-// look counts the rows of each transaction in one statement.
-func (l *large) look(conn *sql.Conn, where string) error {
+// checkRowCounts counts the rows of each transaction in one statement.
+func (l *large) checkRowCounts(conn *sql.Conn, where string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), largeLimit)
 	defer cancel()
 	rows, err := conn.QueryContext(ctx, "SELECT id, COUNT(*) FROM t GROUP BY id")
@@ -155,16 +156,16 @@ func (l *large) look(conn *sql.Conn, where string) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.looks++
+	l.reads++
 	for id, n := range there {
 		if n != l.rows[id] && len(l.wrong) < 20 {
-			l.wrong = append(l.wrong, fmt.Sprintf("%s: of transaction %d are %d rows there, of %d", where, id, n, l.rows[id]))
+			l.wrong = append(l.wrong, fmt.Sprintf("%s: transaction %d has %d of %d rows", where, id, n, l.rows[id]))
 		}
 	}
 	return nil
 }
 
-// Judge looks at every row of every node.
+// Judge verifies every row on every node.
 func (l *large) Judge(ctx context.Context) (Finding, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -173,7 +174,8 @@ func (l *large) Judge(ctx context.Context) (Finding, error) {
 		n[o]++
 	}
 	f := Finding{Load: "large", Acked: n[Acknowledged], Wrong: l.wrong}
-	f.Facts = fmt.Sprintf("%d transactions of %d MiB in all acknowledged, %d refused, %d unknown; %d looks", n[Acknowledged], l.bytes>>20, n[Refused], n[Unknown], l.looks)
+	f.Facts = fmt.Sprintf("%d transactions of %d MiB in all acknowledged, %d refused, %d unknown; %d reads",
+		n[Acknowledged], l.bytes>>20, n[Refused], n[Unknown], l.reads)
 	for _, p := range l.site.Target.Ports() {
 		db, err := l.site.Target.Open(p.RO, largeSchema)
 		if err != nil {
@@ -189,7 +191,7 @@ func (l *large) Judge(ctx context.Context) (Finding, error) {
 	return f, nil
 }
 
-// judge holds what was told against the good rows of a node.
+// judge checks the recorded outcomes against a node's counts of intact rows.
 func (l *large) judge(node int, good map[int64]int64) []string {
 	found := map[string][]int64{}
 	for id, o := range l.written {
@@ -211,7 +213,7 @@ func (l *large) judge(node int, good map[int64]int64) []string {
 	}
 	for id := range good {
 		if l.written[id] == 0 {
-			found[strangeRows] = append(found[strangeRows], id)
+			found[unexpectedRows] = append(found[unexpectedRows], id)
 		}
 	}
 	return listWrong(node, "large transactions", found)

@@ -15,7 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/history"
 )
 
-// The lists. A key gets only so many values, so that lists stay short.
+// Parameters of the list-append workloads. The keys change periodically, so that lists stay short.
 const (
 	listsSchema    = "lists"
 	listKeys       = 8
@@ -37,12 +37,12 @@ var (
 
 // lists runs transactions that append unique values to lists and read lists.
 type lists struct {
-	*crew
+	*clientGroup
 	site   Site
 	random *rand.Rand
 	at     listLevel
 	next   atomic.Int64
-	ids    atomic.Int64 // of connections
+	ids    atomic.Int64 // last client ID
 
 	mu   sync.Mutex
 	txns []history.Txn
@@ -55,7 +55,7 @@ func startListsAt(at listLevel) func(context.Context, Site) (Load, error) {
 		if err != nil {
 			return nil, err
 		}
-		l := &lists{crew: newCrew(ctx), site: s, random: s.random("lists"), at: at}
+		l := &lists{clientGroup: newClientGroup(ctx), site: s, random: s.random("lists"), at: at}
 		for _, p := range s.Target.Ports() {
 			for range clientsOfLists {
 				if err := l.start(p); err != nil {
@@ -68,13 +68,13 @@ func startListsAt(at listLevel) func(context.Context, Site) (Load, error) {
 	}
 }
 
-// start starts a client; each of its connections gets the isolation level first.
+// start starts a client, which sets the isolation level on each new connection.
 func (l *lists) start(p Ports) error {
 	var ready *sql.Conn
 	id := int(l.ids.Add(1))
 	return l.client(l.site, p.RW, listsSchema, listsPause, func(conn *sql.Conn) error {
 		if conn != ready {
-			ctx, cancel := context.WithTimeout(context.Background(), registerLimit)
+			ctx, cancel := context.WithTimeout(context.Background(), registerTimeout)
 			defer cancel()
 			if _, err := conn.ExecContext(ctx, "SET SESSION TRANSACTION ISOLATION LEVEL "+l.at.set); err != nil {
 				return err
@@ -84,12 +84,12 @@ func (l *lists) start(p Ports) error {
 			}
 			ready = conn
 		}
-		return l.one(conn, id)
+		return l.runTxn(conn, id)
 	})
 }
 
-// one is one transaction.
-func (l *lists) one(conn *sql.Conn, client int) error {
+// runTxn runs and records one transaction.
+func (l *lists) runTxn(conn *sql.Conn, client int) error {
 	t := history.Txn{Client: client, Begin: l.site.Rec.Now()}
 	o, err := transaction(conn, func(ctx context.Context) error {
 		for range 1 + l.random.IntN(4) {
@@ -142,12 +142,12 @@ func parseList(text string) ([]history.Value, error) {
 	return vs, nil
 }
 
-// Judge reads all lists of every node and judges the history with them.
+// Judge reads the final lists from every node, and checks the history against them.
 func (l *lists) Judge(ctx context.Context) (Finding, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	f := Finding{Load: l.at.name}
-	told := ""
+	reported := ""
 	for i, p := range l.site.Target.Ports() {
 		final, err := l.final(ctx, p)
 		if err != nil {
@@ -156,9 +156,9 @@ func (l *lists) Judge(ctx context.Context) (Finding, error) {
 		r := history.Check(l.txns, final, l.at.level)
 		if i == 0 {
 			f.Acked = r.Committed
-			f.Facts = fmt.Sprintf("%d transactions committed, %d refused, %d unknown, of which %d are there", r.Committed, r.Aborted, r.Unknown, r.Seen)
+			f.Facts = fmt.Sprintf("%d transactions committed, %d refused, %d unknown, of which %d took effect", r.Committed, r.Aborted, r.Unknown, r.Seen)
 			if len(r.Allowed) > 0 {
-				f.Noted = append(f.Noted, "MySQL's own at "+l.at.level.String()+": "+r.Names(r.Allowed))
+				f.Noted = append(f.Noted, "allowed by MySQL at "+l.at.level.String()+": "+r.Names(r.Allowed))
 			}
 		}
 		if l.site.StaleReads {
@@ -173,10 +173,10 @@ func (l *lists) Judge(ctx context.Context) (Finding, error) {
 		}
 		names := r.Names(r.Forbidden)
 		f.Wrong = append(f.Wrong, fmt.Sprintf("by the lists of node %d: %s", p.Node, names))
-		if names == told {
-			continue // as on the node before; members that differ are found by Cluster.Compare
+		if names == reported {
+			continue // same as on the previous node; Cluster.Compare detects members that differ
 		}
-		told = names
+		reported = names
 		for _, a := range r.Forbidden {
 			f.Wrong = append(f.Wrong, a.Name+": "+a.Text)
 		}
@@ -184,19 +184,19 @@ func (l *lists) Judge(ctx context.Context) (Finding, error) {
 	return f, nil
 }
 
-// staleNote says why an old answer is not wrong.
+// staleNote explains why stale reads are not violations.
 const staleNote = "old answers, of clocks that are more wrong than is allowed"
 
-// withoutStale parts anomalies from those that are old answers and no more.
-func withoutStale(all []history.Anomaly) (rest, old []history.Anomaly) {
+// withoutStale separates the anomalies that are only stale reads from the rest.
+func withoutStale(all []history.Anomaly) (rest, stale []history.Anomaly) {
 	for _, a := range all {
 		if a.Name == history.StaleRead || strings.HasSuffix(a.Name, history.RealTimeTag) {
-			old = append(old, a)
+			stale = append(stale, a)
 		} else {
 			rest = append(rest, a)
 		}
 	}
-	return rest, old
+	return rest, stale
 }
 
 func (l *lists) final(ctx context.Context, p Ports) (map[history.Key][]history.Value, error) {

@@ -12,9 +12,9 @@ import (
 	mysql "github.com/go-sql-driver/mysql"
 )
 
-// Target is what loads are put on: a cluster, or a plain server as the control.
+// Target is the system that workloads run against: a cluster, or a stock server as the control.
 type Target interface {
-	// Ports are those of each node.
+	// Ports returns the client ports of each node.
 	Ports() []Ports
 	Open(addr, database string, with ...Setting) (*sql.DB, error)
 	// Exec runs statements through some read-write port.
@@ -30,7 +30,7 @@ type Ports struct {
 	RW, RO string
 }
 
-// Ports are those of the nodes that have a server.
+// Ports returns the client ports of the nodes that have a server.
 func (c *Cluster) Ports() []Ports {
 	var ps []Ports
 	for _, n := range c.Nodes.withData() {
@@ -39,46 +39,47 @@ func (c *Cluster) Ports() []Ports {
 	return ps
 }
 
-// Site is what a load needs.
+// Site is the environment in which a workload runs.
 type Site struct {
 	Target Target
 	Rec    *Recorder
-	Dir    string // for pictures
-	Pace   *pacer // of all clients together; nil: none
-	// StaleReads says that old answers are no broken promise: some fault does not keep what
-	// the cluster assumes.
+	Dir    string // output directory for reports
+	Pace   *pacer // rate limit shared by all clients; nil for none
+	// StaleReads is set if stale reads are not violations, because some fault exceeds the cluster's
+	// failure model.
 	StaleReads bool
 	Large      int64 // size of the largest transactions, bytes; 0: DefaultLarge
 	Seed       uint64
 }
 
-// Load writes and reads until it is stopped, and then judges what it was told.
+// Load is a workload. It writes and reads until it is stopped, and then checks the responses that
+// it received.
 type Load interface {
 	// Stop ends the clients and waits for them.
 	Stop()
-	// Judge holds what clients were told against what is there. The load must be
-	// stopped and the cluster well. The error says that it could not be judged.
+	// Judge checks the recorded responses against the stored data. The workload must be stopped and
+	// the cluster healthy. An error means that the check could not be completed.
 	Judge(ctx context.Context) (Finding, error)
 }
 
-// Finding is the judgement over one load.
+// Finding is the result of checking one workload.
 type Finding struct {
 	Load  string   `json:"load"`
-	Facts string   `json:"facts"`           // what was judged, in numbers
-	Acked int      `json:"acknowledged"`    // operations that were answered OK
-	Wrong []string `json:"wrong,omitempty"` // each a broken promise
-	Noted []string `json:"noted,omitempty"` // what MySQL allows
+	Facts string   `json:"facts"`           // statistics of the checked operations
+	Acked int      `json:"acknowledged"`    // operations that succeeded
+	Wrong []string `json:"wrong,omitempty"` // violated guarantees
+	Noted []string `json:"noted,omitempty"` // anomalies that are allowed
 }
 
-// LoadKind is a load that can be asked for by name.
+// LoadKind is a workload that can be selected by name.
 type LoadKind struct {
 	Name  string
 	About string
-	// Start starts the clients; they go on until Stop or until the context ends.
+	// Start starts the clients, which run until Stop or until the context ends.
 	Start func(ctx context.Context, s Site) (Load, error)
 }
 
-// Loads are all loads, in the order in which they are started.
+// Loads lists all workloads in start order.
 var Loads = []LoadKind{
 	{"set", "single-row inserts: acknowledged rows exist, refused rows do not", startSet},
 	{"bank", "transfers: the total never changes, on any port", startBank},
@@ -88,10 +89,10 @@ var Loads = []LoadKind{
 	{"xa", "XA transactions, prepared by one session and finished by another, possibly on another master: checked for atomicity", startXA},
 	{"large", "transactions of tens of megabytes: checked for atomicity on any port", startLarge},
 	{"ddl", "tables, routines, views, triggers, accounts and grants are created, altered and dropped", startDDL},
-	{"sql", "varied SQL generated from the seed, on every port: statements may fail, but must do no harm", startOrdinary},
+	{"sql", "varied SQL generated from the seed, on every port: statements may fail, but must do no harm", startSQL},
 }
 
-// FindLoads returns the loads of these names; all for none.
+// FindLoads returns the named workloads, or all of them if names is empty.
 func FindLoads(names []string) ([]LoadKind, error) {
 	if len(names) == 0 {
 		return Loads, nil
@@ -111,7 +112,7 @@ func FindLoads(names []string) ([]LoadKind, error) {
 	return out, nil
 }
 
-// startLoads starts loads of these kinds. After an error none runs.
+// startLoads starts the given workloads. On error, it stops those that it has started.
 func startLoads(ctx context.Context, kinds []LoadKind, s Site) ([]Load, error) {
 	var loads []Load
 	for _, k := range kinds {
@@ -125,17 +126,17 @@ func startLoads(ctx context.Context, kinds []LoadKind, s Site) ([]Load, error) {
 	return loads, nil
 }
 
-// stopLoads ends the clients of all loads and waits for them. It may be called again.
+// stopLoads stops the clients of all workloads and waits for them. It is idempotent.
 func stopLoads(loads []Load) {
 	for _, l := range loads {
 		l.Stop()
 	}
 }
 
-// prepare runs statements, each again and again until it succeeds or startLimit has
-// passed. They must bear being repeated.
+// prepare runs statements, retrying each until it succeeds or startTimeout has passed. The
+// statements must be idempotent.
 func prepare(ctx context.Context, t Target, statements ...string) error {
-	ctx, cancel := context.WithTimeout(ctx, startLimit)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	for _, q := range statements {
 		if err := Eventually(ctx, func() error { return t.Exec(ctx, q) }); err != nil {
@@ -145,27 +146,27 @@ func prepare(ctx context.Context, t Target, statements ...string) error {
 	return nil
 }
 
-// crew are the clients of one load.
-type crew struct {
+// clientGroup manages the client goroutines of one workload.
+type clientGroup struct {
 	cancel context.CancelFunc
 	ctx    context.Context
 	wg     sync.WaitGroup
 }
 
-func newCrew(ctx context.Context) *crew {
+func newClientGroup(ctx context.Context) *clientGroup {
 	ctx, cancel := context.WithCancel(ctx)
-	return &crew{cancel: cancel, ctx: ctx}
+	return &clientGroup{cancel: cancel, ctx: ctx}
 }
 
 // Stop ends the clients and waits for them.
-func (c *crew) Stop() {
+func (c *clientGroup) Stop() {
 	c.cancel()
 	c.wg.Wait()
 }
 
-// client starts a client of a port: it keeps a connection until a step fails, and waits
-// up to pause between steps.
-func (c *crew) client(s Site, addr, database string, pause time.Duration, one func(*sql.Conn) error, with ...Setting) error {
+// client starts a client of a port. It calls step repeatedly with a random delay of up to pause,
+// and reconnects when step fails.
+func (c *clientGroup) client(s Site, addr, database string, pause time.Duration, step func(*sql.Conn) error, with ...Setting) error {
 	db, err := s.Target.Open(addr, database, with...)
 	if err != nil {
 		return err
@@ -182,7 +183,7 @@ func (c *crew) client(s Site, addr, database string, pause time.Duration, one fu
 			for err == nil && c.ctx.Err() == nil {
 				wait(c.ctx, rand.N(pause))
 				if s.Pace.wait(c.ctx); c.ctx.Err() == nil {
-					err = one(conn)
+					err = step(conn)
 				}
 			}
 			if conn != nil {
@@ -196,21 +197,21 @@ func (c *crew) client(s Site, addr, database string, pause time.Duration, one fu
 	return nil
 }
 
-// connect returns a connection that has answered.
+// connect returns an established connection.
 func connect(ctx context.Context, db *sql.DB) (*sql.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, writeLimit)
+	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
 	return db.Conn(ctx)
 }
 
-// transaction carries out statements between START TRANSACTION and COMMIT. What fails
-// before the COMMIT is sent is certain not to be there. An error means that the
-// connection is no good any more.
+// transaction runs do between START TRANSACTION and COMMIT. A failure before COMMIT is sent means
+// that the transaction certainly did not commit. An error means that the connection is no longer
+// usable.
 func transaction(conn *sql.Conn, do func(ctx context.Context) error) (Outcome, error) {
-	return transactionWithin(writeLimit, conn, do)
+	return transactionWithin(writeTimeout, conn, do)
 }
 
-// transactionWithin is transaction with a limit of its own.
+// transactionWithin is transaction with a custom timeout.
 func transactionWithin(limit time.Duration, conn *sql.Conn, do func(ctx context.Context) error) (Outcome, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()

@@ -13,57 +13,56 @@ import (
 	"time"
 )
 
-// logPipe lies between an agent and the file of its log. Its reader can stand still, as
-// does one whose disk hangs: who writes a line waits then, and everybody else who logs
-// waits for him.
+// logPipe connects an agent to its log file. Its reader can be stalled to simulate a hung log disk:
+// the goroutine that writes a line blocks, and all other goroutines that log block behind it.
 type logPipe struct {
 	in, out *os.File
-	moving  sync.Mutex // held for each move from the pipe to the file, and while the reader stands still
-	still   atomic.Bool
-	done    chan struct{} // closed when everything was read
+	copyMu  sync.Mutex // held for each write to the file, and while the reader is stalled
+	stalled atomic.Bool
+	done    chan struct{} // closed when the reader has exited
 }
 
-// The pipe.
+// Parameters of logPipe.
 const (
-	logPiece = 4096                  // bytes that are read at once
-	logFull  = 10 * time.Millisecond // the pipe is full when it takes nothing for so long
-	logDrain = time.Second           // for what an agent has said last
+	logChunkSize = 4096                  // bytes per read
+	logFull      = 10 * time.Millisecond // the pipe is full if it accepts nothing for this long
+	logDrain     = time.Second           // time allowed to drain an agent's last output
 )
 
-// newLogPipe starts to move what is written to in to a file.
+// newLogPipe creates a pipe and starts copying its contents to a writer.
 func newLogPipe(to io.Writer) (*logPipe, error) {
 	out, in, err := os.Pipe()
 	if err != nil {
 		return nil, fmt.Errorf("create log pipe: %w", err)
 	}
 	p := &logPipe{in: in, out: out, done: make(chan struct{})}
-	go p.move(to)
+	go p.copyTo(to)
 	return p, nil
 }
 
-// move ends when nobody can write any more, or by the deadline that close sets.
-func (p *logPipe) move(to io.Writer) {
+// copyTo returns when all write ends are closed, or at the deadline that close sets.
+func (p *logPipe) copyTo(to io.Writer) {
 	defer close(p.done)
-	buf := make([]byte, logPiece)
+	buf := make([]byte, logChunkSize)
 	for {
 		n, err := p.out.Read(buf)
-		p.moving.Lock()
+		p.copyMu.Lock()
 		_, werr := to.Write(buf[:n])
-		p.moving.Unlock()
+		p.copyMu.Unlock()
 		if err != nil || werr != nil {
 			return
 		}
 	}
 }
 
-// stick has the reader stand still, and fills the pipe.
-func (p *logPipe) stick(ctx context.Context) error {
-	if p.still.Load() {
+// stall blocks the reader and fills the pipe.
+func (p *logPipe) stall(ctx context.Context) error {
+	if p.stalled.Load() {
 		return nil
 	}
-	p.moving.Lock()
-	p.still.Store(true)
-	// The agent's own end blocks; this is another one of the same pipe.
+	p.copyMu.Lock()
+	p.stalled.Store(true)
+	// The agent's descriptor is blocking, so open a non-blocking one for the same pipe.
 	w, err := os.OpenFile(fmt.Sprintf("/proc/self/fd/%d", p.in.Fd()), os.O_WRONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
 		return fmt.Errorf("fill log pipe: %w", err)
@@ -73,7 +72,7 @@ func (p *logPipe) stick(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("fill log pipe: %w", err)
 	}
-	for filled := true; filled && err == nil; wait(ctx, logFull) { // the reader may have taken a piece before it stood still
+	for filled := true; filled && err == nil; wait(ctx, logFull) { // the reader may consume one more chunk before it blocks
 		filled, err = fill(raw)
 	}
 	if err != nil {
@@ -82,7 +81,7 @@ func (p *logPipe) stick(ctx context.Context) error {
 	return nil
 }
 
-// fill writes empty lines until no more fit, and reports whether any did.
+// fill writes newlines until the pipe is full, and reports whether it wrote any.
 func fill(raw syscall.RawConn) (some bool, err error) {
 	cerr := raw.Write(func(fd uintptr) bool {
 		for err == nil {
@@ -98,38 +97,38 @@ func fill(raw syscall.RawConn) (some bool, err error) {
 	return some, errors.Join(err, cerr)
 }
 
-// release lets the reader go on.
+// release unblocks the reader.
 func (p *logPipe) release() {
-	if p != nil && p.still.CompareAndSwap(true, false) {
-		p.moving.Unlock()
+	if p != nil && p.stalled.CompareAndSwap(true, false) {
+		p.copyMu.Unlock()
 	}
 }
 
-// close returns when what the agent has written is in the file. The agent has ended.
+// close waits until the agent's output is in the file. The agent must have exited.
 func (p *logPipe) close() {
 	if p == nil {
 		return
 	}
 	p.release()
 	_ = p.in.Close()
-	_ = p.out.SetReadDeadline(time.Now().Add(logDrain)) // somebody else may hold the other end
+	_ = p.out.SetReadDeadline(time.Now().Add(logDrain)) // another process may still hold the write end
 	<-p.done
 	_ = p.out.Close()
 }
 
-// StickLog has nobody read what the node's agent logs, until Heal. Only with
-// Options.LogPipes, and while the agent runs.
+// StallLog stops reading the agent's log output until Heal. It has no effect without
+// Options.LogPipes, or if the agent is not running.
 func (n *Node) StickLog(ctx context.Context) error {
 	if n.pipe == nil || !n.Running() {
 		return nil
 	}
-	return n.pipe.stick(ctx)
+	return n.pipe.stall(ctx)
 }
 
-// hangLog has nobody read what the master logs, and cuts it off: it learns that it is
-// deposed, and hangs before it has ended its sessions.
+// hangLog stalls the master's log output and partitions the master. It learns that it is deposed,
+// but blocks before it has closed its sessions.
 func hangLog(*rand.Rand) Fault {
-	var lost ways
+	var lost netPaths
 	return Fault{
 		Name: "the master's log output blocks, and the master is partitioned",
 		Break: func(ctx context.Context, c *Cluster, m *Node) error {

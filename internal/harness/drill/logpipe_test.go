@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestALogWhoseReaderStandsStillTakesNothing(t *testing.T) {
+func TestStalledLogPipeBlocksWrites(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "node1.log")
 	file, err := os.Create(path)
 	if err != nil {
@@ -18,7 +18,7 @@ func TestALogWhoseReaderStandsStillTakesNothing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	said := func(line string) <-chan error {
+	write := func(line string) <-chan error {
 		done := make(chan error, 1)
 		go func() {
 			_, err := p.in.WriteString(line)
@@ -26,19 +26,19 @@ func TestALogWhoseReaderStandsStillTakesNothing(t *testing.T) {
 		}()
 		return done
 	}
-	if err := <-said("first\n"); err != nil {
+	if err := <-write("first\n"); err != nil {
 		t.Fatal(err)
 	}
-	if err := p.stick(t.Context()); err != nil {
+	if err := p.stall(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	second := said(strings.Repeat("x", logPiece) + "second\n")
-	if err := p.stick(t.Context()); err != nil { // again: nothing happens
+	second := write(strings.Repeat("x", logChunkSize) + "second\n")
+	if err := p.stall(t.Context()); err != nil { // a second call is a no-op
 		t.Error(err)
 	}
 	select {
 	case err := <-second:
-		t.Errorf("it was written although nobody reads: %v", err)
+		t.Errorf("the write completed while the reader was stalled: %v", err)
 	default:
 	}
 	p.release()

@@ -19,37 +19,37 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/powerloss"
 )
 
-// stopLimit bounds an orderly stop of a node.
-const stopLimit = 40 * time.Second
+// stopTimeout limits a graceful stop of a node.
+const stopTimeout = 40 * time.Second
 
 // Node is one node of a cluster: an agent and its server.
 type Node struct {
 	ID                  int
 	RW, RO, Peer, Admin string
-	Witness             bool     // it has no server; set by who makes it one
+	Witness             bool     // it has no server; set by the caller that makes it a witness
 	Env                 []string // added to the environment of the agent
 
-	cluster *Cluster
-	config  string
-	dir     string
-	disk    *powerloss.Disk // of dir; nil: that of the machine
-	client  *api.Client
-	cmd     *exec.Cmd
-	exited  chan struct{}
-	paused  bool
-	hung    bool // its server is stopped where it is
-	killed  int  // process ID of the last server that KillServer ended
-	clock   clock
-	bare    bool // its data were removed, and the cluster was not well since
-	log     *os.File
-	pipe    *logPipe // before log; nil: none
+	cluster  *Cluster
+	config   string
+	dir      string
+	disk     *powerloss.Disk // holds dir; nil for the real disk
+	client   *api.Client
+	cmd      *exec.Cmd
+	exited   chan struct{}
+	paused   bool
+	hung     bool // its server is paused
+	killed   int  // process ID of the last server that KillServer ended
+	clock    clock
+	dataLost bool // its data was deleted, and the cluster has not been healthy since
+	log      *os.File
+	pipe     *logPipe // feeds log; nil if unused
 }
 
 // Start starts the node's agent.
 func (n *Node) Start() error { return n.run("server", "--config", n.config) }
 
-// Join starts a node that Add has made, by the command with which a user brings a new
-// machine into a cluster. It returns at once.
+// Join starts a node from Add with "phxsql join", as a user would. It does not wait for the join to
+// complete.
 func (n *Node) Join(token string, args ...string) error {
 	path := n.cluster.path(fmt.Sprintf("node%d.token", n.ID))
 	if err := os.WriteFile(path, []byte(token), 0o600); err != nil {
@@ -64,8 +64,7 @@ func (n *Node) Join(token string, args ...string) error {
 	return n.run(args...)
 }
 
-// TakeAddress gives a node that was not started yet the address that another one had for its
-// peers.
+// TakeAddress assigns the peer address of old to a node that has not been started yet.
 func TakeAddress(n, old *Node) error {
 	text, err := os.ReadFile(n.config)
 	if err != nil {
@@ -98,7 +97,7 @@ func (n *Node) run(args ...string) error {
 	if n.cluster.opt.Clocks {
 		cmd.Env = append(cmd.Env, host.EnvSkew+"="+n.clock.path)
 	}
-	// A node does not outlive the drill, however that ends.
+	// The node must not outlive the drill, even if the drill crashes.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	start := cmd.Start
 	if n.cluster.net != nil {
@@ -122,7 +121,7 @@ func (n *Node) run(args ...string) error {
 
 func (n *Node) logPath() string { return n.cluster.path(fmt.Sprintf("node%d.log", n.ID)) }
 
-// Log is the path of what the node's agent says.
+// Log returns the path of the agent's log file.
 func (n *Node) Log() string { return n.logPath() }
 
 // LogTail returns the end of the node's log.
@@ -135,7 +134,7 @@ func (n *Node) LogTail() string {
 	return strings.Join(lines[max(0, len(lines)-25):], "\n")
 }
 
-// Running reports whether the agent's process is there.
+// Running reports whether the agent's process is running.
 func (n *Node) Running() bool {
 	if n.cmd == nil {
 		return false
@@ -160,12 +159,12 @@ func (n *Node) KillAgent() error {
 	if err := n.signal(syscall.SIGKILL); err != nil {
 		return err
 	}
-	n.mendDisk() // nothing that waits for a disk can be killed
+	n.healDisk() // a process that is blocked on a disk cannot be killed
 	<-n.exited
 	return nil
 }
 
-// ServerPID is the process of the node's server.
+// ServerPID returns the process ID of the node's mysqld.
 func (n *Node) ServerPID() (int, error) {
 	es, err := os.ReadDir("/proc")
 	if err != nil {
@@ -184,7 +183,7 @@ func (n *Node) ServerPID() (int, error) {
 	return 0, fmt.Errorf("find server of node %d: no mysqld with a file in %s", n.ID, n.dir)
 }
 
-// KillServer kills the server only; its agent lives.
+// KillServer kills only the server. The agent keeps running.
 func (n *Node) KillServer() error {
 	pid, err := n.ServerPID()
 	if err != nil {
@@ -202,12 +201,12 @@ func (n *Node) KillAll() error {
 	pid, serverErr := n.ServerPID()
 	err := n.signal(syscall.SIGKILL)
 	if !n.Running() || errors.Is(err, os.ErrProcessDone) {
-		err = nil // it ended by itself meanwhile
+		err = nil // it has already exited
 	}
 	if serverErr == nil {
 		err = errors.Join(err, ignoreGone(syscall.Kill(pid, syscall.SIGKILL)))
 	}
-	n.mendDisk()
+	n.healDisk()
 	<-n.exited
 	return err
 }
@@ -219,8 +218,8 @@ func ignoreGone(err error) error {
 	return err
 }
 
-// Dump ends the agent and has it write what all its goroutines are doing to its log:
-// evidence for one that hangs.
+// Dump terminates the agent with SIGQUIT, so that it writes all goroutine stacks to its log. It is
+// used to diagnose hangs.
 func (n *Node) Dump() error {
 	if err := n.Heal(); err != nil {
 		return err
@@ -228,35 +227,33 @@ func (n *Node) Dump() error {
 	return n.signal(syscall.SIGQUIT)
 }
 
-// Pause stops the agent's process where it is; its server goes on.
+// Pause suspends the agent's process. Its server keeps running.
 func (n *Node) Pause() error {
 	n.paused = true
 	return n.signal(syscall.SIGSTOP)
 }
 
-// Resume lets a paused agent go on.
+// Resume resumes a paused agent.
 func (n *Node) Resume() error {
 	n.paused = false
 	return n.signal(syscall.SIGCONT)
 }
 
-// PauseServer stops the node's mysqld where it is; its agent goes on.
+// PauseServer suspends the node's mysqld. Its agent keeps running.
 func (n *Node) PauseServer() error {
 	n.hung = true
 	return n.signalServer(syscall.SIGSTOP)
 }
 
-// ResumeServer lets a paused mysqld go on. One that was killed meanwhile is no
-// error.
+// ResumeServer resumes a paused mysqld. It is not an error if the process was killed meanwhile.
 func (n *Node) ResumeServer() error {
 	n.hung = false
 	return ignoreGone(n.signalServer(syscall.SIGCONT))
 }
 
-// Heal undoes what a fault has done to the node's processes, whatever it was: it does
-// what a machine's init system does, and no more.
+// Heal undoes any fault of the node's processes. It does no more than an init system would.
 func (n *Node) Heal() error {
-	n.mendDisk()
+	n.healDisk()
 	n.pipe.release()
 	if !n.Running() {
 		return n.Start()
@@ -289,17 +286,17 @@ func (n *Node) Dir() string { return n.dir }
 // Config is the path of the node's configuration.
 func (n *Node) Config() string { return n.config }
 
-// Self is what the node says about itself.
+// Self returns the status that the node reports for itself.
 func (n *Node) Self(ctx context.Context) (api.MemberStatus, error) { return n.self(ctx) }
 
-// Stop asks the agent to stop, as an operator does, and waits.
+// Stop stops the agent gracefully with SIGTERM, and waits for it to exit.
 func (n *Node) Stop(ctx context.Context) error {
-	n.mendDisk()
+	n.healDisk()
 	n.pipe.release()
 	if err := n.signal(syscall.SIGTERM); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, stopLimit)
+	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 	defer cancel()
 	select {
 	case <-n.exited:
@@ -309,25 +306,26 @@ func (n *Node) Stop(ctx context.Context) error {
 	}
 }
 
-// Isolate cuts the node off from its peers; its clients still reach it. Only
-// with Options.Namespaces.
+// Isolate partitions the node from its peers; its clients still reach it. It requires
+// Options.Namespaces.
 func (n *Node) Isolate() error { return n.cluster.net.SetPeerLink(n.ID, false) }
 
-// Cut loses what the node sends to another one, in that direction only. Only with
+// Cut drops the packets from this node to another, in that direction only. It requires
 // Options.Namespaces.
 func (n *Node) Cut(to *Node) error { return n.cluster.net.SetPath(n.ID, to.ID, false) }
 
-// Uncut ends Cut.
+// Uncut undoes Cut.
 func (n *Node) Uncut(to *Node) error { return n.cluster.net.SetPath(n.ID, to.ID, true) }
 
-// Rejoin ends Isolate.
+// Rejoin undoes Isolate.
 func (n *Node) Rejoin() error { return n.cluster.net.SetPeerLink(n.ID, true) }
 
-// Shape makes the node's link to its peers slow, thin or lossy, for what it sends and what
-// it receives; zero Shapes restore it. Only with Options.Namespaces.
+// Shape applies latency, a bandwidth limit or packet loss to the node's outgoing and incoming peer
+// traffic. Zero Shapes restore the link. It requires Options.Namespaces.
 func (n *Node) Shape(out, in netlab.Shape) error { return n.cluster.net.ShapeLink(n.ID, out, in) }
 
-// Listen listens at an address as the node sees it. With Options.Namespaces only the node gets there.
+// Listen listens on an address in the node's network namespace. With Options.Namespaces, only that
+// node can reach it.
 func (n *Node) Listen(addr string) (ln net.Listener, err error) {
 	listen := func() error {
 		ln, err = net.Listen("tcp", addr)
@@ -339,5 +337,5 @@ func (n *Node) Listen(addr string) (ln net.Listener, err error) {
 	return ln, n.cluster.net.Within(n.ID, listen)
 }
 
-// PID is the process of the node's agent, which must run.
+// PID returns the process ID of the agent, which must be running.
 func (n *Node) PID() int { return n.cmd.Process.Pid }

@@ -13,7 +13,7 @@ import (
 // Nodes are some nodes of a cluster.
 type Nodes []*Node
 
-// each does something to all of them at once.
+// each calls f concurrently for all nodes.
 func (ns Nodes) each(f func(*Node) error) error {
 	var wg sync.WaitGroup
 	errs := make([]error, len(ns))
@@ -24,19 +24,19 @@ func (ns Nodes) each(f func(*Node) error) error {
 	return errors.Join(errs...)
 }
 
-// withData are those that have a server.
+// withData returns the nodes that have a server.
 func (ns Nodes) withData() Nodes {
 	return slices.DeleteFunc(slices.Clone(ns), func(n *Node) bool { return n.Witness })
 }
 
-// mendDisks ends all faults of disks; who waits for one goes on.
-func (ns Nodes) mendDisks() {
+// healDisks clears all disk faults, which unblocks pending I/O.
+func (ns Nodes) healDisks() {
 	for _, n := range ns {
-		n.mendDisk()
+		n.healDisk()
 	}
 }
 
-// logTails are the ends of what their agents have said.
+// logTails returns the last lines of each agent's log.
 func (ns Nodes) logTails() string {
 	var b strings.Builder
 	for _, n := range ns {
@@ -45,13 +45,13 @@ func (ns Nodes) logTails() string {
 	return b.String()
 }
 
-// clock is the one by which a node measures leases. It can be made wrong.
+// clock is the clock with which a node measures leases. It can be skewed.
 type clock struct {
 	path string // of the file that the node reads
 	skew host.Skew
 }
 
-// set makes the clock wrong. Only with Options.Clocks.
+// set skews the clock. It requires Options.Clocks.
 func (c *clock) set(s host.Skew) error {
 	c.skew = s
 	return host.WriteSkew(c.path, s)

@@ -6,13 +6,13 @@ import (
 	"time"
 )
 
-// DefaultRate is how many operations per second all clients of a drill begin together.
-// Three nodes, their servers and the clients then need about half a processor core while
-// nothing is broken, so that what a drill measures is the faults and not the machine.
+// DefaultRate is the total number of operations per second that the clients of a drill start. At
+// this rate, three healthy nodes, their servers and the clients use about half a CPU core, so a
+// drill measures the effect of the faults rather than the machine's capacity.
 const DefaultRate = 120
 
-// pacer spaces the operations of all clients. One that is nil spaces nothing. It is safe
-// for concurrent use.
+// pacer is a rate limiter shared by all clients. A nil pacer imposes no limit. It is safe for
+// concurrent use.
 type pacer struct {
 	every time.Duration
 
@@ -20,7 +20,7 @@ type pacer struct {
 	next time.Time // when the next operation may begin
 }
 
-// newPacer spaces so many operations evenly over each second; 0: as they come.
+// newPacer returns a pacer for rate evenly spaced operations per second, or nil if rate is 0.
 func newPacer(rate int) *pacer {
 	if rate <= 0 {
 		return nil
@@ -28,8 +28,7 @@ func newPacer(rate int) *pacer {
 	return &pacer{every: time.Second / time.Duration(rate)}
 }
 
-// wait returns when it is the caller's turn, first come, first served. Turns that nobody
-// took are not made up for.
+// wait blocks until the caller's time slot, in FIFO order. Unused slots do not accumulate.
 func (p *pacer) wait(ctx context.Context) {
 	if p == nil {
 		return

@@ -12,41 +12,41 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
-// The picture's measures, in pixels.
+// Dimensions of the chart, in pixels.
 const (
 	chartWidth  = 1400
 	chartHeight = 160
 	laneHeight  = 18
 	labelWidth  = 70
-	columns     = 700 // of the throughput
+	columns     = 700 // buckets of the throughput graph
 )
 
 //go:embed page.html
 var pageText string
 
 var pageTemplate = template.Must(template.New("page").Funcs(template.FuncMap{
-	"short": short,
-	"since": func(ns int64) string { return short(time.Duration(ns)) },
+	"short": formatSeconds,
+	"since": func(ns int64) string { return formatSeconds(time.Duration(ns)) },
 	"back": func(b Bout) string {
 		if b.Well == 0 {
 			return "with the next"
 		}
-		return short(time.Duration(b.Well - b.Mended))
+		return formatSeconds(time.Duration(b.Well - b.Mended))
 	},
 	"inc": func(i int) int { return i + 1 },
 }).Parse(pageText))
 
-// page is what the template needs.
+// page is the data for the report template.
 type page struct {
 	*Verdict
 	Width, Height, Label int
 	Area                 string // the throughput, as an SVG path
-	Peak                 string // what its top means
+	Peak                 string // label of the graph's maximum
 	Bars                 []bar
 	Lanes                []lane
 	Ticks                []tick
 	Legend               []legend
-	Phases               []string // of promotions, in their order
+	Phases               []string // names of the promotion phases, in order
 	Promotions           []promotion
 }
 
@@ -56,7 +56,7 @@ type promotion struct {
 	Cells []string
 }
 
-// bar is a rectangle with a text that shows on hovering.
+// bar is a rectangle with a tooltip.
 type bar struct {
 	X, Y, W, H float64
 	Class      string
@@ -73,12 +73,12 @@ type lane struct {
 type tick struct {
 	X      float64
 	Text   string
-	Anchor string // of the text: start or end
+	Anchor string // SVG text-anchor: start or end
 }
 
 type legend struct{ Class, Text string }
 
-// writePage writes the report that one can look at.
+// writePage writes the HTML report.
 func writePage(path string, v *Verdict, acks []int64, end int64) error {
 	f, err := os.Create(path)
 	if err != nil {
@@ -105,11 +105,13 @@ func newPage(v *Verdict, acks []int64, end int64) *page {
 		if to == 0 {
 			to = end
 		}
-		row := float64(y + i%3*laneHeight) // overlapping faults stand below each other
-		title := fmt.Sprintf("%d: %s, from %s to %s, %s without commits", b.N, b.Text, short(time.Duration(b.Broken)), short(time.Duration(to)), short(b.Pause))
+		row := float64(y + i%3*laneHeight) // overlapping faults are drawn in separate rows
+		title := fmt.Sprintf("%d: %s, from %s to %s, %s without commits",
+			b.N, b.Text, formatSeconds(time.Duration(b.Broken)), formatSeconds(time.Duration(to)), formatSeconds(b.Pause))
 		p.Bars = append(p.Bars, bar{x(b.Broken), row, max(2, x(to)-x(b.Broken)), laneHeight - 4, "fault", title, b.N})
 		if b.Well > 0 {
-			p.Bars = append(p.Bars, bar{x(to), row, max(1, x(b.Well)-x(to)), laneHeight - 4, "repair", fmt.Sprintf("%d: repair until %s", b.N, short(time.Duration(b.Well))), 0})
+			p.Bars = append(p.Bars, bar{x(to), row, max(1, x(b.Well)-x(to)), laneHeight - 4, "repair",
+				fmt.Sprintf("%d: repair until %s", b.N, formatSeconds(time.Duration(b.Well))), 0})
 		}
 	}
 	y += 3*laneHeight + 8
@@ -120,7 +122,8 @@ func newPage(v *Verdict, acks []int64, end int64) *page {
 	p.ticks(end, x)
 	p.promotions(v.Failovers)
 	p.Height = y + 24
-	for _, s := range []api.State{api.StateMaster, api.StateFollower, api.StatePromoting, api.StateDemoting, api.StateStarting, api.StateProving, api.StateFaulty, stateSilent} {
+	for _, s := range []api.State{api.StateMaster, api.StateFollower, api.StatePromoting, api.StateDemoting,
+		api.StateStarting, api.StateProving, api.StateFaulty, stateSilent} {
 		p.Legend = append(p.Legend, legend{string(s), string(s)})
 	}
 	return p
@@ -135,7 +138,7 @@ func (p *page) promotions(fs []Failover) {
 				at = i + 1
 				continue
 			}
-			p.Phases = slices.Insert(p.Phases, at, ph.Name) // after the one before it
+			p.Phases = slices.Insert(p.Phases, at, ph.Name) // after the preceding phase
 			at++
 		}
 	}
@@ -148,23 +151,23 @@ func (p *page) promotions(fs []Failover) {
 	}
 }
 
-// throughput draws the acknowledgements of each column. What comes at once after a pause
-// is far more than all else: what exceeds three times the 90th percentile is cut off.
+// throughput plots the acknowledgments per column. The burst after a pause would dwarf all other
+// values, so the graph is clipped at three times the 90th percentile.
 func (p *page) throughput(acks []int64, end int64) {
 	counts := make([]int, columns)
 	for _, a := range acks {
 		counts[min(columns-1, int(a*columns/(end+1)))]++
 	}
-	most := max(1, min(slices.Max(counts), 3*slices.Sorted(slices.Values(counts))[columns*9/10]))
+	peak := max(1, min(slices.Max(counts), 3*slices.Sorted(slices.Values(counts))[columns*9/10]))
 	var b strings.Builder
 	fmt.Fprintf(&b, "M%d,%d", labelWidth, chartHeight)
 	for i, n := range counts {
-		y := float64(chartHeight) * (1 - float64(min(n, most))/float64(most))
+		y := float64(chartHeight) * (1 - float64(min(n, peak))/float64(peak))
 		fmt.Fprintf(&b, " L%.1f,%.1f L%.1f,%.1f", labelWidth+float64(i)*chartWidth/columns, y, labelWidth+float64(i+1)*chartWidth/columns, y)
 	}
 	fmt.Fprintf(&b, " L%d,%d Z", labelWidth+chartWidth, chartHeight)
 	p.Area = b.String()
-	p.Peak = fmt.Sprintf("%.0f/s", float64(most)/(float64(end)/columns/float64(time.Second)))
+	p.Peak = fmt.Sprintf("%.0f/s", float64(peak)/(float64(end)/columns/float64(time.Second)))
 }
 
 func newLane(node, y int, changes []Change, end int64, x func(int64) float64) lane {
@@ -173,7 +176,7 @@ func newLane(node, y int, changes []Change, end int64, x func(int64) float64) la
 	add := func(to int64) {
 		if last != nil {
 			l.Bars = append(l.Bars, bar{x(last.At), float64(y), max(0.5, x(to)-x(last.At)), laneHeight, string(last.State),
-				fmt.Sprintf("node %d is %s from %s to %s", node, last.State, short(time.Duration(last.At)), short(time.Duration(to))), 0})
+				fmt.Sprintf("node %d is %s from %s to %s", node, last.State, formatSeconds(time.Duration(last.At)), formatSeconds(time.Duration(to))), 0})
 		}
 	}
 	for i := range changes {
@@ -186,7 +189,7 @@ func newLane(node, y int, changes []Change, end int64, x func(int64) float64) la
 	return l
 }
 
-// ticks puts about a dozen times on the axis.
+// ticks places about a dozen labels on the time axis.
 func (p *page) ticks(end int64, x func(int64) float64) {
 	step := time.Second
 	for _, s := range []int{2, 5, 10, 30, 60, 120, 300, 600, 1800} {

@@ -9,16 +9,16 @@ import (
 	"time"
 )
 
-// Failover is a promotion, as the new master's log tells it.
+// Failover is a promotion, parsed from the new master's log.
 type Failover struct {
 	Node   int       `json:"node"`
-	Open   time.Time `json:"open"` // when clients got through
+	Open   time.Time `json:"open"` // when the gate opened to clients
 	Reason string    `json:"reason"`
 	Took   string    `json:"took"`
 	Phases []Phase   `json:"phases"`
 }
 
-// Phase is a part of a failover, named by what ends it.
+// Phase is a part of a failover, named after the event that ends it.
 type Phase struct {
 	Name string `json:"name"`
 	Took string `json:"took"`
@@ -27,9 +27,9 @@ type Phase struct {
 // firstCommit is the phase from the open gate to the first acknowledged write.
 const firstCommit = "first_commit"
 
-// addFirstCommits adds that phase to failovers, which must be in the order in which they
-// came. Acknowledgements are nanoseconds since begun. One that was followed by the next
-// failover before anything was acknowledged has none.
+// addFirstCommits adds the firstCommit phase to failovers, which must be in chronological order.
+// The acks are nanoseconds since begun. A failover gets no such phase if the next one occurred
+// before any write was acknowledged.
 func addFirstCommits(fs []Failover, begun time.Time, acks []int64) {
 	acks = slices.Sorted(slices.Values(acks))
 	for i := range fs {
@@ -43,8 +43,8 @@ func addFirstCommits(fs []Failover, begun time.Time, acks []int64) {
 	}
 }
 
-// phaseTimes are the times of each phase of all failovers; "all" is the whole way to the
-// open gate.
+// phaseTimes returns the durations of each phase across all failovers. The key "all" is the total
+// time until the gate opened.
 func phaseTimes(fs []Failover) map[string][]time.Duration {
 	out := map[string][]time.Duration{}
 	add := func(name, took string) {
@@ -61,7 +61,7 @@ func phaseTimes(fs []Failover) map[string][]time.Duration {
 	return out
 }
 
-// promoted marks the line in a node's log.
+// promoted identifies the log line of a promotion.
 const promoted = `msg="this node is the master"`
 
 // readFailovers finds the promotions in a node's log.
@@ -90,7 +90,7 @@ func parseFailover(node int, line string) Failover {
 	for _, a := range attributes(line) {
 		switch name, phase := strings.CutPrefix(a[0], "phases."); {
 		case a[0] == "time":
-			f.Open, _ = time.Parse(time.RFC3339Nano, a[1]) // else zero: it is not placed on the timeline
+			f.Open, _ = time.Parse(time.RFC3339Nano, a[1]) // on error it is zero, and is not shown on the timeline
 		case a[0] == "duration":
 			f.Took = a[1]
 		case name == "reason":

@@ -10,16 +10,16 @@ import (
 	"time"
 )
 
-// Recorder keeps what clients were told: when writes were acknowledged, and, if it has
-// a file, every operation as a line of JSON. It is safe for concurrent use.
+// Recorder records the responses that clients received: the times of acknowledged writes and, if it
+// has a file, every operation as a line of JSON. It is safe for concurrent use.
 type Recorder struct {
 	begun time.Time
 
 	mu     sync.Mutex
 	file   *os.File
 	out    *bufio.Writer
-	failed error   // the first failure to write
-	acks   []int64 // when acknowledgements came
+	failed error   // the first write error
+	acks   []int64 // times of the acknowledgments
 	newest int64   // when the newest acknowledged write began
 }
 
@@ -33,7 +33,7 @@ type record struct {
 	Error   string `json:"error,omitempty"`
 }
 
-// NewRecorder starts the clock. An empty path keeps no history.
+// NewRecorder starts the drill's clock. If path is empty, no history file is written.
 func NewRecorder(path string) (*Recorder, error) {
 	r := &Recorder{begun: time.Now()}
 	if path == "" {
@@ -41,13 +41,13 @@ func NewRecorder(path string) (*Recorder, error) {
 	}
 	f, err := os.Create(path)
 	if err != nil {
-		return nil, fmt.Errorf("make history: %w", err)
+		return nil, fmt.Errorf("create history: %w", err)
 	}
 	r.file, r.out = f, bufio.NewWriterSize(f, 1<<16)
 	return r, nil
 }
 
-// Now is the time of the drill, in nanoseconds; 0 without a recorder.
+// Now returns the nanoseconds since the drill began, or 0 for a nil Recorder.
 func (r *Recorder) Now() int64 {
 	if r == nil {
 		return 0
@@ -57,7 +57,7 @@ func (r *Recorder) Now() int64 {
 
 var outcomeWords = map[Outcome]string{Acknowledged: "acknowledged", Refused: "refused", Unknown: "unknown"}
 
-// Write notes the outcome of a write.
+// Write records the outcome of a write.
 func (r *Recorder) Write(load string, begin, end int64, o Outcome, what any, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -68,15 +68,14 @@ func (r *Recorder) Write(load string, begin, end int64, o Outcome, what any, err
 	r.line(record{Load: load, Begin: begin, End: end, Outcome: outcomeWords[o], What: what}, err)
 }
 
-// Read notes an answer.
+// Read records the result of a read.
 func (r *Recorder) Read(load string, begin, end int64, what any) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.line(record{Load: load, Begin: begin, End: end, Outcome: "read", What: what}, nil)
 }
 
-// NoConnection notes that a client could not connect. A recorder that is nil notes
-// nothing.
+// NoConnection records that a client could not connect. It does nothing for a nil Recorder.
 func (r *Recorder) NoConnection(addr string, begin int64, err error) {
 	if r == nil {
 		return
@@ -101,7 +100,7 @@ func (r *Recorder) line(rec record, err error) {
 	r.failed = err
 }
 
-// Close ends the history.
+// Close flushes and closes the history file.
 func (r *Recorder) Close() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -116,14 +115,14 @@ func (r *Recorder) Close() error {
 	return nil
 }
 
-// Acks are the moments of all acknowledgements, roughly ascending.
+// Acks returns the times of all acknowledgments, in roughly ascending order.
 func (r *Recorder) Acks() []int64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return append([]int64(nil), r.acks...)
 }
 
-// WaitAck waits until a write is acknowledged that began at a moment or later.
+// WaitAck waits until a write that began at or after since is acknowledged.
 func (r *Recorder) WaitAck(since int64, tick func() error) error {
 	for {
 		r.mu.Lock()
@@ -138,7 +137,7 @@ func (r *Recorder) WaitAck(since int64, tick func() error) error {
 	}
 }
 
-// Pause is the longest time without an acknowledgement between two moments.
+// Pause returns the longest interval without an acknowledgment between from and to.
 func (r *Recorder) Pause(from, to int64) time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -17,41 +17,40 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// The registers of a Registers load.
+// Parameters of the Registers workload.
 const (
-	registers       = 6 // rows
-	clientsPerPort  = 10
-	registerLimit   = 6 * time.Second       // of one operation; what takes longer has an unknown outcome
-	registerPause   = 60 * time.Millisecond // longest between two operations of a client
-	linearizeLimit  = 90 * time.Second      // of the search that draws a violation
-	registersSchema = "registers"
+	registers        = 6 // rows
+	clientsPerPort   = 10
+	registerTimeout  = 6 * time.Second       // per operation; after a timeout the outcome is unknown
+	registerPause    = 60 * time.Millisecond // maximum time between two operations of a client
+	linearizeTimeout = 90 * time.Second      // for the search that visualizes a violation
+	registersSchema  = "registers"
 )
 
-// Registers reads and writes single rows through all read-write ports, and
-// records when each operation began and ended and what it said. Clients keep
-// their connections for as long as they hold: one that is attached to a deposed
-// master must not get an old answer from it.
+// Registers reads and writes single rows through all read-write ports, and records the start, end
+// and result of each operation. Clients keep their connections as long as possible, because a
+// client that is connected to a deposed master must not get a stale read from it.
 type Registers struct {
-	*crew
-	target     Target
-	random     *rand.Rand
-	dir        string        // for the picture
-	rec        *Recorder     // nil: nobody keeps the history
-	era        time.Duration // how long a set of registers is used; 0: for ever
-	pause      time.Duration // longest time between two operations of a client
-	turns      *pacer        // with the clients of other loads; nil: none
-	staleReads bool          // old answers are no broken promise
-	idlers     int           // clients per port that wait for its master to be deposed
-	begun      time.Time
-	next       atomic.Int64 // every value is written once
+	*clientGroup
+	target      Target
+	random      *rand.Rand
+	dir         string        // output directory for the visualization
+	rec         *Recorder     // nil if no history file is kept
+	era         time.Duration // how long a set of registers is used; 0 for no limit
+	pause       time.Duration // longest time between two operations of a client
+	pacer       *pacer        // rate limit shared with other workloads; nil for none
+	staleReads  bool          // stale reads are not violations
+	idleClients int           // clients per port that wait for its master to be deposed
+	begun       time.Time
+	next        atomic.Int64 // every value is written once
 
-	mu      sync.Mutex
-	history []porcupine.Operation
-	pending int              // writes of unknown outcome
-	acked   ackedWrite       // the newest
-	heard   map[string]int64 // when each port answered last
-	// surprises counts reads that were sent on connections from before a takeover.
-	surprises int
+	mu           sync.Mutex
+	history      []porcupine.Operation
+	pending      int              // writes of unknown outcome
+	acked        ackedWrite       // the newest
+	lastResponse map[string]int64 // time of each port's last response
+	// staleReadProbes counts the reads sent on connections that were opened before a failover.
+	staleReadProbes int
 }
 
 // ackedWrite is a write that was acknowledged.
@@ -67,7 +66,7 @@ type registerOp struct {
 	value int64 // what was written
 }
 
-// StartRegisters makes the registers and starts the clients.
+// StartRegisters creates the registers table and starts the clients.
 func (c *Cluster) StartRegisters(ctx context.Context, seed uint64) (*Registers, error) {
 	return startRegistersOf(ctx, &Registers{target: c, random: Site{Seed: seed}.random("registers"), dir: c.opt.Dir, pause: registerPause}, clientsPerPort)
 }
@@ -78,18 +77,18 @@ func startRegistersOf(ctx context.Context, r *Registers, clients int) (*Register
 	if err != nil {
 		return nil, err
 	}
-	r.crew, r.begun, r.heard = newCrew(ctx), time.Now(), map[string]int64{}
-	site := Site{Target: r.target, Rec: r.rec, Pace: r.turns}
+	r.clientGroup, r.begun, r.lastResponse = newClientGroup(ctx), time.Now(), map[string]int64{}
+	site := Site{Target: r.target, Rec: r.rec, Pace: r.pacer}
 	id := 0
 	for _, p := range r.target.Ports() {
-		for i := range clients + r.idlers {
+		for i := range clients + r.idleClients {
 			me := id
 			id++
-			one := func(conn *sql.Conn) error { return r.one(conn, p.RW, me, r.draw()) }
+			one := func(conn *sql.Conn) error { return r.execute(conn, p.RW, me, r.randomOp()) }
 			if i < clients {
 				err = r.client(site, p.RW, registersSchema, r.pause, one)
 			} else {
-				err = r.idler(site, p.RW, me)
+				err = r.startIdleClient(site, p.RW, me)
 			}
 			if err != nil {
 				r.Stop()
@@ -100,8 +99,8 @@ func startRegistersOf(ctx context.Context, r *Registers, clients int) (*Register
 	return r, nil
 }
 
-// draw chooses an operation; two thirds are reads.
-func (r *Registers) draw() registerOp {
+// randomOp returns a random operation; two thirds are reads.
+func (r *Registers) randomOp() registerOp {
 	op := registerOp{key: r.base() + r.random.IntN(registers), write: r.random.IntN(3) == 0}
 	if op.write {
 		op.value = r.next.Add(1)
@@ -109,10 +108,10 @@ func (r *Registers) draw() registerOp {
 	return op
 }
 
-// one does one operation through a port and records it. An error means that the
-// connection is no good any more.
-func (r *Registers) one(conn *sql.Conn, port string, client int, op registerOp) error {
-	ctx, cancel := context.WithTimeout(context.Background(), registerLimit)
+// execute runs one operation through a port and records it. An error means that the connection is
+// no longer usable.
+func (r *Registers) execute(conn *sql.Conn, port string, client int, op registerOp) error {
+	ctx, cancel := context.WithTimeout(context.Background(), registerTimeout)
 	defer cancel()
 	call := r.now()
 	var got int64
@@ -126,19 +125,19 @@ func (r *Registers) one(conn *sql.Conn, port string, client int, op registerOp) 
 		}
 	}
 	end := r.now()
-	r.tell(op, call, end, got, err)
+	r.record(op, call, end, got, err)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if err == nil {
-		r.heard[port] = max(r.heard[port], end)
+		r.lastResponse[port] = max(r.lastResponse[port], end)
 	}
 	switch {
 	case err != nil && (!op.write || classify(err) == Refused):
-		return err // it has no effect and told nothing
+		return err // it had no effect and returned no value
 	case err != nil:
 		end = math.MaxInt64 // it may take effect at any time, or never
 		r.pending++
-		client = 1000 + len(r.history) // its client goes on to other operations
+		client = 1000 + len(r.history) // use a new client ID, because the real client continues with other operations
 	case op.write && call >= r.acked.began:
 		r.acked = ackedWrite{op.key, call}
 	}
@@ -146,8 +145,8 @@ func (r *Registers) one(conn *sql.Conn, port string, client int, op registerOp) 
 	return err
 }
 
-// base is the first of the registers in use. The outcome of a write that nobody knows
-// makes the judgement of its register harder from then on; new ones keep it easy.
+// base returns the first of the registers in use. A write with an unknown outcome makes all later
+// checking of its register more expensive, so the workload periodically moves to new registers.
 func (r *Registers) base() int {
 	if r.era == 0 {
 		return 0
@@ -155,12 +154,12 @@ func (r *Registers) base() int {
 	return int(time.Since(r.begun)/r.era) * registers
 }
 
-// tell keeps an operation in the history.
-func (r *Registers) tell(op registerOp, call, end, got int64, err error) {
+// record passes an operation to the Recorder, if there is one.
+func (r *Registers) record(op registerOp, call, end, got int64, err error) {
 	if r.rec == nil {
 		return
 	}
-	shift := r.rec.Now() - end // between the two clocks
+	shift := r.rec.Now() - end // offset between the two clocks
 	what := map[string]int64{"register": int64(op.key), "value": op.value}
 	if op.write {
 		r.rec.Write("registers", call+shift, end+shift, classify(err), what, err)
@@ -172,8 +171,8 @@ func (r *Registers) tell(op registerOp, call, end, got int64, err error) {
 
 func (r *Registers) now() int64 { return int64(time.Since(r.begun)) }
 
-// Endure breaks the cluster once, waits until writes are acknowledged again, and
-// until every node is well.
+// Endure injects one fault, and waits until writes are acknowledged again and every node is
+// healthy.
 func (r *Registers) Endure(ctx context.Context, f Fault) error {
 	c, ok := r.target.(*Cluster)
 	if !ok {
@@ -252,9 +251,8 @@ var registerModel = porcupine.Model{
 	},
 }
 
-// Verify returns an error unless there is one order of all operations that agrees
-// with what every client saw and with real time. The picture of a history that
-// has none is written to the cluster's folder.
+// Verify returns an error unless the history is linearizable. It writes a visualization of a
+// violation to the output directory.
 func (r *Registers) Verify() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -263,7 +261,7 @@ func (r *Registers) Verify() error {
 	if wrong < 0 {
 		return nil
 	}
-	_, info := porcupine.CheckOperationsVerbose(registerModel, parts[wrong], linearizeLimit)
+	_, info := porcupine.CheckOperationsVerbose(registerModel, parts[wrong], linearizeTimeout)
 	path := filepath.Join(r.dir, "registers.html")
 	if err := porcupine.VisualizePath(registerModel, info, path); err != nil {
 		return fmt.Errorf("check registers: reads were not linearizable; the visualization cannot be written: %w", err)

@@ -19,7 +19,8 @@ func TestLinearizableAgreesWithASearch(t *testing.T) {
 		writes := 1 + random.Int64N(4)
 		for i := range writes + random.Int64N(5) {
 			call := random.Int64N(15)
-			o := porcupine.Operation{Input: registerOp{write: i < writes, value: i + 1}, Output: random.Int64N(writes + 1), Call: call, Return: call + random.Int64N(8)}
+			o := porcupine.Operation{Input: registerOp{write: i < writes, value: i + 1}, Output: random.Int64N(writes + 1),
+				Call: call, Return: call + random.Int64N(8)}
 			if i < writes && random.IntN(4) == 0 {
 				o.Return = math.MaxInt64
 			}

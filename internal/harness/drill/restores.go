@@ -23,9 +23,9 @@ const restoreLimit = 10 * time.Minute
 type restores struct {
 	*backups
 	history timeline
-	// The restore to the time end must equal portrait, which describes the drilled cluster.
-	end      time.Time
-	portrait string
+	// The restore to the time end must match finalState, which describes the drilled cluster.
+	end        time.Time
+	finalState string
 }
 
 // drillWithBackups runs the drill while the cluster makes backups, and then restores them.
@@ -49,7 +49,7 @@ func (r *run) checkRestores(ctx context.Context, b *backups) (err error) {
 		return fmt.Errorf("inject a fault into the backup target: %w", b.err)
 	}
 	all := restores{backups: b, end: time.Now()}
-	if all.portrait, err = r.c.Portrait(ctx, r.c.Nodes[0]); err != nil {
+	if all.finalState, err = r.c.Portrait(ctx, r.c.Nodes[0]); err != nil {
 		return err
 	}
 	if err := r.rec.Close(); err != nil {
@@ -60,7 +60,7 @@ func (r *run) checkRestores(ctx context.Context, b *backups) (err error) {
 	}
 	ranges, err := all.awaitRanges(ctx)
 	if err != nil {
-		r.broken("backups did not recover: %v", err)
+		r.violation("backups did not recover: %v", err)
 		return nil
 	}
 	for _, n := range r.c.Nodes {
@@ -75,7 +75,7 @@ func (r *run) checkRestores(ctx context.Context, b *backups) (err error) {
 
 // awaitRanges waits until the backups cover the whole drill.
 func (r *restores) awaitRanges(ctx context.Context) (ranges []api.BackupRange, err error) {
-	ctx, cancel := context.WithTimeout(ctx, backupLimit)
+	ctx, cancel := context.WithTimeout(ctx, backupTimeout)
 	defer cancel()
 	err = Eventually(ctx, func() error {
 		if err := r.await(ctx, r.end); err != nil {
@@ -166,8 +166,8 @@ func (r *restores) restore(ctx context.Context, dir string, at time.Time) (err e
 		return err
 	}
 	portrait, err := c.Portrait(ctx, node)
-	if err == nil && portrait != r.portrait {
-		err = fmt.Errorf("it differs from the drilled cluster:\n%s", Difference(r.portrait, portrait))
+	if err == nil && portrait != r.finalState {
+		err = fmt.Errorf("it differs from the drilled cluster:\n%s", Difference(r.finalState, portrait))
 	}
 	return err
 }

@@ -7,21 +7,21 @@ import (
 	"time"
 )
 
-// Result is how the cluster bore a fault, or several that overlapped.
+// Result summarizes how the cluster handled one fault, or several overlapping ones.
 type Result struct {
 	Fault  string
 	Family string        `json:",omitempty"`
-	Outage bool          `json:",omitempty"` // the cluster need not serve before the mend
+	Outage bool          `json:",omitempty"` // the cluster need not serve before the repair
 	Pause  time.Duration // longest time without an acknowledged write
-	Back   time.Duration // from the mend until every node was well again
+	Back   time.Duration // from the repair until every node was healthy
 }
 
-// witness is a load that knows what statements a broken promise may come from.
-type witness interface {
+// evidenceSource is a workload that can list the statements that may have caused a violation.
+type evidenceSource interface {
 	Evidence(broken []string) []string
 }
 
-// evidence are the statements that what a verdict found broken may come from.
+// evidence returns the statements that may have caused the violations in a verdict.
 func evidence(loads []Load, v *Verdict) []string {
 	if !v.Broke() {
 		return nil
@@ -32,22 +32,22 @@ func evidence(loads []Load, v *Verdict) []string {
 	}
 	var out []string
 	for _, l := range loads {
-		if w, ok := l.(witness); ok {
+		if w, ok := l.(evidenceSource); ok {
 			out = append(out, w.Evidence(texts)...)
 		}
 	}
 	return out
 }
 
-// overlapping is the family of faults that overlapped: nobody can tell which of them made
-// the cluster wait.
+// overlapping is the family of overlapping faults, whose downtime cannot be attributed to one of
+// them.
 const overlapping = "several at once"
 
-// results are the times of all episodes after which all was well.
-func results(bouts []Bout) []Result {
+// results returns the timings of all episodes from which the cluster recovered.
+func results(faults []Bout) []Result {
 	var rs []Result
 	first := 0
-	for i, b := range bouts {
+	for i, b := range faults {
 		if b.Well == 0 {
 			continue
 		}
@@ -55,7 +55,7 @@ func results(bouts []Bout) []Result {
 		if b.Refused != "" {
 			r.Fault += " (refused)"
 		}
-		for _, o := range bouts[first:i] {
+		for _, o := range faults[first:i] {
 			r.Fault, r.Family, r.Outage, r.Pause = overlapping, overlapping, true, max(r.Pause, o.Pause)
 		}
 		rs = append(rs, r)
@@ -64,7 +64,7 @@ func results(bouts []Bout) []Result {
 	return rs
 }
 
-// Summary renders the times of each kind of fault: how often, median, worst.
+// Summary formats the count and the median and worst timings for each kind of fault.
 func Summary(rs []Result) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%-40s %5s %22s %22s\n", "fault", "times", "without commits", "healthy after repair")
@@ -76,7 +76,7 @@ func Summary(rs []Result) string {
 	return b.String()
 }
 
-// grouped are results by a name, and the names in the order in which they came.
+// grouped groups results by name, and returns the names in order of first appearance.
 func grouped(rs []Result, name func(Result) string) ([]string, map[string][]Result) {
 	var names []string
 	by := map[string][]Result{}
@@ -90,7 +90,7 @@ func grouped(rs []Result, name func(Result) string) ([]string, map[string][]Resu
 	return names, by
 }
 
-// sorted are the times of results, each ascending.
+// sorted returns the Pause and Back durations of the results, each in ascending order.
 func sorted(rs []Result) (pause, back []time.Duration) {
 	for _, r := range rs {
 		pause, back = append(pause, r.Pause), append(back, r.Back)
@@ -101,10 +101,10 @@ func sorted(rs []Result) (pause, back []time.Duration) {
 }
 
 func medianAndWorst(ds []time.Duration) string {
-	return short(ds[len(ds)/2]) + ", worst " + short(ds[len(ds)-1])
+	return formatSeconds(ds[len(ds)/2]) + ", worst " + formatSeconds(ds[len(ds)-1])
 }
 
-// percentile is the smallest of ascending times that so many percent do not exceed.
+// percentile returns the nearest-rank percentile of sorted durations.
 func percentile(ds []time.Duration, percent int) time.Duration {
 	return ds[max(0, (len(ds)*percent+99)/100-1)]
 }
@@ -112,21 +112,22 @@ func percentile(ds []time.Duration, percent int) time.Duration {
 // markdown renders results as the rows of a table, a row for each name.
 func markdown(head string, rs []Result, name func(Result) string) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "| %s | count | without commits: median | p99 | longest | all healthy after the repair: median | p99 | longest |\n| --- |%s\n", head, strings.Repeat(" ---: |", 7))
+	fmt.Fprintf(&b, "| %s | count | without commits: median | p99 | longest | all healthy after the repair: median | p99 | longest |\n| --- |%s\n",
+		head, strings.Repeat(" ---: |", 7))
 	names, by := grouped(rs, name)
 	slices.Sort(names)
 	for _, n := range names {
 		fmt.Fprintf(&b, "| %s | %d |", n, len(by[n]))
 		pause, back := sorted(by[n])
 		for _, ds := range [][]time.Duration{pause, back} {
-			fmt.Fprintf(&b, " %s | %s | %s |", short(percentile(ds, 50)), short(percentile(ds, 99)), short(ds[len(ds)-1]))
+			fmt.Fprintf(&b, " %s | %s | %s |", formatSeconds(percentile(ds, 50)), formatSeconds(percentile(ds, 99)), formatSeconds(ds[len(ds)-1]))
 		}
 		b.WriteString("\n")
 	}
 	return b.String()
 }
 
-// familyName separates faults during which the cluster must serve.
+// familyName returns the family of a result, with a suffix if the fault may cause an outage.
 func familyName(r Result) string {
 	if r.Outage && r.Family != overlapping {
 		return r.Family + ", service may stop"

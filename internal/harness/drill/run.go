@@ -17,47 +17,47 @@ import (
 
 // The limits of a drill.
 const (
-	startLimit = 2 * time.Minute
-	serveLimit = 60 * time.Second  // from the mend, or from a fault that leaves a majority, to the first commit
-	wellLimit  = 120 * time.Second // from the mend until every node is well
-	judgeLimit = 4 * time.Minute
-	DefaultRun = 20 // faults, if neither a number nor a time is given
+	startTimeout   = 2 * time.Minute
+	serveTimeout   = 60 * time.Second  // from the repair, or from a fault that leaves a majority, to the first commit
+	healthyTimeout = 120 * time.Second // from the repair until every node is healthy
+	checkTimeout   = 4 * time.Minute
+	DefaultRun     = 20 // number of faults if neither a count nor a duration is given
 )
 
 // historyFile is the name of the history in the folder of the report.
 const historyFile = "history.jsonl"
 
-// Plan says what drill to run.
+// Plan configures a drill.
 type Plan struct {
 	Seed   uint64
 	Faults int           // 0: as many as fit into For
-	For    time.Duration // 0: until Faults are done; the fault that is on its way is finished
-	Each   int           // instead: each kind so many times, one after the other; 0: as they are drawn
+	For    time.Duration // 0: until Faults are done; a fault in progress is always completed
+	Each   int           // if not 0, inject each kind this many times without overlap, instead of at random
 	Loads  []LoadKind
 	Kinds  []Kind
-	Rate   int   // operations per second of all clients; 0: as many as they can
+	Rate   int   // total operations per second; 0: unlimited
 	Large  int64 // size of the largest transactions, bytes; 0: DefaultLarge
 	// Restores is the number of points in time to restore from backups afterward; 0 makes no backups.
 	Restores int
-	// Out is the folder of the report.
+	// Out is the directory of the report.
 	Out string
-	// Command repeats this drill.
+	// Command is the command line that reproduces this drill.
 	Command string
 	Cluster Options
 }
 
-// Bout is one fault of a drill, as it went. Times are nanoseconds since the drill began.
+// FaultRecord describes one injected fault. Times are nanoseconds since the drill began.
 type Bout struct {
 	N       int           `json:"n"`
 	Kind    string        `json:"kind"`
 	Family  string        `json:"family"`
-	Outage  bool          `json:"outage,omitempty"` // the cluster need not serve until the mend
+	Outage  bool          `json:"outage,omitempty"` // the cluster need not serve until the repair
 	Text    string        `json:"text"`
-	Master  int           `json:"master"` // before it; 0 if there was none
+	Master  int           `json:"master"` // the master before the fault; 0 if there was none
 	Overlap Overlap       `json:"overlap,omitempty"`
 	Broken  int64         `json:"broken"`
 	Mended  int64         `json:"mended"`
-	Well    int64         `json:"well"`  // when all nodes were well; 0 if the next fault came before
+	Well    int64         `json:"well"`  // when all nodes were healthy; 0 if the next fault came first
 	Pause   time.Duration `json:"pause"` // longest time without a commit
 	Refused string        `json:"refused,omitempty"`
 }
@@ -65,7 +65,7 @@ type Bout struct {
 // Verdict is the result of a drill.
 type Verdict struct {
 	OK bool `json:"ok"`
-	// Interrupted says that it ended before the plan was done; what was done was judged.
+	// Interrupted is set if the drill ended early. The completed part was still checked.
 	Interrupted bool          `json:"interrupted,omitempty"`
 	Seed        uint64        `json:"seed"`
 	Command     string        `json:"command"`
@@ -76,16 +76,16 @@ type Verdict struct {
 	Bouts       []Bout        `json:"faults"`
 	Findings    []Finding     `json:"findings"`
 	Failovers   []Failover    `json:"failovers"`
-	// Changes are those of the nodes' states.
+	// Changes are the state transitions of the nodes.
 	Changes []Change `json:"changes"`
-	// Broken are promises that no load keeps the book of: service that did not come
-	// back, members that differ.
+	// Broken lists the violations that belong to no workload, such as a cluster that did not
+	// recover or members that differ.
 	Broken []string `json:"broken,omitempty"`
-	// Evidence are the statements of clients that a broken promise may come from.
+	// Evidence lists the client statements that may have caused a violation.
 	Evidence []string `json:"evidence,omitempty"`
 }
 
-// run is a drill that runs.
+// run is the state of a running drill.
 type run struct {
 	plan    Plan
 	c       *Cluster
@@ -94,16 +94,17 @@ type run struct {
 	watch   *watch
 	verdict *Verdict
 	start   time.Time
-	end     int64 // of the timeline
+	end     int64 // end of the report's timeline
 	// interrupt is closed when the drill is to end early.
 	interrupt <-chan struct{}
 }
 
-// Run runs a drill and writes its report. The error says that it could not be run or
-// judged; a broken promise is no error but a verdict. The cluster's folder stays.
+// Run runs a drill and writes its report. An error means that the drill could not be run or
+// checked; violated guarantees are reported in the Verdict instead. The cluster's directory is
+// kept.
 //
-// The end of the context interrupts the drill: no further fault is begun, the cluster is
-// mended and must be well again, and what was done is judged.
+// Canceling the context interrupts the drill: no further fault starts, the cluster is repaired and
+// must become healthy, and the completed part is checked.
 func Run(ctx context.Context, p Plan) (*Verdict, error) {
 	if p.Each > 0 {
 		p.Faults, p.For = p.Each*len(p.Kinds), 0
@@ -127,7 +128,7 @@ func Run(ctx context.Context, p Plan) (*Verdict, error) {
 	err := r.do(ctx)
 	r.verdict.Evidence = evidence(r.loads, r.verdict)
 	r.verdict.Took = time.Since(r.verdict.Began)
-	if r.end > 0 { // it ran; what could not be judged is no reason to hide the rest
+	if r.end > 0 { // the drill ran, so report it even if some checks could not be completed
 		err = errors.Join(err, r.report())
 	}
 	return r.verdict, err
@@ -139,7 +140,7 @@ func (r *run) do(ctx context.Context) (err error) {
 		return err
 	}
 	defer r.c.Close()
-	begin, cancel := context.WithTimeout(ctx, startLimit)
+	begin, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	if err := r.c.Start(begin); err != nil {
 		return fmt.Errorf("start cluster: %w", err)
@@ -148,14 +149,14 @@ func (r *run) do(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, r.rec.Close()) }()
-	r.c.awaitCommit = func(ctx context.Context) error { return r.waitAck(ctx, serveLimit) }
+	r.c.awaitCommit = func(ctx context.Context) error { return r.waitAck(ctx, serveTimeout) }
 	r.start = time.Now()
 	r.interrupt = ctx.Done()
 	ctx = context.WithoutCancel(ctx)
 	r.watch = startWatch(ctx, r.c, r.rec.Now)
 	defer r.watch.Stop()
 	defer func() { stopLoads(r.loads) }()
-	if err := r.putLoads(ctx, r.c); err != nil {
+	if err := r.startWorkloads(ctx, r.c); err != nil {
 		return err
 	}
 	if r.plan.Restores > 0 {
@@ -166,19 +167,19 @@ func (r *run) do(ctx context.Context) (err error) {
 
 // drill injects the faults and checks the workloads.
 func (r *run) drill(ctx context.Context) error {
-	well := r.attack(ctx)
+	recovered := r.injectFaults(ctx)
 	r.end = r.rec.Now()
 	r.verdict.Interrupted = r.interrupted()
-	if err := r.hearAlarms(); err != nil || !well {
-		r.keepEvidence(ctx)
+	if err := r.checkAlarms(); err != nil || !recovered {
+		r.saveDiagnostics(ctx)
 		return err
 	}
 	return r.judge(ctx)
 }
 
-// putLoads puts the load on a target and waits until it serves. The caller must stop
-// the loads, also after an error.
-func (r *run) putLoads(ctx context.Context, on Target) (err error) {
+// startWorkloads starts the workloads on a target and waits for the first commit. The caller must
+// stop them, even after an error.
+func (r *run) startWorkloads(ctx context.Context, on Target) (err error) {
 	r.loads, err = startLoads(ctx, r.plan.Loads, Site{
 		Target: on, Rec: r.rec, Dir: r.plan.Out, Pace: newPacer(r.plan.Rate), Large: r.plan.Large, Seed: r.plan.Seed,
 		StaleReads: slices.ContainsFunc(r.plan.Kinds, func(k Kind) bool { return k.Beyond != "" }),
@@ -186,13 +187,13 @@ func (r *run) putLoads(ctx context.Context, on Target) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := r.waitAck(ctx, serveLimit); err != nil {
+	if err := r.waitAck(ctx, serveTimeout); err != nil {
 		return fmt.Errorf("start workloads: %w", err)
 	}
 	return nil
 }
 
-// interrupted reports that nothing further is to be begun.
+// interrupted reports whether the drill has been told to end early.
 func (r *run) interrupted() bool {
 	select {
 	case <-r.interrupt:
@@ -202,16 +203,15 @@ func (r *run) interrupted() bool {
 	}
 }
 
-// keepEvidence has every agent write down what it is doing, for a cluster that did not
-// come back.
-func (r *run) keepEvidence(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, stopLimit)
+// saveDiagnostics saves the status and the goroutine stacks of a cluster that did not recover.
+func (r *run) saveDiagnostics(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 	defer cancel()
 	if text, err := r.c.Run(ctx, "status", "-o", "json"); err == nil {
-		_ = os.WriteFile(filepath.Join(r.plan.Out, "status.json"), []byte(text), 0o644) // the report does without
+		_ = os.WriteFile(filepath.Join(r.plan.Out, "status.json"), []byte(text), 0o644) // optional for the report
 	}
 	if f, err := os.Create(filepath.Join(r.plan.Out, "drill-goroutines.txt")); err == nil {
-		_ = pprof.Lookup("goroutine").WriteTo(f, 2) // what the clients are waiting for
+		_ = pprof.Lookup("goroutine").WriteTo(f, 2) // shows where the clients are blocked
 		_ = f.Close()
 	}
 	for _, n := range r.c.Nodes {
@@ -228,17 +228,17 @@ func (r *run) keepEvidence(ctx context.Context) {
 
 func (r *run) say(format string, args ...any) { r.plan.Cluster.Say(format, args...) }
 
-// broken notes a promise that was not kept.
-func (r *run) broken(format string, args ...any) {
+// violation records a violated guarantee.
+func (r *run) violation(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	r.verdict.Broken = append(r.verdict.Broken, text)
 	r.say("BROKEN: %s", text)
 }
 
-// attack breaks the cluster until the plan is done or the drill is interrupted. False
-// says that it did not come back.
-func (r *run) attack(ctx context.Context) bool {
-	var s script = NewSchedule(r.plan.Seed, r.plan.Kinds)
+// injectFaults runs episodes until the plan is complete or the drill is interrupted. It returns
+// false if the cluster does not recover.
+func (r *run) injectFaults(ctx context.Context) bool {
+	var s faultSource = NewSchedule(r.plan.Seed, r.plan.Kinds)
 	if r.plan.Each > 0 {
 		s = &eachKind{Schedule: NewSchedule(r.plan.Seed, r.plan.Kinds)}
 	}
@@ -264,12 +264,12 @@ func (r *run) done(n int) bool {
 	return r.interrupted() || r.plan.Faults > 0 && n >= r.plan.Faults || r.plan.For > 0 && time.Since(r.start) >= r.plan.For
 }
 
-// waitAck waits for a commit that begins from now on.
+// waitAck waits until a write that begins after this call is acknowledged.
 func (r *run) waitAck(ctx context.Context, limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	return r.rec.WaitAck(r.rec.Now(), func() error {
-		wait(ctx, pollEvery)
+		wait(ctx, pollInterval)
 		if ctx.Err() != nil {
 			return fmt.Errorf("no write was acknowledged for %v", limit)
 		}
@@ -277,7 +277,7 @@ func (r *run) waitAck(ctx context.Context, limit time.Duration) error {
 	})
 }
 
-// report writes everything about the drill.
+// report collects the logs and writes the report.
 func (r *run) report() error {
 	v := r.verdict
 	v.Changes = r.watch.Changes()
@@ -290,8 +290,8 @@ func (r *run) report() error {
 		if err := copyFile(n.Log(), filepath.Join(r.plan.Out, filepath.Base(n.Log()))); err != nil {
 			return err
 		}
-		for _, said := range []string{filepath.Join(n.dir, DataPart, "error.log"), n.dir + ".mysqld.log"} { // the second after closeDisks
-			if err := copyFile(said, filepath.Join(r.plan.Out, fmt.Sprintf("node%d.mysqld.log", n.ID))); err != nil && !errors.Is(err, os.ErrNotExist) {
+		for _, path := range []string{filepath.Join(n.dir, DataPart, "error.log"), n.dir + ".mysqld.log"} { // the second exists after closeDisks
+			if err := copyFile(path, filepath.Join(r.plan.Out, fmt.Sprintf("node%d.mysqld.log", n.ID))); err != nil && !errors.Is(err, os.ErrNotExist) {
 				return err
 			}
 		}
@@ -301,7 +301,7 @@ func (r *run) report() error {
 	return r.writeReport()
 }
 
-// writeReport writes the verdict, for programs and as a picture.
+// writeReport writes the verdict as JSON and as HTML.
 func (r *run) writeReport() error {
 	v := r.verdict
 	text, err := json.MarshalIndent(v, "", "  ")
@@ -325,8 +325,8 @@ func copyFile(from, to string) error {
 	return nil
 }
 
-// Broke reports that some promise was broken. One that is neither that nor OK could not
-// be judged in full.
+// Broke reports whether any guarantee was violated. If neither Broke nor OK is true, some checks
+// could not be completed.
 func (v *Verdict) Broke() bool {
 	for _, f := range v.Findings {
 		if len(f.Wrong) > 0 {
@@ -336,7 +336,7 @@ func (v *Verdict) Broke() bool {
 	return len(v.Broken) > 0
 }
 
-// String tells the verdict in a few lines.
+// String summarizes the verdict in a few lines.
 func (v *Verdict) String() string {
 	var b strings.Builder
 	if rs := results(v.Bouts); len(rs) > 0 {
@@ -365,7 +365,7 @@ func (v *Verdict) String() string {
 	return b.String()
 }
 
-// String tells the judgement over a load.
+// String summarizes the result of a workload.
 func (f Finding) String() string {
 	var b strings.Builder
 	word := "kept"
@@ -382,11 +382,11 @@ func (f Finding) String() string {
 	return b.String()
 }
 
-// clip cuts what is too long for a terminal; the report has it all.
+// clip truncates text that is too long for a terminal. The report has the full text.
 func clip(s string) string {
-	const most = 2000
-	if len(s) <= most {
+	const maxLen = 2000
+	if len(s) <= maxLen {
 		return s
 	}
-	return s[:most] + "..."
+	return s[:maxLen] + "..."
 }

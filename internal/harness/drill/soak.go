@@ -13,11 +13,11 @@ import (
 	"time"
 )
 
-// Soak is a long drill in chunks, each on a fresh cluster. Its state is a file, so that
-// a later call goes on where an earlier one was stopped.
+// Soak is a long drill that runs in chunks, each on a fresh cluster. Its state is saved in a file,
+// so that a later call resumes where an earlier one stopped.
 type Soak struct {
 	Dir    string
-	Faults int           // in all, over all calls
+	Faults int           // total over all calls
 	Chunk  int           // faults on one cluster
 	For    time.Duration // begin no chunk after this time; 0: no limit
 	// Plan makes the plan of a chunk; Seed, Faults and Out are set by the soak.
@@ -25,24 +25,24 @@ type Soak struct {
 	Say  func(format string, args ...any)
 }
 
-// SoakState is what a soak has done so far.
+// SoakState is the progress of a soak.
 type SoakState struct {
-	Seed   uint64      `json:"seed"` // of the first chunk; the next has one more
+	Seed   uint64      `json:"seed"` // seed of the first chunk; incremented for each chunk
 	Done   int         `json:"done"` // faults
 	Chunks []SoakChunk `json:"chunks"`
-	// Results are the times of each fault after which all was well.
+	// Results are the timings of each fault from which the cluster recovered.
 	Results []Result `json:"results"`
 	// Phases are the times of each phase of all promotions.
 	Phases map[string][]time.Duration `json:"phases"`
-	// Running is the folder of the cluster that is at work; a call that was killed leaves it.
+	// Running is the directory of the current cluster. It remains set if the soak is killed.
 	Running string `json:"running,omitempty"`
 }
 
-// SoakChunk is one chunk that was judged.
+// SoakChunk is the result of one chunk.
 type SoakChunk struct {
 	Seed      uint64         `json:"seed"`
 	Faults    int            `json:"faults"`
-	Families  map[string]int `json:"families"` // faults of each
+	Families  map[string]int `json:"families"` // number of faults per family
 	Failovers int            `json:"failovers"`
 	OK        bool           `json:"ok"`
 	Took      time.Duration  `json:"took"`
@@ -57,9 +57,9 @@ const (
 	summaryFile = "summary.md"
 )
 
-// Run goes on with the soak until all faults are done, time is over, a promise is
-// broken, or the context ends; what was done of the chunk by then is judged and counts.
-// The state tells how far it came.
+// Run continues the soak until all faults are done, the time is up, a guarantee is violated, or the
+// context ends. An interrupted chunk is still checked and counted. The returned state records the
+// progress.
 func (s Soak) Run(ctx context.Context, seed uint64) (SoakState, error) {
 	if err := os.MkdirAll(s.Dir, 0o755); err != nil {
 		return SoakState{}, fmt.Errorf("create soak directory: %w", err)
@@ -127,8 +127,7 @@ func (s Soak) save(st SoakState) error {
 	return nil
 }
 
-// chunk runs one drill. Of one that kept every promise the report stays,
-// without the history.
+// chunk runs one drill. If it passes, its report is kept and its history is deleted.
 func (s Soak) chunk(ctx context.Context, st *SoakState, seed uint64, faults int) (*Verdict, error) {
 	p, err := s.Plan(seed, faults)
 	if err != nil {
@@ -148,17 +147,18 @@ func (s Soak) chunk(ctx context.Context, st *SoakState, seed uint64, faults int)
 		return v, err
 	}
 	if err := os.Remove(filepath.Join(p.Out, historyFile)); err != nil {
-		return v, fmt.Errorf("tidy up: %w", err)
+		return v, fmt.Errorf("clean up: %w", err)
 	}
 	if err := os.RemoveAll(p.Cluster.Dir); err != nil {
-		return v, fmt.Errorf("tidy up: %w", err)
+		return v, fmt.Errorf("clean up: %w", err)
 	}
 	return v, nil
 }
 
 func (st *SoakState) add(v *Verdict) {
 	st.Done += len(v.Bouts)
-	c := SoakChunk{Seed: v.Seed, Faults: len(v.Bouts), Families: map[string]int{}, Failovers: len(v.Failovers), OK: v.OK, Took: v.Took, Command: v.Command, Findings: v.Findings, Broken: v.Broken}
+	c := SoakChunk{Seed: v.Seed, Faults: len(v.Bouts), Families: map[string]int{}, Failovers: len(v.Failovers),
+		OK: v.OK, Took: v.Took, Command: v.Command, Findings: v.Findings, Broken: v.Broken}
 	for _, b := range v.Bouts {
 		c.Families[b.Family]++
 	}
@@ -172,7 +172,7 @@ func (st *SoakState) add(v *Verdict) {
 	st.Results = append(st.Results, results(v.Bouts)...)
 }
 
-// OK reports that no chunk has broken a promise.
+// OK reports whether all chunks have passed.
 func (st SoakState) OK() bool {
 	for _, c := range st.Chunks {
 		if !c.OK {
@@ -190,7 +190,7 @@ func (st SoakState) String() string {
 	return b.String()
 }
 
-// total says in numbers what was done and found.
+// total formats the totals of all chunks.
 func (st SoakState) total() string {
 	var b strings.Builder
 	var took time.Duration
@@ -206,7 +206,8 @@ func (st SoakState) total() string {
 			fmt.Fprintf(&b, "BROKEN: seed %d: %s\n", c.Seed, c.Command)
 		}
 	}
-	fmt.Fprintf(&b, "%d faults on %d clusters in %v, %d promotions, %d operations acknowledged: ", st.Done, len(st.Chunks), took.Round(time.Second), failovers, acked)
+	fmt.Fprintf(&b, "%d faults on %d clusters in %v, %d promotions, %d operations acknowledged: ",
+		st.Done, len(st.Chunks), took.Round(time.Second), failovers, acked)
 	if bad == 0 {
 		b.WriteString("every promise was kept\n")
 	} else {

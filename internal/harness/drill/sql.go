@@ -15,29 +15,29 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/drill/statements"
 )
 
-// The clients of ordinary SQL.
+// Parameters of the sql workload.
 const (
-	sqlPause = 60 * time.Millisecond // longest between two statements
-	sqlLimit = 15 * time.Second      // of one statement
+	sqlPause = 60 * time.Millisecond // maximum time between two statements
+	sqlLimit = 15 * time.Second      // timeout of one statement
 )
 
-// ordinary sends drawn statements on every port. A statement that fails with an error of the
-// server is fine. What counts is what becomes of the cluster: that is judged for all loads.
-type ordinary struct {
-	*crew
+// sqlLoad sends generated statements to every port. Server errors are acceptable. What matters is
+// the resulting state of the cluster, which is checked once for all workloads.
+type sqlLoad struct {
+	*clientGroup
 	site Site
 	log  *statementLog
 
-	mu                            sync.Mutex
-	sessions                      int
-	acknowledged, refused, unsure int
+	mu                             sync.Mutex
+	sessions                       int
+	acknowledged, refused, unknown int
 }
 
-func startOrdinary(ctx context.Context, s Site) (Load, error) {
+func startSQL(ctx context.Context, s Site) (Load, error) {
 	if err := prepare(ctx, s.Target, statements.Setup...); err != nil {
 		return nil, err
 	}
-	o := &ordinary{crew: newCrew(ctx), site: s, log: newStatementLog(s.Dir)}
+	o := &sqlLoad{clientGroup: newClientGroup(ctx), site: s, log: newStatementLog(s.Dir)}
 	for i, p := range s.Target.Ports() {
 		for j, addr := range []string{p.RW, p.RO} {
 			client, readOnly := 2*i+j, j == 1
@@ -47,7 +47,7 @@ func startOrdinary(ctx context.Context, s Site) (Load, error) {
 				number++
 				return o.session(conn, client, statements.NewSession(s.Seed, client, number-1, readOnly))
 			}
-			if err := o.client(s, addr, statements.Schema, sqlPause, one, manyStatements); err != nil {
+			if err := o.client(s, addr, statements.Schema, sqlPause, one, multiStatements); err != nil {
 				o.Stop()
 				return nil, err
 			}
@@ -56,14 +56,14 @@ func startOrdinary(ctx context.Context, s Site) (Load, error) {
 	return o, nil
 }
 
-// manyStatements lets a client send several statements at once.
-func manyStatements(c *mysql.Config) { c.MultiStatements = true }
+// multiStatements lets a client send several statements at once.
+func multiStatements(c *mysql.Config) { c.MultiStatements = true }
 
 // errSessionOver ends a connection when its session is over.
 var errSessionOver = errors.New("the session is over")
 
-// session carries out a session. Its connection is not used again.
-func (o *ordinary) session(conn *sql.Conn, client int, s statements.Session) error {
+// session runs a session. Its connection is not reused.
+func (o *sqlLoad) session(conn *sql.Conn, client int, s statements.Session) error {
 	o.mu.Lock()
 	o.sessions++
 	o.mu.Unlock()
@@ -80,7 +80,7 @@ func (o *ordinary) session(conn *sql.Conn, client int, s statements.Session) err
 	return errSessionOver
 }
 
-func (o *ordinary) step(conn *sql.Conn, client int, s statements.Step) (Outcome, error) {
+func (o *sqlLoad) step(conn *sql.Conn, client int, s statements.Step) (Outcome, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), sqlLimit)
 	defer cancel()
 	begin := o.site.Rec.Now()
@@ -99,7 +99,7 @@ func (o *ordinary) step(conn *sql.Conn, client int, s statements.Step) (Outcome,
 	case Refused:
 		o.refused++
 	default:
-		o.unsure++
+		o.unknown++
 	}
 	return outcome, err
 }
@@ -117,20 +117,22 @@ func execute(ctx context.Context, conn *sql.Conn, s statements.Step) error {
 	return errors.Join(err, stmt.Close())
 }
 
-// Stop ends the clients and writes down what they sent.
-func (o *ordinary) Stop() {
-	o.crew.Stop()
+// Stop stops the clients and writes their statements to files.
+func (o *sqlLoad) Stop() {
+	o.clientGroup.Stop()
 	o.log.write()
 }
 
-// Evidence are the statements that a broken promise may come from.
-func (o *ordinary) Evidence(broken []string) []string { return o.log.about(broken) }
+// Evidence returns the statements that may have caused the given violations.
+func (o *sqlLoad) Evidence(broken []string) []string { return o.log.relatedTo(broken) }
 
-// Judge tidies up: what goes on by itself, and names of which MySQL makes others on each
-// member. Those must go everywhere with their schema.
-func (o *ordinary) Judge(ctx context.Context) (Finding, error) {
+// Judge cleans up before the members are compared. It removes prepared transactions, scheduled
+// events, and the schema whose object names MySQL converts differently on each member. Dropping
+// that schema must remove those objects everywhere.
+func (o *sqlLoad) Judge(ctx context.Context) (Finding, error) {
 	o.mu.Lock()
-	f := Finding{Load: "sql", Acked: o.acknowledged, Facts: fmt.Sprintf("%d sessions, %d statements acknowledged, %d refused, %d unknown", o.sessions, o.acknowledged, o.refused, o.unsure)}
+	f := Finding{Load: "sql", Acked: o.acknowledged,
+		Facts: fmt.Sprintf("%d sessions, %d statements acknowledged, %d refused, %d unknown", o.sessions, o.acknowledged, o.refused, o.unknown)}
 	o.mu.Unlock()
 	db, err := o.site.Target.Open(o.site.Target.Ports()[0].RW, "")
 	if err != nil {
@@ -141,17 +143,18 @@ func (o *ordinary) Judge(ctx context.Context) (Finding, error) {
 	if err != nil {
 		return f, fmt.Errorf("list prepared transactions: %w", err)
 	}
-	var tidy []string
+	var cleanup []string
 	for _, l := range left {
 		if x, ok := preparedName(l); ok {
-			tidy = append(tidy, "XA ROLLBACK "+x)
+			cleanup = append(cleanup, "XA ROLLBACK "+x)
 		}
 	}
-	events, err := query(ctx, db, "SELECT CONCAT('DROP EVENT `', event_schema, '`.`', event_name, '`') FROM information_schema.events WHERE event_schema = '"+statements.Schema+"'")
+	events, err := query(ctx, db, "SELECT CONCAT('DROP EVENT `', event_schema, '`.`', event_name, '`') FROM information_schema.events WHERE event_schema = '"+
+		statements.Schema+"'")
 	if err != nil {
 		return f, fmt.Errorf("list events: %w", err)
 	}
-	for _, q := range append(append(tidy, events...), "DROP DATABASE "+statements.Letters) {
+	for _, q := range append(append(cleanup, events...), "DROP DATABASE "+statements.Letters) {
 		if _, err := db.ExecContext(ctx, q); err != nil {
 			f.Wrong = append(f.Wrong, fmt.Sprintf("%s: %v", q, err))
 		}
@@ -159,11 +162,12 @@ func (o *ordinary) Judge(ctx context.Context) (Finding, error) {
 	return f, nil
 }
 
-// preparedName is the name of a transaction in a line of XA RECOVER, if it is one of ours.
+// preparedName returns the XID in a row of XA RECOVER, if this workload created it.
 func preparedName(line string) (string, bool) {
 	var format, global, branch int
 	var data string
-	if _, err := fmt.Sscanf(line, "%d | %d | %d | %s", &format, &global, &branch, &data); err != nil || global > len(data) || !strings.HasPrefix(data, statements.Prepared) {
+	if _, err := fmt.Sscanf(line, "%d | %d | %d | %s", &format, &global, &branch, &data); err != nil || global > len(data) ||
+		!strings.HasPrefix(data, statements.Prepared) {
 		return "", false
 	}
 	return fmt.Sprintf("'%s','%s',%d", data[:global], data[global:], format), true

@@ -17,29 +17,30 @@ import (
 )
 
 const (
-	// mostEvidence is how many statements a verdict shows.
-	mostEvidence = 40
-	// delimiter ends statements in files for the client mysql: routines hold semicolons.
+	// maxEvidence is the maximum number of statements that a verdict shows.
+	maxEvidence = 40
+	// delimiter terminates statements in files for the mysql client, because routines contain
+	// semicolons.
 	delimiter = "//"
 )
 
-// statementLog keeps what clients sent. It is safe for concurrent use.
+// statementLog records the statements that clients sent. It is safe for concurrent use.
 type statementLog struct {
 	dir string
 
 	mu      sync.Mutex
-	clients map[int]string // their ports
-	sent    []sentence
+	clients map[int]string // description of each client's port
+	sent    []loggedStatement
 	written bool
 }
 
-// sentence is a statement that was sent, or the begin of a session.
-type sentence struct {
-	client int
-	at     int64 // nanoseconds since the drill began
-	text   string
-	begins bool // of a session, whose scenes text names
-	became string
+// loggedStatement is a statement that was sent, or the start of a session.
+type loggedStatement struct {
+	client       int
+	at           int64 // nanoseconds since the drill began
+	text         string
+	sessionStart bool // if set, text lists the session's scenarios
+	outcome      string
 }
 
 func newStatementLog(dir string) *statementLog {
@@ -55,21 +56,21 @@ func (l *statementLog) client(n int, port string) {
 func (l *statementLog) session(client int, scenes []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.sent = append(l.sent, sentence{client: client, text: strings.Join(scenes, ", "), begins: true})
+	l.sent = append(l.sent, loggedStatement{client: client, text: strings.Join(scenes, ", "), sessionStart: true})
 }
 
 func (l *statementLog) add(client int, at int64, s statements.Step, o Outcome, err error) {
-	became := outcomeWords[o]
+	outcome := outcomeWords[o]
 	if err != nil {
-		became += ": " + strings.ReplaceAll(err.Error(), "\n", " ")
+		outcome += ": " + strings.ReplaceAll(err.Error(), "\n", " ")
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.sent = append(l.sent, sentence{client: client, at: at, text: filled(s), became: became})
+	l.sent = append(l.sent, loggedStatement{client: client, at: at, text: interpolate(s), outcome: outcome})
 }
 
-// filled is a statement with its arguments in place of the marks.
-func filled(s statements.Step) string {
+// interpolate returns a statement with its arguments substituted for the placeholders.
+func interpolate(s statements.Step) string {
 	parts := strings.Split(s.Text, "?")
 	if len(parts) != len(s.Args)+1 {
 		return s.Text
@@ -89,29 +90,29 @@ func filled(s statements.Step) string {
 	return b.String()
 }
 
-// drawnName is a name that only one session of a client uses at a time.
-var drawnName = regexp.MustCompile(`[a-z]+\d+_\d+_\d+`)
+// generatedName matches object names that only one session of a client uses at a time.
+var generatedName = regexp.MustCompile(`[a-z]+\d+_\d+_\d+`)
 
-// about returns the statements with names that texts mention, oldest first; without any, the
-// last ones.
-func (l *statementLog) about(texts []string) []string {
-	names := drawnName.FindAllString(strings.Join(texts, "\n"), -1)
+// relatedTo returns the statements that use a generated name which occurs in texts, oldest first.
+// If texts contain no such name, it returns the most recent statements.
+func (l *statementLog) relatedTo(texts []string) []string {
+	names := generatedName.FindAllString(strings.Join(texts, "\n"), -1)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var out []string
 	for _, s := range slices.Backward(l.sent) {
-		if len(out) == mostEvidence {
+		if len(out) == maxEvidence {
 			break
 		}
-		if !s.begins && (len(names) == 0 || slices.ContainsFunc(names, func(n string) bool { return strings.Contains(s.text, n) })) {
-			out = append(out, fmt.Sprintf("%8.3fs %s: %s  -- %s", time.Duration(s.at).Seconds(), l.clients[s.client], visible(s.text), s.became))
+		if !s.sessionStart && (len(names) == 0 || slices.ContainsFunc(names, func(n string) bool { return strings.Contains(s.text, n) })) {
+			out = append(out, fmt.Sprintf("%8.3fs %s: %s  -- %s", time.Duration(s.at).Seconds(), l.clients[s.client], visible(s.text), s.outcome))
 		}
 	}
 	slices.Reverse(out)
 	return out
 }
 
-// visible writes bytes that are no UTF-8 as \x..; all else stays.
+// visible escapes a string that is not valid UTF-8, and returns others unchanged.
 func visible(s string) string {
 	if strings.ToValidUTF8(s, "") == s {
 		return s
@@ -119,8 +120,8 @@ func visible(s string) string {
 	return fmt.Sprintf("%+q", s)
 }
 
-// write makes a file for each client that the program mysql can repeat. What cannot be
-// written is no reason to end a drill.
+// write creates a file for each client that the mysql client can replay. Write errors are ignored,
+// so that they do not end a drill.
 func (l *statementLog) write() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -148,10 +149,10 @@ func (l *statementLog) writeClient(n int, port string) error {
 	return errors.Join(out.Flush(), f.Close())
 }
 
-func (s sentence) print(out io.Writer) {
-	if s.begins {
+func (s loggedStatement) print(out io.Writer) {
+	if s.sessionStart {
 		fmt.Fprintf(out, "\n-- A session: %s\nconnect %s\n", s.text, statements.Schema)
 		return
 	}
-	fmt.Fprintf(out, "-- %.3fs, %s\n%s%s\n", time.Duration(s.at).Seconds(), s.became, s.text, delimiter)
+	fmt.Fprintf(out, "-- %.3fs, %s\n%s%s\n", time.Duration(s.at).Seconds(), s.outcome, s.text, delimiter)
 }

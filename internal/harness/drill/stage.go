@@ -18,11 +18,11 @@ import (
 	mysql "github.com/go-sql-driver/mysql"
 )
 
-// Stage is a cluster that runs already, and what may be done to it: a staging cluster. The
-// drill reaches it through the client ports and through commands that somebody wrote down.
+// Stage describes an existing staging cluster and the faults that may be injected into it. The
+// drill accesses it only through the client ports and through user-supplied shell commands.
 type Stage struct {
 	User         string `toml:"user"`
-	PasswordFile string `toml:"password_file"` // relative to the stage's own file
+	PasswordFile string `toml:"password_file"` // relative to the stage file
 	Nodes        []StageNode
 	Faults       []StageFault
 
@@ -31,18 +31,18 @@ type Stage struct {
 
 // StageNode is a node of a stage.
 type StageNode struct {
-	Name string `toml:"name"` // what {node} stands for in commands
+	Name string `toml:"name"` // replaces {node} in commands
 	RW   string `toml:"rw"`   // the ports, host:port
 	RO   string `toml:"ro"`
 }
 
-// StageFault is what may be done to nodes of a stage.
+// StageFault is a fault that may be injected into nodes of a stage.
 type StageFault struct {
 	Name   string        `toml:"name"`
 	On     string        `toml:"on"`    // master, follower, any or all; default any
 	Break  string        `toml:"break"` // shell commands, run for each node; {node} is its name
 	Mend   string        `toml:"mend"`
-	Hold   time.Duration `toml:"hold"`   // between the two; default 3 s
+	Hold   time.Duration `toml:"hold"`   // time between Break and Mend; default 3s
 	Outage bool          `toml:"outage"` // the cluster need not serve until Mend
 }
 
@@ -60,8 +60,8 @@ func LoadStage(path string) (*Stage, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read target: %w", err)
 	}
-	if strange := meta.Undecoded(); len(strange) > 0 {
-		return nil, fmt.Errorf("read target %s: there is no setting %s", path, strange[0])
+	if unknown := meta.Undecoded(); len(unknown) > 0 {
+		return nil, fmt.Errorf("read target %s: there is no setting %s", path, unknown[0])
 	}
 	s.Nodes, s.Faults = s.Node, s.Fault
 	if s.PasswordFile != "" {
@@ -80,7 +80,7 @@ func LoadStage(path string) (*Stage, error) {
 	return &s.Stage, nil
 }
 
-// check refuses what is incomplete, all of it at once, and fills in defaults.
+// check validates the stage, reports all errors together, and fills in defaults.
 func (s *Stage) check() error {
 	var errs []error
 	refuse := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
@@ -119,7 +119,7 @@ func (s *Stage) check() error {
 	return errors.Join(errs...)
 }
 
-// String tells what would be done.
+// String lists the commands that the drill would run.
 func (s *Stage) String() string {
 	var b strings.Builder
 	for _, f := range s.Faults {
@@ -133,7 +133,7 @@ func (s *Stage) String() string {
 
 func (n StageNode) command(text string) string { return strings.ReplaceAll(text, "{node}", n.Name) }
 
-// run runs a command of a fault for some nodes, and returns what failed.
+// run runs a fault's command for each of the given nodes, and returns all errors.
 func (s *Stage) run(ctx context.Context, nodes []int, text string) error {
 	ctx, cancel := context.WithTimeout(ctx, commandLimit)
 	defer cancel()
@@ -149,9 +149,9 @@ func (s *Stage) run(ctx context.Context, nodes []int, text string) error {
 	return errors.Join(errs...)
 }
 
-// aim chooses the nodes that a fault hits, given the master.
-func (s *Stage) aim(f StageFault, master int, dice *rand.Rand) []int {
-	all := dice.Perm(len(s.Nodes))
+// selectVictims selects the nodes that a fault affects, given the master.
+func (s *Stage) selectVictims(f StageFault, master int, rng *rand.Rand) []int {
+	all := rng.Perm(len(s.Nodes))
 	switch f.On {
 	case "all":
 		return all
@@ -163,7 +163,7 @@ func (s *Stage) aim(f StageFault, master int, dice *rand.Rand) []int {
 	return all[:1]
 }
 
-// Ports are those of each node, numbered from 1.
+// Ports returns the client ports of each node, numbered from 1.
 func (s *Stage) Ports() []Ports {
 	var ps []Ports
 	for i, n := range s.Nodes {
@@ -180,7 +180,7 @@ func (s *Stage) Open(addr, database string, with ...Setting) (*sql.DB, error) {
 	return openPool(cfg, with)
 }
 
-// Exec runs statements through the first read-write port that takes them all.
+// Exec runs statements through the first read-write port on which all of them succeed.
 func (s *Stage) Exec(ctx context.Context, statements ...string) error {
 	var errs []error
 	for _, n := range s.Nodes {
@@ -207,11 +207,11 @@ func execAll(ctx context.Context, t Target, addr string, statements []string) er
 	return nil
 }
 
-// master finds out to whose server a read-write port leads.
+// master returns the index of the node whose server the read-write ports route to.
 func (s *Stage) master(ctx context.Context) (int, error) {
 	const who = "SELECT @@GLOBAL.server_uuid"
 	ask := func(addr string) (string, error) {
-		short, cancel := context.WithTimeout(ctx, registerLimit)
+		short, cancel := context.WithTimeout(ctx, registerTimeout)
 		defer cancel()
 		db, err := s.Open(addr, "")
 		if err != nil {

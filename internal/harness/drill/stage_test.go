@@ -48,16 +48,17 @@ func loadStage(t *testing.T, text string) (*Stage, error) {
 	return LoadStage(path)
 }
 
-func TestAStageIsRead(t *testing.T) {
+func TestLoadStage(t *testing.T) {
 	s, err := loadStage(t, goodStage)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if s.password != "word" || len(s.Nodes) != 2 || len(s.Faults) != 2 || s.Faults[0].Hold != 2*time.Second || s.Faults[1].Hold != 3*time.Second || !s.Faults[1].Outage {
+	if s.password != "word" || len(s.Nodes) != 2 || len(s.Faults) != 2 || s.Faults[0].Hold != 2*time.Second ||
+		s.Faults[1].Hold != 3*time.Second || !s.Faults[1].Outage {
 		t.Errorf("got %+v", s)
 	}
 	if told := s.String(); !strings.Contains(told, "db2: touch db2.dead") || !strings.Contains(told, "then: rm db1.dead") {
-		t.Errorf("what would be done is told as %s", told)
+		t.Errorf("String returned %s", told)
 	}
 	for _, c := range []struct{ name, from, to, want string }{
 		{"no user", `user = "app"`, "", "user is missing"},
@@ -74,7 +75,7 @@ func TestAStageIsRead(t *testing.T) {
 	}
 }
 
-func TestCommandsOfAStage(t *testing.T) {
+func TestStageRunsCommandsOnSelectedNodes(t *testing.T) {
 	s, err := loadStage(t, goodStage)
 	if err != nil {
 		t.Fatal(err)
@@ -91,15 +92,15 @@ func TestCommandsOfAStage(t *testing.T) {
 	if err := s.run(t.Context(), []int{1}, "echo no; exit 3"); err == nil || !strings.Contains(err.Error(), "exit status 3: no") {
 		t.Errorf("a command that failed: %v", err)
 	}
-	dice := rand.New(rand.NewPCG(1, 1))
+	rng := rand.New(rand.NewPCG(1, 1))
 	for range 20 {
-		if got := s.aim(StageFault{On: "follower"}, 0, dice); !slices.Equal(got, []int{1}) {
+		if got := s.selectVictims(StageFault{On: "follower"}, 0, rng); !slices.Equal(got, []int{1}) {
 			t.Fatalf("the follower of node 1 is %v", got)
 		}
-		if got := s.aim(StageFault{On: "master"}, 1, dice); !slices.Equal(got, []int{1}) {
+		if got := s.selectVictims(StageFault{On: "master"}, 1, rng); !slices.Equal(got, []int{1}) {
 			t.Fatalf("the master is %v", got)
 		}
-		if got := s.aim(StageFault{On: "all"}, 1, dice); len(got) != 2 {
+		if got := s.selectVictims(StageFault{On: "all"}, 1, rng); len(got) != 2 {
 			t.Fatalf("all are %v", got)
 		}
 	}

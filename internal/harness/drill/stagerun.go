@@ -12,32 +12,31 @@ import (
 	"time"
 )
 
-// stageSchemas are what loads make on a stage.
+// stageSchemas are the schemas that the workloads create on a stage.
 var stageSchemas = []string{schema, bankSchema, listsSchema, registersSchema, xaSchema, largeSchema, ddlSchema}
 
-// LoadsForStages are the loads that leave nothing behind but schemas, which can be dropped:
-// no accounts.
+// LoadsForStages returns the workloads that create only schemas, which can be dropped afterward. It
+// excludes those that create accounts.
 func LoadsForStages() []LoadKind {
 	return slices.DeleteFunc(slices.Clone(Loads), func(k LoadKind) bool { return k.Name == "ddl" || k.Name == "sql" })
 }
 
-// stageRun is a drill on a stage that runs.
+// stageRun is the state of a running drill on a stage.
 type stageRun struct {
 	run
 	stage *Stage
-	dice  *rand.Rand
+	rng   *rand.Rand
 }
 
-// RunStage drills a cluster that runs already, by the faults of the stage, and writes the
-// report. Everything else is as with Run; of the plan, Kinds and Cluster do not count, but
-// Cluster.Say.
+// RunStage runs a drill on an existing cluster with the faults of the stage, and writes the report.
+// It is otherwise like Run, but ignores Plan.Kinds, and all of Plan.Cluster except Say.
 func RunStage(ctx context.Context, p Plan, s *Stage) (*Verdict, error) {
 	if p.Faults == 0 && p.For == 0 {
 		p.Faults = DefaultRun
 	}
 	p.Kinds = nil
 	v := &Verdict{Seed: p.Seed, Command: p.Command, Began: time.Now(), Nodes: len(s.Nodes), Networks: true}
-	r := &stageRun{run: run{plan: p, verdict: v}, stage: s, dice: rand.New(rand.NewPCG(p.Seed, 0x57a6e))}
+	r := &stageRun{run: run{plan: p, verdict: v}, stage: s, rng: rand.New(rand.NewPCG(p.Seed, 0x57a6e))}
 	if err := os.MkdirAll(p.Out, 0o755); err != nil {
 		return v, fmt.Errorf("create report directory: %w", err)
 	}
@@ -50,7 +49,7 @@ func RunStage(ctx context.Context, p Plan, s *Stage) (*Verdict, error) {
 }
 
 func (r *stageRun) do(ctx context.Context) (err error) {
-	if err := r.stage.unused(ctx); err != nil {
+	if err := r.stage.checkUnused(ctx); err != nil {
 		return err
 	}
 	if r.rec, err = NewRecorder(filepath.Join(r.plan.Out, historyFile)); err != nil {
@@ -60,23 +59,23 @@ func (r *stageRun) do(ctx context.Context) (err error) {
 	r.start, r.interrupt = time.Now(), ctx.Done()
 	ctx = context.WithoutCancel(ctx)
 	defer func() { stopLoads(r.loads) }()
-	if err := r.putLoads(ctx, r.stage); err != nil {
+	if err := r.startWorkloads(ctx, r.stage); err != nil {
 		return err
 	}
-	well := true
-	for n := 0; well && err == nil && !r.done(n); n++ {
-		well, err = r.fault(ctx, n+1)
+	recovered := true
+	for n := 0; recovered && err == nil && !r.done(n); n++ {
+		recovered, err = r.fault(ctx, n+1)
 	}
 	r.end = r.rec.Now()
 	r.verdict.Interrupted = r.interrupted()
-	if err != nil || !well {
+	if err != nil || !recovered {
 		return err
 	}
 	return r.judge(ctx)
 }
 
-// unused refuses a stage that holds what a drill would make.
-func (s *Stage) unused(ctx context.Context) error {
+// checkUnused fails if the stage already has a schema that a drill would create.
+func (s *Stage) checkUnused(ctx context.Context) error {
 	db, err := s.Open(s.Nodes[0].RW, "")
 	if err != nil {
 		return err
@@ -87,28 +86,30 @@ func (s *Stage) unused(ctx context.Context) error {
 		return fmt.Errorf("inspect target: %w", err)
 	}
 	if len(there) > 0 {
-		return fmt.Errorf("inspect target: it has schemas with names that the drill uses: %s (hint: an earlier drill left them; drop them if they are not needed)", strings.Join(there, ", "))
+		return fmt.Errorf("inspect target: it has schemas with names that the drill uses: %s (hint: an earlier drill left them; drop them if they are not needed)",
+			strings.Join(there, ", "))
 	}
 	return nil
 }
 
-// fault does one fault. False says that the cluster did not come back; an error that a
-// command failed.
+// fault injects and repairs one fault. It returns false if the cluster does not recover, and an
+// error if a command fails.
 func (r *stageRun) fault(ctx context.Context, n int) (bool, error) {
-	f := r.stage.Faults[r.dice.IntN(len(r.stage.Faults))]
-	find, cancel := context.WithTimeout(ctx, serveLimit)
+	f := r.stage.Faults[r.rng.IntN(len(r.stage.Faults))]
+	find, cancel := context.WithTimeout(ctx, serveTimeout)
 	defer cancel()
 	master := 0
 	if err := Eventually(find, func() (err error) { master, err = r.stage.master(find); return err }); err != nil {
-		r.broken("before fault %d: %v", n, err)
+		r.violation("before fault %d: %v", n, err)
 		return false, nil
 	}
-	hit := r.stage.aim(f, master, r.dice)
+	hit := r.stage.selectVictims(f, master, r.rng)
 	var names []string
 	for _, i := range hit {
 		names = append(names, r.stage.Nodes[i].Name)
 	}
-	b := Bout{N: n, Kind: f.Name, Family: f.Name, Outage: f.Outage, Text: f.Name + " on " + strings.Join(names, ", "), Master: master + 1, Broken: r.rec.Now()}
+	b := Bout{N: n, Kind: f.Name, Family: f.Name, Outage: f.Outage, Text: f.Name + " on " + strings.Join(names, ", "),
+		Master: master + 1, Broken: r.rec.Now()}
 	r.say("fault %d: %s (master is %s)", n, b.Text, r.stage.Nodes[master].Name)
 	if err := r.stage.run(ctx, hit, f.Break); err != nil {
 		return false, errors.Join(fmt.Errorf("fault %d: %w", n, err), r.stage.run(ctx, hit, f.Mend))
@@ -116,32 +117,32 @@ func (r *stageRun) fault(ctx context.Context, n int) (bool, error) {
 	until := time.Now().Add(f.Hold)
 	var unserved error
 	if !f.Outage {
-		unserved = r.waitAck(ctx, serveLimit)
+		unserved = r.waitAck(ctx, serveTimeout)
 	}
-	r.pass(ctx, time.Until(until))
+	r.sleep(ctx, time.Until(until))
 	if err := r.stage.run(ctx, hit, f.Mend); err != nil {
 		return false, fmt.Errorf("fault %d: mend: %w", n, err)
 	}
 	b.Mended = r.rec.Now()
 	if unserved != nil {
-		r.broken("fault %d: %s: %v", n, b.Text, unserved)
-	} else if err := r.wellAgain(ctx); err != nil {
-		r.broken("fault %d: %s: after the repair %v", n, b.Text, err)
+		r.violation("fault %d: %s: %v", n, b.Text, unserved)
+	} else if err := r.waitRecovered(ctx); err != nil {
+		r.violation("fault %d: %s: after the repair %v", n, b.Text, err)
 	} else {
 		b.Well = r.rec.Now()
 		b.Pause = r.rec.Pause(b.Broken, b.Well)
-		r.say("fault %d: %s without commits, all nodes healthy %s after the repair", n, short(b.Pause), short(time.Duration(b.Well-b.Mended)))
+		r.say("fault %d: %s without commits, all nodes healthy %s after the repair", n, formatSeconds(b.Pause), formatSeconds(time.Duration(b.Well-b.Mended)))
 	}
 	r.verdict.Bouts = append(r.verdict.Bouts, b)
 	return b.Well > 0, nil
 }
 
-// wellAgain waits for a commit, and until every node shows a row that was written then.
-func (r *stageRun) wellAgain(ctx context.Context) error {
-	if err := r.waitAck(ctx, serveLimit); err != nil {
+// waitRecovered waits for a commit, and then until every node has applied a newly written row.
+func (r *stageRun) waitRecovered(ctx context.Context) error {
+	if err := r.waitAck(ctx, serveTimeout); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, wellLimit)
+	ctx, cancel := context.WithTimeout(ctx, healthyTimeout)
 	defer cancel()
 	return r.stage.caughtUp(ctx)
 }
@@ -149,7 +150,8 @@ func (r *stageRun) wellAgain(ctx context.Context) error {
 // caughtUp writes a row and waits until every node shows it.
 func (s *Stage) caughtUp(ctx context.Context) error {
 	mark := time.Now().UnixNano()
-	write := []string{"CREATE TABLE IF NOT EXISTS " + schema + ".mark (id INT PRIMARY KEY, v BIGINT)", fmt.Sprintf("REPLACE INTO %s.mark VALUES (1, %d)", schema, mark)}
+	write := []string{"CREATE TABLE IF NOT EXISTS " + schema + ".mark (id INT PRIMARY KEY, v BIGINT)",
+		fmt.Sprintf("REPLACE INTO %s.mark VALUES (1, %d)", schema, mark)}
 	if err := Eventually(ctx, func() error {
 		return s.Exec(ctx, append([]string{"CREATE DATABASE IF NOT EXISTS " + schema}, write...)...)
 	}); err != nil {
@@ -175,19 +177,19 @@ func (s *Stage) caughtUp(ctx context.Context) error {
 	return nil
 }
 
-// judge ends the loads and holds what clients were told against every node.
+// judge stops the workloads and checks the responses that clients received against every node.
 func (r *stageRun) judge(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, judgeLimit)
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	r.say("judging")
 	stopLoads(r.loads)
 	if err := r.stage.caughtUp(ctx); err != nil {
-		r.broken("after the load: %v", err)
+		r.violation("after the load: %v", err)
 		return nil
 	}
 	err := r.judgeLoads(ctx, func() error { return r.stage.compare(ctx) })
 	if r.verdict.OK {
-		err = errors.Join(err, r.stage.tidy(ctx))
+		err = errors.Join(err, r.stage.cleanUp(ctx))
 	}
 	return err
 }
@@ -215,9 +217,9 @@ func (s *Stage) compare(ctx context.Context) error {
 	return nil
 }
 
-// tidy drops what the loads made. What is still prepared is rolled back first: it holds
+// cleanUp drops the workloads' schemas. It first rolls back prepared transactions, which hold
 // locks.
-func (s *Stage) tidy(ctx context.Context) error {
+func (s *Stage) cleanUp(ctx context.Context) error {
 	db, err := s.Open(s.Nodes[0].RW, "")
 	if err != nil {
 		return err

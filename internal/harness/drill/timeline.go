@@ -114,7 +114,7 @@ func checkPastSet(ctx context.Context, c Target, p Ports, writes []pastWrite) ([
 }
 
 func checkPastBank(ctx context.Context, c Target, p Ports, writes []pastWrite) ([]string, error) {
-	return (&bank{site: Site{Target: c}, moves: outcomesByID(writes)}).judgeNode(ctx, p)
+	return (&bank{site: Site{Target: c}, transfers: outcomesByID(writes)}).judgeNode(ctx, p)
 }
 
 func checkPastXA(ctx context.Context, c Target, p Ports, writes []pastWrite) ([]string, error) {
@@ -129,7 +129,7 @@ func checkPastXA(ctx context.Context, c Target, p Ports, writes []pastWrite) ([]
 			}
 		}
 	}
-	rows, prepared, err := (&xa{site: Site{Target: c}}).found(ctx, p)
+	rows, prepared, err := (&xa{site: Site{Target: c}}).readState(ctx, p)
 	if err != nil {
 		return nil, err
 	}

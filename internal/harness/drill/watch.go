@@ -8,13 +8,13 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
-// The watch over the nodes.
+// Timings of the node state monitor.
 const (
-	watchEvery = 200 * time.Millisecond
-	watchLimit = 600 * time.Millisecond // a node that does not answer within is silent
+	watchInterval = 200 * time.Millisecond
+	watchTimeout  = 600 * time.Millisecond // a node that does not respond in this time is silent
 )
 
-// stateSilent is the state of a node that says nothing.
+// stateSilent is the state of a node that does not respond.
 const stateSilent = api.State("silent")
 
 // Change is a node's change of state.
@@ -24,35 +24,35 @@ type Change struct {
 	State api.State `json:"state"`
 }
 
-// watch asks each node for its state, again and again, and keeps the changes.
+// watch polls the state of each node and records the transitions.
 type watch struct {
-	*crew
+	*clientGroup
 	mu      sync.Mutex
 	changes []Change
 }
 
-// startWatch starts a watch over the nodes that there are now.
+// startWatch starts polling the cluster's current nodes.
 func startWatch(ctx context.Context, c *Cluster, now func() int64) *watch {
-	w := &watch{crew: newCrew(ctx)}
+	w := &watch{clientGroup: newClientGroup(ctx)}
 	for _, n := range c.Nodes {
 		client, id := n.client, n.ID
 		w.wg.Go(func() {
 			last := api.State("")
 			for w.ctx.Err() == nil {
-				state := ask(w.ctx, client, id)
+				state := queryState(w.ctx, client, id)
 				if state != last && w.ctx.Err() == nil {
 					w.note(Change{now(), id, state})
 					last = state
 				}
-				wait(w.ctx, watchEvery)
+				wait(w.ctx, watchInterval)
 			}
 		})
 	}
 	return w
 }
 
-func ask(ctx context.Context, client *api.Client, id int) api.State {
-	ctx, cancel := context.WithTimeout(ctx, watchLimit)
+func queryState(ctx context.Context, client *api.Client, id int) api.State {
+	ctx, cancel := context.WithTimeout(ctx, watchTimeout)
 	defer cancel()
 	st, err := client.Status(ctx)
 	if err != nil {
@@ -72,7 +72,7 @@ func (w *watch) note(c Change) {
 	w.changes = append(w.changes, c)
 }
 
-// Changes returns what was seen.
+// Changes returns the recorded transitions.
 func (w *watch) Changes() []Change {
 	w.mu.Lock()
 	defer w.mu.Unlock()

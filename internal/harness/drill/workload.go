@@ -15,26 +15,26 @@ import (
 	mysql "github.com/go-sql-driver/mysql"
 )
 
-// Outcome is what a client was told about a write.
+// Outcome is the result of a write as the client observed it.
 type Outcome uint8
 
 // The outcomes of a write.
 const (
-	Acknowledged Outcome = 1 // OK was read: it must be there for ever
-	Refused      Outcome = 2 // an error that says that nothing was done: it must not be there
-	Unknown      Outcome = 3 // the connection was lost, or the error leaves it open: either
+	Acknowledged Outcome = 1 // the client received OK: the write must be durable
+	Refused      Outcome = 2 // a definite error: the write must be absent
+	Unknown      Outcome = 3 // a lost connection or an ambiguous error: the write may be present or absent
 )
 
 // schema holds what workloads write.
 const schema = "drill"
 
-// Workload writes rows through the read-write ports, reconnecting after every
-// error, and keeps what it was told.
+// Workload inserts rows through the read-write ports, reconnects after every error, and records the
+// outcomes.
 type Workload struct {
 	target  Target
-	rec     *Recorder     // nil: nobody keeps the history
+	rec     *Recorder     // nil if no history file is kept
 	pace    time.Duration // longest wait between two writes of a client
-	turns   *pacer        // with the clients of other loads; nil: none
+	pacer   *pacer        // rate limit shared with other workloads; nil for none
 	surging atomic.Bool   // pace is ignored
 	cancel  context.CancelFunc
 	wg      sync.WaitGroup
@@ -55,14 +55,15 @@ var refusals = map[uint16]bool{
 	1213: true, // the transaction was rolled back: a deadlock, or its master was lost
 }
 
-// What clients are told of a write whose answer was lost with its master; see docs/operating/clients.md.
+// Parts of the error messages for a write whose response was lost with its master; see
+// docs/operating/clients.md.
 const (
-	saysDone    = "was carried out"
-	saysNothing = "nothing was done"
+	msgExecuted    = "was carried out"
+	msgNotExecuted = "nothing was done"
 )
 
-// StartWorkload makes the table and starts one writer per node and port. Each waits up to pace
-// between two writes.
+// StartWorkload creates the table and starts one writer per node. Each waits up to pace between two
+// writes.
 func (c *Cluster) StartWorkload(ctx context.Context, pace time.Duration) (*Workload, error) {
 	return startWorkload(ctx, &Workload{target: c, pace: pace})
 }
@@ -104,18 +105,18 @@ func startWorkload(ctx context.Context, w *Workload) (*Workload, error) {
 	return w, nil
 }
 
-// idRange keeps the ids of the writers apart.
+// idRange is the size of each writer's range of row IDs.
 const idRange = 1 << 59
 
-// retryPause is between attempts to connect.
+// retryPause is the delay between connection attempts.
 const retryPause = 5 * time.Millisecond
 
-// writeLimit bounds one write; a client with patience has longer.
-const writeLimit = 20 * time.Second
+// writeTimeout is the default timeout of one write.
+const writeTimeout = 20 * time.Second
 
 func (w *Workload) write(ctx context.Context, db *sql.DB, node int, id int64) {
 	for ; ctx.Err() == nil; id++ {
-		w.turns.wait(ctx)
+		w.pacer.wait(ctx)
 		conn, err := connect(ctx, db)
 		if err != nil {
 			w.noteError(err) // nothing was sent
@@ -127,7 +128,7 @@ func (w *Workload) write(ctx context.Context, db *sql.DB, node int, id int64) {
 			id--
 			continue
 		}
-		one, cancel := context.WithTimeout(context.WithoutCancel(ctx), writeLimit)
+		one, cancel := context.WithTimeout(context.WithoutCancel(ctx), writeTimeout)
 		begin, sent := w.rec.Now(), time.Now()
 		_, err = conn.ExecContext(one, "INSERT INTO writes VALUES (?, ?, REPEAT('x', 80))", id, node)
 		cancel()
@@ -152,9 +153,9 @@ func classify(err error) Outcome {
 	switch {
 	case !errors.As(err, &m):
 		return Unknown
-	case refusals[m.Number], m.Number == codeShutdown && strings.Contains(m.Message, saysNothing):
+	case refusals[m.Number], m.Number == codeShutdown && strings.Contains(m.Message, msgNotExecuted):
 		return Refused
-	case m.Number == codeCarriedOut && strings.Contains(m.Message, saysDone):
+	case m.Number == codeCarriedOut && strings.Contains(m.Message, msgExecuted):
 		return Acknowledged
 	}
 	return Unknown
@@ -184,7 +185,7 @@ func (w *Workload) noteError(err error) {
 	w.errs[err.Error()]++
 }
 
-// Pause is the longest time without an acknowledgement from a moment on.
+// Pause returns the longest interval without an acknowledgment since the given time.
 func (w *Workload) Pause(since time.Time) time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -199,8 +200,8 @@ func (w *Workload) Pause(since time.Time) time.Duration {
 	return max(longest, time.Since(last))
 }
 
-// WaitAck waits until a write that was sent after a moment is acknowledged. An earlier one proves
-// nothing: its acknowledgement can be read after the master has died.
+// WaitAck waits until a write that was sent after the given time is acknowledged. An earlier write
+// proves nothing, because its acknowledgment can be read after the master has died.
 func (w *Workload) WaitAck(ctx context.Context, after time.Time) error {
 	return Eventually(ctx, func() error {
 		w.mu.Lock()
@@ -225,7 +226,7 @@ func (w *Workload) Count(o Outcome) int {
 	return n
 }
 
-// Errors returns the errors that clients saw, with how often.
+// Errors returns the errors that clients received, with their counts.
 func (w *Workload) Errors() map[string]int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -242,8 +243,8 @@ func (w *Workload) Stop() {
 	w.wg.Wait()
 }
 
-// Verify holds the outcomes against the rows of every node. The workload must
-// be stopped and the cluster well.
+// Verify checks the outcomes against the rows of every node. The workload must be stopped and the
+// cluster healthy.
 func (w *Workload) Verify(ctx context.Context) error {
 	var errs []error
 	for _, p := range w.target.Ports() {
@@ -276,7 +277,8 @@ func (w *Workload) judge(node int, ids []int64) error {
 	}
 	slices.Sort(lost)
 	slices.Sort(ghosts)
-	return fmt.Errorf("node %d: %d acknowledged rows are lost %v, %d refused rows are there %v", node, len(lost), lost[:min(5, len(lost))], len(ghosts), ghosts[:min(5, len(ghosts))])
+	return fmt.Errorf("node %d: %d acknowledged rows are lost %v, %d refused rows are present %v",
+		node, len(lost), lost[:min(5, len(lost))], len(ghosts), ghosts[:min(5, len(ghosts))])
 }
 
 func ids(ctx context.Context, t Target, addr string) ([]int64, error) {

@@ -16,42 +16,43 @@ import (
 	mysql "github.com/go-sql-driver/mysql"
 )
 
-// The XA transactions.
+// Parameters of the xa workload.
 const (
-	xaSchema  = "xatest"
-	xaParts   = 3       // rows of a transaction
-	xaPrefix  = "drill" // of the names of transactions
-	xaPause   = 300 * time.Millisecond
-	xaPatient = 5 * time.Second // longest time between a prepare and its decision
-	xaLimit   = 15 * time.Second
+	xaSchema   = "xatest"
+	xaParts    = 3       // rows of a transaction
+	xaPrefix   = "drill" // prefix of the XIDs
+	xaPause    = 300 * time.Millisecond
+	xaMaxDelay = 5 * time.Second // longest time between a prepare and its decision
+	xaLimit    = 15 * time.Second
 )
 
-// codeUnknownXID is the server's answer to a decision about what is not prepared.
+// codeUnknownXID is the server's error for committing or rolling back a transaction that is not
+// prepared.
 const codeUnknownXID = 1397
 
-// xaTxn is an XA transaction of some rows, which another session decides about later.
+// xaTxn is a multi-row XA transaction that another session commits or rolls back later.
 type xaTxn struct {
 	id       int64
-	prepared Outcome // of XA PREPARE, or of a step before it
-	commit   bool    // what is to be decided; never the other
+	prepared Outcome // outcome of XA PREPARE, or of an earlier step that failed
+	commit   bool    // the planned decision; the opposite one is never sent
 	due      time.Time
 	tried    bool    // a decision was sent and its outcome is not known
-	decided  Outcome // of the decision; Unknown once it may have been carried out; 0: none was sent
+	decided  Outcome // outcome of the decision; Unknown once it may have taken effect; 0 if none was sent
 }
 
 func (t *xaTxn) name() string { return fmt.Sprintf("'%s%d'", xaPrefix, t.id) }
 
-// xa prepares transactions on each read-write port; other clients decide about them some
-// seconds later, on whatever port, when the master may be another.
+// xa prepares transactions on each read-write port. Other clients commit or roll them back a few
+// seconds later through any port, possibly on a new master.
 type xa struct {
-	*crew
+	*clientGroup
 	site   Site
 	random *rand.Rand
 	next   atomic.Int64
 
 	mu      sync.Mutex
 	txns    map[int64]*xaTxn
-	waiting []*xaTxn // may be prepared, and are to be decided
+	waiting []*xaTxn // possibly prepared, and awaiting a decision
 	wrong   []string
 }
 
@@ -61,7 +62,7 @@ func startXA(ctx context.Context, s Site) (Load, error) {
 	if err != nil {
 		return nil, err
 	}
-	x := &xa{crew: newCrew(ctx), site: s, random: s.random("xa"), txns: map[int64]*xaTxn{}}
+	x := &xa{clientGroup: newClientGroup(ctx), site: s, random: s.random("xa"), txns: map[int64]*xaTxn{}}
 	for _, p := range s.Target.Ports() {
 		for _, one := range []func(*sql.Conn) error{x.prepare, x.decide} {
 			if err := x.client(s, p.RW, xaSchema, xaPause, one); err != nil {
@@ -77,7 +78,7 @@ func startXA(ctx context.Context, s Site) (Load, error) {
 func (x *xa) prepare(conn *sql.Conn) error {
 	ctx, cancel := context.WithTimeout(context.Background(), xaLimit)
 	defer cancel()
-	t := &xaTxn{id: x.next.Add(1), prepared: Refused, commit: x.random.IntN(3) > 0, due: time.Now().Add(rand.N(xaPatient))}
+	t := &xaTxn{id: x.next.Add(1), prepared: Refused, commit: x.random.IntN(3) > 0, due: time.Now().Add(rand.N(xaMaxDelay))}
 	name := t.name()
 	begin := x.site.Rec.Now()
 	steps := []string{"XA START " + name}
@@ -122,17 +123,17 @@ func (x *xa) decide(conn *sql.Conn) error {
 	x.site.Rec.Write("xa", begin, x.site.Rec.Now(), o, map[string]any{word: t.id}, err)
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if wrong := t.told(err); wrong != "" && len(x.wrong) < 20 {
+	if wrong := t.recordDecision(err); wrong != "" && len(x.wrong) < 20 {
 		x.wrong = append(x.wrong, fmt.Sprintf("%v into the drill: %s", time.Duration(begin).Round(time.Millisecond), wrong))
 	}
 	if t.decided != Acknowledged && !unknownXID(err) {
-		t.due = time.Now().Add(rand.N(xaPatient))
-		x.waiting = append(x.waiting, t) // it may be prepared still
+		t.due = time.Now().Add(rand.N(xaMaxDelay))
+		x.waiting = append(x.waiting, t) // it may still be prepared
 	}
 	return err
 }
 
-// take takes a transaction whose time has come off the list.
+// take removes and returns a waiting transaction that is due, or nil.
 func (x *xa) take(now time.Time) *xaTxn {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -146,20 +147,21 @@ func (x *xa) take(now time.Time) *xaTxn {
 }
 
 func unknownXID(err error) bool {
-	var said *mysql.MySQLError
-	return errors.As(err, &said) && said.Number == codeUnknownXID
+	var serverErr *mysql.MySQLError
+	return errors.As(err, &serverErr) && serverErr.Number == codeUnknownXID
 }
 
-// told notes the answer to a decision, and says what is wrong with it.
-func (t *xaTxn) told(err error) string {
+// recordDecision records the response to XA COMMIT or XA ROLLBACK. It returns a description of the
+// violation, if there is one.
+func (t *xaTxn) recordDecision(err error) string {
 	switch o := classify(err); {
 	case unknownXID(err):
 		if t.prepared == Acknowledged && !t.tried {
 			t.decided = Unknown
 			return fmt.Sprintf("transaction %d was prepared, and the server does not know it", t.id)
 		}
-		// Either it was never prepared, or an earlier decision was carried out, or is
-		// being carried out and may yet be lost with its master.
+		// Either it was never prepared, or an earlier decision has taken effect, or that decision
+		// is still in flight and may be lost with its master.
 		t.decided = Unknown
 	case o == Acknowledged:
 		t.decided = Acknowledged
@@ -169,8 +171,7 @@ func (t *xaTxn) told(err error) string {
 	return ""
 }
 
-// Judge counts the rows of each transaction on every node, and looks for those that are
-// prepared.
+// Judge verifies the row count and the prepared state of each transaction on every node.
 func (x *xa) Judge(ctx context.Context) (Finding, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -189,9 +190,10 @@ func (x *xa) Judge(ctx context.Context) (Finding, error) {
 			n["decided"]++
 		}
 	}
-	f.Facts = fmt.Sprintf("%d transactions prepared, %d perhaps; %d of them decided by other sessions, %d waiting", n["prepared"], n["unsure"], n["decided"], len(x.waiting))
+	f.Facts = fmt.Sprintf("%d transactions prepared, %d unknown; %d of them decided by other sessions, %d waiting",
+		n["prepared"], n["unsure"], n["decided"], len(x.waiting))
 	for _, p := range x.site.Target.Ports() {
-		rows, prepared, err := x.found(ctx, p)
+		rows, prepared, err := x.readState(ctx, p)
 		if err != nil {
 			return f, fmt.Errorf("read XA transactions of node %d: %w", p.Node, err)
 		}
@@ -200,8 +202,8 @@ func (x *xa) Judge(ctx context.Context) (Finding, error) {
 	return f, nil
 }
 
-// found are the rows of each transaction that a node shows, and what it has prepared.
-func (x *xa) found(ctx context.Context, p Ports) (map[int64]int64, map[int64]bool, error) {
+// readState returns a node's row count for each transaction, and its prepared transactions.
+func (x *xa) readState(ctx context.Context, p Ports) (map[int64]int64, map[int64]bool, error) {
 	db, err := x.site.Target.Open(p.RO, xaSchema)
 	if err != nil {
 		return nil, nil, err
@@ -215,7 +217,7 @@ func (x *xa) found(ctx context.Context, p Ports) (map[int64]int64, map[int64]boo
 	return rows, prepared, err
 }
 
-// preparedXA are the transactions of drills that a server has prepared.
+// preparedXA returns the drill's transactions that are prepared on a server.
 func preparedXA(ctx context.Context, db *sql.DB) (map[int64]bool, error) {
 	list, err := db.QueryContext(ctx, "XA RECOVER")
 	if err != nil {
@@ -230,15 +232,14 @@ func preparedXA(ctx context.Context, db *sql.DB) (map[int64]bool, error) {
 			return nil, err
 		}
 		number, ours := strings.CutPrefix(name, xaPrefix)
-		if id, err := strconv.ParseInt(number, 10, 64); ours && err == nil { // else somebody else's
+		if id, err := strconv.ParseInt(number, 10, 64); ours && err == nil { // ignore transactions of other clients
 			prepared[id] = true
 		}
 	}
 	return prepared, list.Err()
 }
 
-// judgeXA holds what was told about transactions against the rows that a node shows and
-// what it has prepared.
+// judgeXA checks the recorded outcomes against a node's rows and prepared transactions.
 func judgeXA(node int, txns map[int64]*xaTxn, rows map[int64]int64, prepared map[int64]bool) []string {
 	found := map[string][]int64{}
 	note := func(id int64, bad bool, how string) {
@@ -259,7 +260,7 @@ func judgeXA(node int, txns map[int64]*xaTxn, rows map[int64]int64, prepared map
 		note(id, t.prepared == Acknowledged && t.commit && !waits && !there, "prepared, never rolled back, and lost")
 	}
 	for id := range rows {
-		note(id, txns[id] == nil, strangeRows)
+		note(id, txns[id] == nil, unexpectedRows)
 	}
 	return listWrong(node, "XA transactions", found)
 }

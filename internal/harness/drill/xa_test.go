@@ -9,7 +9,7 @@ import (
 	mysql "github.com/go-sql-driver/mysql"
 )
 
-func TestDecisionsAboutXATransactions(t *testing.T) {
+func TestXADecisionOutcomes(t *testing.T) {
 	unknownName := &mysql.MySQLError{Number: codeUnknownXID}
 	readOnly := &mysql.MySQLError{Number: 1290}
 	for _, c := range []struct {
@@ -29,7 +29,7 @@ func TestDecisionsAboutXATransactions(t *testing.T) {
 	} {
 		wrong := ""
 		for _, err := range c.answers {
-			wrong = c.txn.told(err)
+			wrong = c.txn.recordDecision(err)
 		}
 		if c.txn.decided != c.decided || (wrong != "") != c.wrong {
 			t.Errorf("%s: decided %d, want %d; wrong: %q", c.name, c.txn.decided, c.decided, wrong)
@@ -37,7 +37,7 @@ func TestDecisionsAboutXATransactions(t *testing.T) {
 	}
 }
 
-func TestJudgeOfXATransactions(t *testing.T) {
+func TestXACheckFindsViolations(t *testing.T) {
 	txns := map[int64]*xaTxn{
 		1: {prepared: Acknowledged, commit: true, decided: Acknowledged},
 		2: {prepared: Acknowledged, decided: Acknowledged},
@@ -50,7 +50,7 @@ func TestJudgeOfXATransactions(t *testing.T) {
 		name     string
 		rows     map[int64]int64
 		prepared []int64
-		want     string // of what is wrong; empty: nothing
+		want     string // substring of the violation; empty for none
 	}{
 		{"all as told", map[int64]int64{1: 3, 6: 3}, []int64{3}, ""},
 		{"the unknown ones are otherwise", map[int64]int64{1: 3, 5: 3}, []int64{3, 6}, ""},
@@ -75,7 +75,7 @@ func TestJudgeOfXATransactions(t *testing.T) {
 	}
 }
 
-func TestJudgeOfLargeTransactions(t *testing.T) {
+func TestLargeCheckFindsViolations(t *testing.T) {
 	l := &large{
 		rows:    map[int64]int64{1: 10, 2: 10, 3: 10, 4: 10, 5: 10},
 		written: map[int64]Outcome{1: Acknowledged, 2: Acknowledged, 3: Unknown, 4: Refused, 5: Acknowledged},

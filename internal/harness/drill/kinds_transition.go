@@ -9,10 +9,10 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
-// errNotYet says that what is waited for has not come.
+// errNotYet means that an awaited condition does not hold yet.
 var errNotYet = errors.New("not yet")
 
-// The kinds that kill at a certain moment of something else.
+// These kinds kill or stop a node during a state transition.
 func init() {
 	brief := seconds(0.2, 3)
 	Kinds = append(Kinds,
@@ -24,43 +24,42 @@ func init() {
 	)
 }
 
-// killNewMaster kills the master, and some moments later, while another one is on its
-// way, the one that is most likely that.
-func killNewMaster(dice *rand.Rand) Fault {
+// killNewMaster kills the master, and then kills its most likely successor during the promotion.
+func killNewMaster(rng *rand.Rand) Fault {
 	return Fault{
 		Name: "kill the master, and its successor during promotion", Outage: true,
 		Break: func(ctx context.Context, c *Cluster, m *Node) error {
 			if err := m.KillAll(); err != nil {
 				return err
 			}
-			until := time.Now().Add(time.Duration(dice.IntN(4000)) * time.Millisecond)
-			heir := shuffled(c, m, dice)[0]
+			until := time.Now().Add(time.Duration(rng.IntN(4000)) * time.Millisecond)
+			successor := shuffled(c, m, rng)[0]
 			for time.Now().Before(until) && ctx.Err() == nil {
 				if n := c.promoting(ctx, m); n != nil {
-					heir = n
+					successor = n
 					break
 				}
 				wait(ctx, 10*time.Millisecond)
 			}
-			return heir.KillAll()
+			return successor.KillAll()
 		},
 		Mend: func(_ context.Context, c *Cluster, _ *Node) error { return c.Nodes.each((*Node).Heal) },
 	}
 }
 
-// killWhileStarting kills a node, and again each time when it has just been started.
-func killWhileStarting(dice *rand.Rand) Fault {
+// killWhileStarting kills the master, and kills it again shortly after each restart.
+func killWhileStarting(rng *rand.Rand) Fault {
 	return Fault{
 		Name: "kill the master, and again while it starts", Outage: true,
 		Break: func(ctx context.Context, _ *Cluster, m *Node) error {
-			for range 1 + dice.IntN(3) {
+			for range 1 + rng.IntN(3) {
 				if err := m.KillAll(); err != nil {
 					return err
 				}
 				if err := m.Start(); err != nil {
 					return err
 				}
-				wait(ctx, time.Duration(dice.IntN(2500))*time.Millisecond)
+				wait(ctx, time.Duration(rng.IntN(2500))*time.Millisecond)
 			}
 			return m.KillAll()
 		},
@@ -68,59 +67,60 @@ func killWhileStarting(dice *rand.Rand) Fault {
 	}
 }
 
-// stopWhileStarting kills a node, and asks it to stop while it starts. It must end in time.
-func stopWhileStarting(dice *rand.Rand) Fault {
-	var hit *Node
+// stopWhileStarting kills a node, restarts it, and stops it gracefully during startup. It must exit
+// within the timeout.
+func stopWhileStarting(rng *rand.Rand) Fault {
+	var victim *Node
 	return Fault{
 		Name: "kill a node, and stop it gracefully while it starts", Outage: true,
 		Break: func(ctx context.Context, c *Cluster, _ *Node) error {
-			hit = shuffled(c, nil, dice)[0]
-			if err := hit.KillAll(); err != nil {
+			victim = shuffled(c, nil, rng)[0]
+			if err := victim.KillAll(); err != nil {
 				return err
 			}
-			if err := hit.Start(); err != nil {
+			if err := victim.Start(); err != nil {
 				return err
 			}
-			wait(ctx, time.Duration(dice.IntN(2500))*time.Millisecond)
-			if !hit.Running() { // its disk fails
+			wait(ctx, time.Duration(rng.IntN(2500))*time.Millisecond)
+			if !victim.Running() { // it has exited because of a disk fault
 				return nil
 			}
-			return hit.Stop(ctx)
+			return victim.Stop(ctx)
 		},
-		Mend: func(context.Context, *Cluster, *Node) error { return hit.Heal() },
+		Mend: func(context.Context, *Cluster, *Node) error { return victim.Heal() },
 	}
 }
 
-// killWhileRejoining kills a follower, lets it fall behind, and kills it again each time
-// when its server has come up and replicates what it lacks.
-func killWhileRejoining(dice *rand.Rand) Fault {
-	var hit *Node
+// killWhileRejoining kills a follower, lets it fall behind, and kills it again each time it has
+// restarted and is catching up.
+func killWhileRejoining(rng *rand.Rand) Fault {
+	var victim *Node
 	return Fault{
 		Name: "kill a follower, and again each time while it catches up",
 		Break: func(ctx context.Context, c *Cluster, m *Node) error {
-			hit = onFollower(c, m, dice)[0]
-			for range 1 + dice.IntN(3) {
-				if err := hit.KillAll(); err != nil {
+			victim = onFollower(c, m, rng)[0]
+			for range 1 + rng.IntN(3) {
+				if err := victim.KillAll(); err != nil {
 					return err
 				}
-				wait(ctx, time.Duration(500+dice.IntN(2000))*time.Millisecond)
-				if err := hit.Start(); err != nil {
+				wait(ctx, time.Duration(500+rng.IntN(2000))*time.Millisecond)
+				if err := victim.Start(); err != nil {
 					return err
 				}
-				hit.waitRejoining(ctx, 8*time.Second)
-				wait(ctx, time.Duration(dice.IntN(700))*time.Millisecond)
+				victim.waitRejoining(ctx, 8*time.Second)
+				wait(ctx, time.Duration(rng.IntN(700))*time.Millisecond)
 			}
-			return hit.KillAll()
+			return victim.KillAll()
 		},
-		Mend: func(context.Context, *Cluster, *Node) error { return hit.Heal() },
+		Mend: func(context.Context, *Cluster, *Node) error { return victim.Heal() },
 	}
 }
 
-// waitRejoining waits until the node's server runs again and follows, or for so long.
+// waitRejoining waits until the node is a follower or the master again, or until limit has passed.
 func (n *Node) waitRejoining(ctx context.Context, limit time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	_ = Eventually(ctx, func() error { // what does not come up in time is killed as it is
+	_ = Eventually(ctx, func() error { // on timeout, the node is killed in its current state
 		m, err := n.self(ctx)
 		if err == nil && m.State != api.StateFollower && m.State != api.StateMaster {
 			return errNotYet
@@ -129,29 +129,29 @@ func (n *Node) waitRejoining(ctx context.Context, limit time.Duration) {
 	})
 }
 
-// killInSwitchover asks for another master and kills the old or the new one meanwhile.
-func killInSwitchover(dice *rand.Rand) Fault {
-	var hit *Node
+// killInSwitchover starts a switchover, and kills the old or the new master during it.
+func killInSwitchover(rng *rand.Rand) Fault {
+	var victim *Node
 	return Fault{
 		Name: "kill the master or its successor during a switchover", Outage: true,
 		Break: func(ctx context.Context, c *Cluster, m *Node) error {
-			heir := shuffled(c, m, dice)[0]
-			if hit = m; dice.IntN(2) == 0 {
-				hit = heir
+			successor := shuffled(c, m, rng)[0]
+			if victim = m; rng.IntN(2) == 0 {
+				victim = successor
 			}
-			delay := time.Duration(dice.IntN(600)) * time.Millisecond
+			delay := time.Duration(rng.IntN(600)) * time.Millisecond
 			ctx, cancel := context.WithCancel(ctx)
 			done := make(chan struct{})
 			go func() {
 				defer close(done)
-				_, _ = c.Run(ctx, "switchover", "--to", nodeName(heir)) // whatever becomes of it
+				_, _ = c.Run(ctx, "switchover", "--to", nodeName(successor)) // any outcome is acceptable
 			}()
 			wait(ctx, delay)
-			err := hit.KillAll()
+			err := victim.KillAll()
 			cancel()
 			<-done
 			return err
 		},
-		Mend: func(context.Context, *Cluster, *Node) error { return hit.Heal() },
+		Mend: func(context.Context, *Cluster, *Node) error { return victim.Heal() },
 	}
 }

@@ -1,0 +1,61 @@
+package drill
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// startIdle calls Registers.idle in a goroutine, for a port whose last response was at the given
+// time. The channel receives the resulting operation.
+func startIdle(t *testing.T, lastResponse time.Duration) (*Registers, <-chan registerOp) {
+	r := &Registers{clientGroup: newClientGroup(t.Context()), random: Site{}.random("registers"), begun: time.Now(),
+		lastResponse: map[string]int64{"one": int64(lastResponse)}, acked: ackedWrite{began: int64(lastResponse)}}
+	got := make(chan registerOp, 1)
+	r.wg.Go(func() { got <- r.idle("one") })
+	t.Cleanup(r.Stop)
+	return r, got
+}
+
+// longSilent is the time of the last response of a port that is silent from the start.
+const longSilent = -2 * silentFor
+
+func TestIdleClientAvoidsSilentPort(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, got := startIdle(t, longSilent)
+		<-got
+		if d := time.Since(r.begun); d < idleLimit || d > idleLimit+idlePause+2*idlePoll {
+			t.Errorf("it used the port after %v", d)
+		}
+	})
+}
+
+func TestIdleClientUsesResponsivePort(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, got := startIdle(t, time.Hour)
+		<-got
+		if d := time.Since(r.begun); d > idlePause+2*idlePoll {
+			t.Errorf("it used the port after %v", d)
+		}
+		if r.staleReadProbes != 0 {
+			t.Error("the operation was counted as a stale read probe")
+		}
+	})
+}
+
+func TestIdleClientReadsLatestWriteFromDeposedMaster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, got := startIdle(t, longSilent)
+		time.Sleep(3 * time.Second) // synctest's fake clock
+		r.mu.Lock()
+		r.acked = ackedWrite{key: 4, began: r.now()}
+		r.mu.Unlock()
+		op := <-got
+		if d := time.Since(r.begun); d < 3*time.Second || d > 3*time.Second+idlePoll+idleSpread {
+			t.Errorf("it used the port after %v", d)
+		}
+		if op != (registerOp{key: 4}) || r.staleReadProbes != 1 {
+			t.Errorf("got %+v, %d stale read probes", op, r.staleReadProbes)
+		}
+	})
+}
