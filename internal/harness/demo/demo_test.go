@@ -20,21 +20,20 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// The test binary plays a node, or a process that runs a demo, when it is started
-// as one.
+// The test binary acts as a fake node or as a demo runner, depending on PHXSQL_DEMO_TEST.
 func TestMain(m *testing.M) {
 	switch os.Getenv("PHXSQL_DEMO_TEST") {
 	case "node":
-		playNode()
+		runFakeNode()
 	case "runner":
-		playRunner(os.Getenv("PHXSQL_DEMO_DIR"))
+		runFakeRunner(os.Getenv("PHXSQL_DEMO_DIR"))
 	default:
 		os.Exit(m.Run())
 	}
 }
 
-// playNode waits for SIGTERM.
-func playNode() {
+// runFakeNode waits for SIGTERM.
+func runFakeNode() {
 	c := make(chan os.Signal, 1)
 	signal.Notify(c, syscall.SIGTERM)
 	fmt.Println("started", strings.Join(os.Args[1:], " "))
@@ -42,8 +41,8 @@ func playNode() {
 	fmt.Println("stopped")
 }
 
-// playRunner runs the nodes of a demo until SIGTERM.
-func playRunner(dir string) {
+// runFakeRunner runs the nodes of a demo until SIGTERM.
+func runFakeRunner(dir string) {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
 	l, err := Open(dir, 2, 0)
@@ -80,7 +79,7 @@ func TestPorts(t *testing.T) {
 	}
 }
 
-func TestOpenKeepsWhatIsThere(t *testing.T) {
+func TestOpenPreservesExistingDemo(t *testing.T) {
 	l := newLayout(t, 2)
 	if l.Nodes != 2 || l.BasePort != DefaultBasePort {
 		t.Fatalf("%+v", l)
@@ -116,7 +115,7 @@ func TestOpenKeepsWhatIsThere(t *testing.T) {
 	}
 }
 
-func TestOpenRefusesOddNumbers(t *testing.T) {
+func TestOpenRejectsInvalidNodeCountOrPort(t *testing.T) {
 	for _, c := range []struct{ nodes, port int }{{10, 0}, {-1, 0}, {3, 80}, {3, 65500}} {
 		if _, err := Open(t.TempDir(), c.nodes, c.port); err == nil {
 			t.Errorf("%+v accepted", c)
@@ -124,7 +123,7 @@ func TestOpenRefusesOddNumbers(t *testing.T) {
 	}
 }
 
-func TestForeignFolderIsLeftAlone(t *testing.T) {
+func TestUnrelatedDirectoryIsNotModified(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "thesis.tex")
 	if err := os.WriteFile(file, []byte("x"), 0o600); err != nil {
@@ -135,17 +134,17 @@ func TestForeignFolderIsLeftAlone(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := l.write(); err == nil {
-		t.Error("a demo was made among foreign files")
+		t.Error("a demo was created in a directory with other files")
 	}
 	if err := Clean(dir); err == nil {
-		t.Error("a foreign folder was removed")
+		t.Error("an unrelated directory was removed")
 	}
 	if _, err := os.Stat(file); err != nil {
 		t.Error(err)
 	}
 }
 
-func TestTakenPortsAreOneErrorAndLeaveNothing(t *testing.T) {
+func TestPortConflictIsReportedBeforeCreatingFiles(t *testing.T) {
 	lis, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -162,7 +161,7 @@ func TestTakenPortsAreOneErrorAndLeaveNothing(t *testing.T) {
 		t.Errorf("hint %q", hint)
 	}
 	if _, err := os.Stat(l.Dir); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("the folder was made: %v", err)
+		t.Errorf("the directory was created: %v", err)
 	}
 }
 
@@ -189,7 +188,7 @@ func TestOneRunnerAtATime(t *testing.T) {
 	}
 }
 
-func TestDeadNodeIsStartedAgain(t *testing.T) {
+func TestKilledNodeIsRestarted(t *testing.T) {
 	t.Setenv("PHXSQL_DEMO_TEST", "node")
 	l := newLayout(t, 2)
 	if err := l.write(); err != nil {
@@ -230,7 +229,7 @@ func TestDeadNodeIsStartedAgain(t *testing.T) {
 	for i, want := range map[int]int{1: 1, 2: 1} {
 		b, err := os.ReadFile(l.LogPath(i))
 		if err != nil || strings.Count(string(b), "stopped") != want {
-			t.Errorf("node %d was not stopped in order: %s %v", i, b, err)
+			t.Errorf("node %d was not stopped gracefully: %s %v", i, b, err)
 		}
 		if _, err := l.PID(i); !errors.Is(err, fs.ErrNotExist) {
 			t.Errorf("node %d left its pid: %v", i, err)
@@ -241,7 +240,7 @@ func TestDeadNodeIsStartedAgain(t *testing.T) {
 	}
 }
 
-func TestHopelessNodeIsLeftAlone(t *testing.T) {
+func TestCrashLoopingNodeIsNotRestarted(t *testing.T) {
 	l := newLayout(t, 1)
 	if err := l.write(); err != nil {
 		t.Fatal(err)
@@ -249,7 +248,7 @@ func TestHopelessNodeIsLeftAlone(t *testing.T) {
 	var said []string
 	s := &supervisor{l: l, program: "/bin/false", say: func(f string, a ...any) { said = append(said, fmt.Sprintf(f, a...)) }}
 	s.run(t.Context())
-	if n := len(said); n != maxTooSoon || !strings.Contains(said[n-1], "is not restarted") {
+	if n := len(said); n != maxFailedStarts || !strings.Contains(said[n-1], "is not restarted") {
 		t.Errorf("said %q", said)
 	}
 }
@@ -306,7 +305,7 @@ func TestStopAndClean(t *testing.T) {
 		t.Error(err)
 	}
 	if _, err := os.Stat(l.Dir); !errors.Is(err, fs.ErrNotExist) {
-		t.Error("the folder is still there")
+		t.Error("the directory still exists")
 	}
 }
 

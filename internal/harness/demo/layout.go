@@ -23,15 +23,15 @@ const (
 	MaxNodes        = 9
 )
 
-// Layout is where a demo lives and which ports it has. Node i has the ports
-// BasePort + 10*i + 6 (read-write), 7 (read-only), 8 (peers) and 9 (admin).
+// Layout describes the directory and ports of a demo. Node i has the ports BasePort + 10*i + 6
+// (read-write), 7 (read-only), 8 (peers) and 9 (admin).
 type Layout struct {
 	Dir      string `json:"-"`
 	Nodes    int    `json:"nodes"`
 	BasePort int    `json:"base_port"`
 }
 
-// Error is a refusal with a hint.
+// Error is an error with a hint for the user.
 type Error struct{ Reason, Hint string }
 
 func (e *Error) Error() string { return e.Reason }
@@ -41,7 +41,7 @@ func (e *Error) ErrorHint() string { return e.Hint }
 
 func (l Layout) path(name string) string { return filepath.Join(l.Dir, name) }
 
-// ConfigPath is the configuration of a node.
+// ConfigPath returns the path of a node's configuration file.
 func (l Layout) ConfigPath(i int) string { return l.path(fmt.Sprintf("node%d.toml", i)) }
 
 // LogPath is the file that a node logs to.
@@ -50,7 +50,7 @@ func (l Layout) LogPath(i int) string { return l.path(fmt.Sprintf("node%d.log", 
 // PIDPath is the file with the process id of a node.
 func (l Layout) PIDPath(i int) string { return l.path(fmt.Sprintf("node%d.pid", i)) }
 
-// SecretPath is the cluster's secret.
+// SecretPath returns the path of the cluster secret.
 func (l Layout) SecretPath() string { return l.path("cluster.secret") }
 
 // ClientPath is the option file for MySQL clients.
@@ -61,7 +61,7 @@ func (l Layout) MySQLPath() string { return l.path("mysql") }
 
 func (l Layout) statePath() string { return l.path("demo.json") }
 
-// Addresses are the ports of a node.
+// Addresses returns the listen addresses of a node.
 func (l Layout) Addresses(i int) config.Addresses {
 	at := func(last int) string {
 		return net.JoinHostPort("127.0.0.1", strconv.Itoa(l.BasePort+10*i+last))
@@ -72,7 +72,7 @@ func (l Layout) Addresses(i int) config.Addresses {
 // RWPort is the read-write port of a node.
 func (l Layout) RWPort(i int) int { return l.BasePort + 10*i + 6 }
 
-// PID returns the process of a node as it was started last.
+// PID returns the process ID with which a node was last started.
 func (l Layout) PID(i int) (int, error) {
 	b, err := os.ReadFile(l.PIDPath(i))
 	if err != nil {
@@ -91,9 +91,9 @@ func (l Layout) check() error {
 	return nil
 }
 
-// Open returns the layout of the demo in a folder: the one that is there, or a new
-// one with so many nodes and that base port, of which 0 is the default. A demo
-// that is there keeps what it has; asking it for anything else is refused.
+// Open returns the layout of the demo in dir. If there is none, it returns a new layout with the
+// given node count and base port, where 0 selects the default. It fails if the arguments conflict
+// with an existing demo.
 func Open(dir string, nodes, basePort int) (Layout, error) {
 	l, err := Load(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -116,7 +116,7 @@ func Open(dir string, nodes, basePort int) (Layout, error) {
 	return l, nil
 }
 
-// Load returns the layout of the demo in a folder; the error wraps fs.ErrNotExist
+// Load returns the layout of the demo in a directory; the error wraps fs.ErrNotExist
 // if there is none.
 func Load(dir string) (Layout, error) {
 	abs, err := filepath.Abs(dir)
@@ -134,7 +134,7 @@ func Load(dir string) (Layout, error) {
 	return l, l.check()
 }
 
-// write makes the folder and what in it is not there yet.
+// write creates the directory and any of its files that are missing.
 func (l Layout) write() error {
 	if err := os.MkdirAll(l.Dir, 0o700); err != nil {
 		return fmt.Errorf("create demo directory: %w", err)
@@ -164,8 +164,7 @@ func (l Layout) write() error {
 	return nil
 }
 
-// mustBeEmpty refuses a folder with files of someone else. Our own lock is there
-// already.
+// mustBeEmpty fails if the directory contains anything but the demo's lock file.
 func (l Layout) mustBeEmpty() error {
 	es, err := os.ReadDir(l.Dir)
 	if err != nil {
@@ -179,8 +178,8 @@ func (l Layout) mustBeEmpty() error {
 	return nil
 }
 
-// writeConfig writes a node's configuration, unless a person has changed it
-// since: one that is there stays.
+// writeConfig writes a node's configuration. It keeps an existing file, because the user may have
+// edited it.
 func (l Layout) writeConfig(i int) error {
 	path := l.ConfigPath(i)
 	if _, err := os.Stat(path); err == nil {
@@ -215,7 +214,8 @@ buffer_pool_size = "64MiB"
 // Config returns the configuration of a node.
 func (l Layout) Config(i int) (config.Config, error) { return config.Load(l.ConfigPath(i)) }
 
-// checkMachine reports everything that keeps the nodes from starting, but ports.
+// checkMachine reports every problem that would prevent the nodes from starting, except for ports
+// in use.
 func (l Layout) checkMachine() error {
 	var all config.Faults
 	for i := 1; i <= l.Nodes; i++ {
@@ -237,12 +237,12 @@ func (l Layout) checkMachine() error {
 	return nil
 }
 
-// checkPorts reports which ports of the nodes are taken, and by whom, in one error.
+// checkPorts returns a single error that lists the ports in use and the processes that hold them.
 func (l Layout) checkPorts() error {
-	var whose []string
+	var holders []string
 	ports := map[string][]string{} // by holder
 	for i := 1; i <= l.Nodes; i++ {
-		a := l.listens(i)
+		a := l.listenAddresses(i)
 		for _, addr := range []string{a.RW, a.RO, a.Peer, a.Admin} {
 			why, _ := config.PortFault(addr)
 			if why == "" {
@@ -252,37 +252,37 @@ func (l Layout) checkPorts() error {
 			if err != nil {
 				return fmt.Errorf("check ports of node %d: %w", i, err)
 			}
-			who := config.PortHolder(port)
-			if who == "" {
-				who = "another process"
+			holder := config.PortHolder(port)
+			if holder == "" {
+				holder = "another process"
 			}
-			if ports[who] == nil {
-				whose = append(whose, who)
+			if ports[holder] == nil {
+				holders = append(holders, holder)
 			}
-			ports[who] = append(ports[who], port)
+			ports[holder] = append(ports[holder], port)
 		}
 	}
-	if len(whose) == 0 {
+	if len(holders) == 0 {
 		return nil
 	}
 	var parts []string
-	for _, who := range whose {
-		parts = append(parts, who+" has "+strings.Join(ports[who], ", "))
+	for _, holder := range holders {
+		parts = append(parts, holder+" has "+strings.Join(ports[holder], ", "))
 	}
 	return &Error{"the demo's ports are not free: " + strings.Join(parts, "; "),
 		"stop that process, or use another --base-port (and another --dir for a second demo)"}
 }
 
-// listens are the ports of a node: those in its configuration, or those that it
-// will get.
-func (l Layout) listens(i int) config.Addresses {
+// listenAddresses returns the addresses in a node's configuration, or the default ones if it has
+// none yet.
+func (l Layout) listenAddresses(i int) config.Addresses {
 	if c, err := l.Config(i); err == nil {
 		return c.Listen
 	}
 	return l.Addresses(i)
 }
 
-// IDs are the nodes' ids, ascending.
+// IDs returns the node IDs in ascending order.
 func (l Layout) IDs() []paxos.NodeID {
 	var ids []paxos.NodeID
 	for i := 1; i <= l.Nodes; i++ {

@@ -25,19 +25,21 @@ type step struct {
 	args  []any
 }
 
-// shopSchema can be repeated.
+// shopSchema creates and fills the tables. It is idempotent.
 var shopSchema = []step{
 	{query: "CREATE DATABASE IF NOT EXISTS demo_shop"},
 	{query: "CREATE TABLE IF NOT EXISTS demo_shop.products (id INT PRIMARY KEY, name VARCHAR(40) NOT NULL, price DECIMAL(8,2) NOT NULL, sold INT NOT NULL DEFAULT 0)"},
 	{query: "CREATE TABLE IF NOT EXISTS demo_shop.customers (id INT PRIMARY KEY, email VARCHAR(60) NOT NULL, country CHAR(2) NOT NULL)"},
 	{query: `CREATE TABLE IF NOT EXISTS demo_shop.orders (id BIGINT PRIMARY KEY AUTO_INCREMENT, customer INT NOT NULL, product INT NOT NULL,
 		quantity INT NOT NULL, created DATETIME NOT NULL DEFAULT CURRENT_TIMESTAMP, KEY (customer))`},
-	{"INSERT IGNORE INTO demo_shop.products (id, name, price) " + shopNumbers + "SELECT i, CONCAT('Product ', i), 4.99 + i MOD 50 FROM n", []any{shopProducts}},
-	{"INSERT IGNORE INTO demo_shop.customers " + shopNumbers + "SELECT i, CONCAT('customer', i, '@example.com'), ELT(1 + i MOD 4, 'CN', 'DE', 'US', 'BR') FROM n", []any{shopCustomers}},
+	{"INSERT IGNORE INTO demo_shop.products (id, name, price) " + shopNumbers + "SELECT i, CONCAT('Product ', i), 4.99 + i MOD 50 FROM n",
+		[]any{shopProducts}},
+	{"INSERT IGNORE INTO demo_shop.customers " + shopNumbers + "SELECT i, CONCAT('customer', i, '@example.com'), ELT(1 + i MOD 4, 'CN', 'DE', 'US', 'BR') FROM n",
+		[]any{shopCustomers}},
 }
 
-// startLoad runs a small shop in wg until ctx ends. Each node has clients that write and clients that read.
-// Like an application, they carry on after errors.
+// startLoad runs a small shop workload in wg until ctx ends. Each node has writing and reading
+// clients. Like an application, they continue after errors.
 func startLoad(ctx context.Context, l Layout, wg *sync.WaitGroup) error {
 	password, err := l.password()
 	if err != nil {
@@ -73,11 +75,11 @@ func startLoad(ctx context.Context, l Layout, wg *sync.WaitGroup) error {
 func runClient(ctx context.Context, addr, password string, pause time.Duration, work func() []step) {
 	db, err := openPort(addr, password, "demo_shop")
 	if err != nil {
-		return // the same settings have worked for the schema
+		return // cannot happen: the same settings were used to create the schema
 	}
 	defer db.Close()
 	for retry.Sleep(ctx, rand.N(2*pause)) == nil {
-		_ = transact(ctx, db, work()) // the user is invited to kill nodes
+		_ = transact(ctx, db, work()) // errors are expected, because the user may kill nodes
 	}
 }
 

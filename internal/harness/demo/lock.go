@@ -15,11 +15,12 @@ import (
 
 const lockName = "lock"
 
-// lock is held by the process that runs the nodes. The kernel lets go of it when
-// the process ends, however it ends.
+// lock is held by the process that runs the nodes. The kernel releases it when that process exits,
+// even after a crash.
 type lock struct{ f *os.File }
 
-// takeLock makes the folder if need be, and writes this process's id into the lock.
+// takeLock creates the directory if needed, takes the lock, and writes the process ID to the lock
+// file.
 func (l Layout) takeLock() (*lock, error) {
 	if err := os.MkdirAll(l.Dir, 0o700); err != nil {
 		return nil, fmt.Errorf("create demo directory: %w", err)
@@ -48,7 +49,7 @@ func (l Layout) takeLock() (*lock, error) {
 
 func (k *lock) release() { _ = k.f.Close() }
 
-// runner is the process that holds or held the lock; 0 if there was none.
+// runner returns the ID of the process that holds or last held the lock, or 0.
 func (l Layout) runner() int {
 	b, err := os.ReadFile(l.path(lockName))
 	if err != nil {
@@ -61,7 +62,7 @@ func (l Layout) runner() int {
 	return n
 }
 
-// Running returns the process that runs the demo; ok is false if none does.
+// Running returns the ID of the process that runs the demo; ok is false if there is none.
 func (l Layout) Running() (pid int, ok bool, err error) {
 	f, err := os.Open(l.path(lockName))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -81,8 +82,8 @@ func (l Layout) Running() (pid int, ok bool, err error) {
 	}
 }
 
-// Stop ends a demo that runs and returns when all of its nodes have ended. It
-// reports whether there was one.
+// Stop stops a running demo and waits until all of its nodes have exited. It reports whether the
+// demo was running.
 func (l Layout) Stop(ctx context.Context) (bool, error) {
 	pid, running, err := l.Running()
 	if err != nil || !running {
@@ -108,7 +109,7 @@ func (l Layout) Stop(ctx context.Context) (bool, error) {
 	}
 }
 
-// Clean removes a demo that does not run, with all of its data.
+// Clean removes a stopped demo and all of its data.
 func Clean(dir string) error {
 	l, err := Load(dir)
 	if errors.Is(err, fs.ErrNotExist) {

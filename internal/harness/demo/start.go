@@ -23,22 +23,22 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// startLimit is how long the nodes get to serve. The first start makes each
-// node's database.
-const startLimit = 3 * time.Minute
+// startTimeout is how long the nodes may take to become ready. The first start also initializes
+// each node's database.
+const startTimeout = 3 * time.Minute
 
-// tellEvery is how often a long wait is explained.
-const tellEvery = 10 * time.Second
+// progressInterval is how often the reason for a long wait is printed.
+const progressInterval = 10 * time.Second
 
-// clientUser is the account that a demo makes.
+// clientUser is the MySQL account that a demo creates.
 const clientUser = "demo"
 
-// Options are what a run needs.
+// Options configure a run of the demo.
 type Options struct {
 	Layout Layout
 	// Program is the phxsql binary.
 	Program string
-	// Say tells the user a line.
+	// Say prints a message for the user.
 	Say func(format string, args ...any)
 	// Load runs a small workload.
 	Load bool
@@ -46,8 +46,8 @@ type Options struct {
 	Ready func(st api.Status, link string)
 }
 
-// Prepare finds the engine and writes what the nodes need. It changes nothing if
-// the demo runs or cannot run.
+// Prepare locates the MySQL installation and writes the nodes' files. It changes nothing if the
+// demo is already running or cannot run.
 func Prepare(ctx context.Context, o Options) error {
 	k, err := o.claim()
 	if err != nil {
@@ -57,8 +57,8 @@ func Prepare(ctx context.Context, o Options) error {
 	return prepare(ctx, o)
 }
 
-// claim takes the lock. For a new demo it looks at the ports first: one that
-// cannot run leaves no folder behind.
+// claim takes the lock. For a new demo it checks the ports first, so that a demo that cannot run
+// leaves no directory behind.
 func (o Options) claim() (*lock, error) {
 	if !Exists(o.Layout.Dir) {
 		if err := o.Layout.checkPorts(); err != nil {
@@ -94,8 +94,8 @@ func prepare(ctx context.Context, o Options) error {
 	return in.WriteWrapper(l.path("mysql-client"), "mysql")
 }
 
-// Run starts the nodes, makes a cluster of them the first time, and keeps them
-// running until ctx ends.
+// Run starts the nodes, initializes the cluster on the first run, and keeps the nodes running until
+// ctx ends.
 func Run(ctx context.Context, o Options) error {
 	k, err := o.claim()
 	if err != nil {
@@ -113,9 +113,9 @@ func Run(ctx context.Context, o Options) error {
 		defer close(ended)
 		s.run(run)
 	}()
-	var beside sync.WaitGroup
-	defer beside.Wait()
-	err = bringUp(run, o, &beside)
+	var background sync.WaitGroup
+	defer background.Wait()
+	err = bringUp(run, o, &background)
 	if err == nil {
 		select {
 		case <-ctx.Done():
@@ -124,7 +124,7 @@ func Run(ctx context.Context, o Options) error {
 		}
 	}
 	if ctx.Err() != nil {
-		err = nil // the user ended it
+		err = nil // the user stopped the demo
 		o.Say("stopping all nodes")
 	}
 	cancel()
@@ -132,9 +132,8 @@ func Run(ctx context.Context, o Options) error {
 	return err
 }
 
-// Detach starts a process that runs the demo after this one has ended, and waits
-// until it serves. The process is the same program with the given arguments, its
-// output in runner.log.
+// Detach starts a background process that runs the demo, and waits until the demo is ready. That
+// process is the same program with the given arguments, and logs to runner.log.
 func Detach(ctx context.Context, o Options, args []string) error {
 	if err := Prepare(ctx, o); err != nil {
 		return err
@@ -151,8 +150,8 @@ func Detach(ctx context.Context, o Options, args []string) error {
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("start the demo's runner: %w", err)
 	}
-	gone := make(chan error, 1)
-	go func() { gone <- cmd.Wait() }()
+	exited := make(chan error, 1)
+	go func() { exited <- cmd.Wait() }()
 	wait, cancel := context.WithCancel(ctx)
 	defer cancel()
 	up := make(chan error, 1)
@@ -171,10 +170,10 @@ func Detach(ctx context.Context, o Options, args []string) error {
 	case err := <-up:
 		if err != nil {
 			_ = cmd.Process.Signal(syscall.SIGTERM)
-			_ = <-gone // how it ended matters less than why it was ended
+			_ = <-exited // the startup error is more useful than the exit status
 		}
 		return err
-	case err := <-gone:
+	case err := <-exited:
 		return &Error{fmt.Sprintf("the demo's runner exited: %v", err), "see " + path}
 	}
 }
@@ -192,25 +191,25 @@ func waitReady(ctx context.Context, l Layout) (link string, err error) {
 	}
 }
 
-// bringUp waits for the nodes, makes them a cluster if they are blank, and calls
-// Ready. The console and the workload run in beside until ctx ends.
-func bringUp(ctx context.Context, o Options, beside *sync.WaitGroup) error {
+// bringUp waits for the nodes, initializes the cluster if they are blank, and calls Ready. The
+// console and the workload run in background until ctx ends.
+func bringUp(ctx context.Context, o Options, background *sync.WaitGroup) error {
 	st, err := waitServing(ctx, o, false)
 	if err != nil {
 		return err
 	}
 	if st.Cluster == "" {
 		o.Say("initializing the cluster")
-		if err := initialise(ctx, o.Layout); err != nil {
+		if err := initCluster(ctx, o.Layout); err != nil {
 			return err
 		}
 		if st, err = waitServing(ctx, o, true); err != nil {
 			return err
 		}
 	}
-	link, err := serveConsole(ctx, o, beside)
+	link, err := serveConsole(ctx, o, background)
 	if err == nil && o.Load {
-		err = startLoad(ctx, o.Layout, beside)
+		err = startLoad(ctx, o.Layout, background)
 	}
 	if err == nil {
 		err = os.WriteFile(o.Layout.path(readyFile), []byte(link+"\n"), 0o600)
@@ -222,7 +221,7 @@ func bringUp(ctx context.Context, o Options, beside *sync.WaitGroup) error {
 }
 
 // serveConsole serves the web console on a free port, and returns its link.
-func serveConsole(ctx context.Context, o Options, beside *sync.WaitGroup) (string, error) {
+func serveConsole(ctx context.Context, o Options, background *sync.WaitGroup) (string, error) {
 	_, client, err := o.Layout.clients()
 	if err != nil {
 		return "", err
@@ -232,7 +231,7 @@ func serveConsole(ctx context.Context, o Options, beside *sync.WaitGroup) (strin
 	if err != nil {
 		return "", err
 	}
-	beside.Go(func() {
+	background.Go(func() {
 		defer client.Close()
 		if err := g.Serve(ctx); err != nil {
 			o.Say("%v", err)
@@ -241,7 +240,7 @@ func serveConsole(ctx context.Context, o Options, beside *sync.WaitGroup) (strin
 	return g.Link(), nil
 }
 
-// clients returns a client for each node, and one that asks whichever answers.
+// clients returns a client for each node, and one that uses any node that responds.
 func (l Layout) clients() (each []*api.Client, any *api.Client, err error) {
 	secret, err := identity.LoadSecret(l.SecretPath())
 	if err != nil {
@@ -261,12 +260,11 @@ func (l Layout) clients() (each []*api.Client, any *api.Client, err error) {
 	return each, api.NewClientAs(addrs, nil, own), nil
 }
 
-// waitServing returns the status once every node answers and serves. Nodes that
-// are all blank count as serving unless a cluster is asked for.
-// What is missing is told now and then.
+// waitServing returns the status once every node responds and serves. Unless cluster is set, it
+// also returns if all nodes are blank. It periodically prints what it is waiting for.
 func waitServing(ctx context.Context, o Options, cluster bool) (api.Status, error) {
 	l := o.Layout
-	ctx, cancel := context.WithTimeout(ctx, startLimit)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	each, any, err := l.clients()
 	if err != nil {
@@ -278,7 +276,7 @@ func waitServing(ctx context.Context, o Options, cluster bool) (api.Status, erro
 	}
 	tick := time.NewTicker(200 * time.Millisecond)
 	defer tick.Stop()
-	why, told := "the nodes have not responded yet", time.Now()
+	why, reported := "the nodes have not responded yet", time.Now()
 	for {
 		st, missing := poll(ctx, each, cluster)
 		if missing == "" {
@@ -286,8 +284,8 @@ func waitServing(ctx context.Context, o Options, cluster bool) (api.Status, erro
 		}
 		if ctx.Err() == nil {
 			why = missing
-			if time.Since(told) > tellEvery {
-				told = time.Now()
+			if time.Since(reported) > progressInterval {
+				reported = time.Now()
 				o.Say("waiting: %s", why)
 			}
 		}
@@ -296,13 +294,13 @@ func waitServing(ctx context.Context, o Options, cluster bool) (api.Status, erro
 			if errors.Is(ctx.Err(), context.Canceled) {
 				return api.Status{}, ctx.Err()
 			}
-			return api.Status{}, &Error{fmt.Sprintf("the cluster is not ready after %v: %s", startLimit, why), "see " + l.path("node*.log")}
+			return api.Status{}, &Error{fmt.Sprintf("the cluster is not ready after %v: %s", startTimeout, why), "see " + l.path("node*.log")}
 		case <-tick.C:
 		}
 	}
 }
 
-// poll asks every node, and says what is missing.
+// poll queries every node, and returns the reason why the cluster is not ready, or "".
 func poll(ctx context.Context, each []*api.Client, cluster bool) (api.Status, string) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -318,7 +316,7 @@ func poll(ctx context.Context, each []*api.Client, cluster bool) (api.Status, st
 			continue
 		}
 		if m := notServing(st); m != "" {
-			return last, fmt.Sprintf("node%d says: %s", i+1, m)
+			return last, fmt.Sprintf("node%d reports: %s", i+1, m)
 		}
 		last = st
 	}
@@ -331,7 +329,7 @@ func poll(ctx context.Context, each []*api.Client, cluster bool) (api.Status, st
 	return last, fmt.Sprintf("%d of the nodes have not joined the cluster", blank)
 }
 
-// notServing names what keeps the cluster from serving, as one node sees it.
+// notServing returns why the cluster is not serving according to one node's status, or "".
 func notServing(st api.Status) string {
 	master := false
 	for _, m := range st.Members {
@@ -350,10 +348,9 @@ func notServing(st api.Status) string {
 	return ""
 }
 
-// initialise makes the cluster and the account, and writes the password where
-// only this user can read it. The password is written first: if the answer is
-// lost, it is still known.
-func initialise(ctx context.Context, l Layout) error {
+// initCluster creates the cluster and the account, and stores the password in a file that only this
+// user can read. The password is stored first, so that it is known even if the response is lost.
+func initCluster(ctx context.Context, l Layout) error {
 	password := rand.Text()
 	if err := l.writeClient(password); err != nil {
 		return err
@@ -391,7 +388,7 @@ func (l Layout) writeClient(password string) error {
 
 func quote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
 
-// Exists reports whether a demo is in the folder.
+// Exists reports whether dir contains a demo.
 func Exists(dir string) bool {
 	_, err := Load(dir)
 	return !errors.Is(err, fs.ErrNotExist)

@@ -15,10 +15,10 @@ import (
 
 // The timings of the supervisor.
 const (
-	restartAfter = 2 * time.Second  // a node that died is started again
-	stopLimit    = 25 * time.Second // what a node gets to stop before it is killed
-	tooSoon      = 5 * time.Second  // a node that ends within this has not come up
-	maxTooSoon   = 5                // so many times in a row, and it is left alone
+	restartAfter    = 2 * time.Second  // delay before restarting a node that has exited
+	stopTimeout     = 25 * time.Second // time for a graceful stop before the node is killed
+	minUptime       = 5 * time.Second  // an earlier exit counts as a failed start
+	maxFailedStarts = 5                // consecutive failed starts after which a node is not restarted
 )
 
 // supervisor runs the nodes of one demo.
@@ -26,40 +26,40 @@ type supervisor struct {
 	l       Layout
 	program string // the phxsql binary
 	say     func(format string, args ...any)
-	pause   time.Duration // before a node that died is started again
+	pause   time.Duration // delay before restarting a node
 }
 
-// run starts all nodes and starts again those that die, until ctx ends. It
-// returns when no node is left. The lock must be held.
+// run starts all nodes and restarts those that exit, until ctx ends. It returns when no node is
+// left. The lock must be held.
 func (s *supervisor) run(ctx context.Context) {
 	var wg sync.WaitGroup
 	for i := 1; i <= s.l.Nodes; i++ {
 		wg.Go(func() {
-			// The parent-death signal is that of the thread which started the
-			// child: it must live as long as the child may.
+			// The parent-death signal is sent when the thread that started the child exits, so that
+			// thread must outlive the child.
 			runtime.LockOSThread()
 			defer runtime.UnlockOSThread()
-			s.keep(ctx, i)
+			s.supervise(ctx, i)
 		})
 	}
 	wg.Wait()
 }
 
-// keep runs one node again and again.
-func (s *supervisor) keep(ctx context.Context, i int) {
-	soon := 0
+// supervise runs one node and restarts it when it exits.
+func (s *supervisor) supervise(ctx context.Context, i int) {
+	failedStarts := 0
 	for ctx.Err() == nil {
 		start := time.Now()
-		how := s.once(ctx, i)
+		how := s.runOnce(ctx, i)
 		if ctx.Err() != nil {
 			return
 		}
-		soon++
-		if time.Since(start) > tooSoon {
-			soon = 0
+		failedStarts++
+		if time.Since(start) > minUptime {
+			failedStarts = 0
 		}
-		if soon >= maxTooSoon {
-			s.say("node%d exited (%s) %d times in a row and is not restarted; see %s", i, how, soon, s.l.LogPath(i))
+		if failedStarts >= maxFailedStarts {
+			s.say("node%d exited (%s) %d times in a row and is not restarted; see %s", i, how, failedStarts, s.l.LogPath(i))
 			return
 		}
 		s.say("node%d exited (%s); restarting it in %v", i, how, s.pause)
@@ -71,8 +71,8 @@ func (s *supervisor) keep(ctx context.Context, i int) {
 	}
 }
 
-// once runs a node until it ends or ctx does, and says how it ended.
-func (s *supervisor) once(ctx context.Context, i int) string {
+// runOnce runs a node until it exits or ctx ends, and returns a description of its exit status.
+func (s *supervisor) runOnce(ctx context.Context, i int) string {
 	log, err := os.OpenFile(s.l.LogPath(i), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err.Error()
@@ -80,11 +80,11 @@ func (s *supervisor) once(ctx context.Context, i int) string {
 	defer log.Close()
 	cmd := exec.CommandContext(ctx, s.program, "server", "--config", s.l.ConfigPath(i))
 	cmd.Stdout, cmd.Stderr = log, log
-	// A group of its own: a terminal's Ctrl-C reaches the supervisor only, which
-	// stops the nodes in order. And none outlives the supervisor.
+	// With a separate process group, a terminal's Ctrl-C reaches only the supervisor, which stops
+	// the nodes gracefully. Pdeathsig ensures that no node outlives the supervisor.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
-	cmd.WaitDelay = stopLimit
+	cmd.WaitDelay = stopTimeout
 	if err := cmd.Start(); err != nil {
 		return err.Error()
 	}
