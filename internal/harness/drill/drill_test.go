@@ -116,7 +116,8 @@ func TestSetCheckFindsViolations(t *testing.T) {
 }
 
 func TestBalanceCheckFindsMismatch(t *testing.T) {
-	if w := judgeBalances(1, map[int64]int64{1: 5, 2: 5}, map[int64]int64{1: 5, 2: 6}); len(w) != 1 || !strings.Contains(w[0], "account 2 holds 5, by the book 6") {
+	if w := judgeBalances(1, map[int64]int64{1: 5, 2: 5}, map[int64]int64{1: 5, 2: 6}); len(w) != 1 ||
+		!strings.Contains(w[0], "account 2 holds 5, by the book 6") {
 		t.Error(w)
 	}
 }

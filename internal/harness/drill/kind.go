@@ -19,14 +19,14 @@ type Kind struct {
 	Weight int
 	// Hold is the range of the fault's duration.
 	Hold [2]time.Duration
-	// Unsupported returns why the fault cannot be injected into a cluster with these options, or ""
-	// if it can. If nil, the fault is always supported.
+	// Unfit returns why the fault cannot be injected into a cluster with these options, or "" if it
+	// can. If nil, the fault is always supported.
 	Unfit func(o Options) string
 	// Prepare, if not nil, adjusts the cluster options for this kind.
 	Prepare func(o *Options)
-	// ViolatedAssumption names the assumption of the failure model that this kind violates, if any.
-	// Such a kind is selected only by its own name, and stale reads are then noted rather than
-	// treated as violations.
+	// Beyond names the assumption of the failure model that this kind violates, if any. Such a kind
+	// is selected only by its own name, and stale reads are then noted rather than treated as
+	// violations.
 	Beyond string
 	// OnRequest is set if the kind is selected only by its name or family.
 	OnRequest bool
@@ -43,7 +43,7 @@ func seconds(from, to float64) [2]time.Duration {
 	return [2]time.Duration{time.Duration(from * float64(time.Second)), time.Duration(to * float64(time.Second))}
 }
 
-// needsNamespaces is the Kind.Unsupported of network faults.
+// needsNamespaces is the Kind.Unfit of network faults.
 func needsNamespaces(o Options) string {
 	if !o.Namespaces {
 		return "it partitions the network, which requires root"

@@ -66,7 +66,7 @@ func breakDisk(name, part string, f powerloss.Fault, at victimSelector) func(*ra
 	}
 }
 
-// needsDisks is the Kind.Unsupported of disk faults.
+// needsDisks is the Kind.Unfit of disk faults.
 func needsDisks(Options) string {
 	if err := powerloss.Possible(); err != nil {
 		return "it breaks disks: " + err.Error()

@@ -101,8 +101,9 @@ type registersLoad struct{ *Registers }
 // Judge checks that the history is linearizable.
 func (l registersLoad) Judge(context.Context) (Finding, error) {
 	n, unknown := l.Counts()
-	f := Finding{Load: "registers", Acked: n - unknown, Facts: fmt.Sprintf("%d operations, %d of them of unknown outcome; %d reads sent on connections from before a takeover",
-		n, unknown, l.staleReadProbes)}
+	f := Finding{Load: "registers", Acked: n - unknown,
+		Facts: fmt.Sprintf("%d operations, %d of them of unknown outcome; %d reads sent on connections from before a takeover",
+			n, unknown, l.staleReadProbes)}
 	err := l.Verify()
 	switch {
 	case err != nil && l.staleReads:

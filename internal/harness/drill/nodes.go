@@ -47,7 +47,7 @@ func (ns Nodes) logTails() string {
 
 // clock is the clock with which a node measures leases. It can be skewed.
 type clock struct {
-	path string // of the file that the node reads
+	path string // the skew file that the node reads
 	skew host.Skew
 }
 
