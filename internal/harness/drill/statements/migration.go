@@ -8,7 +8,7 @@ import (
 // Passwords are all passwords that the statements give to accounts.
 var Passwords = []string{"", "Secret-1", "Secret-2", "Secret-3"}
 
-// NonInnoDB begins the names of tables that are created with another storage engine.
+// NonInnoDB is the name prefix of tables that are created with another storage engine.
 const NonInnoDB = "noninnodb"
 
 // MemoryTable loses its rows when the server restarts.
@@ -21,7 +21,7 @@ var SourceSetup = []string{
 	"CREATE TABLE " + MemoryTable + " (id INT PRIMARY KEY, hits INT) ENGINE=MEMORY",
 }
 
-// sourceScenes are typical of older servers and hosted services. Each counts twice.
+// sourceScenes are typical of older servers and hosted services. Each has double weight.
 var sourceScenes = []scene{
 	{"reserved words", reservedWords}, {"create select", createSelect}, {"other engines", otherEngines}, {"heartbeat", heartbeat},
 	{"logins", logins}, {"defaults", defaults}, {"schedules", schedules},
@@ -36,26 +36,27 @@ func NewSourceSession(seed uint64, client, number int) Session {
 // reservedWords uses identifiers, without quotes, that later releases reserve.
 func reservedWords(d *Draw) {
 	word := func() string {
-		return d.one("rank", "groups", "system", "window", "row", "rows", "lead", "function", "empty", "of", "over", "cube", "manual", "parallel", "qualify", "tablesample", "library", "external")
+		return d.pick("rank", "groups", "system", "window", "row", "rows", "lead", "function", "empty", "of", "over", "cube", "manual", "parallel",
+			"qualify", "tablesample", "library", "external")
 	}
 	t, v, p, a, b := d.name("t"), d.name("v"), d.name("p"), word(), word()
-	d.say("DROP TABLE IF EXISTS %s", t)
-	d.say("CREATE TABLE %s (id INT PRIMARY KEY, %s INT DEFAULT 3, KEY %s (%s))", t, a, word(), a)
-	d.say("INSERT INTO %s (id, %s) VALUES (1, 2), (2, NULL)", t, a)
-	d.some(2+d.below(4),
+	d.addf("DROP TABLE IF EXISTS %s", t)
+	d.addf("CREATE TABLE %s (id INT PRIMARY KEY, %s INT DEFAULT 3, KEY %s (%s))", t, a, word(), a)
+	d.addf("INSERT INTO %s (id, %s) VALUES (1, 2), (2, NULL)", t, a)
+	d.addSome(2+d.intN(4),
 		fmt.Sprintf("ALTER TABLE %s ADD %s VARCHAR(9) AFTER %s", t, b, a), fmt.Sprintf("CREATE INDEX %s ON %s (id, %s)", word(), t, a),
 		fmt.Sprintf("ALTER TABLE %s MODIFY %s BIGINT", t, a), fmt.Sprintf("CREATE OR REPLACE VIEW %s AS SELECT id, %s FROM %s", v, a, t),
 		fmt.Sprintf("CREATE PROCEDURE %s() UPDATE %s SET %s = %s + 1", p, t, a, a),
 		fmt.Sprintf("CREATE TRIGGER g%s BEFORE UPDATE ON %s FOR EACH ROW SET NEW.%s = OLD.%s + 2", t, t, a, a),
 		fmt.Sprintf("CREATE TABLE IF NOT EXISTS %s (id INT PRIMARY KEY)", b), "DROP TABLE IF EXISTS "+b)
-	d.say("UPDATE %s SET id = id + 10", t)
+	d.addf("UPDATE %s SET id = id + 10", t)
 }
 
 // createSelect creates tables from queries, with and without rows.
 func createSelect(d *Draw) {
 	from, t := d.table("t"), d.name("t")
-	d.say("DROP TABLE IF EXISTS %s", t)
-	d.say("CREATE TABLE %s%s %s", d.one("", "IF NOT EXISTS "), t, d.one("AS SELECT * FROM "+from, "(PRIMARY KEY (id)) SELECT id, doc FROM "+from,
+	d.addf("DROP TABLE IF EXISTS %s", t)
+	d.addf("CREATE TABLE %s%s %s", d.pick("", "IF NOT EXISTS "), t, d.pick("AS SELECT * FROM "+from, "(PRIMARY KEY (id)) SELECT id, doc FROM "+from,
 		"SELECT * FROM "+from+" WHERE 0", "(n INT AUTO_INCREMENT PRIMARY KEY) SELECT a, UUID() AS u FROM "+from, "ENGINE=MyISAM SELECT a, b FROM "+from))
 	d.drop(from)
 }
@@ -63,33 +64,38 @@ func createSelect(d *Draw) {
 // otherEngines writes to non-transactional tables, also inside transactions.
 func otherEngines(d *Draw) {
 	t := d.name(NonInnoDB)
-	d.say("DROP TABLE IF EXISTS %s", t)
-	d.say("CREATE TABLE %s (a INT NOT NULL, b VARCHAR(60) NOT NULL) %s", t, d.one("ENGINE=MyISAM", "ENGINE=MyISAM ROW_FORMAT=FIXED", "ENGINE=MyISAM PACK_KEYS=1 DELAY_KEY_WRITE=1", "ENGINE=CSV"))
-	d.say("INSERT INTO %s VALUES (1, 'one'), (2, 'two'), (2, 'two')", t)
-	d.say("INSERT INTO %s VALUES (%d, 1) ON DUPLICATE KEY UPDATE hits = hits + 1", MemoryTable, d.below(5))
-	d.do("BEGIN", "INSERT INTO shared (a) VALUES (77)", "INSERT INTO "+NonInnoDB+"_log (said) VALUES ('inside')", d.one("COMMIT", "ROLLBACK"))
-	d.some(1+d.below(3), "DELETE FROM "+t+" WHERE a = 2 LIMIT 1", "REPAIR TABLE "+t, "OPTIMIZE TABLE "+t, "ALTER TABLE "+t+" ENGINE=InnoDB", "ALTER TABLE "+t+" ADD c INT NOT NULL", "TRUNCATE "+t)
+	d.addf("DROP TABLE IF EXISTS %s", t)
+	d.addf("CREATE TABLE %s (a INT NOT NULL, b VARCHAR(60) NOT NULL) %s", t, d.pick("ENGINE=MyISAM", "ENGINE=MyISAM ROW_FORMAT=FIXED",
+		"ENGINE=MyISAM PACK_KEYS=1 DELAY_KEY_WRITE=1", "ENGINE=CSV"))
+	d.addf("INSERT INTO %s VALUES (1, 'one'), (2, 'two'), (2, 'two')", t)
+	d.addf("INSERT INTO %s VALUES (%d, 1) ON DUPLICATE KEY UPDATE hits = hits + 1", MemoryTable, d.intN(5))
+	d.add("BEGIN", "INSERT INTO shared (a) VALUES (77)", "INSERT INTO "+NonInnoDB+"_log (said) VALUES ('inside')", d.pick("COMMIT", "ROLLBACK"))
+	d.addSome(1+d.intN(3), "DELETE FROM "+t+" WHERE a = 2 LIMIT 1", "REPAIR TABLE "+t, "OPTIMIZE TABLE "+t, "ALTER TABLE "+t+" ENGINE=InnoDB",
+		"ALTER TABLE "+t+" ADD c INT NOT NULL", "TRUNCATE "+t)
 	d.drop(t)
 }
 
-// heartbeat writes as hosted services do: to a table of their own in mysql, logged as a statement.
+// heartbeat imitates hosted services, which write to their own table in the mysql schema with
+// statement-based logging.
 func heartbeat(d *Draw) {
-	d.do("SET SESSION binlog_format = STATEMENT")
-	d.say("INSERT INTO mysql.rds_heartbeat2 (id, value) VALUES (1, %d) ON DUPLICATE KEY UPDATE value = value + 1", d.below(1000))
-	d.do("SET SESSION binlog_format = ROW")
+	d.add("SET SESSION binlog_format = STATEMENT")
+	d.addf("INSERT INTO mysql.rds_heartbeat2 (id, value) VALUES (1, %d) ON DUPLICATE KEY UPDATE value = value + 1", d.intN(1000))
+	d.add("SET SESSION binlog_format = ROW")
 }
 
 // logins manages accounts in ways that MySQL 5.7 accepts, too.
 func logins(d *Draw) {
 	name := d.name(Accounts + "app")
-	u := "'" + name + "'@'" + d.one("%", "%", "127.%", "10.1.%") + "'"
-	d.do("DROP USER IF EXISTS "+u, "CREATE USER "+u+" IDENTIFIED "+d.one("", "", "WITH mysql_native_password ")+"BY 'Secret-1'")
-	d.some(2+d.below(5), "GRANT SELECT, INSERT, UPDATE, DELETE ON plain.* TO "+u, "GRANT ALL ON letters.* TO "+u, "GRANT SELECT (a), UPDATE (b) ON plain.shared TO "+u,
+	u := "'" + name + "'@'" + d.pick("%", "%", "127.%", "10.1.%") + "'"
+	d.add("DROP USER IF EXISTS "+u, "CREATE USER "+u+" IDENTIFIED "+d.pick("", "", "WITH mysql_native_password ")+"BY 'Secret-1'")
+	d.addSome(2+d.intN(5), "GRANT SELECT, INSERT, UPDATE, DELETE ON plain.* TO "+u, "GRANT ALL ON letters.* TO "+u,
+		"GRANT SELECT (a), UPDATE (b) ON plain.shared TO "+u,
 		"GRANT SELECT ON plain.keyless TO "+u+" WITH GRANT OPTION", "GRANT PROCESS, REPLICATION CLIENT ON *.* TO "+u, "REVOKE INSERT ON plain.* FROM "+u,
-		"GRANT SELECT ON letters.here TO "+u+" IDENTIFIED BY 'Secret-2'", "ALTER USER "+u+" IDENTIFIED BY 'Secret-2'", "SET PASSWORD FOR "+u+" = PASSWORD('Secret-3')",
-		"ALTER USER "+u+" WITH MAX_USER_CONNECTIONS 40", "ALTER USER "+u+" ACCOUNT "+d.one("LOCK", "UNLOCK"), "FLUSH PRIVILEGES")
-	if d.chance(3) {
-		d.do(d.one("DROP USER "+u, "RENAME USER "+u+" TO '"+name+"x'@'%'"))
+		"GRANT SELECT ON letters.here TO "+u+" IDENTIFIED BY 'Secret-2'", "ALTER USER "+u+" IDENTIFIED BY 'Secret-2'",
+		"SET PASSWORD FOR "+u+" = PASSWORD('Secret-3')",
+		"ALTER USER "+u+" WITH MAX_USER_CONNECTIONS 40", "ALTER USER "+u+" ACCOUNT "+d.pick("LOCK", "UNLOCK"), "FLUSH PRIVILEGES")
+	if d.oneIn(3) {
+		d.add(d.pick("DROP USER "+u, "RENAME USER "+u+" TO '"+name+"x'@'%'"))
 	}
 }
 
@@ -97,20 +103,24 @@ func logins(d *Draw) {
 func defaults(d *Draw) {
 	t := d.name("t")
 	columns := []string{
-		"raw BINARY(3) DEFAULT x'ff00fe'", "bytes VARBINARY(9) DEFAULT x'80275c'", "mood VARCHAR(9) CHARACTER SET utf8mb4 DEFAULT '👍é'", "old VARCHAR(9) CHARACTER SET utf8 DEFAULT 'ж'",
-		"flags BIT(9) DEFAULT b'100000001'", "ratio FLOAT DEFAULT 0.1", "zero DATETIME DEFAULT '0000-00-00 00:00:00'", "stamp TIMESTAMP", "later TIMESTAMP(3) NULL", "wide INT(4) ZEROFILL DEFAULT 7",
+		"raw BINARY(3) DEFAULT x'ff00fe'", "bytes VARBINARY(9) DEFAULT x'80275c'", "mood VARCHAR(9) CHARACTER SET utf8mb4 DEFAULT '👍é'",
+		"old VARCHAR(9) CHARACTER SET utf8 DEFAULT 'ж'",
+		"flags BIT(9) DEFAULT b'100000001'", "ratio FLOAT DEFAULT 0.1", "zero DATETIME DEFAULT '0000-00-00 00:00:00'", "stamp TIMESTAMP",
+		"later TIMESTAMP(3) NULL", "wide INT(4) ZEROFILL DEFAULT 7",
 		"choice ENUM('é','b') CHARACTER SET latin1 DEFAULT 'é'", "words VARCHAR(20) CHARACTER SET utf8mb4", "note TEXT COMMENT 'it''s \\\\ é'",
 	}
-	d.do("SET NAMES utf8mb4", "SET sql_mode = ''", "DROP TABLE IF EXISTS "+t)
-	d.say("CREATE TABLE %s (id INT PRIMARY KEY, doc JSON, %s)%s", t, d.list(", ", columns...), d.one("", " CHARSET=utf8", " CHARSET=utf8mb4", " CHARSET=latin1"))
-	d.say("INSERT INTO %s (id, doc) VALUES (1, JSON_OBJECT('price', 19.90, 'day', DATE'2026-01-02')), (2, '[1.0, 1e2]')", t)
-	d.say("ALTER TABLE %s ADD %s", t, "added_"+d.one(columns...))
+	d.add("SET NAMES utf8mb4", "SET sql_mode = ''", "DROP TABLE IF EXISTS "+t)
+	d.addf("CREATE TABLE %s (id INT PRIMARY KEY, doc JSON, %s)%s", t, d.list(", ", columns...), d.pick("", " CHARSET=utf8", " CHARSET=utf8mb4", " CHARSET=latin1"))
+	d.addf("INSERT INTO %s (id, doc) VALUES (1, JSON_OBJECT('price', 19.90, 'day', DATE'2026-01-02')), (2, '[1.0, 1e2]')", t)
+	d.addf("ALTER TABLE %s ADD %s", t, "added_"+d.pick(columns...))
 }
 
-// schedules leaves events in each state.
+// schedules creates scheduled events in every state.
 func schedules(d *Draw) {
 	e := d.name("e")
-	d.do("DROP EVENT IF EXISTS "+e, "CREATE EVENT "+e+" ON SCHEDULE "+d.one("EVERY 1 HOUR STARTS '2036-01-01'", "AT '2036-01-02 03:04:05'", "EVERY '1:30' HOUR_MINUTE STARTS '2036-01-01' ENDS '2037-01-01'")+
-		d.one("", " DISABLE", " DISABLE ON SLAVE")+" DO DELETE FROM plain.happened")
-	d.some(d.below(3), "ALTER EVENT "+e+" DISABLE", "ALTER EVENT "+e+" ENABLE", "ALTER EVENT "+e+" COMMENT 'changed'", "ALTER EVENT "+e+" RENAME TO x"+e, "SET GLOBAL event_scheduler = ON")
+	d.add("DROP EVENT IF EXISTS "+e, "CREATE EVENT "+e+" ON SCHEDULE "+d.pick("EVERY 1 HOUR STARTS '2036-01-01'", "AT '2036-01-02 03:04:05'",
+		"EVERY '1:30' HOUR_MINUTE STARTS '2036-01-01' ENDS '2037-01-01'")+
+		d.pick("", " DISABLE", " DISABLE ON SLAVE")+" DO DELETE FROM plain.happened")
+	d.addSome(d.intN(3), "ALTER EVENT "+e+" DISABLE", "ALTER EVENT "+e+" ENABLE", "ALTER EVENT "+e+" COMMENT 'changed'",
+		"ALTER EVENT "+e+" RENAME TO x"+e, "SET GLOBAL event_scheduler = ON")
 }

@@ -1,81 +1,91 @@
 package statements
 
-// views makes, changes and drops views, routines and triggers.
-func stored(d *Draw) {
+// storedObjects creates, alters and drops views, routines and triggers.
+func storedObjects(d *Draw) {
 	t := d.table("t")
 	v, p, f, g := d.name("v"), d.name("p"), d.name("f"), d.name("g")
-	security := d.one("", "SQL SECURITY INVOKER ")
-	d.do("DROP VIEW IF EXISTS "+v, "DROP PROCEDURE IF EXISTS "+p, "DROP FUNCTION IF EXISTS "+f)
-	d.some(3+d.below(5),
-		"CREATE "+d.one("", "OR REPLACE ", "ALGORITHM=TEMPTABLE ", "DEFINER=CURRENT_USER ")+security+"VIEW "+v+" AS SELECT a, b FROM "+t+d.one("", " WHERE a > 2 WITH CHECK OPTION"),
-		"CREATE PROCEDURE "+p+"(IN x INT, OUT n INT) "+security+"BEGIN DECLARE CONTINUE HANDLER FOR SQLEXCEPTION SET n = -1; INSERT INTO "+t+" (a) VALUES (x); SELECT COUNT(*) INTO n FROM "+t+"; END",
-		"CREATE FUNCTION "+f+"(x INT) RETURNS INT "+d.one("DETERMINISTIC", "READS SQL DATA", "NO SQL")+" RETURN x + 1",
-		"CREATE TRIGGER "+g+" "+d.one("BEFORE", "AFTER")+" "+d.one("INSERT", "UPDATE", "DELETE")+" ON "+t+" FOR EACH ROW INSERT INTO happened VALUES (NOW(6), '"+g+"')",
+	security := d.pick("", "SQL SECURITY INVOKER ")
+	d.add("DROP VIEW IF EXISTS "+v, "DROP PROCEDURE IF EXISTS "+p, "DROP FUNCTION IF EXISTS "+f)
+	d.addSome(3+d.intN(5),
+		"CREATE "+d.pick("", "OR REPLACE ", "ALGORITHM=TEMPTABLE ", "DEFINER=CURRENT_USER ")+security+"VIEW "+v+" AS SELECT a, b FROM "+t+d.pick("",
+			" WHERE a > 2 WITH CHECK OPTION"),
+		"CREATE PROCEDURE "+p+"(IN x INT, OUT n INT) "+security+"BEGIN DECLARE CONTINUE HANDLER FOR SQLEXCEPTION SET n = -1; INSERT INTO "+t+
+			" (a) VALUES (x); SELECT COUNT(*) INTO n FROM "+t+"; END",
+		"CREATE FUNCTION "+f+"(x INT) RETURNS INT "+d.pick("DETERMINISTIC", "READS SQL DATA", "NO SQL")+" RETURN x + 1",
+		"CREATE TRIGGER "+g+" "+d.pick("BEFORE", "AFTER")+" "+d.pick("INSERT", "UPDATE",
+			"DELETE")+" ON "+t+" FOR EACH ROW INSERT INTO happened VALUES (NOW(6), '"+g+"')",
 		"CREATE TRIGGER b"+g+" BEFORE INSERT ON "+t+" FOR EACH ROW SET NEW.b = CONCAT(NEW.b, @@sql_mode)",
 		"ALTER PROCEDURE "+p+" COMMENT 'changed'", "ALTER VIEW "+v+" AS SELECT id FROM "+t, "DROP TRIGGER IF EXISTS "+g)
-	d.do("CALL "+p+"(3, @n)", "UPDATE "+t+" SET a = a + 1 LIMIT 4", "INSERT INTO "+t+" (a, b) SELECT a, b FROM shared LIMIT 3", "DELETE FROM "+t+" ORDER BY id LIMIT 2")
-	if d.chance(3) {
-		d.do("INSERT INTO " + t + " (a) VALUES (" + f + "(4))")
+	d.add("CALL "+p+"(3, @n)", "UPDATE "+t+" SET a = a + 1 LIMIT 4", "INSERT INTO "+t+" (a, b) SELECT a, b FROM shared LIMIT 3",
+		"DELETE FROM "+t+" ORDER BY id LIMIT 2")
+	if d.oneIn(3) {
+		d.add("INSERT INTO " + t + " (a) VALUES (" + f + "(4))")
 	}
-	if d.chance(2) {
-		d.do("DROP TABLE "+t, "DROP VIEW IF EXISTS "+v, "DROP FUNCTION IF EXISTS "+f)
+	if d.oneIn(2) {
+		d.add("DROP TABLE "+t, "DROP VIEW IF EXISTS "+v, "DROP FUNCTION IF EXISTS "+f)
 	}
 }
 
-// events makes, changes and disables scheduled events; some of them write.
+// events creates, alters and disables scheduled events; some of them write.
 func events(d *Draw) {
 	e := d.name("e")
-	d.do("DROP EVENT IF EXISTS "+e, "CREATE EVENT "+e+" ON SCHEDULE "+d.one("EVERY 1 SECOND", "EVERY 2 SECOND STARTS NOW() + INTERVAL 1 SECOND", "AT NOW() + INTERVAL 1 SECOND", "EVERY 1 DAY")+
-		d.one("", " ON COMPLETION PRESERVE")+d.one("", "", " DISABLE", " DISABLE ON REPLICA")+" COMMENT 'a \"quoted\" \\\\ one' DO "+
-		d.one("INSERT INTO plain.happened VALUES (NOW(6), '"+e+"')", "DELETE FROM plain.happened WHERE at < NOW() - INTERVAL 20 SECOND", "FLUSH STATUS", "ANALYZE TABLE plain.shared"))
-	d.some(1+d.below(3), "ALTER EVENT "+e+" DISABLE", "ALTER EVENT "+e+" ENABLE", "ALTER EVENT "+e+" ON SCHEDULE EVERY 3 SECOND", "ALTER EVENT "+e+" RENAME TO x"+e,
+	d.add("DROP EVENT IF EXISTS "+e, "CREATE EVENT "+e+" ON SCHEDULE "+d.pick("EVERY 1 SECOND",
+		"EVERY 2 SECOND STARTS NOW() + INTERVAL 1 SECOND", "AT NOW() + INTERVAL 1 SECOND", "EVERY 1 DAY")+
+		d.pick("", " ON COMPLETION PRESERVE")+d.pick("", "", " DISABLE", " DISABLE ON REPLICA")+" COMMENT 'a \"quoted\" \\\\ one' DO "+
+		d.pick("INSERT INTO plain.happened VALUES (NOW(6), '"+e+"')", "DELETE FROM plain.happened WHERE at < NOW() - INTERVAL 20 SECOND",
+			"FLUSH STATUS", "ANALYZE TABLE plain.shared"))
+	d.addSome(1+d.intN(3), "ALTER EVENT "+e+" DISABLE", "ALTER EVENT "+e+" ENABLE", "ALTER EVENT "+e+" ON SCHEDULE EVERY 3 SECOND",
+		"ALTER EVENT "+e+" RENAME TO x"+e,
 		"ALTER EVENT "+e+" DO DELETE FROM plain.happened LIMIT 1", "ALTER EVENT "+e+" COMMENT 'changed'", "SET GLOBAL event_scheduler = OFF")
-	if d.chance(2) {
-		d.do("DROP EVENT IF EXISTS "+e, "DROP EVENT IF EXISTS x"+e)
+	if d.oneIn(2) {
+		d.add("DROP EVENT IF EXISTS "+e, "DROP EVENT IF EXISTS x"+e)
 	}
 }
 
-// word is a name that is not ASCII, as UTF-8 and in the character set of an old client.
+// word is a non-ASCII identifier, in UTF-8 and in a legacy client character set.
 type word struct{ utf8, set, bytes string }
 
-// words have one whose second byte is a backslash.
+// words includes a GBK character whose second byte is a backslash.
 var words = []word{
 	{"täglich", "latin1", "t\xe4glich"}, {"Übersicht", "latin1", "\xdcbersicht"}, {"prix€", "latin1", "prix\x80"},
 	{"订单", "gbk", "\xb6\xa9\xb5\xa5"}, {"用户表", "gbk", "\xd3\xc3\xbb\xa7\xb1\xed"}, {"縗", "gbk", "\xbf\x5c"},
 }
 
-// letters makes things with names that are not ASCII as one client, and changes and drops
-// them as another.
-func letters(d *Draw) {
-	w := words[d.below(len(words))]
-	old := func() string { d.do("SET NAMES " + w.set); return w.bytes }
-	young := func() string { d.do("SET NAMES utf8mb4"); return w.utf8 }
+// nonASCIINames creates, alters and drops objects with non-ASCII names, switching the client
+// character set in between.
+func nonASCIINames(d *Draw) {
+	w := words[d.intN(len(words))]
+	legacy := func() string { d.add("SET NAMES " + w.set); return w.bytes }
+	modern := func() string { d.add("SET NAMES utf8mb4"); return w.utf8 }
 	either := func() string {
-		if d.chance(2) {
-			return old()
+		if d.oneIn(2) {
+			return legacy()
 		}
-		return young()
+		return modern()
 	}
 	n := either()
-	d.say("CREATE TABLE plain.`%s` (`%s` INT PRIMARY KEY, b VARCHAR(30) DEFAULT '%s' COMMENT '%s')", n, n, n, n)
-	d.say("INSERT INTO plain.`%s` VALUES (%d, '%s')", n, d.below(1000), n)
-	d.say("CREATE USER '%s%s'@'%%'", Accounts, n)
-	d.say("GRANT SELECT ON plain.`%s` TO '%s%s'@'%%'", n, Accounts, n)
-	for range 2 + d.below(4) {
-		d.do(thing("CREATE", d.below(5), either()))
+	d.addf("CREATE TABLE plain.`%s` (`%s` INT PRIMARY KEY, b VARCHAR(30) DEFAULT '%s' COMMENT '%s')", n, n, n, n)
+	d.addf("INSERT INTO plain.`%s` VALUES (%d, '%s')", n, d.intN(1000), n)
+	d.addf("CREATE USER '%s%s'@'%%'", Accounts, n)
+	d.addf("GRANT SELECT ON plain.`%s` TO '%s%s'@'%%'", n, Accounts, n)
+	for range 2 + d.intN(4) {
+		d.add(objectDDL("CREATE", d.intN(5), either()))
 	}
-	for range 2 + d.below(4) {
-		d.do(thing("DROP", d.below(5), either()))
+	for range 2 + d.intN(4) {
+		d.add(objectDDL("DROP", d.intN(5), either()))
 	}
 	n = either()
-	d.some(2, "ALTER TABLE plain.`"+n+"` ADD `x"+n+"` INT", "ALTER TABLE plain.`"+n+"` COMMENT '"+n+"'", "DROP USER '"+Accounts+n+"'@'%'", "DROP TABLE plain.`"+n+"`",
+	d.addSome(2, "ALTER TABLE plain.`"+n+"` ADD `x"+n+"` INT", "ALTER TABLE plain.`"+n+"` COMMENT '"+n+"'", "DROP USER '"+Accounts+n+"'@'%'",
+		"DROP TABLE plain.`"+n+"`",
 		"ALTER EVENT letters.`e"+n+"` DISABLE", "SAVEPOINT `"+n+"`", "ALTER USER '"+Accounts+n+"'@'%' ACCOUNT LOCK")
-	d.do("SET NAMES utf8mb4")
+	d.add("SET NAMES utf8mb4")
 }
 
-// thing creates or drops a view, routine, trigger or event of a name.
-func thing(verb string, which int, n string) string {
-	names := []string{"VIEW letters.`v" + n + "`", "PROCEDURE letters.`p" + n + "`", "FUNCTION letters.`f" + n + "`", "EVENT letters.`e" + n + "`", "TRIGGER letters.`g" + n + "`"}
+// objectDDL returns a statement that creates or drops a view, routine, trigger or event whose name
+// contains n.
+func objectDDL(verb string, which int, n string) string {
+	names := []string{"VIEW letters.`v" + n + "`", "PROCEDURE letters.`p" + n + "`", "FUNCTION letters.`f" + n + "`",
+		"EVENT letters.`e" + n + "`", "TRIGGER letters.`g" + n + "`"}
 	if verb == "DROP" {
 		return "DROP " + names[which]
 	}
@@ -85,17 +95,22 @@ func thing(verb string, which int, n string) string {
 	}[which]
 }
 
-// accounts makes users and roles, and gives and takes what they may do.
+// accounts creates users and roles, and grants and revokes privileges.
 func accounts(d *Draw) {
 	u, r := "'"+d.name(Accounts)+"'@'%'", "'"+d.name(Accounts+"role")+"'"
-	d.do("DROP USER IF EXISTS "+u, "DROP ROLE IF EXISTS "+r, "CREATE USER "+u+" IDENTIFIED BY 'Secret-1'"+d.one("", " REQUIRE SSL", " PASSWORD EXPIRE NEVER", " COMMENT 'x'", " WITH MAX_USER_CONNECTIONS 3"),
+	d.add("DROP USER IF EXISTS "+u, "DROP ROLE IF EXISTS "+r, "CREATE USER "+u+" IDENTIFIED BY 'Secret-1'"+d.pick("", " REQUIRE SSL",
+		" PASSWORD EXPIRE NEVER", " COMMENT 'x'", " WITH MAX_USER_CONNECTIONS 3"),
 		"CREATE ROLE "+r)
-	d.some(3+d.below(7), "GRANT SELECT, INSERT ON plain.* TO "+u, "GRANT ALL ON plain.shared TO "+r, "GRANT "+r+" TO "+u+d.one("", " WITH ADMIN OPTION"), "SET DEFAULT ROLE ALL TO "+u,
-		"GRANT SELECT ON *.* TO "+u, "REVOKE SELECT ON plain.* FROM "+u, "GRANT SELECT (a), UPDATE (b) ON plain.shared TO "+u, "ALTER USER "+u+" IDENTIFIED BY 'Secret-2' RETAIN CURRENT PASSWORD",
-		"ALTER USER "+u+" ACCOUNT LOCK", "GRANT ALL ON `plain\\_x%`.* TO "+u, "GRANT ALL ON `pla%`.* TO "+r, "REVOKE IF EXISTS ALL ON plain.shared FROM "+r+" IGNORE UNKNOWN USER",
-		"REVOKE ALL, GRANT OPTION FROM "+u, "ALTER USER "+u+" DEFAULT ROLE NONE PASSWORD EXPIRE", "GRANT PROCESS, XA_RECOVER_ADMIN ON *.* TO "+u, "REVOKE "+r+" FROM "+u, "FLUSH PRIVILEGES",
+	d.addSome(3+d.intN(7), "GRANT SELECT, INSERT ON plain.* TO "+u, "GRANT ALL ON plain.shared TO "+r, "GRANT "+r+" TO "+u+d.pick("",
+		" WITH ADMIN OPTION"), "SET DEFAULT ROLE ALL TO "+u,
+		"GRANT SELECT ON *.* TO "+u, "REVOKE SELECT ON plain.* FROM "+u, "GRANT SELECT (a), UPDATE (b) ON plain.shared TO "+u,
+		"ALTER USER "+u+" IDENTIFIED BY 'Secret-2' RETAIN CURRENT PASSWORD",
+		"ALTER USER "+u+" ACCOUNT LOCK", "GRANT ALL ON `plain\\_x%`.* TO "+u, "GRANT ALL ON `pla%`.* TO "+r,
+		"REVOKE IF EXISTS ALL ON plain.shared FROM "+r+" IGNORE UNKNOWN USER",
+		"REVOKE ALL, GRANT OPTION FROM "+u, "ALTER USER "+u+" DEFAULT ROLE NONE PASSWORD EXPIRE", "GRANT PROCESS, XA_RECOVER_ADMIN ON *.* TO "+u,
+		"REVOKE "+r+" FROM "+u, "FLUSH PRIVILEGES",
 		"SET PASSWORD FOR "+u+" = 'Secret-3'", "ALTER USER "+u+` ATTRIBUTE '{"team": "a"}'`, "GRANT EXECUTE ON plain.* TO "+u+" WITH GRANT OPTION")
-	if d.chance(2) {
-		d.do("RENAME USER "+u+" TO "+u[:len(u)-5]+"x'@'10.1.%'", "DROP USER IF EXISTS "+u+", "+u[:len(u)-5]+"x'@'10.1.%'", "DROP ROLE "+r)
+	if d.oneIn(2) {
+		d.add("RENAME USER "+u+" TO "+u[:len(u)-5]+"x'@'10.1.%'", "DROP USER IF EXISTS "+u+", "+u[:len(u)-5]+"x'@'10.1.%'", "DROP ROLE "+r)
 	}
 }

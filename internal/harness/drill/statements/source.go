@@ -16,23 +16,23 @@ import (
 const (
 	// Schema holds everything that must be the same on all members.
 	Schema = "plain"
-	// Letters holds views, routines, triggers and events with names that are not ASCII.
-	// MySQL gives members different names if a client that does not speak UTF-8 made them,
-	// so that only the schema as a whole can be held against anything.
+	// Letters holds views, routines, triggers and events with non-ASCII names. If a client with a
+	// character set other than UTF-8 creates them, MySQL gives them different names on different
+	// members, so only the schema as a whole can be checked.
 	Letters = "letters"
 )
 
-// Evaluated begins the names of tables whose columns each server computes by itself. A replica of
-// a plain MySQL server can get other values.
+// Evaluated is the name prefix of tables whose column values each server computes itself. A replica
+// of a stock MySQL server can get different values.
 const Evaluated = "evaluated"
 
-// Accounts begins the names of all accounts and roles.
+// Accounts is the name prefix of all accounts and roles.
 const Accounts = "plain"
 
-// Prepared begins the names of XA transactions.
+// Prepared is the name prefix of XA transactions.
 const Prepared = "plain"
 
-// Setup makes what the statements need. It may be carried out again.
+// Setup creates the schemas and tables that the statements need. It is idempotent.
 var Setup = []string{
 	"CREATE DATABASE IF NOT EXISTS " + Schema,
 	"CREATE DATABASE IF NOT EXISTS " + Letters,
@@ -43,42 +43,42 @@ var Setup = []string{
 	"CREATE TABLE IF NOT EXISTS " + Schema + ".happened (at DATETIME(6), who VARCHAR(60))",
 }
 
-// columns are those that tables of most scenes have.
+// columns are the column definitions of most tables.
 const columns = "id INT NOT NULL AUTO_INCREMENT, a INT, b VARCHAR(60) DEFAULT 'x', day DATE, price DECIMAL(10,2), doc JSON, changed TIMESTAMP NULL DEFAULT CURRENT_TIMESTAMP ON UPDATE CURRENT_TIMESTAMP"
 
 // Step is a statement.
 type Step struct {
-	// Text is sent as it is, in the character set that the session has then.
+	// Text is sent unchanged, in the session's current character set.
 	Text string
-	// Args, if not nil, are for its placeholders: it is prepared and executed in the binary
-	// protocol.
+	// Args, if not nil, are the values of the placeholders. The statement is then prepared and
+	// executed in the binary protocol.
 	Args []any
-	// Commits says that it is in the log once it is acknowledged.
+	// Commits is set if an acknowledgment of the statement means that it is in the replicated log.
 	Commits bool
 }
 
-// Session is what a client does on one connection.
+// Session is the sequence of statements that a client sends on one connection.
 type Session struct {
-	Scenes []string // their names
+	Scenes []string // names of the scenes
 	Steps  []Step
 }
 
-// Draw is what one session is drawn with.
+// Generator accumulates the random statements of one session.
 type Draw struct {
-	dice   *rand.Rand
-	client int
-	number int // of the session
-	made   int // names
-	steps  []Step
+	rng       *rand.Rand
+	client    int
+	number    int // session number
+	nameCount int // names generated so far
+	steps     []Step
 }
 
-// scene is some statements that belong together.
+// scene is a scenario: a generator of related statements.
 type scene struct {
-	name string
-	draw func(d *Draw)
+	name     string
+	generate func(d *Draw)
 }
 
-// NewSession draws the statements of a client's session on a read-write or a read-only port.
+// NewSession generates the statements of a client's session on a read-write or a read-only port.
 // Clients and sessions are numbered from 0.
 func NewSession(seed uint64, client, number int, readOnly bool) Session {
 	if readOnly {
@@ -88,22 +88,22 @@ func NewSession(seed uint64, client, number int, readOnly bool) Session {
 }
 
 func newSession(seed uint64, client, number int, scenes []scene, readOnly bool) Session {
-	d := &Draw{dice: rand.New(rand.NewPCG(seed, uint64(client)<<32|uint64(number))), client: client, number: number}
+	d := &Draw{rng: rand.New(rand.NewPCG(seed, uint64(client)<<32|uint64(number))), client: client, number: number}
 	var s Session
-	d.do("SET lock_wait_timeout = 3, innodb_lock_wait_timeout = 2") // the usual year is longer than a drill
-	for range 1 + d.below(4) {
-		if d.chance(2) {
+	d.add("SET lock_wait_timeout = 3, innodb_lock_wait_timeout = 2") // the default of one year is longer than a drill
+	for range 1 + d.intN(4) {
+		if d.oneIn(2) {
 			d.settings()
 		}
-		c := scenes[d.below(len(scenes))]
+		c := scenes[d.intN(len(scenes))]
 		s.Scenes = append(s.Scenes, c.name)
-		c.draw(d)
+		c.generate(d)
 		if !readOnly {
-			d.beat(c.name)
+			d.resetAndWrite(c.name)
 		}
 	}
 	for i := range d.steps {
-		if d.chance(12) && d.steps[i].Args == nil {
+		if d.oneIn(12) && d.steps[i].Args == nil {
 			d.steps[i].Text = d.commented(d.steps[i].Text)
 		}
 	}
@@ -111,9 +111,9 @@ func newSession(seed uint64, client, number int, scenes []scene, readOnly bool) 
 	return s
 }
 
-// commented is a statement as frameworks, tools and dumps mark it.
+// commented decorates a statement as frameworks, tools and dumps do, mostly with comments.
 func (d *Draw) commented(text string) string {
-	switch d.below(5) {
+	switch d.intN(5) {
 	case 0:
 		return "/* ApplicationName=DBeaver */ " + text
 	case 1:
@@ -127,61 +127,64 @@ func (d *Draw) commented(text string) string {
 	}
 }
 
-// beat ends a scene on a read-write port: whatever a session was left in, it can write.
-func (d *Draw) beat(after string) {
-	d.do("ROLLBACK", "UNLOCK TABLES", "SET autocommit = 1", "SET SESSION TRANSACTION READ WRITE")
+// resetAndWrite ends a scene on a read-write port. It resets the session's transaction state and
+// commits a write, which must be possible after any scene.
+func (d *Draw) resetAndWrite(after string) {
+	d.add("ROLLBACK", "UNLOCK TABLES", "SET autocommit = 1", "SET SESSION TRANSACTION READ WRITE")
 	d.steps = append(d.steps, Step{Text: fmt.Sprintf("INSERT INTO %s.beats (client, said) VALUES (%d, '%s')", Schema, d.client, after), Commits: true})
 }
 
-// do adds statements.
-func (d *Draw) do(statements ...string) {
+// add appends statements.
+func (d *Draw) add(statements ...string) {
 	for _, q := range statements {
 		d.steps = append(d.steps, Step{Text: q})
 	}
 }
 
-// say adds a statement with its values put in.
-func (d *Draw) say(format string, values ...any) { d.do(fmt.Sprintf(format, values...)) }
+// addf appends a formatted statement.
+func (d *Draw) addf(format string, values ...any) { d.add(fmt.Sprintf(format, values...)) }
 
-// some adds so many of the statements, in any order.
-func (d *Draw) some(n int, statements ...string) {
-	for _, i := range d.dice.Perm(len(statements))[:min(n, len(statements))] {
-		d.do(statements[i])
+// addSome appends n of the statements in random order.
+func (d *Draw) addSome(n int, statements ...string) {
+	for _, i := range d.rng.Perm(len(statements))[:min(n, len(statements))] {
+		d.add(statements[i])
 	}
 }
 
-// below is a number from 0 to n-1.
-func (d *Draw) below(n int) int { return d.dice.IntN(n) }
+// intN returns a random number in [0, n).
+func (d *Draw) intN(n int) int { return d.rng.IntN(n) }
 
-// chance is true once in n times.
-func (d *Draw) chance(n int) bool { return d.dice.IntN(n) == 0 }
+// oneIn returns true with probability 1/n.
+func (d *Draw) oneIn(n int) bool { return d.rng.IntN(n) == 0 }
 
-// one is one of the words.
-func (d *Draw) one(words ...string) string { return words[d.dice.IntN(len(words))] }
+// pick returns one of the words at random.
+func (d *Draw) pick(words ...string) string { return words[d.rng.IntN(len(words))] }
 
-// list is one or more of the words, in any order.
+// list joins one or more of the words in random order.
 func (d *Draw) list(separator string, words ...string) string {
 	var out []string
-	for _, i := range d.dice.Perm(len(words))[:1+d.below(len(words))] {
+	for _, i := range d.rng.Perm(len(words))[:1+d.intN(len(words))] {
 		out = append(out, words[i])
 	}
 	return strings.Join(out, separator)
 }
 
-// reuse is how many sessions later a client uses a name again: what is left of old sessions
-// is met by new ones, and a long drill does not fill the servers.
-const reuse = 5
+// nameReusePeriod is the number of sessions after which a client reuses a name. New sessions thus
+// encounter the objects of old ones, and a long drill does not fill the servers.
+const nameReusePeriod = 5
 
-// name is a new name of this client, such as t2_1_4: the same again only some sessions later.
+// name returns a new name for this client, such as t2_1_4. It recurs only after nameReusePeriod
+// sessions.
 func (d *Draw) name(prefix string) string {
-	d.made++
-	return fmt.Sprintf("%s%d_%d_%d", prefix, d.client, d.number%reuse, d.made)
+	d.nameCount++
+	return fmt.Sprintf("%s%d_%d_%d", prefix, d.client, d.number%nameReusePeriod, d.nameCount)
 }
 
-// table makes a table with some rows and returns its name.
+// table creates a table with some rows and returns its name.
 func (d *Draw) table(prefix string) string {
 	t := d.name(prefix)
-	d.do("DROP TABLE IF EXISTS "+t, "CREATE TABLE "+t+" ("+columns+", "+d.one("PRIMARY KEY (id)", "KEY (id)", "PRIMARY KEY (id), KEY (a)", "UNIQUE (id, day), PRIMARY KEY (id)")+")")
+	d.add("DROP TABLE IF EXISTS "+t, "CREATE TABLE "+t+" ("+columns+", "+d.pick("PRIMARY KEY (id)", "KEY (id)", "PRIMARY KEY (id), KEY (a)",
+		"UNIQUE (id, day), PRIMARY KEY (id)")+")")
 	d.fill(t)
 	return t
 }
@@ -191,14 +194,14 @@ const octal = "(SELECT 0 AS d UNION ALL SELECT 1 UNION ALL SELECT 2 UNION ALL SE
 
 // fill inserts rows.
 func (d *Draw) fill(table string) {
-	n := 3 + d.below(60)
-	d.say("INSERT INTO %s (a, b, day, price, doc) SELECT i, CONCAT('row ', i), '2026-01-01' + INTERVAL i * %d DAY, i / 7, JSON_OBJECT('n', i, 'tags', JSON_ARRAY(i, i + 1)) "+
-		"FROM (SELECT x.d * 8 + y.d + 1 AS i FROM %s x, %s y) n WHERE i <= %d ORDER BY i", table, 1+d.below(9), octal, octal, n)
+	n := 3 + d.intN(60)
+	d.addf("INSERT INTO %s (a, b, day, price, doc) SELECT i, CONCAT('row ', i), '2026-01-01' + INTERVAL i * %d DAY, i / 7, JSON_OBJECT('n', i, 'tags', JSON_ARRAY(i, i + 1)) "+
+		"FROM (SELECT x.d * 8 + y.d + 1 AS i FROM %s x, %s y) n WHERE i <= %d ORDER BY i", table, 1+d.intN(9), octal, octal, n)
 }
 
-// drop drops a table in half of the cases; else a later session meets it.
+// drop drops a table half of the time, and otherwise leaves it for a later session.
 func (d *Draw) drop(table string) {
-	if d.chance(2) {
-		d.do("DROP TABLE " + table)
+	if d.oneIn(2) {
+		d.add("DROP TABLE " + table)
 	}
 }

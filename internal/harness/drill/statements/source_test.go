@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestASeedRepeatsItsStatements(t *testing.T) {
+func TestStatementsAreDeterministic(t *testing.T) {
 	draw := func(seed uint64) []Session {
 		var all []Session
 		for client := range 6 {
@@ -24,8 +24,9 @@ func TestASeedRepeatsItsStatements(t *testing.T) {
 	}
 }
 
-// What the workload is for must not drop out of it.
-func TestStatementsAreOfAllKinds(t *testing.T) {
+// The generated sessions cover every scene and every kind of statement that the workload is meant
+// to test.
+func TestSessionsCoverAllStatementKinds(t *testing.T) {
 	var all strings.Builder
 	scenes := map[string]bool{}
 	for client := range 6 {
@@ -51,12 +52,15 @@ func TestStatementsAreOfAllKinds(t *testing.T) {
 		}
 	}
 	for _, want := range []string{
-		"SET sql_mode", "SET default_week_format", "SET div_precision_increment", "SET time_zone", "SET NAMES latin1", "SET NAMES gbk", "SET foreign_key_checks = 0", "STORED", "DEFAULT (WEEK(day))",
-		"FLUSH STATUS", "ANALYZE TABLE", "OPTIMIZE TABLE", "REPAIR TABLE", "CHECKSUM TABLE", "CREATE EVENT", " DISABLE", "CREATE VIEW", "CREATE TRIGGER", "CREATE FUNCTION", "CREATE ROLE", "GRANT SELECT",
-		"CREATE TEMPORARY TABLE", "PARTITION BY", "LOCK TABLES", "GET_LOCK", "XA PREPARE", "PREPARE s", "; COMMIT", "JSON_SET", "SPATIAL", "FULLTEXT", "ALGORITHM=INSTANT", "ALGORITHM=INPLACE", "ALGORITHM=COPY", "\xd3\xc3\xbb\xa7",
+		"SET sql_mode", "SET default_week_format", "SET div_precision_increment", "SET time_zone", "SET NAMES latin1", "SET NAMES gbk",
+		"SET foreign_key_checks = 0", "STORED", "DEFAULT (WEEK(day))",
+		"FLUSH STATUS", "ANALYZE TABLE", "OPTIMIZE TABLE", "REPAIR TABLE", "CHECKSUM TABLE", "CREATE EVENT", " DISABLE", "CREATE VIEW",
+		"CREATE TRIGGER", "CREATE FUNCTION", "CREATE ROLE", "GRANT SELECT",
+		"CREATE TEMPORARY TABLE", "PARTITION BY", "LOCK TABLES", "GET_LOCK", "XA PREPARE", "PREPARE s", "; COMMIT", "JSON_SET", "SPATIAL",
+		"FULLTEXT", "ALGORITHM=INSTANT", "ALGORITHM=INPLACE", "ALGORITHM=COPY", "\xd3\xc3\xbb\xa7",
 	} {
 		if !strings.Contains(all.String(), want) {
-			t.Errorf("nobody sends %q", want)
+			t.Errorf("no session sends %q", want)
 		}
 	}
 }
