@@ -1,5 +1,4 @@
-// Package arch holds the tests that keep docs/architecture.md true: which
-// package may import which.
+// Package arch holds the tests that enforce the import rules of docs/architecture.md.
 package arch
 
 import (
@@ -16,14 +15,14 @@ import (
 
 const module = "github.com/phxsql/phxsql/"
 
-// pkg is what the files of a package refer to, those of tests left out.
+// pkg records what the non-test files of a package use.
 type pkg struct {
 	imports map[string]bool
-	clock   map[string]bool // names of package time
+	clock   map[string]bool // identifiers of package time that it uses
 }
 
-// packages reads the module's packages. It reads the files itself, so that a change to
-// any of them runs these tests again.
+// packages parses the module's packages. It reads the files directly, so that a change to any of
+// them invalidates the cached test result.
 func packages(t *testing.T) map[string]*pkg {
 	t.Helper()
 	all := map[string]*pkg{}
@@ -82,32 +81,48 @@ func (p *pkg) read(f *ast.File) {
 
 // rule forbids imports to some packages.
 type rule struct {
-	why  string
-	who  []string
-	bans []string // import paths, or prefixes that end in "/"; those of the module without its path
-	but  []string // exceptions
+	reason   string
+	packages []string
+	bans     []string // import paths, or prefixes that end in "/"; relative to the module for its own packages
+	except   []string // exceptions
 }
 
 var rules = []rule{
-	{"the public packages are for any program", []string{"paxos", "wal", "vfs"}, []string{"internal/", "github.com/go-mysql-org/", "github.com/go-sql-driver/"}, nil},
-	{"the core has no I/O, no clock and no goroutines", []string{"paxos"}, []string{"os", "net", "net/", "sync", "sync/", "context", "log", "log/", "wal", "vfs"}, nil},
-	{"protocol packages know no consensus", []string{"internal/mysql/binlog", "internal/mysql/semisync", "internal/mysql/gtid", "internal/replication/entry"}, []string{"paxos", "wal", "internal/consensus/host", "internal/consensus/replica"}, nil},
-	{"decisions have no I/O", []string{"internal/cluster/decide"}, []string{"os", "os/", "net", "net/", "io", "io/", "sync", "sync/", "context", "log/", "internal/"}, nil},
-	{"events are values", []string{"internal/admin/events"}, []string{"os", "os/", "net", "net/", "io", "io/", "sync", "sync/", "context", "log/", "internal/"}, []string{"internal/platform/rowdata"}},
-	{"the simulator must own every goroutine and clock", []string{"internal/consensus/replica"}, []string{"sync", "sync/", "context", "os", "net", "net/", "internal/"}, nil},
-	{"members talk about decisions, and take none", []string{"internal/cluster/peers"}, []string{"internal/cluster/decide", "internal/cluster/control", "internal/mysql/mysqld", "internal/replication/relay", "internal/replication/journal", "internal/cluster/membership", "internal/cluster/rebuild", "wal"}, nil},
-	{"the way into the log knows neither of its ends", []string{"internal/cluster/flowcontrol"}, []string{"internal/cluster/decide", "internal/cluster/control", "internal/mysql/mysqld", "internal/replication/relay", "internal/replication/journal", "internal/consensus/host", "internal/consensus/transport", "wal"}, nil},
-	{"who belongs to the cluster is no question of data", []string{"internal/cluster/membership"}, []string{"internal/cluster/decide", "internal/cluster/control", "internal/mysql/mysqld", "internal/cluster/rebuild", "wal"}, nil},
-	{"a copy is fetched and given where others decide it", []string{"internal/cluster/rebuild"}, []string{"internal/cluster/decide", "internal/cluster/control", "internal/cluster/membership"}, nil},
-	{"events are carried, whatever they are about", []string{"internal/cluster/eventlog"}, []string{"internal/cluster/decide", "internal/cluster/control", "internal/cluster/membership", "internal/mysql/mysqld", "internal/cluster/rebuild", "wal"}, nil},
+	{"the public packages are for any program", []string{"paxos", "wal", "vfs"}, []string{"internal/", "github.com/go-mysql-org/",
+		"github.com/go-sql-driver/"}, nil},
+	{"the core has no I/O, no clock and no goroutines", []string{"paxos"}, []string{"os", "net", "net/", "sync", "sync/", "context", "log",
+		"log/", "wal", "vfs"}, nil},
+	{"protocol packages know no consensus", []string{"internal/mysql/binlog", "internal/mysql/semisync", "internal/mysql/gtid",
+		"internal/replication/entry"}, []string{"paxos", "wal", "internal/consensus/host", "internal/consensus/replica"}, nil},
+	{"decisions have no I/O", []string{"internal/cluster/decide"}, []string{"os", "os/", "net", "net/", "io", "io/", "sync", "sync/",
+		"context", "log/", "internal/"}, nil},
+	{"events are values", []string{"internal/admin/events"}, []string{"os", "os/", "net", "net/", "io", "io/", "sync", "sync/", "context",
+		"log/", "internal/"}, []string{"internal/platform/rowdata"}},
+	{"the simulator must own every goroutine and clock", []string{"internal/consensus/replica"}, []string{"sync", "sync/", "context", "os",
+		"net", "net/", "internal/"}, nil},
+	{"members talk about decisions, and take none", []string{"internal/cluster/peers"}, []string{"internal/cluster/decide",
+		"internal/cluster/control", "internal/mysql/mysqld", "internal/replication/relay", "internal/replication/journal",
+		"internal/cluster/membership", "internal/cluster/rebuild", "wal"}, nil},
+	{"the way into the log knows neither of its ends", []string{"internal/cluster/flowcontrol"}, []string{"internal/cluster/decide",
+		"internal/cluster/control", "internal/mysql/mysqld", "internal/replication/relay", "internal/replication/journal",
+		"internal/consensus/host", "internal/consensus/transport", "wal"}, nil},
+	{"who belongs to the cluster is no question of data", []string{"internal/cluster/membership"}, []string{"internal/cluster/decide",
+		"internal/cluster/control", "internal/mysql/mysqld", "internal/cluster/rebuild", "wal"}, nil},
+	{"a copy is fetched and given where others decide it", []string{"internal/cluster/rebuild"}, []string{"internal/cluster/decide",
+		"internal/cluster/control", "internal/cluster/membership"}, nil},
+	{"events are carried, whatever they are about", []string{"internal/cluster/eventlog"}, []string{"internal/cluster/decide",
+		"internal/cluster/control", "internal/cluster/membership", "internal/mysql/mysqld", "internal/cluster/rebuild", "wal"}, nil},
 	{"the loop declares what it needs of the world", []string{"internal/cluster/control"}, []string{
-		"os", "os/", "net", "net/", "internal/consensus/host", "internal/cluster/membership", "internal/mysql/mysqld", "internal/proxy", "internal/cluster/rebuild", "internal/replication/relay", "internal/replication/journal", "internal/consensus/transport", "wal",
+		"os", "os/", "net", "net/", "internal/consensus/host", "internal/cluster/membership", "internal/mysql/mysqld", "internal/proxy",
+		"internal/cluster/rebuild", "internal/replication/relay", "internal/replication/journal", "internal/consensus/transport", "wal",
 	}, nil},
-	{"relay and proxy declare what they need", []string{"internal/replication/relay", "internal/replication/journal", "internal/proxy"}, []string{"internal/consensus/host", "internal/agent", "internal/cluster/decide", "internal/mysql/mysqld", "internal/consensus/transport", "wal"}, nil},
+	{"relay and proxy declare what they need", []string{"internal/replication/relay", "internal/replication/journal", "internal/proxy"},
+		[]string{"internal/consensus/host", "internal/agent", "internal/cluster/decide", "internal/mysql/mysqld", "internal/consensus/transport",
+			"wal"}, nil},
 }
 
-func (r rule) breaks(imp string) bool {
-	for _, x := range r.but {
+func (r rule) forbids(imp string) bool {
+	for _, x := range r.except {
 		if imp == x {
 			return false
 		}
@@ -123,22 +138,22 @@ func (r rule) breaks(imp string) bool {
 func TestImportDirections(t *testing.T) {
 	all := packages(t)
 	for _, r := range rules {
-		for _, who := range r.who {
-			p, ok := all[who]
+		for _, name := range r.packages {
+			p, ok := all[name]
 			if !ok {
-				t.Fatalf("package %s is in the rules but not in the module", who)
+				t.Fatalf("package %s is in the rules but not in the module", name)
 			}
 			for imp := range p.imports {
-				if imp = strings.TrimPrefix(imp, module); r.breaks(imp) {
-					t.Errorf("%s imports %s: %s", who, imp, r.why)
+				if imp = strings.TrimPrefix(imp, module); r.forbids(imp) {
+					t.Errorf("%s imports %s: %s", name, imp, r.reason)
 				}
 			}
 		}
 	}
 }
 
-// TestTheAgentIsTheRoot: it makes the parts of a node, and none of them knows it.
-func TestTheAgentIsTheRoot(t *testing.T) {
+// The agent assembles the components of a node, and none of them may depend on it.
+func TestOnlyMainImportsAgent(t *testing.T) {
 	for name, p := range packages(t) {
 		if p.imports[module+"internal/agent"] && name != "cmd/phxsql" {
 			t.Errorf("%s imports internal/agent, which puts all parts together", name)
@@ -146,32 +161,32 @@ func TestTheAgentIsTheRoot(t *testing.T) {
 	}
 }
 
-// timeless are the packages that are told the time and never ask for it.
-var timeless = []string{"paxos", "internal/consensus/replica", "internal/cluster/decide"}
+// clockFree lists the packages that receive the time as an argument and never read a clock.
+var clockFree = []string{"paxos", "internal/consensus/replica", "internal/cluster/decide"}
 
-// TestClocks: durations are values, asking the clock is I/O.
-func TestClocks(t *testing.T) {
+// Pure packages may use durations, but reading the clock counts as I/O.
+func TestPurePackagesDoNotReadClock(t *testing.T) {
 	all := packages(t)
-	for _, who := range timeless {
-		for name := range all[who].clock {
-			if !values[name] {
-				t.Errorf("%s uses time.%s: it must be told the time", who, name)
+	for _, pkgName := range clockFree {
+		for name := range all[pkgName].clock {
+			if !durationNames[name] {
+				t.Errorf("%s uses time.%s: pass the time as an argument", pkgName, name)
 			}
 		}
 	}
 	if !all["internal/agent"].clock["Now"] {
-		t.Error("the use of a clock is not noticed")
+		t.Error("the use of a clock is not detected")
 	}
 }
 
-// values are the names of package time that stand for values.
-var values = map[string]bool{
+// durationNames are the identifiers of package time that do not involve a clock.
+var durationNames = map[string]bool{
 	"Duration": true, "Nanosecond": true, "Microsecond": true, "Millisecond": true, "Second": true, "Minute": true, "Hour": true,
 }
 
-// TestRulesCanFail shows that a rule notices what it forbids.
+// TestRulesCanFail verifies that a rule detects the imports that it forbids.
 func TestRulesCanFail(t *testing.T) {
-	if !rules[1].breaks("net/http") || !rules[1].breaks("os") || rules[1].breaks("slices") {
-		t.Fatal("the rule of the core does not tell I/O from computing")
+	if !rules[1].forbids("net/http") || !rules[1].forbids("os") || rules[1].forbids("slices") {
+		t.Fatal("the rule for the core does not distinguish I/O packages from others")
 	}
 }

@@ -18,7 +18,7 @@ var (
 	inCode  = regexp.MustCompile("`[^`]*`")
 )
 
-// A link between pages that leads nowhere is found by nobody who wrote them.
+// Every relative link in the documentation points to an existing file and heading.
 func TestLinksBetweenPagesResolve(t *testing.T) {
 	pages := map[string]map[string]bool{} // anchors by page
 	anchorsOf := func(path string) map[string]bool {
@@ -53,7 +53,7 @@ func TestLinksBetweenPagesResolve(t *testing.T) {
 	}
 }
 
-// Comments, messages and models name pages, too.
+// Every documentation page that a comment, message or model refers to exists.
 func TestPagesNamedInTheSourceExist(t *testing.T) {
 	named := 0
 	for _, file := range files(t, ".go", ".pml", ".toml", ".service") {
@@ -69,9 +69,9 @@ func TestPagesNamedInTheSourceExist(t *testing.T) {
 	}
 }
 
-// files lists the files of the module with one of the endings; folders that begin with a
-// dot hold what was made here.
-func files(t *testing.T, endings ...string) []string {
+// files lists the module's files that have one of the suffixes. It skips hidden directories, which
+// hold local output.
+func files(t *testing.T, suffixes ...string) []string {
 	t.Helper()
 	var list []string
 	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
@@ -83,7 +83,7 @@ func files(t *testing.T, endings ...string) []string {
 		case d.IsDir():
 			return nil
 		}
-		for _, e := range endings {
+		for _, e := range suffixes {
 			if strings.HasSuffix(path, e) {
 				list = append(list, path)
 			}
@@ -105,7 +105,7 @@ func read(t *testing.T, path string) string {
 	return string(b)
 }
 
-// prose is a page's lines without blocks of code.
+// prose returns the lines of a page that are outside code blocks.
 func prose(t *testing.T, page string) []string {
 	t.Helper()
 	var list []string

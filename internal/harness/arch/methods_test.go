@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// mostMethods is how many methods a type may have: one with more has more than one job.
-const mostMethods = 40
+// maxMethods limits the methods of a type. A type with more has too many responsibilities.
+const maxMethods = 40
 
 func TestTypesHaveFewMethods(t *testing.T) {
 	count := map[string]int{}
@@ -20,8 +20,8 @@ func TestTypesHaveFewMethods(t *testing.T) {
 		}
 	}
 	for name, n := range count {
-		if n > mostMethods {
-			t.Errorf("%s has %d methods, the limit is %d: find the part of it that is a type of its own", name, n, mostMethods)
+		if n > maxMethods {
+			t.Errorf("%s has %d methods, the limit is %d: extract a part of it into a separate type", name, n, maxMethods)
 		}
 	}
 }

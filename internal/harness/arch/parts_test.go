@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// sources reads the files below a folder that are neither tests nor generated.
+// sources parses the files under a directory that are neither tests nor generated.
 func sources(t *testing.T, top string) map[string][]*ast.File {
 	t.Helper()
 	all := map[string][]*ast.File{}
@@ -39,7 +39,7 @@ func sources(t *testing.T, top string) map[string][]*ast.File {
 	return all
 }
 
-// receiver is the name of the type that a function is a method of; empty: of none.
+// receiver returns the name of a method's receiver type, or "" for a function.
 func receiver(f *ast.FuncDecl) string {
 	if f.Recv == nil {
 		return ""
@@ -61,9 +61,9 @@ func receiver(f *ast.FuncDecl) string {
 	}
 }
 
-// split are the types whose state is in parts: only the methods of a part change its fields. So
-// whoever reads a part knows everything that can happen to it.
-var split = []struct {
+// compositeTypes are the types whose state is divided into parts (struct fields). Only a part's own
+// methods may assign its fields, so each part can be understood in isolation.
+var compositeTypes = []struct {
 	dir, name string
 	parts     int // at least
 }{
@@ -77,7 +77,7 @@ var split = []struct {
 }
 
 func TestPartsOwnTheirState(t *testing.T) {
-	for _, s := range split {
+	for _, s := range compositeTypes {
 		files := sources(t, root+"/"+s.dir)[s.dir]
 		parts := partsOf(files, s.name)
 		if len(parts) < s.parts {
@@ -95,7 +95,7 @@ func TestPartsOwnTheirState(t *testing.T) {
 	}
 }
 
-// partsOf are the fields of a struct whose types are structs of the same package.
+// partsOf returns the fields of a struct whose types are structs of the same package.
 func partsOf(files []*ast.File, name string) map[string]bool {
 	structs := map[string]*ast.StructType{}
 	for _, f := range files {
@@ -119,8 +119,8 @@ func partsOf(files []*ast.File, name string) map[string]bool {
 	return parts
 }
 
-// foreignWrites are the assignments of a function that go through a part, be it as a field of
-// something or as a variable that points to one.
+// foreignWrites returns a function's assignments to fields of a part, whether it reaches the part
+// through a selector or through a pointer variable.
 func foreignWrites(f *ast.FuncDecl, parts map[string]bool) []string {
 	pointers := map[string]bool{}
 	var found []string
