@@ -6,19 +6,19 @@ import (
 	"strings"
 )
 
-// Report is what a history shows.
+// Report is the result of checking a history.
 type Report struct {
 	Level                       Level
 	Committed, Aborted, Unknown int
 	Seen                        int            // unknown outcomes that turned out to be committed
-	Count                       map[string]int // all anomalies, by name; of cycles, one for each knot
-	Forbidden, Allowed          []Anomaly      // the first few of each name, by what the level says
+	Count                       map[string]int // anomaly counts by name; cycles count once per strongly connected component
+	Forbidden, Allowed          []Anomaly      // the first few of each name, split by whether the level allows them
 }
 
-// OK reports that nothing was found that the level forbids.
+// OK reports whether the history has no anomaly that the level forbids.
 func (r Report) OK() bool { return len(r.Forbidden) == 0 }
 
-// Names tells the anomalies of some list with their numbers.
+// Names formats the distinct names of the given anomalies with their counts.
 func (r Report) Names(of []Anomaly) string {
 	var names []string
 	seen := map[string]bool{}
@@ -32,12 +32,11 @@ func (r Report) Names(of []Anomaly) string {
 	return strings.Join(names, ", ")
 }
 
-// Check judges a history. The final lists are those that were read when nobody wrote
-// any more and everything was well; nil if that was not done: then what is lost at the
-// end of a list cannot be noticed. No value may be written twice to one list: that is
-// a fault of the caller, and panics.
+// Check checks a history against an isolation level. Final holds the lists as read after all writes
+// had stopped and the cluster was healthy. If it is nil, values lost from the end of a list cannot
+// be detected. Check panics if a value is written twice to one list, which is a bug in the caller.
 func Check(txns []Txn, final map[Key][]Value, level Level) Report {
-	b := newBook(txns, final)
+	b := newAnalysis(txns, final)
 	b.lostUpdates()
 	b.cycles(newGraph(b, level == Serializable))
 	r := Report{Level: level, Count: b.found.count}
@@ -49,7 +48,7 @@ func Check(txns []Txn, final map[Key][]Value, level Level) Report {
 			r.Aborted++
 		default:
 			r.Unknown++
-			if b.there[i] {
+			if b.committed[i] {
 				r.Seen++
 			}
 		}
@@ -66,14 +65,14 @@ func Check(txns []Txn, final map[Key][]Value, level Level) Report {
 
 // lostUpdates finds transactions that read the same version of a list and then wrote
 // to it.
-func (b *book) lostUpdates() {
+func (b *analysis) lostUpdates() {
 	type state struct {
 		key Key
 		len int
 	}
 	by := map[state][]int{}
 	for i, t := range b.txns {
-		if !b.there[i] {
+		if !b.committed[i] {
 			continue
 		}
 		read := map[Key]int{}
@@ -102,24 +101,25 @@ func (b *book) lostUpdates() {
 	})
 	for _, s := range states {
 		is := by[s]
-		b.found.add(LostUpdate, "%d transactions read list %d at length %d and appended to it: T%d %v and T%d %v", len(is), s.key, s.len, is[0], b.txns[is[0]], is[1], b.txns[is[1]])
+		b.found.add(LostUpdate, "%d transactions read list %d at length %d and appended to it: T%d %v and T%d %v", len(is), s.key, s.len, is[0],
+			b.txns[is[0]], is[1], b.txns[is[1]])
 	}
 }
 
-// maxTries bounds the search for cycles in one knot, and with it the time for a
-// history that is knotted all over. A knot itself is never overlooked: its cycle may
-// only get the name of a weaker anomaly.
+// maxTries limits the search for cycles in one strongly connected component, and thus the time to
+// check a history with many cycles. A component is never missed, but its cycle may be reported as a
+// weaker anomaly.
 const maxTries = 200
 
-// class is a kind of cycle: one edge of a kind, closed by a path over others.
+// class is a kind of cycle: one edge of kind first, closed by a path of edges of the kinds in rest.
 type class struct {
 	name  string
 	first kind
 	rest  kind
 }
 
-// classes are in the order of their weight: what is a cycle of an earlier class is not
-// told as one of a later. Those with rt come after all without.
+// classes are ordered by severity: a cycle of an earlier class is not reported again for a later
+// one. Classes with rt edges come last.
 var classes = []class{
 	{G0, ww, ww},
 	{G1c, wr, ww | wr},
@@ -131,16 +131,16 @@ var classes = []class{
 	{G2 + RealTimeTag, rw, ww | wr | rw | rt},
 }
 
-// cycles finds cycles of each class: one for each knot, which is a component that
-// shows no cycle of an earlier class.
-func (b *book) cycles(g *graph) {
-	told := make([]bool, len(b.txns)) // on a cycle that was told
+// cycles reports, for each class, one cycle per strongly connected component that has no cycle of
+// an earlier class.
+func (b *analysis) cycles(g *graph) {
+	reported := make([]bool, len(b.txns)) // on a cycle that was already reported
 	for _, c := range classes {
 		comp := g.components(c.first | c.rest)
 		tries := map[int32]int{}
 		done := map[int32]bool{}
-		for v := range told {
-			if told[v] && comp[v] != 0 {
+		for v := range reported {
+			if reported[v] && comp[v] != 0 {
 				done[comp[v]] = true
 			}
 		}
@@ -152,7 +152,7 @@ func (b *book) cycles(g *graph) {
 			if cycle := g.cycleFrom(int32(v), c, comp, tries); cycle != nil {
 				done[k] = true
 				for _, s := range cycle {
-					told[s.from] = true
+					reported[s.from] = true
 				}
 				b.found.add(c.name, "%s", b.describe(cycle))
 			}

@@ -11,8 +11,8 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// parse reads transactions, one a line: outcome, begin-end, and steps. "a1=5" appends
-// 5 to list 1, "r1=5,6" reads list 1. A line "final" gives the lists at the end.
+// parse reads one transaction per line: outcome, begin-end, and operations. "a1=5" appends 5 to
+// list 1, and "r1=5,6" reads list 1. A line that starts with "final" gives the final lists.
 func parse(t *testing.T, text string) (txns []Txn, final map[Key][]Value) {
 	t.Helper()
 	for line := range strings.Lines(text) {
@@ -63,11 +63,11 @@ func parseOp(t *testing.T, s string) Op {
 	return o
 }
 
-var stories = []struct {
+var anomalyCases = []struct {
 	name         string
 	text         string
-	serializable string // what is found, as names in alphabetical order
-	forbiddenRR  string // what REPEATABLE READ forbids of it
+	serializable string // expected anomalies, in alphabetical order
+	forbiddenRR  string // those that REPEATABLE READ forbids
 }{
 	{name: "nothing happened", text: ``},
 	{name: "one after the other", text: `
@@ -204,7 +204,7 @@ func names(as []Anomaly) string {
 }
 
 func TestEachAnomalyIsFound(t *testing.T) {
-	for _, s := range stories {
+	for _, s := range anomalyCases {
 		t.Run(s.name, func(t *testing.T) {
 			txns, final := parse(t, s.text)
 			r := Check(txns, final, Serializable)
@@ -219,21 +219,22 @@ func TestEachAnomalyIsFound(t *testing.T) {
 	}
 }
 
-func TestEveryNameHasAStory(t *testing.T) {
+func TestEveryAnomalyHasTestCase(t *testing.T) {
 	all := ""
-	for _, s := range stories {
+	for _, s := range anomalyCases {
 		all += "," + s.serializable
 	}
-	for _, n := range []string{G0, G1a, G1b, G1c, LostUpdate, GSingle, G2, LostWrite, Torn, Duplicate, Garbage, Contradict, StaleRead, FuzzyRead, OwnWrite, Internal, G0 + RealTimeTag, GSingle + RealTimeTag} {
+	for _, n := range []string{G0, G1a, G1b, G1c, LostUpdate, GSingle, G2, LostWrite, Torn, Duplicate, Garbage, Contradict, StaleRead,
+		FuzzyRead, OwnWrite, Internal, G0 + RealTimeTag, GSingle + RealTimeTag} {
 		if !strings.Contains(all+",", ","+n+",") {
-			t.Errorf("no story shows %s", n)
+			t.Errorf("no test case has %s", n)
 		}
 	}
 }
 
-// database is a correct serializable database: transactions happen at one moment
-// between begin and end, some of them without their clients being told.
-func database(r *rand.Rand, n int) (txns []Txn, lists map[Key][]Value) {
+// serializableHistory generates the history of a correct serializable database: each transaction
+// takes effect at one instant between its begin and end. Some outcomes are unknown to the client.
+func serializableHistory(r *rand.Rand, n int) (txns []Txn, lists map[Key][]Value) {
 	lists = map[Key][]Value{}
 	for i := range n {
 		at := int64(i) * 10
@@ -264,22 +265,22 @@ func database(r *rand.Rand, n int) (txns []Txn, lists map[Key][]Value) {
 	return txns, lists
 }
 
-func TestACorrectDatabaseIsNotBlamed(t *testing.T) {
+func TestSerializableHistoryHasNoAnomalies(t *testing.T) {
 	base := testenv.Seed(t, 0)
 	for seed := base; seed < base+30; seed++ {
-		txns, lists := database(rand.New(rand.NewPCG(seed, 1)), 600)
+		txns, lists := serializableHistory(rand.New(rand.NewPCG(seed, 1)), 600)
 		if r := Check(txns, lists, Serializable); !r.OK() || len(r.Allowed) > 0 {
 			t.Fatalf("seed %d: %v", seed, r.Forbidden)
 		}
 	}
 }
 
-// TestDamageIsFound breaks one thing in a long correct history.
+// TestDamageIsFound injects one error into a long correct history.
 func TestDamageIsFound(t *testing.T) {
 	base := testenv.Seed(t, 0)
 	for seed := base; seed < base+60; seed++ {
 		r := rand.New(rand.NewPCG(seed, 2))
-		txns, lists := database(r, 600)
+		txns, lists := serializableHistory(r, 600)
 		k := Key(r.IntN(30))
 		l := lists[k]
 		if len(l) < 4 {
@@ -289,11 +290,11 @@ func TestDamageIsFound(t *testing.T) {
 		switch seed % 3 {
 		case 0: // a value is lost
 			lists[k] = slices.Delete(slices.Clone(l), at, at+1)
-		case 1: // two values change places
+		case 1: // two values are swapped
 			l = slices.Clone(l)
 			l[at], l[at+1] = l[at+1], l[at]
 			lists[k] = l
-		case 2: // a value comes again
+		case 2: // a value is duplicated
 			lists[k] = append(slices.Clone(l), l[at])
 		}
 		if Check(txns, lists, Serializable).OK() {
@@ -302,28 +303,27 @@ func TestDamageIsFound(t *testing.T) {
 	}
 }
 
-// TestFiftyThousand shows that a history of a long drill is judged in seconds, also a
-// knotted one.
-func TestFiftyThousand(t *testing.T) {
+// The history of a long drill is checked in seconds, even if it has many cycles.
+func TestLargeHistoryIsCheckedQuickly(t *testing.T) {
 	testenv.NotShort(t)
-	txns, lists := database(rand.New(rand.NewPCG(1, 3)), 50_000)
+	txns, lists := serializableHistory(rand.New(rand.NewPCG(1, 3)), 50_000)
 	if r := Check(txns, lists, Serializable); !r.OK() {
 		t.Fatal(r.Forbidden)
 	}
-	for k, l := range lists { // every list is turned round
+	for k, l := range lists { // reverse every list
 		l = slices.Clone(l)
 		slices.Reverse(l)
 		lists[k] = l
 	}
 	if Check(txns, lists, Serializable).OK() {
-		t.Fatal("a history that is wrong all over has passed")
+		t.Fatal("a history with reversed lists passed")
 	}
 }
 
-func TestAValueWrittenTwiceIsACallersFault(t *testing.T) {
+func TestDuplicateAppendPanics(t *testing.T) {
 	defer func() {
 		if recover() == nil {
-			t.Error("it passed")
+			t.Error("Check did not panic")
 		}
 	}()
 	txns, final := parse(t, "committed 0-1 a1=1\ncommitted 2-3 a1=1")

@@ -35,8 +35,8 @@ func (g *graph) add(from, to int, k kind, key Key) {
 	}
 }
 
-// newGraph draws the dependencies; with real time, if the level demands it.
-func newGraph(b *book, realTime bool) *graph {
+// newGraph builds the dependency graph, including real-time edges if realTime is set.
+func newGraph(b *analysis, realTime bool) *graph {
 	g := &graph{out: make([][]edge, len(b.txns))}
 	for _, k := range sortedKeys(b.order) {
 		l := b.order[k]
@@ -49,7 +49,7 @@ func newGraph(b *book, realTime bool) *graph {
 		}
 	}
 	for i, t := range b.txns {
-		if !b.there[i] {
+		if !b.committed[i] {
 			continue
 		}
 		for _, o := range t.Ops {
@@ -64,16 +64,16 @@ func newGraph(b *book, realTime bool) *graph {
 	return g
 }
 
-// writer is who wrote a value, if that is known to be committed.
-func (b *book) writer(k Key, v Value) (int, bool) {
+// writer returns the transaction that wrote a value, and whether it is known to be committed.
+func (b *analysis) writer(k Key, v Value) (int, bool) {
 	w, ok := b.wrote[version{k, v}]
-	return w.txn, ok && b.there[w.txn]
+	return w.txn, ok && b.committed[w.txn]
 }
 
-func (g *graph) addRead(b *book, i int, o Op) {
+func (g *graph) addRead(b *analysis, i int, o Op) {
 	l := b.order[o.Key]
 	if !isPrefix(o.Read, l) {
-		return // told already; it has no place in the order
+		return // already reported; the read has no position in the version order
 	}
 	if n := len(o.Read); n > 0 {
 		if w, ok := b.writer(o.Key, o.Read[n-1]); ok {
@@ -87,31 +87,31 @@ func (g *graph) addRead(b *book, i int, o Op) {
 	}
 }
 
-// addRealTime draws an edge from each transaction that has ended to each that begins
-// later, but for those that others imply.
-func (g *graph) addRealTime(b *book) {
-	type moment struct {
+// addRealTime adds an edge from each completed transaction to each one that begins later, omitting
+// edges that are implied by transitivity.
+func (g *graph) addRealTime(b *analysis) {
+	type event struct {
 		at    int64
 		begin bool
 		txn   int
 	}
-	var ms []moment
+	var ms []event
 	for i, t := range b.txns {
-		if !b.there[i] {
+		if !b.committed[i] {
 			continue
 		}
-		ms = append(ms, moment{t.Begin, true, i})
+		ms = append(ms, event{t.Begin, true, i})
 		if t.Outcome == Committed {
-			ms = append(ms, moment{t.End, false, i})
+			ms = append(ms, event{t.End, false, i})
 		}
 	}
 	sort.Slice(ms, func(i, j int) bool {
 		if ms[i].at != ms[j].at {
 			return ms[i].at < ms[j].at
 		}
-		return ms[i].begin && !ms[j].begin // at the same moment: not one after the other
+		return ms[i].begin && !ms[j].begin // equal times count as concurrent
 	})
-	var ended []int // no other that has ended began after the end of one of these
+	var ended []int // the frontier: no other completed transaction began after one of these ended
 	for _, m := range ms {
 		if m.begin {
 			for _, e := range ended {
@@ -216,16 +216,16 @@ func (s *tarjan) close(root int32) {
 	}
 }
 
-// step is an edge with where it starts.
+// step is an edge with its source vertex.
 type step struct {
 	from int32
 	edge
 }
 
-// path is the shortest way between two transactions of one component, over some kinds
-// of edges; nil if there is none.
+// path returns the shortest path between two transactions of one component, using only the edge
+// kinds in mask. It returns nil if there is none.
 func (g *graph) path(from, to int32, mask kind, comp []int32) []step {
-	came := map[int32]step{}
+	prev := map[int32]step{}
 	queue := []int32{from}
 	for len(queue) > 0 {
 		v := queue[0]
@@ -234,12 +234,12 @@ func (g *graph) path(from, to int32, mask kind, comp []int32) []step {
 			if e.kind&mask == 0 || comp[e.to] != comp[from] {
 				continue
 			}
-			if _, ok := came[e.to]; ok || e.to == from {
+			if _, ok := prev[e.to]; ok || e.to == from {
 				continue
 			}
-			came[e.to] = step{v, e}
+			prev[e.to] = step{v, e}
 			if e.to == to {
-				return walkBack(came, from, to)
+				return walkBack(prev, from, to)
 			}
 			queue = append(queue, e.to)
 		}
@@ -247,16 +247,16 @@ func (g *graph) path(from, to int32, mask kind, comp []int32) []step {
 	return nil
 }
 
-func walkBack(came map[int32]step, from, to int32) []step {
+func walkBack(prev map[int32]step, from, to int32) []step {
 	var p []step
-	for at := to; at != from; at = came[at].from {
-		p = append([]step{came[at]}, p...)
+	for at := to; at != from; at = prev[at].from {
+		p = append([]step{prev[at]}, p...)
 	}
 	return p
 }
 
-// describe tells a cycle with the transactions on it.
-func (b *book) describe(cycle []step) string {
+// describe formats a cycle and its transactions.
+func (b *analysis) describe(cycle []step) string {
 	text := ""
 	for _, s := range cycle {
 		if s.kind == rt {
@@ -265,9 +265,9 @@ func (b *book) describe(cycle []step) string {
 			text += fmt.Sprintf("T%d -%s(list %d)-> T%d; ", s.from, kindWords[s.kind], s.key, s.to)
 		}
 	}
-	const most = 8 // transactions that are told in full
+	const maxShown = 8 // transactions that are printed in full
 	for n, s := range cycle {
-		if n == most {
+		if n == maxShown {
 			break
 		}
 		text += fmt.Sprintf("T%d %v ", s.from, b.txns[s.from])

@@ -5,14 +5,14 @@ import (
 	"sort"
 )
 
-// Anomaly is something that a history shows and a level may forbid.
+// Anomaly is a phenomenon in a history that an isolation level may forbid.
 type Anomaly struct {
 	Name string
 	Text string
 }
 
-// keepEach is how many anomalies of a name are told; the others are counted only.
-const keepEach = 5
+// maxPerName is how many anomalies of each name are described. The rest are only counted.
+const maxPerName = 5
 
 // findings collects anomalies.
 type findings struct {
@@ -22,13 +22,13 @@ type findings struct {
 
 func (f *findings) add(name, format string, args ...any) {
 	f.count[name]++
-	if f.count[name] <= keepEach {
+	if f.count[name] <= maxPerName {
 		f.list = append(f.list, Anomaly{name, fmt.Sprintf(format, args...)})
 	}
 }
 
-// place is where a value was written.
-type place struct {
+// writeInfo identifies the transaction that wrote a value.
+type writeInfo struct {
 	txn  int
 	last bool // the last append of its transaction to that list
 }
@@ -39,36 +39,36 @@ type version struct {
 	val Value
 }
 
-// book is what follows from a history before any graph.
-type book struct {
-	txns  []Txn
-	final map[Key][]Value // nil: nobody read the lists at the end
-	found findings
-	wrote map[version]place
-	order map[Key][]Value // the lists, in the order of writing
-	there []bool          // the transaction is known to be committed
+// analysis holds the facts derived from a history before the dependency graph is built.
+type analysis struct {
+	txns      []Txn
+	final     map[Key][]Value // nil if the final lists were not read
+	found     findings
+	wrote     map[version]writeInfo
+	order     map[Key][]Value // the lists, in the order of writing
+	committed []bool          // the transaction is known to be committed
 }
 
-func newBook(txns []Txn, final map[Key][]Value) *book {
-	b := &book{
+func newAnalysis(txns []Txn, final map[Key][]Value) *analysis {
+	b := &analysis{
 		txns: txns, final: final, found: findings{count: map[string]int{}},
-		wrote: map[version]place{}, order: map[Key][]Value{}, there: make([]bool, len(txns)),
+		wrote: map[version]writeInfo{}, order: map[Key][]Value{}, committed: make([]bool, len(txns)),
 	}
 	b.index()
 	b.orders()
-	b.judgeOrders()
-	b.judgeWriters()
+	b.checkOrders()
+	b.checkWriters()
 	for i := range txns {
-		if b.there[i] {
-			b.judgeReads(i)
+		if b.committed[i] {
+			b.checkReads(i)
 		}
 	}
-	b.judgeFreshness()
+	b.checkFreshness()
 	return b
 }
 
-// index notes who wrote what.
-func (b *book) index() {
+// index records the writer of each value.
+func (b *analysis) index() {
 	for i, t := range b.txns {
 		last := map[Key]Value{}
 		for _, o := range t.Ops {
@@ -79,18 +79,18 @@ func (b *book) index() {
 			if old, ok := b.wrote[v]; ok {
 				panic(fmt.Sprintf("history: value %d of list %d is written by transactions %d and %d", o.Append, o.Key, old.txn, i))
 			}
-			b.wrote[v] = place{txn: i}
+			b.wrote[v] = writeInfo{txn: i}
 			last[o.Key] = o.Append
 		}
 		for k, val := range last {
-			b.wrote[version{k, val}] = place{txn: i, last: true}
+			b.wrote[version{k, val}] = writeInfo{txn: i, last: true}
 		}
 	}
 }
 
-// orders takes the longest reading of each list as its order, and finds out which
-// transactions are there.
-func (b *book) orders() {
+// orders takes the longest read of each list as its version order, and determines which
+// transactions committed.
+func (b *analysis) orders() {
 	longer := func(k Key, l []Value) {
 		if len(l) > len(b.order[k]) {
 			b.order[k] = l
@@ -107,21 +107,21 @@ func (b *book) orders() {
 		}
 	}
 	for k, l := range b.final {
-		b.order[k] = l // what all must agree with
+		b.order[k] = l // the final state overrides all reads
 	}
 	for i, t := range b.txns {
-		b.there[i] = t.Outcome == Committed
+		b.committed[i] = t.Outcome == Committed
 	}
 	for k, l := range b.order {
 		for _, v := range l {
 			if w, ok := b.wrote[version{k, v}]; ok && b.txns[w.txn].Outcome == Unknown {
-				b.there[w.txn] = true
+				b.committed[w.txn] = true
 			}
 		}
 	}
 }
 
-func (b *book) judgeOrders() {
+func (b *analysis) checkOrders() {
 	for _, k := range sortedKeys(b.order) {
 		seen := map[Value]bool{}
 		for _, v := range b.order[k] {
@@ -130,7 +130,7 @@ func (b *book) judgeOrders() {
 			case seen[v]:
 				b.found.add(Duplicate, "value %d is twice in list %d: %s", v, k, shorten(b.order[k]))
 			case !ok:
-				b.found.add(Garbage, "value %d of list %d was written by nobody", v, k)
+				b.found.add(Garbage, "value %d of list %d was never written", v, k)
 			case b.txns[w.txn].Outcome == Aborted:
 				b.found.add(G1a, "value %d of list %d is of a transaction that was refused: T%d %v", v, k, w.txn, b.txns[w.txn])
 			}
@@ -148,8 +148,8 @@ func sortedKeys(m map[Key][]Value) []Key {
 	return ks
 }
 
-// judgeWriters looks for what every transaction wrote in the lists at the end.
-func (b *book) judgeWriters() {
+// checkWriters checks each transaction's appends against the final lists.
+func (b *analysis) checkWriters() {
 	if b.final == nil {
 		return
 	}
@@ -177,12 +177,12 @@ func (b *book) judgeWriters() {
 	}
 }
 
-// judgeReads holds each read of a transaction against the order of its list and
-// against the transaction's own steps.
-func (b *book) judgeReads(i int) {
+// checkReads checks each read of a transaction against the version order of its list, and against
+// the transaction's own operations.
+func (b *analysis) checkReads(i int) {
 	t := b.txns[i]
-	read := map[Key][]Value{} // what was read last
-	own := map[Key][]Value{}  // what was appended since
+	read := map[Key][]Value{} // the previous read
+	own := map[Key][]Value{}  // own appends since that read
 	known := map[Key]bool{}
 	for _, o := range t.Ops {
 		k := o.Key
@@ -190,7 +190,7 @@ func (b *book) judgeReads(i int) {
 			own[k] = append(own[k], o.Append)
 			continue
 		}
-		before := len(o.Read) - len(own[k]) // what others had written
+		before := len(o.Read) - len(own[k]) // number of values before the own appends
 		switch {
 		case !endsWith(o.Read, own[k]):
 			b.found.add(OwnWrite, "list %d was read as %s, without its own %v: T%d %v", k, shorten(o.Read), own[k], i, t)
@@ -200,11 +200,11 @@ func (b *book) judgeReads(i int) {
 			b.found.add(Internal, "list %d was %s, and after its own append %s: T%d %v", k, shorten(read[k]), shorten(o.Read), i, t)
 		}
 		read[k], known[k], own[k] = o.Read, true, nil
-		b.judgeRead(i, o)
+		b.checkRead(i, o)
 	}
 }
 
-func (b *book) judgeRead(i int, o Op) {
+func (b *analysis) checkRead(i int, o Op) {
 	if !isPrefix(o.Read, b.order[o.Key]) {
 		b.found.add(Contradict, "list %d was read as %s, and is %s: T%d %v", o.Key, shorten(o.Read), shorten(b.order[o.Key]), i, b.txns[i])
 	}
@@ -219,8 +219,9 @@ func (b *book) judgeRead(i int, o Op) {
 	}
 }
 
-// judgeFreshness looks for reads that lack what was acknowledged before they began.
-func (b *book) judgeFreshness() {
+// checkFreshness finds stale reads: those that miss a write acknowledged before their transaction
+// began.
+func (b *analysis) checkFreshness() {
 	type acked struct {
 		end int64
 		pos int // the longest prefix that is acknowledged by then
@@ -240,7 +241,7 @@ func (b *book) judgeFreshness() {
 		must[k] = as
 	}
 	for i, t := range b.txns {
-		if !b.there[i] {
+		if !b.committed[i] {
 			continue
 		}
 		for _, o := range t.Ops {

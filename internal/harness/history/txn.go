@@ -5,10 +5,10 @@ import (
 	"strings"
 )
 
-// Outcome is what a client was told about its transaction.
+// Outcome is the result of a transaction as its client observed it.
 type Outcome uint8
 
-// The outcomes. A transaction is Aborted only if it is certain that it will never be there.
+// Values of Outcome. A transaction is Aborted only if it certainly will never take effect.
 const (
 	Committed Outcome = 1
 	Aborted   Outcome = 2
@@ -24,7 +24,7 @@ func (o Outcome) MarshalText() ([]byte, error) {
 	if w, ok := outcomeWords[o]; ok {
 		return []byte(w), nil
 	}
-	return nil, fmt.Errorf("write outcome: %d is none", o)
+	return nil, fmt.Errorf("write outcome: invalid value %d", o)
 }
 
 // UnmarshalText reads what MarshalText wrote.
@@ -35,7 +35,7 @@ func (o *Outcome) UnmarshalText(b []byte) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("read outcome: %q is none", b)
+	return fmt.Errorf("read outcome: invalid value %q", b)
 }
 
 // Key names a list, Value is an element. Values are positive and unique per list.
@@ -47,7 +47,7 @@ type (
 // Op is one step of a transaction: it appends a value to a list, or reads a list.
 type Op struct {
 	Key Key `json:"k"`
-	// Append is the value that was appended; 0 says that the step is a read.
+	// Append is the appended value, or 0 for a read.
 	Append Value   `json:"a,omitempty"`
 	Read   []Value `json:"r,omitempty"` // oldest first
 }
@@ -80,21 +80,21 @@ func (t Txn) String() string {
 
 // shorten keeps the end of a long list.
 func shorten(vs []Value) string {
-	const most = 6
-	if len(vs) <= most {
+	const maxShown = 6
+	if len(vs) <= maxShown {
 		return fmt.Sprint(vs)
 	}
-	return strings.Replace(fmt.Sprint(vs[len(vs)-most:]), "[", "[... ", 1)
+	return strings.Replace(fmt.Sprint(vs[len(vs)-maxShown:]), "[", "[... ", 1)
 }
 
 // Level is an isolation level.
 type Level uint8
 
-// The levels that can be judged.
+// The isolation levels that can be checked.
 const (
-	// RepeatableRead is what MySQL makes of the level: reads come from a snapshot, writes
-	// act on what is newest. It lets pass lost updates and all that needs an rw edge, and
-	// a transaction that has written a row sees what others had done to it.
+	// RepeatableRead is MySQL's variant of the level: reads use a snapshot, and writes act on the
+	// latest version. It allows lost updates and all cycles with an rw edge, and a transaction that
+	// has written a row sees other transactions' changes to it.
 	RepeatableRead Level = 1
 	// Serializable is strict: the order must agree with real time.
 	Serializable Level = 2
@@ -110,29 +110,29 @@ func (l Level) String() string {
 // The anomalies.
 const (
 	G0          = "G0"                  // dirty write: a cycle of ww
-	G1a         = "G1a"                 // aborted read: a value of a transaction that was refused is seen
-	G1b         = "G1b"                 // intermediate read: a value that its writer followed by another one is the last that is seen
+	G1a         = "G1a"                 // aborted read: a value of an aborted transaction is visible
+	G1b         = "G1b"                 // intermediate read: a read ends with a value that is not its writer's last append
 	G1c         = "G1c"                 // circular information flow: a cycle of ww and wr
 	LostUpdate  = "lost update"         // two transactions read the same version of a list and appended to it
 	GSingle     = "G-single"            // read skew: a cycle with one rw
 	G2          = "G2"                  // write skew: a cycle with several rw
-	LostWrite   = "lost write"          // an acknowledged append is not there
-	Torn        = "torn"                // one append of a transaction is there, another is not
-	Duplicate   = "duplicate"           // a value is there twice
-	Garbage     = "garbage"             // a value is there that nobody wrote
-	Contradict  = "contradictory order" // two reads of a list agree on no order
-	StaleRead   = "stale read"          // a read lacks what was acknowledged before its transaction began
-	FuzzyRead   = "fuzzy read"          // two reads of one transaction differ, which wrote nothing in between
-	OwnWrite    = "own write"           // a transaction does not see what it wrote itself
-	Internal    = "internal"            // a transaction that has written sees what others did since it had read
+	LostWrite   = "lost write"          // an acknowledged append is missing
+	Torn        = "torn"                // only some appends of a transaction are present
+	Duplicate   = "duplicate"           // a value occurs twice
+	Garbage     = "garbage"             // a value that was never written is present
+	Contradict  = "contradictory order" // two reads of a list are inconsistent with any single order
+	StaleRead   = "stale read"          // a read misses a write that was acknowledged before its transaction began
+	FuzzyRead   = "fuzzy read"          // two reads of a transaction differ, with no write of its own in between
+	OwnWrite    = "own write"           // a transaction does not see its own write
+	Internal    = "internal"            // after its own write, a transaction sees others' writes since its last read
 	RealTimeTag = "-realtime"           // suffix of a cycle that needs an rt edge
 )
 
-// allowedAt lists what a level lets pass. Whatever is not here is forbidden.
+// allowedAt lists the anomalies that each level allows. All others are forbidden.
 var allowedAt = map[Level]map[string]bool{
 	RepeatableRead: {LostUpdate: true, GSingle: true, G2: true, Internal: true},
 	Serializable:   {},
 }
 
-// Allows reports that a level lets an anomaly pass.
+// Allows reports whether the level allows an anomaly.
 func (l Level) Allows(anomaly string) bool { return allowedAt[l][anomaly] }
