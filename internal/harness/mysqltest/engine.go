@@ -23,14 +23,14 @@ import (
 )
 
 const (
-	// fetchLimit bounds the download of the engine.
-	fetchLimit = 10 * time.Minute
-	// startLimit bounds one initialization or one start of a server.
-	startLimit = 3 * time.Minute
+	// fetchTimeout limits the download of the engine.
+	fetchTimeout = 10 * time.Minute
+	// startTimeout limits one initialization or one start of a server.
+	startTimeout = 3 * time.Minute
 )
 
 var ensureEngine = sync.OnceValues(func() (install.Install, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), fetchLimit)
+	ctx, cancel := context.WithTimeout(context.Background(), fetchTimeout)
 	defer cancel()
 	return install.Ensure(ctx, install.Options{})
 })

@@ -41,7 +41,7 @@ func Release(t testing.TB, release string) install.Install {
 // ensureRelease uses phxsql/test-engines in the user's cache directory, so that the release does not
 // become the default engine.
 func ensureRelease(ctx context.Context, release string) (install.Install, error) {
-	ctx, cancel := context.WithTimeout(ctx, fetchLimit)
+	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
 	cache, err := os.UserCacheDir()
 	if err != nil {

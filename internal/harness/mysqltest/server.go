@@ -167,7 +167,7 @@ func (s *Server) start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// A killed server leaves files there that would stop the next replica.
+	// A killed server leaves temporary files that would stop replication after the restart.
 	if err := errors.Join(os.RemoveAll(s.tmpDir()), os.Mkdir(s.tmpDir(), 0o700)); err != nil {
 		return err
 	}
@@ -203,7 +203,7 @@ func (s *Server) args() ([]string, error) {
 }
 
 func (s *Server) waitReady(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, startLimit)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	for {
 		err := s.DB.PingContext(ctx)
@@ -223,7 +223,7 @@ func (s *Server) waitReady(ctx context.Context) error {
 // Exec runs statements as root, all on one connection, and fails the test on the first error.
 func (s *Server) Exec(t testing.TB, statements ...string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), startLimit) // also usable in t.Cleanup
+	ctx, cancel := context.WithTimeout(context.Background(), startTimeout) // also usable in t.Cleanup
 	defer cancel()
 	conn, err := s.DB.Conn(ctx)
 	if err != nil {

@@ -161,7 +161,7 @@ func lock(dir string) (unlock func(), err error) {
 
 // initialize creates the template under another name first, so that dir is complete or absent.
 func (tp Template) initialize(ctx context.Context, dir string) error {
-	ctx, cancel := context.WithTimeout(ctx, startLimit)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	unfinished := dir + ".new"
 	if err := os.RemoveAll(unfinished); err != nil {
