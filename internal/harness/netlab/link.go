@@ -14,32 +14,31 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Shape is what a link does to packets in one direction. The zero Shape does nothing.
+// Shape is the traffic shaping of a link in one direction. The zero Shape has no effect.
 type Shape struct {
-	Delay time.Duration // of each packet
+	Delay time.Duration // added to each packet
 	Rate  int           // bytes per second; 0: no limit
-	Loss  float64       // the share of packets that are lost, 0 to 1
+	Loss  float64       // fraction of packets that are dropped, 0 to 1
 }
 
 // The limits of a shaped link.
 const (
-	frameSize = 1 << 16         // bytes; larger than any frame
-	backlog   = 4096            // frames under way in one direction; more are lost
-	waiting   = 2 * time.Second // longest time for which a frame waits for a thin link; what would wait longer is lost
+	frameSize     = 1 << 16         // bytes; larger than any frame
+	backlog       = 4096            // frames in flight per direction; more are dropped
+	maxQueueDelay = 2 * time.Second // frames that would queue longer on a rate-limited link are dropped
 )
 
-// relay carries the frames between a node's leg and the peers' bridge in user space: the
-// kernel's own queueing disciplines are not to be had everywhere.
+// relay forwards frames between a node's veth and the peer bridge in user space, because the
+// kernel's queueing disciplines are not available everywhere.
 type relay struct {
-	leg, bridge *os.File // a packet socket on the leg; a TAP device that is the leg's place on the bridge
-	out, in     lane     // from the node, and to it
-	done        sync.WaitGroup
-	closing     atomic.Bool
+	veth, bridge *os.File // a packet socket on the veth; a TAP device that replaces the veth on the bridge
+	out, in      lane     // from the node, and to it
+	done         sync.WaitGroup
+	closing      atomic.Bool
 }
 
-// ShapeLink makes a node's link to the peers' network slow, thin or lossy, for what it
-// sends and what it receives. Two zero Shapes restore it. It is independent of SetPeerLink
-// and SetPath.
+// ShapeLink applies latency, a bandwidth limit or packet loss to a node's outgoing and incoming
+// peer traffic. Two zero Shapes restore the link. It is independent of SetPeerLink and SetPath.
 func (lab *Lab) ShapeLink(i int, out, in Shape) error {
 	r := lab.relays[i]
 	if out == (Shape{}) && in == (Shape{}) {
@@ -51,21 +50,21 @@ func (lab *Lab) ShapeLink(i int, out, in Shape) error {
 			return fmt.Errorf("shape link of node %d: %w", i, err)
 		}
 		lab.relays[i] = r
-		r.carry(&r.out, r.leg, r.bridge)
-		r.carry(&r.in, r.bridge, r.leg)
+		r.forward(&r.out, r.veth, r.bridge)
+		r.forward(&r.in, r.bridge, r.veth)
 	}
 	r.out.shape.Store(&out)
 	r.in.shape.Store(&in)
 	return nil
 }
 
-// addRelay takes the node's leg off the bridge and puts a TAP device in its place.
+// addRelay detaches the node's veth from the bridge and attaches a TAP device instead.
 func (lab *Lab) addRelay(i int) (*relay, error) {
-	// Frames must be whole and have their checksums when they come to user space.
+	// Frames must be segmented and checksummed before they reach user space.
 	if err := lab.Within(i, func() error { return disableOffloads("ethp") }); err != nil {
 		return nil, err
 	}
-	leg, err := netlink.LinkByName(lab.leg(i, "p"))
+	veth, err := netlink.LinkByName(lab.linkName(i, "p"))
 	if err != nil {
 		return nil, err
 	}
@@ -74,19 +73,19 @@ func (lab *Lab) addRelay(i int) (*relay, error) {
 		return nil, err
 	}
 	r := &relay{}
-	if r.bridge, err = openTAP(lab.leg(i, "t"), bridge); err != nil {
+	if r.bridge, err = openTAP(lab.linkName(i, "t"), bridge); err != nil {
 		return nil, err
 	}
-	if r.leg, err = packetSocket(leg.Attrs().Index); err != nil {
+	if r.veth, err = packetSocket(veth.Attrs().Index); err != nil {
 		return nil, errors.Join(err, r.bridge.Close())
 	}
-	if err := netlink.LinkSetNoMaster(leg); err != nil {
-		return nil, errors.Join(fmt.Errorf("take link off the bridge: %w", err), r.bridge.Close(), r.leg.Close())
+	if err := netlink.LinkSetNoMaster(veth); err != nil {
+		return nil, errors.Join(fmt.Errorf("take link off the bridge: %w", err), r.bridge.Close(), r.veth.Close())
 	}
 	return r, nil
 }
 
-// removeRelay puts the leg back on the bridge.
+// removeRelay attaches the veth to the bridge again.
 func (lab *Lab) removeRelay(i int) error {
 	r := lab.relays[i]
 	if r == nil {
@@ -94,13 +93,13 @@ func (lab *Lab) removeRelay(i int) error {
 	}
 	delete(lab.relays, i)
 	r.closing.Store(true)
-	err := errors.Join(r.bridge.Close(), r.leg.Close())
+	err := errors.Join(r.bridge.Close(), r.veth.Close())
 	r.done.Wait()
-	leg, lerr := netlink.LinkByName(lab.leg(i, "p"))
+	veth, lerr := netlink.LinkByName(lab.linkName(i, "p"))
 	if lerr == nil {
 		var br netlink.Link
 		if br, lerr = netlink.LinkByName(lab.tag + "p"); lerr == nil {
-			lerr = netlink.LinkSetMaster(leg, br)
+			lerr = netlink.LinkSetMaster(veth, br)
 		}
 	}
 	if err = errors.Join(err, lerr); err != nil {
@@ -109,8 +108,8 @@ func (lab *Lab) removeRelay(i int) error {
 	return nil
 }
 
-// carry starts the two goroutines of a direction. They end when the files are closed.
-func (r *relay) carry(l *lane, from, to *os.File) {
+// forward starts the two goroutines for one direction. They exit when the files are closed.
+func (r *relay) forward(l *lane, from, to *os.File) {
 	l.frames = make(chan frame, backlog)
 	r.done.Go(func() {
 		defer close(l.frames)
@@ -123,13 +122,13 @@ func (r *relay) carry(l *lane, from, to *os.File) {
 			if err == nil {
 				l.push(buf[:n], time.Now())
 			}
-			// Else the link is down, and may come back.
+			// An error means that the link is down; it may come back.
 		}
 	})
 	r.done.Go(func() {
 		for f := range l.frames {
 			time.Sleep(time.Until(f.due))
-			_, _ = to.Write(f.bytes) // a link that is down loses it
+			_, _ = to.Write(f.bytes) // dropped if the link is down
 		}
 	})
 }
@@ -138,8 +137,8 @@ func (r *relay) carry(l *lane, from, to *os.File) {
 type lane struct {
 	shape  atomic.Pointer[Shape]
 	frames chan frame
-	busy   time.Time // until when the link sends what came before
-	last   time.Time // when the newest frame is due: they stay in order
+	busy   time.Time // when the link finishes sending the earlier frames
+	last   time.Time // delivery time of the newest frame; prevents reordering
 }
 
 type frame struct {
@@ -147,7 +146,7 @@ type frame struct {
 	bytes []byte
 }
 
-// push takes a frame that came at a time, or loses it.
+// push queues a frame that arrived at now, or drops it.
 func (l *lane) push(b []byte, now time.Time) {
 	s := l.shape.Load()
 	if s == nil {
@@ -159,11 +158,12 @@ func (l *lane) push(b []byte, now time.Time) {
 	}
 	select {
 	case l.frames <- frame{due, append([]byte(nil), b...)}:
-	default: // lost: too many are under way
+	default: // dropped: the queue is full
 	}
 }
 
-// due is when a frame arrives; false says that it is lost. The chance is from 0 to 1.
+// due returns a frame's delivery time, or false if it is dropped. Chance is a random number from 0
+// to 1.
 func (l *lane) due(s Shape, size int, now time.Time, chance float64) (time.Time, bool) {
 	if chance < s.Loss {
 		return now, false
@@ -172,7 +172,7 @@ func (l *lane) due(s Shape, size int, now time.Time, chance float64) (time.Time,
 		l.busy = now
 	}
 	if s.Rate > 0 {
-		if l.busy.Sub(now) > waiting {
+		if l.busy.Sub(now) > maxQueueDelay {
 			return now, false
 		}
 		l.busy = l.busy.Add(time.Duration(size) * time.Second / time.Duration(s.Rate))
@@ -185,7 +185,7 @@ func (l *lane) due(s Shape, size int, now time.Time, chance float64) (time.Time,
 	return due, true
 }
 
-// openTAP makes a TAP device on a bridge. It is gone when the file is closed.
+// openTAP creates a TAP device on a bridge. Closing the file removes the device.
 func openTAP(name string, bridge netlink.Link) (*os.File, error) {
 	fd, err := unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
 	if err != nil {
@@ -199,7 +199,7 @@ func openTAP(name string, bridge netlink.Link) (*os.File, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("make TAP device: %w", err), unix.Close(fd))
 	}
-	f := os.NewFile(uintptr(fd), name) // only now can it be polled
+	f := os.NewFile(uintptr(fd), name) // it can be polled only after TUNSETIFF
 	tap, err := netlink.LinkByName(name)
 	if err == nil {
 		if err = netlink.LinkSetMaster(tap, bridge); err == nil {
@@ -212,7 +212,7 @@ func openTAP(name string, bridge netlink.Link) (*os.File, error) {
 	return f, nil
 }
 
-// packetSocket reads and writes whole frames of a link.
+// packetSocket opens a raw socket that reads and writes the frames of a link.
 func packetSocket(index int) (*os.File, error) {
 	const all = unix.ETH_P_ALL<<8&0xff00 | unix.ETH_P_ALL>>8 // in network order
 	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
@@ -229,21 +229,21 @@ func packetSocket(index int) (*os.File, error) {
 	return os.NewFile(uintptr(fd), "packet"), nil
 }
 
-// The commands of linux/ethtool.h that switch off what a card would do.
+// The commands of linux/ethtool.h that control hardware offloads.
 const (
 	ethtoolStxCsum = 0x17
 	ethtoolSTSO    = 0x1f
 	ethtoolSGSO    = 0x24
 )
 
-// disableOffloads has the kernel cut segments and add checksums itself, on a link of the
-// namespace that the thread is in.
+// disableOffloads turns off segmentation and checksum offloads for a link in the calling thread's
+// namespace.
 func disableOffloads(link string) error {
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return fmt.Errorf("switch off offloads: %w", err)
 	}
-	defer unix.Close(fd) //nolint:errcheck // a socket that carried nothing
+	defer unix.Close(fd) //nolint:errcheck // no data was sent
 	for _, cmd := range []uint32{ethtoolSTSO, ethtoolSGSO, ethtoolStxCsum} {
 		value := struct{ cmd, data uint32 }{cmd: cmd}
 		var req struct {

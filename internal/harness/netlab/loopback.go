@@ -7,27 +7,27 @@ import (
 	"sync"
 )
 
-// Loopback is this process's own address on the loopback interface. All programs' connections
-// come from 127.0.0.1: one of them could get the port of a server there while it is stopped, and
-// keep it from coming back. On an address that nobody connects from, ports are free that were.
+// Loopback returns a loopback address that is unique to this process. Outgoing loopback connections
+// use 127.0.0.1 as their source, so one of them could take the port of a stopped server there and
+// prevent its restart. On this address, a free port stays free.
 func Loopback() string {
 	pid := os.Getpid()
 	return fmt.Sprintf("127.%d.%d.%d", 1+pid>>16&0x3f, pid>>8&0xff, pid&0xff)
 }
 
-// given are the ports that FreePorts has returned.
-var given struct {
+// allocated holds the ports that FreePorts has returned.
+var allocated struct {
 	sync.Mutex
 	ports map[int]bool
 }
 
-// FreePorts finds ports of an address that nobody listens on. It returns none twice: who asked
-// before may not listen yet.
+// FreePorts returns n unused ports of an address. It never returns a port twice, because an earlier
+// caller may not be listening yet.
 func FreePorts(host string, n int) ([]int, error) {
-	given.Lock()
-	defer given.Unlock()
-	if given.ports == nil {
-		given.ports = map[int]bool{}
+	allocated.Lock()
+	defer allocated.Unlock()
+	if allocated.ports == nil {
+		allocated.ports = map[int]bool{}
 	}
 	var ports []int
 	for len(ports) < n {
@@ -35,9 +35,9 @@ func FreePorts(host string, n int) ([]int, error) {
 		if err != nil {
 			return nil, fmt.Errorf("find free port: %w", err)
 		}
-		defer l.Close() // after all were found: the kernel offers another one each time
-		if port := l.Addr().(*net.TCPAddr).Port; !given.ports[port] {
-			given.ports[port] = true
+		defer l.Close() // keep it open until the end, so that the kernel offers a different port each time
+		if port := l.Addr().(*net.TCPAddr).Port; !allocated.ports[port] {
+			allocated.ports[port] = true
 			ports = append(ports, port)
 		}
 	}

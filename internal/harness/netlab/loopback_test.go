@@ -2,7 +2,7 @@ package netlab
 
 import "testing"
 
-// Two nodes of a cluster got the same port now and then: the first did not listen on it yet.
+// A port must not be returned again while its first user is not listening yet.
 func TestNoPortIsGivenTwice(t *testing.T) {
 	seen := map[int]bool{}
 	for range 1500 {

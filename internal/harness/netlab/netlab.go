@@ -17,55 +17,54 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Lab is a network of namespaces: each node has one, with a leg in the peers'
-// network and one in the clients' network. The clients' network also reaches the
-// process that made the lab. Nodes are numbered from 1.
+// Lab is a network of namespaces. Each node has one, with one veth in the peer network and one in
+// the client network. The process that created the lab is also on the client network. Nodes are
+// numbered from 1.
 type Lab struct {
-	place io.Closer // held as long as the lab lives
-	tag   string    // in the names of everything, unique on this machine
-	nets  [2]string // of the peers and of the clients, the first three numbers
+	slot  io.Closer // held for the lifetime of the lab
+	tag   string    // prefix of all link and namespace names, unique on this machine
+	nets  [2]string // first three octets of the peer and client networks
 	home  netns.NsHandle
 	nodes []netns.NsHandle
-	// relays carry the frames of links that are shaped, by node.
+	// relays forward the frames of shaped links, by node.
 	relays map[int]*relay
 }
 
-// places is how many labs can live on one machine.
-const places = 1 << 14
+// maxSlots is the maximum number of labs on one machine.
+const maxSlots = 1 << 14
 
-// networks are those of a place, of a range that is private and hardly used.
-func networks(place int) [2]string {
+// networks returns the two networks of a slot, from a rarely used private range.
+func networks(slot int) [2]string {
 	net := func(n int) string { return fmt.Sprintf("10.%d.%d", 128+n>>8, n&255) } // 10.128.0.0 to 10.255.255.0
-	return [2]string{net(2 * place), net(2*place + 1)}
+	return [2]string{net(2 * slot), net(2*slot + 1)}
 }
 
-// takePlace takes a place that no living process has, and returns what holds it: an
-// abstract Unix socket, which the kernel takes away with the process.
-func takePlace() (int, io.Closer, error) {
-	first := os.Getpid() % places
-	for i := range places {
-		place := (first + i) % places
-		l, err := net.Listen("unix", fmt.Sprintf("@phxsql-netlab-%d", place))
+// acquireSlot claims a free slot and returns its lock: an abstract Unix socket, which the kernel
+// releases when the process exits.
+func acquireSlot() (int, io.Closer, error) {
+	first := os.Getpid() % maxSlots
+	for i := range maxSlots {
+		slot := (first + i) % maxSlots
+		l, err := net.Listen("unix", fmt.Sprintf("@phxsql-netlab-%d", slot))
 		if err == nil {
-			return place, l, nil
+			return slot, l, nil
 		}
 		if !errors.Is(err, unix.EADDRINUSE) {
-			return 0, nil, fmt.Errorf("take a place: %w", err)
+			return 0, nil, fmt.Errorf("acquire a slot: %w", err)
 		}
 	}
-	return 0, nil, fmt.Errorf("take a place: all %d are taken", places)
+	return 0, nil, fmt.Errorf("acquire a slot: all %d are taken", maxSlots)
 }
 
-// PeerAddr is a node's address in the peers' network, ClientAddr the one in the
-// clients'; both without a port.
+// PeerAddr returns a node's IP address in the peer network.
 func (lab *Lab) PeerAddr(i int) string { return fmt.Sprintf("%s.%d", lab.nets[0], i) }
 
-// ClientAddr is described at PeerAddr.
+// ClientAddr returns a node's IP address in the client network.
 func (lab *Lab) ClientAddr(i int) string { return fmt.Sprintf("%s.%d", lab.nets[1], i) }
 
 func (lab *Lab) name(i int) string { return fmt.Sprintf("%s-%d", lab.tag, i) }
 
-// New makes the networks for so many nodes. It needs root.
+// New creates a lab with the given number of nodes. It requires root.
 func New(nodes int) (*Lab, error) {
 	if os.Geteuid() != 0 {
 		return nil, errors.New("make network namespaces: only root may; run this as root")
@@ -76,12 +75,12 @@ func New(nodes int) (*Lab, error) {
 	if err != nil {
 		return nil, fmt.Errorf("make network namespaces: %w", err)
 	}
-	place, held, err := takePlace()
+	slot, held, err := acquireSlot()
 	if err != nil {
 		_ = home.Close()
 		return nil, fmt.Errorf("make network namespaces: %w", err)
 	}
-	lab := &Lab{place: held, tag: fmt.Sprintf("phx%d", place), nets: networks(place), home: home, relays: map[int]*relay{}}
+	lab := &Lab{slot: held, tag: fmt.Sprintf("phx%d", slot), nets: networks(slot), home: home, relays: map[int]*relay{}}
 	lab.sweep(maxNodes)
 	if err := lab.build(nodes); err != nil {
 		lab.Close()
@@ -90,7 +89,7 @@ func New(nodes int) (*Lab, error) {
 	return lab, nil
 }
 
-// maxNodes is as many as a lab ever has.
+// maxNodes is the maximum number of nodes in a lab.
 const maxNodes = 9
 
 func (lab *Lab) build(nodes int) error {
@@ -130,7 +129,7 @@ func addAddr(l netlink.Link, cidr string) error {
 	return nil
 }
 
-// addNode makes a namespace with two legs. The calling thread ends up at home.
+// addNode creates a namespace with two veths. The calling thread returns to the original namespace.
 func (lab *Lab) addNode(i int) error {
 	ns, err := netns.NewNamed(lab.name(i)) // enters it
 	if err != nil {
@@ -141,14 +140,14 @@ func (lab *Lab) addNode(i int) error {
 		return err
 	}
 	for _, b := range []string{"p", "c"} {
-		if err := lab.addLeg(ns, i, b); err != nil {
+		if err := lab.addVeth(ns, i, b); err != nil {
 			return err
 		}
 	}
 	if err := netns.Set(ns); err != nil {
 		return err
 	}
-	defer netns.Set(lab.home) //nolint:errcheck // it was entered from there
+	defer netns.Set(lab.home) //nolint:errcheck // returns to the namespace that the thread came from
 	lo, err := netlink.LinkByName("lo")
 	if err != nil {
 		return err
@@ -171,10 +170,10 @@ func (lab *Lab) addNode(i int) error {
 	return nil
 }
 
-func (lab *Lab) leg(i int, b string) string { return fmt.Sprintf("%s%s%d", lab.tag, b, i) }
+func (lab *Lab) linkName(i int, b string) string { return fmt.Sprintf("%s%s%d", lab.tag, b, i) }
 
-func (lab *Lab) addLeg(ns netns.NsHandle, i int, b string) error {
-	veth := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: lab.leg(i, b)}, PeerName: "eth" + b, PeerNamespace: netlink.NsFd(int(ns))}
+func (lab *Lab) addVeth(ns netns.NsHandle, i int, b string) error {
+	veth := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: lab.linkName(i, b)}, PeerName: "eth" + b, PeerNamespace: netlink.NsFd(int(ns))}
 	if err := netlink.LinkAdd(veth); err != nil {
 		return fmt.Errorf("add link: %w", err)
 	}
@@ -188,10 +187,10 @@ func (lab *Lab) addLeg(ns netns.NsHandle, i int, b string) error {
 	return netlink.LinkSetUp(veth)
 }
 
-// SetPeerLink cuts or restores a node's leg in the peers' network. Packets are
-// lost without a word, as when a cable is pulled.
+// SetPeerLink takes a node's link to the peer network down or up. Packets are dropped silently, as
+// when a cable is unplugged.
 func (lab *Lab) SetPeerLink(i int, up bool) error {
-	l, err := netlink.LinkByName(lab.leg(i, "p"))
+	l, err := netlink.LinkByName(lab.linkName(i, "p"))
 	if err != nil {
 		return fmt.Errorf("find link of node %d: %w", i, err)
 	}
@@ -201,11 +200,11 @@ func (lab *Lab) SetPeerLink(i int, up bool) error {
 	return netlink.LinkSetDown(l)
 }
 
-// nowhere is an address that no link has: what is sent to it is lost.
-var nowhere = net.HardwareAddr{0x02, 0, 0, 0, 0, 0xee}
+// blackholeMAC is an address that no link has, so frames sent to it are lost.
+var blackholeMAC = net.HardwareAddr{0x02, 0, 0, 0, 0, 0xee}
 
-// SetPath cuts or restores the way from one node to another in the peers' network, in
-// that direction only. Packets are lost without a word. It is independent of SetPeerLink.
+// SetPath blocks or restores the path from one node to another in the peer network, in that
+// direction only. Packets are dropped silently. It is independent of SetPeerLink.
 func (lab *Lab) SetPath(from, to int, open bool) error {
 	h, err := netlink.NewHandleAt(lab.nodes[from-1], unix.NETLINK_ROUTE)
 	if err != nil {
@@ -216,7 +215,8 @@ func (lab *Lab) SetPath(from, to int, open bool) error {
 	if err != nil {
 		return fmt.Errorf("find link of node %d: %w", from, err)
 	}
-	peer := &netlink.Neigh{LinkIndex: l.Attrs().Index, Family: unix.AF_INET, IP: net.ParseIP(lab.PeerAddr(to)), State: netlink.NUD_PERMANENT, HardwareAddr: nowhere}
+	peer := &netlink.Neigh{LinkIndex: l.Attrs().Index, Family: unix.AF_INET, IP: net.ParseIP(lab.PeerAddr(to)), State: netlink.NUD_PERMANENT,
+		HardwareAddr: blackholeMAC}
 	if !open {
 		if err := h.NeighSet(peer); err != nil {
 			return fmt.Errorf("cut node %d from node %d: %w", from, to, err)
@@ -224,12 +224,12 @@ func (lab *Lab) SetPath(from, to int, open bool) error {
 		return nil
 	}
 	if err := h.NeighDel(peer); err != nil && !errors.Is(err, unix.ENOENT) {
-		return fmt.Errorf("restore the way from node %d to node %d: %w", from, to, err)
+		return fmt.Errorf("restore the path from node %d to node %d: %w", from, to, err)
 	}
 	return nil
 }
 
-// Heal restores every link and every way.
+// Heal restores all links and paths.
 func (lab *Lab) Heal() error {
 	var errs []error
 	for i := range lab.nodes {
@@ -250,29 +250,29 @@ func (lab *Lab) Within(i int, start func() error) error {
 	if err := netns.Set(lab.nodes[i-1]); err != nil {
 		return fmt.Errorf("enter namespace of node %d: %w", i, err)
 	}
-	defer netns.Set(lab.home) //nolint:errcheck // it was entered from there
+	defer netns.Set(lab.home) //nolint:errcheck // returns to the namespace that the thread came from
 	return start()
 }
 
 // Close removes everything.
 func (lab *Lab) Close() {
 	for i := range lab.nodes {
-		_ = lab.removeRelay(i + 1) // its link goes next
+		_ = lab.removeRelay(i + 1) // its link is deleted next
 	}
 	for _, ns := range lab.nodes {
 		_ = ns.Close()
 	}
 	lab.sweep(len(lab.nodes))
 	_ = lab.home.Close()
-	lab.place.Close()
+	lab.slot.Close()
 }
 
-// sweep removes what there is of the lab. A namespace would take its legs with it, but
-// some time later, and the next lab needs their names.
+// sweep deletes the lab's namespaces and links. Deleting a namespace also removes its veths, but
+// asynchronously, and the next lab needs their names.
 func (lab *Lab) sweep(nodes int) {
 	names := []string{lab.tag + "p", lab.tag + "c"}
 	for i := 1; i <= nodes; i++ {
-		names = append(names, lab.leg(i, "p"), lab.leg(i, "c"))
+		names = append(names, lab.linkName(i, "p"), lab.linkName(i, "c"))
 		_ = netns.DeleteNamed(lab.name(i)) // there may be none
 	}
 	for _, name := range names {

@@ -15,10 +15,10 @@ import (
 
 // peers are two nodes that send each other datagrams.
 type peers struct {
-	lab   *Lab
-	conns [3]net.PacketConn // by number
-	addrs [3]net.Addr
-	asked int // calls of reaches
+	lab    *Lab
+	conns  [3]net.PacketConn // indexed by node number
+	addrs  [3]net.Addr
+	probes int // calls of reaches
 }
 
 func newPeers(t *testing.T) *peers {
@@ -47,16 +47,16 @@ func newPeers(t *testing.T) *peers {
 	return p
 }
 
-// reaches reports whether a datagram arrives, if it is sent again and again for a time. What
-// was sent before, and is still on its way, does not count.
-func (p *peers) reaches(t *testing.T, from, to int, patience time.Duration) bool {
+// reaches resends a datagram until it arrives or the timeout expires, and reports whether it
+// arrived. Datagrams still in flight from earlier calls are ignored.
+func (p *peers) reaches(t *testing.T, from, to int, timeout time.Duration) bool {
 	t.Helper()
-	p.asked++
-	mark := fmt.Appendf(nil, "%08d", p.asked)
+	p.probes++
+	mark := fmt.Appendf(nil, "%08d", p.probes)
 	buf := make([]byte, len(mark))
-	for end := time.Now().Add(patience); time.Now().Before(end); {
+	for end := time.Now().Add(timeout); time.Now().Before(end); {
 		if _, err := p.conns[from].WriteTo(mark, p.addrs[to]); err != nil {
-			t.Logf("send: %v", err) // as after a failed look-up of the address; it is tried again
+			t.Logf("send: %v", err) // for example after a failed ARP lookup; it is retried
 		}
 		if err := p.conns[to].SetReadDeadline(time.Now().Add(50 * time.Millisecond)); err != nil {
 			t.Fatal(err)
@@ -74,13 +74,14 @@ func (p *peers) reaches(t *testing.T, from, to int, patience time.Duration) bool
 	return false
 }
 
-// never is how long nothing must arrive, ever as long as something may take to arrive.
-const never, ever = 300 * time.Millisecond, 30 * time.Second
+// dropTimeout is how long to wait to confirm that nothing arrives, and deliveryTimeout how long a
+// delivery may take.
+const dropTimeout, deliveryTimeout = 300 * time.Millisecond, 30 * time.Second
 
-func TestAWayIsCutInOneDirectionOnly(t *testing.T) {
+func TestSetPathBlocksOneDirectionOnly(t *testing.T) {
 	p := newPeers(t)
 	both := func(when string) {
-		if !p.reaches(t, 1, 2, ever) || !p.reaches(t, 2, 1, ever) {
+		if !p.reaches(t, 1, 2, deliveryTimeout) || !p.reaches(t, 2, 1, deliveryTimeout) {
 			t.Fatalf("%s: not everything arrives", when)
 		}
 	}
@@ -88,18 +89,18 @@ func TestAWayIsCutInOneDirectionOnly(t *testing.T) {
 	if err := p.lab.SetPath(1, 2, false); err != nil {
 		t.Fatal(err)
 	}
-	if p.reaches(t, 1, 2, never) {
-		t.Error("something arrives on the way that is cut")
+	if p.reaches(t, 1, 2, dropTimeout) {
+		t.Error("a packet arrived on the blocked path")
 	}
-	if !p.reaches(t, 2, 1, ever) {
-		t.Error("nothing arrives on the way back, that is not cut")
+	if !p.reaches(t, 2, 1, deliveryTimeout) {
+		t.Error("nothing arrived on the reverse path")
 	}
 	if err := p.lab.SetPath(1, 2, true); err != nil {
 		t.Fatal(err)
 	}
 	both("after the way was restored")
 	if err := p.lab.SetPath(1, 2, true); err != nil {
-		t.Errorf("to restore what is not cut: %v", err)
+		t.Errorf("restoring an open path: %v", err)
 	}
 	if err := p.lab.SetPeerLink(1, false); err != nil {
 		t.Fatal(err)
@@ -113,7 +114,7 @@ func TestAWayIsCutInOneDirectionOnly(t *testing.T) {
 	both("after all was healed")
 }
 
-func TestLabsLiveBesideEachOther(t *testing.T) {
+func TestLabsAreIsolated(t *testing.T) {
 	a, b := newPeers(t), newPeers(t)
 	if a.lab.PeerAddr(1) == b.lab.PeerAddr(1) || a.lab.ClientAddr(1) == b.lab.ClientAddr(1) {
 		t.Error("two labs have one address")
@@ -121,12 +122,12 @@ func TestLabsLiveBesideEachOther(t *testing.T) {
 	if err := a.lab.SetPeerLink(1, false); err != nil {
 		t.Fatal(err)
 	}
-	if !b.reaches(t, 1, 2, ever) || !b.reaches(t, 2, 1, ever) {
+	if !b.reaches(t, 1, 2, deliveryTimeout) || !b.reaches(t, 2, 1, deliveryTimeout) {
 		t.Error("a lab is broken by what happens to another")
 	}
 }
 
-func TestWhatAKilledProcessLeftIsRemoved(t *testing.T) {
+func TestLeftoversOfKilledProcessAreRemoved(t *testing.T) {
 	testenv.NotShort(t)
 	if os.Geteuid() != 0 {
 		t.Skip("network namespaces need root")
@@ -135,7 +136,7 @@ func TestWhatAKilledProcessLeftIsRemoved(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	dead.place.Close() // as the kernel does; all else stays
+	dead.slot.Close() // as the kernel does on exit; everything else remains
 	next, err := New(2)
 	if err != nil {
 		dead.Close()
@@ -143,20 +144,20 @@ func TestWhatAKilledProcessLeftIsRemoved(t *testing.T) {
 	}
 	t.Cleanup(next.Close)
 	if next.tag != dead.tag {
-		t.Fatalf("the place %s was not taken again, but %s", dead.tag, next.tag)
+		t.Fatalf("slot %s was not reused; got %s", dead.tag, next.tag)
 	}
 	if err := next.Within(2, func() error { return nil }); err != nil {
 		t.Error(err)
 	}
 	if err := dead.Within(3, func() error { return nil }); err != nil {
-		t.Error(err) // its handle is open still
+		t.Error(err) // its handle is still open
 	}
 	if _, err := os.Stat("/run/netns/" + next.name(3)); !os.IsNotExist(err) {
-		t.Errorf("the third namespace of the dead is still there: %v", err)
+		t.Errorf("the third namespace of the old lab still exists: %v", err)
 	}
 }
 
-func TestAShapedLaneKeepsItsWord(t *testing.T) {
+func TestLaneAppliesShape(t *testing.T) {
 	begin := time.Unix(100, 0)
 	ms := time.Millisecond
 	for _, c := range []struct {
@@ -187,9 +188,9 @@ func TestAShapedLaneKeepsItsWord(t *testing.T) {
 	}
 }
 
-func TestASlowLink(t *testing.T) {
+func TestShapedLinkDelaysAndDropsPackets(t *testing.T) {
 	p := newPeers(t)
-	if !p.reaches(t, 1, 2, ever) || !p.reaches(t, 2, 1, ever) {
+	if !p.reaches(t, 1, 2, deliveryTimeout) || !p.reaches(t, 2, 1, deliveryTimeout) {
 		t.Fatal("at first: not everything arrives")
 	}
 	const delay = 400 * time.Millisecond
@@ -197,31 +198,31 @@ func TestASlowLink(t *testing.T) {
 		t.Fatal(err)
 	}
 	begin := time.Now()
-	if !p.reaches(t, 1, 2, ever) {
-		t.Fatal("nothing arrives on the slow way")
+	if !p.reaches(t, 1, 2, deliveryTimeout) {
+		t.Fatal("nothing arrives on the slow path")
 	}
 	if took := time.Since(begin); took < delay {
-		t.Errorf("a packet took %v on a way of %v", took, delay)
+		t.Errorf("a packet took %v on a path with a delay of %v", took, delay)
 	}
-	// TCP gives the card segments to cut and sums to add, where there are such cards.
+	// TCP uses segmentation and checksum offloads where they are available.
 	p.stream(t, 1, 2)
 	p.stream(t, 2, 1)
 	if err := p.lab.ShapeLink(1, Shape{Loss: 1}, Shape{}); err != nil {
 		t.Fatal(err)
 	}
-	if p.reaches(t, 1, 2, never) {
-		t.Error("something arrives on a way that loses all")
+	if p.reaches(t, 1, 2, dropTimeout) {
+		t.Error("a packet arrived on a path with total loss")
 	}
 	if err := p.lab.Heal(); err != nil {
 		t.Fatal(err)
 	}
-	if !p.reaches(t, 1, 2, ever) || !p.reaches(t, 2, 1, ever) {
+	if !p.reaches(t, 1, 2, deliveryTimeout) || !p.reaches(t, 2, 1, deliveryTimeout) {
 		t.Error("after all was healed: not everything arrives")
 	}
 	p.stream(t, 1, 2)
 }
 
-// stream sends much over TCP and checks that it arrives.
+// stream sends 2 MiB over TCP and checks that it arrives intact.
 func (p *peers) stream(t *testing.T, from, to int) {
 	t.Helper()
 	var l net.Listener
@@ -237,7 +238,7 @@ func (p *peers) stream(t *testing.T, from, to int) {
 	failed := make(chan error, 1)
 	go func() {
 		failed <- p.lab.Within(from, func() error {
-			c, err := net.DialTimeout("tcp", l.Addr().String(), ever)
+			c, err := net.DialTimeout("tcp", l.Addr().String(), deliveryTimeout)
 			if err != nil {
 				return err
 			}
@@ -246,13 +247,13 @@ func (p *peers) stream(t *testing.T, from, to int) {
 			return err
 		})
 	}()
-	l.(*net.TCPListener).SetDeadline(time.Now().Add(ever))
+	l.(*net.TCPListener).SetDeadline(time.Now().Add(deliveryTimeout))
 	c, err := l.Accept()
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	c.SetDeadline(time.Now().Add(ever))
+	c.SetDeadline(time.Now().Add(deliveryTimeout))
 	got, err := io.ReadAll(c)
 	if err != nil || !bytes.Equal(got, sent) {
 		t.Errorf("from %d to %d: %d of %d bytes arrived: %v", from, to, len(got), len(sent), err)
