@@ -10,33 +10,34 @@ import (
 )
 
 const (
-	blockSize  = 4096 // what is kept of old content at a time
-	sectorSize = 512  // what survives a cut or does not
-	// maxOld is how many blocks of old content are kept per file (64 MiB). At the
-	// limit the file is synced, as a kernel does that has no memory left.
+	blockSize  = 4096 // unit in which overwritten content is saved
+	sectorSize = 512  // unit that survives a power cut atomically
+	// maxOld limits the saved blocks per file (64 MiB). At the limit the file is synced, as a
+	// kernel does under memory pressure.
 	maxOld  = 16384
 	maxZero = 1 << 20 // zeros written at a time
 )
 
-// content is what one file holds: what was written last, and what a cut brings back.
+// content is the data of one file: its current content, and the synced content that a power cut
+// restores.
 type content struct {
 	mu     sync.Mutex
 	f      *os.File
 	size   int64
-	synced int64            // the size that a cut brings back
-	old    map[int64][]byte // blocks below synced that were changed since, as they were
-	shrunk bool             // it was cut off below synced since
+	synced int64            // the size at the last sync
+	old    map[int64][]byte // synced content of the blocks that were modified since
+	shrunk bool             // truncated below synced since the last sync
 }
 
 func newContent(path string) (*content, error) {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
-		return nil, fmt.Errorf("make file: %w", err)
+		return nil, fmt.Errorf("create file: %w", err)
 	}
 	return &content{f: f, old: map[int64][]byte{}}, nil
 }
 
-// drop ends a file that nobody can reach any more.
+// drop deletes the backing file of an unreachable inode.
 func (c *content) drop() {
 	_ = c.f.Close()
 	_ = os.Remove(c.f.Name())
@@ -58,7 +59,7 @@ func (c *content) read(p []byte, off int64) (int, error) {
 func (c *content) write(p []byte, off int64) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if err := c.keep(off, off+int64(len(p))); err != nil {
+	if err := c.saveBlocks(off, off+int64(len(p))); err != nil {
 		return err
 	}
 	if _, err := c.f.WriteAt(p, off); err != nil {
@@ -68,8 +69,8 @@ func (c *content) write(p []byte, off int64) error {
 	return nil
 }
 
-// keep saves the blocks of a range that is about to change.
-func (c *content) keep(from, to int64) error {
+// saveBlocks saves the synced content of a range that is about to change.
+func (c *content) saveBlocks(from, to int64) error {
 	if len(c.old) > maxOld {
 		c.sync()
 	}
@@ -87,12 +88,12 @@ func (c *content) keep(from, to int64) error {
 	return nil
 }
 
-// resize sets the size; what it cuts off reads as zero if the file grows again.
+// resize sets the size. Truncated data reads as zeros if the file grows again.
 func (c *content) resize(size int64) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if size < c.size {
-		if err := c.keep(size, c.size); err != nil {
+		if err := c.saveBlocks(size, c.size); err != nil {
 			return err
 		}
 		c.shrunk = c.shrunk || size < c.synced
@@ -132,12 +133,12 @@ func (c *content) sync() {
 	clear(c.old)
 }
 
-// cut brings back what was synced; of the rest, what chance lets survive. A nil
-// chance lets nothing.
+// cut reverts the file to its synced state. If chance is not nil, a random part of the unsynced
+// writes survives.
 func (c *content) cut(chance *rand.Rand) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.shrunk && chance != nil { // what it was cut off from is not half there
+	if c.shrunk && chance != nil { // a truncation survives completely or not at all
 		if chance.IntN(2) == 0 {
 			c.sync()
 			return nil
@@ -159,8 +160,7 @@ func (c *content) cut(chance *rand.Rand) error {
 		}
 	}
 	if chance != nil && size > c.synced {
-		// What was appended may be there, sector by sector. The size may be
-		// there without it.
+		// Each appended sector may or may not survive. The new size can survive without the data.
 		for off := (c.synced + sectorSize - 1) / sectorSize * sectorSize; off < size; off += sectorSize {
 			if chance.IntN(2) == 0 {
 				continue
@@ -178,7 +178,7 @@ func (c *content) cut(chance *rand.Rand) error {
 	return nil
 }
 
-// restore writes a block back as it was, or some sectors of it.
+// restore writes back the synced content of a block, or of random sectors of it.
 func (c *content) restore(off int64, p []byte, chance *rand.Rand) error {
 	for i := 0; i < len(p); i += sectorSize {
 		if chance != nil && chance.IntN(2) == 0 {

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// device answers the kernel's calls. Numbers of nodes are those of the tree, and stand
-// for open files too.
+// device serves the kernel's FUSE requests. Node IDs are the tree's inode numbers, and also serve
+// as file handles.
 type device struct {
 	fuse.RawFileSystem
 	d *Disk
@@ -18,7 +18,7 @@ type device struct {
 
 func (*device) String() string { return fsName }
 
-// with runs f with the lock and the node of a call.
+// with locks the disk and calls f with the inode of a request.
 func (v *device) with(id uint64, f func(*inode) syscall.Errno) fuse.Status {
 	if errno := v.d.enter(); errno != 0 {
 		return fuse.Status(errno)
@@ -38,10 +38,10 @@ func errno(err error) syscall.Errno {
 	return syscall.Errno(fuse.ToStatus(err))
 }
 
-func tell(n *inode, out *fuse.EntryOut) {
+func fillEntry(n *inode, out *fuse.EntryOut) {
 	out.NodeId, out.Generation = n.id, 1
-	out.SetEntryTimeout(cacheFor)
-	out.SetAttrTimeout(cacheFor)
+	out.SetEntryTimeout(cacheTimeout)
+	out.SetAttrTimeout(cacheTimeout)
 	fillAttr(n, &out.Attr)
 }
 
@@ -51,14 +51,14 @@ func (v *device) Lookup(_ <-chan struct{}, h *fuse.InHeader, name string, out *f
 		if n == nil {
 			return syscall.ENOENT
 		}
-		tell(n, out)
+		fillEntry(n, out)
 		return 0
 	})
 }
 
 func (v *device) GetAttr(_ <-chan struct{}, in *fuse.GetAttrIn, out *fuse.AttrOut) fuse.Status {
 	return v.with(in.NodeId, func(n *inode) syscall.Errno {
-		out.SetTimeout(cacheFor)
+		out.SetTimeout(cacheTimeout)
 		fillAttr(n, &out.Attr)
 		return 0
 	})
@@ -83,7 +83,7 @@ func (v *device) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.AttrOu
 		if t, ok := in.GetMTime(); ok {
 			n.changed = t
 		}
-		out.SetTimeout(cacheFor)
+		out.SetTimeout(cacheTimeout)
 		fillAttr(n, &out.Attr)
 		return 0
 	})
@@ -91,7 +91,7 @@ func (v *device) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.AttrOu
 
 func (v *device) resize(n *inode, size int64) syscall.Errno {
 	if size > n.data.length() {
-		if e := v.d.grows(n); e != 0 {
+		if e := v.d.checkSpace(n); e != 0 {
 			return e
 		}
 	}
@@ -99,13 +99,13 @@ func (v *device) resize(n *inode, size int64) syscall.Errno {
 	return errno(n.data.resize(size))
 }
 
-// make makes a node of any kind.
+// make creates an inode of any type.
 func (v *device) make(h *fuse.InHeader, name string, n *inode, out *fuse.EntryOut) fuse.Status {
 	n.uid, n.gid = h.Uid, h.Gid
 	return v.with(h.NodeId, func(dir *inode) syscall.Errno {
 		n, err := v.d.tree.create(dir, name, n)
 		if err == nil {
-			tell(n, out)
+			fillEntry(n, out)
 		}
 		return errno(err)
 	})
@@ -141,7 +141,7 @@ func (v *device) Link(_ <-chan struct{}, in *fuse.LinkIn, name string, out *fuse
 			return syscall.EEXIST
 		}
 		v.d.tree.apply(change{{dir, name, n}})
-		tell(n, out)
+		fillEntry(n, out)
 		return 0
 	})
 }
@@ -201,7 +201,7 @@ func (v *device) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.Read
 		if in.Flags&unix.O_DIRECT == 0 {
 			return 0
 		}
-		_, e := v.d.device(n)
+		_, e := v.d.awaitDevice(n)
 		return e
 	})
 	if st != fuse.OK {
@@ -220,12 +220,12 @@ func (v *device) Write(_ <-chan struct{}, in *fuse.WriteIn, p []byte) (uint32, f
 			return syscall.EINVAL
 		}
 		if in.Flags&unix.O_DIRECT != 0 {
-			if _, e := v.d.device(n); e != 0 {
+			if _, e := v.d.awaitDevice(n); e != 0 {
 				return e
 			}
 		}
 		if int64(in.Offset)+int64(len(p)) > n.data.length() {
-			if e := v.d.grows(n); e != 0 {
+			if e := v.d.checkSpace(n); e != 0 {
 				return e
 			}
 		}
@@ -254,7 +254,7 @@ func (v *device) FsyncDir(_ <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
 	return v.with(in.NodeId, v.d.sync)
 }
 
-// The modes of fallocate that are known here.
+// The supported modes of fallocate.
 const (
 	keepSize  = 1
 	punchHole = 2
@@ -269,7 +269,7 @@ func (v *device) Fallocate(_ <-chan struct{}, in *fuse.FallocateIn) fuse.Status 
 		case in.Mode == keepSize|punchHole:
 			return errno(n.data.zero(from, to))
 		case in.Mode == keepSize:
-			return v.d.grows(n)
+			return v.d.checkSpace(n)
 		case in.Mode != 0:
 			return syscall.EOPNOTSUPP
 		case to > n.data.length():
@@ -315,7 +315,7 @@ func (v *device) ReleaseDir(in *fuse.ReleaseIn) {
 
 func (v *device) Access(<-chan struct{}, *fuse.AccessIn) fuse.Status { return fuse.OK }
 
-// StatFs tells of a disk of 64 GiB that is empty, or full.
+// StatFs reports a 64 GiB disk that is either empty or full.
 func (v *device) StatFs(_ <-chan struct{}, h *fuse.InHeader, out *fuse.StatfsOut) fuse.Status {
 	return v.with(h.NodeId, func(n *inode) syscall.Errno {
 		const blocks = 64 << 30 / blockSize

@@ -18,26 +18,26 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// fuseDevice is how disks talk to the kernel.
+// fuseDevice is the kernel's FUSE interface.
 const fuseDevice = "/dev/fuse"
 
-// fsName is what mounts of this package are called in the system's table. Their source
-// is the process that serves them.
+// fsName is the file system subtype in the mount table. The source of each mount is the ID of the
+// process that serves it.
 const fsName = "powerloss"
 
-// Options say what disk to make.
+// Options configure a Disk.
 type Options struct {
-	// Dir is where it is mounted; it is made when it is not there.
+	// Dir is the mount point. It is created if it does not exist.
 	Dir string
-	// Store is a folder for what the disk holds; it must not exist.
+	// Store is the directory for the disk's backing files. It must not exist.
 	Store string
-	// Journal names folders below the root in which the sync of anything makes all
-	// earlier changes of entries durable; an empty name is all of the disk.
+	// Journal lists top-level directories in which any sync makes all earlier directory changes
+	// durable. An empty name means the whole disk.
 	Journal []string
 }
 
-// Disk is a mounted file system. Its methods may be called at the same time, but not
-// by who holds files of it open.
+// Disk is a mounted file system. Its methods are safe for concurrent use, but the caller must not
+// hold files on it open.
 type Disk struct {
 	opt    Options
 	server *fuse.Server
@@ -46,15 +46,15 @@ type Disk struct {
 	tree    *tree
 	faults  map[string]Fault
 	frozen  bool
-	cutting bool          // calls under way end
+	cutting bool          // requests in flight must fail
 	changed chan struct{} // closed when anything above changes
 	dirs    map[uint64][]fuse.DirEntry
 	handles uint64
 	syncs   int64
-	waiting int // calls that wait for the disk to thaw, or to be well
+	waiting int // requests blocked on a frozen or stuck disk
 }
 
-// Mount makes an empty disk. The caller must Close it.
+// Mount creates and mounts an empty disk. The caller must Close it.
 func Mount(opt Options) (*Disk, error) {
 	removeDead()
 	if err := os.MkdirAll(opt.Dir, 0o755); err != nil {
@@ -70,11 +70,11 @@ func Mount(opt Options) (*Disk, error) {
 	return d, nil
 }
 
-// mount makes the disk visible.
+// mount mounts the FUSE file system.
 func (d *Disk) mount() error {
 	d.dirs, d.frozen, d.cutting = map[uint64][]fuse.DirEntry{}, false, false
-	// No child may inherit the device: when this process died, the disk would hang
-	// instead of failing, and with it whoever uses it, beyond the reach of SIGKILL.
+	// Child processes must not inherit the FUSE descriptor. Otherwise, if this process died, the
+	// disk would hang instead of failing, and its users could not be killed even with SIGKILL.
 	syscall.ForkLock.RLock()
 	s, err := fuse.NewServer(&device{fuse.NewDefaultRawFileSystem(), d}, d.opt.Dir, &fuse.MountOptions{
 		DirectMountStrict: true, FsName: strconv.Itoa(os.Getpid()), Name: fsName, MaxWrite: 1 << 20, MaxBackground: 512,
@@ -93,8 +93,8 @@ func (d *Disk) mount() error {
 	return nil
 }
 
-// closeOnExec keeps the descriptors of all disks of this process from its children. The
-// library opens them without that, and does not tell them.
+// closeOnExec sets close-on-exec on all FUSE descriptors of this process. The library opens them
+// without that flag, and does not expose them.
 func closeOnExec() error {
 	const dir = "/proc/self/fd"
 	entries, err := os.ReadDir(dir)
@@ -113,14 +113,13 @@ func closeOnExec() error {
 	return nil
 }
 
-// unmount ends every call under way with an error and takes the disk away.
+// unmount fails all requests in flight and unmounts the disk.
 func (d *Disk) unmount() error {
 	d.mu.Lock()
 	d.cutting = true
 	d.wake()
 	d.mu.Unlock()
-	// The first call ends what is under way in the kernel; it is refused where files
-	// are open, and says so.
+	// MNT_FORCE aborts the requests in flight in the kernel. It returns an error if files are open.
 	_ = unix.Unmount(d.opt.Dir, unix.MNT_FORCE)
 	if err := unix.Unmount(d.opt.Dir, unix.MNT_DETACH); err != nil && !errors.Is(err, unix.EINVAL) {
 		return fmt.Errorf("unmount disk at %s: %w", d.opt.Dir, err)
@@ -129,10 +128,9 @@ func (d *Disk) unmount() error {
 	return nil
 }
 
-// Cut is a power cut and what follows it: what was not synced is gone, faults are over,
-// and the disk is there again. Of what was not synced, chance lets a part survive; with
-// a nil chance nothing does. Processes that have files of it open must have been killed;
-// those that wait for the disk die now.
+// Cut simulates a power cut and restart: unsynced data is lost, faults are cleared, and the disk is
+// mounted again. If chance is not nil, a random part of the unsynced data survives. Processes with
+// open files on the disk must have been killed; those that are blocked on it exit now.
 func (d *Disk) Cut(chance *rand.Rand) error {
 	if err := d.unmount(); err != nil {
 		return err
@@ -154,21 +152,21 @@ func (d *Disk) remount() error {
 	return d.mount()
 }
 
-// Syncs is how many syncs of files and folders have succeeded.
+// Syncs returns the number of successful syncs of files and directories.
 func (d *Disk) Syncs() int64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.syncs
 }
 
-// Waiting is how many calls wait for a frozen or stuck disk.
+// Waiting returns the number of requests that are blocked on a frozen or stuck disk.
 func (d *Disk) Waiting() int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.waiting
 }
 
-// Close unmounts the disk and removes what it held.
+// Close unmounts the disk and deletes its data.
 func (d *Disk) Close() error {
 	err := d.unmount()
 	for _, n := range d.tree.nodes {
@@ -179,7 +177,7 @@ func (d *Disk) Close() error {
 	return errors.Join(err, os.RemoveAll(d.opt.Store))
 }
 
-// Possible reports why disks cannot be made here, or nil.
+// Possible returns the reason why disks cannot be mounted on this machine, or nil.
 func Possible() error {
 	f, err := os.OpenFile(fuseDevice, os.O_RDWR, 0)
 	if err != nil {
@@ -192,8 +190,8 @@ func Possible() error {
 	return nil
 }
 
-// removeDead unmounts disks whose process has ended without Close. It asks no disk: one of
-// a process that lives may be frozen, or hang.
+// removeDead unmounts disks whose process exited without calling Close. It does not access any
+// disk, because that of a live process may be frozen or stuck.
 func removeDead() {
 	table, err := os.ReadFile("/proc/self/mounts")
 	if err != nil {
@@ -211,7 +209,7 @@ func removeDead() {
 	}
 }
 
-// fillAttr tells what is known about a node.
+// fillAttr fills in the attributes of an inode.
 func fillAttr(n *inode, a *fuse.Attr) {
 	*a = fuse.Attr{Ino: n.id, Mode: n.mode, Nlink: n.links, Blksize: blockSize}
 	a.Uid, a.Gid = n.uid, n.gid
@@ -228,6 +226,6 @@ func fillAttr(n *inode, a *fuse.Attr) {
 	}
 }
 
-// cacheFor is how long the kernel may remember names and attributes: nobody else
-// changes them.
-const cacheFor = time.Hour
+// cacheTimeout is how long the kernel may cache names and attributes. They change only through the
+// kernel.
+const cacheTimeout = time.Hour

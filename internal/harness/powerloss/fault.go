@@ -5,21 +5,20 @@ import (
 	"time"
 )
 
-// Fault is what is wrong with a part of a disk. The zero Fault is a disk that is well.
+// Fault describes the failure of a part of a disk. The zero Fault is a healthy disk.
 type Fault struct {
-	// Full: nothing can grow. What has its room already can be overwritten.
+	// Full prevents files from growing. Allocated space can still be overwritten.
 	Full bool
-	// Delay is how much longer every sync takes.
+	// Delay is added to every sync.
 	Delay time.Duration
-	// Stuck: syncs wait until this ends, and so do reads and writes that pass by the
-	// kernel's cache.
+	// Stuck blocks syncs and O_DIRECT reads and writes until the fault is cleared.
 	Stuck bool
-	// Fail: syncs fail with EIO, and nothing is durable.
+	// Fail makes syncs fail with EIO, without making anything durable.
 	Fail bool
 }
 
-// Set changes what is wrong with the folder of this name below the root, and
-// everything in it; with an empty name, with everything that has no fault of its own.
+// Set sets the fault of a top-level directory and its contents. An empty name sets the fault of
+// everything that has none of its own.
 func (d *Disk) Set(folder string, f Fault) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -27,7 +26,7 @@ func (d *Disk) Set(folder string, f Fault) {
 	d.wake()
 }
 
-// Mend ends all faults.
+// Mend clears all faults.
 func (d *Disk) Mend() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -35,15 +34,15 @@ func (d *Disk) Mend() {
 	d.wake()
 }
 
-// Freeze lets every call wait, until Cut: the moment of a power cut. What is killed
-// meanwhile does nothing more.
+// Freeze blocks all requests until Cut. It marks the instant of the power cut: processes that are
+// killed afterward cannot change the disk.
 func (d *Disk) Freeze() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.frozen = true
 }
 
-// wake has everybody who waits look again.
+// wake makes all blocked requests recheck their conditions.
 func (d *Disk) wake() {
 	close(d.changed)
 	d.changed = make(chan struct{})
@@ -61,7 +60,7 @@ func (d *Disk) fault(area string) Fault {
 func (d *Disk) enter() syscall.Errno {
 	d.mu.Lock()
 	for d.frozen && !d.cutting {
-		d.rest()
+		d.waitForChange()
 	}
 	if d.cutting {
 		d.mu.Unlock()
@@ -70,8 +69,8 @@ func (d *Disk) enter() syscall.Errno {
 	return 0
 }
 
-// rest waits for a change, with the lock given up meanwhile.
-func (d *Disk) rest() {
+// waitForChange releases the lock, waits for wake, and takes the lock again.
+func (d *Disk) waitForChange() {
 	changed := d.changed
 	d.waiting++
 	d.mu.Unlock()
@@ -80,11 +79,11 @@ func (d *Disk) rest() {
 	d.waiting--
 }
 
-// device waits for the device that a node is on, as calls do that reach it; with the
-// lock held. It returns what is wrong with the device then.
-func (d *Disk) device(n *inode) (Fault, syscall.Errno) {
+// awaitDevice blocks while the device that holds n is frozen or stuck, and then returns its fault.
+// The lock must be held.
+func (d *Disk) awaitDevice(n *inode) (Fault, syscall.Errno) {
 	for (d.frozen || d.fault(n.area).Stuck) && !d.cutting {
-		d.rest()
+		d.waitForChange()
 	}
 	if d.cutting {
 		return Fault{}, syscall.EIO
@@ -92,17 +91,17 @@ func (d *Disk) device(n *inode) (Fault, syscall.Errno) {
 	return d.fault(n.area), 0
 }
 
-// grows refuses what needs room that there is not; with the lock held.
-func (d *Disk) grows(n *inode) syscall.Errno {
+// checkSpace returns ENOSPC if the part of the disk that holds n is full. The lock must be held.
+func (d *Disk) checkSpace(n *inode) syscall.Errno {
 	if d.fault(n.area).Full {
 		return syscall.ENOSPC
 	}
 	return 0
 }
 
-// sync makes a node durable, as far as the device lets it; with the lock held.
+// sync makes an inode durable, subject to the current fault. The lock must be held.
 func (d *Disk) sync(n *inode) syscall.Errno {
-	f, errno := d.device(n)
+	f, errno := d.awaitDevice(n)
 	if errno != 0 {
 		return errno
 	}
@@ -119,7 +118,7 @@ func (d *Disk) sync(n *inode) syscall.Errno {
 			}
 			d.mu.Lock()
 		}
-		if f, errno = d.device(n); errno != 0 {
+		if f, errno = d.awaitDevice(n); errno != 0 {
 			return errno
 		}
 	}

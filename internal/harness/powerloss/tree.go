@@ -10,47 +10,47 @@ import (
 	"time"
 )
 
-// maxChanges is how many changes of entries may wait for a sync. At the limit the
-// older half becomes durable by itself, as a kernel does in time.
+// maxChanges limits the unsynced directory changes. At the limit the older half becomes durable, as
+// with the kernel's background writeback.
 const maxChanges = 4096
 
-// rootID is the folder that is mounted; FUSE names it so.
+// rootID is the node ID that FUSE uses for the root directory.
 const rootID = 1
 
-// inode is a file, a folder, or anything else that has a name.
+// inode is a file, a directory, or any other file system object.
 type inode struct {
 	id       uint64
-	mode     uint32 // kind and permissions
+	mode     uint32 // file type and permissions
 	uid, gid uint32
 	changed  time.Time
-	link     string // of a symbolic link
-	area     string // the folder below the root that it was made in
+	link     string // target of a symbolic link
+	area     string // the top-level directory in which it was created
 	data     *content
-	names    map[string]*inode // of a folder, as processes see it
-	durable  map[string]*inode // of a folder, as a cut leaves it
+	names    map[string]*inode // directory entries that processes see
+	durable  map[string]*inode // directory entries that survive a power cut
 	links    uint32
 	opens    int
 }
 
 func (i *inode) dir() bool { return i.mode&syscall.S_IFMT == syscall.S_IFDIR }
 
-// entry is one name that gets another meaning; a nil node removes it.
+// entry is an update of one directory entry. A nil node removes the name.
 type entry struct {
 	dir  *inode
 	name string
 	node *inode
 }
 
-// change is what one call does to folders: it is durable as a whole or not at all.
+// change is the directory updates of one system call, which become durable atomically.
 type change []entry
 
 func (c change) touches(dir *inode, name string) bool {
 	return slices.ContainsFunc(c, func(e entry) bool { return e.dir == dir && (name == "" || e.name == name) })
 }
 
-// tree is the folders of a disk. It is not safe for concurrent use.
+// tree is the directory tree of a disk. It is not safe for concurrent use.
 type tree struct {
-	store   string // folder of the files' contents
+	store   string // directory of the backing files
 	journal []string
 	nodes   map[uint64]*inode
 	last    uint64
@@ -65,7 +65,7 @@ func newTree(store string, journal []string) *tree {
 	return t
 }
 
-// add gives a node its number.
+// add assigns an inode its number and registers it.
 func (t *tree) add(n *inode) *inode {
 	t.last++
 	n.id, n.changed = t.last, time.Now()
@@ -76,7 +76,7 @@ func (t *tree) add(n *inode) *inode {
 	return n
 }
 
-// create makes a node with a name.
+// create adds an inode and links it into dir.
 func (t *tree) create(dir *inode, name string, n *inode) (*inode, error) {
 	if _, ok := dir.names[name]; ok {
 		return nil, syscall.EEXIST
@@ -123,8 +123,8 @@ func (t *tree) apply(c change) {
 	}
 }
 
-// undoes reports whether c removes a name whose creation is not durable, and was the
-// only thing that happened to it. Then nothing has happened.
+// undoes reports whether c removes a name whose only pending change is its creation. If so, it
+// discards that change, because the two cancel out.
 func (t *tree) undoes(c change) bool {
 	if len(c) != 1 || c[0].node != nil || c[0].dir.durable[c[0].name] != nil {
 		return false
@@ -145,30 +145,30 @@ func (t *tree) undoes(c change) bool {
 	return true
 }
 
-func (t *tree) unlink(dir *inode, name string, folder bool) error {
+func (t *tree) unlink(dir *inode, name string, isDir bool) error {
 	n := dir.names[name]
 	switch {
 	case n == nil:
 		return syscall.ENOENT
-	case folder && !n.dir():
+	case isDir && !n.dir():
 		return syscall.ENOTDIR
-	case !folder && n.dir():
+	case !isDir && n.dir():
 		return syscall.EISDIR
-	case folder && len(n.names) > 0:
+	case isDir && len(n.names) > 0:
 		return syscall.ENOTEMPTY
 	}
 	t.apply(change{{dir, name, nil}})
 	return nil
 }
 
-func (t *tree) rename(from *inode, name string, to *inode, as string, keep bool) error {
+func (t *tree) rename(from *inode, name string, to *inode, as string, noReplace bool) error {
 	n, over := from.names[name], to.names[as]
 	switch {
 	case n == nil:
 		return syscall.ENOENT
 	case n == over:
 		return nil
-	case over != nil && keep:
+	case over != nil && noReplace:
 		return syscall.EEXIST
 	case over != nil && over.dir() && !n.dir():
 		return syscall.EISDIR
@@ -181,7 +181,7 @@ func (t *tree) rename(from *inode, name string, to *inode, as string, keep bool)
 	return nil
 }
 
-// sync makes durable what the sync of a node makes durable of the folders.
+// sync commits the pending directory changes that an fsync of n makes durable.
 func (t *tree) sync(n *inode) {
 	journal := slices.Contains(t.journal, n.area) || slices.Contains(t.journal, "")
 	if !n.dir() && !journal {
@@ -211,10 +211,10 @@ func (t *tree) commit(cs []change) {
 	t.sweep(false)
 }
 
-// sweep drops what nobody can reach: not by name, not after a cut, not by an open
-// file. Now and then only, unless it must be.
-func (t *tree) sweep(must bool) {
-	if t.removed < 64 && !must {
+// sweep deletes the inodes that are not reachable by name, after a power cut, or through an open
+// file. Unless force is set, it runs only after enough removals.
+func (t *tree) sweep(force bool) {
+	if t.removed < 64 && !force {
 		return
 	}
 	t.removed = 0
@@ -250,7 +250,7 @@ func (t *tree) sweep(must bool) {
 	}
 }
 
-// cut forgets what is not durable. Nothing is open any more.
+// cut discards the state that is not durable, and treats all files as closed.
 func (t *tree) cut(chance *rand.Rand) error {
 	if chance != nil && len(t.pending) > 0 {
 		t.commit(t.pending[:chance.IntN(len(t.pending)+1)])
