@@ -1,4 +1,4 @@
-// Package golden compares what tests get with files that hold what is expected.
+// Package golden compares test output with golden files.
 package golden
 
 import (
@@ -12,7 +12,7 @@ import (
 
 var update = flag.Bool("update", false, "write the golden files anew")
 
-// Compare compares with, or with -update writes, a file of testdata.
+// Compare compares got with a file in testdata. With -update, it rewrites the file first.
 func Compare(t *testing.T, name, got string) {
 	t.Helper()
 	CompareFile(t, filepath.Join("testdata", name), got)
