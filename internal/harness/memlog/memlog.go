@@ -12,8 +12,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Log is a log of one member in memory. Values are chosen in order, at once
-// or when the test says so.
+// Log is an in-memory log of one member. Proposed values are chosen in order, immediately unless
+// the test calls Hold.
 type Log struct {
 	mu      sync.Mutex
 	entries []paxos.Entry // chosen; instance i is entries[i-1]
@@ -39,7 +39,7 @@ func New(t testing.TB) *Log {
 	return l
 }
 
-// run chooses what is queued, from a goroutine of its own like a real log.
+// run chooses queued values in a separate goroutine, like a real log.
 func (l *Log) run(ctx context.Context) {
 	for {
 		select {
@@ -92,7 +92,7 @@ func (l *Log) kick() {
 	}
 }
 
-// Hold stops or resumes choosing.
+// Hold pauses or resumes the choosing of proposed values.
 func (l *Log) Hold(on bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -100,7 +100,7 @@ func (l *Log) Hold(on bool) {
 	l.kick()
 }
 
-// Queued is how many values wait to be chosen.
+// Queued returns the number of values that are waiting to be chosen.
 func (l *Log) Queued() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -160,7 +160,7 @@ func (l *Log) First() paxos.Instance {
 	return l.first
 }
 
-// Trim forgets what is before i.
+// Trim discards the entries before i.
 func (l *Log) Trim(i paxos.Instance) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
