@@ -13,7 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/netlab"
 )
 
-// The store has one bucket, and one pair of keys.
+// The name of the store's only bucket, and its credentials.
 const (
 	Bucket = "vault"
 	ID     = "me"
@@ -38,7 +38,7 @@ func Start(t testing.TB, program string) (endpoint string) {
 	if err := server.Start(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = server.Wait() }) // the test's context ends it
+	t.Cleanup(func() { _ = server.Wait() }) // canceling the test's context kills it
 	for n := 0; ; n++ {
 		c, err := net.Dial("tcp", addr)
 		if err == nil {
