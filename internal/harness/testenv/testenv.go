@@ -72,7 +72,8 @@ func Seed(t testing.TB, fixed uint64) uint64 {
 	return seed
 }
 
-// freshSeed is shared by the process, so that one value of EnvSeed repeats a test that asks twice.
+// freshSeed is shared by the process, so that one value of EnvSeed reproduces a test that calls
+// Seed twice.
 var freshSeed = 1 + uint64(rand.Int32())
 
 // packageDir is read before any test can change the working directory.
@@ -88,8 +89,8 @@ func repeatCommand(test string, seed uint64) string {
 }
 
 const (
-	// pollLimit only ends a test that has failed: it is far above what a busy machine needs.
-	pollLimit       = 2 * time.Minute
+	// pollTimeout is far above what a busy machine needs, so it expires only in a failing test.
+	pollTimeout     = 2 * time.Minute
 	maxPollInterval = 20 * time.Millisecond
 )
 
@@ -108,7 +109,7 @@ func Eventually(t testing.TB, what string, cond func() bool) {
 // minutes.
 func EventuallyNil(t testing.TB, what string, check func() error) {
 	t.Helper()
-	deadline := time.Now().Add(pollLimit)
+	deadline := time.Now().Add(pollTimeout)
 	for interval := time.Millisecond; ; interval = min(2*interval, maxPollInterval) {
 		err := check()
 		if err == nil {
