@@ -42,13 +42,16 @@ func autoIncrementAdded(d *Draw) {
 func altered(d *Draw) {
 	t := d.table("t")
 	for i := range 2 + d.intN(4) {
-		how := d.pick("", "", ", ALGORITHM=INSTANT", ", ALGORITHM=INPLACE", ", ALGORITHM=INPLACE, LOCK=NONE", ", ALGORITHM=COPY", ", ALGORITHM=COPY, LOCK=SHARED")
+		how := d.pick("", "", ", ALGORITHM=INSTANT", ", ALGORITHM=INPLACE", ", ALGORITHM=INPLACE, LOCK=NONE", ", ALGORITHM=COPY",
+			", ALGORITHM=COPY, LOCK=SHARED")
 		d.addf("ALTER TABLE %s %s%s", t, d.pick(
-			fmt.Sprintf("ADD n%d INT NOT NULL DEFAULT 7", i), fmt.Sprintf("ADD n%d VARCHAR(20) FIRST", i), "DROP COLUMN price", "ADD INDEX (b)", "ADD UNIQUE (id, a)",
+			fmt.Sprintf("ADD n%d INT NOT NULL DEFAULT 7", i), fmt.Sprintf("ADD n%d VARCHAR(20) FIRST", i), "DROP COLUMN price",
+			"ADD INDEX (b)", "ADD UNIQUE (id, a)",
 			"MODIFY b TEXT", "MODIFY b VARCHAR(60) CHARACTER SET latin1", "CHANGE a aa BIGINT", "RENAME COLUMN day TO date", "ENGINE=InnoDB", "FORCE",
-			"CONVERT TO CHARACTER SET utf8mb4 COLLATE utf8mb4_bin", "ROW_FORMAT=DYNAMIC", "ROW_FORMAT=COMPRESSED", "AUTO_INCREMENT = 1000", "COMMENT 'it''s a \\ table'",
-			"DROP PRIMARY KEY", "ALTER a SET DEFAULT 5", "ALTER INDEX a INVISIBLE", "ADD CHECK (a > -1000000)", "ENGINE=MyISAM", "ORDER BY a",
-			"DISABLE KEYS", "STATS_PERSISTENT=0"), how)
+			"CONVERT TO CHARACTER SET utf8mb4 COLLATE utf8mb4_bin", "ROW_FORMAT=DYNAMIC", "ROW_FORMAT=COMPRESSED", "AUTO_INCREMENT = 1000",
+			"COMMENT 'it''s a \\ table'",
+			"DROP PRIMARY KEY", "ALTER a SET DEFAULT 5", "ALTER INDEX a INVISIBLE", "ADD CHECK (a > -1000000)", "ENGINE=MyISAM",
+			"ORDER BY a", "DISABLE KEYS", "STATS_PERSISTENT=0"), how)
 	}
 	d.fill(t)
 	d.drop(t)
@@ -64,15 +67,15 @@ func unusualTables(d *Draw) {
 		d.addf("INSERT INTO %s VALUES (1, ST_GeomFromText('POINT(52.5 13.4)', 4326)), (2, ST_SRID(POINT(8, 9), 4326))", t)
 		d.addf("ALTER TABLE %s ADD area GEOMETRY", t)
 	case 1:
-		d.addf("CREATE TABLE %s (id INT AUTO_INCREMENT PRIMARY KEY, said TEXT, FULLTEXT INDEX words (said)%s)", t, d.pick("",
-			", FULLTEXT INDEX (said) WITH PARSER ngram"))
+		d.addf("CREATE TABLE %s (id INT AUTO_INCREMENT PRIMARY KEY, said TEXT, FULLTEXT INDEX words (said)%s)", t,
+			d.pick("", ", FULLTEXT INDEX (said) WITH PARSER ngram"))
 		d.addf("INSERT INTO %s (said) VALUES ('the quick brown fox'), ('jumps over'), (NULL)", t)
 		d.addf("SELECT * FROM %s WHERE MATCH (said) AGAINST ('fox' IN BOOLEAN MODE)", t)
 		d.add(d.pick("OPTIMIZE TABLE "+t, "ALTER TABLE "+t+" DROP INDEX words"))
 	case 2:
 		d.addf("CREATE TABLE %s (id INT PRIMARY KEY, doc JSON, tag INT AS (doc->'$.tag') VIRTUAL, KEY (tag), KEY many ((CAST(doc->'$.list' AS UNSIGNED ARRAY))))", t)
-		d.addf(`INSERT INTO %s (id, doc) VALUES (1, '{"tag": 3, "list": [1, 2, 3]}'), (2, '{"tag": 4, "text": "%s"}')`, t, d.pick("a", "it''s",
-			"\\\\u00e4", "long text of some words"))
+		d.addf(`INSERT INTO %s (id, doc) VALUES (1, '{"tag": 3, "list": [1, 2, 3]}'), (2, '{"tag": 4, "text": "%s"}')`, t,
+			d.pick("a", "it''s", "\\\\u00e4", "long text of some words"))
 		d.addf(`UPDATE %s SET doc = JSON_SET(doc, '$.tag', %d)`, t, d.intN(100))
 		d.addf("SELECT id FROM %s WHERE 3 MEMBER OF (doc->'$.list')", t)
 	case 3:
@@ -80,7 +83,8 @@ func unusualTables(d *Draw) {
 		d.addf("INSERT INTO %s (e, s, b, y, t, f) VALUES (1, 3, b'101', 2026, '-11:22:33.444', 1e-7), ('b', 'x,y', 1, 70, NOW(3), 1.1)", t)
 		d.addf("DELETE FROM %s LIMIT 1", t)
 	default:
-		d.addf("CREATE TABLE %s %s", t, d.pick("LIKE shared", "AS SELECT * FROM shared", "(PRIMARY KEY (id)) SELECT id, b FROM shared LIMIT 9", "AS TABLE keyless",
+		d.addf("CREATE TABLE %s %s", t, d.pick("LIKE shared", "AS SELECT * FROM shared",
+			"(PRIMARY KEY (id)) SELECT id, b FROM shared LIMIT 9", "AS TABLE keyless",
 			"(k INT, UNIQUE (id)) IGNORE SELECT id, a FROM keyless", "SELECT NOW(6) AS at, RAND() AS r, UUID() AS u, CONNECTION_ID() AS c"))
 		d.addf("INSERT INTO %s SELECT * FROM %s LIMIT 5", t, t)
 	}
@@ -90,13 +94,14 @@ func unusualTables(d *Draw) {
 // partitions creates and alters partitioned tables.
 func partitions(d *Draw) {
 	t := d.name("t")
-	d.add("DROP TABLE IF EXISTS "+t, "CREATE TABLE "+t+
-		" (id INT, a INT, b VARCHAR(60), day DATE NOT NULL, price DECIMAL(10,2), doc JSON"+d.pick("", ", KEY (a)")+") "+d.pick(
-		"PARTITION BY RANGE COLUMNS (day) (PARTITION p0 VALUES LESS THAN ('2026-02-01'), PARTITION p1 VALUES LESS THAN (MAXVALUE))",
-		"PARTITION BY HASH (MONTH(day)) PARTITIONS 4", "PARTITION BY KEY (day) PARTITIONS 3",
-		"PARTITION BY RANGE (YEAR(day)) SUBPARTITION BY HASH (DAY(day)) SUBPARTITIONS 2 (PARTITION p0 VALUES LESS THAN (2026), PARTITION p1 VALUES LESS THAN MAXVALUE)"))
+	d.add("DROP TABLE IF EXISTS "+t,
+		"CREATE TABLE "+t+" (id INT, a INT, b VARCHAR(60), day DATE NOT NULL, price DECIMAL(10,2), doc JSON"+d.pick("", ", KEY (a)")+") "+d.pick(
+			"PARTITION BY RANGE COLUMNS (day) (PARTITION p0 VALUES LESS THAN ('2026-02-01'), PARTITION p1 VALUES LESS THAN (MAXVALUE))",
+			"PARTITION BY HASH (MONTH(day)) PARTITIONS 4", "PARTITION BY KEY (day) PARTITIONS 3",
+			"PARTITION BY RANGE (YEAR(day)) SUBPARTITION BY HASH (DAY(day)) SUBPARTITIONS 2 (PARTITION p0 VALUES LESS THAN (2026), PARTITION p1 VALUES LESS THAN MAXVALUE)"))
 	d.fill(t)
-	d.addSome(1+d.intN(4), "ALTER TABLE "+t+" REORGANIZE PARTITION p1 INTO (PARTITION p1 VALUES LESS THAN ('2026-03-01'), PARTITION p2 VALUES LESS THAN (MAXVALUE))",
+	d.addSome(1+d.intN(4),
+		"ALTER TABLE "+t+" REORGANIZE PARTITION p1 INTO (PARTITION p1 VALUES LESS THAN ('2026-03-01'), PARTITION p2 VALUES LESS THAN (MAXVALUE))",
 		"ALTER TABLE "+t+" TRUNCATE PARTITION p0", "ALTER TABLE "+t+" DROP PARTITION p0", "ALTER TABLE "+t+" ADD PARTITION PARTITIONS 2",
 		"ALTER TABLE "+t+" COALESCE PARTITION 1",
 		"ALTER TABLE "+t+" REMOVE PARTITIONING", "ALTER TABLE "+t+" ANALYZE PARTITION ALL", "ALTER TABLE "+t+" REBUILD PARTITION ALL",
@@ -121,7 +126,8 @@ func foreignKeys(d *Draw) {
 		"CREATE TABLE IF NOT EXISTS "+child+" (id INT PRIMARY KEY, p INT, FOREIGN KEY (p) REFERENCES "+parent+" (id) ON DELETE CASCADE)",
 		"INSERT INTO "+parent+" VALUES (1, 1), (2, 2)", "INSERT INTO "+child+" VALUES (3, 2), (4, 1)", "SET foreign_key_checks = 1")
 	d.addSome(2+d.intN(3), "DELETE FROM "+parent+" WHERE id = 1", "UPDATE "+parent+" SET id = 9 WHERE id = 2", "TRUNCATE "+parent, "DROP TABLE "+parent,
-		"ALTER TABLE "+child+" DROP FOREIGN KEY f"+child, "RENAME TABLE "+parent+" TO x"+parent+", x"+parent+" TO "+parent, "ALTER TABLE "+parent+" MODIFY id BIGINT")
+		"ALTER TABLE "+child+" DROP FOREIGN KEY f"+child, "RENAME TABLE "+parent+" TO x"+parent+", x"+parent+" TO "+parent,
+		"ALTER TABLE "+parent+" MODIFY id BIGINT")
 	if d.oneIn(2) {
 		d.add("DROP TABLE IF EXISTS " + parent + ", " + child)
 	}

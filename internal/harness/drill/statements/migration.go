@@ -36,8 +36,8 @@ func NewSourceSession(seed uint64, client, number int) Session {
 // reservedWords uses identifiers, without quotes, that later releases reserve.
 func reservedWords(d *Draw) {
 	word := func() string {
-		return d.pick("rank", "groups", "system", "window", "row", "rows", "lead", "function", "empty", "of", "over", "cube", "manual", "parallel",
-			"qualify", "tablesample", "library", "external")
+		return d.pick("rank", "groups", "system", "window", "row", "rows", "lead", "function", "empty", "of", "over", "cube", "manual",
+			"parallel", "qualify", "tablesample", "library", "external")
 	}
 	t, v, p, a, b := d.name("t"), d.name("v"), d.name("p"), word(), word()
 	d.addf("DROP TABLE IF EXISTS %s", t)
@@ -65,13 +65,13 @@ func createSelect(d *Draw) {
 func otherEngines(d *Draw) {
 	t := d.name(NonInnoDB)
 	d.addf("DROP TABLE IF EXISTS %s", t)
-	d.addf("CREATE TABLE %s (a INT NOT NULL, b VARCHAR(60) NOT NULL) %s", t, d.pick("ENGINE=MyISAM", "ENGINE=MyISAM ROW_FORMAT=FIXED",
-		"ENGINE=MyISAM PACK_KEYS=1 DELAY_KEY_WRITE=1", "ENGINE=CSV"))
+	d.addf("CREATE TABLE %s (a INT NOT NULL, b VARCHAR(60) NOT NULL) %s", t,
+		d.pick("ENGINE=MyISAM", "ENGINE=MyISAM ROW_FORMAT=FIXED", "ENGINE=MyISAM PACK_KEYS=1 DELAY_KEY_WRITE=1", "ENGINE=CSV"))
 	d.addf("INSERT INTO %s VALUES (1, 'one'), (2, 'two'), (2, 'two')", t)
 	d.addf("INSERT INTO %s VALUES (%d, 1) ON DUPLICATE KEY UPDATE hits = hits + 1", MemoryTable, d.intN(5))
 	d.add("BEGIN", "INSERT INTO shared (a) VALUES (77)", "INSERT INTO "+NonInnoDB+"_log (said) VALUES ('inside')", d.pick("COMMIT", "ROLLBACK"))
-	d.addSome(1+d.intN(3), "DELETE FROM "+t+" WHERE a = 2 LIMIT 1", "REPAIR TABLE "+t, "OPTIMIZE TABLE "+t, "ALTER TABLE "+t+" ENGINE=InnoDB",
-		"ALTER TABLE "+t+" ADD c INT NOT NULL", "TRUNCATE "+t)
+	d.addSome(1+d.intN(3), "DELETE FROM "+t+" WHERE a = 2 LIMIT 1", "REPAIR TABLE "+t, "OPTIMIZE TABLE "+t,
+		"ALTER TABLE "+t+" ENGINE=InnoDB", "ALTER TABLE "+t+" ADD c INT NOT NULL", "TRUNCATE "+t)
 	d.drop(t)
 }
 
@@ -110,7 +110,8 @@ func defaults(d *Draw) {
 		"choice ENUM('é','b') CHARACTER SET latin1 DEFAULT 'é'", "words VARCHAR(20) CHARACTER SET utf8mb4", "note TEXT COMMENT 'it''s \\\\ é'",
 	}
 	d.add("SET NAMES utf8mb4", "SET sql_mode = ''", "DROP TABLE IF EXISTS "+t)
-	d.addf("CREATE TABLE %s (id INT PRIMARY KEY, doc JSON, %s)%s", t, d.list(", ", columns...), d.pick("", " CHARSET=utf8", " CHARSET=utf8mb4", " CHARSET=latin1"))
+	d.addf("CREATE TABLE %s (id INT PRIMARY KEY, doc JSON, %s)%s", t, d.list(", ", columns...),
+		d.pick("", " CHARSET=utf8", " CHARSET=utf8mb4", " CHARSET=latin1"))
 	d.addf("INSERT INTO %s (id, doc) VALUES (1, JSON_OBJECT('price', 19.90, 'day', DATE'2026-01-02')), (2, '[1.0, 1e2]')", t)
 	d.addf("ALTER TABLE %s ADD %s", t, "added_"+d.pick(columns...))
 }
@@ -118,8 +119,8 @@ func defaults(d *Draw) {
 // schedules creates scheduled events in every state.
 func schedules(d *Draw) {
 	e := d.name("e")
-	d.add("DROP EVENT IF EXISTS "+e, "CREATE EVENT "+e+" ON SCHEDULE "+d.pick("EVERY 1 HOUR STARTS '2036-01-01'", "AT '2036-01-02 03:04:05'",
-		"EVERY '1:30' HOUR_MINUTE STARTS '2036-01-01' ENDS '2037-01-01'")+
+	d.add("DROP EVENT IF EXISTS "+e, "CREATE EVENT "+e+" ON SCHEDULE "+d.pick("EVERY 1 HOUR STARTS '2036-01-01'",
+		"AT '2036-01-02 03:04:05'", "EVERY '1:30' HOUR_MINUTE STARTS '2036-01-01' ENDS '2037-01-01'")+
 		d.pick("", " DISABLE", " DISABLE ON SLAVE")+" DO DELETE FROM plain.happened")
 	d.addSome(d.intN(3), "ALTER EVENT "+e+" DISABLE", "ALTER EVENT "+e+" ENABLE", "ALTER EVENT "+e+" COMMENT 'changed'",
 		"ALTER EVENT "+e+" RENAME TO x"+e, "SET GLOBAL event_scheduler = ON")

@@ -7,10 +7,10 @@ func storedObjects(d *Draw) {
 	security := d.pick("", "SQL SECURITY INVOKER ")
 	d.add("DROP VIEW IF EXISTS "+v, "DROP PROCEDURE IF EXISTS "+p, "DROP FUNCTION IF EXISTS "+f)
 	d.addSome(3+d.intN(5),
-		"CREATE "+d.pick("", "OR REPLACE ", "ALGORITHM=TEMPTABLE ", "DEFINER=CURRENT_USER ")+security+"VIEW "+v+" AS SELECT a, b FROM "+t+d.pick("",
-			" WHERE a > 2 WITH CHECK OPTION"),
-		"CREATE PROCEDURE "+p+"(IN x INT, OUT n INT) "+security+"BEGIN DECLARE CONTINUE HANDLER FOR SQLEXCEPTION SET n = -1; INSERT INTO "+t+
-			" (a) VALUES (x); SELECT COUNT(*) INTO n FROM "+t+"; END",
+		"CREATE "+d.pick("", "OR REPLACE ", "ALGORITHM=TEMPTABLE ",
+			"DEFINER=CURRENT_USER ")+security+"VIEW "+v+" AS SELECT a, b FROM "+t+d.pick("", " WHERE a > 2 WITH CHECK OPTION"),
+		"CREATE PROCEDURE "+p+"(IN x INT, OUT n INT) "+security+
+			"BEGIN DECLARE CONTINUE HANDLER FOR SQLEXCEPTION SET n = -1; INSERT INTO "+t+" (a) VALUES (x); SELECT COUNT(*) INTO n FROM "+t+"; END",
 		"CREATE FUNCTION "+f+"(x INT) RETURNS INT "+d.pick("DETERMINISTIC", "READS SQL DATA", "NO SQL")+" RETURN x + 1",
 		"CREATE TRIGGER "+g+" "+d.pick("BEFORE", "AFTER")+" "+d.pick("INSERT", "UPDATE",
 			"DELETE")+" ON "+t+" FOR EACH ROW INSERT INTO happened VALUES (NOW(6), '"+g+"')",
@@ -75,8 +75,8 @@ func nonASCIINames(d *Draw) {
 		d.add(objectDDL("DROP", d.intN(5), either()))
 	}
 	n = either()
-	d.addSome(2, "ALTER TABLE plain.`"+n+"` ADD `x"+n+"` INT", "ALTER TABLE plain.`"+n+"` COMMENT '"+n+"'", "DROP USER '"+Accounts+n+"'@'%'",
-		"DROP TABLE plain.`"+n+"`",
+	d.addSome(2, "ALTER TABLE plain.`"+n+"` ADD `x"+n+"` INT", "ALTER TABLE plain.`"+n+"` COMMENT '"+n+"'",
+		"DROP USER '"+Accounts+n+"'@'%'", "DROP TABLE plain.`"+n+"`",
 		"ALTER EVENT letters.`e"+n+"` DISABLE", "SAVEPOINT `"+n+"`", "ALTER USER '"+Accounts+n+"'@'%' ACCOUNT LOCK")
 	d.add("SET NAMES utf8mb4")
 }
@@ -98,17 +98,18 @@ func objectDDL(verb string, which int, n string) string {
 // accounts creates users and roles, and grants and revokes privileges.
 func accounts(d *Draw) {
 	u, r := "'"+d.name(Accounts)+"'@'%'", "'"+d.name(Accounts+"role")+"'"
-	d.add("DROP USER IF EXISTS "+u, "DROP ROLE IF EXISTS "+r, "CREATE USER "+u+" IDENTIFIED BY 'Secret-1'"+d.pick("", " REQUIRE SSL",
-		" PASSWORD EXPIRE NEVER", " COMMENT 'x'", " WITH MAX_USER_CONNECTIONS 3"),
+	d.add("DROP USER IF EXISTS "+u, "DROP ROLE IF EXISTS "+r,
+		"CREATE USER "+u+" IDENTIFIED BY 'Secret-1'"+d.pick("", " REQUIRE SSL", " PASSWORD EXPIRE NEVER", " COMMENT 'x'",
+			" WITH MAX_USER_CONNECTIONS 3"),
 		"CREATE ROLE "+r)
-	d.addSome(3+d.intN(7), "GRANT SELECT, INSERT ON plain.* TO "+u, "GRANT ALL ON plain.shared TO "+r, "GRANT "+r+" TO "+u+d.pick("",
-		" WITH ADMIN OPTION"), "SET DEFAULT ROLE ALL TO "+u,
+	d.addSome(3+d.intN(7), "GRANT SELECT, INSERT ON plain.* TO "+u, "GRANT ALL ON plain.shared TO "+r,
+		"GRANT "+r+" TO "+u+d.pick("", " WITH ADMIN OPTION"), "SET DEFAULT ROLE ALL TO "+u,
 		"GRANT SELECT ON *.* TO "+u, "REVOKE SELECT ON plain.* FROM "+u, "GRANT SELECT (a), UPDATE (b) ON plain.shared TO "+u,
 		"ALTER USER "+u+" IDENTIFIED BY 'Secret-2' RETAIN CURRENT PASSWORD",
 		"ALTER USER "+u+" ACCOUNT LOCK", "GRANT ALL ON `plain\\_x%`.* TO "+u, "GRANT ALL ON `pla%`.* TO "+r,
 		"REVOKE IF EXISTS ALL ON plain.shared FROM "+r+" IGNORE UNKNOWN USER",
-		"REVOKE ALL, GRANT OPTION FROM "+u, "ALTER USER "+u+" DEFAULT ROLE NONE PASSWORD EXPIRE", "GRANT PROCESS, XA_RECOVER_ADMIN ON *.* TO "+u,
-		"REVOKE "+r+" FROM "+u, "FLUSH PRIVILEGES",
+		"REVOKE ALL, GRANT OPTION FROM "+u, "ALTER USER "+u+" DEFAULT ROLE NONE PASSWORD EXPIRE",
+		"GRANT PROCESS, XA_RECOVER_ADMIN ON *.* TO "+u, "REVOKE "+r+" FROM "+u, "FLUSH PRIVILEGES",
 		"SET PASSWORD FOR "+u+" = 'Secret-3'", "ALTER USER "+u+` ATTRIBUTE '{"team": "a"}'`, "GRANT EXECUTE ON plain.* TO "+u+" WITH GRANT OPTION")
 	if d.oneIn(2) {
 		d.add("RENAME USER "+u+" TO "+u[:len(u)-5]+"x'@'10.1.%'", "DROP USER IF EXISTS "+u+", "+u[:len(u)-5]+"x'@'10.1.%'", "DROP ROLE "+r)

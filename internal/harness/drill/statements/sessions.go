@@ -6,10 +6,10 @@ import "fmt"
 // to the binary log.
 func maintenance(t string) []string {
 	return []string{
-		"ANALYZE TABLE " + t, "ANALYZE LOCAL TABLE " + t, "OPTIMIZE TABLE " + t, "OPTIMIZE NO_WRITE_TO_BINLOG TABLE " + t, "REPAIR TABLE " + t,
-		"CHECK TABLE " + t, "CHECKSUM TABLE " + t,
-		"ANALYZE TABLE " + t + " UPDATE HISTOGRAM ON a, b WITH 8 BUCKETS", "ANALYZE TABLE " + t + " DROP HISTOGRAM ON a", "FLUSH TABLES " + t,
-		"FLUSH TABLES " + t + " WITH READ LOCK",
+		"ANALYZE TABLE " + t, "ANALYZE LOCAL TABLE " + t, "OPTIMIZE TABLE " + t, "OPTIMIZE NO_WRITE_TO_BINLOG TABLE " + t,
+		"REPAIR TABLE " + t, "CHECK TABLE " + t, "CHECKSUM TABLE " + t,
+		"ANALYZE TABLE " + t + " UPDATE HISTOGRAM ON a, b WITH 8 BUCKETS", "ANALYZE TABLE " + t + " DROP HISTOGRAM ON a",
+		"FLUSH TABLES " + t, "FLUSH TABLES " + t + " WITH READ LOCK",
 		"FLUSH TABLES " + t + " FOR EXPORT", "SHOW CREATE TABLE " + t, "SHOW TABLE STATUS LIKE 'shared'",
 	}
 }
@@ -18,8 +18,8 @@ func maintenance(t string) []string {
 var flushes = []string{
 	"FLUSH STATUS", "FLUSH TABLES", "FLUSH LOCAL TABLES", "FLUSH PRIVILEGES", "FLUSH LOGS", "FLUSH BINARY LOGS", "FLUSH ERROR LOGS",
 	"FLUSH OPTIMIZER_COSTS", "FLUSH USER_RESOURCES",
-	"FLUSH ENGINE LOGS", "FLUSH SLOW LOGS, GENERAL LOGS", "FLUSH TABLES WITH READ LOCK", "SHOW BINARY LOG STATUS", "SHOW REPLICA STATUS",
-	"SHOW ENGINE INNODB STATUS", "SHOW PROCESSLIST",
+	"FLUSH ENGINE LOGS", "FLUSH SLOW LOGS, GENERAL LOGS", "FLUSH TABLES WITH READ LOCK", "SHOW BINARY LOG STATUS",
+	"SHOW REPLICA STATUS", "SHOW ENGINE INNODB STATUS", "SHOW PROCESSLIST",
 	"RESET PERSIST", "PURGE BINARY LOGS BEFORE NOW()", "LOCK INSTANCE FOR BACKUP", "KILL CONNECTION_ID()",
 }
 
@@ -38,7 +38,8 @@ func rows(d *Draw) {
 	for range 2 + d.intN(6) {
 		a := d.intN(50)
 		d.add(d.pick(
-			fmt.Sprintf("INSERT INTO %s (a, b, day) VALUES (%d, REPEAT('y', %d), CURDATE())", t, a, a), fmt.Sprintf("REPLACE INTO %s (id, a) VALUES (%d, 1)", t, a),
+			fmt.Sprintf("INSERT INTO %s (a, b, day) VALUES (%d, REPEAT('y', %d), CURDATE())", t, a, a),
+			fmt.Sprintf("REPLACE INTO %s (id, a) VALUES (%d, 1)", t, a),
 			fmt.Sprintf("INSERT INTO %s (id, a) VALUES (%d, 1) ON DUPLICATE KEY UPDATE a = a + 1", t, a),
 			fmt.Sprintf("UPDATE %s SET a = a + 1, price = RAND() WHERE id < %d", t, a),
 			fmt.Sprintf("DELETE FROM %s WHERE id %% 50 = %d", t, a), fmt.Sprintf("UPDATE %s SET b = UUID() LIMIT 3", t),
@@ -51,8 +52,8 @@ func rows(d *Draw) {
 
 // transactions begins and ends transactions in every possible way.
 func transactions(d *Draw) {
-	d.add(d.pick("START TRANSACTION", "BEGIN", "SET autocommit = 0", "START TRANSACTION WITH CONSISTENT SNAPSHOT", "START TRANSACTION READ ONLY",
-		"SET TRANSACTION READ ONLY"))
+	d.add(d.pick("START TRANSACTION", "BEGIN", "SET autocommit = 0", "START TRANSACTION WITH CONSISTENT SNAPSHOT",
+		"START TRANSACTION READ ONLY", "SET TRANSACTION READ ONLY"))
 	rows(d)
 	if d.oneIn(2) {
 		d.add("SAVEPOINT s")
@@ -88,12 +89,13 @@ func locks(d *Draw) {
 // temporary creates temporary tables, some of which shadow permanent ones.
 func temporary(d *Draw) {
 	t := d.pick("plain.mine", "plain.shared", "plain.nowhere")
-	d.add("CREATE TEMPORARY TABLE "+t+" "+d.pick("(id INT PRIMARY KEY, a INT, b TEXT)", "(a INT, b INT) ENGINE=MEMORY", "LIKE plain.keyless",
-		"AS SELECT * FROM plain.keyless LIMIT 5", "(a INT, b INT) ENGINE=MyISAM"),
+	d.add("CREATE TEMPORARY TABLE "+t+" "+d.pick("(id INT PRIMARY KEY, a INT, b TEXT)", "(a INT, b INT) ENGINE=MEMORY",
+		"LIKE plain.keyless", "AS SELECT * FROM plain.keyless LIMIT 5", "(a INT, b INT) ENGINE=MyISAM"),
 		"INSERT INTO "+t+" (a, b) VALUES (1, 2), (3, 4)")
 	d.addSome(1+d.intN(4), append(maintenance(t), "ALTER TABLE "+t+" ADD c INT", "TRUNCATE "+t, "CREATE INDEX i ON "+t+" (a)",
 		"INSERT INTO plain.beats (client) SELECT a FROM "+t, "ALTER TABLE "+t+" RENAME TO plain.other")...)
-	d.add("UNLOCK TABLES", d.pick("DROP TEMPORARY TABLE "+t, "DROP TABLE IF EXISTS "+t+", plain.other", "DROP TEMPORARY TABLE IF EXISTS "+t+", plain.nowhere"))
+	d.add("UNLOCK TABLES", d.pick("DROP TEMPORARY TABLE "+t, "DROP TABLE IF EXISTS "+t+", plain.other",
+		"DROP TEMPORARY TABLE IF EXISTS "+t+", plain.nowhere"))
 	d.add("DROP TEMPORARY TABLE IF EXISTS " + t) // later statements must refer to the permanent tables
 }
 
@@ -105,8 +107,8 @@ func prepared(d *Draw) {
 		d.steps = append(d.steps,
 			Step{Text: "INSERT INTO " + t + " (a, b, day) VALUES (?, ?, ?)", Args: []any{d.intN(50), d.pick("plain", "it's", "täglich", ""), "2026-07-01"}},
 			Step{Text: "UPDATE " + t + " SET a = a + ? WHERE id = ?", Args: []any{d.intN(9), d.intN(50)}},
-			Step{Text: d.pick("ANALYZE TABLE "+t, "CREATE TABLE IF NOT EXISTS plain.byp (a INT)", "DROP TABLE IF EXISTS plain.byp", "FLUSH STATUS",
-				"SELECT * FROM "+t+" LIMIT ?, 3")},
+			Step{Text: d.pick("ANALYZE TABLE "+t, "CREATE TABLE IF NOT EXISTS plain.byp (a INT)", "DROP TABLE IF EXISTS plain.byp",
+				"FLUSH STATUS", "SELECT * FROM "+t+" LIMIT ?, 3")},
 		)
 		if last := &d.steps[len(d.steps)-1]; last.Text[0] == 'S' {
 			last.Args = []any{d.intN(4)}
@@ -116,15 +118,15 @@ func prepared(d *Draw) {
 	}
 	d.add("PREPARE s FROM '"+d.pick("INSERT INTO "+t+" (a) VALUES (?)", "DELETE FROM "+t+" WHERE id = ?", "DO SLEEP(? * 0)")+"'",
 		fmt.Sprintf("SET @a = %d", d.intN(50)), "EXECUTE s USING @a", "DEALLOCATE PREPARE s")
-	d.add("INSERT INTO "+t+" (a) VALUES (5); UPDATE "+t+" SET a = 6 WHERE a = 5 LIMIT 1; SELECT 7; "+d.pick("DO 8", "FLUSH STATUS", "NONSENSE",
-		"ANALYZE TABLE "+t)+"; DELETE FROM "+t+" WHERE a = 6 LIMIT 1",
+	d.add("INSERT INTO "+t+" (a) VALUES (5); UPDATE "+t+" SET a = 6 WHERE a = 5 LIMIT 1; SELECT 7; "+d.pick("DO 8", "FLUSH STATUS",
+		"NONSENSE", "ANALYZE TABLE "+t)+"; DELETE FROM "+t+" WHERE a = 6 LIMIT 1",
 		"BEGIN; INSERT INTO "+t+" (a) VALUES (9); "+d.pick("COMMIT", "ROLLBACK"))
 }
 
 // writes attempts writes on a follower, which rejects most of them.
 func writes(d *Draw) {
-	d.addSome(2+d.intN(4), "CREATE TABLE plain.nowhere (a INT)", "INSERT INTO plain.shared (a) VALUES (1)", "DROP TABLE IF EXISTS plain.nowhere",
-		"CREATE DATABASE IF NOT EXISTS plain",
+	d.addSome(2+d.intN(4), "CREATE TABLE plain.nowhere (a INT)", "INSERT INTO plain.shared (a) VALUES (1)",
+		"DROP TABLE IF EXISTS plain.nowhere", "CREATE DATABASE IF NOT EXISTS plain",
 		"DROP EVENT IF EXISTS plain.nowhere", "CREATE USER IF NOT EXISTS plainro", "SET PASSWORD FOR plainro = 'x'",
 		"ALTER TABLE plain.shared COMMENT ''", "DROP PREPARE s", "XA START 'plainro'", "XA END 'plainro'", "XA PREPARE 'plainro'",
 		"XA ROLLBACK 'plainro'", "START TRANSACTION READ WRITE", "TRUNCATE plain.keyless", "SET ROLE NONE",
@@ -138,10 +140,10 @@ func writes(d *Draw) {
 // writers and readers are the scenes of sessions on read-write and on read-only ports.
 var (
 	writers = []scene{
-		{"evaluated", evaluated}, {"numbered", autoIncrementAdded}, {"altered", altered}, {"strange", unusualTables}, {"partitions", partitions}, {"foreign keys",
-			foreignKeys}, {"renamed", renamed},
-		{"stored", storedObjects}, {"events", events}, {"letters", nonASCIINames}, {"accounts", accounts}, {"upkeep", administration}, {"rows", rows}, {"transactions",
-			transactions}, {"xa", xa},
+		{"evaluated", evaluated}, {"numbered", autoIncrementAdded}, {"altered", altered}, {"strange", unusualTables}, {"partitions", partitions},
+		{"foreign keys", foreignKeys}, {"renamed", renamed},
+		{"stored", storedObjects}, {"events", events}, {"letters", nonASCIINames}, {"accounts", accounts}, {"upkeep", administration}, {"rows", rows},
+		{"transactions", transactions}, {"xa", xa},
 		{"locks", locks}, {"temporary", temporary}, {"prepared", prepared},
 	}
 	readers = []scene{{"upkeep", administration}, {"upkeep", administration}, {"temporary", temporary}, {"locks", locks}, {"writes", writes}, {"prepared", prepared}}

@@ -25,10 +25,11 @@ func (d *Draw) setting() string {
 		return d.pick("collation_connection = utf8mb4_general_ci", "default_collation_for_utf8mb4 = utf8mb4_general_ci", "character_set_results = NULL",
 			"collation_database = utf8mb4_unicode_ci", "character_set_client = latin1")
 	case 6:
-		return d.pick("foreign_key_checks = 0", "foreign_key_checks = 1", "unique_checks = 0", "sql_safe_updates = 1", "sql_auto_is_null = 1",
-			"innodb_strict_mode = 0")
+		return d.pick("foreign_key_checks = 0", "foreign_key_checks = 1", "unique_checks = 0", "sql_safe_updates = 1",
+			"sql_auto_is_null = 1", "innodb_strict_mode = 0")
 	default:
-		return d.pick("explicit_defaults_for_timestamp = 0", "SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED", "SESSION TRANSACTION ISOLATION LEVEL SERIALIZABLE",
+		return d.pick("explicit_defaults_for_timestamp = 0", "SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED",
+			"SESSION TRANSACTION ISOLATION LEVEL SERIALIZABLE",
 			"auto_increment_increment = 3, auto_increment_offset = 2", "sql_generate_invisible_primary_key = 1", "old_alter_table = 1",
 			"group_concat_max_len = 64", "completion_type = CHAIN", "binlog_rows_query_log_events = 1", "sql_big_selects = 0", "max_execution_time = 900",
 			"insert_id = 100", "timestamp = 1700000000", "binlog_row_image = NOBLOB", "session_track_gtids = OWN_GTID", "default_table_encryption = 0")
@@ -52,7 +53,8 @@ func (d *Draw) sqlMode() string {
 	if d.oneIn(4) {
 		return ""
 	}
-	return d.list(",", "ANSI_QUOTES", "NO_AUTO_VALUE_ON_ZERO", "PIPES_AS_CONCAT", "STRICT_TRANS_TABLES", "NO_ZERO_DATE", "ALLOW_INVALID_DATES",
-		"HIGH_NOT_PRECEDENCE",
-		"NO_UNSIGNED_SUBTRACTION", "REAL_AS_FLOAT", "TIME_TRUNCATE_FRACTIONAL", "PAD_CHAR_TO_FULL_LENGTH", "NO_BACKSLASH_ESCAPES", "TRADITIONAL", "IGNORE_SPACE")
+	return d.list(",", "ANSI_QUOTES", "NO_AUTO_VALUE_ON_ZERO", "PIPES_AS_CONCAT", "STRICT_TRANS_TABLES", "NO_ZERO_DATE",
+		"ALLOW_INVALID_DATES", "HIGH_NOT_PRECEDENCE",
+		"NO_UNSIGNED_SUBTRACTION", "REAL_AS_FLOAT", "TIME_TRUNCATE_FRACTIONAL", "PAD_CHAR_TO_FULL_LENGTH", "NO_BACKSLASH_ESCAPES",
+		"TRADITIONAL", "IGNORE_SPACE")
 }

@@ -183,8 +183,8 @@ func (d *Draw) name(prefix string) string {
 // table creates a table with some rows and returns its name.
 func (d *Draw) table(prefix string) string {
 	t := d.name(prefix)
-	d.add("DROP TABLE IF EXISTS "+t, "CREATE TABLE "+t+" ("+columns+", "+d.pick("PRIMARY KEY (id)", "KEY (id)", "PRIMARY KEY (id), KEY (a)",
-		"UNIQUE (id, day), PRIMARY KEY (id)")+")")
+	d.add("DROP TABLE IF EXISTS "+t, "CREATE TABLE "+t+" ("+columns+", "+d.pick("PRIMARY KEY (id)", "KEY (id)",
+		"PRIMARY KEY (id), KEY (a)", "UNIQUE (id, day), PRIMARY KEY (id)")+")")
 	d.fill(t)
 	return t
 }
