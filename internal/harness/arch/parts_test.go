@@ -65,7 +65,7 @@ func receiver(f *ast.FuncDecl) string {
 // methods may assign its fields, so each part can be understood in isolation.
 var compositeTypes = []struct {
 	dir, name string
-	parts     int // at least
+	parts     int // minimum number of parts
 }{
 	{"internal/cluster/control", "loop", 5},
 	{"internal/consensus/host", "Group", 6},
