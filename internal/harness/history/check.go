@@ -101,8 +101,8 @@ func (b *analysis) lostUpdates() {
 	})
 	for _, s := range states {
 		is := by[s]
-		b.found.add(LostUpdate, "%d transactions read list %d at length %d and appended to it: T%d %v and T%d %v", len(is), s.key, s.len, is[0],
-			b.txns[is[0]], is[1], b.txns[is[1]])
+		b.found.add(LostUpdate, "%d transactions read list %d at length %d and appended to it: T%d %v and T%d %v", len(is), s.key, s.len,
+			is[0], b.txns[is[0]], is[1], b.txns[is[1]])
 	}
 }
 
