@@ -215,8 +215,8 @@ func (lab *Lab) SetPath(from, to int, open bool) error {
 	if err != nil {
 		return fmt.Errorf("find link of node %d: %w", from, err)
 	}
-	peer := &netlink.Neigh{LinkIndex: l.Attrs().Index, Family: unix.AF_INET, IP: net.ParseIP(lab.PeerAddr(to)), State: netlink.NUD_PERMANENT,
-		HardwareAddr: blackholeMAC}
+	peer := &netlink.Neigh{LinkIndex: l.Attrs().Index, Family: unix.AF_INET, IP: net.ParseIP(lab.PeerAddr(to)),
+		State: netlink.NUD_PERMANENT, HardwareAddr: blackholeMAC}
 	if !open {
 		if err := h.NeighSet(peer); err != nil {
 			return fmt.Errorf("cut node %d from node %d: %w", from, to, err)
