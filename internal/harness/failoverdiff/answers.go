@@ -10,11 +10,11 @@ import (
 	"strings"
 )
 
-// Answers are what one server returns for the tables of some scenes. The order of lines is not
-// significant.
-type Answers map[question][]string
+// Answers are the query results of one server for the tables of some scenes. The order of lines is
+// not significant.
+type Answers map[readKey][]string
 
-type question struct{ table, through string }
+type readKey struct{ table, through string }
 
 // The ways to read a table, besides its indexes.
 const (
@@ -23,8 +23,9 @@ const (
 	modelColumns = "columns k and v"
 )
 
-// counter is not compared: MySQL does not replicate values that were allocated but not used.
-var counter = regexp.MustCompile(` AUTO_INCREMENT=\d+`)
+// autoIncrementOption is not compared: MySQL does not replicate values that were allocated but not
+// used.
+var autoIncrementOption = regexp.MustCompile(` AUTO_INCREMENT=\d+`)
 
 // columnCollation is compared through SHOW FULL COLUMNS. SHOW CREATE TABLE prints a default one only if
 // the statement named it, as the logged form of CREATE TABLE ... SELECT does.
@@ -63,15 +64,15 @@ type reader struct {
 func (r *reader) table(name string) {
 	columns := "k, v, t.*"
 	for _, created := range r.query("SHOW CREATE TABLE " + name).rows {
-		r.answers[question{name, definition}] = strings.Split(columnCollation.ReplaceAllString(counter.ReplaceAllString(created[1], ""), ""), "\n")
+		r.answers[readKey{name, definition}] = strings.Split(columnCollation.ReplaceAllString(autoIncrementOption.ReplaceAllString(created[1], ""), ""), "\n")
 		if strings.Contains(created[1], "`j` json") {
 			columns += ", JSON_TYPE(j->'$.n')" // The text of a number does not show its type.
 		}
 	}
 	for _, column := range r.query("SHOW FULL COLUMNS FROM " + name).rows {
-		r.answers[question{name, definition}] = append(r.answers[question{name, definition}], line(column[:3]))
+		r.answers[readKey{name, definition}] = append(r.answers[readKey{name, definition}], line(column[:3]))
 	}
-	scan, tracked := question{name, tableScan}, question{name, modelColumns}
+	scan, tracked := readKey{name, tableScan}, readKey{name, modelColumns}
 	for _, row := range r.query("SELECT " + columns + " FROM " + name + " t USE INDEX ()").rows {
 		r.answers[tracked] = append(r.answers[tracked], line(row[:2]))
 		r.answers[scan] = append(r.answers[scan], line(row[2:]))
@@ -94,7 +95,7 @@ func (r *reader) predicates(table, indexType, key string) []string {
 	switch {
 	case indexType == "FULLTEXT":
 		terms := words
-		if strings.Contains(strings.Join(r.answers[question{table, definition}], ""), "ngram") {
+		if strings.Contains(strings.Join(r.answers[readKey{table, definition}], ""), "ngram") {
 			terms = tokens
 		}
 		for _, w := range terms {
@@ -144,7 +145,7 @@ func (r *reader) index(table, name string, predicates []string) {
 		}
 		r.query("SET collation_connection = " + others[0])
 	}
-	q := question{table, "index " + name}
+	q := readKey{table, "index " + name}
 	for _, row := range r.query(strings.Join(selects, " UNION ALL ")).rows {
 		r.answers[q] = append(r.answers[q], predicates[row[0][0]-'0']+": "+line(row[1:]))
 	}

@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// numbering adds an AUTO_INCREMENT column to a table, whose row order and counter have a history.
+// numbering adds an AUTO_INCREMENT column to a table whose row order and counter depend on its
+// earlier writes.
 func (g *generator) numbering(s *Scene) {
 	t := table{columns: []column{pick(g, jsonColumn, jsonColumn, nameColumn, largeColumn)}, keys: 6}
 	clause := "ADD id INT AUTO_INCREMENT " + pick(g, "PRIMARY KEY", "PRIMARY KEY FIRST", "UNIQUE")
@@ -62,7 +63,8 @@ func (g *generator) alter(s *Scene, table string) transaction {
 }
 
 func (g *generator) rebuild(table string) transaction {
-	return g.ddl(table, fmt.Sprintf(pick(g, "ALTER TABLE %s FORCE", "ALTER TABLE %s ENGINE = InnoDB, ALGORITHM = COPY", "OPTIMIZE TABLE %s", "ALTER TABLE %s ORDER BY v"), table), "")
+	return g.ddl(table, fmt.Sprintf(pick(g, "ALTER TABLE %s FORCE", "ALTER TABLE %s ENGINE = InnoDB, ALGORITHM = COPY",
+		"OPTIMIZE TABLE %s", "ALTER TABLE %s ORDER BY v"), table), "")
 }
 
 // ddl sends a statement in one of the ways that a proxy has to recognize. If adds is not empty, the

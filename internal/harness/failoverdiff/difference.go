@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// Difference is an answer that is not the expected one.
+// Difference is a query result that differs from the expected one.
 type Difference struct {
 	Table string
 	// Through names the index, or the other way in which the table was read.
@@ -34,7 +34,7 @@ func Compare(want, got Answers) []Difference {
 	maps.Copy(all, want)
 	maps.Copy(all, got)
 	var found []Difference
-	for _, q := range slices.SortedFunc(maps.Keys(all), func(a, b question) int {
+	for _, q := range slices.SortedFunc(maps.Keys(all), func(a, b readKey) int {
 		return cmp.Or(strings.Compare(a.table, b.table), strings.Compare(a.through, b.through))
 	}) {
 		if q.through != modelColumns { // The table scan includes them.
@@ -45,7 +45,7 @@ func Compare(want, got Answers) []Difference {
 }
 
 // compare treats both answers as multisets. It returns at most one difference.
-func compare(q question, want, got []string) []Difference {
+func compare(q readKey, want, got []string) []Difference {
 	surplus := map[string]int{}
 	for _, line := range got {
 		surplus[line]++

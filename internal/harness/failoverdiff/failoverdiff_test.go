@@ -27,7 +27,7 @@ func TestSeedDeterminesPlan(t *testing.T) {
 	}
 }
 
-func TestCheckJudgesOutcomes(t *testing.T) {
+func TestCheckAcceptsOnlyLegalOutcomes(t *testing.T) {
 	s, g := &Scene{Name: "s"}, &generator{}
 	a, b := s.add("a", table{}), s.add("b", table{})
 	both := func(o outcome, k int) record {

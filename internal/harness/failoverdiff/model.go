@@ -57,8 +57,8 @@ func (r *Run) Check(got Answers) []Difference {
 	return found
 }
 
-// checkRows tries each combination of outcomes, and reports on the closest. A session ends at its
-// first unknown outcome, so there are few.
+// checkRows tries each combination of the unknown outcomes, and returns the differences of the
+// closest match. A session ends at its first unknown outcome, so there are few combinations.
 func checkRows(s *Scene, records []record, got Answers) []Difference {
 	open := 0
 	for _, r := range records {
@@ -72,7 +72,7 @@ func checkRows(s *Scene, records []record, got Answers) []Difference {
 		var found []Difference
 		for _, t := range append([]*table{s.ledger}, s.tables...) {
 			if t != nil && !t.derived {
-				q := question{t.name, modelColumns}
+				q := readKey{t.name, modelColumns}
 				found = append(found, compare(q, m[t.name].lines(), got[q])...)
 			}
 		}
@@ -110,7 +110,7 @@ func checkDefinitions(records []record, got Answers) []Difference {
 			continue
 		}
 		d := Difference{Table: r.ddl.table, Through: definition}
-		switch present := strings.Contains(strings.Join(got[question{d.Table, definition}], "\n"), r.ddl.adds); {
+		switch present := strings.Contains(strings.Join(got[readKey{d.Table, definition}], "\n"), r.ddl.adds); {
 		case !present && r.outcome == acknowledged:
 			d.Missing = []string{r.ddl.adds}
 		case present && r.outcome == refused:

@@ -1,4 +1,4 @@
-// Package failoverdiff generates the workload of one failover from a seed, and judges what a server
+// Package failoverdiff generates the workload of one failover from a seed, and checks what a server
 // holds afterward. It has two oracles: a model that replays the clients' record, and the answers of
 // another server, read through each index.
 //
@@ -16,7 +16,7 @@ import (
 // Fault is how the master is removed.
 type Fault string
 
-// The faults.
+// Values of Fault.
 const (
 	KillNode   Fault = "kill the node"
 	KillServer Fault = "kill mysqld"
@@ -27,7 +27,7 @@ const (
 // Moment is when the master is removed.
 type Moment string
 
-// The moments.
+// Values of Moment.
 const (
 	AfterLoad    Moment = "after the load"
 	DuringLoad   Moment = "during the load"
@@ -39,7 +39,7 @@ const (
 // Backlog is how followers are delayed until the master is removed.
 type Backlog string
 
-// The backlogs.
+// Values of Backlog.
 const (
 	NoBacklog Backlog = "no backlog"
 	LockOne   Backlog = "a reader blocks one follower"
@@ -72,7 +72,8 @@ type Plan struct {
 	faultAfter int // the number of transactions that end before the fault of DuringLoad
 }
 
-// Scene is a group of tables and the clients that write them. Its name is their prefix.
+// Scene is a scenario: a group of tables and the clients that write them. Its name is the prefix of
+// the table names.
 type Scene struct {
 	Name string
 
@@ -144,7 +145,7 @@ func (p *Plan) Keyless() bool {
 	})
 }
 
-// Quiescent returns the scenes that nobody writes during Interrupted.
+// Quiescent returns the scenes that no client writes during Interrupted.
 func (p *Plan) Quiescent() []*Scene {
 	return slices.DeleteFunc(slices.Clone(p.Scenes), func(s *Scene) bool { return len(s.clients[Interrupted]) > 0 })
 }

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// Tally counts what clients were told, over any number of runs.
+// Tally counts the outcomes that clients observed, over any number of runs.
 type Tally struct {
 	Acknowledged, Refused, Unknown int // transactions; Refused includes those rolled back
 	DDL                            int // acknowledged statements, not counting those of Setup
@@ -19,8 +19,8 @@ type Tally struct {
 	errors map[string]int
 }
 
-// particulars are the parts of an error message that vary between statements.
-var particulars = regexp.MustCompile("'[^' ]*'|`[^`]*`|\\d+")
+// variableParts are the parts of an error message that vary between statements.
+var variableParts = regexp.MustCompile("'[^' ]*'|`[^`]*`|\\d+")
 
 // String lists the errors by message, the most frequent first.
 func (t *Tally) String() string {
@@ -76,7 +76,7 @@ func (s *session) note(sql string, err error) {
 	if code(err) != 0 {
 		_, message, _ = strings.Cut(message, ": ")
 	}
-	r.tally.errors[fmt.Sprintf("%4d %.200s", code(err), particulars.ReplaceAllString(message, "_"))]++
+	r.tally.errors[fmt.Sprintf("%4d %.200s", code(err), variableParts.ReplaceAllString(message, "_"))]++
 }
 
 func (l logged) String() string {

@@ -14,7 +14,7 @@ import (
 	mysql "github.com/go-sql-driver/mysql"
 )
 
-// Run executes the clients of a plan and records what they are told.
+// Run executes the clients of a plan and records their outcomes.
 type Run struct {
 	plan    *Plan
 	due     chan struct{}

@@ -140,7 +140,7 @@ func (g *generator) insert(t *table, verb string, rows []row) step {
 	})
 }
 
-// write draws a statement on the writer's rows. It does not know which of them exist, so some
+// write generates a statement on the writer's rows. It does not know which of them exist, so some
 // statements change nothing, and some violate a constraint.
 func (g *generator) write(t *table, writer int) step {
 	k, other := g.key(t, writer), g.key(t, writer)
@@ -174,7 +174,7 @@ func (t *table) delete(k int) step {
 	return t.step(fmt.Sprintf("DELETE FROM %s WHERE k = %d", t.name, k), func(c contents) { c[k] = nil })
 }
 
-// retag draws the statements of a small or a large transaction. If parallel appliers deadlock on
+// retag generates the statements of a small or a large transaction. If parallel appliers deadlock on
 // two of them, InnoDB rolls back the small one, even if it has to commit first.
 func (g *generator) retag(t *table, writer int) []step {
 	deletion := t.delete(g.key(t, writer))
@@ -192,7 +192,7 @@ func (g *generator) upsert(t *table, r row) step {
 	return t.step(text, func(c contents) { c[r.k] = []int{r.v} })
 }
 
-// update changes v by a function that does not commute, so that the order of updates shows.
+// update changes v by a non-commutative function, so that the order of updates is visible.
 func (g *generator) update(t *table, a, b int) step {
 	const modulus = 100003
 	add := 1 + g.IntN(9)

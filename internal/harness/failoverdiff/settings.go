@@ -2,7 +2,7 @@ package failoverdiff
 
 import "strings"
 
-// expressionSettings draws the session variables on which generated values can depend, the time
+// expressionSettings selects the session variables on which generated values can depend, the time
 // zone first.
 func (g *generator) expressionSettings() []string {
 	return []string{
@@ -15,7 +15,8 @@ func (g *generator) expressionSettings() []string {
 
 // otherSettings lists alternatives, of which a session uses at most one per line.
 var otherSettings = [][]string{
-	{"sql_mode = ''", "sql_mode = 'TRADITIONAL'", "sql_mode = 'ANSI'", "sql_mode = 'NO_AUTO_VALUE_ON_ZERO,NO_BACKSLASH_ESCAPES'", "sql_mode = 'TIME_TRUNCATE_FRACTIONAL,NO_UNSIGNED_SUBTRACTION'"},
+	{"sql_mode = ''", "sql_mode = 'TRADITIONAL'", "sql_mode = 'ANSI'", "sql_mode = 'NO_AUTO_VALUE_ON_ZERO,NO_BACKSLASH_ESCAPES'",
+		"sql_mode = 'TIME_TRUNCATE_FRACTIONAL,NO_UNSIGNED_SUBTRACTION'"},
 	{"transaction_isolation = 'READ-COMMITTED'", "transaction_isolation = 'READ-UNCOMMITTED'", "transaction_isolation = 'SERIALIZABLE'"},
 	{"auto_increment_increment = 3", "auto_increment_increment = 10, auto_increment_offset = 7"},
 	{"innodb_ft_enable_stopword = OFF"},
@@ -24,7 +25,7 @@ var otherSettings = [][]string{
 	{"timestamp = 1000000000.25", "group_concat_max_len = 4", "collation_connection = 'utf8mb4_bin'"},
 }
 
-// session draws the SET statements with which a session of a scene begins. The first sets the time
+// session returns the SET statements with which a session of a scene begins. The first sets the time
 // zone, and must succeed. A cluster may refuse the others.
 func (g *generator) session(s *Scene) []string {
 	app := s.app

@@ -23,7 +23,7 @@ type table struct {
 
 type column struct {
 	name, definition string
-	value            func(*generator) string // draws an SQL expression
+	value            func(*generator) string // returns a random SQL expression
 }
 
 // add completes a table and adds it to the scene.
@@ -103,7 +103,8 @@ var expressions = []expression{
 
 // withKey gives a table one of the kinds of key.
 func (g *generator) withKey(t table) table {
-	key := pick(g, "PRIMARY KEY (k)", "PRIMARY KEY (k DESC)", "UNIQUE KEY by_k (k)", "PRIMARY KEY (k, v)", "serial_no INT AUTO_INCREMENT PRIMARY KEY, UNIQUE KEY by_k (k)")
+	key := pick(g, "PRIMARY KEY (k)", "PRIMARY KEY (k DESC)", "UNIQUE KEY by_k (k)", "PRIMARY KEY (k, v)",
+		"serial_no INT AUTO_INCREMENT PRIMARY KEY, UNIQUE KEY by_k (k)")
 	t.unique = true
 	t.upserts = key != "PRIMARY KEY (k, v)" && !strings.Contains(t.rest, "UNIQUE")
 	t.rest = strings.TrimSuffix(key+", "+t.rest, ", ")
