@@ -34,7 +34,8 @@ func Accounts(r *reader) {
 	}
 	exists := func(account string) bool { _, ok := r.facts["account "+account]; return ok }
 	for _, row := range selected("user", "user") {
-		r.add("account "+row.join("user host", "@"), row, "ssl_type max_questions max_updates max_connections max_user_connections password_expired password_lifetime account_locked")
+		r.add("account "+row.join("user host", "@"), row,
+			"ssl_type max_questions max_updates max_connections max_user_connections password_expired password_lifetime account_locked")
 		flags(row, "*.*")
 	}
 	schemas := r.query("SELECT schema_name FROM information_schema.schemata WHERE schema_name" + userSchema)
@@ -84,7 +85,8 @@ func like(pattern string) *regexp.Regexp {
 	return regexp.MustCompile("^" + wildcards.Replace(regexp.QuoteMeta(pattern)) + "$")
 }
 
-// Logins tries each password for each account at a TCP address, and lists what the server answers.
+// Logins tries each password for each account at a TCP address, and lists whether the login
+// succeeds.
 func Logins(addr string, passwords []string) Part {
 	return func(r *reader) {
 		for _, row := range r.query("SELECT DISTINCT user FROM mysql.user WHERE user LIKE '" + r.AccountPrefix + "%'") {

@@ -13,9 +13,11 @@ var definitions = []catalog{
 	{"table", "tables", "table_schema", "table_name", "table_type table_collation table_comment"},
 	{"column", "columns", "table_schema", "table_name column_name",
 		"ordinal_position column_type is_nullable column_default collation_name extra column_comment generation_expression srs_id"},
-	{"index", "statistics", "table_schema", "table_name index_name seq_in_index", "column_name non_unique sub_part index_type index_comment collation is_visible expression"},
+	{"index", "statistics", "table_schema", "table_name index_name seq_in_index",
+		"column_name non_unique sub_part index_type index_comment collation is_visible expression"},
 	{"foreign key", "referential_constraints", "constraint_schema", "table_name constraint_name", "referenced_table_name update_rule delete_rule"},
-	{"key column", "key_column_usage", "table_schema", "table_name constraint_name ordinal_position", "column_name referenced_table_schema referenced_column_name"},
+	{"key column", "key_column_usage", "table_schema", "table_name constraint_name ordinal_position",
+		"column_name referenced_table_schema referenced_column_name"},
 	{"partition", "partitions", "table_schema", "table_name partition_name subpartition_name",
 		"partition_ordinal_position partition_method subpartition_method partition_expression subpartition_expression partition_description"},
 	{"view", "views", "table_schema", "table_name", "view_definition check_option definer security_type"},
@@ -42,8 +44,8 @@ func (c catalog) add(r *reader, row record) {
 // Definitions lists schemas, tables, columns, indexes, constraints, partitions, views, routines and
 // triggers. Storage engines are omitted: a cluster has only InnoDB.
 func Definitions(r *reader) {
-	// A view is its definition. What a server derives from it depends on the release, and on
-	// whether its tables exist.
+	// Views are compared only by their definition. What a server derives from it depends on the
+	// release, and on whether its tables exist.
 	views := map[string]bool{}
 	for _, view := range r.query("SELECT table_schema, table_name FROM information_schema.views") {
 		views[view.join("table_schema table_name", ".")] = true

@@ -18,7 +18,7 @@ import (
 // Inventory maps the name of a fact, such as "column shop.t.id", to its value.
 type Inventory map[string]string
 
-// Options says what to list. Both sides of a comparison need the same options.
+// Options select what to list. Both sides of a comparison need the same options.
 type Options struct {
 	// Legacy hides what MySQL 5.7 prints differently, or does not have.
 	Legacy bool
@@ -28,10 +28,10 @@ type Options struct {
 	AccountPrefix string
 }
 
-// A Part adds one kind of facts.
+// A Part adds one category of facts to an inventory.
 type Part func(*reader)
 
-// Take lists parts of a server. Nobody may change them meanwhile.
+// Take lists the given parts of a server. They must not change meanwhile.
 func Take(ctx context.Context, db *sql.DB, o Options, parts ...Part) (Inventory, error) {
 	conn, err := db.Conn(ctx)
 	if err != nil {

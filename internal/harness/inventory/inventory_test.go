@@ -21,8 +21,8 @@ var fixture = []string{
 	"CREATE USER app IDENTIFIED BY 'one'", "GRANT SELECT ON d.* TO app",
 }
 
-// planted are changes, each with the fact that must reveal it. The server ignores an UPDATE
-// to an equal JSON value, so those take two steps.
+// planted are injected changes, each with the fact that must reveal it. The server ignores an
+// UPDATE to an equal JSON value, so those take two steps.
 var planted = [][2]string{
 	{"UPDATE t SET f = 2026027", "rows of d.t"},
 	{"UPDATE t SET x = 5e-324", "rows of d.t"},

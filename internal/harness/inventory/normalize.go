@@ -70,7 +70,7 @@ func (r *reader) normalizeRow(row record) record {
 	if members := row["data_type"] == "enum" || row["data_type"] == "set"; members && row["collation_name"] == null {
 		row["collation_name"] = "binary"
 		if digits, ok := strings.CutPrefix(row["column_default"], "0x"); ok {
-			text, _ := hex.DecodeString(digits) // the server has printed it
+			text, _ := hex.DecodeString(digits) // the server's output is valid hexadecimal
 			row["column_default"] = string(text)
 		}
 	}

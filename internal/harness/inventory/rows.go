@@ -38,7 +38,8 @@ func (r *reader) tableRows(table string, columns []record) string {
 			isJSON[len(selected)] = true
 		}
 		selected = append(selected, name)
-		if isString := strings.HasSuffix(c["data_type"], "char") || strings.HasSuffix(c["data_type"], "binary"); isString && c["column_default"] != null && !strings.Contains(c["extra"], "GENERATED") || hasTimestampDefault(c) {
+		if isString := strings.HasSuffix(c["data_type"], "char") || strings.HasSuffix(c["data_type"], "binary"); isString &&
+			c["column_default"] != null && !strings.Contains(c["extra"], "GENERATED") || hasTimestampDefault(c) {
 			selected = append(selected, "DEFAULT("+name+")")
 		}
 	}
@@ -65,7 +66,7 @@ func (r *reader) tableRows(table string, columns []record) string {
 }
 
 // jsonTypes returns an expression for the types of all scalars in a JSON column. The text of a
-// document does not tell a decimal from a double, or a date from a string.
+// document does not distinguish a decimal from a double, or a date from a string.
 func (r *reader) jsonTypes(table, column string) string {
 	paths := map[string]bool{"$": true}
 	for _, row := range r.query("SELECT " + column + " AS doc FROM " + table + " WHERE " + column + " IS NOT NULL") {
@@ -79,7 +80,7 @@ func (r *reader) jsonTypes(table, column string) string {
 		types = append(types, fmt.Sprintf("IFNULL(JSON_TYPE(JSON_EXTRACT(%s, _utf8mb4 x'%x')), '')", column, path))
 	}
 	all := "CONCAT_WS(',', " + strings.Join(types, ", ") + ")"
-	if r.Legacy { // a documented limit of the copy
+	if r.Legacy { // a documented limit of the migration's initial copy
 		return "REPLACE(" + all + ", 'UNSIGNED ', '')"
 	}
 	return all
