@@ -46,7 +46,7 @@ func (r response) claim() claim {
 
 var reasonLabel = regexp.MustCompile(`\[[a-z_]+\]`)
 
-// reason says why a response ended its session.
+// reason returns why a response ended its session.
 func (r response) reason() string {
 	e := r.serverError()
 	switch label := reasonLabel.FindString(e.message); {
@@ -62,8 +62,8 @@ func (r response) reason() string {
 
 func (r *Result) last() exchange { return r.exchanges[len(r.exchanges)-1] }
 
-// delivered returns the exchanges without the commands that may have been sent to a session that had
-// already ended. Having no response, they could not show that.
+// delivered returns the exchanges, except for trailing commands that may have been sent after the
+// session had ended. Those commands have no response that would reveal it.
 func (r *Result) delivered() []exchange {
 	if r.last().claim() != notExecuted {
 		return r.exchanges

@@ -179,8 +179,8 @@ func inTransaction(c *conn) bool {
 	return r.err == nil && r.packets[0].status&statusInTransaction != 0 || c.do(query("RELEASE SAVEPOINT sp")).err == nil
 }
 
-// pinned asks the server whether the session holds something that cannot migrate. It changes the
-// session's state.
+// pinned reports whether the session has state that cannot migrate. Its probes change the session's
+// state.
 func pinned(c *conn) bool {
 	const errTableNotLocked = 1100
 	probes := []command{query("HANDLER h CLOSE"), query("SELECT marker FROM sd.t LIMIT 0"), query("SELECT marker FROM sd.scratch")}

@@ -75,7 +75,8 @@ func (p *Report) countOutcomes(r *Result) {
 }
 
 func (p *Report) String() string {
-	return fmt.Sprintf("sessions: %d\nat switchovers: %v\nat kills: %v\nother proxy errors: %v\ndifferences: %v", p.Sessions, p.switchovers, p.kills, p.errors, p.kinds)
+	return fmt.Sprintf("sessions: %d\nat switchovers: %v\nat kills: %v\nother proxy errors: %v\ndifferences: %v", p.Sessions,
+		p.switchovers, p.kills, p.errors, p.kinds)
 }
 
 // Failures returns at most limit failures, grouped by kind. It takes those that fail earliest from

@@ -157,7 +157,7 @@ func (b *batch) inject(ctx context.Context, faults []Fault) (err error) {
 type client struct {
 	*batch
 	*Result
-	passed int // barriers
+	passed int // number of barriers passed
 }
 
 func (c *client) run(e Endpoint) {
@@ -202,7 +202,7 @@ func (c *client) await() {
 	c.passed++
 }
 
-// roundTrip sends a command and those pipelined behind it, reads the responses, and reports
+// roundTrip sends a command and those pipelined after it, reads the responses, and reports
 // whether the session continues.
 func (c *client) roundTrip(conn *conn) bool {
 	commands, phase := c.session.commands, int(c.phase.Load())

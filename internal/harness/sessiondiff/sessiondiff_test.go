@@ -149,7 +149,7 @@ func testShrinking(t *testing.T, tester *Tester) {
 	results, err := tester.Run(t.Context(), []Session{script("BEGIN", "SET @a = @@socket", insert, "COMMIT", "SELECT @a", "DO 1")}, pause(true))
 	must(t, err)
 	if results[0].difference == nil {
-		t.Fatal("the different sockets were not noticed")
+		t.Fatal("the different sockets were not detected")
 	}
 	must(t, tester.Shrink(t.Context(), results))
 	if len(results[0].session.commands) != 3 {

@@ -58,7 +58,7 @@ func (s Session) candidates(round uint64) (all []Session) {
 	return all
 }
 
-// without removes commands other than the login. Faults keep their places among the rest.
+// without removes commands other than the login. Faults keep their positions among the rest.
 func (s Session) without(drop func(int) bool) Session {
 	s.commands = slices.Clone(s.commands)
 	for i := len(s.commands) - 1; i > 0; i-- {
