@@ -148,7 +148,8 @@ func readRow(body *cursor, fields []field, present cursor, virtual string) strin
 	return strings.Join(values, " ")
 }
 
-// field is the layout of a column in a row image: a fixed size, or a length of so many bytes.
+// field is the layout of a column in a row image: either a fixed size, or a length prefix of length
+// bytes.
 type field struct {
 	size, length int
 	json         bool

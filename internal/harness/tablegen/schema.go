@@ -17,7 +17,7 @@ type column struct {
 	notNull    bool
 }
 
-func (c column) draw(r *rand.Rand) string {
+func (c column) randomValue(r *rand.Rand) string {
 	if !c.notNull && oneIn(r, 7) {
 		return "NULL"
 	}

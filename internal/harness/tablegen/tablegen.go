@@ -21,8 +21,8 @@ import (
 // Settings prepares a session for the generated statements. Create and Load execute it.
 const Settings = "SET SESSION sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES', time_zone = '+00:00', div_precision_increment = DEFAULT, lc_time_names = DEFAULT"
 
-// longRun is the number of tables in the long suite.
-const longRun = 2000
+// longSuiteTables is the number of tables in the long suite.
+const longSuiteTables = 2000
 
 // Table is a generated table. Its methods return the same statements on every call.
 type Table struct {
@@ -39,11 +39,11 @@ type Table struct {
 }
 
 // Run calls f in a subtest for each of a fixed sample of tables, or for 2,000 in the long suite.
-// Regressions are further seeds, which have found bugs.
+// Regressions are additional seeds that have found bugs before.
 func Run(t *testing.T, sample int, f func(*testing.T, *Table), regressions ...uint64) {
 	t.Helper()
 	if testenv.Long() {
-		sample = longRun
+		sample = longSuiteTables
 	}
 	first := testenv.Seed(t, 1)
 	var seeds []uint64
@@ -140,7 +140,7 @@ func (g *Table) Inserts(schema string) []string {
 	for range 2 + r.IntN(10) {
 		var names, values []string
 		for _, c := range g.columns {
-			names, values = append(names, c.name), append(values, c.draw(r))
+			names, values = append(names, c.name), append(values, c.randomValue(r))
 		}
 		insert := fmt.Sprintf("INSERT IGNORE INTO %s (%s) VALUES (%s)", g.Quoted(schema), strings.Join(names, ", "), strings.Join(values, ", "))
 		if inserts = append(inserts, insert); oneIn(r, 6) {
@@ -156,7 +156,7 @@ func (g *Table) Changes(schema string) []string {
 	r := rand.New(rand.NewPCG(g.seed, 2))
 	var changes []string
 	for _, c := range g.columns {
-		values := []string{c.draw(r)}
+		values := []string{c.randomValue(r)}
 		if len(c.similar) > 0 {
 			pair := pick(r, c.similar...)
 			values = append(values, pair[:]...)

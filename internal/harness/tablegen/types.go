@@ -119,8 +119,8 @@ func stringType(r *rand.Rand) dataType {
 	return t
 }
 
-func memberList(r *rand.Rand, most int) string {
-	many := make([]string, most)
+func memberList(r *rand.Rand, maxMembers int) string {
+	many := make([]string, maxMembers)
 	for i := range many {
 		many[i] = fmt.Sprintf("'m%d'", i)
 	}
@@ -129,7 +129,8 @@ func memberList(r *rand.Rand, most int) string {
 }
 
 func enumType(r *rand.Rand) dataType {
-	return dataType{sqlType: "ENUM" + memberList(r, 260), value: oneOf("'invalid'", "1", "2", "3", "260"), indexable: true, similar: [][2]string{{"0", "1"}, {"1", "2"}}}
+	return dataType{sqlType: "ENUM" + memberList(r, 260), value: oneOf("'invalid'", "1", "2", "3", "260"), indexable: true,
+		similar: [][2]string{{"0", "1"}, {"1", "2"}}}
 }
 
 func setType(r *rand.Rand) dataType {
