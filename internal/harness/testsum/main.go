@@ -1,15 +1,13 @@
-// Command testsum reads the output of "go test -json" and writes what a person
-// wants of it: a line for each package, all output of what failed, and at the end what
-// failed once more, in short, and one line that counts: "N passed, N failed, N skipped". Whoever
-// sees the end of the output only knows what went wrong. A failed test that writes a line with
-// "repeat with: " and a command has this line behind the counts.
+// Command testsum summarizes the output of "go test -json". It prints one line per package and the
+// full output of each failure. It ends with an excerpt of each failure and the totals, "N passed, N
+// failed, N skipped", so the end of the output is enough to see what went wrong. If a failed test
+// logs a line with "repeat with: " and a command, that line follows the totals.
 //
 // Tests that belong to another suite (see package testenv) are counted by their make target. Any
 // other skipped test is listed at the end with its reason; with -strict it counts as failed.
 //
-// It ends with 1 if anything failed, if a package did not build, or if there was
-// no test at all. Subtests count; a package that fails without a failing test
-// counts as one failure.
+// The exit status is 1 if anything failed, if a package did not build, or if no test ran. Subtests
+// count; a package that fails without a failing test counts as one failure.
 package main
 
 import (
@@ -39,10 +37,10 @@ type event struct {
 	Elapsed    float64
 }
 
-// maxKept limits the output that is kept of one test; the oldest goes first.
+// maxKept limits the buffered output of one test in bytes. The oldest output is dropped first.
 const maxKept = 1 << 20
 
-// slowTest is the duration in seconds from which a test that passed is reported, to show progress.
+// slowTest is the minimum duration in seconds of a passing test that is reported, to show progress.
 const slowTest = 5
 
 // maxLine limits one line of the input.
@@ -50,7 +48,7 @@ const maxLine = 16 << 20
 
 type summary struct {
 	w                       io.Writer
-	show                    string // packages whose output is written as it comes
+	show                    string // packages whose output is streamed
 	strict                  bool   // a skipped test fails
 	passed, failed, skipped int
 	skips                   []string            // with their reasons
@@ -58,8 +56,8 @@ type summary struct {
 	output                  map[string][]string // by test
 	kept                    map[string]int
 	passes, failures        map[string]int // by package
-	repeats                 []string       // lines of failed tests that say how to repeat them
-	again                   []string       // what failed, in short, for the end
+	repeats                 []string       // the reproduction commands of failed tests
+	recap                   []string       // excerpts of the failures, printed at the end
 }
 
 func main() {
@@ -78,7 +76,8 @@ func main() {
 }
 
 func newSummary(w io.Writer, show string) *summary {
-	return &summary{w: w, show: show, output: map[string][]string{}, kept: map[string]int{}, passes: map[string]int{}, failures: map[string]int{}, otherSuites: map[string]int{}}
+	return &summary{w: w, show: show, output: map[string][]string{}, kept: map[string]int{}, passes: map[string]int{},
+		failures: map[string]int{}, otherSuites: map[string]int{}}
 }
 
 func (s *summary) read(r io.Reader) error {
@@ -100,8 +99,8 @@ func (s *summary) read(r io.Reader) error {
 	}
 }
 
-// line takes one line in. What is no event, such as the words of go itself, is
-// passed on.
+// line processes one line of input. Lines that are not events, such as messages of the go command,
+// are passed through.
 func (s *summary) line(line string) {
 	var e event
 	if json.Unmarshal([]byte(line), &e) != nil || e.Action == "" {
@@ -139,7 +138,7 @@ func (s *summary) keep(key string, e event) {
 	}
 }
 
-// shown reports whether the output of a test was written as it came.
+// shown reports whether the output of a test was streamed.
 func (s *summary) shown(e event) bool {
 	return s.show != "" && strings.Contains(e.Package, s.show) && e.Test != ""
 }
@@ -158,7 +157,7 @@ func (s *summary) endTest(key string, e event) {
 		s.failed++
 		s.failures[e.Package]++
 		s.noteRepeat(s.output[key])
-		s.again = append(s.again, fmt.Sprintf("FAILED  %s %s\n%s", e.Package, e.Test, inShort(reasons(s.output[key]))))
+		s.recap = append(s.recap, fmt.Sprintf("FAILED  %s %s\n%s", e.Package, e.Test, excerpt(reasons(s.output[key]))))
 		if s.shown(e) {
 			return
 		}
@@ -174,7 +173,7 @@ func (s *summary) skip(e event, reason string) {
 		s.otherSuites[command]++
 	case s.strict:
 		s.failed++
-		s.again = append(s.again, fmt.Sprintf("FAILED  %s %s: unexpected skip\n%s", e.Package, e.Test, reason))
+		s.recap = append(s.recap, fmt.Sprintf("FAILED  %s %s: unexpected skip\n%s", e.Package, e.Test, reason))
 	default:
 		s.skipped++
 		s.skips = append(s.skips, fmt.Sprintf("SKIP  %s %s\n%s", e.Package, e.Test, reason))
@@ -184,7 +183,7 @@ func (s *summary) skip(e event, reason string) {
 // repeatMark begins the command that repeats a failure.
 const repeatMark = "repeat with: "
 
-// noteRepeat keeps what a failed test says of how to repeat it.
+// noteRepeat records the reproduction command in a failed test's output.
 func (s *summary) noteRepeat(lines []string) {
 	for _, l := range lines {
 		if strings.Contains(l, repeatMark) {
@@ -197,7 +196,7 @@ func (s *summary) noteRepeat(lines []string) {
 	}
 }
 
-// reasons drops the framework's own lines.
+// reasons returns a test's output without the lines that package testing adds.
 func reasons(lines []string) []string {
 	var out []string
 	for _, l := range lines {
@@ -230,18 +229,19 @@ func (s *summary) unfinished(pkg string) {
 	for key, lines := range s.output {
 		if strings.HasPrefix(key, pkg+" ") && key != pkg+" " {
 			fmt.Fprintf(s.w, "UNFINISHED  %s\n%s", key, strings.Join(lines, ""))
-			s.again = append(s.again, "UNFINISHED  "+key+"\n")
+			s.recap = append(s.recap, "UNFINISHED  "+key+"\n")
 		}
 	}
 }
 
-// Of each failure the end has this many lines from the beginning and from the end, this long.
+// An excerpt has the first and last shortLines lines of a failure, each truncated to shortLine
+// bytes.
 const (
 	shortLines = 12
 	shortLine  = 300
 )
 
-func inShort(lines []string) string {
+func excerpt(lines []string) string {
 	var b strings.Builder
 	lines = strings.SplitAfter(strings.TrimSuffix(strings.Join(lines, ""), "\n")+"\n", "\n") // an event may be half a line
 	lines = lines[:len(lines)-1]
@@ -260,7 +260,7 @@ func inShort(lines []string) string {
 	return b.String()
 }
 
-// finish writes the closing line and reports whether all is well.
+// finish writes the final summary and reports whether the run succeeded.
 func (s *summary) finish() bool {
 	if s.passed+s.failed == 0 {
 		fmt.Fprintln(s.w, "no test has run")
@@ -268,7 +268,7 @@ func (s *summary) finish() bool {
 	for _, command := range slices.Sorted(maps.Keys(s.otherSuites)) {
 		fmt.Fprintf(s.w, "left to '%s': %d\n", command, s.otherSuites[command])
 	}
-	fmt.Fprint(s.w, strings.Join(s.skips, ""), strings.Join(s.again, ""))
+	fmt.Fprint(s.w, strings.Join(s.skips, ""), strings.Join(s.recap, ""))
 	fmt.Fprintf(s.w, "%d passed, %d failed, %d skipped", s.passed, s.failed, s.skipped)
 	if len(s.repeats) > 0 {
 		fmt.Fprintf(s.w, "; %s", s.repeats[0])

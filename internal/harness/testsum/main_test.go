@@ -30,7 +30,7 @@ const good = `{"Action":"start","Package":"p"}
 {"Action":"pass","Package":"p","Elapsed":0.5}
 `
 
-func TestGood(t *testing.T) {
+func TestPassingRun(t *testing.T) {
 	out, ok := sum(t, "", good)
 	want := "ok    p 0.5s\nSKIP  p TestB\n    b_test.go:1: no namespace here\n1 passed, 0 failed, 1 skipped\n"
 	if !ok || out != want {
@@ -72,7 +72,7 @@ func TestFailures(t *testing.T) {
 	} {
 		out, ok := sum(t, "", c.in)
 		if ok {
-			t.Errorf("%s: taken for good", name)
+			t.Errorf("%s: reported as a success", name)
 		}
 		for _, w := range c.want {
 			if !strings.Contains(out, w) {
@@ -82,8 +82,8 @@ func TestFailures(t *testing.T) {
 	}
 }
 
-// Whoever sees only the end of CI's output has to learn what failed.
-func TestFailuresStandAtTheEnd(t *testing.T) {
+// The end of the CI output alone must show what failed.
+func TestFailuresAreRepeatedAtTheEnd(t *testing.T) {
 	in := good
 	for i := range 100 {
 		in += fmt.Sprintf(`{"Action":"output","Package":"q","Test":"TestC","Output":"line %d\n"}`+"\n", i)
