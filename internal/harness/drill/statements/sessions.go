@@ -146,5 +146,6 @@ var (
 		{"transactions", transactions}, {"xa", xa},
 		{"locks", locks}, {"temporary", temporary}, {"prepared", prepared},
 	}
-	readers = []scene{{"upkeep", administration}, {"upkeep", administration}, {"temporary", temporary}, {"locks", locks}, {"writes", writes}, {"prepared", prepared}}
+	readers = []scene{{"upkeep", administration}, {"upkeep", administration}, {"temporary", temporary}, {"locks", locks},
+		{"writes", writes}, {"prepared", prepared}}
 )
