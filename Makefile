@@ -1,9 +1,10 @@
-# 'make help' lists the targets. CONTRIBUTING.md describes the test suites.
+# 'make help' lists the common targets, and 'make help-all' all of them.
+# CONTRIBUTING.md describes the test suites.
 
 SHELL         := /bin/bash
 .SHELLFLAGS   := -o pipefail -ec
 .DEFAULT_GOAL := build
-# Every target that 'make help' lists is phony.
+# Every target that 'make help-all' lists is phony.
 .PHONY: $(shell awk -F: '/^[a-z0-9-]+:/ {print $$1}' Makefile)
 
 export GO     ?= go
@@ -61,7 +62,12 @@ S3_SERVER  = $(CACHE)/versitygw-$(S3_VERSION)
 
 ##@ Build and run
 
-help: ## list the targets
+COMMON = build demo test-short test test-e2e race check test-long bench packages clean help-all
+
+help: ## list the common targets
+	@awk -F':.*## ' '/^[a-z0-9-]+:.*## / && index(" $(COMMON) ", " " $$1 " ") {printf "  %-12s %s\n", $$1, $$2}' Makefile
+
+help-all: ## list all targets
 	@awk -F':.*## ' '/^##@/ {printf "%s%s\n", n++ ? "\n" : "", substr($$0, 5)} /^[a-z0-9-]+:.*## / {printf "  %-16s %s\n", $$1, $$2}' Makefile
 
 build: ## build bin/phxsql
