@@ -15,6 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/client"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/rowevent"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
@@ -384,8 +385,10 @@ func BenchmarkServeFraming(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	d := &dump{s: s, cursor: cursor}
+	d := &dump{s: s, ctx: b.Context(), cursor: cursor, given: &gtid.Set{}}
 	d.out = eventWriter{packets: wire.PacketWriter{W: bufio.NewWriterSize(io.Discard, sendBuffer)}}
+	d.keyless = rowevent.NewKeylessRewriter(d.out.write, s.o.ServerVersion)
+	defer d.keyless.Close()
 	var v entry.Value
 	b.SetBytes(int64(len(data)))
 	b.ReportAllocs()
