@@ -141,7 +141,7 @@ func (b *Backup) Run(ctx context.Context) {
 func (b *Backup) serve(ctx context.Context, c config.Backup, cluster string) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	b.updateStatus(func(s *api.Backup) { *s = api.Backup{Target: c.Target} })
+	b.updateStatus(func(s *api.Backup) { *s = api.Backup{Target: c.Target, Unexamined: true} })
 	defer b.stopSending()
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -150,7 +150,7 @@ func (b *Backup) serve(ctx context.Context, c config.Backup, cluster string) {
 			s, err := b.open(c, cluster) // fails until a bucket's credentials exist
 			if b.recordResult("target", err); err == nil {
 				err = s.run(ctx)
-				b.updateStatus(func(s *api.Backup) { *s = api.Backup{Target: c.Target} })
+				b.updateStatus(func(s *api.Backup) { *s = api.Backup{Target: c.Target, Unexamined: true} })
 			}
 			return err
 		})
