@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/harness/demo"
+	"github.com/phxsql/phxsql/internal/lab/demo"
 )
 
 // demoStopTimeout is how long 'demo stop' waits.

@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 

@@ -10,8 +10,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/harness/drill"
-	"github.com/phxsql/phxsql/internal/harness/netlab"
+	"github.com/phxsql/phxsql/internal/lab/drill"
+	"github.com/phxsql/phxsql/internal/lab/netlab"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 )
 

@@ -18,8 +18,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/harness/drill"
-	"github.com/phxsql/phxsql/internal/harness/netlab"
+	"github.com/phxsql/phxsql/internal/lab/drill"
+	"github.com/phxsql/phxsql/internal/lab/netlab"
 )
 
 // haproxy is a system behind HAProxy.

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/harness/drill"
-	"github.com/phxsql/phxsql/internal/harness/netlab"
+	"github.com/phxsql/phxsql/internal/lab/drill"
+	"github.com/phxsql/phxsql/internal/lab/netlab"
 )
 
 // semisync is lossless semi-synchronous replication: a commit waits for one replica. With durable

@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/harness/drill"
-	"github.com/phxsql/phxsql/internal/harness/netlab"
+	"github.com/phxsql/phxsql/internal/lab/drill"
+	"github.com/phxsql/phxsql/internal/lab/netlab"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 )
 

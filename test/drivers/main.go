@@ -32,7 +32,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/lab/drill"
 )
 
 // errDeadlock is the error that tells a client that its transaction was rolled back.

@@ -16,7 +16,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/lab/drill"
 )
 
 // pool is a running client process, with the results that it has reported.

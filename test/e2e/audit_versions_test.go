@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/harness/drill"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/lab/drill"
 )
 
 var previousRelease = flag.String("previous", "", "a phxsql binary of an earlier release, for the tests named DuringUpgrade")

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/lab/drill"
 )
 
 // faultProxy is a TCP proxy to a server that can simulate a network partition.

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/harness/drill"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/lab/drill"
 )
 
 // TestClonesKeepPreparedXATransactions clones the master and then a follower while XA transactions

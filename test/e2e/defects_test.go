@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/cluster/inputs"
-	"github.com/phxsql/phxsql/internal/harness/drill"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/internal/mysql/errcode"
 )
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/lab/drill"
 )
 
 // login runs a query as a test account, and returns the client's output.

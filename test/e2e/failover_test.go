@@ -4,7 +4,7 @@ import (
 	"context"
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/lab/drill"
 )
 
 // injectUnderLoad injects a fault the given number of times under load, and then verifies the

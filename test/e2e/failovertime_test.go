@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/events"
-	"github.com/phxsql/phxsql/internal/harness/drill"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/lab/drill"
 )
 
 // TestFailoverTimeIsReported blocks the appliers at known points with locks, and checks that the

@@ -12,7 +12,7 @@ import (
 	mysql "github.com/go-sql-driver/mysql"
 
 	"github.com/phxsql/phxsql/internal/admin/events"
-	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/lab/drill"
 )
 
 // followerCluster is a cluster, with the state that TestFollowersMatchMaster keeps between rounds.

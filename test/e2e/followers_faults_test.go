@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/harness/drill"
 	"github.com/phxsql/phxsql/internal/harness/failoverdiff"
+	"github.com/phxsql/phxsql/internal/lab/drill"
 )
 
 // longestBacklog ends a reader's lock even if the master has not been removed: a statement on the

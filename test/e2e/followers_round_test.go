@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/harness/drill"
 	"github.com/phxsql/phxsql/internal/harness/failoverdiff"
+	"github.com/phxsql/phxsql/internal/lab/drill"
 )
 
 // followerRound is one failover of TestFollowersMatchMaster.

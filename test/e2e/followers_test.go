@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/harness/drill"
 	"github.com/phxsql/phxsql/internal/harness/failoverdiff"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/lab/drill"
 )
 
 var (

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/lab/drill"
 )
 
 // TestLeaseChangeUnderLoad lengthens and shortens the lease while clients write, and kills the

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/lab/drill"
 )
 
 // joinNode adds a node with 'phxsql join', and waits until the membership equals want, a list of

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/lab/drill"
 )
 
 // logReader reads the cluster's binary log with mysqlbinlog for the lifetime of the cluster, like a

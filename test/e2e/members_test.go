@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/lab/drill"
 )
 
 // smallLog configures a log that is purged as soon as the members' mysqld servers allow it.

@@ -20,9 +20,9 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/inventory"
-	"github.com/phxsql/phxsql/internal/harness/netlab"
 	"github.com/phxsql/phxsql/internal/harness/php"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/lab/netlab"
 	"github.com/phxsql/phxsql/internal/platform/ticks"
 )
 

@@ -20,8 +20,8 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/phxsql/phxsql/internal/harness/drill/statements"
 	"github.com/phxsql/phxsql/internal/harness/tablegen"
+	"github.com/phxsql/phxsql/internal/lab/drill/statements"
 )
 
 // Statements that the load omits. docs/operating/migration-testing.md gives the reasons.

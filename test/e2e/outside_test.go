@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/harness/drill"
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
+	"github.com/phxsql/phxsql/internal/lab/drill"
 )
 
 // externalReplica is a MySQL server that is not a member, and replicates from the cluster as from

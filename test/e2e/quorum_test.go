@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/lab/drill"
 )
 
 // TestNoAcknowledgementWithoutQuorum kills both followers. The master's lease outlasts the ten

@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/lab/drill"
 )
 
 // failureMode is a way in which a node fails and is brought back. Recovery does no more than an

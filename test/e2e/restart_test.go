@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/lab/drill"
 )
 
 // TestAForgottenStatementIsNotRepeated kills a master that has executed statements which changed

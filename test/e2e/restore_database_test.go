@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/harness/drill"
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
+	"github.com/phxsql/phxsql/internal/lab/drill"
 )
 
 // An account with privileges on one database restores it after DROP DATABASE, on all members.

@@ -19,8 +19,8 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/events"
-	"github.com/phxsql/phxsql/internal/harness/drill"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 

@@ -12,10 +12,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/harness/drill"
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/harness/sessiondiff"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/lab/drill"
 )
 
 // sessionFaultCycle begins with the four batches of the fixed sample.

@@ -11,7 +11,7 @@ import (
 
 	mysql "github.com/go-sql-driver/mysql"
 
-	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/lab/drill"
 )
 
 // maxAttempts limits the attempts to get a commit in flight. On a busy machine, the node may detect

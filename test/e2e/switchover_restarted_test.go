@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/lab/drill"
 )
 
 // A restarted member cannot be elected for one lease. A switchover to it waits for that, or is

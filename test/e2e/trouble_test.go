@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/lab/drill"
 )
 
 // TestOperators subjects one cluster to disruptive actions of operators and careless clients.

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/lab/drill"
 )
 
 // TestUnconfirmedDDLIsUndone kills a master while it waits for a quorum for DDL that no other node

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/lab/drill"
 )
 
 // warmFollowers waits until each server's buffer pool dump lists the pages of a new table. A

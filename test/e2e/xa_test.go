@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/harness/drill"
+	"github.com/phxsql/phxsql/internal/lab/drill"
 )
 
 // TestPreparedTransactionsSurvive prepares XA transactions, and kills nodes before the application

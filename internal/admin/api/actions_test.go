@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/harness/netlab"
+	"github.com/phxsql/phxsql/internal/lab/netlab"
 )
 
 // The action log records state-changing requests, including refused ones. It omits read-only and

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/harness/netlab"
+	"github.com/phxsql/phxsql/internal/lab/netlab"
 )
 
 // The name of the store's only bucket, and its credentials.

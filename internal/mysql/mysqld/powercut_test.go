@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/harness/powerloss"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/lab/powerloss"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 )
 

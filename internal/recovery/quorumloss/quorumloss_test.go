@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/harness/netlab"
+	"github.com/phxsql/phxsql/internal/lab/netlab"
 	"github.com/phxsql/phxsql/paxos"
 )
 

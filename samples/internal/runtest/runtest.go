@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/harness/netlab"
+	"github.com/phxsql/phxsql/internal/lab/netlab"
 )
 
 // Addrs returns n addresses on the loopback interface that are free.

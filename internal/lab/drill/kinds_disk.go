@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/harness/powerloss"
+	"github.com/phxsql/phxsql/internal/lab/powerloss"
 )
 
 // Disk faults. All of them require Options.Disks.

@@ -13,7 +13,7 @@ import (
 	mysql "github.com/go-sql-driver/mysql"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/harness/history"
+	"github.com/phxsql/phxsql/internal/lab/history"
 )
 
 func TestScheduleIsDeterministic(t *testing.T) {

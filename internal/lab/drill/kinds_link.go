@@ -6,7 +6,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/harness/netlab"
+	"github.com/phxsql/phxsql/internal/lab/netlab"
 )
 
 // linkShaper selects the traffic shaping of a node's outgoing and incoming packets.

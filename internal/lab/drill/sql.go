@@ -12,7 +12,7 @@ import (
 
 	mysql "github.com/go-sql-driver/mysql"
 
-	"github.com/phxsql/phxsql/internal/harness/drill/statements"
+	"github.com/phxsql/phxsql/internal/lab/drill/statements"
 )
 
 // Parameters of the sql workload.

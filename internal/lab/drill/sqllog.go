@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/harness/drill/statements"
+	"github.com/phxsql/phxsql/internal/lab/drill/statements"
 )
 
 const (

@@ -15,7 +15,7 @@ import (
 
 	mysql "github.com/go-sql-driver/mysql"
 
-	"github.com/phxsql/phxsql/internal/harness/netlab"
+	"github.com/phxsql/phxsql/internal/lab/netlab"
 	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 

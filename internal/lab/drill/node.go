@@ -15,8 +15,8 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/consensus/host"
-	"github.com/phxsql/phxsql/internal/harness/netlab"
-	"github.com/phxsql/phxsql/internal/harness/powerloss"
+	"github.com/phxsql/phxsql/internal/lab/netlab"
+	"github.com/phxsql/phxsql/internal/lab/powerloss"
 )
 
 // stopTimeout limits a graceful stop of a node.

@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/harness/history"
+	"github.com/phxsql/phxsql/internal/lab/history"
 )
 
 // Parameters of the list-append workloads. The keys change periodically, so that lists stay short.

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/phxsql/phxsql/internal/harness/powerloss"
+	"github.com/phxsql/phxsql/internal/lab/powerloss"
 )
 
 // The parts of a node's disk into which faults can be injected separately. Both are subdirectories

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/harness/drill/statements"
+	"github.com/phxsql/phxsql/internal/lab/drill/statements"
 )
 
 func TestStatementLogReportsStatements(t *testing.T) {
