@@ -18,37 +18,40 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Tokens for the admin API stand in the log as join tokens do, under a key of their own: no
-// release takes one for the other. Each member judges them by what it has read of the log.
+// Admin API tokens are stored in the log like join tokens, but under a separate key prefix, so that
+// no release confuses the two. Each member validates them against the part of the log that it has
+// read.
 
-// AccessKey is in front of the id of a token for the admin API in the settings. The value is a
-// tokenRecord.
+// AccessKey is the settings key prefix for admin API tokens. The token ID follows it, and the value
+// is a tokenRecord.
 const AccessKey = "access."
 
-// The calls to the leader about tokens for the admin API. Older releases do not know them.
+// RPCs to the leader for admin API tokens. Older releases do not support them.
 const (
 	callAddAccess    = "access_add"    // addTokenRequest -> tokenRecord
 	callRevokeAccess = "access_revoke" // api.RevokeRequest -> api.TokenInfo
 )
 
-// createAccess makes a token for the admin API.
+// createAccess creates an admin API token.
 func (t *TokenService) createAccess(ctx context.Context, req api.TokenRequest) (api.TokenResult, error) {
 	life := time.Duration(req.Lifetime)
 	if life != 0 && life < time.Second {
-		return api.TokenResult{}, api.BadRequest("bad_lifetime", fmt.Sprintf("%v is not a valid token lifetime", life), "use at least one second, or 0 for a token that never expires")
+		return api.TokenResult{}, api.BadRequest("bad_lifetime", fmt.Sprintf("%v is not a valid token lifetime", life),
+			"use at least one second, or 0 for a token that never expires")
 	}
 	secret := rand.Text()
 	var r tokenRecord
 	err := t.o.Peers.CallLeader(ctx, callAddAccess, addTokenRequest{Hash: hashToken(secret), Role: req.Role, Name: req.Name, Lifetime: req.Lifetime, By: req.By}, &r)
 	if err != nil {
-		return api.TokenResult{}, knownToLeader(err)
+		return api.TokenResult{}, explainOldLeader(err)
 	}
 	token := identity.Access{Secret: secret, Authority: t.o.Secret.AuthorityKey()}
 	return api.TokenResult{ID: tokenID(r.Hash), Token: token.String(), Role: r.Role, Name: r.Name, Expires: r.Expires}, nil
 }
 
-// knownToLeader explains the error of a leader that does not know such tokens yet.
-func knownToLeader(err error) error {
+// explainOldLeader adds an upgrade hint to the error of a leader that does not support admin API
+// tokens.
+func explainOldLeader(err error) error {
 	var answered *transport.CallError
 	if !errors.As(err, &answered) {
 		return err
@@ -69,14 +72,15 @@ func (t *TokenService) onAddAccess(ctx context.Context, _ paxos.NodeID, req addT
 	_, err := t.o.Change(ctx, func(s *journal.Settings) (entry.Change, error) {
 		same := func(o tokenRecord) bool { return o.Name == r.Name && o.state(now) == api.TokenValid }
 		if slices.ContainsFunc(recordsOf(s, AccessKey), same) {
-			return entry.Change{}, api.Refused("token_name_taken", fmt.Sprintf("a token named %q already exists", r.Name), "choose another name, or revoke that one: phxsql token list")
+			return entry.Change{}, api.Refused("token_name_taken", fmt.Sprintf("a token named %q already exists", r.Name),
+				"choose another name, or revoke that one: phxsql token list")
 		}
 		return addToken(s, r, now)
 	})
 	return r, err
 }
 
-// Bearer returns whose token for the admin API it is, and what they may do.
+// Bearer authenticates an admin API token and returns the caller's name and role.
 func (t *TokenService) Bearer(text string) (api.Caller, error) {
 	again := "create a new one: phxsql token create --role look"
 	a, err := identity.ParseAccess(text)
@@ -90,13 +94,14 @@ func (t *TokenService) Bearer(text string) (api.Caller, error) {
 	return bearer(s, a.Secret, time.Now())
 }
 
-// bearer judges the secret of a token.
+// bearer validates a token's secret against the stored records.
 func bearer(s *journal.Settings, secret string, now time.Time) (api.Caller, error) {
 	hash := hashToken(secret)
 	var r tokenRecord
 	v, ok := s.Values[AccessKey+tokenID(hash)]
 	if !ok || json.Unmarshal([]byte(v.Value), &r) != nil || subtle.ConstantTimeCompare([]byte(r.Hash), []byte(hash)) != 1 {
-		return api.Caller{}, api.Unauthenticated("unknown_token", "this node does not know the token", "it was revoked or expired more than a week ago, or it has not reached this node yet: see 'phxsql token list'")
+		return api.Caller{}, api.Unauthenticated("unknown_token", "this node does not know the token",
+			"it was revoked or expired more than a week ago, or it has not reached this node yet: see 'phxsql token list'")
 	}
 	if state := r.state(now); state != api.TokenValid {
 		return api.Caller{}, api.Unauthenticated("token_"+state, fmt.Sprintf("the token %q is %s", r.Name, state), "create a new one: phxsql token create --role "+r.Role)

@@ -10,26 +10,26 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/identity"
 )
 
-// access adds a token for the admin API that is called by its secret.
-func (s *settingsOf) access(t *testing.T, secret, role string, made, expires time.Time) string {
+// access adds an admin API token whose name is its secret.
+func (s *testSettings) access(t *testing.T, secret, role string, made, expires time.Time) string {
 	t.Helper()
 	r := tokenRecord{Hash: hashToken(secret), Name: secret, Role: role, Made: made, Expires: expires}
 	c, err := addToken(&s.Settings, r, made)
-	s.take(t, c, err)
+	s.apply(t, c, err)
 	return tokenID(r.Hash)
 }
 
-// A token for the admin API is good again and again, until it is revoked or its time is over. It
-// lets no machine in, and a join token opens nothing.
+// An admin API token is reusable until it is revoked or expires. It cannot be used to join, and a
+// join token grants no API access.
 func TestAccessTokens(t *testing.T) {
 	now := time.Now()
-	var s settingsOf
+	var s testSettings
 	s.access(t, "prometheus", "look", now, time.Time{})
 	s.access(t, "hour", "operate", now, now.Add(time.Hour))
 	gone := s.access(t, "gone", "members", now, time.Time{})
 	s.add(t, "joins", "voter", now)
 	r, c, err := revokeToken(&s.Settings, api.RevokeRequest{ID: gone}, now)
-	if s.take(t, c, err); r.state(now) != api.TokenRevoked {
+	if s.apply(t, c, err); r.state(now) != api.TokenRevoked {
 		t.Errorf("after its revocation it is %s", r.state(now))
 	}
 	for _, c := range []struct {
@@ -49,18 +49,18 @@ func TestAccessTokens(t *testing.T) {
 	if got := s.use(t, "prometheus", now); got != "unknown_token" {
 		t.Errorf("a machine joins with a token for monitoring: %q", got)
 	}
-	s.access(t, "later", "look", now.Add(rememberToken+time.Minute), time.Time{})
+	s.access(t, "later", "look", now.Add(tokenRetention+time.Minute), time.Time{})
 	if list := recordsOf(&s.Settings, AccessKey); len(list) != 3 || len(tokensOf(&s.Settings)) != 1 {
-		t.Errorf("a week after its end a token is remembered, or another is not: %+v", list)
+		t.Errorf("wrong tokens retained after a week: %+v", list)
 	}
 	for key, v := range s.Values {
 		if strings.Contains(v.Value, `"hash":"prometheus`) || strings.Contains(key, "prometheus") {
-			t.Errorf("the token itself stands in the settings: %s=%s", key, v.Value)
+			t.Errorf("the token's secret is stored in the settings: %s=%s", key, v.Value)
 		}
 	}
 }
 
-// What is not a token of this cluster is refused before it is looked up.
+// Malformed tokens and those of other clusters are rejected before the lookup.
 func TestBearerRefusesOtherTokens(t *testing.T) {
 	secret, err := identity.NewSecret([]byte(strings.Repeat("x", identity.MinSecret)))
 	if err != nil {

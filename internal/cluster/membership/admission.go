@@ -19,15 +19,15 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// RetiredKey is the setting that holds the ids of former members, ascending, with commas.
-// No file can have it.
+// RetiredKey is the setting that holds the IDs of former members, in ascending order and separated
+// by commas. It cannot be set in a configuration file.
 const RetiredKey = "members.retired"
 
-// ids are the ids of members, present and former ones. An id is never used again: the logs of
-// the others may hold what its first bearer has promised.
-type ids map[paxos.NodeID]bool
+// idSet is a set of current or former member IDs. An ID is never reused, because the logs of other
+// members may contain promises made by its first owner.
+type idSet map[paxos.NodeID]bool
 
-func idsOf(ms paxos.Members, s *journal.Settings) ids {
+func idsOf(ms paxos.Members, s *journal.Settings) idSet {
 	used := retired(s)
 	for _, m := range ms.List {
 		used[m.ID] = true
@@ -35,9 +35,9 @@ func idsOf(ms paxos.Members, s *journal.Settings) ids {
 	return used
 }
 
-// retired are the ids of former members, as far as they are known.
-func retired(s *journal.Settings) ids {
-	used := ids{}
+// retired returns the recorded IDs of former members.
+func retired(s *journal.Settings) idSet {
+	used := idSet{}
 	for text := range strings.SplitSeq(s.Values[RetiredKey].Value, ",") {
 		if id, err := strconv.ParseUint(text, 10, 64); err == nil {
 			used[paxos.NodeID(id)] = true
@@ -52,7 +52,7 @@ func UsedIDs(s *journal.Settings) (former, registered []paxos.NodeID) {
 	return slices.Sorted(maps.Keys(t.former)), slices.Sorted(maps.Keys(t.keys))
 }
 
-func (u ids) text() string {
+func (u idSet) text() string {
 	var list []string
 	for _, id := range slices.Sorted(maps.Keys(u)) {
 		list = append(list, fmt.Sprint(id))
@@ -60,8 +60,8 @@ func (u ids) text() string {
 	return strings.Join(list, ",")
 }
 
-// free names ids that can be used: those behind all that are known.
-func (u ids) free() string {
+// free lists, for use in hints, the first IDs above all known ones.
+func (u idSet) free() string {
 	next := paxos.NodeID(1)
 	for id := range u {
 		next = max(next, id+1)
@@ -69,21 +69,21 @@ func (u ids) free() string {
 	return fmt.Sprintf("%d, %d, %d, ...", next, next+1, next+2)
 }
 
-func (u ids) taken(why string) *api.Error {
+func (u idSet) taken(why string) *api.Error {
 	return api.Refused("id_taken", why, "set node.id to an ID that was never used: "+u.free()+"; use --replace to replace an old member")
 }
 
-// newcomer is a node that may join.
+// newcomer describes a node that has passed the admission checks.
 type newcomer struct {
-	used    ids
-	replace paxos.NodeID // whose place it takes; 0 is nobody's
-	// dead says that the replaced member's address is the newcomer's now: it leaves at once,
-	// since nobody can reach it any more.
+	used    idSet
+	replace paxos.NodeID // the member that it replaces, or 0
+	// dead is set if the new node has taken over the replaced member's address. That member is then
+	// unreachable, so it is removed immediately.
 	dead bool
 }
 
-// Admit refuses a node that could not join. Who dies and is replaced at once was heard of a moment
-// ago: then it waits until the member is silent for long enough, or clearly lives.
+// Admit returns an error if the node cannot join. A member that is replaced right after it failed
+// still appears alive, so Admit waits until that member has timed out or is clearly running.
 func (s *Service) Admit(ctx context.Context, req api.AddRequest) error {
 	ctx, cancel := context.WithTimeout(ctx, peers.AliveFor+time.Second)
 	defer cancel()
@@ -93,24 +93,25 @@ func (s *Service) Admit(ctx context.Context, req api.AddRequest) error {
 		if !errors.As(err, &named) || named.Name != memberAlive {
 			return err
 		}
-		if retry.Sleep(ctx, aliveLook) != nil {
+		if retry.Sleep(ctx, alivePollInterval) != nil {
 			return err
 		}
 	}
 }
 
-// memberAlive is the refusal of a node that takes the address of a member which lives; aliveLook is
-// how often that is looked at again.
+// memberAlive is the error name for a node that claims the address of a live member.
+// alivePollInterval is the interval between rechecks.
 const (
-	memberAlive = "member_alive"
-	aliveLook   = 100 * time.Millisecond
+	memberAlive       = "member_alive"
+	alivePollInterval = 100 * time.Millisecond
 )
 
 func (s *Service) admit(ms paxos.Members, req api.AddRequest) (newcomer, error) {
 	settings, _ := s.o.Settings()
 	n, err := admit(ms, settings, req)
 	if err == nil && n.dead && s.alive(n.replace) {
-		return n, api.Unavailable(memberAlive, fmt.Sprintf("member %d, which is to be replaced, is still running at %s", n.replace, req.Peer), "stop it first, or give the new node a different address")
+		return n, api.Unavailable(memberAlive, fmt.Sprintf("member %d, which is to be replaced, is still running at %s", n.replace, req.Peer),
+			"stop it first, or give the new node a different address")
 	}
 	return n, err
 }
@@ -120,7 +121,8 @@ func (s *Service) alive(id paxos.NodeID) bool {
 	return ok
 }
 
-// admit judges a node by what the log says. One that is a member already may ask again.
+// admit checks a join request against the membership and settings. An existing member may repeat
+// its request.
 func admit(ms paxos.Members, s *journal.Settings, req api.AddRequest) (newcomer, error) {
 	n := newcomer{used: idsOf(ms, s)}
 	if api.RoleOf(req.Role) == 0 {
@@ -162,7 +164,7 @@ func addressTaken(id paxos.NodeID, addr string) *api.Error {
 		fmt.Sprintf("use the peer address of the new machine; if member %d is permanently lost, replace it: --replace %d", id, id))
 }
 
-// replaced finds the member whose place a node takes, by name or id. It may have left already.
+// replaced looks up the member to be replaced, by name or ID. It may already have been removed.
 func replaced(ms paxos.Members, s *journal.Settings, who string) (paxos.NodeID, error) {
 	var found []paxos.NodeID
 	for _, m := range ms.List {
@@ -185,8 +187,8 @@ func replaced(ms paxos.Members, s *journal.Settings, who string) (paxos.NodeID, 
 	return 0, api.BadRequest("ambiguous_member", fmt.Sprintf("several members have the name %q", who), "specify the member by its ID")
 }
 
-// retire writes down that the ids of members are not to be used again, and that they know the
-// cluster's secret. A member leaves all the same if that fails: Keys.Keep does it later.
+// retire records that the members' IDs must not be reused and that they know the cluster secret. If
+// this fails, the member is still removed, and Keys.RunRegistration records it later.
 func (s *Service) retire(ctx context.Context, gone ...paxos.NodeID) bool {
 	_, err := s.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		used := retired(now)
@@ -200,7 +202,7 @@ func (s *Service) retire(ctx context.Context, gone ...paxos.NodeID) bool {
 			return entry.Change{}, nil
 		}
 		c := entry.Change{Set: map[string]string{RetiredKey: used.text()}}
-		return c, trustOf(now).leave(now, c.Set, s.o.Group.Leader().Members, used, s.o.Keys.taken())
+		return c, trustOf(now).markCompromised(now, c.Set, s.o.Group.Leader().Members, used, s.o.Keys.acceptedSecrets())
 	})
 	if err != nil {
 		s.o.Logger.Warn("IDs of former members not recorded", telemetry.KeyMembers, fmt.Sprint(gone), telemetry.KeyError, err)

@@ -10,20 +10,21 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Who cannot join is refused at once, with ids that can be used; a dead member's place may be
-// taken at its own address.
+// A node that cannot join is rejected immediately, with a hint that lists free IDs. A replacement
+// may reuse the address of the dead member.
 func TestAdmission(t *testing.T) {
 	ms := paxos.Members{Cluster: "c", List: []paxos.Member{
-		{ID: 1, Role: paxos.Voter, Addr: "db1:3308", Name: "a"}, {ID: 2, Role: paxos.Voter, Addr: "db2:3308", Name: "b"}, {ID: 5, Role: paxos.Voter, Addr: "db5:3308", Name: "b"},
+		{ID: 1, Role: paxos.Voter, Addr: "db1:3308", Name: "a"}, {ID: 2, Role: paxos.Voter, Addr: "db2:3308", Name: "b"},
+		{ID: 5, Role: paxos.Voter, Addr: "db5:3308", Name: "b"},
 	}}
 	s := &journal.Settings{Values: map[string]journal.Setting{RetiredKey: {Value: "3,7"}}}
 	for _, c := range []struct {
 		req     api.AddRequest
-		refused string // name of the refusal
+		refused string // expected error name
 		dead    bool
 	}{
 		{api.AddRequest{ID: 8, Peer: "db8:3308"}, "", false},
-		{api.AddRequest{ID: 5, Peer: "db5:3308"}, "", false}, // asks again
+		{api.AddRequest{ID: 5, Peer: "db5:3308"}, "", false}, // repeated request
 		{api.AddRequest{ID: 5, Peer: "other:3308"}, "id_taken", false},
 		{api.AddRequest{ID: 3, Peer: "db3:3308"}, "id_taken", false},
 		{api.AddRequest{ID: 8, Peer: "db2:3308"}, "address_taken", false},

@@ -22,7 +22,7 @@ const bindingFileName = "address.json"
 type Binding struct {
 	Format int    `json:"format"` // 1
 	Peer   string `json:"peer"`
-	// Moves counts the times that an operator has moved the member; see paxos.Member.
+	// Moves is the number of times that an operator has moved the member; see paxos.Member.
 	Moves uint64 `json:"moves,omitempty"`
 	// Others are the new addresses of members that were moved at the same time.
 	Others map[paxos.NodeID]string `json:"others,omitempty"`

@@ -50,14 +50,14 @@ func TestBind(t *testing.T) {
 	}
 }
 
-func TestSwappedDiskIsNamed(t *testing.T) {
+func TestBindHintsAtSwappedDisks(t *testing.T) {
 	ms := paxos.Members{Cluster: "X", List: []paxos.Member{{ID: 1, Addr: "db1:3308"}, {ID: 2, Addr: "db2:3308"}}}
 	if _, err := Bind(t.TempDir(), ms, 1, "db2:3308", true); err == nil || !strings.Contains(api.HintOf(err), "swapped: attach this one to db1") {
 		t.Errorf("%v; hint: %s", err, api.HintOf(err))
 	}
 }
 
-func TestDiskLeftBehindIsRefused(t *testing.T) {
+func TestOldDiskOfMovedMemberIsRejected(t *testing.T) {
 	m := paxos.Member{ID: 1, Addr: "new:3308", Moves: 1}
 	for h, refused := range map[transport.Hello]bool{
 		{Peer: "new:3308", Moves: 1}:   false,
@@ -66,7 +66,7 @@ func TestDiskLeftBehindIsRefused(t *testing.T) {
 		{Peer: "old:3308"}:             true,
 		{Peer: "other:3308", Moves: 1}: true,
 	} {
-		if err := judgeAddress(m, h); errors.Is(err, transport.ErrDuplicateNode) != refused {
+		if err := checkAddress(m, h); errors.Is(err, transport.ErrDuplicateNode) != refused {
 			t.Errorf("%+v: %v", h, err)
 		}
 	}

@@ -16,21 +16,21 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// changeLimit is how long a change of the membership may take.
-const changeLimit = 30 * time.Second
+// changeTimeout is the timeout for a membership change.
+const changeTimeout = 30 * time.Second
 
-// The calls to the leader about members. All may be repeated.
+// Membership RPCs to the leader. All are idempotent.
 const (
-	callAdd     = "member_add"     // api.AddRequest: admit a node that is up and new, as a learner
-	callPromote = "member_promote" // promoteRequest: give a member that has caught up its role
+	callAdd     = "member_add"     // api.AddRequest: add a new, running node as a learner
+	callPromote = "member_promote" // promoteRequest: assign a caught-up member its final role
 	callRemove  = "member_remove"  // removeRequest
-	callRole    = "member_role"    // roleRequest: make a learner a voter, or the other way round
+	callRole    = "member_role"    // roleRequest: change a learner to a voter, or vice versa
 )
 
 type promoteRequest struct {
 	ID      paxos.NodeID `json:"id"`
 	Role    string       `json:"role"`
-	Replace paxos.NodeID `json:"replace,omitempty"` // leaves in the same moment
+	Replace paxos.NodeID `json:"replace,omitempty"` // removed in the same change
 }
 
 type removeRequest struct {
@@ -43,13 +43,13 @@ type roleRequest struct {
 	Role string       `json:"role"`
 }
 
-// AddMember admits a node; it may be asked of any member.
+// AddMember adds a node to the cluster. It can be called on any member.
 func (s *Service) AddMember(ctx context.Context, req api.AddRequest) (api.MembersResult, error) {
 	var res api.MembersResult
 	return res, s.o.Peers.CallLeader(ctx, callAdd, req, &res)
 }
 
-// RemoveMember removes a member; it may be asked of any member. The leader hands over
+// RemoveMember removes a member. It can be called on any member. A leader transfers leadership
 // before it is removed.
 func (s *Service) RemoveMember(ctx context.Context, who string, force bool) (api.MembersResult, error) {
 	var res api.MembersResult
@@ -57,14 +57,14 @@ func (s *Service) RemoveMember(ctx context.Context, who string, force bool) (api
 	if err != nil {
 		return res, err
 	}
-	if err := s.moveAway(ctx, id); err != nil {
+	if err := s.transferLeadershipFrom(ctx, id); err != nil {
 		return res, err
 	}
 	return res, s.o.Peers.CallLeader(ctx, callRemove, removeRequest{id, force}, &res)
 }
 
-// moveAway makes another member the master and leader if this one is it.
-func (s *Service) moveAway(ctx context.Context, id paxos.NodeID) error {
+// transferLeadershipFrom makes another member the master and leader if member id is the leader.
+func (s *Service) transferLeadershipFrom(ctx context.Context, id paxos.NodeID) error {
 	if s.o.Group.Leader().Leader != id {
 		return nil
 	}
@@ -86,17 +86,17 @@ func (s *Service) moveAway(ctx context.Context, id paxos.NodeID) error {
 	}
 }
 
-// onAdd admits a node that is up and new as a learner. It gets the data, and asks for
-// its role when it has caught up.
+// onAdd adds a new, running node as a learner. The node then obtains the data, and requests its
+// final role once it has caught up.
 func (s *Service) onAdd(ctx context.Context, _ paxos.NodeID, req api.AddRequest) (api.MembersResult, error) {
-	if err := s.Admit(ctx, req); err != nil { // may wait, which no other change should
+	if err := s.Admit(ctx, req); err != nil { // may block, so it runs outside the change lock
 		return api.MembersResult{}, err
 	}
 	return s.changeMembers(ctx, func(ms paxos.Members) ([]paxos.Member, error) { return s.withNew(ctx, ms, req) })
 }
 
-// withNew are the members with a new node, which is invited; the same ones if it is a member
-// already.
+// withNew invites a new node and returns the member list that includes it. The list is unchanged if
+// the node is already a member.
 func (s *Service) withNew(ctx context.Context, ms paxos.Members, req api.AddRequest) ([]paxos.Member, error) {
 	n, err := s.admit(ms, req)
 	if err != nil {
@@ -118,7 +118,7 @@ func (s *Service) withNew(ctx context.Context, ms paxos.Members, req api.AddRequ
 			return nil, err
 		}
 	}
-	if err := s.o.Keys.learn(ctx, req.ID, ans.Key); err != nil {
+	if err := s.o.Keys.register(ctx, req.ID, ans.Key); err != nil {
 		return nil, err
 	}
 	list := slices.Clone(ms.List)
@@ -129,13 +129,12 @@ func (s *Service) withNew(ctx context.Context, ms paxos.Members, req api.AddRequ
 	return append(list, paxos.Member{ID: req.ID, Role: paxos.Learner, Log: ans.Log, Addr: req.Peer, Name: cmp.Or(req.Name, ans.Name)}), nil
 }
 
-// invite connects with a new node, tells it who the members are, and gets the identity
-// of its log.
+// invite connects to a new node, sends it the member list, and obtains its log identity.
 func (s *Service) invite(ctx context.Context, ms paxos.Members, req api.AddRequest, replace paxos.NodeID) (joinAnswer, error) {
-	ctx, cancel := context.WithTimeout(ctx, joinLimit)
+	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
-	s.o.Roster.welcome(req.ID, req.Peer)
-	defer s.o.Roster.dismiss(req.ID)
+	s.o.Roster.addInvited(req.ID, req.Peer)
+	defer s.o.Roster.removeInvited(req.ID)
 	var ans joinAnswer
 	invitation := joinRequest{Cluster: ms.Cluster, Role: req.Role, Replace: replace}
 	for _, m := range ms.List {
@@ -146,7 +145,8 @@ func (s *Service) invite(ctx context.Context, ms paxos.Members, req api.AddReque
 		if errors.As(err, &named) {
 			return ans, err
 		}
-		return ans, api.Unavailable("member_unreachable", fmt.Sprintf("node %d at %s does not respond: %s", req.ID, req.Peer, strings.ReplaceAll(err.Error(), "\n", "; ")),
+		return ans, api.Unavailable("member_unreachable",
+			fmt.Sprintf("node %d at %s does not respond: %s", req.ID, req.Peer, strings.ReplaceAll(err.Error(), "\n", "; ")),
 			"it must be running with this cluster's secret; check that the members can reach its peer address").Because(err)
 	}
 	if ans.Cluster != "" && ans.Cluster != ms.Cluster {
@@ -155,7 +155,8 @@ func (s *Service) invite(ctx context.Context, ms paxos.Members, req api.AddReque
 	return ans, nil
 }
 
-// onPromote gives a member its role. Who asks believes to have caught up.
+// onPromote assigns a member its final role. The member calls it when it considers itself caught
+// up.
 func (s *Service) onPromote(ctx context.Context, _ paxos.NodeID, req promoteRequest) (peers.Nothing, error) {
 	if req.Replace == s.o.Self {
 		if err := s.o.Members.GiveWay(ctx, s.o.Self); err != nil {
@@ -164,7 +165,7 @@ func (s *Service) onPromote(ctx context.Context, _ paxos.NodeID, req promoteRequ
 		return peers.Nothing{}, api.Unavailable("leader_moves", "the member to be replaced was the leader; another member has taken over", "retried automatically")
 	}
 	if api.RoleOf(req.Role) == paxos.Voter {
-		if err := s.checkNear(ctx, req.ID); err != nil {
+		if err := s.checkCaughtUp(ctx, req.ID); err != nil {
 			return peers.Nothing{}, err
 		}
 	}
@@ -180,7 +181,7 @@ func (s *Service) onPromote(ctx context.Context, _ paxos.NodeID, req promoteRequ
 			return nil, err
 		}
 		s.retire(ctx, req.Replace)
-		s.sayFarewell(ms, req.Replace)
+		s.lingerConnection(ms, req.Replace)
 		return list, nil
 	})
 	return peers.Nothing{}, err
@@ -196,29 +197,29 @@ func (s *Service) onRemove(ctx context.Context, _ paxos.NodeID, req removeReques
 			return nil, err
 		}
 		s.retire(ctx, req.ID)
-		s.sayFarewell(ms, req.ID) // it may be the one that asks, and must hear the answer
+		s.lingerConnection(ms, req.ID) // the removed member may be the caller, and must receive the response
 		return list, nil
 	})
 }
 
-// sayFarewell keeps the connection to a member that is about to leave for a moment, so
-// that it hears of it.
-func (s *Service) sayFarewell(ms paxos.Members, id paxos.NodeID) {
+// lingerConnection briefly keeps the connection to a member that is being removed, so that it
+// learns of its removal.
+func (s *Service) lingerConnection(ms paxos.Members, id paxos.NodeID) {
 	m, ok := ms.Find(id)
 	if !ok {
 		return
 	}
-	s.o.Roster.welcome(m.ID, m.Addr)
-	time.AfterFunc(farewell, func() {
-		s.o.Roster.dismiss(m.ID)
+	s.o.Roster.addInvited(m.ID, m.Addr)
+	time.AfterFunc(removalLinger, func() {
+		s.o.Roster.removeInvited(m.ID)
 		s.o.Transport.Recheck()
 	})
 }
 
-// farewell is how long a member that is removed stays connected.
-const farewell = 2 * time.Second
+// removalLinger is how long a removed member stays connected.
+const removalLinger = 2 * time.Second
 
-// checkMajority refuses a membership in which those that are up now are no majority.
+// checkMajority rejects a membership whose running members would not form a quorum.
 func (s *Service) checkMajority(ctx context.Context, list []paxos.Member, force bool) error {
 	votes, up, data := 0, 0, 0
 	for _, m := range list {
@@ -244,8 +245,8 @@ func (s *Service) checkMajority(ctx context.Context, list []paxos.Member, force 
 	return nil
 }
 
-// changeMembers makes other members of the present ones: edit says which, or why not. It
-// returns when they are chosen. One change is made at a time, and only by the leader.
+// changeMembers proposes the member list that edit derives from the current one, and returns when
+// it is chosen. It runs only on the leader, one change at a time.
 func (s *Service) changeMembers(ctx context.Context, edit func(paxos.Members) ([]paxos.Member, error)) (api.MembersResult, error) {
 	s.changing.Lock()
 	defer s.changing.Unlock()

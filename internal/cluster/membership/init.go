@@ -19,18 +19,18 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// errStopped is returned to whoever asks a node that is going down.
+// errStopped is returned to callers while the node is shutting down.
 var errStopped = errors.New("this node is stopping")
 
-// The calls to new nodes, and to the master for the first account.
+// RPCs to new nodes, and to the master to create the first account.
 const (
-	callJoin       = "join"        // joinRequest -> joinAnswer: get ready to be a member
+	callJoin       = "join"        // joinRequest -> joinAnswer: prepare to become a member
 	callCreateUser = "create_user" // userRequest: to the master
 )
 
 type joinRequest struct {
 	Members []api.InitMember `json:"members"`
-	// Cluster, Role and Replace invite into a cluster that exists.
+	// Cluster, Role and Replace are set when the node is invited to an existing cluster.
 	Cluster string       `json:"cluster,omitempty"`
 	Role    string       `json:"role,omitempty"`
 	Replace paxos.NodeID `json:"replace,omitempty"`
@@ -39,7 +39,7 @@ type joinRequest struct {
 type joinAnswer struct {
 	Name    string             `json:"name"`
 	Log     string             `json:"log"`
-	Cluster string             `json:"cluster"` // not empty: it belongs to one already
+	Cluster string             `json:"cluster"` // set if the node already belongs to a cluster
 	Engine  string             `json:"engine"`
 	State   string             `json:"state"`
 	Key     identity.PublicKey `json:"key,omitempty"`
@@ -50,11 +50,11 @@ type userRequest struct {
 	Password string `json:"password"`
 }
 
-// joinLimit is how long a node may take to answer that it is ready to join.
-const joinLimit = 10 * time.Second
+// joinTimeout is the timeout for a node's response to a join request.
+const joinTimeout = 10 * time.Second
 
-// Init makes a cluster of blank nodes. Every node is asked first; nothing is
-// written unless all of them are up, blank and ready.
+// Init creates a cluster from blank nodes. It contacts every node first, and writes nothing unless
+// all are running, blank and ready.
 func (s *Service) Init(ctx context.Context, req api.InitRequest) (api.InitResult, error) {
 	if !s.founding.TryLock() {
 		return api.InitResult{}, api.Refused("busy", "another init is in progress", "wait until it has finished")
@@ -108,9 +108,9 @@ func (s *Service) finishInit(ctx context.Context, ms paxos.Members, members []ap
 	return s.firstUser(ctx, req, res)
 }
 
-// resumeInit goes on with an init that was interrupted after the membership was
-// written: without an account for clients nobody could use the cluster. The same
-// members must be named; the master refuses if there is any account.
+// resumeInit resumes an init that was interrupted after the membership was written, because the
+// cluster is unusable without a client account. The request must list the same members. The master
+// rejects it if any client account exists.
 func (s *Service) resumeInit(ctx context.Context, ms paxos.Members, members []api.InitMember, req api.InitRequest) (api.InitResult, error) {
 	same := req.User != "" && len(members) == len(ms.List)
 	for i := 0; same && i < len(members); i++ {
@@ -125,19 +125,22 @@ func (s *Service) resumeInit(ctx context.Context, ms paxos.Members, members []ap
 }
 
 func notBlank(cluster string) *api.Error {
-	return api.Refused("not_blank", "this node belongs to cluster "+cluster+" already", "init is only for new clusters; 'phxsql status' shows this one, and 'phxsql accounts reset NAME' resets the password of an account")
+	return api.Refused("not_blank", "this node belongs to cluster "+cluster+" already",
+		"init is only for new clusters; 'phxsql status' shows this one, and 'phxsql accounts reset NAME' resets the password of an account")
 }
 
-// newClusterID draws the identity of a cluster.
+// newClusterID generates a random cluster ID.
 func newClusterID() string { return rand.Text()[:16] }
 
 func (s *Service) checkInit(members []api.InitMember) error {
 	self := slices.IndexFunc(members, func(m api.InitMember) bool { return m.ID == s.o.Self })
 	if self < 0 {
-		return api.BadRequest("self_missing", fmt.Sprintf("this node (ID %d) is not among the members", s.o.Self), "add it to the list, or run the command on one of the members")
+		return api.BadRequest("self_missing", fmt.Sprintf("this node (ID %d) is not among the members", s.o.Self),
+			"add it to the list, or run the command on one of the members")
 	}
 	if !s.o.Node.State().Empty {
-		return api.Refused("not_empty", "this node's server already contains transactions", "init requires empty nodes; remove the data directory if its data is not needed")
+		return api.Refused("not_empty", "this node's server already contains transactions",
+			"init requires empty nodes; remove the data directory if its data is not needed")
 	}
 	return nil
 }
@@ -162,17 +165,17 @@ func (s *Service) gather(ctx context.Context, members []api.InitMember) ([]paxos
 	return list, nil
 }
 
-// refusalEvery is how often it is looked whether the connection to a new node was refused.
-const refusalEvery = 50 * time.Millisecond
+// rejectionPollInterval is the interval between checks for a rejected connection to a new node.
+const rejectionPollInterval = 50 * time.Millisecond
 
-// callNew asks a new node to join. It does not wait for one that cannot be connected
-// with for a reason that does not pass.
+// callNew sends a join request to a new node. It fails early if the connection is rejected for a
+// permanent reason.
 func (s *Service) callNew(ctx context.Context, id paxos.NodeID, req joinRequest, ans *joinAnswer) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	began := time.Now()
 	go func() {
-		for range ticks.Every(ctx, refusalEvery) {
+		for range ticks.Every(ctx, rejectionPollInterval) {
 			for _, p := range s.o.Transport.Status().Peers {
 				if p.ID == id && !p.Connected && p.LastErrorAt.After(began) &&
 					(p.Reason == transport.Reason(transport.ErrWrongSecret) || p.Reason == transport.Reason(transport.ErrCertificateExpired)) {
@@ -185,11 +188,12 @@ func (s *Service) callNew(ctx context.Context, id paxos.NodeID, req joinRequest,
 }
 
 func (s *Service) askToJoin(ctx context.Context, m api.InitMember, members []api.InitMember) (joinAnswer, error) {
-	ctx, cancel := context.WithTimeout(ctx, joinLimit)
+	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
 	var ans joinAnswer
 	if err := s.callNew(ctx, m.ID, joinRequest{Members: members}, &ans); err != nil {
-		return ans, api.Unavailable("member_unreachable", fmt.Sprintf("node %d at %s does not respond: %s", m.ID, m.Peer, strings.ReplaceAll(err.Error(), "\n", "; ")),
+		return ans, api.Unavailable("member_unreachable",
+			fmt.Sprintf("node %d at %s does not respond: %s", m.ID, m.Peer, strings.ReplaceAll(err.Error(), "\n", "; ")),
 			"start it with 'phxsql server' and the same secret file, and check its peer address").Because(err)
 	}
 	if ans.Cluster != "" {
@@ -199,7 +203,7 @@ func (s *Service) askToJoin(ctx context.Context, m api.InitMember, members []api
 	return ans, s.o.AdmitEngine(ans.Engine)
 }
 
-// onJoin gets a blank node ready: it connects to those who are to be its peers.
+// onJoin prepares a blank node by connecting it to its future peers.
 func (s *Service) onJoin(_ context.Context, _ paxos.NodeID, req joinRequest) (joinAnswer, error) {
 	n := s.o.Node.State()
 	ans := joinAnswer{
@@ -219,7 +223,7 @@ func (s *Service) onJoin(_ context.Context, _ paxos.NodeID, req joinRequest) (jo
 	return ans, s.o.Transport.SetPeers(transportPeers(req.Members))
 }
 
-// accept takes an invitation of a cluster.
+// accept accepts an invitation to an existing cluster.
 func (s *Service) accept(req joinRequest, n State) error {
 	w, asked := s.o.Wish.Get()
 	if !asked && !n.Empty {
@@ -264,7 +268,7 @@ func (s *Service) waitMaster(ctx context.Context) error {
 	return nil
 }
 
-// firstUser makes the first account for clients, through the master and the log.
+// firstUser creates the first client account on the master, from where it is replicated.
 func (s *Service) firstUser(ctx context.Context, req api.InitRequest, res api.InitResult) (api.InitResult, error) {
 	if req.User == "" {
 		return res, nil
@@ -284,7 +288,7 @@ func (s *Service) firstUser(ctx context.Context, req api.InitRequest, res api.In
 	return res, nil
 }
 
-// onCreateUser makes the first account for clients, on the master.
+// onCreateUser creates the first client account. It runs on the master.
 func (s *Service) onCreateUser(ctx context.Context, _ paxos.NodeID, req userRequest) (peers.Nothing, error) {
 	if s.o.Node.State().State != api.StateMaster {
 		return peers.Nothing{}, peers.NotMaster()

@@ -18,10 +18,12 @@ import (
 )
 
 const (
-	// verdictDelay lets the other side of a conflict hear of it before the connections are closed.
-	verdictDelay = 500 * time.Millisecond
-	// refusalsEvery is the interval at which the transport's errors are searched for conflicts.
-	refusalsEvery = time.Second
+	// disconnectDelay gives the other side time to detect a conflict before the connections are
+	// closed.
+	disconnectDelay = 500 * time.Millisecond
+	// conflictPollInterval is the interval at which the transport's errors are searched for
+	// conflicts.
+	conflictPollInterval = time.Second
 )
 
 func lostReason(by paxos.NodeID) string {
@@ -79,7 +81,7 @@ func (r *Roster) Problems() []api.Problem {
 // members, until ctx ends. It returns the error of Fenced.
 func (r *Roster) WatchIntegrity(ctx context.Context) error {
 	var was replica.Integrity
-	refusals := time.NewTicker(refusalsEvery)
+	refusals := time.NewTicker(conflictPollInterval)
 	defer refusals.Stop()
 	for {
 		changed := r.o.Group.Changed()
@@ -95,7 +97,7 @@ func (r *Roster) WatchIntegrity(ctx context.Context) error {
 				r.o.Logger.Error("histories conflict", telemetry.KeyError, conflictError(c), telemetry.KeyHint, peers.ConflictHint)
 			}
 		}
-		if len(now.Conflicts) > len(was.Conflicts) && retry.Sleep(ctx, verdictDelay) == nil {
+		if len(now.Conflicts) > len(was.Conflicts) && retry.Sleep(ctx, disconnectDelay) == nil {
 			r.Connect()
 		}
 		if err := r.Fenced(); err != nil {
@@ -112,7 +114,8 @@ func (r *Roster) WatchIntegrity(ctx context.Context) error {
 	}
 }
 
-// noteRefusals records the conflicts that a member has found before it could send its own history.
+// noteRefusals records conflicts that a peer detected and rejected the connection for, before it
+// could send its own history.
 func (r *Roster) noteRefusals() {
 	v := r.o.Group.Leader()
 	for _, p := range r.o.Transport.Status().Peers {

@@ -12,17 +12,19 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// joinEvery is how often a node on its way looks what comes next.
-const joinEvery = 500 * time.Millisecond
+// joinPollInterval is the interval between the steps of a joining node.
+const joinPollInterval = 500 * time.Millisecond
 
-// askAgain is how long a node that was invited waits to be a member.
-const askAgain = 10 * time.Second
+// joinRetryInterval is how long an invited node waits to become a member before it repeats its
+// request.
+const joinRetryInterval = 10 * time.Second
 
-// Pursue brings this node into its cluster, and into its role there, until that is
-// done or ctx ends. Each step may be repeated.
+// RunJoin drives a pending join until this node is a member with the requested role. It also
+// commits address changes and retires lost members, and runs until ctx ends. Each step is
+// idempotent.
 func (s *Service) Pursue(ctx context.Context) {
 	settled := false
-	for range ticks.Every(ctx, joinEvery) {
+	for range ticks.Every(ctx, joinPollInterval) {
 		settled = settled || s.retireLost(ctx)
 		s.commitMove(ctx)
 		w, ok := s.o.Wish.Get()
@@ -37,20 +39,20 @@ func (s *Service) Pursue(ctx context.Context) {
 			if errors.As(err, &named) {
 				p = named.Problem
 			}
-			s.o.Wish.blame(p)
+			s.o.Wish.setProblem(p)
 		case done:
 			s.o.Logger.Info("node has joined", telemetry.KeyState, w.Role)
-			s.o.Wish.fulfilled()
-			s.o.Roster.Connect() // the invitation may name members that have left since
+			s.o.Wish.complete()
+			s.o.Roster.Connect() // the invitation may list members that have since been removed
 		default:
-			s.o.Wish.blame(api.Problem{})
+			s.o.Wish.setProblem(api.Problem{})
 		}
 	}
 }
 
-// joinStep takes the next step.
+// joinStep performs the next step of a join.
 func (s *Service) joinStep(ctx context.Context, w Join) (done bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, changeLimit)
+	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
 	m, member := s.o.Group.Leader().Members.Find(s.o.Self)
 	want := api.RoleOf(w.Role)
@@ -62,7 +64,7 @@ func (s *Service) joinStep(ctx context.Context, w Join) (done bool, err error) {
 			return false, nil
 		}
 		return false, s.o.Peers.CallLeader(ctx, callPromote, promoteRequest{ID: s.o.Self, Role: w.Role, Replace: w.Replace}, nil)
-	case len(w.Seeds) > 0 && (w.Cluster == "" || time.Since(s.asked) > askAgain): // who has invited it may have failed then
+	case len(w.Seeds) > 0 && (w.Cluster == "" || time.Since(s.asked) > joinRetryInterval): // the inviting member may have failed
 		s.asked = time.Now()
 		c := api.NewClient(w.Seeds, api.ClientTLS(s.o.Credentials))
 		defer c.Close()
@@ -81,8 +83,8 @@ func replaceText(id paxos.NodeID) string {
 	return fmt.Sprint(id)
 }
 
-// caughtUpToJoin reports that this node is as far as the others, as far as it can tell
-// itself. The leader makes sure before it counts on it.
+// caughtUpToJoin reports whether this node has caught up, by its own estimate. The leader verifies
+// this before it promotes the node to a voter.
 func (s *Service) caughtUpToJoin() bool {
 	n := s.o.Node.State()
 	if !n.Whole {
@@ -93,7 +95,7 @@ func (s *Service) caughtUpToJoin() bool {
 		return false
 	}
 	if s.o.Wish.Role() == paxos.Witness {
-		return s.o.Group.Chosen() >= leader.Member.Log.Chosen // what was chosen a moment ago
+		return s.o.Group.Chosen() >= leader.Member.Log.Chosen // the leader's last announced position
 	}
 	return n.State == api.StateFollower && n.Near && n.Proved
 }

@@ -26,14 +26,14 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// KeysOptions are what Keys needs.
+// KeysOptions configures Keys.
 type KeysOptions struct {
 	Self   paxos.NodeID
-	Dir    string // of the node
-	Log    string // identity of its log
+	Dir    string // the node's data directory
+	Log    string // the node's log identity
 	Key    *identity.Key
 	Secret *identity.Secret
-	// SecretFile is where Secret comes from.
+	// SecretFile is the file from which Secret is loaded.
 	SecretFile string
 	Group      Group
 	Peers      *peers.Peers
@@ -43,32 +43,33 @@ type KeysOptions struct {
 	Logger   *slog.Logger
 }
 
-// Keys tells the nodes of this cluster from former ones, which know its secret as well. It is safe
-// for concurrent use.
+// Keys distinguishes current members from former ones, which also know the cluster secret. It is
+// safe for concurrent use.
 type Keys struct {
 	o KeysOptions
 
 	mu     sync.Mutex
-	read   *journal.Settings // what trust was made of
+	read   *journal.Settings // the settings from which trust was built
 	trust  *trust
-	change api.Problem // why the secret is not exchanged yet
+	change api.Problem // why the secret rotation is blocked
 
 	storing sync.Mutex
 	stored  string // content of the file
 }
 
-// trustFileName holds what the log had said when the node ran last. After a start the log is read
-// from an earlier place on, and a removed member must not get in meanwhile.
+// trustFileName caches the trust settings across restarts. After a restart the log is replayed from
+// an earlier position, and a removed member must not be admitted during the replay.
 const trustFileName = "trust.json"
 
 type trustFile struct {
 	Format   int               `json:"format"` // 1
 	Log      string            `json:"log"`    // identity of the log
 	Settings *journal.Settings `json:"settings"`
-	Shows    string            `json:"shows,omitempty"` // fingerprint of the cluster secret that the node showed last
+	Shows    string            `json:"shows,omitempty"` // fingerprint of the cluster secret that the node last presented
 }
 
-// readTrust reads the file in a node's folder, an empty one if there is none that can be read.
+// readTrust reads the trust file in a data directory. A missing or corrupt file yields an empty
+// result.
 func readTrust(dir string) (f trustFile, err error) {
 	b, err := os.ReadFile(filepath.Join(dir, trustFileName))
 	switch {
@@ -78,12 +79,12 @@ func readTrust(dir string) (f trustFile, err error) {
 		return f, fmt.Errorf("read the keys of the members: %w", err)
 	}
 	if json.Unmarshal(b, &f) != nil || f.Format != 1 {
-		f = trustFile{} // the log says it again
+		f = trustFile{} // rebuilt from the log
 	}
 	return f, nil
 }
 
-// NewKeys returns the keys of the cluster as this node knows them.
+// NewKeys returns the node's view of the cluster's keys, initialized from the trust file.
 func NewKeys(o KeysOptions) (*Keys, error) {
 	k := &Keys{o: o, read: &journal.Settings{}}
 	f, err := readTrust(o.Dir)
@@ -97,9 +98,9 @@ func NewKeys(o KeysOptions) (*Keys, error) {
 	return k, nil
 }
 
-// now is what this node goes by. What it has read of the log may be older than what it knew before
-// its start.
-func (k *Keys) now() *trust {
+// current returns the trust state in effect. It ignores settings from the log that are older than
+// those cached before the restart.
+func (k *Keys) current() *trust {
 	s, _ := k.o.Settings()
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -109,8 +110,8 @@ func (k *Keys) now() *trust {
 	return k.trust
 }
 
-// Follow has the keys count from the moment on when the log says so, and keeps them for the next
-// start, until ctx ends. Changed is called when others count than before.
+// Follow applies key changes from the log and persists them for the next start, until ctx ends. It
+// calls changed whenever the trust state has changed.
 func (k *Keys) Follow(ctx context.Context, changed func()) {
 	for {
 		_, more := k.o.Settings()
@@ -125,12 +126,12 @@ func (k *Keys) Follow(ctx context.Context, changed func()) {
 	}
 }
 
-// store writes the file, and reports whether it says something else than before. Whoever asks by the
-// keys does not wait for the disk.
+// store writes the trust file and reports whether its content changed. Authentication does not
+// block on the write.
 func (k *Keys) store() bool {
 	k.storing.Lock()
 	defer k.storing.Unlock()
-	k.now()
+	k.current()
 	text := k.text()
 	if text == k.stored {
 		return false
@@ -142,65 +143,67 @@ func (k *Keys) store() bool {
 	return true
 }
 
-// text is the content of the file.
+// text returns the content of the trust file.
 func (k *Keys) text() string {
 	k.mu.Lock()
-	read := k.read // it is never changed
+	read := k.read // immutable
 	k.mu.Unlock()
 	s := &journal.Settings{Values: map[string]journal.Setting{}}
 	for name, v := range read.Values {
 		if isTrust(name) {
 			s.Values[name] = journal.Setting{Value: v.Value, Instance: v.Instance}
-			s.At = max(s.At, v.Instance) // other changes since then change nothing here
+			s.At = max(s.At, v.Instance) // later changes to other settings do not affect the file
 		}
 	}
 	b, err := json.Marshal(trustFile{1, k.o.Log, s, k.o.Secret.Fingerprint()})
 	if err != nil {
-		panic(fmt.Sprintf("membership: encode keys: %v", err)) // texts and numbers
+		panic(fmt.Sprintf("membership: encode keys: %v", err)) // only strings and numbers
 	}
 	return string(b)
 }
 
-// Admit refuses a node that does not prove to be the member that it says it is. Whoever else is let in
-// was invited, maybe with another key than when it tried before.
+// Admit rejects a node that claims to be a member and cannot prove it. Non-members are not checked:
+// they were invited, and their key may differ from that of an earlier attempt.
 func (k *Keys) Admit(h transport.Hello) error {
 	_, member := k.o.Group.Leader().Members.Find(h.Node)
-	if !member || h.TLS == nil || k.now().proves(h.Node, identity.ProofOf(h.TLS)) {
+	if !member || h.TLS == nil || k.current().proves(h.Node, identity.ProofOf(h.TLS)) {
 		return nil
 	}
 	return fmt.Errorf("node %d does not have its registered key, and a former member knows the cluster secret: %w", h.Node, transport.ErrWrongKey)
 }
 
-// Vouch refuses the certificate of a command, or of a node, that does not belong to the cluster any
-// more.
+// VerifyClient rejects the certificate of a CLI command or node that no longer belongs to the
+// cluster.
 func (k *Keys) Vouch(cs *tls.ConnectionState) error {
 	id, err := identity.NodeOf(cs)
 	by := identity.ProofOf(cs)
-	if err == nil && (id == k.o.Self && k.o.Key.Public().Proves(by) || k.now().mayAsk(k.o.Group.Leader().Members, id, by)) {
+	if err == nil && (id == k.o.Self && k.o.Key.Public().Proves(by) || k.current().mayUseAPI(k.o.Group.Leader().Members, id, by)) {
 		return nil
 	}
 	return api.Unauthenticated("former_secret", fmt.Sprintf("a former member knows the cluster secret, and node %d has not presented a member's key", id),
 		"run this command on a member as a user who can read its data directory, or use a token: 'phxsql token create' on a member creates tokens for new machines and for users")
 }
 
-// keysEvery is how often the leader looks whether the log lacks a key.
-const keysEvery = time.Second
+// keyCheckInterval is the interval at which the leader checks for keys that are missing from the
+// log.
+const keyCheckInterval = time.Second
 
-// Keep has the log know the keys of all members, while this node leads and until ctx ends.
+// RunRegistration records the keys of all members in the log while this node is the leader. It runs
+// until ctx ends.
 func (k *Keys) Keep(ctx context.Context) {
-	for range ticks.Every(ctx, keysEvery) {
+	for range ticks.Every(ctx, keyCheckInterval) {
 		v := k.o.Group.Leader()
 		if !v.Ready || v.Members.Blank() {
 			continue
 		}
-		said := map[paxos.NodeID]identity.PublicKey{k.o.Self: k.o.Key.Public()}
+		announced := map[paxos.NodeID]identity.PublicKey{k.o.Self: k.o.Key.Public()}
 		for _, m := range v.Members.List {
 			if a, alive := k.o.Peers.Alive(m.ID); alive && m.ID != k.o.Self {
-				said[m.ID] = a.Key
+				announced[m.ID] = a.Key
 			}
 		}
 		missing := func(now *journal.Settings) (entry.Change, error) {
-			return trustOf(now).missing(now, v.Members, said, k.taken())
+			return trustOf(now).missing(now, v.Members, announced, k.acceptedSecrets())
 		}
 		now, _ := k.o.Settings()
 		c, err := missing(now)
@@ -213,19 +216,19 @@ func (k *Keys) Keep(ctx context.Context) {
 	}
 }
 
-// learn has the log know the key of a node that is about to be a member.
-func (k *Keys) learn(ctx context.Context, id paxos.NodeID, key identity.PublicKey) error {
+// register records the key of a joining node in the log.
+func (k *Keys) register(ctx context.Context, id paxos.NodeID, key identity.PublicKey) error {
 	_, err := k.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		c := entry.Change{Set: map[string]string{}}
-		trustOf(now).learn(c.Set, id, key)
+		trustOf(now).register(c.Set, id, key)
 		return c, nil
 	})
 	return err
 }
 
-// taken are the fingerprints of the secrets that the members take, as far as they are heard of:
-// while the cluster changes its secret, some may have the next one already.
-func (k *Keys) taken() []string {
+// acceptedSecrets returns the fingerprints of all secrets that members are known to accept. During
+// a rotation, some members may already have the new secret.
+func (k *Keys) acceptedSecrets() []string {
 	list := k.Secrets()
 	for _, m := range k.o.Group.Leader().Members.List {
 		if a, _, ok := k.o.Peers.Get(m.ID, time.Now()); ok {
@@ -235,14 +238,14 @@ func (k *Keys) taken() []string {
 	return list
 }
 
-// Secrets are the fingerprints of the secrets that this node goes by; see api.MemberStatus.
-func (k *Keys) Secrets() []string { return namesOf(k.o.Secret).list() }
+// Secrets returns the fingerprints of the secrets that this node uses; see api.MemberStatus.
+func (k *Keys) Secrets() []string { return fingerprintsOf(k.o.Secret).list() }
 
-// ProofFor is what this node proves to another member with, for one use, that it is one: a key that
-// both of them can compute.
+// ProofFor returns the key with which this node proves its membership to member id, for the purpose
+// named by label. Both sides can derive it.
 func (k *Keys) ProofFor(id paxos.NodeID, label string) []byte {
-	t := k.now()
-	if t.isSpoilt(k.o.Secret.Fingerprint()) {
+	t := k.current()
+	if t.isCompromised(k.o.Secret.Fingerprint()) {
 		if shared, err := k.o.Key.Shared(t.keys[id], label); err == nil {
 			return shared
 		}
@@ -250,14 +253,14 @@ func (k *Keys) ProofFor(id paxos.NodeID, label string) []byte {
 	return k.o.Secret.Derive(label)
 }
 
-// ProofsOf is what another node may have proved with that it is a member.
+// ProofsOf returns the keys that are accepted from node id as proof of membership.
 func (k *Keys) ProofsOf(id paxos.NodeID, label string) [][]byte {
-	t := k.now()
+	t := k.current()
 	key, known := t.keys[id]
 	_, member := k.o.Group.Leader().Members.Find(id)
 	var list [][]byte
 	for _, s := range []*identity.Secret{k.o.Secret, k.o.Secret.Second()} {
-		if s != nil && (!t.isSpoilt(s.Fingerprint()) || member && !known) {
+		if s != nil && (!t.isCompromised(s.Fingerprint()) || member && !known) {
 			list = append(list, s.Derive(label))
 		}
 	}

@@ -13,9 +13,9 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// A node that starts reads its log from an earlier place on. What it knew before its stop counts
-// meanwhile; what the log of another life of its folder said does not.
-func TestAStartForgetsNoFormerMember(t *testing.T) {
+// After a restart the log is replayed from an earlier position. The cached trust state applies
+// during the replay, unless it belongs to a different log.
+func TestFormerMemberStaysRejectedAfterRestart(t *testing.T) {
 	dir := t.TempDir()
 	key, err := identity.MakeKey(dir)
 	if err != nil {
@@ -41,7 +41,7 @@ func TestAStartForgetsNoFormerMember(t *testing.T) {
 		return k
 	}
 	if k := open("A", now); !k.store() || k.store() {
-		t.Error("the file is not written once")
+		t.Error("the file was not written exactly once")
 	}
 	late := &journal.Settings{At: 5, Values: map[string]journal.Setting{NodeKey + "1": now.Values[NodeKey+"1"]}}
 	for name, c := range map[string]struct {
@@ -54,15 +54,15 @@ func TestAStartForgetsNoFormerMember(t *testing.T) {
 		"when the log says otherwise":     {"A", &journal.Settings{At: 10}, false},
 		"with a new log in the old place": {"B", &journal.Settings{}, false},
 	} {
-		if got := !open(c.log, c.read).now().proves(1, by(2, "old")); got != c.want {
+		if got := !open(c.log, c.read).current().proves(1, proofOf(2, "old")); got != c.want {
 			t.Errorf("%s the former member is refused: %v", name, got)
 		}
 	}
 }
 
-// A node that is restarted while the secret changes shows the one that it has shown, not the one
-// that the others may not take yet.
-func TestAStartWithinTheChangeOfTheSecret(t *testing.T) {
+// A node that restarts during a rotation presents the same secret as before, because other nodes
+// may not accept the new one yet.
+func TestRestartDuringSecretRotation(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "secret")
 	write := func(first, second string) *identity.Secret {
@@ -90,15 +90,15 @@ func TestAStartWithinTheChangeOfTheSecret(t *testing.T) {
 		Settings: func() (*journal.Settings, <-chan struct{}) { return &journal.Settings{}, nil }}, read: &journal.Settings{}}
 	k.store()
 	before, after := old.Fingerprint(), write("n", "").Fingerprint()
-	if got, want := namesOf(write("n", "o")), (secretNames{before, after}); got != want {
-		t.Errorf("it goes by %+v, want %+v", got, want)
+	if got, want := fingerprintsOf(write("n", "o")), (fingerprints{before, after}); got != want {
+		t.Errorf("secrets are %+v, want %+v", got, want)
 	}
-	k.become(secretNames{after, before}, write("n", "o"))
+	k.switchSecrets(fingerprints{after, before}, write("n", "o"))
 	k.store()
-	if got, want := namesOf(write("n", "o")), (secretNames{after, before}); got != want {
-		t.Errorf("after the step it goes by %+v, want %+v", got, want)
+	if got, want := fingerprintsOf(write("n", "o")), (fingerprints{after, before}); got != want {
+		t.Errorf("after the step secrets are %+v, want %+v", got, want)
 	}
-	if got := namesOf(write("n", "")); got != (secretNames{shows: after}) {
-		t.Errorf("in the end it goes by %+v", got)
+	if got := fingerprintsOf(write("n", "")); got != (fingerprints{presented: after}) {
+		t.Errorf("final secrets are %+v", got)
 	}
 }

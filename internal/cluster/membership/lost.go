@@ -13,11 +13,12 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// lostFileName holds the ids of members that a cluster has lost while it could not write them
-// down: see package quorumloss.
+// lostFileName holds the IDs of members that were lost while the cluster had no quorum to record
+// it; see package quorumloss.
 const lostFileName = "lost-members.json"
 
-// WriteLost has a node that is stopped retire the ids of lost members when it leads.
+// WriteLost stores the IDs of lost members in a stopped node's data directory. The node retires
+// them once it is the leader.
 func WriteLost(dir string, ids []paxos.NodeID) error {
 	b, err := json.Marshal(ids)
 	if err != nil {
@@ -29,7 +30,7 @@ func WriteLost(dir string, ids []paxos.NodeID) error {
 	return nil
 }
 
-// retireLost does what WriteLost has asked for. It reports whether nothing is left to do.
+// retireLost retires the IDs stored by WriteLost. It reports whether it is done.
 func (s *Service) retireLost(ctx context.Context) bool {
 	path := filepath.Join(s.o.Wish.dir, lostFileName)
 	b, err := os.ReadFile(path)
@@ -38,7 +39,7 @@ func (s *Service) retireLost(ctx context.Context) bool {
 	}
 	var lost []paxos.NodeID
 	if err == nil && json.Unmarshal(b, &lost) != nil {
-		return true // it helps nobody
+		return true // a corrupt file is ignored
 	}
 	if err != nil || !s.o.Group.Leader().Ready || !s.retire(ctx, lost...) {
 		return false

@@ -28,15 +28,17 @@ func (r *Roster) latest(m paxos.Member) paxos.Member {
 	return m
 }
 
-// judgeAddress refuses the data directory that a member has left behind, or a second one that was moved.
-func judgeAddress(m paxos.Member, h transport.Hello) error {
+// checkAddress rejects a node that runs on a member's old data directory, or on a second copy that
+// was also moved.
+func checkAddress(m paxos.Member, h transport.Hello) error {
 	if h.Peer != "" && (h.Moves < m.Moves || h.Moves == m.Moves && m.Moves > 0 && h.Peer != m.Addr) {
 		return fmt.Errorf("member %d has moved to %s, but this node is at %s: %w", m.ID, m.Addr, h.Peer, transport.ErrDuplicateNode)
 	}
 	return nil
 }
 
-// NoteMove follows a node to its new address, if it has one. The node must have been admitted.
+// NoteMove records a node's new address, if any, and connects to it. The node must have been
+// admitted.
 func (r *Roster) NoteMove(h transport.Hello) {
 	r.mu.Lock()
 	newer := h.Moves > r.moved[h.Node].moves
@@ -61,7 +63,7 @@ func (r *Roster) Suggest(id paxos.NodeID, addr string) {
 	}
 }
 
-// relocate gives members the addresses at which they are to be dialed. The caller holds mu.
+// relocate updates the members' addresses to those that should be dialed. The caller holds mu.
 func (r *Roster) relocate(list []paxos.Member) {
 	moving := slices.ContainsFunc(list, func(m paxos.Member) bool { return m.ID == r.o.Self && m.Moves < r.o.Binding.Moves })
 	for i, m := range list {
@@ -84,14 +86,15 @@ func (r *Roster) pendingMove(ms paxos.Members) (from, to paxos.Member, ok bool) 
 	return from, to, false
 }
 
-// commitMove has a leader commit the new address of one member. After a failure it is called again.
+// commitMove commits the new address of one member if this node is the leader. The caller retries
+// after a failure.
 func (s *Service) commitMove(ctx context.Context) {
 	view := s.o.Group.Leader()
 	from, to, ok := s.o.Roster.pendingMove(view.Members)
 	if !ok || !view.Ready {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, changeLimit)
+	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
 	_, err := s.changeMembers(ctx, func(ms paxos.Members) ([]paxos.Member, error) {
 		list := slices.Clone(ms.List)

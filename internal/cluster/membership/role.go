@@ -10,8 +10,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// ChangeRole makes a learner a voter, or a voter a learner; it may be asked of any member.
-// A leader hands over before it becomes a learner.
+// ChangeRole changes a learner to a voter, or vice versa. It can be called on any member. A leader
+// transfers leadership before it becomes a learner.
 func (s *Service) ChangeRole(ctx context.Context, who, role string) (api.MembersResult, error) {
 	var res api.MembersResult
 	if r := api.RoleOf(role); r != paxos.Voter && r != paxos.Learner {
@@ -22,7 +22,7 @@ func (s *Service) ChangeRole(ctx context.Context, who, role string) (api.Members
 		return res, err
 	}
 	if role == api.RoleName(paxos.Learner) {
-		if err := s.moveAway(ctx, id); err != nil {
+		if err := s.transferLeadershipFrom(ctx, id); err != nil {
 			return res, err
 		}
 	}
@@ -33,9 +33,9 @@ func (s *Service) onRole(ctx context.Context, _ paxos.NodeID, req roleRequest) (
 	return s.changeMembers(ctx, func(ms paxos.Members) ([]paxos.Member, error) {
 		list, err := withRole(ms.List, req, s.o.Self)
 		if err == nil && req.Role == api.RoleName(paxos.Voter) && !slices.Equal(list, ms.List) {
-			said, alive := s.o.Peers.Alive(req.ID)
-			if err = fitToVote(req.ID, said.Member, alive); err == nil {
-				err = s.checkNear(ctx, req.ID)
+			announced, alive := s.o.Peers.Alive(req.ID)
+			if err = checkCanVote(req.ID, announced.Member, alive); err == nil {
+				err = s.checkCaughtUp(ctx, req.ID)
 			}
 		}
 		if err == nil {
@@ -45,7 +45,7 @@ func (s *Service) onRole(ctx context.Context, _ paxos.NodeID, req roleRequest) (
 	})
 }
 
-// withRole are the members after a change of role; self is the leader.
+// withRole returns the member list after a role change. self is the leader.
 func withRole(list []paxos.Member, req roleRequest, self paxos.NodeID) ([]paxos.Member, error) {
 	list = slices.Clone(list)
 	k := slices.IndexFunc(list, func(m paxos.Member) bool { return m.ID == req.ID })
@@ -54,7 +54,8 @@ func withRole(list []paxos.Member, req roleRequest, self paxos.NodeID) ([]paxos.
 	case k < 0:
 		return nil, api.NotFound("unknown_member", fmt.Sprintf("%d is not a member", req.ID), "'phxsql member list' shows the members")
 	case list[k].Role == paxos.Witness:
-		return nil, api.Refused("no_data", fmt.Sprintf("member %d is a witness and has no data", req.ID), "replace it with a node that stores data: phxsql join --replace")
+		return nil, api.Refused("no_data", fmt.Sprintf("member %d is a witness and has no data", req.ID),
+			"replace it with a node that stores data: phxsql join --replace")
 	case want == paxos.Learner && req.ID == self:
 		return nil, api.Refused("leads", "the leader cannot give up its own vote", "run 'phxsql switchover' first")
 	}
@@ -62,8 +63,8 @@ func withRole(list []paxos.Member, req roleRequest, self paxos.NodeID) ([]paxos.
 	return list, nil
 }
 
-// fitToVote refuses to count on a member that is not there to follow.
-func fitToVote(id paxos.NodeID, m api.MemberStatus, alive bool) error {
+// checkCanVote rejects the promotion of a member that is not a running follower.
+func checkCanVote(id paxos.NodeID, m api.MemberStatus, alive bool) error {
 	switch {
 	case !alive:
 		return api.Refused("not_up", fmt.Sprintf("member %d is not up", id), "start it first")
@@ -73,10 +74,10 @@ func fitToVote(id paxos.NodeID, m api.MemberStatus, alive bool) error {
 	return nil
 }
 
-// checkNear refuses to count on a member with data that would hold everybody up: it must
-// have the log through where it ends now, and execute it, within peers.NearLag. So what it may
-// lack grows with what is written, and under full load it is not refused for that.
-func (s *Service) checkNear(ctx context.Context, id paxos.NodeID) error {
+// checkCaughtUp rejects the promotion of a data member that would slow down the cluster. The member
+// must receive and apply the log up to its current end within peers.NearLag. The allowed backlog
+// thus scales with the write rate, so full load alone does not cause a rejection.
+func (s *Service) checkCaughtUp(ctx context.Context, id paxos.NodeID) error {
 	near, cancel := context.WithTimeout(ctx, peers.NearLag)
 	defer cancel()
 	err := s.o.Members.AwaitApplied(near, id, s.o.Group.Chosen())

@@ -8,7 +8,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-func TestRolesThatMayBeTaken(t *testing.T) {
+func TestAllowedRoleChanges(t *testing.T) {
 	list := []paxos.Member{{ID: 1, Role: paxos.Voter}, {ID: 2, Role: paxos.Voter}, {ID: 3, Role: paxos.Learner}, {ID: 4, Role: paxos.Witness}}
 	for _, c := range []struct {
 		id         paxos.NodeID
@@ -28,7 +28,7 @@ func TestRolesThatMayBeTaken(t *testing.T) {
 		}
 	}
 	if list[2].Role != paxos.Learner {
-		t.Error("the present members were changed")
+		t.Error("the input list was modified")
 	}
 }
 
@@ -40,8 +40,8 @@ func refusedBy(err error) api.Problem {
 	return api.Problem{}
 }
 
-// Who is to vote must be up and follow.
-func TestWhoMayVote(t *testing.T) {
+// Only a running follower can become a voter.
+func TestOnlyRunningFollowerCanBecomeVoter(t *testing.T) {
 	good := api.MemberStatus{State: api.StateFollower, LagTransactions: 100_000}
 	change := func(f func(*api.MemberStatus)) api.MemberStatus { m := good; f(&m); return m }
 	for name, c := range map[string]struct {
@@ -53,7 +53,7 @@ func TestWhoMayVote(t *testing.T) {
 		"down":          {good, false, "not_up"},
 		"gets its data": {change(func(m *api.MemberStatus) { m.State = api.StateJoining }), true, "not_caught_up"},
 	} {
-		if got := refusedBy(fitToVote(2, c.m, c.alive)).Name; got != c.want {
+		if got := refusedBy(checkCanVote(2, c.m, c.alive)).Name; got != c.want {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
 		}
 	}

@@ -30,7 +30,7 @@ type Transport interface {
 	Status() transport.Status
 }
 
-// RosterOptions are what a roster needs.
+// RosterOptions configures a Roster.
 type RosterOptions struct {
 	Self      paxos.NodeID
 	Binding   Binding
@@ -42,37 +42,38 @@ type RosterOptions struct {
 	Logger    *slog.Logger
 }
 
-// Roster knows whom this node talks to: the members, those whom it invites, and, while it is
-// on its way into a cluster, those whom a member has named. It is safe for concurrent use.
+// Roster tracks the peers of this node: the members, invited nodes and, while this node is joining,
+// the members listed in its invitation. It is safe for concurrent use.
 type Roster struct {
 	o RosterOptions
 
 	mu        sync.Mutex
-	guests    map[paxos.NodeID]string // nodes that are asked to join, with their addresses
-	moved     map[paxos.NodeID]move   // as nodes have introduced themselves, and this node
+	invited   map[paxos.NodeID]string // addresses of invited nodes
+	moved     map[paxos.NodeID]move   // addresses announced by other nodes, and this node's own
 	suggested map[paxos.NodeID]string // see Suggest
 }
 
 // NewRoster returns the roster of a node.
 func NewRoster(o RosterOptions) *Roster {
-	r := &Roster{o: o, guests: map[paxos.NodeID]string{}, moved: map[paxos.NodeID]move{}, suggested: map[paxos.NodeID]string{}}
+	r := &Roster{o: o, invited: map[paxos.NodeID]string{}, moved: map[paxos.NodeID]move{}, suggested: map[paxos.NodeID]string{}}
 	r.moved[o.Self] = move{o.Binding.Peer, o.Binding.Moves}
 	maps.Copy(r.suggested, o.Binding.Others)
 	return r
 }
 
-// Hello is what this node says about itself to every other one.
+// Hello returns this node's handshake message.
 func (r *Roster) Hello() transport.Hello {
 	return transport.Hello{Cluster: r.Cluster(), Log: r.o.Log, Peer: r.o.Binding.Peer, Moves: r.o.Binding.Moves}
 }
 
-// Admit judges another node. A blank node takes in everybody who holds the cluster's
-// secret: it waits to be named. A member takes in its fellow members with the logs that they
-// joined with, and those who wait to learn that they are.
+// Admit decides whether to accept a peer connection. A blank node is waiting for an invitation, and
+// accepts any node that has the cluster secret. A member accepts invited nodes, and other members
+// that still have the log with which they joined, even if they have not yet learned of their
+// membership.
 func (r *Roster) Admit(h transport.Hello) error {
 	w, joins := r.o.Wish.Get()
 	r.mu.Lock()
-	_, guest := r.guests[h.Node]
+	_, guest := r.invited[h.Node]
 	r.mu.Unlock()
 	view := r.o.Group.Leader()
 	if err := conflictWith(view, h.Node); err != nil {
@@ -80,9 +81,9 @@ func (r *Roster) Admit(h transport.Hello) error {
 	}
 	ms := view.Members
 	if joins && ms.Cluster != w.Cluster {
-		ms = paxos.Members{} // the log has not come to the members of this cluster yet
+		ms = paxos.Members{} // the log has not yet reached this cluster's membership
 	}
-	if err := judgeHello(ms, guest, joins, h); err != nil {
+	if err := checkHello(ms, guest, joins, h); err != nil {
 		return err
 	}
 	m, ok := ms.Find(h.Node)
@@ -91,12 +92,12 @@ func (r *Roster) Admit(h transport.Hello) error {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return judgeAddress(r.latest(m), h)
+	return checkAddress(r.latest(m), h)
 }
 
-// judgeHello is Admit by what a node knows: guest is a node that it has invited, joins
-// says that it is on its way into its cluster itself.
-func judgeHello(ms paxos.Members, guest, joins bool, h transport.Hello) error {
+// checkHello implements the membership checks of Admit. guest is set if this node has invited the
+// peer, and joins if this node is itself joining.
+func checkHello(ms paxos.Members, guest, joins bool, h transport.Hello) error {
 	if ms.Blank() || guest && (h.Cluster == "" || h.Cluster == ms.Cluster) {
 		return nil
 	}
@@ -105,7 +106,7 @@ func judgeHello(ms paxos.Members, guest, joins bool, h transport.Hello) error {
 	}
 	m, ok := ms.Find(h.Node)
 	if !ok && joins {
-		return nil // who they are now is further on in the log
+		return nil // the current membership is later in the log
 	}
 	if !ok {
 		return fmt.Errorf("cluster %s has no member %d: %w", ms.Cluster, h.Node, transport.ErrNotMember)
@@ -116,7 +117,7 @@ func judgeHello(ms paxos.Members, guest, joins bool, h transport.Hello) error {
 	return nil
 }
 
-// Known returns everybody whom this node talks to.
+// Known returns all peers of this node.
 func (r *Roster) Known() []paxos.Member {
 	ms := r.o.Group.Leader().Members
 	list := slices.Clone(ms.List)
@@ -131,7 +132,7 @@ func (r *Roster) Known() []paxos.Member {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for id, addr := range r.guests {
+	for id, addr := range r.invited {
 		if !slices.ContainsFunc(list, func(o paxos.Member) bool { return o.ID == id }) {
 			list = append(list, paxos.Member{ID: id, Addr: addr})
 		}
@@ -140,7 +141,8 @@ func (r *Roster) Known() []paxos.Member {
 	return list
 }
 
-// Cluster is the identity of the cluster that this node belongs to or will; empty: none.
+// Cluster returns the ID of the cluster that this node belongs to or is joining, or "" if there is
+// none.
 func (r *Roster) Cluster() string {
 	if w, _ := r.o.Wish.Get(); w.Cluster != "" {
 		return w.Cluster // the log of a cluster may begin in an earlier one: see package quorumloss
@@ -148,22 +150,22 @@ func (r *Roster) Cluster() string {
 	return r.o.Group.Leader().Members.Cluster
 }
 
-// welcome keeps a connection to a node that is no member; dismiss ends it.
-func (r *Roster) welcome(id paxos.NodeID, addr string) {
+// addInvited keeps a connection to a non-member until removeInvited is called.
+func (r *Roster) addInvited(id paxos.NodeID, addr string) {
 	r.mu.Lock()
-	r.guests[id] = addr
+	r.invited[id] = addr
 	r.mu.Unlock()
 	r.connect()
 }
 
-func (r *Roster) dismiss(id paxos.NodeID) {
+func (r *Roster) removeInvited(id paxos.NodeID) {
 	r.mu.Lock()
-	delete(r.guests, id)
+	delete(r.invited, id)
 	r.mu.Unlock()
 	r.connect()
 }
 
-// connect names to the transport everybody whom this node must reach.
+// connect passes the current peer list to the transport.
 func (r *Roster) connect() {
 	var ps []transport.Peer
 	for _, m := range r.Known() {
@@ -177,14 +179,13 @@ func (r *Roster) connect() {
 	}
 }
 
-// Connect connects this node with everybody whom it knows, and judges the connections that
-// there are anew.
+// Connect connects to all known peers and revalidates the existing connections.
 func (r *Roster) Connect() {
 	r.connect()
 	r.o.Transport.Recheck()
 }
 
-// Follow keeps the connections to those whom the membership names, until ctx ends.
+// Follow updates the peer connections after each membership change, until ctx ends.
 func (r *Roster) Follow(ctx context.Context) {
 	known := string(r.o.Group.Leader().Members.Encode())
 	for {

@@ -8,8 +8,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Who holds the secret is not yet who belongs here.
-func TestJudgeHello(t *testing.T) {
+// The cluster secret alone is not sufficient for a peer to be admitted.
+func TestCheckHello(t *testing.T) {
 	ms := paxos.Members{Cluster: "A", List: []paxos.Member{{ID: 1, Log: "one"}, {ID: 2, Log: "two"}}}
 	hello := func(node paxos.NodeID, cluster, log string) transport.Hello {
 		return transport.Hello{Node: node, Cluster: cluster, Log: log}
@@ -33,7 +33,7 @@ func TestJudgeHello(t *testing.T) {
 		"somebody new, to a node on its way":    {ms: ms, joins: true, h: hello(3, "A", "three")},
 		"another cluster, to a node on its way": {ms: ms, joins: true, h: hello(3, "B", "three"), want: transport.ErrWrongCluster},
 	} {
-		if err := judgeHello(c.ms, c.guest, c.joins, c.h); !errors.Is(err, c.want) || (err == nil) != (c.want == nil) {
+		if err := checkHello(c.ms, c.guest, c.joins, c.h); !errors.Is(err, c.want) || (err == nil) != (c.want == nil) {
 			t.Errorf("%s: %v, want %v", name, err, c.want)
 		}
 	}

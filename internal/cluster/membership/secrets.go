@@ -13,49 +13,51 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// A cluster changes its secret while all nodes run: people give each node the new one and the old
-// one, in any order, and later take the old one away. Each node goes from what it has to what lies
-// in its files by steps, of which none parts it from a node that is up:
+// The cluster secret is rotated online. The operator installs the new and the old secret on each
+// node, in any order, and later removes the old one. Each node moves from its current secrets to
+// those in its files in steps, none of which disconnects it from a running node:
 //
-//	shows old                    takes old
-//	shows old                    takes old and new   as soon as it has both
-//	shows new                    takes old and new   when all others take the new one
-//	shows new                    takes new           when it has only that, and all others show it
+//	presents old    accepts old
+//	presents old    accepts old and new   as soon as it has both
+//	presents new    accepts old and new   when all others accept the new one
+//	presents new    accepts new           when it has only that, and all others present it
 
 const (
-	// secretEvery is how often a node looks at its files, and takes a step.
-	secretEvery = time.Second
-	// awayAfter is how long a member may be silent until the change does not wait for it.
-	awayAfter = 30 * time.Second
+	// secretPollInterval is the interval at which a node reads its secret files and takes the next
+	// step.
+	secretPollInterval = time.Second
+	// rotationPeerTimeout is how long a member can be unresponsive before the rotation stops
+	// waiting for it.
+	rotationPeerTimeout = 30 * time.Second
 )
 
-// secretNames are the fingerprints of the secrets that a node goes by: the one that it shows, and
-// another that it takes, or none.
-type secretNames struct{ shows, also string }
+// fingerprints identifies the secrets that a node uses: the one that it presents, and optionally a
+// second one that it also accepts.
+type fingerprints struct{ presented, secondary string }
 
-func namesOf(s *identity.Secret) secretNames {
-	n := secretNames{shows: s.Fingerprint()}
-	if second := s.Second(); second != nil && second.Fingerprint() != n.shows {
-		n.also = second.Fingerprint()
+func fingerprintsOf(s *identity.Secret) fingerprints {
+	n := fingerprints{presented: s.Fingerprint()}
+	if second := s.Second(); second != nil && second.Fingerprint() != n.presented {
+		n.secondary = second.Fingerprint()
 	}
 	return n
 }
 
-func (n secretNames) list() []string {
-	if n.also == "" {
-		return []string{n.shows}
+func (n fingerprints) list() []string {
+	if n.secondary == "" {
+		return []string{n.presented}
 	}
-	return []string{n.shows, n.also}
+	return []string{n.presented, n.secondary}
 }
 
-// errOtherSecret says that files were exchanged that have nothing in common with what the node
-// goes by.
+// errOtherSecret means that the secret files contain none of the secrets that the node uses.
 var errOtherSecret = &api.Error{Problem: api.Problem{Name: "other_secret", Reason: "the secret file differs from the secret that this node uses",
 	Hint: "restore the old secret next to it, with " + identity.SecondSuffix + " appended to the file name; or restart all nodes with the new secret"}}
 
-// next is the step from what a node goes by towards what its files say, or why it waits. Others are
-// what the members that are up go by, the one that each shows first; none for an older release.
-func next(now, files secretNames, others map[paxos.NodeID][]string) (secretNames, error) {
+// nextRotationStep returns the next step from the node's current secrets toward those in its files,
+// or an error that says why it must wait. others lists the secrets of each running member, the
+// presented one first. The list is empty for an older release.
+func nextRotationStep(now, files fingerprints, others map[paxos.NodeID][]string) (fingerprints, error) {
 	all := func(what string, good func(list []string) bool) error {
 		for id, list := range others {
 			if len(list) == 0 || !good(list) {
@@ -65,58 +67,58 @@ func next(now, files secretNames, others map[paxos.NodeID][]string) (secretNames
 		}
 		return nil
 	}
-	// Who still shows the other one would be refused without it.
+	// Dropping the secondary secret would lock out nodes that still present it.
 	drop := func() error {
-		if now.also == "" {
+		if now.secondary == "" {
 			return nil
 		}
-		return all("no longer presents the other secret", func(list []string) bool { return list[0] != now.also })
+		return all("no longer presents the other secret", func(list []string) bool { return list[0] != now.secondary })
 	}
 	switch {
 	case files == now:
 		return now, nil
-	case files.shows == now.shows:
+	case files.presented == now.presented:
 		return files, drop()
-	case files.shows == now.also:
-		return secretNames{now.also, now.shows}, all("accepts the new secret", func(list []string) bool { return slices.Contains(list, now.also) })
-	case files.also == now.shows:
-		return secretNames{now.shows, files.shows}, drop()
+	case files.presented == now.secondary:
+		return fingerprints{now.secondary, now.presented}, all("accepts the new secret", func(list []string) bool { return slices.Contains(list, now.secondary) })
+	case files.secondary == now.presented:
+		return fingerprints{now.presented, files.presented}, drop()
 	}
 	return now, errOtherSecret
 }
 
-// FollowSecret goes by the secrets that lie in the node's files, until ctx ends. Changed is called
-// after each step.
+// FollowSecret rotates to the secrets in the node's files, until ctx ends. It calls changed after
+// each step.
 func (k *Keys) FollowSecret(ctx context.Context, changed func()) {
-	var seen secretNames
-	for range ticks.Every(ctx, secretEvery) {
+	var seen fingerprints
+	for range ticks.Every(ctx, secretPollInterval) {
 		files, err := identity.LoadSecret(k.o.SecretFile)
 		if err != nil {
-			continue // as while they are exchanged; config check tells of it, too
+			continue // the files may be being replaced; config check also reports this error
 		}
-		found := namesOf(files)
-		if found != seen { // perhaps only one of the two is exchanged yet
+		found := fingerprintsOf(files)
+		if found != seen { // only one of the two files may have been replaced so far
 			seen = found
 			continue
 		}
-		now := namesOf(k.o.Secret)
-		to, err := next(now, found, k.others())
+		now := fingerprintsOf(k.o.Secret)
+		to, err := nextRotationStep(now, found, k.others())
 		if k.o.Group.Leader().Members.Blank() {
-			to, err = found, nil // nobody relies on this node yet
+			to, err = found, nil // no other node depends on this one yet
 		}
-		k.blame(err)
+		k.setProblem(err)
 		if err != nil || to == now {
 			continue
 		}
-		k.become(to, files)
+		k.switchSecrets(to, files)
 		k.store()
 		k.o.Logger.Info("cluster secret rotation in progress", telemetry.KeyFrom, fmt.Sprint(now.list()), telemetry.KeyTo, fmt.Sprint(to.list()))
 		changed()
 	}
 }
 
-// ShowAsBefore has a node that was restarted while the secret changes go on with the one that it
-// showed before: the others may not take the new one yet.
+// RestoreActiveSecret makes a node that was restarted during a rotation present the same secret as
+// before, because other nodes may not accept the new one yet.
 func ShowAsBefore(dir string, s *identity.Secret) error {
 	f, err := readTrust(dir)
 	if second := s.Second(); err == nil && second != nil && second.Fingerprint() == f.Shows {
@@ -127,20 +129,20 @@ func ShowAsBefore(dir string, s *identity.Secret) error {
 	return err
 }
 
-// others are what the other members go by. One that is down for long is not waited for: it starts
-// with the files that it has then.
+// others returns the secrets that the other members use. It omits members that have been down for
+// long; they load their current files when they start.
 func (k *Keys) others() map[paxos.NodeID][]string {
 	by := map[paxos.NodeID][]string{}
 	for _, m := range k.o.Group.Leader().Members.List {
-		if a, age, ok := k.o.Peers.Get(m.ID, time.Now()); m.ID != k.o.Self && ok && age < awayAfter {
+		if a, age, ok := k.o.Peers.Get(m.ID, time.Now()); m.ID != k.o.Self && ok && age < rotationPeerTimeout {
 			by[m.ID] = a.Member.Secrets
 		}
 	}
 	return by
 }
 
-// become exchanges the secrets for those of the names.
-func (k *Keys) become(to secretNames, files *identity.Secret) {
+// switchSecrets activates the secrets with the given fingerprints.
+func (k *Keys) switchSecrets(to fingerprints, files *identity.Secret) {
 	by := map[string]*identity.Secret{}
 	for _, s := range []*identity.Secret{k.o.Secret, files} {
 		by[s.Fingerprint()] = s
@@ -148,10 +150,10 @@ func (k *Keys) become(to secretNames, files *identity.Secret) {
 			by[second.Fingerprint()] = second
 		}
 	}
-	k.o.Secret.Become(by[to.shows], by[to.also])
+	k.o.Secret.Become(by[to.presented], by[to.secondary])
 }
 
-func (k *Keys) blame(err error) {
+func (k *Keys) setProblem(err error) {
 	var p api.Problem
 	if e, ok := err.(*api.Error); ok { //nolint:errorlint // next returns nothing else
 		p = e.Problem
@@ -161,7 +163,7 @@ func (k *Keys) blame(err error) {
 	k.change = p
 }
 
-// Problem says why the secret is not exchanged yet, false if it is.
+// Problem reports why the secret rotation is blocked. It returns false if it is not.
 func (k *Keys) Problem() (api.Problem, bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

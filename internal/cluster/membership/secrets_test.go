@@ -9,18 +9,18 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// While people exchange the files of the nodes, in any order and at any pace, no two nodes that are
-// up are ever left without a secret in common, and in the end the old one opens nothing.
-func TestTheSecretChangesWhileAllNodesRun(t *testing.T) {
+// The operator may replace the secret files in any order and at any pace. Any two running nodes
+// always share a secret, and at the end the old secret is no longer accepted.
+func TestOnlineSecretRotation(t *testing.T) {
 	base := testenv.Seed(t, 0)
 	for seed := base; seed < base+2000; seed++ {
 		r := rand.New(rand.NewPCG(seed, 1))
 		nodes := 2 + r.IntN(4)
-		now, files := make([]secretNames, nodes), make([]secretNames, nodes)
+		now, files := make([]fingerprints, nodes), make([]fingerprints, nodes)
 		for i := range nodes {
-			now[i], files[i] = secretNames{shows: "old"}, secretNames{shows: "old"}
+			now[i], files[i] = fingerprints{presented: "old"}, fingerprints{presented: "old"}
 		}
-		heard := make([][]secretNames, nodes) // what each knows of the others may be old
+		heard := make([][]fingerprints, nodes) // each node's possibly stale view of the others
 		for i := range nodes {
 			heard[i] = slices.Clone(now)
 		}
@@ -31,19 +31,20 @@ func TestTheSecretChangesWhileAllNodesRun(t *testing.T) {
 					others[paxos.NodeID(j+1)] = n.list()
 				}
 			}
-			if to, err := next(now[i], files[i], others); err == nil {
+			if to, err := nextRotationStep(now[i], files[i], others); err == nil {
 				now[i] = to
 			}
 			for a := range nodes {
 				for b := range nodes {
-					if shown := now[a].shows; shown != now[b].shows && shown != now[b].also {
-						t.Fatalf("seed %d: node %d shows %s, node %d goes by %+v", seed, a+1, shown, b+1, now[b])
+					if shown := now[a].presented; shown != now[b].presented && shown != now[b].secondary {
+						t.Fatalf("seed %d: node %d presents %s, node %d uses %+v", seed, a+1, shown, b+1, now[b])
 					}
 				}
 			}
 		}
-		// People put both at once, or the new one first besides the old one.
-		ways := [][]secretNames{{{"new", "old"}, {"new", ""}}, {{"old", "new"}, {"new", "old"}, {"new", ""}}}[r.IntN(2)]
+		// The operator either installs both files at once, or first adds the new secret as the
+		// secondary.
+		ways := [][]fingerprints{{{"new", "old"}, {"new", ""}}, {{"old", "new"}, {"new", "old"}, {"new", ""}}}[r.IntN(2)]
 		for _, want := range ways {
 			for _, i := range r.Perm(nodes) {
 				files[i] = want
@@ -53,7 +54,7 @@ func TestTheSecretChangesWhileAllNodesRun(t *testing.T) {
 					step(r.IntN(nodes))
 				}
 			}
-			for i := range nodes { // people are not so fast that a node misses the files
+			for i := range nodes { // assume that every node sees each version of the files
 				step(i)
 			}
 		}
@@ -64,28 +65,28 @@ func TestTheSecretChangesWhileAllNodesRun(t *testing.T) {
 			}
 		}
 		for i, n := range now {
-			if n != (secretNames{shows: "new"}) {
-				t.Fatalf("seed %d: node %d goes by %+v in the end", seed, i+1, n)
+			if n != (fingerprints{presented: "new"}) {
+				t.Fatalf("seed %d: node %d ends with %+v", seed, i+1, n)
 			}
 		}
 	}
 }
 
-// What could part a node from the others is not done: it says what is missing.
-func TestTheSecretWaits(t *testing.T) {
+// A step that could disconnect the node from its peers is postponed, and the reason is reported.
+func TestSecretRotationWaitsForPeers(t *testing.T) {
 	for name, c := range map[string]struct {
-		now, files secretNames
+		now, files fingerprints
 		others     []string
 		problem    string
 	}{
-		"nothing to do":                      {secretNames{"old", ""}, secretNames{"old", ""}, []string{"old"}, ""},
-		"another secret alone":               {secretNames{"old", ""}, secretNames{"new", ""}, []string{"old", "new"}, "other_secret"},
-		"others do not take it":              {secretNames{"old", "new"}, secretNames{"new", "old"}, []string{"old"}, "secret_changes"},
-		"others show the old one":            {secretNames{"new", "old"}, secretNames{"new", ""}, []string{"old", "new"}, "secret_changes"},
-		"others are of an older release":     {secretNames{"old", "new"}, secretNames{"new", "old"}, nil, "secret_changes"},
-		"the next change before the last is": {secretNames{"new", "old"}, secretNames{"newer", "new"}, []string{"old", "new"}, "secret_changes"},
+		"nothing to do":                      {fingerprints{"old", ""}, fingerprints{"old", ""}, []string{"old"}, ""},
+		"another secret alone":               {fingerprints{"old", ""}, fingerprints{"new", ""}, []string{"old", "new"}, "other_secret"},
+		"others do not take it":              {fingerprints{"old", "new"}, fingerprints{"new", "old"}, []string{"old"}, "secret_changes"},
+		"others show the old one":            {fingerprints{"new", "old"}, fingerprints{"new", ""}, []string{"old", "new"}, "secret_changes"},
+		"others are of an older release":     {fingerprints{"old", "new"}, fingerprints{"new", "old"}, nil, "secret_changes"},
+		"the next change before the last is": {fingerprints{"new", "old"}, fingerprints{"newer", "new"}, []string{"old", "new"}, "secret_changes"},
 	} {
-		_, err := next(c.now, c.files, map[paxos.NodeID][]string{2: c.others})
+		_, err := nextRotationStep(c.now, c.files, map[paxos.NodeID][]string{2: c.others})
 		if got := refusedBy(err).Name; got != c.problem {
 			t.Errorf("%s: %q, want %q", name, got, c.problem)
 		}

@@ -14,43 +14,44 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// State is what a node says of its own data.
+// State describes the node's local data.
 type State struct {
 	State api.State
 	Empty bool // its server holds no transactions
-	Whole bool // neither its log nor its data have to be replaced
-	// Near says that what the server has executed is no older than peers.NearLag.
+	Whole bool // neither the log nor the data needs a rebuild
+	// Near is set if the replication lag is at most peers.NearLag.
 	Near bool
-	// Proved says that the data are as good as those of the other members.
+	// Proved is set if the data has been verified to match that of the other members.
 	Proved bool
 }
 
-// Node is what the membership needs of this node, and tells it.
+// Node is the interface to the local node.
 type Node interface {
 	State() State
-	// Find finds a member by its name or id; the empty string is nobody.
+	// Find looks up a member by name or ID. The empty string matches no member.
 	Find(who string) (paxos.NodeID, error)
-	// Distrust says that the node's data are new: they have to be compared with others.
+	// Distrust marks the node's data as new and unverified, so that it is compared with another
+	// member's.
 	Distrust()
-	// HasClients reports whether the server has accounts of clients; CreateUser makes one.
+	// HasClients reports whether the server has client accounts. CreateUser creates one.
 	HasClients(ctx context.Context) (bool, error)
 	CreateUser(ctx context.Context, name, password string) error
 }
 
-// Members asks other members for what a change of the membership takes.
+// Members provides the operations on other members that a membership change requires.
 type Members interface {
-	// GiveWay has a member that is the master let another one take over.
+	// GiveWay makes member id, the master, switch over to another member.
 	GiveWay(ctx context.Context, id paxos.NodeID) error
-	// AwaitApplied returns when a member has executed everything through an instance.
+	// AwaitApplied waits until a member has applied the log up to and including an instance.
 	AwaitApplied(ctx context.Context, id paxos.NodeID, through paxos.Instance) error
 }
 
-// Options are what a service needs.
+// Options configures a Service.
 type Options struct {
 	Self        paxos.NodeID
-	Name        string // of this node, for people
-	Peer        string // its address for other nodes
-	Engine      string // release of its engine
+	Name        string // display name of this node
+	Peer        string // its peer address
+	Engine      string // its MySQL version
 	Credentials *identity.Credentials
 	Group       Group
 	Transport   Transport
@@ -67,20 +68,20 @@ type Options struct {
 	Logger   *slog.Logger
 	// AdmitEngine refuses the MySQL release of a new member that stores data.
 	AdmitEngine func(release string) error
-	// Moving is called on the leader before it commits that a member has another host.
+	// Moving is called on the leader before it commits a member's move to another host.
 	Moving func(ctx context.Context, from, to string) error
 }
 
-// Service answers what people and other nodes ask about the membership, and brings this
-// node into its cluster. It is safe for concurrent use.
+// Service handles membership requests from operators and other nodes, and joins this node to its
+// cluster. It is safe for concurrent use.
 type Service struct {
 	o        Options
 	changing sync.Mutex // one change of the membership at a time
 	founding sync.Mutex // one init at a time
-	asked    time.Time  // when this node last asked to be taken in; for Pursue alone
+	asked    time.Time  // time of the last join request; used only by RunJoin
 }
 
-// New returns the service of a node, and registers what other nodes may call.
+// New returns a Service and registers its RPC handlers.
 func New(o Options) *Service {
 	s := &Service{o: o}
 	peers.Handle(o.Peers, callAdd, s.onAdd)

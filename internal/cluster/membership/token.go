@@ -16,22 +16,24 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// Join tokens stand in the log, as settings that no file can have: all members know the
-// same ones, any of them shows and revokes them, and that one is used is chosen before
-// its price is paid. What is kept recognises a token; nobody can use it.
+// Join tokens are stored in the log, as settings that cannot be set in a configuration file. All
+// members therefore know the same tokens, and any member can list and revoke them. The use of a
+// token is chosen before the cluster secret is released. The stored record can verify a token, but
+// cannot be used as one.
 
 // The limits of join tokens.
 const (
 	tokenLifetime = time.Hour
 	maxLifetime   = 7 * 24 * time.Hour
-	maxTokens     = 100 // that are valid at a time; more are refused
-	// rememberToken is how long after its end a token is remembered, to say why it is
-	// refused; maxSpent is how many of those that are used, revoked, or over: the newest.
-	rememberToken = 7 * 24 * time.Hour
-	maxSpent      = 100
+	maxTokens     = 100 // maximum number of valid tokens
+	// tokenRetention is how long a token's record is kept after it ends, to explain why the token
+	// is rejected. maxSpent limits the records of used, revoked and expired tokens; the newest are
+	// kept.
+	tokenRetention = 7 * 24 * time.Hour
+	maxSpent       = 100
 )
 
-// The calls to the leader about tokens.
+// Token RPCs to the leader.
 const (
 	callAddToken    = "token_add"    // addTokenRequest -> tokenRecord
 	callRevokeToken = "token_revoke" // api.RevokeRequest -> api.TokenInfo
@@ -46,15 +48,16 @@ type addTokenRequest struct {
 	By       string      `json:"by,omitempty"`
 }
 
-// TokenKey is in front of the id of a token in the settings. The value is a tokenRecord.
+// TokenKey is the settings key prefix for join tokens. The token ID follows it, and the value is a
+// tokenRecord.
 const TokenKey = "token."
 
-// tokenRecord is what is kept of a token: enough to recognise it, and nothing that could
-// be used.
+// tokenRecord is the stored form of a token. It is sufficient to verify the token, but not to use
+// it.
 type tokenRecord struct {
 	Hash    string    `json:"hash"`           // SHA-256 of the token's secret; the first characters are its id
-	Role    string    `json:"role,omitempty"` // that it was made for; empty: any
-	Name    string    `json:"name,omitempty"` // of one for the admin API
+	Role    string    `json:"role,omitempty"` // the role that it grants; empty means any
+	Name    string    `json:"name,omitempty"` // admin API tokens only
 	Made    time.Time `json:"made"`
 	By      string    `json:"by,omitempty"`
 	Expires time.Time `json:"expires,omitzero"` // zero: never
@@ -62,7 +65,7 @@ type tokenRecord struct {
 	Revoked time.Time `json:"revoked,omitzero"`
 }
 
-// tokenID is what people call a token by.
+// tokenID returns the short ID that is shown to users.
 func tokenID(hash string) string { return hash[:min(8, len(hash))] }
 
 func hashToken(secret string) string {
@@ -70,7 +73,7 @@ func hashToken(secret string) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// prefix is in front of the token's id in the settings.
+// prefix returns the token's settings key prefix.
 func (r tokenRecord) prefix() string {
 	if api.AccessOf(r.Role) != api.AccessOpen {
 		return AccessKey
@@ -78,16 +81,16 @@ func (r tokenRecord) prefix() string {
 	return TokenKey
 }
 
-// forgotten is from when on the token need not be remembered, if it cannot be used.
-func (r tokenRecord) forgotten() time.Time {
+// retainUntil returns the time after which the record of an unusable token can be deleted.
+func (r tokenRecord) retainUntil() time.Time {
 	end := r.Expires
 	if end.IsZero() {
 		end = r.Revoked
 	}
-	return end.Add(rememberToken)
+	return end.Add(tokenRetention)
 }
 
-// state is used, revoked, expired, or valid: it can still be used.
+// state returns whether the token is used, revoked, expired or valid.
 func (r tokenRecord) state(now time.Time) string {
 	switch {
 	case !r.Used.IsZero():
@@ -100,7 +103,7 @@ func (r tokenRecord) state(now time.Time) string {
 	return api.TokenValid
 }
 
-// refusal says why the token cannot be used, nil if it can.
+// refusal returns why the token cannot be used, or nil if it can.
 func (r tokenRecord) refusal(now time.Time) error {
 	again := "create a new one: phxsql token create"
 	switch r.state(now) {
@@ -115,7 +118,7 @@ func (r tokenRecord) refusal(now time.Time) error {
 	return nil
 }
 
-// info is what people are told of it.
+// info returns the user-visible description of the token.
 func (r tokenRecord) info(now time.Time) api.TokenInfo {
 	t := api.TokenInfo{ID: tokenID(r.Hash), Role: r.Role, Name: r.Name, State: r.state(now), Made: r.Made.UTC(), By: r.By, Expires: r.Expires.UTC()}
 	switch t.State {
@@ -127,7 +130,7 @@ func (r tokenRecord) info(now time.Time) api.TokenInfo {
 	return t
 }
 
-// set is the change that writes the record down.
+// set returns c with the record added.
 func (r tokenRecord) set(c entry.Change) (entry.Change, error) {
 	b, err := json.Marshal(r)
 	if err != nil {
@@ -137,11 +140,11 @@ func (r tokenRecord) set(c entry.Change) (entry.Change, error) {
 	return c, nil
 }
 
-// tokensOf are the join tokens in the settings, the oldest first.
+// tokensOf returns the join tokens in the settings, oldest first.
 func tokensOf(s *journal.Settings) []tokenRecord { return recordsOf(s, TokenKey) }
 
-// recordsOf are the tokens under a prefix, the oldest first. What a newer release has written in
-// another way is passed over.
+// recordsOf returns the tokens under a prefix, oldest first. It skips records that a newer release
+// wrote in an unknown format.
 func recordsOf(s *journal.Settings, prefix string) []tokenRecord {
 	var list []tokenRecord
 	for key, v := range s.Values {
@@ -154,7 +157,7 @@ func recordsOf(s *journal.Settings, prefix string) []tokenRecord {
 	return list
 }
 
-// addToken is the change that adds a token, and forgets those that need not be remembered.
+// addToken returns the change that adds a token and deletes records that need not be retained.
 func addToken(s *journal.Settings, r tokenRecord, now time.Time) (entry.Change, error) {
 	c := entry.Change{By: r.By}
 	list := recordsOf(s, r.prefix())
@@ -171,7 +174,7 @@ func addToken(s *journal.Settings, r tokenRecord, now time.Time) (entry.Change, 
 		if t.state(now) == api.TokenValid {
 			continue
 		}
-		if spent >= maxSpent || now.After(t.forgotten()) {
+		if spent >= maxSpent || now.After(t.retainUntil()) {
 			c.Unset = append(c.Unset, t.prefix()+tokenID(t.Hash))
 			spent--
 		}
@@ -183,7 +186,8 @@ func addToken(s *journal.Settings, r tokenRecord, now time.Time) (entry.Change, 
 	return r.set(c)
 }
 
-// useToken is the change that spends a token. A refusal says why it cannot be used.
+// useToken returns the change that marks a token as used, or an error that says why it cannot be
+// used.
 func useToken(s *journal.Settings, secret string, now time.Time) (entry.Change, error) {
 	want := hashToken(secret)
 	for _, r := range tokensOf(s) {
@@ -199,7 +203,8 @@ func useToken(s *journal.Settings, secret string, now time.Time) (entry.Change, 
 	return entry.Change{}, unknownToken()
 }
 
-// revokeToken is the change that makes a token void, none if it cannot be used anyway.
+// revokeToken returns the change that revokes a token. The change is empty if the token is already
+// unusable.
 func revokeToken(s *journal.Settings, req api.RevokeRequest, now time.Time) (tokenRecord, entry.Change, error) {
 	list := slices.Concat(tokensOf(s), recordsOf(s, AccessKey))
 	k := slices.IndexFunc(list, func(r tokenRecord) bool { return tokenID(r.Hash) == req.ID })
@@ -219,7 +224,7 @@ func revokeToken(s *journal.Settings, req api.RevokeRequest, now time.Time) (tok
 	return r, entry.Change{}, nil
 }
 
-// DescribeToken says what a change did to a token, for people.
+// DescribeToken describes a change to a token record for display.
 func DescribeToken(value string) string {
 	var r tokenRecord
 	if json.Unmarshal([]byte(value), &r) != nil {
@@ -240,7 +245,7 @@ func DescribeToken(value string) string {
 	return "created for a " + r.Role
 }
 
-// refusedToken says why a token does not let anybody in.
+// refusedToken returns the error for a rejected token.
 func refusedToken(name, reason, hint string) *api.Error {
 	return &api.Error{Status: 403, Problem: api.Problem{Name: name, Reason: "the token was rejected: " + reason, Hint: hint}}
 }

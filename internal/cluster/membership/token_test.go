@@ -15,12 +15,12 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// nameOf is the name of a refusal, empty for nil.
+// nameOf returns the name of an API error, or "" for nil.
 func nameOf(t *testing.T, err error) string {
 	t.Helper()
 	var e *api.Error
 	if err != nil && (!errors.As(err, &e) || e.Hint == "" || e.Status != 403) {
-		t.Errorf("%v is no refusal with a hint", err)
+		t.Errorf("%v is not a 403 error with a hint", err)
 		return err.Error()
 	}
 	if e == nil {
@@ -29,10 +29,10 @@ func nameOf(t *testing.T, err error) string {
 	return e.Name
 }
 
-// settingsOf applies changes to settings as the log does.
-type settingsOf struct{ journal.Settings }
+// testSettings applies changes to settings as the log does.
+type testSettings struct{ journal.Settings }
 
-func (s *settingsOf) take(t *testing.T, c entry.Change, err error) {
+func (s *testSettings) apply(t *testing.T, c entry.Change, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -51,41 +51,41 @@ func (s *settingsOf) take(t *testing.T, c entry.Change, err error) {
 	}
 }
 
-func (s *settingsOf) add(t *testing.T, secret, role string, now time.Time) string {
+func (s *testSettings) add(t *testing.T, secret, role string, now time.Time) string {
 	t.Helper()
 	r := tokenRecord{Hash: hashToken(secret), Role: role, Made: now, Expires: now.Add(time.Hour)}
 	c, err := addToken(&s.Settings, r, now)
-	s.take(t, c, err)
+	s.apply(t, c, err)
 	return tokenID(r.Hash)
 }
 
-// use returns the name of the refusal.
-func (s *settingsOf) use(t *testing.T, secret string, now time.Time) string {
+// use redeems a token and returns the error name, or "" on success.
+func (s *testSettings) use(t *testing.T, secret string, now time.Time) string {
 	t.Helper()
 	c, err := useToken(&s.Settings, secret, now)
 	if err != nil {
 		return nameOf(t, err)
 	}
-	s.take(t, c, nil)
+	s.apply(t, c, nil)
 	return ""
 }
 
-// A token is used once, within its time, unless it is revoked; who comes later or again
-// is told why it is refused.
+// A token can be used once, before it expires or is revoked. Other attempts are rejected with the
+// reason.
 func TestTokenIsUsedOnce(t *testing.T) {
 	now := time.Now()
-	var s settingsOf
+	var s testSettings
 	s.add(t, "one", "voter", now)
 	s.add(t, "late", "voter", now)
 	revoked := s.add(t, "revoked", "voter", now)
 	_, c, err := revokeToken(&s.Settings, api.RevokeRequest{ID: revoked}, now)
-	s.take(t, c, err)
+	s.apply(t, c, err)
 	for _, c := range []struct {
 		after        time.Duration
 		secret, want string
 	}{
 		{0, "other", "unknown_token"}, {0, "revoked", "token_revoked"}, {0, "one", ""}, {0, "one", "token_used"}, {time.Hour, "late", "token_expired"},
-		{0, "late", "token_expired"}, {rememberToken, "one", "token_used"}, {0, "revoked", "token_revoked"},
+		{0, "late", "token_expired"}, {tokenRetention, "one", "token_used"}, {0, "revoked", "token_revoked"},
 	} {
 		now = now.Add(c.after)
 		if got := s.use(t, c.secret, now); got != c.want {
@@ -93,16 +93,17 @@ func TestTokenIsUsedOnce(t *testing.T) {
 		}
 	}
 	if s.add(t, "new", "voter", now.Add(time.Second)); len(tokensOf(&s.Settings)) != 1 {
-		t.Errorf("what ended more than a week ago is remembered: %+v", s.Values)
+		t.Errorf("tokens that ended more than a week ago are retained: %+v", s.Values)
 	}
 	if got := s.use(t, "one", now); got != "unknown_token" {
-		t.Errorf("one that is forgotten: %q", got)
+		t.Errorf("deleted token: %q", got)
 	}
 }
 
-// What is spent is remembered within bounds, and takes no room from valid ones.
+// The number of retained spent tokens is bounded, and they do not count toward the limit on valid
+// tokens.
 func TestTokensHaveLimits(t *testing.T) {
-	var s settingsOf
+	var s testSettings
 	now := time.Now()
 	for i := range maxSpent + 10 {
 		made := now.Add(time.Duration(i) * time.Millisecond)
@@ -129,10 +130,10 @@ func TestTokensHaveLimits(t *testing.T) {
 	}
 }
 
-// The list tells everything of a token but what it takes to use it. Only one that can be
-// used is worth revoking.
+// The list shows everything about a token except its secret and hash. Only a valid token can be
+// revoked.
 func TestTokensAreListedAndRevoked(t *testing.T) {
-	var s settingsOf
+	var s testSettings
 	now := time.Now().UTC()
 	id := s.add(t, "secret-one", "witness", now)
 	s.add(t, "secret-two", "voter", now.Add(time.Second))
@@ -144,14 +145,14 @@ func TestTokensAreListedAndRevoked(t *testing.T) {
 	}
 	b, err := json.Marshal([]api.TokenInfo{list[0].info(now), list[1].info(now)})
 	if err != nil || strings.Contains(string(b), "secret") || strings.Contains(string(b), list[0].Hash) {
-		t.Errorf("told: %s %v", b, err)
+		t.Errorf("listed: %s %v", b, err)
 	}
 	if in := list[0].info(now); in.ID != id || in.Role != "witness" || in.State != api.TokenValid || !in.Expires.Equal(now.Add(time.Hour)) || in.Ended != nil {
-		t.Errorf("told: %+v", in)
+		t.Errorf("listed: %+v", in)
 	}
 	s.use(t, "secret-two", now.Add(time.Minute))
 	if in := tokensOf(&s.Settings)[1].info(now); in.State != api.TokenUsed || in.Ended == nil {
-		t.Errorf("told of a used one: %+v", in)
+		t.Errorf("used token listed as: %+v", in)
 	}
 	for _, c := range []struct{ id, want, state string }{
 		{"nobody", "unknown_token", ""}, {tokenID(hashToken("secret-two")), "token_used", ""}, {id, "", api.TokenRevoked}, {id, "", api.TokenRevoked},
@@ -160,7 +161,7 @@ func TestTokensAreListedAndRevoked(t *testing.T) {
 		if got := refusedBy(err).Name; got != c.want {
 			t.Errorf("revoke %q: %v, want %q", c.id, err, c.want)
 		}
-		if s.take(t, change, nil); c.state != "" && r.state(now) != c.state {
+		if s.apply(t, change, nil); c.state != "" && r.state(now) != c.state {
 			t.Errorf("revoke %q: it is %s", c.id, r.state(now))
 		}
 	}
@@ -169,18 +170,18 @@ func TestTokensAreListedAndRevoked(t *testing.T) {
 	}
 }
 
-// A token of another cluster is refused by name, and not looked up.
-func TestATokenOfAnotherClusterIsRefused(t *testing.T) {
+// A token of another cluster is rejected with a specific error, without a lookup.
+func TestTokenOfOtherClusterIsRejected(t *testing.T) {
 	secret, err := identity.NewSecret([]byte(strings.Repeat("x", identity.MinSecret)))
 	if err != nil {
 		t.Fatal(err)
 	}
 	a := &TokenService{TokenOptions{Secret: secret}}
 	other := identity.Token{Maker: 1, Secret: "s", Authority: make(ed25519.PublicKey, ed25519.PublicKeySize)}
-	if got := nameOf(t, a.judge(other)); got != "other_cluster" {
+	if got := nameOf(t, a.checkCluster(other)); got != "other_cluster" {
 		t.Errorf("another cluster's: %q", got)
 	}
-	if got := nameOf(t, a.judge(identity.Token{Maker: 1, Secret: "s", Authority: secret.AuthorityKey()})); got != "" {
+	if got := nameOf(t, a.checkCluster(identity.Token{Maker: 1, Secret: "s", Authority: secret.AuthorityKey()})); got != "" {
 		t.Errorf("its own: %q", got)
 	}
 }

@@ -20,30 +20,30 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// TokenOptions are what Tokens needs.
+// TokenOptions configures a TokenService.
 type TokenOptions struct {
 	Self       paxos.NodeID
 	Secret     *identity.Secret
 	SecretFile string
 	Peers      *peers.Peers
 	Cluster    func() string
-	// Settings returns those of the log as far as this node has read it, and a channel that
-	// is closed when there are others.
+	// Settings returns the settings at the log position that this node has read, and a channel that
+	// is closed when they change.
 	Settings func() (*journal.Settings, <-chan struct{})
-	// Admit refuses a node that could not join.
+	// Admit returns an error if the node cannot join.
 	Admit func(ctx context.Context, req api.AddRequest) error
 	// Known reports whether a node is a member.
 	Known func(id paxos.NodeID) bool
-	// Change makes a change of the settings; only the leader can. It returns when the change
-	// counts.
+	// Change changes the settings, and returns when the change has taken effect. It works only on
+	// the leader.
 	Change func(ctx context.Context, change func(now *journal.Settings) (entry.Change, error)) (*journal.Settings, error)
 	Logger *slog.Logger
 }
 
-// TokenService keeps the cluster's tokens: for joining, and for the admin API. It is safe for concurrent use.
+// TokenService manages join tokens and admin API tokens. It is safe for concurrent use.
 type TokenService struct{ o TokenOptions }
 
-// NewTokens returns the tokens of a node, and registers what other nodes may call.
+// NewTokens returns a TokenService and registers its RPC handlers.
 func NewTokens(o TokenOptions) *TokenService {
 	t := &TokenService{o}
 	peers.Handle(o.Peers, callAddToken, t.onAddToken)
@@ -54,8 +54,8 @@ func NewTokens(o TokenOptions) *TokenService {
 	return t
 }
 
-// CreateToken makes a token with which one node may join, once, or one for the admin API; it may
-// be asked of any member. The secret in it is drawn here and goes nowhere else.
+// CreateToken creates a single-use join token or an admin API token. It can be called on any
+// member. The token's secret is generated here, and only its hash is sent to the leader.
 func (t *TokenService) CreateToken(ctx context.Context, req api.TokenRequest) (api.TokenResult, error) {
 	if api.AccessOf(req.Role) != api.AccessOpen {
 		return t.createAccess(ctx, req)
@@ -63,13 +63,16 @@ func (t *TokenService) CreateToken(ctx context.Context, req api.TokenRequest) (a
 	life, role := cmp.Or(time.Duration(req.Lifetime), tokenLifetime), req.Role
 	switch {
 	case life < time.Second || life > maxLifetime:
-		return api.TokenResult{}, api.BadRequest("bad_lifetime", fmt.Sprintf("%v is not a valid token lifetime", life), "use a duration between one second and seven days")
+		return api.TokenResult{}, api.BadRequest("bad_lifetime", fmt.Sprintf("%v is not a valid token lifetime", life),
+			"use a duration between one second and seven days")
 	case role != "" && api.RoleOf(role) == 0:
-		return api.TokenResult{}, api.BadRequest("bad_role", fmt.Sprintf("%q is not a role", role), "use voter, witness or learner for a machine that joins; look, operate or members for the admin API")
+		return api.TokenResult{}, api.BadRequest("bad_role", fmt.Sprintf("%q is not a role", role),
+			"use voter, witness or learner for a machine that joins; look, operate or members for the admin API")
 	}
 	secret := rand.Text()
 	var r tokenRecord
-	if err := t.o.Peers.CallLeader(ctx, callAddToken, addTokenRequest{Hash: hashToken(secret), Role: role, Lifetime: api.Seconds(life), By: req.By}, &r); err != nil {
+	if err := t.o.Peers.CallLeader(ctx, callAddToken,
+		addTokenRequest{Hash: hashToken(secret), Role: role, Lifetime: api.Seconds(life), By: req.By}, &r); err != nil {
 		return api.TokenResult{}, err
 	}
 	token := identity.Token{Maker: uint64(t.o.Self), Secret: secret, Authority: t.o.Secret.AuthorityKey(), Role: role}
@@ -83,7 +86,8 @@ func (t *TokenService) onAddToken(ctx context.Context, _ paxos.NodeID, req addTo
 	return r, err
 }
 
-// Tokens returns the tokens that this node knows of: those for joining first, the oldest first.
+// Tokens returns the tokens known to this node: join tokens, then admin API tokens, each oldest
+// first.
 func (t *TokenService) Tokens(context.Context) (api.TokenList, error) {
 	s, _ := t.o.Settings()
 	res := api.TokenList{Tokens: []api.TokenInfo{}}
@@ -94,13 +98,13 @@ func (t *TokenService) Tokens(context.Context) (api.TokenList, error) {
 	return res, nil
 }
 
-// RevokeToken makes a token void; it may be asked of any member.
+// RevokeToken revokes a token. It can be called on any member.
 func (t *TokenService) RevokeToken(ctx context.Context, req api.RevokeRequest) (api.TokenInfo, error) {
 	var res api.TokenInfo
 	s, _ := t.o.Settings()
 	if _, access := s.Values[AccessKey+req.ID]; access {
 		err := t.o.Peers.CallLeader(ctx, callRevokeAccess, req, &res)
-		return res, knownToLeader(err)
+		return res, explainOldLeader(err)
 	}
 	return res, t.o.Peers.CallLeader(ctx, callRevokeToken, req, &res)
 }
@@ -115,14 +119,14 @@ func (t *TokenService) onRevokeToken(ctx context.Context, _ paxos.NodeID, req ap
 	return r.info(now), err
 }
 
-// Redeem exchanges a token for the cluster's secret; it may be asked of any member.
+// Redeem exchanges a join token for the cluster secret. It can be called on any member.
 func (t *TokenService) Redeem(ctx context.Context, req api.RedeemRequest) (api.RedeemResult, error) {
 	var res api.RedeemResult
 	token, err := identity.ParseToken(req.Token)
 	if err != nil {
 		return res, api.BadRequest("bad_token", err.Error(), "copy the complete output of 'phxsql token create'")
 	}
-	if err := t.judge(token); err != nil {
+	if err := t.checkCluster(token); err != nil {
 		return res, err
 	}
 	if err := t.admit(ctx, token, req.For); err != nil {
@@ -135,15 +139,16 @@ func (t *TokenService) Redeem(ctx context.Context, req api.RedeemRequest) (api.R
 	return res, t.o.Peers.CallLeader(ctx, callRedeem, r, &res)
 }
 
-// redemption is an api.RedeemRequest among members. Older ones read the token alone.
+// redemption is the form of api.RedeemRequest that is sent between members. Older releases read
+// only Token.
 type redemption struct {
 	Token string             `json:"token"`
-	Node  paxos.NodeID       `json:"node,omitempty"` // that wants to join, with its key
+	Node  paxos.NodeID       `json:"node,omitempty"` // the joining node; Key is its key
 	Key   identity.PublicKey `json:"key,omitempty"`
 }
 
-// admit refuses a node that could not join, so that its token is not spent for nothing. Only
-// those who have a token that can be used are told why.
+// admit rejects a node that cannot join, so that its token is not wasted. The reason is disclosed
+// only to holders of a valid token.
 func (t *TokenService) admit(ctx context.Context, token identity.Token, node *api.AddRequest) error {
 	if node == nil {
 		return nil
@@ -165,8 +170,8 @@ func markRepeated(err error, s *journal.Settings, node paxos.NodeID, key identit
 		"if the node has lost the cluster secret, create a new token: phxsql token create")
 }
 
-// judge refuses a token of another cluster.
-func (t *TokenService) judge(token identity.Token) error {
+// checkCluster rejects a token that belongs to another cluster.
+func (t *TokenService) checkCluster(token identity.Token) error {
 	if t.o.Secret.Made(token.Authority) {
 		return nil
 	}
@@ -186,7 +191,7 @@ func (t *TokenService) onRedeem(ctx context.Context, _ paxos.NodeID, req redempt
 	if _, err := t.o.Change(ctx, func(s *journal.Settings) (entry.Change, error) {
 		c, err := useToken(s, token.Secret, now)
 		if err == nil && !t.o.Known(req.Node) {
-			trustOf(s).learn(c.Set, req.Node, req.Key)
+			trustOf(s).register(c.Set, req.Node, req.Key)
 		}
 		return c, markRepeated(err, s, req.Node, req.Key)
 	}); err != nil {

@@ -14,56 +14,59 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Who holds the cluster's secret can make a certificate for any node. That is enough as long as
-// only members hold it. With the first one that leaves, the log says which secrets a former member
-// knows, and with those a node has to prove who it is by its own key, which stands in the log too.
+// Any holder of the cluster secret can create a certificate for any node. That is sufficient while
+// only members hold it. Once a member is removed, the log records the secrets that it knows as
+// compromised. A node that presents a compromised secret must also authenticate with its own key,
+// which is registered in the log.
 //
-// That begins when the log has the keys of all members: those of an older release have none, and an
-// upgrade must lock nobody out.
+// Enforcement starts only when the log has the keys of all members. Members of an older release
+// have no key, and an upgrade must not lock them out.
 
-// Settings that no file can have, and that older releases pass over.
+// These settings cannot be set in a configuration file, and older releases ignore them.
 const (
-	// NodeKey is in front of the id of a node. The value is its identity.PublicKey.
+	// NodeKey is the key prefix for node keys. The node ID follows it, and the value is an
+	// identity.PublicKey.
 	NodeKey = "member.key."
-	// SpoiltKey holds the secrets that former members know: a spoilt.
+	// CompromisedKey holds the secrets that former members know, as a JSON compromisedSecrets.
 	SpoiltKey = "members.known_secrets"
 )
 
-// maxSpoilt is how many secrets are remembered, the newest.
-const maxSpoilt = 100
+// maxCompromised limits the number of recorded secrets. The newest are kept.
+const maxCompromised = 100
 
-// spoilt are the secrets that former members know.
-type spoilt struct {
+// compromisedSecrets lists the secrets that former members know.
+type compromisedSecrets struct {
 	Secrets []string       `json:"secrets"` // their fingerprints, the oldest first
-	Former  []paxos.NodeID `json:"former"`  // the members that are taken into account, ascending
+	Former  []paxos.NodeID `json:"former"`  // the former members that Secrets covers, ascending
 }
 
-func spoiltOf(s *journal.Settings) spoilt {
-	var r spoilt
+func compromisedOf(s *journal.Settings) compromisedSecrets {
+	var r compromisedSecrets
 	if json.Unmarshal([]byte(s.Values[SpoiltKey].Value), &r) != nil {
-		return spoilt{} // none yet
+		return compromisedSecrets{} // none yet
 	}
 	return r
 }
 
-// isTrust reports whether a setting is one that trust is made of.
+// isTrust reports whether a setting is part of the trust state.
 func isTrust(name string) bool {
 	return name == SpoiltKey || name == RetiredKey || strings.HasPrefix(name, NodeKey)
 }
 
-// leave adds to a change what it means that members are former ones, who know these secrets.
-func (t *trust) leave(now *journal.Settings, set map[string]string, ms paxos.Members, former ids, secrets []string) error {
-	r := spoiltOf(now)
-	news := false
+// markCompromised adds to set the update that marks secrets as compromised, if former contains a
+// member that is not yet covered.
+func (t *trust) markCompromised(now *journal.Settings, set map[string]string, ms paxos.Members, former idSet, secrets []string) error {
+	r := compromisedOf(now)
+	changed := false
 	for _, m := range ms.List {
 		if t.keys[m.ID] == "" && set[NodeKey+fmt.Sprint(m.ID)] == "" && !former[m.ID] {
-			return nil // not yet: see above
+			return nil // wait until all members have a key; see the top of this file
 		}
 	}
 	for id := range former {
-		news = news || !slices.Contains(r.Former, id)
+		changed = changed || !slices.Contains(r.Former, id)
 	}
-	if !news {
+	if !changed {
 		return nil
 	}
 	r.Former = slices.Sorted(maps.Keys(former))
@@ -72,7 +75,7 @@ func (t *trust) leave(now *journal.Settings, set map[string]string, ms paxos.Mem
 			r.Secrets = append(r.Secrets, s)
 		}
 	}
-	r.Secrets = r.Secrets[max(0, len(r.Secrets)-maxSpoilt):]
+	r.Secrets = r.Secrets[max(0, len(r.Secrets)-maxCompromised):]
 	b, err := json.Marshal(r)
 	if err != nil {
 		return fmt.Errorf("encode known secrets: %w", err)
@@ -81,15 +84,15 @@ func (t *trust) leave(now *journal.Settings, set map[string]string, ms paxos.Mem
 	return nil
 }
 
-// trust is by what nodes are believed to be who they say. It is never changed.
+// trust is the state against which nodes are authenticated. It is immutable.
 type trust struct {
-	keys   map[paxos.NodeID]identity.PublicKey
-	former ids
-	spoilt []string
+	keys        map[paxos.NodeID]identity.PublicKey
+	former      idSet
+	compromised []string
 }
 
 func trustOf(s *journal.Settings) *trust {
-	t := &trust{keys: map[paxos.NodeID]identity.PublicKey{}, former: retired(s), spoilt: spoiltOf(s).Secrets}
+	t := &trust{keys: map[paxos.NodeID]identity.PublicKey{}, former: retired(s), compromised: compromisedOf(s).Secrets}
 	for name, v := range s.Values {
 		text, ok := strings.CutPrefix(name, NodeKey)
 		id, err := strconv.ParseUint(text, 10, 64)
@@ -100,21 +103,21 @@ func trustOf(s *journal.Settings) *trust {
 	return t
 }
 
-// proves reports whether a proof is that of a node which may be in the cluster.
+// proves reports whether a proof authenticates a peer as node id.
 func (t *trust) proves(id paxos.NodeID, by identity.Proof) bool {
 	key, known := t.keys[id]
-	return !known || key.Proves(by) || !t.isSpoilt(by.Secret)
+	return !known || key.Proves(by) || !t.isCompromised(by.Secret)
 }
 
-func (t *trust) isSpoilt(secret string) bool { return slices.Contains(t.spoilt, secret) }
+func (t *trust) isCompromised(secret string) bool { return slices.Contains(t.compromised, secret) }
 
-// mayAsk reports whether a proof is that of a member, or of a node that may become one. A node that
-// was let in by a token has a key here before it is a member.
-func (t *trust) mayAsk(ms paxos.Members, id paxos.NodeID, by identity.Proof) bool {
+// mayUseAPI reports whether a proof belongs to a member or to a node that may become one. A node
+// that redeemed a join token has a registered key before it is a member.
+func (t *trust) mayUseAPI(ms paxos.Members, id paxos.NodeID, by identity.Proof) bool {
 	_, member := ms.Find(id)
 	key, known := t.keys[id]
 	switch {
-	case !t.isSpoilt(by.Secret):
+	case !t.isCompromised(by.Secret):
 		return true
 	case !known:
 		return member
@@ -122,19 +125,19 @@ func (t *trust) mayAsk(ms paxos.Members, id paxos.NodeID, by identity.Proof) boo
 	return key.Proves(by) && (member || !t.former[id])
 }
 
-// missing is the change that brings the log up to date: with the keys that members say are theirs,
-// and the members that have left.
-func (t *trust) missing(now *journal.Settings, ms paxos.Members, said map[paxos.NodeID]identity.PublicKey, secrets []string) (entry.Change, error) {
+// missing returns the change that records the announced keys and the former members that the log
+// still lacks.
+func (t *trust) missing(now *journal.Settings, ms paxos.Members, announced map[paxos.NodeID]identity.PublicKey, secrets []string) (entry.Change, error) {
 	c := entry.Change{Set: map[string]string{}}
-	for id, key := range said {
-		t.learn(c.Set, id, key)
+	for id, key := range announced {
+		t.register(c.Set, id, key)
 	}
-	return c, t.leave(now, c.Set, ms, t.former, secrets)
+	return c, t.markCompromised(now, c.Set, ms, t.former, secrets)
 }
 
-// learn adds the key of a node to a change, unless it is known or the node, of an older release, has
-// none.
-func (t *trust) learn(set map[string]string, id paxos.NodeID, key identity.PublicKey) {
+// register adds a node's key to set, unless it is already registered or the node runs an older
+// release and has none.
+func (t *trust) register(set map[string]string, id paxos.NodeID, key identity.PublicKey) {
 	if key.Valid() && t.keys[id] != key {
 		set[NodeKey+fmt.Sprint(id)] = string(key)
 	}

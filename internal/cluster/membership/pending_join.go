@@ -15,24 +15,24 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Join is the wish of a node to belong to a cluster. It lies in the node's folder until
-// it is fulfilled, so that a node which is stopped on its way goes on by itself.
+// Join is a node's request to join a cluster. It is stored in the data directory until the join is
+// complete, so that an interrupted join resumes after a restart.
 type Join struct {
 	Format int `json:"format"` // 1
-	// Seeds are admin addresses of members; empty when a member does the asking.
+	// Seeds are admin addresses of members. It is empty if a member initiated the join.
 	Seeds []string `json:"seeds,omitempty"`
 	// Role is voter, witness or learner.
 	Role string `json:"role"`
-	// Replace is the member whose place the node takes; 0 is nobody's.
+	// Replace is the member that the node replaces, or 0.
 	Replace paxos.NodeID `json:"replace,omitempty"`
-	// Cluster and Members are known once a member has said them.
+	// Cluster and Members are set once the node has been invited.
 	Cluster string           `json:"cluster,omitempty"`
 	Members []api.InitMember `json:"members,omitempty"`
 }
 
 const joinFileName = "join.json"
 
-// PrepareJoin writes down that a node shall join. The node must be new.
+// PrepareJoin stores a join request in the data directory. The node must be new.
 func PrepareJoin(cfg config.Config, j Join) error {
 	if err := CheckNew(cfg); err != nil {
 		return err
@@ -43,8 +43,8 @@ func PrepareJoin(cfg config.Config, j Join) error {
 	return writeJoin(cfg.Node.DataDir, j)
 }
 
-// CheckNew refuses a node that belongs to a cluster, as far as its folder tells. It changes
-// nothing. One that is on its way into a cluster may be told so again.
+// CheckNew returns an error if the data directory shows that the node belongs to a cluster. It
+// changes nothing. A node with a pending join passes, so the command can be repeated.
 func CheckNew(cfg config.Config) error {
 	dir := cfg.Node.DataDir
 	if _, err := os.Stat(filepath.Join(dir, joinFileName)); err == nil || !datadir.HasLog(dir) {
@@ -68,8 +68,7 @@ func writeJoin(dir string, j Join) error {
 	return nil
 }
 
-// Wish is what this node remembers of its Join until it is fulfilled, if it has one. It is
-// safe for concurrent use.
+// PendingJoin holds the node's Join, if any, until it is complete. It is safe for concurrent use.
 type Wish struct {
 	dir string
 
@@ -78,7 +77,7 @@ type Wish struct {
 	problem api.Problem
 }
 
-// ReadWish reads the wish that lies in a node's folder.
+// ReadPendingJoin reads the pending join from a data directory.
 func ReadWish(dir string) (*Wish, error) {
 	w := &Wish{dir: dir}
 	b, err := os.ReadFile(filepath.Join(dir, joinFileName))
@@ -96,7 +95,7 @@ func ReadWish(dir string) (*Wish, error) {
 	return w, nil
 }
 
-// Get returns what is wished for, false if nothing is.
+// Get returns the pending join, or false if there is none.
 func (w *Wish) Get() (Join, bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -106,7 +105,7 @@ func (w *Wish) Get() (Join, bool) {
 	return *w.join, true
 }
 
-// Role is the one that is wished for, 0 if none is.
+// Role returns the requested role, or 0 if no join is pending.
 func (w *Wish) Role() paxos.Role {
 	j, ok := w.Get()
 	if !ok {
@@ -115,14 +114,14 @@ func (w *Wish) Role() paxos.Role {
 	return api.RoleOf(j.Role)
 }
 
-// Problem says why the wish is not fulfilled yet, false if nothing is known to be wrong.
+// Problem reports why the join is blocked. It returns false if no problem is known.
 func (w *Wish) Problem() (api.Problem, bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.problem, w.join != nil && w.problem.Name != ""
 }
 
-// put changes the wish, durably.
+// put durably replaces the pending join.
 func (w *Wish) put(j Join) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -133,14 +132,14 @@ func (w *Wish) put(j Join) error {
 	return nil
 }
 
-func (w *Wish) fulfilled() {
+func (w *Wish) complete() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.join = nil
-	_ = os.Remove(filepath.Join(w.dir, joinFileName)) // one that stays is found fulfilled again
+	_ = os.Remove(filepath.Join(w.dir, joinFileName)) // a leftover file is found to be complete after the next start
 }
 
-func (w *Wish) blame(p api.Problem) {
+func (w *Wish) setProblem(p api.Problem) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.problem = p

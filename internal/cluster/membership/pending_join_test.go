@@ -10,9 +10,9 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// A node that has promised nothing to anybody may change its id and join; one that has may
-// do neither.
-func TestABlankNodeMayChangeItsID(t *testing.T) {
+// A node that has made no Paxos promise may change its ID and join a cluster. A node that has made
+// one may do neither.
+func TestBlankNodeMayChangeID(t *testing.T) {
 	var cfg config.Config
 	cfg.Node.ID, cfg.Node.DataDir = 3, t.TempDir()
 	if err := datadir.Claim(cfg.Node.DataDir, 3); err != nil {
@@ -26,7 +26,7 @@ func TestABlankNodeMayChangeItsID(t *testing.T) {
 	if err := PrepareJoin(cfg, Join{Role: "voter"}); err != nil {
 		t.Errorf("a blank node: %v", err)
 	}
-	(&Wish{dir: cfg.Node.DataDir}).fulfilled()
+	(&Wish{dir: cfg.Node.DataDir}).complete()
 	_, err = log.Append(wal.Record{Group: 1, Kind: wal.KindState, Key: 1, Payload: []byte("a promise")})
 	if err == nil {
 		_, err = log.Sync()
