@@ -16,8 +16,8 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// baseFile is what the journal begins from when the beginning of the log is gone. It
-// is written before the log is trimmed to it.
+// baseFile is the stored form of journal.Base, the journal's starting state once the log has been
+// trimmed. It is written before the log is trimmed to it.
 type baseFile struct {
 	Format   int             `json:"format"` // 1
 	Log      string          `json:"log"`    // identity of the log that it belongs to
@@ -39,7 +39,7 @@ type baseEpoch struct {
 
 const baseFileName = "journal.json"
 
-// maxBaseFile bounds what is read: a set of a million intervals fits.
+// maxBaseFile limits the file size. It is enough for a GTID set of a million intervals.
 const maxBaseFile = 64 << 20
 
 func toBaseFile(b journal.Base, log string) baseFile {
@@ -81,7 +81,7 @@ func (f *baseFile) base() (journal.Base, error) {
 	}, nil
 }
 
-// BaseStore keeps in a node's folder what the journal begins from.
+// BaseStore stores the journal's base in the node's data directory.
 type BaseStore struct {
 	Dir   string
 	Log   *wal.Log
@@ -100,7 +100,7 @@ func (s BaseStore) Write(b journal.Base) error {
 	return nil
 }
 
-// read returns the base of the log, the zero one for a log that is whole.
+// read returns the base of the log, or the zero base if the log is untrimmed.
 func (s BaseStore) read() (journal.Base, error) {
 	first, _ := s.Log.Bounds(s.Group)
 	path := filepath.Join(s.Dir, baseFileName)
@@ -108,7 +108,8 @@ func (s BaseStore) read() (journal.Base, error) {
 		if first <= 1 {
 			return nil
 		}
-		return hint.Add(fmt.Errorf("the log begins at instance %d, and %s does not describe the earlier state: %w", first, baseFileName, err), "replace this node: run 'phxsql join --replace' on a new one")
+		return hint.Add(fmt.Errorf("the log begins at instance %d, and %s does not describe the earlier state: %w", first, baseFileName, err),
+			"replace this node: run 'phxsql join --replace' on a new one")
 	}
 	fi, err := os.Stat(path)
 	if errors.Is(err, os.ErrNotExist) {
@@ -138,8 +139,8 @@ func (s BaseStore) read() (journal.Base, error) {
 	return b, err
 }
 
-// Recover reads the base before the group starts. One that lies beyond the log is
-// that of a snapshot whose installation was interrupted: it is completed.
+// Recover reads the base before the group starts. A base beyond the end of the log means that the
+// installation of a snapshot was interrupted; Recover completes it.
 func (s BaseStore) Recover() (journal.Base, error) {
 	b, err := s.read()
 	if err != nil || b.Next <= 1 {

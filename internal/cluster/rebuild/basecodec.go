@@ -7,8 +7,7 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// EncodeBase writes what a journal begins from in the form of journal.json. It belongs to no
-// node's log.
+// EncodeBase encodes a journal base in the format of journal.json, without a log identity.
 func EncodeBase(b journal.Base) ([]byte, error) {
 	text, err := json.Marshal(toBaseFile(b, ""))
 	if err != nil {
@@ -17,7 +16,7 @@ func EncodeBase(b journal.Base) ([]byte, error) {
 	return text, nil
 }
 
-// DecodeBase reads what EncodeBase has written.
+// DecodeBase decodes the output of EncodeBase.
 func DecodeBase(text []byte) (journal.Base, error) {
 	var f baseFile
 	if err := json.Unmarshal(text, &f); err != nil {

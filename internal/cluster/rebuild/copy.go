@@ -21,27 +21,27 @@ import (
 )
 
 const (
-	lackEvery = 500 * time.Millisecond // how often it is looked whether the log goes on
-	lackTimes = 4                      // how often in a row it must lack something that nobody has
+	logGapInterval = 500 * time.Millisecond // interval between checks for log progress
+	logGapChecks   = 4                      // consecutive checks that must find entries missing on all members
 )
 
-// callLocate asks a member: locateRequest -> location: where does the log go on for a server?
+// callLocate (locateRequest -> location) asks a member at which log position a server can resume.
 const callLocate = "locate"
 
-// copying is what a node knows of the copy that it gets. It is safe for concurrent use.
-type copying struct {
-	judge atomic.Uint64
-	bytes atomic.Int64
+// cloneProgress tracks the clone that this node is receiving. It is safe for concurrent use.
+type cloneProgress struct {
+	through atomic.Uint64
+	bytes   atomic.Int64
 
 	mu    sync.Mutex
-	phase string // empty: none under way
+	phase string // empty if no clone is in progress
 	donor offer
 	began time.Time
 }
 
-func (c *copying) judgeFrom() paxos.Instance { return paxos.Instance(c.judge.Load()) }
+func (c *cloneProgress) throughInstance() paxos.Instance { return paxos.Instance(c.through.Load()) }
 
-func (c *copying) set(phase string, o offer) {
+func (c *cloneProgress) set(phase string, o offer) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if phase == copyFetching {
@@ -51,27 +51,28 @@ func (c *copying) set(phase string, o offer) {
 	c.phase = phase
 }
 
-// The phases of a copy.
+// The phases of a clone.
 const (
 	copyNone      = ""
-	copyExecuting = "executing" // there is no copy: the log is executed instead
-	copyFetching  = "copying"   // the data are on their way
-	copyApplying  = "applying"  // the log's rest is
-	copyProving   = "proving"   // the rows are compared with the master's
+	copyExecuting = "executing" // the log is replayed instead of cloning
+	copyFetching  = "copying"   // the data is being transferred
+	copyApplying  = "applying"  // the rest of the log is being applied
+	copyVerifying = "proving"   // the rows are compared with the master's
 )
 
-// from is whose data the copy under way is, or the last one, was of; 0: nobody's.
-func (c *copying) from() paxos.NodeID {
+// from returns the donor of the current or last clone, or 0 if there is none.
+func (c *cloneProgress) from() paxos.NodeID {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.donor.Node
 }
 
-// settledBytes must have arrived before the rate says much: a clone begins by listing files.
-const settledBytes = 256 << 20
+// minBytesForEstimate is how much must arrive before the rate is meaningful, because a clone starts
+// by listing files.
+const minBytesForEstimate = 256 << 20
 
-// status describes the copy for people; nil when there is none.
-func (c *copying) status() *api.Copy {
+// status returns the progress for display, or nil if no clone is in progress.
+func (c *cloneProgress) status() *api.Copy {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.phase == copyNone {
@@ -80,16 +81,16 @@ func (c *copying) status() *api.Copy {
 	s := &api.Copy{Phase: c.phase, Donor: c.donor.Node, Bytes: c.bytes.Load(), Total: c.donor.Bytes}
 	if took := time.Since(c.began); c.phase == copyFetching && took > 0 {
 		s.Rate = int64(float64(s.Bytes) / took.Seconds())
-		if left := s.Total - s.Bytes; s.Rate > 0 && left > 0 && s.Bytes >= min(s.Total/20, settledBytes) {
+		if left := s.Total - s.Bytes; s.Rate > 0 && left > 0 && s.Bytes >= min(s.Total/20, minBytesForEstimate) {
 			s.Remaining = api.Seconds(time.Duration(float64(left) / float64(s.Rate) * float64(time.Second)))
 		}
 	}
 	return s
 }
 
-// FetchCopy lays another member's data beside the own.
+// FetchCopy clones another member's data into a directory next to this node's own data.
 func (s *Rebuilder) FetchCopy(ctx context.Context) (paxos.Instance, error) {
-	if err := s.proof.wait(time.Now()); err != nil {
+	if err := s.verifier.wait(time.Now()); err != nil {
 		return 0, err
 	}
 	o, err := s.awaitDonor(ctx)
@@ -103,7 +104,7 @@ func (s *Rebuilder) FetchCopy(ctx context.Context) (paxos.Instance, error) {
 		return 0, err
 	}
 	go s.watchDonor(ctx, o.Node, cancel)
-	s.copying.set(copyFetching, o)
+	s.clone.set(copyFetching, o)
 	s.o.Logger.Info("copy begins", telemetry.KeyFrom, uint64(o.Node), telemetry.KeyBytes, o.Bytes)
 	began := time.Now()
 	err = s.o.Server.Copies.Fetch(ctx, mysqld.Donor{Host: "127.0.0.1", Port: port, Password: o.Password, Bytes: o.Bytes})
@@ -112,25 +113,25 @@ func (s *Rebuilder) FetchCopy(ctx context.Context) (paxos.Instance, error) {
 		err = s.o.Peers.Call(ctx, o.Node, callLocate, locateRequest{Any: true}, &at)
 	}
 	if err != nil {
-		s.copying.set(copyNone, o)
-		if !errors.Is(err, mysqld.ErrGives) { // another member was quicker
+		s.clone.set(copyNone, o)
+		if !errors.Is(err, mysqld.ErrGives) { // the donor is busy with another member
 			s.donors.failed(o.Node, time.Now())
 		}
 		return 0, fmt.Errorf("clone member %d: %w", o.Node, err)
 	}
-	s.donors.got()
-	s.copying.judge.Store(max(s.copying.judge.Load(), uint64(at.Chosen)))
-	s.copying.set(copyApplying, o)
+	s.donors.endSearch()
+	s.clone.through.Store(max(s.clone.through.Load(), uint64(at.Chosen)))
+	s.clone.set(copyApplying, o)
 	s.o.Logger.Info("copy complete", telemetry.KeyFrom, uint64(o.Node), telemetry.KeyBytes, s.o.Server.Copies.Size(), telemetry.KeyDuration, time.Since(began))
 	return at.Chosen, nil
 }
 
-// AdoptCopy puts the copy in the place of the data.
+// AdoptCopy replaces the node's data with the clone.
 func (s *Rebuilder) AdoptCopy(ctx context.Context, keep bool) error {
 	return s.replaceData(func() error { return s.o.Server.Copies.Adopt(ctx, keep) })
 }
 
-// SetAside puts new data in the place of those that the server cannot run on.
+// SetAside replaces data on which the server cannot run with a new data directory.
 func (s *Rebuilder) SetAside(ctx context.Context) error {
 	return s.replaceData(func() error { return s.o.Server.SetAside(ctx) })
 }
@@ -143,22 +144,24 @@ func (s *Rebuilder) replaceData(replace func() error) error {
 	return nil
 }
 
-// Restored drops what the data have replaced, unless it is worth a look.
+// Restored deletes the replaced data, unless it is kept for inspection.
 func (s *Rebuilder) Restored() {
-	s.copying.set(copyNone, offer{})
+	s.clone.set(copyNone, offer{})
 	if err := s.o.Server.Data.Prove(); err != nil {
 		s.o.Logger.Warn("replaced data not removed", telemetry.KeyError, err)
 	}
 	if path, there := s.o.Server.Data.Refused(); there {
-		s.o.Logger.Warn("rejected data is kept", telemetry.KeyDir, path, telemetry.KeyHint, "this clone differed from the master; remove the directory when it is no longer needed")
+		s.o.Logger.Warn("rejected data is kept", telemetry.KeyDir, path,
+			telemetry.KeyHint, "this clone differed from the master; remove the directory when it is no longer needed")
 	}
 	if path, keep, there := s.o.Server.Data.Replaced(); there && keep {
-		s.o.Logger.Warn("replaced data is kept", telemetry.KeyDir, path, telemetry.KeyHint, "it differed from the master's; remove the directory when it is no longer needed")
+		s.o.Logger.Warn("replaced data is kept", telemetry.KeyDir, path,
+			telemetry.KeyHint, "it differed from the master's; remove the directory when it is no longer needed")
 	}
 }
 
-// openTunnel leads a port of the loopback to the donor's server, for as long as ctx
-// lives: through a connection of its own to the donor's agent, with mutual TLS.
+// openTunnel forwards a loopback port to the donor's mysqld until ctx ends. It uses dedicated
+// mutual TLS connections to the donor's agent.
 func (s *Rebuilder) openTunnel(ctx context.Context, o offer) (port int, err error) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -192,13 +195,13 @@ func (s *Rebuilder) pipeDonor(ctx context.Context, c net.Conn, o offer) error {
 	defer d.Close()
 	stop := context.AfterFunc(ctx, func() { _ = d.Close() })
 	defer stop()
-	return api.Pipe(c, d, &s.copying.bytes)
+	return api.Pipe(c, d, &s.clone.bytes)
 }
 
-// CopyStream connects another member with the local server.
+// CopyStream opens a connection to the local mysqld for another member's clone.
 func (s *Rebuilder) CopyStream(ctx context.Context) (net.Conn, error) {
 	return s.account.use(ctx, func() (net.Conn, error) {
-		if s.o.Node.Altering(ctx) { // while the account is unlocked, none starts
+		if s.o.Node.Altering(ctx) { // no ALTER TABLE starts while the account is unlocked
 			return nil, fmt.Errorf("copy data: %w", mysqld.ErrNotNow)
 		}
 		if err := s.o.Server.Copies.PrepareToGive(ctx); err != nil {
@@ -213,20 +216,20 @@ func (s *Rebuilder) CopyStream(ctx context.Context) (net.Conn, error) {
 	})
 }
 
-// locateRequest asks where the log goes on for a server that has executed a set, or,
-// with Any, for one that has no use of it.
+// locateRequest asks for the log position at which a server with the given executed GTID set can
+// resume. With Any, the caller has no data and accepts any position.
 type locateRequest struct {
 	Executed string `json:"executed,omitempty"`
 	Any      bool   `json:"any,omitempty"`
 }
 
 type location struct {
-	Base    *baseFile      `json:"base,omitempty"` // nil: nowhere
+	Base    *baseFile      `json:"base,omitempty"` // nil if the log has no such position
 	Chosen  paxos.Instance `json:"chosen"`
 	Refusal string         `json:"refusal,omitempty"`
 }
 
-// onLocate answers from the own journal.
+// onLocate answers from the local journal.
 func (s *Rebuilder) onLocate(_ context.Context, _ paxos.NodeID, req locateRequest) (location, error) {
 	ans := location{Chosen: s.o.Group.Chosen()}
 	base := s.o.Journal.Newest()
@@ -249,7 +252,7 @@ func (s *Rebuilder) onLocate(_ context.Context, _ paxos.NodeID, req locateReques
 	return ans, nil
 }
 
-// PlaceLog makes the log begin behind what the server holds.
+// RepositionLog makes the log start after the transactions that the server has executed.
 func (s *Rebuilder) PlaceLog(ctx context.Context) (bool, error) {
 	req := locateRequest{Any: true}
 	if n, _ := s.o.Node.State(); !n.Witness {
@@ -259,18 +262,19 @@ func (s *Rebuilder) PlaceLog(ctx context.Context) (bool, error) {
 		}
 		req = locateRequest{Executed: text}
 	}
-	places, failed := peers.AskOthers[location](ctx, s.o.Peers, callLocate, req)
+	locations, failed := peers.AskOthers[location](ctx, s.o.Peers, callLocate, req)
 	var best *baseFile
-	for _, p := range places {
+	for _, p := range locations {
 		if p.Base != nil && p.Base.Next-1 > s.o.Group.Chosen() && (best == nil || p.Base.Next > best.Next) {
 			best = p.Base
 		}
 	}
 	if best == nil {
-		if len(places) == 0 {
-			return false, hint.Add(fmt.Errorf("find where the log continues: %w", errors.Join(failed...)), "retried automatically; at least one other member must be up")
+		if len(locations) == 0 {
+			return false, hint.Add(fmt.Errorf("find where the log continues: %w", errors.Join(failed...)),
+				"retried automatically; at least one other member must be up")
 		}
-		s.o.Logger.Info("no log continues from the server's data", telemetry.KeyCount, len(places))
+		s.o.Logger.Info("no log continues from the server's data", telemetry.KeyCount, len(locations))
 		return false, nil
 	}
 	return true, s.installBase(ctx, best)
@@ -296,12 +300,12 @@ func (s *Rebuilder) installBase(ctx context.Context, f *baseFile) error {
 	return nil
 }
 
-// watchLack tells the node when the log does not go on because all others have trimmed
-// what it lacks, until ctx ends.
-func (s *Rebuilder) watchLack(ctx context.Context) {
+// watchLogGap notifies the node when its log cannot advance because all other members have trimmed
+// the entries that it needs. It runs until ctx ends.
+func (s *Rebuilder) watchLogGap(ctx context.Context) {
 	var at paxos.Instance
 	times := 0
-	for range ticks.Every(ctx, lackEvery) {
+	for range ticks.Every(ctx, logGapInterval) {
 		st, err := s.o.Group.Status(ctx)
 		if err != nil {
 			continue
@@ -310,7 +314,7 @@ func (s *Rebuilder) watchLack(ctx context.Context) {
 			times, at = 0, st.Chosen
 			continue
 		}
-		if times++; times >= lackTimes {
+		if times++; times >= logGapChecks {
 			s.o.Node.Lacks(st.Lacking)
 		}
 	}

@@ -14,34 +14,34 @@ import (
 )
 
 const (
-	// unlockLimit is how long a recipient waits until the account for copies can be unlocked: less
-	// than it waits for an answer. unlockEvery is how often that is tried.
-	unlockLimit = 4 * time.Second
-	unlockEvery = 100 * time.Millisecond
-	// lockAfter is how long the account stays unlocked after a copy. One whose connection was cut
-	// goes on by itself in this time.
+	// unlockTimeout limits the wait for the clone account to be unlocked. It is shorter than the
+	// recipient's timeout for a response. unlockRetryInterval is the interval between attempts.
+	unlockTimeout       = 4 * time.Second
+	unlockRetryInterval = 100 * time.Millisecond
+	// lockAfter is how long the account stays unlocked after a clone. An interrupted clone resumes
+	// automatically within this time.
 	lockAfter = 2 * time.Minute
-	// lockEvery is how often it is looked whether the account should be locked.
-	lockEvery = 5 * time.Second
+	// lockCheckInterval is the interval between checks of whether to lock the account.
+	lockCheckInterval = 5 * time.Second
 )
 
-// account keeps the account that others copy the data with locked while nobody does.
+// account keeps the clone account locked while no clone is in progress.
 type account struct {
 	server copyAccount
-	keep   func() (release func(), ok bool) // keeps the server in its role
+	keep   func() (release func(), ok bool) // prevents a change of the server's role
 
 	mu      sync.Mutex   // held while the account changes
 	streams atomic.Int32 // changed with mu held
-	last    time.Time    // when a connection ended
+	last    time.Time    // when the last connection ended
 }
 
-// copyAccount is what mysqld.AgentAccounts does.
+// copyAccount is implemented by mysqld.AgentAccounts.
 type copyAccount interface {
 	CopiesAllowed() bool
 	AllowCopies(ctx context.Context, on bool) error
 }
 
-// use dials with the account unlocked, which it stays until the connection is closed.
+// use unlocks the account and dials. The account stays unlocked until the connection is closed.
 func (a *account) use(ctx context.Context, dial func() (net.Conn, error)) (net.Conn, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -64,12 +64,12 @@ func (a *account) end() {
 	a.last = time.Now()
 }
 
-// unlock waits for a moment in which accounts can be changed; mu is held.
+// unlock unlocks the account, retrying while accounts cannot be changed. The caller holds mu.
 func (a *account) unlock(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, unlockLimit)
+	ctx, cancel := context.WithTimeout(ctx, unlockTimeout)
 	defer cancel()
 	err := a.allow(ctx, true)
-	for range ticks.Every(ctx, unlockEvery) {
+	for range ticks.Every(ctx, unlockRetryInterval) {
 		if !errors.Is(err, mysqld.ErrNotNow) {
 			break
 		}
@@ -90,28 +90,28 @@ func (a *account) allow(ctx context.Context, on bool) error {
 	return a.server.AllowCopies(ctx, on)
 }
 
-// lockUnused locks the account if nobody has copied for a while.
+// lockUnused locks the account if it has been unused for lockAfter.
 func (a *account) lockUnused(ctx context.Context) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.streams.Load() > 0 || time.Since(a.last) < lockAfter {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, unlockLimit)
+	ctx, cancel := context.WithTimeout(ctx, unlockTimeout)
 	defer cancel()
 	return a.allow(ctx, false)
 }
 
-// watchAccount locks the account after copies until ctx ends.
+// watchAccount locks the account after clones, until ctx ends.
 func (s *Rebuilder) watchAccount(ctx context.Context) {
-	for range ticks.Every(ctx, lockEvery) {
+	for range ticks.Every(ctx, lockCheckInterval) {
 		if err := s.account.lockUnused(ctx); err != nil {
 			s.o.Logger.Debug("clone account not locked yet", telemetry.KeyError, err)
 		}
 	}
 }
 
-// stream is a connection that a copy goes over.
+// stream is a connection that carries a clone.
 type stream struct {
 	net.Conn
 	closed func()

@@ -11,7 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 )
 
-// fakeAccount can be changed from some moment on.
+// fakeAccount rejects changes before the time from.
 type fakeAccount struct {
 	open bool
 	from time.Time
@@ -27,8 +27,8 @@ func (f *fakeAccount) AllowCopies(_ context.Context, on bool) error {
 	return nil
 }
 
-// The account is unlocked as long as a copy goes over a connection or may go on after a cut.
-func TestAccountIsLockedWhileNobodyCopies(t *testing.T) {
+// The account stays unlocked while a clone is connected or may resume after a disconnect.
+func TestCloneAccountIsLockedWhenIdle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := &fakeAccount{from: time.Now().Add(time.Second)}
 		kept := 0
@@ -64,7 +64,7 @@ func TestAccountIsLockedWhileNobodyCopies(t *testing.T) {
 		conns[1].Close()
 		time.Sleep(lockAfter / 2)
 		if lock(); !server.open {
-			t.Error("locked while a copy may go on")
+			t.Error("locked while a clone may resume")
 		}
 		time.Sleep(lockAfter)
 		if lock(); server.open {

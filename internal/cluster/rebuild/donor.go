@@ -17,24 +17,24 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// callOffer asks a member: nothing -> offer: would it give a copy of its data?
+// callOffer (no argument -> offer) asks a member whether it can be a donor.
 const callOffer = "copy_offer"
 
-// offer is what a node says about giving a copy of its data.
+// offer describes a node's availability as a donor.
 type offer struct {
 	Node     paxos.NodeID `json:"node"`
-	Refusal  string       `json:"refusal,omitempty"` // why not; the rest is empty then
-	Lacks    bool         `json:"lacks,omitempty"`   // it needs another member's data itself
+	Refusal  string       `json:"refusal,omitempty"` // why it cannot be a donor; the fields below Lacks may then be empty
+	Lacks    bool         `json:"lacks,omitempty"`   // it needs a clone itself
 	Master   bool         `json:"master"`
 	Behind   uint64       `json:"behind"`
 	Bytes    int64        `json:"bytes"`
-	Rate     int64        `json:"rate"` // bytes per second that it gives at most
+	Rate     int64        `json:"rate"` // maximum transfer rate, in bytes per second
 	Version  string       `json:"version"`
 	Admin    string       `json:"admin"`
-	Password string       `json:"password"` // of the account for copies
+	Password string       `json:"password"` // password of the clone account
 }
 
-// onOffer answers whether this node gives a copy of its data.
+// onOffer reports whether this node can be a donor.
 func (s *Rebuilder) onOffer(ctx context.Context, _ paxos.NodeID, _ peers.Nothing) (offer, error) {
 	n, _ := s.o.Node.State()
 	o := offer{Node: s.o.Self, Version: s.o.Version, Admin: s.o.Admin}
@@ -43,7 +43,7 @@ func (s *Rebuilder) onOffer(ctx context.Context, _ paxos.NodeID, _ peers.Nothing
 		o.Refusal, o.Lacks = "its own data is being replaced", true
 	case n.State != api.StateFollower && n.State != api.StateMaster:
 		o.Refusal = "it is " + string(n.State)
-	case s.account.streams.Load() > 0: // MySQL gives one copy at a time
+	case s.account.streams.Load() > 0: // MySQL serves one clone at a time
 		o.Refusal = "it is the donor for another member"
 	case s.o.Node.Altering(ctx):
 		o.Refusal = "it is applying an ALTER TABLE"
@@ -58,86 +58,89 @@ func (s *Rebuilder) onOffer(ctx context.Context, _ paxos.NodeID, _ peers.Nothing
 	return o, nil
 }
 
-// donors remembers whom a copy was tried from. It is safe for concurrent use.
+// donors tracks failed clones per donor, and the current search for one. It is safe for concurrent
+// use.
 type donors struct {
 	mu    sync.Mutex
-	tried map[paxos.NodeID]tried
-	since time.Time // when a donor was first looked for
-	last  time.Time // and last
+	tried map[paxos.NodeID]donorFailures
+	since time.Time // start of the current search
+	last  time.Time // latest attempt of the current search
 }
 
-// tried is how often a copy of one member failed lately, and when last.
-type tried struct {
+// donorFailures holds the number of recent failed clones from one donor, and the time of the last.
+type donorFailures struct {
 	times int
 	at    time.Time
 }
 
 const (
-	// triedFor is how long a donor whose copy failed comes after the others.
-	triedFor = 2 * time.Minute
-	// triedOut is how often a follower's copy may fail before the master has to give one.
-	triedOut = 3
-	// masterAfter is how long a follower that does not give its data now is waited for
-	// before the master has to.
+	// failureExpiry is how long a donor has lower priority after a failed clone.
+	failureExpiry = 2 * time.Minute
+	// maxDonorFailures is the number of failed clones from a follower after which the master is
+	// preferred.
+	maxDonorFailures = 3
+	// masterAfter is how long to wait for an unavailable follower before cloning the master.
 	masterAfter = 30 * time.Second
-	// searchOver is how long after the last look another search begins: it is longer than
-	// the pause between two looks.
-	searchOver = time.Minute
-	// donorPatience is how long a donor may be silent before another one is looked for.
-	donorPatience = 15 * time.Second
-	donorEvery    = 2 * time.Second
-	// donorWait is how long a donor is waited for before it is said why there is none, and
-	// donorLook how often one is looked for.
-	donorWait = 10 * time.Second
-	donorLook = 500 * time.Millisecond
+	// searchExpiry is the idle time after which a new search starts. It is longer than the pause
+	// between two attempts.
+	searchExpiry = time.Minute
+	// donorTimeout is how long a donor can be unresponsive before the clone is aborted.
+	donorTimeout      = 15 * time.Second
+	donorPingInterval = 2 * time.Second
+	// donorWait is how long to wait for a donor before reporting why there is none.
+	// donorPollInterval is the interval between attempts.
+	donorWait         = 10 * time.Second
+	donorPollInterval = 500 * time.Millisecond
 )
 
-// failed counts a copy that did not come about; refused one whose rows were wrong: its
-// donor gives no other one soon.
+// failed records a clone that did not complete. refused records one that failed verification, which
+// excludes its donor for a while if there is another.
 func (d *donors) failed(id paxos.NodeID, now time.Time)  { d.count(id, 1, now) }
-func (d *donors) refused(id paxos.NodeID, now time.Time) { d.count(id, triedOut, now) }
+func (d *donors) refused(id paxos.NodeID, now time.Time) { d.count(id, maxDonorFailures, now) }
 
 func (d *donors) count(id paxos.NodeID, times int, now time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.tried == nil {
-		d.tried = map[paxos.NodeID]tried{}
+		d.tried = map[paxos.NodeID]donorFailures{}
 	}
-	d.tried[id] = tried{d.lately(id, now) + times, now}
+	d.tried[id] = donorFailures{d.recentFailures(id, now) + times, now}
 }
 
-// lately is how often a copy of a member failed lately; mu is held.
-func (d *donors) lately(id paxos.NodeID, now time.Time) int {
-	if t := d.tried[id]; now.Sub(t.at) < triedFor {
+// recentFailures returns the number of recent failed clones from a member. The caller holds mu.
+func (d *donors) recentFailures(id paxos.NodeID, now time.Time) int {
+	if t := d.tried[id]; now.Sub(t.at) < failureExpiry {
 		return t.times
 	}
 	return 0
 }
 
-// got ends the search. What failed stays known: a copy that is there may still be refused.
-func (d *donors) got() {
+// endSearch ends the search. Failures are retained, because a completed clone can still fail
+// verification.
+func (d *donors) endSearch() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.since = time.Time{}
 }
 
-// looks says how often copies failed lately, and for how long a donor has been looked for.
-func (d *donors) looks(now time.Time) (failed map[paxos.NodeID]int, waited time.Duration) {
+// search records a search attempt. It returns the recent failures per donor and the duration of the
+// search.
+func (d *donors) search(now time.Time) (failed map[paxos.NodeID]int, waited time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.since.IsZero() || now.Sub(d.last) > searchOver {
+	if d.since.IsZero() || now.Sub(d.last) > searchExpiry {
 		d.since = now
 	}
 	d.last = now
 	failed = map[paxos.NodeID]int{}
 	for id := range d.tried {
-		failed[id] = d.lately(id, now)
+		failed[id] = d.recentFailures(id, now)
 	}
 	return failed, now.Sub(d.since)
 }
 
-// awaitDonor waits for a member that gives a copy of its data: most give one soon, when another
-// member has got its own.
+// awaitDonor waits for an available donor. A busy donor usually becomes available soon, when its
+// current clone completes.
 func (s *Rebuilder) awaitDonor(ctx context.Context) (offer, error) {
 	o, err := s.findDonor(ctx)
 	if err == nil {
@@ -145,7 +148,7 @@ func (s *Rebuilder) awaitDonor(ctx context.Context) (offer, error) {
 	}
 	wait, cancel := context.WithTimeout(ctx, donorWait)
 	defer cancel()
-	for range ticks.Every(wait, donorLook) {
+	for range ticks.Every(wait, donorPollInterval) {
 		if o, err = s.findDonor(ctx); err == nil {
 			return o, nil
 		}
@@ -153,10 +156,10 @@ func (s *Rebuilder) awaitDonor(ctx context.Context) (offer, error) {
 	return o, err
 }
 
-// findDonor finds a member that gives a copy of its data.
+// findDonor selects an available donor.
 func (s *Rebuilder) findDonor(ctx context.Context) (offer, error) {
 	now := time.Now()
-	failures, waited := s.donors.looks(now)
+	failures, waited := s.donors.search(now)
 	offers, failed := peers.AskOthers[offer](ctx, s.o.Peers, callOffer, peers.Nothing{})
 	o, err := chooseDonor(offers, s.o.Version, failures)
 	if err != nil {
@@ -168,14 +171,14 @@ func (s *Rebuilder) findDonor(ctx context.Context) (offer, error) {
 	return o, nil
 }
 
-// pendingDonor returns a live follower with data that may give a copy soon, or zero.
+// pendingDonor returns a live follower with data that may soon be available as a donor, or zero.
 func (s *Rebuilder) pendingDonor(master offer, offers []offer, failures map[paxos.NodeID]int) paxos.NodeID {
 	for _, m := range s.o.Group.Leader().Members.List {
-		if m.ID == s.o.Self || m.ID == master.Node || m.Role == paxos.Witness || failures[m.ID] >= triedOut {
+		if m.ID == s.o.Self || m.ID == master.Node || m.Role == paxos.Witness || failures[m.ID] >= maxDonorFailures {
 			continue
 		}
 		if slices.ContainsFunc(offers, func(o offer) bool { return o.Node == m.ID && o.Lacks }) {
-			continue // two that wait for each other would leave the master's data the only ones
+			continue // two nodes that wait for each other would leave the master with the only copy of the data
 		}
 		an, alive := s.o.Peers.Alive(m.ID)
 		if alive && an.Member.Copy == nil && install.Series(an.Member.Engine.Version) == install.Series(master.Version) {
@@ -185,9 +188,8 @@ func (s *Rebuilder) pendingDonor(master offer, offers []offer, failures map[paxo
 	return 0
 }
 
-// chooseDonor prefers a follower, and among those the one whose copies failed least and
-// that is least behind. The master gives its data only when no follower does, or those
-// that do have failed again and again.
+// chooseDonor prefers a follower: first the one with the fewest failures, then the one with the
+// least lag. It chooses the master only if no follower is available or all have failed repeatedly.
 func chooseDonor(offers []offer, version string, failures map[paxos.NodeID]int) (offer, error) {
 	var best offer
 	var why []string
@@ -203,7 +205,8 @@ func chooseDonor(offers []offer, version string, failures map[paxos.NodeID]int) 
 		}
 	}
 	if best.Node == 0 {
-		return best, hint.Add(fmt.Errorf("no member is available as a donor: %s", strings.Join(why, "; ")), "retried automatically; at least one other member must be healthy")
+		return best, hint.Add(fmt.Errorf("no member is available as a donor: %s", strings.Join(why, "; ")),
+			"retried automatically; at least one other member must be healthy")
 	}
 	return best, nil
 }
@@ -211,8 +214,8 @@ func chooseDonor(offers []offer, version string, failures map[paxos.NodeID]int) 
 // before reports whether an offer is better than another one.
 func (o offer) before(b offer, failures map[paxos.NodeID]int) bool {
 	mine, other := failures[o.Node], failures[b.Node]
-	switch out := mine >= triedOut; {
-	case out != (other >= triedOut):
+	switch out := mine >= maxDonorFailures; {
+	case out != (other >= maxDonorFailures):
 		return !out
 	case o.Master != b.Master:
 		return b.Master
@@ -222,17 +225,17 @@ func (o offer) before(b offer, failures map[paxos.NodeID]int) bool {
 	return o.Behind < b.Behind
 }
 
-// watchDonor gives a copy up when its donor is gone: MySQL would try for minutes to go
-// on with it. A connection that was cut while the donor lives is left to MySQL.
+// watchDonor aborts a clone when its donor is down, because MySQL would try to resume it for
+// minutes. If only the connection is lost, MySQL resumes the clone.
 func (s *Rebuilder) watchDonor(ctx context.Context, id paxos.NodeID, giveUp context.CancelCauseFunc) {
 	heard := time.Now()
-	for range ticks.Every(ctx, donorEvery) {
-		ask, cancel := context.WithTimeout(ctx, donorEvery)
+	for range ticks.Every(ctx, donorPingInterval) {
+		ask, cancel := context.WithTimeout(ctx, donorPingInterval)
 		err := s.o.Peers.Ping(ask, id)
 		cancel()
 		if err == nil {
 			heard = time.Now()
-		} else if time.Since(heard) > donorPatience {
+		} else if time.Since(heard) > donorTimeout {
 			giveUp(fmt.Errorf("member %d no longer responds: %w", id, err))
 			return
 		}

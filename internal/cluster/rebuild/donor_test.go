@@ -7,9 +7,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// The best donor is a follower that is little behind; the master gives its data only
-// when nobody else does, and one whose copy has just failed comes last.
-func TestDonors(t *testing.T) {
+// The preferred donor is the follower with the least lag. The master is used only if no follower is
+// available, and a donor that recently failed has lower priority.
+func TestChooseDonor(t *testing.T) {
 	master := offer{Node: 1, Master: true, Version: "8.4.1"}
 	near := offer{Node: 2, Behind: 1, Version: "8.4.2"}
 	far := offer{Node: 3, Behind: 9, Version: "8.4.1"}
@@ -35,27 +35,27 @@ func TestDonors(t *testing.T) {
 		for _, id := range c.failed {
 			d.failed(id, now)
 		}
-		failures, _ := d.looks(now)
+		failures, _ := d.search(now)
 		if o, err := chooseDonor(c.offers, "8.4.9", failures); o.Node != c.want || (err == nil) != (c.want != 0) {
 			t.Errorf("%s: got node %d, %v, want %d", c.what, o.Node, err, c.want)
 		}
 	}
 	var d donors
-	d.failed(2, now.Add(-triedFor))
-	if failures, _ := d.looks(now); failures[2] != 0 {
+	d.failed(2, now.Add(-failureExpiry))
+	if failures, _ := d.search(now); failures[2] != 0 {
 		t.Error("a failure is never forgotten")
 	}
-	if d.refused(2, now); d.tried[2].times != triedOut {
+	if d.refused(2, now); d.tried[2].times != maxDonorFailures {
 		t.Errorf("a donor whose rows were wrong has failed %d times", d.tried[2].times)
 	}
-	if _, waited := d.looks(now.Add(masterAfter)); waited != masterAfter {
+	if _, waited := d.search(now.Add(masterAfter)); waited != masterAfter {
 		t.Errorf("waited %v", waited)
 	}
-	if _, waited := d.looks(now.Add(masterAfter + searchOver + 1)); waited != 0 {
+	if _, waited := d.search(now.Add(masterAfter + searchExpiry + 1)); waited != 0 {
 		t.Errorf("another search has waited %v already", waited)
 	}
-	d.got()
-	if failures, waited := d.looks(now.Add(time.Minute)); waited != 0 || failures[2] != triedOut {
+	d.endSearch()
+	if failures, waited := d.search(now.Add(time.Minute)); waited != 0 || failures[2] != maxDonorFailures {
 		t.Errorf("after a copy: waited %v, failures %v", waited, failures)
 	}
 }

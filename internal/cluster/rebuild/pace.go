@@ -11,84 +11,84 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/ticks"
 )
 
-// A node that gives a copy of its data sends at most copy.rate, and less while commits
-// on the master take longer than they did before the copy.
+// A donor sends at most copy.rate, and less while the master's commit latency is higher than before
+// the clone.
 const (
-	paceEvery = time.Second
-	// paceBurst is how long a copy may be ahead of its rate.
+	paceInterval = time.Second
+	// paceBurst is how far a clone may run ahead of its rate.
 	paceBurst = 50 * time.Millisecond
-	// paceFirst, paceStep and paceLeast are parts of copy.rate: what a copy begins with,
-	// what is added while commits are quick, and what is never withheld, so that every
-	// copy ends.
-	paceFirst, paceStep, paceLeast = 4, 10, 16
+	// paceInitial, paceStep and paceMin are divisors of copy.rate. They give the initial rate, the
+	// increment while commits are fast, and the minimum rate, which ensures that every clone
+	// completes.
+	paceInitial, paceStep, paceMin = 4, 10, 16
 )
 
-// pacer limits the bytes that all copies of this node's data take together. It is safe
-// for concurrent use.
+// pacer limits the combined transfer rate of all clones from this node. It is safe for concurrent
+// use.
 type pacer struct {
-	mu    sync.Mutex
-	most  int64 // bytes per second
-	rate  int64
-	usual pace.Baseline
-	ahead time.Time // when what was let through would be through at the rate
-	given int       // copies under way
+	mu       sync.Mutex
+	maxRate  int64 // bytes per second
+	rate     int64
+	baseline pace.Baseline
+	ahead    time.Time // when the bytes admitted so far are due at the current rate
+	active   int       // clones in progress
 }
 
-func newPacer(most int64) *pacer { return &pacer{most: most, rate: most / paceFirst} }
+func newPacer(maxRate int64) *pacer { return &pacer{maxRate: maxRate, rate: maxRate / paceInitial} }
 
-// limit changes the most, for copies under way, too.
-func (p *pacer) limit(most int64) {
+// limit sets the maximum rate, including for clones in progress.
+func (p *pacer) limit(maxRate int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if most != p.most {
-		p.most, p.rate = most, most/paceFirst
+	if maxRate != p.maxRate {
+		p.maxRate, p.rate = maxRate, maxRate/paceInitial
 	}
 }
 
-// limited is the most that copies may take.
+// limited returns the maximum rate.
 func (p *pacer) limited() int64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.most
+	return p.maxRate
 }
 
-// begin and end tell of a connection that a copy goes over.
+// begin and end mark the start and end of a clone connection.
 func (p *pacer) begin() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.given++; p.given == 1 {
-		p.rate, p.ahead = p.most/paceFirst, time.Time{}
+	if p.active++; p.active == 1 {
+		p.rate, p.ahead = p.maxRate/paceInitial, time.Time{}
 	}
 }
 
 func (p *pacer) end() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.given--
+	p.active--
 }
 
-// learn notes how long commits take on the master now; 0 says that it is not known.
+// learn records the master's current commit latency. Zero means unknown.
 func (p *pacer) learn(commit time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
 	case commit == 0:
-	case p.given > 0:
+	case p.active > 0:
 		p.adapt(commit)
 	default:
-		p.usual.Learn(commit)
+		p.baseline.Learn(commit)
 	}
 }
 
 func (p *pacer) adapt(commit time.Duration) {
-	if p.usual.Exceeded(commit) {
-		p.rate = max(p.most/paceLeast, p.rate/4*3)
+	if p.baseline.Exceeded(commit) {
+		p.rate = max(p.maxRate/paceMin, p.rate/4*3)
 		return
 	}
-	p.rate = min(p.most, p.rate+p.most/paceStep)
+	p.rate = min(p.maxRate, p.rate+p.maxRate/paceStep)
 }
 
-// wait returns how long the bytes have to wait, and counts them.
+// wait accounts for n bytes and returns how long to delay them.
 func (p *pacer) wait(n int, now time.Time) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -99,14 +99,14 @@ func (p *pacer) wait(n int, now time.Time) time.Duration {
 	return max(0, p.ahead.Sub(now))
 }
 
-// current is the present rate in bytes per second.
+// current returns the current rate in bytes per second.
 func (p *pacer) current() int64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.rate
 }
 
-// paced is a connection to the local server that a copy of its data comes from.
+// paced is a rate-limited clone connection to the local server.
 type paced struct {
 	net.Conn
 	ctx  context.Context
@@ -125,7 +125,7 @@ func (c *paced) Read(b []byte) (int, error) {
 		return n, err
 	}
 	if d := c.p.wait(n, time.Now()); d > 0 {
-		_ = retry.Sleep(c.ctx, d) // the copy itself notices its end
+		_ = retry.Sleep(c.ctx, d) // the clone detects cancellation itself
 	}
 	return n, err
 }
@@ -135,14 +135,14 @@ func (c *paced) Close() error {
 	return c.Conn.Close()
 }
 
-// watchPace keeps the pacer informed until ctx ends.
+// watchPace reports the commit latency to the pacer until ctx ends.
 func (s *Rebuilder) watchPace(ctx context.Context) {
-	for now := range ticks.Every(ctx, paceEvery) {
+	for now := range ticks.Every(ctx, paceInterval) {
 		s.pacer.learn(s.commitTime(now))
 	}
 }
 
-// commitTime is how long commits take on the master, as it says; 0 if nobody says.
+// commitTime returns the commit latency that the master reports, or 0 if it is unknown.
 func (s *Rebuilder) commitTime(now time.Time) time.Duration {
 	id := s.o.Peers.Master()
 	if id == s.o.Self {

@@ -7,9 +7,9 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
-// BeginBackup tells that a copy is on its way out of the cluster, until done is called. Pace then
-// waits until so many bytes more of it may be read: it keeps to copy.rate together with the copies
-// for other members, and takes less while commits take longer than before.
+// BeginBackup registers a backup transfer until done is called. pace blocks until the given number
+// of bytes may be read. The backup shares copy.rate with clones for other members, and slows down
+// while commit latency is elevated.
 func (s *Rebuilder) BeginBackup() (pace func(ctx context.Context, bytes int), done func()) {
 	s.pacer.begin()
 	return func(ctx context.Context, bytes int) {

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// A copy goes at its rate, slower while commits take longer, and never stops.
+// A clone runs at its rate limit, slows down while commit latency is elevated, and never stops.
 func TestPacer(t *testing.T) {
 	p := newPacer(64 << 20)
 	for range 100 {
@@ -36,8 +36,8 @@ func TestPacer(t *testing.T) {
 	p.end()
 }
 
-// Another limit counts at once, and a copy begins with a quarter of it again.
-func TestPacerTakesAnotherLimit(t *testing.T) {
+// A new limit applies immediately, and the rate restarts at a quarter of it.
+func TestPacerLimitChange(t *testing.T) {
 	p := newPacer(1600)
 	p.begin()
 	for range paceStep {

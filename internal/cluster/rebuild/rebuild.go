@@ -25,52 +25,53 @@ type Group interface {
 	Status(ctx context.Context) (host.Status, error)
 }
 
-// State is what is known of this node's data.
+// State describes this node's data.
 type State struct {
 	State   api.State
 	Behind  uint64 // transactions that the server lacks
-	Whole   bool   // neither the log nor the data have to be replaced
+	Whole   bool   // neither the log nor the data needs a rebuild
 	Witness bool   // the node has no data, or will have none
-	Runs    bool   // the server runs
-	// Executed is what the server has executed; nil: not known.
+	Runs    bool   // the server is running
+	// Executed is the server's executed GTID set, or nil if it is unknown.
 	Executed *gtid.Set
-	// Data counts the data that this node has had. What is found out about older ones does
-	// not count for new ones.
+	// Data is the data generation, which increases whenever the data is replaced. Results for an
+	// older generation do not apply to a newer one.
 	Data int
-	// Unverified says that the data are new and were not compared with the master's yet;
-	// Followed, that they have followed the log to its end; FromLog, that they were empty and
-	// the log is what fills them.
+	// Unverified is set if the data is new and has not yet been compared with the master's.
+	// Followed is set once it has caught up with the log. FromLog is set if it started empty and is
+	// populated by replaying the log.
 	Unverified, Followed, FromLog bool
 }
 
-// Node is whom a rebuilder asks about this node, and tells what it has found out.
+// Node is the interface through which a Rebuilder queries the local node and reports results.
 type Node interface {
-	// Altering reports that a concurrent ALTER TABLE keeps the data from being copied.
+	// Altering reports whether a concurrent ALTER TABLE prevents cloning.
 	Altering(ctx context.Context) bool
-	// State returns false while nothing is known.
+	// State returns false while the state is unknown.
 	State() (State, bool)
-	// Replaced is called when other data are in the place of the server's.
+	// Replaced is called after the server's data has been replaced.
 	Replaced()
-	// Lacks says that all others have trimmed what this node's log needs next: theirs begin
-	// with a later instance.
+	// Lacks reports that all other members have trimmed the entries that this node needs next.
+	// Their logs start at oldest.
 	Lacks(oldest paxos.Instance)
-	// PreferCopy says that a copy takes less time than the log, which fills these data.
+	// PreferCopy reports that cloning is faster than replaying the log into this data generation.
 	PreferCopy(data int, reason string)
-	// Verified says that data are like the master's, and how that was found out; Refuse, where
-	// they are not; Unverifiable, why they are not being compared, empty if they are.
+	// Verified reports that the data matches the master's, and how that was established. Refuse
+	// reports where it differs. Unverifiable reports why verification is blocked, or "" if it is
+	// not.
 	Verified(data int, how string)
 	Refuse(data int, where string, master paxos.NodeID)
 	Unverifiable(reason string)
 }
 
-// Options are what a rebuilder needs.
+// Options configures a Rebuilder.
 type Options struct {
 	Self         paxos.NodeID
-	Version      string // release of the engine
-	Admin        string // address of this node's admin API, as others reach it
+	Version      string // MySQL version
+	Admin        string // advertised address of this node's admin API
 	Credentials  *identity.Credentials
-	Rate         int64 // bytes per second that all copies given take at most; see SetRate
-	ReplayRate   int64 // bytes of log that a server is believed to execute in a second
+	Rate         int64 // combined limit for outgoing clones, in bytes per second; see SetRate
+	ReplayRate   int64 // assumed replay rate, in bytes of log per second
 	Server       *mysqld.Server
 	Journal      *journal.Journal
 	Group        Group
@@ -78,29 +79,29 @@ type Options struct {
 	Verification VerificationFile
 	Peers        *peers.Peers
 	Node         Node
-	// Compare has the master compare the next rows of this node's data with its own, from a
-	// place on; see consistency.Auditor.
+	// Compare asks the master to compare the next rows of this node with its own, starting at a
+	// cursor; see consistency.Auditor.
 	Compare func(ctx context.Context, master paxos.NodeID, from *consistency.Cursor) (consistency.ProveAnswer, error)
-	// CommitTime is how long commits take on this node, if it is the master; 0: not known.
+	// CommitTime returns this node's commit latency if it is the master, or 0 if it is unknown.
 	CommitTime func() time.Duration
-	// KeepRole keeps the server the master or a replica until it is released; false if that
-	// is about to change.
+	// KeepRole prevents the server from switching between master and replica until release is
+	// called. It returns false if a switch is imminent.
 	KeepRole func() (release func(), ok bool)
 	Logger   *slog.Logger
 }
 
-// Rebuilder gets and gives copies. It is safe for concurrent use.
+// Rebuilder receives and serves clones. It is safe for concurrent use.
 type Rebuilder struct {
-	o       Options
-	copying copying
-	filling filling
-	donors  donors
-	proof   proof
-	pacer   *pacer
-	account account
+	o        Options
+	clone    cloneProgress
+	replay   replayProgress
+	donors   donors
+	verifier verifier
+	pacer    *pacer
+	account  account
 }
 
-// New returns the rebuilder of a node, and registers what other nodes may call.
+// New returns a Rebuilder and registers its RPC handlers.
 func New(o Options) *Rebuilder {
 	s := &Rebuilder{o: o, pacer: newPacer(o.Rate), account: account{server: o.Server.Agents, keep: o.KeepRole}}
 	peers.Handle(o.Peers, callOffer, s.onOffer)
@@ -109,25 +110,25 @@ func New(o Options) *Rebuilder {
 	return s
 }
 
-// Run looks after the log, the copies and the data until ctx ends.
+// Run runs the background tasks for log gaps, clones and verification until ctx ends.
 func (s *Rebuilder) Run(ctx context.Context) {
 	var wg sync.WaitGroup
-	wg.Go(func() { s.watchLack(ctx) })
+	wg.Go(func() { s.watchLogGap(ctx) })
 	wg.Go(func() { s.watchPace(ctx) })
 	wg.Go(func() { s.watchAccount(ctx) })
-	wg.Go(func() { s.watchFilling(ctx) })
-	wg.Go(func() { s.watchProof(ctx) })
+	wg.Go(func() { s.watchReplay(ctx) })
+	wg.Go(func() { s.runVerification(ctx) })
 	wg.Wait()
 }
 
-// SetRate changes how many bytes per second all copies given take at most, for those under
-// way, too.
-func (s *Rebuilder) SetRate(most int64) { s.pacer.limit(most) }
+// SetRate sets the combined limit for outgoing clones in bytes per second, including those in
+// progress.
+func (s *Rebuilder) SetRate(maxRate int64) { s.pacer.limit(maxRate) }
 
-// Progress describes for people how new data come about; nil if there are none.
+// Progress returns the progress of the current rebuild for display, or nil if there is none.
 func (s *Rebuilder) Progress() *api.Copy {
-	return s.filling.status(s.proof.status(s.copying.status()))
+	return s.replay.status(s.verifier.status(s.clone.status()))
 }
 
-// Through is an instance that follows everything the newest copy holds.
-func (s *Rebuilder) Through() paxos.Instance { return s.copying.judgeFrom() }
+// Through returns a log position at or after every transaction in the latest clone.
+func (s *Rebuilder) Through() paxos.Instance { return s.clone.throughInstance() }

@@ -27,7 +27,8 @@ func TestSnapshotFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := &journal.Snapshot{Before: set, Empty: set, Epochs: []paxos.Instance{3, 70}, Prepared: map[string]paxos.Instance{"\xff\x00": 71}, Files: []journal.File{{Number: 1, Size: 2}}}
+	want := &journal.Snapshot{Before: set, Empty: set, Epochs: []paxos.Instance{3, 70},
+		Prepared: map[string]paxos.Instance{"\xff\x00": 71}, Files: []journal.File{{Number: 1, Size: 2}}}
 	first, second := &journal.Settings{At: 5}, &journal.Settings{At: 80}
 	for i, settings := range []*journal.Settings{first, first, second} {
 		base, err := (&baseFile{Format: 1, Next: paxos.Instance(77 + i), Executed: set.String(), Epoch: baseEpoch{ServerUUID: gtid.UUID{1}.String()}}).base()

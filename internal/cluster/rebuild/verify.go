@@ -17,94 +17,94 @@ import (
 )
 
 const (
-	proveEvery = 200 * time.Millisecond
-	// proveBackoff is how long after a round that failed the next one is asked for.
-	proveBackoff = 2 * time.Second
-	// After so many copies in a row that differ, each further one waits: for
-	// refusedPause first, then twice as long each time, up to refusedMost.
-	refusedFree  = 2
-	refusedPause = time.Minute
-	refusedMost  = time.Hour
+	verifyInterval = 200 * time.Millisecond
+	// verifyBackoff is the delay after a failed verification round.
+	verifyBackoff = 2 * time.Second
+	// After more than rejectedWithoutBackoff consecutive clones fail verification, the next clone
+	// is delayed by rejectedBackoff. The delay doubles each time, up to rejectedMaxBackoff.
+	rejectedWithoutBackoff = 2
+	rejectedBackoff        = time.Minute
+	rejectedMaxBackoff     = time.Hour
 )
 
-// proof is how far the comparison of this node's new data has come. It is safe for
-// concurrent use.
-type proof struct {
+// verifier tracks the verification of this node's new data. It is safe for concurrent use.
+type verifier struct {
 	mu     sync.Mutex
-	data   int       // which data: see State.Data
-	began  time.Time // zero: not yet
+	data   int       // data generation; see State.Data
+	began  time.Time // zero if not started
 	stored time.Time
 	verification
-	tables, tablesTotal int // of the latest answer
+	tables, tablesTotal int // from the latest response
 
-	refused  int       // copies in a row that differed
-	notUntil time.Time // when the next one may be fetched
+	refused   int       // consecutive clones that failed verification
+	notBefore time.Time // earliest start of the next clone
 }
 
-// continues reports whether the comparison of these data has begun.
-func (p *proof) continues(data int) bool {
+// continues reports whether the verification of this data generation has started.
+func (p *verifier) continues(data int) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return !p.began.IsZero() && p.data == data
 }
 
-// begin starts or resumes the comparison of other data.
-func (p *proof) begin(data int, v verification) {
+// begin starts or resumes the verification of a data generation.
+func (p *verifier) begin(data int, v verification) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.data, p.began, p.stored, p.verification = data, time.Now().Add(-v.Took), time.Now(), v
 	p.tables, p.tablesTotal = 0, 0
 }
 
-func (p *proof) cursor() *consistency.Cursor {
+func (p *verifier) cursor() *consistency.Cursor {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.From
 }
 
-// note records what a round said. It returns the progress, and whether it is time to store that.
-func (p *proof) note(ans consistency.ProveAnswer) (v verification, store bool) {
+// note records the result of a round. It returns the progress, and whether it is time to store it.
+func (p *verifier) note(ans consistency.ProveAnswer) (v verification, store bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.From, p.Rows, p.Took = ans.Next, p.Rows+ans.Rows, time.Since(p.began)
 	p.Skipped = append(p.Skipped, ans.Skipped...)
 	p.About, p.tables, p.tablesTotal = max(p.About, ans.About, int64(p.Rows)), ans.Tables, ans.TablesTotal
-	if store = time.Since(p.stored) >= verificationEvery; store {
+	if store = time.Since(p.stored) >= verificationSaveInterval; store {
 		p.stored = time.Now()
 	}
 	return p.verification, store
 }
 
-// refuse counts a copy that differed, and says when the next one may be fetched.
-func (p *proof) refuse(now time.Time) {
+// refuse records a clone that failed verification, and sets the backoff for the next one.
+func (p *verifier) refuse(now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.began = time.Time{}
-	if p.refused++; p.refused > refusedFree {
-		p.notUntil = now.Add(min(refusedMost, refusedPause<<min(p.refused-refusedFree-1, 10)))
+	if p.refused++; p.refused > rejectedWithoutBackoff {
+		p.notBefore = now.Add(min(rejectedMaxBackoff, rejectedBackoff<<min(p.refused-rejectedWithoutBackoff-1, 10)))
 	}
 }
 
-// wait returns an error while no further copy may be fetched.
-func (p *proof) wait(now time.Time) error {
+// wait returns an error while the backoff is in effect.
+func (p *verifier) wait(now time.Time) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if left := p.notUntil.Sub(now); left > 0 {
-		return hint.Add(fmt.Errorf("%d consecutive clones differed from the master; the next attempt is in %v", p.refused, left.Round(time.Second)), "check the memory and disks of this machine; 'phxsql why' lists the tables, and 'phxsql audit now' checks whether the serving members are consistent")
+	if left := p.notBefore.Sub(now); left > 0 {
+		return hint.Add(fmt.Errorf("%d consecutive clones differed from the master; the next attempt is in %v", p.refused, left.Round(time.Second)),
+			"check the memory and disks of this machine; 'phxsql why' lists the tables, and 'phxsql audit now' checks whether the serving members are consistent")
 	}
 	return nil
 }
 
-// done ends it, and says what was compared.
-func (p *proof) done() (rows uint64, skipped []string) {
+// done ends the verification, and returns the number of compared rows and the skipped tables.
+func (p *verifier) done() (rows uint64, skipped []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.began, p.refused, p.notUntil = time.Time{}, 0, time.Time{}
+	p.began, p.refused, p.notBefore = time.Time{}, 0, time.Time{}
 	return p.Rows, p.Skipped
 }
 
-// status puts the progress into that of the copy for people; nil when there is none.
-func (p *proof) status(c *api.Copy) *api.Copy {
+// status returns c with the verification progress added, or c itself if no verification is running.
+func (p *verifier) status(c *api.Copy) *api.Copy {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.began.IsZero() {
@@ -114,14 +114,14 @@ func (p *proof) status(c *api.Copy) *api.Copy {
 	if c != nil {
 		s = *c
 	}
-	s.Phase, s.Rate, s.Rows, s.RowsTotal, s.Tables, s.TablesTotal = copyProving, 0, p.Rows, p.About, p.tables, p.tablesTotal
+	s.Phase, s.Rate, s.Rows, s.RowsTotal, s.Tables, s.TablesTotal = copyVerifying, 0, p.Rows, p.About, p.tables, p.tablesTotal
 	s.Remaining = consistency.TimeLeft(s.Verification(), time.Since(p.began))
 	return &s
 }
 
-// watchProof has new data compared until ctx ends.
-func (s *Rebuilder) watchProof(ctx context.Context) {
-	t := time.NewTimer(ticks.Next(proveEvery))
+// runVerification verifies new data until ctx ends.
+func (s *Rebuilder) runVerification(ctx context.Context) {
+	t := time.NewTimer(ticks.Next(verifyInterval))
 	defer t.Stop()
 	for {
 		select {
@@ -129,13 +129,13 @@ func (s *Rebuilder) watchProof(ctx context.Context) {
 			return
 		case <-t.C:
 		}
-		pause := proveEvery
+		pause := verifyInterval
 		if n, _ := s.o.Node.State(); n.Unverified && n.Followed && n.Whole && n.State != api.StateMaster {
-			more, err := s.proveStep(ctx, n.Data)
-			s.proofWaits(err)
+			more, err := s.verifyStep(ctx, n.Data)
+			s.reportVerifyError(err)
 			switch {
 			case err != nil:
-				pause = proveBackoff
+				pause = verifyBackoff
 			case more:
 				pause = 0
 			}
@@ -144,8 +144,8 @@ func (s *Rebuilder) watchProof(ctx context.Context) {
 	}
 }
 
-// proofWaits tells why new data are not being compared; nil: they are.
-func (s *Rebuilder) proofWaits(err error) {
+// reportVerifyError reports why verification is blocked. A nil error clears the reason.
+func (s *Rebuilder) reportVerifyError(err error) {
 	reason := ""
 	if err != nil {
 		s.o.Logger.Debug("new data not verified", telemetry.KeyError, err)
@@ -154,9 +154,9 @@ func (s *Rebuilder) proofWaits(err error) {
 	s.o.Node.Unverifiable(reason)
 }
 
-// model is the member whose rows new data must have: the master, or the leader while the cluster
-// follows a server outside of it. 0: there is none.
-func (s *Rebuilder) model() paxos.NodeID {
+// referenceMember returns the member against which new data is verified: the master, or the leader
+// while the cluster replicates from an external server. It returns 0 if there is none.
+func (s *Rebuilder) referenceMember() paxos.NodeID {
 	if master := s.o.Peers.Master(); master != 0 {
 		return master
 	}
@@ -167,10 +167,10 @@ func (s *Rebuilder) model() paxos.NodeID {
 	return 0
 }
 
-// beginProof starts the comparison of data that this process has not compared yet, at the stored
+// beginVerification starts verifying data that this process has not yet compared, from the stored
 // position if there is one.
-func (s *Rebuilder) beginProof(ctx context.Context, data int) error {
-	if s.proof.continues(data) {
+func (s *Rebuilder) beginVerification(ctx context.Context, data int) error {
+	if s.verifier.continues(data) {
 		return nil
 	}
 	server, err := s.o.Server.ServerUUID(ctx)
@@ -181,20 +181,20 @@ func (s *Rebuilder) beginProof(ctx context.Context, data int) error {
 	if v.From != nil {
 		s.o.Logger.Info("verification resumed", telemetry.KeyName, v.From.Table.String(), telemetry.KeyCount, v.Rows)
 	}
-	s.proof.begin(data, v)
+	s.verifier.begin(data, v)
 	return nil
 }
 
-// proveStep has the next rows compared, and reports whether there are more.
-func (s *Rebuilder) proveStep(ctx context.Context, data int) (more bool, err error) {
-	master := s.model()
+// verifyStep verifies the next rows, and reports whether there are more.
+func (s *Rebuilder) verifyStep(ctx context.Context, data int) (more bool, err error) {
+	master := s.referenceMember()
 	if master == 0 {
 		return false, errors.New("no master is serving")
 	}
-	if err := s.beginProof(ctx, data); err != nil {
+	if err := s.beginVerification(ctx, data); err != nil {
 		return false, err
 	}
-	ans, err := s.o.Compare(ctx, master, s.proof.cursor())
+	ans, err := s.o.Compare(ctx, master, s.verifier.cursor())
 	if err != nil {
 		return false, err
 	}
@@ -205,19 +205,19 @@ func (s *Rebuilder) proveStep(ctx context.Context, data int) (more bool, err err
 	}
 	switch {
 	case ans.Differs != "":
-		s.proof.refuse(time.Now())
-		s.donors.refused(s.copying.from(), time.Now()) // it gives no other copy soon
-		s.copying.set(copyNone, offer{})
+		s.verifier.refuse(time.Now())
+		s.donors.refused(s.clone.from(), time.Now()) // prefer other donors for a while
+		s.clone.set(copyNone, offer{})
 		s.o.Node.Refuse(data, ans.Differs, master)
 		return false, nil
 	case ans.Next != nil:
-		if v, store := s.proof.note(ans); store {
+		if v, store := s.verifier.note(ans); store {
 			return true, s.o.Verification.write(v)
 		}
 		return true, nil
 	}
-	s.proof.note(ans)
-	rows, skipped := s.proof.done()
+	s.verifier.note(ans)
+	rows, skipped := s.verifier.done()
 	how := fmt.Sprintf("its %d rows match those of the master, node %d", rows, master)
 	if len(skipped) > 0 {
 		how += "; " + consistency.Uncompared(skipped)

@@ -12,8 +12,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 )
 
-// verificationEvery is how often the progress of a verification is stored.
-const verificationEvery = 5 * time.Second
+// verificationSaveInterval is how often the progress of a verification is stored.
+const verificationSaveInterval = 5 * time.Second
 
 // verification is the progress of the comparison of new data with the master's.
 type verification struct {

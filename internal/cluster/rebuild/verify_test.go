@@ -11,9 +11,9 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/consistency"
 )
 
-// A comparison goes on where it was, for the same data only.
-func TestProofGoesOn(t *testing.T) {
-	var p proof
+// A verification resumes at its cursor, but only for the same data generation.
+func TestVerificationResumes(t *testing.T) {
+	var p verifier
 	if p.begin(1, verification{}); p.cursor() != nil || p.status(nil) == nil {
 		t.Error("it does not begin at the beginning")
 	}
@@ -21,10 +21,10 @@ func TestProofGoesOn(t *testing.T) {
 	p.note(consistency.ProveAnswer{Next: at, Rows: 10, About: 40})
 	p.note(consistency.ProveAnswer{Next: at, Rows: 10, Skipped: []string{"s.c: it has no key"}})
 	if !p.continues(1) || p.cursor() != at {
-		t.Error("it does not go on where it was")
+		t.Error("verification does not resume at its cursor")
 	}
 	s := p.status(&api.Copy{Phase: copyApplying, Donor: 3})
-	if s.Phase != copyProving || s.Donor != 3 || s.Rows != 20 || s.RowsTotal != 40 || s.Remaining <= 0 {
+	if s.Phase != copyVerifying || s.Donor != 3 || s.Rows != 20 || s.RowsTotal != 40 || s.Remaining <= 0 {
 		t.Errorf("status %+v", *s)
 	}
 	if p.continues(2) {
@@ -36,11 +36,11 @@ func TestProofGoesOn(t *testing.T) {
 		t.Errorf("%d rows, skipped %v", rows, skipped)
 	}
 	if p.status(nil) != nil {
-		t.Error("it is over and has a status")
+		t.Error("status is not nil after done")
 	}
 }
 
-// A stored position counts only for the data directory that it was reached in.
+// A stored position is valid only for the data directory in which it was reached.
 func TestVerificationFile(t *testing.T) {
 	file := VerificationFile(filepath.Join(t.TempDir(), "verification.json"))
 	want := verification{Server: "a", From: &consistency.Cursor{Table: consistency.Table{Schema: "s", Name: "b"}}, Rows: 7}
@@ -55,20 +55,20 @@ func TestVerificationFile(t *testing.T) {
 	}
 }
 
-// Copies that differ again and again wait longer and longer, but not for ever.
-func TestRefusedCopiesWait(t *testing.T) {
-	var p proof
+// Repeated verification failures cause an exponential backoff with an upper bound.
+func TestRejectedClonesBackOff(t *testing.T) {
+	var p verifier
 	now := time.Now()
-	for n, want := range []time.Duration{0, 0, refusedPause, 2 * refusedPause, 4 * refusedPause} {
+	for n, want := range []time.Duration{0, 0, rejectedBackoff, 2 * rejectedBackoff, 4 * rejectedBackoff} {
 		p.refuse(now)
-		if got := max(0, p.notUntil.Sub(now)); got != want || (p.wait(now) != nil) != (want > 0) {
+		if got := max(0, p.notBefore.Sub(now)); got != want || (p.wait(now) != nil) != (want > 0) {
 			t.Errorf("after %d copies the next one waits %v, want %v", n+1, got, want)
 		}
 	}
 	for range 100 {
 		p.refuse(now)
 	}
-	if got := p.notUntil.Sub(now); got != refusedMost {
+	if got := p.notBefore.Sub(now); got != rejectedMaxBackoff {
 		t.Errorf("it waits %v", got)
 	}
 	p.done()

@@ -11,8 +11,8 @@ const (
 	gib = 1 << 30
 )
 
-// The log is executed where that is not much longer than a copy.
-func TestTheLogOrACopy(t *testing.T) {
+// The log is replayed unless that takes much longer than a clone.
+func TestReplayOrCloneChoice(t *testing.T) {
 	for _, c := range []struct {
 		way  choice
 		copy bool
@@ -25,32 +25,32 @@ func TestTheLogOrACopy(t *testing.T) {
 		{choice{log: gib, replay: 8 * mib, data: 200 * mib, rate: 100 * mib}, true},
 		{choice{log: gib, replay: 8 * mib, data: 200 * mib, rate: 0}, false},
 	} {
-		if got := c.way.copyIsShorter(); got != c.copy {
-			t.Errorf("%s: a copy is shorter: %v", c.way, got)
+		if got := c.way.cloneIsFaster(); got != c.copy {
+			t.Errorf("%s: clone is faster: %v", c.way, got)
 		}
 	}
 }
 
-// What is believed counts until it is known how fast the log is executed. It is known, too,
-// when more comes meanwhile than is executed.
-func TestTheRateIsMeasured(t *testing.T) {
-	var w filling
+// The assumed replay rate is used until the rate has been measured. The measurement also works when
+// the log grows faster than it is applied.
+func TestReplayRateIsMeasured(t *testing.T) {
+	var w replayProgress
 	now := time.Now()
 	o := offer{Bytes: 200 * mib, Rate: 100 * mib}
 	if !w.note(1, 2*gib, 7, now) {
-		t.Fatal("nobody thinks of a copy")
+		t.Fatal("cloning is not considered")
 	}
 	if c, shorter := w.choose(o, 8*mib); !shorter || c.replay != 8*mib {
 		t.Errorf("chose %v, a copy %v", c, shorter)
 	}
 	if w.note(1, 2*gib-100*mib, 7+100*mib, now.Add(time.Second)) {
-		t.Error("a copy is thought of all the time")
+		t.Error("cloning is reconsidered too early")
 	}
 	if s := w.status(nil); s.Phase != copyExecuting || s.Bytes != 100*mib || s.Total != 2*gib || s.Rate != 0 || !strings.Contains(s.Why, "2GiB of log") {
 		t.Errorf("status %+v", *s)
 	}
-	if !w.note(1, gib, 7+gib, now.Add(copyAgain)) {
-		t.Error("it is not thought of again")
+	if !w.note(1, gib, 7+gib, now.Add(reevaluateInterval)) {
+		t.Error("cloning is not reconsidered")
 	}
 	if c, shorter := w.choose(o, 8*mib); shorter || c.replay < 100*mib {
 		t.Errorf("chose %v, a copy %v", c, shorter)
@@ -58,16 +58,16 @@ func TestTheRateIsMeasured(t *testing.T) {
 	if s := w.status(nil); s.Rate < 100*mib || s.Remaining <= 0 {
 		t.Errorf("status %+v", *s)
 	}
-	if w.note(2, 5, 0, now.Add(copyAgain)); w.status(nil).Total != 5 {
-		t.Error("other data are measured with the old ones")
+	if w.note(2, 5, 0, now.Add(reevaluateInterval)); w.status(nil).Total != 5 {
+		t.Error("a new data generation did not reset the progress")
 	}
-	if w.note(3, 90*mib, 0, now); !w.note(3, 150*mib, 4*mib, now.Add(copyAgain)) {
-		t.Error("it is not thought of")
+	if w.note(3, 90*mib, 0, now); !w.note(3, 150*mib, 4*mib, now.Add(reevaluateInterval)) {
+		t.Error("cloning is not considered")
 	}
 	if c, shorter := w.choose(o, 8*mib); !shorter || c.replay > mib {
-		t.Errorf("more comes than is executed: chose %v, a copy %v", c, shorter)
+		t.Errorf("growing backlog: chose %v, a copy %v", c, shorter)
 	}
-	if w.forget(); w.status(nil) != nil {
-		t.Error("it is over and has a status")
+	if w.reset(); w.status(nil) != nil {
+		t.Error("status is not nil after reset")
 	}
 }

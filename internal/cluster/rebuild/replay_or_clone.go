@@ -1,0 +1,212 @@
+package rebuild
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/internal/platform/ticks"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// A node with a new, empty data directory replays the log if the log is complete, unless cloning
+// another member would be clearly faster. The estimate uses the bytes to replay and to clone, the
+// donor's rate, and this node's replay rate, which is assumed until it has been measured. Verified
+// data is never replaced with a clone just to save time.
+
+// callDistance asks a member: distanceRequest -> distanceAnswer.
+const callDistance = "distance"
+
+type distanceRequest struct {
+	Executed string `json:"executed"`
+}
+
+type distanceAnswer struct {
+	// Bytes is the size of the log after the server's executed set. It is valid only if Whole is
+	// set.
+	Bytes int64 `json:"bytes"`
+	Whole bool  `json:"whole"` // the log has not been trimmed past that position
+}
+
+func (s *Rebuilder) onDistance(_ context.Context, _ paxos.NodeID, req distanceRequest) (distanceAnswer, error) {
+	set, err := gtid.ParseSet(req.Executed)
+	if err != nil {
+		return distanceAnswer{}, err
+	}
+	n, _, err := s.o.Journal.Distance(set)
+	return distanceAnswer{Bytes: int64(n), Whole: err == nil}, nil
+}
+
+const (
+	replayCheckInterval = time.Second
+	// reevaluateInterval is the interval at which cloning is reconsidered during a replay.
+	reevaluateInterval = 10 * time.Second
+	// rateKnownAfter is how long the replay must run before its measured rate is used.
+	rateKnownAfter = 5 * time.Second
+	// cloneOverhead is the fixed cost of a clone: swapping the data and restarting the server. To
+	// justify the load on the donor, a clone must be cloneMinSpeedup times as fast as the replay,
+	// and save cloneMinSaving in addition.
+	cloneOverhead   = 10 * time.Second
+	cloneMinSpeedup = 2
+	cloneMinSaving  = 30 * time.Second
+)
+
+// choice holds the inputs for choosing between replay and clone, in bytes and bytes per second.
+type choice struct {
+	log, replay int64
+	data, rate  int64
+}
+
+// times estimates the duration of each method. It allows for a clone starting below its maximum
+// rate.
+func (c choice) times() (byLog, byCopy time.Duration) {
+	span := func(n, rate int64) time.Duration {
+		return time.Duration(float64(n) / float64(max(1, rate)) * float64(time.Second))
+	}
+	return span(c.log, c.replay), span(c.data+c.data/2, c.rate) + cloneOverhead
+}
+
+func (c choice) cloneIsFaster() bool {
+	byLog, byCopy := c.times()
+	return byLog > cloneMinSpeedup*byCopy+cloneMinSaving
+}
+
+func (c choice) String() string {
+	byLog, byCopy := c.times()
+	return fmt.Sprintf("applying %v of log takes about %v, cloning %v about %v",
+		mebibytes(c.log), byLog.Round(time.Second), mebibytes(c.data), byCopy.Round(time.Second))
+}
+
+// mebibytes rounds up to whole MiB.
+func mebibytes(bytes int64) config.Size { return config.Size((bytes + 1<<20 - 1) >> 20 << 20) }
+
+// replayProgress tracks the replay of the log into a new data directory. It is safe for concurrent
+// use.
+type replayProgress struct {
+	mu        sync.Mutex
+	data      int       // data generation; see State.Data
+	since     time.Time // time of the first measurement; zero if there is none
+	from      int64     // applied byte offset at that time, from an arbitrary origin
+	done      int64     // bytes applied since then
+	left      int64     // bytes left to apply; grows as the log does
+	seen      time.Time // when left was measured
+	evaluated time.Time // when cloning was last considered
+	why       string
+}
+
+// note records the bytes left to apply and the applied offset, which must always have the same
+// origin. It reports whether it is time to reconsider cloning.
+func (f *replayProgress) note(data int, left, passed int64, now time.Time) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.since.IsZero() || f.data != data {
+		f.data, f.from, f.since, f.evaluated, f.why = data, passed, now, time.Time{}, ""
+	}
+	f.left, f.done, f.seen = left, max(0, passed-f.from), now
+	if now.Sub(f.evaluated) < reevaluateInterval {
+		return false
+	}
+	f.evaluated = now
+	return true
+}
+
+// rate returns the replay rate in bytes per second, or 0 if it is not yet known. The caller holds
+// mu.
+func (f *replayProgress) rate() int64 {
+	took := f.seen.Sub(f.since)
+	if took < rateKnownAfter {
+		return 0
+	}
+	return int64(float64(f.done) / took.Seconds())
+}
+
+// choose compares replay with a clone from o, and reports whether the clone is faster.
+func (f *replayProgress) choose(o offer, assumedRate int64) (choice, bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	c := choice{log: f.left, replay: assumedRate, data: o.Bytes, rate: o.Rate}
+	if r := f.rate(); r > 0 {
+		c.replay = r
+	}
+	f.why = c.String()
+	return c, c.cloneIsFaster()
+}
+
+func (f *replayProgress) reset() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.since = time.Time{}
+}
+
+// status adds the reason for the choice to c. If c is nil, it returns the replay progress in the
+// same form.
+func (f *replayProgress) status(c *api.Copy) *api.Copy {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.since.IsZero() {
+		return c
+	}
+	if c != nil {
+		s := *c
+		s.Why = f.why
+		return &s
+	}
+	s := &api.Copy{Phase: copyExecuting, Bytes: f.done, Total: f.done + f.left, Rate: f.rate(), Why: f.why}
+	if s.Rate > 0 {
+		s.Remaining = api.Seconds(float64(f.left) / float64(s.Rate) * float64(time.Second))
+	}
+	return s
+}
+
+// watchReplay monitors the replay into a new data directory, until ctx ends.
+func (s *Rebuilder) watchReplay(ctx context.Context) {
+	for range ticks.Every(ctx, replayCheckInterval) {
+		n, known := s.o.Node.State()
+		switch {
+		case !known || !n.Unverified || n.Followed:
+			s.replay.reset()
+		case n.FromLog && n.Whole && n.Runs && n.Executed != nil:
+			s.measureReplay(ctx, n)
+		}
+	}
+}
+
+// measureReplay asks the leader how much of the log remains, and periodically checks whether a
+// clone would be faster.
+func (s *Rebuilder) measureReplay(ctx context.Context, n State) {
+	ctx, cancel := context.WithTimeout(ctx, peers.AskLimit)
+	defer cancel()
+	leader := s.o.Group.Leader().Leader
+	if leader == 0 || leader == s.o.Self {
+		return
+	}
+	var d distanceAnswer
+	if err := s.o.Peers.Call(ctx, leader, callDistance, distanceRequest{n.Executed.String()}, &d); err != nil || !d.Whole {
+		s.o.Logger.Debug("the size of the log is unknown", telemetry.KeyError, err)
+		return
+	}
+	_, passed, err := s.o.Journal.Distance(n.Executed)
+	if err != nil {
+		s.o.Logger.Debug("the applied position is unknown", telemetry.KeyError, err)
+		return
+	}
+	if !s.replay.note(n.Data, d.Bytes, int64(passed), time.Now()) {
+		return
+	}
+	offers, _ := peers.AskOthers[offer](ctx, s.o.Peers, callOffer, peers.Nothing{})
+	o, err := chooseDonor(offers, s.o.Version, nil)
+	if err != nil {
+		return // no donor, so the replay continues
+	}
+	c, shorter := s.replay.choose(o, s.o.ReplayRate)
+	s.o.Logger.Info("choosing between log and clone", telemetry.KeyReason, c.String(), telemetry.KeyState, map[bool]string{true: "copy", false: "log"}[shorter])
+	if shorter {
+		s.o.Node.PreferCopy(n.Data, "cloning is faster than applying the log: "+c.String())
+	}
+}
