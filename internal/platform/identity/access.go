@@ -9,25 +9,25 @@ import (
 	"strings"
 )
 
-// Access is a token for the admin API. Like a join token it names the cluster by the public key
-// of its authority, so that it is shown to nobody else. It lets no node into the cluster.
+// Access is an admin API token. Like a join token, it contains the public key of the cluster's CA,
+// so that clients send it only to that cluster. It cannot be used to join a node.
 type Access struct {
 	Secret    string // letters and digits
 	Authority ed25519.PublicKey
 }
 
-// accessPrefix is in front of every such token.
+// accessPrefix starts every admin API token.
 const accessPrefix = "phxsql-access-"
 
-// ErrNoAccess says that a text is no token for the admin API.
+// ErrNoAccess means that a string is not an admin API token.
 var ErrNoAccess = errors.New("this is not a token for the admin API")
 
-// String returns the token as it is shown: it fits into an HTTP header.
+// String returns the encoded token, which is valid in an HTTP header.
 func (a Access) String() string {
 	return accessPrefix + a.Secret + "." + base64.RawURLEncoding.EncodeToString(a.Authority)
 }
 
-// ParseAccess reads a token.
+// ParseAccess parses an admin API token.
 func ParseAccess(text string) (Access, error) {
 	body, ok := strings.CutPrefix(strings.TrimSpace(text), accessPrefix)
 	secret, key, _ := strings.Cut(body, ".")
@@ -38,5 +38,5 @@ func ParseAccess(text string) (Access, error) {
 	return Access{secret, authority}, nil
 }
 
-// ClientConfig is for who shows the token: only nodes of its cluster get to see it.
+// ClientConfig returns a TLS configuration that accepts only nodes of the token's cluster.
 func (a Access) ClientConfig() *tls.Config { return Token{Authority: a.Authority}.ClientConfig() }

@@ -8,10 +8,9 @@ import (
 	"testing"
 )
 
-// A cluster changes its secret while it runs: in three steps, and in each of them some nodes have
-// taken it and others have not. They all take each other; after the last one the old secret opens
-// nothing.
-func TestSecretChangesStepByStep(t *testing.T) {
+// An online rotation has three steps, and nodes can be one step apart. Such nodes accept each
+// other. After the last step the old secret is no longer accepted.
+func TestSecretRotationSteps(t *testing.T) {
 	dir := t.TempDir()
 	file := func(name, first, second string) *Secret {
 		path := filepath.Join(dir, name)
@@ -45,7 +44,7 @@ func TestSecretChangesStepByStep(t *testing.T) {
 	for i, a := range steps {
 		for j, b := range steps {
 			if got, want := talk(a, b), i-j < 2 && j-i < 2; got != want {
-				t.Errorf("a node at step %d is taken by one at step %d: %v", i, j, got)
+				t.Errorf("a node at step %d is accepted by one at step %d: %v", i, j, got)
 			}
 		}
 	}
@@ -60,12 +59,13 @@ func TestSecretChangesStepByStep(t *testing.T) {
 		t.Error("the old secret opens a file after the last step")
 	}
 	if old := steps[0].AuthorityKey(); !steps[2].Made(old) || steps[3].Made(old) {
-		t.Error("older tokens count after the last step, or do not before")
+		t.Error("old tokens must be valid until the last step, and invalid after it")
 	}
 }
 
-// A second secret that cannot be read is an error: the node would leave its cluster.
-func TestSecondSecretMustBeWhole(t *testing.T) {
+// An unreadable second secret is an error, because ignoring it would disconnect the node from its
+// cluster.
+func TestInvalidSecondSecretIsAnError(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "secret")
 	if _, err := CreateSecret(path); err != nil {
 		t.Fatal(err)

@@ -17,66 +17,63 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// protocol is what peers name in ALPN, so that a stray HTTPS client is refused
-// in the handshake.
+// protocol is the ALPN name of the peer protocol. It makes the handshake of a stray HTTPS client
+// fail.
 const protocol = "phxsql-peer"
 
-// The life of a node's certificate. It is renewed by the first use after two thirds of
-// it, so that one in use has at least a third of its life left, give or take what the
-// clocks of two machines differ by.
+// Node certificate lifetimes. A certificate is renewed at its first use after two thirds of its
+// lifetime, so a presented certificate has at least a third left, apart from clock skew.
 const (
-	// CertificateLifetime is how long a certificate lives if nothing else is said.
+	// CertificateLifetime is the default lifetime.
 	CertificateLifetime = 90 * 24 * time.Hour
-	// MinCertificateLifetime is the shortest life that can be asked for.
+	// MinCertificateLifetime is the shortest allowed lifetime.
 	MinCertificateLifetime = 15 * time.Second
-	// MaxCertificateLifetime is the longest one.
+	// MaxCertificateLifetime is the longest allowed lifetime.
 	MaxCertificateLifetime = 10 * 365 * 24 * time.Hour
-	// backdate is how far before its issue a certificate is valid: by so much may the
-	// clock of the machine that issues it be ahead of another's. A clock that was set to
-	// local time is off by less.
+	// backdate is how long before its issue a certificate becomes valid, and thus how far the
+	// issuer's clock may be ahead of a peer's. It covers a clock that is wrongly set to local time.
 	backdate = 24 * time.Hour
 )
 
-// The authority's own certificate never leaves a node, so its life limits nothing
-// (RFC 5280, 4.1.2.5, for the end).
+// The CA certificate never leaves a node, so its validity is unlimited. The end date is the one
+// from RFC 5280, 4.1.2.5.
 var (
 	authorityFrom  = time.Date(1990, 1, 1, 0, 0, 0, 0, time.UTC)
 	authorityUntil = time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC)
 )
 
-// ErrNoNodeID says that a certificate names no node.
+// ErrNoNodeID means that a certificate contains no node ID.
 var ErrNoNodeID = errors.New("certificate names no node")
 
-// Terms are the conditions under which a node's certificates are issued.
+// CertOptions configures how a node's certificates are issued.
 type Terms struct {
-	// Lifetime is how long each one lives; 0 is CertificateLifetime.
+	// Lifetime is the certificate lifetime; 0 means CertificateLifetime.
 	Lifetime time.Duration
-	// Now is the machine's clock; nil is time.Now.
+	// Now is the clock; nil means time.Now.
 	Now func() time.Time
-	// Key returns the node's own key, with which its certificates are good whoever knows the
-	// cluster's secret; nil as long as there is none. Then their keys live in memory only.
+	// Key returns the node's own key, which keeps its certificates valid even if the cluster secret
+	// is compromised. While it returns nil, certificates use ephemeral in-memory keys.
 	Key func() *Key
 }
 
-// Credentials are what one node proves itself with and judges others by. The
-// certificate is issued when it is first needed, and anew when it is needed after two
-// thirds of its life: so no clock has to ring, a machine that slept for a year is no
-// special case, and whoever holds a configuration made of them never shows an old one.
-// Connections that stand are not touched. They are safe for concurrent use.
+// Credentials authenticate a node and verify its peers. The certificate is issued on first use, and
+// renewed on the first use after two thirds of its lifetime. Renewal therefore needs no timer, a
+// long suspend needs no special handling, and a long-lived tls.Config never presents a stale
+// certificate. Established connections are not affected. Credentials are safe for concurrent use.
 type Credentials struct {
 	node   paxos.NodeID
 	secret *Secret
-	terms  Terms
+	opts   Terms
 
 	mu   sync.Mutex
 	by   *authorities
-	cert *tls.Certificate // with its Leaf; replaced, never changed
-	key  *Key             // that cert is for; nil: one of its own
+	cert *tls.Certificate // has Leaf set; replaced, never modified
+	key  *Key             // the key of cert; nil if that is ephemeral
 }
 
-// authorities are those of a secret, and of the second one. They are never changed.
+// authorities holds the CAs of the primary and the second secret. It is immutable.
 type authorities struct {
-	of     *held
+	of     *secretState
 	first  *authority
 	second *authority // nil if there is none
 	roots  *x509.CertPool
@@ -87,36 +84,36 @@ type authority struct {
 	key  ed25519.PrivateKey
 }
 
-// Credentials are those of a node whose certificates live for CertificateLifetime.
+// Credentials returns a node's credentials with default options.
 func (s *Secret) Credentials(node paxos.NodeID) (*Credentials, error) {
 	return s.CredentialsUnder(node, Terms{})
 }
 
-// CredentialsUnder are those of a node under terms.
-func (s *Secret) CredentialsUnder(node paxos.NodeID, terms Terms) (*Credentials, error) {
+// CredentialsWith returns a node's credentials with the given options.
+func (s *Secret) CredentialsUnder(node paxos.NodeID, opts Terms) (*Credentials, error) {
 	if node == 0 {
 		return nil, errors.New("issue certificate: node id 0 is invalid")
 	}
-	if terms.Lifetime == 0 {
-		terms.Lifetime = CertificateLifetime
+	if opts.Lifetime == 0 {
+		opts.Lifetime = CertificateLifetime
 	}
-	if terms.Lifetime < MinCertificateLifetime || terms.Lifetime > MaxCertificateLifetime {
-		return nil, fmt.Errorf("issue certificate: the lifetime %v is not between %v and %v", terms.Lifetime, MinCertificateLifetime, MaxCertificateLifetime)
+	if opts.Lifetime < MinCertificateLifetime || opts.Lifetime > MaxCertificateLifetime {
+		return nil, fmt.Errorf("issue certificate: the lifetime %v is not between %v and %v", opts.Lifetime, MinCertificateLifetime, MaxCertificateLifetime)
 	}
-	if terms.Now == nil {
-		terms.Now = time.Now
+	if opts.Now == nil {
+		opts.Now = time.Now
 	}
-	if terms.Key == nil {
-		terms.Key = func() *Key { return nil }
+	if opts.Key == nil {
+		opts.Key = func() *Key { return nil }
 	}
-	c := &Credentials{node: node, secret: s, terms: terms}
+	c := &Credentials{node: node, secret: s, opts: opts}
 	_, err := c.certificate()
 	return c, err
 }
 
-// authorities returns those of the present secret; mu is held.
+// authorities returns the CAs of the current secrets. The caller holds mu.
 func (c *Credentials) authorities() (*authorities, error) {
-	of := c.secret.now.Load()
+	of := c.secret.state.Load()
 	if c.by != nil && c.by.of == of {
 		return c.by, nil
 	}
@@ -136,18 +133,18 @@ func (c *Credentials) authorities() (*authorities, error) {
 	return by, nil
 }
 
-// roots are the authorities whose certificates are taken now.
+// roots returns the currently trusted CAs.
 func (c *Credentials) roots() *x509.CertPool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	by, err := c.authorities()
 	if err != nil {
-		return x509.NewCertPool() // nobody's
+		return x509.NewCertPool() // trust nothing
 	}
 	return by.roots
 }
 
-// certificate returns the present certificate, or a new one if that is due.
+// certificate returns the current certificate, after renewing it if necessary.
 func (c *Credentials) certificate() (*tls.Certificate, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -155,10 +152,10 @@ func (c *Credentials) certificate() (*tls.Certificate, error) {
 	if err != nil {
 		return nil, err
 	}
-	now := c.terms.Now()
+	now := c.opts.Now()
 	key := c.key
 	if key == nil {
-		key = c.terms.Key()
+		key = c.opts.Key()
 	}
 	if c.cert != nil && fresh(c.cert.Leaf, now) && key == c.key {
 		return c.cert, nil
@@ -171,8 +168,9 @@ func (c *Credentials) certificate() (*tls.Certificate, error) {
 	return cert, nil
 }
 
-// CertificateFor is for who speaks for a node that may go by another secret already, or still, than
-// the server that asks for a certificate: it is one that the server takes, if there is one.
+// CertificateFor returns a client certificate that the requesting server accepts, if there is one.
+// It is for clients that act for a node during a secret rotation, when the server may be at a
+// different step.
 func (c *Credentials) CertificateFor(info *tls.CertificateRequestInfo) (*tls.Certificate, error) {
 	cert, err := c.certificate()
 	if err != nil || info.SupportsCertificate(cert) == nil {
@@ -184,17 +182,18 @@ func (c *Credentials) CertificateFor(info *tls.CertificateRequestInfo) (*tls.Cer
 	if err != nil || by.second == nil {
 		return cert, err
 	}
-	return c.issue(c.terms.Now(), c.key, by.second)
+	return c.issue(c.opts.Now(), c.key, by.second)
 }
 
-// fresh reports that a certificate need not be renewed. One from before the clock was
-// set back by more than the backdate is as bad as an old one: others refuse both.
+// fresh reports whether a certificate needs no renewal. A certificate that is not yet valid,
+// because the clock was set back by more than backdate, must be renewed too: peers reject it like
+// an expired one.
 func fresh(leaf *x509.Certificate, now time.Time) bool {
 	life := leaf.NotAfter.Sub(leaf.NotBefore) - backdate
 	return !now.Before(leaf.NotBefore) && now.Before(leaf.NotAfter.Add(-life/3))
 }
 
-// issue makes a certificate for the node's key, or for a new one if it has none.
+// issue creates a certificate for the node's key, or for an ephemeral key if own is nil.
 func (c *Credentials) issue(now time.Time, own *Key, by *authority) (*tls.Certificate, error) {
 	_, key, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
@@ -210,7 +209,7 @@ func (c *Credentials) issue(now time.Time, own *Key, by *authority) (*tls.Certif
 	der, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{
 		SerialNumber: serial,
 		Subject:      pkix.Name{CommonName: "phxsql node " + strconv.FormatUint(uint64(c.node), 10)},
-		NotBefore:    now.Add(-backdate), NotAfter: now.Add(c.terms.Lifetime),
+		NotBefore:    now.Add(-backdate), NotAfter: now.Add(c.opts.Lifetime),
 		KeyUsage:    x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 		DNSNames:    []string{hostName(c.node)},
@@ -226,8 +225,7 @@ func (c *Credentials) issue(now time.Time, own *Key, by *authority) (*tls.Certif
 	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}, nil
 }
 
-// Expires is when the certificate that the node shows now ends; zero if none can be
-// issued.
+// Expires returns the expiry time of the current certificate, or zero if none can be issued.
 func (c *Credentials) Expires() time.Time {
 	cert, err := c.certificate()
 	if err != nil {
@@ -236,8 +234,8 @@ func (c *Credentials) Expires() time.Time {
 	return cert.Leaf.NotAfter
 }
 
-// authority makes the cluster's certificate authority: the same key and name on
-// every node.
+// authority derives the cluster's certificate authority, which has the same key and name on every
+// node.
 func (s *Secret) authority() (*authority, error) {
 	key := ed25519.NewKeyFromSeed(s.expand(labelCA))
 	tmpl := &x509.Certificate{
@@ -260,7 +258,7 @@ func (s *Secret) authority() (*authority, error) {
 
 func authorityName(print string) string { return "phxsql cluster secret " + print }
 
-// hostName is the name that a dialer demands of the node it wants to reach.
+// hostName returns the TLS server name that a dialer expects of a node.
 func hostName(node paxos.NodeID) string {
 	return "node-" + strconv.FormatUint(uint64(node), 10) + ".phxsql.internal"
 }
@@ -269,8 +267,8 @@ func nodeURI(node paxos.NodeID) *url.URL {
 	return &url.URL{Scheme: "phxsql", Host: "node", Path: "/" + strconv.FormatUint(uint64(node), 10)}
 }
 
-// ClientConfig is for dialing the given peer: a server that is another node, or
-// of another cluster, is refused in the handshake.
+// ClientConfig returns the configuration for dialing a peer. The handshake fails if the server is
+// another node or belongs to another cluster.
 func (c *Credentials) ClientConfig(peer paxos.NodeID) *tls.Config {
 	cfg := c.config()
 	cfg.ServerName = hostName(peer)
@@ -278,8 +276,8 @@ func (c *Credentials) ClientConfig(peer paxos.NodeID) *tls.Config {
 	return cfg
 }
 
-// ServerConfig is for accepting any node of the cluster; Peer tells which it is. It takes the
-// secrets that are taken now.
+// ServerConfig returns a configuration that accepts any node of the cluster; Peer identifies the
+// node. It trusts the secrets that are accepted at the time of the call.
 func (c *Credentials) ServerConfig() *tls.Config {
 	cfg := c.config()
 	cfg.ClientAuth = tls.RequireAndVerifyClientCert
@@ -290,22 +288,23 @@ func (c *Credentials) ServerConfig() *tls.Config {
 func (c *Credentials) config() *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13,
-		// Asked at each handshake, however old the configuration is by then.
+		// These are called at each handshake, so an old configuration still presents a current
+		// certificate.
 		GetCertificate:       func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return c.certificate() },
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return c.certificate() },
-		Time:                 c.terms.Now,
+		Time:                 c.opts.Now,
 		NextProtos:           []string{protocol},
-		// Connections live long: resumption would save nothing, and full
-		// records from the start cost fewer bytes and calls.
+		// Connections are long-lived, so resumption would save nothing, and full-size records from
+		// the start cost fewer bytes and system calls.
 		SessionTicketsDisabled:      true,
 		DynamicRecordSizingDisabled: true,
 	}
 }
 
-// Peer returns the node that the other side of a finished handshake proved to be.
+// Peer returns the authenticated node ID of the peer of a completed handshake.
 func (c *Credentials) Peer(cs tls.ConnectionState) (paxos.NodeID, error) { return NodeOf(&cs) }
 
-// NodeOf returns the node that a certificate names which was verified in a finished handshake.
+// NodeOf returns the node ID in the verified peer certificate of a completed handshake.
 func NodeOf(cs *tls.ConnectionState) (paxos.NodeID, error) {
 	if len(cs.VerifiedChains) == 0 || len(cs.PeerCertificates) == 0 {
 		return 0, fmt.Errorf("read peer certificate: not verified: %w", ErrNoNodeID)
@@ -322,8 +321,8 @@ func NodeOf(cs *tls.ConnectionState) (paxos.NodeID, error) {
 	return 0, fmt.Errorf("read peer certificate: %w", ErrNoNodeID)
 }
 
-// Node is the node that the credentials were issued for.
+// Node returns the node for which the credentials were issued.
 func (c *Credentials) Node() paxos.NodeID { return c.node }
 
-// Fingerprint is that of the secret behind the credentials.
+// Fingerprint returns the fingerprint of the underlying secret.
 func (c *Credentials) Fingerprint() string { return c.secret.Fingerprint() }

@@ -92,7 +92,7 @@ func TestSecretSize(t *testing.T) {
 	}
 }
 
-// handshake returns what each side of a TLS handshake says.
+// handshake runs a TLS handshake and returns the state and error of each side.
 func handshake(client, server *tls.Config) (cs, ss tls.ConnectionState, cerr, serr error) {
 	a, b := net.Pipe()
 	c, s := tls.Client(a, client), tls.Server(b, server)
@@ -105,14 +105,14 @@ func handshake(client, server *tls.Config) (cs, ss tls.ConnectionState, cerr, se
 		}
 	}()
 	if cerr = c.Handshake(); cerr == nil {
-		_, cerr = c.Read(make([]byte, 1)) // the server judges the client after the client is done
+		_, cerr = c.Read(make([]byte, 1)) // the server verifies the client after the client's handshake has returned
 	}
 	a.Close()
 	<-done
 	return c.ConnectionState(), s.ConnectionState(), cerr, serr
 }
 
-func TestPeersKnowEachOther(t *testing.T) {
+func TestHandshakeIdentifiesBothPeers(t *testing.T) {
 	one, two := testCredentials(t, 'a', 1), testCredentials(t, 'a', 2)
 	cs, ss, cerr, serr := handshake(one.ClientConfig(2), two.ServerConfig())
 	if cerr != nil || serr != nil {

@@ -18,7 +18,7 @@ import (
 	"sync"
 )
 
-// KeyFile is the name of the file in a node's folder that holds its key.
+// KeyFile is the name of the key file in a node's data directory.
 const KeyFile = "node.key"
 
 const (
@@ -26,16 +26,16 @@ const (
 	labelShare = "node's exchange key"
 )
 
-// Key is what one node has and no other: unlike the cluster's secret it tells the members apart,
-// and those of today from those of yesterday. It is safe for concurrent use.
+// Key is a node's private key. Unlike the cluster secret, it distinguishes members from each other
+// and from former members. It is safe for concurrent use.
 type Key struct {
-	own    *Secret // of this node alone
+	own    *Secret // private to this node
 	sign   ed25519.PrivateKey
 	share  *ecdh.PrivateKey
-	shared sync.Map // see Shared: what was computed before
+	shared sync.Map // cache for Shared
 }
 
-// LoadKey reads the key from a node's folder. Without one the error is fs.ErrNotExist.
+// LoadKey reads the key from a data directory. It returns fs.ErrNotExist if there is none.
 func LoadKey(dir string) (*Key, error) {
 	s, err := loadOne(filepath.Join(dir, KeyFile))
 	if err != nil {
@@ -48,8 +48,8 @@ func LoadKey(dir string) (*Key, error) {
 	return k, nil
 }
 
-// MakeKey reads the key from a node's folder, and makes it if there is none. One that a copy of the
-// folder has left open to others is closed.
+// MakeKey reads the key from a data directory, or creates it. It restricts the file's permissions
+// if they are too open, as they may be after the directory was copied.
 func MakeKey(dir string) (*Key, error) {
 	k, err := LoadKey(dir)
 	if errors.Is(err, ErrSecretMode) {
@@ -61,42 +61,43 @@ func MakeKey(dir string) (*Key, error) {
 	if !errors.Is(err, fs.ErrNotExist) {
 		return k, err
 	}
-	place, err := MakePlace(filepath.Join(dir, KeyFile))
+	file, err := MakePlace(filepath.Join(dir, KeyFile))
 	if err != nil {
 		return nil, err
 	}
-	defer place.Close()
-	if err := place.Store(rand.Text() + rand.Text() + "\n"); err != nil && !errors.Is(err, fs.ErrExist) {
+	defer file.Close()
+	if err := file.Store(rand.Text() + rand.Text() + "\n"); err != nil && !errors.Is(err, fs.ErrExist) {
 		return nil, err
 	}
 	return LoadKey(dir)
 }
 
-// KeyIn returns the key that lies in a node's folder, nil while it cannot be read: for Terms of who
-// speaks for the node without being it.
+// KeyIn returns a CertOptions.Key function that loads the key from a data directory, and returns
+// nil while the key is unreadable. It is for clients that act for the node.
 func KeyIn(dir string) func() *Key {
 	return func() *Key {
 		k, err := LoadKey(dir)
 		if err != nil {
-			return nil // then the cluster's secret has to do
+			return nil // fall back to the cluster secret alone
 		}
 		return k
 	}
 }
 
-// Derive returns a key for one use, as Secret.Derive does. No other node can compute it.
+// Derive returns a key for the purpose named by label, like Secret.Derive. No other node can
+// compute it.
 func (k *Key) Derive(label string) []byte { return k.own.Derive(label) }
 
-// PublicKey is what others know a node's key by. The empty one is nobody's.
+// PublicKey is the encoded public part of a Key. The empty string means no key.
 type PublicKey string
 
-// Public is what others know the key by.
+// Public returns the public key.
 func (k *Key) Public() PublicKey {
 	b := append(bytes.Clone(k.sign.Public().(ed25519.PublicKey)), k.share.PublicKey().Bytes()...)
 	return PublicKey(base64.RawURLEncoding.EncodeToString(b))
 }
 
-// parts are the key that checks signatures, and the one of Shared.
+// parts returns the signature verification key and the key exchange key.
 func (p PublicKey) parts() (sign ed25519.PublicKey, share *ecdh.PublicKey, err error) {
 	b, err := base64.RawURLEncoding.DecodeString(string(p))
 	if err == nil && len(b) != ed25519.PublicKeySize+32 {
@@ -111,14 +112,14 @@ func (p PublicKey) parts() (sign ed25519.PublicKey, share *ecdh.PublicKey, err e
 	return b[:ed25519.PublicKeySize], share, nil
 }
 
-// Valid reports whether it can be the key of a node.
+// Valid reports whether p is a well-formed node key.
 func (p PublicKey) Valid() bool {
 	_, _, err := p.parts()
 	return err == nil
 }
 
-// Shared returns a key for one use that only this node and the one with the public key can compute
-// (X25519).
+// Shared returns a key for the purpose named by label that only this node and the owner of the
+// public key can compute (X25519).
 func (k *Key) Shared(with PublicKey, label string) ([]byte, error) {
 	at := string(with) + " " + label
 	if b, ok := k.shared.Load(at); ok {
@@ -140,13 +141,13 @@ func (k *Key) Shared(with PublicKey, label string) ([]byte, error) {
 	return b, nil
 }
 
-// Proof is with what the other side of a connection has proved who it is.
+// Proof describes the credentials with which a peer authenticated.
 type Proof struct {
 	Key    ed25519.PublicKey // of its certificate
-	Secret string            // fingerprint of the cluster secret that the certificate was made with
+	Secret string            // fingerprint of the cluster secret whose CA signed the certificate
 }
 
-// ProofOf reads it from a finished handshake in which a certificate was verified.
+// ProofOf extracts the proof from a completed handshake with a verified certificate.
 func ProofOf(cs *tls.ConnectionState) Proof {
 	if cs == nil || len(cs.VerifiedChains) == 0 {
 		return Proof{}

@@ -18,8 +18,8 @@ func makeKey(t *testing.T, dir string) *Key {
 	return k
 }
 
-// A node has the same key after each start, and nobody else has it, who may read the folder or not.
-func TestAKeyIsMadeOnce(t *testing.T) {
+// A node's key is stable across restarts, unique, and not readable by other users.
+func TestKeyIsCreatedOnce(t *testing.T) {
 	one, two := t.TempDir(), t.TempDir()
 	if _, err := LoadKey(one); !errors.Is(err, fs.ErrNotExist) || KeyIn(one)() != nil {
 		t.Errorf("there is a key: %v", err)
@@ -29,12 +29,12 @@ func TestAKeyIsMadeOnce(t *testing.T) {
 		t.Errorf("%q, %q, %q", a.Public(), b.Public(), c.Public())
 	}
 	if !bytes.Equal(a.Derive("x"), b.Derive("x")) || bytes.Equal(a.Derive("x"), c.Derive("x")) {
-		t.Error("what is derived is not the node's own")
+		t.Error("derived keys are not stable and unique per node")
 	}
 	if fi, err := os.Stat(filepath.Join(one, KeyFile)); err != nil || fi.Mode().Perm() != 0o600 {
 		t.Errorf("%v, %v", fi, err)
 	}
-	if err := os.Chmod(filepath.Join(one, KeyFile), 0o644); err != nil { // as a copy of the folder
+	if err := os.Chmod(filepath.Join(one, KeyFile), 0o644); err != nil { // as after copying the directory
 		t.Fatal(err)
 	}
 	if makeKey(t, one).Public() != a.Public() {
@@ -50,7 +50,7 @@ func TestAKeyIsMadeOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := MakeKey(one); !errors.Is(err, ErrSecretSize) {
-		t.Errorf("a damaged key is replaced in silence: %v", err)
+		t.Errorf("a damaged key was silently replaced: %v", err)
 	}
 }
 
@@ -78,9 +78,9 @@ func TestTwoNodesShareAKey(t *testing.T) {
 	}
 }
 
-// The certificates of a node are for its key from the moment on when it has one, and tell the
-// secret that they were made with.
-func TestCertificatesAreForTheNodesKey(t *testing.T) {
+// A node's certificates use its key as soon as it has one, and identify the secret that signed
+// them.
+func TestCertificatesUseNodeKey(t *testing.T) {
 	dir := t.TempDir()
 	secret := testSecret(t, 'a')
 	one, err := secret.CredentialsUnder(1, Terms{Key: KeyIn(dir)})
@@ -106,6 +106,6 @@ func TestCertificatesAreForTheNodesKey(t *testing.T) {
 		t.Errorf("made with the secrets %q and %q, not %q", before.Secret, after.Secret, secret.Fingerprint())
 	}
 	if PublicKey("").Proves(Proof{}) || ProofOf(nil).Secret != "" {
-		t.Error("nothing proves something")
+		t.Error("an empty proof is accepted")
 	}
 }

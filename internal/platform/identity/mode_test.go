@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestModesOfASecret(t *testing.T) {
+func TestSecretFileModes(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "secret")
 	if _, err := CreateSecret(path); err != nil {
 		t.Fatal(err)

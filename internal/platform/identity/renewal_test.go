@@ -10,7 +10,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-func underTerms(t *testing.T, node paxos.NodeID, terms Terms) *Credentials {
+func credentialsWith(t *testing.T, node paxos.NodeID, terms Terms) *Credentials {
 	t.Helper()
 	c, err := testSecret(t, 'a').CredentialsUnder(node, terms)
 	if err != nil {
@@ -19,8 +19,8 @@ func underTerms(t *testing.T, node paxos.NodeID, terms Terms) *Credentials {
 	return c
 }
 
-// Two nodes that run for two years with the configurations that they began with always
-// show each other a certificate with at least a third of its life left.
+// Two nodes use their initial TLS configurations for two years, and always present certificates
+// with at least a third of their lifetime left.
 func TestCertificatesAreRenewedInTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		one, two := testCredentials(t, 'a', 1), testCredentials(t, 'a', 2)
@@ -37,21 +37,21 @@ func TestCertificatesAreRenewedInTime(t *testing.T) {
 				}
 			}
 			serials[cs.PeerCertificates[0].SerialNumber.String()] = true
-			time.Sleep(5 * 24 * time.Hour) // of the bubble's clock
+			time.Sleep(5 * 24 * time.Hour) // fake time
 		}
-		if n := len(serials); n < 11 || n > 13 { // one each 60 days and a bit
+		if n := len(serials); n < 11 || n > 13 { // one about every 60 days
 			t.Errorf("%d certificates in two years", n)
 		}
 	})
 }
 
-// One whose owner was down for a year, or whose machine slept, is renewed by its first
-// use, and so is one that a clock in the future has issued.
+// A certificate is renewed on first use after a long downtime or suspend, and also if it was issued
+// while the clock was in the future.
 func TestCertificatesAreRenewedAfterALongPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		skew := 365 * 24 * time.Hour
-		one, two := testCredentials(t, 'a', 1), underTerms(t, 2, Terms{Now: func() time.Time { return time.Now().Add(skew) }})
-		skew = 0 // the clock was put right
+		one, two := testCredentials(t, 'a', 1), credentialsWith(t, 2, Terms{Now: func() time.Time { return time.Now().Add(skew) }})
+		skew = 0 // the clock is corrected
 		time.Sleep(500 * 24 * time.Hour)
 		if _, _, cerr, serr := handshake(one.ClientConfig(2), two.ServerConfig()); cerr != nil || serr != nil {
 			t.Errorf("after the pause: client %v, server %v", cerr, serr)
@@ -63,20 +63,20 @@ func TestCertificatesAreRenewedAfterALongPause(t *testing.T) {
 	})
 }
 
-// Clocks that differ by hours do not matter, even at the end of a short life; those
-// that differ by months do, in both directions and on both sides.
-func TestCertificatesAndWrongClocks(t *testing.T) {
+// A clock skew of hours is tolerated, even at the end of a short lifetime. A skew of months is not,
+// in either direction and on either side.
+func TestCertificatesWithClockSkew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const life = 24 * time.Hour
-		right := underTerms(t, 1, Terms{Lifetime: life})
+		right := credentialsWith(t, 1, Terms{Lifetime: life})
 		for _, c := range []struct {
 			skew time.Duration
 			good bool
 		}{
 			{6 * time.Hour, true}, {-6 * time.Hour, true}, {200 * 24 * time.Hour, false}, {-200 * 24 * time.Hour, false},
 		} {
-			wrong := underTerms(t, 2, Terms{Lifetime: life, Now: func() time.Time { return time.Now().Add(c.skew) }})
-			for range 30 { // through all ages of both certificates
+			wrong := credentialsWith(t, 2, Terms{Lifetime: life, Now: func() time.Time { return time.Now().Add(c.skew) }})
+			for range 30 { // covers the whole lifetime of both certificates
 				_, _, cerr, serr := handshake(right.ClientConfig(2), wrong.ServerConfig())
 				check(t, c.skew, c.good, cerr)
 				_, _, _, serr2 := handshake(wrong.ClientConfig(1), right.ServerConfig())

@@ -8,8 +8,7 @@ import (
 	"fmt"
 )
 
-// Seal encrypts a file of a node so that only holders of the secret can read it. The label
-// names the use.
+// Seal encrypts data so that only holders of the secret can read it. The label names the purpose.
 func (s *Secret) Seal(label string, plain []byte) ([]byte, error) {
 	a, err := s.sealer(label)
 	if err != nil {
@@ -22,7 +21,7 @@ func (s *Secret) Seal(label string, plain []byte) ([]byte, error) {
 	return a.Seal(nonce, nonce, plain, nil), nil
 }
 
-// Open undoes Seal. What was sealed with another secret, which is not the second one, is an error.
+// Open decrypts the output of Seal, with either this secret or the second one.
 func (s *Secret) Open(label string, sealed []byte) ([]byte, error) {
 	plain, err := s.open(label, sealed)
 	if other := s.Second(); err != nil && other != nil {
@@ -33,8 +32,8 @@ func (s *Secret) Open(label string, sealed []byte) ([]byte, error) {
 	return plain, err
 }
 
-// Outdated reports that something was sealed with the second secret, or with none that is known: once
-// that one is given up, nobody can open it.
+// Outdated reports whether data was sealed with the second secret or an unknown one. Such data is
+// unreadable once the second secret is removed.
 func (s *Secret) Outdated(label string, sealed []byte) bool {
 	_, err := s.open(label, sealed)
 	return err != nil

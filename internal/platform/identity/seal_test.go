@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestSeal: what is sealed opens with the same secret and label only.
+// Sealed data opens only with the same secret and label.
 func TestSeal(t *testing.T) {
 	one, err := NewSecret(bytes.Repeat([]byte{1}, MinSecret))
 	if err != nil {
@@ -34,7 +34,7 @@ func TestSeal(t *testing.T) {
 	}
 }
 
-// TestOutdated: while the secret changes, what the old one has sealed opens, and is to be sealed anew.
+// During a rotation, data sealed with the old secret still opens, and is reported as outdated.
 func TestOutdated(t *testing.T) {
 	old, err := NewSecret(bytes.Repeat([]byte{1}, MinSecret))
 	if err != nil {

@@ -16,61 +16,61 @@ import (
 )
 
 const (
-	// MinSecret is the least length of a secret in bytes.
+	// MinSecret is the minimum length of a secret in bytes.
 	MinSecret = 32
-	// maxSecret bounds what is read from a secret file.
+	// maxSecret is the maximum length of a secret in bytes.
 	maxSecret = 4096
-	// DerivedKey is the length in bytes of what Derive returns.
+	// DerivedKey is the length in bytes of the keys that Derive returns.
 	DerivedKey = 32
 
 	salt         = "phxsql/v1"
 	labelCA      = "certificate authority"
 	labelPrint   = "fingerprint"
-	labelDerived = "derived/" // in front of every label of Derive: no label can reach the two above
+	labelDerived = "derived/" // prefix of all Derive labels, so that none collides with the two above
 )
 
 var (
-	// ErrSecretMode says that others than its owner may read the secret file.
+	// ErrSecretMode means that the secret file is accessible to users other than its owner.
 	ErrSecretMode = errors.New("secret file is accessible to other users")
-	// ErrSecretSize says that a secret is too short to be one, or far too long.
+	// ErrSecretSize means that a secret is too short or too long.
 	ErrSecretSize = errors.New("secret has an invalid size")
 )
 
-// Secret is what the nodes of a cluster share. It can be exchanged while it is used. It is safe for
-// concurrent use.
-type Secret struct{ now atomic.Pointer[held] }
+// Secret is the secret shared by the nodes of a cluster. It can be replaced while in use, and is
+// safe for concurrent use.
+type Secret struct{ state atomic.Pointer[secretState] }
 
-// held is never changed.
-type held struct {
+// secretState is the immutable content of a Secret.
+type secretState struct {
 	prk []byte // HKDF pseudo-random key
-	// second is another one that others may still, or already, prove themselves with: nil if
-	// there is none.
+	// second is an additional secret that peers may authenticate with during a rotation, or nil.
 	second *Secret
 }
 
-func hold(prk []byte, second *Secret) *Secret {
+func secretOf(prk []byte, second *Secret) *Secret {
 	s := &Secret{}
-	s.now.Store(&held{prk, second})
+	s.state.Store(&secretState{prk, second})
 	return s
 }
 
-// Become takes the place of the secret by first, and accepts second besides it; nil is none.
+// Replace makes first the primary secret and second, which may be nil, the additionally accepted
+// one.
 func (s *Secret) Become(first, second *Secret) {
 	if second != nil {
-		second = hold(second.now.Load().prk, nil)
+		second = secretOf(second.state.Load().prk, nil)
 	}
-	s.now.Store(&held{first.now.Load().prk, second})
+	s.state.Store(&secretState{first.state.Load().prk, second})
 }
 
-// SecondSuffix is what the name of the file with the second secret has behind that of the first.
+// SecondSuffix is appended to the secret file's name to give that of the second secret.
 const SecondSuffix = ".second"
 
-// Second is another secret that is accepted besides this one, while a cluster changes from one to
-// the other; nil if there is none. Nodes prove nothing with it.
-func (s *Secret) Second() *Secret { return s.now.Load().second }
+// Second returns the secret that is additionally accepted during a rotation, or nil. A node does
+// not authenticate with it.
+func (s *Secret) Second() *Secret { return s.state.Load().second }
 
-// NewSecret makes a Secret from its bytes. White space at the ends does not
-// count, so that an editor's final newline does not make another secret.
+// NewSecret creates a Secret from its bytes. Surrounding white space is ignored, so that a trailing
+// newline does not change the secret.
 func NewSecret(b []byte) (*Secret, error) {
 	b = bytes.TrimSpace(b)
 	if len(b) < MinSecret || len(b) > maxSecret {
@@ -81,16 +81,15 @@ func NewSecret(b []byte) (*Secret, error) {
 	if err != nil {
 		return nil, fmt.Errorf("extract key from secret: %w", err)
 	}
-	return hold(prk, nil), nil
+	return secretOf(prk, nil), nil
 }
 
 // Private reports whether a file mode suits a secret: only the owner has access, or the file is
 // read-only for its owner and group, as a Kubernetes Secret is mounted.
 func Private(mode fs.FileMode) bool { return mode.Perm()&0o077 == 0 || mode.Perm() == 0o440 }
 
-// LoadSecret reads the secret from a regular file whose mode is
-// Private. If there is a file with SecondSuffix beside it, that holds the second
-// secret.
+// LoadSecret reads the secret from a regular file whose mode satisfies Private. It also reads the
+// second secret from path+SecondSuffix, if that file exists.
 func LoadSecret(path string) (*Secret, error) {
 	s, err := loadOne(path)
 	if err != nil {
@@ -135,8 +134,8 @@ func loadOne(path string) (*Secret, error) {
 	return s, nil
 }
 
-// CreateSecret writes a new random secret to a file that must not exist (mode
-// 0600, synced with its folder) and returns it.
+// CreateSecret writes a new random secret to a file that must not exist, and returns it. The file
+// has mode 0600, and is synced along with its directory.
 func CreateSecret(path string) (*Secret, error) {
 	raw := make([]byte, MinSecret)
 	rand.Read(raw) // never fails
@@ -177,17 +176,16 @@ func syncDir(path string) error {
 	return d.Sync()
 }
 
-// Derive returns a key of DerivedKey bytes for the use that label names. Equal
-// labels give equal keys on every node; the key of one label says nothing about
-// that of another.
+// Derive returns a key of DerivedKey bytes for the purpose named by label. A label gives the same
+// key on every node, and keys for different labels are independent.
 func (s *Secret) Derive(label string) []byte { return s.expand(labelDerived + label) }
 
-// Fingerprint is a short public name of the secret: nodes whose fingerprints
-// differ hold different secrets.
+// Fingerprint returns a short public identifier of the secret. Nodes with different fingerprints
+// have different secrets.
 func (s *Secret) Fingerprint() string { return hex.EncodeToString(s.expand(labelPrint)[:4]) }
 
 func (s *Secret) expand(info string) []byte {
-	b, err := hkdf.Expand(sha256.New, s.now.Load().prk, info, DerivedKey)
+	b, err := hkdf.Expand(sha256.New, s.state.Load().prk, info, DerivedKey)
 	if err != nil {
 		panic(fmt.Sprintf("identity: expand key: %v", err)) // fails only for absurd lengths
 	}

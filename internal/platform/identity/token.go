@@ -13,31 +13,30 @@ import (
 	"time"
 )
 
-// Token lets one node into the cluster. It names the cluster by the public key of its
-// authority, so that it is shown to nobody else.
+// Token is a single-use join token. It contains the public key of the cluster's CA, so that clients
+// send it only to that cluster.
 type Token struct {
-	Maker     uint64            `json:"n"` // the node that made it
+	Maker     uint64            `json:"n"` // the node that created it
 	Secret    string            `json:"s"`
 	Authority ed25519.PublicKey `json:"a"`
-	// Role is what the node shall be; empty leaves it open. Who holds the token could
-	// be anything.
+	// Role is the role for the joining node; empty means any. It is not a security restriction: the
+	// token's holder could take any role.
 	Role string `json:"r,omitempty"`
 }
 
-// tokenPrefix is in front of every token, so that people and scanners know what it is.
+// tokenPrefix starts every join token, so that users and secret scanners can recognize it.
 const tokenPrefix = "phxsql-join-"
 
-// maxToken bounds what is read as a token.
+// maxToken is the maximum length of a token.
 const maxToken = 1024
 
-// ErrBadToken says that a text is not a token.
+// ErrBadToken means that a string is not a join token.
 var ErrBadToken = errors.New("this is not a join token")
 
-// ErrOtherCluster says that a token is of another cluster than the node that it would be
-// shown to.
+// ErrOtherCluster means that the contacted node does not belong to the token's cluster.
 var ErrOtherCluster = errors.New("this node does not belong to the token's cluster")
 
-// String returns the token as it is typed.
+// String returns the encoded token.
 func (t Token) String() string {
 	b, err := json.Marshal(t)
 	if err != nil {
@@ -46,7 +45,7 @@ func (t Token) String() string {
 	return tokenPrefix + base64.RawURLEncoding.EncodeToString(b)
 }
 
-// ParseToken reads a token.
+// ParseToken parses a join token.
 func ParseToken(text string) (Token, error) {
 	var t Token
 	body, ok := strings.CutPrefix(strings.TrimSpace(text), tokenPrefix)
@@ -65,18 +64,19 @@ func (s *Secret) AuthorityKey() ed25519.PublicKey {
 	return ed25519.NewKeyFromSeed(s.expand(labelCA)).Public().(ed25519.PublicKey)
 }
 
-// Made reports whether a token that names an authority is of this cluster.
+// HasAuthority reports whether a token's CA key belongs to this secret or the second one.
 func (s *Secret) Made(authority ed25519.PublicKey) bool {
 	second := s.Second()
 	return s.AuthorityKey().Equal(authority) || second != nil && second.AuthorityKey().Equal(authority)
 }
 
-// ClientConfig is for a node that has nothing but a token: it speaks only to nodes of
-// the token's cluster, and proves nothing itself.
+// ClientConfig returns the TLS configuration for a node that has only a token. It accepts only
+// nodes of the token's cluster, and presents no client certificate.
 func (t Token) ClientConfig() *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13,
-		// The authority's certificate is not known, only its key: see below.
+		// Only the CA's key is known, not its certificate, so VerifyConnection does the
+		// verification.
 		InsecureSkipVerify: true,
 		VerifyConnection: func(cs tls.ConnectionState) error {
 			if len(cs.PeerCertificates) == 0 {
@@ -101,8 +101,8 @@ func validAt(leaf *x509.Certificate, now time.Time) error {
 	return nil
 }
 
-// StoreSecret writes a secret that was received to a file that must not exist (mode
-// 0600, synced with its folder).
+// StoreSecret writes a received secret to a file that must not exist. The file has mode 0600, and
+// is synced along with its directory.
 func StoreSecret(path, text string) error {
 	if _, err := NewSecret([]byte(text)); err != nil {
 		return err

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-func TestTokenThereAndBack(t *testing.T) {
+func TestTokenRoundTrip(t *testing.T) {
 	want := Token{Maker: 3, Secret: "s", Authority: testSecret(t, 'a').AuthorityKey()}
 	got, err := ParseToken(want.String() + "\n")
 	if err != nil || got.Maker != 3 || got.Secret != "s" || !got.Authority.Equal(want.Authority) {
@@ -23,8 +23,8 @@ func TestTokenThereAndBack(t *testing.T) {
 	}
 }
 
-// A token for the admin API is no join token, and the other way round.
-func TestAccessThereAndBack(t *testing.T) {
+// Admin API tokens and join tokens are not interchangeable.
+func TestAccessTokenRoundTrip(t *testing.T) {
 	want := Access{Secret: "S3CRET", Authority: testSecret(t, 'a').AuthorityKey()}
 	got, err := ParseAccess(want.String() + "\n")
 	if err != nil || got.Secret != want.Secret || !got.Authority.Equal(want.Authority) {
@@ -41,23 +41,23 @@ func TestAccessThereAndBack(t *testing.T) {
 	}
 }
 
-// Who holds a token shows it to nodes of its cluster only.
-func TestTokenIsShownToItsClusterOnly(t *testing.T) {
+// A client sends its token only to nodes of the token's cluster.
+func TestTokenClientVerifiesCluster(t *testing.T) {
 	token := Token{Maker: 1, Secret: "s", Authority: testSecret(t, 'a').AuthorityKey()}
-	judge := func(fill byte) error {
+	verify := func(fill byte) error {
 		leaf := testCredentials(t, fill, 2).cert.Leaf
 		return token.ClientConfig().VerifyConnection(tls.ConnectionState{PeerCertificates: []*x509.Certificate{leaf}})
 	}
-	if err := judge('a'); err != nil {
+	if err := verify('a'); err != nil {
 		t.Errorf("its own cluster: %v", err)
 	}
-	if err := judge('b'); !errors.Is(err, ErrOtherCluster) {
+	if err := verify('b'); !errors.Is(err, ErrOtherCluster) {
 		t.Errorf("another cluster: %v", err)
 	}
 	if token.ClientConfig().VerifyConnection(tls.ConnectionState{}) == nil {
-		t.Error("a server without a certificate is believed")
+		t.Error("a server without a certificate is accepted")
 	}
-	old := underTerms(t, 2, Terms{Now: func() time.Time { return time.Now().Add(-365 * 24 * time.Hour) }}).cert.Leaf
+	old := credentialsWith(t, 2, Terms{Now: func() time.Time { return time.Now().Add(-365 * 24 * time.Hour) }}).cert.Leaf
 	var invalid x509.CertificateInvalidError
 	err := token.ClientConfig().VerifyConnection(tls.ConnectionState{PeerCertificates: []*x509.Certificate{old}})
 	if !errors.As(err, &invalid) || invalid.Reason != x509.Expired {
@@ -65,7 +65,7 @@ func TestTokenIsShownToItsClusterOnly(t *testing.T) {
 	}
 }
 
-func TestStoredSecretIsTheSame(t *testing.T) {
+func TestStoreSecretRoundTrip(t *testing.T) {
 	dir := t.TempDir()
 	a, b := filepath.Join(dir, "a"), filepath.Join(dir, "b")
 	made, err := CreateSecret(a)
@@ -83,7 +83,7 @@ func TestStoredSecretIsTheSame(t *testing.T) {
 		t.Error("a secret was overwritten")
 	}
 	if _, err := MakePlace(a); err == nil {
-		t.Error("there is a place where a secret is")
+		t.Error("reserved the path of an existing secret")
 	}
 	d := filepath.Join(dir, "new", "d")
 	p, err := MakePlace(d)
@@ -98,10 +98,10 @@ func TestStoredSecretIsTheSame(t *testing.T) {
 		t.Errorf("the received secret is another one: %v", err)
 	}
 	if left, _ := filepath.Glob(filepath.Join(dir, "new", "*")); len(left) != 1 {
-		t.Errorf("more than the secret stays: %v", left)
+		t.Errorf("leftover files: %v", left)
 	}
 	if _, err := MakePlace(filepath.Join(a, "e")); err == nil {
-		t.Error("there is a place below a file")
+		t.Error("reserved a path below a regular file")
 	}
 	if err := StoreSecret(filepath.Join(dir, "c"), "short"); !errors.Is(err, ErrSecretSize) {
 		t.Errorf("a short secret: %v", err)

@@ -7,14 +7,15 @@ import (
 	"path/filepath"
 )
 
-// Place is where a secret that is still to be received will be written: the folder takes
-// files, and the room is there. What is paid for the secret is not paid for nothing.
+// ReservedFile is a preallocated file for a secret that has yet to be received. Reserving it first
+// shows that the directory is writable and has free space, so that a write failure does not waste
+// the join token.
 type Place struct {
 	path string
 	file *os.File
 }
 
-// MakePlace makes room for a secret at path, where none may be.
+// ReserveFile reserves space for a secret at path, which must not exist.
 func MakePlace(path string) (*Place, error) {
 	if HasSecret(path) {
 		return nil, fmt.Errorf("create secret file: %s already exists", path)
@@ -38,7 +39,7 @@ func MakePlace(path string) (*Place, error) {
 	return p, nil
 }
 
-// Store writes the secret (mode 0600, synced with its folder).
+// Store writes the secret with mode 0600, and syncs the file and its directory.
 func (p *Place) Store(text string) error {
 	if _, err := NewSecret([]byte(text)); err != nil {
 		return err
@@ -48,7 +49,7 @@ func (p *Place) Store(text string) error {
 		err = errors.Join(p.file.Truncate(int64(len(text))), p.file.Chmod(0o600), p.file.Sync())
 	}
 	if err == nil {
-		err = os.Link(p.file.Name(), p.path) // unlike a rename, it replaces nothing
+		err = os.Link(p.file.Name(), p.path) // unlike a rename, a link never overwrites
 	}
 	if err == nil {
 		err = syncDir(filepath.Dir(p.path))
@@ -59,8 +60,8 @@ func (p *Place) Store(text string) error {
 	return nil
 }
 
-// Close gives the room back that is not needed any more.
+// Close removes the temporary file.
 func (p *Place) Close() {
 	_ = p.file.Close()
-	_ = os.Remove(p.file.Name()) // one that stays is written over
+	_ = os.Remove(p.file.Name()) // a leftover is overwritten next time
 }
