@@ -19,28 +19,28 @@ import (
 )
 
 const (
-	// lifetime is how long a certificate of an authority lives. It is renewed after two
-	// thirds of that. Some clients refuse longer ones.
+	// lifetime is the lifetime of issued certificates. They are renewed after two thirds of it.
+	// Some clients reject longer lifetimes.
 	lifetime = 397 * 24 * time.Hour
-	// backdate is by how much the clock of a client may be behind.
+	// backdate is how far a client's clock may be behind.
 	backdate = 24 * time.Hour
 )
 
-// The authorities' own certificates are the same bytes on every node, today and in a year.
+// The CA certificates have fixed dates, so that they are byte-identical on every node and at any
+// time.
 var (
 	authorityFrom  = time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
 	authorityUntil = time.Date(2119, 12, 31, 23, 59, 59, 0, time.UTC)
 )
 
-// authority signs certificates. Its key is on the curve P-256, which every client's TLS
-// library knows.
+// authority is a certificate authority. Its key uses P-256, which all client TLS libraries support.
 type authority struct {
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
 	pool *x509.CertPool
 }
 
-// newAuthority computes an authority from a seed that nobody else knows.
+// newAuthority derives a CA from a secret seed.
 func newAuthority(name string, seed []byte) (*authority, error) {
 	key, err := keyFrom(seed)
 	if err != nil {
@@ -51,7 +51,7 @@ func newAuthority(name string, seed []byte) (*authority, error) {
 		NotBefore: authorityFrom, NotAfter: authorityUntil,
 		KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign, BasicConstraintsValid: true, IsCA: true,
 	}
-	der, err := x509.CreateCertificate(rand.Reader, tmpl, tmpl, key.Public(), repeatable{key})
+	der, err := x509.CreateCertificate(rand.Reader, tmpl, tmpl, key.Public(), deterministicSigner{key})
 	if err != nil {
 		return nil, fmt.Errorf("create certificate authority: %w", err)
 	}
@@ -64,8 +64,8 @@ func newAuthority(name string, seed []byte) (*authority, error) {
 	return a, nil
 }
 
-// keyFrom computes a key from a seed. One number in 2^32 is not a key: then the next one
-// is taken.
+// keyFrom derives a key from a seed. About one value in 2^32 is not a valid key; the seed is then
+// hashed again.
 func keyFrom(seed []byte) (*ecdsa.PrivateKey, error) {
 	for range 8 {
 		sum := sha256.Sum256(seed)
@@ -77,12 +77,12 @@ func keyFrom(seed []byte) (*ecdsa.PrivateKey, error) {
 	return nil, errors.New("make key of certificate authority: the seed gives none")
 }
 
-// repeatable signs the same bytes with the same signature (RFC 6979).
-type repeatable struct{ key *ecdsa.PrivateKey }
+// deterministicSigner produces deterministic ECDSA signatures (RFC 6979).
+type deterministicSigner struct{ key *ecdsa.PrivateKey }
 
-func (r repeatable) Public() crypto.PublicKey { return r.key.Public() }
+func (r deterministicSigner) Public() crypto.PublicKey { return r.key.Public() }
 
-func (r repeatable) Sign(_ io.Reader, digest []byte, opts crypto.SignerOpts) ([]byte, error) {
+func (r deterministicSigner) Sign(_ io.Reader, digest []byte, opts crypto.SignerOpts) ([]byte, error) {
 	return r.key.Sign(nil, digest, opts)
 }
 
@@ -90,8 +90,8 @@ func (a *authority) pem() []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: a.cert.Raw})
 }
 
-// issue signs a certificate with a key of its own. The template says whose it is and what
-// it is good for. Without a parent the authority signs itself.
+// issue creates a certificate with a new key. The template gives its subject and usage. It is
+// signed by parent, or by the CA if parent is nil.
 func (a *authority) issue(tmpl *x509.Certificate, parent *tls.Certificate, now time.Time) (*tls.Certificate, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -119,7 +119,7 @@ func (a *authority) issue(tmpl *x509.Certificate, parent *tls.Certificate, now t
 	return &tls.Certificate{Certificate: append([][]byte{der}, chain...), PrivateKey: key, Leaf: leaf}, nil
 }
 
-// server issues a certificate for a server that is reached under names and addresses.
+// server issues a server certificate for the given host names and IP addresses.
 func (a *authority) server(hosts []string, now time.Time) (*tls.Certificate, error) {
 	return a.issue(serverTemplate(hosts), nil, now)
 }
@@ -140,7 +140,7 @@ func serverTemplate(hosts []string) *x509.Certificate {
 	return tmpl
 }
 
-// due reports that a certificate is to be renewed.
-func due(c *tls.Certificate, now time.Time) bool {
+// needsRenewal reports whether a certificate must be renewed.
+func needsRenewal(c *tls.Certificate, now time.Time) bool {
 	return c == nil || now.After(c.Leaf.NotAfter.Add(-lifetime/3)) || now.Before(c.Leaf.NotBefore)
 }

@@ -5,15 +5,15 @@ import (
 	"testing"
 )
 
-// While the cluster changes its secret, members that have the new one and members that have the old
-// one speak for each other's clients, and clients verify both with one file.
+// During a secret rotation, members with the old and the new secret forward clients to each other,
+// and clients verify both with one CA file.
 func TestPortsAcceptTheSecondSecret(t *testing.T) {
 	old := Source{derive, "old"}
 	fresh := Source{func(l string) []byte { return derive("new " + l) }, "new"}
 	ports := func(own Source, second *Source) *Ports {
 		return newPorts(t, func(o *Options) { o.Derive, o.Cluster, o.Accepted = own.Derive, own.Cluster, second })
 	}
-	lived := ports(old, nil) // through all steps
+	lived := ports(old, nil) // goes through all steps
 	for _, second := range []*Source{&old, nil} {
 		if err := lived.Renew(fresh, second); err != nil {
 			t.Fatal(err)
@@ -43,7 +43,7 @@ func TestPortsAcceptTheSecondSecret(t *testing.T) {
 	for _, p := range steps {
 		text := p.Authority()
 		if !IsAuthority(text) || IsAuthority(append([]byte("x"), text...)) || IsAuthority(append(text[:len(text):len(text)], "x"...)) {
-			t.Errorf("what is the cluster's own is not told from other files: %s", text)
+			t.Errorf("IsAuthority does not distinguish the cluster's CA file from others: %s", text)
 		}
 	}
 	if IsAuthority(nil) || IsAuthority(steps[0].inner.pem()) {

@@ -30,7 +30,7 @@ func newPorts(t *testing.T, change func(*Options)) *Ports {
 	return p
 }
 
-// handshake connects a client to the port and returns what each side has seen.
+// handshake connects a client to the port and returns the connection state of each side.
 func handshake(t *testing.T, p *Ports, client *tls.Config) (server, peer tls.ConnectionState, err error) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -53,7 +53,7 @@ func handshake(t *testing.T, p *Ports, client *tls.Config) (server, peer tls.Con
 	go func() {
 		err := s.Handshake()
 		if err == nil {
-			_, err = s.Write([]byte{1}) // the client learns here that its certificate is taken
+			_, err = s.Write([]byte{1}) // tells the client that its certificate was accepted
 		}
 		done <- err
 	}()
@@ -76,9 +76,8 @@ func poolOf(t *testing.T, text []byte) *x509.CertPool {
 	return pool
 }
 
-// TestOneAuthority: every node computes the same CA file, and it verifies each of them
-// under its own names only.
-func TestOneAuthority(t *testing.T) {
+// Every node derives the same CA file, which verifies each node only under that node's own names.
+func TestAllNodesDeriveSameCA(t *testing.T) {
 	one, two := newPorts(t, nil), newPorts(t, func(o *Options) { o.Hosts = []string{"db2"} })
 	if !bytes.Equal(one.Authority(), two.Authority()) {
 		t.Error("two nodes have two authorities")
@@ -94,9 +93,9 @@ func TestOneAuthority(t *testing.T) {
 	}
 }
 
-// TestMemberSpeaksForClient: subject and issuer arrive byte by byte, over one member and
-// over two, and nobody but a member can speak for others.
-func TestMemberSpeaksForClient(t *testing.T) {
+// The subject and issuer are preserved exactly across one and two forwarding hops, and only a
+// member can act for a client.
+func TestForwardingPreservesClientCertificate(t *testing.T) {
 	users := newPorts(t, func(o *Options) { o.Derive = func(l string) []byte { return derive("user " + l) } })
 	p := newPorts(t, func(o *Options) {
 		o.ClientCA = filepath.Join(t.TempDir(), "ca.pem")
@@ -136,21 +135,21 @@ func TestMemberSpeaksForClient(t *testing.T) {
 		t.Errorf("a client without a certificate: %v, %v", seen, err)
 	}
 	if seen, err := p.Client(state, false); err == nil {
-		t.Errorf("who has not proved to be a member speaks for a client: %v", seen)
+		t.Errorf("an unauthenticated peer can act for a client: %v", seen)
 	}
 	stranger := newPorts(t, func(o *Options) { o.Derive = func(l string) []byte { return derive("stranger " + l) } })
-	false1, err := stranger.inner.speakFor(own.Leaf, time.Now())
+	forged, err := stranger.inner.issueProxyCert(own.Leaf, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := handshake(t, p, &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{*false1}}); err == nil {
-		t.Error("a certificate of nobody's authority was taken")
+	if _, _, err := handshake(t, p, &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{*forged}}); err == nil {
+		t.Error("a certificate of an untrusted CA was accepted")
 	}
 }
 
-// TestFilesAreReadAgain: a certificate that is replaced counts from the next connection on;
-// one whose key does not fit, as halfway through, changes nothing.
-func TestFilesAreReadAgain(t *testing.T) {
+// A replaced certificate is used for new connections. A certificate whose key does not match, as
+// during the replacement, is ignored.
+func TestCertificateFilesAreReloaded(t *testing.T) {
 	dir := t.TempDir()
 	now := time.Now()
 	cert, key := filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
@@ -184,12 +183,12 @@ func TestFilesAreReadAgain(t *testing.T) {
 	}
 	first := shown()
 	write("second", "cert.pem")
-	now = now.Add(2 * fileEvery)
+	now = now.Add(2 * reloadInterval)
 	if shown() != first {
 		t.Error("a certificate without its key was taken")
 	}
 	write("second", "key.pem")
-	now = now.Add(2 * fileEvery)
+	now = now.Add(2 * reloadInterval)
 	if shown() == first {
 		t.Error("the new certificate is not shown")
 	}
@@ -198,7 +197,7 @@ func TestFilesAreReadAgain(t *testing.T) {
 	}
 }
 
-// TestRenewal: a certificate is renewed before it ends.
+// A certificate is renewed before it expires.
 func TestRenewal(t *testing.T) {
 	now := time.Now()
 	p := newPorts(t, func(o *Options) { o.Now = func() time.Time { return now } })
@@ -211,14 +210,15 @@ func TestRenewal(t *testing.T) {
 	}
 }
 
-// TestACertificateIsVerifiedAgain when its client goes on with an earlier session of TLS.
-func TestACertificateIsVerifiedAgain(t *testing.T) {
+// A client certificate is verified again when a TLS session is resumed.
+func TestCertificateIsVerifiedOnResumption(t *testing.T) {
 	p := newPorts(t, nil)
 	own, err := p.inner.server([]string{"a member"}, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
-	client := &tls.Config{InsecureSkipVerify: true, ServerName: "db1", Certificates: []tls.Certificate{*own}, ClientSessionCache: tls.NewLRUClientSessionCache(1)}
+	client := &tls.Config{InsecureSkipVerify: true, ServerName: "db1", Certificates: []tls.Certificate{*own},
+		ClientSessionCache: tls.NewLRUClientSessionCache(1)}
 	for _, resumes := range []bool{false, true} {
 		state, _, err := handshake(t, p, client)
 		if err != nil || state.DidResume != resumes || len(state.PeerCertificates) != 1 {

@@ -7,9 +7,9 @@ import (
 	"fmt"
 )
 
-// SignedBy returns what a client uses that accepts any server with a certificate of some authorities,
-// which are given in PEM. As with MySQL's --ssl-mode=VERIFY_CA the names in the certificate do not
-// matter: those that servers make for themselves have no usable ones.
+// SignedBy returns a client TLS configuration that accepts any server certificate signed by the
+// given PEM-encoded CAs. As with MySQL's --ssl-mode=VERIFY_CA, the host name is not verified,
+// because auto-generated server certificates contain no usable name.
 func SignedBy(authorities []byte) (*tls.Config, error) {
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(authorities) {
@@ -17,7 +17,7 @@ func SignedBy(authorities []byte) (*tls.Config, error) {
 	}
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS12,
-		InsecureSkipVerify: true, //nolint:gosec // VerifyConnection does it, but for the name
+		InsecureSkipVerify: true, //nolint:gosec // VerifyConnection verifies everything except the name
 		VerifyConnection: func(cs tls.ConnectionState) error {
 			if len(cs.PeerCertificates) == 0 {
 				return errors.New("the server presented no certificate")
