@@ -4,8 +4,8 @@ package socket
 
 import "syscall"
 
-// The race detector takes what goes through a socket for a synchronisation only if both ends use
-// the ordinary calls of the same package, and package net uses this one.
+// The race detector treats socket I/O as synchronization only if both ends use the regular calls of
+// the same package. Package net uses package syscall.
 
 func read(fd uintptr, b []byte) (int, error) { return syscall.Read(int(fd), b) }
 

@@ -15,7 +15,7 @@ func TestDialFirst(t *testing.T) {
 		}
 		defer ln.Close()
 		if addrs = append(addrs, ln.Addr().String()); len(addrs) == 1 {
-			_ = ln.Close() // nobody answers there
+			_ = ln.Close() // the first address is unreachable
 		}
 	}
 	c, err := DialFirst(t.Context(), &net.Dialer{}, addrs...)

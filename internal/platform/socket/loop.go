@@ -13,35 +13,37 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Loop has one goroutine take what comes on many connections. See Watched.Lend.
+// Loop is an event loop that reads many connections in one goroutine. See Watched.Lend.
 //
-// Where each connection has its own goroutine, the stacks of many have left the processor's cache when their turn
-// comes, and each reads once in vain before it waits. The loop has an epoll descriptor of its own, which Go's poller
-// watches as if it were a connection. It tells whether a peer has ended its stream, which Go's poller does not:
-// so nobody has to look after each message whether more is there.
+// With one goroutine per connection, many stacks have been evicted from the CPU cache by the time
+// they run, and each goroutine makes one failed read before it waits. The loop has its own epoll
+// descriptor, which Go's poller watches like a connection. Unlike Go's poller, it reports whether a
+// peer has closed its stream, so no extra read is needed after each message.
 //
-// Whoever takes bytes may have to wait. Then another goroutine leads the loop: see Watched.Leave.
+// If a read callback has to block, another goroutine takes over as the loop's worker; see
+// Watched.Leave.
 type Loop struct {
-	mu     sync.Mutex
-	ep     int        // -1 when the loop is closed
-	conns  []*Watched // by their descriptors
-	events [loopBatch]unix.EpollEvent
-	next   int // the first event that nobody has handled yet
-	have   int
-	file   *os.File // of ep, in Go's poller
-	raw    syscall.RawConn
-	turn   uint64 // counts leaders
-	took   uint64 // counts events
-	seen   uint64 // took, at the last look of the guard
-	guard  *time.Timer
-	armed  bool
+	mu       sync.Mutex
+	ep       int        // -1 when the loop is closed
+	conns    []*Watched // indexed by file descriptor
+	events   [loopBatch]unix.EpollEvent
+	next     int // index of the next unhandled event
+	count    int
+	file     *os.File // wraps ep for Go's poller
+	raw      syscall.RawConn
+	worker   uint64 // generation of the current worker goroutine
+	handled  uint64 // number of events handled
+	seen     uint64 // value of handled at the watchdog's last check
+	watchdog *time.Timer
+	armed    bool
 }
 
 const (
 	loopBatch = 64
-	// loopYield is how many events are handled before other goroutines get the processor.
+	// loopYield is the number of events after which the worker yields the processor.
 	loopYield = 32
-	// loopStall is after what time at most another goroutine leads if one waits that did not say so.
+	// loopStall is the watchdog interval. A worker that blocks for that long without calling Leave
+	// is replaced.
 	loopStall = 10 * time.Millisecond
 )
 
@@ -51,7 +53,7 @@ func NewLoop() (*Loop, error) {
 	if err != nil {
 		return nil, fmt.Errorf("start loop: %w", err)
 	}
-	if err := unix.SetNonblock(ep, true); err != nil { // or Go's poller does not take it
+	if err := unix.SetNonblock(ep, true); err != nil { // required by Go's poller
 		_ = unix.Close(ep)
 		return nil, fmt.Errorf("start loop: %w", err)
 	}
@@ -60,55 +62,56 @@ func NewLoop() (*Loop, error) {
 		_ = l.file.Close()
 		return nil, fmt.Errorf("start loop: %w", err)
 	}
-	l.guard = time.AfterFunc(time.Hour, l.check)
-	l.guard.Stop()
+	l.watchdog = time.AfterFunc(time.Hour, l.check)
+	l.watchdog.Stop()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.lead()
+	l.startWorker()
 	return l, nil
 }
 
-// Close ends the loop, when all of its connections are closed.
+// Close stops the loop. Call it after all of its connections are closed.
 func (l *Loop) Close() error {
 	l.mu.Lock()
 	if l.ep < 0 {
 		l.mu.Unlock()
 		return nil
 	}
-	l.turn++
-	l.guard.Stop()
+	l.worker++
+	l.watchdog.Stop()
 	l.ep = -1
 	l.mu.Unlock()
 	return l.file.Close()
 }
 
-// lead starts a new leader. It needs no system call, so its cost does not grow with the number of
-// connections, as that of registering another epoll descriptor would. The caller holds mu.
-func (l *Loop) lead() {
-	l.turn++
-	go l.work(l.turn)
+// startWorker starts a new worker goroutine, which replaces the current one. It needs no system
+// call, so its cost does not grow with the number of connections, as that of registering another
+// epoll descriptor would. The caller holds mu.
+func (l *Loop) startWorker() {
+	l.worker++
+	go l.work(l.worker)
 }
 
-// work handles events until another goroutine leads the loop.
-func (l *Loop) work(turn uint64) {
+// work handles events until another worker replaces this one.
+func (l *Loop) work(worker uint64) {
 	n := 0 // events since the last wait
 	fetch := func(uintptr) bool {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		if l.turn == turn {
-			if l.next, l.have = 0, l.ask(); l.have == 0 {
+		if l.worker == worker {
+			if l.next, l.count = 0, l.pollEvents(); l.count == 0 {
 				n = 0
 			}
 		}
-		return l.turn != turn || l.have > 0
+		return l.worker != worker || l.count > 0
 	}
 	for {
 		l.mu.Lock()
-		if l.turn != turn {
+		if l.worker != worker {
 			l.mu.Unlock()
 			return
 		}
-		if l.next == l.have {
+		if l.next == l.count {
 			l.mu.Unlock()
 			if l.raw.Read(fetch) != nil { // the loop is closed
 				return
@@ -117,15 +120,15 @@ func (l *Loop) work(turn uint64) {
 		}
 		e := l.events[l.next]
 		l.next++
-		l.took++
+		l.handled++
 		if !l.armed {
 			l.armed = true
-			l.guard.Reset(loopStall)
+			l.watchdog.Reset(loopStall)
 		}
 		w := l.conns[e.Fd] // nil if it is closed
 		l.mu.Unlock()
 		if w != nil {
-			w.happens(e.Events, turn)
+			w.handleEvent(e.Events, worker)
 		}
 		if n++; n%loopYield == 0 {
 			runtime.Gosched()
@@ -133,8 +136,9 @@ func (l *Loop) work(turn uint64) {
 	}
 }
 
-// ask returns how many events there are now. The caller holds mu.
-func (l *Loop) ask() int {
+// pollEvents fetches the ready events without blocking, and returns their number. The caller holds
+// mu.
+func (l *Loop) pollEvents() int {
 	for {
 		n, _, errno := syscall.RawSyscall6(unix.SYS_EPOLL_PWAIT, uintptr(l.ep), uintptr(unsafe.Pointer(&l.events[0])), loopBatch, 0, 0, 0)
 		if errno == 0 {
@@ -146,38 +150,38 @@ func (l *Loop) ask() int {
 	}
 }
 
-// check is called while the loop has work. It finds a leader that waits.
+// check is the watchdog. It runs while the loop is active, and replaces a blocked worker.
 func (l *Loop) check() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
 	case l.ep < 0:
 		return
-	case l.took != l.seen:
-		l.seen = l.took
-	case l.have == 0:
+	case l.handled != l.seen:
+		l.seen = l.handled
+	case l.count == 0:
 		l.armed = false
 		return
 	default:
-		l.lead()
+		l.startWorker()
 	}
-	l.guard.Reset(loopStall)
+	l.watchdog.Reset(loopStall)
 }
 
-// leave has another goroutine lead the loop if this is still the leader's turn.
-func (l *Loop) leave(turn uint64) {
+// leave starts a new worker if the given one is still current.
+func (l *Loop) leave(worker uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.turn == turn && l.ep >= 0 {
-		l.lead()
+	if l.worker == worker && l.ep >= 0 {
+		l.startWorker()
 	}
 }
 
-// Watch has the loop watch a stream socket in place of Go's poller, and returns the connection to use from now on.
-// One that cannot be watched is wrapped: see Wrap.
+// Watch moves a stream socket from Go's poller to the loop, and returns the connection to use from
+// now on. If the socket cannot be watched, Watch falls back to Wrap.
 func (l *Loop) Watch(c net.Conn) net.Conn {
 	if s, ok := c.(Stream); ok {
-		if w, err := l.watch(s); err == nil { // else too many files are open
+		if w, err := l.watch(s); err == nil { // fails if too many files are open
 			return w
 		}
 	}

@@ -20,19 +20,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxShort is how much is copied at most without the scheduler's knowledge, which cannot stop
-// the goroutine meanwhile.
+// maxShort is the largest transfer that bypasses the scheduler, which cannot preempt the goroutine
+// during the call.
 const maxShort = 64 << 10
 
-// Stream is what TCP connections and those of Unix sockets can.
+// Stream is the interface common to TCP and Unix socket connections.
 type Stream interface {
 	net.Conn
 	syscall.Conn
 	CloseWrite() error
 }
 
-// below is a Stream without its Read and Write.
-type below interface {
+// underlying is a Stream without Read and Write.
+type underlying interface {
 	syscall.Conn
 	LocalAddr() net.Addr
 	RemoteAddr() net.Addr
@@ -43,20 +43,20 @@ type below interface {
 	Close() error
 }
 
-// Conn is a Stream whose Read and Write are as the package says.
+// Conn is a Stream whose Read and Write bypass the scheduler.
 type Conn struct {
-	below
+	underlying
 	in, out transfer
 }
 
-// Below is the connection that was wrapped; nil if a Loop watches it.
+// Below returns the wrapped connection, or nil if a Loop watches the socket.
 func (c *Conn) Below() net.Conn {
-	s, _ := c.below.(Stream)
+	s, _ := c.underlying.(Stream)
 	return s
 }
 
-// Wrap returns a connection that reads and writes as the package says; the same one if it is
-// not a socket.
+// Wrap returns a connection whose Read and Write bypass the scheduler, or c itself if it is not a
+// socket.
 func Wrap(c net.Conn) net.Conn {
 	s, ok := c.(Stream)
 	if !ok {
@@ -69,7 +69,7 @@ func Wrap(c net.Conn) net.Conn {
 	return wrap(s, raw)
 }
 
-// Raw gives access to the socket of c; nil if c is not a socket.
+// Raw returns the raw socket of c, or nil if c is not a socket.
 func Raw(c net.Conn) syscall.RawConn {
 	s, ok := c.(syscall.Conn)
 	if !ok {
@@ -82,21 +82,21 @@ func Raw(c net.Conn) syscall.RawConn {
 	return raw
 }
 
-func wrap(s below, raw syscall.RawConn) *Conn {
-	c := &Conn{below: s}
+func wrap(s underlying, raw syscall.RawConn) *Conn {
+	c := &Conn{underlying: s}
 	c.in.try, c.in.poll = c.in.read, raw.Read
 	c.out.try, c.out.poll = c.out.write, raw.Write
 	return c
 }
 
-// transfer is a Read or a Write under way.
+// transfer is a Read or Write in progress.
 type transfer struct {
-	mu  sync.Mutex // held meanwhile
-	b   []byte     // what is left of the caller's
+	mu  sync.Mutex // held for the whole transfer
+	b   []byte     // the remainder of the caller's buffer
 	n   int
 	err error
-	try func(fd uintptr) bool // one of the next two; false means "wait until ready"
-	// poll calls try, and again whenever the socket is ready.
+	try func(fd uintptr) bool // read or write; false means "wait until ready"
+	// poll calls try, and calls it again whenever the socket becomes ready.
 	poll func(try func(fd uintptr) bool) error
 }
 
@@ -119,7 +119,7 @@ func (t *transfer) write(fd uintptr) bool {
 	return true
 }
 
-// run moves the bytes of b.
+// run transfers the bytes of b.
 func (t *transfer) run(b []byte) (int, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -132,7 +132,7 @@ func (t *transfer) run(b []byte) (int, error) {
 	return t.n, err
 }
 
-// Read is that of a net.Conn.
+// Read implements net.Conn.
 func (c *Conn) Read(b []byte) (int, error) {
 	if len(b) == 0 {
 		return 0, nil
@@ -140,26 +140,26 @@ func (c *Conn) Read(b []byte) (int, error) {
 	n, err := c.in.run(b)
 	switch {
 	case err != nil:
-		return 0, c.explain("read", err)
+		return 0, c.opError("read", err)
 	case n == 0:
 		return 0, io.EOF
 	}
 	return n, nil
 }
 
-// Write is that of a net.Conn.
+// Write implements net.Conn.
 func (c *Conn) Write(b []byte) (int, error) {
 	n, err := c.out.run(b)
 	if err != nil {
-		err = c.explain("write", err)
+		err = c.opError("write", err)
 	}
 	return n, err
 }
 
-// explain gives an error the form that it has from other connections.
-func (c *Conn) explain(op string, err error) error {
+// opError wraps an error in the same form as package net does.
+func (c *Conn) opError(op string, err error) error {
 	if e := (*net.OpError)(nil); errors.As(err, &e) {
-		e.Op = op // of the poller
+		e.Op = op // the error came from the poller
 		return e
 	}
 	return &net.OpError{Op: op, Net: c.LocalAddr().Network(), Source: c.LocalAddr(), Addr: c.RemoteAddr(), Err: os.NewSyscallError(op, err)}

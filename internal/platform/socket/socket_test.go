@@ -34,19 +34,20 @@ func rawPair(t *testing.T, network, addr string) (a, b net.Conn) {
 	return a, b
 }
 
-// pairs are both kinds of connections.
+// pairs has a constructor for each kind of connection.
 var pairs = map[string]func(t *testing.T, network, addr string) (a, b net.Conn){"wrapped": pair, "watched": watchedPair}
 
-// TestMuchGoesThrough writes more than the sockets hold, in pieces on both sides of maxShort.
-func TestMuchGoesThrough(t *testing.T) {
+// TestLargeTransfer writes more than the socket buffers hold, in chunks both smaller and larger
+// than maxShort.
+func TestLargeTransfer(t *testing.T) {
 	for network, addr := range map[string]string{"tcp": "127.0.0.1:0", "unix": filepath.Join(t.TempDir(), "s")} {
 		for kind, pair := range pairs {
-			t.Run(network+" "+kind, func(t *testing.T) { muchGoesThrough(t, pair, network, addr) })
+			t.Run(network+" "+kind, func(t *testing.T) { testLargeTransfer(t, pair, network, addr) })
 		}
 	}
 }
 
-func muchGoesThrough(t *testing.T, pair func(t *testing.T, network, addr string) (a, b net.Conn), network, addr string) {
+func testLargeTransfer(t *testing.T, pair func(t *testing.T, network, addr string) (a, b net.Conn), network, addr string) {
 	a, b := pair(t, network, addr)
 	want := make([]byte, 20<<20)
 	for i := range want {
@@ -57,11 +58,11 @@ func muchGoesThrough(t *testing.T, pair func(t *testing.T, network, addr string)
 			if n > 4<<20 {
 				n = 1
 			}
-			piece := want[at:min(at+n, len(want))]
-			if w, err := a.Write(piece); w != len(piece) || err != nil {
-				t.Errorf("wrote %d bytes of %d: %v", w, len(piece), err)
+			chunk := want[at:min(at+n, len(want))]
+			if w, err := a.Write(chunk); w != len(chunk) || err != nil {
+				t.Errorf("wrote %d bytes of %d: %v", w, len(chunk), err)
 			}
-			at += len(piece)
+			at += len(chunk)
 		}
 		if err := a.(Stream).CloseWrite(); err != nil {
 			t.Error(err)
@@ -72,17 +73,17 @@ func muchGoesThrough(t *testing.T, pair func(t *testing.T, network, addr string)
 	}
 }
 
-// TestErrorsAreThoseOfAConnection: callers look for them.
-func TestErrorsAreThoseOfAConnection(t *testing.T) {
+// Errors must have the same types as those of package net, because callers inspect them.
+func TestErrorsMatchPackageNet(t *testing.T) {
 	for kind, pair := range pairs {
 		t.Run(kind, func(t *testing.T) {
 			a, b := pair(t, "tcp", "127.0.0.1:0")
-			errorsOfAConnection(t, a, b)
+			checkConnErrors(t, a, b)
 		})
 	}
 }
 
-func errorsOfAConnection(t *testing.T, a, b net.Conn) {
+func checkConnErrors(t *testing.T, a, b net.Conn) {
 	t.Helper()
 	if err := a.SetReadDeadline(time.Now().Add(time.Millisecond)); err != nil {
 		t.Fatal(err)
@@ -97,7 +98,7 @@ func errorsOfAConnection(t *testing.T, a, b net.Conn) {
 	if err := b.Close(); err != nil {
 		t.Fatal(err)
 	}
-	for range 1000 { // until the other side has answered
+	for range 1000 { // until the peer's reset arrives
 		if _, err = a.Write([]byte{1}); err != nil {
 			break
 		}
@@ -114,7 +115,7 @@ func errorsOfAConnection(t *testing.T, a, b net.Conn) {
 	}
 }
 
-func TestOtherConnectionsStayAsTheyAre(t *testing.T) {
+func TestWrapIgnoresNonSockets(t *testing.T) {
 	a, b := net.Pipe()
 	defer a.Close()
 	defer b.Close()

@@ -12,41 +12,42 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Watched is a connection that a Loop watches, below the Conn that its owner uses. SyscallConn returns it.
+// Watched is a socket that a Loop watches. It underlies the Conn that the caller uses, whose
+// SyscallConn returns it.
 type Watched struct {
 	loop          *Loop
 	fd            int32
-	uses          atomic.Int32 // of fd: of the owner, and of each call at the moment. The last one closes it
+	refs          atomic.Int32 // references to fd: the owner and each call in progress; the last one closes it
 	local, remote net.Addr
 	closed        atomic.Bool
-	mate          atomic.Pointer[Watched]
+	paired        atomic.Pointer[Watched]
 	in, out       direction
 
-	mu    sync.Mutex
-	take  func(all bool) bool // set while the connection is lent
-	busy  bool                // somebody calls take
-	again bool                // something has come meanwhile
-	back  chan struct{}       // tells the lender to look
-	turn  atomic.Uint64       // the leader's that calls take; 0 for others
+	mu       sync.Mutex
+	onRead   func(all bool) bool // set during Lend
+	busy     bool                // onRead is running
+	again    bool                // an event arrived while onRead was running
+	wakeLend chan struct{}       // wakes the goroutine in Lend
+	worker   atomic.Uint64       // generation of the worker that runs onRead; 0 if another goroutine does
 }
 
-// direction is one of reading and writing.
+// direction holds the state of the read side or the write side.
 type direction struct {
-	using   sync.Mutex    // held while somebody reads or writes
-	told    chan struct{} // says that it may go on
-	expired atomic.Bool   // its deadline is over
+	using   sync.Mutex    // held during a read or write
+	ready   chan struct{} // signals that the operation should be retried
+	expired atomic.Bool   // the deadline has passed
 
 	mu    sync.Mutex
 	timer *time.Timer
-	sets  uint64 // counts deadlines
+	sets  uint64 // number of deadlines set, to detect stale timers
 }
 
 const (
-	arrives = unix.EPOLLIN | unix.EPOLLRDHUP | unix.EPOLLET
-	hangsUp = unix.EPOLLRDHUP | unix.EPOLLHUP | unix.EPOLLERR
+	readEvents   = unix.EPOLLIN | unix.EPOLLRDHUP | unix.EPOLLET
+	hangupEvents = unix.EPOLLRDHUP | unix.EPOLLHUP | unix.EPOLLERR
 )
 
-// watch takes s out of Go's poller. After an error s is as it was.
+// watch moves s from Go's poller to the loop. On error, s is unchanged.
 func (l *Loop) watch(s Stream) (*Conn, error) {
 	raw, err := s.SyscallConn()
 	if err != nil {
@@ -56,9 +57,9 @@ func (l *Loop) watch(s Stream) (*Conn, error) {
 	if cerr := raw.Control(func(of uintptr) { fd, err = unix.FcntlInt(of, unix.F_DUPFD_CLOEXEC, 0) }); cerr != nil || err != nil {
 		return nil, errors.Join(cerr, err)
 	}
-	w := &Watched{loop: l, fd: int32(fd), local: s.LocalAddr(), remote: s.RemoteAddr(), back: make(chan struct{}, 1)}
-	w.in.told, w.out.told = make(chan struct{}, 1), make(chan struct{}, 1)
-	w.uses.Store(1)
+	w := &Watched{loop: l, fd: int32(fd), local: s.LocalAddr(), remote: s.RemoteAddr(), wakeLend: make(chan struct{}, 1)}
+	w.in.ready, w.out.ready = make(chan struct{}, 1), make(chan struct{}, 1)
+	w.refs.Store(1)
 	if err := l.add(w); err != nil {
 		_ = unix.Close(fd)
 		return nil, err
@@ -76,24 +77,25 @@ func (l *Loop) add(w *Watched) error {
 	if more := int(w.fd) + 1 - len(l.conns); more > 0 {
 		l.conns = append(l.conns, make([]*Watched, more)...)
 	}
-	if err := unix.EpollCtl(l.ep, unix.EPOLL_CTL_ADD, int(w.fd), &unix.EpollEvent{Events: arrives, Fd: w.fd}); err != nil {
+	if err := unix.EpollCtl(l.ep, unix.EPOLL_CTL_ADD, int(w.fd), &unix.EpollEvent{Events: readEvents, Fd: w.fd}); err != nil {
 		return err
 	}
 	l.conns[w.fd] = w
 	return nil
 }
 
-// Mates says that what comes on one of two connections is written to the other one: whoever waits to write has
-// another goroutine lead the loop.
+// Pair declares that data read from either connection is written to the other. If such a write
+// blocks, another goroutine takes over the loop.
 func Mates(a, b net.Conn) {
 	x, y := watched(a), watched(b)
 	if x != nil && y != nil {
-		x.mate.Store(y)
-		y.mate.Store(x)
+		x.paired.Store(y)
+		y.paired.Store(x)
 	}
 }
 
-// Leave is called by who has taken something of c, directly or for the loop, and may wait now.
+// Leave must be called before blocking by code that has read from c, whether directly or in a
+// callback of the loop.
 func Leave(c net.Conn) {
 	if w := watched(c); w != nil {
 		w.Leave()
@@ -105,72 +107,73 @@ func watched(c net.Conn) *Watched {
 	return w
 }
 
-// Leave has another goroutine lead the loop, if its leader calls take of this connection now.
+// Leave hands the loop to a new worker if the current one is running this connection's callback.
 func (w *Watched) Leave() {
-	if turn := w.turn.Swap(0); turn != 0 {
-		w.loop.leave(turn)
+	if worker := w.worker.Swap(0); worker != 0 {
+		w.loop.leave(worker)
 	}
 }
 
-// Lend has the loop call take whenever something may have come, until it answers false, the deadline for
-// reading is over, or the connection is closed: the last two are errors. Take reads until nothing is left. If
-// all is false, a read that did not fill its buffer has left nothing, not even the end of the stream.
-func (w *Watched) Lend(take func(all bool) bool) error {
+// Lend makes the loop call onRead whenever data may have arrived. It returns nil when onRead
+// returns false, and an error when the read deadline passes or the connection is closed. onRead
+// must drain the socket. If all is false, a short read means that nothing is left, not even the end
+// of the stream.
+func (w *Watched) Lend(onRead func(all bool) bool) error {
 	w.mu.Lock()
-	w.take, w.busy, w.again = take, true, false
+	w.onRead, w.busy, w.again = onRead, true, false
 	w.mu.Unlock()
 	w.serve(true, 0)
 	for {
 		w.mu.Lock()
-		err := w.over(&w.in)
+		err := w.endErr(&w.in)
 		if err != nil && !w.busy {
-			w.take = nil
+			w.onRead = nil
 		}
-		done := w.take == nil
+		done := w.onRead == nil
 		w.mu.Unlock()
 		if done {
 			return err
 		}
-		<-w.back
+		<-w.wakeLend
 	}
 }
 
-// serve calls take, which nobody else does meanwhile.
-func (w *Watched) serve(all bool, turn uint64) {
+// serve calls onRead. Calls are never concurrent.
+func (w *Watched) serve(all bool, worker uint64) {
 	for {
-		w.turn.Store(turn)
-		goesOn := w.take(all)
-		if w.turn.Swap(0) == 0 {
-			turn = 0
+		w.worker.Store(worker)
+		keepGoing := w.onRead(all)
+		if w.worker.Swap(0) == 0 {
+			worker = 0
 		}
 		w.mu.Lock()
-		if goesOn && w.again {
+		if keepGoing && w.again {
 			w.again, all = false, true
 			w.mu.Unlock()
 			continue
 		}
-		if w.busy = false; !goesOn {
-			w.take = nil
+		if w.busy = false; !keepGoing {
+			w.onRead = nil
 		}
-		tell := !goesOn || w.over(&w.in) != nil
+		tell := !keepGoing || w.endErr(&w.in) != nil
 		w.mu.Unlock()
 		if tell {
-			notify(w.back)
+			notify(w.wakeLend)
 		}
 		return
 	}
 }
 
-// happens takes an event from the loop's leader.
-func (w *Watched) happens(events uint32, turn uint64) {
-	if events&(unix.EPOLLOUT|hangsUp) != 0 {
-		notify(w.out.told)
+// handleEvent handles an event from the loop's worker.
+func (w *Watched) handleEvent(events uint32, worker uint64) {
+	if events&(unix.EPOLLOUT|hangupEvents) != 0 {
+		notify(w.out.ready)
 	}
-	if events&(unix.EPOLLIN|hangsUp) == 0 {
+	if events&(unix.EPOLLIN|hangupEvents) == 0 {
 		return
 	}
 	w.mu.Lock()
-	lent := w.take != nil && !w.busy
+	lent := w.onRead != nil && !w.busy
 	switch {
 	case lent:
 		w.busy = true
@@ -179,20 +182,20 @@ func (w *Watched) happens(events uint32, turn uint64) {
 	}
 	w.mu.Unlock()
 	if lent {
-		w.serve(events&hangsUp != 0, turn)
+		w.serve(events&hangupEvents != 0, worker)
 		return
 	}
-	notify(w.in.told)
+	notify(w.in.ready)
 }
 
 func notify(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
-	default: // it is told already
+	default: // a signal is already pending
 	}
 }
 
-func (w *Watched) over(d *direction) error {
+func (w *Watched) endErr(d *direction) error {
 	switch {
 	case w.closed.Load():
 		return net.ErrClosed
@@ -204,49 +207,49 @@ func (w *Watched) over(d *direction) error {
 
 // Try calls try once.
 func (w *Watched) Try(try func(fd uintptr) bool) (done bool, err error) {
-	if !w.use() {
+	if !w.ref() {
 		return false, net.ErrClosed
 	}
 	done = try(uintptr(w.fd))
-	w.unuse()
+	w.unref()
 	return done, nil
 }
 
-func (w *Watched) use() bool {
+func (w *Watched) ref() bool {
 	for {
-		n := w.uses.Load()
+		n := w.refs.Load()
 		if n == 0 || w.closed.Load() {
 			return false
 		}
-		if w.uses.CompareAndSwap(n, n+1) {
+		if w.refs.CompareAndSwap(n, n+1) {
 			return true
 		}
 	}
 }
 
-func (w *Watched) unuse() {
-	if w.uses.Add(-1) == 0 {
+func (w *Watched) unref() {
+	if w.refs.Add(-1) == 0 {
 		_ = unix.Close(int(w.fd))
 	}
 }
 
-// Control, Read and Write are those of a syscall.RawConn.
+// Control implements syscall.RawConn, as do Read and Write.
 func (w *Watched) Control(f func(fd uintptr)) error {
 	_, err := w.Try(func(fd uintptr) bool { f(fd); return true })
 	return err
 }
 
-// Read calls try until it answers true, whenever something may have come.
+// Read calls try whenever the socket may be readable, until it returns true.
 func (w *Watched) Read(try func(fd uintptr) bool) error { return w.poll(&w.in, try) }
 
-// Write calls try until it answers true, whenever there may be room.
+// Write calls try whenever the socket may be writable, until it returns true.
 func (w *Watched) Write(try func(fd uintptr) bool) error { return w.poll(&w.out, try) }
 
 func (w *Watched) poll(d *direction, try func(fd uintptr) bool) error {
 	d.using.Lock()
 	defer d.using.Unlock()
 	for waited := false; ; {
-		if err := w.over(d); err != nil {
+		if err := w.endErr(d); err != nil {
 			return err
 		}
 		done, err := w.Try(try)
@@ -255,47 +258,48 @@ func (w *Watched) poll(d *direction, try func(fd uintptr) bool) error {
 		}
 		if done {
 			if waited {
-				w.loop.change(w, arrives)
+				w.loop.setEvents(w, readEvents)
 			}
 			return nil
 		}
 		if d == &w.out && !waited {
 			waited = true
-			w.waitsForRoom()
+			w.awaitWritable()
 		}
-		<-d.told
+		<-d.ready
 	}
 }
 
-// waitsForRoom has the loop tell when the peer has read something. Otherwise it is not told: a server that reads
-// each command would wake it.
-func (w *Watched) waitsForRoom() {
+// awaitWritable hands off the loop and subscribes to EPOLLOUT. That event is normally disabled,
+// because it would wake the loop each time a server reads a command.
+func (w *Watched) awaitWritable() {
 	w.Leave()
-	if m := w.mate.Load(); m != nil {
+	if m := w.paired.Load(); m != nil {
 		m.Leave()
 	}
-	w.loop.change(w, arrives|unix.EPOLLOUT)
+	w.loop.setEvents(w, readEvents|unix.EPOLLOUT)
 }
 
-// change sets what the loop is told about. It is told what is true already, too.
-func (l *Loop) change(w *Watched, events uint32) {
+// setEvents sets the events that epoll reports for w. Conditions that already hold are reported
+// too.
+func (l *Loop) setEvents(w *Watched, events uint32) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.conns[w.fd] == w {
-		_ = unix.EpollCtl(l.ep, unix.EPOLL_CTL_MOD, int(w.fd), &unix.EpollEvent{Events: events, Fd: w.fd}) // it is there, and the arguments are valid
+		_ = unix.EpollCtl(l.ep, unix.EPOLL_CTL_MOD, int(w.fd), &unix.EpollEvent{Events: events, Fd: w.fd}) // fd is registered, and the arguments are valid
 	}
 }
 
-// LocalAddr is that of a net.Conn, and so are the others.
+// LocalAddr implements net.Conn.
 func (w *Watched) LocalAddr() net.Addr { return w.local }
 
-// RemoteAddr is the peer's.
+// RemoteAddr implements net.Conn.
 func (w *Watched) RemoteAddr() net.Addr { return w.remote }
 
 // SyscallConn returns the connection itself.
 func (w *Watched) SyscallConn() (syscall.RawConn, error) { return w, nil }
 
-// CloseWrite ends the stream to the peer.
+// CloseWrite shuts down the write side.
 func (w *Watched) CloseWrite() error {
 	var err error
 	if cerr := w.Control(func(fd uintptr) { err = unix.Shutdown(int(fd), unix.SHUT_WR) }); cerr != nil {
@@ -304,18 +308,18 @@ func (w *Watched) CloseWrite() error {
 	return os.NewSyscallError("shutdown", err)
 }
 
-// Close ends everything that waits.
+// Close closes the socket and unblocks all pending calls.
 func (w *Watched) Close() error {
 	if w.closed.Swap(true) {
 		return net.ErrClosed
 	}
-	w.mate.Store(nil)
+	w.paired.Store(nil)
 	w.loop.remove(w)
 	w.in.set(time.Time{}, func() {})
 	w.out.set(time.Time{}, func() {})
-	w.unuse()
+	w.unref()
 	w.wake()
-	notify(w.out.told)
+	notify(w.out.ready)
 	return nil
 }
 
@@ -328,13 +332,13 @@ func (l *Loop) remove(w *Watched) {
 	}
 }
 
-// wake has whoever reads look again.
+// wake wakes a blocked Read or Lend.
 func (w *Watched) wake() {
-	notify(w.in.told)
-	notify(w.back)
+	notify(w.in.ready)
+	notify(w.wakeLend)
 }
 
-// SetDeadline is for both directions.
+// SetDeadline sets the read and write deadlines.
 func (w *Watched) SetDeadline(t time.Time) error {
 	if err := w.SetReadDeadline(t); err != nil {
 		return err
@@ -342,15 +346,15 @@ func (w *Watched) SetDeadline(t time.Time) error {
 	return w.SetWriteDeadline(t)
 }
 
-// SetReadDeadline also ends a Lend.
+// SetReadDeadline implements net.Conn. The deadline also applies to Lend.
 func (w *Watched) SetReadDeadline(t time.Time) error {
 	w.in.set(t, w.wake)
 	return w.state()
 }
 
-// SetWriteDeadline is that of a net.Conn.
+// SetWriteDeadline implements net.Conn.
 func (w *Watched) SetWriteDeadline(t time.Time) error {
-	w.out.set(t, func() { notify(w.out.told) })
+	w.out.set(t, func() { notify(w.out.ready) })
 	return w.state()
 }
 
@@ -361,8 +365,8 @@ func (w *Watched) state() error {
 	return nil
 }
 
-// set sets a deadline, and has tell called when it is over.
-func (d *direction) set(t time.Time, tell func()) {
+// set sets a deadline, and calls onExpiry when it passes.
+func (d *direction) set(t time.Time, onExpiry func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.sets++
@@ -375,14 +379,14 @@ func (d *direction) set(t time.Time, tell func()) {
 	d.expired.Store(over)
 	switch set := d.sets; {
 	case over:
-		tell()
+		onExpiry()
 	case !t.IsZero():
 		d.timer = time.AfterFunc(left, func() {
 			d.mu.Lock()
 			defer d.mu.Unlock()
 			if d.sets == set {
 				d.expired.Store(true)
-				tell()
+				onExpiry()
 			}
 		})
 	}

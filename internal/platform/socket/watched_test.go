@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// testLimit bounds every wait, on a busy machine.
-const testLimit = 30 * time.Second
+// testTimeout limits every wait. It is long enough for a busy machine.
+const testTimeout = 30 * time.Second
 
 // watchedPair is pair with a loop that watches both ends.
 func watchedPair(t *testing.T, network, addr string) (a, b net.Conn) {
@@ -31,8 +31,8 @@ func watchedPair(t *testing.T, network, addr string) (a, b net.Conn) {
 	return a, b
 }
 
-// lend lends c. What comes goes to got, the end of the stream as nothing, until take answers false; the end of
-// Lend goes to over.
+// lend calls Lend on c and sends the received data to got, with "" for EOF, until take returns
+// false. The result of Lend is sent to over.
 func lend(c net.Conn, take func(b []byte) bool) (got chan string, over chan error) {
 	got, over = make(chan string, 1000), make(chan error, 1)
 	w := watched(c)
@@ -63,12 +63,12 @@ func expect[T comparable](t *testing.T, from chan T, want T) {
 		if got != want {
 			t.Fatalf("got %v, want %v", got, want)
 		}
-	case <-time.After(testLimit):
+	case <-time.After(testTimeout):
 		t.Fatalf("nothing came, want %v", want)
 	}
 }
 
-func say(t *testing.T, c net.Conn, text string) {
+func send(t *testing.T, c net.Conn, text string) {
 	t.Helper()
 	if _, err := c.Write([]byte(text)); err != nil {
 		t.Fatal(err)
@@ -77,15 +77,15 @@ func say(t *testing.T, c net.Conn, text string) {
 
 func always([]byte) bool { return true }
 
-// TestLendTellsTheEnd: the end of a stream may come together with the last bytes, before or after anybody looks.
-func TestLendTellsTheEnd(t *testing.T) {
+// EOF may arrive together with the last bytes, before or after the loop polls.
+func TestLendReportsEOF(t *testing.T) {
 	for network, addr := range map[string]string{"tcp": "127.0.0.1:0", "unix": filepath.Join(t.TempDir(), "s")} {
 		for range 300 {
 			a, b := watchedPair(t, network, addr)
 			got, over := lend(b, always)
-			say(t, a, "one")
+			send(t, a, "one")
 			expect(t, got, "one")
-			say(t, a, "two")
+			send(t, a, "two")
 			if err := a.Close(); err != nil {
 				t.Fatal(err)
 			}
@@ -97,11 +97,12 @@ func TestLendTellsTheEnd(t *testing.T) {
 	}
 }
 
-// TestLendEnds when the taker, a deadline or the owner wants it, and the connection goes on where it can.
+// Lend ends when the callback returns false, at the deadline, or on Close. In the first two cases
+// the connection remains usable.
 func TestLendEnds(t *testing.T) {
 	a, b := watchedPair(t, "tcp", "127.0.0.1:0")
 	got, over := lend(b, func(b []byte) bool { return string(b) != "enough" })
-	say(t, a, "enough")
+	send(t, a, "enough")
 	expect(t, got, "enough")
 	expect(t, over, nil)
 
@@ -114,14 +115,15 @@ func TestLendEnds(t *testing.T) {
 
 	_ = b.SetReadDeadline(time.Time{})
 	got, over = lend(b, always)
-	say(t, a, "more")
+	send(t, a, "more")
 	expect(t, got, "more")
 	_ = b.Close()
 	expect(t, over, net.ErrClosed)
 }
 
-// TestOthersGoOn while one taker waits: after it said so, because it cannot write, and without a word.
-func TestOthersGoOn(t *testing.T) {
+// Other connections are served while one callback blocks: after calling Leave, in a write, or
+// without notice.
+func TestBlockedCallbackDoesNotStallLoop(t *testing.T) {
 	l, err := NewLoop()
 	if err != nil {
 		t.Fatal(err)
@@ -152,12 +154,12 @@ func TestOthersGoOn(t *testing.T) {
 				wait(from, to, until)
 				return false
 			})
-			say(t, peer, "before")
+			send(t, peer, "before")
 			expect(t, got, "before") // the loop has taken over
-			say(t, asker, "wait")
+			send(t, asker, "wait")
 			expect(t, waits, true)
 			for range 3 {
-				say(t, peer, "still here")
+				send(t, peer, "still here")
 				expect(t, got, "still here")
 			}
 			close(until)
