@@ -7,8 +7,8 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// Blank reports that the node of a data directory has written nothing into its log, if it
-// has one: it has promised nothing to anybody.
+// Blank reports whether a data directory has no log or an empty one, which means that the node has
+// made no Paxos promise.
 func Blank(dir string) (bool, error) {
 	if !HasLog(dir) {
 		return true, nil

@@ -27,5 +27,6 @@ func CheckClaim(dir string, node paxos.NodeID, automatic bool) error {
 	if blank, err := Blank(dir); err == nil && blank {
 		return nil
 	}
-	return hint.Add(fmt.Errorf("open data directory %s: it belongs to node %d, not to node %d: %w", dir, owner, node, ErrOtherNode), "correct node.id or node.data_dir; two nodes must not share a directory")
+	return hint.Add(fmt.Errorf("open data directory %s: it belongs to node %d, not to node %d: %w", dir, owner, node, ErrOtherNode),
+		"correct node.id or node.data_dir; two nodes must not share a directory")
 }

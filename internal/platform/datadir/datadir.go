@@ -19,8 +19,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// nodeFile marks a data directory as that of one node, so that a copied
-// configuration does not make two nodes of one.
+// nodeFile records which node owns a data directory, so that a copied configuration cannot run two
+// nodes on it.
 type nodeFile struct {
 	Format int          `json:"format"` // 1
 	Node   paxos.NodeID `json:"node"`
@@ -28,12 +28,12 @@ type nodeFile struct {
 
 const nodeFileName = "node.json"
 
-// ErrOtherNode says that a data directory belongs to another node.
+// ErrOtherNode means that a data directory belongs to another node.
 var ErrOtherNode = errors.New("the directory belongs to another node")
 
-// Claim makes the data directory and marks it as this node's. One of another
-// node is refused (ErrOtherNode), and so is a folder with things in it that are not ours, or with half of a backup.
-// A node that has promised nothing to anybody may change its id.
+// Claim creates the data directory and records this node as its owner. It rejects a directory that
+// belongs to another node (ErrOtherNode), contains foreign files, or holds an incomplete restore. A
+// blank node may change its ID.
 func Claim(dir string, node paxos.NodeID) error {
 	if err := CheckClaim(dir, node, false); err != nil {
 		return err
@@ -89,7 +89,7 @@ func makeDir(dir string, node paxos.NodeID) error {
 	return Mark(dir, node)
 }
 
-// Mark writes down whose data directory it is.
+// Mark records the owner of a data directory.
 func Mark(dir string, node paxos.NodeID) error {
 	b, err := json.Marshal(nodeFile{Format: 1, Node: node})
 	if err != nil {
@@ -101,16 +101,16 @@ func Mark(dir string, node paxos.NodeID) error {
 	return nil
 }
 
-// LogDir is the folder of the log in a data directory.
+// LogDir returns the log directory within a data directory.
 func LogDir(dir string) string { return filepath.Join(dir, "log") }
 
-// HasLog reports that a node has run in a data directory.
+// HasLog reports whether a node has run in a data directory.
 func HasLog(dir string) bool {
 	_, err := os.Stat(LogDir(dir))
 	return err == nil
 }
 
-// WriteFile writes a file that is complete or absent after a crash.
+// WriteFile writes a file atomically and durably.
 func WriteFile(path string, b []byte) error {
 	tmp := path + ".tmp"
 	f, err := os.OpenFile(tmp, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o640)
@@ -144,12 +144,12 @@ func syncDir(dir string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// CheckDisk writes and syncs a small file where the log will be. A disk that
-// cannot sync, or takes longer than half a lease, cannot carry a member: every
-// leader would lose its lease at every commit.
+// CheckDisk writes and syncs a small file on the log's disk. A disk that cannot sync, or takes
+// longer than half a lease, is unusable for a member: a leader would lose its lease at every
+// commit.
 func CheckDisk(dir string, limit time.Duration) (took time.Duration, err error) {
 	path := filepath.Join(dir, "sync.probe")
-	defer os.Remove(path) //nolint:errcheck // a probe that stays is no harm
+	defer os.Remove(path) //nolint:errcheck // a leftover probe is harmless
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o640)
 	if err != nil {
 		return 0, fmt.Errorf("check disk: %w", err)
@@ -167,7 +167,8 @@ func CheckDisk(dir string, limit time.Duration) (took time.Duration, err error) 
 		best = min(best, time.Since(began))
 	}
 	if best > limit {
-		return best, hint.Add(fmt.Errorf("check disk: a sync of %s takes %v, half a lease is %v", dir, best, limit), "use a faster disk for node.data_dir, or a longer consensus.lease on all members")
+		return best, hint.Add(fmt.Errorf("check disk: a sync of %s takes %v, half a lease is %v", dir, best, limit),
+			"use a faster disk for node.data_dir, or a longer consensus.lease on all members")
 	}
 	return best, nil
 }

@@ -14,7 +14,7 @@ import (
 
 func TestDataDirBelongsToOneNode(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "a", "b")
-	for range 2 { // made, then found
+	for range 2 { // first creates the directory, then finds it
 		if err := Claim(dir, 3); err != nil {
 			t.Fatal(err)
 		}
@@ -36,9 +36,9 @@ func TestDataDirBelongsToOneNode(t *testing.T) {
 	}
 }
 
-func TestForeignFolderIsRefused(t *testing.T) {
+func TestClaimRejectsForeignDirectory(t *testing.T) {
 	dir := t.TempDir()
-	for _, harmless := range []string{"lost+found", ".cache"} { // a node refused a disk of its own
+	for _, harmless := range []string{"lost+found", ".cache"} { // regression: a node rejected its own dedicated disk
 		own := t.TempDir()
 		if err := os.Mkdir(filepath.Join(own, harmless), 0o700); err != nil {
 			t.Fatal(err)

@@ -10,8 +10,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Entries of a node that chooses its own ID. They are hidden, so Claim accepts a directory that has
-// nothing else.
+// Directory entries of a node that chooses its own ID. They are hidden, so Claim accepts a
+// directory that contains nothing else.
 const (
 	creatingName = ".creating" // the node has decided to create a cluster
 	discardName  = ".discard"  // the content is to be moved to formerName
@@ -58,8 +58,8 @@ func Creating(dir string) bool { return has(dir, creatingName) }
 // EndCreation records that the node has a cluster.
 func EndCreation(dir string) error { return os.RemoveAll(filepath.Join(dir, creatingName)) }
 
-// Discard has the next Settle set the content of a data directory aside, in the place of what was
-// set aside before.
+// Discard makes the next Settle set the content of a data directory aside, replacing any content
+// that was set aside earlier.
 func Discard(dir string) error {
 	if err := errors.Join(RemoveFormer(dir), EndCreation(dir)); err != nil {
 		return err

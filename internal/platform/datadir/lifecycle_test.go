@@ -13,7 +13,8 @@ func TestSettle(t *testing.T) {
 	claim := func(dir string) error { return Claim(dir, 7) }
 	log := func(dir string) error { return os.Mkdir(LogDir(dir), 0o750) }
 	halfMoved := func(dir string) error {
-		return errors.Join(os.Mkdir(filepath.Join(dir, formerName), 0o750), os.Rename(filepath.Join(dir, nodeFileName), filepath.Join(dir, formerName, nodeFileName)))
+		return errors.Join(os.Mkdir(filepath.Join(dir, formerName), 0o750),
+			os.Rename(filepath.Join(dir, nodeFileName), filepath.Join(dir, formerName, nodeFileName)))
 	}
 	type steps []func(string) error
 	for name, c := range map[string]struct {

@@ -8,24 +8,24 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// restoringName is the file that says that a data directory is being filled from a backup.
+// restoringName is the marker file of a restore in progress.
 const restoringName = "restoring"
 
-// ErrRestoring refuses a data directory that holds a part of a cluster only.
+// ErrRestoring means that a data directory holds an incomplete restore.
 var ErrRestoring = errors.New("a restore into the data directory has not finished")
 
-// Restoring reports that a restore into a data directory has begun and not ended.
+// Restoring reports whether a restore into a data directory has started and not finished.
 func Restoring(dir string) bool {
 	_, err := os.Lstat(filepath.Join(dir, restoringName))
 	return err == nil
 }
 
-// BeginRestore notes that one begins. From then on Claim refuses the directory.
+// BeginRestore marks the start of a restore. Claim rejects the directory until EndRestore.
 func BeginRestore(dir string) error {
 	return WriteFile(filepath.Join(dir, restoringName), []byte("'phxsql restore' has not ended: run it again\n"))
 }
 
-// EndRestore notes that everything is there.
+// EndRestore marks the restore as complete.
 func EndRestore(dir string) error { return os.Remove(filepath.Join(dir, restoringName)) }
 
 func checkRestored(dir string) error {

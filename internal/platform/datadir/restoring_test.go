@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// No node starts on half of the data.
-func TestClaimRefusesAHalfRestoredFolder(t *testing.T) {
+// A node must not start on a partial restore.
+func TestClaimRejectsIncompleteRestore(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	if err := Claim(dir, 1); err != nil || Restoring(dir) {
 		t.Fatal(err)

@@ -8,11 +8,11 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// reserve is what must stay free on a disk besides what comes.
+// reserve is the space that must remain free in addition to the incoming data.
 const reserve = 256 << 20
 
-// CheckRoom refuses to bring so many bytes of a server's data to the disk of a folder if they, and
-// what the server writes besides, have no room there. Next says what a person can do.
+// CheckFreeSpace returns an error unless the directory's volume has space for the given amount of
+// server data, plus a margin for the server's own writes. next is the hint for that error.
 func CheckRoom(dir string, bytes int64, next string) error {
 	var st unix.Statfs_t
 	if err := unix.Statfs(dir, &st); err != nil {
