@@ -2,7 +2,7 @@
 // separate line.
 package hint
 
-// hinted is an error with a hint. Whoever shows errors finds the hint by its method.
+// hinted is an error with a hint. Code that displays errors gets the hint from ErrorHint.
 type hinted struct {
 	error
 	hint string
