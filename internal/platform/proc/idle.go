@@ -9,7 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Saturation tells whether the CPUs on which this process may run are all busy. The zero value is ready.
+// Saturation detects whether all CPUs available to this process are busy. The zero value is ready
+// to use.
 type Saturation struct {
 	idle time.Duration
 	at   time.Time

@@ -18,15 +18,17 @@ import (
 )
 
 const (
-	lookEvery = 200 * time.Millisecond
-	// busy is the part of one processor from which on the process gets all of them, at once.
-	busy = 0.5
-	// calm is the part below which it gets one, if it has been so for calmLooks in a row.
-	calm      = 0.25
-	calmLooks = 25
+	sampleInterval = 200 * time.Millisecond
+	// busyLoad is the fraction of one CPU at which the process immediately gets all CPUs.
+	busyLoad = 0.5
+	// idleLoad is the fraction below which it is limited to one CPU, after idleSamples consecutive
+	// samples.
+	idleLoad    = 0.25
+	idleSamples = 25
 )
 
-// Adapt adapts GOMAXPROCS to the load until ctx ends. It does nothing where the environment sets it.
+// Adapt adjusts GOMAXPROCS to the load until ctx ends. It does nothing if the GOMAXPROCS
+// environment variable is set.
 func Adapt(ctx context.Context) {
 	if os.Getenv("GOMAXPROCS") != "" {
 		return
@@ -34,10 +36,10 @@ func Adapt(ctx context.Context) {
 	defer runtime.SetDefaultGOMAXPROCS()
 	var l load
 	used, at := processorTime(), time.Now()
-	for range ticks.Every(ctx, lookEvery) {
+	for range ticks.Every(ctx, sampleInterval) {
 		u, now := processorTime(), time.Now()
 		one := l.one
-		l.look(float64(u-used) / float64(now.Sub(at)))
+		l.observe(float64(u-used) / float64(now.Sub(at)))
 		used, at = u, now
 		switch {
 		case l.one == one:
@@ -49,28 +51,28 @@ func Adapt(ctx context.Context) {
 	}
 }
 
-// load says whether one processor is enough.
+// load tracks whether one processor is enough.
 type load struct {
-	one   bool
-	looks int // how often in a row it has been calm
+	one     bool
+	samples int // consecutive samples below idleLoad
 }
 
-// look takes in how many processors were used since the last look.
-func (l *load) look(used float64) {
-	if used >= calm {
-		l.looks = 0
+// observe records the average number of CPUs used since the last sample.
+func (l *load) observe(used float64) {
+	if used >= idleLoad {
+		l.samples = 0
 	} else {
-		l.looks++
+		l.samples++
 	}
 	switch {
-	case used >= busy:
+	case used >= busyLoad:
 		l.one = false
-	case l.looks >= calmLooks:
+	case l.samples >= idleSamples:
 		l.one = true
 	}
 }
 
-// processorTime is what this process has used so far.
+// processorTime returns the CPU time that this process has used.
 func processorTime() time.Duration {
 	var u unix.Rusage
 	if err := unix.Getrusage(unix.RUSAGE_SELF, &u); err != nil {

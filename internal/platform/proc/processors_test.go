@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// TestAnIdleProcessHasOneProcessor until it ends.
-func TestAnIdleProcessHasOneProcessor(t *testing.T) {
+// An idle process is limited to one processor until Adapt returns.
+func TestIdleProcessUsesOneProcessor(t *testing.T) {
 	t.Setenv("GOMAXPROCS", "")
 	runtime.SetDefaultGOMAXPROCS()
 	all := runtime.GOMAXPROCS(0)
@@ -17,7 +17,7 @@ func TestAnIdleProcessHasOneProcessor(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan struct{})
 		go func() { Adapt(ctx); close(ended) }()
-		time.Sleep((calmLooks + 1) * lookEvery)
+		time.Sleep((idleSamples + 1) * sampleInterval)
 		synctest.Wait()
 		if n := runtime.GOMAXPROCS(0); n != 1 {
 			t.Errorf("%d processors after a while without work", n)
@@ -30,27 +30,27 @@ func TestAnIdleProcessHasOneProcessor(t *testing.T) {
 	}
 }
 
-// TestFewChanges: a burst gets all processors at once, and one is taken for enough only after a while
-// without bursts. In between, everything stays as it is.
-func TestFewChanges(t *testing.T) {
+// A burst gets all processors immediately, and the limit returns to one only after a sustained idle
+// period. An intermediate load changes nothing.
+func TestLoadHysteresis(t *testing.T) {
 	var l load
-	at := func(used float64, looks int, one bool) {
+	at := func(used float64, samples int, one bool) {
 		t.Helper()
-		for i := range looks {
-			if l.look(used); i < looks-1 && l.one == one && looks == calmLooks {
-				t.Fatalf("changed after %d looks at %v", i+1, used)
+		for i := range samples {
+			if l.observe(used); i < samples-1 && l.one == one && samples == idleSamples {
+				t.Fatalf("changed after %d samples at %v", i+1, used)
 			}
 		}
 		if l.one != one {
-			t.Fatalf("one processor is enough after %d looks at %v: %v", looks, used, l.one)
+			t.Fatalf("one processor is enough after %d samples at %v: %v", samples, used, l.one)
 		}
 	}
-	at(0.01, calmLooks, true)
-	at((calm+busy)/2, 100, true)
-	at(busy, 1, false)
-	at((calm+busy)/2, 100, false)
-	at(0.01, calmLooks-1, false)
-	at(calm, 1, false) // begins anew
-	at(0.01, calmLooks, true)
+	at(0.01, idleSamples, true)
+	at((idleLoad+busyLoad)/2, 100, true)
+	at(busyLoad, 1, false)
+	at((idleLoad+busyLoad)/2, 100, false)
+	at(0.01, idleSamples-1, false)
+	at(idleLoad, 1, false) // resets the count
+	at(0.01, idleSamples, true)
 	at(1.9, 1, false)
 }

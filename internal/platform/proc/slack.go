@@ -9,20 +9,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// How late the kernel may wake a thread that has slept, to wake several at once.
+// Timer slack is how long the kernel may delay a thread's wakeup to coalesce it with others.
 const (
 	agentSlack  = 2 * time.Millisecond
-	kernelSlack = 50 * time.Microsecond // what programs have unless somebody sets it
+	kernelSlack = 50 * time.Microsecond // the kernel's default
 )
 
-// Relax executes this program, which lies at the given path, anew with timers that may be late by
-// agentSlack, unless it has them.
+// Relax re-executes this program, located at the given path, with a timer slack of agentSlack. It
+// does nothing if the slack is already that large.
 //
-// While a goroutine runs, a thread of Go's runtime looks every 20 µs whether a system call keeps a
-// processor. That takes a sixth of the processor time of an agent with few commits, and late timers
-// save most of it. The calls that last, syncs of the log, leave their processor by themselves (see
-// package vfs). That thread is older than the first line of a program, and only a thread itself may
-// change its timers; so they have to be late when the program begins.
+// While a goroutine runs, the runtime's sysmon thread checks every 20 µs whether a system call is
+// holding a processor. That takes a sixth of the CPU time of an agent with few commits, and timer
+// slack saves most of it. The long system calls, which are log syncs, release their processor
+// explicitly (see package vfs). sysmon starts before any program code runs, and a thread can change
+// only its own slack, so the slack must be set before the program starts.
 func Relax(program string) error {
 	slack, err := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0)
 	if err != nil {
@@ -39,10 +39,10 @@ func Relax(program string) error {
 	return fmt.Errorf("execute %s anew: %w", program, Exec(program, os.Args, os.Environ()))
 }
 
-// Tighten gives the timers of the calling thread, and of the processes that it starts, the kernel's
-// usual precision. The caller has locked the thread.
+// Tighten restores the default timer slack for the calling thread and the processes that it starts.
+// The caller must have locked the OS thread.
 func Tighten() {
-	_ = setSlack(kernelSlack) // a kernel that refuses this has refused Relax, too
+	_ = setSlack(kernelSlack) // if the kernel rejects this, it also rejected Relax
 }
 
 func setSlack(d time.Duration) error {

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestMain is also the program that TestRelaxedFromTheFirstThread starts.
+// TestMain also serves as the child process of TestRelaxSetsTimerSlack.
 func TestMain(m *testing.M) {
 	if os.Getenv("RELAX") == "" {
 		os.Exit(m.Run())
@@ -35,9 +35,9 @@ func slackOf() int {
 	return n
 }
 
-// TestRelaxedFromTheFirstThread: the process keeps its number and its arguments, and what it starts
-// has usual timers.
-func TestRelaxedFromTheFirstThread(t *testing.T) {
+// The process keeps its PID and arguments, and after Tighten its children have the default timer
+// slack.
+func TestRelaxSetsTimerSlack(t *testing.T) {
 	cmd := exec.Command(os.Args[0], "a b", "c")
 	cmd.Env = append(os.Environ(), "RELAX=1")
 	var out strings.Builder

@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// Stat are the parts of /proc/PID/stat that are used here.
+// Stat holds selected fields of /proc/PID/stat.
 type Stat struct {
 	Parent int
-	Busy   time.Duration // on processors so far, in steps of 10 ms
+	Busy   time.Duration // CPU time used, with a resolution of 10 ms
 }
 
 // StatOf reads the state of a process.
@@ -23,11 +23,11 @@ func StatOf(pid int) (Stat, error) {
 	return parseStat(b)
 }
 
-// Linux counts in hundredths of a second, whatever its clock does.
+// Linux reports CPU time in hundredths of a second, regardless of its timer frequency.
 const tick = 10 * time.Millisecond
 
-// parseStat reads the parent, and the times in user and in system mode: the 4th, 14th and 15th field. The
-// 2nd is a name in parentheses that may hold anything.
+// parseStat reads the parent PID and the user and system times, which are fields 4, 14 and 15.
+// Field 2 is a name in parentheses that can contain any character.
 func parseStat(b []byte) (Stat, error) {
 	f := bytes.Fields(b[bytes.LastIndexByte(b, ')')+1:])
 	if len(f) < 13 {
@@ -43,7 +43,8 @@ func parseStat(b []byte) (Stat, error) {
 	return Stat{Parent: n[0], Busy: time.Duration(n[1]+n[2]) * tick}, nil
 }
 
-// IO is how many bytes a process has read and written so far, from and to whatever; zero when it is gone.
+// IO returns the bytes that a process has read and written on any kind of file, or zeros if it has
+// exited.
 func IO(pid int) (read, written uint64) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid))
 	if err != nil {

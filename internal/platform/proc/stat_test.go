@@ -20,7 +20,7 @@ func TestStat(t *testing.T) {
 		t.Errorf("this process: %+v, %v", s, err)
 	}
 	if _, err := StatOf(-1); err == nil {
-		t.Error("no process has a state")
+		t.Error("no error for an invalid PID")
 	}
 }
 
@@ -36,6 +36,6 @@ func TestIO(t *testing.T) {
 		t.Errorf("read %d, then %d; written %d, then %d", read, r, written, w)
 	}
 	if r, w := IO(-1); r != 0 || w != 0 {
-		t.Errorf("no process has read %d and written %d", r, w)
+		t.Errorf("invalid PID: read %d, written %d", r, w)
 	}
 }
