@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// Every yields once in each period, at first after one at most, until ctx ends. Work that takes
-// longer is not made up for.
+// Every yields once per period until ctx ends. The first tick comes at the next period boundary.
+// Ticks that are missed because of slow work are dropped.
 func Every(ctx context.Context, period time.Duration) iter.Seq[time.Time] {
 	return func(yield func(time.Time) bool) {
 		t := New(period)
@@ -28,28 +28,28 @@ func Every(ctx context.Context, period time.Duration) iter.Seq[time.Time] {
 	}
 }
 
-// Ticker is for loops that wait for more than the time. Who has received from C calls Again.
+// Ticker is for select loops that also wait for other events. Call Again after each receive from C.
 //
-// A time.Ticker would keep what it was late at first: of several with the same period each woke the
-// process a moment after the other.
+// A time.Ticker would keep its initial offset, so several tickers with the same period would each
+// wake the process at a slightly different time.
 type Ticker struct {
 	*time.Timer
 
 	period time.Duration
 }
 
-// New returns one that ticks first when the next period begins.
+// New returns a Ticker that first ticks at the next period boundary.
 func New(period time.Duration) Ticker { return Ticker{time.NewTimer(Next(period)), period} }
 
-// Again has it tick when the next period begins.
+// Again schedules a tick at the next period boundary.
 func (t Ticker) Again() { t.Reset(Next(t.period)) }
 
-// early is the part of a period by which a tick may come before the period begins, as the timers'
-// clock and the one of the periods drift apart.
+// A tick may come up to 1/early of a period before the boundary, because the monotonic clock and
+// the wall clock drift apart.
 const early = 16
 
-// Next is how long it takes until the next period begins. Periods begin at multiples of their length:
-// what waits so long comes together with the ticks of Every.
+// Next returns the time until the next period boundary. Boundaries are at multiples of the period,
+// so a timer with this duration fires together with the ticks of Every.
 func Next(period time.Duration) time.Duration {
 	now := time.Now()
 	left := now.Truncate(period).Add(period).Sub(now)

@@ -27,8 +27,8 @@ func TestEvery(t *testing.T) {
 	})
 }
 
-// TestTicksComeTogether: two that begin at different times wake the process at the same ones.
-func TestTicksComeTogether(t *testing.T) {
+// Tickers that start at different times tick at the same instants.
+func TestTicksAreAligned(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
 		for _, late := range []time.Duration{0, 130 * time.Millisecond, 500 * time.Millisecond} {
