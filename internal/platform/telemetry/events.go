@@ -5,11 +5,11 @@ import (
 	"time"
 )
 
-// The limits of the ring.
+// Limits of the ring buffer.
 const (
 	DefaultEvents = 1000 // events kept; the oldest is dropped
 	maxEventAttrs = 32   // attributes of an event; further ones are dropped
-	maxEventText  = 1024 // bytes of an attribute's value; the rest is cut
+	maxEventText  = 1024 // bytes per attribute value; the rest is truncated
 )
 
 // Event is something that happened on a node: a log record of level Info or above.
@@ -28,7 +28,7 @@ type EventAttr struct {
 	Value string `json:"value"`
 }
 
-// Events is the ring of a node's latest events. It is safe for concurrent use.
+// Events is a ring buffer of a node's latest events. It is safe for concurrent use.
 type Events struct {
 	mu      sync.Mutex
 	ring    []Event
@@ -36,7 +36,7 @@ type Events struct {
 	changed chan struct{}
 }
 
-// NewEvents returns a ring of the given size; 0 takes DefaultEvents.
+// NewEvents returns a ring buffer of the given size; 0 means DefaultEvents.
 func NewEvents(size int) *Events {
 	if size <= 0 {
 		size = DefaultEvents
@@ -54,8 +54,8 @@ func (es *Events) add(e Event) {
 	es.changed = make(chan struct{})
 }
 
-// After returns the kept events with a number above seq, oldest first, and a
-// channel that is closed when there is one more.
+// After returns the retained events with a sequence number above seq, oldest first, and a channel
+// that is closed when another event is added.
 func (es *Events) After(seq uint64) ([]Event, <-chan struct{}) {
 	es.mu.Lock()
 	defer es.mu.Unlock()

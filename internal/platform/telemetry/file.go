@@ -6,14 +6,14 @@ import (
 	"sync"
 )
 
-// The limits of a File: with the older ones it takes five times fileSize at most.
+// Limits of a File. With its rotated files, it uses at most five times fileSize.
 const (
 	fileSize = 16 << 20
 	oldFiles = 4
 )
 
-// File is a file of lines that is put aside when it is large: as PATH.1, and so on up to the
-// oldest one, which goes. It is safe for concurrent use.
+// File is a log file that is rotated by size, to PATH.1, PATH.2 and so on. The oldest file is
+// deleted. It is safe for concurrent use.
 type File struct {
 	path  string
 	limit int64
@@ -23,7 +23,7 @@ type File struct {
 	size int64
 }
 
-// OpenFile goes on with the file at path, or makes it. Only its owner can read it.
+// OpenFile opens the file at path for appending, or creates it with mode 0600.
 func OpenFile(path string) (*File, error) {
 	f := &File{path: path, limit: fileSize}
 	return f, f.open()
@@ -48,7 +48,7 @@ func (f *File) Write(b []byte) (int, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.size > 0 && f.size+int64(len(b)) > f.limit {
-		if err := f.turn(); err != nil {
+		if err := f.rotate(); err != nil {
 			return 0, err
 		}
 	}
@@ -57,25 +57,25 @@ func (f *File) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// turn puts the file aside and begins a new one.
-func (f *File) turn() error {
+// rotate renames the existing files and opens a new one.
+func (f *File) rotate() error {
 	for i := oldFiles; i > 0; i-- {
 		from := f.path
 		if i > 1 {
 			from = fmt.Sprintf("%s.%d", f.path, i-1)
 		}
 		if err := os.Rename(from, fmt.Sprintf("%s.%d", f.path, i)); err != nil && !os.IsNotExist(err) {
-			return fmt.Errorf("put %s aside: %w", from, err)
+			return fmt.Errorf("rotate %s: %w", from, err)
 		}
 	}
 	old := f.f
 	if err := f.open(); err != nil {
-		return err // the old one goes on
+		return err // the old file stays in use
 	}
 	return old.Close()
 }
 
-// Close ends it.
+// Close closes the file.
 func (f *File) Close() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -8,14 +8,14 @@ import (
 	"testing"
 )
 
-func TestALargeFileIsPutAside(t *testing.T) {
+func TestFileRotation(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "actions.log")
 	f, err := OpenFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
 	f.limit = 100
-	for i := range 70 { // ten lines each
+	for i := range 70 { // ten lines per file
 		if _, err := fmt.Fprintf(f, "line %4d\n", i); err != nil {
 			t.Fatal(err)
 		}

@@ -4,15 +4,15 @@ package telemetry
 // finds all of its records.
 const (
 	KeyAddr       = "addr"        // a network address, host:port
-	KeyAttempt    = "attempt"     // how many times it was tried, from 1
+	KeyAttempt    = "attempt"     // attempt number, from 1
 	KeyBallot     = "ballot"      // a ballot, round.node
 	KeyBytes      = "bytes"       // a length or size
 	KeyClient     = "client"      // a client's address
 	KeyCluster    = "cluster"     // a cluster's identity
-	KeyComponent  = "component"   // the part that speaks, such as proxy
+	KeyComponent  = "component"   // the reporting component, such as proxy
 	KeyConn       = "conn"        // a connection's number
 	KeyCount      = "count"       // how many
-	KeyDir        = "dir"         // a folder
+	KeyDir        = "dir"         // a directory
 	KeyDuration   = "duration"    // how long it took
 	KeyEngine     = "engine"      // an engine's version or path
 	KeyEpoch      = "epoch"       // an epoch
@@ -21,14 +21,14 @@ const (
 	KeyFile       = "file"        // a file
 	KeyFrom       = "from"        // the state, node or position before
 	KeyGTIDs      = "gtids"       // a GTID set
-	KeyHint       = "hint"        // what to do next
+	KeyHint       = "hint"        // a suggested remedy
 	KeyInstance   = "instance"    // a log instance
-	KeyLeader     = "leader"      // the node that leads
-	KeyLeftOut    = "left_out"    // how many records like this one were not written
+	KeyLeader     = "leader"      // the leader's ID
+	KeyLeftOut    = "left_out"    // number of similar records that were suppressed
 	KeyMember     = "member"      // another member's id
 	KeyMembers    = "members"     // a membership
-	KeyName       = "name"        // a name for people
-	KeyQuietTill  = "quiet_until" // records like this one are left out until then
+	KeyName       = "name"        // a display name
+	KeyQuietTill  = "quiet_until" // similar records are suppressed until this time
 	KeyNode       = "node"        // this node's id
 	KeyOffset     = "offset"      // a position in a file
 	KeyPID        = "pid"         // a process
@@ -39,7 +39,7 @@ const (
 	KeyTo         = "to"          // the state, node or position after
 	KeyUser       = "user"        // an account
 	KeyVersion    = "version"     // a version
-	KeyWait       = "wait"        // how long until the next try
+	KeyWait       = "wait"        // delay until the next attempt
 	KeyAction     = "action"      // what was decided
 	KeyStatement  = "statement"   // an SQL statement without secrets
 	KeyServerUUID = "server_uuid" // a mysqld's identity

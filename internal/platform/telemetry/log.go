@@ -12,12 +12,12 @@ import (
 type LogOptions struct {
 	Level  string // debug, info, warn, error; empty is info
 	Format string // text, json; empty is text
-	// Events, if not nil, keeps the records of level Info and above as well.
+	// Events, if not nil, also receives the records of level Info and above.
 	Events *Events
 }
 
-// NewLogger returns a logger that writes to w. Times are in UTC, so that the logs
-// of several machines can be laid side by side.
+// NewLogger returns a logger that writes to w. Times are in UTC, so that the logs of several
+// machines can be compared.
 func NewLogger(w io.Writer, o LogOptions) (*slog.Logger, error) {
 	var level slog.Level
 	if o.Level != "" {
@@ -41,8 +41,7 @@ func NewLogger(w io.Writer, o LogOptions) (*slog.Logger, error) {
 	return slog.New(newRepeats(h)), nil
 }
 
-// plainTimes writes record times in UTC and lengths of time as people write them,
-// in both formats.
+// plainTimes formats record times in UTC and durations in human-readable form, in both log formats.
 func plainTimes(groups []string, a slog.Attr) slog.Attr {
 	switch {
 	case len(groups) == 0 && a.Key == slog.TimeKey && a.Value.Kind() == slog.KindTime:
@@ -53,7 +52,7 @@ func plainTimes(groups []string, a slog.Attr) slog.Attr {
 	return a
 }
 
-// tee hands records to a handler and to the ring of events.
+// tee passes records to a handler and to the event ring buffer.
 type tee struct {
 	out    slog.Handler
 	events *Events

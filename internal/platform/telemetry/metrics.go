@@ -26,8 +26,8 @@ func NewRegistry(version string) *prometheus.Registry {
 	return r
 }
 
-// MetricsHandler serves the metrics in Prometheus' text format. A collector that
-// fails costs its own metrics only.
+// MetricsHandler serves the metrics in the Prometheus text format. A failing collector does not
+// affect the metrics of others.
 func MetricsHandler(g prometheus.Gatherer) http.Handler {
 	return promhttp.HandlerFor(g, promhttp.HandlerOpts{
 		ErrorHandling:       promhttp.ContinueOnError,
@@ -35,10 +35,10 @@ func MetricsHandler(g prometheus.Gatherer) http.Handler {
 	})
 }
 
-// Descriptions are those of the metrics of a collector, by their names. It embeds them.
+// Descriptions maps metric names to their descriptors. A collector embeds it to implement Describe.
 type Descriptions map[string]*prometheus.Desc
 
-// Describe sends all of them.
+// Describe sends all descriptors.
 func (d Descriptions) Describe(ch chan<- *prometheus.Desc) {
 	for _, desc := range d {
 		ch <- desc

@@ -8,17 +8,17 @@ import (
 	"time"
 )
 
-// The limits of what is said again and again. Records are the same if they differ in nothing
-// but numbers, such as ports and instances, of the same nodes.
+// Rate limits for repeated records. Records count as equal if they differ only in numbers, such as
+// ports and instances, other than node IDs.
 const (
 	repeatWindow = 10 * time.Minute
-	repeatInfo   = 100  // of one record in a window
+	repeatInfo   = 100  // equal records per window
 	repeatWarn   = 20   // the same, for warnings and errors
-	repeatKeys   = 1000 // records that are told apart; then all are forgotten
+	repeatKeys   = 1000 // distinct records tracked; beyond that, all counts are reset
 )
 
-// repeats keeps a record that comes again and again from filling the log. The last one that is
-// written says until when there will be none, the next one after that how many were left out.
+// repeats is a handler that rate-limits repeated records. The last record written in a window
+// states when the suppression ends, and the next one states how many were suppressed.
 type repeats struct {
 	out   slog.Handler
 	seen  *seenRecords
@@ -72,8 +72,8 @@ func (h *repeats) Handle(ctx context.Context, r slog.Record) error {
 	return h.out.Handle(ctx, r)
 }
 
-// take counts a record: the how many-th it is in its window, when that ends, and, with the
-// first, how many were left out in the one before.
+// take counts a record. It returns the number suppressed in the previous window (only for the first
+// record of a window), the count in the current window, and the end of that window.
 func (s *seenRecords) take(key string, now time.Time, limit int) (left, count int, until time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -91,7 +91,7 @@ func (s *seenRecords) take(key string, now time.Time, limit int) (left, count in
 	return left, r.count, r.since.Add(repeatWindow)
 }
 
-// writeAttr writes an attribute without its numbers, but for those that name a node.
+// writeAttr writes an attribute without its digits, unless it identifies a node.
 func writeAttr(b *strings.Builder, a slog.Attr) {
 	b.WriteByte(' ')
 	b.WriteString(a.Key)

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// What is said a thousand times fills no log, and hides nothing else.
-func TestRepeatsAreLeftOut(t *testing.T) {
+// A repeated record neither floods the log nor suppresses other records.
+func TestRepeatedRecordsAreSuppressed(t *testing.T) {
 	var b bytes.Buffer
 	log, err := NewLogger(&b, LogOptions{})
 	if err != nil {

@@ -35,7 +35,7 @@ func TestTextAndJSON(t *testing.T) {
 	}
 }
 
-func TestRefusedOptions(t *testing.T) {
+func TestInvalidOptionsAreRejected(t *testing.T) {
 	for _, o := range []LogOptions{{Level: "loud"}, {Format: "xml"}} {
 		if _, err := NewLogger(&bytes.Buffer{}, o); err == nil {
 			t.Errorf("%+v accepted", o)
@@ -43,7 +43,7 @@ func TestRefusedOptions(t *testing.T) {
 	}
 }
 
-func TestEventsKeepInfoWhateverTheLevel(t *testing.T) {
+func TestEventsKeepInfoAtAnyLogLevel(t *testing.T) {
 	var b bytes.Buffer
 	es := NewEvents(0)
 	l, err := NewLogger(&b, LogOptions{Level: "error", Events: es})
@@ -96,7 +96,7 @@ func TestRingWakesReaders(t *testing.T) {
 	wg.Wait()
 }
 
-func TestEventTextIsCut(t *testing.T) {
+func TestEventTextIsTruncated(t *testing.T) {
 	es := NewEvents(0)
 	l, _ := NewLogger(&bytes.Buffer{}, LogOptions{Events: es})
 	l.Info("long", KeyReason, strings.Repeat("r", 5000))
