@@ -10,18 +10,18 @@ import (
 	"time"
 )
 
-// Local returns the name of the zone that the machine is in, such as Europe/Zurich, as
-// mysqld would find it: TZ, then /etc/localtime. A machine that says nothing is in UTC.
-// False says that it is in a zone without a name.
+// Local returns the name of the machine's time zone, such as Europe/Zurich, as mysqld would
+// determine it: from TZ, then /etc/localtime. The default is UTC. ok is false if the zone has no
+// known name.
 func Local() (name string, ok bool) {
-	name, ok = local(os.Getenv("TZ"), "/etc", folder)
+	name, ok = local(os.Getenv("TZ"), "/etc", systemDir)
 	if base := strings.TrimPrefix(name, "Etc/"); slices.Contains(universal, base) {
 		name = "UTC"
 	}
 	return name, ok
 }
 
-// universal are the names of UTC: machines differ in which one they use.
+// universal lists the aliases of UTC. Machines differ in which one they use.
 var universal = []string{"UTC", "UCT", "Universal", "Zulu", "GMT", "GMT0", "GMT+0", "GMT-0", "Greenwich"}
 
 func local(tz, etc, zones string) (string, bool) {
@@ -31,7 +31,7 @@ func local(tz, etc, zones string) (string, bool) {
 	}
 	file := filepath.Join(etc, "localtime")
 	if to, err := filepath.EvalSymlinks(file); err == nil && to != file {
-		if link, err := os.Readlink(file); err == nil { // the name that was chosen, not what it leads to
+		if link, err := os.Readlink(file); err == nil { // prefer the configured name to the final link target
 			if _, name, found := strings.Cut(link, "zoneinfo/"); found && Known(name) {
 				return name, true
 			}
@@ -52,17 +52,18 @@ func local(tz, etc, zones string) (string, bool) {
 	return search(zones, data)
 }
 
-// OnMachine reports whether programs of this machine, such as mysqld, can tell the time of a
-// zone. Those that cannot go by UTC, and do not say so.
+// OnMachine reports whether the zone is available to programs on this machine, such as mysqld. If
+// it is not, they silently use UTC.
 func OnMachine(name string) bool {
 	if name == "UTC" || name == "" {
 		return true
 	}
-	_, err := os.Stat(filepath.Join(folder, name))
-	return err == nil || !Known(name) // a rule instead of a name needs no file
+	_, err := os.Stat(filepath.Join(systemDir, name))
+	return err == nil || !Known(name) // a POSIX TZ rule needs no file
 }
 
-// InTables reports whether MySQL's tables get a zone of this name. They ignore case.
+// InTables reports whether MySQL's time zone tables will contain this name. They are
+// case-insensitive.
 func InTables(name string) bool {
 	if Known(name) {
 		return true
@@ -73,7 +74,7 @@ func InTables(name string) bool {
 	})
 }
 
-// Known reports whether a name is one of a zone, of the machine or of this program.
+// Known reports whether name is a zone in the machine's database or the built-in one.
 func Known(name string) bool {
 	if name == "" || name == "Local" {
 		return false
@@ -87,11 +88,11 @@ func same(path string, data []byte) bool {
 	return err == nil && bytes.Equal(other, data)
 }
 
-// search finds the zone of which a file is a copy.
+// search returns the zone whose file has the given content.
 func search(zones string, data []byte) (name string, ok bool) {
 	_ = filepath.WalkDir(zones, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() || ok {
-			return nil //nolint:nilerr // what cannot be read is not it
+			return nil //nolint:nilerr // skip unreadable entries
 		}
 		if n, _ := filepath.Rel(zones, path); same(path, data) && Known(n) {
 			name, ok = n, true

@@ -14,13 +14,13 @@ import (
 	"slices"
 	"strings"
 	"time"
-	_ "time/tzdata" // for machines without zones of their own
+	_ "time/tzdata" // for machines without zone files
 )
 
 // Database is all time zones of one release of the IANA database.
 type Database struct {
-	// Version is the release, such as 2025b; empty if the machine does not tell. Later
-	// ones are greater.
+	// Version is the release, such as 2025b, or empty if it is unknown. Later releases compare
+	// greater.
 	Version string
 	Zones   []Zone
 }
@@ -28,49 +28,49 @@ type Database struct {
 // Zone is one time zone with all its names.
 type Zone struct {
 	Names []string
-	// Types are the kinds of time that the zone has had since 1970. The first one counts
-	// before the first transition.
+	// Types are the local time types that the zone has used since 1970. The first applies before
+	// the first transition.
 	Types []Type
 	// Transitions are in order, from the last one before 1970 to the year horizon.
 	Transitions []Transition
 }
 
-// Type is one kind of local time.
+// Type is a local time type: an offset from UTC and its attributes.
 type Type struct {
 	Offset       int // seconds east of UTC
 	DST          bool
 	Abbreviation string
 }
 
-// Transition is a moment from which on another type counts.
+// Transition is the time at which a zone switches to another type.
 type Transition struct {
 	At   int64 // seconds since 1970
 	Type int   // index in Types
 }
 
 const (
-	// folder is where Linux systems keep the zones.
-	folder = "/usr/share/zoneinfo"
-	// horizon is the year with which rules that have no end are broken off. MySQL takes
-	// the last transition's type for all later times.
+	// systemDir is where Linux systems store the zone files.
+	systemDir = "/usr/share/zoneinfo"
+	// horizon is the year at which open-ended rules are cut off. MySQL uses the last transition's
+	// type for all later times.
 	horizon = 2100
-	// maxTransitions keeps zones within what MySQL can hold, which takes 280 of a zone
-	// with hours that exist twice or never.
+	// maxTransitions keeps zones within MySQL's limit, which is 280 transitions for a zone with
+	// repeated or skipped hours.
 	maxTransitions = 270
-	// earliest is the first moment that MySQL's own tool writes.
+	// earliest is the earliest time that MySQL's own loader writes.
 	earliest = -1 << 31
-	// maxFile is the size above which a file is no zone.
+	// maxFile is the maximum size of a zone file.
 	maxFile = 1 << 20
 )
 
 //go:embed names.txt
 var builtIn string
 
-// Load reads the zones of the machine, or those of the program if it has none.
-func Load() (Database, error) { return load(folder) }
+// Load reads the machine's zones, or the built-in ones if the machine has none.
+func Load() (Database, error) { return load(systemDir) }
 
 func load(dir string) (Database, error) {
-	db, err := readFolder(dir)
+	db, err := readDir(dir)
 	if err != nil {
 		return db, err
 	}
@@ -97,9 +97,9 @@ func loadBuiltIn() (Database, error) {
 	return b.db, nil
 }
 
-// readFolder reads the files of zones below dir, without the copies that count leap
-// seconds or repeat the names.
-func readFolder(dir string) (Database, error) {
+// readDir reads the zone files below dir. It skips the leap-second variants (right) and the
+// duplicates (posix).
+func readDir(dir string) (Database, error) {
 	b := newBuilder()
 	b.db.Version = version(dir)
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
@@ -132,11 +132,11 @@ func readFolder(dir string) (Database, error) {
 	return b.db, nil
 }
 
-// readZone returns nil for a file that is none of a zone.
+// readZone returns nil if the file is not a zone file.
 func readZone(name, path string) (*time.Location, error) {
 	fi, err := os.Stat(path) // names are often links
 	if err != nil || !fi.Mode().IsRegular() || fi.Size() > maxFile {
-		return nil, nil //nolint:nilerr // a link that leads nowhere is no zone
+		return nil, nil //nolint:nilerr // skip dangling links
 	}
 	data, err := os.ReadFile(path)
 	if err != nil {
@@ -167,10 +167,10 @@ func version(dir string) string {
 	return strings.TrimSpace(v)
 }
 
-// builder collects zones, those with several names once.
+// builder collects zones, and merges identical ones that have different names.
 type builder struct {
 	db  Database
-	own map[string]int // what a zone is like -> its index
+	own map[string]int // zone content -> index
 }
 
 func newBuilder() *builder { return &builder{own: map[string]int{}} }
@@ -208,8 +208,8 @@ func convert(loc *time.Location) Zone {
 		if end.IsZero() || end.Year() >= horizon || len(z.Transitions) == maxTransitions {
 			return z
 		}
-		// Package time also ends a time at the turn of some years, and gives one on the last
-		// day of a leap year that has ended before.
+		// ZoneBounds also ends a period at the turn of some years, and on the last day of a leap
+		// year it can return a period that has already ended.
 		if !end.After(t) {
 			end = t.Add(24 * time.Hour)
 		}
@@ -217,10 +217,10 @@ func convert(loc *time.Location) Zone {
 	}
 }
 
-// Release is the Version of what Load would return.
+// Release returns the Version that Load would report.
 func Release() string {
-	if _, err := os.Stat(filepath.Join(folder, "UTC")); err == nil {
-		return version(folder)
+	if _, err := os.Stat(filepath.Join(systemDir, "UTC")); err == nil {
+		return version(systemDir)
 	}
 	line, _, _ := strings.Cut(builtIn, "\n")
 	return strings.TrimPrefix(line, "# version ")

@@ -24,7 +24,7 @@ func find(t *testing.T, db Database, name string) Zone {
 	return Zone{}
 }
 
-// offset is what MySQL makes of a zone: the type of the last transition before a time.
+// offset returns the offset that MySQL would use: that of the last transition up to the given time.
 func (z Zone) offset(at time.Time) int {
 	typ := 0
 	for _, tr := range z.Transitions {
@@ -35,8 +35,8 @@ func (z Zone) offset(at time.Time) int {
 	return z.Types[typ].Offset
 }
 
-// A machine without zones gets those of the program, and both say the same of the present.
-func TestZonesTellTheTime(t *testing.T) {
+// A machine without zone files uses the built-in zones, and both databases give the same offsets.
+func TestZoneOffsets(t *testing.T) {
 	own, err := load(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
@@ -80,7 +80,7 @@ func TestZonesTellTheTime(t *testing.T) {
 	}
 }
 
-// What MySQL makes of the tables is what package time says, all through the years.
+// The offsets that MySQL computes from the tables match those of package time, for all years.
 func TestTransitionsAreComplete(t *testing.T) {
 	testenv.NotShort(t)
 	db, err := loadBuiltIn()
@@ -104,8 +104,8 @@ func TestTransitionsAreComplete(t *testing.T) {
 	}
 }
 
-// The list of names goes with the zones that Go builds into the program.
-func TestBuiltInNamesAreThoseOfGo(t *testing.T) {
+// names.txt must match the version of the zone database that Go embeds.
+func TestBuiltInNamesMatchGoVersion(t *testing.T) {
 	root, err := exec.Command("go", "env", "GOROOT").Output()
 	if err != nil {
 		t.Skip("there is no Go to compare with")
