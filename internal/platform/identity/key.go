@@ -143,7 +143,7 @@ func (k *Key) Shared(with PublicKey, label string) ([]byte, error) {
 
 // Proof describes the credentials with which a peer authenticated.
 type Proof struct {
-	Key    ed25519.PublicKey // of its certificate
+	Key    ed25519.PublicKey // the key in its certificate
 	Secret string            // fingerprint of the cluster secret whose CA signed the certificate
 }
 
