@@ -13,26 +13,26 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// Accounts and what is granted to them are compared by the tables that hold them. Of
-// each, a rule chooses columns and rows that are the same on all members by right:
+// Accounts and privileges are compared through the grant tables. For each table, a rule selects the
+// columns and rows that must be equal on all members:
 //
-//   - No times, and no name of who has granted something: replication writes another one.
-//   - Not the agents' own accounts and root's, and not those that the server keeps for
-//     itself and no client can use: each member changes the former by itself, and the
-//     latter depend on the version that has made the data.
-//   - Statements are executed by each member's server on its own, and an upgrade changes
-//     grants on each member by itself. So members are compared that run one version.
-//   - No comments on accounts.
-//   - Partial revokes are advisory. What a REVOKE does to them depends on those of the
-//     account that revokes, and the binary log does not say who that was.
-//   - Grants on columns are, too. A GRANT of one privilege on a table and on its columns
-//     at once enters the binary log without the columns, and the others lack them.
-//   - So are grants on routines. MySQL gives and takes some of them in transactions
-//     that no binary log has, when a routine is made or dropped; what it gives depends on
-//     the roles that are active in the creator's session, which the others do not know.
-//     There is nobody who is right, so nobody is judged: the difference is told.
+//   - Timestamps and grantors are excluded, because replication writes different values.
+//   - The agents' accounts and root are excluded, because each member changes them locally. So
+//     are the server's reserved accounts, which no client can use and which depend on the
+//     version that created the data.
+//   - Each member's server executes account statements independently, and an upgrade changes
+//     grants locally. Only members that run the same version are therefore compared.
+//   - Account comments are excluded.
+//   - Partial revokes are advisory. The effect of a REVOKE on them depends on the partial revokes
+//     of the revoking account, which the binary log does not identify.
+//   - Column grants are advisory. A GRANT of one privilege on both a table and its columns is
+//     written to the binary log without the columns, so the other members lack them.
+//   - Routine grants are advisory. When a routine is created or dropped, MySQL grants and revokes
+//     some privileges in unlogged transactions. What it grants depends on the roles active in the
+//     creator's session, which the other members do not know. No member is authoritative, so the
+//     difference is only reported.
 
-// The names of what is compared of accounts; see source.
+// The names of the rules for accounts; see source.
 const (
 	accountRule = "accounts/1"
 	revokeRule  = "partial_revokes/1"
@@ -41,13 +41,12 @@ const (
 	nonASCII = "non_ascii_"
 )
 
-// ownHost is where the accounts are that a member changes by itself, and those that a
-// server keeps for itself.
+// ownHost is the host of the locally managed accounts and of the server's reserved accounts.
 const ownHost = "localhost"
 
-// ownUsers are changed by each member by itself: the agents' accounts, and root's, which
-// is locked at every start. With one more, the rule gets another name: members of the
-// release before do not have it.
+// ownUsers are the accounts that each member manages locally: the agents' accounts, and root, which
+// is locked at every start. Adding one requires a new rule name, because members of the previous
+// release would not exclude it.
 var ownUsers = []string{"phxsql_agent", "phxsql_copy", "root"}
 
 type account struct{ user, host string }
@@ -58,7 +57,7 @@ func quoted(s string) string { return "'" + strings.ReplaceAll(s, "'", "''") + "
 
 func (a account) own() bool { return a.host == ownHost && slices.Contains(ownUsers, a.user) }
 
-// reserved reports whether an account is one that a server keeps for itself.
+// reserved reports whether an account is reserved for the server's internal use.
 func (a account) reserved() bool {
 	return a.host == ownHost && (strings.HasPrefix(a.user, "mysql.") || strings.HasPrefix(a.user, "percona."))
 }
@@ -67,8 +66,8 @@ func (a account) reserved() bool {
 const schemaPrivileges = "select_priv insert_priv update_priv delete_priv create_priv drop_priv grant_priv references_priv index_priv alter_priv " +
 	"create_tmp_table_priv lock_tables_priv create_view_priv show_view_priv create_routine_priv alter_routine_priv execute_priv event_priv trigger_priv "
 
-// grantTables are all that are compared, in this order. The first two columns of each are
-// the account that a row is about.
+// grantTables lists the compared grant tables, in order. The first two columns of each identify the
+// account.
 var grantTables = []source{
 	{rule: accountRule, Table: Table{"mysql", "user"}, columns: "user host " + schemaPrivileges +
 		"reload_priv shutdown_priv process_priv file_priv show_db_priv super_priv repl_slave_priv repl_client_priv create_user_priv " +
@@ -95,18 +94,18 @@ func nonASCIIGrants() []source {
 	return all
 }
 
-// notEmpty leaves out rows that say nothing in a column.
+// notEmpty excludes rows in which a column is empty.
 func notEmpty(column string) func(context.Context, Session) (string, error) {
 	return func(context.Context, Session) (string, error) { return "t." + sqltext.Name(column) + " <> ''", nil }
 }
 
-// granted leaves out grants on routines that do not exist: a member may still be about to
-// remove them.
+// granted excludes grants on routines that do not exist, because a member may be about to remove
+// them.
 func granted(ctx context.Context, s Session) (string, error) {
 	where := `(EXISTS (SELECT 1 FROM information_schema.routines r WHERE r.routine_schema = t.db
 		AND r.routine_type = t.routine_type AND r.routine_name = t.routine_name)`
 	libraries := 0
-	err := one(ctx, s, &libraries, `SELECT COUNT(*) FROM information_schema.tables
+	err := queryValue(ctx, s, &libraries, `SELECT COUNT(*) FROM information_schema.tables
 		WHERE table_schema = 'information_schema' AND table_name = 'LIBRARIES'`)
 	if err == nil && libraries > 0 {
 		where += ` OR t.routine_type = 'LIBRARY' AND EXISTS (SELECT 1 FROM information_schema.libraries l
@@ -115,13 +114,13 @@ func granted(ctx context.Context, s Session) (string, error) {
 	return where + ")", err
 }
 
-// accountLine makes a row of a table of accounts what is compared, and reports false for
-// one that is not.
+// accountLine converts a grant table row into the line that is compared. It returns false if the
+// row is excluded.
 func accountLine(table string, r row) (Line, bool) {
 	who := account{r.values[0].String, r.values[1].String}
 	l := Line{Name: who.String()}
 	switch {
-	case table == "role_edges", table == "default_roles": // no member gives roles by itself
+	case table == "role_edges", table == "default_roles": // no member grants roles locally
 	case who.reserved() && table == "user":
 		l.Text = "a client can log in"
 		return l, r.value("account_locked") != "Y"
@@ -145,13 +144,13 @@ func beyondASCII(v sql.NullString) bool {
 	return strings.ContainsFunc(v.String, func(c rune) bool { return c >= utf8.RuneSelf })
 }
 
-// partialRevokes is the attribute of an account that says of which schemas a global
-// privilege was taken from it.
+// partialRevokes is the account attribute that lists the schemas in which a global privilege was
+// revoked.
 const partialRevokes = "Restrictions"
 
-// attributes brings the attributes of an account into one form, without partial revokes
-// and comments. None are the same as no object. The state of a second factor that is being
-// registered is random on each member.
+// attributes normalizes an account's attributes. It removes partial revokes, comments, and
+// multi-factor state, which is random on each member while a factor is being registered. An empty
+// object is treated as NULL.
 func attributes(v sql.NullString) sql.NullString {
 	var all map[string]any
 	if !v.Valid || json.Unmarshal([]byte(v.String), &all) != nil {
@@ -166,8 +165,8 @@ func attributes(v sql.NullString) sql.NullString {
 	return sql.NullString{String: encoded(all), Valid: true}
 }
 
-// revokeLine makes the partial revokes of an account what is compared. The server writes
-// them in the order of a hash table.
+// revokeLine converts an account's partial revokes into the line that is compared. It sorts them,
+// because the server writes them in hash table order.
 func revokeLine(r row) (Line, bool) {
 	who := account{r.values[0].String, r.values[1].String}
 	var all map[string]any
@@ -191,7 +190,7 @@ func sortJSON(v any) {
 	}
 }
 
-// encoded is what was decoded; the keys of objects are in order.
+// encoded returns a decoded value as JSON with sorted object keys.
 func encoded(v any) string {
 	b, err := json.Marshal(v)
 	if err != nil {

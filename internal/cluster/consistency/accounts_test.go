@@ -13,7 +13,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Attributes of an account that mean the same are the same.
+// Equivalent account attributes compare equal.
 func TestAttributes(t *testing.T) {
 	for _, c := range []struct {
 		name, a, b string
@@ -36,10 +36,11 @@ func TestAttributes(t *testing.T) {
 	}
 }
 
-// Partial revokes are the same in any order.
+// Partial revokes compare equal in any order.
 func TestPartialRevokes(t *testing.T) {
 	of := func(text string) string {
-		l, ok := revokeLine(row{columns: []string{"user", "host", "user_attributes"}, values: []sql.NullString{{String: "u"}, {String: "%"}, {String: text, Valid: true}}})
+		l, ok := revokeLine(row{columns: []string{"user", "host", "user_attributes"},
+			values: []sql.NullString{{String: "u"}, {String: "%"}, {String: text, Valid: true}}})
 		if !ok {
 			return ""
 		}
@@ -59,8 +60,8 @@ func TestPartialRevokes(t *testing.T) {
 	}
 }
 
-// A piece of accounts has a form that members of all releases read; see docs/format/entry.md.
-func TestAPieceOfAccountsInTheLog(t *testing.T) {
+// An accounts chunk has an encoding that all releases can read; see docs/format/entry.md.
+func TestAccountsChunkEncoding(t *testing.T) {
 	b, err := json.Marshal(Piece{Table: Table{"mysql", "user"}, Key: []string{noKey}, Rule: accountRule, Engine: "9.7.4"})
 	want := `{"schema":"mysql","name":"user","key":["(rule)"],"rule":"accounts/1","engine":"9.7.4"}`
 	if err != nil || string(b) != want {
@@ -68,7 +69,7 @@ func TestAPieceOfAccountsInTheLog(t *testing.T) {
 	}
 }
 
-// What differs is named, and nothing else, whatever members say.
+// differing returns exactly the names that differ, for any input.
 func TestDiffering(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		draw := func(what string) map[string]uint64 {
@@ -94,10 +95,11 @@ func TestDiffering(t *testing.T) {
 	})
 }
 
-// Nobody is judged for grants on routines; what both looks have found is told.
+// Differences in routine grants are advisory, and are reported if both comparisons find them.
 func TestAdvise(t *testing.T) {
-	pieces := []Piece{{Table: Table{"mysql", "procs_priv"}, Rule: accountRule}, {Table: Table{"mysql", "user"}, Rule: accountRule}, {Table: Table{"mysql", "procs_priv"}}}
-	look := func(sums ...string) []Difference {
+	chunks := []Piece{{Table: Table{"mysql", "procs_priv"}, Rule: accountRule}, {Table: Table{"mysql", "user"}, Rule: accountRule},
+		{Table: Table{"mysql", "procs_priv"}}}
+	compare := func(sums ...string) []Difference {
 		results := []Result{{Node: 1}, {Node: 2}, {Node: 3}}
 		for i := range results {
 			results[i].Named = map[int][]Named{}
@@ -116,11 +118,11 @@ func TestAdvise(t *testing.T) {
 		first, second  []Difference
 		judged, advice string
 	}{
-		{look("wrong again", "right", "right"), look("wrong again", "right", "right"), "[]", "[0 [2] [somebody]]"},
-		{look("wrong again", "right", "right"), look("right", "right", "right"), "[]", "[]"},
-		{look("wrong again", "wrong again", "wrong again"), look("right", "wrong again", "wrong again"), "[1 2]", "[]"},
+		{compare("wrong again", "right", "right"), compare("wrong again", "right", "right"), "[]", "[0 [2] [somebody]]"},
+		{compare("wrong again", "right", "right"), compare("right", "right", "right"), "[]", "[]"},
+		{compare("wrong again", "wrong again", "wrong again"), compare("right", "wrong again", "wrong again"), "[1 2]", "[]"},
 	} {
-		judged, advice := Advise(pieces, c.first, c.second)
+		judged, advice := Advise(chunks, c.first, c.second)
 		var j []int
 		var a []string
 		for _, d := range judged {
@@ -132,7 +134,7 @@ func TestAdvise(t *testing.T) {
 		if fmt.Sprint(j) != c.judged || fmt.Sprint(a) != c.advice {
 			t.Errorf("judged %v, advice %v, want %s and %s", j, a, c.judged, c.advice)
 		}
-		for _, v := range Confirm(pieces, judged, c.second) {
+		for _, v := range Confirm(chunks, judged, c.second) {
 			if slices.ContainsFunc(v.Where, Piece.Advisory) || v.Node != paxos.NodeID(2) || v.Place != "somebody" {
 				t.Errorf("%+v", v)
 			}

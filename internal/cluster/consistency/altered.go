@@ -20,8 +20,8 @@ const (
 	maxAltered = 100_000
 )
 
-// alteredTable stands for the tables with one folded name, from a statement that altered them until
-// all members are known to have the master's rows. A later statement replaces the value.
+// alteredTable tracks the tables with one folded name, from a statement that altered them until all
+// members are known to have the master's rows. A later statement replaces the entry.
 type alteredTable struct {
 	name  Table
 	began time.Time // of the oldest statement
@@ -34,11 +34,11 @@ type alteredTable struct {
 	due    time.Time
 	urgent bool           // a switchover has waited for it
 	agreed []paxos.NodeID // members that have the master's rows
-	status string         // of the comparison, for people
+	status string         // progress of the comparison, for display
 }
 
-// alteredTables lists what must be compared before another member becomes the master. Every member
-// keeps it from the log. It is safe for concurrent use.
+// alteredTables lists the tables that must be compared before another member becomes the master.
+// Every member derives it from the log. It is safe for concurrent use.
 type alteredTables struct {
 	wake chan struct{} // signals the goroutine that compares
 
@@ -151,8 +151,8 @@ func (l *alteredTables) update(t *alteredTable, f func() (keep bool)) bool {
 	return true
 }
 
-// hurry makes all tables urgent, also those that are added until done is called.
-func (l *alteredTables) hurry() (done func()) {
+// prioritize marks all tables as urgent, including those added until done is called.
+func (l *alteredTables) prioritize() (done func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.waiters++
@@ -181,7 +181,7 @@ func (l *alteredTables) awaited() bool {
 	return l.waiters > 0
 }
 
-// unverified describes a table that a member may hold other values in, or returns "".
+// unverified describes a table in which a member may have different values, or returns "".
 func (l *alteredTables) unverified(node paxos.NodeID) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -17,8 +17,9 @@ import (
 const (
 	// alteredRetryMax limits the interval between attempts that made no progress.
 	alteredRetryMax = 30 * time.Second
-	// alteredPatience is how long a comparison waits for a member before it continues without it.
-	alteredPatience = 30 * time.Second
+	// alteredMemberTimeout is how long a comparison waits for a member before it continues without
+	// it.
+	alteredMemberTimeout = 30 * time.Second
 	// urgentRetry is the interval between attempts while a switchover waits.
 	urgentRetry = 200 * time.Millisecond
 )
@@ -29,7 +30,7 @@ type comparison struct {
 	pass    *pass          // nil between passes
 	members []paxos.NodeID // that agreed in all steps of the pass
 	failed  []paxos.NodeID // that must be rebuilt
-	failure time.Time      // of the last of them
+	failure time.Time      // time of the latest failure
 	stalled time.Time      // since when a member has been missing
 	backoff retry.Backoff
 }
@@ -48,7 +49,7 @@ func (a *Auditor) comparesAltered() bool {
 	return s.Master && !s.Unproved && a.o.Settings().Enabled && a.o.Readable()
 }
 
-// serveAltered compares altered tables until ctx ends. They take turns, one step each.
+// serveAltered compares altered tables in round-robin order, one step each, until ctx ends.
 func (a *Auditor) serveAltered(ctx context.Context) {
 	running := map[*alteredTable]*comparison{}
 	for ctx.Err() == nil {
@@ -153,7 +154,7 @@ func readCatalog(ctx context.Context, server Holder) (catalog, error) {
 // toCompare returns the tables in which the statements of an entry may have left different rows.
 func (c catalog) toCompare(t *alteredTable) (tables []Table) {
 	for _, e := range c[t.name] {
-		altered := len(c[t.name]) == 1 || !e.created.Before(t.began) // tells tables with one folded name apart
+		altered := len(c[t.name]) == 1 || !e.created.Before(t.began) // distinguishes tables with the same folded name
 		if altered && (t.risk > riskGenerated || e.generated) {
 			tables = append(tables, e.Table)
 		}
@@ -162,18 +163,18 @@ func (c catalog) toCompare(t *alteredTable) (tables []Table) {
 	return tables
 }
 
-// advance runs one step of a comparison, and returns the pause that keeps to the rate.
+// advance runs one step of a comparison, and returns the pause that the rate limit requires.
 func (a *Auditor) advance(ctx context.Context, t *alteredTable, c *comparison) (pause time.Duration) {
 	others := without(a.withData(), []paxos.NodeID{a.o.Self})
 	var wanted []paxos.NodeID
 	var urgent bool
 	a.altered.update(t, func() bool {
 		wanted, urgent, t.due = without(without(others, t.agreed), c.failed), t.urgent, time.Now().Add(alteredAfter)
-		return len(wanted) > 0 || time.Since(c.failure) < alteredPatience // until a failed member knows it, too
+		return len(wanted) > 0 || time.Since(c.failure) < alteredMemberTimeout // keep the entry until a failed member has learned of its failure
 	})
 	wanted = slices.DeleteFunc(wanted, func(n paxos.NodeID) bool { return !a.alive(n) })
 	c.members = intersect(c.members, wanted)
-	stuck := !c.stalled.IsZero() && time.Since(c.stalled) > alteredPatience && len(c.members) < len(wanted) // others may be ready
+	stuck := !c.stalled.IsZero() && time.Since(c.stalled) > alteredMemberTimeout && len(c.members) < len(wanted) // others may be ready
 	if len(c.members) == 0 || stuck || !c.pass.leads() {
 		c.finish()
 	}
@@ -183,7 +184,7 @@ func (a *Auditor) advance(ctx context.Context, t *alteredTable, c *comparison) (
 	first := c.pass == nil
 	if first {
 		c.pass, c.members = a.newPass(a.passes.Add(1)), wanted
-		c.pass.tables, c.pass.impatient = c.tables, true
+		c.pass.tables, c.pass.noRetry = c.tables, true
 	}
 	p, began := c.pass, time.Now()
 	rate, proveRate := a.pacer.rates(a.o.Settings())
@@ -209,9 +210,9 @@ func (a *Auditor) advance(ctx context.Context, t *alteredTable, c *comparison) (
 	return pause
 }
 
-// step compares the next chunks. If a member misses them, the step is repeated later, unless others
-// took part and hasty is set or the member has been missing for long.
-func (c *comparison) step(ctx context.Context, hasty bool) (status string, progressed bool) {
+// step compares the next chunks. If a member misses them, the step is repeated later, unless other
+// members took part and either skipMissing is set or the member has timed out.
+func (c *comparison) step(ctx context.Context, skipMissing bool) (status string, progressed bool) {
 	p := c.pass
 	before, rows := p.position, p.res.Rows
 	err := p.step(ctx)
@@ -232,7 +233,7 @@ func (c *comparison) step(ctx context.Context, hasty bool) (status string, progr
 	if len(agreed) < len(c.members) && c.stalled.IsZero() {
 		c.stalled = time.Now()
 	}
-	if len(agreed) == len(c.members) || len(agreed) > 0 && (hasty || time.Since(c.stalled) > alteredPatience) {
+	if len(agreed) == len(c.members) || len(agreed) > 0 && (skipMissing || time.Since(c.stalled) > alteredMemberTimeout) {
 		c.members, c.stalled = agreed, time.Time{}
 		c.backoff.Reset()
 		return fmt.Sprintf("%d rows compared so far", p.res.Rows), true

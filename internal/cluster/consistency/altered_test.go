@@ -27,13 +27,15 @@ var harmlessClauses = []string{
 }
 
 var otherClauses = []string{
-	"ADD w INT DEFAULT (WEEK(day))", "ADD (x INT, q DOUBLE DEFAULT (price / 7))", "ADD d DOUBLE AS (price / 7) STORED", "MODIFY v BIGINT", "MODIFY price DECIMAL(9,2) NOT NULL",
-	"ADD e INT GENERATED ALWAYS AS (WEEK(day)) STORED", "CONVERT TO CHARACTER SET latin1", "ADD at DATETIME(6) DEFAULT NOW(6)", "MODIFY plain DOUBLE AS (price / 7) STORED",
+	"ADD w INT DEFAULT (WEEK(day))", "ADD (x INT, q DOUBLE DEFAULT (price / 7))", "ADD d DOUBLE AS (price / 7) STORED",
+	"MODIFY v BIGINT", "MODIFY price DECIMAL(9,2) NOT NULL",
+	"ADD e INT GENERATED ALWAYS AS (WEEK(day)) STORED", "CONVERT TO CHARACTER SET latin1", "ADD at DATETIME(6) DEFAULT NOW(6)",
+	"MODIFY plain DOUBLE AS (price / 7) STORED",
 }
 
 // Two copies of a table get the same generated statement under different session settings. If
 // their rows differ afterward, the table must be among those to compare.
-func alteredTablesAreFound(t *testing.T, h holder) {
+func alteredTablesAreFound(t *testing.T, h testDatabase) {
 	random, conn := rand.New(rand.NewPCG(testenv.Seed(t, 1), 0)), h.client(t)
 	clauses, differed := slices.Concat(harmlessClauses, otherClauses), 0
 	for n := range 2 * len(clauses) {
@@ -89,8 +91,9 @@ func alteredTablesAreFound(t *testing.T, h holder) {
 func TestAlteredTablesFollowRenames(t *testing.T) {
 	const risky = " ADD w INT DEFAULT (WEEK(d))"
 	for want, statements := range map[string][]string{
-		"s.t":         {"ALTER TABLE _t_gho" + risky, "RENAME /* gh-ost */ TABLE `s`.`t` TO s._t_del, _t_gho TO t"},
-		"":            {"ALTER TABLE _t_gho MODIFY v BIGINT", "ALTER TABLE _u_new MODIFY v BIGINT", "RENAME TABLE t TO _t_del, _t_gho TO t, _u_new TO u", "ALTER TABLE _v_gho" + risky},
+		"s.t": {"ALTER TABLE _t_gho" + risky, "RENAME /* gh-ost */ TABLE `s`.`t` TO s._t_del, _t_gho TO t"},
+		"": {"ALTER TABLE _t_gho MODIFY v BIGINT", "ALTER TABLE _u_new MODIFY v BIGINT", "RENAME TABLE t TO _t_del, _t_gho TO t, _u_new TO u",
+			"ALTER TABLE _v_gho" + risky},
 		"o.b s.a":     {"ALTER TABLE A RENAME TO o.b," + risky},
 		"s.a s.b s.c": {"ALTER TABLE a" + risky, "RENAME TABLES a TO b, b TO c", "RENAME TABLE x TO y", "ALTER USER a"},
 		"s.p s.q":     {"ALTER TABLE q" + risky, "ALTER TABLE p EXCHANGE PARTITION p0 WITH TABLE q WITHOUT VALIDATION", "ALTER TABLE r DROP PARTITION p0, p1"},

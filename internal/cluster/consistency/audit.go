@@ -3,7 +3,7 @@
 //
 // A pass covers all tables in rounds. For each round, the master writes a Round notice to the log.
 // Every member takes a snapshot at that position and computes the checksums of the listed table
-// chunks (Piece). Judge compares them with the master's. A chunk that differs twice is repaired in
+// chunks (Chunk). Judge compares them with the master's. A chunk that differs twice is repaired in
 // a separate round, in which the follower pauses replication and copies only the differing rows;
 // see Repair.
 //
@@ -43,12 +43,12 @@ import (
 
 // The limits of a round.
 const (
-	PieceRows = 2000     // rows of a piece, about
-	WholeRows = 500_000  // of a chunk that can be repaired; see Piece.Large
-	MaxPieces = 100      // of a round
+	PieceRows = 2000     // approximate rows per chunk
+	WholeRows = 500_000  // maximum rows of a repairable chunk; see Chunk.Large
+	MaxPieces = 100      // chunks per round
 	MaxRound  = 60 << 10 // bytes of an encoded round
-	maxKey    = 8        // columns of a key
-	maxValue  = 1 << 10  // bytes of a value of a key
+	maxKey    = 8        // columns per key
+	maxValue  = 1 << 10  // bytes per key value
 )
 
 // Table names a table.
@@ -66,30 +66,30 @@ func (t Table) Compare(o Table) int {
 
 // Value is the value of a key column. At most one of Int, Text and Raw is set.
 type Value struct {
-	Int  *string `json:"int,omitempty"`  // decimal; of 64 bits, signed or not
-	Text *string `json:"text,omitempty"` // of characters, times and decimals
+	Int  *string `json:"int,omitempty"`  // a signed or unsigned 64-bit integer, in decimal
+	Text *string `json:"text,omitempty"` // character, temporal and decimal types
 	Raw  []byte  `json:"raw,omitempty"`
 	// Descending means that chunks follow the column in descending order, as its index does.
 	Descending bool `json:"descending,omitempty"`
 }
 
-// Cursor is a place in the order of all rows: behind a key of a table, or, without one,
-// before its first row.
+// Cursor is a position in the order of all rows: after a key of a table or, without a key, before
+// its first row.
 type Cursor struct {
 	Table
 	Key   []string `json:"key,omitempty"` // the columns of After, in order
 	After []Value  `json:"after,omitempty"`
-	Large bool     `json:"large,omitempty"` // so is the next chunk; see Piece
+	Large bool     `json:"large,omitempty"` // the next chunk is large; see Chunk
 }
 
 func descends(key []Value) bool {
 	return slices.ContainsFunc(key, func(v Value) bool { return v.Descending })
 }
 
-// Piece is a part of a table: the rows whose key is above After and not above
-// Through. Where they are nil the piece has no bound. A piece without Key is the
-// whole table. A piece with a Rule is what the rule chooses of the table, on a server
-// of the version Engine; its Key is none that a table could have, except with indexRule.
+// Chunk is a range of a table: the rows whose key is greater than After and at most Through. A nil
+// bound means unbounded, and a chunk without Key is the whole table. A chunk with a Rule consists
+// of what that rule selects from the table, on a server of version Engine. Its Key is then a
+// placeholder, except with indexRule.
 type Piece struct {
 	Table
 	Key     []string `json:"key,omitempty"` // the columns, in the order of the key
@@ -115,11 +115,11 @@ func (p Piece) extended() bool {
 // ofTable reports whether the chunk consists of rows or index entries of its table.
 func (p Piece) ofTable() bool { return p.Rule == "" || p.Rule == indexRule }
 
-func anyLarge(pieces []Piece) bool {
-	return slices.ContainsFunc(pieces, func(p Piece) bool { return p.Large })
+func anyLarge(chunks []Piece) bool {
+	return slices.ContainsFunc(chunks, func(p Piece) bool { return p.Large })
 }
 
-// String names the piece for people.
+// String describes the chunk for display.
 func (p Piece) String() string {
 	if p.Rule != "" {
 		return p.Rule
@@ -154,24 +154,24 @@ func text(key []Value) string {
 	return out
 }
 
-// Round is what a notice of the log says.
+// Round is the content of an audit notice in the log.
 type Round struct {
-	ID    string `json:"id"`    // drawn by the leader
-	Pass  uint64 `json:"pass"`  // counts the leader's passes
-	Check bool   `json:"check"` // it looks again at what differed
-	// Repair has members take the master's rows where theirs differ. A member whose release
-	// knows no repairs sums the pieces up.
+	ID    string `json:"id"`    // random, chosen by the leader
+	Pass  uint64 `json:"pass"`  // sequence number of the leader's pass
+	Check bool   `json:"check"` // a second comparison of chunks that differed
+	// Repair makes members copy the master's rows where their own differ. A member whose release
+	// does not support repairs only computes the checksums.
 	Repair bool `json:"repair,omitempty"`
-	// Master is the member that has put the round into the log, and whose rows count.
+	// Master is the member that wrote the round to the log. Its rows are authoritative.
 	Master paxos.NodeID `json:"master,omitempty"`
 	Pieces []Piece      `json:"pieces"`
-	// Executed is the set of all transactions before the place of the notice.
+	// Executed is the GTID set of all transactions before the notice.
 	Executed string `json:"executed"`
-	// Rate is how many rows a member reads in a second, at most.
+	// Rate is the maximum number of rows per second that a member reads.
 	Rate int `json:"rate"`
 }
 
-// Encode returns the round as it stands in the log; an error says that it is too large.
+// Encode returns the round in its log format. It fails if the result exceeds MaxRound.
 func (r *Round) Encode() ([]byte, error) {
 	b, err := json.Marshal(r)
 	if err != nil {
@@ -183,19 +183,19 @@ func (r *Round) Encode() ([]byte, error) {
 	return b, nil
 }
 
-// DecodeRound reads what Encode wrote.
+// DecodeRound decodes the output of Encode.
 func DecodeRound(b []byte) (Round, error) {
 	var r Round
 	if err := json.Unmarshal(b, &r); err != nil {
 		return r, fmt.Errorf("decode round: %w", err)
 	}
 	if r.ID == "" || len(r.Pieces) > MaxPieces {
-		return r, fmt.Errorf("decode round: id %q, %d pieces", r.ID, len(r.Pieces))
+		return r, fmt.Errorf("decode round: id %q, %d chunks", r.ID, len(r.Pieces))
 	}
 	for _, p := range r.Pieces {
 		for _, bound := range [][]Value{p.After, p.Through} {
 			if len(p.Key) > maxKey || bound != nil && len(bound) != len(p.Key) {
-				return r, fmt.Errorf("decode round: piece of %v with a key of %d columns and a bound of %d", p.Table, len(p.Key), len(bound))
+				return r, fmt.Errorf("decode round: chunk of %v with a key of %d columns and a bound of %d", p.Table, len(p.Key), len(bound))
 			}
 		}
 	}
@@ -204,21 +204,22 @@ func DecodeRound(b []byte) (Round, error) {
 
 // Sum is one member's result for a chunk.
 type Sum struct {
-	Unknown string `json:"unknown,omitempty"` // why it cannot be told
+	Unknown string `json:"unknown,omitempty"` // why no checksum could be computed
 	Missing bool   `json:"missing,omitempty"` // there is no such table
 	Shape   uint32 `json:"shape"`             // checksum of the columns' names and types
 	Rows    uint64 `json:"rows"`
-	Xor     uint64 `json:"xor"` // of the rows' checksums
+	Xor     uint64 `json:"xor"` // XOR of the row checksums
 	Add     string `json:"add"` // the sum of the rows' checksums
-	// Computed is the checksum of the expressions of defaults and generated columns, behind
-	// the server's version and the method; empty: there are none, or the member's release does not say it.
+	// Computed is the checksum of the expressions of defaults and generated columns, prefixed with
+	// the server version and the method. It is empty if there are none, or if the member's release
+	// does not report it.
 	Computed string `json:"computed,omitempty"`
 	// Indexes is set for a chunk with indexRule.
 	Indexes IndexSum `json:"indexes,omitzero"`
 }
 
-// same reports whether a sum is the master's. Expressions are compared between servers of
-// one version only, and indexes only if they were searched for the same rows.
+// same reports whether a sum matches the master's. Expressions are compared only between servers of
+// the same version, and indexes only if they were searched for the same rows.
 func (s Sum) same(master Sum) bool {
 	if s.Indexes.Searched != master.Indexes.Searched {
 		s.Indexes, master.Indexes = IndexSum{}, IndexSum{}
@@ -229,10 +230,10 @@ func (s Sum) same(master Sum) bool {
 	return s == master
 }
 
-// keyChanged is why a piece of rows is unknown whose key the table has not got.
+// keyChanged is the reason for an unknown checksum when the table lacks the chunk's key.
 const keyChanged = "its key has changed"
 
-// Why says for people why the sum of a piece is unknown; empty: it is known.
+// Why explains why a chunk's checksum is unknown, or returns "" if it is known.
 func (s Sum) Why(p Piece) string {
 	if p.Rule != "" && p.Rule != indexRule && s.Unknown == keyChanged || strings.HasPrefix(s.Unknown, unknownRule) {
 		return "its release of phxsql does not compare that"
@@ -240,27 +241,27 @@ func (s Sum) Why(p Piece) string {
 	return s.Unknown
 }
 
-// Result is what one member says of a round: a sum for each piece. In a round that
-// checks, Named has the checksums of what a piece with a rule consists of, by the piece's
-// place in the round, sorted by name; too many are left out.
+// Result is one member's result for a round, with a Sum for each chunk. In a Check round, Named
+// holds the per-object checksums of each chunk with a rule, indexed by the chunk's position in the
+// round and sorted by name. Lists that exceed the size limit are omitted.
 type Result struct {
 	Node  paxos.NodeID    `json:"node"`
 	Sums  []Sum           `json:"sums"`
 	Named map[int][]Named `json:"named,omitempty"`
-	// Repaired tells, in a round that repairs, what became of pieces that differed, by
-	// their place in the round.
+	// Repaired holds, for a repair round, the outcome for each differing chunk, indexed by its
+	// position in the round.
 	Repaired map[int]Repaired `json:"repaired,omitempty"`
 	// Kept is the member's file with the rows that its repairs have overwritten.
 	Kept string `json:"kept,omitempty"`
 }
 
-// Repaired is what became of a piece whose rows were not the master's.
+// Repaired is the outcome of repairing a chunk.
 type Repaired struct {
-	Rows uint64 `json:"rows,omitempty"` // taken from the master, or removed because it has none
-	// Failed is why the member cannot take the master's rows; it needs other data.
+	Rows uint64 `json:"rows,omitempty"` // rows copied from the master, or deleted because it lacks them
+	// Failed is why the chunk cannot be repaired. The member must then be rebuilt.
 	Failed string `json:"failed,omitempty"`
-	// Later is why it can only be tried again, as when there was no time left.
+	// Later is why the repair must be retried, for example after a timeout.
 	Later string `json:"later,omitempty"`
-	// Large says that it will be possible only in smaller pieces.
+	// Large means that the chunk must be split before it can be repaired.
 	Large bool `json:"large,omitempty"`
 }

@@ -14,27 +14,27 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// The stories in testdata say who is right. Commands:
+// The scenarios in testdata check which members are judged wrong. Commands:
 //
-//	judge master=N     one line for each member, NODE SUM...: the sums of the pieces; ? is
+//	judge master=N     one line per member, NODE SUM...: the checksums of the chunks; ? is
 //	                   unknown, - is a missing table
-//	confirm master=N   the same, after a line "again" for the second look
+//	confirm master=N   the same, with the second comparison after a line "again"
 func TestStories(t *testing.T) {
 	datadriven.Walk(t, "testdata/stories", func(t *testing.T, path string) {
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			var master int
 			d.ScanArgs(t, "master", &master)
 			one, two, _ := strings.Cut(d.Input, "again\n")
-			pieces, first := looks(t, one)
+			chunks, first := parseResults(t, one)
 			out := ""
 			if d.Cmd == "judge" {
-				for _, x := range Judge(len(pieces), first, paxos.NodeID(master)) {
+				for _, x := range Judge(len(chunks), first, paxos.NodeID(master)) {
 					out += fmt.Sprintf("piece %d: %v wrong, %v right%s\n", x.Piece, x.Wrong, x.Right, outvoted[x.Outvoted])
 				}
 				return orNothing(out)
 			}
-			_, second := looks(t, two)
-			for _, v := range Confirm(pieces, Judge(len(pieces), first, paxos.NodeID(master)), Judge(len(pieces), second, paxos.NodeID(master))) {
+			_, second := parseResults(t, two)
+			for _, v := range Confirm(chunks, Judge(len(chunks), first, paxos.NodeID(master)), Judge(len(chunks), second, paxos.NodeID(master))) {
 				out += fmt.Sprintf("node %d differs from %v in %d pieces%s\n", v.Node, v.Right, len(v.Where), outvoted[v.Outvoted])
 			}
 			return orNothing(out)
@@ -51,7 +51,7 @@ func orNothing(s string) string {
 	return s
 }
 
-func looks(t *testing.T, text string) (pieces []Piece, results []Result) {
+func parseResults(t *testing.T, text string) (chunks []Piece, results []Result) {
 	for line := range strings.Lines(text) {
 		words := strings.Fields(line)
 		var r Result
@@ -65,13 +65,13 @@ func looks(t *testing.T, text string) (pieces []Piece, results []Result) {
 			}
 		}
 		results = append(results, r)
-		pieces = make([]Piece, max(len(pieces), len(r.Sums)))
+		chunks = make([]Piece, max(len(chunks), len(r.Sums)))
 	}
-	return pieces, results
+	return chunks, results
 }
 
-// Whatever the sums are, and whatever members are missing: the master is never wrong, who
-// holds what it does is not, who holds something else is, and without its word nobody is.
+// For any checksums and any absent members: the master is never wrong, a member is wrong exactly if
+// its checksum differs from the master's, and no member is wrong if the master's is unknown.
 func TestTheMasterIsNeverWrong(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n := rapid.IntRange(1, 7).Draw(t, "members")
@@ -89,7 +89,7 @@ func TestTheMasterIsNeverWrong(t *testing.T) {
 			sums[id] = s
 			results = append(results, Result{Node: id, Sums: []Sum{s}})
 		}
-		truth, there := sums[master]
+		masterSum, there := sums[master]
 		wrong := map[paxos.NodeID]bool{}
 		for _, d := range Judge(1, results, master) {
 			for _, id := range d.Wrong {
@@ -97,7 +97,7 @@ func TestTheMasterIsNeverWrong(t *testing.T) {
 			}
 		}
 		for id, s := range sums {
-			want := there && truth.Unknown == "" && s.Unknown == "" && s != truth
+			want := there && masterSum.Unknown == "" && s.Unknown == "" && s != masterSum
 			if wrong[id] != want || id == master && wrong[id] {
 				t.Fatalf("master %d: node %d is wrong: %v, want %v; sums %v", master, id, wrong[id], want, sums)
 			}
@@ -113,7 +113,7 @@ func ints(vs ...string) []Value {
 	return out
 }
 
-func TestARoundSurvivesTheLog(t *testing.T) {
+func TestRoundEncodeDecode(t *testing.T) {
 	name := "böse'\"\\\n"
 	r := Round{ID: "x", Pass: 3, Executed: "aa:1-7", Rate: 5, Pieces: []Piece{
 		{Table: Table{"s", "t"}, Key: []string{"a", "b"}, After: []Value{{Text: &name}, {Raw: []byte{0, 255}}}, Through: ints("1", "18446744073709551615")},
@@ -157,7 +157,7 @@ func FuzzDecodeRound(f *testing.F) {
 	})
 }
 
-func TestBoundsCutBetweenRows(t *testing.T) {
+func TestBoundsOfCompositeKey(t *testing.T) {
 	p := Piece{Table: Table{"s", "t"}, Key: []string{"a", "b"}, After: ints("1", "2"), Through: ints("3", "4")}
 	where, args := bounds(p)
 	want := "TRUE AND ((`a` > ?) OR (`a` = ? AND `b` > ?)) AND ((`a` < ?) OR (`a` = ? AND `b` <= ?))"
@@ -166,7 +166,7 @@ func TestBoundsCutBetweenRows(t *testing.T) {
 	}
 }
 
-// A place in the order of one key is none in that of another.
+// A cursor for one key is not valid for another key.
 func TestCursorFits(t *testing.T) {
 	n, s := "7", "x"
 	at := Cursor{Key: []string{"a", "b"}, After: []Value{{Int: &n}, {Text: &s}}}
@@ -190,6 +190,6 @@ func TestCursorFits(t *testing.T) {
 		}
 	}
 	if (Cursor{}).fits([]keyPart{{Column: table.Column{Name: "a", DataType: "int"}}}) {
-		t.Error("the beginning is behind a key")
+		t.Error("an empty cursor fits a key")
 	}
 }

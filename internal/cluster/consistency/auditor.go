@@ -19,52 +19,53 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Holder is a server whose rows are read.
+// Database is a server whose rows can be read.
 type Holder interface {
-	// Session opens a session of its own; end closes it for good.
+	// Session opens a dedicated session, which end closes.
 	Session(ctx context.Context) (session *sql.Conn, end func(), err error)
-	// Executed is the set of transactions that it holds.
+	// Executed returns the server's executed GTID set.
 	Executed(ctx context.Context) (*gtid.Set, error)
 }
 
 // Server is the member's own server.
 type Server interface {
 	Holder
-	// Repair calls f with a session that writes past the binary log in a replica that
-	// stands still. Promise stores statements that the server executes if f, or the server,
-	// ends before it is called with none.
+	// Repair calls f with a session on the paused replica that does not write to the binary log.
+	// promise stores recovery statements, which the server executes if f or the server ends before
+	// promise is called again with none.
 	Repair(ctx context.Context, f func(s *sql.Conn, promise func(statements []string) error) error) error
 }
 
 // Log is the replicated log.
 type Log interface {
-	// Hold keeps new transactions from the log until open is called. It returns when none
-	// is on its way, with the set of all that stand in it.
+	// Hold blocks new transactions from entering the log until open is called. It returns when none
+	// is in flight, with the GTID set of all transactions in the log.
 	Hold(ctx context.Context) (executed *gtid.Set, open func(), err error)
-	// Place puts a round into the log.
+	// Place appends a round to the log.
 	Place(ctx context.Context, round []byte) error
 }
 
-// Membership is the cluster as the consensus knows it.
+// Membership is the consensus layer's view of the cluster.
 type Membership interface {
 	Leadership() paxos.Leadership
 	Members() paxos.Members
 }
 
-// State is what a member says of itself when it is asked to take part.
+// State is the member's state as it affects participation in a round.
 type State struct {
-	Master bool // clients may write here
-	// Proves says that other members' new data are compared with this one's: it is the master, or
-	// leads while the cluster follows a server outside of it and has no master.
+	Master bool // the node accepts client writes
+	// Proves is set if other members' new data is verified against this member. It is then the
+	// master, or the leader of a cluster that replicates from an external server and has no master.
 	Proves bool
-	// Unproved says that its data are new and were not compared with the master's yet.
+	// Unproved is set if the member's data is new and has not yet been verified against the
+	// master's.
 	Unproved bool
-	// Unable is why its rows cannot be compared now; empty: they can.
+	// Unable is why the member's rows cannot be compared now, or empty if they can.
 	Unable string
 }
 
-// Options are what an Auditor needs of its node. The functions are called from any
-// goroutine and return at once.
+// Options connects an Auditor to its node. The functions may be called from any goroutine and must
+// not block.
 type Options struct {
 	Self       paxos.NodeID
 	Server     Server
@@ -73,9 +74,9 @@ type Options struct {
 	Peers      *peers.Peers
 	State      func() State
 	Settings   func() config.Audit
-	// Readable reports that every member reads notices of the log.
+	// Readable reports whether all members support notices in the log.
 	Readable func() bool
-	// Record tells all members what happened.
+	// Record publishes an event to all members.
 	Record func(events.Event)
 	// CommitTime is the present commit latency; 0 if it is unknown.
 	CommitTime func() time.Duration
@@ -93,21 +94,21 @@ type Options struct {
 	Logger  *slog.Logger
 }
 
-// tick is how often a master looks whether a pass or an altered table is due.
+// tick is the interval at which the master checks whether a pass or an altered table is due.
 const tick = 500 * time.Millisecond
 
-// Auditor is one member's part in audits: it answers the master's rounds, and begins them
+// Auditor runs one member's part of audits. It takes part in the master's rounds, and starts rounds
 // while this node is the master. It is safe for concurrent use.
 type Auditor struct {
 	Eligibility Eligibility
 
 	o        Options
-	running  context.Context // of the node
-	member   member
-	requests chan passRequest // has room for a few
-	one      chan struct{}    // holds something while a step of a pass is under way
-	soon     atomic.Bool      // a pass is due at once
-	passes   atomic.Uint64    // counts them
+	running  context.Context // the node's lifetime
+	rounds   roundTracker
+	requests chan passRequest // buffered
+	stepLock chan struct{}    // semaphore, held during a step of a pass
+	soon     atomic.Bool      // a pass is due immediately
+	passes   atomic.Uint64    // number of passes started
 	altered  *alteredTables
 	pacer    pacer
 	claims   claims
@@ -115,13 +116,13 @@ type Auditor struct {
 	listed    atomic.Pointer[tableList]
 	progress  atomic.Pointer[api.AuditProgress]
 	repaired  atomic.Pointer[api.Repaired]
-	recording atomic.Pointer[Recording] // nil: what is found is not recorded
+	recording atomic.Pointer[Recording] // nil if results are not being recorded
 }
 
 // passRequest asks for a pass.
 type passRequest struct {
 	api.AuditRequest
-	answer chan outcome // has room for one
+	answer chan outcome // buffered for one result
 }
 
 type outcome struct {
@@ -129,10 +130,9 @@ type outcome struct {
 	err error
 }
 
-// New returns the auditor of a node that runs until ctx ends, and has the peers' calls
-// answered.
+// New returns the Auditor of a node that runs until ctx ends, and registers its RPC handlers.
 func New(ctx context.Context, o Options) *Auditor {
-	a := &Auditor{o: o, running: ctx, requests: make(chan passRequest, 8), one: make(chan struct{}, 1), altered: newAlteredTables()}
+	a := &Auditor{o: o, running: ctx, requests: make(chan passRequest, 8), stepLock: make(chan struct{}, 1), altered: newAlteredTables()}
 	a.Eligibility.a = a
 	a.Eligibility.findings.load(o.Findings)
 	a.Eligibility.overwritten.dir, a.Eligibility.overwritten.limit = o.Overwritten, maxOverwritten
@@ -149,16 +149,18 @@ func New(ctx context.Context, o Options) *Auditor {
 	return a
 }
 
-// Observe takes each statement of the log, before any server commits it. It returns at once.
+// Observe must be called with each statement in the log, before any server commits it. It does not
+// block.
 func (a *Auditor) Observe(s journal.Statement) {
-	a.member.observe(s.Query)
+	a.rounds.observe(s.Query)
 	a.altered.observe(s, time.Now())
 	if len(a.Eligibility.findings.where(differs)) > 0 {
 		a.Eligibility.findings.renamed(alterationsOf(s.Query))
 	}
 }
 
-// Repaired is what this member has taken from the master; nil if nothing.
+// Repaired summarizes the rows that this member has copied from the master, or returns nil if there
+// are none.
 func (a *Auditor) Repaired() *api.Repaired { return a.repaired.Load() }
 
 // Serve runs passes and compares altered tables while this node is the master, until ctx ends.
@@ -225,7 +227,7 @@ func (a *Auditor) due(ctx context.Context, s *schedule, now time.Time) (*checkpo
 	return nil, false
 }
 
-// Now runs a pass at once and returns what it found; it may be asked of any member.
+// Now runs a pass immediately and returns its result. It can be called on any member.
 func (a *Auditor) Now(ctx context.Context, req api.AuditRequest) (api.AuditResult, error) {
 	leader := a.o.Membership.Leadership().Leader
 	if leader == 0 {

@@ -102,7 +102,7 @@ func (r *reader) extent(ctx context.Context, p Piece) (extent, Sum, error) {
 	return e, sum, nil
 }
 
-// sum is SumUp.
+// sum implements SumUp.
 func (r *reader) sum(ctx context.Context, p Piece) (Sum, error) {
 	e, sum, err := r.extent(ctx, p)
 	if err != nil || sum != (Sum{}) {
@@ -117,11 +117,11 @@ func (r *reader) sum(ctx context.Context, p Piece) (Sum, error) {
 
 // sumAll computes the checksums of chunks, and pauses between them to read at most rate rows per
 // second. With naming, it also lists the objects in chunks that have a rule, up to a size limit.
-func (r *reader) sumAll(ctx context.Context, pieces []Piece, rate int, naming bool) (Result, error) {
-	res, room := Result{}, maxNamesBytes
+func (r *reader) sumAll(ctx context.Context, chunks []Piece, rate int, naming bool) (Result, error) {
+	res, budget := Result{}, maxNamesBytes
 	locked := map[Table]bool{}
 	r.definition = table.Definition{}
-	for i, p := range pieces {
+	for i, p := range chunks {
 		began := time.Now()
 		var sum Sum
 		var names []Named
@@ -143,7 +143,7 @@ func (r *reader) sumAll(ctx context.Context, pieces []Piece, rate int, naming bo
 		}
 		res.Sums = append(res.Sums, sum)
 		if naming && p.Rule != "" && sum.Unknown == "" {
-			if room -= sizeOf(names); room >= 0 {
+			if budget -= sizeOf(names); budget >= 0 {
 				if res.Named == nil {
 					res.Named = map[int][]Named{}
 				}
@@ -151,7 +151,7 @@ func (r *reader) sumAll(ctx context.Context, pieces []Piece, rate int, naming bo
 			}
 		}
 		pause := time.Duration(sum.Rows)*time.Second/time.Duration(max(rate, 1)) - time.Since(began)
-		if i == len(pieces)-1 || p.Rule != "" { // a source is not divided, so its pause follows the round
+		if i == len(chunks)-1 || p.Rule != "" { // a source is not divided, so its pause follows the round
 			continue
 		}
 		if err := retry.Sleep(ctx, pause); err != nil {

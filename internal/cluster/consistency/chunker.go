@@ -66,7 +66,7 @@ func (c *chunker) next(ctx context.Context, s Session, from Cursor, size int) (p
 		return p, size, nil
 	}
 	f := p.Filter()
-	if err := one(ctx, s, &rows, "SELECT COUNT(*) FROM ("+c.Select("1", f)+" LIMIT "+strconv.Itoa(WholeRows+1)+") x", f.Args...); err != nil {
+	if err := queryValue(ctx, s, &rows, "SELECT COUNT(*) FROM ("+c.Select("1", f)+" LIMIT "+strconv.Itoa(WholeRows+1)+") x", f.Args...); err != nil {
 		return p, 0, fmt.Errorf("count the rows of %v: %w", p.Table, err)
 	}
 	p.Large = rows > WholeRows
@@ -102,8 +102,8 @@ func (c *chunker) bound(ctx context.Context, s Session, p Piece, size int) (key 
 	return key, err
 }
 
-// split divides a chunk into about so many parts. It returns nothing if the chunk has no key, or
-// only one value of it.
+// split divides a chunk into about the given number of parts. It returns nil if the chunk has no
+// key, or only one key value.
 func split(ctx context.Context, s Session, p Piece, parts int) ([]Piece, error) {
 	e, sum, err := extentOf(ctx, s, p)
 	if err != nil || sum != (Sum{}) || len(p.Key) == 0 {

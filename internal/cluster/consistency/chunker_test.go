@@ -121,17 +121,18 @@ func TestChunks(t *testing.T) {
 	const rows, size = 3000, 60
 	for n, shape := range keyShapes {
 		of := Table{"one", fmt.Sprint("t", n)}
-		tablegen.Exec(t, conn, "CREATE TABLE "+name(of)+" ("+shape.columns, "INSERT INTO "+name(of)+" SELECT "+shape.values+" FROM "+numbers(rows/1000), "ANALYZE TABLE "+name(of))
-		var pieces []Piece
+		tablegen.Exec(t, conn, "CREATE TABLE "+name(of)+" ("+shape.columns,
+			"INSERT INTO "+name(of)+" SELECT "+shape.values+" FROM "+numbers(rows/1000), "ANALYZE TABLE "+name(of))
+		var chunks []Piece
 		var covered uint64
 		read := rowsRead(t, conn, func() {
-			eachChunk(t, conn, of, true, size, func(_ *chunker, p Piece, sum Sum) { pieces, covered = append(pieces, p), covered+sum.Rows })
+			eachChunk(t, conn, of, true, size, func(_ *chunker, p Piece, sum Sum) { chunks, covered = append(chunks, p), covered+sum.Rows })
 		})
 		// A row is read to find a bound, for its checksum and from a derived table, and perhaps twice to count it.
-		if covered != rows || len(pieces) < rows/size/2 || read > 6*rows {
-			t.Errorf("(%s: %d chunks cover %d of %d rows, and the server has read %d", shape.columns, len(pieces), covered, rows, read)
+		if covered != rows || len(chunks) < rows/size/2 || read > 6*rows {
+			t.Errorf("(%s: %d chunks cover %d of %d rows, and the server has read %d", shape.columns, len(chunks), covered, rows, read)
 		}
-		requireSplit(t, conn, pieces[len(pieces)/2])
+		requireSplit(t, conn, chunks[len(chunks)/2])
 		covered = 0
 		eachChunk(t, conn, of, false, 10*size, func(c *chunker, p Piece, sum Sum) {
 			covered += sum.Rows
@@ -211,13 +212,13 @@ func largeChunkHasItsOwnRound(t *testing.T, conn *sql.Conn) {
 		var got string
 		for !p.done() {
 			announced := p.from.Large
-			pieces, err := (&cutter{pass: p, maxWork: firstWork, extended: extended}).cut(t.Context())
-			if err != nil || anyLarge(pieces) != announced {
-				t.Fatalf("got %v, %v", pieces, err)
+			chunks, err := (&roundBuilder{pass: p, maxWork: firstWork, extended: extended}).build(t.Context())
+			if err != nil || anyLarge(chunks) != announced {
+				t.Fatalf("got %v, %v", chunks, err)
 			}
 			var names []string
-			for _, piece := range pieces {
-				names = append(names, piece.Name)
+			for _, chunk := range chunks {
+				names = append(names, chunk.Name)
 			}
 			got += fmt.Sprint(names)
 		}
@@ -236,13 +237,14 @@ func roundsFollowTheRate(t *testing.T, conn *sql.Conn) {
 	for _, c := range []struct {
 		of                Table
 		rate, work, round int
-	}{{Table{"one", "t0"}, 1, firstWork, 1}, {Table{"one", "t0"}, 5000, firstWork, 5}, {Table{"one", "t0"}, 1 << 30, 1 << 30, MaxPieces}, {Table{"two", "wide"}, 1 << 30, firstWork, 13}} {
+	}{{Table{"one", "t0"}, 1, firstWork, 1}, {Table{"one", "t0"}, 5000, firstWork, 5},
+		{Table{"one", "t0"}, 1 << 30, 1 << 30, MaxPieces}, {Table{"two", "wide"}, 1 << 30, firstWork, 13}} {
 		p := &pass{tables: slices.Repeat([]Table{c.of}, 2*MaxPieces), session: &reader{Session: conn}, rate: c.rate}
-		pieces, err := (&cutter{pass: p, maxWork: c.work}).cut(t.Context())
-		text, encodeErr := (&Round{ID: "x", Pieces: pieces}).Encode()
+		chunks, err := (&roundBuilder{pass: p, maxWork: c.work}).build(t.Context())
+		text, encodeErr := (&Round{ID: "x", Pieces: chunks}).Encode()
 		_, decodeErr := DecodeRound(text)
-		if err := errors.Join(err, encodeErr, decodeErr); err != nil || len(pieces) == 0 || len(pieces) > c.round || (p.next == len(pieces)) != (c.round == MaxPieces) {
-			t.Errorf("%+v: %d chunks of %d tables, %v", c, len(pieces), p.next, err)
+		if err := errors.Join(err, encodeErr, decodeErr); err != nil || len(chunks) == 0 || len(chunks) > c.round || (p.next == len(chunks)) != (c.round == MaxPieces) {
+			t.Errorf("%+v: %d chunks of %d tables, %v", c, len(chunks), p.next, err)
 		}
 	}
 }
@@ -251,7 +253,8 @@ func roundsFollowTheRate(t *testing.T, conn *sql.Conn) {
 // its chunks than to run CHECKSUM TABLE. The table has a million rows like TPC-C's order lines.
 func BenchmarkChecksum(b *testing.B) {
 	s := mysqltest.Start(b, mysqltest.Options{Params: "interpolateParams=true", Args: []string{"--innodb-buffer-pool-size=256M", "--skip-log-bin"}})
-	s.Exec(b, "CREATE DATABASE s", "CREATE TABLE s.t (w INT, d INT, o INT, item INT, at DATETIME, quantity INT, amount DECIMAL(6,2), info CHAR(24), PRIMARY KEY (w, d, o))",
+	s.Exec(b, "CREATE DATABASE s",
+		"CREATE TABLE s.t (w INT, d INT, o INT, item INT, at DATETIME, quantity INT, amount DECIMAL(6,2), info CHAR(24), PRIMARY KEY (w, d, o))",
 		"INSERT INTO s.t SELECT 1, i DIV 100000, i % 100000, i, NOW(), i % 7, i % 999 / 4, LEFT(SHA2(i, 256), 24) FROM "+numbers(1000)+" ORDER BY i")
 	conn, err := s.DB.Conn(b.Context())
 	if err != nil {

@@ -28,14 +28,15 @@ func definitionsOf(ctx context.Context, s Session, t Table) (map[string]string, 
 	return found, nil
 }
 
-// redefine gives columns the master's expressions, and reports whether others stood there: a
-// server writes some settings of the session into them, as WEEK(d) becomes week(d, 3).
+// redefine replaces column expressions with the master's, and reports whether any differed. They
+// can differ because the server embeds some session settings in them: WEEK(d) becomes week(d, 3),
+// for example.
 func (r *repair) redefine(ctx context.Context, master RowSums) (bool, error) {
-	e, sum, err := extentOf(ctx, r.s, r.piece)
+	e, sum, err := extentOf(ctx, r.s, r.chunk)
 	if err != nil || sum != (Sum{}) || e.shape != master.Sum.Shape || (Sum{Computed: e.computed}).same(Sum{Computed: master.Sum.Computed}) {
 		return false, err
 	}
-	own, err := definitionsOf(ctx, r.s, r.piece.Table)
+	own, err := definitionsOf(ctx, r.s, r.chunk.Table)
 	if err != nil {
 		return false, err
 	}
@@ -46,7 +47,7 @@ func (r *repair) redefine(ctx context.Context, master RowSums) (bool, error) {
 		}
 	}
 	if len(changes) == 0 {
-		return false, errNotTaken
+		return false, errStillDiffers
 	}
 	if err := r.begin(); err != nil {
 		return false, err
@@ -54,5 +55,5 @@ func (r *repair) redefine(ctx context.Context, master RowSums) (bool, error) {
 	if err := r.guards.Keep(r.comment("the columns were defined as " + strings.Join(before, ", "))); err != nil {
 		return false, err
 	}
-	return true, r.exec(ctx, "ALTER TABLE "+name(r.piece.Table)+" "+strings.Join(changes, ", "))
+	return true, r.exec(ctx, "ALTER TABLE "+name(r.chunk.Table)+" "+strings.Join(changes, ", "))
 }

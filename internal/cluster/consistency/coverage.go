@@ -11,14 +11,14 @@ import (
 // maxSkipped limits the reasons in a result, which must fit into one message.
 const maxSkipped = 1000
 
-// noResult stands for a member that agreed to a round and then failed.
-func noResult(node paxos.NodeID, pieces int, err error) Result {
-	return Result{Node: node, Sums: slices.Repeat([]Sum{{Unknown: fmt.Sprintf("no checksums were returned: %v", err)}}, pieces)}
+// noResult returns the placeholder result for a member that agreed to a round and then failed.
+func noResult(node paxos.NodeID, chunks int, err error) Result {
+	return Result{Node: node, Sums: slices.Repeat([]Sum{{Unknown: fmt.Sprintf("no checksums were returned: %v", err)}}, chunks)}
 }
 
 // unknown returns the indexes of the chunks whose missing checksum is a reason to repeat them.
-func unknown(pieces []Piece, results []Result) (at []int) {
-	for i := range pieces {
+func unknown(chunks []Piece, results []Result) (at []int) {
+	for i := range chunks {
 		if slices.ContainsFunc(results, func(r Result) bool { return r.Sums[i].Unknown != "" && !r.Sums[i].unsupported() }) {
 			at = append(at, i)
 		}
@@ -48,17 +48,17 @@ func merge(results, later []Result, at []int) {
 }
 
 // requireIdle fails if a chunk of new data was busy: its verification is retried, not skipped.
-func (p *pass) requireIdle(pieces []Piece, results []Result) error {
+func (p *pass) requireIdle(chunks []Piece, results []Result) error {
 	for _, r := range results {
 		if i := slices.IndexFunc(r.Sums, Sum.busy); i >= 0 && p.only != 0 {
-			return fmt.Errorf("compare %v on node %d: %s", pieces[i].Table, r.Node, r.Sums[i].Unknown)
+			return fmt.Errorf("compare %v on node %d: %s", chunks[i].Table, r.Node, r.Sums[i].Unknown)
 		}
 	}
 	return nil
 }
 
-// note takes in the results of the first round of a step, or of the second.
-func (s *stepResult) note(pieces []Piece, results []Result, second bool) {
+// note records the results of the first or the second round of a step.
+func (s *stepResult) note(chunks []Piece, results []Result, second bool) {
 	var present []paxos.NodeID
 	var most uint64
 	for _, r := range results {
@@ -74,7 +74,7 @@ func (s *stepResult) note(pieces []Piece, results []Result, second bool) {
 	s.agreed = slices.DeleteFunc(s.agreed, func(node paxos.NodeID) bool { return !slices.Contains(present, node) })
 	for _, r := range results {
 		if i := slices.IndexFunc(r.Sums, func(sum Sum) bool { return sum.Unknown != "" && !sum.unsupported() }); i >= 0 {
-			s.exclude(r.Node, fmt.Sprintf("%v on node %d: %s", pieces[i].Table, r.Node, r.Sums[i].Why(pieces[i])))
+			s.exclude(r.Node, fmt.Sprintf("%v on node %d: %s", chunks[i].Table, r.Node, r.Sums[i].Why(chunks[i])))
 		}
 	}
 }
@@ -83,22 +83,22 @@ func (s *stepResult) exclude(node paxos.NodeID, why string) {
 	s.agreed, s.gap = slices.DeleteFunc(s.agreed, func(n paxos.NodeID) bool { return n == node }), why
 }
 
-// noteGaps records who took part in a round, and each checksum that is missing.
-func (p *pass) noteGaps(pieces []Piece, results []Result) {
+// noteGaps records the members that took part in a round, and each missing checksum.
+func (p *pass) noteGaps(chunks []Piece, results []Result) {
 	p.rounds++
 	for _, r := range results {
 		if slices.ContainsFunc(r.Sums, func(s Sum) bool { return s.Unknown == "" }) {
 			p.nodes[r.Node]++
 		}
 		for i, s := range r.Sums {
-			switch why := s.Why(pieces[i]); {
+			switch why := s.Why(chunks[i]); {
 			case s.Indexes.Omitted != "":
-				p.miss(fmt.Sprintf("%v: %s", pieces[i].Table, s.Indexes.Omitted))
+				p.miss(fmt.Sprintf("%v: %s", chunks[i].Table, s.Indexes.Omitted))
 			case why == "":
-			case s.unsupported() || !pieces[i].ofTable():
+			case s.unsupported() || !chunks[i].ofTable():
 				p.skip(fmt.Sprintf("some accounts, definitions or indexes of node %d: %s", r.Node, why))
 			default:
-				p.miss(fmt.Sprintf("%v on node %d: %s", pieces[i].Table, r.Node, why))
+				p.miss(fmt.Sprintf("%v on node %d: %s", chunks[i].Table, r.Node, why))
 			}
 		}
 	}
@@ -106,9 +106,9 @@ func (p *pass) noteGaps(pieces []Piece, results []Result) {
 
 // unmatched returns the chunks whose indexes were not compared on some member, because they were
 // searched for other rows there than on the master.
-func (p *pass) unmatched(pieces []Piece, results []Result) (found []Piece) {
+func (p *pass) unmatched(chunks []Piece, results []Result) (found []Piece) {
 	master := slices.IndexFunc(results, func(r Result) bool { return r.Node == p.a.o.Self })
-	for i, piece := range pieces {
+	for i, chunk := range chunks {
 		if master < 0 || results[master].Sums[i].Unknown != "" {
 			continue
 		}
@@ -116,7 +116,7 @@ func (p *pass) unmatched(pieces []Piece, results []Result) (found []Piece) {
 			return r.Sums[i].Unknown == "" && r.Sums[i].Indexes.Searched != results[master].Sums[i].Indexes.Searched
 		}
 		if slices.ContainsFunc(results, other) {
-			found = append(found, piece)
+			found = append(found, chunk)
 		}
 	}
 	return found
@@ -155,14 +155,14 @@ func (p *pass) skip(why string) {
 }
 
 // count adds the master's rows of the chunks that were compared with at least one other member.
-func (p *pass) count(pieces []Piece, results []Result) {
+func (p *pass) count(chunks []Piece, results []Result) {
 	for _, own := range results {
 		if own.Node != p.a.o.Self {
 			continue
 		}
 		for i, s := range own.Sums {
 			compared := func(r Result) bool { return r.Node != own.Node && r.Sums[i].Unknown == "" }
-			if pieces[i].Rule == "" && slices.ContainsFunc(results, compared) {
+			if chunks[i].Rule == "" && slices.ContainsFunc(results, compared) {
 				p.res.Rows += s.Rows
 			}
 		}

@@ -13,7 +13,7 @@ import (
 // parameters, SQL modes, and the non-ASCII names and comments of clients that do not use UTF-8.
 const definitionRule = "definitions/1"
 
-// definitions are all that are compared. The first two columns name one.
+// definitions lists the sources of definitionRule. The first two columns identify an object.
 var definitions = []source{
 	{rule: definitionRule, Table: Table{"information_schema", "ROUTINES"}, where: schemaOf("routine_schema"),
 		columns: "routine_schema routine_name routine_type definer security_type sql_data_access is_deterministic routine_comment routine_definition " + clientCharset},
@@ -21,18 +21,18 @@ var definitions = []source{
 		columns: "trigger_schema trigger_name event_object_table event_manipulation action_timing action_order definer action_statement " + clientCharset},
 }
 
-// schemaOf leaves out the server's own schemas.
+// schemaOf excludes the system schemas.
 func schemaOf(column string) func(context.Context, Session) (string, error) {
 	return func(context.Context, Session) (string, error) {
 		return "t." + sqltext.Name(column) + " NOT IN (" + systemSchemas + ")", nil
 	}
 }
 
-// clientCharset is the column that says in which characters a definition was written.
+// clientCharset is the column that holds the character set in which a definition was written.
 const clientCharset = "character_set_client"
 
-// definitionLine makes a row of definitions what is compared, and reports false for one
-// that is not.
+// definitionLine converts a row of definitions into the line that is compared. It returns false if
+// the row is excluded.
 func definitionLine(r row) (Line, bool) {
 	kind, foreign := "trigger", !strings.HasPrefix(r.value(clientCharset), "utf8")
 	if k := r.value("routine_type"); k != "" {

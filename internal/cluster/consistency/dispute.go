@@ -60,20 +60,20 @@ func (p arbiter) explained(t Table) bool {
 
 // undisputed returns the differences of the second comparison that may be repaired. It records new
 // disputes, and skips the rest of a disputed table.
-func (p arbiter) undisputed(pieces []Piece, first, second []Difference) ([]Difference, error) {
+func (p arbiter) undisputed(chunks []Piece, first, second []Difference) ([]Difference, error) {
 	stopped := map[Table]bool{}
 	for _, d := range second {
-		piece := pieces[d.Piece]
+		chunk := chunks[d.Piece]
 		i := slices.IndexFunc(first, func(f Difference) bool { return f.Piece == d.Piece })
-		if i < 0 || stopped[piece.Table] {
+		if i < 0 || stopped[chunk.Table] {
 			continue
 		}
 		if first[i].Outvoted && !d.Outvoted {
 			d = first[i] // a follower has missed the second round
 		}
-		if p.a.Eligibility.disputes(piece.Table) || d.Outvoted && !p.explained(piece.Table) {
-			stopped[piece.Table] = true
-			p.dispute(piece, &d)
+		if p.a.Eligibility.disputes(chunk.Table) || d.Outvoted && !p.explained(chunk.Table) {
+			stopped[chunk.Table] = true
+			p.dispute(chunk, &d)
 		}
 	}
 	if t, within := p.current(); within && stopped[t] {
@@ -84,17 +84,17 @@ func (p arbiter) undisputed(pieces []Piece, first, second []Difference) ([]Diffe
 			return nil, fmt.Errorf("repair %v: followers agree against the master, and an operator must decide; see master_outvoted in 'phxsql status'", t)
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(second), func(d Difference) bool { return stopped[pieces[d.Piece].Table] }), nil
+	return slices.DeleteFunc(slices.Clone(second), func(d Difference) bool { return stopped[chunks[d.Piece].Table] }), nil
 }
 
 // dispute reports a disputed table.
-func (p arbiter) dispute(piece Piece, d *Difference) {
-	a, name, place := p.a, piece.Table.String(), d.Place(piece)
+func (p arbiter) dispute(chunk Piece, d *Difference) {
+	a, name, place := p.a, chunk.Table.String(), d.Place(chunk)
 	for _, node := range d.Wrong {
 		p.res.Diverged = append(p.res.Diverged, api.AuditDivergence{Node: node, Undecided: true, Outvoted: true, Tables: []string{name}, Where: place})
 	}
-	a.altered.forget(piece.Table) // a switchover is one way to decide, and must not wait for the table
-	if !a.Eligibility.findings.add(finding{Table: piece.Table, Disputed: true, Reason: fmt.Sprintf("nodes %v agreed against node %d", d.Wrong, a.o.Self)}) {
+	a.altered.forget(chunk.Table) // a switchover is one way to decide, and must not wait for the table
+	if !a.Eligibility.findings.add(finding{Table: chunk.Table, Disputed: true, Reason: fmt.Sprintf("nodes %v agreed against node %d", d.Wrong, a.o.Self)}) {
 		return
 	}
 	a.Eligibility.saveFindings()

@@ -15,8 +15,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// callDiffers tells a member that a difference is confirmed: differsRequest -> nothing. The answer
-// means that it is out of service, durably.
+// callDiffers (differsRequest -> nothing) notifies a member of a confirmed difference. The response
+// means that the member is durably out of service.
 const callDiffers = "audit_differs"
 
 type differsRequest struct {
@@ -32,9 +32,9 @@ type Eligibility struct {
 	recheckWaits atomic.Pointer[string]
 }
 
-// Differences returns why this member's data is known to differ from the master's, or "". Master
-// reports that another member is serving: tables in which this one was outvoted differ from then on.
-// It returns at once.
+// Differences returns why this member's data is known to differ from the master's, or "". master is
+// set if another member is the master; tables in which this one was outvoted then count as
+// differing. It does not block.
 func (e *Eligibility) Differences(master bool) string {
 	list := e.findings.where(func(f finding) bool { return master || differs(f) })
 	if len(list) == 0 {
@@ -82,7 +82,8 @@ func (e *Eligibility) withdraw(ctx context.Context, list ...finding) error {
 	if len(added) > 0 {
 		reason := "its data differs from the master's in " + summary(added)
 		e.a.o.Logger.Warn("member is out of service", telemetry.KeyReason, reason)
-		e.a.o.Record(events.Event{Kind: events.Ineligible, Cause: events.CauseDiverged, Reason: reason + "; it serves no reads and is not promoted until it has been repaired"})
+		e.a.o.Record(events.Event{Kind: events.Ineligible, Cause: events.CauseDiverged,
+			Reason: reason + "; it serves no reads and is not promoted until it has been repaired"})
 	}
 	if err := e.findings.save(); err != nil {
 		return err
@@ -99,14 +100,14 @@ func (e *Eligibility) onDiffers(ctx context.Context, _ paxos.NodeID, req differs
 	return peers.Nothing{}, e.withdraw(ctx, req.Findings...)
 }
 
-// announce tells members which of their tables differ. One that misses this, or gets it from a master
-// of an earlier release, still withdraws before it repairs a row.
+// announce tells members which of their tables differ. A member that misses the call, or whose
+// master runs an earlier release, still withdraws before it repairs a row.
 func (p *pass) announce(ctx context.Context, verdicts []Verdict) {
 	for _, v := range verdicts {
 		var req differsRequest
-		for _, piece := range v.Where {
-			if !slices.ContainsFunc(req.Findings, func(f finding) bool { return f.Table == piece.Table }) {
-				req.Findings = append(req.Findings, finding{Table: piece.Table, Reason: "found by a consistency check", Explained: (arbiter{p}).explained(piece.Table)})
+		for _, chunk := range v.Where {
+			if !slices.ContainsFunc(req.Findings, func(f finding) bool { return f.Table == chunk.Table }) {
+				req.Findings = append(req.Findings, finding{Table: chunk.Table, Reason: "found by a consistency check", Explained: (arbiter{p}).explained(chunk.Table)})
 			}
 		}
 		ctx, cancel := context.WithTimeout(ctx, prepareLimit)

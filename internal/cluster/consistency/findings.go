@@ -40,9 +40,9 @@ func (f finding) name() string {
 	return f.String()
 }
 
-// findings is what checks have found out about this member's data. Its file is in the server's data
-// directory, so it stays with the data that it describes. Changes take effect at once, and are durable
-// after save. It is safe for concurrent use.
+// findings holds the results of checks on this member's data. Its file is in the server's data
+// directory, so it stays with the data that it describes. Changes take effect immediately, and are
+// durable after save. It is safe for concurrent use.
 type findings struct {
 	path string // empty: nothing is stored
 
@@ -149,8 +149,8 @@ func (f *findings) where(match func(finding) bool) []finding {
 func differs(f finding) bool  { return !f.Disputed }
 func disputed(f finding) bool { return f.Disputed }
 
-// renamed follows rows that differ into a table with another name. Statements give only folded names,
-// so every table must be compared.
+// renamed handles the renaming of a differing table. Statements provide only folded names, so all
+// tables must then be compared.
 func (f *findings) renamed(list []alteration) {
 	for _, a := range list {
 		if a.from == (Table{}) {

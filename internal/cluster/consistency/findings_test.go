@@ -55,7 +55,7 @@ func TestFindingsLastUntilACleanRecheck(t *testing.T) {
 
 func TestDisputes(t *testing.T) {
 	items := Table{"s", "items"}
-	pieces := []Piece{{Table: items}}
+	chunks := []Piece{{Table: items}}
 	both := []Difference{{Wrong: []paxos.NodeID{2, 3}, Outvoted: true}}
 	one := []Difference{{Wrong: []paxos.NodeID{2}}}
 	ddl := func(p *pass) { p.a.altered.put(&alteredTable{name: items, ddl: true, risk: riskValues}) }
@@ -72,11 +72,11 @@ func TestDisputes(t *testing.T) {
 		"DDL under another master": {func(p *pass) { p.yielded = []Table{items} }, both, both, true},
 		"accepted":                 {func(p *pass) { p.accept = []string{"s.items"} }, both, both, true},
 		"another table accepted":   {func(p *pass) { p.accept = []string{"s.other"} }, both, both, false},
-		"DDL after a dispute":      {func(p *pass) { (arbiter{p}).dispute(pieces[0], &both[0]); ddl(p) }, one, one, false},
+		"DDL after a dispute":      {func(p *pass) { (arbiter{p}).dispute(chunks[0], &both[0]); ddl(p) }, one, one, false},
 	} {
 		p := &pass{a: auditorWith("")}
 		c.prepare(p)
-		left, err := (arbiter{p}).undisputed(pieces, c.first, c.second)
+		left, err := (arbiter{p}).undisputed(chunks, c.first, c.second)
 		_, reported := p.a.Eligibility.Problem()
 		if err != nil || (len(left) > 0) != c.repaired || reported == c.repaired {
 			t.Errorf("%s: to repair %v, reported %v, %v", name, left, reported, err)

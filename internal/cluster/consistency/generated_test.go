@@ -29,10 +29,10 @@ func loggingServer(t *testing.T) (conn, master *sql.Conn) {
 }
 
 // smallChunks divides a table into chunks of two rows, and checks that they cover each row once.
-func smallChunks(t *testing.T, conn *sql.Conn, of Table, rows int) (pieces []Piece) {
+func smallChunks(t *testing.T, conn *sql.Conn, of Table, rows int) (chunks []Piece) {
 	t.Helper()
 	covered := 0
-	for at := (Cursor{Table: of}); len(pieces) <= rows; {
+	for at := (Cursor{Table: of}); len(chunks) <= rows; {
 		p, ok, why, err := NextOf(t.Context(), conn, at, 2)
 		if err != nil || !ok {
 			t.Fatal(why, err)
@@ -41,31 +41,31 @@ func smallChunks(t *testing.T, conn *sql.Conn, of Table, rows int) (pieces []Pie
 		if err != nil || sum.Unknown != "" {
 			t.Fatalf("%v: %+v, %v", p, sum, err)
 		}
-		pieces, covered = append(pieces, p), covered+int(sum.Rows)
+		chunks, covered = append(chunks, p), covered+int(sum.Rows)
 		if at.Key, at.After = p.Key, p.Through; p.Through == nil {
 			break
 		}
 	}
-	if covered != rows || pieces[len(pieces)-1].Through != nil {
-		t.Fatalf("the chunks cover %d of %d rows: %v", covered, rows, pieces)
+	if covered != rows || chunks[len(chunks)-1].Through != nil {
+		t.Fatalf("the chunks cover %d of %d rows: %v", covered, rows, chunks)
 	}
-	return pieces
+	return chunks
 }
 
 // repairChunks repairs chunks of the schema two, and reports whether any row differed.
-func repairChunks(t *testing.T, conn, master *sql.Conn, pieces []Piece) bool {
+func repairChunks(t *testing.T, conn, master *sql.Conn, chunks []Piece) bool {
 	t.Helper()
-	for i := range pieces {
-		pieces[i].Schema = "two"
+	for i := range chunks {
+		chunks[i].Schema = "two"
 	}
 	tablegen.Exec(t, conn, Settings, RepairSettings)
-	res, err := Repair(t.Context(), conn, pieces, shown{master, pieces}, time.Now().Add(time.Hour), unguarded)
+	res, err := Repair(t.Context(), conn, chunks, localMaster{master, chunks}, time.Now().Add(time.Hour), unguarded)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for i, r := range res.Repaired {
 		if r.Failed+r.Later != "" {
-			t.Fatalf("%v: %+v", pieces[i], r)
+			t.Fatalf("%v: %+v", chunks[i], r)
 		}
 	}
 	return len(res.Repaired) > 0
@@ -80,13 +80,13 @@ func TestRepairOfGeneratedTables(t *testing.T) {
 		g.Create(t, conn, "two")
 		defer g.Drop(t, conn, "one", "two")
 		want := tablegen.Images(t, conn, "one", g.Name)
-		pieces := smallChunks(t, master, Table{"one", g.Name}, len(want))
+		chunks := smallChunks(t, master, Table{"one", g.Name}, len(want))
 		changes := g.Changes("two")
 		trigger := "CREATE TRIGGER two.reject BEFORE INSERT ON " + g.Quoted("two") + " FOR EACH ROW SIGNAL SQLSTATE '45000'"
 		for _, statements := range [][]string{nil, {changes[0]}, {changes[len(changes)/2], trigger}} {
 			tablegen.Exec(t, conn, statements...)
 			differs := !slices.Equal(want, tablegen.Images(t, conn, "two", g.Name))
-			if repaired := repairChunks(t, conn, master, pieces); repaired != differs {
+			if repaired := repairChunks(t, conn, master, chunks); repaired != differs {
 				t.Fatalf("%.300s: the row images differ: %v, repaired: %v", statements, differs, repaired)
 			}
 			tablegen.RequireEqual(t, want, tablegen.Images(t, conn, "two", g.Name))

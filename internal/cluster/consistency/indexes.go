@@ -60,7 +60,7 @@ func sumIndexes(ctx context.Context, s *reader, p Piece) (Sum, []Named, error) {
 	if err != nil || sum.Unknown != "" {
 		return sum, nil, err
 	}
-	if sum.Missing { // the chunk of the rows reports that
+	if sum.Missing { // the corresponding row chunk reports the missing table
 		return Sum{}, nil, nil
 	}
 	names := map[string]uint64{}

@@ -92,7 +92,8 @@ func (p *prober) sample(ctx context.Context, x index) (*keySample, error) {
 		leading.Columns = append(leading.Columns, k.column)
 	}
 	// Without a clustered key, MySQL 9.7 ends a search at an entry that was written in another time zone.
-	if len(p.clustered) == 0 && slices.ContainsFunc(p.Columns, func(c table.Column) bool { return isTimestamp(c) && strings.Contains(value, sqltext.Name(c.Name)) }) {
+	if len(p.clustered) == 0 && slices.ContainsFunc(p.Columns,
+		func(c table.Column) bool { return isTimestamp(c) && strings.Contains(value, sqltext.Name(c.Name)) }) {
 		return nil, errUnsearchable
 	}
 	if x.spatial {

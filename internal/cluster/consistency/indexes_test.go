@@ -46,29 +46,29 @@ func indexColumns(t *testing.T, conn *sql.Conn, name string) {
 	}
 }
 
-// indexPieces returns the chunks with which a pass compares the indexes of a table.
-func indexPieces(t *testing.T, conn *sql.Conn, of Table) (all []Piece) {
+// indexChunks returns the chunks with which a pass compares the indexes of a table.
+func indexChunks(t *testing.T, conn *sql.Conn, of Table) (all []Piece) {
 	t.Helper()
 	for p := (&pass{tables: []Table{of}, session: &reader{Session: conn}, rate: 5000}); !p.done(); {
-		pieces, err := (&cutter{pass: p, maxWork: firstWork, extended: true, indexes: true}).cut(t.Context())
+		chunks, err := (&roundBuilder{pass: p, maxWork: firstWork, extended: true, indexes: true}).build(t.Context())
 		if err != nil || p.res.Incomplete {
 			t.Fatal(err, p.res.Skipped)
 		}
-		all = append(all, slices.DeleteFunc(pieces, func(p Piece) bool { return p.Rule != indexRule })...)
+		all = append(all, slices.DeleteFunc(chunks, func(p Piece) bool { return p.Rule != indexRule })...)
 	}
 	return all
 }
 
 // searchIndexes requires that every index can be searched.
-func searchIndexes(t *testing.T, conn *sql.Conn, pieces []Piece) Result {
+func searchIndexes(t *testing.T, conn *sql.Conn, chunks []Piece) Result {
 	t.Helper()
-	res, err := (&reader{Session: conn}).sumAll(t.Context(), pieces, 1e9, true)
+	res, err := (&reader{Session: conn}).sumAll(t.Context(), chunks, 1e9, true)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for i, s := range res.Sums {
 		if s.Unknown+s.Indexes.Omitted != "" {
-			t.Fatalf("%v: %+v", pieces[i].Table, s)
+			t.Fatalf("%v: %+v", chunks[i].Table, s)
 		}
 	}
 	return res
@@ -77,18 +77,18 @@ func searchIndexes(t *testing.T, conn *sql.Conn, pieces []Piece) Result {
 // compareIndexes compares a table in the schemas one and two, and names what differs.
 func compareIndexes(t *testing.T, conn *sql.Conn, name string) string {
 	t.Helper()
-	pieces := indexPieces(t, conn, Table{"one", name})
-	master := searchIndexes(t, conn, pieces)
-	for i := range pieces {
-		pieces[i].Schema = "two"
+	chunks := indexChunks(t, conn, Table{"one", name})
+	master := searchIndexes(t, conn, chunks)
+	for i := range chunks {
+		chunks[i].Schema = "two"
 	}
-	follower := searchIndexes(t, conn, pieces)
+	follower := searchIndexes(t, conn, chunks)
 	master.Node, follower.Node = 1, 2
 	var names []string
-	for _, d := range Judge(len(pieces), []Result{master, follower}, 1) {
-		names = append(names, d.Place(pieces[d.Piece]))
+	for _, d := range Judge(len(chunks), []Result{master, follower}, 1) {
+		names = append(names, d.Place(chunks[d.Piece]))
 	}
-	if (&pass{a: &Auditor{o: Options{Self: 1}}}).unmatched(pieces, []Result{master, follower}) != nil {
+	if (&pass{a: &Auditor{o: Options{Self: 1}}}).unmatched(chunks, []Result{master, follower}) != nil {
 		names = append(names, "other rows")
 	}
 	return strings.Join(slices.Compact(names), "; ")
@@ -152,9 +152,9 @@ func searchesAreLinear(t *testing.T, conn *sql.Conn) {
 			KEY ((CAST(j->'$.a' AS UNSIGNED ARRAY))), KEY (e, (CAST(j->'$.n' AS CHAR(9) ARRAY))), `+key+") CHARSET utf8mb4",
 			"INSERT INTO one."+name+` (i, e, f, s, l, j, g) SELECT i, IF(i % 2, 'a', NULL), 1 / 3, CONCAT('same', i), 'é',
 			JSON_OBJECT('a', JSON_ARRAY(0, i % 1100), 'n', 'é', 'd', '2026-01-02'), ST_SRID(POINT(i % 3, 1), 4326) FROM `+numbers(rows/1000))
-		pieces := indexPieces(t, conn, Table{"one", name})
-		if read := rowsRead(t, conn, func() { searchIndexes(t, conn, pieces) }); read > 10*rows*indexes || (len(pieces) > 1) != (name == "keyed") {
-			t.Errorf("%s: %d chunks read %d rows", name, len(pieces), read)
+		chunks := indexChunks(t, conn, Table{"one", name})
+		if read := rowsRead(t, conn, func() { searchIndexes(t, conn, chunks) }); read > 10*rows*indexes || (len(chunks) > 1) != (name == "keyed") {
+			t.Errorf("%s: %d chunks read %d rows", name, len(chunks), read)
 		}
 	}
 }
@@ -165,12 +165,12 @@ func searchesUseTheSnapshot(t *testing.T, conn, other *sql.Conn) {
 		tablegen.Exec(t, other, "SET time_zone = '+08:00'", "CREATE TABLE one."+name+` (i INT, n INT, ts TIMESTAMP, v DATE AS (ts), g POINT NOT NULL SRID 0,
 			KEY (v), KEY ((DAY(ts))), SPATIAL (g), `+key+")",
 			"INSERT INTO one."+name+" (i, n, ts, g) SELECT i, 0, FROM_UNIXTIME(1767297600 + i * 600), POINT(i % 50, 1) FROM "+numbers(1))
-		pieces := indexPieces(t, conn, Table{"one", name})
+		chunks := indexChunks(t, conn, Table{"one", name})
 		tablegen.Exec(t, conn, "START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY")
-		before := searchIndexes(t, conn, pieces)
+		before := searchIndexes(t, conn, chunks)
 		for _, change := range []string{"UPDATE %s SET n = 1", "UPDATE %s SET ts = ts + INTERVAL 9 HOUR, g = POINT(7, 7) WHERE i < 500", "DELETE FROM %s"} {
 			tablegen.Exec(t, other, fmt.Sprintf(change, "one."+name))
-			if after := searchIndexes(t, conn, pieces); !slices.Equal(before.Sums, after.Sums) {
+			if after := searchIndexes(t, conn, chunks); !slices.Equal(before.Sums, after.Sums) {
 				t.Errorf("%s, %s: got %v, want %v", name, change, after.Named, before.Named)
 			}
 		}

@@ -8,29 +8,31 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Difference is a piece that some members do not hold as the master does.
+// Difference describes a chunk in which some members differ from the master.
 type Difference struct {
+	// Piece is the index of the chunk in the round.
 	Piece int
 	Wrong []paxos.NodeID // ascending; never the master
-	Right []paxos.NodeID // ascending; the master, and who agrees with it
-	// Outvoted says that two or more followers agree with each other and not with the master, and
-	// that no more members are on the master's side.
+	Right []paxos.NodeID // ascending; the master and the members that match it
+	// Outvoted is set if two or more followers agree with each other but not with the master, and
+	// the master's side does not have more members.
 	Outvoted bool
-	// Names are what differs between a wrong member and a right one, if they have said it.
+	// Names lists the objects that differ between a wrong and a right member, if both reported
+	// them.
 	Names []string
 }
 
-// Judge holds the members' results against the master's. A piece that the master does not
-// know is no difference, whatever the others hold.
-func Judge(pieces int, results []Result, master paxos.NodeID) []Difference {
+// Judge compares the members' results with the master's. A chunk whose checksum is unknown on the
+// master is never a difference.
+func Judge(chunks int, results []Result, master paxos.NodeID) []Difference {
 	m := slices.IndexFunc(results, func(r Result) bool { return r.Node == master })
 	if m < 0 {
 		return nil
 	}
 	var all []Difference
-	for p := range min(pieces, len(results[m].Sums)) {
-		truth := results[m].Sums[p]
-		if truth.Unknown != "" {
+	for p := range min(chunks, len(results[m].Sums)) {
+		want := results[m].Sums[p]
+		if want.Unknown != "" {
 			continue
 		}
 		d := Difference{Piece: p}
@@ -38,7 +40,7 @@ func Judge(pieces int, results []Result, master paxos.NodeID) []Difference {
 		for _, r := range results {
 			switch {
 			case p >= len(r.Sums) || r.Sums[p].Unknown != "":
-			case r.Sums[p].same(truth):
+			case r.Sums[p].same(want):
 				d.Right = append(d.Right, r.Node)
 			default:
 				d.Wrong = append(d.Wrong, r.Node)
@@ -59,19 +61,19 @@ func Judge(pieces int, results []Result, master paxos.NodeID) []Difference {
 	return all
 }
 
-// name finds out what differs in a piece with a rule.
+// name determines which objects differ in a chunk with a rule.
 func (d *Difference) name(results []Result) {
-	said := map[paxos.NodeID][]Named{}
+	reported := map[paxos.NodeID][]Named{}
 	for _, r := range results {
 		if list, ok := r.Named[d.Piece]; ok {
-			said[r.Node] = list
+			reported[r.Node] = list
 		}
 	}
 	names := map[string]bool{}
 	for _, right := range d.Right {
 		for _, wrong := range d.Wrong {
-			a, known := said[right]
-			b, too := said[wrong]
+			a, known := reported[right]
+			b, too := reported[wrong]
 			if known && too {
 				for _, n := range differing(a, b) {
 					names[n] = true
@@ -82,7 +84,7 @@ func (d *Difference) name(results []Result) {
 	d.Names = slices.Sorted(maps.Keys(names))
 }
 
-// Place names what differs in the piece for people.
+// Place describes the location of the difference for display.
 func (d *Difference) Place(p Piece) string {
 	if len(d.Names) > 0 {
 		return Tell(d.Names)
@@ -90,12 +92,12 @@ func (d *Difference) Place(p Piece) string {
 	return p.String()
 }
 
-// Advise takes the differences of advisory pieces out of what two looks have found. It
-// returns what is left of the first look, and the advisory ones that both have found, as
-// the second one has.
-func Advise(pieces []Piece, first, second []Difference) (judged, advice []Difference) {
+// Advise separates advisory differences from the results of two comparisons. It returns the
+// non-advisory differences of the first, and the advisory ones that both found, as reported by the
+// second.
+func Advise(chunks []Piece, first, second []Difference) (judged, advice []Difference) {
 	for _, d := range first {
-		if !pieces[d.Piece].Advisory() {
+		if !chunks[d.Piece].Advisory() {
 			judged = append(judged, d)
 			continue
 		}
@@ -106,26 +108,26 @@ func Advise(pieces []Piece, first, second []Difference) (judged, advice []Differ
 	return judged, advice
 }
 
-// Verdict is what a pass has found about one member.
+// Verdict is a pass's result for one member.
 type Verdict struct {
 	Node     paxos.NodeID
 	Where    []Piece // in order
-	Place    string  // for people, in the first one
+	Place    string  // location of the first difference, for display
 	Right    []paxos.NodeID
-	Outvoted bool // in one of them
-	// Repaired counts the rows that the member has taken from the master. Failed is why it
-	// could not take all; empty: it holds what the master does.
+	Outvoted bool // in at least one chunk
+	// Repaired is the number of rows that the member copied from the master. Failed is why it could
+	// not repair all of them, or empty if there was no failure.
 	Repaired uint64
 	Failed   string
-	Kept     string // the member's file with the rows that it had before
+	Kept     string // the member's file of overwritten rows
 	failedAt time.Time
 	answered bool    // it took part in a repair
-	deferred []Table // that it could not repair for now
+	deferred []Table // tables whose repair was postponed
 }
 
-// Confirm returns the members that two looks at the same pieces, at two places of the
-// log, both found to differ. One look may have met a fault of a moment.
-func Confirm(pieces []Piece, first, second []Difference) []Verdict {
+// Confirm returns the members that differ in two comparisons of the same chunks at different log
+// positions. A single comparison may have hit a transient fault.
+func Confirm(chunks []Piece, first, second []Difference) []Verdict {
 	by := map[paxos.NodeID]*Verdict{}
 	for _, d := range second {
 		i := slices.IndexFunc(first, func(f Difference) bool { return f.Piece == d.Piece })
@@ -138,11 +140,11 @@ func Confirm(pieces []Piece, first, second []Difference) []Verdict {
 			}
 			v := by[id]
 			if v == nil {
-				v = &Verdict{Node: id, Right: d.Right, Place: d.Place(pieces[d.Piece])}
+				v = &Verdict{Node: id, Right: d.Right, Place: d.Place(chunks[d.Piece])}
 				by[id] = v
 			}
 			v.Outvoted = v.Outvoted || d.Outvoted
-			v.Where = append(v.Where, pieces[d.Piece])
+			v.Where = append(v.Where, chunks[d.Piece])
 		}
 	}
 	var all []Verdict

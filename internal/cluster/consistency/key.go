@@ -83,7 +83,7 @@ func readKeys(ctx context.Context, s Session, d table.Definition) (keys []chunkK
 }
 
 // chooseKey prefers a whole unique index to the leading columns of the primary key. Without
-// extended, it chooses only what members of earlier releases can read; see Piece.extended.
+// extended, it chooses only what members of earlier releases can read; see Chunk.extended.
 func chooseKey(keys []chunkKey, extended bool) (key chunkKey) {
 	if i := slices.IndexFunc(keys, func(k chunkKey) bool { return !k.partial && (extended || k.index == table.PrimaryKey) }); i >= 0 {
 		key = keys[i]

@@ -120,7 +120,7 @@ func (r *reader) abort(ctx context.Context) error {
 	defer end()
 	// The ID may belong to another session if the server has restarted.
 	var running bool
-	err = one(ctx, conn, &running, `SELECT EXISTS (SELECT 1 FROM information_schema.processlist
+	err = queryValue(ctx, conn, &running, `SELECT EXISTS (SELECT 1 FROM information_schema.processlist
 		WHERE id = ? AND id <> CONNECTION_ID() AND user = SUBSTRING_INDEX(USER(), '@', 1) AND info LIKE 'SELECT %COUNT(*)%')`, r.id)
 	if running {
 		_, err = conn.ExecContext(ctx, "KILL QUERY "+strconv.FormatUint(r.id, 10))
@@ -128,7 +128,7 @@ func (r *reader) abort(ctx context.Context) error {
 	return err
 }
 
-// watchLimit limits each statement of watch.
+// watchLimit is the timeout for each statement of watch.
 const watchLimit = 5 * time.Second
 
 // watch kills the reader's queries while a lock request for the table is pending, until running
@@ -151,7 +151,7 @@ func (r *reader) watch(running context.Context, t Table) (killed bool, err error
 	for {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(running), watchLimit)
 		var waits bool
-		if err = one(ctx, conn, &waits, query, args...); waits && running.Err() == nil {
+		if err = queryValue(ctx, conn, &waits, query, args...); waits && running.Err() == nil {
 			_, err = conn.ExecContext(ctx, "KILL QUERY "+strconv.FormatUint(r.id, 10))
 			killed = true
 		}

@@ -17,12 +17,12 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-type holder struct{ *mysqld.Server }
+type testDatabase struct{ *mysqld.Server }
 
-func (holder) Executed(context.Context) (*gtid.Set, error) { return new(gtid.Set), nil }
+func (testDatabase) Executed(context.Context) (*gtid.Set, error) { return new(gtid.Set), nil }
 
 // client returns a session in the schema s that writes without the binary log.
-func (h holder) client(t *testing.T) *sql.Conn {
+func (h testDatabase) client(t *testing.T) *sql.Conn {
 	t.Helper()
 	conn, end, err := h.Session(t.Context())
 	if err != nil {
@@ -35,7 +35,7 @@ func (h holder) client(t *testing.T) *sql.Conn {
 	return conn
 }
 
-func (h holder) snapshot(t *testing.T) *reader {
+func (h testDatabase) snapshot(t *testing.T) *reader {
 	t.Helper()
 	r, end, err := openReader(t.Context(), h)
 	if err != nil {
@@ -64,9 +64,9 @@ func background(f func() error) <-chan error {
 
 func TestWithConcurrentDDL(t *testing.T) {
 	t.Parallel()
-	h := holder{managed.Start(t, mysqld.Config{PerformanceSchema: mysqld.PerformanceSchemaLean})}
-	for name, test := range map[string]func(*testing.T, holder){
-		"PauseHoldsNoLock": pauseHoldsNoLock, "QueryGivesWay": queryGivesWay, "LockedTableIsUnknown": lockedTableIsUnknown,
+	h := testDatabase{managed.Start(t, mysqld.Config{PerformanceSchema: mysqld.PerformanceSchemaLean})}
+	for name, test := range map[string]func(*testing.T, testDatabase){
+		"PauseHoldsNoLock": pauseHoldsNoLock, "QueryGivesWay": queryYieldsToDDL, "LockedTableIsUnknown": lockedTableIsUnknown,
 		"CanceledScanEnds": canceledScanEnds, "ReadersAgree": readersAgree,
 		"SwapIsNoticed": swapIsNoticed, "AlteredTablesAreFound": alteredTablesAreFound,
 	} {
@@ -78,7 +78,7 @@ func wholeTable(name string) Piece {
 	return Piece{Table: Table{"s", name}, Checksum: table.LatestChecksum}
 }
 
-func pauseHoldsNoLock(t *testing.T, h holder) {
+func pauseHoldsNoLock(t *testing.T, h testDatabase) {
 	conn := h.client(t)
 	run(t, conn, "CREATE TABLE paused WITH RECURSIVE n AS (SELECT 1 i UNION ALL SELECT i + 1 FROM n WHERE i < 900) SELECT i FROM n")
 	r := h.snapshot(t)
@@ -99,7 +99,7 @@ func pauseHoldsNoLock(t *testing.T, h holder) {
 	}
 }
 
-func queryGivesWay(t *testing.T, h holder) {
+func queryYieldsToDDL(t *testing.T, h testDatabase) {
 	conn := h.client(t)
 	run(t, conn, "CREATE TABLE slow SELECT 1 v")
 	r := h.snapshot(t)
@@ -119,7 +119,7 @@ func queryGivesWay(t *testing.T, h holder) {
 }
 
 // Parallel sessions return what a single one does, although rows change after the snapshot.
-func readersAgree(t *testing.T, h holder) {
+func readersAgree(t *testing.T, h testDatabase) {
 	conn, r := h.client(t), &Round{Rate: 1e6}
 	for i := range 7 {
 		run(t, conn, fmt.Sprintf("CREATE TABLE shared%d SELECT %[1]d v", i))
@@ -137,7 +137,7 @@ func readersAgree(t *testing.T, h holder) {
 	}
 }
 
-func canceledScanEnds(t *testing.T, h holder) {
+func canceledScanEnds(t *testing.T, h testDatabase) {
 	conn := h.client(t)
 	run(t, conn, "CREATE TABLE scanned SELECT 1 v")
 	r := h.snapshot(t)
@@ -158,7 +158,7 @@ func canceledScanEnds(t *testing.T, h holder) {
 	}()
 	testenv.EventuallyNil(t, "the statement with an emoji", func() error {
 		var n int
-		if err := one(t.Context(), conn, &n, "SELECT COUNT(*) FROM information_schema.processlist WHERE state = 'User lock'"); err != nil || n == 0 {
+		if err := queryValue(t.Context(), conn, &n, "SELECT COUNT(*) FROM information_schema.processlist WHERE state = 'User lock'"); err != nil || n == 0 {
 			return errors.Join(errors.New("it does not wait"), err)
 		}
 		return nil
@@ -169,7 +169,7 @@ func canceledScanEnds(t *testing.T, h holder) {
 }
 
 // An ALTER TABLE waits behind an open transaction, as on a follower that has started it early.
-func lockedTableIsUnknown(t *testing.T, h holder) {
+func lockedTableIsUnknown(t *testing.T, h testDatabase) {
 	conn, ddl := h.client(t), h.client(t)
 	for _, q := range []string{"CREATE TABLE held SELECT 1 v", "CREATE TABLE idle SELECT 1 v", "BEGIN", "SELECT * FROM held"} {
 		run(t, conn, q)
@@ -199,32 +199,32 @@ func lockedTableIsUnknown(t *testing.T, h holder) {
 }
 
 // The master must not hand out the rows of a table that took another's name after the snapshot.
-func swapIsNoticed(t *testing.T, h holder) {
+func swapIsNoticed(t *testing.T, h testDatabase) {
 	conn := h.client(t)
 	run(t, conn, "CREATE TABLE live SELECT 1 v")
 	run(t, conn, "CREATE TABLE staged SELECT 2 v")
-	var m member
-	turn := m.arm(t.Context(), request{ID: "round"})
-	turn.gives.open(h.snapshot(t), []Piece{wholeTable("live"), wholeTable("unrelated")})
+	var m roundTracker
+	local := m.arm(t.Context(), request{ID: "round"})
+	local.source.open(h.snapshot(t), []Piece{wholeTable("live"), wholeTable("unrelated")})
 	const swap = "RENAME TABLE live TO spare, staged TO live"
 	m.observe(queryevent.Query{Schema: "s", Text: swap})
 	run(t, conn, swap)
-	for piece, want := range []error{errChanged, nil} {
-		err := turn.readPiece(t.Context(), piece, func(s Session, p Piece) error {
+	for chunk, want := range []error{errChanged, nil} {
+		err := local.readChunk(t.Context(), chunk, func(s Session, p Piece) error {
 			_, err := SumEach(t.Context(), s, p)
 			return err
 		})
 		if !errors.Is(err, want) {
-			t.Errorf("piece %d: got %v, want %v", piece, err, want)
+			t.Errorf("chunk %d: got %v, want %v", chunk, err, want)
 		}
 	}
 }
 
 func TestGhostTablesAreNotRead(t *testing.T) {
 	p := pass{tables: []Table{{"s", "_t_del"}, {"s", "_t_gho"}}, rate: 5000} // it has no session
-	pieces, err := (&cutter{pass: &p, maxWork: firstWork}).cut(t.Context())
-	if err != nil || pieces != nil || !p.res.Incomplete || !strings.Contains(fmt.Sprint(p.res.Skipped), "s._t_gho") {
-		t.Errorf("got %v, %+v, %v", pieces, p.res, err)
+	chunks, err := (&roundBuilder{pass: &p, maxWork: firstWork}).build(t.Context())
+	if err != nil || chunks != nil || !p.res.Incomplete || !strings.Contains(fmt.Sprint(p.res.Skipped), "s._t_gho") {
+		t.Errorf("got %v, %+v, %v", chunks, p.res, err)
 	}
 	for _, name := range []string{"t_gho", "_gho", "_t_ghost", "_t_new"} {
 		if isGhost(Table{"s", name}) {

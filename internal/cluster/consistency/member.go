@@ -16,46 +16,46 @@ import (
 )
 
 const (
-	// armFor is how long a member expects a round that was announced.
-	armFor = 5 * time.Second
-	// holdReplication is how long the local server may be kept at one place of the log, so
-	// that one that is NearLag behind gets there. It goes on executing what it was sent, and
-	// replica_net_timeout is longer.
+	// roundArrivalTimeout is how long a member waits for an announced round to arrive in the log.
+	roundArrivalTimeout = 5 * time.Second
+	// holdReplication is how long the local server may be held at one log position. It allows a
+	// server that lags by NearLag to reach that position. The server keeps applying what it has
+	// received, and replica_net_timeout is longer.
 	holdReplication = peers.NearLag + 2*time.Second
-	// repairFor is how long a member repairs in one round: as long replication stands still.
-	repairFor = 2 * time.Second
-	// sumLimit bounds the reading of one round; a slow disk gives up then.
+	// repairBudget is how long a member repairs in one round. Replication is paused for that time.
+	repairBudget = 2 * time.Second
+	// sumLimit is the timeout for reading the chunks of one round, which a slow disk may exceed.
 	sumLimit = 2 * time.Minute
-	// scanLimit replaces it in a round with a large chunk.
+	// scanLimit replaces sumLimit in a round with a large chunk.
 	scanLimit = time.Hour
 )
 
-// roundLimit is how long a round may take.
+// roundLimit returns the timeout for a round.
 func roundLimit(large bool) time.Duration {
 	if large {
-		return armFor + scanLimit
+		return roundArrivalTimeout + scanLimit
 	}
-	return armFor + sumLimit
+	return roundArrivalTimeout + sumLimit
 }
 
-// turn is this member's part in one round.
-type turn struct {
+// localRound is this member's state for one round.
+type localRound struct {
 	id   string
 	ctx  context.Context
 	end  context.CancelFunc
-	done chan struct{} // closed when the rest is there
+	done chan struct{} // closed when res and err are set
 	res  Result
 	err  error
 
 	mu    sync.Mutex
 	begun bool
 
-	gives gives
-	ddl   recentDDL // logged since the turn was armed
+	source repairSource
+	ddl    recentDDL // logged since the round was announced
 }
 
-// begin reports whether the turn has not begun yet, and begins it.
-func (t *turn) begin() bool {
+// begin starts the round. It returns false if the round had already started.
+func (t *localRound) begin() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	was := t.begun
@@ -63,22 +63,22 @@ func (t *turn) begin() bool {
 	return !was
 }
 
-func (t *turn) fail(err error) {
+func (t *localRound) fail(err error) {
 	t.err = err
 	close(t.done)
 	t.end()
 }
 
-// errNotReached says that a member was too slow.
+// errNotReached means that a member did not reach the round's log position in time.
 var errNotReached = errors.New("the round's log position was not reached in time")
 
-// member keeps the newest turn. It is safe for concurrent use.
-type member struct {
-	mu   sync.Mutex
-	turn *turn
+// roundTracker holds the latest localRound. It is safe for concurrent use.
+type roundTracker struct {
+	mu      sync.Mutex
+	current *localRound
 }
 
-// onPrepare gets ready for a round. The one before is given up.
+// onPrepare prepares for a round, and abandons the previous one.
 func (a *Auditor) onPrepare(_ context.Context, _ paxos.NodeID, req request) (ready, error) {
 	s := a.o.State()
 	if s.Unable == "" && s.Unproved && !req.Prove {
@@ -87,7 +87,7 @@ func (a *Auditor) onPrepare(_ context.Context, _ paxos.NodeID, req request) (rea
 	if s.Unable != "" {
 		return ready{Reason: s.Unable}, nil
 	}
-	a.member.arm(a.running, req)
+	a.rounds.arm(a.running, req)
 	var explained []Table
 	for _, f := range a.Eligibility.findings.where(func(f finding) bool { return f.Explained }) {
 		explained = append(explained, f.Table)
@@ -95,18 +95,18 @@ func (a *Auditor) onPrepare(_ context.Context, _ paxos.NodeID, req request) (rea
 	return ready{Able: true, Explained: explained, Checksum: table.LatestChecksum, Extended: true}, nil
 }
 
-// arm begins a turn; it fails by itself if its round does not come.
-func (m *member) arm(ctx context.Context, req request) *turn {
-	t := &turn{id: req.ID, done: make(chan struct{})}
+// arm registers an announced round, which fails if it does not arrive in time.
+func (m *roundTracker) arm(ctx context.Context, req request) *localRound {
+	t := &localRound{id: req.ID, done: make(chan struct{})}
 	t.ctx, t.end = context.WithTimeout(ctx, roundLimit(req.Large))
-	time.AfterFunc(armFor, func() {
+	time.AfterFunc(roundArrivalTimeout, func() {
 		if t.begin() {
 			t.fail(errNotReached)
 		}
 	})
 	m.mu.Lock()
-	old := m.turn
-	m.turn = t
+	old := m.current
+	m.current = t
 	m.mu.Unlock()
 	if old != nil {
 		old.end()
@@ -114,45 +114,44 @@ func (m *member) arm(ctx context.Context, req request) *turn {
 	return t
 }
 
-// observe notes a statement of the log in the current turn.
-func (m *member) observe(q queryevent.Query) {
+// observe records a logged statement in the current round.
+func (m *roundTracker) observe(q queryevent.Query) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if t := m.turn; t != nil && t.ctx.Err() == nil {
+	if t := m.current; t != nil && t.ctx.Err() == nil {
 		t.ddl.add(q)
 	}
 }
 
-func (m *member) of(id string) *turn {
+func (m *roundTracker) of(id string) *localRound {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if t := m.turn; t != nil && t.id == id {
+	if t := m.current; t != nil && t.id == id {
 		return t
 	}
 	return nil
 }
 
-// Hold is called where the local server's replication has been sent everything before a
-// round's place in the log, and nothing behind. It returns when the snapshot is taken, or
-// the rows are repaired, or neither is possible.
+// Hold is called when the local replica has been sent exactly the transactions before a round's log
+// position. It returns when the snapshot is taken, the rows are repaired, or neither is possible.
 func (a *Auditor) Hold(ctx context.Context, text []byte) {
 	r, err := DecodeRound(text)
 	if err != nil {
 		a.o.Logger.Warn("audit round cannot be read", telemetry.KeyError, err)
 		return
 	}
-	t := a.member.of(r.ID)
+	t := a.rounds.of(r.ID)
 	if t == nil || !t.begin() {
-		return // of another time, or not for this node
+		return // a stale round, or one that this node is not part of
 	}
 	ctx, cancel := context.WithTimeout(ctx, holdReplication)
 	defer cancel()
-	a.take(ctx, t, &r)
+	a.runLocalRound(ctx, t, &r)
 }
 
-// take does this member's part in a round at its place in the log. Sums are read beside,
-// in a snapshot.
-func (a *Auditor) take(ctx context.Context, t *turn, r *Round) {
+// runLocalRound performs this member's part of a round at the round's log position. Checksums are
+// computed in the background, from a snapshot.
+func (a *Auditor) runLocalRound(ctx context.Context, t *localRound, r *Round) {
 	set, err := gtid.ParseSet(r.Executed)
 	if err != nil {
 		t.fail(fmt.Errorf("read round: %w", err))
@@ -181,48 +180,47 @@ func (a *Auditor) take(ctx context.Context, t *turn, r *Round) {
 			t.res.Sums = certain
 		}
 		if r.Repair && t.err == nil {
-			t.gives.open(sessions[0], r.Pieces)
+			t.source.open(sessions[0], r.Pieces)
 		}
 		close(t.done)
 		if r.Repair && t.err == nil {
-			<-t.ctx.Done() // others read the same snapshot
-			t.gives.close()
+			<-t.ctx.Done() // followers read rows from this snapshot until the round ends
+			t.source.close()
 		}
 	}()
 }
 
-// errElsewhere says that a server does not stand where it should.
-var errElsewhere = errors.New("the server's GTID set differs from that of the round")
+// errWrongPosition means that a server is not at the round's log position.
+var errWrongPosition = errors.New("the server's GTID set differs from that of the round")
 
 // snapshot returns n sessions that see exactly the transactions of a set. Nothing beyond it may be
 // executed meanwhile.
 func (a *Auditor) snapshot(ctx context.Context, set *gtid.Set, n int) (readers, func(), error) {
-	if err := stand(ctx, a.o.Server, set); err != nil {
+	if err := awaitExecuted(ctx, a.o.Server, set); err != nil {
 		return nil, nil, fmt.Errorf("take snapshot: %w", err)
 	}
 	sessions, end, err := openSnapshots(ctx, a.o.Server, n)
 	if err != nil {
 		return nil, nil, fmt.Errorf("take snapshot: %w", err)
 	}
-	if err := a.stands(ctx, set); err != nil {
+	if err := a.checkExecuted(ctx, set); err != nil {
 		end()
 		return nil, nil, fmt.Errorf("take snapshot: %w", err)
 	}
 	return sessions, end, nil
 }
 
-// stands returns nil if the server holds exactly a set.
-func (a *Auditor) stands(ctx context.Context, set *gtid.Set) error {
+// checkExecuted returns nil if the server has executed exactly the given set.
+func (a *Auditor) checkExecuted(ctx context.Context, set *gtid.Set) error {
 	have, err := a.o.Server.Executed(ctx)
 	if err == nil && !have.Equal(set) {
-		err = errElsewhere
+		err = errWrongPosition
 	}
 	return err
 }
 
-// stand returns when the server has executed a set. No session of a client is ended
-// for that.
-func stand(ctx context.Context, s Holder, set *gtid.Set) error {
+// awaitExecuted waits until the server has executed a set. It does not kill client sessions.
+func awaitExecuted(ctx context.Context, s Holder, set *gtid.Set) error {
 	tick := time.NewTicker(2 * time.Millisecond)
 	defer tick.Stop()
 	for {
@@ -243,7 +241,7 @@ func stand(ctx context.Context, s Holder, set *gtid.Set) error {
 	}
 }
 
-// onResult answers when this member's sums of a round are known.
+// onResult returns this member's checksums for a round, once they are computed.
 func (a *Auditor) onResult(ctx context.Context, _ paxos.NodeID, req request) (Result, error) {
 	t, err := a.finished(ctx, req.ID)
 	if err != nil {
@@ -254,9 +252,9 @@ func (a *Auditor) onResult(ctx context.Context, _ paxos.NodeID, req request) (Re
 	return res, t.err
 }
 
-// finished returns the turn of a round when it has a result.
-func (a *Auditor) finished(ctx context.Context, id string) (*turn, error) {
-	t := a.member.of(id)
+// finished waits for a round's result and returns the round.
+func (a *Auditor) finished(ctx context.Context, id string) (*localRound, error) {
+	t := a.rounds.of(id)
 	if t == nil {
 		return nil, errors.New("read checksums: this node does not take part in that round")
 	}
@@ -268,7 +266,7 @@ func (a *Auditor) finished(ctx context.Context, id string) (*turn, error) {
 	case <-t.ctx.Done():
 	}
 	select {
-	case <-t.done: // ended because it is finished
+	case <-t.done: // canceled because it completed
 		return t, nil
 	default:
 		return nil, fmt.Errorf("read sums: %w", t.ctx.Err())

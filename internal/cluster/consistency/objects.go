@@ -19,7 +19,7 @@ import (
 //   - NO_DIR_IN_CREATE in a SQL mode, which a replica takes from its own settings.
 //   - Quotes in expressions that the server prints, which depend on sql_quote_show_create.
 
-// objectRule names what is compared of schema objects; see source.
+// objectRule is the rule that compares schema objects; see source.
 const objectRule = "objects/1"
 
 // objects are the sources of objectRule. Except for schemas, the first two columns name the object.
@@ -29,21 +29,26 @@ var objects = []source{
 	object("table", "TABLES", "table_schema table_name engine table_collation create_options table_comment", "t.table_type = 'BASE TABLE'"),
 	object("table", "COLUMNS", "table_schema table_name column_name ordinal_position column_type collation_name is_nullable column_default extra srs_id column_comment",
 		"(t.table_schema, t.table_name) IN (SELECT table_schema, table_name FROM information_schema.tables WHERE table_type = 'BASE TABLE')"),
-	object("table", "STATISTICS", "table_schema table_name index_name index_type non_unique seq_in_index column_name expression collation sub_part index_comment is_visible", ""),
+	object("table", "STATISTICS",
+		"table_schema table_name index_name index_type non_unique seq_in_index column_name expression collation sub_part index_comment is_visible", ""),
 	object("table", "TABLE_CONSTRAINTS", "table_schema table_name constraint_name enforced", "t.constraint_type = 'CHECK'"),
 	object("constraint", "CHECK_CONSTRAINTS", "constraint_schema constraint_name check_clause", ""),
 	object("table", "REFERENTIAL_CONSTRAINTS", "constraint_schema table_name constraint_name update_rule delete_rule", ""),
-	object("table", "KEY_COLUMN_USAGE", "table_schema table_name constraint_name ordinal_position column_name referenced_table_schema referenced_table_name referenced_column_name",
+	object("table", "KEY_COLUMN_USAGE",
+		"table_schema table_name constraint_name ordinal_position column_name referenced_table_schema referenced_table_name referenced_column_name",
 		"t.referenced_table_name IS NOT NULL"),
 	object("table", "PARTITIONS", "table_schema table_name partition_name subpartition_name partition_ordinal_position subpartition_ordinal_position "+
-		"partition_method subpartition_method partition_expression subpartition_expression partition_description partition_comment", "t.partition_name IS NOT NULL"),
+		"partition_method subpartition_method partition_expression subpartition_expression partition_description partition_comment",
+		"t.partition_name IS NOT NULL"),
 	object("view", "VIEWS", "table_schema table_name view_definition check_option definer security_type collation_connection", ""),
 	object("event", "EVENTS", "event_schema event_name definer time_zone event_definition execute_at interval_value interval_field starts ends on_completion "+
 		"event_comment sql_mode collation_connection", "(t.on_completion = 'PRESERVE' OR t.execute_at IS NULL AND t.ends IS NULL)"),
 	object("", "ROUTINES", "routine_schema routine_name routine_type dtd_identifier collation_name definer security_type sql_data_access is_deterministic "+
 		"routine_comment routine_definition sql_mode collation_connection database_collation", ""),
-	object("", "PARAMETERS", "specific_schema specific_name routine_type ordinal_position parameter_mode parameter_name dtd_identifier collation_name", "t.ordinal_position > 0"),
-	object("trigger", "TRIGGERS", "trigger_schema trigger_name event_object_table event_manipulation action_timing action_order definer action_statement sql_mode collation_connection", ""),
+	object("", "PARAMETERS", "specific_schema specific_name routine_type ordinal_position parameter_mode parameter_name dtd_identifier collation_name",
+		"t.ordinal_position > 0"),
+	object("trigger", "TRIGGERS",
+		"trigger_schema trigger_name event_object_table event_manipulation action_timing action_order definer action_statement sql_mode collation_connection", ""),
 	{rule: objectRule, kind: "library", Table: Table{"information_schema", "LIBRARIES"}, where: schemaOf("library_schema"), optional: true,
 		columns: "library_schema library_name language library_definition"},
 }

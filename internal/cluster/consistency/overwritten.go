@@ -26,7 +26,7 @@ const overwrittenHeader = `-- The rows that a repair removed from this member or
 SET NAMES utf8mb4;
 ` + table.Settings + ";\n"
 
-// errNotKept means that rows cannot be repaired because there is no room to keep them.
+// errNotKept means that rows cannot be repaired because their previous versions cannot be saved.
 var errNotKept = errors.New("the rows that it would overwrite cannot be kept")
 
 // overwritten keeps the rows that repairs remove, as SQL. One file lasts until the member is back in
@@ -66,7 +66,7 @@ func (o *overwritten) keep(statements []byte) error {
 }
 
 func (o *overwritten) write(statements []byte) error {
-	if err := o.makeRoom(int64(len(statements))); err != nil {
+	if err := o.enforceLimit(int64(len(statements))); err != nil {
 		return err
 	}
 	path := o.file()
@@ -87,8 +87,8 @@ func (o *overwritten) write(statements []byte) error {
 	return errors.Join(err, f.Sync(), f.Close())
 }
 
-// makeRoom enforces the limit for a write of size bytes.
-func (o *overwritten) makeRoom(size int64) error {
+// enforceLimit enforces the size limit for a write of size bytes.
+func (o *overwritten) enforceLimit(size int64) error {
 	entries, err := os.ReadDir(o.dir) // oldest first
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err

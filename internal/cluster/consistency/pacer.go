@@ -17,11 +17,12 @@ const (
 	paceEvery = time.Second
 	// paceSteps is the number of increments from the configured rate to audit.max_rate.
 	paceSteps = 20
-	// paceIdle is the time after a step at which the next one starts slowly again.
+	// paceIdle is the idle time after a step beyond which the rate restarts from the configured
+	// one.
 	paceIdle = 3 * roundTime
 	// paceLag is the replication lag at which a check slows down.
 	paceLag = time.Second
-	// firstWork is the work of a round until the speed of the members is known; see cutter.
+	// firstWork is the work per round until the members' speed is known; see roundBuilder.
 	firstWork = 100_000
 )
 
@@ -31,27 +32,27 @@ type pacer struct {
 	mu       sync.Mutex
 	rate     int // rows per second; 0 while the configured rate applies
 	work     int // 0 stands for firstWork
-	usual    pace.Baseline
+	baseline pace.Baseline
 	stepping bool
 	stepped  time.Time // the end of the latest step
 }
 
 // adapt is called every paceEvery with the commit latency, which is 0 if there were no commits.
-func (p *pacer) adapt(now time.Time, commit time.Duration, lagging bool, most int) {
+func (p *pacer) adapt(now time.Time, commit time.Duration, lagging bool, maxRate int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if commit > 0 && p.rate == 0 { // a lasting change of the workload becomes the new baseline
-		p.usual.Learn(commit)
+		p.baseline.Learn(commit)
 	}
 	switch {
-	case !p.stepping && now.Sub(p.stepped) > paceIdle, commit > 0 && p.usual == 0:
+	case !p.stepping && now.Sub(p.stepped) > paceIdle, commit > 0 && p.baseline == 0:
 		p.rate = 0
-	case lagging || p.usual.Exceeded(commit):
-		if p.rate /= 2; p.rate < most/paceSteps/4 {
+	case lagging || p.baseline.Exceeded(commit):
+		if p.rate /= 2; p.rate < maxRate/paceSteps/4 {
 			p.rate = 0
 		}
 	default:
-		p.rate = min(most, p.rate+most/paceSteps)
+		p.rate = min(maxRate, p.rate+maxRate/paceSteps)
 	}
 }
 
@@ -92,7 +93,7 @@ func (p *pacer) rates(c config.Audit) (rate, proveRate int) {
 	return raise(c.Rate, standard.Rate), raise(c.ProveRate, standard.ProveRate)
 }
 
-// watchPace keeps the pacer informed until ctx ends.
+// watchPace reports commit latency and replication lag to the pacer until ctx ends.
 func (a *Auditor) watchPace(ctx context.Context) {
 	// A member that is far behind takes no part in rounds, so the check is not the cause.
 	lags := func(id paxos.NodeID) bool {

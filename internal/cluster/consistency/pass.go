@@ -18,12 +18,13 @@ import (
 const (
 	// roundTime is about how long the snapshots of one round live.
 	roundTime = 2 * time.Second
-	// passFailures is how often in a row a round may fail before its pass is given up.
+	// passFailures is the number of consecutive failed rounds after which a pass is aborted.
 	passFailures = 20
 	passPause    = 500 * time.Millisecond
 	// maxPause limits the pause after a step, which a large chunk would stretch to hours.
 	maxPause = 100 * time.Second
-	// manyTables is the number of tables above which their definitions get the time of a large chunk.
+	// manyTables is the number of tables above which comparing their definitions gets the timeout
+	// of a large chunk.
 	manyTables = 20_000
 )
 
@@ -33,24 +34,24 @@ type pass struct {
 	a        *Auditor
 	n        uint64
 	leader   paxos.Leadership
-	began    time.Time // earlier by the time that other masters have spent on it
+	began    time.Time // moved back by the time that earlier masters spent on the pass
 	res      api.AuditResult
 	missed   int                  // the number of reasons in res.Skipped that miss has added
-	rounds   int                  // that compared chunks
+	rounds   int                  // rounds that compared chunks
 	nodes    map[paxos.NodeID]int // the number of these rounds that each member took part in
 	tables   []Table
 	session  *reader // open during a step
 	found    map[paxos.NodeID]*Verdict
 	failures int
-	only     paxos.NodeID // the one member whose new data are compared; 0: all members with proved ones
+	only     paxos.NodeID // the member whose new data is being verified; 0 means all verified members
 	rechecks paxos.NodeID // the member that has requested a step of its recheck
 	accept   []string     // see api.AuditRequest.AcceptMaster
 	yielded  []Table      // see ready.Explained; of the latest round
 	rate     int          // rows per second that each member reads
-	// impatient makes a step end instead of retrying, because its caller repeats it.
-	impatient bool
-	stored    bool // the members have a checkpoint of this run
-	last      stepResult
+	// noRetry makes a step end instead of retrying, because its caller repeats it.
+	noRetry bool
+	stored  bool // the members have a checkpoint of this run
+	last    stepResult
 }
 
 // position is where a pass continues.
@@ -63,8 +64,8 @@ type position struct {
 // stepResult describes one step of a pass.
 type stepResult struct {
 	agreed    []paxos.NodeID // the members that were compared in all chunks, and need no further repair
-	gap       string         // why a member is not among them, if known
-	rows      uint64         // the most that a member read
+	gap       string         // why a member is not in agreed, if known
+	rows      uint64         // the largest number of rows that a member read
 	unmatched []Piece        // see pass.unmatched
 }
 
@@ -106,7 +107,7 @@ func (a *Auditor) runPass(ctx context.Context, from *checkpoint, req api.AuditRe
 	return outcome{p.res, err}
 }
 
-// remark is what people should know of a pass that went through.
+// remark returns the notes for the operator on a completed pass.
 func (p *pass) remark() string {
 	var parts []string
 	if len(p.res.Skipped) > 0 {
@@ -126,7 +127,7 @@ func Uncompared(reasons []string) string {
 	return fmt.Sprintf("not compared: %s (and %d more)", reasons[0], len(reasons)-1)
 }
 
-// list finds what a whole pass compares.
+// list determines the tables and rule chunks of a full pass.
 func (p *pass) list(ctx context.Context) error {
 	session, end, err := openReader(ctx, p.a.o.Server)
 	if err != nil {
@@ -180,8 +181,8 @@ func (p *pass) done() bool { return len(p.ruled) == 0 && p.next == len(p.tables)
 // step compares and repairs the next chunks. Steps of concurrent passes alternate.
 func (p *pass) step(ctx context.Context) error {
 	select {
-	case p.a.one <- struct{}{}:
-		defer func() { <-p.a.one }()
+	case p.a.stepLock <- struct{}{}:
+		defer func() { <-p.a.stepLock }()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -197,83 +198,83 @@ func (p *pass) step(ctx context.Context) error {
 	began := time.Now()
 	first, _ := p.current()
 	defer func() { p.a.claims.update(p, first, p.pause(began), time.Now()) }()
-	c := &cutter{pass: p, maxWork: p.a.pacer.beginStep(), extended: p.a.able(ctx, request{}, p.only).extended()}
-	c.indexes = !p.impatient || p.rechecks != 0 // an altered table is compared for its values, and a switchover may be waiting
+	c := &roundBuilder{pass: p, maxWork: p.a.pacer.beginStep(), extended: p.a.prepareRound(ctx, request{}, p.only).extended()}
+	c.indexes = !p.noRetry || p.rechecks != 0 // an altered table is compared for its values, and a switchover may be waiting
 	defer func() { p.a.pacer.endStep(began, time.Now(), c.work) }()
 	before := p.position
-	pieces, err := c.cut(ctx)
+	chunks, err := c.build(ctx)
 	if err != nil {
 		return err
 	}
-	if len(pieces) == 0 {
+	if len(chunks) == 0 {
 		p.last.agreed = p.a.withData()
 		return nil
 	}
-	if !anyLarge(pieces) {
-		return p.compareAll(ctx, pieces)
+	if !anyLarge(chunks) {
+		return p.compareAll(ctx, chunks)
 	}
 	rows := p.res.Rows
-	if err = p.compareLarge(ctx, pieces); errors.Is(err, errGaveWay) {
+	if err = p.compareLarge(ctx, chunks); errors.Is(err, errPreempted) {
 		p.position, p.res.Rows, p.last = before, rows, stepResult{}
 		return nil
 	}
 	return err
 }
 
-var errGaveWay = errors.New("the comparison gave way to a switchover")
+var errPreempted = errors.New("the comparison gave way to a switchover")
 
 // compareLarge is compareAll for a chunk that can take long. It ends early if leadership changes, or if
 // a switchover waits for other rounds.
-func (p *pass) compareLarge(ctx context.Context, pieces []Piece) error {
+func (p *pass) compareLarge(ctx context.Context, chunks []Piece) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	go func() {
 		for retry.Sleep(ctx, urgentRetry) == nil {
 			if !p.leads() {
 				cancel(notMaster())
-			} else if !p.impatient && p.a.altered.awaited() {
-				cancel(errGaveWay)
+			} else if !p.noRetry && p.a.altered.awaited() {
+				cancel(errPreempted)
 			}
 		}
 	}()
-	err := p.compareAll(ctx, pieces)
+	err := p.compareAll(ctx, chunks)
 	if err != nil && ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
 	return err
 }
 
-// pause returns how long to wait after a step to keep to the rate.
+// pause returns how long to wait after a step to stay within the rate.
 func (p *pass) pause(began time.Time) time.Duration {
 	return min(time.Duration(p.last.rows)*time.Second/time.Duration(max(p.rate, 1)), maxPause) - time.Since(began)
 }
 
 // compareAll compares chunks, and then once more the indexes of rows that had to be repaired first.
-func (p *pass) compareAll(ctx context.Context, pieces []Piece) error {
-	err := p.compare(ctx, pieces)
+func (p *pass) compareAll(ctx context.Context, chunks []Piece) error {
+	err := p.compare(ctx, chunks)
 	if again := p.last.unmatched; err == nil && len(again) > 0 {
 		p.last.unmatched = nil
 		err = p.compare(ctx, again)
-		for _, piece := range p.last.unmatched {
-			p.miss(fmt.Sprintf("indexes of %v: its rows or its definition differ between members", piece.Table))
+		for _, chunk := range p.last.unmatched {
+			p.miss(fmt.Sprintf("indexes of %v: its rows or its definition differ between members", chunk.Table))
 		}
 	}
 	return err
 }
 
-// compare has pieces compared, looks again, at another place of the log, at those that
-// differ, and has members take the master's rows where they differ again.
-func (p *pass) compare(ctx context.Context, pieces []Piece) error {
-	first, err := p.look(ctx, pieces, false)
+// compare compares chunks, and compares those that differ again at a later log position. It then
+// repairs the confirmed differences.
+func (p *pass) compare(ctx context.Context, chunks []Piece) error {
+	first, err := p.compareOnce(ctx, chunks, false)
 	if err != nil || len(first) == 0 {
 		return err
 	}
 	var again []Piece
 	for i := range first {
-		again = append(again, pieces[first[i].Piece])
+		again = append(again, chunks[first[i].Piece])
 		first[i].Piece = i
 	}
-	second, err := p.look(ctx, again, true)
+	second, err := p.compareOnce(ctx, again, true)
 	if err != nil {
 		return err
 	}
@@ -296,7 +297,7 @@ func (p *pass) compare(ctx context.Context, pieces []Piece) error {
 	}
 	err = p.repair(ctx, verdicts)
 	for _, v := range verdicts {
-		if !p.impatient && p.only == 0 && v.Failed == "" {
+		if !p.noRetry && p.only == 0 && v.Failed == "" {
 			p.a.altered.retry(v.deferred, time.Now())
 		}
 		if f := p.found[v.Node]; f != nil {
@@ -308,16 +309,16 @@ func (p *pass) compare(ctx context.Context, pieces []Piece) error {
 	return err
 }
 
-// look compares chunks on all members. Those with unknown checksums are repeated a few times,
-// because DDL or a lock may be the cause; what remains unknown is reported.
-func (p *pass) look(ctx context.Context, pieces []Piece, check bool) ([]Difference, error) {
-	results, err := p.roundWithRetries(ctx, Round{Check: check, Pieces: pieces})
+// compareOnce compares chunks on all members. Chunks with unknown checksums are retried a few
+// times, because DDL or a lock may be the cause. Those that remain unknown are reported.
+func (p *pass) compareOnce(ctx context.Context, chunks []Piece, check bool) ([]Difference, error) {
+	results, err := p.roundWithRetries(ctx, Round{Check: check, Pieces: chunks})
 	if err != nil {
 		return nil, err
 	}
 	for range proveFailures {
-		at := unknown(pieces, results)
-		if len(at) == 0 || p.impatient {
+		at := unknown(chunks, results)
+		if len(at) == 0 || p.noRetry {
 			break
 		}
 		if err := retry.Sleep(ctx, passPause); err != nil {
@@ -325,7 +326,7 @@ func (p *pass) look(ctx context.Context, pieces []Piece, check bool) ([]Differen
 		}
 		r := Round{Check: check}
 		for _, i := range at {
-			r.Pieces = append(r.Pieces, pieces[i])
+			r.Pieces = append(r.Pieces, chunks[i])
 		}
 		repeated, err := p.roundWithRetries(ctx, r)
 		if err != nil {
@@ -333,20 +334,20 @@ func (p *pass) look(ctx context.Context, pieces []Piece, check bool) ([]Differen
 		}
 		merge(results, repeated, at)
 	}
-	if err := p.requireIdle(pieces, results); err != nil {
+	if err := p.requireIdle(chunks, results); err != nil {
 		return nil, err
 	}
-	p.noteGaps(pieces, results)
-	p.last.note(pieces, results, check)
+	p.noteGaps(chunks, results)
+	p.last.note(chunks, results, check)
 	if !check {
-		p.count(pieces, results)
+		p.count(chunks, results)
 	}
-	for _, piece := range p.unmatched(pieces, results) {
-		if !slices.ContainsFunc(p.last.unmatched, piece.is) {
-			p.last.unmatched = append(p.last.unmatched, piece)
+	for _, chunk := range p.unmatched(chunks, results) {
+		if !slices.ContainsFunc(p.last.unmatched, chunk.is) {
+			p.last.unmatched = append(p.last.unmatched, chunk)
 		}
 	}
-	return Judge(len(pieces), results, p.a.o.Self), nil
+	return Judge(len(chunks), results, p.a.o.Self), nil
 }
 
 // roundWithRetries runs a round until it succeeds or the pass is given up.
@@ -363,12 +364,12 @@ func (p *pass) roundWithRetries(ctx context.Context, r Round) ([]Result, error) 
 	}
 }
 
-// failed notes that a round has, and returns an error if the pass is given up.
+// failed records a failed round, and returns an error if the pass must be aborted.
 func (p *pass) failed(ctx context.Context, err error) error {
 	if !p.leads() {
 		return notMaster()
 	}
-	if p.impatient {
+	if p.noRetry {
 		return err
 	}
 	limit := passFailures
@@ -382,15 +383,15 @@ func (p *pass) failed(ctx context.Context, err error) error {
 	return retry.Sleep(ctx, passPause)
 }
 
-// leads reports that this node's rows have counted since the pass began.
+// leads reports whether this node's rows have been authoritative since the pass began.
 func (p *pass) leads() bool {
 	s := p.a.o.State()
 	return p.a.o.Membership.Leadership().Term == p.leader.Term && (s.Master || s.Proves && (p.only != 0 || p.rechecks != 0))
 }
 
-// advise tells of a difference that nobody is judged for.
-func (p *pass) advise(piece Piece, d *Difference) {
-	what := fmt.Sprintf("%v of nodes %v differs from that of nodes %v: %s", piece.Table, d.Wrong, d.Right, d.Place(piece))
+// advise reports an advisory difference, for which no member is considered wrong.
+func (p *pass) advise(chunk Piece, d *Difference) {
+	what := fmt.Sprintf("%v of nodes %v differs from that of nodes %v: %s", chunk.Table, d.Wrong, d.Right, d.Place(chunk))
 	p.res.Advice = append(p.res.Advice, what)
 	p.a.o.Logger.Warn("grants differ, but no member is considered inconsistent", telemetry.KeyReason, what, telemetry.KeyHint, api.AdviceHint)
 }

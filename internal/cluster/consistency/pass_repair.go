@@ -21,35 +21,36 @@ import (
 )
 
 const (
-	// repairPieces is how many pieces one round repairs: replication stands still meanwhile.
-	repairPieces = 20
-	// repairTries is how many rounds in a row may bring no piece further.
+	// repairChunksPerRound limits the chunks of a repair round, during which replication is paused.
+	repairChunksPerRound = 20
+	// repairTries is the number of consecutive rounds without progress after which a repair is
+	// postponed.
 	repairTries = 4
-	// smallerBy is into how many pieces one is cut that is too large for a repair.
-	smallerBy = 16
+	// splitFactor is the number of parts into which a chunk that is too large to repair is split.
+	splitFactor = 16
 )
 
-// repair has the members take the master's rows in the pieces of verdicts, and notes in
-// these what came of it.
+// repair makes the members copy the master's rows for the chunks in verdicts, and records the
+// outcomes there.
 func (p *pass) repair(ctx context.Context, verdicts []Verdict) error {
 	by := map[paxos.NodeID]*Verdict{}
 	var todo []Piece
 	for i := range verdicts {
 		v := &verdicts[i]
 		by[v.Node] = v
-		for _, piece := range v.Where {
+		for _, chunk := range v.Where {
 			switch {
-			case piece.Rule != "":
-				v.fail(piece, "accounts, grants, definitions and indexes cannot be repaired individually")
-			case piece.Large:
-				v.fail(piece, tooLarge+", so its rows cannot be repaired individually")
-			case !slices.ContainsFunc(todo, piece.is):
-				todo = append(todo, piece)
+			case chunk.Rule != "":
+				v.fail(chunk, "accounts, grants, definitions and indexes cannot be repaired individually")
+			case chunk.Large:
+				v.fail(chunk, tooLarge+", so its rows cannot be repaired individually")
+			case !slices.ContainsFunc(todo, chunk.is):
+				todo = append(todo, chunk)
 			}
 		}
 	}
 	for idle := 0; len(todo) > 0; {
-		batch := todo[:min(len(todo), repairPieces)]
+		batch := todo[:min(len(todo), repairChunksPerRound)]
 		results, err := p.roundWithRetries(ctx, Round{Repair: true, Pieces: batch})
 		if err != nil {
 			return err
@@ -61,7 +62,7 @@ func (p *pass) repair(ctx context.Context, verdicts []Verdict) error {
 		if idle++; len(again) != len(batch) || slices.ContainsFunc(again, func(a Piece) bool { return !slices.ContainsFunc(batch, a.is) }) {
 			idle = 0
 		}
-		if idle == repairTries || idle > 0 && p.impatient {
+		if idle == repairTries || idle > 0 && p.noRetry {
 			p.postpone(batch, results, by, why)
 			again, idle = nil, 0
 		}
@@ -79,9 +80,9 @@ func (p *pass) repair(ctx context.Context, verdicts []Verdict) error {
 func (p *pass) postpone(batch []Piece, results []Result, by map[paxos.NodeID]*Verdict, why string) {
 	for node, v := range by {
 		at := slices.IndexFunc(results, func(r Result) bool { return r.Node == node })
-		for i, piece := range batch {
-			if at < 0 && v.differsIn(piece.Table) || at >= 0 && results[at].Repaired[i].Later != "" {
-				v.deferred = append(v.deferred, piece.Table)
+		for i, chunk := range batch {
+			if at < 0 && v.differsIn(chunk.Table) || at >= 0 && results[at].Repaired[i].Later != "" {
+				v.deferred = append(v.deferred, chunk.Table)
 				p.last.exclude(node, why)
 			}
 		}
@@ -96,11 +97,11 @@ func (p Piece) is(o Piece) bool {
 	return p.Table == o.Table && p.Rule == o.Rule && text(p.After) == text(o.After) && text(p.Through) == text(o.Through)
 }
 
-// repaired notes the results of a round that repairs, and returns the pieces that need
-// another one, with the reason of one.
+// repaired records the results of a repair round. It returns the chunks that need another round,
+// and the reason for one of them.
 func (p *pass) repaired(ctx context.Context, batch []Piece, results []Result, by map[paxos.NodeID]*Verdict) (again []Piece, why string, err error) {
 	differ := Judge(len(batch), results, p.a.o.Self)
-	for i, piece := range batch {
+	for i, chunk := range batch {
 		later, large := false, false
 		for _, r := range results {
 			v, done := by[r.Node], r.Repaired[i]
@@ -108,42 +109,42 @@ func (p *pass) repaired(ctx context.Context, batch []Piece, results []Result, by
 				if done.Rows == 0 && done.Failed == "" && !done.Large { // it is not known to differ
 					continue
 				}
-				if v = p.found[r.Node]; v == nil { // it differed at neither look, and does now
-					v = &Verdict{Node: r.Node, Where: []Piece{piece}, Place: piece.String(), Right: []paxos.NodeID{p.a.o.Self}}
+				if v = p.found[r.Node]; v == nil { // it matched in both comparisons, but differs now
+					v = &Verdict{Node: r.Node, Where: []Piece{chunk}, Place: chunk.String(), Right: []paxos.NodeID{p.a.o.Self}}
 					p.found[r.Node] = v
 				}
 				by[r.Node] = v
 			}
 			wrong := slices.ContainsFunc(differ, func(d Difference) bool { return d.Piece == i && slices.Contains(d.Wrong, r.Node) })
 			if wrong && done == (Repaired{}) {
-				continue // its release takes no rows from the master: it is repaired when it is upgraded
+				continue // its release does not support repairs; it is repaired after its upgrade
 			}
 			v.Repaired, v.answered, v.Kept = v.Repaired+done.Rows, true, cmp.Or(r.Kept, v.Kept)
 			later, large = later || done.Later != "", large || done.Large
 			if done.Later != "" {
-				why = fmt.Sprintf("%v on node %d: %s", piece.Table, r.Node, done.Later)
+				why = fmt.Sprintf("%v on node %d: %s", chunk.Table, r.Node, done.Later)
 			}
 			if done.Failed != "" {
-				v.fail(piece, done.Failed)
+				v.fail(chunk, done.Failed)
 			}
 		}
 		for node, v := range by {
-			if v.Failed == "" && v.differsIn(piece.Table) && !slices.ContainsFunc(results, func(r Result) bool { return r.Node == node }) {
-				later, why = true, fmt.Sprintf("%v on node %d: it did not take part in the repair", piece.Table, node)
+			if v.Failed == "" && v.differsIn(chunk.Table) && !slices.ContainsFunc(results, func(r Result) bool { return r.Node == node }) {
+				later, why = true, fmt.Sprintf("%v on node %d: it did not take part in the repair", chunk.Table, node)
 			}
 		}
 		if !later {
 			continue
 		}
-		parts := []Piece{piece}
+		parts := []Piece{chunk}
 		if large {
-			if parts, err = p.split(ctx, piece); err != nil {
+			if parts, err = p.split(ctx, chunk); err != nil {
 				return nil, "", err
 			}
 			if len(parts) == 0 {
 				for _, r := range results {
 					if r.Repaired[i].Large {
-						by[r.Node].fail(piece, errLarge.Error())
+						by[r.Node].fail(chunk, errLarge.Error())
 					}
 				}
 			}
@@ -154,13 +155,13 @@ func (p *pass) repaired(ctx context.Context, batch []Piece, results []Result, by
 }
 
 // split divides a chunk. It returns the chunk itself if the table is locked.
-func (p *pass) split(ctx context.Context, piece Piece) (parts []Piece, err error) {
-	err = p.session.read(ctx, piece.Table, func() (err error) {
-		parts, err = split(ctx, p.session, piece, smallerBy)
+func (p *pass) split(ctx context.Context, chunk Piece) (parts []Piece, err error) {
+	err = p.session.read(ctx, chunk.Table, func() (err error) {
+		parts, err = split(ctx, p.session, chunk, splitFactor)
 		return err
 	})
 	if errors.Is(err, errLocked) {
-		return []Piece{piece}, nil
+		return []Piece{chunk}, nil
 	}
 	return parts, err
 }
@@ -171,7 +172,7 @@ func (v *Verdict) fail(p Piece, why string) {
 	}
 }
 
-// add notes what the same pass has found later about the same member.
+// add merges a later verdict of the same pass for the same member.
 func (v *Verdict) add(o Verdict) {
 	v.Where, v.Outvoted, v.Repaired = append(v.Where, o.Where...), v.Outvoted || o.Outvoted, v.Repaired+o.Repaired
 	v.deferred, v.Kept = append(v.deferred, o.deferred...), cmp.Or(o.Kept, v.Kept)
@@ -180,19 +181,19 @@ func (v *Verdict) add(o Verdict) {
 	}
 }
 
-// repair does this member's part in a round that repairs. Its server stands still.
+// repair performs this member's part of a repair round, while its replication is paused.
 func (a *Auditor) repair(ctx context.Context, r *Round, set *gtid.Set) (res Result, err error) {
 	began := time.Now()
-	if err := stand(ctx, a.o.Server, set); err != nil {
+	if err := awaitExecuted(ctx, a.o.Server, set); err != nil {
 		return res, fmt.Errorf("repair rows: %w", err)
 	}
-	if err := a.stands(ctx, set); err != nil {
+	if err := a.checkExecuted(ctx, set); err != nil {
 		return res, fmt.Errorf("repair rows: %w", err)
 	}
-	if time.Since(began) > repairFor { // running out of time would count as a chunk that is too large
+	if time.Since(began) > repairBudget { // running out of time would count as a chunk that is too large
 		return allLater(r.Pieces, "it was catching up"), nil
 	}
-	until := time.Now().Add(repairFor)
+	until := time.Now().Add(repairBudget)
 	err = a.o.Server.Repair(ctx, func(s *sql.Conn, promise func([]string) error) error {
 		for _, q := range []string{Settings, RepairSettings} {
 			if _, err := s.ExecContext(ctx, q); err != nil {
@@ -226,15 +227,16 @@ func (a *Auditor) repair(ctx context.Context, r *Round, set *gtid.Set) (res Resu
 }
 
 // allLater is the result of a member that cannot repair anything now.
-func allLater(pieces []Piece, why string) Result {
-	res := Result{Sums: slices.Repeat([]Sum{{Unknown: why}}, len(pieces)), Repaired: map[int]Repaired{}}
-	for i := range pieces {
+func allLater(chunks []Piece, why string) Result {
+	res := Result{Sums: slices.Repeat([]Sum{{Unknown: why}}, len(chunks)), Repaired: map[int]Repaired{}}
+	for i := range chunks {
 		res.Repaired[i] = Repaired{Later: why}
 	}
 	return res
 }
 
-// verdicts tells whose rows differ, or did. The members hear of it from the log.
+// verdicts reports the members whose rows differ or were repaired. The members learn of it from the
+// log.
 func (p *pass) verdicts() {
 	for _, v := range p.found {
 		p.report(v)
@@ -250,12 +252,12 @@ func (p *pass) report(v *Verdict) {
 			e.Differ = append(e.Differ, t)
 		}
 	}
-	p.tell(v, e)
+	p.recordVerdict(v, e)
 }
 
-// tell puts a verdict into the history. A member acts on one that names it as different: it
-// needs other data.
-func (p *pass) tell(v *Verdict, e *events.Audit) {
+// recordVerdict writes a verdict to the event history. A member that the event reports as diverged
+// rebuilds its data.
+func (p *pass) recordVerdict(v *Verdict, e *events.Audit) {
 	ev := events.Event{Kind: events.Repaired, Peer: v.Node, Cause: events.CauseDiverged, Audit: e}
 	log, hint := p.a.o.Logger.Warn, ""
 	switch {
@@ -264,9 +266,10 @@ func (p *pass) tell(v *Verdict, e *events.Audit) {
 		ev.Reason = fmt.Sprintf("rows of node %d differ from the master's, and it cannot take these: %s, %s; %s", v.Node, e.Table, e.Range, v.Failed)
 		log, hint = p.a.o.Logger.Error, "the member is rebuilt, and its data is kept; see 'phxsql why'"
 	case v.Repaired == 0 && v.answered && len(v.deferred) == 0:
-		return // it differed for a moment
+		return // the difference was transient
 	case v.Repaired == 0:
-		log("rows differ", telemetry.KeyMember, uint64(v.Node), telemetry.KeyReason, e.Table+", "+v.Place+": not repaired yet", telemetry.KeyHint, "the repair is retried automatically")
+		log("rows differ", telemetry.KeyMember, uint64(v.Node), telemetry.KeyReason, e.Table+", "+v.Place+": not repaired yet",
+			telemetry.KeyHint, "the repair is retried automatically")
 		p.res.Diverged = append(p.res.Diverged, api.AuditDivergence{Node: v.Node, Undecided: true, Tables: e.Differ, Where: string(e.Range)})
 		return
 	default:
@@ -280,5 +283,6 @@ func (p *pass) tell(v *Verdict, e *events.Audit) {
 	}
 	log("rows differ", telemetry.KeyMember, uint64(v.Node), telemetry.KeyReason, ev.Reason, telemetry.KeyHint, hint)
 	p.a.o.Record(ev)
-	p.res.Diverged = append(p.res.Diverged, api.AuditDivergence{Node: v.Node, Tables: e.Differ, Where: string(e.Range), Repaired: v.Repaired, Failed: v.Failed, Kept: v.Kept})
+	p.res.Diverged = append(p.res.Diverged, api.AuditDivergence{Node: v.Node, Tables: e.Differ, Where: string(e.Range),
+		Repaired: v.Repaired, Failed: v.Failed, Kept: v.Kept})
 }

@@ -14,10 +14,10 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// What members say of a repair: who cannot take the master's rows needs other data, who had
-// no time is asked again, and a member of an earlier release, which only sums up, is left in
-// peace until it is upgraded.
-func TestOutcomesOfARepair(t *testing.T) {
+// A member that cannot copy the master's rows needs a rebuild, and one that ran out of time is
+// retried. A member of an earlier release, which only computes checksums, is left alone until it is
+// upgraded.
+func TestRepairOutcomes(t *testing.T) {
 	p := pass{a: &Auditor{o: Options{Self: 1, Logger: slog.New(slog.DiscardHandler)}}, found: map[paxos.NodeID]*Verdict{}}
 	batch := []Piece{{Table: Table{"s", "t"}}}
 	good, bad := Sum{Add: "1"}, Sum{Add: "2"}
@@ -42,7 +42,7 @@ func TestOutcomesOfARepair(t *testing.T) {
 }
 
 // notNow is a server that refuses repairs, as during an early ALTER TABLE.
-type notNow struct{ holder }
+type notNow struct{ testDatabase }
 
 func (notNow) Repair(context.Context, func(*sql.Conn, func([]string) error) error) error {
 	return fmt.Errorf("repair rows: %w", mysqld.ErrNotNow)

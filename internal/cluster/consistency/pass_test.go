@@ -8,10 +8,10 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// A pass says whose accounts it could not compare, once for each member and reason, and
-// what nobody is judged for.
-func TestRemarkOfAPass(t *testing.T) {
-	pieces := []Piece{
+// A pass reports the members whose accounts it could not compare, once per member and reason, and
+// any advisory differences.
+func TestPassRemarkListsSkippedAndAdvisory(t *testing.T) {
+	chunks := []Piece{
 		{Table: Table{Schema: "mysql", Name: "user"}, Rule: "accounts/1"}, {Table: Table{Schema: "mysql", Name: "db"}, Rule: "accounts/1"},
 		{Table: Table{Schema: "shop", Name: "t"}},
 	}
@@ -26,13 +26,13 @@ func TestRemarkOfAPass(t *testing.T) {
 		t.Errorf("nothing to remark: %q", got)
 	}
 	for range 2 {
-		p.noteGaps(pieces, []Result{
+		p.noteGaps(chunks, []Result{
 			{Node: 1, Sums: sums("", "", "")}, {Node: 2, Sums: sums("", "", "")},
 			{Node: 3, Sums: sums("its server has version 8", "its server has version 8", "")},
 		})
 	}
 	if !p.res.Incomplete || len(p.res.Skipped) != 1 || !strings.Contains(p.res.Skipped[0], "node 3: its server has version 8") {
-		t.Errorf("passed over: %q", p.res.Skipped)
+		t.Errorf("skipped: %q", p.res.Skipped)
 	}
 	p.res.Advice = []string{"a grant differs"}
 	if got := p.remark(); !strings.Contains(got, p.res.Skipped[0]) || !strings.Contains(got, "a grant differs (hint: GRANT it on the master") {
@@ -40,8 +40,8 @@ func TestRemarkOfAPass(t *testing.T) {
 	}
 }
 
-// What a pass counts as rows are rows, not what rules choose.
-func TestCountOfAPass(t *testing.T) {
+// The row count of a pass excludes chunks with a rule.
+func TestRowCountExcludesRuleChunks(t *testing.T) {
 	p := pass{a: &Auditor{o: Options{Self: 1}}}
 	p.count([]Piece{{Rule: "accounts/1"}, {}}, []Result{
 		{Node: 1, Sums: []Sum{{Rows: 7}, {Rows: 30}}}, {Node: 2, Sums: []Sum{{Rows: 8}, {Rows: 31}}},
@@ -51,8 +51,8 @@ func TestCountOfAPass(t *testing.T) {
 	}
 }
 
-// A pass goes on behind a key, and with the next table if that one is gone.
-func TestPassGoesOn(t *testing.T) {
+// A pass resumes after a key, or at the next table if the cursor's table was dropped.
+func TestPassResumesAtCursor(t *testing.T) {
 	one := "1"
 	table := func(name string) Table { return Table{Schema: "s", Name: name} }
 	p := pass{tables: []Table{table("a"), table("c")}}
@@ -61,7 +61,7 @@ func TestPassGoesOn(t *testing.T) {
 		next int
 		keep bool
 	}{"a": {0, true}, "b": {1, false}, "c": {1, true}, "d": {2, false}} {
-		p.goOn(Cursor{Table: table(name), After: after})
+		p.seek(Cursor{Table: table(name), After: after})
 		if p.next != want.next || (p.from.After != nil) != want.keep {
 			t.Errorf("%s: table %d, from %v", name, p.next, p.from)
 		}
@@ -69,37 +69,37 @@ func TestPassGoesOn(t *testing.T) {
 }
 
 // Only chunks with an unknown checksum are repeated, and rounds are not mixed.
-func TestUnknownPieces(t *testing.T) {
-	pieces := []Piece{{Table: Table{Schema: "s", Name: "a"}}, {Table: Table{Schema: "s", Name: "b"}}}
+func TestOnlyUnknownChunksAreRetried(t *testing.T) {
+	chunks := []Piece{{Table: Table{Schema: "s", Name: "a"}}, {Table: Table{Schema: "s", Name: "b"}}}
 	known := Result{Node: 1, Sums: []Sum{{}, {}}}
-	if at := unknown(pieces, []Result{known}); at != nil {
+	if at := unknown(chunks, []Result{known}); at != nil {
 		t.Errorf("got %v", at)
 	}
 	results := []Result{known, {Node: 2, Sums: []Sum{{}, {Unknown: tableLocked}}}, {Node: 3, Sums: []Sum{{}, {}}}}
-	at := unknown(pieces, results)
+	at := unknown(chunks, results)
 	if len(at) != 1 || at[0] != 1 {
 		t.Fatalf("got %v", at)
 	}
-	if (&pass{only: 2}).requireIdle(pieces, results) == nil {
+	if (&pass{only: 2}).requireIdle(chunks, results) == nil {
 		t.Error("new data count as verified although a table was locked")
 	}
 	// The table has grown by the next round, which node 3 misses.
 	merge(results, []Result{{Node: 2, Sums: []Sum{{Rows: 1}}}, {Node: 1, Sums: []Sum{{Rows: 1}}}}, at)
 	var step stepResult
-	step.note(pieces, results, false)
-	if d := Judge(len(pieces), results, 1); d != nil || len(step.agreed) != 2 || !strings.HasPrefix(step.gap, "s.b on node 3") {
+	step.note(chunks, results, false)
+	if d := Judge(len(chunks), results, 1); d != nil || len(step.agreed) != 2 || !strings.HasPrefix(step.gap, "s.b on node 3") {
 		t.Errorf("got %+v and %+v", d, step)
 	}
 }
 
-// A turn begins once, and fails if the log does not reach its place.
-func TestAuditTurnNotReached(t *testing.T) {
+// A round starts only once, and fails if the log does not reach its position.
+func TestRoundFailsIfPositionNotReached(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var m member
-		turn := m.arm(t.Context(), request{ID: "x"})
-		<-turn.done
-		if turn.begin() || turn.err == nil || m.of("y") != nil {
-			t.Errorf("the turn waits on: %v", turn.err)
+		var m roundTracker
+		local := m.arm(t.Context(), request{ID: "x"})
+		<-local.done
+		if local.begin() || local.err == nil || m.of("y") != nil {
+			t.Errorf("the round is still waiting: %v", local.err)
 		}
 	})
 }
@@ -112,7 +112,7 @@ func TestAbsentMemberIsReported(t *testing.T) {
 }
 
 func TestRowsThatWereNotComparedAreReported(t *testing.T) {
-	pieces := []Piece{{Table: Table{"s", "t"}}}
+	chunks := []Piece{{Table: Table{"s", "t"}}}
 	known := func(node paxos.NodeID) Result { return Result{Node: node, Sums: []Sum{{Rows: 5}}} }
 	for want, c := range map[string]struct {
 		second []Result
@@ -125,8 +125,8 @@ func TestRowsThatWereNotComparedAreReported(t *testing.T) {
 	} {
 		p := pass{a: &Auditor{o: Options{Self: 1}}, nodes: map[paxos.NodeID]int{}}
 		for _, results := range [][]Result{{known(1), known(2), known(3)}, c.second} {
-			p.noteGaps(pieces, results)
-			p.count(pieces, results)
+			p.noteGaps(chunks, results)
+			p.count(chunks, results)
 		}
 		p.noteMembers([]paxos.NodeID{1, 2, 3})
 		if p.res.Incomplete != (want != "") || p.res.Rows != c.rows || !strings.Contains(strings.Join(p.res.Skipped, ";"), want) {

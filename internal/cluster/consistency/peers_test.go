@@ -55,11 +55,12 @@ func TestChecksumNegotiation(t *testing.T) {
 		a := loopbackAuditor(t)
 		for i, want := range []table.Checksum{table.LatestChecksum, table.ChecksumCRC32} {
 			a.o.Peers.Put(paxos.NodeID(2+i), peers.Announcement{}, time.Now())
-			all := a.able(t.Context(), request{ID: "round"}, 0)
+			all := a.prepareRound(t.Context(), request{ID: "round"}, 0)
 			if able, got := all.toRead(nil); len(able) != i+1 || got != want || all.extended() != (i == 0) {
 				t.Errorf("with nodes %v: got version %d, want %d", able, got, want)
 			}
-			for _, p := range []Piece{{Rule: indexRule}, {Rule: objectRule}, {Secondary: true}, {Large: true}, {After: []Value{{Descending: true}}}, {Through: []Value{{Descending: true}}}} {
+			for _, p := range []Piece{{Rule: indexRule}, {Rule: objectRule}, {Secondary: true}, {Large: true},
+				{After: []Value{{Descending: true}}}, {Through: []Value{{Descending: true}}}} {
 				if able, _ := all.toRead([]Piece{{}, p}); len(able) != 1 || able[0] == olderNode {
 					t.Errorf("nodes %v are to read %+v", able, p)
 				}
@@ -75,11 +76,11 @@ func TestRepairOfALargeChunk(t *testing.T) {
 	tablegen.Exec(t, conn, "CREATE TABLE one.t WITH RECURSIVE n AS (SELECT 0 i UNION ALL SELECT i + 1 FROM n WHERE i < 629) SELECT a.i * 630 + b.i n FROM n a, n b",
 		"CREATE TABLE two.t SELECT * FROM one.t", "UPDATE two.t SET n = -1 LIMIT 1")
 	a := loopbackAuditor(t)
-	turn := a.member.arm(t.Context(), request{ID: "round"})
-	turn.begin()
-	turn.gives.open(&reader{Session: master}, []Piece{{Table: Table{"one", "t"}, Checksum: table.LatestChecksum}})
-	close(turn.done)
-	round := &Round{ID: turn.id, Master: 2, Pieces: []Piece{{Table: Table{"two", "t"}, Checksum: table.LatestChecksum}}}
+	local := a.rounds.arm(t.Context(), request{ID: "round"})
+	local.begin()
+	local.source.open(&reader{Session: master}, []Piece{{Table: Table{"one", "t"}, Checksum: table.LatestChecksum}})
+	close(local.done)
+	round := &Round{ID: local.id, Master: 2, Pieces: []Piece{{Table: Table{"two", "t"}, Checksum: table.LatestChecksum}}}
 	res, err := Repair(t.Context(), conn, round.Pieces, remote{a, round}, time.Now().Add(time.Hour), unguarded)
 	if err != nil || res.Repaired[0] != (Repaired{Rows: 1}) {
 		t.Errorf("got %+v, %v", res.Repaired, err)

@@ -111,7 +111,7 @@ func (p *pass) checkpoint() (checkpoint, bool) {
 // resume continues at a checkpoint. Accounts and definitions are compared again.
 func (p *pass) resume(c *checkpoint) {
 	ruled := p.ruled
-	p.goOn(*c.From)
+	p.seek(*c.From)
 	p.ruled, p.rounds, p.began = ruled, c.Rounds, p.began.Add(-time.Duration(c.Result.Took))
 	p.res.Rows, p.res.Incomplete, p.res.Skipped = c.Result.Rows, c.Result.Incomplete || len(c.Result.Skipped) > 0, c.Result.Skipped
 	maps.Copy(p.nodes, c.Nodes)

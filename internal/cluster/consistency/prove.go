@@ -12,38 +12,38 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// New data, be they a copy, made from the log, or those of a new member, are unproved
-// until all rows were compared with the master's. The node asks the master for one round
-// after the other and says where to go on: so it knows how far it is, another master goes
-// on where the last one was, and rounds of several nodes alternate. Rows that differ are
-// taken from the master. An ordinary audit follows at once, without the new data, which
-// finds the member that they were copied from. While the cluster follows a server outside
-// of it there is no master: its leader takes that part, and the audit follows when it serves.
+// New data, whether cloned, replayed from the log, or that of a new member, is unverified until all
+// its rows have been compared with the master's. The node requests one round at a time and supplies
+// the cursor. It therefore knows its progress, a new master resumes where the last one stopped, and
+// the rounds of several nodes interleave. Differing rows are copied from the master. A regular
+// audit without the new data then follows immediately, to find the member that the rows were cloned
+// from. While the cluster replicates from an external server it has no master. The leader then
+// takes that role, and the audit follows once it serves as the master.
 
-// proveFailures is how often in a row the master tries a round of one request.
+// proveFailures is the number of times that the master retries a round of one request.
 const proveFailures = 3
 
 // proveLimit bounds one request: a round, the second comparison of what differs, and its repair. The
 // first request compares all definitions, which can take as long as a large chunk.
 func proveLimit(from *Cursor) time.Duration { return 2 * roundLimit(from == nil || from.Large) }
 
-// ProveRequest asks for the next rows to be compared.
+// ProveRequest asks the master to verify the next rows.
 type ProveRequest struct {
 	From *Cursor `json:"from,omitempty"` // nil: from the beginning
 	// Recheck names a table of a member whose data is not new; see recheck.
 	Recheck *Table `json:"recheck,omitempty"`
 }
 
-// ProveAnswer is what became of them.
+// ProveAnswer is the response to a ProveRequest.
 type ProveAnswer struct {
-	Next  *Cursor `json:"next,omitempty"` // nil: all is compared
-	Rows  uint64  `json:"rows"`           // that this round compared
-	About int64   `json:"about"`          // rows there are, to the first request
-	// Tables are finished, of TablesTotal.
+	Next  *Cursor `json:"next,omitempty"` // nil when all rows have been compared
+	Rows  uint64  `json:"rows"`           // rows compared in this round
+	About int64   `json:"about"`          // estimated total rows; set only for the first request
+	// Tables is the number of completed tables, out of TablesTotal.
 	Tables      int `json:"tables,omitempty"`
 	TablesTotal int `json:"tables_total,omitempty"`
-	// Differs is the first place where the rows are not the master's, and cannot be taken
-	// from it.
+	// Differs is the first location at which the rows differ from the master's and cannot be
+	// repaired.
 	Differs string   `json:"differs,omitempty"`
 	Skipped []string `json:"skipped,omitempty"` // tables that cannot be compared, with reasons
 	// Missing means that the table of a recheck does not exist, and Repaired that its rows differed.
@@ -53,7 +53,7 @@ type ProveAnswer struct {
 	Extended bool `json:"extended,omitempty"`
 }
 
-// Prove has the master compare the next rows of this node's new data with its own.
+// Prove asks the master to verify the next rows of this node's new data against its own.
 func (a *Auditor) Prove(ctx context.Context, master paxos.NodeID, from *Cursor) (ProveAnswer, error) {
 	return prove(ctx, a.o.Peers, master, ProveRequest{From: from})
 }
@@ -77,7 +77,7 @@ func prove(ctx context.Context, members *peers.Peers, master paxos.NodeID, req P
 	return ans, err
 }
 
-// onProve compares the next rows of a member's new data with the own ones.
+// onProve verifies the next rows of a member's new data against the local rows.
 func (a *Auditor) onProve(ctx context.Context, from paxos.NodeID, req ProveRequest) (ProveAnswer, error) {
 	ans := ProveAnswer{Extended: true}
 	switch {
@@ -128,8 +128,8 @@ func (a *Auditor) onProve(ctx context.Context, from paxos.NodeID, req ProveReque
 	return ans, nil
 }
 
-// listReuse is for how many times the duration of a listing its result is reused. Listing many tables
-// for each step would make a verification quadratic.
+// A table list is reused for listReuse times as long as it took to build. Listing many tables for
+// each step would make a verification quadratic.
 const listReuse = 20
 
 // tableList is a recent list of all tables. It is never changed.
@@ -149,15 +149,16 @@ func (p *pass) listToVerify(ctx context.Context, from *Cursor) error {
 		p.a.listed.Store(&tableList{p.tables, time.Now().Add(listReuse * time.Since(began))})
 	}
 	if p.ruled = slices.DeleteFunc(p.ruled, Piece.Advisory); from != nil {
-		p.goOn(*from)
+		p.seek(*from)
 	}
 	return nil
 }
 
-// goOn begins a pass at a place. A table that is gone meanwhile is passed over.
-func (p *pass) goOn(from Cursor) {
+// seek positions a pass at a cursor. If the cursor's table no longer exists, it continues with the
+// next one.
+func (p *pass) seek(from Cursor) {
 	next, found := slices.BinarySearchFunc(p.tables, from.Table, Table.Compare)
-	p.ruled, p.next, p.from = nil, next, Cursor{} // accounts come first
+	p.ruled, p.next, p.from = nil, next, Cursor{} // accounts precede all tables, so they are done
 	if found {
 		p.from = from
 	}

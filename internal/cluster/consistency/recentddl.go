@@ -49,10 +49,10 @@ func (d *recentDDL) changed(t Table) bool {
 }
 
 // discard returns a copy of sums in which those of changed tables are unknown.
-func (d *recentDDL) discard(pieces []Piece, sums []Sum) []Sum {
+func (d *recentDDL) discard(chunks []Piece, sums []Sum) []Sum {
 	sums = slices.Clone(sums)
 	for i := range sums {
-		if pieces[i].ofTable() && d.changed(pieces[i].Table) {
+		if chunks[i].ofTable() && d.changed(chunks[i].Table) {
 			sums[i] = Sum{Unknown: tableChanged}
 		}
 	}

@@ -25,9 +25,9 @@ const (
 	recheckRetryMax = 2 * time.Second
 	// claimGrace is how long after its pause a pass keeps its claim; see claims.
 	claimGrace = 3 * time.Second
-	// failedPatience is how long a full pass collects further differences of a member that needs a
-	// rebuild, before it reports them.
-	failedPatience = 30 * time.Second
+	// failedReportDelay is how long a full pass collects further differences of a member that needs
+	// a rebuild before it reports them.
+	failedReportDelay = 30 * time.Second
 )
 
 // recheck is a member's progress with one table.
@@ -36,7 +36,7 @@ type recheck struct {
 	from *Cursor // nil: the beginning
 }
 
-// serveRechecks has this member's differing tables rechecked until ctx ends.
+// serveRechecks requests rechecks of this member's differing tables until ctx ends.
 func (e *Eligibility) serveRechecks(ctx context.Context) {
 	var r *recheck
 	backoff := retry.Backoff{Min: recheckPoll, Max: recheckRetryMax}
@@ -80,7 +80,7 @@ func (e *Eligibility) RecheckWaits() string {
 	return ""
 }
 
-// recheckStep has the next rows compared, and reports whether they were the last.
+// recheckStep requests the comparison of the next rows, and reports whether they were the last.
 func (e *Eligibility) recheckStep(ctx context.Context, r *recheck) (done bool, err error) {
 	master := e.a.o.Membership.Leadership().Leader
 	if master == 0 || master == e.a.o.Self {
@@ -130,7 +130,7 @@ type rechecker struct{ *pass }
 func (p rechecker) answer(ctx context.Context, from paxos.NodeID, req ProveRequest) (ProveAnswer, error) {
 	a, ans := p.a, ProveAnswer{Extended: true}
 	_, p.rate = a.pacer.rates(a.o.Settings())
-	p.rechecks, p.impatient = from, true
+	p.rechecks, p.noRetry = from, true
 	if err := p.listToRecheck(ctx, *req.Recheck, req.From); err != nil {
 		return ans, err
 	}
@@ -186,7 +186,7 @@ func (p rechecker) listToRecheck(ctx context.Context, t Table, from *Cursor) err
 		return err
 	}
 	p.tables = slices.DeleteFunc(p.tables, func(o Table) bool { return o != t })
-	p.ruled = slices.DeleteFunc(p.ruled, func(piece Piece) bool { return piece.Table != t || piece.Advisory() })
+	p.ruled = slices.DeleteFunc(p.ruled, func(chunk Piece) bool { return chunk.Table != t || chunk.Advisory() })
 	if from != nil {
 		p.from = *from
 	}
@@ -268,10 +268,10 @@ func (p *pass) current() (t Table, within bool) {
 	return p.tables[p.next], p.from.After != nil
 }
 
-// reportFailed reports the members that have needed a rebuild for failedPatience.
+// reportFailed reports the members that have needed a rebuild for failedReportDelay.
 func (p *pass) reportFailed(now time.Time) {
 	for node, v := range p.found {
-		if v.Failed != "" && now.Sub(v.failedAt) > failedPatience {
+		if v.Failed != "" && now.Sub(v.failedAt) > failedReportDelay {
 			p.report(v)
 			delete(p.found, node)
 		}

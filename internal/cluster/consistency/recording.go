@@ -12,54 +12,54 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 )
 
-// maxRecorded limits the pieces of a Recording, some hundred bytes each: what is more is not
-// recorded.
+// maxRecorded limits the chunks in a Recording, which take a few hundred bytes each. Further chunks
+// are not recorded.
 const maxRecorded = 100_000
 
-// Recording is what this member found in the rounds of an audit, so that a server which executes
-// the same log later can be held against it.
+// Recording holds this member's checksums from the rounds of an audit, so that a server that
+// replays the same log later can be verified against them.
 type Recording struct {
 	mu     sync.Mutex
 	rounds map[string]recorded
-	pieces int
+	chunks int
 	ended  bool
 }
 
 type recorded struct {
-	pieces []Piece
+	chunks []Piece
 	sums   []Sum
 }
 
-// add takes in what was found in a round.
+// add records the checksums of a round.
 func (r *Recording) add(round *Round, sums []Sum) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.ended || round.Check || round.Repair || len(sums) != len(round.Pieces) || r.pieces+len(sums) > maxRecorded {
+	if r.ended || round.Check || round.Repair || len(sums) != len(round.Pieces) || r.chunks+len(sums) > maxRecorded {
 		return
 	}
-	r.pieces += len(sums)
+	r.chunks += len(sums)
 	r.rounds[round.ID] = recorded{round.Pieces, sums}
 }
 
-// Left is how many rounds are still to be compared.
+// Left returns the number of rounds that remain to be compared.
 func (r *Recording) Left() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return len(r.rounds)
 }
 
-// ErrDiffered says that this member had other rows than the master. A copy that was made of them
-// has, too.
+// ErrDiffered means that this member's rows differed from the master's. A copy of its data then
+// differs too.
 var ErrDiffered = errors.New("rows of this member differed from the master")
 
-// Record runs an audit, and returns what this member found in it. If that takes longer than most, it
-// is what was found until then: where the data are so many, an audit is nearly always under way, and
-// another time it is elsewhere.
-func (a *Auditor) Record(ctx context.Context, most time.Duration) (*Recording, error) {
+// Record runs an audit and returns this member's checksums. After the timeout it returns those
+// recorded so far. With that much data an audit is nearly always running, and the next recording
+// covers a different part.
+func (a *Auditor) Record(ctx context.Context, timeout time.Duration) (*Recording, error) {
 	r := &Recording{rounds: map[string]recorded{}}
 	a.recording.Store(r)
 	defer a.recording.CompareAndSwap(r, nil)
-	limited, cancel := context.WithTimeout(ctx, most)
+	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	res, err := a.Now(limited, api.AuditRequest{})
 	r.mu.Lock()
@@ -82,10 +82,10 @@ func (a *Auditor) Record(ctx context.Context, most time.Duration) (*Recording, e
 	return r, nil
 }
 
-// Compare holds a server against the recording. It is called with the text of a round of the log
-// where the server is sent everything before it, and nothing behind. It returns how many rows it
-// has read, and the first place that differs; empty if none does. Rounds that were not recorded,
-// and those that were compared, are passed over.
+// Compare verifies a server against the recording. It is called with an encoded round when the
+// server has been sent exactly the transactions before that round. It returns the number of rows
+// read and the first location that differs, or "". Rounds that were not recorded or were already
+// compared are skipped.
 func (r *Recording) Compare(ctx context.Context, s Holder, text []byte, rate int) (rows uint64, differs string, err error) {
 	round, err := DecodeRound(text)
 	if err != nil {
@@ -101,7 +101,7 @@ func (r *Recording) Compare(ctx context.Context, s Holder, text []byte, rate int
 	if err != nil {
 		return 0, "", fmt.Errorf("read round: %w", err)
 	}
-	if err := stand(ctx, s, set); err != nil {
+	if err := awaitExecuted(ctx, s, set); err != nil {
 		return 0, "", err
 	}
 	session, end, err := s.Session(ctx)
@@ -112,7 +112,7 @@ func (r *Recording) Compare(ctx context.Context, s Holder, text []byte, rate int
 	if _, err := session.ExecContext(ctx, Settings); err != nil {
 		return 0, "", fmt.Errorf("prepare to compare rows: %w", err)
 	}
-	res, err := (&reader{Session: session}).sumAll(ctx, was.pieces, rate, false)
+	res, err := (&reader{Session: session}).sumAll(ctx, was.chunks, rate, false)
 	if err != nil {
 		return 0, "", err
 	}
@@ -126,7 +126,7 @@ func (r *Recording) Compare(ctx context.Context, s Holder, text []byte, rate int
 // against counts the compared rows, and names the first chunk that differs or that only the member
 // could read. It ignores advisory chunks.
 func (was recorded) against(sums []Sum) (rows uint64, differs string) {
-	for i, p := range was.pieces {
+	for i, p := range was.chunks {
 		if p.Rule != "" || was.sums[i].Unknown != "" {
 			continue
 		}
@@ -136,8 +136,8 @@ func (was recorded) against(sums []Sum) (rows uint64, differs string) {
 		rows += sums[i].Rows
 	}
 	const member, other = 1, 2
-	for _, d := range Judge(len(was.pieces), []Result{{Node: member, Sums: was.sums}, {Node: other, Sums: sums}}, member) {
-		if p := was.pieces[d.Piece]; !p.Advisory() {
+	for _, d := range Judge(len(was.chunks), []Result{{Node: member, Sums: was.sums}, {Node: other, Sums: sums}}, member) {
+		if p := was.chunks[d.Piece]; !p.Advisory() {
 			return rows, p.Table.String() + ", " + d.Place(p)
 		}
 	}

@@ -20,30 +20,29 @@ import (
 const RepairSettings = `SET SESSION foreign_key_checks = OFF, unique_checks = ON, innodb_lock_wait_timeout = 1, lock_wait_timeout = 1,
 	sql_safe_updates = OFF, transaction_isolation = 'READ-COMMITTED'`
 
-// Master is where a member reads the master's rows of a round. Pieces are named by their
-// place in the round.
+// Master provides the master's rows for a round. Chunks are identified by their index in the round.
 type Master interface {
-	// Sums returns what SumEach does on the master.
-	Sums(ctx context.Context, piece int) (RowSums, error)
-	// Rows returns what Rows does on the master.
-	Rows(ctx context.Context, piece int, sums []uint64) ([]byte, error)
+	// Sums returns the result of SumEach on the master.
+	Sums(ctx context.Context, chunk int) (RowSums, error)
+	// Rows returns the result of Rows on the master.
+	Rows(ctx context.Context, chunk int, sums []uint64) ([]byte, error)
 }
 
-// Repair gives the server of a session the master's rows in those pieces where its own
-// are others. Both servers stand at the same place of the log, and nobody else writes in
-// this one. What is not done when the time is over comes later; an error says that the
-// session is lost, and that the transaction under way is undone. What was last
-// promised must be executed then. With errLong the result counts all the same.
+// Repair replaces the differing rows in the given chunks with the master's. Both servers must be at
+// the same log position, with no other writers on the local one. Chunks that are not done by the
+// deadline are postponed. An error means that the session is lost and the open transaction is
+// rolled back; the statements last passed to Safeguards.Promise must then be executed. With errLong
+// the result is still valid.
 //
-// Rows are compared by their checksums alone, as many as there are of each: so it does not
-// matter whether a table has a key, or what the key is.
-func Repair(ctx context.Context, s Session, pieces []Piece, from Master, until time.Time, guards Safeguards) (Result, error) {
-	res := Result{Sums: make([]Sum, len(pieces)), Repaired: map[int]Repaired{}}
+// Rows are compared only by the multiset of their checksums, so it does not matter whether a table
+// has a key, or which.
+func Repair(ctx context.Context, s Session, chunks []Piece, from Master, until time.Time, guards Safeguards) (Result, error) {
+	res := Result{Sums: make([]Sum, len(chunks)), Repaired: map[int]Repaired{}}
 	var lost error
-	for i := range pieces {
-		r := repair{s: s, from: from, at: i, piece: pieces[i], guards: guards}
+	for i := range chunks {
+		r := repair{s: s, from: from, at: i, chunk: chunks[i], guards: guards}
 		switch {
-		case pieces[i].Rule != "":
+		case chunks[i].Rule != "":
 			res.Sums[i] = Sum{Unknown: "the chunk does not consist of rows"}
 			continue
 		case time.Now().After(until):
@@ -56,7 +55,7 @@ func Repair(ctx context.Context, s Session, pieces []Piece, from Master, until t
 			if sum = (Sum{Unknown: errLong.Error()}); done == (Repaired{}) {
 				done = Repaired{Later: errLong.Error(), Large: true}
 			}
-			until, err = time.Time{}, nil // the session is lost: the rest comes later
+			until, err = time.Time{}, nil // the session is lost, so the remaining chunks are postponed
 			lost = errLong
 		}
 		if err != nil {
@@ -70,22 +69,22 @@ func Repair(ctx context.Context, s Session, pieces []Piece, from Master, until t
 	return res, lost
 }
 
-// errLong says that a repair was given up, for smaller pieces to be tried.
+// errLong means that a repair was aborted and should be retried with smaller chunks.
 var errLong = errors.New("it takes longer than replication may be paused")
 
-// repair is that of one piece.
+// repair is the state of the repair of one chunk.
 type repair struct {
-	s      Session
-	from   Master
-	at     int
-	piece  Piece
-	here   extent
-	truth  map[uint64]int // how often the master has rows of each checksum
-	guards Safeguards
-	verb   table.Verb // that writes the master's rows
+	s            Session
+	from         Master
+	at           int
+	chunk        Piece
+	local        extent
+	masterCounts map[uint64]int // the master's number of rows for each checksum
+	guards       Safeguards
+	verb         table.Verb // the statement that writes the master's rows
 }
 
-// run makes the piece the master's in one transaction, or leaves it as it is.
+// run makes the chunk match the master's in one transaction, or leaves it unchanged.
 func (r *repair) run(ctx context.Context) (Sum, Repaired, error) {
 	master, err := r.from.Sums(ctx, r.at)
 	if err != nil {
@@ -99,7 +98,7 @@ func (r *repair) run(ctx context.Context) (Sum, Repaired, error) {
 	if err != nil {
 		return r.outcome(Sum{}, err)
 	}
-	own, err := SumEach(ctx, r.s, r.piece)
+	own, err := SumEach(ctx, r.s, r.chunk)
 	if err != nil {
 		return Sum{}, Repaired{}, err
 	}
@@ -115,7 +114,7 @@ func (r *repair) run(ctx context.Context) (Sum, Repaired, error) {
 	case own.Sum.Shape != master.Sum.Shape:
 		return own.Sum, Repaired{Failed: "its columns differ from the master's"}, nil
 	}
-	r.truth = r.count(master)
+	r.masterCounts = r.count(master)
 	rows, err := r.copyRows(ctx, r.count(own))
 	if err == nil {
 		return master.Sum, Repaired{Rows: rows}, nil
@@ -123,48 +122,49 @@ func (r *repair) run(ctx context.Context) (Sum, Repaired, error) {
 	return r.outcome(own.Sum, err)
 }
 
-// outcome tells what an error means for the piece, or returns it: the session is lost.
+// outcome converts an error into the chunk's result. It returns the error itself if the session is
+// lost.
 func (r *repair) outcome(own Sum, err error) (Sum, Repaired, error) {
 	var refused *mysql.MySQLError
 	switch {
 	case errors.Is(err, errLarge):
 		return own, Repaired{Later: errLarge.Error(), Large: true}, nil
-	case errors.As(err, &refused) && passing[refused.Number], errors.Is(err, errMaster), errors.Is(err, errInService):
+	case errors.As(err, &refused) && transientErrors[refused.Number], errors.Is(err, errMaster), errors.Is(err, errInService):
 		return Sum{Unknown: err.Error()}, Repaired{Later: err.Error()}, nil
-	case errors.As(err, &refused), errors.Is(err, errNotTaken), errors.Is(err, errNotKept), errors.Is(err, table.ErrInexact):
+	case errors.As(err, &refused), errors.Is(err, errStillDiffers), errors.Is(err, errNotKept), errors.Is(err, table.ErrInexact):
 		return own, Repaired{Failed: err.Error()}, nil
 	}
 	return own, Repaired{}, err
 }
 
-// passing are the errors of a server that say nothing about the rows: somebody else holds a
-// lock, a disk or a log is full, the statement was ended.
-var passing = map[uint16]bool{1021: true, 1114: true, 1205: true, 1213: true, 1317: true, 3024: true, 3572: true}
+// transientErrors are the server errors that are unrelated to the rows: lock conflicts, a full disk
+// or log, and interrupted statements.
+var transientErrors = map[uint16]bool{1021: true, 1114: true, 1205: true, 1213: true, 1317: true, 3024: true, 3572: true}
 
 var (
-	errNotTaken  = errors.New("the rows still differ from the master's after they were rewritten")
-	errMaster    = errors.New("cannot read the master's rows")
-	errInService = errors.New("cannot take the member out of service")
+	errStillDiffers = errors.New("the rows still differ from the master's after they were rewritten")
+	errMaster       = errors.New("cannot read the master's rows")
+	errInService    = errors.New("cannot take the member out of service")
 )
 
 // count returns the number of rows with each checksum.
 func (r *repair) count(sums RowSums) map[uint64]int {
 	n := map[uint64]int{}
-	for _, s := range decodeSums(sums.Each, r.piece.Checksum) {
+	for _, s := range decodeSums(sums.Each, r.chunk.Checksum) {
 		n[s]++
 	}
 	return n
 }
 
-// differ are the checksums of which there are not as many rows as on the master.
+// differ returns the checksums whose row count differs from the master's.
 func (r *repair) differ(own map[uint64]int) []uint64 {
 	var list []uint64
 	for s, n := range own {
-		if r.truth[s] != n {
+		if r.masterCounts[s] != n {
 			list = append(list, s)
 		}
 	}
-	for s := range r.truth {
+	for s := range r.masterCounts {
 		if own[s] == 0 {
 			list = append(list, s)
 		}
@@ -176,18 +176,18 @@ func (r *repair) differ(own map[uint64]int) []uint64 {
 // copyRows replaces the differing rows with the master's. It returns the number of rows removed or
 // written, whichever is larger.
 func (r *repair) copyRows(ctx context.Context, own map[uint64]int) (count uint64, err error) {
-	if r.here, _, err = extentOf(ctx, r.s, r.piece); err != nil {
+	if r.local, _, err = extentOf(ctx, r.s, r.chunk); err != nil {
 		return 0, err
 	}
 	if err := r.begin(); err != nil {
 		return 0, err
 	}
 	sums := r.differ(own)
-	rows, err := r.fetch(ctx, slices.DeleteFunc(slices.Clone(sums), func(s uint64) bool { return r.truth[s] == 0 }))
+	rows, err := r.fetch(ctx, slices.DeleteFunc(slices.Clone(sums), func(s uint64) bool { return r.masterCounts[s] == 0 }))
 	if err != nil {
 		return 0, err
 	}
-	groups, err := table.NewPlanner(r.here.Definition).Plan(ctx, r.s, rows)
+	groups, err := table.NewPlanner(r.local.Definition).Plan(ctx, r.s, rows)
 	if err != nil {
 		return 0, err
 	}
@@ -197,12 +197,12 @@ func (r *repair) copyRows(ctx context.Context, own map[uint64]int) (count uint64
 	if r.verb, err = r.keepRows(ctx, slices.DeleteFunc(sums, func(s uint64) bool { return own[s] == 0 }), rows); err != nil {
 		return 0, err
 	}
-	return max(count, uint64(len(rows))), r.untriggered(ctx, func() error { return r.rewrite(ctx, own, groups) })
+	return max(count, uint64(len(rows))), r.withoutTriggers(ctx, func() error { return r.rewrite(ctx, own, groups) })
 }
 
-// begin precedes each change of the table.
+// begin must be called before each change of the table.
 func (r *repair) begin() error {
-	if err := r.guards.Begin(r.piece.Table); err != nil {
+	if err := r.guards.Begin(r.chunk.Table); err != nil {
 		return fmt.Errorf("%w: %w", errInService, err)
 	}
 	return nil
@@ -221,17 +221,17 @@ func (r *repair) fetch(ctx context.Context, sums []uint64) ([]table.Row, error) 
 		}
 		encoded = append(encoded, b...)
 	}
-	return decodeRows(encoded, r.piece.Checksum, len(r.here.Stored()))
+	return decodeRows(encoded, r.chunk.Checksum, len(r.local.Stored()))
 }
 
 // rewrite replaces the differing rows, normally in one transaction. If groups
 // need the table reopened, which commits, the first transaction writes all rows and each further
 // one corrects the generated columns of one group.
 func (r *repair) rewrite(ctx context.Context, own map[uint64]int, groups []table.Group) (err error) {
-	flush := "FLUSH LOCAL TABLES " + name(r.piece.Table)
-	defer func() { err = errors.Join(err, table.Group{}.Reopen(ctx, r.s, r.here.Definition, flush)) }()
+	flush := "FLUSH LOCAL TABLES " + name(r.chunk.Table)
+	defer func() { err = errors.Join(err, table.Group{}.Reopen(ctx, r.s, r.local.Definition, flush)) }()
 	for i, g := range groups {
-		if err := g.Reopen(ctx, r.s, r.here.Definition, flush); err != nil {
+		if err := g.Reopen(ctx, r.s, r.local.Definition, flush); err != nil {
 			return err
 		}
 		err := r.transaction(ctx, func() (err error) {
@@ -239,16 +239,16 @@ func (r *repair) rewrite(ctx context.Context, own map[uint64]int, groups []table
 				return err
 			}
 			own, err = r.insert(ctx, own, groups)
-			if err == nil && !maps.Equal(own, r.truth) && (i == len(groups)-1 || !r.here.Divides()) {
-				return errNotTaken
+			if err == nil && !maps.Equal(own, r.masterCounts) && (i == len(groups)-1 || !r.local.Divides()) {
+				return errStillDiffers
 			}
 			return err
 		})
-		if err != nil || maps.Equal(own, r.truth) {
+		if err != nil || maps.Equal(own, r.masterCounts) {
 			return err
 		}
 	}
-	return errNotTaken
+	return errStillDiffers
 }
 
 const rollbackLimit = 2 * time.Second
@@ -273,12 +273,12 @@ const removeStep = 50_000
 // rows is wrong, it is faster to delete them all; with surplusOnly, the correct ones stay.
 func (r *repair) remove(ctx context.Context, own map[uint64]int, surplusOnly bool) error {
 	remove := func(sums []uint64, limit string) error {
-		f := r.here.having(sums)
-		return r.exec(ctx, "DELETE FROM "+name(r.piece.Table)+" WHERE "+f.Where+limit, f.Args...)
+		f := r.local.having(sums)
+		return r.exec(ctx, "DELETE FROM "+name(r.chunk.Table)+" WHERE "+f.Where+limit, f.Args...)
 	}
 	var all []uint64
 	for sum, n := range own {
-		switch want := r.truth[sum]; {
+		switch want := r.masterCounts[sum]; {
 		case want == 0 || n != want && !surplusOnly:
 			all, own[sum] = append(all, sum), 0
 		case n > want:
@@ -302,23 +302,23 @@ func (r *repair) insert(ctx context.Context, own map[uint64]int, groups []table.
 	for _, g := range groups {
 		var missing []table.Row
 		for _, row := range g.Rows {
-			if sum := decodeSum(row[len(row)-1]); own[sum] < r.truth[sum] {
+			if sum := decodeSum(row[len(row)-1]); own[sum] < r.masterCounts[sum] {
 				missing = append(missing, row)
 				own[sum]++
 			}
 		}
 		g.Rows = missing
-		if err := g.Write(ctx, r.s, r.here.Definition, r.verb); err != nil {
-			return nil, fmt.Errorf("repair %v: %w", r.piece.Table, err)
+		if err := g.Write(ctx, r.s, r.local.Definition, r.verb); err != nil {
+			return nil, fmt.Errorf("repair %v: %w", r.chunk.Table, err)
 		}
 	}
-	now, err := SumEach(ctx, r.s, r.piece)
+	now, err := SumEach(ctx, r.s, r.chunk)
 	return r.count(now), err
 }
 
 func (r *repair) exec(ctx context.Context, query string, args ...any) error {
 	if _, err := r.s.ExecContext(ctx, query, args...); err != nil {
-		return fmt.Errorf("repair %v: %w", r.piece.Table, err)
+		return fmt.Errorf("repair %v: %w", r.chunk.Table, err)
 	}
 	return nil
 }

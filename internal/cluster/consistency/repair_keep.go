@@ -18,7 +18,7 @@ type Safeguards struct {
 	Begin func(Table) error
 	// Keep durably stores SQL text that describes what is about to be overwritten.
 	Keep func(statements []byte) error
-	// Promise is described at Server.Repair.
+	// Promise stores recovery statements; see Server.Repair.
 	Promise func(statements []string) error
 }
 
@@ -35,16 +35,16 @@ const (
 func (r *repair) keepRows(ctx context.Context, sums []uint64, rows []table.Row) (table.Verb, error) {
 	var filters []table.Filter
 	for part := range slices.Chunk(sums, removeStep) {
-		filters = append(filters, r.here.having(part))
+		filters = append(filters, r.local.having(part))
 	}
 	conflicts, verb, err := r.conflicts(ctx, rows)
 	if err != nil {
 		return "", err
 	}
-	text, pending := r.comment(r.piece.String()), false
+	text, pending := r.comment(r.chunk.String()), false
 	for _, f := range append(filters, conflicts...) {
-		err := r.here.Read(ctx, r.s, f, func(row table.Row) error {
-			if text, pending = r.here.AppendInsert(text, row), true; len(text) < keepBytes {
+		err := r.local.Read(ctx, r.s, f, func(row table.Row) error {
+			if text, pending = r.local.AppendInsert(text, row), true; len(text) < keepBytes {
 				return nil
 			}
 			full := text
@@ -52,7 +52,7 @@ func (r *repair) keepRows(ctx context.Context, sums []uint64, rows []table.Row) 
 			return r.guards.Keep(full)
 		})
 		if err != nil {
-			return "", fmt.Errorf("read the rows of %v that differ: %w", r.piece.Table, err)
+			return "", fmt.Errorf("read the rows of %v that differ: %w", r.chunk.Table, err)
 		}
 	}
 	if !pending {
@@ -63,7 +63,7 @@ func (r *repair) keepRows(ctx context.Context, sums []uint64, rows []table.Row) 
 
 // comment returns a line for the file of overwritten rows.
 func (r *repair) comment(text string) []byte {
-	line := fmt.Sprintf("%s %v: %s", time.Now().UTC().Format(time.RFC3339), r.piece.Table, text)
+	line := fmt.Sprintf("%s %v: %s", time.Now().UTC().Format(time.RFC3339), r.chunk.Table, text)
 	return []byte("\n-- " + strings.NewReplacer("\n", " ", "\r", " ").Replace(line) + "\n")
 }
 
@@ -71,15 +71,15 @@ func (r *repair) comment(text string) []byte {
 // index on a prefix, an expression or a virtual column. The verb is then INSERT, with which a conflict
 // makes the repair fail.
 func (r *repair) conflicts(ctx context.Context, rows []table.Row) (filters []table.Filter, verb table.Verb, err error) {
-	if verb = table.Replace; r.piece.After == nil && r.piece.Through == nil {
+	if verb = table.Replace; r.chunk.After == nil && r.chunk.Through == nil {
 		return nil, verb, nil
 	}
 	indexes, err := r.uniqueIndexes(ctx)
 	if err != nil {
 		return nil, "", err
 	}
-	stored, outside := r.here.Stored(), "("+r.here.filter.Where+") IS NOT TRUE"
-	args := r.here.filter.Args
+	stored, outside := r.local.Stored(), "("+r.local.filter.Where+") IS NOT TRUE"
+	args := r.local.filter.Args
 	for _, index := range indexes {
 		if slices.Contains(index, -1) {
 			verb = table.Insert
@@ -89,7 +89,7 @@ func (r *repair) conflicts(ctx context.Context, rows []table.Row) (filters []tab
 		for _, c := range index {
 			names = append(names, stored[c].Name)
 		}
-		if slices.Equal(names, r.piece.Key) {
+		if slices.Equal(names, r.chunk.Key) {
 			continue
 		}
 		for part := range slices.Chunk(rows, conflictStep) {
@@ -127,10 +127,10 @@ func matching(stored []table.Column, columns []int, rows []table.Row) string {
 // uniqueIndexes returns the parts of each unique index as positions among the stored columns. A part
 // that is not a whole stored column is -1.
 func (r *repair) uniqueIndexes(ctx context.Context) (indexes [][]int, err error) {
-	stored := r.here.Stored()
+	stored := r.local.Stored()
 	err = table.Each(ctx, r.s, `SELECT seq_in_index, IF(sub_part IS NULL, column_name, NULL) FROM information_schema.statistics
 		WHERE table_schema = ? AND table_name = ? AND non_unique = 0 ORDER BY index_name, seq_in_index`,
-		[]any{r.piece.Schema, r.piece.Name}, func(rows *sql.Rows) error {
+		[]any{r.chunk.Schema, r.chunk.Name}, func(rows *sql.Rows) error {
 			var position int
 			var column sql.NullString
 			if err := rows.Scan(&position, &column); err != nil {
@@ -144,7 +144,7 @@ func (r *repair) uniqueIndexes(ctx context.Context) (indexes [][]int, err error)
 			return nil
 		})
 	if err != nil {
-		return nil, fmt.Errorf("list the unique indexes of %v: %w", r.piece.Table, err)
+		return nil, fmt.Errorf("list the unique indexes of %v: %w", r.chunk.Table, err)
 	}
 	return indexes, nil
 }

@@ -37,15 +37,15 @@ func TestRepairKeepsWhatItRemoves(t *testing.T) {
 		before = append(before, total1(t, conn, name))
 	}
 	first := []Value{{Int: new("1")}}
-	pieces := []Piece{{Table: tables[0]}, {Table: tables[1], Key: []string{"id"}, Through: first}, {Table: tables[2], Key: []string{"id"}, Through: first}}
-	for i := range pieces {
-		pieces[i].Checksum = table.LatestChecksum
+	chunks := []Piece{{Table: tables[0]}, {Table: tables[1], Key: []string{"id"}, Through: first}, {Table: tables[2], Key: []string{"id"}, Through: first}}
+	for i := range chunks {
+		chunks[i].Checksum = table.LatestChecksum
 	}
 	run(t, conn, Settings)
 	run(t, other, Settings)
 	run(t, conn, RepairSettings)
 	repair := func(guards Safeguards) map[int]Repaired {
-		res, err := Repair(t.Context(), conn, pieces, shown{other, pieces}, time.Now().Add(time.Hour), guards)
+		res, err := Repair(t.Context(), conn, chunks, localMaster{other, chunks}, time.Now().Add(time.Hour), guards)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -82,7 +82,7 @@ func TestRepairKeepsWhatItRemoves(t *testing.T) {
 	}
 }
 
-func TestOnlyOldFilesMakeRoom(t *testing.T) {
+func TestOnlyExpiredFilesAreDeletedAtLimit(t *testing.T) {
 	kept := overwritten{dir: t.TempDir(), limit: 3000}
 	rows := make([]byte, 2000)
 	if err := kept.keep(rows); err != nil {

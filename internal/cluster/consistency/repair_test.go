@@ -12,27 +12,27 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// shown is the schema "one" of the same server as the master's.
-type shown struct {
+// localMaster implements Master with the schema "one" of the same server.
+type localMaster struct {
 	conn   *sql.Conn
-	pieces []Piece
+	chunks []Piece
 }
 
-func (m shown) piece(n int) Piece {
-	p := m.pieces[n]
+func (m localMaster) chunk(n int) Piece {
+	p := m.chunks[n]
 	p.Schema = "one"
 	return p
 }
 
-func (m shown) Sums(ctx context.Context, n int) (sums RowSums, err error) {
-	if sums, err = SumEach(ctx, m.conn, m.piece(n)); err == nil {
-		sums.Columns, err = definitionsOf(ctx, m.conn, m.piece(n).Table)
+func (m localMaster) Sums(ctx context.Context, n int) (sums RowSums, err error) {
+	if sums, err = SumEach(ctx, m.conn, m.chunk(n)); err == nil {
+		sums.Columns, err = definitionsOf(ctx, m.conn, m.chunk(n).Table)
 	}
 	return sums, err
 }
 
-func (m shown) Rows(ctx context.Context, n int, sums []uint64) ([]byte, error) {
-	return Rows(ctx, m.conn, m.piece(n), sums, true)
+func (m localMaster) Rows(ctx context.Context, n int, sums []uint64) ([]byte, error) {
+	return Rows(ctx, m.conn, m.chunk(n), sums, true)
 }
 
 // allTypes has a column of each type that a table can have, and values at their limits.
@@ -52,10 +52,10 @@ var typeRows = []string{
 		'"text"', ST_GeomFromText('LINESTRING(0 0,1 1)'), TO_VECTOR('[1,2]'))`,
 }
 
-// Whatever rows a member has: it gets the master's, and nothing else changes. The key, if
-// there is one, does not matter, nor do foreign keys, values that the present mode of
-// the server refuses, and rows whose unique keys have changed places.
-func TestRepairOfARealServer(t *testing.T) {
+// A repair makes any set of rows match the master's and changes nothing else. It works with or
+// without a key, and despite foreign keys, values that the current SQL mode rejects, and swapped
+// unique keys.
+func TestRepairOnRealServer(t *testing.T) {
 	t.Parallel()
 	conn, other := server(t)
 	run(t, conn, "SET sql_mode = 'ALLOW_INVALID_DATES,NO_AUTO_VALUE_ON_ZERO', time_zone = '+00:00'")
@@ -85,15 +85,15 @@ func TestRepairOfARealServer(t *testing.T) {
 	run(t, conn, "INSERT INTO two.a_types VALUES "+typeRows[2])
 	run(t, conn, "INSERT INTO two.a_types (id, v) VALUES (9, 'nobody has this')")
 	run(t, conn, "UPDATE two.b_keys SET u = CONCAT('x', id) WHERE id < 5")
-	run(t, conn, "UPDATE two.b_keys SET u = CONCAT('U', id - 1) WHERE id IN (2, 3, 4)") // what the row before has on the master
+	run(t, conn, "UPDATE two.b_keys SET u = CONCAT('U', id - 1) WHERE id IN (2, 3, 4)") // the previous row's value on the master
 	run(t, conn, "DELETE FROM two.b_keys WHERE id = 7")                                 // with its child
 	run(t, conn, "INSERT INTO two.b_keys VALUES (1000, 'U7', 1)")
 	run(t, conn, "DELETE FROM two.d_parts WHERE v = 2 LIMIT 1")
-	run(t, conn, "DELETE FROM two.f_bare WHERE v = 9 LIMIT 1") // of ten
+	run(t, conn, "DELETE FROM two.f_bare WHERE v = 9 LIMIT 1") // one of ten identical rows
 	run(t, conn, "UPDATE two.d_parts SET v = 9 WHERE v = 3")
 
-	pieces, got := repairAll(t, conn, other)
-	for i, p := range pieces {
+	chunks, got := repairAll(t, conn, other)
+	for i, p := range chunks {
 		want := map[string]uint64{"a_types": 5, "b_keys": 5, "c_child": 1, "d_parts": 3, "f_bare": 10}[p.Name]
 		if r := got.Repaired[i]; r.Failed+r.Later != "" || r.Rows != want {
 			t.Errorf("%v: %+v, want %d rows", p.Table, r, want)
@@ -137,10 +137,10 @@ func total1(t *testing.T, conn *sql.Conn, table Table) Sum {
 // unguarded stores nothing.
 var unguarded = Safeguards{Begin: func(Table) error { return nil }, Keep: func([]byte) error { return nil }, Promise: func([]string) error { return nil }}
 
-// promised is what the last repair has promised last.
+// promised holds the recovery statements that the last repair stored last.
 var promised []string
 
-// repairAll gives the schema "two" the rows of the schema "one".
+// repairAll repairs the schema "two" from the schema "one".
 func repairAll(t *testing.T, conn, other *sql.Conn) ([]Piece, Result) {
 	t.Helper()
 	run(t, conn, "USE two")
@@ -148,7 +148,7 @@ func repairAll(t *testing.T, conn, other *sql.Conn) ([]Piece, Result) {
 		run(t, c, Settings)
 	}
 	run(t, conn, RepairSettings)
-	var pieces []Piece
+	var chunks []Piece
 	list, err := Tables(t.Context(), conn)
 	if err != nil {
 		t.Fatal(err)
@@ -159,7 +159,7 @@ func repairAll(t *testing.T, conn, other *sql.Conn) ([]Piece, Result) {
 			if err != nil || !ok {
 				t.Fatal(table, ok, why, err)
 			}
-			pieces = append(pieces, p)
+			chunks = append(chunks, p)
 			if at.Key, at.After = p.Key, p.Through; p.Through == nil {
 				break
 			}
@@ -170,15 +170,14 @@ func repairAll(t *testing.T, conn, other *sql.Conn) ([]Piece, Result) {
 		promised = statements
 		return nil
 	}
-	res, err := Repair(t.Context(), conn, pieces, shown{other, pieces}, time.Now().Add(time.Minute), guards)
+	res, err := Repair(t.Context(), conn, chunks, localMaster{other, chunks}, time.Now().Add(time.Minute), guards)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return pieces, res
+	return chunks, res
 }
 
-// What a server computes by settings of the session that has written a row on the master
-// is found by trying.
+// The repair finds, by trial, the session settings with which the master computed a row's values.
 func TestRepairOfComputedColumns(t *testing.T) {
 	t.Parallel()
 	conn, other := server(t)
@@ -191,12 +190,13 @@ func TestRepairOfComputedColumns(t *testing.T) {
 			run(t, conn, "SET div_precision_increment = 12, time_zone = '+05:00', default_week_format = 3")
 		}
 		for _, column := range []string{
-			"w INT DEFAULT (WEEK(day))", "q DOUBLE DEFAULT (price / 3)", "d DOUBLE AS (price / 3) STORED", "z DATETIME AS (FROM_UNIXTIME(v)) STORED", "wk INT AS (WEEK('2027-01-01')) STORED",
+			"w INT DEFAULT (WEEK(day))", "q DOUBLE DEFAULT (price / 3)", "d DOUBLE AS (price / 3) STORED",
+			"z DATETIME AS (FROM_UNIXTIME(v)) STORED", "wk INT AS (WEEK('2027-01-01')) STORED",
 		} {
 			run(t, conn, "ALTER TABLE t ADD "+column)
 		}
 		run(t, conn, "SET div_precision_increment = DEFAULT, time_zone = '+00:00', default_week_format = DEFAULT")
-		run(t, conn, fmt.Sprint("SET sql_quote_show_create = ", schema == "one")) // is no difference
+		run(t, conn, fmt.Sprint("SET sql_quote_show_create = ", schema == "one")) // must not count as a difference
 		run(t, conn, "CREATE TABLE quoted (id INT PRIMARY KEY, next INT AS (id + 1))")
 		run(t, conn, "SET sql_quote_show_create = ON")
 	}
@@ -213,13 +213,13 @@ func TestRepairOfComputedColumns(t *testing.T) {
 	}
 	one, err := definitionsOf(t.Context(), conn, Table{"one", "t"})
 	two, too := definitionsOf(t.Context(), conn, Table{"two", "t"})
-	if err != nil || too != nil || !maps.Equal(one, two) || !strings.Contains(two["w"], ",3)") { // also for rows to come
+	if err != nil || too != nil || !maps.Equal(one, two) || !strings.Contains(two["w"], ",3)") { // applies to future rows too
 		t.Errorf("the columns are %q and %q: %v, %v", one, two, err, too)
 	}
 }
 
-// What cannot be repaired is left as it is, with a reason.
-func TestRepairThatFails(t *testing.T) {
+// A chunk that cannot be repaired is left unchanged, and the reason is reported.
+func TestFailedRepairChangesNothing(t *testing.T) {
 	t.Parallel()
 	conn, other := server(t)
 	for schema, column := range map[string]string{"one": "v INT", "two": "v BIGINT"} {
@@ -231,8 +231,8 @@ func TestRepairThatFails(t *testing.T) {
 	run(t, conn, "CREATE TABLE two.alone (id INT)")
 	run(t, other, "START TRANSACTION")
 	run(t, other, "UPDATE two.locked SET v = v + 1")
-	pieces, res := repairAll(t, conn, other)
-	for i, p := range pieces {
+	chunks, res := repairAll(t, conn, other)
+	for i, p := range chunks {
 		r := res.Repaired[i]
 		failed := map[string]string{"alone": "does not exist", "shape": "columns"}[p.Name]
 		if r.Rows != 0 || (r.Later != "") != (p.Name == "locked") || !strings.Contains(r.Failed, failed) || (r.Failed != "") != (failed != "") {
@@ -240,7 +240,7 @@ func TestRepairThatFails(t *testing.T) {
 		}
 	}
 	run(t, other, "ROLLBACK")
-	if pieces, res = repairAll(t, conn, other); res.Repaired[1].Rows != 1 {
-		t.Errorf("%v once nobody holds it: %+v", pieces[1].Table, res.Repaired[1])
+	if chunks, res = repairAll(t, conn, other); res.Repaired[1].Rows != 1 {
+		t.Errorf("%v after the lock is released: %+v", chunks[1].Table, res.Repaired[1])
 	}
 }

@@ -16,14 +16,13 @@ import (
 )
 
 const (
-	// holdCommits is how long commits may be held up for one round.
+	// holdCommits is how long commits may be blocked for one round.
 	holdCommits = 2 * time.Second
-	// prepareLimit is how long members have to say that they take part.
+	// prepareLimit is the timeout for members to confirm their participation.
 	prepareLimit = 3 * time.Second
 )
 
-// round has every able member do what a round says at one place of the log, and returns
-// what they say of its pieces.
+// round runs a round on all available members at one log position, and returns their results.
 func (p *pass) round(ctx context.Context, r Round) ([]Result, error) {
 	a := p.a
 	if !p.leads() {
@@ -33,7 +32,7 @@ func (p *pass) round(ctx context.Context, r Round) ([]Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, roundLimit(req.Large))
 	defer cancel()
 	r.ID, r.Pass, r.Rate, r.Master = req.ID, p.n, p.rate, a.o.Self
-	able := a.able(ctx, req, p.only)
+	able := a.prepareRound(ctx, req, p.only)
 	p.yielded = nil
 	for _, is := range able.ready {
 		p.yielded = append(p.yielded, is.Explained...)
@@ -49,15 +48,15 @@ func (p *pass) round(ctx context.Context, r Round) ([]Result, error) {
 	for i := range r.Pieces {
 		r.Pieces[i].Checksum = checksum
 	}
-	own := a.member.arm(a.running, req)
+	own := a.rounds.arm(a.running, req)
 	defer own.end()
-	if err := a.place(ctx, own, &r); err != nil {
+	if err := a.appendRound(ctx, own, &r); err != nil {
 		return nil, err
 	}
 	return a.collect(ctx, r, append(others, a.o.Self))
 }
 
-// collect waits for what members, the last one of which is this node, say of a round.
+// collect waits for the members' results of a round. The last member is this node.
 func (a *Auditor) collect(ctx context.Context, r Round, members []paxos.NodeID) ([]Result, error) {
 	results, errs := callEach[Result](ctx, a, members, callResult, request{ID: r.ID})
 	var known, failed []Result
@@ -88,12 +87,12 @@ func callEach[Answer any](ctx context.Context, a *Auditor, members []paxos.NodeI
 	return answers, errs
 }
 
-// reachable are the other members with data that are alive.
+// reachable returns the other live members that store data.
 func (a *Auditor) reachable() []paxos.NodeID {
 	return slices.DeleteFunc(a.withData(), func(id paxos.NodeID) bool { return id == a.o.Self || !a.alive(id) })
 }
 
-// withData are the members that have a server.
+// withData returns the members that store data.
 func (a *Auditor) withData() []paxos.NodeID {
 	var ids []paxos.NodeID
 	for _, m := range a.o.Membership.Members().List {
@@ -107,7 +106,7 @@ func (a *Auditor) withData() []paxos.NodeID {
 // participants are the other members that expect a round.
 type participants struct {
 	ready map[paxos.NodeID]ready
-	why   string // the reason of a member that does not
+	why   string // why one of the other members does not take part
 }
 
 // extended reports whether they can all read every kind of chunk.
@@ -122,19 +121,19 @@ func (p participants) extended() bool {
 
 // toRead returns the members that can read the chunks, and the newest checksum version that they all
 // support.
-func (p participants) toRead(pieces []Piece) (members []paxos.NodeID, checksum table.Checksum) {
+func (p participants) toRead(chunks []Piece) (members []paxos.NodeID, checksum table.Checksum) {
 	checksum = table.LatestChecksum
 	for id, is := range p.ready {
-		if is.Extended || !slices.ContainsFunc(pieces, Piece.extended) {
+		if is.Extended || !slices.ContainsFunc(chunks, Piece.extended) {
 			members, checksum = append(members, id), min(checksum, is.Checksum)
 		}
 	}
 	return members, checksum
 }
 
-// able asks the members with data, or only one of them, to expect a round. A request without an ID
-// only ends the previous round and finds out what they support.
-func (a *Auditor) able(ctx context.Context, req request, only paxos.NodeID) participants {
+// prepareRound announces a round to the members with data, or to only one of them. A request
+// without an ID only ends the previous round and queries the members' capabilities.
+func (a *Auditor) prepareRound(ctx context.Context, req request, only paxos.NodeID) participants {
 	able := participants{ready: map[paxos.NodeID]ready{}}
 	req.Prove = only != 0
 	ctx, cancel := context.WithTimeout(ctx, prepareLimit)
@@ -154,10 +153,9 @@ func (a *Auditor) able(ctx context.Context, req request, only paxos.NodeID) part
 	return able
 }
 
-// place puts a round into the log at a place where this server stands exactly: new
-// transactions are kept from the log until its snapshot is taken, and those before are
-// waited for.
-func (a *Auditor) place(ctx context.Context, own *turn, r *Round) error {
+// appendRound appends a round to the log at exactly this server's position. It waits for in-flight
+// transactions, and blocks new ones until the local snapshot is taken.
+func (a *Auditor) appendRound(ctx context.Context, own *localRound, r *Round) error {
 	ctx, cancel := context.WithTimeout(ctx, holdCommits)
 	defer cancel()
 	executed, open, err := a.o.Log.Hold(ctx)
@@ -177,20 +175,20 @@ func (a *Auditor) place(ctx context.Context, own *turn, r *Round) error {
 		own.fail(err)
 		return fmt.Errorf("place round: %w", err)
 	}
-	a.take(ctx, own, r)
+	a.runLocalRound(ctx, own, r)
 	select {
 	case <-own.done:
-		return own.err // there is no snapshot, or nothing to read
+		return own.err // the snapshot failed, or there was nothing to read
 	default:
 		return nil
 	}
 }
 
-// request names a round to a member.
+// request identifies a round in a call to a member.
 type request struct {
 	ID string `json:"id"`
-	// Prove says that this member's new data are compared. Without it they do not
-	// count in any round: they are no second witness of what they were copied from.
+	// Prove is set if the member's new data is being verified. Otherwise new data takes no part in
+	// rounds, because it is not independent evidence for its donor's data.
 	Prove bool `json:"prove,omitempty"`
 	// Large announces a round with a large chunk.
 	Large bool `json:"large,omitempty"`
@@ -201,17 +199,17 @@ type ready struct {
 	Reason string `json:"reason,omitempty"`
 	// Checksum is the newest version that the member supports.
 	Checksum table.Checksum `json:"checksum,omitempty"`
-	// Extended means that the member can read every kind of chunk; see Piece.extended.
+	// Extended means that the member can read every kind of chunk; see Chunk.extended.
 	Extended bool `json:"extended,omitempty"`
 	// Explained lists the member's differing tables in which the master's rows prevail. With it, a
 	// repair continues under a master that does not know its cause.
 	Explained []Table `json:"explained,omitempty"`
 }
 
-// The calls of a round.
+// The RPCs of a round.
 const (
-	callPrepare = "audit_prepare"  // request -> ready: expect the round of that id in the log
-	callResult  = "audit_result"   // request -> Result: answers when the sums are known
+	callPrepare = "audit_prepare"  // request -> ready: expect the round with this ID in the log
+	callResult  = "audit_result"   // request -> Result: returns when the checksums are computed
 	callRowSums = "audit_row_sums" // rowsRequest -> RowSums: to the master of a round
 	callRows    = "audit_rows"     // rowsRequest -> rowsAnswer: to the master of a round
 	callNow     = "audit_now"      // api.AuditRequest -> api.AuditResult: to the leader

@@ -17,9 +17,9 @@ import (
 
 // Limits on what the master sends for the repair of one chunk.
 const (
-	// maxGiven limits the encoded rows; a larger chunk is split. A single row may reach maxRow.
-	maxGiven = 64 << 20
-	maxRow   = 512 << 20
+	// maxRowsBytes limits the encoded rows; a larger chunk is split. A single row may reach maxRow.
+	maxRowsBytes = 64 << 20
+	maxRow       = 512 << 20
 	// maxSums limits the number of row checksums.
 	maxSums = 700_000
 )
@@ -108,7 +108,7 @@ func Rows(ctx context.Context, s Session, p Piece, sums []uint64, jsonTypes bool
 		checksum, err := strconv.ParseUint(string(row[len(columns)]), 10, 64)
 		first := len(b) == 0
 		b = encodeValues(encodeSums(b, p.Checksum, checksum), columns, row, jsonTypes)
-		if !first && len(b) > maxGiven || len(b) > maxRow {
+		if !first && len(b) > maxRowsBytes || len(b) > maxRow {
 			return errLarge
 		}
 		return err

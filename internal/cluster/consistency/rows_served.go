@@ -9,7 +9,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// rowsRequest asks for rows of a piece of a round.
+// rowsRequest requests rows or row checksums of one chunk of a round.
 type rowsRequest struct {
 	ID    string `json:"id"`
 	Piece int    `json:"piece"`
@@ -23,48 +23,49 @@ type rowsRequest struct {
 // rowsAnswer is a part of what Rows returns.
 type rowsAnswer struct {
 	Data  []byte `json:"data"`
-	Size  int    `json:"size"`            // of all of it
-	Large bool   `json:"large,omitempty"` // it is too much; Data is empty
+	Size  int    `json:"size"`            // total size
+	Large bool   `json:"large,omitempty"` // the rows exceed the limit; Data is empty
 }
 
-// answerBytes bounds the data of one answer; JSON makes a third more of it.
+// answerBytes limits the data in one response. JSON encoding adds a third.
 const answerBytes = 2 << 20
 
 // sumsBytes limits the checksums in the first answer; the rest is fetched like rows. All 32-bit
 // checksums of a chunk fit, as older releases require.
 const sumsBytes = 4 * maxSums
 
-// gives is what a master shows the others of its snapshot of a round. It is safe for
+// repairSource serves the master's snapshot of a repair round to the other members. It is safe for
 // concurrent use.
-type gives struct {
+type repairSource struct {
 	mu      sync.Mutex // held while the session is used
-	session *reader    // nil: it is over
-	pieces  []Piece
-	rows    map[paxos.NodeID][]byte // what each member is reading now
+	session *reader    // nil after the round has ended
+	chunks  []Piece
+	rows    map[paxos.NodeID][]byte // the data that each member is currently fetching
 }
 
-func (g *gives) open(s *reader, pieces []Piece) {
+func (g *repairSource) open(s *reader, chunks []Piece) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.session, g.pieces, g.rows = s, pieces, map[paxos.NodeID][]byte{}
+	g.session, g.chunks, g.rows = s, chunks, map[paxos.NodeID][]byte{}
 }
 
-func (g *gives) close() {
+func (g *repairSource) close() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.session, g.rows = nil, nil
 }
 
-// readPiece calls f to read a chunk from the snapshot of a repair round; gives.mu is held.
-func (t *turn) readPiece(ctx context.Context, n int, f func(Session, Piece) error) error {
-	g := &t.gives
+// readChunk calls f to read a chunk from the snapshot of a repair round. The caller holds
+// source.mu.
+func (t *localRound) readChunk(ctx context.Context, n int, f func(Session, Piece) error) error {
+	g := &t.source
 	switch {
 	case g.session == nil:
 		return errors.New("send rows: the round has ended")
-	case n < 0 || n >= len(g.pieces) || g.pieces[n].Rule != "":
+	case n < 0 || n >= len(g.chunks) || g.chunks[n].Rule != "":
 		return fmt.Errorf("send rows: the round has no row chunk %d", n)
 	}
-	p := g.pieces[n]
+	p := g.chunks[n]
 	err := g.session.read(ctx, p.Table, func() error { return f(g.session, p) })
 	if t.ddl.changed(p.Table) {
 		return errChanged
@@ -77,10 +78,10 @@ func (a *Auditor) onRowSums(ctx context.Context, from paxos.NodeID, req rowsRequ
 	if err != nil {
 		return RowSums{}, err
 	}
-	t.gives.mu.Lock()
-	defer t.gives.mu.Unlock()
+	t.source.mu.Lock()
+	defer t.source.mu.Unlock()
 	var sums RowSums
-	err = t.readPiece(ctx, req.Piece, func(s Session, p Piece) (err error) {
+	err = t.readChunk(ctx, req.Piece, func(s Session, p Piece) (err error) {
 		if sums, err = SumEach(ctx, s, p); err == nil && sums.Sum.Computed != "" {
 			sums.Columns, err = definitionsOf(ctx, s, p.Table)
 		}
@@ -89,7 +90,7 @@ func (a *Auditor) onRowSums(ctx context.Context, from paxos.NodeID, req rowsRequ
 	if err != nil {
 		return RowSums{}, err
 	}
-	t.gives.rows[from], sums.Each = sums.Each, sums.Each[:min(len(sums.Each), sumsBytes)]
+	t.source.rows[from], sums.Each = sums.Each, sums.Each[:min(len(sums.Each), sumsBytes)]
 	return sums, nil
 }
 
@@ -98,12 +99,12 @@ func (a *Auditor) onRows(ctx context.Context, from paxos.NodeID, req rowsRequest
 	if err != nil {
 		return rowsAnswer{}, err
 	}
-	g := &t.gives
+	g := &t.source
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if req.From == 0 {
 		var b []byte
-		err := t.readPiece(ctx, req.Piece, func(s Session, p Piece) (err error) {
+		err := t.readChunk(ctx, req.Piece, func(s Session, p Piece) (err error) {
 			b, err = Rows(ctx, s, p, decodeSums(req.Sums, p.Checksum), req.JSONTypes)
 			return err
 		})
@@ -122,24 +123,24 @@ func (a *Auditor) onRows(ctx context.Context, from paxos.NodeID, req rowsRequest
 	return rowsAnswer{Data: b[req.From:min(len(b), req.From+answerBytes)], Size: len(b)}, nil
 }
 
-// remote is the master of a round as the other members read it.
+// remote implements Master through RPCs to the master of a round.
 type remote struct {
 	a *Auditor
 	r *Round
 }
 
-// Sums is that of Master.
-func (m remote) Sums(ctx context.Context, piece int) (res RowSums, err error) {
-	err = m.a.o.Peers.Call(ctx, m.r.Master, callRowSums, rowsRequest{ID: m.r.ID, Piece: piece}, &res)
-	if err == nil && len(res.Each) < int(res.Sum.Rows)*m.r.Pieces[piece].Checksum.Size() {
-		res.Each, err = m.fetch(ctx, rowsRequest{ID: m.r.ID, Piece: piece}, res.Each)
+// Sums implements Master.
+func (m remote) Sums(ctx context.Context, chunk int) (res RowSums, err error) {
+	err = m.a.o.Peers.Call(ctx, m.r.Master, callRowSums, rowsRequest{ID: m.r.ID, Piece: chunk}, &res)
+	if err == nil && len(res.Each) < int(res.Sum.Rows)*m.r.Pieces[chunk].Checksum.Size() {
+		res.Each, err = m.fetch(ctx, rowsRequest{ID: m.r.ID, Piece: chunk}, res.Each)
 	}
 	return res, err
 }
 
-// Rows is that of Master.
-func (m remote) Rows(ctx context.Context, piece int, sums []uint64) ([]byte, error) {
-	return m.fetch(ctx, rowsRequest{ID: m.r.ID, Piece: piece, Sums: encodeSums(nil, m.r.Pieces[piece].Checksum, sums...), JSONTypes: true}, nil)
+// Rows implements Master.
+func (m remote) Rows(ctx context.Context, chunk int, sums []uint64) ([]byte, error) {
+	return m.fetch(ctx, rowsRequest{ID: m.r.ID, Piece: chunk, Sums: encodeSums(nil, m.r.Pieces[chunk].Checksum, sums...), JSONTypes: true}, nil)
 }
 
 // fetch returns the master's whole answer, of which b has already arrived.

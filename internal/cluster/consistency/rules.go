@@ -17,32 +17,32 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// noKey stands where a piece of a table's rows has its key. A member whose release knows
-// no rules looks for a column of that name, finds none, and says that it cannot tell.
+// noKey is the placeholder key of a chunk with a rule. A member whose release has no rules looks
+// for a column of that name, finds none, and reports an unknown checksum.
 const noKey = "(rule)"
 
-// The limits of what is compared by a rule.
+// Limits for chunks with a rule.
 const (
-	maxNamesBytes = 512 << 10 // of the names in a result; differences beyond have none
-	nameOverhead  = 50        // bytes of a Named beside its name
-	maxTold       = 5         // names that a person is told
+	maxNamesBytes = 512 << 10 // size of the names in a result; further differences are reported without names
+	nameOverhead  = 50        // bytes of a Named in addition to its name
+	maxShownNames = 5         // names shown to the user
 )
 
-// source is a table of the server of which a rule chooses what is compared. The rule's
-// name says what that is: a member that does not know it knows nothing of the piece, and
-// who changes a source gives its rule another name.
+// source is a system table from which a rule selects the data to compare. The rule's name
+// identifies that selection, and a member that does not know the name reports an unknown checksum.
+// Any change to a source therefore requires a new rule name.
 type source struct {
 	Table
 	rule    string
 	columns string
-	where   func(ctx context.Context, s Session) (string, error) // which rows; nil: all
-	// advisory: a difference is told, and nobody is judged for it.
+	where   func(ctx context.Context, s Session) (string, error) // row filter; nil selects all
+	// advisory means that a difference is only reported, and no member is considered wrong.
 	advisory bool
 	kind     string // of the objects; see objectLine
 	optional bool   // some versions of MySQL lack the table
 }
 
-// sources are all, in the order in which they are compared.
+// sources returns all sources, in the order in which they are compared.
 func sources() []source { return slices.Concat(grantTables, nonASCIIGrants(), definitions, objects) }
 
 func sourceOf(p Piece) (source, bool) {
@@ -54,35 +54,36 @@ func sourceOf(p Piece) (source, bool) {
 	return all[i], true
 }
 
-// RulePieces are the pieces that compare accounts, grants and definitions, of members
-// whose server has the version of this one.
+// RuleChunks returns the chunks that compare accounts, grants and definitions with members that run
+// the same server version.
 func RulePieces(ctx context.Context, s Session) ([]Piece, error) {
 	version := ""
-	if err := one(ctx, s, &version, "SELECT VERSION()"); err != nil {
+	if err := queryValue(ctx, s, &version, "SELECT VERSION()"); err != nil {
 		return nil, fmt.Errorf("read the server's version: %w", err)
 	}
-	var pieces []Piece
+	var chunks []Piece
 	for _, src := range sources() {
-		pieces = append(pieces, Piece{Table: src.Table, Key: []string{noKey}, Rule: src.rule, Engine: version})
+		chunks = append(chunks, Piece{Table: src.Table, Key: []string{noKey}, Rule: src.rule, Engine: version})
 	}
-	return pieces, nil
+	return chunks, nil
 }
 
-// Advisory reports whether a difference is told and nobody is judged for it.
+// Advisory reports whether a difference in the chunk is only reported, with no member considered
+// wrong.
 func (p Piece) Advisory() bool {
 	s, ok := sourceOf(p)
 	return ok && s.advisory
 }
 
-// Line is a row that a rule chooses.
+// Line is a row selected by a rule.
 type Line struct {
 	Table Table
-	Name  string // of what it is about
+	Name  string // the account or object that it describes
 	Text  string // the row
 }
 
-// RuleLines returns all that is compared of accounts, grants and definitions, in no order.
-// Its text holds the hashes of passwords.
+// RuleLines returns all compared lines of accounts, grants and definitions, in no particular order.
+// They contain password hashes.
 func RuleLines(ctx context.Context, s Session) ([]Line, error) {
 	var all []Line
 	for _, src := range sources() {
@@ -93,7 +94,7 @@ func RuleLines(ctx context.Context, s Session) ([]Line, error) {
 	return all, nil
 }
 
-// row is one of a source.
+// row is a row of a source.
 type row struct {
 	columns []string
 	values  []sql.NullString
@@ -108,7 +109,7 @@ func (r row) value(column string) string {
 
 func (r row) ascii() bool { return !slices.ContainsFunc(r.values, beyondASCII) }
 
-// text is the whole row; a column that is null is not there.
+// text formats the row, omitting NULL columns.
 func (r row) text() string {
 	var text strings.Builder
 	for i, c := range r.columns {
@@ -150,7 +151,7 @@ func (src source) read(ctx context.Context, s Session, f func(Line)) error {
 	return nil
 }
 
-// line makes a row what is compared, and reports false for one that is not.
+// line converts a row into the line that is compared. It returns false if the row is excluded.
 func (src source) line(r row) (l Line, ok bool) {
 	switch src.rule {
 	case accountRule:
@@ -180,14 +181,14 @@ func (l Line) sum() uint64 {
 	return binary.LittleEndian.Uint64(h[:])
 }
 
-// Named is the checksum of all lines of a name.
+// Named is the checksum of all lines with one name.
 type Named struct {
 	Name string `json:"name"`
-	Sum  uint64 `json:"sum,string"` // of the checksums, modulo 2^64
+	Sum  uint64 `json:"sum,string"` // sum of the line checksums, modulo 2^64
 }
 
-// The beginnings of the reasons for an unknown checksum that a repetition does not change. Members
-// exchange these texts.
+// Prefixes of the reasons for an unknown checksum that a retry cannot fix. Members exchange these
+// texts.
 const (
 	unknownRule  = "it knows no rule "
 	otherVersion = "its server has version "
@@ -205,7 +206,7 @@ func sumRule(ctx context.Context, s *reader, p Piece) (Sum, []Named, error) {
 		return Sum{Unknown: unknownRule + p.Rule + " for it"}, nil, nil
 	}
 	version := ""
-	if err := one(ctx, s, &version, "SELECT VERSION()"); err != nil {
+	if err := queryValue(ctx, s, &version, "SELECT VERSION()"); err != nil {
 		return Sum{}, nil, fmt.Errorf("read the server's version: %w", err)
 	}
 	if version != p.Engine {
@@ -237,7 +238,7 @@ func sortedNames(sums map[string]uint64) []Named {
 	return list
 }
 
-// sizeOf is about how many bytes names take in a result.
+// sizeOf estimates the encoded size of names in a result.
 func sizeOf(names []Named) int {
 	n := 0
 	for _, x := range names {
@@ -246,7 +247,7 @@ func sizeOf(names []Named) int {
 	return n
 }
 
-// differing names what is not the same in two lists that are sorted by name.
+// differing returns the names that differ between two lists sorted by name.
 func differing(a, b []Named) []string {
 	sums := map[string]uint64{}
 	for _, n := range a {
@@ -264,10 +265,10 @@ func differing(a, b []Named) []string {
 	return names
 }
 
-// Tell writes names for people.
+// FormatNames formats a list of names for display, truncating it if it is long.
 func Tell(names []string) string {
-	if len(names) > maxTold {
-		return strings.Join(names[:maxTold], ", ") + fmt.Sprintf(" and %d more", len(names)-maxTold)
+	if len(names) > maxShownNames {
+		return strings.Join(names[:maxShownNames], ", ") + fmt.Sprintf(" and %d more", len(names)-maxShownNames)
 	}
 	return strings.Join(names, ", ")
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 )
 
-// server starts a real server and returns two sessions of it that write past the binlog,
-// as nobody confirms commits here.
+// server starts a real server and returns two sessions with binary logging disabled, because no
+// semi-sync replica acknowledges commits here.
 func server(t *testing.T) (one, two *sql.Conn) {
 	t.Helper()
 	s := managed.Start(t, mysqld.Config{})
@@ -39,20 +39,26 @@ func run(t *testing.T, conn *sql.Conn, query string) {
 	}
 }
 
-// tables are made alike in two schemas; each tells how many rows it has. A statement
-// that changes one row of the copy follows.
+// tables are created identically in two schemas. Each has its definition, the query that fills it,
+// and a statement that changes one row of the copy.
 var tables = []struct{ create, insert, change string }{
 	{"t1 (id BIGINT PRIMARY KEY, v VARCHAR(20))", "SELECT i * 1000003 - 9000000000000000000, i FROM n", "UPDATE t1 SET v = NULL ORDER BY id LIMIT 1"},
-	{"t2 (id BIGINT UNSIGNED PRIMARY KEY, f FLOAT, d DOUBLE)", "SELECT 18446744073709551615 - i, i / 3, i / 7 FROM n", "UPDATE t2 SET d = d + 1e-9 ORDER BY id DESC LIMIT 1"},
-	{"t3 (a VARCHAR(30) COLLATE utf8mb4_0900_ai_ci, b INT, c ENUM('x','y') NULL, PRIMARY KEY (a, b))", "SELECT CONCAT('Ä\\'\"', i % 7), i, IF(i % 2, 'x', NULL) FROM n", "UPDATE t3 SET c = 'y' WHERE b = 5000"},
-	{"t4 (h VARBINARY(16) PRIMARY KEY, t TEXT, j JSON, b BIT(9), g POINT)", "SELECT UNHEX(LPAD(HEX(i * 7919), 32, 'A0')), REPEAT('z', i % 99), JSON_OBJECT('i', i), i % 512, ST_SRID(POINT(i, 1), 0) FROM n", "UPDATE t4 SET j = JSON_OBJECT('i', 0) LIMIT 1"},
-	{"t5 (at TIMESTAMP(6), n DECIMAL(20,5), v INT, PRIMARY KEY (at, n DESC))", "SELECT FROM_UNIXTIME(1700000000 + i DIV 10), -i / 3, i FROM n", "DELETE FROM t5 LIMIT 1"},
-	{"t6 (c CHAR(10) CHARACTER SET latin1 PRIMARY KEY, v INT, w INT AS (v + 1) VIRTUAL, s INT AS (v + 2) STORED)", "SELECT CONCAT('é', i), i FROM n", "UPDATE t6 SET v = v + 1 LIMIT 1"},
+	{"t2 (id BIGINT UNSIGNED PRIMARY KEY, f FLOAT, d DOUBLE)", "SELECT 18446744073709551615 - i, i / 3, i / 7 FROM n",
+		"UPDATE t2 SET d = d + 1e-9 ORDER BY id DESC LIMIT 1"},
+	{"t3 (a VARCHAR(30) COLLATE utf8mb4_0900_ai_ci, b INT, c ENUM('x','y') NULL, PRIMARY KEY (a, b))",
+		"SELECT CONCAT('Ä\\'\"', i % 7), i, IF(i % 2, 'x', NULL) FROM n", "UPDATE t3 SET c = 'y' WHERE b = 5000"},
+	{"t4 (h VARBINARY(16) PRIMARY KEY, t TEXT, j JSON, b BIT(9), g POINT)",
+		"SELECT UNHEX(LPAD(HEX(i * 7919), 32, 'A0')), REPEAT('z', i % 99), JSON_OBJECT('i', i), i % 512, ST_SRID(POINT(i, 1), 0) FROM n",
+		"UPDATE t4 SET j = JSON_OBJECT('i', 0) LIMIT 1"},
+	{"t5 (at TIMESTAMP(6), n DECIMAL(20,5), v INT, PRIMARY KEY (at, n DESC))", "SELECT FROM_UNIXTIME(1700000000 + i DIV 10), -i / 3, i FROM n",
+		"DELETE FROM t5 LIMIT 1"},
+	{"t6 (c CHAR(10) CHARACTER SET latin1 PRIMARY KEY, v INT, w INT AS (v + 1) VIRTUAL, s INT AS (v + 2) STORED)", "SELECT CONCAT('é', i), i FROM n",
+		"UPDATE t6 SET v = v + 1 LIMIT 1"},
 }
 
-// Every row of a table is in exactly one of its pieces, and two tables with the same
-// rows have the same sums; one changed row is found.
-func TestPiecesOfARealServer(t *testing.T) {
+// Each row of a table is in exactly one chunk. Tables with equal rows have equal checksums, and a
+// single changed row is detected.
+func TestChunkChecksumsOnRealServer(t *testing.T) {
 	t.Parallel()
 	conn, other := server(t)
 	const rows = 5003
@@ -79,10 +85,10 @@ func TestPiecesOfARealServer(t *testing.T) {
 	}
 	for n, x := range tables {
 		name := x.create[:2]
-		one, pieces := total(t, conn, Table{"one", name})
+		one, chunks := total(t, conn, Table{"one", name})
 		two, _ := total(t, conn, Table{"two", name})
-		if one.Rows != rows || pieces != 3 || one != two {
-			t.Errorf("%s: %d pieces with %+v and %+v", name, pieces, one, two)
+		if one.Rows != rows || chunks != 3 || one != two {
+			t.Errorf("%s: %d chunks with %+v and %+v", name, chunks, one, two)
 		}
 		run(t, conn, "USE two")
 		run(t, conn, x.change)
@@ -91,8 +97,8 @@ func TestPiecesOfARealServer(t *testing.T) {
 		}
 	}
 	for name, want := range map[string]uint64{"few": 0, "bare": 3} {
-		if s, pieces := total(t, conn, Table{"one", name}); s.Rows != want || pieces != 1 {
-			t.Errorf("%s: %d pieces with %+v", name, pieces, s)
+		if s, chunks := total(t, conn, Table{"one", name}); s.Rows != want || chunks != 1 {
+			t.Errorf("%s: %d chunks with %+v", name, chunks, s)
 		}
 	}
 	if s, err := SumUp(t.Context(), conn, Piece{Table: Table{"one", "none"}}); err != nil || !s.Missing {
@@ -101,11 +107,12 @@ func TestPiecesOfARealServer(t *testing.T) {
 	if s, err := SumUp(t.Context(), conn, Piece{Table: Table{"one", "t1"}, Key: []string{"gone"}, After: ints("1")}); err != nil || s.Unknown == "" {
 		t.Errorf("a key that is not there: %+v, %v", s, err)
 	}
-	t.Run("Rules", func(t *testing.T) { rulesOfARealServer(t, conn) })
-	t.Run("RulesInASnapshot", func(t *testing.T) { rulesInASnapshot(t, conn, other) })
+	t.Run("Rules", func(t *testing.T) { rulesDetectChanges(t, conn) })
+	t.Run("RulesInASnapshot", func(t *testing.T) { rulesUseSnapshot(t, conn, other) })
 }
 
-// changes are statements with what they change: the tables, and who is named.
+// changes lists statements, each with the system tables that it changes and the objects that are
+// reported.
 var changes = []struct{ sql, table, who string }{
 	{"CREATE USER u@'10.%' IDENTIFIED BY 'x'", "user", "'u'@'10.%'"},
 	{"ALTER USER u@'10.%' IDENTIFIED BY 'y' RETAIN CURRENT PASSWORD", "user", "'u'@'10.%'"},
@@ -177,7 +184,8 @@ var changes = []struct{ sql, table, who string }{
 	{"ALTER TABLE four.g ALTER INDEX s INVISIBLE", "", ""},
 	{"ALTER TABLE four.g SECONDARY_ENGINE_ATTRIBUTE = ''", "STATISTICS", "table four.g"},
 	{"ALTER DATABASE four READ ONLY = 1", "SCHEMATA_EXTENSIONS", "schema four"},
-	{"INSERT INTO mysql.db (host, db, user) WITH RECURSIVE n AS (SELECT 0 i UNION ALL SELECT i + 1 FROM n WHERE i < 10000) SELECT '%', i, 'many' FROM n", "db", "'many'@'%'"},
+	{"INSERT INTO mysql.db (host, db, user) WITH RECURSIVE n AS (SELECT 0 i UNION ALL SELECT i + 1 FROM n WHERE i < 10000) SELECT '%', i, 'many' FROM n",
+		"db", "'many'@'%'"},
 	{"DELETE FROM mysql.db WHERE user = 'many'", "db", "'many'@'%'"},
 	{"GRANT EXECUTE ON PROCEDURE two.p TO u@'10.%'", "procs_priv", "'u'@'10.%' on procedure two.p"},
 	{"REVOKE EXECUTE ON PROCEDURE two.p FROM u@'10.%'", "procs_priv", "'u'@'10.%' on procedure two.p"},
@@ -186,7 +194,7 @@ var changes = []struct{ sql, table, who string }{
 	{"CREATE USER phxsql_agent", "user", "'phxsql_agent'@'%'"}, // at another host
 	{"GRANT phxsql_agent@localhost TO u@'10.%'", "role_edges", "'u'@'10.%'"},
 	{"ALTER USER 'mysql.sys'@localhost ACCOUNT UNLOCK", "user", "'mysql.sys'@'localhost'"},
-	// What each member does by itself, and what only the version of the server tells.
+	// Locally managed accounts and version-dependent reserved accounts are not compared.
 	{"ALTER USER phxsql_agent@localhost IDENTIFIED BY 'other' RETAIN CURRENT PASSWORD", "", ""},
 	{"ALTER USER phxsql_copy@localhost IDENTIFIED BY 'other'", "", ""},
 	{"GRANT SELECT, ROLE_ADMIN ON *.* TO phxsql_copy@localhost", "", ""},
@@ -194,27 +202,27 @@ var changes = []struct{ sql, table, who string }{
 	{"ALTER USER root@localhost IDENTIFIED BY 'other' ACCOUNT UNLOCK", "", ""},
 }
 
-// Every kind of change of an account, a grant, a routine and a trigger is seen and named,
-// and nothing that members do by themselves is.
-func rulesOfARealServer(t *testing.T, conn *sql.Conn) {
+// Every kind of change to an account, grant, routine or trigger is detected and named. Changes that
+// members make locally are ignored.
+func rulesDetectChanges(t *testing.T, conn *sql.Conn) {
 	for _, u := range []string{mysqld.AgentUser, mysqld.CopyUser} {
 		if !(account{u, ownHost}).own() {
 			t.Errorf("%s is compared", u)
 		}
 	}
-	pieces, err := RulePieces(t.Context(), conn)
+	chunks, err := RulePieces(t.Context(), conn)
 	if err != nil {
 		t.Fatal(err)
 	}
 	sum := func() Result {
 		t.Helper()
-		res, err := (&reader{Session: conn}).sumAll(t.Context(), pieces, 1e6, true)
+		res, err := (&reader{Session: conn}).sumAll(t.Context(), chunks, 1e6, true)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for i, s := range res.Sums {
 			if s.Unknown != "" {
-				t.Fatalf("%v is unknown: %s", pieces[i].Table, s.Unknown)
+				t.Fatalf("%v is unknown: %s", chunks[i].Table, s.Unknown)
 			}
 		}
 		return res
@@ -226,11 +234,12 @@ func rulesOfARealServer(t *testing.T, conn *sql.Conn) {
 		after := sum()
 		after.Node = 2
 		var tables, who []string
-		for _, d := range Judge(len(pieces), []Result{before, after}, 1) {
-			tables = append(tables, pieces[d.Piece].Name)
+		for _, d := range Judge(len(chunks), []Result{before, after}, 1) {
+			tables = append(tables, chunks[d.Piece].Name)
 			who = append(who, d.Names...)
-			if want := slices.Contains([]string{"procs_priv", "columns_priv"}, pieces[d.Piece].Name) || strings.HasSuffix(pieces[d.Piece].Rule, revokeRule); pieces[d.Piece].Advisory() != want {
-				t.Errorf("%v: advisory is not %v", pieces[d.Piece].Table, want)
+			if want := slices.Contains([]string{"procs_priv", "columns_priv"}, chunks[d.Piece].Name) ||
+				strings.HasSuffix(chunks[d.Piece].Rule, revokeRule); chunks[d.Piece].Advisory() != want {
+				t.Errorf("%v: advisory is not %v", chunks[d.Piece].Table, want)
 			}
 		}
 		slices.Sort(tables)
@@ -245,23 +254,22 @@ func rulesOfARealServer(t *testing.T, conn *sql.Conn) {
 	if err != nil || len(lines) == 0 {
 		t.Errorf("%d lines, %v", len(lines), err)
 	}
-	unknownToOthers(t, conn, pieces)
+	unknownToOthers(t, conn, chunks)
 }
 
-// What is compared by rules is that of the snapshot, whatever statements follow, and they
-// do not wait.
-func rulesInASnapshot(t *testing.T, conn, other *sql.Conn) {
+// Rules read from the snapshot regardless of later statements, and do not block those statements.
+func rulesUseSnapshot(t *testing.T, conn, other *sql.Conn) {
 	for _, q := range []string{"CREATE DATABASE three", "CREATE TABLE three.t (v INT)", "CREATE TRIGGER three.g BEFORE INSERT ON three.t FOR EACH ROW SET NEW.v = 1",
 		"CREATE PROCEDURE three.p() SELECT 1", "CREATE USER x", "GRANT EXECUTE ON PROCEDURE three.p TO x"} {
 		run(t, conn, q)
 	}
-	pieces, err := RulePieces(t.Context(), other)
+	chunks, err := RulePieces(t.Context(), other)
 	if err != nil {
 		t.Fatal(err)
 	}
 	sum := func() Result {
 		t.Helper()
-		res, err := (&reader{Session: other}).sumAll(t.Context(), pieces, 1e6, true)
+		res, err := (&reader{Session: other}).sumAll(t.Context(), chunks, 1e6, true)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -273,7 +281,8 @@ func rulesInASnapshot(t *testing.T, conn, other *sql.Conn) {
 	for _, q := range []string{
 		"CREATE USER y", "GRANT SELECT ON three.t TO x", "CREATE ROLE z", "GRANT z TO x", "SET DEFAULT ROLE z TO x", "GRANT EXECUTE ON PROCEDURE three.p TO y",
 		"CREATE PROCEDURE three.q() SELECT 1", "DROP PROCEDURE three.p", "CREATE TRIGGER three.h BEFORE INSERT ON three.t FOR EACH ROW SET NEW.v = 2",
-		"ALTER TABLE three.t ADD w INT, ADD KEY (v)", "CREATE VIEW three.v AS SELECT 1", "RENAME TABLE three.t TO three.u", "DROP TRIGGER three.g", "DROP USER x", "DROP DATABASE three",
+		"ALTER TABLE three.t ADD w INT, ADD KEY (v)", "CREATE VIEW three.v AS SELECT 1", "RENAME TABLE three.t TO three.u",
+		"DROP TRIGGER three.g", "DROP USER x", "DROP DATABASE three",
 	} {
 		run(t, conn, q)
 		if diff := cmp.Diff(before, sum()); diff != "" {
@@ -281,16 +290,16 @@ func rulesInASnapshot(t *testing.T, conn, other *sql.Conn) {
 		}
 	}
 	run(t, other, "COMMIT")
-	if before.Node = 1; len(Judge(len(pieces), []Result{before, sum()}, 1)) == 0 {
-		t.Error("nothing has changed behind the snapshot")
+	if before.Node = 1; len(Judge(len(chunks), []Result{before, sum()}, 1)) == 0 {
+		t.Error("no change is visible after the snapshot ends")
 	}
 }
 
-// A member of an older release, of one with other rules, and one with another server
-// know nothing of such a piece.
-func unknownToOthers(t *testing.T, conn *sql.Conn, pieces []Piece) {
-	for _, p := range pieces {
-		old, err := SumUp(t.Context(), conn, p) // what there was before there were rules
+// The checksum of a rule chunk is unknown on a member with an older release, different rules, or a
+// different server version.
+func unknownToOthers(t *testing.T, conn *sql.Conn, chunks []Piece) {
+	for _, p := range chunks {
+		old, err := SumUp(t.Context(), conn, p) // the behavior of releases without rules
 		if !p.extended() && (err != nil || old.Unknown != keyChanged || old.Missing || !strings.Contains(old.Why(p), "release")) {
 			t.Errorf("an older release says of %v: %+v, %v", p.Table, old, err)
 		}
@@ -308,11 +317,11 @@ func unknownToOthers(t *testing.T, conn *sql.Conn, pieces []Piece) {
 	}
 }
 
-// total adds up all pieces of a table.
-func total(t *testing.T, conn *sql.Conn, table Table) (sum Sum, pieces int) {
+// total combines the checksums of all chunks of a table.
+func total(t *testing.T, conn *sql.Conn, table Table) (sum Sum, chunks int) {
 	t.Helper()
 	from := Cursor{Table: table}
-	for add := ""; ; pieces++ {
+	for add := ""; ; chunks++ {
 		p, ok, why, err := NextOf(t.Context(), conn, from, PieceRows)
 		if err != nil || !ok {
 			t.Fatalf("%v: %v %s %v", table, ok, why, err)
@@ -324,7 +333,7 @@ func total(t *testing.T, conn *sql.Conn, table Table) (sum Sum, pieces int) {
 		add += s.Add + " "
 		sum.Rows, sum.Xor, sum.Add, sum.Shape = sum.Rows+s.Rows, sum.Xor^s.Xor, add, s.Shape
 		if from = (Cursor{Table: table, Key: p.Key, After: p.Through}); from.After == nil {
-			return sum, pieces + 1
+			return sum, chunks + 1
 		}
 	}
 }

@@ -20,16 +20,16 @@ const UnverifiedName = "altered_table_unverified"
 
 const settlePoll = 10 * time.Millisecond
 
-// Settle waits until the target of a planned switchover has the master's values in all altered
-// tables, because its values count afterward, and is not being repaired. It returns the target, or a
-// refusal at the deadline.
-// For target 0, which means any member, it chooses one if only some are ready.
+// Settle waits until the target of a planned switchover is not being repaired and has the master's
+// values in all altered tables, because its values become authoritative. It returns the target, or
+// an error at the deadline. For target 0, which means any member, it chooses one if only some are
+// ready.
 func (a *Auditor) Settle(ctx context.Context, to paxos.NodeID, deadline time.Time) (paxos.NodeID, error) {
 	target, refusal := a.readyTarget(to)
 	if refusal == nil {
 		return target, nil
 	}
-	defer a.altered.hurry()()
+	defer a.altered.prioritize()()
 	for refusal != nil && time.Now().Before(deadline) {
 		if err := retry.Sleep(ctx, settlePoll); err != nil {
 			return 0, err

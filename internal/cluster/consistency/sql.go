@@ -17,22 +17,22 @@ type Session = table.Session
 const Settings = table.Settings + `, transaction_isolation = 'REPEATABLE-READ', information_schema_stats_expiry = 0,
 	show_gipk_in_create_table_and_information_schema = ON, optimizer_switch = DEFAULT, lock_wait_timeout = 5, collation_connection = utf8mb4_bin`
 
-// systemSchemas are the server's own, and the agent's.
+// systemSchemas lists the schemas of the server and the agent.
 const systemSchemas = "'mysql', 'information_schema', 'performance_schema', 'sys'"
 
-// tablesQuery asks for what is compared, with further columns of each table.
+// tablesQuery returns the query that lists the compared tables, with additional columns.
 func tablesQuery(columns string) string {
 	return "SELECT table_schema, table_name, " + columns + ` FROM information_schema.tables
 		WHERE table_type = 'BASE TABLE' AND engine = 'InnoDB' AND table_schema NOT IN (` + systemSchemas + ")"
 }
 
-// Tables lists what is compared, in the order of Compare.
+// Tables lists the compared tables, sorted by Table.Compare.
 func Tables(ctx context.Context, s Session) ([]Table, error) {
 	rows, err := s.QueryContext(ctx, tablesQuery("0"))
 	if err != nil {
 		return nil, fmt.Errorf("list tables: %w", err)
 	}
-	defer rows.Close() //nolint:errcheck // rows.Err says it
+	defer rows.Close() //nolint:errcheck // rows.Err reports it
 	var list []Table
 	for rows.Next() {
 		var t Table
@@ -46,8 +46,8 @@ func Tables(ctx context.Context, s Session) ([]Table, error) {
 	return list, rows.Err()
 }
 
-// estimate is about how many rows all compared tables have together, as the server
-// believes. It does not open the tables, which would lock them.
+// estimate returns the server's estimate of the total rows in all compared tables. It does not open
+// the tables, which would lock them.
 func estimate(ctx context.Context, server Holder) (int64, error) {
 	s, end, err := server.Session(ctx)
 	if err != nil {
@@ -55,7 +55,7 @@ func estimate(ctx context.Context, server Holder) (int64, error) {
 	}
 	defer end()
 	var n int64
-	err = one(ctx, s, &n, "SELECT CAST(COALESCE(SUM(n_rows), 0) AS SIGNED) FROM mysql.innodb_table_stats WHERE database_name NOT IN ("+systemSchemas+")")
+	err = queryValue(ctx, s, &n, "SELECT CAST(COALESCE(SUM(n_rows), 0) AS SIGNED) FROM mysql.innodb_table_stats WHERE database_name NOT IN ("+systemSchemas+")")
 	if err != nil {
 		return 0, fmt.Errorf("estimate rows: %w", err)
 	}
@@ -71,8 +71,8 @@ func describe(ctx context.Context, s Session, t Table) (table.Definition, error)
 	return d, err
 }
 
-// one reads the only value of a query.
-func one(ctx context.Context, s Session, into any, query string, args ...any) error {
+// queryValue reads the single value that a query returns.
+func queryValue(ctx context.Context, s Session, into any, query string, args ...any) error {
 	return table.Inspect(ctx, s, query, args, func(rows *sql.Rows) error { return rows.Scan(into) })
 }
 

@@ -6,7 +6,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// Suspect has the master compare tables soon, and before a planned switchover. It returns at once.
+// Suspect schedules tables to be compared by the master soon, and before a planned switchover. It
+// does not block.
 func (a *Auditor) Suspect(names []table.Name) {
 	var tables []Table
 	for _, name := range names {
