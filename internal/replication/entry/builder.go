@@ -6,19 +6,19 @@ import (
 	"slices"
 )
 
-// Builder makes one Transactions or Chunk value in a single buffer: the caller
-// writes events straight into it, the transactions' table is appended at the
-// end, and the buffer is handed over. The zero Builder must be started.
+// Builder builds one Transactions or Chunk value in a single buffer. The caller writes events
+// directly into it, the transaction table is appended at the end, and the caller then owns the
+// buffer. Call Start before using a zero Builder.
 type Builder struct {
 	buf  []byte
-	txns []Txn // reused from value to value
-	open int   // where the events of the transaction that is being written begin
+	txns []Txn // reused across values
+	open int   // offset of the events of the current transaction
 }
 
-// Start begins a value with room for that many bytes of events. What was
-// not finished is dropped.
-func (bl *Builder) Start(epoch, node uint64, room int) {
-	bl.buf = make([]byte, headerSize, headerSize+room+2*rowSize)
+// Start begins a value with capacity for the given number of event bytes. An unfinished value is
+// discarded.
+func (bl *Builder) Start(epoch, node uint64, capacity int) {
+	bl.buf = make([]byte, headerSize, headerSize+capacity+2*rowSize)
 	bl.txns = bl.txns[:0]
 	bl.open = headerSize
 	bl.buf[0], bl.buf[1] = Version, byte(Transactions)
@@ -29,8 +29,8 @@ func (bl *Builder) Start(epoch, node uint64, room int) {
 // Started reports whether a value is being built.
 func (bl *Builder) Started() bool { return bl.buf != nil }
 
-// Extend lengthens the events by n bytes and returns them, to be filled by the
-// caller before the next call.
+// Extend appends n bytes to the events and returns them. The caller must fill them before the next
+// call.
 func (bl *Builder) Extend(n int) []byte {
 	at := len(bl.buf)
 	bl.buf = slices.Grow(bl.buf, n)[:at+n]
@@ -59,8 +59,8 @@ func (bl *Builder) Len() int {
 	return len(bl.buf) - headerSize
 }
 
-// EndTxn says that the events since the last call are the whole transaction t,
-// whose size must agree.
+// EndTxn marks the events since the last call as the complete transaction t. Their size must equal
+// t.Size.
 func (bl *Builder) EndTxn(t Txn) {
 	if got := uint64(len(bl.buf) - bl.open); got != t.Size {
 		panic(fmt.Sprintf("entry: %v has %d bytes of events, said to have %d", t.GTID, got, t.Size))
@@ -72,7 +72,7 @@ func (bl *Builder) EndTxn(t Txn) {
 // Txns returns the transactions ended so far; valid until the next Start.
 func (bl *Builder) Txns() []Txn { return bl.txns }
 
-// Finish completes a Transactions value and hands its bytes over.
+// Finish completes a Transactions value and returns its bytes, which the caller then owns.
 func (bl *Builder) Finish() []byte {
 	if len(bl.txns) == 0 || bl.open != len(bl.buf) {
 		panic("entry: finish a value that has no or an unfinished transaction")
@@ -81,8 +81,8 @@ func (bl *Builder) Finish() []byte {
 	return bl.seal()
 }
 
-// FinishChunk completes a Chunk value, whose events are those of t from offset
-// on, and hands its bytes over.
+// FinishChunk completes a Chunk value that holds the events of t starting at offset, and returns
+// its bytes, which the caller then owns.
 func (bl *Builder) FinishChunk(t Txn, offset uint64) []byte {
 	n := uint64(bl.Len())
 	if n == 0 || len(bl.txns) != 0 || offset+n > t.Size {
@@ -118,8 +118,8 @@ func appendRow(b []byte, t *Txn) []byte {
 	return append(b, t.GTID.Tag...)
 }
 
-// AppendTo appends the encoded value. A value whose fields do not fit together
-// is a mistake of the caller and panics.
+// AppendTo appends the encoded value. It panics if the fields are inconsistent, which is a bug in
+// the caller.
 func (v *Value) AppendTo(b []byte) []byte {
 	if err := v.check(); err != nil {
 		panic("entry: encode: " + err.Error())

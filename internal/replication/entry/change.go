@@ -6,30 +6,30 @@ import (
 	"time"
 )
 
-// MaxChange is the largest text of a Change in bytes.
+// MaxChange is the maximum size of an encoded Change in bytes.
 const MaxChange = 64 << 10
 
-// Change is the text of a Settings value: one change of what a cluster has once for
-// all its members. It counts only if the newest change that counts before it stands
-// at After: two that were checked apart never mix.
+// Change is the body of a Settings value: one change of the cluster-wide settings. It takes effect
+// only if the latest effective change before it is at instance After. This compare-and-swap
+// prevents two independently validated changes from being combined.
 //
-// It is JSON. A reader of an older release passes over fields that it does not know,
-// so nothing that must not be missed is ever added as a field of this format.
+// It is encoded as JSON. Older releases ignore unknown fields, so a field that readers must not
+// miss cannot be added to this format.
 type Change struct {
 	Format int `json:"format"` // 1
-	// After is the instance of the newest change that counts; 0 if there is none.
+	// After is the instance of the latest effective change, or 0 if there is none.
 	After uint64 `json:"after"`
-	// At is when, by the clock of the node that proposed it; By is who, in their
-	// own words. Both are for people.
+	// At is the time on the proposing node's clock, and By is the self-reported author. Both are
+	// informational.
 	At time.Time `json:"at"`
 	By string    `json:"by,omitempty"`
-	// Set gives keys a value, Unset takes it away. The values are texts, as they
-	// would stand in a configuration; this package does not judge them.
+	// Set assigns values to keys, and Unset removes keys. Values are strings, as in a configuration
+	// file; this package does not validate them.
 	Set   map[string]string `json:"set,omitempty"`
 	Unset []string          `json:"unset,omitempty"`
 }
 
-// Encode returns the text of the change, with its format.
+// Encode sets the format and returns the encoded change.
 func (c Change) Encode() ([]byte, error) {
 	c.Format = 1
 	b, err := json.Marshal(c)
@@ -42,7 +42,7 @@ func (c Change) Encode() ([]byte, error) {
 	return b, nil
 }
 
-// DecodeChange reads the text of a Settings value.
+// DecodeChange decodes the body of a Settings value.
 func DecodeChange(b []byte) (Change, error) {
 	var c Change
 	if len(b) > MaxChange {

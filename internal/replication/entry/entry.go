@@ -19,22 +19,22 @@ import (
 // Version is the version of the layout that this package writes and reads.
 const Version = 1
 
-// Kind says what a value is.
+// Kind is the type of a value.
 type Kind uint8
 
 // The kinds of values.
 const (
-	Epoch        Kind = 1 // a new master begins; it discards an unfinished chunked transaction
+	Epoch        Kind = 1 // starts a new master's epoch, and discards an unfinished chunked transaction
 	Transactions Kind = 2 // one or more whole transactions
 	Chunk        Kind = 3 // a part of one transaction that is too large for one value
-	Settings     Kind = 4 // a change of what the cluster has once for all members, see Change
+	Settings     Kind = 4 // a change of the cluster-wide settings; see Change
 
-	// FirstNotice is the first kind of notices. A notice holds no transaction and
-	// belongs to no epoch: it changes nothing of what counts, so a reader that does
-	// not know its kind passes over it.
+	// FirstNotice is the lowest kind of a notice. A notice contains no transaction, belongs to no
+	// epoch, and does not affect which values are valid. A reader therefore skips notices of
+	// unknown kinds.
 	FirstNotice Kind = 128
-	Event       Kind = 128 // what happened and why, see package events
-	Audit       Kind = 129 // where members compare their rows, see package consistency
+	Event       Kind = 128 // a cluster event and its cause; see package events
+	Audit       Kind = 129 // the position of a consistency check round; see package consistency
 	Alter       Kind = 130 // an ALTER TABLE that runs on the master, see package alter
 )
 
@@ -70,16 +70,15 @@ type Txn struct {
 
 // Value is one application value of the log.
 //
-// Transactions holds the events of all Txns one after the other. Chunk holds
-// the bytes from Offset on of the single transaction in Txns, whose Size is that
-// of the whole transaction; a chunk may end anywhere, also within an event.
-// Last is set on the chunk that completes the transaction, and only there. Epoch
-// holds the new master's server UUID and no events. Of a notice, Events is its
-// text, Node the node that has it to say. Of Settings, Events is an encoded Change
-// and Node the leader that proposed it; it belongs to no epoch.
+// A Transactions value holds the concatenated events of all Txns. A Chunk holds the bytes starting
+// at Offset of the single transaction in Txns, whose Size is that of the whole transaction. A chunk
+// may end anywhere, even within an event, and Last is set only on the chunk that completes the
+// transaction. An Epoch value holds the new master's server UUID and no events. In a notice, Events
+// is the text and Node is the sender. In a Settings value, which belongs to no epoch, Events is an
+// encoded Change and Node is the leader that proposed it.
 type Value struct {
 	Kind       Kind
-	Epoch      uint64 // the epoch that the value belongs to; of an Epoch value, the one that begins
+	Epoch      uint64 // the value's epoch; in an Epoch value, the one that it starts
 	Node       uint64 // the master of that epoch
 	ServerUUID gtid.UUID
 	Txns       []Txn
@@ -111,11 +110,11 @@ const (
 
 	// MaxTxns is the largest number of transactions in one value.
 	MaxTxns = 1 << 20
-	// MaxNotice is the largest text of a notice in bytes.
+	// MaxNotice is the maximum size of a notice's text in bytes.
 	MaxNotice = 64 << 10
 )
 
-// ErrMalformed is wrapped by every error about bytes that are not a value.
+// ErrMalformed is wrapped by every error for an invalid encoding.
 var ErrMalformed = errors.New("malformed value")
 
 // Decode reads a value that fills b exactly. Its Events alias b.
@@ -125,8 +124,7 @@ func Decode(b []byte) (Value, error) {
 	return v, err
 }
 
-// Decode is Decode into a value that is used again: the memory of v.Txns is
-// reused, every other field is replaced.
+// Decode decodes b into v. It reuses the memory of v.Txns and overwrites every other field.
 func (v *Value) Decode(b []byte) error {
 	le := binary.LittleEndian
 	if len(b) < headerSize {
@@ -189,7 +187,7 @@ func (v *Value) decodeTable(b []byte, n int) error {
 	return nil
 }
 
-// check tells whether the fields fit together.
+// check verifies that the fields are consistent.
 func (v *Value) check() error {
 	if v.Kind.Notice() && (len(v.Txns) != 0 || len(v.Events) == 0 || len(v.Events) > MaxNotice) {
 		return fmt.Errorf("check %v: %d transactions, text of %d bytes: %w", v.Kind, len(v.Txns), len(v.Events), ErrMalformed)

@@ -57,7 +57,7 @@ func TestRoundTrip(t *testing.T) {
 	}
 }
 
-// The bytes of version 1 are in the logs of running clusters.
+// The version 1 encoding must not change, because it is in the logs of running clusters.
 func TestGolden(t *testing.T) {
 	const file = "testdata/golden.txt"
 	var got strings.Builder
@@ -78,7 +78,7 @@ func TestGolden(t *testing.T) {
 	}
 }
 
-func TestBuilderWritesWhatEncodeWrites(t *testing.T) {
+func TestBuilderMatchesEncode(t *testing.T) {
 	all := samples()
 	var bl Builder
 	v := all["transactions"]
@@ -101,7 +101,7 @@ func TestBuilderWritesWhatEncodeWrites(t *testing.T) {
 	}
 }
 
-func TestDecodeRefuses(t *testing.T) {
+func TestDecodeRejectsMalformedValues(t *testing.T) {
 	good := samples()["transactions"].Encode()
 	for name, change := range map[string]func(b []byte) []byte{
 		"version":                    func(b []byte) []byte { b[0] = 2; return b },
@@ -159,8 +159,7 @@ func BenchmarkDecodeReused(b *testing.B) {
 	}
 }
 
-// A cluster that is upgraded member by member has values of kinds that some of its
-// members do not know.
+// During a rolling upgrade, the log can contain kinds of notices that some members do not know.
 func TestNoticesOfLaterVersionsAreRead(t *testing.T) {
 	for _, kind := range []Kind{FirstNotice, Audit, 200, 255} {
 		v := &Value{Kind: kind, Node: 2, Events: []byte("what a later version says")}
@@ -174,7 +173,7 @@ func TestNoticesOfLaterVersionsAreRead(t *testing.T) {
 	b = append(b, 0)
 	b[32]++
 	if _, err := Decode(b); err == nil {
-		t.Error("a notice beyond the limit is taken")
+		t.Error("a notice beyond the limit is accepted")
 	}
 }
 
