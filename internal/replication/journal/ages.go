@@ -17,7 +17,7 @@ type Ages struct {
 }
 
 type firstCommit struct {
-	at       time.Time // zero if there is none through searched
+	at       time.Time // zero if there is no commit up to searched
 	searched paxos.Instance
 }
 
@@ -39,7 +39,7 @@ func (a *Ages) Bytes() uint64 {
 	return 0
 }
 
-// Before returns an instance through which the log has no commit after a time, or 0.
+// Before returns an instance up to which the log has no commit later than t, or 0.
 func (a *Ages) Before(t time.Time) (through paxos.Instance, err error) {
 	all := sections(a.j)
 	later := sort.Search(len(all), func(n int) bool {

@@ -13,7 +13,8 @@ import (
 
 func hour(n int64) time.Time { return time.Unix(1_800_000_000+3600*n, 0) }
 
-// hourly returns a log in which transaction n is at instance n+1, of hour n, and fills a section.
+// hourly returns a log in which transaction n is at instance n+1, commits at hour n, and fills a
+// section.
 func hourly(t *testing.T, txns int64) (*memlog.Log, *Journal) {
 	l := memlog.New(t)
 	l.Add(&entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1})

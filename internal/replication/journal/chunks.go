@@ -8,26 +8,25 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Chunks reads the chunks of a transaction a second time, when the last one is
-// chosen, one at a time.
+// Chunks rereads the chunks of a transaction one at a time, after its last chunk is chosen.
 type Chunks struct {
 	log  Log
-	fold fold // with the chunk that is due
+	fold fold // expects the next chunk
 	at   paxos.Instance
 	last paxos.Instance
 	v    entry.Value
-	rest []byte // of the newest chunk, for Read
+	rest []byte // unread part of the current chunk, for Read
 }
 
-// newChunks returns the chunks of a transaction that is completed by the value at
-// last, to which the fold has just been applied.
+// newChunks returns the chunks of the transaction that the value at last completes. That value must
+// just have been applied to f.
 func newChunks(log Log, f fold, t entry.Txn, last paxos.Instance) *Chunks {
 	f.open, f.txn, f.next = true, t, 0
 	return &Chunks{log: log, fold: f, at: f.first, last: last}
 }
 
-// Next returns the events of the next chunk, which are valid until the next call,
-// and io.EOF behind the last one.
+// Next returns the events of the next chunk, which are valid until the next call. It returns io.EOF
+// after the last chunk.
 func (c *Chunks) Next() ([]byte, error) {
 	for ; c.at <= c.last; c.at++ {
 		e, err := c.log.Read(c.at)
@@ -53,7 +52,7 @@ func (c *Chunks) Next() ([]byte, error) {
 	return nil, io.EOF
 }
 
-// Read gives the events of all chunks.
+// Read implements io.Reader over the events of all chunks.
 func (c *Chunks) Read(p []byte) (int, error) {
 	for len(c.rest) == 0 {
 		var err error

@@ -12,23 +12,23 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Commit is a transaction that counts, with the connection that has committed it.
+// Commit is a valid transaction and the connection that committed it.
 type Commit struct {
 	Instance paxos.Instance
 	GTID     gtid.GTID
-	// Thread is the connection's number in the server of the master. Known is false if the
-	// transaction does not show it: a compressed one.
+	// Thread is the connection ID on the master. Known is false if the transaction does not reveal
+	// it, as with a compressed transaction.
 	Thread uint32
 	Known  bool
 }
 
-// ErrForgotten says that the journal does not reach back to what is asked for.
+// ErrForgotten means that the requested position is older than the journal's retained state.
 var ErrForgotten = errors.New("the log does not reach back that far")
 
-// epochs are the instances where the newest epochs began, in order.
+// epochs lists the first instances of the latest epochs, in order.
 type epochs []paxos.Instance
 
-// maxEpochs limits how many are kept.
+// maxEpochs limits the number of retained epochs.
 const maxEpochs = 256
 
 func (e epochs) with(i paxos.Instance) epochs {
@@ -38,8 +38,8 @@ func (e epochs) with(i paxos.Instance) epochs {
 	return append(e, i)
 }
 
-// end returns where the epoch ended in which an instance stands: 0 if no later epoch is known. It
-// answers false if the epoch itself is not known any more.
+// end returns the instance at which the epoch containing i ended, or 0 if no later epoch is known.
+// It returns false if that epoch is no longer retained.
 func (e epochs) end(i paxos.Instance) (paxos.Instance, bool) {
 	for k := len(e) - 1; k >= 0; k-- {
 		if e[k] > i {
@@ -53,8 +53,8 @@ func (e epochs) end(i paxos.Instance) (paxos.Instance, bool) {
 	return 0, false
 }
 
-// EpochEnd waits until the epoch has ended in which an instance stands, and returns where: the next
-// epoch begins there. No later value of the ended one counts.
+// EpochEnd waits until the epoch containing instance i has ended, and returns the instance at which
+// the next epoch begins. Any later value of the ended epoch is void.
 func EpochEnd(ctx context.Context, j *Journal, i paxos.Instance) (paxos.Instance, error) {
 	for {
 		if err := j.Advance(ctx); err != nil {
@@ -76,9 +76,9 @@ func EpochEnd(ctx context.Context, j *Journal, i paxos.Instance) (paxos.Instance
 	}
 }
 
-// Commits returns the transactions that count behind an instance and before another one, which is
-// followed already, in the order of the log. They may begin earlier: with the instance from. Only
-// those are told that the server of the epoch's master has committed itself.
+// Commits returns the valid transactions between the instances after and before, exclusive, in log
+// order. The journal must already have processed before. The list may start earlier, at instance
+// from. It includes only transactions that originate on the server of the epoch's master.
 func Commits(ctx context.Context, j *Journal, after, before paxos.Instance) (from paxos.Instance, list []Commit, err error) {
 	first := j.log.First()
 	j.mu.Lock()
@@ -113,17 +113,17 @@ func Commits(ctx context.Context, j *Journal, after, before paxos.Instance) (fro
 	return from, list, nil
 }
 
-// maxBefore limits the events that may stand before the one that shows the connection: some set
-// variables for a statement.
+// maxBefore limits the events that are scanned for the connection ID. Events that set variables for
+// a statement can precede it.
 const maxBefore = 16
 
-// threadOf reads from the events of a transaction which connection has committed it. The first
-// statement tells it, which is BEGIN for most (Query_event: slave_proxy_id).
+// threadOf returns the ID of the connection that committed a transaction. It is in the first
+// statement, which is usually BEGIN (Query_event: slave_proxy_id).
 func threadOf(events io.Reader) (thread uint32, known bool, err error) {
 	var head [binlog.HeaderSize + 4]byte
 	for range maxBefore {
 		if _, err := io.ReadFull(events, head[:]); err != nil {
-			return 0, false, unlessEnd(err)
+			return 0, false, ignoreEOF(err)
 		}
 		h, err := binlog.ParseHeader(head[:])
 		if err != nil {
@@ -136,14 +136,14 @@ func threadOf(events io.Reader) (thread uint32, known bool, err error) {
 			return 0, false, nil
 		}
 		if _, err := io.CopyN(io.Discard, events, int64(h.Size)-int64(len(head))); err != nil {
-			return 0, false, unlessEnd(err)
+			return 0, false, ignoreEOF(err)
 		}
 	}
 	return 0, false, nil
 }
 
-// unlessEnd is the error, if it does not just say that the transaction has no more events.
-func unlessEnd(err error) error {
+// ignoreEOF returns nil if err only means that the transaction has no more events.
+func ignoreEOF(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return nil
 	}

@@ -28,21 +28,21 @@ func epochValue(n uint64) *entry.Value {
 	return &entry.Value{Kind: entry.Epoch, Epoch: n, Node: n, ServerUUID: gtid.UUID{byte(n)}}
 }
 
-// TestCommitsOfAnEndedEpoch: what stands behind the next epoch is void, and what another server has
-// written is nobody's here.
+// An epoch's values after the start of the next epoch are void, and transactions from another
+// server belong to no connection of the master.
 func TestCommitsOfAnEndedEpoch(t *testing.T) {
 	l := memlog.New(t)
 	j := New(l, Base{}, quiet())
 	l.Add(epochValue(1))
 	l.Add(committed(1, 1, 1, 7))
 	l.Add(committed(1, 1, 2, 8))
-	l.Add(committed(1, 9, 1, 7)) // of a server that is read-only
+	l.Add(committed(1, 9, 1, 7)) // from a read-only server
 	l.Add(committed(1, 1, 3, 7))
 
 	short, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 	defer cancel()
 	if _, err := EpochEnd(short, j, 2); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("an epoch that goes on has ended: %v", err)
+		t.Errorf("EpochEnd returned for a running epoch: %v", err)
 	}
 	l.Add(epochValue(2))
 	l.Add(committed(1, 1, 4, 7)) // too late
@@ -60,14 +60,14 @@ func TestCommitsOfAnEndedEpoch(t *testing.T) {
 	var got []int64
 	for _, c := range list {
 		if !c.Known {
-			t.Errorf("%v does not tell its connection", c)
+			t.Errorf("%v has no connection ID", c)
 		}
 		if c.Instance > 2 && c.Thread == 7 {
 			got = append(got, c.GTID.GNO)
 		}
 	}
 	if !slices.Equal(got, []int64{3}) {
-		t.Errorf("connection 7 has committed %v behind instance 2, want 3", got)
+		t.Errorf("connection 7 has committed %v after instance 2, want 3", got)
 	}
 	l.Trim(5)
 	if _, _, err := Commits(t.Context(), j, 2, 6); !errors.Is(err, ErrForgotten) {

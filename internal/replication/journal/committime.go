@@ -37,14 +37,14 @@ func CommitTime(events io.Reader) (time.Time, error) {
 	return binlog.CommitTime(event)
 }
 
-// section is the followed log between two checkpoints.
+// section is the processed log between two checkpoints.
 type section struct {
 	first, last paxos.Instance
 	fold        fold
 	following   uint64 // bytes of values from first to the end of the log
 }
 
-// sections returns the part of the followed log that has not been trimmed.
+// sections returns the part of the processed log that has not been trimmed.
 func sections(j *Journal) []section {
 	first := j.log.First()
 	j.mu.Lock()

@@ -13,7 +13,7 @@ type Cursor struct {
 	log       Log
 	start     checkpoint
 	forgotten *gtid.Set
-	holes     holes
+	gaps      gaps
 	next      paxos.Instance
 	fold      fold
 	value     entry.Value
@@ -27,7 +27,7 @@ func Resume(j *Journal, executed *gtid.Set) (*Cursor, error) {
 		return nil, err
 	}
 	return &Cursor{
-		journal: j, log: j.log, start: at, forgotten: forgotten, holes: newHoles(executed, proof, at.executed),
+		journal: j, log: j.log, start: at, forgotten: forgotten, gaps: newGaps(executed, proof, at.executed),
 		next: at.next, fold: at.fold,
 	}, nil
 }
@@ -39,9 +39,9 @@ func (c *Cursor) Forgotten() *gtid.Set { return c.forgotten }
 // Next returns the instance that Read reads next.
 func (c *Cursor) Next() paxos.Instance { return c.next }
 
-// Read consumes the next instance, which must be chosen. It returns a notice, the start of an epoch,
-// a group of transactions that count, or the last chunk of such a transaction, and nil for any other
-// entry. The value is valid until the next call.
+// Read consumes the next instance, which must be chosen. It returns a notice, the start of an
+// epoch, a group of valid transactions, or the last chunk of a valid transaction, and nil for any
+// other entry. The value can be used until the next call.
 func (c *Cursor) Read() (*entry.Value, error) {
 	i := c.next
 	e, err := c.log.Read(i)
@@ -56,7 +56,7 @@ func (c *Cursor) Read() (*entry.Value, error) {
 		return nil, err
 	}
 	switch c.fold.apply(i, &c.value) {
-	case whole, completed, aside, begins:
+	case wholeTxns, finalChunk, notice, epochStart:
 		return &c.value, nil
 	}
 	return nil, nil
@@ -67,14 +67,14 @@ func (c *Cursor) Chunks() *Chunks { return newChunks(c.log, c.fold, c.value.Txns
 
 // Pass reports whether the replica already has a transaction. It must be called for every
 // transaction that Read returns, in order.
-func (c *Cursor) Pass(g gtid.GTID) (has bool) { return c.holes.has(g) }
+func (c *Cursor) Pass(g gtid.GTID) (has bool) { return c.gaps.has(g) }
 
 // InGap reports whether the replica has executed a transaction that the cursor has not yet passed.
 // Empty and errant transactions are ignored, because a replica can hold them out of order.
-func (c *Cursor) InGap() bool { return c.holes.within() }
+func (c *Cursor) InGap() bool { return c.gaps.within() }
 
 // Undecided scans the log for the XA PREPARE transactions in the replica's gaps whose XA COMMIT or
 // XA ROLLBACK the replica also lacks. Only those may be sent again.
 func (c *Cursor) Undecided() (*gtid.Set, error) {
-	return findUndecided(c.log, c.start, c.holes.have, c.holes.proof)
+	return findUndecided(c.log, c.start, c.gaps.have, c.gaps.proof)
 }

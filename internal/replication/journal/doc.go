@@ -6,7 +6,7 @@
 // prefix of the log, and a Snapshot lets a restart skip most of the rest. Cursor reads the log for a
 // replica, and Reader by binary log position.
 //
-// A Transactions or Chunk value counts only if its epoch and node are those of the latest Epoch
+// A Transactions or Chunk value is valid only if its epoch and node are those of the latest Epoch
 // value before it; otherwise it is void. An Epoch value is void unless its number is higher than
 // that of the latest one. A new epoch discards an unfinished chunked transaction. These rules depend
 // only on the log, so all members derive the same state.
@@ -20,15 +20,15 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Log is the chosen log as this package reads it.
+// Log is the read interface of the chosen log.
 type Log interface {
 	// Chosen is the newest instance that is chosen and can be read.
 	Chosen() paxos.Instance
 	// WaitChosen returns when Chosen is at least i, or with the context's
 	// error.
 	WaitChosen(ctx context.Context, i paxos.Instance) error
-	// Read returns the entry at a chosen instance from First on. Its data is
-	// not changed by anyone.
+	// Read returns the entry at a chosen instance, which must be at least First. The entry's data
+	// is immutable.
 	Read(i paxos.Instance) (paxos.Entry, error)
 	// First is the oldest instance that is kept.
 	First() paxos.Instance

@@ -10,7 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// StatementObserver is told of the DDL statements in the log, in order. It must not call the journal.
+// StatementObserver receives the DDL statements in the log, in order. It must not call the journal.
 type StatementObserver interface {
 	Observe(text string, mode sqltext.Mode)
 	// Invalidate is called if statements were skipped, or were too large for one log entry.
@@ -34,7 +34,8 @@ type Statement struct {
 	Began, Committed time.Time
 }
 
-// statementOf decodes the events of a whole transaction, and reports false if it is no statement.
+// statementOf decodes the events of a whole transaction. It returns false if the transaction is not
+// a statement.
 func statementOf(g gtid.GTID, events []byte) (Statement, bool) {
 	if !queryevent.IsStatement(events) {
 		return Statement{}, false
@@ -52,7 +53,7 @@ func (f *StatementFeed) statement(s Statement) {
 	}
 }
 
-// firstChunk takes the beginning of a transaction that spans several entries.
+// firstChunk handles the start of a transaction that spans several entries.
 func (f *StatementFeed) firstChunk(events []byte) {
 	_, complete := queryevent.SQL(secondEvent(events))
 	f.large = !complete || queryevent.IsStatement(events)

@@ -13,41 +13,43 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// The log as a whole can be read like the binary log of one server, which has files and
-// positions. They follow from nothing but the transactions that count, so they are the same on
-// all members: a file begins with the first transaction of each master, and with the first one
-// behind fileSize.
+// The log can be read like the binary log of a single server, with files and positions. These are
+// derived only from the valid transactions, so they are the same on all members. A new file starts
+// with the first transaction of each master, and with the first transaction after the file has
+// reached fileSize.
 
-// fileSize is from which size on a file is followed by another one.
+// fileSize is the size at which a file is rotated.
 const fileSize = 128 << 20
 
-// FilesKey is the key of the settings at which a file begins. Its value is the file's number,
-// far above that of any file before. It is for members that began from a state without files:
-// see Files.
+// FilesKey is the setting whose change starts a new file. Its value is the file's number, which is
+// far above that of any earlier file. It is for members that started from a base without file
+// coordinates; see Files.
 const FilesKey = "binlog.file"
 
-// FileName is what readers call a file.
+// FileName returns the name under which clients see a file.
 func FileName(number uint64) string { return fmt.Sprintf("binlog.%06d", number) }
 
-// Files is how far the files have come at a place of the log. The zero value is not known: the
-// beginning of the log was trimmed by a release that did not know files. It is never changed.
+// Files holds the binary log coordinates at one log position. The zero value means that they are
+// unknown, because the log was trimmed by a release that did not track them. A Files value is
+// immutable.
 type Files struct {
-	Number   uint64    // of the newest file, from 1
-	End      uint64    // the position behind its last transaction
-	Epoch    uint64    // of its last transaction
-	Previous *gtid.Set // everything that counts before the file; not changed
+	Number   uint64    // number of the current file, from 1
+	End      uint64    // position after its last transaction
+	Epoch    uint64    // epoch of its last transaction
+	Previous *gtid.Set // all valid transactions before the file; immutable
 
 	start uint64 // the position of its first transaction
 }
 
-// newFile is a file without a transaction.
+// newFile returns the coordinates of an empty file.
 func newFile(number, epoch uint64, previous *gtid.Set) Files {
 	start := binlog.MagicSize + len(FileHead(nil, "", 0, previous))
 	return Files{Number: number, End: uint64(start), Epoch: epoch, Previous: previous, start: uint64(start)}
 }
 
-// FileHead appends what stands in a file before its first transaction: the format description and
-// the GTIDs of earlier files. It has no time of its own, as members make it at different times.
+// FileHead appends the events that precede a file's first transaction: the format description and
+// the GTIDs of earlier files. They have no timestamps, because members generate them at different
+// times.
 func FileHead(b []byte, serverVersion string, serverID uint32, previous *gtid.Set) []byte {
 	at := len(b)
 	b = binlog.AppendFormatDescription(b, serverVersion, serverID, time.Time{}, time.Time{}, uint32(binlog.MagicSize), 0)
@@ -57,8 +59,8 @@ func FileHead(b []byte, serverVersion string, serverID uint32, previous *gtid.Se
 // Start is the position of the file's first transaction.
 func (f Files) Start() uint64 { return f.start }
 
-// Place is where the next transaction is, unless another file begins with it. In a file without a
-// transaction it is the beginning.
+// Position returns the position of the next transaction, unless that starts a new file. For an
+// empty file it returns the start of the file.
 func (f Files) Place() Place {
 	if f.End == f.start {
 		return Place{f.Number, uint64(binlog.MagicSize)}
@@ -66,8 +68,8 @@ func (f Files) Place() Place {
 	return Place{f.Number, f.End}
 }
 
-// with returns the files with one more transaction of an epoch, which has size bytes. Executed is
-// everything that counts before it.
+// with returns the coordinates after appending a transaction of the given size and epoch. executed
+// is the set of all valid transactions before it.
 func (f Files) with(size, epoch uint64, executed *gtid.Set) Files {
 	if f.Number == 0 {
 		return f
@@ -80,8 +82,8 @@ func (f Files) with(size, epoch uint64, executed *gtid.Set) Files {
 	return f
 }
 
-// settled returns the files behind a change of the settings that counts.
-func (f Files) settled(c entry.Change, epoch uint64, executed *gtid.Set) Files {
+// withSettings returns the coordinates after an effective settings change.
+func (f Files) withSettings(c entry.Change, epoch uint64, executed *gtid.Set) Files {
 	n, err := strconv.ParseUint(c.Set[FilesKey], 10, 63)
 	if err != nil || n <= f.Number {
 		return f
@@ -89,7 +91,7 @@ func (f Files) settled(c entry.Change, epoch uint64, executed *gtid.Set) Files {
 	return newFile(n, epoch, executed.Clone())
 }
 
-// filesState is how files are kept when the log is trimmed.
+// filesState is the stored form of Files.
 type filesState struct {
 	Number   uint64 `json:"number"`
 	End      uint64 `json:"end"`
@@ -97,19 +99,20 @@ type filesState struct {
 	Previous string `json:"previous"`
 }
 
-// Encode returns the files as they are kept when the log is trimmed, nil if they are not known.
+// Encode returns the form that is stored when the log is trimmed, or nil if the coordinates are
+// unknown.
 func (f Files) Encode() []byte {
 	if f.Number == 0 {
 		return nil
 	}
 	b, err := json.Marshal(filesState{f.Number, f.End, f.Epoch, f.Previous.String()})
 	if err != nil {
-		panic(fmt.Sprintf("journal: encode files: %v", err)) // numbers and a text
+		panic(fmt.Sprintf("journal: encode files: %v", err)) // only numbers and a string
 	}
 	return b
 }
 
-// DecodeFiles reads what Encode has written.
+// DecodeFiles decodes the output of Files.Encode.
 func DecodeFiles(b []byte) (Files, error) {
 	if len(b) == 0 {
 		return Files{}, nil
@@ -133,13 +136,13 @@ func DecodeFiles(b []byte) (Files, error) {
 // File is a whole file of the cluster's binlog.
 type File struct{ Number, Size uint64 }
 
-// binlogFiles are the files of the cluster's binlog. The journal's mu guards them.
+// binlogFiles tracks the files of the cluster's binlog. It is guarded by the journal's mu.
 type binlogFiles struct {
 	files Files
-	ended []File // those before the newest one that can be read whole
+	ended []File // rotated files that can still be read in full
 }
 
-// setFiles takes in how far the files are now.
+// setFiles updates the current coordinates.
 func (b *binlogFiles) setFiles(f Files) {
 	if old := b.files; old.Number != 0 && old.Number != f.Number {
 		b.ended = append(b.ended, File{old.Number, old.End})
@@ -147,7 +150,7 @@ func (b *binlogFiles) setFiles(f Files) {
 	b.files = f
 }
 
-// forgetFiles drops the files that begin before the oldest state that is kept, which is at.
+// forgetFiles drops the files that start before at, the oldest retained state.
 func (b *binlogFiles) forgetFiles(at Files) {
 	n := 0
 	for ; n < len(b.ended) && !at.before(b.ended[n].Number); n++ {
@@ -155,19 +158,20 @@ func (b *binlogFiles) forgetFiles(at Files) {
 	b.ended = append([]File(nil), b.ended[n:]...)
 }
 
-// before reports whether all of a file follows.
+// before reports whether the coordinates are at or before the start of a file.
 func (f Files) before(number uint64) bool {
 	return f.Number != 0 && (f.Number < number || f.Number == number && f.End == f.start)
 }
 
-// Binlog is the cluster's binlog as it can be read here.
+// Binlog describes the part of the cluster's binlog that this member can serve.
 type Binlog struct {
 	Files    []File // the last one is the newest; it may lack its beginning if it is the only one
 	Executed *gtid.Set
-	Purged   *gtid.Set // what cannot be read here any more
+	Purged   *gtid.Set // transactions that this member can no longer serve
 }
 
-// Binlog returns what of the files can be read here. There are none while they are not known.
+// Binlog returns the files that this member can serve. There are none while the coordinates are
+// unknown.
 func (j *Journal) Binlog() Binlog {
 	first := j.log.First()
 	j.mu.Lock()
@@ -182,7 +186,7 @@ func (j *Journal) Binlog() Binlog {
 	return b
 }
 
-// readable returns the oldest state with files whose log is still there, or nil.
+// readable returns the oldest untrimmed checkpoint that has file coordinates, or nil.
 func (x *index) readable(first paxos.Instance) *checkpoint {
 	for i := range x.list {
 		if c := &x.list[i]; c.next >= first && c.files.Number != 0 {

@@ -14,31 +14,31 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// reading is everything that a reader shows, a line for each thing.
-type reading struct {
+// recorder is a Visitor that records what it receives as lines of text.
+type recorder struct {
 	lines []string
 	size  uint64
 	sum   uint32
 }
 
-func (r *reading) File(f Files) error {
+func (r *recorder) File(f Files) error {
 	r.lines = append(r.lines, fmt.Sprintf("file %d:%d behind %v", f.Number, f.Start(), f.Previous))
 	return nil
 }
 
-func (r *reading) Transaction(t *entry.Txn, at Place) (bool, error) {
+func (r *recorder) Transaction(t *entry.Txn, at Place) (bool, error) {
 	r.lines = append(r.lines, fmt.Sprintf("%v at %d:%d", t.GTID, at.File, at.Pos))
 	r.size, r.sum = 0, 0
 	return true, nil
 }
 
-func (r *reading) Events(b []byte) error {
+func (r *recorder) Events(b []byte) error {
 	r.size += uint64(len(b))
 	r.sum = crc32.Update(r.sum, crc32.IEEETable, b)
 	return nil
 }
 
-func (r *reading) Committed(t *entry.Txn) error {
+func (r *recorder) Committed(t *entry.Txn) error {
 	if r.size != t.Size {
 		return fmt.Errorf("%v has %d bytes, %d were read", t.GTID, t.Size, r.size)
 	}
@@ -46,14 +46,14 @@ func (r *reading) Committed(t *entry.Txn) error {
 	return nil
 }
 
-// readAll reads everything from a place on.
+// readAll reads everything from a position on.
 func readAll(t *testing.T, j *Journal, from Place) []string {
 	t.Helper()
 	r, err := j.ReadAt(from)
 	if err != nil {
 		t.Fatalf("read from %v: %v", from, err)
 	}
-	var all reading
+	var all recorder
 	if err := r.Read(t.Context(), &all); err != nil {
 		t.Fatalf("read from %v: %v", from, err)
 	}
@@ -69,9 +69,9 @@ func distinctTransactions(size int, gnos ...int64) *entry.Value {
 	return v
 }
 
-// troubledLog has masters that follow each other, large transactions, void values of a deposed
-// master, a transaction that counts twice, and a change of the settings.
-func troubledLog(t *testing.T) *memlog.Log {
+// failoverLog returns a log with successive masters, large transactions, void values of a deposed
+// master, and duplicate transactions.
+func failoverLog(t *testing.T) *memlog.Log {
 	t.Helper()
 	l := memlog.New(t)
 	var vs []entry.Value
@@ -91,23 +91,23 @@ func troubledLog(t *testing.T) *memlog.Log {
 			l.Add(&entry.Value{Kind: entry.Epoch, Epoch: epoch, Node: 1})
 		}
 		if v.Kind == entry.Chunk && v.Offset == 0 || v.Kind == entry.Transactions {
-			late := v // of the master before
+			late := v // from the previous master
 			late.Epoch, late.Node = epoch-1, 1
 			l.Add(&late)
 		}
 		v.Epoch, v.Node = epoch, 1
 		l.Add(&v)
 		if i%5 == 0 && v.Kind == entry.Transactions {
-			l.Add(&v) // again
+			l.Add(&v) // a duplicate
 		}
 	}
 	return l
 }
 
-// A member whose log was trimmed, one that has joined late, and one that was there from the
-// beginning show the same files, positions and bytes.
+// A member with a trimmed log, one that joined late, and one with the whole log serve the same
+// files, positions and bytes.
 func TestBinlogIsTheSameOnAllMembers(t *testing.T) {
-	whole := troubledLog(t)
+	whole := failoverLog(t)
 	l := memlog.New(t)
 	j := New(l, Base{}, quiet())
 	for i := paxos.Instance(1); i <= whole.Chosen(); i++ { // a checkpoint wherever there can be one
@@ -155,9 +155,9 @@ func TestBinlogIsTheSameOnAllMembers(t *testing.T) {
 	}
 }
 
-// A log that is trimmed while it is read says so.
-func TestReaderIsOvertakenByTheTrimming(t *testing.T) {
-	l := troubledLog(t)
+// A reader returns a TrimmedError if the log is trimmed past its position.
+func TestReaderFailsWhenLogIsTrimmed(t *testing.T) {
+	l := failoverLog(t)
 	j := New(l, Base{}, quiet())
 	if err := j.Advance(t.Context()); err != nil {
 		t.Fatal(err)
@@ -168,15 +168,15 @@ func TestReaderIsOvertakenByTheTrimming(t *testing.T) {
 	}
 	l.Trim(9)
 	var trimmed *TrimmedError
-	if err := r.Read(t.Context(), &reading{}); !errors.As(err, &trimmed) || trimmed.First != 9 {
+	if err := r.Read(t.Context(), &recorder{}); !errors.As(err, &trimmed) || trimmed.First != 9 {
 		t.Errorf("it reads %v", err)
 	}
 }
 
-// Members that began from a state without files come to the same ones as all others where the
-// settings say so.
-func TestFilesBeginAtASetting(t *testing.T) {
-	l := troubledLog(t)
+// After FilesKey is set, members that started without file coordinates have the same ones as all
+// others.
+func TestFilesKeyStartsNewFile(t *testing.T) {
+	l := failoverLog(t)
 	old := New(l, Base{}, quiet())
 	if err := old.Advance(t.Context()); err != nil {
 		t.Fatal(err)
@@ -207,7 +207,7 @@ func TestFilesBeginAtASetting(t *testing.T) {
 	}
 }
 
-func TestFilesEndAtTheirSize(t *testing.T) {
+func TestFilesRotateAtSizeAndEpoch(t *testing.T) {
 	f, set := newFile(1, 1, &gtid.Set{}), &gtid.Set{}
 	for _, c := range []struct{ size, file uint64 }{{fileSize - f.start - 1, 1}, {1, 1}, {5 << 30, 2}, {9, 3}, {9, 3}} {
 		if f = f.with(c.size, 1, set); f.Number != c.file {
@@ -215,6 +215,6 @@ func TestFilesEndAtTheirSize(t *testing.T) {
 		}
 	}
 	if f = f.with(7, 2, set); f.Number != 4 || f.End != f.start+7 {
-		t.Errorf("behind a new master: %+v", f)
+		t.Errorf("after a new master: %+v", f)
 	}
 }

@@ -6,32 +6,32 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Epoch is the term of one master as the log shows it. The zero Epoch is that
-// of a log in which no master has begun.
+// Epoch is the term of one master, as recorded in the log. The zero Epoch means that there has been
+// no master.
 type Epoch struct {
 	Number     uint64
 	Node       uint64
 	ServerUUID gtid.UUID
-	// Instance is where the Epoch value stands.
+	// Instance is the position of the Epoch value.
 	Instance paxos.Instance
 }
 
-// verdict says what a value of the log means.
+// verdict classifies a value of the log.
 type verdict uint8
 
 const (
-	void        verdict = iota // does not count
-	begins                     // an epoch begins
-	whole                      // transactions that count
-	part                       // a chunk of a transaction that is not complete yet
-	completed                  // the chunk that completes one
-	aside                      // a notice: nothing that counts
-	settles                    // a change of the settings: the Journal judges it
-	numVerdicts = iota
+	void           verdict = iota // ignored
+	epochStart                    // an epoch begins
+	wholeTxns                     // valid, complete transactions
+	partialChunk                  // a chunk of a transaction that is not complete yet
+	finalChunk                    // the chunk that completes a transaction
+	notice                        // a notice, which has no effect on the state
+	settingsChange                // a settings change, which the Journal validates
+	numVerdicts    = iota
 )
 
-// fold is the state that the rules need from everything before a value. It is
-// small and copied freely.
+// fold is the state, accumulated from all earlier values, that is needed to classify the next one.
+// It is small and is copied freely.
 type fold struct {
 	epoch Epoch
 
@@ -42,33 +42,34 @@ type fold struct {
 	next  uint64         // offset of the chunk that continues it
 }
 
-// apply judges the value at instance i, which follows all earlier ones.
+// apply classifies the value at instance i and updates the state. Values must be applied in log
+// order.
 func (f *fold) apply(i paxos.Instance, v *entry.Value) verdict {
 	if v.Kind.Notice() {
-		return aside
+		return notice
 	}
 	if v.Kind == entry.Settings {
-		return settles
+		return settingsChange
 	}
 	if v.Kind == entry.Epoch {
 		if v.Epoch <= f.epoch.Number {
 			return void
 		}
 		*f = fold{epoch: Epoch{Number: v.Epoch, Node: v.Node, ServerUUID: v.ServerUUID, Instance: i}}
-		return begins
+		return epochStart
 	}
 	if f.epoch.Number == 0 || v.Epoch != f.epoch.Number || v.Node != f.epoch.Node {
 		return void
 	}
 	if v.Kind == entry.Transactions {
 		f.open = false
-		return whole
+		return wholeTxns
 	}
 	return f.chunk(i, v)
 }
 
-// chunk judges a chunk of the reigning master. One at offset 0 always begins
-// anew: the master starts over after its connection to its server broke.
+// chunk classifies a chunk of the current master. A chunk at offset 0 always starts a new
+// transaction, because the master starts over after losing the connection to its server.
 func (f *fold) chunk(i paxos.Instance, v *entry.Value) verdict {
 	if v.Offset == 0 {
 		f.open, f.txn, f.first, f.next = true, v.Txns[0], i, 0
@@ -79,10 +80,10 @@ func (f *fold) chunk(i paxos.Instance, v *entry.Value) verdict {
 	}
 	f.next += uint64(len(v.Events))
 	if !v.Last {
-		return part
+		return partialChunk
 	}
 	f.open = false
-	return completed
+	return finalChunk
 }
 
 // continues reports whether the chunk is the next one of the open transaction.

@@ -18,7 +18,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// The stories in testdata/fold say what counts. Commands:
+// The scenarios in testdata/fold check which values are valid. Commands:
 //
 //	epoch n=1 node=2             an Epoch value
 //	txns e=1 node=2 gno=(5,6)    a Transactions value
@@ -37,7 +37,7 @@ func TestFoldStories(t *testing.T) {
 				return journalState(j)
 			}
 			if d.Cmd == "settled" {
-				return settled(j)
+				return formatSettings(j)
 			}
 			if d.Cmd == "noop" {
 				l.Append(paxos.Entry{Kind: paxos.Noop})
@@ -120,8 +120,8 @@ func storyVerdict(a, b Counts) string {
 	return "nothing visible\n"
 }
 
-// settled is the text of the settings that hold.
-func settled(j *Journal) string {
+// formatSettings formats the settings in effect.
+func formatSettings(j *Journal) string {
 	s, _ := j.Settings()
 	var b strings.Builder
 	fmt.Fprintf(&b, "at %d\n", s.At)
@@ -188,7 +188,7 @@ func TestIndexIsBounded(t *testing.T) {
 	}
 }
 
-func TestTrimmedLogIsNamed(t *testing.T) {
+func TestStartReportsTrimmedLog(t *testing.T) {
 	l := memlog.New(t)
 	j := New(l, Base{}, quiet())
 	l.Add(&entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1})
@@ -206,7 +206,7 @@ func TestTrimmedLogIsNamed(t *testing.T) {
 	if c, _, _, err := j.start(j.Executed()); err != nil || c.next < 50 {
 		t.Errorf("start with everything: %d, %v", c.next, err)
 	}
-	// A hole before something that is there is forgotten, no more.
+	// A gap before an executed transaction is reported as lost GTIDs, not as an error.
 	hole := &gtid.Set{}
 	hole.Add(memlog.GTID(7))
 	set := j.Executed()
@@ -216,7 +216,7 @@ func TestTrimmedLogIsNamed(t *testing.T) {
 	}
 }
 
-func TestConfirmEndsWithTheEpoch(t *testing.T) {
+func TestConfirmFailsAfterNewEpoch(t *testing.T) {
 	l := memlog.New(t)
 	j := New(l, Base{}, quiet())
 	ctx, cancel := context.WithCancel(t.Context())

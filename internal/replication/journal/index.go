@@ -11,29 +11,29 @@ import (
 
 // Limits of the index.
 const (
-	// checkpointBytes and checkpointInstances say how far apart checkpoints
-	// are while the index is small. A replica re-reads at most that much.
+	// checkpointBytes and checkpointInstances are the distance between checkpoints while the index
+	// is small. A replica rereads at most that much.
 	checkpointBytes     = 4 << 20
 	checkpointInstances = 4096
-	// maxIndexCost limits the memory of the index, in intervals of its GTID
-	// sets plus a constant for each checkpoint (about 16 bytes each). At the
-	// limit every other checkpoint is dropped and new ones are made half as
-	// often, so a log of any length costs at most some 16 MiB.
+	// maxIndexCost limits the memory of the index. The cost is the number of intervals in its GTID
+	// sets plus a constant per checkpoint, at about 16 bytes per unit. At the limit, every other
+	// checkpoint is dropped and the distance doubles, so the index of any log uses at most about 16
+	// MiB.
 	maxIndexCost   = 1 << 20
 	checkpointCost = 16
 )
 
-// checkpoint is the state before an instance. It is never changed.
+// checkpoint is the state before an instance. It is immutable.
 type checkpoint struct {
 	next     paxos.Instance // the first instance that is not in the state
 	fold     fold
 	executed *gtid.Set
 	members  []byte // the newest membership, encoded
-	bytes    uint64 // of the values that the journal had followed
-	// undecided is where the first transaction begins that is prepared by XA and
-	// not decided; 0 if there is none.
+	bytes    uint64 // total size of the values processed so far
+	// undecided is the first instance of the oldest XA transaction that is prepared and undecided,
+	// or 0 if there is none.
 	undecided paxos.Instance
-	settings  *Settings // not changed
+	settings  *Settings // immutable
 	disabled  *DisabledEvents
 	files     Files
 }
@@ -47,17 +47,16 @@ func (c *checkpoint) base() Base {
 
 func (c *checkpoint) cost() int { return checkpointCost + c.executed.Intervals() }
 
-// index is the sparse index from a GTID set to the place in the log that a
-// replica with that set must read from. The first checkpoint is the journal's
-// own beginning.
+// index is a sparse index from a GTID set to the log position at which a replica with that set must
+// start reading. The first checkpoint is the journal's base.
 type index struct {
 	list   []checkpoint
 	cost   int
-	stride uint64 // how many times further apart than the constants say
+	stride uint64 // multiplier for the distance between checkpoints
 
 	bytes     uint64 // since the newest checkpoint
 	instances uint64
-	due       bool // a checkpoint is wanted, whatever came since the newest one
+	due       bool // forces a checkpoint, regardless of the distance
 }
 
 // note counts a value and reports whether a checkpoint is due.
@@ -92,7 +91,7 @@ func (x *index) thin() {
 	x.stride *= 2
 }
 
-// forget drops the checkpoints before an instance, but the newest.
+// forget drops the checkpoints before an instance, but always keeps the newest one.
 func (x *index) forget(first paxos.Instance) {
 	n := 0
 	for n < len(x.list)-1 && x.list[n].next < first {
@@ -102,20 +101,18 @@ func (x *index) forget(first paxos.Instance) {
 	x.list = slices.Delete(x.list, 0, n)
 }
 
-// within returns how many of the checkpoints hold nothing that the set lacks: they
-// are the first ones.
+// within returns the number of checkpoints whose transactions are all in set. They are a prefix of
+// the list.
 func (x *index) within(set *gtid.Set) int {
 	return sort.Search(len(x.list), func(i int) bool { return !set.ContainsSet(x.list[i].executed) })
 }
 
-// find returns the newest checkpoint whose transactions are all in set and
-// whose log is still there.
+// find returns the newest untrimmed checkpoint whose transactions are all in set.
 //
-// If there is none it may be that the replica has forgotten transactions that are
-// trimmed, which it has executed: see holes and undecided. It has if it holds something
-// that stands behind them. Find then returns the oldest checkpoint that can be
-// read, and those transactions. Proof is the part of the set that shows how far the replica
-// is: see Journal.proof. What is prepared and not decided is not trimmed.
+// If there is none, the replica may have executed trimmed transactions and lost their GTIDs; see
+// gaps and undecided. That is the case if it has a later transaction. find then returns the oldest
+// readable checkpoint, and the lost GTIDs. proof is the subset of set that proves the replica's
+// position; see Journal.proof. Undecided XA transactions are never trimmed.
 func (x *index) find(set, proof *gtid.Set, first paxos.Instance) (at checkpoint, forgotten *gtid.Set, err error) {
 	n := x.within(set)
 	if n > 0 && x.list[n-1].next >= first {
@@ -134,8 +131,8 @@ func (x *index) find(set, proof *gtid.Set, first paxos.Instance) (at checkpoint,
 	return checkpoint{}, nil, &TrimmedError{First: first, Missing: missing}
 }
 
-// tagged reports whether a GTID of the set has a tag: an empty transaction with one
-// cannot be made without the original.
+// tagged reports whether the set contains a tagged GTID. An empty transaction for such a GTID
+// cannot be built without the original.
 func tagged(set *gtid.Set) bool {
 	for s := range set.Sources() {
 		if s.Tag != "" {
@@ -145,7 +142,7 @@ func tagged(set *gtid.Set) bool {
 	return false
 }
 
-// missing is what a replica lacks before the oldest checkpoint that can be read.
+// missing returns the transactions that a replica lacks before the oldest readable checkpoint.
 func (x *index) missing(set *gtid.Set, first paxos.Instance) *gtid.Set {
 	for _, c := range x.list {
 		if c.next >= first {
@@ -157,10 +154,10 @@ func (x *index) missing(set *gtid.Set, first paxos.Instance) *gtid.Set {
 	return &gtid.Set{}
 }
 
-// TrimmedError says that the log does not reach back far enough for a replica.
+// TrimmedError means that the log no longer contains transactions that a replica needs.
 type TrimmedError struct {
 	First   paxos.Instance // oldest instance that is kept
-	Missing *gtid.Set      // what the replica lacks and the log cannot give
+	Missing *gtid.Set      // trimmed transactions that the replica lacks
 }
 
 func (e *TrimmedError) Error() string {

@@ -14,24 +14,24 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// ErrSuperseded says that a newer epoch stands in the log: who asked is not
-// master any more, and what it proposed may be void.
+// ErrSuperseded means that the log contains a newer epoch. The caller is no longer the master, and
+// its proposals may be void.
 var ErrSuperseded = errors.New("the log contains a newer epoch")
 
-// Counts is what a journal has seen since it began.
+// Counts holds a journal's counters since its creation.
 type Counts struct {
 	Epochs       uint64 // epochs that began
-	Transactions uint64 // transactions that count
-	Bytes        uint64 // of their events
+	Transactions uint64 // valid transactions
+	Bytes        uint64 // size of their events
 	Values       uint64 // application values, void ones included
-	Void         uint64 // values that do not count
+	Void         uint64 // void values
 	Notices      uint64 // values that hold no transaction
-	Settings     uint64 // changes of the settings that count
-	Repeated     uint64 // transactions that counted before already; servers skip them
+	Settings     uint64 // effective settings changes
+	Repeated     uint64 // duplicates of earlier valid transactions; servers skip them
 }
 
-// Journal follows the chosen log. Its methods may be called by several
-// goroutines. Its memory does not grow with the log: see index.
+// Journal processes the chosen log. It is safe for concurrent use. Its memory does not grow with
+// the log; see index.
 type Journal struct {
 	Statements StatementFeed
 	Snapshots  Snapshots
@@ -39,86 +39,84 @@ type Journal struct {
 	log    Log
 	logger *slog.Logger
 
-	// advancing is held by the one goroutine that reads the log; mu guards
-	// what all see and is never held while the log is read.
+	// advancing is held by the goroutine that reads the log. mu guards the shared state, and is
+	// never held while the log is read.
 	advancing sync.Mutex
-	value     entry.Value // guarded by advancing, reused, as the next two
+	value     entry.Value // reused; guarded by advancing, like the next two fields
 	xa        queryevent.XAReader
-	largeXA   bool                     // the chunked transaction that has begun may be one of XA
-	large     []queryevent.EventChange // what it does to scheduled events
+	largeXA   bool                     // the unfinished chunked transaction may be an XA transaction
+	large     []queryevent.EventChange // its changes to scheduled events
 
 	mu       sync.Mutex
-	next     paxos.Instance // the first instance that is not followed yet
+	next     paxos.Instance // the first unprocessed instance
 	fold     fold
 	executed *gtid.Set
-	empty    *gtid.Set // the empty ones of them since the journal began; see proof
-	before   *gtid.Set // executed when the newest epoch began; not changed
+	empty    *gtid.Set // the empty transactions processed by this journal; see proof
+	before   *gtid.Set // executed at the start of the newest epoch; immutable
 	epochs   epochs    // the newest ones; see commits.go
-	members  []byte    // the newest membership, encoded; not changed
-	bytes    uint64    // of the values followed since the journal began
+	members  []byte    // the newest membership, encoded; immutable
+	bytes    uint64    // total size of the values processed
 	counts   Counts
 	index    index
-	failed   error           // the log holds what this program cannot read
-	disabled *DisabledEvents // not changed
-	listen   Listener        // nil: nobody listens
-	await    func(gtid.GTID) // called for the next transaction that counts; nil
-	observe  func(Statement) // called for each that is a statement; nil
-	changed  chan struct{}   // closed when next moves; nil while nobody waits
+	failed   error           // set if the log contains an entry that this program cannot read
+	disabled *DisabledEvents // immutable
+	listen   Listener        // may be nil
+	await    func(gtid.GTID) // called for the next valid transaction; may be nil
+	observe  func(Statement) // called for each valid statement; may be nil
+	changed  chan struct{}   // closed when next advances; nil without waiters
 
 	openXA
 	binlogFiles
-	presentSettings
+	currentSettings
 }
 
-// Base is the state before an instance: what a journal begins from when the log's
-// beginning is trimmed. No chunked transaction is unfinished there. The zero Base is
-// the beginning.
+// Base is the state before an instance, from which a journal starts when the log has been trimmed.
+// No chunked transaction is unfinished at a base. The zero Base is the start of the log.
 type Base struct {
-	Next     paxos.Instance  // the first instance to follow
-	Executed *gtid.Set       // everything that counts before it
+	Next     paxos.Instance  // the first instance to process
+	Executed *gtid.Set       // all valid transactions before it
 	Epoch    Epoch           // the newest epoch before it
 	Members  []byte          // the newest membership before it, encoded; nil if there is none
-	Settings *Settings       // what the changes of settings before it come to; nil is none
-	Disabled *DisabledEvents // the scheduled events that are disabled; nil is none
-	Files    Files           // how far the files of the cluster's binlog are
+	Settings *Settings       // the settings in effect; nil if there are none
+	Disabled *DisabledEvents // the disabled scheduled events; nil if there are none
+	Files    Files           // the cluster's binlog coordinates
 }
 
-// New returns a journal that has followed nothing beyond base yet.
+// New returns a journal positioned at base.
 func New(log Log, base Base, logger *slog.Logger) *Journal {
 	j := &Journal{log: log, logger: logger, Snapshots: Snapshots{every: snapshotBytes}}
 	j.begin(base)
 	return j
 }
 
-// Listener is told of the notices of the log, in order, on the way to
-// acknowledgements: it must return at once and not call the journal. The text
-// belongs to it.
+// Listener receives the notices of the log, in order. It runs on the commit acknowledgment path, so
+// it must not block or call the journal. It owns text.
 type Listener func(i paxos.Instance, kind entry.Kind, text []byte)
 
-// Listen has the listener told of every notice that the journal follows from now on.
+// Listen sets the listener for all notices that are processed from now on.
 func (j *Journal) Listen(f Listener) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.listen = f
 }
 
-// AwaitTransaction has f called once, when the next transaction that counts is
-// followed. It is called as a Listener is. Nil takes the last call back.
+// AwaitTransaction arranges for f to be called once, when the next valid transaction is processed.
+// The rules for a Listener apply to f. A nil f cancels the previous call.
 func (j *Journal) AwaitTransaction(f func(gtid.GTID)) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.await = f
 }
 
-// OnStatement has f called for each statement that counts from now on, unless it spans several
-// entries. It is called as a Listener is.
+// OnStatement arranges for f to be called for each valid statement from now on, except those that
+// span several entries. The rules for a Listener apply to f.
 func (j *Journal) OnStatement(f func(Statement)) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.observe = f
 }
 
-// begin goes on from a base; mu is held or nobody else knows the journal yet.
+// begin resets the journal to a base. The caller holds mu, or has exclusive access.
 func (j *Journal) begin(b Base) {
 	j.next, j.fold, j.members = max(b.Next, 1), fold{epoch: b.Epoch}, b.Members
 	j.executed, j.before, j.empty = b.Executed.Clone(), b.Executed.Clone(), &gtid.Set{}
@@ -131,19 +129,19 @@ func (j *Journal) begin(b Base) {
 	}
 	j.index = index{}
 	j.open = map[string]paxos.Instance{}
-	j.mark()
+	j.addCheckpoint()
 }
 
-// mark adds a checkpoint of the present state.
-func (j *Journal) mark() {
+// addCheckpoint adds a checkpoint of the present state.
+func (j *Journal) addCheckpoint() {
 	j.index.add(checkpoint{
 		next: j.next, fold: j.fold, executed: j.executed.Clone(), members: j.members, bytes: j.bytes, undecided: j.undecided(),
 		settings: j.settings, disabled: j.disabled, files: j.files,
 	})
 }
 
-// Rebase goes on from a base that lies beyond what the journal has followed. Install
-// makes the log begin there; nothing of the log is read meanwhile.
+// Rebase moves the journal to a base beyond its current position. install must make the log start
+// there; the log is not read while it runs.
 func (j *Journal) Rebase(b Base, install func() error) error {
 	j.advancing.Lock()
 	defer j.advancing.Unlock()
@@ -160,8 +158,8 @@ func (j *Journal) Rebase(b Base, install func() error) error {
 	return nil
 }
 
-// Follow follows the log until the context ends or the log cannot be read. It
-// keeps the journal current; others may read it meanwhile.
+// Follow keeps the journal current until the context ends or the log cannot be read. Other
+// goroutines may use the journal concurrently.
 func (j *Journal) Follow(ctx context.Context) error {
 	for {
 		if err := j.Advance(ctx); err != nil {
@@ -173,9 +171,8 @@ func (j *Journal) Follow(ctx context.Context) error {
 	}
 }
 
-// Advance follows everything that is chosen now. Whoever needs the journal to be
-// current calls it: that spares a change of goroutines on the way to an
-// acknowledgement.
+// Advance processes all currently chosen entries. Callers that need a current journal call it
+// directly, which saves a goroutine switch on the commit acknowledgment path.
 func (j *Journal) Advance(ctx context.Context) error {
 	j.advancing.Lock()
 	defer j.advancing.Unlock()
@@ -199,7 +196,7 @@ func (j *Journal) Advance(ctx context.Context) error {
 	return nil
 }
 
-// step follows the entry at i.
+// step processes the entry at i.
 func (j *Journal) step(i paxos.Instance) error {
 	e, err := j.log.Read(i)
 	if err != nil {
@@ -242,7 +239,7 @@ func (j *Journal) step(i paxos.Instance) error {
 	j.next = i + 1
 	j.bytes += uint64(len(e.Data))
 	if j.index.note(len(e.Data)) && !j.fold.open {
-		j.mark()
+		j.addCheckpoint()
 		if j.Snapshots.due(j.bytes) {
 			j.Snapshots.add(newSnapshot(j))
 		}
@@ -257,24 +254,24 @@ func (j *Journal) apply(i paxos.Instance, v *entry.Value) {
 		j.counts.Void++
 		j.logger.Warn("value_void", "instance", i, "kind", v.Kind.String(), "epoch", v.Epoch, "node", v.Node,
 			"newest_epoch", j.fold.epoch.Number)
-	case begins:
+	case epochStart:
 		j.counts.Epochs++
 		j.before = j.executed.Clone()
 		j.epochs = j.epochs.with(i)
 		j.logger.Info("epoch_began", "instance", i, "epoch", v.Epoch, "node", v.Node, "server_uuid", v.ServerUUID.String())
-	case aside:
+	case notice:
 		j.counts.Notices++
 		if j.listen != nil {
 			j.listen(i, v.Kind, bytes.Clone(v.Events))
 		}
-	case whole, completed:
+	case wholeTxns, finalChunk:
 		if j.await != nil {
 			j.await(v.Txns[0].GTID)
 			j.await = nil
 		}
 		rest := v.Events
 		for k := range v.Txns {
-			if n := v.Txns[k].Size; n <= uint64(len(rest)) { // all of a whole transaction, none of a large one
+			if n := v.Txns[k].Size; n <= uint64(len(rest)) { // true for a whole transaction, false for a chunked one
 				if s, ok := statementOf(v.Txns[k].GTID, rest[:n]); ok {
 					j.Statements.statement(s)
 					if j.observe != nil {
@@ -298,14 +295,14 @@ func (j *Journal) apply(i paxos.Instance, v *entry.Value) {
 	}
 }
 
-// Through is the newest instance that is followed.
+// Through returns the last processed instance.
 func (j *Journal) Through() paxos.Instance {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.next - 1
 }
 
-// WaitThrough returns when everything through i is followed.
+// WaitThrough waits until the log is processed up to and including i.
 func (j *Journal) WaitThrough(ctx context.Context, i paxos.Instance) error {
 	for {
 		if err := j.Advance(ctx); err != nil {
@@ -320,9 +317,9 @@ func (j *Journal) WaitThrough(ctx context.Context, i paxos.Instance) error {
 	}
 }
 
-// Confirm returns nil when everything through i is followed and the newest epoch
-// is still the given one: every value of that epoch and its master through i
-// counts. It returns ErrSuperseded when a newer epoch began.
+// Confirm waits until the log is processed through i, and returns nil if the given epoch is still
+// the newest. All values of that epoch and its master through i are then valid. It returns
+// ErrSuperseded if a newer epoch has begun.
 func (j *Journal) Confirm(ctx context.Context, epoch uint64, i paxos.Instance) error {
 	if err := j.WaitThrough(ctx, i); err != nil {
 		return err
@@ -333,23 +330,21 @@ func (j *Journal) Confirm(ctx context.Context, epoch uint64, i paxos.Instance) e
 	return nil
 }
 
-// Executed returns the GTIDs of all transactions that count so far. The set
-// belongs to the caller.
+// Executed returns the GTIDs of all valid transactions so far. The caller owns the set.
 func (j *Journal) Executed() *gtid.Set {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.executed.Clone()
 }
 
-// Contains reports whether every transaction of the set is in the log and
-// counts.
+// Contains reports whether every transaction of the set is in the log and valid.
 func (j *Journal) Contains(set *gtid.Set) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.executed.ContainsSet(set)
 }
 
-// Disabled returns the scheduled events that are disabled. They are not changed.
+// Disabled returns the disabled scheduled events. The result is immutable.
 func (j *Journal) Disabled() *DisabledEvents {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -363,31 +358,30 @@ func (j *Journal) Epoch() Epoch {
 	return j.fold.epoch
 }
 
-// AppliedBefore reports whether the set holds everything that counts before the
-// newest epoch's instance, if that epoch is the given one: a server with
-// that set may take writes in that epoch.
+// AppliedBefore reports whether epoch is the newest epoch and set contains all valid transactions
+// before its start. A server with that set may accept writes in that epoch.
 func (j *Journal) AppliedBefore(epoch uint64, set *gtid.Set) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.fold.epoch.Number == epoch && set.ContainsSet(j.before)
 }
 
-// Counts returns what the journal has seen.
+// Counts returns the journal's counters.
 func (j *Journal) Counts() Counts {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.counts
 }
 
-// Err returns why the journal cannot go on, or nil.
+// Err returns the error that stopped the journal, or nil.
 func (j *Journal) Err() error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.failed
 }
 
-// start returns where a replica that has the set begins to read, and what it has
-// executed before and forgotten. Proof is the part of the set that shows how far it is.
+// start returns the checkpoint at which a replica with the given set starts reading, the GTIDs that
+// it has executed but lost, and the subset that proves its position.
 func (j *Journal) start(set *gtid.Set) (at checkpoint, forgotten, proof *gtid.Set, err error) {
 	first := j.log.First()
 	j.mu.Lock()
@@ -397,8 +391,8 @@ func (j *Journal) start(set *gtid.Set) (at checkpoint, forgotten, proof *gtid.Se
 	return at, forgotten, proof, err
 }
 
-// Moved returns a channel that is closed when the journal has moved beyond i; it
-// is closed already when it has.
+// Moved returns a channel that is closed once the journal has advanced beyond i, which may already
+// be the case.
 func (j *Journal) Moved(i paxos.Instance) <-chan struct{} {
 	j.mu.Lock()
 	defer j.mu.Unlock()

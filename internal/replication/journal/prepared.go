@@ -11,38 +11,35 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// A replica without a binary log of its own does not keep the GTID of an XA PREPARE
-// on disk, and when it starts again it rolls the prepared rows back, because no
-// binary log says that they are prepared. The decision is kept with its GTID, as any
-// commit is. So of an XA PREPARE that the replica lacks although it has what came
-// later, one thing is true: either it has the decision, then all is done and
-// sending the rows again would stop it or change them; or it has not, then the
-// prepared rows are gone and must be sent again, as what comes behind their decision
-// does not touch what they lock.
+// A replica without its own binary log does not persist the GTID of an XA PREPARE. At restart it
+// rolls back the prepared rows, because no binary log records them as prepared. The decision (XA
+// COMMIT or XA ROLLBACK) is persisted with its GTID, like any commit. If the replica lacks an XA
+// PREPARE but has later transactions, there are two cases. If it has the decision, the transaction
+// is complete, and resending the rows would stop the replica or change them. Otherwise the prepared
+// rows are gone and must be resent. That is safe because the later transactions do not touch the
+// rows that it locks.
 //
-// On a master both survive with their GTIDs, and there is no such hole.
+// On a master both survive with their GTIDs, so there is no such gap.
 
-// undecided finds the XA PREPAREs that a replica lacks and whose decision it lacks,
-// too, before the last one of the transactions that it has. The memory that it takes
-// grows with their number, not with the log.
+// undecided finds the XA PREPAREs before a replica's last transaction for which it has neither the
+// PREPARE nor the decision. Its memory grows with their number, not with the log.
 type undecided struct {
-	holes holes
-	xa    queryevent.XAReader
+	gaps gaps
+	xa   queryevent.XAReader
 
-	open map[string]gtid.GTID // by identifier: missing, no decision seen yet
+	open map[string]gtid.GTID // missing PREPAREs without a decision so far, by XID
 	set  *gtid.Set
 }
 
-// findUndecided reads the log behind a checkpoint all of whose transactions the
-// replica has.
+// findUndecided scans the log from a checkpoint whose transactions the replica has all executed.
 func findUndecided(log Log, at checkpoint, have, proof *gtid.Set) (*gtid.Set, error) {
 	u := undecided{
-		holes: newHoles(have, proof, at.executed),
-		open:  map[string]gtid.GTID{}, set: &gtid.Set{},
+		gaps: newGaps(have, proof, at.executed),
+		open: map[string]gtid.GTID{}, set: &gtid.Set{},
 	}
 	defer u.xa.Close()
 	w := walk{log: log, fold: at.fold}
-	for i, end := at.next, log.Chosen(); i <= end && u.holes.within(); i++ {
+	for i, end := at.next, log.Chosen(); i <= end && u.gaps.within(); i++ {
 		if err := w.step(i, u.pass); err != nil {
 			return nil, fmt.Errorf("look for decisions at instance %d: %w", i, err)
 		}
@@ -54,15 +51,15 @@ func findUndecided(log Log, at checkpoint, have, proof *gtid.Set) (*gtid.Set, er
 }
 
 func (u *undecided) pass(g gtid.GTID, events io.Reader) error {
-	has := u.holes.has(g)
+	has := u.gaps.has(g)
 	id, kind, err := u.xa.Read(events)
 	if err != nil {
 		return err
 	}
 	switch kind {
 	case queryevent.XAPrepared, queryevent.XAOnePhase:
-		// An identifier is free again only when it was decided about. What is
-		// still open was not decided by what the replica has.
+		// An XID can be reused only after its decision. If it is still open here, the replica lacks
+		// that decision.
 		if old, ok := u.open[id]; ok {
 			u.set.Add(old)
 			delete(u.open, id)
@@ -78,15 +75,15 @@ func (u *undecided) pass(g gtid.GTID, events io.Reader) error {
 	return nil
 }
 
-// xaMark is what a transaction changes about what is prepared.
+// xaMark is a transaction's effect on the set of prepared XA transactions.
 type xaMark struct {
 	id   string
 	kind queryevent.XAKind
-	at   paxos.Instance // where it begins
+	at   paxos.Instance // its first instance
 }
 
-// examine finds the XA transactions in a value that has not been applied yet. It
-// reads the log, and is called while advancing is held and mu is not.
+// examine finds the XA transactions in a value that has not been applied yet. It reads the log, so
+// the caller holds advancing but not mu.
 func (j *Journal) examine(i paxos.Instance, v *entry.Value) []xaMark {
 	f := j.fold
 	verdict := f.apply(i, v)
@@ -104,9 +101,9 @@ func (j *Journal) examine(i paxos.Instance, v *entry.Value) []xaMark {
 		}
 	}
 	switch {
-	case verdict == completed && j.largeXA:
+	case verdict == finalChunk && j.largeXA:
 		note(f.first, v.Txns[0].GTID, newChunks(j.log, f, v.Txns[0], i))
-	case verdict == whole:
+	case verdict == wholeTxns:
 		rest := v.Events
 		for k := range v.Txns {
 			events := rest[:v.Txns[k].Size]
@@ -119,13 +116,12 @@ func (j *Journal) examine(i paxos.Instance, v *entry.Value) []xaMark {
 	return marks
 }
 
-// openXA are the transactions that are prepared by XA and not decided. The journal's mu guards
-// them.
+// openXA holds the prepared, undecided XA transactions. It is guarded by the journal's mu.
 type openXA struct {
-	open map[string]paxos.Instance // by identifier, with where each begins
+	open map[string]paxos.Instance // first instance of each, by XID
 }
 
-// decide takes in what examine has found.
+// decide applies the results of examine.
 func (x *openXA) decide(marks []xaMark) {
 	for _, m := range marks {
 		if m.kind == queryevent.XAPrepared {
@@ -136,7 +132,7 @@ func (x *openXA) decide(marks []xaMark) {
 	}
 }
 
-// undecided is where the first of them begins; 0 if there is none.
+// undecided returns the first instance of the oldest one, or 0 if there is none.
 func (x *openXA) undecided() paxos.Instance {
 	var first paxos.Instance
 	for _, at := range x.open {

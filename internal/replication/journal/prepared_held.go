@@ -20,11 +20,11 @@ func Prepared(ctx context.Context, j *Journal, have *gtid.Set) (map[string]gtid.
 		return nil, fmt.Errorf("find prepared XA transactions: %w", ErrLogShort)
 	}
 	at, proof := beforeUndecided(j, have)
-	holes, open := newHoles(have, proof, at.executed), map[string]gtid.GTID{}
+	gaps, open := newGaps(have, proof, at.executed), map[string]gtid.GTID{}
 	var xa queryevent.XAReader
 	defer xa.Close()
 	pass := func(g gtid.GTID, events io.Reader) error {
-		if !holes.has(g) {
+		if !gaps.has(g) {
 			return nil
 		}
 		id, kind, err := xa.Read(events)
@@ -34,7 +34,7 @@ func Prepared(ctx context.Context, j *Journal, have *gtid.Set) (map[string]gtid.
 		return err
 	}
 	w := walk{log: j.log, fold: at.fold}
-	for i, end := at.next, j.Through(); i <= end && holes.within(); i++ {
+	for i, end := at.next, j.Through(); i <= end && gaps.within(); i++ {
 		err := ctx.Err()
 		if err == nil {
 			err = w.step(i, pass)

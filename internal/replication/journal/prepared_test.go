@@ -66,7 +66,7 @@ func xaLog(t *testing.T, steps []xaStep) *memlog.Log {
 	return l
 }
 
-func TestUndecidedIsWhatAReplicaLacksTwice(t *testing.T) {
+func TestUndecidedFindsMissingPrepareAndDecision(t *testing.T) {
 	steps := []xaStep{
 		{"prepare", "X'61',X'',1"},   // 1
 		{"prepare", "X'62',X'',1"},   // 2
@@ -118,9 +118,8 @@ func TestUndecidedIsWhatAReplicaLacksTwice(t *testing.T) {
 	}
 }
 
-// What is prepared and not decided is needed from the log, also by a server that
-// is behind.
-func TestHeldEndsBeforeWhatIsUndecided(t *testing.T) {
+// Undecided XA transactions must be retained in the log, including for a lagging server.
+func TestHeldStopsBeforeUndecidedXA(t *testing.T) {
 	l := memlog.New(t)
 	l.Add(&entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1})
 	n := int64(0)
@@ -153,7 +152,7 @@ func TestHeldEndsBeforeWhatIsUndecided(t *testing.T) {
 		t.Errorf("a server with all holds %d, want %d", got, last)
 	}
 	if b, err := j.Locate(set); err != nil || b.Next > prepare {
-		t.Errorf("a server that lacks the decision goes on at %d (%v), want at most %d", b.Next, err, prepare)
+		t.Errorf("a server that lacks the decision resumes at %d (%v), want at most %d", b.Next, err, prepare)
 	}
 	if !slices.ContainsFunc(j.index.list, func(c checkpoint) bool { return c.undecided == prepare }) {
 		t.Error("no checkpoint knows what is undecided")

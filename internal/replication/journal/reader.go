@@ -11,7 +11,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Place is a position in the cluster's binlog.
+// Position is a position in the cluster's binlog.
 type Place struct {
 	File uint64
 	Pos  uint64
@@ -19,47 +19,49 @@ type Place struct {
 
 func (p Place) after(o Place) bool { return p.File > o.File || p.File == o.File && p.Pos > o.Pos }
 
-// ErrNoFiles says that the files of the cluster's binlog are not known here yet.
+// ErrNoFiles means that this member does not know the cluster's binlog coordinates yet.
 var ErrNoFiles = errors.New("this member does not know the positions of the cluster's binlog yet")
 
-// Visitor is shown the cluster's binlog by a Reader.
+// Visitor receives the cluster's binlog from a Reader.
 type Visitor interface {
-	// File is called when the reader goes on in another file, which begins now.
+	// File is called when the reader enters a new file.
 	File(f Files) error
-	// Transaction begins at a place. Its events are read only if they are wanted.
+	// Transaction is called at the start of a transaction. Its events are read only if wanted is
+	// true.
 	Transaction(t *entry.Txn, at Place) (wanted bool, err error)
-	// Events are the next part of a wanted transaction's events, cut anywhere. They are valid
-	// until the call returns, and must not be changed.
+	// Events receives the next part of a wanted transaction's events, split at arbitrary offsets. b
+	// is valid only during the call, and must not be modified.
 	Events(b []byte) error
-	// Committed is called behind each transaction, wanted or not.
+	// Committed is called after each transaction, wanted or not.
 	Committed(t *entry.Txn) error
 }
 
-// Reader reads the transactions that count, each once, in the order of the log. It belongs to one
-// goroutine. Its memory does not depend on the size of a transaction.
+// Reader reads each valid transaction once, in log order. It is not safe for concurrent use. Its
+// memory does not depend on the size of a transaction.
 type Reader struct {
-	journal  *Journal
-	log      Log
-	next     paxos.Instance
-	fold     fold
-	files    Files
-	executed *gtid.Set
-	settings *Settings
-	value    entry.Value
-	shown    gtid.Set // the transactions whose events a visitor has received
+	journal   *Journal
+	log       Log
+	next      paxos.Instance
+	fold      fold
+	files     Files
+	executed  *gtid.Set
+	settings  *Settings
+	value     entry.Value
+	delivered gtid.Set // the transactions whose events a visitor has received
 }
 
 func newReader(j *Journal, c *checkpoint) *Reader {
 	return &Reader{journal: j, log: j.log, next: c.next, fold: c.fold, files: c.files, executed: c.executed.Clone(), settings: c.settings}
 }
 
-// ReadAt returns a reader that begins at a place or as little before it as can be. A
-// *TrimmedError says that the log does not reach back to it.
+// ReadAt returns a reader that starts at p, or as close before it as possible. It returns a
+// *TrimmedError if p has been trimmed.
 func (j *Journal) ReadAt(p Place) (*Reader, error) {
 	return j.readFrom(func(c *checkpoint) bool { return !c.files.Place().after(p) })
 }
 
-// ReadBehind returns a reader that reads everything that is not in the set, and little else.
+// ReadAfter returns a reader that starts at or shortly before the first transaction that is not in
+// the set.
 func (j *Journal) ReadBehind(set *gtid.Set) (*Reader, error) {
 	r, err := j.readFrom(func(c *checkpoint) bool { return set.ContainsSet(c.executed) })
 	var trimmed *TrimmedError
@@ -69,8 +71,8 @@ func (j *Journal) ReadBehind(set *gtid.Set) (*Reader, error) {
 	return r, err
 }
 
-// ReadFor returns a reader that reads all transactions of the set that the log has, and little
-// before them; for an empty set, all of the log.
+// ReadFor returns a reader that starts at or shortly before the first transaction of the set that
+// is in the log. For an empty set it reads the whole log.
 func ReadFor(j *Journal, set *gtid.Set) (*Reader, error) {
 	begun := false
 	return j.readFrom(func(c *checkpoint) bool {
@@ -85,8 +87,9 @@ func ReadFor(j *Journal, set *gtid.Set) (*Reader, error) {
 	})
 }
 
-// readFrom begins at the newest state that serves: the first ones do.
-func (j *Journal) readFrom(serves func(*checkpoint) bool) (*Reader, error) {
+// readFrom starts at the newest usable checkpoint. The usable checkpoints must be a prefix of the
+// list.
+func (j *Journal) readFrom(usable func(*checkpoint) bool) (*Reader, error) {
 	first := j.log.First()
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -97,7 +100,7 @@ func (j *Journal) readFrom(serves func(*checkpoint) bool) (*Reader, error) {
 	var found *checkpoint
 	for i := range j.index.list {
 		if c := &j.index.list[i]; oldest != nil && c.next >= oldest.next {
-			if !serves(c) {
+			if !usable(c) {
 				break
 			}
 			found = c
@@ -109,10 +112,10 @@ func (j *Journal) readFrom(serves func(*checkpoint) bool) (*Reader, error) {
 	case oldest != nil:
 		return nil, &TrimmedError{First: oldest.next, Missing: oldest.executed.Clone()}
 	}
-	return nil, ErrNoFiles // they began behind the newest checkpoint: the next one will do
+	return nil, ErrNoFiles // the coordinates became known after the newest checkpoint; the next one will have them
 }
 
-// Files is the file that the reader is in, as far as it has read it.
+// Files returns the reader's current binlog coordinates.
 func (r *Reader) Files() Files { return r.files }
 
 // Next is the first instance that the reader has not read.
@@ -121,8 +124,8 @@ func (r *Reader) Next() paxos.Instance { return r.next }
 // Wait returns when there is something to read, or with the context's error.
 func (r *Reader) Wait(ctx context.Context) error { return r.log.WaitChosen(ctx, r.next) }
 
-// Read shows everything that is chosen now to a visitor. What it returns an error for is not read
-// again.
+// Read passes all currently chosen transactions to a visitor. A transaction for which the visitor
+// returns an error is not read again.
 func (r *Reader) Read(ctx context.Context, v Visitor) error {
 	for end := r.log.Chosen(); r.next <= end; r.next++ {
 		if err := ctx.Err(); err != nil {
@@ -148,7 +151,7 @@ func (r *Reader) step(i paxos.Instance, v Visitor) error {
 		return err
 	}
 	switch r.fold.apply(i, val) {
-	case whole:
+	case wholeTxns:
 		rest := val.Events
 		for k := range val.Txns {
 			t := &val.Txns[k]
@@ -158,16 +161,17 @@ func (r *Reader) step(i paxos.Instance, v Visitor) error {
 				return err
 			}
 		}
-	case completed:
+	case finalChunk:
 		t := val.Txns[0]
 		return r.transaction(&t, v, nil, newChunks(r.log, r.fold, t, i))
-	case settles:
-		return r.settle(i, val, v)
+	case settingsChange:
+		return r.applySettings(i, val, v)
 	}
 	return nil
 }
 
-// transaction shows one transaction that counts, unless it did before. It has events or chunks.
+// transaction passes a valid transaction to the visitor, unless it is a duplicate. Either events or
+// chunks is set.
 func (r *Reader) transaction(t *entry.Txn, v Visitor, events []byte, chunks *Chunks) error {
 	if r.executed.Contains(t.GTID) {
 		return nil
@@ -190,8 +194,8 @@ func (r *Reader) transaction(t *entry.Txn, v Visitor, events []byte, chunks *Chu
 	return v.Committed(t)
 }
 
-// events shows the events of a transaction. Chunks are read a second time, now that the last one is
-// chosen.
+// events passes the events of a transaction to the visitor. Chunks are reread, now that the last
+// one is chosen.
 func (r *Reader) events(g gtid.GTID, v Visitor, events []byte, chunks *Chunks) (err error) {
 	if chunks != nil {
 		if events, err = chunks.Next(); err != nil {
@@ -199,12 +203,12 @@ func (r *Reader) events(g gtid.GTID, v Visitor, events []byte, chunks *Chunks) (
 		}
 	}
 	if Voided(r.journal).Contains(g) {
-		if events, err = emptied(events); err != nil {
+		if events, err = emptyReplacement(events); err != nil {
 			return err
 		}
 		return v.Events(events)
 	}
-	for r.shown.Add(g); ; {
+	for r.delivered.Add(g); ; {
 		if err := v.Events(events); err != nil || chunks == nil {
 			return err
 		}
@@ -216,8 +220,8 @@ func (r *Reader) events(g gtid.GTID, v Visitor, events []byte, chunks *Chunks) (
 	}
 }
 
-// settle takes in a change of the settings: it may begin a file.
-func (r *Reader) settle(i paxos.Instance, val *entry.Value, v Visitor) error {
+// applySettings applies a settings change, which may start a new file.
+func (r *Reader) applySettings(i paxos.Instance, val *entry.Value, v Visitor) error {
 	c, err := entry.DecodeChange(val.Events)
 	if err != nil {
 		return err
@@ -227,13 +231,13 @@ func (r *Reader) settle(i paxos.Instance, val *entry.Value, v Visitor) error {
 		return nil
 	}
 	if _, voids := c.Set[VoidKey]; voids {
-		valid := r.shown.Clone()
-		if valid.Subtract(voidedOf(now)); !valid.Equal(&r.shown) {
+		valid := r.delivered.Clone()
+		if valid.Subtract(voidedOf(now)); !valid.Equal(&r.delivered) {
 			return ErrVoided
 		}
 	}
 	before := r.files
-	r.settings, r.files = now, before.settled(c, r.fold.epoch.Number, r.executed)
+	r.settings, r.files = now, before.withSettings(c, r.fold.epoch.Number, r.executed)
 	if r.files.Number != before.Number {
 		return v.File(r.files)
 	}

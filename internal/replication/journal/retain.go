@@ -5,11 +5,10 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Held returns the newest instance through which a server that has executed the set
-// needs nothing from the log, if the set is on its disk. It is exact for a server that
-// has executed all that is followed, and at most the distance of two checkpoints too
-// low for others. What is prepared by XA and not decided is needed: a replica that is
-// killed rolls it back.
+// Held returns the newest instance up to which a server that has durably executed the set needs
+// nothing from the log. It is exact for a server that has executed the whole processed log, and
+// otherwise too low by at most the distance between two checkpoints. Undecided XA transactions are
+// still needed, because a killed replica rolls them back.
 func (j *Journal) Held(set *gtid.Set) paxos.Instance {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -29,17 +28,17 @@ func (j *Journal) Held(set *gtid.Set) paxos.Instance {
 	return held
 }
 
-// Undecided is where the first of the transactions begins that are prepared by XA and
-// not decided; 0 if there is none.
+// Undecided returns the first instance of the oldest prepared, undecided XA transaction, or 0 if
+// there is none.
 func (j *Journal) Undecided() paxos.Instance {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.undecided()
 }
 
-// Cut returns the newest state that the log may be trimmed to: it is not beyond
-// through, and at least keep bytes of values follow it. False: there is none
-// beyond the log's present beginning.
+// Cut returns the newest base to which the log may be trimmed: it is not beyond through, and at
+// least keep bytes of values follow it. It returns false if there is none after the current start
+// of the log.
 func (j *Journal) Cut(through paxos.Instance, keep uint64) (Base, bool) {
 	first := j.log.First()
 	j.mu.Lock()
@@ -56,10 +55,9 @@ func (j *Journal) Cut(through paxos.Instance, keep uint64) (Base, bool) {
 	return Base{}, false
 }
 
-// Locate returns a state of the log, as new as can be, that holds nothing which a
-// server with the set needs again, if the log behind it is still there: the server
-// goes on from it, even if it was killed. Something of the set stands behind it
-// where that is possible: it shows how far the server is. See find.
+// Locate returns the newest base, with its log still retained, from which a server with the given
+// set can resume even after being killed. If possible, the base precedes at least one transaction
+// of the set, which proves the server's position. See find.
 func (j *Journal) Locate(set *gtid.Set) (Base, error) {
 	first := j.log.First()
 	j.mu.Lock()
@@ -82,9 +80,9 @@ func (j *Journal) Locate(set *gtid.Set) (Base, error) {
 	return x.list[n-1].base(), nil
 }
 
-// Distance returns how many bytes of values follow the place where a server with the set
-// begins to read: about what it has to execute; and how many precede it, counted from
-// where this journal began. A *TrimmedError says that the log does not reach back so far.
+// Distance returns the bytes of values after the position at which a server with the given set
+// starts reading, which approximates its backlog, and the bytes before it, counted from the
+// journal's start. It returns a *TrimmedError if that position has been trimmed.
 func (j *Journal) Distance(set *gtid.Set) (left, passed uint64, err error) {
 	first := j.log.First()
 	j.mu.Lock()
@@ -96,14 +94,14 @@ func (j *Journal) Distance(set *gtid.Set) (left, passed uint64, err error) {
 	return j.bytes - at.bytes, at.bytes, nil
 }
 
-// Newest returns the newest state that a journal can begin from.
+// Newest returns the newest base from which a journal can start.
 func (j *Journal) Newest() Base {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.index.list[len(j.index.list)-1].base()
 }
 
-// Forget drops what the journal remembers of the log before an instance.
+// Forget drops the journal's index of the log before an instance.
 func (j *Journal) Forget(first paxos.Instance) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -111,8 +109,8 @@ func (j *Journal) Forget(first paxos.Instance) {
 	j.forgetFiles(j.index.list[0].files)
 }
 
-// Before returns an instance, as new as can be, at which the journal remembers the state and from
-// which on at least size bytes of values follow through i; 0 if it remembers none so old.
+// Before returns the newest checkpointed instance that is followed by at least size bytes of values
+// up to i, or 0 if there is none.
 func Before(j *Journal, i paxos.Instance, size uint64) paxos.Instance {
 	j.mu.Lock()
 	defer j.mu.Unlock()

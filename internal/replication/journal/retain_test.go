@@ -33,7 +33,7 @@ func upTo(n int64) *gtid.Set {
 	return s
 }
 
-func TestHeldIsWhatAServerDoesWithout(t *testing.T) {
+func TestHeldFollowsExecutedSet(t *testing.T) {
 	_, j := retained(t, 5)
 	for n, want := range map[int64]paxos.Instance{1: 3, 3: 5, 5: 7, 9: 7} {
 		if got := j.Held(upTo(n)); got != want {
@@ -45,7 +45,7 @@ func TestHeldIsWhatAServerDoesWithout(t *testing.T) {
 	}
 }
 
-func TestDistanceIsWhatIsLeftToExecute(t *testing.T) {
+func TestDistanceMeasuresBacklog(t *testing.T) {
 	l, j := retained(t, 5)
 	all, passed, err := j.Distance(&gtid.Set{})
 	if err != nil || all < 5*checkpointBytes || passed != 0 {
@@ -64,7 +64,7 @@ func TestDistanceIsWhatIsLeftToExecute(t *testing.T) {
 	}
 }
 
-func TestCutKeepsWhatItMust(t *testing.T) {
+func TestCutRespectsLimits(t *testing.T) {
 	_, j := retained(t, 5)
 	if b, ok := j.Cut(6, 2*checkpointBytes); !ok || b.Next != 6 || !b.Executed.Equal(upTo(3)) || b.Epoch.Number != 1 || string(b.Members) != `{"cluster":"c"}` {
 		t.Errorf("two transactions kept: %+v, %v", b, ok)
@@ -77,9 +77,9 @@ func TestCutKeepsWhatItMust(t *testing.T) {
 	}
 }
 
-// A journal that begins at a cut, on a log that is trimmed there, knows the same as
-// one that has followed everything, and sends replicas on the same way.
-func TestJournalBeginsAtACut(t *testing.T) {
+// A journal that starts at the base of a trimmed log has the same state as one that processed the
+// whole log, and resumes replicas at the same positions.
+func TestJournalStartsAtTrimmedBase(t *testing.T) {
 	l, whole := retained(t, 5)
 	base, ok := whole.Cut(5, 0)
 	if !ok {
@@ -108,8 +108,8 @@ func TestJournalBeginsAtACut(t *testing.T) {
 	}
 }
 
-// A reader's place is a little behind what it was sent.
-func TestBeforeAPlace(t *testing.T) {
+// A reader's actual position lags a little behind what it was sent.
+func TestBeforeFindsEarlierCheckpoint(t *testing.T) {
 	_, j := retained(t, 5) // instances 3 to 7
 	for _, c := range []struct {
 		i    paxos.Instance

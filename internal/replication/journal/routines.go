@@ -11,35 +11,33 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 )
 
-// A server executes DROP PROCEDURE, DROP FUNCTION and DROP LIBRARY in two steps. The first
-// is one transaction of the engine with the statement's GTID. Only when it is committed does
-// the second remove what accounts were granted on the routine, in a transaction that has
-// no GTID and stands in no binary log. A server that ends between the two has executed
-// the statement and keeps the grants: they would count for the next routine of that name.
+// A server executes DROP PROCEDURE, DROP FUNCTION and DROP LIBRARY in two steps. The first is a
+// storage engine transaction with the statement's GTID. After it commits, the second removes the
+// grants on the routine, in an unlogged transaction without a GTID. A server that crashes between
+// the two has executed the statement but keeps the grants, which would then apply to the next
+// routine of that name.
 //
-// Grants on a routine that does not exist are no proof of that: DROP DATABASE leaves them,
-// on every member. What tells is the log. Nobody can be granted anything on a routine that
-// does not exist, so the server has a grant too much if the newest statement about the
-// routine that it has executed has dropped it. A DROP IF EXISTS of one that was not
-// there does nothing, not even to grants; it has no transaction of the engine, and its
-// event says so.
+// Grants on a nonexistent routine do not prove that this happened, because DROP DATABASE leaves
+// such grants on every member. The log does: nothing can be granted on a nonexistent routine, so a
+// grant is stale if the latest executed statement about the routine dropped it. DROP IF EXISTS of a
+// missing routine has no effect, even on grants. It has no engine transaction, and its event shows
+// that.
 
 const (
-	// maxRoutineScan is how many bytes of the log are read for dropped routines: the
-	// newest ones that the server has. What a server loses in a crash is the work of
-	// seconds.
+	// maxRoutineScan is the number of log bytes, counted back from the server's position, that are
+	// scanned for dropped routines. A crash loses only seconds of work.
 	maxRoutineScan = 256 << 20
-	// maxRoutineHead is how much of a transaction is looked at: enough for its GTID and
-	// the names in its statement.
+	// maxRoutineHead is the length of the transaction prefix that is examined. It covers the GTID
+	// and the names in the statement.
 	maxRoutineHead = 64 << 10
 )
 
-// ErrLogShort says that a server holds transactions that are not known to be chosen.
+// ErrLogShort means that a server has transactions that are not known to be chosen.
 var ErrLogShort = errors.New("the server has transactions that are not yet in the log")
 
-// Dropped returns the routines of which the newest statement that a server has executed
-// is an effective DROP, from the newest maxRoutineScan bytes of the log that the server
-// holds. Their number is bounded by that.
+// Dropped returns the routines whose latest executed statement on a server is an effective DROP. It
+// scans the last maxRoutineScan bytes of the log that the server has executed, which also bounds
+// the result.
 func (j *Journal) Dropped(ctx context.Context, have *gtid.Set) ([]queryevent.Routine, error) {
 	if err := j.WaitThrough(ctx, j.log.Chosen()); err != nil {
 		return nil, err
@@ -47,13 +45,13 @@ func (j *Journal) Dropped(ctx context.Context, have *gtid.Set) ([]queryevent.Rou
 	if !j.Contains(have) {
 		return nil, fmt.Errorf("find dropped routines: %w", ErrLogShort)
 	}
-	at := j.behind(have, maxRoutineScan)
+	at := j.checkpointBefore(have, maxRoutineScan)
 	j.mu.Lock()
 	proof := j.proof(have)
 	j.mu.Unlock()
-	d := dropped{holes: newHoles(have, proof, at.executed), found: map[queryevent.Routine]bool{}, head: make([]byte, maxRoutineHead)}
+	d := dropped{gaps: newGaps(have, proof, at.executed), found: map[queryevent.Routine]bool{}, head: make([]byte, maxRoutineHead)}
 	w := walk{log: j.log, fold: at.fold}
-	for i, end := at.next, j.Through(); i <= end && d.holes.within(); i++ {
+	for i, end := at.next, j.Through(); i <= end && d.gaps.within(); i++ {
 		if err := ctx.Err(); err != nil {
 			return nil, fmt.Errorf("find dropped routines: %w", err)
 		}
@@ -68,9 +66,9 @@ func (j *Journal) Dropped(ctx context.Context, have *gtid.Set) ([]queryevent.Rou
 	return list, nil
 }
 
-// behind returns a checkpoint so old that about as many bytes of the log that a server
-// holds stand behind it; the oldest one that can be read if there are fewer.
-func (j *Journal) behind(have *gtid.Set, bytes uint64) checkpoint {
+// checkpointBefore returns a checkpoint about the given number of bytes before a server's position,
+// or the oldest readable one if the log is shorter.
+func (j *Journal) checkpointBefore(have *gtid.Set, bytes uint64) checkpoint {
 	first := j.log.First()
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -86,15 +84,15 @@ func (j *Journal) behind(have *gtid.Set, bytes uint64) checkpoint {
 	return list[n]
 }
 
-// dropped follows the statements about routines.
+// dropped tracks the statements that create and drop routines.
 type dropped struct {
-	holes holes
+	gaps  gaps
 	found map[queryevent.Routine]bool
 	head  []byte // maxRoutineHead bytes, reused
 }
 
 func (d *dropped) pass(g gtid.GTID, events io.Reader) error {
-	if !d.holes.has(g) {
+	if !d.gaps.has(g) {
 		return nil
 	}
 	n, err := io.ReadFull(events, d.head)
@@ -105,7 +103,7 @@ func (d *dropped) pass(g gtid.GTID, events io.Reader) error {
 	case queryevent.RoutineDropped:
 		d.found[r] = true
 	case queryevent.RoutineCreated:
-		for f := range d.found { // whatever the server's rules for capital letters are
+		for f := range d.found { // regardless of the server's case sensitivity
 			if f.Type == r.Type && strings.EqualFold(f.Schema, r.Schema) && strings.EqualFold(f.Name, r.Name) {
 				delete(d.found, f)
 			}

@@ -26,8 +26,8 @@ const (
 	statusXID       = 17
 )
 
-// statusOf encodes status variables: a catalog, the client's collation, some that are
-// passed over, and that the statement is one transaction of the engine.
+// statusOf encodes status variables: a catalog, the client's collation, some that are skipped, and,
+// if effective is set, the XID of an engine transaction.
 func statusOf(collation uint16, effective bool) []byte {
 	b := []byte{0, 1, 2, 3, 4, statusCatalog, 3, 's', 't', 'd', statusCharset}
 	b = binary.LittleEndian.AppendUint16(b, collation)
@@ -50,7 +50,7 @@ func ddl(g gtid.GTID, schema, sql string, status []byte) []byte {
 	return binlog.AppendEvent(b, binlog.Header{Timestamp: 1e9, Type: binlog.Query, ServerID: 1}, body, 0)
 }
 
-// logged is a statement that a test has in its log.
+// logged is a statement in a test's log.
 type logged struct {
 	sql    string
 	noop   bool // without effect
@@ -74,8 +74,8 @@ func logOf(t *testing.T, list []logged) *Journal {
 	return New(l, Base{}, quiet())
 }
 
-// A server that ends in the midst of DROP PROCEDURE or DROP LIBRARY keeps the grants, whose removal no
-// binary log has: accounts could call a new routine of that name that must not.
+// A server that crashes during DROP PROCEDURE or DROP LIBRARY keeps the grants, because their
+// removal is not logged. Accounts could then call a new routine of that name without authorization.
 func TestDropped(t *testing.T) {
 	has := func(sql ...string) (list []logged) {
 		for _, s := range sql {
@@ -93,9 +93,11 @@ func TestDropped(t *testing.T) {
 		{"dropped", has("CREATE PROCEDURE p()", "GRANT EXECUTE ON PROCEDURE p TO u", "DROP PROCEDURE p", "CREATE TABLE t (a INT)"), "1-4", p},
 		{"of another schema", has("DROP FUNCTION IF EXISTS e.f"), "1", []queryevent.Routine{{Type: queryevent.Function, Schema: "e", Name: "f"}}},
 		{"not executed", has("CREATE PROCEDURE p()", "DROP PROCEDURE p"), "1", nil},
-		{"executed, what stands before it is forgotten", has("DROP PROCEDURE p", "DROP PROCEDURE q"), "2", []queryevent.Routine{{Type: queryevent.Procedure, Schema: "d", Name: "q"}}},
+		{"executed, what stands before it is forgotten", has("DROP PROCEDURE p", "DROP PROCEDURE q"), "2",
+			[]queryevent.Routine{{Type: queryevent.Procedure, Schema: "d", Name: "q"}}},
 		{"made again", has("DROP PROCEDURE p", "CREATE PROCEDURE d.P()", "DROP DATABASE d"), "1-3", nil},
-		{"a library", has("CREATE LIBRARY IF NOT EXISTS p LANGUAGE JAVASCRIPT AS 'x'", "DROP LIBRARY p"), "1-2", []queryevent.Routine{{Type: queryevent.Library, Schema: "d", Name: "p"}}},
+		{"a library", has("CREATE LIBRARY IF NOT EXISTS p LANGUAGE JAVASCRIPT AS 'x'", "DROP LIBRARY p"), "1-2",
+			[]queryevent.Routine{{Type: queryevent.Library, Schema: "d", Name: "p"}}},
 		{"a library is made again", has("DROP LIBRARY p", "CREATE LIBRARY p LANGUAGE JAVASCRIPT AS 'x'"), "1-2", nil},
 		{"a function is made", has("DROP PROCEDURE p", "CREATE FUNCTION p() RETURNS INT RETURN 1"), "1-2", p},
 		{"made again, not executed", has("DROP PROCEDURE p", "CREATE PROCEDURE p()"), "1", p},
@@ -115,7 +117,7 @@ func TestDropped(t *testing.T) {
 	}
 }
 
-func TestDroppedNeedsTheLog(t *testing.T) {
+func TestDroppedFailsIfLogIsBehindServer(t *testing.T) {
 	j := logOf(t, []logged{{sql: "DROP PROCEDURE p"}})
 	if got, err := j.Dropped(t.Context(), memlog.Set(t, memlog.GTID(1).Source.UUID.String()+":1-2")); err == nil {
 		t.Errorf("%v of a log that lacks what the server has", got)
@@ -145,8 +147,8 @@ func TestDroppedInChunks(t *testing.T) {
 	}
 }
 
-// The log is read from so far back as the limit says, and not from where it is trimmed.
-func TestDroppedBegins(t *testing.T) {
+// The scan starts as far back as the limit allows, but not in the trimmed part of the log.
+func TestDroppedScanStart(t *testing.T) {
 	j := New(memlog.New(t), Base{}, quiet())
 	j.index.list = nil
 	for i := range 10 {
@@ -158,7 +160,7 @@ func TestDroppedBegins(t *testing.T) {
 		trimmed    int
 	}{{9, 6, 300, 0}, {9, 0, 1e6, 0}, {4, 2, 150, 0}, {9, 8, 1e6, 8}, {0, 0, 50, 0}} {
 		j.log.(*memlog.Log).Trim(instanceOf(c.trimmed))
-		if got := j.behind(memlog.Set(t, firstOf(c.have)), c.bytes); got.next != instanceOf(c.want) {
+		if got := j.checkpointBefore(memlog.Set(t, firstOf(c.have)), c.bytes); got.next != instanceOf(c.want) {
 			t.Errorf("%+v: from %d", c, got.next)
 		}
 	}

@@ -13,20 +13,19 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// A replica stores every scheduled event under one status, REPLICA_SIDE_DISABLED, whether it
-// is enabled or disabled on the master. So whoever becomes the master has to know from
-// elsewhere which ones are to run. The log tells: its statements say of each event what it
-// is, and what they come to is part of the journal's state.
+// A replica stores every scheduled event with the status REPLICA_SIDE_DISABLED, whether it is
+// enabled or disabled on the master. A new master therefore needs another source for which events
+// to enable. The statements in the log determine each event's status, and the result is part of the
+// journal's state.
 
-// DisabledEvents are the scheduled events that are disabled, through one place of the log.
-// It is the same on every member that has followed that far, and never changed. Nil has
-// none.
+// DisabledEvents is the set of disabled scheduled events at one log position. It is immutable, and
+// the same on every member at that position. Nil is the empty set.
 type DisabledEvents struct {
 	names map[queryevent.EventName]bool
 }
 
-// Has reports whether an event is disabled. Where its schema is written with other capital
-// letters it counts, too: whether they matter is the server's setting.
+// Has reports whether an event is disabled. Schema names match case-insensitively, because their
+// case sensitivity depends on a server setting.
 func (d *DisabledEvents) Has(schema, name string) bool {
 	if d == nil {
 		return false
@@ -43,7 +42,7 @@ func (d *DisabledEvents) Has(schema, name string) bool {
 	return false
 }
 
-// Encode returns the events as they are kept when the log is trimmed, nil if there are none.
+// Encode returns the form that is stored when the log is trimmed, or nil if the set is empty.
 func (d *DisabledEvents) Encode() []byte {
 	if d == nil || len(d.names) == 0 {
 		return nil
@@ -53,12 +52,12 @@ func (d *DisabledEvents) Encode() []byte {
 	})
 	b, err := json.Marshal(list)
 	if err != nil {
-		panic(fmt.Sprintf("journal: encode disabled events: %v", err)) // texts only
+		panic(fmt.Sprintf("journal: encode disabled events: %v", err)) // only strings
 	}
 	return b
 }
 
-// DecodeDisabledEvents reads what Encode has written.
+// DecodeDisabledEvents decodes the output of DisabledEvents.Encode.
 func DecodeDisabledEvents(b []byte) (*DisabledEvents, error) {
 	if len(b) == 0 {
 		return nil, nil
@@ -100,8 +99,8 @@ func (d *DisabledEvents) with(c queryevent.EventChange) *DisabledEvents {
 	return &DisabledEvents{names: n}
 }
 
-// examineStatements finds what a value that has not been applied yet does to scheduled
-// events, and its empty transactions. Advancing is held and mu is not.
+// examineStatements returns the scheduled event changes and the empty transactions in a value that
+// has not been applied yet. The caller holds advancing but not mu.
 func (j *Journal) examineStatements(i paxos.Instance, v *entry.Value) ([]queryevent.EventChange, []gtid.GTID) {
 	f := j.fold
 	verdict := f.apply(i, v)
@@ -113,9 +112,9 @@ func (j *Journal) examineStatements(i paxos.Instance, v *entry.Value) ([]queryev
 		}
 	}
 	switch verdict {
-	case completed:
+	case finalChunk:
 		return j.large, nil
-	case whole:
+	case wholeTxns:
 		var changes []queryevent.EventChange
 		rest := v.Events
 		for k := range v.Txns {
@@ -124,7 +123,7 @@ func (j *Journal) examineStatements(i paxos.Instance, v *entry.Value) ([]queryev
 			}
 			rest = rest[v.Txns[k].Size:]
 		}
-		return changes, emptyOnes(v)
+		return changes, emptyTransactions(v)
 	}
 	return nil, nil
 }

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// What the log's statements come to is which events are disabled, whoever made them and
-// however the names are written.
+// The statements in the log determine which events are disabled, regardless of the definer and the
+// spelling of names.
 func TestDisabledEvents(t *testing.T) {
 	j := logOf(t, []logged{
 		{sql: "CREATE DEFINER=`r`@`%` EVENT off ON SCHEDULE EVERY 1 HOUR DISABLE DO SELECT 1"},

@@ -14,13 +14,12 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// maxHistory is how many changes of the settings are remembered; older ones are
-// forgotten, what they set is not.
+// maxHistory limits the history of settings changes. Older changes are dropped from it, but their
+// values remain.
 const maxHistory = 100
 
-// MarkKey is the key of the settings that says how far a server outside of the cluster is followed;
-// see package upstream. It changes often, so of several such changes in a row the history keeps the
-// newest.
+// MarkKey is the setting that holds the replication position in an external server; see package
+// upstream. It changes often, so the history keeps only the latest of consecutive changes.
 const MarkKey = "follow.at"
 
 func onlyMarks(set map[string]string, unset []string) bool {
@@ -28,28 +27,28 @@ func onlyMarks(set map[string]string, unset []string) bool {
 	return marks && len(set) == 1 && len(unset) == 0
 }
 
-// Settings is what all changes of the settings come to, through one place of the
-// log. It is the same on every member that has followed that far, and never changed:
-// a change makes another one. The zero Settings has no change.
+// Settings is the result of all settings changes up to one log position. It is the same on every
+// member at that position, and immutable: a change creates a new Settings. The zero value has no
+// changes.
 type Settings struct {
-	// At is where the newest change stands that counts; 0 if there is none.
+	// At is the instance of the latest effective change, or 0 if there is none.
 	At paxos.Instance `json:"at"`
-	// Values are the keys that have one.
+	// Values holds the keys that are set.
 	Values map[string]Setting `json:"values,omitempty"`
-	// History are the newest changes that counted, oldest first.
+	// History lists the latest effective changes, oldest first.
 	History []SettingsChange `json:"history,omitempty"`
 }
 
 // Setting is the value of one key.
 type Setting struct {
 	Value string `json:"value"`
-	// Instance, Time and By are of the change that gave the key its value.
+	// Instance, Time and By describe the change that set the value.
 	Instance paxos.Instance `json:"instance"`
 	Time     time.Time      `json:"time"`
 	By       string         `json:"by,omitempty"`
 }
 
-// SettingsChange is one change that counted.
+// SettingsChange is one effective change.
 type SettingsChange struct {
 	Instance paxos.Instance    `json:"instance"`
 	Time     time.Time         `json:"time"`
@@ -58,8 +57,7 @@ type SettingsChange struct {
 	Unset    []string          `json:"unset,omitempty"`
 }
 
-// with returns the settings after the change at i, and the same when it does not
-// count.
+// with returns the settings after the change at i, or s itself if the change is void.
 func (s *Settings) with(i paxos.Instance, c entry.Change) *Settings {
 	if paxos.Instance(c.After) != s.At {
 		return s
@@ -82,20 +80,19 @@ func (s *Settings) with(i paxos.Instance, c entry.Change) *Settings {
 	return n
 }
 
-// Encode returns the settings as they are kept when the log is trimmed, nil when
-// there are none.
+// Encode returns the form that is stored when the log is trimmed, or nil if there are no settings.
 func (s *Settings) Encode() []byte {
 	if s == nil || s.At == 0 {
 		return nil
 	}
 	b, err := json.Marshal(s)
 	if err != nil {
-		panic(fmt.Sprintf("journal: encode settings: %v", err)) // texts, numbers, and times that were read as JSON
+		panic(fmt.Sprintf("journal: encode settings: %v", err)) // only strings, numbers, and times that were decoded from JSON
 	}
 	return b
 }
 
-// DecodeSettings reads what Encode has written.
+// DecodeSettings decodes the output of Settings.Encode.
 func DecodeSettings(b []byte) (*Settings, error) {
 	s := &Settings{}
 	if len(b) == 0 {
@@ -105,12 +102,12 @@ func DecodeSettings(b []byte) (*Settings, error) {
 		return nil, fmt.Errorf("decode settings: %w", err)
 	}
 	if s.At == 0 || len(s.History) > maxHistory {
-		return nil, errors.New("decode settings: they have no place in the log, or too long a history")
+		return nil, errors.New("decode settings: the log position is missing, or the history is too long")
 	}
 	return s, nil
 }
 
-// changeSettings takes in a change at i; mu is held.
+// changeSettings applies the change at i. The caller holds mu.
 func (j *Journal) changeSettings(i paxos.Instance, c entry.Change) {
 	now := j.settings.with(i, c)
 	if now == j.settings {
@@ -120,22 +117,22 @@ func (j *Journal) changeSettings(i paxos.Instance, c entry.Change) {
 	}
 	j.counts.Settings++
 	j.setSettings(now)
-	if f := j.files.settled(c, j.fold.epoch.Number, j.executed); f.Number != j.files.Number {
+	if f := j.files.withSettings(c, j.fold.epoch.Number, j.executed); f.Number != j.files.Number {
 		j.setFiles(f)
-		j.index.due = true // readers begin at checkpoints, and the files may not have been known before
+		j.index.due = true // readers start at checkpoints, and earlier ones may lack file coordinates
 	}
 	j.logger.Info("settings_changed", "instance", i, "by", c.By)
 }
 
-// presentSettings are those that hold now. The journal's mu guards them.
-type presentSettings struct {
-	settings  *Settings                // what all changes come to; never nil, not changed
-	resettled chan struct{}            // closed when settings changes; nil while nobody waits
-	voided    atomic.Pointer[gtid.Set] // parsed from settings; needs no lock
+// currentSettings holds the settings in effect. It is guarded by the journal's mu.
+type currentSettings struct {
+	settings        *Settings                // immutable, never nil
+	settingsChanged chan struct{}            // closed when settings changes; nil without waiters
+	voided          atomic.Pointer[gtid.Set] // parsed from settings; needs no lock
 }
 
-// setSettings makes settings the present ones and tells those who wait.
-func (p *presentSettings) setSettings(s *Settings) {
+// setSettings replaces the settings and notifies waiters.
+func (p *currentSettings) setSettings(s *Settings) {
 	if s == nil {
 		s = &Settings{}
 	}
@@ -143,19 +140,18 @@ func (p *presentSettings) setSettings(s *Settings) {
 		p.voided.Store(voidedOf(s))
 	}
 	p.settings = s
-	if p.resettled != nil {
-		close(p.resettled)
-		p.resettled = nil
+	if p.settingsChanged != nil {
+		close(p.settingsChanged)
+		p.settingsChanged = nil
 	}
 }
 
-// Settings returns the settings that hold now, and a channel that is closed when
-// others do.
+// Settings returns the settings in effect, and a channel that is closed when they change.
 func (j *Journal) Settings() (*Settings, <-chan struct{}) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if j.resettled == nil {
-		j.resettled = make(chan struct{})
+	if j.settingsChanged == nil {
+		j.settingsChanged = make(chan struct{})
 	}
-	return j.settings, j.resettled
+	return j.settings, j.settingsChanged
 }

@@ -19,7 +19,7 @@ func addChange(t *testing.T, l *memlog.Log, after uint64, key, value string) {
 	l.Add(&entry.Value{Kind: entry.Settings, Node: 1, Events: text})
 }
 
-// What was set before the log was trimmed holds behind it, with its history.
+// Settings and their history survive trimming of the log.
 func TestSettingsSurviveTheEndOfTheLog(t *testing.T) {
 	l := memlog.New(t)
 	l.Add(&entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1})
@@ -60,7 +60,7 @@ func TestSettingsSurviveTheEndOfTheLog(t *testing.T) {
 	}
 }
 
-func TestSettingsForgetOldChangesOnly(t *testing.T) {
+func TestHistoryLimitKeepsValues(t *testing.T) {
 	s := &Settings{}
 	s = s.with(1, entry.Change{Set: map[string]string{"first": "1"}})
 	for i := 2; i <= maxHistory+7; i++ {
@@ -70,7 +70,7 @@ func TestSettingsForgetOldChangesOnly(t *testing.T) {
 		t.Errorf("%d changes, %+v", len(s.History), s.Values)
 	}
 	if s.History[0].Instance != 8 {
-		t.Errorf("the oldest change stands at %d", s.History[0].Instance)
+		t.Errorf("the oldest change is at %d", s.History[0].Instance)
 	}
 }
 
@@ -78,6 +78,6 @@ func TestAnUnreadableChangeStopsTheJournal(t *testing.T) {
 	l := memlog.New(t)
 	l.Add(&entry.Value{Kind: entry.Settings, Node: 1, Events: []byte(`{"format":2}`)})
 	if err := New(l, Base{}, quiet()).WaitThrough(t.Context(), 1); err == nil {
-		t.Error("a change of a later format is passed over")
+		t.Error("a change of a later format was skipped")
 	}
 }

@@ -60,7 +60,7 @@ func newSnapshot(j *Journal) *Snapshot {
 // Snapshots holds the latest two snapshots of a journal.
 type Snapshots struct {
 	older atomic.Pointer[Snapshot]
-	newer *Snapshot // guarded by the journal's mu, as the rest
+	newer *Snapshot // guarded by the journal's mu, like the fields below
 	at    uint64    // Journal.bytes at the newer one
 	every uint64
 }

@@ -40,7 +40,7 @@ func TestResumeEqualsReplay(t *testing.T) {
 	for range 600 {
 		steps = append(steps, xaStep{[]string{"prepare", "commit", "commit", "rollback", "rows"}[rng.IntN(5)], fmt.Sprintf("X'0%d',X'',1", rng.IntN(3))})
 	}
-	for _, l := range []*memlog.Log{troubledLog(t), xaLog(t, steps)} {
+	for _, l := range []*memlog.Log{failoverLog(t), xaLog(t, steps)} {
 		whole, snapshots := followDensely(t, l)
 		for range 100 {
 			s, at := snapshots[rng.IntN(len(snapshots))], whole.index.list[rng.IntN(len(whole.index.list))]
@@ -80,7 +80,7 @@ func requireCheckpointsOf(t *testing.T, whole, resumed *Journal) {
 }
 
 func TestSnapshotAheadOfTheLogIsIgnored(t *testing.T) {
-	_, snapshots := followDensely(t, troubledLog(t))
+	_, snapshots := followDensely(t, failoverLog(t))
 	if FromSnapshot(memlog.New(t), Base{}, snapshots[len(snapshots)-1], quiet()).Through() != 0 {
 		t.Error("the journal is ahead of its log")
 	}

@@ -7,8 +7,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Transactions reads the transactions of a log that count, in order. It is not for several
-// goroutines at once.
+// Transactions reads the valid transactions of a log in order. It is not safe for concurrent use.
 type Transactions struct{ walk walk }
 
 // NewTransactions returns a reader that begins at base.Next.
@@ -16,8 +15,8 @@ func NewTransactions(log Log, base Base) *Transactions {
 	return &Transactions{walk{log: log, fold: fold{epoch: base.Epoch}}}
 }
 
-// At hands to pass each transaction that counts and is complete at instance i, with its events.
-// It must be called for every instance, in order. The events are valid during the call.
+// At calls pass for each valid transaction that is complete at instance i. It must be called for
+// every instance, in order. The events can be read only during the call.
 func (t *Transactions) At(i paxos.Instance, pass func(gtid.GTID, io.Reader) error) error {
 	return t.walk.step(i, pass)
 }

@@ -17,7 +17,7 @@ import (
 // transactions in their place. The setting always comes after them in the log, and only grows.
 const VoidKey = "follow.void"
 
-// ErrVoided ends a Reader that has shown transactions which were voided afterwards.
+// ErrVoided ends a Reader that has delivered transactions which were voided afterward.
 var ErrVoided = errors.New("transactions that this reader has received were voided, because the cluster could not apply them during an import; take a new snapshot")
 
 func voidedOf(s *Settings) *gtid.Set {
@@ -40,8 +40,8 @@ func Voided(j *Journal) *gtid.Set {
 // Voided reports whether a transaction is voided.
 func (c *Cursor) Voided(g gtid.GTID) bool { return Voided(c.journal).Contains(g) }
 
-// emptied returns an empty transaction in place of the one that begins with events.
-func emptied(events []byte) ([]byte, error) {
+// emptyReplacement returns an empty transaction in place of the one that begins with events.
+func emptyReplacement(events []byte) ([]byte, error) {
 	h, err := binlog.ParseHeader(events)
 	if err != nil {
 		return nil, err

@@ -13,7 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/entry"
 )
 
-// emptiness records of each transaction whether it is empty.
+// emptiness records whether each transaction is empty.
 type emptiness struct{ empty []bool }
 
 func (*emptiness) File(Files) error                            { return nil }
@@ -25,8 +25,9 @@ func (e *emptiness) Events(b []byte) error {
 	return nil
 }
 
-// A reader gets an empty transaction for a voided one, or an error if it came too early for that.
-func TestVoidedTransactionsAreNeverShownSilently(t *testing.T) {
+// A reader gets an empty transaction in place of a voided one, or an error if it has already
+// received the original.
+func TestVoidedTransactionsAreEmptiedOrReported(t *testing.T) {
 	l := memlog.New(t)
 	l.Add(&entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1})
 	var all []gtid.GTID

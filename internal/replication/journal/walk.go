@@ -9,14 +9,14 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// walk reads the log and judges its values.
+// walk reads the log and classifies its values.
 type walk struct {
 	log   Log
 	fold  fold // before the next value
 	value entry.Value
 }
 
-// step hands each transaction that counts and is complete at instance i to pass.
+// step calls pass for each valid transaction that is complete at instance i.
 func (w *walk) step(i paxos.Instance, pass func(gtid.GTID, io.Reader) error) error {
 	e, err := w.log.Read(i)
 	if err != nil || e.Kind != paxos.Normal {
@@ -27,7 +27,7 @@ func (w *walk) step(i paxos.Instance, pass func(gtid.GTID, io.Reader) error) err
 		return err
 	}
 	switch w.fold.apply(i, v) {
-	case whole:
+	case wholeTxns:
 		rest := v.Events
 		for k := range v.Txns {
 			if err := pass(v.Txns[k].GTID, bytes.NewReader(rest[:v.Txns[k].Size])); err != nil {
@@ -35,7 +35,7 @@ func (w *walk) step(i paxos.Instance, pass func(gtid.GTID, io.Reader) error) err
 			}
 			rest = rest[v.Txns[k].Size:]
 		}
-	case completed:
+	case finalChunk:
 		return pass(v.Txns[0].GTID, newChunks(w.log, w.fold, v.Txns[0], i))
 	}
 	return nil

@@ -10,9 +10,9 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/entry"
 )
 
-// A log that is trimmed behind a replica is not taken for one that it has executed, because
-// of an errant transaction.
-func TestErrantTransactionsAreNoProof(t *testing.T) {
+// An errant transaction must not make a replica appear to have executed the trimmed part of the
+// log.
+func TestErrantTransactionDoesNotProvePosition(t *testing.T) {
 	l := memlog.New(t)
 	j := New(l, Base{}, quiet())
 	l.Add(&entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1})
@@ -27,6 +27,6 @@ func TestErrantTransactionsAreNoProof(t *testing.T) {
 	l.Trim(30)
 	var trimmed *TrimmedError
 	if _, _, _, err := j.start(memlog.Set(t, memlog.GTID(1).UUID.String()+":1-3:60")); !errors.As(err, &trimmed) {
-		t.Errorf("it begins, without what is trimmed: %v", err)
+		t.Errorf("want a TrimmedError, got: %v", err)
 	}
 }
