@@ -10,7 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// statement answers what is asked about the binary log by SQL.
+// statement handles a SQL statement about the binary log.
 func (s *Server) statement(ctx context.Context, x Session, text string) error {
 	st := parseStatement(text)
 	switch st.kind {
@@ -27,19 +27,19 @@ func (s *Server) statement(ctx context.Context, x Session, text string) error {
 	b := s.o.Journal.Binlog()
 	switch st.kind {
 	case statementPurged:
-		return writeTable(x, []column{{st.column, false}}, [][]string{{b.Purged.String()}})
-	case statementPort: // gh-ost compares it with the one that it was given
-		return writeTable(x, []column{{st.column, true}}, [][]string{{strconv.Itoa(int(x.Port()))}})
+		return writeResultSet(x, []column{{st.column, false}}, [][]string{{b.Purged.String()}})
+	case statementPort: // gh-ost compares it with its configured port
+		return writeResultSet(x, []column{{st.column, true}}, [][]string{{strconv.Itoa(int(x.Port()))}})
 	case statementServerID, statementGTIDMode:
 		return s.showHandshake(x, st)
-	case statementSnapshot: // as MySQL answers; the position would be one in mysqld's own binary log
-		return writeTable(x, []column{{"Variable_name", false}, {"Value", false}}, nil)
+	case statementSnapshot: // empty, as in MySQL; the position would refer to mysqld's own binary log
+		return writeResultSet(x, []column{{"Variable_name", false}, {"Value", false}}, nil)
 	case statementCutover:
 		return s.showCutover(x, st.column)
 	case statementReplicas, statementSlaveHosts:
 		return s.showReplicas(x, st.kind == statementSlaveHosts)
 	}
-	if _, _, err := x.Query("SHOW BINARY LOG STATUS"); err != nil { // the server knows who may
+	if _, _, err := x.Query("SHOW BINARY LOG STATUS"); err != nil { // lets the server check the privileges
 		return err
 	}
 	var rows [][]string
@@ -47,21 +47,21 @@ func (s *Server) statement(ctx context.Context, x Session, text string) error {
 		for _, f := range b.Files {
 			rows = append(rows, []string{fileName(f.Number), strconv.FormatUint(f.Size, 10), "No"})
 		}
-		return writeTable(x, []column{{"Log_name", false}, {"File_size", true}, {"Encrypted", false}}, rows)
+		return writeResultSet(x, []column{{"Log_name", false}, {"File_size", true}, {"Encrypted", false}}, rows)
 	}
 	if len(b.Files) > 0 {
-		r, err := s.reach(ctx, x)
+		r, err := s.findExecutedPosition(ctx, x)
 		if err != nil {
 			return err
 		}
 		rows = append(rows, []string{fileName(r.at.File), strconv.FormatUint(r.at.Pos, 10), "", "", r.executed.String()})
 	}
-	return writeTable(x, []column{
+	return writeResultSet(x, []column{
 		{"File", false}, {"Position", true}, {"Binlog_Do_DB", false}, {"Binlog_Ignore_DB", false}, {"Executed_Gtid_Set", false},
 	}, rows)
 }
 
-// showReplicas lists the readers here that are servers, or say so.
+// showReplicas lists this member's readers that identify themselves as replicas.
 func (s *Server) showReplicas(x Session, old bool) error {
 	if err := mayRead(x); err != nil {
 		return err
@@ -76,16 +76,16 @@ func (s *Server) showReplicas(x Session, old bool) error {
 			rows = append(rows, []string{strconv.FormatUint(uint64(r.ServerID), 10), "", "0", strconv.FormatUint(uint64(s.o.ServerID), 10), r.Name})
 		}
 	}
-	return writeTable(x, columns, rows)
+	return writeResultSet(x, columns, rows)
 }
 
-// showGrants shows the privilege to read the binary log by the name that it was granted by: tools
-// look for that.
+// showGrants shows the privilege to read the binary log as REPLICATION SLAVE, the name under which
+// it was granted, because tools check for that name.
 func showGrants(x Session, text string) error {
 	return x.Amend(text, namedGrant, "phxsql: "+readPrivilege+" is shown as REPLICATION SLAVE")
 }
 
-// namedGrant puts the name into a GRANT on all schemas, where the privileges stand.
+// namedGrant replaces readPrivilege with REPLICATION SLAVE in the privilege list of a global GRANT.
 func namedGrant(grant string) string {
 	privileges, on, ok := strings.Cut(grant, " ON *.* TO ")
 	if !ok || strings.ContainsAny(privileges, "`'\"") {
@@ -99,19 +99,19 @@ type column struct {
 	number bool
 }
 
-// table writes the rows of an answer as they come.
-type table struct {
+// resultSet streams the rows of a result set to the client.
+type resultSet struct {
 	x   Session
 	w   *bufio.Writer
 	seq byte
 	b   []byte
 }
 
-// newTable writes the columns of an answer:
+// newResultSet writes the header of a result set:
 //
-//	number of columns | for each: a definition | EOF, unless the client wants none
-func newTable(x Session, columns []column) *table {
-	t := &table{x: x, w: bufio.NewWriter(x), seq: 1}
+//	number of columns | for each: a definition | EOF, unless CLIENT_DEPRECATE_EOF is set
+func newResultSet(x Session, columns []column) *resultSet {
+	t := &resultSet{x: x, w: bufio.NewWriter(x), seq: 1}
 	count := wire.AppendLenenc(nil, uint64(len(columns)))
 	if x.Capabilities()&wire.CapOptionalMetadata != 0 {
 		count = append(count, 1) // definitions follow
@@ -146,14 +146,14 @@ func appendEOF(b []byte, status uint16) []byte {
 	return binary.LittleEndian.AppendUint16(append(b, wire.MarkEOF, 0, 0), status)
 }
 
-// packet writes one; what fails is told by end.
-func (t *table) packet(payload []byte) {
+// packet writes one packet. Write errors are reported by end.
+func (t *resultSet) packet(payload []byte) {
 	t.b = wire.AppendPacket(t.b[:0], t.seq, payload)
 	t.seq++
 	_, _ = t.w.Write(t.b)
 }
 
-func (t *table) row(fields []string) {
+func (t *resultSet) row(fields []string) {
 	var b []byte
 	for _, f := range fields {
 		b = wire.AppendString(b, f)
@@ -161,8 +161,8 @@ func (t *table) row(fields []string) {
 	t.packet(b)
 }
 
-// end ends the answer: with EOF, or with an OK packet under its mark.
-func (t *table) end() error {
+// end terminates the result set with an EOF packet, or with an OK packet that has the EOF header.
+func (t *resultSet) end() error {
 	if t.x.Capabilities()&wire.CapDeprecateEOF == 0 {
 		t.packet(appendEOF(nil, t.x.Status()))
 	} else {
@@ -171,8 +171,8 @@ func (t *table) end() error {
 	return t.w.Flush()
 }
 
-func writeTable(x Session, columns []column, rows [][]string) error {
-	t := newTable(x, columns)
+func writeResultSet(x Session, columns []column, rows [][]string) error {
+	t := newResultSet(x, columns)
 	for _, r := range rows {
 		t.row(r)
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// table reads the rows of an answer.
+// answerOf runs a command and returns the rows of its result set.
 func answerOf(t *testing.T, s *Server, caps uint32, command string) (rows []string, refused *wire.Error) {
 	t.Helper()
 	x := &session{grants: reads, caps: caps, executed: s.o.Journal.Binlog().Executed.String()}
@@ -32,7 +32,7 @@ func answerOf(t *testing.T, s *Server, caps uint32, command string) (rows []stri
 	all = all[1+columns:]
 	if caps&wire.CapDeprecateEOF == 0 {
 		if !wire.IsEOF(all[0]) {
-			t.Fatalf("no EOF behind %d columns", columns)
+			t.Fatalf("no EOF after %d columns", columns)
 		}
 		all = all[1:]
 	}
@@ -86,7 +86,8 @@ func TestStatementsAboutTheBinaryLog(t *testing.T) {
 			t.Errorf("SHOW BINLOG EVENTS gives %q", events)
 		}
 	}
-	if grants, _ := answerOf(t, s, 0, "\x03show /* gh-ost */ grants for current_user()"); len(grants) != 1 || grants[0] != "GRANT REPLICATION CLIENT,REPLICATION SLAVE ON *.* TO `cdc`@`%`" {
+	if grants, _ := answerOf(t, s, 0, "\x03show /* gh-ost */ grants for current_user()"); len(grants) != 1 ||
+		grants[0] != "GRANT REPLICATION CLIENT,REPLICATION SLAVE ON *.* TO `cdc`@`%`" {
 		t.Errorf("SHOW GRANTS gives %q", grants)
 	}
 	for _, c := range []struct {
@@ -112,8 +113,9 @@ func TestStatementsAboutTheBinaryLog(t *testing.T) {
 	}
 }
 
-// A server that is late says where it is itself: whoever copies its tables reads on from there.
-func TestStatusIsThatOfTheServer(t *testing.T) {
+// A lagging server reports its own position, so that a client that copies its tables can resume
+// from there.
+func TestStatusReportsServerPosition(t *testing.T) {
 	s := newTestServer(t, busyLog())
 	have := &gtid.Set{}
 	for g := range s.o.Journal.Binlog().Executed.All() {
@@ -129,11 +131,11 @@ func TestStatusIsThatOfTheServer(t *testing.T) {
 		}
 		rest, err := received(t, s, dumpCommand(file, uint32(pos), flagNonBlock, 1))
 		if err != nil {
-			t.Fatalf("behind %v, at %s:%d: %v", have, file, pos, err)
+			t.Fatalf("after %v, at %s:%d: %v", have, file, pos, err)
 		}
 		first := slices.IndexFunc(rest, func(line string) bool { return strings.Contains(line, "000000-") })
 		if first < 0 || !strings.HasSuffix(rest[first], " "+g.String()) {
-			t.Fatalf("behind %v, at %s:%d comes %q, want %v", have, file, pos, rest[:min(3, len(rest))], g)
+			t.Fatalf("after %v, at %s:%d: got %q, want %v", have, file, pos, rest[:min(3, len(rest))], g)
 		}
 		have.Add(g)
 	}

@@ -49,14 +49,14 @@ type downgrader struct {
 	serverID uint32
 	emit     func([]byte) error
 
-	split  binlog.Splitter
-	header binlog.Header
-	held   []byte // the beginning of the event, until it has want bytes
-	want   int    // 0 once they are sent
+	split    binlog.Splitter
+	header   binlog.Header
+	buffered []byte // the beginning of the event, until it has want bytes
+	want     int    // 0 after they are sent
 	// logged and sent are the checksums of the event so far, before and after the conversion.
 	logged, sent uint32
 
-	events  int      // how many of the transaction have begun
+	events  int      // number of events started in the current transaction
 	ignored []uint64 // IDs of the transaction's tables whose rows are housekeeping
 }
 
@@ -71,7 +71,7 @@ func (d *downgrader) begin(h binlog.Header, head []byte) error {
 		d.events, d.ignored = 0, d.ignored[:0]
 	}
 	d.events++
-	d.header, d.held, d.want = h, append(d.held[:0], head...), binlog.HeaderSize+rowsHead
+	d.header, d.buffered, d.want = h, append(d.buffered[:0], head...), binlog.HeaderSize+rowsHead
 	if h.Type == binlog.Query || h.Type == binlog.TableMap || h.Type == binlog.GTID {
 		d.want = maxEdited
 	}
@@ -84,12 +84,12 @@ func (d *downgrader) begin(h binlog.Header, head []byte) error {
 func (d *downgrader) body(b []byte) error {
 	left := int(d.split.Left())
 	if d.want > 0 {
-		n := min(len(b), d.want-len(d.held))
-		if d.held = append(d.held, b[:n]...); len(d.held) < d.want {
+		n := min(len(b), d.want-len(d.buffered))
+		if d.buffered = append(d.buffered, b[:n]...); len(d.buffered) < d.want {
 			return nil
 		}
 		d.want, b, left = 0, b[n:], left-n
-		if err := d.emit(d.convertHeld()); err != nil {
+		if err := d.emit(d.convertBuffered()); err != nil {
 			return err
 		}
 	}
@@ -101,7 +101,8 @@ func (d *downgrader) body(b []byte) error {
 	return d.emit(d.correct(slices.Clone(b[n:]), binlog.ChecksumSize-(left-n)))
 }
 
-// correct changes bytes of the event's checksum, from an offset in it on.
+// correct adjusts the bytes of the event's checksum in b, which start at the given offset within
+// the checksum.
 func (d *downgrader) correct(b []byte, offset int) []byte {
 	for i := range b {
 		b[i] ^= byte((d.logged ^ d.sent) >> (8 * (offset + i)))
@@ -109,9 +110,9 @@ func (d *downgrader) correct(b []byte, offset int) []byte {
 	return b
 }
 
-// convertHeld returns the converted beginning of the event, or all of it.
-func (d *downgrader) convertHeld() []byte {
-	event, whole := d.held, len(d.held) == int(d.header.Size)
+// convertBuffered returns the converted beginning of the event, or all of it.
+func (d *downgrader) convertBuffered() []byte {
+	event, whole := d.buffered, len(d.buffered) == int(d.header.Size)
 	data := event
 	if whole {
 		data = event[:len(event)-binlog.ChecksumSize]

@@ -42,8 +42,9 @@ func (f *FormerSource) isHousekeeping(q queryevent.Query) bool {
 	return slices.Contains(f.InternalUsers, user) || user == "root" && host == "%" && makesDefiner(s)
 }
 
-// makesDefiner recognizes the statements by which the agent, whenever it creates an administrator, sees
-// to it that the locked account root@'%' exists. They must not change the server's own root.
+// makesDefiner recognizes the statements with which the agent ensures that the locked account
+// root@'%' exists whenever it creates an administrator. They must not change the former source's
+// own root.
 func makesDefiner(s sqltext.Tokens) bool {
 	switch {
 	case s.Match(0, "create", "user", "if"):

@@ -17,35 +17,36 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// patience is the default of Options.Patience.
-const patience = 15 * time.Second
+// defaultCatchUpTimeout is the default for Options.Patience.
+const defaultCatchUpTimeout = 15 * time.Second
 
-// begunError ends an answer of which something is sent: the error has another sequence number.
-type begunError struct {
+// midResponseError ends a response that was partly sent, so the error packet needs a later sequence
+// number.
+type midResponseError struct {
 	seq byte
 	err error
 }
 
-func (e *begunError) Error() string { return e.err.Error() }
-func (e *begunError) Unwrap() error { return e.err }
+func (e *midResponseError) Error() string { return e.err.Error() }
+func (e *midResponseError) Unwrap() error { return e.err }
 
-// reader is what a reader has said of itself by the variables of its session.
+// reader holds the options that a client has set through its session variables.
 type reader struct {
 	Reader
-	checksum  bool // it wants the very first event with a checksum, too
+	checksum  bool // the first event must have a checksum too
 	heartbeat time.Duration
 	semisync  bool
 }
 
-// askReader reads the variables of the session, under their names of all releases.
-func askReader(x Session, serverID uint32) (reader, error) {
+// queryReaderOptions reads the session variables, under the names used by all MySQL versions.
+func queryReaderOptions(x Session, serverID uint32) (reader, error) {
 	_, rows, err := x.Query("SELECT IFNULL(@source_binlog_checksum, @master_binlog_checksum), IFNULL(@source_heartbeat_period, @master_heartbeat_period)," +
 		" IFNULL(@rpl_semi_sync_replica, @rpl_semi_sync_slave), IFNULL(@phxsql_reader, IFNULL(@replica_uuid, @slave_uuid)), CONNECTION_ID(), CURRENT_USER()")
 	if err != nil {
 		return reader{}, err
 	}
 	if len(rows) != 1 || len(rows[0]) != 6 {
-		return reader{}, errors.New("ask for the variables of a reader: unexpected answer")
+		return reader{}, errors.New("query the reader's session variables: unexpected result")
 	}
 	row := rows[0]
 	if row[0] == nil {
@@ -81,38 +82,38 @@ func readerName(given []byte) string {
 
 // dump is one reader's stream of events.
 type dump struct {
-	s      *Server
-	r      request
-	reader reader
-	out    *eventWriter
-	from   *journal.Reader
-	file   journal.Files // the newest one that was shown
-	last   progress      // behind the newest transaction that was shown
-	beat   time.Time     // when something was sent last
-	begun  bool          // the place is reached that the reader has asked for
-	fresh  bool          // the next events are the first ones of a transaction
-	clock  binlog.Clock
-	send   func([]byte) error // takes the events of transactions
+	s          *Server
+	r          request
+	reader     reader
+	out        *eventWriter
+	from       *journal.Reader
+	file       journal.Files // the latest file that was visited
+	last       progress      // position after the latest transaction that was visited
+	lastSent   time.Time     // time of the last event sent
+	begun      bool          // the requested start position has been reached
+	atTxnStart bool          // the next events are the first of a transaction
+	clock      binlog.Clock
+	send       func([]byte) error // sends transaction events
 }
 
-// dump sends events until the client leaves or ctx ends; to the end of the log only if the client
-// wants no more.
+// dump sends events until the client disconnects or ctx ends. A non-blocking dump stops at the end
+// of the log.
 func (s *Server) dump(ctx context.Context, x Session, r request) error {
 	if err := mayRead(x); err != nil {
 		return err
 	}
-	who, err := askReader(x, r.serverID)
+	client, err := queryReaderOptions(x, r.serverID)
 	if err != nil {
 		return err
 	}
 	if !r.ends() {
 		x.Stream()
-		if _, _, err := x.Query("SET SESSION wait_timeout = 31536000"); err != nil { // the server hears nothing more
+		if _, _, err := x.Query("SET SESSION wait_timeout = 31536000"); err != nil { // the server connection stays idle from now on
 			return err
 		}
 	}
 	former := s.formerSource()
-	if former == nil || former.UUID == "" || former.UUID != who.Name {
+	if former == nil || former.UUID == "" || former.UUID != client.Name {
 		former = nil
 	} else if err := former.admit(&r); err != nil {
 		return err
@@ -122,43 +123,43 @@ func (s *Server) dump(ctx context.Context, x Session, r request) error {
 		return err
 	}
 	f := from.Files()
-	who.Ends = r.ends()
-	d := &dump{s: s, r: r, reader: who, out: newEventWriter(x, 1), file: f, from: from}
+	client.Ends = r.ends()
+	d := &dump{s: s, r: r, reader: client, out: newEventWriter(x, 1), file: f, from: from}
 	if d.send = d.out.transaction; former != nil {
 		d.send = (&downgrader{to: former, serverID: s.o.ServerID, emit: d.out.transaction}).write
 	}
 	d.last.set(journal.Place{File: f.Number, Pos: f.End})
 	d.last.setThrough(from.Next() - 1)
-	if who.semisync {
+	if client.semisync {
 		d.out.prefix = semisync.AppendHeader(nil, false) // no commit waits for this reader
 	}
-	s.readers.add(d, who.Reader)
+	s.readers.add(d, client.Reader)
 	defer s.readers.remove(d)
-	log := s.o.Logger.With(telemetry.KeyName, who.Name, telemetry.KeyUser, who.Account, telemetry.KeyConn, who.Connection)
+	log := s.o.Logger.With(telemetry.KeyName, client.Name, telemetry.KeyUser, client.Account, telemetry.KeyConn, client.Connection)
 	log.Info("binary log reader connected", telemetry.KeyFrom, r.String())
 	err = d.run(ctx)
 	log.Info("binary log reader disconnected", telemetry.KeyError, err)
 	if err == nil {
 		return nil
 	}
-	if errors.Is(err, errBetween) {
-		err = fatal("bogus data in log event: %v: %s:%d", errBetween, fileName(r.from.File), r.from.Pos)
+	if errors.Is(err, errMidEvent) {
+		err = fatal("bogus data in log event: %v: %s:%d", errMidEvent, fileName(r.from.File), r.from.Pos)
 	}
-	return &begunError{d.out.packets.Seq, errors.Join(s.purged(&r, err), d.out.packets.W.Flush())}
+	return &midResponseError{d.out.packets.Seq, errors.Join(s.purged(&r, err), d.out.packets.W.Flush())}
 }
 
-// find returns a reader of the log that begins where the request wants it, or a little before.
+// find returns a log reader positioned at or shortly before the requested start.
 func (s *Server) find(ctx context.Context, r *request) (*journal.Reader, error) {
 	if r.executed != nil {
-		if err := s.await(ctx, func() bool { return s.knows(r.executed) }); err != nil {
-			return nil, s.ahead(err, "The reader has transactions of this cluster's servers that are not in the log")
+		if err := s.await(ctx, func() bool { return s.containsReaderSet(r.executed) }); err != nil {
+			return nil, s.aheadError(err, "The reader has transactions of this cluster's servers that are not in the log")
 		}
 		from, err := s.o.Journal.ReadBehind(r.executed)
 		return from, s.purged(r, err)
 	}
 	files := s.o.Journal.Binlog().Files
 	if len(files) == 0 {
-		return nil, refusal(codeAgain, stateGeneral, "phxsql: %v; try again", journal.ErrNoFiles)
+		return nil, refusal(codeRetry, stateGeneral, "phxsql: %v; try again", journal.ErrNoFiles)
 	}
 	r.from = journal.Place{File: files[0].Number, Pos: r.pos}
 	if r.file != "" {
@@ -171,23 +172,24 @@ func (s *Server) find(ctx context.Context, r *request) (*journal.Reader, error) 
 		return nil, fatal("Client requested source to start replication from position < 4")
 	}
 	if err := s.await(ctx, func() bool { return s.reaches(r.from) }); err != nil {
-		return nil, s.ahead(err, fmt.Sprintf("Client requested source to start replication from position > file size (%s:%d)", fileName(r.from.File), r.from.Pos))
+		return nil, s.aheadError(err,
+			fmt.Sprintf("Client requested source to start replication from position > file size (%s:%d)", fileName(r.from.File), r.from.Pos))
 	}
 	from, err := s.o.Journal.ReadAt(r.from)
 	return from, s.purged(r, err)
 }
 
-// noFile is what tools look for in the text when a file is gone.
+// noFile is the message that tools look for when a file has been purged.
 const noFile = "Could not find first log file name in binary log index file"
 
-// purged tells a reader in the server's words that the log does not reach back to it.
+// purged converts a TrimmedError into the error that MySQL sends for purged binary logs.
 func (s *Server) purged(r *request, err error) error {
 	var trimmed *journal.TrimmedError
 	switch {
 	case err == nil:
 		return nil
 	case errors.Is(err, journal.ErrNoFiles):
-		return refusal(codeAgain, stateGeneral, "phxsql: %v; try again", err)
+		return refusal(codeRetry, stateGeneral, "phxsql: %v; try again", err)
 	case !errors.As(err, &trimmed):
 		return err
 	case r.executed == nil:
@@ -203,19 +205,19 @@ func clip(s string) string {
 	return s
 }
 
-// reaches reports whether the files go as far as a place.
+// reaches reports whether the binlog extends to a position.
 func (s *Server) reaches(p journal.Place) bool {
 	files := s.o.Journal.Binlog().Files
 	if len(files) == 0 {
-		return true // find says it
+		return true // find reports the error
 	}
 	end := files[len(files)-1]
 	return p.File < end.Number || p.File == end.Number && p.Pos <= end.Size
 }
 
-// knows reports whether the log has the reader's transactions, as far as they are of servers that
-// the log knows: a replica may have its own, too.
-func (s *Server) knows(set *gtid.Set) bool {
+// containsReaderSet reports whether the log has the reader's transactions. It checks only source
+// UUIDs that occur in the log, because a replica may also have its own transactions.
+func (s *Server) containsReaderSet(set *gtid.Set) bool {
 	executed := s.o.Journal.Binlog().Executed
 	for src, theirs := range set.Sources() {
 		for known, ours := range executed.Sources() {
@@ -227,11 +229,11 @@ func (s *Server) knows(set *gtid.Set) bool {
 	return true
 }
 
-// errAhead ends a wait for the log to come as far as a reader.
+// errAhead means that the wait for the log to catch up with a reader timed out.
 var errAhead = errors.New("the reader is ahead of this member's log")
 
-// await waits until the log has come as far as a reader, which may have read at a member that was
-// ahead: what this one has heard of the others' logs is always a little old.
+// await waits until the log has caught up with a reader. The reader may come from a member that was
+// ahead, and this member's knowledge of the others' logs is always slightly stale.
 func (s *Server) await(ctx context.Context, done func() bool) error {
 	limit := time.After(s.o.Patience)
 	for !done() {
@@ -246,16 +248,16 @@ func (s *Server) await(ctx context.Context, done func() bool) error {
 	return nil
 }
 
-// ahead is what a reader is told for which await has failed. A replica stops only if this member
-// knows the whole log.
-func (s *Server) ahead(err error, reason string) error {
+// aheadError returns the client error for a failed await. It is fatal for a replica only if this
+// member has the whole log.
+func (s *Server) aheadError(err error, reason string) error {
 	if !errors.Is(err, errAhead) {
 		return err
 	}
 	if need, known := s.o.CaughtUp(); known && s.o.Journal.Through() >= need {
 		return fatal("%s", reason)
 	}
-	return refusal(codeAgain, stateGeneral, "phxsql: %v; try again, or use another member", err)
+	return refusal(codeRetry, stateGeneral, "phxsql: %v; try again, or use another member", err)
 }
 
 func (d *dump) run(ctx context.Context) error {
@@ -289,13 +291,13 @@ func (d *dump) run(ctx context.Context) error {
 	}
 }
 
-// end ends a dump that was to end with the log.
+// end terminates a non-blocking dump.
 func (d *dump) end() error {
 	_, _ = d.out.packets.W.Write(wire.AppendPacket(nil, d.out.packets.Seq, appendEOF(nil, 0)))
 	return d.out.packets.W.Flush()
 }
 
-// wait waits for more and sends heartbeats meanwhile.
+// wait waits for new entries, and sends heartbeats in the meantime.
 func (d *dump) wait(ctx context.Context) error {
 	for {
 		limited, cancel := ctx, context.CancelFunc(func() {})
@@ -323,22 +325,22 @@ func (d *dump) heartbeat() error {
 	if err := d.out.event(b); err != nil {
 		return err
 	}
-	d.beat = time.Now()
+	d.lastSent = time.Now()
 	return d.out.packets.W.Flush()
 }
 
-// begin begins to send, in the present file.
+// begin starts sending in the current file.
 func (d *dump) begin(pos uint64) error {
 	d.begun = true
 	return d.open(d.file, pos)
 }
 
-// open begins to send a file, from its beginning or from a position in it. The reader gets an
-// artificial rotation to it first; the format description has no position if it does not stand
-// where the reader begins.
+// open starts sending a file, from its beginning or from a position within it. An artificial rotate
+// event is sent first. The format description event has position zero unless the reader starts at
+// the beginning of the file.
 func (d *dump) open(f journal.Files, pos uint64) error {
 	o := &d.s.o
-	first := d.beat.IsZero()
+	first := d.lastSent.IsZero()
 	b := binlog.AppendRotate(nil, fileName(f.Number), pos, o.ServerID)
 	if first && !d.reader.checksum {
 		b = withoutChecksum(b)
@@ -346,7 +348,7 @@ func (d *dump) open(f journal.Files, pos uint64) error {
 	if err := d.out.event(b); err != nil {
 		return err
 	}
-	d.beat = time.Now()
+	d.lastSent = time.Now()
 	if pos > uint64(binlog.MagicSize) {
 		d.out.pos = pos
 		return d.out.event(binlog.AppendFormatDescription(nil, o.ServerVersion, o.ServerID, time.Time{}, time.Time{}, 0, 0))
@@ -365,18 +367,18 @@ func (d *dump) open(f journal.Files, pos uint64) error {
 	return nil
 }
 
-// withoutChecksum takes the checksum off an event. The first event is for readers that have not
-// seen a format description.
+// withoutChecksum removes the checksum from an event. It is for the first event, which a reader
+// receives before any format description.
 func withoutChecksum(event []byte) []byte {
 	event = event[:len(event)-binlog.ChecksumSize]
 	event[9] -= binlog.ChecksumSize // the lowest byte of the size: the event is short
 	return event
 }
 
-// File is called when another file begins.
+// File implements journal.Visitor.
 func (d *dump) File(f journal.Files) error {
 	want := d.r.from
-	if !d.begun && want.File == d.file.Number { // nothing but its end is left
+	if !d.begun && want.File == d.file.Number { // the start position can only be the end of the previous file
 		if want != d.last.get() {
 			return fatal("Client requested source to start replication from position > file size")
 		}
@@ -395,7 +397,7 @@ func (d *dump) File(f journal.Files) error {
 	return nil
 }
 
-// Transaction is called for each transaction. The reader may want to begin within one.
+// Transaction implements journal.Visitor. The requested start position may be inside a transaction.
 func (d *dump) Transaction(t *entry.Txn, at journal.Place) (bool, error) {
 	want := d.r.from
 	end := journal.Place{File: at.File, Pos: at.Pos + t.Size}
@@ -406,17 +408,17 @@ func (d *dump) Transaction(t *entry.Txn, at journal.Place) (bool, error) {
 			return false, err
 		}
 	}
-	d.out.pos, d.fresh = at.Pos, true
+	d.out.pos, d.atTxnStart = at.Pos, true
 	return d.begun && (d.r.executed == nil || !d.r.executed.Contains(t.GTID)), nil
 }
 
-// Events passes on a part of a transaction.
+// Events implements journal.Visitor. It sends a part of a transaction.
 func (d *dump) Events(b []byte) error {
-	d.beat = time.Now()
-	if !d.fresh {
+	d.lastSent = time.Now()
+	if !d.atTxnStart {
 		return d.send(b)
 	}
-	d.fresh = false
+	d.atTxnStart = false
 	gtid, rest := d.clock.Next(withoutGrantor(b, d.s.o.Agent))
 	if err := d.send(gtid); err != nil {
 		return err
@@ -424,15 +426,15 @@ func (d *dump) Events(b []byte) error {
 	return d.send(rest)
 }
 
-// Committed is called behind each transaction. A reader that is sent nothing for long hears that
-// it is not forgotten.
+// Committed implements journal.Visitor. It sends a heartbeat if transactions have been skipped for
+// a whole heartbeat period.
 func (d *dump) Committed(t *entry.Txn) error {
 	if d.out.split.Inside() {
 		return fmt.Errorf("transaction %v ends within an event: %w", t.GTID, entry.ErrMalformed)
 	}
 	d.out.from = 0
-	d.last.setThrough(d.from.Next() - 1) // of this instance more may follow
-	if d.begun && d.reader.heartbeat > 0 && time.Since(d.beat) > d.reader.heartbeat {
+	d.last.setThrough(d.from.Next() - 1) // more transactions may follow in the current instance
+	if d.begun && d.reader.heartbeat > 0 && time.Since(d.lastSent) > d.reader.heartbeat {
 		return d.heartbeat()
 	}
 	return nil

@@ -15,7 +15,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// session is a client's session with a server that knows its rights and variables.
+// session is a fake client session with fixed privileges and variables.
 type session struct {
 	bytes.Buffer
 	grants, checksum string
@@ -30,7 +30,7 @@ func (s *session) Port() uint16 { return 3306 }
 func (s *session) Stream()      {}
 
 func (s *session) Amend(_ string, edit func(string) string, _ string) error {
-	return writeTable(s, []column{{"Grants", false}}, [][]string{{edit(s.grants)}})
+	return writeResultSet(s, []column{{"Grants", false}}, [][]string{{edit(s.grants)}})
 }
 
 func (s *session) Query(sql string) ([]string, [][][]byte, error) {
@@ -49,29 +49,29 @@ func (s *session) Query(sql string) ([]string, [][][]byte, error) {
 
 const reads = "GRANT REPLICATION CLIENT,GROUP_REPLICATION_STREAM ON *.* TO `cdc`@`%`"
 
-// packets are the payloads of what a client got.
+// packets returns the payloads that a client received.
 func packets(t *testing.T, b []byte) [][]byte {
 	t.Helper()
 	var all [][]byte
-	for seq, goesOn := byte(1), false; len(b) > 0; seq++ {
+	for seq, continued := byte(1), false; len(b) > 0; seq++ {
 		n := wire.PayloadLen(b)
 		if b[3] != seq {
 			t.Fatalf("packet %d has sequence number %d, want %d", len(all), b[3], seq)
 		}
 		payload := b[wire.HeaderSize : wire.HeaderSize+n]
-		if goesOn {
+		if continued {
 			all[len(all)-1] = append(all[len(all)-1], payload...)
 		} else {
 			all = append(all, slices.Clone(payload))
 		}
-		goesOn = n == wire.MaxPayload
+		continued = n == wire.MaxPayload
 		b = b[wire.HeaderSize+n:]
 	}
 	return all
 }
 
-// received is what a reader sees: a line for each event, with its place. Artificial events
-// change the place, and are not in the list.
+// received runs a dump and returns a line for each event, with its position. Artificial events
+// update the position, and are not listed.
 func received(t *testing.T, s *Server, command []byte) ([]string, error) {
 	t.Helper()
 	x := &session{grants: reads, checksum: "NONE"}
@@ -130,8 +130,8 @@ func busyLog() *chosen {
 	return l
 }
 
-// A reader that goes on from any event that it has seen gets the rest, and nothing twice.
-func TestDumpGoesOnFromAnyPosition(t *testing.T) {
+// A reader that resumes at any event gets the rest of the log, without duplicates.
+func TestDumpResumesAtAnyPosition(t *testing.T) {
 	s := newTestServer(t, busyLog())
 	all, err := received(t, s, dumpCommand("", 4, 0, 0))
 	if err != nil || len(all) < 50 {
@@ -153,9 +153,9 @@ func TestDumpGoesOnFromAnyPosition(t *testing.T) {
 	}
 }
 
-// Only the very first event has no checksum, whatever number the packet has by which a later file begins:
-// there are 256 of them.
-func TestEveryFileBeginsWithItsWholeName(t *testing.T) {
+// Only the very first event lacks a checksum. The rotate event of a later file must be complete for
+// each of the 256 packet sequence numbers.
+func TestRotateEventIsCompleteAtAnySequenceNumber(t *testing.T) {
 	for events := range 256 {
 		l := newLog()
 		l.master()
@@ -169,9 +169,9 @@ func TestEveryFileBeginsWithItsWholeName(t *testing.T) {
 	}
 }
 
-// A replica of MySQL 8.4 stopped where the master had begun another binary log: its transactions are numbered
-// anew there.
-func TestTransactionsAreNumberedOnce(t *testing.T) {
+// Regression: a MySQL 8.4 replica stopped where the master had rotated its binary log, because
+// sequence numbers restart there.
+func TestSequenceNumbersContinueAcrossRotation(t *testing.T) {
 	l := newLog()
 	l.master()
 	for range 3 {
@@ -195,7 +195,7 @@ func TestTransactionsAreNumberedOnce(t *testing.T) {
 	}
 }
 
-// Events of one packet, and of several, come whole.
+// Events arrive intact, whether they take one packet or several.
 func TestDumpOfLargeEvents(t *testing.T) {
 	l := newLog()
 	l.master()
@@ -206,8 +206,8 @@ func TestDumpOfLargeEvents(t *testing.T) {
 	}
 }
 
-// A reader gets what its set lacks, at the places where all readers see it.
-func TestDumpWithoutAGTIDSet(t *testing.T) {
+// A reader gets the transactions that its set lacks, at the same positions as all other readers.
+func TestDumpSkipsExecutedGTIDs(t *testing.T) {
 	s := newTestServer(t, busyLog())
 	all, err := received(t, s, dumpGTIDCommand(&gtid.Set{}, flagNonBlock))
 	if err != nil {
@@ -222,13 +222,13 @@ func TestDumpWithoutAGTIDSet(t *testing.T) {
 		}
 		for _, line := range got {
 			if !slices.Contains(all, line) {
-				t.Fatalf("behind %v: %s is nowhere in the whole log", have, line)
+				t.Fatalf("after %v: %s is nowhere in the whole log", have, line)
 			}
 		}
 		text := strings.Join(got, "\n")
 		for other := range executed.All() {
 			if there := strings.Contains(text+"\n", " "+other.String()+"\n"); there == have.Contains(other) {
-				t.Fatalf("behind %v: %v is there: %v", have, other, there)
+				t.Fatalf("after %v: %v is there: %v", have, other, there)
 			}
 		}
 		have.Add(g)
@@ -239,7 +239,7 @@ func TestDumpWithoutAGTIDSet(t *testing.T) {
 	}
 	have.Add(gtid.GTID{Source: gtid.Source{UUID: serverUUID(3)}, GNO: 3000})
 	if _, err := received(t, s, dumpGTIDCommand(have, flagNonBlock)); refusedWith(err) != codeFatal {
-		t.Errorf("with a transaction that never was: %v", err)
+		t.Errorf("with a transaction that is not in the log: %v", err)
 	}
 }
 
@@ -251,7 +251,7 @@ func refusedWith(err error) uint16 {
 	return 0
 }
 
-func TestDumpRefusesPlacesThatAreNone(t *testing.T) {
+func TestDumpRejectsInvalidPositions(t *testing.T) {
 	s := newTestServer(t, busyLog())
 	for _, c := range []struct {
 		file string
@@ -264,7 +264,8 @@ func TestDumpRefusesPlacesThatAreNone(t *testing.T) {
 			t.Errorf("%s:%d gives %v, %v", c.file, c.pos, got, err)
 		}
 	}
-	for _, grants := range []string{"GRANT USAGE ON *.* TO `GROUP_REPLICATION_STREAM`@`%`", "GRANT GROUP_REPLICATION_STREAM ON `a`.* TO `b`@`%`", "GRANT SELECT, REPLICATION CLIENT ON *.* TO `b`@`%`"} {
+	for _, grants := range []string{"GRANT USAGE ON *.* TO `GROUP_REPLICATION_STREAM`@`%`", "GRANT GROUP_REPLICATION_STREAM ON `a`.* TO `b`@`%`",
+		"GRANT SELECT, REPLICATION CLIENT ON *.* TO `b`@`%`"} {
 		x := &session{grants: grants, checksum: "CRC32"}
 		if err := s.Answer(t.Context(), x, 0x12, dumpCommand("", 4, 0, 0)[1:]); err != nil {
 			t.Fatal(err)
@@ -275,16 +276,16 @@ func TestDumpRefusesPlacesThatAreNone(t *testing.T) {
 	}
 }
 
-// A reader that is ahead goes on when the log has come; until then it is told to try again, and to
-// stop only by a member that knows the whole log.
-func TestReaderAheadOfALateMember(t *testing.T) {
+// A reader that is ahead continues once the log catches up. Until then it gets a retryable error.
+// Only a member with the whole log sends a fatal one.
+func TestReaderAheadOfLaggingMember(t *testing.T) {
 	l := busyLog()
 	s := newTestServer(t, l)
 	s.o.CaughtUp = func() (paxos.Instance, bool) { return l.Chosen() + 1, true }
 	have := s.o.Journal.Binlog().Executed
 	have.Add(gtid.GTID{Source: gtid.Source{UUID: serverUUID(3)}, GNO: l.gno + 1})
-	if _, err := received(t, s, dumpGTIDCommand(have, flagNonBlock)); refusedWith(err) != codeAgain {
-		t.Errorf("ahead of a member that is late: %v", err)
+	if _, err := received(t, s, dumpGTIDCommand(have, flagNonBlock)); refusedWith(err) != codeRetry {
+		t.Errorf("ahead of a lagging member: %v", err)
 	}
 	s.o.Patience = time.Minute
 	go func() {
@@ -292,6 +293,6 @@ func TestReaderAheadOfALateMember(t *testing.T) {
 		_ = s.o.Journal.WaitThrough(t.Context(), l.Chosen())
 	}()
 	if _, err := received(t, s, dumpGTIDCommand(have, flagNonBlock)); err != nil {
-		t.Errorf("when the log has come: %v", err)
+		t.Errorf("after the log caught up: %v", err)
 	}
 }

@@ -14,22 +14,22 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// infoSize is how much of an event SHOW BINLOG EVENTS looks at.
+// infoSize is the length of the event prefix that SHOW BINLOG EVENTS examines.
 const infoSize = 2048
 
-// errEnough ends the listing.
-var errEnough = errors.New("nothing more is wanted")
+// errStop ends a scan of the log early.
+var errStop = errors.New("nothing more is wanted")
 
 // listing writes the rows of SHOW BINLOG EVENTS.
 type listing struct {
-	t      *table
+	t      *resultSet
 	sel    selection
-	number uint64 // of the file; 0: of the first transaction's
+	number uint64 // the file to list; 0 means that of the first transaction
 	pos    uint64
 	split  binlog.Splitter
 	head   binlog.Header
-	at     uint64 // where the event stands
-	body   []byte // its beginning
+	at     uint64 // position of the current event
+	body   []byte // prefix of its body
 }
 
 // showEvents lists the events of one file.
@@ -41,7 +41,7 @@ func (s *Server) showEvents(ctx context.Context, x Session, words sqltext.Tokens
 	if err := mayRead(x); err != nil {
 		return err
 	}
-	var number uint64 // the first one that there is
+	var number uint64 // 0 selects the first available file
 	r := request{file: sel.file, pos: uint64(binlog.MagicSize)}
 	from, err := s.o.Journal.ReadBehind(s.o.Journal.Binlog().Purged)
 	if sel.file != "" {
@@ -51,7 +51,7 @@ func (s *Server) showEvents(ctx context.Context, x Session, words sqltext.Tokens
 	if err != nil {
 		return refusal(codeShow, stateGeneral, "Error when executing command SHOW BINLOG EVENTS: %v", err)
 	}
-	l := &listing{sel: sel, number: number, t: newTable(x, []column{
+	l := &listing{sel: sel, number: number, t: newResultSet(x, []column{
 		{"Log_name", false}, {"Pos", true}, {"Event_type", false}, {"Server_id", true}, {"End_log_pos", true}, {"Info", false},
 	})}
 	if f := from.Files(); f.Number == l.number || l.number == 0 && f.End == f.Start() {
@@ -60,14 +60,14 @@ func (s *Server) showEvents(ctx context.Context, x Session, words sqltext.Tokens
 	if err == nil {
 		err = from.Read(ctx, l)
 	}
-	if err != nil && !errors.Is(err, errEnough) {
+	if err != nil && !errors.Is(err, errStop) {
 		err = refusal(codeShow, stateGeneral, "Error when executing command SHOW BINLOG EVENTS: %v", err)
-		return &begunError{l.t.seq, errors.Join(err, l.t.w.Flush())}
+		return &midResponseError{l.t.seq, errors.Join(err, l.t.w.Flush())}
 	}
 	return l.t.end()
 }
 
-// File lists what stands at the beginning of a file.
+// File implements journal.Visitor. It lists the header events of a file.
 func (l *listing) File(f journal.Files) error {
 	switch {
 	case f.Number < l.number:
@@ -75,22 +75,22 @@ func (l *listing) File(f journal.Files) error {
 	case l.number == 0:
 		l.number = f.Number
 	case f.Number > l.number:
-		return errEnough
+		return errStop
 	}
 	l.pos = uint64(binlog.MagicSize)
 	return l.Events(journal.FileHead(nil, "", 0, f.Previous))
 }
 
-// Transaction is called for each transaction.
+// Transaction implements journal.Visitor.
 func (l *listing) Transaction(_ *entry.Txn, at journal.Place) (bool, error) {
-	if l.number == 0 { // the log does not reach back to the file's beginning
+	if l.number == 0 { // the start of the file has been trimmed
 		l.number = at.File
 	}
 	l.pos = at.Pos
 	return at.File == l.number, nil
 }
 
-// Committed is called behind each transaction.
+// Committed implements journal.Visitor.
 func (l *listing) Committed(*entry.Txn) error { return nil }
 
 // Events lists the events of a stream.
@@ -103,8 +103,8 @@ func (l *listing) begin(h binlog.Header, _ []byte) error {
 }
 
 func (l *listing) more(b []byte) error {
-	if room := infoSize - len(l.body); room > 0 {
-		l.body = append(l.body, b[:min(room, len(b))]...)
+	if free := infoSize - len(l.body); free > 0 {
+		l.body = append(l.body, b[:min(free, len(b))]...)
 	}
 	if int(l.split.Left()) > len(b) || l.at < l.sel.from {
 		return nil
@@ -114,7 +114,7 @@ func (l *listing) more(b []byte) error {
 		return nil
 	}
 	if l.sel.limit == 0 {
-		return errEnough
+		return errStop
 	}
 	l.sel.limit--
 	if end := int(l.head.Size) - binlog.HeaderSize - binlog.ChecksumSize; end >= 0 && len(l.body) > end {
@@ -127,7 +127,7 @@ func (l *listing) more(b []byte) error {
 	return nil
 }
 
-// eventNames are those that the server writes.
+// eventNames are the event type names that MySQL shows.
 var eventNames = map[binlog.Type]string{
 	binlog.Query: "Query", binlog.Rotate: "Rotate", binlog.FormatDescription: "Format_desc", binlog.XID: "Xid",
 	5: "Intvar", 13: "RAND", 14: "User var", binlog.TableMap: "Table_map", binlog.RowsQuery: "Rows_query",
@@ -143,7 +143,7 @@ func eventName(t binlog.Type) string {
 	return fmt.Sprintf("Unknown (%d)", t)
 }
 
-// info says in a few words what the event holds, as the server does.
+// info returns the Info column for the event, as MySQL does.
 func (l *listing) info() string {
 	b, le := l.body, binary.LittleEndian
 	switch l.head.Type {
@@ -162,7 +162,7 @@ func (l *listing) info() string {
 		}
 	case binlog.Query:
 		return queryInfo(b)
-	case 19: // table map: id u48, flags u16, schema and table, each with its length before and a NUL behind
+	case 19: // table map: id u48, flags u16, then schema and table, each length-prefixed and NUL-terminated
 		if len(b) > 9 && len(b) > 11+int(b[8]) {
 			n := int(b[8])
 			table := b[11+n:]
@@ -178,7 +178,7 @@ func (l *listing) info() string {
 	return ""
 }
 
-// queryInfo is the statement, and the schema that it is for.
+// queryInfo returns the statement, prefixed with its default schema.
 func queryInfo(b []byte) string {
 	schema, text := queryText(b)
 	if len(schema) == 0 || string(text) == "BEGIN" || string(text) == "COMMIT" {

@@ -8,8 +8,8 @@ type Chosen = chosen
 // NewLog returns an empty log.
 func NewLog() *Chosen { return newLog() }
 
-// Master begins the mastership of another server.
+// Master starts the epoch of another master.
 func (l *chosen) Master() { l.master() }
 
-// Commit puts a transaction into the log, in chunks of a size if that is not 0.
+// Commit appends a transaction to the log, in chunks of the given size unless that is 0.
 func (l *chosen) Commit(t entry.Txn, events []byte, chunk int) { l.put(t, events, chunk) }

@@ -25,7 +25,8 @@ type FormerSource struct {
 	File     string
 	Position uint64
 	Executed string
-	// Internal are the accounts and schemas that belong to the migration, and that it does not have.
+	// InternalUsers and InternalSchemas belong to the migration, and do not exist on the former
+	// source.
 	InternalUsers, InternalSchemas []string
 }
 
@@ -49,18 +50,18 @@ func (s *Server) showCutover(x Session, name string) error {
 	if f := s.formerSource(); f != nil {
 		executed = f.Executed
 	}
-	return writeTable(x, []column{{name, false}}, [][]string{{executed}})
+	return writeResultSet(x, []column{{name, false}}, [][]string{{executed}})
 }
 
-// showHandshake answers a replica's question for server_id or gtid_mode. The former source would
-// refuse a member that has its own server ID, and a source with GTIDs if it has none.
+// showHandshake answers a replica's query for server_id or gtid_mode. The former source would
+// reject a member that has the same server ID, and a source with GTIDs if it does not use them.
 func (s *Server) showHandshake(x Session, st statement) error {
 	_, rows, err := x.Query("SELECT " + st.column + ", CURRENT_USER(), @master_binlog_checksum")
 	if err != nil {
 		return err
 	}
 	if len(rows) != 1 || len(rows[0]) != 3 {
-		return errors.New("ask for a variable: unexpected result")
+		return errors.New("query a variable: unexpected result")
 	}
 	value, account, replica := string(rows[0][0]), string(rows[0][1]), rows[0][2] != nil
 	switch f := s.formerSource(); {
@@ -70,7 +71,7 @@ func (s *Server) showHandshake(x Session, st statement) error {
 	case replica && !f.GTIDs:
 		value = "OFF"
 	}
-	return writeTable(x, []column{{st.column, st.kind == statementServerID}}, [][]string{{value}})
+	return writeResultSet(x, []column{{st.column, st.kind == statementServerID}}, [][]string{{value}})
 }
 
 // uses reports whether the server may log in as user@host.

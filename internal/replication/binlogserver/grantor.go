@@ -8,12 +8,12 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 )
 
-// withoutGrantor returns the events of a transaction as readers can execute them. The server notes
-// in a GRANT on all schemas who has granted it (GRANT ... AS account WITH ROLE ...). The first
-// accounts of a cluster have their rights from the agent, which is in no log: a replica would
-// stop. Blanks take the place of that note, so that nothing moves.
+// withoutGrantor returns the events of a transaction in a form that readers can execute. The server
+// logs the grantor of a global GRANT (GRANT ... AS account WITH ROLE ...). The first accounts of a
+// cluster get their privileges from the agent's account, which is not in the log, so a replica
+// would stop. The clause is overwritten with spaces, so that no position changes.
 //
-// The bytes begin with the transaction. They are not changed.
+// b must start at the beginning of the transaction. It is not modified.
 func withoutGrantor(b []byte, agent string) []byte {
 	gtid, err := binlog.ParseHeader(b)
 	if err != nil || int(gtid.Size) >= len(b) {

@@ -69,7 +69,7 @@ func (l *chosen) add(data []byte) {
 	l.changed = make(chan struct{})
 }
 
-// master begins the mastership of another server.
+// master starts the epoch of another master.
 func (l *chosen) master() {
 	l.epoch++
 	v := entry.Value{Kind: entry.Epoch, Epoch: l.epoch, Node: 1}
@@ -78,7 +78,7 @@ func (l *chosen) master() {
 
 func serverUUID(epoch uint64) gtid.UUID { return gtid.UUID{0xaa, 15: byte(epoch)} }
 
-// transaction makes one with a statement and rows of some sizes.
+// transaction builds a transaction with events of the given sizes.
 func (l *chosen) transaction(sizes ...int) (entry.Txn, []byte) {
 	l.gno++
 	t := binlog.Transaction{GTID: gtid.GTID{Source: gtid.Source{UUID: serverUUID(l.epoch)}, GNO: l.gno}, Length: 1 << 30, SequenceNumber: l.gno - l.rotated}
@@ -92,14 +92,14 @@ func (l *chosen) transaction(sizes ...int) (entry.Txn, []byte) {
 		rest = binlog.AppendEvent(rest, h, make([]byte, n), 12345)
 	}
 	head := binlog.AppendGTID(nil, t, 1, at, 4242)
-	for t.Length != uint64(len(head)+len(rest)) { // the length of the length counts
+	for t.Length != uint64(len(head)+len(rest)) { // the length includes its own variable-size encoding
 		t.Length = uint64(len(head) + len(rest))
 		head = binlog.AppendGTID(nil, t, 1, at, 4242)
 	}
 	return entry.Txn{GTID: t.GTID, Size: t.Length}, append(head, rest...)
 }
 
-// commit puts a transaction into the log, in chunks of a size if that is not 0.
+// commit appends a transaction to the log, in chunks of the given size unless that is 0.
 func (l *chosen) commit(chunk int, sizes ...int) {
 	t, events := l.transaction(sizes...)
 	l.put(t, events, chunk)

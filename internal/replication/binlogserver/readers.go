@@ -10,27 +10,28 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Reader is a client that reads the binary log now.
+// Reader describes a client that is currently reading the binary log.
 type Reader struct {
-	Connection uint32 // of its session with the server
+	Connection uint32 // its connection ID on the server
 	Account    string
-	// Name is what it calls itself: a replica its server's UUID, others @phxsql_reader, or by the
-	// number of the server that they pretend to be.
+	// Name identifies the reader: the value of @phxsql_reader, a replica's server UUID, or
+	// otherwise a name derived from its server ID.
 	Name     string
 	ServerID uint32
-	// File and Position are where it is, in the files as they are everywhere. Behind is how many
-	// bytes of them follow.
+	// File and Position are its position in the cluster's binlog. Behind is the number of bytes
+	// after that position.
 	File     string
 	Position uint64
 	Behind   uint64
 	Since    time.Time
-	// Through is the instance of the log through which it has been sent everything.
+	// Through is the log instance up to which everything has been sent to it.
 	Through paxos.Instance
-	// Ends says that it reads to the end that the log had, and no further.
+	// Ends is set for a non-blocking dump, which stops at the end of the log.
 	Ends bool
 }
 
-// progress is how far a reader has been sent the log. It is safe for concurrent use.
+// progress is the position up to which a reader has been sent the log. It is safe for concurrent
+// use.
 type progress struct {
 	mu      sync.Mutex
 	at      journal.Place
@@ -62,19 +63,19 @@ func (p *progress) getThrough() paxos.Instance {
 	return p.through
 }
 
-// readers are the dumps under way.
+// readers tracks the dumps in progress.
 type readers struct {
 	mu  sync.Mutex
 	all map[*dump]Reader
 }
 
-func (r *readers) add(d *dump, who Reader) {
+func (r *readers) add(d *dump, client Reader) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.all == nil {
 		r.all = map[*dump]Reader{}
 	}
-	r.all[d] = who
+	r.all[d] = client
 }
 
 func (r *readers) remove(d *dump) {
@@ -83,7 +84,7 @@ func (r *readers) remove(d *dump) {
 	delete(r.all, d)
 }
 
-// Readers lists the clients that read the log here, by the numbers of their connections.
+// Readers lists the clients that read the log from this member, ordered by connection ID.
 func (s *Server) Readers() []Reader {
 	files := s.o.Journal.Binlog().Files
 	s.readers.mu.Lock()
@@ -98,13 +99,13 @@ func (s *Server) Readers() []Reader {
 	return list
 }
 
-// Behind is how many bytes of the files follow a place that a Reader had.
+// Behind returns the number of bytes in files after a Reader's file and position.
 func Behind(files []journal.File, file string, position uint64) uint64 {
 	n, _ := parseFileName(file)
 	return behind(files, journal.Place{File: n, Pos: position})
 }
 
-// behind is how many bytes of the files follow a place.
+// behind returns the number of bytes in files after a position.
 func behind(files []journal.File, at journal.Place) uint64 {
 	var n uint64
 	for _, f := range files {

@@ -11,7 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// A reader is listed as long as it reads, with where it is.
+// A reader is listed, with its position, while it is connected.
 func TestReadersAreListed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := busyLog()
@@ -30,8 +30,9 @@ func TestReadersAreListed(t *testing.T) {
 			if len(all) != 1 {
 				t.Fatalf("the readers are %+v", all)
 			}
-			if r := all[0]; r.Name != "server-77" || r.Account != "cdc@%" || r.Connection != 7 || r.File != fileName(end.Number) || r.Position != end.Size || r.Behind != 0 {
-				t.Errorf("behind %+v stands %+v", end, r)
+			if r := all[0]; r.Name != "server-77" || r.Account != "cdc@%" || r.Connection != 7 ||
+				r.File != fileName(end.Number) || r.Position != end.Size || r.Behind != 0 {
+				t.Errorf("last file %+v, reader %+v", end, r)
 			}
 			l.commit(0, 10, 5, 8)
 			if err := s.o.Journal.WaitThrough(t.Context(), l.Chosen()); err != nil {

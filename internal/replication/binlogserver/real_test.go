@@ -35,8 +35,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// testLimit bounds every wait of these tests, on a busy machine.
-const testLimit = 3 * time.Minute
+// testTimeout limits every wait. It is long enough for a busy machine.
+const testTimeout = 3 * time.Minute
 
 // server is a real MySQL server.
 type server struct{ *mysqltest.Server }
@@ -47,7 +47,7 @@ func startServer(t *testing.T, args ...string) *server {
 	return &server{mysqltest.Start(t, mysqltest.Options{Args: args, Params: "multiStatements=true"})}
 }
 
-// key is the one that clients without TLS encrypt their passwords with.
+// key returns the RSA key with which clients without TLS encrypt their passwords.
 func (s *server) key() (*rsa.PrivateKey, error) {
 	b, err := os.ReadFile(filepath.Join(s.DataDir, "private_key.pem"))
 	if err != nil {
@@ -64,7 +64,7 @@ func (s *server) key() (*rsa.PrivateKey, error) {
 	return k.(*rsa.PrivateKey), nil
 }
 
-// transactions reads those that the server has written to its first binary log.
+// transactions reads the transactions in the server's binary log file binlog.000002.
 func (s *server) transactions(t *testing.T) (list []entry.Txn, events [][]byte) {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join(s.DataDir, "binlog.000002"))
@@ -95,8 +95,8 @@ func (s *server) transactions(t *testing.T) (list []entry.Txn, events [][]byte) 
 	return list, events
 }
 
-// front serves the port of a node that leads to another one, whose server is s, and whose log has
-// the server's transactions.
+// front starts a node that forwards to a master node, and returns its address. The master's server
+// is s, and its log has that server's transactions.
 func front(t *testing.T, s *server, l *binlogserver.Chosen, beats *atomic.Int64) string {
 	t.Helper()
 	j := journal.New(l, journal.Base{}, slog.New(slog.DiscardHandler))
@@ -110,7 +110,7 @@ func front(t *testing.T, s *server, l *binlogserver.Chosen, beats *atomic.Int64)
 	return startNode(t, proxy.Remote(master), proxy.Options{Socket: s.Socket, Node: 2})
 }
 
-// startNode serves a port that leads somewhere.
+// startNode serves a client port with the given route.
 func startNode(t *testing.T, to proxy.Route, o proxy.Options) string {
 	t.Helper()
 	tls, err := pki.New(pki.Options{Derive: func(label string) []byte { b := sha256.Sum256([]byte(label)); return b[:] }, Cluster: "test"})
@@ -119,7 +119,7 @@ func startNode(t *testing.T, to proxy.Route, o proxy.Options) string {
 	}
 	o.TLS, o.NeedsTLS = tls, func(context.Context, string) bool { return false }
 	o.ProofFor, o.ProofsOf = func(string) []byte { return []byte("secret") }, func(uint64) [][]byte { return [][]byte{[]byte("secret")} }
-	o.HoldLimit, o.LoginLimit, o.Logger = testLimit, testLimit, slog.New(slog.DiscardHandler)
+	o.HoldLimit, o.LoginLimit, o.Logger = testTimeout, testTimeout, slog.New(slog.DiscardHandler)
 	p, err := proxy.New(o)
 	if err != nil {
 		t.Fatal(err)
@@ -135,7 +135,7 @@ func startNode(t *testing.T, to proxy.Route, o proxy.Options) string {
 	return ln.Addr().String()
 }
 
-// aside counts the heartbeats that it sends.
+// aside wraps a Server and counts the heartbeats that it sends.
 type aside struct {
 	*binlogserver.Server
 	beats *atomic.Int64
@@ -158,8 +158,8 @@ func (c counting) Write(b []byte) (int, error) {
 	return c.Exchange.Write(b)
 }
 
-// hear waits until more heartbeats have been sent.
-func hear(t *testing.T, beats *atomic.Int64, n int64) {
+// awaitHeartbeats waits until n more heartbeats have been sent.
+func awaitHeartbeats(t *testing.T, beats *atomic.Int64, n int64) {
 	t.Helper()
 	n += beats.Load()
 	testenv.Eventually(t, "heartbeats", func() bool { return beats.Load() >= n })
@@ -197,13 +197,13 @@ func TestRealReaders(t *testing.T) {
 		replica := startServer(t, "--server-id=2", "--skip-log-bin", "--partial-revokes=ON")
 		replica.Exec(t, fmt.Sprintf("CHANGE REPLICATION SOURCE TO SOURCE_HOST='%s', SOURCE_PORT=%s, SOURCE_USER='reader', SOURCE_PASSWORD='secret-1', GET_SOURCE_PUBLIC_KEY=1,"+
 			" SOURCE_AUTO_POSITION=1, SOURCE_HEARTBEAT_PERIOD=0.05; START REPLICA", host, port))
-		for i := n; i < len(list); i++ { // it hears that nothing is new, and then that something is
-			hear(t, &beats, 2)
+		for i := n; i < len(list); i++ { // alternate heartbeats and new transactions
+			awaitHeartbeats(t, &beats, 2)
 			switch i {
 			case n + 1:
 				l.Master()
 			case n + 2:
-				replica.Exec(t, "STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_AUTO_POSITION=0; START REPLICA") // from where it is
+				replica.Exec(t, "STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_AUTO_POSITION=0; START REPLICA") // resume by file and position
 			case n + 3:
 				replica.Exec(t, "STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_AUTO_POSITION=1; START REPLICA")
 			}
@@ -218,13 +218,15 @@ func TestRealReaders(t *testing.T) {
 			t.Fatalf("it waits for %v: %v, %v\n%s", all, late, err, replica.Log())
 		}
 		var here, there int64
-		if err := errors.Join(replica.DB.QueryRow("CHECKSUM TABLE d.t").Scan(new(string), &here), source.DB.QueryRow("CHECKSUM TABLE d.t").Scan(new(string), &there)); err != nil || here != there {
+		if err := errors.Join(replica.DB.QueryRow("CHECKSUM TABLE d.t").Scan(new(string), &here),
+			source.DB.QueryRow("CHECKSUM TABLE d.t").Scan(new(string), &there)); err != nil || here != there {
 			t.Errorf("the rows differ: %d, %d, %v", here, there, err)
 		}
 	})
 	t.Run("mysqlbinlog", func(t *testing.T) {
 		dir := t.TempDir()
-		cmd := mysqltest.Engine(t).Command(t.Context(), "mysqlbinlog", "--no-defaults", "--host="+host, "--port="+port, "--user=reader", "--password=secret-1", "--get-server-public-key", "--compression-algorithms=zstd",
+		cmd := mysqltest.Engine(t).Command(t.Context(), "mysqlbinlog", "--no-defaults", "--host="+host, "--port="+port, "--user=reader",
+			"--password=secret-1", "--get-server-public-key", "--compression-algorithms=zstd",
 			"--read-from-remote-server", "--raw", "--to-last-log", "--result-file="+dir+"/", "binlog.000001")
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)

@@ -11,15 +11,15 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// filePrefix is what the names of all files begin with.
+// filePrefix starts every file name.
 const filePrefix = "binlog."
 
-// fileName is the name of a file, as a server writes it.
+// fileName returns the name of a file in MySQL's format.
 func fileName(number uint64) string { return journal.FileName(number) }
 
-// parseFileName answers false for a name that no file has.
+// parseFileName returns the number in a file name, or false if the name is invalid.
 func parseFileName(name string) (uint64, bool) {
-	name = name[strings.LastIndexByte(name, '/')+1:] // some tools add the folder
+	name = name[strings.LastIndexByte(name, '/')+1:] // some tools include the directory
 	digits, ok := strings.CutPrefix(name, filePrefix)
 	n, err := strconv.ParseUint(digits, 10, 63)
 	return n, ok && err == nil && n > 0
@@ -27,27 +27,28 @@ func parseFileName(name string) (uint64, bool) {
 
 // Flags of a request.
 const (
-	flagNonBlock    = 1 << 0 // end where the log ends
+	flagNonBlock    = 1 << 0 // stop at the end of the log
 	flagHeartbeatV2 = 1 << 1 // the reader understands version 2 heartbeats
 )
 
-// request asks for a dump.
+// request is a parsed dump request.
 type request struct {
 	flags    uint16
 	serverID uint32
-	file     string        // the first one if it is empty
-	pos      uint64        // 4 and more
+	file     string        // empty means the first file
+	pos      uint64        // at least 4
 	executed *gtid.Set     // nil: by file and position
-	from     journal.Place // what file and pos come to
+	from     journal.Place // file and pos, resolved
 }
 
-// ends reports whether the dump ends where the log ends now. mysqlbinlog has no server id then.
+// ends reports whether the dump stops at the current end of the log. mysqlbinlog requests that by
+// sending server ID 0.
 func (r *request) ends() bool { return r.flags&flagNonBlock != 0 || r.serverID == 0 }
 
-// String is where the request wants to begin.
+// String describes the requested start position.
 func (r *request) String() string {
 	if r.executed != nil {
-		return "behind " + clip(r.executed.String())
+		return "after " + clip(r.executed.String())
 	}
 	return fmt.Sprintf("%s:%d", r.file, r.pos)
 }

@@ -14,45 +14,46 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Session is a client's session with the server, in which a command waits for its answer.
+// Session is a client's session with the server, in which a command awaits its response.
 type Session interface {
-	io.Writer // to the client, in packets
-	// Query has the server carry out a statement in the session. What it refuses is a
-	// *wire.Error. NULL reads as nil.
+	io.Writer // writes packets to the client
+	// Query executes a statement in the session. A server error is returned as a *wire.Error, and
+	// NULL as nil.
 	Query(sql string) (columns []string, rows [][][]byte, err error)
 	// Amend responds with the server's result of a statement, whose values pass through edit. If that
 	// changes one, the statement has the given warning.
 	Amend(sql string, edit func(string) string, warning string) error
-	// Stream says that the answer has no end of its own.
+	// Stream marks the response as an unbounded stream.
 	Stream()
-	// Capabilities are those that client and server have agreed on, and Status is the server's.
+	// Capabilities returns the negotiated capability flags, and Status the server status flags.
 	Capabilities() uint32
 	Status() uint16
-	// Port is the one that the client has come to.
+	// Port returns the port to which the client connected.
 	Port() uint16
 }
 
-// Options are what a Server needs.
+// Options configures a Server.
 type Options struct {
 	Journal *journal.Journal
-	// ServerVersion and ServerID stand in the events that are made here.
+	// ServerVersion and ServerID are used in generated events.
 	ServerVersion string
 	ServerID      uint32
-	// Agent is the account of the agent at its server, without the host. It is in no log.
+	// Agent is the user name of the agent's MySQL account, which is not in the log.
 	Agent string
-	// CaughtUp returns the instance that the journal must have followed before a reader can be
-	// told that it is ahead of the log, and false when that is not known yet.
+	// CaughtUp returns the instance that the journal must have processed before a reader can be
+	// told that it is ahead of the log. It returns false if that is not known yet.
 	CaughtUp func() (paxos.Instance, bool)
 	// FormerSource returns the server that the cluster was migrated from, or nil. It may be nil.
 	FormerSource func() *FormerSource
 	// SettleGTIDs, if set, precedes a query of the server's GTID set.
 	SettleGTIDs func(ctx context.Context) error
-	// Patience is how long a reader that is ahead of this member's log waits for it; 0 is the default.
+	// Patience is how long a reader that is ahead of this member waits for the log to catch up.
+	// Zero selects the default.
 	Patience time.Duration
 	Logger   *slog.Logger
 }
 
-// Server answers readers of the binary log. It is safe for concurrent use.
+// Server serves binary log readers. It is safe for concurrent use.
 type Server struct {
 	o       Options
 	readers readers
@@ -61,42 +62,42 @@ type Server struct {
 // New returns a server.
 func New(o Options) *Server {
 	if o.Patience == 0 {
-		o.Patience = patience
+		o.Patience = defaultCatchUpTimeout
 	}
 	return &Server{o: o}
 }
 
-// Errors that end a dump, with what the reader is told in place of an error of this program.
+// Errors that end a dump. They are sent to the reader as MySQL errors.
 var (
-	errRequest = errors.New("the request for a dump cannot be read")
-	errBetween = errors.New("the position is not the beginning of an event")
+	errRequest  = errors.New("the request for a dump cannot be read")
+	errMidEvent = errors.New("the position is not the beginning of an event")
 )
 
-// refusal is an error that the client is told.
+// refusal returns a MySQL error for the client.
 func refusal(code uint16, state, format string, args ...any) *wire.Error {
 	return &wire.Error{Code: code, State: state, Message: fmt.Sprintf(format, args...)}
 }
 
-// Codes of errors, as the server has them.
+// MySQL error codes.
 const (
 	codeFatal      = 1236 // ER_SOURCE_FATAL_ERROR_READING_BINLOG: replicas stop
-	codeAgain      = 1105 // ER_UNKNOWN_ERROR: replicas try again
+	codeRetry      = 1105 // ER_UNKNOWN_ERROR: replicas try again
 	codeDenied     = 1227 // ER_SPECIFIC_ACCESS_DENIED_ERROR
 	codeSyntax     = 1064 // ER_PARSE_ERROR
 	codeShow       = 1220 // ER_ERROR_WHEN_EXECUTING_COMMAND
-	codeNoPrepared = 1295 // ER_UNSUPPORTED_PS: clients send the statement as text then
+	codeNoPrepared = 1295 // ER_UNSUPPORTED_PS: clients fall back to the text protocol
 
 	stateGeneral = "HY000"
 	stateDenied  = "42000"
 )
 
-// fatal is a refusal at which a replica stops.
+// fatal returns an error that stops a replica.
 func fatal(format string, args ...any) *wire.Error {
 	return refusal(codeFatal, stateGeneral, format, args...)
 }
 
-// Takes reports whether a command is answered here: its first byte, and the beginning of what is
-// behind it.
+// Takes reports whether this package handles a command, given its command byte and a prefix of its
+// argument.
 func (s *Server) Takes(command byte, argument []byte) bool {
 	switch command {
 	case wire.ComBinlogDump, wire.ComBinlogDumpGTID, wire.ComRegisterReplica:
@@ -107,8 +108,9 @@ func (s *Server) Takes(command byte, argument []byte) bool {
 	return false
 }
 
-// takesStatement leaves to the server what it answers as well: the rights of an account and its own
-// variable, in a prepared statement or among others.
+// takesStatement reports whether a statement is handled here. Statements that mysqld can also
+// answer, such as SHOW GRANTS and variable queries, are left to it if they are prepared or combined
+// with others.
 func (s *Server) takesStatement(st statement, command byte) bool {
 	switch st.kind {
 	case statementOther:
@@ -123,7 +125,8 @@ func (s *Server) takesStatement(st statement, command byte) bool {
 	return true
 }
 
-// Answer answers a command that Takes has named. An error other than a refusal ends the session.
+// Answer handles a command that Takes accepted. It sends MySQL errors to the client, and returns
+// other errors, which end the session.
 func (s *Server) Answer(ctx context.Context, x Session, command byte, argument []byte) error {
 	err := s.answer(ctx, x, command, argument)
 	var refused *wire.Error
@@ -131,7 +134,7 @@ func (s *Server) Answer(ctx context.Context, x Session, command byte, argument [
 		return err
 	}
 	seq := byte(1)
-	var begun *begunError
+	var begun *midResponseError
 	if errors.As(err, &begun) {
 		seq = begun.seq
 	}
@@ -158,8 +161,8 @@ func (s *Server) answer(ctx context.Context, x Session, command byte, argument [
 	return s.dump(ctx, x, r)
 }
 
-// readPrivilege is what GRANT REPLICATION SLAVE gives to clients; see package rewrite. The server
-// does not let them read its own binary log with it.
+// readPrivilege is the privilege that clients actually get from GRANT REPLICATION SLAVE; see
+// package rewrite. It does not allow reading mysqld's own binary log.
 const readPrivilege = "GROUP_REPLICATION_STREAM"
 
 // mayRead asks the server whether the session may read the binary log.
@@ -170,7 +173,7 @@ func mayRead(x Session) error {
 	}
 	for _, row := range grants {
 		privileges, _, all := strings.Cut(string(row[0]), " ON *.* TO ")
-		if !all || strings.ContainsAny(privileges, "`'\"") { // a role, or privileges on less
+		if !all || strings.ContainsAny(privileges, "`'\"") { // a role, or a grant that is not global
 			continue
 		}
 		for p := range strings.SplitSeq(strings.TrimPrefix(privileges, "GRANT "), ",") {

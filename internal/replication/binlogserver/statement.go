@@ -26,16 +26,16 @@ const (
 	statementSnapshot
 )
 
-// statement is one that is answered here.
+// statement is a statement that this package handles.
 type statement struct {
 	kind   statementKind
-	rest   sqltext.Tokens // what follows the words that name it, without final semicolons
-	column string         // what a SELECT calls its column
+	rest   sqltext.Tokens // the tokens after its keywords, without final semicolons
+	column string         // the column name of a SELECT
 }
 
-// beginnings are the words that name the statements. Releases of MySQL before 8.4 have the names
-// with MASTER only, and some tools try nothing else.
-var beginnings = []struct {
+// statementPrefixes lists the keywords that identify each statement. MySQL before 8.4 has only the
+// forms with MASTER, and some tools use nothing else.
+var statementPrefixes = []struct {
 	words []string
 	kind  statementKind
 }{
@@ -62,10 +62,10 @@ func mayBeStatement(text []byte) bool {
 	if t.Is("select") {
 		t = l.Next()
 	}
-	return t.Is("show", "@@") || t.To() == peek // the second case is undecided
+	return t.Is("show", "@@") || t.To() == peek // in the second case the prefix is too short to decide
 }
 
-// maxTokens is more than any of the statements has.
+// maxTokens exceeds the length of any handled statement.
 const maxTokens = 1024
 
 // parseStatement classifies a statement, or its beginning.
@@ -80,7 +80,7 @@ func parseStatement(text string) statement {
 	for s.Is(len(s)-1, ";") {
 		s = s[:len(s)-1]
 	}
-	for _, b := range beginnings {
+	for _, b := range statementPrefixes {
 		if n := len(b.words); s.Match(0, b.words...) {
 			return statement{kind: b.kind, rest: s[n:], column: text[s[1].From:s[n-1].To()]}
 		}
@@ -96,12 +96,12 @@ func parseStatement(text string) statement {
 // of their snapshot. The status variable with its GTID set is valid in a cluster.
 var snapshotPattern = regexp.MustCompile(`(?i)^binlog\\?_snapshot(\\?_)?(%|file|position)$`)
 
-// alone reports that no other statement follows.
+// alone reports whether no other statement follows.
 func (s statement) alone() bool { return s.rest.Find(0, ";") < 0 }
 
-// selection is what SHOW BINLOG EVENTS is to show.
+// selection holds the clauses of SHOW BINLOG EVENTS.
 type selection struct {
-	file        string // the first one if it is empty
+	file        string // empty means the first file
 	from        uint64
 	skip, limit uint64
 }

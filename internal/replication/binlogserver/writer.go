@@ -9,20 +9,21 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// sendBuffer is how much is gathered for one write to a reader, in bytes.
+// sendBuffer is the size of the write buffer for a reader, in bytes.
 const sendBuffer = 128 << 10
 
-// eventWriter packs events into packets, and gives each the position that it has in the cluster's
-// binlog. Events may come in pieces of any size, and one of any size needs no memory here.
+// eventWriter packs events into packets, and rewrites their positions to those in the cluster's
+// binlog. Events may arrive in fragments of any size, and are streamed, so memory use does not
+// depend on their size.
 type eventWriter struct {
 	packets wire.PacketWriter
-	prefix  []byte // in front of each event: the header of semi-sync, or nothing
+	prefix  []byte // precedes each event: the semi-sync header, or empty
 	pos     uint64 // of the next event in its file
-	from    uint64 // events in front of this position are left out
+	from    uint64 // events before this position are skipped
 
 	split   binlog.Splitter
-	drop    bool   // the event is left out
-	sum     uint32 // what has to be XORed to the event's checksum
+	drop    bool   // the current event is skipped
+	sum     uint32 // XOR correction for the event's checksum
 	scratch [binlog.ChecksumSize]byte
 }
 
@@ -38,7 +39,7 @@ func (o *eventWriter) begin(h binlog.Header, head []byte) error {
 	o.pos += uint64(h.Size)
 	if o.drop = at < o.from; o.drop {
 		if o.pos > o.from {
-			return errBetween
+			return errMidEvent
 		}
 		return nil
 	}
@@ -52,7 +53,7 @@ func (o *eventWriter) begin(h binlog.Header, head []byte) error {
 	return o.write(head)
 }
 
-// body writes the event's next bytes; those of its checksum are changed.
+// body writes the event's next bytes, correcting those of its checksum.
 func (o *eventWriter) body(b []byte) error {
 	if o.drop {
 		return nil
@@ -71,7 +72,8 @@ func (o *eventWriter) body(b []byte) error {
 	return o.write(o.scratch[:len(b)-rest])
 }
 
-// event writes an event that is made here. It stands in no file, or is as it stands there.
+// event writes a generated event unchanged. It either has no file position or already has the right
+// one.
 func (o *eventWriter) event(b []byte) error {
 	if err := o.open(len(b)); err != nil {
 		return err

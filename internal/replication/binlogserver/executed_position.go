@@ -1,0 +1,67 @@
+package binlogserver
+
+import (
+	"context"
+	"errors"
+
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/replication/entry"
+	"github.com/phxsql/phxsql/internal/replication/journal"
+)
+
+// executedPosition is the binlog position just before the first transaction that a server lacks. A
+// client that copies the server's tables and then reads from this position misses nothing, even if
+// the server lags.
+type executedPosition struct {
+	executed *gtid.Set
+	at       journal.Place
+}
+
+// findExecutedPosition returns the position of the session's server.
+func (s *Server) findExecutedPosition(ctx context.Context, x Session) (executedPosition, error) {
+	if s.o.SettleGTIDs != nil {
+		if err := s.o.SettleGTIDs(ctx); err != nil {
+			return executedPosition{}, err
+		}
+	}
+	_, rows, err := x.Query("SELECT @@GLOBAL.gtid_executed")
+	if err != nil {
+		return executedPosition{}, err
+	}
+	if len(rows) != 1 || len(rows[0]) != 1 {
+		return executedPosition{}, errors.New("ask what the server has executed: unexpected answer")
+	}
+	r := executedPosition{}
+	if r.executed, err = gtid.ParseSet(string(rows[0][0])); err != nil {
+		return r, err
+	}
+	from, err := s.o.Journal.ReadBehind(r.executed)
+	if err != nil {
+		return r, refusal(codeShow, stateGeneral, "Error when executing command SHOW BINARY LOG STATUS: %v; try again", err)
+	}
+	f := from.Files()
+	r.at = journal.Place{File: f.Number, Pos: f.End}
+	if err := from.Read(ctx, &r); err != nil && !errors.Is(err, errStop) {
+		return r, err
+	}
+	return r, nil
+}
+
+// File implements journal.Visitor. The position moves to a new file only with its first
+// transaction.
+func (r *executedPosition) File(journal.Files) error { return nil }
+
+// Transaction implements journal.Visitor.
+func (r *executedPosition) Transaction(t *entry.Txn, at journal.Place) (bool, error) {
+	if !r.executed.Contains(t.GTID) {
+		return false, errStop
+	}
+	r.at = journal.Place{File: at.File, Pos: at.Pos + t.Size}
+	return false, nil
+}
+
+// Events is not called: no events are wanted.
+func (r *executedPosition) Events([]byte) error { return nil }
+
+// Committed implements journal.Visitor.
+func (r *executedPosition) Committed(*entry.Txn) error { return nil }
