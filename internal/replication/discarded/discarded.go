@@ -2,12 +2,12 @@
 // chosen. The restart procedure deletes them; this package keeps a copy and records whether any of
 // them had been acknowledged.
 //
-// Before the server starts, its latest binary log is hard-linked into the directory, with a Life
+// Before the server starts, its latest binary log is hard-linked into the directory, with an Origin
 // that identifies the server run. Once the node has caught up with the replicated log, Judge
 // compares the two, drops the chosen transactions and keeps the rest in a subdirectory:
 //
 //	discarded/1-binlog.000007           hard link, not yet checked
-//	discarded/1-binlog.000007.life      its Life, as JSON
+//	discarded/1-binlog.000007.life      its Origin, as JSON
 //	discarded/2026-11-22T20.01.02-2/    checked
 //	    tail.binlog                     the transactions, readable by mysqlbinlog
 //	    evidence.json                   the result of the check
@@ -26,21 +26,21 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 )
 
-// Txn is a whole transaction of a binary log and where it stands.
+// Txn is a complete transaction of a binary log and its position.
 type Txn struct {
 	GTID       gtid.GTID
 	Start, End int64 // offsets in the file
 }
 
-// The largest GTID event and the largest transaction that are believed.
+// Sanity limits for the size of a GTID event and of a transaction.
 const (
 	maxGTIDEvent = 4 << 10
 	maxTxn       = 1 << 50
 )
 
-// Scan calls f for every whole transaction of a binary log, in order, and returns
-// how long the head of the file is: everything before the first transaction. A file
-// that ends within something, or holds what is no event, ends there.
+// Scan calls f for every complete transaction of a binary log, in order, and returns the size of
+// the file header, which is everything before the first transaction. It stops without an error at
+// truncated or malformed data.
 func Scan(r io.Reader, f func(Txn) error) (head int64, err error) {
 	s := scanner{r: bufio.NewReaderSize(r, 1<<20)}
 	magic := make([]byte, binlog.MagicSize)
@@ -75,7 +75,7 @@ type scanner struct {
 	any bool // a transaction was found
 }
 
-// next passes one event, or the whole transaction that begins there.
+// next consumes one event, or the whole transaction that it starts.
 func (s *scanner) next() (t Txn, found bool, err error) {
 	b, err := s.r.Peek(binlog.HeaderSize)
 	if err != nil {
@@ -115,31 +115,31 @@ func (s *scanner) next() (t Txn, found bool, err error) {
 	return t, found, nil
 }
 
-// Judgement is what a binary log holds beyond the log that was chosen.
+// Comparison describes the transactions of a binary log that were not chosen.
 type Judgement struct {
-	Head   int64     // size of the file's head
-	From   int64     // where the first transaction that was not chosen begins; 0: there is none
-	To     int64     // where the last one ends
-	Set    *gtid.Set // of those that were not chosen
-	Count  uint64    // of those
-	Chosen uint64    // of all others
-	// InEngine are those of the set that the server holds, BeforeAck those that stand
-	// before the acknowledged position.
+	Head   int64     // size of the file header
+	From   int64     // start of the first unchosen transaction; 0 if there is none
+	To     int64     // end of the last one
+	Set    *gtid.Set // the unchosen transactions
+	Count  uint64    // their number
+	Chosen uint64    // number of chosen transactions
+	// InEngine is the number of unchosen transactions that the server has executed, and BeforeAck
+	// the number before the acknowledged position.
 	InEngine, BeforeAck uint64
 }
 
-// Known is what a binary log is compared with.
+// Known is the state against which a binary log is compared.
 type Known struct {
-	Log    *gtid.Set // everything that is in the log and counts
-	Engine *gtid.Set // everything that the server holds; nil: not known
-	Acked  int64     // everything before it in the file was acknowledged; 0: not known
+	Log    *gtid.Set // all valid transactions in the replicated log
+	Engine *gtid.Set // the server's executed set; nil if unknown
+	Acked  int64     // file offset up to which everything was acknowledged; 0 if unknown
 }
 
-// Judge compares a binary log with what is known. Most often what was not chosen is the
-// end of the file. But a transaction may be chosen behind one that was not: a leader in
-// between had something else chosen at the instance of the latter, and a later one found
-// the former. No client was told of either, and neither could see what the other did: both
-// waited in their COMMIT.
+// Judge compares a binary log with the known state. The unchosen transactions are usually at the
+// end of the file, but a chosen transaction can follow an unchosen one. That happens if an
+// intermediate leader chose another value at the instance of the first, and a later leader
+// recovered the second. Neither was acknowledged to a client, and neither could see the other's
+// changes, because both were waiting in COMMIT.
 func Judge(r io.Reader, k Known) (Judgement, error) {
 	j := Judgement{Set: &gtid.Set{}}
 	head, err := Scan(r, func(t Txn) error {

@@ -14,7 +14,7 @@ import (
 
 var noon = time.Date(2026, 11, 22, 12, 0, 0, 0, time.UTC)
 
-// mixed is a server's own file.
+// mixed is a binary log written by a real server.
 const mixed = "../../mysql/binlog/testdata/mixed-9.7.4.binlog"
 
 func txid(n int64) gtid.GTID {
@@ -29,7 +29,7 @@ func set(first, last int64) *gtid.Set {
 	return s
 }
 
-// file makes a binary log of n transactions with bodies of a size.
+// file returns a binary log of n transactions with bodies of the given size.
 func file(n int64, size int) []byte {
 	b := binlog.RestartFile("9.7.4", 1, noon)
 	for g := int64(1); g <= n; g++ {
@@ -38,7 +38,7 @@ func file(n int64, size int) []byte {
 			h := binlog.Header{Timestamp: 1, Type: binlog.Query, ServerID: 1}
 			return binlog.AppendEvent(nil, h, make([]byte, size), uint32(at))
 		}
-		for range 3 { // the length counts its own length
+		for range 3 { // the length includes its own variable-size encoding
 			t.Length = uint64(len(binlog.AppendGTID(nil, t, 1, noon, 0)) + len(event(0)))
 		}
 		b = binlog.AppendGTID(b, t, 1, noon, uint32(len(b)))
@@ -47,7 +47,7 @@ func file(n int64, size int) []byte {
 	return b
 }
 
-func TestScanReadsAServersFile(t *testing.T) {
+func TestScanReadsRealBinlog(t *testing.T) {
 	b, err := os.ReadFile(mixed)
 	if err != nil {
 		t.Fatal(err)
@@ -71,8 +71,8 @@ func TestScanReadsAServersFile(t *testing.T) {
 	}
 }
 
-// What is taken back need not be the end of a binary log: behind a gap that a short reign of another
-// leader left, transactions may be chosen all the same.
+// The discarded transactions need not be at the end of a binary log. Transactions can be chosen
+// after a gap left by a short-lived leader.
 func TestJudge(t *testing.T) {
 	b := file(10, 30)
 	var ends []int64
@@ -109,7 +109,7 @@ func TestJudge(t *testing.T) {
 	}
 }
 
-func TestFolderKeepsWhatWasNotChosen(t *testing.T) {
+func TestFolderKeepsUnchosenTransactions(t *testing.T) {
 	f := Folder{Dir: filepath.Join(t.TempDir(), "discarded")}
 	name := filepath.Join(t.TempDir(), "binlog.000007")
 	whole := file(10, 30)
@@ -118,7 +118,7 @@ func TestFolderKeepsWhatWasNotChosen(t *testing.T) {
 	if err != nil || !took {
 		t.Fatal(took, err)
 	}
-	if err := os.Remove(name); err != nil { // as the restart recipe does
+	if err := os.Remove(name); err != nil { // as the restart procedure does
 		t.Fatal(err)
 	}
 	pending, err := f.Pending()
@@ -142,7 +142,7 @@ func TestFolderKeepsWhatWasNotChosen(t *testing.T) {
 	}
 }
 
-func TestFolderTakesNothingFromAFollower(t *testing.T) {
+func TestTakeIgnoresBinlogWithoutTransactions(t *testing.T) {
 	f := Folder{Dir: filepath.Join(t.TempDir(), "discarded")}
 	name := filepath.Join(t.TempDir(), "binlog.000007")
 	write(t, name, file(0, 0))
@@ -150,7 +150,7 @@ func TestFolderTakesNothingFromAFollower(t *testing.T) {
 		t.Error(took, err)
 	}
 	if _, err := os.Stat(f.Dir); err == nil {
-		t.Error("a folder was made for nothing")
+		t.Error("the directory was created unnecessarily")
 	}
 }
 

@@ -12,62 +12,61 @@ import (
 	"time"
 )
 
-// The limits of the folder.
+// Limits of the directory.
 const (
-	MaxOne     = 64 << 20  // bytes of transactions of one binary log; what follows is not kept
-	MaxAll     = 256 << 20 // bytes of all that is judged; the oldest goes
-	MaxFolders = 20        // judged binary logs; the oldest goes
-	maxPending = 8         // binary logs that wait to be judged; the oldest goes
-	maxGTIDs   = 64 << 10  // bytes of a GTID set in the judgement's file
+	MaxOne     = 64 << 20  // bytes of transactions per binary log; the rest is not kept
+	MaxAll     = 256 << 20 // total bytes of checked files; the oldest are removed
+	MaxFolders = 20        // checked binary logs; the oldest are removed
+	maxPending = 8         // unchecked binary logs; the oldest are removed
+	maxGTIDs   = 64 << 10  // bytes of a GTID set in the evidence file
 )
 
-// The names in a folder.
+// File names in the directory.
 const (
 	lifeExt      = ".life"
 	tailName     = "tail.binlog"
 	evidenceName = "evidence.json"
 )
 
-// Life says whose a binary log is.
+// Origin identifies the server run that wrote a binary log.
 type Life struct {
 	File  string    `json:"file"` // its name in the data directory
 	Taken time.Time `json:"taken"`
-	Epoch uint64    `json:"epoch"` // the newest in which this node was the master; 0: not known
-	// Acked is the offset in the file before which everything was acknowledged; 0: not
-	// known.
+	Epoch uint64    `json:"epoch"` // the latest epoch in which this node was the master; 0 if unknown
+	// Acked is the file offset up to which everything was acknowledged, or 0 if it is unknown.
 	Acked int64 `json:"acked"`
 }
 
-// Pending is a binary log that waits to be judged.
+// Pending is a binary log that has not been checked yet.
 type Pending struct {
 	Life
 	path string
 }
 
-// Kept is what is written beside what is kept.
+// Kept is the content of the evidence file that accompanies the preserved transactions.
 type Kept struct {
 	Life
 	Judged    time.Time `json:"judged"`
-	Through   uint64    `json:"through"` // the instance through which the log was known
+	Through   uint64    `json:"through"` // the last log instance known at the time of the check
 	Count     uint64    `json:"count"`
 	GTIDs     string    `json:"gtids"`
 	Chosen    uint64    `json:"chosen"`
 	InEngine  uint64    `json:"in_engine"`
 	BeforeAck uint64    `json:"before_ack"`
-	Bytes     int64     `json:"bytes"` // of the transactions in the file
-	Cut       bool      `json:"cut"`   // the file does not hold all of them
-	Read      string    `json:"read"`  // how to read it
+	Bytes     int64     `json:"bytes"` // size of the preserved transactions
+	Cut       bool      `json:"cut"`   // the file was truncated at MaxOne
+	Read      string    `json:"read"`  // the command that displays the file
 }
 
-// Folder is where evidence lies. Its methods are for one goroutine at a time, and
-// Take may run beside the others.
+// Folder is the directory of preserved binary logs. Its methods must not be called concurrently,
+// except that Take may run concurrently with the others.
 type Folder struct{ Dir string }
 
 // errFound ends a scan.
 var errFound = errors.New("found")
 
-// Take gives a binary log a second name in the folder, if it holds transactions. It
-// reports whether it did. The file may be removed then.
+// Take hard-links a binary log into the directory if it contains transactions, and reports whether
+// it did. The original may then be removed.
 func (f Folder) Take(file string, l Life) (bool, error) {
 	r, err := os.Open(file)
 	if err != nil {
@@ -97,8 +96,8 @@ func (f Folder) Take(file string, l Life) (bool, error) {
 	return true, nil
 }
 
-// Pending returns what waits to be judged, the oldest first, and drops what is too
-// much.
+// Pending returns the unchecked binary logs, oldest first. It removes the oldest ones beyond the
+// limit.
 func (f Folder) Pending() ([]Pending, error) {
 	names, err := f.names(func(name string) bool { return strings.HasSuffix(name, lifeExt) })
 	if err != nil {
@@ -112,7 +111,7 @@ func (f Folder) Pending() ([]Pending, error) {
 			err = json.Unmarshal(text, &p.Life)
 		}
 		if _, serr := os.Stat(p.path); err != nil || serr != nil {
-			_ = p.drop() // interrupted while it was taken
+			_ = p.drop() // left by an interrupted Take
 			continue
 		}
 		list = append(list, p)
@@ -127,8 +126,7 @@ func (f Folder) Pending() ([]Pending, error) {
 
 func (p Pending) drop() error { return errors.Join(os.Remove(p.path+lifeExt), os.RemoveAll(p.path)) }
 
-// names lists the folder's own names that are wanted, ascending; none if there is no
-// folder.
+// names lists the matching directory entries in ascending order. A missing directory has none.
 func (f Folder) names(want func(string) bool) ([]string, error) {
 	entries, err := os.ReadDir(f.Dir)
 	if errors.Is(err, os.ErrNotExist) {
@@ -146,8 +144,8 @@ func (f Folder) names(want func(string) bool) ([]string, error) {
 	return names, nil
 }
 
-// Judge compares a binary log with what is known, keeps what was not chosen as a
-// folder, whose path it returns, and drops the rest. Path is empty if all was chosen.
+// Judge checks a pending binary log. It preserves the unchosen transactions in a subdirectory,
+// whose path it returns, and removes the rest. The path is empty if all were chosen.
 func (f Folder) Judge(p Pending, known Known, through uint64, now time.Time) (k Kept, path string, err error) {
 	r, err := os.Open(p.path)
 	if err != nil {
@@ -184,8 +182,8 @@ func (f Folder) Judge(p Pending, known Known, through uint64, now time.Time) (k 
 	return k, path, errors.Join(p.drop(), f.prune())
 }
 
-// writeTail writes the head of a binary log and its transactions from j.From on, as
-// many whole ones as the limit allows, and returns their size.
+// writeTail writes the header of a binary log, followed by as many complete transactions from
+// j.From as the limit allows. It returns their size.
 func writeTail(r *os.File, path string, j Judgement) (int64, error) {
 	end := j.From
 	if _, err := r.Seek(0, io.SeekStart); err != nil {
@@ -214,7 +212,7 @@ func writeTail(r *os.File, path string, j Judgement) (int64, error) {
 	return end - j.From, errors.Join(err, w.Sync(), w.Close())
 }
 
-// prune removes the oldest beyond the limits.
+// prune removes the oldest subdirectories that exceed the limits.
 func (f Folder) prune() error {
 	names, err := f.names(func(name string) bool {
 		_, err := os.Stat(filepath.Join(f.Dir, name, evidenceName))
