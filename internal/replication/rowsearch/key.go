@@ -63,7 +63,7 @@ func similar(shown, wanted string) bool {
 			}
 		}
 	}
-	return strings.EqualFold(unaccented(loosely(shown)), unaccented(loosely(wanted)))
+	return strings.EqualFold(unaccented(normalize(shown)), unaccented(normalize(wanted)))
 }
 
 func unaccented(text string) string {
@@ -75,8 +75,8 @@ func unaccented(text string) string {
 	}, norm.NFD.String(text))
 }
 
-// loosely removes trailing spaces, leading zeros and the trailing zeros of a fraction.
-func loosely(text string) string {
+// normalize removes trailing spaces, leading zeros and the trailing zeros of a fraction.
+func normalize(text string) string {
 	text = strings.TrimRight(text, " ")
 	if strings.Contains(text, ".") {
 		text = strings.TrimSuffix(strings.TrimRight(text, "0"), ".")

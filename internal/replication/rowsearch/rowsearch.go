@@ -46,8 +46,8 @@ type Found struct {
 	Note string
 }
 
-// errAll ends the search when all selected transactions have been found.
-var errAll = errors.New("all transactions are found")
+// errAllFound ends the search when all selected transactions have been found.
+var errAllFound = errors.New("all transactions are found")
 
 // Search calls f for each result, in log order. It returns the transactions of the query that the
 // log does not have.
@@ -58,7 +58,7 @@ func Search(ctx context.Context, j *journal.Journal, q Query, f func(Found) erro
 	}
 	s := newSearch(q, f, q.GTIDs.Empty() && isTrimmed(j))
 	defer s.decoder.Close()
-	if err := r.Read(ctx, s); err != nil && !errors.Is(err, errAll) {
+	if err := r.Read(ctx, s); err != nil && !errors.Is(err, errAllFound) {
 		return nil, err
 	}
 	if s.trimmed {
@@ -83,7 +83,7 @@ type search struct {
 	trimmed   bool            // the log is trimmed, and its first transaction has not been seen
 	current   Found           // GTID and commit time of the current transaction
 	xid       string          // of the current transaction
-	undecided map[string]bool // XA transactions whose rows were reported, until their outcome is
+	undecided map[string]bool // XA transactions with reported rows, until their outcome is reported
 	failed    error           // returned by f
 	noted     map[string]bool
 }
@@ -139,7 +139,7 @@ func (s *search) Committed(t *entry.Txn) error {
 	one := &gtid.Set{}
 	one.Add(t.GTID)
 	if s.missing.Subtract(one); s.missing.Empty() {
-		return errAll
+		return errAllFound
 	}
 	return nil
 }

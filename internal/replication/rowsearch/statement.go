@@ -25,8 +25,8 @@ type Effect struct {
 // Statement is a tokenized statement from the log.
 type Statement struct {
 	schema string
-	// readings holds the tokens for each sql_mode that can make a difference.
-	readings []sqltext.Tokens
+	// tokenizations holds the tokens for each sql_mode that can affect the result.
+	tokenizations []sqltext.Tokens
 }
 
 // ParseStatement tokenizes a statement that ran with the given default schema.
@@ -37,7 +37,7 @@ func ParseStatement(schema, text string) Statement {
 	}
 	s := Statement{schema: schema}
 	for _, mode := range modes {
-		s.readings = append(s.readings, sqltext.Tokenize(text, mode))
+		s.tokenizations = append(s.tokenizations, sqltext.Tokenize(text, mode))
 	}
 	return s
 }
@@ -52,7 +52,7 @@ func MayName(written, name string) bool {
 // doubt, it reports an effect.
 func (s Statement) EffectOn(schema, table string) Effect {
 	var e Effect
-	for _, tokens := range s.readings {
+	for _, tokens := range s.tokenizations {
 		object := tokens.Object()
 		if tokens.Is(0, "drop") && tokens.Is(object, "database", "schema") {
 			if table == "" || slices.ContainsFunc(tokens.From(object+1), func(t sqltext.Token) bool { return MayName(t.Value(), schema) }) {
