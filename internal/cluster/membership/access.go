@@ -41,7 +41,8 @@ func (t *TokenService) createAccess(ctx context.Context, req api.TokenRequest) (
 	}
 	secret := rand.Text()
 	var r tokenRecord
-	err := t.o.Peers.CallLeader(ctx, callAddAccess, addTokenRequest{Hash: hashToken(secret), Role: req.Role, Name: req.Name, Lifetime: req.Lifetime, By: req.By}, &r)
+	err := t.o.Peers.CallLeader(ctx, callAddAccess,
+		addTokenRequest{Hash: hashToken(secret), Role: req.Role, Name: req.Name, Lifetime: req.Lifetime, By: req.By}, &r)
 	if err != nil {
 		return api.TokenResult{}, explainOldLeader(err)
 	}
@@ -104,7 +105,8 @@ func bearer(s *journal.Settings, secret string, now time.Time) (api.Caller, erro
 			"it was revoked or expired more than a week ago, or it has not reached this node yet: see 'phxsql token list'")
 	}
 	if state := r.state(now); state != api.TokenValid {
-		return api.Caller{}, api.Unauthenticated("token_"+state, fmt.Sprintf("the token %q is %s", r.Name, state), "create a new one: phxsql token create --role "+r.Role)
+		return api.Caller{}, api.Unauthenticated("token_"+state, fmt.Sprintf("the token %q is %s", r.Name, state),
+			"create a new one: phxsql token create --role "+r.Role)
 	}
 	return api.Caller{Name: "token " + r.Name, Role: api.AccessOf(r.Role)}, nil
 }

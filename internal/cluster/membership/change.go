@@ -150,7 +150,8 @@ func (s *Service) invite(ctx context.Context, ms paxos.Members, req api.AddReque
 			"it must be running with this cluster's secret; check that the members can reach its peer address").Because(err)
 	}
 	if ans.Cluster != "" && ans.Cluster != ms.Cluster {
-		return ans, api.Refused("other_cluster", fmt.Sprintf("node %d belongs to cluster %s", req.ID, ans.Cluster), "give it an empty data directory if its data is not needed")
+		return ans, api.Refused("other_cluster", fmt.Sprintf("node %d belongs to cluster %s", req.ID, ans.Cluster),
+			"give it an empty data directory if its data is not needed")
 	}
 	return ans, nil
 }

@@ -10,9 +10,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// A member that an operator has moved introduces itself with its new address and a higher count of
-// moves. The others connect to it there at once, and the leader commits the address. From then on
-// its former data directory is refused.
+// After an operator has moved a member, it announces its new address and a higher move count in its
+// handshake. The other members connect to that address immediately, and the leader commits it. From
+// then on the member's former data directory is rejected.
 
 // move is the address that a member has after a number of moves.
 type move struct {

@@ -53,7 +53,8 @@ func CheckNew(cfg config.Config) error {
 	if blank, err := datadir.Blank(dir); err != nil || blank {
 		return err
 	}
-	return hint.Add(fmt.Errorf("join: %s contains the log of an existing node", dir), "set node.data_dir to a new directory, and node.id to an ID that was never used")
+	return hint.Add(fmt.Errorf("join: %s contains the log of an existing node", dir),
+		"set node.data_dir to a new directory, and node.id to an ID that was never used")
 }
 
 func writeJoin(dir string, j Join) error {
