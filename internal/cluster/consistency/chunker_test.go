@@ -243,7 +243,8 @@ func roundsFollowTheRate(t *testing.T, conn *sql.Conn) {
 		chunks, err := (&roundBuilder{pass: p, maxWork: c.work}).build(t.Context())
 		text, encodeErr := (&Round{ID: "x", Pieces: chunks}).Encode()
 		_, decodeErr := DecodeRound(text)
-		if err := errors.Join(err, encodeErr, decodeErr); err != nil || len(chunks) == 0 || len(chunks) > c.round || (p.next == len(chunks)) != (c.round == MaxPieces) {
+		if err := errors.Join(err, encodeErr, decodeErr); err != nil || len(chunks) == 0 || len(chunks) > c.round ||
+			(p.next == len(chunks)) != (c.round == MaxPieces) {
 			t.Errorf("%+v: %d chunks of %d tables, %v", c, len(chunks), p.next, err)
 		}
 	}

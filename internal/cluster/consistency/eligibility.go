@@ -44,7 +44,7 @@ func (e *Eligibility) Differences(master bool) string {
 }
 
 // Authoritative notes that this member has become the master although its data differed. The tables
-// are compared on all other members, including those that return later. It returns at once.
+// are compared on all other members, including those that return later. It does not block.
 func (e *Eligibility) Authoritative() {
 	for _, f := range e.findings.remove(differs) {
 		if e.a.soon.Store(true); f.Table != allTables {

@@ -41,7 +41,9 @@ func TestFindingsLastUntilACleanRecheck(t *testing.T) {
 	if got := recheck(func() { a.Eligibility.findings.add(found) }); !strings.Contains(got, "s.T") {
 		t.Errorf("after a repair during the recheck: %q", got)
 	}
-	if got := recheck(func() { a.Eligibility.findings.renamed([]alteration{{table: Table{"s", "u"}, from: Table{"s", "t"}}}) }); !strings.Contains(got, "all tables") {
+	if got := recheck(func() {
+		a.Eligibility.findings.renamed([]alteration{{table: Table{"s", "u"}, from: Table{"s", "t"}}})
+	}); !strings.Contains(got, "all tables") {
 		t.Errorf("after a rename: %q", got)
 	}
 	recheck(func() {})

@@ -259,7 +259,8 @@ func rulesDetectChanges(t *testing.T, conn *sql.Conn) {
 
 // Rules read from the snapshot regardless of later statements, and do not block those statements.
 func rulesUseSnapshot(t *testing.T, conn, other *sql.Conn) {
-	for _, q := range []string{"CREATE DATABASE three", "CREATE TABLE three.t (v INT)", "CREATE TRIGGER three.g BEFORE INSERT ON three.t FOR EACH ROW SET NEW.v = 1",
+	for _, q := range []string{"CREATE DATABASE three", "CREATE TABLE three.t (v INT)",
+		"CREATE TRIGGER three.g BEFORE INSERT ON three.t FOR EACH ROW SET NEW.v = 1",
 		"CREATE PROCEDURE three.p() SELECT 1", "CREATE USER x", "GRANT EXECUTE ON PROCEDURE three.p TO x"} {
 		run(t, conn, q)
 	}

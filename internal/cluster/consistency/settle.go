@@ -70,7 +70,7 @@ func (a *Auditor) readyTarget(to paxos.NodeID) (paxos.NodeID, *api.Error) {
 }
 
 // Unverified returns a refusal if a member may hold other values than this master in an altered
-// table. It returns at once, and also while the master is handing over.
+// table. It does not block, even during a switchover.
 func (a *Auditor) Unverified(node paxos.NodeID) *api.Error {
 	what := a.altered.unverified(node)
 	if what == "" || !a.o.Settings().Enabled || !a.o.Readable() || a.o.State().Unproved {
