@@ -168,8 +168,10 @@ func awaitHeartbeats(t *testing.T, beats *atomic.Int64, n int64) {
 // A MySQL server and mysqlbinlog read the log as they would read that of a MySQL server.
 func TestRealReaders(t *testing.T) {
 	source := startServer(t, "--server-id=1", "--binlog-row-metadata=FULL", "--partial-revokes=ON")
-	source.Exec(t, "CREATE USER reader@localhost IDENTIFIED BY 'secret-1'; GRANT REPLICATION CLIENT, GROUP_REPLICATION_STREAM ON *.* TO reader@localhost; FLUSH LOGS")
-	source.Exec(t, "SET sql_log_bin = 0; CREATE USER phxsql_agent@localhost IDENTIFIED BY ''; GRANT ALL ON *.* TO phxsql_agent@localhost WITH GRANT OPTION; SET sql_log_bin = 1")
+	source.Exec(t,
+		"CREATE USER reader@localhost IDENTIFIED BY 'secret-1'; GRANT REPLICATION CLIENT, GROUP_REPLICATION_STREAM ON *.* TO reader@localhost; FLUSH LOGS")
+	source.Exec(t,
+		"SET sql_log_bin = 0; CREATE USER phxsql_agent@localhost IDENTIFIED BY ''; GRANT ALL ON *.* TO phxsql_agent@localhost WITH GRANT OPTION; SET sql_log_bin = 1")
 	agent := *source.Server
 	var err error
 	if agent.DB, err = sql.Open("mysql", "phxsql_agent@unix("+source.Socket+")/?multiStatements=true"); err != nil {
@@ -177,7 +179,8 @@ func TestRealReaders(t *testing.T) {
 	}
 	defer agent.DB.Close()
 	agent.Exec(t, "CREATE USER first IDENTIFIED BY 'secret-2'; GRANT SELECT, INSERT ON *.* TO first WITH GRANT OPTION; REVOKE INSERT ON mysql.* FROM first")
-	source.Exec(t, "CREATE DATABASE d; CREATE TABLE d.t (a INT PRIMARY KEY, b LONGTEXT); INSERT INTO d.t VALUES (1, 'one'), (2, 'two'), (3, REPEAT('x', 20000000))")
+	source.Exec(t,
+		"CREATE DATABASE d; CREATE TABLE d.t (a INT PRIMARY KEY, b LONGTEXT); INSERT INTO d.t VALUES (1, 'one'), (2, 'two'), (3, REPEAT('x', 20000000))")
 	source.Exec(t, "BEGIN; UPDATE d.t SET b = 'zwei' WHERE a = 2; DELETE FROM d.t WHERE a = 1; COMMIT; ALTER TABLE d.t ADD c INT DEFAULT 7")
 	l := binlogserver.NewLog()
 	l.Master()
@@ -195,8 +198,9 @@ func TestRealReaders(t *testing.T) {
 
 	t.Run("a MySQL replica", func(t *testing.T) {
 		replica := startServer(t, "--server-id=2", "--skip-log-bin", "--partial-revokes=ON")
-		replica.Exec(t, fmt.Sprintf("CHANGE REPLICATION SOURCE TO SOURCE_HOST='%s', SOURCE_PORT=%s, SOURCE_USER='reader', SOURCE_PASSWORD='secret-1', GET_SOURCE_PUBLIC_KEY=1,"+
-			" SOURCE_AUTO_POSITION=1, SOURCE_HEARTBEAT_PERIOD=0.05; START REPLICA", host, port))
+		replica.Exec(t, fmt.Sprintf(
+			"CHANGE REPLICATION SOURCE TO SOURCE_HOST='%s', SOURCE_PORT=%s, SOURCE_USER='reader', SOURCE_PASSWORD='secret-1', GET_SOURCE_PUBLIC_KEY=1,"+
+				" SOURCE_AUTO_POSITION=1, SOURCE_HEARTBEAT_PERIOD=0.05; START REPLICA", host, port))
 		for i := n; i < len(list); i++ { // alternate heartbeats and new transactions
 			awaitHeartbeats(t, &beats, 2)
 			switch i {
@@ -214,7 +218,8 @@ func TestRealReaders(t *testing.T) {
 		for _, x := range list {
 			all.Add(x.GTID)
 		}
-		if err := replica.DB.QueryRowContext(t.Context(), "SELECT WAIT_FOR_EXECUTED_GTID_SET(?, 100)", all.String()).Scan(&late); err != nil || late.Int64 != 0 || !late.Valid {
+		if err := replica.DB.QueryRowContext(t.Context(), "SELECT WAIT_FOR_EXECUTED_GTID_SET(?, 100)", all.String()).Scan(&late); err != nil ||
+			late.Int64 != 0 || !late.Valid {
 			t.Fatalf("it waits for %v: %v, %v\n%s", all, late, err, replica.Log())
 		}
 		var here, there int64
