@@ -150,7 +150,7 @@ func credentialsOf(c *config.Config) (*identity.Credentials, error) {
 		return nil, err
 	}
 	id := cmp.Or(c.Node.ID, 1) // with bootstrap.members, the node may have no ID yet
-	return secret.CredentialsUnder(id, identity.Terms{Lifetime: commandCertLifetime, Key: identity.KeyIn(c.Node.DataDir)})
+	return secret.CredentialsWith(id, identity.CertOptions{Lifetime: commandCertLifetime, Key: identity.KeyIn(c.Node.DataDir)})
 }
 
 // openWithToken returns a client that authenticates with a token. It needs neither a node's

@@ -113,7 +113,7 @@ func (o *importOptions) run(ctx context.Context, io stdio) error {
 	if err != nil {
 		return err
 	}
-	src, err := importer.OpenOld(ctx, source)
+	src, err := importer.OpenSource(ctx, source)
 	if err != nil {
 		return err
 	}
@@ -242,7 +242,7 @@ func (o *importOptions) facts(ctx context.Context, c *api.Client) (importer.Fact
 }
 
 // report prints the findings, and returns an error if one of them prevents the import.
-func (o *importOptions) report(ctx context.Context, io stdio, src *importer.Old, to *importer.Cluster, facts importer.Facts) error {
+func (o *importOptions) report(ctx context.Context, io stdio, src *importer.Source, to *importer.Cluster, facts importer.Facts) error {
 	r, err := importer.Check(ctx, src, to, facts)
 	if err != nil {
 		return err
@@ -255,7 +255,7 @@ func (o *importOptions) report(ctx context.Context, io stdio, src *importer.Old,
 	default:
 		renderReport(io.out, r)
 	}
-	stopped := r.Stopped(o.accept)
+	stopped := r.Blockers(o.accept)
 	if err != nil || len(stopped) == 0 {
 		return err
 	}
@@ -270,7 +270,7 @@ func (o *importOptions) report(ctx context.Context, io stdio, src *importer.Old,
 }
 
 // copy makes the initial copy.
-func (o *importOptions) copy(ctx context.Context, io stdio, src *importer.Old, to *importer.Cluster, done *importDone) error {
+func (o *importOptions) copy(ctx context.Context, io stdio, src *importer.Source, to *importer.Cluster, done *importDone) error {
 	began := time.Now()
 	var err error
 	done.Result, err = importer.Copy(ctx, src, to, importer.Options{
@@ -309,7 +309,7 @@ func checkMembers(ctx context.Context, io stdio, c *api.Client) error {
 }
 
 // followRestored starts replication at the position of the restored data.
-func (o *importOptions) followRestored(ctx context.Context, io stdio, c *api.Client, src *importer.Old, source *mysql.Config) error {
+func (o *importOptions) followRestored(ctx context.Context, io stdio, c *api.Client, src *importer.Source, source *mysql.Config) error {
 	var done importDone
 	err := withCluster(ctx, c, func(to *importer.Cluster) (err error) {
 		done.Position, err = importer.Restored(ctx, src, to)

@@ -57,7 +57,7 @@ Read-only mode stays set, so that 'phxsql import abort' cannot leave two writabl
 
 // cutoverGTIDs asks a cluster for its GTID set at the time when it took over.
 func cutoverGTIDs(ctx context.Context, source *mysql.Config) (string, error) {
-	other, err := importer.OpenOld(ctx, source)
+	other, err := importer.OpenSource(ctx, source)
 	if err != nil {
 		return "", err
 	}

@@ -13,7 +13,7 @@ import (
 func renderReport(w io.Writer, r importer.Report) {
 	fmt.Fprintf(w, "%s: MySQL %s, %d schemas, %d tables, about %d rows, %s\n", r.Address, singleLine(r.Version), r.Schemas, r.Tables, r.Rows, sizeText(r.Bytes))
 	for _, f := range r.Findings {
-		fmt.Fprintf(w, "%s: %s: %s\n", f.Weight, f.Name, singleLine(f.What))
+		fmt.Fprintf(w, "%s: %s: %s\n", f.Severity, f.Name, singleLine(f.What))
 		for _, o := range f.Objects {
 			fmt.Fprintf(w, "    %s\n", singleLine(o))
 		}
@@ -34,7 +34,7 @@ func renderCopied(w io.Writer, done *importDone) {
 	if done.Same > 0 {
 		fmt.Fprintf(w, "; %d rows were already there", done.Same)
 	}
-	fmt.Fprintf(w, "; writers on the source server were paused for %v\n", done.Held.Round(time.Millisecond))
+	fmt.Fprintf(w, "; writers on the source server were paused for %v\n", done.WritePause.Round(time.Millisecond))
 	if len(done.Locked) > 0 {
 		fmt.Fprintf(w, "accounts that need a password before the cut-over ('phxsql accounts reset NAME --password-stdin'): %s\n",
 			singleLine(strings.Join(done.Locked, ", ")))

@@ -135,7 +135,7 @@ func (o *joinOptions) prepareNode(ctx context.Context) (config.Config, error) {
 	if err != nil {
 		return cfg, err
 	}
-	if pending, err := membership.ReadWish(cfg.Node.DataDir); err == nil && !o.roleSet {
+	if pending, err := membership.ReadPendingJoin(cfg.Node.DataDir); err == nil && !o.roleSet {
 		earlier, _ := pending.Get() // a repeated command may be unable to read the token again
 		o.role = cmp.Or(earlier.Role, o.role)
 	}
@@ -183,7 +183,7 @@ func (o *joinOptions) redeem(ctx context.Context, cfg config.Config) error {
 	if err != nil {
 		return err
 	}
-	secretFile, err := identity.MakePlace(cfg.Cluster.SecretFile) // reserve the file first: a token can be used only once
+	secretFile, err := identity.ReserveFile(cfg.Cluster.SecretFile) // reserve the file first: a token can be used only once
 	if err != nil {
 		return &hintError{err, "the token was not used; run this command as a user who can write to " + filepath.Dir(cfg.Cluster.SecretFile)}
 	}

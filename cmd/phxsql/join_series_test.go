@@ -43,7 +43,7 @@ func TestJoinChecksTheSeriesFirst(t *testing.T) {
 		phxsql(t, "", append(join, "--role", c.role)...)
 		code, _, errOut := phxsql(t, "", join...) // a repeated command keeps the role
 		joiner, _ := config.Load(file)
-		pending, err := membership.ReadWish(joiner.Node.DataDir)
+		pending, err := membership.ReadPendingJoin(joiner.Node.DataDir)
 		if err != nil || pending.Role() != api.RoleOf(c.role) || joiner.Series() != c.series ||
 			(code == exitDone) != (c.refusal == "") || !strings.Contains(errOut, c.refusal) {
 			t.Errorf("%+v: series %q, exit %d: %s%v", c, joiner.Series(), code, errOut, err)

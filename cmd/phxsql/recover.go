@@ -112,7 +112,7 @@ func recoverNode(ctx context.Context, cfg config.Config, abandon string, lost []
 		for i, id := range lost {
 			gone[i] = paxos.NodeID(id)
 		}
-		res.Cluster, err = s.Found(gone)
+		res.Cluster, err = s.ForceNewCluster(gone)
 		return res, err
 	}
 	return res, &usageError{fmt.Sprintf("node %d belongs to cluster %s, not %s", s.Self, s.Members.Cluster, abandon),

@@ -114,7 +114,7 @@ type Agent struct {
 	running     context.Context // canceled when the node stops
 	salvage     *eventlog.Salvage
 	rebuild     *rebuild.Rebuilder
-	pendingJoin *membership.Wish
+	pendingJoin *membership.PendingJoin
 	roster      *membership.Roster
 	members     *membership.Service
 	bootstrap   *bootstrap.Manager
@@ -127,7 +127,7 @@ type Agent struct {
 
 	restart *restart.Restarter
 	backups *backups
-	fork    *diskcopy.Keeper
+	fork    *diskcopy.ForkGuard
 
 	switchovers *switchovers
 	warmer      *warmup.Warmer
@@ -136,7 +136,7 @@ type Agent struct {
 	frontend      frontend
 	commonOptions func() config.Common // this node's values of the options that affect query results
 
-	replicator *upstream.Follower
+	replicator *upstream.Replicator
 	readOnly   *readOnlyMode
 	failback   *upstream.Failback
 	changes    *undo.Changes
@@ -156,7 +156,7 @@ func Run(ctx context.Context, cfg config.Config, opt Options) error {
 	a := &Agent{cfg: cfg, commonOptions: sync.OnceValue(cfg.Common), opt: opt, log: opt.Logger.With(telemetry.KeyNode, uint64(cfg.Node.ID)), boot: rand.Text()}
 	a.canaries = health.New(time.Duration(cfg.Health.StallLimit), int64(cfg.Health.MinFree))
 	var err error
-	if a.pendingJoin, err = membership.ReadWish(cfg.Node.DataDir); err != nil {
+	if a.pendingJoin, err = membership.ReadPendingJoin(cfg.Node.DataDir); err != nil {
 		return err
 	}
 	if err := a.check(ctx); err != nil {
@@ -211,15 +211,15 @@ func (a *Agent) check(ctx context.Context) error {
 	if a.secret, err = identity.LoadSecret(a.cfg.Cluster.SecretFile); err != nil {
 		return err
 	}
-	if err := membership.ShowAsBefore(a.cfg.Node.DataDir, a.secret); err != nil {
+	if err := membership.RestoreActiveSecret(a.cfg.Node.DataDir, a.secret); err != nil {
 		return err
 	}
 	if a.secret.Second() != nil {
 		a.log.Warn("a second secret is also accepted", telemetry.KeyFile, a.cfg.Cluster.SecretFile+identity.SecondSuffix,
 			telemetry.KeyHint, "remove the file when all nodes have the new secret: see 'phxsql secret status'")
 	}
-	if a.creds, err = a.secret.CredentialsUnder(a.cfg.Node.ID,
-		identity.Terms{Lifetime: a.cfg.Cluster.CertificateLifetime.D(), Key: func() *identity.Key { return a.key }}); err != nil {
+	if a.creds, err = a.secret.CredentialsWith(a.cfg.Node.ID,
+		identity.CertOptions{Lifetime: a.cfg.Cluster.CertificateLifetime.D(), Key: func() *identity.Key { return a.key }}); err != nil {
 		return err
 	}
 	a.install, err = a.cfg.FindEngine(ctx)
@@ -286,7 +286,7 @@ func (a *Agent) start(ctx context.Context) {
 	a.wg.Go(func() { a.roster.Follow(ctx) })
 	a.wg.Go(func() { a.must(a.roster.WatchIntegrity(ctx)) })
 	a.wg.Go(func() { a.keys.Follow(ctx, a.transport.Recheck) })
-	a.wg.Go(func() { a.keys.Keep(ctx) })
+	a.wg.Go(func() { a.keys.RunRegistration(ctx) })
 	a.wg.Go(func() { a.keys.FollowSecret(ctx, a.frontend.renew) })
 	a.wg.Go(func() { a.peers.Announce(ctx, a.loop.Moved()) })
 	a.wg.Go(func() { a.retention.Run(ctx) })
@@ -307,7 +307,7 @@ func (a *Agent) start(ctx context.Context) {
 	}
 	a.wg.Go(func() { a.intake.Run(ctx) })
 	a.wg.Go(func() { a.activity.Run(ctx) })
-	a.wg.Go(func() { a.members.Pursue(ctx) })
+	a.wg.Go(func() { a.members.RunJoin(ctx) })
 	a.wg.Go(func() { a.must(a.bootstrap.Run(ctx)) })
 	a.wg.Go(func() { a.addresses.Run(ctx) })
 	a.wg.Go(func() { a.frontend.sharePasswords(ctx) })
@@ -322,7 +322,7 @@ func (a *Agent) start(ctx context.Context) {
 		Events: a.opt.Events, Logger: a.log, TLS: func() tlsConfig { return adminTLS(a) }}
 	so.Console = console.Files()
 	if !a.cfg.Cluster.TrustSecret {
-		so.Vouch = a.keys.Vouch
+		so.Vouch = a.keys.VerifyClient
 	}
 	so.OpenMetrics = func() bool { return a.settings.Now().Admin.OpenMetrics }
 	if a.opt.Registry != nil {

@@ -212,7 +212,7 @@ func (a *Agent) buildPorts() error {
 	a.failback = upstream.NewFailback(a.journal.Journal, a.peers, a.settings.Change)
 	po.NativeHash = a.failback.NativeHash
 	a.readers = newBinlogReaders(a)
-	po.Aside = proxy.Asides{a.readers, sessions.Killer(a.peers)}
+	po.Aside = proxy.Interceptors{a.readers, sessions.Killer(a.peers)}
 	a.frontend.configureProxy(&po)
 	po.Fresh, po.SettleGTIDs = freshness.New(a.group, a.journal, a.db).Wait, a.db.Batches.Settle
 	po.Outcomes = outcome.New(a.journal.Journal, a.group, a.db.Tables, a.db.AwaitExecuted)

@@ -26,18 +26,18 @@ type connectionLog struct {
 	node    paxos.NodeID
 	log     *slog.Logger
 	on      atomic.Bool // the cluster's setting
-	queue   chan proxy.Visit
+	queue   chan proxy.ConnectionEvent
 	dropped atomic.Uint64 // lines dropped since the last write
 	// member returns the ID of the member with a read-write address.
 	member func(addr string) paxos.NodeID
 }
 
 func newConnectionLog(path string, node paxos.NodeID, log *slog.Logger, member func(string) paxos.NodeID) *connectionLog {
-	return &connectionLog{path: path, node: node, log: log, queue: make(chan proxy.Visit, maxQueuedLines), member: member}
+	return &connectionLog{path: path, node: node, log: log, queue: make(chan proxy.ConnectionEvent, maxQueuedLines), member: member}
 }
 
 // enqueue is called by the proxy for each connection event. It never blocks.
-func (l *connectionLog) enqueue(v proxy.Visit) {
+func (l *connectionLog) enqueue(v proxy.ConnectionEvent) {
 	if !l.on.Load() {
 		return
 	}
@@ -66,9 +66,9 @@ type connectionLogLine struct {
 	Reason    string       `json:"reason,omitempty"`
 }
 
-var connectionEventNames = map[proxy.VisitKind]string{proxy.LoggedIn: "login", proxy.LoginRefused: "refused", proxy.SessionEnded: "end"}
+var connectionEventNames = map[proxy.ConnectionEventKind]string{proxy.LoggedIn: "login", proxy.LoginRefused: "refused", proxy.SessionEnded: "end"}
 
-func (l *connectionLog) line(v proxy.Visit) connectionLogLine {
+func (l *connectionLog) line(v proxy.ConnectionEvent) connectionLogLine {
 	text := func(s string) string { return strings.ToValidUTF8(s[:min(len(s), maxFieldBytes)], "?") }
 	line := connectionLogLine{
 		Time: v.At.UTC().Truncate(time.Millisecond), Event: connectionEventNames[v.Kind], Node: l.node, Port: v.Port,
@@ -116,7 +116,7 @@ func (l *connectionLog) run(ctx context.Context) {
 	}
 }
 
-func (l *connectionLog) write(file *telemetry.File, v proxy.Visit) error {
+func (l *connectionLog) write(file *telemetry.File, v proxy.ConnectionEvent) error {
 	lines := []connectionLogLine{l.line(v)}
 	if left := l.dropped.Swap(0); left > 0 {
 		lines = append(lines, connectionLogLine{Time: lines[0].Time, Event: "left_out", Count: left, Node: l.node})

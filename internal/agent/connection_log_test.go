@@ -26,7 +26,7 @@ func newTestConnectionLog(t *testing.T) *connectionLog {
 // file records how many. Client-supplied text cannot break the line format.
 func TestConnectionLogDropsOverflowAndEscapesText(t *testing.T) {
 	l := newTestConnectionLog(t)
-	v := proxy.Visit{
+	v := proxy.ConnectionEvent{
 		Kind: proxy.LoginRefused, At: time.Now(), Client: netip.MustParseAddrPort("10.1.2.3:50412"),
 		Port: "rw", User: "a\n\xff\"" + strings.Repeat("x", 1000), TLS: true,
 		Server: "db1:3306", Connection: 4711, Lasted: time.Second, Code: 1045, Reason: "Access denied",
@@ -73,7 +73,7 @@ func linesOf(t *testing.T, path string) (lines []map[string]any) {
 func TestDisabledConnectionLogQueuesNothing(t *testing.T) {
 	l := newTestConnectionLog(t)
 	l.on.Store(false)
-	l.enqueue(proxy.Visit{})
+	l.enqueue(proxy.ConnectionEvent{})
 	if len(l.queue) != 0 {
 		t.Error("an event was queued")
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 // newReplicator builds the component that replicates from an external source server.
-func newReplicator(a *Agent) *upstream.Follower {
+func newReplicator(a *Agent) *upstream.Replicator {
 	o, started := upstreamNode{a}, time.Now()
 	lag := func() time.Duration { return min(o.last().Lag, time.Since(started)) } // it is unbounded while unknown
 	f := upstream.New(upstream.Options{

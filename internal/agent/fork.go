@@ -6,8 +6,8 @@ import (
 	"github.com/phxsql/phxsql/internal/recovery/diskcopy"
 )
 
-func newForkKeeper(a *Agent) (*diskcopy.Keeper, error) {
-	return diskcopy.NewKeeper(diskcopy.KeeperOptions{
+func newForkKeeper(a *Agent) (*diskcopy.ForkGuard, error) {
+	return diskcopy.NewForkGuard(diskcopy.ForkGuardOptions{
 		Dir: a.cfg.Node.DataDir, Cluster: a.roster.Cluster(), Settings: a.journal.Settings, Change: a.settings.Change, Logger: a.log,
 		Target: func() string { return a.settings.Now().Backup.Target },
 		Open: func(target string) (archive.Store, error) {

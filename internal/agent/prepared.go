@@ -39,7 +39,7 @@ func (d *localServer) unblockReplication(ctx context.Context, executed *gtid.Set
 	if err != nil || !blocked {
 		return err
 	}
-	if err = d.EvictPrepared(ctx); errors.Is(err, mysqld.ErrNotNow) {
+	if err = d.EvictPrepared(ctx); errors.Is(err, mysqld.ErrBusy) {
 		d.alters.Cancel() // a concurrent ALTER TABLE excludes local changes
 		return nil
 	}

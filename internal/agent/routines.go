@@ -23,7 +23,7 @@ func (d *localServer) finishDrops(ctx context.Context) error {
 	if d.dropsFinished.Load() || d.dropped == nil {
 		return nil
 	}
-	left, err := d.Repairs.UngroundedGrants(ctx)
+	left, err := d.Repairs.OrphanedGrants(ctx)
 	if err != nil {
 		return err
 	}
@@ -49,7 +49,7 @@ func (d *localServer) removeLeftoverGrants(ctx context.Context) error {
 	for i, r := range found {
 		list[i] = mysqld.Routine(r)
 	}
-	return d.Repairs.EndDropped(ctx, list)
+	return d.Repairs.CompleteDrops(ctx, list)
 }
 
 // finishDropsLater does the work that StartReplica has postponed, once the log contains all of the

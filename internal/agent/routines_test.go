@@ -44,7 +44,7 @@ func TestReplicaFinishesInterruptedDrops(t *testing.T) {
 		if o, err := d.Observe(ctx); err != nil || o.Replica != decide.ReplicaRunning {
 			t.Errorf("%s: not replicating: %+v, %v", when, o, err)
 		}
-		if left, err := s.Repairs.UngroundedGrants(ctx); err != nil || len(left) != grants {
+		if left, err := s.Repairs.OrphanedGrants(ctx); err != nil || len(left) != grants {
 			t.Errorf("%s: remaining grants %v, %v, want %d", when, left, err, grants)
 		}
 	}
@@ -52,7 +52,7 @@ func TestReplicaFinishesInterruptedDrops(t *testing.T) {
 	refusal = nil
 	follows("when the log is long enough", 1)
 	follows("afterwards", 1)
-	left, err := s.Repairs.UngroundedGrants(ctx)
+	left, err := s.Repairs.OrphanedGrants(ctx)
 	if want := []mysqld.Routine{{Type: "FUNCTION", Schema: "d", Name: "p"}}; err != nil || !slices.Equal(left, want) {
 		t.Errorf("remaining grants %v, %v, want %v", left, err, want)
 	}

@@ -33,7 +33,7 @@ type localServer struct {
 	uuid    atomic.Pointer[gtid.UUID]
 
 	process atomic.Pointer[serverProcess] // the running process; nil while its exit must not be reported
-	owned   atomic.Bool                   // the server owns its prepared XA transactions; see OwnPrepared
+	owned   atomic.Bool                   // the server owns its prepared XA transactions; see AdoptPrepared
 	// fenced is set from the start of Fence until the server has another role. It changes under role.
 	fenced atomic.Bool
 	// dropsFinished is set once interrupted drops of routines are complete; see finishDrops.
@@ -110,7 +110,7 @@ func (d *localServer) prepareAsReplica(ctx context.Context) error {
 	return d.Binlog.ReleaseCommits(ctx)
 }
 
-// watch reports the exit of the server process, unless OwnPrepared caused it.
+// watch reports the exit of the server process, unless AdoptPrepared caused it.
 func (d *localServer) watch(l *serverProcess) {
 	d.process.Store(l)
 	ended := d.Exited()
@@ -130,7 +130,7 @@ func (d *localServer) lastReason() string {
 	return e.Reason
 }
 
-// OwnPrepared makes the server take over the XA transactions that replication has prepared. That
+// AdoptPrepared makes the server take over the XA transactions that replication has prepared. That
 // happens once, before the server becomes the master, and may restart it. Interrupted drops of
 // routines are completed first.
 func (d *localServer) OwnPrepared(ctx context.Context) error {
@@ -144,7 +144,7 @@ func (d *localServer) OwnPrepared(ctx context.Context) error {
 	if l == nil {
 		return mysqld.ErrNotRunning
 	}
-	_, err = d.Server.OwnPrepared(ctx)
+	_, err = d.Server.AdoptPrepared(ctx)
 	if d.PID() == 0 {
 		l.exited(d.lastReason())
 		return errors.Join(err, mysqld.ErrNotRunning)
@@ -154,7 +154,7 @@ func (d *localServer) OwnPrepared(ctx context.Context) error {
 	return err
 }
 
-// restarting reports whether OwnPrepared is in progress.
+// restarting reports whether AdoptPrepared is in progress.
 func (d *localServer) restarting() bool { return d.process.Load() == nil }
 
 // Stop gives a running ALTER TABLE a moment to roll back; after that, Shutdown kills the server.

@@ -20,7 +20,7 @@ import (
 )
 
 var engineStateNames = map[decide.EngineState]string{
-	decide.EngineAbsent: "none", decide.EngineInitialising: "initialising", decide.EngineStopped: "stopped",
+	decide.EngineAbsent: "none", decide.EngineInitializing: "initialising", decide.EngineStopped: "stopped",
 	decide.EngineStarting: "starting", decide.EngineRunning: "running", decide.EngineStopping: "stopping",
 	decide.EngineCrashed: "crashed",
 }

@@ -188,7 +188,7 @@ func (s *session) adopt(conn net.Conn, down *connReader, w resolvedRoute) error 
 		h.Phase = protocol.PhaseOpaque
 	}
 	h.EndsTLS, h.RequireTLS = opt.TLS != nil && !w.passesTLS, s.port.proxy.requireTLS.Load()
-	socket.Mates(s.socket, conn)
+	socket.Pair(s.socket, conn)
 	s.server, s.serverReader, s.attempt, s.viaMember, s.connected = conn, down, nil, w.hop >= header.Markers, time.Now()
 	if m.version, m.closedByServer = w.version, false; m.stage == attached {
 		close(s.opened)

@@ -10,8 +10,8 @@ import (
 
 // ConnectionEvent reports a client's login, failed login or disconnection. Only the member that the
 // client is connected to reports it.
-type Visit struct {
-	Kind   VisitKind
+type ConnectionEvent struct {
+	Kind   ConnectionEventKind
 	At     time.Time
 	Client netip.AddrPort
 	Port   string // rw or ro
@@ -31,11 +31,11 @@ type Visit struct {
 }
 
 // ConnectionEventKind is the type of a ConnectionEvent.
-type VisitKind uint8
+type ConnectionEventKind uint8
 
 // The kinds of connection events.
 const (
-	LoggedIn VisitKind = iota // includes COM_CHANGE_USER
+	LoggedIn ConnectionEventKind = iota // includes COM_CHANGE_USER
 	LoginRefused
 	SessionEnded
 )
@@ -44,7 +44,7 @@ const (
 type loginState struct{ loggedIn, refused bool }
 
 // reportEvent counts a connection event and passes it to Options.Visits. The caller holds mu.
-func reportEvent(s *session, k VisitKind, f wire.Error) {
+func reportEvent(s *session, k ConnectionEventKind, f wire.Error) {
 	if s.hopped() {
 		return // the forwarding member reports it
 	}
@@ -60,7 +60,7 @@ func reportEvent(s *session, k VisitKind, f wire.Error) {
 		return
 	}
 	login, now := &s.handshake.Login, time.Now()
-	listen(Visit{
+	listen(ConnectionEvent{
 		Kind: k, At: now, Client: s.address(s.socket), Port: s.port.name, TLS: s.handshake.Secure, User: login.User, Schema: login.Database, Plugin: login.Plugin,
 		Server: s.target.Addr, Connection: s.handshake.Greeting.Connection, Lasted: now.Sub(s.accepted), Code: f.Code, Reason: f.Message,
 	})

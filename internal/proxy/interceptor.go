@@ -13,7 +13,7 @@ import (
 )
 
 // Interceptor responds to selected client commands in place of the server.
-type Aside interface {
+type Interceptor interface {
 	// Takes reports whether the interceptor handles a command, given the command byte and a prefix
 	// of its argument. InterceptPrefix bytes must be enough to decide. It is called for every
 	// command, and must be cheap.
@@ -24,12 +24,14 @@ type Aside interface {
 }
 
 // Interceptors is a chain in which the first interceptor that takes a command responds to it.
-type Asides []Aside
+type Interceptors []Interceptor
 
 // Takes implements Interceptor.
-func (a Asides) Takes(command byte, argument []byte) bool { return a.find(command, argument) != nil }
+func (a Interceptors) Takes(command byte, argument []byte) bool {
+	return a.find(command, argument) != nil
+}
 
-func (a Asides) find(command byte, argument []byte) Aside {
+func (a Interceptors) find(command byte, argument []byte) Interceptor {
 	for _, one := range a {
 		if one.Takes(command, argument) {
 			return one
@@ -39,13 +41,13 @@ func (a Asides) find(command byte, argument []byte) Aside {
 }
 
 // Answer implements Interceptor.
-func (a Asides) Answer(ctx context.Context, x *Exchange) error {
+func (a Interceptors) Answer(ctx context.Context, x *Exchange) error {
 	return a.find(x.Command, argumentPrefix(x.Argument)).Answer(ctx, x)
 }
 
 // InterceptPrefix is the number of argument bytes from which an Interceptor decides whether it
 // handles a command.
-const AsideHead = 256 // some tools begin a statement with a long comment
+const InterceptPrefix = 256 // some tools begin a statement with a long comment
 
 // Exchange is an intercepted command that awaits its response, together with its session. Only the
 // responding goroutine may call its methods.
@@ -55,7 +57,7 @@ type Exchange struct {
 	s        *session
 }
 
-func argumentPrefix(argument []byte) []byte { return argument[:min(len(argument), AsideHead)] }
+func argumentPrefix(argument []byte) []byte { return argument[:min(len(argument), InterceptPrefix)] }
 
 // exchange returns an Exchange if the local Interceptor handles the command, and nil otherwise.
 func (d *dispatcher) exchange(payload []byte) *Exchange {

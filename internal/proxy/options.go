@@ -71,9 +71,9 @@ type Options struct {
 	Passwords *authcache.Cache
 	// Visits, if set, is called for each login, failed login and end of a session. It must not
 	// block or call the proxy.
-	Visits func(Visit)
+	Visits func(ConnectionEvent)
 	// Aside, if set, responds to some commands in place of the local server.
-	Aside Aside
+	Aside Interceptor
 	// ProofFor returns the key with which this node authenticates forwarded connections to the
 	// member at a Route's address. ProofsOf returns the keys with which a member may authenticate
 	// them to this node. The keys must not be used for anything else. Without them, no member

@@ -433,7 +433,7 @@ func (r *alterRound) backUp() error {
 		s.recordPoint(r.T)
 		s.await(r.T)
 		restored, _ := restoreAlone(r.T, s.target, s.key, r.c.User, r.c.Password)
-		portrait, err := restored.Portrait(r.ctx, restored.Nodes[0])
+		portrait, err := restored.DumpState(r.ctx, restored.Nodes[0])
 		if r.must(err); portrait != s.contents {
 			r.Fatalf("the restored cluster differs:\n%s", drill.Difference(s.contents, portrait))
 		}

@@ -52,7 +52,7 @@ func enableBackups(t *testing.T, c *drill.Cluster, target string) *backupFixture
 func (s *backupFixture) recordPoint(t *testing.T) {
 	t.Helper()
 	var err error
-	if s.contents, err = s.c.Portrait(timeout(t, time.Minute), s.c.Nodes[0]); err != nil {
+	if s.contents, err = s.c.DumpState(timeout(t, time.Minute), s.c.Nodes[0]); err != nil {
 		t.Fatal(err)
 	}
 	s.at = time.Now()
@@ -121,7 +121,7 @@ func (s *backupFixture) restore(t *testing.T, id int, then afterRestore) {
 			return err
 		}
 		defer db.Close()
-		got, err := s.c.Portrait(ctx, n)
+		got, err := s.c.DumpState(ctx, n)
 		if err == nil && got != s.contents {
 			err = errors.New(drill.Difference(s.contents, got))
 		}
@@ -309,7 +309,7 @@ func (s *backupFixture) grow(t *testing.T, first *drill.Node) {
 		t.Fatal(err)
 	}
 	err = drill.Eventually(ctx, func() error {
-		got, err := s.c.Portrait(ctx, n)
+		got, err := s.c.DumpState(ctx, n)
 		if err == nil && got != s.contents {
 			err = errors.New(drill.Difference(s.contents, got))
 		}

@@ -54,7 +54,7 @@ func newFormerMember(t *testing.T, n *drill.Node) *formerMember {
 // credentialsFor returns credentials that claim the given node ID.
 func (f *formerMember) credentialsFor(t *testing.T, id paxos.NodeID, key func() *identity.Key) *identity.Credentials {
 	t.Helper()
-	cred, err := f.secret.CredentialsUnder(id, identity.Terms{Key: key})
+	cred, err := f.secret.CredentialsWith(id, identity.CertOptions{Key: key})
 	if err != nil {
 		t.Fatal(err)
 	}

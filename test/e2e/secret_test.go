@@ -51,7 +51,7 @@ func rotateSecret(t *testing.T, c *drill.Cluster) {
 	}
 	awaitSecrets(t, ctx, c, fresh.Fingerprint())
 
-	cred, err := old.CredentialsUnder(1, identity.Terms{Key: identity.KeyIn(c.Nodes[0].Dir())})
+	cred, err := old.CredentialsWith(1, identity.CertOptions{Key: identity.KeyIn(c.Nodes[0].Dir())})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -69,7 +69,7 @@ func checkRolledBack(t *testing.T, c *drill.Cluster, ddl string) {
 // describeData returns a description of a node's data, for comparison.
 func describeData(t *testing.T, ctx context.Context, c *drill.Cluster, n *drill.Node) string {
 	t.Helper()
-	text, err := c.Portrait(ctx, n)
+	text, err := c.DumpState(ctx, n)
 	if err != nil {
 		t.Fatal(err)
 	}

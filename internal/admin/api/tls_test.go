@@ -38,7 +38,7 @@ func TestCommandsWorkDuringSecretRotation(t *testing.T) {
 	}
 	addr := serveAs(t, cred, ServerOptions{Node: &fakeNode{}})
 	for at, now := range steps {
-		secret.Become(now, now.Second())
+		secret.Replace(now, now.Second())
 		for i, files := range steps {
 			own, err := files.Credentials(1)
 			if err != nil {

@@ -72,7 +72,7 @@ func (a *Keeper) Run(ctx context.Context) {
 		}
 		switch {
 		case err == nil, ctx.Err() != nil:
-		case errors.Is(err, mysqld.ErrNotNow):
+		case errors.Is(err, mysqld.ErrBusy):
 			a.o.Logger.Debug("accounts not rotated yet", telemetry.KeyReason, err.Error())
 		default:
 			a.o.Logger.Warn("accounts not rotated yet", telemetry.KeyError, err, telemetry.KeyHint, "retried automatically")
@@ -100,7 +100,7 @@ func (a *Keeper) accountSecret(nonce string) string {
 func (a *Keeper) changeAccounts(ctx context.Context, f func(context.Context) error) error {
 	release, ok := a.o.Role.Keep()
 	if !ok {
-		return mysqld.ErrNotNow
+		return mysqld.ErrBusy
 	}
 	defer release()
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)

@@ -129,7 +129,7 @@ func (a *attempt) hold(src mysqld.Source) (*mysqld.HeldAlter, error) {
 		if errors.Is(err, mysqld.ErrNotReplicating) { // the replication source keeps reading briefly after a promotion
 			return nil, errCanceled
 		}
-		if !errors.Is(err, mysqld.ErrNotNow) {
+		if !errors.Is(err, mysqld.ErrBusy) {
 			return held, err
 		}
 	}

@@ -63,7 +63,7 @@ func Failover(c Cluster) *api.Failover {
 		return &api.Failover{Cause: api.CauseNoCandidate}
 	}
 	if lagging { // a member with a backlog may be elected first
-		best.Estimate.Seconds = max(best.Estimate.Seconds, api.Seconds(decide.CatchUpPatience))
+		best.Estimate.Seconds = max(best.Estimate.Seconds, api.Seconds(decide.CatchUpTimeout))
 	}
 	best.Estimate.Seconds += api.Seconds(c.Lease)
 	return best

@@ -53,7 +53,7 @@ type Options struct {
 	// Leading reports that this node holds the lease, and that Settings includes all earlier terms.
 	Leading  func() bool
 	Roster   *membership.Roster
-	Wish     *membership.Wish
+	Wish     *membership.PendingJoin
 	Members  *membership.Service
 	Node     membership.Node
 	Peers    *peers.Peers

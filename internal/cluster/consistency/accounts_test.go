@@ -62,7 +62,7 @@ func TestPartialRevokes(t *testing.T) {
 
 // An accounts chunk has an encoding that all releases can read; see docs/format/entry.md.
 func TestAccountsChunkEncoding(t *testing.T) {
-	b, err := json.Marshal(Piece{Table: Table{"mysql", "user"}, Key: []string{noKey}, Rule: accountRule, Engine: "9.7.4"})
+	b, err := json.Marshal(Chunk{Table: Table{"mysql", "user"}, Key: []string{noKey}, Rule: accountRule, Engine: "9.7.4"})
 	want := `{"schema":"mysql","name":"user","key":["(rule)"],"rule":"accounts/1","engine":"9.7.4"}`
 	if err != nil || string(b) != want {
 		t.Errorf("%s, %v, want %s", b, err, want)
@@ -97,7 +97,7 @@ func TestDiffering(t *testing.T) {
 
 // Differences in routine grants are advisory, and are reported if both comparisons find them.
 func TestAdvise(t *testing.T) {
-	chunks := []Piece{{Table: Table{"mysql", "procs_priv"}, Rule: accountRule}, {Table: Table{"mysql", "user"}, Rule: accountRule},
+	chunks := []Chunk{{Table: Table{"mysql", "procs_priv"}, Rule: accountRule}, {Table: Table{"mysql", "user"}, Rule: accountRule},
 		{Table: Table{"mysql", "procs_priv"}}}
 	compare := func(sums ...string) []Difference {
 		results := []Result{{Node: 1}, {Node: 2}, {Node: 3}}
@@ -135,7 +135,7 @@ func TestAdvise(t *testing.T) {
 			t.Errorf("judged %v, advice %v, want %s and %s", j, a, c.judged, c.advice)
 		}
 		for _, v := range Confirm(chunks, judged, c.second) {
-			if slices.ContainsFunc(v.Where, Piece.Advisory) || v.Node != paxos.NodeID(2) || v.Place != "somebody" {
+			if slices.ContainsFunc(v.Where, Chunk.Advisory) || v.Node != paxos.NodeID(2) || v.Place != "somebody" {
 				t.Errorf("%+v", v)
 			}
 		}

@@ -129,7 +129,7 @@ type catalogEntry struct {
 }
 
 // readCatalog reads only the data dictionary, and locks no table.
-func readCatalog(ctx context.Context, server Holder) (catalog, error) {
+func readCatalog(ctx context.Context, server Database) (catalog, error) {
 	session, end, err := openReader(ctx, server)
 	if err != nil {
 		return nil, err

@@ -43,9 +43,9 @@ import (
 
 // The limits of a round.
 const (
-	PieceRows = 2000     // approximate rows per chunk
+	ChunkRows = 2000     // approximate rows per chunk
 	WholeRows = 500_000  // maximum rows of a repairable chunk; see Chunk.Large
-	MaxPieces = 100      // chunks per round
+	MaxChunks = 100      // chunks per round
 	MaxRound  = 60 << 10 // bytes of an encoded round
 	maxKey    = 8        // columns per key
 	maxValue  = 1 << 10  // bytes per key value
@@ -90,7 +90,7 @@ func descends(key []Value) bool {
 // bound means unbounded, and a chunk without Key is the whole table. A chunk with a Rule consists
 // of what that rule selects from the table, on a server of version Engine. Its Key is then a
 // placeholder, except with indexRule.
-type Piece struct {
+type Chunk struct {
 	Table
 	Key     []string `json:"key,omitempty"` // the columns, in the order of the key
 	After   []Value  `json:"after,omitempty"`
@@ -108,19 +108,19 @@ type Piece struct {
 
 // extended reports whether the chunk uses fields or rules that earlier releases misread. Only members that
 // have announced support take part in a round with such a chunk.
-func (p Piece) extended() bool {
+func (p Chunk) extended() bool {
 	return p.Rule == indexRule || p.Rule == objectRule || p.Secondary || p.Large || descends(p.After) || descends(p.Through)
 }
 
 // ofTable reports whether the chunk consists of rows or index entries of its table.
-func (p Piece) ofTable() bool { return p.Rule == "" || p.Rule == indexRule }
+func (p Chunk) ofTable() bool { return p.Rule == "" || p.Rule == indexRule }
 
-func anyLarge(chunks []Piece) bool {
-	return slices.ContainsFunc(chunks, func(p Piece) bool { return p.Large })
+func anyLarge(chunks []Chunk) bool {
+	return slices.ContainsFunc(chunks, func(p Chunk) bool { return p.Large })
 }
 
 // String describes the chunk for display.
-func (p Piece) String() string {
+func (p Chunk) String() string {
 	if p.Rule != "" {
 		return p.Rule
 	}
@@ -164,7 +164,7 @@ type Round struct {
 	Repair bool `json:"repair,omitempty"`
 	// Master is the member that wrote the round to the log. Its rows are authoritative.
 	Master paxos.NodeID `json:"master,omitempty"`
-	Pieces []Piece      `json:"pieces"`
+	Chunks []Chunk      `json:"pieces"`
 	// Executed is the GTID set of all transactions before the notice.
 	Executed string `json:"executed"`
 	// Rate is the maximum number of rows per second that a member reads.
@@ -189,10 +189,10 @@ func DecodeRound(b []byte) (Round, error) {
 	if err := json.Unmarshal(b, &r); err != nil {
 		return r, fmt.Errorf("decode round: %w", err)
 	}
-	if r.ID == "" || len(r.Pieces) > MaxPieces {
-		return r, fmt.Errorf("decode round: id %q, %d chunks", r.ID, len(r.Pieces))
+	if r.ID == "" || len(r.Chunks) > MaxChunks {
+		return r, fmt.Errorf("decode round: id %q, %d chunks", r.ID, len(r.Chunks))
 	}
-	for _, p := range r.Pieces {
+	for _, p := range r.Chunks {
 		for _, bound := range [][]Value{p.After, p.Through} {
 			if len(p.Key) > maxKey || bound != nil && len(bound) != len(p.Key) {
 				return r, fmt.Errorf("decode round: chunk of %v with a key of %d columns and a bound of %d", p.Table, len(p.Key), len(bound))
@@ -234,7 +234,7 @@ func (s Sum) same(master Sum) bool {
 const keyChanged = "its key has changed"
 
 // Why explains why a chunk's checksum is unknown, or returns "" if it is known.
-func (s Sum) Why(p Piece) string {
+func (s Sum) Why(p Chunk) string {
 	if p.Rule != "" && p.Rule != indexRule && s.Unknown == keyChanged || strings.HasPrefix(s.Unknown, unknownRule) {
 		return "its release of phxsql does not compare that"
 	}

@@ -51,7 +51,7 @@ func orNothing(s string) string {
 	return s
 }
 
-func parseResults(t *testing.T, text string) (chunks []Piece, results []Result) {
+func parseResults(t *testing.T, text string) (chunks []Chunk, results []Result) {
 	for line := range strings.Lines(text) {
 		words := strings.Fields(line)
 		var r Result
@@ -65,7 +65,7 @@ func parseResults(t *testing.T, text string) (chunks []Piece, results []Result) 
 			}
 		}
 		results = append(results, r)
-		chunks = make([]Piece, max(len(chunks), len(r.Sums)))
+		chunks = make([]Chunk, max(len(chunks), len(r.Sums)))
 	}
 	return chunks, results
 }
@@ -115,7 +115,7 @@ func ints(vs ...string) []Value {
 
 func TestRoundEncodeDecode(t *testing.T) {
 	name := "böse'\"\\\n"
-	r := Round{ID: "x", Pass: 3, Executed: "aa:1-7", Rate: 5, Pieces: []Piece{
+	r := Round{ID: "x", Pass: 3, Executed: "aa:1-7", Rate: 5, Chunks: []Chunk{
 		{Table: Table{"s", "t"}, Key: []string{"a", "b"}, After: []Value{{Text: &name}, {Raw: []byte{0, 255}}}, Through: ints("1", "18446744073709551615")},
 		{Table: Table{"s", "u"}}, {Table: Table{"mysql", "user"}, Key: []string{noKey}, Rule: accountRule, Engine: "9.7.4"},
 	}}
@@ -148,7 +148,7 @@ func FuzzDecodeRound(f *testing.F) {
 		if err != nil {
 			return
 		}
-		for _, p := range r.Pieces {
+		for _, p := range r.Chunks {
 			if where, args := bounds(p); strings.Count(where, "?") < len(args) {
 				t.Errorf("%s with %d values", where, len(args))
 			}
@@ -158,7 +158,7 @@ func FuzzDecodeRound(f *testing.F) {
 }
 
 func TestBoundsOfCompositeKey(t *testing.T) {
-	p := Piece{Table: Table{"s", "t"}, Key: []string{"a", "b"}, After: ints("1", "2"), Through: ints("3", "4")}
+	p := Chunk{Table: Table{"s", "t"}, Key: []string{"a", "b"}, After: ints("1", "2"), Through: ints("3", "4")}
 	where, args := bounds(p)
 	want := "TRUE AND ((`a` > ?) OR (`a` = ? AND `b` > ?)) AND ((`a` < ?) OR (`a` = ? AND `b` <= ?))"
 	if where != want || !slices.Equal(args, []any{int64(1), int64(1), int64(2), int64(3), int64(3), int64(4)}) {

@@ -20,7 +20,7 @@ import (
 )
 
 // Database is a server whose rows can be read.
-type Holder interface {
+type Database interface {
 	// Session opens a dedicated session, which end closes.
 	Session(ctx context.Context) (session *sql.Conn, end func(), err error)
 	// Executed returns the server's executed GTID set.
@@ -29,7 +29,7 @@ type Holder interface {
 
 // Server is the member's own server.
 type Server interface {
-	Holder
+	Database
 	// Repair calls f with a session on the paused replica that does not write to the binary log.
 	// promise stores recovery statements, which the server executes if f or the server ends before
 	// promise is called again with none.

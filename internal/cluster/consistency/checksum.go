@@ -28,7 +28,7 @@ type extent struct {
 
 // extentOf resolves a chunk that has no rule. If its rows cannot be read, for example because the
 // table is missing, the Sum is not zero and is the result for the chunk.
-func extentOf(ctx context.Context, s Session, p Piece) (extent, Sum, error) {
+func extentOf(ctx context.Context, s Session, p Chunk) (extent, Sum, error) {
 	d, err := describe(ctx, s, p.Table)
 	if err != nil {
 		return extent{}, Sum{}, err
@@ -38,7 +38,7 @@ func extentOf(ctx context.Context, s Session, p Piece) (extent, Sum, error) {
 }
 
 // extentIn is extentOf for a known definition.
-func extentIn(d table.Definition, p Piece) (extent, Sum) {
+func extentIn(d table.Definition, p Chunk) (extent, Sum) {
 	if p.Checksum < 0 || p.Checksum > table.LatestChecksum {
 		return extent{}, Sum{Unknown: fmt.Sprintf("this release does not support checksum version %d", p.Checksum)}
 	}
@@ -85,12 +85,12 @@ func expressions(d table.Definition) string {
 
 // SumUp computes the checksum of a chunk that has no rule. If the server rejects the query, usually
 // because of DDL since the snapshot, the result is unknown and there is no error.
-func SumUp(ctx context.Context, s Session, p Piece) (Sum, error) {
+func SumUp(ctx context.Context, s Session, p Chunk) (Sum, error) {
 	return (&reader{Session: s}).sum(ctx, p)
 }
 
 // extent is extentOf. It reads the definition once for consecutive chunks of a table.
-func (r *reader) extent(ctx context.Context, p Piece) (extent, Sum, error) {
+func (r *reader) extent(ctx context.Context, p Chunk) (extent, Sum, error) {
 	if r.definition.Name != table.Name(p.Table) {
 		d, err := describe(ctx, r, p.Table)
 		if err != nil {
@@ -103,7 +103,7 @@ func (r *reader) extent(ctx context.Context, p Piece) (extent, Sum, error) {
 }
 
 // sum implements SumUp.
-func (r *reader) sum(ctx context.Context, p Piece) (Sum, error) {
+func (r *reader) sum(ctx context.Context, p Chunk) (Sum, error) {
 	e, sum, err := r.extent(ctx, p)
 	if err != nil || sum != (Sum{}) {
 		return sum, err
@@ -117,7 +117,7 @@ func (r *reader) sum(ctx context.Context, p Piece) (Sum, error) {
 
 // sumAll computes the checksums of chunks, and pauses between them to read at most rate rows per
 // second. With naming, it also lists the objects in chunks that have a rule, up to a size limit.
-func (r *reader) sumAll(ctx context.Context, chunks []Piece, rate int, naming bool) (Result, error) {
+func (r *reader) sumAll(ctx context.Context, chunks []Chunk, rate int, naming bool) (Result, error) {
 	res, budget := Result{}, maxNamesBytes
 	locked := map[Table]bool{}
 	r.definition = table.Definition{}

@@ -37,7 +37,7 @@ func newChunker(ctx context.Context, s Session, t Table, extended bool) (*chunke
 // NextOf returns the chunk of about size rows that follows a cursor, or the first one if the table
 // has another key by now. The last chunk has no upper bound. It reports false if the table does not
 // exist, or, with a reason, if it is large and has no suitable unique key.
-func NextOf(ctx context.Context, s Session, from Cursor, size int) (p Piece, ok bool, why string, err error) {
+func NextOf(ctx context.Context, s Session, from Cursor, size int) (p Chunk, ok bool, why string, err error) {
 	c, err := newChunker(ctx, s, from.Table, true)
 	if c == nil {
 		return p, false, "", err
@@ -52,8 +52,8 @@ func NextOf(ctx context.Context, s Session, from Cursor, size int) (p Piece, ok 
 }
 
 // next returns the chunk that follows a cursor, and an estimate of its rows.
-func (c *chunker) next(ctx context.Context, s Session, from Cursor, size int) (p Piece, rows int, err error) {
-	p = Piece{Table: from.Table, Checksum: table.LatestChecksum, Key: c.key.names()}
+func (c *chunker) next(ctx context.Context, s Session, from Cursor, size int) (p Chunk, rows int, err error) {
+	p = Chunk{Table: from.Table, Checksum: table.LatestChecksum, Key: c.key.names()}
 	if len(p.Key) > 0 {
 		if p.Secondary = c.key.index != table.PrimaryKey; from.fits(c.key.parts) {
 			p.After = from.After
@@ -85,7 +85,7 @@ func (c *chunker) stats(ctx context.Context, s Session) (stats tableStats, err e
 }
 
 // bound returns the key of the size-th row after the lower bound, or nil if there are fewer rows.
-func (c *chunker) bound(ctx context.Context, s Session, p Piece, size int) (key []Value, err error) {
+func (c *chunker) bound(ctx context.Context, s Session, p Chunk, size int) (key []Value, err error) {
 	columns, condition, order := c.key.query()
 	where, args := bounds(p)
 	if slices.ContainsFunc(c.key.parts, func(k keyPart) bool { return k.prefix > 0 }) {
@@ -104,7 +104,7 @@ func (c *chunker) bound(ctx context.Context, s Session, p Piece, size int) (key 
 
 // split divides a chunk into about the given number of parts. It returns nil if the chunk has no
 // key, or only one key value.
-func split(ctx context.Context, s Session, p Piece, parts int) ([]Piece, error) {
+func split(ctx context.Context, s Session, p Chunk, parts int) ([]Chunk, error) {
 	e, sum, err := extentOf(ctx, s, p)
 	if err != nil || sum != (Sum{}) || len(p.Key) == 0 {
 		return nil, err
@@ -128,7 +128,7 @@ func split(ctx context.Context, s Session, p Piece, parts int) ([]Piece, error) 
 	if len(keys) < 2 {
 		return nil, nil
 	}
-	var out []Piece
+	var out []Chunk
 	for part := range slices.Chunk(keys, (len(keys)+parts-1)/parts) {
 		next := p
 		next.Through = part[len(part)-1]

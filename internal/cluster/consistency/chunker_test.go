@@ -66,7 +66,7 @@ func rowsRead(t *testing.T, conn *sql.Conn, f func()) (n int) {
 }
 
 // earlierFilter is how earlier releases select the rows of a chunk.
-func earlierFilter(p Piece) table.Filter {
+func earlierFilter(p Chunk) table.Filter {
 	f := table.Filter{Where: "TRUE"}
 	if len(p.Key) > 0 {
 		f.Index = table.PrimaryKey
@@ -93,7 +93,7 @@ func earlierFilter(p Piece) table.Filter {
 }
 
 // eachChunk divides a table and computes the checksum of each chunk.
-func eachChunk(tb testing.TB, conn *sql.Conn, of Table, extended bool, size int, f func(*chunker, Piece, Sum)) {
+func eachChunk(tb testing.TB, conn *sql.Conn, of Table, extended bool, size int, f func(*chunker, Chunk, Sum)) {
 	tb.Helper()
 	c, err := newChunker(tb.Context(), conn, of, extended)
 	if err != nil {
@@ -123,10 +123,10 @@ func TestChunks(t *testing.T) {
 		of := Table{"one", fmt.Sprint("t", n)}
 		tablegen.Exec(t, conn, "CREATE TABLE "+name(of)+" ("+shape.columns,
 			"INSERT INTO "+name(of)+" SELECT "+shape.values+" FROM "+numbers(rows/1000), "ANALYZE TABLE "+name(of))
-		var chunks []Piece
+		var chunks []Chunk
 		var covered uint64
 		read := rowsRead(t, conn, func() {
-			eachChunk(t, conn, of, true, size, func(_ *chunker, p Piece, sum Sum) { chunks, covered = append(chunks, p), covered+sum.Rows })
+			eachChunk(t, conn, of, true, size, func(_ *chunker, p Chunk, sum Sum) { chunks, covered = append(chunks, p), covered+sum.Rows })
 		})
 		// A row is read to find a bound, for its checksum and from a derived table, and perhaps twice to count it.
 		if covered != rows || len(chunks) < rows/size/2 || read > 6*rows {
@@ -134,7 +134,7 @@ func TestChunks(t *testing.T) {
 		}
 		requireSplit(t, conn, chunks[len(chunks)/2])
 		covered = 0
-		eachChunk(t, conn, of, false, 10*size, func(c *chunker, p Piece, sum Sum) {
+		eachChunk(t, conn, of, false, 10*size, func(c *chunker, p Chunk, sum Sum) {
 			covered += sum.Rows
 			earlier, err := c.Sum(t.Context(), conn, p.Checksum, earlierFilter(p))
 			if err != nil || p.extended() || earlier != (table.Sum{Rows: sum.Rows, Xor: sum.Xor, Add: sum.Add}) {
@@ -152,7 +152,7 @@ func TestChunks(t *testing.T) {
 }
 
 // requireSplit checks that the parts of a chunk hold each of its rows once.
-func requireSplit(t *testing.T, conn *sql.Conn, p Piece) {
+func requireSplit(t *testing.T, conn *sql.Conn, p Chunk) {
 	t.Helper()
 	parts, err := split(t.Context(), conn, p, 4)
 	var xor uint64
@@ -176,7 +176,7 @@ func staleStatisticsAreLinear(t *testing.T, conn *sql.Conn) {
 			"INSERT INTO "+name(of)+" SELECT "+shape.values+" FROM "+numbers(rows/1000), "FLUSH LOCAL TABLES "+name(of))
 		var covered uint64
 		read := rowsRead(t, conn, func() {
-			eachChunk(t, conn, of, true, 60, func(_ *chunker, _ Piece, sum Sum) { covered += sum.Rows })
+			eachChunk(t, conn, of, true, 60, func(_ *chunker, _ Chunk, sum Sum) { covered += sum.Rows })
 		})
 		if covered != rows || read > 6*rows {
 			t.Errorf("(%s: the chunks cover %d of %d rows, and the server has read %d", shape.columns, covered, rows, read)
@@ -184,7 +184,7 @@ func staleStatisticsAreLinear(t *testing.T, conn *sql.Conn) {
 	}
 	of := Table{"two", "ends */ the hint"}
 	tablegen.Exec(t, conn, "CREATE TABLE "+name(of)+" (PRIMARY KEY (i)) SELECT 1 i")
-	if sum, err := SumUp(t.Context(), conn, Piece{Table: of}); err != nil || sum.Rows != 1 {
+	if sum, err := SumUp(t.Context(), conn, Chunk{Table: of}); err != nil || sum.Rows != 1 {
 		t.Errorf("%v: %+v, %v", of, sum, err)
 	}
 }
@@ -196,7 +196,7 @@ func sharedPrefixIsLinear(t *testing.T, conn *sql.Conn) {
 		tablegen.Exec(t, conn, "CREATE TABLE "+name(of)+" (a VARCHAR(99), b INT, PRIMARY KEY (a(9), b)) SELECT "+value+" a, i b FROM "+numbers(rows/1000))
 		var covered uint64
 		read := rowsRead(t, conn, func() {
-			eachChunk(t, conn, of, true, 60, func(_ *chunker, _ Piece, sum Sum) { covered += sum.Rows })
+			eachChunk(t, conn, of, true, 60, func(_ *chunker, _ Chunk, sum Sum) { covered += sum.Rows })
 		})
 		if covered != rows || read > 12*rows {
 			t.Errorf("%s: the chunks cover %d of %d rows, and the server has read %d", value, covered, rows, read)
@@ -226,7 +226,7 @@ func largeChunkHasItsOwnRound(t *testing.T, conn *sql.Conn) {
 			t.Errorf("got rounds %s and %+v, want %s", got, p.res, want)
 		}
 	}
-	if _, ok, why, err := NextOf(t.Context(), conn, Cursor{Table: large}, PieceRows); ok || why == "" || err != nil {
+	if _, ok, why, err := NextOf(t.Context(), conn, Cursor{Table: large}, ChunkRows); ok || why == "" || err != nil {
 		t.Errorf("NextOf: %v, %q, %v", ok, why, err)
 	}
 }
@@ -238,13 +238,13 @@ func roundsFollowTheRate(t *testing.T, conn *sql.Conn) {
 		of                Table
 		rate, work, round int
 	}{{Table{"one", "t0"}, 1, firstWork, 1}, {Table{"one", "t0"}, 5000, firstWork, 5},
-		{Table{"one", "t0"}, 1 << 30, 1 << 30, MaxPieces}, {Table{"two", "wide"}, 1 << 30, firstWork, 13}} {
-		p := &pass{tables: slices.Repeat([]Table{c.of}, 2*MaxPieces), session: &reader{Session: conn}, rate: c.rate}
+		{Table{"one", "t0"}, 1 << 30, 1 << 30, MaxChunks}, {Table{"two", "wide"}, 1 << 30, firstWork, 13}} {
+		p := &pass{tables: slices.Repeat([]Table{c.of}, 2*MaxChunks), session: &reader{Session: conn}, rate: c.rate}
 		chunks, err := (&roundBuilder{pass: p, maxWork: c.work}).build(t.Context())
-		text, encodeErr := (&Round{ID: "x", Pieces: chunks}).Encode()
+		text, encodeErr := (&Round{ID: "x", Chunks: chunks}).Encode()
 		_, decodeErr := DecodeRound(text)
 		if err := errors.Join(err, encodeErr, decodeErr); err != nil || len(chunks) == 0 || len(chunks) > c.round ||
-			(p.next == len(chunks)) != (c.round == MaxPieces) {
+			(p.next == len(chunks)) != (c.round == MaxChunks) {
 			t.Errorf("%+v: %d chunks of %d tables, %v", c, len(chunks), p.next, err)
 		}
 	}
@@ -269,7 +269,7 @@ func BenchmarkChecksum(b *testing.B) {
 			b.Fatal(err)
 		}
 		builtin, began = builtin+time.Since(began), time.Now()
-		eachChunk(b, conn, Table{"s", "t"}, true, roundRows(config.Default().Audit.MaxRate)/MaxPieces, func(*chunker, Piece, Sum) {})
+		eachChunk(b, conn, Table{"s", "t"}, true, roundRows(config.Default().Audit.MaxRate)/MaxChunks, func(*chunker, Chunk, Sum) {})
 		chunked += time.Since(began)
 	}
 	b.ReportMetric(chunked.Seconds()/float64(b.N), "s/check")

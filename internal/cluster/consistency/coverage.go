@@ -17,7 +17,7 @@ func noResult(node paxos.NodeID, chunks int, err error) Result {
 }
 
 // unknown returns the indexes of the chunks whose missing checksum is a reason to repeat them.
-func unknown(chunks []Piece, results []Result) (at []int) {
+func unknown(chunks []Chunk, results []Result) (at []int) {
 	for i := range chunks {
 		if slices.ContainsFunc(results, func(r Result) bool { return r.Sums[i].Unknown != "" && !r.Sums[i].unsupported() }) {
 			at = append(at, i)
@@ -48,7 +48,7 @@ func merge(results, later []Result, at []int) {
 }
 
 // requireIdle fails if a chunk of new data was busy: its verification is retried, not skipped.
-func (p *pass) requireIdle(chunks []Piece, results []Result) error {
+func (p *pass) requireIdle(chunks []Chunk, results []Result) error {
 	for _, r := range results {
 		if i := slices.IndexFunc(r.Sums, Sum.busy); i >= 0 && p.only != 0 {
 			return fmt.Errorf("compare %v on node %d: %s", chunks[i].Table, r.Node, r.Sums[i].Unknown)
@@ -58,7 +58,7 @@ func (p *pass) requireIdle(chunks []Piece, results []Result) error {
 }
 
 // note records the results of the first or the second round of a step.
-func (s *stepResult) note(chunks []Piece, results []Result, second bool) {
+func (s *stepResult) note(chunks []Chunk, results []Result, second bool) {
 	var present []paxos.NodeID
 	var most uint64
 	for _, r := range results {
@@ -84,7 +84,7 @@ func (s *stepResult) exclude(node paxos.NodeID, why string) {
 }
 
 // noteGaps records the members that took part in a round, and each missing checksum.
-func (p *pass) noteGaps(chunks []Piece, results []Result) {
+func (p *pass) noteGaps(chunks []Chunk, results []Result) {
 	p.rounds++
 	for _, r := range results {
 		if slices.ContainsFunc(r.Sums, func(s Sum) bool { return s.Unknown == "" }) {
@@ -106,7 +106,7 @@ func (p *pass) noteGaps(chunks []Piece, results []Result) {
 
 // unmatched returns the chunks whose indexes were not compared on some member, because they were
 // searched for other rows there than on the master.
-func (p *pass) unmatched(chunks []Piece, results []Result) (found []Piece) {
+func (p *pass) unmatched(chunks []Chunk, results []Result) (found []Chunk) {
 	master := slices.IndexFunc(results, func(r Result) bool { return r.Node == p.a.o.Self })
 	for i, chunk := range chunks {
 		if master < 0 || results[master].Sums[i].Unknown != "" {
@@ -155,7 +155,7 @@ func (p *pass) skip(why string) {
 }
 
 // count adds the master's rows of the chunks that were compared with at least one other member.
-func (p *pass) count(chunks []Piece, results []Result) {
+func (p *pass) count(chunks []Chunk, results []Result) {
 	for _, own := range results {
 		if own.Node != p.a.o.Self {
 			continue

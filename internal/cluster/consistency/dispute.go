@@ -60,7 +60,7 @@ func (p arbiter) explained(t Table) bool {
 
 // undisputed returns the differences of the second comparison that may be repaired. It records new
 // disputes, and skips the rest of a disputed table.
-func (p arbiter) undisputed(chunks []Piece, first, second []Difference) ([]Difference, error) {
+func (p arbiter) undisputed(chunks []Chunk, first, second []Difference) ([]Difference, error) {
 	stopped := map[Table]bool{}
 	for _, d := range second {
 		chunk := chunks[d.Piece]
@@ -88,7 +88,7 @@ func (p arbiter) undisputed(chunks []Piece, first, second []Difference) ([]Diffe
 }
 
 // dispute reports a disputed table.
-func (p arbiter) dispute(chunk Piece, d *Difference) {
+func (p arbiter) dispute(chunk Chunk, d *Difference) {
 	a, name, place := p.a, chunk.Table.String(), d.Place(chunk)
 	for _, node := range d.Wrong {
 		p.res.Diverged = append(p.res.Diverged, api.AuditDivergence{Node: node, Undecided: true, Outvoted: true, Tables: []string{name}, Where: place})

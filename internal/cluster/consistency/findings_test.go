@@ -57,7 +57,7 @@ func TestFindingsLastUntilACleanRecheck(t *testing.T) {
 
 func TestDisputes(t *testing.T) {
 	items := Table{"s", "items"}
-	chunks := []Piece{{Table: items}}
+	chunks := []Chunk{{Table: items}}
 	both := []Difference{{Wrong: []paxos.NodeID{2, 3}, Outvoted: true}}
 	one := []Difference{{Wrong: []paxos.NodeID{2}}}
 	ddl := func(p *pass) { p.a.altered.put(&alteredTable{name: items, ddl: true, risk: riskValues}) }

@@ -29,7 +29,7 @@ func loggingServer(t *testing.T) (conn, master *sql.Conn) {
 }
 
 // smallChunks divides a table into chunks of two rows, and checks that they cover each row once.
-func smallChunks(t *testing.T, conn *sql.Conn, of Table, rows int) (chunks []Piece) {
+func smallChunks(t *testing.T, conn *sql.Conn, of Table, rows int) (chunks []Chunk) {
 	t.Helper()
 	covered := 0
 	for at := (Cursor{Table: of}); len(chunks) <= rows; {
@@ -53,7 +53,7 @@ func smallChunks(t *testing.T, conn *sql.Conn, of Table, rows int) (chunks []Pie
 }
 
 // repairChunks repairs chunks of the schema two, and reports whether any row differed.
-func repairChunks(t *testing.T, conn, master *sql.Conn, chunks []Piece) bool {
+func repairChunks(t *testing.T, conn, master *sql.Conn, chunks []Chunk) bool {
 	t.Helper()
 	for i := range chunks {
 		chunks[i].Schema = "two"
@@ -103,17 +103,17 @@ func TestRepairWithEachChecksumVersion(t *testing.T) {
 	for version := range table.LatestChecksum + 1 {
 		for _, damage := range []string{"DELETE FROM two.t", "INSERT INTO two.t VALUES ('1')"} {
 			tablegen.Exec(t, conn, damage)
-			repairChunks(t, conn, master, []Piece{{Table: Table{"two", "t"}, Checksum: version}})
+			repairChunks(t, conn, master, []Chunk{{Table: Table{"two", "t"}, Checksum: version}})
 			tablegen.RequireEqual(t, tablegen.Images(t, conn, "one", "t"), tablegen.Images(t, conn, "two", "t"))
 		}
 	}
-	old := Piece{Table: Table{"one", "t"}}
+	old := Chunk{Table: Table{"one", "t"}}
 	sums, sumErr := SumEach(t.Context(), master, old)
 	rows, err := Rows(t.Context(), master, old, decodeSums(sums.Each, old.Checksum), false)
 	if sumErr != nil || err != nil || len(sums.Each) != 4 || string(rows) != string(sums.Each)+"\x07[1.50]" {
 		t.Errorf("an older member receives %q: %v, %v", rows, sumErr, err)
 	}
-	if sum, err := SumUp(t.Context(), master, Piece{Table: old.Table, Checksum: table.LatestChecksum + 1}); err != nil || sum.Unknown == "" {
+	if sum, err := SumUp(t.Context(), master, Chunk{Table: old.Table, Checksum: table.LatestChecksum + 1}); err != nil || sum.Unknown == "" {
 		t.Errorf("a future version gives %+v, %v", sum, err)
 	}
 }

@@ -55,7 +55,7 @@ type prober struct {
 }
 
 // sumIndexes is sumRule for indexRule.
-func sumIndexes(ctx context.Context, s *reader, p Piece) (Sum, []Named, error) {
+func sumIndexes(ctx context.Context, s *reader, p Chunk) (Sum, []Named, error) {
 	e, sum, err := s.extent(ctx, p)
 	if err != nil || sum.Unknown != "" {
 		return sum, nil, err

@@ -47,20 +47,20 @@ func indexColumns(t *testing.T, conn *sql.Conn, name string) {
 }
 
 // indexChunks returns the chunks with which a pass compares the indexes of a table.
-func indexChunks(t *testing.T, conn *sql.Conn, of Table) (all []Piece) {
+func indexChunks(t *testing.T, conn *sql.Conn, of Table) (all []Chunk) {
 	t.Helper()
 	for p := (&pass{tables: []Table{of}, session: &reader{Session: conn}, rate: 5000}); !p.done(); {
 		chunks, err := (&roundBuilder{pass: p, maxWork: firstWork, extended: true, indexes: true}).build(t.Context())
 		if err != nil || p.res.Incomplete {
 			t.Fatal(err, p.res.Skipped)
 		}
-		all = append(all, slices.DeleteFunc(chunks, func(p Piece) bool { return p.Rule != indexRule })...)
+		all = append(all, slices.DeleteFunc(chunks, func(p Chunk) bool { return p.Rule != indexRule })...)
 	}
 	return all
 }
 
 // searchIndexes requires that every index can be searched.
-func searchIndexes(t *testing.T, conn *sql.Conn, chunks []Piece) Result {
+func searchIndexes(t *testing.T, conn *sql.Conn, chunks []Chunk) Result {
 	t.Helper()
 	res, err := (&reader{Session: conn}).sumAll(t.Context(), chunks, 1e9, true)
 	if err != nil {

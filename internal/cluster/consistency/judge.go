@@ -85,9 +85,9 @@ func (d *Difference) name(results []Result) {
 }
 
 // Place describes the location of the difference for display.
-func (d *Difference) Place(p Piece) string {
+func (d *Difference) Place(p Chunk) string {
 	if len(d.Names) > 0 {
-		return Tell(d.Names)
+		return FormatNames(d.Names)
 	}
 	return p.String()
 }
@@ -95,7 +95,7 @@ func (d *Difference) Place(p Piece) string {
 // Advise separates advisory differences from the results of two comparisons. It returns the
 // non-advisory differences of the first, and the advisory ones that both found, as reported by the
 // second.
-func Advise(chunks []Piece, first, second []Difference) (judged, advice []Difference) {
+func Advise(chunks []Chunk, first, second []Difference) (judged, advice []Difference) {
 	for _, d := range first {
 		if !chunks[d.Piece].Advisory() {
 			judged = append(judged, d)
@@ -111,7 +111,7 @@ func Advise(chunks []Piece, first, second []Difference) (judged, advice []Differ
 // Verdict is a pass's result for one member.
 type Verdict struct {
 	Node     paxos.NodeID
-	Where    []Piece // in order
+	Where    []Chunk // in order
 	Place    string  // location of the first difference, for display
 	Right    []paxos.NodeID
 	Outvoted bool // in at least one chunk
@@ -127,7 +127,7 @@ type Verdict struct {
 
 // Confirm returns the members that differ in two comparisons of the same chunks at different log
 // positions. A single comparison may have hit a transient fault.
-func Confirm(chunks []Piece, first, second []Difference) []Verdict {
+func Confirm(chunks []Chunk, first, second []Difference) []Verdict {
 	by := map[paxos.NodeID]*Verdict{}
 	for _, d := range second {
 		i := slices.IndexFunc(first, func(f Difference) bool { return f.Piece == d.Piece })

@@ -210,7 +210,7 @@ func (v Value) arg() any {
 }
 
 // Filter selects the rows of a chunk that has no rule.
-func (p Piece) Filter() table.Filter {
+func (p Chunk) Filter() table.Filter {
 	where, args := bounds(p)
 	f := table.Filter{Where: where, Args: args}
 	if len(p.Key) > 0 && !p.Secondary {
@@ -221,7 +221,7 @@ func (p Piece) Filter() table.Filter {
 
 // bounds returns the condition of a chunk. It compares column by column and without NOT, because the
 // server derives no exact index range from a row comparison or from a negated equality.
-func bounds(p Piece) (where string, args []any) {
+func bounds(p Chunk) (where string, args []any) {
 	var columns []string
 	for _, name := range p.Key {
 		columns = append(columns, sqltext.Name(name))
@@ -230,7 +230,7 @@ func bounds(p Piece) (where string, args []any) {
 }
 
 // boundsOf is bounds for other expressions than the key's columns.
-func boundsOf(columns []string, p Piece) (where string, args []any) {
+func boundsOf(columns []string, p Chunk) (where string, args []any) {
 	where = "TRUE"
 	// The operators are those for an ascending and a descending column.
 	limit := func(key []Value, up, down string, inclusive bool) {

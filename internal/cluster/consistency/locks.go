@@ -50,15 +50,15 @@ func unknownSum(refused *mysql.MySQLError) Sum {
 // reader is a session that reads tables without delaying other sessions.
 type reader struct {
 	Session
-	server       Holder // nil if the server has no other users
-	id           uint64 // of the connection
-	instrumented bool   // performance_schema.metadata_locks is filled
+	server       Database // nil if the server has no other users
+	id           uint64   // of the connection
+	instrumented bool     // performance_schema.metadata_locks is filled
 	snapshot     bool
 	definition   table.Definition // of the latest chunk
 }
 
 // openReader opens a session with Settings, which end closes.
-func openReader(ctx context.Context, server Holder) (r *reader, end func(), err error) {
+func openReader(ctx context.Context, server Database) (r *reader, end func(), err error) {
 	conn, end, err := server.Session(ctx)
 	if err != nil {
 		return nil, nil, err

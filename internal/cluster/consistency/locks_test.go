@@ -74,8 +74,8 @@ func TestWithConcurrentDDL(t *testing.T) {
 	}
 }
 
-func wholeTable(name string) Piece {
-	return Piece{Table: Table{"s", name}, Checksum: table.LatestChecksum}
+func wholeTable(name string) Chunk {
+	return Chunk{Table: Table{"s", name}, Checksum: table.LatestChecksum}
 }
 
 func pauseHoldsNoLock(t *testing.T, h testDatabase) {
@@ -85,7 +85,7 @@ func pauseHoldsNoLock(t *testing.T, h testDatabase) {
 	run(t, conn, "DELETE FROM paused LIMIT 1")
 	ctx, cancel := context.WithCancel(t.Context())
 	done := background(func() error { // pauses for 900 seconds
-		_, err := r.sumAll(ctx, []Piece{wholeTable("paused"), wholeTable("paused")}, 1, false)
+		_, err := r.sumAll(ctx, []Chunk{wholeTable("paused"), wholeTable("paused")}, 1, false)
 		return err
 	})
 	awaitSession(t, conn, `id = ? AND command = 'Sleep' AND EXISTS (SELECT 1 FROM performance_schema.events_statements_summary_by_digest
@@ -123,7 +123,7 @@ func readersAgree(t *testing.T, h testDatabase) {
 	conn, r := h.client(t), &Round{Rate: 1e6}
 	for i := range 7 {
 		run(t, conn, fmt.Sprintf("CREATE TABLE shared%d SELECT %[1]d v", i))
-		r.Pieces = append(r.Pieces, wholeTable(fmt.Sprint("shared", i)))
+		r.Chunks = append(r.Chunks, wholeTable(fmt.Sprint("shared", i)))
 	}
 	want, wantErr := readers{h.snapshot(t)}.sumAll(t.Context(), r)
 	all, end, err := openSnapshots(t.Context(), h, maxReaders)
@@ -181,7 +181,7 @@ func lockedTableIsUnknown(t *testing.T, h testDatabase) {
 		t.Fatal(err)
 	}
 	for _, r.instrumented = range []bool{true, false} {
-		res, err := r.sumAll(t.Context(), []Piece{wholeTable("held"), wholeTable("idle"), wholeTable("held")}, 1e6, false)
+		res, err := r.sumAll(t.Context(), []Chunk{wholeTable("held"), wholeTable("idle"), wholeTable("held")}, 1e6, false)
 		if err != nil || !res.Sums[0].busy() || res.Sums[1].Rows != 1 || !res.Sums[2].busy() {
 			t.Errorf("instrumented %v: got %+v, %v", r.instrumented, res, err)
 		}
@@ -205,12 +205,12 @@ func swapIsNoticed(t *testing.T, h testDatabase) {
 	run(t, conn, "CREATE TABLE staged SELECT 2 v")
 	var m roundTracker
 	local := m.arm(t.Context(), request{ID: "round"})
-	local.source.open(h.snapshot(t), []Piece{wholeTable("live"), wholeTable("unrelated")})
+	local.source.open(h.snapshot(t), []Chunk{wholeTable("live"), wholeTable("unrelated")})
 	const swap = "RENAME TABLE live TO spare, staged TO live"
 	m.observe(queryevent.Query{Schema: "s", Text: swap})
 	run(t, conn, swap)
 	for chunk, want := range []error{errChanged, nil} {
-		err := local.readChunk(t.Context(), chunk, func(s Session, p Piece) error {
+		err := local.readChunk(t.Context(), chunk, func(s Session, p Chunk) error {
 			_, err := SumEach(t.Context(), s, p)
 			return err
 		})

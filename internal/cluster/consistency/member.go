@@ -172,7 +172,7 @@ func (a *Auditor) runLocalRound(ctx context.Context, t *localRound, r *Round) {
 		defer end()
 		defer t.end()
 		t.res, t.err = sessions.sumAll(t.ctx, r)
-		certain := t.ddl.discard(r.Pieces, t.res.Sums)
+		certain := t.ddl.discard(r.Chunks, t.res.Sums)
 		if rec := a.recording.Load(); rec != nil && t.err == nil {
 			rec.add(r, certain)
 		}
@@ -180,7 +180,7 @@ func (a *Auditor) runLocalRound(ctx context.Context, t *localRound, r *Round) {
 			t.res.Sums = certain
 		}
 		if r.Repair && t.err == nil {
-			t.source.open(sessions[0], r.Pieces)
+			t.source.open(sessions[0], r.Chunks)
 		}
 		close(t.done)
 		if r.Repair && t.err == nil {
@@ -220,7 +220,7 @@ func (a *Auditor) checkExecuted(ctx context.Context, set *gtid.Set) error {
 }
 
 // awaitExecuted waits until the server has executed a set. It does not kill client sessions.
-func awaitExecuted(ctx context.Context, s Holder, set *gtid.Set) error {
+func awaitExecuted(ctx context.Context, s Database, set *gtid.Set) error {
 	tick := time.NewTicker(2 * time.Millisecond)
 	defer tick.Stop()
 	for {

@@ -72,7 +72,7 @@ func (p *pacer) endStep(began, now time.Time, work int) {
 	p.stepping, p.stepped = false, now
 	switch took := now.Sub(began); {
 	case took > 2*roundTime && work > 0:
-		p.work = max(PieceRows, int(float64(work)*roundTime.Seconds()/took.Seconds()))
+		p.work = max(ChunkRows, int(float64(work)*roundTime.Seconds()/took.Seconds()))
 	case took < roundTime*3/2 && work >= p.work:
 		p.work *= 2
 	}

@@ -23,7 +23,7 @@ func readersFor(r *Round) int {
 	if r.Check || r.Repair {
 		return 1
 	}
-	return max(1, min((r.Rate+readerRate-1)/readerRate, max(2, proc.CPUs()/2), maxReaders, len(r.Pieces)))
+	return max(1, min((r.Rate+readerRate-1)/readerRate, max(2, proc.CPUs()/2), maxReaders, len(r.Chunks)))
 }
 
 // readers are sessions with snapshots of the same data.
@@ -31,7 +31,7 @@ type readers []*reader
 
 // openSnapshots opens n sessions concurrently, which end closes. The server must not commit anything
 // meanwhile.
-func openSnapshots(ctx context.Context, server Holder, n int) (all readers, end func(), err error) {
+func openSnapshots(ctx context.Context, server Database, n int) (all readers, end func(), err error) {
 	all = make(readers, n)
 	ends, errs := make([]func(), n), make([]error, n)
 	var wg sync.WaitGroup
@@ -62,13 +62,13 @@ func openSnapshots(ctx context.Context, server Holder, n int) (all readers, end 
 func (all readers) sumAll(ctx context.Context, r *Round) (Result, error) {
 	n := len(all)
 	if n == 1 {
-		return all[0].sumAll(ctx, r.Pieces, r.Rate, r.Check)
+		return all[0].sumAll(ctx, r.Chunks, r.Rate, r.Check)
 	}
 	sums, errs := make([][]Sum, n), make([]error, n)
 	var wg sync.WaitGroup
 	for i, session := range all {
 		wg.Go(func() {
-			res, err := session.sumAll(ctx, r.Pieces[i*len(r.Pieces)/n:(i+1)*len(r.Pieces)/n], r.Rate/n, false)
+			res, err := session.sumAll(ctx, r.Chunks[i*len(r.Chunks)/n:(i+1)*len(r.Chunks)/n], r.Rate/n, false)
 			sums[i], errs[i] = res.Sums, err
 		})
 	}

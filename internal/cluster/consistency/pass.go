@@ -56,7 +56,7 @@ type pass struct {
 
 // position is where a pass continues.
 type position struct {
-	ruled []Piece // accounts and definitions, still to be compared
+	ruled []Chunk // accounts and definitions, still to be compared
 	next  int     // the index of the table
 	from  Cursor  // the position in it
 }
@@ -66,7 +66,7 @@ type stepResult struct {
 	agreed    []paxos.NodeID // the members that were compared in all chunks, and need no further repair
 	gap       string         // why a member is not in agreed, if known
 	rows      uint64         // the largest number of rows that a member read
-	unmatched []Piece        // see pass.unmatched
+	unmatched []Chunk        // see pass.unmatched
 }
 
 func (a *Auditor) newPass(n uint64) *pass {
@@ -138,7 +138,7 @@ func (p *pass) list(ctx context.Context) error {
 		return err
 	}
 	p.res.Tables = len(p.tables)
-	p.ruled, err = RulePieces(ctx, session)
+	p.ruled, err = RuleChunks(ctx, session)
 	for i := range p.ruled {
 		p.ruled[i].Large = p.ruled[i].Rule == objectRule && len(p.tables) > manyTables
 	}
@@ -225,7 +225,7 @@ var errPreempted = errors.New("the comparison gave way to a switchover")
 
 // compareLarge is compareAll for a chunk that can take long. It ends early if leadership changes, or if
 // a switchover waits for other rounds.
-func (p *pass) compareLarge(ctx context.Context, chunks []Piece) error {
+func (p *pass) compareLarge(ctx context.Context, chunks []Chunk) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	go func() {
@@ -250,7 +250,7 @@ func (p *pass) pause(began time.Time) time.Duration {
 }
 
 // compareAll compares chunks, and then once more the indexes of rows that had to be repaired first.
-func (p *pass) compareAll(ctx context.Context, chunks []Piece) error {
+func (p *pass) compareAll(ctx context.Context, chunks []Chunk) error {
 	err := p.compare(ctx, chunks)
 	if again := p.last.unmatched; err == nil && len(again) > 0 {
 		p.last.unmatched = nil
@@ -264,12 +264,12 @@ func (p *pass) compareAll(ctx context.Context, chunks []Piece) error {
 
 // compare compares chunks, and compares those that differ again at a later log position. It then
 // repairs the confirmed differences.
-func (p *pass) compare(ctx context.Context, chunks []Piece) error {
+func (p *pass) compare(ctx context.Context, chunks []Chunk) error {
 	first, err := p.compareOnce(ctx, chunks, false)
 	if err != nil || len(first) == 0 {
 		return err
 	}
-	var again []Piece
+	var again []Chunk
 	for i := range first {
 		again = append(again, chunks[first[i].Piece])
 		first[i].Piece = i
@@ -311,8 +311,8 @@ func (p *pass) compare(ctx context.Context, chunks []Piece) error {
 
 // compareOnce compares chunks on all members. Chunks with unknown checksums are retried a few
 // times, because DDL or a lock may be the cause. Those that remain unknown are reported.
-func (p *pass) compareOnce(ctx context.Context, chunks []Piece, check bool) ([]Difference, error) {
-	results, err := p.roundWithRetries(ctx, Round{Check: check, Pieces: chunks})
+func (p *pass) compareOnce(ctx context.Context, chunks []Chunk, check bool) ([]Difference, error) {
+	results, err := p.roundWithRetries(ctx, Round{Check: check, Chunks: chunks})
 	if err != nil {
 		return nil, err
 	}
@@ -326,7 +326,7 @@ func (p *pass) compareOnce(ctx context.Context, chunks []Piece, check bool) ([]D
 		}
 		r := Round{Check: check}
 		for _, i := range at {
-			r.Pieces = append(r.Pieces, chunks[i])
+			r.Chunks = append(r.Chunks, chunks[i])
 		}
 		repeated, err := p.roundWithRetries(ctx, r)
 		if err != nil {
@@ -390,7 +390,7 @@ func (p *pass) leads() bool {
 }
 
 // advise reports an advisory difference, for which no member is considered wrong.
-func (p *pass) advise(chunk Piece, d *Difference) {
+func (p *pass) advise(chunk Chunk, d *Difference) {
 	what := fmt.Sprintf("%v of nodes %v differs from that of nodes %v: %s", chunk.Table, d.Wrong, d.Right, d.Place(chunk))
 	p.res.Advice = append(p.res.Advice, what)
 	p.a.o.Logger.Warn("grants differ, but no member is considered inconsistent", telemetry.KeyReason, what, telemetry.KeyHint, api.AdviceHint)

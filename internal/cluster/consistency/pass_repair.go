@@ -34,7 +34,7 @@ const (
 // outcomes there.
 func (p *pass) repair(ctx context.Context, verdicts []Verdict) error {
 	by := map[paxos.NodeID]*Verdict{}
-	var todo []Piece
+	var todo []Chunk
 	for i := range verdicts {
 		v := &verdicts[i]
 		by[v.Node] = v
@@ -51,7 +51,7 @@ func (p *pass) repair(ctx context.Context, verdicts []Verdict) error {
 	}
 	for idle := 0; len(todo) > 0; {
 		batch := todo[:min(len(todo), repairChunksPerRound)]
-		results, err := p.roundWithRetries(ctx, Round{Repair: true, Pieces: batch})
+		results, err := p.roundWithRetries(ctx, Round{Repair: true, Chunks: batch})
 		if err != nil {
 			return err
 		}
@@ -59,7 +59,7 @@ func (p *pass) repair(ctx context.Context, verdicts []Verdict) error {
 		if err != nil {
 			return err
 		}
-		if idle++; len(again) != len(batch) || slices.ContainsFunc(again, func(a Piece) bool { return !slices.ContainsFunc(batch, a.is) }) {
+		if idle++; len(again) != len(batch) || slices.ContainsFunc(again, func(a Chunk) bool { return !slices.ContainsFunc(batch, a.is) }) {
 			idle = 0
 		}
 		if idle == repairTries || idle > 0 && p.noRetry {
@@ -77,7 +77,7 @@ func (p *pass) repair(ctx context.Context, verdicts []Verdict) error {
 }
 
 // postpone notes the members that have not repaired their chunks of a batch in the last round.
-func (p *pass) postpone(batch []Piece, results []Result, by map[paxos.NodeID]*Verdict, why string) {
+func (p *pass) postpone(batch []Chunk, results []Result, by map[paxos.NodeID]*Verdict, why string) {
 	for node, v := range by {
 		at := slices.IndexFunc(results, func(r Result) bool { return r.Node == node })
 		for i, chunk := range batch {
@@ -90,16 +90,16 @@ func (p *pass) postpone(batch []Piece, results []Result, by map[paxos.NodeID]*Ve
 }
 
 func (v *Verdict) differsIn(t Table) bool {
-	return slices.ContainsFunc(v.Where, func(p Piece) bool { return p.Table == t })
+	return slices.ContainsFunc(v.Where, func(p Chunk) bool { return p.Table == t })
 }
 
-func (p Piece) is(o Piece) bool {
+func (p Chunk) is(o Chunk) bool {
 	return p.Table == o.Table && p.Rule == o.Rule && text(p.After) == text(o.After) && text(p.Through) == text(o.Through)
 }
 
 // repaired records the results of a repair round. It returns the chunks that need another round,
 // and the reason for one of them.
-func (p *pass) repaired(ctx context.Context, batch []Piece, results []Result, by map[paxos.NodeID]*Verdict) (again []Piece, why string, err error) {
+func (p *pass) repaired(ctx context.Context, batch []Chunk, results []Result, by map[paxos.NodeID]*Verdict) (again []Chunk, why string, err error) {
 	differ := Judge(len(batch), results, p.a.o.Self)
 	for i, chunk := range batch {
 		later, large := false, false
@@ -110,7 +110,7 @@ func (p *pass) repaired(ctx context.Context, batch []Piece, results []Result, by
 					continue
 				}
 				if v = p.found[r.Node]; v == nil { // it matched in both comparisons, but differs now
-					v = &Verdict{Node: r.Node, Where: []Piece{chunk}, Place: chunk.String(), Right: []paxos.NodeID{p.a.o.Self}}
+					v = &Verdict{Node: r.Node, Where: []Chunk{chunk}, Place: chunk.String(), Right: []paxos.NodeID{p.a.o.Self}}
 					p.found[r.Node] = v
 				}
 				by[r.Node] = v
@@ -136,7 +136,7 @@ func (p *pass) repaired(ctx context.Context, batch []Piece, results []Result, by
 		if !later {
 			continue
 		}
-		parts := []Piece{chunk}
+		parts := []Chunk{chunk}
 		if large {
 			if parts, err = p.split(ctx, chunk); err != nil {
 				return nil, "", err
@@ -155,18 +155,18 @@ func (p *pass) repaired(ctx context.Context, batch []Piece, results []Result, by
 }
 
 // split divides a chunk. It returns the chunk itself if the table is locked.
-func (p *pass) split(ctx context.Context, chunk Piece) (parts []Piece, err error) {
+func (p *pass) split(ctx context.Context, chunk Chunk) (parts []Chunk, err error) {
 	err = p.session.read(ctx, chunk.Table, func() (err error) {
 		parts, err = split(ctx, p.session, chunk, splitFactor)
 		return err
 	})
 	if errors.Is(err, errLocked) {
-		return []Piece{chunk}, nil
+		return []Chunk{chunk}, nil
 	}
 	return parts, err
 }
 
-func (v *Verdict) fail(p Piece, why string) {
+func (v *Verdict) fail(p Chunk, why string) {
 	if v.Failed == "" {
 		v.Failed, v.failedAt = p.Table.String()+": "+why, time.Now()
 	}
@@ -191,7 +191,7 @@ func (a *Auditor) repair(ctx context.Context, r *Round, set *gtid.Set) (res Resu
 		return res, fmt.Errorf("repair rows: %w", err)
 	}
 	if time.Since(began) > repairBudget { // running out of time would count as a chunk that is too large
-		return allLater(r.Pieces, "it was catching up"), nil
+		return allLater(r.Chunks, "it was catching up"), nil
 	}
 	until := time.Now().Add(repairBudget)
 	err = a.o.Server.Repair(ctx, func(s *sql.Conn, promise func([]string) error) error {
@@ -203,31 +203,31 @@ func (a *Auditor) repair(ctx context.Context, r *Round, set *gtid.Set) (res Resu
 		begin := func(t Table) error {
 			return a.Eligibility.withdraw(ctx, finding{Table: t, Reason: "its repair has begun"})
 		}
-		res, err = Repair(ctx, s, r.Pieces, remote{a, r}, until, Safeguards{Begin: begin, Keep: a.Eligibility.overwritten.keep, Promise: promise})
+		res, err = Repair(ctx, s, r.Chunks, remote{a, r}, until, Safeguards{Begin: begin, Keep: a.Eligibility.overwritten.keep, Promise: promise})
 		res.Kept = a.Eligibility.overwritten.file()
 		return err
 	})
-	if errors.Is(err, mysqld.ErrNotNow) && res.Sums == nil {
-		return allLater(r.Pieces, err.Error()), nil
+	if errors.Is(err, mysqld.ErrBusy) && res.Sums == nil {
+		return allLater(r.Chunks, err.Error()), nil
 	}
 	if errors.Is(err, errLong) {
 		err = nil
 	}
 	for i, done := range res.Repaired {
 		if done.Rows > 0 {
-			total := api.Repaired{Rows: done.Rows, Table: r.Pieces[i].Table.String(), At: time.Now().UTC()}
+			total := api.Repaired{Rows: done.Rows, Table: r.Chunks[i].Table.String(), At: time.Now().UTC()}
 			if before := a.repaired.Load(); before != nil {
 				total.Rows += before.Rows
 			}
 			a.repaired.Store(&total)
-			a.o.Logger.Info("rows taken from the master", telemetry.KeyName, r.Pieces[i].Table.String(), telemetry.KeyCount, done.Rows, telemetry.KeyFile, res.Kept)
+			a.o.Logger.Info("rows taken from the master", telemetry.KeyName, r.Chunks[i].Table.String(), telemetry.KeyCount, done.Rows, telemetry.KeyFile, res.Kept)
 		}
 	}
 	return res, err
 }
 
 // allLater is the result of a member that cannot repair anything now.
-func allLater(chunks []Piece, why string) Result {
+func allLater(chunks []Chunk, why string) Result {
 	res := Result{Sums: slices.Repeat([]Sum{{Unknown: why}}, len(chunks)), Repaired: map[int]Repaired{}}
 	for i := range chunks {
 		res.Repaired[i] = Repaired{Later: why}

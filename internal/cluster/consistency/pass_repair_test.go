@@ -19,7 +19,7 @@ import (
 // upgraded.
 func TestRepairOutcomes(t *testing.T) {
 	p := pass{a: &Auditor{o: Options{Self: 1, Logger: slog.New(slog.DiscardHandler)}}, found: map[paxos.NodeID]*Verdict{}}
-	batch := []Piece{{Table: Table{"s", "t"}}}
+	batch := []Chunk{{Table: Table{"s", "t"}}}
 	good, bad := Sum{Add: "1"}, Sum{Add: "2"}
 	by := map[paxos.NodeID]*Verdict{2: {Node: 2}, 3: {Node: 3}, 4: {Node: 4}, 5: {Node: 5}}
 	again, why, err := p.repaired(t.Context(), batch, []Result{
@@ -45,15 +45,15 @@ func TestRepairOutcomes(t *testing.T) {
 type notNow struct{ testDatabase }
 
 func (notNow) Repair(context.Context, func(*sql.Conn, func([]string) error) error) error {
-	return fmt.Errorf("repair rows: %w", mysqld.ErrNotNow)
+	return fmt.Errorf("repair rows: %w", mysqld.ErrBusy)
 }
 
 // A member that refuses a repair or misses it is asked again later and not rebuilt. One that did not
 // differ is not reported.
 func TestPostponedRepair(t *testing.T) {
 	a := &Auditor{o: Options{Self: 1, Server: notNow{}, Logger: slog.New(slog.DiscardHandler)}}
-	batch := []Piece{{Table: Table{"s", "t"}}}
-	refused, err := a.repair(t.Context(), &Round{Pieces: batch}, new(gtid.Set))
+	batch := []Chunk{{Table: Table{"s", "t"}}}
+	refused, err := a.repair(t.Context(), &Round{Chunks: batch}, new(gtid.Set))
 	if err != nil {
 		t.Fatal(err)
 	}

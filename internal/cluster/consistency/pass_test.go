@@ -11,7 +11,7 @@ import (
 // A pass reports the members whose accounts it could not compare, once per member and reason, and
 // any advisory differences.
 func TestPassRemarkListsSkippedAndAdvisory(t *testing.T) {
-	chunks := []Piece{
+	chunks := []Chunk{
 		{Table: Table{Schema: "mysql", Name: "user"}, Rule: "accounts/1"}, {Table: Table{Schema: "mysql", Name: "db"}, Rule: "accounts/1"},
 		{Table: Table{Schema: "shop", Name: "t"}},
 	}
@@ -43,7 +43,7 @@ func TestPassRemarkListsSkippedAndAdvisory(t *testing.T) {
 // The row count of a pass excludes chunks with a rule.
 func TestRowCountExcludesRuleChunks(t *testing.T) {
 	p := pass{a: &Auditor{o: Options{Self: 1}}}
-	p.count([]Piece{{Rule: "accounts/1"}, {}}, []Result{
+	p.count([]Chunk{{Rule: "accounts/1"}, {}}, []Result{
 		{Node: 1, Sums: []Sum{{Rows: 7}, {Rows: 30}}}, {Node: 2, Sums: []Sum{{Rows: 8}, {Rows: 31}}},
 	})
 	if p.res.Rows != 30 {
@@ -70,7 +70,7 @@ func TestPassResumesAtCursor(t *testing.T) {
 
 // Only chunks with an unknown checksum are repeated, and rounds are not mixed.
 func TestOnlyUnknownChunksAreRetried(t *testing.T) {
-	chunks := []Piece{{Table: Table{Schema: "s", Name: "a"}}, {Table: Table{Schema: "s", Name: "b"}}}
+	chunks := []Chunk{{Table: Table{Schema: "s", Name: "a"}}, {Table: Table{Schema: "s", Name: "b"}}}
 	known := Result{Node: 1, Sums: []Sum{{}, {}}}
 	if at := unknown(chunks, []Result{known}); at != nil {
 		t.Errorf("got %v", at)
@@ -112,7 +112,7 @@ func TestAbsentMemberIsReported(t *testing.T) {
 }
 
 func TestRowsThatWereNotComparedAreReported(t *testing.T) {
-	chunks := []Piece{{Table: Table{"s", "t"}}}
+	chunks := []Chunk{{Table: Table{"s", "t"}}}
 	known := func(node paxos.NodeID) Result { return Result{Node: node, Sums: []Sum{{Rows: 5}}} }
 	for want, c := range map[string]struct {
 		second []Result

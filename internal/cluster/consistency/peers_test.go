@@ -59,9 +59,9 @@ func TestChecksumNegotiation(t *testing.T) {
 			if able, got := all.toRead(nil); len(able) != i+1 || got != want || all.extended() != (i == 0) {
 				t.Errorf("with nodes %v: got version %d, want %d", able, got, want)
 			}
-			for _, p := range []Piece{{Rule: indexRule}, {Rule: objectRule}, {Secondary: true}, {Large: true},
+			for _, p := range []Chunk{{Rule: indexRule}, {Rule: objectRule}, {Secondary: true}, {Large: true},
 				{After: []Value{{Descending: true}}}, {Through: []Value{{Descending: true}}}} {
-				if able, _ := all.toRead([]Piece{{}, p}); len(able) != 1 || able[0] == olderNode {
+				if able, _ := all.toRead([]Chunk{{}, p}); len(able) != 1 || able[0] == olderNode {
 					t.Errorf("nodes %v are to read %+v", able, p)
 				}
 			}
@@ -78,10 +78,10 @@ func TestRepairOfALargeChunk(t *testing.T) {
 	a := loopbackAuditor(t)
 	local := a.rounds.arm(t.Context(), request{ID: "round"})
 	local.begin()
-	local.source.open(&reader{Session: master}, []Piece{{Table: Table{"one", "t"}, Checksum: table.LatestChecksum}})
+	local.source.open(&reader{Session: master}, []Chunk{{Table: Table{"one", "t"}, Checksum: table.LatestChecksum}})
 	close(local.done)
-	round := &Round{ID: local.id, Master: 2, Pieces: []Piece{{Table: Table{"two", "t"}, Checksum: table.LatestChecksum}}}
-	res, err := Repair(t.Context(), conn, round.Pieces, remote{a, round}, time.Now().Add(time.Hour), unguarded)
+	round := &Round{ID: local.id, Master: 2, Chunks: []Chunk{{Table: Table{"two", "t"}, Checksum: table.LatestChecksum}}}
+	res, err := Repair(t.Context(), conn, round.Chunks, remote{a, round}, time.Now().Add(time.Hour), unguarded)
 	if err != nil || res.Repaired[0] != (Repaired{Rows: 1}) {
 		t.Errorf("got %+v, %v", res.Repaired, err)
 	}

@@ -148,7 +148,7 @@ func (p *pass) listToVerify(ctx context.Context, from *Cursor) error {
 	} else {
 		p.a.listed.Store(&tableList{p.tables, time.Now().Add(listReuse * time.Since(began))})
 	}
-	if p.ruled = slices.DeleteFunc(p.ruled, Piece.Advisory); from != nil {
+	if p.ruled = slices.DeleteFunc(p.ruled, Chunk.Advisory); from != nil {
 		p.seek(*from)
 	}
 	return nil

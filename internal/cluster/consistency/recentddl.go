@@ -49,7 +49,7 @@ func (d *recentDDL) changed(t Table) bool {
 }
 
 // discard returns a copy of sums in which those of changed tables are unknown.
-func (d *recentDDL) discard(chunks []Piece, sums []Sum) []Sum {
+func (d *recentDDL) discard(chunks []Chunk, sums []Sum) []Sum {
 	sums = slices.Clone(sums)
 	for i := range sums {
 		if chunks[i].ofTable() && d.changed(chunks[i].Table) {

@@ -186,7 +186,7 @@ func (p rechecker) listToRecheck(ctx context.Context, t Table, from *Cursor) err
 		return err
 	}
 	p.tables = slices.DeleteFunc(p.tables, func(o Table) bool { return o != t })
-	p.ruled = slices.DeleteFunc(p.ruled, func(chunk Piece) bool { return chunk.Table != t || chunk.Advisory() })
+	p.ruled = slices.DeleteFunc(p.ruled, func(chunk Chunk) bool { return chunk.Table != t || chunk.Advisory() })
 	if from != nil {
 		p.from = *from
 	}

@@ -26,7 +26,7 @@ type Recording struct {
 }
 
 type recorded struct {
-	chunks []Piece
+	chunks []Chunk
 	sums   []Sum
 }
 
@@ -34,11 +34,11 @@ type recorded struct {
 func (r *Recording) add(round *Round, sums []Sum) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.ended || round.Check || round.Repair || len(sums) != len(round.Pieces) || r.chunks+len(sums) > maxRecorded {
+	if r.ended || round.Check || round.Repair || len(sums) != len(round.Chunks) || r.chunks+len(sums) > maxRecorded {
 		return
 	}
 	r.chunks += len(sums)
-	r.rounds[round.ID] = recorded{round.Pieces, sums}
+	r.rounds[round.ID] = recorded{round.Chunks, sums}
 }
 
 // Left returns the number of rounds that remain to be compared.
@@ -86,7 +86,7 @@ func (a *Auditor) Record(ctx context.Context, timeout time.Duration) (*Recording
 // server has been sent exactly the transactions before that round. It returns the number of rows
 // read and the first location that differs, or "". Rounds that were not recorded or were already
 // compared are skipped.
-func (r *Recording) Compare(ctx context.Context, s Holder, text []byte, rate int) (rows uint64, differs string, err error) {
+func (r *Recording) Compare(ctx context.Context, s Database, text []byte, rate int) (rows uint64, differs string, err error) {
 	round, err := DecodeRound(text)
 	if err != nil {
 		return 0, "", err

@@ -8,16 +8,16 @@ import (
 // A recording keeps only first comparisons, up to its size limit.
 func TestRecordingKeepsOnlyFirstComparisons(t *testing.T) {
 	r := &Recording{rounds: map[string]recorded{}}
-	chunks := []Piece{{Table: Table{"shop", "orders"}}}
+	chunks := []Chunk{{Table: Table{"shop", "orders"}}}
 	sums := []Sum{{Rows: 3}}
-	r.add(&Round{ID: "a", Pieces: chunks}, sums)
-	r.add(&Round{ID: "b", Pieces: chunks, Check: true}, sums)
-	r.add(&Round{ID: "c", Pieces: chunks, Repair: true}, sums)
-	r.add(&Round{ID: "d", Pieces: chunks}, nil)
+	r.add(&Round{ID: "a", Chunks: chunks}, sums)
+	r.add(&Round{ID: "b", Chunks: chunks, Check: true}, sums)
+	r.add(&Round{ID: "c", Chunks: chunks, Repair: true}, sums)
+	r.add(&Round{ID: "d", Chunks: chunks}, nil)
 	r.chunks = maxRecorded
-	r.add(&Round{ID: "e", Pieces: chunks}, sums)
+	r.add(&Round{ID: "e", Chunks: chunks}, sums)
 	r.chunks, r.ended = 1, true
-	r.add(&Round{ID: "f", Pieces: chunks}, sums)
+	r.add(&Round{ID: "f", Chunks: chunks}, sums)
 	if _, ok := r.rounds["a"]; !ok || r.Left() != 1 {
 		t.Errorf("recorded are %v", r.rounds)
 	}
@@ -26,9 +26,9 @@ func TestRecordingKeepsOnlyFirstComparisons(t *testing.T) {
 // Differences are reported, except in advisory chunks and in chunks whose recorded checksum is
 // unknown.
 func TestRecordingReportsDifferences(t *testing.T) {
-	orders, users := Piece{Table: Table{"shop", "orders"}}, Piece{Table: Table{"shop", "users"}}
-	grants := Piece{Table: Table{"mysql", "procs_priv"}, Rule: accountRule}
-	was := recorded{[]Piece{grants, orders, users}, []Sum{{Rows: 9, Xor: 1}, {Unknown: "altered"}, {Rows: 4, Xor: 7}}}
+	orders, users := Chunk{Table: Table{"shop", "orders"}}, Chunk{Table: Table{"shop", "users"}}
+	grants := Chunk{Table: Table{"mysql", "procs_priv"}, Rule: accountRule}
+	was := recorded{[]Chunk{grants, orders, users}, []Sum{{Rows: 9, Xor: 1}, {Unknown: "altered"}, {Rows: 4, Xor: 7}}}
 	rows, differs := was.against([]Sum{{Rows: 9, Xor: 2}, {Rows: 5}, {Rows: 4, Xor: 7}})
 	if rows != 4 || differs != "" {
 		t.Errorf("%d rows, %q", rows, differs)

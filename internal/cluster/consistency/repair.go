@@ -36,7 +36,7 @@ type Master interface {
 //
 // Rows are compared only by the multiset of their checksums, so it does not matter whether a table
 // has a key, or which.
-func Repair(ctx context.Context, s Session, chunks []Piece, from Master, until time.Time, guards Safeguards) (Result, error) {
+func Repair(ctx context.Context, s Session, chunks []Chunk, from Master, until time.Time, guards Safeguards) (Result, error) {
 	res := Result{Sums: make([]Sum, len(chunks)), Repaired: map[int]Repaired{}}
 	var lost error
 	for i := range chunks {
@@ -77,7 +77,7 @@ type repair struct {
 	s            Session
 	from         Master
 	at           int
-	chunk        Piece
+	chunk        Chunk
 	local        extent
 	masterCounts map[uint64]int // the master's number of rows for each checksum
 	guards       Safeguards

@@ -37,7 +37,7 @@ func TestRepairKeepsWhatItRemoves(t *testing.T) {
 		before = append(before, total1(t, conn, name))
 	}
 	first := []Value{{Int: new("1")}}
-	chunks := []Piece{{Table: tables[0]}, {Table: tables[1], Key: []string{"id"}, Through: first}, {Table: tables[2], Key: []string{"id"}, Through: first}}
+	chunks := []Chunk{{Table: tables[0]}, {Table: tables[1], Key: []string{"id"}, Through: first}, {Table: tables[2], Key: []string{"id"}, Through: first}}
 	for i := range chunks {
 		chunks[i].Checksum = table.LatestChecksum
 	}

@@ -15,10 +15,10 @@ import (
 // localMaster implements Master with the schema "one" of the same server.
 type localMaster struct {
 	conn   *sql.Conn
-	chunks []Piece
+	chunks []Chunk
 }
 
-func (m localMaster) chunk(n int) Piece {
+func (m localMaster) chunk(n int) Chunk {
 	p := m.chunks[n]
 	p.Schema = "one"
 	return p
@@ -141,21 +141,21 @@ var unguarded = Safeguards{Begin: func(Table) error { return nil }, Keep: func([
 var promised []string
 
 // repairAll repairs the schema "two" from the schema "one".
-func repairAll(t *testing.T, conn, other *sql.Conn) ([]Piece, Result) {
+func repairAll(t *testing.T, conn, other *sql.Conn) ([]Chunk, Result) {
 	t.Helper()
 	run(t, conn, "USE two")
 	for _, c := range []*sql.Conn{conn, other} {
 		run(t, c, Settings)
 	}
 	run(t, conn, RepairSettings)
-	var chunks []Piece
+	var chunks []Chunk
 	list, err := Tables(t.Context(), conn)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, table := range list {
 		for at := (Cursor{Table: table}); table.Schema == "two"; {
-			p, ok, why, err := NextOf(t.Context(), other, at, PieceRows)
+			p, ok, why, err := NextOf(t.Context(), other, at, ChunkRows)
 			if err != nil || !ok {
 				t.Fatal(table, ok, why, err)
 			}

@@ -28,7 +28,7 @@ func (p *pass) round(ctx context.Context, r Round) ([]Result, error) {
 	if !p.leads() {
 		return nil, notMaster()
 	}
-	req := request{ID: rand.Text(), Large: anyLarge(r.Pieces)}
+	req := request{ID: rand.Text(), Large: anyLarge(r.Chunks)}
 	ctx, cancel := context.WithTimeout(ctx, roundLimit(req.Large))
 	defer cancel()
 	r.ID, r.Pass, r.Rate, r.Master = req.ID, p.n, p.rate, a.o.Self
@@ -37,16 +37,16 @@ func (p *pass) round(ctx context.Context, r Round) ([]Result, error) {
 	for _, is := range able.ready {
 		p.yielded = append(p.yielded, is.Explained...)
 	}
-	others, checksum := able.toRead(r.Pieces)
+	others, checksum := able.toRead(r.Chunks)
 	if len(others) == 0 {
 		return nil, fmt.Errorf("compare rows: no other member can take part now: %s", cmp.Or(able.why, "they run an earlier release"))
 	}
 	if checksum == table.ChecksumCRC32 {
 		p.skip("some details of values: a member runs a release that supports only the CRC-32 checksum")
 	}
-	r.Pieces = slices.Clone(r.Pieces)
-	for i := range r.Pieces {
-		r.Pieces[i].Checksum = checksum
+	r.Chunks = slices.Clone(r.Chunks)
+	for i := range r.Chunks {
+		r.Chunks[i].Checksum = checksum
 	}
 	own := a.rounds.arm(a.running, req)
 	defer own.end()
@@ -61,10 +61,10 @@ func (a *Auditor) collect(ctx context.Context, r Round, members []paxos.NodeID) 
 	results, errs := callEach[Result](ctx, a, members, callResult, request{ID: r.ID})
 	var known, failed []Result
 	for i, err := range errs {
-		if err == nil && len(results[i].Sums) == len(r.Pieces) {
+		if err == nil && len(results[i].Sums) == len(r.Chunks) {
 			known = append(known, results[i])
 		} else if !r.Repair {
-			failed = append(failed, noResult(members[i], len(r.Pieces), err))
+			failed = append(failed, noResult(members[i], len(r.Chunks), err))
 		}
 	}
 	if err := errors.Join(errs...); err != nil {
@@ -121,10 +121,10 @@ func (p participants) extended() bool {
 
 // toRead returns the members that can read the chunks, and the newest checksum version that they all
 // support.
-func (p participants) toRead(chunks []Piece) (members []paxos.NodeID, checksum table.Checksum) {
+func (p participants) toRead(chunks []Chunk) (members []paxos.NodeID, checksum table.Checksum) {
 	checksum = table.LatestChecksum
 	for id, is := range p.ready {
-		if is.Extended || !slices.ContainsFunc(chunks, Piece.extended) {
+		if is.Extended || !slices.ContainsFunc(chunks, Chunk.extended) {
 			members, checksum = append(members, id), min(checksum, is.Checksum)
 		}
 	}

@@ -17,7 +17,7 @@ const (
 	boundsAttempts = 10
 	// maxChunkRows limits the size of chunks, which grow at high rates so that MaxChunks of them
 	// fill a round.
-	maxChunkRows = 10 * PieceRows
+	maxChunkRows = 10 * ChunkRows
 	// The work of reading a row is 1, plus 1 for every rowBytes of its length. A chunk of long rows
 	// has fewer than ChunkRows, to stay within maxChunkWork.
 	rowBytes, maxChunkWork = 512, 128 << 10
@@ -39,17 +39,17 @@ type roundBuilder struct {
 
 // build returns the chunks of the next round. A large chunk is first announced in the cursor, and
 // then gets its own round.
-func (c *roundBuilder) build(ctx context.Context) ([]Piece, error) {
+func (c *roundBuilder) build(ctx context.Context) ([]Chunk, error) {
 	chunks := c.ruled
-	if c.ruled = nil; !c.extended && slices.ContainsFunc(chunks, Piece.extended) {
+	if c.ruled = nil; !c.extended && slices.ContainsFunc(chunks, Chunk.extended) {
 		c.skip("definitions: a member runs an earlier release")
-		chunks = slices.DeleteFunc(slices.Clone(chunks), Piece.extended)
+		chunks = slices.DeleteFunc(slices.Clone(chunks), Chunk.extended)
 	}
 	if anyLarge(chunks) {
 		return chunks, nil
 	}
 	rowBudget, size := roundRows(c.rate), 200*len(chunks)
-	for c.next < len(c.tables) && rowBudget > 0 && c.work < c.maxWork && len(chunks)+c.chunksPerRange() <= MaxPieces && size < MaxRound/2 {
+	for c.next < len(c.tables) && rowBudget > 0 && c.work < c.maxWork && len(chunks)+c.chunksPerRange() <= MaxChunks && size < MaxRound/2 {
 		t := c.tables[c.next]
 		c.from.Table = t
 		chunk, rows, err := c.nextChunk(ctx)
@@ -62,8 +62,8 @@ func (c *roundBuilder) build(ctx context.Context) ([]Piece, error) {
 		}
 		if rows > 0 {
 			chunks = append(chunks, chunk)
-			rowBudget, size = rowBudget-max(rows, PieceRows), size+len(chunk.String())+200
-			c.work += max(rows*c.rowWork(), PieceRows)
+			rowBudget, size = rowBudget-max(rows, ChunkRows), size+len(chunk.String())+200
+			c.work += max(rows*c.rowWork(), ChunkRows)
 			if entries, ok := c.indexChunk(chunk); ok {
 				chunks, size = append(chunks, entries), size+len(chunk.String())+250
 			}
@@ -90,7 +90,7 @@ func (c *roundBuilder) chunksPerRange() int {
 func (c *roundBuilder) rowWork() int { return c.stats.rowWork() + indexWork*len(c.layout.indexes) }
 
 // indexChunk returns the chunk that compares the indexes for the rows of a chunk, if it needs one.
-func (c *roundBuilder) indexChunk(p Piece) (Piece, bool) {
+func (c *roundBuilder) indexChunk(p Chunk) (Chunk, bool) {
 	if len(c.layout.indexes) == 0 && (p.After != nil || len(c.layout.details) == 0) {
 		return p, false
 	}
@@ -107,11 +107,11 @@ func roundRows(rate int) int { return max(1, rate*int(roundTime/time.Second)) }
 
 // nextChunk returns the chunk at the cursor and an estimate of its rows, which is 0 if the rest of
 // the table is skipped.
-func (c *roundBuilder) nextChunk(ctx context.Context) (chunk Piece, rows int, err error) {
+func (c *roundBuilder) nextChunk(ctx context.Context) (chunk Chunk, rows int, err error) {
 	t := c.from.Table
 	if isGhost(t) {
 		c.skip(t.String() + ": it has the name of a table that gh-ost may swap in")
-		return Piece{}, 0, nil
+		return Chunk{}, 0, nil
 	}
 	for try := 1; ; try++ {
 		err = c.session.read(ctx, t, func() (err error) {
@@ -123,40 +123,40 @@ func (c *roundBuilder) nextChunk(ctx context.Context) (chunk Piece, rows int, er
 			break
 		}
 		if c.table = nil; c.noRetry || c.only != 0 && try == proveFailures {
-			return Piece{}, 0, fmt.Errorf("read %v: %w", t, err)
+			return Chunk{}, 0, fmt.Errorf("read %v: %w", t, err)
 		}
 		if try == boundsAttempts {
 			c.skipRest(err.Error())
-			return Piece{}, 0, nil
+			return Chunk{}, 0, nil
 		}
 		if err := retry.Sleep(ctx, passPause); err != nil {
-			return Piece{}, 0, err
+			return Chunk{}, 0, err
 		}
 	}
 	if err == nil && chunk.Large && !c.extended {
 		c.skipRest(tooLarge + ", and a member runs an earlier release")
-		return Piece{}, 0, nil
+		return Chunk{}, 0, nil
 	}
 	return chunk, rows, err
 }
 
 // read is one attempt of nextChunk.
-func (c *roundBuilder) read(ctx context.Context) (chunk Piece, rows int, err error) {
+func (c *roundBuilder) read(ctx context.Context) (chunk Chunk, rows int, err error) {
 	if c.table == nil || Table(c.table.Name) != c.from.Table {
 		if c.table, err = newChunker(ctx, c.session, c.from.Table, c.extended); c.table == nil {
-			return Piece{}, 0, err
+			return Chunk{}, 0, err
 		}
 		if c.stats, err = c.table.stats(ctx, c.session); err != nil {
-			return Piece{}, 0, err
+			return Chunk{}, 0, err
 		}
 		if c.indexes {
 			if c.layout, err = readLayout(ctx, c.session, c.table.Definition); err != nil {
-				return Piece{}, 0, err
+				return Chunk{}, 0, err
 			}
 		}
 	}
-	size := min(roundRows(c.rate), c.maxWork/c.rowWork()) / MaxPieces * (1 + min(len(c.layout.indexes), 1))
-	size = min(max(size, PieceRows), maxChunkRows, max(1, maxChunkWork/c.rowWork()))
+	size := min(roundRows(c.rate), c.maxWork/c.rowWork()) / MaxChunks * (1 + min(len(c.layout.indexes), 1))
+	size = min(max(size, ChunkRows), maxChunkRows, max(1, maxChunkWork/c.rowWork()))
 	chunk, rows, err = c.table.next(ctx, c.session, c.from, size)
 	if chunk.After == nil && chunk.Through == nil && c.table.key.exact() {
 		rows = min(rows, c.stats.rows)

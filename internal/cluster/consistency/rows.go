@@ -55,7 +55,7 @@ func decodeSum(encoded []byte) uint64 {
 }
 
 // SumEach returns the checksum of each row of a chunk, and the same Sum as SumUp.
-func SumEach(ctx context.Context, s Session, p Piece) (RowSums, error) {
+func SumEach(ctx context.Context, s Session, p Chunk) (RowSums, error) {
 	e, sum, err := extentOf(ctx, s, p)
 	if err != nil || sum != (Sum{}) {
 		return RowSums{Sum: sum}, err
@@ -94,7 +94,7 @@ var errLarge = errors.New("the rows that differ are too large for one step")
 //	| checksum; see  | for each value of the table.Row:     | bytes | ...
 //	| encodeSums     | uvarint of length + 1, or 0 for NULL |       |
 //	+----------------+--------------------------------------+-------+----
-func Rows(ctx context.Context, s Session, p Piece, sums []uint64, jsonTypes bool) ([]byte, error) {
+func Rows(ctx context.Context, s Session, p Chunk, sums []uint64, jsonTypes bool) ([]byte, error) {
 	e, sum, err := extentOf(ctx, s, p)
 	if err != nil {
 		return nil, err

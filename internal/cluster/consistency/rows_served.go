@@ -39,11 +39,11 @@ const sumsBytes = 4 * maxSums
 type repairSource struct {
 	mu      sync.Mutex // held while the session is used
 	session *reader    // nil after the round has ended
-	chunks  []Piece
+	chunks  []Chunk
 	rows    map[paxos.NodeID][]byte // the data that each member is currently fetching
 }
 
-func (g *repairSource) open(s *reader, chunks []Piece) {
+func (g *repairSource) open(s *reader, chunks []Chunk) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.session, g.chunks, g.rows = s, chunks, map[paxos.NodeID][]byte{}
@@ -57,7 +57,7 @@ func (g *repairSource) close() {
 
 // readChunk calls f to read a chunk from the snapshot of a repair round. The caller holds
 // source.mu.
-func (t *localRound) readChunk(ctx context.Context, n int, f func(Session, Piece) error) error {
+func (t *localRound) readChunk(ctx context.Context, n int, f func(Session, Chunk) error) error {
 	g := &t.source
 	switch {
 	case g.session == nil:
@@ -81,7 +81,7 @@ func (a *Auditor) onRowSums(ctx context.Context, from paxos.NodeID, req rowsRequ
 	t.source.mu.Lock()
 	defer t.source.mu.Unlock()
 	var sums RowSums
-	err = t.readChunk(ctx, req.Piece, func(s Session, p Piece) (err error) {
+	err = t.readChunk(ctx, req.Piece, func(s Session, p Chunk) (err error) {
 		if sums, err = SumEach(ctx, s, p); err == nil && sums.Sum.Computed != "" {
 			sums.Columns, err = definitionsOf(ctx, s, p.Table)
 		}
@@ -104,7 +104,7 @@ func (a *Auditor) onRows(ctx context.Context, from paxos.NodeID, req rowsRequest
 	defer g.mu.Unlock()
 	if req.From == 0 {
 		var b []byte
-		err := t.readChunk(ctx, req.Piece, func(s Session, p Piece) (err error) {
+		err := t.readChunk(ctx, req.Piece, func(s Session, p Chunk) (err error) {
 			b, err = Rows(ctx, s, p, decodeSums(req.Sums, p.Checksum), req.JSONTypes)
 			return err
 		})
@@ -132,7 +132,7 @@ type remote struct {
 // Sums implements Master.
 func (m remote) Sums(ctx context.Context, chunk int) (res RowSums, err error) {
 	err = m.a.o.Peers.Call(ctx, m.r.Master, callRowSums, rowsRequest{ID: m.r.ID, Piece: chunk}, &res)
-	if err == nil && len(res.Each) < int(res.Sum.Rows)*m.r.Pieces[chunk].Checksum.Size() {
+	if err == nil && len(res.Each) < int(res.Sum.Rows)*m.r.Chunks[chunk].Checksum.Size() {
 		res.Each, err = m.fetch(ctx, rowsRequest{ID: m.r.ID, Piece: chunk}, res.Each)
 	}
 	return res, err
@@ -140,7 +140,7 @@ func (m remote) Sums(ctx context.Context, chunk int) (res RowSums, err error) {
 
 // Rows implements Master.
 func (m remote) Rows(ctx context.Context, chunk int, sums []uint64) ([]byte, error) {
-	return m.fetch(ctx, rowsRequest{ID: m.r.ID, Piece: chunk, Sums: encodeSums(nil, m.r.Pieces[chunk].Checksum, sums...), JSONTypes: true}, nil)
+	return m.fetch(ctx, rowsRequest{ID: m.r.ID, Piece: chunk, Sums: encodeSums(nil, m.r.Chunks[chunk].Checksum, sums...), JSONTypes: true}, nil)
 }
 
 // fetch returns the master's whole answer, of which b has already arrived.

@@ -45,7 +45,7 @@ type source struct {
 // sources returns all sources, in the order in which they are compared.
 func sources() []source { return slices.Concat(grantTables, nonASCIIGrants(), definitions, objects) }
 
-func sourceOf(p Piece) (source, bool) {
+func sourceOf(p Chunk) (source, bool) {
 	all := sources()
 	i := slices.IndexFunc(all, func(s source) bool { return s.rule == p.Rule && s.Table == p.Table })
 	if i < 0 {
@@ -56,21 +56,21 @@ func sourceOf(p Piece) (source, bool) {
 
 // RuleChunks returns the chunks that compare accounts, grants and definitions with members that run
 // the same server version.
-func RulePieces(ctx context.Context, s Session) ([]Piece, error) {
+func RuleChunks(ctx context.Context, s Session) ([]Chunk, error) {
 	version := ""
 	if err := queryValue(ctx, s, &version, "SELECT VERSION()"); err != nil {
 		return nil, fmt.Errorf("read the server's version: %w", err)
 	}
-	var chunks []Piece
+	var chunks []Chunk
 	for _, src := range sources() {
-		chunks = append(chunks, Piece{Table: src.Table, Key: []string{noKey}, Rule: src.rule, Engine: version})
+		chunks = append(chunks, Chunk{Table: src.Table, Key: []string{noKey}, Rule: src.rule, Engine: version})
 	}
 	return chunks, nil
 }
 
 // Advisory reports whether a difference in the chunk is only reported, with no member considered
 // wrong.
-func (p Piece) Advisory() bool {
+func (p Chunk) Advisory() bool {
 	s, ok := sourceOf(p)
 	return ok && s.advisory
 }
@@ -200,7 +200,7 @@ func (s Sum) unsupported() bool {
 }
 
 // sumRule computes the checksum of a chunk that has a rule, and of each object in it.
-func sumRule(ctx context.Context, s *reader, p Piece) (Sum, []Named, error) {
+func sumRule(ctx context.Context, s *reader, p Chunk) (Sum, []Named, error) {
 	src, ok := sourceOf(p)
 	if !ok && p.Rule != indexRule {
 		return Sum{Unknown: unknownRule + p.Rule + " for it"}, nil, nil
@@ -266,7 +266,7 @@ func differing(a, b []Named) []string {
 }
 
 // FormatNames formats a list of names for display, truncating it if it is long.
-func Tell(names []string) string {
+func FormatNames(names []string) string {
 	if len(names) > maxShownNames {
 		return strings.Join(names[:maxShownNames], ", ") + fmt.Sprintf(" and %d more", len(names)-maxShownNames)
 	}

@@ -101,10 +101,10 @@ func TestChunkChecksumsOnRealServer(t *testing.T) {
 			t.Errorf("%s: %d chunks with %+v", name, chunks, s)
 		}
 	}
-	if s, err := SumUp(t.Context(), conn, Piece{Table: Table{"one", "none"}}); err != nil || !s.Missing {
+	if s, err := SumUp(t.Context(), conn, Chunk{Table: Table{"one", "none"}}); err != nil || !s.Missing {
 		t.Errorf("a table that is not there: %+v, %v", s, err)
 	}
-	if s, err := SumUp(t.Context(), conn, Piece{Table: Table{"one", "t1"}, Key: []string{"gone"}, After: ints("1")}); err != nil || s.Unknown == "" {
+	if s, err := SumUp(t.Context(), conn, Chunk{Table: Table{"one", "t1"}, Key: []string{"gone"}, After: ints("1")}); err != nil || s.Unknown == "" {
 		t.Errorf("a key that is not there: %+v, %v", s, err)
 	}
 	t.Run("Rules", func(t *testing.T) { rulesDetectChanges(t, conn) })
@@ -210,7 +210,7 @@ func rulesDetectChanges(t *testing.T, conn *sql.Conn) {
 			t.Errorf("%s is compared", u)
 		}
 	}
-	chunks, err := RulePieces(t.Context(), conn)
+	chunks, err := RuleChunks(t.Context(), conn)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -264,7 +264,7 @@ func rulesUseSnapshot(t *testing.T, conn, other *sql.Conn) {
 		"CREATE PROCEDURE three.p() SELECT 1", "CREATE USER x", "GRANT EXECUTE ON PROCEDURE three.p TO x"} {
 		run(t, conn, q)
 	}
-	chunks, err := RulePieces(t.Context(), other)
+	chunks, err := RuleChunks(t.Context(), other)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -298,16 +298,16 @@ func rulesUseSnapshot(t *testing.T, conn, other *sql.Conn) {
 
 // The checksum of a rule chunk is unknown on a member with an older release, different rules, or a
 // different server version.
-func unknownToOthers(t *testing.T, conn *sql.Conn, chunks []Piece) {
+func unknownToOthers(t *testing.T, conn *sql.Conn, chunks []Chunk) {
 	for _, p := range chunks {
 		old, err := SumUp(t.Context(), conn, p) // the behavior of releases without rules
 		if !p.extended() && (err != nil || old.Unknown != keyChanged || old.Missing || !strings.Contains(old.Why(p), "release")) {
 			t.Errorf("an older release says of %v: %+v, %v", p.Table, old, err)
 		}
-		for _, change := range []func(*Piece){
-			func(p *Piece) { p.Rule = "accounts/0" },
-			func(p *Piece) { p.Engine = "8.4.0" },
-			func(p *Piece) { p.Name = "password_history" },
+		for _, change := range []func(*Chunk){
+			func(p *Chunk) { p.Rule = "accounts/0" },
+			func(p *Chunk) { p.Engine = "8.4.0" },
+			func(p *Chunk) { p.Name = "password_history" },
 		} {
 			other := p
 			change(&other)
@@ -323,7 +323,7 @@ func total(t *testing.T, conn *sql.Conn, table Table) (sum Sum, chunks int) {
 	t.Helper()
 	from := Cursor{Table: table}
 	for add := ""; ; chunks++ {
-		p, ok, why, err := NextOf(t.Context(), conn, from, PieceRows)
+		p, ok, why, err := NextOf(t.Context(), conn, from, ChunkRows)
 		if err != nil || !ok {
 			t.Fatalf("%v: %v %s %v", table, ok, why, err)
 		}

@@ -48,7 +48,7 @@ func Tables(ctx context.Context, s Session) ([]Table, error) {
 
 // estimate returns the server's estimate of the total rows in all compared tables. It does not open
 // the tables, which would lock them.
-func estimate(ctx context.Context, server Holder) (int64, error) {
+func estimate(ctx context.Context, server Database) (int64, error) {
 	s, end, err := server.Session(ctx)
 	if err != nil {
 		return 0, err

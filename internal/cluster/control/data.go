@@ -15,7 +15,7 @@ const errantGrace = 2 * time.Second
 // data is the state of the server's data: whether it can be trusted, and what kind of rebuild the
 // node needs.
 type data struct {
-	view   decide.Restore
+	view   decide.Rebuild
 	needAt time.Time // when view.Need last changed
 
 	generation int // incremented for new data; reports about older generations are ignored
@@ -130,6 +130,6 @@ func (d *data) updateView(need decide.Need, reason string, now time.Time) {
 	if need != d.view.Need || d.needAt.IsZero() {
 		d.needAt = now
 	}
-	d.view = decide.Restore{Lasted: now.Sub(d.needAt), Need: need, Reason: reason, Ready: d.copied,
+	d.view = decide.Rebuild{Lasted: now.Sub(d.needAt), Need: need, Reason: reason, Ready: d.copied,
 		Unproved: d.unverified, Proof: d.verifyBlocker, Differs: d.difference(), Accepted: d.accepted}
 }

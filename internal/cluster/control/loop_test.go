@@ -233,7 +233,7 @@ func (w *world) FetchCopy(ctx context.Context) (paxos.Instance, error) {
 }
 func (w *world) AdoptCopy(ctx context.Context, _ bool) error { return w.slow(ctx, "adopt") }
 func (w *world) SetAside(ctx context.Context) error          { return w.slow(ctx, "aside") }
-func (w *world) PlaceLog(ctx context.Context) (bool, error) {
+func (w *world) RepositionLog(ctx context.Context) (bool, error) {
 	err := w.slow(ctx, "place")
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -87,9 +87,9 @@ type Restorer interface {
 	AdoptCopy(ctx context.Context, keep bool) error
 	// SetAside replaces data that the server cannot run on with a new data directory.
 	SetAside(ctx context.Context) error
-	// PlaceLog repositions the log to start after the server's transactions. It reports false if no
+	// RepositionLog repositions the log to start after the server's transactions. It reports false if no
 	// member's log continues from there, in which case the server needs a clone.
-	PlaceLog(ctx context.Context) (bool, error)
+	RepositionLog(ctx context.Context) (bool, error)
 	// Restored is called when new data has been verified.
 	Restored()
 }

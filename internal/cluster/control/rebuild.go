@@ -53,7 +53,7 @@ func (l *loop) fetchCopy(ctx context.Context) error {
 }
 
 func (l *loop) placeLog(ctx context.Context) error {
-	placed, err := l.o.Restorer.PlaceLog(ctx)
+	placed, err := l.o.Restorer.RepositionLog(ctx)
 	if err != nil {
 		return err
 	}

@@ -42,7 +42,7 @@ func (m *members) setPeers(peers []decide.Peer) { m.peers = peers }
 // hasHealthyPeer reports whether another member is healthy and has data.
 func (m *members) hasHealthyPeer() bool {
 	v := decide.View{Peers: m.peers}
-	return v.Helped()
+	return v.HasHealthyPeer()
 }
 
 // refresh updates the parts with all state that can be read without blocking. Results of blocking

@@ -60,7 +60,7 @@ type server struct {
 func (s *server) prepare(k decide.Kind) {
 	switch k {
 	case decide.KindInitEngine:
-		s.view.State = decide.EngineInitialising
+		s.view.State = decide.EngineInitializing
 	case decide.KindStartEngine:
 		s.run++
 		s.view.State = decide.EngineStarting

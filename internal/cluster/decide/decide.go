@@ -19,11 +19,11 @@ const (
 	// CatchUpTimeout is how long a leader waits for its server to apply the transactions that
 	// precede its epoch, before it looks for a member with a smaller backlog. It is longer than a
 	// leadership transfer takes.
-	CatchUpPatience = time.Second
+	CatchUpTimeout = time.Second
 	// MinBacklogAdvantage is by how many transactions a member's backlog must be smaller for
 	// leadership to be transferred to it, unless it has no backlog. A server applies about that
 	// many in a second.
-	FurtherBy = 2000
+	MinBacklogAdvantage = 2000
 	// applyRate is the assumed number of transactions per second with which a
 	// candidate catches up; maxDelay limits the delay derived from it.
 	applyRate = 2000

@@ -74,9 +74,9 @@ func (m *model) done() {
 	case KindFetchCopy:
 		v.Restore.Ready = true
 	case KindSetAside:
-		v.Restore, e.State, e.Crashes = Restore{}, EngineStopped, 0
+		v.Restore, e.State, e.Crashes = Rebuild{}, EngineStopped, 0
 	case KindAdoptCopy:
-		v.Restore, e.State, e.Errant = Restore{}, EngineStopped, ""
+		v.Restore, e.State, e.Errant = Rebuild{}, EngineStopped, ""
 	case KindPlaceLog:
 		v.Restore.Need = NeedNothing
 	case KindStartReplica:
@@ -197,7 +197,7 @@ func (m *model) setMore(key, val string, n uint64, yes bool, d time.Duration) er
 	case "need":
 		v.Restore.Need, v.Restore.Reason = map[string]Need{"place": NeedPlace, "copy": NeedCopy, "fresh": NeedFresh}[val], "it lacks what no log has"
 	case "outside": // the state of replication from an external server
-		now := map[string]Outside{"none": OutsideNone, "followed": OutsideFollowed, "leaves": OutsideLeaves}[val]
+		now := map[string]Outside{"none": OutsideNone, "followed": OutsideFollowed, "leaves": OutsideCutover}[val]
 		if now == OutsideNone { // see package control
 			v.Epoch.State, v.Engine.Applied = EpochSpent, false
 		}

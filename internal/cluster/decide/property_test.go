@@ -23,7 +23,7 @@ func left(t *rapid.T, name string) time.Duration {
 func anyView(t *rapid.T) View {
 	v := View{
 		Self: 1, Member: yes(t, "member"), Role: pick[paxos.Role](t, "role", 3) + 1,
-		Outside:  rapid.SampledFrom([]Outside{OutsideNone, OutsideNone, OutsideFollowed, OutsideLeaves}).Draw(t, "outside"),
+		Outside:  rapid.SampledFrom([]Outside{OutsideNone, OutsideNone, OutsideFollowed, OutsideCutover}).Draw(t, "outside"),
 		ReadOnly: yes(t, "read-only"),
 		Lead: Lead{
 			Leader: paxos.NodeID(rapid.IntRange(0, 3).Draw(t, "leader")),
@@ -44,7 +44,7 @@ func anyView(t *rapid.T) View {
 		},
 		Tail: pick[Tail](t, "tail", 3), Gate: pick[Gate](t, "gate", 3), Drained: yes(t, "drained"), Reads: yes(t, "reads"),
 		Stopping: rapid.IntRange(0, 7).Draw(t, "stopping") == 0, StopLeft: left(t, "stop-left"),
-		Restore: Restore{
+		Restore: Rebuild{
 			Need:  rapid.SampledFrom([]Need{NeedNothing, NeedNothing, NeedPlace, NeedCopy, NeedFresh}).Draw(t, "need"),
 			Ready: rapid.IntRange(0, 5).Draw(t, "copied") == 0, Unproved: rapid.IntRange(0, 3).Draw(t, "unproved") == 0,
 			Differs: rapid.SampledFrom([]string{"", "", "", "rows"}).Draw(t, "differs"), Accepted: rapid.IntRange(0, 3).Draw(t, "chosen") == 0,

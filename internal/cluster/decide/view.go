@@ -47,7 +47,7 @@ type View struct {
 	// finishing a switchover clears it.
 	Failed Failure
 
-	Restore Restore
+	Restore Rebuild
 
 	Switch *Switchover
 	Peers  []Peer
@@ -69,7 +69,7 @@ type Outside uint8
 const (
 	OutsideNone     Outside = iota // there is no external source
 	OutsideFollowed                // the read-write port forwards to the external source
-	OutsideLeaves                  // the cluster is about to take over; no writes are accepted
+	OutsideCutover                 // the cluster is about to take over; no writes are accepted
 )
 
 // Lead is the leadership state according to the consensus layer.
@@ -109,7 +109,7 @@ type EngineState uint8
 // The states of the server process.
 const (
 	EngineAbsent       EngineState = iota // no data directory yet
-	EngineInitialising                    // the data directory is being initialized
+	EngineInitializing                    // the data directory is being initialized
 	EngineStopped                         // ready to be started
 	EngineStarting
 	EngineRunning // responds to the agent
@@ -190,7 +190,7 @@ const (
 )
 
 // Rebuild is the recovery state of a node that cannot catch up from its log alone.
-type Restore struct {
+type Rebuild struct {
 	Need   Need
 	Reason string
 	// Lasted is how long the node has had this need.
@@ -208,7 +208,7 @@ type Restore struct {
 	Accepted bool
 }
 
-func (r Restore) active() bool { return r.Need != NeedNothing || r.Ready }
+func (r Rebuild) active() bool { return r.Need != NeedNothing || r.Ready }
 
 // SettledAfter is how long a need must last before a follower that could take over discards its
 // data. By then, the members know of each other's needs.
@@ -232,7 +232,7 @@ func (v *View) lastFollower() bool {
 // hasOnlyCopy reports whether this node is the leader and needs a clone, but no other member has
 // data. Its own data is then used, provided that it contains all chosen transactions.
 func (v *View) hasOnlyCopy() bool {
-	return v.Lead.Self && v.Restore.Need == NeedCopy && !v.Restore.Ready && !v.Helped() && v.Ineligible() == ""
+	return v.Lead.Self && v.Restore.Need == NeedCopy && !v.Restore.Ready && !v.HasHealthyPeer() && v.Ineligible() == ""
 }
 
 // replacingData reports whether the server's data is being replaced.
@@ -363,7 +363,7 @@ func (v *View) peer(id paxos.NodeID) (Peer, bool) {
 }
 
 // HasHealthyPeer reports whether another member is healthy and has data.
-func (v *View) Helped() bool {
+func (v *View) HasHealthyPeer() bool {
 	return slices.ContainsFunc(v.Peers, func(p Peer) bool {
 		return p.Role != paxos.Witness && p.Alive && (p.Able || p.Gate)
 	})
@@ -431,12 +431,12 @@ func (v *View) bestOf(suits func(Peer) bool) paxos.NodeID {
 // goes to a member with at most a quarter of the leader's backlog.
 func (v *View) lessLaggedPeer() paxos.NodeID {
 	e := v.Engine
-	if !v.current() || e.Applied || e.Behind == 0 || e.Lagging < CatchUpPatience {
+	if !v.current() || e.Applied || e.Behind == 0 || e.Lagging < CatchUpTimeout {
 		return 0
 	}
 	wary := v.deprioritized()
 	return v.bestOf(func(p Peer) bool {
-		enough := p.Behind == 0 || p.Behind <= e.Behind/4 && e.Behind-p.Behind >= FurtherBy
+		enough := p.Behind == 0 || p.Behind <= e.Behind/4 && e.Behind-p.Behind >= MinBacklogAdvantage
 		return p.Current && enough && (wary || !p.Wary)
 	})
 }

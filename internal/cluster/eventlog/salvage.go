@@ -36,7 +36,7 @@ func NewSalvage(l *Log, dir string, acked func() semisync.Position) *Salvage {
 
 // Keep saves the server's newest binary log. It is called before each start of the server.
 func (s *Salvage) Keep(file string) error {
-	l := discarded.Life{Taken: time.Now().UTC(), Epoch: s.events.lastEpoch()}
+	l := discarded.Origin{Taken: time.Now().UTC(), Epoch: s.events.lastEpoch()}
 	if p := s.acked(); p.File == filepath.Base(file) {
 		l.Acked = int64(p.Pos)
 	}

@@ -88,7 +88,7 @@ func (t *TokenService) Bearer(text string) (api.Caller, error) {
 	if err != nil {
 		return api.Caller{}, api.Unauthenticated("bad_token", err.Error(), again)
 	}
-	if !t.o.Secret.Made(a.Authority) {
+	if !t.o.Secret.HasAuthority(a.Authority) {
 		return api.Caller{}, api.Unauthenticated("other_cluster", "the token belongs to another cluster, or predates the current cluster secret", again)
 	}
 	s, _ := t.o.Settings()

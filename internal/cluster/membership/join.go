@@ -22,7 +22,7 @@ const joinRetryInterval = 10 * time.Second
 // RunJoin drives a pending join until this node is a member with the requested role. It also
 // commits address changes and retires lost members, and runs until ctx ends. Each step is
 // idempotent.
-func (s *Service) Pursue(ctx context.Context) {
+func (s *Service) RunJoin(ctx context.Context) {
 	settled := false
 	for range ticks.Every(ctx, joinPollInterval) {
 		settled = settled || s.retireLost(ctx)

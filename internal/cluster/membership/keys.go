@@ -62,10 +62,10 @@ type Keys struct {
 const trustFileName = "trust.json"
 
 type trustFile struct {
-	Format   int               `json:"format"` // 1
-	Log      string            `json:"log"`    // identity of the log
-	Settings *journal.Settings `json:"settings"`
-	Shows    string            `json:"shows,omitempty"` // fingerprint of the cluster secret that the node last presented
+	Format    int               `json:"format"` // 1
+	Log       string            `json:"log"`    // identity of the log
+	Settings  *journal.Settings `json:"settings"`
+	Presented string            `json:"shows,omitempty"` // fingerprint of the cluster secret that the node last presented
 }
 
 // readTrust reads the trust file in a data directory. A missing or corrupt file yields an empty
@@ -174,7 +174,7 @@ func (k *Keys) Admit(h transport.Hello) error {
 
 // VerifyClient rejects the certificate of a CLI command or node that no longer belongs to the
 // cluster.
-func (k *Keys) Vouch(cs *tls.ConnectionState) error {
+func (k *Keys) VerifyClient(cs *tls.ConnectionState) error {
 	id, err := identity.NodeOf(cs)
 	by := identity.ProofOf(cs)
 	if err == nil && (id == k.o.Self && k.o.Key.Public().Proves(by) || k.current().mayUseAPI(k.o.Group.Leader().Members, id, by)) {
@@ -190,7 +190,7 @@ const keyCheckInterval = time.Second
 
 // RunRegistration records the keys of all members in the log while this node is the leader. It runs
 // until ctx ends.
-func (k *Keys) Keep(ctx context.Context) {
+func (k *Keys) RunRegistration(ctx context.Context) {
 	for range ticks.Every(ctx, keyCheckInterval) {
 		v := k.o.Group.Leader()
 		if !v.Ready || v.Members.Blank() {

@@ -26,10 +26,10 @@ func TestFormerMemberStaysRejectedAfterRestart(t *testing.T) {
 		t.Fatal(err)
 	}
 	now := &journal.Settings{At: 9, Values: map[string]journal.Setting{
-		NodeKey + "1": {Value: string(keyOf(t, 1)), Instance: 3},
-		RetiredKey:    {Value: "2", Instance: 7},
-		SpoiltKey:     {Value: `{"secrets":["old"],"former":[2]}`, Instance: 7},
-		"log.keep":    {Value: "1GiB", Instance: 9},
+		NodeKey + "1":  {Value: string(keyOf(t, 1)), Instance: 3},
+		RetiredKey:     {Value: "2", Instance: 7},
+		CompromisedKey: {Value: `{"secrets":["old"],"former":[2]}`, Instance: 7},
+		"log.keep":     {Value: "1GiB", Instance: 9},
 	}}
 	open := func(log string, read *journal.Settings) *Keys {
 		t.Helper()
@@ -78,7 +78,7 @@ func TestRestartDuringSecretRotation(t *testing.T) {
 		}
 		s, err := identity.LoadSecret(file)
 		if err == nil {
-			err = ShowAsBefore(dir, s)
+			err = RestoreActiveSecret(dir, s)
 		}
 		if err != nil {
 			t.Fatal(err)

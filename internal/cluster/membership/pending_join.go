@@ -70,7 +70,7 @@ func writeJoin(dir string, j Join) error {
 }
 
 // PendingJoin holds the node's Join, if any, until it is complete. It is safe for concurrent use.
-type Wish struct {
+type PendingJoin struct {
 	dir string
 
 	mu      sync.Mutex
@@ -79,8 +79,8 @@ type Wish struct {
 }
 
 // ReadPendingJoin reads the pending join from a data directory.
-func ReadWish(dir string) (*Wish, error) {
-	w := &Wish{dir: dir}
+func ReadPendingJoin(dir string) (*PendingJoin, error) {
+	w := &PendingJoin{dir: dir}
 	b, err := os.ReadFile(filepath.Join(dir, joinFileName))
 	if errors.Is(err, os.ErrNotExist) {
 		return w, nil
@@ -97,7 +97,7 @@ func ReadWish(dir string) (*Wish, error) {
 }
 
 // Get returns the pending join, or false if there is none.
-func (w *Wish) Get() (Join, bool) {
+func (w *PendingJoin) Get() (Join, bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.join == nil {
@@ -107,7 +107,7 @@ func (w *Wish) Get() (Join, bool) {
 }
 
 // Role returns the requested role, or 0 if no join is pending.
-func (w *Wish) Role() paxos.Role {
+func (w *PendingJoin) Role() paxos.Role {
 	j, ok := w.Get()
 	if !ok {
 		return 0
@@ -116,14 +116,14 @@ func (w *Wish) Role() paxos.Role {
 }
 
 // Problem reports why the join is blocked. It returns false if no problem is known.
-func (w *Wish) Problem() (api.Problem, bool) {
+func (w *PendingJoin) Problem() (api.Problem, bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.problem, w.join != nil && w.problem.Name != ""
 }
 
 // put durably replaces the pending join.
-func (w *Wish) put(j Join) error {
+func (w *PendingJoin) put(j Join) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if err := writeJoin(w.dir, j); err != nil {
@@ -133,14 +133,14 @@ func (w *Wish) put(j Join) error {
 	return nil
 }
 
-func (w *Wish) complete() {
+func (w *PendingJoin) complete() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.join = nil
 	_ = os.Remove(filepath.Join(w.dir, joinFileName)) // a leftover file is found to be complete after the next start
 }
 
-func (w *Wish) setProblem(p api.Problem) {
+func (w *PendingJoin) setProblem(p api.Problem) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.problem = p

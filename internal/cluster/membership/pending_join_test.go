@@ -26,7 +26,7 @@ func TestBlankNodeMayChangeID(t *testing.T) {
 	if err := PrepareJoin(cfg, Join{Role: "voter"}); err != nil {
 		t.Errorf("a blank node: %v", err)
 	}
-	(&Wish{dir: cfg.Node.DataDir}).complete()
+	(&PendingJoin{dir: cfg.Node.DataDir}).complete()
 	_, err = log.Append(wal.Record{Group: 1, Kind: wal.KindState, Key: 1, Payload: []byte("a promise")})
 	if err == nil {
 		_, err = log.Sync()

@@ -37,7 +37,7 @@ type RosterOptions struct {
 	Log       string // identity of this node's log
 	Group     Group
 	Transport Transport
-	Wish      *Wish
+	Wish      *PendingJoin
 	Refused   func(id paxos.NodeID) // see host.Host
 	Logger    *slog.Logger
 }

@@ -119,12 +119,12 @@ func (k *Keys) FollowSecret(ctx context.Context, changed func()) {
 
 // RestoreActiveSecret makes a node that was restarted during a rotation present the same secret as
 // before, because other nodes may not accept the new one yet.
-func ShowAsBefore(dir string, s *identity.Secret) error {
+func RestoreActiveSecret(dir string, s *identity.Secret) error {
 	f, err := readTrust(dir)
-	if second := s.Second(); err == nil && second != nil && second.Fingerprint() == f.Shows {
+	if second := s.Second(); err == nil && second != nil && second.Fingerprint() == f.Presented {
 		first := &identity.Secret{}
-		first.Become(s, nil)
-		s.Become(second, first)
+		first.Replace(s, nil)
+		s.Replace(second, first)
 	}
 	return err
 }
@@ -150,7 +150,7 @@ func (k *Keys) switchSecrets(to fingerprints, files *identity.Secret) {
 			by[second.Fingerprint()] = second
 		}
 	}
-	k.o.Secret.Become(by[to.presented], by[to.secondary])
+	k.o.Secret.Replace(by[to.presented], by[to.secondary])
 }
 
 func (k *Keys) setProblem(err error) {

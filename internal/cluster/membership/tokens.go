@@ -172,7 +172,7 @@ func markRepeated(err error, s *journal.Settings, node paxos.NodeID, key identit
 
 // checkCluster rejects a token that belongs to another cluster.
 func (t *TokenService) checkCluster(token identity.Token) error {
-	if t.o.Secret.Made(token.Authority) {
+	if t.o.Secret.HasAuthority(token.Authority) {
 		return nil
 	}
 	return refusedToken("other_cluster", "it belongs to another cluster", "check --seed against the cluster that created the token")

@@ -28,7 +28,7 @@ const (
 	// identity.PublicKey.
 	NodeKey = "member.key."
 	// CompromisedKey holds the secrets that former members know, as a JSON compromisedSecrets.
-	SpoiltKey = "members.known_secrets"
+	CompromisedKey = "members.known_secrets"
 )
 
 // maxCompromised limits the number of recorded secrets. The newest are kept.
@@ -42,7 +42,7 @@ type compromisedSecrets struct {
 
 func compromisedOf(s *journal.Settings) compromisedSecrets {
 	var r compromisedSecrets
-	if json.Unmarshal([]byte(s.Values[SpoiltKey].Value), &r) != nil {
+	if json.Unmarshal([]byte(s.Values[CompromisedKey].Value), &r) != nil {
 		return compromisedSecrets{} // none yet
 	}
 	return r
@@ -50,7 +50,7 @@ func compromisedOf(s *journal.Settings) compromisedSecrets {
 
 // isTrust reports whether a setting is part of the trust state.
 func isTrust(name string) bool {
-	return name == SpoiltKey || name == RetiredKey || strings.HasPrefix(name, NodeKey)
+	return name == CompromisedKey || name == RetiredKey || strings.HasPrefix(name, NodeKey)
 }
 
 // markCompromised adds to set the update that marks secrets as compromised, if former contains a
@@ -80,7 +80,7 @@ func (t *trust) markCompromised(now *journal.Settings, set map[string]string, ms
 	if err != nil {
 		return fmt.Errorf("encode known secrets: %w", err)
 	}
-	set[SpoiltKey] = string(b)
+	set[CompromisedKey] = string(b)
 	return nil
 }
 

@@ -22,7 +22,7 @@ func TestBaseFileRoundTrip(t *testing.T) {
 	f := toBaseFile(want, "log")
 	got, err := f.base()
 	if err != nil || got.Next != 77 || !got.Executed.Equal(set) || got.Epoch != want.Epoch || string(got.Members) != string(want.Members) ||
-		got.Files.Place() != want.Files.Place() || got.Files.Start() != want.Files.Start() {
+		got.Files.Position() != want.Files.Position() || got.Files.Start() != want.Files.Start() {
 		t.Errorf("got %+v, %v", got, err)
 	}
 	f.Format = 2

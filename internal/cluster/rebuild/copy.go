@@ -114,7 +114,7 @@ func (s *Rebuilder) FetchCopy(ctx context.Context) (paxos.Instance, error) {
 	}
 	if err != nil {
 		s.clone.set(copyNone, o)
-		if !errors.Is(err, mysqld.ErrGives) { // the donor is busy with another member
+		if !errors.Is(err, mysqld.ErrDonorBusy) { // the donor is busy with another member
 			s.donors.failed(o.Node, time.Now())
 		}
 		return 0, fmt.Errorf("clone member %d: %w", o.Node, err)
@@ -202,9 +202,9 @@ func (s *Rebuilder) pipeDonor(ctx context.Context, c net.Conn, o offer) error {
 func (s *Rebuilder) CopyStream(ctx context.Context) (net.Conn, error) {
 	return s.account.use(ctx, func() (net.Conn, error) {
 		if s.o.Node.Altering(ctx) { // no ALTER TABLE starts while the account is unlocked
-			return nil, fmt.Errorf("copy data: %w", mysqld.ErrNotNow)
+			return nil, fmt.Errorf("copy data: %w", mysqld.ErrBusy)
 		}
-		if err := s.o.Server.Copies.PrepareToGive(ctx); err != nil {
+		if err := s.o.Server.Copies.PrepareDonor(ctx); err != nil {
 			return nil, err
 		}
 		var d net.Dialer
@@ -253,7 +253,7 @@ func (s *Rebuilder) onLocate(_ context.Context, _ paxos.NodeID, req locateReques
 }
 
 // RepositionLog makes the log start after the transactions that the server has executed.
-func (s *Rebuilder) PlaceLog(ctx context.Context) (bool, error) {
+func (s *Rebuilder) RepositionLog(ctx context.Context) (bool, error) {
 	req := locateRequest{Any: true}
 	if n, _ := s.o.Node.State(); !n.Witness {
 		text, err := s.o.Server.GTIDExecuted(ctx)

@@ -70,7 +70,7 @@ func (a *account) unlock(ctx context.Context) error {
 	defer cancel()
 	err := a.allow(ctx, true)
 	for range ticks.Every(ctx, unlockRetryInterval) {
-		if !errors.Is(err, mysqld.ErrNotNow) {
+		if !errors.Is(err, mysqld.ErrBusy) {
 			break
 		}
 		err = a.allow(ctx, true)
@@ -84,7 +84,7 @@ func (a *account) allow(ctx context.Context, on bool) error {
 	}
 	release, ok := a.keep()
 	if !ok {
-		return mysqld.ErrNotNow
+		return mysqld.ErrBusy
 	}
 	defer release()
 	return a.server.AllowCopies(ctx, on)

@@ -21,7 +21,7 @@ func (f *fakeAccount) CopiesAllowed() bool { return f.open }
 
 func (f *fakeAccount) AllowCopies(_ context.Context, on bool) error {
 	if time.Now().Before(f.from) {
-		return mysqld.ErrNotNow
+		return mysqld.ErrBusy
 	}
 	f.open = on
 	return nil
@@ -71,7 +71,7 @@ func TestCloneAccountIsLockedWhenIdle(t *testing.T) {
 			t.Error("not locked after the copies")
 		}
 		server.from = time.Now().Add(time.Hour)
-		if _, err := a.use(t.Context(), dial); !errors.Is(err, mysqld.ErrNotNow) {
+		if _, err := a.use(t.Context(), dial); !errors.Is(err, mysqld.ErrBusy) {
 			t.Errorf("an account that cannot be unlocked: %v", err)
 		}
 		if kept != 0 {

@@ -219,7 +219,7 @@ func (sh *Shared) SettingsHistory(context.Context) (api.SettingsHistory, error) 
 			switch {
 			case config.IsShared(key):
 				public = append(public, key)
-			case key == accounts.RotationKey, key == membership.SpoiltKey, strings.HasPrefix(key, membership.NodeKey):
+			case key == accounts.RotationKey, key == membership.CompromisedKey, strings.HasPrefix(key, membership.NodeKey):
 				set[key] = "new"
 			case sh.o.Describe[key] != nil:
 				set[key] = sh.o.Describe[key](v)

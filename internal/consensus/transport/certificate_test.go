@@ -21,7 +21,7 @@ func skewed(t *testing.T, id paxos.NodeID) (*identity.Credentials, *atomic.Int64
 		t.Fatal(err)
 	}
 	var skew atomic.Int64
-	c, err := s.CredentialsUnder(id, identity.Terms{Now: func() time.Time { return time.Now().Add(time.Duration(skew.Load())) }})
+	c, err := s.CredentialsWith(id, identity.CertOptions{Now: func() time.Time { return time.Now().Add(time.Duration(skew.Load())) }})
 	if err != nil {
 		t.Fatal(err)
 	}

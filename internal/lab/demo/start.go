@@ -249,7 +249,7 @@ func (l Layout) clients() (each []*api.Client, any *api.Client, err error) {
 	var addrs []string
 	own := map[string]*tls.Config{}
 	for i := 1; i <= l.Nodes; i++ {
-		cred, err := secret.CredentialsUnder(paxos.NodeID(i), identity.Terms{Key: identity.KeyIn(l.path(fmt.Sprintf("node%d", i)))})
+		cred, err := secret.CredentialsWith(paxos.NodeID(i), identity.CertOptions{Key: identity.KeyIn(l.path(fmt.Sprintf("node%d", i)))})
 		if err != nil {
 			return nil, nil, err
 		}

@@ -30,7 +30,7 @@ const (
 
 // explained reports whether the faults of this drill make an alarm expected.
 func (r *run) explained(alarm string) bool {
-	return slices.ContainsFunc(r.verdict.Bouts, func(b Bout) bool {
+	return slices.ContainsFunc(r.verdict.Bouts, func(b FaultRecord) bool {
 		switch b.Family {
 		case familyData, familyDisk:
 			return alarm == alarmRestored

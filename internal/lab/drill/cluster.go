@@ -166,7 +166,7 @@ func (c *Cluster) Reconnect() error {
 	var admin []string
 	own := map[string]*tls.Config{}
 	for _, n := range c.Nodes {
-		cred, err := secret.CredentialsUnder(paxos.NodeID(n.ID), identity.Terms{Key: identity.KeyIn(n.dir)})
+		cred, err := secret.CredentialsWith(paxos.NodeID(n.ID), identity.CertOptions{Key: identity.KeyIn(n.dir)})
 		if err != nil {
 			return err
 		}

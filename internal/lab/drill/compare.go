@@ -42,7 +42,7 @@ func compareOnce(ctx context.Context, c *Cluster) (moving bool, err error) {
 		if err != nil {
 			return false, err
 		}
-		text, err := c.Portrait(ctx, n)
+		text, err := c.DumpState(ctx, n)
 		if err != nil {
 			return false, fmt.Errorf("read node %d: %w", n.ID, err)
 		}
@@ -114,7 +114,7 @@ var stateQueries = []string{
 
 // DumpState returns a text description of all data on a node. It omits the GTID set, because
 // masters write transactions of their own, for example after a promotion.
-func (c *Cluster) Portrait(ctx context.Context, n *Node) (string, error) {
+func (c *Cluster) DumpState(ctx context.Context, n *Node) (string, error) {
 	db, err := c.Open(n.RO, "")
 	if err != nil {
 		return "", err

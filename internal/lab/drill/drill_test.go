@@ -204,7 +204,7 @@ func TestReportPageShowsFaultsAndFindings(t *testing.T) {
 	sec := int64(time.Second)
 	v := &Verdict{
 		Seed: 42, Command: "phxsql drill --seed 42", Nodes: 3, Took: 12 * time.Second,
-		Bouts: []Bout{{N: 1, Kind: "kill-master", Text: "kill <it>", Master: 2,
+		Bouts: []FaultRecord{{N: 1, Kind: "kill-master", Text: "kill <it>", Master: 2,
 			Broken: 2 * sec, Mended: 4 * sec, Well: 5 * sec, Pause: 1500 * time.Millisecond}},
 		Changes:  []Change{{sec, 1, api.StateFollower}, {sec, 2, api.StateMaster}, {3 * sec, 2, stateSilent}},
 		Findings: []Finding{{Load: "set", Facts: "10 inserts", Wrong: []string{"node 1: one row is lost"}}},
@@ -248,7 +248,7 @@ func TestSoakResumesFromSavedState(t *testing.T) {
 	if err != nil || st.Seed != 7 || st.Done != 0 {
 		t.Fatal(st, err)
 	}
-	st.add(&Verdict{Seed: 7, OK: true, Bouts: []Bout{{Kind: "kill-all", Mended: 1, Well: 2, Pause: 3}, {Kind: "kill-all"}}})
+	st.add(&Verdict{Seed: 7, OK: true, Bouts: []FaultRecord{{Kind: "kill-all", Mended: 1, Well: 2, Pause: 3}, {Kind: "kill-all"}}})
 	if err := s.save(st); err != nil {
 		t.Fatal(err)
 	}
@@ -284,7 +284,7 @@ func TestPacerSpacesOperations(t *testing.T) {
 }
 
 func TestResultsOfFaultsThatOverlap(t *testing.T) {
-	got := results([]Bout{
+	got := results([]FaultRecord{
 		{Kind: "a", Family: "f", Mended: 10, Well: 15, Pause: 4},
 		{Kind: "b", Family: "f", Overlap: OnTop, Mended: 30, Pause: 9},
 		{Kind: "c", Family: "g", Mended: 30, Well: 37, Pause: 3},
@@ -319,12 +319,12 @@ func TestPercentiles(t *testing.T) {
 
 func TestSoakMarkdownSummary(t *testing.T) {
 	var st SoakState
-	bout := func(kind, family string, pause time.Duration, outage bool) Bout {
-		return Bout{Kind: kind, Family: family, Pause: pause, Outage: outage, Mended: 1, Well: 1 + int64(time.Second)}
+	bout := func(kind, family string, pause time.Duration, outage bool) FaultRecord {
+		return FaultRecord{Kind: kind, Family: family, Pause: pause, Outage: outage, Mended: 1, Well: 1 + int64(time.Second)}
 	}
 	st.add(&Verdict{
 		Seed: 1, OK: true, Took: time.Minute, Failovers: make([]Failover, 3),
-		Bouts: []Bout{bout("kill-master", "kill", time.Second, false), bout("kill-master", "kill", 3*time.Second, false),
+		Bouts: []FaultRecord{bout("kill-master", "kill", time.Second, false), bout("kill-master", "kill", 3*time.Second, false),
 			bout("kill-all", "kill", 9*time.Second, true)},
 		Findings: []Finding{{Load: "set", Acked: 40}, {Load: "bank", Acked: 2}},
 	})

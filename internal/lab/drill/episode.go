@@ -74,7 +74,7 @@ func (r *run) inject(ctx context.Context, p Planned, overlaps bool, open *[]func
 		r.violation("before %s: %v", f.Name, err)
 		return f, false
 	}
-	b := Bout{N: len(r.verdict.Bouts) + 1, Kind: p.Kind.Name, Family: p.Kind.Family, Outage: f.Outage, Text: f.Name,
+	b := FaultRecord{N: len(r.verdict.Bouts) + 1, Kind: p.Kind.Name, Family: p.Kind.Family, Outage: f.Outage, Text: f.Name,
 		Master: master.ID, Overlap: p.Overlap, Broken: r.rec.Now()}
 	r.say("fault %d: %s (master is node %d)%s", b.N, f.Name, master.ID, follows(p.Overlap))
 	err = f.Break(ctx, r.c, master)

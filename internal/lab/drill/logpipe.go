@@ -118,7 +118,7 @@ func (p *logPipe) close() {
 
 // StallLog stops reading the agent's log output until Heal. It has no effect without
 // Options.LogPipes, or if the agent is not running.
-func (n *Node) StickLog(ctx context.Context) error {
+func (n *Node) StallLog(ctx context.Context) error {
 	if n.pipe == nil || !n.Running() {
 		return nil
 	}
@@ -133,7 +133,7 @@ func hangLog(*rand.Rand) Fault {
 		Name: "the master's log output blocks, and the master is partitioned",
 		Break: func(ctx context.Context, c *Cluster, m *Node) error {
 			lost = between([]*Node{m}, c.without([]*Node{m}), true)
-			return errors.Join(m.StickLog(ctx), lost.cut())
+			return errors.Join(m.StallLog(ctx), lost.cut())
 		},
 		Mend: func(_ context.Context, _ *Cluster, m *Node) error { return errors.Join(lost.restore(), m.Heal()) },
 	}

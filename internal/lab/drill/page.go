@@ -27,7 +27,7 @@ var pageText string
 var pageTemplate = template.Must(template.New("page").Funcs(template.FuncMap{
 	"short": formatSeconds,
 	"since": func(ns int64) string { return formatSeconds(time.Duration(ns)) },
-	"back": func(b Bout) string {
+	"back": func(b FaultRecord) string {
 		if b.Well == 0 {
 			return "with the next"
 		}

@@ -49,7 +49,7 @@ func (r *run) checkRestores(ctx context.Context, b *backups) (err error) {
 		return fmt.Errorf("inject a fault into the backup target: %w", b.err)
 	}
 	all := restores{backups: b, end: time.Now()}
-	if all.finalState, err = r.c.Portrait(ctx, r.c.Nodes[0]); err != nil {
+	if all.finalState, err = r.c.DumpState(ctx, r.c.Nodes[0]); err != nil {
 		return err
 	}
 	if err := r.rec.Close(); err != nil {
@@ -165,7 +165,7 @@ func (r *restores) restore(ctx context.Context, dir string, at time.Time) (err e
 	if err := r.history.compare(ctx, c, at); err != nil || !at.Equal(r.end) {
 		return err
 	}
-	portrait, err := c.Portrait(ctx, node)
+	portrait, err := c.DumpState(ctx, node)
 	if err == nil && portrait != r.finalState {
 		err = fmt.Errorf("it differs from the drilled cluster:\n%s", Difference(r.finalState, portrait))
 	}

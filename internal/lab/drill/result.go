@@ -44,7 +44,7 @@ func evidence(loads []Load, v *Verdict) []string {
 const overlapping = "several at once"
 
 // results returns the timings of all episodes from which the cluster recovered.
-func results(faults []Bout) []Result {
+func results(faults []FaultRecord) []Result {
 	var rs []Result
 	first := 0
 	for i, b := range faults {

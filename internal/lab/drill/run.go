@@ -47,7 +47,7 @@ type Plan struct {
 }
 
 // FaultRecord describes one injected fault. Times are nanoseconds since the drill began.
-type Bout struct {
+type FaultRecord struct {
 	N       int           `json:"n"`
 	Kind    string        `json:"kind"`
 	Family  string        `json:"family"`
@@ -73,7 +73,7 @@ type Verdict struct {
 	Took        time.Duration `json:"took"`
 	Nodes       int           `json:"nodes"`
 	Networks    bool          `json:"networks"` // partitions were possible
-	Bouts       []Bout        `json:"faults"`
+	Bouts       []FaultRecord `json:"faults"`
 	Findings    []Finding     `json:"findings"`
 	Failovers   []Failover    `json:"failovers"`
 	// Changes are the state transitions of the nodes.

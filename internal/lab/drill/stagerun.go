@@ -108,7 +108,7 @@ func (r *stageRun) fault(ctx context.Context, n int) (bool, error) {
 	for _, i := range hit {
 		names = append(names, r.stage.Nodes[i].Name)
 	}
-	b := Bout{N: n, Kind: f.Name, Family: f.Name, Outage: f.Outage, Text: f.Name + " on " + strings.Join(names, ", "),
+	b := FaultRecord{N: n, Kind: f.Name, Family: f.Name, Outage: f.Outage, Text: f.Name + " on " + strings.Join(names, ", "),
 		Master: master + 1, Broken: r.rec.Now()}
 	r.say("fault %d: %s (master is %s)", n, b.Text, r.stage.Nodes[master].Name)
 	if err := r.stage.run(ctx, hit, f.Break); err != nil {

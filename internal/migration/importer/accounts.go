@@ -20,7 +20,7 @@ type sourceAccount struct {
 }
 
 // accounts reads the accounts of the source server.
-func (o *Old) accounts(ctx context.Context, conn *sql.Conn) ([]Object, error) {
+func (o *Source) accounts(ctx context.Context, conn *sql.Conn) ([]Object, error) {
 	accounts, self, err := readAccounts(ctx, conn)
 	if err != nil {
 		return nil, err

@@ -36,7 +36,7 @@ func (c *checker) accounts(ctx context.Context) error {
 		if c.facts.CopyOnly && f.Name == acl.PasswordNeeded {
 			f.Do = "after the copy, run phxsql accounts reset NAME --password-stdin; or, for mysql_native_password, use a cluster with MySQL 8.4"
 		}
-		c.report.add(Finding{Name: f.Name, Weight: Changes, What: f.What, Do: f.Do}.withObjects(f.Accounts))
+		c.report.add(Finding{Name: f.Name, Severity: Warning, What: f.What, Do: f.Do}.withObjects(f.Accounts))
 	}
 	return errors.Join(c.lostPrivileges(ctx, source), c.events(ctx))
 }
@@ -59,7 +59,7 @@ func (c *checker) lostPrivileges(ctx context.Context, source []acl.Account) erro
 	}
 	if len(names) > 0 {
 		c.report.add(Finding{
-			Name: "fewer_privileges", Weight: Changes, What: "accounts with SUPER, FILE, SHUTDOWN or PROXY, which clients of a cluster cannot have",
+			Name: "fewer_privileges", Severity: Warning, What: "accounts with SUPER, FILE, SHUTDOWN or PROXY, which clients of a cluster cannot have",
 			Do: "nothing, unless applications depend on these privileges",
 		}.withObjects(names))
 	}

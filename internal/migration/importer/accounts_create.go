@@ -23,7 +23,7 @@ func (m *objectCreator) accounts(ctx context.Context, objects []Object) (locked 
 		}
 	}
 	var findings []acl.Finding
-	err = m.to.Persist(ctx, "create accounts", func(conn *sql.Conn) (err error) {
+	err = m.to.Retry(ctx, "create accounts", func(conn *sql.Conn) (err error) {
 		if job.Copied, err = m.claimAccounts(ctx, conn, job.Source); err != nil {
 			return err
 		}

@@ -28,7 +28,7 @@ type Facts struct {
 
 // checker is the state of one check.
 type checker struct {
-	source *Old
+	source *Source
 	conn   *sql.Conn // to the source server
 	target *Cluster  // nil if there is no cluster yet
 	facts  Facts
@@ -70,7 +70,7 @@ var checks = []struct {
 
 // Check reports what affects a migration from the source server, and changes nothing there. If to is
 // nil, it omits the checks that need a cluster.
-func Check(ctx context.Context, source *Old, to *Cluster, facts Facts) (Report, error) {
+func Check(ctx context.Context, source *Source, to *Cluster, facts Facts) (Report, error) {
 	r := Report{Address: source.address, Version: source.variables["version"], Findings: []Finding{}}
 	if source.Version.MariaDB || source.Version.Before(5, 7, 0) {
 		r.add(unsupportedVersion(source))
@@ -96,7 +96,7 @@ func Check(ctx context.Context, source *Old, to *Cluster, facts Facts) (Report, 
 	for _, l := range checks {
 		err := l.run(c, ctx)
 		if errcode.Is(err, denied...) {
-			r.add(Finding{Name: "not_seen", Weight: Stops, What: "the account lacks a privilege to check " + l.what + ": " + err.Error(), Do: grantPrivilegesHint})
+			r.add(Finding{Name: "not_seen", Severity: Blocker, What: "the account lacks a privilege to check " + l.what + ": " + err.Error(), Do: grantPrivilegesHint})
 			continue
 		}
 		if err != nil {
@@ -107,8 +107,8 @@ func Check(ctx context.Context, source *Old, to *Cluster, facts Facts) (Report, 
 	return r, nil
 }
 
-func unsupportedVersion(source *Old) Finding {
-	f := Finding{Name: "too_old", Weight: Stops, What: "the source server is MySQL " + source.Version.String() + "; replication needs 5.7 or later",
+func unsupportedVersion(source *Source) Finding {
+	f := Finding{Name: "too_old", Severity: Blocker, What: "the source server is MySQL " + source.Version.String() + "; replication needs 5.7 or later",
 		Do: "load a dump: mysqldump SOURCE | mysql CLUSTER; or upgrade it to 5.7 first"}
 	if source.Version.MariaDB {
 		f.Name, f.What = "mariadb", "the source server is "+source.variables["version"]+", whose binary log MySQL cannot apply"
@@ -146,7 +146,7 @@ func (c *checker) sizes(ctx context.Context) error {
 	// Each member stores the recent log beside the data.
 	if need := r.Bytes + min(r.Bytes, 8<<30) + 1<<30; c.facts.Free > 0 && need > c.facts.Free {
 		r.add(Finding{
-			Name: "disk", Weight: Stops, What: fmt.Sprintf("the data occupies %s; with the log, a member needs about %s, but one has only %s free",
+			Name: "disk", Severity: Blocker, What: fmt.Sprintf("the data occupies %s; with the log, a member needs about %s, but one has only %s free",
 				formatBytes(r.Bytes), formatBytes(need), formatBytes(c.facts.Free)),
 			Do: "enlarge the disks of the members, or --exclude tables",
 		})
@@ -191,17 +191,17 @@ func (c *checker) privileges(ctx context.Context) error {
 		lacks = append(lacks, "LOCK TABLES")
 	}
 	if len(lacks) > 0 {
-		c.report.add(Finding{Name: "privileges", Weight: Stops, What: "the account lacks " + strings.Join(lacks, ", "), Do: grantPrivilegesHint})
+		c.report.add(Finding{Name: "privileges", Severity: Blocker, What: "the account lacks " + strings.Join(lacks, ", "), Do: grantPrivilegesHint})
 	}
 	if pauses := have["ALL PRIVILEGES"] || have["LOCK TABLES"] && (have["RELOAD"] || have["FLUSH_TABLES"]); !pauses {
 		c.report.add(Finding{
-			Name: "snapshot_wait", Weight: Note, What: "without RELOAD and LOCK TABLES, a snapshot can start only during a gap in the writes",
+			Name: "snapshot_wait", Severity: Note, What: "without RELOAD and LOCK TABLES, a snapshot can start only during a gap in the writes",
 			Do: "nothing, unless the import keeps retrying: then grant both ON *.*, or stop writes for a second",
 		})
 	}
 	if !c.facts.CopyOnly && !have["ALL PRIVILEGES"] && !have["SUPER"] && !(have["SYSTEM_VARIABLES_ADMIN"] && have["CONNECTION_ADMIN"]) {
 		c.report.add(Finding{
-			Name: "read_only", Weight: Note, What: "the account cannot make the source server read-only for 'phxsql import finish'",
+			Name: "read_only", Severity: Note, What: "the account cannot make the source server read-only for 'phxsql import finish'",
 			Do: "GRANT SUPER (5.7), or SYSTEM_VARIABLES_ADMIN and CONNECTION_ADMIN (8.0), ON *.* to it; on a hosted service, set the read_only parameter before the cut-over",
 		})
 	}
@@ -215,7 +215,7 @@ func (c *checker) binlog(ctx context.Context) error {
 	v, o := c.source.variables, c.source
 	if !o.on("log_bin") {
 		c.report.add(Finding{
-			Name: "no_binlog", Weight: Stops, What: "the source server has no binary log to replicate from",
+			Name: "no_binlog", Severity: Blocker, What: "the source server has no binary log to replicate from",
 			Do: "set log_bin and a server_id in its my.cnf and restart it; or use --copy-only",
 		})
 		return nil
@@ -226,12 +226,12 @@ func (c *checker) binlog(ctx context.Context) error {
 		{"binlog_row_value_options", "", "SET GLOBAL binlog_row_value_options = ''; open sessions keep the previous value until they reconnect"},
 	} {
 		if have, known := v[w.variable]; known && !strings.EqualFold(have, w.want) {
-			c.report.add(Finding{Name: w.variable, Weight: Stops, What: fmt.Sprintf("%s is %q on the source server and must be %q", w.variable, have, w.want), Do: w.do})
+			c.report.add(Finding{Name: w.variable, Severity: Blocker, What: fmt.Sprintf("%s is %q on the source server and must be %q", w.variable, have, w.want), Do: w.do})
 		}
 	}
 	if v["gtid_mode"] != "ON" {
 		c.report.add(Finding{
-			Name: "no_gtids", Weight: Note, What: "gtid_mode is " + v["gtid_mode"] + ", so replication uses file and position",
+			Name: "no_gtids", Severity: Note, What: "gtid_mode is " + v["gtid_mode"] + ", so replication uses file and position",
 			Do: "nothing; if the source server fails over, abort and repeat the import",
 		})
 	}
@@ -250,7 +250,7 @@ func (c *checker) filters(ctx context.Context) error {
 	}
 	if row["binlog_do_db"]+row["binlog_ignore_db"] != "" {
 		c.report.add(Finding{
-			Name: "binlog_filter", Weight: Stops, What: "the binary log omits some schemas (binlog_do_db, binlog_ignore_db)",
+			Name: "binlog_filter", Severity: Blocker, What: "the binary log omits some schemas (binlog_do_db, binlog_ignore_db)",
 			Do: "remove these options from its my.cnf and restart it",
 		})
 	}
@@ -261,10 +261,10 @@ func (c *checker) filters(ctx context.Context) error {
 		return err
 	}
 	updates := c.source.on("log_slave_updates") || c.source.on("log_replica_updates")
-	f := Finding{Name: "replica", Weight: Note, What: "the source server is a replica",
+	f := Finding{Name: "replica", Severity: Note, What: "the source server is a replica",
 		Do: "stop its replication before 'phxsql import finish', and point applications at the cluster afterward"}
 	if !updates {
-		f.Weight, f.What = Stops, "the source server is a replica that does not log replicated changes"
+		f.Severity, f.What = Blocker, "the source server is a replica that does not log replicated changes"
 		f.Do = "set log_slave_updates (log_replica_updates since 8.0.26) in its my.cnf and restart it, or import from its source"
 	}
 	c.report.add(f)
@@ -301,7 +301,7 @@ func (c *checker) retention(context.Context) error {
 		value = strconv.Itoa(int(2*need/(24*time.Hour)) + 1)
 	}
 	c.report.add(Finding{
-		Name: "binlog_expires", Weight: Stops,
+		Name: "binlog_expires", Severity: Blocker,
 		What: fmt.Sprintf("the source server keeps its binary log for %v, and the copy may take %v", retention, need.Round(time.Minute)),
 		Do:   change + value + " until the cut-over",
 	})

@@ -34,7 +34,7 @@ func (c *checker) engine(ctx context.Context) error {
 	}
 	if c.report.Series == compatibleSeries && !strings.HasPrefix(c.variables["version"], "8.") {
 		c.report.addFor(reasons, Finding{
-			Name: "engine_series", Weight: Changes,
+			Name: "engine_series", Severity: Warning,
 			What: "MySQL " + compatibleSeries + " is recommended: " + latestSeries +
 				" has no mysql_native_password, and its MD5() and SHA1() reject numbers and cannot be used in table definitions",
 			Do: "create the cluster with MySQL " + compatibleSeries + " (phxsql setup --engine DIR); it can be upgraded later, but not downgraded",

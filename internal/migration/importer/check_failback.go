@@ -14,7 +14,7 @@ func (c *checker) failback(ctx context.Context) error {
 	if c.facts.CopyOnly || c.member {
 		return nil
 	}
-	note := func(name, what, do string) { c.report.add(Finding{Name: name, Weight: Note, What: what, Do: do}) }
+	note := func(name, what, do string) { c.report.add(Finding{Name: name, Severity: Note, What: what, Do: do}) }
 	if c.source.Version.Before(8, 0, 4) {
 		note("failback_57", "a failback to MySQL 5.7 needs 'phxsql failback start', because 5.7 cannot log in to the cluster by itself; "+
 			"its replication stops at CREATE USER, password changes, REVOKE ALL and syntax of later versions",
@@ -63,7 +63,7 @@ func (c *checker) failbackJSON(ctx context.Context) error {
 		tables = append(tables, r[0]+"."+r[1])
 	}
 	c.report.addFor(tables, Finding{
-		Name: "failback_json", Weight: Note,
+		Name: "failback_json", Severity: Note,
 		What: "tables with a JSON column and no primary key: an UPDATE or DELETE in the cluster can stop replication to MySQL 5.7",
 		Do:   "add a primary key on the source server",
 	})

@@ -27,7 +27,7 @@ func (c *checker) selection(ctx context.Context) error {
 			unmatched = append(unmatched, pattern)
 		}
 	}
-	c.report.addFor(unmatched, Finding{Name: "filter_unmatched", Weight: Changes, What: "patterns that match nothing on the source server",
+	c.report.addFor(unmatched, Finding{Name: "filter_unmatched", Severity: Warning, What: "patterns that match nothing on the source server",
 		Do: "check their spelling and letter case"})
 	excluded := map[table.Name]bool{}
 	for _, t := range tables {
@@ -35,7 +35,7 @@ func (c *checker) selection(ctx context.Context) error {
 	}
 	if slices.Contains(slices.Collect(maps.Values(excluded)), true) && !c.facts.CopyOnly {
 		c.report.add(Finding{
-			Name: "filter_cutover", Weight: Changes, What: "the cut-over makes the whole source server read-only, including the tables that are not migrated",
+			Name: "filter_cutover", Severity: Warning, What: "the cut-over makes the whole source server read-only, including the tables that are not migrated",
 			Do: "if applications write to those, lock their access to the migrated ones after the cut-over, and turn off read_only on the source; that rules out a failback",
 		})
 	}
@@ -52,11 +52,11 @@ func (c *checker) selection(ctx context.Context) error {
 		}
 	}
 	c.report.addFor(slices.Compact(keys), Finding{
-		Name: "filter_foreign_keys", Weight: Stops, What: "foreign keys to excluded tables: the cluster would reject new rows and miss cascaded changes",
+		Name: "filter_foreign_keys", Severity: Blocker, What: "foreign keys to excluded tables: the cluster would reject new rows and miss cascaded changes",
 		Do: "select both tables or neither, or drop the foreign key",
 	})
 	c.report.addFor(slices.Compact(code), Finding{
-		Name: "filter_references", Weight: Changes, What: "views and stored programs that use excluded tables fail in the cluster",
+		Name: "filter_references", Severity: Warning, What: "views and stored programs that use excluded tables fail in the cluster",
 		Do: "select those tables too, --exclude the view, or change the program after the cut-over",
 	})
 	return nil

@@ -16,7 +16,7 @@ var unsupportedEngines = []string{"BLACKHOLE", "FEDERATED", "MRG_MYISAM", "NDB",
 func (c *checker) definitions(ctx context.Context) (err error) {
 	var unreadable []string
 	c.objects, unreadable, err = c.source.objects(ctx, c.conn)
-	c.report.addFor(unreadable, Finding{Name: "definitions_unreadable", Weight: Stops, What: "objects whose exact definition cannot be read", Do: unreadableHint})
+	c.report.addFor(unreadable, Finding{Name: "definitions_unreadable", Severity: Blocker, What: "objects whose exact definition cannot be read", Do: unreadableHint})
 	return err
 }
 
@@ -52,25 +52,25 @@ func (c *checker) tables(ctx context.Context) error {
 			encrypted = append(encrypted, name)
 		}
 	}
-	c.report.addFor(unsupported, Finding{Name: "engine_refused", Weight: Stops, What: "tables of storage engines that a cluster does not support",
+	c.report.addFor(unsupported, Finding{Name: "engine_refused", Severity: Blocker, What: "tables of storage engines that a cluster does not support",
 		Do: "ALTER TABLE ... ENGINE = InnoDB, or --exclude them"})
 	c.report.addFor(others, Finding{
-		Name: "not_innodb", Weight: Stops,
+		Name: "not_innodb", Severity: Blocker,
 		What: "nontransactional tables: they are converted to InnoDB, and the import fails if they keep changing while they are copied",
 		Do:   "ALTER TABLE ... ENGINE = InnoDB on the source server; or stop writes to them during the copy, and --accept not_innodb",
 	})
 	c.report.addFor(keyless, Finding{
-		Name: "no_primary_key", Weight: Changes, What: "tables without a primary key: members scan the table to apply a change, and only one session copies it",
+		Name: "no_primary_key", Severity: Warning, What: "tables without a primary key: members scan the table to apply a change, and only one session copies it",
 		Do: "add a key on the source server: ALTER TABLE ... ADD id BIGINT UNSIGNED AUTO_INCREMENT PRIMARY KEY",
 	})
 	spatial, err := c.list(ctx, "SELECT table_schema, table_name FROM information_schema.statistics WHERE index_type = 'SPATIAL'")
 	c.report.addFor(slices.DeleteFunc(slices.Clone(keyless), func(name string) bool {
 		return !slices.ContainsFunc(spatial, func(r []string) bool { return r[0]+"."+r[1] == name })
 	}), Finding{
-		Name: "spatial_without_key", Weight: Stops, What: "tables with a SPATIAL index and no primary key: MySQL cannot replicate an UPDATE or DELETE of them",
+		Name: "spatial_without_key", Severity: Blocker, What: "tables with a SPATIAL index and no primary key: MySQL cannot replicate an UPDATE or DELETE of them",
 		Do: "add a primary key on the source server",
 	})
-	c.report.addFor(encrypted, Finding{Name: "encrypted", Weight: Changes, What: "encrypted tables: every member needs a keyring",
+	c.report.addFor(encrypted, Finding{Name: "encrypted", Severity: Warning, What: "encrypted tables: every member needs a keyring",
 		Do: "install one (see the page about settings), or ALTER TABLE ... ENCRYPTION = 'N' first"})
 	return err
 }
@@ -87,7 +87,7 @@ func (c *checker) jsonColumns(ctx context.Context) error {
 		columns = append(columns, strings.Join(r, "."))
 	}
 	c.report.addFor(columns, Finding{
-		Name: "json_types", Weight: Changes,
+		Name: "json_types", Severity: Warning,
 		What: "MySQL 5.7 does not expose all types inside JSON documents: an unsigned integer can become signed, a decimal in a document above 2 KiB can become a double, and a document with more than 4,096 members or elements can stop the copy",
 		Do:   "nothing for smaller documents that applications wrote as text; otherwise upgrade the source server to 8.0 first",
 	})
@@ -122,7 +122,7 @@ func (c *checker) foreignKeys(ctx context.Context) error {
 		}
 	}
 	c.report.addFor(loose, Finding{
-		Name: "loose_foreign_keys", Weight: Stops, What: "foreign keys that do not reference a whole unique key",
+		Name: "loose_foreign_keys", Severity: Blocker, What: "foreign keys that do not reference a whole unique key",
 		Do: "add such a key, or drop them; or allow them: phxsql config set mysqld.restrict_fk_on_non_standard_key OFF",
 	})
 	return nil
@@ -140,16 +140,16 @@ func (c *checker) storedPrograms(ctx context.Context) error {
 		}
 	}
 	c.report.addFor(collated, Finding{
-		Name: "utf8mb4_collation", Weight: Changes,
+		Name: "utf8mb4_collation", Severity: Warning,
 		What: "stored programs and views that convert to utf8mb4, whose default collation is no longer utf8mb4_general_ci: comparisons can change or fail",
 		Do:   "add COLLATE utf8mb4_general_ci after each CAST, CONVERT and _utf8mb4 literal on the source server",
 	})
 	c.report.addFor(broken, Finding{
-		Name: "removed_functions", Weight: Changes, What: "stored programs and views that use a feature that MySQL has removed or a cluster does not allow",
+		Name: "removed_functions", Severity: Warning, What: "stored programs and views that use a feature that MySQL has removed or a cluster does not allow",
 		Do: "change them on the source server",
 	})
 	functions, err := c.names(ctx, "SELECT name FROM mysql.func")
-	c.report.addFor(functions, Finding{Name: "loadable_functions", Weight: Changes,
+	c.report.addFor(functions, Finding{Name: "loadable_functions", Severity: Warning,
 		What: "loadable functions (CREATE FUNCTION ... SONAME) are not migrated", Do: "replace them with stored functions or application code"})
 	return err
 }
@@ -172,7 +172,7 @@ func (c *checker) referenceSystems(ctx context.Context) error {
 		}
 	}
 	c.report.addFor(missing, Finding{
-		Name: "spatial_reference_systems", Weight: Stops, What: "user-defined spatial reference systems are not copied, and coordinates in them would be misread",
+		Name: "spatial_reference_systems", Severity: Blocker, What: "user-defined spatial reference systems are not copied, and coordinates in them would be misread",
 		Do: "accept this, and while the import replicates, repeat each definition on the source with CREATE OR REPLACE SPATIAL REFERENCE SYSTEM; a column with such an SRID attribute cannot be migrated",
 	})
 	return err

@@ -36,14 +36,14 @@ func (c *checker) options(context.Context) error {
 	slices.Sort(set)
 	if len(set) > 0 {
 		c.report.add(Finding{
-			Name: "options", Weight: Changes, What: "options that change what statements store or return",
+			Name: "options", Severity: Warning, What: "options that change what statements store or return",
 			Do: "if applications depend on them: phxsql config set " + strings.Join(set, " "),
 		}.withObjects(differ))
 	}
 	c.maxAllowedPacket()
 	c.timeZones()
 	if c.variables["local_infile"] == "OFF" {
-		c.report.add(Finding{Name: "local_infile", Weight: Stops, What: "the cluster does not allow LOAD DATA LOCAL, with which rows are copied",
+		c.report.add(Finding{Name: "local_infile", Severity: Blocker, What: "the cluster does not allow LOAD DATA LOCAL, with which rows are copied",
 			Do: "phxsql config set mysqld.local_infile ON"})
 	}
 	return nil
@@ -77,9 +77,9 @@ func shellQuote(s string) string {
 // maxAllowedPacket compares the maximum size of a value.
 func (c *checker) maxAllowedPacket() {
 	theirs := c.source.number("max_allowed_packet")
-	if ours := (&Old{variables: c.variables}).number("max_allowed_packet"); theirs > ours {
+	if ours := (&Source{variables: c.variables}).number("max_allowed_packet"); theirs > ours {
 		c.report.add(Finding{
-			Name: "max_allowed_packet", Weight: Changes,
+			Name: "max_allowed_packet", Severity: Warning,
 			What: fmt.Sprintf("max_allowed_packet is %s on the source server and %s in the cluster: larger rows cannot be copied", formatBytes(theirs), formatBytes(ours)),
 			Do:   fmt.Sprintf("phxsql config set mysqld.max_allowed_packet %d", theirs),
 		})
@@ -90,12 +90,12 @@ func (c *checker) maxAllowedPacket() {
 func (c *checker) timeZones() {
 	theirs, ours := c.source.variables, c.variables
 	if theirs["time_zone"] == "SYSTEM" && ours["time_zone"] == "SYSTEM" && theirs["system_time_zone"] != ours["system_time_zone"] {
-		weight := Changes
+		weight := Warning
 		if slices.ContainsFunc(c.objects, func(o Object) bool { return o.Kind == KindEvent && o.Zone == "SYSTEM" }) {
-			weight = Stops
+			weight = Blocker
 		}
 		c.report.add(Finding{
-			Name: "time_zone", Weight: weight,
+			Name: "time_zone", Severity: weight,
 			What: fmt.Sprintf("the time zone is %s on the source server and %s in the cluster: NOW() and TIMESTAMP columns show different times, and event schedules and TIMESTAMP defaults in replicated DDL shift",
 				theirs["system_time_zone"], ours["system_time_zone"]),
 			Do: "phxsql config set engine.time_zone ZONE, with the zone of the source server's machine, such as Asia/Shanghai",
@@ -109,7 +109,7 @@ func (c *checker) letterCase(context.Context) error {
 	theirs, ours := c.source.variables["lower_case_table_names"], c.variables["lower_case_table_names"]
 	want := strings.Replace(theirs, "2", "1", 1) // Linux does not support 2
 	f := Finding{
-		Name: "lower_case_table_names", Weight: Stops,
+		Name: "lower_case_table_names", Severity: Blocker,
 		What: fmt.Sprintf("lower_case_table_names is %s on the source server and %s in the cluster: a name in another letter case breaks statements and stops replication",
 			theirs, ours),
 		Do: "create the cluster with engine.options.lower_case_table_names = " + want + " in every node's configuration; it cannot be changed later",
@@ -118,9 +118,9 @@ func (c *checker) letterCase(context.Context) error {
 	case cmp.Or(ours, "0") == want:
 		return nil
 	case ours == "":
-		f.Weight, f.What = Changes, "lower_case_table_names is "+theirs+" on the source server, and 0 by default in a cluster"
+		f.Severity, f.What = Warning, "lower_case_table_names is "+theirs+" on the source server, and 0 by default in a cluster"
 	case c.facts.CopyOnly && !slices.ContainsFunc(c.objects, func(o Object) bool { return o.quoted() != strings.ToLower(o.quoted()) }):
-		f.Weight = Changes
+		f.Severity = Warning
 	}
 	c.report.add(f)
 	return nil
@@ -129,7 +129,7 @@ func (c *checker) letterCase(context.Context) error {
 func (c *checker) preparedTransactions(ctx context.Context) error {
 	n, err := preparedXA(ctx, c.conn)
 	if n > 0 {
-		c.report.add(Finding{Name: "xa_prepared", Weight: Stops,
+		c.report.add(Finding{Name: "xa_prepared", Severity: Blocker,
 			What: fmt.Sprintf("%d XA transactions are prepared: the copy cannot start before they end", n),
 			Do:   "XA COMMIT or XA ROLLBACK them; XA RECOVER lists them"})
 	}
@@ -141,7 +141,7 @@ func (c *checker) longTransactions(ctx context.Context) error {
 	long, err := c.list(ctx,
 		`SELECT trx_mysql_thread_id, TIMESTAMPDIFF(SECOND, trx_started, NOW()) FROM information_schema.innodb_trx WHERE trx_started < NOW() - INTERVAL 1 MINUTE`)
 	if errcode.Is(err, errcode.CannotConvert) { // see table.Inspect
-		c.report.addFor([]string{"information_schema.innodb_trx"}, Finding{Name: "transactions_unchecked", Weight: Note,
+		c.report.addFor([]string{"information_schema.innodb_trx"}, Finding{Name: "transactions_unchecked", Severity: Note,
 			What: "not readable while a statement with an emoji runs, so long-running transactions were not looked for", Do: "repeat the check"})
 		return nil
 	}
@@ -149,7 +149,7 @@ func (c *checker) longTransactions(ctx context.Context) error {
 	for _, r := range long {
 		names = append(names, fmt.Sprintf("session %s, for %s s", r[0], r[1]))
 	}
-	c.report.addFor(names, Finding{Name: "long_transactions", Weight: Note, What: "long-running transactions, which can delay the cut-over",
+	c.report.addFor(names, Finding{Name: "long_transactions", Severity: Note, What: "long-running transactions, which can delay the cut-over",
 		Do: "wait until they end, or KILL their sessions"})
 	return err
 }
@@ -157,7 +157,7 @@ func (c *checker) longTransactions(ctx context.Context) error {
 // cluster reports the objects that the cluster already has.
 func (c *checker) cluster(ctx context.Context) error {
 	if c.target == nil {
-		c.report.add(Finding{Name: "no_cluster", Weight: Note,
+		c.report.add(Finding{Name: "no_cluster", Severity: Note,
 			What: "without a cluster, the definitions were not tried, and options, free space and names were not compared",
 			Do:   "check again with a node's configuration: --config"})
 		return nil
@@ -167,12 +167,12 @@ func (c *checker) cluster(ctx context.Context) error {
 		return err
 	}
 	taken, others, err := cmp.Or(record, &Record{}).foreign(ctx, c.target.db, c.objects)
-	c.report.addFor(taken, Finding{Name: "names_taken", Weight: Stops,
+	c.report.addFor(taken, Finding{Name: "names_taken", Severity: Blocker,
 		What: "the cluster has objects with the same names; an import never replaces them", Do: "drop or rename them in the cluster"})
 	if err == nil {
 		err = c.schemaDefaults(ctx, record)
 	}
-	c.report.addFor(others, Finding{Name: "not_empty", Weight: Note, What: "the cluster has other objects, which are kept",
+	c.report.addFor(others, Finding{Name: "not_empty", Severity: Note, What: "the cluster has other objects, which are kept",
 		Do: "nothing; they are read-only until the cut-over"})
 	return err
 }
@@ -192,7 +192,7 @@ func (c *checker) schemaDefaults(ctx context.Context, record *Record) error {
 		}
 	}
 	c.report.addFor(differ, Finding{
-		Name: "database_collation", Weight: Stops, What: "the cluster has databases of the same names with another default collation, which new tables would inherit",
+		Name: "database_collation", Severity: Blocker, What: "the cluster has databases of the same names with another default collation, which new tables would inherit",
 		Do: "run these statements in the cluster, or drop the databases there",
 	})
 	return err

@@ -48,9 +48,9 @@ func (c *checker) asciiColumns(ctx context.Context) error {
 		}
 	}
 	remedy := "on the source server, correct the rows WHERE " + nonASCII("c") + ", or change the column to VARBINARY"
-	c.report.addFor(invalid, Finding{Name: "invalid_ascii", Weight: Stops,
+	c.report.addFor(invalid, Finding{Name: "invalid_ascii", Severity: Blocker,
 		What: "ascii columns that hold other bytes, which later releases cannot store", Do: remedy})
-	c.report.addFor(unknown, Finding{Name: "ascii_unchecked", Weight: Note,
+	c.report.addFor(unknown, Finding{Name: "ascii_unchecked", Severity: Note,
 		What: "ascii columns that are too large to check; a byte above 127 stops the copy", Do: remedy})
 	return nil
 }
@@ -79,7 +79,7 @@ func (c *checker) recomputed(ctx context.Context, t *trial) (tables []string, er
 		}
 		same := true
 		planner := table.NewPlanner(d.As(table.Name{Schema: t.scratch[o.Schema], Name: o.Name}))
-		err = t.to.Persist(ctx, "compute the generated columns of "+o.String(), func(conn *sql.Conn) (err error) {
+		err = t.to.Retry(ctx, "compute the generated columns of "+o.String(), func(conn *sql.Conn) (err error) {
 			same, err = planner.Replicates(ctx, conn, rows)
 			return err
 		})

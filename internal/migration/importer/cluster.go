@@ -67,4 +67,4 @@ func isSnapshotLost(err error) bool {
 }
 
 // isTransient reports whether a retry with the same snapshot may succeed.
-func isTransient(err error) bool { return !isSnapshotLost(err) && reconnect.Passes(err) }
+func isTransient(err error) bool { return !isSnapshotLost(err) && reconnect.IsTransient(err) }

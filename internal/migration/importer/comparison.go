@@ -22,7 +22,7 @@ type View struct {
 	There *Reader
 	Here  *sql.Conn
 	// Source provides the filter.
-	Source *Old
+	Source *Source
 }
 
 // Comparison compares all selected rows of the source server with those of a replica, chunk by
@@ -70,12 +70,12 @@ const (
 )
 
 // Confirmed returns the differences that were seen in two views.
-func (c *Comparison) Proven() []Difference {
+func (c *Comparison) Confirmed() []Difference {
 	return slices.DeleteFunc(slices.Clone(c.Differ), func(d Difference) bool { return !d.confirmed })
 }
 
-// Doubtful reports whether a difference has been seen only once.
-func (c *Comparison) Doubtful() bool {
+// HasUnconfirmed reports whether a difference has been seen only once.
+func (c *Comparison) HasUnconfirmed() bool {
 	return slices.ContainsFunc(c.Differ, func(d Difference) bool { return !d.confirmed })
 }
 
@@ -102,8 +102,8 @@ func (d Difference) Report() api.RowDifference {
 // String formats the difference as Report does.
 func (d Difference) String() string { return d.Report().String() }
 
-// Again compares the differing chunks in a new view.
-func (c *Comparison) Again(ctx context.Context, v View) error {
+// Recheck compares the differing chunks in a new view.
+func (c *Comparison) Recheck(ctx context.Context, v View) error {
 	var still []Difference
 	for _, d := range c.Differ {
 		source, err := describe(ctx, v.There, d.Table)

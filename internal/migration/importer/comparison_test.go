@@ -25,7 +25,7 @@ func TestComparisonReportsConfirmedDifferences(t *testing.T) {
 	}
 	view := func() (v View) {
 		t.Helper()
-		there, at, end, err := from.Moment(testContext(t))
+		there, at, end, err := from.StartSnapshot(testContext(t))
 		if err != nil || at.File == "" {
 			t.Fatalf("%+v, %v", at, err)
 		}
@@ -33,7 +33,7 @@ func TestComparisonReportsConfirmedDifferences(t *testing.T) {
 		here, err := to.db.Conn(testContext(t))
 		if err == nil {
 			t.Cleanup(func() { reconnect.Discard(here) })
-			err = BeginHere(testContext(t), here)
+			err = StartReplicaSnapshot(testContext(t), here)
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -58,15 +58,15 @@ func TestComparisonReportsConfirmedDifferences(t *testing.T) {
 		"UPDATE shop.types SET j = '[1]' WHERE id = 1", "DELETE FROM shop.keyless LIMIT 1", "DROP TABLE shop.a_child", "ALTER TABLE shop.texts ADD extra INT", "ALTER TABLE shop.zero CHANGE v w INT")
 	c = Comparison{}
 	compareAll(&c, view())
-	if len(c.Proven()) > 0 || !c.Doubtful() {
-		t.Errorf("after one pass: %+v", c.Proven())
+	if len(c.Confirmed()) > 0 || !c.HasUnconfirmed() {
+		t.Errorf("after one pass: %+v", c.Confirmed())
 	}
 	run(t, to.db, "UPDATE shop.many SET v = 10987 / 7 WHERE a = 10987") // simulates a change that arrived late
-	if err := c.Again(testContext(t), view()); err != nil {
+	if err := c.Recheck(testContext(t), view()); err != nil {
 		t.Fatal(err)
 	}
 	var got []string
-	for _, d := range c.Proven() {
+	for _, d := range c.Confirmed() {
 		got = append(got, d.String())
 	}
 	want := []string{"shop.a_child: the cluster has no such table", "shop.keyless: 1 row", `shop.many: 2 rows: a = 0, b = "it's"; a = 17, b = "x"`,
@@ -75,8 +75,8 @@ func TestComparisonReportsConfirmedDifferences(t *testing.T) {
 		t.Errorf("differing:\n%s\nwant:\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
 	run(t, old.db, "DROP TABLE shop.a_child", "ALTER TABLE shop.zero CHANGE v w INT")
-	if err := c.Again(testContext(t), view()); err != nil || len(c.Proven()) != 3 {
-		t.Errorf("after dropping one table and making another match: %+v, %v", c.Proven(), err)
+	if err := c.Recheck(testContext(t), view()); err != nil || len(c.Confirmed()) != 3 {
+		t.Errorf("after dropping one table and making another match: %+v, %v", c.Confirmed(), err)
 	}
 	v := view() // an open view must not block DDL on a table that has been compared
 	compareAll(&Comparison{}, v)

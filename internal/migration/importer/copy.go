@@ -43,7 +43,7 @@ type Result struct {
 	Same int64 `json:"same_rows"`
 	// WritePause is the longest time that writes on the source server were paused for a snapshot
 	// that was used.
-	Held time.Duration `json:"-"`
+	WritePause time.Duration `json:"-"`
 	// Generated reports that a table has stored generated columns, which each member computes itself.
 	Generated bool `json:"-"`
 	// Locked lists the accounts that need a new password, and LeftOut the objects that the cluster
@@ -62,7 +62,7 @@ const (
 // copier is the state of one copy.
 type copier struct {
 	o             Options
-	source        *Old
+	source        *Source
 	to            *Cluster
 	main          *reconnect.Session
 	creator       *objectCreator
@@ -76,10 +76,10 @@ type copier struct {
 
 // Copy copies a consistent snapshot of the source server. After an interruption, another call
 // resumes the copy, even with a different filter.
-func Copy(ctx context.Context, source *Old, to *Cluster, o Options) (Result, error) {
+func Copy(ctx context.Context, source *Source, to *Cluster, o Options) (Result, error) {
 	c := &copier{o: o, source: source, to: to, main: to.session("0")}
 	defer c.main.Close()
-	if err := c.main.Persist(ctx, "connect to the cluster", func(*sql.Conn) error { return nil }); err != nil {
+	if err := c.main.Retry(ctx, "connect to the cluster", func(*sql.Conn) error { return nil }); err != nil {
 		return c.res, err
 	}
 	record, err := c.begin(ctx)
@@ -114,14 +114,14 @@ func (c *copier) begin(ctx context.Context) (*Record, error) {
 		return nil, err
 	}
 	source := c.source.variables["server_uuid"]
-	if r != nil && r.Source != source && !c.source.hasExecuted(r.Had) {
+	if r != nil && r.Source != source && !c.source.hasExecuted(r.InitialGTIDs) {
 		return nil, hint.Add(fmt.Errorf("the cluster has an unfinished import from another server, %s", r.Address),
 			"'phxsql import abort --remove' removes what it has copied")
 	}
 	if r == nil {
 		r = &Record{created: map[objectID]string{}}
 	}
-	r.Source, r.Address, r.Had, r.Position, r.Kept = source, c.source.address, c.source.executed(), nil, nil
+	r.Source, r.Address, r.InitialGTIDs, r.Position, r.Kept = source, c.source.address, c.source.executed(), nil, nil
 	return r, r.write(ctx, c.main)
 }
 
@@ -137,7 +137,7 @@ func (c *copier) runRound(ctx context.Context) error {
 	}
 	defer s.close()
 	tables := byKind(all, KindTable)
-	c.res = Result{Held: max(c.res.Held, s.writePause), Tables: len(tables)}
+	c.res = Result{WritePause: max(c.res.WritePause, s.writePause), Tables: len(tables)}
 	c.done.rows.Store(0)
 	c.done.same.Store(0)
 	c.creator.failed = nil
@@ -240,7 +240,7 @@ func (c *copier) finish(ctx context.Context, all []Object, at Position) error {
 			r.Events = append(r.Events, e.Schema+"."+e.Name)
 		}
 	}
-	err = c.main.Persist(ctx, "list the objects of the cluster", func(conn *sql.Conn) error {
+	err = c.main.Retry(ctx, "list the objects of the cluster", func(conn *sql.Conn) error {
 		unrecorded, _, err := r.changes(ctx, conn)
 		r.Kept = []string{}
 		for _, p := range unrecorded {

@@ -109,7 +109,7 @@ func (s tableStats) isInnoDB() bool { return strings.EqualFold(s.engine, "InnoDB
 
 // sizes lists the selected tables in copy order: first those that a snapshot does not cover, then
 // by descending size.
-func (o *Old) sizes(ctx context.Context, from table.Queryer) ([]tableStats, error) {
+func (o *Source) sizes(ctx context.Context, from table.Queryer) ([]tableStats, error) {
 	rows, err := o.listSelected(ctx, from, `SELECT table_schema, table_name, engine, table_rows, avg_row_length, data_length + index_length
 		FROM information_schema.tables WHERE table_type = 'BASE TABLE' AND table_schema NOT IN (`+systemSchemas+`)
 		ORDER BY engine = 'InnoDB', data_length DESC, 1, 2`)
@@ -163,7 +163,7 @@ func (c *copier) splitTables(ctx context.Context, from *Reader, emit func(task) 
 		}
 		c.res.Generated = c.res.Generated || t.definition.HasStoredGenerated()
 		t.size = chunkRows(s.length, maxChunkRows)
-		err = to.Persist(ctx, "look for rows of "+t.String(), func(conn *sql.Conn) error {
+		err = to.Retry(ctx, "look for rows of "+t.String(), func(conn *sql.Conn) error {
 			there, err := list(ctx, conn, "SELECT 1 FROM "+t.quoted()+" LIMIT 1")
 			t.fresh = len(there) == 0
 			return err
@@ -189,7 +189,7 @@ func chunkRows(length, limit int64) int {
 // split emits all chunks of the table. A table without a suitable key is one chunk.
 func (t *sourceTable) split(ctx context.Context, from *Reader, emit func(task) error) error {
 	for at := (consistency.Cursor{Table: t.Table}); ; {
-		p := consistency.Piece{Table: t.Table}
+		p := consistency.Chunk{Table: t.Table}
 		err := from.use(ctx, t.Table, func(ctx context.Context) error {
 			next, ok, why, err := consistency.NextOf(ctx, from, at, t.size)
 			if ok {

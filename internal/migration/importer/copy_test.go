@@ -54,13 +54,13 @@ var edgeCaseSchema = []string{
 
 // expectedFindings are the findings for a server with edgeCaseSchema and a cluster with default
 // settings.
-var expectedFindings = map[string]Weight{
-	"binlog_row_image": Stops, "not_innodb": Stops, "no_primary_key": Changes, "removed_functions": Changes, "localhost": Changes, "fewer_privileges": Changes,
-	"options": Changes, "max_allowed_packet": Changes, "no_gtids": Note,
+var expectedFindings = map[string]Severity{
+	"binlog_row_image": Blocker, "not_innodb": Blocker, "no_primary_key": Warning, "removed_functions": Warning, "localhost": Warning, "fewer_privileges": Warning,
+	"options": Warning, "max_allowed_packet": Warning, "no_gtids": Note,
 }
 
 // runCheck checks the source server as an import does, and returns the findings by name.
-func runCheck(t *testing.T, from *Old, to *Cluster, facts Facts) map[string]Finding {
+func runCheck(t *testing.T, from *Source, to *Cluster, facts Facts) map[string]Finding {
 	t.Helper()
 	r, err := Check(testContext(t), from, to, facts)
 	if err != nil {
@@ -96,11 +96,11 @@ func TestCopyPreservesRowsAndDefinitions(t *testing.T) {
 	from, to := openBoth(t, old, config)
 	findings := runCheck(t, from, to, Facts{Free: 1 << 20})
 	for name, weight := range expectedFindings {
-		if findings[name].Weight != weight {
+		if findings[name].Severity != weight {
 			t.Errorf("%s is %+v, want severity %q", name, findings[name], weight)
 		}
 	}
-	if f := findings["not_innodb"]; len(f.Objects) != 1 || f.Objects[0] != "shop.my (MyISAM)" || findings["disk"].Weight != Stops {
+	if f := findings["not_innodb"]; len(f.Objects) != 1 || f.Objects[0] != "shop.my (MyISAM)" || findings["disk"].Severity != Blocker {
 		t.Errorf("found: %+v, %+v", f, findings["disk"])
 	}
 	o := testOptions(t)
@@ -225,7 +225,7 @@ func transfers(t *testing.T, db *sql.DB) (stop func()) {
 
 // runInterruptedCopy starts a copy and interrupts it midway, while one of its sessions is blocked
 // on a lock.
-func runInterruptedCopy(t *testing.T, from *Old, to *Cluster, interrupt func(cancel func())) {
+func runInterruptedCopy(t *testing.T, from *Source, to *Cluster, interrupt func(cancel func())) {
 	t.Helper()
 	blocker, err := to.db.Conn(testContext(t))
 	if err != nil {

@@ -64,7 +64,7 @@ func (c *copier) verifyUnversioned(ctx context.Context, before []unversioned) er
 		i := slices.IndexFunc(before, func(u unversioned) bool { return u.Table == t.Table })
 		var copied uint64
 		if i >= 0 {
-			err := c.main.Persist(ctx, "verify "+t.String(), func(conn *sql.Conn) (err error) {
+			err := c.main.Retry(ctx, "verify "+t.String(), func(conn *sql.Conn) (err error) {
 				copied, err = task{sourceTable: before[i].sourceTable}.digest(ctx, conn)
 				return err
 			})

@@ -76,7 +76,7 @@ func (m *objectCreator) removeAll(ctx context.Context, all []objectID) error {
 
 // remove drops an object, except a schema that contains objects which no import has created.
 func (m *objectCreator) remove(ctx context.Context, p objectID) error {
-	return m.to.Persist(ctx, fmt.Sprintf("remove %s %s.%s", p.kind, p.schema, p.name), func(conn *sql.Conn) error {
+	return m.to.Retry(ctx, fmt.Sprintf("remove %s %s.%s", p.kind, p.schema, p.name), func(conn *sql.Conn) error {
 		if p.kind == KindSchema {
 			others, err := list(ctx, conn,
 				"SELECT table_name FROM information_schema.tables WHERE table_schema = ? UNION SELECT routine_name FROM information_schema.routines WHERE routine_schema = ? UNION SELECT event_name FROM information_schema.events WHERE event_schema = ?",
@@ -135,7 +135,7 @@ func (m *objectCreator) create(ctx context.Context, o Object) error {
 			sum = withoutIndexes + sum
 		}
 	}
-	err := m.to.Persist(ctx, "create "+o.String(), func(conn *sql.Conn) error {
+	err := m.to.Retry(ctx, "create "+o.String(), func(conn *sql.Conn) error {
 		if o.Kind == KindSchema {
 			return m.createSchema(ctx, conn, o, sum)
 		}
@@ -240,7 +240,7 @@ func (m *objectCreator) advanceCounters(ctx context.Context, tables []Object) er
 		if next == "" {
 			continue
 		}
-		err := m.to.Persist(ctx, "set the AUTO_INCREMENT value of "+t.String(), func(conn *sql.Conn) error {
+		err := m.to.Retry(ctx, "set the AUTO_INCREMENT value of "+t.String(), func(conn *sql.Conn) error {
 			shown, err := firstRow(ctx, conn, "SHOW CREATE TABLE "+t.quoted())
 			if err == nil && (Object{Text: shown["create table"]}).autoIncrement().At(2).Text != next {
 				_, err = conn.ExecContext(ctx, "ALTER TABLE "+t.quoted()+" AUTO_INCREMENT = "+next)
@@ -256,7 +256,7 @@ func (m *objectCreator) advanceCounters(ctx context.Context, tables []Object) er
 
 // existing returns the objects whose names are already in use in the cluster.
 func (m *objectCreator) existing(ctx context.Context, all []Object) (taken []string, err error) {
-	err = m.to.Persist(ctx, "list the objects of the cluster", func(conn *sql.Conn) (err error) {
+	err = m.to.Retry(ctx, "list the objects of the cluster", func(conn *sql.Conn) (err error) {
 		taken, _, err = m.record.foreign(ctx, conn, all)
 		return err
 	})

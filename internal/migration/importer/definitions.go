@@ -73,7 +73,7 @@ var errUnreadable = errors.New("cannot read the exact definition")
 const unreadableHint = "GRANT SELECT, SHOW VIEW, TRIGGER, EVENT, CREATE TEMPORARY TABLES ON *.* to the account, or --exclude the table or view"
 
 // definitions reads all selected objects, and the accounts.
-func (o *Old) definitions(ctx context.Context) ([]Object, error) {
+func (o *Source) definitions(ctx context.Context) ([]Object, error) {
 	conn, err := o.session(ctx)
 	if err != nil {
 		return nil, err
@@ -91,7 +91,7 @@ func (o *Old) definitions(ctx context.Context) ([]Object, error) {
 }
 
 // objects reads the selected schemas and their contents. It also lists unreadable objects and why.
-func (o *Old) objects(ctx context.Context, conn *sql.Conn) (all []Object, unreadable []string, err error) {
+func (o *Source) objects(ctx context.Context, conn *sql.Conn) (all []Object, unreadable []string, err error) {
 	if all, err = o.schemas(ctx, conn); err != nil {
 		return nil, nil, err
 	}
@@ -113,7 +113,7 @@ func (o *Old) objects(ctx context.Context, conn *sql.Conn) (all []Object, unread
 	return all, unreadable, nil
 }
 
-func (o *Old) schemas(ctx context.Context, conn *sql.Conn) ([]Object, error) {
+func (o *Source) schemas(ctx context.Context, conn *sql.Conn) ([]Object, error) {
 	rows, err := list(ctx, conn, `SELECT schema_name, default_character_set_name, default_collation_name FROM information_schema.schemata
 		WHERE schema_name NOT IN (`+systemSchemas+`) ORDER BY 1`)
 	if err != nil {
@@ -131,12 +131,12 @@ func (o *Old) schemas(ctx context.Context, conn *sql.Conn) ([]Object, error) {
 
 // selects reports whether a table or view is migrated. With an empty name, it reports this for the
 // schema itself, its routines and its events.
-func (o *Old) selects(schema, name string) bool {
+func (o *Source) selects(schema, name string) bool {
 	return !isScratch(schema) && o.Filter.Schema(schema) && (name == "" || o.Filter.Table(schema, name))
 }
 
 // listSelected returns the rows of a query whose first two columns name a selected table.
-func (o *Old) listSelected(ctx context.Context, db table.Queryer, query string) ([][]string, error) {
+func (o *Source) listSelected(ctx context.Context, db table.Queryer, query string) ([][]string, error) {
 	rows, err := list(ctx, db, query)
 	return slices.DeleteFunc(rows, func(r []string) bool { return !o.selects(r[0], r[1]) }), err
 }
@@ -185,7 +185,7 @@ const errInvalidView = 1356
 var errHidden = errors.New("the account may not see its text")
 
 // readDefinition reads the definition of an object.
-func (o *Old) readDefinition(ctx context.Context, conn *sql.Conn, d Object) (Object, error) {
+func (o *Source) readDefinition(ctx context.Context, conn *sql.Conn, d Object) (Object, error) {
 	shown, err := table.ShowCreate(ctx, conn, strings.ToUpper(string(d.Kind))+" "+d.quoted())
 	if err != nil {
 		return d, err

@@ -48,14 +48,14 @@ func TestDefinitionsOfOlderServers(t *testing.T) {
 	}
 }
 
-func mustCopy(t *testing.T, from *Old, to *Cluster) {
+func mustCopy(t *testing.T, from *Source, to *Cluster) {
 	t.Helper()
 	if _, err := Copy(testContext(t), from, to, testOptions(t)); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func checkExact(t *testing.T, old *sourceServer, from *Old, to *Cluster) {
+func checkExact(t *testing.T, old *sourceServer, from *Source, to *Cluster) {
 	findings := runCheck(t, from, to, Facts{Try: true})
 	for _, name := range []string{"tables_rejected", AcceptLeftOut, "definitions_unreadable"} {
 		if f, found := findings[name]; found {
@@ -88,7 +88,7 @@ func checkExact(t *testing.T, old *sourceServer, from *Old, to *Cluster) {
 	run(t, old.db, "DROP USER limited")
 }
 
-func checkFilter(t *testing.T, from *Old, to *Cluster) {
+func checkFilter(t *testing.T, from *Source, to *Cluster) {
 	defer from.Select(filter.Filter{})
 	from.Select(filter.Filter{Exclude: []string{"app.count*", "typo"}})
 	findings := runCheck(t, from, nil, Facts{})
@@ -114,7 +114,7 @@ func checkFilter(t *testing.T, from *Old, to *Cluster) {
 }
 
 // checkUnversioned changes a MEMORY table after the snapshot has started.
-func checkUnversioned(t *testing.T, old *sourceServer, from *Old, to *Cluster) {
+func checkUnversioned(t *testing.T, old *sourceServer, from *Source, to *Cluster) {
 	ctx := testContext(t)
 	c := &copier{o: testOptions(t), source: from, to: to, main: to.session("test"), unstable: maxUnstableRounds}
 	defer c.main.Close()
@@ -133,7 +133,7 @@ func checkUnversioned(t *testing.T, old *sourceServer, from *Old, to *Cluster) {
 }
 
 // checkAdopt repeats an import after replication has changed the cluster's objects.
-func checkAdopt(t *testing.T, old *sourceServer, from *Old, to *Cluster) {
+func checkAdopt(t *testing.T, old *sourceServer, from *Source, to *Cluster) {
 	run(t, to.db, "CREATE TABLE app.own (id INT PRIMARY KEY)")
 	mustCopy(t, from, to)
 	for _, db := range []*sql.DB{old.db, to.db} {
@@ -149,7 +149,7 @@ func checkAdopt(t *testing.T, old *sourceServer, from *Old, to *Cluster) {
 }
 
 // checkValues inserts values that cannot be migrated unchanged, and similar values that can.
-func checkValues(t *testing.T, old *sourceServer, from *Old, to *Cluster) {
+func checkValues(t *testing.T, old *sourceServer, from *Source, to *Cluster) {
 	run(t, old.db, "CREATE DATABASE v", "USE v", "CREATE TABLE zoned (id INT PRIMARY KEY, at TIMESTAMP NULL, day DATE AS (DATE(at)) STORED)",
 		"CREATE TABLE fine LIKE zoned",
 		"CREATE TABLE bytes (good CHAR(2) CHARSET ascii, bad TEXT CHARSET ascii, doc JSON)", "INSERT IGNORE INTO bytes VALUES ('a?', x'41e9', '1')",
@@ -168,7 +168,7 @@ func checkValues(t *testing.T, old *sourceServer, from *Old, to *Cluster) {
 }
 
 // checkPrediction compares the findings with the errors of the import.
-func checkPrediction(t *testing.T, old *sourceServer, from *Old, to *Cluster) {
+func checkPrediction(t *testing.T, old *sourceServer, from *Source, to *Cluster) {
 	run(t, old.db, "CREATE TABLE app.wide (a INT, id INT AUTO_INCREMENT, PRIMARY KEY (a, id)) ENGINE = MyISAM",
 		"CREATE VIEW other.on_wide AS SELECT a FROM app.wide",
 		"CREATE TABLE app.page (id INT PRIMARY KEY, url TEXT, hash CHAR(32) AS (MD5(url)) STORED)", "CREATE PROCEDURE app.status() SHOW MASTER STATUS")
@@ -194,13 +194,13 @@ func TestLetterCaseMismatchStopsReplication(t *testing.T) {
 	for _, c := range []struct {
 		source, cluster string
 		copyOnly        bool
-		want            Weight
-	}{{"1", "0", false, Stops}, {"0", "1", false, Stops}, {"2", "0", false, Stops}, {"2", "1", false, ""}, {"1", "0", true, Changes}, {"1", "", false,
-		Changes}, {"0", "", false, ""}} {
+		want            Severity
+	}{{"1", "0", false, Blocker}, {"0", "1", false, Blocker}, {"2", "0", false, Blocker}, {"2", "1", false, ""}, {"1", "0", true, Warning}, {"1", "", false,
+		Warning}, {"0", "", false, ""}} {
 		const name = "lower_case_table_names"
-		check := checker{source: &Old{variables: map[string]string{name: c.source}}, variables: map[string]string{name: c.cluster},
+		check := checker{source: &Source{variables: map[string]string{name: c.source}}, variables: map[string]string{name: c.cluster},
 			facts: Facts{CopyOnly: c.copyOnly}, report: &Report{}}
-		if err := check.letterCase(t.Context()); err != nil || append(check.report.Findings, Finding{})[0].Weight != c.want {
+		if err := check.letterCase(t.Context()); err != nil || append(check.report.Findings, Finding{})[0].Severity != c.want {
 			t.Errorf("%+v: %+v, %v", c, check.report.Findings, err)
 		}
 	}

@@ -24,24 +24,24 @@ func (c *checker) events(ctx context.Context) error {
 		}
 	}
 	const enable = "to run them in the cluster: ALTER EVENT ... ENABLE"
-	f := Finding{Name: "events", Weight: Note, What: "enabled events: they run on the source until the cut-over, and then in the cluster", Do: "nothing"}
+	f := Finding{Name: "events", Severity: Note, What: "enabled events: they run on the source until the cut-over, and then in the cluster", Do: "nothing"}
 	switch running := c.source.on("event_scheduler"); {
 	case !running && c.facts.CopyOnly:
-		f = Finding{Name: "scheduler_off", Weight: Changes, What: "the source's event scheduler is off, so its events are disabled in the cluster", Do: enable}
+		f = Finding{Name: "scheduler_off", Severity: Warning, What: "the source's event scheduler is off, so its events are disabled in the cluster", Do: enable}
 	case !running:
 		f = Finding{
-			Name: "scheduler_off", Weight: Changes, What: "the source's event scheduler is off; if it is at the cut-over, these events do not run in the cluster either",
+			Name: "scheduler_off", Severity: Warning, What: "the source's event scheduler is off; if it is at the cut-over, these events do not run in the cluster either",
 			Do: "to start the scheduler after the cut-over: phxsql config set " + config.RunEventsKey + " true",
 		}
 	case c.facts.CopyOnly:
-		f.Weight, f.What = Changes, "enabled events: after the copy they run on both servers"
+		f.Severity, f.What = Warning, "enabled events: after the copy they run on both servers"
 		f.Do = "to prevent that, run SET GLOBAL event_scheduler = OFF on the source before the copy"
 	}
 	if len(enabled) > 0 {
 		c.report.add(f.withObjects(enabled))
 	}
 	if len(replicated) > 0 {
-		c.report.add(Finding{Name: "replica_events", Weight: Changes, What: "events that are disabled because the source is a replica; they stay disabled",
+		c.report.add(Finding{Name: "replica_events", Severity: Warning, What: "events that are disabled because the source is a replica; they stay disabled",
 			Do: enable}.withObjects(replicated))
 	}
 	return nil

@@ -36,7 +36,7 @@ func (c *Cluster) CreateReplicaAccount(ctx context.Context, user, password strin
 }
 
 // Value returns the single value that a query yields on the source server.
-func (o *Old) Value(ctx context.Context, query string) (value string, err error) {
+func (o *Source) Value(ctx context.Context, query string) (value string, err error) {
 	err = o.db.QueryRowContext(ctx, query).Scan(&value)
 	return value, err
 }

@@ -6,13 +6,13 @@ import (
 )
 
 // Severity is the impact of a finding on the migration.
-type Weight string
+type Severity string
 
 // The severities, from highest to lowest.
 const (
-	Stops   Weight = "stops"   // the import does not start unless the finding is accepted
-	Changes Weight = "changes" // something will be different in the cluster
-	Note    Weight = "note"    // for information
+	Blocker Severity = "stops"   // the import does not start unless the finding is accepted
+	Warning Severity = "changes" // something will be different in the cluster
+	Note    Severity = "note"    // for information
 )
 
 // AcceptLeftOut names the finding about views and stored programs that cannot be copied.
@@ -20,10 +20,10 @@ const AcceptLeftOut = "left_out"
 
 // Finding is a property of the source server that affects the migration.
 type Finding struct {
-	Name   string `json:"name"` // a stable identifier
-	Weight Weight `json:"weight"`
-	What   string `json:"what"`
-	Do     string `json:"do"`
+	Name     string   `json:"name"` // a stable identifier
+	Severity Severity `json:"weight"`
+	What     string   `json:"what"`
+	Do       string   `json:"do"`
 	// Objects lists all affected objects.
 	Objects []string `json:"objects,omitempty"`
 }
@@ -48,11 +48,11 @@ type Report struct {
 	Findings []Finding `json:"findings"`
 }
 
-// Stopped returns the names of the findings that prevent the import and are not accepted.
-func (r *Report) Stopped(accepted []string) []string {
+// Blockers returns the names of the findings that prevent the import and are not accepted.
+func (r *Report) Blockers(accepted []string) []string {
 	var names []string
 	for _, f := range r.Findings {
-		if f.Weight == Stops && !slices.Contains(accepted, f.Name) {
+		if f.Severity == Blocker && !slices.Contains(accepted, f.Name) {
 			names = append(names, f.Name)
 		}
 	}
@@ -70,9 +70,9 @@ func (r *Report) addFor(objects []string, f Finding) {
 
 // sort orders the findings by descending severity.
 func (r *Report) sort() {
-	severities := []Weight{Stops, Changes, Note}
+	severities := []Severity{Blocker, Warning, Note}
 	slices.SortStableFunc(r.Findings, func(a, b Finding) int {
-		return slices.Index(severities, a.Weight) - slices.Index(severities, b.Weight)
+		return slices.Index(severities, a.Severity) - slices.Index(severities, b.Severity)
 	})
 }
 

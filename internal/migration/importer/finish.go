@@ -34,7 +34,7 @@ func Forget(ctx context.Context, c *Cluster) error {
 }
 
 func removeRecord(ctx context.Context, s *reconnect.Session) error {
-	return s.Persist(ctx, "remove the record of the import", func(conn *sql.Conn) error {
+	return s.Retry(ctx, "remove the record of the import", func(conn *sql.Conn) error {
 		statements, err := acl.Unmark(ctx, conn)
 		if err != nil {
 			return err

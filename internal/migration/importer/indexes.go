@@ -63,7 +63,7 @@ func (c *copier) indexes(ctx context.Context, tables []Object) error {
 		g.Go(func() error {
 			s := c.to.session("index of " + t.checksum())
 			defer s.Close()
-			return s.Persist(working, "create the indexes of "+t.String(), func(conn *sql.Conn) error {
+			return s.Retry(working, "create the indexes of "+t.String(), func(conn *sql.Conn) error {
 				_, err := conn.ExecContext(working, "ALTER TABLE "+t.quoted()+" ADD "+strings.Join(list, ", ADD "))
 				if errcode.Is(err, errDuplicateKey) {
 					return nil // an earlier attempt succeeded, but its response was lost
@@ -79,7 +79,7 @@ func (c *copier) indexes(ctx context.Context, tables []Object) error {
 		if c.creator.record.created[t.id()] != withoutIndexes+t.checksum() {
 			continue
 		}
-		err := c.main.Persist(ctx, "keep a record of the import", func(conn *sql.Conn) error {
+		err := c.main.Retry(ctx, "keep a record of the import", func(conn *sql.Conn) error {
 			return c.creator.record.put(ctx, conn, t.id(), t.checksum())
 		})
 		if err != nil {

@@ -36,7 +36,7 @@ type Record struct {
 	Address string `json:"address"`
 	// InitialGTIDs is the source's GTID set when the copy began. Any server that has executed this
 	// set, such as another member of a source cluster, can replace the source.
-	Had string `json:"had,omitempty"`
+	InitialGTIDs string `json:"had,omitempty"`
 	// Position is set when the copy is complete.
 	Position *Position `json:"position,omitempty"`
 	// Events lists the events to enable after a copy without subsequent replication.
@@ -86,7 +86,7 @@ func (r *Record) write(ctx context.Context, s *reconnect.Session) error {
 	if err != nil {
 		return fmt.Errorf("encode the record of the import: %w", err)
 	}
-	return s.Persist(ctx, "keep a record of the import", func(conn *sql.Conn) error {
+	return s.Retry(ctx, "keep a record of the import", func(conn *sql.Conn) error {
 		for _, q := range recordTables {
 			if _, err := conn.ExecContext(ctx, q); err != nil {
 				return err

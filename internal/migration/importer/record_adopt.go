@@ -19,7 +19,7 @@ func Adopt(ctx context.Context, c *Cluster) error {
 	}
 	s := c.session("0")
 	defer s.Close()
-	err = s.Persist(ctx, "record the replicated objects", func(conn *sql.Conn) error {
+	err = s.Retry(ctx, "record the replicated objects", func(conn *sql.Conn) error {
 		unrecorded, missing, err := r.changes(ctx, conn)
 		for _, p := range unrecorded {
 			if err == nil && !slices.Contains(r.Kept, p.key()) {

@@ -10,7 +10,7 @@ import (
 
 // Restored returns the position of a cluster that was restored from backups of the source cluster. It
 // refuses a cluster that has none of its transactions.
-func Restored(ctx context.Context, source *Old, to *Cluster) (Position, error) {
+func Restored(ctx context.Context, source *Source, to *Cluster) (Position, error) {
 	var text string
 	if err := to.db.QueryRowContext(ctx, "SELECT @@GLOBAL.gtid_executed").Scan(&text); err != nil {
 		return Position{}, fmt.Errorf("read the GTID set of the cluster: %w", err)

@@ -54,7 +54,7 @@ func (t *sourceTable) quoted() string { return t.definition.Name.Quoted() }
 // task is a chunk of a table.
 type task struct {
 	*sourceTable
-	chunk consistency.Piece
+	chunk consistency.Chunk
 }
 
 // chunkCopier copies one chunk at a time.
@@ -91,7 +91,7 @@ func (m *chunkCopier) copy(ctx context.Context, t task) error {
 	}
 	clean := t.fresh
 	m.rows = 0
-	return m.to.Persist(ctx, "copy rows of "+t.String(), func(conn *sql.Conn) error {
+	return m.to.Retry(ctx, "copy rows of "+t.String(), func(conn *sql.Conn) error {
 		m.done.rows.Add(-m.rows)
 		m.rows = 0
 		defer func() { clean = false }() // a failed attempt can leave rows

@@ -76,9 +76,9 @@ func run(t *testing.T, db *sql.DB, queries ...string) {
 }
 
 // openBoth connects to the source server and the cluster as an import does.
-func openBoth(t *testing.T, old *sourceServer, cluster *mysql.Config) (*Old, *Cluster) {
+func openBoth(t *testing.T, old *sourceServer, cluster *mysql.Config) (*Source, *Cluster) {
 	t.Helper()
-	o, err := OpenOld(testContext(t), old.Config)
+	o, err := OpenSource(testContext(t), old.Config)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -25,7 +25,7 @@ var sourceSettings = []string{
 }
 
 // session connects to the source server.
-func (o *Old) session(ctx context.Context) (*sql.Conn, error) {
+func (o *Source) session(ctx context.Context) (*sql.Conn, error) {
 	conn, err := o.db.Conn(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("connect to the source server: %w", err)
@@ -46,7 +46,7 @@ type session struct {
 }
 
 // sessions opens n sessions. If one fails, it closes all of them.
-func (o *Old) sessions(ctx context.Context, n int) ([]*session, error) {
+func (o *Source) sessions(ctx context.Context, n int) ([]*session, error) {
 	all := make([]*session, n)
 	var g errgroup.Group
 	for i := range all {

@@ -50,7 +50,7 @@ const (
 var errBusy = errors.New("the source server was committing transactions during every attempt at a consistent snapshot")
 
 // awaitSnapshot retries snapshot while the source server is too busy.
-func (o *Old) awaitSnapshot(ctx context.Context, n int, notify func(string)) (*snapshot, error) {
+func (o *Source) awaitSnapshot(ctx context.Context, n int, notify func(string)) (*snapshot, error) {
 	for began := time.Now(); ; {
 		s, err := o.snapshot(ctx, n)
 		if !errors.Is(err, errBusy) {
@@ -69,7 +69,7 @@ func (o *Old) awaitSnapshot(ctx context.Context, n int, notify func(string)) (*s
 
 // snapshot starts a snapshot with n readers. Without a binary log nothing proves that two sessions
 // see the same data, so it has one reader.
-func (o *Old) snapshot(ctx context.Context, n int) (*snapshot, error) {
+func (o *Source) snapshot(ctx context.Context, n int) (*snapshot, error) {
 	if !o.on("log_bin") {
 		n = 1
 	}
@@ -95,7 +95,7 @@ func (o *Old) snapshot(ctx context.Context, n int) (*snapshot, error) {
 	return s, nil
 }
 
-func (o *Old) begin(ctx context.Context, s *snapshot) error {
+func (o *Source) begin(ctx context.Context, s *snapshot) error {
 	for range unpausedAttempts {
 		if err := o.attempt(ctx, s); !errors.Is(err, errBusy) {
 			return err
@@ -124,7 +124,7 @@ func (o *Old) begin(ctx context.Context, s *snapshot) error {
 //
 // A PhxSQL cluster reports the position of its last committed transaction instead. The second test
 // for owners covers a transaction that is visible but not yet reported.
-func (o *Old) attempt(ctx context.Context, s *snapshot) error {
+func (o *Source) attempt(ctx context.Context, s *snapshot) error {
 	start := func(r *Reader) error {
 		if _, err := r.ExecContext(ctx, startSnapshot); err != nil {
 			return fmt.Errorf("start a snapshot of the source server: %w", err)
@@ -241,7 +241,7 @@ func releaseTables(ctx context.Context, conn *sql.Conn) error {
 
 // StartSnapshot starts a snapshot with one reader. The caller closes it by calling end. Unlike a
 // copy, it does not retry if the source server is too busy.
-func (o *Old) Moment(ctx context.Context) (reader *Reader, at Position, end func(), err error) {
+func (o *Source) StartSnapshot(ctx context.Context) (reader *Reader, at Position, end func(), err error) {
 	s, err := o.snapshot(ctx, 1)
 	if err != nil {
 		return nil, at, nil, err
@@ -249,9 +249,9 @@ func (o *Old) Moment(ctx context.Context) (reader *Reader, at Position, end func
 	return s.readers[0], s.at, s.close, nil
 }
 
-// BeginHere starts a snapshot on a server that replicates from the source server. Its applier must
+// StartReplicaSnapshot starts a snapshot on a server that replicates from the source server. Its applier must
 // be idle.
-func BeginHere(ctx context.Context, replica *sql.Conn) error {
+func StartReplicaSnapshot(ctx context.Context, replica *sql.Conn) error {
 	for _, q := range []string{consistency.Settings, startSnapshot, setSavepoint} {
 		if _, err := replica.ExecContext(ctx, q); err != nil {
 			return fmt.Errorf("start a snapshot to compare rows: %w", err)

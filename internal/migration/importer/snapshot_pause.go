@@ -31,7 +31,7 @@ const (
 // Without the privilege for that, the most recently written tables are locked for reading, each by a
 // session of its own. No session waits while it holds a lock, so no writer becomes a deadlock victim.
 type pause struct {
-	source   *Old
+	source   *Source
 	killer   *session
 	blocker  *request
 	requests []*request
@@ -77,7 +77,7 @@ func (r *request) ended() bool {
 const lockTimeouts = "SET SESSION lock_wait_timeout = 1, wait_timeout = 1"
 
 // pauseWriters begins a pause, which the caller must end.
-func (o *Old) pauseWriters(ctx context.Context, control *session) (*pause, error) {
+func (o *Source) pauseWriters(ctx context.Context, control *session) (*pause, error) {
 	sessions, err := o.sessions(ctx, 1)
 	if err != nil {
 		return nil, err

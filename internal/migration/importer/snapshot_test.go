@@ -19,12 +19,12 @@ import (
 )
 
 // openAs opens the source server with a new account that has only some global privileges.
-func openAs(t *testing.T, old *sourceServer, user, privileges string) *Old {
+func openAs(t *testing.T, old *sourceServer, user, privileges string) *Source {
 	t.Helper()
 	run(t, old.db, "CREATE USER "+user, "GRANT SELECT, PROCESS, SHOW VIEW, TRIGGER, EVENT, REPLICATION SLAVE, REPLICATION CLIENT, "+privileges+" ON *.* TO "+user)
 	config := old.Clone()
 	config.User = user
-	o, err := OpenOld(testContext(t), config)
+	o, err := OpenSource(testContext(t), config)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -112,7 +112,7 @@ func TestSnapshotsMatchTheirPositionAndDoNotStallWriters(t *testing.T) {
 	}
 }
 
-func checkSnapshots(t *testing.T, old *sourceServer, from *Old, write func() (stop func())) {
+func checkSnapshots(t *testing.T, old *sourceServer, from *Source, write func() (stop func())) {
 	ctx := testContext(t)
 	first, err := from.snapshot(ctx, 1)
 	if err != nil {
@@ -149,7 +149,7 @@ func checkReplica(t *testing.T, primary *sourceServer, series string, options []
 	replica := startSeries(t, series, append(options, "--server-id=8", "--log-slave-updates", "--sync-binlog=1", "--binlog-group-commit-sync-delay=30000")...)
 	run(t, replica.db, "CREATE DATABASE app", "CREATE TABLE app.t (id INT AUTO_INCREMENT PRIMARY KEY, extra INT)")
 	from := openAs(t, replica, "mover", "RELOAD, LOCK TABLES")
-	_, at, end, err := openAs(t, primary, "replicator", "RELOAD").Moment(testContext(t))
+	_, at, end, err := openAs(t, primary, "replicator", "RELOAD").StartSnapshot(testContext(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -161,7 +161,7 @@ func checkReplica(t *testing.T, primary *sourceServer, series string, options []
 	checkSnapshots(t, replica, from, func() func() { return insertConcurrently(t, primary.db, 4) })
 }
 
-func checkYield(t *testing.T, old *sourceServer, from *Old) {
+func checkYield(t *testing.T, old *sourceServer, from *Source) {
 	s, err := from.snapshot(testContext(t), 1)
 	if err != nil {
 		t.Fatal(err)
@@ -182,7 +182,7 @@ func checkYield(t *testing.T, old *sourceServer, from *Old) {
 }
 
 // checkAbandonedPause does not end the pause, as if the import had been disconnected.
-func checkAbandonedPause(t *testing.T, old *sourceServer, from *Old) {
+func checkAbandonedPause(t *testing.T, old *sourceServer, from *Source) {
 	sessions, err := from.sessions(testContext(t), 2)
 	if err != nil {
 		t.Fatal(err)

@@ -21,7 +21,7 @@ import (
 const systemSchemas = "'mysql', 'information_schema', 'performance_schema', 'sys', 'ndbinfo', '" + recordSchema + "'"
 
 // Source is the source server of a migration.
-type Old struct {
+type Source struct {
 	db      *sql.DB
 	address string
 	Version Version
@@ -32,13 +32,13 @@ type Old struct {
 }
 
 // Select restricts the migration to what a filter selects. Names are matched as the server does.
-func (o *Old) Select(f filter.Filter) {
+func (o *Source) Select(f filter.Filter) {
 	f.IgnoreCase = o.number("lower_case_table_names") != 0
 	o.Filter = f
 }
 
-// OpenOld connects to the source server.
-func OpenOld(ctx context.Context, c *mysql.Config) (*Old, error) {
+// OpenSource connects to the source server.
+func OpenSource(ctx context.Context, c *mysql.Config) (*Source, error) {
 	c = c.Clone()
 	c.Logger = &mysql.NopLogger{} // the driver also returns the errors that it logs
 	c.MaxAllowedPacket = 0        // use the server's value
@@ -48,7 +48,7 @@ func OpenOld(ctx context.Context, c *mysql.Config) (*Old, error) {
 	if err != nil {
 		return nil, fmt.Errorf("prepare connections to the source server: %w", err)
 	}
-	o := &Old{db: sql.OpenDB(connector), address: c.Addr}
+	o := &Source{db: sql.OpenDB(connector), address: c.Addr}
 	if err := o.readServerInfo(ctx); err != nil {
 		return nil, errors.Join(err, o.Close())
 	}
@@ -56,9 +56,9 @@ func OpenOld(ctx context.Context, c *mysql.Config) (*Old, error) {
 }
 
 // Close closes all connections.
-func (o *Old) Close() error { return o.db.Close() }
+func (o *Source) Close() error { return o.db.Close() }
 
-func (o *Old) readServerInfo(ctx context.Context) error {
+func (o *Source) readServerInfo(ctx context.Context) error {
 	var text string
 	if err := o.db.QueryRowContext(ctx, "SELECT VERSION()").Scan(&text); err != nil {
 		return hint.Add(fmt.Errorf("connect to the source server at %s: %w", o.address, err), loginHint(err))
@@ -134,18 +134,18 @@ const unknownVariable = 1193
 // denied are the errors for a missing privilege.
 var denied = []uint16{errcode.DatabaseAccessDenied, errcode.AccessDenied, errcode.TableAccessDenied, errcode.PrivilegeNeeded}
 
-func (o *Old) on(variable string) bool {
+func (o *Source) on(variable string) bool {
 	v := o.variables[variable]
 	return v == "ON" || v == "1"
 }
 
-func (o *Old) number(variable string) int64 {
+func (o *Source) number(variable string) int64 {
 	n, _ := strconv.ParseInt(o.variables[variable], 10, 64) // 0 if the version lacks the variable
 	return n
 }
 
 // executed returns the server's gtid_executed as of OpenSource, or "" if GTIDs are off.
-func (o *Old) executed() string {
+func (o *Source) executed() string {
 	if o.variables["gtid_mode"] != "ON" {
 		return ""
 	}
@@ -153,7 +153,7 @@ func (o *Old) executed() string {
 }
 
 // hasExecuted reports whether a GTID set is non-empty and the server has executed all of it.
-func (o *Old) hasExecuted(set string) bool {
+func (o *Source) hasExecuted(set string) bool {
 	want, err := gtid.ParseSet(set)
 	if err != nil || want.Empty() {
 		return false
@@ -172,7 +172,7 @@ type Position struct {
 }
 
 // position reads the current binary log position.
-func (o *Old) position(ctx context.Context, conn *sql.Conn) (Position, error) {
+func (o *Source) position(ctx context.Context, conn *sql.Conn) (Position, error) {
 	if !o.on("log_bin") {
 		return Position{}, nil
 	}

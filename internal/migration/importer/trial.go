@@ -68,7 +68,7 @@ func (c *Cluster) try(ctx context.Context, objects []Object, examine func(*trial
 
 func (t *trial) create(ctx context.Context, o Object) error {
 	moved := t.inScratchSchema(o)
-	err := t.to.Persist(ctx, "create "+o.String(), func(conn *sql.Conn) error {
+	err := t.to.Retry(ctx, "create "+o.String(), func(conn *sql.Conn) error {
 		if o.Kind == KindSchema {
 			_, err := conn.ExecContext(ctx, moved.Text)
 			return err
@@ -117,7 +117,7 @@ func (t *trial) withRealNames(messages []string) []string {
 
 // dropScratch drops all scratch schemas. The session must be the one named "check".
 func dropScratch(ctx context.Context, to *reconnect.Session) error {
-	return to.Persist(ctx, "drop the schemas "+scratchPrefix+"*", func(conn *sql.Conn) error {
+	return to.Retry(ctx, "drop the schemas "+scratchPrefix+"*", func(conn *sql.Conn) error {
 		schemas, err := list(ctx, conn, "SELECT schema_name FROM information_schema.schemata")
 		for _, s := range schemas {
 			if err == nil && isScratch(s[0]) {
@@ -148,11 +148,11 @@ func (c *checker) tryDefinitions(ctx context.Context) error {
 	if !strings.HasPrefix(c.variables["version"], "8.") {
 		series = "; a cluster of MySQL 8.4 accepts more, such as MD5() in a generated column"
 	}
-	c.report.addFor(tables, Finding{Name: "tables_rejected", Weight: Stops, What: "tables that the cluster cannot create", Do: rejectedTablesHint + series})
-	c.report.addFor(others, Finding{Name: AcceptLeftOut, Weight: Stops, What: "views and stored programs that the cluster cannot create",
+	c.report.addFor(tables, Finding{Name: "tables_rejected", Severity: Blocker, What: "tables that the cluster cannot create", Do: rejectedTablesHint + series})
+	c.report.addFor(others, Finding{Name: AcceptLeftOut, Severity: Blocker, What: "views and stored programs that the cluster cannot create",
 		Do: rejectedObjectsHint + series})
 	c.report.addFor(recomputed, Finding{
-		Name: "generated_values", Weight: Stops,
+		Name: "generated_values", Severity: Blocker,
 		What: "tables whose stored generated columns the cluster computes differently, because they depend on the release or on session settings; rows that are written during replication would differ",
 		Do:   "make them ordinary columns on the source server (ALTER TABLE ... MODIFY), or stop writes to these tables until the cut-over and --accept generated_values",
 	})

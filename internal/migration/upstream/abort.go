@@ -17,7 +17,7 @@ const releaseTimeout = 15 * time.Second
 
 // AbortFollow ends the import, and returns once a master is serving. The status reports a problem
 // if the source may have been left read-only.
-func (f *Follower) AbortFollow(ctx context.Context, req api.FollowAbort) (api.FollowStatus, error) {
+func (f *Replicator) AbortFollow(ctx context.Context, req api.FollowAbort) (api.FollowStatus, error) {
 	if err := f.callLeader(ctx, callAbort, req); err != nil {
 		return api.FollowStatus{}, err
 	}
@@ -40,7 +40,7 @@ func (f *Follower) AbortFollow(ctx context.Context, req api.FollowAbort) (api.Fo
 }
 
 // onAbort records the request in the log. It also cancels a cut-over that is not yet complete.
-func (f *Follower) onAbort(ctx context.Context, _ paxos.NodeID, req api.FollowAbort) (paxos.Instance, error) {
+func (f *Replicator) onAbort(ctx context.Context, _ paxos.NodeID, req api.FollowAbort) (paxos.Instance, error) {
 	return f.change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		st, ok := Followed(now)
 		if !ok {
@@ -55,7 +55,7 @@ func (f *Follower) onAbort(ctx context.Context, _ paxos.NodeID, req api.FollowAb
 
 // abort performs the abort on the leader. The import ends only after the leader's server has
 // applied the whole log, because a transaction that fails after that can no longer be voided.
-func (f *Follower) abort(ctx context.Context, st State) error {
+func (f *Replicator) abort(ctx context.Context, st State) error {
 	if st.Release {
 		if err := f.cutover.release(ctx, st); err == nil || time.Since(st.Since) < releaseTimeout {
 			return err

@@ -140,7 +140,7 @@ func (c *cutover) withStoppedSource(ctx context.Context, st State, f func(import
 	}
 	defer src.Close() //nolint:errcheck // it was only read
 	src.Select(st.Filter)
-	reader, _, closeSource, err := src.Moment(ctx)
+	reader, _, closeSource, err := src.StartSnapshot(ctx)
 	if err != nil {
 		return err
 	}

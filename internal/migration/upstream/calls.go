@@ -32,7 +32,7 @@ const (
 	startTimeout = 20 * time.Second
 )
 
-func (f *Follower) register() {
+func (f *Replicator) register() {
 	peers.Handle(f.o.Peers, callStart, f.onStart)
 	peers.Handle(f.o.Peers, callFinish, f.cutover.onFinish)
 	peers.Handle(f.o.Peers, callAbort, f.onAbort)
@@ -43,7 +43,7 @@ func (f *Follower) register() {
 }
 
 // StartFollow starts replication from a source server into the cluster.
-func (f *Follower) StartFollow(ctx context.Context, req api.FollowStart) (api.FollowStatus, error) {
+func (f *Replicator) StartFollow(ctx context.Context, req api.FollowStart) (api.FollowStatus, error) {
 	if err := f.callLeader(ctx, callStart, req); err != nil {
 		return api.FollowStatus{}, err
 	}
@@ -67,7 +67,7 @@ func newUUID() (u gtid.UUID) {
 }
 
 // onStart validates the source server, and records it in the log as the replication source.
-func (f *Follower) onStart(ctx context.Context, _ paxos.NodeID, req api.FollowStart) (paxos.Instance, error) {
+func (f *Replicator) onStart(ctx context.Context, _ paxos.NodeID, req api.FollowStart) (paxos.Instance, error) {
 	sealed, err := f.o.Secret.Seal(Key, []byte(req.Password))
 	if err != nil {
 		return 0, err
@@ -110,7 +110,7 @@ func (f *Follower) onStart(ctx context.Context, _ paxos.NodeID, req api.FollowSt
 }
 
 // probeSource verifies that the source's binary log can be read from the required position.
-func (f *Follower) probeSource(ctx context.Context, st State, req *api.FollowStart) (sourceInfo, error) {
+func (f *Replicator) probeSource(ctx context.Context, st State, req *api.FollowStart) (sourceInfo, error) {
 	creds := login{st.Addrs(), st.User, req.Password, req.CA}
 	refused := func(err error) error {
 		return api.Refused("source_refuses", err.Error(),
@@ -160,7 +160,7 @@ func (f *Follower) probeSource(ctx context.Context, st State, req *api.FollowSta
 
 // checkNoErrantTransactions refuses to replicate from a cluster that was promoted without some of
 // this cluster's transactions.
-func (f *Follower) checkNoErrantTransactions(ctx context.Context, st State, src *source) error {
+func (f *Replicator) checkNoErrantTransactions(ctx context.Context, st State, src *source) error {
 	has, err := src.end(ctx)
 	if err != nil {
 		return err
@@ -180,7 +180,7 @@ func (f *Follower) checkNoErrantTransactions(ctx context.Context, st State, src 
 }
 
 // FollowStatus returns the state of the import, as the leader has announced it.
-func (f *Follower) FollowStatus(context.Context) (api.FollowStatus, error) {
+func (f *Replicator) FollowStatus(context.Context) (api.FollowStatus, error) {
 	status := f.Status()
 	if status == nil {
 		return api.FollowStatus{Ended: f.ended()}, nil

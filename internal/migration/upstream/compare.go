@@ -132,7 +132,7 @@ func (c *comparison) publish(done bool, problem error) {
 		c.covered, c.began = c.began, time.Time{}
 	}
 	list := slices.Clone(c.inherited)
-	for _, d := range c.rows.Proven() {
+	for _, d := range c.rows.Confirmed() {
 		list = append(list, d.Report())
 	}
 	s.SetDifferences(list)
@@ -182,10 +182,10 @@ func (c *comparison) recheck(ctx context.Context, st State) []string {
 // comparer compares rows during replication.
 type comparer struct {
 	*comparison
-	f   *Follower
+	f   *Replicator
 	st  State
 	r   *stream
-	src *importer.Old // nil until connected
+	src *importer.Source // nil until connected
 
 	// sent is the log's GTID set at the time since; nil if it has not been sampled.
 	sent  *gtid.Set
@@ -194,7 +194,7 @@ type comparer struct {
 
 // startComparer compares rows in the background. The returned function stops the goroutine and
 // waits for it.
-func startComparer(ctx context.Context, f *Follower, st State, r *stream, creds login) (end func()) {
+func startComparer(ctx context.Context, f *Replicator, st State, r *stream, creds login) (end func()) {
 	ctx, stop := context.WithCancel(ctx)
 	c := &comparer{comparison: &f.comparison, f: f, st: st, r: r}
 	c.begin(st, f.announcedDifferences(st))
@@ -238,13 +238,13 @@ func (c *comparer) run(ctx context.Context, creds login) {
 	}
 }
 
-func openImporterSource(ctx context.Context, creds login) (*importer.Old, error) {
+func openImporterSource(ctx context.Context, creds login) (*importer.Source, error) {
 	c, err := creds.config()
 	if err != nil {
 		return nil, err
 	}
 	c.ReadTimeout = 0 // a checksum can take long
-	return importer.OpenOld(ctx, c)
+	return importer.OpenSource(ctx, c)
 }
 
 // due reports whether to compare rows now: immediately at first, then at the audit interval.
@@ -285,7 +285,7 @@ func (c *comparer) compareOnce(ctx context.Context) error {
 		return err
 	}
 	defer end()
-	if err := c.rows.Again(ctx, v); err != nil {
+	if err := c.rows.Recheck(ctx, v); err != nil {
 		return err
 	}
 	c.publish(false, nil)
@@ -304,7 +304,7 @@ func (c *comparer) compareOnce(ctx context.Context) error {
 		c.publish(false, nil)
 		_ = retry.Sleep(ctx, time.Duration(rows)*time.Second/time.Duration(max(rate, 1))-time.Since(chunkStart))
 	}
-	if more || c.rows.Doubtful() || ctx.Err() != nil {
+	if more || c.rows.HasUnconfirmed() || ctx.Err() != nil {
 		return nil // continue in the next snapshots
 	}
 	c.finishPass()
@@ -314,12 +314,12 @@ func (c *comparer) compareOnce(ctx context.Context) error {
 // finishPass publishes the result of a complete comparison. Differences are kept for the next one.
 func (c *comparer) finishPass() {
 	c.publish(true, nil)
-	if confirmed := c.rows.Proven(); len(confirmed) > 0 {
+	if confirmed := c.rows.Confirmed(); len(confirmed) > 0 {
 		c.f.o.Logger.Warn("rows differ from the source server", telemetry.KeyReason, confirmed[0].Report().Summary, telemetry.KeyCount, len(confirmed))
 	} else {
 		c.f.o.Logger.Info("all rows match the source server", telemetry.KeyCount, c.rows.Rows)
 	}
-	c.rows = importer.Comparison{Differ: c.rows.Proven()}
+	c.rows = importer.Comparison{Differ: c.rows.Confirmed()}
 }
 
 // alignSnapshots returns snapshots of the source server and of this node's server at the same position.
@@ -328,7 +328,7 @@ func (c *comparer) alignSnapshots(ctx context.Context) (importer.View, func(), e
 	defer cancel()
 	c.r.barrier.set(true, binlogPos{})
 	defer c.r.barrier.set(false, binlogPos{})
-	reader, at, closeSource, err := c.src.Moment(limited)
+	reader, at, closeSource, err := c.src.StartSnapshot(limited)
 	if err != nil {
 		return importer.View{}, nil, err
 	}
@@ -376,7 +376,7 @@ func (n *node) localSnapshot(ctx context.Context) (*sql.Conn, func(), error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := importer.BeginHere(ctx, here); err != nil {
+	if err := importer.StartReplicaSnapshot(ctx, here); err != nil {
 		end()
 		return nil, nil, err
 	}
@@ -384,7 +384,7 @@ func (n *node) localSnapshot(ctx context.Context) (*sql.Conn, func(), error) {
 }
 
 // announcedDifferences returns the differences that an earlier leader has found for the same source.
-func (f *Follower) announcedDifferences(st State) []api.RowDifference {
+func (f *Replicator) announcedDifferences(st State) []api.RowDifference {
 	for _, s := range f.announcements() {
 		if s.Source == st.Addr() && s.Compared != nil && len(s.Compared.Differ) > 0 {
 			return s.Compared.AllDifferences()

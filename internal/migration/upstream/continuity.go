@@ -29,7 +29,7 @@ const (
 // checkContinuity verifies that a primary cluster still has the last transaction that was replicated
 // from it. GTIDs cannot show that, because a cluster with reverted disks assigns them again. So the
 // transaction is read a second time, and its commit time in microseconds must be the same.
-func (f *Follower) checkContinuity(ctx context.Context, st State, creds login, src *source) error {
+func (f *Replicator) checkContinuity(ctx context.Context, st State, creds login, src *source) error {
 	if st.byPosition() {
 		return nil
 	}

@@ -80,7 +80,7 @@ func (r *eventReader) readRaw(h binlog.Header, head []byte) ([]byte, error) {
 // send checksums.
 func (r *eventReader) readWhole(h binlog.Header, head []byte) ([]byte, error) {
 	if h.Size > maxStatement {
-		return nil, fmt.Errorf("%w: %v of %d bytes, limit %d", ErrUnfit, h.Type, h.Size, maxStatement)
+		return nil, fmt.Errorf("%w: %v of %d bytes, limit %d", ErrUnusableBinlog, h.Type, h.Size, maxStatement)
 	}
 	n, err := r.size(h)
 	if err != nil {

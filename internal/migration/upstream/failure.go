@@ -90,7 +90,7 @@ type applier struct {
 // Retries must be called with every observation of this node's server: its executed GTID set, and
 // the error that stopped its applier, if any. It reports whether the caller should only restart the
 // applier, because the error may come from a source transaction that fails on all members.
-func (f *Follower) Retries(executed *gtid.Set, errno int, message string) bool {
+func (f *Replicator) Retries(executed *gtid.Set, errno int, message string) bool {
 	return f.applier.observe(executed, errno, message)
 }
 

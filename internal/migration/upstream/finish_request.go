@@ -30,7 +30,7 @@ const (
 )
 
 // FinishFollow performs the cut-over.
-func (f *Follower) FinishFollow(ctx context.Context, req api.FollowFinish) (api.FollowResult, error) {
+func (f *Replicator) FinishFollow(ctx context.Context, req api.FollowFinish) (api.FollowResult, error) {
 	if err := f.callLeader(ctx, callFinish, req); err != nil {
 		return api.FollowResult{}, err
 	}

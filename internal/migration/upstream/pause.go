@@ -120,7 +120,7 @@ func (n *node) pause(ctx context.Context, p api.FollowPause) error {
 
 // ResumeFollow continues a paused import. It returns when the transaction at which it paused has been
 // applied, when the import has paused again, or after startTimeout.
-func (f *Follower) ResumeFollow(ctx context.Context, req api.FollowResume) (api.FollowStatus, error) {
+func (f *Replicator) ResumeFollow(ctx context.Context, req api.FollowResume) (api.FollowStatus, error) {
 	before := f.paused()
 	if err := f.callLeader(ctx, callResume, req); err != nil {
 		return api.FollowStatus{}, err
@@ -139,7 +139,7 @@ func (n *node) hasApplied(ctx context.Context, g gtid.GTID) bool {
 	return err == nil && have.Contains(g)
 }
 
-func (f *Follower) onResume(ctx context.Context, _ paxos.NodeID, req api.FollowResume) (paxos.Instance, error) {
+func (f *Replicator) onResume(ctx context.Context, _ paxos.NodeID, req api.FollowResume) (paxos.Instance, error) {
 	p := f.paused()
 	if req.Action == api.ResumeRetry && req.Statement != "" {
 		if err := f.checkResume(p, req); err != nil {
@@ -177,7 +177,7 @@ func (f *Follower) onResume(ctx context.Context, _ paxos.NodeID, req api.FollowR
 	return at, err
 }
 
-func (f *Follower) checkResume(p *api.FollowPause, req api.FollowResume) error {
+func (f *Replicator) checkResume(p *api.FollowPause, req api.FollowResume) error {
 	switch {
 	case p == nil:
 		return api.Refused("not_paused", "the import is not paused", "see 'phxsql import status'")
@@ -199,7 +199,7 @@ func (f *Follower) checkResume(p *api.FollowPause, req api.FollowResume) error {
 }
 
 // skipped reports a statement that members have not applied.
-func (f *Follower) skipped(statement, why string) {
+func (f *Replicator) skipped(statement, why string) {
 	if len(statement) > maxSkippedText {
 		statement = strings.ToValidUTF8(statement[:maxSkippedText], "") + " [truncated]"
 	}

@@ -23,7 +23,7 @@ type reachResponse struct {
 	Node paxos.NodeID `json:"node,omitempty"` // 0 if the member cannot reach the source
 }
 
-func (f *Follower) onReach(ctx context.Context, _ paxos.NodeID, _ peers.Nothing) (reachResponse, error) {
+func (f *Replicator) onReach(ctx context.Context, _ paxos.NodeID, _ peers.Nothing) (reachResponse, error) {
 	st, ok := f.state()
 	if !ok {
 		return reachResponse{}, nil
@@ -36,7 +36,7 @@ func (f *Follower) onReach(ctx context.Context, _ paxos.NodeID, _ peers.Nothing)
 
 // transferIfUnreachable transfers leadership to a member that can reach the source, if this node
 // has been unable to for transferAfter. Only the leader reads from the source.
-func (f *Follower) transferIfUnreachable(ctx context.Context) {
+func (f *Replicator) transferIfUnreachable(ctx context.Context) {
 	if f.unreachableFor() < transferAfter {
 		return
 	}

@@ -24,7 +24,7 @@ const failedCutoverRetention = 10 * time.Minute
 
 // Status returns this node's view of the import, or nil if the cluster does not replicate from a
 // source.
-func (f *Follower) Status() *api.FollowStatus {
+func (f *Replicator) Status() *api.FollowStatus {
 	st, ok := f.state()
 	if !ok {
 		return nil

@@ -122,7 +122,7 @@ func (r *stream) event(h binlog.Header, head []byte, inside bool) (bool, error) 
 		_, err := r.events.readWhole(h, head)
 		return false, err
 	}
-	return false, fmt.Errorf("%w: %v at %s:%d belongs to no transaction; servers before 5.7 and MariaDB are not supported", ErrUnfit, h.Type, r.file, h.LogPos)
+	return false, fmt.Errorf("%w: %v at %s:%d belongs to no transaction; servers before 5.7 and MariaDB are not supported", ErrUnusableBinlog, h.Type, r.file, h.LogPos)
 }
 
 // readFormatDescription processes a format description event. This event always has a checksum
@@ -177,7 +177,7 @@ func (r *stream) begin(h binlog.Header, head []byte) error {
 	}
 	t, g := r.events.txn, r.currentGTID()
 	if g.GNO == 0 {
-		return fmt.Errorf("%w: a transaction without a GTID at %s:%d; gtid_mode must stay ON", ErrUnfit, r.file, r.pos)
+		return fmt.Errorf("%w: a transaction without a GTID at %s:%d; gtid_mode must stay ON", ErrUnusableBinlog, r.file, r.pos)
 	}
 	if as, missing := r.history.next(g); missing {
 		t.logGTID = as

@@ -29,8 +29,8 @@ const (
 	viewChange   binlog.Type = 37
 )
 
-// ErrUnfit reports a binary log from which replication cannot continue without a new copy.
-var ErrUnfit = errors.New("the source's binary log cannot be replicated")
+// ErrUnusableBinlog reports a binary log from which replication cannot continue without a new copy.
+var ErrUnusableBinlog = errors.New("the source's binary log cannot be replicated")
 
 // transaction is a source transaction that is being assembled from its events.
 type transaction struct {
@@ -112,7 +112,7 @@ func (r *eventReader) examine(h binlog.Header, head []byte) error {
 	case writeRowsV1, updateRowsV1, deleteRowsV1:
 		t.refuse(query{}, "the source logged version 1 row events; turn off log_bin_use_v1_row_events")
 	case incident:
-		return fmt.Errorf("%w: an incident event reports that changes are missing from it", ErrUnfit)
+		return fmt.Errorf("%w: an incident event reports that changes are missing from it", ErrUnusableBinlog)
 	case viewChange: // of Group Replication
 	default:
 		if h.Flags&binlog.FlagIgnorable == 0 {

@@ -45,7 +45,7 @@ type Options struct {
 	Peers   *peers.Peers
 	Secret  *identity.Secret
 	// Server is this node's mysqld, whose rows are compared with those of the source.
-	Server consistency.Holder
+	Server consistency.Database
 	// Audit returns the interval and rate of row comparisons.
 	Audit func() config.Audit
 	// Leads returns the epoch in which this node proposes transactions. It returns false if the
@@ -77,7 +77,7 @@ type Options struct {
 
 // Replicator replicates from a server outside the cluster while an import is recorded in the log
 // and this node is the leader. It is safe for concurrent use.
-type Follower struct {
+type Replicator struct {
 	*node
 	progress
 	account    sourceAccount
@@ -88,9 +88,9 @@ type Follower struct {
 }
 
 // New returns a Replicator, and registers its RPC handlers.
-func New(o Options) *Follower {
+func New(o Options) *Replicator {
 	n := &node{o}
-	f := &Follower{node: n}
+	f := &Replicator{node: n}
 	f.account.o = &n.o
 	f.applier = applier{node: n, writer: writer{to: o.Log}}
 	f.mirror = mirror{node: n, account: &f.account, applier: &f.applier}
@@ -108,13 +108,13 @@ func Outside(j *journal.Journal) decide.Outside {
 	case !ok:
 		return decide.OutsideNone
 	case st.Finishing:
-		return decide.OutsideLeaves
+		return decide.OutsideCutover
 	}
 	return decide.OutsideFollowed
 }
 
 // Run replicates until ctx is canceled.
-func (f *Follower) Run(ctx context.Context) {
+func (f *Replicator) Run(ctx context.Context) {
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	watching.Go(func() { f.applier.watchFailures(ctx) })
@@ -145,7 +145,7 @@ func (f *Follower) Run(ctx context.Context) {
 }
 
 // leaderStep performs the leader's next step, and returns the delay before the following one.
-func (f *Follower) leaderStep(ctx context.Context, st State, epoch uint64) time.Duration {
+func (f *Replicator) leaderStep(ctx context.Context, st State, epoch uint64) time.Duration {
 	var err error
 	switch p := f.paused(); {
 	case st.From == 0:
@@ -177,7 +177,7 @@ func (f *Follower) leaderStep(ctx context.Context, st State, epoch uint64) time.
 
 // replicate reads from the source until the stream ends, handles the error, and returns the delay
 // before the next step.
-func (f *Follower) replicate(ctx context.Context, st State, epoch uint64) time.Duration {
+func (f *Replicator) replicate(ctx context.Context, st State, epoch uint64) time.Duration {
 	err := f.read(ctx, st, epoch)
 	if refused := (*pauseError)(nil); errors.As(err, &refused) && !errors.Is(err, errStateChanged) {
 		err = f.pause(ctx, refused.FollowPause)
@@ -202,7 +202,7 @@ func (f *Follower) replicate(ctx context.Context, st State, epoch uint64) time.D
 
 // isPermanent reports whether a new connection would fail with the same error.
 func isPermanent(err error) bool {
-	return errors.Is(err, ErrUnfit) || errors.Is(err, ErrPurged) || errors.Is(err, errDiverged)
+	return errors.Is(err, ErrUnusableBinlog) || errors.Is(err, ErrPurged) || errors.Is(err, errDiverged)
 }
 
 // errStateChanged means that this node must stop reading, or restart from a different source or
@@ -211,7 +211,7 @@ var errStateChanged = errors.New("the state of the import has changed")
 
 // read connects to the source and proposes its transactions until the connection ends or this node
 // must stop.
-func (f *Follower) read(nodeCtx context.Context, st State, epoch uint64) error {
+func (f *Replicator) read(nodeCtx context.Context, st State, epoch uint64) error {
 	ctx, cancel := context.WithCancelCause(nodeCtx)
 	defer cancel(nil)
 	creds, err := f.account.login(st)
@@ -252,7 +252,7 @@ func (f *Follower) read(nodeCtx context.Context, st State, epoch uint64) error {
 }
 
 // open connects to the source and requests all transactions that the log lacks.
-func (f *Follower) open(ctx context.Context, st State, creds login, epoch uint64, fail context.CancelCauseFunc) (*stream, *source, error) {
+func (f *Replicator) open(ctx context.Context, st State, creds login, epoch uint64, fail context.CancelCauseFunc) (*stream, *source, error) {
 	src, err := openSource(creds)
 	if err != nil {
 		return nil, nil, err
@@ -274,14 +274,14 @@ func (f *Follower) open(ctx context.Context, st State, creds login, epoch uint64
 }
 
 // dump requests the source's binary log, starting after the last transaction in the cluster's log.
-func (f *Follower) dump(ctx context.Context, st State, creds login, src *source) (*stream, error) {
+func (f *Replicator) dump(ctx context.Context, st State, creds login, src *source) (*stream, error) {
 	a, err := src.info(ctx)
 	if err != nil {
 		return nil, err
 	}
 	f.setSourceInfo(a)
 	if st.byPosition() && a.uuid != st.UUID {
-		return nil, fmt.Errorf("%w: another server (%s) with other binary log files is now at %s", ErrUnfit, a.uuid, st.Addr())
+		return nil, fmt.Errorf("%w: another server (%s) with other binary log files is now at %s", ErrUnusableBinlog, a.uuid, st.Addr())
 	}
 	now, _ := f.o.Journal.Settings()
 	r, at := &stream{fresh: true, history: historyOf(f.o.Journal), voidedAt: now.Values[journal.VoidKey].Instance}, dumpStart{}
@@ -302,7 +302,7 @@ func (f *Follower) dump(ctx context.Context, st State, creds login, src *source)
 }
 
 // request connects a stream to the source and requests the binary log.
-func (f *Follower) request(ctx context.Context, r *stream, creds login, at dumpStart) error {
+func (f *Replicator) request(ctx context.Context, r *stream, creds login, at dumpStart) error {
 	c, err := dial(ctx, creds)
 	if err != nil {
 		return err
@@ -318,7 +318,7 @@ func (f *Follower) request(ctx context.Context, r *stream, creds login, at dumpS
 
 // watch waits for a stream to end, and runs periodic tasks meanwhile. Rows are compared in the
 // background until endComparing is called.
-func (f *Follower) watch(ctx context.Context, st State, r *stream, src *source, done <-chan error, endComparing func()) error {
+func (f *Replicator) watch(ctx context.Context, st State, r *stream, src *source, done <-chan error, endComparing func()) error {
 	asked, marked, answered := time.Now(), time.Now(), time.Now()
 	var unmarked pendingMark
 	tick := time.NewTicker(checkInterval)
@@ -364,7 +364,7 @@ type pendingMark struct {
 }
 
 // mark records how far a source without GTIDs has been replicated.
-func (f *Follower) mark(ctx context.Context, r *stream, m *pendingMark) error {
+func (f *Replicator) mark(ctx context.Context, r *stream, m *pendingMark) error {
 	end, txns, at := r.feed.progress()
 	if r.assignedUUID.IsZero() || txns == 0 || end.position > 1<<32-1 {
 		return nil

@@ -16,7 +16,7 @@ import (
 
 // ErrBusy is returned if the operation conflicts with another one in progress. The caller can
 // retry.
-var ErrNotNow = errors.New("the server is changing roles, cloning, altering a table or waiting for a lock")
+var ErrBusy = errors.New("the server is changing roles, cloning, altering a table or waiting for a lock")
 
 // SecretSize is the length in bytes of the secret that Rotate accepts.
 const SecretSize = 2 * secretSize
@@ -114,7 +114,7 @@ func (a *AgentAccounts) AllowCopies(ctx context.Context, on bool) error {
 		lock = "UNLOCK"
 		defer a.batches.Suspend()()
 		if drained, err := a.replica.batched.drain(ctx); err != nil || !drained {
-			return firstOf(err, ErrNotNow)
+			return firstOf(err, ErrBusy)
 		}
 	}
 	return a.change(ctx, "allow copies", func(conn *sql.Conn) error {
@@ -167,7 +167,7 @@ const (
 // nil if the server is not running.
 func (a *AgentAccounts) change(ctx context.Context, what string, f func(*sql.Conn) error) error {
 	if !a.life.work.TryLock() {
-		return fmt.Errorf("%s: %w", what, ErrNotNow)
+		return fmt.Errorf("%s: %w", what, ErrBusy)
 	}
 	defer a.life.work.Unlock()
 	err := error(nil)
@@ -182,7 +182,7 @@ func (a *AgentAccounts) change(ctx context.Context, what string, f func(*sql.Con
 		})
 	}
 	if isLockTimeout(err) {
-		err = fmt.Errorf("%w: %w", ErrNotNow, err)
+		err = fmt.Errorf("%w: %w", ErrBusy, err)
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", what, err)
@@ -217,10 +217,10 @@ func (a *AgentAccounts) withAccountsWritable(ctx context.Context, f func(*sql.Co
 			return err
 		}
 		if !st.Configured || !st.SQL {
-			return ErrNotNow
+			return ErrBusy
 		}
 		if busy, err := a.applierBusy(ctx); err != nil || busy {
-			return firstOf(err, ErrNotNow)
+			return firstOf(err, ErrBusy)
 		}
 	}
 	return a.local.write(ctx, f)

@@ -54,7 +54,7 @@ func TestRotate(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, testConfig(t))
 	first := s.Agents.password()
-	if err := s.Agents.Rotate(bounded(t), secretA); !errors.Is(err, ErrNotNow) {
+	if err := s.Agents.Rotate(bounded(t), secretA); !errors.Is(err, ErrBusy) {
 		t.Errorf("a server between two roles: %v", err)
 	}
 	set := executed(t, s)
@@ -126,7 +126,7 @@ func TestAccountChangeRejectedWhileApplierWaitsForLock(t *testing.T) {
 	testenv.Eventually(t, "the applier waits", func() bool {
 		return scan[int](t, replica, "SELECT COUNT(*) FROM information_schema.processlist WHERE state = 'Waiting for table metadata lock'") > 0
 	})
-	if err := replica.Agents.AllowCopies(bounded(t), true); !errors.Is(err, ErrNotNow) {
+	if err := replica.Agents.AllowCopies(bounded(t), true); !errors.Is(err, ErrBusy) {
 		t.Errorf("the applier waits, and accounts change: %v", err)
 	}
 	if _, err := reader.ExecContext(bounded(t), "COMMIT"); err != nil {
@@ -136,12 +136,12 @@ func TestAccountChangeRejectedWhileApplierWaitsForLock(t *testing.T) {
 	for _, on := range []bool{true, false} {
 		testenv.Eventually(t, "the applier is idle", func() bool {
 			err := replica.Agents.AllowCopies(bounded(t), on)
-			if err != nil && !errors.Is(err, ErrNotNow) {
+			if err != nil && !errors.Is(err, ErrBusy) {
 				t.Fatal(err)
 			}
 			return err == nil
 		})
-		if replica.Agents.CopiesAllowed() != on || (replica.Copies.PrepareToGive(bounded(t)) == nil) != on {
+		if replica.Agents.CopiesAllowed() != on || (replica.Copies.PrepareDonor(bounded(t)) == nil) != on {
 			t.Errorf("wrong state of the clone account: want %v", on)
 		}
 	}
@@ -167,15 +167,15 @@ func TestAccountChangesUnderClientLocks(t *testing.T) {
 		if _, err := backup.ExecContext(bounded(t), lock); err != nil {
 			t.Fatal(err)
 		}
-		if err := s.Agents.Rotate(bounded(t), secretA); !errors.Is(err, ErrNotNow) {
+		if err := s.Agents.Rotate(bounded(t), secretA); !errors.Is(err, ErrBusy) {
 			t.Errorf("%s: rotation: %v", lock, err)
 		}
 		for _, on := range []bool{true, false} {
 			err := s.Agents.AllowCopies(bounded(t), on)
-			if copies && err != nil || !copies && on && !errors.Is(err, ErrNotNow) {
+			if copies && err != nil || !copies && on && !errors.Is(err, ErrBusy) {
 				t.Errorf("%s: allow copies %v: %v", lock, on, err)
 			}
-			if got := s.Copies.PrepareToGive(bounded(t)) == nil; got != (on && copies) {
+			if got := s.Copies.PrepareDonor(bounded(t)) == nil; got != (on && copies) {
 				t.Errorf("%s: the account is open: %v, after allow copies %v", lock, got, on)
 			}
 		}

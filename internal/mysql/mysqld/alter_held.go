@@ -86,12 +86,12 @@ func (a *Alters) reserve() (*process, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if !a.life.work.TryLock() {
-		return nil, ErrNotNow
+		return nil, ErrBusy
 	}
 	defer a.life.work.Unlock()
 	p := a.life.current()
 	if p == nil || a.life.altering() || a.excluded > 0 || a.agents.CopiesAllowed() {
-		return nil, ErrNotNow
+		return nil, ErrBusy
 	}
 	a.life.setAltering(p)
 	return p, nil

@@ -68,7 +68,7 @@ const donorTimeoutMinutes = 2
 // PrepareDonor prepares the server for a clone connection. Call it after AgentAccounts.AllowCopies.
 // It logs in as CopyUser once, so that the server caches the password hash and can authenticate the
 // account on a connection over which it cannot request the full password.
-func (c *Copies) PrepareToGive(ctx context.Context) error {
+func (c *Copies) PrepareDonor(ctx context.Context) error {
 	err := c.exec(ctx, "configure the clone's network timeout", "SET GLOBAL clone_donor_timeout_after_network_failure = "+strconv.Itoa(donorTimeoutMinutes))
 	if err != nil {
 		return err
@@ -96,7 +96,7 @@ func (c *Copies) Size() int64 {
 }
 
 // ErrNoSpace is returned if the disk has too little free space for a clone.
-var ErrNoRoom = errors.New("not enough disk space for a copy of the data")
+var ErrNoSpace = errors.New("not enough disk space for a copy of the data")
 
 // Fetch clones the donor's data next to the local data. The server must be running, and keeps using
 // its own data. If Fetch returns nil, the clone is complete and durable.
@@ -108,7 +108,7 @@ func (c *Copies) Fetch(ctx context.Context, d Donor) error {
 		return err
 	}
 	err := c.cfg.checkFreeSpace(d.Bytes)
-	if _, exists := c.data.Refused(); exists && errors.Is(err, ErrNoRoom) {
+	if _, exists := c.data.Refused(); exists && errors.Is(err, ErrNoSpace) {
 		err = errors.Join(c.cfg.discard(dataRefusedName), c.cfg.checkFreeSpace(d.Bytes))
 	}
 	if err != nil {
@@ -165,7 +165,7 @@ func (c *Copies) clone(ctx context.Context, d Donor, dir string, tls bool) error
 		return fmt.Errorf("clone another server: %w", cause)
 	}
 	if isDonorError(err, errCloneDonorBusy) {
-		return fmt.Errorf("clone another server: %w", ErrGives)
+		return fmt.Errorf("clone another server: %w", ErrDonorBusy)
 	}
 	if err != nil {
 		return fmt.Errorf("clone another server: %w", err)
@@ -174,7 +174,7 @@ func (c *Copies) clone(ctx context.Context, d Donor, dir string, tls bool) error
 }
 
 // ErrDonorBusy is returned if the donor is already serving a clone. It serves only one at a time.
-var ErrGives = errors.New("it is the donor for another server")
+var ErrDonorBusy = errors.New("it is the donor for another server")
 
 // The donor's error codes, which appear in the message of the recipient's error.
 const (
@@ -197,7 +197,7 @@ func (c Config) checkFreeSpace(bytes int64) error {
 	if free < need {
 		return fmt.Errorf(
 			"copy %d MiB: %d MiB are free and %d MiB are needed: %w (hint: free space on the file system of %s; the old data is kept until the copy is verified)",
-			bytes>>20, free>>20, need>>20, ErrNoRoom, c.Dir)
+			bytes>>20, free>>20, need>>20, ErrNoSpace, c.Dir)
 	}
 	return nil
 }

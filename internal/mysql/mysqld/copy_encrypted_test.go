@@ -76,7 +76,7 @@ func TestEncryptedTablesAreCopied(t *testing.T) {
 	if err := donor.Agents.AllowCopies(bounded(t), true); err != nil {
 		t.Fatal(err)
 	}
-	if err := donor.Copies.PrepareToGive(bounded(t)); err != nil {
+	if err := donor.Copies.PrepareDonor(bounded(t)); err != nil {
 		t.Fatal(err)
 	}
 	at := Donor{Host: "127.0.0.1", Port: forward(t, donor).Port, Password: donor.Copies.Password(), Bytes: 64 << 20}

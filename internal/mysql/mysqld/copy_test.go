@@ -16,7 +16,7 @@ func TestCloneReplacesData(t *testing.T) {
 	must(t, donor, "CREATE DATABASE d")
 	must(t, donor, "CREATE TABLE d.t (id INT PRIMARY KEY)")
 	must(t, donor, "INSERT INTO d.t VALUES (1), (2), (3)")
-	if err := donor.Copies.PrepareToGive(bounded(t)); err == nil {
+	if err := donor.Copies.PrepareDonor(bounded(t)); err == nil {
 		t.Error("the clone account is unlocked before AllowCopies")
 	}
 	if err := donor.Agents.AllowCopies(bounded(t), true); err != nil {
@@ -32,11 +32,11 @@ func TestCloneReplacesData(t *testing.T) {
 	cfg := testConfig(t)
 	cfg.ServerID = 8
 	other := startServer(t, cfg)
-	if err := donor.Copies.PrepareToGive(bounded(t)); err != nil {
+	if err := donor.Copies.PrepareDonor(bounded(t)); err != nil {
 		t.Fatal(err)
 	}
 	at := Donor{Host: "127.0.0.1", Port: forward(t, donor).Port, Password: donor.Copies.Password(), Bytes: 1 << 60}
-	if err := other.Copies.Fetch(bounded(t), at); !errors.Is(err, ErrNoRoom) {
+	if err := other.Copies.Fetch(bounded(t), at); !errors.Is(err, ErrNoSpace) {
 		t.Errorf("a copy larger than the disk: %v", err)
 	}
 	at.Bytes = size

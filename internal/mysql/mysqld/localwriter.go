@@ -28,7 +28,7 @@ const acceptDefinitions = "SET SESSION sql_mode = 'ALLOW_INVALID_DATES', innodb_
 // ensure that there are no other writers meanwhile.
 func (w *localWriter) write(ctx context.Context, f func(*sql.Conn) error) (err error) {
 	if w.life.altering() { // super_read_only could not be set again until it ends
-		return ErrNotNow
+		return ErrBusy
 	}
 	conn, err := w.db.Conn(ctx)
 	if err != nil {

@@ -39,11 +39,11 @@ type Repairs struct {
 // Rotate. Whether or not f succeeds, none of its statements is still running when Rows returns.
 func (r *Repairs) Rows(ctx context.Context, f func(*sql.Conn, Promise) error) (err error) {
 	if !r.life.work.TryLock() {
-		return fmt.Errorf("repair rows: %w", ErrNotNow)
+		return fmt.Errorf("repair rows: %w", ErrBusy)
 	}
 	defer r.life.work.Unlock()
 	if st, err := r.replica.Status(ctx); err != nil || !st.Configured || !st.SQL || r.life.altering() {
-		return fmt.Errorf("repair rows: %w", errors.Join(err, ErrNotNow))
+		return fmt.Errorf("repair rows: %w", errors.Join(err, ErrBusy))
 	}
 	guard, err := r.db.Conn(ctx)
 	if err != nil {

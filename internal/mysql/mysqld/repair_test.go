@@ -64,7 +64,7 @@ func TestRepairExecutesPendingStatements(t *testing.T) {
 	if _, err := os.Stat(replica.cfg.pending()); err == nil {
 		t.Error("the pending statements were not removed")
 	}
-	if err := source.Repairs.Rows(bounded(t), func(*sql.Conn, Promise) error { return nil }); !errors.Is(err, ErrNotNow) {
+	if err := source.Repairs.Rows(bounded(t), func(*sql.Conn, Promise) error { return nil }); !errors.Is(err, ErrBusy) {
 		t.Errorf("a repair on a master: %v", err)
 	}
 }

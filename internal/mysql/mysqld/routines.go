@@ -23,7 +23,7 @@ func (r Routine) same(o Routine) bool {
 // OrphanedGrants lists the nonexistent routines on which accounts still have grants. DROP DATABASE
 // legitimately leaves such grants on all members. The list is empty if automatic_sp_privileges is
 // off.
-func (s *Repairs) UngroundedGrants(ctx context.Context) ([]Routine, error) {
+func (s *Repairs) OrphanedGrants(ctx context.Context) ([]Routine, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	libraries := "p.routine_type = 'LIBRARY'" // without library support, such grants are ignored
@@ -63,13 +63,13 @@ func (r *Repairs) hasLibraries(ctx context.Context) (bool, error) {
 // CompleteDrops finishes a DROP PROCEDURE, DROP FUNCTION or DROP LIBRARY that a server exit
 // interrupted: it removes the grants on those dropped routines that no longer exist. Nothing is
 // written to the binary log. The server must be running, without replication or clients.
-func (s *Repairs) EndDropped(ctx context.Context, dropped []Routine) error {
+func (s *Repairs) CompleteDrops(ctx context.Context, dropped []Routine) error {
 	s.life.work.Lock()
 	defer s.life.work.Unlock()
 	if s.life.PID() == 0 {
 		return ErrNotRunning
 	}
-	left, err := s.UngroundedGrants(ctx)
+	left, err := s.OrphanedGrants(ctx)
 	if err != nil {
 		return err
 	}

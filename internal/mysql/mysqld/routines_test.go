@@ -32,11 +32,11 @@ func TestCompleteDropsRemovesOrphanedGrants(t *testing.T) {
 		t.Fatal(err)
 	}
 	set := executed(t, s)
-	if err := s.Repairs.EndDropped(bounded(t), []Routine{{"PROCEDURE", "d", "stays"}, {"PROCEDURE", "d", "GONE"}, {"FUNCTION", "d", "other"},
+	if err := s.Repairs.CompleteDrops(bounded(t), []Routine{{"PROCEDURE", "d", "stays"}, {"PROCEDURE", "d", "GONE"}, {"FUNCTION", "d", "other"},
 		{"LIBRARY", "d", "stays"}, {"LIBRARY", "d", "gone"}}); err != nil {
 		t.Fatal(err)
 	}
-	left, err := s.Repairs.UngroundedGrants(bounded(t))
+	left, err := s.Repairs.OrphanedGrants(bounded(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -62,7 +62,7 @@ func TestCompleteDropsRemovesOrphanedGrants(t *testing.T) {
 		t.Errorf("read-only %v, executed %s, was %s, %v", ro, executed(t, s), set, err)
 	}
 	must(t, s, "SET GLOBAL automatic_sp_privileges = OFF")
-	if left, err := s.Repairs.UngroundedGrants(bounded(t)); err != nil || len(left) != 0 {
+	if left, err := s.Repairs.OrphanedGrants(bounded(t)); err != nil || len(left) != 0 {
 		t.Errorf("%v of a server that keeps grants, %v", left, err)
 	}
 }

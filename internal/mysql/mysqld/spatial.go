@@ -119,7 +119,7 @@ func (s *SpatialIndexes) showAtStart(ctx context.Context) error {
 // error.
 func (s *SpatialIndexes) retryChange(ctx context.Context, change func() error, blocked func(context.Context) error) error {
 	for warned := false; ; {
-		err := ErrNotNow
+		err := ErrBusy
 		if s.server.work.TryLock() {
 			s.mu.Lock()
 			err = change()
@@ -135,9 +135,9 @@ func (s *SpatialIndexes) retryChange(ctx context.Context, change func() error, b
 			if err := blocked(ctx); err != nil {
 				return err
 			}
-		case errors.Is(err, ErrNotNow) && s.server.altering() && s.Interrupt != nil:
+		case errors.Is(err, ErrBusy) && s.server.altering() && s.Interrupt != nil:
 			s.Interrupt()
-		case !isLockTimeout(err) && !errors.Is(err, ErrNotNow):
+		case !isLockTimeout(err) && !errors.Is(err, ErrBusy):
 			return err
 		}
 		if err := retry.Sleep(ctx, indexRetry); err != nil {
@@ -149,7 +149,7 @@ func (s *SpatialIndexes) retryChange(ctx context.Context, change func() error, b
 // evictPrepared prevents a deadlock: a prepared XA transaction may hold the lock, and its outcome is not
 // sent before Hide returns.
 func (s *SpatialIndexes) evictPrepared(ctx context.Context) error {
-	if err := s.server.EvictPrepared(ctx); !errors.Is(err, ErrNotNow) {
+	if err := s.server.EvictPrepared(ctx); !errors.Is(err, ErrBusy) {
 		return err
 	}
 	return nil

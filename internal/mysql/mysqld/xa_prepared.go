@@ -56,7 +56,7 @@ var errNotQuiesced = errors.New("the server is writable or replicating")
 // AdoptPrepared restarts the server so that its prepared XA transactions are in its own binary log.
 // The server must be read-only, with replication stopped. It does nothing if no transaction is
 // prepared. After an error, the server may no longer be running.
-func (s *Server) OwnPrepared(ctx context.Context) (restarted bool, err error) {
+func (s *Server) AdoptPrepared(ctx context.Context) (restarted bool, err error) {
 	list, err := s.Prepared(ctx)
 	if err != nil || len(list) == 0 {
 		return false, err

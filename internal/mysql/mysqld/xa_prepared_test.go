@@ -59,13 +59,13 @@ func TestReplicaAdoptsPreparedTransactions(t *testing.T) {
 	if len(want) != 4 {
 		t.Fatalf("prepared: %v", want)
 	}
-	if _, err := replica.OwnPrepared(bounded(t)); err == nil {
+	if _, err := replica.AdoptPrepared(bounded(t)); err == nil {
 		t.Fatal("a replica that replicates was restarted")
 	}
 	if err := replica.Replica.Stop(bounded(t), true); err != nil {
 		t.Fatal(err)
 	}
-	restarted, err := replica.OwnPrepared(bounded(t))
+	restarted, err := replica.AdoptPrepared(bounded(t))
 	if err != nil || !restarted {
 		t.Fatalf("restarted %v, %v", restarted, err)
 	}
@@ -98,7 +98,7 @@ func TestReplicaAdoptsPreparedTransactions(t *testing.T) {
 	if set.Count() != 2 {
 		t.Errorf("the decisions are %d transactions, want 2", set.Count())
 	}
-	if restarted, err := source.OwnPrepared(bounded(t)); err == nil || restarted {
+	if restarted, err := source.AdoptPrepared(bounded(t)); err == nil || restarted {
 		t.Errorf("a writable server: restarted %v, %v", restarted, err)
 	}
 }
@@ -127,7 +127,7 @@ func TestPreparedTransactionsWithManyFormatIDs(t *testing.T) {
 	if err := replica.Replica.Stop(bounded(t), true); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := replica.OwnPrepared(bounded(t)); err != nil || !slices.Equal(prepared(t, replica), want) {
+	if _, err := replica.AdoptPrepared(bounded(t)); err != nil || !slices.Equal(prepared(t, replica), want) {
 		t.Fatalf("promoted with %v, %v; want %v", prepared(t, replica), err, want)
 	}
 

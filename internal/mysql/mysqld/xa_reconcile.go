@@ -98,7 +98,7 @@ func (s *Server) WaitsForPrepared(ctx context.Context) (bool, error) {
 // must restart to receive them again: when its applier stops at the first XA COMMIT or XA ROLLBACK, or before a promotion.
 func (s *Server) EvictPrepared(ctx context.Context) error {
 	if !s.work.TryLock() {
-		return ErrNotNow
+		return ErrBusy
 	}
 	defer s.work.Unlock()
 	prepared, err := s.Prepared(ctx)

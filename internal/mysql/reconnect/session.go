@@ -19,7 +19,7 @@ import (
 
 const (
 	// RetryTimeout is how long Retry keeps retrying while the cluster is unavailable.
-	Patience = 5 * time.Minute
+	RetryTimeout = 5 * time.Minute
 	// retryPause is the default delay between attempts.
 	retryPause = 500 * time.Millisecond
 	// lockTimeout is how long to wait for the session of an interrupted attempt to release the
@@ -94,14 +94,14 @@ var transientCodes = []uint16{1040, 1053, 1205, 1213, 1290, 1792, 1836, 1927}
 
 // IsTransient reports whether a retry may succeed, because the server was unreachable or returned a
 // transient error.
-func Passes(err error) bool {
+func IsTransient(err error) bool {
 	return !errcode.FromServer(err) || errcode.Is(err, transientCodes...)
 }
 
 // Retry calls f with the session's connection until it succeeds, fails permanently, or RetryTimeout
 // has passed. A failed attempt may still have taken effect, because only its response may have been
 // lost.
-func (s *Session) Persist(ctx context.Context, what string, f func(*sql.Conn) error) error {
+func (s *Session) Retry(ctx context.Context, what string, f func(*sql.Conn) error) error {
 	for began := time.Now(); ; {
 		err := s.Open(ctx, lockTimeout)
 		if err == nil {
@@ -112,7 +112,7 @@ func (s *Session) Persist(ctx context.Context, what string, f func(*sql.Conn) er
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		if !Passes(err) || s.o.Lasting != nil && s.o.Lasting(err) || time.Since(began) > Patience {
+		if !IsTransient(err) || s.o.Lasting != nil && s.o.Lasting(err) || time.Since(began) > RetryTimeout {
 			return fmt.Errorf("%s: %w", what, err)
 		}
 		s.Close()

@@ -16,7 +16,7 @@ const maxUnpacked = 16 << 20
 // RewriteCascades rewrites the events of a complete transaction, excluding its GTID event, so that
 // replicas accept them. It returns false if they should be sent unchanged. See cascadeRewriter and
 // DeleteMarker.
-func MendCascades(events []byte) ([]byte, bool) {
+func RewriteCascades(events []byte) ([]byte, bool) {
 	if len(events) > binlog.HeaderSize && binlog.Type(events[4]) == binlog.TransactionPayload {
 		events = unpack(events)
 	}

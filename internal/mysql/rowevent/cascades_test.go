@@ -91,7 +91,7 @@ func TestRewriteCascades(t *testing.T) {
 	out := &changes{}
 	for _, logged := range cascades(t) {
 		before := bytes.Clone(logged)
-		rewritten, ok := MendCascades(logged)
+		rewritten, ok := RewriteCascades(logged)
 		if !bytes.Equal(before, logged) {
 			t.Error("the input was modified")
 		}
@@ -106,7 +106,7 @@ func TestRewriteCascades(t *testing.T) {
 // A transaction that is too large for RewriteCascades gets the same corrections from KeylessRewriter.
 func TestCascadesAreRewrittenInStream(t *testing.T) {
 	for i, logged := range cascades(t) {
-		rewritten, ok := MendCascades(logged)
+		rewritten, ok := RewriteCascades(logged)
 		if !ok {
 			rewritten = logged
 		}
@@ -139,7 +139,7 @@ func TestUnloggedCascadesAreNotRewritten(t *testing.T) {
 		}
 		old, b = binlog.AppendEvent(old, h, body, 0), b[h.Size:]
 	}
-	if _, ok := MendCascades(old); ok {
+	if _, ok := RewriteCascades(old); ok {
 		t.Error("they were changed")
 	}
 }
@@ -149,7 +149,7 @@ func FuzzMendCascades(f *testing.F) {
 	for _, b := range cascades(f) {
 		f.Add(b)
 	}
-	f.Fuzz(func(_ *testing.T, b []byte) { MendCascades(resealed(b)) })
+	f.Fuzz(func(_ *testing.T, b []byte) { RewriteCascades(resealed(b)) })
 }
 
 // resealed returns the leading whole events with correct checksums.

@@ -259,7 +259,7 @@ func TestKeylessRewriterOnSmallUpdates(t *testing.T) {
 func TestKeylessRewriterExpandsPayloads(t *testing.T) {
 	i := slices.IndexFunc(cascades(t), func(b []byte) bool { return binlog.Type(b[4]) == binlog.TransactionPayload })
 	payload := cascades(t)[i]
-	want, _ := MendCascades(payload)
+	want, _ := RewriteCascades(payload)
 	for size := 1; size <= len(payload); size += 13 {
 		if got, err := rewrite(slices.Concat(payload, payload), size, maxPending); err != nil || !bytes.Equal(got, slices.Concat(want, want)) {
 			t.Fatalf("parts of %d bytes: the events differ: %v", size, err)

@@ -13,7 +13,7 @@ const reserve = 256 << 20
 
 // CheckFreeSpace returns an error unless the directory's volume has space for the given amount of
 // server data, plus a margin for the server's own writes. next is the hint for that error.
-func CheckRoom(dir string, bytes int64, next string) error {
+func CheckFreeSpace(dir string, bytes int64, next string) error {
 	var st unix.Statfs_t
 	if err := unix.Statfs(dir, &st); err != nil {
 		return fmt.Errorf("check free space for data: %w", err)

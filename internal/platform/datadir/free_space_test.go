@@ -8,11 +8,11 @@ import (
 )
 
 func TestCheckFreeSpace(t *testing.T) {
-	if err := CheckRoom(t.TempDir(), 1<<60, "look elsewhere"); err == nil || !strings.Contains(err.Error(), "not have enough space") ||
+	if err := CheckFreeSpace(t.TempDir(), 1<<60, "look elsewhere"); err == nil || !strings.Contains(err.Error(), "not have enough space") ||
 		api.HintOf(err) != "look elsewhere" {
 		t.Errorf("an exbibyte: %v", err)
 	}
-	if err := CheckRoom(t.TempDir(), -1<<40, ""); err != nil { // a negative size passes on any disk
+	if err := CheckFreeSpace(t.TempDir(), -1<<40, ""); err != nil { // a negative size passes on any disk
 		t.Error(err)
 	}
 }

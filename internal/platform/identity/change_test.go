@@ -58,7 +58,7 @@ func TestSecretRotationSteps(t *testing.T) {
 	if _, err := steps[3].Open("passwords", sealed); err == nil {
 		t.Error("the old secret opens a file after the last step")
 	}
-	if old := steps[0].AuthorityKey(); !steps[2].Made(old) || steps[3].Made(old) {
+	if old := steps[0].AuthorityKey(); !steps[2].HasAuthority(old) || steps[3].HasAuthority(old) {
 		t.Error("old tokens must be valid until the last step, and invalid after it")
 	}
 }

@@ -46,7 +46,7 @@ var (
 var ErrNoNodeID = errors.New("certificate names no node")
 
 // CertOptions configures how a node's certificates are issued.
-type Terms struct {
+type CertOptions struct {
 	// Lifetime is the certificate lifetime; 0 means CertificateLifetime.
 	Lifetime time.Duration
 	// Now is the clock; nil means time.Now.
@@ -63,7 +63,7 @@ type Terms struct {
 type Credentials struct {
 	node   paxos.NodeID
 	secret *Secret
-	opts   Terms
+	opts   CertOptions
 
 	mu   sync.Mutex
 	by   *authorities
@@ -86,11 +86,11 @@ type authority struct {
 
 // Credentials returns a node's credentials with default options.
 func (s *Secret) Credentials(node paxos.NodeID) (*Credentials, error) {
-	return s.CredentialsUnder(node, Terms{})
+	return s.CredentialsWith(node, CertOptions{})
 }
 
 // CredentialsWith returns a node's credentials with the given options.
-func (s *Secret) CredentialsUnder(node paxos.NodeID, opts Terms) (*Credentials, error) {
+func (s *Secret) CredentialsWith(node paxos.NodeID, opts CertOptions) (*Credentials, error) {
 	if node == 0 {
 		return nil, errors.New("issue certificate: node id 0 is invalid")
 	}

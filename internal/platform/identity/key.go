@@ -61,7 +61,7 @@ func MakeKey(dir string) (*Key, error) {
 	if !errors.Is(err, fs.ErrNotExist) {
 		return k, err
 	}
-	file, err := MakePlace(filepath.Join(dir, KeyFile))
+	file, err := ReserveFile(filepath.Join(dir, KeyFile))
 	if err != nil {
 		return nil, err
 	}

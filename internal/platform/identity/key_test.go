@@ -83,7 +83,7 @@ func TestTwoNodesShareAKey(t *testing.T) {
 func TestCertificatesUseNodeKey(t *testing.T) {
 	dir := t.TempDir()
 	secret := testSecret(t, 'a')
-	one, err := secret.CredentialsUnder(1, Terms{Key: KeyIn(dir)})
+	one, err := secret.CredentialsWith(1, CertOptions{Key: KeyIn(dir)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,9 +10,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-func credentialsWith(t *testing.T, node paxos.NodeID, terms Terms) *Credentials {
+func credentialsWith(t *testing.T, node paxos.NodeID, terms CertOptions) *Credentials {
 	t.Helper()
-	c, err := testSecret(t, 'a').CredentialsUnder(node, terms)
+	c, err := testSecret(t, 'a').CredentialsWith(node, terms)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -50,7 +50,7 @@ func TestCertificatesAreRenewedInTime(t *testing.T) {
 func TestCertificatesAreRenewedAfterALongPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		skew := 365 * 24 * time.Hour
-		one, two := testCredentials(t, 'a', 1), credentialsWith(t, 2, Terms{Now: func() time.Time { return time.Now().Add(skew) }})
+		one, two := testCredentials(t, 'a', 1), credentialsWith(t, 2, CertOptions{Now: func() time.Time { return time.Now().Add(skew) }})
 		skew = 0 // the clock is corrected
 		time.Sleep(500 * 24 * time.Hour)
 		if _, _, cerr, serr := handshake(one.ClientConfig(2), two.ServerConfig()); cerr != nil || serr != nil {
@@ -68,14 +68,14 @@ func TestCertificatesAreRenewedAfterALongPause(t *testing.T) {
 func TestCertificatesWithClockSkew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const life = 24 * time.Hour
-		right := credentialsWith(t, 1, Terms{Lifetime: life})
+		right := credentialsWith(t, 1, CertOptions{Lifetime: life})
 		for _, c := range []struct {
 			skew time.Duration
 			good bool
 		}{
 			{6 * time.Hour, true}, {-6 * time.Hour, true}, {200 * 24 * time.Hour, false}, {-200 * 24 * time.Hour, false},
 		} {
-			wrong := credentialsWith(t, 2, Terms{Lifetime: life, Now: func() time.Time { return time.Now().Add(c.skew) }})
+			wrong := credentialsWith(t, 2, CertOptions{Lifetime: life, Now: func() time.Time { return time.Now().Add(c.skew) }})
 			for range 30 { // covers the whole lifetime of both certificates
 				_, _, cerr, serr := handshake(right.ClientConfig(2), wrong.ServerConfig())
 				check(t, c.skew, c.good, cerr)
@@ -102,7 +102,7 @@ func check(t *testing.T, skew time.Duration, good bool, err error) {
 
 func TestLifetimeHasLimits(t *testing.T) {
 	for _, d := range []time.Duration{-time.Hour, time.Second, MaxCertificateLifetime + 1} {
-		if _, err := testSecret(t, 'a').CredentialsUnder(1, Terms{Lifetime: d}); err == nil {
+		if _, err := testSecret(t, 'a').CredentialsWith(1, CertOptions{Lifetime: d}); err == nil {
 			t.Errorf("a certificate may live for %v", d)
 		}
 	}

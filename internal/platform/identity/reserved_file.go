@@ -10,13 +10,13 @@ import (
 // ReservedFile is a preallocated file for a secret that has yet to be received. Reserving it first
 // shows that the directory is writable and has free space, so that a write failure does not waste
 // the join token.
-type Place struct {
+type ReservedFile struct {
 	path string
 	file *os.File
 }
 
 // ReserveFile reserves space for a secret at path, which must not exist.
-func MakePlace(path string) (*Place, error) {
+func ReserveFile(path string) (*ReservedFile, error) {
 	if HasSecret(path) {
 		return nil, fmt.Errorf("create secret file: %s already exists", path)
 	}
@@ -27,7 +27,7 @@ func MakePlace(path string) (*Place, error) {
 	if err != nil {
 		return nil, fmt.Errorf("create secret file: %w", err)
 	}
-	p := &Place{path, f}
+	p := &ReservedFile{path, f}
 	if _, err := f.Write(make([]byte, maxSecret)); err != nil {
 		p.Close()
 		return nil, fmt.Errorf("create secret file: %w", err)
@@ -40,7 +40,7 @@ func MakePlace(path string) (*Place, error) {
 }
 
 // Store writes the secret with mode 0600, and syncs the file and its directory.
-func (p *Place) Store(text string) error {
+func (p *ReservedFile) Store(text string) error {
 	if _, err := NewSecret([]byte(text)); err != nil {
 		return err
 	}
@@ -61,7 +61,7 @@ func (p *Place) Store(text string) error {
 }
 
 // Close removes the temporary file.
-func (p *Place) Close() {
+func (p *ReservedFile) Close() {
 	_ = p.file.Close()
 	_ = os.Remove(p.file.Name()) // a leftover is overwritten next time
 }

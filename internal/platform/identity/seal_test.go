@@ -48,7 +48,7 @@ func TestOutdated(t *testing.T) {
 	if err != nil || old.Outdated("a file", sealed) {
 		t.Fatalf("sealed a moment ago, and outdated: %v", err)
 	}
-	fresh.Become(fresh, old)
+	fresh.Replace(fresh, old)
 	if plain, err := fresh.Open("a file", sealed); err != nil || string(plain) != "text" || !fresh.Outdated("a file", sealed) {
 		t.Errorf("%q, %v, and it is not outdated", plain, err)
 	}

@@ -55,7 +55,7 @@ func secretOf(prk []byte, second *Secret) *Secret {
 
 // Replace makes first the primary secret and second, which may be nil, the additionally accepted
 // one.
-func (s *Secret) Become(first, second *Secret) {
+func (s *Secret) Replace(first, second *Secret) {
 	if second != nil {
 		second = secretOf(second.state.Load().prk, nil)
 	}
@@ -102,7 +102,7 @@ func LoadSecret(path string) (*Secret, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.Become(s, second)
+	s.Replace(s, second)
 	return s, nil
 }
 

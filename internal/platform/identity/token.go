@@ -65,7 +65,7 @@ func (s *Secret) AuthorityKey() ed25519.PublicKey {
 }
 
 // HasAuthority reports whether a token's CA key belongs to this secret or the second one.
-func (s *Secret) Made(authority ed25519.PublicKey) bool {
+func (s *Secret) HasAuthority(authority ed25519.PublicKey) bool {
 	second := s.Second()
 	return s.AuthorityKey().Equal(authority) || second != nil && second.AuthorityKey().Equal(authority)
 }

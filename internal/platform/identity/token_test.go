@@ -57,7 +57,7 @@ func TestTokenClientVerifiesCluster(t *testing.T) {
 	if token.ClientConfig().VerifyConnection(tls.ConnectionState{}) == nil {
 		t.Error("a server without a certificate is accepted")
 	}
-	old := credentialsWith(t, 2, Terms{Now: func() time.Time { return time.Now().Add(-365 * 24 * time.Hour) }}).cert.Leaf
+	old := credentialsWith(t, 2, CertOptions{Now: func() time.Time { return time.Now().Add(-365 * 24 * time.Hour) }}).cert.Leaf
 	var invalid x509.CertificateInvalidError
 	err := token.ClientConfig().VerifyConnection(tls.ConnectionState{PeerCertificates: []*x509.Certificate{old}})
 	if !errors.As(err, &invalid) || invalid.Reason != x509.Expired {
@@ -82,11 +82,11 @@ func TestStoreSecretRoundTrip(t *testing.T) {
 	if err := StoreSecret(a, text); err == nil {
 		t.Error("a secret was overwritten")
 	}
-	if _, err := MakePlace(a); err == nil {
+	if _, err := ReserveFile(a); err == nil {
 		t.Error("reserved the path of an existing secret")
 	}
 	d := filepath.Join(dir, "new", "d")
-	p, err := MakePlace(d)
+	p, err := ReserveFile(d)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -100,7 +100,7 @@ func TestStoreSecretRoundTrip(t *testing.T) {
 	if left, _ := filepath.Glob(filepath.Join(dir, "new", "*")); len(left) != 1 {
 		t.Errorf("leftover files: %v", left)
 	}
-	if _, err := MakePlace(filepath.Join(a, "e")); err == nil {
+	if _, err := ReserveFile(filepath.Join(a, "e")); err == nil {
 		t.Error("reserved a path below a regular file")
 	}
 	if err := StoreSecret(filepath.Join(dir, "c"), "short"); !errors.Is(err, ErrSecretSize) {

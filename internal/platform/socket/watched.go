@@ -86,7 +86,7 @@ func (l *Loop) add(w *Watched) error {
 
 // Pair declares that data read from either connection is written to the other. If such a write
 // blocks, another goroutine takes over the loop.
-func Mates(a, b net.Conn) {
+func Pair(a, b net.Conn) {
 	x, y := watched(a), watched(b)
 	if x != nil && y != nil {
 		x.paired.Store(y)

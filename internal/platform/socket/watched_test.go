@@ -147,7 +147,7 @@ func TestBlockedCallbackDoesNotStallLoop(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			asker, from := open()
 			_, to := open()
-			Mates(from, to)
+			Pair(from, to)
 			until, waits := make(chan struct{}), make(chan bool, 1)
 			_, over := lend(from, func([]byte) bool {
 				waits <- true

@@ -31,12 +31,12 @@ const (
 type Archive struct {
 	store    Store
 	Cluster  string
-	keyCache *Memory // see SetKeyCache
+	keyCache *KeyCache // see SetKeyCache
 }
 
 // Of returns the archive of a cluster without accessing the store.
 func Of(store Store, cluster string) *Archive {
-	return &Archive{Sub(store, cluster), cluster, NewMemory()}
+	return &Archive{Sub(store, cluster), cluster, NewKeyCache()}
 }
 
 // Clusters returns the names of the archives in a store.

@@ -11,7 +11,7 @@ import (
 
 // ErrKeyNotCached means that the KeyCache has no key for an object, for example because another
 // process wrote it.
-var ErrForgotten = errors.New("it can be decrypted only with the secret key, or by the process that wrote it")
+var ErrKeyNotCached = errors.New("it can be decrypted only with the secret key, or by the process that wrote it")
 
 // maxCachedKeys limits the size of a KeyCache. Objects written while it is full cannot be read
 // back.
@@ -22,18 +22,18 @@ const maxCachedKeys = 200_000
 // or superseded by the next full backup. The cache is never persisted. It can decrypt only the
 // newest full backup and the log after it, which is no more than a member stores anyway. It is safe
 // for concurrent use.
-type Memory struct {
+type KeyCache struct {
 	mu   sync.Mutex
 	keys map[string][]byte // by the name of an object or of a backup's data; nil if not encrypted
 }
 
 // NewKeyCache returns an empty cache.
-func NewMemory() *Memory { return &Memory{keys: map[string][]byte{}} }
+func NewKeyCache() *KeyCache { return &KeyCache{keys: map[string][]byte{}} }
 
 // Keys returns Keys that decrypt the objects whose keys are cached.
-func (m *Memory) Keys() Keys { return Keys{keyCache: m} }
+func (m *KeyCache) Keys() Keys { return Keys{keyCache: m} }
 
-func (m *Memory) put(name string, key []byte) {
+func (m *KeyCache) put(name string, key []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if len(m.keys) < maxCachedKeys {
@@ -41,13 +41,13 @@ func (m *Memory) put(name string, key []byte) {
 	}
 }
 
-func (m *Memory) remove(name string) {
+func (m *KeyCache) remove(name string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	delete(m.keys, name)
 }
 
-func (m *Memory) find(name string) (key []byte, known bool) {
+func (m *KeyCache) find(name string) (key []byte, known bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	key, known = m.keys[name]
@@ -55,14 +55,14 @@ func (m *Memory) find(name string) (key []byte, known bool) {
 }
 
 // Clear drops all keys.
-func (m *Memory) Clear() {
+func (m *KeyCache) Clear() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	clear(m.keys)
 }
 
 // removeBefore drops all keys except those of a full backup and the log after it.
-func (m *Memory) removeBefore(c Copy) {
+func (m *KeyCache) removeBefore(c Copy) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for name := range m.keys {
@@ -77,16 +77,16 @@ func (m *Memory) removeBefore(c Copy) {
 
 // SetKeyCache makes the archive record the keys of the objects that it writes in m, instead of in
 // its own cache.
-func (a *Archive) Remember(m *Memory) { a.keyCache = m }
+func (a *Archive) SetKeyCache(m *KeyCache) { a.keyCache = m }
 
 // HasCopy reports whether the key of a full backup's data is cached.
-func (m *Memory) HasCopy(c Copy) bool {
+func (m *KeyCache) HasCopy(c Copy) bool {
 	_, known := m.find(dataFolder + "/" + c.name())
 	return known
 }
 
 // HasLog reports whether the key of a log object is cached.
-func (m *Memory) HasLog(s Span) bool {
+func (m *KeyCache) HasLog(s Span) bool {
 	_, known := m.find(logFolder + "/" + s.name())
 	return known
 }
@@ -124,7 +124,7 @@ func (k Keys) forObject(name string) (Keys, error) {
 	}
 	key, known := k.keyCache.find(name)
 	if !known {
-		return k, ErrForgotten
+		return k, ErrKeyNotCached
 	}
 	return Keys{list: []age.Identity{objectKey(key)}}, nil
 }

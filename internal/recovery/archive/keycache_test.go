@@ -22,8 +22,8 @@ func TestKeyCacheDecryptsOwnObjects(t *testing.T) {
 		t.Fatal(err)
 	}
 	ctx, store := t.Context(), folder{root: t.TempDir()}
-	a, m := Of(store, "SHOP"), NewMemory()
-	a.Remember(m)
+	a, m := Of(store, "SHOP"), NewKeyCache()
+	a.SetKeyCache(m)
 	put := func(first, last paxos.Instance) Span {
 		var entries []paxos.Entry
 		for i := first; i <= last; i++ {
@@ -60,10 +60,10 @@ func TestKeyCacheDecryptsOwnObjects(t *testing.T) {
 	if b, err := io.ReadAll(r); err != nil || string(b) != "rows" {
 		t.Errorf("the data are %q, %v", b, err)
 	}
-	if _, err := a.ReadLog(ctx, old, m.Keys()); !errors.Is(err, ErrForgotten) || errors.Is(err, ErrDamaged) {
+	if _, err := a.ReadLog(ctx, old, m.Keys()); !errors.Is(err, ErrKeyNotCached) || errors.Is(err, ErrDamaged) {
 		t.Errorf("an object whose key was dropped: %v", err)
 	}
-	if _, err := a.ReadLog(ctx, s, NewMemory().Keys()); !errors.Is(err, ErrForgotten) {
+	if _, err := a.ReadLog(ctx, s, NewKeyCache().Keys()); !errors.Is(err, ErrKeyNotCached) {
 		t.Errorf("another process: %v", err)
 	}
 	name := "SHOP/" + logFolder + "/" + s.name()

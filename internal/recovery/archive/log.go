@@ -136,7 +136,7 @@ func (l *Log) fetch(ctx context.Context, i paxos.Instance) (Span, []paxos.Entry,
 				return s, nil, s.failed(err)
 			}
 		}
-		if !IsLost(readErr) && !errors.Is(readErr, ErrForgotten) && !errors.Is(readErr, ErrWrongKey) {
+		if !IsLost(readErr) && !errors.Is(readErr, ErrKeyNotCached) && !errors.Is(readErr, ErrWrongKey) {
 			return s, o.entries, readErr
 		}
 		l.unreadable = append(l.unreadable, s)

@@ -48,7 +48,7 @@ func ParseRecipients(text string) (Recipients, error) {
 // Keys are the secret keys that decrypt sealed objects.
 type Keys struct {
 	list     []age.Identity
-	keyCache *Memory // if not nil, supplies the key of each object
+	keyCache *KeyCache // if not nil, supplies the key of each object
 }
 
 // ParseKeys parses a file of secret keys in the format that NewKey returns.

@@ -94,7 +94,7 @@ type Backup struct {
 	requests *pendingRequests
 	// keyCache decrypts the objects that this process has uploaded for keyCacheScope, which
 	// identifies a target, a public key and a cluster. Both fields are owned by Run.
-	keyCache      *archive.Memory
+	keyCache      *archive.KeyCache
 	keyCacheScope string
 	timeline      string       // the name of the archive that keyCache belongs to
 	usedTarget    atomic.Value // a string; see usedTargetName
@@ -183,7 +183,7 @@ func (b *Backup) open(c config.Backup, cluster string) (*session, error) {
 		if b.keyCacheScope != "" {
 			b.requests.add(requestSet{copy: true})
 		}
-		b.keyCache, b.keyCacheScope = archive.NewMemory(), scope
+		b.keyCache, b.keyCacheScope = archive.NewKeyCache(), scope
 	}
 	return &session{b: b, config: c, store: store, timeline: archive.Timeline{Cluster: cluster}, to: to}, nil
 }

@@ -172,7 +172,7 @@ func (b *Backup) checkFreeSpace(bytes int64) error {
 			return hint.Add(fmt.Errorf("use backup.staging_dir: %w", err), "create or mount it, writable by the user that runs the node")
 		}
 	}
-	return datadir.CheckRoom(cmp.Or(b.o.StagingDir, b.serverDir()), bytes,
+	return datadir.CheckFreeSpace(cmp.Or(b.o.StagingDir, b.serverDir()), bytes,
 		"free space on that disk, or set backup.staging_dir: a full backup temporarily needs as much space as the data")
 }
 

@@ -49,7 +49,7 @@ func (w *logWriter) recordRepair(ctx context.Context, e paxos.Entry, now time.Ti
 		return nil
 	}
 	repair, pass := archive.Repair{Instance: e.Instance, Exact: now}, auditPass{round.Master, round.Pass}
-	for _, piece := range round.Pieces {
+	for _, piece := range round.Chunks {
 		if w.diverged.pass != pass || w.diverged.table != piece.Table {
 			w.diverged = divergence{pass, piece.Table, lastExact(w.log, e.Instance, piece.Table, now)}
 		}
@@ -77,12 +77,12 @@ func lastExact(log journal.Log, notice paxos.Instance, table consistency.Table, 
 			exact, altered = at.Add(-time.Microsecond), true
 		}
 		round, ok := auditRound(v)
-		if !ok || !slices.ContainsFunc(round.Pieces, func(p consistency.Piece) bool { return p.Table == table }) {
+		if !ok || !slices.ContainsFunc(round.Chunks, func(p consistency.Chunk) bool { return p.Table == table }) {
 			continue
 		}
 		pass := auditPass{round.Master, round.Pass}
 		whole := false
-		for _, p := range slices.Backward(round.Pieces) {
+		for _, p := range slices.Backward(round.Chunks) {
 			reachedEnd[pass] = reachedEnd[pass] || p.Table == table && p.Through == nil
 			whole = whole || reachedEnd[pass] && p.Table == table && p.After == nil
 		}

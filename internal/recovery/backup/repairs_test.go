@@ -26,9 +26,9 @@ type scriptedLog struct {
 func (s scriptedLog) Read(i paxos.Instance) (e paxos.Entry, err error) {
 	word, v := s.words[i-1], entry.Value{Kind: entry.Audit, Epoch: 1, Node: 1}
 	if repair := strings.HasPrefix(word, "repair"); repair || strings.HasPrefix(word, "compare") {
-		round := consistency.Round{ID: word, Pass: uint64(word[len(word)-1]), Repair: repair, Pieces: []consistency.Piece{{Table: orders}}}
+		round := consistency.Round{ID: word, Pass: uint64(word[len(word)-1]), Repair: repair, Chunks: []consistency.Chunk{{Table: orders}}}
 		if strings.HasPrefix(word, "compareEnd") {
-			round.Pieces[0].Key, round.Pieces[0].After = []string{"id"}, []consistency.Value{{Raw: []byte{1}}}
+			round.Chunks[0].Key, round.Chunks[0].After = []string{"id"}, []consistency.Value{{Raw: []byte{1}}}
 		}
 		v.Events, err = round.Encode()
 	} else {

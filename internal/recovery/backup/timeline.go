@@ -44,7 +44,7 @@ func (s *session) enterTimeline(ctx context.Context) error {
 		s.b.timeline = t.Name()
 	}
 	s.timeline, s.archive, s.hadBackup = t, archive.Of(s.store, t.Name()), t.Number > 1
-	s.archive.Remember(s.b.keyCache)
+	s.archive.SetKeyCache(s.b.keyCache)
 	if t.Number > 1 {
 		s.b.updateStatus(func(st *api.Backup) { st.Timeline = timelineStatus(t) })
 	}

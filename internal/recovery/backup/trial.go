@@ -110,7 +110,7 @@ type trialResult struct {
 // resolves.
 func (r trialResult) interrupted() bool {
 	_, repaired := errors.AsType[*archive.InexactError](r.err)
-	return repaired || errors.Is(r.err, errCopyRequested) || errors.Is(r.err, archive.ErrForgotten) ||
+	return repaired || errors.Is(r.err, errCopyRequested) || errors.Is(r.err, archive.ErrKeyNotCached) ||
 		errors.Is(r.err, errNoFollower) || errors.Is(r.err, context.Canceled)
 }
 
@@ -165,7 +165,7 @@ func (s *session) postponeTrial(r trialResult) {
 	if errors.Is(r.err, errCopyRequested) {
 		return // it follows the new full backup
 	}
-	if errors.Is(r.err, archive.ErrForgotten) {
+	if errors.Is(r.err, archive.ErrKeyNotCached) {
 		s.b.keyCache.Clear() // forces a new full backup
 	}
 	s.trialBackoff = min(max(2*s.trialBackoff, minTrialBackoff), maxTrialBackoff)

@@ -107,7 +107,7 @@ func (d *disk) fork(o ForkOptions) (Outcome, error) {
 	if err != nil {
 		return "", err
 	}
-	wish, err := membership.ReadWish(dir)
+	wish, err := membership.ReadPendingJoin(dir)
 	if err != nil {
 		return "", err
 	}

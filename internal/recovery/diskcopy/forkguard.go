@@ -69,7 +69,7 @@ func (p pendingFork) write(dir string) error {
 }
 
 // ForkGuardOptions configure a ForkGuard.
-type KeeperOptions struct {
+type ForkGuardOptions struct {
 	Dir, Cluster string
 	Settings     func() (*journal.Settings, <-chan struct{})
 	Change       func(ctx context.Context, change func(now *journal.Settings) (entry.Change, error)) (*journal.Settings, error)
@@ -81,8 +81,8 @@ type KeeperOptions struct {
 
 // ForkGuard isolates a running fork from the original cluster. In a cluster that is not a fork, it
 // allows everything. It is safe for concurrent use.
-type Keeper struct {
-	o       KeeperOptions
+type ForkGuard struct {
+	o       ForkGuardOptions
 	pending atomic.Pointer[pendingFork]
 	verdict atomic.Pointer[verdict]
 }
@@ -95,8 +95,8 @@ type verdict struct {
 }
 
 // NewForkGuard returns the ForkGuard of a node.
-func NewKeeper(o KeeperOptions) (*Keeper, error) {
-	k := &Keeper{o: o}
+func NewForkGuard(o ForkGuardOptions) (*ForkGuard, error) {
+	k := &ForkGuard{o: o}
 	k.verdict.Store(&verdict{})
 	p, err := readPending(o.Dir)
 	if p.Cluster != "" && p.Cluster == o.Cluster {
@@ -106,7 +106,7 @@ func NewKeeper(o KeeperOptions) (*Keeper, error) {
 }
 
 // Pending reports whether the replicated settings are still those of the original.
-func (k *Keeper) Pending() bool { return k.pending.Load() != nil }
+func (k *ForkGuard) Pending() bool { return k.pending.Load() != nil }
 
 func originals(s *journal.Settings) []string {
 	return strings.Fields(strings.ReplaceAll(s.Values[originalsKey].Value, ",", " "))
@@ -114,7 +114,7 @@ func originals(s *journal.Settings) []string {
 
 // Allows reports whether this node may write to a backup target. A fork may do so only after
 // verifying that the target holds no backups of its originals.
-func (k *Keeper) Allows(target string) bool {
+func (k *ForkGuard) Allows(target string) bool {
 	if k.Pending() {
 		return false
 	}
@@ -124,7 +124,7 @@ func (k *Keeper) Allows(target string) bool {
 }
 
 // Problem returns the reason why the backup target is rejected, if it is.
-func (k *Keeper) Problem() (api.Problem, bool) {
+func (k *ForkGuard) Problem() (api.Problem, bool) {
 	v := k.verdict.Load()
 	if v.err == nil {
 		return api.Problem{}, false
@@ -135,7 +135,7 @@ func (k *Keeper) Problem() (api.Problem, bool) {
 
 // Run completes a pending fork and then checks the backup target periodically, until ctx is
 // canceled.
-func (k *Keeper) Run(ctx context.Context) {
+func (k *ForkGuard) Run(ctx context.Context) {
 	for range ticks.Every(ctx, pollInterval) {
 		step, cancel := context.WithTimeout(ctx, stepTimeout)
 		if p := k.pending.Load(); p == nil {
@@ -148,7 +148,7 @@ func (k *Keeper) Run(ctx context.Context) {
 }
 
 // separate records the original, and removes its backup target, its hosts and its join tokens.
-func (k *Keeper) separate(ctx context.Context, p *pendingFork) error {
+func (k *ForkGuard) separate(ctx context.Context, p *pendingFork) error {
 	_, err := k.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		list := originals(now)
 		if slices.Contains(list, p.From) {
@@ -173,7 +173,7 @@ func (k *Keeper) separate(ctx context.Context, p *pendingFork) error {
 	return err
 }
 
-func (k *Keeper) checkTarget(ctx context.Context) {
+func (k *ForkGuard) checkTarget(ctx context.Context) {
 	s, _ := k.o.Settings()
 	target, was := k.o.Target(), k.verdict.Load()
 	switch list := originals(s); {
@@ -186,7 +186,7 @@ func (k *Keeper) checkTarget(ctx context.Context) {
 
 // checkNoOriginalBackups inspects the target's contents rather than its name, because one location
 // can have several names.
-func (k *Keeper) checkNoOriginalBackups(ctx context.Context, target string, originals []string) error {
+func (k *ForkGuard) checkNoOriginalBackups(ctx context.Context, target string, originals []string) error {
 	store, err := k.o.Open(target)
 	if err != nil {
 		return err

@@ -7,7 +7,7 @@ import (
 )
 
 func TestForkRefusesEveryTimelineOfItsOriginal(t *testing.T) {
-	k := &Keeper{o: KeeperOptions{Open: func(target string) (archive.Store, error) { return archive.Open(target, archive.Options{}) }}}
+	k := &ForkGuard{o: ForkGuardOptions{Open: func(target string) (archive.Store, error) { return archive.Open(target, archive.Options{}) }}}
 	for timeline, refused := range map[archive.Timeline]bool{
 		{Cluster: "ORIGINAL", Number: 1}: true,
 		{Cluster: "ORIGINAL", Number: 2}: true,

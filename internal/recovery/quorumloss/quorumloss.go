@@ -218,7 +218,7 @@ func (r *Report) validateLost(lost []paxos.NodeID) error {
 // ForceNewCluster makes the member the only member of a new cluster, and returns the new cluster
 // ID. The other members belong to the old cluster and are rejected from then on. The caller lists
 // the permanently lost members; the rest must not form a majority.
-func (s *Survivor) Found(lost []paxos.NodeID) (string, error) {
+func (s *Survivor) ForceNewCluster(lost []paxos.NodeID) (string, error) {
 	if err := s.Refuse(); err != nil {
 		return "", err
 	}

@@ -126,7 +126,7 @@ func (l *DatabaseLoader) Copy(ctx context.Context, server *mysqld.Server, from s
 }
 
 func (l *DatabaseLoader) copyTables(ctx context.Context, source *tableSource, d *database, onProgress func(Progress)) error {
-	err := l.session.Persist(ctx, "create database "+l.into, func(*sql.Conn) error {
+	err := l.session.Retry(ctx, "create database "+l.into, func(*sql.Conn) error {
 		if err := l.prepare(ctx); err != nil {
 			return err
 		}
@@ -162,7 +162,7 @@ func (l *DatabaseLoader) createAll(ctx context.Context, objects []object, collat
 				continue
 			}
 			failed, errs = append(failed, o), append(errs, err)
-			if o.unusable == nil && reconnect.Passes(err) { // interrupted, or the cluster is unreachable
+			if o.unusable == nil && reconnect.IsTransient(err) { // interrupted, or the cluster is unreachable
 				return errors.Join(append(errs, fmt.Errorf("stopped at %s %v; later objects were not attempted", o.kind.keyword, o.name))...)
 			}
 		}
@@ -184,7 +184,7 @@ func (l *DatabaseLoader) create(ctx context.Context, o object, collation string)
 	if o.databaseCollation != "" && o.databaseCollation != collation {
 		statements = slices.Insert(statements, 0, l.setCollation(o.databaseCollation))
 		defer func() {
-			err = errors.Join(err, l.session.Persist(ctx, what, func(*sql.Conn) error { return l.exec(ctx, l.setCollation(collation)) }))
+			err = errors.Join(err, l.session.Retry(ctx, what, func(*sql.Conn) error { return l.exec(ctx, l.setCollation(collation)) }))
 		}()
 	}
 	err = l.once(ctx, what, func() error {

@@ -88,7 +88,7 @@ func (r *restorer) serve(ctx context.Context, p *replay, fail func(error)) (mysq
 	src := mysqld.Source{Host: "127.0.0.1", Port: ln.Addr().(*net.TCPAddr).Port, User: "phxsql_source", Password: rand.Text()}
 	options := relay.SourceOptions{
 		User: src.User, Password: src.Password, ServerID: 1<<32 - 2, ServerUUID: sourceUUID, ServerVersion: r.o.Install.Version.Release(),
-		Workers: p.server.Parallelism(), MendCascades: rowevent.MendCascades, SpatialIndexes: p.server.Spatial,
+		Workers: p.server.Parallelism(), MendCascades: rowevent.RewriteCascades, SpatialIndexes: p.server.Spatial,
 		Variables: p.server.Variables, VariableColumns: p.server.Replica.VariableColumns,
 		Batches: p.server.Batches, BatchedApply: func() bool { return r.batched },
 		Logger:   r.o.Logger,

@@ -151,7 +151,7 @@ func (r *restorer) prepare(ctx context.Context, from baseBackup) error {
 	if err := errors.Join(os.RemoveAll(r.server.Dir), os.RemoveAll(datadir.LogDir(dir)), os.MkdirAll(r.server.Dir, 0o750)); err != nil {
 		return fmt.Errorf("prepare the data directory: %w", err)
 	}
-	if err := datadir.CheckRoom(dir, from.Bytes, "free space on that disk, or restore into a directory on another disk"); err != nil {
+	if err := datadir.CheckFreeSpace(dir, from.Bytes, "free space on that disk, or restore into a directory on another disk"); err != nil {
 		return err
 	}
 	server, err := mysqld.Open(r.server) // report an invalid configuration now, not after hours of work

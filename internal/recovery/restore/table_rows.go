@@ -29,11 +29,11 @@ type tableCopy struct {
 
 // load creates, fills and verifies the staged tables.
 func (s *staging) load(ctx context.Context, source *tableSource, tables []*tableCopy, onProgress func(Progress)) error {
-	if err := s.session.Persist(ctx, "start the restore", func(*sql.Conn) error { return s.claim(ctx) }); err != nil {
+	if err := s.session.Retry(ctx, "start the restore", func(*sql.Conn) error { return s.claim(ctx) }); err != nil {
 		return err
 	}
 	for _, t := range tables {
-		err := s.session.Persist(ctx, "create table "+t.final.String(), func(*sql.Conn) error {
+		err := s.session.Retry(ctx, "create table "+t.final.String(), func(*sql.Conn) error {
 			return s.exec(ctx, "USE "+sqltext.Name(t.staged.Schema), "DROP TABLE IF EXISTS "+t.staged.Quoted(), t.create)
 		})
 		if err != nil {
@@ -130,7 +130,7 @@ func (s *staging) verify(ctx context.Context, source *tableSource, t *tableCopy)
 	if err != nil {
 		return err
 	}
-	return s.session.Persist(ctx, "verify "+t.final.String(), func(conn *sql.Conn) error {
+	return s.session.Retry(ctx, "verify "+t.final.String(), func(conn *sql.Conn) error {
 		got, err := t.source.As(t.staged).Sum(ctx, conn, table.LatestChecksum, table.Filter{})
 		if err == nil && got != want {
 			err = hint.Add(fmt.Errorf("the checksum differs from the backup's: %w", table.ErrInexact),

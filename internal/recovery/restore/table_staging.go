@@ -79,7 +79,7 @@ func (s *staging) exec(ctx context.Context, statements ...string) error {
 // only its response was lost.
 func (s *staging) once(ctx context.Context, what string, f func() error, done func() (bool, error)) error {
 	tried := false
-	return s.session.Persist(ctx, what, func(*sql.Conn) error {
+	return s.session.Retry(ctx, what, func(*sql.Conn) error {
 		if tried {
 			if finished, err := done(); finished || err != nil {
 				return err
@@ -140,7 +140,7 @@ func (s *staging) cleanUp(ctx context.Context, remove func(context.Context) erro
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanUpTimeout)
 	defer cancel()
 	s.session.Close() // it may be in the middle of a statement
-	if err := s.session.Persist(ctx, "clean up", func(*sql.Conn) error { return remove(ctx) }); err != nil {
+	if err := s.session.Retry(ctx, "clean up", func(*sql.Conn) error { return remove(ctx) }); err != nil {
 		return hint.Add(fmt.Errorf("the tables %v* may remain in the cluster: %w", s.marker, err), "drop them, or repeat the restore, which removes them")
 	}
 	return nil

@@ -45,7 +45,7 @@ func (c *logCursor) Begin(time.Time) bool { return true }
 func (c *logCursor) File(journal.Files) error { return nil }
 
 // Transaction implements journal.Visitor.
-func (c *logCursor) Transaction(t *entry.Txn, _ journal.Place) (bool, error) {
+func (c *logCursor) Transaction(t *entry.Txn, _ journal.Position) (bool, error) {
 	c.current = t.GTID
 	c.seen.Add(t.GTID)
 	c.decoder.Begin()

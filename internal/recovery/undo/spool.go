@@ -38,7 +38,7 @@ type extent struct{ offset, size int64 }
 func (s *spool) write(b []byte) (extent, error) {
 	e := extent{s.size, int64(len(b))}
 	if s.size += e.size; s.size/spoolStep > e.offset/spoolStep {
-		if err := datadir.CheckRoom(s.dir, 2*spoolStep, "free disk space, or undo fewer transactions at once"); err != nil {
+		if err := datadir.CheckFreeSpace(s.dir, 2*spoolStep, "free disk space, or undo fewer transactions at once"); err != nil {
 			return e, &refusal{err}
 		}
 	}

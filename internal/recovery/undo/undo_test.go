@@ -170,7 +170,7 @@ func (l *binlogFile) Read(_ context.Context, v journal.Visitor) error {
 		h, _ := binlog.ParseHeader(b)
 		if h.Type == binlog.GTID {
 			t, _ := binlog.ParseGTID(b[:h.Size])
-			v.Transaction(&entry.Txn{GTID: t.GTID}, journal.Place{})
+			v.Transaction(&entry.Txn{GTID: t.GTID}, journal.Position{})
 		}
 		err, b = v.Events(b[:h.Size]), b[h.Size:]
 	}

@@ -128,7 +128,7 @@ func (s *Server) dump(ctx context.Context, x Session, r request) error {
 	if d.send = d.out.transaction; former != nil {
 		d.send = (&downgrader{to: former, serverID: s.o.ServerID, emit: d.out.transaction}).write
 	}
-	d.last.set(journal.Place{File: f.Number, Pos: f.End})
+	d.last.set(journal.Position{File: f.Number, Pos: f.End})
 	d.last.setThrough(from.Next() - 1)
 	if client.semisync {
 		d.out.prefix = semisync.AppendHeader(nil, false) // no commit waits for this reader
@@ -154,14 +154,14 @@ func (s *Server) find(ctx context.Context, r *request) (*journal.Reader, error) 
 		if err := s.await(ctx, func() bool { return s.containsReaderSet(r.executed) }); err != nil {
 			return nil, s.aheadError(err, "The reader has transactions of this cluster's servers that are not in the log")
 		}
-		from, err := s.o.Journal.ReadBehind(r.executed)
+		from, err := s.o.Journal.ReadAfter(r.executed)
 		return from, s.purged(r, err)
 	}
 	files := s.o.Journal.Binlog().Files
 	if len(files) == 0 {
 		return nil, refusal(codeRetry, stateGeneral, "phxsql: %v; try again", journal.ErrNoFiles)
 	}
-	r.from = journal.Place{File: files[0].Number, Pos: r.pos}
+	r.from = journal.Position{File: files[0].Number, Pos: r.pos}
 	if r.file != "" {
 		var ok bool
 		if r.from.File, ok = parseFileName(r.file); !ok {
@@ -206,7 +206,7 @@ func clip(s string) string {
 }
 
 // reaches reports whether the binlog extends to a position.
-func (s *Server) reaches(p journal.Place) bool {
+func (s *Server) reaches(p journal.Position) bool {
 	files := s.o.Journal.Binlog().Files
 	if len(files) == 0 {
 		return true // find reports the error
@@ -387,7 +387,7 @@ func (d *dump) File(f journal.Files) error {
 		}
 	}
 	d.file = f
-	d.last.set(journal.Place{File: f.Number, Pos: f.Start()})
+	d.last.set(journal.Position{File: f.Number, Pos: f.Start()})
 	switch {
 	case d.begun, f.Number == want.File && want.Pos < f.Start():
 		return d.begin(uint64(binlog.MagicSize))
@@ -398,9 +398,9 @@ func (d *dump) File(f journal.Files) error {
 }
 
 // Transaction implements journal.Visitor. The requested start position may be inside a transaction.
-func (d *dump) Transaction(t *entry.Txn, at journal.Place) (bool, error) {
+func (d *dump) Transaction(t *entry.Txn, at journal.Position) (bool, error) {
 	want := d.r.from
-	end := journal.Place{File: at.File, Pos: at.Pos + t.Size}
+	end := journal.Position{File: at.File, Pos: at.Pos + t.Size}
 	d.last.set(end)
 	if !d.begun && want.File == at.File && want.Pos < end.Pos {
 		d.out.from = want.Pos

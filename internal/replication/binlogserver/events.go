@@ -43,7 +43,7 @@ func (s *Server) showEvents(ctx context.Context, x Session, words sqltext.Tokens
 	}
 	var number uint64 // 0 selects the first available file
 	r := request{file: sel.file, pos: uint64(binlog.MagicSize)}
-	from, err := s.o.Journal.ReadBehind(s.o.Journal.Binlog().Purged)
+	from, err := s.o.Journal.ReadAfter(s.o.Journal.Binlog().Purged)
 	if sel.file != "" {
 		from, err = s.find(ctx, &r)
 		number = r.from.File
@@ -82,7 +82,7 @@ func (l *listing) File(f journal.Files) error {
 }
 
 // Transaction implements journal.Visitor.
-func (l *listing) Transaction(_ *entry.Txn, at journal.Place) (bool, error) {
+func (l *listing) Transaction(_ *entry.Txn, at journal.Position) (bool, error) {
 	if l.number == 0 { // the start of the file has been trimmed
 		l.number = at.File
 	}

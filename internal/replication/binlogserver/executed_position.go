@@ -14,7 +14,7 @@ import (
 // the server lags.
 type executedPosition struct {
 	executed *gtid.Set
-	at       journal.Place
+	at       journal.Position
 }
 
 // findExecutedPosition returns the position of the session's server.
@@ -35,12 +35,12 @@ func (s *Server) findExecutedPosition(ctx context.Context, x Session) (executedP
 	if r.executed, err = gtid.ParseSet(string(rows[0][0])); err != nil {
 		return r, err
 	}
-	from, err := s.o.Journal.ReadBehind(r.executed)
+	from, err := s.o.Journal.ReadAfter(r.executed)
 	if err != nil {
 		return r, refusal(codeShow, stateGeneral, "Error when executing command SHOW BINARY LOG STATUS: %v; try again", err)
 	}
 	f := from.Files()
-	r.at = journal.Place{File: f.Number, Pos: f.End}
+	r.at = journal.Position{File: f.Number, Pos: f.End}
 	if err := from.Read(ctx, &r); err != nil && !errors.Is(err, errStop) {
 		return r, err
 	}
@@ -52,11 +52,11 @@ func (s *Server) findExecutedPosition(ctx context.Context, x Session) (executedP
 func (r *executedPosition) File(journal.Files) error { return nil }
 
 // Transaction implements journal.Visitor.
-func (r *executedPosition) Transaction(t *entry.Txn, at journal.Place) (bool, error) {
+func (r *executedPosition) Transaction(t *entry.Txn, at journal.Position) (bool, error) {
 	if !r.executed.Contains(t.GTID) {
 		return false, errStop
 	}
-	r.at = journal.Place{File: at.File, Pos: at.Pos + t.Size}
+	r.at = journal.Position{File: at.File, Pos: at.Pos + t.Size}
 	return false, nil
 }
 

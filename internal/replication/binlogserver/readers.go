@@ -34,17 +34,17 @@ type Reader struct {
 // use.
 type progress struct {
 	mu      sync.Mutex
-	at      journal.Place
+	at      journal.Position
 	through paxos.Instance
 }
 
-func (p *progress) set(at journal.Place) {
+func (p *progress) set(at journal.Position) {
 	p.mu.Lock()
 	p.at = at
 	p.mu.Unlock()
 }
 
-func (p *progress) get() journal.Place {
+func (p *progress) get() journal.Position {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.at
@@ -102,11 +102,11 @@ func (s *Server) Readers() []Reader {
 // Behind returns the number of bytes in files after a Reader's file and position.
 func Behind(files []journal.File, file string, position uint64) uint64 {
 	n, _ := parseFileName(file)
-	return behind(files, journal.Place{File: n, Pos: position})
+	return behind(files, journal.Position{File: n, Pos: position})
 }
 
 // behind returns the number of bytes in files after a position.
-func behind(files []journal.File, at journal.Place) uint64 {
+func behind(files []journal.File, at journal.Position) uint64 {
 	var n uint64
 	for _, f := range files {
 		switch {

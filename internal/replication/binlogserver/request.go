@@ -35,10 +35,10 @@ const (
 type request struct {
 	flags    uint16
 	serverID uint32
-	file     string        // empty means the first file
-	pos      uint64        // at least 4
-	executed *gtid.Set     // nil: by file and position
-	from     journal.Place // file and pos, resolved
+	file     string           // empty means the first file
+	pos      uint64           // at least 4
+	executed *gtid.Set        // nil: by file and position
+	from     journal.Position // file and pos, resolved
 }
 
 // ends reports whether the dump stops at the current end of the log. mysqlbinlog requests that by

@@ -116,7 +116,7 @@ func (s *scanner) next() (t Txn, found bool, err error) {
 }
 
 // Comparison describes the transactions of a binary log that were not chosen.
-type Judgement struct {
+type Comparison struct {
 	Head   int64     // size of the file header
 	From   int64     // start of the first unchosen transaction; 0 if there is none
 	To     int64     // end of the last one
@@ -140,8 +140,8 @@ type Known struct {
 // intermediate leader chose another value at the instance of the first, and a later leader
 // recovered the second. Neither was acknowledged to a client, and neither could see the other's
 // changes, because both were waiting in COMMIT.
-func Judge(r io.Reader, k Known) (Judgement, error) {
-	j := Judgement{Set: &gtid.Set{}}
+func Judge(r io.Reader, k Known) (Comparison, error) {
+	j := Comparison{Set: &gtid.Set{}}
 	head, err := Scan(r, func(t Txn) error {
 		if k.Log.Contains(t.GTID) {
 			j.Chosen++

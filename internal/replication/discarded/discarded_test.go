@@ -114,7 +114,7 @@ func TestFolderKeepsUnchosenTransactions(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "binlog.000007")
 	whole := file(10, 30)
 	write(t, name, whole)
-	took, err := f.Take(name, Life{Taken: noon, Epoch: 4, Acked: 1000})
+	took, err := f.Take(name, Origin{Taken: noon, Epoch: 4, Acked: 1000})
 	if err != nil || !took {
 		t.Fatal(took, err)
 	}
@@ -146,7 +146,7 @@ func TestTakeIgnoresBinlogWithoutTransactions(t *testing.T) {
 	f := Folder{Dir: filepath.Join(t.TempDir(), "discarded")}
 	name := filepath.Join(t.TempDir(), "binlog.000007")
 	write(t, name, file(0, 0))
-	if took, err := f.Take(name, Life{Taken: noon}); took || err != nil {
+	if took, err := f.Take(name, Origin{Taken: noon}); took || err != nil {
 		t.Error(took, err)
 	}
 	if _, err := os.Stat(f.Dir); err == nil {
@@ -159,7 +159,7 @@ func TestFolderIsBounded(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "binlog.000007")
 	write(t, name, file(2, 30))
 	for n := range MaxFolders + 3 {
-		if _, err := f.Take(name, Life{Taken: noon.Add(time.Duration(n))}); err != nil {
+		if _, err := f.Take(name, Origin{Taken: noon.Add(time.Duration(n))}); err != nil {
 			t.Fatal(err)
 		}
 		pending, err := f.Pending()
@@ -175,7 +175,7 @@ func TestFolderIsBounded(t *testing.T) {
 		t.Errorf("%d folders, the oldest is %s, %v", len(names), names[0], err)
 	}
 	for n := range maxPending + 2 {
-		if _, err := f.Take(name, Life{Taken: noon.Add(time.Duration(n))}); err != nil {
+		if _, err := f.Take(name, Origin{Taken: noon.Add(time.Duration(n))}); err != nil {
 			t.Fatal(err)
 		}
 	}

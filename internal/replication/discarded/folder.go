@@ -29,7 +29,7 @@ const (
 )
 
 // Origin identifies the server run that wrote a binary log.
-type Life struct {
+type Origin struct {
 	File  string    `json:"file"` // its name in the data directory
 	Taken time.Time `json:"taken"`
 	Epoch uint64    `json:"epoch"` // the latest epoch in which this node was the master; 0 if unknown
@@ -39,13 +39,13 @@ type Life struct {
 
 // Pending is a binary log that has not been checked yet.
 type Pending struct {
-	Life
+	Origin
 	path string
 }
 
 // Kept is the content of the evidence file that accompanies the preserved transactions.
 type Kept struct {
-	Life
+	Origin
 	Judged    time.Time `json:"judged"`
 	Through   uint64    `json:"through"` // the last log instance known at the time of the check
 	Count     uint64    `json:"count"`
@@ -67,7 +67,7 @@ var errFound = errors.New("found")
 
 // Take hard-links a binary log into the directory if it contains transactions, and reports whether
 // it did. The original may then be removed.
-func (f Folder) Take(file string, l Life) (bool, error) {
+func (f Folder) Take(file string, l Origin) (bool, error) {
 	r, err := os.Open(file)
 	if err != nil {
 		return false, fmt.Errorf("keep binary log: %w", err)
@@ -108,7 +108,7 @@ func (f Folder) Pending() ([]Pending, error) {
 		p := Pending{path: filepath.Join(f.Dir, strings.TrimSuffix(name, lifeExt))}
 		text, err := os.ReadFile(p.path + lifeExt)
 		if err == nil {
-			err = json.Unmarshal(text, &p.Life)
+			err = json.Unmarshal(text, &p.Origin)
 		}
 		if _, serr := os.Stat(p.path); err != nil || serr != nil {
 			_ = p.drop() // left by an interrupted Take
@@ -158,7 +158,7 @@ func (f Folder) Judge(p Pending, known Known, through uint64, now time.Time) (k 
 		return k, "", fmt.Errorf("check binary log %s: %w", p.File, err)
 	}
 	k = Kept{
-		Life: p.Life, Judged: now, Through: through, Count: j.Count, GTIDs: clip(j.Set.String()), Chosen: j.Chosen,
+		Origin: p.Origin, Judged: now, Through: through, Count: j.Count, GTIDs: clip(j.Set.String()), Chosen: j.Chosen,
 		InEngine: j.InEngine, BeforeAck: j.BeforeAck, Read: "mysqlbinlog --verbose --base64-output=decode-rows " + tailName,
 	}
 	if j.Count == 0 {
@@ -184,7 +184,7 @@ func (f Folder) Judge(p Pending, known Known, through uint64, now time.Time) (k 
 
 // writeTail writes the header of a binary log, followed by as many complete transactions from
 // j.From as the limit allows. It returns their size.
-func writeTail(r *os.File, path string, j Judgement) (int64, error) {
+func writeTail(r *os.File, path string, j Comparison) (int64, error) {
 	end := j.From
 	if _, err := r.Seek(0, io.SeekStart); err != nil {
 		return 0, err

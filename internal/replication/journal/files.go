@@ -61,11 +61,11 @@ func (f Files) Start() uint64 { return f.start }
 
 // Position returns the position of the next transaction, unless that starts a new file. For an
 // empty file it returns the start of the file.
-func (f Files) Place() Place {
+func (f Files) Position() Position {
 	if f.End == f.start {
-		return Place{f.Number, uint64(binlog.MagicSize)}
+		return Position{f.Number, uint64(binlog.MagicSize)}
 	}
-	return Place{f.Number, f.End}
+	return Position{f.Number, f.End}
 }
 
 // with returns the coordinates after appending a transaction of the given size and epoch. executed

@@ -26,7 +26,7 @@ func (r *recorder) File(f Files) error {
 	return nil
 }
 
-func (r *recorder) Transaction(t *entry.Txn, at Place) (bool, error) {
+func (r *recorder) Transaction(t *entry.Txn, at Position) (bool, error) {
 	r.lines = append(r.lines, fmt.Sprintf("%v at %d:%d", t.GTID, at.File, at.Pos))
 	r.size, r.sum = 0, 0
 	return true, nil
@@ -47,7 +47,7 @@ func (r *recorder) Committed(t *entry.Txn) error {
 }
 
 // readAll reads everything from a position on.
-func readAll(t *testing.T, j *Journal, from Place) []string {
+func readAll(t *testing.T, j *Journal, from Position) []string {
 	t.Helper()
 	r, err := j.ReadAt(from)
 	if err != nil {
@@ -121,7 +121,7 @@ func TestBinlogIsTheSameOnAllMembers(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	all := readAll(t, j, Place{1, 4})
+	all := readAll(t, j, Position{1, 4})
 	if n := len(j.Binlog().Files); n < 5 {
 		t.Fatalf("only %d files: the test shows little", n)
 	}
@@ -144,7 +144,7 @@ func TestBinlogIsTheSameOnAllMembers(t *testing.T) {
 		if err := j2.Advance(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if got := readAll(t, j2, Place{base.Files.Number, base.Files.End}); !slices.Equal(got, all[len(all)-len(got):]) {
+		if got := readAll(t, j2, Position{base.Files.Number, base.Files.End}); !slices.Equal(got, all[len(all)-len(got):]) {
 			t.Fatalf("from instance %d it reads\n%v\nnot\n%v", base.Next, got, all[len(all)-len(got):])
 		}
 		if got, want := j2.Binlog(), j.Binlog(); !got.Executed.Equal(want.Executed) || got.Files[len(got.Files)-1] != want.Files[len(want.Files)-1] {
@@ -162,7 +162,7 @@ func TestReaderFailsWhenLogIsTrimmed(t *testing.T) {
 	if err := j.Advance(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	r, err := j.ReadAt(Place{1, 4})
+	r, err := j.ReadAt(Position{1, 4})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -184,7 +184,7 @@ func TestFilesKeyStartsNewFile(t *testing.T) {
 	base := old.Newest()
 	base.Next, base.Executed, base.Epoch, base.Files = old.next, old.Executed(), old.Epoch(), Files{}
 	late := New(l, base, quiet())
-	if _, err := late.ReadAt(Place{1, 4}); err == nil {
+	if _, err := late.ReadAt(Position{1, 4}); err == nil {
 		t.Fatal("a member without files reads them")
 	}
 	c := entry.Change{Set: map[string]string{FilesKey: strconv.Itoa(1000)}}
@@ -201,8 +201,8 @@ func TestFilesKeyStartsNewFile(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	want := readAll(t, old, Place{1000, 4})
-	if got := readAll(t, late, Place{1000, newFile(1000, 0, base.Executed).End}); len(got) != 2 || !slices.Equal(got, want[len(want)-2:]) {
+	want := readAll(t, old, Position{1000, 4})
+	if got := readAll(t, late, Position{1000, newFile(1000, 0, base.Executed).End}); len(got) != 2 || !slices.Equal(got, want[len(want)-2:]) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }

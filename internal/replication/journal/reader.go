@@ -12,12 +12,12 @@ import (
 )
 
 // Position is a position in the cluster's binlog.
-type Place struct {
+type Position struct {
 	File uint64
 	Pos  uint64
 }
 
-func (p Place) after(o Place) bool { return p.File > o.File || p.File == o.File && p.Pos > o.Pos }
+func (p Position) after(o Position) bool { return p.File > o.File || p.File == o.File && p.Pos > o.Pos }
 
 // ErrNoFiles means that this member does not know the cluster's binlog coordinates yet.
 var ErrNoFiles = errors.New("this member does not know the positions of the cluster's binlog yet")
@@ -28,7 +28,7 @@ type Visitor interface {
 	File(f Files) error
 	// Transaction is called at the start of a transaction. Its events are read only if wanted is
 	// true.
-	Transaction(t *entry.Txn, at Place) (wanted bool, err error)
+	Transaction(t *entry.Txn, at Position) (wanted bool, err error)
 	// Events receives the next part of a wanted transaction's events, split at arbitrary offsets. b
 	// is valid only during the call, and must not be modified.
 	Events(b []byte) error
@@ -56,13 +56,13 @@ func newReader(j *Journal, c *checkpoint) *Reader {
 
 // ReadAt returns a reader that starts at p, or as close before it as possible. It returns a
 // *TrimmedError if p has been trimmed.
-func (j *Journal) ReadAt(p Place) (*Reader, error) {
-	return j.readFrom(func(c *checkpoint) bool { return !c.files.Place().after(p) })
+func (j *Journal) ReadAt(p Position) (*Reader, error) {
+	return j.readFrom(func(c *checkpoint) bool { return !c.files.Position().after(p) })
 }
 
 // ReadAfter returns a reader that starts at or shortly before the first transaction that is not in
 // the set.
-func (j *Journal) ReadBehind(set *gtid.Set) (*Reader, error) {
+func (j *Journal) ReadAfter(set *gtid.Set) (*Reader, error) {
 	r, err := j.readFrom(func(c *checkpoint) bool { return set.ContainsSet(c.executed) })
 	var trimmed *TrimmedError
 	if errors.As(err, &trimmed) {
@@ -184,7 +184,7 @@ func (r *Reader) transaction(t *entry.Txn, v Visitor, events []byte, chunks *Chu
 			return err
 		}
 	}
-	wanted, err := v.Transaction(t, Place{r.files.Number, r.files.End - t.Size})
+	wanted, err := v.Transaction(t, Position{r.files.Number, r.files.End - t.Size})
 	if wanted && err == nil {
 		err = r.events(t.GTID, v, events, chunks)
 	}

@@ -67,7 +67,9 @@ func TestResumeEqualsReplay(t *testing.T) {
 
 func requireCheckpointsOf(t *testing.T, whole, resumed *Journal) {
 	t.Helper()
-	text := func(c checkpoint) string { return fmt.Sprint(c.executed, c.fold.epoch, c.undecided, c.files.Place()) }
+	text := func(c checkpoint) string {
+		return fmt.Sprint(c.executed, c.fold.epoch, c.undecided, c.files.Position())
+	}
 	want := map[paxos.Instance]string{}
 	for _, c := range whole.index.list {
 		want[c.next] = text(c)

@@ -16,9 +16,9 @@ import (
 // emptiness records whether each transaction is empty.
 type emptiness struct{ empty []bool }
 
-func (*emptiness) File(Files) error                            { return nil }
-func (*emptiness) Transaction(*entry.Txn, Place) (bool, error) { return true, nil }
-func (*emptiness) Committed(*entry.Txn) error                  { return nil }
+func (*emptiness) File(Files) error                               { return nil }
+func (*emptiness) Transaction(*entry.Txn, Position) (bool, error) { return true, nil }
+func (*emptiness) Committed(*entry.Txn) error                     { return nil }
 
 func (e *emptiness) Events(b []byte) error {
 	e.empty = append(e.empty, queryevent.IsEmpty(b))
@@ -44,7 +44,7 @@ func TestVoidedTransactionsAreEmptiedOrReported(t *testing.T) {
 			t.Fatal(err)
 		}
 		if r == nil {
-			if r, err = j.ReadBehind(&gtid.Set{}); err != nil {
+			if r, err = j.ReadAfter(&gtid.Set{}); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -61,8 +61,8 @@ type SourceOptions struct {
 	CaughtUp func() (paxos.Instance, bool)
 	// Errant, if set, identifies the errant transactions that the replica is allowed to have.
 	Errant ErrantFunc
-	// MendCascades rewrites the events of a complete transaction, excluding its GTID event, so that
-	// replicas can apply them. It returns false if no change is needed. See rowevent.MendCascades.
+	// RewriteCascades rewrites the events of a complete transaction, excluding its GTID event, so that
+	// replicas can apply them. It returns false if no change is needed. See rowevent.RewriteCascades.
 	MendCascades func(events []byte) ([]byte, bool)
 	// OnRefuse, if set, is called when a replica is rejected permanently, with a *DivergenceError,
 	// a *TrimmedError or ErrSkipped. It must not block.

@@ -70,7 +70,7 @@ func Search(ctx context.Context, j *journal.Journal, q Query, f func(Found) erro
 // isTrimmed reports whether transactions precede the beginning of the log.
 func isTrimmed(j *journal.Journal) bool {
 	var trimmed *journal.TrimmedError
-	_, err := j.ReadBehind(&gtid.Set{})
+	_, err := j.ReadAfter(&gtid.Set{})
 	return errors.As(err, &trimmed)
 }
 
@@ -112,7 +112,7 @@ func withUnquoted(tables []string) []string {
 func (s *search) File(journal.Files) error { return nil }
 
 // Transaction implements journal.Visitor.
-func (s *search) Transaction(t *entry.Txn, _ journal.Place) (bool, error) {
+func (s *search) Transaction(t *entry.Txn, _ journal.Position) (bool, error) {
 	if !s.q.GTIDs.Empty() && !s.q.GTIDs.Contains(t.GTID) {
 		return false, nil
 	}

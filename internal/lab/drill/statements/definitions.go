@@ -4,7 +4,7 @@ import "fmt"
 
 // evaluated alters a table so that each server computes column values itself, using session
 // variables that the binary log does not record.
-func evaluated(d *Draw) {
+func evaluated(d *Generator) {
 	t := d.table(Evaluated)
 	for range 1 + d.intN(3) {
 		d.add("SET " + d.expressionSetting())
@@ -27,7 +27,7 @@ func evaluated(d *Draw) {
 
 // autoIncrementAdded adds an AUTO_INCREMENT key to a table without a key. Each server numbers the
 // rows in its own storage order.
-func autoIncrementAdded(d *Draw) {
+func autoIncrementAdded(d *Generator) {
 	t := d.name(Evaluated)
 	d.add("DROP TABLE IF EXISTS "+t, "CREATE TABLE "+t+" (a INT, b VARCHAR(60), day DATE, price DECIMAL(10,2), doc JSON)")
 	d.fill(t)
@@ -39,7 +39,7 @@ func autoIncrementAdded(d *Draw) {
 }
 
 // altered runs ALTER TABLE with a variety of operations and algorithms.
-func altered(d *Draw) {
+func altered(d *Generator) {
 	t := d.table("t")
 	for i := range 2 + d.intN(4) {
 		how := d.pick("", "", ", ALGORITHM=INSTANT", ", ALGORITHM=INPLACE", ", ALGORITHM=INPLACE, LOCK=NONE", ", ALGORITHM=COPY",
@@ -58,7 +58,7 @@ func altered(d *Draw) {
 }
 
 // unusualTables creates tables with less common column types, indexes and CREATE TABLE forms.
-func unusualTables(d *Draw) {
+func unusualTables(d *Generator) {
 	t := d.name("t")
 	d.addf("DROP TABLE IF EXISTS %s", t)
 	switch d.intN(5) {
@@ -92,7 +92,7 @@ func unusualTables(d *Draw) {
 }
 
 // partitions creates and alters partitioned tables.
-func partitions(d *Draw) {
+func partitions(d *Generator) {
 	t := d.name("t")
 	d.add("DROP TABLE IF EXISTS "+t,
 		"CREATE TABLE "+t+" (id INT, a INT, b VARCHAR(60), day DATE NOT NULL, price DECIMAL(10,2), doc JSON"+d.pick("", ", KEY (a)")+") "+d.pick(
@@ -116,7 +116,7 @@ func partitions(d *Draw) {
 
 // foreignKeys creates tables with foreign keys, including the child before the parent, as a dump
 // does.
-func foreignKeys(d *Draw) {
+func foreignKeys(d *Generator) {
 	parent, child := d.name("p"), d.name("k")
 	d.addf("SET foreign_key_checks = %d", d.intN(2))
 	d.add("DROP TABLE IF EXISTS "+child+", "+parent,
@@ -135,7 +135,7 @@ func foreignKeys(d *Draw) {
 
 // renamed renames tables within and across schemas, as online schema change tools and deployments
 // do.
-func renamed(d *Draw) {
+func renamed(d *Generator) {
 	t, s := d.table("t"), d.name("plain")
 	d.addf("CREATE TABLE _%s_new LIKE %s", t, t)
 	d.addf("INSERT INTO _%s_new SELECT * FROM %s", t, t)

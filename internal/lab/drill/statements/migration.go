@@ -34,7 +34,7 @@ func NewSourceSession(seed uint64, client, number int) Session {
 }
 
 // reservedWords uses identifiers, without quotes, that later releases reserve.
-func reservedWords(d *Draw) {
+func reservedWords(d *Generator) {
 	word := func() string {
 		return d.pick("rank", "groups", "system", "window", "row", "rows", "lead", "function", "empty", "of", "over", "cube", "manual",
 			"parallel", "qualify", "tablesample", "library", "external")
@@ -53,7 +53,7 @@ func reservedWords(d *Draw) {
 }
 
 // createSelect creates tables from queries, with and without rows.
-func createSelect(d *Draw) {
+func createSelect(d *Generator) {
 	from, t := d.table("t"), d.name("t")
 	d.addf("DROP TABLE IF EXISTS %s", t)
 	d.addf("CREATE TABLE %s%s %s", d.pick("", "IF NOT EXISTS "), t, d.pick("AS SELECT * FROM "+from, "(PRIMARY KEY (id)) SELECT id, doc FROM "+from,
@@ -62,7 +62,7 @@ func createSelect(d *Draw) {
 }
 
 // otherEngines writes to non-transactional tables, also inside transactions.
-func otherEngines(d *Draw) {
+func otherEngines(d *Generator) {
 	t := d.name(NonInnoDB)
 	d.addf("DROP TABLE IF EXISTS %s", t)
 	d.addf("CREATE TABLE %s (a INT NOT NULL, b VARCHAR(60) NOT NULL) %s", t,
@@ -77,14 +77,14 @@ func otherEngines(d *Draw) {
 
 // heartbeat imitates hosted services, which write to their own table in the mysql schema with
 // statement-based logging.
-func heartbeat(d *Draw) {
+func heartbeat(d *Generator) {
 	d.add("SET SESSION binlog_format = STATEMENT")
 	d.addf("INSERT INTO mysql.rds_heartbeat2 (id, value) VALUES (1, %d) ON DUPLICATE KEY UPDATE value = value + 1", d.intN(1000))
 	d.add("SET SESSION binlog_format = ROW")
 }
 
 // logins manages accounts in ways that MySQL 5.7 accepts, too.
-func logins(d *Draw) {
+func logins(d *Generator) {
 	name := d.name(Accounts + "app")
 	u := "'" + name + "'@'" + d.pick("%", "%", "127.%", "10.1.%") + "'"
 	d.add("DROP USER IF EXISTS "+u, "CREATE USER "+u+" IDENTIFIED "+d.pick("", "", "WITH mysql_native_password ")+"BY 'Secret-1'")
@@ -100,7 +100,7 @@ func logins(d *Draw) {
 }
 
 // defaults defines columns whose defaults do not survive SHOW CREATE TABLE or a change of release.
-func defaults(d *Draw) {
+func defaults(d *Generator) {
 	t := d.name("t")
 	columns := []string{
 		"raw BINARY(3) DEFAULT x'ff00fe'", "bytes VARBINARY(9) DEFAULT x'80275c'", "mood VARCHAR(9) CHARACTER SET utf8mb4 DEFAULT '👍é'",
@@ -117,7 +117,7 @@ func defaults(d *Draw) {
 }
 
 // schedules creates scheduled events in every state.
-func schedules(d *Draw) {
+func schedules(d *Generator) {
 	e := d.name("e")
 	d.add("DROP EVENT IF EXISTS "+e, "CREATE EVENT "+e+" ON SCHEDULE "+d.pick("EVERY 1 HOUR STARTS '2036-01-01'",
 		"AT '2036-01-02 03:04:05'", "EVERY '1:30' HOUR_MINUTE STARTS '2036-01-01' ENDS '2037-01-01'")+

@@ -1,7 +1,7 @@
 package statements
 
 // storedObjects creates, alters and drops views, routines and triggers.
-func storedObjects(d *Draw) {
+func storedObjects(d *Generator) {
 	t := d.table("t")
 	v, p, f, g := d.name("v"), d.name("p"), d.name("f"), d.name("g")
 	security := d.pick("", "SQL SECURITY INVOKER ")
@@ -27,7 +27,7 @@ func storedObjects(d *Draw) {
 }
 
 // events creates, alters and disables scheduled events; some of them write.
-func events(d *Draw) {
+func events(d *Generator) {
 	e := d.name("e")
 	d.add("DROP EVENT IF EXISTS "+e, "CREATE EVENT "+e+" ON SCHEDULE "+d.pick("EVERY 1 SECOND",
 		"EVERY 2 SECOND STARTS NOW() + INTERVAL 1 SECOND", "AT NOW() + INTERVAL 1 SECOND", "EVERY 1 DAY")+
@@ -53,7 +53,7 @@ var words = []word{
 
 // nonASCIINames creates, alters and drops objects with non-ASCII names, switching the client
 // character set in between.
-func nonASCIINames(d *Draw) {
+func nonASCIINames(d *Generator) {
 	w := words[d.intN(len(words))]
 	legacy := func() string { d.add("SET NAMES " + w.set); return w.bytes }
 	modern := func() string { d.add("SET NAMES utf8mb4"); return w.utf8 }
@@ -96,7 +96,7 @@ func objectDDL(verb string, which int, n string) string {
 }
 
 // accounts creates users and roles, and grants and revokes privileges.
-func accounts(d *Draw) {
+func accounts(d *Generator) {
 	u, r := "'"+d.name(Accounts)+"'@'%'", "'"+d.name(Accounts+"role")+"'"
 	d.add("DROP USER IF EXISTS "+u, "DROP ROLE IF EXISTS "+r,
 		"CREATE USER "+u+" IDENTIFIED BY 'Secret-1'"+d.pick("", " REQUIRE SSL", " PASSWORD EXPIRE NEVER", " COMMENT 'x'",

@@ -24,7 +24,7 @@ var flushes = []string{
 }
 
 // administration runs typical DBA statements on any port. Locks are held only briefly.
-func administration(d *Draw) {
+func administration(d *Generator) {
 	t := d.pick("plain.shared", "plain.keyless", "plain.beats", "plain.nowhere", "letters.here")
 	d.addSome(1+d.intN(5), maintenance(t)...)
 	d.add("UNLOCK TABLES")
@@ -33,7 +33,7 @@ func administration(d *Draw) {
 }
 
 // rows writes into the tables that all clients share.
-func rows(d *Draw) {
+func rows(d *Generator) {
 	t := "plain." + d.pick("shared", "keyless")
 	for range 2 + d.intN(6) {
 		a := d.intN(50)
@@ -51,7 +51,7 @@ func rows(d *Draw) {
 }
 
 // transactions begins and ends transactions in every possible way.
-func transactions(d *Draw) {
+func transactions(d *Generator) {
 	d.add(d.pick("START TRANSACTION", "BEGIN", "SET autocommit = 0", "START TRANSACTION WITH CONSISTENT SNAPSHOT",
 		"START TRANSACTION READ ONLY", "SET TRANSACTION READ ONLY"))
 	rows(d)
@@ -68,7 +68,7 @@ func transactions(d *Draw) {
 }
 
 // xa prepares an XA transaction, and commits it, rolls it back or leaves it prepared.
-func xa(d *Draw) {
+func xa(d *Generator) {
 	x := "'" + d.name(Prepared) + "'" + d.pick("", ",'b'", ",'b',7")
 	d.add("XA START " + x)
 	rows(d)
@@ -76,7 +76,7 @@ func xa(d *Draw) {
 }
 
 // locks acquires and releases named locks and table locks.
-func locks(d *Draw) {
+func locks(d *Generator) {
 	l := d.pick("job", "deploy")
 	d.add("SELECT GET_LOCK('"+l+"', 1)", "LOCK TABLES plain.shared "+d.pick("WRITE", "READ", "READ LOCAL")+", plain.keyless "+d.pick("WRITE", "READ"),
 		"INSERT INTO plain.shared (a) VALUES (1)")
@@ -87,7 +87,7 @@ func locks(d *Draw) {
 }
 
 // temporary creates temporary tables, some of which shadow permanent ones.
-func temporary(d *Draw) {
+func temporary(d *Generator) {
 	t := d.pick("plain.mine", "plain.shared", "plain.nowhere")
 	d.add("CREATE TEMPORARY TABLE "+t+" "+d.pick("(id INT PRIMARY KEY, a INT, b TEXT)", "(a INT, b INT) ENGINE=MEMORY",
 		"LIKE plain.keyless", "AS SELECT * FROM plain.keyless LIMIT 5", "(a INT, b INT) ENGINE=MyISAM"),
@@ -101,7 +101,7 @@ func temporary(d *Draw) {
 
 // prepared uses prepared statements, both in the binary protocol and in SQL, and multi-statement
 // queries.
-func prepared(d *Draw) {
+func prepared(d *Generator) {
 	t := "plain." + d.pick("shared", "keyless")
 	for range 1 + d.intN(3) {
 		d.steps = append(d.steps,
@@ -124,7 +124,7 @@ func prepared(d *Draw) {
 }
 
 // writes attempts writes on a follower, which rejects most of them.
-func writes(d *Draw) {
+func writes(d *Generator) {
 	d.addSome(2+d.intN(4), "CREATE TABLE plain.nowhere (a INT)", "INSERT INTO plain.shared (a) VALUES (1)",
 		"DROP TABLE IF EXISTS plain.nowhere", "CREATE DATABASE IF NOT EXISTS plain",
 		"DROP EVENT IF EXISTS plain.nowhere", "CREATE USER IF NOT EXISTS plainro", "SET PASSWORD FOR plainro = 'x'",

@@ -4,14 +4,14 @@ import "fmt"
 
 // settings sets one to three session variables, as drivers, frameworks and dumps do. They remain in
 // effect for the following scenes.
-func (d *Draw) settings() {
+func (d *Generator) settings() {
 	for range 1 + d.intN(3) {
 		d.add("SET " + d.setting())
 	}
 }
 
 // setting returns a random assignment of a session variable.
-func (d *Draw) setting() string {
+func (d *Generator) setting() string {
 	switch d.intN(8) {
 	case 0, 1:
 		return d.expressionSetting()
@@ -38,18 +38,18 @@ func (d *Draw) setting() string {
 
 // expressionSetting returns an assignment of a session variable that affects the values of
 // expressions.
-func (d *Draw) expressionSetting() string {
+func (d *Generator) expressionSetting() string {
 	return d.pick(
 		fmt.Sprintf("default_week_format = %d", d.intN(8)), fmt.Sprintf("div_precision_increment = %d", d.intN(31)),
 		"lc_time_names = '"+d.pick("de_DE", "zh_CN", "fr_FR", "en_US")+"'", "block_encryption_mode = '"+d.pick("aes-256-ecb", "aes-128-ecb")+"'",
 		"time_zone = "+d.zone())
 }
 
-func (d *Draw) zone() string {
+func (d *Generator) zone() string {
 	return d.pick("'+05:30'", "'-11:00'", "'Europe/Berlin'", "'Asia/Shanghai'", "SYSTEM", "DEFAULT", "'+14:00'")
 }
 
-func (d *Draw) sqlMode() string {
+func (d *Generator) sqlMode() string {
 	if d.oneIn(4) {
 		return ""
 	}

@@ -64,7 +64,7 @@ type Session struct {
 }
 
 // Generator accumulates the random statements of one session.
-type Draw struct {
+type Generator struct {
 	rng       *rand.Rand
 	client    int
 	number    int // session number
@@ -75,7 +75,7 @@ type Draw struct {
 // scene is a scenario: a generator of related statements.
 type scene struct {
 	name     string
-	generate func(d *Draw)
+	generate func(d *Generator)
 }
 
 // NewSession generates the statements of a client's session on a read-write or a read-only port.
@@ -88,7 +88,7 @@ func NewSession(seed uint64, client, number int, readOnly bool) Session {
 }
 
 func newSession(seed uint64, client, number int, scenes []scene, readOnly bool) Session {
-	d := &Draw{rng: rand.New(rand.NewPCG(seed, uint64(client)<<32|uint64(number))), client: client, number: number}
+	d := &Generator{rng: rand.New(rand.NewPCG(seed, uint64(client)<<32|uint64(number))), client: client, number: number}
 	var s Session
 	d.add("SET lock_wait_timeout = 3, innodb_lock_wait_timeout = 2") // the default of one year is longer than a drill
 	for range 1 + d.intN(4) {
@@ -112,7 +112,7 @@ func newSession(seed uint64, client, number int, scenes []scene, readOnly bool) 
 }
 
 // commented decorates a statement as frameworks, tools and dumps do, mostly with comments.
-func (d *Draw) commented(text string) string {
+func (d *Generator) commented(text string) string {
 	switch d.intN(5) {
 	case 0:
 		return "/* ApplicationName=DBeaver */ " + text
@@ -129,39 +129,39 @@ func (d *Draw) commented(text string) string {
 
 // resetAndWrite ends a scene on a read-write port. It resets the session's transaction state and
 // commits a write, which must be possible after any scene.
-func (d *Draw) resetAndWrite(after string) {
+func (d *Generator) resetAndWrite(after string) {
 	d.add("ROLLBACK", "UNLOCK TABLES", "SET autocommit = 1", "SET SESSION TRANSACTION READ WRITE")
 	d.steps = append(d.steps, Step{Text: fmt.Sprintf("INSERT INTO %s.beats (client, said) VALUES (%d, '%s')", Schema, d.client, after), Commits: true})
 }
 
 // add appends statements.
-func (d *Draw) add(statements ...string) {
+func (d *Generator) add(statements ...string) {
 	for _, q := range statements {
 		d.steps = append(d.steps, Step{Text: q})
 	}
 }
 
 // addf appends a formatted statement.
-func (d *Draw) addf(format string, values ...any) { d.add(fmt.Sprintf(format, values...)) }
+func (d *Generator) addf(format string, values ...any) { d.add(fmt.Sprintf(format, values...)) }
 
 // addSome appends n of the statements in random order.
-func (d *Draw) addSome(n int, statements ...string) {
+func (d *Generator) addSome(n int, statements ...string) {
 	for _, i := range d.rng.Perm(len(statements))[:min(n, len(statements))] {
 		d.add(statements[i])
 	}
 }
 
 // intN returns a random number in [0, n).
-func (d *Draw) intN(n int) int { return d.rng.IntN(n) }
+func (d *Generator) intN(n int) int { return d.rng.IntN(n) }
 
 // oneIn returns true with probability 1/n.
-func (d *Draw) oneIn(n int) bool { return d.rng.IntN(n) == 0 }
+func (d *Generator) oneIn(n int) bool { return d.rng.IntN(n) == 0 }
 
 // pick returns one of the words at random.
-func (d *Draw) pick(words ...string) string { return words[d.rng.IntN(len(words))] }
+func (d *Generator) pick(words ...string) string { return words[d.rng.IntN(len(words))] }
 
 // list joins one or more of the words in random order.
-func (d *Draw) list(separator string, words ...string) string {
+func (d *Generator) list(separator string, words ...string) string {
 	var out []string
 	for _, i := range d.rng.Perm(len(words))[:1+d.intN(len(words))] {
 		out = append(out, words[i])
@@ -175,13 +175,13 @@ const nameReusePeriod = 5
 
 // name returns a new name for this client, such as t2_1_4. It recurs only after nameReusePeriod
 // sessions.
-func (d *Draw) name(prefix string) string {
+func (d *Generator) name(prefix string) string {
 	d.nameCount++
 	return fmt.Sprintf("%s%d_%d_%d", prefix, d.client, d.number%nameReusePeriod, d.nameCount)
 }
 
 // table creates a table with some rows and returns its name.
-func (d *Draw) table(prefix string) string {
+func (d *Generator) table(prefix string) string {
 	t := d.name(prefix)
 	d.add("DROP TABLE IF EXISTS "+t, "CREATE TABLE "+t+" ("+columns+", "+d.pick("PRIMARY KEY (id)", "KEY (id)",
 		"PRIMARY KEY (id), KEY (a)", "UNIQUE (id, day), PRIMARY KEY (id)")+")")
@@ -193,14 +193,14 @@ func (d *Draw) table(prefix string) string {
 const octal = "(SELECT 0 AS d UNION ALL SELECT 1 UNION ALL SELECT 2 UNION ALL SELECT 3 UNION ALL SELECT 4 UNION ALL SELECT 5 UNION ALL SELECT 6 UNION ALL SELECT 7)"
 
 // fill inserts rows.
-func (d *Draw) fill(table string) {
+func (d *Generator) fill(table string) {
 	n := 3 + d.intN(60)
 	d.addf("INSERT INTO %s (a, b, day, price, doc) SELECT i, CONCAT('row ', i), '2026-01-01' + INTERVAL i * %d DAY, i / 7, JSON_OBJECT('n', i, 'tags', JSON_ARRAY(i, i + 1)) "+
 		"FROM (SELECT x.d * 8 + y.d + 1 AS i FROM %s x, %s y) n WHERE i <= %d ORDER BY i", table, 1+d.intN(9), octal, octal, n)
 }
 
 // drop drops a table half of the time, and otherwise leaves it for a later session.
-func (d *Draw) drop(table string) {
+func (d *Generator) drop(table string) {
 	if d.oneIn(2) {
 		d.add("DROP TABLE " + table)
 	}
