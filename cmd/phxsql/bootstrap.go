@@ -99,7 +99,7 @@ func (o origin) Fill(ctx context.Context, cfg config.Config) error {
 	res, err := restore.Run(ctx, restore.Options{
 		Store: store, Cluster: b.RestoreCluster, Moment: archive.Moment{At: at}, Keys: keys,
 		Config: cfg, Group: paxos.Group(dataGroup), Install: in, Logger: o.log,
-		Tell: func(p restore.Progress) { o.log.Info("restoring", telemetry.KeyState, restoreLine(p)) },
+		OnProgress: func(p restore.Progress) { o.log.Info("restoring", telemetry.KeyState, restoreLine(p)) },
 	})
 	if err != nil {
 		return fmt.Errorf("restore bootstrap.restore_from: %w", err)

@@ -109,7 +109,7 @@ func runDemo(ctx context.Context, o demoOptions, io stdio) error {
 	}
 	opts := demo.Options{
 		Layout: l, Program: program, Load: o.load,
-		Say: func(format string, args ...any) {
+		Logf: func(format string, args ...any) {
 			fmt.Fprintf(io.out, time.Now().Format("15:04:05 ")+format+"\n", args...)
 		},
 		Ready: func(st api.Status, link string) { printDemoIntro(io.out, o, l, st, link) },
@@ -119,7 +119,7 @@ func runDemo(ctx context.Context, o demoOptions, io stdio) error {
 			"--nodes", fmt.Sprint(l.Nodes), "--base-port", fmt.Sprint(l.BasePort), fmt.Sprint("--load=", o.load)})
 	}
 	if o.runner {
-		opts.Ready = func(api.Status, string) { opts.Say("the cluster is ready") }
+		opts.Ready = func(api.Status, string) { opts.Logf("the cluster is ready") }
 	}
 	return demo.Run(ctx, opts)
 }

@@ -150,7 +150,7 @@ func runSoak(ctx context.Context, o drillOptions, chunk int, io stdio) error {
 		return err
 	}
 	soak := drill.Soak{
-		Dir: o.dir, Faults: o.faults, Chunk: chunk, For: o.duration, Say: first.Cluster.Say,
+		Dir: o.dir, Faults: o.faults, Chunk: chunk, For: o.duration, Logf: first.Cluster.Logf,
 		Plan: func(seed uint64, faults int) (drill.Plan, error) {
 			one := o
 			one.seed, one.faults, one.duration = seed, faults, 0
@@ -301,7 +301,7 @@ func (o *drillOptions) plan(io stdio) (drill.Plan, error) {
 	if err != nil {
 		return p, fmt.Errorf("find this program: %w", err)
 	}
-	options := drill.Options{Program: program, Nodes: o.nodes, Namespaces: !o.loopback, Say: func(format string, args ...any) {
+	options := drill.Options{Program: program, Nodes: o.nodes, Namespaces: !o.loopback, Logf: func(format string, args ...any) {
 		fmt.Fprintf(io.out, time.Now().Format("15:04:05 ")+format+"\n", args...)
 	}}
 	kinds, err := drill.FindKinds(o.kinds, options)

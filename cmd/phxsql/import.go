@@ -275,7 +275,7 @@ func (o *importOptions) copy(ctx context.Context, io stdio, src *importer.Source
 	var err error
 	done.Result, err = importer.Copy(ctx, src, to, importer.Options{
 		Workers: o.workers, Verify: o.verify, LeaveOut: slices.Contains(o.accept, importer.AcceptLeftOut),
-		Tell: showImportProgress(io.err, began), Say: func(s string) { fmt.Fprintln(io.err, singleLine(s)) },
+		OnProgress: showImportProgress(io.err, began), OnMessage: func(s string) { fmt.Fprintln(io.err, singleLine(s)) },
 	})
 	if err != nil {
 		return err

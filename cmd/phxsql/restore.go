@@ -129,7 +129,7 @@ func (o *restoreOptions) run(ctx context.Context, io stdio) (err error) {
 	options := restore.Options{
 		Store: store, Cluster: o.cluster, Moment: m, AllowInexact: o.inexact, Keys: keys,
 		Config: cfg, Group: paxos.Group(dataGroup), Install: in, Upgrade: o.series != "",
-		Backup: o.backup, AtBackup: o.backup != "", Tell: showRestore(io.err), Logger: log,
+		Backup: o.backup, AtBackup: o.backup != "", OnProgress: showRestore(io.err), Logger: log,
 	}
 	if loader != nil {
 		return o.restorePartial(ctx, io, options, loader)

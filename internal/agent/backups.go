@@ -36,7 +36,7 @@ func buildBackups(a *Agent) {
 		UsedByOthers: a.backups.usedByOthers, Repaired: a.backups.repaired,
 		Settle: a.db.alters.Settle, Pace: a.rebuild.BeginBackup, Logger: a.component("backup"),
 		Trials: backup.Trials{
-			Config: a.settings.Now, Install: a.install, Record: a.auditor.Record, Tell: a.events.Record, Group: dataGroup, Serve: serveTrial,
+			Config: a.settings.Now, Install: a.install, Record: a.auditor.Record, Publish: a.events.Record, Group: dataGroup, Serve: serveTrial,
 			Follows: func() bool { return a.backups.state() == api.StateFollower },
 		},
 	})

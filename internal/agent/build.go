@@ -167,7 +167,7 @@ func (a *Agent) buildLog() error {
 	}
 	a.roster = membership.NewRoster(membership.RosterOptions{
 		Self: a.cfg.Node.ID, Binding: binding, Log: a.wal.Identity(), Group: a.group,
-		Transport: a.transport, Wish: a.pendingJoin, Refused: a.host.Refused, Logger: a.log,
+		Transport: a.transport, PendingJoin: a.pendingJoin, Refused: a.host.Refused, Logger: a.log,
 	})
 	a.peers = peers.New(peers.Options{
 		Self: a.cfg.Node.ID, Boot: a.boot, Transport: a.transport, Group: a.group, Known: a.roster.Known, Cluster: a.roster.Cluster,
@@ -212,7 +212,7 @@ func (a *Agent) buildPorts() error {
 	a.failback = upstream.NewFailback(a.journal.Journal, a.peers, a.settings.Change)
 	po.NativeHash = a.failback.NativeHash
 	a.readers = newBinlogReaders(a)
-	po.Aside = proxy.Interceptors{a.readers, sessions.Killer(a.peers)}
+	po.Interceptor = proxy.Interceptors{a.readers, sessions.Killer(a.peers)}
 	a.frontend.configureProxy(&po)
 	po.Fresh, po.SettleGTIDs = freshness.New(a.group, a.journal, a.db).Wait, a.db.Batches.Settle
 	po.Outcomes = outcome.New(a.journal.Journal, a.group, a.db.Tables, a.db.AwaitExecuted)
@@ -267,14 +267,14 @@ func (a *Agent) buildMembers() {
 	}}).register()
 	a.members = membership.New(membership.Options{
 		Self: a.cfg.Node.ID, Name: a.cfg.DisplayName(), Peer: a.advertised.Peer, Engine: a.install.Version.Release(), Credentials: a.creds,
-		Group: a.group, Transport: a.transport, Roster: a.roster, Keys: a.keys, Wish: a.pendingJoin, Peers: a.peers,
+		Group: a.group, Transport: a.transport, Roster: a.roster, Keys: a.keys, PendingJoin: a.pendingJoin, Peers: a.peers,
 		Node: localNode{a}, Members: remoteNodes{a},
 		Settings: a.journal.Settings, Change: a.settings.Change, Stopped: a.loop.Done(), Logger: a.log,
 		AdmitEngine: admitEngine(a), Moving: func(ctx context.Context, from, to string) error { return a.bootstrap.ReplaceHost(ctx, from, to) },
 	})
 	a.bootstrap = bootstrap.NewManager(bootstrap.Options{
 		Config: &a.cfg, Peer: a.advertised.Peer, Boot: a.boot, Log: a.wal.Identity(), Credentials: a.creds, Group: a.group, Leading: localNode{a}.leading,
-		Roster: a.roster, Wish: a.pendingJoin, Members: a.members, Node: localNode{a}, Peers: a.peers,
+		Roster: a.roster, PendingJoin: a.pendingJoin, Members: a.members, Node: localNode{a}, Peers: a.peers,
 		Settings: a.journal.Settings, Change: a.settings.Change, Password: a.opt.Password, Reload: a.opt.Reload, Paused: a.fork.Pending, Logger: a.log,
 	})
 	a.tokens = membership.NewTokens(membership.TokenOptions{

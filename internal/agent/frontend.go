@@ -73,7 +73,7 @@ func (d *frontend) attach(db *mysqld.Server, p *peers.Peers, t *transport.Transp
 // configureProxy sets the proxy options that the frontend provides.
 func (d *frontend) configureProxy(o *proxy.Options) {
 	o.TLS, o.NeedsTLS, o.Passwords, o.Member = d.security(), d.needsTLS, d.passwords, d.mayBeMember
-	o.Visits = d.connLog.enqueue
+	o.OnConnection = d.connLog.enqueue
 	o.Peer = d.peer
 	o.Inspector, o.Trackers = d.db.Sessions, trackerSettings(d.options)
 	o.Trusted, _ = d.cfg.Proxy.Trusted() // validated when the configuration was loaded

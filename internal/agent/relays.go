@@ -137,7 +137,7 @@ func (a *Agent) buildRelays(ctx context.Context) error {
 	a.source = relay.NewSource(a.group, a.journal.Journal, relay.SourceOptions{
 		User: sourceUser, Password: password,
 		ServerID: sourceServerID, ServerUUID: deriveUUID(a.secret, "log"), ServerVersion: a.install.Version.Release(),
-		Workers: a.db.Parallelism(), MendCascades: rowevent.RewriteCascades, Alters: a.db.alters, SpatialIndexes: a.db.Spatial,
+		Workers: a.db.Parallelism(), RewriteCascades: rowevent.RewriteCascades, Alters: a.db.alters, SpatialIndexes: a.db.Spatial,
 		Batches: a.db.Batches, BatchedApply: func() bool { return a.settings.Now().Replication.BatchedApply },
 		Variables: a.db.Variables, VariableColumns: a.db.Replica.VariableColumns,
 		OmitSkipped: func() bool { s := a.loop.Last(); return s != nil && s.View.Restore.Accepted },

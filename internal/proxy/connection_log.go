@@ -55,7 +55,7 @@ func reportEvent(s *session, k ConnectionEventKind, f wire.Error) {
 		s.port.stats.denied.Add(1)
 	case SessionEnded:
 	}
-	listen := s.port.proxy.opt.Visits
+	listen := s.port.proxy.opt.OnConnection
 	if listen == nil {
 		return
 	}

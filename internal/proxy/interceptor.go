@@ -61,7 +61,7 @@ func argumentPrefix(argument []byte) []byte { return argument[:min(len(argument)
 
 // exchange returns an Exchange if the local Interceptor handles the command, and nil otherwise.
 func (d *dispatcher) exchange(payload []byte) *Exchange {
-	s, interceptor := d.s, d.s.port.proxy.opt.Aside
+	s, interceptor := d.s, d.s.port.proxy.opt.Interceptor
 	if interceptor == nil || s.target.Kind != RouteLocal || len(payload) == 0 || len(payload) == wire.MaxPayload {
 		return nil
 	}
@@ -85,7 +85,7 @@ func (x *Exchange) run() error {
 	s.mu.Unlock()
 	ctx, cancel := s.context(math.MaxInt64)
 	defer cancel()
-	err := s.port.proxy.opt.Aside.Answer(ctx, x)
+	err := s.port.proxy.opt.Interceptor.Answer(ctx, x)
 	s.mu.Lock()
 	if err != nil || d.streaming {
 		s.port.proxy.log.Debug("command handled by the proxy ended the session", "port", s.port.name, "err", err)

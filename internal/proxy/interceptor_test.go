@@ -39,7 +39,7 @@ func (h helpInterceptor) Answer(ctx context.Context, x *Exchange) error {
 // The server does not see an intercepted command, only the queries that the interceptor runs. The
 // client receives all responses in order.
 func TestInterceptorRespondsInPlaceOfServer(t *testing.T) {
-	n, f := fakeMaster(t, func(o *Options) { o.Aside = helpInterceptor{} })
+	n, f := fakeMaster(t, func(o *Options) { o.Interceptor = helpInterceptor{} })
 	client, server := f.logIn(t, n.rw)
 	// The commands are pipelined. The server responds to the first and the last.
 	write(t, client, concat(command(wire.ComQuery, "SELECT 1"), command(wire.ComQuery, "HELP ME"), command(wire.ComQuery, "HELP"),
@@ -74,7 +74,7 @@ func TestInterceptorRespondsInPlaceOfServer(t *testing.T) {
 // A stream ends when its client disconnects, and a drain does not wait for it.
 func TestStreamEndsWithClientAndDrain(t *testing.T) {
 	h := helpInterceptor{streams: make(chan error, 1)}
-	n, f := fakeMaster(t, func(o *Options) { o.Aside = h })
+	n, f := fakeMaster(t, func(o *Options) { o.Interceptor = h })
 	for _, end := range []string{"client", "drain"} {
 		client, _ := f.logIn(t, n.rw)
 		write(t, client, command(wire.ComQuery, "HELP STREAM"))

@@ -41,7 +41,7 @@ func startNodes(t *testing.T, changes ...func(*Options)) *nodes {
 			change(&opt)
 		}
 		opt.Node, opt.ProofsOf = uint64(len(n.all)+1), func(uint64) [][]byte { return [][]byte{hopSecret} }
-		opt.Aside = &Killer{Others: func(_ context.Context, number uint32) (known []Client) {
+		opt.Interceptor = &Killer{Others: func(_ context.Context, number uint32) (known []Client) {
 			for _, other := range n.all {
 				if other.opt.Node != opt.Node {
 					known = append(known, other.Known(number)...)

@@ -69,11 +69,11 @@ type Options struct {
 	NativeHash func(user string) []byte
 	// Passwords caches the passwords that clients have logged in with. If nil, none are cached.
 	Passwords *authcache.Cache
-	// Visits, if set, is called for each login, failed login and end of a session. It must not
+	// OnConnection, if set, is called for each login, failed login and end of a session. It must not
 	// block or call the proxy.
-	Visits func(ConnectionEvent)
-	// Aside, if set, responds to some commands in place of the local server.
-	Aside Interceptor
+	OnConnection func(ConnectionEvent)
+	// Interceptor, if set, responds to some commands in place of the local server.
+	Interceptor Interceptor
 	// ProofFor returns the key with which this node authenticates forwarded connections to the
 	// member at a Route's address. ProofsOf returns the keys with which a member may authenticate
 	// them to this node. The keys must not be used for anything else. Without them, no member

@@ -11,10 +11,10 @@ import (
 	"github.com/phxsql/phxsql/internal/lab/drill"
 )
 
-// TestLocksHoldUpNothing checks that client locks block neither a failover nor a switchover. For
+// TestClientLocksDoNotBlockFailover checks that client locks block neither a failover nor a switchover. For
 // the failover, clients of the read-only ports hold locks that block replication on every follower,
 // and the master is killed. A reader's lock must not prevent the promotion of a new master.
-func TestLocksHoldUpNothing(t *testing.T) {
+func TestClientLocksDoNotBlockFailover(t *testing.T) {
 	t.Parallel()
 	s := share(t, drill.Options{})
 	s.run("of readers, a failover", readersAndFailover)

@@ -28,7 +28,7 @@ func start(t testing.TB, opt drill.Options) *drill.Cluster {
 			t.Skip(err)
 		}
 	}
-	opt.Dir, opt.Program, opt.Say, opt.Nodes = tempDirKeptOnFailure(t), cmp.Or(opt.Program, program), t.Logf, cmp.Or(opt.Nodes, 3)
+	opt.Dir, opt.Program, opt.Logf, opt.Nodes = tempDirKeptOnFailure(t), cmp.Or(opt.Program, program), t.Logf, cmp.Or(opt.Nodes, 3)
 	opt.BufferPool = cmp.Or(opt.BufferPool, size(drill.SmallBufferPool, ""))
 	c, err := drill.New(opt)
 	if err != nil {

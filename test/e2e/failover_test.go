@@ -57,7 +57,7 @@ func TestNothingAcknowledgedIsLost(t *testing.T) {
 	})
 }
 
-func TestAnIsolatedMasterServesNobodyAndLosesNothing(t *testing.T) {
+func TestPartitionedMasterStopsServing(t *testing.T) {
 	t.Parallel()
 	c := start(t, drill.Options{Namespaces: true})
 	injectUnderLoad(t, c, drill.IsolateMaster, 2)

@@ -92,10 +92,10 @@ func members(c *drill.Cluster) (string, error) {
 	return strings.Join(list, ", "), err
 }
 
-// TestTheLifeOfACluster changes the membership under load. The cluster grows from one node to
+// TestMembershipChangesUnderLoad changes the membership under load. The cluster grows from one node to
 // three, replaces a member whose machine has died, and removes the current master, whose
 // connections are then rejected.
-func TestTheLifeOfACluster(t *testing.T) {
+func TestMembershipChangesUnderLoad(t *testing.T) {
 	t.Parallel()
 	c := start(t, drill.Options{Nodes: 1, Extra: smallLog})
 	w := load(t, c)
@@ -306,9 +306,9 @@ func joinTokens(t *testing.T, c *drill.Cluster) {
 	}
 }
 
-// TestTwoWithDataAndAWitness checks that two data nodes and a witness survive the loss of each node
+// TestTwoDataNodesAndWitness checks that two data nodes and a witness survive the loss of each node
 // in turn: the master, the witness, and the other data node, which is the master by then.
-func TestTwoWithDataAndAWitness(t *testing.T) {
+func TestTwoDataNodesAndWitness(t *testing.T) {
 	t.Parallel()
 	c := start(t, drill.Options{Nodes: 2})
 	w := load(t, c)

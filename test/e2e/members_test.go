@@ -64,10 +64,10 @@ next:
 	return nil
 }
 
-// TestAMemberThatTheLogCannotBringBackIsRebuilt keeps a member down until the log entries that it
+// TestMemberBehindPurgedLogIsRebuilt keeps a member down until the log entries that it
 // needs are purged; it must then clone another member. TestInterruptedCloneRestarts covers data
 // loss and kills during the clone.
-func TestAMemberThatTheLogCannotBringBackIsRebuilt(t *testing.T) {
+func TestMemberBehindPurgedLogIsRebuilt(t *testing.T) {
 	t.Parallel()
 	c := start(t, drill.Options{Extra: longLease + smallLog})
 	ctx := timeout(t, 4*time.Minute)

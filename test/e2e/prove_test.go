@@ -15,11 +15,11 @@ import (
 	"github.com/phxsql/phxsql/internal/lab/drill"
 )
 
-// TestACopyOfADamagedMemberIsRepaired changes a row on a follower, bypassing its agent, and lets
+// TestCloneOfCorruptMemberIsRepaired changes a row on a follower, bypassing its agent, and lets
 // another node clone that follower. The clone is compared with the master before it serves reads,
 // and the row is repaired from the master. The consistency check that follows immediately repairs
 // the donor too.
-func TestACopyOfADamagedMemberIsRepaired(t *testing.T) {
+func TestCloneOfCorruptMemberIsRepaired(t *testing.T) {
 	t.Parallel()
 	c := start(t, drill.Options{Extra: smallLog})
 	ctx := timeout(t, 4*time.Minute)

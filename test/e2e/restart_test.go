@@ -8,11 +8,11 @@ import (
 	"github.com/phxsql/phxsql/internal/lab/drill"
 )
 
-// TestAForgottenStatementIsNotRepeated kills a master that has executed statements which changed
+// TestNoOpStatementsAreNotReapplied kills a master that has executed statements which changed
 // nothing. Its storage engine has no record of them, so it requests them again after the restart.
 // They must not be executed again: a DROP TABLE IF EXISTS that originally dropped nothing would
 // drop the table that was created after it.
-func TestAForgottenStatementIsNotRepeated(t *testing.T) {
+func TestNoOpStatementsAreNotReapplied(t *testing.T) {
 	t.Parallel()
 	c := start(t, drill.Options{})
 	ctx := timeout(t, 4*time.Minute)

@@ -23,11 +23,11 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// TestTheWholeClusterIsRestartedUnderLoad runs a rolling restart while clients write through every
+// TestRollingRestartUnderLoad runs a rolling restart while clients write through every
 // node. A changed configuration file takes effect, settings in the replicated log override it, and
 // clients see at most a connection that closes between two statements. The cluster then rotates its
 // secret without a restart.
-func TestTheWholeClusterIsRestartedUnderLoad(t *testing.T) {
+func TestRollingRestartUnderLoad(t *testing.T) {
 	t.Parallel()
 	c := start(t, drill.Options{Extra: longLease})
 	w := loadAt(t, c, fullSpeed)

@@ -51,14 +51,14 @@ type Options struct {
 	Credentials *identity.Credentials
 	Group       membership.Group
 	// Leading reports that this node holds the lease, and that Settings includes all earlier terms.
-	Leading  func() bool
-	Roster   *membership.Roster
-	Wish     *membership.PendingJoin
-	Members  *membership.Service
-	Node     membership.Node
-	Peers    *peers.Peers
-	Settings func() (*journal.Settings, <-chan struct{})
-	Change   func(ctx context.Context, change func(now *journal.Settings) (entry.Change, error)) (*journal.Settings, error)
+	Leading     func() bool
+	Roster      *membership.Roster
+	PendingJoin *membership.PendingJoin
+	Members     *membership.Service
+	Node        membership.Node
+	Peers       *peers.Peers
+	Settings    func() (*journal.Settings, <-chan struct{})
+	Change      func(ctx context.Context, change func(now *journal.Settings) (entry.Change, error)) (*journal.Settings, error)
 	// Password reads the password of the first account.
 	Password func() (string, error)
 	// Reload, if not nil, reads the configuration that a restart would use.
@@ -100,7 +100,7 @@ func (m *Manager) report() api.Discovery {
 	leading := m.o.Leading()
 	s, _ := m.o.Settings() // read before the members: an ID that is retired and then absent stays absent
 	view := m.o.Group.Leader()
-	_, joining := m.o.Wish.Get()
+	_, joining := m.o.PendingJoin.Get()
 	d := api.Discovery{
 		Host: HostOf(m.o.Peer), Boot: m.o.Boot, Hosts: m.o.Config.Bootstrap.Hosts(),
 		ID: m.o.Config.Node.ID, Log: m.o.Log, Cluster: m.o.Roster.Cluster(), Joining: joining, Moved: m.o.Roster.Hello().Moves > 0,

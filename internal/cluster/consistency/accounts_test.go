@@ -126,10 +126,10 @@ func TestAdvise(t *testing.T) {
 		var j []int
 		var a []string
 		for _, d := range judged {
-			j = append(j, d.Piece)
+			j = append(j, d.Chunk)
 		}
 		for _, d := range advice {
-			a = append(a, fmt.Sprint(d.Piece, d.Wrong, d.Names))
+			a = append(a, fmt.Sprint(d.Chunk, d.Wrong, d.Names))
 		}
 		if fmt.Sprint(j) != c.judged || fmt.Sprint(a) != c.advice {
 			t.Errorf("judged %v, advice %v, want %s and %s", j, a, c.judged, c.advice)

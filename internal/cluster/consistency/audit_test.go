@@ -29,7 +29,7 @@ func TestStories(t *testing.T) {
 			out := ""
 			if d.Cmd == "judge" {
 				for _, x := range Judge(len(chunks), first, paxos.NodeID(master)) {
-					out += fmt.Sprintf("piece %d: %v wrong, %v right%s\n", x.Piece, x.Wrong, x.Right, outvoted[x.Outvoted])
+					out += fmt.Sprintf("piece %d: %v wrong, %v right%s\n", x.Chunk, x.Wrong, x.Right, outvoted[x.Outvoted])
 				}
 				return orNothing(out)
 			}

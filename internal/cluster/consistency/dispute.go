@@ -63,8 +63,8 @@ func (p arbiter) explained(t Table) bool {
 func (p arbiter) undisputed(chunks []Chunk, first, second []Difference) ([]Difference, error) {
 	stopped := map[Table]bool{}
 	for _, d := range second {
-		chunk := chunks[d.Piece]
-		i := slices.IndexFunc(first, func(f Difference) bool { return f.Piece == d.Piece })
+		chunk := chunks[d.Chunk]
+		i := slices.IndexFunc(first, func(f Difference) bool { return f.Chunk == d.Chunk })
 		if i < 0 || stopped[chunk.Table] {
 			continue
 		}
@@ -84,7 +84,7 @@ func (p arbiter) undisputed(chunks []Chunk, first, second []Difference) ([]Diffe
 			return nil, fmt.Errorf("repair %v: followers agree against the master, and an operator must decide; see master_outvoted in 'phxsql status'", t)
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(second), func(d Difference) bool { return stopped[chunks[d.Piece].Table] }), nil
+	return slices.DeleteFunc(slices.Clone(second), func(d Difference) bool { return stopped[chunks[d.Chunk].Table] }), nil
 }
 
 // dispute reports a disputed table.

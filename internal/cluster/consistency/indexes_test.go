@@ -86,7 +86,7 @@ func compareIndexes(t *testing.T, conn *sql.Conn, name string) string {
 	master.Node, follower.Node = 1, 2
 	var names []string
 	for _, d := range Judge(len(chunks), []Result{master, follower}, 1) {
-		names = append(names, d.Place(chunks[d.Piece]))
+		names = append(names, d.Place(chunks[d.Chunk]))
 	}
 	if (&pass{a: &Auditor{o: Options{Self: 1}}}).unmatched(chunks, []Result{master, follower}) != nil {
 		names = append(names, "other rows")

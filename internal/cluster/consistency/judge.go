@@ -10,8 +10,8 @@ import (
 
 // Difference describes a chunk in which some members differ from the master.
 type Difference struct {
-	// Piece is the index of the chunk in the round.
-	Piece int
+	// Chunk is the index of the chunk in the round.
+	Chunk int
 	Wrong []paxos.NodeID // ascending; never the master
 	Right []paxos.NodeID // ascending; the master and the members that match it
 	// Outvoted is set if two or more followers agree with each other but not with the master, and
@@ -35,7 +35,7 @@ func Judge(chunks int, results []Result, master paxos.NodeID) []Difference {
 		if want.Unknown != "" {
 			continue
 		}
-		d := Difference{Piece: p}
+		d := Difference{Chunk: p}
 		others := map[Sum]int{}
 		for _, r := range results {
 			switch {
@@ -65,7 +65,7 @@ func Judge(chunks int, results []Result, master paxos.NodeID) []Difference {
 func (d *Difference) name(results []Result) {
 	reported := map[paxos.NodeID][]Named{}
 	for _, r := range results {
-		if list, ok := r.Named[d.Piece]; ok {
+		if list, ok := r.Named[d.Chunk]; ok {
 			reported[r.Node] = list
 		}
 	}
@@ -97,11 +97,11 @@ func (d *Difference) Place(p Chunk) string {
 // second.
 func Advise(chunks []Chunk, first, second []Difference) (judged, advice []Difference) {
 	for _, d := range first {
-		if !chunks[d.Piece].Advisory() {
+		if !chunks[d.Chunk].Advisory() {
 			judged = append(judged, d)
 			continue
 		}
-		if i := slices.IndexFunc(second, func(s Difference) bool { return s.Piece == d.Piece }); i >= 0 {
+		if i := slices.IndexFunc(second, func(s Difference) bool { return s.Chunk == d.Chunk }); i >= 0 {
 			advice = append(advice, second[i])
 		}
 	}
@@ -130,7 +130,7 @@ type Verdict struct {
 func Confirm(chunks []Chunk, first, second []Difference) []Verdict {
 	by := map[paxos.NodeID]*Verdict{}
 	for _, d := range second {
-		i := slices.IndexFunc(first, func(f Difference) bool { return f.Piece == d.Piece })
+		i := slices.IndexFunc(first, func(f Difference) bool { return f.Chunk == d.Chunk })
 		if i < 0 {
 			continue
 		}
@@ -140,11 +140,11 @@ func Confirm(chunks []Chunk, first, second []Difference) []Verdict {
 			}
 			v := by[id]
 			if v == nil {
-				v = &Verdict{Node: id, Right: d.Right, Place: d.Place(chunks[d.Piece])}
+				v = &Verdict{Node: id, Right: d.Right, Place: d.Place(chunks[d.Chunk])}
 				by[id] = v
 			}
 			v.Outvoted = v.Outvoted || d.Outvoted
-			v.Where = append(v.Where, chunks[d.Piece])
+			v.Where = append(v.Where, chunks[d.Chunk])
 		}
 	}
 	var all []Verdict

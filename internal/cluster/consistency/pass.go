@@ -271,8 +271,8 @@ func (p *pass) compare(ctx context.Context, chunks []Chunk) error {
 	}
 	var again []Chunk
 	for i := range first {
-		again = append(again, chunks[first[i].Piece])
-		first[i].Piece = i
+		again = append(again, chunks[first[i].Chunk])
+		first[i].Chunk = i
 	}
 	second, err := p.compareOnce(ctx, again, true)
 	if err != nil {
@@ -280,7 +280,7 @@ func (p *pass) compare(ctx context.Context, chunks []Chunk) error {
 	}
 	first, advice := Advise(again, first, second)
 	for _, d := range advice {
-		p.advise(again[d.Piece], &d)
+		p.advise(again[d.Chunk], &d)
 	}
 	if second, err = (arbiter{p}).undisputed(again, first, second); err != nil {
 		return err
@@ -289,9 +289,9 @@ func (p *pass) compare(ctx context.Context, chunks []Chunk) error {
 	p.announce(ctx, verdicts)
 	for _, d := range second {
 		for _, node := range d.Wrong {
-			confirmed := func(f Difference) bool { return f.Piece == d.Piece && slices.Contains(f.Wrong, node) }
-			if !again[d.Piece].Advisory() && !slices.ContainsFunc(first, confirmed) {
-				p.last.exclude(node, fmt.Sprintf("%v on node %d: a difference is not confirmed yet", again[d.Piece].Table, node))
+			confirmed := func(f Difference) bool { return f.Chunk == d.Chunk && slices.Contains(f.Wrong, node) }
+			if !again[d.Chunk].Advisory() && !slices.ContainsFunc(first, confirmed) {
+				p.last.exclude(node, fmt.Sprintf("%v on node %d: a difference is not confirmed yet", again[d.Chunk].Table, node))
 			}
 		}
 	}

@@ -115,7 +115,7 @@ func (p *pass) repaired(ctx context.Context, batch []Chunk, results []Result, by
 				}
 				by[r.Node] = v
 			}
-			wrong := slices.ContainsFunc(differ, func(d Difference) bool { return d.Piece == i && slices.Contains(d.Wrong, r.Node) })
+			wrong := slices.ContainsFunc(differ, func(d Difference) bool { return d.Chunk == i && slices.Contains(d.Wrong, r.Node) })
 			if wrong && done == (Repaired{}) {
 				continue // its release does not support repairs; it is repaired after its upgrade
 			}

@@ -137,7 +137,7 @@ func (was recorded) against(sums []Sum) (rows uint64, differs string) {
 	}
 	const member, other = 1, 2
 	for _, d := range Judge(len(was.chunks), []Result{{Node: member, Sums: was.sums}, {Node: other, Sums: sums}}, member) {
-		if p := was.chunks[d.Piece]; !p.Advisory() {
+		if p := was.chunks[d.Chunk]; !p.Advisory() {
 			return rows, p.Table.String() + ", " + d.Place(p)
 		}
 	}

@@ -12,7 +12,7 @@ import (
 // rowsRequest requests rows or row checksums of one chunk of a round.
 type rowsRequest struct {
 	ID    string `json:"id"`
-	Piece int    `json:"piece"`
+	Chunk int    `json:"piece"`
 	Sums  []byte `json:"sums,omitempty"` // see encodeSums
 	// JSONTypes is set by releases that read the type information of JSON values.
 	JSONTypes bool `json:"json_types,omitempty"`
@@ -81,7 +81,7 @@ func (a *Auditor) onRowSums(ctx context.Context, from paxos.NodeID, req rowsRequ
 	t.source.mu.Lock()
 	defer t.source.mu.Unlock()
 	var sums RowSums
-	err = t.readChunk(ctx, req.Piece, func(s Session, p Chunk) (err error) {
+	err = t.readChunk(ctx, req.Chunk, func(s Session, p Chunk) (err error) {
 		if sums, err = SumEach(ctx, s, p); err == nil && sums.Sum.Computed != "" {
 			sums.Columns, err = definitionsOf(ctx, s, p.Table)
 		}
@@ -104,7 +104,7 @@ func (a *Auditor) onRows(ctx context.Context, from paxos.NodeID, req rowsRequest
 	defer g.mu.Unlock()
 	if req.From == 0 {
 		var b []byte
-		err := t.readChunk(ctx, req.Piece, func(s Session, p Chunk) (err error) {
+		err := t.readChunk(ctx, req.Chunk, func(s Session, p Chunk) (err error) {
 			b, err = Rows(ctx, s, p, decodeSums(req.Sums, p.Checksum), req.JSONTypes)
 			return err
 		})
@@ -131,16 +131,16 @@ type remote struct {
 
 // Sums implements Master.
 func (m remote) Sums(ctx context.Context, chunk int) (res RowSums, err error) {
-	err = m.a.o.Peers.Call(ctx, m.r.Master, callRowSums, rowsRequest{ID: m.r.ID, Piece: chunk}, &res)
+	err = m.a.o.Peers.Call(ctx, m.r.Master, callRowSums, rowsRequest{ID: m.r.ID, Chunk: chunk}, &res)
 	if err == nil && len(res.Each) < int(res.Sum.Rows)*m.r.Chunks[chunk].Checksum.Size() {
-		res.Each, err = m.fetch(ctx, rowsRequest{ID: m.r.ID, Piece: chunk}, res.Each)
+		res.Each, err = m.fetch(ctx, rowsRequest{ID: m.r.ID, Chunk: chunk}, res.Each)
 	}
 	return res, err
 }
 
 // Rows implements Master.
 func (m remote) Rows(ctx context.Context, chunk int, sums []uint64) ([]byte, error) {
-	return m.fetch(ctx, rowsRequest{ID: m.r.ID, Piece: chunk, Sums: encodeSums(nil, m.r.Chunks[chunk].Checksum, sums...), JSONTypes: true}, nil)
+	return m.fetch(ctx, rowsRequest{ID: m.r.ID, Chunk: chunk, Sums: encodeSums(nil, m.r.Chunks[chunk].Checksum, sums...), JSONTypes: true}, nil)
 }
 
 // fetch returns the master's whole answer, of which b has already arrived.

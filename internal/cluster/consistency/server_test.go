@@ -235,11 +235,11 @@ func rulesDetectChanges(t *testing.T, conn *sql.Conn) {
 		after.Node = 2
 		var tables, who []string
 		for _, d := range Judge(len(chunks), []Result{before, after}, 1) {
-			tables = append(tables, chunks[d.Piece].Name)
+			tables = append(tables, chunks[d.Chunk].Name)
 			who = append(who, d.Names...)
-			if want := slices.Contains([]string{"procs_priv", "columns_priv"}, chunks[d.Piece].Name) ||
-				strings.HasSuffix(chunks[d.Piece].Rule, revokeRule); chunks[d.Piece].Advisory() != want {
-				t.Errorf("%v: advisory is not %v", chunks[d.Piece].Table, want)
+			if want := slices.Contains([]string{"procs_priv", "columns_priv"}, chunks[d.Chunk].Name) ||
+				strings.HasSuffix(chunks[d.Chunk].Rule, revokeRule); chunks[d.Chunk].Advisory() != want {
+				t.Errorf("%v: advisory is not %v", chunks[d.Chunk].Table, want)
 			}
 		}
 		slices.Sort(tables)

@@ -160,7 +160,7 @@ func (m *model) advance() {
 
 // The invariants hold for any sequence of events. Once the events stop, the only able member of the
 // cluster serves.
-func TestAnyStory(t *testing.T) {
+func TestRandomScenarios(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := &model{v: View{Self: 1, Member: true, Role: paxos.Voter}}
 		for range rapid.IntRange(1, 60).Draw(t, "events") {

@@ -225,7 +225,7 @@ func (s *Service) onJoin(_ context.Context, _ paxos.NodeID, req joinRequest) (jo
 
 // accept accepts an invitation to an existing cluster.
 func (s *Service) accept(req joinRequest, n State) error {
-	w, asked := s.o.Wish.Get()
+	w, asked := s.o.PendingJoin.Get()
 	if !asked && !n.Empty {
 		return api.Refused("not_empty", fmt.Sprintf("the server of node %d already contains transactions", s.o.Self),
 			"a new member must be empty; remove its data directory if its data is not needed")
@@ -234,7 +234,7 @@ func (s *Service) accept(req joinRequest, n State) error {
 		return api.Refused("other_cluster", fmt.Sprintf("node %d is joining cluster %s", s.o.Self, w.Cluster), "remove its data directory if its data is not needed")
 	}
 	w.Cluster, w.Members, w.Role, w.Replace = req.Cluster, req.Members, req.Role, req.Replace
-	if err := s.o.Wish.put(w); err != nil {
+	if err := s.o.PendingJoin.put(w); err != nil {
 		return err
 	}
 	if api.RoleOf(w.Role) != paxos.Witness {

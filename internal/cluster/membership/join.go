@@ -27,7 +27,7 @@ func (s *Service) RunJoin(ctx context.Context) {
 	for range ticks.Every(ctx, joinPollInterval) {
 		settled = settled || s.retireLost(ctx)
 		s.commitMove(ctx)
-		w, ok := s.o.Wish.Get()
+		w, ok := s.o.PendingJoin.Get()
 		if !ok {
 			continue
 		}
@@ -39,13 +39,13 @@ func (s *Service) RunJoin(ctx context.Context) {
 			if errors.As(err, &named) {
 				p = named.Problem
 			}
-			s.o.Wish.setProblem(p)
+			s.o.PendingJoin.setProblem(p)
 		case done:
 			s.o.Logger.Info("node has joined", telemetry.KeyState, w.Role)
-			s.o.Wish.complete()
+			s.o.PendingJoin.complete()
 			s.o.Roster.Connect() // the invitation may list members that have since been removed
 		default:
-			s.o.Wish.setProblem(api.Problem{})
+			s.o.PendingJoin.setProblem(api.Problem{})
 		}
 	}
 }
@@ -94,7 +94,7 @@ func (s *Service) caughtUpToJoin() bool {
 	if !ok {
 		return false
 	}
-	if s.o.Wish.Role() == paxos.Witness {
+	if s.o.PendingJoin.Role() == paxos.Witness {
 		return s.o.Group.Chosen() >= leader.Member.Log.Chosen // the leader's last announced position
 	}
 	return n.State == api.StateFollower && n.Near && n.Proved

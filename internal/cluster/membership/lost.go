@@ -32,7 +32,7 @@ func WriteLost(dir string, ids []paxos.NodeID) error {
 
 // retireLost retires the IDs stored by WriteLost. It reports whether it is done.
 func (s *Service) retireLost(ctx context.Context) bool {
-	path := filepath.Join(s.o.Wish.dir, lostFileName)
+	path := filepath.Join(s.o.PendingJoin.dir, lostFileName)
 	b, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return true

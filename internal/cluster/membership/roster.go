@@ -32,14 +32,14 @@ type Transport interface {
 
 // RosterOptions configures a Roster.
 type RosterOptions struct {
-	Self      paxos.NodeID
-	Binding   Binding
-	Log       string // identity of this node's log
-	Group     Group
-	Transport Transport
-	Wish      *PendingJoin
-	Refused   func(id paxos.NodeID) // see host.Host
-	Logger    *slog.Logger
+	Self        paxos.NodeID
+	Binding     Binding
+	Log         string // identity of this node's log
+	Group       Group
+	Transport   Transport
+	PendingJoin *PendingJoin
+	Refused     func(id paxos.NodeID) // see host.Host
+	Logger      *slog.Logger
 }
 
 // Roster tracks the peers of this node: the members, invited nodes and, while this node is joining,
@@ -71,7 +71,7 @@ func (r *Roster) Hello() transport.Hello {
 // that still have the log with which they joined, even if they have not yet learned of their
 // membership.
 func (r *Roster) Admit(h transport.Hello) error {
-	w, joins := r.o.Wish.Get()
+	w, joins := r.o.PendingJoin.Get()
 	r.mu.Lock()
 	_, guest := r.invited[h.Node]
 	r.mu.Unlock()
@@ -121,7 +121,7 @@ func checkHello(ms paxos.Members, guest, joins bool, h transport.Hello) error {
 func (r *Roster) Known() []paxos.Member {
 	ms := r.o.Group.Leader().Members
 	list := slices.Clone(ms.List)
-	w, _ := r.o.Wish.Get()
+	w, _ := r.o.PendingJoin.Get()
 	if w.Cluster != "" && w.Cluster != ms.Cluster {
 		list = nil // the log begins in an earlier cluster, whose members may still be running
 	}
@@ -144,7 +144,7 @@ func (r *Roster) Known() []paxos.Member {
 // Cluster returns the ID of the cluster that this node belongs to or is joining, or "" if there is
 // none.
 func (r *Roster) Cluster() string {
-	if w, _ := r.o.Wish.Get(); w.Cluster != "" {
+	if w, _ := r.o.PendingJoin.Get(); w.Cluster != "" {
 		return w.Cluster // the log of a cluster may begin in an earlier one: see package quorumloss
 	}
 	return r.o.Group.Leader().Members.Cluster

@@ -57,7 +57,7 @@ type Options struct {
 	Transport   Transport
 	Roster      *Roster
 	Keys        *Keys
-	Wish        *PendingJoin
+	PendingJoin *PendingJoin
 	Peers       *peers.Peers
 	Node        Node
 	Members     Members

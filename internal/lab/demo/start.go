@@ -38,8 +38,8 @@ type Options struct {
 	Layout Layout
 	// Program is the phxsql binary.
 	Program string
-	// Say prints a message for the user.
-	Say func(format string, args ...any)
+	// Logf prints a message for the user.
+	Logf func(format string, args ...any)
 	// Load runs a small workload.
 	Load bool
 	// Ready is called once, when all nodes serve, with a link to the web console.
@@ -86,11 +86,11 @@ func prepare(ctx context.Context, o Options) error {
 	if err := l.checkMachine(); err != nil {
 		return err
 	}
-	in, err := install.Ensure(ctx, install.Options{Progress: func(line string) { o.Say("%s", line) }})
+	in, err := install.Ensure(ctx, install.Options{Progress: func(line string) { o.Logf("%s", line) }})
 	if err != nil {
 		return err
 	}
-	o.Say("engine: %s", in)
+	o.Logf("engine: %s", in)
 	return in.WriteWrapper(l.path("mysql-client"), "mysql")
 }
 
@@ -107,7 +107,7 @@ func Run(ctx context.Context, o Options) error {
 	}
 	run, cancel := context.WithCancel(ctx)
 	defer cancel()
-	s := &supervisor{l: o.Layout, program: o.Program, say: o.Say, pause: restartAfter}
+	s := &supervisor{l: o.Layout, program: o.Program, say: o.Logf, pause: restartAfter}
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -125,7 +125,7 @@ func Run(ctx context.Context, o Options) error {
 	}
 	if ctx.Err() != nil {
 		err = nil // the user stopped the demo
-		o.Say("stopping all nodes")
+		o.Logf("stopping all nodes")
 	}
 	cancel()
 	<-ended
@@ -199,7 +199,7 @@ func bringUp(ctx context.Context, o Options, background *sync.WaitGroup) error {
 		return err
 	}
 	if st.Cluster == "" {
-		o.Say("initializing the cluster")
+		o.Logf("initializing the cluster")
 		if err := initCluster(ctx, o.Layout); err != nil {
 			return err
 		}
@@ -234,7 +234,7 @@ func serveConsole(ctx context.Context, o Options, background *sync.WaitGroup) (s
 	background.Go(func() {
 		defer client.Close()
 		if err := g.Serve(ctx); err != nil {
-			o.Say("%v", err)
+			o.Logf("%v", err)
 		}
 	})
 	return g.Link(), nil
@@ -286,7 +286,7 @@ func waitServing(ctx context.Context, o Options, cluster bool) (api.Status, erro
 			why = missing
 			if time.Since(reported) > progressInterval {
 				reported = time.Now()
-				o.Say("waiting: %s", why)
+				o.Logf("waiting: %s", why)
 			}
 		}
 		select {

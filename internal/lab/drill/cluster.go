@@ -53,8 +53,8 @@ type Options struct {
 	BufferPool string
 	// Extra is TOML that is appended to every node's configuration.
 	Extra string
-	// Say prints a progress message.
-	Say func(format string, args ...any)
+	// Logf prints a progress message.
+	Logf func(format string, args ...any)
 }
 
 // Cluster is a running cluster. It is not safe for concurrent use.
@@ -73,8 +73,8 @@ type Cluster struct {
 // New writes the nodes' configuration; nothing runs yet. The caller must Close.
 func New(opt Options) (*Cluster, error) {
 	c := &Cluster{opt: opt, User: "app", Password: rand.Text()}
-	if opt.Say == nil {
-		c.opt.Say = func(string, ...any) {}
+	if opt.Logf == nil {
+		c.opt.Logf = func(string, ...any) {}
 	}
 	if err := os.MkdirAll(opt.Dir, 0o700); err != nil {
 		return nil, fmt.Errorf("create cluster directory: %w", err)
@@ -242,7 +242,7 @@ func (c *Cluster) Close() {
 		c.net.Close()
 	}
 	if err := c.closeDisks(); err != nil {
-		c.opt.Say("%v", err)
+		c.opt.Logf("%v", err)
 	}
 }
 

@@ -162,7 +162,7 @@ func (w *Workload) Endure(ctx context.Context, f Fault) (Result, error) {
 	if err != nil {
 		return Result{}, fmt.Errorf("%s: %w", f.Name, err)
 	}
-	c.opt.Say("%s (master is node %d)", f.Name, master.ID)
+	c.opt.Logf("%s (master is node %d)", f.Name, master.ID)
 	var start time.Time
 	if err := w.Surge(ctx, func() error {
 		start = time.Now()
@@ -194,7 +194,7 @@ func (w *Workload) Endure(ctx context.Context, f Fault) (Result, error) {
 		return Result{}, fmt.Errorf("%s: %w", f.Name, err)
 	}
 	r := Result{Fault: f.Name, Pause: pause, Back: time.Since(mended)}
-	c.opt.Say("%s: %v without commits, all nodes healthy after %v", f.Name, r.Pause.Round(time.Millisecond), r.Back.Round(time.Millisecond))
+	c.opt.Logf("%s: %v without commits, all nodes healthy after %v", f.Name, r.Pause.Round(time.Millisecond), r.Back.Round(time.Millisecond))
 	return r, nil
 }
 

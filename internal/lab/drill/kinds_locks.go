@@ -27,7 +27,7 @@ func holdLocks(rng *rand.Rand) Fault {
 			for _, n := range shuffled(c, m, rng) {
 				db, err := c.holdLock(ctx, n, everything)
 				if err != nil {
-					c.opt.Say("node %d: no lock is held: %v", n.ID, err)
+					c.opt.Logf("node %d: no lock is held: %v", n.ID, err)
 					continue
 				}
 				held = append(held, db)

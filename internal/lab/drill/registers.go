@@ -182,7 +182,7 @@ func (r *Registers) Endure(ctx context.Context, f Fault) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", f.Name, err)
 	}
-	c.opt.Say("%s (master is node %d)", f.Name, master.ID)
+	c.opt.Logf("%s (master is node %d)", f.Name, master.ID)
 	if err := f.Break(ctx, c, master); err != nil {
 		return fmt.Errorf("%s: %w", f.Name, err)
 	}

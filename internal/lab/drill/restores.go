@@ -124,10 +124,10 @@ func (r *restores) check(ctx context.Context, points []time.Time, interrupted fu
 			defer mu.Unlock()
 			if err != nil {
 				f.Wrong = append(f.Wrong, fmt.Sprintf("restore %d, to %s: %v", n, at.Format(time.RFC3339Nano), err))
-				r.c.opt.Say("BROKEN: %s", clip(f.Wrong[len(f.Wrong)-1]))
+				r.c.opt.Logf("BROKEN: %s", clip(f.Wrong[len(f.Wrong)-1]))
 			} else {
 				f.Acked++
-				r.c.opt.Say("%d of %d restores match the history", f.Acked, len(points))
+				r.c.opt.Logf("%d of %d restores match the history", f.Acked, len(points))
 			}
 			return nil
 		})

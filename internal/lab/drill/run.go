@@ -113,8 +113,8 @@ func Run(ctx context.Context, p Plan) (*Verdict, error) {
 		p.Faults = DefaultRun
 	}
 	p.Cluster.BufferPool = cmp.Or(p.Cluster.BufferPool, SmallBufferPool)
-	if p.Cluster.Say == nil {
-		p.Cluster.Say = func(string, ...any) {}
+	if p.Cluster.Logf == nil {
+		p.Cluster.Logf = func(string, ...any) {}
 	}
 	for _, k := range p.Kinds {
 		if k.Prepare != nil {
@@ -226,7 +226,7 @@ func (r *run) saveDiagnostics(ctx context.Context) {
 	}
 }
 
-func (r *run) say(format string, args ...any) { r.plan.Cluster.Say(format, args...) }
+func (r *run) say(format string, args ...any) { r.plan.Cluster.Logf(format, args...) }
 
 // violation records a violated guarantee.
 func (r *run) violation(format string, args ...any) {

@@ -22,7 +22,7 @@ type Soak struct {
 	For    time.Duration // begin no chunk after this time; 0: no limit
 	// Plan makes the plan of a chunk; Seed, Faults and Out are set by the soak.
 	Plan func(seed uint64, faults int) (Plan, error)
-	Say  func(format string, args ...any)
+	Logf func(format string, args ...any)
 }
 
 // SoakState is the progress of a soak.
@@ -69,13 +69,13 @@ func (s Soak) Run(ctx context.Context, seed uint64) (SoakState, error) {
 		return st, err
 	}
 	if st.Running != "" {
-		s.Say("an earlier run did not finish; its cluster's files are in %s", st.Running)
+		s.Logf("an earlier run did not finish; its cluster's files are in %s", st.Running)
 	}
 	begun := time.Now()
 	for st.Done < s.Faults && ctx.Err() == nil && (s.For == 0 || time.Since(begun) < s.For) {
 		next := st.Seed + uint64(len(st.Chunks))
 		n := min(s.Chunk, s.Faults-st.Done)
-		s.Say("chunk with seed %d: %d faults, after %d of %d", next, n, st.Done, s.Faults)
+		s.Logf("chunk with seed %d: %d faults, after %d of %d", next, n, st.Done, s.Faults)
 		v, err := s.chunk(ctx, &st, next, n)
 		if errors.Is(err, context.Canceled) { // before its first fault
 			return st, nil

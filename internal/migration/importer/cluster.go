@@ -55,8 +55,8 @@ const clusterSession = table.Settings +
 func (c *Cluster) session(name string) *reconnect.Session {
 	return reconnect.New(reconnect.Options{
 		DB: c.db, Lock: "phxsql import " + name, Prepare: clusterSession,
-		Lasting: func(err error) bool { return isSnapshotLost(err) || errors.Is(err, table.ErrInexact) },
-		Busy:    hint.Add(errors.New("another import into this cluster is running"), "wait for it or interrupt it; then run the same command again"),
+		IsPermanent: func(err error) bool { return isSnapshotLost(err) || errors.Is(err, table.ErrInexact) },
+		Busy:        hint.Add(errors.New("another import into this cluster is running"), "wait for it or interrupt it; then run the same command again"),
 	})
 }
 

@@ -21,10 +21,10 @@ type Options struct {
 	Verify bool
 	// LeaveOut continues without the views and stored programs that the cluster rejects.
 	LeaveOut bool
-	// Tell receives the progress every second.
-	Tell func(Progress)
-	// Say receives messages for the operator.
-	Say func(string)
+	// OnProgress receives the progress every second.
+	OnProgress func(Progress)
+	// OnMessage receives messages for the operator.
+	OnMessage func(string)
 }
 
 // Progress is the state of a running copy.
@@ -95,7 +95,7 @@ func Copy(ctx context.Context, source *Source, to *Cluster, o Options) (Result, 
 		if !isSnapshotLost(err) || c.round == maxRounds {
 			return c.res, err
 		}
-		o.Say("continuing with a new snapshot; unchanged rows are not copied again: " + err.Error())
+		o.OnMessage("continuing with a new snapshot; unchanged rows are not copied again: " + err.Error())
 		if retry.Sleep(ctx, roundPause) != nil {
 			return c.res, context.Cause(ctx)
 		}
@@ -204,7 +204,7 @@ func (c *copier) snapshotWithDefinitions(ctx context.Context) ([]Object, *snapsh
 		return nil, nil, err
 	}
 	for range maxRounds {
-		s, err := c.source.awaitSnapshot(ctx, c.o.Workers+1, c.o.Say)
+		s, err := c.source.awaitSnapshot(ctx, c.o.Workers+1, c.o.OnMessage)
 		if err != nil {
 			return nil, nil, err
 		}

@@ -79,7 +79,7 @@ func (c *copier) reportProgress() (stop func()) {
 	done, ended := make(chan struct{}), make(chan struct{})
 	report := func() {
 		rows := c.done.rows.Load()
-		c.o.Tell(Progress{Rows: rows, About: max(rows, c.estimatedRows), Bytes: c.done.bytes.Load(), Round: c.round})
+		c.o.OnProgress(Progress{Rows: rows, About: max(rows, c.estimatedRows), Bytes: c.done.bytes.Load(), Round: c.round})
 	}
 	go func() {
 		defer close(ended)

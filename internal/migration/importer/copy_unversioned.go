@@ -28,7 +28,7 @@ func (c *copier) readUnversioned(ctx context.Context) ([]unversioned, error) {
 	if tables = slices.DeleteFunc(tables, tableStats.isInnoDB); err != nil || len(tables) == 0 {
 		return nil, err
 	}
-	s, err := c.source.awaitSnapshot(ctx, 1, c.o.Say) // needed for its watchdog, because a SELECT locks such a table
+	s, err := c.source.awaitSnapshot(ctx, 1, c.o.OnMessage) // needed for its watchdog, because a SELECT locks such a table
 	if err != nil {
 		return nil, err
 	}

@@ -92,7 +92,7 @@ func openBoth(t *testing.T, old *sourceServer, cluster *mysql.Config) (*Source, 
 }
 
 func testOptions(t *testing.T) Options {
-	return Options{Workers: 3, Tell: func(Progress) {}, Say: func(s string) { t.Log(s) }}
+	return Options{Workers: 3, OnProgress: func(Progress) {}, OnMessage: func(s string) { t.Log(s) }}
 }
 
 // checkEqualRows compares all rows of all tables, value by value.

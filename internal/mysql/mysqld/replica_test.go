@@ -193,7 +193,7 @@ func TestKilledReplicaResumes(t *testing.T) {
 	stopIsAbandoned(t, source, replica)
 }
 
-func TestBrokenReplicaSaysWhy(t *testing.T) {
+func TestStoppedReplicaReportsItsError(t *testing.T) {
 	t.Parallel()
 	source, replica := pair(t)
 	must(t, replica, "SET GLOBAL read_only = OFF")

@@ -35,9 +35,9 @@ type Options struct {
 	Busy error
 	// Prepare is a statement that each new connection executes after it acquires the lock.
 	Prepare string
-	// Lasting, if set, identifies further errors that must not be retried, in addition to permanent
+	// IsPermanent, if set, identifies further errors that must not be retried, in addition to permanent
 	// server errors.
-	Lasting func(error) bool
+	IsPermanent func(error) bool
 }
 
 // Session is a connection that is opened on demand. It is not safe for concurrent use.
@@ -112,7 +112,7 @@ func (s *Session) Retry(ctx context.Context, what string, f func(*sql.Conn) erro
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		if !IsTransient(err) || s.o.Lasting != nil && s.o.Lasting(err) || time.Since(began) > RetryTimeout {
+		if !IsTransient(err) || s.o.IsPermanent != nil && s.o.IsPermanent(err) || time.Since(began) > RetryTimeout {
 			return fmt.Errorf("%s: %w", what, err)
 		}
 		s.Close()

@@ -154,7 +154,7 @@ func executed(ctx context.Context, a *Archive, base journal.Base, m Moment, keys
 
 // The archive yields exactly the transactions committed up to the point in time, regardless of how
 // many writers there were and how its objects overlap.
-func TestArchiveGivesExactlyTheMoment(t *testing.T) {
+func TestArchiveRestoresExactPointInTime(t *testing.T) {
 	to, keys := testKeys(t)
 	rapid.Check(t, func(t *rapid.T) {
 		s, a := drawScript(t), Of(newMemStore(), "CLUSTER")
@@ -183,7 +183,7 @@ func TestArchiveGivesExactlyTheMoment(t *testing.T) {
 
 // If any object is missing or damaged, restoring a later point in time fails and restoring an
 // earlier one succeeds.
-func TestGapsAndDamageAreNeverRestoredOver(t *testing.T) {
+func TestRestoreRefusesGapsAndCorruption(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s, mem := drawScript(t), newMemStore()
 		a := Of(mem, "CLUSTER")

@@ -34,7 +34,7 @@ func (s *session) enterTimeline(ctx context.Context) error {
 	}
 	if isNew {
 		s.b.o.Logger.Warn("backups continue in a new timeline", telemetry.KeyName, t.ID(), telemetry.KeyReason, t.Reason)
-		if tell := s.b.o.Trials.Tell; tell != nil {
+		if tell := s.b.o.Trials.Publish; tell != nil {
 			tell(events.Event{Kind: events.BackupTimeline,
 				Reason: fmt.Sprintf("backups continue in the new timeline %s, and the earlier ones are kept: %s", t.ID(), t.Reason)})
 		}

@@ -55,8 +55,8 @@ type Trials struct {
 	// Follows reports whether this node is neither the master nor about to become it. Only then may
 	// it take on the load of a trial restore.
 	Follows func() bool
-	// Tell publishes an event, such as the result of a trial restore, to all members.
-	Tell func(events.Event)
+	// Publish publishes an event, such as the result of a trial restore, to all members.
+	Publish func(events.Event)
 }
 
 // These errors abort a trial restore.
@@ -139,7 +139,7 @@ func (s *session) runTrial(ctx context.Context, newest archive.Copy) trialResult
 		e.Reason = fmt.Sprintf("the latest backup was restored and served a write, and its rows match the cluster's: %d were compared", r.rows)
 		o.Logger.Info("trial restore complete", telemetry.KeyCount, r.rows, telemetry.KeyDuration, e.Took)
 	}
-	o.Trials.Tell(e)
+	o.Trials.Publish(e)
 	return r
 }
 
@@ -240,7 +240,7 @@ func (s *session) restoreAgainst(ctx context.Context, backup archive.Copy, want 
 		Store: store, Cluster: s.timeline.ID(), Backup: backup.ID, Keys: s.b.keyCache.Keys(),
 		Config: restore.TrialConfig(*o.Trials.Config(), s.b.trialDir()), Group: o.Trials.Group, Install: o.Trials.Install,
 		Logger: o.Logger,
-		Tell: func(p restore.Progress) {
+		OnProgress: func(p restore.Progress) {
 			s.b.updateStatus(func(st *api.Backup) { st.TrialProgress = new(api.RestoreProgress(p)) })
 		},
 	}, restore.Trial{Want: want, Serve: o.Trials.Serve})

@@ -88,7 +88,7 @@ func (r *restorer) serve(ctx context.Context, p *replay, fail func(error)) (mysq
 	src := mysqld.Source{Host: "127.0.0.1", Port: ln.Addr().(*net.TCPAddr).Port, User: "phxsql_source", Password: rand.Text()}
 	options := relay.SourceOptions{
 		User: src.User, Password: src.Password, ServerID: 1<<32 - 2, ServerUUID: sourceUUID, ServerVersion: r.o.Install.Version.Release(),
-		Workers: p.server.Parallelism(), MendCascades: rowevent.RewriteCascades, SpatialIndexes: p.server.Spatial,
+		Workers: p.server.Parallelism(), RewriteCascades: rowevent.RewriteCascades, SpatialIndexes: p.server.Spatial,
 		Variables: p.server.Variables, VariableColumns: p.server.Replica.VariableColumns,
 		Batches: p.server.Batches, BatchedApply: func() bool { return r.batched },
 		Logger:   r.o.Logger,
@@ -134,7 +134,7 @@ func (r *restorer) awaitApplied(ctx context.Context, p *replay, end <-chan paxos
 		if time.Since(lastReport) > time.Second {
 			lastReport = time.Now()
 			done, all, at := p.log.Progress()
-			r.o.Tell(Progress{Phase: "log", Done: int64(done), Total: int64(all), At: at})
+			r.o.OnProgress(Progress{Phase: "log", Done: int64(done), Total: int64(all), At: at})
 		}
 		st, err := p.server.Replica.Status(ctx)
 		if err == nil {

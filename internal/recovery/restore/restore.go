@@ -41,8 +41,8 @@ type Options struct {
 	Install  install.Install
 	// Upgrade allows the new cluster to use a later MySQL series than the backup.
 	Upgrade bool
-	// Tell is called with the progress about once per second.
-	Tell func(Progress)
+	// OnProgress is called with the progress about once per second.
+	OnProgress func(Progress)
 	// Adjust, if set, modifies the configuration of the server that applies the log.
 	Adjust func(*mysqld.Config)
 	// AtAudit, if set, is called with the text of each audit notice in the log. At that point, the
@@ -207,7 +207,7 @@ func (r *restorer) unpack(ctx context.Context, from baseBackup) error {
 	defer data.Close() //nolint:errcheck // only read
 	dir := filepath.Join(r.server.Dir, "data")
 	progress := &meter{Reader: data, report: func(done int64) {
-		r.o.Tell(Progress{Phase: "copy", Done: min(done, from.Bytes), Total: from.Bytes})
+		r.o.OnProgress(Progress{Phase: "copy", Done: min(done, from.Bytes), Total: from.Bytes})
 	}}
 	if err := archive.ReadTree(ctx, progress, dir); err != nil {
 		if errors.Is(err, tar.ErrHeader) { // the checksum at the end shows whether the backup is damaged

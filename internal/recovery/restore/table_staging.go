@@ -53,7 +53,7 @@ func newStaging(cluster *mysql.Config, into table.Name) (*staging, error) {
 		Lock: fmt.Sprintf("phxsql restore %x", sha256.Sum256([]byte(strings.ToLower(into.String()))))[:60],
 		Busy: hint.Add(fmt.Errorf("another restore into %s is in progress", strings.TrimSuffix(into.String(), ".")),
 			"wait for it to finish, or choose another name"),
-		Lasting: func(err error) bool {
+		IsPermanent: func(err error) bool {
 			return slices.ContainsFunc([]error{errRowCount, errForeignMarker, errNotEmpty, table.ErrInexact}, func(e error) bool { return errors.Is(err, e) })
 		},
 	})

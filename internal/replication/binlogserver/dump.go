@@ -235,14 +235,14 @@ var errAhead = errors.New("the reader is ahead of this member's log")
 // await waits until the log has caught up with a reader. The reader may come from a member that was
 // ahead, and this member's knowledge of the others' logs is always slightly stale.
 func (s *Server) await(ctx context.Context, done func() bool) error {
-	limit := time.After(s.o.Patience)
+	limit := time.After(s.o.CatchUpTimeout)
 	for !done() {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-limit:
 			return errAhead
-		case <-time.After(min(s.o.Patience, 50*time.Millisecond)):
+		case <-time.After(min(s.o.CatchUpTimeout, 50*time.Millisecond)):
 		}
 	}
 	return nil

@@ -287,7 +287,7 @@ func TestReaderAheadOfLaggingMember(t *testing.T) {
 	if _, err := received(t, s, dumpGTIDCommand(have, flagNonBlock)); refusedWith(err) != codeRetry {
 		t.Errorf("ahead of a lagging member: %v", err)
 	}
-	s.o.Patience = time.Minute
+	s.o.CatchUpTimeout = time.Minute
 	go func() {
 		l.commit(0, 8)
 		_ = s.o.Journal.WaitThrough(t.Context(), l.Chosen())

@@ -129,7 +129,7 @@ func newTestServer(t *testing.T, l *chosen) *Server {
 	}
 	return New(Options{
 		Journal: j, ServerVersion: "9.7.4", ServerID: 4242, Logger: slog.New(slog.DiscardHandler),
-		CaughtUp: func() (paxos.Instance, bool) { return l.Chosen(), true }, Patience: time.Millisecond,
+		CaughtUp: func() (paxos.Instance, bool) { return l.Chosen(), true }, CatchUpTimeout: time.Millisecond,
 	})
 }
 

@@ -102,7 +102,7 @@ func front(t *testing.T, s *server, l *binlogserver.Chosen, beats *atomic.Int64)
 	j := journal.New(l, journal.Base{}, slog.New(slog.DiscardHandler))
 	go func() { _ = j.Follow(t.Context()) }()
 	master := startNode(t, proxy.Local(), proxy.Options{
-		Node: 1, Socket: s.Socket, Key: s.key, Aside: aside{binlogserver.New(binlogserver.Options{
+		Node: 1, Socket: s.Socket, Key: s.key, Interceptor: aside{binlogserver.New(binlogserver.Options{
 			Journal: j, ServerVersion: mysqltest.Engine(t).Version.Release(), ServerID: 4242, Agent: "phxsql_agent", Logger: slog.New(slog.DiscardHandler),
 			CaughtUp: func() (paxos.Instance, bool) { return l.Chosen(), true },
 		}), beats},

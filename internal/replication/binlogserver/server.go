@@ -47,10 +47,10 @@ type Options struct {
 	FormerSource func() *FormerSource
 	// SettleGTIDs, if set, precedes a query of the server's GTID set.
 	SettleGTIDs func(ctx context.Context) error
-	// Patience is how long a reader that is ahead of this member waits for the log to catch up.
+	// CatchUpTimeout is how long a reader that is ahead of this member waits for the log to catch up.
 	// Zero selects the default.
-	Patience time.Duration
-	Logger   *slog.Logger
+	CatchUpTimeout time.Duration
+	Logger         *slog.Logger
 }
 
 // Server serves binary log readers. It is safe for concurrent use.
@@ -61,8 +61,8 @@ type Server struct {
 
 // New returns a server.
 func New(o Options) *Server {
-	if o.Patience == 0 {
-		o.Patience = defaultCatchUpTimeout
+	if o.CatchUpTimeout == 0 {
+		o.CatchUpTimeout = defaultCatchUpTimeout
 	}
 	return &Server{o: o}
 }

@@ -20,7 +20,7 @@ func addChange(t *testing.T, l *memlog.Log, after uint64, key, value string) {
 }
 
 // Settings and their history survive trimming of the log.
-func TestSettingsSurviveTheEndOfTheLog(t *testing.T) {
+func TestSettingsSurviveLogTrimming(t *testing.T) {
 	l := memlog.New(t)
 	l.Add(&entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1})
 	addChange(t, l, 0, "log.keep", "1GiB")

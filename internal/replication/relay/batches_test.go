@@ -89,7 +89,7 @@ func newBatchRig(t *testing.T) *batchRig {
 	b.enabled.Store(true)
 	b.source = NewSource(b.log, b.journal, SourceOptions{
 		User: b.from.User, Password: b.from.Password, ServerID: 4242, ServerUUID: gtid.UUID{0xc1}, ServerVersion: mysqltest.Engine(t).Version.Release(),
-		CaughtUp: func() (paxos.Instance, bool) { return b.log.Chosen(), true }, MendCascades: rowevent.RewriteCascades, Logger: quiet(),
+		CaughtUp: func() (paxos.Instance, bool) { return b.log.Chosen(), true }, RewriteCascades: rowevent.RewriteCascades, Logger: quiet(),
 		OnRefuse: func(err error) { t.Errorf("the follower was refused: %v", err) },
 		Workers:  func() (int, bool) { return 4, b.source.Stats().Dumps%7 == 0 }, Batches: b.follower.Batches, BatchedApply: b.enabled.Load,
 	})

@@ -149,7 +149,7 @@ func (r *rig) serve(refused func(error)) (net.Addr, *Source) {
 	}
 	s := NewSource(r.log, r.journal, SourceOptions{
 		User: "repl", Password: "relay-secret", ServerID: 4242, ServerUUID: gtid.UUID{0xc1, 0xc2}, ServerVersion: mysqltest.Engine(r.t).Version.Release(),
-		CaughtUp: func() (paxos.Instance, bool) { return r.log.Chosen(), true }, OnRefuse: refused, MendCascades: rowevent.RewriteCascades, Logger: quiet(),
+		CaughtUp: func() (paxos.Instance, bool) { return r.log.Chosen(), true }, OnRefuse: refused, RewriteCascades: rowevent.RewriteCascades, Logger: quiet(),
 	})
 	ctx, cancel := context.WithCancel(r.ctx)
 	done := make(chan struct{})

@@ -10,10 +10,10 @@ const maxRewriteSize = 16 << 20
 // apply them.
 func (d *dump) rewriteCascades(events []byte) []byte {
 	h, err := binlog.ParseHeader(events)
-	if err != nil || int(h.Size) > len(events) || d.s.o.MendCascades == nil {
+	if err != nil || int(h.Size) > len(events) || d.s.o.RewriteCascades == nil {
 		return events // write reports malformed events
 	}
-	others, ok := d.s.o.MendCascades(events[h.Size:])
+	others, ok := d.s.o.RewriteCascades(events[h.Size:])
 	if !ok {
 		return events
 	}

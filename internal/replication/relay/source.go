@@ -63,7 +63,7 @@ type SourceOptions struct {
 	Errant ErrantFunc
 	// RewriteCascades rewrites the events of a complete transaction, excluding its GTID event, so that
 	// replicas can apply them. It returns false if no change is needed. See rowevent.RewriteCascades.
-	MendCascades func(events []byte) ([]byte, bool)
+	RewriteCascades func(events []byte) ([]byte, bool)
 	// OnRefuse, if set, is called when a replica is rejected permanently, with a *DivergenceError,
 	// a *TrimmedError or ErrSkipped. It must not block.
 	OnRefuse func(error)

@@ -62,8 +62,8 @@ type TailOptions struct {
 	// GroupSize is the approximate maximum size of a Transactions value in bytes, and ChunkSize
 	// that of a Chunk. Larger transactions are split. Both default to 1 MiB.
 	GroupSize, ChunkSize int
-	// Patience is the timeout for an unreachable server. The default is 5 s.
-	Patience time.Duration
+	// ConnectTimeout is the timeout for an unreachable server. The default is 5 s.
+	ConnectTimeout time.Duration
 
 	// Errant, if set, identifies the server's harmless errant transactions. The Tail proposes an
 	// empty transaction for each.
@@ -133,8 +133,8 @@ func NewTail(p Proposer, ledger Ledger, o TailOptions) *Tail {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
-	if o.Patience <= 0 {
-		o.Patience = 5 * time.Second
+	if o.ConnectTimeout <= 0 {
+		o.ConnectTimeout = 5 * time.Second
 	}
 	t := &Tail{
 		o: o, p: p, ledger: ledger, logger: o.Logger, ackable: make(chan struct{}, 1), emptyAcks: make(chan struct{}, 1),
@@ -165,7 +165,7 @@ func (t *Tail) Run(ctx context.Context) error {
 		case connected:
 			backoff.Reset()
 			detachedAt = time.Now()
-		case time.Since(detachedAt) > t.o.Patience:
+		case time.Since(detachedAt) > t.o.ConnectTimeout:
 			return fmt.Errorf("tail server: %w: %w", ErrServerGone, err)
 		}
 		t.logger.Warn("tail_broken", "error", err)
