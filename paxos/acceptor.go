@@ -1,23 +1,23 @@
 package paxos
 
-// acceptor is phase 1b and phase 2b: what this member has promised and accepted, and what of
-// that is on disk and acknowledged.
+// acceptor implements phases 1b and 2b. It tracks what this member has promised and accepted, and
+// how much of that is durable and acknowledged.
 type acceptor struct {
-	env       *env
-	log       *log
-	promised  Ballot
-	ballot    Ballot   // of the leader whose entries are accepted, which may be this member
-	held      Instance // everything through held is chosen or accepted at ballot
-	heard     Instance // everything through heard is chosen, as leaders have said
-	durable   Instance // what of held is on disk; counts only while durableAt == ballot
-	durableAt Ballot
-	acked     Instance // highest instance whose acknowledgement under ballot is pending or durable
-	ack       Message  // acknowledgement that the next Take sends after a sync, when ackDue
-	ackDue    bool
+	env          *env
+	log          *log
+	promised     Ballot
+	ballot       Ballot   // ballot of the leader whose entries are accepted, which may be this member
+	held         Instance // everything through held is chosen or accepted at ballot
+	leaderChosen Instance // everything through leaderChosen is chosen, as announced by leaders
+	durable      Instance // prefix of held that is on disk; valid only while durableAt == ballot
+	durableAt    Ballot
+	acked        Instance // highest instance whose acknowledgment under ballot is pending or durable
+	ack          Message  // acknowledgment that the next Take sends after a sync, when ackDue
+	ackDue       bool
 }
 
-// promise raises the durable promise. It never decreases, and has a record of
-// its own, so that no accepted or learned value can take it back.
+// promise raises the durable promise. The promise never decreases. It has its own record, so that
+// no accepted or learned value can lower it.
 func (a *acceptor) promise(b Ballot) {
 	if !a.promised.Less(b) {
 		return
@@ -27,9 +27,9 @@ func (a *acceptor) promise(b Ballot) {
 	a.env.record(Record{Kind: RecordPromise, Ballot: b})
 }
 
-// reported is what a promise must report: everything that was accepted from an instance on
-// and is not chosen. Config.MaxInflight bounds that.
-func (a *acceptor) reported(first Instance) []Entry {
+// unchosenEntries returns the entries that a promise must report: all accepted entries from first
+// on that are not known to be chosen. Config.MaxInflight bounds their size.
+func (a *acceptor) unchosenEntries(first Instance) []Entry {
 	const noLimit = 1 << 62
 	last := a.log.win.last()
 	if first = max(first, a.log.chosen+1); last < first {
@@ -38,15 +38,15 @@ func (a *acceptor) reported(first Instance) []Entry {
 	es := a.log.win.from(first, last, noLimit)
 	out := es[:0]
 	for _, e := range es {
-		if e.Kind != 0 { // no hole
+		if e.Kind != 0 { // skip holes
 			out = append(out, e)
 		}
 	}
 	return out
 }
 
-// follow goes on under the ballot of a leader. What was accepted under another one counts only
-// if it is chosen.
+// follow switches to a leader's ballot. Entries accepted under another ballot count only if they
+// are chosen.
 func (a *acceptor) follow(b Ballot) {
 	if a.ballot != b {
 		a.lead(b)
@@ -55,11 +55,11 @@ func (a *acceptor) follow(b Ballot) {
 	a.promise(b)
 }
 
-// lead goes on under the own ballot.
+// lead switches to this member's own ballot.
 func (a *acceptor) lead(b Ballot) { a.ballot, a.held = b, a.log.chosen }
 
-// accept stores the entries that follow what is held. It reports whether
-// entries before m.First are missing, and whether anything was stored.
+// accept stores the entries that follow a.held. It reports whether entries before m.First are
+// missing, and whether it stored any entry.
 func (a *acceptor) accept(m *Message) (gap, fresh bool) {
 	if m.First > a.held+1 {
 		return true, false
@@ -67,7 +67,7 @@ func (a *acceptor) accept(m *Message) (gap, fresh bool) {
 	for i := range m.Entries {
 		e := m.Entries[i]
 		if e.Instance != m.First+Instance(i) {
-			return true, fresh // not a run of instances: take nothing more of it
+			return true, fresh // the instances are not contiguous: ignore the rest
 		}
 		if e.Instance <= a.held {
 			continue
@@ -89,18 +89,18 @@ func (a *acceptor) acceptOwn(e Entry) {
 	a.ackDue = true
 }
 
-// acknowledged reports whether everything that is held was acknowledged under the ballot.
+// acknowledged reports whether all held entries were acknowledged under the current ballot.
 func (a *acceptor) acknowledged() bool { return a.durableAt == a.ballot && a.acked >= a.held }
 
-// acknowledge has an answer sent when what it says is on disk, unless a newer one takes its
-// place before.
+// acknowledge schedules m to be sent once the entries it covers are durable. It replaces any
+// acknowledgment that is still scheduled.
 func (a *acceptor) acknowledge(m Message) { a.ack, a.ackDue = m, true }
 
-// dropAck forgets an acknowledgement that was due under another ballot.
+// dropAck discards an acknowledgment that was scheduled under another ballot.
 func (a *acceptor) dropAck() { a.ackDue = false }
 
-// sendAck sends the newest acknowledgement to the leader once its records are on disk, and
-// to this member itself, which learns from it what is durable.
+// sendAck sends the newest acknowledgment to the leader once its records are durable. It also sends
+// a copy to this member, which tells it how much is durable.
 func (a *acceptor) sendAck() {
 	if !a.ackDue {
 		return
@@ -115,7 +115,7 @@ func (a *acceptor) sendAck() {
 	}
 }
 
-// ackLearned tells the leader what is held since entries were learned.
+// ackLearned acknowledges newly learned entries to the leader.
 func (a *acceptor) ackLearned(leader NodeID, able bool) {
 	if a.ballot.IsZero() || leader == 0 {
 		return
@@ -127,8 +127,8 @@ func (a *acceptor) ackLearned(leader NodeID, able bool) {
 	a.ack.First = max(a.ack.First, a.held+1)
 }
 
-// onDurable notes that everything through m.Through is on disk here, and reports whether that
-// is under the ballot of now.
+// onDurable records that everything through m.Through is durable on this member. It returns false,
+// and records nothing, if m is not for the current ballot.
 func (a *acceptor) onDurable(m *Message) bool {
 	if m.Ballot != a.ballot {
 		return false
@@ -140,24 +140,25 @@ func (a *acceptor) onDurable(m *Message) bool {
 	return true
 }
 
-// hear notes a leader's word that everything through i is chosen.
-func (a *acceptor) hear(i Instance) { a.heard = max(a.heard, i) }
+// noteLeaderChosen records a leader's announcement that everything through i is chosen.
+func (a *acceptor) noteLeaderChosen(i Instance) { a.leaderChosen = max(a.leaderChosen, i) }
 
-// provenChosen is through where the leaders' word counts here. It was given under a ballot:
-// only what is held at that very ballot, and is on disk here, is what they speak of.
+// provenChosen returns the last instance that this member may treat as chosen based on leader
+// announcements. An announcement is made under a ballot, so it covers only entries that are held at
+// exactly that ballot and are durable here.
 func (a *acceptor) provenChosen() Instance {
 	if a.durableAt != a.ballot {
 		return 0
 	}
-	return min(a.heard, a.durable)
+	return min(a.leaderChosen, a.durable)
 }
 
-// learned notes that what is chosen is held.
+// learned advances held to include all chosen entries.
 func (a *acceptor) learned() { a.held = max(a.held, a.log.chosen) }
 
-// overtaken reports whether a chosen entry shows that a higher ballot than the own one has
-// chosen something: then what this leader proposed may be void.
-func (a *acceptor) overtaken(es []Entry) bool {
+// preempted reports whether es has an entry beyond the chosen prefix with a ballot higher than this
+// member's. If so, this leader's proposals may be void.
+func (a *acceptor) preempted(es []Entry) bool {
 	for i := range es {
 		if es[i].Instance > a.log.chosen && a.ballot.Less(es[i].Ballot) {
 			return true
@@ -166,8 +167,9 @@ func (a *acceptor) overtaken(es []Entry) bool {
 	return false
 }
 
-// Promised is the acceptor's promise.
+// Promised returns the highest ballot that this member has promised.
 func (c *Core) Promised() Ballot { return c.acceptor.promised }
 
-// Heard is the newest instance that a leader said to be chosen.
-func (c *Core) Heard() Instance { return max(c.acceptor.heard, c.log.chosen) }
+// Heard returns the newest instance that a leader has announced as chosen, or Chosen if that is
+// higher.
+func (c *Core) Heard() Instance { return max(c.acceptor.leaderChosen, c.log.chosen) }

@@ -2,14 +2,15 @@ package paxos
 
 import "testing"
 
-// BenchmarkChoose is what it costs a leader to have one value chosen, all messages included.
+// BenchmarkChoose measures the leader's cost of getting one value chosen, including all messages.
 func BenchmarkChoose(b *testing.B) {
 	cfg := Defaults(1, func(int64) int64 { return 0 })
-	c, now := leadThree(b, cfg)
+	c, now := newLeaderOfThree(b, cfg)
 	data := make([]byte, 256)
-	// carryOut opens the vows to this member and lets member 2 acknowledge what it is sent.
+	// execute delivers the leader's pending acknowledgments to itself, and makes member 2
+	// acknowledge what it is sent.
 	var own, answer Message
-	carryOut := func() {
+	execute := func() {
 		for eff := c.Take(); !eff.Empty(); eff = c.Take() {
 			for _, v := range eff.Vows {
 				own = v.AfterSync()
@@ -31,7 +32,7 @@ func BenchmarkChoose(b *testing.B) {
 	n := Instance(0)
 	for b.Loop() {
 		c.Step(now, Event{Kind: EventPropose, Data: data})
-		carryOut()
+		execute()
 		n++
 	}
 	if c.Chosen() != first+n {

@@ -5,45 +5,45 @@ import (
 	"time"
 )
 
-// candidate is the way to leadership: when this member campaigns, whom it has asked, what
-// they answered. A leader that raises its ballot goes the second half of it again.
+// candidate runs elections: it decides when this member campaigns, and tracks the requests and
+// responses. A leader that raises its ballot uses it to repeat phase 1, without a pre-vote.
 type candidate struct {
-	env      *env
-	log      *log
-	grants   *grants
-	able     bool          // this member may lead
-	abstains bool          // this member neither leads nor votes
-	delay    time.Duration // that others are let go first
-	at       Time          // of the next campaign
-	patience time.Duration // of the next attempt with those it asks; 0: the least
-	consent  Ballot        // renounced in favour of this member
-	given    bool          // the leader before the leadership that was won last had renounced it so
-	try      attempt
+	env         *env
+	log         *log
+	grants      *grants
+	able        bool          // this member may lead
+	abstains    bool          // this member neither leads nor votes
+	delay       time.Duration // extra delay that lets better candidates campaign first
+	at          Time          // time of the next campaign
+	timeout     time.Duration // how long the next attempt waits for responses; 0 means the minimum
+	consent     Ballot        // ballot that a leader renounced in favor of this member
+	transferred bool          // the last election won by this member followed a leadership transfer
+	try         attempt
 }
 
-// stage is how far an attempt is.
+// stage is the progress of an election attempt.
 type stage uint8
 
 const (
-	idle       stage = iota
-	canvassing       // asks whether a Prepare would be granted
-	preparing        // runs phase 1
+	idle      stage = iota
+	preVoting       // asks whether a Prepare would be granted
+	preparing       // runs phase 1
 )
 
 func (s stage) String() string { return [...]string{"following", "canvassing", "preparing"}[s] }
 
-// attempt is what a candidate, or a leader that raises its ballot, has asked for and got.
+// attempt holds the request and the responses of one election attempt or ballot raise.
 type attempt struct {
-	stage     stage
-	ballot    Ballot
-	first     Instance // phase 1 covers all instances from first on
-	yes       []NodeID
-	no        []NodeID // who refused
-	found     []Entry  // highest-ballot entry per instance of the promises, ascending
-	sentAt    Time
-	behind    Instance   // what somebody has chosen who refused because this member lacks some of it; 0: nobody did
-	positions []position // what the promisers have chosen
-	raising   bool       // this member leads and only raises its ballot
+	stage      stage
+	ballot     Ballot
+	first      Instance // phase 1 covers all instances from first on
+	votes      []NodeID
+	rejections []NodeID // members that rejected the request
+	found      []Entry  // highest-ballot entry per instance of the promises, ascending
+	sentAt     Time
+	behind     Instance   // lowest Chosen among the RejectBehind responses; 0 if there were none
+	positions  []position // the chosen instance of each member that promised
+	raising    bool       // this member leads and only raises its ballot
 }
 
 type position struct {
@@ -58,7 +58,7 @@ func (d *candidate) abstain() { d.abstains, d.try = true, attempt{} }
 
 func (d *candidate) resume() { d.abstains = false }
 
-// mayLead reports whether this member is fit to lead, and one whose role allows it.
+// mayLead reports whether this member is able to lead and its role allows it.
 func (d *candidate) mayLead() bool {
 	me, ok := d.log.members.Find(d.env.cfg.Self)
 	return ok && me.Role == Voter && d.able && !d.abstains
@@ -70,41 +70,41 @@ func (d *candidate) postpone(t Time) {
 	d.at = t.Add(d.delay + time.Duration(d.env.cfg.Rand(int64(d.env.cfg.Spread)+1)))
 }
 
-// soon has the next campaign begin with the next tick.
-func (d *candidate) soon() { d.at = d.env.now }
+// campaignNow schedules the next campaign for the next tick.
+func (d *candidate) campaignNow() { d.at = d.env.now }
 
-// await gives the attempt at leadership time for answers, and then another try. An attempt
-// in which less than a majority answered in time may have asked members that are far away,
-// so the next one waits twice as long. A majority whose answers take longer than a lease
-// could not keep a leader either.
-func (d *candidate) await() {
+// startTimeout gives the attempt time to collect responses, and schedules a retry after that. If
+// less than a majority responds in time, the members may be distant, so the next attempt waits
+// twice as long (see backOff). The timeout is capped, because a majority that takes longer than a
+// lease to respond could not sustain a leader either.
+func (d *candidate) startTimeout() {
 	least := d.env.cfg.Spread + 2*d.env.cfg.Heartbeat
-	d.patience = min(max(d.patience, least), max(d.grants.grace(), least))
-	d.postpone(d.env.now.Add(d.patience))
+	d.timeout = min(max(d.timeout, least), max(d.grants.grace(), least))
+	d.postpone(d.env.now.Add(d.timeout))
 }
 
-// giveUp looks back at an attempt that did not succeed in time.
-func (d *candidate) giveUp() {
-	if d.try.stage != idle && len(d.try.yes)+len(d.try.no) < d.log.members.Quorum() {
-		d.patience *= 2
+// backOff doubles the timeout if less than a majority responded to the attempt that timed out.
+func (d *candidate) backOff() {
+	if d.try.stage != idle && len(d.try.votes)+len(d.try.rejections) < d.log.members.Quorum() {
+		d.timeout *= 2
 	}
 }
 
 // abandon ends an attempt, if there is one.
 func (d *candidate) abandon() { d.try = attempt{} }
 
-// canvass asks whether a Prepare would be granted, before anything is promised. It reports
-// whether this member is a majority.
-func (d *candidate) canvass() bool {
-	d.giveUp()
-	d.begin(canvassing)
-	d.await()
-	d.broadcast(MsgCanvass)
-	return d.granted(d.env.cfg.Self)
+// preVote asks whether a Prepare would be granted, before anything is promised. It reports whether
+// this member alone is a majority.
+func (d *candidate) preVote() bool {
+	d.backOff()
+	d.begin(preVoting)
+	d.startTimeout()
+	d.broadcast(MsgPreVote)
+	return d.recordVote(d.env.cfg.Self)
 }
 
-// prepare runs phase 1 for all instances not known to be chosen, and returns what this member
-// asks itself.
+// prepare starts phase 1 for all instances not known to be chosen. It returns the request addressed
+// to this member.
 func (d *candidate) prepare(raising bool) Message {
 	d.begin(preparing)
 	d.try.raising = raising
@@ -116,9 +116,10 @@ func (d *candidate) begin(s stage) {
 	d.try = attempt{stage: s, ballot: d.env.nextBallot(), first: d.log.chosen + 1, sentAt: d.env.now}
 }
 
-// prepareAgain asks those who have not answered once more: with the same ballot,
-// so that a slow disk or network can still answer. It reports false if a higher one is around.
-func (d *candidate) prepareAgain() bool {
+// resendPrepare repeats the request to the members that have not promised. It uses the same ballot,
+// so that responses delayed by a slow disk or network still count. It returns false if a higher
+// round has been seen.
+func (d *candidate) resendPrepare() bool {
 	if d.env.round > d.try.ballot.Round {
 		return false
 	}
@@ -129,7 +130,7 @@ func (d *candidate) prepareAgain() bool {
 
 func (d *candidate) broadcast(k MessageKind) {
 	for _, m := range d.log.members.List {
-		if m.Votes() && m.ID != d.env.cfg.Self && !slices.Contains(d.try.yes, m.ID) {
+		if m.Votes() && m.ID != d.env.cfg.Self && !slices.Contains(d.try.votes, m.ID) {
 			d.env.send(d.request(k, m.ID))
 		}
 	}
@@ -139,35 +140,35 @@ func (d *candidate) request(k MessageKind, to NodeID) Message {
 	return Message{Kind: k, From: d.env.cfg.Self, To: to, Ballot: d.try.ballot, First: d.try.first, Chosen: d.log.chosen, Consent: d.consent}
 }
 
-// granted counts a yes, and reports whether the next stage begins: with a majority, and behind
-// phase 1 with the own promise among them. On disk, it keeps a restarted candidate from
-// leading twice with one ballot.
-func (d *candidate) granted(from NodeID) bool {
-	if m, ok := d.log.members.Find(from); !ok || !m.Votes() || slices.Contains(d.try.yes, from) {
+// recordVote counts a vote and reports whether the stage is won. That takes a majority, which in
+// phase 1 must include this member's own promise. Because that promise is durable, a restarted
+// candidate cannot lead twice with the same ballot.
+func (d *candidate) recordVote(from NodeID) bool {
+	if m, ok := d.log.members.Find(from); !ok || !m.Votes() || slices.Contains(d.try.votes, from) {
 		return false
 	}
-	d.try.yes = append(d.try.yes, from)
-	if len(d.try.yes) < d.log.members.Quorum() {
+	d.try.votes = append(d.try.votes, from)
+	if len(d.try.votes) < d.log.members.Quorum() {
 		return false
 	}
-	if d.try.stage == canvassing {
-		d.await()
+	if d.try.stage == preVoting {
+		d.startTimeout()
 		return true
 	}
-	return slices.Contains(d.try.yes, d.env.cfg.Self)
+	return slices.Contains(d.try.votes, d.env.cfg.Self)
 }
 
-// onOpinion reports whether a majority would promise now.
-func (d *candidate) onOpinion(m *Message) bool {
+// onPreVoteResp reports whether a majority would promise now.
+func (d *candidate) onPreVoteResp(m *Message) bool {
 	d.env.sawRound(m.Promised)
-	if d.try.stage != canvassing || m.Ballot != d.try.ballot {
+	if d.try.stage != preVoting || m.Ballot != d.try.ballot {
 		return false
 	}
 	if m.Reject != RejectNone {
-		d.refused(m)
+		d.onRejection(m)
 		return false
 	}
-	return d.granted(m.From)
+	return d.recordVote(m.From)
 }
 
 // onPromise reports whether phase 1 is won.
@@ -177,41 +178,41 @@ func (d *candidate) onPromise(m *Message) bool {
 		return false
 	}
 	if m.Reject != RejectNone {
-		d.refused(m)
+		d.onRejection(m)
 		return false
 	}
-	// A promise for another range may be of a life before a restart.
-	if m.First != d.try.first || slices.Contains(d.try.yes, m.From) {
+	// A promise for a different range may respond to a request sent before a restart.
+	if m.First != d.try.first || slices.Contains(d.try.votes, m.From) {
 		return false
 	}
 	d.merge(m.Entries)
 	d.try.positions = append(d.try.positions, position{m.From, m.Chosen})
-	return d.granted(m.From)
+	return d.recordVote(m.From)
 }
 
-// refused looks at why: members that lack the log are taught, so that they can
-// consent next time.
-func (d *candidate) refused(m *Message) {
-	if v, ok := d.log.members.Find(m.From); ok && v.Votes() && !slices.Contains(d.try.no, m.From) {
-		d.try.no = append(d.try.no, m.From)
+// onRejection records a rejection and acts on its reason. A member with an empty log is sent the
+// chosen entries, so that it can vote next time.
+func (d *candidate) onRejection(m *Message) {
+	if v, ok := d.log.members.Find(m.From); ok && v.Votes() && !slices.Contains(d.try.rejections, m.From) {
+		d.try.rejections = append(d.try.rejections, m.From)
 	}
 	if m.Reject == RejectBlank {
-		d.log.teach(m.From, 1)
+		d.log.sendChosen(m.From, 1)
 	}
 	if m.Reject == RejectBehind {
 		if d.try.behind == 0 || m.Chosen < d.try.behind {
 			d.try.behind = m.Chosen
 		}
-		d.caughtUp()
+		d.retryIfCaughtUp()
 	}
 }
 
-// caughtUp has an attempt begin anew that was refused for what this member has by now. It may have
-// got that from its own disk, so that nobody has anything to teach it.
-func (d *candidate) caughtUp() {
+// retryIfCaughtUp restarts an attempt that was rejected for missing entries that this member now
+// has. It may have found them on its own disk, in which case no MsgLearn will trigger the retry.
+func (d *candidate) retryIfCaughtUp() {
 	if d.try.behind != 0 && d.try.behind <= d.log.chosen && !d.try.raising {
 		d.abandon()
-		d.soon()
+		d.campaignNow()
 	}
 }
 
@@ -228,16 +229,17 @@ func (d *candidate) merge(es []Entry) {
 	}
 }
 
-// won ends an attempt that succeeded, and returns it.
-func (d *candidate) won() attempt {
+// finish ends an attempt that succeeded, and returns it.
+func (d *candidate) finish() attempt {
 	try := d.try
 	d.try = attempt{}
 	if !try.raising {
-		d.given = givenUp(d.grants.to, d.consent)
-		d.consent, d.patience = Ballot{}, 2*time.Duration(d.env.now-try.sentAt)
+		d.transferred = isRenounced(d.grants.to, d.consent)
+		d.consent, d.timeout = Ballot{}, 2*time.Duration(d.env.now-try.sentAt)
 	}
 	return try
 }
 
-// favour takes the renunciation of a leader: its lease does not count against this member.
-func (d *candidate) favour(renounced Ballot) { d.consent = renounced }
+// setConsent records the ballot that a leader renounced, so that its lease does not block this
+// member.
+func (d *candidate) setConsent(renounced Ballot) { d.consent = renounced }

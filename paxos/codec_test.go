@@ -16,7 +16,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-var rewriteGolden = flag.Bool("golden", false, "write the golden files anew; a change of one is a change of the wire format")
+var rewriteGolden = flag.Bool("golden", false, "rewrite the golden files; any difference is a wire format change")
 
 func sampleMessages() []Message {
 	ballot := Ballot{Round: 0x0102030405060708, Node: 0x1112131415161718}
@@ -26,8 +26,8 @@ func sampleMessages() []Message {
 		{Instance: 9, Ballot: Ballot{2, 2}, Kind: Membership, Data: []byte(`{"cluster":"c"}`)},
 	}
 	return []Message{
-		{Kind: MsgCanvass, From: 1, To: 2, Ballot: Ballot{4, 1}, First: 10, Chosen: 9},
-		{Kind: MsgOpinion, Reject: RejectLease, Able: true, From: 2, To: 1, Ballot: Ballot{4, 1}, Promised: Ballot{5, 3}, Chosen: 11},
+		{Kind: MsgPreVote, From: 1, To: 2, Ballot: Ballot{4, 1}, First: 10, Chosen: 9},
+		{Kind: MsgPreVoteResp, Reject: RejectLease, Able: true, From: 2, To: 1, Ballot: Ballot{4, 1}, Promised: Ballot{5, 3}, Chosen: 11},
 		{Kind: MsgPrepare, From: 1, To: 2, Ballot: ballot, Consent: Ballot{3, 2}, First: 10, Chosen: 9},
 		{Kind: MsgPromise, From: 2, To: 1, Ballot: ballot, First: 7, Chosen: 6, Entries: entries},
 		{Kind: MsgAccept, From: 1, To: 2, Ballot: Ballot{3, 1}, First: 7, Chosen: 6, Sent: 123456789, Entries: entries[:2]},
@@ -42,8 +42,8 @@ func sampleMessages() []Message {
 	}
 }
 
-// sampleLeases are messages that say how long a lease is: an addition within version 1
-// that older releases do not see.
+// sampleLeases returns messages that carry a lease duration, an extension of version 1 that older
+// releases ignore.
 func sampleLeases() []Message {
 	return []Message{
 		{Kind: MsgAccept, From: 1, To: 2, Ballot: Ballot{3, 1}, First: 7, Chosen: 6, Sent: 123456789, Lease: 900 * time.Millisecond},
@@ -53,8 +53,8 @@ func sampleLeases() []Message {
 	}
 }
 
-// TestWireFormatStaysAsItIs compares with bytes that earlier releases wrote.
-func TestWireFormatStaysAsItIs(t *testing.T) {
+// TestWireFormatMatchesGolden compares with bytes that earlier releases wrote.
+func TestWireFormatMatchesGolden(t *testing.T) {
 	for name, msgs := range map[string][]Message{"testdata/wire_v1.golden": sampleMessages(), "testdata/wire_v1_lease.golden": sampleLeases()} {
 		t.Run(name, func(t *testing.T) { compareWithGolden(t, name, msgs) })
 	}
@@ -97,9 +97,9 @@ func compareWithGolden(t *testing.T, name string, msgs []Message) {
 	}
 }
 
-// TestOlderReleasesSeeNoLease: what the length of a lease adds to a message lies where a
-// release that does not know it looks at nothing, and without it the bytes are the same.
-func TestOlderReleasesSeeNoLease(t *testing.T) {
+// TestLeaseEncodingIsBackwardCompatible checks that the lease duration occupies only bytes that
+// older releases ignore, and that the encoding is otherwise unchanged.
+func TestLeaseEncodingIsBackwardCompatible(t *testing.T) {
 	for _, m := range sampleLeases() {
 		with := m.AppendTo(nil)
 		m.Lease = 0
@@ -112,7 +112,8 @@ func TestOlderReleasesSeeNoLease(t *testing.T) {
 	}
 }
 
-// TestLeasesOutOfRangeAreMalformed: a member must not count on a length that nobody grants.
+// TestLeasesOutOfRangeAreMalformed checks that a member cannot rely on a duration that no member
+// grants.
 func TestLeasesOutOfRangeAreMalformed(t *testing.T) {
 	for _, n := range []uint64{0, uint64(MaxLease) + 1, 1 << 63, 1<<64 - 1} {
 		b := sampleLeases()[3].AppendTo(nil)
@@ -127,8 +128,9 @@ func TestLeasesOutOfRangeAreMalformed(t *testing.T) {
 	}
 }
 
-// TestMessagesOfNewerKindsAreNamed: a receiver must tell them from broken ones.
-func TestMessagesOfNewerKindsAreNamed(t *testing.T) {
+// TestDecodeReportsUnknownKind checks that a receiver can distinguish newer message kinds from
+// corrupt messages.
+func TestDecodeReportsUnknownKind(t *testing.T) {
 	m := Message{Kind: MsgHistory + 1, From: 1, To: 2}
 	if _, err := DecodeMessage(m.AppendTo(nil)); !errors.Is(err, ErrUnknownKind) || !errors.Is(err, ErrMalformed) {
 		t.Errorf("kind %d: %v", m.Kind, err)
@@ -139,16 +141,16 @@ func TestMessagesOfNewerKindsAreNamed(t *testing.T) {
 	}
 }
 
-func TestDecodersRefuseWhatIsCut(t *testing.T) {
+func TestDecodeRejectsTruncatedOrPaddedMessages(t *testing.T) {
 	for _, m := range slices.Concat(sampleMessages(), sampleLeases()) {
 		b := m.AppendTo(nil)
 		for n := range b {
 			if _, err := DecodeMessage(b[:n]); !errors.Is(err, ErrMalformed) {
-				t.Fatalf("%v cut at %d of %d: %v", m.Kind, n, len(b), err)
+				t.Fatalf("%v truncated at %d of %d: %v", m.Kind, n, len(b), err)
 			}
 		}
 		if _, err := DecodeMessage(append(b, 0)); !errors.Is(err, ErrMalformed) {
-			t.Fatalf("%v with a byte more: %v", m.Kind, err)
+			t.Fatalf("%v with an extra byte: %v", m.Kind, err)
 		}
 	}
 }
@@ -224,9 +226,9 @@ func drawMembers(t *rapid.T) Members {
 	return ms
 }
 
-// Any two majorities of voters share a member, and less than a majority never
-// suffices against the rest.
-func TestMajoritiesMeet(t *testing.T) {
+// TestQuorumsIntersect checks that any two quorums share a voter, and that a quorum is no larger
+// than that requires.
+func TestQuorumsIntersect(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		ms := drawMembers(t)
 		var voters []NodeID
@@ -248,7 +250,7 @@ func TestMajoritiesMeet(t *testing.T) {
 	})
 }
 
-func TestMembersSurviveTheirEncoding(t *testing.T) {
+func TestMembersRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		ms := drawMembers(t)
 		got, err := DecodeMembers(ms.Encode())
@@ -264,7 +266,7 @@ func TestMembersSurviveTheirEncoding(t *testing.T) {
 			}
 		}
 		if _, ok := ms.Find(ms.List[len(ms.List)-1].ID + 1); ok {
-			t.Fatal("a member that is not there is found")
+			t.Fatal("Find returned a nonexistent member")
 		}
 	})
 }
@@ -279,7 +281,8 @@ func TestWindowAgainstModel(t *testing.T) {
 			case 0:
 				w.drop(w.base + Instance(rapid.IntRange(0, 3).Draw(t, "drop")))
 			default:
-				e := Entry{Instance: w.base + Instance(rapid.IntRange(1, 8).Draw(t, "at")), Kind: Normal, Data: make([]byte, rapid.IntRange(0, 9).Draw(t, "size"))}
+				e := Entry{Instance: w.base + Instance(rapid.IntRange(1, 8).Draw(t, "at")), Kind: Normal,
+					Data: make([]byte, rapid.IntRange(0, 9).Draw(t, "size"))}
 				w.put(e)
 				model[e.Instance] = e
 			}

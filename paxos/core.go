@@ -1,12 +1,10 @@
-// Package paxos is a Multi-Paxos core: a stable leader, phase 1 once per
-// leadership, a pipelined phase 2, leases, hand-over of leadership, catch-up,
-// and membership as a value in the log.
+// Package paxos is a Multi-Paxos core: a stable leader, phase 1 once per leadership, a pipelined
+// phase 2, leases, leadership transfer, catch-up, and membership as a value in the log.
 //
-// A Core is a value without goroutines, clocks, sockets or files. Everything
-// that happens to a member enters through Step, and what it wants done leaves
-// through Take as Effects, whose types carry the order that safety needs: what
-// asserts durability is a Vow, which opens only when the records before it are
-// on disk.
+// A Core has no goroutines, clocks, sockets or files. The caller (the "shell") passes every input
+// to Step, and collects the resulting Effects with Take. The types in Effects enforce the order
+// that safety requires: a message that asserts durability is a PendingAck, which may be sent only
+// after the preceding records are on disk.
 //
 // The protocol is that of Lamport's "Paxos Made Simple", with these choices:
 //
@@ -14,38 +12,38 @@
 //     chosen. Acceptors answer phase 1 with everything they accepted from there.
 //   - An acceptor accepts instances of one ballot in order and without gaps, so
 //     one number, Through, acknowledges all of them.
-//   - "Chosen through i" is always said together with a ballot. A member counts
+//   - "Chosen through i" is always announced together with a ballot. A member counts
 //     an accepted value as chosen only when it accepted it at exactly that
 //     ballot, or learned it from a member that knew it to be chosen.
-//   - A membership value is a barrier. It is proposed alone, and after it was
-//     chosen phase 1 runs again, under the new members.
+//   - A membership value is a barrier. It is proposed alone, and after it is
+//     chosen, phase 1 runs again under the new members.
 //
-// Invariants: one value per instance for ever; a promise never decreases; at
-// most one member at a time has a running lease, as long as the clocks' rates
-// differ by no more than Config.ClockError.
+// Invariants: at most one value is ever chosen per instance; a promise never decreases; at most one
+// member at a time holds a valid lease, as long as clock rates differ by no more than
+// Config.ClockError.
 package paxos
 
 import (
 	"time"
 )
 
-// Config holds what a Core needs to know besides its State. Rand must not be nil.
+// Config holds the settings of a Core. Rand must not be nil.
 type Config struct {
 	Self NodeID
-	// Lease is how long a follower refuses everybody else after it heard from the
-	// leader, from the start until EventLease says otherwise; MaxLease at most. A member
-	// says with each grant how long it is, so members may differ. Only among members of a
-	// release that does not say so it must be the same everywhere.
+	// Lease is how long a follower rejects other candidates after a message from the leader. It
+	// applies until an EventLease changes it, and is at most MaxLease. Each grant states its
+	// duration, so members may use different values. Only members of a release that does not send
+	// the duration must all use the same one.
 	Lease time.Duration
-	// Heartbeat is the longest silence of a leader towards a member.
+	// Heartbeat is the longest interval between two messages from a leader to a member.
 	Heartbeat time.Duration
 	// ClockError bounds how much faster or slower than true time any member's
-	// clock runs: 0.01 is one per cent.
+	// clock runs: 0.01 is one percent.
 	ClockError float64
 	// Spread is the range of the random delay before a member campaigns.
 	Spread time.Duration
-	// MaxInflight limits the bytes proposed but not chosen. At the limit Room is
-	// false and the shell keeps further proposals to itself.
+	// MaxInflight limits the bytes proposed but not chosen. At the limit, Room returns false and
+	// the shell must hold back further proposals.
 	MaxInflight int64
 	// MaxMessage limits the bytes of entries in one message, except that a
 	// message always carries at least one entry.
@@ -56,8 +54,7 @@ type Config struct {
 	Rand func(n int64) int64
 }
 
-// Defaults returns the configuration of member self with everything else at
-// its default.
+// Defaults returns the default configuration for member self.
 func Defaults(self NodeID, rand func(n int64) int64) Config {
 	return Config{
 		Self: self, Lease: 900 * time.Millisecond, Heartbeat: 100 * time.Millisecond, ClockError: 0.01,
@@ -65,18 +62,20 @@ func Defaults(self NodeID, rand func(n int64) int64) Config {
 	}
 }
 
-// Vow is a message that asserts durability: a promise or an acceptance. It
-// cannot be sent by accident, only opened.
-type Vow struct{ m Message }
+// PendingAck is a message that asserts durability: a promise or an acceptance. It is opaque so that
+// it cannot be sent by accident; AfterSync returns the message.
+type PendingAck struct{ m Message }
 
-// AfterSync opens the vow. The caller states that every record of the Effects
-// that held it, and of all Effects before, is on disk.
-func (v Vow) AfterSync() Message { return v.m }
+// AfterSync returns the message. The caller must ensure that all records of the Effects that
+// contained it, and of all earlier Effects, are on disk.
+func (a PendingAck) AfterSync() Message { return a.m }
 
-// Fetch asks the shell to read chosen entries from the log, from First on,
-// through Through and Limit bytes at most but at least one entry, and to send them
-// to To as a MsgLearn from Self. The shell then reports EventFetched, whether or
-// not it could.
+// Vow is the earlier name of PendingAck.
+type Vow = PendingAck
+
+// Fetch asks the shell to read the chosen entries First through Through from the log, at most Limit
+// bytes but at least one entry, and to send them to To as a MsgLearn from Self. The shell must then
+// report EventFetched, even if the read failed.
 type Fetch struct {
 	To      NodeID
 	First   Instance
@@ -84,19 +83,19 @@ type Fetch struct {
 	Limit   int64
 }
 
-// Effects is what a Core wants done since the last Take: append Records in
-// order, send Free at any time, open and send Vows after a sync of the records,
-// answer Fetches, apply Chosen in order.
+// Effects is the work that a Core has produced since the last Take. The shell appends Records in
+// order, sends Free at any time, sends Vows (the pending acknowledgments) after syncing the
+// records, serves Fetches, and applies Chosen in order.
 type Effects struct {
 	Records []Record
-	// Lazy says that nothing waits for Records: they need no sync of their own.
+	// Lazy reports that no message depends on Records, so they need no sync of their own.
 	Lazy    bool
 	Free    []Message
-	Vows    []Vow // those addressed to Self go back into Step
+	Vows    []PendingAck // those addressed to Self go back into Step
 	Fetches []Fetch
 	Chosen  []Entry
-	Reads   []ReadIndex // answers, in no order
-	// Members is set when a membership became valid.
+	Reads   []ReadIndex // read index results, in any order
+	// Members is set when a new membership has taken effect.
 	Members *Members
 }
 
@@ -105,20 +104,20 @@ func (e *Effects) Empty() bool {
 	return len(e.Records) == 0 && len(e.Free) == 0 && len(e.Vows) == 0 && len(e.Fetches) == 0 && len(e.Chosen) == 0 && len(e.Reads) == 0 && e.Members == nil
 }
 
-// EventKind tells what happened.
+// EventKind is the type of an Event.
 type EventKind uint8
 
-// The kinds of events, with the fields that count.
+// The kinds of events, with the Event fields that each one uses.
 const (
 	EventTick      EventKind = 1 // time passed; see Deadline
 	EventMessage   EventKind = 2 // Message
 	EventPropose   EventKind = 3 // Data; only when Room is true
-	EventMembers   EventKind = 4 // Members, Was: propose this membership, unless another than Was is valid by then (nil: in any case)
-	EventCandidacy EventKind = 5 // Able, Delay: may this member lead, and how long should it let others go first
-	EventTransfer  EventKind = 6 // To: renounce leadership in favour of To (0: of anybody)
-	EventFetched   EventKind = 7 // To: a Fetch has been answered; Through is the last instance sent, 0 for none
-	EventReadIndex EventKind = 8 // Token: asks for a ReadIndex with this token, which may never come
-	EventLease     EventKind = 9 // Lease: grant leases of this length from now on; nothing happens unless it is in (0, MaxLease]
+	EventMembers   EventKind = 4 // Members, Was: propose Members if Was is still the current membership (nil: unconditionally)
+	EventCandidacy EventKind = 5 // Able, Delay: whether this member may lead, and how long it lets others campaign first
+	EventTransfer  EventKind = 6 // To: transfer leadership to To (0: to the best candidate)
+	EventFetched   EventKind = 7 // To: a Fetch has been served; Through is the last instance sent, 0 for none
+	EventReadIndex EventKind = 8 // Token: request a ReadIndex with this token; a response is not guaranteed
+	EventLease     EventKind = 9 // Lease: grant leases of this duration from now on; ignored unless it is in (0, MaxLease]
 	// EventAbstain makes a member that has lost promises or votes stop voting and leading. It only
 	// learns chosen entries. EventResume is safe once it has learned a membership that was proposed
 	// after EventAbstain: votes from before a membership do not count after it.
@@ -143,8 +142,8 @@ type Event struct {
 
 // Core is one member of one group. It is not safe for concurrent use.
 //
-// Its state is in parts, and only a part's own methods change it. What the Core adds is how
-// they act on each other.
+// Its state is divided into components, and only a component's own methods modify it. The methods
+// of Core coordinate the components.
 type Core struct {
 	env       env
 	log       log
@@ -152,11 +151,11 @@ type Core struct {
 	grants    grants
 	candidate candidate
 	lead      leadership
-	leader    NodeID // whose entries are accepted, 0 when nobody is known
-	tickedAt  Time   // the newest tick
+	leader    NodeID // the member whose entries are accepted; 0 if unknown
+	tickedAt  Time   // time of the last tick
 }
 
-// New returns a member that starts at time now with what it remembers.
+// New returns a member that starts at time now from its persisted state.
 func New(cfg Config, st State, now Time) *Core {
 	c := &Core{env: env{cfg: cfg, now: now, round: st.Promised.Round}}
 	c.log = newLog(&c.env, st)
@@ -169,7 +168,7 @@ func New(cfg Config, st State, now Time) *Core {
 	return c
 }
 
-// Step takes in one event that happened at time now. Time never runs backwards.
+// Step processes one event that occurred at time now. Time never runs backward.
 func (c *Core) Step(now Time, ev Event) {
 	c.env.advance(now)
 	switch ev.Kind {
@@ -180,7 +179,7 @@ func (c *Core) Step(now Time, ev Event) {
 	case EventPropose:
 		c.lead.propose(ev.Data)
 	case EventMembers:
-		c.lead.want(ev.Members, ev.Was)
+		c.lead.requestMembers(ev.Members, ev.Was)
 	case EventCandidacy:
 		c.candidate.set(ev.Able, ev.Delay)
 		if !ev.Able && !c.lead.active() {
@@ -210,7 +209,7 @@ func (c *Core) receive(m *Message) {
 		return
 	}
 	switch m.Kind {
-	case MsgCanvass, MsgPrepare, MsgAccept:
+	case MsgPreVote, MsgPrepare, MsgAccept:
 		if m.Ballot.Node != m.From {
 			return // a ballot has one owner
 		}
@@ -219,10 +218,10 @@ func (c *Core) receive(m *Message) {
 		return
 	}
 	switch m.Kind {
-	case MsgCanvass:
-		c.onCanvass(m)
-	case MsgOpinion:
-		if c.candidate.onOpinion(m) {
+	case MsgPreVote:
+		c.onPreVote(m)
+	case MsgPreVoteResp:
+		if c.candidate.onPreVoteResp(m) {
 			c.prepare(false)
 		}
 	case MsgPrepare:
@@ -245,7 +244,7 @@ func (c *Core) receive(m *Message) {
 		c.onRenew(m)
 	case MsgRenewed:
 		if m.From == c.env.cfg.Self {
-			c.grants.onAssured(m)
+			c.grants.onBoundDurable(m)
 		} else {
 			c.lead.onRenewed(m)
 		}
@@ -256,10 +255,10 @@ func (c *Core) receive(m *Message) {
 	}
 }
 
-// Take returns the effects since the last Take. Messages to members that lag
-// behind what is proposed are made here, so that one message carries all that a
-// batch of events brought. Records, Free and Chosen are valid until the next Take, which
-// uses their memory again; what they refer to may be kept.
+// Take returns the effects since the last Take. It builds the messages that replicate new
+// proposals, so that one message carries the entries of a whole batch of events. Records, Free and
+// Chosen are valid until the next Take, which reuses their memory; the data they refer to may be
+// retained.
 func (c *Core) Take() Effects {
 	c.lead.replicate(false)
 	c.acceptor.sendAck()
@@ -271,8 +270,8 @@ func (c *Core) Take() Effects {
 	return eff
 }
 
-// learnChosen goes on when everything through i is chosen; it must be stored. Behind a
-// membership an attempt to lead ends: its yes were those of the members before.
+// learnChosen marks everything through i as chosen; those entries must be stored. A membership
+// change aborts an election attempt, because its votes came from the previous membership.
 func (c *Core) learnChosen(i Instance) {
 	for c.log.learn(i) {
 		if c.lead.active() {
@@ -282,19 +281,19 @@ func (c *Core) learnChosen(i Instance) {
 		}
 	}
 	c.acceptor.learned()
-	c.candidate.caughtUp()
+	c.candidate.retryIfCaughtUp()
 }
 
-// refusal says why a candidate would not be promised m.Ballot now.
-func (c *Core) refusal(m *Message) Reject {
+// rejectReason returns the reason why m.Ballot cannot be promised now, or RejectNone.
+func (c *Core) rejectReason(m *Message) Reject {
 	switch promised := c.acceptor.promised; {
 	case c.env.now < c.grants.barred:
 		return RejectLease
 	case c.lead.active() && m.From != c.env.cfg.Self && c.env.now < c.lead.lease:
 		return RejectLease // the leader counts itself when it computes its lease
-	case c.grants.forbid(m):
+	case c.grants.blocks(m):
 		return RejectLease
-	case m.Ballot.Less(promised), m.Ballot == promised && m.Kind == MsgCanvass:
+	case m.Ballot.Less(promised), m.Ballot == promised && m.Kind == MsgPreVote:
 		return RejectBallot
 	case m.Chosen < c.log.chosen:
 		return RejectBehind
@@ -304,22 +303,23 @@ func (c *Core) refusal(m *Message) Reject {
 	return RejectNone
 }
 
-func (c *Core) onCanvass(m *Message) {
+func (c *Core) onPreVote(m *Message) {
 	c.env.sawRound(m.Ballot)
-	r := c.refusal(m)
-	c.env.send(Message{Kind: MsgOpinion, To: m.From, Ballot: m.Ballot, Reject: r, Promised: c.acceptor.promised, Chosen: c.log.chosen, Able: c.candidate.able})
+	r := c.rejectReason(m)
+	c.env.send(Message{Kind: MsgPreVoteResp, To: m.From, Ballot: m.Ballot, Reject: r,
+		Promised: c.acceptor.promised, Chosen: c.log.chosen, Able: c.candidate.able})
 	if _, ok := c.log.members.Find(m.From); r == RejectBehind || r != RejectNone && !ok {
-		c.log.teach(m.From, m.Chosen+1) // a member that was removed must hear of it
+		c.log.sendChosen(m.From, m.Chosen+1) // a removed member must learn of its removal
 	}
 }
 
 func (c *Core) onPrepare(m *Message) {
 	c.env.sawRound(m.Ballot)
-	c.grants.renounce(m.Consent) // also where the answer is no: it is true in any case
-	if r := c.refusal(m); r != RejectNone {
+	c.grants.renounce(m.Consent) // the renunciation is valid even if the request is rejected
+	if r := c.rejectReason(m); r != RejectNone {
 		c.env.send(Message{Kind: MsgPromise, To: m.From, Ballot: m.Ballot, Reject: r, Promised: c.acceptor.promised, Chosen: c.log.chosen})
 		if r == RejectBehind {
-			c.log.teach(m.From, m.Chosen+1)
+			c.log.sendChosen(m.From, m.Chosen+1)
 		}
 		return
 	}
@@ -332,7 +332,8 @@ func (c *Core) onPrepare(m *Message) {
 		c.candidate.abandon()
 		c.candidate.postpone(c.env.now.Add(c.grants.grace()))
 	}
-	c.env.sendAfterSync(Message{Kind: MsgPromise, To: m.From, Ballot: m.Ballot, First: m.First, Chosen: c.log.chosen, Entries: c.acceptor.reported(m.First)})
+	c.env.sendAfterSync(Message{Kind: MsgPromise, To: m.From, Ballot: m.Ballot, First: m.First, Chosen: c.log.chosen,
+		Entries: c.acceptor.unchosenEntries(m.First)})
 }
 
 func (c *Core) onAccept(m *Message) {
@@ -343,7 +344,7 @@ func (c *Core) onAccept(m *Message) {
 	}
 	granted := c.follow(m)
 	gap, fresh := c.acceptor.accept(m)
-	c.acceptor.hear(m.Chosen)
+	c.acceptor.noteLeaderChosen(m.Chosen)
 	c.learnChosen(c.acceptor.provenChosen())
 	held := c.acceptor.held
 	a := Message{
@@ -357,19 +358,19 @@ func (c *Core) onAccept(m *Message) {
 		c.acceptor.acknowledge(a)
 		return
 	}
-	// Nothing new: the lease is granted at once, without waiting for the disk.
-	a.Through, a.Lease = c.acceptor.durable, min(granted, c.grants.assured)
+	// No new entries: grant the lease immediately, without waiting for a sync.
+	a.Through, a.Lease = c.acceptor.durable, min(granted, c.grants.durableBound)
 	c.env.send(a)
 }
 
-// follow takes the sender for the leader and grants it a lease, whose length it
-// returns: an answer may say it when all records so far are on disk.
+// follow accepts the sender as leader, grants it a lease and returns the lease duration. A response
+// may state that duration only after all records so far are durable.
 func (c *Core) follow(m *Message) time.Duration {
 	c.stepDown()
 	c.candidate.abandon()
-	c.candidate.favour(Ballot{})
+	c.candidate.setConsent(Ballot{})
 	c.acceptor.follow(m.Ballot)
-	c.grants.assureBound()
+	c.grants.persistBound()
 	return c.grant(m)
 }
 
@@ -380,29 +381,29 @@ func (c *Core) grant(m *Message) time.Duration {
 	return length
 }
 
-// onRenew grants the lease anew to the leader that is followed already; the
-// first grant of a ballot waits for the disk and comes with an acceptance.
+// onRenew renews the lease of the current leader. The first grant under a ballot must wait for a
+// sync, so it is sent with a MsgAccepted instead.
 func (c *Core) onRenew(m *Message) {
 	a := &c.acceptor
 	if c.lead.active() || m.Ballot != a.ballot || a.durableAt != a.ballot || m.Ballot.Less(a.promised) {
 		return
 	}
 	c.candidate.abandon()
-	length := min(c.grant(m), c.grants.assured)
+	length := min(c.grant(m), c.grants.durableBound)
 	c.env.send(Message{Kind: MsgRenewed, To: m.From, Ballot: m.Ballot, Able: c.candidate.able, Sent: m.Sent, Lease: length})
 }
 
-// onAccepted counts what a member has on disk; from this member itself it is the news of a
-// sync.
+// onAccepted counts the entries that a member has made durable. A message from this member itself
+// reports a completed sync.
 func (c *Core) onAccepted(m *Message) {
 	if m.From == c.env.cfg.Self && c.acceptor.onDurable(m) && !c.lead.active() {
 		c.learnChosen(c.acceptor.provenChosen())
 	}
 	if m.Reject == RejectBallot {
-		c.outbid(m)
+		c.onHigherBallot(m)
 		return
 	}
-	if !c.lead.speaks(m.Ballot) || !c.lead.onAccepted(m) {
+	if !c.lead.leadsUnder(m.Ballot) || !c.lead.onAccepted(m) {
 		return
 	}
 	if through := c.lead.countVotes(); through > c.log.chosen {
@@ -413,12 +414,12 @@ func (c *Core) onAccepted(m *Message) {
 	}
 }
 
-// outbid handles the news that a member promised a higher ballot. Under a running
-// lease nobody else leads, so this leader raises its own; without one it goes.
-func (c *Core) outbid(m *Message) {
+// onHigherBallot handles a rejection by a member that promised a higher ballot. While the lease is
+// valid, no other member can lead, so the leader raises its ballot. Otherwise it steps down.
+func (c *Core) onHigherBallot(m *Message) {
 	c.env.sawRound(m.Promised)
 	switch {
-	case !c.lead.speaks(m.Ballot) || !m.Ballot.Less(m.Promised):
+	case !c.lead.leadsUnder(m.Ballot) || !m.Ballot.Less(m.Promised):
 	case c.env.now >= c.lead.lease:
 		c.stepDown()
 	case c.lead.raise():
@@ -426,8 +427,8 @@ func (c *Core) outbid(m *Message) {
 	}
 }
 
-// changeMembers goes on under the new members: promises of the old ones say
-// nothing about instances behind the barrier.
+// changeMembers continues under the new membership. It repeats phase 1, because promises of the old
+// members do not cover instances after the barrier.
 func (c *Core) changeMembers() {
 	c.lead.replicate(true)
 	if me, ok := c.log.members.Find(c.env.cfg.Self); !ok || me.Role != Voter {
@@ -439,7 +440,7 @@ func (c *Core) changeMembers() {
 	}
 }
 
-// onLearn takes in entries that the sender knows to be chosen.
+// onLearn processes entries that the sender knows to be chosen.
 func (c *Core) onLearn(m *Message) {
 	if m.First > c.log.chosen+1 {
 		if len(m.Entries) == 0 && !c.lead.active() {
@@ -447,7 +448,7 @@ func (c *Core) onLearn(m *Message) {
 		}
 		return
 	}
-	if c.lead.active() && !c.acceptor.overtaken(m.Entries) {
+	if c.lead.active() && !c.acceptor.preempted(m.Entries) {
 		return
 	}
 	c.stepDown()
@@ -457,30 +458,30 @@ func (c *Core) onLearn(m *Message) {
 	}
 	c.learnChosen(through)
 	c.acceptor.ackLearned(c.leader, c.candidate.able)
-	if c.log.chosen < m.Chosen && (c.leader == 0 || !c.grants.runs()) {
+	if c.log.chosen < m.Chosen && (c.leader == 0 || !c.grants.valid()) {
 		c.log.ask(m.From)
 	}
-	if c.candidate.try.behind != 0 { // it was refused for what it has learned now
+	if c.candidate.try.behind != 0 { // it was rejected for lacking entries that it has now learned
 		c.candidate.abandon()
-		c.candidate.soon()
+		c.candidate.campaignNow()
 	}
 }
 
-// prepare runs phase 1: a candidate's, or that of a leader that raises its ballot while
-// leadership and lease go on. It asks all voters for their promises, this member, too.
+// prepare runs phase 1, either for a candidate or for a leader that raises its ballot while keeping
+// its term and lease. It requests promises from all voters, including this member.
 func (c *Core) prepare(raising bool) {
 	own := c.candidate.prepare(raising)
 	c.onPrepare(&own)
 }
 
-// win ends phase 1. A raise that finds another proposer at its instances since has lost the
-// term without knowing.
+// win completes phase 1. If a leader that raises its ballot finds that another leader has since
+// proposed at its instances, it has already lost its term and steps down.
 func (c *Core) win() {
-	if try := &c.candidate.try; try.raising && c.acceptor.overtaken(try.found) {
+	if try := &c.candidate.try; try.raising && c.acceptor.preempted(try.found) {
 		c.stepDown()
 		return
 	}
-	try := c.candidate.won()
+	try := c.candidate.finish()
 	if !try.raising {
 		c.leader = c.env.cfg.Self
 		c.lead.begin(try.ballot)
@@ -502,11 +503,10 @@ func (c *Core) stepDown() {
 	c.candidate.postpone(c.env.now.Add(c.grants.grace()))
 }
 
-// transfer renounces leadership at once, and then names a successor that may
-// ignore the lease. With to 0 the best member that is able is taken. What is
-// renounced is the ballot under which the leases were granted, even while a higher
-// one is being won: that one may not be on disk, and after a restart this member
-// could win it again.
+// transfer renounces leadership immediately, and then names a successor that may ignore the lease.
+// If to is 0, it picks the best eligible member. It renounces the ballot under which the leases
+// were granted, even during a ballot raise: the higher ballot may not be durable, so this member
+// could win it again after a restart.
 func (c *Core) transfer(to NodeID) {
 	if to == 0 {
 		to = c.lead.successor()
@@ -522,7 +522,7 @@ func (c *Core) transfer(to NodeID) {
 	c.env.send(Message{Kind: MsgHandover, To: to, Ballot: b, Promised: c.acceptor.promised, Chosen: c.log.chosen})
 }
 
-// onHandover campaigns at once: the lease of the sender does not count against this member.
+// onHandover campaigns immediately, because the sender's lease does not block this member.
 func (c *Core) onHandover(m *Message) {
 	if !c.candidate.mayLead() || c.lead.active() || m.Ballot.Node != m.From || m.Ballot.Less(c.grants.to) {
 		return
@@ -530,29 +530,29 @@ func (c *Core) onHandover(m *Message) {
 	c.grants.release(m.From)
 	c.env.sawRound(m.Ballot)
 	c.env.sawRound(m.Promised)
-	c.candidate.favour(m.Ballot)
+	c.candidate.setConsent(m.Ballot)
 	c.leader = 0
 	c.candidate.postpone(c.env.now.Add(c.grants.grace()))
 	c.prepare(false)
 }
 
-// Leadership says who leads, as far as a member knows.
+// Leadership is a member's view of the current leader.
 type Leadership struct {
-	Leader NodeID // 0 when nobody is known to lead
+	Leader NodeID // 0 if no leader is known
 	// Term is the ballot with which this member became leader, and changes with
 	// each leadership; it is zero unless this member leads. Proposals of one
 	// term are chosen in order or not at all.
 	Term Ballot
-	// Ready says that this member leads and knows everything that was chosen
+	// Ready reports that this member leads and knows everything that was chosen
 	// before its term.
 	Ready bool
-	// Given says that this member leads because the leader before it gave leadership up in its
-	// favour: nobody had to wait for the end of a lease.
+	// Given reports that this member became leader through a leadership transfer, without waiting
+	// for a lease to expire.
 	Given bool
 }
 
-// Leadership returns who leads now.
+// Leadership returns this member's view of the current leader.
 func (c *Core) Leadership() Leadership {
 	l := &c.lead
-	return Leadership{Leader: c.leader, Term: l.won, Ready: l.start != 0 && c.log.chosen >= l.start, Given: l.active() && c.candidate.given}
+	return Leadership{Leader: c.leader, Term: l.won, Ready: l.start != 0 && c.log.chosen >= l.start, Given: l.active() && c.candidate.transferred}
 }

@@ -1,36 +1,36 @@
 package paxos
 
-// env is what the parts of a Core share: the configuration, the time, and the effects that
-// all of them add to.
+// env is the state shared by the components of a Core: the configuration, the time, and the
+// accumulated effects.
 type env struct {
 	cfg   Config
 	now   Time
-	round uint64 // the highest heard of
+	round uint64 // highest round seen
 	eff   Effects
-	taken Effects // what take has returned last
+	taken Effects // result of the last take
 }
 
-// advance moves the time, which never runs backwards.
+// advance updates the time, which never runs backward.
 func (e *env) advance(now Time) { e.now = max(e.now, now) }
 
 func (e *env) sawRound(b Ballot) { e.round = max(e.round, b.Round) }
 
-// nextBallot is one of this member that is above all that it has heard of.
+// nextBallot returns a ballot of this member that is higher than any it has seen.
 func (e *env) nextBallot() Ballot {
 	e.round++
 	return Ballot{Round: e.round, Node: e.cfg.Self}
 }
 
-// send lets a message leave at any time.
+// send queues a message that may be sent at any time.
 func (e *env) send(m Message) {
 	m.From = e.cfg.Self
 	e.eff.Free = append(e.eff.Free, m)
 }
 
-// sendAfterSync lets a message leave when all records so far are on disk.
+// sendAfterSync queues a message that may be sent only after all records so far are durable.
 func (e *env) sendAfterSync(m Message) {
 	m.From = e.cfg.Self
-	e.eff.Vows = append(e.eff.Vows, Vow{m})
+	e.eff.Vows = append(e.eff.Vows, PendingAck{m})
 }
 
 func (e *env) record(r Record) { e.eff.Records = append(e.eff.Records, r) }
@@ -38,35 +38,36 @@ func (e *env) record(r Record) { e.eff.Records = append(e.eff.Records, r) }
 // choose reports an entry that is chosen; they are reported in order.
 func (e *env) choose(x Entry) { e.eff.Chosen = append(e.eff.Chosen, x) }
 
-// changeMembers reports the membership that is valid now.
+// changeMembers reports the membership that has taken effect.
 func (e *env) changeMembers(ms *Members) { e.eff.Members = ms }
 
 func (e *env) fetch(f Fetch) { e.eff.Fetches = append(e.eff.Fetches, f) }
 
 func (e *env) answerRead(r ReadIndex) { e.eff.Reads = append(e.eff.Reads, r) }
 
-// take returns the effects and begins new ones, in the memory of those taken before.
+// take returns the accumulated effects and starts a new set, reusing the memory of the previous
+// result.
 func (e *env) take() Effects {
 	e.eff.Lazy = len(e.eff.Vows) == 0
 	now := e.eff
-	e.eff = e.taken.again()
+	e.eff = e.taken.reset()
 	e.taken = Effects{Records: now.Records, Free: now.Free, Chosen: now.Chosen}
 	return now
 }
 
-// again returns empty effects in the memory of those that were carried out. Vows are
-// kept by who carries them out.
-func (e *Effects) again() Effects {
-	return Effects{Records: again(e.Records), Free: again(e.Free), Chosen: again(e.Chosen)}
+// reset returns empty effects that reuse the memory of e, which must have been executed. Vows is
+// not reused, because the shell retains it.
+func (e *Effects) reset() Effects {
+	return Effects{Records: reuse(e.Records), Free: reuse(e.Free), Chosen: reuse(e.Chosen)}
 }
 
-// maxAgain limits the elements of memory that is used again: a burst must not be kept.
-const maxAgain = 1024
+// maxReused limits the capacity of a reused slice, so that a burst does not pin memory.
+const maxReused = 1024
 
-// again returns an empty slice in the memory of one whose elements are done with.
-func again[E any](s []E) []E {
+// reuse returns an empty slice in the memory of s, whose elements are no longer needed.
+func reuse[E any](s []E) []E {
 	clear(s)
-	if cap(s) > maxAgain {
+	if cap(s) > maxReused {
 		return nil
 	}
 	return s[:0]

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// String returns the entry in the form of traces: instance, ballot, kind, size.
+// String formats the entry for traces: instance, ballot, kind, size.
 func (e Entry) String() string {
 	s := fmt.Sprintf("%d@%v %v", e.Instance, e.Ballot, e.Kind)
 	if len(e.Data) > 0 {
@@ -14,8 +14,8 @@ func (e Entry) String() string {
 	return s
 }
 
-// String returns the message in the form of traces: sender, receiver, kind and
-// the fields that are not zero. It is for people and no format to rely on.
+// String formats the message for traces: sender, receiver, kind and the nonzero fields. The format
+// is for humans and may change.
 func (m Message) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%d>%d %v %v", m.From, m.To, m.Kind, m.Ballot)

@@ -12,29 +12,30 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// TestAHandOverWaitsForNoLease: leadership goes round among three members that get all messages of
-// each other, in order, but late. A member that was behind and refused a successor did not note what
-// that one said of the lease before, and refused itself for that lease when its own turn came.
-func TestAHandOverWaitsForNoLease(t *testing.T) {
+// TestTransferDoesNotWaitForLease rotates leadership among three members whose messages are
+// delayed, but not lost or reordered. A lagging member that rejects a successor must still record
+// the renunciation in its request. Otherwise the old lease blocks the member's own campaign when
+// its turn comes.
+func TestTransferDoesNotWaitForLease(t *testing.T) {
 	base, count := testenv.Seed(t, 0), uint64(500)
 	if testing.Short() {
 		count = 50
 	}
 	for seed := base; seed < base+count; seed++ {
-		if err := handOvers(rand.New(rand.NewPCG(seed, 1))); err != nil {
+		if err := runTransfers(rand.New(rand.NewPCG(seed, 1))); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
 	}
 }
 
-func handOvers(rng *rand.Rand) error {
+func runTransfers(rng *rand.Rand) error {
 	s := &story{now: Time(time.Minute)}
 	if err := s.create(&datadriven.TestData{CmdArgs: []datadriven.CmdArg{{Key: "n", Vals: []string{"3"}}}}); err != nil {
 		return err
 	}
 	s.nodes[0].core.candidate.at = s.now
 	for range 8 {
-		lead, err := s.leader(rng)
+		lead, err := s.awaitLeader(rng)
 		if err != nil {
 			return err
 		}
@@ -43,7 +44,7 @@ func handOvers(rng *rand.Rand) error {
 				lead.core.Step(s.now, Event{Kind: EventPropose, Data: []byte("v")})
 				s.effects(lead)
 			}
-			s.some(rng)
+			s.randomStep(rng)
 		}
 		if lead.core.Leadership().Leader == lead.id {
 			s.step(lead, Event{Kind: EventTransfer, To: lead.id%3 + 1})
@@ -52,9 +53,9 @@ func handOvers(rng *rand.Rand) error {
 	return nil
 }
 
-// leader lets time pass until somebody leads and is ready.
-func (s *story) leader(rng *rand.Rand) (*storyNode, error) {
-	for began := s.now; ; s.some(rng) {
+// awaitLeader runs random steps until a leader is ready.
+func (s *story) awaitLeader(rng *rand.Rand) (*storyNode, error) {
+	for began := s.now; ; s.randomStep(rng) {
 		for _, n := range s.nodes {
 			if n.core.Leadership().Ready {
 				return n, nil
@@ -70,8 +71,8 @@ func (s *story) leader(rng *rand.Rand) (*storyNode, error) {
 	}
 }
 
-// some has one thing happen: a message arrives, a disk has written, or time passes.
-func (s *story) some(rng *rand.Rand) {
+// randomStep delivers a message, completes a sync, or lets time pass.
+func (s *story) randomStep(rng *rand.Rand) {
 	s.now = s.now.Add(time.Duration(rng.IntN(100)) * time.Microsecond)
 	n := s.nodes[rng.IntN(len(s.nodes))]
 	if s.now >= n.core.Deadline() {

@@ -5,30 +5,30 @@ import (
 	"time"
 )
 
-// peer is what a leader knows of a member, itself included.
+// peer is a leader's view of one member. The leader also has one for itself.
 type peer struct {
-	id       NodeID
-	votes    bool
-	role     Role
-	able     bool
-	probing  bool     // where to go on is not known: heartbeats only, until it answers
-	fetching bool     // the shell is reading the log for it
-	match    Instance // durable there under the leader's ballot
-	next     Instance // next to send
-	informed Instance // it was sent that everything through here is chosen
-	shipped  Instance // sent from the log through here; the next piece waits until it has arrived
-	sentAt   Time     // the newest MsgAccept that it answered was sent then
-	granted  Time     // the newest message with which it granted the lease was sent then
-	asked    Time     // it was last asked for the lease apart from entries
-	until    Time     // the lease that it granted ends then, on the leader's clock
-	window   int64    // bytes of entries that may be on their way to it
-	lastSend Time
-	resetAt  Time // next was set back then; answers to older messages say nothing about losses
+	id         NodeID
+	votes      bool
+	role       Role
+	able       bool
+	probing    bool     // the member's position is unknown: send only heartbeats until it responds
+	fetching   bool     // the shell is reading the log for it
+	match      Instance // durable on the member under the leader's ballot
+	next       Instance // next to send
+	chosenSent Instance // highest Chosen that was sent to the member
+	shipped    Instance // last instance sent from disk; the next chunk waits until it is acknowledged
+	sentAt     Time     // send time of the newest MsgAccept that the member responded to
+	granted    Time     // send time of the newest message for which the member granted the lease
+	asked      Time     // time of the last lease request that was not queued behind entries
+	until      Time     // expiry of the member's grant, on the leader's clock
+	window     int64    // limit on the bytes of entries in flight to the member
+	lastSend   Time
+	resetAt    Time // when next was last rewound; responses to older messages do not indicate loss
 }
 
-// leadership is phase 2 in a pipeline: the proposals of a leader, how far each member is with
-// them, its lease, and the barrier that a change of the membership is. Its own fields are
-// zero while this member does not lead.
+// leadership implements the pipelined phase 2. It tracks a leader's proposals, the progress of each
+// member, the lease, and the barrier formed by a membership change. The embedded term is zero while
+// this member does not lead.
 type leadership struct {
 	env      *env
 	log      *log
@@ -39,24 +39,24 @@ type leadership struct {
 
 // term is the state of one leadership.
 type term struct {
-	won     Ballot // the ballot with which it began
-	since   Time
-	start   Instance // first instance of the term: when it is chosen everything before is known; 0 until phase 1 under the final members has ended
-	last    Instance // newest proposal
-	peers   []peer
-	raising bool     // phase 1 of a higher ballot runs; no new proposals
-	barrier Instance // a membership proposed and not yet chosen
-	wanted  *Members // to be proposed when everything before is chosen
-	was     *Members // that wanted was made from, or nil
-	lease   Time     // end of the lease
-	lapsed  Time     // since when there is no lease, 0 when there is one
+	won            Ballot // the ballot with which the term began
+	since          Time
+	start          Instance // first instance of the term; once it is chosen, all earlier ones are known. 0 until phase 1 completes under the final membership
+	last           Instance // newest proposal
+	peers          []peer
+	raising        bool     // phase 1 is running for a higher ballot; no new proposals
+	barrier        Instance // a membership proposed and not yet chosen
+	pendingMembers *Members // to be proposed once all earlier entries are chosen
+	baseMembers    *Members // the membership that pendingMembers was derived from, or nil
+	lease          Time     // end of the lease
+	lapsed         Time     // when the lease was found expired; 0 while it is valid
 }
 
 // active reports whether this member leads.
 func (l *leadership) active() bool { return !l.won.IsZero() }
 
-// speaks reports whether this member leads under a ballot.
-func (l *leadership) speaks(b Ballot) bool { return l.active() && b == l.acceptor.ballot }
+// leadsUnder reports whether this member leads under ballot b.
+func (l *leadership) leadsUnder(b Ballot) bool { return l.active() && b == l.acceptor.ballot }
 
 func (l *leadership) begin(b Ballot) {
 	l.term = term{won: b, since: l.env.now}
@@ -74,12 +74,12 @@ func (l *leadership) peer(id NodeID) *peer {
 	return nil
 }
 
-// setPeers follows the membership; what is known of members that stay is kept.
+// setPeers updates peers to match the membership, keeping the state of members that remain.
 func (l *leadership) setPeers() {
 	old := l.peers
 	l.peers = nil
 	for _, m := range l.log.members.List {
-		p := peer{id: m.ID, probing: m.ID != l.env.cfg.Self, resetAt: l.env.now, window: maxFlight}
+		p := peer{id: m.ID, probing: m.ID != l.env.cfg.Self, resetAt: l.env.now, window: maxWindow}
 		if k := slices.IndexFunc(old, func(p peer) bool { return p.id == m.ID }); k >= 0 {
 			p = old[k]
 		}
@@ -88,8 +88,8 @@ func (l *leadership) setPeers() {
 	}
 }
 
-// adopt goes on under a ballot that phase 1 has won: the values that it found are proposed
-// again, up to the first membership, behind which another phase 1 is needed.
+// adopt continues under the ballot won in phase 1. It proposes the values found in phase 1 again,
+// up to the first membership entry, after which another phase 1 is needed.
 func (l *leadership) adopt(try *attempt) {
 	l.acceptor.lead(try.ballot)
 	l.restart(try.positions)
@@ -97,7 +97,7 @@ func (l *leadership) adopt(try *attempt) {
 		if e.Instance <= l.log.chosen {
 			continue
 		}
-		for l.last+1 < e.Instance { // nobody in a majority accepted anything there: not chosen
+		for l.last+1 < e.Instance { // no member of the majority accepted a value here, so none was chosen
 			l.append(Noop, nil)
 		}
 		l.append(e.Kind, e.Data)
@@ -111,8 +111,8 @@ func (l *leadership) adopt(try *attempt) {
 	}
 }
 
-// restart forgets who acknowledged what under the ballot before, and goes on
-// from where the promisers stand.
+// restart discards the acknowledgments of the previous ballot, and resumes replication from the
+// positions reported in the promises.
 func (l *leadership) restart(positions []position) {
 	l.raising, l.barrier, l.last = false, 0, l.log.chosen
 	for i := range l.peers {
@@ -133,7 +133,8 @@ func (l *leadership) raise() (begin bool) {
 	return begin
 }
 
-// successor is the member fittest to lead after this one: able, and furthest.
+// successor returns the best next leader: the eligible voter with the highest match, or 0 if there
+// is none.
 func (l *leadership) successor() NodeID {
 	var best *peer
 	for i := range l.peers {
@@ -151,20 +152,20 @@ func (l *leadership) successor() NodeID {
 	return best.id
 }
 
-func (l *leadership) room() bool {
-	return l.active() && !l.raising && l.barrier == 0 && l.wanted == nil &&
+func (l *leadership) canPropose() bool {
+	return l.active() && !l.raising && l.barrier == 0 && l.pendingMembers == nil &&
 		l.log.win.bytes(l.log.chosen, l.last) < l.env.cfg.MaxInflight
 }
 
 func (l *leadership) propose(data []byte) {
-	if !l.room() {
-		panic("paxos: proposal without room")
+	if !l.canPropose() {
+		panic("paxos: proposal while Room is false")
 	}
 	l.append(Normal, data)
 }
 
-// append gives the next instance to a value and accepts it here. It is sent by
-// replicate, while the own disk writes.
+// append assigns the next instance to a value and accepts it locally. replicate sends it in
+// parallel with the local disk write.
 func (l *leadership) append(k EntryKind, data []byte) {
 	l.last++
 	l.acceptor.acceptOwn(Entry{Instance: l.last, Ballot: l.acceptor.ballot, Kind: k, Data: data})
@@ -173,57 +174,57 @@ func (l *leadership) append(k EntryKind, data []byte) {
 	}
 }
 
-// want has a membership proposed as soon as the pipeline is drained, unless another change
-// than was comes first.
-func (l *leadership) want(ms, was *Members) {
+// requestMembers schedules ms to be proposed once the pipeline is drained, provided that was is
+// still the current membership.
+func (l *leadership) requestMembers(ms, was *Members) {
 	if l.active() && ms.Check() == nil && l.stillValid(was) {
-		l.wanted, l.was = ms, was
+		l.pendingMembers, l.baseMembers = ms, was
 	}
 }
 
-// proposeMembers proposes the wanted membership once the pipeline is drained.
+// proposeMembers proposes the pending membership once the pipeline is drained.
 func (l *leadership) proposeMembers() {
-	if l.wanted == nil || l.raising || l.barrier != 0 || l.log.chosen < l.last {
+	if l.pendingMembers == nil || l.raising || l.barrier != 0 || l.log.chosen < l.last {
 		return
 	}
-	want, was := l.wanted, l.was
-	l.wanted, l.was = nil, nil
+	want, was := l.pendingMembers, l.baseMembers
+	l.pendingMembers, l.baseMembers = nil, nil
 	if l.stillValid(was) {
 		l.append(Membership, want.Encode())
 	}
 }
 
-// stillValid reports whether a change of a membership would change the valid one: else it
-// would undo the change that came between.
+// stillValid reports whether was, the base of a membership change, is nil or still current. A
+// change with a stale base would undo an intervening change.
 func (l *leadership) stillValid(was *Members) bool {
 	return was == nil || slices.Equal(was.List, l.log.members.List)
 }
 
-// replicate sends members what they lack. With hello every member is spoken to,
-// even if there is nothing to send.
-func (l *leadership) replicate(hello bool) {
+// replicate sends members the entries they lack. If force is set, every member gets a message, even
+// if there are no entries to send.
+func (l *leadership) replicate(force bool) {
 	if l.raising {
-		return // the old ballot is given up, the new one not yet won
+		return // the old ballot is abandoned and the new one is not yet won
 	}
 	for i := range l.peers {
 		p := &l.peers[i]
 		if p.id == l.env.cfg.Self {
 			continue
 		}
-		sent := l.feed(p)
-		if hello && !sent {
+		sent := l.sendEntries(p)
+		if force && !sent {
 			l.sendAccept(p, nil)
 		}
 	}
 }
 
-// maxFlight limits the bytes on their way to one member. After messages were lost or
-// overtook each other the window is one message, and doubles with each that arrives: all
-// that follows a gap has to be sent again, and would fall behind the next gap.
-const maxFlight = 16 << 20
+// maxWindow limits the bytes in flight to one member. After messages are lost or reordered, the
+// window shrinks to one message and doubles with each acknowledgment. Everything after a gap must
+// be resent, and a large window would be wasted again at the next gap.
+const maxWindow = 16 << 20
 
-// feed sends entries to a member as far as its window allows.
-func (l *leadership) feed(p *peer) (sent bool) {
+// sendEntries sends entries to a member as far as its window allows.
+func (l *leadership) sendEntries(p *peer) (sent bool) {
 	for !p.probing && !p.fetching && p.next <= l.last {
 		if p.next <= l.log.win.base {
 			if p.shipped <= p.match {
@@ -255,11 +256,10 @@ func (l *leadership) sendAccept(p *peer, es []Entry) {
 	}
 	l.env.send(Message{Kind: MsgAccept, To: p.id, Ballot: b, First: p.next, Entries: es, Chosen: l.log.chosen, Sent: l.env.now, Lease: l.grants.length})
 	p.next += Instance(len(es))
-	p.informed, p.lastSend = l.log.chosen, l.env.now
+	p.chosenSent, p.lastSend = l.log.chosen, l.env.now
 }
 
-// fetched goes on with a member after the shell has sent it chosen entries from
-// the log.
+// fetched resumes replication to a member after the shell has sent it chosen entries from the log.
 func (l *leadership) fetched(to NodeID, through Instance) {
 	p := l.peer(to)
 	if p == nil || !p.fetching {
@@ -269,11 +269,11 @@ func (l *leadership) fetched(to NodeID, through Instance) {
 	if through >= p.next {
 		p.next, p.shipped = through+1, through
 	} else {
-		p.probing = true // could not be read: ask again where it stands
+		p.probing = true // the read failed: probe the member's position again
 	}
 }
 
-// onAccepted notes how far a member is, and reports whether it is one.
+// onAccepted records the sender's progress. It returns false if the sender is not a member.
 func (l *leadership) onAccepted(m *Message) bool {
 	p := l.peer(m.From)
 	if p == nil {
@@ -283,15 +283,16 @@ func (l *leadership) onAccepted(m *Message) bool {
 	p.sentAt = max(p.sentAt, m.Sent)
 	l.noteGrant(p, m)
 	if arrived := min(m.Through, l.last); arrived > p.match {
-		p.match, p.window = arrived, min(2*p.window+l.env.cfg.MaxMessage, maxFlight)
+		p.match, p.window = arrived, min(2*p.window+l.env.cfg.MaxMessage, maxWindow)
 	}
-	l.redirect(p, m)
+	l.adjustNext(p, m)
 	l.countGrants()
 	return true
 }
 
-// redirect sets next back when messages to a member were lost.
-func (l *leadership) redirect(p *peer, m *Message) {
+// adjustNext corrects p.next from a response. In particular, it rewinds p.next if messages were
+// lost.
+func (l *leadership) adjustNext(p *peer, m *Message) {
 	switch {
 	case m.From == l.env.cfg.Self:
 	case p.probing:
@@ -303,8 +304,7 @@ func (l *leadership) redirect(p *peer, m *Message) {
 	}
 }
 
-// countVotes finds the newest instance that a majority holds durably under the
-// own ballot.
+// countVotes returns the newest instance that is durable on a majority under this leader's ballot.
 func (l *leadership) countVotes() Instance {
 	if l.raising {
 		return 0
@@ -322,7 +322,7 @@ func (l *leadership) countVotes() Instance {
 	return votes[n-l.log.members.Quorum()]
 }
 
-// passBarrier notes that the membership that was waited for is chosen, if it is.
+// passBarrier clears the barrier and returns true if the pending membership entry is chosen.
 func (l *leadership) passBarrier() bool {
 	if l.barrier == 0 || l.log.chosen < l.barrier {
 		return false
@@ -332,8 +332,8 @@ func (l *leadership) passBarrier() bool {
 	return true
 }
 
-// tick speaks to members that have not heard of this leader for a heartbeat, or not of what
-// is chosen.
+// tick sends heartbeats to members that have not been sent a message for a heartbeat interval, or
+// have not been sent the latest Chosen.
 func (l *leadership) tick() {
 	for i := range l.peers {
 		p := &l.peers[i]
@@ -343,9 +343,9 @@ func (l *leadership) tick() {
 		if l.env.now >= max(p.sentAt, l.since).Add(2*l.grants.grace()) {
 			p.probing = true
 		}
-		if l.env.now >= p.lastSend.Add(l.env.cfg.Heartbeat) || p.informed < l.log.chosen && !p.probing {
+		if l.env.now >= p.lastSend.Add(l.env.cfg.Heartbeat) || p.chosenSent < l.log.chosen && !p.probing {
 			l.sendAccept(p, nil)
-			if p.match == l.last { // nothing is on its way there that this one could wait behind
+			if p.match == l.last { // no entries are in flight that could delay this message
 				p.asked = l.env.now
 			}
 		}
@@ -355,7 +355,7 @@ func (l *leadership) tick() {
 	}
 }
 
-// deadline is when the next tick has something to do.
+// deadline returns when the next tick has work to do.
 func (l *leadership) deadline() Time {
 	heartbeat := l.env.cfg.Heartbeat
 	at := l.env.now.Add(heartbeat)
@@ -363,7 +363,7 @@ func (l *leadership) deadline() Time {
 		p := &l.peers[i]
 		switch {
 		case p.id == l.env.cfg.Self:
-		case p.informed < l.log.chosen && !p.probing:
+		case p.chosenSent < l.log.chosen && !p.probing:
 			at = min(at, l.env.now)
 		default:
 			at = min(at, p.lastSend.Add(heartbeat), l.renewDue(p))
@@ -372,24 +372,24 @@ func (l *leadership) deadline() Time {
 	return at
 }
 
-// Room reports whether a proposal would be taken now. It is false unless this
-// member leads, and while a membership change or a limit holds proposals back.
-func (c *Core) Room() bool { return c.lead.room() }
+// Room reports whether a proposal would be accepted now. It is false unless this member leads, and
+// while a membership change or a limit blocks proposals.
+func (c *Core) Room() bool { return c.lead.canPropose() }
 
 // LastProposed is the instance of the newest proposal of this leader.
 func (c *Core) LastProposed() Instance { return c.lead.last }
 
-// Progress is what a leader knows of a member.
+// Progress is a leader's view of one member.
 type Progress struct {
 	ID      NodeID
-	Match   Instance // durable there under the leader's ballot
+	Match   Instance // durable on the member under the leader's ballot
 	Next    Instance // next to send
-	Probing bool     // it has not answered of late
-	Able    bool     // it could lead
+	Probing bool     // the member has not responded recently
+	Able    bool     // the member is able to lead
 	Silent  time.Duration
 }
 
-// Progress returns what this leader knows of the others; nil when it does not lead.
+// Progress returns the progress of the other members, or nil if this member does not lead.
 func (c *Core) Progress() []Progress {
 	var out []Progress
 	for i := range c.lead.peers {
@@ -397,7 +397,10 @@ func (c *Core) Progress() []Progress {
 		if p.id == c.env.cfg.Self {
 			continue
 		}
-		out = append(out, Progress{ID: p.id, Match: p.match, Next: p.next, Probing: p.probing, Able: p.able, Silent: time.Duration(c.env.now - max(p.sentAt, p.granted, c.lead.since))})
+		out = append(out, Progress{
+			ID: p.id, Match: p.match, Next: p.next, Probing: p.probing, Able: p.able,
+			Silent: time.Duration(c.env.now - max(p.sentAt, p.granted, c.lead.since)),
+		})
 	}
 	return out
 }

@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// leadThree returns a member that leads three, with member 2 answering all it is asked.
-func leadThree(t testing.TB, cfg Config) (*Core, Time) {
+// newLeaderOfThree returns the leader of a three-member group in which member 2 grants every
+// request.
+func newLeaderOfThree(t testing.TB, cfg Config) (*Core, Time) {
 	t.Helper()
 	ms := Members{List: []Member{{ID: 1, Role: Voter}, {ID: 2, Role: Voter}, {ID: 3, Role: Voter}}}
 	c := New(cfg, State{Members: ms}, 0)
@@ -25,8 +26,8 @@ func leadThree(t testing.TB, cfg Config) (*Core, Time) {
 				switch {
 				case m.To != 2:
 					continue
-				case m.Kind == MsgCanvass:
-					a.Kind = MsgOpinion
+				case m.Kind == MsgPreVote:
+					a.Kind = MsgPreVoteResp
 				case m.Kind == MsgPrepare:
 					a.Kind = MsgPromise
 				case m.Kind == MsgAccept:
@@ -47,12 +48,12 @@ func leadThree(t testing.TB, cfg Config) (*Core, Time) {
 	return nil, 0
 }
 
-// TestAGapIsFollowedByOneMessage: on a link that reorders, all that a leader sends behind
-// a gap is thrown away. One that sends everything again each time makes no way.
+// TestAGapIsFollowedByOneMessage covers a link that reorders messages. The follower discards
+// everything after a gap, so a leader that resends everything each time makes no progress.
 func TestAGapIsFollowedByOneMessage(t *testing.T) {
 	cfg := Defaults(1, func(int64) int64 { return 0 })
 	cfg.MaxMessage = 1 // one entry each
-	c, now := leadThree(t, cfg)
+	c, now := newLeaderOfThree(t, cfg)
 	sent := func() (n int, last Message) {
 		eff := c.Take()
 		for _, m := range eff.Free {
@@ -79,7 +80,7 @@ func TestAGapIsFollowedByOneMessage(t *testing.T) {
 	}
 	answer(RejectGap)
 	if n != 1 || last.First != held+1 {
-		t.Fatalf("behind the gap %d messages are sent, the last with instance %d; want one with %d", n, last.First, held+1)
+		t.Fatalf("after the gap %d messages are sent, the last with instance %d; want one with %d", n, last.First, held+1)
 	}
 	rounds := 1
 	for ; last.First < c.LastProposed(); rounds++ {

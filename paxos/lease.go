@@ -7,24 +7,24 @@ import (
 	"time"
 )
 
-// This file is the lease, on both sides. A member that hears from the leader it follows
-// refuses everybody else for a while, and says with its answer for how long. The leader
-// counts from when it sent what was answered, takes off what two clocks may differ, and
-// holds the lease for as long as a majority has granted it, itself included.
+// This file implements both sides of the lease. A member that receives a message from its leader
+// rejects all other candidates for a period, which it states in its response. The leader measures
+// that period from when it sent the message, and subtracts the possible clock error. It holds the
+// lease as long as a majority, including itself, grants it.
 //
-// So members need not agree on a length, and a member may change its own at any time
-// (EventLease): a grant is never revoked or shortened, the next one is longer or
-// shorter. What a member has granted is in its memory only; what bounds it is on disk
-// (RecordLease), and a restarted member waits that long.
+// Members therefore need not agree on a duration, and a member may change its own at any time
+// (EventLease). A grant is never revoked or shortened; only later grants are affected. Grants are
+// kept only in memory, but an upper bound on their duration is on disk (RecordLease), and a
+// restarted member waits that long.
 
-// MaxLease is the longest lease. A message or a record that says a longer one is malformed.
+// MaxLease is the longest lease. A message or record with a longer one is malformed.
 const MaxLease = time.Hour
 
-// minHeartbeats is how many heartbeats a lease lasts at least: one lost message must not
-// end it.
+// minHeartbeats is the minimum lease duration in heartbeats. One lost message must not cause a
+// lease to expire.
 const minHeartbeats = 3
 
-// ErrLease refuses a length of leases.
+// ErrLease reports a lease duration that is out of range.
 var ErrLease = errors.New("length of leases out of range")
 
 // CheckLease returns ErrLease unless leases of length d are long enough for the heartbeat
@@ -36,34 +36,34 @@ func (c Config) CheckLease(d time.Duration) error {
 	return nil
 }
 
-// grants is what a member knows of the leases that it has granted and grants.
+// grants tracks the leases that this member grants.
 type grants struct {
 	env    *env
-	barred Time   // no promise before this time: a lease from before the restart may run
+	barred Time   // no promises before this time: a lease granted before the restart may still be valid
 	to     Ballot // newest ballot of the member that the lease was granted to
 	end    Time
-	// A lease that ran when another member was granted one: see grant.
-	earlierTo  Ballot // the zero one if it was granted to several
+	// A lease that was still valid when another member was granted one; see grant.
+	earlierTo  Ballot // zero if there are several holders
 	earlierEnd Time
-	renounced  Ballot // its holder gave up the lease of this ballot and of its lower ones
+	renounced  Ballot // the holder renounced its leases up to and including this ballot
 
-	length time.Duration // of the next lease
-	// bound is the newest RecordLease, 0 before the first. No lease that was granted and
-	// may still run is longer.
+	length time.Duration // duration of the next lease
+	// bound is the value of the newest RecordLease, or 0 before the first. No granted lease that
+	// may still be valid is longer.
 	bound time.Duration
-	// assured is what the disk will be found to say at least, whichever of the records on
-	// their way to it arrive. An answer that does not wait for the disk says no more.
-	assured time.Duration
-	records uint64 // number of the newest RecordLease of this life
-	// longUntil is when the last lease has ended that was granted while length, or the
-	// bound of an earlier life, was more than it is now.
+	// durableBound is the lowest bound that a restart could find on disk, whichever of the unsynced
+	// records survive. A response that does not wait for a sync must not grant more.
+	durableBound time.Duration
+	records      uint64 // sequence number of the newest RecordLease since the start
+	// longUntil is when all leases have expired that were granted under a larger length, or under a
+	// larger bound before the restart.
 	longUntil Time
 }
 
 func newGrants(e *env, st State) grants {
-	g := grants{env: e, length: e.cfg.Lease, bound: st.Lease, assured: st.Lease}
-	// A member that forgot its lease with its memory may have granted one up to
-	// this moment.
+	g := grants{env: e, length: e.cfg.Lease, bound: st.Lease, durableBound: st.Lease}
+	// A restarted member does not remember its grants, and may have granted a lease just before
+	// now.
 	if !st.Promised.IsZero() {
 		g.barred = e.now.Add(max(e.cfg.Lease, st.Lease))
 	}
@@ -71,15 +71,15 @@ func newGrants(e *env, st State) grants {
 	return g
 }
 
-// maxGrace limits the waits that are no matter of safety.
+// maxGrace limits the waits that safety does not depend on.
 const maxGrace = 5 * time.Second
 
-// grace is how long a member gives others for what they are about to do, such as to lead
-// after it has promised to them: as long as a lease, unless leases are very long.
+// grace is how long a member waits for another to finish an action, for example to become leader
+// after a promise. It is the lease duration, capped at maxGrace.
 func (g *grants) grace() time.Duration { return min(g.length, maxGrace) }
 
-// longest is the longest lease that is granted now: a leader of a release that does
-// not count by what it is told counts by the configuration.
+// longest returns the longest lease that this member currently grants. A leader of an older release
+// ignores the duration in a grant and assumes the configured one.
 func (g *grants) longest() time.Duration { return max(g.length, g.env.cfg.Lease) }
 
 // setLength changes the length of leases that are granted from now on.
@@ -92,20 +92,20 @@ func (g *grants) setLength(d time.Duration) {
 	}
 	g.length = d
 	if g.bound > 0 {
-		g.assureBound()
+		g.persistBound()
 	}
 }
 
-// assureBound records the length of the longest lease before one is granted.
-func (g *grants) assureBound() {
+// persistBound records the longest lease duration before such a lease is granted.
+func (g *grants) persistBound() {
 	if d := g.longest(); g.bound < d {
 		g.recordBound(d)
 		g.env.sendAfterSync(Message{Kind: MsgRenewed, To: g.env.cfg.Self, Lease: d, Through: Instance(g.records)})
 	}
 }
 
-// relaxBound records a shorter length when all leases that were longer are over. Until
-// that is on disk a restarted member waits for longer than it must.
+// relaxBound records a shorter bound once all longer leases have expired. Until that record is
+// durable, a restarted member waits longer than necessary.
 func (g *grants) relaxBound() {
 	if d := g.longest(); g.bound > d && g.env.now >= g.longUntil {
 		g.recordBound(d)
@@ -114,23 +114,24 @@ func (g *grants) relaxBound() {
 
 func (g *grants) recordBound(d time.Duration) {
 	g.bound = d
-	g.assured = min(g.assured, d)
+	g.durableBound = min(g.durableBound, d)
 	g.records++
 	g.env.record(Record{Kind: RecordLease, Lease: d})
 }
 
-// onAssured notes that a RecordLease is on disk. It counts only if none came after it.
-func (g *grants) onAssured(m *Message) {
+// onBoundDurable notes that a RecordLease is durable. It has no effect if a newer one was recorded
+// since.
+func (g *grants) onBoundDurable(m *Message) {
 	if m.Through == Instance(g.records) {
-		g.assured = m.Lease
+		g.durableBound = m.Lease
 	}
 }
 
-// grant lets the sender lead alone for another lease, whose length it returns. What was
-// granted before still runs, to others, too: the majority that follows the sender may be one
-// of members before a change, and the other leader's one of those behind it. Both have this
-// member in common at most, so it keeps the sender from finishing phase 1 under the new
-// members until the other's lease is over.
+// grant grants the sender a new lease and returns its duration. Earlier grants stay valid,
+// including those to other members: the sender may be followed by a majority of the membership
+// before a change, and another leader by a majority of the membership after it. This member may be
+// all that the two have in common, so it keeps the sender from completing phase 1 under the new
+// membership until the other lease has expired.
 func (g *grants) grant(m *Message) time.Duration {
 	d := g.length
 	if m.Lease == 0 {
@@ -146,10 +147,10 @@ func (g *grants) grant(m *Message) time.Duration {
 	return d
 }
 
-// keepEarlier remembers the lease that was granted, since another member gets one. Of several
-// that run, the end of the last one counts, against everybody.
+// keepEarlier saves the current lease before another member is granted one. If several members hold
+// earlier leases, all candidates are blocked until the last one expires.
 func (g *grants) keepEarlier() {
-	if g.env.now >= g.end || givenUp(g.to, g.renounced) {
+	if g.env.now >= g.end || isRenounced(g.to, g.renounced) {
 		return
 	}
 	if g.env.now < g.earlierEnd && g.earlierTo.Node != g.to.Node {
@@ -159,43 +160,45 @@ func (g *grants) keepEarlier() {
 	g.earlierTo, g.earlierEnd = g.to, max(g.earlierEnd, g.end)
 }
 
-// runs reports whether the newest lease has not ended.
-func (g *grants) runs() bool { return g.env.now < g.end }
+// valid reports whether the newest lease has not expired.
+func (g *grants) valid() bool { return g.env.now < g.end }
 
-// forbid reports whether a lease runs that the candidate neither holds nor has been given up
-// in favour of.
-func (g *grants) forbid(m *Message) bool {
-	return g.env.now < g.end && heldAgainst(g.to, m) || g.env.now < g.earlierEnd && heldAgainst(g.earlierTo, m)
+// blocks reports whether there is a valid lease that the candidate does not hold and that was not
+// renounced in its favor.
+func (g *grants) blocks(m *Message) bool {
+	return g.env.now < g.end && leaseBlocks(g.to, m) || g.env.now < g.earlierEnd && leaseBlocks(g.earlierTo, m)
 }
 
-func heldAgainst(lease Ballot, m *Message) bool {
-	return lease.Node != m.From && !givenUp(lease, m.Consent)
+func leaseBlocks(lease Ballot, m *Message) bool {
+	return lease.Node != m.From && !isRenounced(lease, m.Consent)
 }
 
-// givenUp reports whether a lease is one that its holder gave up with the given ballot.
-func givenUp(lease, consent Ballot) bool {
+// isRenounced reports whether the renunciation consent covers the given lease.
+func isRenounced(lease, consent Ballot) bool {
 	return consent.Node != 0 && consent.Node == lease.Node && !consent.Less(lease)
 }
 
-// renounce notes that the holder of a ballot, unless it is the zero one, has given up its leases.
+// renounce records that the holder of b has renounced its leases. It ignores the zero ballot.
 func (g *grants) renounce(b Ballot) {
 	if !b.IsZero() {
 		g.renounced = b
 	}
 }
 
-// reserve lets nobody in for a while but the successor of this member, which led under b.
+// reserve blocks, for the grace period, all candidates except the successor of this member, which
+// led under b.
 func (g *grants) reserve(b Ballot) { g.to, g.end = b, g.env.now.Add(g.grace()) }
 
-// release ends the newest lease if it is the one of a member.
+// release ends the newest lease if the given member holds it.
 func (g *grants) release(of NodeID) {
 	if g.to.Node == of {
 		g.end = g.env.now
 	}
 }
 
-// renewDue is when a member is to be asked for the lease apart from the entries, which may keep a
-// connection or a disk busy for longer than the lease: when it has not granted it anew for a heartbeat.
+// renewDue returns when to send a member a separate lease renewal: after a heartbeat interval
+// without a new grant. Renewals are separate because entries may keep a connection or disk busy for
+// longer than the lease.
 func (l *leadership) renewDue(p *peer) Time { return max(p.asked, p.granted).Add(l.env.cfg.Heartbeat) }
 
 func (l *leadership) renew(p *peer) {
@@ -204,7 +207,7 @@ func (l *leadership) renew(p *peer) {
 }
 
 func (l *leadership) onRenewed(m *Message) {
-	if !l.speaks(m.Ballot) {
+	if !l.leadsUnder(m.Ballot) {
 		return
 	}
 	if p := l.peer(m.From); p != nil {
@@ -214,29 +217,29 @@ func (l *leadership) onRenewed(m *Message) {
 	}
 }
 
-// noteGrant notes until when a member lets this leader lead alone. One that does not say
-// how long its lease is has the same configuration.
+// noteGrant records when a member's grant expires. A member that does not state a duration is
+// assumed to have the same Config.Lease.
 func (l *leadership) noteGrant(p *peer, m *Message) {
 	if m.Sent == 0 {
-		return // it answers nothing that this leader sent
+		return // not a response to a message from this leader
 	}
 	length := m.Lease
 	if length == 0 {
 		length = l.env.cfg.Lease
 	}
 	p.granted = max(p.granted, m.Sent)
-	p.until = max(p.until, m.Sent.Add(l.counted(length)))
+	p.until = max(p.until, m.Sent.Add(l.safeDuration(length)))
 }
 
-// counted is what a leader counts of a lease: less than its length by what the rates of two
-// clocks may differ.
-func (l *leadership) counted(length time.Duration) time.Duration {
+// safeDuration returns the part of a lease that the leader may rely on: its length, reduced by the
+// possible rate difference between two clocks.
+func (l *leadership) safeDuration(length time.Duration) time.Duration {
 	return time.Duration(float64(length) * (1 - l.env.cfg.ClockError) / (1 + l.env.cfg.ClockError))
 }
 
-// countGrants computes the end of the lease: until when each member of some majority
-// grants it. The leader itself grants it for a length of its own from now on: while the
-// lease runs it promises to nobody.
+// countGrants computes the lease expiry: the latest time that the grants of a majority all cover.
+// The leader counts its own grant as a full lease starting now, because it makes no promise to
+// others while its lease is valid.
 func (l *leadership) countGrants() {
 	var buf [MaxMembers]Time
 	n := 0
@@ -247,7 +250,7 @@ func (l *leadership) countGrants() {
 		}
 		buf[n] = p.until
 		if p.id == l.env.cfg.Self {
-			buf[n] = l.env.now.Add(l.counted(l.grants.length))
+			buf[n] = l.env.now.Add(l.safeDuration(l.grants.length))
 		}
 		n++
 	}
@@ -264,8 +267,8 @@ func (l *leadership) leaseEnd() Time {
 	return l.lease
 }
 
-// lapsedForLong reports whether the lease has been gone for a whole lease: then
-// the leader makes room. Until then it may still get it back.
+// lapsedForLong reports whether the lease has been expired for the whole grace period, in which
+// case the leader steps down. Until then it may still regain the lease.
 func (l *leadership) lapsedForLong() bool {
 	l.countGrants()
 	if l.env.now < l.lease {
@@ -281,10 +284,9 @@ func (l *leadership) lapsedForLong() bool {
 // LeaseLength is the length of the leases that this member grants now.
 func (c *Core) LeaseLength() time.Duration { return c.grants.length }
 
-// BarredUntil is when this member first takes part in elections after a restart, on its own clock.
-// Leadership should not be transferred to it earlier.
+// BarredUntil returns when this member may first take part in elections after a restart, on its own
+// clock. Leadership should not be transferred to it earlier.
 func (c *Core) BarredUntil() Time { return c.grants.barred }
 
-// LeaseEnd is until when this member alone may lead, on its own clock; 0 when
-// it holds no lease.
+// LeaseEnd returns when this member's lease expires, on its own clock, or 0 if it holds no lease.
 func (c *Core) LeaseEnd() Time { return c.lead.leaseEnd() }

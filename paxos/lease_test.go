@@ -5,29 +5,29 @@ import (
 	"time"
 )
 
-// TestAnOlderRecordDoesNotAssureALength: the length goes up, down and up again, and the disk
-// has written only the first of the three records. A crash may leave the second, so no
-// more than that may be said.
-func TestAnOlderRecordDoesNotAssureALength(t *testing.T) {
+// TestGrantLimitedToDurableLeaseBound raises, lowers and raises the lease duration, and syncs only
+// the first of the three records. A crash may leave the second on disk, so grants must not exceed
+// it.
+func TestGrantLimitedToDurableLeaseBound(t *testing.T) {
 	const short, long = time.Second, 10 * time.Second
 	now := Time(time.Minute)
 	cfg := Defaults(1, func(int64) int64 { return 0 })
 	cfg.Lease = short
 	ms := Members{Cluster: "c", List: []Member{{ID: 1, Role: Voter}, {ID: 2, Role: Voter}, {ID: 3, Role: Voter}}}
 	c := New(cfg, State{Chosen: 1, Members: ms}, now)
-	step := func(ev Event) []Vow {
+	step := func(ev Event) []PendingAck {
 		c.Step(now, ev)
 		return c.Take().Vows
 	}
-	open := func(vows []Vow) {
-		for _, v := range vows {
+	deliverAcks := func(acks []PendingAck) {
+		for _, v := range acks {
 			if m := v.AfterSync(); m.To == 1 {
 				step(Event{Kind: EventMessage, Message: &m})
 			}
 		}
 	}
 	ballot := Ballot{Round: 5, Node: 2}
-	said := func() time.Duration {
+	granted := func() time.Duration {
 		c.Step(now, Event{Kind: EventMessage, Message: &Message{Kind: MsgRenew, From: 2, To: 1, Ballot: ballot, Sent: now, Lease: long}})
 		eff := c.Take()
 		if len(eff.Free) != 1 || eff.Free[0].Kind != MsgRenewed {
@@ -35,24 +35,26 @@ func TestAnOlderRecordDoesNotAssureALength(t *testing.T) {
 		}
 		return eff.Free[0].Lease
 	}
-	open(step(Event{Kind: EventMessage, Message: &Message{Kind: MsgAccept, From: 2, To: 1, Ballot: ballot, First: 2, Chosen: 1, Sent: now, Lease: long}}))
-	if got := said(); got != short {
-		t.Fatalf("said %v, the length is %v", got, short)
+	deliverAcks(step(Event{Kind: EventMessage, Message: &Message{
+		Kind: MsgAccept, From: 2, To: 1, Ballot: ballot, First: 2, Chosen: 1, Sent: now, Lease: long,
+	}}))
+	if got := granted(); got != short {
+		t.Fatalf("granted %v, want %v", got, short)
 	}
 	first := step(Event{Kind: EventLease, Lease: long})
 	step(Event{Kind: EventLease, Lease: short})
 	now = now.Add(long)
 	step(Event{Kind: EventTick})
 	if c.grants.bound != short {
-		t.Fatalf("the bound is %v when all that was longer is over", c.grants.bound)
+		t.Fatalf("the bound is %v after all longer leases expired", c.grants.bound)
 	}
 	third := step(Event{Kind: EventLease, Lease: long})
-	open(first)
-	if got := said(); got != short {
-		t.Errorf("said %v when the disk may say %v", got, short)
+	deliverAcks(first)
+	if got := granted(); got != short {
+		t.Errorf("granted %v, but the durable bound may be %v", got, short)
 	}
-	open(third)
-	if got := said(); got != long {
-		t.Errorf("said %v when the disk says %v", got, long)
+	deliverAcks(third)
+	if got := granted(); got != long {
+		t.Errorf("granted %v, but the durable bound is %v", got, long)
 	}
 }

@@ -1,15 +1,15 @@
 package paxos
 
-// log is the learner: what this member has accepted and learned, through where that is
-// chosen, the membership that follows from it, and how members that lag get it.
+// log implements the learner. It tracks the accepted and learned entries, the chosen prefix and the
+// resulting membership, and sends chosen entries to members that lag.
 type log struct {
 	env      *env
 	win      window
 	chosen   Instance // everything through chosen is chosen and stored here
 	recorded Instance // newest RecordChosen
-	members  Members  // valid behind chosen
-	lacking  Instance // oldest instance of a member that has trimmed what this one lacks
-	asked    Time     // when others were asked because of it
+	members  Members  // in effect for the instances after chosen
+	lacking  Instance // oldest instance kept by a member that has trimmed entries that this one needs
+	asked    Time     // when the other members were last asked for those entries
 }
 
 func newLog(e *env, st State) log {
@@ -21,14 +21,14 @@ func newLog(e *env, st State) log {
 	return l
 }
 
-// store keeps an entry, in memory and in the records.
+// store saves an entry in memory and emits a record for it.
 func (l *log) store(e Entry) {
 	l.win.put(e)
 	l.env.record(Record{Kind: RecordAccept, Entry: e})
 }
 
-// adoptFirstMembers takes the membership in instance 1 for valid before it is
-// known to be chosen. Only the bootstrap proposes there, and only one value.
+// adoptFirstMembers puts the membership in instance 1 into effect before it is known to be chosen.
+// Only the bootstrap proposes at that instance, and only one value.
 func (l *log) adoptFirstMembers() {
 	e := l.win.get(1)
 	if !l.members.Blank() || e.Kind != Membership {
@@ -44,8 +44,8 @@ func (l *log) setMembers(ms Members) {
 	l.env.changeMembers(&ms)
 }
 
-// learn advances chosen to i, but no further than to the next membership. It reports whether
-// it has come to one. Everything through i must be stored.
+// learn advances chosen to i, but stops at the next membership entry, and reports whether it
+// reached one. Everything through i must be stored.
 func (l *log) learn(i Instance) (newMembers bool) {
 	for l.chosen < i {
 		l.chosen++
@@ -67,7 +67,7 @@ func (l *log) learn(i Instance) (newMembers bool) {
 	return false
 }
 
-// recordChosen keeps what is known to be chosen.
+// recordChosen emits a RecordChosen if chosen has advanced.
 func (l *log) recordChosen() {
 	if l.chosen > l.recorded {
 		l.recorded = l.chosen
@@ -78,8 +78,9 @@ func (l *log) recordChosen() {
 // kept is the number of bytes that chosen entries take in memory.
 func (l *log) kept() int64 { return l.win.bytes(l.win.base, l.chosen) }
 
-// shed drops the oldest chosen entries until they take no more than some bytes.
-func (l *log) shed(bytes int64) {
+// evict drops the oldest chosen entries from memory until the rest fit in the given number of
+// bytes.
+func (l *log) evict(bytes int64) {
 	cut := l.win.base
 	for l.win.bytes(cut, l.chosen) > bytes {
 		cut++
@@ -90,12 +91,12 @@ func (l *log) shed(bytes int64) {
 // trim drops chosen entries beyond KeepBytes from memory, many at a time.
 func (l *log) trim() {
 	if l.kept() > 2*l.env.cfg.KeepBytes {
-		l.shed(l.env.cfg.KeepBytes)
+		l.evict(l.env.cfg.KeepBytes)
 	}
 }
 
-// teach sends chosen entries to a member that lacks them.
-func (l *log) teach(to NodeID, first Instance) {
+// sendChosen sends chosen entries to a member that lacks them.
+func (l *log) sendChosen(to NodeID, first Instance) {
 	if first > l.chosen {
 		return
 	}
@@ -106,35 +107,35 @@ func (l *log) teach(to NodeID, first Instance) {
 	l.fetch(to, first)
 }
 
-// fetch has chosen entries that are no longer in memory sent from the log on disk.
+// fetch asks the shell to send chosen entries that are no longer in memory from the log on disk.
 func (l *log) fetch(to NodeID, first Instance) {
 	l.env.fetch(Fetch{To: to, First: first, Through: min(l.chosen, l.win.base), Limit: l.env.cfg.MaxMessage})
 }
 
-// ask asks a member for what is chosen behind what is known here.
+// ask asks a member for the chosen entries after l.chosen.
 func (l *log) ask(to NodeID) { l.env.send(Message{Kind: MsgAsk, To: to, First: l.chosen + 1}) }
 
-// askAll asks all members but one, which may be 0.
-func (l *log) askAll(but NodeID) {
+// askAll asks all other members, except the given one, which may be 0.
+func (l *log) askAll(except NodeID) {
 	for _, m := range l.members.List {
-		if m.ID != l.env.cfg.Self && m.ID != but {
+		if m.ID != l.env.cfg.Self && m.ID != except {
 			l.ask(m.ID)
 		}
 	}
 }
 
-// onAsk answers with what was chosen, or asks back when the other side knows more:
-// new voters may not know yet whom to ask.
+// onAsk responds with chosen entries. If the sender is further ahead, onAsk requests entries from
+// it instead, because a new voter may not yet know which members to ask.
 func (l *log) onAsk(m *Message) {
 	if m.First > l.chosen+1 {
 		l.ask(m.From)
 		return
 	}
-	l.teach(m.From, m.First)
+	l.sendChosen(m.From, m.First)
 }
 
-// onTrimmed notes that a member no longer has what this one lacks, and asks the
-// others. Where nobody has it the application must bring a snapshot.
+// onTrimmed records that a member has trimmed entries that this one needs, and asks the other
+// members. If no member has them, the application must supply a snapshot.
 func (l *log) onTrimmed(m *Message) {
 	l.lacking = m.First
 	if l.env.now < l.asked.Add(l.env.cfg.Heartbeat) {
@@ -144,8 +145,8 @@ func (l *log) onTrimmed(m *Message) {
 	l.askAll(m.From)
 }
 
-// onLearn stores entries that the sender knows to be chosen, whatever was accepted in their
-// places before, and returns the last one's instance. They must follow what is chosen here.
+// onLearn stores entries that the sender knows to be chosen, overwriting any accepted entries, and
+// returns the last instance stored. The entries must be contiguous with l.chosen.
 func (l *log) onLearn(m *Message) (through Instance) {
 	through = l.chosen
 	for i := range m.Entries {
@@ -166,19 +167,19 @@ func (l *log) onLearn(m *Message) (through Instance) {
 // Chosen is the instance through which everything is known to be chosen.
 func (c *Core) Chosen() Instance { return c.log.chosen }
 
-// Accepted returns what this member has accepted or learned at an instance, as long as it
-// is in memory. Everything behind Chosen is.
+// Accepted returns the entry that this member has accepted or learned at an instance, if it is in
+// memory. All entries after Chosen are in memory.
 func (c *Core) Accepted(i Instance) (Entry, bool) {
 	e := c.log.win.get(i)
 	return e, e.Kind != 0
 }
 
-// Members is the valid membership; it is blank before the first.
+// Members returns the current membership, which is blank until the first one is known.
 func (c *Core) Members() Members { return c.log.members }
 
-// Lacking is the oldest instance that another member could still teach, when
-// that is beyond what this member needs next; else 0. A member that goes on
-// lacking needs a snapshot of the application through Lacking-1 or later.
+// Lacking returns the oldest instance that another member can still send, if that is beyond the
+// next instance this member needs, and 0 otherwise. If it stays nonzero, the member needs an
+// application snapshot through Lacking-1 or later.
 func (c *Core) Lacking() Instance {
 	if c.log.lacking <= c.log.chosen+1 {
 		return 0
@@ -192,7 +193,7 @@ func (c *Core) Kept() int64 { return c.log.kept() }
 // KeptFrom is the oldest instance that is still in memory, if any is.
 func (c *Core) KeptFrom() Instance { return c.log.win.base + 1 }
 
-// Shed drops the oldest chosen entries from memory until they take no more than the
-// given number of bytes. Members that lag are then served from the log. It is no event:
-// nothing but memory and speed depends on it.
-func (c *Core) Shed(bytes int64) { c.log.shed(bytes) }
+// Shed drops the oldest chosen entries from memory until the rest fit in the given number of bytes.
+// Members that lag are then served from the log. Shed is not an Event because it affects only
+// memory use and speed.
+func (c *Core) Shed(bytes int64) { c.log.evict(bytes) }

@@ -20,14 +20,15 @@ const (
 type Member struct {
 	ID   NodeID `json:"id"`
 	Role Role   `json:"role"`
-	// Log is the identity of the member's log, drawn when the log was created.
-	// A member that comes with another log has lost what it promised.
+	// Log is the ID of the member's log, generated when the log was created. A member that returns
+	// with a different log has lost its promises.
 	Log string `json:"log,omitempty"`
-	// Addr is where the member's peers reach it; a new one is a new membership.
+	// Addr is the address at which peers reach the member. Changing it is a membership change.
 	Addr string `json:"addr,omitempty"`
-	// Name is for people.
+	// Name is a human-readable label.
 	Name string `json:"name,omitempty"`
-	// Moves counts the changes of Addr. It tells the member from a disk that it has left behind.
+	// Moves counts the changes of Addr. It distinguishes the member from a stale copy of its disk
+	// at an earlier address.
 	Moves uint64 `json:"moves,omitempty"`
 	// Recovery is the token with which the member last asked to vote again after it had lost
 	// state; see EventAbstain.
@@ -37,8 +38,8 @@ type Member struct {
 // Votes reports whether the member counts for quorums.
 func (m Member) Votes() bool { return m.Role == Voter || m.Role == Witness }
 
-// Members is the membership of a group: a value in its log. The zero Members is
-// that of a node that has not learned any.
+// Members is the membership of a group, stored as a value in its log. The zero value means that no
+// membership is known yet.
 type Members struct {
 	// Cluster is the identity that all members share.
 	Cluster string   `json:"cluster"`
@@ -54,7 +55,7 @@ func (ms Members) Find(id NodeID) (Member, bool) {
 	return Member{}, false
 }
 
-// Blank reports whether this is the membership of a node that knows none.
+// Blank reports whether the membership is empty, that is, not yet known.
 func (ms Members) Blank() bool { return len(ms.List) == 0 }
 
 // Quorum is the number of voters that make a majority.
@@ -68,8 +69,8 @@ func (ms Members) Quorum() int {
 	return n/2 + 1
 }
 
-// Encode returns the membership as the data of an entry (JSON: it is rare, and
-// people read it in log dumps).
+// Encode returns the membership as the data of an entry. It uses JSON because such entries are rare
+// and people read them in log dumps.
 func (ms Members) Encode() []byte {
 	b, err := json.Marshal(ms)
 	if err != nil {
@@ -78,7 +79,7 @@ func (ms Members) Encode() []byte {
 	return b
 }
 
-// DecodeMembers reads a membership and checks it.
+// DecodeMembers decodes and validates a membership.
 func DecodeMembers(b []byte) (Members, error) {
 	var ms Members
 	if err := json.Unmarshal(b, &ms); err != nil {
@@ -90,8 +91,8 @@ func DecodeMembers(b []byte) (Members, error) {
 // MaxMembers limits the size of a group.
 const MaxMembers = 64
 
-// Check returns an error unless the members are ascending by id, known in role,
-// not too many, and at least one of them may lead.
+// Check returns an error unless the members are sorted by ID, have valid roles, number at most
+// MaxMembers, and include at least one Voter.
 func (ms Members) Check() error {
 	voters := 0
 	for i, m := range ms.List {

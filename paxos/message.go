@@ -7,41 +7,52 @@ import (
 	"time"
 )
 
-// MessageKind tells what a message asks or answers.
+// MessageKind is the type of a Message.
 type MessageKind uint8
 
-// The kinds of messages. Canvass and its answer change nobody's state: they ask
-// whether a Prepare would be granted, so that a node that nobody would follow
-// does not raise ballots.
+// The kinds of messages. A pre-vote and its response change no state. They ask whether a Prepare
+// would be granted, so that a node that cannot win an election does not raise ballots.
 const (
-	MsgCanvass  MessageKind = 1 // would you promise Ballot?
-	MsgOpinion  MessageKind = 2 // answer to Canvass; Reject says no
-	MsgPrepare  MessageKind = 3 // phase 1a: promise Ballot, for all instances from First
-	MsgPromise  MessageKind = 4 // phase 1b: Entries accepted from First on; Reject says no
-	MsgAccept   MessageKind = 5 // phase 2a: Entries, contiguous from First; also heartbeat and notice of Chosen
-	MsgAccepted MessageKind = 6 // phase 2b: everything through Through is durable here under Ballot
-	MsgHandover MessageKind = 7 // the leader of Ballot renounces it, and every lower one of its own, in favour of To
-	MsgLearn    MessageKind = 8 // Entries are chosen, contiguous from First; needs no ballot. None: what was asked for is trimmed, First is the oldest kept
-	MsgAsk      MessageKind = 9 // asks any member for a MsgLearn from First on
-	// MsgRenew and its answer renew the lease and say nothing of the log, so
-	// that they may overtake the entries that a busy connection carries.
-	MsgRenew   MessageKind = 10 // the leader of Ballot is there; Sent is its clock
+	MsgPreVote     MessageKind = 1 // pre-vote: asks whether the receiver would promise Ballot
+	MsgPreVoteResp MessageKind = 2 // response to MsgPreVote; Reject is set on rejection
+	MsgPrepare     MessageKind = 3 // phase 1a: promise Ballot, for all instances from First
+	MsgPromise     MessageKind = 4 // phase 1b: Entries accepted from First on; Reject is set on rejection
+	MsgAccept      MessageKind = 5 // phase 2a: Entries, contiguous from First; also heartbeat and notice of Chosen
+	MsgAccepted    MessageKind = 6 // phase 2b: everything through Through is durable here under Ballot
+	MsgHandover    MessageKind = 7 // the leader of Ballot renounces it, and every lower one of its own, in favor of To
+	MsgLearn       MessageKind = 8 // Entries are chosen, contiguous from First; needs no ballot. If empty, the range is trimmed and First is the oldest kept
+	MsgAsk         MessageKind = 9 // asks any member for a MsgLearn from First on
+	// MsgRenew and its response renew the lease and carry no log state, so they may overtake
+	// entries queued on a busy connection.
+	MsgRenew   MessageKind = 10 // the leader of Ballot requests a renewal; Sent is its clock
 	MsgRenewed MessageKind = 11 // a lease of length Lease is granted to Ballot; Sent is echoed
-	// MsgReadIndex and its answer let any member read its own state; see ReadIndex.
-	MsgReadIndex MessageKind = 12 // asks the leader what is chosen; Sent is the asker's token
-	MsgReadAt    MessageKind = 13 // everything answered to anybody before the question is within Chosen; Sent is echoed
-	// MsgHistory is for the shells, which compare their logs with it. A Core ignores it.
+	// MsgReadIndex and its response let any member serve linearizable reads from its own state; see
+	// ReadIndex.
+	MsgReadIndex MessageKind = 12 // asks the leader for its chosen instance; Sent is the requester's token
+	MsgReadAt    MessageKind = 13 // Chosen covers everything acknowledged before the request; Sent is echoed
+	// MsgHistory is used by shells to compare their logs. A Core ignores it.
 	MsgHistory MessageKind = 14 // the data of the only entry is the sender's report
 )
 
-// saysLease reports whether messages of this kind may carry the length of a lease, in
-// the place of the consent that they do not have.
-func (k MessageKind) saysLease() bool {
+const (
+	// MsgCanvass is the earlier name of MsgPreVote.
+	MsgCanvass = MsgPreVote
+	// MsgOpinion is the earlier name of MsgPreVoteResp.
+	MsgOpinion = MsgPreVoteResp
+)
+
+// carriesLease reports whether messages of this kind may carry a lease duration. It is encoded in
+// the consent field, which these kinds do not use.
+func (k MessageKind) carriesLease() bool {
 	return k == MsgAccept || k == MsgAccepted || k == MsgRenew || k == MsgRenewed
 }
 
-var messageNames = [...]string{"", "canvass", "opinion", "prepare", "promise", "accept", "accepted", "handover", "learn", "ask", "renew", "renewed", "readindex", "readat", "history"}
+var messageNames = [...]string{
+	"", "canvass", "opinion", "prepare", "promise", "accept", "accepted", "handover",
+	"learn", "ask", "renew", "renewed", "readindex", "readat", "history",
+}
 
+// String returns the name of the kind, as used in traces.
 func (k MessageKind) String() string {
 	if int(k) < len(messageNames) && k > 0 {
 		return messageNames[k]
@@ -49,13 +60,13 @@ func (k MessageKind) String() string {
 	return fmt.Sprintf("message(%d)", uint8(k))
 }
 
-// Reject is the reason of a refusal; zero means consent.
+// Reject is the reason for a rejection; zero means that the request was granted.
 type Reject uint8
 
-// The reasons of a refusal.
+// The reasons for a rejection.
 const (
 	RejectNone   Reject = 0
-	RejectLease  Reject = 1 // another member's lease runs, or this node has just started
+	RejectLease  Reject = 1 // another member holds a valid lease, or this node has just started
 	RejectBallot Reject = 2 // a higher ballot is promised: see Promised
 	RejectBehind Reject = 3 // the candidate lacks chosen instances: see Chosen
 	RejectGap    Reject = 4 // entries before First are missing: see Received
@@ -64,6 +75,7 @@ const (
 
 var rejectNames = [...]string{"none", "lease", "ballot", "behind", "gap", "blank"}
 
+// String returns the name of the reason, as used in traces.
 func (r Reject) String() string {
 	if int(r) < len(rejectNames) {
 		return rejectNames[r]
@@ -71,26 +83,26 @@ func (r Reject) String() string {
 	return fmt.Sprintf("reject(%d)", uint8(r))
 }
 
-// Message is what members say to each other. Which fields count depends on Kind.
-// A receiver may keep Entries; a sender never changes them after sending.
+// Message is a message between members. Kind determines which fields are used. A receiver may
+// retain Entries; a sender never modifies them after sending.
 type Message struct {
 	Kind     MessageKind
 	Reject   Reject
-	Able     bool // Accepted, Opinion: the sender could lead (its application is healthy)
+	Able     bool // Accepted, PreVoteResp: the sender could lead (its application is healthy)
 	Guarded  bool // the sender's shell answers MsgHistory
 	From, To NodeID
-	Ballot   Ballot   // the ballot spoken about
-	Promised Ballot   // refusals: what the sender promised
-	Consent  Ballot   // Canvass, Prepare: the renounced ballot whose lease does not count, from MsgHandover
-	First    Instance // Prepare, Promise, Learn, Ask: start of the range; Accept: instance of Entries[0], or next to send; Accepted: what the leader would send next
+	Ballot   Ballot   // the ballot that the message refers to
+	Promised Ballot   // rejections: the sender's promised ballot
+	Consent  Ballot   // PreVote, Prepare: the renounced ballot from MsgHandover, whose lease is ignored
+	First    Instance // Prepare, Promise, Learn, Ask: start of range; Accept: instance of Entries[0], or next to send; Accepted: leader's next to send
 	Through  Instance // Accepted: contiguously durable under Ballot
 	Received Instance // Accepted: contiguously received under Ballot, not necessarily durable
 	Chosen   Instance // everything through Chosen is chosen, as far as the sender knows
 	Sent     Time     // Accept: the leader's clock when sent; Accepted: that value echoed; ReadIndex, ReadAt: a token
-	// Lease is in Accepted and Renewed the length of the lease that the sender grants,
-	// by its own clock and from when it received what it answers; in Accept and Renew it
-	// is not zero to say that the sender counts by that. Zero comes from a release that
-	// grants, or counts by, the Config.Lease that all members of its cluster share.
+	// Lease, in Accepted and Renewed, is the duration of the lease that the sender grants, measured
+	// on its own clock from when it received the request. In Accept and Renew, a nonzero value
+	// signals that the sender honors that duration. Zero comes from an older release, which grants
+	// and assumes the Config.Lease shared by all members of its cluster.
 	Lease   time.Duration
 	Entries []Entry
 }
@@ -116,20 +128,18 @@ const (
 	// WireVersion is the version of the message layout.
 	WireVersion = 1
 
-	// MaxEntryData is the largest data of one entry. The application splits
-	// what is larger.
+	// MaxEntryData is the maximum data size of one entry. The application must split larger values.
 	MaxEntryData = 64 << 20
 	// MaxMessageEntries is the largest number of entries in one message.
 	MaxMessageEntries = 1 << 20
 )
 
-// ErrMalformed is wrapped by every error about bytes that are not a message,
-// membership or record.
+// ErrMalformed is wrapped by every error that reports an invalid message, membership or record.
 var ErrMalformed = errors.New("malformed")
 
-// ErrUnknownKind is wrapped, beside ErrMalformed, by the error about a message of a kind
-// that this version does not know: a newer one sent it. The receiver drops it and
-// goes on.
+// ErrUnknownKind is wrapped, along with ErrMalformed, by the error for a message kind that this
+// version does not know because a newer version sent it. The receiver drops the message and
+// continues.
 var ErrUnknownKind = errors.New("unknown kind of message")
 
 // EncodedSize returns the length of the encoded message in bytes.
@@ -150,8 +160,8 @@ func (m *Message) AppendTo(b []byte) []byte {
 	return b
 }
 
-// Pieces returns slices that together are b and the encoded message behind it. The
-// data of the entries are not copied, so that a large message takes no memory.
+// Pieces returns slices whose concatenation is b followed by the encoded message. Entry data is not
+// copied, so a large message needs no extra memory.
 func (m *Message) Pieces(b []byte) [][]byte {
 	all := make([]byte, 0, len(b)+messageHeader+entryHeader*len(m.Entries))
 	all = m.appendHead(append(all, b...))
@@ -175,7 +185,7 @@ func (m *Message) appendHead(b []byte) []byte {
 		flags |= flagGuarded
 	}
 	consent := m.Consent
-	if m.Lease > 0 && m.Kind.saysLease() {
+	if m.Lease > 0 && m.Kind.carriesLease() {
 		flags |= flagLease
 		consent = Ballot{Round: uint64(m.Lease)}
 	}
@@ -197,8 +207,8 @@ func appendEntry(b []byte, e *Entry) []byte {
 	return append(AppendEntryHeader(b, e), e.Data...)
 }
 
-// AppendEntryHeader appends an entry as AppendEntry does, but for the data that
-// must follow: it spares copying large data.
+// AppendEntryHeader is like AppendEntry but omits the data, which the caller must write next. This
+// avoids copying large values.
 func AppendEntryHeader(b []byte, e *Entry) []byte {
 	le := binary.LittleEndian
 	b = le.AppendUint64(b, uint64(e.Instance))
@@ -227,7 +237,7 @@ func DecodeMessage(b []byte) (Message, error) {
 		First: Instance(u(72)), Through: Instance(u(80)), Received: Instance(u(88)), Chosen: Instance(u(96)),
 		Sent: Time(u(104)),
 	}
-	if b[2]&flagLease != 0 && m.Kind.saysLease() {
+	if b[2]&flagLease != 0 && m.Kind.carriesLease() {
 		m.Lease, m.Consent = time.Duration(m.Consent.Round), Ballot{}
 		if m.Lease <= 0 || m.Lease > MaxLease {
 			return Message{}, fmt.Errorf("decode message: lease of %v: %w", m.Lease, ErrMalformed)
@@ -241,7 +251,7 @@ func DecodeMessage(b []byte) (Message, error) {
 	if m.Kind > MsgHistory {
 		return Message{}, fmt.Errorf("decode message: %w %d: %w", ErrUnknownKind, b[0], ErrMalformed)
 	}
-	if m.Kind < MsgCanvass {
+	if m.Kind < MsgPreVote {
 		return Message{}, fmt.Errorf("decode message: kind %d: %w", b[0], ErrMalformed)
 	}
 	if n > 0 {
@@ -264,7 +274,7 @@ func DecodeMessage(b []byte) (Message, error) {
 func cutEntry(b []byte) (Entry, []byte, error) {
 	le := binary.LittleEndian
 	if len(b) < entryHeader {
-		return Entry{}, nil, fmt.Errorf("decode entry: cut short: %w", ErrMalformed)
+		return Entry{}, nil, fmt.Errorf("decode entry: truncated: %w", ErrMalformed)
 	}
 	n := le.Uint32(b[28:])
 	if n > MaxEntryData || int(n) > len(b)-entryHeader {

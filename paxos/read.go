@@ -1,41 +1,40 @@
 package paxos
 
-// This file is the read index: any member learns how far its own state must be for
-// a read of it to be linearizable.
+// This file implements the read index, which tells any member how far it must apply the log before
+// a local read is linearizable.
 //
-// A member that wants to read asks the leader, and the leader answers with what it
-// knows to be chosen, if its lease runs at a moment after the question came and it
-// knows everything from before its term. Under the lease nobody else got a value
-// chosen, so whatever was answered to any proposer or reader before the question is
-// within. The answer stays true however late it arrives: it is about the moment of
-// the question. Questions and answers change nobody's state and may be lost; who
-// gets no answer asks again.
+// The member queries the leader. The leader responds with its chosen instance, provided that its
+// lease is valid at some moment after the query arrived and that it knows all instances from before
+// its term. No other member can get a value chosen during the lease, so the index covers everything
+// acknowledged to any proposer or reader before the query. The response stays valid however late it
+// arrives, because it refers to the time of the query. Queries and responses change no state and
+// may be lost; the requester retries.
 
-// ReadIndex answers an EventReadIndex: a read of a state that has everything through
-// Instance sees all that was answered to anybody before the event.
+// ReadIndex is the result of an EventReadIndex. State that includes everything through Instance
+// reflects all operations acknowledged before the event.
 type ReadIndex struct {
 	Token    uint64
 	Instance Instance
 }
 
-// readIndex answers at once on a leader that may, and asks the leader elsewhere.
-// Where nobody is known to lead, and where the lease is gone, nothing comes of it.
+// readIndex responds immediately on a leader that can serve reads, and queries the leader on a
+// follower. If no leader is known or the lease has expired, the request is dropped.
 func (c *Core) readIndex(token uint64) {
 	switch {
-	case c.lead.knowsAll():
+	case c.lead.canServeReads():
 		c.env.answerRead(ReadIndex{token, c.log.chosen})
 	case !c.lead.active() && c.leader != 0:
 		c.env.send(Message{Kind: MsgReadIndex, To: c.leader, Sent: Time(token)})
 	}
 }
 
-// knowsAll reports whether nothing can be chosen now that this leader does not know.
-func (l *leadership) knowsAll() bool {
+// canServeReads reports whether this leader is guaranteed to know every chosen value.
+func (l *leadership) canServeReads() bool {
 	return l.env.now < l.leaseEnd() && l.log.chosen >= l.start
 }
 
 func (l *leadership) onReadIndex(m *Message) {
-	if l.knowsAll() {
+	if l.canServeReads() {
 		l.env.send(Message{Kind: MsgReadAt, To: m.From, Ballot: l.acceptor.ballot, Chosen: l.log.chosen, Sent: m.Sent})
 	}
 }

@@ -10,31 +10,31 @@ import (
 	"github.com/cockroachdb/datadriven"
 )
 
-// The stories in testdata tell the rules of the protocol one by one. Each begins
-// with the reason of its rule. Nothing happens in them but what they say: time,
-// messages and disks move by command.
+// TestStories runs the data-driven scripts ("stories") in testdata. Each covers one rule of the
+// protocol and begins with the reason for that rule. Time, messages and disks advance only by
+// command.
 //
 //	new n=3 [witness=..] [learner=..] [spare=..] [blank] [keep=bytes] [chosen=i]
-//	        members 1 to n, all with the membership chosen at 1; with blank only
-//	        member 1 has it, accepted; spares are no members
-//	campaign n=..           the member's patience is over
-//	lead n=..               the member campaigns and everything settles
-//	tick n=.. / advance by=..   time: the member looks at the clock / it goes on
-//	beat n=..               100 ms pass, the member looks at the clock, everything settles
-//	cut n=.. / mend         messages from and to the members are lost / no more
-//	deliver [from= to= kind= count=] / drop   messages on their way
-//	handover from=.. to=.. round=..   a hand-over that was long on its way arrives
-//	sync n=..               the member's disk has written everything
-//	settle                  deliver and sync until nothing moves
+//	        members 1 to n, all with the membership chosen at 1; with blank, only
+//	        member 1 has it, accepted; spares are not members
+//	campaign n=..           the member's election timeout expires
+//	lead n=..               campaign, then settle
+//	tick n=.. / advance by=..   tick the member / advance the clock
+//	beat n=..               advance by 100 ms, tick the member, then settle
+//	cut n=.. / mend         drop all messages from and to the members / stop dropping
+//	deliver [from= to= kind= count=] / drop   deliver / drop messages in flight
+//	handover from=.. to=.. round=..   deliver a long-delayed MsgHandover
+//	sync n=..               make all records of the member durable
+//	settle                  deliver and sync until nothing changes
 //	propose n=.. [a b c]    members n=.. voters=.. [witnesses=.. learners=..]
 //	transfer n=.. to=..     able n=.. [no]
-//	crash n=..              the member stops, what was not synced is lost
-//	restart n=.. [lease=..] the configuration may say another length of leases
-//	length n=.. is=..       the member grants leases of another length from now on
-//	renew from=.. to=.. round=..   a leader of an older release, that does not count by what it is told
-//	show [n=..]             what members know
+//	crash n=..              the member stops and loses unsynced records
+//	restart n=.. [lease=..] restart, optionally with another configured lease duration
+//	length n=.. is=..       change the duration of the leases that the member grants
+//	renew from=.. to=.. round=..   renewal from an older release, which ignores granted durations
+//	show [n=..]             print the members' state
 //
-// With quiet a command prints nothing.
+// With the argument quiet, a command prints nothing.
 func TestStories(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		if !strings.HasSuffix(path, ".txt") {
@@ -62,7 +62,7 @@ type storyNode struct {
 	core    *Core
 	disk    []Record
 	pending []Record
-	vows    []Vow
+	acks    []PendingAck
 	lead    Leadership
 	up      bool
 }
@@ -107,11 +107,11 @@ func (s *story) run(d *datadriven.TestData) error {
 		}
 		s.now = s.now.Add(by)
 	case "show":
-		for _, n := range s.chosenNodes(d) {
+		for _, n := range s.selectedNodes(d) {
 			s.show(n)
 		}
 	default:
-		for _, n := range s.chosenNodes(d) {
+		for _, n := range s.selectedNodes(d) {
 			if err := s.command(d, n); err != nil {
 				return err
 			}
@@ -170,15 +170,15 @@ func (s *story) command(d *datadriven.TestData, n *storyNode) error {
 	case "able":
 		s.step(n, Event{Kind: EventCandidacy, Able: !d.HasArg("no")})
 	case "crash":
-		n.pending, n.vows, n.up, n.lead = nil, nil, false, Leadership{}
+		n.pending, n.acks, n.up, n.lead = nil, nil, false, Leadership{}
 	case "restart":
-		lease, err := length(d, "lease")
+		lease, err := durationArg(d, "lease")
 		if err != nil {
 			return err
 		}
-		s.start(n, fold(n.disk), lease)
+		s.start(n, replay(n.disk), lease)
 	case "length":
-		lease, err := length(d, "is")
+		lease, err := durationArg(d, "is")
 		if err != nil {
 			return err
 		}
@@ -189,8 +189,8 @@ func (s *story) command(d *datadriven.TestData, n *storyNode) error {
 	return nil
 }
 
-// length is an argument that is a duration, 0 when it is not given.
-func length(d *datadriven.TestData, key string) (time.Duration, error) {
+// durationArg returns the value of a duration argument, or 0 if it is absent.
+func durationArg(d *datadriven.TestData, key string) (time.Duration, error) {
 	if arg(d, key) == "" {
 		return 0, nil
 	}
@@ -222,7 +222,7 @@ func numbers(d *datadriven.TestData, key string) []NodeID {
 	return list
 }
 
-func (s *story) chosenNodes(d *datadriven.TestData) []*storyNode {
+func (s *story) selectedNodes(d *datadriven.TestData) []*storyNode {
 	ids := numbers(d, "n")
 	if len(ids) == 0 {
 		return s.nodes
@@ -263,13 +263,13 @@ func (s *story) create(d *datadriven.TestData) error {
 		case !d.HasArg("blank") && id <= count:
 			n.disk = []Record{{Kind: RecordAccept, Entry: first}, {Kind: RecordMembers, Chosen: 1, Members: ms}}
 		}
-		s.start(n, fold(n.disk), 0)
+		s.start(n, replay(n.disk), 0)
 	}
 	return nil
 }
 
-// fold is what a log remembers of records, the naive way.
-func fold(recs []Record) State {
+// replay is a naive model of the state that a log recovers from records.
+func replay(recs []Record) State {
 	var st State
 	ents := map[Instance]Entry{}
 	for _, r := range recs {
@@ -316,7 +316,7 @@ func (s *story) step(n *storyNode, ev Event) {
 	s.effects(n)
 }
 
-// effects carries out what a member wants, until it wants nothing more.
+// effects executes a member's effects until none are left.
 func (s *story) effects(n *storyNode) {
 	for {
 		eff := n.core.Take()
@@ -334,7 +334,7 @@ func (s *story) effects(n *storyNode) {
 		for _, v := range eff.Vows {
 			s.printf("  after sync: %v", v.m)
 		}
-		n.vows = append(n.vows, eff.Vows...)
+		n.acks = append(n.acks, eff.Vows...)
 		for _, f := range eff.Fetches {
 			s.fetch(n, f)
 		}
@@ -423,9 +423,9 @@ func (s *story) sync(n *storyNode) {
 		return
 	}
 	n.disk, n.pending = append(n.disk, n.pending...), nil
-	vows := n.vows
-	n.vows = nil
-	for _, v := range vows {
+	acks := n.acks
+	n.acks = nil
+	for _, v := range acks {
 		m := v.AfterSync()
 		if m.To != n.id {
 			s.printf("%v", m)
@@ -435,11 +435,11 @@ func (s *story) sync(n *storyNode) {
 	s.effects(n)
 }
 
-// take removes the messages that a command means from the network.
+// take removes the messages that a command selects from the network, and returns them.
 func (s *story) take(d *datadriven.TestData) []Message {
 	count := len(s.net)
 	if v := arg(d, "count"); v != "" {
-		fmt.Sscan(v, &count) // a story that says nonsense shows it in its output
+		fmt.Sscan(v, &count) // an invalid count is visible in the story's output
 	}
 	match := func(m Message) bool {
 		from, to, kind := numbers(d, "from"), numbers(d, "to"), arg(d, "kind")
@@ -467,7 +467,7 @@ func (s *story) settle() {
 	for range 1000 {
 		moved := false
 		for _, n := range s.nodes {
-			if n.up && len(n.vows) > 0 {
+			if n.up && len(n.acks) > 0 {
 				s.sync(n)
 				moved = true
 			}

@@ -14,7 +14,7 @@ func (c *Core) tick() {
 	case !c.lead.raising:
 		c.lead.tick()
 	case c.env.now >= c.candidate.try.sentAt.Add(2*c.env.cfg.Heartbeat): // promises or requests were lost
-		if !c.candidate.prepareAgain() {
+		if !c.candidate.resendPrepare() {
 			c.prepare(true)
 		}
 	}
@@ -22,38 +22,38 @@ func (c *Core) tick() {
 
 func (c *Core) tickFollower() {
 	now := c.env.now
-	if c.leader != 0 && !c.grants.runs() {
+	if c.leader != 0 && !c.grants.valid() {
 		c.leader = 0
 	}
 	switch {
-	case now < c.candidate.at || c.grants.runs() || now < c.grants.barred:
+	case now < c.candidate.at || c.grants.valid() || now < c.grants.barred:
 	case c.candidate.mayLead():
 		c.leader = 0
-		if c.candidate.canvass() {
+		if c.candidate.preVote() {
 			c.prepare(false)
 		}
 	default:
-		// Nobody speaks to this member. Those who could may have left the membership, and
-		// what says so may be what it lacks.
+		// This member hears from no leader. The members that could lead may have been removed, by a
+		// membership entry that this member has not learned yet.
 		c.candidate.postpone(now.Add(c.grants.grace()))
 		c.log.askAll(0)
 	}
 }
 
-// calmTicks is how many heartbeats a member lets pass between two ticks that nothing asks for.
-const calmTicks = 10
+// idleHeartbeats is the interval between ticks, in heartbeats, when there is no work to do.
+const idleHeartbeats = 10
 
-// Deadline is when the next tick is due: not before a tenth of a heartbeat has passed
-// since the last one, at the latest after a heartbeat of a leader, or where something is to be noted,
-// and after calmTicks otherwise. It moves with each event. A tick that comes earlier does no harm,
-// one that comes later holds up heartbeats or an election.
+// Deadline returns when the next tick is due, and may change with each event. It is at least a
+// tenth of a heartbeat after the last tick. It is at most one heartbeat later on a leader or if the
+// chosen instance has yet to be recorded, and at most idleHeartbeats later otherwise. An early tick
+// is harmless; a late one delays heartbeats or an election.
 func (c *Core) Deadline() Time {
 	heartbeat := c.env.cfg.Heartbeat
 	at := c.tickedAt.Add(heartbeat)
 	switch {
 	case !c.lead.active():
 		if c.log.chosen == c.log.recorded {
-			at = c.tickedAt.Add(calmTicks * heartbeat)
+			at = c.tickedAt.Add(idleHeartbeats * heartbeat)
 		}
 		at = min(at, max(c.candidate.at, c.grants.end, c.grants.barred))
 	case c.lead.raising:

@@ -5,12 +5,11 @@ import (
 	"time"
 )
 
-// NodeID names a member of a group. It is not an address, is never reused for
-// another machine, and zero means "nobody".
+// NodeID identifies a member of a group. It is not an address and is never reused for another
+// machine. Zero means no member.
 type NodeID uint64
 
-// Instance is the number of one decision of the log, counted from 1. Instance 0
-// stands before the first decision.
+// Instance is a position in the log, starting at 1. Instance 0 precedes the first entry.
 type Instance uint64
 
 // Group names one of the logs that a process replicates.
@@ -31,20 +30,20 @@ func (b Ballot) Less(o Ballot) bool {
 	return b.Node < o.Node
 }
 
-// IsZero reports whether b is the ballot before all others.
+// IsZero reports whether b is the zero ballot, which precedes all others.
 func (b Ballot) IsZero() bool { return b == Ballot{} }
 
+// String formats the ballot as "round.node".
 func (b Ballot) String() string { return fmt.Sprintf("%d.%d", b.Round, b.Node) }
 
-// Time is a reading of the node's own clock, counted from any fixed moment of
-// this boot. It must go on during a suspend (CLOCK_BOOTTIME) and is never
-// compared between nodes.
+// Time is a reading of the node's own clock, measured from any fixed point since boot. The clock
+// must keep running during a suspend (CLOCK_BOOTTIME). Times are never compared between nodes.
 type Time time.Duration
 
 // Add returns t moved by d.
 func (t Time) Add(d time.Duration) Time { return t + Time(d) }
 
-// EntryKind says who reads the data of an entry.
+// EntryKind determines how the data of an entry is interpreted.
 type EntryKind uint8
 
 // The kinds of entries. The data of a Normal entry belongs to the application.
@@ -54,6 +53,7 @@ const (
 	Membership EntryKind = 3 // an encoded Members; ends the validity of every earlier phase 1
 )
 
+// String returns the name of the kind.
 func (k EntryKind) String() string {
 	switch k {
 	case Noop:
@@ -67,7 +67,7 @@ func (k EntryKind) String() string {
 }
 
 // Entry is a value at an instance together with the ballot under which it was
-// accepted. Data is never modified after the entry was made.
+// accepted. Data is never modified after the entry is created.
 type Entry struct {
 	Instance Instance
 	Ballot   Ballot
@@ -77,36 +77,35 @@ type Entry struct {
 
 func (e Entry) size() int { return len(e.Data) + entryOverhead }
 
-// entryOverhead is what an entry costs in memory and on the wire beyond its data.
-// With it, Config.MaxInflight at its default keeps the entries of a promise within
-// MaxMessageEntries, however small they are.
+// entryOverhead is the size charged for an entry, in memory and on the wire, in addition to its
+// data. It ensures that the default Config.MaxInflight keeps a promise within MaxMessageEntries,
+// however small the entries are.
 const entryOverhead = 64
 
-// RecordKind tells the things that a member must not forget.
+// RecordKind is the type of a Record.
 type RecordKind uint8
 
 // The kinds of records.
 const (
-	// RecordPromise keeps the promised ballot. It has a durable slot of its
-	// own, which never decreases.
+	// RecordPromise stores the promised ballot. It has its own durable slot, whose value never
+	// decreases.
 	RecordPromise RecordKind = 1
-	// RecordAccept keeps an accepted entry.
+	// RecordAccept stores an accepted entry.
 	RecordAccept RecordKind = 2
-	// RecordChosen keeps the instance through which everything is known to be
-	// chosen. It is a hint that spares work after a restart: it never needs a
-	// sync of its own.
+	// RecordChosen stores the instance through which everything is known to be chosen. It is a hint
+	// that saves work after a restart, and never needs a sync of its own.
 	RecordChosen RecordKind = 3
-	// RecordMembers keeps a membership together with the instance at which it was
-	// chosen. Everything through that instance is chosen and was recorded before.
-	// It is one record, so that a crash cannot part the two.
+	// RecordMembers stores a membership together with the instance at which it was chosen.
+	// Everything through that instance is chosen and was recorded earlier. It is a single record,
+	// so that a crash cannot separate the two.
 	RecordMembers RecordKind = 4
-	// RecordLease keeps the length of the longest lease that the member may have
-	// granted, in a slot of its own. It is on disk before a lease of that length is
-	// granted, and a shorter one takes its place only when all longer leases are over.
+	// RecordLease stores, in its own slot, the duration of the longest lease that the member may
+	// have granted. It is durable before a lease of that duration is granted, and a shorter
+	// duration replaces it only after all longer leases have expired.
 	RecordLease RecordKind = 5
 )
 
-// Record is something to persist. Records are persisted in the order given.
+// Record is a state change to persist. Records are persisted in the order given.
 type Record struct {
 	Kind   RecordKind
 	Ballot Ballot   // RecordPromise
@@ -117,12 +116,12 @@ type Record struct {
 	Lease   time.Duration // RecordLease
 }
 
-// State is what a node remembers when it starts: the fold of its records.
+// State is the persisted state from which a node starts: the result of replaying its records.
 type State struct {
 	Promised Ballot
 	Chosen   Instance
-	// Lease is the longest lease that the node may have granted in an earlier life, 0
-	// when no record says so. Nodes of a release without RecordLease granted Config.Lease.
+	// Lease is the longest lease that the node may have granted before the restart, or 0 if there
+	// is no such record. Releases without RecordLease granted Config.Lease.
 	Lease time.Duration
 	// Members is the newest membership at or below Chosen; empty on a node
 	// that has never learned one.

@@ -6,8 +6,8 @@ package paxos
 type window struct {
 	base Instance
 	ents []Entry
-	ends []int64 // ends[i]: bytes of all entries ever put through ents[i]
-	head int64   // the same at base
+	ends []int64 // ends[i] is the cumulative size in bytes of all entries through ents[i]
+	head int64   // cumulative size at base
 }
 
 func (w *window) last() Instance { return w.base + Instance(len(w.ents)) }
@@ -20,8 +20,8 @@ func (w *window) get(i Instance) Entry {
 	return w.ents[i-w.base-1]
 }
 
-// put stores an entry above base, over whatever is there. What lies between
-// the last entry and a new one becomes holes.
+// put stores an entry above base, overwriting any existing one. Instances between the last entry
+// and the new one become holes.
 func (w *window) put(e Entry) {
 	if e.Instance <= w.base {
 		panic("paxos: put below the window")
@@ -41,7 +41,7 @@ func (w *window) put(e Entry) {
 	}
 }
 
-// end is the byte position behind instance i.
+// end returns the byte offset just after instance i.
 func (w *window) end(i Instance) int64 {
 	switch {
 	case i <= w.base:
@@ -64,8 +64,8 @@ func (w *window) bytes(from, through Instance) int64 {
 }
 
 // from returns a copy of the entries from first on, at most limit bytes but at
-// least one, up to and including through. It is a copy because put may write
-// over an instance while a message is still queued.
+// least one, up to and including through. It is a copy because put may overwrite
+// an instance while a message is still queued.
 func (w *window) from(first, through Instance, limit int64) []Entry {
 	if first <= w.base || first > through || through > w.last() {
 		return nil
@@ -79,7 +79,7 @@ func (w *window) from(first, through Instance, limit int64) []Entry {
 	return append([]Entry(nil), w.ents[k:k+n]...)
 }
 
-// drop forgets everything through i.
+// drop removes all entries through i.
 func (w *window) drop(i Instance) {
 	if i <= w.base {
 		return
@@ -91,6 +91,6 @@ func (w *window) drop(i Instance) {
 	}
 	n := int(i - w.base)
 	w.head = w.ends[n-1]
-	clear(w.ents[:n]) // lets the data go before the array does
+	clear(w.ents[:n]) // lets the data be collected before the array is
 	w.ents, w.ends, w.base = w.ents[n:], w.ends[n:], i
 }
