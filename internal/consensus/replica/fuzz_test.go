@@ -7,7 +7,7 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// states is a log that has states only.
+// states is a log that contains only state records.
 type states map[uint8][]byte
 
 func (s states) Read(wal.Group, uint64) ([]byte, error)           { return nil, wal.ErrNotFound }
@@ -15,8 +15,8 @@ func (s states) Bounds(wal.Group) (first, last uint64)            { return 1, 0 
 func (s states) Trimmed(wal.Group) uint64                         { return 0 }
 func (s states) State(_ wal.Group, key uint8) (b []byte, ok bool) { b, ok = s[key]; return b, ok }
 
-// FuzzRecover: whatever the states of a log say, a member starts on something that makes
-// sense or not at all.
+// FuzzRecover checks that for arbitrary state records, Recover either returns a valid state or
+// fails.
 func FuzzRecover(f *testing.F) {
 	ms := paxos.Members{Cluster: "c", List: []paxos.Member{{ID: 1, Role: paxos.Voter}}}.Encode()
 	at := []byte{9, 0, 0, 0, 0, 0, 0, 0}

@@ -11,29 +11,30 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// Paxos assumes that a disk never goes back in time. The guard detects where one did, as after the
-// restore of a snapshot. docs/paxos.md has the argument.
+// Paxos assumes that a disk never reverts to an earlier state. The guard detects when one has, for
+// example after a snapshot restore. See docs/paxos.md for the correctness argument.
 //
-//   - Each member remembers a mark of every other one: the most that it is known to have had on
-//     disk. A member that is shown a mark which it does not cover has lost state. It abstains until
+//   - Each member remembers a mark for every other member: the latest state known to have been on
+//     its disk. A member whose own state is behind such a mark has lost state. It abstains until
 //     it has learned a membership that the others chose after that.
 //   - Members compare their histories. Two that differ ignore each other from then on.
 //   - After a start or a new connection, a member ignores a peer until that peer has answered its
 //     report, so both checks precede any vote between the two.
 
 const (
-	// reportEvery is the interval of reports, and of saving what has changed.
+	// reportEvery is the interval at which reports are sent and changes are saved.
 	reportEvery = 500 * time.Millisecond
-	// askEvery is the least interval of reports to a peer whose messages are being ignored.
+	// askEvery is the minimum interval between reports to a peer whose messages are being ignored.
 	askEvery = 20 * time.Millisecond
-	// maxStarts limits the own starts that a member remembers. An older one is not verified.
+	// maxStarts limits how many of its own starts a member remembers. Older starts are not
+	// verified.
 	maxStarts = 64
-	// maxReplay limits the entries that a start reads to complete the history. Beyond it, the history
-	// begins again.
+	// maxReplay limits the entries that are read at startup to bring the history up to date. If
+	// more are missing, the history is reset.
 	maxReplay = 1 << 16
 )
 
-// Integrity is what a guarded member has found out about the logs of its group.
+// Integrity holds the problems that a member's guard has detected in the logs of its group.
 type Integrity struct {
 	// LostBy is the member that has proved that this one lost state, or 0. Until this member has
 	// recovered, it does not vote.
@@ -41,7 +42,8 @@ type Integrity struct {
 	Conflicts []Conflict
 }
 
-// Conflict is a member that has chosen another value than this one, at or before Instance.
+// Conflict identifies a member whose chosen values differ from this member's, at or before
+// Instance.
 type Conflict struct {
 	Member   paxos.NodeID
 	Instance paxos.Instance
@@ -49,9 +51,9 @@ type Conflict struct {
 
 // mark describes the durable state of a member. On an intact disk no part of it decreases.
 type mark struct {
-	recovered paxos.Instance // where the member last resumed voting; that voids all earlier marks
+	recovered paxos.Instance // instance at which the member last resumed voting; voids all earlier marks
 	start     uint64         // number of its latest start; 0 if it is unknown
-	startID   uint64         // drawn at that start
+	startID   uint64         // random ID generated at that start
 	promised  paxos.Ballot
 	last      paxos.Instance // the end of its log
 }
@@ -63,7 +65,7 @@ func (m *mark) raise(promised paxos.Ballot, last paxos.Instance) {
 	m.last = max(m.last, last)
 }
 
-// merge takes in a mark that the member has reported. Reports can arrive out of order.
+// merge merges a mark that the member has reported. Reports can arrive out of order.
 func (m *mark) merge(o mark) {
 	switch {
 	case o.recovered > m.recovered:
@@ -85,12 +87,12 @@ type peerRecord struct {
 
 type peer struct {
 	peerRecord
-	challenge uint64 // drawn for each connection
+	challenge uint64 // random, generated for each connection
 	echo      uint64 // the peer's latest challenge
 	verified  bool   // it has answered challenge
-	unguarded bool   // by its latest message; it gets no reports
+	unguarded bool   // its latest message was unguarded, so it is sent no reports
 	sentAt    paxos.Time
-	ahead     *history // a reported history that this member compares when it has reached its end
+	ahead     *history // a reported history, compared once this member has caught up with it
 }
 
 type guard struct {
@@ -99,14 +101,14 @@ type guard struct {
 	rand  func(n int64) int64
 	peers []*peer
 
-	started bool   // this start is in starts
-	token   uint64 // names this abstention; never saved, because a disk with it could be restored too
+	started bool   // the current start is in startIDs
+	token   uint64 // identifies this abstention; never saved, because a disk containing it could be restored too
 
 	durable    mark // what this member may report about itself
 	pending    mark // becomes durable with pendingLSN
 	pendingLSN wal.LSN
 
-	dueAt    paxos.Time // of the next reports
+	dueAt    paxos.Time // time of the next reports
 	unsaved  bool
 	urgent   bool // the next flush saves and syncs
 	changed  bool // Integrity has to be published
@@ -126,7 +128,7 @@ func (r *Replica) Guard(now paxos.Time, rand func(n int64) int64) error {
 	for _, p := range rec.peers {
 		g.peer(p.id).peerRecord = p
 	}
-	g.token = g.draw()
+	g.token = g.randomID()
 	g.attach(r, now)
 	return nil
 }
@@ -156,7 +158,7 @@ func (g *guard) attach(r *Replica, now paxos.Time) {
 func (r *Replica) Reconnected(id paxos.NodeID) {
 	if g := r.guard; g != nil {
 		p := g.peer(id)
-		p.challenge, p.verified, p.sentAt, p.ahead, g.dueAt = g.draw(), false, 0, nil, 0
+		p.challenge, p.verified, p.sentAt, p.ahead, g.dueAt = g.randomID(), false, 0, nil, 0
 	}
 }
 
@@ -167,7 +169,7 @@ func (r *Replica) Refused(id paxos.NodeID) {
 	}
 }
 
-// Integrity returns the findings of the guard.
+// Integrity returns the problems that the guard has detected.
 func (r *Replica) Integrity() Integrity {
 	var in Integrity
 	if g := r.guard; g != nil {
@@ -181,7 +183,7 @@ func (r *Replica) Integrity() Integrity {
 	return in
 }
 
-func (g *guard) draw() uint64 { return uint64(g.rand(math.MaxInt64)) + 1 }
+func (g *guard) randomID() uint64 { return uint64(g.rand(math.MaxInt64)) + 1 }
 
 func (g *guard) peer(id paxos.NodeID) *peer {
 	for _, p := range g.peers {
@@ -189,12 +191,12 @@ func (g *guard) peer(id paxos.NodeID) *peer {
 			return p
 		}
 	}
-	p := &peer{peerRecord: peerRecord{id: id}, challenge: g.draw()}
+	p := &peer{peerRecord: peerRecord{id: id}, challenge: g.randomID()}
 	g.peers = append(g.peers, p)
 	return p
 }
 
-// admit reports whether the core may see a message of another member.
+// admit reports whether a message from another member may be passed to the core.
 func (g *guard) admit(now paxos.Time, m *paxos.Message) bool {
 	p := g.peer(m.From)
 	p.unguarded = !m.Guarded
@@ -262,8 +264,8 @@ func (g *guard) setConflict(p *peer, at paxos.Instance) {
 	}
 }
 
-// add takes the next chosen entry. Under load, two members rarely report the same end of their
-// histories, so the one that is behind compares them when it gets there.
+// add adds the next chosen entry to the history. Under load, two members rarely report histories
+// that end at the same instance, so the member that is behind compares them when it catches up.
 func (g *guard) add(e *paxos.Entry) {
 	g.history.add(e)
 	for _, p := range g.peers {
@@ -304,7 +306,7 @@ func (g *guard) current() mark {
 	return m
 }
 
-// covers reports whether this member still has everything that a mark says it had.
+// covers reports whether this member still has all the state recorded in m.
 func (g *guard) covers(m mark) bool {
 	own := g.current()
 	switch {
@@ -318,13 +320,14 @@ func (g *guard) covers(m mark) bool {
 }
 
 func (g *guard) abstain(now paxos.Time, by paxos.NodeID) {
-	g.lostBy, g.token = by, g.draw()
+	g.lostBy, g.token = by, g.randomID()
 	g.durable, g.pending = mark{}, mark{}
 	g.urgent, g.changed, g.dueAt = true, true, 0
 	g.r.core.Step(now, paxos.Event{Kind: paxos.EventAbstain})
 }
 
-// proposeRecovery has a leader propose the membership after which an abstaining member votes again.
+// proposeRecovery makes a leader propose the membership after which an abstaining member may vote
+// again.
 func (g *guard) proposeRecovery(now paxos.Time, id paxos.NodeID, token uint64) {
 	was := g.r.core.Members()
 	k := slices.IndexFunc(was.List, func(m paxos.Member) bool { return m.ID == id })
@@ -350,7 +353,7 @@ func (g *guard) send(now paxos.Time, p *peer) {
 	})
 }
 
-// flush runs after the effects of the core were carried out.
+// flush runs after the effects of the core have been executed.
 func (g *guard) flush(now paxos.Time) error {
 	// A node without members writes nothing: its log stays blank.
 	if ms := g.r.core.Members(); !ms.Blank() {
@@ -371,7 +374,7 @@ func (g *guard) maintain(now paxos.Time, ms paxos.Members) error {
 	r := g.r
 	if !g.started {
 		g.start++
-		g.startIDs = append(g.startIDs[max(0, len(g.startIDs)+1-maxStarts):], g.draw())
+		g.startIDs = append(g.startIDs[max(0, len(g.startIDs)+1-maxStarts):], g.randomID())
 		g.started, g.urgent = true, true
 	}
 	if g.lostBy != 0 {
@@ -382,7 +385,7 @@ func (g *guard) maintain(now paxos.Time, ms paxos.Members) error {
 	}
 	due := now >= g.dueAt
 	if due {
-		g.forgetFormer(ms)
+		g.forgetNonMembers(ms)
 	}
 	if g.urgent || due && (g.unsaved || g.recorded != g.history.through) {
 		if err := g.save(); err != nil {
@@ -390,7 +393,7 @@ func (g *guard) maintain(now paxos.Time, ms paxos.Members) error {
 		}
 	}
 	if g.pendingLSN <= r.durable {
-		due = due || g.pending.startID != g.durable.startID // the others learn of a start at once
+		due = due || g.pending.startID != g.durable.startID // report a new start immediately
 		g.durable = g.pending
 		if g.lostBy == 0 {
 			g.pending, g.pendingLSN = g.current(), r.appended
@@ -407,12 +410,12 @@ func (g *guard) maintain(now paxos.Time, ms paxos.Members) error {
 	return nil
 }
 
-// forgetFormer drops what is saved about nodes that are not members.
-func (g *guard) forgetFormer(ms paxos.Members) {
+// forgetNonMembers drops the saved state of nodes that are not members.
+func (g *guard) forgetNonMembers(ms paxos.Members) {
 	for _, p := range g.peers {
 		if _, ok := ms.Find(p.id); !ok && p.peerRecord != (peerRecord{id: p.id}) {
 			if p.conflict != 0 {
-				p.challenge, p.verified, g.changed = g.draw(), false, true
+				p.challenge, p.verified, g.changed = g.randomID(), false, true
 			}
 			p.peerRecord, g.unsaved = peerRecord{id: p.id}, true
 		}

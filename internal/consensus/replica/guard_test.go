@@ -22,7 +22,7 @@ func sumAfter(skip int, log string) *history {
 	return &h
 }
 
-func TestPrefixesOfOneLogNeverConflict(t *testing.T) {
+func TestPrefixesOfSameLogDoNotConflict(t *testing.T) {
 	log := string(slices.Repeat([]byte("a..bcd.e"), maxCheckpoints/4))
 	for end := range len(log) {
 		for skip := range end {
@@ -35,7 +35,7 @@ func TestPrefixesOfOneLogNeverConflict(t *testing.T) {
 	}
 }
 
-func TestBranchesConflict(t *testing.T) {
+func TestDivergedHistoriesConflict(t *testing.T) {
 	for other, want := range map[string]paxos.Instance{
 		"a.bcd.":      6,  // another term
 		"a.bcdef.x":   9,  // the same term, with another first value
@@ -50,7 +50,7 @@ func TestBranchesConflict(t *testing.T) {
 	}
 }
 
-func TestLateHistoryIsExtendedBack(t *testing.T) {
+func TestExtendBackAdoptsEarlierCheckpoints(t *testing.T) {
 	const log, mixed = "a.bcdefghi", "a.bcdefXhi"
 	if i := sumAfter(4, mixed).conflict(sumAfter(0, log)); i != 0 {
 		t.Fatalf("a history without a checkpoint conflicts at %d", i)

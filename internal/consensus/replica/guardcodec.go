@@ -31,7 +31,7 @@ type ownRecord struct {
 	lostBy    paxos.NodeID
 	recovered paxos.Instance
 	start     uint64
-	startIDs  []uint64 // of the latest starts, oldest first
+	startIDs  []uint64 // IDs of the latest starts, oldest first
 	history   history
 }
 
@@ -72,7 +72,8 @@ func (c *codec) flag(f *bool) {
 	*f = v != 0
 }
 
-// list codes the length of a list, which cannot exceed the bytes that are left, and its elements.
+// list encodes or decodes a list: its length, which cannot exceed the remaining bytes, and then its
+// elements.
 func list[E any](c *codec, s *[]E, element func(*E)) {
 	n := uint64(len(*s))
 	number(c, &n)

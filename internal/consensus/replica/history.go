@@ -10,11 +10,11 @@ import (
 // maxCheckpoints limits the checkpoints of a history. An election adds two; the oldest are dropped.
 const maxCheckpoints = 64
 
-// history is a running checksum of the chosen entries. It outlives the trimming of the log.
+// history is a running checksum of the chosen entries. It survives log trimming.
 //
-// Members begin to sum at different instances, so only differences between sums are comparable. A
+// Members start summing at different instances, so only differences between sums are comparable. A
 // checkpoint is kept at each no-op and at the entry after it: every term begins with a no-op, so
-// that is where histories branch.
+// that is where histories diverge.
 type history struct {
 	from        paxos.Instance // checkpoints are complete from here on
 	through     paxos.Instance // the last entry in sum
@@ -29,7 +29,7 @@ type checkpoint struct {
 	sum      uint64
 }
 
-// historyAfter returns a history that knows nothing through an instance.
+// historyAfter returns an empty history that starts after instance i.
 func historyAfter(i paxos.Instance) history { return history{from: i + 2, through: i} }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -49,7 +49,8 @@ func mix(x uint64) uint64 {
 	return x ^ x>>32
 }
 
-// add sums the next chosen entry. After a restart, entries can be reported again.
+// add adds the next chosen entry to the sum. It ignores entries that are reported again after a
+// restart.
 func (h *history) add(e *paxos.Entry) {
 	if e.Instance <= h.through {
 		return

@@ -16,7 +16,7 @@ func Recover(log Reader, group wal.Group) (paxos.State, error) {
 	if err != nil {
 		return st, err
 	}
-	if err := checkBegin(log, group, st.Chosen); err != nil {
+	if err := checkFirstInstance(log, group, st.Chosen); err != nil {
 		return st, err
 	}
 	st.Entries, err = recoverVotes(log, group, st.Chosen)
@@ -33,7 +33,7 @@ func recoverVotes(log Reader, group wal.Group, chosen paxos.Instance) ([]paxos.E
 			continue
 		}
 		if bad := new(wal.CorruptError); errors.As(err, &bad) {
-			return nil, refuse(group, err)
+			return nil, damagedError(group, err)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("recover group %d: %w", group, err)
@@ -43,19 +43,19 @@ func recoverVotes(log Reader, group wal.Group, chosen paxos.Instance) ([]paxos.E
 	return votes, nil
 }
 
-// checkBegin refuses a log that begins too late. Entries are written without gaps, so those
-// missing before the first one were trimmed or lost. Only chosen ones are trimmed; the others
-// were votes, and a member must not forget its votes.
-func checkBegin(log Reader, group wal.Group, chosen paxos.Instance) error {
+// checkFirstInstance rejects a log that starts too late. Entries are written without gaps, so any
+// missing before the first one were either trimmed or lost. Only chosen entries are trimmed; other
+// missing entries were votes, which a member must not forget.
+func checkFirstInstance(log Reader, group wal.Group, chosen paxos.Instance) error {
 	first, last := log.Bounds(group)
 	if first <= last && paxos.Instance(first) > chosen+1 {
-		return refuse(group, fmt.Errorf("the log begins at instance %d, but only instances through %d are known to be chosen", first, chosen))
+		return damagedError(group, fmt.Errorf("the log begins at instance %d, but only instances through %d are known to be chosen", first, chosen))
 	}
 	return nil
 }
 
-// Marks is Recover without the entries, so damage to them is no obstacle: it returns the promise,
-// what is known to be chosen, the longest lease granted and the members.
+// Marks is like Recover but does not read the entries, so it succeeds even if they are damaged. It
+// returns the promise, the chosen instance, the longest lease granted and the membership.
 func Marks(log Reader, group wal.Group) (paxos.State, error) {
 	var st paxos.State
 	if b, ok := log.State(group, stateBallot); ok {
@@ -72,11 +72,11 @@ func Marks(log Reader, group wal.Group) (paxos.State, error) {
 	}
 	if b, ok := log.State(group, stateLease); ok {
 		if len(b) != 8 {
-			return st, fmt.Errorf("recover group %d: length of leases of %d bytes", group, len(b))
+			return st, fmt.Errorf("recover group %d: lease duration of %d bytes", group, len(b))
 		}
 		st.Lease = time.Duration(binary.LittleEndian.Uint64(b))
 		if st.Lease <= 0 || st.Lease > paxos.MaxLease {
-			return st, fmt.Errorf("recover group %d: leases of %v, the limit is %v", group, st.Lease, paxos.MaxLease)
+			return st, fmt.Errorf("recover group %d: invalid lease duration %v, the limit is %v", group, st.Lease, paxos.MaxLease)
 		}
 	}
 	newest := paxos.Instance(0)
@@ -91,7 +91,7 @@ func Marks(log Reader, group wal.Group) (paxos.State, error) {
 		st.Chosen = max(st.Chosen, at)
 	}
 	if kept := log.Trimmed(group); kept > 0 {
-		st.Chosen = max(st.Chosen, paxos.Instance(kept-1)) // only what is chosen is ever trimmed
+		st.Chosen = max(st.Chosen, paxos.Instance(kept-1)) // only chosen entries are trimmed
 	}
 	return st, nil
 }
@@ -125,7 +125,7 @@ func readEntry(log Reader, group wal.Group, i paxos.Instance) (paxos.Entry, erro
 	return e, nil
 }
 
-// SyncedLog is what Install needs of a log.
+// SyncedLog is a Log that can be synced, as Install requires.
 type SyncedLog interface {
 	Log
 	Sync() (wal.LSN, error)
@@ -133,7 +133,7 @@ type SyncedLog interface {
 
 // Install makes the log of a group continue after instance through, whose effects the
 // application has restored from a snapshot, with the membership valid there, and syncs the log.
-// The promise stays. The group must not be running; for one that is, see Replica.Install.
+// The promise is kept. The group must not be running; for one that is, see Replica.Install.
 //
 // It writes a single record, so that a crash cannot leave half of it. The next Open trims the
 // entries that the snapshot covers, so damage to them does not matter. If a vote after them
@@ -147,7 +147,7 @@ func Install(log SyncedLog, group wal.Group, through paxos.Instance, ms paxos.Me
 		err = fmt.Errorf("chosen is %d: %w", st.Chosen, ErrOldSnapshot)
 	}
 	if err == nil {
-		err = checkBegin(log, group, through)
+		err = checkFirstInstance(log, group, through)
 	}
 	if err == nil {
 		_, err = recoverVotes(log, group, through)
@@ -172,17 +172,17 @@ func trimBelowSnapshot(log Log, group wal.Group) {
 	}
 }
 
-// snapshotPending reports whether the log has the record of this snapshot from an earlier Install
-// whose sync found no room on the disk.
+// snapshotPending reports whether the log already has this snapshot's record, from an earlier
+// Install whose sync failed because the disk was full.
 func snapshotPending(log Reader, group wal.Group, through paxos.Instance) bool {
 	b, ok := log.State(group, stateSnapshot)
 	return ok && paxos.Instance(binary.LittleEndian.Uint64(b)) == through
 }
 
-// Install is the function Install for a running member. It ends this replica and returns its
-// successor and the answers to proposals that had none. A member that leads or has all that the
-// snapshot covers refuses with ErrOldSnapshot and keeps running. After any other error the log
-// must be opened again.
+// Install installs a snapshot on a running member; see the function Install. It shuts down this
+// replica and returns its successor, along with the results of all pending proposals. If the member
+// leads or already has everything that the snapshot covers, Install returns ErrOldSnapshot and the
+// member keeps running. After any other error the log must be reopened.
 func (r *Replica) Install(log SyncedLog, cfg paxos.Config, through paxos.Instance, ms paxos.Members, now paxos.Time) (*Replica, []Answer, error) {
 	if chosen := r.core.Chosen(); chosen >= through || r.core.Leadership().Leader == r.self {
 		return nil, nil, fmt.Errorf("install snapshot through %d, chosen is %d: %w", through, chosen, ErrOldSnapshot)
@@ -208,8 +208,8 @@ func (r *Replica) Install(log SyncedLog, cfg paxos.Config, through paxos.Instanc
 	return next, r.Abandon(), nil
 }
 
-// rewriteVotes appends again, from memory, the votes after an instance that cannot be read from
-// the log: the successor of this replica reads them there.
+// rewriteVotes rewrites, from memory, any votes after through that are damaged in the log, because
+// the successor of this replica reads them from the log.
 func (r *Replica) rewriteVotes(through paxos.Instance) error {
 	_, last := r.log.Bounds(r.group)
 	for i := through + 1; uint64(i) <= last; i++ {
@@ -219,7 +219,7 @@ func (r *Replica) rewriteVotes(through paxos.Instance) error {
 		}
 		e, ok := r.core.Accepted(i)
 		if !ok {
-			return refuse(r.group, err)
+			return damagedError(r.group, err)
 		}
 		if err := r.append(&e); err != nil {
 			return err

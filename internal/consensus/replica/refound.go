@@ -8,13 +8,13 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// Refound gives a group that is not running a new membership, without a majority of the old members.
-// It is for groups that have lost that majority for ever. Everything that this member has accepted
-// stays in the log, and the new members decide on it, so chosen values that it has stay chosen.
-// Values that only lost members had are lost.
+// Refound forces a new membership on a stopped group, without a majority of the old members. Use it
+// when that majority is permanently lost. Everything that this member has accepted stays in the log
+// and is decided by the new members, so the chosen values that it has stay chosen. Values that only
+// the lost members had are lost.
 //
-// The new membership is valid at once. It is also appended to the log as an entry, for readers of the
-// log, and replaces memberships that were proposed and not chosen.
+// The new membership takes effect immediately. It is also appended to the log as an entry, for
+// readers of the log, and replaces memberships that were proposed but not chosen.
 func Refound(log SyncedLog, group wal.Group, ms paxos.Members) error {
 	if err := ms.Check(); err != nil {
 		return fmt.Errorf("found group %d again: %w", group, err)
@@ -39,9 +39,13 @@ func Refound(log SyncedLog, group wal.Group, ms paxos.Members) error {
 		}
 	}
 	put(paxos.Entry{Instance: last + 1, Ballot: ballot, Kind: paxos.Membership, Data: data})
-	// The state comes last: if a crash cuts the log before it, the old membership is still valid.
-	recs = append(recs, wal.Record{Group: group, Kind: wal.KindState, Key: stateMembers, Head: binary.LittleEndian.AppendUint64(nil, uint64(st.Chosen)), Payload: data})
-	// What the member knew about itself and the others concerns the old members only.
+	// Write the state last, so that the old membership stays in effect if a crash truncates the log
+	// before it.
+	recs = append(recs, wal.Record{
+		Group: group, Kind: wal.KindState, Key: stateMembers,
+		Head: binary.LittleEndian.AppendUint64(nil, uint64(st.Chosen)), Payload: data,
+	})
+	// Reset the guard's state, which applies only to the old membership.
 	recs = append(recs, new(guardRecord).record(group))
 	if _, err := log.Append(recs...); err != nil {
 		return fmt.Errorf("found group %d again: %w", group, err)

@@ -12,9 +12,9 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// TestRefoundKeepsEveryVote: two of three members are gone for good. The third one may have
-// been the second vote for everything that it has accepted, so all of it must be chosen under
-// the new membership, at its place, and only under that one.
+// TestRefoundKeepsEveryVote loses two of three members permanently. The survivor may have cast the
+// second vote for any entry that it accepted, so each must be chosen at its original instance, and
+// only under the new membership.
 func TestRefoundKeepsEveryVote(t *testing.T) {
 	mem := vfs.NewMem()
 	l := openLog(t, mem)
@@ -32,7 +32,7 @@ func TestRefoundKeepsEveryVote(t *testing.T) {
 		switch i {
 		case 1:
 			e.Kind, e.Data = paxos.Membership, old.Encode()
-		case 8: // under way when the others were lost
+		case 8: // in progress when the others were lost
 			e.Kind, e.Data = paxos.Membership, voters("old", 1, 2, 3, 4).Encode()
 		}
 		recs = append(recs, wal.Record{Kind: wal.KindEntry, Index: uint64(i), Payload: paxos.AppendEntry(nil, e)})
@@ -58,7 +58,7 @@ func TestRefoundKeepsEveryVote(t *testing.T) {
 		t.Fatalf("it starts with the members %+v", got)
 	}
 	var chosen []string
-	at := paxos.Time(5 * time.Second) // leases of the old members are over
+	at := paxos.Time(5 * time.Second) // leases of the old members have expired
 	r.Step(at, paxos.Event{Kind: paxos.EventCandidacy, Able: true})
 	for range 20 {
 		at = at.Add(100 * time.Millisecond)
@@ -72,19 +72,19 @@ func TestRefoundKeepsEveryVote(t *testing.T) {
 		}
 	}
 	if want := []string{"6: value 6", "7: value 7", "9: value 9"}; !slices.Equal(chosen, want) {
-		t.Errorf("chosen behind the mark are %q, want %q", chosen, want)
+		t.Errorf("values chosen after the mark: %q, want %q", chosen, want)
 	}
 	if got := r.Core().Members(); !r.Core().Leadership().Ready || got.Cluster != "new" || len(got.List) != 1 {
-		t.Errorf("in the end it leads: %v, with the members %+v", r.Core().Leadership().Ready, got)
+		t.Errorf("leader ready: %v, members %+v", r.Core().Leadership().Ready, got)
 	}
 	e, err := r.Read(10)
 	if err != nil || e.Kind != paxos.Membership || string(e.Data) != string(now.Encode()) {
-		t.Errorf("behind all that stands %+v, %v, not the new membership", e, err)
+		t.Errorf("last entry is %+v, %v, want the new membership", e, err)
 	}
 }
 
-func TestRefoundRefusesABlankLog(t *testing.T) {
+func TestRefoundRejectsBlankLog(t *testing.T) {
 	if err := Refound(openLog(t, vfs.NewMem()), 0, single()); err == nil {
-		t.Error("a group that has chosen nothing is founded anew")
+		t.Error("Refound succeeded on a group with no chosen entries")
 	}
 }

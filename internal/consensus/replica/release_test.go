@@ -15,8 +15,8 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// firstRelease returns the log that a process of the first release left when it was
-// killed: a leader of one, 24 values that grow, the last one with zeros in it, instances
+// firstRelease returns a log left by a killed process of the first release: the leader of a
+// single-member group, with 24 values of increasing size, the last containing zeros, and instances
 // below 4 trimmed.
 func firstRelease(t *testing.T) *vfs.Mem {
 	t.Helper()
@@ -50,7 +50,8 @@ func firstRelease(t *testing.T) *vfs.Mem {
 func checkFirstRelease(t *testing.T, l *wal.Log) {
 	t.Helper()
 	st, err := Recover(l, 0)
-	if err != nil || st.Chosen < 25 || st.Promised.Less(paxos.Ballot{Round: 3, Node: 1}) || string(st.Members.Encode()) != `{"cluster":"old","members":[{"id":1,"role":1}]}` {
+	if err != nil || st.Chosen < 25 || st.Promised.Less(paxos.Ballot{Round: 3, Node: 1}) ||
+		string(st.Members.Encode()) != `{"cluster":"old","members":[{"id":1,"role":1}]}` {
 		t.Fatalf("Recover = %+v, %v", st, err)
 	}
 	if first, last := l.Bounds(0); first != 4 || last < 26 {
@@ -67,46 +68,46 @@ func checkFirstRelease(t *testing.T, l *wal.Log) {
 	}
 }
 
-// TestTheLogOfTheFirstRelease holds the promise that what it wrote opens whole, and that
-// a member goes on from there.
-func TestTheLogOfTheFirstRelease(t *testing.T) {
+// TestFirstReleaseLogIsCompatible checks that a log written by the first release opens without
+// loss, and that a member can continue from it.
+func TestFirstReleaseLogIsCompatible(t *testing.T) {
 	mem := firstRelease(t)
 	l := openLog(t, mem)
 	checkFirstRelease(t, l)
 	r := open(t, l)
 	now := paxos.Time(10 * time.Second)
 	r.Step(now, paxos.Event{Kind: paxos.EventCandidacy, Able: true})
-	var told paxos.Instance
+	var chosenAt paxos.Instance
 	for range 20 {
 		r.Step(now, paxos.Event{Kind: paxos.EventTick})
 		flush(t, r, now)
 		syncAll(t, l, r, now)
-		if r.Core().Leadership().Ready && told == 0 {
+		if r.Core().Leadership().Ready && chosenAt == 0 {
 			r.Propose(now, []byte(strings.Repeat("new ", 1000)), func(i paxos.Instance, err error) {
 				if err != nil {
 					t.Error(err)
 				}
-				told = i
+				chosenAt = i
 			})
 			for _, w := range append(flush(t, r, now).Answers, syncAll(t, l, r, now).Answers...) {
 				w.Give()
 			}
 		}
 	}
-	if told <= 26 {
-		t.Fatalf("the new value is chosen at %d", told)
+	if chosenAt <= 26 {
+		t.Fatalf("the new value is chosen at %d", chosenAt)
 	}
 	mem.Kill()
 	l = openLog(t, mem)
 	checkFirstRelease(t, l)
-	if e, err := ReadEntry(l, 0, told); err != nil || len(e.Data) != 4000 {
+	if e, err := ReadEntry(l, 0, chosenAt); err != nil || len(e.Data) != 4000 {
 		t.Fatalf("the new value is %v, %v", e, err)
 	}
 }
 
-// TestATornEndOfTheFirstRelease: its batches do not say how many of their sectors are
-// blank. One that lacks a sector is a torn write all the same.
-func TestATornEndOfTheFirstRelease(t *testing.T) {
+// TestFirstReleaseTornTail covers batches of the first release, which do not record their number of
+// blank sectors. A batch with a missing sector must still be treated as a torn write.
+func TestFirstReleaseTornTail(t *testing.T) {
 	mem := firstRelease(t)
 	const last = "/log/000000000003.wal"
 	f, err := mem.OpenReadWrite(last)

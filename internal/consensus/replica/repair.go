@@ -10,23 +10,23 @@ import (
 )
 
 // A damaged entry that is known to be chosen is repaired: another member sends it, and it is
-// appended again, where the latest record counts. Any other damage may have destroyed a promise
-// or a vote of this member, which no other member can restore.
+// appended again, superseding the damaged record. Any other damage may have destroyed a promise or
+// a vote of this member, which no other member can restore.
 
-// ErrDamaged refuses to run a member on a log that may have lost a promise or a vote. The member
-// must join again under a new id, as after the loss of its disk.
+// ErrDamaged reports that a member cannot run because its log may have lost a promise or a vote.
+// The member must rejoin under a new ID, as after the loss of its disk.
 var ErrDamaged = errors.New("the log is damaged where a promise or a vote may have been")
 
 const (
-	// repairEvery is the pause before other members are asked again.
+	// repairEvery is the retry interval for repair requests.
 	repairEvery = time.Second
-	// maxDamaged limits the damaged entries in memory. Further ones are noticed when they are
-	// read.
+	// maxDamaged limits the damaged entries tracked in memory. Further ones are detected when they
+	// are read.
 	maxDamaged = 4096
 )
 
-// Assess judges the damage that a log was opened with (wal.Options.Salvage). It returns the
-// damaged entries of a group, or ErrDamaged if other members cannot repair all of it.
+// Assess evaluates the damage found when a log was opened with wal.Options.Salvage. It returns the
+// damaged entries of a group, or ErrDamaged if other members cannot repair all of the damage.
 func Assess(log Reader, group wal.Group, ds []wal.Damage) ([]paxos.Instance, error) {
 	if len(ds) == 0 {
 		return nil, nil
@@ -44,13 +44,13 @@ func Assess(log Reader, group wal.Group, ds []wal.Damage) ([]paxos.Instance, err
 		case d.Known && d.Record.Kind == wal.KindEntry && paxos.Instance(d.Record.Index) <= st.Chosen:
 			list = append(list, paxos.Instance(d.Record.Index))
 		default:
-			return nil, refuse(group, &d.CorruptError)
+			return nil, damagedError(group, &d.CorruptError)
 		}
 	}
 	return list, nil
 }
 
-func refuse(group wal.Group, cause error) error {
+func damagedError(group wal.Group, cause error) error {
 	return fmt.Errorf("start group %d: %w: %w (hint: remove this member and let it join again with an empty data directory)", group, ErrDamaged, cause)
 }
 
@@ -64,13 +64,14 @@ func (r *Replica) Repair(now paxos.Time, i paxos.Instance) {
 	}
 	if !r.damaged[i] {
 		r.damaged[i] = true
-		r.askDamaged(now)
+		r.requestRepair(now)
 	}
 }
 
-// askDamaged asks all members for a damaged entry and those after it. The damaged entries take
-// turns, oldest first, so that one that nobody has any more does not block the repair of others.
-func (r *Replica) askDamaged(now paxos.Time) {
+// requestRepair asks all members for a damaged entry and those after it. It cycles through the
+// damaged entries, oldest first, so that an entry that no member has does not block the repair of
+// the others.
+func (r *Replica) requestRepair(now paxos.Time) {
 	r.damagedAsked = now
 	kept := paxos.Instance(r.log.Trimmed(r.group))
 	oldest, next := paxos.Instance(0), paxos.Instance(0)
@@ -100,13 +101,13 @@ func (r *Replica) askDamaged(now paxos.Time) {
 	}
 }
 
-// stepRepair processes an event before the core does: a tick may repeat the request, a message may
-// bring damaged entries.
+// stepRepair processes an event before the core does: a tick may repeat the repair request, and a
+// message may carry intact copies of damaged entries.
 func (r *Replica) stepRepair(now paxos.Time, ev *paxos.Event) {
 	switch {
 	case ev.Kind == paxos.EventTick:
 		if now >= r.damagedAsked.Add(repairEvery) {
-			r.askDamaged(now)
+			r.requestRepair(now)
 		}
 	case ev.Kind == paxos.EventMessage && ev.Message.Kind == paxos.MsgLearn && ev.Message.To == r.self:
 		before := len(r.out.Repaired)
@@ -115,12 +116,13 @@ func (r *Replica) stepRepair(now paxos.Time, ev *paxos.Event) {
 		}
 		if len(r.out.Repaired) > before {
 			r.out.Sync = true
-			r.askDamaged(now)
+			r.requestRepair(now)
 		}
 	}
 }
 
-// rewrite appends a damaged entry again. If that fails, it stays damaged and is asked for again.
+// rewrite appends an intact copy of a damaged entry. If that fails, the entry stays damaged and is
+// requested again.
 func (r *Replica) rewrite(e *paxos.Entry) {
 	if !r.damaged[e.Instance] {
 		return

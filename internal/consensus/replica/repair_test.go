@@ -41,7 +41,7 @@ func ballotBytes(round uint64) []byte {
 	return binary.LittleEndian.AppendUint64(b, 7)
 }
 
-// value is a text that is in one record only.
+// value returns a string that occurs in only one record.
 func value(i uint64) []byte { return fmt.Appendf(nil, "this is value %04d", i) }
 
 func entryRecord(g wal.Group, i uint64, data []byte) wal.Record {
@@ -49,8 +49,8 @@ func entryRecord(g wal.Group, i uint64, data []byte) wal.Record {
 	return wal.Record{Group: g, Kind: wal.KindEntry, Index: i, Payload: paxos.AppendEntry(nil, e)}
 }
 
-// damagedLog writes a log of one batch with five entries, of which three are chosen,
-// and another batch, and ends the process.
+// damagedLog writes a batch with five entries, three of them chosen, and a second batch. It then
+// simulates a process kill.
 func damagedLog(t *testing.T, more ...wal.Record) *vfs.Mem {
 	t.Helper()
 	mem := vfs.NewMem()
@@ -83,7 +83,8 @@ func salvage(t *testing.T, fs vfs.FS) *wal.Log {
 	return l
 }
 
-// TestWhatDamageIsRepaired flips one bit in each kind of place.
+// TestWhatDamageIsRepaired flips one bit in each kind of record, and checks which damage Assess
+// reports as repairable.
 func TestWhatDamageIsRepaired(t *testing.T) {
 	const recordHead = 32 // its last eight bytes are the index
 	in := func(what []byte, off int64) func(*testing.T, *vfs.Mem) {
@@ -91,32 +92,33 @@ func TestWhatDamageIsRepaired(t *testing.T) {
 	}
 	mark := append([]byte{byte(wal.KindState), stateChosen, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0}, 3) // end of the record's head, and its payload
 	for _, test := range []struct {
-		name   string
-		more   []wal.Record
-		rot    func(*testing.T, *vfs.Mem)
-		list   []paxos.Instance // repaired; nil and refuse false: nothing to do
-		refuse bool
+		name    string
+		more    []wal.Record
+		corrupt func(*testing.T, *vfs.Mem)
+		list    []paxos.Instance // entries to repair; if nil and refuse is false, there is nothing to do
+		refuse  bool
 	}{
-		{name: "chosen entry", rot: in(value(2), 0), list: []paxos.Instance{2}},
-		{name: "last chosen entry", rot: in(value(3), 3), list: []paxos.Instance{3}},
-		{name: "vote", rot: in(value(4), 0), refuse: true},
-		{name: "last vote", rot: in(value(5), 0), refuse: true},
-		{name: "record header of a chosen entry", rot: in(value(2), -recordHead-8), refuse: true},
-		{name: "promise", rot: in(ballotBytes(0x5077), 0), refuse: true},
-		{name: "promise, renewed behind", rot: in(ballotBytes(0x5077), 0),
+		{name: "chosen entry", corrupt: in(value(2), 0), list: []paxos.Instance{2}},
+		{name: "last chosen entry", corrupt: in(value(3), 3), list: []paxos.Instance{3}},
+		{name: "vote", corrupt: in(value(4), 0), refuse: true},
+		{name: "last vote", corrupt: in(value(5), 0), refuse: true},
+		{name: "record header of a chosen entry", corrupt: in(value(2), -recordHead-8), refuse: true},
+		{name: "promise", corrupt: in(ballotBytes(0x5077), 0), refuse: true},
+		{name: "promise, renewed behind", corrupt: in(ballotBytes(0x5077), 0),
 			more: []wal.Record{{Kind: wal.KindState, Key: stateBallot, Payload: ballotBytes(0x6077)}}},
-		{name: "renewed promise", rot: in(ballotBytes(0x6077), 0), refuse: true,
+		{name: "renewed promise", corrupt: in(ballotBytes(0x6077), 0), refuse: true,
 			more: []wal.Record{{Kind: wal.KindState, Key: stateBallot, Payload: ballotBytes(0x6077)}}},
-		{name: "chosen mark", rot: in(mark, 12), refuse: true},
-		{name: "entry of another group", rot: in(value(1001), 0)},
-		{name: "entry with a newer record", rot: in(value(2), 0), more: []wal.Record{entryRecord(0, 2, []byte("again"))}},
-		{name: "newer record of a chosen entry", rot: in([]byte("again"), 0), more: []wal.Record{entryRecord(0, 2, []byte("again"))}, list: []paxos.Instance{2}},
-		{name: "newer record of a vote", rot: in([]byte("again"), 0), more: []wal.Record{entryRecord(0, 5, []byte("again"))}, refuse: true},
-		{name: "vote with a newer record", rot: in(value(5), 0), more: []wal.Record{entryRecord(0, 5, []byte("again"))}},
+		{name: "chosen mark", corrupt: in(mark, 12), refuse: true},
+		{name: "entry of another group", corrupt: in(value(1001), 0)},
+		{name: "entry with a newer record", corrupt: in(value(2), 0), more: []wal.Record{entryRecord(0, 2, []byte("again"))}},
+		{name: "newer record of a chosen entry", corrupt: in([]byte("again"), 0),
+			more: []wal.Record{entryRecord(0, 2, []byte("again"))}, list: []paxos.Instance{2}},
+		{name: "newer record of a vote", corrupt: in([]byte("again"), 0), more: []wal.Record{entryRecord(0, 5, []byte("again"))}, refuse: true},
+		{name: "vote with a newer record", corrupt: in(value(5), 0), more: []wal.Record{entryRecord(0, 5, []byte("again"))}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			mem := damagedLog(t, test.more...)
-			test.rot(t, mem)
+			test.corrupt(t, mem)
 			l := salvage(t, mem)
 			if len(l.Damages()) == 0 && (test.refuse || test.list != nil) {
 				t.Fatal("the log is not damaged as planned")
@@ -135,8 +137,8 @@ func TestWhatDamageIsRepaired(t *testing.T) {
 	}
 }
 
-// TestAVoteOfAnotherGroupIsRefusedThere: groups of one log are judged apart.
-func TestAVoteOfAnotherGroupIsRefusedThere(t *testing.T) {
+// TestDamagedVoteAffectsOnlyItsGroup checks that groups sharing a log are assessed independently.
+func TestDamagedVoteAffectsOnlyItsGroup(t *testing.T) {
 	mem := damagedLog(t)
 	mem.Rot(firstSegment, 8*find(t, mem, value(1001)))
 	l := salvage(t, mem)
@@ -148,9 +150,9 @@ func TestAVoteOfAnotherGroupIsRefusedThere(t *testing.T) {
 	}
 }
 
-// TestALogThatBeginsTooLateProvesNothing: entries that are missing at the begin of a
-// log were chosen if they were trimmed, and only then.
-func TestALogThatBeginsTooLateProvesNothing(t *testing.T) {
+// TestRecoverRejectsMissingUntrimmedPrefix checks that entries missing at the start of a log count
+// as chosen only if they were trimmed.
+func TestRecoverRejectsMissingUntrimmedPrefix(t *testing.T) {
 	l := openLog(t, vfs.NewMem())
 	for i := uint64(6); i <= 9; i++ {
 		if _, err := l.Append(entryRecord(0, i, value(i))); err != nil {
@@ -166,14 +168,16 @@ func TestALogThatBeginsTooLateProvesNothing(t *testing.T) {
 	}
 }
 
-// rotting is a member that knows five instances to be chosen, with damage in the log.
-func rotting(t *testing.T, lost ...uint64) (*Replica, *wal.Log) {
+// corruptedReplica returns a member with five chosen instances, of which the given ones are
+// corrupted in its log.
+func corruptedReplica(t *testing.T, lost ...uint64) (*Replica, *wal.Log) {
 	t.Helper()
 	mem := vfs.NewMem()
 	l := openLog(t, mem)
 	r := open(t, l)
 	now := paxos.Time(2 * time.Second)
-	m := paxos.Message{Kind: paxos.MsgLearn, From: 2, To: 1, First: 1, Chosen: 5, Entries: []paxos.Entry{{Instance: 1, Kind: paxos.Membership, Data: three().Encode()}}}
+	m := paxos.Message{Kind: paxos.MsgLearn, From: 2, To: 1, First: 1, Chosen: 5,
+		Entries: []paxos.Entry{{Instance: 1, Kind: paxos.Membership, Data: three().Encode()}}}
 	for i := uint64(2); i <= 5; i++ {
 		m.Entries = append(m.Entries, paxos.Entry{Instance: paxos.Instance(i), Kind: paxos.Normal, Data: value(i)})
 	}
@@ -195,10 +199,10 @@ func asks(out Output) (first []paxos.Instance) {
 	return first
 }
 
-// TestDamagedEntriesTakeTurns: nobody has instance 2 any more, which must not keep 4
-// from being mended.
-func TestDamagedEntriesTakeTurns(t *testing.T) {
-	r, l := rotting(t, 2, 4)
+// TestRepairCyclesThroughDamagedEntries checks that instance 4 is repaired even though no member
+// has instance 2.
+func TestRepairCyclesThroughDamagedEntries(t *testing.T) {
+	r, l := corruptedReplica(t, 2, 4)
 	now := paxos.Time(3 * time.Second)
 	r.Repair(now, 2)
 	r.Repair(now, 4)
@@ -218,20 +222,20 @@ func TestDamagedEntriesTakeTurns(t *testing.T) {
 	}
 	syncAll(t, l, r, now)
 	if e, err := r.Read(4); err != nil || !bytes.Equal(e.Data, value(4)) {
-		t.Fatalf("read the mended entry: %v, %v", e, err)
+		t.Fatalf("read the repaired entry: %v, %v", e, err)
 	}
 	if _, err := r.Read(2); err == nil {
 		t.Error("the entry that nobody sent can be read")
 	}
 }
 
-// TestWhatIsDamagedHereIsLackedThere: a member asks for what is damaged here. It hears
-// what it can have, so that it asks others, or for a snapshot.
+// TestWhatIsDamagedHereIsLackedThere checks that a member that requests a damaged entry is told the
+// next available instance, so that it asks other members or requests a snapshot.
 func TestWhatIsDamagedHereIsLackedThere(t *testing.T) {
-	r, l := rotting(t, 3)
+	r, l := corruptedReplica(t, 3)
 	cfg := paxos.Defaults(1, func(int64) int64 { return 0 })
 	cfg.KeepBytes = 0
-	again, err := Open(l, 0, cfg, paxos.Time(3*time.Second)) // which has nothing in memory
+	again, err := Open(l, 0, cfg, paxos.Time(3*time.Second)) // has no entries in memory
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -245,14 +249,14 @@ func TestWhatIsDamagedHereIsLackedThere(t *testing.T) {
 		}
 	}
 	if len(answers) != 1 || len(answers[0].Entries) != 0 || answers[0].First != 4 || r.Core().Chosen() != 5 {
-		t.Fatalf("who asks for a damaged entry hears %+v", answers)
+		t.Fatalf("responses to a request for a damaged entry: %+v", answers)
 	}
 }
 
-// TestOnlyWhatIsChosenMends: a deposed leader goes on proposing, at an instance that is
-// damaged here.
+// TestOnlyWhatIsChosenMends has a deposed leader propose at an instance that is damaged on this
+// member.
 func TestOnlyWhatIsChosenMends(t *testing.T) {
-	r, _ := rotting(t, 3)
+	r, _ := corruptedReplica(t, 3)
 	now := paxos.Time(3 * time.Second)
 	r.Repair(now, 3)
 	flush(t, r, now)
@@ -262,27 +266,27 @@ func TestOnlyWhatIsChosenMends(t *testing.T) {
 		r.Step(now, paxos.Event{Kind: paxos.EventMessage, Message: &m})
 	}
 	if out := flush(t, r, now); len(out.Repaired) != 0 {
-		t.Fatalf("mended by a proposal: %v", out.Repaired)
+		t.Fatalf("repaired from a proposal: %v", out.Repaired)
 	}
 	right := paxos.Message{Kind: paxos.MsgLearn, From: 2, To: 1, First: 3, Chosen: 5, Entries: []paxos.Entry{{Instance: 3, Kind: paxos.Normal, Data: value(3)}}}
 	r.Step(now, paxos.Event{Kind: paxos.EventMessage, Message: &right})
-	right.Entries = wrong // and nothing mends twice
+	right.Entries = wrong // a repaired entry is not overwritten again
 	r.Step(now, paxos.Event{Kind: paxos.EventMessage, Message: &right})
 	flush(t, r, now)
 	if e, err := r.Read(3); err != nil || !bytes.Equal(e.Data, value(3)) {
-		t.Fatalf("read the mended entry: %v, %v", e, err)
+		t.Fatalf("read the repaired entry: %v, %v", e, err)
 	}
 }
 
-// TestASnapshotIsInstalledOnceThereIsRoom: a full disk refuses it, nothing changes, and
-// the next attempt goes through.
-func TestASnapshotIsInstalledOnceThereIsRoom(t *testing.T) {
+// TestInstallSucceedsAfterDiskFull checks that Install fails on a full disk without changing
+// anything, and succeeds once there is free space.
+func TestInstallSucceedsAfterDiskFull(t *testing.T) {
 	mem := vfs.NewMem()
 	l := openLog(t, mem)
 	r := open(t, l)
 	now := paxos.Time(2 * time.Second)
 	mem.SetFreeSpace(100)
-	for i := uint64(1); l.Size() < 16<<10; i++ { // into a segment for which there is no room
+	for i := uint64(1); l.Size() < 16<<10; i++ { // reach a segment for which there is no space
 		if _, err := l.Append(entryRecord(1, i, make([]byte, 1000))); err != nil {
 			t.Fatal(err)
 		}
@@ -296,12 +300,12 @@ func TestASnapshotIsInstalledOnceThereIsRoom(t *testing.T) {
 	mem.SetFreeSpace(-1)
 	next, _, err := r.Install(l, cfg, 20, three(), now)
 	if err != nil || next.Core().Chosen() != 20 {
-		t.Fatalf("Install with room: %v", err)
+		t.Fatalf("Install with free space: %v", err)
 	}
 }
 
-// TestDamageBelowASnapshotIsNoObstacle: what lies below the snapshot is given up. A vote
-// behind it that can no longer be read is still in the memory of a member that runs.
+// TestDamageBelowASnapshotIsNoObstacle checks that damaged entries covered by the snapshot are
+// discarded, and that a running member rewrites a damaged vote after the snapshot from memory.
 func TestDamageBelowASnapshotIsNoObstacle(t *testing.T) {
 	mem := damagedLog(t)
 	l := salvage(t, mem)
@@ -317,12 +321,12 @@ func TestDamageBelowASnapshotIsNoObstacle(t *testing.T) {
 		t.Fatalf("Install: %v", err)
 	}
 	if e, ok := next.Core().Accepted(5); !ok || !bytes.Equal(e.Data, value(5)) {
-		t.Errorf("the vote behind the snapshot is %v, %v", e, ok)
+		t.Errorf("the vote after the snapshot is %v, %v", e, ok)
 	}
 }
 
-// TestAVoteThatCannotBeReadKeepsASnapshotOut: at a start nobody has the vote in memory.
-func TestAVoteThatCannotBeReadKeepsASnapshotOut(t *testing.T) {
+// TestOfflineInstallRejectsDamagedVote covers startup, when there is no copy of the vote in memory.
+func TestOfflineInstallRejectsDamagedVote(t *testing.T) {
 	mem := damagedLog(t)
 	mem.Rot(firstSegment, 8*find(t, mem, value(5)))
 	l := salvage(t, mem)

@@ -1,12 +1,12 @@
-// Package replica runs one paxos.Core on a log. It carries out the effects of the core in
-// the order that safety needs:
+// Package replica runs one paxos.Core on a log. It executes the effects of the core in the order
+// that safety requires:
 //
 //   - Records are appended before anything that depends on them.
-//   - Messages that assert durability are sent after the log was synced.
-//   - A proposer gets its answer after the value was chosen in the term of its proposal.
+//   - Messages that assert durability are sent after the log is synced.
+//   - A proposal succeeds only after its value is chosen in the term in which it was proposed.
 //
-// The package is synchronous: no goroutines, no clock, no sockets. internal/consensus/host runs it in
-// production and internal/harness/sim in simulation.
+// The package is synchronous: no goroutines, no clock, no sockets. internal/consensus/host runs it
+// in production and internal/harness/sim in simulation.
 package replica
 
 import (
@@ -19,14 +19,14 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// ErrTermLost answers a proposal whose outcome is unknown: this member stopped leading before
-// it knew that the value was chosen.
+// ErrTermLost is the result of a proposal whose outcome is unknown, because this member stopped
+// leading before it knew whether the value was chosen.
 var ErrTermLost = errors.New("leadership was lost before the value was known to be chosen: its outcome is unknown")
 
-// ErrOldSnapshot refuses a snapshot that covers no more than the member's log.
+// ErrOldSnapshot reports a snapshot that covers no more than the member's log.
 var ErrOldSnapshot = errors.New("the member's log is not behind this snapshot")
 
-// Reader is what Recover needs of a log.
+// Reader is the part of a log that Recover uses.
 type Reader interface {
 	Read(group wal.Group, index uint64) ([]byte, error)
 	State(group wal.Group, key uint8) ([]byte, bool)
@@ -41,7 +41,7 @@ type Log interface {
 	TrimBelow(group wal.Group, index uint64)
 }
 
-// maxRecordHead is the most bytes of a record besides its data.
+// maxRecordHead is the maximum size of a record, excluding its data.
 const maxRecordHead = 64
 
 // Keys of a group's states in the log.
@@ -54,8 +54,8 @@ const (
 	stateGuard    = 6 // see guardRecord
 )
 
-// Done is called once for a proposed value: with the instance at which it was
-// chosen, or with an error that says that its outcome is unknown.
+// Done is called once for each proposal, with the instance at which the value was chosen, or with
+// an error if the outcome is unknown.
 type Done func(i paxos.Instance, err error)
 
 type waiter struct {
@@ -63,10 +63,10 @@ type waiter struct {
 	done     Done
 }
 
-// unsynced are messages that may be sent once the log is durable through lsn.
+// unsynced holds messages that may be sent once the log is durable through lsn.
 type unsynced struct {
 	lsn  wal.LSN
-	vows []paxos.Vow
+	acks []paxos.Vow
 }
 
 // Replica is one member of one group. It is not safe for concurrent use.
@@ -82,25 +82,26 @@ type Replica struct {
 	damagedNext  paxos.Instance          // the next request is for the first damaged entry from here on
 
 	appended wal.LSN
-	durable  wal.LSN    // by the last call of Synced
-	lazyFrom paxos.Time // since when appended is not durable; 0 when it is
+	durable  wal.LSN    // as of the last call to Synced
+	lazyFrom paxos.Time // since when the log has had unsynced records; 0 if it has none
 	unsynced []unsynced // ascending by lsn
-	waiters  []waiter   // ascending by instance, all of term
+	waiters  []waiter   // ascending by instance, all proposed in term
 	term     paxos.Ballot
 	out      Output
-	flushed  Output // what the last Flush returned; its memory is used again
+	flushed  Output // result of the last Flush; its memory is reused
 	buf      []byte
 	recs     []wal.Record
 }
 
-// Answer is the result of one proposal. The caller publishes what it says, then calls Give.
+// Answer is the result of one proposal. The caller first publishes the new state (see Output), then
+// calls Give.
 type Answer struct {
 	done     Done
 	instance paxos.Instance
 	err      error
 }
 
-// Give passes the answer to the proposer.
+// Give delivers the result to the proposer.
 func (a Answer) Give() { a.done(a.instance, a.err) }
 
 // Output is what the caller of Flush must do, in this order: publish Leadership, Lease and
@@ -119,8 +120,8 @@ type Output struct {
 	Integrity  *Integrity // set when it has changed
 }
 
-// Bootstrap writes the first membership into the log of an empty group. It is only accepted
-// by this member; it is chosen when a majority of the members accepts it.
+// Bootstrap writes the first membership into the log of an empty group. At that point only this
+// member has accepted it; it is chosen when a majority of the members accepts it.
 func Bootstrap(log Log, group wal.Group, self paxos.NodeID, ms paxos.Members) error {
 	if err := ms.Check(); err != nil {
 		return fmt.Errorf("bootstrap group %d: %w", group, err)
@@ -152,7 +153,7 @@ func (r *Replica) Core() *paxos.Core { return r.core }
 // Deadline is when the next tick is due.
 func (r *Replica) Deadline() paxos.Time { return r.core.Deadline() }
 
-// Step processes an event. The next Flush carries out its effects.
+// Step processes an event. The next Flush executes its effects.
 func (r *Replica) Step(now paxos.Time, ev paxos.Event) {
 	if r.guard != nil && ev.Kind == paxos.EventMessage && !r.guard.admit(now, ev.Message) {
 		return
@@ -190,9 +191,9 @@ func (r *Replica) failWaiters() {
 	r.waiters = nil
 }
 
-// Flush carries out the effects of all steps since the last Flush. An error comes from the log
-// and is final: records that could not be appended are lost to the core. Chosen and Answers are
-// valid until the next Flush, which uses their memory again; Messages may be kept.
+// Flush executes the effects of all steps since the last Flush. Any error comes from the log and is
+// fatal, because the core does not emit the failed records again. Chosen and Answers are valid
+// until the next Flush, which reuses their memory; Messages may be retained.
 func (r *Replica) Flush(now paxos.Time) (Output, error) {
 	r.flushed.Chosen, r.flushed.Answers = reuse(r.flushed.Chosen), reuse(r.flushed.Answers)
 	for {
@@ -200,7 +201,7 @@ func (r *Replica) Flush(now paxos.Time) (Output, error) {
 		if eff.Empty() {
 			break
 		}
-		if err := r.carryOut(now, &eff); err != nil {
+		if err := r.execute(now, &eff); err != nil {
 			return Output{}, err
 		}
 	}
@@ -238,7 +239,7 @@ func (r *Replica) lazyDue(now paxos.Time) bool {
 	return false
 }
 
-// maxReused limits the elements of a slice whose memory is kept, so that a burst does not hold it.
+// maxReused limits the capacity of a reused slice, so that a burst does not pin memory.
 const maxReused = 1024
 
 // reuse returns an empty slice in the memory of s, whose elements are no longer needed.
@@ -250,7 +251,7 @@ func reuse[E any](s []E) []E {
 	return s[:0]
 }
 
-func (r *Replica) carryOut(now paxos.Time, eff *paxos.Effects) error {
+func (r *Replica) execute(now paxos.Time, eff *paxos.Effects) error {
 	if err := r.persist(eff); err != nil {
 		return err
 	}
@@ -326,7 +327,7 @@ func (r *Replica) persist(eff *paxos.Effects) error {
 // send adds a message to the output. A message to this member goes back into the core.
 func (r *Replica) send(now paxos.Time, m paxos.Message) {
 	if m.To == r.self {
-		own := m // only this one goes to the heap
+		own := m // copy, so that m does not escape to the heap
 		r.core.Step(now, paxos.Event{Kind: paxos.EventMessage, Message: &own})
 		return
 	}
@@ -339,15 +340,15 @@ func (r *Replica) Synced(now paxos.Time, lsn wal.LSN) {
 	r.durable = max(r.durable, lsn)
 	n := 0
 	for ; n < len(r.unsynced) && r.unsynced[n].lsn <= lsn; n++ {
-		for _, v := range r.unsynced[n].vows {
+		for _, v := range r.unsynced[n].acks {
 			r.send(now, v.AfterSync())
 		}
-		r.unsynced[n].vows = nil
+		r.unsynced[n].acks = nil
 	}
 	r.unsynced = r.unsynced[n:]
 }
 
-// Abandon ends the replica and returns the answers to all proposals that have none.
+// Abandon shuts down the replica and returns the results of all pending proposals.
 func (r *Replica) Abandon() []Answer {
 	r.failWaiters()
 	answers := r.out.Answers
@@ -358,7 +359,7 @@ func (r *Replica) Abandon() []Answer {
 // AwaitsSync reports whether messages depend on a sync that has not happened.
 func (r *Replica) AwaitsSync() bool { return len(r.unsynced) > 0 }
 
-// answer answers the proposal of a chosen instance, if it was made in this term.
+// answer completes the proposals of this term through the chosen instance i.
 func (r *Replica) answer(i paxos.Instance) {
 	for len(r.waiters) > 0 && r.waiters[0].instance <= i {
 		w := r.waiters[0]
@@ -379,7 +380,7 @@ func (r *Replica) fetch(now paxos.Time, f paxos.Fetch) {
 				r.Repair(now, i)
 				oldest = i + 1
 			}
-			break // another member must send what is trimmed or damaged here
+			break // another member must send entries that are trimmed or damaged here
 		}
 		m.Entries = append(m.Entries, e)
 		size += int64(len(e.Data)) + 64
@@ -389,7 +390,7 @@ func (r *Replica) fetch(now paxos.Time, f paxos.Fetch) {
 		through = m.Entries[n-1].Instance
 		r.out.Messages = append(r.out.Messages, m)
 	} else if first, _ := r.log.Bounds(r.group); max(oldest, paxos.Instance(first)) > f.First {
-		m.First = max(oldest, paxos.Instance(first)) // the oldest that can be read here; the receiver asks others, then for a snapshot
+		m.First = max(oldest, paxos.Instance(first)) // oldest readable instance; the receiver asks other members, then requests a snapshot
 		r.out.Messages = append(r.out.Messages, m)
 	}
 	r.core.Step(now, paxos.Event{Kind: paxos.EventFetched, To: f.To, Through: through})

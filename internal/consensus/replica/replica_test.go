@@ -33,8 +33,8 @@ func single() paxos.Members {
 	return paxos.Members{Cluster: "c", List: []paxos.Member{{ID: 1, Role: paxos.Voter}}}
 }
 
-// leadAlone opens a group of one member that leads.
-func leadAlone(t *testing.T, l *wal.Log) *Replica {
+// openSoleLeader opens a single-member group and makes that member the leader.
+func openSoleLeader(t *testing.T, l *wal.Log) *Replica {
 	t.Helper()
 	if err := Bootstrap(l, 0, 1, single()); err != nil {
 		t.Fatal(err)
@@ -73,9 +73,9 @@ func syncAll(t *testing.T, l *wal.Log, r *Replica, now paxos.Time) Output {
 	return flush(t, r, now)
 }
 
-func TestProposersHearAfterTheDisk(t *testing.T) {
+func TestProposalCompletesAfterSync(t *testing.T) {
 	l := openLog(t, vfs.NewMem())
-	r := leadAlone(t, l)
+	r := openSoleLeader(t, l)
 	now := paxos.Time(3 * time.Second)
 	var at paxos.Instance
 	r.Propose(now, []byte("value"), func(i paxos.Instance, err error) {
@@ -97,20 +97,20 @@ func TestProposersHearAfterTheDisk(t *testing.T) {
 	}
 }
 
-func TestAbandonedProposersHearThatNothingIsKnown(t *testing.T) {
-	r := leadAlone(t, openLog(t, vfs.NewMem()))
+func TestAbandonFailsProposalsWithErrTermLost(t *testing.T) {
+	r := openSoleLeader(t, openLog(t, vfs.NewMem()))
 	var got error
 	r.Propose(paxos.Time(3*time.Second), []byte("value"), func(_ paxos.Instance, err error) { got = err })
-	for _, told := range r.Abandon() {
-		told.Give()
+	for _, answer := range r.Abandon() {
+		answer.Give()
 	}
 	if !errors.Is(got, ErrTermLost) {
 		t.Fatalf("got %v", got)
 	}
 }
 
-// TestTrimProvesChosen trims before the chosen mark is written: what is left must
-// be enough to go on.
+// TestTrimProvesChosen trims the log before the chosen mark is written. Recovery must infer the
+// chosen instance from the trim.
 func TestTrimProvesChosen(t *testing.T) {
 	mem := vfs.NewMem()
 	l := openLog(t, mem)
@@ -139,7 +139,7 @@ func TestTrimProvesChosen(t *testing.T) {
 func TestMembershipProvesChosen(t *testing.T) {
 	mem := vfs.NewMem()
 	l := openLog(t, mem)
-	leadAlone(t, l) // chosen through 2; the mark of 1 came with the membership
+	openSoleLeader(t, l) // chosen through 2; the mark of 1 came with the membership
 	mem.Kill()
 	st, err := Recover(openLog(t, mem), 0)
 	if err != nil {
@@ -150,10 +150,10 @@ func TestMembershipProvesChosen(t *testing.T) {
 	}
 }
 
-func TestPromiseIsWhatWasPromised(t *testing.T) {
+func TestLearnedBallotDoesNotChangePromise(t *testing.T) {
 	mem := vfs.NewMem()
 	l := openLog(t, mem)
-	r := leadAlone(t, l)
+	r := openSoleLeader(t, l)
 	promised := r.Core().Promised()
 	e := paxos.Entry{Instance: 9, Ballot: paxos.Ballot{Round: 1000, Node: 7}, Kind: paxos.Noop} // as if learned
 	if _, err := l.Append(wal.Record{Kind: wal.KindEntry, Index: 9, Payload: paxos.AppendEntry(nil, e)}); err != nil {
@@ -172,7 +172,7 @@ func TestPromiseIsWhatWasPromised(t *testing.T) {
 	}
 }
 
-func TestBootstrapRefusesALogThatIsNotEmpty(t *testing.T) {
+func TestBootstrapRejectsNonEmptyLog(t *testing.T) {
 	l := openLog(t, vfs.NewMem())
 	if err := Bootstrap(l, 0, 1, single()); err != nil {
 		t.Fatal(err)
@@ -193,8 +193,8 @@ func three() paxos.Members {
 	return ms
 }
 
-// TestAnOldSnapshotIsRefused: what counts is what the member knows, not what it has
-// noted on its disk.
+// TestAnOldSnapshotIsRefused checks that Install compares the snapshot with the chosen instance in
+// memory, not the one on disk.
 func TestAnOldSnapshotIsRefused(t *testing.T) {
 	l := openLog(t, vfs.NewMem())
 	r := open(t, l)
@@ -210,19 +210,19 @@ func TestAnOldSnapshotIsRefused(t *testing.T) {
 	}
 	for through := paxos.Instance(1); through <= 5; through++ {
 		if _, _, err := r.Install(l, paxos.Config{}, through, three(), now); !errors.Is(err, ErrOldSnapshot) {
-			t.Fatalf("a snapshot through %d is taken: %v", through, err)
+			t.Fatalf("a snapshot through %d was not rejected: %v", through, err)
 		}
 	}
 }
 
-// TestASnapshotIsInstalledAsAWhole: the power goes during the sync, at any place of
-// the log's segments. The member has the snapshot, and nothing of the log below, or
-// it has neither.
+// TestASnapshotIsInstalledAsAWhole cuts the power during the sync, at many offsets in a segment.
+// After recovery, the member must have either the snapshot and none of the entries it covers, or no
+// snapshot and the whole log.
 func TestASnapshotIsInstalledAsAWhole(t *testing.T) {
 	with, without := 0, 0
 	for pad := 0; pad < 1200; pad += 16 {
-		for fuse := range 6 {
-			mem := installAndCrash(t, pad, fuse)
+		for opsLeft := range 6 {
+			mem := installAndCrash(t, pad, opsLeft)
 			l := openLog(t, mem)
 			r := open(t, l)
 			first, _ := l.Bounds(0)
@@ -232,25 +232,25 @@ func TestASnapshotIsInstalledAsAWhole(t *testing.T) {
 			case c == 20 && first == 21:
 				with++
 			default:
-				t.Fatalf("pad %d, fuse %d: chosen %d, the log begins at %d", pad, fuse, c, first)
+				t.Fatalf("pad %d, crash after %d operations: chosen %d, the log begins at %d", pad, opsLeft, c, first)
 			}
 		}
 	}
 	if with == 0 || without == 0 {
-		t.Errorf("the power never went in between: %d with the snapshot, %d without", with, without)
+		t.Errorf("the crashes did not produce both outcomes: %d with the snapshot, %d without", with, without)
 	}
 }
 
-// installAndCrash returns what is left when the disk stops after some operations of
-// an installation. The pad moves the place in the segment.
-func installAndCrash(t *testing.T, pad, fuse int) *vfs.Mem {
+// installAndCrash runs Install on a disk that fails after opsLeft operations, and returns the
+// resulting file system. pad shifts the offset in the segment.
+func installAndCrash(t *testing.T, pad, opsLeft int) *vfs.Mem {
 	t.Helper()
 	mem := vfs.NewMem()
-	lit := false
+	armed := false
 	l := openLog(t, &vfs.Faulty{FS: mem, Inject: func(op vfs.Op) vfs.Fault {
-		if !lit || fuse > 0 || op.Kind == vfs.OpRead {
-			if lit && op.Kind != vfs.OpRead {
-				fuse--
+		if !armed || opsLeft > 0 || op.Kind == vfs.OpRead {
+			if armed && op.Kind != vfs.OpRead {
+				opsLeft--
 			}
 			return vfs.Fault{}
 		}
@@ -268,9 +268,9 @@ func installAndCrash(t *testing.T, pad, fuse int) *vfs.Mem {
 	if _, err := l.Sync(); err != nil {
 		t.Fatal(err)
 	}
-	lit = true
+	armed = true
 	if err := Install(l, 0, 20, three()); err == nil {
-		fuse = 0
+		opsLeft = 0
 	}
 	mem.Kill()
 	return mem
