@@ -11,22 +11,22 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// ErrNotBlank refuses to bootstrap a member that has a membership.
+// ErrNotBlank is returned by Bootstrap if the member already has a membership.
 var ErrNotBlank = errors.New("this member belongs to a group already")
 
-// Bootstrap writes the first membership into the log of a running member that has none; the
-// member then tries to lead and to have it chosen. Call it on one member only. Call SetCandidacy
-// again afterwards: it is reset.
+// Bootstrap writes the first membership into the log of a running member that has none. The member
+// then campaigns and gets the membership chosen. Call it on one member only. It resets the
+// candidacy, so call SetCandidacy again afterward.
 func (g *Group) Bootstrap(ctx context.Context, ms paxos.Members) error {
-	refused, err := during(ctx, g, "bootstrap", func(*paxos.Core) error { return g.bootstrap(ms) })
+	refused, err := runInTurn(ctx, g, "bootstrap", func(*paxos.Core) error { return g.bootstrap(ms) })
 	return cmp.Or(err, refused)
 }
 
 // Install makes the member continue after instance through, whose effects the application has
-// restored from a snapshot. The restored state must be durable before the call. Call SetCandidacy
-// again afterwards: it is reset.
+// restored from a snapshot. The restored state must be durable before the call. Install resets the
+// candidacy, so call SetCandidacy again afterward.
 func (g *Group) Install(ctx context.Context, through paxos.Instance, ms paxos.Members) error {
-	refused, err := during(ctx, g, "install snapshot in", func(*paxos.Core) error { return g.install(through, ms) })
+	refused, err := runInTurn(ctx, g, "install snapshot in", func(*paxos.Core) error { return g.install(through, ms) })
 	return cmp.Or(err, refused)
 }
 
@@ -38,7 +38,7 @@ func (g *Group) install(through paxos.Instance, ms paxos.Members) error {
 	}
 	g.rep = r
 	g.recent.reset()
-	g.lead(g.view.Load(), &View{Leadership: r.Core().Leadership(), Members: r.Core().Members(), Integrity: r.Integrity()})
+	g.publishView(g.view.Load(), &View{Leadership: r.Core().Leadership(), Members: r.Core().Members(), Integrity: r.Integrity()})
 	g.chosen.Store(uint64(through))
 	g.chosenAdvanced.Send()
 	for i := range answers {

@@ -9,15 +9,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Boottime reads CLOCK_BOOTTIME, which also counts the time during which the machine is suspended: a
-// lease must not survive that.
+// Boottime reads CLOCK_BOOTTIME, which keeps running while the machine is suspended, so that a
+// lease also expires during a suspend.
 //
-// It is read for each answer that a client gets. The call never waits, so Go's scheduler is not told
-// of it: package socket says what that would cost.
+// It is called for every response to a client. The system call never blocks, so it bypasses the Go
+// scheduler; package socket explains the cost that this avoids.
 func Boottime() paxos.Time {
 	var ts unix.Timespec
 	if _, _, errno := syscall.RawSyscall(unix.SYS_CLOCK_GETTIME, unix.CLOCK_BOOTTIME, uintptr(unsafe.Pointer(&ts)), 0); errno != 0 {
-		panic(fmt.Sprintf("host: read CLOCK_BOOTTIME: %v", errno)) // every Linux since 2.6.39 has it
+		panic(fmt.Sprintf("host: read CLOCK_BOOTTIME: %v", errno)) // available since Linux 2.6.39
 	}
 	return paxos.Time(ts.Nano())
 }

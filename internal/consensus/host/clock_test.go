@@ -12,15 +12,15 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-type sent chan paxos.Message
+type chanSender chan paxos.Message
 
-func (s sent) Send(_ paxos.NodeID, _ paxos.Group, msgs []paxos.Message) {
+func (s chanSender) Send(_ paxos.NodeID, _ paxos.Group, msgs []paxos.Message) {
 	for _, m := range msgs {
 		s <- m
 	}
 }
 
-func (s sent) wait(t *testing.T, match func(paxos.Message) bool) paxos.Message {
+func (s chanSender) wait(t *testing.T, match func(paxos.Message) bool) paxos.Message {
 	t.Helper()
 	deadline := time.After(60 * time.Second)
 	for {
@@ -30,21 +30,20 @@ func (s sent) wait(t *testing.T, match func(paxos.Message) bool) paxos.Message {
 				return m
 			}
 		case <-deadline:
-			t.Fatal("the message does not come")
+			t.Fatal("timed out waiting for the message")
 		}
 	}
 }
 
-// TestMessagesAreDatedAfterTheyCame lets a heartbeat arrive, and ten seconds pass,
-// right after the loop has read its clock. The lease that it grants must not date
-// from before.
-func TestMessagesAreDatedAfterTheyCame(t *testing.T) {
+// TestGrantIsNotBackdated delivers a heartbeat and advances the clock by ten seconds right after a
+// turn has read the clock. The granted lease must not start at the earlier reading.
+func TestGrantIsNotBackdated(t *testing.T) {
 	t.Parallel()
 	l, err := wal.Open(wal.Options{FS: vfs.NewMem(), Dir: "/log", Inline: true})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := bootstrap(l, 2, threeMembers(3)); err != nil {
+	if err := bootstrap(l, 2, voters(3)); err != nil {
 		t.Fatal(err)
 	}
 	var now atomic.Int64
@@ -52,7 +51,7 @@ func TestMessagesAreDatedAfterTheyCame(t *testing.T) {
 	var mu sync.Mutex
 	var once func()
 	plain := func() paxos.Time { return paxos.Time(now.Load()) }
-	clock := func() paxos.Time { // of turns
+	clock := func() paxos.Time { // the clock that turns read
 		at := paxos.Time(now.Load())
 		mu.Lock()
 		f := once
@@ -63,7 +62,7 @@ func TestMessagesAreDatedAfterTheyCame(t *testing.T) {
 		}
 		return at
 	}
-	out := make(sent, 1000)
+	out := make(chanSender, 1000)
 	h := New(Options{Log: l, Sender: out, Logger: slog.New(slog.DiscardHandler), Clock: clock, tickClock: plain})
 	defer h.Close()
 	cfg := paxos.Defaults(2, func(int64) int64 { return 0 })

@@ -12,12 +12,12 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// TestAFullDiskRefusesProposalsAndRecovers fills the disk of the leader: proposals are
-// refused by name, what is chosen can be read, and with room all goes on.
-func TestAFullDiskRefusesProposalsAndRecovers(t *testing.T) {
+// TestFullDiskRejectsProposalsAndRecovers fills the leader's disk. Proposals fail with ErrDiskFull,
+// chosen entries stay readable, and the group recovers once there is free space.
+func TestFullDiskRejectsProposalsAndRecovers(t *testing.T) {
 	t.Parallel()
 	disks := map[int]*vfs.Mem{}
-	net := newNetwork(steady)
+	net := newNetwork(longLease)
 	_, nodes := startOn(t, net, func(id int) (vfs.FS, string) {
 		disks[id] = vfs.NewMem()
 		return disks[id], "/log"
@@ -30,35 +30,35 @@ func TestAFullDiskRefusesProposalsAndRecovers(t *testing.T) {
 		}
 	}
 	disk.SetFreeSpace(1000)
-	told := make(chan error, 1000)
-	open, given := 0, 0
-	give := func() error {
-		err := lead.group.TryPropose(make([]byte, 1<<20), func(_ paxos.Instance, err error) { told <- err })
+	results := make(chan error, 1000)
+	pending, proposed := 0, 0
+	tryPropose := func() error {
+		err := lead.group.TryPropose(make([]byte, 1<<20), func(_ paxos.Instance, err error) { results <- err })
 		if err == nil {
-			open, given = open+1, given+1
+			pending, proposed = pending+1, proposed+1
 		}
 		return err
 	}
 	deadline := time.After(90 * time.Second)
 	for refused := false; !refused; {
-		switch err := give(); {
+		switch err := tryPropose(); {
 		case errors.Is(err, ErrDiskFull):
 			refused = true
 		case err != nil:
 			t.Fatal(err)
-		case given > 100:
+		case proposed > 100:
 			t.Fatal("100 MiB fit into a full disk")
 		}
-		for open >= 4 && !lead.host.DiskFull() { // a few are enough, and a slow machine has time
+		for pending >= 4 && !lead.host.DiskFull() { // limit pending proposals, so that a slow machine keeps up
 			select {
-			case err := <-told:
+			case err := <-results:
 				if err != nil {
 					t.Fatal(err)
 				}
-				open--
-			case <-time.After(5 * time.Millisecond): // to look at the disk again
+				pending--
+			case <-time.After(5 * time.Millisecond): // poll DiskFull again
 			case <-deadline:
-				t.Fatal("the disk is neither full nor not")
+				t.Fatal("timed out waiting for a result or a full disk")
 			}
 		}
 	}
@@ -66,50 +66,50 @@ func TestAFullDiskRefusesProposalsAndRecovers(t *testing.T) {
 		t.Errorf("read on a full disk: %v", err)
 	}
 	disk.SetFreeSpace(-1)
-	for ; open > 0; open-- {
+	for ; pending > 0; pending-- {
 		select {
-		case err := <-told:
+		case err := <-results:
 			if err != nil && lead.group.Leader().Leader == 0 {
 				t.Fatal(err)
 			}
 		case <-deadline:
-			t.Fatal("proposals from before are not answered")
+			t.Fatal("earlier proposals did not complete")
 		}
 	}
 	for lead.host.DiskFull() {
 		select {
 		case <-time.After(5 * time.Millisecond):
 		case <-deadline:
-			t.Fatal("the log does not notice the room")
+			t.Fatal("the log does not notice the free space")
 		}
 	}
 	next := waitLeader(t, nodes...)
 	if propose(t, next, 0, 10) != 10 {
-		t.Error("proposals are not chosen after the disk has room again")
+		t.Error("proposals are not chosen after the disk has free space again")
 	}
 }
 
-// slowLog is a log whose syncs wait for a verdict once it is armed.
+// slowLog is a log whose syncs, once it is armed, block until the test supplies their result.
 type slowLog struct {
 	*wal.Log
-	armed   atomic.Bool
-	verdict chan error
+	armed      atomic.Bool
+	syncResult chan error
 }
 
 func (l *slowLog) Sync() (wal.LSN, error) {
 	if l.armed.Load() {
-		if err := <-l.verdict; err != nil {
+		if err := <-l.syncResult; err != nil {
 			return l.Durable(), err
 		}
 	}
 	return l.Log.Sync()
 }
 
-// TestAProposerInAFullQueueHearsOfAFullDisk: the disk may be found full after the
-// proposer began to wait for the queue, which then does not shrink any more.
-func TestAProposerInAFullQueueHearsOfAFullDisk(t *testing.T) {
-	slow := &slowLog{verdict: make(chan error)}
-	h, list := alone(t, 1, 0, func(l *wal.Log) Log { slow.Log = l; return slow })
+// TestBlockedTryProposeFailsOnFullDisk covers a disk that fills up while a proposer is blocked on
+// the full queue, which then no longer drains.
+func TestBlockedTryProposeFailsOnFullDisk(t *testing.T) {
+	slow := &slowLog{syncResult: make(chan error)}
+	h, list := startSingleMemberGroups(t, 1, 0, func(l *wal.Log) Log { slow.Log = l; return slow })
 	g := list[0].group
 	slow.armed.Store(true)
 	value := make([]byte, 1<<20)
@@ -128,13 +128,13 @@ func TestAProposerInAFullQueueHearsOfAFullDisk(t *testing.T) {
 		return g.inbox.queue.bytes >= maxQueued
 	}
 	testenv.Eventually(t, "a full queue", queued)
-	slow.verdict <- wal.ErrNoSpace
+	slow.syncResult <- wal.ErrNoSpace
 	if err := <-refused; !errors.Is(err, ErrDiskFull) {
-		t.Fatalf("the proposer who waited got %v", err)
+		t.Fatalf("the blocked proposer got %v", err)
 	}
-	close(slow.verdict) // the sync is tried again, and succeeds
+	close(slow.syncResult) // the sync is tried again, and succeeds
 	testenv.Eventually(t, "the log to notice the free space", func() bool { return !h.DiskFull() })
 	if propose(t, list[0], 0, 10) != 10 {
-		t.Error("proposals are not chosen after the disk has room again")
+		t.Error("proposals are not chosen after the disk has free space again")
 	}
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// maxQueued limits the bytes of proposals that wait for room in the core. At the limit Propose
-// blocks.
+// maxQueued limits the bytes of proposals waiting for the core to accept them. At the limit,
+// Propose blocks.
 const maxQueued = 32 << 20
 
 // Group is a running member of one group. Its methods may be called from any goroutine, but a
@@ -23,16 +23,16 @@ type Group struct {
 	host *Host
 	id   paxos.Group
 	cfg  paxos.Config
-	rep  *replica.Replica // guarded by turning
+	rep  *replica.Replica // guarded by turnMu
 
 	signal     chan struct{}
-	turning    sync.Mutex   // held during a turn
-	over       bool         // no more turns; guarded by turning
-	kept       int64        // this group's part of Host.memory; guarded by turning
-	batch      []proposal   // of the turn; guarded by turning
-	work       atomic.Bool  // something came in after the last turn had begun
+	turnMu     sync.Mutex   // held during a turn
+	stopped    bool         // no more turns; guarded by turnMu
+	kept       int64        // this group's share of Host.memory; guarded by turnMu
+	batch      []proposal   // proposals of the current turn; guarded by turnMu
+	hasWork    atomic.Bool  // input has arrived since the last turn began
 	awaitsSync atomic.Bool  // messages wait for a sync of the log
-	due        atomic.Int64 // when the next tick is
+	due        atomic.Int64 // time of the next tick
 
 	inbox  inbox
 	recent recent
@@ -57,7 +57,7 @@ type View struct {
 	Integrity replica.Integrity
 }
 
-// Progress is a leader's knowledge of one member.
+// Progress is a leader's view of one member.
 type Progress = paxos.Progress
 
 // Status is a View with details, for operators.
@@ -66,17 +66,17 @@ type Status struct {
 	Chosen   paxos.Instance
 	Proposed paxos.Instance // newest proposal of this leader
 	Heard    paxos.Instance // newest instance that a leader has announced as chosen
-	Lacking  paxos.Instance // if this member needs a snapshot, because it lacks entries that the others have trimmed: the oldest that they have; else 0
+	Lacking  paxos.Instance // nonzero if this member needs a snapshot: the oldest instance that the others have not trimmed
 	Promised paxos.Ballot
-	Lease    time.Duration // what is left of this member's own
-	Length   time.Duration // of the leases that this member grants
+	Lease    time.Duration // remaining time of this member's own lease
+	Length   time.Duration // duration of the leases that this member grants
 	First    paxos.Instance
-	Progress []Progress // of a leader
+	Progress []Progress // set only on a leader
 }
 
 func newGroup(h *Host, id paxos.Group, cfg paxos.Config, r *replica.Replica) *Group {
 	g := &Group{
-		host: h, id: id, cfg: cfg, rep: r, signal: make(chan struct{}, 1), reads: reads{token: drawToken()},
+		host: h, id: id, cfg: cfg, rep: r, signal: make(chan struct{}, 1), reads: reads{token: randomToken()},
 	}
 	g.inbox.init(h.DiskFull)
 	g.view.Store(&View{Members: r.Core().Members(), Integrity: r.Integrity()})
@@ -100,16 +100,19 @@ func (g *Group) command(ev paxos.Event) {
 	g.wake()
 }
 
-// Propose queues a value and runs a turn, so that the value leaves without another goroutine
-// having to wake up. It blocks while maxQueued bytes are queued, and when the disk is full. The
-// group keeps data, which must not be changed. After an error done is not called; otherwise it is
-// called once, in the order of the proposals, during a turn of the group, perhaps before Propose
-// returns: the caller holds no lock that a Done callback of this group takes.
+// Propose queues a value and runs a turn, so that the value is sent without waking another
+// goroutine. It blocks while maxQueued bytes are queued, including when a full disk keeps the queue
+// from draining. The group retains data, which must not be modified.
+//
+// If Propose returns an error, done is not called. Otherwise it is called once, in proposal order,
+// during a turn of the group, possibly before Propose returns. The caller must therefore not hold a
+// lock that any Done callback of this group acquires.
 func (g *Group) Propose(data []byte, done func(paxos.Instance, error)) error {
 	return g.propose(proposal{data, done}, true)
 }
 
-// TryPropose is Propose that fails with ErrDiskFull while the disk is full, instead of blocking.
+// TryPropose is like Propose, but fails with ErrDiskFull instead of blocking while the disk is
+// full.
 func (g *Group) TryPropose(data []byte, done func(paxos.Instance, error)) error {
 	return g.propose(proposal{data, done}, false)
 }
@@ -121,8 +124,8 @@ func (g *Group) propose(p proposal, waitForDisk bool) error {
 	if err := g.inbox.propose(p, waitForDisk); err != nil {
 		return err
 	}
-	// Let other goroutines that are ready to propose do so first: the turn then carries all their
-	// values, and no one had to wait for a batch to fill.
+	// Yield to other goroutines that are ready to propose. The turn then batches all their values
+	// without any delay for a batch to fill.
 	runtime.Gosched()
 	g.runTurns()
 	return nil
@@ -141,7 +144,8 @@ func (g *Group) ProposeMembers(was, ms paxos.Members) error {
 	return nil
 }
 
-// Transfer hands leadership to a member; 0 chooses the one that has most of the log.
+// Transfer transfers leadership to a member. If to is 0, it picks the member with the most
+// up-to-date log.
 func (g *Group) Transfer(to paxos.NodeID) error {
 	if g.Leader().Leader != g.cfg.Self {
 		return ErrNotLeader
@@ -150,16 +154,16 @@ func (g *Group) Transfer(to paxos.NodeID) error {
 	return nil
 }
 
-// SetCandidacy sets whether this member may lead, and how long it waits for other candidates
-// before it tries to.
+// SetCandidacy sets whether this member may lead, and how long it waits for other candidates before
+// it campaigns.
 func (g *Group) SetCandidacy(able bool, delay time.Duration) {
 	g.command(paxos.Event{Kind: paxos.EventCandidacy, Able: able, Delay: delay})
 }
 
-// SetLease sets the length of the leases that this member grants from now on, until the process
-// ends. Members may differ: each says with its grants how long they are, and the leader counts
-// what a majority grants. So a change is complete when all members have made it. All members must
-// run a release that sends the length (see paxos.Config.Lease).
+// SetLease sets the duration of the leases that this member grants from now until the process
+// exits. Members may use different durations: each grant states its own, and the leader relies on
+// what a majority grants. A change is therefore complete when all members have made it. All members
+// must run a release that sends the duration (see paxos.Config.Lease).
 func (g *Group) SetLease(d time.Duration) error {
 	if err := g.cfg.CheckLease(d); err != nil {
 		return fmt.Errorf("set lease of group %d: %w", g.id, err)
@@ -168,17 +172,18 @@ func (g *Group) SetLease(d time.Duration) error {
 	return nil
 }
 
-// turn processes all input that waits and carries out the effects.
+// turn runs one iteration of the event loop: it processes the pending input and executes the
+// effects.
 func (g *Group) turn() error {
 	if err := g.host.Err(); err != nil {
-		return err // the log has failed: fail everyone who waits
+		return err // the log has failed: fail all waiting callers
 	}
 	in, more := g.inbox.take()
 	if more {
-		g.work.Store(true)
+		g.hasWork.Store(true)
 	}
-	// Read the clock after taking the messages: an earlier time would date back a lease that is
-	// granted for a message that came later.
+	// Read the clock after taking the messages. An earlier reading would backdate a lease granted
+	// for a message that arrived later.
 	now := g.host.opt.Clock()
 	g.rep.Synced(now, g.host.opt.Log.Durable())
 	g.stepInbox(now, &in)
@@ -192,26 +197,26 @@ func (g *Group) turn() error {
 	// Send before syncing, so that the other members' disks work at the same time as this one.
 	g.deliver(out.Messages)
 	if out.Sync {
-		g.awaitsSync.Store(true) // before that sync can end
+		g.awaitsSync.Store(true) // set before the sync can complete
 		g.host.requestSync()
 	}
 	for i := range out.Answers {
 		out.Answers[i].Give()
 	}
 	if g.reads.answer(out.Reads) {
-		g.work.Store(true)
+		g.hasWork.Store(true)
 	}
 	g.noteRepaired(out.Repaired)
 	if g.advanced != nil && len(out.Chosen) > 0 {
 		g.advanced(g.Chosen())
 	}
 	if more && g.rep.Room() {
-		g.work.Store(true)
+		g.hasWork.Store(true)
 	}
 	g.awaitsSync.Store(g.rep.AwaitsSync())
 	due := g.rep.Deadline()
 	g.due.Store(int64(due))
-	g.host.retime(due)
+	g.host.rescheduleTicker(due)
 	g.inbox.reuse(in.msgs)
 	return nil
 }
@@ -241,13 +246,13 @@ func (g *Group) stepInbox(now paxos.Time, in *input) {
 }
 
 // inspect runs a function on the core during a turn.
-func (g *Group) inspect(look func(*paxos.Core)) {
-	g.inbox.inspect(look)
+func (g *Group) inspect(f func(*paxos.Core)) {
+	g.inbox.inspect(f)
 	g.wake()
 }
 
-// during runs a function on the core during a turn and returns its result.
-func during[T any](ctx context.Context, g *Group, what string, f func(*paxos.Core) T) (result T, err error) {
+// runInTurn runs a function on the core during a turn and returns its result.
+func runInTurn[T any](ctx context.Context, g *Group, what string, f func(*paxos.Core) T) (result T, err error) {
 	got := make(chan T, 1)
 	g.inspect(func(c *paxos.Core) { got <- f(c) })
 	select {
@@ -260,16 +265,16 @@ func during[T any](ctx context.Context, g *Group, what string, f func(*paxos.Cor
 	}
 }
 
-// maxTurn and maxTurnBytes limit the proposals of one flush, and maxTurnBytes the
-// entries that one turn takes from the inbox, so that leases are renewed between.
+// maxTurn and maxTurnBytes limit the proposals in one flush. maxTurnBytes also limits the entries
+// that one turn takes from the inbox, so that leases are renewed between turns.
 const (
 	maxTurn      = 256
 	maxTurnBytes = 4 << 20
 )
 
-// stepProposals passes queued proposals to the core while it has room, and reports whether some
-// are left. While the disk is full they stay in the queue, whose limit then blocks proposers:
-// otherwise the log would collect in memory what it cannot write.
+// stepProposals passes queued proposals to the core while it accepts them, and reports whether any
+// remain. While the disk is full they stay in the queue, whose limit then blocks proposers.
+// Otherwise the log would buffer unwritable records in memory.
 func (g *Group) stepProposals(now paxos.Time) bool {
 	if g.host.DiskFull() || !g.rep.Room() {
 		return false
@@ -288,8 +293,8 @@ func (g *Group) stepProposals(now paxos.Time) bool {
 	return more
 }
 
-// publish makes the results of a flush visible. It comes before the messages are sent: a lease must
-// be withdrawn here before others hear that it is renounced.
+// publish makes the results of a flush visible. It must run before the messages are sent, so that a
+// lease is withdrawn locally before other members learn that it is renounced.
 func (g *Group) publish(out *replica.Output) {
 	g.lease.Store(int64(out.Lease))
 	g.barred.Store(int64(g.rep.Core().BarredUntil())) // Install replaces the core
@@ -302,19 +307,19 @@ func (g *Group) publish(out *replica.Output) {
 		if out.Members != nil {
 			v.Members = *out.Members
 		}
-		g.lead(old, v)
+		g.publishView(old, v)
 	}
-	g.fit(out.Chosen)
+	g.updateCache(out.Chosen)
 	if n := len(out.Chosen); n > 0 {
 		g.chosen.Store(uint64(out.Chosen[n-1].Instance))
 		g.chosenAdvanced.Send()
 	}
 }
 
-// lead publishes a view. Proposals queued in an earlier term fail.
-func (g *Group) lead(old, v *View) {
+// publishView publishes a view. Proposals queued in an earlier term fail.
+func (g *Group) publishView(old, v *View) {
 	g.view.Store(v)
-	for _, p := range g.inbox.lead(v.Leader == g.cfg.Self, old.Term != v.Term) {
+	for _, p := range g.inbox.setLeader(v.Leader == g.cfg.Self, old.Term != v.Term) {
 		p.done(0, replica.ErrTermLost)
 	}
 	g.viewChanged.Send()
@@ -333,9 +338,9 @@ func (g *Group) deliver(msgs []paxos.Message) {
 	}
 }
 
-// end ends the group and fails all proposals. The caller holds turning.
-func (g *Group) end() {
-	g.over = true
+// shutdown stops the group and fails all proposals. The caller must hold turnMu.
+func (g *Group) shutdown() {
+	g.stopped = true
 	g.lease.Store(0)
 	for _, p := range g.inbox.close() {
 		p.done(0, replica.ErrTermLost)
@@ -401,17 +406,18 @@ func (g *Group) LeaseRemaining() time.Duration {
 	return max(0, time.Duration(paxos.Time(g.lease.Load())-g.host.opt.Clock()))
 }
 
-// Barred is the time until this member takes part in elections after a restart.
+// Barred returns the time remaining until this member may take part in elections after a restart.
 func (g *Group) Barred() time.Duration {
 	return max(0, time.Duration(paxos.Time(g.barred.Load())-g.host.opt.Clock()))
 }
 
-// Status returns the state of the group at one moment.
+// Status returns a consistent snapshot of the group's state.
 func (g *Group) Status(ctx context.Context) (Status, error) {
-	return during(ctx, g, "read status of", func(c *paxos.Core) Status {
+	return runInTurn(ctx, g, "read status of", func(c *paxos.Core) Status {
 		return Status{
-			// Not the published view: that is from before this turn.
-			View: View{Leadership: c.Leadership(), Members: c.Members(), Integrity: g.rep.Integrity()}, Chosen: c.Chosen(), Proposed: c.LastProposed(), Heard: c.Heard(), Lacking: c.Lacking(), Promised: c.Promised(),
+			// Do not use the published view, which predates this turn.
+			View:   View{Leadership: c.Leadership(), Members: c.Members(), Integrity: g.rep.Integrity()},
+			Chosen: c.Chosen(), Proposed: c.LastProposed(), Heard: c.Heard(), Lacking: c.Lacking(), Promised: c.Promised(),
 			Lease: g.LeaseRemaining(), Length: c.LeaseLength(), First: g.First(), Progress: c.Progress(),
 		}
 	})

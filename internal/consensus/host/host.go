@@ -1,11 +1,14 @@
-// Package host runs replicas in production. It owns their goroutines, their clock and the syncs
-// of the log that they share.
+// Package host runs replicas in production. It owns their goroutines, their clock and the syncs of
+// the log that they share.
 //
 // Goroutines: one loop per group; one syncer, the only caller of Sync, so that all groups share
-// each fdatasync; one ticker. All end with Close. The input of a group is processed in turns, by
-// its loop or by the goroutine that brought it (see runTurns). While the syncer waits for the disk,
-// turns go on: they answer heartbeats, send proposals and collect records for the next sync. So a
-// batch is what queued during the last sync; nothing is delayed to fill it.
+// each fdatasync; one ticker. Close stops them all.
+//
+// The input of a group is processed in turns. A turn is one iteration of the event loop, run either
+// by the group's goroutine or by the goroutine that delivered the input (see runTurns). Turns
+// continue while the syncer waits for the disk: they answer heartbeats, send proposals and collect
+// records for the next sync. A batch is therefore whatever was queued during the previous sync;
+// nothing is delayed to fill it.
 package host
 
 import (
@@ -23,14 +26,14 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// ErrNotLeader refuses a proposal on a member that does not lead.
+// ErrNotLeader is returned for a proposal on a member that is not the leader.
 var ErrNotLeader = errors.New("this member does not lead")
 
-// ErrDiskFull refuses a proposal while there is no room for the log on its disk. Earlier proposals
-// wait for room; chosen values can be read.
+// ErrDiskFull is returned for a proposal while the log disk is full. Earlier proposals wait for
+// free space, and chosen values can still be read.
 var ErrDiskFull = errors.New("the log disk is full, not proposed")
 
-// ErrClosed refuses work on a closed host.
+// ErrClosed is returned for operations on a closed host.
 var ErrClosed = errors.New("host is closed")
 
 // Log is the part of a wal.Log that a host uses.
@@ -44,7 +47,7 @@ type Sender interface {
 	Send(to paxos.NodeID, group paxos.Group, msgs []paxos.Message)
 }
 
-// Options say what a host runs on.
+// Options configure a host.
 type Options struct {
 	Log    Log
 	Sender Sender
@@ -61,7 +64,7 @@ type Options struct {
 	// Guard makes members detect lost state and conflicting histories; see replica.Guard.
 	Guard bool
 
-	tickClock func() paxos.Time // of the ticker; default Clock
+	tickClock func() paxos.Time // the ticker's clock; defaults to Clock
 }
 
 const (
@@ -80,12 +83,12 @@ type Host struct {
 
 	kick       chan struct{} // asks the syncer for a sync
 	wakeTicker chan struct{} // makes the ticker check again which groups are due
-	sleeps     atomic.Int64  // until when the ticker sleeps
+	nextWake   atomic.Int64  // when the ticker wakes next
 	stop       chan struct{}
 	wg         sync.WaitGroup
 	once       sync.Once
 	failed     atomic.Pointer[error]
-	full       atomic.Bool // the disk has no room for the next segment
+	full       atomic.Bool // the disk has no space for the next segment
 }
 
 // New starts a host without groups.
@@ -107,13 +110,13 @@ func New(opt Options) *Host {
 	return h
 }
 
-// Start runs a member of a group from what the log remembers.
+// Start runs a member of a group from the state in the log.
 func (h *Host) Start(id paxos.Group, cfg paxos.Config) (*Group, error) {
 	return h.StartObserved(id, cfg, nil)
 }
 
-// StartObserved is Start with an observer: during a turn, whenever Chosen has advanced and the
-// proposers have their answers, advanced is called. It must not block.
+// StartObserved is like Start, but calls advanced during each turn in which Chosen has advanced,
+// after the proposers have received their results. advanced must not block.
 func (h *Host) StartObserved(id paxos.Group, cfg paxos.Config, advanced func(paxos.Instance)) (*Group, error) {
 	damaged, err := h.assess(id)
 	if err != nil {
@@ -135,7 +138,7 @@ func (h *Host) StartObserved(id paxos.Group, cfg paxos.Config, advanced func(pax
 	h.memory.groups.Add(1)
 	h.wg.Add(1)
 	go g.run()
-	h.retime(0)
+	h.rescheduleTicker(0)
 	return g, nil
 }
 
@@ -170,7 +173,7 @@ func (h *Host) notify(add func(*inbox)) {
 	})
 }
 
-// DiskFull reports whether there is no room for the log on its disk.
+// DiskFull reports whether the log disk is full.
 func (h *Host) DiskFull() bool { return h.full.Load() }
 
 // Err returns why the log has failed, or nil.
@@ -196,8 +199,8 @@ func (h *Host) syncer() {
 			return
 		case <-h.kick:
 		}
-		// Whoever is woken last runs first. The writers to the other members go before, so that all
-		// disks work at the same time.
+		// The scheduler runs the most recently woken goroutine first. Yield to the network writers,
+		// so that the disks of all members work in parallel.
 		runtime.Gosched()
 		if !h.sync() {
 			return
@@ -248,7 +251,7 @@ func (h *Host) sync() bool {
 		case errors.Is(err, wal.ErrNoSpace):
 			if h.full.CompareAndSwap(false, true) {
 				h.opt.Logger.Error("the log disk is full", "error", err, "hint", "free space on the log disk; no data is lost, and proposals wait")
-				h.refuseAll()
+				h.failBlockedProposers()
 			}
 			select {
 			case <-h.stop:
@@ -275,8 +278,8 @@ func (h *Host) fail(err error) {
 	}
 }
 
-// refuseAll makes blocked calls of TryPropose fail with ErrDiskFull.
-func (h *Host) refuseAll() {
+// failBlockedProposers makes blocked calls of TryPropose fail with ErrDiskFull.
+func (h *Host) failBlockedProposers() {
 	h.groups.Range(func(_, v any) bool {
 		v.(*Group).inbox.recheck()
 		return true
@@ -303,9 +306,9 @@ func (h *Host) ticker() {
 		}
 		now := h.opt.tickClock()
 		if expired {
-			now = max(now, paxos.Time(h.sleeps.Load())) // a clock that runs slow must not delay ticks that the timer has timed
+			now = max(now, paxos.Time(h.nextWake.Load())) // a slow clock must not postpone a tick whose timer has expired
 		}
-		h.sleeps.Store(math.MaxInt64) // until all groups are checked, every retime wakes the ticker
+		h.nextWake.Store(math.MaxInt64) // until all groups are checked, every rescheduleTicker wakes the ticker
 		next := now.Add(maxSleep)
 		h.groups.Range(func(_, v any) bool {
 			g := v.(*Group)
@@ -318,14 +321,14 @@ func (h *Host) ticker() {
 			return true
 		})
 		next = max(next, now.Add(minSleep))
-		h.sleeps.Store(int64(next))
+		h.nextWake.Store(int64(next))
 		t.Reset(time.Duration(next - now))
 	}
 }
 
-// retime wakes the ticker if a group is due before the ticker would wake.
-func (h *Host) retime(due paxos.Time) {
-	if int64(due) >= h.sleeps.Load() {
+// rescheduleTicker wakes the ticker if a group is due before the ticker would wake.
+func (h *Host) rescheduleTicker(due paxos.Time) {
+	if int64(due) >= h.nextWake.Load() {
 		return
 	}
 	select {

@@ -25,7 +25,7 @@ type network struct {
 	hosts map[paxos.NodeID]*Host
 	cut   map[paxos.NodeID]bool
 	keep  int64         // Config.KeepBytes, 0 for the default
-	lease time.Duration // 0 for steady
+	lease time.Duration // 0 means longLease
 	links sync.Map      // [2]paxos.NodeID -> *link
 }
 
@@ -62,9 +62,9 @@ func (l *link) drain() {
 	}
 }
 
-// steady is a length of leases that outlives what a busy machine does to a process, so that what
-// a test proposes is not lost with a term; brief one for tests that wait for the end of leases.
-const steady, brief = 30 * time.Second, 2 * time.Second
+// longLease outlasts scheduling delays on a busy machine, so that a test's proposals are not lost
+// in a leader change. shortLease is for tests that wait for leases to expire.
+const longLease, shortLease = 30 * time.Second, 2 * time.Second
 
 type port struct {
 	net  *network
@@ -88,7 +88,7 @@ type node struct {
 	group *Group
 }
 
-func threeMembers(n int) paxos.Members {
+func voters(n int) paxos.Members {
 	ms := paxos.Members{Cluster: "test"}
 	for id := 1; id <= n; id++ {
 		ms.List = append(ms.List, paxos.Member{ID: paxos.NodeID(id), Role: paxos.Voter})
@@ -113,7 +113,7 @@ func startNode(t testing.TB, net *network, id paxos.NodeID, fs vfs.FS, dir strin
 	}
 	h := New(Options{Log: l, Sender: port{net, id}, Logger: slog.New(slog.DiscardHandler)})
 	cfg := paxos.Defaults(id, jitter(t, id))
-	cfg.Lease, cfg.Heartbeat, cfg.Spread = steady, 100*time.Millisecond, 100*time.Millisecond
+	cfg.Lease, cfg.Heartbeat, cfg.Spread = longLease, 100*time.Millisecond, 100*time.Millisecond
 	if net.lease > 0 {
 		cfg.Lease = net.lease
 	}
@@ -143,11 +143,11 @@ func newNetwork(lease time.Duration) *network {
 }
 
 func startThree(t testing.TB, fs func(int) (vfs.FS, string)) (*network, []*node) {
-	return startOn(t, newNetwork(steady), fs)
+	return startOn(t, newNetwork(longLease), fs)
 }
 
 func startOn(t testing.TB, net *network, fs func(int) (vfs.FS, string)) (*network, []*node) {
-	ms := threeMembers(3)
+	ms := voters(3)
 	var nodes []*node
 	for id := 1; id <= 3; id++ {
 		f, dir := fs(id)
@@ -247,11 +247,11 @@ func TestProposalsAreChosenOnAllMembersInOrder(t *testing.T) {
 	}
 }
 
-func TestAnotherMemberLeadsAfterTheLeaderIsCutOff(t *testing.T) {
+func TestFailoverAfterLeaderIsPartitioned(t *testing.T) {
 	t.Parallel()
-	net, nodes := startOn(t, newNetwork(brief), onDisk(t))
+	net, nodes := startOn(t, newNetwork(shortLease), onDisk(t))
 	old := waitLeader(t, nodes...)
-	// On a busy machine a brief lease may end before it should, and values be lost with it.
+	// On a busy machine a short lease may expire unexpectedly and fail the proposals.
 	for propose(t, old, 0, 1) == 0 {
 		old = waitLeader(t, nodes...)
 	}
@@ -281,19 +281,19 @@ func TestAnotherMemberLeadsAfterTheLeaderIsCutOff(t *testing.T) {
 	}
 }
 
-func TestLeadershipIsHandedOverWithoutWaitingForTheLease(t *testing.T) {
+func TestTransferDoesNotWaitForLease(t *testing.T) {
 	testenv.NotShort(t)
 	t.Parallel()
 	_, nodes := startThree(t, onDisk(t))
 	lead := waitLeader(t, nodes...)
-	to := 0 // index of the heir
+	to := 0 // index of the transfer target
 	if nodes[to] == lead {
 		to = 1
 	}
 	start := time.Now()
-	for lead != nodes[to] { // on a busy machine the third may be faster, once
+	for lead != nodes[to] { // on a busy machine the third member may occasionally win instead
 		if time.Since(start) > time.Minute {
-			t.Fatal("leadership does not get there")
+			t.Fatal("the target did not become leader")
 		}
 		if err := lead.group.Transfer(paxos.NodeID(to + 1)); err != nil && !errors.Is(err, ErrNotLeader) {
 			t.Fatal(err)
@@ -304,28 +304,29 @@ func TestLeadershipIsHandedOverWithoutWaitingForTheLease(t *testing.T) {
 	t.Logf("handed over in %v", time.Since(start))
 }
 
-// What was answered is there after all members were stopped. A proposer must not be told that an
-// instance is chosen before it can be read.
-func TestAllMembersComeBackAfterAllWereStopped(t *testing.T) {
+// TestAcknowledgedValuesSurviveFullRestart stops and restarts all members. It also checks that a
+// proposer is not told that an instance is chosen before it can be read.
+func TestAcknowledgedValuesSurviveFullRestart(t *testing.T) {
 	t.Parallel()
-	place := onDisk(t)
-	_, nodes := startOn(t, newNetwork(brief), place) // whose leases are waited for
+	storage := onDisk(t)
+	_, nodes := startOn(t, newNetwork(shortLease), storage) // the restart waits for these leases to expire
 	lead := waitLeader(t, nodes...)
 	answered := propose(t, lead, 0, 500)
 	through := lead.group.Chosen()
 	for _, n := range nodes {
 		n.close()
 	}
-	net := newNetwork(brief)
+	net := newNetwork(shortLease)
 	var again []*node
 	for id := 1; id <= 3; id++ {
-		fs, dir := place(id)
+		fs, dir := storage(id)
 		again = append(again, startNode(t, net, paxos.NodeID(id), fs, dir, nil))
 	}
 	waitLeader(t, again...)
 	for k, n := range again {
 		if got := values(t, n, through); len(got) < answered {
-			t.Fatalf("member %d has %d values, %d were answered (first %d, through %d, chosen %d)", k+1, len(got), answered, n.group.First(), through, n.group.Chosen())
+			t.Fatalf("member %d has %d values, %d were acknowledged (first %d, through %d, chosen %d)",
+				k+1, len(got), answered, n.group.First(), through, n.group.Chosen())
 		}
 	}
 }
@@ -362,9 +363,9 @@ func BenchmarkCommit(b *testing.B) {
 	}
 }
 
-// TestTheLengthOfLeasesChangesWhileTheGroupRuns: one member after the other grants longer
-// leases, proposals go on meanwhile, and the leader's lease becomes as long.
-func TestTheLengthOfLeasesChangesWhileTheGroupRuns(t *testing.T) {
+// TestSetLeaseOnRunningGroup raises the lease duration on one member after another while proposals
+// continue, and checks that the leader's lease grows accordingly.
+func TestSetLeaseOnRunningGroup(t *testing.T) {
 	t.Parallel()
 	_, nodes := startThree(t, onDisk(t))
 	lead := waitLeader(t, nodes...)

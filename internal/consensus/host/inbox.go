@@ -10,22 +10,22 @@ import (
 // inbox holds the input of a group until its next turn, and blocks proposers while too
 // much of it is queued.
 type inbox struct {
-	diskFull func() bool // the log has no room
+	diskFull func() bool // reports whether the log disk is full
 
-	mu     sync.Mutex // guards what follows
-	room   *sync.Cond // signalled when the queue shrinks, or diskFull, leads or closed changes
-	next   input
-	spare  []paxos.Message // memory for next.msgs
-	queue  proposals
-	leads  bool // proposals are accepted
-	closed bool
+	mu      sync.Mutex // guards the fields below
+	changed *sync.Cond // signaled when the queue shrinks, or diskFull, leads or closed changes
+	next    input
+	spare   []paxos.Message // memory for next.msgs
+	queue   proposals
+	leads   bool // proposals are accepted
+	closed  bool
 }
 
 // input is what a turn takes from the inbox.
 type input struct {
 	reconnected []paxos.NodeID
 	refused     []paxos.NodeID
-	urgent      []paxos.Message // of leases, which do not wait behind entries
+	urgent      []paxos.Message // lease messages, which must not wait behind entries
 	msgs        []paxos.Message
 	events      []paxos.Event
 	inspections []func(*paxos.Core)
@@ -33,7 +33,7 @@ type input struct {
 }
 
 func (in *inbox) init(diskFull func() bool) {
-	in.diskFull, in.room = diskFull, sync.NewCond(&in.mu)
+	in.diskFull, in.changed = diskFull, sync.NewCond(&in.mu)
 }
 
 func (in *inbox) receive(msgs []paxos.Message) {
@@ -72,19 +72,19 @@ func (in *inbox) add(ev paxos.Event) {
 	in.next.events = append(in.next.events, ev)
 }
 
-func (in *inbox) inspect(look func(*paxos.Core)) {
+func (in *inbox) inspect(f func(*paxos.Core)) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	in.next.inspections = append(in.next.inspections, look)
+	in.next.inspections = append(in.next.inspections, f)
 }
 
-// take returns the input of a turn. more says that messages are left, because there were
-// too many bytes for one turn.
+// take returns the input for one turn. more reports that messages remain because they exceed the
+// byte limit of a turn.
 func (in *inbox) take() (got input, more bool) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	got = in.next
-	if n := portion(got.msgs); n < len(got.msgs) {
+	if n := turnMessageCount(got.msgs); n < len(got.msgs) {
 		rest := got.msgs
 		got.msgs = append(in.spare[:0], rest[:n]...)
 		in.next, in.spare = input{msgs: slices.Delete(rest, 0, n)}, nil
@@ -94,8 +94,8 @@ func (in *inbox) take() (got input, more bool) {
 	return got, false
 }
 
-// portion is how many messages a turn takes.
-func portion(msgs []paxos.Message) int {
+// turnMessageCount returns how many of the messages one turn processes.
+func turnMessageCount(msgs []paxos.Message) int {
 	bytes := 0
 	for i := range msgs {
 		for k := range msgs[i].Entries {
@@ -108,7 +108,7 @@ func portion(msgs []paxos.Message) int {
 	return len(msgs)
 }
 
-// maxSpare limits the memory that is kept for messages, so that a burst does not hold it.
+// maxSpare limits the capacity of the reused message slice, so that a burst does not pin memory.
 const maxSpare = 1024
 
 // reuse takes back the memory of messages that a turn has processed.
@@ -122,14 +122,14 @@ func (in *inbox) reuse(msgs []paxos.Message) {
 	in.spare = msgs[:0]
 }
 
-// propose queues a proposal. It blocks while the queue is full; while the disk is full too,
-// only if waitForDisk is set.
+// propose queues a proposal. It blocks while the queue is full. If the disk is full and waitForDisk
+// is not set, it fails with ErrDiskFull instead.
 func (in *inbox) propose(p proposal, waitForDisk bool) error {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	refused := func() bool { return !waitForDisk && in.diskFull() }
 	for in.leads && !in.closed && in.queue.bytes >= maxQueued && !refused() {
-		in.room.Wait()
+		in.changed.Wait()
 	}
 	switch {
 	case in.closed:
@@ -143,36 +143,36 @@ func (in *inbox) propose(p proposal, waitForDisk bool) error {
 	return nil
 }
 
-// takeProposals appends the oldest proposals, as many as a turn carries, to a batch and
-// reports whether some are left.
+// takeProposals appends the oldest proposals to batch, up to the limits of a turn, and reports
+// whether any remain.
 func (in *inbox) takeProposals(batch []proposal) (taken []proposal, more bool) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	before := in.queue.bytes
 	taken, more = in.queue.take(batch, maxTurn, maxTurnBytes)
 	if before >= maxQueued && in.queue.bytes < maxQueued {
-		in.room.Broadcast()
+		in.changed.Broadcast()
 	}
 	return taken, more
 }
 
-// putBack queues proposals again, before all others.
+// putBack returns proposals to the front of the queue.
 func (in *inbox) putBack(list []proposal) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.queue.putBack(list)
 }
 
-// lead says whether proposals are accepted from now on. In a new term it returns those that
-// were queued in the old one, which fail with it.
-func (in *inbox) lead(leads, newTerm bool) (lost []proposal) {
+// setLeader sets whether proposals are accepted. If newTerm is set, it returns the proposals queued
+// in the old term, which the caller must fail.
+func (in *inbox) setLeader(leads, newTerm bool) (lost []proposal) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.leads = leads
 	if newTerm {
 		lost = in.queue.drain()
 	}
-	in.room.Broadcast()
+	in.changed.Broadcast()
 	return lost
 }
 
@@ -181,13 +181,13 @@ func (in *inbox) close() []proposal {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.closed = true
-	in.room.Broadcast()
+	in.changed.Broadcast()
 	return in.queue.drain()
 }
 
-// recheck lets blocked proposers look again at whether the disk is full.
+// recheck wakes blocked proposers so that they check again whether the disk is full.
 func (in *inbox) recheck() {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	in.room.Broadcast()
+	in.changed.Broadcast()
 }

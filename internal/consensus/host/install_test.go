@@ -29,13 +29,13 @@ func status(t *testing.T, n *node) Status {
 	return st
 }
 
-// TestAMemberBehindTheTrimmedLogGoesOnFromASnapshot: nobody has the log that a
-// member lacks; it says so, the application brings a snapshot, and it follows,
-// also after a restart.
-func TestAMemberBehindTheTrimmedLogGoesOnFromASnapshot(t *testing.T) {
+// TestMemberBehindTrimmedLogResumesFromSnapshot trims the entries that a member needs on all
+// others. The member reports Lacking, installs a snapshot and follows the leader, also after a
+// restart.
+func TestMemberBehindTrimmedLogResumesFromSnapshot(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	net := newNetwork(steady)
+	net := newNetwork(longLease)
 	net.keep = 1024
 	net, nodes := startOn(t, net, func(id int) (vfs.FS, string) { return vfs.OS{}, dir + string(rune('0'+id)) })
 	lead := waitLeader(t, nodes...)
@@ -92,7 +92,7 @@ func TestAMemberBehindTheTrimmedLogGoesOnFromASnapshot(t *testing.T) {
 		t.Fatalf("after the snapshot the members are %s", got.Encode())
 	}
 	if got := values(t, again, lead.group.Chosen()); len(got) != 5 || got[0] != 210 {
-		t.Fatalf("the member goes on with %v, want 210 to 214", got)
+		t.Fatalf("the member continues with %v, want 210 to 214", got)
 	}
 	if st := status(t, again); st.Lacking != 0 || st.First != through+1 {
 		t.Fatalf("after the snapshot: %+v", st)

@@ -7,19 +7,20 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// defaultKeep is Options.KeepBytes where it is not given.
+// defaultKeep is the default for Options.KeepBytes.
 const defaultKeep = 16 << 20
 
-// memory is shared by the chosen entries that the groups of a host keep. Below the limit a group
-// keeps as much as it likes, so a single busy group may use all of it. Above the limit, each group
-// that has more than an equal share goes down to that share in its next turn.
+// memory is the budget for the chosen entries that all groups of a host cache. Below the limit a
+// group is unrestricted, so a single busy group may use all of it. Above the limit, each group with
+// more than an equal share shrinks to that share in its next turn.
 type memory struct {
 	limit  int64
 	used   atomic.Int64
 	groups atomic.Int64
 }
 
-// share notes that a group went from had to has bytes, and returns how many it may keep.
+// share records that a group's usage changed from had to has bytes, and returns how many bytes it
+// may keep.
 func (m *memory) share(had, has int64) int64 {
 	if m.used.Add(has-had) <= m.limit {
 		return has
@@ -27,8 +28,9 @@ func (m *memory) share(had, has int64) int64 {
 	return min(has, m.limit/max(m.groups.Load(), 1))
 }
 
-// fit brings the group within its share of the memory, during a turn.
-func (g *Group) fit(chosen []paxos.Entry) {
+// updateCache shrinks the group to its share of the memory, and adds the chosen entries to recent.
+// It runs during a turn.
+func (g *Group) updateCache(chosen []paxos.Entry) {
 	core, m := g.rep.Core(), &g.host.memory
 	has := core.Kept()
 	share := m.share(g.kept, has)
@@ -40,8 +42,8 @@ func (g *Group) fit(chosen []paxos.Entry) {
 	g.recent.slide(chosen, core.KeptFrom())
 }
 
-// recent has the chosen entries that the core keeps, without gaps, for readers in other
-// goroutines. Both refer to the same data.
+// recent exposes the contiguous chosen entries cached by the core to readers in other goroutines.
+// The entry data is shared with the core.
 type recent struct {
 	mu   sync.RWMutex
 	ents []paxos.Entry
@@ -49,7 +51,7 @@ type recent struct {
 
 // slide adds entries and drops those before an instance.
 func (r *recent) slide(chosen []paxos.Entry, from paxos.Instance) {
-	if len(chosen) == 0 && (len(r.ents) == 0 || r.ents[0].Instance >= from) { // nobody else writes
+	if len(chosen) == 0 && (len(r.ents) == 0 || r.ents[0].Instance >= from) { // safe without the lock: there is no other writer
 		return
 	}
 	r.mu.Lock()

@@ -12,9 +12,9 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// alone is a host whose groups have one member each, which leads them. Its log may be
-// wrapped.
-func alone(t *testing.T, groups int, keep int64, wrap func(*wal.Log) Log) (*Host, []*node) {
+// startSingleMemberGroups starts a host with the given number of single-member groups, and waits
+// for their leaders. wrap may replace the log with a wrapper.
+func startSingleMemberGroups(t *testing.T, groups int, keep int64, wrap func(*wal.Log) Log) (*Host, []*node) {
 	t.Helper()
 	l, err := wal.Open(wal.Options{FS: vfs.NewMem(), Dir: "/log", SegmentSize: 1 << 20})
 	if err != nil {
@@ -24,7 +24,7 @@ func alone(t *testing.T, groups int, keep int64, wrap func(*wal.Log) Log) (*Host
 	t.Cleanup(func() { h.Close(); l.Close() })
 	var list []*node
 	for id := range groups {
-		if err := replica.Bootstrap(l, wal.Group(id), 1, threeMembers(1)); err != nil {
+		if err := replica.Bootstrap(l, wal.Group(id), 1, voters(1)); err != nil {
 			t.Fatal(err)
 		}
 		g, err := h.Start(paxos.Group(id), paxos.Defaults(1, jitter(t, 1)))
@@ -40,9 +40,9 @@ func alone(t *testing.T, groups int, keep int64, wrap func(*wal.Log) Log) (*Host
 	return h, list
 }
 
-func bare(l *wal.Log) Log { return l }
+func unwrapped(l *wal.Log) Log { return l }
 
-// fill has values chosen, the i-th of them with bytes of i.
+// fill gets count values chosen. Value i consists of size bytes equal to i.
 func fill(t *testing.T, g *Group, count, size int) (through paxos.Instance) {
 	t.Helper()
 	var wg sync.WaitGroup
@@ -63,11 +63,11 @@ func fill(t *testing.T, g *Group, count, size int) (through paxos.Instance) {
 	return through
 }
 
-// TestGroupsShareTheMemory: a group that is busy alone has all of it, and many keep
-// no more than that together. Whatever is kept, everything can be read.
-func TestGroupsShareTheMemory(t *testing.T) {
+// TestGroupsShareMemoryLimit checks that a single busy group may use the whole limit, that several
+// groups together stay within it, and that all entries stay readable.
+func TestGroupsShareMemoryLimit(t *testing.T) {
 	const size, keep = 20 << 10, 1 << 20
-	h, list := alone(t, 5, keep, bare)
+	h, list := startSingleMemberGroups(t, 5, keep, unwrapped)
 	ends := make([]paxos.Instance, len(list))
 	ends[0] = fill(t, list[0].group, 45, size) // fits, with the overhead
 	if _, ok := list[0].group.recent.get(ends[0] - 44); !ok {
@@ -76,7 +76,7 @@ func TestGroupsShareTheMemory(t *testing.T) {
 	for i := range list {
 		ends[i] = fill(t, list[i].group, 45, size)
 	}
-	for _, n := range list { // each goes down in its own next turn
+	for _, n := range list { // each group shrinks in its own next turn
 		if _, err := n.group.Status(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -91,12 +91,12 @@ func TestGroupsShareTheMemory(t *testing.T) {
 	}
 	sum := int64(0)
 	for _, n := range list {
-		n.group.turning.Lock()
+		n.group.turnMu.Lock()
 		sum += n.group.rep.Core().Kept()
 		if n.group.kept != n.group.rep.Core().Kept() {
 			t.Errorf("a group counts %d bytes, its core has %d", n.group.kept, n.group.rep.Core().Kept())
 		}
-		n.group.turning.Unlock()
+		n.group.turnMu.Unlock()
 	}
 	if used := h.memory.used.Load(); sum > keep || used > keep {
 		t.Errorf("%d bytes are kept, %d counted, limit %d", sum, used, int64(keep))

@@ -2,15 +2,15 @@ package host
 
 import "sync"
 
-// Notice tells any number of waiters that something has changed. The zero value is ready
-// for use. Send costs one lock when nobody waits.
+// Notice notifies any number of waiters of a change. The zero value is ready for use. Without
+// waiters, Send costs one lock operation.
 type Notice struct {
 	mu sync.Mutex
-	ch chan struct{} // nil when nobody waits
+	ch chan struct{} // nil if there are no waiters
 }
 
-// Wait returns a channel that the next Send closes. Look at what may have changed after
-// this call, or a change between the two is missed.
+// Wait returns a channel that the next Send closes. Check the condition after calling Wait;
+// otherwise a change between the check and the call is missed.
 func (n *Notice) Wait() <-chan struct{} {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -20,7 +20,7 @@ func (n *Notice) Wait() <-chan struct{} {
 	return n.ch
 }
 
-// Send wakes everybody who waits.
+// Send wakes all waiters.
 func (n *Notice) Send() {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -7,11 +7,11 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestQueueKeepsTheOrder compares the queue with a plain slice.
-func TestQueueKeepsTheOrder(t *testing.T) {
+// TestQueueMatchesModel compares the queue with a plain slice.
+func TestQueueMatchesModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var q proposals
-		var want []int // lengths of the data, which tell them apart
+		var want []int // data lengths, which identify the proposals
 		next := 1
 		for range rapid.IntRange(1, 200).Draw(t, "steps") {
 			for range rapid.IntRange(0, 20).Draw(t, "put") {
@@ -23,7 +23,7 @@ func TestQueueKeepsTheOrder(t *testing.T) {
 			bytes := 0
 			for i, p := range batch {
 				if len(p.data) != want[i] || bytes >= limit {
-					t.Fatalf("took %d bytes behind %d, want %d", len(p.data), bytes, want[i])
+					t.Fatalf("took %d bytes after %d, want %d", len(p.data), bytes, want[i])
 				}
 				bytes += len(p.data)
 			}
@@ -47,9 +47,9 @@ func TestQueueKeepsTheOrder(t *testing.T) {
 	})
 }
 
-// TestAnInboxKeepsNoMessages: what was taken from an inbox, in one portion or several, is
-// nowhere in the memory that is used again, and a burst takes its memory with it.
-func TestAnInboxKeepsNoMessages(t *testing.T) {
+// TestInboxDoesNotRetainMessages checks that reused slices hold no references to messages taken in
+// one or several turns, and that the memory of a burst is released.
+func TestInboxDoesNotRetainMessages(t *testing.T) {
 	for _, count := range []int{10, maxSpare + 1} {
 		var in inbox
 		data := make([]byte, maxTurnBytes/3)
@@ -71,7 +71,7 @@ func TestAnInboxKeepsNoMessages(t *testing.T) {
 		}
 		in.take()
 		if c := max(cap(in.next.msgs), cap(in.spare)); got != count || c > maxSpare {
-			t.Errorf("took %d of %d messages, room for %d is kept", got, count, c)
+			t.Errorf("took %d of %d messages, retained capacity %d", got, count, c)
 		}
 	}
 }

@@ -10,27 +10,26 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// reads collects callers that wait for a read index. One request at a time is outstanding, for
-// all callers that came before it was sent. Later callers wait for the next one, because a read
-// index says nothing about what happened after its request.
+// reads tracks callers waiting for a read index. One request is outstanding at a time, and serves
+// all callers that arrived before it was sent. Later callers wait for the next request, because a
+// read index does not cover writes made after its request.
 type reads struct {
 	mu      sync.Mutex
 	token   uint64                // of the outstanding request
-	sent    paxos.Time            // when it was sent last
+	sent    paxos.Time            // when the request was last sent
 	asked   []chan paxos.Instance // callers whose request is outstanding
 	waiting []chan paxos.Instance // callers for the next request
 }
 
-// drawToken returns the first token of a process. It is random, so that an answer to an earlier
-// process with the same id matches no request of this one.
-func drawToken() uint64 { return rand.Uint64() >> 1 }
+// randomToken returns the first token of a process. It is random, so that a response to an earlier
+// process with the same ID matches no request of this one.
+func randomToken() uint64 { return rand.Uint64() >> 1 }
 
-// ReadIndex returns an instance with this property: a local state that includes everything
-// through it includes all that was answered to any proposer or reader of the group before the
-// call. Any member may ask, learners included; a leader under its lease answers itself, others
-// ask the leader. Before reading, the caller waits until the instance is chosen here
-// (WaitChosen) and applied. While there is no leader with a lease, ReadIndex blocks until ctx
-// ends.
+// ReadIndex returns an instance that covers everything acknowledged to any proposer or reader of
+// the group before the call. Any member may call it, including learners. A leader with a valid
+// lease responds locally; other members query the leader. Before reading, the caller must wait
+// until the instance is chosen locally (WaitChosen) and applied. While there is no leader with a
+// lease, ReadIndex blocks until ctx is done.
 func (g *Group) ReadIndex(ctx context.Context) (paxos.Instance, error) {
 	got := make(chan paxos.Instance, 1)
 	g.reads.add(got)
@@ -60,8 +59,8 @@ func (r *reads) remove(got chan paxos.Instance) {
 	r.waiting = slices.DeleteFunc(r.waiting, is)
 }
 
-// due returns the token of a request to be sent now, if any: a new one, or the outstanding one
-// if it had no answer for the given time.
+// due returns the token of a request to send now, if any: a new request, or the outstanding one if
+// it has been unanswered for resend.
 func (r *reads) due(now, resend paxos.Time) (token uint64, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -78,8 +77,8 @@ func (r *reads) due(now, resend paxos.Time) (token uint64, ok bool) {
 	return r.token, true
 }
 
-// answer ends the outstanding request if one of the answers is for it, and reports whether
-// callers wait for the next request.
+// answer completes the outstanding request if one of the results matches it, and reports whether
+// callers are waiting for the next request.
 func (r *reads) answer(answers []paxos.ReadIndex) (more bool) {
 	if len(answers) == 0 {
 		return false
@@ -99,8 +98,8 @@ func (r *reads) answer(answers []paxos.ReadIndex) (more bool) {
 	return more
 }
 
-// stepReads asks for a read index if callers wait for one. It reads the clock again, after these
-// callers came: the lease may have ended since the turn began.
+// stepReads requests a read index if callers are waiting for one. It reads the clock again, because
+// the callers may have arrived after the turn began, and the lease may have expired since.
 func (g *Group) stepReads(now paxos.Time) {
 	if token, ok := g.reads.due(now, paxos.Time(g.cfg.Heartbeat)); ok {
 		g.rep.Step(g.host.opt.Clock(), paxos.Event{Kind: paxos.EventReadIndex, Token: token})

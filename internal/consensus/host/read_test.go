@@ -19,25 +19,25 @@ func inMemory(int) (vfs.FS, string) { return vfs.NewMem(), "/log" }
 
 func startInMemory(t *testing.T) (*network, []*node) { return startThree(t, inMemory) }
 
-// TestReadIndexCoversWhatWasAnswered reads at all members while a proposer goes on: an
-// index must cover each value that was answered before the question.
-func TestReadIndexCoversWhatWasAnswered(t *testing.T) {
+// TestReadIndexCoversAcknowledgedValues alternates proposals with reads on all members. Each index
+// must cover every value acknowledged before the request.
+func TestReadIndexCoversAcknowledgedValues(t *testing.T) {
 	t.Parallel()
 	_, nodes := startInMemory(t)
 	lead := waitLeader(t, nodes...)
 	ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second)
 	defer cancel()
 	for range 50 {
-		told := make(chan paxos.Instance, 1)
+		chosen := make(chan paxos.Instance, 1)
 		if err := lead.group.Propose([]byte("v"), func(i paxos.Instance, err error) {
 			if err != nil {
 				t.Errorf("a value was lost: %v", err)
 			}
-			told <- i
+			chosen <- i
 		}); err != nil {
 			t.Fatal(err)
 		}
-		floor := <-told
+		floor := <-chosen
 		var wg sync.WaitGroup
 		for _, n := range nodes {
 			for range 3 {
@@ -50,7 +50,7 @@ func TestReadIndexCoversWhatWasAnswered(t *testing.T) {
 						return
 					}
 					if i < floor {
-						t.Errorf("read index %d, but %d was answered before", i, floor)
+						t.Errorf("read index %d, but %d was acknowledged before", i, floor)
 					}
 					if err := n.group.WaitChosen(ctx, i); err != nil {
 						t.Errorf("wait for %d: %v", i, err)
@@ -62,11 +62,11 @@ func TestReadIndexCoversWhatWasAnswered(t *testing.T) {
 	}
 }
 
-// TestReadIndexWaitsForALeader cuts the leader off: nobody gets an index from it once
-// its lease is over, others get theirs from its successor.
+// TestReadIndexWaitsForALeader partitions the leader. It serves no read index after its lease
+// expires, while the new leader does.
 func TestReadIndexWaitsForALeader(t *testing.T) {
 	t.Parallel()
-	net, nodes := startOn(t, newNetwork(brief), inMemory)
+	net, nodes := startOn(t, newNetwork(shortLease), inMemory)
 	lead := waitLeader(t, nodes...)
 	net.mu.Lock()
 	for id, h := range net.hosts {
@@ -92,8 +92,8 @@ func TestReadIndexWaitsForALeader(t *testing.T) {
 	}
 }
 
-// grantAll answers what a leader to be asks, as member 2, until stop is set.
-func grantAll(h *Host, out sent, stop *atomic.Bool) {
+// grantAll acts as member 2 and grants every request of the candidate until stop is set.
+func grantAll(h *Host, out chanSender, stop *atomic.Bool) {
 	for m := range out {
 		if m.To != 2 || stop.Load() {
 			continue
@@ -115,28 +115,28 @@ func grantAll(h *Host, out sent, stop *atomic.Bool) {
 	}
 }
 
-// TestReadsAreDatedAfterTheyCame: the lease ends right after a turn has read its clock,
-// and somebody asks to read. The turn must not answer by the lease that is over.
-func TestReadsAreDatedAfterTheyCame(t *testing.T) {
+// TestReadIndexRechecksLeaseExpiry expires the lease and issues a read right after a turn has read
+// the clock. The turn must not serve the read under the expired lease.
+func TestReadIndexRechecksLeaseExpiry(t *testing.T) {
 	l, err := wal.Open(wal.Options{FS: vfs.NewMem(), Dir: "/log", Inline: true})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := bootstrap(l, 1, threeMembers(3)); err != nil {
+	if err := bootstrap(l, 1, voters(3)); err != nil {
 		t.Fatal(err)
 	}
 	var now atomic.Int64
 	now.Store(int64(time.Hour))
 	var once atomic.Pointer[func()]
 	plain := func() paxos.Time { return paxos.Time(now.Load()) }
-	clock := func() paxos.Time { // of turns
+	clock := func() paxos.Time { // the clock that turns read
 		at := paxos.Time(now.Load())
 		if f := once.Swap(nil); f != nil {
 			(*f)()
 		}
 		return at
 	}
-	out := make(sent, 1000)
+	out := make(chanSender, 1000)
 	h := New(Options{Log: l, Sender: out, Logger: slog.New(slog.DiscardHandler), Clock: clock, tickClock: plain})
 	g, err := h.Start(0, paxos.Defaults(1, func(int64) int64 { return 0 }))
 	if err != nil {
@@ -147,8 +147,8 @@ func TestReadsAreDatedAfterTheyCame(t *testing.T) {
 	wg.Go(func() { grantAll(h, out, &stop) })
 	defer func() { h.Close(); close(out); wg.Wait() }()
 	g.SetCandidacy(true, 0)
-	// The clock goes on until the member leads and answers by its lease: a tick that came before
-	// it was able to lead has put its campaign off, and a lease may have ended meanwhile.
+	// Advance the clock until the member leads and serves a read. A tick before SetCandidacy took
+	// effect may have postponed its campaign, and a lease may have expired meanwhile.
 	answer := make(chan error, 1)
 	go func() {
 		ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second)
@@ -186,7 +186,7 @@ func TestReadsAreDatedAfterTheyCame(t *testing.T) {
 	for once.Load() != nil { // until a turn has read the clock
 		g.runTurns()
 	}
-	if _, err := g.Status(ctx); err != nil { // and one after it has ended
+	if _, err := g.Status(ctx); err != nil { // wait for a later turn to finish
 		t.Fatal(err)
 	}
 	cancel()

@@ -53,14 +53,15 @@ func (g *Group) readLog(i paxos.Instance) (paxos.Entry, error) {
 	}
 }
 
-// Scrub reads at most scrubBytes in each scrubPause, and counts an entry as at least scrubEntry.
+// Scrub reads at most scrubBytes per scrubPause, and counts each entry as at least scrubEntry
+// bytes.
 const (
 	scrubBytes, scrubEntry = 2 << 20, 1 << 10
 	scrubPause             = 100 * time.Millisecond
 )
 
-// Scrub slowly reads the entries of a group that are chosen now, which repairs damaged ones. It finds
-// what a log that was opened with wal.Options.Index has not verified.
+// Scrub reads the currently chosen entries of a group at a limited rate, which repairs damaged
+// ones. It finds damage that Open does not check for with wal.Options.Index.
 func (h *Host) Scrub(ctx context.Context, g *Group) {
 	read := 0
 	for i, end := g.First(), g.Chosen(); i <= end && ctx.Err() == nil; i = max(i+1, g.First()) {

@@ -13,8 +13,8 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// rot changes a byte of the first place where a value lies on a disk.
-func rot(t *testing.T, fs vfs.FS, value []byte) {
+// corruptValue flips a bit in the first occurrence of value on the disk.
+func corruptValue(t *testing.T, fs vfs.FS, value []byte) {
 	t.Helper()
 	names, err := fs.List("/log")
 	if err != nil {
@@ -49,8 +49,8 @@ func rot(t *testing.T, fs vfs.FS, value []byte) {
 	t.Fatalf("%q is not on the disk", value)
 }
 
-// rotting is a cluster of three with some values, whose third member is stopped.
-type rotting struct {
+// repairCluster is a three-member cluster with some chosen values, whose third member is stopped.
+type repairCluster struct {
 	net   *network
 	nodes []*node
 	disk  *vfs.Mem // of the third member
@@ -58,10 +58,10 @@ type rotting struct {
 	last  paxos.Instance // newest instance that the third member has
 }
 
-func (r *rotting) value(k int) []byte { return []byte(fmt.Sprintf("this is value %04d", k)) }
+func (r *repairCluster) value(k int) []byte { return []byte(fmt.Sprintf("this is value %04d", k)) }
 
-func startRotting(t *testing.T) *rotting {
-	r := &rotting{}
+func startRepairCluster(t *testing.T) *repairCluster {
+	r := &repairCluster{}
 	var disks []*vfs.Mem
 	r.net, r.nodes = startThree(t, func(int) (vfs.FS, string) {
 		disks = append(disks, vfs.NewMem())
@@ -72,7 +72,7 @@ func startRotting(t *testing.T) *rotting {
 	for k := range 20 {
 		r.at = append(r.at, proposeTo(t, lead, r.value(k)))
 	}
-	// What is chosen is noted with the next write: it goes on until that is on the disk.
+	// The chosen mark is written lazily, so keep proposing until it is on disk.
 	for noted := paxos.Instance(0); noted < r.at[19]; {
 		r.last = proposeTo(t, lead, []byte("another"))
 		if err := r.nodes[2].group.WaitChosen(t.Context(), r.last); err != nil {
@@ -88,23 +88,23 @@ func startRotting(t *testing.T) *rotting {
 	return r
 }
 
-// proposeTo has a value chosen and returns where.
+// proposeTo gets a value chosen and returns its instance.
 func proposeTo(t *testing.T, lead *node, value []byte) paxos.Instance {
 	t.Helper()
-	told := make(chan paxos.Instance, 1)
+	chosen := make(chan paxos.Instance, 1)
 	if err := lead.group.Propose(value, func(i paxos.Instance, err error) {
 		if err != nil {
 			t.Errorf("a value was lost: %v", err)
 		}
-		told <- i
+		chosen <- i
 	}); err != nil {
 		t.Fatal(err)
 	}
-	return <-told
+	return <-chosen
 }
 
 // start starts the third member again.
-func (r *rotting) start(t *testing.T) (*node, error) {
+func (r *repairCluster) start(t *testing.T) (*node, error) {
 	t.Helper()
 	l, err := wal.Open(wal.Options{FS: r.disk, Dir: "/log", SegmentSize: 16 << 20, Salvage: true})
 	if err != nil {
@@ -122,10 +122,10 @@ func (r *rotting) start(t *testing.T) (*node, error) {
 	return n, err
 }
 
-func (r *rotting) readAll(t *testing.T, n *node) {
+func (r *repairCluster) readAll(t *testing.T, n *node) {
 	t.Helper()
 	if err := n.group.WaitChosen(t.Context(), r.at[len(r.at)-1]); err != nil {
-		t.Fatal(err) // what is chosen is known again with a leader's help
+		t.Fatal(err) // the member relearns the chosen instance from the leader
 	}
 	for k, i := range r.at {
 		e, err := n.group.Read(i)
@@ -135,18 +135,18 @@ func (r *rotting) readAll(t *testing.T, n *node) {
 	}
 }
 
-func TestBitRotIsRepairedWhenItIsRead(t *testing.T) {
+func TestBitRotIsRepairedOnRead(t *testing.T) {
 	t.Parallel()
-	r := startRotting(t)
+	r := startRepairCluster(t)
 	n, err := r.start(t)
 	if err != nil {
 		t.Fatal(err)
 	}
-	rot(t, r.disk, r.value(3))
-	rot(t, r.disk, r.value(7))
+	corruptValue(t, r.disk, r.value(3))
+	corruptValue(t, r.disk, r.value(7))
 	r.readAll(t, n)
 	n.close()
-	again, err := r.start(t) // the log has the entries anew
+	again, err := r.start(t) // the repaired entries are in the log
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -156,15 +156,15 @@ func TestBitRotIsRepairedWhenItIsRead(t *testing.T) {
 	r.readAll(t, again)
 }
 
-func TestScrubRepairsEntriesThatNobodyReads(t *testing.T) {
+func TestScrubRepairsUnreadEntries(t *testing.T) {
 	t.Parallel()
-	r := startRotting(t)
+	r := startRepairCluster(t)
 	n, err := r.start(t)
 	if err != nil {
 		t.Fatal(err)
 	}
-	rot(t, r.disk, r.value(0))
-	rot(t, r.disk, r.value(19))
+	corruptValue(t, r.disk, r.value(0))
+	corruptValue(t, r.disk, r.value(19))
 	n.host.Scrub(t.Context(), n.group)
 	for _, i := range r.at {
 		if _, err := n.log.Read(0, uint64(i)); err != nil {
@@ -173,10 +173,10 @@ func TestScrubRepairsEntriesThatNobodyReads(t *testing.T) {
 	}
 }
 
-func TestBitRotIsRepairedWhenItIsFoundAtTheStart(t *testing.T) {
+func TestBitRotFoundAtStartupIsRepaired(t *testing.T) {
 	t.Parallel()
-	r := startRotting(t)
-	rot(t, r.disk, r.value(5))
+	r := startRepairCluster(t)
+	corruptValue(t, r.disk, r.value(5))
 	n, err := r.start(t)
 	if err != nil {
 		t.Fatal(err)
@@ -187,11 +187,11 @@ func TestBitRotIsRepairedWhenItIsFoundAtTheStart(t *testing.T) {
 	r.readAll(t, n)
 }
 
-// TestALostVoteIsNotRepaired: what was accepted and is not known to be chosen cannot
-// be had from others; a member that has lost it must not vote on.
-func TestALostVoteIsNotRepaired(t *testing.T) {
+// TestDamagedVotePreventsStart damages an entry that is accepted but not known to be chosen. Other
+// members cannot restore it, so the member must not vote again.
+func TestDamagedVotePreventsStart(t *testing.T) {
 	t.Parallel()
-	r := startRotting(t)
+	r := startRepairCluster(t)
 	l, err := wal.Open(wal.Options{FS: r.disk, Dir: "/log", SegmentSize: 16 << 20})
 	if err != nil {
 		t.Fatal(err)
@@ -203,7 +203,7 @@ func TestALostVoteIsNotRepaired(t *testing.T) {
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
-	rot(t, r.disk, vote.Data)
+	corruptValue(t, r.disk, vote.Data)
 	if _, err := r.start(t); !errors.Is(err, replica.ErrDamaged) {
 		t.Fatalf("a member that lost its vote starts: %v", err)
 	}

@@ -11,14 +11,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// EnvSkew names the environment variable with the path of the file by which a node's
-// clock is made wrong. Only drills set it.
+// EnvSkew is the environment variable with the path of a file that skews a node's clock. Only fault
+// drills set it.
 const EnvSkew = "PHXSQL_DRILL_CLOCK"
 
-// Skew is what is wrong with a clock, for drills.
+// Skew is a clock error injected by a fault drill.
 type Skew struct {
-	PPM   int64         // how much too fast it runs, in millionths; negative: too slow
-	Ahead time.Duration // by how much it has jumped ahead, in all; it never becomes less
+	PPM   int64         // rate error in parts per million; positive is fast, negative is slow
+	Ahead time.Duration // total of all forward jumps; never decreases
 }
 
 // skewSize is the size of a file that holds a Skew:
@@ -27,8 +27,8 @@ type Skew struct {
 //	| PPM    | Ahead  |    two's complement, little endian; Ahead in nanoseconds
 const skewSize = 16
 
-// WriteSkew writes the file that a SkewedClock reads, in place: a clock that reads it
-// follows at once.
+// WriteSkew updates, in place, the file that a SkewedClock reads. The change takes effect
+// immediately.
 func WriteSkew(path string, s Skew) error {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -44,20 +44,20 @@ func WriteSkew(path string, s Skew) error {
 	return nil
 }
 
-// SkewedClock is a clock that is as wrong as the file says at any moment. It never goes
-// back. The file stays mapped.
+// SkewedClock returns a clock that applies the Skew currently stored in the file. It never runs
+// backward. The file stays mapped.
 func SkewedClock(path string) (func() paxos.Time, error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return nil, fmt.Errorf("open skew of clock: %w", err)
+		return nil, fmt.Errorf("open clock skew file: %w", err)
 	}
 	defer f.Close()
 	if st, err := f.Stat(); err != nil || st.Size() < skewSize {
-		return nil, fmt.Errorf("open skew of clock: %s has fewer than %d bytes: %w", path, skewSize, err)
+		return nil, fmt.Errorf("open clock skew file: %s has fewer than %d bytes: %w", path, skewSize, err)
 	}
 	b, err := unix.Mmap(int(f.Fd()), 0, skewSize, unix.PROT_READ, unix.MAP_SHARED)
 	if err != nil {
-		return nil, fmt.Errorf("open skew of clock: %w", err)
+		return nil, fmt.Errorf("open clock skew file: %w", err)
 	}
 	c := &skewedClock{real: Boottime}
 	return func() paxos.Time {
@@ -65,14 +65,14 @@ func SkewedClock(path string) (func() paxos.Time, error) {
 	}, nil
 }
 
-// skewedClock counts on from the moment when its skew last changed.
+// skewedClock extrapolates from the time when its skew last changed.
 type skewedClock struct {
 	real func() paxos.Time
 
 	mu    sync.Mutex
 	skew  Skew
 	since paxos.Time // real time of the last change
-	shown paxos.Time // at that moment
+	shown paxos.Time // clock reading at the last change
 	begun bool
 }
 
@@ -91,7 +91,7 @@ func (c *skewedClock) read(s Skew) paxos.Time {
 	return shown
 }
 
-// at is what the clock shows at a real time, by the skew since the last change.
+// at returns the clock reading at a real time, using the current skew.
 func (c *skewedClock) at(now paxos.Time) paxos.Time {
 	passed := now - c.since
 	return c.shown + passed + passed/1_000_000*paxos.Time(c.skew.PPM) + passed%1_000_000*paxos.Time(c.skew.PPM)/1_000_000

@@ -8,7 +8,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-func TestASkewedClockIsAsWrongAsItIsTold(t *testing.T) {
+func TestSkewedClockAppliesRateAndJumps(t *testing.T) {
 	real := paxos.Time(1000 * time.Second)
 	c := &skewedClock{real: func() paxos.Time { return real }}
 	var s Skew
@@ -28,7 +28,7 @@ func TestASkewedClockIsAsWrongAsItIsTold(t *testing.T) {
 	s.Ahead = time.Minute
 	check("a jump", 80*time.Second+50*time.Millisecond)
 	s.PPM = -5000
-	real += paxos.Time(10 * time.Second) // seen only now: the old rate held until then
+	real += paxos.Time(10 * time.Second) // the old rate applies until the next read
 	check("a late look", 90*time.Second+100*time.Millisecond)
 	real += paxos.Time(10 * time.Second)
 	check("half a percent too slow", 100*time.Second+50*time.Millisecond)
@@ -36,7 +36,7 @@ func TestASkewedClockIsAsWrongAsItIsTold(t *testing.T) {
 	check("no way back", 100*time.Second+50*time.Millisecond)
 }
 
-func TestASkewedClockFollowsItsFile(t *testing.T) {
+func TestSkewedClockFollowsFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "skew")
 	if _, err := SkewedClock(path); err == nil {
 		t.Error("a clock without a file was not refused")

@@ -7,13 +7,13 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// TestStatusIsOfOneMoment: a leader is asked in the very turn in which it hands leadership
-// over. It says that it leads and what it knows of the others, or neither.
-func TestStatusIsOfOneMoment(t *testing.T) {
+// TestStatusIsConsistentDuringTransfer calls Status in the same turn in which the leader transfers
+// leadership. The status must show both leadership and member progress, or neither.
+func TestStatusIsConsistentDuringTransfer(t *testing.T) {
 	_, nodes := startInMemory(t)
 	lead := waitLeader(t, nodes...)
 	g := lead.group
-	g.turning.Lock() // no turn before both have come
+	g.turnMu.Lock() // block turns until both requests are queued
 	g.command(paxos.Event{Kind: paxos.EventTransfer, To: g.cfg.Self%3 + 1})
 	got := make(chan Status, 1)
 	go func() {
@@ -28,7 +28,7 @@ func TestStatusIsOfOneMoment(t *testing.T) {
 		asked = len(g.inbox.next.inspections) > 0
 		g.inbox.mu.Unlock()
 	}
-	g.turning.Unlock()
+	g.turnMu.Unlock()
 	g.runTurns()
 	if st := <-got; st.Ready != (st.Progress != nil) || st.Ready != (st.Leader == g.cfg.Self) {
 		t.Errorf("leader %d, ready %v, knows of %d members", st.Leader, st.Ready, len(st.Progress))

@@ -1,34 +1,34 @@
 package host
 
-// A turn processes everything that waits for a group. Turns of a group never overlap, but they
-// do not always run in the same goroutine: whoever brings input runs the turn itself if no other
-// one is running (runTurns), which saves the time and the CPU of waking a goroutine for each
-// message, sync and proposal. The group's own loop runs turns for callers that must not, and
-// takes over from those that have run maxInline.
+// A turn processes all pending input of a group. Turns of a group never overlap, but they do not
+// always run in the same goroutine. The goroutine that delivers input runs the turn itself if none
+// is running (runTurns), which saves the latency and CPU cost of waking a goroutine for each
+// message, sync and proposal. The group's own loop runs turns for callers that must not run them,
+// and takes over from callers that have run maxInline turns.
 
 // maxInline limits the turns that one caller runs in a row.
 const maxInline = 8
 
-// runTurns makes sure that a turn begins after this call began. If a turn is running already,
-// its goroutine runs another one; otherwise it runs here.
+// runTurns ensures that a new turn begins after the start of this call. If a turn is already
+// running, its goroutine runs another one; otherwise the turn runs in this goroutine.
 func (g *Group) runTurns() {
-	g.work.Store(true)
-	for n := 0; g.work.Load(); n++ {
+	g.hasWork.Store(true)
+	for n := 0; g.hasWork.Load(); n++ {
 		if n == maxInline {
 			g.wake()
 			return
 		}
-		if !g.turning.TryLock() {
-			return // the holder checks work after it has unlocked
+		if !g.turnMu.TryLock() {
+			return // the lock holder checks hasWork after unlocking
 		}
-		g.work.Store(false)
-		if !g.over {
+		g.hasWork.Store(false)
+		if !g.stopped {
 			if err := g.turn(); err != nil {
 				g.host.fail(err)
-				g.end()
+				g.shutdown()
 			}
 		}
-		g.turning.Unlock()
+		g.turnMu.Unlock()
 	}
 }
 
@@ -46,10 +46,10 @@ func (g *Group) run() {
 	for {
 		select {
 		case <-g.host.stop:
-			g.turning.Lock()
-			defer g.turning.Unlock()
-			if !g.over {
-				g.end()
+			g.turnMu.Lock()
+			defer g.turnMu.Unlock()
+			if !g.stopped {
+				g.shutdown()
 			}
 			return
 		case <-g.signal:
