@@ -75,8 +75,8 @@ func BenchmarkMessages(b *testing.B) {
 	}
 }
 
-// BenchmarkLatency sends one message when the one before it was handled: one
-// operation is the way of a message from Send to the handler.
+// BenchmarkLatency sends each message after the previous one was handled. One operation is the path
+// of a message from Send to the handler.
 func BenchmarkLatency(b *testing.B) {
 	for _, insecure := range []bool{false, true} {
 		b.Run(modeName(insecure), func(b *testing.B) {

@@ -13,7 +13,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// skewed are credentials of a node whose clock can be set wrong.
+// skewed returns credentials for a node, and an adjustable offset for its clock.
 func skewed(t *testing.T, id paxos.NodeID) (*identity.Credentials, *atomic.Int64) {
 	t.Helper()
 	s, err := identity.NewSecret([]byte(strings.Repeat("s", identity.MinSecret)))
@@ -28,9 +28,9 @@ func skewed(t *testing.T, id paxos.NodeID) (*identity.Credentials, *atomic.Int64
 	return c, &skew
 }
 
-// A year goes by while two nodes are connected: the connections that stand stay, and
-// new ones can be made. Then one's clock is set wrong: what stands stays, what is new
-// is refused by both sides, with the reason and what to look at.
+// TestCertificatesOfLiveConnections advances the clocks of two connected nodes by a year: existing
+// connections survive, and new ones succeed. It then skews one clock: existing connections still
+// survive, but both sides refuse new ones, with the reason and a hint.
 func TestCertificatesOfLiveConnections(t *testing.T) {
 	checkLeaks(t)
 	opt1, opt2 := options(t, 1), options(t, 2)
@@ -74,13 +74,13 @@ func TestCertificatesOfLiveConnections(t *testing.T) {
 	waitPeer(t, two, 1, up)
 }
 
-// The acceptor tells the dialer in its alert that the certificate is not valid now, and
-// notes it itself.
-func TestAnExpiredDialerIsRefusedWithTheReason(t *testing.T) {
+// TestExpiredDialerIsRefusedWithReason checks that the acceptor reports the expired certificate to
+// the dialer in its TLS alert, and records the refusal itself.
+func TestExpiredDialerIsRefusedWithReason(t *testing.T) {
 	checkLeaks(t)
 	opt1, opt2 := options(t, 1), options(t, 2)
 	cred2, skew2 := skewed(t, 2)
-	opt2.Credentials = blindTo{cred2}
+	opt2.Credentials = skipVerify{cred2}
 	skew2.Store(int64(-365 * 24 * time.Hour))
 	one, two := start(t, opt1), start(t, opt2)
 	two.SetPeers([]Peer{one.peer()})
@@ -98,13 +98,13 @@ func TestAnExpiredDialerIsRefusedWithTheReason(t *testing.T) {
 	}
 }
 
-// blindTo does not judge the other side, so that the other side's judgement is seen.
-type blindTo struct{ *identity.Credentials }
+// skipVerify does not verify the peer, so that the test sees the result of the peer's verification.
+type skipVerify struct{ *identity.Credentials }
 
-func (b blindTo) ClientConfig(peer paxos.NodeID) *tls.Config {
+func (b skipVerify) ClientConfig(peer paxos.NodeID) *tls.Config {
 	c := b.Credentials.ClientConfig(peer)
 	c.InsecureSkipVerify = true
 	return c
 }
 
-func (blindTo) Peer(tls.ConnectionState) (paxos.NodeID, error) { return 1, nil }
+func (skipVerify) Peer(tls.ConnectionState) (paxos.NodeID, error) { return 1, nil }

@@ -13,43 +13,44 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Credentials prove this node to others and others to it. internal/platform/identity has
-// them; certificates of an outside authority can take their place.
+// Credentials authenticate this node and its peers to each other. Package
+// internal/platform/identity implements them; certificates from an external CA can be used instead.
 type Credentials interface {
 	// ClientConfig is for dialing the given node, and no other.
 	ClientConfig(peer paxos.NodeID) *tls.Config
 	// ServerConfig is for accepting any node of the cluster.
 	ServerConfig() *tls.Config
-	// Peer returns the node that a finished handshake proved.
+	// Peer returns the node authenticated by a completed handshake.
 	Peer(tls.ConnectionState) (paxos.NodeID, error)
 }
 
-// writePiece is how much is written under one write deadline: a peer must take
-// that much within the idle time, or it counts as dead.
-const writePiece = 256 << 10
+// writeChunk is how much is written under one write deadline. A peer that does not accept that much
+// within the idle timeout is considered dead.
+const writeChunk = 256 << 10
 
 // conn is one connection after its handshake.
 type conn struct {
-	raw    *idleConn // closed to end it; a TLS goodbye could block
-	stream net.Conn  // raw or TLS over it
-	frames *frameReader
-	direct *direct // nil where writing may mean waiting: TLS
-	idle   time.Duration
-	peer   paxos.NodeID // proven by TLS; 0 in insecure mode until the hello
-	proof  *tls.ConnectionState
+	raw      *idleConn // closed directly, because a TLS close_notify could block
+	stream   net.Conn  // raw or TLS over it
+	frames   *frameReader
+	direct   *direct // nil with TLS, where a write may block
+	idle     time.Duration
+	peer     paxos.NodeID // authenticated by TLS; in insecure mode, 0 until the hello
+	tlsState *tls.ConnectionState
 }
 
-// idleConn ends a read that gets nothing for too long. It looks at the bytes below
-// TLS, so that a large frame counts as life while it comes in.
+// idleConn fails a read that receives nothing within the idle timeout. It sits below TLS, so that a
+// partially received large frame counts as activity.
 type idleConn struct {
 	net.Conn
-	idle time.Duration // 0 while the handshake has its own deadline
-	set  time.Time     // when the deadline for reading was set last
+	idle    time.Duration // 0 while the handshake has its own deadline
+	readSet time.Time     // when the read deadline was last set
 
-	writeSet time.Time // the same for writing; of who has the pen
+	writeSet time.Time // when the write deadline was last set; owned by the holder of the outbox's write lock
 }
 
-// beginWrite sets the deadline of a write. Like that of a read it may come an eighth too early.
+// beginWrite sets the write deadline. Like the read deadline, it may expire up to an eighth of the
+// idle timeout early.
 func (c *idleConn) beginWrite() error {
 	now := time.Now()
 	if now.Sub(c.writeSet) <= c.idle/8 {
@@ -63,13 +64,13 @@ func (c *idleConn) beginWrite() error {
 }
 
 func (c *idleConn) Read(b []byte) (int, error) {
-	// Setting it for each read would cost as much as a small read: it may come an
-	// eighth too early.
-	if now := time.Now(); c.idle > 0 && now.Sub(c.set) > c.idle/8 {
+	// Setting the deadline costs as much as a small read, so it is not set on every call. It may
+	// therefore expire up to an eighth of the idle timeout early.
+	if now := time.Now(); c.idle > 0 && now.Sub(c.readSet) > c.idle/8 {
 		if err := c.SetReadDeadline(now.Add(c.idle)); err != nil {
 			return 0, err
 		}
-		c.set = now
+		c.readSet = now
 	}
 	n, err := c.Conn.Read(b)
 	if c.idle > 0 && errors.Is(err, os.ErrDeadlineExceeded) {
@@ -78,9 +79,9 @@ func (c *idleConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// secure runs the TLS handshake, as client if dial names the wanted node. Hello
-// frames are still under the handshake's deadline; settled ends it.
-func (t *Transport) secure(ctx context.Context, raw net.Conn, dial paxos.NodeID) (*conn, error) {
+// handshake runs the TLS handshake, as the client if dial is the expected node, or as the server if
+// it is 0. The handshake deadline also covers the hello frames; endHandshake clears it.
+func (t *Transport) handshake(ctx context.Context, raw net.Conn, dial paxos.NodeID) (*conn, error) {
 	if err := raw.SetDeadline(time.Now().Add(t.opt.HandshakeTimeout)); err != nil {
 		return nil, fmt.Errorf("set handshake deadline: %w", err)
 	}
@@ -103,14 +104,15 @@ func (t *Transport) secure(ctx context.Context, raw net.Conn, dial paxos.NodeID)
 		if err != nil {
 			return nil, err
 		}
-		c.stream, c.peer, c.proof = sec, peer, &proof
+		c.stream, c.peer, c.tlsState = sec, peer, &proof
 	}
 	c.frames = newFrameReader(c.stream)
 	return c, nil
 }
 
-// explainHandshake is like explain. A dialer that expects another node at this address rejects the
-// certificate with the same alert as one that has another secret; the name that it asked for differs.
+// explainHandshake is like explain, for handshake errors. A dialer that expects another node at
+// this address rejects the certificate with the same alert as one that has a different secret. The
+// requested server name distinguishes the two cases.
 func (t *Transport) explainHandshake(err error, asked string, dial paxos.NodeID) error {
 	err = explain(err)
 	if dial == 0 && errors.Is(err, ErrWrongSecret) && asked != "" && asked != t.opt.Credentials.ClientConfig(t.opt.Node).ServerName {
@@ -119,11 +121,11 @@ func (t *Transport) explainHandshake(err error, asked string, dial paxos.NodeID)
 	return err
 }
 
-// secret reports whether the connection encrypts.
-func (c *conn) secret() bool { return c.stream != c.raw }
+// encrypted reports whether the connection encrypts.
+func (c *conn) encrypted() bool { return c.stream != c.raw }
 
-// settled replaces the handshake's deadline by the idle limit.
-func (c *conn) settled() error {
+// endHandshake replaces the handshake deadline with the idle timeout.
+func (c *conn) endHandshake() error {
 	if err := c.raw.SetDeadline(time.Time{}); err != nil {
 		return fmt.Errorf("clear handshake deadline: %w", err)
 	}
@@ -131,14 +133,14 @@ func (c *conn) settled() error {
 	return nil
 }
 
-// write writes pieces one behind the other. What is much is written in parts that
-// each have their own deadline.
+// write writes the buffers in order. A large buffer is split into chunks, each with its own
+// deadline.
 func (c *conn) write(pieces [][]byte) error {
-	if len(pieces) > 1 { // little more than writePiece, see outbox.take
-		return c.writeTogether(pieces)
+	if len(pieces) > 1 { // at most slightly more than writeChunk in total; see outbox.take
+		return c.writeVectored(pieces)
 	}
 	for b := pieces[0]; len(b) > 0; {
-		n := min(len(b), writePiece)
+		n := min(len(b), writeChunk)
 		if err := c.raw.beginWrite(); err != nil {
 			return err
 		}
@@ -150,8 +152,8 @@ func (c *conn) write(pieces [][]byte) error {
 	return nil
 }
 
-// writeTogether writes pieces with one system call where there is no TLS.
-func (c *conn) writeTogether(pieces net.Buffers) error {
+// writeVectored writes several buffers, with a single system call unless TLS is used.
+func (c *conn) writeVectored(pieces net.Buffers) error {
 	if err := c.raw.beginWrite(); err != nil {
 		return err
 	}
@@ -160,7 +162,7 @@ func (c *conn) writeTogether(pieces net.Buffers) error {
 		to = raw.Conn
 	}
 	if s, ok := to.(*socket.Conn); ok {
-		to = s.Below() // only the connection itself knows how
+		to = s.Below() // net.Buffers uses writev only on the unwrapped connection
 	}
 	if _, err := pieces.WriteTo(to); err != nil {
 		return c.writeError(err)

@@ -9,7 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/socket"
 )
 
-// direct writes to a connection without ever waiting. One goroutine uses it at a time.
+// direct performs non-blocking writes on a connection. It is not safe for concurrent use.
 type direct struct {
 	raw    syscall.RawConn
 	pieces [][]byte
@@ -17,7 +17,7 @@ type direct struct {
 	once   func(fd uintptr) bool
 }
 
-// newDirect returns nil where the connection is no socket, as in some tests.
+// newDirect returns nil if the connection is not a socket, as in some tests.
 func newDirect(c net.Conn) *direct {
 	raw := socket.Raw(c)
 	if raw == nil {
@@ -28,8 +28,8 @@ func newDirect(c net.Conn) *direct {
 	return d
 }
 
-// try is one system call. It never asks to be called again. Whatever keeps it from
-// writing, the writer meets it too, and says so.
+// try makes one system call and never requests a retry. It ignores errors, because the writer
+// goroutine encounters and reports the same ones.
 func (d *direct) try(fd uintptr) bool {
 	if len(d.pieces) == 1 {
 		d.n, _ = socket.Write(fd, d.pieces[0])
@@ -39,10 +39,10 @@ func (d *direct) try(fd uintptr) bool {
 	return true
 }
 
-// write writes what goes at once and returns the rest, which refers to pieces.
+// write writes as much as possible without blocking and returns the rest, which aliases pieces.
 func (d *direct) write(pieces [][]byte) [][]byte {
 	d.pieces, d.n = pieces, 0
-	_ = d.raw.Write(d.once) // closed, or its deadline is over: nothing was written
+	_ = d.raw.Write(d.once) // if closed or past its deadline, nothing is written
 	d.pieces = nil
 	d.n = max(d.n, 0)
 	n := d.n

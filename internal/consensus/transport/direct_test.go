@@ -14,9 +14,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// TestDirectWritesNeverWait fills a connection that nobody reads, and then finds
-// everything on the other side, in order.
-func TestDirectWritesNeverWait(t *testing.T) {
+// TestDirectWritesNeverBlock fills a connection that is not being read, and then checks that all
+// data arrives in order.
+func TestDirectWritesNeverBlock(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -59,9 +59,10 @@ func TestDirectWritesNeverWait(t *testing.T) {
 	}
 }
 
-// TestThePenIsLentOnAQuietConnection: not on a busy one, not for much, not while
-// somebody has it; and whoever gives it back wakes the writer for what came meanwhile.
-func TestThePenIsLentOnAQuietConnection(t *testing.T) {
+// TestDirectWriteRequiresIdleConnection checks that a sender does not get the write lock on a busy
+// connection, for a large write, or while it is held. Releasing the lock wakes the writer for data
+// queued meanwhile.
+func TestDirectWriteRequiresIdleConnection(t *testing.T) {
 	o := newOutbox(1<<20, false)
 	woken := func() bool {
 		select {
@@ -73,39 +74,40 @@ func TestThePenIsLentOnAQuietConnection(t *testing.T) {
 	}
 	now := int64(time.Second)
 	o.putMessages(0, vote())
-	if !o.lend(now) || woken() {
-		t.Fatal("the pen is not lent on a quiet connection")
+	if !o.tryLockDirect(now) || woken() {
+		t.Fatal("no direct write on an idle connection")
 	}
-	if o.lend(now) || o.grab() || woken() {
-		t.Fatal("two have the pen, or the writer is woken beside who has it")
+	if o.tryLockDirect(now) || o.tryLock() || woken() {
+		t.Fatal("the write lock was acquired twice, or the writer was woken while it was held")
 	}
 	for o.take() != nil {
 	}
-	o.putMessages(0, vote()) // comes too late for take
+	o.putMessages(0, vote()) // queued after the last take
 	if o.release(now); !woken() {
-		t.Fatal("what came meanwhile waits for ever")
+		t.Fatal("the writer was not woken for data queued during the write")
 	}
-	if o.lend(now+lendGap-1) || !woken() {
-		t.Fatal("the pen is lent on a busy connection, or the writer not woken")
+	if o.tryLockDirect(now+directWriteGap-1) || !woken() {
+		t.Fatal("direct write on a busy connection, or the writer not woken")
 	}
-	if now += lendGap; !o.lend(now) {
-		t.Fatal("the pen is not lent again")
+	if now += directWriteGap; !o.tryLockDirect(now) {
+		t.Fatal("no direct write after the connection became idle")
 	}
 	o.rest = o.take() // could not be written
-	if o.release(now); !woken() || o.lend(now+lendGap) || !woken() {
-		t.Fatal("a rest does not keep the pen with the writer")
+	if o.release(now); !woken() || o.tryLockDirect(now+directWriteGap) || !woken() {
+		t.Fatal("a partial write was not left to the writer")
 	}
-	if !o.grab() || o.take() == nil || o.take() != nil {
+	if !o.tryLock() || o.take() == nil || o.take() != nil {
 		t.Fatal("the writer does not get the rest")
 	}
 	o.release(now)
-	o.putMessages(0, accepts(1, 2, 1, lendLimit))
-	if woken(); o.lend(now+lendGap) || !woken() {
-		t.Fatal("much is written by the sender")
+	o.putMessages(0, accepts(1, 2, 1, directWriteLimit))
+	if woken(); o.tryLockDirect(now+directWriteGap) || !woken() {
+		t.Fatal("the sender wrote a large message directly")
 	}
 }
 
-// busyConn takes everything at once, and meanwhile another sender queues more.
+// busyConn completes every write immediately, while simulating another sender that queues more
+// data.
 type busyConn struct {
 	syscall.RawConn
 	sink   *os.File
@@ -121,9 +123,9 @@ func (c *busyConn) Write(f func(fd uintptr) bool) error {
 	return nil
 }
 
-// TestASenderWritesLittle: however much others queue, and however fast the connection is,
-// whoever has the pen gives it to the writer.
-func TestASenderWritesLittle(t *testing.T) {
+// TestDirectWriteIsBounded checks that a sender hands over to the writer, however much data others
+// queue and however fast the connection is.
+func TestDirectWriteIsBounded(t *testing.T) {
 	sink, err := os.OpenFile(os.DevNull, os.O_WRONLY, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -134,20 +136,20 @@ func TestASenderWritesLittle(t *testing.T) {
 	d.once = d.try
 	s := &session{p: &peer{t: &Transport{start: time.Now().Add(-time.Second)}}, c: &conn{direct: d}, out: busy.out}
 	s.out.putMessages(0, vote())
-	s.hasten()
-	if most := lendLimit/1000 + 2; busy.writes == 0 || busy.writes > most {
+	s.flush()
+	if most := directWriteLimit/1000 + 2; busy.writes == 0 || busy.writes > most {
 		t.Errorf("a sender wrote %d times, want %d at most", busy.writes, most)
 	}
 	select {
 	case <-s.out.wake:
 	default:
-		t.Error("nobody writes the rest")
+		t.Error("the writer was not woken for the rest")
 	}
 }
 
-// TestSendersAndTheWriterKeepTheOrder sends small and large messages, now and then with
-// pauses in which the connection is quiet, and sees them come in order.
-func TestSendersAndTheWriterKeepTheOrder(t *testing.T) {
+// TestDirectAndQueuedWritesKeepOrder sends small and large messages, with occasional idle periods,
+// and checks that they arrive in order.
+func TestDirectAndQueuedWritesKeepOrder(t *testing.T) {
 	rng := rand.New(rand.NewPCG(testenv.Seed(t, 1), 1))
 	rec := newRecorder()
 	var nodes [2]*Transport
@@ -175,7 +177,7 @@ func TestSendersAndTheWriterKeepTheOrder(t *testing.T) {
 			m[0].First = next + paxos.Instance(i)
 			one.Send(2, 0, m)
 		}
-		for _, m := range rec.messages(t, n) { // all have come: it is quiet now
+		for _, m := range rec.messages(t, n) { // once all have arrived, the connection is idle
 			if m.First != next {
 				t.Fatalf("message %d came, want %d", m.First, next)
 			}

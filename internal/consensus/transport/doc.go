@@ -8,7 +8,7 @@
 // Delivery is not reliable. A message that is lost (full queue, broken connection) is counted and
 // never resent: consensus retransmits what it still needs. Messages arrive complete or not at all.
 // Messages with entries, MsgAccept and MsgHandover arrive in the order sent; votes and
-// acknowledgements may overtake them.
+// acknowledgments may overtake them.
 //
 // Frames have no checksum. TLS authenticates every record, a checksum computed at the same point
 // would not detect bit flips in memory before or after it, and entries have end-to-end checksums.

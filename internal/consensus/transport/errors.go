@@ -12,58 +12,58 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// The reasons for which two nodes do not talk. Admit returns an error that wraps
-// one of them, and both sides then show it.
+// The reasons why two nodes cannot connect. Admit returns an error that wraps one of them, and both
+// sides then report it.
 var (
-	// ErrWrongSecret says that the two nodes hold different cluster secrets.
+	// ErrWrongSecret means that the two nodes hold different cluster secrets.
 	ErrWrongSecret = errors.New("different cluster secret")
-	// ErrCertificateExpired says that a node's certificate is not valid at this time, by
-	// the clock of the node that judges it.
+	// ErrCertificateExpired means that a node's certificate is not currently valid, according to
+	// the clock of the node that verifies it.
 	ErrCertificateExpired = errors.New("certificate is not valid at this time")
-	// ErrWrongNode says that another node than the wanted one answers at an address.
+	// ErrWrongNode means that a node other than the expected one listens at an address.
 	ErrWrongNode = errors.New("another node answers")
-	// ErrWrongCluster says that the other node belongs to another cluster.
+	// ErrWrongCluster means that the other node belongs to another cluster.
 	ErrWrongCluster = errors.New("another cluster")
-	// ErrWrongLog says that a member came with another log than the one it
-	// joined with: it has lost what it promised.
+	// ErrWrongLog means that a member has a different log than the one it joined with, so it has
+	// lost its promises.
 	ErrWrongLog = errors.New("log differs from the one that the member joined with")
-	// ErrWrongKey says that a node has not proved who it is with the key that the cluster knows
-	// it by, and that a former member knows the secret which it has proved it with.
+	// ErrWrongKey means that a node did not authenticate with the key that the cluster has
+	// registered for it, but with a secret that a former member knows.
 	ErrWrongKey = errors.New("key differs from the member's")
-	// ErrHistoryConflict says that the two nodes have chosen different values at one instance.
+	// ErrHistoryConflict means that the two nodes have chosen different values at one instance.
 	ErrHistoryConflict = errors.New("the logs have different histories")
-	// ErrDuplicateNode says that two running machines use one node id.
+	// ErrDuplicateNode means that two running machines use one node id.
 	ErrDuplicateNode = errors.New("node id used by two machines")
-	// ErrNotMember says that the cluster knows no such node.
+	// ErrNotMember means that the node is not a member of the cluster.
 	ErrNotMember = errors.New("not a member")
-	// ErrVersion says that the two nodes have no version of the protocol in common.
+	// ErrVersion means that the two nodes have no version of the protocol in common.
 	ErrVersion = errors.New("incompatible protocol version")
-	// ErrSilent says that a connection was open but nothing came through it.
+	// ErrSilent means that an open connection timed out without traffic.
 	ErrSilent = errors.New("peer does not respond")
-	// ErrRefused is any other refusal; its text says more.
+	// ErrRefused is any other refusal; the error text has the details.
 	ErrRefused = errors.New("refused")
 )
 
 var (
-	// ErrClosed says that the transport was closed.
+	// ErrClosed means that the transport was closed.
 	ErrClosed = errors.New("transport closed")
-	// ErrUnknownPeer says that SetPeers did not name the node.
+	// ErrUnknownPeer means that the node was not passed to SetPeers.
 	ErrUnknownPeer = errors.New("unknown peer")
-	// ErrNotConnected says that a call was never sent.
+	// ErrNotConnected means that a call was never sent.
 	ErrNotConnected = errors.New("not connected")
-	// ErrConnectionLost says that the connection ended before a call was
-	// answered: it may or may not have been carried out.
+	// ErrConnectionLost means that the connection closed before the response to a call arrived. The
+	// call may or may not have been executed.
 	ErrConnectionLost = errors.New("connection lost, outcome unknown")
-	// ErrBusy says that a queue or a limit is full; nothing was sent.
+	// ErrBusy means that a queue or a limit is full; nothing was sent.
 	ErrBusy = errors.New("too many pending requests")
-	// ErrTooLarge says that a payload is above its limit; nothing was sent.
+	// ErrTooLarge means that a payload is above its limit; nothing was sent.
 	ErrTooLarge = errors.New("payload too large")
-	// ErrMalformed says that bytes from a peer are not a frame.
+	// ErrMalformed means that a peer sent an invalid frame.
 	ErrMalformed = errors.New("malformed frame")
 
-	errReplaced = errors.New("replaced by a newer connection")
-	errRemoved  = errors.New("peer removed or its address changed")
-	errRejoined = errors.New("no longer admitted")
+	errReplaced         = errors.New("replaced by a newer connection")
+	errRemoved          = errors.New("peer removed or its address changed")
+	errNoLongerAdmitted = errors.New("no longer admitted")
 )
 
 // reasons maps the names used on the wire and in status to errors.
@@ -87,8 +87,8 @@ var reasons = []struct {
 	{"refused", ErrRefused},
 }
 
-// Reason returns the short stable name of an error of this package, for status
-// output; "unreachable" for what has none, and "" for nil.
+// Reason returns the short stable name of an error of this package, for status output. It returns
+// "unreachable" for other errors, and "" for nil.
 func Reason(err error) string {
 	if err == nil {
 		return ""
@@ -109,6 +109,7 @@ type RefusedError struct {
 	Text string
 }
 
+// Error implements error.
 func (e *RefusedError) Error() string {
 	return fmt.Sprintf("refused by node %d: %s", e.By, e.Text)
 }
@@ -130,12 +131,13 @@ type CallError struct {
 	Text   string
 }
 
+// Error implements error.
 func (e *CallError) Error() string {
 	return fmt.Sprintf("call %s on node %d: %s", e.Method, e.Peer, e.Text)
 }
 
-// explain turns an error of an introduction into one that names the cause and what
-// to do about it. Other errors stay as they are.
+// explain converts a handshake error into one that states the cause and the remedy. It returns
+// other errors unchanged.
 func explain(err error) error {
 	var unknown x509.UnknownAuthorityError
 	var host x509.HostnameError
@@ -157,18 +159,21 @@ func explain(err error) error {
 		}
 		return fmt.Errorf("verify peer: %q answers (check the addresses of the members): %w", theirs, ErrWrongNode)
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
-		return fmt.Errorf("verify peer: %s (check the clocks of both machines; nodes renew their certificates automatically): %w", validity(invalid), ErrCertificateExpired)
+		return fmt.Errorf("verify peer: %s (check the clocks of both machines; nodes renew their certificates automatically): %w",
+			validity(invalid), ErrCertificateExpired)
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return fmt.Errorf("handshake timed out: %w", ErrSilent)
 	case errors.As(err, &op) && op.Op == "remote error" && strings.Contains(err.Error(), "expired certificate"):
-		return fmt.Errorf("handshake: by the peer's clock this node's certificate is not valid now (check the clocks of both machines): %w", ErrCertificateExpired)
+		return fmt.Errorf("handshake: by the peer's clock this node's certificate is not valid now (check the clocks of both machines): %w",
+			ErrCertificateExpired)
 	case errors.As(err, &op) && op.Op == "remote error" && strings.Contains(err.Error(), "certificate"):
-		return fmt.Errorf("handshake: the peer does not accept this node's certificate (compare the secret files, the clocks, and the node id expected at this address): %w", ErrWrongSecret)
+		return fmt.Errorf("handshake: the peer does not accept this node's certificate (compare the secret files, the clocks, and the node id expected at this address): %w",
+			ErrWrongSecret)
 	}
 	return err
 }
 
-// validity says when a certificate is valid, and what time it is thought to be.
+// validity describes the validity period of a certificate and the local time.
 func validity(e x509.CertificateInvalidError) string {
 	if e.Cert == nil {
 		return "its certificate is not valid now"

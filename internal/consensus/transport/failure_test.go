@@ -79,7 +79,7 @@ func TestPartitionAndHeal(t *testing.T) {
 	}
 }
 
-// blocker is a handler that takes nothing until it is told to.
+// blocker is a handler that blocks until gate is closed.
 type blocker struct {
 	*recorder
 	gate chan struct{}
@@ -183,8 +183,8 @@ func pipeNode(t *testing.T, l *pipes, dial func(context.Context, string) (net.Co
 	return start(t, opt)
 }
 
-// farHello plays the other side of the introduction.
-func farHello(t *testing.T, c net.Conn, r *frameReader, kind frameKind) {
+// peerHello performs the peer's side of the hello exchange.
+func peerHello(t *testing.T, c net.Conn, r *frameReader, kind frameKind) {
 	t.Helper()
 	b, err := appendHello(nil, kind, Hello{Version: Version, Cluster: "c", Node: 2, Boot: "far"})
 	if err != nil {
@@ -201,7 +201,7 @@ func farHello(t *testing.T, c net.Conn, r *frameReader, kind frameKind) {
 	}
 }
 
-func TestSilentAcceptorIsGivenUp(t *testing.T) {
+func TestSilentAcceptorTimesOut(t *testing.T) {
 	for name, reads := range map[string]bool{"reads but never answers": true, "does not read": false} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -209,7 +209,7 @@ func TestSilentAcceptorIsGivenUp(t *testing.T) {
 				n := pipeNode(t, newPipes(), far.dial)
 				n.SetPeers([]Peer{{ID: 2, Addr: "far"}})
 				c, _ := far.Accept()
-				farHello(t, c, newFrameReader(c), frameWelcome)
+				peerHello(t, c, newFrameReader(c), frameWelcome)
 				begin := time.Now()
 				if reads {
 					go io.Copy(io.Discard, c)
@@ -220,7 +220,7 @@ func TestSilentAcceptorIsGivenUp(t *testing.T) {
 				}
 				second, _ := far.Accept() // it dials again
 				if d := time.Since(begin); d < 3*time.Second || d > 3200*time.Millisecond {
-					t.Errorf("given up after %v", d)
+					t.Errorf("timed out after %v", d)
 				}
 				if s := peerStatus(n, 2); s.Connected || s.Reason != "silent" {
 					t.Errorf("status %+v", s)
@@ -233,7 +233,7 @@ func TestSilentAcceptorIsGivenUp(t *testing.T) {
 	}
 }
 
-func TestSilentDialerIsGivenUp(t *testing.T) {
+func TestSilentDialerTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newPipes()
 		n := pipeNode(t, l, nil)
@@ -242,13 +242,13 @@ func TestSilentDialerIsGivenUp(t *testing.T) {
 			t.Fatal(err)
 		}
 		r := newFrameReader(c)
-		farHello(t, c, r, frameHello)
+		peerHello(t, c, r, frameHello)
 		begin := time.Now()
 		if _, err := r.next(); err != io.EOF {
 			t.Errorf("read: %v", err)
 		}
 		if d := time.Since(begin); d != 3*time.Second {
-			t.Errorf("given up after %v", d)
+			t.Errorf("timed out after %v", d)
 		}
 		synctest.Wait()
 		if peerStatus(n, 2).Accepted {
@@ -258,7 +258,7 @@ func TestSilentDialerIsGivenUp(t *testing.T) {
 	})
 }
 
-func TestUnfinishedIntroductionIsGivenUp(t *testing.T) {
+func TestIncompleteHandshakeTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newPipes()
 		n := pipeNode(t, l, nil)
@@ -272,7 +272,7 @@ func TestUnfinishedIntroductionIsGivenUp(t *testing.T) {
 		}
 		last, _ := l.dial(t.Context(), "")
 		if _, err := conns[0].Read(make([]byte, 1)); err != io.EOF {
-			t.Errorf("the oldest one makes room: %v", err)
+			t.Errorf("the oldest connection was not evicted: %v", err)
 		}
 		conns = append(conns[1:], last)
 		begin := time.Now()
@@ -282,13 +282,13 @@ func TestUnfinishedIntroductionIsGivenUp(t *testing.T) {
 			}
 		}
 		if d := time.Since(begin); d != 3*time.Second {
-			t.Errorf("given up after %v", d)
+			t.Errorf("timed out after %v", d)
 		}
 		n.Close()
 	})
 }
 
-func TestUnreachablePeerIsDialedAtOnceThenSlower(t *testing.T) {
+func TestUnreachablePeerIsRedialedWithBackoff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
 		var at []time.Duration
@@ -312,8 +312,7 @@ func TestUnreachablePeerIsDialedAtOnceThenSlower(t *testing.T) {
 	})
 }
 
-// TestMalformedFramesEndTheConnection sends bytes that no peer of ours sends, from one
-// that was admitted.
+// TestMalformedFramesEndTheConnection sends invalid frames from an admitted peer.
 func TestMalformedFramesEndTheConnection(t *testing.T) {
 	oversized := appendHeader(nil, frameMessage, 0, MaxMessage+1)
 	for name, bad := range map[string][]byte{
@@ -330,7 +329,7 @@ func TestMalformedFramesEndTheConnection(t *testing.T) {
 				n := pipeNode(t, l, nil)
 				c, _ := l.dial(t.Context(), "")
 				r := newFrameReader(c)
-				farHello(t, c, r, frameHello)
+				peerHello(t, c, r, frameHello)
 				c.Write(bad)
 				if _, err := r.next(); err != io.EOF {
 					t.Errorf("read: %v", err)
@@ -394,7 +393,7 @@ func TestRefusalsAreBounded(t *testing.T) {
 	}
 }
 
-func TestLargeCallsAreAnsweredWhole(t *testing.T) {
+func TestLargeCallResponsesAreIntact(t *testing.T) {
 	checkLeaks(t)
 	one, two := start(t, options(t, 1)), start(t, options(t, 2))
 	two.Handle("double", func(_ context.Context, _ paxos.NodeID, p []byte) ([]byte, error) {

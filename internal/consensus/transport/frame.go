@@ -20,26 +20,26 @@ import (
 // The header never changes between versions of the protocol; the first frame of
 // each side says which version follows.
 
-// frameKind says what the payload of a frame is.
+// frameKind is the type of a frame's payload.
 type frameKind uint8
 
 const (
 	frameHello    frameKind = 1 // JSON Hello; first frame of the dialer
-	frameWelcome  frameKind = 2 // JSON Hello; first frame of the acceptor if it consents
+	frameWelcome  frameKind = 2 // JSON Hello; first frame of the acceptor if it admits the dialer
 	frameRefuse   frameKind = 3 // JSON refusal; last frame of either side
 	frameMessage  frameKind = 4 // one paxos.Message
 	frameApp      frameKind = 5 // opaque bytes
 	frameRequest  frameKind = 6 // call u64, length of the method u8, method, payload
 	frameResponse frameKind = 7 // call u64, status u8, payload or text of the error
 	framePing     frameKind = 8 // token u64
-	framePong     frameKind = 9 // token u64; 0 says only "alive"
+	framePong     frameKind = 9 // token u64; 0 is a keepalive
 )
 
 // Limits of payloads in bytes. A frame above its limit ends the connection.
 const (
-	// MaxMessage is the largest encoded consensus message. A promise must tell all
-	// that is in flight in one message: paxos.Config.MaxInflight and, because that is
-	// looked at before a value is added, one value more. Both are 64 MiB at most.
+	// MaxMessage is the largest encoded consensus message. A promise must report all entries in
+	// flight in one message: paxos.Config.MaxInflight plus one value, because that limit is checked
+	// before a value is added. Each is at most 64 MiB.
 	MaxMessage = 2*paxos.MaxEntryData + 4<<20
 	// MaxApp is the largest announcement.
 	MaxApp = 1 << 20
@@ -53,7 +53,7 @@ const (
 	tokenSize    = 8
 )
 
-// header is the decoded head of a frame.
+// header is a decoded frame header.
 type header struct {
 	kind  frameKind
 	group paxos.Group
@@ -77,7 +77,7 @@ func (k frameKind) limit() (int, bool) {
 	return 0, false
 }
 
-// parseHeader reads the head of a frame from exactly headerSize bytes.
+// parseHeader reads a frame header from exactly headerSize bytes.
 func parseHeader(b []byte) (header, error) {
 	h := header{kind: frameKind(b[4]), group: paxos.Group(binary.LittleEndian.Uint32(b[5:]))}
 	n := binary.LittleEndian.Uint32(b)
@@ -117,7 +117,7 @@ func parseToken(b []byte) (uint64, error) {
 	return binary.LittleEndian.Uint64(b), nil
 }
 
-// request is a decoded call; result a decoded answer. Both point into the frame.
+// request is a decoded call, and result a decoded response. Both point into the frame.
 type request struct {
 	id      uint64
 	method  string
@@ -171,17 +171,17 @@ func parseResult(b []byte) (result, error) {
 
 const (
 	readBuffer = 64 << 10
-	// readPiece is how much of a large frame is read between two calls of
+	// readChunk is how much of a large frame is read between two calls of
 	// progress.
-	readPiece = 1 << 20
+	readChunk = 1 << 20
 )
 
-// frameReader cuts frames out of a stream. A small frame is lent from the buffer;
-// a large one gets memory of its own.
+// frameReader reads frames from a stream. A small frame points into the read buffer; a large one
+// gets its own allocation.
 type frameReader struct {
 	r        *bufio.Reader
-	lent     int    // bytes of the buffer that the last frame still occupies
-	progress func() // called while a large frame comes in
+	borrowed int    // bytes of the buffer that the last frame still occupies
+	progress func() // called repeatedly while a large frame is being received
 }
 
 // frame is one frame. Unless owned is set, the payload is valid until the next
@@ -220,7 +220,7 @@ func (f *frameReader) next() (frame, error) {
 		}
 		return frame{}, err
 	}
-	f.lent = len(b)
+	f.borrowed = len(b)
 	return frame{header: h, payload: b[headerSize:]}, nil
 }
 
@@ -228,7 +228,7 @@ func (f *frameReader) large(h header) (frame, error) {
 	_, _ = f.r.Discard(headerSize) // buffered: cannot fail
 	p := make([]byte, h.size)
 	for at := 0; at < len(p); {
-		n, err := io.ReadFull(f.r, p[at:min(at+readPiece, len(p))])
+		n, err := io.ReadFull(f.r, p[at:min(at+readChunk, len(p))])
 		at += n
 		if err != nil {
 			if errors.Is(err, io.EOF) {
@@ -242,8 +242,8 @@ func (f *frameReader) large(h header) (frame, error) {
 }
 
 func (f *frameReader) release() {
-	_, _ = f.r.Discard(f.lent) // buffered: cannot fail
-	f.lent = 0
+	_, _ = f.r.Discard(f.borrowed) // buffered: cannot fail
+	f.borrowed = 0
 }
 
 // more reports whether a whole small frame can be read without waiting.

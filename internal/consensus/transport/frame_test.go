@@ -53,7 +53,7 @@ func TestFramesRoundTrip(t *testing.T) {
 			again = append(appendHeader(again, f.kind, f.group, f.size), f.payload...)
 		}
 		if !bytes.Equal(b, again) {
-			t.Errorf("%s: other bytes came out", name)
+			t.Errorf("%s: the bytes differ", name)
 		}
 		if frames[2].group != 3 || frames[3].group != 4 {
 			t.Errorf("%s: groups %d, %d", name, frames[2].group, frames[3].group)
@@ -61,7 +61,7 @@ func TestFramesRoundTrip(t *testing.T) {
 	}
 }
 
-func TestCutStreamIsNoCleanEnd(t *testing.T) {
+func TestTruncatedFrameIsUnexpectedEOF(t *testing.T) {
 	b := appendFrame(nil, frameApp, []byte("payload"))
 	large := appendFrame(nil, frameApp, make([]byte, 2*readBuffer))
 	for _, cut := range [][]byte{b[:1], b[:headerSize], b[:len(b)-1], large[:headerSize], large[:len(large)-1]} {
@@ -88,7 +88,7 @@ func TestSizesAreCheckedBeforeAllocation(t *testing.T) {
 	}
 }
 
-func TestSmallMessagesNeedNoMemory(t *testing.T) {
+func TestSmallFramesDoNotAllocate(t *testing.T) {
 	m := accepts(1, 2, 1, 0)[0]
 	var b []byte
 	for range 1000 {
@@ -99,7 +99,7 @@ func TestSmallMessagesNeedNoMemory(t *testing.T) {
 	n := testing.AllocsPerRun(10, func() {
 		src.Reset(b)
 		f.r.Reset(src)
-		f.lent = 0
+		f.borrowed = 0
 		for range 1000 {
 			if _, err := f.next(); err != nil {
 				t.Fatal(err)
@@ -111,9 +111,8 @@ func TestSmallMessagesNeedNoMemory(t *testing.T) {
 	}
 }
 
-// FuzzFrames feeds any bytes to the reader and to the decoders of the payloads:
-// nothing may panic, nothing may be larger than it may be, and what was
-// understood must encode to the same bytes.
+// FuzzFrames feeds arbitrary bytes to the reader and the payload decoders. Nothing may panic or
+// exceed its size limit, and every decoded value must encode to the same bytes.
 func FuzzFrames(f *testing.F) {
 	f.Add(stream())
 	f.Add(appendRefusal(nil, ErrWrongCluster))

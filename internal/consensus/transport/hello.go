@@ -12,9 +12,9 @@ import (
 // Version is the version of the protocol that follows the first frames.
 const Version = 1
 
-// Hello is what a node says about itself before anything else.
+// Hello is the first message on a connection, in which a node identifies itself.
 type Hello struct {
-	// Version is the protocol's; the transport fills it in.
+	// Version is the protocol version; the transport fills it in.
 	Version int `json:"version"`
 	// Cluster is the cluster's identity; empty on a blank node.
 	Cluster string `json:"cluster,omitempty"`
@@ -23,14 +23,15 @@ type Hello struct {
 	Node paxos.NodeID `json:"node"`
 	// Log is the identity of the sender's log.
 	Log string `json:"log,omitempty"`
-	// Peer is the address that the sender advertises, and Moves how often it was moved to another.
+	// Peer is the address that the sender advertises. Moves counts how often that address has
+	// changed.
 	Peer  string `json:"peer,omitempty"`
 	Moves uint64 `json:"moves,omitempty"`
-	// Boot is drawn when the transport is made and tells two processes with one
-	// node id apart; the transport fills it in.
+	// Boot is a random ID generated when the transport is created, which distinguishes two
+	// processes with the same node ID. The transport fills it in.
 	Boot string `json:"boot"`
-	// TLS is the connection on which it came, where the sender has proved who it is; nil
-	// without TLS. The transport fills it in.
+	// TLS is the state of the connection on which the sender authenticated, or nil without TLS. The
+	// transport fills it in.
 	TLS *tls.ConnectionState `json:"-"`
 }
 
@@ -40,7 +41,7 @@ type refusal struct {
 	Text string `json:"text"`
 }
 
-// newBoot draws the identity of a process.
+// newBoot generates a random process ID for Hello.Boot.
 func newBoot() string { return rand.Text() }
 
 func appendHello(b []byte, kind frameKind, h Hello) ([]byte, error) {
@@ -59,7 +60,7 @@ func appendRefusal(b []byte, err error) []byte {
 	if r.Code == "unreachable" {
 		r.Code = "refused"
 	}
-	if len(r.Text) > maxHello/8 { // JSON may need six bytes for one
+	if len(r.Text) > maxHello/8 { // JSON escaping may expand one byte to six
 		r.Text = r.Text[:maxHello/8]
 	}
 	p, merr := json.Marshal(r)

@@ -15,22 +15,21 @@ import (
 )
 
 const (
-	// maxHandled bounds the calls of one connection that are handled at a time;
-	// more are answered with an error.
+	// maxHandled limits the concurrent calls per connection; further calls fail with an error.
 	maxHandled = 32
-	// maxBatch and maxBatchBytes bound what is handed to the handler at once.
+	// maxBatch and maxBatchBytes limit the messages passed to one handler call.
 	maxBatch      = 1024
 	maxBatchBytes = 4 << 20
-	// answerLimit bounds the answers that wait for one dialer.
-	answerLimit = 16 << 20
+	// responseLimit limits the bytes of responses queued for one dialer.
+	responseLimit = 16 << 20
 )
 
-// emptyMessage is the length of a message without entries, which needs no memory
-// of its own.
+// emptyMessage is the encoded size of a message without entries, which can be decoded without
+// copying the frame.
 var emptyMessage = (&paxos.Message{}).EncodedSize()
 
-// CallHandler answers a call; the payload and the result are the handler's and the
-// caller's own. ctx ends with the caller's connection.
+// CallHandler handles a call. The handler owns the payload, and the caller owns the result. ctx is
+// canceled when the caller's connection closes.
 type CallHandler func(ctx context.Context, from paxos.NodeID, payload []byte) ([]byte, error)
 
 // Handle registers the handler of a method, for all peers.
@@ -38,21 +37,21 @@ func (t *Transport) Handle(method string, h CallHandler) { t.handlers.Store(meth
 
 // inbound is one admitted connection of the accepting side.
 type inbound struct {
-	t      *Transport
-	c      *conn
-	hello  Hello
-	remote net.Addr
-	stats  *stats
-	since  time.Time
-	out    *outbox
-	ctx    context.Context
-	cancel context.CancelCauseFunc
-	done   chan struct{} // closed when nothing more is handed to the handler
-	heard  atomic.Int64  // when the last frame came, by Transport.clock
-	slots  chan struct{} // a token for every call being handled
+	t        *Transport
+	c        *conn
+	hello    Hello
+	remote   net.Addr
+	stats    *stats
+	since    time.Time
+	out      *outbox
+	ctx      context.Context
+	cancel   context.CancelCauseFunc
+	done     chan struct{} // closed after the last handler call for messages
+	lastRecv atomic.Int64  // when the last frame arrived, in Transport.clock time
+	slots    chan struct{} // semaphore for the calls being handled
 }
 
-// accept takes connections until the listener is closed.
+// accept accepts connections until the listener is closed.
 func (t *Transport) accept() {
 	backoff := retry.Backoff{Min: 10 * time.Millisecond, Max: time.Second}
 	for {
@@ -72,18 +71,18 @@ func (t *Transport) accept() {
 			continue
 		}
 		backoff.Reset()
-		g := t.lobby.enter(raw.RemoteAddr(), func() { raw.Close() })
+		g := t.pending.add(raw.RemoteAddr(), func() { raw.Close() })
 		t.wg.Go(func() { t.receive(raw, g) })
 	}
 }
 
 // receive serves one accepted connection from its handshake to its end.
-func (t *Transport) receive(raw net.Conn, g *guest) {
+func (t *Transport) receive(raw net.Conn, g *pendingConn) {
 	defer raw.Close()
 	stop := context.AfterFunc(t.ctx, func() { raw.Close() })
 	defer stop()
-	in, node, err := t.greet(raw)
-	if t.lobby.leave(g) {
+	in, node, err := t.acceptHandshake(raw)
+	if t.pending.remove(g) {
 		err = fmt.Errorf("accept: %d connections in their handshake: %w", maxPending, ErrBusy)
 	}
 	if err != nil {
@@ -95,7 +94,7 @@ func (t *Transport) receive(raw net.Conn, g *guest) {
 	err = in.serve()
 	refused := (*RefusedError)(nil)
 	switch {
-	case t.ctx.Err() != nil || ended(err):
+	case t.ctx.Err() != nil || isNormalClose(err):
 	case errors.As(err, &refused) || errors.Is(err, ErrMalformed):
 		t.refuse(in.remote, node, err)
 	default:
@@ -103,9 +102,10 @@ func (t *Transport) receive(raw net.Conn, g *guest) {
 	}
 }
 
-// greet runs the handshake and admits the other node, or says why not.
-func (t *Transport) greet(raw net.Conn) (*inbound, paxos.NodeID, error) {
-	c, err := t.secure(t.ctx, raw, 0)
+// acceptHandshake runs the handshake and admits the other node, or sends it the reason for the
+// refusal.
+func (t *Transport) acceptHandshake(raw net.Conn) (*inbound, paxos.NodeID, error) {
+	c, err := t.handshake(t.ctx, raw, 0)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -115,26 +115,26 @@ func (t *Transport) greet(raw net.Conn) (*inbound, paxos.NodeID, error) {
 	}
 	h, err := parseHello(f, frameHello)
 	if err == nil {
-		err = t.judge(c, &h)
+		err = t.checkHello(c, &h)
 	}
 	var in *inbound
 	if err == nil {
 		in, err = t.admit(c, h)
 	}
 	if err != nil {
-		_, _ = c.stream.Write(appendRefusal(nil, err)) // a courtesy: the connection ends anyway
+		_, _ = c.stream.Write(appendRefusal(nil, err)) // best effort: the connection is closed anyway
 		return nil, c.peer, err
 	}
 	return in, h.Node, nil
 }
 
-// admit makes the connection the only one of its node. A process that is alive
-// keeps its place against another one with its id; the same process, or one that
-// follows a dead one, takes it.
+// admit registers the connection as the only one from its node. It replaces an existing connection
+// from the same process or from a dead one, but not one from another live process with the same
+// node ID.
 func (t *Transport) admit(c *conn, h Hello) (*inbound, error) {
 	in := &inbound{
 		t: t, c: c, hello: h, remote: c.raw.RemoteAddr(), since: time.Now(),
-		out: newOutbox(answerLimit, c.secret()), done: make(chan struct{}), slots: make(chan struct{}, maxHandled),
+		out: newOutbox(responseLimit, c.encrypted()), done: make(chan struct{}), slots: make(chan struct{}, maxHandled),
 	}
 	in.ctx, in.cancel = context.WithCancelCause(t.ctx)
 	for {
@@ -154,11 +154,11 @@ func (t *Transport) admit(c *conn, h Hello) (*inbound, error) {
 	}
 }
 
-// displace ends an older connection of the node, unless another process that
-// is still alive holds it.
+// displace closes an older connection from the node, unless it belongs to another process that is
+// still alive.
 func (t *Transport) displace(old *inbound, h Hello) error {
 	if old.hello.Boot != h.Boot {
-		// A living process pings several times in this time.
+		// A live process pings several times during this wait.
 		start, wait := t.clock(), 3*t.opt.PingEvery
 		select {
 		case <-old.done:
@@ -167,7 +167,7 @@ func (t *Transport) displace(old *inbound, h Hello) error {
 			return ErrClosed
 		case <-time.After(wait):
 		}
-		if old.heard.Load() > start+int64(wait/2) {
+		if old.lastRecv.Load() > start+int64(wait/2) {
 			return fmt.Errorf("admit node %d: a machine at %v is connected under that id (give every machine its own): %w",
 				h.Node, old.remote, ErrDuplicateNode)
 		}
@@ -190,7 +190,7 @@ func (in *inbound) end(err error) {
 	in.c.raw.Close()
 }
 
-// serve welcomes the node and hands on what it sends, until the connection ends.
+// serve sends the welcome frame and dispatches incoming frames until the connection closes.
 func (in *inbound) serve() error {
 	var running sync.WaitGroup
 	err := in.welcome()
@@ -198,9 +198,9 @@ func (in *inbound) serve() error {
 		if accepted := in.t.opt.Accepted; accepted != nil {
 			accepted(in.hello.Node)
 		}
-		running.Go(in.answer)
+		running.Go(in.writeResponses)
 		if p := (*in.t.peers.Load())[in.hello.Node]; p != nil {
-			p.hurry()
+			p.retryNow()
 		}
 		err = in.read(&running)
 	}
@@ -224,13 +224,13 @@ func (in *inbound) welcome() error {
 	if _, err := in.c.stream.Write(b); err != nil {
 		return fmt.Errorf("write welcome: %w", err)
 	}
-	in.heard.Store(in.t.clock())
-	in.c.frames.progress = in.alive
-	return in.c.settled()
+	in.lastRecv.Store(in.t.clock())
+	in.c.frames.progress = in.sendKeepalive
+	return in.c.endHandshake()
 }
 
-// answer writes pongs and results, until the connection ends.
-func (in *inbound) answer() {
+// writeResponses writes pongs and results, until the connection ends.
+func (in *inbound) writeResponses() {
 	for {
 		if b := in.out.take(); b != nil {
 			if err := in.c.write(b); err != nil {
@@ -248,11 +248,11 @@ func (in *inbound) answer() {
 	}
 }
 
-// alive tells the dialer, while a large frame comes in, that it is being read.
-func (in *inbound) alive() {
+// sendKeepalive tells the dialer that a large frame is still being read.
+func (in *inbound) sendKeepalive() {
 	now := in.t.clock()
-	if now-in.heard.Load() >= int64(in.t.opt.PingEvery) {
-		in.heard.Store(now)
+	if now-in.lastRecv.Load() >= int64(in.t.opt.PingEvery) {
+		in.lastRecv.Store(now)
 		in.out.putUrgent(func(b []byte) []byte { return appendToken(b, framePong, 0) })
 	}
 }
@@ -264,7 +264,7 @@ type batch struct {
 	bytes int
 }
 
-// read hands on what arrives, until the connection ends.
+// read dispatches incoming frames until the connection closes.
 func (in *inbound) read(running *sync.WaitGroup) error {
 	var b batch
 	for {
@@ -276,13 +276,13 @@ func (in *inbound) read(running *sync.WaitGroup) error {
 			err = in.message(&b, f)
 		} else {
 			in.flush(&b)
-			err = in.other(f, running)
+			err = in.handleFrame(f, running)
 		}
 		if err != nil {
 			return err
 		}
 		if !in.c.frames.more() {
-			in.heard.Store(in.t.clock())
+			in.lastRecv.Store(in.t.clock())
 			in.flush(&b)
 		}
 	}
@@ -296,7 +296,7 @@ func (in *inbound) message(b *batch, f frame) error {
 	}
 	m, err := paxos.DecodeMessage(p)
 	if errors.Is(err, paxos.ErrUnknownKind) {
-		in.stats.droppedFalse.Add(1) // of a newer release, which can do without an answer
+		in.stats.droppedFalse.Add(1) // sent by a newer release, which does not require a response
 		return nil
 	}
 	if err != nil {
@@ -322,12 +322,12 @@ func (in *inbound) flush(b *batch) {
 		return
 	}
 	in.t.handler.HandleMessages(in.hello.Node, b.group, b.msgs)
-	clear(b.msgs) // lets the entries go
+	clear(b.msgs) // release the entries
 	b.msgs, b.bytes = b.msgs[:0], 0
 }
 
-// other carries out the frames that are not consensus messages.
-func (in *inbound) other(f frame, running *sync.WaitGroup) error {
+// handleFrame handles the frames that are not consensus messages.
+func (in *inbound) handleFrame(f frame, running *sync.WaitGroup) error {
 	switch f.kind {
 	case framePing:
 		token, err := parseToken(f.payload)
@@ -338,7 +338,7 @@ func (in *inbound) other(f frame, running *sync.WaitGroup) error {
 	case frameApp:
 		in.stats.messagesIn.Add(1)
 		in.stats.bytesIn.Add(uint64(headerSize + f.size))
-		in.t.handler.HandleApp(in.hello.Node, own(f, f.payload))
+		in.t.handler.HandleApp(in.hello.Node, ownedCopy(f, f.payload))
 		return nil
 	case frameRequest:
 		return in.request(f, running)
@@ -348,8 +348,8 @@ func (in *inbound) other(f frame, running *sync.WaitGroup) error {
 	return fmt.Errorf("read: frame of kind %d from the dialer: %w", f.kind, ErrMalformed)
 }
 
-// own returns a part of a frame's payload as memory of its own.
-func own(f frame, part []byte) []byte {
+// ownedCopy returns part of a frame's payload, copying it if it points into the read buffer.
+func ownedCopy(f frame, part []byte) []byte {
 	if f.owned {
 		return part
 	}
@@ -373,7 +373,7 @@ func (in *inbound) request(f frame, running *sync.WaitGroup) error {
 		in.reply(r.id, nil, fmt.Errorf("%d calls are being handled: %w", maxHandled, ErrBusy))
 		return nil
 	}
-	payload := own(f, r.payload)
+	payload := ownedCopy(f, r.payload)
 	running.Go(func() {
 		defer func() { <-in.slots }()
 		res, err := h.(CallHandler)(in.ctx, in.hello.Node, payload)
@@ -382,8 +382,8 @@ func (in *inbound) request(f frame, running *sync.WaitGroup) error {
 	return nil
 }
 
-// reply queues the answer of a call. If the answers of a dialer that does not read
-// them fill their queue, the connection ends: the callers must not wait for ever.
+// reply queues the response to a call. If the queue is full because the dialer does not read, it
+// closes the connection, so that callers do not wait forever.
 func (in *inbound) reply(id uint64, res []byte, err error) {
 	if err == nil && len(res) > MaxCall {
 		err = fmt.Errorf("result of %d bytes, limit %d: %w", len(res), MaxCall, ErrTooLarge)

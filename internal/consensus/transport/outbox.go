@@ -8,53 +8,53 @@ import (
 )
 
 const (
-	// urgentLimit bounds what waits in the urgent lane; above it frames are
-	// dropped.
+	// urgentLimit limits the bytes queued in the urgent lane; above it, frames are dropped.
 	urgentLimit = 4 << 20
-	// smallRoom is what messages without entries have in the ordered lane after
-	// all others.
-	smallRoom = 1 << 20
-	// chunkSize is about how much of the ordered lane goes out before the urgent
-	// lane is looked at again. A larger message is a chunk of its own.
+	// smallReserve is extra capacity in the ordered lane for messages without entries.
+	smallReserve = 1 << 20
+	// chunkSize is roughly how much of the ordered lane is written before the urgent lane is
+	// checked again. A larger message forms its own chunk.
 	chunkSize = 256 << 10
-	// refData is the mean length of entries from which a message is a chunk of its own
-	// too, and from which their data go out from where they are.
+	// refData is the mean entry size at which a message also forms its own chunk, and its entry
+	// data is written without being copied.
 	refData = 8 << 10
-	// keepChunks is how many chunks a busy outbox keeps for the next messages, and
-	// keepBuffer the largest buffer of an idle one.
+	// keepChunks is how many chunk buffers a busy outbox retains for reuse. keepBuffer is the
+	// largest buffer that an idle one retains.
 	keepChunks = 4
 	keepBuffer = 16 << 10
 )
 
-// outbox holds encoded frames until the one writer takes them. It has two lanes.
-// The ordered lane keeps the order of what depends on it: messages with entries,
-// and those that speak about entries sent before. The urgent lane goes first:
-// votes, acknowledgements, announcements, pings. So a queue full of entries
-// delays no vote, and a heartbeat never overtakes the entries that it counts as sent.
+// outbox queues encoded frames for a single writer. It has two lanes. The ordered lane holds
+// messages whose order matters: those with entries, and those that refer to entries sent earlier.
+// The urgent lane has priority and holds votes, acknowledgments, announcements and pings. A queue
+// full of entries therefore delays no vote, and a heartbeat never overtakes the entries that it
+// counts as sent.
 //
-// Frames are encoded when they are put in: their size is then exact, and what the
-// caller owns is free at once. The exception is the data of large messages, which
-// nobody changes: they are written from where they are, or copied piece by piece where
-// the writer must have them together, and so take no memory of their own however many
-// wait.
+// Frames are encoded when they are queued, so their size is exact and the caller may reuse its
+// memory immediately. The exception is the data of large messages, which is immutable. It is
+// written in place, or copied chunk by chunk if the writer needs contiguous buffers, so it takes no
+// extra memory however many messages are queued.
+//
+// The writing flag is the write lock. It is held by the writer goroutine, or by a sender that
+// writes directly.
 type outbox struct {
-	limit int
-	joint bool          // the writer takes one piece at a time: it encrypts
-	wake  chan struct{} // holds a token when there may be something to take
+	limit      int
+	contiguous bool          // the writer needs one contiguous buffer at a time, because it encrypts
+	wake       chan struct{} // signaled when there may be data to take
 
 	mu      sync.Mutex
 	closed  bool
-	writing bool // somebody has the pen, and looks for more before giving it back
+	writing bool // the write lock is held; its holder checks for more data when releasing it
 	urgent  []byte
 	ordered []chunk // in order
 	waiting int     // bytes in ordered
 
-	// Of who has the pen.
-	large [][]byte // what is left of the large frame that is being written
-	piece []byte   // what of it was copied for the writer
-	burst [][]byte // what the writer has
-	rest  [][]byte // what a sender could not write without waiting
-	wrote int64    // when the pen was given back last, by Transport.clock
+	// Owned by the holder of the write lock.
+	large [][]byte // remainder of the large frame being written
+	piece []byte   // the part of it that was copied for the writer
+	burst [][]byte // the buffers last returned by take
+	rest  [][]byte // bytes that a sender could not write without blocking
+	wrote int64    // when the write lock was last released, in Transport.clock time
 
 	taken []byte   // the chunk of the ordered lane that the writer has
 	spare []byte   // the urgent buffer that the writer has, or had
@@ -69,23 +69,24 @@ type chunk struct {
 	size   int // of the large frame
 }
 
-func newOutbox(limit int, joint bool) *outbox {
-	return &outbox{limit: limit, joint: joint, wake: make(chan struct{}, 1)}
+func newOutbox(limit int, contiguous bool) *outbox {
+	return &outbox{limit: limit, contiguous: contiguous, wake: make(chan struct{}, 1)}
 }
 
-// urgentMessage tells whether a message may overtake others. A MsgAccept without
-// entries may not: it names the next instance, and would look like a gap. A
-// MsgHandover should be the last word of its leader.
+// urgentMessage reports whether a message may overtake others. A MsgAccept without entries may not,
+// because it names the next instance and would look like a gap. A MsgHandover should be the last
+// message from its leader.
 func urgentMessage(m *paxos.Message) bool {
 	return m.Kind == paxos.MsgHistory || len(m.Entries) == 0 && m.Kind != paxos.MsgAccept && m.Kind != paxos.MsgHandover
 }
 
-// putMessages queues messages and returns how many it took, and how many bytes.
-// When the ordered lane is over its limit it refuses messages with entries; the
-// sender will send them again when it still has to. The caller sees to it that they are
-// written (lend or signal). A promise is taken all the same,
-// because an election waits for it, and so is a message that alone is larger than the
-// limit when nothing else waits. The messages of one caller keep their order.
+// putMessages queues messages and returns the number and total size of those it accepted. The
+// caller must then trigger the write, with tryLockDirect or signal. The messages of one caller keep
+// their order.
+//
+// When the ordered lane is over its limit, messages with entries are dropped; the sender
+// retransmits them if necessary. A promise is still accepted, because an election waits for it. So
+// is a single message larger than the limit, if the lane is empty.
 func (o *outbox) putMessages(group paxos.Group, msgs []paxos.Message) (taken, bytes int) {
 	o.mu.Lock()
 	for i := range msgs {
@@ -125,7 +126,7 @@ func (o *outbox) fits(m *paxos.Message, size int) bool {
 	case urgentMessage(m):
 		return len(o.urgent)+size <= urgentLimit
 	case len(m.Entries) == 0:
-		return o.waiting+size <= o.limit+MaxMessage+smallRoom
+		return o.waiting+size <= o.limit+MaxMessage+smallReserve
 	case m.Kind == paxos.MsgPromise:
 		return o.waiting+size <= o.limit+MaxMessage
 	}
@@ -141,7 +142,7 @@ func (o *outbox) chunk(size int) *[]byte {
 	var c []byte
 	if f := len(o.free); f > 0 {
 		c, o.free = o.free[f-1], o.free[:f-1]
-	} else if n > 0 { // busy: no use in growing step by step
+	} else if n > 0 { // the outbox is busy, so allocate the full size up front
 		c = make([]byte, 0, chunkSize)
 	}
 	o.ordered = append(o.ordered, chunk{frames: c})
@@ -163,7 +164,7 @@ func (o *outbox) putUrgent(f func(b []byte) []byte) bool {
 	return ok
 }
 
-// putOrdered is putUrgent for the other lane, and for one frame.
+// putOrdered is like putUrgent, but appends a single frame to the ordered lane.
 func (o *outbox) putOrdered(size int, f func(b []byte) []byte) bool {
 	o.mu.Lock()
 	ok := !o.closed && (o.waiting == 0 || o.waiting+size <= o.limit)
@@ -180,20 +181,23 @@ func (o *outbox) putOrdered(size int, f func(b []byte) []byte) bool {
 }
 
 const (
-	// lendGap is how long a connection must have been quiet for a sender to write itself.
-	// On a busier one the writer makes fewer system calls: it takes all that has queued.
-	lendGap = int64(50 * time.Microsecond)
-	// lendLimit bounds what a sender writes itself, which holds it up.
-	lendLimit = 32 << 10
+	// directWriteGap is how long a connection must have been idle for a sender to write directly.
+	// On a busier connection the writer goroutine needs fewer system calls, because it batches
+	// everything that is queued.
+	directWriteGap = int64(50 * time.Microsecond)
+	// directWriteLimit limits the bytes that a sender writes directly, because writing delays the
+	// sender.
+	directWriteLimit = 32 << 10
 )
 
-// lend gives the pen to a sender that can write without waiting, which saves waking the
-// writer. Where it does not, it sees to it that the writer writes.
-func (o *outbox) lend(now int64) bool {
+// tryLockDirect tries to acquire the write lock for a sender that can write without blocking, which
+// avoids waking the writer. If it returns false, the data will be written by the writer or the
+// current lock holder.
+func (o *outbox) tryLockDirect(now int64) bool {
 	o.mu.Lock()
-	busy := o.writing // who has the pen looks again
+	busy := o.writing // the lock holder checks for more data on release
 	ok := !busy && !o.closed && len(o.rest) == 0 && len(o.large) == 0 &&
-		now-o.wrote >= lendGap && len(o.urgent)+o.waiting <= lendLimit
+		now-o.wrote >= directWriteGap && len(o.urgent)+o.waiting <= directWriteLimit
 	if ok {
 		o.writing = true
 	}
@@ -204,8 +208,8 @@ func (o *outbox) lend(now int64) bool {
 	return ok
 }
 
-// grab gives the pen to the writer, unless a sender has it.
-func (o *outbox) grab() bool {
+// tryLock acquires the write lock for the writer, unless a sender holds it.
+func (o *outbox) tryLock() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	ok := !o.writing
@@ -213,7 +217,7 @@ func (o *outbox) grab() bool {
 	return ok
 }
 
-// release gives the pen back, and wakes the writer if something is left.
+// release releases the write lock, and wakes the writer if data remains.
 func (o *outbox) release(now int64) {
 	o.mu.Lock()
 	o.writing, o.wrote = false, now
@@ -231,9 +235,9 @@ func (o *outbox) signal() {
 	}
 }
 
-// take returns the next bytes to write, one piece behind the other; nil if there are
-// none. They are valid until the next take, and chunkSize at most unless they are one
-// piece. The caller has the pen.
+// take returns the next buffers to write, in order, or nil if there are none. They are valid until
+// the next take. If there are several, they total at most chunkSize. The caller must hold the write
+// lock.
 func (o *outbox) take() [][]byte {
 	if b := o.rest; len(b) > 0 {
 		o.rest = nil
@@ -251,18 +255,18 @@ func (o *outbox) take() [][]byte {
 	return nil
 }
 
-// takePieces takes the next part of the large frame. Small pieces are copied together.
+// takePieces returns the next part of the large frame. Small buffers are coalesced by copying.
 func (o *outbox) takePieces() [][]byte {
 	if o.piece == nil {
 		o.piece = make([]byte, 0, chunkSize)
 	}
 	o.burst = o.burst[:0]
 	copied, from, size := o.piece[:0], 0, 0
-	for len(o.large) > 0 && (size < chunkSize || len(o.large[0]) == 0) { // empty ones must not be left alone
+	for len(o.large) > 0 && (size < chunkSize || len(o.large[0]) == 0) { // consume trailing empty buffers too, to avoid an empty write
 		n := min(chunkSize-size, len(o.large[0]))
 		part := o.large[0][:n]
-		if o.joint || n < refData {
-			copied = append(copied, part...) // never moves: its capacity is chunkSize
+		if o.contiguous || n < refData {
+			copied = append(copied, part...) // never reallocates: its capacity is chunkSize
 		} else {
 			if from < len(copied) {
 				o.burst = append(o.burst, copied[from:])
@@ -307,7 +311,7 @@ func (o *outbox) takeChunk() []byte {
 	return o.taken
 }
 
-// trim gives back most memory; called when the writer has found nothing for a while.
+// trim releases most buffers. It is called when the writer has been idle for a while.
 func (o *outbox) trim() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -329,7 +333,7 @@ func (o *outbox) trim() {
 	}
 }
 
-// close drops what waits and refuses what comes.
+// close drops the queued frames and rejects new ones.
 func (o *outbox) close() {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -78,7 +78,7 @@ func TestFullQueueRefusesEntriesOnly(t *testing.T) {
 	}
 }
 
-func TestSmallMessagesHaveALimitToo(t *testing.T) {
+func TestSmallMessagesAreLimited(t *testing.T) {
 	o := newOutbox(1<<20, false)
 	votes := make([]paxos.Message, 2*urgentLimit/emptyMessage)
 	for i := range votes {
@@ -87,15 +87,15 @@ func TestSmallMessagesHaveALimitToo(t *testing.T) {
 	if n, _ := o.putMessages(0, votes); n == len(votes) || len(o.urgent) > urgentLimit+headerSize*n {
 		t.Errorf("took %d votes, %d bytes", n, len(o.urgent))
 	}
-	full := o.limit + MaxMessage // as if the queue and then the largest promise were on their way out
+	full := o.limit + MaxMessage // simulate a full queue plus the largest promise
 	o.waiting = full
-	beats := accepts(1, 2, 2*smallRoom/emptyMessage, 0)
-	if n, _ := o.putMessages(0, beats); n == len(beats) || o.waiting > full+smallRoom+headerSize*n {
+	beats := accepts(1, 2, 2*smallReserve/emptyMessage, 0)
+	if n, _ := o.putMessages(0, beats); n == len(beats) || o.waiting > full+smallReserve+headerSize*n {
 		t.Errorf("took %d heartbeats, %d bytes", n, o.waiting)
 	}
 }
 
-func TestLargeQueueGoesOutInPieces(t *testing.T) {
+func TestLargeQueueIsWrittenInChunks(t *testing.T) {
 	o := newOutbox(64<<20, false)
 	o.putMessages(0, accepts(1, 2, 100, 32<<10))
 	first := bytes.Join(o.take(), nil)
@@ -108,11 +108,11 @@ func TestLargeQueueGoesOutInPieces(t *testing.T) {
 	}
 }
 
-// TestLargeDataIsNotCopied: it goes out from where it is, in order with what is small,
-// and in one piece where the writer encrypts.
+// TestLargeDataIsNotCopied checks that large entry data is written in place and in order with small
+// data, and that an encrypting writer gets a single buffer.
 func TestLargeDataIsNotCopied(t *testing.T) {
-	for _, joint := range []bool{false, true} {
-		o := newOutbox(64<<20, joint)
+	for _, contiguous := range []bool{false, true} {
+		o := newOutbox(64<<20, contiguous)
 		ms := accepts(1, 2, 1, 100<<10)
 		mixed := accepts(1, 2, 1, 3*chunkSize)
 		for _, n := range []int{10, refData, 0, refData - 1, 5} {
@@ -126,30 +126,30 @@ func TestLargeDataIsNotCopied(t *testing.T) {
 		for i := range ms {
 			want = appendMessage(want, 3, &ms[i], ms[i].EncodedSize())
 		}
-		lent := 0
+		uncopied := 0
 		for b := o.take(); b != nil; b = o.take() {
 			size := 0
 			for _, p := range b {
 				if &p[0] == &ms[0].Entries[0].Data[0] {
-					lent++
+					uncopied++
 				}
 				size += len(p)
 				got = append(got, p...)
 			}
-			if size > chunkSize || joint && len(b) != 1 {
-				t.Errorf("joint %v: %d bytes in %d pieces", joint, size, len(b))
+			if size > chunkSize || contiguous && len(b) != 1 {
+				t.Errorf("contiguous %v: %d bytes in %d pieces", contiguous, size, len(b))
 			}
 		}
 		if !bytes.Equal(got, want) {
-			t.Errorf("joint %v: %d bytes came out, %d went in, or they differ", joint, len(got), len(want))
+			t.Errorf("contiguous %v: %d bytes came out, %d went in, or they differ", contiguous, len(got), len(want))
 		}
-		if joint != (lent == 0) {
-			t.Errorf("joint %v: the data was lent %d times", joint, lent)
+		if contiguous != (uncopied == 0) {
+			t.Errorf("contiguous %v: the data was written in place %d times", contiguous, uncopied)
 		}
 	}
 }
 
-func TestIdleOutboxGivesMemoryBack(t *testing.T) {
+func TestIdleOutboxReleasesMemory(t *testing.T) {
 	o := newOutbox(64<<20, false)
 	o.putMessages(0, accepts(1, 2, 1000, 32<<10))
 	drain(t, o)
@@ -163,7 +163,7 @@ func TestIdleOutboxGivesMemoryBack(t *testing.T) {
 	}
 }
 
-func TestClosedOutboxTakesNothing(t *testing.T) {
+func TestClosedOutboxRejectsFrames(t *testing.T) {
 	o := newOutbox(1<<20, false)
 	o.putMessages(0, accepts(1, 2, 1, 10))
 	o.close()
@@ -175,22 +175,22 @@ func TestClosedOutboxTakesNothing(t *testing.T) {
 	}
 }
 
-// TestNoBurstIsEmpty: a large message that ends where a burst ends, whose last pieces are
-// empty, leaves nothing to be written after it.
-func TestNoBurstIsEmpty(t *testing.T) {
-	for _, joint := range []bool{false, true} {
+// TestTakeNeverReturnsEmptyBuffers covers a large message that ends exactly at a chunk boundary and
+// whose last buffers are empty.
+func TestTakeNeverReturnsEmptyBuffers(t *testing.T) {
+	for _, contiguous := range []bool{false, true} {
 		for spare := -1; spare <= 1; spare++ {
 			for noops := range 2 {
 				list := accepts(1, 2, 1, 0)
 				list[0].Entries = []paxos.Entry{{Instance: 1, Kind: paxos.Normal}, {Instance: 2, Kind: paxos.Noop}}[:1+noops]
 				list[0].Entries[0].Data = make([]byte, 2*chunkSize-headerSize-list[0].EncodedSize()+spare)
-				o := newOutbox(1<<24, joint)
+				o := newOutbox(1<<24, contiguous)
 				o.putMessages(0, list)
 				size := 0
 				for b := o.take(); b != nil; b = o.take() {
 					n := len(bytes.Join(b, nil))
 					if n == 0 {
-						t.Fatalf("joint %v, %d bytes more than two bursts: an empty burst after %d bytes", joint, spare, size)
+						t.Fatalf("contiguous %v, %d bytes more than two bursts: an empty burst after %d bytes", contiguous, spare, size)
 					}
 					size += n
 				}

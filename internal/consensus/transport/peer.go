@@ -13,8 +13,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// peer is the sending side towards one node at one address: it dials until
-// it is cancelled, and holds the session while there is one.
+// peer is the sending side for one node at one address. It dials until it is canceled, and holds
+// the current session, if any.
 type peer struct {
 	t      *Transport
 	id     paxos.NodeID
@@ -40,33 +40,33 @@ func newPeer(t *Transport, p Peer, s *stats) *peer {
 	return n
 }
 
-// settledAfter is how long a session must have lived for the next attempt to
-// come soon.
-const settledAfter = time.Second
+// backoffResetAfter is how long a session must last to reset the reconnect backoff.
+const backoffResetAfter = time.Second
 
 // run dials and writes until the peer is removed or the transport closed.
 func (p *peer) run() {
 	for attempt := 0; p.ctx.Err() == nil; attempt++ {
 		lived, err := p.connect(p.addr)
-		if addr := p.sighting(); lived == 0 && addr != "" {
-			if l, e := p.connect(addr); l > 0 { // otherwise the failure of the name is what to report
+		if addr := p.fallbackAddr(); lived == 0 && addr != "" {
+			if l, e := p.connect(addr); l > 0 { // otherwise report the error for the configured address
 				lived, err = l, e
 			}
 		}
 		if p.ctx.Err() != nil {
 			return
 		}
-		p.note(err)
-		if lived >= settledAfter {
+		p.recordError(err)
+		if lived >= backoffResetAfter {
 			attempt = 0
 		}
 		p.wait(backoff(attempt, p.t.opt.RetryMin, p.t.opt.RetryMax, rand.Float64()))
 	}
 }
 
-// sighting returns the address at which a peer with a host name was seen, or "". DNS caches keep an
-// old address for a while after a machine has moved. TLS verifies who answers there.
-func (p *peer) sighting() string {
+// fallbackAddr returns the IP address and port at which a peer configured by host name was seen, or
+// "". DNS caches keep an old address for a while after a machine has moved. TLS verifies the
+// identity of the node at that address.
+func (p *peer) fallbackAddr() string {
 	host, port, err := net.SplitHostPort(p.addr)
 	if err != nil || net.ParseIP(host) != nil {
 		return ""
@@ -86,16 +86,16 @@ func (p *peer) sighting() string {
 	return net.JoinHostPort(ip, port)
 }
 
-// backoff doubles from least to most, and takes away up to a quarter so that
-// nodes that lost each other together do not come back together. r is in [0, 1).
+// backoff doubles the delay from least to most, and subtracts up to a quarter as jitter, so that
+// nodes that disconnected together do not reconnect together. r is in [0, 1).
 func backoff(attempt int, least, most time.Duration, r float64) time.Duration {
 	b := retry.Backoff{Min: least, Max: most}
 	d := b.Delay(attempt)
 	return d - time.Duration(r*float64(d)/4)
 }
 
-// wait waits for d, or less when the peer was heard of, but never so little that two
-// nodes could keep each other busy.
+// wait waits for d, or less if the peer connects to this node. It enforces a minimum, so that two
+// nodes cannot drive each other into a busy loop.
 func (p *peer) wait(d time.Duration) {
 	least := min(d, p.t.opt.RetryMin/2)
 	_ = retry.Sleep(p.ctx, least)
@@ -108,16 +108,17 @@ func (p *peer) wait(d time.Duration) {
 	}
 }
 
-// hurry makes the next attempt come at once: the peer was just heard of.
-func (p *peer) hurry() {
+// retryNow ends the wait before the next attempt. It is called when the peer has connected to this
+// node.
+func (p *peer) retryNow() {
 	select {
 	case p.kick <- struct{}{}:
 	default:
 	}
 }
 
-// connect makes one connection and serves it to its end. It returns how long it
-// lived after it was established.
+// connect establishes one connection and serves it until it closes. It returns how long the
+// connection was established.
 func (p *peer) connect(addr string) (time.Duration, error) {
 	dctx, cancel := context.WithTimeout(p.ctx, p.t.opt.DialTimeout)
 	raw, err := p.t.opt.Dial(dctx, addr)
@@ -128,15 +129,15 @@ func (p *peer) connect(addr string) (time.Duration, error) {
 	defer raw.Close()
 	stop := context.AfterFunc(p.ctx, func() { raw.Close() })
 	defer stop()
-	c, err := p.t.secure(p.ctx, raw, p.id)
+	c, err := p.t.handshake(p.ctx, raw, p.id)
 	if err != nil {
 		return 0, err
 	}
-	if err := p.introduce(c); err != nil {
+	if err := p.exchangeHellos(c); err != nil {
 		return 0, err
 	}
 	select {
-	case <-p.kick: // heard of before this connection: no reason to hurry after it
+	case <-p.kick: // discard a retryNow from before this connection
 	default:
 	}
 	ip := hostOf(raw.RemoteAddr())
@@ -148,8 +149,8 @@ func (p *peer) connect(addr string) (time.Duration, error) {
 	return max(time.Since(start), 1), err
 }
 
-// introduce exchanges hellos.
-func (p *peer) introduce(c *conn) error {
+// exchangeHellos sends this node's hello and verifies the peer's.
+func (p *peer) exchangeHellos(c *conn) error {
 	b, err := appendHello(nil, frameHello, p.t.self())
 	if err != nil {
 		return err
@@ -167,16 +168,16 @@ func (p *peer) introduce(c *conn) error {
 		return err
 	}
 	if err == nil {
-		err = p.t.judge(c, &h)
+		err = p.t.checkHello(c, &h)
 	}
 	if err == nil && h.Node != p.id {
 		err = fmt.Errorf("check welcome: node %d answers at the address of node %d: %w", h.Node, p.id, ErrWrongNode)
 	}
 	if err != nil {
-		_, _ = c.stream.Write(appendRefusal(nil, err)) // a courtesy: the connection ends anyway
+		_, _ = c.stream.Write(appendRefusal(nil, err)) // best effort: the connection is closed anyway
 		return err
 	}
-	return c.settled()
+	return c.endHandshake()
 }
 
 // serve runs a session to its end.
@@ -208,8 +209,8 @@ func (p *peer) detach() {
 	p.mu.Unlock()
 }
 
-// note keeps the reason for which there is no connection, and logs a new one.
-func (p *peer) note(err error) {
+// recordError stores the reason why there is no connection, and logs it if it is new.
+func (p *peer) recordError(err error) {
 	if err == nil {
 		return
 	}
@@ -236,7 +237,7 @@ func (p *peer) send(group paxos.Group, msgs []paxos.Message) {
 	}
 	n, bytes := s.out.putMessages(group, msgs)
 	if n > 0 {
-		s.hasten()
+		s.flush()
 	}
 	p.stats.messagesOut.Add(uint64(n))
 	p.stats.bytesOut.Add(uint64(bytes))

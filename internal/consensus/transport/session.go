@@ -12,7 +12,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// maxCalls bounds the calls of one connection that wait for their answers.
+// maxCalls limits the outstanding calls per connection.
 const maxCalls = 1024
 
 // session is one established connection of the dialing side.
@@ -33,12 +33,12 @@ type session struct {
 
 func newSession(p *peer, c *conn) *session {
 	return &session{
-		p: p, c: c, out: newOutbox(p.t.opt.QueueBytes, c.secret()), start: time.Now(),
+		p: p, c: c, out: newOutbox(p.t.opt.QueueBytes, c.encrypted()), start: time.Now(),
 		failed: make(chan struct{}), calls: map[uint64]chan result{},
 	}
 }
 
-// fail ends the session; the first reason stays.
+// fail ends the session. Only the first error is kept.
 func (s *session) fail(err error) {
 	s.once.Do(func() {
 		s.err = err
@@ -69,9 +69,9 @@ func (s *session) write() error {
 	}
 }
 
-// writeAll writes what the outbox holds, unless a sender is at it.
+// writeAll drains the outbox, unless a sender is writing directly.
 func (s *session) writeAll(tick ticks.Ticker) error {
-	if !s.out.grab() {
+	if !s.out.tryLock() {
 		return nil
 	}
 	defer func() { s.out.release(s.p.t.clock()) }()
@@ -89,17 +89,17 @@ func (s *session) writeAll(tick ticks.Ticker) error {
 	return nil
 }
 
-// hasten writes in the sender's goroutine what can be written without waiting, unless it
-// is much, and wakes the writer for the rest.
-func (s *session) hasten() {
+// flush writes a small amount of data in the sender's goroutine if that does not block, and wakes
+// the writer for the rest.
+func (s *session) flush() {
 	if s.c.direct == nil {
 		s.out.signal()
 		return
 	}
-	if !s.out.lend(s.p.t.clock()) {
+	if !s.out.tryLockDirect(s.p.t.clock()) {
 		return
 	}
-	for n := 0; n < lendLimit && len(s.out.rest) == 0; { // others go on queueing meanwhile
+	for n := 0; n < directWriteLimit && len(s.out.rest) == 0; { // other senders may keep queuing meanwhile
 		b := s.out.take()
 		if b == nil {
 			break
@@ -110,14 +110,13 @@ func (s *session) hasten() {
 	s.out.release(s.p.t.clock())
 }
 
-// ping asks the peer for a sign of life and carries the time of asking, counted
-// from the start of the session.
+// ping queues a liveness probe. Its token is the send time, relative to the start of the session.
 func (s *session) ping() {
 	token := uint64(max(time.Since(s.start), 1))
 	s.out.putUrgent(func(b []byte) []byte { return appendToken(b, framePing, token) })
 }
 
-// read takes the answers of the other side, until the session fails.
+// read processes the peer's responses until the session fails.
 func (s *session) read() error {
 	for {
 		f, err := s.c.frames.next()
@@ -128,7 +127,7 @@ func (s *session) read() error {
 		case framePong:
 			err = s.pong(f)
 		case frameResponse:
-			err = s.answer(f)
+			err = s.handleResponse(f)
 		case frameRefuse:
 			err = parseRefusal(f.payload, s.p.id)
 		default:
@@ -151,7 +150,7 @@ func (s *session) pong(f frame) error {
 	return nil
 }
 
-func (s *session) answer(f frame) error {
+func (s *session) handleResponse(f frame) error {
 	r, err := parseResult(f.payload)
 	if err != nil {
 		return err
@@ -169,7 +168,7 @@ func (s *session) answer(f frame) error {
 	return nil
 }
 
-// abandon wakes the callers that wait for answers which will not come.
+// abandon wakes the callers whose responses will never arrive.
 func (s *session) abandon() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -179,7 +178,7 @@ func (s *session) abandon() {
 	s.calls = nil
 }
 
-// register makes room for an answer.
+// register allocates an ID and a response channel for a call.
 func (s *session) register() (uint64, chan result, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -201,11 +200,10 @@ func (s *session) unregister(id uint64) {
 	delete(s.calls, id)
 }
 
-// Call asks a peer and waits for its answer. Without a connection it waits for one
-// as long as ctx lives. The errors tell whether the call may have been carried out:
-// ErrUnknownPeer, ErrTooLarge, ErrBusy and ErrNotConnected mean it was not,
-// a *CallError is the answer of the other side, ErrConnectionLost and those of ctx leave
-// it open.
+// Call sends a request to a peer and waits for the response. If there is no connection, it waits
+// for one until ctx is done. The error tells whether the call was executed: after ErrUnknownPeer,
+// ErrTooLarge, ErrBusy and ErrNotConnected it was not; a *CallError is the peer's response; after
+// ErrConnectionLost and errors of ctx the outcome is unknown.
 func (t *Transport) Call(ctx context.Context, to paxos.NodeID, method string, payload []byte) ([]byte, error) {
 	p := (*t.peers.Load())[to]
 	switch {
@@ -240,14 +238,14 @@ func (p *peer) await(ctx context.Context) (*session, error) {
 		select {
 		case <-up:
 		case <-ctx.Done():
-			return nil, errors.Join(ErrNotConnected, p.why(), ctx.Err())
+			return nil, errors.Join(ErrNotConnected, p.lastError(), ctx.Err())
 		case <-p.ctx.Done():
 			return nil, errors.Join(ErrNotConnected, context.Cause(p.ctx))
 		}
 	}
 }
 
-func (p *peer) why() error {
+func (p *peer) lastError() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.lastErr

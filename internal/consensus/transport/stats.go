@@ -8,7 +8,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// stats counts what passed between this node and one other since the start.
+// stats counts the traffic between this node and one peer since startup.
 type stats struct {
 	bytesOut, messagesOut atomic.Uint64
 	bytesIn, messagesIn   atomic.Uint64
@@ -18,37 +18,37 @@ type stats struct {
 	rtt                   atomic.Int64 // nanoseconds
 }
 
-// PeerStatus is what is known about the connections with one other node.
+// PeerStatus describes the connections with one other node.
 type PeerStatus struct {
 	ID   paxos.NodeID `json:"id"`
-	Addr string       `json:"addr,omitempty"` // empty: it connected, but SetPeers does not name it
-	// Connected says that this node can send to the peer; Since is when that
+	Addr string       `json:"addr,omitempty"` // empty if the node connected but was not passed to SetPeers
+	// Connected reports that this node can send to the peer; Since is when that
 	// last changed.
 	Connected bool      `json:"connected"`
 	Since     time.Time `json:"since,omitzero"`
-	// IP is the address of the last connection. Indirect says that it was learned from the peer or
+	// IP is the address of the last connection. Indirect reports that it was learned from the peer or
 	// from Options.Locate, because the name in Addr did not lead to the peer.
 	IP       string `json:"ip,omitempty"`
 	Indirect bool   `json:"indirect,omitempty"`
-	// Accepted says that the peer can send to this node; AcceptedSince is when
+	// Accepted reports that the peer can send to this node; AcceptedSince is when
 	// its connection was admitted.
 	Accepted      bool      `json:"accepted"`
 	AcceptedSince time.Time `json:"accepted_since,omitzero"`
-	// Reason is the stable name of LastError, see Reason. It stays when the
-	// peer is connected again: LastErrorAt tells how old it is.
+	// Reason is the stable name of LastError; see the function Reason. It is kept after the peer
+	// reconnects; LastErrorAt gives its age.
 	Reason      string    `json:"reason,omitempty"`
 	LastError   string    `json:"last_error,omitempty"`
 	LastErrorAt time.Time `json:"last_error_at,omitzero"`
-	// RTT is the time of the last ping and its answer; 0 if there was none.
+	// RTT is the round-trip time of the last ping, or 0 if there was none.
 	RTT time.Duration `json:"rtt_ns"`
 
 	BytesOut    uint64 `json:"bytes_out"` // frames of messages and announcements
 	MessagesOut uint64 `json:"messages_out"`
 	BytesIn     uint64 `json:"bytes_in"`
 	MessagesIn  uint64 `json:"messages_in"`
-	// DroppedFull counts messages refused because the queue was full,
-	// DroppedDown those given while there was no connection, DroppedFalse those
-	// that arrived with another node's name as sender or receiver.
+	// DroppedFull counts messages dropped because the queue was full, DroppedDown those dropped
+	// because there was no connection, and DroppedFalse those received with the wrong sender or
+	// receiver, or of an unknown kind.
 	DroppedFull  uint64 `json:"dropped_full"`
 	DroppedDown  uint64 `json:"dropped_down"`
 	DroppedFalse uint64 `json:"dropped_false"`
@@ -62,8 +62,8 @@ func (s *stats) fill(p *PeerStatus) {
 	p.DroppedFalse = s.droppedFalse.Load()
 }
 
-// Refusal is a connection that this node refused, or that ended before it was
-// known whose it was. Those of one remote, node and reason are counted, not repeated.
+// Refusal describes connections that this node refused, or that closed before the peer was
+// identified. Connections with the same remote address, node and reason share one Refusal.
 type Refusal struct {
 	First  time.Time    `json:"first"`
 	Last   time.Time    `json:"last"`
@@ -74,13 +74,13 @@ type Refusal struct {
 	Error  string       `json:"error"` // of the last one
 }
 
-// Status is a picture of the transport.
+// Status is a snapshot of the transport's state.
 type Status struct {
 	Peers   []PeerStatus `json:"peers"`             // ascending by id
 	Refused []Refusal    `json:"refused,omitempty"` // newest last
 }
 
-// keepRefusals bounds the list of refusals; the oldest goes.
+// keepRefusals limits the list of refusals; the oldest is dropped.
 const keepRefusals = 16
 
 type refusals struct {

@@ -19,7 +19,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// received is what one handler call brought.
+// received holds the arguments of one handler call.
 type received struct {
 	from  paxos.NodeID
 	group paxos.Group
@@ -78,7 +78,7 @@ func credentials(t testing.TB, secret string, id paxos.NodeID) *identity.Credent
 	return c
 }
 
-// options are those of a node of cluster "c" whose log is "log-<id>".
+// options returns the options for a node of cluster "c" whose log is "log-<id>".
 func options(t testing.TB, id paxos.NodeID) Options {
 	t.Helper()
 	ln, err := net.Listen("tcp", netlab.Loopback()+":0")

@@ -21,35 +21,34 @@ type Peer struct {
 	Addr string // host:port
 }
 
-// Handler takes what other nodes send. Calls for one sender come one after the
-// other and in order; those for different senders at the same time. A handler that
-// blocks stops reading from that sender, which after the idle time gives the connection up.
+// Handler receives what other nodes send. Calls for one sender are sequential and in order; calls
+// for different senders are concurrent. A handler that blocks stops reads from that sender, which
+// closes the connection after the idle timeout.
 type Handler interface {
-	// HandleMessages takes messages of one group that arrived together. What they
-	// refer to belongs to the handler, the slice only until it returns.
+	// HandleMessages receives messages of one group that arrived together. The handler may retain
+	// the data that they refer to, but not the slice.
 	HandleMessages(from paxos.NodeID, group paxos.Group, msgs []paxos.Message)
-	// HandleApp takes an announcement, which belongs to the handler.
+	// HandleApp receives an announcement. The handler owns the payload.
 	HandleApp(from paxos.NodeID, payload []byte)
 }
 
-// Options say how a transport works. Node, Listener, Self, Admit and either
-// Credentials or Insecure must be given; zero means the default for the rest.
+// Options configure a transport. Node, Listener, Self, Admit and either Credentials or Insecure are
+// required; for the other fields, zero means the default.
 type Options struct {
 	Node     paxos.NodeID
 	Listener net.Listener // the transport owns and closes it
-	// Self returns what this node says about itself. It is asked for every
-	// connection, so that a node that has just joined introduces itself as such.
+	// Self returns this node's Hello. It is called for every connection, so that a node that has
+	// just joined sends its current identity.
 	Self func() Hello
-	// Admit judges another node by its Hello; an error refuses it and both sides
-	// show it. It should wrap one of the reasons, such as ErrWrongCluster. It is
-	// asked for connections in both directions, and again for the accepted ones
-	// after SetPeers and Recheck; those keep the Hello that they began with, so a
-	// peer that was blank then still looks blank. It may be called at any time,
-	// several at once.
+	// Admit decides from another node's Hello whether to accept it. An error refuses the node and
+	// is reported on both sides; it should wrap one of the reasons, such as ErrWrongCluster. Admit
+	// is called for connections in both directions, and again for accepted connections after
+	// SetPeers and Recheck. Those calls use the original Hello, so a peer that was blank when it
+	// connected still appears blank. Admit may be called at any time, and concurrently.
 	Admit       func(Hello) error
 	Credentials Credentials
-	// Insecure speaks without TLS: for benchmarks, where its cost is measured. A
-	// node is then whoever it says it is.
+	// Insecure disables TLS, for benchmarks that measure its cost. Node IDs are then not
+	// authenticated.
 	Insecure bool
 
 	Logger *slog.Logger
@@ -62,9 +61,9 @@ type Options struct {
 	// It must not block.
 	Accepted func(paxos.NodeID)
 
-	QueueBytes       int           // limit of what waits for one peer, 32 MiB
+	QueueBytes       int           // limit on the bytes queued for one peer, 32 MiB
 	PingEvery        time.Duration // 500 ms
-	IdleTimeout      time.Duration // a peer silent for so long is gone, 3 s
+	IdleTimeout      time.Duration // a connection is closed after this long without traffic, 3 s
 	DialTimeout      time.Duration // 1 s
 	HandshakeTimeout time.Duration // TLS and the first frames, 3 s
 	RetryMin         time.Duration // first wait between attempts, 50 ms
@@ -119,7 +118,7 @@ type Transport struct {
 	wg       sync.WaitGroup
 	refused  refusals
 	handler  Handler
-	lobby    lobby
+	pending  pendingConns
 	peers    atomic.Pointer[map[paxos.NodeID]*peer]
 	handlers sync.Map // method -> CallHandler
 
@@ -147,7 +146,7 @@ func New(opt Options) (*Transport, error) {
 	return t, nil
 }
 
-// Start begins to accept and to dial, and hands what arrives to h.
+// Start begins accepting and dialing connections, and passes incoming messages to h.
 func (t *Transport) Start(h Handler) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -181,9 +180,8 @@ func (t *Transport) Close() error {
 	return err
 }
 
-// SetPeers names the nodes to be connected with; this node itself is skipped.
-// Connections to nodes no longer named, or with another address, end. Accepted
-// connections are judged by Admit again.
+// SetPeers sets the nodes to connect to, ignoring this node itself. It closes connections to nodes
+// that were removed or whose address changed, and calls Admit again for accepted connections.
 func (t *Transport) SetPeers(list []Peer) error {
 	t.mu.Lock()
 	if t.closed {
@@ -237,9 +235,8 @@ func (t *Transport) forget(peers map[paxos.NodeID]*peer) {
 	}
 }
 
-// Recheck asks Admit again about every accepted connection and ends those that
-// it refuses. To be called when what Admit decides by has changed. It does not
-// wait for the answers.
+// Recheck calls Admit again for every accepted connection, and closes those that it refuses. Call
+// it when the inputs of Admit have changed. It does not wait for the results.
 func (t *Transport) Recheck() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -258,21 +255,21 @@ func (t *Transport) recheck() {
 	for _, in := range list {
 		if err := t.opt.Admit(in.hello); err != nil {
 			t.refuse(in.remote, in.hello.Node, err)
-			in.end(fmt.Errorf("%w: %w", errRejoined, err))
+			in.end(fmt.Errorf("%w: %w", errNoLongerAdmitted, err))
 		}
 	}
 }
 
-// Send queues messages of one group for a peer. It never blocks. What finds no
-// connection or no room is dropped and counted.
+// Send queues messages of one group for a peer. It never blocks. If there is no connection or the
+// queue is full, the messages are dropped and counted.
 func (t *Transport) Send(to paxos.NodeID, group paxos.Group, msgs []paxos.Message) {
 	if p := (*t.peers.Load())[to]; p != nil && len(msgs) > 0 {
 		p.send(group, msgs)
 	}
 }
 
-// SendApp queues an announcement for a peer. It never blocks. An error says that it
-// was dropped, and why; nil does not say that it will arrive.
+// SendApp queues an announcement for a peer. It never blocks. An error means that the announcement
+// was dropped; nil does not guarantee delivery.
 func (t *Transport) SendApp(to paxos.NodeID, payload []byte) error {
 	p := (*t.peers.Load())[to]
 	switch {
@@ -284,7 +281,7 @@ func (t *Transport) SendApp(to paxos.NodeID, payload []byte) error {
 	return p.sendApp(payload)
 }
 
-// Status returns a picture of all connections.
+// Status returns a snapshot of all connections.
 func (t *Transport) Status() Status {
 	var st Status
 	t.mu.Lock()
@@ -313,7 +310,7 @@ func (t *Transport) Status() Status {
 	return st
 }
 
-// clock counts nanoseconds since the start, whatever is done to the wall clock.
+// clock returns the monotonic time since the transport was created, in nanoseconds.
 func (t *Transport) clock() int64 { return int64(time.Since(t.start)) }
 
 // self returns this node's hello.
@@ -323,9 +320,9 @@ func (t *Transport) self() Hello {
 	return h
 }
 
-// judge checks the hello of another node.
-func (t *Transport) judge(c *conn, h *Hello) error {
-	h.TLS = c.proof
+// checkHello checks the hello of another node.
+func (t *Transport) checkHello(c *conn, h *Hello) error {
+	h.TLS = c.tlsState
 	if err := c.identify(*h); err != nil {
 		return err
 	}
@@ -336,7 +333,7 @@ func (t *Transport) judge(c *conn, h *Hello) error {
 	return t.opt.Admit(*h)
 }
 
-// refuse notes a refused connection and logs it once.
+// refuse records a refused connection, and logs it the first time.
 func (t *Transport) refuse(remote net.Addr, node paxos.NodeID, err error) {
 	host := hostOf(remote)
 	if t.refused.add(Refusal{Last: time.Now(), Remote: host, Node: node, Reason: Reason(err), Error: err.Error()}) {
@@ -344,8 +341,8 @@ func (t *Transport) refuse(remote net.Addr, node paxos.NodeID, err error) {
 	}
 }
 
-// ended tells an end that is nobody's fault from others.
-func ended(err error) bool {
+// isNormalClose reports whether err is an expected end of a connection rather than a failure.
+func isNormalClose(err error) bool {
 	return err == nil || errors.Is(err, io.EOF) || errors.Is(err, errReplaced) ||
 		errors.Is(err, errRemoved) || errors.Is(err, ErrClosed)
 }

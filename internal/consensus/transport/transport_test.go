@@ -67,7 +67,7 @@ func TestForgedSenderIsDropped(t *testing.T) {
 	checkLeaks(t)
 	one, two := start(t, options(t, 1)), start(t, options(t, 2))
 	connect(t, one, two)
-	one.Send(2, 0, accepts(3, 2, 1, 10)) // says it is node 3
+	one.Send(2, 0, accepts(3, 2, 1, 10)) // claims to be node 3
 	one.Send(2, 0, accepts(1, 3, 1, 10)) // is for node 3
 	one.Send(2, 0, accepts(1, 2, 1, 10))
 	if m := two.rec.messages(t, 1)[0]; m.From != 1 || m.To != 2 {
@@ -87,7 +87,7 @@ func TestLargestMessage(t *testing.T) {
 	one.Send(2, 0, accepts(1, 2, 1, 0))
 	got := two.rec.messages(t, 2)
 	if !bytes.Equal(got[0].Entries[0].Data, big[0].Entries[0].Data) {
-		t.Error("other bytes came out")
+		t.Error("the bytes differ")
 	}
 	two.Send(1, 0, accepts(2, 1, 1, 0)) // the connection back still works
 	one.rec.messages(t, 1)
@@ -107,8 +107,8 @@ func TestCalls(t *testing.T) {
 	})
 	two.Handle("fail", func(context.Context, paxos.NodeID, []byte) ([]byte, error) { return nil, errTest })
 	two.Handle("size", func(_ context.Context, _ paxos.NodeID, p []byte) ([]byte, error) { return p, nil })
-	// Only one knows two, as when a cluster is made of blank nodes, and the call
-	// comes before the connection.
+	// Node 1 knows node 2 but not vice versa, as when a cluster is created from blank nodes. The
+	// call starts before the connection is established.
 	if err := one.SetPeers([]Peer{two.peer()}); err != nil {
 		t.Fatal(err)
 	}
@@ -189,7 +189,7 @@ func TestWrongCluster(t *testing.T) {
 	opt.Self = func() Hello { return Hello{Cluster: "other", Log: "x"} }
 	opt.Admit = func(h Hello) error { return nil }
 	two := start(t, opt)
-	// The one that is asked refuses, and the one that asks.
+	// Node 1 refuses first as the acceptor, then as the dialer.
 	two.SetPeers([]Peer{one.peer()})
 	waitReason(t, two, 1, "wrong_cluster")
 	waitRefusal(t, one, "wrong_cluster")
@@ -199,7 +199,7 @@ func TestWrongCluster(t *testing.T) {
 	waitRefusal(t, two, "wrong_cluster")
 }
 
-func TestAnotherNodeAnswers(t *testing.T) {
+func TestWrongNodeAtAddress(t *testing.T) {
 	checkLeaks(t)
 	one, two := start(t, options(t, 1)), start(t, options(t, 2))
 	one.SetPeers([]Peer{{ID: 3, Addr: two.addr}, {ID: 4, Addr: one.addr}})
@@ -217,9 +217,9 @@ func TestNodeIDUsedByTwoMachines(t *testing.T) {
 	waitReason(t, twin, 1, "duplicate_node")
 	waitRefusal(t, one, "duplicate_node")
 	if s := peerStatus(one, 2); !s.Accepted {
-		t.Error("the first machine lost its place")
+		t.Error("the first machine lost its connection")
 	}
-	// Once the first is gone, the second is welcome.
+	// Once the first machine is gone, the second is admitted.
 	two.Close()
 	waitPeer(t, twin, 1, func(s PeerStatus) bool { return s.Connected })
 
@@ -229,7 +229,7 @@ func TestNodeIDUsedByTwoMachines(t *testing.T) {
 	waitReason(t, one, 2, "wrong_node")
 }
 
-func TestInsecureNamesItsOwnID(t *testing.T) {
+func TestInsecureModeRejectsOwnNodeID(t *testing.T) {
 	checkLeaks(t)
 	var nodes [2]*node
 	for i := range nodes {
@@ -242,7 +242,7 @@ func TestInsecureNamesItsOwnID(t *testing.T) {
 	waitRefusal(t, nodes[1], "duplicate_node")
 }
 
-func TestRecheckEndsWhatIsNoLongerAdmitted(t *testing.T) {
+func TestRecheckClosesRefusedConnections(t *testing.T) {
 	checkLeaks(t)
 	var out atomic.Bool
 	opt := options(t, 1)
@@ -262,7 +262,7 @@ func TestRecheckEndsWhatIsNoLongerAdmitted(t *testing.T) {
 }
 
 func TestOptionsAreChecked(t *testing.T) {
-	for name, spoil := range map[string]func(*Options){
+	for name, invalidate := range map[string]func(*Options){
 		"node":        func(o *Options) { o.Node = 0 },
 		"listener":    func(o *Options) { o.Listener = nil },
 		"self":        func(o *Options) { o.Self = nil },
@@ -272,7 +272,7 @@ func TestOptionsAreChecked(t *testing.T) {
 	} {
 		opt := options(t, 1)
 		opt.Listener.Close()
-		spoil(&opt)
+		invalidate(&opt)
 		if _, err := New(opt); err == nil {
 			t.Errorf("%s: accepted", name)
 		}

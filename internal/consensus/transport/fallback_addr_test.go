@@ -9,13 +9,14 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// A peer whose name does not resolve is reached where it connects from, or where others have seen it.
+// TestPeerIsFoundWithoutDNS checks that a peer whose name does not resolve is reached at the
+// address it connects from, or at the one that Locate returns.
 func TestPeerIsFoundWithoutDNS(t *testing.T) {
 	for _, located := range []bool{false, true} {
 		opt := options(t, 2)
 		opt.Listener.Close()
 		var err error
-		if opt.Listener, err = net.Listen("tcp", "127.0.0.1:0"); err != nil { // its connections come from there
+		if opt.Listener, err = net.Listen("tcp", "127.0.0.1:0"); err != nil { // its outgoing connections use this address
 			t.Fatal(err)
 		}
 		two := start(t, opt)

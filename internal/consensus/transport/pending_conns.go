@@ -1,0 +1,88 @@
+package transport
+
+import (
+	"net"
+	"sync"
+)
+
+// maxPending limits the accepted connections that have not completed the handshake.
+const maxPending = 64
+
+// pendingConns tracks the connections that have not completed the handshake. A new connection is
+// always accepted: at the limit, the oldest connection from the host with the most connections is
+// evicted. A client that holds many connections therefore cannot lock out a member, whose handshake
+// is brief.
+type pendingConns struct {
+	mu    sync.Mutex
+	conns []*pendingConn // oldest first
+}
+
+// pendingConn is one connection in pendingConns.
+type pendingConn struct {
+	host    string
+	close   func()
+	evicted bool // closed to stay within maxPending
+}
+
+// add registers a connection. end closes it if it is evicted.
+func (l *pendingConns) add(remote net.Addr, end func()) *pendingConn {
+	g := &pendingConn{host: hostOf(remote), close: end}
+	l.mu.Lock()
+	var victim *pendingConn
+	if len(l.conns) >= maxPending {
+		victim = l.evictionCandidate()
+		victim.evicted = true
+		l.drop(victim)
+	}
+	l.conns = append(l.conns, g)
+	l.mu.Unlock()
+	if victim != nil {
+		victim.close()
+	}
+	return g
+}
+
+// evictionCandidate returns the oldest connection from the host with the most connections. The
+// caller must hold l.mu.
+func (l *pendingConns) evictionCandidate() *pendingConn {
+	count, most := map[string]int{}, 0
+	for _, g := range l.conns {
+		count[g.host]++
+		most = max(most, count[g.host])
+	}
+	for _, g := range l.conns {
+		if count[g.host] == most {
+			return g
+		}
+	}
+	return nil // unreachable unless the list is empty
+}
+
+func (l *pendingConns) drop(g *pendingConn) {
+	for i, o := range l.conns {
+		if o == g {
+			l.conns = append(l.conns[:i], l.conns[i+1:]...)
+			return
+		}
+	}
+}
+
+// remove unregisters a connection whose handshake has completed or failed. It reports whether the
+// connection had been evicted.
+func (l *pendingConns) remove(g *pendingConn) (evicted bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.drop(g)
+	return g.evicted
+}
+
+// hostOf returns the address without its port.
+func hostOf(remote net.Addr) string {
+	if remote == nil {
+		return ""
+	}
+	if h, _, err := net.SplitHostPort(remote.String()); err == nil {
+		return h
+	}
+	return remote.String()
+}
