@@ -8,14 +8,14 @@ type appender struct {
 	groups   *groups
 	id       identity
 	size     int64      // of a segment
-	segments []*segment // numbers without gaps; the last one is appended to
+	segments []*segment // consecutively numbered; the last one is active
 	pending  []*batch   // in order; not known to be durable
 	free     []*batch
 	seq      uint64 // of the next batch
 	appended LSN
 	durable  LSN
 	waiting  int64 // bytes in pending
-	cleanEnd bool  // nothing was appended since a clean end was found or marked
+	cleanEnd bool  // nothing was appended since a close marker was found or written
 
 	indexing bool   // Options.Index
 	indexed  uint64 // no index file is due for the segments through this one
@@ -23,9 +23,9 @@ type appender struct {
 
 func (a *appender) active() *segment { return a.segments[len(a.segments)-1] }
 
-func (a *appender) identify(id identity) { a.id = id }
+func (a *appender) setIdentity(id identity) { a.id = id }
 
-// addSegment makes a segment the active one. It has a file, or Sync gives it one.
+// addSegment makes a segment the active one. If it has no file yet, Sync creates one.
 func (a *appender) addSegment(seg *segment) {
 	seg.capacity = a.size
 	if a.indexing {
@@ -34,9 +34,9 @@ func (a *appender) addSegment(seg *segment) {
 	a.segments = append(a.segments, seg)
 }
 
-// add encodes one record that was admitted into the batch that the next Sync writes.
+// add encodes one validated record into the batch that the next Sync writes.
 func (a *appender) add(r *Record) {
-	b := a.room(int64(recordSize(r.length())))
+	b := a.batchFor(int64(recordSize(r.length())))
 	at := a.encode(b, r)
 	b.seg.used = true
 	a.groups.note(b.seg, r, at)
@@ -44,18 +44,18 @@ func (a *appender) add(r *Record) {
 	b.last = a.appended
 }
 
-// encode appends a record to a batch and returns where it is.
-func (a *appender) encode(b *batch, r *Record) place {
+// encode appends a record to a batch and returns its location.
+func (a *appender) encode(b *batch, r *Record) location {
 	off := b.end()
 	b.add(r)
 	b.seg.end = b.end()
 	a.waiting += b.end() - off
-	return b.seg.place(off, r.length())
+	return b.seg.locationAt(off, r.length())
 }
 
-// room returns an open batch with room for a record of this size. It starts a new batch or segment
-// if needed.
-func (a *appender) room(size int64) *batch {
+// batchFor returns an open batch with space for a record of this size. It starts a new batch or
+// segment if needed.
+func (a *appender) batchFor(size int64) *batch {
 	b, seg := a.openBatch(), a.active()
 	if b != nil && b.count > 0 && b.size()+size > maxBatch {
 		a.seal()
@@ -93,7 +93,10 @@ func (a *appender) start(seg *segment, flags uint32) *batch {
 	} else {
 		b = new(batch)
 	}
-	*b = batch{seg: seg, off: seg.end, buf: append(b.buf[:0], zeros[:batchHeader]...), refs: b.refs[:0], pieces: b.pieces, seq: a.seq, flags: flags, last: a.appended}
+	*b = batch{
+		seg: seg, off: seg.end, buf: append(b.buf[:0], zeros[:batchHeader]...), refs: b.refs[:0], pieces: b.pieces,
+		seq: a.seq, flags: flags, last: a.appended,
+	}
 	seg.index.addBatch(a.seq)
 	a.seq++
 	a.cleanEnd = false
@@ -138,9 +141,9 @@ func (a *appender) written(b *batch) {
 	}
 }
 
-// mark returns an empty, complete batch that says that the log was closed, or nil if it has no room
-// or is not needed.
-func (a *appender) mark() *batch {
+// closeMarker returns an empty, sealed batch that marks the log as cleanly closed, or nil if there
+// is no space for it or it is not needed.
+func (a *appender) closeMarker() *batch {
 	seg := a.active()
 	if a.openBatch() != nil || seg.end+batchHeader > seg.capacity || seg.file == nil || a.cleanEnd {
 		return nil
@@ -151,7 +154,7 @@ func (a *appender) mark() *batch {
 }
 
 // inMemory returns a copy of the payload of an entry if its record is in a pending batch.
-func (a *appender) inMemory(seg *segment, at place) ([]byte, bool) {
+func (a *appender) inMemory(seg *segment, at location) ([]byte, bool) {
 	for _, b := range a.pending {
 		if b.holds(seg, at.offset()) {
 			p := make([]byte, at.length)
@@ -166,7 +169,7 @@ func (a *appender) segment(number uint32) *segment {
 	return a.segments[uint64(number)-a.segments[0].number]
 }
 
-// position is where the next batch goes, in bytes since the begin of the first segment.
+// position returns where the next batch goes, as a byte position across all segments.
 func (a *appender) position() int64 {
 	return int64(a.active().number)*a.size + a.active().end
 }
@@ -208,7 +211,7 @@ func (a *appender) resume(active int, next uint64) (rest []*segment) {
 	return rest
 }
 
-// foundEnd notes whether the log ends with the mark of Close.
+// foundEnd records whether the log ends with a close marker.
 func (a *appender) foundEnd(clean bool) { a.cleanEnd = clean }
 
 func (a *appender) bytes() (n int64) {

@@ -11,9 +11,9 @@ const (
 	// maxBatch limits a batch, except that a single record may be larger. Without it, appenders would
 	// stall while a huge buffer grows. Each batch has its own sync, so only the last one can be torn.
 	maxBatch = 2 << 20
-	// refPayload is the length from which the payload of an entry is written from the caller's
-	// memory instead of being copied into the batch. Below it, copying is cheaper. States are always
-	// copied: their memory is used again.
+	// refPayload is the size from which the payload of an entry is written from the caller's memory
+	// instead of being copied into the batch. Below it, copying is cheaper. States are always
+	// copied, because their memory is reused.
 	refPayload = 8 << 10
 	// keepBuffer and keepBuffers limit the size and number of the buffers that are kept for later
 	// batches: one being written, one being filled, and one between.
@@ -34,12 +34,12 @@ type batch struct {
 	sealed bool
 
 	referred int64    // bytes of refs
-	pieces   [][]byte // used again by write
+	pieces   [][]byte // reused by write
 }
 
 // ref is a payload that belongs to a batch without being in its buffer.
 type ref struct {
-	at   int // before this byte of buf
+	at   int // the payload precedes this offset in buf
 	data []byte
 }
 
@@ -81,7 +81,7 @@ func (b *batch) copyOut(p []byte, off int64) {
 	})
 }
 
-// each calls f with all pieces of the batch, in order.
+// each calls f with each byte slice of the batch, in order.
 func (b *batch) each(f func(piece []byte)) {
 	from := 0
 	for i := range b.refs {
@@ -101,7 +101,7 @@ func (b *batch) blanks() uint32 {
 
 // blankCounter counts the sectors of a file in which a range of bytes has only zeros.
 type blankCounter struct {
-	off    int64 // where the next bytes are in the file
+	off    int64 // file offset of the next byte
 	filled bool  // the sector at off has a byte other than zero before off
 	n      uint32
 }
@@ -135,9 +135,9 @@ func (c *blankCounter) total() uint32 {
 // cachePage is the unit in which the system caches files: 4 KiB, or up to 64 KiB on arm64.
 var cachePage = int64(os.Getpagesize())
 
-// padding returns the number of zeros that complete the last page, if the batch is the first to reach
-// it. The system reads a page that is not cached before it changes a part of it, and a commit would
-// wait for that. The file has zeros there already.
+// padding returns the number of zeros needed to fill the last page, if the batch is the first to
+// write to that page. The kernel reads an uncached page from disk before a partial write, which
+// would delay the commit. The file already contains zeros there.
 func (b *batch) padding() int64 {
 	if page := (b.end() - 1) / cachePage * cachePage; page >= b.off {
 		return min(page+cachePage, b.seg.size) - b.end()
@@ -145,7 +145,7 @@ func (b *batch) padding() int64 {
 	return 0
 }
 
-// write writes the batch to its file, followed by so many zeros.
+// write writes the batch to its file, followed by padding zero bytes.
 func (b *batch) write(padding int64) error {
 	if len(b.refs) == 0 && padding == 0 {
 		_, err := b.seg.file.WriteAt(b.buf, b.off)

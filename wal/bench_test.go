@@ -12,8 +12,8 @@ import (
 
 const benchPayload = 1024
 
-// BenchmarkFloor is what the device gives: one write and one fdatasync of n
-// records at a time into a file that was written before, or is fresh.
+// BenchmarkFloor measures the raw device: one write and one fdatasync of n records at a time, to a
+// previously written or a new file.
 func BenchmarkFloor(b *testing.B) {
 	for _, written := range []bool{true, false} {
 		for _, n := range []int{1, 16, 64} {
@@ -76,7 +76,8 @@ func BenchmarkAppendSync(b *testing.B) {
 	}
 }
 
-// BenchmarkAppendSyncMem is the same without a disk: the cost of the log itself.
+// BenchmarkAppendSyncMem is BenchmarkAppendSync without a disk, which measures the cost of the log
+// itself.
 func BenchmarkAppendSyncMem(b *testing.B) {
 	for _, n := range []int{1, 64} {
 		b.Run(fmt.Sprintf("batch=%d", n), func(b *testing.B) {
@@ -85,8 +86,8 @@ func BenchmarkAppendSyncMem(b *testing.B) {
 	}
 }
 
-// BenchmarkAppendSyncLarge is the same with records of 100 KB, which are not copied: what
-// is allocated does not grow with them.
+// BenchmarkAppendSyncLarge is BenchmarkAppendSync with 100 KB records. They are not copied, so
+// allocations do not grow with their size.
 func BenchmarkAppendSyncLarge(b *testing.B) {
 	for _, n := range []int{1, 16} {
 		b.Run(fmt.Sprintf("batch=%d", n), func(b *testing.B) {

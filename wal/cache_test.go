@@ -10,7 +10,7 @@ import (
 	"github.com/phxsql/phxsql/vfs"
 )
 
-// cacheLog is a log of which the test sees what it gives up of the page cache.
+// cacheLog is a log that reports which segments it drops from the page cache.
 type cacheLog struct {
 	*Log
 	t       *testing.T
@@ -24,9 +24,9 @@ func newCacheLog(t *testing.T, inline bool) *cacheLog {
 	c := &cacheLog{t: t, dropped: make(chan uint64, 1000)}
 	fs := &vfs.Faulty{FS: vfs.NewMem(), Inject: func(op vfs.Op) vfs.Fault {
 		if op.Kind == vfs.OpDropCache {
-			n, ok := segmentNumber(strings.TrimSuffix(filepath.Base(op.Name), tempSuffix)) // the name it was made under
+			n, ok := segmentNumber(strings.TrimSuffix(filepath.Base(op.Name), tempSuffix)) // the name under which the file was created
 			if !ok {
-				t.Errorf("it gave up %s", op.Name)
+				t.Errorf("dropped %s", op.Name)
 			}
 			c.dropped <- n
 		}
@@ -41,7 +41,7 @@ func newCacheLog(t *testing.T, inline bool) *cacheLog {
 	return c
 }
 
-// fill writes entries until a segment is appended to.
+// fill writes entries until the given segment is active.
 func (c *cacheLog) fill(segment uint64) {
 	c.t.Helper()
 	for c.appender.active().number < segment {
@@ -55,8 +55,8 @@ func (c *cacheLog) fill(segment uint64) {
 	}
 }
 
-// look has the log give up what is old and wants it to be these segments.
-func (c *cacheLog) look(segments ...uint64) {
+// wantDropped runs dropCached and checks that it drops exactly the given segments.
+func (c *cacheLog) wantDropped(segments ...uint64) {
 	c.t.Helper()
 	c.dropCached()
 	var got []uint64
@@ -64,7 +64,7 @@ func (c *cacheLog) look(segments ...uint64) {
 		got = append(got, <-c.dropped)
 	}
 	if !slices.Equal(got, segments) {
-		c.t.Fatalf("with segment %d being written it gave up %v, want %v", c.appender.active().number, got, segments)
+		c.t.Fatalf("with segment %d being written it dropped %v, want %v", c.appender.active().number, got, segments)
 	}
 }
 
@@ -75,57 +75,59 @@ func (c *cacheLog) read(index uint64) {
 	}
 }
 
-// TestOldSegmentsLeaveThePageCache: each one once, when another one is complete behind it.
-func TestOldSegmentsLeaveThePageCache(t *testing.T) {
+// TestOldSegmentsAreDroppedFromPageCache checks that each segment is dropped once, after the next
+// one is complete.
+func TestOldSegmentsAreDroppedFromPageCache(t *testing.T) {
 	l := newCacheLog(t, true)
 	l.prep.bulk.Store(true)
-	l.look()
+	l.wantDropped()
 	l.fill(2)
-	l.look()
+	l.wantDropped()
 	l.fill(3)
-	l.look(1)
-	l.look()
+	l.wantDropped(1)
+	l.wantDropped()
 	l.fill(7)
-	l.look(2, 3, 4, 5)
+	l.wantDropped(2, 3, 4, 5)
 	for i := range l.index {
-		l.read(i + 1) // nothing is lost by it
+		l.read(i + 1) // dropped segments stay readable
 	}
 }
 
-// TestAReaderThatLagsFindsThePageCache: what comes after it stays until it has been there.
-func TestAReaderThatLagsFindsThePageCache(t *testing.T) {
+// TestLaggingReaderKeepsSegmentsCached checks that the segments ahead of a reader stay cached until
+// it has passed them.
+func TestLaggingReaderKeepsSegmentsCached(t *testing.T) {
 	l := newCacheLog(t, true)
 	l.prep.bulk.Store(true)
 	l.fill(4)
-	l.look(1, 2)
+	l.wantDropped(1, 2)
 	l.read(3) // of a segment that is kept anyway
 	l.fill(5)
-	l.look(3)
+	l.wantDropped(3)
 	l.read(3)
 	l.fill(6)
-	l.look()
+	l.wantDropped()
 	l.read(4)
 	l.fill(8)
-	l.look()
+	l.wantDropped()
 	l.fill(9) // it has caught up
-	l.look(7)
+	l.wantDropped(7)
 }
 
-// TestSmallSyncsKeepThePageCache: they fill it slowly, and what they left is not made
-// up for when large ones come.
+// TestSmallSyncsKeepThePageCache checks that segments written with small syncs are not dropped,
+// even after syncs become large.
 func TestSmallSyncsKeepThePageCache(t *testing.T) {
 	l := newCacheLog(t, true)
 	l.fill(4)
-	l.look()
+	l.wantDropped()
 	l.prep.bulk.Store(true)
-	l.look()
+	l.wantDropped()
 	l.fill(5)
-	l.look(3)
+	l.wantDropped(3)
 }
 
-// TestWhatOpenHasReadStaysInThePageCache: somebody may be about to read it, and it is no
-// more than there was.
-func TestWhatOpenHasReadStaysInThePageCache(t *testing.T) {
+// TestSegmentsReadByOpenStayCached covers segments that existed before Open. They may be read soon,
+// and their number does not grow.
+func TestSegmentsReadByOpenStayCached(t *testing.T) {
 	l := newCacheLog(t, true)
 	l.fill(4)
 	if err := l.Close(); err != nil {
@@ -138,21 +140,22 @@ func TestWhatOpenHasReadStaysInThePageCache(t *testing.T) {
 	t.Cleanup(func() { again.Close() })
 	l.Log = again
 	l.prep.bulk.Store(true)
-	l.look()
+	l.wantDropped()
 	l.fill(6)
-	l.look(4)
+	l.wantDropped(4)
 }
 
-// TestThePreparerGivesUpThePageCache: nobody has to ask for it.
-func TestThePreparerGivesUpThePageCache(t *testing.T) {
+// TestPreparerDropsPageCache checks that the background goroutine drops segments without an
+// explicit call.
+func TestPreparerDropsPageCache(t *testing.T) {
 	l := newCacheLog(t, false)
-	l.prep.bulk.Store(true) // it stays so, but the first look may come before it is found out
-	l.fill(8)               // it is not asked to look after each segment of this size
+	l.prep.bulk.Store(true) // set up front: the first check may run before large syncs are detected
+	l.fill(8)               // segments this small do not each trigger a check
 	for n := uint64(1); n <= 4; n++ {
 		select {
 		case got := <-l.dropped:
 			if got != n {
-				t.Fatalf("it gave up segment %d, want %d", got, n)
+				t.Fatalf("dropped segment %d, want %d", got, n)
 			}
 		case <-time.After(time.Minute):
 			t.Fatalf("segment %d stayed in the page cache", n)

@@ -30,7 +30,7 @@ func concurrent(t *testing.T, opt wal.Options) {
 	var work, readers sync.WaitGroup
 	payload := func(g uint32, i uint64) string { return fmt.Sprintf("%d/%d/%0100d", g, i, i) }
 	for g := range uint32(groups) {
-		synced := make(chan struct{}, 1) // readers look after syncs: they leave the processors to writers
+		synced := make(chan struct{}, 1) // readers run only after syncs, to leave CPU time to the writers
 		work.Go(func() {
 			defer close(synced)
 			for i := uint64(1); i <= entries; i++ {
@@ -107,7 +107,7 @@ func TestTrimRemovesSegmentsInBackground(t *testing.T) {
 	}
 }
 
-// TestUnusedSegments opens a log behind whose end several segments were prepared.
+// TestUnusedSegments opens a log that has several prepared, unused segments after its end.
 func TestUnusedSegments(t *testing.T) {
 	fs := vfs.NewMem()
 	opt := wal.Options{FS: fs, Inline: true, SegmentSize: 8 << 10, Dir: "/data/log"}
@@ -117,7 +117,7 @@ func TestUnusedSegments(t *testing.T) {
 	}
 	l.Close()
 	names, _ := fs.List(opt.Dir)
-	for _, name := range names[3:] { // what is left are prepared segments
+	for _, name := range names[3:] { // clearing the batches leaves prepared segments
 		change(t, fs, opt.Dir+"/"+name, headerBytes, func(p []byte) { clear(p) }, 4096)
 	}
 	l = open(t, opt)

@@ -19,7 +19,7 @@ var (
 	crashSeed  = flag.Uint64("wal.seed", 0, "run the crash test with this seed only")
 )
 
-// model is what a log holds, kept the naive way.
+// model is a naive model of a log's contents.
 type model struct {
 	entries map[uint32]map[uint64]string
 	trims   map[uint32]uint64
@@ -73,7 +73,7 @@ const (
 	modelKeys   = 2
 )
 
-// differs returns how the log is not what the model says, or "".
+// differs describes how the log differs from the model, or returns "".
 func (m *model) differs(l *wal.Log) string {
 	for g := range uint32(modelGroups) {
 		first, last := m.bounds(g)
@@ -103,28 +103,27 @@ func (m *model) differs(l *wal.Log) string {
 	return ""
 }
 
-// world is a log, what it must hold, and a machine that may crash at any
-// operation of its disk.
+// world holds a log, its expected contents, and a machine that may crash at any disk operation.
 type world struct {
 	t        *testing.T
 	rng      *rand.Rand
 	mem      *vfs.Mem
-	fuse     int // operations until the power cut; negative means none
+	opsLeft  int // operations until the power cut; negative means none
 	log      *wal.Log
 	identity string
-	base     *model       // what was there when the log was opened
+	base     *model       // contents when the log was opened
 	done     []wal.Record // appended since; LSN n is done[n-1]
-	durable  int          // of done, certainly
+	durable  int          // number of records in done that are known to be durable
 }
 
 var errPowerCut = errors.New("power cut")
 
 func (w *world) inject(op vfs.Op) vfs.Fault {
-	if w.fuse < 0 {
+	if w.opsLeft < 0 {
 		return vfs.Fault{}
 	}
-	if w.fuse > 0 {
-		w.fuse--
+	if w.opsLeft > 0 {
+		w.opsLeft--
 		return vfs.Fault{}
 	}
 	short := 0
@@ -135,7 +134,7 @@ func (w *world) inject(op vfs.Op) vfs.Fault {
 	return vfs.Fault{Err: errPowerCut, Short: short, Drop: w.rng.IntN(2) == 0}
 }
 
-// open opens the log, through power cuts, and checks what is in it.
+// open opens the log, retrying after power cuts, and checks its contents.
 func (w *world) open() {
 	for {
 		l, err := wal.Open(wal.Options{
@@ -159,14 +158,14 @@ func (w *world) open() {
 	if got := w.log.Identity(); got != w.identity {
 		w.t.Fatalf("identity is %s, was %s", got, w.identity)
 	}
-	w.settle()
+	w.checkPrefix()
 }
 
-// settle finds the prefix of what was appended that is there.
-func (w *world) settle() {
-	fuse := w.fuse
-	w.fuse = -1 // not while checking
-	defer func() { w.fuse = fuse }()
+// checkPrefix finds the prefix of the appended records that survived, and fails if there is none.
+func (w *world) checkPrefix() {
+	opsLeft := w.opsLeft
+	w.opsLeft = -1 // not while checking
+	defer func() { w.opsLeft = opsLeft }()
 	m := w.base.clone()
 	for _, r := range w.done[:w.durable] {
 		m.apply(r)
@@ -178,25 +177,26 @@ func (w *world) settle() {
 		diff = m.differs(w.log)
 	}
 	if diff != "" {
-		w.t.Fatalf("log is no prefix of what was appended from %d (synced) to %d:\nnothing more than what was synced: %s\nall: %s", w.durable, len(w.done), first, diff)
+		w.t.Fatalf("log is not a prefix of the appended records, from %d (synced) to %d:\nsynced records only: %s\nall: %s",
+			w.durable, len(w.done), first, diff)
 	}
 	w.base, w.done, w.durable = m, nil, 0
 }
 
 func (w *world) crash() {
 	w.mem.Crash(w.rng)
-	w.fuse = -1
+	w.opsLeft = -1
 }
 
-// die ends a process whose disk has failed, often without the machine: what it wrote
-// can be read, and is not on the disk.
+// die ends a process whose disk has failed. In half of the cases the machine stays up, so unsynced
+// writes are readable but not durable.
 func (w *world) die() {
 	if w.rng.IntN(2) == 0 {
 		w.crash()
 		return
 	}
 	w.mem.Kill()
-	w.fuse = -1
+	w.opsLeft = -1
 }
 
 func (w *world) record() wal.Record {
@@ -248,7 +248,7 @@ func (w *world) trim() {
 	index := first + w.rng.Uint64N(last-first+3)
 	if index > w.base.trims[g] {
 		w.log.TrimBelow(g, index)
-		// One that is no news is not appended.
+		// A trim that changes nothing is not appended.
 		if lsn, err := w.log.Append(); err != nil || int(lsn) == len(w.done) {
 			return
 		}
@@ -284,11 +284,11 @@ func (w *world) step() {
 	case n < 35:
 		w.trim()
 	case n < 36:
-		w.fuse = w.rng.IntN(12)
+		w.opsLeft = w.rng.IntN(12)
 	case n < 37:
 		w.crash()
 		w.open()
-	case n < 38: // the process dies, the machine lives
+	case n < 38: // kill the process but not the machine
 		w.mem.Kill()
 		w.open()
 	default:
@@ -303,12 +303,11 @@ func (w *world) step() {
 	}
 }
 
-// TestCrash appends, syncs, trims, crashes and opens at random: what was synced
-// is there, nothing else is invented, and what was not synced is there as a
-// prefix.
+// TestCrash appends, syncs, trims, crashes and reopens at random. All synced records must survive,
+// unsynced ones may survive only as a prefix, and no other data may appear.
 func TestCrash(t *testing.T) {
 	run := func(seed uint64) {
-		w := &world{t: t, rng: rand.New(rand.NewPCG(seed, 1)), mem: vfs.NewMem(), fuse: -1, base: newModel()}
+		w := &world{t: t, rng: rand.New(rand.NewPCG(seed, 1)), mem: vfs.NewMem(), opsLeft: -1, base: newModel()}
 		defer func() {
 			if t.Failed() {
 				t.Logf("reproduce with: go test ./wal -run TestCrash -wal.seed %d", seed)

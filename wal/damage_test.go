@@ -15,7 +15,7 @@ const (
 	firstName   = "/data/log/000000000001.wal"
 )
 
-// change overwrites bytes of a file, behind the log's back.
+// change overwrites bytes of a file, bypassing the log.
 func change(t testing.TB, fs vfs.FS, name string, off int64, edit func(p []byte), n int) {
 	t.Helper()
 	f, err := fs.OpenReadWrite(name)
@@ -52,7 +52,7 @@ func content(t testing.TB, fs vfs.FS, name string) []byte {
 	return p
 }
 
-// smallLog makes a log of three batches; the place where it ends is returned.
+// smallLog creates a log of three batches and returns its end offset.
 func smallLog(t testing.TB, fs *vfs.Mem, clean bool) (end int64) {
 	l := open(t, wal.Options{FS: fs, Inline: true, SegmentSize: 8 << 10})
 	appendSync(t, l, entry(1, 1, strings.Repeat("a", 41)), state(1, 1, "promised"))
@@ -74,7 +74,7 @@ func TestEveryBitFlipIsDetected(t *testing.T) {
 		end := smallLog(t, base, clean)
 		for off := int64(0); off < end; off++ {
 			if off >= 64 && off < headerBytes-8 && off%16 != 0 {
-				continue // the middle of the header: one byte of many
+				continue // sample only some bytes in the middle of the header
 			}
 			for _, bit := range []uint{uint(off % 8), uint(off+3) % 8} {
 				fs := base.CrashClone(nil)
@@ -92,7 +92,7 @@ func TestEveryBitFlipIsDetected(t *testing.T) {
 	}
 }
 
-func TestFlipBehindTheEndIsHarmless(t *testing.T) {
+func TestBitFlipAfterEndIsHarmless(t *testing.T) {
 	fs := vfs.NewMem()
 	end := smallLog(t, fs, true)
 	change(t, fs, firstName, end+600, func(p []byte) { p[0] = 1 }, 1)
@@ -100,12 +100,12 @@ func TestFlipBehindTheEndIsHarmless(t *testing.T) {
 	wantEntry(t, l, 1, 3, "c")
 }
 
-func TestTornTailIsCut(t *testing.T) {
+func TestTornTailIsTruncated(t *testing.T) {
 	for _, test := range []struct {
 		name     string
 		off      int64 // from the start of the last batch
 		n        int
-		want     string // part of the error, or "" if the batch is cut
+		want     string // part of the error, or "" if the batch is truncated
 		more     bool   // a batch follows
 		flipOnly bool
 	}{
@@ -158,8 +158,8 @@ func TestTornTailIsCut(t *testing.T) {
 	}
 }
 
-// TestZerosAreNoTornWrite: a value full of zeros looks like sectors that a write did not
-// reach. Where a synced batch has them, a flipped bit must not make it count as torn.
+// TestZerosAreNoTornWrite covers values full of zeros, which look like unwritten sectors. A flipped
+// bit in a synced batch with such a value must be reported as damage, not as a torn write.
 func TestZerosAreNoTornWrite(t *testing.T) {
 	value := strings.Repeat("a", 1000) + strings.Repeat("\x00", 4000) + strings.Repeat("b", 1000)
 	for _, test := range []struct {
@@ -190,7 +190,7 @@ func TestZerosAreNoTornWrite(t *testing.T) {
 			var corrupt *wal.CorruptError
 			switch {
 			case !test.torn && !errors.As(err, &corrupt):
-				t.Fatalf("a batch that was synced is given up: Open: %v", err)
+				t.Fatalf("a batch that was synced was discarded: Open: %v", err)
 			case test.torn && err != nil:
 				t.Fatalf("a torn write is taken for damage: %v", err)
 			case test.torn:
@@ -201,9 +201,9 @@ func TestZerosAreNoTornWrite(t *testing.T) {
 	}
 }
 
-// TestNothingOlderCountsInOneBatch: one batch may have several records of a state or an
-// entry. Where the newest is damaged, the one before it must not count.
-func TestNothingOlderCountsInOneBatch(t *testing.T) {
+// TestDamagedRecordHidesOlderVersionInSameBatch writes several versions of a state and an entry in
+// one batch. If the newest is damaged, the previous one must not be used.
+func TestDamagedRecordHidesOlderVersionInSameBatch(t *testing.T) {
 	fs := vfs.NewMem()
 	opt := wal.Options{FS: fs, Inline: true, SegmentSize: 16 << 10, Dir: "/data/log", Salvage: true}
 	l := open(t, opt)
@@ -215,11 +215,11 @@ func TestNothingOlderCountsInOneBatch(t *testing.T) {
 	}
 	l = open(t, opt)
 	if s, ok := l.State(1, 1); ok {
-		t.Errorf("the older state %q counts", s)
+		t.Errorf("the older state %q is used", s)
 	}
 	var corrupt *wal.CorruptError
 	if p, err := l.Read(1, 1); !errors.As(err, &corrupt) {
-		t.Errorf("the older entry counts: %q, %v", p, err)
+		t.Errorf("the older entry is used: %q, %v", p, err)
 	}
 	if d := l.Damages(); len(d) != 2 {
 		t.Errorf("Damages() = %+v", d)
@@ -252,7 +252,7 @@ func TestSalvage(t *testing.T) {
 	}
 	wantEntry(t, l, 1, 1, "one")
 	wantEntry(t, l, 1, 3, "three")
-	// What is appended again heals the log for good.
+	// Appending the records again repairs the log permanently.
 	appendSync(t, l, entry(1, 2, "two!"), state(1, 1, "newer"))
 	l.Close()
 	opt.Salvage = false
@@ -274,7 +274,7 @@ func TestSalvageUnknownRecord(t *testing.T) {
 	l.Close()
 	change(t, fs, firstName, headerBytes+32+40+24, func(p []byte) { p[0] ^= 1 }, 1) // the index of the second
 	change(t, fs, firstName, headerBytes+8, func(p []byte) { p[0] ^= 1 }, 1)        // the number of the batch
-	for range 2 {                                                                   // it stays known
+	for range 2 {                                                                   // every Open reports the damage
 		l = open(t, opt)
 		d := l.Damages()
 		if len(d) != 2 || d[0].Known || d[1].Known {
@@ -322,8 +322,8 @@ func TestMissingSegmentAndBatch(t *testing.T) {
 	want(fs, "belongs to another log")
 }
 
-// A sector that the device cannot read is damage in one place, not the end of
-// the log.
+// TestUnreadableSectorAtOpen checks that an unreadable sector is treated as local damage, not as
+// the end of the log.
 func TestUnreadableSectorAtOpen(t *testing.T) {
 	mem := vfs.NewMem()
 	var bad int64 = -1

@@ -8,24 +8,23 @@ import (
 	"github.com/phxsql/phxsql/vfs"
 )
 
-// Raw is a record as it lies in a file.
+// Raw is a record as stored in a file.
 type Raw struct {
 	File   string
 	Offset int64  // of the record header, in bytes
 	Batch  uint64 // sequence number; 0 if the batch header is damaged
-	// Head says that the batch is the head of a segment, which begins with
-	// copies of all states and trims.
+	// Head reports that the batch is the first of a segment, which begins with copies of all states
+	// and trims.
 	Head   bool
 	Record Record
-	// Damage is set if the record is damaged; Record then has what is known of it, perhaps nothing.
-	// The end of a log that is in use may look damaged.
+	// Damage is set if the record is damaged. Record then holds the fields that could be recovered,
+	// if any. The end of a log that is in use may appear damaged.
 	Damage *CorruptError
 }
 
-// Records returns all records of the log in a directory, in the order in which
-// they were appended, those that no longer count included. It takes no lock and
-// changes nothing, so that it works on a log in use and on a damaged one. An error
-// of the file system ends it.
+// Records returns all records of the log in a directory, in append order, including superseded and
+// trimmed ones. It takes no lock and changes nothing, so it works on a log that is in use or
+// damaged. A file system error ends the iteration.
 func Records(fs vfs.FS, dir string) iter.Seq2[Raw, error] {
 	return func(yield func(Raw, error) bool) {
 		names, err := fs.List(dir)
@@ -48,7 +47,7 @@ func Records(fs vfs.FS, dir string) iter.Seq2[Raw, error] {
 	}
 }
 
-// errStop says that the consumer has seen enough.
+// errStop signals that the consumer has stopped the iteration.
 var errStop = errors.New("stop")
 
 func dumpSegment(fs vfs.FS, dir string, number uint64, yield func(Raw, error) bool) error {
@@ -73,7 +72,7 @@ func dumpSegment(fs vfs.FS, dir string, number uint64, yield func(Raw, error) bo
 	return err
 }
 
-// dumpBatch yields the records and flaws of a batch in the order of their places.
+// dumpBatch yields the records and flaws of a batch in offset order.
 func dumpBatch(f vfs.File, name string, b foundBatch, yield func(Raw, error) bool) error {
 	flaws := b.flaws
 	raw := Raw{File: name, Batch: b.head.seq, Head: b.head.flags&flagHead != 0}

@@ -11,18 +11,18 @@ var (
 	ErrFailed = errors.New("log has failed; the process must restart to find out what is durable")
 	// ErrClosed is returned after Close.
 	ErrClosed = errors.New("log is closed")
-	// ErrNoSpace is wrapped by an error of Sync when there was no room for the next segment. Nothing
+	// ErrNoSpace is wrapped by an error of Sync when there was no space for the next segment. Nothing
 	// is lost: the records stay in memory, and Sync may be called again.
 	ErrNoSpace = errors.New("no space left for the next log segment")
-	// ErrBacklog is returned by Append when too many bytes wait for Sync.
+	// ErrBacklog is returned by Append when too many bytes are waiting for Sync.
 	ErrBacklog = errors.New("too many bytes wait to be synced")
 	// ErrNotFound is returned by Read for an index that the log does not hold.
 	ErrNotFound = errors.New("entry not in log")
 	// ErrTrimmed is returned for an index that TrimBelow has removed.
 	ErrTrimmed = errors.New("entry is trimmed")
-	// ErrInvalid is wrapped by errors about records and options that break a limit.
+	// ErrInvalid is wrapped by errors for records and options that violate a limit.
 	ErrInvalid = errors.New("invalid argument")
-	// ErrInUse is wrapped by the error of Open when another process has the log.
+	// ErrInUse is wrapped by the error of Open when another process has locked the log.
 	ErrInUse = errors.New("log is in use by another process")
 	// ErrNoLog is returned by ReadIdentity when there is no log.
 	ErrNoLog = errors.New("no log in directory")
@@ -37,6 +37,7 @@ type CorruptError struct {
 	Err    error  // the error of the device, if that was the cause
 }
 
+// Error implements error.
 func (e *CorruptError) Error() string {
 	s := fmt.Sprintf("log segment %s is damaged at offset %d: %s", e.File, e.Offset, e.Cause)
 	if e.Err != nil {

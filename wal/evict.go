@@ -6,8 +6,8 @@ import (
 	"sync"
 )
 
-// With Options.Index, the memory of a log hardly grows with its length: the places of the entries in
-// complete segments are evicted, and Read loads them from the index files.
+// With Options.Index, a log's memory use barely grows with its length: the locations of the entries
+// in complete segments are evicted, and Read loads them from the index files.
 
 // evictable lists the pages that begin in one segment.
 type evictable []recordHead
@@ -27,10 +27,10 @@ func (e *evictable) evict(x *groups, seg *segment) {
 }
 
 const (
-	// windowSize is the number of places that one reading of an index file loads.
+	// windowSize is the number of locations loaded by one read of an index file.
 	windowSize = 16 << 10
-	// maxWindows is the number of readers that can advance through the log without displacing each
-	// other's places. A window takes 192 KiB.
+	// maxWindows is the number of readers that can advance through the log without evicting each
+	// other's windows. A window takes 192 KiB.
 	maxWindows = 32
 )
 
@@ -40,34 +40,34 @@ type windowKey struct {
 	number  uint64 // index / windowSize
 }
 
-// window has the places in one segment of consecutive entries.
+// window holds the locations of consecutive entries within one segment.
 type window struct {
-	key    windowKey
-	load   sync.Once
-	places []place
-	err    error
+	key       windowKey
+	load      sync.Once
+	locations []location
+	err       error
 }
 
-// evictedPlaces is a cache of evicted places. It is safe for concurrent use.
-type evictedPlaces struct {
+// locationCache caches evicted locations. It is safe for concurrent use.
+type locationCache struct {
 	mu      sync.Mutex
 	windows []*window // the least recently used is first
 }
 
-// find returns the place of the latest record of an entry in a complete segment.
-func (c *evictedPlaces) find(opt *Options, seg *segment, group Group, index uint64) (place, error) {
+// find returns the location of the latest record of an entry in a complete segment.
+func (c *locationCache) find(opt *Options, seg *segment, group Group, index uint64) (location, error) {
 	w := c.use(windowKey{seg.number, group, index / windowSize})
 	w.load.Do(func() { w.err = w.fill(opt, seg) })
-	if at := w.places[index%windowSize]; w.err == nil && at != (place{}) {
+	if at := w.locations[index%windowSize]; w.err == nil && at != (location{}) {
 		return at, nil
 	}
-	return place{}, &CorruptError{
+	return location{}, &CorruptError{
 		File: segmentName(opt.Dir, seg.number), Err: w.err, Hint: refetchHint,
 		Cause: "neither the index file nor the segment has the position of the entry",
 	}
 }
 
-func (c *evictedPlaces) use(key windowKey) *window {
+func (c *locationCache) use(key windowKey) *window {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var w *window
@@ -87,10 +87,10 @@ var errIncompleteScan = errors.New("the segment is damaged")
 // fill reads the index file, or the segment if that file has been lost. Any damage to the segment is
 // then an error, because the damaged record may have replaced an intact one.
 func (w *window) fill(opt *Options, seg *segment) error {
-	w.places = make([]place, windowSize)
+	w.locations = make([]location, windowSize)
 	add := func(r foundRecord) {
 		if h := r.head; h.kind == KindEntry && h.group == w.key.group && h.index/windowSize == w.key.number {
-			w.places[h.index%windowSize] = seg.place(r.off, h.length)
+			w.locations[h.index%windowSize] = seg.locationAt(r.off, h.length)
 		}
 	}
 	if x, _ := readIndex(opt, seg); x != nil {

@@ -83,7 +83,7 @@ func (m *modelLog) verify() {
 func (m *modelLog) residentPages() (resident, all int) {
 	for _, g := range m.groups.byID {
 		for _, p := range g.pages {
-			if all++; p.places != nil {
+			if all++; p.locations != nil {
 				resident++
 			}
 		}
@@ -125,7 +125,7 @@ func TestEvictedEntriesMatchModel(t *testing.T) {
 	}
 }
 
-func TestIndexOfCompleteSegmentsLeavesMemory(t *testing.T) {
+func TestIndexOfCompleteSegmentsIsEvicted(t *testing.T) {
 	m := newModelLog(t)
 	for range 60 {
 		m.extend(0, 1000)

@@ -7,24 +7,25 @@ import (
 	"hash/crc32"
 )
 
-// Group names one of the logs that share the file. It is an alias, so that plain
-// numbers fit.
+// Group identifies one of the logical logs that share the files. It is an alias, so that a plain
+// uint32 needs no conversion.
 type Group = uint32
 
-// Kind tells what a record is.
+// Kind is the type of a Record.
 type Kind uint8
 
 // The kinds of records.
 const (
-	// KindEntry is an entry of a group; the latest record of an index counts.
+	// KindEntry is an entry of a group. The latest record for an index wins.
 	KindEntry Kind = 1
-	// KindState is a small value of a group; the latest record of a key counts.
+	// KindState is a small value of a group. The latest record for a key wins.
 	KindState Kind = 2
-	// KindTrim is written by TrimBelow: entries of the group below Index are
-	// gone. Append does not take it.
+	// KindTrim is written by TrimBelow, and removes the group's entries below Index. Append does
+	// not accept it.
 	KindTrim Kind = 3
 )
 
+// String returns the name of the kind.
 func (k Kind) String() string {
 	switch k {
 	case KindEntry:
@@ -37,27 +38,27 @@ func (k Kind) String() string {
 	return fmt.Sprintf("kind(%d)", uint8(k))
 }
 
-// Record is what the log keeps.
+// Record is the unit of data stored in the log.
 type Record struct {
 	Group Group
 	Kind  Kind
 	Key   uint8  // of a state
 	Index uint64 // of an entry, from 1; for a trim the first index kept
-	// Head, if any, is written before Payload as a part of it, which spares a
-	// caller with two pieces the copy. What is read back is all in Payload.
+	// Head is an optional prefix of the payload. It saves a copy for callers that have the payload
+	// in two parts. Reads return both parts in Payload.
 	Head    []byte
 	Payload []byte
 }
 
-// head is the header of the record, given the checksum of what is stored of it.
+// head returns the record header, given the checksum of the stored payload.
 func (r *Record) head(crc uint32) recordHead {
 	return recordHead{crc: crc, length: r.length(), group: r.Group, kind: r.Kind, key: r.Key, index: r.Index}
 }
 
-// length is that of the payload as it is stored.
+// length returns the size of the stored payload, including Head.
 func (r *Record) length() int { return len(r.Head) + len(r.Payload) }
 
-// whole is the payload in one piece.
+// whole returns Head and Payload as one slice.
 func (r *Record) whole() []byte {
 	if len(r.Head) == 0 {
 		return r.Payload
@@ -88,8 +89,8 @@ func (r *Record) whole() []byte {
 //	         32  payload, then zeros up to a multiple of 8 bytes
 //
 // A position is the offset in the file divided by 8. The seeds are CRC-32C of
-// identity, segment number and one letter ('b' or 'r'). So a header counts only in the
-// place, the file and the log for which it was written.
+// identity, segment number and one letter ('b' or 'r'). So a header is valid only at the
+// offset, and in the file and log, for which it was written.
 const (
 	formatVersion = 1
 
@@ -110,8 +111,8 @@ const (
 	flagClosed = 1
 	// flagHead marks a batch that begins with all states and trims.
 	flagHead = 2
-	// flagBlanks says that the flags from blankShift on are the number of sectors in which
-	// the batch has nothing but zeros. Batches of the first releases do not have it.
+	// flagBlanks means that the bits from blankShift up hold the number of sectors in which the
+	// batch has only zeros. Batches of the first releases do not have it.
 	flagBlanks = 4
 	blankShift = 8
 	maxBlanks  = 1<<(32-blankShift) - 1
@@ -122,12 +123,12 @@ var (
 	le         = binary.LittleEndian
 )
 
-// identity is drawn when a log is made.
+// identity is a random ID generated when a log is created.
 type identity [16]byte
 
 func (id identity) String() string { return hex.EncodeToString(id[:]) }
 
-// seeds start the checksums of the headers of one segment.
+// seeds are the initial values for the header checksums of one segment.
 type seeds struct{ batch, record uint32 }
 
 func makeSeeds(id identity, segment uint64) seeds {
@@ -178,11 +179,11 @@ type batchHead struct {
 	seq    uint64
 	length int64 // of the records
 	count  uint32
-	flags  uint32 // those from blankShift on are a number
+	flags  uint32 // the bits from blankShift up are the number of blank sectors
 }
 
-// blanks returns how many sectors of the batch were written with nothing but zeros; ok is
-// false if the batch does not say so.
+// blanks returns how many sectors of the batch were written with only zeros. ok is false if the
+// batch does not record that number.
 func (h batchHead) blanks() (n uint32, ok bool) {
 	return h.flags >> blankShift, h.flags&flagBlanks != 0
 }
@@ -199,7 +200,7 @@ func (h batchHead) put(b []byte, s seeds, off int64) {
 }
 
 // decodeBatch reads a batch header at offset off; ok is false unless every field
-// is right for that place.
+// is valid for that offset.
 func decodeBatch(b []byte, s seeds, off int64) (h batchHead, ok bool) {
 	if len(b) < batchHeader || le.Uint32(b[4:]) != batchMagic || le.Uint32(b[20:]) != uint32(off/align) {
 		return h, false
@@ -236,7 +237,7 @@ func (h recordHead) put(b []byte, s seeds, off int64) {
 }
 
 // decodeRecord reads a record header at offset off; ok is false unless every
-// field is right for that place.
+// field is valid for that offset.
 func decodeRecord(b []byte, s seeds, off int64) (h recordHead, ok bool) {
 	if len(b) < recordHeader || le.Uint32(b[12:]) != uint32(off/align) {
 		return h, false

@@ -12,7 +12,7 @@ import (
 	"github.com/phxsql/phxsql/vfs"
 )
 
-var update = flag.Bool("update", false, "write the golden files anew")
+var update = flag.Bool("update", false, "rewrite the golden files")
 
 func goldenLog(t testing.TB) []byte {
 	fs := vfs.NewMem()
@@ -50,12 +50,13 @@ func goldenLog(t testing.TB) []byte {
 	return b
 }
 
-// TestGolden holds the format: a change of it breaks the logs of users.
+// TestGolden pins the file format, because a change would break existing logs.
 func TestGolden(t *testing.T) {
 	var text strings.Builder
 	for off, b := 0, goldenLog(t); off < len(b); off += 16 {
 		if row := b[off : off+16]; !allZero(row) {
-			text.WriteString(strings.TrimRight(strings.Replace(hex.Dump(row), "00000000", hex.EncodeToString([]byte{byte(off >> 8), byte(off)}), 1), "\n0123456789") + "\n")
+			text.WriteString(strings.TrimRight(strings.Replace(hex.Dump(row), "00000000",
+				hex.EncodeToString([]byte{byte(off >> 8), byte(off)}), 1), "\n0123456789") + "\n")
 		}
 	}
 	name := filepath.Join("testdata", "segment.golden")
@@ -69,11 +70,11 @@ func TestGolden(t *testing.T) {
 		t.Fatal(err)
 	}
 	if text.String() != string(want) {
-		t.Errorf("the format has changed (-update writes the file anew):\n%s\nwant:\n%s", text.String(), want)
+		t.Errorf("the format has changed (-update rewrites the file):\n%s\nwant:\n%s", text.String(), want)
 	}
 }
 
-func TestHeadersHoldTheirPlace(t *testing.T) {
+func TestHeadersAreValidOnlyAtTheirLocation(t *testing.T) {
 	id := identity{1, 2, 3}
 	s := makeSeeds(id, 7)
 	var b, r [32]byte
@@ -97,17 +98,16 @@ func TestHeadersHoldTheirPlace(t *testing.T) {
 		{"another place", s, 8},
 	} {
 		if _, ok := decodeBatch(b[:], other.s, 4096+other.move); ok {
-			t.Errorf("batch header counts in %s", other.what)
+			t.Errorf("batch header is accepted in %s", other.what)
 		}
 		if _, ok := decodeRecord(r[:], other.s, 4128+other.move); ok {
-			t.Errorf("record header counts in %s", other.what)
+			t.Errorf("record header is accepted in %s", other.what)
 		}
 	}
 }
 
-// FuzzSegment opens files of any content. Whatever is in them, there is no panic
-// and no endless loop, and what is accepted can be read, appended to, and opened
-// again.
+// FuzzSegment opens files with arbitrary content. Open must not panic or hang, and a log that it
+// accepts can be read, appended to and reopened.
 func FuzzSegment(f *testing.F) {
 	good := goldenLog(f)
 	f.Add(good[:segmentHeader+600], true)
@@ -151,7 +151,7 @@ func FuzzSegment(f *testing.F) {
 
 func TestPageIndex(t *testing.T) {
 	g := newGroupIndex()
-	at := func(i uint64) place { return place{segment: 1, position: uint32(i), length: 1} }
+	at := func(i uint64) location { return location{segment: 1, position: uint32(i), length: 1} }
 	for _, i := range []uint64{1000, 1001, 700, 1300, 1002} {
 		if err := g.plan(i, i, maxGap); err != nil {
 			t.Fatal(err)
@@ -193,7 +193,7 @@ func TestPageIndex(t *testing.T) {
 	}
 }
 
-func TestDumpTellsAll(t *testing.T) {
+func TestRecordsIncludesDamagedAndSuperseded(t *testing.T) {
 	fs := vfs.NewMem()
 	file, _ := fs.Create("/log/000000000001.wal")
 	b := goldenLog(t)

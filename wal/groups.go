@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// groups is the index of the log: for each group, the places of its entries, and its states.
+// groups is the index of the log: for each group, the locations of its entries, and its states.
 type groups struct {
 	byID       map[Group]*groupIndex
 	order      []Group // the keys of byID, ascending
@@ -16,7 +16,7 @@ type groups struct {
 // get returns the index of a group, or nil.
 func (x *groups) get(id Group) *groupIndex { return x.byID[id] }
 
-// ensure returns the index of a group and makes it when needed.
+// ensure returns the index of a group, creating it if needed.
 func (x *groups) ensure(id Group) (*groupIndex, error) {
 	if g := x.byID[id]; g != nil {
 		return g, nil
@@ -52,7 +52,8 @@ func (x *groups) admit(recs []Record) (bytes int64, err error) {
 			}
 		case KindState:
 			if states += int64(r.length()); r.length() > MaxState || states > maxStates {
-				return 0, fmt.Errorf("state %d of group %d has %d bytes, limit %d, all states %d: %w", r.Key, r.Group, r.length(), MaxState, maxStates, ErrInvalid)
+				return 0, fmt.Errorf("state %d of group %d has %d bytes, limit %d, all states %d: %w",
+					r.Key, r.Group, r.length(), MaxState, maxStates, ErrInvalid)
 			}
 		default:
 			return 0, fmt.Errorf("record of %v: %w", r.Kind, ErrInvalid)
@@ -62,8 +63,8 @@ func (x *groups) admit(recs []Record) (bytes int64, err error) {
 	return bytes, nil
 }
 
-// found checks a record that Open has found, as admit checks new ones.
-func (x *groups) found(r *Record) error {
+// admitRecovered validates a record found by Open, as admit validates new ones.
+func (x *groups) admitRecovered(r *Record) error {
 	g, err := x.ensure(r.Group)
 	if err != nil || r.Kind != KindEntry {
 		return err
@@ -72,8 +73,8 @@ func (x *groups) found(r *Record) error {
 	return g.plan(x.call, r.Index, recoverGap)
 }
 
-// note updates the index for a record at a place in a segment.
-func (x *groups) note(seg *segment, r *Record, at place) {
+// note updates the index for a record at a location in a segment.
+func (x *groups) note(seg *segment, r *Record, at location) {
 	g := x.byID[r.Group]
 	seg.index.addRecord(r, at)
 	switch r.Kind {

@@ -5,17 +5,18 @@ import (
 	"slices"
 )
 
-// place is where the latest record of an entry is. The zero place is nowhere. Position 0, which is
-// the segment header, means that the position and the length are in the segment's index file.
-type place struct {
+// location is the address of the latest record of an entry. The zero value means that there is no
+// entry. Position 0, which is the segment header, means that the position and length are in the
+// segment's index file.
+type location struct {
 	segment  uint32
 	position uint32 // offset in the file divided by 8
 	length   uint32 // of the payload
 }
 
-func (p place) offset() int64 { return int64(p.position) * align }
+func (p location) offset() int64 { return int64(p.position) * align }
 
-func (p place) evicted() bool { return p.position == 0 }
+func (p location) evicted() bool { return p.position == 0 }
 
 const (
 	pageBits = 8
@@ -31,27 +32,28 @@ const (
 	maxIndex = 1 << 62
 )
 
-// place returns the place of the record at an offset of the segment.
-func (s *segment) place(offset int64, length int) place {
-	return place{segment: uint32(s.number), position: uint32(offset / align), length: uint32(length)}
+// locationAt returns the location of the record at an offset of the segment.
+func (s *segment) locationAt(offset int64, length int) location {
+	return location{segment: uint32(s.number), position: uint32(offset / align), length: uint32(length)}
 }
 
-// page has the places of consecutive entries.
+// page holds the locations of consecutive entries.
 type page struct {
-	places *[pageSize]place // nil if all are zero
-	// evictedTo is the segment of each entry whose place is zero here, or 0 if these do not exist.
+	locations *[pageSize]location // nil if all are zero
+	// evictedTo is the segment of the entries whose location is zero in this page, or 0 if those
+	// entries do not exist.
 	evictedTo uint32
 }
 
-func (p page) get(index uint64) place {
-	if p.places != nil && p.places[index%pageSize] != (place{}) {
-		return p.places[index%pageSize]
+func (p page) get(index uint64) location {
+	if p.locations != nil && p.locations[index%pageSize] != (location{}) {
+		return p.locations[index%pageSize]
 	}
-	return place{segment: p.evictedTo}
+	return location{segment: p.evictedTo}
 }
 
-// groupIndex is the index of one group. It has the places of the entries in pages, so that growing
-// copies nothing and trimming frees memory.
+// groupIndex is the index of one group. It stores entry locations in pages, so that growth copies
+// nothing and trimming frees memory.
 type groupIndex struct {
 	first, last uint64 // of the entries held; first == last+1 when there are none
 	trim        uint64 // entries below it are gone
@@ -60,7 +62,7 @@ type groupIndex struct {
 	states      []stateSlot
 	trimLSN     LSN // of the latest trim
 
-	// The bounds after the call of Append that is being checked.
+	// The bounds that the Append call being validated would produce.
 	planCall            uint64
 	planFirst, planLast uint64
 }
@@ -97,17 +99,17 @@ func (g *groupIndex) plan(call, index, gap uint64) error {
 	return nil
 }
 
-// get returns the place of an entry; ok is false if there is none.
-func (g *groupIndex) get(index uint64) (place, bool) {
+// get returns the location of an entry; ok is false if there is none.
+func (g *groupIndex) get(index uint64) (location, bool) {
 	if g.empty() || index < g.first || index > g.last {
-		return place{}, false
+		return location{}, false
 	}
 	at := g.pages[index>>pageBits-g.base].get(index)
-	return at, at != place{}
+	return at, at != location{}
 }
 
-// set sets the place of an entry that plan has accepted.
-func (g *groupIndex) set(index uint64, at place) {
+// set sets the location of an entry that plan has accepted.
+func (g *groupIndex) set(index uint64, at location) {
 	n := index >> pageBits
 	if len(g.pages) == 0 {
 		g.base = n
@@ -120,10 +122,10 @@ func (g *groupIndex) set(index uint64, at place) {
 		g.pages = append(g.pages, page{})
 	}
 	p := &g.pages[n-g.base]
-	if p.places == nil {
-		p.places = new([pageSize]place)
+	if p.locations == nil {
+		p.locations = new([pageSize]location)
 	}
-	p.places[index%pageSize] = at
+	p.locations[index%pageSize] = at
 	if g.empty() {
 		g.first, g.last = index, index
 		return
@@ -137,7 +139,7 @@ func (g *groupIndex) evict(index uint64, segment uint32) {
 		return
 	}
 	p := &g.pages[index>>pageBits-g.base]
-	if p.places != nil && !slices.ContainsFunc(p.places[:], func(at place) bool { return at.segment != segment }) {
+	if p.locations != nil && !slices.ContainsFunc(p.locations[:], func(at location) bool { return at.segment != segment }) {
 		*p = page{evictedTo: segment}
 	}
 }
@@ -160,14 +162,13 @@ func (g *groupIndex) trimBelow(index uint64) {
 	clear(g.pages[:drop])
 	g.pages = g.pages[drop:]
 	g.base += drop
-	if p := g.pages[0].places; p != nil {
+	if p := g.pages[0].locations; p != nil {
 		clear(p[:index%pageSize])
 	}
 	g.first = g.next(index)
 }
 
-// next returns the lowest index from index on that has an entry; the last one
-// always has.
+// next returns the lowest index at or after index that has an entry. g.last always has one.
 func (g *groupIndex) next(index uint64) uint64 {
 	for index < g.last {
 		p := g.pages[index>>pageBits-g.base]
@@ -175,7 +176,7 @@ func (g *groupIndex) next(index uint64) uint64 {
 			index = (index>>pageBits + 1) << pageBits
 			continue
 		}
-		if p.get(index) != (place{}) {
+		if p.get(index) != (location{}) {
 			break
 		}
 		index++

@@ -47,7 +47,7 @@ func (x *segmentIndex) addBatch(seq uint64) {
 	x.lastSeq = seq
 }
 
-func (x *segmentIndex) addRecord(r *Record, at place) {
+func (x *segmentIndex) addRecord(r *Record, at location) {
 	if x == nil || r.Kind == KindState {
 		return
 	}
@@ -71,7 +71,8 @@ func (x *segmentIndex) encode(seg *segment) []byte {
 // decodeIndex returns the contents of an index file and the end of the last batch. It returns nil
 // if the file is damaged, belongs to another segment, or describes more than the segment holds.
 func decodeIndex(b []byte, seg *segment) (x *segmentIndex, end int64) {
-	if len(b) < indexHeader || string(b[4:8]) != indexMagic || le.Uint32(b) != crc32.Update(seg.seeds.record, castagnoli, b[4:]) || le.Uint64(b[24:]) > uint64(seg.size) {
+	if len(b) < indexHeader || string(b[4:8]) != indexMagic || le.Uint32(b) != crc32.Update(seg.seeds.record, castagnoli, b[4:]) ||
+		le.Uint64(b[24:]) > uint64(seg.size) {
 		return nil, 0
 	}
 	return &segmentIndex{firstSeq: le.Uint64(b[8:]), lastSeq: le.Uint64(b[16:]), records: b[indexHeader:]}, int64(le.Uint64(b[24:]))
@@ -112,7 +113,7 @@ func readIndex(opt *Options, seg *segment) (x *segmentIndex, end int64) {
 	defer f.Close()
 	size, _ := f.Size()
 	b := make([]byte, min(size, seg.size))
-	n, _ := f.ReadAt(b, 0) // the checksum covers all errors
+	n, _ := f.ReadAt(b, 0) // any read error shows up as a checksum mismatch
 	return decodeIndex(b[:n], seg)
 }
 
@@ -140,12 +141,16 @@ func (r *recovery) fromIndex(seg *segment) (bool, error) {
 	return true, nil
 }
 
-// requireStates fails if nothing follows the last indexed segment: the states were there.
+// requireStates fails if no durable batch follows the last indexed segment, because the states were
+// stored there.
 func (r *recovery) requireStates() error {
 	if r.indexed == 0 || r.indexed < r.appender.active().number && r.appender.segment(uint32(r.indexed+1)).durable {
 		return nil
 	}
-	return &CorruptError{File: segmentName(r.opt.Dir, r.indexed+1), Cause: "the segment has lost its first batch, which was durable", Hint: "rebuild this node from another member; check the disk"}
+	return &CorruptError{
+		File: segmentName(r.opt.Dir, r.indexed+1), Cause: "the segment has lost its first batch, which was durable",
+		Hint: "rebuild this node from another member; check the disk",
+	}
 }
 
 // writeIndexes writes the index files of the segments that have become complete.

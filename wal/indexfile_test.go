@@ -91,8 +91,9 @@ func TestDamagedIndexIsReplaced(t *testing.T) {
 	}
 }
 
-// Whichever byte of an indexed segment changes, an entry is right or reported, and can be repaired.
-func TestDamageBehindAnIndexIsNeverServed(t *testing.T) {
+// TestDamageInIndexedSegmentIsNeverServed corrupts bytes throughout an indexed segment. Each entry
+// must either be correct, or be reported as damaged and be repairable.
+func TestDamageInIndexedSegmentIsNeverServed(t *testing.T) {
 	reported := 0
 	for off := int64(4096); off < 8<<10; off += 29 {
 		fs, _ := indexedLog(t, true)
@@ -125,8 +126,9 @@ func TestDamagedSegmentGetsNoIndex(t *testing.T) {
 	}
 }
 
-// The states are only in the last segment, so its loss must not look like a shorter log.
-func TestLossAfterAnIndexIsReported(t *testing.T) {
+// TestLossOfLastSegmentIsReported covers an indexed log, whose states are read only from the last
+// segment. Its loss must not look like a shorter log.
+func TestLossOfLastSegmentIsReported(t *testing.T) {
 	for name, lose := range map[string]func(*vfs.Mem, string){
 		"removed": func(fs *vfs.Mem, file string) { fs.Remove(file) },
 		"blank":   func(fs *vfs.Mem, file string) { change(t, fs, file, 4096, func(p []byte) { clear(p) }, 4096) },

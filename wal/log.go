@@ -21,8 +21,8 @@ type Options struct {
 	// SegmentSize is the size of a segment in bytes; default 64 MiB, from 8 KiB
 	// to 4 GiB. A larger record gets a larger segment.
 	SegmentSize int64
-	// MaxPending limits the bytes that wait for Sync; default 512 MiB. At the limit Append returns
-	// ErrBacklog. When nothing waits, a call of any size is accepted.
+	// MaxPending limits the bytes waiting for Sync; default 512 MiB. At the limit Append returns
+	// ErrBacklog. When nothing is waiting, a call of any size is accepted.
 	MaxPending int64
 	// Salvage lets Open succeed although records are damaged: see Log.Damages.
 	Salvage bool
@@ -51,7 +51,7 @@ const (
 	maxStates = 64 << 20
 )
 
-// Log is an open log. Its methods may be called at the same time.
+// Log is an open log. It is safe for concurrent use.
 type Log struct {
 	opt  Options
 	fs   vfs.FS
@@ -64,9 +64,9 @@ type Log struct {
 	cache  pageCache
 	work   []*batch // of the running Sync
 
-	evicted evictedPlaces
+	evicted locationCache
 
-	mu       sync.RWMutex // guards what follows
+	mu       sync.RWMutex // guards the fields below
 	groups   groups
 	appender appender
 	damages  []Damage
@@ -76,10 +76,10 @@ type Log struct {
 	closed   bool
 }
 
-// Append encodes the records into the batch that the next Sync writes, and makes
-// them visible to Read, State and Bounds. They are not durable. The Payload of an
-// entry must not change any more, for a long one is not copied; what else is in a record
-// may. It returns the LSN of the last one. On an error nothing was appended.
+// Append encodes the records into the batch that the next Sync writes, and makes them visible to
+// Read, State and Bounds. They are not yet durable. The caller must not modify the Payload of an
+// entry afterward, because large payloads are not copied; all other fields may be reused. Append
+// returns the LSN of the last record. On an error nothing was appended.
 func (l *Log) Append(recs ...Record) (LSN, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -158,8 +158,7 @@ func (l *Log) Durable() LSN {
 	return l.appender.durable
 }
 
-// Identity returns the random identity drawn when the log was made, as 32
-// hexadecimal digits.
+// Identity returns the random ID generated when the log was created, as 32 hexadecimal digits.
 func (l *Log) Identity() string { return l.appender.id.String() }
 
 // TrimBelow removes the entries of a group below index, at once for Read and durably with the next

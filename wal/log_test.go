@@ -56,11 +56,14 @@ func wantEntry(t testing.TB, l *wal.Log, group uint32, index uint64, payload str
 	}
 }
 
-// TestLongPayloads: what is not copied into a batch is read back from memory, from the
-// file and after another Open, wherever in the batch it stands.
+// TestLongPayloads checks that payloads that are not copied into a batch can be read from memory,
+// from the file and after reopening, at any position in the batch.
 func TestLongPayloads(t *testing.T) {
 	long := func(c string, n int) string { return strings.Repeat(c, n) }
-	for name, opt := range map[string]wal.Options{"mem": {FS: vfs.NewMem(), SegmentSize: 1 << 20}, "os": {FS: vfs.OS{}, SegmentSize: 1 << 20, Dir: t.TempDir()}} {
+	for name, opt := range map[string]wal.Options{
+		"mem": {FS: vfs.NewMem(), SegmentSize: 1 << 20},
+		"os":  {FS: vfs.OS{}, SegmentSize: 1 << 20, Dir: t.TempDir()},
+	} {
 		t.Run(name, func(t *testing.T) {
 			l := open(t, opt)
 			want := map[uint64]string{}
@@ -84,12 +87,12 @@ func TestLongPayloads(t *testing.T) {
 				t.Fatal(err)
 			}
 			for i := range recs {
-				clear(recs[i].Head) // the caller's again
+				clear(recs[i].Head) // the caller may reuse Head
 			}
 			check()
 			appendSync(t, l, entry(1, 9, "more"))
 			check()
-			want[2] = long("z", 30_000) // in the same place of the index, and a buffer used before
+			want[2] = long("z", 30_000) // same index slot, and a reused buffer
 			appendSync(t, l, entry(1, 2, want[2]), state(1, 2, "x"))
 			check()
 			if err := l.Close(); err != nil {
@@ -214,7 +217,7 @@ func TestLargeRecordsAndBatches(t *testing.T) {
 	wantEntry(t, l, 1, 51, max)
 }
 
-func TestOneProcessOnly(t *testing.T) {
+func TestOpenFailsWhileLocked(t *testing.T) {
 	for _, fs := range []struct {
 		fs  vfs.FS
 		dir string
@@ -228,7 +231,8 @@ func TestOneProcessOnly(t *testing.T) {
 	}
 }
 
-// The system would read a page from the disk if the first write to it covered only a part.
+// TestFirstWriteToAPageIsComplete guards against partial first writes to a page, which make the
+// kernel read the page from disk.
 func TestFirstWriteToAPageIsComplete(t *testing.T) {
 	page := int64(os.Getpagesize())
 	size := 10*page + 1000

@@ -14,7 +14,7 @@ import (
 )
 
 // Open opens the log in a directory, or creates one if there is none. It reads the whole log, checks
-// every byte, and cuts a torn tail. Damage elsewhere is a *CorruptError, unless Options.Salvage is
+// every byte, and truncates a torn tail. Damage elsewhere is a *CorruptError, unless Options.Salvage is
 // set. With Options.Index, it reads only the segments that have no index file.
 func Open(opt Options) (*Log, error) {
 	if err := opt.complete(); err != nil {
@@ -64,7 +64,7 @@ func (l *Log) open() error {
 		return fmt.Errorf("make directory: %w", err)
 	}
 	if err := l.fs.SyncDir(filepath.Dir(dir)); err != nil {
-		return fmt.Errorf("sync directory above: %w", err)
+		return fmt.Errorf("sync parent directory: %w", err)
 	}
 	lock, err := l.fs.Lock(filepath.Join(dir, lockName))
 	if errors.Is(err, vfs.ErrLocked) {
@@ -81,7 +81,7 @@ func (l *Log) open() error {
 	if len(numbers) == 0 {
 		return l.create()
 	}
-	// The names of new segments may only be in the page cache, if the process before was killed
+	// The directory entries of new segments may not be durable if the previous process was killed
 	// before it synced the directory.
 	if err := l.fs.SyncDir(dir); err != nil {
 		return fmt.Errorf("sync directory: %w", err)
@@ -145,9 +145,9 @@ func segmentNumbers(names []string) []uint64 {
 func (l *Log) create() error {
 	var id identity
 	if _, err := io.ReadFull(l.opt.Rand, id[:]); err != nil {
-		return fmt.Errorf("draw identity: %w", err)
+		return fmt.Errorf("generate identity: %w", err)
 	}
-	l.appender.identify(id)
+	l.appender.setIdentity(id)
 	f, size, err := l.prep.first(id, !l.opt.Inline)
 	if isNoSpace(err) {
 		err = fmt.Errorf("%w: %w", ErrNoSpace, err)

@@ -9,33 +9,33 @@ import (
 	"github.com/phxsql/phxsql/vfs"
 )
 
-// preparer creates the file of the next segment before it is needed and fills it with zeros. An
-// fdatasync of blocks that were written before needs no journal commit, which nearly doubles the
-// rate of small syncs.
+// preparer creates the file of the next segment in advance and fills it with zeros. An fdatasync of
+// previously written blocks needs no file system journal commit, which nearly doubles the rate of
+// small syncs.
 //
-// The zeros are written at about twice the speed of the log, not in a burst that would delay a sync.
-// While syncs are large, no zeros are written: they would share the bandwidth of the disk, which is
-// the limit then, and a journal commit costs little beside so many bytes.
+// The zeros are written at about twice the write rate of the log, not in a burst that would delay a
+// sync. While syncs are large, no zeros are written: disk bandwidth is then the bottleneck, and a
+// journal commit is cheap relative to the data.
 type preparer struct {
 	files
-	kick chan struct{} // there may be work
-	stop chan struct{} // nil when there is no goroutine
-	done chan struct{}
-	once sync.Once
-	seen int64 // bytes of the log at the last kick; guarded by Log.syncMu
-	made int64 // syncs since then; guarded by Log.syncMu
-	bulk atomic.Bool
+	kick  chan struct{} // there may be work
+	stop  chan struct{} // nil when there is no goroutine
+	done  chan struct{}
+	once  sync.Once
+	seen  int64 // bytes of the log at the last kick; guarded by Log.syncMu
+	syncs int64 // syncs since then; guarded by Log.syncMu
+	bulk  atomic.Bool
 
 	mu     sync.Mutex // held during each step
 	file   vfs.File   // the spare segment, or nil
 	number uint64
-	taken  uint64 // the last number handed out: never made again
+	taken  uint64 // the last number handed out; never created again
 	size   int64
 	zeroed int64 // up to this offset
 	warned bool
 }
 
-// files has what is needed to create a segment.
+// files holds what is needed to create a segment.
 type files struct {
 	fs          vfs.FS
 	dir         string
@@ -45,7 +45,7 @@ type files struct {
 	fail        func(error) error // records an error as final
 }
 
-// bulkSync is the number of bytes per sync from which zeros are not worth it.
+// bulkSync is the number of bytes per sync at which zero-filling no longer pays off.
 const bulkSync = 48 << 10
 
 // take returns the file of a segment: the spare one if it is prepared, or a new one.
@@ -123,20 +123,21 @@ func createSegment(fs vfs.FS, id identity, name string, number uint64, size int6
 // synced notes that the log was synced through a position. It wakes the goroutine if there is enough
 // work for it, or if atOnce is set. The caller holds Log.syncMu.
 func (p *preparer) synced(end int64, atOnce bool) {
-	p.made++
+	p.syncs++
 	if end-p.seen < zeroChunk/2 && !atOnce {
 		return
 	}
-	p.bulk.Store((end-p.seen)/p.made >= bulkSync)
-	p.seen, p.made = end, 0
+	p.bulk.Store((end-p.seen)/p.syncs >= bulkSync)
+	p.seen, p.syncs = end, 0
 	select {
 	case p.kick <- struct{}{}:
 	default:
 	}
 }
 
-// start starts the goroutine that prepares segments. next returns the number of the next segment and
-// how much of the one before it is filled; after is called whenever the preparation is done.
+// start starts the goroutine that prepares segments. next returns the number of the next segment
+// and the filled fraction of the one before it. after is called at the end of each round of
+// preparation.
 func (p *preparer) start(position int64, next func() (uint64, float64), after func()) {
 	p.seen = position
 	p.kick, p.stop, p.done = make(chan struct{}, 1), make(chan struct{}), make(chan struct{})
@@ -177,8 +178,8 @@ func (p *preparer) end() {
 	})
 }
 
-// step creates the next segment or fills a piece of it with zeros. It reports whether there is more
-// to do now.
+// step creates the next segment or zero-fills one chunk of it. It reports whether there is more to
+// do now.
 func (p *preparer) step(next func() (uint64, float64)) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -193,7 +194,7 @@ func (p *preparer) step(next func() (uint64, float64)) bool {
 	case float64(p.zeroed) > float64(p.size)*2*filled+4*zeroChunk:
 		return false
 	case p.bulk.Load():
-		p.zeroed += zeroChunk // not needed for correctness: fallocate has made them read as zeros
+		p.zeroed += zeroChunk // skipping is safe: preallocated space already reads as zeros
 	default:
 		err = p.zero()
 	}
@@ -204,7 +205,7 @@ func (p *preparer) step(next func() (uint64, float64)) bool {
 	return err == nil
 }
 
-// zero fills the next piece with zeros. After an error the file is still valid.
+// zero fills the next chunk with zeros. After an error the file is still valid.
 func (p *preparer) zero() error {
 	n := min(zeroChunk, p.size-p.zeroed)
 	if _, err := p.file.WriteAt(zeros[:n], p.zeroed); err != nil {
@@ -220,7 +221,7 @@ func (p *preparer) zero() error {
 // first creates the first segment of a new log. If fill is set, it is filled with zeros at once: there
 // is no earlier segment during which that could be done step by step.
 func (p *preparer) first(id identity, fill bool) (vfs.File, int64, error) {
-	p.identify(id)
+	p.setIdentity(id)
 	err := p.makeSpare(1)
 	if err == nil && fill {
 		err = p.fill()
@@ -231,7 +232,7 @@ func (p *preparer) first(id identity, fill bool) (vfs.File, int64, error) {
 	return p.take(1)
 }
 
-func (p *preparer) identify(id identity) { p.id = id }
+func (p *preparer) setIdentity(id identity) { p.id = id }
 
 func (p *preparer) fill() error {
 	for p.zeroed < p.size {

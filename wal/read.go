@@ -32,24 +32,24 @@ func (l *Log) Read(group Group, index uint64) ([]byte, error) {
 	return payload, nil
 }
 
-// find returns the payload of an entry if it is in memory, otherwise its place and its segment, which
+// find returns the payload of an entry if it is in memory, otherwise its location and its segment, which
 // the caller must release.
-func (l *Log) find(group Group, index uint64) (*segment, place, []byte, error) {
+func (l *Log) find(group Group, index uint64) (*segment, location, []byte, error) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	g := l.groups.get(group)
 	if l.closed {
-		return nil, place{}, nil, ErrClosed
+		return nil, location{}, nil, ErrClosed
 	}
 	if g == nil {
-		return nil, place{}, nil, ErrNotFound
+		return nil, location{}, nil, ErrNotFound
 	}
 	if index < g.trim {
-		return nil, place{}, nil, ErrTrimmed
+		return nil, location{}, nil, ErrTrimmed
 	}
 	at, ok := g.get(index)
 	if !ok {
-		return nil, place{}, nil, ErrNotFound
+		return nil, location{}, nil, ErrNotFound
 	}
 	seg := l.appender.segment(at.segment)
 	if p, ok := l.appender.inMemory(seg, at); ok {
@@ -61,7 +61,7 @@ func (l *Log) find(group Group, index uint64) (*segment, place, []byte, error) {
 }
 
 // read reads the record of an entry from the file, which is in dir, and checks all of it.
-func (s *segment) read(dir string, group Group, index uint64, at place) ([]byte, error) {
+func (s *segment) read(dir string, group Group, index uint64, at location) ([]byte, error) {
 	off := at.offset()
 	buf := make([]byte, recordHeader+int(at.length))
 	bad := func(cause string, err error) error {

@@ -5,15 +5,16 @@ import (
 	"fmt"
 )
 
-// Damage is a damaged piece of a log that was opened with Options.Salvage. Each Open reports it
-// again until it no longer matters, because the entry or state was appended again or trimmed.
+// Damage is a damaged range of a log that was opened with Options.Salvage. Each Open reports it
+// again until the entry or state is rewritten or trimmed.
 type Damage struct {
 	CorruptError
 	Length int64 // bytes
-	// Known is true if only the payload of Record is damaged, or, if its Kind is 0, only the header of
-	// a segment and no record. Until such an entry is appended again, Read returns the
-	// CorruptError; such a state is missing. If Known is false, any record may be missing, even the
-	// latest one of an entry or state of which an older one is still found.
+	// Known reports that the extent of the damage is known: only the payload of Record is damaged,
+	// or, if Record.Kind is 0, only a segment header. Until such an entry is appended again, Read
+	// returns the CorruptError; such a state is missing. If Known is false, any record may be
+	// missing, including the latest version of an entry or state for which an older version is
+	// still found.
 	Known  bool
 	Record Record
 }
@@ -47,7 +48,7 @@ type recovery struct {
 	tailSeg *segment
 	tail    int64
 
-	scan scanner // its buffer is used again
+	scan scanner // its buffer is reused
 }
 
 // scanner returns a scanner for a segment. The previous one must not be used any more.
@@ -85,13 +86,13 @@ func (r *recovery) recover(numbers []uint64) ([]Damage, error) {
 		}
 		r.bytes += seg.size
 	}
-	if err := r.judgeLast(); err != nil {
+	if err := r.classifyLastBatch(); err != nil {
 		return nil, err
 	}
-	if err := r.judgeTail(); err != nil {
+	if err := r.classifyTail(); err != nil {
 		return nil, err
 	}
-	damages := r.standing()
+	damages := r.unresolvedDamage()
 	r.opt.Logger.Info("log opened", "dir", r.opt.Dir, "identity", r.appender.id.String(), "segments", len(segments), "bytes", r.bytes, "damages", len(damages))
 	if len(damages) > 0 && !r.opt.Salvage {
 		err := damages[0].CorruptError
@@ -141,8 +142,8 @@ func (r *recovery) openSegments(numbers []uint64) error {
 	for _, e := range bad {
 		r.damages = append(r.damages, Damage{CorruptError: *e, Length: segmentHeader, Known: true})
 	}
-	r.appender.identify(log)
-	r.prep.identify(log)
+	r.appender.setIdentity(log)
+	r.prep.setIdentity(log)
 	for _, s := range r.appender.segments {
 		s.seeds = makeSeeds(log, s.number)
 	}
@@ -224,9 +225,9 @@ func (r *recovery) accept() error {
 	return nil
 }
 
-// known applies a record whose payload is damaged. An entry is indexed, so that Read reports the
-// damage. A state is removed, so that no older record of it counts.
-func (r *recovery) known(seg *segment, f flaw) {
+// applyDamaged applies a record whose payload is damaged. An entry is indexed, so that Read reports
+// the damage. A state is removed, so that an older version of it is not used.
+func (r *recovery) applyDamaged(seg *segment, f flaw) {
 	if !f.known {
 		return
 	}
@@ -251,30 +252,30 @@ func (r *recovery) damage(seg *segment, f flaw) {
 	r.opt.Logger.Warn("log is damaged", "file", d.File, "offset", d.Offset, "cause", d.Cause)
 }
 
-// index applies the records of a batch, damaged ones included, in the order in which they were
-// appended: an older record must not count in place of a newer, damaged one.
+// index applies the records of a batch, including damaged ones, in append order, so that an older
+// record never replaces a newer, damaged one.
 func (r *recovery) index(seg *segment, b *foundBatch) {
 	flaws := b.flaws
 	for _, rec := range b.records {
 		for ; len(flaws) > 0 && flaws[0].off < rec.off; flaws = flaws[1:] {
-			r.known(seg, flaws[0])
+			r.applyDamaged(seg, flaws[0])
 		}
 		r.apply(seg, rec)
 	}
 	for _, f := range flaws {
-		r.known(seg, f)
+		r.applyDamaged(seg, f)
 	}
 }
 
 func (r *recovery) apply(seg *segment, f foundRecord) {
 	rec := f.head.record(f.state)
-	if err := r.groups.found(&rec); err != nil {
+	if err := r.groups.admitRecovered(&rec); err != nil {
 		if !errors.Is(err, ErrTrimmed) {
 			r.damage(seg, flaw{off: f.off, end: f.off + recordHeader, cause: err.Error()})
 		}
 		return
 	}
-	r.groups.note(seg, &rec, seg.place(f.off, f.head.length))
+	r.groups.note(seg, &rec, seg.locationAt(f.off, f.head.length))
 	seg.used = true
 }
 
@@ -299,8 +300,9 @@ func (r *recovery) finish() error {
 	return r.useSpare(r.appender.resume(active, r.expect))
 }
 
-// judgeLast decides whether the flaws of the last batch are a torn write, which is cut, or damage.
-func (r *recovery) judgeLast() error {
+// classifyLastBatch decides whether the flaws of the last batch are a torn write, which is
+// truncated, or damage.
+func (r *recovery) classifyLastBatch() error {
 	b, seg := r.last, r.lastSeg
 	if b == nil {
 		return nil
@@ -326,9 +328,9 @@ func (r *recovery) judgeLast() error {
 	return r.accept()
 }
 
-// judgeTail checks the bytes after the last batch. If they are not zero and no sector is missing, they
-// are a damaged batch, not a torn one.
-func (r *recovery) judgeTail() error {
+// classifyTail checks the bytes after the last batch. If they are not zero and no sector is
+// missing, they are a damaged batch, not a torn one.
+func (r *recovery) classifyTail() error {
 	for _, seg := range r.appender.segments {
 		if seg.number < r.lastNumber() || seg.size-seg.end < batchHeader {
 			continue
@@ -352,7 +354,7 @@ func (r *recovery) judgeTail() error {
 			continue
 		}
 		if _, ok, err := s.batch(seg.end); ok || err != nil {
-			continue // cut by judgeLast
+			continue // truncated by classifyLastBatch
 		}
 		b, err := s.salvage(seg.end, s.size)
 		if err != nil {
@@ -406,7 +408,7 @@ func rewrite(seg *segment, from, end int64) error {
 	return nil
 }
 
-// cleanTail fills the space after the last batch of a segment with zeros, so that a record of a cut
+// cleanTail fills the space after the last batch of a segment with zeros, so that a record of a truncated
 // batch cannot reappear, and syncs the segment, which may only be in the page cache. Unless the log was
 // closed cleanly, it writes zeros for the length of a batch even where it reads zeros: these may come
 // from an earlier attempt whose sync failed.
@@ -452,19 +454,19 @@ func (r *recovery) useSpare(rest []*segment) error {
 	return nil
 }
 
-// standing returns the damage that still matters.
-func (r *recovery) standing() []Damage {
+// unresolvedDamage returns the damage that still matters.
+func (r *recovery) unresolvedDamage() []Damage {
 	var list []Damage
 	for _, d := range r.damages {
-		if !d.Known || !r.healed(d) {
+		if !d.Known || !r.resolved(d) {
 			list = append(list, d)
 		}
 	}
 	return list
 }
 
-// healed reports whether the record of a damage was replaced or trimmed later.
-func (r *recovery) healed(d Damage) bool {
+// resolved reports whether the damaged record was later replaced or trimmed.
+func (r *recovery) resolved(d Damage) bool {
 	g := r.groups.get(d.Record.Group)
 	if g == nil {
 		return false

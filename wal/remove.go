@@ -56,24 +56,24 @@ func (l *Log) removeOld() {
 
 // dropCached drops segments that have become old from the page cache.
 func (l *Log) dropCached() {
-	for _, seg := range l.unread() {
+	for _, seg := range l.segmentsToDrop() {
 		seg.file.DropCache()
 		seg.release()
 	}
 }
 
-// unread returns the segments to be dropped from the page cache. The caller must release them.
-func (l *Log) unread() (segs []*segment) {
+// segmentsToDrop returns the segments to be dropped from the page cache. The caller must release them.
+func (l *Log) segmentsToDrop() (segs []*segment) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	newest := uint64(0) // those before it are complete on disk
+	newest := uint64(0) // earlier segments are complete on disk
 	for _, s := range slices.Backward(l.appender.segments) {
 		if s.durable {
 			newest = s.number
 			break
 		}
 	}
-	from, through := l.cache.judge(newest, l.prep.bulk.Load())
+	from, through := l.cache.dropRange(newest, l.prep.bulk.Load())
 	for _, s := range l.appender.segments {
 		if s.number > from && s.number <= through && s.file != nil {
 			s.users.Add(1)

@@ -18,14 +18,14 @@ type foundRecord struct {
 	state []byte // payload of a state
 }
 
-// flaw is a range of a file that is not as it was written.
+// flaw is a range of a file that failed verification.
 type flaw struct {
 	off, end int64
 	cause    string
 	head     recordHead // of the damaged record
 	known    bool       // head is valid, only the payload is damaged
 	lost     bool       // the file is too short
-	err      error      // of the device
+	err      error      // the I/O error, if any
 }
 
 // foundBatch is a batch with a valid header, or, if headless, a range where the header of a batch is
@@ -46,7 +46,7 @@ type scanner struct {
 	buf   []byte
 	at    int64 // offset of buf in the file
 
-	unreadable error // the last error of the device
+	unreadable error // the last I/O error
 }
 
 // scanWindow is how much is read at a time.
@@ -272,9 +272,9 @@ func (s *scanner) findRecord(off, end int64) (int64, error) {
 	return end, nil
 }
 
-// torn reports whether an unfinished write explains the flaws of the last batch. Such a write lacks
-// whole sectors. The file had zeros there, so more sectors of the batch read as zeros than its header
-// says. In a batch that was damaged after it was written completely, the number is right.
+// torn reports whether an incomplete write explains the flaws of the last batch. Such a write
+// misses whole sectors, which still hold zeros, so the batch has more blank sectors than its header
+// states. If the batch was written completely and damaged later, the number matches.
 func (s *scanner) torn(b *foundBatch) (bool, error) {
 	blanks, counted := b.head.blanks()
 	for _, f := range b.flaws {
@@ -318,7 +318,8 @@ func (s *scanner) lostSector(off, end, lo, hi int64) (bool, error) {
 	return false, nil
 }
 
-// dirtyEnd returns the end of the last byte after off that is not zero, or off.
+// dirtyEnd returns an offset after which the file has only zeros, or off if it has only zeros from
+// off on.
 func (s *scanner) dirtyEnd(off int64) (int64, error) {
 	end := off
 	for off < s.size {

@@ -10,8 +10,8 @@ import (
 	"github.com/phxsql/phxsql/vfs"
 )
 
-// segment is one file of the log. Log.mu guards its fields. Those of the file change only while
-// Log.syncMu is held, too.
+// segment is one file of the log. Log.mu guards its fields. The file-related fields change only
+// while Log.syncMu is also held.
 type segment struct {
 	number   uint64
 	seeds    seeds
@@ -40,7 +40,7 @@ func (s *segment) attach(f vfs.File, size int64) {
 // release ends a use of the file; the last one closes it.
 func (s *segment) release() {
 	if s.users.Add(-1) == 0 {
-		s.file.Close() // it was only read lately, or is removed: nothing can be lost
+		s.file.Close() // the file is synced or being removed, so no data can be lost
 	}
 }
 

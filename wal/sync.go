@@ -47,9 +47,9 @@ func (l *Log) takeBatches(target LSN) ([]*batch, error) {
 // write writes a batch to its file and syncs it. The caller holds syncMu.
 func (l *Log) write(b *batch) error {
 	seg := b.seg
-	if err := l.makeRoom(seg, b.end()); err != nil {
+	if err := l.ensureFile(seg, b.end()); err != nil {
 		if isNoSpace(err) && !errors.Is(err, ErrFailed) {
-			l.log.Warn("no room for the next log segment", "segment", seg.number, "error", err)
+			l.log.Warn("no space for the next log segment", "segment", seg.number, "error", err)
 			return fmt.Errorf("%w: %w", ErrNoSpace, err)
 		}
 		return l.fail(err)
@@ -71,8 +71,8 @@ func isNoSpace(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
 
-// makeRoom makes sure that the segment has a file of at least size bytes.
-func (l *Log) makeRoom(seg *segment, size int64) error {
+// ensureFile makes sure that the segment has a file of at least size bytes.
+func (l *Log) ensureFile(seg *segment, size int64) error {
 	if seg.file == nil {
 		f, n, err := l.prep.take(seg.number)
 		if err != nil {
@@ -92,7 +92,7 @@ func (l *Log) makeRoom(seg *segment, size int64) error {
 	return nil
 }
 
-// fail makes an error final.
+// fail marks the log as permanently failed.
 func (l *Log) fail(err error) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -145,10 +145,10 @@ func (l *Log) markClosed() error {
 		l.mu.Unlock()
 		return err
 	}
-	b := l.appender.mark()
+	b := l.appender.closeMarker()
 	l.mu.Unlock()
 	if b == nil {
-		return nil // records were appended meanwhile, or there is no room: the mark is optional
+		return nil // records were appended meanwhile, or there is no space; the marker is optional
 	}
 	if err := l.write(b); err != nil {
 		return fmt.Errorf("close log: %w", err)
