@@ -5,9 +5,10 @@ import (
 	_ "unsafe" // for go:linkname
 )
 
-// Go's scheduler takes a system call for short. While it lasts, the call keeps its processor, until a
-// thread of the runtime has looked twice; a process on one processor does nothing else meanwhile. These
-// two say that a call will wait for the disk. The runtime keeps them for programs that link to them.
+// The Go scheduler assumes that a system call is short. The call keeps its processor until the
+// runtime's monitor thread has observed it twice, so a process with one processor does nothing else
+// meanwhile. These two functions tell the scheduler that a call will block on the disk. The runtime
+// keeps them available for go:linkname.
 
 //go:linkname enterBlocking runtime.entersyscallblock
 func enterBlocking()
@@ -15,7 +16,7 @@ func enterBlocking()
 //go:linkname exitBlocking runtime.exitsyscall
 func exitBlocking()
 
-// fdatasync is that of package unix, which lets other goroutines run at once.
+// fdatasync is like unix.Fdatasync, but lets other goroutines run immediately.
 //
 //go:nosplit
 func fdatasync(fd uintptr) syscall.Errno {

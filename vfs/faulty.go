@@ -5,7 +5,7 @@ import "slices"
 // OpKind names an operation of a file system.
 type OpKind uint8
 
-// The operations that Faulty asks about.
+// The operations for which Faulty calls Inject.
 const (
 	OpCreate OpKind = iota + 1
 	OpOpen
@@ -28,23 +28,22 @@ type Op struct {
 	Size   int64  // bytes to read or write; the new size of Preallocate and Truncate
 }
 
-// Fault is what goes wrong with an operation. The zero Fault is: nothing.
+// Fault describes how an operation fails. The zero value means no fault.
 type Fault struct {
-	// Err is returned. The operation does not happen, except as Short says.
+	// Err is the error to return. The operation is not performed, except as specified by Short.
 	Err error
 	// Short is the number of bytes that a failing OpWrite still writes.
 	Short int
-	// Drop makes a failing OpSync one after which nothing knows that the bytes are not
-	// on the disk, as Linux does: reads see them, and no later sync writes them. It needs
-	// a file of Mem.
+	// Drop makes a failing OpSync mark the unsynced bytes as clean, as Linux does: reads still see
+	// them, but no later sync writes them. It requires a file of a Mem.
 	Drop bool
-	// Flip lists bits, counted from the first byte read, that an OpRead which
-	// succeeds returns wrong. Those out of range do nothing.
+	// Flip lists the bits, counted from the first byte read, that a successful OpRead returns
+	// inverted. Bits out of range are ignored.
 	Flip []int64
 }
 
-// Faulty passes everything on to FS after asking Inject about faults. Inject may
-// be called from several goroutines at the same time and must not be nil.
+// Faulty forwards each operation to FS after calling Inject to decide whether it fails. Inject may
+// be called concurrently and must not be nil.
 type Faulty struct {
 	FS
 	Inject func(Op) Fault

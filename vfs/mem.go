@@ -10,27 +10,26 @@ import (
 	"sync"
 )
 
-// Mem is a file system in memory that can crash. It reads no clock and draws no
-// randomness of its own, so that equal calls give equal results. The zero Mem is
-// not usable; see NewMem.
+// Mem is an in-memory file system that can simulate crashes. It uses no clock and no randomness of
+// its own, so it is deterministic. The zero Mem is not usable; see NewMem.
 //
-// Every directory exists without being made, durably; only files may vanish.
+// All directories exist implicitly and durably; only files can be lost.
 type Mem struct {
-	mu    sync.Mutex
-	names map[string]*memNode // as a program sees them
-	kept  map[string]*memNode // as they are after a crash, if no op survives
-	ops   []dirOp             // changes of names since SyncDir, in order
-	locks map[string]*memLock
-	life  int   // counts crashes: handles of an earlier life are dead
-	free  int64 // bytes that files may still grow by; negative means no limit
+	mu         sync.Mutex
+	names      map[string]*memNode // the names visible to the program
+	durable    map[string]*memNode // the names after a crash, if none of ops survives
+	ops        []dirOp             // directory changes since SyncDir, in order
+	locks      map[string]*memLock
+	generation int   // counts crashes; handles of an earlier generation are invalid
+	free       int64 // bytes that files may still grow by; negative means no limit
 }
 
 var _ FS = (*Mem)(nil)
 
-// NewMem returns an empty file system without a limit of space.
+// NewMem returns an empty file system with unlimited space.
 func NewMem() *Mem {
 	return &Mem{
-		names: make(map[string]*memNode), kept: make(map[string]*memNode),
+		names: make(map[string]*memNode), durable: make(map[string]*memNode),
 		locks: make(map[string]*memLock), free: -1,
 	}
 }
@@ -40,7 +39,7 @@ func NewMem() *Mem {
 type memNode struct {
 	cur      []byte // what reads see
 	size     int64
-	synced   []byte // what a crash leaves at least
+	synced   []byte // the durable content
 	syncSize int64
 	writes   []memWrite // since Sync, in order
 	arena    []byte     // their bytes
@@ -61,7 +60,7 @@ type dirOp struct {
 	node          *memNode
 }
 
-// apply carries the change out on names.
+// apply applies the change to names.
 func (o dirOp) apply(names map[string]*memNode) {
 	if o.from != "" && names[o.from] == o.node {
 		delete(names, o.from)
@@ -71,8 +70,8 @@ func (o dirOp) apply(names map[string]*memNode) {
 	}
 }
 
-// Written returns how many bytes at the begin of a file were ever written; what is
-// behind them are zeros. It is 0 where there is no file.
+// Written returns the length of the file prefix that was ever written; the rest of the file is
+// zeros. It returns 0 if the file does not exist.
 func (m *Mem) Written(name string) int64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -82,9 +81,8 @@ func (m *Mem) Written(name string) int64 {
 	return 0
 }
 
-// Rot flips a bit of a file on the disk, counted from its first: bit rot, which nothing
-// tells of. Bits that were never written, and files that are not there, stay as they
-// are.
+// Rot simulates silent bit rot by flipping a bit of a file on disk, counted from the start of the
+// file. It has no effect on bits that were never written or files that do not exist.
 func (m *Mem) Rot(name string, bit int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -99,8 +97,8 @@ func (m *Mem) Rot(name string, bit int64) {
 	}
 }
 
-// Spoil gives the sector of a file that has the byte at off another content on the disk:
-// noise, or zeros when blank. Like Rot it touches nothing that was never written.
+// Spoil overwrites the sector that contains offset off on disk, with garbage or, if blank is set,
+// with zeros. Like Rot, it does not affect bytes that were never written.
 func (m *Mem) Spoil(name string, off int64, blank bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -137,7 +135,7 @@ func (m *Mem) Create(name string) (File, error) {
 	}
 	n := &memNode{}
 	m.note(dirOp{dir: filepath.Dir(name), to: name, node: n})
-	return &memFile{m: m, n: n, name: name, life: m.life, write: true}, nil
+	return &memFile{m: m, n: n, name: name, generation: m.generation, write: true}, nil
 }
 
 // Open implements FS.
@@ -154,7 +152,7 @@ func (m *Mem) open(name string, write bool) (File, error) {
 	if n == nil {
 		return nil, pathError("open", name, fs.ErrNotExist)
 	}
-	return &memFile{m: m, n: n, name: name, life: m.life, write: write}, nil
+	return &memFile{m: m, n: n, name: name, generation: m.generation, write: write}, nil
 }
 
 // Remove implements FS.
@@ -207,7 +205,7 @@ func (m *Mem) List(dir string) ([]string, error) {
 	return list, nil
 }
 
-// Stat implements FS. It knows files only.
+// Stat implements FS. It supports only files, not directories.
 func (m *Mem) Stat(name string) (Info, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -256,7 +254,7 @@ func (m *Mem) SyncDir(dir string) error {
 			rest = append(rest, o)
 			continue
 		}
-		o.apply(m.kept)
+		o.apply(m.durable)
 	}
 	clear(m.ops[len(rest):])
 	m.ops = rest

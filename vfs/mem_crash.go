@@ -5,43 +5,42 @@ import (
 	"math/rand/v2"
 )
 
-// Crash is a power cut: writes that were not synced survive, are lost or are torn
-// as rng decides, and so do changes of directories. Handles and locks of the time
-// before are dead. With equal calls before and an equal rng the result is equal.
+// Crash simulates a power failure. rng decides whether each unsynced write survives, is lost or is
+// torn, and whether each unsynced directory change survives. Existing handles and locks become
+// invalid. The result is deterministic for the same calls and the same rng.
 func (m *Mem) Crash(rng *rand.Rand) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, o := range m.ops {
 		if rng.IntN(2) == 0 {
-			o.apply(m.kept)
+			o.apply(m.durable)
 		}
 	}
 	m.ops = m.ops[:0]
 	clear(m.names)
-	for _, name := range sortedNames(m.kept) {
-		n := m.kept[name]
+	for _, name := range sortedNames(m.durable) {
+		n := m.durable[name]
 		n.crash(rng)
 		m.names[name] = n
 	}
-	m.endLife()
+	m.invalidateHandles()
 }
 
-// Kill is the sudden end of the process but not of the machine: everything
-// written is still there, but not more durable than before. Handles and locks of
-// the time before are dead.
+// Kill simulates a crash of the process but not of the machine. All written data stays visible, but
+// is no more durable than before. Existing handles and locks become invalid.
 func (m *Mem) Kill() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.endLife()
+	m.invalidateHandles()
 }
 
-func (m *Mem) endLife() {
-	m.life++
+func (m *Mem) invalidateHandles() {
+	m.generation++
 	clear(m.locks)
 }
 
-// CrashClone returns what a power cut now would leave, and goes on as if nothing
-// had happened.
+// CrashClone returns a copy of the file system as a power failure would leave it now. m is not
+// affected.
 func (m *Mem) CrashClone(rng *rand.Rand) *Mem {
 	c := m.clone()
 	c.Crash(rng)
@@ -64,8 +63,8 @@ func (m *Mem) clone() *Mem {
 	for name, n := range m.names {
 		c.names[name] = get(n)
 	}
-	for name, n := range m.kept {
-		c.kept[name] = get(n)
+	for name, n := range m.durable {
+		c.durable[name] = get(n)
 	}
 	for _, o := range m.ops {
 		o.node = get(o.node)
@@ -82,8 +81,8 @@ func (n *memNode) clone() *memNode {
 	}
 }
 
-// crash decides each write that was not synced and leaves the node in the state
-// of a file that was just opened. Its cost is that of the unsynced bytes.
+// crash decides the outcome of each unsynced write, and leaves the node in the state of a newly
+// opened file. Its cost is proportional to the unsynced bytes.
 func (n *memNode) crash(rng *rand.Rand) {
 	if len(n.writes) == 0 && !n.phantom {
 		return
@@ -94,7 +93,7 @@ func (n *memNode) crash(rng *rand.Rand) {
 		resized = resized || w.n < 0
 		switch rng.IntN(3) {
 		case 0: // survives
-			n.settle(w)
+			n.persist(w)
 		case 1: // lost
 		case 2:
 			n.tear(w, rng)
@@ -109,7 +108,7 @@ func (n *memNode) crash(rng *rand.Rand) {
 	n.writes, n.arena = n.writes[:0], n.arena[:0]
 }
 
-// tear lets each sector of a write survive or not.
+// tear decides for each sector of a write whether it survives.
 func (n *memNode) tear(w memWrite, rng *rand.Rand) {
 	if w.n < 0 {
 		return // a change of size is atomic: lost
@@ -118,7 +117,7 @@ func (n *memNode) tear(w memWrite, rng *rand.Rand) {
 		off := w.off + int64(at)
 		part := min(w.n-at, SectorSize-int(off%SectorSize))
 		if rng.IntN(2) == 0 {
-			n.settle(memWrite{off: off, start: w.start + at, n: part})
+			n.persist(memWrite{off: off, start: w.start + at, n: part})
 		}
 		at += part
 	}

@@ -10,18 +10,18 @@ import (
 
 // memFile is a handle of a file of a Mem.
 type memFile struct {
-	m     *Mem
-	n     *memNode
-	name  string
-	life  int
-	write bool
-	done  bool
+	m          *Mem
+	n          *memNode
+	name       string
+	generation int
+	write      bool
+	done       bool
 }
 
-// usable reports why the handle must not be used; the caller holds the lock.
+// usable returns an error if the handle cannot be used. The caller must hold the lock.
 func (f *memFile) usable(op string, write bool) error {
 	switch {
-	case f.done || f.life != f.m.life:
+	case f.done || f.generation != f.m.generation:
 		return pathError(op, f.name, fs.ErrClosed)
 	case write && !f.write:
 		return pathError(op, f.name, fs.ErrPermission)
@@ -78,7 +78,7 @@ func (f *memFile) WritePiecesAt(pieces [][]byte, off int64) (int, error) {
 	return f.WriteAt(slices.Concat(pieces...), off)
 }
 
-// grow takes the space for a file of the given size or fails with ENOSPC.
+// grow reserves the space for a file of the given size, or fails with ENOSPC.
 func (f *memFile) grow(op string, size int64) error {
 	more := size - f.n.size
 	if f.m.free < 0 || more <= 0 {
@@ -91,7 +91,7 @@ func (f *memFile) grow(op string, size int64) error {
 	return nil
 }
 
-// DropCache does nothing: there is no other place than memory.
+// DropCache does nothing, because the file exists only in memory.
 func (f *memFile) DropCache() {}
 
 func (f *memFile) Preallocate(size int64) error { return f.resize("preallocate", size, false) }
@@ -137,13 +137,13 @@ func (f *memFile) Sync() error {
 	}
 	n := f.n
 	for _, w := range n.writes {
-		n.settle(w)
+		n.persist(w)
 	}
 	n.writes, n.arena = n.writes[:0], n.arena[:0]
 	return nil
 }
 
-// drop is a failed sync after which nobody knows of the writes that it lost.
+// drop simulates a failed sync that discards the pending writes, which reads still see.
 func (f *memFile) drop() {
 	f.m.mu.Lock()
 	defer f.m.mu.Unlock()
@@ -154,8 +154,8 @@ func (f *memFile) drop() {
 	f.n.writes, f.n.arena = f.n.writes[:0], f.n.arena[:0]
 }
 
-// settle makes a whole write part of what a crash leaves.
-func (n *memNode) settle(w memWrite) {
+// persist makes a whole write durable.
+func (n *memNode) persist(w memWrite) {
 	if w.n < 0 {
 		n.synced, n.syncSize = cut(n.synced, w.off), w.off
 		return
@@ -172,10 +172,10 @@ func (f *memFile) Close() error {
 	return err
 }
 
-// smallFile is the size up to which a preallocated file takes its memory at once.
+// smallFile is the size up to which the memory of a preallocated file is allocated up front.
 const smallFile = 256 << 10
 
-// put writes p at off of b, which grows as needed; size is that of the file.
+// put writes p at offset off of b, growing b as needed. size is the file size.
 func put(b, p []byte, off, size int64) []byte {
 	if cap(b) == 0 && size <= smallFile {
 		b = make([]byte, 0, size)

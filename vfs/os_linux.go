@@ -9,8 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Sync implements File with fdatasync: times of change are not worth a journal
-// commit.
+// Sync implements File with fdatasync, which avoids a journal commit for the modification time.
 func (f *osFile) Sync() error {
 	if err := SyncData(f.f); err != nil {
 		return fmt.Errorf("fdatasync %s: %w", f.f.Name(), err)
@@ -32,14 +31,14 @@ func SyncData(f *os.File) error {
 	}
 }
 
-// maxPieces is IOV_MAX, the most pieces that one system call takes.
+// maxPieces is IOV_MAX, the maximum number of buffers per system call.
 const maxPieces = 1024
 
 // WritePiecesAt implements File with pwritev(2).
 func (f *osFile) WritePiecesAt(pieces [][]byte, off int64) (int, error) {
 	fd := int(f.f.Fd())
 	written := 0
-	for rest := after(pieces, 0); len(rest) > 0; {
+	for rest := skipBytes(pieces, 0); len(rest) > 0; {
 		n, err := unix.Pwritev(fd, rest[:min(len(rest), maxPieces)], off+int64(written))
 		switch {
 		case err == unix.EINTR:
@@ -51,14 +50,14 @@ func (f *osFile) WritePiecesAt(pieces [][]byte, off int64) (int, error) {
 			return written, fmt.Errorf("pwritev %s: %w", f.f.Name(), err)
 		}
 		written += n
-		rest = after(rest, n)
+		rest = skipBytes(rest, n)
 	}
 	return written, nil
 }
 
-// after returns what is left of pieces behind their first n bytes, without empty
-// ones at its head. The caller's slice stays as it is.
-func after(pieces [][]byte, n int) [][]byte {
+// skipBytes returns pieces without their first n bytes and without leading empty buffers. It does
+// not modify the caller's slice.
+func skipBytes(pieces [][]byte, n int) [][]byte {
 	for len(pieces) > 0 && n >= len(pieces[0]) {
 		n -= len(pieces[0])
 		pieces = pieces[1:]
@@ -71,7 +70,7 @@ func after(pieces [][]byte, n int) [][]byte {
 
 // DropCache implements File with posix_fadvise(2).
 func (f *osFile) DropCache() {
-	_ = unix.Fadvise(int(f.f.Fd()), 0, 0, unix.FADV_DONTNEED) // advice that was not taken costs memory only
+	_ = unix.Fadvise(int(f.f.Fd()), 0, 0, unix.FADV_DONTNEED) // a failure only wastes memory
 }
 
 // Preallocate implements File with fallocate, or by setting the size where the

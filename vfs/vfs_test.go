@@ -51,7 +51,7 @@ func create(t testing.TB, fsys vfs.FS, name string) vfs.File {
 	return f
 }
 
-// TestContract holds every implementation to the same behaviour.
+// TestContract checks that all implementations behave the same.
 func TestContract(t *testing.T) {
 	none := func(vfs.Op) vfs.Fault { return vfs.Fault{} }
 	for _, test := range []struct {
@@ -132,9 +132,9 @@ func contract(t *testing.T, fsys vfs.FS, dir string) {
 	}
 }
 
-// TestCrashKeepsWhatWasSynced tries many crashes: each sector of a write that was
-// not synced is old or new, everything else is as it was synced.
-func TestCrashKeepsWhatWasSynced(t *testing.T) {
+// TestCrashPreservesSyncedData runs many crashes. Each sector of an unsynced write must be entirely
+// old or entirely new, and all other data must be as synced.
+func TestCrashPreservesSyncedData(t *testing.T) {
 	const size = 4 * vfs.SectorSize
 	seen := map[string]int{}
 	base := testenv.Seed(t, 0)
@@ -208,7 +208,7 @@ func TestCrashOfDirectory(t *testing.T) {
 	}
 }
 
-func TestKillKeepsAllButSyncsNothing(t *testing.T) {
+func TestKillKeepsWritesVisibleButNotDurable(t *testing.T) {
 	lost := false
 	base := testenv.Seed(t, 0)
 	for seed := base; seed < base+20; seed++ {
@@ -290,11 +290,11 @@ func TestFaulty(t *testing.T) {
 	}
 }
 
-// TestPiecesAreOneWrite: however many there are, and with nothing in some of them, the
-// file has them one behind the other.
-func TestPiecesAreOneWrite(t *testing.T) {
+// TestWritePiecesAtConcatenatesBuffers writes many buffers, some empty, and checks that the file
+// contains them in order.
+func TestWritePiecesAtConcatenatesBuffers(t *testing.T) {
 	var pieces [][]byte
-	for i := range 2500 { // more than one system call takes
+	for i := range 2500 { // more than IOV_MAX
 		pieces = append(pieces, bytes.Repeat([]byte{byte('a' + i%26)}, i%4))
 	}
 	want := string(bytes.Join(pieces, nil))
@@ -317,8 +317,8 @@ func TestPiecesAreOneWrite(t *testing.T) {
 	}
 }
 
-// TestDroppingTheCacheChangesNothing: neither what is durable nor what is not yet.
-func TestDroppingTheCacheChangesNothing(t *testing.T) {
+// TestDropCachePreservesContent covers both synced and unsynced data.
+func TestDropCachePreservesContent(t *testing.T) {
 	dropped := ""
 	inject := func(op vfs.Op) vfs.Fault {
 		if op.Kind == vfs.OpDropCache {
@@ -344,8 +344,8 @@ func TestDroppingTheCacheChangesNothing(t *testing.T) {
 	}
 }
 
-// TestAFaultHitsPiecesAsOneWrite: a short write ends within a piece.
-func TestAFaultHitsPiecesAsOneWrite(t *testing.T) {
+// TestFaultyTreatsVectoredWriteAsOneOp injects a short write that ends in the middle of a buffer.
+func TestFaultyTreatsVectoredWriteAsOneOp(t *testing.T) {
 	ops := 0
 	y := &vfs.Faulty{FS: vfs.NewMem(), Inject: func(op vfs.Op) vfs.Fault {
 		if op.Kind != vfs.OpWrite {
@@ -365,9 +365,9 @@ func TestAFaultHitsPiecesAsOneWrite(t *testing.T) {
 	}
 }
 
-// TestDroppedWritesAreReadAndNeverWritten: after a sync that failed as on Linux, reads
-// see what the disk does not have, and a sync that succeeds does not change that.
-func TestDroppedWritesAreReadAndNeverWritten(t *testing.T) {
+// TestDroppedWritesAreVisibleButNotDurable simulates a failed sync on Linux: reads see data that is
+// not on disk, and a later successful sync does not write it.
+func TestDroppedWritesAreVisibleButNotDurable(t *testing.T) {
 	mem := vfs.NewMem()
 	fail := false
 	fsys := &vfs.Faulty{FS: mem, Inject: func(op vfs.Op) vfs.Fault {
@@ -411,7 +411,7 @@ func TestSpoil(t *testing.T) {
 	must(t, m.SyncDir("/"))
 	m.Spoil("/f", 600, true)
 	m.Spoil("/f", 1100, false)
-	m.Spoil("/g", 0, true) // is not there
+	m.Spoil("/g", 0, true) // does not exist
 	m.Crash(rand.New(rand.NewPCG(1, 1)))
 	got := read(t, m, "/f")
 	if len(got) != 1200 || got[:512] != strings.Repeat("a", 512) || got[512:1024] != strings.Repeat("\x00", 512) || strings.ContainsAny(got[1024:], "a\x00") {
