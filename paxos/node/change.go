@@ -10,24 +10,25 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// This file changes the membership of a group: on the leader, one change at a time. Unless forced,
-// it refuses changes after which no majority could decide.
+// This file implements membership changes. They run on the leader, one at a time. Unless forced, a
+// change is rejected if it would leave the group without a working majority.
 
-// maxBehind is how many instances a member may lack and still count for that majority: it catches
-// up with so many in a moment.
+// maxBehind is how many instances a member may lag and still count toward that majority. It can
+// catch up that far almost immediately.
 const maxBehind = 10_000
 
 // AddMember adds a member to a group, or changes the role and address of one, and waits until the
 // change is chosen. Call it on the leader; a new node must be running. Add a new voter as a Learner
-// first and change its role when Behind shows that it has caught up: until then it would count for
-// majorities without being able to vote. If fewer than a majority of the new voters are up and have
-// caught up, AddMember refuses with ErrNoMajority.
+// first, and change its role when Behind shows that it has caught up. Otherwise it would raise the
+// quorum before it is able to vote. If fewer than a majority of the new voters are up and caught
+// up, AddMember fails with ErrNoMajority.
 func (n *Node) AddMember(ctx context.Context, id paxos.Group, m paxos.Member) error {
 	return n.addMember(ctx, id, m, false)
 }
 
-// AddMemberEvenIfNoMajorityIsLeft is AddMember without ErrNoMajority. Afterwards the group may be
-// unable to choose anything, even the reverse change, until a majority of the voters is up.
+// AddMemberEvenIfNoMajorityIsLeft is like AddMember, but skips the majority check. Afterward the
+// group may be unable to choose anything, even the reverse change, until a majority of the voters
+// is up.
 func (n *Node) AddMemberEvenIfNoMajorityIsLeft(ctx context.Context, id paxos.Group, m paxos.Member) error {
 	return n.addMember(ctx, id, m, true)
 }
@@ -38,20 +39,20 @@ func (n *Node) addMember(ctx context.Context, id paxos.Group, m paxos.Member, fo
 		return fmt.Errorf("add member %d: %w", m.ID, err)
 	}
 	if m.Log == "" {
-		if m.Log, err = n.peers.askGuest(ctx, m); err != nil {
-			return fmt.Errorf("add member %d: ask it for its log: %w", m.ID, err)
+		if m.Log, err = n.peers.addJoining(ctx, m); err != nil {
+			return fmt.Errorf("add member %d: query its log identity: %w", m.ID, err)
 		}
-		defer n.peers.dismiss(m.ID)
+		defer n.peers.removeJoining(m.ID)
 	}
-	err = g.change(ctx, force, func(ms *paxos.Members) error { return put(ms, m) })
+	err = g.change(ctx, force, func(ms *paxos.Members) error { return upsertMember(ms, m) })
 	if err != nil {
 		return fmt.Errorf("add member %d: %w", m.ID, err)
 	}
 	return nil
 }
 
-// put adds a member to a membership or replaces its properties.
-func put(ms *paxos.Members, m paxos.Member) error {
+// upsertMember adds a member to a membership or replaces its properties.
+func upsertMember(ms *paxos.Members, m paxos.Member) error {
 	k := slices.IndexFunc(ms.List, func(o paxos.Member) bool { return o.ID >= m.ID })
 	switch {
 	case k < 0:
@@ -67,67 +68,69 @@ func put(ms *paxos.Members, m paxos.Member) error {
 }
 
 // RemoveMember removes a member from a group and waits until the change is chosen. Call it on the
-// leader. To remove the leader itself, it hands leadership over and fails with ErrNotLeader: call
-// it again on the new leader. If fewer than a majority of the remaining voters are up and have
-// caught up, it refuses with ErrNoMajority; removing a member that is down never causes that.
-func (n *Node) RemoveMember(ctx context.Context, id paxos.Group, who paxos.NodeID) error {
-	return n.removeMember(ctx, id, who, false)
+// leader. If the member is the leader itself, RemoveMember transfers leadership and fails with
+// ErrNotLeader; call it again on the new leader. If fewer than a majority of the remaining voters
+// are up and caught up, it fails with ErrNoMajority. Removing a member that is down never causes
+// that.
+func (n *Node) RemoveMember(ctx context.Context, id paxos.Group, member paxos.NodeID) error {
+	return n.removeMember(ctx, id, member, false)
 }
 
-// RemoveMemberEvenIfNoMajorityIsLeft is RemoveMember without ErrNoMajority; see
+// RemoveMemberEvenIfNoMajorityIsLeft is like RemoveMember, but skips the majority check; see
 // AddMemberEvenIfNoMajorityIsLeft for the risk.
-func (n *Node) RemoveMemberEvenIfNoMajorityIsLeft(ctx context.Context, id paxos.Group, who paxos.NodeID) error {
-	return n.removeMember(ctx, id, who, true)
+func (n *Node) RemoveMemberEvenIfNoMajorityIsLeft(ctx context.Context, id paxos.Group, member paxos.NodeID) error {
+	return n.removeMember(ctx, id, member, true)
 }
 
-func (n *Node) removeMember(ctx context.Context, id paxos.Group, who paxos.NodeID, force bool) error {
+func (n *Node) removeMember(ctx context.Context, id paxos.Group, member paxos.NodeID, force bool) error {
 	g, err := n.group(id)
 	if err == nil {
 		err = g.change(ctx, force, func(ms *paxos.Members) error {
-			ms.List = slices.DeleteFunc(ms.List, func(m paxos.Member) bool { return m.ID == who })
+			ms.List = slices.DeleteFunc(ms.List, func(m paxos.Member) bool { return m.ID == member })
 			return nil
 		})
 	}
 	if err != nil {
-		return fmt.Errorf("remove member %d: %w", who, err)
+		return fmt.Errorf("remove member %d: %w", member, err)
 	}
 	return nil
 }
 
-// ReplaceMember removes the member old and gives its role to the member heir, in one change. Add
-// heir as a Learner first, and wait until it has caught up. Otherwise it works like RemoveMember.
-func (n *Node) ReplaceMember(ctx context.Context, id paxos.Group, old, heir paxos.NodeID) error {
-	return n.replaceMember(ctx, id, old, heir, false)
+// ReplaceMember removes the member old and gives its role to the member successor, in one change.
+// Add successor as a Learner first, and wait until it has caught up. In other respects it works
+// like RemoveMember.
+func (n *Node) ReplaceMember(ctx context.Context, id paxos.Group, old, successor paxos.NodeID) error {
+	return n.replaceMember(ctx, id, old, successor, false)
 }
 
-// ReplaceMemberEvenIfNoMajorityIsLeft is ReplaceMember without ErrNoMajority; see
+// ReplaceMemberEvenIfNoMajorityIsLeft is like ReplaceMember, but skips the majority check; see
 // AddMemberEvenIfNoMajorityIsLeft for the risk.
-func (n *Node) ReplaceMemberEvenIfNoMajorityIsLeft(ctx context.Context, id paxos.Group, old, heir paxos.NodeID) error {
-	return n.replaceMember(ctx, id, old, heir, true)
+func (n *Node) ReplaceMemberEvenIfNoMajorityIsLeft(ctx context.Context, id paxos.Group, old, successor paxos.NodeID) error {
+	return n.replaceMember(ctx, id, old, successor, true)
 }
 
-func (n *Node) replaceMember(ctx context.Context, id paxos.Group, old, heir paxos.NodeID, force bool) error {
+func (n *Node) replaceMember(ctx context.Context, id paxos.Group, old, successor paxos.NodeID, force bool) error {
 	g, err := n.group(id)
 	if err == nil {
-		err = g.change(ctx, force, func(ms *paxos.Members) error { return inherit(ms, old, heir) })
+		err = g.change(ctx, force, func(ms *paxos.Members) error { return replaceInMembership(ms, old, successor) })
 	}
 	if err != nil {
-		return fmt.Errorf("replace member %d by %d: %w", old, heir, err)
+		return fmt.Errorf("replace member %d by %d: %w", old, successor, err)
 	}
 	return nil
 }
 
-func inherit(ms *paxos.Members, old, heir paxos.NodeID) error {
+func replaceInMembership(ms *paxos.Members, old, successor paxos.NodeID) error {
 	was, ok := ms.Find(old)
-	k := slices.IndexFunc(ms.List, func(m paxos.Member) bool { return m.ID == heir })
+	k := slices.IndexFunc(ms.List, func(m paxos.Member) bool { return m.ID == successor })
 	switch {
 	case !ok && k >= 0 && ms.List[k].Votes():
 		return nil // the replacement was chosen already
 	case !ok:
 		return fmt.Errorf("%d is not a member: %w", old, ErrChange)
 	case k < 0:
-		return fmt.Errorf("%d is not a member (hint: add it as a learner first): %w", heir, ErrChange)
-	case old == heir:
+		return fmt.Errorf("%d is not a member (hint: add it as a learner first): %w", successor, ErrChange)
+	case old == successor:
 		return fmt.Errorf("a member cannot replace itself: %w", ErrChange)
 	}
 	ms.List[k].Role = was.Role
@@ -135,26 +138,26 @@ func inherit(ms *paxos.Members, old, heir paxos.NodeID) error {
 	return nil
 }
 
-// Behind returns how many chosen instances a member does not have on disk yet. Call it on the
-// leader; only the leader knows. A learner with a small number can become a voter.
-func (n *Node) Behind(ctx context.Context, id paxos.Group, who paxos.NodeID) (uint64, error) {
+// Behind returns how many chosen instances a member does not yet have on disk. Call it on the
+// leader, the only node that tracks this. A learner with a small lag can be promoted to a voter.
+func (n *Node) Behind(ctx context.Context, id paxos.Group, member paxos.NodeID) (uint64, error) {
 	g, err := n.group(id)
 	if err != nil {
-		return 0, fmt.Errorf("see how far member %d is: %w", who, err)
+		return 0, fmt.Errorf("get lag of member %d: %w", member, err)
 	}
 	known, err := g.behind(ctx)
 	if err != nil {
-		return 0, fmt.Errorf("see how far member %d is: %w", who, err)
+		return 0, fmt.Errorf("get lag of member %d: %w", member, err)
 	}
-	b, ok := known[who]
+	b, ok := known[member]
 	if !ok {
-		return 0, fmt.Errorf("see how far member %d is: it is not a member, or has not answered the leader: %w", who, ErrChange)
+		return 0, fmt.Errorf("get lag of member %d: it is not a member, or has not answered the leader: %w", member, ErrChange)
 	}
 	return b, nil
 }
 
-// behind returns how many instances each member lacks. Members from which the leader has not heard
-// lately are missing.
+// behind returns the lag of each member, in instances. It omits members that have not responded to
+// the leader recently.
 func (g *group) behind(ctx context.Context) (map[paxos.NodeID]uint64, error) {
 	s, err := g.log.Status(ctx)
 	if err != nil {
@@ -172,7 +175,7 @@ func (g *group) behind(ctx context.Context) (map[paxos.NodeID]uint64, error) {
 	return known, nil
 }
 
-// change proposes a changed membership and waits until it is valid.
+// change proposes a changed membership and waits until it takes effect.
 func (g *group) change(ctx context.Context, force bool, edit func(*paxos.Members) error) error {
 	v := g.log.Leader()
 	if !v.Ready {
@@ -185,7 +188,7 @@ func (g *group) change(ctx context.Context, force bool, edit func(*paxos.Members
 	if slices.Equal(want.List, v.Members.List) {
 		return nil
 	}
-	if err := g.allow(ctx, v.Members, want, force); err != nil {
+	if err := g.checkChange(ctx, v.Members, want, force); err != nil {
 		return err
 	}
 	if err := g.log.ProposeMembers(v.Members, want); err != nil {
@@ -213,14 +216,14 @@ func (g *group) change(ctx context.Context, force bool, edit func(*paxos.Members
 	}
 }
 
-// allow refuses changes that would stop the group. If the leader would not be a voter afterwards, it
-// hands leadership over first.
-func (g *group) allow(ctx context.Context, was, want paxos.Members, force bool) error {
+// checkChange rejects changes that would stall the group. If the leader would not be a voter
+// afterward, it transfers leadership and returns ErrNotLeader.
+func (g *group) checkChange(ctx context.Context, was, want paxos.Members, force bool) error {
 	if err := want.Check(); err != nil {
 		return fmt.Errorf("%w: %w", ErrChange, err)
 	}
 	if !slices.Equal(voters(was), voters(want)) && !force {
-		if err := g.majorityLives(ctx, want); err != nil {
+		if err := g.checkLiveMajority(ctx, want); err != nil {
 			return err
 		}
 	}
@@ -244,11 +247,11 @@ func voters(ms paxos.Members) []paxos.NodeID {
 	return ids
 }
 
-// majorityLives refuses a membership unless a majority of its voters answers now and has caught up.
-// A new leader does not know yet how far all voters are: it has hearLimit to find out about those
-// that answer.
-func (g *group) majorityLives(ctx context.Context, want paxos.Members) error {
-	c, err := awaitCensus(ctx, want.Quorum(), func() (census, error) { return g.count(ctx, voters(want)) })
+// checkLiveMajority rejects a membership unless a majority of its voters is reachable and caught
+// up. A new leader does not yet know the progress of all voters, so it waits up to progressTimeout
+// for that of the reachable ones.
+func (g *group) checkLiveMajority(ctx context.Context, want paxos.Members) error {
+	c, err := awaitLiveQuorum(ctx, want.Quorum(), func() (liveCount, error) { return g.count(ctx, voters(want)) })
 	if err != nil {
 		return err
 	}
@@ -259,26 +262,26 @@ func (g *group) majorityLives(ctx context.Context, want paxos.Members) error {
 	return nil
 }
 
-// hearLimit is how long a new leader may take to hear from members that are up, normally a few
-// heartbeats; hearLook is the pause between checks.
+// progressTimeout is how long a new leader may take to learn the progress of live members, which
+// normally takes a few heartbeats. progressPoll is the interval between checks.
 const (
-	hearLimit = 2 * time.Second
-	hearLook  = 50 * time.Millisecond
+	progressTimeout = 2 * time.Second
+	progressPoll    = 50 * time.Millisecond
 )
 
-// census counts members that are up: ready ones have caught up, unheard ones have not yet told the
-// leader how far they are.
-type census struct{ ready, unheard int }
+// liveCount counts the members that are up. ready ones have caught up; unknown ones have not yet
+// reported their progress to the leader.
+type liveCount struct{ ready, unknown int }
 
-// awaitCensus repeats the count while unheard members could complete a quorum, for at most
-// hearLimit.
-func awaitCensus(ctx context.Context, quorum int, count func() (census, error)) (census, error) {
-	for until := time.Now().Add(hearLimit); ; {
+// awaitLiveQuorum repeats the count as long as members with unknown progress could complete a
+// quorum, for at most progressTimeout.
+func awaitLiveQuorum(ctx context.Context, quorum int, count func() (liveCount, error)) (liveCount, error) {
+	for until := time.Now().Add(progressTimeout); ; {
 		c, err := count()
-		if err != nil || c.ready >= quorum || c.ready+c.unheard < quorum || !time.Now().Before(until) {
+		if err != nil || c.ready >= quorum || c.ready+c.unknown < quorum || !time.Now().Before(until) {
 			return c, err
 		}
-		t := time.NewTimer(hearLook)
+		t := time.NewTimer(progressPoll)
 		select {
 		case <-t.C:
 		case <-ctx.Done():
@@ -289,14 +292,14 @@ func awaitCensus(ctx context.Context, quorum int, count func() (census, error)) 
 }
 
 // count asks each member whether it is up.
-func (g *group) count(ctx context.Context, ids []paxos.NodeID) (census, error) {
+func (g *group) count(ctx context.Context, ids []paxos.NodeID) (liveCount, error) {
 	known, err := g.behind(ctx)
 	if err != nil {
-		return census{}, err
+		return liveCount{}, err
 	}
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	var c census
+	var c liveCount
 	for _, id := range ids {
 		wg.Go(func() {
 			b, heard := known[id]
@@ -313,7 +316,7 @@ func (g *group) count(ctx context.Context, ids []paxos.NodeID) (census, error) {
 			if heard {
 				c.ready++
 			} else {
-				c.unheard++
+				c.unknown++
 			}
 		})
 	}

@@ -14,7 +14,7 @@
 //
 // # What it guarantees
 //
-//   - Each instance has one value, for ever and on all members, whatever crashes or pauses, and
+//   - Each instance has one value, forever and on all members, whatever crashes or pauses, and
 //     whatever messages are lost, duplicated or reordered.
 //   - When Propose returns without error, a majority has the value on disk (fdatasync), and it was
 //     applied here.
@@ -26,20 +26,20 @@
 //   - The others refuse a node whose disk was replaced: its promises are lost. Remove it, and add it
 //     again under another id.
 //
-// # How members change
+// # Membership changes
 //
 // AddMember, RemoveMember and ReplaceMember change the members of a group, one change at a time, on
 // the leader. Add a new node as a Learner. When Behind shows that it has caught up, make it a voter
-// or let it replace another member. A leader that is removed hands leadership over first. A change
+// or let it replace another member. A leader that is removed transfers leadership first. A change
 // that would leave no majority of the voters up is refused with ErrNoMajority; the methods named
-// ...EvenIfNoMajorityIsLeft do not refuse.
+// ...EvenIfNoMajorityIsLeft skip that check.
 //
-// SetLease changes the length of leases while the group runs.
+// SetLease changes the lease duration while the group runs.
 //
 // # What it assumes
 //
 //   - Machines crash but do not lie: there are no Byzantine faults.
-//   - fdatasync makes data durable. If it fails, the Node stops for good (Options.Failed), because a
+//   - fdatasync makes data durable. If it fails, the Node stops permanently (Options.Failed), because a
 //     second attempt may succeed without having written the data.
 //   - The rates of the clocks differ by at most Options.ClockError; the time they show does not
 //     matter. If this is violated, LeaseValid, Barrier and ReadBarrier are wrong, but members still
@@ -49,12 +49,12 @@
 //
 // # Its limits
 //
-//   - A value has at most MaxValue bytes; ErrTooLarge refuses larger ones. Apply gets the whole
+//   - A value has at most MaxValue bytes; ErrTooLarge rejects larger ones. Apply gets the whole
 //     value, so each member needs memory for the largest one.
-//   - After ErrUnknown the caller cannot find out whether a value counts. Values that must not be
+//   - After ErrUnknown the caller cannot find out whether a value was chosen. Values that must not be
 //     applied twice need a unique id that the state machine remembers.
 //   - The log is kept for members that lack it, up to Group.Retain instances if the state machine is
 //     a Snapshotter. Otherwise it grows while a member is down, until that returns or is removed.
-//   - Only the leader takes proposals. Other members refuse with ErrNotLeader, and Leader returns
-//     whom to ask.
+//   - Only the leader accepts proposals. Other members fail with ErrNotLeader, and Leader returns
+//     the node to retry on.
 package node

@@ -8,35 +8,36 @@ import (
 )
 
 var (
-	// ErrNotLeader refuses a proposal on a member that does not lead. The value was not proposed.
-	// Node.Leader returns the leader.
+	// ErrNotLeader is returned for a proposal on a member that is not the leader. The value was not
+	// proposed. Node.Leader returns the leader.
 	ErrNotLeader = host.ErrNotLeader
-	// ErrUnknown says that a value may be chosen, now or later, or never: the leadership, the Node
-	// or the caller's context ended before the outcome was known.
+	// ErrUnknown means that a value may or may not be chosen, now or later: leadership was lost,
+	// the Node was closed or the caller's context ended before the outcome was known.
 	ErrUnknown = errors.New("outcome unknown: the value may be chosen now, later or never")
-	// ErrOverload says that the value was not proposed: MaxInFlight was reached until the context
-	// ended.
+	// ErrOverload means that the value was not proposed, because the group stayed at MaxInFlight
+	// until the context ended.
 	ErrOverload = errors.New("too much in flight, not proposed")
-	// ErrDiskFull says that the value was not proposed: the disk of this node has no room for the
-	// log. Reads still work. Free space, or move leadership with Transfer.
+	// ErrDiskFull means that the value was not proposed, because this node's log disk is full.
+	// Reads still work. Free up space, or move leadership with Transfer.
 	ErrDiskFull = host.ErrDiskFull
-	// ErrTooLarge refuses a value above MaxValue.
+	// ErrTooLarge is returned for a value larger than MaxValue.
 	ErrTooLarge = errors.New("value too large")
-	// ErrClosed says that the Node is closed.
+	// ErrClosed means that the Node is closed.
 	ErrClosed = host.ErrClosed
-	// ErrNoGroup says that this node runs no such group.
+	// ErrNoGroup means that this node runs no such group.
 	ErrNoGroup = errors.New("no such group on this node")
-	// ErrNoLease says that this member does not lead, or has no valid lease.
+	// ErrNoLease means that this member does not lead, or has no valid lease.
 	ErrNoLease = errors.New("no valid lease")
-	// ErrLease refuses a lease length that is out of range.
+	// ErrLease is returned for a lease duration that is out of range.
 	ErrLease = paxos.ErrLease
-	// ErrTrimmed says that the requested instances were trimmed from the log.
+	// ErrTrimmed means that the requested instances were trimmed from the log.
 	ErrTrimmed = errors.New("the requested part of the log is trimmed")
-	// ErrWrongLog says that a member joined with another log than the one it has now.
+	// ErrWrongLog means that a member's log is not the one it joined with.
 	ErrWrongLog = errors.New("not the log that the member joined with")
-	// ErrNoMajority refuses a membership change after which fewer than a majority of the voters
-	// would be up and caught up: the group could not choose anything. It comes with ErrChange.
+	// ErrNoMajority is returned for a membership change after which fewer than a majority of the
+	// voters would be up and caught up, so that the group could not choose anything. The error also
+	// wraps ErrChange.
 	ErrNoMajority = errors.New("no majority of the voters would be up")
-	// ErrChange says that a membership change was refused.
+	// ErrChange means that a membership change was refused.
 	ErrChange = errors.New("membership change refused")
 )

@@ -21,7 +21,7 @@ type counter struct{ sum int }
 func (*counter) Applied() paxos.Instance { return 0 }
 
 func (c *counter) Apply(_ paxos.Instance, value []byte) any {
-	n, _ := strconv.Atoi(string(value)) // what is no number counts nothing, on all members alike
+	n, _ := strconv.Atoi(string(value)) // invalid input counts as 0 on every member
 	c.sum += n
 	return c.sum
 }

@@ -12,31 +12,31 @@ import (
 	"golang.org/x/sync/semaphore"
 )
 
-// gateWidth is the whole capacity of a group's gate.
+// gateWidth is the total weight of a group's gate semaphore.
 const gateWidth = 1 << 30
 
-// callSize is the approximate memory of a proposal besides its value.
+// callSize is the approximate memory use of a proposal, excluding its value.
 const callSize = 256
 
 // call is a running call of Propose.
 type call struct {
 	size  int64
-	done  chan outcome // buffers one
+	done  chan outcome // capacity 1
 	state atomic.Int32
 }
 
 // The states of a call.
 const (
-	pending   int32 = iota
-	applies         // it was asked to apply what is chosen
-	cancelled       // its context has ended
+	pending        int32 = iota
+	applyRequested       // the caller was asked to apply the chosen values
+	canceled             // its context has ended
 )
 
 type outcome struct {
 	instance paxos.Instance
 	result   any
 	err      error
-	apply    bool // not an outcome: the receiver applies what is chosen, then waits again
+	apply    bool // not a result: the receiver must apply the chosen values, then wait again
 }
 
 var calls = sync.Pool{New: func() any { return &call{done: make(chan outcome, 1)} }}
@@ -49,33 +49,33 @@ type chosenCall struct {
 
 // group is one group of a node: its replicated log, and the applier that feeds the state machine.
 //
-// Three kinds of goroutines meet here. Proposers queue values. The turns of package host report
+// Three kinds of goroutines use it. Proposers queue values. The event loop of package host reports
 // which values are chosen (chosen, then advanced). The applier reads the log in order, applies it
-// and answers the proposers. If only one proposer waits, it applies its value itself, which saves
-// two switches of goroutines.
+// and returns results to the proposers. If only one proposer is waiting, it applies its value
+// itself, which saves two goroutine switches.
 type group struct {
 	node        *Node
 	opt         Group
 	log         *host.Group
-	space       *semaphore.Weighted // bytes between Propose and its answer
-	gate        *semaphore.Weighted // 1 to queue a value, gateWidth to queue all pieces of one with no other value between them
-	window      *semaphore.Weighted // bytes of pieces that are not chosen yet
+	space       *semaphore.Weighted // bytes of proposals in flight
+	gate        *semaphore.Weighted // weight 1 to queue a value; gateWidth to queue all chunks of a value contiguously
+	window      *semaphore.Weighted // bytes of chunks that are not chosen yet
 	newlyChosen []chosenCall        // used only during turns of the host
 
-	mu     sync.Mutex
-	queue  []chosenCall   // ascending; guarded by mu
-	target paxos.Instance // apply through here; guarded by mu
-	over   bool           // the applier has ended; guarded by mu
-	wake   chan struct{}
+	mu          sync.Mutex
+	queue       []chosenCall   // ascending; guarded by mu
+	target      paxos.Instance // apply through here; guarded by mu
+	applierDone bool           // the applier has ended; guarded by mu
+	wake        chan struct{}
 
-	applying sync.Mutex   // held while applying
-	batch    []chosenCall // guarded by applying
-	history  history      // guarded by applying
+	applyMu sync.Mutex   // held while applying
+	batch   []chosenCall // guarded by applyMu
+	history history      // guarded by applyMu
 
-	ended           atomic.Bool // copy of over that needs no lock
+	ended           atomic.Bool // lock-free copy of applierDone
 	applied         atomic.Uint64
-	machineAt       atomic.Uint64 // newest instance with a value that the state machine has; applied may be further
-	saved           atomic.Uint64 // of the newest checkpoint
+	machineAt       atomic.Uint64 // instance of the last value passed to the state machine; applied may be higher
+	saved           atomic.Uint64 // instance of the newest checkpoint
 	appliedAdvanced host.Notice   // sent when applied has advanced
 
 	candidacy atomic.Pointer[candidacy]
@@ -96,7 +96,7 @@ func (g *group) applyCandidacy() {
 func newGroup(n *Node, o Group) (*group, error) {
 	g := &group{
 		node: n, opt: o, space: semaphore.NewWeighted(n.opt.MaxInFlight), gate: semaphore.NewWeighted(gateWidth),
-		window: semaphore.NewWeighted(pieceWindow), wake: make(chan struct{}, 1),
+		window: semaphore.NewWeighted(chunkWindow), wake: make(chan struct{}, 1),
 	}
 	g.candidacy.Store(&candidacy{!o.Never, o.Delay})
 	var err error
@@ -134,10 +134,10 @@ func (g *group) checkLog() error {
 	return nil
 }
 
-// Propose proposes a value and returns when it was chosen and applied here, with its instance and
-// the result of Apply. ErrNotLeader, ErrTooLarge, ErrOverload, ErrDiskFull, ErrNoGroup and
-// ErrClosed mean that it was not proposed; ErrUnknown that its outcome is unknown. The node keeps
-// the value, which must not be changed afterwards.
+// Propose proposes a value and waits until it is chosen and applied locally. It returns the value's
+// instance and the result of Apply. ErrNotLeader, ErrTooLarge, ErrOverload, ErrDiskFull, ErrNoGroup
+// and ErrClosed mean that the value was not proposed; ErrUnknown means that its outcome is unknown.
+// The node retains the value, which must not be modified afterward.
 func (n *Node) Propose(ctx context.Context, id paxos.Group, value []byte) (paxos.Instance, any, error) {
 	g, err := n.group(id)
 	if err != nil {
@@ -157,8 +157,8 @@ func (g *group) propose(ctx context.Context, value []byte) outcome {
 	if !g.leads() {
 		return outcome{err: ErrNotLeader}
 	}
-	if count := split(value); count > 0 {
-		return g.proposePieces(ctx, value, count)
+	if count := chunkCount(value); count > 0 {
+		return g.proposeChunks(ctx, value, count)
 	}
 	if err := g.gate.Acquire(ctx, 1); err != nil {
 		return outcome{err: fmt.Errorf("%w: %w", ErrOverload, err)}
@@ -167,8 +167,8 @@ func (g *group) propose(ctx context.Context, value []byte) outcome {
 }
 
 // proposeOne proposes a value that fits into one instance. The caller has acquired width of the
-// gate, which proposeOne releases when the value is queued. Always acquire the gate before the
-// space, so that no one who holds space waits for the gate.
+// gate, which proposeOne releases when the value is queued. Always acquire gate before space, so
+// that a holder of space never waits for the gate.
 func (g *group) proposeOne(ctx context.Context, value []byte, width int64) outcome {
 	size := int64(len(value)) + callSize
 	if err := g.space.Acquire(ctx, size); err != nil {
@@ -188,7 +188,7 @@ func (g *group) proposeOne(ctx context.Context, value []byte, width int64) outco
 	select {
 	case o = <-c.done:
 	case <-ctx.Done():
-		if c.state.CompareAndSwap(pending, cancelled) {
+		if c.state.CompareAndSwap(pending, canceled) {
 			return outcome{err: fmt.Errorf("%w: %w", ErrUnknown, ctx.Err())}
 		}
 		o = <-c.done
@@ -221,17 +221,17 @@ func (g *group) chosen(c *call, i paxos.Instance, err error) {
 }
 
 // advanced is called during a turn, after chosen was called for all proposals through i. It passes
-// them to the applier together with i, so that the applier never passes an instance without
-// knowing who waits for it.
+// them to the applier together with i, so that the applier never applies an instance before it
+// knows the waiting proposer.
 func (g *group) advanced(i paxos.Instance) {
 	g.mu.Lock()
 	g.queue = append(g.queue, g.newlyChosen...)
 	g.target = i
-	over := g.over
+	over := g.applierDone
 	alone := len(g.queue) == 1 && len(g.newlyChosen) == 1 && !over
 	g.mu.Unlock()
 	if alone {
-		if c := g.newlyChosen[0].call; c.state.CompareAndSwap(pending, applies) {
+		if c := g.newlyChosen[0].call; c.state.CompareAndSwap(pending, applyRequested) {
 			c.done <- outcome{apply: true}
 			g.newlyChosen = g.newlyChosen[:0]
 			return
@@ -275,12 +275,12 @@ func (g *group) apply() {
 
 // applyChosen applies all chosen values and answers their proposers.
 func (g *group) applyChosen() {
-	g.applying.Lock()
-	defer g.applying.Unlock()
+	g.applyMu.Lock()
+	defer g.applyMu.Unlock()
 	g.applyWaiting()
 }
 
-// applyWaiting is applyChosen for callers that hold applying.
+// applyWaiting is applyChosen for callers that hold applyMu.
 func (g *group) applyWaiting() {
 	g.mu.Lock()
 	g.batch, g.queue = g.queue, g.batch[:0]
@@ -298,8 +298,8 @@ func (g *group) applyWaiting() {
 	g.checkpoint()
 }
 
-// applyThrough applies everything through target and answers the proposers in waiting. After an
-// error it returns those that have no answer.
+// applyThrough applies everything through target and returns results to the proposers in waiting.
+// After an error it returns the proposers that are still waiting.
 func (g *group) applyThrough(target paxos.Instance, waiting []chosenCall) ([]chosenCall, error) {
 	i := paxos.Instance(g.applied.Load())
 	for len(waiting) > 0 && waiting[0].instance <= i { // a snapshot has covered it
@@ -338,14 +338,14 @@ func (g *group) applyThrough(target paxos.Instance, waiting []chosenCall) ([]cho
 	return waiting, nil
 }
 
-// applyEntry applies the value of an entry, or the one whose last piece it is.
+// applyEntry applies the value of an entry, or the chunked value that the entry completes.
 func (g *group) applyEntry(e paxos.Entry) (outcome, error) {
 	value, ok, err := g.assemble(e, paxos.Instance(g.machineAt.Load()))
 	if err != nil {
 		return outcome{}, err
 	}
 	if !ok {
-		return outcome{err: errVoid}, nil // only the last piece has a waiting proposer
+		return outcome{err: errVoid}, nil // only the last chunk has a waiting proposer
 	}
 	result := g.opt.Machine.Apply(e.Instance, value)
 	g.machineAt.Store(uint64(e.Instance))
@@ -358,7 +358,7 @@ func (g *group) stopped() bool { return g.ended.Load() || g.node.ctx.Err() != ni
 func (g *group) abandon(rest []chosenCall) {
 	g.mu.Lock()
 	rest = append(rest, g.queue...)
-	g.queue, g.over = nil, true
+	g.queue, g.applierDone = nil, true
 	g.ended.Store(true)
 	g.mu.Unlock()
 	for _, t := range rest {

@@ -7,11 +7,11 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// history is the memberships of a group since its state machine was opened or restored. A
-// snapshot needs the one that was valid at its instance.
+// history records the memberships of a group since its state machine was opened or restored. A
+// snapshot needs the membership in effect at its instance.
 type history struct {
-	base   paxos.Instance // where the state machine stood then
-	known  paxos.Instance // where the log stood then
+	base   paxos.Instance // the state machine's instance at that time
+	known  paxos.Instance // the log's chosen instance at that time
 	unread paxos.Instance // where readAhead continues
 	list   []membership   // ascending
 }
@@ -22,8 +22,8 @@ type membership struct {
 	members paxos.Members
 }
 
-// maxHistory bounds the memberships that are remembered; for an older snapshot a new
-// checkpoint is made.
+// maxHistory limits the memberships that are kept. If a snapshot is older than all of them, a new
+// checkpoint is taken.
 const maxHistory = 16
 
 // begin resets the history: the state machine is at an instance, the log at chosen, where ms is the
@@ -33,8 +33,8 @@ func (h *history) begin(at, chosen paxos.Instance, ms paxos.Members) {
 	h.list = append(h.list[:0], membership{at, ms})
 }
 
-// readAhead looks for the membership that was valid at base where the state machine was ahead
-// of the log: the instances between are never applied.
+// readAhead finds the membership in effect at base if the state machine was ahead of the log. It
+// must read the instances in between, because they are never applied.
 func (h *history) readAhead(read func(paxos.Instance) (paxos.Entry, error)) error {
 	for ; h.unread <= h.base; h.unread++ {
 		e, err := read(h.unread)
@@ -52,8 +52,8 @@ func (h *history) readAhead(read func(paxos.Instance) (paxos.Entry, error)) erro
 	return nil
 }
 
-// add notes a membership that was applied. If the log knew it when the history began, the
-// first membership is not the one that was valid at base, and is dropped.
+// add records an applied membership. If it was already chosen when the history began, the first
+// recorded membership was not the one in effect at base, and is dropped.
 func (h *history) add(i paxos.Instance, data []byte) {
 	ms, err := paxos.DecodeMembers(data)
 	if err != nil {

@@ -67,16 +67,16 @@ func (n *Node) WaitLeader(ctx context.Context, id paxos.Group) (paxos.NodeID, er
 	}
 }
 
-// Barrier waits until the local state machine has everything that was answered to any proposer of
-// the group before the call, so that a read after it is linearizable. It works on the leader only:
-// elsewhere, and when the lease ends meanwhile, it fails with ErrNoLease.
+// Barrier waits until the local state machine has applied everything acknowledged to any proposer
+// of the group before the call, so that a subsequent read is linearizable. It works only on the
+// leader. On other nodes, or if the lease expires meanwhile, it fails with ErrNoLease.
 func (n *Node) Barrier(ctx context.Context, id paxos.Group) error {
 	g, err := n.group(id)
 	if err != nil {
 		return fmt.Errorf("barrier: %w", err)
 	}
-	// While the lease is valid, everything answered so far was answered by this leader, or was
-	// chosen before its term and is known to it since it became Ready.
+	// While the lease is valid, every acknowledged value was either acknowledged by this leader, or
+	// chosen before its term and known to it since it became Ready.
 	term := g.log.Leader().Term
 	if !n.LeaseValid(id) {
 		return fmt.Errorf("barrier of group %d: %w", id, ErrNoLease)
@@ -119,9 +119,9 @@ func (g *group) waitApplied(ctx context.Context, i paxos.Instance) error {
 	return nil
 }
 
-// Transfer hands leadership of a group to a member without waiting for the lease to end; 0 chooses
-// the member that has most of the log. Running proposals get ErrUnknown. Transfer does not wait for
-// the new leader: see WaitLeader.
+// Transfer transfers leadership of a group to a member without waiting for the lease to expire. If
+// to is 0, it picks the member with the most up-to-date log. Pending proposals fail with
+// ErrUnknown. Transfer does not wait for the new leader; see WaitLeader.
 func (n *Node) Transfer(id paxos.Group, to paxos.NodeID) error {
 	g, err := n.group(id)
 	if err == nil {
@@ -133,15 +133,14 @@ func (n *Node) Transfer(id paxos.Group, to paxos.NodeID) error {
 	return nil
 }
 
-// SetLease sets the length of the leases that this node grants in a group, until the node is
-// closed; the next Open starts with Options.Lease. It refuses less than three heartbeats and more
-// than paxos.MaxLease with ErrLease.
+// SetLease sets the duration of the leases that this node grants in a group, until the node is
+// closed; the next Open starts with Options.Lease. It returns ErrLease for less than three
+// heartbeats or more than paxos.MaxLease.
 //
 // A longer lease survives longer pauses; a shorter one lets another node take over sooner. Change
-// it on all nodes, in any order and while they run: each node sends the length with each grant,
-// and the leader's lease lasts as long as a majority grants it, itself included. Leases already
-// granted are not cut short, so the first election after a change to a shorter length may take as
-// long as before.
+// it on all nodes, in any order and while they run: each node sends the duration with each grant,
+// and the leader's lease lasts as long as a majority, including itself, grants it. Existing leases
+// are not shortened, so the first election after a reduction may take as long as before.
 func (n *Node) SetLease(id paxos.Group, length time.Duration) error {
 	g, err := n.group(id)
 	if err == nil {
@@ -154,7 +153,7 @@ func (n *Node) SetLease(id paxos.Group, length time.Duration) error {
 }
 
 // SetCandidacy sets whether this node may lead a group, and how long it waits for other candidates
-// before it tries to.
+// before it campaigns.
 func (n *Node) SetCandidacy(id paxos.Group, able bool, delay time.Duration) error {
 	g, err := n.group(id)
 	if err != nil {

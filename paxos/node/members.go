@@ -9,10 +9,10 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// foundEvery is the pause between two attempts to found a group.
-const foundEvery = 200 * time.Millisecond
+// bootstrapEvery is the interval between attempts to bootstrap a group.
+const bootstrapEvery = 200 * time.Millisecond
 
-// Members returns the valid membership of a group, blank while there is none.
+// Members returns the current membership of a group, which is blank while there is none.
 func (n *Node) Members(id paxos.Group) paxos.Members {
 	if g := n.groups[id]; g != nil {
 		return g.log.Leader().Members
@@ -51,10 +51,10 @@ func (g *group) followMembers() {
 	}
 }
 
-// found writes the first membership of the group if that is this node's task: as soon as
-// all first members are up and blank. If some have a membership already, a blank one waits:
-// they tell it the membership, or refuse it because they know it with another log.
-func (g *group) found() {
+// bootstrap writes the first membership of the group, if this node is the first voter, once all
+// initial members are up and blank. If some already have a membership, a blank node waits: they
+// either send it the membership, or refuse it because they know it under another log.
+func (g *group) bootstrap() {
 	n := g.node
 	list := n.opt.Members
 	k := slices.IndexFunc(list, func(m paxos.Member) bool { return m.Votes() })
@@ -70,12 +70,12 @@ func (g *group) found() {
 		if err == nil || errors.Is(err, host.ErrNotBlank) {
 			return
 		}
-		n.opt.Logger.Debug("group not founded yet", "group", uint32(g.opt.ID), "error", err)
+		n.opt.Logger.Debug("group not bootstrapped yet", "group", uint32(g.opt.ID), "error", err)
 		select {
 		case <-n.ctx.Done():
 			return
 		case <-g.log.Changed():
-		case <-time.After(foundEvery):
+		case <-time.After(bootstrapEvery):
 		}
 	}
 }

@@ -40,11 +40,11 @@ func Open(opt Options) (*Node, error) {
 	}
 	opt.fill()
 	n := &Node{opt: opt, groups: map[paxos.Group]*group{}}
-	n.peers = peers{opt: &n.opt, groups: n.memberships, guests: map[paxos.NodeID]paxos.Member{}}
+	n.peers = peers{opt: &n.opt, groups: n.memberships, joining: map[paxos.NodeID]paxos.Member{}}
 	n.durable = durable{through: map[paxos.NodeID]positions{}}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	if err := n.build(); err != nil {
-		_ = n.Close() // the error of build matters more
+		_ = n.Close() // the build error takes precedence
 		return nil, fmt.Errorf("open node %d: %w", opt.ID, err)
 	}
 	return n, nil
@@ -80,7 +80,7 @@ func (n *Node) build() error {
 		g.applyCandidacy()
 		n.wg.Go(g.apply)
 		n.wg.Go(g.followMembers)
-		n.wg.Go(g.found)
+		n.wg.Go(g.bootstrap)
 		if s, ok := g.opt.Machine.(Snapshotter); ok {
 			n.wg.Go(func() { g.restoreWhenStuck(s) })
 		}
@@ -116,7 +116,7 @@ func (n *Node) HandleMessages(from paxos.NodeID, id paxos.Group, msgs []paxos.Me
 	n.host.HandleMessages(from, id, msgs)
 }
 
-// fail reports an error after which the node cannot go on.
+// fail reports a fatal error.
 func (n *Node) fail(err error) {
 	n.failed.Do(func() {
 		n.opt.Logger.Error("node failed", "error", err)
@@ -138,9 +138,9 @@ func (n *Node) Close() error {
 	}
 	n.wg.Wait()
 	for _, g := range n.groups {
-		g.applying.Lock() // wait for a proposer that applies
+		g.applyMu.Lock() // wait for any proposer that is applying
 		g.abandon(nil)
-		g.applying.Unlock()
+		g.applyMu.Unlock()
 	}
 	if n.log != nil {
 		if err := n.log.Close(); !errors.Is(err, wal.ErrClosed) {

@@ -12,8 +12,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// MaxValue is the size in bytes of the largest value for Propose. A value above 1 MiB is proposed
-// in pieces, and later values wait until all of them are queued.
+// MaxValue is the maximum size in bytes of a value for Propose. A value above 1 MiB is proposed in
+// chunks, and later values wait until all of its chunks are queued.
 const MaxValue = 1 << 30
 
 // StateMachine is the application's state that a group replicates. Its methods are called one at a
@@ -78,15 +78,15 @@ type Options struct {
 	// Listen is the address for peers, host:port. Listener may be given instead; Close closes it.
 	Listen   string
 	Listener net.Listener
-	// Members are the first members of every group, the same list on each of them. It is used
-	// only while a group has no membership: when all of them are up, the voting member with the
-	// lowest id founds the group. A node that joins an existing cluster lists members that it can
-	// reach, without itself, and is added with AddMember on the leader.
+	// Members are the initial members of every group. The list must be the same on each of them. It
+	// is used only while a group has no membership: when all of them are up, the voting member with
+	// the lowest ID bootstraps the group. A node that joins an existing cluster lists members that
+	// it can reach, excluding itself, and is added with AddMember on the leader.
 	Members []paxos.Member
 	Groups  []Group
 
 	Credentials Credentials
-	// Insecure disables TLS: everyone who knows the name of the cluster can connect.
+	// Insecure disables TLS, so any client that knows the cluster name can connect.
 	Insecure bool
 
 	// Lease, Heartbeat and ClockError are those of paxos.Config; 0 means its default. Heartbeat
@@ -94,19 +94,19 @@ type Options struct {
 	// paxos.MaxLease.
 	Lease, Heartbeat time.Duration
 	ClockError       float64
-	// MaxInFlight limits the bytes of a group's values between Propose and its answer; default
-	// 32 MiB. At the limit Propose waits, first come, first served. The pieces of a large value
-	// have a separate limit.
+	// MaxInFlight limits the bytes of a group's pending proposals; default 32 MiB. At the limit,
+	// calls to Propose block and proceed in FIFO order. The chunks of a large value have a separate
+	// limit.
 	MaxInFlight int64
 	// SegmentSize is the size of the log's files, default 64 MiB.
 	SegmentSize int64
 
 	Logger *slog.Logger // default: none
-	// Failed is called once, in its own goroutine, when the node cannot go on: its disk has
-	// failed, or its log is damaged. The process must then exit.
+	// Failed is called once, in its own goroutine, after a fatal error: the disk has failed, or the
+	// log is damaged. The process must then exit.
 	Failed func(error)
 
-	keep int // keepBytes; tests set less
+	keep int // defaults to keepBytes; tests set a lower value
 }
 
 func (o *Options) check() error {
@@ -145,7 +145,7 @@ func (o *Options) fill() {
 	if o.MaxInFlight <= 0 {
 		o.MaxInFlight = 32 << 20
 	}
-	o.MaxInFlight = max(o.MaxInFlight, pieceSize+pieceHeader+callSize)
+	o.MaxInFlight = max(o.MaxInFlight, chunkSize+chunkHeader+callSize)
 	if o.keep == 0 {
 		o.keep = keepBytes
 	}

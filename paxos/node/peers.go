@@ -21,8 +21,8 @@ type peers struct {
 	net    *transport.Transport
 	log    string // identity of this node's log
 
-	mu     sync.Mutex
-	guests map[paxos.NodeID]paxos.Member // nodes that are asked for their logs before they are members
+	mu      sync.Mutex
+	joining map[paxos.NodeID]paxos.Member // nodes being added, which may connect before they are members
 }
 
 // begin must be called before the transport starts.
@@ -48,9 +48,9 @@ func (p *peers) admit(h transport.Hello) error {
 		known = known || ok || ms.Blank()
 	}
 	p.mu.Lock()
-	_, guest := p.guests[h.Node]
+	_, joining := p.joining[h.Node]
 	p.mu.Unlock()
-	if !known && !guest {
+	if !known && !joining {
 		return fmt.Errorf("node %d is in no group of cluster %q: %w", h.Node, p.opt.Cluster, transport.ErrNotMember)
 	}
 	return nil
@@ -73,7 +73,7 @@ func (p *peers) connect() {
 			addr[m.ID] = m.Addr
 		}
 	}
-	for _, m := range p.guests {
+	for _, m := range p.joining {
 		add(m)
 	}
 	if blank {
@@ -101,7 +101,7 @@ func (p *peers) call(ctx context.Context, of paxos.NodeID, method string, reques
 	return json.Unmarshal(b, reply)
 }
 
-// methodIdentity asks a node which log it has.
+// methodIdentity requests the identity of a node's log.
 const methodIdentity = "node.identity"
 
 // identityReply answers methodIdentity.
@@ -151,22 +151,23 @@ func (p *peers) firstMembers(ctx context.Context, id paxos.Group) (paxos.Members
 	return ms, nil
 }
 
-// askGuest asks a node that is not a member for its log, and lets it connect until dismiss.
-func (p *peers) askGuest(ctx context.Context, m paxos.Member) (log string, err error) {
+// addJoining queries the log identity of a node that is not yet a member, and lets it connect until
+// removeJoining is called.
+func (p *peers) addJoining(ctx context.Context, m paxos.Member) (log string, err error) {
 	p.mu.Lock()
-	p.guests[m.ID] = m
+	p.joining[m.ID] = m
 	p.mu.Unlock()
 	p.connect()
 	r, err := p.identity(ctx, m.ID)
 	if err != nil {
-		p.dismiss(m.ID)
+		p.removeJoining(m.ID)
 	}
 	return r.Log, err
 }
 
-func (p *peers) dismiss(id paxos.NodeID) {
+func (p *peers) removeJoining(id paxos.NodeID) {
 	p.mu.Lock()
-	delete(p.guests, id)
+	delete(p.joining, id)
 	p.mu.Unlock()
 	p.connect()
 }

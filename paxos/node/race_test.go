@@ -2,5 +2,5 @@
 
 package node
 
-// raced says that the race detector is on, which makes large values slow.
+// raced reports that the race detector is on, which makes large values slow.
 const raced = true

@@ -7,10 +7,11 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// ReadBarrier waits until the local state machine has everything that was answered to any proposer
-// or reader of the group before the call, so that a read after it is linearizable. It works on any
-// member: a leader with a valid lease needs no message, others need one round trip to the leader
-// and the time to apply what they lack. While there is no such leader, it waits until ctx ends.
+// ReadBarrier waits until the local state machine has applied everything acknowledged to any
+// proposer or reader of the group before the call, so that a subsequent read is linearizable. It
+// works on any member. A leader with a valid lease needs no message; other members need one round
+// trip to the leader, plus the time to apply their backlog. While there is no such leader, it waits
+// until ctx is done.
 func (n *Node) ReadBarrier(ctx context.Context, id paxos.Group) error {
 	g, err := n.group(id)
 	if err != nil {

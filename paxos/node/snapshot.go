@@ -14,7 +14,7 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// MaxReference is the largest reference to a snapshot in bytes.
+// MaxReference is the maximum size of a snapshot reference, in bytes.
 const MaxReference = 1 << 20
 
 // Snapshotter is a Checkpointer whose state can be copied to a member that needs trimmed parts of
@@ -41,7 +41,7 @@ type snapshotRequest struct {
 	Group paxos.Group `json:"group"`
 }
 
-// offer answers methodSnapshot.
+// offer is the response to methodSnapshot.
 type offer struct {
 	Through   paxos.Instance `json:"through"`
 	First     paxos.Instance `json:"first"` // where the log of the offering member begins
@@ -69,10 +69,10 @@ func (n *Node) handleSnapshot(_ context.Context, _ paxos.NodeID, payload []byte)
 	return json.Marshal(o)
 }
 
-// offer asks the state machine for a snapshot and adds what the log must know.
+// offer gets a snapshot from the state machine and adds the metadata that the receiver's log needs.
 func (g *group) offer(s Snapshotter) (offer, error) {
-	g.applying.Lock()
-	defer g.applying.Unlock()
+	g.applyMu.Lock()
+	defer g.applyMu.Unlock()
 	if g.stopped() {
 		return offer{}, ErrClosed
 	}
@@ -82,7 +82,7 @@ func (g *group) offer(s Snapshotter) (offer, error) {
 	if err := g.history.readAhead(g.log.Read); err != nil {
 		return offer{}, err
 	}
-	o, err := g.ask(s)
+	o, err := g.describeSnapshot(s)
 	if err == nil {
 		return o, nil
 	}
@@ -90,10 +90,10 @@ func (g *group) offer(s Snapshotter) (offer, error) {
 		return offer{}, fmt.Errorf("make checkpoint: %w", err)
 	}
 	g.saved.Store(g.applied.Load())
-	return g.ask(s)
+	return g.describeSnapshot(s)
 }
 
-func (g *group) ask(s Snapshotter) (offer, error) {
+func (g *group) describeSnapshot(s Snapshotter) (offer, error) {
 	through, ref, err := s.Snapshot()
 	if err != nil {
 		return offer{}, err
@@ -128,7 +128,8 @@ func (g *group) restoreWhenStuck(s Snapshotter) {
 			continue
 		}
 		if err := g.restoreFromAny(s, st.Leader, st.Chosen); err != nil {
-			n.opt.Logger.Warn("no snapshot restored yet, will retry", "group", uint32(g.opt.ID), "chosen", uint64(st.Chosen), "lacking", uint64(st.Lacking), "error", err)
+			n.opt.Logger.Warn("no snapshot restored yet, will retry",
+				"group", uint32(g.opt.ID), "chosen", uint64(st.Chosen), "lacking", uint64(st.Lacking), "error", err)
 		}
 	}
 }
@@ -136,16 +137,16 @@ func (g *group) restoreWhenStuck(s Snapshotter) {
 // restoreFromAny restores a snapshot of the leader or, if that fails, of another member.
 func (g *group) restoreFromAny(s Snapshotter, leader paxos.NodeID, chosen paxos.Instance) error {
 	n := g.node
-	var who []paxos.NodeID
+	var sources []paxos.NodeID
 	for _, p := range n.net.Status().Peers {
 		if p.ID == leader {
-			who = slices.Insert(who, 0, p.ID)
+			sources = slices.Insert(sources, 0, p.ID)
 		} else {
-			who = append(who, p.ID)
+			sources = append(sources, p.ID)
 		}
 	}
 	var errs []error
-	for _, id := range who {
+	for _, id := range sources {
 		o, err := n.peers.askSnapshot(n.ctx, id, g.opt.ID)
 		if err == nil && o.Through <= chosen {
 			err = fmt.Errorf("its snapshot covers only instances through %d", o.Through)
@@ -180,8 +181,8 @@ const snapshotTimeout = 30 * time.Second
 // Nothing is applied meanwhile. If the process ends between the two steps, the state machine is
 // ahead of the log, and the next restore completes the second one.
 func (g *group) restore(s Snapshotter, from paxos.NodeID, o offer) error {
-	g.applying.Lock()
-	defer g.applying.Unlock()
+	g.applyMu.Lock()
+	defer g.applyMu.Unlock()
 	if g.applyWaiting(); g.stopped() {
 		return ErrClosed
 	}
@@ -193,8 +194,9 @@ func (g *group) restore(s Snapshotter, from paxos.NodeID, o offer) error {
 	if err := s.Restore(n.ctx, o.Through, o.Reference); err != nil {
 		return fmt.Errorf("restore: %w", err)
 	}
-	// The log comes first: whoever sees an instance applied also sees the membership it had. What
-	// the state machine has is noted in any case, so that nothing is applied twice.
+	// Update the log first, so that a reader that sees an instance as applied also sees its
+	// membership. Record the state machine's position even if Install fails, so that nothing is
+	// applied twice.
 	err := g.log.Install(n.ctx, o.Through, o.Members)
 	g.history.begin(o.Through, o.Through, o.Members)
 	g.saved.Store(uint64(o.Through))

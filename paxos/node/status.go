@@ -13,8 +13,8 @@ type Status struct {
 	Group   paxos.Group
 	Leader  paxos.NodeID
 	Leads   bool          // this node leads and knows everything chosen before its term
-	Lease   time.Duration // what remains of its own lease
-	Length  time.Duration // of the leases that this node grants
+	Lease   time.Duration // remaining time of this node's own lease
+	Length  time.Duration // duration of the leases that this node grants
 	Members paxos.Members
 	First   paxos.Instance // oldest in the log
 	Chosen  paxos.Instance
@@ -26,7 +26,7 @@ type Status struct {
 	// that it lacks: then it is the oldest instance that they still have.
 	Lacking  paxos.Instance
 	Promised paxos.Ballot
-	LogBytes int64            // of the log of all groups
+	LogBytes int64            // size of the log shared by all groups
 	Progress []paxos.Progress // of the other members, on the leader
 }
 
@@ -47,8 +47,8 @@ func (n *Node) Status(ctx context.Context, id paxos.Group) (Status, error) {
 	}, nil
 }
 
-// Read returns a chosen value from the log. ok is false if the instance has none: it fills a gap, is
-// a membership, or a piece of a large value other than the last.
+// Read returns a chosen value from the log. ok is false if the instance has no value: it is a
+// no-op, a membership, or a chunk of a large value other than the last.
 func (n *Node) Read(id paxos.Group, i paxos.Instance) (value []byte, ok bool, err error) {
 	g, err := n.group(id)
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// positions are instances by group.
+// positions maps each group to an instance.
 type positions map[paxos.Group]paxos.Instance
 
 // announcement is sent to all peers every second. It has, for each group, the instance through
@@ -23,7 +23,7 @@ type announcement struct {
 
 const announceEvery = time.Second
 
-// announce sends announcements, by which other nodes know what they may trim.
+// announce sends announcements, which tell other nodes how far they may trim.
 func (n *Node) announce() {
 	for range ticks.Every(n.ctx, announceEvery) {
 		d := positions{}
@@ -39,7 +39,7 @@ func (n *Node) announce() {
 		n.durable.set(n.opt.ID, d)
 		b, err := json.Marshal(announcement{Durable: d})
 		if err != nil {
-			panic(fmt.Sprintf("node: encode announcement: %v", err)) // numbers: cannot fail
+			panic(fmt.Sprintf("node: encode announcement: %v", err)) // only numbers: cannot fail
 		}
 		for _, p := range n.net.Status().Peers {
 			_ = n.net.SendApp(p.ID, b) // if it is lost, the next one follows in a second
@@ -57,8 +57,7 @@ func (n *Node) HandleApp(from paxos.NodeID, payload []byte) {
 	n.durable.set(from, a.Durable)
 }
 
-// durable is how far the log of each node is durable and known to be chosen, by what it has
-// announced last.
+// durable tracks how far each node's log is durable and chosen, according to its last announcement.
 type durable struct {
 	mu      sync.Mutex
 	through map[paxos.NodeID]positions
@@ -70,7 +69,7 @@ func (d *durable) set(id paxos.NodeID, p positions) {
 	d.through[id] = p
 }
 
-// of is 0 for a node that has announced nothing.
+// of returns a node's announced position in a group, or 0 if there is none.
 func (d *durable) of(id paxos.NodeID, g paxos.Group) paxos.Instance {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -110,7 +109,7 @@ func (g *group) trim(through paxos.Instance) paxos.Instance {
 }
 
 // checkpoint makes a checkpoint every Group.CheckpointEvery instances and trims the log through it.
-// The caller holds applying.
+// The caller holds applyMu.
 func (g *group) checkpoint() {
 	c, ok := g.opt.Machine.(Checkpointer)
 	at := g.applied.Load()
@@ -118,8 +117,9 @@ func (g *group) checkpoint() {
 		return
 	}
 	if err := c.Checkpoint(); err != nil {
-		g.node.opt.Logger.Error("checkpoint failed", "group", uint32(g.opt.ID), "error", err, "hint", "the log is not trimmed; the next attempt follows after CheckpointEvery instances")
-		g.saved.Store(at) // not true, but it delays the next attempt
+		g.node.opt.Logger.Error("checkpoint failed", "group", uint32(g.opt.ID), "error", err,
+			"hint", "the log is not trimmed; the next attempt follows after CheckpointEvery instances")
+		g.saved.Store(at) // nothing was saved, but this delays the next attempt
 		return
 	}
 	g.saved.Store(at)

@@ -14,7 +14,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// sums is a state machine that remembers what it got by size and sum.
+// sums is a state machine that records the size and hash of each value.
 type sums struct {
 	mu  sync.Mutex
 	at  paxos.Instance
@@ -46,22 +46,22 @@ func (s *sums) last() sum {
 	return s.got[len(s.got)-1]
 }
 
-func newSums(t *testing.T) (*trio, map[paxos.NodeID]*sums) {
+func newSums(t *testing.T) (*cluster, map[paxos.NodeID]*sums) {
 	all := map[paxos.NodeID]*sums{}
-	return newTrio(t, func(c *trio) {
-		c.segment, c.lease = 64<<20, steady
-		c.machine = func(id paxos.NodeID, _ *tape) StateMachine {
+	return newCluster(t, func(c *cluster) {
+		c.segment, c.lease = 64<<20, longLease
+		c.machine = func(id paxos.NodeID, _ *recorder) StateMachine {
 			all[id] = &sums{}
 			return all[id]
 		}
 	}), all
 }
 
-// put proposes a value until it is known to be applied: on a busy machine leaders
-// change, and what was not proposed must not be applied.
-func (c *trio) put(value []byte) paxos.Instance {
+// put proposes a value until it is known to be applied. It retries on ErrNotLeader, because leaders
+// change on a busy machine, and such a value must not have been applied.
+func (c *cluster) put(value []byte) paxos.Instance {
 	c.t.Helper()
-	ctx := within(c.t)
+	ctx := testContext(c.t)
 	for {
 		i, size, err := c.leader(0).Propose(ctx, 0, value)
 		if err == nil && size == len(value) {
@@ -81,17 +81,17 @@ func pattern(size int) []byte {
 	return b
 }
 
-func TestLargeValuesAreAppliedAsAWhole(t *testing.T) {
+func TestLargeValuesAreReassembled(t *testing.T) {
 	testenv.NotShort(t)
 	t.Parallel()
 	c, all := newSums(t)
 	for _, value := range [][]byte{
-		pattern(pieceSize), pattern(pieceSize + 1), pattern(3 * pieceSize), pattern(5*pieceSize - 1),
-		append(bytes.Clone(pieceMagic), "looks like a piece"...), pieceMagic, nil,
+		pattern(chunkSize), pattern(chunkSize + 1), pattern(3 * chunkSize), pattern(5*chunkSize - 1),
+		append(bytes.Clone(chunkMagic), "looks like a piece"...), chunkMagic, nil,
 	} {
 		i := c.put(value)
 		for id, n := range c.nodes {
-			if err := n.WaitApplied(within(t), 0, i); err != nil {
+			if err := n.WaitApplied(testContext(t), 0, i); err != nil {
 				t.Fatal(err)
 			}
 			if got := all[id].last(); got != sumOf(value) {
@@ -104,8 +104,8 @@ func TestLargeValuesAreAppliedAsAWhole(t *testing.T) {
 	}
 }
 
-// TestSmallValuesDoNotPartLargeOnes: many proposers at once.
-func TestSmallValuesDoNotPartLargeOnes(t *testing.T) {
+// TestSmallValuesDoNotInterleaveWithChunks runs many proposers concurrently.
+func TestSmallValuesDoNotInterleaveWithChunks(t *testing.T) {
 	testenv.NotShort(t)
 	t.Parallel()
 	c, all := newSums(t)
@@ -115,7 +115,7 @@ func TestSmallValuesDoNotPartLargeOnes(t *testing.T) {
 			for range 5 {
 				size := 100 + k
 				if k%8 == 0 {
-					size = 4*pieceSize + k
+					size = 4*chunkSize + k
 				}
 				c.put(pattern(size))
 			}
@@ -123,7 +123,7 @@ func TestSmallValuesDoNotPartLargeOnes(t *testing.T) {
 	}
 	wg.Wait()
 	for id, n := range c.nodes {
-		if err := n.WaitApplied(within(t), 0, c.leader(0).groups[0].log.Chosen()); err != nil {
+		if err := n.WaitApplied(testContext(t), 0, c.leader(0).groups[0].log.Chosen()); err != nil {
 			t.Fatal(err)
 		}
 		if got := len(all[id].got); got != 24*5 {
@@ -132,45 +132,46 @@ func TestSmallValuesDoNotPartLargeOnes(t *testing.T) {
 	}
 }
 
-// TestAPartedValueIsVoid: pieces without the rest, and with another value between.
-func TestAPartedValueIsVoid(t *testing.T) {
+// TestInterruptedChunkedValueIsVoid covers incomplete chunk sequences, and chunks with another
+// value in between.
+func TestInterruptedChunkedValueIsVoid(t *testing.T) {
 	testenv.NotShort(t)
 	t.Parallel()
 	c, all := newSums(t)
 	n := c.leader(0)
-	value := pattern(3 * pieceSize)
+	value := pattern(3 * chunkSize)
 	part := func(k uint32) []byte {
-		p := piece{value: [16]byte{7}, index: k, count: 3, size: uint64(len(value)), data: value[k*pieceSize : (k+1)*pieceSize]}
+		p := chunk{value: [16]byte{7}, index: k, count: 3, size: uint64(len(value)), data: value[k*chunkSize : (k+1)*chunkSize]}
 		return p.encode()
 	}
 	raw := func(b []byte) outcome {
 		g := n.groups[0]
-		if err := g.gate.Acquire(within(t), 1); err != nil {
+		if err := g.gate.Acquire(testContext(t), 1); err != nil {
 			t.Fatal(err)
 		}
-		return g.proposeOne(within(t), b, 1)
+		return g.proposeOne(testContext(t), b, 1)
 	}
 	for _, k := range []uint32{0, 1} {
 		if o := raw(part(k)); !errors.Is(o.err, errVoid) {
-			t.Fatalf("piece %d alone: %+v", k, o)
+			t.Fatalf("chunk %d alone: %+v", k, o)
 		}
 	}
-	if _, _, err := n.Propose(within(t), 0, []byte("between")); err != nil {
+	if _, _, err := n.Propose(testContext(t), 0, []byte("between")); err != nil {
 		t.Fatal(err)
 	}
 	if o := raw(part(2)); !errors.Is(o.err, errVoid) {
-		t.Fatalf("the last piece of a parted value: %+v", o)
+		t.Fatalf("the last chunk of an interrupted value: %+v", o)
 	}
 	broken := part(2)
 	if o := raw(broken[:50]); !errors.Is(o.err, errVoid) {
-		t.Fatalf("half a piece: %+v", o)
+		t.Fatalf("a truncated chunk: %+v", o)
 	}
-	i, _, err := n.Propose(within(t), 0, []byte("behind"))
+	i, _, err := n.Propose(testContext(t), 0, []byte("behind"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for id, n := range c.nodes {
-		if err := n.WaitApplied(within(t), 0, i); err != nil {
+		if err := n.WaitApplied(testContext(t), 0, i); err != nil {
 			t.Fatal(err)
 		}
 		if got := all[id].got; len(got) != 2 || got[1] != sumOf([]byte("behind")) {
@@ -179,17 +180,17 @@ func TestAPartedValueIsVoid(t *testing.T) {
 	}
 }
 
-// TestALeaderThatEndsAmidALargeValueLeavesNothing: the value is applied on all nodes
-// or on none, and its proposer knew.
-func TestALeaderThatEndsAmidALargeValueLeavesNothing(t *testing.T) {
+// TestLargeValueIsAtomicAcrossTransfer checks that the value is applied on all nodes or on none,
+// consistent with the proposer's result.
+func TestLargeValueIsAtomicAcrossTransfer(t *testing.T) {
 	testenv.NotShort(t)
 	t.Parallel()
 	c, all := newSums(t)
 	lead := c.leader(0)
-	value := pattern(48 * pieceSize)
+	value := pattern(48 * chunkSize)
 	done := make(chan error, 1)
 	go func() {
-		_, _, err := lead.Propose(within(t), 0, value)
+		_, _, err := lead.Propose(testContext(t), 0, value)
 		done <- err
 	}()
 	testenv.Eventually(t, "first pieces", func() bool { return lead.groups[0].log.Chosen() > 6 })
@@ -198,13 +199,13 @@ func TestALeaderThatEndsAmidALargeValueLeavesNothing(t *testing.T) {
 	}
 	err := <-done
 	testenv.Eventually(t, "another leader", func() bool { n := c.leading(0); return n != nil && n != lead })
-	i, _, perr := c.leader(0).Propose(within(t), 0, []byte("next"))
+	i, _, perr := c.leader(0).Propose(testContext(t), 0, []byte("next"))
 	if perr != nil {
 		t.Fatal(perr)
 	}
 	var first []sum
 	for id, n := range c.nodes {
-		if err := n.WaitApplied(within(t), 0, i); err != nil {
+		if err := n.WaitApplied(testContext(t), 0, i); err != nil {
 			t.Fatal(err)
 		}
 		if first == nil {
@@ -217,8 +218,9 @@ func TestALeaderThatEndsAmidALargeValueLeavesNothing(t *testing.T) {
 	t.Logf("the proposer got: %v", err)
 }
 
-// TestAValueOf200MiB takes what its proposer and three members need, and not much more.
-func TestAValueOf200MiB(t *testing.T) {
+// TestPropose200MiBValue replicates a very large value, and logs the memory used by the proposer
+// and three members.
+func TestPropose200MiBValue(t *testing.T) {
 	testenv.NotShort(t) // 600 MiB of log
 	c, all := newSums(t)
 	size := 200 << 20
@@ -231,7 +233,7 @@ func TestAValueOf200MiB(t *testing.T) {
 	i := c.put(value)
 	lasted := time.Since(begun)
 	for id, n := range c.nodes {
-		if err := n.WaitApplied(within(t), 0, i); err != nil {
+		if err := n.WaitApplied(testContext(t), 0, i); err != nil {
 			t.Fatal(err)
 		}
 		if len(all[id].got) != 1 || all[id].last() != want {
@@ -243,14 +245,14 @@ func TestAValueOf200MiB(t *testing.T) {
 	t.Logf("chosen and applied after %v; heap of proposer and three members: %d MiB from the system", lasted.Round(time.Millisecond), m.HeapSys>>20)
 }
 
-func FuzzDecodePiece(f *testing.F) {
-	p := piece{count: 1, size: 3, data: []byte("abc")}
+func FuzzDecodeChunk(f *testing.F) {
+	p := chunk{count: 1, size: 3, data: []byte("abc")}
 	f.Add(p.encode())
-	f.Add(pieceMagic)
+	f.Add(chunkMagic)
 	f.Add([]byte("whole"))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		p, is := decodePiece(b)
-		if is && p.count > 0 && !bytes.Equal(p.encode(), b) {
+		p, isChunk := decodeChunk(b)
+		if isChunk && p.count > 0 && !bytes.Equal(p.encode(), b) {
 			t.Fatalf("%x is decoded to %+v", b, p)
 		}
 	})

@@ -1,0 +1,189 @@
+package node
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"math/rand/v2"
+
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// A value larger than chunkSize is proposed in chunks: consecutive values of its group, each with a
+// header and at most chunkSize bytes. The value takes effect when its last chunk is chosen,
+// provided that all other chunks precede it with no other value in between (instances without a
+// value are allowed). Otherwise it is void on every member. If a leader fails after some chunks,
+// nothing needs to be cleaned up, and a state machine never sees a partial value.
+//
+//	0        8               24       28       32              40
+//	+--------+---------------+--------+--------+---------------+----------
+//	| magic  | value, random | index  | count  | size in bytes | the chunk
+//	+--------+---------------+--------+--------+---------------+----------
+//
+// Numbers are little-endian. A small value that happens to begin with the magic is proposed as a
+// single chunk.
+const (
+	chunkSize   = 1 << 20
+	chunkHeader = 40
+	// chunkWindow limits the bytes of chunks that are proposed but not chosen. Other proposals wait
+	// until the last chunk is queued.
+	chunkWindow = 16 << 20
+)
+
+var chunkMagic = []byte("\xf1pxpiece")
+
+// chunk is a part of a value.
+type chunk struct {
+	value        [16]byte
+	index, count uint32
+	size         uint64
+	data         []byte
+}
+
+func (p *chunk) last() bool { return p.index == p.count-1 }
+
+// chunkCount returns the number of chunks for a value, or 0 if it is proposed unchanged.
+func chunkCount(value []byte) uint32 {
+	if len(value) <= chunkSize && !bytes.HasPrefix(value, chunkMagic) {
+		return 0
+	}
+	return uint32(max(1, (len(value)+chunkSize-1)/chunkSize))
+}
+
+func (p *chunk) encode() []byte {
+	b := make([]byte, 0, chunkHeader+len(p.data))
+	b = append(append(b, chunkMagic...), p.value[:]...)
+	b = binary.LittleEndian.AppendUint32(b, p.index)
+	b = binary.LittleEndian.AppendUint32(b, p.count)
+	b = binary.LittleEndian.AppendUint64(b, p.size)
+	return append(b, p.data...)
+}
+
+// decodeChunk decodes a chunk. isChunk reports whether b begins with the chunk magic. p.count is 0
+// if the chunk is malformed.
+func decodeChunk(b []byte) (p chunk, isChunk bool) {
+	if !bytes.HasPrefix(b, chunkMagic) {
+		return chunk{}, false
+	}
+	if len(b) < chunkHeader {
+		return chunk{}, true
+	}
+	copy(p.value[:], b[8:])
+	p.index, p.count = binary.LittleEndian.Uint32(b[24:]), binary.LittleEndian.Uint32(b[28:])
+	p.size, p.data = binary.LittleEndian.Uint64(b[32:]), b[chunkHeader:]
+	want := max(1, (p.size+chunkSize-1)/chunkSize)
+	length := uint64(chunkSize)
+	if p.last() {
+		length = p.size - (want-1)*chunkSize
+	}
+	if p.size > MaxValue || uint64(p.count) != want || p.index >= p.count || uint64(len(p.data)) != length {
+		return chunk{}, true
+	}
+	return p, true
+}
+
+// assemble returns the value that a chosen entry completes. ok is false if the entry is a chunk
+// other than the last, or if its value is void. Instances up to and including through are known to
+// belong to other values.
+func (g *group) assemble(e paxos.Entry, through paxos.Instance) (value []byte, ok bool, err error) {
+	p, isChunk := decodeChunk(e.Data)
+	switch {
+	case !isChunk:
+		return e.Data, true, nil
+	case p.count == 0 || !p.last():
+		return nil, false, nil
+	case p.count == 1:
+		return p.data, true, nil
+	}
+	value = make([]byte, p.size)
+	copy(value[uint64(p.index)*chunkSize:], p.data)
+	i := e.Instance
+	for want := p.index; want > 0; {
+		if i--; i <= through {
+			return nil, false, nil
+		}
+		if i < g.log.First() {
+			return nil, false, fmt.Errorf("collect chunks of instance %d: %w", e.Instance, ErrTrimmed)
+		}
+		b, err := g.log.Read(i)
+		if err != nil {
+			return nil, false, err
+		}
+		if b.Kind != paxos.Normal {
+			continue
+		}
+		want--
+		q, isChunk := decodeChunk(b.Data)
+		if !isChunk || q.value != p.value || q.count != p.count || q.size != p.size || q.index != want {
+			return nil, false, nil
+		}
+		copy(value[uint64(want)*chunkSize:], q.data)
+	}
+	return value, true, nil
+}
+
+// proposeChunks proposes a value in chunks. While this member leads, no other value is interleaved
+// with them. Until the last chunk is queued, the value counts as not proposed.
+func (g *group) proposeChunks(ctx context.Context, value []byte, count uint32) outcome {
+	if !g.leads() {
+		return outcome{err: ErrNotLeader}
+	}
+	if err := g.gate.Acquire(ctx, gateWidth); err != nil {
+		return outcome{err: fmt.Errorf("%w: %w", ErrOverload, err)}
+	}
+	p := chunk{count: count, size: uint64(len(value))}
+	binary.LittleEndian.PutUint64(p.value[:], rand.Uint64())
+	binary.LittleEndian.PutUint64(p.value[8:], rand.Uint64())
+	lost := make(chan error, 1)
+chunks:
+	for ; ; p.index++ {
+		from := int(p.index) * chunkSize
+		p.data = value[from:min(from+chunkSize, len(value))]
+		select {
+		case err := <-lost:
+			g.gate.Release(gateWidth)
+			return outcome{err: fmt.Errorf("%w any more: %w", ErrNotLeader, err)}
+		default:
+		}
+		if p.last() {
+			break chunks
+		}
+		if err := g.proposeChunk(ctx, &p, lost); err != nil {
+			g.gate.Release(gateWidth)
+			return outcome{err: err}
+		}
+	}
+	o := g.proposeOne(ctx, p.encode(), gateWidth)
+	if o.err == nil && g.opt.Machine == nil { // no state machine has assembled it
+		e, err := g.log.Read(o.instance)
+		if _, ok, werr := g.assemble(e, 0); err == nil && werr == nil && !ok {
+			o.err = errVoid
+		}
+	}
+	return o
+}
+
+// proposeChunk queues a chunk other than the last. lost receives the first failure of any chunk.
+func (g *group) proposeChunk(ctx context.Context, p *chunk, lost chan error) error {
+	size := int64(len(p.data)) + callSize
+	if err := g.window.Acquire(ctx, size); err != nil {
+		return fmt.Errorf("%w: %w", ErrOverload, err)
+	}
+	err := g.log.TryPropose(p.encode(), func(_ paxos.Instance, err error) {
+		g.window.Release(size)
+		if err != nil {
+			select {
+			case lost <- err:
+			default:
+			}
+		}
+	})
+	if err != nil {
+		g.window.Release(size)
+	}
+	return err
+}
+
+// errVoid wraps ErrNotLeader because a void value is equivalent to one that was never proposed.
+var errVoid = fmt.Errorf("another leader's values came between its chunks: %w", ErrNotLeader)
