@@ -16,17 +16,17 @@ import (
 
 var full = flag.Bool("full", false, "check the large sizes, which take minutes")
 
-// limit ends a search that is too large for the machine.
+// limit is the timeout for a search that is too large for the machine.
 const limit = 20 * time.Minute
 
-// run is a model with its sizes. A planted fault must be found, the protocol as
-// built must have none.
+// run is a model with its parameters. The search must find an injected fault, and no violation
+// without one.
 type run struct {
 	name   string
 	model  string
 	sizes  string
 	fault  string
-	depth  string // look no further than so many steps; the first hundred or so start the processes
+	depth  string // maximum search depth; the first hundred or so steps start the processes
 	large  bool
 	medium bool // the search takes seconds, so optimizing the verifier pays off
 }
@@ -97,7 +97,7 @@ func TestModel(t *testing.T) {
 	}
 }
 
-// check searches all states, breadth first: what it finds is the shortest way there.
+// check searches all states breadth-first, so any counterexample is a shortest one.
 func check(t *testing.T, r run) {
 	dir := t.TempDir()
 	src, err := filepath.Abs(r.model + ".pml")
@@ -129,14 +129,14 @@ func check(t *testing.T, r run) {
 	found := strings.Contains(out, "assertion violated")
 	switch {
 	case r.fault == "" && !strings.Contains(out, "errors: 0"):
-		t.Errorf("a promise is broken (spin -t -p -g tells how):\n%s", out)
+		t.Errorf("an invariant is violated (spin -t -p -g shows the trace):\n%s", out)
 	case r.fault != "" && !found:
-		t.Errorf("the planted fault was not found:\n%s", out)
+		t.Errorf("the injected fault was not found:\n%s", out)
 	}
 	t.Logf("%s %s: %s states, %v of CPU", r.model, r.sizes, states[1], took.Round(10*time.Millisecond))
 }
 
-// do runs a command and returns what it says and the CPU time it took.
+// do runs a command and returns its output and CPU time.
 func do(t *testing.T, dir, name string, args ...string) (string, time.Duration) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
