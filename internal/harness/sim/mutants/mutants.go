@@ -20,27 +20,26 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/sim"
 )
 
-// Mutant is one planted fault.
+// Mutant is one injected bug.
 type Mutant struct {
 	Name string
-	Why  string // what the fault is
-	File string // from the root of the module
+	Why  string // description of the bug
+	File string // relative to the module root
 	Old  string // must be in the file exactly once
 	New  string
-	// Classic marks the faults that every run of the tests must find. Their texts
-	// are whole statements, so that they can share a program (see Together).
+	// Classic marks the bugs that every test run must detect. Their Old and New are whole
+	// statements, so that they can share one binary (see Together).
 	Classic bool
-	// Every hunts with the multiples of sim.Reshuffle, sim.Forget, sim.Reads or sim.Disk,
-	// whose schedules have what the fault needs; 0 takes all seeds.
+	// Every restricts the search to multiples of sim.Reshuffle, sim.Forget, sim.Reads or sim.Disk,
+	// whose schedules can trigger the bug. 0 means all seeds.
 	Every uint64
-	// Seed is a schedule that finds the fault, where few do: the hunt begins there.
+	// Seed is a seed that detects a rarely triggered bug. The search starts there.
 	Seed uint64
-	// Scenario names the script of package sim that ends in the harm that the fault
-	// does.
+	// Scenario names the script of package sim that exposes the bug.
 	Scenario string
-	// Story names the story in paxos/testdata that finds the fault, and Test a
-	// test of package replica, or of the package In, where it takes more coincidences
-	// than random schedules have in minutes.
+	// Story names the story in paxos/testdata that detects the bug. Test names a test of package
+	// replica, or of package In. They are for bugs that random schedules do not trigger within
+	// minutes.
 	Story, Test, In string
 }
 
@@ -56,8 +55,8 @@ func (m Mutant) Source(root string) ([]byte, error) {
 	return bytes.Replace(b, []byte(m.Old), []byte(m.New), 1), nil
 }
 
-// Find looks for the mutant: with its story, or with the simulator from a seed on,
-// for a time at most. The directory is for what is built.
+// Find tries to detect the mutant, with its story or test, or by running the simulator from seed
+// for at most limit. dir holds the build output.
 func (m Mutant) Find(ctx context.Context, root, dir string, seed uint64, limit time.Duration) (Result, error) {
 	src, err := m.Source(root)
 	if err != nil {
@@ -71,18 +70,18 @@ func (m Mutant) Find(ctx context.Context, root, dir string, seed uint64, limit t
 	case m.Story != "":
 		return runTest(ctx, root, overlay, "./paxos", "^TestStories$/^"+m.Story+"$")
 	case m.Test != "":
-		return runTest(ctx, root, overlay, "./"+m.home(), "^"+m.Test+"$")
+		return runTest(ctx, root, overlay, "./"+m.testPackage(), "^"+m.Test+"$")
 	}
 	program, err := build(ctx, root, dir, m.Name, overlay)
 	if err != nil {
 		return Result{}, err
 	}
-	defer os.Remove(program) // the directory goes in the end all the same
+	defer os.Remove(program) // best effort: the directory is removed later anyway
 	return m.Hunt(ctx, program, seed, limit)
 }
 
-// home is the package of Test.
-func (m Mutant) home() string { return cmp.Or(m.In, "internal/consensus/replica") }
+// testPackage is the package of Test.
+func (m Mutant) testPackage() string { return cmp.Or(m.In, "internal/consensus/replica") }
 
 // runTest runs a test, which fails if it finds the mutant.
 func runTest(ctx context.Context, root, overlay, pkg, name string) (Result, error) {
@@ -102,18 +101,18 @@ func runTest(ctx context.Context, root, overlay, pkg, name string) (Result, erro
 	return Result{Found: true, Rule: "test", After: time.Since(start)}, nil
 }
 
-// writeOverlay writes patched sources, by their paths from the root, and the file
-// that puts them into their places.
+// writeOverlay writes the patched sources, keyed by path relative to root, and the overlay file
+// that substitutes them.
 func writeOverlay(root, dir, name string, sources map[string][]byte) (string, error) {
-	places := map[string]string{}
+	replace := map[string]string{}
 	for file, src := range sources {
 		patched := filepath.Join(dir, name+"-"+strings.ReplaceAll(file, "/", "-"))
-		places[filepath.Join(root, file)] = patched
+		replace[filepath.Join(root, file)] = patched
 		if err := os.WriteFile(patched, src, 0o600); err != nil {
 			return "", fmt.Errorf("write mutant %s: %w", name, err)
 		}
 	}
-	list, err := json.Marshal(map[string]map[string]string{"Replace": places})
+	list, err := json.Marshal(map[string]map[string]string{"Replace": replace})
 	if err != nil {
 		return "", fmt.Errorf("encode overlay: %w", err)
 	}
@@ -124,7 +123,7 @@ func writeOverlay(root, dir, name string, sources map[string][]byte) (string, er
 	return overlay, nil
 }
 
-// build builds the simulator with mutants inside.
+// build builds the simulator with the given overlay.
 func build(ctx context.Context, root, dir, name, overlay string) (string, error) {
 	program := filepath.Join(dir, "phxsim-"+name)
 	cmd := exec.CommandContext(ctx, "go", "build", "-overlay", overlay, "-o", program, "./internal/harness/sim/cmd/phxsim")
@@ -135,7 +134,7 @@ func build(ctx context.Context, root, dir, name, overlay string) (string, error)
 	return program, nil
 }
 
-// By says who is to find the mutant.
+// By describes the check that should detect the mutant.
 func (m Mutant) By() string {
 	switch {
 	case m.Scenario != "":
@@ -143,7 +142,7 @@ func (m Mutant) By() string {
 	case m.Story != "":
 		return "story " + m.Story
 	case m.Test != "":
-		return path.Base(m.home()) + ": " + m.Test
+		return path.Base(m.testPackage()) + ": " + m.Test
 	case m.Seed != 0:
 		return "a fixed seed"
 	case m.Every == sim.Reshuffle:
@@ -162,18 +161,19 @@ func (m Mutant) By() string {
 	return "seeds"
 }
 
-// Result is what became of a mutant.
+// Result is the outcome of the search for a mutant.
 type Result struct {
 	Found bool
-	Rule  string // that it broke
+	Rule  string // the invariant that was violated
 	Seed  uint64
 	Runs  uint64        // seeds that were needed
-	After time.Duration // of simulation
+	After time.Duration // simulation run time
 }
 
 var failLine = regexp.MustCompile(`FAIL rule=(\S+) seed=(\d+) after=(\S+)`)
 
-// Hunt runs a program that has the mutant inside: its scenario, or seeds.
+// Search runs a simulator binary that contains the mutant, with the mutant's scenario or with
+// seeds.
 func (m Mutant) Hunt(ctx context.Context, program string, seed uint64, limit time.Duration) (Result, error) {
 	step := max(1, m.Every)
 	if seed *= step; m.Seed != 0 {
@@ -184,7 +184,7 @@ func (m Mutant) Hunt(ctx context.Context, program string, seed uint64, limit tim
 		args = []string{"-quiet", "-blind", "-scenario", m.Scenario}
 	}
 	cmd := exec.CommandContext(ctx, program, args...)
-	cmd.Env = append(os.Environ(), awake+"="+m.Name)
+	cmd.Env = append(os.Environ(), activeEnv+"="+m.Name)
 	out, err := cmd.CombinedOutput()
 	hit := failLine.FindSubmatch(out)
 	if hit == nil {
@@ -194,7 +194,7 @@ func (m Mutant) Hunt(ctx context.Context, program string, seed uint64, limit tim
 		return Result{}, nil
 	}
 	r := Result{Found: true, Rule: string(hit[1])}
-	r.Seed, _ = strconv.ParseUint(string(hit[2]), 10, 64) // the pattern has made sure
+	r.Seed, _ = strconv.ParseUint(string(hit[2]), 10, 64) // the pattern guarantees digits
 	r.After, _ = time.ParseDuration(string(hit[3]))
 	if r.Runs = 1; m.Scenario == "" {
 		r.Runs = (r.Seed-seed)/step + 1

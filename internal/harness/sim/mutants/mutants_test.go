@@ -8,8 +8,8 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// TestTextsAreInTheSource keeps mutants from rotting.
-func TestTextsAreInTheSource(t *testing.T) {
+// TestMutantsMatchSource detects mutants that no longer match the source.
+func TestMutantsMatchSource(t *testing.T) {
 	root, err := Root()
 	if err != nil {
 		t.Fatal(err)
@@ -29,8 +29,8 @@ func TestTextsAreInTheSource(t *testing.T) {
 	}
 }
 
-// TestClassicFaultsAreFound builds the simulator with the classic faults, all in
-// one program, and wakes one after the other.
+// TestClassicFaultsAreFound builds one simulator binary with all classic bugs, and activates them
+// one at a time.
 func TestClassicFaultsAreFound(t *testing.T) {
 	testenv.NotShort(t) // builds a program
 	root, err := Root()
@@ -43,7 +43,7 @@ func TestClassicFaultsAreFound(t *testing.T) {
 			classics = append(classics, m)
 		}
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute) // most of it builds a program
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute) // mostly build time
 	defer cancel()
 	program, err := Together(ctx, root, t.TempDir(), classics)
 	if err != nil {
@@ -59,13 +59,13 @@ func TestClassicFaultsAreFound(t *testing.T) {
 				t.Fatalf("the simulator did not find: %s", m.Why)
 			}
 			if m.Scenario != "" && r.Rule != "two-values" && r.Rule != "two-leases" {
-				t.Errorf("scenario %s ends with %s, which is no harm yet", m.Scenario, r.Rule)
+				t.Errorf("scenario %s ends with %s, want two-values or two-leases", m.Scenario, r.Rule)
 			}
 			t.Logf("%s is broken after %d runs, %v", r.Rule, r.Runs, r.After)
 		})
 	}
-	asleep := Mutant{Name: "none"}
-	if r, err := asleep.Hunt(ctx, program, 1, 100*time.Millisecond); err != nil || r.Found {
-		t.Errorf("with all faults asleep: %+v, %v", r, err)
+	inactive := Mutant{Name: "none"}
+	if r, err := inactive.Hunt(ctx, program, 1, 100*time.Millisecond); err != nil || r.Found {
+		t.Errorf("with all mutants inactive: %+v, %v", r, err)
 	}
 }

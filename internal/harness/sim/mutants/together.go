@@ -9,9 +9,9 @@ import (
 	"path/filepath"
 )
 
-// awake is the environment variable that names the mutant that is awake in a
-// program that has several.
-const awake = "PHXSIM_MUTANT"
+// activeEnv is the environment variable that selects the active mutant in a binary that contains
+// several.
+const activeEnv = "PHXSIM_MUTANT"
 
 // planted is added to each package that is patched.
 const planted = `package %s
@@ -23,8 +23,8 @@ var awakeMutant = os.Getenv(%q)
 func planted(name string) bool { return name == awakeMutant }
 `
 
-// Together builds the simulator with several mutants inside, all asleep. Hunt wakes
-// the one that it hunts. The texts of the mutants must be whole statements.
+// Together builds the simulator with several mutants, all inactive. Search activates one of them.
+// Each mutant's Old and New must be whole statements.
 func Together(ctx context.Context, root, dir string, list []Mutant) (program string, err error) {
 	sources := map[string][]byte{}
 	for _, m := range list {
@@ -40,7 +40,7 @@ func Together(ctx context.Context, root, dir string, list []Mutant) (program str
 		both := fmt.Sprintf("if planted(%q) {\n%s\n} else {\n%s\n}\n", m.Name, m.New, m.Old)
 		sources[m.File] = bytes.Replace(src, []byte(m.Old), []byte(both), 1)
 		pkg := path.Dir(m.File)
-		sources[pkg+"/planted.go"] = fmt.Appendf(nil, planted, path.Base(pkg), awake)
+		sources[pkg+"/planted.go"] = fmt.Appendf(nil, planted, path.Base(pkg), activeEnv)
 	}
 	overlay, err := writeOverlay(root, dir, "together", sources)
 	if err != nil {

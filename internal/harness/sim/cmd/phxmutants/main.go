@@ -1,5 +1,5 @@
-// Command phxmutants plants faults into the code, one after the other, and prints a
-// table: who finds each, and after how long. It fails when one is not found.
+// Command phxmutants injects bugs into the code, one at a time, and prints a table of which check
+// detects each and how long that takes. It fails if any bug goes undetected.
 package main
 
 import (
@@ -14,7 +14,7 @@ import (
 )
 
 func main() {
-	limit := flag.Duration("for", 3*time.Minute, "how long to hunt one mutant")
+	limit := flag.Duration("for", 3*time.Minute, "how long to search for one mutant")
 	seed := flag.Uint64("seed", 1, "the first seed")
 	only := flag.String("run", "", "run the mutants whose names match this pattern only")
 	flag.Parse()
@@ -50,7 +50,7 @@ func run(limit time.Duration, seed uint64, only string) (missed int, err error) 
 		}
 		r, err := m.Find(context.Background(), root, dir, seed, limit)
 		if err != nil {
-			return missed, fmt.Errorf("hunt %s: %w", m.Name, err)
+			return missed, fmt.Errorf("search for %s: %w", m.Name, err)
 		}
 		if !r.Found {
 			missed++
