@@ -14,27 +14,26 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// Disks fail in four ways. A power cut loses and tears what was not synced (stop). Bits
-// flip, on one node of a schedule, at any time: its log repairs from others what is
-// chosen, and otherwise it refuses to run for good. Space runs out for a while. A sync
-// fails, which ends the process; what it did not write may be readable and never be
-// written.
+// Disks fail in four ways. A power cut loses and tears unsynced writes (see stop). Bits flip at any
+// time on one node per schedule; the node repairs chosen entries from other members, and otherwise
+// permanently refuses to run. The disk is temporarily full. A sync fails, which ends the process;
+// the unsynced data may stay readable without ever reaching the disk.
 
 // noSpacePause is the wait before a sync is tried again on a full disk.
 const noSpacePause = 250 * time.Millisecond
 
 var errDisk = fmt.Errorf("bad disk: %w", syscall.EIO)
 
-// failSync is the fault of a sync that fails. What it should have written may stay
-// readable without ever being written.
+// failSync returns the fault for a failing sync. The unsynced data may stay readable without ever
+// reaching the disk.
 func (n *node) failSync() vfs.Fault {
-	n.sick = false
+	n.failNextSync = false
 	n.w.stats.SyncFails++
 	return vfs.Fault{Err: errDisk, Drop: n.w.rng.IntN(3) > 0}
 }
 
-// carrySync syncs. It returns 0 while there is no room, and when the sync has failed.
-func (n *node) carrySync() wal.LSN {
+// doSync syncs the log. It returns 0 if the disk is full or the sync has failed.
+func (n *node) doSync() wal.LSN {
 	if n.failed {
 		return 0
 	}
@@ -49,13 +48,13 @@ func (n *node) carrySync() wal.LSN {
 	case !errors.Is(err, errDisk):
 		n.w.fail("log-error", "node %d cannot sync: %v", n.id, err)
 	}
-	// The process goes on for a moment, as all but one of its goroutines would.
+	// The process keeps running briefly, as its other goroutines would.
 	n.failed = true
-	n.w.queue.push(item{at: n.w.now + moment(n.w.between(0, 5*time.Millisecond)), kind: itemEnd, node: n.index, life: n.life})
+	n.w.queue.push(item{at: n.w.now + simTime(n.w.between(0, 5*time.Millisecond)), kind: itemEnd, node: n.index, incarnation: n.incarnation})
 	return 0
 }
 
-// logFailed ends a process that learns at an append that its log has failed.
+// logFailed ends a process whose append reports that the log has failed.
 func (n *node) logFailed(err error) {
 	if !errors.Is(err, errDisk) {
 		n.w.fail("log-error", "node %d: %v", n.id, err)
@@ -63,21 +62,20 @@ func (n *node) logFailed(err error) {
 	n.end()
 }
 
-// end ends a process whose disk has failed. Its machine mostly lives on, and loses its
-// power some time later.
+// end ends a process whose disk has failed. The machine usually stays up, and may lose power later.
 func (n *node) end() {
 	n.crashFor(n.w.rng.IntN(4) == 0, n.w.between(0, 300*time.Millisecond))
 }
 
-// cannotStart takes in why a process has not come up: for good, or until there is room.
+// cannotStart handles a failed start, which is either permanent or lasts until there is free space.
 func (n *node) cannotStart(what string, err error) {
 	w := n.w
-	n.mem.Kill() // lets go of the lock
+	n.mem.Kill() // releases the lock
 	bad := new(wal.CorruptError)
 	switch {
 	case errors.Is(err, wal.ErrNoSpace):
-		w.queue.push(item{at: w.now + moment(noSpacePause), kind: itemRestart, node: n.index, life: n.life})
-	case n.rotted && (errors.Is(err, replica.ErrDamaged) || errors.As(err, &bad)):
+		w.queue.push(item{at: w.now + simTime(noSpacePause), kind: itemRestart, node: n.index, incarnation: n.incarnation})
+	case n.corrupted && (errors.Is(err, replica.ErrDamaged) || errors.As(err, &bad)):
 		n.gone = true
 		w.stats.Gone++
 		if w.tracing {
@@ -88,12 +86,12 @@ func (n *node) cannotStart(what string, err error) {
 	}
 }
 
-// rotBit flips a bit on the disk of the victim, or some close to each other.
-func (t *trouble) rotBit() {
+// flipBits flips one bit, or a few nearby bits, on the victim's disk.
+func (t *faultInjector) flipBits() {
 	w := t.w
 	n := t.victim
 	names, err := n.mem.List("/log")
-	if err != nil || len(names) == 0 || n.gone || !t.founded(n) {
+	if err != nil || len(names) == 0 || n.gone || !t.bootstrapped(n) {
 		return
 	}
 	name := "/log/" + names[w.rng.IntN(len(names))]
@@ -110,25 +108,25 @@ func (t *trouble) rotBit() {
 		n.mem.Rot(name, 8*at+w.rng.Int64N(64))
 		w.stats.Flips++
 	}
-	// Some lose the whole sector. One that is blank in the last write looks like a write that
-	// was not finished, which is no fault of the log; two segments later it cannot be there.
+	// Sometimes corrupt the whole sector. A zeroed sector in the last write is indistinguishable
+	// from a torn write, so zero sectors only in segments at least two before the last.
 	switch old := slices.Index(names, filepath.Base(name)) < len(names)-2; {
 	case at%8 == 3:
 		n.mem.Spoil(name, at, false)
 	case at%8 == 5 && old:
 		n.mem.Spoil(name, at, true)
 	}
-	n.rotted = true
+	n.corrupted = true
 	if w.tracing {
 		w.tracef("-- n%d rots in %s at %d of %d", n.id, name, at, size)
 	}
 }
 
-// founded reports whether the first members know of each other without a node: it may be
-// the only one yet that does.
-func (t *trouble) founded(without *node) bool {
+// bootstrapped reports whether all initial members except the given node have the first membership,
+// chosen and on disk. Until then, that node may hold the only copy.
+func (t *faultInjector) bootstrapped(without *node) bool {
 	w := t.w
-	for _, m := range w.judge.members[0].List {
+	for _, m := range w.checker.members[0].List {
 		if n := w.node(m.ID); n != without && (n.declared < 1 || !n.disk.durable(1)) {
 			return false
 		}
@@ -136,10 +134,11 @@ func (t *trouble) founded(without *node) bool {
 	return true
 }
 
-// survivable reports whether the members can go on without the node whose disk rots or is restored.
-func (t *trouble) survivable(ms paxos.Members) bool {
+// survivable reports whether the membership has a quorum without the node whose disk is corrupted
+// or restored.
+func (t *faultInjector) survivable(ms paxos.Members) bool {
 	w := t.w
-	if !w.p.rot && w.p.restore == noRestore {
+	if !w.p.bitRot && w.p.restore == noRestore {
 		return true
 	}
 	votes, voters := 0, 0
@@ -158,14 +157,14 @@ func (t *trouble) survivable(ms paxos.Members) bool {
 }
 
 // fill lets the disk of a node run out of space for a while.
-func (t *trouble) fill(n *node) {
+func (t *faultInjector) fill(n *node) {
 	w := t.w
 	n.mem.SetFreeSpace(w.rng.Int64N(10 << 10))
-	w.queue.push(item{at: w.now + moment(w.between(10*time.Millisecond, 2*time.Second)), kind: itemRoom, node: n.index})
+	w.queue.push(item{at: w.now + simTime(w.between(10*time.Millisecond, 2*time.Second)), kind: itemFreeSpace, node: n.index})
 }
 
-// repaired judges the repair of an entry.
-func (j *judge) repaired(n *node, i paxos.Instance) {
+// repaired checks a repaired entry.
+func (j *checker) repaired(n *node, i paxos.Instance) {
 	j.w.stats.Repaired++
 	e, err := n.rep.Read(i)
 	if err != nil {
@@ -176,17 +175,17 @@ func (j *judge) repaired(n *node, i paxos.Instance) {
 	}
 }
 
-// allRepaired reads through the log of the node whose disk rots, as its application
-// would, and has repaired what cannot be read.
+// allRepaired reads the whole log of the node with the corrupted disk, as its application would,
+// and requests the repair of unreadable entries. It reports whether none are left.
 func (w *world) allRepaired() bool {
-	n := w.trouble.victim
-	if !n.rotted || n.gone {
+	n := w.faults.victim
+	if !n.corrupted || n.gone {
 		return true
 	}
 	whole := true
 	first, _ := n.log.Bounds(0)
 	for i := paxos.Instance(first); i <= n.declared; i++ {
-		if _, err := n.rep.Read(i); err != nil && !w.lostForGood(n, i) {
+		if _, err := n.rep.Read(i); err != nil && !w.unrecoverable(n, i) {
 			n.rep.Repair(n.now(), i)
 			whole = false
 		}
@@ -195,13 +194,13 @@ func (w *world) allRepaired() bool {
 	return whole
 }
 
-// lostForGood reports whether a chosen instance that a node cannot read is in no other
-// member's log any more. Who has left the members is not asked.
-func (w *world) lostForGood(n *node, i paxos.Instance) bool {
-	if !n.rotted {
+// unrecoverable reports whether a chosen instance that a node cannot read is missing from the logs
+// of all other members. Former members are not considered.
+func (w *world) unrecoverable(n *node, i paxos.Instance) bool {
+	if !n.corrupted {
 		return false
 	}
-	for _, m := range w.judge.members[w.judge.current].List {
+	for _, m := range w.checker.members[w.checker.current].List {
 		if o := w.node(m.ID); o != n && o.up && o.declared >= i {
 			if _, err := o.rep.Read(i); err == nil {
 				return false

@@ -9,7 +9,7 @@
 // syncs end the process, and one node per schedule suffers bit flips and lost sectors (disk.go).
 // Everything derives from one seed, so a failing schedule is reproducible.
 //
-// The checkers (judge.go, ledger.go) are separate from the driver. They see only what the replicas
+// The checkers (checker.go, log_tracker.go) are separate from the driver. They see only what the replicas
 // write, send and report, and the true time. At each step they verify that:
 //
 //   - each instance has one value, permanently and on all nodes, and that value was proposed;
@@ -26,7 +26,7 @@
 //     lost a vote or a promise does not run;
 //   - a node's log begins no later than where its application's state ends;
 //   - all of this holds if a disk goes back to a state that the other members know to be outdated;
-//     if they cannot know, two histories never pass for one (restore.go);
+//     if they cannot know, diverged histories are detected (restore.go);
 //   - no member abstains or reports a conflict unless a disk was restored;
 //   - after all faults are healed, there is a leader, new proposals are chosen and learned
 //     everywhere, and the logs are equal.

@@ -10,9 +10,9 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// Fingerprint runs the schedule of a seed and returns a hash of all messages that nodes sent,
-// all records that they wrote, and all that they reported, with the times. A change of the code that is
-// to change nothing leaves the fingerprints of all seeds as they were.
+// Fingerprint runs the schedule of a seed and returns a hash of all messages that the nodes sent,
+// all records that they wrote and all output that they reported, with timestamps. A refactoring
+// that preserves behavior leaves the fingerprints of all seeds unchanged.
 func Fingerprint(seed uint64) (sum [sha256.Size]byte, v *Violation) {
 	w := newWorld(seed, false)
 	w.print = fingerprint{hash: sha256.New()}
@@ -20,13 +20,13 @@ func Fingerprint(seed uint64) (sum [sha256.Size]byte, v *Violation) {
 	return [sha256.Size]byte(w.print.hash.Sum(nil)), v
 }
 
-// fingerprint hashes what the nodes of a schedule do; nothing while hash is nil.
+// fingerprint hashes the actions of the nodes in a schedule. It is disabled while hash is nil.
 type fingerprint struct {
 	hash hash.Hash
 	buf  []byte
 }
 
-func (f *fingerprint) sent(at moment, m *paxos.Message) {
+func (f *fingerprint) sent(at simTime, m *paxos.Message) {
 	if f.hash == nil {
 		return
 	}
@@ -35,7 +35,7 @@ func (f *fingerprint) sent(at moment, m *paxos.Message) {
 	f.hash.Write(f.buf)
 }
 
-func (f *fingerprint) written(at moment, n *node, recs []wal.Record) {
+func (f *fingerprint) written(at simTime, n *node, recs []wal.Record) {
 	if f.hash == nil {
 		return
 	}
@@ -51,7 +51,7 @@ func (f *fingerprint) written(at moment, n *node, recs []wal.Record) {
 	f.hash.Write(f.buf)
 }
 
-func (f *fingerprint) reported(at moment, n *node, out *replica.Output) {
+func (f *fingerprint) reported(at simTime, n *node, out *replica.Output) {
 	if f.hash == nil {
 		return
 	}

@@ -7,34 +7,33 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// The application keeps lists: each value goes to the end of one of them. What clients
-// did with a list, and saw of it, must be linearizable, in the true time of the world.
-// Porcupine judges that at the end of a schedule; it knows nothing of logs, instances
-// and leases.
+// The simulated application keeps lists, and appends each value to one of them. The clients'
+// appends and reads must be linearizable in true time. Porcupine checks that at the end of a
+// schedule, without any knowledge of logs, instances or leases.
 
-// lists is the number of lists: few values in each keep the search small.
+// lists is the number of lists. Short lists keep the search small.
 const lists = 16
 
-// glance is what a read of a list sees: how long it is, and a sum of all in it.
-type glance struct {
+// listState is the result of reading a list: its length and a checksum of its elements.
+type listState struct {
 	length int
 	sum    uint64
 }
 
-func (g glance) with(id uint64) glance {
-	return glance{g.length + 1, (g.sum ^ id) * 1099511628211}
+func (g listState) with(id uint64) listState {
+	return listState{g.length + 1, (g.sum ^ id) * 1099511628211}
 }
 
-// listOp is the input of an operation: a read when id is 0, else an append. Both give
-// back the list, as a state machine's Apply would; it keeps the search for an order from
-// trying all orders of appends.
+// listOp is the input of an operation: a read if id is 0, else an append. Both return the list
+// state, as a state machine's Apply would, which keeps the checker from trying every order of
+// appends.
 type listOp struct{ id uint64 }
 
 var listModel = porcupine.Model{
-	Init: func() any { return glance{} },
+	Init: func() any { return listState{} },
 	Step: func(state, input, output any) (bool, any) {
 		if op := input.(listOp); op.id != 0 {
-			state = state.(glance).with(op.id)
+			state = state.(listState).with(op.id)
 		}
 		return state == output, state
 	},
@@ -43,24 +42,24 @@ var listModel = porcupine.Model{
 // element is a value in a list.
 type element struct {
 	instance paxos.Instance
-	upTo     glance // the list through this element
+	upTo     listState // the list through this element
 }
 
-// history is what clients did in a schedule with reads.
+// history records the clients' operations in a schedule with reads.
 type history struct {
 	on      bool
 	appends map[uint64]*porcupine.Operation // by value
-	results map[uint64]glance               // of those that are chosen
+	results map[uint64]listState            // results of the appends that were chosen
 	reads   [lists][]porcupine.Operation
 	content [lists][]element
 }
 
 func (h *history) begin(on bool) {
 	h.on = on
-	h.appends, h.results = map[uint64]*porcupine.Operation{}, map[uint64]glance{}
+	h.appends, h.results = map[uint64]*porcupine.Operation{}, map[uint64]listState{}
 }
 
-// never is when an operation returns whose outcome its client was not told.
+// never is the return time of an operation whose outcome is unknown to its client.
 const never = 1 << 62
 
 func (h *history) proposed(w *world, n *node, id uint64) {
@@ -69,7 +68,7 @@ func (h *history) proposed(w *world, n *node, id uint64) {
 	}
 }
 
-func (h *history) told(w *world, id uint64, err error) {
+func (h *history) acked(w *world, id uint64, err error) {
 	if op := h.appends[id]; op != nil && err == nil {
 		op.Return = int64(w.now)
 	}
@@ -81,7 +80,7 @@ func (h *history) decided(id uint64, i paxos.Instance) {
 		return
 	}
 	list := &h.content[id%lists]
-	var before glance
+	var before listState
 	if len(*list) > 0 {
 		before = (*list)[len(*list)-1].upTo
 	}
@@ -89,19 +88,19 @@ func (h *history) decided(id uint64, i paxos.Instance) {
 	*list = append(*list, element{i, h.results[id]})
 }
 
-// at is what a list is for somebody who has applied everything through an instance.
-func (h *history) at(key int, i paxos.Instance) glance {
+// at returns the state of a list after applying everything through instance i.
+func (h *history) at(key int, i paxos.Instance) listState {
 	list := h.content[key]
 	k, _ := slices.BinarySearchFunc(list, i+1, func(e element, i paxos.Instance) int { return int(int64(e.instance) - int64(i)) })
 	if k == 0 {
-		return glance{}
+		return listState{}
 	}
 	return list[k-1].upTo
 }
 
-// saw notes a read that began at some moment and ends now, on a node that has applied
-// everything through an instance.
-func (h *history) saw(w *world, n *node, began moment, through paxos.Instance) {
+// recordRead records a read that started at began and ends now, on a node that has applied
+// everything through the given instance.
+func (h *history) recordRead(w *world, n *node, began simTime, through paxos.Instance) {
 	if !h.on {
 		return
 	}
@@ -111,15 +110,15 @@ func (h *history) saw(w *world, n *node, began moment, through paxos.Instance) {
 	})
 }
 
-// judge looks at each list. A value that was never chosen is in no list, so that an
-// append of unknown outcome may be left out.
-func (h *history) judge(w *world) {
+// check verifies the history of each list. A value that was never chosen is in no list, so its
+// append, whose outcome is unknown, can be omitted.
+func (h *history) check(w *world) {
 	if !h.on {
 		return
 	}
 	ops := h.reads
-	for id := uint64(1); id < uint64(len(w.judge.values)); id++ {
-		if op := h.appends[id]; op != nil && h.results[id] != (glance{}) {
+	for id := uint64(1); id < uint64(len(w.checker.values)); id++ {
+		if op := h.appends[id]; op != nil && h.results[id] != (listState{}) {
 			op.Output = h.results[id]
 			ops[id%lists] = append(ops[id%lists], *op)
 		}

@@ -2,15 +2,15 @@ package sim
 
 import "github.com/phxsql/phxsql/paxos"
 
-// network carries messages between nodes: late, twice, or not at all.
+// network delivers messages between nodes, and may delay, duplicate or drop them.
 type network struct {
 	w    *world
-	cut  [8][8]bool      // from, to
-	last [2][8][8]moment // when the newest message of a link in order arrives; urgent ones overtake
+	cut  [8][8]bool       // from, to
+	last [2][8][8]simTime // arrival time of the last ordered message, by lane and link; urgent messages have their own lane
 }
 
-// join makes all nodes reach each other.
-func (l *network) join() { l.cut = [8][8]bool{} }
+// healAll restores all links.
+func (l *network) healAll() { l.cut = [8][8]bool{} }
 
 // divide cuts the links for which cut is true, and no others.
 func (l *network) divide(cut func(from, to *node) bool) {
@@ -21,7 +21,7 @@ func (l *network) divide(cut func(from, to *node) bool) {
 	}
 }
 
-// cutOneWay lets a node reach another one no more, which may still reach it.
+// cutOneWay cuts the link from one node to another, but not the reverse link.
 func (l *network) cutOneWay(from, to int) { l.cut[from][to] = from != to }
 
 // separate cuts a node off from all others.
@@ -36,8 +36,8 @@ func (l *network) connect(a, b *node) {
 	l.cut[a.index][b.index], l.cut[b.index][a.index] = false, false
 }
 
-// part cuts the nodes into two sides.
-func (l *network) part() {
+// partition splits the nodes into two random sides.
+func (l *network) partition() {
 	side := l.w.rng.Uint32()
 	l.divide(func(from, to *node) bool { return side>>from.index&1 != side>>to.index&1 })
 }
@@ -59,17 +59,17 @@ func (l *network) isolate(n *node) {
 	}
 }
 
-// send carries a message, or not.
+// send delivers or drops a message.
 func (l *network) send(from *node, m *paxos.Message) {
 	w := l.w
 	to := w.node(m.To)
-	if w.trouble.duel != nil && m.Kind == paxos.MsgPromise && m.Reject == paxos.RejectNone {
-		w.trouble.meet(from, to)
+	if w.faults.duel != nil && m.Kind == paxos.MsgPromise && m.Reject == paxos.RejectNone {
+		w.faults.resumeDuel(from, to)
 	}
 	w.print.sent(w.now, m)
 	cut := l.cut[from.index][to.index]
 	held := cut && w.chance(w.p.hold)
-	lost := cut && !held || !w.calm && w.chance(w.p.loss)
+	lost := cut && !held || !w.faultsOff && w.chance(w.p.loss)
 	if w.script != nil && !lost {
 		lost = !w.script.passes(m)
 	}
@@ -80,7 +80,7 @@ func (l *network) send(from *node, m *paxos.Message) {
 		return
 	}
 	l.deliver(from, to, m, held)
-	if !w.calm && w.chance(w.p.dup) {
+	if !w.faultsOff && w.chance(w.p.dup) {
 		l.deliver(from, to, m, true)
 	}
 }
@@ -88,12 +88,12 @@ func (l *network) send(from *node, m *paxos.Message) {
 func (l *network) deliver(from, to *node, m *paxos.Message, late bool) {
 	w := l.w
 	d := w.between(w.p.delayMin, w.p.delayMax)
-	if late || !w.calm && w.chance(w.p.stale) {
+	if late || !w.faultsOff && w.chance(w.p.stale) {
 		d = w.between(w.p.delayMin, w.p.staleMax)
 		late = true
 	}
-	at := w.now + moment(d)
-	if (w.p.ordered || w.calm) && !late {
+	at := w.now + simTime(d)
+	if (w.p.ordered || w.faultsOff) && !late {
 		lane := 0
 		if urgent(m) {
 			lane = 1

@@ -10,18 +10,18 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// clock is a node's own: it runs at a rate of its own.
+// clock is a node's local clock, which runs at its own rate.
 type clock struct {
-	since moment
+	since simTime
 	base  paxos.Time
 	rate  float64
 }
 
-func (c *clock) read(t moment) paxos.Time {
+func (c *clock) read(t simTime) paxos.Time {
 	return c.base + paxos.Time(float64(t-c.since)*c.rate)
 }
 
-func (c *clock) setRate(t moment, rate float64) {
+func (c *clock) setRate(t simTime, rate float64) {
 	c.base, c.since, c.rate = c.read(t), t, rate
 }
 
@@ -30,58 +30,58 @@ type proposal struct {
 	data []byte
 }
 
-// node is one machine. Its disk outlives its lives.
+// node is one machine. Its disk survives restarts.
 type node struct {
 	w     *world
 	index int
 	id    paxos.NodeID
 	mem   *vfs.Mem
-	disk  ledger
+	disk  logTracker
 	clock clock
 
-	life   int
-	up     bool
-	paused bool
-	log    *wal.Log
-	rep    *replica.Replica
+	incarnation int
+	up          bool
+	paused      bool
+	log         *wal.Log
+	rep         *replica.Replica
 
-	urgent  []*paxos.Message // renewals of leases, which do not wait behind entries
-	inbox   []*paxos.Message
-	spare   []*paxos.Message
-	cmds    []paxos.Event
-	queue   []proposal
-	ticked  bool
-	turning bool    // a turn is coming
-	durable wal.LSN // as the node knows it
-	syncing bool
-	kicked  bool
-	fuse    int  // file operations until the disk fails; -1: it does not
-	burnt   bool // it has failed
-	able    bool
-	lasts   time.Duration // the length of leases in its configuration
-	old     bool          // it runs a release whose messages say no lengths
+	urgent        []*paxos.Message // renewals of leases, which do not wait behind entries
+	inbox         []*paxos.Message
+	spare         []*paxos.Message
+	cmds          []paxos.Event
+	queue         []proposal
+	ticked        bool
+	turnScheduled bool    // a turn is in the event queue
+	durable       wal.LSN // as known to the node
+	syncing       bool
+	syncAgain     bool
+	opsLeft       int  // file operations until the power fails; -1 means never
+	powerFailed   bool // opsLeft has run out
+	able          bool
+	leaseConfig   time.Duration // the configured lease duration
+	old           bool          // runs an older release, whose messages carry no lease duration
 
-	// Faults of the disk that do not end at once; see disk.go.
-	full    bool // the log waits for room
-	rotted  bool // bits have flipped
-	gone    bool // it lost what it may have promised or voted for, and will not run again
-	sick    bool // the next sync fails
-	failed  bool // a sync has failed: the process ends soon
-	waiting []reader
+	// Disk faults that last for some time; see disk.go.
+	full         bool // the log is waiting for free space
+	corrupted    bool // bits have flipped
+	gone         bool // it may have lost a promise or a vote, and will not run again
+	failNextSync bool // the next sync fails
+	failed       bool // a sync has failed: the process ends soon
+	waiting      []reader
 
 	// The application.
-	app     snapshot // on its disk
-	seeking bool     // looks for a snapshot of another node, or copies it
-	copied  snapshot
-	brought *snapshot // to be installed with the next turn
+	app             snapshot // durable application state
+	seeking         bool     // it is looking for or copying another node's snapshot
+	copied          snapshot
+	pendingSnapshot *snapshot // to be installed with the next turn
 
-	// What the node shows to others in its process.
+	// The state that the node publishes to the rest of its process.
 	lead      paxos.Leadership
 	lease     paxos.Time
 	declared  paxos.Instance
 	values    []uint64 // what it has declared chosen, by instance; only in schedules that restore disks
 	integrity replica.Integrity
-	reads     map[uint64]question // by token
+	reads     map[uint64]readRequest // by token
 }
 
 func (n *node) now() paxos.Time { return n.clock.read(n.w.now) }
@@ -91,27 +91,28 @@ func (n *node) holdsLease() bool { return n.up && n.lease != 0 && n.now() < n.le
 var errPowerCut = errors.New("power cut")
 
 func (n *node) inject(op vfs.Op) vfs.Fault {
-	if n.sick && op.Kind == vfs.OpSync {
+	if n.failNextSync && op.Kind == vfs.OpSync {
 		return n.failSync()
 	}
-	if n.fuse < 0 {
+	if n.opsLeft < 0 {
 		return vfs.Fault{}
 	}
-	if n.fuse > 0 {
-		n.fuse--
+	if n.opsLeft > 0 {
+		n.opsLeft--
 		return vfs.Fault{}
 	}
-	n.burnt = true
+	n.powerFailed = true
 	return vfs.Fault{Err: errPowerCut}
 }
 
-// start opens the log and runs a replica on it, if the disk lets it.
+// start opens the log and runs a replica on it, unless a disk fault prevents that.
 func (n *node) start() {
 	w := n.w
-	n.fuse, n.burnt, n.sick, n.failed = -1, false, false, false
+	n.opsLeft, n.powerFailed, n.failNextSync, n.failed = -1, false, false, false
 	n.configure()
 	log, err := wal.Open(wal.Options{
-		FS: &vfs.Faulty{FS: n.mem, Inject: n.inject}, Dir: "/log", SegmentSize: w.p.segment, Inline: true, Salvage: true, Rand: randReader{w.rng}, Logger: w.logger(),
+		FS: &vfs.Faulty{FS: n.mem, Inject: n.inject}, Dir: "/log", SegmentSize: w.p.segment,
+		Inline: true, Salvage: true, Rand: randReader{w.rng}, Logger: w.logger(),
 	})
 	if err != nil {
 		n.cannotStart("open its log", err)
@@ -128,8 +129,8 @@ func (n *node) start() {
 	}
 	n.log = log
 	n.disk.reopened(log, damaged)
-	if n.index == 0 && n.life == 0 {
-		if err := replica.Bootstrap(&n.disk, 0, n.id, w.judge.members[0]); err != nil {
+	if n.index == 0 && n.incarnation == 0 {
+		if err := replica.Bootstrap(&n.disk, 0, n.id, w.checker.members[0]); err != nil {
 			w.fail("restart", "bootstrap: %v", err)
 		}
 		if _, err := log.Sync(); err != nil {
@@ -149,47 +150,47 @@ func (n *node) start() {
 	}
 	n.rep, n.up = rep, true
 	n.waiting = nil
-	n.urgent, n.seeking, n.brought = nil, false, nil
-	n.inbox, n.cmds, n.queue, n.ticked, n.turning, n.syncing, n.kicked, n.durable = nil, nil, nil, false, false, false, false, 0
-	n.lead, n.lease, n.reads = paxos.Leadership{}, 0, map[uint64]question{}
-	w.judge.restarted(n, rep)
+	n.urgent, n.seeking, n.pendingSnapshot = nil, false, nil
+	n.inbox, n.cmds, n.queue, n.ticked, n.turnScheduled, n.syncing, n.syncAgain, n.durable = nil, nil, nil, false, false, false, false, 0
+	n.lead, n.lease, n.reads = paxos.Leadership{}, 0, map[uint64]readRequest{}
+	w.checker.restarted(n, rep)
 	n.command(paxos.Event{Kind: paxos.EventCandidacy, Able: n.able})
-	w.queue.push(item{at: w.now + moment(w.between(0, w.p.tick)), kind: itemTick, node: n.index, life: n.life})
+	w.queue.push(item{at: w.now + simTime(w.between(0, w.p.tick)), kind: itemTick, node: n.index, incarnation: n.incarnation})
 }
 
-// configure draws what another life may change: the configured length of leases, and the
-// release. Members of the old one need the same length in all configurations.
+// configure randomly picks the settings that may change at a restart: the lease duration and the
+// release. If any member runs the old release, all must have the same configured duration.
 func (n *node) configure() {
 	w := n.w
 	switch {
-	case n.lasts == 0:
-		n.lasts = w.p.lease
+	case n.leaseConfig == 0:
+		n.leaseConfig = w.p.lease
 		n.old = w.p.mixed && w.rng.IntN(2) == 0
-	case w.p.mixed && !w.calm:
+	case w.p.mixed && !w.faultsOff:
 		n.old = n.old && w.rng.IntN(4) > 0
 	}
 	if w.p.lengths && !w.p.mixed && w.rng.IntN(2) == 0 {
-		n.lasts = w.p.lengthOfLease(w.rng)
+		n.leaseConfig = w.p.randomLease(w.rng)
 	}
 }
 
-// stop ends a life. A power cut may catch the disk in the middle of a write.
+// stop ends the process. A power cut may interrupt a write.
 func (n *node) stop(power bool) {
 	if !n.up {
 		return
 	}
 	if power && n.w.rng.IntN(2) == 0 {
-		n.fuse = n.w.rng.IntN(6)
-		_, _ = n.log.Sync() // fails somewhere on the way, which is the point
+		n.opsLeft = n.w.rng.IntN(6)
+		_, _ = n.log.Sync() // deliberately fails partway through
 	}
-	n.disk.lost()
+	n.disk.crashed()
 	if power {
 		n.mem.Crash(n.w.rng)
 	} else {
 		n.mem.Kill()
 	}
 	n.up, n.paused, n.full, n.rep = false, false, false, nil
-	n.life++
+	n.incarnation++
 	n.lease = 0
 }
 
@@ -198,16 +199,16 @@ func (n *node) command(ev paxos.Event) {
 	n.wake()
 }
 
-// wake sees to a turn soon.
+// wake schedules a turn.
 func (n *node) wake() {
-	if n.turning || !n.up || n.paused {
+	if n.turnScheduled || !n.up || n.paused {
 		return
 	}
-	n.turning = true
-	n.w.queue.push(item{at: n.w.now + moment(n.w.rng.Int64N(int64(100*time.Microsecond))), kind: itemTurn, node: n.index, life: n.life})
+	n.turnScheduled = true
+	n.w.queue.push(item{at: n.w.now + simTime(n.w.rng.Int64N(int64(100*time.Microsecond))), kind: itemTurn, node: n.index, incarnation: n.incarnation})
 }
 
-// receive puts a message where the next turns find it.
+// receive queues a message for a later turn.
 func (n *node) receive(m *paxos.Message) {
 	if urgent(m) {
 		n.urgent = append(n.urgent, m)
@@ -221,7 +222,7 @@ func urgent(m *paxos.Message) bool {
 	return m.Kind == paxos.MsgRenew || m.Kind == paxos.MsgRenewed
 }
 
-// takeInbox takes what one turn may take, and sees to a turn for the rest.
+// takeInbox returns the messages for one turn, and schedules another turn for the rest.
 func (n *node) takeInbox() []*paxos.Message {
 	k, bytes := 0, 0
 	for k < len(n.inbox) && (n.w.p.turn == 0 || bytes < n.w.p.turn) {
@@ -241,9 +242,9 @@ func (n *node) takeInbox() []*paxos.Message {
 	return msgs
 }
 
-// turn is the twin of the turn of a group in package host.
+// turn mirrors Group.turn in package host.
 func (n *node) turn() {
-	n.turning = false
+	n.turnScheduled = false
 	if n.paused {
 		return
 	}
@@ -264,7 +265,7 @@ func (n *node) turn() {
 	if ticked {
 		n.rep.Step(now, paxos.Event{Kind: paxos.EventTick})
 	}
-	if n.brought != nil && !n.install(now) {
+	if n.pendingSnapshot != nil && !n.install(now) {
 		return
 	}
 	more := n.propose(now)
@@ -278,7 +279,7 @@ func (n *node) turn() {
 		n.sync()
 	}
 	for k := range out.Messages {
-		n.w.judge.sent(n, &out.Messages[k])
+		n.w.checker.sent(n, &out.Messages[k])
 		n.w.net.send(n, &out.Messages[k])
 	}
 	for k := range out.Answers {
@@ -306,8 +307,8 @@ func (n *node) propose(now paxos.Time) (more bool) {
 			if n.w.tracing {
 				n.w.tracef("n%d tells value %d: instance %d, %v", n.id, p.id, i, err)
 			}
-			n.w.judge.told(n, p.id, i, err)
-			n.w.history.told(n.w, p.id, err)
+			n.w.checker.acked(n, p.id, i, err)
+			n.w.history.acked(n.w, p.id, err)
 		})
 	}
 	return true
@@ -329,57 +330,57 @@ func (n *node) publish(out *replica.Output) {
 		if n.w.tracing {
 			n.w.tracef("n%d chosen %v", n.id, out.Chosen[k])
 		}
-		n.w.judge.declared(n, &out.Chosen[k])
+		n.w.checker.declared(n, &out.Chosen[k])
 	}
 	if out.Members != nil {
-		n.w.judge.membersFit(n, *out.Members, "now")
+		n.w.checker.checkMembers(n, *out.Members, "now")
 	}
 	if out.Integrity != nil {
-		n.w.judge.integrity(n, *out.Integrity)
+		n.w.checker.integrity(n, *out.Integrity)
 	}
 	for _, i := range out.Repaired {
-		n.w.judge.repaired(n, i)
+		n.w.checker.repaired(n, i)
 	}
-	n.w.judge.lease(n)
-	n.readHere()
-	n.readOn()
+	n.w.checker.lease(n)
+	n.leaseRead()
+	n.completeReads()
 }
 
-// sync starts a sync, or notes that one is needed after the one that runs. The
-// bytes reach the disk at its begin or at its end.
+// sync starts a sync, or requests another after the running one. The data becomes durable either at
+// its start or at its end.
 func (n *node) sync() {
 	if n.syncing {
-		n.kicked = true
+		n.syncAgain = true
 		return
 	}
 	n.syncing = true
 	w := n.w
 	took := w.between(w.p.syncMin, w.p.syncMax)
-	if !w.calm && w.chance(w.p.syncSlow) {
+	if !w.faultsOff && w.chance(w.p.syncSlow) {
 		took = w.between(w.p.syncMax, w.p.slowMax)
 	}
-	it := item{at: w.now + moment(took), kind: itemSynced, node: n.index, life: n.life}
+	it := item{at: w.now + simTime(took), kind: itemSynced, node: n.index, incarnation: n.incarnation}
 	if w.rng.IntN(2) == 0 {
-		it.arg = uint64(n.carrySync())
+		it.arg = uint64(n.doSync())
 	}
 	w.queue.push(it)
 }
 
 func (n *node) synced(lsn wal.LSN) {
 	if lsn == 0 {
-		lsn = n.carrySync()
+		lsn = n.doSync()
 	}
 	if n.failed {
 		return
 	}
 	if n.full {
-		n.w.queue.push(item{at: n.w.now + moment(noSpacePause), kind: itemSynced, node: n.index, life: n.life})
+		n.w.queue.push(item{at: n.w.now + simTime(noSpacePause), kind: itemSynced, node: n.index, incarnation: n.incarnation})
 		return
 	}
 	n.durable = max(n.durable, lsn)
 	n.syncing = false
-	if n.kicked {
-		n.kicked = false
+	if n.syncAgain {
+		n.syncAgain = false
 		n.sync()
 	}
 	n.wake()

@@ -5,13 +5,13 @@ import (
 	"time"
 )
 
-// profile is the character of one schedule.
+// profile holds the parameters of one schedule.
 type profile struct {
-	members    int // that the group starts with
+	members    int // size of the initial membership
 	spares     int // blank nodes that may be added
 	lease      time.Duration
-	lengths    bool // nodes grant leases of different lengths, and change them
-	mixed      bool // some nodes run a release whose messages say no lengths
+	lengths    bool // nodes use different lease durations, and change them
+	mixed      bool // some nodes run an older release, whose messages carry no lease duration
 	heartbeat  time.Duration
 	spread     time.Duration
 	tick       time.Duration
@@ -20,27 +20,27 @@ type profile struct {
 
 	loss, dup, stale   float64 // probabilities, per message
 	hold               float64 // probability that a cut link keeps a message for later instead of losing it
-	reshuffle          bool    // the first members change roles all the time
+	reshuffle          bool    // the initial members change roles frequently
 	delayMin, delayMax time.Duration
 	ordered            bool          // a link keeps the order of messages that are not stale
 	staleMax           time.Duration // how old a stale message may become
 	syncMin, syncMax   time.Duration
 	syncSlow           float64       // probability of a slow sync
-	slowMax            time.Duration // how long that takes
+	slowMax            time.Duration // maximum duration of a slow sync
 
 	inflight, message, keep int64
 	segment                 int64
 	turn                    int  // bytes of entries that a turn takes; 0: no limit
-	forget                  bool // nodes trim what others may lack
-	always                  bool // ticks come whether due or not
+	trimEagerly             bool // nodes trim entries that others may still need
+	alwaysTick              bool // tick even if no tick is due
 	reads                   bool // nodes ask for read indexes
-	rot                     bool // bits flip on the disk of one node
+	bitRot                  bool // bits flip on the disk of one node
 	guard                   bool // members detect lost state and conflicting histories
 	restore                 restoreKind
 	codec                   bool // messages are encoded and decoded on their way
 	length                  time.Duration
-	every                   time.Duration // mean time between troubles
-	weights                 [troubles]int
+	every                   time.Duration // mean time between faults
+	weights                 [numFaultKinds]int
 }
 
 func between(rng *rand.Rand, a, b time.Duration) time.Duration {
@@ -52,22 +52,22 @@ func between(rng *rand.Rand, a, b time.Duration) time.Duration {
 
 func oneOf[T any](rng *rand.Rand, list ...T) T { return list[rng.IntN(len(list))] }
 
-// The seed of a schedule decides what it tests. Seeds that are multiples of one of these numbers
-// test one thing; where several divide the seed, Restore comes first, then Far, Lengths,
-// Reshuffle, Forget and Disk. Reads go with any of them.
+// The seed of a schedule determines what it tests. Multiples of these numbers each focus on one
+// kind of fault. If several divide the seed, the order of precedence is Restore, Far, Lengths,
+// Reshuffle, Forget, Disk. Reads combines with any of them.
 const (
-	Disk      = 4  // disks whose bits flip, that run full, and whose syncs fail
-	Forget    = 5  // members that are away until the others have trimmed the log, and need snapshots
-	Reshuffle = 6  // memberships that change all the time
-	Reads     = 7  // reads by index and under the lease; porcupine judges the history
+	Disk      = 4  // bit flips, full disks and failing syncs
+	Forget    = 5  // members that are down until the others have trimmed the log, and need snapshots
+	Reshuffle = 6  // frequent membership changes
+	Reads     = 7  // reads by index and under the lease; porcupine checks the history
 	Lengths   = 11 // leases of different lengths, some with members of an older release
 	Far       = 13 // links with a delay of 130 ms and more
 	Restore   = 17 // a disk that is reverted to a snapshot, or exchanged with a copy; see restore.go
 )
 
-// draw makes a profile. Most have some trouble of each kind; some have one kind
-// only, and much of it.
-func draw(seed uint64, rng *rand.Rand) profile {
+// randomProfile generates a profile. Most mix all kinds of faults; some are dominated by a single
+// kind.
+func randomProfile(seed uint64, rng *rand.Rand) profile {
 	p := profile{
 		members: oneOf(rng, 3, 3, 3, 5), spares: oneOf(rng, 0, 0, 0, 1, 2),
 		lease: 900 * time.Millisecond, heartbeat: 100 * time.Millisecond, spread: 150 * time.Millisecond, tick: 25 * time.Millisecond,
@@ -83,27 +83,27 @@ func draw(seed uint64, rng *rand.Rand) profile {
 		length: between(rng, time.Second, 5*time.Second), every: oneOf(rng, 80*time.Millisecond, 200*time.Millisecond, 500*time.Millisecond),
 	}
 	if p.ordered = rng.IntN(2) == 0; !p.ordered {
-		// Acceptors take no entry out of order: who reorders everything by far
-		// more than the time between messages sees next to no progress.
+		// Acceptors reject out-of-order entries, so reordering by much more than the interval
+		// between messages would allow almost no progress.
 		p.delayMax = min(p.delayMax, 5*time.Millisecond)
 	}
-	for k := range p.weights[:troubleLength] {
+	for k := range p.weights[:faultLeaseLength] {
 		p.weights[k] = oneOf(rng, 0, 1, 1, 4)
 	}
 	if rng.IntN(4) == 0 {
-		p.weights[rng.IntN(int(troubleLength))] = 30
+		p.weights[rng.IntN(int(faultLeaseLength))] = 30
 	}
 	if p.spares > 0 {
-		p.weights[troubleMembers] += 4
+		p.weights[faultMembers] += 4
 	}
 	p.turn = oneOf(rng, 0, 100, 1000)
-	if p.forget = rng.IntN(3) == 0; p.forget {
-		p.weights[troubleTrim] += 6
+	if p.trimEagerly = rng.IntN(3) == 0; p.trimEagerly {
+		p.weights[faultTrim] += 6
 	}
-	p.weights[troubleHealNet] += 2
-	p.reads, p.always = seed%Reads == 0, seed%3 == 0
-	if p.rot = rng.IntN(4) == 0; !p.rot {
-		p.weights[troubleRot] = 0
+	p.weights[faultHealNet] += 2
+	p.reads, p.alwaysTick = seed%Reads == 0, seed%3 == 0
+	if p.bitRot = rng.IntN(4) == 0; !p.bitRot {
+		p.weights[faultBitRot] = 0
 	}
 	// The agent runs its members with a guard, and package node without.
 	p.guard = seed%19 >= 9
@@ -124,74 +124,76 @@ func draw(seed uint64, rng *rand.Rand) profile {
 	return p
 }
 
-// makeDisk makes a schedule of failing disks, with the restarts that tell.
+// makeDisk configures a schedule of disk faults, with restarts that expose their effects.
 func (p *profile) makeDisk(rng *rand.Rand) {
-	p.rot = rng.IntN(2) == 0
+	p.bitRot = rng.IntN(2) == 0
 	p.loss, p.keep = oneOf(rng, 0, 0.01), oneOf[int64](rng, 0, 0, 500)
-	p.forget = rng.IntN(4) == 0
-	p.weights = [troubles]int{
-		troubleRot: 12, troubleFull: 8, troubleSyncError: 8, troubleCrash: 6, troubleRestart: 6, troubleCrashLeader: 2, troubleTrim: 3,
-		troubleHealNet: 4, troublePartition: 2, troubleIsolateLeader: 2, troubleTransfer: 2, troubleMembers: 2, troublePause: 1,
+	p.trimEagerly = rng.IntN(4) == 0
+	p.weights = [numFaultKinds]int{
+		faultBitRot: 12, faultDiskFull: 8, faultSyncError: 8, faultCrash: 6, faultRestart: 6, faultCrashLeader: 2, faultTrim: 3,
+		faultHealNet: 4, faultPartition: 2, faultIsolateLeader: 2, faultTransfer: 2, faultMembers: 2, faultPause: 1,
 	}
-	if !p.rot {
-		p.weights[troubleRot] = 0
+	if !p.bitRot {
+		p.weights[faultBitRot] = 0
 	}
 	p.every = oneOf(rng, 40*time.Millisecond, 80*time.Millisecond, 200*time.Millisecond)
 	p.length = between(rng, 2*time.Second, 6*time.Second)
 }
 
-// makeLengths makes a schedule of leases of different lengths, with leaders that are cut
-// off under them and members that start again and have forgotten what they granted.
+// makeLengths configures a schedule with different lease durations, in which leaders are
+// partitioned while they hold a lease, and members restart and forget their grants.
 func (p *profile) makeLengths(rng *rand.Rand) {
 	p.lengths, p.mixed = true, rng.IntN(3) == 0
-	p.loss, p.forget, p.rot = oneOf(rng, 0, 0.01, 0.05), false, false
-	p.weights = [troubles]int{
-		troubleLength: 16, troubleIsolateLeader: 8, troublePartition: 6, troubleHealNet: 6, troubleCrash: 3, troubleRestart: 10,
-		troubleCrashLeader: 2, troublePause: 3, troubleTransfer: 2, troubleClock: 3, troubleOneWay: 2,
+	p.loss, p.trimEagerly, p.bitRot = oneOf(rng, 0, 0.01, 0.05), false, false
+	p.weights = [numFaultKinds]int{
+		faultLeaseLength: 16, faultIsolateLeader: 8, faultPartition: 6, faultHealNet: 6, faultCrash: 3, faultRestart: 10,
+		faultCrashLeader: 2, faultPause: 3, faultTransfer: 2, faultClock: 3, faultOneWay: 2,
 	}
 	p.every = oneOf(rng, 80*time.Millisecond, 200*time.Millisecond, 500*time.Millisecond)
 	p.length = between(rng, 4*time.Second, 12*time.Second)
 }
 
-// makeFar makes a schedule of slow links: a message takes up to four tenths of what a leader
-// counts of a lease, so that a question and its answer fit into it.
+// makeFar configures a schedule of slow links. A message takes up to 40% of the lease duration that
+// a leader may rely on, so that a round trip fits within it.
 func (p *profile) makeFar(rng *rand.Rand) {
 	p.clockError, p.ordered, p.loss, p.stale = oneOf(rng, 0.01, 0.01, 0.1), true, oneOf(rng, 0, 0.01), 0
 	p.syncMax, p.syncSlow = oneOf(rng, time.Millisecond, 10*time.Millisecond), 0
 	counted := time.Duration(float64(p.lease) * (1 - p.clockError) / (1 + p.clockError))
 	p.delayMax = between(rng, 130*time.Millisecond, counted*4/10)
 	p.delayMin = p.delayMax - oneOf(rng, 0, 5*time.Millisecond, 40*time.Millisecond)
-	p.forget, p.rot = false, false
-	p.weights[troubleRot] = 0
-	p.inflight, p.message = 1<<20, 64<<10 // who has a small window makes no way with long ones
+	p.trimEagerly, p.bitRot = false, false
+	p.weights[faultBitRot] = 0
+	p.inflight, p.message = 1<<20, 64<<10 // a small window makes little progress at high latency
 	p.every = oneOf(rng, 500*time.Millisecond, time.Second)
 	p.length = between(rng, 4*time.Second, 12*time.Second)
 }
 
-// makeForget makes a schedule in which all nodes forget their logs as soon as they
-// can, so that who was away needs a snapshot.
+// makeForget configures a schedule in which all nodes trim their logs as early as possible, so that
+// a node that was down needs a snapshot.
 func (p *profile) makeForget(rng *rand.Rand) {
-	p.forget = true
+	p.trimEagerly = true
 	p.loss, p.keep = oneOf(rng, 0, 0.01), oneOf[int64](rng, 0, 500)
-	p.weights = [troubles]int{
-		troubleTrim: 20, troubleCrash: 6, troublePartition: 4, troubleHealNet: 6, troubleMembers: 4, troubleTransfer: 2,
-		troubleRestart: 3, troubleCrashLeader: 2, troubleIsolateLeader: 3, troublePause: 3, troubleDuel: 1,
+	p.weights = [numFaultKinds]int{
+		faultTrim: 20, faultCrash: 6, faultPartition: 4, faultHealNet: 6, faultMembers: 4, faultTransfer: 2,
+		faultRestart: 3, faultCrashLeader: 2, faultIsolateLeader: 3, faultPause: 3, faultDuel: 1,
 	}
 	p.every = oneOf(rng, 40*time.Millisecond, 80*time.Millisecond)
 	p.length = between(rng, 3*time.Second, 8*time.Second)
 }
 
-// makeReshuffle makes a schedule of changing members, and of leaders that are cut
-// off while they change: three of five nodes vote, and others soon do.
+// makeReshuffle configures a schedule of membership changes, during which leaders are partitioned.
+// Three of five nodes vote, and the set of voters keeps changing.
 func (p *profile) makeReshuffle(rng *rand.Rand) {
 	p.reshuffle, p.members, p.spares = true, 5, 0
 	p.loss, p.dup = oneOf(rng, 0, 0.01), 0
-	p.weights = [troubles]int{troublePartition: 6, troubleIsolateLeader: 6, troubleHealNet: 6, troubleMembers: 8, troubleTransfer: 1, troubleRestart: 2, troubleOneWay: 2}
+	p.weights = [numFaultKinds]int{
+		faultPartition: 6, faultIsolateLeader: 6, faultHealNet: 6, faultMembers: 8, faultTransfer: 1, faultRestart: 2, faultOneWay: 2,
+	}
 	p.every = oneOf(rng, 150*time.Millisecond, 400*time.Millisecond, 800*time.Millisecond)
 	p.length = between(rng, 3*time.Second, 10*time.Second)
 }
 
-// lengthOfLease draws what a node grants from now on.
-func (p *profile) lengthOfLease(rng *rand.Rand) time.Duration {
+// randomLease returns a random lease duration.
+func (p *profile) randomLease(rng *rand.Rand) time.Duration {
 	return oneOf(rng, 300*time.Millisecond, 500*time.Millisecond, p.lease, p.lease, 2*time.Second, 5*time.Second)
 }

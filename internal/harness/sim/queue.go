@@ -2,8 +2,8 @@ package sim
 
 import "github.com/phxsql/phxsql/paxos"
 
-// moment is a reading of the true time in nanoseconds, which no node can see.
-type moment int64
+// simTime is the true simulated time in nanoseconds, which no node can observe.
+type simTime int64
 
 type itemKind uint8
 
@@ -14,27 +14,27 @@ const (
 	itemSynced
 	itemRestart
 	itemResume
-	itemTrouble
+	itemFault
 	itemPropose
 	itemHeal
-	itemJudge
-	itemAmbush
+	itemCheckFinal
+	itemSplitMembership
 	itemSeek
-	itemEnd  // of a process whose disk has failed
-	itemRoom // on a full disk
+	itemEnd       // ends a process whose disk has failed
+	itemFreeSpace // frees space on a full disk
 	itemCopied
 	itemWitnessed
 )
 
-// item is something that will happen.
+// item is a scheduled event.
 type item struct {
-	at   moment
-	seq  uint64 // items of one moment happen in the order in which they were made
-	kind itemKind
-	node int    // index of the node
-	life int    // of the node; an item of an earlier life does not happen
-	arg  uint64 // itemSynced: LSN
-	msg  *paxos.Message
+	at          simTime
+	seq         uint64 // orders items with the same time by creation
+	kind        itemKind
+	node        int    // index of the node
+	incarnation int    // items of an earlier incarnation of the node are ignored
+	arg         uint64 // itemSynced: LSN
+	msg         *paxos.Message
 }
 
 func (a *item) before(b *item) bool {

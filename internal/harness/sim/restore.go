@@ -10,16 +10,17 @@ import (
 	"github.com/phxsql/phxsql/vfs"
 )
 
-// The victim's disk is copied at some moment, as by the snapshot of a volume. Later the node starts
-// from a copy of that snapshot (a revert), or the two disks change places (a duplicate, each of which
-// runs in turn under one identity).
+// The victim's disk is copied at some point, as by a volume snapshot. Later the node either starts
+// from a copy of that snapshot (a revert), or the two disks are swapped (a duplicate, where the
+// disks take turns running under one identity).
 
 type restoreKind uint8
 
 const (
 	noRestore restoreKind = iota
 	// witnessed: between the snapshot and the restore, the victim restarts and all nodes are
-	// connected for a while. Everybody can know that the snapshot is outdated, so all rules hold.
+	// connected for a while. Every member can then detect that the snapshot is outdated, so all
+	// invariants hold.
 	witnessed
 	// unwitnessed: the disk is restored at any time. Values can be lost, but not silently.
 	unwitnessed
@@ -31,7 +32,7 @@ const witnessTime = 2 * time.Second
 // diskCopy is everything that a node has on its disk.
 type diskCopy struct {
 	mem    *vfs.Mem
-	disk   ledger
+	disk   logTracker
 	app    snapshot
 	values []uint64
 }
@@ -40,38 +41,39 @@ type restorer struct {
 	copy      *diskCopy
 	witnessed bool // all nodes have seen the victim vote after copy was taken
 	behind    side // see leaveBehind
-	watching  bool // the truce in which they see it has begun, and the victim has not abstained since
+	watching  bool // the fault-free period for witnessing has begun, and the victim has not abstained since
 }
 
 func (r *restorer) abortWatch() { r.watching = false }
 
 func (r *restorer) endWatch() { r.witnessed = r.watching }
 
-// makeRestore makes a schedule in which a disk goes back in time, while others crash and are cut off.
+// makeRestore configures a schedule in which a disk is reverted, while other nodes crash and are
+// partitioned.
 func (p *profile) makeRestore(rng *rand.Rand) {
 	p.guard, p.restore = true, oneOf(rng, witnessed, unwitnessed)
-	p.spares, p.rot, p.loss, p.stale, p.syncSlow = 0, false, 0, 0, 0
-	p.weights = [troubles]int{
-		troubleRestore: 10, troublePartition: 5, troubleIsolateLeader: 4, troubleHealNet: 4, troubleCrash: 4, troubleCrashLeader: 3,
-		troubleRestart: 2, troubleTransfer: 1, troublePause: 1, troubleTrim: 2, troubleReconnect: 1,
+	p.spares, p.bitRot, p.loss, p.stale, p.syncSlow = 0, false, 0, 0, 0
+	p.weights = [numFaultKinds]int{
+		faultRestore: 10, faultPartition: 5, faultIsolateLeader: 4, faultHealNet: 4, faultCrash: 4, faultCrashLeader: 3,
+		faultRestart: 2, faultTransfer: 1, faultPause: 1, faultTrim: 2, faultReconnect: 1,
 	}
 	p.every = oneOf(rng, 80*time.Millisecond, 200*time.Millisecond)
 	p.length = between(rng, 5*time.Second, 11*time.Second)
 	switch {
 	case p.restore == unwitnessed:
-		p.weights[troubleRestore] = 30
-		p.forget, p.reads, p.weights[troubleTrim] = false, false, 0
+		p.weights[faultRestore] = 30
+		p.trimEagerly, p.reads, p.weights[faultTrim] = false, false, 0
 	case rng.IntN(3) == 0:
-		p.reshuffle, p.members, p.weights[troubleMembers] = true, 5, 3
+		p.reshuffle, p.members, p.weights[faultMembers] = true, 5, 3
 	}
 }
 
 // restoreStep takes the next step: copy the disk, let the others witness, restore it.
-func (t *trouble) restoreStep() {
+func (t *faultInjector) restoreStep() {
 	w, r, n := t.w, &t.restore, t.victim
 	switch {
 	case r.copy == nil:
-		if n.up && t.founded(nil) {
+		if n.up && t.bootstrapped(nil) {
 			r.copy = n.copyDisk()
 			t.leaveBehind(w.p.restore == unwitnessed)
 		}
@@ -83,9 +85,9 @@ func (t *trouble) restoreStep() {
 	}
 }
 
-// leaveBehind cuts a minority off, so that values are chosen only with the victim's vote. After the
-// restore, the victim is with that minority. It reports whether it has done so.
-func (t *trouble) leaveBehind(wanted bool) bool {
+// leaveBehind partitions off a minority, so that values are chosen only with the victim's vote.
+// After the restore, the victim joins that minority. It reports whether it created the partition.
+func (t *faultInjector) leaveBehind(wanted bool) bool {
 	w, r := t.w, &t.restore
 	if !wanted || w.rng.IntN(4) == 0 {
 		return false
@@ -100,16 +102,16 @@ func (t *trouble) leaveBehind(wanted bool) bool {
 	return true
 }
 
-func (t *trouble) separateBehind() {
+func (t *faultInjector) separateBehind() {
 	w, behind := t.w, t.restore.behind
 	w.net.divide(func(from, to *node) bool { return behind[from.id] != behind[to.id] })
-	t.truce = w.now + moment(w.between(200*time.Millisecond, 3*time.Second))
+	t.quietUntil = w.now + simTime(w.between(200*time.Millisecond, 3*time.Second))
 }
 
 // witness restarts the victim, and leaves all nodes running and connected for witnessTime.
-func (t *trouble) witness() {
+func (t *faultInjector) witness() {
 	w, r := t.w, &t.restore
-	w.net.join()
+	w.net.healAll()
 	t.victim.stop(false)
 	for _, n := range w.nodes {
 		if n.paused = false; !n.up {
@@ -117,21 +119,21 @@ func (t *trouble) witness() {
 		}
 		n.wake()
 	}
-	t.truce, r.watching = w.now+moment(witnessTime), true
+	t.quietUntil, r.watching = w.now+simTime(witnessTime), true
 	w.later(witnessTime, itemWitnessed)
 }
 
-func (t *trouble) restoreDisk() {
+func (t *faultInjector) restoreDisk() {
 	w, r, n := t.w, &t.restore, t.victim
 	n.stop(true)
 	back, current := r.copy, n.copyDisk()
-	w.judge.forgotten = append(w.judge.forgotten, current.disk)
+	w.checker.replacedDisks = append(w.checker.replacedDisks, current.disk)
 	if w.rng.IntN(3) == 0 {
 		r.copy, r.witnessed = current, false
 	}
 	n.mem, n.disk, n.app, n.values = back.mem.CrashClone(w.rng), back.disk, back.app, slices.Clone(back.values)
 	n.disk.copies = slices.Clone(n.disk.copies)
-	w.judge.suspended = w.p.restore == unwitnessed
+	w.checker.suspended = w.p.restore == unwitnessed
 	w.stats.Restores++
 	if r.behind != nil {
 		r.behind[n.id] = true
@@ -141,7 +143,7 @@ func (t *trouble) restoreDisk() {
 	if w.tracing {
 		w.tracef("-- n%d gets another disk", n.id)
 	}
-	w.queue.push(item{at: w.now + moment(w.between(0, 300*time.Millisecond)), kind: itemRestart, node: n.index, life: n.life})
+	w.queue.push(item{at: w.now + simTime(w.between(0, 300*time.Millisecond)), kind: itemRestart, node: n.index, incarnation: n.incarnation})
 }
 
 // copyDisk returns what a power cut would leave of the disk now.
@@ -149,7 +151,7 @@ func (n *node) copyDisk() *diskCopy {
 	c := &diskCopy{mem: n.mem.CrashClone(n.w.rng), disk: n.disk, app: n.app, values: slices.Clone(n.values)}
 	c.disk.copies = slices.Clone(c.disk.copies)
 	if n.up {
-		c.disk.lost()
+		c.disk.crashed()
 	}
 	return c
 }
@@ -169,25 +171,25 @@ func (n *node) noteValue(i paxos.Instance, sum uint64) {
 	n.values[i] = sum
 }
 
-// held reports whether a node has a value on disk, or had it on a disk that was taken from it.
-func (j *judge) held(n *node, i paxos.Instance, sum uint64) bool {
-	return n.disk.holds(i, sum) || n == j.w.trouble.victim && slices.ContainsFunc(j.forgotten, func(l ledger) bool { return l.holds(i, sum) })
+// held reports whether a node has a value on disk, or had it on a disk that was since replaced.
+func (j *checker) held(n *node, i paxos.Instance, sum uint64) bool {
+	return n.disk.holds(i, sum) || n == j.w.faults.victim && slices.ContainsFunc(j.replacedDisks, func(l logTracker) bool { return l.holds(i, sum) })
 }
 
 // recovery reports whether a membership is the current one with a new token of the victim.
-func (j *judge) recovery(data []byte) bool {
+func (j *checker) recovery(data []byte) bool {
 	ms, err := paxos.DecodeMembers(data)
 	return err == nil && j.w.stats.Restores > 0 && slices.EqualFunc(ms.List, j.members[j.current].List, func(a, b paxos.Member) bool {
-		if a.ID == j.w.trouble.victim.id {
+		if a.ID == j.w.faults.victim.id {
 			a.Recovery = b.Recovery
 		}
 		return a == b
 	})
 }
 
-// integrity judges what a guard reports: an intact disk is never suspected.
-func (j *judge) integrity(n *node, in replica.Integrity) {
-	t := &j.w.trouble
+// integrity checks a guard's report: an intact disk must never be reported as having lost state.
+func (j *checker) integrity(n *node, in replica.Integrity) {
+	t := &j.w.faults
 	if in.LostBy != 0 {
 		if n != t.victim || j.w.stats.Restores == 0 {
 			j.w.fail("false-alarm", "node %d abstains because of node %d, although its disk was never restored", n.id, in.LostBy)
@@ -205,14 +207,14 @@ func (j *judge) integrity(n *node, in replica.Integrity) {
 	n.integrity = in
 }
 
-// settled reports that no member abstains any more, and that no conflict waits to be found.
+// settled reports whether no member abstains and no conflict remains undetected.
 func (w *world) settled() bool {
-	if w.judge.suspended {
+	if w.checker.suspended {
 		if a, _ := w.silentBranch(); a != nil {
 			return false
 		}
 	}
-	return w.trouble.victim.integrity.LostBy == 0
+	return w.faults.victim.integrity.LostBy == 0
 }
 
 // branch returns the first instance that two nodes have declared with different values, or 0.
@@ -229,7 +231,8 @@ func (n *node) refuses(o *node) bool {
 	return slices.ContainsFunc(n.integrity.Conflicts, func(c replica.Conflict) bool { return c.Member == o.id })
 }
 
-// silentBranch returns two nodes with different histories, of which the first does not report that.
+// silentBranch returns two nodes with diverged histories, where the first does not report the
+// conflict.
 func (w *world) silentBranch() (a, b *node) {
 	for _, a := range w.nodes {
 		for _, b := range w.nodes {
@@ -241,7 +244,7 @@ func (w *world) silentBranch() (a, b *node) {
 	return nil, nil
 }
 
-// conflictReported reports that histories conflict, and that all nodes concerned say so.
+// conflictReported reports whether histories conflict and all affected nodes report it.
 func (w *world) conflictReported() bool {
 	if a, _ := w.silentBranch(); a != nil || !slices.ContainsFunc(w.nodes, func(n *node) bool { return len(n.integrity.Conflicts) > 0 }) {
 		return false
@@ -250,12 +253,13 @@ func (w *world) conflictReported() bool {
 	return true
 }
 
-// compareBranches fails if two histories pass for one.
-func (j *judge) compareBranches() {
+// compareBranches fails if diverged histories have gone undetected.
+func (j *checker) compareBranches() {
 	if !j.suspended {
 		return
 	}
 	if a, b := j.w.silentBranch(); a != nil {
-		j.w.fail("silent-branch", "nodes %d and %d have chosen different values at instance %d, and node %d reports no conflict", a.id, b.id, branch(a, b), a.id)
+		j.w.fail("silent-branch", "nodes %d and %d have chosen different values at instance %d, and node %d reports no conflict",
+			a.id, b.id, branch(a, b), a.id)
 	}
 }

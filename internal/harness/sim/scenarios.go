@@ -6,9 +6,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Scenarios lists the scripts: three ways in which another library was found to
-// choose two values, and two ways to have two leases. Package mutants plants the
-// mistake of each.
+// Scenarios lists the scripts: three ways in which another library was found to choose two values,
+// and two ways to have two leases. Package mutants injects the corresponding bug for each.
 var Scenarios = []Scenario{
 	{Name: "implicit-success", members: voters(5), play: implicitSuccess,
 		Why: "a proposal for the next instance is no news that the one before is chosen, not even under the ballot at which it was accepted"},
@@ -20,7 +19,7 @@ var Scenarios = []Scenario{
 	{Name: "lease-from-receipt", members: voters(3), play: leaseFromReceipt,
 		Why: "a lease runs from when it was asked for; the answer may be late"},
 	{Name: "no-restart-wait", members: voters(3), play: noRestartWait,
-		Why: "who starts again has forgotten the lease that it granted, and must wait for it to end"},
+		Why: "a restarted member has forgotten the lease that it granted, and must wait for it to expire"},
 }
 
 func voters(n int) paxos.Members {
@@ -33,120 +32,121 @@ func voters(n int) paxos.Members {
 
 type ids = []paxos.NodeID
 
-// implicitSuccess: 1 and 2 accept a value at an instance, cut off from 3, 4 and 5,
-// who choose another one. Then the proposal of 1 for the next instance reaches 2.
-func implicitSuccess(s *stage) {
+// implicitSuccess has nodes 1 and 2 accept a value while partitioned from 3, 4 and 5, which choose
+// a different one. Then node 1's proposal for the next instance reaches node 2.
+func implicitSuccess(s *script) {
 	i := s.elect() + 1
 	s.sides(ids{1, 2}, ids{3, 4, 5})
-	s.fate = func(m *paxos.Message) fate {
+	s.filter = func(m *paxos.Message) msgAction {
 		if m.Kind == paxos.MsgAccept && m.From == 1 && m.To == 2 && m.First > i {
-			return waits // entries and heartbeats behind the instance
+			return holdMsg // entries and heartbeats after the instance
 		}
-		return arrives
+		return deliverMsg
 	}
 	v := s.propose()
 	s.until("2 has the value on disk", func() bool { return s.node(2).disk.holds(i, v) })
-	s.pass(10 * time.Millisecond)
+	s.runFor(10 * time.Millisecond)
 	s.propose()
 	s.candidates(3)
-	s.chooses(3, i)
+	s.awaitChosen(3, i)
 	s.sides(ids{1, 3, 4, 5}, ids{2})
-	s.chooses(1, i)
+	s.awaitChosen(1, i)
 	s.release()
-	s.pass(20 * time.Millisecond)
+	s.runFor(20 * time.Millisecond)
 }
 
-// promiseShrinks: 3 promises the ballot of 2, learns from it a value that was
-// chosen under the ballot of 1, and starts again. Then 1, who still believes it
-// leads, comes with a value for the next instance.
-func promiseShrinks(s *stage) {
+// promiseShrinks has node 3 promise node 2's ballot, learn from it a value chosen under node 1's
+// ballot, and restart. Then node 1, which still acts as leader, proposes a value for the next
+// instance.
+func promiseShrinks(s *script) {
 	s.elect()
 	s.sides(ids{1, 2})
 	s.propose()
-	s.until("the value is chosen", func() bool { return len(s.w.judge.values) > 1 && s.w.judge.values[1].told != 0 })
-	i := s.w.judge.values[1].told
-	s.chooses(2, i)
+	s.until("the value is chosen", func() bool { return len(s.w.checker.values) > 1 && s.w.checker.values[1].ackedAt != 0 })
+	i := s.w.checker.values[1].ackedAt
+	s.awaitChosen(2, i)
 	s.sides(ids{1}, ids{2, 3})
-	s.fate = func(m *paxos.Message) fate {
+	s.filter = func(m *paxos.Message) msgAction {
 		switch {
 		case m.Kind == paxos.MsgAsk && m.From == 3:
-			return vanishes // it learns after it has promised
+			return dropMsg // it learns after it has promised
 		case m.Kind == paxos.MsgAccept && m.From == 2 && m.To == 3:
-			return waits
+			return holdMsg
 		}
-		return arrives
+		return deliverMsg
 	}
 	s.candidates(2)
 	s.until("2 leads", func() bool { return s.leads(2) })
 	s.propose()
-	s.chooses(3, i)
+	s.awaitChosen(3, i)
 	s.node(3).sync() // the log is shared with other groups, which sync it too
-	s.pass(10 * time.Millisecond)
+	s.runFor(10 * time.Millisecond)
 	s.restart(3)
 	s.sides(ids{1, 3}, ids{2})
 	s.until("1 gets its value chosen or gives up", func() bool { return s.node(1).declared > i || !s.leads(1) })
 	s.sides(ids{1}, ids{2, 3})
 	s.release()
-	s.chooses(2, i+1)
+	s.awaitChosen(2, i+1)
 }
 
-// phase1OverMembership: 1 and 3 choose a membership in which 4 takes the place of
-// 3. 1 goes on with 4, while 2, whose promise comes from 3, finds the membership
-// and goes on with 4 as well.
-func phase1OverMembership(s *stage) {
+// phase1OverMembership has nodes 1 and 3 choose a membership in which 4 replaces 3. Node 1
+// continues with 4. Node 2, which has a promise from 3, finds the membership and also continues
+// with 4.
+func phase1OverMembership(s *script) {
 	i := s.elect() + 1
 	s.sides(ids{1, 3, 4})
-	s.fate = func(m *paxos.Message) fate {
+	s.filter = func(m *paxos.Message) msgAction {
 		if m.From == 1 && m.To == 3 && m.Chosen >= i {
-			return vanishes // 3 accepts the membership and does not hear that it is chosen
+			return dropMsg // 3 accepts the membership and does not hear that it is chosen
 		}
-		return arrives
+		return deliverMsg
 	}
 	s.change(1, paxos.Members{Cluster: "sim", List: []paxos.Member{
 		{ID: 1, Role: paxos.Voter}, {ID: 2, Role: paxos.Voter}, {ID: 3, Role: paxos.Learner}, {ID: 4, Role: paxos.Voter}}})
-	s.chooses(1, i)
+	s.awaitChosen(1, i)
 	s.sides(ids{1, 4}, ids{2, 3})
 	s.propose()
-	s.chooses(1, i+1)
+	s.awaitChosen(1, i+1)
 	s.sides(ids{2, 3})
 	s.candidates(2)
-	s.chooses(2, i)
+	s.awaitChosen(2, i)
 	s.sides(ids{2, 3, 4})
-	s.chooses(2, i+1)
+	s.awaitChosen(2, i+1)
 }
 
-// leaseFromReceipt: the answer of 2 to 1 is late by almost a lease, so that 2 and
-// 3 elect a leader soon after.
-func leaseFromReceipt(s *stage) {
+// leaseFromReceipt delays node 2's response to node 1 by almost a lease duration, so that 2 and 3
+// elect a leader soon after it arrives.
+func leaseFromReceipt(s *script) {
 	s.elect()
 	s.sides(ids{1, 2})
-	s.pass(time.Second)
-	s.fate = func(m *paxos.Message) fate {
+	s.runFor(time.Second)
+	s.filter = func(m *paxos.Message) msgAction {
 		switch {
 		case m.From != 2:
-			return arrives
+			return deliverMsg
 		case m.Kind == paxos.MsgAccepted && len(s.held) == 0:
-			return waits
+			return holdMsg
 		}
-		return vanishes
+		return dropMsg
 	}
 	s.until("2 answers", func() bool { return len(s.held) > 0 })
 	s.candidates(3)
 	late := s.held
 	s.sides(ids{1}, ids{2, 3})
-	s.fate = nil
-	s.pass(800 * time.Millisecond)
+	s.filter = nil
+	s.runFor(800 * time.Millisecond)
 	s.held = late
 	s.release()
 	s.until("3 holds a lease", func() bool { return s.node(3).holdsLease() })
 }
 
-// noRestartWait: 2 has granted a lease to 1, starts again, and is asked by 3.
-func noRestartWait(s *stage) {
+// noRestartWait has node 2 grant a lease to node 1, restart, and receive a vote request from node
+// 3.
+func noRestartWait(s *script) {
 	s.elect()
 	s.sides(ids{1, 2})
 	s.candidates(3)
-	s.pass(1200 * time.Millisecond)
+	s.runFor(1200 * time.Millisecond)
 	s.restart(2)
 	s.sides(ids{1}, ids{2, 3})
 	s.until("3 holds a lease", func() bool { return s.node(3).holdsLease() })

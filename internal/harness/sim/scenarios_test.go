@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestScenarios plays every script: seeing and blind they must hold. That each
-// can fail is shown by package mutants.
+// TestScenarios runs every script, with and without the early checks. Package mutants shows that
+// each can fail.
 func TestScenarios(t *testing.T) {
 	for _, sc := range Scenarios {
 		t.Run(sc.Name, func(t *testing.T) {

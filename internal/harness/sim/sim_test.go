@@ -7,24 +7,24 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// fixedSeeds are those that every run takes, and those that once found a fault.
+// fixedSeeds are the seeds that every run includes, among them those that have found a bug.
 var fixedSeeds = []uint64{
 	386, 10714, 17248, 17630, 17641, 17811, 18206, 18473, 18600, 18954, 19108, 20874, 34028, 100570,
 	// Damage and a power cut: an older promise, or fewer chosen instances.
 	1755442207069711, 1755443358114734, 1755443358164416,
-	// A vote that was acknowledged late, after a chosen value had taken its place.
+	// A vote that was acknowledged late, after a chosen value had replaced it.
 	445092,
-	// A log that begins behind the application's state.
+	// A log that begins after the application's state ends.
 	1755443358093652, 444692, 444968,
 	// A damaged vote below a snapshot.
 	1755443207706281, 1755443358139633, 1755443358160262, 1755443358167157, 1755443358195158,
-	// A link that reorders, and a leader that sends all again behind each gap.
+	// A link that reorders, and a leader that resends everything after each gap.
 	1755443358084020,
-	// What a removed member alone still has in its log.
+	// Entries that only a removed member still has in its log.
 	2677,
 	// A chosen value that is damaged before any sync covered it.
 	3533333340032,
-	// Two leaders, of the members before and behind a change, with a lease each.
+	// Two leaders, of the memberships before and after a change, each with a lease.
 	80000045586,
 	// A member learns from two histories, and its own has no checkpoint.
 	1502103, 3708703, 14047882,
@@ -55,10 +55,10 @@ func TestFixedSeeds(t *testing.T) {
 	for seed := range uint64(200) {
 		sum.Add(check(t, seed+1))
 	}
-	// A simulator that does nothing finds nothing.
+	// Check that the schedules exercise enough faults to find bugs.
 	if sum.Chosen < 5000 || sum.Told < 4000 || sum.Terms < 200 || sum.Crashes < 500 || sum.Members < 100 || sum.Snapshots < 30 || sum.Refused < 5 ||
 		sum.Flips < 50 || sum.Repaired < 3 || sum.Gone < 3 || sum.Full < 20 || sum.SyncFails < 20 || sum.Ops < 1000 || sum.Abstained < 3 {
-		t.Errorf("the schedules are too tame: %+v", sum)
+		t.Errorf("the schedules exercise too few faults: %+v", sum)
 	}
 	t.Logf("%+v", sum)
 }
@@ -93,7 +93,7 @@ func TestRestoredDisks(t *testing.T) {
 		}
 	}
 	if sum.Abstained < 20 || sum.Conflicts < 3 {
-		t.Errorf("the schedules are too tame: %+v", sum)
+		t.Errorf("the schedules exercise too few faults: %+v", sum)
 	}
 	if broken["silent-branch"] == 0 || broken["two-values"]+broken["two-leases"] == 0 {
 		t.Errorf("without the guard, only these rules are broken: %v", broken)
@@ -111,7 +111,7 @@ func TestSameSeedSameSchedule(t *testing.T) {
 	}
 }
 
-// BenchmarkSchedules shows where the time of schedules goes: -cpuprofile, -memprofile.
+// BenchmarkSchedules is for profiling schedules with -cpuprofile and -memprofile.
 func BenchmarkSchedules(b *testing.B) {
 	for seed := uint64(1); b.Loop(); seed++ {
 		if _, v := Run(seed); v != nil {

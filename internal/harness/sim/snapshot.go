@@ -15,24 +15,23 @@ type snapshot struct {
 	members paxos.Members // valid at through
 }
 
-// The application of a node is only this: how much of its state is on its disk
-// (node.app), and the snapshot that it has brought from elsewhere (node.base). It may
-// give up the log that it has the effect of. The log must never begin behind what it
-// has.
+// A node's application is modeled by two values: its durable state (node.app), and a snapshot
+// fetched from another node (node.pendingSnapshot). It may trim the entries that it has applied.
+// The log must never begin after the application's state ends.
 
-// trimOwn lets a node make its application's state durable and forget the log below,
-// whatever others lack.
-func (t *trouble) trimOwn(n *node) {
+// trimOwn makes a node's application state durable and trims the log below it, even if other nodes
+// still need those entries.
+func (t *faultInjector) trimOwn(n *node) {
 	w := t.w
 	low := n.declared
 	if w.rng.IntN(2) == 0 {
-		n.disk.settle()
+		n.disk.advanceDurable()
 		low = min(low, n.disk.chosen)
 	}
 	if low <= n.app.through {
 		return
 	}
-	n.app = w.judge.snapshotAt(low)
+	n.app = w.checker.snapshotAt(low)
 	keep := paxos.Instance(0)
 	if w.rng.IntN(3) == 0 {
 		keep = paxos.Instance(w.rng.Int64N(int64(low) + 1))
@@ -43,8 +42,8 @@ func (t *trouble) trimOwn(n *node) {
 	}
 }
 
-// snapshotAt returns a right snapshot.
-func (j *judge) snapshotAt(i paxos.Instance) snapshot {
+// snapshotAt returns the correct snapshot for instance i.
+func (j *checker) snapshotAt(i paxos.Instance) snapshot {
 	return snapshot{i, j.members[j.membersAfter(i)]}
 }
 
@@ -54,85 +53,85 @@ func (n *node) seek() {
 		return
 	}
 	n.seeking = true
-	n.w.queue.push(item{at: n.w.now + moment(n.w.between(time.Millisecond, 300*time.Millisecond)), kind: itemSeek, node: n.index, life: n.life})
+	n.w.queue.push(item{at: n.w.now + simTime(n.w.between(time.Millisecond, 300*time.Millisecond)), kind: itemSeek, node: n.index, incarnation: n.incarnation})
 }
 
-// copySnapshot begins to copy the snapshot of another node, which may be an old one. It
-// takes its time; meanwhile the one or the other may crash, lead or learn.
+// copySnapshot starts copying another node's snapshot, which may be an old one. The copy takes
+// time, during which either node may crash, become leader or learn entries.
 func (n *node) copySnapshot() {
 	w := n.w
 	from := w.nodes[w.rng.IntN(len(w.nodes))]
 	if from == n || !from.up || from.declared == 0 {
-		n.seeking = false // and look again
+		n.seeking = false // retry later
 		n.wake()
 		return
 	}
-	n.copied = w.judge.snapshotAt(from.declared)
-	if old := from.app.through; old > 0 && !w.calm && w.rng.IntN(3) == 0 {
+	n.copied = w.checker.snapshotAt(from.declared)
+	if old := from.app.through; old > 0 && !w.faultsOff && w.rng.IntN(3) == 0 {
 		n.copied = from.app
 	}
-	w.queue.push(item{at: w.now + moment(w.between(time.Millisecond, 500*time.Millisecond)), kind: itemCopied, node: n.index, life: n.life})
+	w.queue.push(item{at: w.now + simTime(w.between(time.Millisecond, 500*time.Millisecond)), kind: itemCopied, node: n.index, incarnation: n.incarnation})
 }
 
-// bringSnapshot hands a copied snapshot to the node. The application's copy is durable
-// first; a crash may come right behind.
-func (n *node) bringSnapshot() {
+// deliverSnapshot passes a copied snapshot to the node. The application's copy becomes durable
+// first, and a crash may follow immediately.
+func (n *node) deliverSnapshot() {
 	w := n.w
 	n.seeking = false
 	if n.app.through < n.copied.through {
 		n.app = n.copied
 	}
-	if !w.calm && w.rng.IntN(5) == 0 {
+	if !w.faultsOff && w.rng.IntN(5) == 0 {
 		n.crash()
 		return
 	}
-	n.brought = &n.copied
+	n.pendingSnapshot = &n.copied
 	n.wake()
 }
 
-// install is the twin of the installation of a snapshot in package host. It reports
-// false when the node has crashed on the way.
+// install mirrors snapshot installation in package host. It returns false if the node crashed
+// during it.
 func (n *node) install(now paxos.Time) (alive bool) {
-	w, s := n.w, *n.brought
-	n.brought = nil
-	if !w.calm && w.rng.IntN(3) == 0 {
-		n.fuse = w.rng.IntN(4) // power may go in the midst of the sync
+	w, s := n.w, *n.pendingSnapshot
+	n.pendingSnapshot = nil
+	if !w.faultsOff && w.rng.IntN(3) == 0 {
+		n.opsLeft = w.rng.IntN(4) // power may fail during the sync
 	}
 	was := n.declared
-	r, told, err := n.rep.Install(&n.disk, w.config(n.id), s.through, s.members, now)
+	r, answers, err := n.rep.Install(&n.disk, w.config(n.id), s.through, s.members, now)
 	if w.tracing {
 		w.tracef("-- n%d installs a snapshot through %d of %s: %v", n.id, s.through, s.members.Encode(), err)
 	}
-	n.fuse = -1
+	n.opsLeft = -1
 	switch {
 	case errors.Is(err, replica.ErrOldSnapshot):
 		w.stats.Refused++
 		return true
-	case n.burnt:
+	case n.powerFailed:
 		n.crashFor(true, w.between(0, 300*time.Millisecond))
 		return false
 	case errors.Is(err, wal.ErrNoSpace):
-		return true // it is brought again
+		return true // the snapshot is fetched again
 	case err != nil:
 		n.logFailed(err)
 		return false
 	}
 	w.stats.Snapshots++
 	n.rep = r
-	n.disk.settle()
-	w.judge.restarted(n, r)
+	n.disk.advanceDurable()
+	w.checker.restarted(n, r)
 	if n.declared < was {
 		w.fail("order", "node %d goes back from instance %d to %d with a snapshot", n.id, was, n.declared)
 	}
-	for k := range told {
-		told[k].Give()
+	for k := range answers {
+		answers[k].Give()
 	}
 	n.command(paxos.Event{Kind: paxos.EventCandidacy, Able: n.able})
 	return true
 }
 
-// complete finishes an installation that a crash has interrupted: the application
-// has the snapshot, the log does not know.
+// complete finishes an installation that a crash interrupted, where the application has the
+// snapshot but the log does not.
 func (n *node) complete(log *wal.Log) error {
 	st, err := replica.Marks(log, 0)
 	if err != nil || st.Chosen >= n.app.through {

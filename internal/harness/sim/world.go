@@ -15,15 +15,16 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// Violation is a promise that a schedule has broken.
+// Violation is an invariant that a schedule has violated.
 type Violation struct {
 	Seed   uint64
-	Rule   string // the judge's rule, in one word
+	Rule   string // short name of the invariant
 	Detail string
-	At     time.Duration // true time since the begin of the schedule
+	At     time.Duration // true time since the start of the schedule
 	Trace  []string      // the last steps, if the run was traced
 }
 
+// Error implements error.
 func (v *Violation) Error() string {
 	return fmt.Sprintf("seed %d breaks %q at %v: %s", v.Seed, v.Rule, v.At, v.Detail)
 }
@@ -33,23 +34,23 @@ type Stats struct {
 	Schedules int
 	Steps     int
 	Chosen    int // instances decided
-	Told      int // proposers told that their value is chosen
+	Told      int // proposals acknowledged as chosen
 	Terms     int // leaderships
 	Crashes   int
 	Members   int // memberships decided
-	Reads     int // linearizable reads, under the own lease and by read index
+	Reads     int // linearizable reads, under a lease or by read index
 	Snapshots int // installed
 	Refused   int // snapshots that were too old
 	Flips     int // bits flipped on disks
 	Repaired  int // damaged entries repaired from others
-	Gone      int // nodes that refused to run on what was left of their logs
+	Gone      int // nodes that refused to start on a damaged log
 	Full      int // disks that ran out of space
 	SyncFails int // syncs that failed
 	Restores  int // disks that were reverted, or exchanged with a copy
 	Abstained int // members that found out that they had lost state
 	Conflicts int // schedules that ended with a reported conflict of histories
-	Histories int // judged by porcupine
-	Ops       int // in them
+	Histories int // checked by porcupine
+	Ops       int // operations in those histories
 }
 
 // Add adds the counts of another run.
@@ -76,33 +77,33 @@ func (s *Stats) Add(o Stats) {
 	s.Ops += o.Ops
 }
 
-// maxSteps ends a schedule that makes steps without end.
+// maxSteps aborts a schedule that does not terminate.
 const maxSteps = 400_000
 
-// keptTrace is the number of steps that a violation tells.
+// keptTrace is the number of trace steps kept for a violation.
 const keptTrace = 100_000
 
 type world struct {
-	seed  uint64
-	rng   *rand.Rand
-	p     profile
-	now   moment
-	queue queue
-	nodes []*node
-	judge *judge
-	net   network
-	calm  bool
-	reads uint64 // questions for a read index
+	seed      uint64
+	rng       *rand.Rand
+	p         profile
+	now       simTime
+	queue     queue
+	nodes     []*node
+	checker   *checker
+	net       network
+	faultsOff bool
+	reads     uint64 // number of read index requests
 
-	trouble trouble
+	faults  faultInjector
 	history history
 	final   final
-	stats   *Stats // all parts count in it
+	stats   *Stats // shared by all components
 
-	script *stage // nil but for scenarios
-	blind  bool   // judges that see a fault before it does harm look away
+	script *script // nil except in scenarios
+	blind  bool    // disables the checks listed in early
 
-	unguarded bool // no member has a guard, whatever the profile says
+	unguarded bool // no member has a guard, regardless of the profile
 
 	tracing bool
 	trace   []string
@@ -126,14 +127,14 @@ func Run(seed uint64) (Stats, *Violation) { return run(newWorld(seed, false)) }
 // Explain runs the schedule of a seed again and keeps a trace of its last steps.
 func Explain(seed uint64) (Stats, *Violation) { return run(newWorld(seed, true)) }
 
-// run plays the schedule that the world's seed makes.
+// run runs the schedule generated from the world's seed.
 func run(w *world) (Stats, *Violation) {
 	return w.play(func() {
-		w.p = draw(w.seed, w.rng)
+		w.p = randomProfile(w.seed, w.rng)
 		w.history.begin(w.p.reads)
 		w.build(w.firstMembers())
 		w.later(w.between(0, time.Second), itemPropose)
-		w.later(w.between(0, w.p.every*2), itemTrouble)
+		w.later(w.between(0, w.p.every*2), itemFault)
 		w.later(w.p.length, itemHeal)
 	})
 }
@@ -142,11 +143,12 @@ func newWorld(seed uint64, tracing bool) *world {
 	w := &world{seed: seed, rng: rand.New(rand.NewPCG(seed, 0x9e3779b97f4a7c15)), tracing: tracing}
 	w.stats = new(Stats)
 	w.queue = queue{items: make([]item, 0, 256)}
-	w.net, w.trouble = network{w: w}, trouble{w: w}
+	w.net, w.faults = network{w: w}, faultInjector{w: w}
 	return w
 }
 
-// play sets the stage and goes on until all is healed, or a promise is broken.
+// play calls begin, and runs the simulation until the group has recovered or an invariant is
+// violated.
 func (w *world) play(begin func()) (stats Stats, v *Violation) {
 	defer func() {
 		stats = *w.stats
@@ -163,14 +165,14 @@ func (w *world) play(begin func()) (stats Stats, v *Violation) {
 	for !w.final.done {
 		w.next()
 	}
-	w.judge.compareLogs()
-	w.history.judge(w)
+	w.checker.compareLogs()
+	w.history.check(w)
 	w.stats.Schedules = 1
-	w.stats.Members = len(w.judge.members) - 1
+	w.stats.Members = len(w.checker.members) - 1
 	return *w.stats, nil
 }
 
-// next lets the next thing happen.
+// next processes the next event.
 func (w *world) next() {
 	if w.stats.Steps++; w.stats.Steps > maxSteps {
 		w.fail("liveness", "%d steps and no end", maxSteps)
@@ -184,7 +186,7 @@ func (w *world) violation(rule, detail string) *Violation {
 	return &Violation{Seed: w.seed, Rule: rule, Detail: detail, At: time.Duration(w.now), Trace: w.trace}
 }
 
-// early are the rules that are broken before two nodes act on different values.
+// early lists the invariants that are violated before two nodes act on different values.
 var early = []string{"answer-before-sync", "promise-shrinks", "not-durable"}
 
 // fail ends the run.
@@ -203,7 +205,7 @@ func (w *world) tracef(format string, args ...any) {
 	w.trace = append(w.trace, fmt.Sprintf("%9.3fms %s", float64(w.now)/1e6, strings.ReplaceAll(line, "\n", " ")))
 }
 
-// logger brings the events of a log into the trace; nil when nobody looks.
+// logger writes log events to the trace. It is nil unless tracing is on.
 func (w *world) logger() *slog.Logger {
 	if !w.tracing {
 		return nil
@@ -225,7 +227,7 @@ func (w *world) between(a, b time.Duration) time.Duration { return between(w.rng
 
 func (w *world) node(id paxos.NodeID) *node { return w.nodes[id-1] }
 
-// firstMembers draws the membership that the group starts with.
+// firstMembers generates the initial membership.
 func (w *world) firstMembers() paxos.Members {
 	first := paxos.Members{Cluster: "sim"}
 	for k := range w.p.members {
@@ -242,31 +244,31 @@ func (w *world) firstMembers() paxos.Members {
 }
 
 func (w *world) build(first paxos.Members) {
-	w.judge = newJudge(w, first)
+	w.checker = newChecker(w, first)
 	for k := range w.p.members + w.p.spares {
 		n := &node{w: w, index: k, id: paxos.NodeID(k + 1), mem: vfs.NewMem(), able: true}
 		n.disk.n = n
 		n.clock = clock{base: paxos.Time(w.between(time.Second, time.Hour)), rate: w.rate()}
 		w.nodes = append(w.nodes, n)
 	}
-	w.trouble.choose(w.nodes[w.rng.IntN(w.p.members)])
+	w.faults.setVictim(w.nodes[w.rng.IntN(w.p.members)])
 	for _, n := range w.nodes {
 		n.start()
 	}
 }
 
 func (w *world) later(d time.Duration, k itemKind) {
-	w.queue.push(item{at: w.now + moment(d), kind: k})
+	w.queue.push(item{at: w.now + simTime(d), kind: k})
 }
 
 func (w *world) config(id paxos.NodeID) paxos.Config {
 	return paxos.Config{
-		Self: id, Lease: w.node(id).lasts, Heartbeat: w.p.heartbeat, ClockError: w.p.clockError, Spread: w.p.spread,
+		Self: id, Lease: w.node(id).leaseConfig, Heartbeat: w.p.heartbeat, ClockError: w.p.clockError, Spread: w.p.spread,
 		MaxInflight: w.p.inflight, MaxMessage: w.p.message, KeepBytes: w.p.keep, Rand: w.rng.Int64N,
 	}
 }
 
-// rate draws how fast a clock runs.
+// rate returns a random clock rate.
 func (w *world) rate() float64 {
 	e := w.p.clockError
 	if w.p.bound {
@@ -277,43 +279,43 @@ func (w *world) rate() float64 {
 
 func (w *world) step(it *item) {
 	switch it.kind {
-	case itemTrouble:
-		if !w.calm {
-			if w.now >= w.trouble.truce {
-				w.trouble.strike()
+	case itemFault:
+		if !w.faultsOff {
+			if w.now >= w.faults.quietUntil {
+				w.faults.inject()
 			}
-			w.later(w.between(0, 2*w.p.every), itemTrouble)
+			w.later(w.between(0, 2*w.p.every), itemFault)
 		}
 		return
-	case itemAmbush:
-		if !w.calm {
-			w.trouble.ambush()
+	case itemSplitMembership:
+		if !w.faultsOff {
+			w.faults.splitMembership()
 		}
 		return
 	case itemPropose:
-		if !w.calm {
+		if !w.faultsOff {
 			w.burst()
 			if w.p.reads {
-				w.ask()
+				w.requestReads()
 			}
 			w.later(w.between(0, 200*time.Millisecond), itemPropose)
 		}
 		return
 	case itemWitnessed:
-		w.trouble.restore.endWatch()
+		w.faults.restore.endWatch()
 		return
 	case itemHeal:
 		w.heal()
 		return
-	case itemJudge:
-		w.final.look(w)
+	case itemCheckFinal:
+		w.final.check(w)
 		return
 	case itemRestart:
-		if n := w.nodes[it.node]; n.life == it.life && !n.up && !n.gone {
+		if n := w.nodes[it.node]; n.incarnation == it.incarnation && !n.up && !n.gone {
 			n.restart()
 		}
 		return
-	case itemRoom:
+	case itemFreeSpace:
 		w.nodes[it.node].mem.SetFreeSpace(-1)
 		return
 	}
@@ -327,13 +329,13 @@ func (w *world) step(it *item) {
 		}
 		return
 	}
-	if n.life != it.life || !n.up {
+	if n.incarnation != it.incarnation || !n.up {
 		return
 	}
 	switch it.kind {
 	case itemTick:
-		w.queue.push(item{at: w.now + moment(w.p.tick), kind: itemTick, node: it.node, life: it.life})
-		if w.p.always || n.now() >= n.rep.Deadline() {
+		w.queue.push(item{at: w.now + simTime(w.p.tick), kind: itemTick, node: it.node, incarnation: it.incarnation})
+		if w.p.alwaysTick || n.now() >= n.rep.Deadline() {
 			n.ticked = true
 			n.wake()
 		}
@@ -342,7 +344,7 @@ func (w *world) step(it *item) {
 	case itemSeek:
 		n.copySnapshot()
 	case itemCopied:
-		n.bringSnapshot()
+		n.deliverSnapshot()
 	case itemSynced:
 		n.synced(wal.LSN(it.arg))
 	case itemResume:
@@ -353,24 +355,24 @@ func (w *world) step(it *item) {
 	}
 }
 
-// burst gives some values to a node that believes it leads.
+// burst submits some values to a node that acts as leader.
 func (w *world) burst() {
 	if n := w.leader(); n != nil {
-		w.give(n)
+		w.submitValues(n)
 	}
 }
 
-// give gives some values to a node.
-func (w *world) give(n *node) {
+// submitValues submits a random number of values to a node.
+func (w *world) submitValues(n *node) {
 	for range 1 + w.rng.IntN(12) {
-		b := w.judge.value(w.rng.IntN(120))
+		b := w.checker.value(w.rng.IntN(120))
 		n.queue = append(n.queue, proposal{sumOf(paxos.Normal, b), b})
 		w.history.proposed(w, n, sumOf(paxos.Normal, b))
 	}
 	n.wake()
 }
 
-// leader draws one of the nodes that believe they lead; there may be several.
+// leader returns a random node that acts as leader; there may be several.
 func (w *world) leader() *node {
 	var some []*node
 	for _, n := range w.nodes {

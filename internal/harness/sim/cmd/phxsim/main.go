@@ -1,6 +1,6 @@
-// Command phxsim runs schedules of the simulator. Without -n it takes one fresh
-// seed after the other for a time; what fails is printed with its trace and the
-// command that repeats it. An interrupt ends it after the schedule that runs.
+// Command phxsim runs schedules of the simulator. Without -n it runs new seeds for a fixed time. A
+// failure is printed with its trace and the command that reproduces it. An interrupt stops it after
+// the current schedule.
 package main
 
 import (
@@ -21,16 +21,16 @@ import (
 
 func main() {
 	forTime := flag.Duration("for", time.Minute, "how long to run fresh seeds")
-	seed := flag.Uint64("seed", 0, "the first seed; 0 draws it from the time")
+	seed := flag.Uint64("seed", 0, "the first seed; 0 derives it from the current time")
 	step := flag.Uint64("step", 1, "distance from one seed to the next")
 	count := flag.Uint64("n", 0, "number of seeds; 0: as many as the time allows")
-	lines := flag.Int("trace", 60, "number of steps printed of a failure")
+	lines := flag.Int("trace", 60, "number of trace steps to print for a failure")
 	quiet := flag.Bool("quiet", false, "print a failure in one line")
-	keep := flag.Bool("keep", false, "go on after a failure")
+	keep := flag.Bool("keep", false, "continue after a failure")
 	workers := flag.Int("j", 1, "number of schedules at a time")
 	scenario := flag.String("scenario", "", "play this scenario instead of seeds")
-	blind := flag.Bool("blind", false, "in a scenario, let faults go on until they do harm")
-	prints := flag.Bool("fingerprints", false, "print a hash of what the nodes send and write in each of -n seeds, and look for nothing else")
+	blind := flag.Bool("blind", false, "in a scenario, disable the checks that detect a bug before it causes harm")
+	prints := flag.Bool("fingerprints", false, "print a hash of what the nodes send and write in each of -n seeds, instead of reporting failures")
 	profile := flag.String("cpuprofile", "", "write a CPU profile to this file")
 	flag.Parse()
 	debug.SetGCPercent(800) // schedules are short and leave nothing behind
@@ -65,16 +65,18 @@ func main() {
 	}
 	sum, failures := runAll(*workers, *seed, *step, *keep, more, func(v *sim.Violation) { report(v, *lines, *quiet, time.Since(start)) })
 	took := time.Since(start)
-	fmt.Printf("phxsim: %d schedules from seed %d in %v (%.0f/s, %.0f per second of CPU), %d steps, %d instances chosen, %d proposers told, %d terms, %d crashes, %d memberships, %d snapshots (%d refused), %d full disks, %d failed syncs, %d flipped bits (%d entries repaired, %d nodes lost), %d restored disks (%d abstentions, %d conflicts), %d operations in %d histories, %d failures\n",
-		sum.Schedules, *seed, took.Round(time.Millisecond), float64(sum.Schedules)/took.Seconds(), float64(sum.Schedules)/cpuSeconds(), sum.Steps, sum.Chosen, sum.Told, sum.Terms, sum.Crashes, sum.Members, sum.Snapshots, sum.Refused, sum.Full, sum.SyncFails, sum.Flips, sum.Repaired, sum.Gone, sum.Restores, sum.Abstained, sum.Conflicts, sum.Ops, sum.Histories, failures)
+	fmt.Printf("phxsim: %d schedules from seed %d in %v (%.0f/s, %.0f per second of CPU), %d steps, %d instances chosen, %d proposals acknowledged, %d terms, %d crashes, %d memberships, %d snapshots (%d refused), %d full disks, %d failed syncs, %d flipped bits (%d entries repaired, %d nodes lost), %d restored disks (%d abstentions, %d conflicts), %d operations in %d histories, %d failures\n",
+		sum.Schedules, *seed, took.Round(time.Millisecond), float64(sum.Schedules)/took.Seconds(), float64(sum.Schedules)/cpuSeconds(),
+		sum.Steps, sum.Chosen, sum.Told, sum.Terms, sum.Crashes, sum.Members, sum.Snapshots, sum.Refused, sum.Full, sum.SyncFails,
+		sum.Flips, sum.Repaired, sum.Gone, sum.Restores, sum.Abstained, sum.Conflicts, sum.Ops, sum.Histories, failures)
 	if failures > 0 {
 		pprof.StopCPUProfile()
 		os.Exit(1)
 	}
 }
 
-// fingerprints prints those of some seeds: two versions of the code that print the same do
-// the same.
+// fingerprints prints the fingerprints of count seeds. Two versions of the code with the same
+// output behave the same on those seeds.
 func fingerprints(seed, step, count uint64) {
 	for range count {
 		sum, v := sim.Fingerprint(seed)
@@ -83,8 +85,8 @@ func fingerprints(seed, step, count uint64) {
 	}
 }
 
-// runAll runs seeds while there are more, several at a time, and ends after the first
-// failure unless it is to keep on.
+// runAll runs seeds concurrently while more returns true. It stops after the first failure unless
+// keep is set.
 func runAll(workers int, seed, step uint64, keep bool, more func(done uint64) bool, failed func(*sim.Violation)) (sum sim.Stats, failures int) {
 	var mu sync.Mutex
 	var wg sync.WaitGroup
@@ -116,7 +118,7 @@ func runAll(workers int, seed, step uint64, keep bool, more func(done uint64) bo
 	return sum, failures
 }
 
-// cpuSeconds is what this process has used of the processors.
+// cpuSeconds returns the CPU time that this process has used.
 func cpuSeconds() float64 {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {

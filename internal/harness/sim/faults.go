@@ -7,160 +7,162 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-type troubleKind int
+type faultKind int
 
 const (
-	troublePartition troubleKind = iota
-	troubleOneWay
-	troubleHealNet
-	troubleCrash
-	troubleCrashMost
-	troubleCrashAll
-	troublePause
-	troubleTransfer
-	troubleCandidacy
-	troubleMembers
-	troubleClock
-	troubleTrim
-	troubleCrashLeader
-	troubleRestart // the process ends and starts at once
-	troubleIsolateLeader
-	troubleDuel
-	troubleRot
-	troubleFull
-	troubleSyncError
-	troubleLength
-	troubleRestore
-	troubleReconnect
-	troubles
+	faultPartition faultKind = iota
+	faultOneWay
+	faultHealNet
+	faultCrash
+	faultCrashMajority
+	faultCrashAll
+	faultPause
+	faultTransfer
+	faultCandidacy
+	faultMembers
+	faultClock
+	faultTrim
+	faultCrashLeader
+	faultRestart // the process ends and starts at once
+	faultIsolateLeader
+	faultDuel
+	faultBitRot
+	faultDiskFull
+	faultSyncError
+	faultLeaseLength
+	faultRestore
+	faultReconnect
+	numFaultKinds
 )
 
-// trouble is what goes wrong in a schedule, and what one kind of it keeps in mind.
-type trouble struct {
-	w       *world
-	victim  *node         // whose disk rots
-	truce   moment        // nothing happens before
-	duel    *node         // the leader that a duel waits for
-	asked   paxos.Members // the membership that was asked for last
-	restore restorer
+// faultInjector injects the faults of a schedule, and holds the state of faults that have several
+// steps.
+type faultInjector struct {
+	w          *world
+	victim     *node         // the node whose disk is corrupted or restored
+	quietUntil simTime       // no faults are injected before this time
+	duel       *node         // the leader isolated by startDuel
+	asked      paxos.Members // the most recently requested membership
+	restore    restorer
 }
 
-func (t *trouble) choose(victim *node) { t.victim = victim }
+func (t *faultInjector) setVictim(victim *node) { t.victim = victim }
 
-func (t *trouble) end() { t.duel = nil }
+func (t *faultInjector) end() { t.duel = nil }
 
-// strike draws one of the things that happen to clusters.
-func (t *trouble) strike() {
+// inject injects one random fault.
+func (t *faultInjector) inject() {
 	w := t.w
 	sum := 0
 	for _, x := range w.p.weights {
 		sum += x
 	}
 	at := w.rng.IntN(sum)
-	kind := troubleKind(0)
+	kind := faultKind(0)
 	for at >= w.p.weights[kind] {
 		at -= w.p.weights[kind]
 		kind++
 	}
 	n := w.nodes[w.rng.IntN(len(w.nodes))]
 	switch kind {
-	case troublePartition:
-		w.net.part()
-	case troubleOneWay:
+	case faultPartition:
+		w.net.partition()
+	case faultOneWay:
 		from, to := w.rng.IntN(len(w.nodes)), w.rng.IntN(len(w.nodes))
 		w.net.cutOneWay(from, to)
-	case troubleHealNet:
-		w.net.join()
-	case troubleCrash:
+	case faultHealNet:
+		w.net.healAll()
+	case faultCrash:
 		n.crash()
-	case troubleCrashMost:
+	case faultCrashMajority:
 		for _, k := range w.rng.Perm(len(w.nodes))[:len(w.nodes)/2+1] {
 			w.nodes[k].crash()
 		}
-	case troubleCrashAll:
+	case faultCrashAll:
 		for _, n := range w.nodes {
 			n.crash()
 		}
-	case troubleCrashLeader:
+	case faultCrashLeader:
 		if n := w.leader(); n != nil {
 			n.crash()
 		}
-	case troubleRestart:
+	case faultRestart:
 		n.crashFor(false, w.between(0, 5*time.Millisecond))
-	case troubleDuel:
+	case faultDuel:
 		t.startDuel()
-	case troubleIsolateLeader:
+	case faultIsolateLeader:
 		w.net.isolate(w.leader())
-	case troublePause:
+	case faultPause:
 		if l := w.leader(); l != nil && w.rng.IntN(2) == 0 {
 			n = l
 		}
 		t.pause(n)
-	case troubleTransfer:
+	case faultTransfer:
 		t.transfer()
-	case troubleCandidacy:
+	case faultCandidacy:
 		n.able = w.rng.IntN(3) > 0
 		n.command(paxos.Event{Kind: paxos.EventCandidacy, Able: n.able, Delay: w.between(0, w.p.spread)})
-	case troubleMembers:
+	case faultMembers:
 		t.changeMembers()
-	case troubleClock:
+	case faultClock:
 		n.clock.setRate(w.now, w.rate())
-	case troubleTrim:
+	case faultTrim:
 		t.trim(n)
-	case troubleRot:
-		t.rotBit()
-	case troubleFull:
+	case faultBitRot:
+		t.flipBits()
+	case faultDiskFull:
 		t.fill(n)
-	case troubleSyncError:
-		n.sick = n.up
-	case troubleRestore:
+	case faultSyncError:
+		n.failNextSync = n.up
+	case faultRestore:
 		t.restoreStep()
-	case troubleReconnect:
+	case faultReconnect:
 		n.reconnect(w.nodes[w.rng.IntN(len(w.nodes))])
-	case troubleLength:
+	case faultLeaseLength:
 		if !n.old {
-			n.command(paxos.Event{Kind: paxos.EventLease, Lease: w.p.lengthOfLease(w.rng)})
+			n.command(paxos.Event{Kind: paxos.EventLease, Lease: w.p.randomLease(w.rng)})
 		}
 	}
 	if w.tracing {
-		w.tracef("-- trouble %d around n%d; cut %v", kind, n.id, w.net.cut)
+		w.tracef("-- fault %d on n%d; cut %v", kind, n.id, w.net.cut)
 	}
 }
 
-// ambush parts the nodes while a membership is being decided, for long enough that
-// both sides try to lead. If it can, it gives one side a majority of the old members
-// and the other side one of the new.
-func (t *trouble) ambush() {
+// splitMembership partitions the nodes during a membership change, long enough for both sides to
+// campaign. If possible, it gives one side a majority of the old members and the other side a
+// majority of the new ones.
+func (t *faultInjector) splitMembership() {
 	w := t.w
-	was := w.judge.members[w.judge.current]
+	was := w.checker.members[w.checker.current]
 	for range 30 {
-		w.net.part()
+		w.net.partition()
 		k := w.rng.IntN(len(w.nodes))
 		if a, b := w.net.sides(k); a.majority(was) && b.majority(t.asked) && a.any(t.asked) {
 			break
 		}
 	}
-	t.truce = w.now + moment(w.between(time.Second, 2500*time.Millisecond))
+	t.quietUntil = w.now + simTime(w.between(time.Second, 2500*time.Millisecond))
 	if w.tracing {
-		w.tracef("-- ambush; cut %v", w.net.cut)
+		w.tracef("-- split during membership change; cut %v", w.net.cut)
 	}
 }
 
-// startDuel isolates a leader until somebody has got a promise against it.
-func (t *trouble) startDuel() {
+// startDuel sets up dueling leaders. It isolates the leader until another candidate obtains a
+// promise.
+func (t *faultInjector) startDuel() {
 	w := t.w
 	l := w.leader()
 	if l == nil || t.duel != nil {
 		return
 	}
 	t.duel = l
-	t.truce = w.now + moment(2500*time.Millisecond)
+	t.quietUntil = w.now + simTime(2500*time.Millisecond)
 	w.net.separate(l)
 }
 
-// meet lets the old leader back in at the moment of the promise, and makes the new
-// one slow to hear of it.
-func (t *trouble) meet(promiser, candidate *node) {
+// resumeDuel reconnects the old leader to the promising member at the moment of the promise, and
+// pauses the candidate so that it receives the promise late.
+func (t *faultInjector) resumeDuel(promiser, candidate *node) {
 	w := t.w
 	old := t.duel
 	t.duel = nil
@@ -173,10 +175,11 @@ func (t *trouble) meet(promiser, candidate *node) {
 	}
 	if candidate.up && !candidate.paused {
 		candidate.paused = true
-		w.queue.push(item{at: w.now + moment(w.between(5*time.Millisecond, 500*time.Millisecond)), kind: itemResume, node: candidate.index, life: candidate.life})
+		w.queue.push(item{at: w.now + simTime(w.between(5*time.Millisecond, 500*time.Millisecond)), kind: itemResume,
+			node: candidate.index, incarnation: candidate.incarnation})
 	}
 	if old.up && old.lead.Leader == old.id {
-		w.give(old)
+		w.submitValues(old)
 	}
 }
 
@@ -202,7 +205,7 @@ func (n *node) crashFor(power bool, down time.Duration) {
 	if power {
 		n.clock = clock{since: w.now, base: paxos.Time(w.between(time.Second, time.Hour)), rate: n.clock.rate}
 	}
-	w.queue.push(item{at: w.now + moment(down), kind: itemRestart, node: n.index, life: n.life})
+	w.queue.push(item{at: w.now + simTime(down), kind: itemRestart, node: n.index, incarnation: n.incarnation})
 }
 
 func (n *node) restart() {
@@ -221,32 +224,32 @@ func (n *node) restart() {
 	}
 }
 
-// pause stops a node for a while; its clock goes on.
-func (t *trouble) pause(n *node) {
+// pause suspends a node for a while. Its clock keeps running.
+func (t *faultInjector) pause(n *node) {
 	w := t.w
 	if !n.up || n.paused {
 		return
 	}
 	n.paused = true
-	w.queue.push(item{at: w.now + moment(w.between(10*time.Millisecond, 3*time.Second)), kind: itemResume, node: n.index, life: n.life})
+	w.queue.push(item{at: w.now + simTime(w.between(10*time.Millisecond, 3*time.Second)), kind: itemResume, node: n.index, incarnation: n.incarnation})
 }
 
-func (t *trouble) transfer() {
+func (t *faultInjector) transfer() {
 	w := t.w
 	if n := w.leader(); n != nil {
 		n.command(paxos.Event{Kind: paxos.EventTransfer, To: paxos.NodeID(w.rng.IntN(len(w.nodes) + 1))})
 	}
 }
 
-// changeMembers asks a leader for another membership, made from the newest one. A
-// new voter has been a member before, as a learner.
-func (t *trouble) changeMembers() {
+// changeMembers requests a membership derived from the newest one. A new voter must have been a
+// member before, as a learner.
+func (t *faultInjector) changeMembers() {
 	w := t.w
 	n := w.leader()
 	if n == nil {
 		return
 	}
-	was := w.judge.members[w.judge.current]
+	was := w.checker.members[w.checker.current]
 	ms := paxos.Members{Cluster: was.Cluster, List: slices.Clone(was.List)}
 	if w.p.reshuffle {
 		for k, at := range w.rng.Perm(len(ms.List)) {
@@ -268,15 +271,15 @@ func (t *trouble) changeMembers() {
 	if voters < 2 || ms.Check() != nil || !t.survivable(ms) {
 		return
 	}
-	w.judge.wanted[sumOf(paxos.Membership, ms.Encode())] = true
+	w.checker.wanted[sumOf(paxos.Membership, ms.Encode())] = true
 	t.asked = ms
 	if w.p.reshuffle && w.rng.IntN(2) == 0 {
-		w.later(w.between(0, 3*w.p.delayMax+w.p.syncMax), itemAmbush)
+		w.later(w.between(0, 3*w.p.delayMax+w.p.syncMax), itemSplitMembership)
 	}
 	n.command(paxos.Event{Kind: paxos.EventMembers, Members: &ms})
 }
 
-func (t *trouble) changes() int {
+func (t *faultInjector) changes() int {
 	w := t.w
 	if w.p.reshuffle {
 		return 0
@@ -284,7 +287,7 @@ func (t *trouble) changes() int {
 	return 1 + w.rng.IntN(3)
 }
 
-func (t *trouble) changeOne(ms *paxos.Members, was paxos.Members) {
+func (t *faultInjector) changeOne(ms *paxos.Members, was paxos.Members) {
 	w := t.w
 	id := paxos.NodeID(w.rng.IntN(len(w.nodes)) + 1)
 	k, found := slices.BinarySearchFunc(ms.List, id, func(m paxos.Member, id paxos.NodeID) int { return int(m.ID) - int(id) })
@@ -307,23 +310,23 @@ func (t *trouble) changeOne(ms *paxos.Members, was paxos.Members) {
 	}
 }
 
-// trim lets a node forget what all others have on disk as chosen.
-func (t *trouble) trim(n *node) {
+// trim makes a node trim the entries that all other nodes have durably marked as chosen.
+func (t *faultInjector) trim(n *node) {
 	w := t.w
-	if !n.up || w.judge.suspended {
+	if !n.up || w.checker.suspended {
 		return
 	}
-	if w.p.forget {
+	if w.p.trimEagerly {
 		t.trimOwn(n)
 		return
 	}
 	low := n.rep.Core().Chosen()
 	for _, o := range w.nodes {
 		if o == n {
-			continue // what it knows itself need not be on its disk yet
+			continue // the node's own chosen mark need not be durable yet
 		}
 		if o.up {
-			o.disk.settle()
+			o.disk.advanceDurable()
 		}
 		low = min(low, o.disk.chosen)
 	}
@@ -332,7 +335,7 @@ func (t *trouble) trim(n *node) {
 		if w.rng.IntN(2) == 0 {
 			keep = 0
 		}
-		n.app = w.judge.snapshotAt(low)
+		n.app = w.checker.snapshotAt(low)
 		n.disk.TrimBelow(0, uint64(low)+1-uint64(keep))
 		if w.rng.IntN(2) == 0 {
 			n.sync()
@@ -340,26 +343,26 @@ func (t *trouble) trim(n *node) {
 	}
 }
 
-// final is the end of a schedule: all is well again, and must become so.
+// final is the last phase of a schedule, in which all faults are healed and the group must recover.
 type final struct {
-	deadline moment
+	deadline simTime
 	asked    uint64 // number of the last value proposed
 	sum      uint64
 	done     bool
 }
 
 const (
-	lookEvery   = 20 * time.Millisecond
-	patience    = 30 * time.Second
-	finalValues = 3
+	checkEvery      = 20 * time.Millisecond
+	recoveryTimeout = 30 * time.Second
+	finalValues     = 3
 )
 
 func (w *world) heal() {
-	w.calm = true
-	w.trouble.end()
-	w.net.join()
+	w.faultsOff = true
+	w.faults.end()
+	w.net.healAll()
 	for _, n := range w.nodes {
-		n.paused, n.sick = false, false
+		n.paused, n.failNextSync = false, false
 		n.mem.SetFreeSpace(-1)
 		if !n.up && !n.gone {
 			n.restart()
@@ -370,30 +373,30 @@ func (w *world) heal() {
 	if w.tracing {
 		w.tracef("-- all is healed")
 	}
-	w.final = final{deadline: w.now + moment(patience)}
-	w.later(lookEvery, itemJudge)
+	w.final = final{deadline: w.now + simTime(recoveryTimeout)}
+	w.later(checkEvery, itemCheckFinal)
 }
 
-// look proposes a value when there is a leader, and ends the schedule when all
-// members know that it was chosen.
-func (f *final) look(w *world) {
+// check proposes values once there is a leader, and ends the schedule when all members know that
+// they were chosen.
+func (f *final) check(w *world) {
 	if w.now > f.deadline {
-		w.judge.compareBranches()
-		w.fail("liveness", "%v after all was healed %s", patience, w.standing())
+		w.checker.compareBranches()
+		w.fail("liveness", "%v after all was healed %s", recoveryTimeout, w.describe())
 	}
-	w.later(lookEvery, itemJudge)
-	if w.judge.suspended && w.conflictReported() {
+	w.later(checkEvery, itemCheckFinal)
+	if w.checker.suspended && w.conflictReported() {
 		f.done = true
 		return
 	}
 	if f.asked != 0 {
-		at := w.judge.values[f.asked].told
+		at := w.checker.values[f.asked].ackedAt
 		if at != 0 {
 			f.done = w.allKnow(at) && w.allRepaired() && w.settled()
 			return
 		}
 		if n := w.leader(); n != nil && n.lead.Term.Round == f.sum {
-			return // still to come
+			return // the proposal is still pending
 		}
 	}
 	n := w.leader()
@@ -401,7 +404,7 @@ func (f *final) look(w *world) {
 		return
 	}
 	for range finalValues {
-		b := w.judge.value(10)
+		b := w.checker.value(10)
 		f.asked = sumOf(paxos.Normal, b)
 		n.queue = append(n.queue, proposal{f.asked, b})
 		w.history.proposed(w, n, f.asked)
@@ -411,7 +414,7 @@ func (f *final) look(w *world) {
 }
 
 func (w *world) allKnow(i paxos.Instance) bool {
-	for _, m := range w.judge.members[w.judge.current].List {
+	for _, m := range w.checker.members[w.checker.current].List {
 		if n := w.node(m.ID); n.declared < i && !n.gone {
 			return false
 		}

@@ -5,13 +5,13 @@ import (
 	"strings"
 )
 
-// standing describes all nodes, for a schedule that does not come to an end.
-func (w *world) standing() string {
+// describe describes all nodes, for a schedule that does not finish.
+func (w *world) describe() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "the members are %s;", w.judge.members[w.judge.current].Encode())
+	fmt.Fprintf(&b, "the members are %s;", w.checker.members[w.checker.current].Encode())
 	for _, n := range w.nodes {
 		if !n.up {
-			fmt.Fprintf(&b, "\n  n%d is down, for good %v", n.id, n.gone)
+			fmt.Fprintf(&b, "\n  n%d is down, permanently: %v", n.id, n.gone)
 			continue
 		}
 		c := n.rep.Core()

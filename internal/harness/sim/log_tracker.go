@@ -18,25 +18,25 @@ const (
 	keySnapshot = 4
 )
 
-// copyOf is what a log holds at an instance: a value, and the oldest record from
-// which on it has held that value.
-type copyOf struct {
+// entryCopy is what a log holds at an instance: a value, and the LSN since which it has held that
+// value.
+type entryCopy struct {
 	sum uint64
-	lsn wal.LSN // 0: durable since an earlier life
+	lsn wal.LSN // 0: durable since before the last restart
 	ok  bool
 
 	// The newest record, which may have the same value under a higher ballot.
 	ballot paxos.Ballot
 	newest wal.LSN
 
-	// The value was written over a durable one. Until it is durable itself, the other
-	// is on the disk, and what was vowed on it is true.
+	// The value overwrote a durable one. Until the new value is durable, the old one is still on
+	// disk, and its acknowledgments remain valid.
 	over    bool
 	overSum uint64
 }
 
 // durable is the sum of the value that is on disk when the log is durable through d.
-func (c *copyOf) durable(d wal.LSN) (sum uint64, ok bool) {
+func (c *entryCopy) durable(d wal.LSN) (sum uint64, ok bool) {
 	if c.ok && c.lsn <= d {
 		return c.sum, true
 	}
@@ -49,27 +49,27 @@ type mark struct {
 	chosen  paxos.Instance
 }
 
-// ledger stands between a replica and its log and notes what is written, so that
-// judges can tell what is durable without asking the replica. It outlives crashes.
-type ledger struct {
+// logTracker wraps a replica's log and records all writes, so that the checker can determine what
+// is durable independently of the replica. It survives crashes.
+type logTracker struct {
 	n       *node
 	log     *wal.Log
-	copies  []copyOf // by instance
-	marks   []mark   // written and not known to be durable
+	copies  []entryCopy // by instance
+	marks   []mark      // written and not known to be durable
 	promise paxos.Ballot
 	chosen  paxos.Instance // the newest marks that are durable
-	written paxos.Ballot   // newest promise written in this life
-	base    paxos.Instance // trimmed through here, perhaps behind a snapshot
-	buf     []byte         // the entry that is being noted
+	written paxos.Ballot   // newest promise written since the last restart
+	base    paxos.Instance // trimmed through here, possibly by a snapshot
+	buf     []byte         // scratch buffer for the entry being recorded
 
-	// Chosen instances that were found damaged when the log was opened. Others have them,
-	// so the node may count them as accepted, also if no sync of its own ever covered them.
+	// Chosen instances that were found damaged when the log was opened. Other members have them, so
+	// the node may count them as accepted even if it never synced them.
 	damaged []paxos.Instance
 }
 
-var _ replica.SyncedLog = (*ledger)(nil)
+var _ replica.SyncedLog = (*logTracker)(nil)
 
-func (l *ledger) Append(recs ...wal.Record) (wal.LSN, error) {
+func (l *logTracker) Append(recs ...wal.Record) (wal.LSN, error) {
 	l.n.w.print.written(l.n.w.now, l.n, recs)
 	last, err := l.log.Append(recs...)
 	if err != nil {
@@ -102,24 +102,26 @@ func (l *ledger) Append(recs ...wal.Record) (wal.LSN, error) {
 	return last, nil
 }
 
-func (l *ledger) Read(group wal.Group, index uint64) ([]byte, error) { return l.log.Read(group, index) }
+func (l *logTracker) Read(group wal.Group, index uint64) ([]byte, error) {
+	return l.log.Read(group, index)
+}
 
-func (l *ledger) State(group wal.Group, key uint8) ([]byte, bool) { return l.log.State(group, key) }
+func (l *logTracker) State(group wal.Group, key uint8) ([]byte, bool) { return l.log.State(group, key) }
 
-func (l *ledger) Bounds(group wal.Group) (first, last uint64) { return l.log.Bounds(group) }
+func (l *logTracker) Bounds(group wal.Group) (first, last uint64) { return l.log.Bounds(group) }
 
-func (l *ledger) Trimmed(group wal.Group) uint64 { return l.log.Trimmed(group) }
+func (l *logTracker) Trimmed(group wal.Group) uint64 { return l.log.Trimmed(group) }
 
-func (l *ledger) TrimBelow(group wal.Group, index uint64) {
+func (l *logTracker) TrimBelow(group wal.Group, index uint64) {
 	l.base = max(l.base, paxos.Instance(index)-1)
 	l.log.TrimBelow(group, index)
 }
 
-func (l *ledger) Sync() (wal.LSN, error) { return l.log.Sync() }
+func (l *logTracker) Sync() (wal.LSN, error) { return l.log.Sync() }
 
-func (l *ledger) entry(i paxos.Instance, lsn wal.LSN, payload []byte) {
+func (l *logTracker) entry(i paxos.Instance, lsn wal.LSN, payload []byte) {
 	for paxos.Instance(len(l.copies)) <= i {
-		l.copies = append(l.copies, copyOf{})
+		l.copies = append(l.copies, entryCopy{})
 	}
 	e, err := paxos.DecodeEntry(payload)
 	if err != nil || e.Instance != i {
@@ -128,13 +130,13 @@ func (l *ledger) entry(i paxos.Instance, lsn wal.LSN, payload []byte) {
 	sum, c := sumOf(e.Kind, e.Data), &l.copies[i]
 	if !c.ok || c.sum != sum {
 		was, over := c.durable(l.log.Durable())
-		*c = copyOf{sum: sum, lsn: lsn, ok: true, over: over, overSum: was}
+		*c = entryCopy{sum: sum, lsn: lsn, ok: true, over: over, overSum: was}
 	}
 	c.ballot, c.newest = e.Ballot, lsn
 }
 
-// settle moves on the newest durable marks.
-func (l *ledger) settle() {
+// advanceDurable applies the marks that have become durable.
+func (l *logTracker) advanceDurable() {
 	d := l.log.Durable()
 	k := 0
 	for ; k < len(l.marks) && l.marks[k].lsn <= d; k++ {
@@ -143,7 +145,7 @@ func (l *ledger) settle() {
 	l.marks = l.marks[k:]
 }
 
-func (l *ledger) take(m mark) {
+func (l *logTracker) take(m mark) {
 	if l.promise.Less(m.promise) {
 		l.promise = m.promise
 	}
@@ -151,7 +153,7 @@ func (l *ledger) take(m mark) {
 }
 
 // holds reports whether the value is on disk at instance i.
-func (l *ledger) holds(i paxos.Instance, sum uint64) bool {
+func (l *logTracker) holds(i paxos.Instance, sum uint64) bool {
 	if i >= paxos.Instance(len(l.copies)) {
 		return false
 	}
@@ -159,9 +161,9 @@ func (l *ledger) holds(i paxos.Instance, sum uint64) bool {
 	return ok && have == sum
 }
 
-// durable reports whether an instance is on disk: its value, or the statement that it is
-// chosen, when a snapshot stands for it or its value is damaged.
-func (l *ledger) durable(i paxos.Instance) bool {
+// durable reports whether an instance is on disk: either its value or, if it is covered by a
+// snapshot or damaged, the mark that it is chosen.
+func (l *logTracker) durable(i paxos.Instance) bool {
 	if i <= l.chosen && (i <= l.base || slices.Contains(l.damaged, i)) {
 		return true
 	}
@@ -172,30 +174,30 @@ func (l *ledger) durable(i paxos.Instance) bool {
 	return ok
 }
 
-// lost notes a crash: what was not durable may be there or not.
-func (l *ledger) lost() {
-	l.settle()
+// crashed records a crash, after which unsynced records may or may not exist.
+func (l *logTracker) crashed() {
+	l.advanceDurable()
 	d := l.log.Durable()
 	for i := range l.copies {
 		c := &l.copies[i]
 		sum, ok := c.durable(d)
 		certain := c.newest <= d
-		*c = copyOf{sum: sum, ok: ok, ballot: c.ballot}
+		*c = entryCopy{sum: sum, ok: ok, ballot: c.ballot}
 		if !certain {
-			c.newest = doubtful
+			c.newest = inDoubt
 		}
 	}
 	l.marks = nil
 }
 
-// doubtful is the newest record of an entry when nobody knows whether it survived a crash.
-const doubtful = ^wal.LSN(0)
+// inDoubt marks an entry whose newest record may or may not have survived a crash.
+const inDoubt = ^wal.LSN(0)
 
-// reopened takes the log of a new life, and notes which of the doubtful entries
-// are there. Those that are damaged must be chosen.
-func (l *ledger) reopened(log *wal.Log, damaged []paxos.Instance) {
+// reopened switches to the log opened after a restart, and records which in-doubt entries survived.
+// Damaged entries must be known to be chosen.
+func (l *logTracker) reopened(log *wal.Log, damaged []paxos.Instance) {
 	l.log, l.written, l.damaged = log, paxos.Ballot{}, damaged
-	// What an opened log has is durable, marks that were in doubt included.
+	// Everything in an opened log is durable, including marks that were in doubt.
 	if b, ok := log.State(0, keyPromise); ok {
 		l.take(mark{promise: ballotOf(b)})
 	}
@@ -212,7 +214,7 @@ func (l *ledger) reopened(log *wal.Log, damaged []paxos.Instance) {
 		l.base = max(l.base, through)
 	}
 	for uint64(len(l.copies)) <= last {
-		l.copies = append(l.copies, copyOf{})
+		l.copies = append(l.copies, entryCopy{})
 	}
 	for i := first; i < uint64(len(l.copies)); i++ {
 		b, err := log.Read(0, i)
@@ -232,8 +234,8 @@ func (l *ledger) reopened(log *wal.Log, damaged []paxos.Instance) {
 		if err != nil || derr != nil {
 			l.n.w.fail("durable-lost", "node %d cannot read instance %d: %v %v", l.n.id, i, err, derr)
 		}
-		now := copyOf{sum: sumOf(e.Kind, e.Data), ok: true, ballot: e.Ballot}
-		if was := l.copies[i]; was.ok && was.newest != doubtful && was != now {
+		now := entryCopy{sum: sumOf(e.Kind, e.Data), ok: true, ballot: e.Ballot}
+		if was := l.copies[i]; was.ok && was.newest != inDoubt && was != now {
 			l.n.w.fail("durable-lost", "node %d has %v at instance %d, on its disk was %#x@%v", l.n.id, e, i, was.sum, was.ballot)
 		}
 		l.copies[i] = now
@@ -244,7 +246,7 @@ func ballotOf(b []byte) paxos.Ballot {
 	return paxos.Ballot{Round: binary.LittleEndian.Uint64(b), Node: paxos.NodeID(binary.LittleEndian.Uint64(b[8:]))}
 }
 
-// sumOf tells values apart: the first eight bytes of a proposal are its number.
+// sumOf identifies a value. The first eight bytes of a proposal are its number.
 func sumOf(k paxos.EntryKind, data []byte) uint64 {
 	switch k {
 	case paxos.Noop:

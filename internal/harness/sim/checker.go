@@ -8,42 +8,42 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// decision is what was chosen at an instance.
+// decision is the value chosen at an instance.
 type decision struct {
 	sum     uint64
 	kind    paxos.EntryKind
-	members int // index of the membership that decided on it, in judge.members
+	members int // index of the membership that decided on it, in checker.members
 }
 
 type proposed struct {
-	size int
-	told paxos.Instance // where the proposer was told it is chosen, 0 before
+	size    int
+	ackedAt paxos.Instance // instance reported to the proposer; 0 until then
 }
 
-// judge knows what has been decided. It learns it from the first node that
-// declares it, and holds everybody to it.
-type judge struct {
-	w         *world
-	decisions []decision // by instance; 0 is not used
-	members   []paxos.Members
-	current   int
-	values    []proposed // by number of proposal
-	wanted    map[uint64]bool
-	answered  paxos.Instance // newest instance that somebody outside knows of
-	forgotten []ledger       // disks of the victim that were replaced by a copy
-	// suspended says that a disk was restored behind the back of the others. Paxos promises nothing
-	// then, and only compareBranches judges.
+// checker tracks the chosen values. It takes each from the first node that declares it, and checks
+// all other nodes against it.
+type checker struct {
+	w             *world
+	decisions     []decision // by instance; 0 is not used
+	members       []paxos.Members
+	current       int
+	values        []proposed // indexed by proposal number
+	wanted        map[uint64]bool
+	visible       paxos.Instance // newest instance that any client has observed
+	replacedDisks []logTracker   // disks of the victim that were replaced by a copy
+	// suspended is set after a disk was restored without the other members being able to detect it.
+	// Paxos guarantees nothing then, so only compareBranches is checked.
 	suspended bool
 }
 
-func newJudge(w *world, first paxos.Members) *judge {
-	j := &judge{w: w, decisions: make([]decision, 1), members: []paxos.Members{first}, values: make([]proposed, 1), wanted: map[uint64]bool{}}
+func newChecker(w *world, first paxos.Members) *checker {
+	j := &checker{w: w, decisions: make([]decision, 1), members: []paxos.Members{first}, values: make([]proposed, 1), wanted: map[uint64]bool{}}
 	j.wanted[sumOf(paxos.Membership, first.Encode())] = true
 	return j
 }
 
-// value makes a proposal that no other equals.
-func (j *judge) value(size int) []byte {
+// value creates a unique proposal.
+func (j *checker) value(size int) []byte {
 	b := make([]byte, 8+size)
 	binary.LittleEndian.PutUint64(b, uint64(len(j.values)))
 	for k := 8; k < len(b); k++ {
@@ -53,8 +53,8 @@ func (j *judge) value(size int) []byte {
 	return b
 }
 
-// declared judges an entry that a node says is chosen.
-func (j *judge) declared(n *node, e *paxos.Entry) {
+// declared checks an entry that a node reports as chosen.
+func (j *checker) declared(n *node, e *paxos.Entry) {
 	if e.Instance != n.declared+1 {
 		j.w.fail("order", "node %d declares instance %d chosen after %d", n.id, e.Instance, n.declared)
 	}
@@ -78,8 +78,8 @@ func (j *judge) declared(n *node, e *paxos.Entry) {
 	}
 }
 
-// decide takes the first declaration of an instance.
-func (j *judge) decide(n *node, e *paxos.Entry, sum uint64) {
+// decide checks and records the first declaration of an instance.
+func (j *checker) decide(n *node, e *paxos.Entry, sum uint64) {
 	switch e.Kind {
 	case paxos.Normal:
 		if sum == 0 || sum >= uint64(len(j.values)) || j.values[sum].size != len(e.Data) || bytes.Count(e.Data[8:], e.Data[:1]) != len(e.Data)-8 {
@@ -114,24 +114,24 @@ func (j *judge) decide(n *node, e *paxos.Entry, sum uint64) {
 	j.w.stats.Chosen++
 }
 
-// told judges the answer to a proposer.
-func (j *judge) told(n *node, id uint64, i paxos.Instance, err error) {
+// acked checks the result that a proposer receives.
+func (j *checker) acked(n *node, id uint64, i paxos.Instance, err error) {
 	if err != nil {
-		return // unknown: both outcomes are right
+		return // outcome unknown: either is correct
 	}
 	if !j.suspended && (i >= paxos.Instance(len(j.decisions)) || j.decisions[i].kind != paxos.Normal || j.decisions[i].sum != id) {
 		j.w.fail("told", "node %d tells a proposer that value %d is chosen at instance %d, which it is not", n.id, id, i)
 	}
-	if j.values[id].told != 0 {
+	if j.values[id].ackedAt != 0 {
 		j.w.fail("told", "node %d tells a proposer twice about value %d", n.id, id)
 	}
-	j.values[id].told = i
-	j.answered = max(j.answered, i)
+	j.values[id].ackedAt = i
+	j.visible = max(j.visible, i)
 	j.w.stats.Told++
 }
 
-// lease checks that nobody else holds a lease when this node does.
-func (j *judge) lease(n *node) {
+// lease checks that no other node holds a lease while this node does.
+func (j *checker) lease(n *node) {
 	if !n.holdsLease() || j.suspended {
 		return
 	}
@@ -142,14 +142,14 @@ func (j *judge) lease(n *node) {
 	}
 }
 
-// sent checks that what a message vows is on disk.
-func (j *judge) sent(n *node, m *paxos.Message) {
+// sent checks that the state that a message acknowledges is on disk.
+func (j *checker) sent(n *node, m *paxos.Message) {
 	if m.Reject != paxos.RejectNone && m.Reject != paxos.RejectGap {
 		return
 	}
 	switch m.Kind {
 	case paxos.MsgPromise, paxos.MsgAccepted:
-		n.disk.settle()
+		n.disk.advanceDurable()
 		if n.disk.promise.Less(m.Ballot) {
 			j.w.fail("answer-before-sync", "node %d sends %v; its promise on disk is %v", n.id, m, n.disk.promise)
 		}
@@ -159,8 +159,8 @@ func (j *judge) sent(n *node, m *paxos.Message) {
 	}
 }
 
-// restarted checks what a node remembers.
-func (j *judge) restarted(n *node, r *replica.Replica) {
+// restarted checks the state that a node has recovered.
+func (j *checker) restarted(n *node, r *replica.Replica) {
 	if p := r.Core().Promised(); p.Less(n.disk.promise) {
 		j.w.fail("promise-shrinks", "node %d has promised %v after its restart, %v before", n.id, p, n.disk.promise)
 	}
@@ -174,14 +174,14 @@ func (j *judge) restarted(n *node, r *replica.Replica) {
 	if n.declared >= paxos.Instance(len(j.decisions)) {
 		j.w.fail("invented", "node %d knows after its restart that instance %d is chosen; nobody knew", n.id, n.declared)
 	}
-	j.membersFit(n, r.Core().Members(), "after its restart")
+	j.checkMembers(n, r.Core().Members(), "after its restart")
 	if first, _ := n.disk.Bounds(0); paxos.Instance(first) > n.app.through+1 && first > 1 {
 		j.w.fail("log-gap", "the log of node %d begins at instance %d; its application has the effect of %d instances", n.id, first, n.app.through)
 	}
 }
 
-// membersAfter is the index of the membership that is valid behind an instance.
-func (j *judge) membersAfter(i paxos.Instance) int {
+// membersAfter returns the index of the membership in effect after an instance.
+func (j *checker) membersAfter(i paxos.Instance) int {
 	k := j.decisions[i].members
 	if j.decisions[i].kind == paxos.Membership {
 		k++
@@ -189,10 +189,10 @@ func (j *judge) membersAfter(i paxos.Instance) int {
 	return k
 }
 
-// membersFit checks that a node's membership is that of what it knows to be chosen.
-func (j *judge) membersFit(n *node, ms paxos.Members, when string) {
+// checkMembers checks that a node's membership matches the entries that it knows to be chosen.
+func (j *checker) checkMembers(n *node, ms paxos.Members, when string) {
 	if n.declared == 0 || j.suspended {
-		return // blank, or the bootstrap's, before it is chosen
+		return // blank, or the bootstrap membership before it is chosen
 	}
 	want := j.membersAfter(n.declared)
 	if !bytes.Equal(ms.Encode(), j.members[want].Encode()) {
@@ -200,8 +200,8 @@ func (j *judge) membersFit(n *node, ms paxos.Members, when string) {
 	}
 }
 
-// compareLogs checks all that the nodes have in their logs against the decisions.
-func (j *judge) compareLogs() {
+// compareLogs checks the logs of all nodes against the decisions.
+func (j *checker) compareLogs() {
 	if j.suspended {
 		j.compareBranches()
 		return
@@ -213,7 +213,7 @@ func (j *judge) compareLogs() {
 		first, _ := n.log.Bounds(0)
 		for i := paxos.Instance(first); i <= n.declared; i++ {
 			e, err := n.rep.Read(i)
-			if err != nil && j.w.lostForGood(n, i) {
+			if err != nil && j.w.unrecoverable(n, i) {
 				continue
 			}
 			if err != nil {
