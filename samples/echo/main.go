@@ -1,10 +1,10 @@
-// Command echo replicates lines: what is typed is agreed on by three nodes, and every
-// node prints what it applies, in the same order.
+// Command echo replicates lines of input across three nodes. Every node prints the lines as it
+// applies them, in the same order.
 //
 //	go run ./samples/echo               three nodes in this process
 //	go run ./samples/echo -node 1       node 1 only; start 2 and 3 in other terminals
 //
-// A line typed at a node that does not lead is refused, and the leader is named.
+// A line typed on a follower is rejected with the ID of the leader.
 package main
 
 import (
@@ -21,8 +21,8 @@ import (
 	"github.com/phxsql/phxsql/samples/internal/run"
 )
 
-// echo prints what it applies. It keeps nothing: after a restart the whole log is
-// printed again.
+// echo is a state machine that prints each value. It has no durable state, so the whole log is
+// printed again after a restart.
 type echo struct {
 	id  paxos.NodeID
 	out io.Writer
@@ -35,13 +35,13 @@ func (e *echo) Apply(i paxos.Instance, value []byte) any {
 	return string(value)
 }
 
-// shared lets several nodes write to one output, line by line.
-type shared struct {
+// lockedWriter lets several nodes write to one output, line by line.
+type lockedWriter struct {
 	mu sync.Mutex
 	w  io.Writer
 }
 
-func (s *shared) Write(b []byte) (int, error) {
+func (s *lockedWriter) Write(b []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.w.Write(b)
@@ -59,9 +59,9 @@ func main() {
 	}
 }
 
-// echoLines replicates the lines of in until it ends.
+// echoLines replicates the lines read from in until EOF.
 func echoLines(ctx context.Context, f run.Flags, in io.Reader, w io.Writer) error {
-	out := &shared{w: w}
+	out := &lockedWriter{w: w}
 	c, err := run.Start(f, "echo", func(id paxos.NodeID, _ string) (node.Group, error) {
 		return node.Group{Machine: &echo{id, out}}, nil
 	})

@@ -1,11 +1,11 @@
-// Command election uses the group for nothing but its leader: at most one node is
-// master at any time, which is known by asking for its lease.
+// Command election uses a group only for leader election. At most one node is master at any time:
+// the one that holds the lease.
 //
-//	go run ./samples/election            three nodes in this process; the master hands over now and then
+//	go run ./samples/election            three nodes in this process; the master periodically hands over
 //	go run ./samples/election -node 1    node 1 only; start 2 and 3 in other terminals, and kill the master
 //
-// What a program does as master it does only while LeaseValid says true, and within
-// LeaseRemaining.
+// A program may act as master only while LeaseValid returns true, and must finish each action
+// within LeaseRemaining.
 package main
 
 import (
@@ -35,7 +35,7 @@ func main() {
 	}
 }
 
-// elect reports who is master until the context ends.
+// elect reports each change of master until the context is done.
 func elect(ctx context.Context, f run.Flags, every time.Duration, out io.Writer) error {
 	c, err := run.Start(f, "election", func(paxos.NodeID, string) (node.Group, error) { return node.Group{}, nil })
 	if err != nil {
@@ -46,9 +46,9 @@ func elect(ctx context.Context, f run.Flags, every time.Duration, out io.Writer)
 	defer wg.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	said := make(chan string)
+	events := make(chan string)
 	for id, n := range c.Nodes {
-		wg.Go(func() { watch(ctx, id, n, said) })
+		wg.Go(func() { watch(ctx, id, n, events) })
 	}
 	handOver := make(<-chan time.Time)
 	if f.Node == 0 && every > 0 {
@@ -58,7 +58,7 @@ func elect(ctx context.Context, f run.Flags, every time.Duration, out io.Writer)
 	}
 	for {
 		select {
-		case s := <-said:
+		case s := <-events:
 			fmt.Fprintln(out, s)
 		case <-handOver:
 			for _, n := range c.Nodes {
@@ -74,9 +74,9 @@ func elect(ctx context.Context, f run.Flags, every time.Duration, out io.Writer)
 	}
 }
 
-// watch says when a node becomes master and when it stops being one. The lease may
-// run out without any other event, so it is looked at in time.
-func watch(ctx context.Context, id paxos.NodeID, n *node.Node, said chan<- string) {
+// watch reports when a node becomes or stops being master. The lease may expire without any other
+// event, so watch also checks when it is due to expire.
+func watch(ctx context.Context, id paxos.NodeID, n *node.Node, events chan<- string) {
 	master := false
 	for {
 		changed := n.Changed(run.Group)
@@ -84,21 +84,21 @@ func watch(ctx context.Context, id paxos.NodeID, n *node.Node, said chan<- strin
 			master = now
 			s := fmt.Sprintf("node %d is no longer master", id)
 			if now {
-				s = fmt.Sprintf("node %d is master, for %v without news", id, n.LeaseRemaining(run.Group).Round(time.Millisecond))
+				s = fmt.Sprintf("node %d is master, for %v unless renewed", id, n.LeaseRemaining(run.Group).Round(time.Millisecond))
 			}
 			select {
-			case said <- s:
+			case events <- s:
 			case <-ctx.Done():
 				return
 			}
 		}
-		look := time.NewTimer(max(10*time.Millisecond, n.LeaseRemaining(run.Group)))
+		timer := time.NewTimer(max(10*time.Millisecond, n.LeaseRemaining(run.Group)))
 		select {
 		case <-changed:
-		case <-look.C:
+		case <-timer.C:
 		case <-ctx.Done():
 		}
-		look.Stop()
+		timer.Stop()
 		if ctx.Err() != nil {
 			return
 		}

@@ -13,7 +13,7 @@ import (
 
 var event = regexp.MustCompile(`node (\d) is (master|no longer master)`)
 
-func TestTheMasterHandsOver(t *testing.T) {
+func TestMasterTransfersLeadership(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	out := &runtest.Output{}
 	ended := make(chan error, 1)

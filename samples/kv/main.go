@@ -1,6 +1,6 @@
-// Command kv is a replicated key-value store over HTTP, with snapshots: every node
-// writes its state to a file now and then, and the log before is trimmed. A node that was
-// away for so long that its part of the log is gone fetches the file of another.
+// Command kv is a replicated key-value store over HTTP, with snapshots. Every node periodically
+// writes its state to a file and trims the log before it. A node that was down for so long that the
+// entries it needs are trimmed fetches another node's file.
 //
 //	go run ./samples/kv -dir /tmp/kv         three nodes in this process
 //	go run ./samples/kv -dir /tmp/kv -node 1 node 1 only; start 2 and 3 in other terminals
@@ -38,7 +38,7 @@ func main() {
 	o.Register(flag.CommandLine)
 	flag.StringVar(&o.http, "http", "127.0.0.1:7501,127.0.0.1:7502,127.0.0.1:7503", "addresses of the nodes for clients")
 	flag.Uint64Var(&o.every, "snapshot", 1000, "changes between two snapshots")
-	flag.Uint64Var(&o.keep, "keep", 100_000, "changes that the log keeps for a node that is away; 0 for all")
+	flag.Uint64Var(&o.keep, "keep", 100_000, "changes that the log keeps for a node that is down; 0 for all")
 	flag.Parse()
 	ctx, stop := run.Interrupt()
 	defer stop()

@@ -16,8 +16,8 @@ import (
 	"github.com/phxsql/phxsql/samples/internal/runtest"
 )
 
-// shop is a running sample and a client of it.
-type shop struct {
+// fixture is a running sample and a client for it.
+type fixture struct {
 	t     *testing.T
 	o     options
 	http  []string
@@ -25,30 +25,30 @@ type shop struct {
 	ended chan error
 }
 
-func open(t *testing.T) *shop {
+func open(t *testing.T) *fixture {
 	addrs := runtest.Addrs(t, 6)
-	s := &shop{t: t, http: addrs[3:], o: options{
+	s := &fixture{t: t, http: addrs[3:], o: options{
 		Flags: run.Flags{Dir: t.TempDir(), Peers: strings.Join(addrs[:3], ",")}, http: strings.Join(addrs[3:], ","), every: 10,
 	}}
 	s.start()
 	return s
 }
 
-func (s *shop) start() {
+func (s *fixture) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	s.stop, s.ended = cancel, make(chan error, 1)
 	go func() { s.ended <- serve(ctx, s.o) }()
 }
 
-func (s *shop) end() {
+func (s *fixture) end() {
 	s.stop()
 	if err := <-s.ended; err != nil {
 		s.t.Fatal(err)
 	}
 }
 
-// do sends a request until it is answered by somebody who leads.
-func (s *shop) do(method, addr, path, body string) (code int, answer string) {
+// do retries a request until it gets a definitive response.
+func (s *fixture) do(method, addr, path, body string) (code int, answer string) {
 	s.t.Helper()
 	runtest.Until(s.t, "answer to "+method+" "+path, func() bool {
 		r, err := http.NewRequestWithContext(s.t.Context(), method, "http://"+addr+path, strings.NewReader(body))
@@ -67,7 +67,7 @@ func (s *shop) do(method, addr, path, body string) (code int, answer string) {
 	return code, answer
 }
 
-func (s *shop) want(method, addr, path, body string, code int, answer string) {
+func (s *fixture) want(method, addr, path, body string, code int, answer string) {
 	s.t.Helper()
 	if c, a := s.do(method, addr, path, body); c != code || !strings.Contains(a, answer) {
 		s.t.Fatalf("%s %s: %d %q, want %d %q", method, path, c, a, code, answer)
@@ -79,7 +79,7 @@ func TestKeysAreReplicatedAndSurviveARestart(t *testing.T) {
 	for i := range 60 {
 		s.want("PUT", s.http[i%3], fmt.Sprintf("/key%d", i%20), fmt.Sprintf("value%d", i), 200, "instance")
 	}
-	for _, a := range s.http { // every node answers, the leader's way
+	for _, a := range s.http { // every node responds, by redirecting to the leader if necessary
 		s.want("GET", a, "/key7", "", 200, "value47")
 		s.want("GET", a, "/nothing", "", 404, "no such key")
 	}
@@ -111,12 +111,12 @@ func TestKeysAreReplicatedAndSurviveARestart(t *testing.T) {
 	s.want("GET", s.http[0], "/", "", 200, "applied")
 }
 
-// TestANodeThatWasAwayFetchesASnapshot: each node is a sample of its own; the log that
-// one of them lacks is trimmed meanwhile.
-func TestANodeThatWasAwayFetchesASnapshot(t *testing.T) {
+// TestLaggingNodeFetchesSnapshot runs each node as a separate sample, and stops one while the
+// others trim the entries that it needs.
+func TestLaggingNodeFetchesSnapshot(t *testing.T) {
 	testenv.NotShort(t)
 	all := open3(t)
-	value := strings.Repeat("v", 200<<10) // what is in memory of the log is soon gone
+	value := strings.Repeat("v", 200<<10) // large values quickly evict entries from memory
 	put := func(from, to int) {
 		for i := from; i < to; i++ {
 			all[0].want("PUT", all[0].http[0], fmt.Sprintf("/key%d", i%5), fmt.Sprint(i, value), 200, "instance")
@@ -137,7 +137,7 @@ func TestANodeThatWasAwayFetchesASnapshot(t *testing.T) {
 	if _, v := all[2].do("GET", all[2].http[2], "/key4?stale", ""); v != "64"+value {
 		t.Fatalf("after the snapshot the node has %.10q", v)
 	}
-	all[1].end() // from here on nothing is chosen without the node that was away
+	all[1].end() // from here on, a quorum needs the restored node
 	put(65, 70)
 	all[1].start()
 	all[2].want("GET", all[2].http[2], "/key3", "", 200, "68"+value)
@@ -147,11 +147,11 @@ func TestANodeThatWasAwayFetchesASnapshot(t *testing.T) {
 }
 
 // open3 starts three samples of one node each.
-func open3(t *testing.T) (all []*shop) {
+func open3(t *testing.T) (all []*fixture) {
 	addrs := runtest.Addrs(t, 6)
 	dir := t.TempDir()
 	for id := 1; id <= 3; id++ {
-		s := &shop{t: t, http: addrs[3:], o: options{
+		s := &fixture{t: t, http: addrs[3:], o: options{
 			Flags: run.Flags{Dir: dir, Node: id, Peers: strings.Join(addrs[:3], ",")}, http: strings.Join(addrs[3:], ","), every: 10, keep: 20,
 		}}
 		s.start()
@@ -160,20 +160,20 @@ func open3(t *testing.T) (all []*shop) {
 	return all
 }
 
-// state is what a node says about itself.
+// state is the status that a node reports.
 type state struct {
 	First, Applied, Lacking uint64
 	Restored                int
 }
 
-func (s *shop) status(node int) (st state) {
+func (s *fixture) status(node int) (st state) {
 	if _, answer := s.do("GET", s.http[node], "/", ""); json.Unmarshal([]byte(answer), &st) != nil {
 		s.t.Fatalf("status of node %d: %s", node+1, answer)
 	}
 	return st
 }
 
-func TestSnapshotsReplaceOneAnother(t *testing.T) {
+func TestCheckpointReplacesSnapshotFile(t *testing.T) {
 	dir := t.TempDir()
 	s, err := openStore(dir, "")
 	if err != nil {

@@ -18,19 +18,19 @@ const (
 	requestLimit = 5 * time.Second
 )
 
-// server answers HTTP on one node:
+// server serves HTTP on one node:
 //
 //	PUT /KEY       body: the value; 200 with the instance
-//	PUT /KEY?if=V  the same if the key has the value V ("": none), else 412 with what it has
+//	PUT /KEY?if=V  the same if the key has the value V ("": none), else 412 with its current value
 //	DELETE /KEY    200; ?if= likewise
 //	GET /KEY       200 with the value, or 404; linearizable
-//	GET /KEY?stale the same from this node's own state, which may be behind
+//	GET /KEY?stale the same from this node's own state, which may be stale
 //	GET /          status as JSON
 //	GET /?snapshot this node's newest snapshot, for other nodes
 //
-// What only the leader can do is sent on to it with 307. 503 says that nothing was
-// done, because nobody leads or too much is under way: try again. 504 says that the
-// outcome of a change is unknown: look before trying again.
+// Requests that need the leader are redirected to it with 307. Status 503 means that nothing was
+// done, because there is no leader or too many requests are in flight; retry. Status 504 means that
+// the outcome of a change is unknown; read the key before retrying.
 type server struct {
 	node  *node.Node
 	store *store
@@ -76,7 +76,7 @@ func (s *server) get(ctx context.Context, w http.ResponseWriter, r *http.Request
 		http.Error(w, "no such key", http.StatusNotFound)
 		return
 	}
-	_, _ = io.WriteString(w, v) // an error is the client's
+	_, _ = io.WriteString(w, v) // a write error concerns only the client
 }
 
 func (s *server) change(ctx context.Context, w http.ResponseWriter, r *http.Request, c change) {
@@ -97,7 +97,7 @@ func (s *server) change(ctx context.Context, w http.ResponseWriter, r *http.Requ
 	reply(w, code, map[string]any{"instance": i, "before": was.before})
 }
 
-// condition is the value of ?if=, nil where it is not given.
+// condition returns the value of ?if=, or nil if it is absent.
 func condition(r *http.Request) *string {
 	if q := r.URL.Query(); q.Has("if") {
 		v := q.Get("if")
@@ -106,7 +106,7 @@ func condition(r *http.Request) *string {
 	return nil
 }
 
-// refuse sends the client to the leader, or says why not.
+// refuse redirects the client to the leader, or responds with the error.
 func (s *server) refuse(w http.ResponseWriter, r *http.Request, err error) {
 	elsewhere := errors.Is(err, node.ErrNotLeader) || errors.Is(err, node.ErrNoLease)
 	if addr := s.http[s.node.Leader(run.Group)]; elsewhere && addr != "" && addr != r.Host {
@@ -135,5 +135,5 @@ func (s *server) status(ctx context.Context, w http.ResponseWriter) {
 func reply(w http.ResponseWriter, code int, v any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)
-	_ = json.NewEncoder(w).Encode(v) // an error is the client's
+	_ = json.NewEncoder(w).Encode(v) // a write error concerns only the client
 }

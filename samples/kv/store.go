@@ -15,27 +15,27 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// change is a replicated value: a key gets a value, or loses it.
+// change is a replicated command that sets or deletes a key.
 type change struct {
 	Key    string `json:"key"`
 	Value  string `json:"value,omitempty"`
 	Delete bool   `json:"delete,omitempty"`
-	// If is what the key must have for the change to be made; "" for nothing.
+	// If is the value that the key must have for the change to apply; "" means no value.
 	If *string `json:"if,omitempty"`
 }
 
 // changed is what Apply returns to the proposer.
 type changed struct {
-	before string // what the key had
-	done   bool   // If held
+	before string // the key's previous value
+	done   bool   // the If condition held
 }
 
-// maxSnapshot limits what is read of another node's snapshot.
+// maxSnapshot limits the size of a snapshot fetched from another node.
 const maxSnapshot = 1 << 30
 
-// store is the state machine: a map, with snapshots in a file. A snapshot is what a
-// restart begins with, so the log before it may go. It is also what a node fetches from
-// another, over HTTP, when the log that it lacks is gone everywhere.
+// store is the state machine: a map, with snapshots in a file. A restart begins from the snapshot,
+// so the log before it can be trimmed. A node also fetches this file from another node over HTTP,
+// if all members have trimmed the entries that it needs.
 type store struct {
 	path string
 	url  string // where other nodes find the file
@@ -43,8 +43,8 @@ type store struct {
 	mu       sync.RWMutex
 	data     map[string]string
 	at       paxos.Instance
-	saved    paxos.Instance // in the file
-	restored int            // from others
+	saved    paxos.Instance // instance of the snapshot file
+	restored int            // number of snapshots restored from other nodes
 }
 
 // snapshot is the content of the file.
@@ -66,12 +66,12 @@ func openStore(dir, url string) (*store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read snapshot %s: %w", s.path, err)
 	}
-	s.take(snap)
+	s.load(snap)
 	return s, nil
 }
 
-// take makes a snapshot that is on disk the state.
-func (s *store) take(snap snapshot) {
+// load replaces the state with a snapshot that is on disk.
+func (s *store) load(snap snapshot) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.at, s.saved, s.data = snap.Applied, snap.Applied, snap.Data
@@ -91,7 +91,7 @@ func (s *store) Apply(i paxos.Instance, value []byte) any {
 	defer s.mu.Unlock()
 	s.at = i
 	if err != nil {
-		return changed{} // nobody proposes that; if somebody did, all members ignore it alike
+		return changed{} // never proposed; if it were, all members would ignore it
 	}
 	before := s.data[c.Key]
 	switch {
@@ -123,7 +123,7 @@ func (s *store) Checkpoint() error {
 	return nil
 }
 
-// Snapshot implements node.Snapshotter: the newest checkpoint's file will do.
+// Snapshot implements node.Snapshotter. It refers to the file of the newest checkpoint.
 func (s *store) Snapshot() (paxos.Instance, []byte, error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -159,15 +159,15 @@ func (s *store) Restore(ctx context.Context, through paxos.Instance, reference [
 	if err := s.replace(b); err != nil {
 		return err
 	}
-	s.take(snap)
+	s.load(snap)
 	s.mu.Lock()
 	s.restored++
 	s.mu.Unlock()
 	return nil
 }
 
-// replace puts a new snapshot in the place of the old one: it is complete and on disk
-// before.
+// replace atomically replaces the snapshot file. The new file is complete and durable before the
+// rename.
 func (s *store) replace(b []byte) error {
 	temp := s.path + ".tmp"
 	if err := writeSynced(temp, b); err != nil {
@@ -206,7 +206,7 @@ func (s *store) get(key string) (string, bool) {
 	return v, ok
 }
 
-// restores is how many snapshots of others the store has taken over.
+// restores returns how many snapshots the store has restored from other nodes.
 func (s *store) restores() int {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

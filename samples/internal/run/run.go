@@ -22,7 +22,7 @@ import (
 // Group is the only group of the samples.
 const Group paxos.Group = 1
 
-// Flags are the flags that all samples have.
+// Flags are the flags common to all samples.
 type Flags struct {
 	Node  int
 	Peers string
@@ -33,7 +33,7 @@ type Flags struct {
 // Register adds the flags to a set.
 func (f *Flags) Register(fs *flag.FlagSet) {
 	fs.IntVar(&f.Node, "node", 0, "run this node only, 1 for the first of the peers, and the others in processes of their own; 0 runs all of them here")
-	fs.StringVar(&f.Peers, "peers", "127.0.0.1:7401,127.0.0.1:7402,127.0.0.1:7403", "addresses of the nodes for each other")
+	fs.StringVar(&f.Peers, "peers", "127.0.0.1:7401,127.0.0.1:7402,127.0.0.1:7403", "peer addresses of the nodes")
 	fs.StringVar(&f.Dir, "dir", "", "directory for the nodes' state; default: a temporary one that is removed at the end")
 	fs.BoolVar(&f.Loud, "v", false, "show the nodes' log")
 }
@@ -41,17 +41,17 @@ func (f *Flags) Register(fs *flag.FlagSet) {
 // Cluster is the nodes that run in this process.
 type Cluster struct {
 	Nodes  map[paxos.NodeID]*node.Node
-	Failed chan error // a node cannot go on
+	Failed chan error // receives fatal node errors
 	temp   string
 }
 
-// Interrupt is a context that ends with SIGINT or SIGTERM.
+// Interrupt returns a context that is canceled by SIGINT or SIGTERM.
 func Interrupt() (context.Context, context.CancelFunc) {
 	return signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 }
 
-// Start opens the nodes that the flags name. build makes the group of each of them;
-// dir is the node's own directory.
+// Start opens the nodes that the flags select. build creates the group for each node; dir is that
+// node's directory.
 func Start(f Flags, cluster string, build func(id paxos.NodeID, dir string) (node.Group, error)) (*Cluster, error) {
 	c := &Cluster{Nodes: map[paxos.NodeID]*node.Node{}, Failed: make(chan error, 9)}
 	if f.Dir == "" {
@@ -126,8 +126,8 @@ func (c *Cluster) Close() error {
 	return errors.Join(errs...)
 }
 
-// Propose proposes through whichever local node leads, and waits for one that does.
-// If none of them leads it fails with node.ErrNotLeader and names the leader.
+// Propose waits for a leader and proposes through it if it is a local node. Otherwise it fails with
+// node.ErrNotLeader, and the error names the leader.
 func (c *Cluster) Propose(ctx context.Context, value []byte) (paxos.Instance, any, error) {
 	for {
 		var leader paxos.NodeID

@@ -1,4 +1,4 @@
-// Package runtest helps the tests of the samples.
+// Package runtest provides helpers for the tests of the samples.
 package runtest
 
 import (
@@ -40,16 +40,17 @@ func (o *Output) Write(b []byte) (int, error) {
 	return o.buf.Write(b)
 }
 
+// String returns the output so far.
 func (o *Output) String() string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.buf.String()
 }
 
-// limit bounds every wait, on a busy machine.
+// limit bounds every wait, and allows for a busy machine.
 const limit = 90 * time.Second
 
-// Until waits until ok.
+// Until polls until ok returns true, and fails the test on timeout.
 func Until(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	deadline := time.After(limit)
@@ -64,7 +65,7 @@ func Until(t *testing.T, what string, ok func() bool) {
 	}
 }
 
-// Wait waits until the output has all of these.
+// Wait waits until the output contains all the given strings.
 func (o *Output) Wait(t *testing.T, want ...string) {
 	t.Helper()
 	Until(t, strings.Join(want, ", "), func() bool {
