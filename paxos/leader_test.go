@@ -48,9 +48,9 @@ func newLeaderOfThree(t testing.TB, cfg Config) (*Core, Time) {
 	return nil, 0
 }
 
-// TestAGapIsFollowedByOneMessage covers a link that reorders messages. The follower discards
+// TestWindowShrinksAfterGap covers a link that reorders messages. The follower discards
 // everything after a gap, so a leader that resends everything each time makes no progress.
-func TestAGapIsFollowedByOneMessage(t *testing.T) {
+func TestWindowShrinksAfterGap(t *testing.T) {
 	cfg := Defaults(1, func(int64) int64 { return 0 })
 	cfg.MaxMessage = 1 // one entry each
 	c, now := newLeaderOfThree(t, cfg)

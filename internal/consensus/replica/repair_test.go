@@ -83,9 +83,9 @@ func salvage(t *testing.T, fs vfs.FS) *wal.Log {
 	return l
 }
 
-// TestWhatDamageIsRepaired flips one bit in each kind of record, and checks which damage Assess
+// TestAssessClassifiesDamage flips one bit in each kind of record, and checks which damage Assess
 // reports as repairable.
-func TestWhatDamageIsRepaired(t *testing.T) {
+func TestAssessClassifiesDamage(t *testing.T) {
 	const recordHead = 32 // its last eight bytes are the index
 	in := func(what []byte, off int64) func(*testing.T, *vfs.Mem) {
 		return func(t *testing.T, mem *vfs.Mem) { mem.Rot(firstSegment, 8*(find(t, mem, what)+off)) }
@@ -229,9 +229,9 @@ func TestRepairCyclesThroughDamagedEntries(t *testing.T) {
 	}
 }
 
-// TestWhatIsDamagedHereIsLackedThere checks that a member that requests a damaged entry is told the
+// TestFetchOfDamagedEntryReportsNextInstance checks that a member that requests a damaged entry is told the
 // next available instance, so that it asks other members or requests a snapshot.
-func TestWhatIsDamagedHereIsLackedThere(t *testing.T) {
+func TestFetchOfDamagedEntryReportsNextInstance(t *testing.T) {
 	r, l := corruptedReplica(t, 3)
 	cfg := paxos.Defaults(1, func(int64) int64 { return 0 })
 	cfg.KeepBytes = 0
@@ -253,9 +253,9 @@ func TestWhatIsDamagedHereIsLackedThere(t *testing.T) {
 	}
 }
 
-// TestOnlyWhatIsChosenMends has a deposed leader propose at an instance that is damaged on this
+// TestRepairUsesOnlyChosenEntries has a deposed leader propose at an instance that is damaged on this
 // member.
-func TestOnlyWhatIsChosenMends(t *testing.T) {
+func TestRepairUsesOnlyChosenEntries(t *testing.T) {
 	r, _ := corruptedReplica(t, 3)
 	now := paxos.Time(3 * time.Second)
 	r.Repair(now, 3)
@@ -304,9 +304,9 @@ func TestInstallSucceedsAfterDiskFull(t *testing.T) {
 	}
 }
 
-// TestDamageBelowASnapshotIsNoObstacle checks that damaged entries covered by the snapshot are
+// TestInstallToleratesDamagedVotes checks that damaged entries covered by the snapshot are
 // discarded, and that a running member rewrites a damaged vote after the snapshot from memory.
-func TestDamageBelowASnapshotIsNoObstacle(t *testing.T) {
+func TestInstallToleratesDamagedVotes(t *testing.T) {
 	mem := damagedLog(t)
 	l := salvage(t, mem)
 	r := open(t, l)

@@ -193,9 +193,9 @@ func three() paxos.Members {
 	return ms
 }
 
-// TestAnOldSnapshotIsRefused checks that Install compares the snapshot with the chosen instance in
+// TestInstallRejectsOldSnapshot checks that Install compares the snapshot with the chosen instance in
 // memory, not the one on disk.
-func TestAnOldSnapshotIsRefused(t *testing.T) {
+func TestInstallRejectsOldSnapshot(t *testing.T) {
 	l := openLog(t, vfs.NewMem())
 	r := open(t, l)
 	now := paxos.Time(2 * time.Second)
@@ -215,10 +215,10 @@ func TestAnOldSnapshotIsRefused(t *testing.T) {
 	}
 }
 
-// TestASnapshotIsInstalledAsAWhole cuts the power during the sync, at many offsets in a segment.
+// TestInstallIsAtomic cuts the power during the sync, at many offsets in a segment.
 // After recovery, the member must have either the snapshot and none of the entries it covers, or no
 // snapshot and the whole log.
-func TestASnapshotIsInstalledAsAWhole(t *testing.T) {
+func TestInstallIsAtomic(t *testing.T) {
 	with, without := 0, 0
 	for pad := 0; pad < 1200; pad += 16 {
 		for opsLeft := range 6 {

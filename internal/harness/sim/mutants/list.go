@@ -77,7 +77,7 @@ var All = []Mutant{
 		Old: `if at > newest {`, New: `if at > newest && key == stateMembers {`},
 	{Name: "install-keeps-log", Every: sim.Forget, Why: "entries covered by a snapshot stay in the log, with holes", File: replica,
 		Old: "\ttrimBelowSnapshot(log, group)\n", New: ""},
-	{Name: "install-torn", Test: "TestASnapshotIsInstalledAsAWhole",
+	{Name: "install-torn", Test: "TestInstallIsAtomic",
 		Why: "a crash may come between the record of a snapshot and the trim of the log", File: recovery,
 		Old: `	if _, err := log.Sync(); err != nil {
 		return fmt.Errorf("install snapshot through %d: %w", through, err)
@@ -98,7 +98,7 @@ func trimBelowSnapshot(log Log, group wal.Group) {
 // trimBelowSnapshot trims the entries that a snapshot covers, chosen or not.
 func trimBelowSnapshot(log Log, group wal.Group) {
 	if b, ok := log.State(group, stateSnapshot); ok && b == nil {`},
-	{Name: "old-snapshot", Test: "TestAnOldSnapshotIsRefused", Why: "a member that has learned more meanwhile goes back to a snapshot", File: recovery,
+	{Name: "old-snapshot", Test: "TestInstallRejectsOldSnapshot", Why: "a member that has learned more meanwhile goes back to a snapshot", File: recovery,
 		Old: `chosen >= through || r.core.`, New: `r.core.`},
 	{Name: "trimmed-not-told", Every: sim.Forget, Why: "who asks for what is trimmed gets no answer", File: replica,
 		Old: `max(oldest, paxos.Instance(first)) > f.First {`, New: `oldest > f.First {`},
@@ -130,19 +130,19 @@ func trimBelowSnapshot(log Log, group wal.Group) {
 		Old: `return c.total() > blanks, nil`, New: `return c.total() > blanks*0, nil`},
 	{Name: "damage-blocks-snapshot", Seed: 1755443358160262, Why: "a damaged vote below a snapshot prevents its installation", File: recovery,
 		Old: `_, err = recoverVotes(log, group, through)`, New: `_, err = recoverVotes(log, group, st.Chosen)`},
-	{Name: "votes-not-renewed", Test: "TestDamageBelowASnapshotIsNoObstacle",
+	{Name: "votes-not-renewed", Test: "TestInstallToleratesDamagedVotes",
 		Why: "a running member installs a snapshot without rewriting a damaged vote after it", File: recovery,
 		Old: `if err := r.append(&e); err != nil {`, New: `if err := error(nil); err != nil || e.Kind == 0 {`},
 	{Name: "damage-not-repaired", Every: sim.Disk, Why: "damaged entries are not asked for", File: repair,
 		Old: `		r.damaged[i] = true
 `, New: ``},
-	{Name: "damage-hides-the-log", Test: "TestWhatIsDamagedHereIsLackedThere", Why: "who asks for what is damaged at the leader gets no answer", File: replica,
+	{Name: "damage-hides-the-log", Test: "TestFetchOfDamagedEntryReportsNextInstance", Why: "who asks for what is damaged at the leader gets no answer", File: replica,
 		Old: `				oldest = i + 1
 `, New: ``},
-	{Name: "proposals-mend", Test: "TestOnlyWhatIsChosenMends", Why: "a damaged entry is repaired from a proposal, which need not be chosen", File: repair,
+	{Name: "proposals-mend", Test: "TestRepairUsesOnlyChosenEntries", Why: "a damaged entry is repaired from a proposal, which need not be chosen", File: repair,
 		Old: `ev.Message.Kind == paxos.MsgLearn && `, New: ``},
 
-	{Name: "window-kept", Test: "TestAGapIsFollowedByOneMessage", In: "paxos", Why: "a leader resends everything after each gap", File: leader,
+	{Name: "window-kept", Test: "TestWindowShrinksAfterGap", In: "paxos", Why: "a leader resends everything after each gap", File: leader,
 		Old: `p.shipped, p.window = min(p.next, m.Received+1), l.env.now, 0, 0`, New: `p.shipped = min(p.next, m.Received+1), l.env.now, 0`},
 	{Name: "impatient-candidate", Every: sim.Far, Why: "a candidate gives members that are far away no more time than those nearby", File: proposer,
 		Old: `		d.timeout *= 2

@@ -77,7 +77,7 @@ func (m Mutant) Find(ctx context.Context, root, dir string, seed uint64, limit t
 		return Result{}, err
 	}
 	defer os.Remove(program) // best effort: the directory is removed later anyway
-	return m.Hunt(ctx, program, seed, limit)
+	return m.Search(ctx, program, seed, limit)
 }
 
 // testPackage is the package of Test.
@@ -174,7 +174,7 @@ var failLine = regexp.MustCompile(`FAIL rule=(\S+) seed=(\d+) after=(\S+)`)
 
 // Search runs a simulator binary that contains the mutant, with the mutant's scenario or with
 // seeds.
-func (m Mutant) Hunt(ctx context.Context, program string, seed uint64, limit time.Duration) (Result, error) {
+func (m Mutant) Search(ctx context.Context, program string, seed uint64, limit time.Duration) (Result, error) {
 	step := max(1, m.Every)
 	if seed *= step; m.Seed != 0 {
 		seed, step = m.Seed, 1

@@ -51,7 +51,7 @@ func TestClassicFaultsAreFound(t *testing.T) {
 	}
 	for _, m := range classics {
 		t.Run(m.Name, func(t *testing.T) {
-			r, err := m.Hunt(ctx, program, 1, 10*time.Minute) // the seeds are fixed, and the search ends at the first failure
+			r, err := m.Search(ctx, program, 1, 10*time.Minute) // the seeds are fixed, and the search ends at the first failure
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -65,7 +65,7 @@ func TestClassicFaultsAreFound(t *testing.T) {
 		})
 	}
 	inactive := Mutant{Name: "none"}
-	if r, err := inactive.Hunt(ctx, program, 1, 100*time.Millisecond); err != nil || r.Found {
+	if r, err := inactive.Search(ctx, program, 1, 100*time.Millisecond); err != nil || r.Found {
 		t.Errorf("with all mutants inactive: %+v, %v", r, err)
 	}
 }
