@@ -17,6 +17,10 @@ import (
 // Propose blocks.
 const maxQueued = 32 << 20
 
+// maxValue is the size of the largest value. A record of the log also holds the entry's header, and
+// a failure to append one would stop the host.
+var maxValue = min(paxos.MaxEntryData, wal.MaxPayload-len(paxos.AppendEntryHeader(nil, &paxos.Entry{})))
+
 // Group is a running member of one group. Its methods may be called from any goroutine, but a
 // replica.Done callback must not call Propose, Close or anything that blocks.
 type Group struct {
@@ -118,8 +122,8 @@ func (g *Group) TryPropose(data []byte, done func(paxos.Instance, error)) error 
 }
 
 func (g *Group) propose(p proposal, waitForDisk bool) error {
-	if len(p.data) > paxos.MaxEntryData {
-		return fmt.Errorf("propose %d bytes: the limit is %d; split the value", len(p.data), paxos.MaxEntryData)
+	if len(p.data) > maxValue {
+		return fmt.Errorf("propose %d bytes: the limit is %d; split the value", len(p.data), maxValue)
 	}
 	if err := g.inbox.propose(p, waitForDisk); err != nil {
 		return err

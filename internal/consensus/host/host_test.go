@@ -247,6 +247,15 @@ func TestProposalsAreChosenOnAllMembersInOrder(t *testing.T) {
 	}
 }
 
+func TestValueThatExceedsLogRecordIsRefused(t *testing.T) {
+	t.Parallel()
+	_, nodes := startThree(t, onDisk(t))
+	lead := waitLeader(t, nodes...)
+	if err := lead.group.propose(proposal{data: make([]byte, wal.MaxPayload-1)}, false); err == nil {
+		t.Fatal("a value without room for its header was accepted")
+	}
+}
+
 func TestFailoverAfterLeaderIsPartitioned(t *testing.T) {
 	t.Parallel()
 	net, nodes := startOn(t, newNetwork(shortLease), onDisk(t))

@@ -52,8 +52,10 @@ func SkewedClock(path string) (func() paxos.Time, error) {
 		return nil, fmt.Errorf("open clock skew file: %w", err)
 	}
 	defer f.Close()
-	if st, err := f.Stat(); err != nil || st.Size() < skewSize {
-		return nil, fmt.Errorf("open clock skew file: %s has fewer than %d bytes: %w", path, skewSize, err)
+	if st, err := f.Stat(); err != nil {
+		return nil, fmt.Errorf("open clock skew file: %w", err)
+	} else if st.Size() < skewSize {
+		return nil, fmt.Errorf("open clock skew file: %s has fewer than %d bytes", path, skewSize)
 	}
 	b, err := unix.Mmap(int(f.Fd()), 0, skewSize, unix.PROT_READ, unix.MAP_SHARED)
 	if err != nil {
