@@ -176,8 +176,10 @@ func ReadIdentity(fs vfs.FS, dir string) (string, error) {
 	var first error
 	for _, n := range numbers { // any segment will do
 		f, id, err := openSegment(fs, dir, n, false)
-		if err == nil {
+		if f != nil {
 			f.Close()
+		}
+		if err == nil {
 			return id.String(), nil
 		}
 		if first == nil {
