@@ -276,7 +276,8 @@ func autoIncrementUnderWrites(t *testing.T, c *drill.Cluster) {
 	membersAgree(t, ctx, c, db, "busy", "SELECT * FROM t ORDER BY id")
 }
 
-// An account statement that waits for its acknowledgement blocks the inspection of earlier commits.
+// timeZonesDuringGrants tests a deadlock hazard: an account statement that waits for the semi-sync
+// acknowledgement can block the queries with which the agent inspects earlier commits.
 func timeZonesDuringGrants(t *testing.T, c *drill.Cluster) {
 	ctx := timeout(t, 2*time.Minute)
 	m := master(t, c, ctx)

@@ -74,12 +74,12 @@ func timeout(t testing.TB, d time.Duration) context.Context {
 	return ctx
 }
 
-// size returns gate in the default suite, and long in the long suite.
-func size[T any](gate, long T) T {
+// size returns the first value in the default suite, and the second in the long suite.
+func size[T any](normal, long T) T {
 	if testenv.Long() {
 		return long
 	}
-	return gate
+	return normal
 }
 
 // importPassword sets the source server's password for later import commands.

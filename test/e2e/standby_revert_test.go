@@ -14,7 +14,7 @@ import (
 
 // A primary cluster with a reverted disk assigns GTIDs again that its standby has applied. The
 // standby stops, both before and after the primary has passed its position, and keeps its rows.
-func TestStandbyStopsAtRevertedPrimary(t *testing.T) {
+func TestStandbyStopsReplicatingFromRevertedPrimary(t *testing.T) {
 	testenv.OnlyLong(t)
 	t.Parallel()
 	primary, standby := start(t, drill.Options{Nodes: 1}), start(t, drill.Options{Nodes: 1})

@@ -294,10 +294,10 @@ type LogEntry struct {
 	// Epoch and Node are those of the master that wrote the value.
 	Epoch uint64       `json:"epoch,omitempty"`
 	Node  paxos.NodeID `json:"node,omitempty"`
-	// ServerUUID is that of an epoch's master.
+	// ServerUUID identifies the master, in an entry that begins an epoch.
 	ServerUUID string `json:"server_uuid,omitempty"`
 	// Void reports that the value has no effect, because a deposed master wrote it. It is omitted
-	// if that cannot be determined, as in a range that starts after the epoch.
+	// if that cannot be determined, as when the requested entries do not include the start of the epoch.
 	Void         *bool    `json:"void,omitempty"`
 	Transactions []LogTxn `json:"transactions,omitempty"`
 	// Last reports that a chunk is the last one of its transaction.

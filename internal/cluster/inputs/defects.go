@@ -44,7 +44,8 @@ type examination struct {
 	received bool  // parts of it have been proposed
 }
 
-// examine adds to the amendment of a row-based transaction, whose first event is begin.
+// examine checks a row-based transaction for known defects of MySQL, and adds its corrections to
+// amendment. The parameter begin is the first event.
 func (a *Amender) examine(ctx context.Context, amendment relay.Amendment, logged, begin, rest []byte, whole bool) (relay.Amendment, error) {
 	e := examination{a: a, begin: begin, received: !whole}
 	h, _ := binlog.ParseHeader(begin)

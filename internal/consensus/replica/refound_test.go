@@ -12,9 +12,9 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// TestRefoundKeepsEveryVote loses two of three members permanently. The survivor may have cast the
-// second vote for any entry that it accepted, so each must be chosen at its original instance, and
-// only under the new membership.
+// In TestRefoundKeepsEveryVote, two of three members fail permanently. Any entry that the survivor
+// has accepted may have reached a majority. Every such entry must therefore be chosen at its original
+// instance, and only under the new membership.
 func TestRefoundKeepsEveryVote(t *testing.T) {
 	mem := vfs.NewMem()
 	l := openLog(t, mem)

@@ -124,7 +124,7 @@ var macros = []string{
 	"$e", "{12|-7|18446744073709551615|1.50|0.1e0|1e0 / 3|NULL|''|$q|$q|x'00ff27'|_latin1 x'e9'|_utf16'ab'|_utf8mb4'x' COLLATE utf8mb4_bin|DATE '2020-02-29'|JSON_ARRAY(1)|@@time_zone}",
 }
 
-// literals include some whose end depends on sql_mode or on the character set.
+// literals are SQL strings. For some, the closing quote depends on sql_mode or on the character set.
 var literals = []string{
 	`'plain'`, `'text'`, `'other'`, `'it''s'`, `'it\'s'`, `"double"`, `'C:\'`, `'C:\\'`, `'a' 'b'`, `N'n'`, `0x6869`, `'é€'`, "'\x95\x5c'",
 	`'; COMMIT; -- '`, `'/* @a := 1'`, `'a@example.com'`, `'GET_LOCK(1) #'`, `'ROW_COUNT()'`, `'ENGINE=MyISAM'`,

@@ -192,7 +192,7 @@ func (r *rewriter) systemRevoke(s stmt, list sqltext.Tokens) {
 	}
 }
 
-// schemaPattern rewrites the schema name at an index. With partial_revokes the server takes it
+// schemaPattern rewrites the schema name in token number at. With partial_revokes the server reads names
 // literally, but tools write a pattern, with \_ for an underscore.
 func (r *rewriter) schemaPattern(s stmt, at int) {
 	pattern := s.At(at).Value()
