@@ -120,6 +120,7 @@ var rules = []rule{
 	{"relay and proxy declare what they need", []string{"internal/replication/relay", "internal/replication/journal",
 		"internal/proxy"}, []string{"internal/consensus/host", "internal/agent", "internal/cluster/decide", "internal/mysql/mysqld",
 		"internal/consensus/transport", "wal"}, nil},
+	{"the harness is test support, and the layers do not cover the program", []string{"cmd/phxsql"}, []string{"internal/harness/"}, nil},
 }
 
 func (r rule) forbids(imp string) bool {

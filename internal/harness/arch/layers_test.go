@@ -72,12 +72,3 @@ func TestLayerViolationsAreFound(t *testing.T) {
 		}
 	}
 }
-
-// The layers keep the harness out of every group, and this test keeps it out of the program.
-func TestProgramDoesNotImportHarness(t *testing.T) {
-	for imported := range packages(t)["cmd/phxsql"].imports {
-		if group(imported) == "harness" {
-			t.Errorf("cmd/phxsql imports %s", imported)
-		}
-	}
-}
