@@ -7,8 +7,8 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
-	"github.com/phxsql/phxsql/internal/platform/ticks"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
@@ -34,7 +34,7 @@ const (
 // ensureFilesKnown requests a new binary log file for as long as this node knows of none. That
 // happens after an upgrade from a release that did not track files, if the log was already trimmed.
 func (b *binlogReaders) ensureFilesKnown(ctx context.Context) {
-	for range ticks.Every(ctx, fileCheckInterval) {
+	for range retry.Every(ctx, fileCheckInterval) {
 		through := b.journal.Through()
 		if need, sure := b.caughtUp(); !sure || through < need || len(b.journal.Binlog().Files) > 0 {
 			continue

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
-	"github.com/phxsql/phxsql/internal/platform/ticks"
 )
 
 // rotateEvery is how often the sizes of mysqld's log files are checked.
@@ -15,7 +15,7 @@ const rotateEvery = 5 * time.Second
 // failures, because the server may stop at any time.
 func rotateLogs(ctx context.Context, db *localServer, limit int64) {
 	failures := 0
-	for range ticks.Every(ctx, rotateEvery) {
+	for range retry.Every(ctx, rotateEvery) {
 		if !db.Running() {
 			continue
 		}

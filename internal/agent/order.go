@@ -7,8 +7,8 @@ import (
 
 	"github.com/phxsql/phxsql/internal/cluster/decide"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
-	"github.com/phxsql/phxsql/internal/platform/ticks"
 	"github.com/phxsql/phxsql/internal/replication/relay"
 )
 
@@ -21,7 +21,7 @@ const orderCheckEvery = 250 * time.Millisecond
 func watchOrder(ctx context.Context, a *Agent) {
 	var earlier, checked *gtid.Set
 	var suspicion string
-	for range ticks.Every(ctx, orderCheckEvery) {
+	for range retry.Every(ctx, orderCheckEvery) {
 		s, expected := a.loop.Last(), earlier
 		earlier = a.journal.Executed()
 		if s == nil || s.View.Engine.Replica == decide.ReplicaOff || s.View.Engine.Behind == 0 || expected == nil {
@@ -57,7 +57,7 @@ func expediteScans(ctx context.Context, a *Agent) {
 		executed, err := a.db.allExecuted(ctx)
 		return err == nil && a.source.Settled(executed)
 	}
-	for range ticks.Every(ctx, expediteAfter) {
+	for range retry.Every(ctx, expediteAfter) {
 		if !waits() {
 			continue
 		}

@@ -8,8 +8,8 @@ import (
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // TestDeadlockInACascadeIsReported makes a session wait for the second child of a parent, and then has
@@ -66,7 +66,7 @@ func TestDeadlockInACascadeIsReported(t *testing.T) {
 			if err := table.Exec(t.Context(), other, "DO (SELECT k FROM child WHERE id = 1 FOR UPDATE)", "ROLLBACK"); err != nil {
 				t.Fatal(err)
 			}
-			if err := <-result; !errcode.Is(err, c.code) {
+			if err := <-result; !wire.HasCode(err, c.code) {
 				t.Errorf("got %v, want error %d", err, c.code)
 			}
 			var rows int

@@ -7,7 +7,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 func TestStatementsThatFollowersCannotApplyAreRefused(t *testing.T) {
@@ -84,7 +84,7 @@ func TestStatementsThatFollowersCannotApplyAreRefused(t *testing.T) {
 		statements := append([]string{parent, "CREATE TABLE other (id INT PRIMARY KEY)"}, c.statements...)
 		for i, q := range statements {
 			_, err := db.Exec(q)
-			if want := c.refused && i == len(statements)-1; want != (err != nil) || want && !(errcode.Is(err, 1235) && strings.Contains(err.Error(), "followers")) {
+			if want := c.refused && i == len(statements)-1; want != (err != nil) || want && !(wire.HasCode(err, 1235) && strings.Contains(err.Error(), "followers")) {
 				t.Errorf("%q: %s: got %v, want a refusal: %v", c.statements, q, err, want)
 			}
 		}

@@ -7,9 +7,9 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 func TestUnreplicableStatementsAreRefused(t *testing.T) {
@@ -127,7 +127,7 @@ func TestPreparedDDLIsRefusedAfterItsSettingsChange(t *testing.T) {
 			} else {
 				_, err = conn.ExecContext(t.Context(), "EXECUTE s")
 			}
-			if errcode.Is(err, 1235) != c.refused || !c.refused && err != nil {
+			if wire.HasCode(err, 1235) != c.refused || !c.refused && err != nil {
 				t.Errorf("%s after SET %s, binary %v: %v", c.column, c.change, binary, err)
 			}
 			prepared.Close()

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/consensus/replica"
-	"github.com/phxsql/phxsql/internal/platform/ticks"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/paxos"
 	"github.com/phxsql/phxsql/wal"
 )
@@ -117,7 +117,7 @@ func (g *group) describeSnapshot(s Snapshotter) (offer, error) {
 func (g *group) restoreWhenStuck(s Snapshotter) {
 	n := g.node
 	var stuck paxos.Instance // Chosen+1 when the last check found entries lacking, else 0
-	for range ticks.Every(n.ctx, announceEvery) {
+	for range retry.Every(n.ctx, announceEvery) {
 		st, err := g.log.Status(n.ctx)
 		switch {
 		case err != nil || st.Lacking == 0:

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/platform/ticks"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/paxos"
 	"github.com/phxsql/phxsql/wal"
 )
@@ -25,7 +25,7 @@ const announceEvery = time.Second
 
 // announce sends announcements, which tell other nodes how far they may trim.
 func (n *Node) announce() {
-	for range ticks.Every(n.ctx, announceEvery) {
+	for range retry.Every(n.ctx, announceEvery) {
 		d := positions{}
 		for _, id := range n.order {
 			d[id] = n.groups[id].log.Chosen()

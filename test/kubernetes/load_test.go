@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/testenv"
-	"github.com/phxsql/phxsql/internal/platform/ticks"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
 const (
@@ -39,7 +39,7 @@ func startLoad(t *testing.T, db *sql.DB) *load {
 	t.Cleanup(l.stop)
 	for range writers {
 		wg.Go(func() {
-			for range ticks.Every(ctx, writeEvery) {
+			for range retry.Every(ctx, writeEvery) {
 				l.write()
 			}
 		})

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/lab/netlab"
-	"github.com/phxsql/phxsql/internal/platform/ticks"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
 // A client that never completes its request must not hold a connection indefinitely.
@@ -44,7 +44,7 @@ func TestSlowRequestBodyTimesOut(t *testing.T) {
 	stop := time.AfterFunc(time.Minute, func() { c.Close() })
 	defer stop.Stop()
 	go func() {
-		for range ticks.Every(ctx, s.bodyTimeout/20) {
+		for range retry.Every(ctx, s.bodyTimeout/20) {
 			if _, err := io.WriteString(c, " "); err != nil {
 				return
 			}

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/mysql/optionname"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -95,7 +95,7 @@ func (s *Server) changeSettings(ctx context.Context, req SettingsRequest) (Setti
 		if !isOption {
 			name, isOption = strings.CutPrefix(name, "engine.options.")
 		}
-		abbreviates := func(setting string) bool { return strings.HasPrefix(setting, optionname.Canonical(name)) } // mysqld accepts that
+		abbreviates := func(setting string) bool { return strings.HasPrefix(setting, sqltext.CanonicalOption(name)) } // mysqld accepts that
 		if isOption && c.Role < AccessMembers && slices.ContainsFunc(accountSettings, abbreviates) {
 			return SettingsResult{}, c.forbidden(AccessMembers)
 		}

@@ -11,8 +11,8 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
-	"github.com/phxsql/phxsql/internal/platform/ticks"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
@@ -48,7 +48,7 @@ func (a *Keeper) Run(ctx context.Context) {
 	var forget time.Time
 	var grants granter
 	source, sourceOf := "", paxos.Instance(0) // the next replication password, and the rotation that it belongs to
-	for range ticks.Every(ctx, accountsEvery) {
+	for range retry.Every(ctx, accountsEvery) {
 		grants.step(ctx, a, a.o.Journal.Through())
 		s, _ := a.o.Journal.Settings()
 		v, ok := s.Values[RotationKey]

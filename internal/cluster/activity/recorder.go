@@ -20,7 +20,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/events"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
-	"github.com/phxsql/phxsql/internal/platform/ticks"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -92,7 +92,7 @@ func (r *Recorder) Run(ctx context.Context) {
 	wg.Go(func() { r.fetchHistory(ctx) })
 	if r.o.Server != nil {
 		wg.Go(func() {
-			for range ticks.Every(ctx, digestsEvery) {
+			for range retry.Every(ctx, digestsEvery) {
 				r.digestsMu.Lock()
 				_ = r.sampleDigests(ctx) // TopSQL reports a persistent error
 				r.digestsMu.Unlock()
@@ -102,7 +102,7 @@ func (r *Recorder) Run(ctx context.Context) {
 	var queries uint64
 	var outcomes sessionOutcomes
 	last := r.started
-	for range ticks.Every(ctx, sampleEvery) {
+	for range retry.Every(ctx, sampleEvery) {
 		now, stats := time.Now(), r.o.Proxy.Stats()
 		total := stats.RW.Queries + stats.RO.Queries
 		r.load.Store(&api.Load{
@@ -133,7 +133,7 @@ func (r *Recorder) addLoad(now time.Time, members []api.MemberStatus) {
 
 // fetchHistory fetches the history from before this node's start from the first reachable members.
 func (r *Recorder) fetchHistory(ctx context.Context) {
-	for range ticks.Every(ctx, sampleEvery) {
+	for range retry.Every(ctx, sampleEvery) {
 		st, err := r.o.Status(ctx)
 		if err != nil || !slices.ContainsFunc(st.Members, func(m api.MemberStatus) bool { return m.ID != r.o.Self && m.Alive && m.Load != nil }) {
 			continue

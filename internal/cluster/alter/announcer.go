@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
-	"github.com/phxsql/phxsql/internal/platform/ticks"
 )
 
 const (
@@ -47,7 +47,7 @@ type announced struct {
 // Run announces statements until ctx ends.
 func (a *Announcer) Run(ctx context.Context) {
 	a.refused = map[mysqld.StatementID]bool{}
-	for range ticks.Every(ctx, pollInterval) {
+	for range retry.Every(ctx, pollInterval) {
 		if !a.Active() && a.current == nil {
 			a.previous = nil
 			continue

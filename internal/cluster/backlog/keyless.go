@@ -8,8 +8,8 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
-	"github.com/phxsql/phxsql/internal/platform/ticks"
 )
 
 const (
@@ -35,7 +35,7 @@ func (k *Keyless) Tables() *api.KeylessTables { return k.tables.Load() }
 func (k *Keyless) Run(ctx context.Context, server *mysqld.Tables, log *slog.Logger) {
 	var due time.Time
 	var before time.Duration
-	for now := range ticks.Every(ctx, keylessPeriod) {
+	for now := range retry.Every(ctx, keylessPeriod) {
 		if now.Before(due) {
 			continue
 		}

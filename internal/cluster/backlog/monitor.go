@@ -12,8 +12,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
-	"github.com/phxsql/phxsql/internal/platform/ticks"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
@@ -82,7 +82,7 @@ func (m *Monitor) Report() Report {
 
 // Run measures until ctx ends.
 func (m *Monitor) Run(ctx context.Context) {
-	for range ticks.Every(ctx, period) {
+	for range retry.Every(ctx, period) {
 		r, err := m.measure(ctx, m.o.State())
 		if err != nil {
 			m.o.Logger.Debug("backlog not measured", telemetry.KeyError, err)

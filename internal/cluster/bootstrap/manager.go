@@ -16,8 +16,8 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/identity"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
-	"github.com/phxsql/phxsql/internal/platform/ticks"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
@@ -212,7 +212,7 @@ func (m *Manager) Run(ctx context.Context) error {
 	}
 	c := api.NewClient(nil, api.ClientTLS(m.o.Credentials))
 	defer c.Close()
-	for range ticks.Every(ctx, manageEvery) {
+	for range retry.Every(ctx, manageEvery) {
 		switch err := m.step(ctx, c); {
 		case errors.Is(err, ErrSuperseded):
 			return err

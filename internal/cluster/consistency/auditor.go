@@ -13,8 +13,8 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/events"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
-	"github.com/phxsql/phxsql/internal/platform/ticks"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -170,7 +170,7 @@ func (a *Auditor) Serve(ctx context.Context) {
 	wg.Go(func() { a.serveAltered(ctx) })
 	wg.Go(func() { a.watchPace(ctx) })
 	wg.Go(func() { a.Eligibility.serveRechecks(ctx) })
-	t := ticks.New(tick)
+	t := retry.NewTicker(tick)
 	defer t.Stop()
 	var s schedule
 	s.restart(time.Now())

@@ -8,9 +8,9 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/harness/tablegen"
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 func TestIndexes(t *testing.T) {
@@ -39,7 +39,7 @@ func indexColumns(t *testing.T, conn *sql.Conn, name string) {
 			t.Fatal(err)
 		}
 		for _, c := range d.Columns {
-			if _, err := conn.ExecContext(t.Context(), "ALTER TABLE "+d.Name.Quoted()+" ADD KEY ("+sqltext.Name(c.Name)+")"); err != nil && !errcode.FromServer(err) {
+			if _, err := conn.ExecContext(t.Context(), "ALTER TABLE "+d.Name.Quoted()+" ADD KEY ("+sqltext.Name(c.Name)+")"); err != nil && !wire.IsServerError(err) {
 				t.Fatal(err)
 			}
 		}

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/config"
-	"github.com/phxsql/phxsql/internal/cluster/pace"
-	"github.com/phxsql/phxsql/internal/platform/ticks"
+	"github.com/phxsql/phxsql/internal/cluster/flowcontrol"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -32,7 +32,7 @@ type pacer struct {
 	mu       sync.Mutex
 	rate     int // rows per second; 0 while the configured rate applies
 	work     int // 0 stands for firstWork
-	baseline pace.Baseline
+	baseline flowcontrol.Baseline
 	stepping bool
 	stepped  time.Time // the end of the latest step
 }
@@ -101,7 +101,7 @@ func (a *Auditor) watchPace(ctx context.Context) {
 		lag := time.Duration(an.Member.LagSeconds)
 		return alive && lag > paceLag && lag < 2*holdReplication
 	}
-	for now := range ticks.Every(ctx, paceEvery) {
+	for now := range retry.Every(ctx, paceEvery) {
 		a.pacer.adapt(now, a.o.CommitTime(), slices.ContainsFunc(a.withData(), lags), a.o.Settings().MaxRate)
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
@@ -118,7 +118,7 @@ func (c *roundBuilder) nextChunk(ctx context.Context) (chunk Chunk, rows int, er
 			chunk, rows, err = c.read(ctx)
 			return err
 		})
-		rejected := errcode.FromServer(err) // as after DROP TABLE
+		rejected := wire.IsServerError(err) // as after DROP TABLE
 		if !rejected && !errors.Is(err, errLocked) {
 			break
 		}

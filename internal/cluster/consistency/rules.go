@@ -12,9 +12,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // noKey is the placeholder key of a chunk with a rule. A member whose release has no rules looks
@@ -145,7 +145,7 @@ func (src source) read(ctx context.Context, s Session, f func(Line)) error {
 		return nil
 	})
 	const errUnknownTable = 1109
-	if err != nil && (!src.optional || !errcode.Is(err, errUnknownTable)) {
+	if err != nil && (!src.optional || !wire.HasCode(err, errUnknownTable)) {
 		return fmt.Errorf("read %v: %w", src.Table, err)
 	}
 	return nil
@@ -223,7 +223,7 @@ func sumRule(ctx context.Context, s *reader, p Chunk) (Sum, []Named, error) {
 			names[l.Name] += c
 		}
 	})
-	if errcode.FromServer(err) {
+	if wire.IsServerError(err) {
 		return Sum{Unknown: err.Error()}, nil, nil
 	}
 	sum.Add = strconv.FormatUint(add, 10)

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/cluster/decide"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
-	"github.com/phxsql/phxsql/internal/platform/ticks"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -76,7 +76,7 @@ func (l *loop) serve(ctx context.Context) {
 		if l.requests.stopped(l.work.busy, l.server.view.State) {
 			return
 		}
-		timer.Reset(ticks.Next(l.pace()))
+		timer.Reset(retry.UntilTick(l.pace()))
 		select {
 		case <-ctx.Done():
 			return

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/cluster/decide"
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
@@ -284,7 +284,7 @@ func (s *server) reconcile(o Observation, now time.Time, log *slog.Logger) (diff
 		return false
 	}
 	s.applyFails = o.ReplicaErrno != 0
-	differs = s.applyFails && !errcode.Transient(o.ReplicaErrno) && s.replicaFail >= maxApplyFailures
+	differs = s.applyFails && !wire.IsTransientApplierError(o.ReplicaErrno) && s.replicaFail >= maxApplyFailures
 	if e.Replica == decide.ReplicaRunning {
 		s.replicaFail++
 		s.replicaAt = now.Add(backoff(s.replicaFail))

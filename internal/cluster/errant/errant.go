@@ -19,8 +19,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
-	"github.com/phxsql/phxsql/internal/platform/ticks"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -148,7 +148,7 @@ func (e *Keeper) missing() *gtid.Set {
 // Run asks the master to write empty transactions for the missing GTIDs, until ctx is canceled. If
 // this node is the master, its tail has already done that.
 func (e *Keeper) Run(ctx context.Context) {
-	t := ticks.New(askEvery)
+	t := retry.NewTicker(askEvery)
 	defer t.Stop()
 	for {
 		if set := e.missing(); !set.Empty() {

@@ -17,8 +17,8 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/events"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/consensus/host"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
-	"github.com/phxsql/phxsql/internal/platform/ticks"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
@@ -180,7 +180,7 @@ func (l *Log) Newest(n int) []events.Event {
 
 // Run stores and publishes events until ctx is canceled, then stores the remaining ones.
 func (l *Log) Run(ctx context.Context) {
-	t := ticks.New(publishEvery)
+	t := retry.NewTicker(publishEvery)
 	defer t.Stop()
 	defer func() { l.flush(); l.file.close() }()
 	for {

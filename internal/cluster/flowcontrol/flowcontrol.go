@@ -13,8 +13,8 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
-	"github.com/phxsql/phxsql/internal/platform/ticks"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -100,7 +100,7 @@ func (in *Intake) Flow() *api.Flow { return in.flow.status() }
 // Run adjusts the rate limit to the followers' progress until ctx is canceled.
 func (in *Intake) Run(ctx context.Context) {
 	measured, limited := time.Now(), false
-	for range ticks.Every(ctx, flowEvery) {
+	for range retry.Every(ctx, flowEvery) {
 		now := time.Now()
 		in.inflow.sample(now)
 		if now.Sub(measured) >= meterEvery {

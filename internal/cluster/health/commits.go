@@ -5,8 +5,8 @@ import (
 	"log/slog"
 
 	"github.com/phxsql/phxsql/internal/platform/proc"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
-	"github.com/phxsql/phxsql/internal/platform/ticks"
 )
 
 // Commits provides the measurements that detect stalled commits.
@@ -27,7 +27,7 @@ type Commits interface {
 // it would for a large transaction. It runs until ctx is canceled.
 func (c *Canaries) WatchCommits(ctx context.Context, of Commits, log *slog.Logger) {
 	var got, wrote uint64
-	for range ticks.Every(ctx, commitEvery) {
+	for range retry.Every(ctx, commitEvery) {
 		if !of.Serves() {
 			c.commits.Store(0)
 			continue

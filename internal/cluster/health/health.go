@@ -17,7 +17,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/decide"
-	"github.com/phxsql/phxsql/internal/platform/ticks"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/vfs"
 )
 
@@ -135,7 +135,7 @@ const FileName = "canary"
 // and of the log's, until ctx is canceled. It blocks if a disk stalls, so callers must not wait for
 // it.
 func (c *Canaries) Probe(ctx context.Context, dir, log string) {
-	t := ticks.New(probeEvery)
+	t := retry.NewTicker(probeEvery)
 	defer t.Stop()
 	for {
 		end := c.data.begin()

@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/charset"
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
@@ -106,7 +106,7 @@ func (w *watch) hold(ctx context.Context) error {
 		switch h, err := w.m.o.Server.Hold(ctx, t); {
 		case err == nil:
 			w.holds[t] = h
-		case errcode.FromServer(err):
+		case wire.IsServerError(err):
 			missing = append(missing, t)
 		default:
 			return err
@@ -228,7 +228,7 @@ func (w *watch) prepare(ctx context.Context, t table.Name, n rewrite.Numbering) 
 // renew replaces a hold by one that queues behind the requests that wait for it.
 func (w *watch) renew(ctx context.Context, t table.Name) error {
 	next, err := w.m.o.Server.Hold(ctx, t)
-	if err != nil && !errcode.FromServer(err) {
+	if err != nil && !wire.IsServerError(err) {
 		return err
 	}
 	w.holds[t].Close()

@@ -14,8 +14,8 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/internal/platform/identity"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
-	"github.com/phxsql/phxsql/internal/platform/ticks"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -175,7 +175,7 @@ func (s *Service) callNew(ctx context.Context, id paxos.NodeID, req joinRequest,
 	defer cancel()
 	began := time.Now()
 	go func() {
-		for range ticks.Every(ctx, rejectionPollInterval) {
+		for range retry.Every(ctx, rejectionPollInterval) {
 			for _, p := range s.o.Transport.Status().Peers {
 				if p.ID == id && !p.Connected && p.LastErrorAt.After(began) &&
 					(p.Reason == transport.Reason(transport.ErrWrongSecret) || p.Reason == transport.Reason(transport.ErrCertificateExpired)) {

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
-	"github.com/phxsql/phxsql/internal/platform/ticks"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -24,7 +24,7 @@ const joinRetryInterval = 10 * time.Second
 // idempotent.
 func (s *Service) RunJoin(ctx context.Context) {
 	settled := false
-	for range ticks.Every(ctx, joinPollInterval) {
+	for range retry.Every(ctx, joinPollInterval) {
 		settled = settled || s.retireLost(ctx)
 		s.commitMove(ctx)
 		w, ok := s.o.PendingJoin.Get()

@@ -19,8 +19,8 @@ import (
 	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/identity"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
-	"github.com/phxsql/phxsql/internal/platform/ticks"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
@@ -191,7 +191,7 @@ const keyCheckInterval = time.Second
 // RunRegistration records the keys of all members in the log while this node is the leader. It runs
 // until ctx ends.
 func (k *Keys) RunRegistration(ctx context.Context) {
-	for range ticks.Every(ctx, keyCheckInterval) {
+	for range retry.Every(ctx, keyCheckInterval) {
 		v := k.o.Group.Leader()
 		if !v.Ready || v.Members.Blank() {
 			continue

@@ -8,8 +8,8 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/platform/identity"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
-	"github.com/phxsql/phxsql/internal/platform/ticks"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -91,7 +91,7 @@ func nextRotationStep(now, files fingerprints, others map[paxos.NodeID][]string)
 // each step.
 func (k *Keys) FollowSecret(ctx context.Context, changed func()) {
 	var seen fingerprints
-	for range ticks.Every(ctx, secretPollInterval) {
+	for range retry.Every(ctx, secretPollInterval) {
 		files, err := identity.LoadSecret(k.o.SecretFile)
 		if err != nil {
 			continue // the files may be being replaced; config check also reports this error

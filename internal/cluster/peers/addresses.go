@@ -11,7 +11,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/consensus/transport"
-	"github.com/phxsql/phxsql/internal/platform/ticks"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -84,7 +84,7 @@ func NewAddressCheck(p *Peers) *AddressCheck {
 
 // Run checks the addresses until ctx ends.
 func (c *AddressCheck) Run(ctx context.Context) {
-	for range ticks.Every(ctx, addressCheckEvery) {
+	for range retry.Every(ctx, addressCheckEvery) {
 		failed := map[paxos.NodeID]addressFailure{}
 		for _, s := range c.peers.o.Transport.Status().Peers {
 			if reason := c.check(ctx, s); reason != "" {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/consensus/transport"
-	"github.com/phxsql/phxsql/internal/platform/ticks"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
 // oneLink is a transport with a single peer.
@@ -50,7 +50,7 @@ func TestAdvertisedAddresses(t *testing.T) {
 			}
 			go check.Run(t.Context())
 			began, seq := time.Now(), uint64(0)
-			for range ticks.Every(t.Context(), time.Second) {
+			for range retry.Every(t.Context(), time.Second) {
 				seq++
 				p.Put(2, Announcement{Boot: "b", Seq: seq, Member: api.MemberStatus{RWAddr: c.rw}}, time.Now())
 				if time.Since(began) < addressGrace && len(check.Problems()) > 0 {

@@ -8,8 +8,8 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/platform/identity"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
-	"github.com/phxsql/phxsql/internal/platform/ticks"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -127,7 +127,7 @@ func decodeAnnouncement(b []byte) (Announcement, error) {
 // Announce sends this node's status to the others until ctx is canceled: about once a second, and
 // immediately when moved signals a change.
 func (p *Peers) Announce(ctx context.Context, moved <-chan struct{}) {
-	t := ticks.New(announceEvery)
+	t := retry.NewTicker(announceEvery)
 	defer t.Stop()
 	for seq := uint64(1); ; seq++ {
 		p.announceOnce(seq)

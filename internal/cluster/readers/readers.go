@@ -20,8 +20,8 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/events"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
-	"github.com/phxsql/phxsql/internal/platform/ticks"
 	"github.com/phxsql/phxsql/internal/replication/binlogserver"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
@@ -95,7 +95,7 @@ func New(o Options) *Kept {
 
 // Run tracks the readers' positions until ctx is canceled.
 func (k *Kept) Run(ctx context.Context) {
-	for now := range ticks.Every(ctx, pollInterval) {
+	for now := range retry.Every(ctx, pollInterval) {
 		k.poll(now)
 		if err := k.save(now); err != nil {
 			k.o.Logger.Warn("reader positions not recorded", telemetry.KeyError, err)

@@ -14,8 +14,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
-	"github.com/phxsql/phxsql/internal/platform/ticks"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -305,7 +305,7 @@ func (s *Rebuilder) installBase(ctx context.Context, f *baseFile) error {
 func (s *Rebuilder) watchLogGap(ctx context.Context) {
 	var at paxos.Instance
 	times := 0
-	for range ticks.Every(ctx, logGapInterval) {
+	for range retry.Every(ctx, logGapInterval) {
 		st, err := s.o.Group.Status(ctx)
 		if err != nil {
 			continue

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
-	"github.com/phxsql/phxsql/internal/platform/ticks"
 )
 
 const (
@@ -69,7 +69,7 @@ func (a *account) unlock(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, unlockTimeout)
 	defer cancel()
 	err := a.allow(ctx, true)
-	for range ticks.Every(ctx, unlockRetryInterval) {
+	for range retry.Every(ctx, unlockRetryInterval) {
 		if !errors.Is(err, mysqld.ErrBusy) {
 			break
 		}
@@ -104,7 +104,7 @@ func (a *account) lockUnused(ctx context.Context) error {
 
 // watchAccount locks the account after clones, until ctx ends.
 func (s *Rebuilder) watchAccount(ctx context.Context) {
-	for range ticks.Every(ctx, lockCheckInterval) {
+	for range retry.Every(ctx, lockCheckInterval) {
 		if err := s.account.lockUnused(ctx); err != nil {
 			s.o.Logger.Debug("clone account not locked yet", telemetry.KeyError, err)
 		}

@@ -13,7 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/internal/platform/hint"
-	"github.com/phxsql/phxsql/internal/platform/ticks"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -148,7 +148,7 @@ func (s *Rebuilder) awaitDonor(ctx context.Context) (offer, error) {
 	}
 	wait, cancel := context.WithTimeout(ctx, donorWait)
 	defer cancel()
-	for range ticks.Every(wait, donorPollInterval) {
+	for range retry.Every(wait, donorPollInterval) {
 		if o, err = s.findDonor(ctx); err == nil {
 			return o, nil
 		}
@@ -229,7 +229,7 @@ func (o offer) before(b offer, failures map[paxos.NodeID]int) bool {
 // minutes. If only the connection is lost, MySQL resumes the clone.
 func (s *Rebuilder) watchDonor(ctx context.Context, id paxos.NodeID, giveUp context.CancelCauseFunc) {
 	heard := time.Now()
-	for range ticks.Every(ctx, donorPingInterval) {
+	for range retry.Every(ctx, donorPingInterval) {
 		ask, cancel := context.WithTimeout(ctx, donorPingInterval)
 		err := s.o.Peers.Ping(ask, id)
 		cancel()

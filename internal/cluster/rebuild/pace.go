@@ -6,9 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/cluster/pace"
+	"github.com/phxsql/phxsql/internal/cluster/flowcontrol"
 	"github.com/phxsql/phxsql/internal/platform/retry"
-	"github.com/phxsql/phxsql/internal/platform/ticks"
 )
 
 // A donor sends at most copy.rate, and less while the master's commit latency is higher than before
@@ -29,7 +28,7 @@ type pacer struct {
 	mu       sync.Mutex
 	maxRate  int64 // bytes per second
 	rate     int64
-	baseline pace.Baseline
+	baseline flowcontrol.Baseline
 	ahead    time.Time // when the bytes admitted so far are due at the current rate
 	active   int       // clones in progress
 }
@@ -137,7 +136,7 @@ func (c *paced) Close() error {
 
 // watchPace reports the commit latency to the pacer until ctx ends.
 func (s *Rebuilder) watchPace(ctx context.Context) {
-	for now := range ticks.Every(ctx, paceInterval) {
+	for now := range retry.Every(ctx, paceInterval) {
 		s.pacer.learn(s.commitTime(now))
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
-	"github.com/phxsql/phxsql/internal/platform/ticks"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -166,7 +166,7 @@ func (f *replayProgress) status(c *api.Copy) *api.Copy {
 
 // watchReplay monitors the replay into a new data directory, until ctx ends.
 func (s *Rebuilder) watchReplay(ctx context.Context) {
-	for range ticks.Every(ctx, replayCheckInterval) {
+	for range retry.Every(ctx, replayCheckInterval) {
 		n, known := s.o.Node.State()
 		switch {
 		case !known || !n.Unverified || n.Followed:

@@ -11,8 +11,8 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/consistency"
 	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
-	"github.com/phxsql/phxsql/internal/platform/ticks"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -121,7 +121,7 @@ func (p *verifier) status(c *api.Copy) *api.Copy {
 
 // runVerification verifies new data until ctx ends.
 func (s *Rebuilder) runVerification(ctx context.Context) {
-	t := time.NewTimer(ticks.Next(verifyInterval))
+	t := time.NewTimer(retry.UntilTick(verifyInterval))
 	defer t.Stop()
 	for {
 		select {
@@ -140,7 +140,7 @@ func (s *Rebuilder) runVerification(ctx context.Context) {
 				pause = 0
 			}
 		}
-		t.Reset(ticks.Next(pause))
+		t.Reset(retry.UntilTick(pause))
 	}
 }
 

@@ -13,8 +13,8 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/control"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
-	"github.com/phxsql/phxsql/internal/platform/ticks"
 	"github.com/phxsql/phxsql/internal/platform/zoneinfo"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
@@ -67,7 +67,7 @@ func commonOf(s *journal.Settings) config.Common {
 // run reconciles the options until ctx is canceled.
 func (k optionKeeper) run(ctx context.Context) {
 	var since time.Time // when a restart first became necessary
-	for range ticks.Every(ctx, optionsEvery) {
+	for range retry.Every(ctx, optionsEvery) {
 		if k.loop.Last() == nil {
 			continue
 		}

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/cluster/control"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
-	"github.com/phxsql/phxsql/internal/platform/ticks"
 	"github.com/phxsql/phxsql/internal/platform/zoneinfo"
 )
 
@@ -30,7 +30,7 @@ type zoneKeeper struct {
 // run keeps the tables up to date until ctx is canceled.
 func (k zoneKeeper) run(ctx context.Context) {
 	var next time.Time
-	for range ticks.Every(ctx, zonesEvery) {
+	for range retry.Every(ctx, zonesEvery) {
 		if s := k.loop.Last(); s == nil || !s.InMode(false) {
 			next = time.Time{}
 			continue

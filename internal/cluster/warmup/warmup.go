@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
-	"github.com/phxsql/phxsql/internal/platform/ticks"
 )
 
 const (
@@ -71,7 +71,7 @@ func New(o Options) *Warmer { return &Warmer{o: o} }
 // Run refreshes the list until ctx ends. It blocks while the disk hangs.
 func (w *Warmer) Run(ctx context.Context) {
 	var restUntil time.Time
-	for range ticks.Every(ctx, period) {
+	for range retry.Every(ctx, period) {
 		now := time.Now() // a tick can be as old as the previous refresh
 		if now.Before(restUntil) || !w.o.Running() {
 			continue

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/platform/ticks"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -50,7 +50,7 @@ func (s *session) fail(err error) {
 
 // write sends what the outbox holds and pings, until the session fails.
 func (s *session) write() error {
-	tick := ticks.New(s.p.t.opt.PingEvery)
+	tick := retry.NewTicker(s.p.t.opt.PingEvery)
 	defer tick.Stop()
 	s.ping()
 	for {
@@ -70,7 +70,7 @@ func (s *session) write() error {
 }
 
 // writeAll drains the outbox, unless a sender is writing directly.
-func (s *session) writeAll(tick ticks.Ticker) error {
+func (s *session) writeAll(tick retry.Ticker) error {
 	if !s.out.tryLock() {
 		return nil
 	}

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // Queryer is a session or a pool whose character set is utf8mb4.
@@ -215,7 +215,7 @@ func readGrants(ctx context.Context, q Queryer) (map[Name][]Grant, error) {
 	grants := map[Name][]Grant{}
 	for _, t := range grantTables {
 		rows, err := query(ctx, q, "SELECT * FROM mysql."+t.name)
-		if err != nil && !errcode.Is(err, errcode.NoSuchTable) { // older versions lack some
+		if err != nil && !wire.HasCode(err, wire.CodeNoSuchTable) { // older versions lack some
 			return nil, fmt.Errorf("read mysql.%s: %w", t.name, err)
 		}
 		for _, r := range rows {

@@ -17,9 +17,9 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/migration/importer"
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
@@ -107,7 +107,7 @@ func (s *Server) exec(ctx context.Context, statement string, args ...any) error 
 		return nil
 	}
 	err = fmt.Errorf("execute %.25s on the source server: %w", statement, err)
-	if errcode.Is(err, errcode.PrivilegeNeeded) {
+	if wire.HasCode(err, wire.CodePrivilegeNeeded) {
 		return hint.Add(err, privilegesHint)
 	}
 	return err
@@ -278,7 +278,7 @@ func (s *Server) MakeWritable(ctx context.Context) error {
 		}
 	}
 	err := s.exec(ctx, "SET GLOBAL read_only = OFF")
-	if err != nil && !errcode.FromServer(err) {
+	if err != nil && !wire.IsServerError(err) {
 		return fmt.Errorf("%w: %w", ErrUnknownOutcome, err)
 	}
 	return err

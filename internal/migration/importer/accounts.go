@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/migration/acl"
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // sourceAccount is the Text of an Object of KindAccount, as JSON.
@@ -70,7 +70,7 @@ type Imported struct {
 func ReadImported(ctx context.Context, server acl.Queryer) (Imported, error) {
 	im := Imported{Accounts: map[acl.Name]bool{}, Events: map[[2]string]bool{}}
 	state, err := list(ctx, server, "SELECT v FROM "+recordSchema+".state")
-	if errcode.Is(err, errUnknownTable, errUnknownSchema) || err == nil && len(state) == 0 {
+	if wire.HasCode(err, errUnknownTable, errUnknownSchema) || err == nil && len(state) == 0 {
 		return im, nil
 	}
 	var r Record

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // Facts are the inputs of a check that neither server provides.
@@ -89,13 +89,13 @@ func Check(ctx context.Context, source *Source, to *Cluster, facts Facts) (Repor
 	}
 	// A missing privilege is reported below.
 	agents, err := c.list(ctx, "SELECT user FROM mysql.user WHERE user = ?", mysqld.AgentUser)
-	if err != nil && !errcode.Is(err, denied...) {
+	if err != nil && !wire.HasCode(err, denied...) {
 		return r, fmt.Errorf("read the accounts of the source server: %w", err)
 	}
 	c.member = len(agents) > 0
 	for _, l := range checks {
 		err := l.run(c, ctx)
-		if errcode.Is(err, denied...) {
+		if wire.HasCode(err, denied...) {
 			r.add(Finding{Name: "not_seen", Severity: Blocker, What: "the account lacks a privilege to check " + l.what + ": " + err.Error(), Do: grantPrivilegesHint})
 			continue
 		}

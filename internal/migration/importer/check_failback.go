@@ -4,8 +4,8 @@ import (
 	"context"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // failback reports what prevents the source from replicating from the cluster after the cut-over.
@@ -43,7 +43,7 @@ func (c *checker) failback(ctx context.Context) error {
 	if own != nil {
 		note("failback_replica", "no failback while the source is a replica of another server", "run STOP REPLICA and RESET REPLICA ALL there after the cut-over")
 	}
-	if errcode.Is(err, denied...) {
+	if wire.HasCode(err, denied...) {
 		return nil // already reported by the privileges check
 	}
 	return err

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // ignoredOptions are not compared, because they do not affect results or have their own check.
@@ -140,7 +140,7 @@ func (c *checker) preparedTransactions(ctx context.Context) error {
 func (c *checker) longTransactions(ctx context.Context) error {
 	long, err := c.list(ctx,
 		`SELECT trx_mysql_thread_id, TIMESTAMPDIFF(SECOND, trx_started, NOW()) FROM information_schema.innodb_trx WHERE trx_started < NOW() - INTERVAL 1 MINUTE`)
-	if errcode.Is(err, errcode.CannotConvert) { // see table.Inspect
+	if wire.HasCode(err, wire.CodeCannotConvert) { // see table.Inspect
 		c.report.addFor([]string{"information_schema.innodb_trx"}, Finding{Name: "transactions_unchecked", Severity: Note,
 			What: "not readable while a statement with an emoji runs, so long-running transactions were not looked for", Do: "repeat the check"})
 		return nil

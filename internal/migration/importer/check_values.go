@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // These checks read rows of the source server to find values that cannot be migrated unchanged.
@@ -39,9 +39,9 @@ func (c *checker) asciiColumns(ctx context.Context) error {
 		found, err := c.list(ctx, "SELECT /*+ MAX_EXECUTION_TIME("+scanMilliseconds+") */ 1 FROM "+table.Name{Schema: r[0], Name: r[1]}.Quoted()+
 			" WHERE "+nonASCII(sqltext.Name(r[2]))+" LIMIT 1")
 		switch name := strings.Join(r, "."); {
-		case errcode.Is(err, errTimedOut):
+		case wire.HasCode(err, errTimedOut):
 			unknown = append(unknown, name)
-		case err != nil && !errcode.Is(err, errDropped...):
+		case err != nil && !wire.HasCode(err, errDropped...):
 			return err
 		case len(found) > 0:
 			invalid = append(invalid, name)
@@ -71,7 +71,7 @@ func (c *checker) recomputed(ctx context.Context, t *trial) (tables []string, er
 		if err == nil && d.HasStoredGenerated() {
 			rows, err = d.Sample(ctx, c.conn, sampleRows)
 		}
-		if err != nil && !errors.Is(err, table.ErrNotFound) && !errcode.Is(err, errDropped...) {
+		if err != nil && !errors.Is(err, table.ErrNotFound) && !wire.HasCode(err, errDropped...) {
 			return nil, fmt.Errorf("read rows of %v: %w", o, err)
 		}
 		if len(rows) == 0 {
@@ -84,7 +84,7 @@ func (c *checker) recomputed(ctx context.Context, t *trial) (tables []string, er
 			return err
 		})
 		switch {
-		case errcode.FromServer(err), errors.Is(err, table.ErrInexact): // the table is rejected, or has been altered since
+		case wire.IsServerError(err), errors.Is(err, table.ErrInexact): // the table is rejected, or has been altered since
 		case err != nil:
 			return nil, err
 		case !same:

@@ -11,8 +11,8 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/consistency"
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
 )
 
@@ -118,7 +118,7 @@ func (c *Comparison) Recheck(ctx context.Context, v View) error {
 			now, err = task{source, d.task.chunk}.diffRows(ctx, v)
 			return err
 		})
-		if errcode.FromServer(err) {
+		if wire.IsServerError(err) {
 			still = append(still, d) // altered since the snapshot
 			continue
 		}

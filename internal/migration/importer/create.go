@@ -9,10 +9,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
@@ -88,7 +88,7 @@ func (m *objectCreator) remove(ctx context.Context, p objectID) error {
 				return m.record.forget(ctx, conn, p)
 			}
 		}
-		if _, err := conn.ExecContext(ctx, p.drop()); err != nil && !errcode.Is(err, errUnknownSchema) {
+		if _, err := conn.ExecContext(ctx, p.drop()); err != nil && !wire.HasCode(err, errUnknownSchema) {
 			return err
 		}
 		return m.record.forget(ctx, conn, p)
@@ -200,7 +200,7 @@ func replace(ctx context.Context, conn *sql.Conn, o Object) error {
 		settings = append(settings, "SET SESSION collation_database = "+o.SchemaCollation)
 	}
 	for _, q := range append(settings, text, "SET NAMES utf8mb4", clusterSession) {
-		if _, err := conn.ExecContext(ctx, rewrite.Dumped(q, o.lexerMode())); err != nil && !errcode.Is(err, errEventExpired...) {
+		if _, err := conn.ExecContext(ctx, rewrite.Dumped(q, o.lexerMode())); err != nil && !wire.HasCode(err, errEventExpired...) {
 			return err
 		}
 	}

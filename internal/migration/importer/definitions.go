@@ -9,11 +9,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
@@ -103,8 +103,8 @@ func (o *Source) objects(ctx context.Context, conn *sql.Conn) (all []Object, unr
 		switch d, err := o.readDefinition(ctx, conn, Object{Kind: p.kind, Schema: p.schema, Name: p.name}); {
 		case err == nil:
 			all = append(all, d)
-		case errcode.Is(err, errDropped...), errors.Is(err, table.ErrNotFound):
-		case errors.Is(err, table.ErrInexact), errors.Is(err, errHidden), errcode.Is(err, errInvalidView):
+		case wire.HasCode(err, errDropped...), errors.Is(err, table.ErrNotFound):
+		case errors.Is(err, table.ErrInexact), errors.Is(err, errHidden), wire.HasCode(err, errInvalidView):
 			unreadable = append(unreadable, fmt.Sprintf("%v: %v", d, err))
 		default:
 			return nil, nil, fmt.Errorf("read %v on the source server: %w", d, err)

@@ -7,8 +7,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // Secondary indexes of large tables are created after the rows, when the server can sort them once.
@@ -65,7 +65,7 @@ func (c *copier) indexes(ctx context.Context, tables []Object) error {
 			defer s.Close()
 			return s.Retry(working, "create the indexes of "+t.String(), func(conn *sql.Conn) error {
 				_, err := conn.ExecContext(working, "ALTER TABLE "+t.quoted()+" ADD "+strings.Join(list, ", ADD "))
-				if errcode.Is(err, errDuplicateKey) {
+				if wire.HasCode(err, errDuplicateKey) {
 					return nil // an earlier attempt succeeded, but its response was lost
 				}
 				return err

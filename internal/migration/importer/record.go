@@ -7,10 +7,10 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // recordSchema holds the Record in the cluster until the import ends.
@@ -52,7 +52,7 @@ type Record struct {
 func (c *Cluster) ReadRecord(ctx context.Context) (*Record, error) {
 	var text string
 	err := c.db.QueryRowContext(ctx, "SELECT v FROM "+recordSchema+".state").Scan(&text)
-	if errcode.Is(err, errUnknownTable, errUnknownSchema) || errors.Is(err, sql.ErrNoRows) {
+	if wire.HasCode(err, errUnknownTable, errUnknownSchema) || errors.Is(err, sql.ErrNoRows) {
 		return nil, nil
 	}
 	r := &Record{created: map[objectID]string{}}
@@ -151,7 +151,7 @@ func (r *Record) foreign(ctx context.Context, cluster table.Queryer, source []Ob
 // has not created. It returns none if there is no record of a copy.
 func NotImported(ctx context.Context, server table.Queryer) (map[string][]string, error) {
 	rows, err := list(ctx, server, "SELECT kind, sch, name FROM "+recordSchema+".objects")
-	if errcode.Is(err, errUnknownTable, errUnknownSchema) {
+	if wire.HasCode(err, errUnknownTable, errUnknownSchema) {
 		return nil, nil
 	}
 	if err != nil {

@@ -6,8 +6,8 @@ import (
 	"database/sql"
 	"fmt"
 
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
@@ -63,7 +63,7 @@ func (b *batch) load(ctx context.Context) error {
 		return nil
 	}
 	res, err := b.conn.ExecContext(ctx, b.format.Statement("Reader::"+b.copier.reader))
-	if errcode.Is(err, errNoLocalData) {
+	if wire.HasCode(err, errNoLocalData) {
 		err = hint.Add(err, "phxsql config set mysqld.local_infile ON")
 	}
 	if err != nil {

@@ -9,9 +9,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // sourceSettings make a session's results independent of the source server's options. A version
@@ -31,7 +31,7 @@ func (o *Source) session(ctx context.Context) (*sql.Conn, error) {
 		return nil, fmt.Errorf("connect to the source server: %w", err)
 	}
 	for _, q := range sourceSettings {
-		if _, err := conn.ExecContext(ctx, q); err != nil && !errcode.Is(err, unknownVariable) {
+		if _, err := conn.ExecContext(ctx, q); err != nil && !wire.HasCode(err, unknownVariable) {
 			return nil, errors.Join(fmt.Errorf("prepare a session of the source server: %w", err), conn.Close())
 		}
 	}
@@ -84,7 +84,7 @@ func (s *session) identify(ctx context.Context) error {
 func (s *session) kill(ctx context.Context, what string, other *session) error {
 	const errUnknownThread = 1094
 	_, err := s.ExecContext(ctx, "KILL "+what+" IF(@@GLOBAL.server_uuid = ?, "+strconv.FormatUint(other.id, 10)+", 0)", other.server)
-	if errcode.Is(err, errUnknownThread) {
+	if wire.HasCode(err, errUnknownThread) {
 		return nil
 	}
 	return err

@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/phxsql/phxsql/internal/cluster/consistency"
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
@@ -219,7 +219,7 @@ func (s *snapshot) noPreparedXA(ctx context.Context) error {
 func preparedXA(ctx context.Context, conn *sql.Conn) (int, error) {
 	const errXAPrivilege = 1401
 	prepared, err := list(ctx, conn, "XA RECOVER")
-	if errcode.Is(err, errXAPrivilege) || errcode.Is(err, denied...) {
+	if wire.HasCode(err, errXAPrivilege) || wire.HasCode(err, denied...) {
 		return 0, nil
 	}
 	return len(prepared), err

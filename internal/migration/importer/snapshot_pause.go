@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
@@ -223,7 +223,7 @@ func (p *pause) withdraw(requests []*request) (answered bool) {
 	}
 	all.Wait()
 	for _, r := range requests {
-		if r.err != nil && !errcode.FromServer(r.err) {
+		if r.err != nil && !wire.IsServerError(r.err) {
 			return false
 		}
 	}

@@ -13,9 +13,9 @@ import (
 
 	"github.com/phxsql/phxsql/internal/cluster/consistency"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // openAs opens the source server with a new account that has only some global privileges.
@@ -195,7 +195,7 @@ func checkAbandonedPause(t *testing.T, old *sourceServer, from *Source) {
 	}
 	run(t, old.db, "SET SESSION lock_wait_timeout = 3", "INSERT INTO app.t VALUES ()")
 	const errLockWaitTimeout = 1205
-	if <-p.requests[0].done; !errcode.Is(p.requests[0].err, errLockWaitTimeout) {
+	if <-p.requests[0].done; !wire.HasCode(p.requests[0].err, errLockWaitTimeout) {
 		t.Errorf("the lock request ended with %v; it must never be granted", p.requests[0].err)
 	}
 }

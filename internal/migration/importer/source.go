@@ -11,9 +11,9 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/phxsql/phxsql/internal/migration/filter"
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
@@ -72,7 +72,7 @@ func (o *Source) readServerInfo(ctx context.Context) error {
 }
 
 func loginHint(err error) string {
-	if errcode.Is(err, errcode.AccessDenied) {
+	if wire.HasCode(err, wire.CodeAccessDenied) {
 		return "the password comes from --password-file, from $" + PasswordVariable + ", or from a prompt"
 	}
 	return "specify it as --from USER@HOST:PORT; this machine and all members must reach it"
@@ -132,7 +132,7 @@ func firstRow(ctx context.Context, db table.Queryer, query string) (map[string]s
 const unknownVariable = 1193
 
 // denied are the errors for a missing privilege.
-var denied = []uint16{errcode.DatabaseAccessDenied, errcode.AccessDenied, errcode.TableAccessDenied, errcode.PrivilegeNeeded}
+var denied = []uint16{wire.CodeDatabaseAccessDenied, wire.CodeAccessDenied, wire.CodeTableAccessDenied, wire.CodePrivilegeNeeded}
 
 func (o *Source) on(variable string) bool {
 	v := o.variables[variable]

@@ -9,7 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/accounts"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/migration/acl"
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -21,7 +21,7 @@ func (m *mirror) registerAccounts() {
 
 // denied reports whether the import's account may not read a table of the source.
 func denied(err error) bool {
-	return errcode.Is(err, errcode.TableAccessDenied, errcode.DatabaseAccessDenied)
+	return wire.HasCode(err, wire.CodeTableAccessDenied, wire.CodeDatabaseAccessDenied)
 }
 
 // reconcileAccounts makes the imported accounts equal to the source's.
@@ -41,7 +41,7 @@ func (m *mirror) reconcileAccounts(ctx context.Context, s *mirrorSessions) (find
 // executeAccount implements acl.Job.Execute.
 func (m *mirror) executeAccount(ctx context.Context, text string) error {
 	err := m.executeMirrored(ctx, Statement{Text: text})
-	if errcode.FromServer(err) {
+	if wire.IsServerError(err) {
 		return acl.Refusal{Err: err}
 	}
 	return err

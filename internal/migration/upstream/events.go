@@ -8,8 +8,8 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/migration/importer"
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
@@ -111,7 +111,7 @@ func (m *mirror) reconcileEvents(ctx context.Context, s *mirrorSessions, final b
 		if enable == m.enabled(e) {
 			continue
 		}
-		if err := m.alterEvent(ctx, s.local, e, enable); errcode.FromServer(err) {
+		if err := m.alterEvent(ctx, s.local, e, enable); wire.IsServerError(err) {
 			refused = append(refused, err.Error())
 		} else if err != nil {
 			return nil, err
@@ -144,7 +144,7 @@ func (m *mirror) alterEvent(ctx context.Context, own *sql.Conn, e mysqld.Event, 
 	if err == nil {
 		err = m.executeMirrored(ctx, Statement{Schema: e.Schema, Text: text, SQLMode: e.SQLMode, TimeZone: e.TimeZone, Client: e.ClientID, Collation: e.CollationID})
 	}
-	if errcode.FromServer(err) {
+	if wire.IsServerError(err) {
 		m.refused[text] = err
 	}
 	if err != nil {

@@ -10,8 +10,8 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
@@ -100,10 +100,10 @@ func (a *applier) observe(executed *gtid.Set, errno int, message string) bool {
 	a.failure.mu.Lock()
 	defer a.failure.mu.Unlock()
 	cur := &a.failure.now
-	if cur.executed != nil && !cur.executed.Equal(executed) || errcode.Transient(errno) {
+	if cur.executed != nil && !cur.executed.Equal(executed) || wire.IsTransientApplierError(errno) {
 		*cur = applyFailure{}
 	}
-	if errno == 0 || errcode.Transient(errno) {
+	if errno == 0 || wire.IsTransientApplierError(errno) {
 		return false
 	}
 	if g, ok := failedGTID(message); ok && voided.Contains(g) && !executed.Contains(g) {

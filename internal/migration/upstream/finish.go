@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
@@ -122,7 +122,7 @@ func (c *cutover) drain(ctx context.Context, st State, r *stream, src *source, d
 
 // isUnreachable reports whether an error means that the source did not answer.
 func isUnreachable(err error) bool {
-	return !errcode.FromServer(err) && !errors.As(err, new(*api.Error)) && !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, errNotChosen)
+	return !wire.IsServerError(err) && !errors.As(err, new(*api.Error)) && !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, errNotChosen)
 }
 
 // awaitLastTransaction makes the source read-only, and returns when the log has its last transaction.

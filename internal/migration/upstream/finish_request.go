@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
@@ -107,7 +107,7 @@ func (c *cutover) fencing(ctx context.Context, st State, force bool) (readOnly, 
 			return err
 		}
 		err = src.mayQuiesce(ctx)
-		switch readOnly = a.readOnly && errcode.Is(err, errcode.PrivilegeNeeded); {
+		switch readOnly = a.readOnly && wire.HasCode(err, wire.CodePrivilegeNeeded); {
 		case err != nil && !readOnly:
 			return readOnlyHint(err)
 		case readOnly || force:

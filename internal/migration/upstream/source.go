@@ -14,10 +14,10 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
@@ -106,7 +106,7 @@ func (s *source) end(ctx context.Context) (binlogEnd, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	e, err := s.status(ctx, "SHOW BINARY LOG STATUS")
-	if errcode.Is(err, errcode.Syntax) { // before 8.2
+	if wire.HasCode(err, wire.CodeSyntax) { // before 8.2
 		e, err = s.status(ctx, "SHOW MASTER STATUS")
 	}
 	return e, err
@@ -168,7 +168,7 @@ func (s *source) replicates(ctx context.Context) (running bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	channels, err := table.Records[map[string]string](ctx, s.db, "SHOW REPLICA STATUS")
-	if errcode.Is(err, errcode.Syntax) { // before 8.0.22
+	if wire.HasCode(err, wire.CodeSyntax) { // before 8.0.22
 		channels, err = table.Records[map[string]string](ctx, s.db, "SHOW SLAVE STATUS")
 	}
 	if err != nil {
@@ -213,7 +213,7 @@ func (s *source) release(ctx context.Context, st State) error {
 	if st.HadReadOnly {
 		statement = "SET GLOBAL super_read_only = OFF"
 	}
-	if _, err := s.db.ExecContext(ctx, statement); err != nil && !errcode.Is(err, errcode.PrivilegeNeeded) { // then quiesce was denied too
+	if _, err := s.db.ExecContext(ctx, statement); err != nil && !wire.HasCode(err, wire.CodePrivilegeNeeded) { // then quiesce was denied too
 		return hint.Add(fmt.Errorf("make the source writable again: %w", err), "this is retried; or run '"+statement+"' on the source")
 	}
 	return nil
@@ -222,7 +222,7 @@ func (s *source) release(ctx context.Context, st State) error {
 func readOnlyHint(err error) error {
 	next := "grant the account SYSTEM_VARIABLES_ADMIN (SUPER on 5.7), or make the source read-only first: with the read_only parameter " +
 		"of a hosted service, or 'phxsql read-only on' for a PhxSQL cluster"
-	if !errcode.FromServer(err) || errcode.Is(err, errcode.LockWaitTimeout) {
+	if !wire.IsServerError(err) || wire.HasCode(err, wire.CodeLockWaitTimeout) {
 		next = "end long transactions and LOCK TABLES on the source, then repeat the command"
 	}
 	return hint.Add(fmt.Errorf("make the source read-only: %w", err), next)

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // ErrUserExists is returned if the account already exists.
@@ -51,7 +51,7 @@ func (a *Accounts) Create(ctx context.Context, name, password string) error {
 		return a.complete(ctx, name, password)
 	}
 	err := a.exec(ctx, "create user", "CREATE USER ?@'%' IDENTIFIED BY ? ACCOUNT LOCK", name, password)
-	if errcode.Is(err, errCannotUser) {
+	if wire.HasCode(err, errCannotUser) {
 		return fmt.Errorf("create user %q: %w", name, ErrUserExists)
 	}
 	if err != nil {

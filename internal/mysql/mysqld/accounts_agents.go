@@ -11,7 +11,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // ErrBusy is returned if the operation conflicts with another one in progress. The caller can
@@ -152,7 +152,7 @@ func setLocked(ctx context.Context, conn *sql.Conn, locked bool) error {
 
 // isLockTimeout reports whether err is a lock wait timeout.
 func isLockTimeout(err error) bool {
-	return errcode.Is(err, errLockWait)
+	return wire.HasCode(err, errLockWait)
 }
 
 const (
@@ -269,7 +269,7 @@ func (a *AgentAccounts) accepts(ctx context.Context, user, password string) erro
 		return fmt.Errorf("log in as %s: %w", user, err)
 	}
 	c, err := connector.Connect(ctx)
-	if errcode.Is(err, errAccountLocked) {
+	if wire.HasCode(err, errAccountLocked) {
 		return nil
 	}
 	if err != nil {

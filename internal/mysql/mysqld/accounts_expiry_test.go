@@ -6,7 +6,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // A password policy that locks out an ordinary account does not affect the agent's.
@@ -28,7 +28,7 @@ func TestAgentPasswordsDoNotExpire(t *testing.T) {
 		return db.PingContext(bounded(t))
 	}
 	const passwordExpired = 1862
-	if err := login("ordinary", "secret"); !errcode.Is(err, passwordExpired) {
+	if err := login("ordinary", "secret"); !wire.HasCode(err, passwordExpired) {
 		t.Errorf("an ordinary account: %v", err)
 	}
 	if err := login(s.Agent()); err != nil {

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
@@ -233,7 +233,7 @@ func (h *HeldAlter) removeChannel(ctx context.Context) error {
 
 // ignoreCode returns nil for the server error with the given number, and otherwise err.
 func ignoreCode(err error, number uint16) error {
-	if errcode.Is(err, number) {
+	if wire.HasCode(err, number) {
 		return nil
 	}
 	return err

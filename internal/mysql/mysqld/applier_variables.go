@@ -12,8 +12,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // DDLVariables are the session variables that can change the result of DDL, and that MySQL does not log.
@@ -175,7 +175,7 @@ func (v *ApplierVariables) closeTables(ctx context.Context) error {
 	}
 	defer discard(conn)
 	// Tables that are in use at the timeout are closed when their statements end.
-	if err := table.Exec(ctx, conn, shortLockWait, "FLUSH LOCAL TABLES"); err != nil && !errcode.Is(err, errcode.LockWaitTimeout) {
+	if err := table.Exec(ctx, conn, shortLockWait, "FLUSH LOCAL TABLES"); err != nil && !wire.HasCode(err, wire.CodeLockWaitTimeout) {
 		return fmt.Errorf("close open tables: %w", err)
 	}
 	return nil

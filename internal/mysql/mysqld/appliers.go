@@ -5,8 +5,8 @@ import (
 	"database/sql"
 	"fmt"
 
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // LockTolerance is how long WaitForExecuted lets clients block replication.
@@ -92,7 +92,7 @@ func (r *Replica) VariableColumns(ctx context.Context, executed string, name tab
 	}
 	var ignored, definition string
 	err := r.db.QueryRowContext(ctx, "SHOW CREATE TABLE "+name.Quoted()).Scan(&ignored, &definition)
-	if err != nil && !errcode.Is(err, errcode.NoSuchTable, errUnknownDatabase) {
+	if err != nil && !wire.HasCode(err, wire.CodeNoSuchTable, errUnknownDatabase) {
 		return nil, fmt.Errorf("read the definition of %v: %w", name, err)
 	}
 	return table.VariableColumns(definition), nil

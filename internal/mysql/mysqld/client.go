@@ -10,8 +10,8 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/phxsql/phxsql/internal/mysql/batch"
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 const (
@@ -101,7 +101,7 @@ func (s *Server) verify(ctx context.Context) error {
 	err := s.queryRow(ctx, "ask mysqld", `SELECT @@GLOBAL.server_id, @@GLOBAL.super_read_only,
 		@@GLOBAL.rpl_semi_sync_source_enabled, @@GLOBAL.rpl_semi_sync_source_wait_no_replica,
 		@@GLOBAL.log_replica_updates`, &id, &readOnly, &semiSync, &wait, &replicaUpdates)
-	if errcode.Is(err, errcode.AccessDenied, errUnknownVariable) {
+	if wire.HasCode(err, wire.CodeAccessDenied, errUnknownVariable) {
 		return fmt.Errorf("%w: %w", errWrongServer, err) // the account or a variable is missing
 	}
 	if err != nil {

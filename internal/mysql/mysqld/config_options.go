@@ -6,7 +6,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/optionname"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
 var optionForm = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_-]*$`)
@@ -182,7 +182,7 @@ func makeSet(words string) map[string]bool {
 	return set
 }
 
-var canonical = optionname.Canonical
+var canonical = sqltext.CanonicalOption
 
 // CheckOption returns an error if users may not set the server option to this value.
 func CheckOption(name, value string) error {

@@ -15,9 +15,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
@@ -106,7 +106,7 @@ func (f *FullTextIndexes) recoverAtStart(ctx context.Context) error {
 		} else if t.err = f.rebuild(ctx, t); t.err == nil {
 			budget -= size
 			continue
-		} else if !errcode.FromServer(t.err) && !errors.Is(t.err, errRebuildUnsafe) && !errors.Is(t.err, table.ErrNoStopwords) {
+		} else if !wire.IsServerError(t.err) && !errors.Is(t.err, errRebuildUnsafe) && !errors.Is(t.err, table.ErrNoStopwords) {
 			return fmt.Errorf("rebuild the FULLTEXT indexes of %v: %w", t.name, t.err)
 		}
 		f.cfg.Logger.Warn("FULLTEXT indexes were not rebuilt; searches may miss rows", telemetry.KeyName, t.name.String(), telemetry.KeyError, t.err)

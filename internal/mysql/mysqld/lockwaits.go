@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // The kinds of locks in a LockWait.
@@ -53,7 +53,7 @@ type Contention struct {
 func (s *Sessions) Contention(ctx context.Context, processes map[uint32]Process) (Contention, error) {
 	c := Contention{Transactions: map[uint32]int64{}, Waits: map[uint32]LockWait{}}
 	err := s.rowWaits(ctx, &c)
-	if c.Approximate = errcode.Is(err, errcode.CannotConvert); c.Approximate {
+	if c.Approximate = wire.HasCode(err, wire.CodeCannotConvert); c.Approximate {
 		err = s.rowWaitsByThread(ctx, processes, c.Waits)
 	}
 	if err != nil {

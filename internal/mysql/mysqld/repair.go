@@ -9,7 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
@@ -73,7 +73,7 @@ func (r *Repairs) Rows(ctx context.Context, f func(*sql.Conn, Promise) error) (e
 	}
 	end, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
-	if _, lost := guard.ExecContext(end, fmt.Sprintf("KILL %d", id)); lost != nil && !errcode.Is(lost, errNoSuchThread) {
+	if _, lost := guard.ExecContext(end, fmt.Sprintf("KILL %d", id)); lost != nil && !wire.HasCode(lost, errNoSuchThread) {
 		err = errors.Join(err, lost)
 	}
 	if broken := r.executePending(end, guard); broken != nil {

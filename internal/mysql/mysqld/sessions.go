@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
@@ -91,7 +91,7 @@ func (s *Sessions) end(ctx context.Context, ids []uint64) error {
 		ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 		_, err := s.db.ExecContext(ctx, "KILL CONNECTION ?", id)
 		cancel()
-		if err != nil && !errcode.Is(err, errNoSuchThread) {
+		if err != nil && !wire.HasCode(err, errNoSuchThread) {
 			return fmt.Errorf("kill session %d: %w", id, err)
 		}
 	}

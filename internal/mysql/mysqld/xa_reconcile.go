@@ -8,9 +8,9 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // ErrPreparedLost means that the server was killed, because it lacks prepared XA transactions.
@@ -113,7 +113,7 @@ func (s *Server) EvictPrepared(ctx context.Context) error {
 		s.evicted.Store(true)
 		for _, x := range prepared {
 			const errUnknownXID = 1397 // the applier has already committed or rolled it back
-			if _, err := conn.ExecContext(ctx, "XA ROLLBACK "+x.String()); err != nil && !errcode.Is(err, errUnknownXID) {
+			if _, err := conn.ExecContext(ctx, "XA ROLLBACK "+x.String()); err != nil && !wire.HasCode(err, errUnknownXID) {
 				return fmt.Errorf("roll back prepared XA transaction %v: %w", x, err)
 			}
 		}

@@ -13,7 +13,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
@@ -95,7 +95,7 @@ var transientCodes = []uint16{1040, 1053, 1205, 1213, 1290, 1792, 1836, 1927}
 // IsTransient reports whether a retry may succeed, because the server was unreachable or returned a
 // transient error.
 func IsTransient(err error) bool {
-	return !errcode.FromServer(err) || errcode.Is(err, transientCodes...)
+	return !wire.IsServerError(err) || wire.HasCode(err, transientCodes...)
 }
 
 // Retry calls f with the session's connection until it succeeds, fails permanently, or RetryTimeout

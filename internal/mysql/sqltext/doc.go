@@ -1,4 +1,5 @@
-// Package sqltext splits MySQL statements into tokens, and quotes identifiers and string literals.
+// Package sqltext splits MySQL statements into tokens, quotes identifiers and string literals, and
+// normalizes the names of options.
 //
 // The lexer follows the server's rules for comments, quoting, multibyte character sets and sql_mode
 // ("Language Structure" in the MySQL manual). It is not a parser: it accepts any input, including

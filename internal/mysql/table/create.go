@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // ShowCreate returns the result of SHOW CREATE by column name. The object is a keyword and a quoted
@@ -89,7 +89,7 @@ func (d Definition) withExactMembers(ctx context.Context, s Session, create stri
 	}
 	const errAccessDenied = 1044
 	members, err := d.members(ctx, s, c)
-	if errcode.Is(err, errAccessDenied) {
+	if wire.HasCode(err, errAccessDenied) {
 		err = fmt.Errorf("%w without the CREATE TEMPORARY TABLES privilege", ErrInexact)
 	}
 	if err != nil {

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // maxEnvironments limits the combinations of variables that the rows of one table may need.
@@ -166,7 +166,7 @@ func (p *Planner) search(ctx context.Context, s Session, row Row) error {
 		for e := best; e[i]+1 < len(v.values) && len(fewest[0]) > 0; {
 			e[i]++
 			wrong, err := p.try(ctx, s, e, []Row{row})
-			if err != nil && !errcode.FromServer(err) {
+			if err != nil && !wire.IsServerError(err) {
 				return err
 			}
 			if err == nil && len(wrong[0]) < len(fewest[0]) {

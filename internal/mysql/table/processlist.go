@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // ShownBytes is the length to which SHOW PROCESSLIST truncates a statement.
@@ -27,7 +27,7 @@ const processlistColumns = `id BIGINT UNSIGNED PATH '$[0]', user TEXT CHARSET ut
 // result of SHOW PROCESSLIST, which has only the first ShownBytes of each statement.
 func Inspect(ctx context.Context, s Queryer, query string, args []any, f func(*sql.Rows) error) error {
 	err := Each(ctx, s, query, args, f)
-	if !errcode.Is(err, errcode.CannotConvert) || !strings.Contains(query, processlist) {
+	if !wire.HasCode(err, wire.CodeCannotConvert) || !strings.Contains(query, processlist) {
 		return err
 	}
 	list, err := showProcesslist(ctx, s)

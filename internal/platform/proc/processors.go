@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/phxsql/phxsql/internal/platform/ticks"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
 const (
@@ -36,7 +36,7 @@ func Adapt(ctx context.Context) {
 	defer runtime.SetDefaultGOMAXPROCS()
 	var l load
 	used, at := processorTime(), time.Now()
-	for range ticks.Every(ctx, sampleInterval) {
+	for range retry.Every(ctx, sampleInterval) {
 		u, now := processorTime(), time.Now()
 		one := l.one
 		l.observe(float64(u-used) / float64(now.Sub(at)))

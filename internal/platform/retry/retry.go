@@ -1,5 +1,5 @@
-// Package retry provides a cancelable sleep and exponential backoff. Callers decide which errors to
-// retry and when to give up.
+// Package retry times repeated work: it provides a cancelable sleep, exponential backoff and periodic
+// ticks. Callers decide which errors to retry and when to give up.
 package retry
 
 import (

@@ -16,7 +16,6 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
-	"github.com/phxsql/phxsql/internal/platform/ticks"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
@@ -125,7 +124,7 @@ func (b *Backup) Run(ctx context.Context) {
 	}
 	b.loadUsedTarget()
 	previous := ""
-	for range ticks.Every(ctx, pollInterval) {
+	for range retry.Every(ctx, pollInterval) {
 		c, cluster := b.o.Config(), b.o.Cluster()
 		b.trackTarget(previous, c.Target)
 		if previous = c.Target; c.Target != "" && cluster != "" && b.o.Elected() {

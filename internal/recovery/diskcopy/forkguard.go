@@ -18,8 +18,8 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/bootstrap"
 	"github.com/phxsql/phxsql/internal/cluster/membership"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
-	"github.com/phxsql/phxsql/internal/platform/ticks"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
@@ -136,7 +136,7 @@ func (k *ForkGuard) Problem() (api.Problem, bool) {
 // Run completes a pending fork and then checks the backup target periodically, until ctx is
 // canceled.
 func (k *ForkGuard) Run(ctx context.Context) {
-	for range ticks.Every(ctx, pollInterval) {
+	for range retry.Every(ctx, pollInterval) {
 		step, cancel := context.WithTimeout(ctx, stepTimeout)
 		if p := k.pending.Load(); p == nil {
 			k.checkTarget(step)

@@ -7,10 +7,10 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
@@ -75,7 +75,7 @@ func (l *TableLoader) Copy(ctx context.Context, server *mysqld.Server, from tabl
 	if err = l.load(ctx, source, []*tableCopy{t}, onProgress); err == nil {
 		err = l.publish(ctx, []*tableCopy{t})
 	}
-	if errcode.Is(err, errTableExists) {
+	if wire.HasCode(err, errTableExists) {
 		err = l.nameTaken()
 	}
 	return t.copied, errors.Join(err, l.cleanUp(ctx, l.remove))

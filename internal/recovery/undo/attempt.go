@@ -7,8 +7,8 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // Server error numbers.
@@ -109,7 +109,7 @@ func (a *attempt) recordAction(t *target, action *action) error {
 // violation returns the server's message if it has rejected a row because of a constraint.
 func violation(err error) string {
 	var e *mysql.MySQLError
-	if errors.As(err, &e) && errcode.Is(e, errDuplicate, errNoPartition, errCheck) {
+	if errors.As(err, &e) && wire.HasCode(e, errDuplicate, errNoPartition, errCheck) {
 		return e.Message
 	}
 	return ""

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
@@ -89,10 +88,10 @@ func (k keyless) revertBatch(ctx context.Context, batch []pair) error {
 		}
 	}
 	switch err := k.writeNet(ctx, batch); {
-	case errcode.Is(err, errNoRow) && !k.incomplete[k.name]:
+	case wire.HasCode(err, errNoRow) && !k.incomplete[k.name]:
 		k.incomplete[k.name] = true
 		return errRestart
-	case errcode.Is(err, errNoRow):
+	case wire.HasCode(err, errNoRow):
 		return refuse("add a primary key on existing columns; if the rows were being changed concurrently, repeat the command",
 			"MySQL cannot locate rows of %v by their images, as happens without a primary key if a table has a SPATIAL index or generated columns that depend on the session", k.name)
 	case violation(err) != "":

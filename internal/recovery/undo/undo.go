@@ -10,10 +10,10 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
@@ -153,7 +153,7 @@ func (u *undo) readLog(ctx context.Context, gtids string, spool *spool) (*gtid.S
 func (u *undo) lockTables(ctx context.Context) error {
 	for _, t := range u.log.targets {
 		err := table.Exec(ctx, u.conn, "SELECT 1 FROM "+t.name.Quoted()+" LIMIT 0 FOR UPDATE")
-		if errcode.Is(err, errNoTable, errNoSchema) {
+		if wire.HasCode(err, errNoTable, errNoSchema) {
 			return refuse(restoreHint, "table %v was dropped or renamed by %s", t.name, cmp.Or(t.replacedBy, "a later statement"))
 		}
 		if err != nil {

@@ -7,7 +7,7 @@ import (
 	"math/rand/v2"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // batchTables have every property for which a replica might treat a merged statement differently.
@@ -113,7 +113,7 @@ func (w *batchWriter) step(ctx context.Context) error {
 	}
 	const duplicate, lockWait, deadlock, noParent = 1062, 1205, 1213, 1452
 	err := w.exec(ctx, statements...)
-	if errcode.Is(err, duplicate, lockWait, deadlock, noParent) && !strings.HasPrefix(statements[0], "XA") {
+	if wire.HasCode(err, duplicate, lockWait, deadlock, noParent) && !strings.HasPrefix(statements[0], "XA") {
 		return w.exec(ctx, "ROLLBACK")
 	}
 	return err

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // Counts are the transactions that the server has acknowledged and that Check can verify.
@@ -90,7 +90,7 @@ func (t *terminal) next(ctx context.Context, result *Result) error {
 	}
 	began := time.Now()
 	err := t.transact(ctx, body)
-	for attempt := 1; attempt < maxAttempts && errcode.Is(err, errDeadlock); attempt++ {
+	for attempt := 1; attempt < maxAttempts && wire.HasCode(err, errDeadlock); attempt++ {
 		err = t.transact(ctx, body)
 	}
 	if err == nil {

@@ -1,0 +1,59 @@
+package retry
+
+import (
+	"context"
+	"iter"
+	"time"
+)
+
+// Every yields once per period until ctx ends. The first tick comes at the next period boundary.
+// Ticks that are missed because of slow work are dropped. All periods are aligned, which coalesces
+// the wakeups of an idle process.
+func Every(ctx context.Context, period time.Duration) iter.Seq[time.Time] {
+	return func(yield func(time.Time) bool) {
+		t := NewTicker(period)
+		defer t.Stop()
+		for ctx.Err() == nil {
+			select {
+			case <-ctx.Done():
+				return
+			case now := <-t.C:
+				t.Again()
+				if !yield(now) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// Ticker is for select loops that also wait for other events. Call Again after each receive from C.
+//
+// A time.Ticker would keep its initial offset, so several tickers with the same period would each
+// wake the process at a slightly different time.
+type Ticker struct {
+	*time.Timer
+
+	period time.Duration
+}
+
+// NewTicker returns a Ticker that first ticks at the next period boundary.
+func NewTicker(period time.Duration) Ticker { return Ticker{time.NewTimer(UntilTick(period)), period} }
+
+// Again schedules a tick at the next period boundary.
+func (t Ticker) Again() { t.Reset(UntilTick(t.period)) }
+
+// A tick may come up to 1/early of a period before the boundary, because the monotonic clock and
+// the wall clock drift apart.
+const early = 16
+
+// UntilTick returns the time until the next period boundary. Boundaries are at multiples of the period,
+// so a timer with this duration fires together with the ticks of Every.
+func UntilTick(period time.Duration) time.Duration {
+	now := time.Now()
+	left := now.Truncate(period).Add(period).Sub(now)
+	if left <= period/early {
+		left += period
+	}
+	return left
+}
