@@ -1,9 +1,6 @@
 package agent
 
 import (
-	"crypto/tls"
-
-	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/activity"
 )
 
@@ -13,14 +10,4 @@ func newActivity(a *Agent) *activity.Recorder {
 		o.Server = a.db.Sessions
 	}
 	return activity.New(o)
-}
-
-// adminTLS returns the TLS configuration of the admin port. It also serves browsers, unless client
-// TLS is terminated by mysqld.
-func adminTLS(a *Agent) *tls.Config {
-	cfg := api.ServerTLS(a.creds)
-	if a.frontend.ports == nil {
-		return cfg
-	}
-	return api.ForBrowsers(cfg, a.frontend.ports.Config(false))
 }

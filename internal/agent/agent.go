@@ -13,9 +13,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
-	"github.com/phxsql/phxsql/internal/admin/console"
 	"github.com/phxsql/phxsql/internal/cluster/accounts"
 	"github.com/phxsql/phxsql/internal/cluster/activity"
 	"github.com/phxsql/phxsql/internal/cluster/bootstrap"
@@ -31,7 +29,6 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/restart"
 	"github.com/phxsql/phxsql/internal/cluster/retention"
 	"github.com/phxsql/phxsql/internal/cluster/sessions"
-	"github.com/phxsql/phxsql/internal/cluster/settings"
 	"github.com/phxsql/phxsql/internal/cluster/warmup"
 	"github.com/phxsql/phxsql/internal/consensus/host"
 	"github.com/phxsql/phxsql/internal/consensus/transport"
@@ -82,7 +79,7 @@ type Options struct {
 	started chan<- *Agent
 }
 
-// Agent is one running node. It implements api.Node.
+// Agent is one running node.
 type Agent struct {
 	cfg        config.Config
 	opt        Options
@@ -233,41 +230,6 @@ func (a *Agent) check(ctx context.Context) error {
 	return err
 }
 
-// adminNode implements the admin API by embedding the component that serves each group of calls.
-type adminNode struct {
-	*Agent
-	*rebuild.Rebuilder
-	*membership.Service
-	*membership.TokenService
-	*accounts.Keeper
-	*restart.Restarter
-	*eventlog.Log
-	*sessions.Clients
-	api.ReaderKeeper
-	*settings.Shared
-	*switchovers
-	*backups
-	*undo.Changes
-	api.Follower
-	api.ReadOnlySetter
-	api.FailbackKeeper
-	api.ActivityKeeper
-	api.Discoverer
-	api.ReadinessReporter
-}
-
-var _ interface {
-	api.Node
-	api.Auditor
-	api.Historian
-	api.SessionKeeper
-	api.Guard
-	api.BackupKeeper
-	api.LogFinder
-	api.Undoer
-	api.Promoter
-} = adminNode{}
-
 // inbound dispatches messages from other nodes to the components that handle them.
 type inbound struct {
 	*host.Host
@@ -317,29 +279,7 @@ func (a *Agent) start(ctx context.Context) {
 	a.wg.Go(func() { a.readers.kept.Run(ctx) })
 	a.wg.Go(func() { a.must(a.proxy.ServeRW(a.listeners[0])) })
 	a.wg.Go(func() { a.must(a.proxy.ServeRO(a.listeners[1])) })
-	so := api.ServerOptions{Node: adminNode{a, a.rebuild, a.members, a.tokens, a.accounts, a.restart, a.events, a.sessions, a.readers,
-		a.settings, a.switchovers, a.backups, a.changes, a.replicator, a.readOnly, a.failback, a.activity, a.bootstrap, readyProbe{a}},
-		Events: a.opt.Events, Logger: a.log, TLS: func() tlsConfig { return adminTLS(a) }}
-	so.Console = console.Files()
-	if !a.cfg.Cluster.TrustSecret {
-		so.Vouch = a.keys.VerifyClient
-	}
-	so.OpenMetrics = func() bool { return a.settings.Now().Admin.OpenMetrics }
-	if a.opt.Registry != nil {
-		own := &nodeMetrics{clients: a.proxy.Stats, readers: a.readers.kept.List,
-			source: a.source.Stats, counters: a.db.Sessions.Counters, disks: map[string]string{
-				"log": datadir.LogDir(a.cfg.Node.DataDir), "data": filepath.Dir(a.cfg.SocketPath()),
-			}}
-		so.Metrics = prometheus.Gatherers{a.opt.Registry, own.gatherer()}
-	}
-	// The file stays open until the process exits, so that a stalled disk cannot block the
-	// shutdown.
-	if actions, err := telemetry.OpenFile(filepath.Join(a.cfg.Node.DataDir, "actions.log")); err != nil {
-		a.log.Error("actions are not recorded", telemetry.KeyError, err)
-	} else {
-		so.Actions = actions
-	}
-	srv := api.NewServer(so)
+	srv := a.newAdminServer()
 	a.wg.Go(func() { a.must(srv.Serve(ctx, a.listeners[3])) })
 }
 
