@@ -3,7 +3,6 @@
 package datadir
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -50,16 +49,12 @@ func Claim(dir string, node paxos.NodeID) error {
 
 // Owner returns the node that has claimed a data directory, or 0.
 func Owner(dir string) (paxos.NodeID, error) {
-	b, err := os.ReadFile(filepath.Join(dir, nodeFileName))
-	if errors.Is(err, os.ErrNotExist) {
-		return 0, nil
+	f, found, err := Load[nodeFile](filepath.Join(dir, nodeFileName))
+	if errors.Is(err, ErrCorrupt) || found && (f.Format != 1 || f.Node == 0) {
+		return 0, hint.Add(fmt.Errorf("open data directory %s: %s was not written by phxsql", dir, nodeFileName), "set node.data_dir to another directory")
 	}
 	if err != nil {
 		return 0, fmt.Errorf("open data directory: %w", err)
-	}
-	var f nodeFile
-	if err := json.Unmarshal(b, &f); err != nil || f.Format != 1 || f.Node == 0 {
-		return 0, hint.Add(fmt.Errorf("open data directory %s: %s was not written by phxsql", dir, nodeFileName), "set node.data_dir to another directory")
 	}
 	return f.Node, nil
 }
@@ -91,11 +86,7 @@ func makeDir(dir string, node paxos.NodeID) error {
 
 // Mark records the owner of a data directory.
 func Mark(dir string, node paxos.NodeID) error {
-	b, err := json.Marshal(nodeFile{Format: 1, Node: node})
-	if err != nil {
-		return fmt.Errorf("encode %s: %w", nodeFileName, err)
-	}
-	if err := WriteFile(filepath.Join(dir, nodeFileName), append(b, '\n')); err != nil {
+	if err := Save(filepath.Join(dir, nodeFileName), nodeFile{Format: 1, Node: node}); err != nil {
 		return fmt.Errorf("mark data directory: %w", err)
 	}
 	return nil
@@ -110,38 +101,12 @@ func HasLog(dir string) bool {
 	return err == nil
 }
 
-// WriteFile writes a file atomically and durably.
-func WriteFile(path string, b []byte) error {
-	tmp := path + ".tmp"
-	f, err := os.OpenFile(tmp, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o640)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(b)
-	err = errors.Join(err, f.Sync(), f.Close())
-	if err == nil {
-		err = os.Rename(tmp, path)
-	}
-	if err != nil {
-		return err
-	}
-	return syncDir(filepath.Dir(path))
-}
-
 // MakeDir creates a directory durably, unless it exists.
 func MakeDir(dir string) error {
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return err
 	}
-	return syncDir(filepath.Dir(dir))
-}
-
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
+	return Sync(filepath.Dir(dir))
 }
 
 // CheckDisk writes and syncs a small file on the log's disk. A disk that cannot sync, or takes

@@ -85,7 +85,7 @@ func setAside(dir string) error {
 		}
 	}
 	if err == nil {
-		err = syncDir(dir)
+		err = Sync(dir)
 	}
 	if err == nil {
 		err = os.Remove(filepath.Join(dir, discardName))
@@ -93,7 +93,7 @@ func setAside(dir string) error {
 	if err != nil {
 		return fmt.Errorf("set the former data aside: %w", err)
 	}
-	return syncDir(dir)
+	return Sync(dir)
 }
 
 func has(dir, name string) bool {

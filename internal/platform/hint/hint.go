@@ -1,8 +1,17 @@
 // Package hint attaches a remedy to an error. Programs that display the error print it on a
 // separate line.
+//
+// Add attaches a hint, and Of returns it. An error type with fields of its own can implement
+// ErrorHint instead. A message that reaches the user only as text, such as a MySQL error or the
+// reason of a problem in the status, ends with "(hint: ...)"; Cut separates the two parts.
 package hint
 
-// hinted is an error with a hint. Code that displays errors gets the hint from ErrorHint.
+import (
+	"errors"
+	"strings"
+)
+
+// hinted is an error with a hint.
 type hinted struct {
 	error
 	hint string
@@ -16,3 +25,31 @@ func (h hinted) ErrorHint() string { return h.hint }
 
 // Add returns err with a hint.
 func Add(err error, hint string) error { return hinted{err, hint} }
+
+// Of returns the hint of the first error in err's chain that has one, or "".
+func Of(err error) string {
+	var h interface{ ErrorHint() string }
+	if errors.As(err, &h) {
+		return h.ErrorHint()
+	}
+	return ""
+}
+
+// Cut splits a message of the form "reason (hint: remedy)". Any other message is returned unchanged,
+// with an empty hint.
+func Cut(message string) (reason, hint string) {
+	const mark = " (hint: "
+	i := strings.LastIndex(message, mark)
+	if i < 0 || !strings.HasSuffix(message, ")") {
+		return message, ""
+	}
+	return message[:i], message[i+len(mark) : len(message)-1]
+}
+
+// Split returns the message of err and its hint, whether that was attached or ends the message.
+func Split(err error) (reason, hint string) {
+	if hint = Of(err); hint != "" {
+		return err.Error(), hint
+	}
+	return Cut(err.Error())
+}

@@ -1,0 +1,81 @@
+package datadir
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+)
+
+// ErrCorrupt reports a state file whose content cannot be decoded.
+var ErrCorrupt = errors.New("the file is damaged")
+
+// Load reads a JSON state file. A missing file is not an error. Load returns the zero value and false
+// if the file is missing or there is an error, which wraps ErrCorrupt if the content is invalid.
+func Load[T any](path string) (state T, found bool, err error) {
+	b, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return state, false, nil
+	}
+	if err != nil {
+		return state, false, fmt.Errorf("read %s: %w", filepath.Base(path), err)
+	}
+	var decoded T
+	if err := json.Unmarshal(b, &decoded); err != nil {
+		return state, false, fmt.Errorf("read %s: %w: %w", path, ErrCorrupt, err)
+	}
+	return decoded, true, nil
+}
+
+// Save replaces a JSON state file atomically and durably.
+func Save(path string, state any) error {
+	b, err := json.Marshal(state)
+	if err == nil {
+		err = WriteFile(path, append(b, '\n'))
+	}
+	if err != nil {
+		return fmt.Errorf("write %s: %w", filepath.Base(path), err)
+	}
+	return nil
+}
+
+// Remove deletes a file durably. A missing file is not an error.
+func Remove(path string) error {
+	err := os.Remove(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return Sync(filepath.Dir(path))
+}
+
+// WriteFile writes a file atomically and durably.
+func WriteFile(path string, b []byte) error {
+	tmp := path + ".tmp"
+	f, err := os.OpenFile(tmp, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o640)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(b)
+	err = errors.Join(err, f.Sync(), f.Close())
+	if err == nil {
+		err = os.Rename(tmp, path)
+	}
+	if err != nil {
+		return err
+	}
+	return Sync(filepath.Dir(path))
+}
+
+// Sync makes the content of a file, or the entries of a directory, durable.
+func Sync(path string) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Sync(), f.Close())
+}

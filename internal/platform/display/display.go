@@ -1,0 +1,56 @@
+// Package display shortens and formats values for messages, logs and reports. It has no I/O.
+package display
+
+import (
+	"strconv"
+	"unicode/utf8"
+)
+
+// ellipsis marks the end of a text that was truncated.
+const ellipsis = "..."
+
+// Prefix returns the longest prefix of s that has at most limit bytes and does not end inside a UTF-8
+// sequence. Bytes that are not valid UTF-8 count as one character each.
+func Prefix[T ~string](s T, limit int) T {
+	if len(s) <= limit {
+		return s
+	}
+	for start := limit - 1; start >= max(0, limit-utf8.UTFMax+1); start-- {
+		if _, size := utf8.DecodeRuneInString(string(s[start:])); start+size > limit {
+			return s[:start]
+		}
+	}
+	return s[:limit]
+}
+
+// Clip returns s if it has at most limit bytes, and otherwise its Prefix followed by "...".
+func Clip[T ~string](s T, limit int) T {
+	if len(s) <= limit {
+		return s
+	}
+	return Prefix(s, limit) + ellipsis
+}
+
+// ClipRunes is like Clip, but its limit is a number of characters.
+func ClipRunes(s string, limit int) string {
+	for offset := range s {
+		if limit == 0 {
+			return s[:offset] + ellipsis
+		}
+		limit--
+	}
+	return s
+}
+
+// Size formats a number of bytes in binary units, with one decimal below 10.
+func Size(n int64) string {
+	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
+	f, k := float64(n), 0
+	for f >= 1024 && k < len(units)-1 {
+		f, k = f/1024, k+1
+	}
+	if f < 10 && k > 0 {
+		return strconv.FormatFloat(f, 'f', 1, 64) + " " + units[k]
+	}
+	return strconv.FormatFloat(f, 'f', 0, 64) + " " + units[k]
+}
