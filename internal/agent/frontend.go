@@ -22,6 +22,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/identity"
+	"github.com/phxsql/phxsql/internal/platform/notify"
 	"github.com/phxsql/phxsql/internal/platform/pki"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/proxy"
@@ -44,7 +45,7 @@ type frontend struct {
 	ports         *pki.Ports        // nil if TLS is passed through to mysqld
 	options       map[string]string // mysqld's options
 	passwords     *authcache.Cache  // nil if caching is disabled
-	reseal        chan struct{}     // requests a rewrite of the password file with a new secret
+	reseal        notify.Wakeup     // requests a rewrite of the password file with a new secret
 	addresses     *clientaddr.Addresses
 	connLog       *connectionLog
 	passAddresses atomic.Bool // the cluster setting that lets mysqld see client addresses
@@ -62,7 +63,7 @@ func (d *frontend) open(advertised config.Addresses, witness bool) error {
 
 // attach supplies the components that are built after open.
 func (d *frontend) attach(db *mysqld.Server, p *peers.Peers, t *transport.Transport, k *membership.Keys) {
-	d.db, d.peers, d.transport, d.keys, d.reseal = db, p, t, k, make(chan struct{}, 1)
+	d.db, d.peers, d.transport, d.keys, d.reseal = db, p, t, k, notify.NewWakeup()
 	d.connLog = newConnectionLog(filepath.Join(d.cfg.Node.DataDir, "clients.log"), d.cfg.Node.ID, d.log, func(addr string) paxos.NodeID {
 		id, _ := d.memberAt(addr)
 		return id
@@ -160,10 +161,7 @@ func (d *frontend) renew() {
 			d.publishAuthority()
 		}
 	}
-	select {
-	case d.reseal <- struct{}{}:
-	default: // a rewrite is already pending
-	}
+	d.reseal.Send()
 }
 
 // parseTLSVersions parses mysqld's list of TLS versions. Zero means no limit.

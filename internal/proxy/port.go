@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/notify"
 	"github.com/phxsql/phxsql/internal/proxy/header"
 )
 
@@ -28,8 +29,8 @@ type port struct {
 
 	mu       sync.Mutex
 	route    Route
-	version  uint64        // incremented when the result of routeFor changes
-	changed  chan struct{} // closed at the next change
+	version  uint64           // incremented when the result of routeFor changes
+	changed  notify.Broadcast // sent at each change
 	sessions map[*session]struct{}
 	closed   bool
 }
@@ -44,7 +45,6 @@ func newPort(p *Proxy, name string, rw bool) *port {
 	return &port{
 		proxy: p, name: name, rw: rw,
 		route:    None("this node is starting"),
-		changed:  make(chan struct{}),
 		sessions: map[*session]struct{}{},
 	}
 }
@@ -65,7 +65,7 @@ type resolvedRoute struct {
 // is routed only to the local server.
 func (pt *port) routeFor(forwarded bool) resolvedRoute {
 	pt.mu.Lock()
-	w := resolvedRoute{route: pt.route, version: pt.version, changed: pt.changed}
+	w := resolvedRoute{route: pt.route, version: pt.version, changed: pt.changed.Wait()}
 	pt.mu.Unlock()
 	switch {
 	case pt.draining().all:
@@ -130,8 +130,7 @@ func (pt *port) setRoute(r Route) {
 // signal wakes the sessions that wait for a route, and returns all sessions. The caller holds mu.
 func (pt *port) signal() []*session {
 	pt.version++
-	close(pt.changed)
-	pt.changed = make(chan struct{})
+	pt.changed.Send()
 	all := make([]*session, 0, len(pt.sessions))
 	for s := range pt.sessions {
 		all = append(all, s)

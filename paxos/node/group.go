@@ -7,9 +7,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/consensus/host"
-	"github.com/phxsql/phxsql/paxos"
 	"golang.org/x/sync/semaphore"
+
+	"github.com/phxsql/phxsql/internal/consensus/host"
+	"github.com/phxsql/phxsql/internal/platform/notify"
+	"github.com/phxsql/phxsql/paxos"
 )
 
 // gateWidth is the total weight of a group's gate semaphore.
@@ -74,9 +76,9 @@ type group struct {
 
 	ended           atomic.Bool // lock-free copy of applierDone
 	applied         atomic.Uint64
-	machineAt       atomic.Uint64 // instance of the last value passed to the state machine; applied may be higher
-	saved           atomic.Uint64 // instance of the newest checkpoint
-	appliedAdvanced host.Notice   // sent when applied has advanced
+	machineAt       atomic.Uint64    // instance of the last value passed to the state machine; applied may be higher
+	saved           atomic.Uint64    // instance of the newest checkpoint
+	appliedAdvanced notify.Broadcast // sent when applied has advanced
 
 	candidacy atomic.Pointer[candidacy]
 }

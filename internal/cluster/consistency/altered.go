@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/platform/notify"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -40,7 +41,7 @@ type alteredTable struct {
 // alteredTables lists the tables that must be compared before another member becomes the master.
 // Every member derives it from the log. It is safe for concurrent use.
 type alteredTables struct {
-	wake chan struct{} // signals the goroutine that compares
+	wake notify.Wakeup // signals the goroutine that compares
 
 	mu      sync.Mutex
 	tables  map[Table]*alteredTable
@@ -48,7 +49,7 @@ type alteredTables struct {
 }
 
 func newAlteredTables() *alteredTables {
-	return &alteredTables{wake: make(chan struct{}, 1), tables: map[Table]*alteredTable{}}
+	return &alteredTables{wake: notify.NewWakeup(), tables: map[Table]*alteredTable{}}
 }
 
 func (l *alteredTables) observe(s journal.Statement, now time.Time) {
@@ -159,18 +160,11 @@ func (l *alteredTables) prioritize() (done func()) {
 	for _, t := range l.tables {
 		t.urgent, t.due = true, time.Time{}
 	}
-	l.signal()
+	l.wake.Send()
 	return func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.waiters--
-	}
-}
-
-func (l *alteredTables) signal() {
-	select {
-	case l.wake <- struct{}{}:
-	default:
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/cluster/decide"
+	"github.com/phxsql/phxsql/internal/platform/notify"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
@@ -28,7 +29,7 @@ type loop struct {
 
 	inbox
 	last  atomic.Pointer[Snapshot]
-	moved chan struct{} // capacity 1; signals a change that should be announced to the other members
+	moved notify.Wakeup // signals a change that should be announced to the other members
 
 	ctx         context.Context
 	now         time.Time // the time of this iteration, or of the last posted event
@@ -52,7 +53,7 @@ type loop struct {
 
 func newLoop(o Options) *loop {
 	l := &loop{
-		o: o, log: o.Logger, inbox: newInbox(), moved: make(chan struct{}, 1),
+		o: o, log: o.Logger, inbox: newInbox(), moved: notify.NewWakeup(),
 		members: members{self: o.Self}, lead: leadership{declined: map[paxos.NodeID]time.Time{}},
 		report: reports{to: o.Reporter, time: timeline{log: o.Logger}},
 		data:   data{unverified: o.Unverified, inherited: o.Unverified, fromLog: o.FromLog},

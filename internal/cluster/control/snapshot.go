@@ -38,10 +38,7 @@ func (l *loop) publish() {
 	}
 	old := l.last.Swap(s)
 	if old == nil || old.announcedState() != s.announcedState() || !reflect.DeepEqual(old.Problems, s.Problems) {
-		select {
-		case l.moved <- struct{}{}:
-		default: // a signal is already pending
-		}
+		l.moved.Send()
 	}
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
+	"github.com/phxsql/phxsql/internal/platform/notify"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
@@ -61,7 +62,7 @@ type Options struct {
 // Keeper tracks the local server's harmless errant transactions. It is safe for concurrent use.
 type Keeper struct {
 	o    Options
-	wake chan struct{} // capacity 1
+	wake notify.Wakeup
 
 	mu  sync.Mutex // also held while the binary log is read
 	set *gtid.Set  // harmless, and not in the log
@@ -69,7 +70,7 @@ type Keeper struct {
 
 // New reads the stored GTID set, and registers the peer call.
 func New(o Options) (*Keeper, error) {
-	e := &Keeper{o: o, wake: make(chan struct{}, 1), set: &gtid.Set{}}
+	e := &Keeper{o: o, wake: notify.NewWakeup(), set: &gtid.Set{}}
 	peers.Handle(o.Peers, call, e.onRequest)
 	text, err := os.ReadFile(e.path())
 	if errors.Is(err, os.ErrNotExist) {
@@ -116,10 +117,7 @@ func (e *Keeper) store(set *gtid.Set) {
 		e.o.Logger.Warn("harmless errant transactions not recorded", telemetry.KeyError, err)
 	}
 	e.set = set
-	select {
-	case e.wake <- struct{}{}:
-	default:
-	}
+	e.wake.Send()
 }
 
 // Started drops the GTIDs that the newly started server no longer has, because it will reuse them

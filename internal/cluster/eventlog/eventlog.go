@@ -17,6 +17,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/events"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/consensus/host"
+	"github.com/phxsql/phxsql/internal/platform/notify"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
@@ -71,7 +72,7 @@ type Options struct {
 type Log struct {
 	o    Options
 	file *eventsFile
-	wake chan struct{} // capacity 1
+	wake notify.Wakeup
 
 	mu       sync.Mutex
 	book     events.Book
@@ -97,7 +98,7 @@ type receivedNotice struct {
 // Open reads the stored events and registers the peer calls. The caller must then register Notice
 // as a listener of the journal.
 func Open(o Options) (*Log, error) {
-	l := &Log{o: o, wake: make(chan struct{}, 1), tokens: maxBurst, machine: machineBoot()}
+	l := &Log{o: o, wake: notify.NewWakeup(), tokens: maxBurst, machine: machineBoot()}
 	var list []events.Event
 	var err error
 	if l.file, list, err = openEventsFile(filepath.Join(o.Dir, eventsFileName)); err != nil {
@@ -125,7 +126,7 @@ func (l *Log) Notice(at paxos.Instance, kind entry.Kind, text []byte) {
 		l.received = l.received[1:]
 	}
 	l.mu.Unlock()
-	l.poke()
+	l.wake.Send()
 }
 
 // Record records an event that has occurred on this node.
@@ -147,14 +148,7 @@ func (l *Log) Record(e events.Event) {
 	}
 	e.At = e.At.UTC().Round(0)
 	l.local = append(l.local, e)
-	l.poke()
-}
-
-func (l *Log) poke() {
-	select {
-	case l.wake <- struct{}{}:
-	default:
-	}
+	l.wake.Send()
 }
 
 // Saved returns the highest instance through which all events of the log are on disk.

@@ -38,7 +38,7 @@ func (l *Log) SetMaster(epoch uint64, open bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.present = masterState{Format: 1, Epoch: epoch, Open: open, Machine: l.machine, changed: true}
-	l.poke()
+	l.wake.Send()
 }
 
 // lastEpoch returns the last epoch in which this process or the previous one was the master, or 0

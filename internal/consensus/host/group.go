@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/consensus/replica"
+	"github.com/phxsql/phxsql/internal/platform/notify"
 	"github.com/phxsql/phxsql/paxos"
 	"github.com/phxsql/phxsql/wal"
 )
@@ -29,7 +30,7 @@ type Group struct {
 	cfg  paxos.Config
 	rep  *replica.Replica // guarded by turnMu
 
-	signal     chan struct{}
+	signal     notify.Wakeup
 	turnMu     sync.Mutex   // held during a turn
 	stopped    bool         // no more turns; guarded by turnMu
 	kept       int64        // this group's share of Host.memory; guarded by turnMu
@@ -47,9 +48,9 @@ type Group struct {
 	barred atomic.Int64 // see paxos.Core.BarredUntil
 	chosen atomic.Uint64
 
-	chosenAdvanced Notice
-	viewChanged    Notice
-	entryRepaired  Notice
+	chosenAdvanced notify.Broadcast
+	viewChanged    notify.Broadcast
+	entryRepaired  notify.Broadcast
 
 	advanced func(paxos.Instance) // nil, or called when chosen has advanced
 }
@@ -80,7 +81,7 @@ type Status struct {
 
 func newGroup(h *Host, id paxos.Group, cfg paxos.Config, r *replica.Replica) *Group {
 	g := &Group{
-		host: h, id: id, cfg: cfg, rep: r, signal: make(chan struct{}, 1), reads: reads{token: randomToken()},
+		host: h, id: id, cfg: cfg, rep: r, signal: notify.NewWakeup(), reads: reads{token: randomToken()},
 	}
 	g.inbox.init(h.DiskFull)
 	g.view.Store(&View{Members: r.Core().Members(), Integrity: r.Integrity()})

@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/consensus/replica"
+	"github.com/phxsql/phxsql/internal/platform/notify"
 	"github.com/phxsql/phxsql/paxos"
 	"github.com/phxsql/phxsql/wal"
 )
@@ -81,8 +82,8 @@ type Host struct {
 	groups sync.Map // paxos.Group -> *Group
 	memory memory
 
-	kick       chan struct{} // asks the syncer for a sync
-	wakeTicker chan struct{} // makes the ticker check again which groups are due
+	kick       notify.Wakeup // asks the syncer for a sync
+	wakeTicker notify.Wakeup // makes the ticker check again which groups are due
 	nextWake   atomic.Int64  // when the ticker wakes next
 	stop       chan struct{}
 	wg         sync.WaitGroup
@@ -102,7 +103,7 @@ func New(opt Options) *Host {
 	if opt.tickClock == nil {
 		opt.tickClock = opt.Clock
 	}
-	h := &Host{opt: opt, kick: make(chan struct{}, 1), wakeTicker: make(chan struct{}, 1), stop: make(chan struct{})}
+	h := &Host{opt: opt, kick: notify.NewWakeup(), wakeTicker: notify.NewWakeup(), stop: make(chan struct{})}
 	h.memory.limit = opt.KeepBytes
 	h.wg.Add(2)
 	go h.syncer()
@@ -331,15 +332,7 @@ func (h *Host) rescheduleTicker(due paxos.Time) {
 	if int64(due) >= h.nextWake.Load() {
 		return
 	}
-	select {
-	case h.wakeTicker <- struct{}{}:
-	default:
-	}
+	h.wakeTicker.Send()
 }
 
-func (h *Host) requestSync() {
-	select {
-	case h.kick <- struct{}{}:
-	default:
-	}
-}
+func (h *Host) requestSync() { h.kick.Send() }

@@ -33,12 +33,7 @@ func (g *Group) runTurns() {
 }
 
 // wake lets the group's loop run a turn.
-func (g *Group) wake() {
-	select {
-	case g.signal <- struct{}{}:
-	default:
-	}
-}
+func (g *Group) wake() { g.signal.Send() }
 
 // run is the group's loop.
 func (g *Group) run() {

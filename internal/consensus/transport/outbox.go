@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/platform/notify"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -40,7 +41,7 @@ const (
 type outbox struct {
 	limit      int
 	contiguous bool          // the writer needs one contiguous buffer at a time, because it encrypts
-	wake       chan struct{} // signaled when there may be data to take
+	wake       notify.Wakeup // signaled when there may be data to take
 
 	mu      sync.Mutex
 	closed  bool
@@ -70,7 +71,7 @@ type chunk struct {
 }
 
 func newOutbox(limit int, contiguous bool) *outbox {
-	return &outbox{limit: limit, contiguous: contiguous, wake: make(chan struct{}, 1)}
+	return &outbox{limit: limit, contiguous: contiguous, wake: notify.NewWakeup()}
 }
 
 // urgentMessage reports whether a message may overtake others. A MsgAccept without entries may not,
@@ -159,7 +160,7 @@ func (o *outbox) putUrgent(f func(b []byte) []byte) bool {
 	}
 	o.mu.Unlock()
 	if ok {
-		o.signal()
+		o.wake.Send()
 	}
 	return ok
 }
@@ -175,7 +176,7 @@ func (o *outbox) putOrdered(size int, f func(b []byte) []byte) bool {
 	}
 	o.mu.Unlock()
 	if ok {
-		o.signal()
+		o.wake.Send()
 	}
 	return ok
 }
@@ -203,7 +204,7 @@ func (o *outbox) tryLockDirect(now int64) bool {
 	}
 	o.mu.Unlock()
 	if !ok && !busy {
-		o.signal()
+		o.wake.Send()
 	}
 	return ok
 }
@@ -224,14 +225,7 @@ func (o *outbox) release(now int64) {
 	more := len(o.rest) > 0 || len(o.large) > 0 || len(o.urgent) > 0 || len(o.ordered) > 0
 	o.mu.Unlock()
 	if more {
-		o.signal()
-	}
-}
-
-func (o *outbox) signal() {
-	select {
-	case o.wake <- struct{}{}:
-	default:
+		o.wake.Send()
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/platform/notify"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -22,7 +23,7 @@ type peer struct {
 	stats  *stats
 	ctx    context.Context
 	cancel context.CancelCauseFunc
-	kick   chan struct{} // ends the wait between attempts
+	kick   notify.Wakeup // ends the wait between attempts
 
 	mu        sync.Mutex
 	sess      *session
@@ -35,7 +36,7 @@ type peer struct {
 }
 
 func newPeer(t *Transport, p Peer, s *stats) *peer {
-	n := &peer{t: t, id: p.ID, addr: p.Addr, stats: s, kick: make(chan struct{}, 1), up: make(chan struct{})}
+	n := &peer{t: t, id: p.ID, addr: p.Addr, stats: s, kick: notify.NewWakeup(), up: make(chan struct{})}
 	n.ctx, n.cancel = context.WithCancelCause(t.ctx)
 	return n
 }
@@ -110,12 +111,7 @@ func (p *peer) wait(d time.Duration) {
 
 // retryNow ends the wait before the next attempt. It is called when the peer has connected to this
 // node.
-func (p *peer) retryNow() {
-	select {
-	case p.kick <- struct{}{}:
-	default:
-	}
-}
+func (p *peer) retryNow() { p.kick.Send() }
 
 // connect establishes one connection and serves it until it closes. It returns how long the
 // connection was established.

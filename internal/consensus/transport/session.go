@@ -93,7 +93,7 @@ func (s *session) writeAll(tick retry.Ticker) error {
 // the writer for the rest.
 func (s *session) flush() {
 	if s.c.direct == nil {
-		s.out.signal()
+		s.out.wake.Send()
 		return
 	}
 	if !s.out.tryLockDirect(s.p.t.clock()) {

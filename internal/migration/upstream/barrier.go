@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"sync"
+
+	"github.com/phxsql/phxsql/internal/platform/notify"
 )
 
 // barrier holds back transactions after a binary log position from the cluster's log, while snapshots
@@ -11,18 +13,15 @@ import (
 type barrier struct {
 	mu      sync.Mutex
 	closed  bool
-	through binlogPos     // the last position that may pass
-	changed chan struct{} // closed when the fields above change; nil if there is no waiter
+	through binlogPos        // the last position that may pass
+	changed notify.Broadcast // sent when the fields above change
 }
 
 func (b *barrier) set(closed bool, through binlogPos) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.closed, b.through = closed, through
-	if b.changed != nil {
-		close(b.changed)
-		b.changed = nil
-	}
+	b.changed.Send()
 }
 
 // wait blocks until a transaction that ends at the given position may enter the log. It calls
@@ -34,10 +33,7 @@ func (b *barrier) wait(ctx context.Context, end binlogPos, beforeWait func() err
 			b.mu.Unlock()
 			return nil
 		}
-		if b.changed == nil {
-			b.changed = make(chan struct{})
-		}
-		changed := b.changed
+		changed := b.changed.Wait()
 		b.mu.Unlock()
 		if err := beforeWait(); err != nil {
 			return err

@@ -13,6 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/migration/importer"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/platform/notify"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -46,7 +47,7 @@ type comparison struct {
 	rows      importer.Comparison // owned by the comparing goroutine
 	status    api.FollowCompared
 	inherited []api.RowDifference // an earlier leader's differences, valid until this comparison ends
-	rechecked chan struct{}       // closed when the differences have been compared again; nil if not requested
+	rechecked notify.Broadcast    // sent when the differences have been compared again; waiting requests a recheck
 
 	began    time.Time // the start of the running pass; zero between passes
 	covered  time.Time // the start of the last complete pass
@@ -140,19 +141,12 @@ func (c *comparison) publish(done bool, problem error) {
 
 // recheckRequested reports whether a caller waits for the differences to be compared again.
 func (c *comparison) recheckRequested() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.rechecked != nil
+	return c.rechecked.Waiting()
 }
 
 // finishRecheck wakes the callers that wait in recheck.
 func (c *comparison) finishRecheck() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.rechecked != nil {
-		close(c.rechecked)
-		c.rechecked = nil
-	}
+	c.rechecked.Send()
 }
 
 // recheck requests another comparison of the known differences, and returns those that remain.
@@ -161,12 +155,7 @@ func (c *comparison) recheck(ctx context.Context, st State) []string {
 	if status == nil || len(status.Differ) == 0 {
 		return nil
 	}
-	c.mu.Lock()
-	if c.rechecked == nil {
-		c.rechecked = make(chan struct{})
-	}
-	again := c.rechecked
-	c.mu.Unlock()
+	again := c.rechecked.Wait()
 	ctx, cancel := context.WithTimeout(ctx, recheckTimeout)
 	defer cancel()
 	select {

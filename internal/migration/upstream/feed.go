@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/platform/notify"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -51,7 +52,7 @@ type feed struct {
 	inFlight []proposal // proposed, oldest first
 	chosen   proposal   // the newest chosen proposal; its txns field is the total so far
 	at       paxos.Instance
-	drained  chan struct{} // closed when no proposal is in flight; nil if there is no waiter
+	drained  notify.Broadcast // sent when no proposal is in flight
 }
 
 // proposal describes a proposed value.
@@ -154,9 +155,8 @@ func (f *feed) done(i paxos.Instance, err error) {
 
 // notifyIfDrained wakes the waiters if no proposal is in flight. The caller must hold mu.
 func (f *feed) notifyIfDrained() {
-	if len(f.inFlight) == 0 && f.drained != nil {
-		close(f.drained)
-		f.drained = nil
+	if len(f.inFlight) == 0 {
+		f.drained.Send()
 	}
 }
 
@@ -167,10 +167,7 @@ func (f *feed) awaitDrained(ctx context.Context) error {
 		f.mu.Unlock()
 		return nil
 	}
-	if f.drained == nil {
-		f.drained = make(chan struct{})
-	}
-	drained := f.drained
+	drained := f.drained.Wait()
 	f.mu.Unlock()
 	select {
 	case <-drained:

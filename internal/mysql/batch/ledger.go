@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/platform/notify"
 )
 
 const (
@@ -60,7 +61,7 @@ type Ledger struct {
 	stored  []pending // no longer pending, but a concurrent query may return a set from before they were stored
 	used    uint64    // bitmap of the slots of pending batches
 	stream  Stream
-	changed chan struct{}
+	changed notify.Broadcast
 
 	suspended   int       // calls of Suspend that have not ended
 	paused      int       // calls of Pause that have not ended
@@ -70,26 +71,12 @@ type Ledger struct {
 	serialUntil time.Time
 	waiters     int
 	urgentUntil time.Time
-	wake        chan struct{}
+	wake        notify.Broadcast
 }
 
 // Changed returns a channel that is closed when a batch is added or removed, a pause or suspension
 // begins or ends, or Hurry is called.
-func (l *Ledger) Changed() <-chan struct{} {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.changed == nil {
-		l.changed = make(chan struct{})
-	}
-	return l.changed
-}
-
-func signal(c *chan struct{}) {
-	if *c != nil {
-		close(*c)
-		*c = nil
-	}
-}
+func (l *Ledger) Changed() <-chan struct{} { return l.changed.Wait() }
 
 // Attach begins a new stream and ends all earlier ones. The set received holds the GTIDs that the
 // replica has executed or received. Attach adds the other GTIDs of the replica's batches to it, and
@@ -112,7 +99,7 @@ func (l *Ledger) remove(which func(pending) bool) {
 	for _, p := range l.pending {
 		l.used |= 1 << p.slot
 	}
-	signal(&l.changed)
+	l.changed.Send()
 }
 
 // complete adds the transactions of the batches whose label is in a set. The caller holds mu.
@@ -140,7 +127,7 @@ func (l *Ledger) Reserve(s Stream, label gtid.GTID, all *gtid.Set) (slot int, er
 		return 0, ErrFull
 	}
 	l.pending, l.used = append(l.pending, pending{label, all, slot, time.Now()}), l.used|1<<slot
-	signal(&l.changed)
+	l.changed.Send()
 	return slot, nil
 }
 
@@ -253,12 +240,12 @@ func (l *Ledger) Pause() (resume func()) {
 // increment raises a counter until undo is called. The caller holds mu.
 func (l *Ledger) increment(counter *int) (undo func()) {
 	*counter++
-	signal(&l.changed)
+	l.changed.Send()
 	return sync.OnceFunc(func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		*counter--
-		signal(&l.changed)
+		l.changed.Send()
 	})
 }
 
@@ -297,8 +284,8 @@ func (l *Ledger) Hurry() (done func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.waiters++
-	signal(&l.wake)
-	signal(&l.changed)
+	l.wake.Send()
+	l.changed.Send()
 	return func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
@@ -317,10 +304,7 @@ func (l *Ledger) Urgent() <-chan struct{} {
 	if l.urgent() || l.suspended > 0 || l.paused > 0 || l.failed != nil {
 		return nil
 	}
-	if l.wake == nil {
-		l.wake = make(chan struct{})
-	}
-	return l.wake
+	return l.wake.Wait()
 }
 
 // Applier returns the applier's state. The caller must set Workers and DiskBound.

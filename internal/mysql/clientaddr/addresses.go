@@ -12,6 +12,8 @@ import (
 	"sync"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/phxsql/phxsql/internal/platform/notify"
 )
 
 // Addresses maps each connection to the server to the address of its client. It serves one server
@@ -25,7 +27,7 @@ type Addresses struct {
 	mu       sync.Mutex
 	clients  map[netip.AddrPort]*clientConn // by the local address of this program's connection
 	dialing  int                            // dials in progress, which are not in clients yet
-	dialDone chan struct{}                  // closed when a dial finishes
+	dialDone notify.Broadcast               // sent when a dial finishes
 	err      error                          // the result of Err
 	starts   uint64                         // number of server starts
 }
@@ -47,7 +49,7 @@ func New() (*Addresses, error) {
 	defer ln.Close() //nolint:errcheck // the server binds the address later
 	return &Addresses{
 		server:  ln.Addr().(*net.TCPAddr).AddrPort(),
-		clients: map[netip.AddrPort]*clientConn{}, dialDone: make(chan struct{}), err: errNotRunning,
+		clients: map[netip.AddrPort]*clientConn{}, err: errNotRunning,
 	}, nil
 }
 
@@ -101,8 +103,7 @@ func (a *Addresses) Dial(ctx context.Context, client netip.AddrPort) (net.Conn, 
 	v := &clientConn{address: client}
 	a.mu.Lock()
 	a.dialing--
-	close(a.dialDone)
-	a.dialDone = make(chan struct{})
+	a.dialDone.Send()
 	if err == nil {
 		v.tcp = c.(*net.TCPConn)
 		a.clients[v.localAddr()] = v
@@ -124,7 +125,7 @@ func (a *Addresses) client(own netip.AddrPort) (v *clientConn, ok bool) {
 	for {
 		a.mu.Lock()
 		v, ok = a.clients[own]
-		dialDone, dialing := a.dialDone, a.dialing
+		dialDone, dialing := a.dialDone.Wait(), a.dialing
 		a.mu.Unlock()
 		if ok || dialing == 0 {
 			return v, ok

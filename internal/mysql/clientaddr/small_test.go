@@ -102,7 +102,7 @@ func TestDialWhenServerSkipsGetpeername(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer ln.Close()
-	a := &Addresses{server: ln.Addr().(*net.TCPAddr).AddrPort(), clients: map[netip.AddrPort]*clientConn{}, dialDone: make(chan struct{})}
+	a := &Addresses{server: ln.Addr().(*net.TCPAddr).AddrPort(), clients: map[netip.AddrPort]*clientConn{}}
 	client := netip.MustParseAddrPort("203.0.113.9:51234")
 	for _, says := range []string{"too many connections", ""} {
 		go func() {

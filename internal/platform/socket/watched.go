@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/phxsql/phxsql/internal/platform/notify"
 )
 
 // Watched is a socket that a Loop watches. It underlies the Conn that the caller uses, whose
@@ -27,14 +29,14 @@ type Watched struct {
 	onRead   func(all bool) bool // set during Lend
 	busy     bool                // onRead is running
 	again    bool                // an event arrived while onRead was running
-	wakeLend chan struct{}       // wakes the goroutine in Lend
+	wakeLend notify.Wakeup       // wakes the goroutine in Lend
 	worker   atomic.Uint64       // generation of the worker that runs onRead; 0 if another goroutine does
 }
 
 // direction holds the state of the read side or the write side.
 type direction struct {
 	using   sync.Mutex    // held during a read or write
-	ready   chan struct{} // signals that the operation should be retried
+	ready   notify.Wakeup // signals that the operation should be retried
 	expired atomic.Bool   // the deadline has passed
 
 	mu    sync.Mutex
@@ -57,8 +59,8 @@ func (l *Loop) watch(s Stream) (*Conn, error) {
 	if cerr := raw.Control(func(of uintptr) { fd, err = unix.FcntlInt(of, unix.F_DUPFD_CLOEXEC, 0) }); cerr != nil || err != nil {
 		return nil, errors.Join(cerr, err)
 	}
-	w := &Watched{loop: l, fd: int32(fd), local: s.LocalAddr(), remote: s.RemoteAddr(), wakeLend: make(chan struct{}, 1)}
-	w.in.ready, w.out.ready = make(chan struct{}, 1), make(chan struct{}, 1)
+	w := &Watched{loop: l, fd: int32(fd), local: s.LocalAddr(), remote: s.RemoteAddr(), wakeLend: notify.NewWakeup()}
+	w.in.ready, w.out.ready = notify.NewWakeup(), notify.NewWakeup()
 	w.refs.Store(1)
 	if err := l.add(w); err != nil {
 		_ = unix.Close(fd)
@@ -158,7 +160,7 @@ func (w *Watched) serve(all bool, worker uint64) {
 		tell := !keepGoing || w.endErr(&w.in) != nil
 		w.mu.Unlock()
 		if tell {
-			notify(w.wakeLend)
+			w.wakeLend.Send()
 		}
 		return
 	}
@@ -167,7 +169,7 @@ func (w *Watched) serve(all bool, worker uint64) {
 // handleEvent handles an event from the loop's worker.
 func (w *Watched) handleEvent(events uint32, worker uint64) {
 	if events&(unix.EPOLLOUT|hangupEvents) != 0 {
-		notify(w.out.ready)
+		w.out.ready.Send()
 	}
 	if events&(unix.EPOLLIN|hangupEvents) == 0 {
 		return
@@ -185,14 +187,7 @@ func (w *Watched) handleEvent(events uint32, worker uint64) {
 		w.serve(events&hangupEvents != 0, worker)
 		return
 	}
-	notify(w.in.ready)
-}
-
-func notify(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default: // a signal is already pending
-	}
+	w.in.ready.Send()
 }
 
 func (w *Watched) endErr(d *direction) error {
@@ -319,7 +314,7 @@ func (w *Watched) Close() error {
 	w.out.set(time.Time{}, func() {})
 	w.unref()
 	w.wake()
-	notify(w.out.ready)
+	w.out.ready.Send()
 	return nil
 }
 
@@ -334,8 +329,8 @@ func (l *Loop) remove(w *Watched) {
 
 // wake wakes a blocked Read or Lend.
 func (w *Watched) wake() {
-	notify(w.in.ready)
-	notify(w.wakeLend)
+	w.in.ready.Send()
+	w.wakeLend.Send()
 }
 
 // SetDeadline sets the read and write deadlines.
@@ -354,7 +349,7 @@ func (w *Watched) SetReadDeadline(t time.Time) error {
 
 // SetWriteDeadline implements net.Conn.
 func (w *Watched) SetWriteDeadline(t time.Time) error {
-	w.out.set(t, func() { notify(w.out.ready) })
+	w.out.set(t, w.out.ready.Send)
 	return w.state()
 }
 

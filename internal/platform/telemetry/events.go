@@ -3,6 +3,8 @@ package telemetry
 import (
 	"sync"
 	"time"
+
+	"github.com/phxsql/phxsql/internal/platform/notify"
 )
 
 // Limits of the ring buffer.
@@ -33,7 +35,7 @@ type Events struct {
 	mu      sync.Mutex
 	ring    []Event
 	last    uint64
-	changed chan struct{}
+	changed notify.Broadcast
 }
 
 // NewEvents returns a ring buffer of the given size; 0 means DefaultEvents.
@@ -41,7 +43,7 @@ func NewEvents(size int) *Events {
 	if size <= 0 {
 		size = DefaultEvents
 	}
-	return &Events{ring: make([]Event, size), changed: make(chan struct{})}
+	return &Events{ring: make([]Event, size)}
 }
 
 func (es *Events) add(e Event) {
@@ -50,8 +52,7 @@ func (es *Events) add(e Event) {
 	es.last++
 	e.Seq = es.last
 	es.ring[e.Seq%uint64(len(es.ring))] = e
-	close(es.changed)
-	es.changed = make(chan struct{})
+	es.changed.Send()
 }
 
 // After returns the retained events with a sequence number above seq, oldest first, and a channel
@@ -67,7 +68,7 @@ func (es *Events) After(seq uint64) ([]Event, <-chan struct{}) {
 	for s := first; s <= es.last; s++ {
 		out = append(out, es.ring[s%uint64(len(es.ring))])
 	}
-	return out, es.changed
+	return out, es.changed.Wait()
 }
 
 func clip(s string) string {

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/notify"
 )
 
 // Cache lets clients log in to a server that has just become the master.
@@ -39,7 +40,7 @@ import (
 type Cache struct {
 	mu      sync.Mutex
 	byUser  map[string][]Record // newest first
-	changed chan struct{}
+	changed notify.Broadcast    // sent when a record is added
 }
 
 // Record is one password of a user name.
@@ -60,7 +61,7 @@ const (
 
 // New returns an empty cache.
 func New() *Cache {
-	return &Cache{byUser: map[string][]Record{}, changed: make(chan struct{})}
+	return &Cache{byUser: map[string][]Record{}}
 }
 
 // Learn stores a password after a successful login.
@@ -130,8 +131,7 @@ func (p *Cache) Merge(records []Record) bool {
 		p.byUser[r.User], added = list, true
 	}
 	if added {
-		close(p.changed)
-		p.changed = make(chan struct{})
+		p.changed.Send()
 	}
 	return added
 }
@@ -157,7 +157,7 @@ func (p *Cache) Records() ([]Record, <-chan struct{}) {
 		}
 		return newestFirst(a, b)
 	})
-	return all, p.changed
+	return all, p.changed.Wait()
 }
 
 func sealer(hash []byte) (cipher.AEAD, error) {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/platform/notify"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
@@ -30,7 +31,7 @@ type Source struct {
 // Catalog holds the effects of all stored programs. It is safe for concurrent use.
 type Catalog struct {
 	source Source
-	reload chan struct{}
+	reload notify.Wakeup
 
 	mu       sync.Mutex
 	loaded   []definition
@@ -58,7 +59,7 @@ const (
 
 // New returns a catalog that is incomplete until Run has loaded it.
 func New(source Source) *Catalog {
-	return &Catalog{source: source, reload: make(chan struct{}, 1), retired: map[object]retirement{}}
+	return &Catalog{source: source, reload: notify.NewWakeup(), retired: map[object]retirement{}}
 }
 
 // Observe updates the catalog for a committed statement.
@@ -75,7 +76,7 @@ func (c *Catalog) Observe(text string, mode sqltext.Mode) {
 	for _, p := range defined {
 		c.observed, c.effects = append(c.observed, definition{Program: p}), nil
 	}
-	c.requestLoad()
+	c.reload.Send()
 }
 
 // Invalidate reports that statements may have been committed without being observed.
@@ -83,19 +84,12 @@ func (c *Catalog) Invalidate() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.gaps, c.complete = c.gaps+1, false
-	c.requestLoad()
-}
-
-func (c *Catalog) requestLoad() {
-	select {
-	case c.reload <- struct{}{}:
-	default: // already requested
-	}
+	c.reload.Send()
 }
 
 // Run keeps the catalog current until the context ends.
 func (c *Catalog) Run(ctx context.Context) {
-	for c.requestLoad(); ; {
+	for c.reload.Send(); ; {
 		select {
 		case <-c.reload:
 		case <-ctx.Done():
@@ -103,7 +97,7 @@ func (c *Catalog) Run(ctx context.Context) {
 		}
 		began, pause := time.Now(), minPause
 		if err := c.load(ctx, began); err != nil { // the server is not running
-			c.requestLoad()
+			c.reload.Send()
 		} else {
 			pause = min(max(pause, pauseFactor*time.Since(began)), maxPause)
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/notify"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -41,7 +42,7 @@ type Log struct {
 	chosen  paxos.Instance
 	last    *paxos.Entry // replaces the entry at chosen if the point in time falls within that entry
 	newest  time.Time
-	changed chan struct{}
+	changed notify.Broadcast
 }
 
 type cachedSpan struct {
@@ -54,7 +55,7 @@ func (v *Inventory) Log(ctx context.Context, base journal.Base, m Moment, keys K
 	r := v.contiguousFrom(v.Spans(), base.Next)
 	return &Log{
 		archive: v.archive, keys: keys, base: base, moment: m, to: r.to, end: r.last, gap: r.gap, spans: r.spans,
-		ctx: ctx, chosen: base.Next - 1, changed: make(chan struct{}),
+		ctx: ctx, chosen: base.Next - 1,
 	}
 }
 
@@ -76,7 +77,7 @@ func (l *Log) Chosen() paxos.Instance {
 func (l *Log) WaitChosen(ctx context.Context, i paxos.Instance) error {
 	for {
 		l.mu.Lock()
-		chosen, changed := l.chosen, l.changed
+		chosen, changed := l.chosen, l.changed.Wait()
 		l.mu.Unlock()
 		if chosen >= i {
 			return nil
@@ -187,8 +188,7 @@ func (l *Log) publish(i paxos.Instance, last *paxos.Entry, newest time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.chosen, l.last, l.newest = i, last, newest
-	close(l.changed)
-	l.changed = make(chan struct{})
+	l.changed.Send()
 }
 
 // cut ends the log at instance i, whose first keep transactions precede the point in time.

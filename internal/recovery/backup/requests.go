@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/phxsql/phxsql/internal/platform/notify"
 )
 
 // pendingRequests holds the requests for a full backup or a trial restore that have not been served
@@ -11,22 +13,19 @@ import (
 type pendingRequests struct {
 	mu      sync.Mutex
 	pending requestSet
-	notify  chan struct{} // buffer of one
+	added   notify.Wakeup
 }
 
 type requestSet struct{ copy, trial bool }
 
-func newPendingRequests() *pendingRequests { return &pendingRequests{notify: make(chan struct{}, 1)} }
+func newPendingRequests() *pendingRequests { return &pendingRequests{added: notify.NewWakeup()} }
 
 // add merges more into the pending requests, and wakes await.
 func (w *pendingRequests) add(more requestSet) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.pending.copy, w.pending.trial = w.pending.copy || more.copy, w.pending.trial || more.trial
-	select {
-	case w.notify <- struct{}{}:
-	default:
-	}
+	w.added.Send()
 }
 
 // get returns the pending requests.
@@ -50,7 +49,7 @@ func (w *pendingRequests) await(ctx context.Context, timeout time.Duration) erro
 	select {
 	case <-ctx.Done():
 		return ctx.Err()
-	case <-w.notify:
+	case <-w.added:
 	case <-t.C:
 	}
 	return nil

@@ -10,6 +10,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
+	"github.com/phxsql/phxsql/internal/platform/notify"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -58,12 +59,12 @@ type Journal struct {
 	bytes    uint64    // total size of the values processed
 	counts   Counts
 	index    index
-	failed   error           // set if the log contains an entry that this program cannot read
-	disabled *DisabledEvents // immutable
-	listen   Listener        // may be nil
-	await    func(gtid.GTID) // called for the next valid transaction; may be nil
-	observe  func(Statement) // called for each valid statement; may be nil
-	changed  chan struct{}   // closed when next advances; nil without waiters
+	failed   error            // set if the log contains an entry that this program cannot read
+	disabled *DisabledEvents  // immutable
+	listen   Listener         // may be nil
+	await    func(gtid.GTID)  // called for the next valid transaction; may be nil
+	observe  func(Statement)  // called for each valid statement; may be nil
+	changed  notify.Broadcast // sent when next advances
 
 	openXA
 	binlogFiles
@@ -187,12 +188,7 @@ func (j *Journal) Advance(ctx context.Context) error {
 			return err
 		}
 	}
-	j.mu.Lock()
-	if j.changed != nil {
-		close(j.changed)
-		j.changed = nil
-	}
-	j.mu.Unlock()
+	j.changed.Send()
 	return nil
 }
 
@@ -401,8 +397,5 @@ func (j *Journal) Moved(i paxos.Instance) <-chan struct{} {
 		close(done)
 		return done
 	}
-	if j.changed == nil {
-		j.changed = make(chan struct{})
-	}
-	return j.changed
+	return j.changed.Wait()
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/platform/notify"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -127,7 +128,7 @@ func (j *Journal) changeSettings(i paxos.Instance, c entry.Change) {
 // currentSettings holds the settings in effect. It is guarded by the journal's mu.
 type currentSettings struct {
 	settings        *Settings                // immutable, never nil
-	settingsChanged chan struct{}            // closed when settings changes; nil without waiters
+	settingsChanged notify.Broadcast         // sent when settings changes
 	voided          atomic.Pointer[gtid.Set] // parsed from settings; needs no lock
 }
 
@@ -140,18 +141,12 @@ func (p *currentSettings) setSettings(s *Settings) {
 		p.voided.Store(voidedOf(s))
 	}
 	p.settings = s
-	if p.settingsChanged != nil {
-		close(p.settingsChanged)
-		p.settingsChanged = nil
-	}
+	p.settingsChanged.Send()
 }
 
 // Settings returns the settings in effect, and a channel that is closed when they change.
 func (j *Journal) Settings() (*Settings, <-chan struct{}) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if j.settingsChanged == nil {
-		j.settingsChanged = make(chan struct{})
-	}
-	return j.settings, j.settingsChanged
+	return j.settings, j.settingsChanged.Wait()
 }

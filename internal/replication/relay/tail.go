@@ -10,6 +10,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/semisync"
+	"github.com/phxsql/phxsql/internal/platform/notify"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
@@ -110,15 +111,15 @@ type Tail struct {
 
 	pid       int32 // of the server process
 	doneFn    func(paxos.Instance, error)
-	ackable   chan struct{} // signaled when an acknowledgement may be due
-	emptyAcks chan struct{} // signaled to request an empty acknowledgement
+	ackable   notify.Wakeup // signaled when an acknowledgement may be due
+	emptyAcks notify.Wakeup // signaled to request an empty acknowledgement
 
 	mu        sync.Mutex
 	tracker   semisync.Tracker
 	newest    paxos.Instance // newest chosen instance
 	receiving bool           // received data has not been proposed yet
 	stats     TailStats
-	changed   chan struct{} // closed to wake waiters; nil if there are none
+	changed   notify.Broadcast // wakes the callers of waitFor
 }
 
 // NewTail returns a Tail that proposes to p. The ledger must have processed the log up to and
@@ -137,7 +138,7 @@ func NewTail(p Proposer, ledger Ledger, o TailOptions) *Tail {
 		o.ConnectTimeout = 5 * time.Second
 	}
 	t := &Tail{
-		o: o, p: p, ledger: ledger, logger: o.Logger, ackable: make(chan struct{}, 1), emptyAcks: make(chan struct{}, 1),
+		o: o, p: p, ledger: ledger, logger: o.Logger, ackable: notify.NewWakeup(), emptyAcks: notify.NewWakeup(),
 		before: &gtid.Set{}, proposed: &gtid.Set{},
 	}
 	t.doneFn = t.done
@@ -218,23 +219,11 @@ func (t *Tail) done(i paxos.Instance, err error) {
 	t.tracker.Done()
 	t.newest = i
 	t.mu.Unlock()
-	t.wakeAcker()
-}
-
-func (t *Tail) wakeAcker() {
-	select {
-	case t.ackable <- struct{}{}:
-	default: // already signaled
-	}
+	t.ackable.Send()
 }
 
 // requestEmptyAck wakes the server's acknowledgement receiver thread once, if the tail is attached.
-func (t *Tail) requestEmptyAck() {
-	select {
-	case t.emptyAcks <- struct{}{}:
-	default:
-	}
-}
+func (t *Tail) requestEmptyAck() { t.emptyAcks.Send() }
 
 // skipped records that the server resent a transaction that was already proposed.
 func (t *Tail) skipped(end semisync.Position) {
@@ -243,9 +232,9 @@ func (t *Tail) skipped(end semisync.Position) {
 	t.tracker.Skip(end)
 	t.receiving = false
 	t.stats.Skipped++
-	t.notify()
+	t.changed.Send()
 	t.mu.Unlock()
-	t.wakeAcker()
+	t.ackable.Send()
 }
 
 // begin records that a transaction has started to arrive. It returns the end position of the last
@@ -263,9 +252,9 @@ func (t *Tail) attached() {
 	t.tracker.Reconnected()
 	t.stats.Attached = true
 	t.stats.Connections++
-	t.notify()
+	t.changed.Send()
 	t.mu.Unlock()
-	t.wakeAcker()
+	t.ackable.Send()
 }
 
 func (t *Tail) detached() {
@@ -273,14 +262,6 @@ func (t *Tail) detached() {
 	t.stats.Attached = false
 	t.receiving = false
 	t.mu.Unlock()
-}
-
-// notify wakes all callers of waitFor. The caller holds mu.
-func (t *Tail) notify() {
-	if t.changed != nil {
-		close(t.changed)
-		t.changed = nil
-	}
 }
 
 // Stats returns the Tail's state and counters.
@@ -314,10 +295,7 @@ func (t *Tail) waitFor(ctx context.Context, cond func() bool) error {
 			t.mu.Unlock()
 			return nil
 		}
-		if t.changed == nil {
-			t.changed = make(chan struct{})
-		}
-		changed := t.changed
+		changed := t.changed.Wait()
 		t.mu.Unlock()
 		select {
 		case <-changed:
@@ -360,7 +338,7 @@ func (t *Tail) acknowledge(ctx context.Context, send func(semisync.Position) err
 		}
 		t.mu.Lock()
 		t.stats.Acks++
-		t.notify()
+		t.changed.Send()
 		t.mu.Unlock()
 	}
 }
