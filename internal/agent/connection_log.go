@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/paxos"
@@ -69,7 +70,7 @@ type connectionLogLine struct {
 var connectionEventNames = map[proxy.ConnectionEventKind]string{proxy.LoggedIn: "login", proxy.LoginRefused: "refused", proxy.SessionEnded: "end"}
 
 func (l *connectionLog) line(v proxy.ConnectionEvent) connectionLogLine {
-	text := func(s string) string { return strings.ToValidUTF8(s[:min(len(s), maxFieldBytes)], "?") }
+	text := func(s string) string { return strings.ToValidUTF8(display.Prefix(s, maxFieldBytes), "?") }
 	line := connectionLogLine{
 		Time: v.At.UTC().Truncate(time.Millisecond), Event: connectionEventNames[v.Kind], Node: l.node, Port: v.Port,
 		User: text(v.User), Schema: text(v.Schema),

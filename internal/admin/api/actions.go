@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
@@ -63,7 +64,7 @@ func (s *Server) withActionLog(next http.HandlerFunc) http.HandlerFunc {
 			next(w, r)
 			return
 		}
-		a := &Action{Time: time.Now().UTC(), Client: r.RemoteAddr, By: clipText(r.Header.Get(byHeader)), Action: r.URL.Path, Status: http.StatusOK}
+		a := &Action{Time: time.Now().UTC(), Client: r.RemoteAddr, By: display.Prefix(r.Header.Get(byHeader), maxQuoted), Action: r.URL.Path, Status: http.StatusOK}
 		if r.TLS != nil && len(r.TLS.VerifiedChains) > 0 {
 			a.Certificate = r.TLS.VerifiedChains[0][0].Subject.CommonName
 		}
@@ -117,7 +118,8 @@ func (s *Server) writeActions(stop <-chan struct{}) {
 	}
 }
 
-func clipText(s string) string { return s[:min(len(s), 200)] }
+// maxQuoted limits, in bytes, the text from a peer or from the log that a record or message repeats.
+const maxQuoted = 200
 
 // statusWriter records the HTTP status of a response in an Action.
 type statusWriter struct {

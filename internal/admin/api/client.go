@@ -18,6 +18,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -346,10 +347,8 @@ func readError(resp *http.Response) error {
 	}
 	var body errorBody
 	if json.Unmarshal(b, &body) != nil || body.Error == nil {
-		return fmt.Errorf("query node: status %d: %q", resp.StatusCode, clip(b))
+		return fmt.Errorf("query node: status %d: %q", resp.StatusCode, display.Prefix(string(b), maxQuoted))
 	}
 	body.Error.Status = resp.StatusCode
 	return body.Error
 }
-
-func clip(b []byte) []byte { return b[:min(len(b), 200)] }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -39,7 +40,7 @@ func (d *Describer) value(le *LogEntry, data []byte) {
 	}
 	le.Kind, le.Epoch, le.Node, le.Last = v.Kind.String(), v.Epoch, paxos.NodeID(v.Node), v.Last
 	if v.Kind.Notice() || v.Kind == entry.Settings {
-		le.Detail = string(clip(v.Events))
+		le.Detail = display.Prefix(string(v.Events), maxQuoted)
 		return
 	}
 	if v.Kind == entry.Epoch {

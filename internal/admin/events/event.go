@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -189,23 +190,23 @@ const (
 
 // ID identifies the n-th event of one process of a node.
 func ID(node paxos.NodeID, boot string, n uint64) string {
-	return strconv.FormatUint(uint64(node), 10) + "-" + clip(boot, 32) + "-" + strconv.FormatUint(n, 10)
+	return strconv.FormatUint(uint64(node), 10) + "-" + display.Clip(boot, 32) + "-" + strconv.FormatUint(n, 10)
 }
 
 // Encode returns the event as it is stored in the log, truncated to its limits.
 func (e Event) Encode() []byte {
 	e.Instance = 0
-	e.Reason = clip(e.Reason, maxReason)
+	e.Reason = display.Clip(e.Reason, maxReason)
 	e.Phases = e.Phases[:min(len(e.Phases), maxPhases)]
 	if e.Discard != nil {
 		d := *e.Discard
-		d.GTIDs, d.Evidence = clip(d.GTIDs, maxGTIDs), clip(d.Evidence, maxReason)
+		d.GTIDs, d.Evidence = display.Clip(d.GTIDs, maxGTIDs), display.Clip(d.Evidence, maxReason)
 		e.Discard = &d
 	}
 	if e.Audit != nil {
 		a := *e.Audit
 		a.Differ, a.Nodes = a.Differ[:min(len(a.Differ), maxList)], a.Nodes[:min(len(a.Nodes), maxList)]
-		a.Table, a.Range, a.Kept = clip(a.Table, maxReason), clip(a.Range, maxReason), clip(a.Kept, maxReason)
+		a.Table, a.Range, a.Kept = display.Clip(a.Table, maxReason), display.Clip(a.Range, maxReason), display.Clip(a.Kept, maxReason)
 		e.Audit = &a
 	}
 	b, err := json.Marshal(e)
@@ -229,11 +230,4 @@ func Decode(text []byte, at paxos.Instance) (Event, error) {
 	}
 	e.Instance = at
 	return e, nil
-}
-
-func clip[T ~string](s T, n int) T {
-	if len(s) <= n {
-		return s
-	}
-	return s[:n] + "..."
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -105,7 +106,7 @@ func identify(d mysqld.Digest) api.Statement {
 	if d.Text == "" {
 		return api.Statement{}
 	}
-	text := strings.ToValidUTF8(d.Text[:min(len(d.Text), maxText)], "")
+	text := strings.ToValidUTF8(display.Prefix(d.Text, maxText), "")
 	return api.Statement{Schema: d.Schema, Digest: d.Digest, Text: text, System: d.Schema == "" && systemStatement.MatchString(text)}
 }
 

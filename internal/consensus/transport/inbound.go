@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -390,8 +391,7 @@ func (in *inbound) reply(id uint64, res []byte, err error) {
 	}
 	r := result{id: id, payload: res}
 	if err != nil {
-		text := err.Error()
-		r.failed, r.payload = true, []byte(text[:min(len(text), maxHello)])
+		r.failed, r.payload = true, []byte(display.Prefix(err.Error(), maxHello))
 	}
 	if !in.out.putOrdered(r.size(), func(b []byte) []byte { return appendResult(b, r) }) && in.ctx.Err() == nil {
 		in.end(fmt.Errorf("answer call: %w", ErrBusy))

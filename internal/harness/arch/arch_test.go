@@ -97,7 +97,7 @@ var rules = []rule{
 	{"decisions have no I/O", []string{"internal/cluster/decide"},
 		[]string{"os", "os/", "net", "net/", "io", "io/", "sync", "sync/", "context", "log/", "internal/"}, nil},
 	{"events are values", []string{"internal/admin/events"},
-		[]string{"os", "os/", "net", "net/", "io", "io/", "sync", "sync/", "context", "log/", "internal/"}, []string{"internal/platform/rowdata"}},
+		[]string{"os", "os/", "net", "net/", "io", "io/", "sync", "sync/", "context", "log/", "internal/"}, []string{"internal/platform/rowdata", "internal/platform/display"}},
 	{"the simulator must own every goroutine and clock", []string{"internal/consensus/replica"},
 		[]string{"sync", "sync/", "context", "os", "net", "net/", "internal/"}, nil},
 	{"members talk about decisions, and take none", []string{"internal/cluster/peers"},

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/display"
 )
 
 // restoreLimit bounds one restore, including the start of its cluster.
@@ -124,7 +125,7 @@ func (r *restores) check(ctx context.Context, points []time.Time, interrupted fu
 			defer mu.Unlock()
 			if err != nil {
 				f.Wrong = append(f.Wrong, fmt.Sprintf("restore %d, to %s: %v", n, at.Format(time.RFC3339Nano), err))
-				r.c.opt.Logf("BROKEN: %s", clip(f.Wrong[len(f.Wrong)-1]))
+				r.c.opt.Logf("BROKEN: %s", display.Clip(f.Wrong[len(f.Wrong)-1], maxPrinted))
 			} else {
 				f.Acked++
 				r.c.opt.Logf("%d of %d restores match the history", f.Acked, len(points))

@@ -13,6 +13,8 @@ import (
 	"sort"
 	"strings"
 	"time"
+
+	"github.com/phxsql/phxsql/internal/platform/display"
 )
 
 // The limits of a drill.
@@ -346,13 +348,13 @@ func (v *Verdict) String() string {
 		b.WriteString(f.String())
 	}
 	for _, t := range v.Broken {
-		fmt.Fprintf(&b, "BROKEN: %s\n", clip(t))
+		fmt.Fprintf(&b, "BROKEN: %s\n", display.Clip(t, maxPrinted))
 	}
 	for i, t := range v.Evidence {
 		if i == 0 {
 			b.WriteString("statements that may have caused it; client*.sql in the report has all of them:\n")
 		}
-		fmt.Fprintf(&b, "  %s\n", clip(t))
+		fmt.Fprintf(&b, "  %s\n", display.Clip(t, maxPrinted))
 	}
 	word := "every promise was kept"
 	switch {
@@ -374,7 +376,7 @@ func (f Finding) String() string {
 	}
 	fmt.Fprintf(&b, "%-13s %-7s %s\n", f.Load, word, f.Facts)
 	for _, w := range f.Wrong {
-		fmt.Fprintf(&b, "  wrong: %s\n", clip(w))
+		fmt.Fprintf(&b, "  wrong: %s\n", display.Clip(w, maxPrinted))
 	}
 	for _, n := range f.Noted {
 		fmt.Fprintf(&b, "  noted: %s\n", n)
@@ -382,11 +384,5 @@ func (f Finding) String() string {
 	return b.String()
 }
 
-// clip truncates text that is too long for a terminal. The report has the full text.
-func clip(s string) string {
-	const maxLen = 2000
-	if len(s) <= maxLen {
-		return s
-	}
-	return s[:maxLen] + "..."
-}
+// maxPrinted limits, in bytes, a text that is printed on the terminal. The report has the full text.
+const maxPrinted = 2000

@@ -20,6 +20,8 @@ import (
 	"math"
 	"strconv"
 	"strings"
+
+	"github.com/phxsql/phxsql/internal/platform/display"
 )
 
 // ErrMalformed is wrapped by every error about an invalid GTID or GTID set.
@@ -56,11 +58,11 @@ func (u UUID) appendTo(b []byte) []byte {
 func ParseUUID(s string) (UUID, error) {
 	var u UUID
 	if len(s) != 36 || s[8] != '-' || s[13] != '-' || s[18] != '-' || s[23] != '-' {
-		return UUID{}, fmt.Errorf("parse uuid %q: %w", clip(s), ErrMalformed)
+		return UUID{}, fmt.Errorf("parse uuid %q: %w", display.Clip(s, maxQuoted), ErrMalformed)
 	}
 	digits := s[0:8] + s[9:13] + s[14:18] + s[19:23] + s[24:36]
 	if _, err := hex.Decode(u[:], []byte(digits)); err != nil {
-		return UUID{}, fmt.Errorf("parse uuid %q: %w", clip(s), ErrMalformed)
+		return UUID{}, fmt.Errorf("parse uuid %q: %w", display.Clip(s, maxQuoted), ErrMalformed)
 	}
 	return u, nil
 }
@@ -102,7 +104,7 @@ func Parse(s string) (GTID, error) {
 		return GTID{}, err
 	}
 	if set.Count() != 1 {
-		return GTID{}, fmt.Errorf("parse %q: not one GTID: %w", clip(s), ErrMalformed)
+		return GTID{}, fmt.Errorf("parse %q: not one GTID: %w", display.Clip(s, maxQuoted), ErrMalformed)
 	}
 	for g := range set.All() {
 		return g, nil
@@ -125,10 +127,5 @@ func ValidTag(s string) bool {
 	return true
 }
 
-// clip truncates text from a peer for use in an error message.
-func clip(s string) string {
-	if len(s) > 80 {
-		return s[:80] + "..."
-	}
-	return s
-}
+// maxQuoted limits, in bytes, the text from a peer that an error message repeats.
+const maxQuoted = 80

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+
+	"github.com/phxsql/phxsql/internal/platform/display"
 )
 
 // MaxText is the longest text that ParseSet reads, in bytes.
@@ -52,7 +54,7 @@ func ParseSet(s string) (*Set, error) {
 			continue
 		}
 		if err := set.parseSource(part); err != nil {
-			return nil, fmt.Errorf("parse GTID set %q: %w", clip(part), err)
+			return nil, fmt.Errorf("parse GTID set %q: %w", display.Clip(part, maxQuoted), err)
 		}
 	}
 	return set, nil
@@ -99,7 +101,7 @@ func parseInterval(s string) (Interval, error) {
 		last, err = parseNumber(b)
 	}
 	if err != nil || last < first {
-		return Interval{}, fmt.Errorf("interval %q: %w", clip(s), ErrMalformed)
+		return Interval{}, fmt.Errorf("interval %q: %w", display.Clip(s, maxQuoted), ErrMalformed)
 	}
 	return Interval{first, last}, nil
 }
@@ -115,9 +117,5 @@ func parseNumber(s string) (int64, error) {
 // Abbreviated returns the text of the set, truncated for use in a message.
 func (s *Set) Abbreviated() string {
 	const limit = 300
-	text := s.String()
-	if len(text) > limit {
-		return text[:limit] + "..."
-	}
-	return text
+	return display.Clip(s.String(), limit)
 }

@@ -70,10 +70,3 @@ func (es *Events) After(seq uint64) ([]Event, <-chan struct{}) {
 	}
 	return out, es.changed.Wait()
 }
-
-func clip(s string) string {
-	if len(s) <= maxEventText {
-		return s
-	}
-	return s[:maxEventText] + "..."
-}

@@ -6,6 +6,8 @@ import (
 	"io"
 	"log/slog"
 	"time"
+
+	"github.com/phxsql/phxsql/internal/platform/display"
 )
 
 // LogOptions configure a node's log.
@@ -78,7 +80,7 @@ func (t *tee) event(r slog.Record) Event {
 	e := Event{Time: r.Time.UTC(), Level: levelName(r.Level), Message: r.Message}
 	add := func(a slog.Attr, prefix string) {
 		if len(e.Attrs) < maxEventAttrs {
-			e.Attrs = append(e.Attrs, EventAttr{prefix + a.Key, clip(text(a.Value))})
+			e.Attrs = append(e.Attrs, EventAttr{prefix + a.Key, display.Clip(text(a.Value), maxEventText)})
 		}
 	}
 	for _, a := range t.attrs {

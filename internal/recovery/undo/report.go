@@ -7,6 +7,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
+	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/replication/rowsearch"
 )
 
@@ -38,9 +39,7 @@ func (r *report) add(t *target, a *action) {
 	change := (&rowevent.RawChange{Table: t.encoding, Before: a.from, After: a.to, Whole: true}).Format()
 	for _, values := range []rowevent.Row{change.Before, change.After} {
 		for i, v := range values {
-			if short := fmt.Sprintf("%.*s", maxValue, v.Text); short != v.Text {
-				values[i].Text = short + "..."
-			}
+			values[i].Text = display.ClipRunes(v.Text, maxValue)
 			*size += len(v.Column) + len(values[i].Text) + 8
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/semisync"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
@@ -77,7 +78,7 @@ func readerName(given []byte) string {
 	if len(given) <= maxName {
 		return string(given)
 	}
-	return strings.ToValidUTF8(string(given[:maxName]), "?") + "..."
+	return strings.ToValidUTF8(display.Clip(string(given), maxName), "?")
 }
 
 // dump is one reader's stream of events.
@@ -195,14 +196,7 @@ func (s *Server) purged(r *request, err error) error {
 	case r.executed == nil:
 		return fatal("%s: %s:%d is trimmed", noFile, fileName(r.from.File), r.from.Pos)
 	}
-	return fatal("Cannot replicate because the source purged required binary logs: the reader lacks %s", clip(trimmed.Missing.String()))
-}
-
-func clip(s string) string {
-	if len(s) > 300 {
-		return s[:300] + "..."
-	}
-	return s
+	return fatal("Cannot replicate because the source purged required binary logs: the reader lacks %s", trimmed.Missing.Abbreviated())
 }
 
 // reaches reports whether the binlog extends to a position.

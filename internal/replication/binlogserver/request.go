@@ -48,7 +48,7 @@ func (r *request) ends() bool { return r.flags&flagNonBlock != 0 || r.serverID =
 // String describes the requested start position.
 func (r *request) String() string {
 	if r.executed != nil {
-		return "after " + clip(r.executed.String())
+		return "after " + r.executed.Abbreviated()
 	}
 	return fmt.Sprintf("%s:%d", r.file, r.pos)
 }

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/phxsql/phxsql/internal/platform/display"
 )
 
 // Limits of the directory.
@@ -158,7 +160,7 @@ func (f Folder) Judge(p Pending, known Known, through uint64, now time.Time) (k 
 		return k, "", fmt.Errorf("check binary log %s: %w", p.File, err)
 	}
 	k = Kept{
-		Origin: p.Origin, Judged: now, Through: through, Count: j.Count, GTIDs: clip(j.Set.String()), Chosen: j.Chosen,
+		Origin: p.Origin, Judged: now, Through: through, Count: j.Count, GTIDs: display.Clip(j.Set.String(), maxGTIDs), Chosen: j.Chosen,
 		InEngine: j.InEngine, BeforeAck: j.BeforeAck, Read: "mysqlbinlog --verbose --base64-output=decode-rows " + tailName,
 	}
 	if j.Count == 0 {
@@ -234,11 +236,4 @@ func (f Folder) prune() error {
 		}
 	}
 	return nil
-}
-
-func clip(s string) string {
-	if len(s) <= maxGTIDs {
-		return s
-	}
-	return s[:maxGTIDs] + "..."
 }

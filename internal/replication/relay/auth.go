@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/display"
 )
 
 // Source authenticates replicas with caching_sha2_password. It knows the password, so fast
@@ -44,8 +45,8 @@ func (w *framer) accept(version, user string, passwords []string, id uint32) err
 		}
 	}
 	if known&subtle.ConstantTimeCompare([]byte(got.User), []byte(user)) != 1 {
-		_ = w.fail(1045, "28000", "Access denied for user '"+clipText(got.User)+"'")
-		return fmt.Errorf("authenticate %q: wrong user name or password", clipText(got.User))
+		_ = w.fail(1045, "28000", "Access denied for user '"+display.Clip(got.User, maxQuoted)+"'")
+		return fmt.Errorf("authenticate %q: wrong user name or password", display.Clip(got.User, maxQuoted))
 	}
 	if err := w.write([]byte{wire.MarkMore, wire.FastOK}); err != nil {
 		return err
@@ -58,9 +59,5 @@ func greeting(version string, nonce []byte, id uint32) *wire.Greeting {
 		Capabilities: loginCaps | wire.CapConnectAttrs | wire.CapLenencAuth}
 }
 
-func clipText(s string) string {
-	if len(s) > 120 {
-		return s[:120] + "..."
-	}
-	return s
-}
+// maxQuoted limits, in bytes, the text from a replica that a message repeats.
+const maxQuoted = 120

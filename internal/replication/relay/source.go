@@ -16,6 +16,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -276,8 +277,8 @@ func (s *Source) query(w *framer, sql string) error {
 	case strings.Contains(text, "_binlog_checksum"):
 		return w.writeResult("@source_binlog_checksum", "CRC32")
 	}
-	s.logger.Warn("replica_query_unknown", "query", clipText(sql))
-	return w.fail(1193, "HY000", "this source answers replicas only and does not know: "+clipText(sql))
+	s.logger.Warn("replica_query_unknown", "query", display.Clip(sql, maxQuoted))
+	return w.fail(1193, "HY000", "this source answers replicas only and does not know: "+display.Clip(sql, maxQuoted))
 }
 
 // parseHeartbeatPeriod finds "heartbeat_period = NANOSECONDS" in a SET.
