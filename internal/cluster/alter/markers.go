@@ -2,11 +2,9 @@ package alter
 
 import (
 	"crypto/sha256"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"path/filepath"
 	"sync"
 
@@ -34,13 +32,9 @@ type markers struct {
 
 func openMarkers(dir string) (*markers, error) {
 	m := &markers{path: filepath.Join(dir, markersFile), of: map[gtid.GTID]gtid.GTID{}}
-	b, err := os.ReadFile(m.path)
-	if errors.Is(err, os.ErrNotExist) {
-		return m, nil
-	}
-	var texts map[string]string
-	if err == nil {
-		err = json.Unmarshal(b, &texts)
+	texts, _, err := datadir.Load[map[string]string](m.path)
+	if err != nil {
+		return nil, err
 	}
 	for statement, marker := range texts {
 		g, err1 := gtid.Parse(statement)
@@ -87,12 +81,8 @@ func (m *markers) update(change func(map[gtid.GTID]gtid.GTID)) error {
 	for statement, marker := range next {
 		texts[statement.String()] = marker.String()
 	}
-	b, err := json.Marshal(texts)
-	if err == nil {
-		err = datadir.WriteFile(m.path, b)
-	}
-	if err != nil {
-		return fmt.Errorf("write %s: %w", m.path, err)
+	if err := datadir.Save(m.path, texts); err != nil {
+		return err
 	}
 	m.of = next
 	return nil

@@ -1,11 +1,7 @@
 package consistency
 
 import (
-	"encoding/json"
-	"errors"
 	"fmt"
-	"io/fs"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -57,11 +53,8 @@ type findings struct {
 // load reads the file. If it is unreadable, every table is taken to differ.
 func (f *findings) load(path string) {
 	f.path = path
-	b, err := os.ReadFile(path)
-	if err == nil {
-		err = json.Unmarshal(b, &f.list)
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	var err error
+	if f.list, _, err = datadir.Load[[]finding](path); err != nil {
 		f.list = []finding{{Table: allTables, Reason: "the list of differing tables is unreadable: " + err.Error()}}
 	}
 }
@@ -76,14 +69,11 @@ func (f *findings) save() error {
 	if version == f.saved || f.path == "" {
 		return nil
 	}
-	b, err := json.Marshal(list)
-	switch {
-	case len(list) == 0:
-		if err = os.Remove(f.path); errors.Is(err, fs.ErrNotExist) {
-			err = nil
-		}
-	case err == nil:
-		err = datadir.WriteFile(f.path, b)
+	var err error
+	if len(list) == 0 {
+		err = datadir.Remove(f.path)
+	} else {
+		err = datadir.Save(f.path, list)
 	}
 	if err != nil {
 		return fmt.Errorf("store the list of differing tables: %w", err)

@@ -2,11 +2,7 @@ package consistency
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
-	"io/fs"
 	"maps"
-	"os"
 	"slices"
 	"sync"
 	"time"
@@ -53,20 +49,11 @@ type checkpointFile struct {
 func (f *checkpointFile) store(_ context.Context, _ paxos.NodeID, c checkpoint) (peers.Nothing, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	b, err := json.Marshal(c)
-	if err == nil {
-		err = datadir.WriteFile(f.path, b)
-	}
-	return peers.Nothing{}, err
+	return peers.Nothing{}, datadir.Save(f.path, c)
 }
 
 func (f *checkpointFile) load(context.Context, paxos.NodeID, peers.Nothing) (c checkpoint, err error) {
-	b, err := os.ReadFile(f.path)
-	if err == nil {
-		err = json.Unmarshal(b, &c)
-	} else if errors.Is(err, fs.ErrNotExist) {
-		err = nil
-	}
+	c, _, err = datadir.Load[checkpoint](f.path)
 	return c, err
 }
 

@@ -115,29 +115,18 @@ type masterState struct {
 const masterStateFile = "mastery.json"
 
 func readMasterState(dir string) (masterState, error) {
-	b, err := os.ReadFile(filepath.Join(dir, masterStateFile))
-	if errors.Is(err, os.ErrNotExist) {
-		return masterState{}, nil
+	m, _, err := datadir.Load[masterState](filepath.Join(dir, masterStateFile))
+	if errors.Is(err, datadir.ErrCorrupt) || err == nil && m.Format != 1 {
+		return masterState{}, nil // nothing depends on it
 	}
-	if err != nil {
-		return masterState{}, fmt.Errorf("read %s: %w", masterStateFile, err)
-	}
-	var m masterState
-	if json.Unmarshal(b, &m) != nil || m.Format != 1 {
-		return masterState{}, nil //nolint:nilerr // nothing depends on it
-	}
-	return m, nil
+	return m, err
 }
 
 func (m masterState) write(dir string) error {
 	if !m.changed {
 		return nil
 	}
-	b, err := json.Marshal(m)
-	if err != nil {
-		return err
-	}
-	return datadir.WriteFile(filepath.Join(dir, masterStateFile), append(b, '\n'))
+	return datadir.Save(filepath.Join(dir, masterStateFile), m)
 }
 
 // machineBoot returns the kernel's boot ID, or "" if it is unavailable.

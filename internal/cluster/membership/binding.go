@@ -1,12 +1,9 @@
 package membership
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net"
-	"os"
 	"path/filepath"
 	"strings"
 
@@ -30,31 +27,17 @@ type Binding struct {
 
 // ReadBinding returns the binding of a data directory. Peer is empty if there is none.
 func ReadBinding(dir string) (Binding, error) {
-	var b Binding
-	text, err := os.ReadFile(filepath.Join(dir, bindingFileName))
-	if errors.Is(err, fs.ErrNotExist) {
-		return b, nil
-	}
-	if err != nil {
-		return b, fmt.Errorf("read %s: %w", bindingFileName, err)
-	}
-	if json.Unmarshal(text, &b) != nil || b.Format != 1 {
+	b, found, err := datadir.Load[Binding](filepath.Join(dir, bindingFileName))
+	if errors.Is(err, datadir.ErrCorrupt) || found && b.Format != 1 {
 		return b, hint.Add(fmt.Errorf("read %s: it is damaged", bindingFileName), "if this is the member's own machine, delete the file")
 	}
-	return b, nil
+	return b, err
 }
 
 // Write stores the binding durably.
 func (b Binding) Write(dir string) error {
 	b.Format = 1
-	text, err := json.Marshal(b)
-	if err == nil {
-		err = datadir.WriteFile(filepath.Join(dir, bindingFileName), append(text, '\n'))
-	}
-	if err != nil {
-		return fmt.Errorf("write %s: %w", bindingFileName, err)
-	}
-	return nil
+	return datadir.Save(filepath.Join(dir, bindingFileName), b)
 }
 
 // Foreign returns the address to which the data of member self belongs, if a node that advertises peer

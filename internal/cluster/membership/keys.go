@@ -6,9 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -70,15 +68,12 @@ type trustFile struct {
 
 // readTrust reads the trust file in a data directory. A missing or corrupt file yields an empty
 // result.
-func readTrust(dir string) (f trustFile, err error) {
-	b, err := os.ReadFile(filepath.Join(dir, trustFileName))
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		return f, nil
-	case err != nil:
+func readTrust(dir string) (trustFile, error) {
+	f, _, err := datadir.Load[trustFile](filepath.Join(dir, trustFileName))
+	if err != nil && !errors.Is(err, datadir.ErrCorrupt) {
 		return f, fmt.Errorf("read the keys of the members: %w", err)
 	}
-	if json.Unmarshal(b, &f) != nil || f.Format != 1 {
+	if f.Format != 1 {
 		f = trustFile{} // rebuilt from the log
 	}
 	return f, nil

@@ -1,7 +1,6 @@
 package membership
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -59,14 +58,7 @@ func CheckNew(cfg config.Config) error {
 
 func writeJoin(dir string, j Join) error {
 	j.Format = 1
-	b, err := json.Marshal(j)
-	if err != nil {
-		return fmt.Errorf("encode %s: %w", joinFileName, err)
-	}
-	if err := datadir.WriteFile(filepath.Join(dir, joinFileName), append(b, '\n')); err != nil {
-		return fmt.Errorf("write %s: %w", joinFileName, err)
-	}
-	return nil
+	return datadir.Save(filepath.Join(dir, joinFileName), j)
 }
 
 // PendingJoin holds the node's Join, if any, until it is complete. It is safe for concurrent use.
@@ -80,20 +72,16 @@ type PendingJoin struct {
 
 // ReadPendingJoin reads the pending join from a data directory.
 func ReadPendingJoin(dir string) (*PendingJoin, error) {
-	w := &PendingJoin{dir: dir}
-	b, err := os.ReadFile(filepath.Join(dir, joinFileName))
-	if errors.Is(err, os.ErrNotExist) {
-		return w, nil
-	}
-	if err != nil {
-		return nil, fmt.Errorf("read %s: %w", joinFileName, err)
-	}
-	var join Join
-	if err := json.Unmarshal(b, &join); err != nil || join.Format != 1 {
+	join, found, err := datadir.Load[Join](filepath.Join(dir, joinFileName))
+	switch {
+	case errors.Is(err, datadir.ErrCorrupt), found && join.Format != 1:
 		return nil, hint.Add(fmt.Errorf("read %s: it is damaged", joinFileName), "run 'phxsql join' again")
+	case err != nil:
+		return nil, err
+	case !found:
+		return &PendingJoin{dir: dir}, nil
 	}
-	w.join = &join
-	return w, nil
+	return &PendingJoin{dir: dir, join: &join}, nil
 }
 
 // Get returns the pending join, or false if there is none.
@@ -137,7 +125,7 @@ func (w *PendingJoin) complete() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.join = nil
-	_ = os.Remove(filepath.Join(w.dir, joinFileName)) // a leftover file is found to be complete after the next start
+	_ = datadir.Remove(filepath.Join(w.dir, joinFileName)) // a leftover file is found to be complete after the next start
 }
 
 func (w *PendingJoin) setProblem(p api.Problem) {

@@ -3,13 +3,9 @@ package readers
 import (
 	"cmp"
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -77,17 +73,11 @@ type Kept struct {
 // New returns a Kept with the positions that this node last stored, and registers the peer calls.
 func New(o Options) *Kept {
 	k := &Kept{o: o, began: time.Now(), positions: positions{}, connections: map[connection]int64{}, lost: map[string]bool{}}
-	b, err := os.ReadFile(filepath.Join(o.Dir, fileName))
-	if err == nil {
-		err = json.Unmarshal(b, &k.positions)
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	stored, _, err := datadir.Load[positions](filepath.Join(o.Dir, fileName))
+	if err != nil {
 		o.Logger.Warn("reader positions not known: the log is retained until they are", telemetry.KeyError, err)
-		k.positions = nil
 	}
-	if k.positions == nil {
-		k.positions = positions{}
-	}
+	maps.Copy(k.positions, stored)
 	peers.Handle(o.Peers, callKeep, k.onKeep)
 	peers.Handle(o.Peers, callForget, k.onForget)
 	return k
@@ -180,15 +170,15 @@ func (k *Kept) firstAnywhere(now time.Time) paxos.Instance {
 func (k *Kept) save(now time.Time) error {
 	k.mu.Lock()
 	due := k.changed && now.Sub(k.saved) >= saveEvery
-	b, err := json.Marshal(k.positions)
+	current := maps.Clone(k.positions)
 	if due {
 		k.saved, k.changed = now, false
 	}
 	k.mu.Unlock()
-	if !due || err != nil {
-		return err
+	if !due {
+		return nil
 	}
-	return datadir.WriteFile(filepath.Join(k.o.Dir, fileName), b)
+	return datadir.Save(filepath.Join(k.o.Dir, fileName), current)
 }
 
 // Known returns the positions that this node announces.

@@ -90,14 +90,7 @@ type BaseStore struct {
 
 // Write makes a base durable.
 func (s BaseStore) Write(b journal.Base) error {
-	text, err := json.Marshal(toBaseFile(b, s.Log.Identity()))
-	if err != nil {
-		return fmt.Errorf("encode %s: %w", baseFileName, err)
-	}
-	if err := datadir.WriteFile(filepath.Join(s.Dir, baseFileName), append(text, '\n')); err != nil {
-		return fmt.Errorf("write %s: %w", baseFileName, err)
-	}
-	return nil
+	return datadir.Save(filepath.Join(s.Dir, baseFileName), toBaseFile(b, s.Log.Identity()))
 }
 
 // read returns the base of the log, or the zero base if the log is untrimmed.
@@ -111,25 +104,18 @@ func (s BaseStore) read() (journal.Base, error) {
 		return hint.Add(fmt.Errorf("the log begins at instance %d, and %s does not describe the earlier state: %w", first, baseFileName, err),
 			"replace this node: run 'phxsql join --replace' on a new one")
 	}
-	fi, err := os.Stat(path)
-	if errors.Is(err, os.ErrNotExist) {
+	if fi, err := os.Stat(path); err == nil && fi.Size() > maxBaseFile {
+		return journal.Base{}, fmt.Errorf("read %s: it has %d bytes", baseFileName, fi.Size())
+	}
+	f, found, err := datadir.Load[baseFile](path)
+	switch {
+	case errors.Is(err, datadir.ErrCorrupt):
 		return journal.Base{}, lost(err)
-	}
-	if err == nil && fi.Size() > maxBaseFile {
-		err = fmt.Errorf("it has %d bytes", fi.Size())
-	}
-	if err != nil {
-		return journal.Base{}, fmt.Errorf("read %s: %w", baseFileName, err)
-	}
-	text, err := os.ReadFile(path)
-	if err != nil {
-		return journal.Base{}, fmt.Errorf("read %s: %w", baseFileName, err)
-	}
-	var f baseFile
-	if err := json.Unmarshal(text, &f); err != nil {
-		return journal.Base{}, lost(err)
-	}
-	if f.Log != s.Log.Identity() {
+	case err != nil:
+		return journal.Base{}, err
+	case !found:
+		return journal.Base{}, lost(os.ErrNotExist)
+	case f.Log != s.Log.Identity():
 		return journal.Base{}, lost(fmt.Errorf("it belongs to log %s, not %s", f.Log, s.Log.Identity()))
 	}
 	b, err := f.base()

@@ -1,11 +1,7 @@
 package rebuild
 
 import (
-	"encoding/json"
-	"errors"
 	"fmt"
-	"io/fs"
-	"os"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/cluster/consistency"
@@ -30,26 +26,23 @@ type verification struct {
 type VerificationFile string
 
 // read returns the stored progress of a server's data. If there is none, all rows are compared.
-func (f VerificationFile) read(server string) (v verification) {
-	if b, err := os.ReadFile(string(f)); err != nil || json.Unmarshal(b, &v) != nil || v.Server != server {
+func (f VerificationFile) read(server string) verification {
+	v, _, err := datadir.Load[verification](string(f))
+	if err != nil || v.Server != server {
 		return verification{Server: server}
 	}
 	return v
 }
 
 func (f VerificationFile) write(v verification) error {
-	b, err := json.Marshal(v)
-	if err == nil {
-		err = datadir.WriteFile(string(f), b)
-	}
-	if err != nil {
+	if err := datadir.Save(string(f), v); err != nil {
 		return fmt.Errorf("store the progress of the verification: %w", err)
 	}
 	return nil
 }
 
 func (f VerificationFile) remove() error {
-	if err := os.Remove(string(f)); !errors.Is(err, fs.ErrNotExist) {
+	if err := datadir.Remove(string(f)); err != nil {
 		return err
 	}
 	return nil

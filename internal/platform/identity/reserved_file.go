@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+
+	"github.com/phxsql/phxsql/internal/platform/datadir"
 )
 
 // ReservedFile is a preallocated file for a secret that has yet to be received. Reserving it first
@@ -52,7 +54,7 @@ func (p *ReservedFile) Store(text string) error {
 		err = os.Link(p.file.Name(), p.path) // unlike a rename, a link never overwrites
 	}
 	if err == nil {
-		err = syncDir(filepath.Dir(p.path))
+		err = datadir.Sync(filepath.Dir(p.path))
 	}
 	if err != nil {
 		return fmt.Errorf("write secret file %s: %w", p.path, err)

@@ -13,6 +13,8 @@ import (
 	"os"
 	"path/filepath"
 	"sync/atomic"
+
+	"github.com/phxsql/phxsql/internal/platform/datadir"
 )
 
 const (
@@ -159,21 +161,12 @@ func writeNew(path string, text []byte) error {
 		err = cerr
 	}
 	if err == nil {
-		err = syncDir(filepath.Dir(path))
+		err = datadir.Sync(filepath.Dir(path))
 	}
 	if err != nil {
 		return fmt.Errorf("write secret file %s: %w", path, err)
 	}
 	return nil
-}
-
-func syncDir(path string) error {
-	d, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	defer d.Close()
-	return d.Sync()
 }
 
 // Derive returns a key of DerivedKey bytes for the purpose named by label. A label gives the same

@@ -2,12 +2,8 @@ package diskcopy
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -46,26 +42,13 @@ type pendingFork struct {
 	Others  []paxos.NodeID `json:"others"` // members of the original
 }
 
-func readPending(dir string) (p pendingFork, err error) {
-	text, err := os.ReadFile(filepath.Join(dir, pendingFileName))
-	if err == nil {
-		err = json.Unmarshal(text, &p)
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return p, fmt.Errorf("read %s: %w", pendingFileName, err)
-	}
-	return p, nil
+func readPending(dir string) (pendingFork, error) {
+	p, _, err := datadir.Load[pendingFork](filepath.Join(dir, pendingFileName))
+	return p, err
 }
 
 func (p pendingFork) write(dir string) error {
-	text, err := json.Marshal(p)
-	if err == nil {
-		err = datadir.WriteFile(filepath.Join(dir, pendingFileName), append(text, '\n'))
-	}
-	if err != nil {
-		return fmt.Errorf("write %s: %w", pendingFileName, err)
-	}
-	return nil
+	return datadir.Save(filepath.Join(dir, pendingFileName), p)
 }
 
 // ForkGuardOptions configure a ForkGuard.
@@ -164,7 +147,7 @@ func (k *ForkGuard) separate(ctx context.Context, p *pendingFork) error {
 		return c, nil
 	})
 	if err == nil {
-		err = os.Remove(filepath.Join(k.o.Dir, pendingFileName))
+		err = datadir.Remove(filepath.Join(k.o.Dir, pendingFileName))
 	}
 	if err == nil {
 		k.pending.Store(nil)

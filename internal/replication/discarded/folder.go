@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/display"
 )
 
@@ -108,14 +109,12 @@ func (f Folder) Pending() ([]Pending, error) {
 	var list []Pending
 	for _, name := range names {
 		p := Pending{path: filepath.Join(f.Dir, strings.TrimSuffix(name, lifeExt))}
-		text, err := os.ReadFile(p.path + lifeExt)
-		if err == nil {
-			err = json.Unmarshal(text, &p.Origin)
-		}
-		if _, serr := os.Stat(p.path); err != nil || serr != nil {
+		origin, found, _ := datadir.Load[Origin](p.path + lifeExt)
+		if _, err := os.Stat(p.path); !found || err != nil {
 			_ = p.drop() // left by an interrupted Take
 			continue
 		}
+		p.Origin = origin
 		list = append(list, p)
 	}
 	slices.SortFunc(list, func(a, b Pending) int { return a.Taken.Compare(b.Taken) })
