@@ -170,7 +170,7 @@ func (e *scheduledEvents) problems() []api.Problem {
 	}
 	return []api.Problem{{
 		Name: "events_off", Reason: "scheduled events are not running on this master: " + e.problem.Error(),
-		Hint: cmp.Or(api.HintOf(e.problem), "retried automatically; an event in a read-only schema can be enabled when the schema is writable"),
+		Hint: cmp.Or(hint.Of(e.problem), "retried automatically; an event in a read-only schema can be enabled when the schema is writable"),
 	}}
 }
 

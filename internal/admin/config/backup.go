@@ -1,12 +1,13 @@
 package config
 
 import (
-	"errors"
 	"fmt"
 	"hash/crc32"
 	"os"
 	"path/filepath"
 	"time"
+
+	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
 // checkBackup validates the backup schedule, target and encryption keys.
@@ -58,13 +59,7 @@ func stagingFaults(c *Config) Faults {
 
 // fault records err and its hint, unless err is nil.
 func (k *checker) fault(key string, err error) {
-	if err == nil {
-		return
+	if err != nil {
+		k.add(false, key, err.Error(), hint.Of(err))
 	}
-	var h interface{ ErrorHint() string }
-	next := ""
-	if errors.As(err, &h) {
-		next = h.ErrorHint()
-	}
-	k.add(false, key, err.Error(), next)
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/proc"
 	"github.com/phxsql/phxsql/internal/platform/zoneinfo"
 )
@@ -62,8 +63,8 @@ func Discouraged(values map[string]string) (faults Faults) {
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		if name, isOption := strings.CutPrefix(key, optionPrefix); isOption {
 			if err := mysqld.CheckNewOption(name); err != nil {
-				why, hint := splitHint(strings.TrimPrefix(err.Error(), "set option "+name+": "))
-				faults = append(faults, Fault{key, why, hint})
+				why, remedy := hint.Cut(strings.TrimPrefix(err.Error(), "set option "+name+": "))
+				faults = append(faults, Fault{key, why, remedy})
 			}
 		} else if t, _ := ParseTarget(values[key]); t.Bucket != nil && t.Bucket.Endpoint.User != nil {
 			faults = append(faults, Fault{key, "the endpoint contains credentials, which are not used and would be displayed",

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/platform/zoneinfo"
 	"github.com/phxsql/phxsql/internal/proxy"
@@ -206,23 +207,14 @@ func (c *Config) checkEngine(k *checker) {
 
 // optionFault returns the reason why an option may not be set, if any. Package mysqld defines the
 // options that safety depends on.
-func optionFault(name, value string) (why, hint string) {
+func optionFault(name, value string) (why, remedy string) {
 	if key, ok := dedicatedKeys[name]; ok {
 		return "has a dedicated configuration key", "set " + key
 	}
 	if err := mysqld.CheckOption(name, value); err != nil {
-		return splitHint(strings.TrimPrefix(err.Error(), "set option "+name+": "))
+		return hint.Cut(strings.TrimPrefix(err.Error(), "set option "+name+": "))
 	}
 	return "", ""
-}
-
-// splitHint takes a hint in parentheses off the end of an error's text.
-func splitHint(text string) (why, hint string) {
-	why, hint, ok := strings.Cut(text, " (hint: ")
-	if !ok {
-		return text, ""
-	}
-	return why, strings.TrimSuffix(hint, ")")
 }
 
 // dedicatedKeys maps mysqld options to the configuration keys that set them.

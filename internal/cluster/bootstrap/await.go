@@ -148,7 +148,7 @@ func (w *waiter) wait(ctx context.Context) (Plan, error) {
 		}
 		if p.ID != 0 && p.Cluster == "" {
 			if err := w.origin.Check(ctx); err != nil {
-				p, problem, pause = Plan{}, api.Problem{Name: "creation_refused", Reason: err.Error(), Hint: api.HintOf(err)}, vetoPause
+				p, problem, pause = Plan{}, api.Problem{Name: "creation_refused", Reason: err.Error(), Hint: hint.Of(err)}, vetoPause
 			}
 		}
 		if p.ID != 0 {

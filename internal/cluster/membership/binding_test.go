@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/consensus/transport"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -52,8 +52,8 @@ func TestBind(t *testing.T) {
 
 func TestBindHintsAtSwappedDisks(t *testing.T) {
 	ms := paxos.Members{Cluster: "X", List: []paxos.Member{{ID: 1, Addr: "db1:3308"}, {ID: 2, Addr: "db2:3308"}}}
-	if _, err := Bind(t.TempDir(), ms, 1, "db2:3308", true); err == nil || !strings.Contains(api.HintOf(err), "swapped: attach this one to db1") {
-		t.Errorf("%v; hint: %s", err, api.HintOf(err))
+	if _, err := Bind(t.TempDir(), ms, 1, "db2:3308", true); err == nil || !strings.Contains(hint.Of(err), "swapped: attach this one to db1") {
+		t.Errorf("%v; hint: %s", err, hint.Of(err))
 	}
 }
 

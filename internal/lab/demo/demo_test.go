@@ -18,6 +18,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
 // The test binary acts as a fake node or as a demo runner, depending on PHXSQL_DEMO_TEST.
@@ -102,8 +103,7 @@ func TestOpenPreservesExistingDemo(t *testing.T) {
 		t.Errorf("the secret has changed, %v", err)
 	}
 	for _, other := range []struct{ nodes, port int }{{3, 0}, {0, 7000}} {
-		var e *Error
-		if _, err := Open(l.Dir, other.nodes, other.port); !errors.As(err, &e) || !strings.Contains(e.Hint, "demo clean") {
+		if _, err := Open(l.Dir, other.nodes, other.port); !strings.Contains(hint.Of(err), "demo clean") {
 			t.Errorf("%+v: %v", other, err)
 		}
 	}
@@ -157,7 +157,7 @@ func TestPortConflictIsReportedBeforeCreatingFiles(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), fmt.Sprintf("demo.test (pid %d) has %d", os.Getpid(), port)) {
 		t.Errorf("got %v", err)
 	}
-	if hint := api.HintOf(err); !strings.Contains(hint, "--base-port") {
+	if hint := hint.Of(err); !strings.Contains(hint, "--base-port") {
 		t.Errorf("hint %q", hint)
 	}
 	if _, err := os.Stat(l.Dir); !errors.Is(err, fs.ErrNotExist) {
@@ -178,8 +178,7 @@ func TestOneRunnerAtATime(t *testing.T) {
 	if pid != os.Getpid() || !running || err != nil {
 		t.Errorf("%d, %v, %v", pid, running, err)
 	}
-	var e *Error
-	if _, err := l.takeLock(); !errors.As(err, &e) || !strings.Contains(e.Hint, "demo stop") {
+	if _, err := l.takeLock(); !strings.Contains(hint.Of(err), "demo stop") {
 		t.Errorf("a second one: %v", err)
 	}
 	k.release()

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -30,14 +31,6 @@ type Layout struct {
 	Nodes    int    `json:"nodes"`
 	BasePort int    `json:"base_port"`
 }
-
-// Error is an error with a hint for the user.
-type Error struct{ Reason, Hint string }
-
-func (e *Error) Error() string { return e.Reason }
-
-// ErrorHint returns what to do next.
-func (e *Error) ErrorHint() string { return e.Hint }
 
 func (l Layout) path(name string) string { return filepath.Join(l.Dir, name) }
 
@@ -83,10 +76,10 @@ func (l Layout) PID(i int) (int, error) {
 
 func (l Layout) check() error {
 	if l.Nodes < 1 || l.Nodes > MaxNodes {
-		return &Error{fmt.Sprintf("%d nodes", l.Nodes), fmt.Sprintf("use 1 to %d; at least 3 are needed to survive the loss of one", MaxNodes)}
+		return hint.Add(fmt.Errorf("%d nodes", l.Nodes), fmt.Sprintf("use 1 to %d; at least 3 are needed to survive the loss of one", MaxNodes))
 	}
 	if last := l.BasePort + 10*l.Nodes + 9; l.BasePort < 1024 || last > 65535 {
-		return &Error{fmt.Sprintf("base port %d", l.BasePort), "use a port from 1024 to 65000"}
+		return hint.Add(fmt.Errorf("base port %d", l.BasePort), "use a port from 1024 to 65000")
 	}
 	return nil
 }
@@ -110,8 +103,8 @@ func Open(dir string, nodes, basePort int) (Layout, error) {
 		return l, err
 	}
 	if nodes != 0 && nodes != l.Nodes || basePort != 0 && basePort != l.BasePort {
-		return l, &Error{fmt.Sprintf("the demo in %s has %d nodes and base port %d", dir, l.Nodes, l.BasePort),
-			"start it without --nodes and --base-port, remove it with 'phxsql demo clean --dir " + dir + "', or use another --dir"}
+		return l, hint.Add(fmt.Errorf("the demo in %s has %d nodes and base port %d", dir, l.Nodes, l.BasePort),
+			"start it without --nodes and --base-port, remove it with 'phxsql demo clean --dir "+dir+"', or use another --dir")
 	}
 	return l, nil
 }
@@ -172,7 +165,7 @@ func (l Layout) mustBeEmpty() error {
 	}
 	for _, e := range es {
 		if e.Name() != lockName {
-			return &Error{fmt.Sprintf("%s is not empty and does not contain a demo", l.Dir), "use another --dir"}
+			return hint.Add(fmt.Errorf("%s is not empty and does not contain a demo", l.Dir), "use another --dir")
 		}
 	}
 	return nil
@@ -269,8 +262,8 @@ func (l Layout) checkPorts() error {
 	for _, holder := range holders {
 		parts = append(parts, holder+" has "+strings.Join(ports[holder], ", "))
 	}
-	return &Error{"the demo's ports are not free: " + strings.Join(parts, "; "),
-		"stop that process, or use another --base-port (and another --dir for a second demo)"}
+	return hint.Add(errors.New("the demo's ports are not free: "+strings.Join(parts, "; ")),
+		"stop that process, or use another --base-port (and another --dir for a second demo)")
 }
 
 // listenAddresses returns the addresses in a node's configuration, or the default ones if it has

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
 const lockName = "lock"
@@ -32,8 +34,8 @@ func (l Layout) takeLock() (*lock, error) {
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		_ = f.Close()
 		if errors.Is(err, unix.EWOULDBLOCK) {
-			return nil, &Error{fmt.Sprintf("the demo in %s is already running (pid %d)", l.Dir, l.runner()),
-				"stop it with 'phxsql demo stop --dir " + l.Dir + "', or use another --dir and --base-port"}
+			return nil, hint.Add(fmt.Errorf("the demo in %s is already running (pid %d)", l.Dir, l.runner()),
+				"stop it with 'phxsql demo stop --dir "+l.Dir+"', or use another --dir and --base-port")
 		}
 		return nil, fmt.Errorf("lock demo: %w", err)
 	}
@@ -90,7 +92,7 @@ func (l Layout) Stop(ctx context.Context) (bool, error) {
 		return false, err
 	}
 	if pid <= 1 {
-		return true, &Error{"the demo is still starting", "try again in a moment"}
+		return true, hint.Add(errors.New("the demo is still starting"), "try again in a moment")
 	}
 	if err := unix.Kill(pid, unix.SIGTERM); err != nil && !errors.Is(err, unix.ESRCH) {
 		return true, fmt.Errorf("stop demo: signal process %d: %w", pid, err)
@@ -113,7 +115,7 @@ func (l Layout) Stop(ctx context.Context) (bool, error) {
 func Clean(dir string) error {
 	l, err := Load(dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		return &Error{"there is no demo in " + dir, "specify its directory with --dir"}
+		return hint.Add(errors.New("there is no demo in "+dir), "specify its directory with --dir")
 	}
 	if err != nil {
 		return err
@@ -123,7 +125,7 @@ func Clean(dir string) error {
 		return err
 	}
 	if running {
-		return &Error{fmt.Sprintf("the demo in %s is running (pid %d)", dir, pid), "stop it first: phxsql demo stop --dir " + dir}
+		return hint.Add(fmt.Errorf("the demo in %s is running (pid %d)", dir, pid), "stop it first: phxsql demo stop --dir "+dir)
 	}
 	if err := os.RemoveAll(l.Dir); err != nil {
 		return fmt.Errorf("remove demo: %w", err)

@@ -18,6 +18,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/console"
 	"github.com/phxsql/phxsql/internal/mysql/install"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/paxos"
@@ -120,7 +121,7 @@ func Run(ctx context.Context, o Options) error {
 		select {
 		case <-ctx.Done():
 		case <-ended:
-			err = &Error{"no node is left", "see " + o.Layout.path("node*.log")}
+			err = hint.Add(errors.New("no node is left"), "see "+o.Layout.path("node*.log"))
 		}
 	}
 	if ctx.Err() != nil {
@@ -174,7 +175,7 @@ func Detach(ctx context.Context, o Options, args []string) error {
 		}
 		return err
 	case err := <-exited:
-		return &Error{fmt.Sprintf("the demo's runner exited: %v", err), "see " + path}
+		return hint.Add(fmt.Errorf("the demo's runner exited: %v", err), "see "+path)
 	}
 }
 
@@ -294,7 +295,7 @@ func waitServing(ctx context.Context, o Options, cluster bool) (api.Status, erro
 			if errors.Is(ctx.Err(), context.Canceled) {
 				return api.Status{}, ctx.Err()
 			}
-			return api.Status{}, &Error{fmt.Sprintf("the cluster is not ready after %v: %s", startTimeout, why), "see " + l.path("node*.log")}
+			return api.Status{}, hint.Add(fmt.Errorf("the cluster is not ready after %v: %s", startTimeout, why), "see "+l.path("node*.log"))
 		case <-tick.C:
 		}
 	}

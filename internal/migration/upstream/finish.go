@@ -283,7 +283,7 @@ func (c *cutover) fail(ctx context.Context, why error) {
 	err := c.update(ctx, func(st *State) bool {
 		was := st.Finishing
 		st.Release = !st.ReadOnly
-		st.Finishing, st.Force, st.Refused, st.Hint = false, false, why.Error(), api.HintOf(why)
+		st.Finishing, st.Force, st.Refused, st.Hint = false, false, why.Error(), hint.Of(why)
 		return was
 	})
 	if err != nil {

@@ -75,7 +75,7 @@ func (c *cutover) onFinish(ctx context.Context, _ paxos.NodeID, req api.FollowFi
 	}
 	readOnly, hadReadOnly, err := c.fencing(ctx, st, req.Force)
 	if err != nil && !req.Force {
-		return 0, api.Refused("not_taken_over", err.Error(), api.HintOf(err))
+		return 0, api.Refused("not_taken_over", err.Error(), hint.Of(err))
 	}
 	return c.change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		cur, ok := Followed(now)

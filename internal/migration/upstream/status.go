@@ -9,6 +9,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
 // progress is this node's view of replication from the source. It is safe for concurrent use.
@@ -121,7 +122,7 @@ func (p *progress) recordPosition(r *stream) {
 func (p *progress) setError(err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	next := api.HintOf(err)
+	next := hint.Of(err)
 	if next == "" {
 		next = "the connection is retried automatically; every member must be able to reach the source"
 	}

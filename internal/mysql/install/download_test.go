@@ -18,6 +18,7 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
 func versionScript(release string) string {
@@ -156,8 +157,8 @@ func TestDownloadExplainsWhatToInstall(t *testing.T) {
 		o.Series = series
 		_, err := download(t.Context(), o, parseSystem(ubuntu))
 		text := fmt.Sprint(err)
-		if hinted := interface{ ErrorHint() string }(nil); errors.As(err, &hinted) {
-			text = hinted.ErrorHint()
+		if remedy := hint.Of(err); remedy != "" {
+			text = remedy
 		}
 		if trees, _ := filepath.Glob(filepath.Join(o.CacheDir, "engine-*")); !strings.Contains(text, want) || len(trees) > 0 {
 			t.Errorf("series %q: %s; left %v", series, text, trees)

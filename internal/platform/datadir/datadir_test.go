@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/vfs"
 	"github.com/phxsql/phxsql/wal"
 )
@@ -31,7 +31,7 @@ func TestDataDirBelongsToOneNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	err = Claim(dir, 4)
-	if err == nil || !strings.Contains(err.Error(), "belongs to node 3") || api.HintOf(err) == "" {
+	if err == nil || !strings.Contains(err.Error(), "belongs to node 3") || hint.Of(err) == "" {
 		t.Errorf("as another node: %v", err)
 	}
 }
@@ -50,13 +50,13 @@ func TestClaimRejectsForeignDirectory(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "thesis.txt"), []byte("x"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := Claim(dir, 1); err == nil || api.HintOf(err) == "" {
+	if err := Claim(dir, 1); err == nil || hint.Of(err) == "" {
 		t.Errorf("a folder with other things: %v", err)
 	}
 	if err := os.WriteFile(filepath.Join(dir, nodeFileName), []byte("{}"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := Claim(dir, 1); err == nil || api.HintOf(err) == "" {
+	if err := Claim(dir, 1); err == nil || hint.Of(err) == "" {
 		t.Errorf("a mark that is not ours: %v", err)
 	}
 }
@@ -66,7 +66,7 @@ func TestSlowDiskIsRefused(t *testing.T) {
 	if _, err := CheckDisk(dir, time.Minute); err != nil {
 		t.Error(err)
 	}
-	if _, err := CheckDisk(dir, 0); err == nil || api.HintOf(err) == "" {
+	if _, err := CheckDisk(dir, 0); err == nil || hint.Of(err) == "" {
 		t.Errorf("a disk slower than the limit: %v", err)
 	}
 	if left, _ := os.ReadDir(dir); len(left) != 0 {

@@ -22,6 +22,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/harness/s3test"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
 // s3Server is a real server for TestRealObjectStore.
@@ -212,11 +213,11 @@ func TestObjectStoreFailures(t *testing.T) {
 		writeS3Error(w, http.StatusForbidden, "AccessDenied")
 		return true
 	}
-	if err := b.Put(ctx, "log/y", nil); err == nil || hintOf(err) == "" {
+	if err := b.Put(ctx, "log/y", nil); err == nil || hint.Of(err) == "" {
 		t.Errorf("refused: %v", err)
 	}
 	for o, err := range b.List(ctx, "log", "") {
-		if err == nil || hintOf(err) == "" {
+		if err == nil || hint.Of(err) == "" {
 			t.Errorf("refused: listed %v, %v", o, err)
 		}
 	}
@@ -224,7 +225,7 @@ func TestObjectStoreFailures(t *testing.T) {
 		writeS3Error(w, http.StatusInsufficientStorage, "XMinioStorageFull")
 		return true
 	}
-	if err := b.Put(ctx, "log/y", nil); err == nil || hintOf(err) != fullHint {
+	if err := b.Put(ctx, "log/y", nil); err == nil || hint.Of(err) != fullHint {
 		t.Errorf("full: %v", err)
 	}
 	s.intercept = func(_ http.ResponseWriter, r *http.Request) bool {
@@ -242,15 +243,7 @@ func TestObjectStoreFailures(t *testing.T) {
 		}
 	}
 	_, none := openFakeS3(t, "elsewhere")
-	if err := none.Put(ctx, "log/y", nil); err == nil || !strings.Contains(hintOf(err), "create the bucket") {
+	if err := none.Put(ctx, "log/y", nil); err == nil || !strings.Contains(hint.Of(err), "create the bucket") {
 		t.Errorf("no bucket: %v", err)
 	}
-}
-
-func hintOf(err error) string {
-	var h interface{ ErrorHint() string }
-	if errors.As(err, &h) {
-		return h.ErrorHint()
-	}
-	return ""
 }

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -79,8 +80,7 @@ func TestBackupOutOfSpaceDeletesItsParts(t *testing.T) {
 			}
 		}
 	})
-	var h interface{ ErrorHint() string }
-	if !errors.Is(err, unix.ENOSPC) || !errors.As(err, &h) {
+	if !errors.Is(err, unix.ENOSPC) || hint.Of(err) == "" {
 		t.Errorf("a store that is full: %v", err)
 	}
 	if len(f.objects) != 0 {

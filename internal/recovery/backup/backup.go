@@ -14,6 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
@@ -284,7 +285,7 @@ func (b *Backup) Problems() []api.Problem {
 			continue
 		}
 		next := p.hint
-		if h := api.HintOf(t.err); h != "" {
+		if h := hint.Of(t.err); h != "" {
 			next = h + "; " + next
 		}
 		ps = append(ps, api.Problem{Name: p.name, Reason: fmt.Sprintf("since %s: %v", t.since.UTC().Format("2006-01-02 15:04:05 UTC"), t.err), Hint: next})

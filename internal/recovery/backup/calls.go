@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
 )
 
@@ -33,7 +34,7 @@ func unavailable(err error) error {
 	if err == nil {
 		return nil
 	}
-	return api.Unavailable("backup_target", err.Error(), api.HintOf(err)).Because(err)
+	return api.Unavailable("backup_target", err.Error(), hint.Of(err)).Because(err)
 }
 
 // List describes the backups in a store, by cluster and timeline. Self is the caller's cluster ID,

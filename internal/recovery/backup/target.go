@@ -10,6 +10,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
 )
@@ -71,7 +72,7 @@ func (b *Backup) CheckTarget(ctx context.Context, target string) error {
 		err = archive.CheckOverwrite(ctx, store, b.o.Cluster())
 	}
 	if errors.Is(err, archive.ErrImmutable) {
-		return api.Refused("backup_target", err.Error(), api.HintOf(err))
+		return api.Refused("backup_target", err.Error(), hint.Of(err))
 	}
 	return nil
 }

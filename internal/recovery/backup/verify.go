@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
 )
 
@@ -22,7 +23,7 @@ func (b *Backup) Verify() (time.Time, error) {
 		err = b.checkFreeSpace(size)
 	}
 	if err != nil {
-		return time.Time{}, api.Refused("no_room", err.Error(), api.HintOf(err))
+		return time.Time{}, api.Refused("no_room", err.Error(), hint.Of(err))
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()

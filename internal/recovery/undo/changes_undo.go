@@ -14,6 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
@@ -97,7 +98,7 @@ func describeUndo(err error) error {
 	case errors.Is(err, errDemoted), errors.Is(err, mysql.ErrInvalidConn):
 		return api.Unavailable("undo_interrupted", "nothing was changed: "+printable(err.Error()), "repeat the command").Because(err)
 	case errors.As(err, &refused):
-		return api.Refused("cannot_undo", printable(refused.Error()), api.HintOf(err)).Because(err)
+		return api.Refused("cannot_undo", printable(refused.Error()), hint.Of(err)).Because(err)
 	case errors.As(err, &server):
 		return api.Refused("server_refused", "nothing was changed: "+printable(err.Error()),
 			"if other sessions are using the rows, repeat the command").Because(err)
