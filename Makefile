@@ -169,16 +169,16 @@ fuzz: ## run each fuzz target for FUZZ_TIME
 
 s3: $(S3_SERVER) ## back up to a real S3 server; the first run builds it, which takes minutes
 	$(GO_ENV) $(GO) test ./internal/recovery/archive -count=1 -v -run TestRealObjectStore -args -s3 $(S3_SERVER)
-	$(GO_ENV) $(GO) test ./test/e2e -count=1 -v -run FromS3 -args -s3 $(S3_SERVER)
+	$(GO_ENV) $(GO) test ./test/e2e/recovery -count=1 -v -run FromS3 -args -s3 $(S3_SERVER)
 
 upgrade: ## upgrade MySQL from each of OLD_ENGINES under load; needs micromamba
-	$(LONG) $(GO_ENV) $(GO) test ./test/e2e -count=1 -v -timeout 60m -run TestUpgradeToNewerSeries -args -engines $$(echo $(OLD_ENGINES) | tr ' ' ,)
+	$(LONG) $(GO_ENV) $(GO) test ./test/e2e/upgrade -count=1 -v -timeout 60m -run TestUpgradeToNewerSeries -args -engines $$(echo $(OLD_ENGINES) | tr ' ' ,)
 
 drivers: ## Go, Node.js, Python, PHP and Java pools across switchovers and kills
 	$(GO_ENV) $(GO) run ./test/drivers $(DRIVERS_FLAGS)
 
 sessions: ## compare SESSIONS generated sessions with a stock server across switchovers and kills
-	$(LONG) $(GO_ENV) $(GO) test ./test/e2e -count=1 -v -timeout 3h -run TestSessionsMatchStockServer -sessions $(SESSIONS) -sessions-batch 1000 $(SESSION_FLAGS)
+	$(LONG) $(GO_ENV) $(GO) test ./test/e2e/sessions -count=1 -v -timeout 3h -run TestSessionsMatchStockServer -sessions $(SESSIONS) -sessions-batch 1000 $(SESSION_FLAGS)
 
 ##@ Soak and conformance tests
 
@@ -196,20 +196,20 @@ restore-drill: build ## back up under faults, then restore and verify 200 points
 	  --faults-of kill-master,kill-master-mysqld,kill-follower,kill-all,pause-master,switchover $(RESTORE_FLAGS)
 
 alter-drill: ## inject ALTER_FAULTS faults into generated ALTER TABLE statements
-	$(GO_ENV) $(GO) test ./test/e2e -count=1 -v -timeout 6h -run TestAlterFaults -alter-faults $(ALTER_FAULTS) $(ALTER_FLAGS)
+	$(GO_ENV) $(GO) test ./test/e2e/replication -count=1 -v -timeout 6h -run TestAlterFaults -alter-faults $(ALTER_FAULTS) $(ALTER_FLAGS)
 
 follower-drill: ## FAILOVERS failovers under generated workloads from seed FOLLOWER_SEED on; compares all members
-	PHXSQL_TEST_SEED=$(FOLLOWER_SEED) $(GO_ENV) $(GO) test ./test/e2e -count=1 -v -timeout 6h -run TestFollowersMatchMaster \
+	PHXSQL_TEST_SEED=$(FOLLOWER_SEED) $(GO_ENV) $(GO) test ./test/e2e/replication -count=1 -v -timeout 6h -run TestFollowersMatchMaster \
 	  -follower-failovers $(FAILOVERS) -engine-series '$(FOLLOWER_SERIES)' -follower-program '$(abspath $(FOLLOWER_PROGRAM))' $(FOLLOWER_FLAGS)
 
 batch-drill: ## BATCH_FAULTS faults of a follower that applies batches; checks its rows and GTIDs after each
 	$(LONG) $(GO_ENV) $(GO) test ./internal/replication/relay -count=1 -v -timeout 6h -run TestBatchedApply -batch-faults $(BATCH_FAULTS)
 
 migration-drill: ## MIGRATION_RUNS generated migrations from seed MIGRATION_SEED on; needs micromamba
-	$(GO_ENV) $(GO) test ./test/e2e -count=1 -v -timeout 6h -parallel $(MIGRATION_PARALLEL) -run TestGeneratedMigrations -migration-runs $(MIGRATION_RUNS) -migration-seed $(MIGRATION_SEED)
+	$(GO_ENV) $(GO) test ./test/e2e/migration -count=1 -v -timeout 6h -parallel $(MIGRATION_PARALLEL) -run TestGeneratedMigrations -migration-runs $(MIGRATION_RUNS) -migration-seed $(MIGRATION_SEED)
 
 migration-apps: ## migrate WordPress and MediaWiki from MySQL 5.7 while in use; needs micromamba, Debian 12
-	$(GO_ENV) $(GO) test ./test/e2e -count=1 -v -timeout 30m -run TestMigrateApplications -migration-apps
+	$(GO_ENV) $(GO) test ./test/e2e/migration -count=1 -v -timeout 30m -run TestMigrateApplications -migration-apps
 
 test-chart: ## lint and render the Helm chart; needs micromamba
 	PATH=$$(test/kubernetes/cluster/tools):$$PATH $(GO_ENV) $(GO) test ./test/kubernetes -count=1 -run TestChart -helm
@@ -220,17 +220,17 @@ test-kubernetes: test-chart image ## the chart on a real Kubernetes under writes
 	cluster/inside ../../bin/kubernetes.test -test.v -test.timeout 1h -test.run TestKubernetes -image ../../dist/phxsql-$(VERSION)-image.tar
 
 schema-tools: ## online schema changes under writes and faults; needs gh-ost 1.1.10 and percona-toolkit 3.2.1
-	$(GO_ENV) $(GO) test ./test/e2e -count=1 -v -timeout 60m -run TestSchemaChangeTools -schema-tools
+	$(GO_ENV) $(GO) test ./test/e2e/replication -count=1 -v -timeout 60m -run TestSchemaChangeTools -schema-tools
 
 test-systemd: ## the manual's commands on the deb, in containers; needs root, systemd-nspawn, debootstrap, micromamba
 	ARCHES=$$($(GO) env GOARCH) GO=$(GO) packaging/build $(VERSION)
 	$(GO_ENV) $(GO) test ./test/systemd -count=1 -v -timeout 30m -deb $(CURDIR)/dist/phxsql_*.deb $(TEST_FLAGS)
 
 soak-disk: ## cut the power of all nodes DISK_ROUNDS times; needs root and /dev/fuse
-	$(LONG) $(GO) test ./test/e2e -count=1 -v -run TestPowerCuts -disk-rounds $(DISK_ROUNDS) -disk-seed $(DISK_SEED) -timeout 4h
+	$(LONG) $(GO) test ./test/e2e/failover -count=1 -v -run TestPowerCuts -disk-rounds $(DISK_ROUNDS) -disk-seed $(DISK_SEED) -timeout 4h
 
 rejoin-matrix: ## each failure with each kind of work in flight; writes docs/operating/rejoin.md
-	$(LONG) $(GO) test ./test/e2e -count=1 -v -run TestRejoinMatrix -timeout 6h -rejoin-state $(CURDIR)/.rejoin.json -rejoin-page $(CURDIR)/docs/operating/rejoin.md
+	$(LONG) $(GO) test ./test/e2e/rejoin -count=1 -v -run TestRejoinMatrix -timeout 6h -rejoin-state $(CURDIR)/.rejoin.json -rejoin-page $(CURDIR)/docs/operating/rejoin.md
 
 mutants: ## check that the tests find each planted protocol bug
 	$(GO) run ./internal/harness/sim/cmd/phxmutants
@@ -243,7 +243,7 @@ compat: ## drivers' own tests and WordPress against a single server; needs Node.
 	go run ./test/compat
 
 mysql-suite: ## SUITE_TESTS of MySQL's regression suite against a single server; resumes
-	$(GO) test ./test/e2e -count=1 -v -timeout 6h -run 'TestMySQLSuite$$' -mysql-suite '$(SUITE_TESTS)' -mysql-suite-dir $(CURDIR)/.mysql-suite
+	$(GO) test ./test/e2e/proxy -count=1 -v -timeout 6h -run 'TestMySQLSuite$$' -mysql-suite '$(SUITE_TESTS)' -mysql-suite-dir $(CURDIR)/.mysql-suite
 
 ##@ Benchmarks
 
@@ -263,10 +263,10 @@ bench-backup: build ## backup and restore of BACKUP_SIZE against mysqldump and m
 	$(GO) run ./test/bench -backup $(BACKUP_SIZE) $(BENCH_FLAGS)
 
 bench-failover: ## RPO and RTO after faults and long statements, on a table of FAILOVER_ROWS
-	$(LONG) $(GO_ENV) $(GO) test ./test/e2e -count=1 -v -timeout 2h -run TestRecoveryTime -recovery-rows $(FAILOVER_ROWS)
+	$(LONG) $(GO_ENV) $(GO) test ./test/e2e/failover -count=1 -v -timeout 2h -run TestRecoveryTime -recovery-rows $(FAILOVER_ROWS)
 
 bench-scale: ## join, check, rebuild, backup, restore and restart with SCALE_SIZE in SCALE_TABLES
-	$(LONG) $(GO_ENV) $(GO) test ./test/e2e -count=1 -v -timeout 24h -run 'TestScale$$' -scale-size $(SCALE_SIZE) -scale-tables $(SCALE_TABLES) $(BENCH_FLAGS)
+	$(LONG) $(GO_ENV) $(GO) test ./test/e2e/operations -count=1 -v -timeout 24h -run 'TestScale$$' -scale-size $(SCALE_SIZE) -scale-tables $(SCALE_TABLES) $(BENCH_FLAGS)
 
 bench-door: build ## the proxy against HAProxy, which must be installed
 	$(GO) run ./test/bench -door -threads 1,16,64 $(BENCH_FLAGS)

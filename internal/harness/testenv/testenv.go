@@ -24,6 +24,9 @@ const (
 	// OtherSuite begins the skip message of a test that belongs to another suite. Any other skip
 	// means that the machine lacks something, and fails in CI.
 	OtherSuite = "not in this suite: "
+	// AttrWaited is the key of a test attribute: the time that the test waited for other tests before
+	// it began. The summary does not count it in the test's duration.
+	AttrWaited = "waited"
 )
 
 // Long reports whether the long suite is running.

@@ -22,6 +22,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
@@ -35,6 +36,7 @@ type event struct {
 	Test       string
 	Output     string
 	Elapsed    float64
+	Key, Value string // of an attribute
 }
 
 // maxKept limits the buffered output of one test in bytes. The oldest output is dropped first.
@@ -55,9 +57,10 @@ type summary struct {
 	otherSuites             map[string]int      // tests left to other suites, by command
 	output                  map[string][]string // by test
 	kept                    map[string]int
-	passes, failures        map[string]int // by package
-	repeats                 []string       // the reproduction commands of failed tests
-	recap                   []string       // excerpts of the failures, printed at the end
+	waited                  map[string]time.Duration // by test; see testenv.AttrWaited
+	passes, failures        map[string]int           // by package
+	repeats                 []string                 // the reproduction commands of failed tests
+	recap                   []string                 // excerpts of the failures, printed at the end
 }
 
 func main() {
@@ -77,7 +80,7 @@ func main() {
 
 func newSummary(w io.Writer, show string) *summary {
 	return &summary{w: w, show: show, output: map[string][]string{}, kept: map[string]int{}, passes: map[string]int{},
-		failures: map[string]int{}, otherSuites: map[string]int{}}
+		failures: map[string]int{}, otherSuites: map[string]int{}, waited: map[string]time.Duration{}}
 }
 
 func (s *summary) read(r io.Reader) error {
@@ -111,6 +114,10 @@ func (s *summary) line(line string) {
 	switch e.Action {
 	case "output":
 		s.keep(key, e)
+	case "attr":
+		if d, err := time.ParseDuration(e.Value); err == nil && e.Key == testenv.AttrWaited {
+			s.waited[key] = d
+		}
 	case "build-output":
 		fmt.Fprint(s.w, e.Output)
 	case "pass", "fail", "skip":
@@ -148,8 +155,9 @@ func (s *summary) endTest(key string, e event) {
 	case "pass":
 		s.passed++
 		s.passes[e.Package]++
-		if e.Elapsed >= slowTest && !strings.Contains(e.Test, "/") && !s.shown(e) {
-			fmt.Fprintf(s.w, "      %s %s %.1fs\n", path.Base(e.Package), e.Test, e.Elapsed)
+		elapsed := e.Elapsed - s.waited[key].Seconds()
+		if elapsed >= slowTest && !strings.Contains(e.Test, "/") && !s.shown(e) {
+			fmt.Fprintf(s.w, "      %s %s %.1fs\n", path.Base(e.Package), e.Test, elapsed)
 		}
 	case "skip":
 		s.skip(e, strings.Join(reasons(s.output[key]), ""))

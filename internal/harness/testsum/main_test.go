@@ -38,6 +38,15 @@ func TestPassingRun(t *testing.T) {
 	}
 }
 
+func TestDurationExcludesWaitForOtherTests(t *testing.T) {
+	out, _ := sum(t, "", `{"Action":"attr","Package":"p","Test":"TestA","Key":"waited","Value":"1m0s"}
+{"Action":"pass","Package":"p","Test":"TestA","Elapsed":70}
+`)
+	if !strings.Contains(out, "p TestA 10.0s\n") {
+		t.Errorf("%s", out)
+	}
+}
+
 func TestShow(t *testing.T) {
 	if out, _ := sum(t, "p", good); !strings.Contains(out, "failover: 0.8s\n") || strings.Contains(out, "=== RUN") {
 		t.Errorf("%s", out)

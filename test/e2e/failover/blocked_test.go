@@ -1,0 +1,219 @@
+package failover
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/lab/drill"
+	"github.com/phxsql/phxsql/test/e2e/fixture"
+)
+
+// TestClientLocksDoNotBlockFailover checks that client locks block neither a failover nor a switchover. For
+// the failover, clients of the read-only ports hold locks that block replication on every follower,
+// and the master is killed. A reader's lock must not prevent the promotion of a new master.
+func TestClientLocksDoNotBlockFailover(t *testing.T) {
+	fixture.Parallel(t)
+	s := fixture.Share(t, drill.Options{})
+	s.Run("of readers, a failover", readersAndFailover)
+	s.Run("of clients, a switchover", clientsAndSwitchover)
+}
+
+func readersAndFailover(t *testing.T, c *drill.Cluster) {
+	ctx := fixture.Timeout(t, 3*time.Minute)
+	if err := c.Exec(ctx, "CREATE DATABASE h", "CREATE TABLE h.t (id INT PRIMARY KEY)", "INSERT INTO h.t VALUES (1)"); err != nil {
+		t.Fatal(err)
+	}
+	for _, lock := range [][]string{
+		{"FLUSH TABLES WITH READ LOCK"},
+		{"LOCK TABLES h.t READ"},
+		{"START TRANSACTION", "SELECT * FROM h.t"},
+	} {
+		t.Run(lock[len(lock)-1], func(t *testing.T) { failOverWithLock(t, ctx, c, lock) })
+		if t.Failed() {
+			return
+		}
+	}
+}
+
+func failOverWithLock(t *testing.T, ctx context.Context, c *drill.Cluster, lock []string) {
+	fixture.RequireConverged(t, c)
+	m, err := c.Master(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, n := range c.Nodes {
+		if n == m {
+			continue
+		}
+		reader := holdSession(t, ctx, c, n.RO, lock...)
+		defer reader.Close()
+	}
+	// The locks keep the followers from applying these statements.
+	if err := c.Exec(ctx, "ALTER TABLE h.t ADD COLUMN c INT, ALGORITHM=INSTANT", "ALTER TABLE h.t DROP COLUMN c", "UPDATE h.t SET id = id + 1"); err != nil {
+		t.Fatal(err)
+	}
+	began := time.Now()
+	if err := m.KillAll(); err != nil {
+		t.Fatal(err)
+	}
+	if err := drill.Eventually(withTimeout(t, ctx, time.Minute), func() error { return c.MasterBesides(ctx, m) }); err != nil {
+		t.Error(err)
+	} else {
+		t.Logf("another master after %v", time.Since(began).Round(time.Millisecond))
+	}
+	if err := m.Start(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TestAbandonedLockWaitDoesNotBlockFollower has a follower's client lock one table, wait for a
+// second one that a prepared XA transaction has locked, and disconnect. The follower must still
+// apply a write to the first table, and the XA ROLLBACK that follows it.
+func TestAbandonedLockWaitDoesNotBlockFollower(t *testing.T) {
+	testenv.OnlyLong(t) // it lasts until the client's lock wait times out
+	c := fixture.Start(t, drill.Options{})
+	ctx := fixture.Timeout(t, 4*time.Minute)
+	if err := c.Exec(ctx, "CREATE DATABASE w", "CREATE TABLE w.a (id INT PRIMARY KEY)", "CREATE TABLE w.b (id INT PRIMARY KEY)"); err != nil {
+		t.Fatal(err)
+	}
+	m, err := c.Master(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	holdSession(t, ctx, c, m.RW, "XA START 'x'", "INSERT INTO w.b VALUES (1)", "XA END 'x'", "XA PREPARE 'x'").Close()
+	fixture.RequireConverged(t, c)
+	follower := c.Nodes[m.ID%len(c.Nodes)]
+	db, err := c.Open(follower.RO, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+	leave, cancel := context.WithCancel(ctx)
+	defer cancel()
+	gone := make(chan error, 1)
+	go func() {
+		_, err := db.ExecContext(leave, "LOCK TABLES w.a READ, w.b READ")
+		gone <- err
+	}()
+	awaitRows(t, ctx, c, follower.RO, "information_schema.processlist WHERE state LIKE 'Waiting for table%'", "the client does not wait")
+	cancel()
+	if err := <-gone; err == nil {
+		t.Fatal("the client got its locks")
+	}
+	if err := c.Exec(ctx, "INSERT INTO w.a VALUES (1)", "XA ROLLBACK 'x'"); err != nil {
+		t.Fatal(err)
+	}
+	awaitRows(t, withTimeout(t, ctx, 2*time.Minute), c, follower.RO, "w.a", "the follower has not executed the insert")
+	fixture.RequireConverged(t, c)
+}
+
+// awaitRows waits until a table has rows, read through a port. none is the error message while it
+// has none.
+func awaitRows(t *testing.T, ctx context.Context, c *drill.Cluster, addr, rows, none string) {
+	t.Helper()
+	if err := drill.Eventually(ctx, func() error {
+		n, err := count(ctx, c, addr, "SELECT COUNT(*) FROM "+rows)
+		if err == nil && n == 0 {
+			err = errors.New(none)
+		}
+		return err
+	}); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// count runs a query that returns one number through a port.
+func count(ctx context.Context, c *drill.Cluster, addr, query string) (n int, err error) {
+	db, err := c.Open(addr, "")
+	if err != nil {
+		return 0, err
+	}
+	defer db.Close()
+	return n, db.QueryRowContext(ctx, query).Scan(&n)
+}
+
+// holdSession runs statements in a new session, and leaves the session open.
+func holdSession(t *testing.T, ctx context.Context, c *drill.Cluster, addr string, statements ...string) *sql.Conn {
+	t.Helper()
+	db, err := c.Open(addr, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { db.Close() })
+	conn, err := db.Conn(ctx)
+	for _, s := range statements {
+		if err == nil {
+			_, err = conn.ExecContext(ctx, s)
+		}
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return conn
+}
+
+func withTimeout(t *testing.T, ctx context.Context, d time.Duration) context.Context {
+	ctx, cancel := context.WithTimeout(ctx, d)
+	t.Cleanup(cancel)
+	return ctx
+}
+
+// TestFailoverWhenMysqldHangs suspends the master's mysqld, which has the effect of a hung disk:
+// the process exists and its agent is healthy, but it does not respond.
+func TestFailoverWhenMysqldHangs(t *testing.T) {
+	fixture.Parallel(t)
+	c := fixture.Start(t, drill.Options{})
+	fixture.InjectUnderLoad(t, c, drill.PauseMasterServer, 1)
+}
+
+// clientsAndSwitchover runs switchovers while clients of the master hold each kind of lock or state
+// that a session can hold.
+func clientsAndSwitchover(t *testing.T, c *drill.Cluster) {
+	fixture.RequireConverged(t, c)
+	ctx := fixture.Timeout(t, 3*time.Minute)
+	if err := c.Exec(ctx, "CREATE DATABASE s", "CREATE TABLE s.t (id INT PRIMARY KEY, v INT)", "INSERT INTO s.t VALUES (1, 0)",
+		"CREATE EVENT s.e ON SCHEDULE EVERY 1 SECOND DO UPDATE s.t SET v = v + 1"); err != nil {
+		t.Fatal(err)
+	}
+	for _, lock := range [][]string{
+		{"FLUSH TABLES WITH READ LOCK"},
+		{"LOCK TABLES s.t WRITE"},
+		{"START TRANSACTION", "UPDATE s.t SET v = v + 1"},
+		{"CREATE TEMPORARY TABLE s.tmp (a INT)", "SELECT GET_LOCK('x', 10)"},
+		{"XA START 'x'", "UPDATE s.t SET v = v + 1", "XA END 'x'"},
+	} {
+		t.Run(lock[len(lock)-1], func(t *testing.T) {
+			awaitRoles(t, c)
+			m, err := c.Master(ctx)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, addr := range []string{m.RW, m.RO} {
+				if addr == m.RO && lock[0] != "FLUSH TABLES WITH READ LOCK" {
+					continue
+				}
+				defer holdSession(t, ctx, c, addr, lock...).Close()
+			}
+			began := time.Now()
+			if err := drill.Switchover.Break(ctx, c, m); err != nil {
+				t.Error(err)
+			}
+			t.Logf("switchover from node %d took %v", m.ID, time.Since(began).Round(time.Millisecond))
+		})
+	}
+	if err := c.Exec(ctx, "DROP EVENT s.e"); err != nil {
+		t.Fatal(err)
+	}
+	fixture.RequireConverged(t, c)
+}
+
+func awaitRoles(t *testing.T, c *drill.Cluster) {
+	t.Helper()
+	if err := c.WaitRoles(fixture.Timeout(t, 2*time.Minute)); err != nil {
+		t.Fatal(err)
+	}
+}

@@ -1,0 +1,99 @@
+package failover
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/lab/drill"
+	"github.com/phxsql/phxsql/test/e2e/fixture"
+)
+
+// drillFaults and drillLoads make up the short drill of every test run. These faults and workloads
+// have passed a soak test of many hundred faults. The others run only in soak tests.
+const (
+	drillFaults = "kill-master,kill-master-agent,kill-master-mysqld,kill-follower,kill-majority,kill-all,kill-new-master,kill-while-starting," +
+		"pause-master,pause-master-node,pause-follower,stutter-master,hang-master-mysqld,hang-follower-mysqld,partition,restart-master,switchover"
+	drillLoads = "set,bank,lists,serializable,registers,ddl"
+)
+
+// drillSeeds are the fault schedules of every test run. Add the seed of each drill that finds a bug.
+var drillSeeds = []uint64{
+	4,
+	1750505289, // a COMMIT loses its response, and no master is elected within proxy.connect_timeout
+}
+
+// drillLength is the number of faults of each drill.
+const drillLength = 8
+
+// TestDrill runs the drill command. Disk faults have tests of their own.
+func TestDrill(t *testing.T) {
+	fixture.Parallel(t)
+	seeds := drillSeeds
+	if other := testenv.Seed(t, seeds[0]); other != seeds[0] {
+		seeds = []uint64{other}
+	}
+	faults := drillFaults
+	if os.Geteuid() != 0 {
+		faults = strings.Replace(faults, "partition,", "", 1)
+		t.Run("partitions", func(t *testing.T) { t.Skip("network namespaces need root") })
+	}
+	for _, seed := range seeds {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			cmd := exec.CommandContext(fixture.Timeout(t, 15*time.Minute), fixture.Program, "drill", "--seed", fmt.Sprint(seed), "--faults", strconv.Itoa(drillLength),
+				"--faults-of", faults, "--workloads", drillLoads, "--dir", filepath.Join(fixture.TempDir(t), "report"))
+			out, err := cmd.CombinedOutput()
+			t.Logf("%s", out)
+			if err != nil {
+				t.Error(err)
+			}
+		})
+	}
+}
+
+// TestFaultDrillOnRunningCluster runs a drill against an existing cluster, with faults that are
+// defined as shell commands.
+func TestFaultDrillOnRunningCluster(t *testing.T) {
+	testenv.OnlyLong(t)
+	c := fixture.Start(t, drill.Options{})
+	dir := t.TempDir()
+	text := "user = \"" + c.User + "\"\npassword_file = \"word\"\n"
+	files := map[string]string{"word": c.Password + "\n"}
+	for _, n := range c.Nodes {
+		text += fmt.Sprintf("[[node]]\nname = \"node%d\"\nrw = %q\nro = %q\n", n.ID, n.RW, n.RO)
+		files[fmt.Sprintf("node%d.pid", n.ID)] = strconv.Itoa(n.PID())
+	}
+	text += fmt.Sprintf("[[fault]]\nname = \"pause\"\non = \"master\"\nbreak = \"kill -STOP $(cat %[1]s/{node}.pid)\"\nmend = \"kill -CONT $(cat %[1]s/{node}.pid)\"\n", dir)
+	files["stage.toml"] = text
+	for name, text := range files {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	run := func(args ...string) (string, error) {
+		args = append([]string{"drill", "--target", filepath.Join(dir, "stage.toml"), "--dir", filepath.Join(dir, "report")}, args...)
+		out, err := exec.CommandContext(fixture.Timeout(t, 5*time.Minute), fixture.Program, args...).CombinedOutput()
+		t.Logf("%s", out)
+		return string(out), err
+	}
+	if out, err := run(); err == nil || !strings.Contains(out, "nothing was done") {
+		t.Error("the drill was not refused without --break-this-cluster")
+	}
+	for range 2 { // the first run must clean up after itself
+		if _, err := run("--faults", "2", "--break-this-cluster"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := c.Exec(fixture.Timeout(t, time.Minute), "CREATE DATABASE bank"); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := run("--break-this-cluster"); err == nil || !strings.Contains(out, "schemas with names that the drill uses: bank") {
+		t.Error("a cluster with schemas of the drill's names was not refused")
+	}
+}

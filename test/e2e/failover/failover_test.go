@@ -1,0 +1,44 @@
+package failover
+
+import (
+	"testing"
+
+	"github.com/phxsql/phxsql/internal/lab/drill"
+	"github.com/phxsql/phxsql/test/e2e/fixture"
+)
+
+// TestNothingAcknowledgedIsLost injects each kind of process fault under load. An external replica
+// and mysqlbinlog read the binary log throughout.
+func TestNothingAcknowledgedIsLost(t *testing.T) {
+	fixture.Parallel(t)
+	var replica *externalReplica
+	var reader *logReader
+	s := fixture.Share(t, drill.Options{})
+	s.SetUp = func(t testing.TB, c *drill.Cluster) {
+		replica, reader = newExternalReplica(t, c, c.Nodes[1].RW), startLogReader(t, c)
+	}
+	for _, k := range []struct {
+		fault drill.Fault
+		times int
+	}{
+		{drill.KillMaster, 5},
+		{drill.KillMasterServer, 3},
+		{drill.KillMasterAgent, 1},
+		{drill.PauseMaster, 1},
+		{drill.PauseFollower, 1},
+		{drill.KillAll, 1},
+		{drill.Switchover, 10},
+	} {
+		s.Run(k.fault.Name, func(t *testing.T, c *drill.Cluster) { fixture.InjectUnderLoad(t, c, k.fault, k.times) })
+	}
+	s.Run("readers of the binary log", func(t *testing.T, c *drill.Cluster) {
+		fixture.InjectUnderLoad(t, c, drill.KillMaster, 1) // ensures that the readers cross a failover, even on a new cluster
+		binlogReaders(t, c, replica, reader)
+	})
+}
+
+func TestPartitionedMasterStopsServing(t *testing.T) {
+	fixture.Parallel(t)
+	c := fixture.Start(t, drill.Options{Namespaces: true})
+	fixture.InjectUnderLoad(t, c, drill.IsolateMaster, 2)
+}

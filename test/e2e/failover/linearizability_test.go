@@ -1,0 +1,38 @@
+package failover
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/lab/drill"
+	"github.com/phxsql/phxsql/test/e2e/fixture"
+)
+
+// TestReadsAreLinearizable reads and writes single rows through all read-write ports, while masters
+// are deposed with their clients still connected. A result that was read under a lease that has
+// since expired must not reach any client.
+func TestReadsAreLinearizable(t *testing.T) {
+	fixture.Parallel(t)
+	c := fixture.Start(t, drill.Options{Namespaces: true})
+	r, err := c.StartRegisters(context.Background(), testenv.Seed(t, 1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(r.Stop)
+	isolate, pause := drill.IsolateMaster, drill.PauseMaster
+	isolate.Hold, pause.Hold = 3*time.Second, 3*time.Second
+	for _, f := range []drill.Fault{isolate, pause, drill.PauseMasterBriefly, drill.KillMaster, drill.KillMasterServer, drill.Switchover, isolate} {
+		if err := r.Endure(fixture.Timeout(t, 2*time.Minute), f); err != nil {
+			t.Fatal(err)
+		}
+	}
+	r.Stop()
+	all, unknown := r.Counts()
+	t.Logf("%d operations, %d of unknown outcome", all, unknown)
+	if err := r.Verify(); err != nil {
+		t.Error(err)
+	}
+	fixture.RequireConverged(t, c)
+}

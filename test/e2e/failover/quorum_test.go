@@ -1,0 +1,57 @@
+package failover
+
+import (
+	"testing"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/lab/drill"
+	"github.com/phxsql/phxsql/test/e2e/fixture"
+)
+
+// TestNoAcknowledgementWithoutQuorum kills both followers. The master's lease outlasts the ten
+// seconds after which semi-synchronous replication falls back to asynchronous by default, so only
+// the missing quorum keeps the commit waiting. It completes when a follower returns.
+func TestNoAcknowledgementWithoutQuorum(t *testing.T) {
+	fixture.Parallel(t)
+	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease})
+	ctx := fixture.Timeout(t, 3*time.Minute)
+	if err := c.Exec(ctx, "CREATE DATABASE quorum", "CREATE TABLE quorum.t (id INT PRIMARY KEY)"); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := c.Run(ctx, "config", "set", "consensus.lease", "30s"); err != nil {
+		t.Fatal(err)
+	}
+	awaitLease(t, c, 25*time.Second, 30*time.Second)
+	m := fixture.Master(t, c, ctx)
+	if err := fixture.ForOtherNodes(c, m, (*drill.Node).KillAll); err != nil {
+		t.Fatal(err)
+	}
+	db, err := c.Open(m.RW, "quorum")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+	answer := make(chan error, 1)
+	go func() {
+		_, err := db.ExecContext(ctx, "INSERT INTO t VALUES (1)")
+		answer <- err
+	}()
+	select {
+	case err := <-answer:
+		t.Fatalf("the commit returned without a quorum: %v", err)
+	case <-time.After(11 * time.Second):
+	}
+	if err := fixture.CheckValue(c, m, "SELECT COUNT(*) FROM quorum.t", "0"); err != nil {
+		t.Errorf("while the commit waits: %v", err)
+	}
+	if err := fixture.ForOtherNodes(c, m, (*drill.Node).Start); err != nil {
+		t.Fatal(err)
+	}
+	if err := <-answer; err != nil {
+		t.Fatalf("the commit failed after the quorum returned: %v", err)
+	}
+	fixture.RequireConverged(t, c)
+	if err := fixture.CheckValue(c, fixture.OtherNode(c, m), "SELECT COUNT(*) FROM quorum.t", "1"); err != nil {
+		t.Error(err)
+	}
+}

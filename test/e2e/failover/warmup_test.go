@@ -1,0 +1,40 @@
+package failover
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/lab/drill"
+	"github.com/phxsql/phxsql/test/e2e/fixture"
+)
+
+// warmFollowers waits until each server's buffer pool dump lists the pages of a new table. A
+// follower's list can only come from the master, because its own mysqld writes none.
+func warmFollowers(t *testing.T, c *drill.Cluster) {
+	fillTable(t, c, "cached", "id INT PRIMARY KEY, k INT, c VARCHAR(200)", 2000)
+	ctx := fixture.Timeout(t, 3*time.Minute)
+	for _, n := range c.Nodes {
+		db, err := c.Open(n.RO, "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer db.Close()
+		var space int
+		if err := db.QueryRowContext(ctx, "SELECT space FROM information_schema.innodb_tablespaces_brief WHERE name = 'big/cached'").Scan(&space); err != nil {
+			t.Fatal(err)
+		}
+		if err := drill.Eventually(ctx, func() error {
+			list, err := os.ReadFile(filepath.Join(n.Dir(), drill.DataPart, "data", "ib_buffer_pool"))
+			if pages := strings.Count("\n"+string(list), fmt.Sprintf("\n%d,", space)); err == nil && pages < 25 {
+				return fmt.Errorf("node %d lists %d pages of the table", n.ID, pages)
+			}
+			return err
+		}); err != nil {
+			t.Fatal(err)
+		}
+	}
+}

@@ -1,0 +1,146 @@
+package failover
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/events"
+	"github.com/phxsql/phxsql/internal/lab/drill"
+	"github.com/phxsql/phxsql/paxos"
+	"github.com/phxsql/phxsql/test/e2e/fixture"
+)
+
+// TestWhy checks the failover reports of 'phxsql why' after a switchover, after the master's mysqld
+// is killed, and after the master is partitioned and killed with an unreplicated transaction. Every
+// node gives the same report, and the rolled-back transaction is saved.
+func TestWhy(t *testing.T) {
+	fixture.Parallel(t)
+	c := fixture.Start(t, drill.Options{Namespaces: true, Extra: fixture.LongLease})
+	ctx := fixture.Timeout(t, 6*time.Minute)
+	if err := c.Exec(ctx, "CREATE DATABASE why", "CREATE TABLE why.a (id INT PRIMARY KEY)", "INSERT INTO why.a VALUES (1)"); err != nil {
+		t.Fatal(err)
+	}
+	old := fixture.Master(t, c, ctx)
+	if _, err := c.Run(ctx, "switchover"); err != nil {
+		t.Fatal(err)
+	}
+	awaitFailoverReport(t, c, old, func(a events.Account) error {
+		if a.Cause != events.CauseSwitchover || a.By != a.Old {
+			return fmt.Errorf("the reported cause is %s by node %d", a.Cause, a.By)
+		}
+		return nil
+	})
+
+	old = fixture.Master(t, c, ctx)
+	if err := old.KillServer(); err != nil {
+		t.Fatal(err)
+	}
+	if err := drill.Eventually(ctx, func() error { return c.MasterBesides(ctx, old) }); err != nil {
+		t.Fatal(err)
+	}
+	awaitFailoverReport(t, c, old, func(a events.Account) error {
+		if a.Cause != events.CauseServer || !strings.Contains(a.Why, "signal: killed") {
+			return fmt.Errorf("the reported cause is %s: %s", a.Cause, a.Why)
+		}
+		return nil
+	})
+	if err := c.WaitHealthy(ctx); err != nil {
+		t.Fatal(err)
+	}
+
+	old = fixture.KillWithPendingCommit(t, c, "INSERT INTO why.a VALUES (17042)")
+	if err := drill.Eventually(ctx, func() error { return c.MasterBesides(ctx, old) }); err != nil {
+		t.Fatal(err)
+	}
+	if err := c.Exec(ctx, "INSERT INTO why.a VALUES (2)"); err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(old.Rejoin(), old.Start()); err != nil {
+		t.Fatal(err)
+	}
+	if err := c.WaitHealthy(ctx); err != nil {
+		t.Fatal(err)
+	}
+	a := awaitFailoverReport(t, c, old, func(a events.Account) error {
+		switch {
+		case a.Cause != events.CauseAgent || a.By != a.Old || a.Seen == "":
+			return fmt.Errorf("the reported cause is %s by node %d; seen: %q", a.Cause, a.By, a.Seen)
+		case a.FirstCommit <= 0:
+			return errors.New("no first commit is told")
+		case len(a.Undone) != 1 || a.Undone[0].Discard.Count != 1 || !a.Undone[0].Clean:
+			return fmt.Errorf("undone is %+v", a.Undone)
+		}
+		return nil
+	})
+	phases := map[string]bool{}
+	for _, p := range a.Phases {
+		phases[p.Name] = true
+	}
+	for _, want := range []string{"detected", "elected", "epoch_chosen", "applied", "gate_open"} {
+		if !phases[want] {
+			t.Errorf("phase %s is not reported: %v", want, a.Phases)
+		}
+	}
+	readEvidence(t, a.Undone[0].Discard.Evidence)
+	if text, err := c.Run(ctx, "why", "--last", "1"); err != nil {
+		t.Fatal(err)
+	} else {
+		t.Logf("\n%s", text)
+	}
+}
+
+// awaitFailoverReport waits until, on every node, the report of the last failover from old
+// satisfies want. It returns the last node's report.
+func awaitFailoverReport(t *testing.T, c *drill.Cluster, old *drill.Node, want func(events.Account) error) events.Account {
+	t.Helper()
+	ctx := fixture.Timeout(t, 3*time.Minute)
+	var found events.Account
+	for _, n := range c.Nodes {
+		err := drill.Eventually(ctx, func() error {
+			text, err := c.Run(ctx, "why", "-o", "json", "--addr", n.Admin)
+			if err != nil {
+				return err
+			}
+			var res api.WhyResult
+			if err := json.Unmarshal([]byte(text), &res); err != nil {
+				return err
+			}
+			for i := len(res.Accounts) - 1; i >= 0; i-- {
+				if res.Accounts[i].Old == paxos.NodeID(old.ID) {
+					found = res.Accounts[i]
+					return want(found)
+				}
+			}
+			return fmt.Errorf("no report of a failover from node %d", old.ID)
+		})
+		if err != nil {
+			text, _ := c.Run(context.WithoutCancel(ctx), "why", "--addr", n.Admin)
+			t.Fatalf("node %d: %v\n%s", n.ID, err, text)
+		}
+	}
+	return found
+}
+
+// readEvidence reads the saved rolled-back transaction with mysqlbinlog.
+func readEvidence(t *testing.T, dir string) {
+	t.Helper()
+	out, err := fixture.Engine.Command(t.Context(), "mysqlbinlog", "--verbose", "--base64-output=decode-rows", filepath.Join(dir, "tail.binlog")).Output()
+	var exit *exec.ExitError
+	if errors.As(err, &exit) {
+		t.Fatalf("read evidence: %v: %s", err, exit.Stderr)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !strings.Contains(string(out), "17042") {
+		t.Errorf("the rolled-back row is not in the evidence:\n%s", out)
+	}
+}

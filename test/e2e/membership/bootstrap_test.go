@@ -1,0 +1,210 @@
+package membership
+
+import (
+	"context"
+	"crypto/tls"
+	"database/sql"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/harness/mysqltest"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/lab/drill"
+	"github.com/phxsql/phxsql/internal/lab/netlab"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
+	"github.com/phxsql/phxsql/internal/platform/identity"
+	"github.com/phxsql/phxsql/paxos"
+	"github.com/phxsql/phxsql/test/e2e/fixture"
+)
+
+// autoNode is configured only by its environment, and knows only the hosts of the others.
+type autoNode struct {
+	t                *testing.T
+	dir, rw, adminAt string
+	env              []string
+	cmd              *exec.Cmd
+}
+
+const autoPassword = "first password"
+
+func autoNodes(t *testing.T) ([]*autoNode, []string) {
+	dir := fixture.TempDir(t)
+	secret, password := filepath.Join(dir, "secret"), filepath.Join(dir, "password")
+	_, err := identity.CreateSecret(secret)
+	fixture.NoError(t, err)
+	fixture.NoError(t, os.Chmod(secret, 0o440))
+	fixture.NoError(t, os.WriteFile(password, []byte(autoPassword), 0o600))
+	own := netlab.Loopback()
+	ports, err := netlab.FreePorts(own, 4)
+	fixture.NoError(t, err)
+	var hosts []string
+	for i := range 3 {
+		ip := net.ParseIP(own).To4()
+		ip[1] += byte(63 * i) // Loopback leaves these ranges free
+		hosts = append(hosts, ip.String())
+	}
+	var nodes []*autoNode
+	for i, host := range hosts {
+		at := func(i int) string { return net.JoinHostPort(host, strconv.Itoa(ports[i])) }
+		n := &autoNode{t: t, dir: filepath.Join(dir, fmt.Sprint("node", i)), rw: at(0), adminAt: at(3)}
+		n.env = append(os.Environ(), "PHXSQL_NODE_DATA_DIR="+n.dir, "PHXSQL_CLUSTER_SECRET_FILE="+secret,
+			"PHXSQL_BOOTSTRAP_MEMBERS="+strings.Join(hosts, ","), "PHXSQL_BOOTSTRAP_PASSWORD_FILE="+password,
+			"PHXSQL_LISTEN_RW="+at(0), "PHXSQL_LISTEN_RO="+at(1), "PHXSQL_LISTEN_PEER="+at(2), "PHXSQL_LISTEN_ADMIN="+at(3),
+			"PHXSQL_ENGINE_BUFFER_POOL_SIZE="+drill.SmallBufferPool, "PHXSQL_CONSENSUS_LEASE=2s", "PHXSQL_PORT=tcp://"+at(0))
+		t.Cleanup(n.kill)
+		nodes = append(nodes, n)
+	}
+	return nodes, hosts
+}
+
+// startBlank starts the node without an ID. Outside the long suite it saves the CPU time of
+// initializing MySQL: the node starts from the state that a crash leaves just before a cluster is
+// created.
+func (n *autoNode) startBlank() {
+	fixture.NoError(n.t, os.RemoveAll(n.dir))
+	if !testenv.Long() {
+		fixture.NoError(n.t, datadir.BeginCreation(n.dir))
+		fixture.NoError(n.t, datadir.Claim(n.dir, 1))
+		fixture.NoError(n.t, (mysqltest.Template{Engine: fixture.Engine}).SeedNode(n.t.Context(), filepath.Join(n.dir, drill.DataPart)))
+	}
+	n.start()
+}
+
+func (n *autoNode) start() {
+	log, err := os.OpenFile(n.dir+".log", os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	fixture.NoError(n.t, err)
+	defer log.Close()
+	n.cmd = exec.Command(fixture.Program, "server")
+	n.cmd.Env, n.cmd.Stderr, n.cmd.SysProcAttr = n.env, log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	fixture.NoError(n.t, n.cmd.Start())
+}
+
+func (n *autoNode) kill() {
+	if n.cmd != nil {
+		n.cmd.Process.Kill()
+		n.cmd.Wait()
+		n.cmd = nil
+	}
+}
+
+func (n *autoNode) run(args ...string) ([]byte, error) {
+	cmd := exec.CommandContext(fixture.Timeout(n.t, 2*time.Minute), fixture.Program, args...)
+	cmd.Env = n.env
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		err = fmt.Errorf("%w: %s", err, out)
+	}
+	return out, err
+}
+
+// await waits until the response of a health probe contains text.
+func (n *autoNode) await(path, text string) {
+	n.t.Helper()
+	client := &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
+	defer client.CloseIdleConnections()
+	testenv.EventuallyNil(n.t, path+" of "+n.dir, func() error {
+		resp, err := client.Get("https://" + n.adminAt + path)
+		if err != nil {
+			return err
+		}
+		defer resp.Body.Close()
+		if body, _ := io.ReadAll(resp.Body); !strings.Contains(string(body), text) {
+			return fmt.Errorf("want %s, got %s", text, body)
+		}
+		return nil
+	})
+}
+
+func (n *autoNode) query(q string) (count int) {
+	n.t.Helper()
+	db, err := sql.Open("mysql", "app:"+autoPassword+"@tcp("+n.rw+")/?tls=preferred&multiStatements=true")
+	fixture.NoError(n.t, err)
+	defer db.Close()
+	fixture.NoError(n.t, db.QueryRowContext(context.Background(), q).Scan(&count))
+	return count
+}
+
+// awaitVoters waits until the nodes are ready and are the only members, and returns the cluster ID.
+func awaitVoters(t *testing.T, nodes []*autoNode, want ...paxos.NodeID) string {
+	t.Helper()
+	for _, n := range nodes {
+		n.await("/readyz", `"ok":true`)
+	}
+	var st api.Status
+	testenv.EventuallyNil(t, "the members", func() error {
+		out, err := nodes[0].run("status", "--exit-code", "-o", "json")
+		if err != nil {
+			return err
+		}
+		fixture.NoError(t, json.Unmarshal(out, &st))
+		if !slices.EqualFunc(st.Members, want, func(m api.MemberStatus, id paxos.NodeID) bool { return m.ID == id && m.Role == "voter" }) {
+			return fmt.Errorf("want the voters %v: %s", want, out)
+		}
+		return nil
+	})
+	return st.Cluster
+}
+
+func TestNodesFormAndRepairTheirCluster(t *testing.T) {
+	fixture.Parallel(t)
+	nodes, hosts := autoNodes(t)
+	a, b, c := nodes[0], nodes[1], nodes[2]
+	a.startBlank()
+	b.startBlank()
+	a.await("/readyz", "hosts_unreachable")
+	a.await("/livez", `"ok":true`)
+	c.startBlank()
+	cluster := awaitVoters(t, nodes, 1, 2, 3)
+	b.query("CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY); INSERT INTO d.t VALUES (1); SELECT 1")
+
+	// Two hosts start with empty disks, while the third is down and then up.
+	for _, n := range nodes {
+		n.kill()
+	}
+	fixture.NoError(t, os.Rename(b.dir, b.dir+".detached"))
+	fixture.NoError(t, os.RemoveAll(a.dir))
+	a.start()
+	b.start()
+	a.await("/readyz", "hosts_unreachable")
+	c.start()
+	a.await("/readyz", "no_leader")
+	b.await("/readyz", "no_leader")
+	c.await("/readyz", `"ok":false`)
+
+	// One disk is restored. With that quorum, the node whose disk is lost replaces its former
+	// member.
+	a.kill()
+	b.kill()
+	fixture.NoError(t, os.RemoveAll(b.dir))
+	fixture.NoError(t, os.Rename(b.dir+".detached", b.dir))
+	b.start()
+	a.startBlank()
+	if now := awaitVoters(t, nodes, 2, 3, 101); now != cluster || a.query("SELECT COUNT(*) FROM d.t") != 1 {
+		t.Fatalf("cluster %s, formerly %s, or its row is missing", now, cluster)
+	}
+
+	if !testenv.Long() {
+		return
+	}
+	_, err := a.run("member", "set", strings.Join(hosts[:2], ","))
+	fixture.NoError(t, err)
+	awaitVoters(t, nodes[:2], 2, 101)
+	c.await("/readyz", `"ok":false`)
+	_, err = a.run("member", "set", strings.Join(hosts, ","))
+	fixture.NoError(t, err)
+	awaitVoters(t, nodes, 2, 101, 103)
+	testenv.Eventually(t, "the former data to be deleted", func() bool { return !datadir.HasFormer(c.dir) })
+}

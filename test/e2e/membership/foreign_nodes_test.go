@@ -1,0 +1,319 @@
+package membership
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/lab/drill"
+	"github.com/phxsql/phxsql/internal/lab/netlab"
+	"github.com/phxsql/phxsql/internal/platform/identity"
+	"github.com/phxsql/phxsql/test/e2e/fixture"
+)
+
+// foreignNode is a node that does not belong to the cluster.
+type foreignNode struct {
+	config, log, peer string
+	client            *api.Client
+}
+
+// newForeignNode writes the configuration of a foreign node, but does not start it.
+func newForeignNode(t *testing.T, id int, dataDir, secretFile string) *foreignNode {
+	t.Helper()
+	dir, err := os.MkdirTemp("", "phxs")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	if dataDir == "" {
+		dataDir = filepath.Join(dir, "data")
+	}
+	ports, err := netlab.FreePorts(netlab.Loopback(), 4)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var addr [4]string
+	for i, p := range ports {
+		addr[i] = net.JoinHostPort(netlab.Loopback(), strconv.Itoa(p))
+	}
+	s := &foreignNode{config: filepath.Join(dir, "node.toml"), log: filepath.Join(dir, "log"), peer: addr[2]}
+	text := fmt.Sprintf("[node]\nid = %d\ndata_dir = %q\n[listen]\nrw = %q\nro = %q\npeer = %q\nadmin = %q\n[cluster]\nsecret_file = %q\n",
+		id, dataDir, addr[0], addr[1], addr[2], addr[3], secretFile)
+	if err := os.WriteFile(s.config, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if !identity.HasSecret(secretFile) {
+		return s
+	}
+	secret, err := identity.LoadSecret(secretFile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	cred, err := secret.Credentials(1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.client = api.NewClient([]string{addr[3]}, api.ClientTLS(cred))
+	t.Cleanup(s.client.Close)
+	return s
+}
+
+// run starts a long-running phxsql command, and returns the function that kills it.
+func (s *foreignNode) run(t *testing.T, args ...string) (end func()) {
+	t.Helper()
+	out, err := os.OpenFile(s.log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer out.Close()
+	cmd := exec.Command(fixture.Program, append(args, "--config", s.config)...)
+	cmd.Stdout, cmd.Stderr = out, out
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	ended := false
+	end = func() {
+		if !ended {
+			ended = true
+			_ = cmd.Process.Kill()
+			_ = cmd.Wait()
+		}
+	}
+	t.Cleanup(end)
+	return end
+}
+
+// problems returns the problems that the node reports for itself and for the members that it knows.
+func (s *foreignNode) problems(ctx context.Context) ([]api.Problem, error) {
+	st, err := s.client.Status(ctx)
+	var ps []api.Problem
+	for _, m := range st.Members {
+		ps = append(ps, m.Problems...)
+	}
+	return ps, err
+}
+
+// awaitLineInFile waits until a log file has a line that contains all parts.
+func awaitLineInFile(t *testing.T, path string, parts ...string) {
+	t.Helper()
+	err := drill.Eventually(fixture.Timeout(t, time.Minute), func() error {
+		b, err := os.ReadFile(path)
+	next:
+		for line := range strings.Lines(string(b)) {
+			for _, p := range parts {
+				if !strings.Contains(line, p) {
+					continue next
+				}
+			}
+			return nil
+		}
+		return fmt.Errorf("%s has no line with %q: %v", path, parts, err)
+	})
+	if err != nil {
+		t.Error(err)
+	}
+}
+
+// TestForeignNodesAreRejected connects nodes that do not belong to the cluster. Each is rejected,
+// and both sides report the reason and a hint, while the cluster continues to serve. Its
+// certificates are valid for half a minute, so they are renewed during the test.
+func TestForeignNodesAreRejected(t *testing.T) {
+	fixture.Parallel(t)
+	c := fixture.Start(t, drill.Options{Nodes: 1})
+	first := c.Nodes[0]
+	ctx := fixture.Timeout(t, 4*time.Minute)
+	shown, err := first.Self(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	w := fixture.Load(t, c)
+	for _, n := range []*drill.Node{
+		fixture.JoinNode(t, c, 2, "1 voter, 2 witness", "--role", "witness"), fixture.JoinNode(t, c, 3, "1 voter, 2 witness, 3 witness", "--role", "witness"),
+	} {
+		n.Witness = true
+	}
+	t.Run("tokens", func(t *testing.T) { invalidTokens(t, c) })
+	t.Run("another secret", func(t *testing.T) { anotherSecret(t, c) })
+	t.Run("clone", func(t *testing.T) { duplicateNode(t, c, c.Nodes[2]) })
+	t.Run("wiped", func(t *testing.T) { wiped(t, c, c.Nodes[2]) })
+
+	err = drill.Eventually(ctx, func() error {
+		m, err := first.Self(ctx)
+		if err == nil && !m.CertificateExpires.After(shown.CertificateExpires) {
+			err = fmt.Errorf("the certificate has not been renewed; it expires at %v", m.CertificateExpires)
+		}
+		return err
+	})
+	if err != nil {
+		t.Error(err)
+	}
+	// The restart reopens all connections that the quorum needs, with certificates that were issued
+	// after the test began.
+	if err := c.Nodes[1].KillAll(); err != nil {
+		t.Fatal(err)
+	}
+	if err := c.Nodes[1].Start(); err != nil {
+		t.Fatal(err)
+	}
+	if err := w.WaitAck(ctx, time.Now()); err != nil {
+		t.Fatal(err)
+	}
+	if err := c.Forget(c.Nodes[2]); err != nil {
+		t.Fatal(err)
+	}
+	fixture.VerifyWorkload(t, c, w)
+}
+
+// invalidTokens tries to join with a used token, an expired token, and a token of another cluster.
+func invalidTokens(t *testing.T, c *drill.Cluster) {
+	file := filepath.Join(t.TempDir(), "token")
+	s := newForeignNode(t, 8, "", filepath.Join(t.TempDir(), "secret"))
+	join := func(token, reason string) {
+		t.Helper()
+		if err := os.WriteFile(file, []byte(token), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		fixture.CheckRefused(t, c, reason, "join", "--prepare", "--config", s.config, "--seed", c.Nodes[0].Admin, "--token-file", file)
+	}
+	used, err := os.ReadFile(filepath.Join(filepath.Dir(c.Nodes[2].Config()), "node3.token"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	join(string(used), "it was used at")
+	awaitLineInFile(t, c.Nodes[0].Log(), "token refused", "it was used at")
+	checkTokenHidden(t, c, s, strings.TrimSpace(string(used)))
+
+	out, err := c.Run(fixture.Timeout(t, time.Minute), "token", "create", "--lifetime", "1s", "-o", "json")
+	var made api.TokenResult
+	if err == nil {
+		err = json.Unmarshal([]byte(out), &made)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	<-time.After(time.Until(made.Expires) + time.Millisecond)
+	join(made.Token, "it expired at")
+	awaitLineInFile(t, c.Nodes[0].Log(), "token refused", "it expired at")
+
+	other, err := identity.NewSecret([]byte(rand.Text() + rand.Text()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	join(identity.Token{Maker: 1, Secret: "s", Authority: other.AuthorityKey()}.String(), "this node does not belong to the token's cluster")
+	awaitLineInFile(t, c.Nodes[0].Log(), "connection refused", "component=api", "secret or token of another cluster")
+	if identity.HasSecret(filepath.Join(filepath.Dir(s.config), "secret")) {
+		t.Error("the foreign node received the secret")
+	}
+}
+
+// checkTokenHidden runs a join, which is refused, with a token on its command line, and checks that
+// the running process does not show the token in the process list. The first seed address accepts
+// connections but never responds, which keeps the process running.
+func checkTokenHidden(t *testing.T, c *drill.Cluster, s *foreignNode, token string) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	if err := l.(*net.TCPListener).SetDeadline(time.Now().Add(time.Minute)); err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.Command(fixture.Program, "join", "--prepare", "--config", s.config, "--seed", l.Addr().String(), "--seed", c.Nodes[0].Admin, "--token", token)
+	var out strings.Builder
+	cmd.Stdout, cmd.Stderr = &out, &out
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	conn, err := l.Accept() // it has read its token by now
+	if err != nil {
+		t.Fatal(err)
+	}
+	line, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", cmd.Process.Pid))
+	if err != nil || !strings.Contains(string(line), "--token-file") || strings.Contains(string(line), token) {
+		t.Errorf("the process list shows %q, %v", strings.ReplaceAll(string(line), "\x00", " "), err)
+	}
+	conn.Close()
+	if err := cmd.Wait(); err == nil {
+		t.Errorf("the join succeeded: %s", out.String())
+	}
+}
+
+// anotherSecret checks that a node with another cluster's secret can neither join nor be added by a
+// member.
+func anotherSecret(t *testing.T, c *drill.Cluster) {
+	file := filepath.Join(t.TempDir(), "secret")
+	if _, err := identity.CreateSecret(file); err != nil {
+		t.Fatal(err)
+	}
+	s := newForeignNode(t, 5, "", file)
+	end := s.run(t, "join", "--role", "witness", "--seed", c.Nodes[0].Admin)
+	defer end()
+	fixture.AwaitProblem(t, "the stranger", s.problems, "another_secret", "unknown authority")
+	fixture.CheckRefused(t, c, "different cluster secret", "member", "add", "5="+s.peer, "--role", "witness")
+	fixture.AwaitProblem(t, "the stranger", s.problems, "wrong_secret", "does not accept this node's certificate")
+}
+
+// duplicateNode runs a copy of a member's data directory while that member is running.
+func duplicateNode(t *testing.T, c *drill.Cluster, n *drill.Node) {
+	ctx := fixture.Timeout(t, time.Minute)
+	if err := n.KillAll(); err != nil {
+		t.Fatal(err)
+	}
+	dir := filepath.Join(t.TempDir(), "data")
+	if err := os.CopyFS(dir, os.DirFS(n.Dir())); err != nil {
+		t.Fatal(err)
+	}
+	if err := n.Start(); err != nil {
+		t.Fatal(err)
+	}
+	if err := c.WaitServing(ctx); err != nil {
+		t.Fatal(err)
+	}
+	// The copy simulates a machine with the same host name, which the address binding does not
+	// detect.
+	fixture.NoError(t, os.Remove(filepath.Join(dir, "address.json")))
+	s := newForeignNode(t, n.ID, dir, filepath.Join(filepath.Dir(n.Config()), "cluster.secret"))
+	end := s.run(t, "server")
+	fixture.AwaitProblem(t, "the clone", s.problems, "duplicate_node", "is connected under that id")
+	fixture.AwaitProblem(t, "node 1", fixture.ProblemsOf(c.Nodes[0]), "duplicate_node", fmt.Sprintf("node %d at", n.ID))
+	end()
+	if err := c.WaitServing(ctx); err != nil {
+		t.Error(err)
+	}
+}
+
+// wiped starts a member with an empty disk.
+func wiped(t *testing.T, c *drill.Cluster, n *drill.Node) {
+	if err := n.KillAll(); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.RemoveAll(n.Dir()); err != nil {
+		t.Fatal(err)
+	}
+	if err := n.Start(); err != nil {
+		t.Fatal(err)
+	}
+	fixture.AwaitProblem(t, "the wiped node", fixture.ProblemsOf(n), "wrong_log", "its data directory was replaced")
+	fixture.AwaitProblem(t, "node 1", func(ctx context.Context) ([]api.Problem, error) {
+		st, err := c.Status(ctx)
+		var ps []api.Problem
+		for _, m := range st.Members {
+			if m.ID != 0 && int(m.ID) == n.ID {
+				ps = append(ps, m.Problems...)
+			}
+		}
+		return ps, err
+	}, "wrong_log", "its data directory was replaced")
+}

@@ -1,0 +1,139 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/lab/drill"
+	"github.com/phxsql/phxsql/test/e2e/fixture"
+)
+
+// execBypassingAgent runs statements in one session on a node's mysqld, through its Unix socket and
+// with the agent's account. It first disables semi-sync and super_read_only, so that nothing blocks
+// the commits.
+func execBypassingAgent(t *testing.T, n *drill.Node, statements ...string) {
+	t.Helper()
+	db := fixture.OpenSocket(t, n)
+	defer db.Close()
+	ctx := fixture.Timeout(t, time.Minute)
+	conn, err := db.Conn(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	for _, s := range append([]string{"SET GLOBAL rpl_semi_sync_source_enabled = OFF", "SET GLOBAL super_read_only = OFF"}, statements...) {
+		if _, err := conn.ExecContext(ctx, s); err != nil {
+			t.Fatalf("%s: %v", s, err)
+		}
+	}
+}
+
+func loseFiles(data string) error {
+	return errors.Join(os.Remove(filepath.Join(data, "phxsql.json")), os.Remove(filepath.Join(data, "mysql.ibd")), os.RemoveAll(filepath.Join(data, "drill")))
+}
+
+// TestDamagedMemberIsRebuilt checks that a member is rebuilt automatically after an errant
+// transaction, an overwritten system tablespace, a lost row, and lost files.
+func TestDamagedMemberIsRebuilt(t *testing.T) {
+	fixture.Parallel(t)
+	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease})
+	ctx := fixture.Timeout(t, 4*time.Minute)
+	w := fixture.Load(t, c)
+	master, err := c.Master(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	a := fixture.OtherNode(c, master)
+	b := fixture.OtherNode(c, master, a)
+	if err := c.Exec(ctx, "CREATE DATABASE d", "CREATE TABLE d.t (id INT PRIMARY KEY, v INT)", "INSERT INTO d.t VALUES (1, 1), (2, 2)"); err != nil {
+		t.Fatal(err)
+	}
+
+	execBypassingAgent(t, a, "CREATE DATABASE only_here")
+	fixture.RestartWithDamage(t, b, fixture.OverwriteSystemTablespace)
+	fixture.AwaitRebuilt(t, "a transaction too much", a, 1)
+	fixture.AwaitRebuilt(t, "ibdata1 overwritten", b, 1)
+	old := filepath.Join(a.Dir(), "mysqld", "data.old", "only_here")
+	if _, err := os.Stat(old); err != nil {
+		t.Errorf("the errant data of node %d was not preserved: %v", a.ID, err)
+	}
+	awaitRemoved(t, ctx, filepath.Join(b.Dir(), "mysqld", "data.old"))
+	fixture.AwaitServing(t, c)
+	if testenv.Long() {
+		damagedAgain(t, ctx, c, a, b)
+	}
+	fixture.VerifyWorkload(t, c, w)
+}
+
+// TestBothFollowersAreRebuilt makes both followers need a rebuild at the same time. Only the master
+// has good data, so neither follower may wait for the other as its donor.
+func TestBothFollowersAreRebuilt(t *testing.T) {
+	fixture.Parallel(t)
+	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease})
+	ctx := fixture.Timeout(t, 4*time.Minute)
+	master, err := c.Master(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := c.Exec(ctx, "CREATE DATABASE d", "CREATE TABLE d.t (id INT PRIMARY KEY, v INT)", "INSERT INTO d.t VALUES (1, 1), (2, 2)"); err != nil {
+		t.Fatal(err)
+	}
+	fixture.RequireConverged(t, c)
+	a := fixture.OtherNode(c, master)
+	b := fixture.OtherNode(c, master, a)
+	for _, n := range []*drill.Node{a, b} {
+		execBypassingAgent(t, n, "SET sql_log_bin = OFF", "DELETE FROM d.t WHERE id = 1")
+	}
+	if err := c.Exec(ctx, "UPDATE d.t SET v = 10 WHERE id = 1"); err != nil {
+		t.Fatal(err)
+	}
+	err = drill.Eventually(fixture.Timeout(t, 20*time.Second), func() error {
+		for _, n := range []*drill.Node{a, b} {
+			if text, err := os.ReadFile(n.Log()); err == nil && strings.Contains(string(text), `"copy begins"`) {
+				return nil
+			}
+		}
+		return errors.New("no copy has begun")
+	})
+	if err != nil {
+		t.Errorf("%v\n%s", err, a.LogTail())
+	}
+	fixture.AwaitRebuilt(t, "one of two followers", a, 1)
+	fixture.AwaitRebuilt(t, "the other one", b, 1)
+	fixture.RequireConverged(t, c)
+}
+
+// damagedAgain covers damage that no GTID set reveals, and a data directory with missing files.
+func damagedAgain(t *testing.T, ctx context.Context, c *drill.Cluster, a, b *drill.Node) {
+	t.Helper()
+	execBypassingAgent(t, a, "SET sql_log_bin = OFF", "DELETE FROM d.t WHERE id = 1")
+	if err := c.Exec(ctx, "UPDATE d.t SET v = 10 WHERE id = 1"); err != nil {
+		t.Fatal(err)
+	}
+	fixture.RestartWithDamage(t, b, loseFiles)
+	fixture.AwaitRebuilt(t, "a row lost", a, 2)
+	fixture.AwaitRebuilt(t, "files lost", b, 2)
+	fixture.WipeData(t, b)
+	fixture.AwaitRebuilt(t, "all data lost, and the log is whole", b, 3)
+}
+
+// awaitRemoved waits until a directory has been removed.
+func awaitRemoved(t *testing.T, ctx context.Context, path string) {
+	t.Helper()
+	err := drill.Eventually(ctx, func() error {
+		if _, err := os.Stat(path); err == nil {
+			return fmt.Errorf("%s is still there", path)
+		}
+		return nil
+	})
+	if err != nil {
+		t.Error(err)
+	}
+}

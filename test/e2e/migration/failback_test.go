@@ -1,0 +1,220 @@
+package migration
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/harness/inventory"
+	"github.com/phxsql/phxsql/internal/harness/mysqltest"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/lab/drill"
+	"github.com/phxsql/phxsql/test/e2e/fixture"
+)
+
+// The source of a migration replicates from the cluster during normal work and a failover, stops at
+// a statement that it cannot apply, and finally takes over again with equal data.
+func TestFailback(t *testing.T) {
+	fixture.Parallel(t)
+	for _, series := range []string{"5.7", "8.0", "8.4"} {
+		for _, gtids := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%s,gtids=%v", series, gtids), func(t *testing.T) {
+				if series != "5.7" || gtids {
+					testenv.OnlyLong(t)
+				}
+				newFailbackRun(t, series, gtids).run()
+			})
+		}
+	}
+}
+
+type failbackRun struct {
+	t       *testing.T
+	ctx     context.Context
+	legacy  bool // the source is MySQL 5.7
+	gtids   bool
+	source  *mysqltest.Server
+	cluster *drill.Cluster
+}
+
+func newFailbackRun(t *testing.T, series string, gtids bool) *failbackRun {
+	// A member has the same server ID.
+	args := []string{"--server-id=1", "--log-bin=old", "--binlog-format=ROW", "--event-scheduler=ON"}
+	if gtids {
+		args = append(args, "--gtid-mode=ON", "--enforce-gtid-consistency=ON")
+	}
+	r := &failbackRun{t: t, ctx: fixture.Timeout(t, 10*time.Minute), legacy: series == "5.7", gtids: gtids}
+	r.source = mysqltest.Start(t, mysqltest.Options{Template: mysqltest.Template{Engine: mysqltest.Series(t, series)}, TCP: true, Args: args})
+	r.source.Exec(t, "CREATE USER mover IDENTIFIED BY 'secret-1', app IDENTIFIED BY 'secret-2'", "GRANT ALL ON *.* TO mover",
+		"CREATE DATABASE shop", "CREATE TABLE shop.t (id INT PRIMARY KEY)", "INSERT INTO shop.t VALUES (1)",
+		"CREATE EVENT shop.daily ON SCHEDULE EVERY 1 DAY STARTS '2037-01-01' DO SELECT 1")
+	nodes := 1
+	if gtids {
+		nodes = 3
+	}
+	r.cluster = fixture.Start(t, drill.Options{Nodes: nodes})
+	fixture.ImportPassword(r.cluster, "secret-1")
+	return r
+}
+
+func (r *failbackRun) run() {
+	t, to := r.t, "mover@"+r.source.Addr
+	fixture.MustRun(t, r.ctx, r.cluster, "import", "--from", to)
+	fixture.MustRun(t, r.ctx, r.cluster, "import", "finish")
+	r.write("INSERT INTO shop.t VALUES (2)")
+	if !r.legacy {
+		r.replicateManually()
+	}
+	r.source.Exec(t, "SET GLOBAL super_read_only = OFF", "SET sql_log_bin = 0",
+		"CREATE USER blind IDENTIFIED BY 'secret-1'", "GRANT SUPER, RELOAD ON *.* TO blind",
+		"SET sql_log_bin = 1", "SET GLOBAL super_read_only = ON")
+	if _, err := r.cluster.Run(r.ctx, "failback", "start", "--to", "blind@"+r.source.Addr); err == nil || !strings.Contains(err.Error(), "EVENT") {
+		t.Errorf("an account that cannot see the events: %v", err)
+	}
+	fixture.MustRun(t, r.ctx, r.cluster, "failback", "start", "--to", to)
+	r.write(failbackWork...)
+	if !r.legacy || !r.gtids {
+		r.write("CREATE TABLE shop.copied AS SELECT id, note FROM shop.parent")
+	}
+	r.failOver()
+	r.write("INSERT INTO shop.t (id) VALUES (3)")
+	r.refusedAfterApplyError(to)
+	fixture.MustRun(t, r.ctx, r.cluster, "failback", "start", "--to", to) // resumes from its current position
+	r.write("INSERT INTO shop.t (id) VALUES (4)")
+	if r.legacy { // by default, a replica without GTIDs is not crash-safe
+		r.source.Exec(t, "STOP SLAVE")
+	} else if !r.gtids {
+		r.source.Exec(t, "STOP REPLICA")
+	}
+	if err := r.source.Restart(r.ctx); err != nil {
+		t.Fatal(err)
+	}
+	if r.legacy {
+		r.source.Exec(t, "SET GLOBAL super_read_only = ON")
+	}
+	r.write("INSERT INTO shop.t (id) VALUES (5)")
+	testenv.EventuallyNil(t, "the failback", func() error { // refused until the source has reconnected
+		out, err := r.cluster.Run(r.ctx, "failback", "finish", "--to", to)
+		if err != nil {
+			return fmt.Errorf("%w: %s", err, out)
+		}
+		return nil
+	})
+	r.verify()
+}
+
+// failbackWork holds typical statements of applications and administrators, which run in the
+// cluster.
+var failbackWork = []string{
+	`CREATE TABLE shop.parent (id INT PRIMARY KEY, note VARCHAR(20), j JSON, d DECIMAL(10, 2), f FLOAT, g GEOMETRY, b LONGBLOB, e ENUM('a', 'b'),
+		bits BIT(9), at DATETIME(6), ts TIMESTAMP(3) NULL, span TIME(2), y YEAR, v INT AS (id + 1)) CHARSET utf8mb4 COLLATE = utf8mb4_0900_ai_ci`,
+	"CREATE TABLE shop.child (id INT PRIMARY KEY, parent INT, FOREIGN KEY (parent) REFERENCES shop.parent (id) ON DELETE CASCADE ON UPDATE SET NULL)",
+	`INSERT INTO shop.parent VALUES (1, '😀', '{"a": [1, 2.5, "ü"]}', 1.5, 1e-7, POINT(1, 2), REPEAT('x', 3000000), 'b', b'101', '2001-02-03 04:05:06.7',
+		'2001-02-03 04:05:06.7', '-01:02:03.4', 2001, DEFAULT)`,
+	"INSERT INTO shop.parent (id) VALUES (2), (3)", "INSERT INTO shop.child VALUES (1, 1), (2, 2), (3, 3)",
+	"DELETE FROM shop.parent WHERE id = 2", "UPDATE shop.parent SET id = 4 WHERE id = 3",
+	"UPDATE shop.parent SET j = JSON_SET(j, '$.a', 1), b = 'y' WHERE id = 1",
+	"CREATE DATABASE other", "CREATE TABLE other.parts (a VARCHAR(10) PRIMARY KEY) PARTITION BY KEY () PARTITIONS 2",
+	"INSERT INTO other.parts VALUES ('ü'), ('z')", "UPDATE other.parts SET a = 'y' WHERE a = 'z'",
+	"ALTER TABLE shop.t ADD note TEXT", "RENAME TABLE shop.child TO shop.children", "ANALYZE TABLE shop.t",
+	"CREATE DEFINER = mover VIEW shop.ids AS SELECT id FROM shop.t",
+	"CREATE DEFINER = mover TRIGGER shop.noted BEFORE INSERT ON shop.t FOR EACH ROW SET NEW.note = 'x'",
+	"CREATE DEFINER = mover EVENT shop.added ON SCHEDULE EVERY 1 DAY STARTS '2037-01-01' DO SELECT 1",
+	"CREATE DEFINER = mover EVENT shop.off ON SCHEDULE EVERY 1 DAY STARTS '2037-01-01' DISABLE DO SELECT 1",
+	"CREATE DATABASE phxsql_import", "CREATE TABLE phxsql_import.own (id INT PRIMARY KEY)",
+	"INSERT INTO phxsql_import.own VALUES (1)", "DROP DATABASE phxsql_import",
+	"GRANT SELECT ON shop.* TO app", "GRANT RELOAD, REPLICATION SLAVE, PROCESS ON *.* TO app", "REVOKE RELOAD ON *.* FROM app",
+}
+
+func (r *failbackRun) write(statements ...string) {
+	r.t.Helper()
+	if err := r.cluster.Exec(r.ctx, statements...); err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+// replicateManually sets up replication as the manual describes. The log before the cut-over, which
+// holds the initial copy, is never sent: a position in it is refused, and auto-positioning skips
+// it.
+func (r *failbackRun) replicateManually() {
+	st, err := r.cluster.API().Following().FollowStatus(r.ctx)
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	host, port, _ := net.SplitHostPort(r.cluster.Nodes[0].RW)
+	change := fmt.Sprintf("CHANGE REPLICATION SOURCE TO SOURCE_HOST = '%s', SOURCE_PORT = %s, SOURCE_USER = 'mover', SOURCE_PASSWORD = 'secret-1', GET_SOURCE_PUBLIC_KEY = 1", host, port)
+	r.source.Exec(r.t, change, "START REPLICA")
+	r.awaitError("replicate from the position of the cut-over")
+	if r.gtids {
+		change += ", SOURCE_AUTO_POSITION = 1"
+	} else {
+		change += fmt.Sprintf(", SOURCE_LOG_FILE = '%s', SOURCE_LOG_POS = %d", st.Ended.File, st.Ended.Position)
+	}
+	r.source.Exec(r.t, "STOP REPLICA", change, "START REPLICA")
+	testenv.Eventually(r.t, "the row", func() bool { return r.value(r.source.DB, "SELECT MAX(id) FROM shop.t") == "2" })
+}
+
+func (r *failbackRun) awaitError(text string) {
+	testenv.Eventually(r.t, "the error "+text, func() bool { return strings.Contains(r.source.Log(), text) })
+}
+
+func (r *failbackRun) failOver() {
+	master, err := r.cluster.Master(r.ctx)
+	if err == nil {
+		err = master.KillServer()
+	}
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	testenv.EventuallyNil(r.t, "a master", func() error { return r.cluster.Exec(r.ctx, "DELETE FROM shop.t WHERE id = 1") })
+}
+
+// refusedAfterApplyError logs a statement that the source cannot apply. The failback is refused, and the cluster
+// stays writable.
+func (r *failbackRun) refusedAfterApplyError(to string) {
+	r.source.Exec(r.t, "SET GLOBAL super_read_only = OFF", "SET sql_log_bin = 0", "CREATE TABLE shop.clash (id INT)", "SET GLOBAL super_read_only = ON")
+	r.write("CREATE TABLE shop.clash (id INT PRIMARY KEY)")
+	r.awaitError("CREATE TABLE shop.clash")
+	if out, err := r.cluster.Run(r.ctx, "failback", "finish", "--to", to); err == nil || !strings.Contains(err.Error(), "does not replicate") {
+		r.t.Fatalf("the failback is not refused: %v\n%s", err, out)
+	}
+	r.write("INSERT INTO shop.clash VALUES (1)")
+	r.source.Exec(r.t, "SET GLOBAL super_read_only = OFF", "SET sql_log_bin = 0", "DROP TABLE shop.clash", "SET GLOBAL super_read_only = ON")
+}
+
+func (r *failbackRun) value(db *sql.DB, query string) (value string) {
+	r.t.Helper()
+	if err := db.QueryRowContext(r.ctx, query).Scan(&value); err != nil {
+		r.t.Fatal(err)
+	}
+	return value
+}
+
+func (r *failbackRun) verify() {
+	t, db := r.t, fixture.OpenAs(r.t, r.cluster.Nodes[0].RW, r.cluster.User, r.cluster.Password)
+	var sides [2]inventory.Inventory
+	for i, db := range []*sql.DB{db, r.source.DB} {
+		var err error
+		if sides[i], err = inventory.Take(r.ctx, db, inventory.Options{Legacy: r.legacy}, inventory.Rows); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := differences(sides[0], sides[1]); err != nil {
+		t.Error(err)
+	}
+	for query, want := range map[string]string{
+		"SELECT GROUP_CONCAT(event_name ORDER BY event_name) FROM information_schema.events WHERE status = 'ENABLED'": "added,daily",
+		"SELECT CONCAT(process_priv, repl_slave_priv, reload_priv) FROM mysql.user WHERE user = 'app'":                "YYN",
+		"SELECT COUNT(*) FROM mysql.user WHERE user LIKE 'cluster-%' OR user = 'root' AND host = '%'":                 "0",
+	} {
+		if got := r.value(r.source.DB, query); got != want {
+			t.Errorf("%s: %s, want %s", query, got, want)
+		}
+	}
+	r.source.Exec(t, "INSERT INTO shop.t (id) VALUES (6)")
+	requireReadOnly(t, r.ctx, r.cluster, "INSERT INTO shop.t (id) VALUES (6)")
+}

@@ -1,0 +1,140 @@
+package migration
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/lab/drill"
+	"github.com/phxsql/phxsql/internal/platform/identity"
+	"github.com/phxsql/phxsql/test/e2e/fixture"
+)
+
+// TestImportWithOneCommand migrates a server as the manual describes, while an application writes
+// first to that server and then through the cluster's port. No acknowledged write is lost, and the
+// import's temporary account is removed.
+func TestImportWithOneCommand(t *testing.T) {
+	fixture.Parallel(t)
+	old := newSourceServer(t, "--gtid-mode=ON", "--enforce-gtid-consistency=ON")
+	old.exec("CREATE DATABASE shop", "CREATE TABLE shop.orders (id INT PRIMARY KEY AUTO_INCREMENT, n INT, text TEXT)",
+		"CREATE TABLE shop.ticks (id INT PRIMARY KEY AUTO_INCREMENT)",
+		"INSERT INTO shop.orders (n) SELECT -1 FROM information_schema.columns LIMIT 900",
+		"CREATE EVENT shop.tick ON SCHEDULE EVERY 1 SECOND DO INSERT INTO shop.ticks VALUES ()",
+		"CREATE TABLE shop.cache (id INT PRIMARY KEY) ENGINE = MEMORY",
+		"CREATE USER joe IDENTIFIED BY 'secret-2'", "GRANT SELECT ON shop.* TO joe")
+	c := fixture.Start(t, drill.Options{Nodes: 1, Extra: fixture.LongLease + "[audit]\ninterval = \"1s\"\n"})
+	fixture.ImportPassword(c, "secret-1")
+	ctx := fixture.Timeout(t, 4*time.Minute)
+	from := "mover@" + old.Addr
+	run := func(want string, args ...string) {
+		t.Helper()
+		if out, err := c.Run(ctx, args...); err != nil || !strings.Contains(out, want) || strings.Contains(out, "secret-") {
+			t.Fatalf("phxsql %v: %v\n%s", args, err, out)
+		}
+	}
+	w := startWriter(t, old.Addr)
+	run(`"name": "fewer_privileges"`, "import", "--from", from, "--exclude", "shop.cache", "--check", "-o", "json")
+	run("phxsql import finish", "import", "--from", from, "--exclude", "shop.cache")
+	old.exec("INSERT INTO shop.cache VALUES (1)") // neither replicated nor compared
+	run("following", "import", "status")
+	w.end()
+	before := w.acked.Load()
+	w = startWriter(t, c.Nodes[0].RW)
+	if err := drill.Eventually(ctx, func() error {
+		if w.acked.Load() < 10 {
+			return fmt.Errorf("%d rows are written through the cluster", w.acked.Load())
+		}
+		return nil
+	}); err != nil {
+		t.Fatal(err)
+	}
+	rotateSingleNodeSecret(t, c)
+	run("new passwords on member 1", "accounts", "rotate")
+	awaitSourceComparison(t, ctx, c, "")
+	fixture.JoinNode(t, c, 2, "1 voter, 2 voter") // its rows are compared with the leader's, because there is no master
+	fixture.ExecUnlogged(t, ctx, c.Nodes[0], "UPDATE shop.orders SET n = 4711 WHERE id = 5", "DELETE FROM shop.orders WHERE id = 7")
+	const differs = "shop.orders: 2 rows: id = 5; id = 7"
+	awaitSourceComparison(t, ctx, c, differs)
+	run(differs, "import", "status")
+	if out, err := c.Run(ctx, "import", "finish"); err == nil || !strings.Contains(err.Error()+out, differs) {
+		t.Fatalf("the cut-over was not refused although rows differ: %v\n%s", err, out)
+	}
+	fixture.ExecUnlogged(t, ctx, c.Nodes[0], "UPDATE shop.orders SET n = -1 WHERE id = 5")
+	run("has taken over", "import", "finish", "--force")
+	w.end()
+	old.isReadOnly("after --force")
+	old.Kill()
+	old.start()
+	old.isReadOnly("after a restart")
+	joe, err := sql.Open("mysql", "joe:secret-2@tcp("+c.Nodes[0].RW+")/shop")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer joe.Close()
+	var rows int64
+	if err := joe.QueryRowContext(ctx, "SELECT COUNT(*) FROM orders").Scan(&rows); err != nil || rows+1 < 900+before+w.acked.Load() {
+		t.Errorf("joe sees %d rows of 900, %d and %d, %v", rows, before, w.acked.Load(), err)
+	}
+	t.Logf("%d rows; the longest pause was %d ms", rows, w.pause.Load())
+	ticks := func() (n int) { _ = joe.QueryRowContext(ctx, "SELECT COUNT(*) FROM ticks").Scan(&n); return n }
+	if first := ticks(); drill.Eventually(fixture.Timeout(t, 30*time.Second), func() error {
+		if ticks() <= first {
+			return fmt.Errorf("the event does not run")
+		}
+		return nil
+	}) != nil {
+		t.Error("the source server's event does not run in the cluster")
+	}
+	if out, err := c.Run(ctx, "accounts", "list"); err != nil || strings.Contains(out, "cluster-import") {
+		t.Errorf("the accounts are %v\n%s", err, out)
+	}
+}
+
+// awaitSourceComparison waits until all rows have been compared with the source server, and the
+// reported differences equal want.
+func awaitSourceComparison(t *testing.T, ctx context.Context, c *drill.Cluster, want string) {
+	t.Helper()
+	if err := drill.Eventually(ctx, func() error {
+		st, err := c.API().Following().FollowStatus(ctx)
+		if is := st.Compared; err != nil || is == nil || is.Done.IsZero() || strings.Join(is.Differ, "\n") != want {
+			return fmt.Errorf("%+v, %+v, %w", is, st.Problem, err)
+		}
+		return nil
+	}); err != nil {
+		t.Fatalf("%v; want %q", err, want)
+	}
+}
+
+// rotateSingleNodeSecret rotates the secret of a one-member cluster. Data that was encrypted with
+// the old secret must remain readable, even after a restart.
+func rotateSingleNodeSecret(t *testing.T, c *drill.Cluster) {
+	t.Helper()
+	ctx := fixture.Timeout(t, time.Minute)
+	file := filepath.Join(filepath.Dir(c.Nodes[0].Config()), "cluster.secret")
+	old, err := identity.LoadSecret(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	fresh, err := identity.CreateSecret(file + ".new")
+	if err == nil {
+		err = errors.Join(os.Rename(file, file+identity.SecondSuffix), os.Rename(file+".new", file), c.Reconnect())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	fixture.AwaitSecrets(t, ctx, c, fresh.Fingerprint(), old.Fingerprint())
+	if err := errors.Join(os.Remove(file+identity.SecondSuffix), c.Reconnect()); err != nil {
+		t.Fatal(err)
+	}
+	fixture.AwaitSecrets(t, ctx, c, fresh.Fingerprint())
+	if err := errors.Join(c.Nodes[0].KillAll(), c.Nodes[0].Start()); err != nil {
+		t.Fatal(err)
+	}
+	importLeader(t, c)
+}

@@ -1,0 +1,119 @@
+package migration
+
+import (
+	"database/sql"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/test/e2e/fixture"
+)
+
+// TestLoginsAndEventsOfAnImport changes accounts and events on MySQL 5.7 during two imports. The first
+// is aborted; the second ends with a cut-over that no command waits for.
+func TestLoginsAndEventsOfAnImport(t *testing.T) {
+	if !fixture.Engine.Version.AtLeast(9, 0) { // it needs an engine that locks out mysql_native_password
+		testenv.RunBy(t, "test")
+	}
+	fixture.Parallel(t)
+	source, c := startMigrationSource(t, "5.7", false), startMigrationTarget(t, "", 1)
+	ctx, node := fixture.Timeout(t, 4*time.Minute), c.Nodes[0]
+	own := fixture.OpenAs(t, node.RO, c.User, c.Password)
+	run := func(ok bool, want string, args ...string) {
+		t.Helper()
+		if out, err := c.Run(ctx, args...); (err == nil) != ok || !strings.Contains(fmt.Sprint(out, err), want) {
+			t.Fatalf("phxsql %v should print %q: %v\n%s", args, want, err, out)
+		}
+	}
+	reset := func(ok bool, want, account, password string) {
+		t.Helper()
+		file := filepath.Join(t.TempDir(), "password")
+		if err := os.WriteFile(file, []byte(password), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		run(ok, want, "accounts", "reset", account, "--password-file", file)
+	}
+	shows := func(db *sql.DB, query, want string) {
+		t.Helper()
+		testenv.EventuallyNil(t, query, func() error {
+			var got sql.NullString
+			if err := db.QueryRowContext(ctx, query).Scan(&got); err != nil || got.String != want {
+				return fmt.Errorf("got %q, want %q: %v", got.String, want, err)
+			}
+			return nil
+		})
+	}
+	inCluster := func(statements ...string) {
+		t.Helper()
+		if err := c.Exec(ctx, statements...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	const (
+		events   = "SELECT CONCAT(@@event_scheduler, ': ', GROUP_CONCAT(event_name, ' ', status ORDER BY event_name)) FROM information_schema.events"
+		settings = "SELECT CONCAT_WS(' ', definer, sql_mode, time_zone, character_set_client, collation_connection) FROM information_schema.events WHERE event_name = 'tick'"
+		users    = "SELECT GROUP_CONCAT(user ORDER BY user) FROM mysql.user WHERE user LIKE 'u\\_%'"
+		every    = " ON SCHEDULE EVERY 1 SECOND "
+	)
+	from := moverUser + "@" + source.addr
+	source.server.Exec(t, "CREATE DATABASE shop", "CREATE TABLE shop.ticks (id INT PRIMARY KEY AUTO_INCREMENT)",
+		"CREATE USER u_web IDENTIFIED BY 'wp', u_former IDENTIFIED BY 'x', u_both IDENTIFIED BY 'of the source'",
+		"GRANT ALL ON `sh%`.* TO u_web", "GRANT SELECT ON shop.* TO u_both",
+		"CREATE EVENT shop.was_on"+every+"DO DO 1", "CREATE EVENT shop.was_off"+every+"DISABLE DO DO 1",
+		"SET sql_mode = 'ANSI_QUOTES,NO_BACKSLASH_ESCAPES,NO_ENGINE_SUBSTITUTION', time_zone = '+03:00', NAMES latin1",
+		"CREATE DEFINER = author EVENT shop.tick"+every+"DO INSERT INTO ticks VALUES ()",
+		"SET sql_mode = DEFAULT, time_zone = DEFAULT, NAMES utf8mb4")
+	inCluster("CREATE DATABASE local", "CREATE EVENT local.own"+every+"DO DO 1",
+		"CREATE USER u_both IDENTIFIED BY 'of the cluster'", "GRANT SELECT ON shop.* TO u_both")
+
+	run(true, "phxsql import finish", "import", "--from", from)
+	source.server.Exec(t, "CREATE USER u_new IDENTIFIED WITH sha256_password BY 'new'", "GRANT SELECT, INSERT ON *.* TO u_new")
+	shows(own, users, "u_both,u_former,u_new,u_web")
+	reset(true, "u_web@%", "u_web", "wp")
+	run(true, "", "import", "abort")
+	shows(own, events, "ON: own ENABLED,tick DISABLED,was_off DISABLED,was_on DISABLED")
+	inCluster("DROP EVENT local.own")
+
+	run(true, "phxsql import finish", "import", "--from", from)
+	source.server.Exec(t, "DROP USER u_former", "CREATE USER u_late IDENTIFIED BY 'late'",
+		"GRANT SELECT (id) ON shop.ticks TO u_late", "SET GLOBAL event_scheduler = OFF",
+		"CREATE EVENT shop.late"+every+"DISABLE DO DO 1", "ALTER EVENT shop.was_on DISABLE", "ALTER EVENT shop.was_off ENABLE")
+	run(false, "u_late@% (mysql_native_password)", "import", "finish")
+	run(true, "u_both@%", "import", "status")
+	reset(false, "not the password", "u_late", "a wrong one")
+	reset(true, "u_late@%", "u_late", "late")
+	reset(true, "u_both@%", "u_both", "of the source")
+	source.server.Exec(t, "RENAME USER u_late TO u_last")
+	res, err := finishWhenCaughtUp(ctx, c)
+	if err != nil || len(res.Notices) != 1 || !strings.Contains(res.Notices[0].Reason, "shop.tick, shop.was_off") {
+		t.Fatalf("the cut-over: %+v, %v", res, err)
+	}
+	t.Logf("writes were paused for %v", time.Duration(res.Pause))
+	shows(own, users, "u_both,u_last,u_new,u_web")
+	for user, password := range map[string]string{"u_web": "wp", "u_last": "late", "u_both": "of the source", moverUser: sourcePassword} {
+		shows(fixture.OpenAs(t, node.RW, user, password), "SELECT COUNT(id) >= 0 FROM shop.ticks", "1")
+	}
+	shows(own, "SELECT user_attributes->>'$.Restrictions[0].Database' FROM mysql.user WHERE user = 'u_new'", "mysql")
+	const statuses = ": late DISABLED,tick ENABLED,was_off ENABLED,was_on DISABLED"
+	shows(own, events, "OFF"+statuses)
+	shows(own, settings, "author@% ANSI_QUOTES,NO_BACKSLASH_ESCAPES,NO_ENGINE_SUBSTITUTION +03:00 latin1 latin1_swedish_ci")
+
+	var ticks string
+	if err := source.own.QueryRowContext(ctx, "SELECT COUNT(*) FROM shop.ticks").Scan(&ticks); err != nil {
+		t.Fatal(err)
+	}
+	if err := node.KillServer(); err != nil {
+		t.Fatal(err)
+	}
+	master := fixture.OpenAs(t, node.RW, c.User, c.Password)
+	shows(master, events, "OFF"+statuses)
+	shows(master, "SELECT COUNT(*) FROM shop.ticks", ticks)
+	run(true, "", "config", "set", "engine.run_events", "true")
+	shows(master, "SELECT COUNT(*) > "+ticks+" FROM shop.ticks", "1")
+	run(true, "", "import", "finish")
+	shows(master, "SELECT COUNT(*) FROM mysql.user WHERE user_attributes LIKE '%phxsql_import%'", "0")
+}

@@ -1,0 +1,76 @@
+package migration
+
+import (
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/harness/inventory"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
+)
+
+// afterCutOver is what an application and a deployment do on the cluster. MySQL 5.7 understands
+// all of it.
+var afterCutOver = []string{
+	"CREATE TABLE plain.later (id INT PRIMARY KEY, words VARCHAR(20), doc JSON) CHARSET utf8mb4 COLLATE utf8mb4_bin",
+	"INSERT INTO plain.later VALUES (1, '👍', JSON_OBJECT('price', 19.90)), (2, NULL, '[]')",
+	"ALTER TABLE plain.later ADD n INT DEFAULT 7, ADD KEY (words)",
+	"UPDATE plain.later SET doc = JSON_SET(doc, '$.more', 1), n = 8",
+	"INSERT INTO plain.beats (client, said) VALUES (1, 'é'), (2, 'ü')",
+	"UPDATE plain.beats SET client = client + 1",
+	"DELETE FROM plain.beats ORDER BY id LIMIT 1",
+}
+
+// failBack makes the source server a replica of the cluster, writes on the cluster, and returns to
+// the source server. events holds the source server's scheduled events before the cut-over.
+func (m *migration) failBack(events inventory.Inventory) {
+	for _, statement := range afterCutOver[:2] {
+		m.execOnCluster(statement)
+	}
+	if m.from.cluster != nil {
+		m.mustRun(m.from.cluster.Run(m.ctx, "import", "back", "--from", moverUser+"@"+m.to.Nodes[0].RW))
+	} else {
+		m.startFailback()
+	}
+	for _, statement := range afterCutOver[2:] {
+		m.execOnCluster(statement)
+	}
+	m.load.changeRows(m.admin, m.load.portable)
+	written := m.ledger.awaitWrite(m.to.Nodes[0].RW)
+	relax := m.ledger.hurry()
+	if m.from.cluster != nil {
+		m.mustRun(m.to.Run(m.ctx, "read-only", "on"))
+		testenv.EventuallyNil(m.t, "the former primary cluster to catch up", m.ledger.has(m.from.own, written))
+		m.mustRun(m.from.cluster.Run(m.ctx, "import", "finish"))
+	} else {
+		m.mustRun(m.to.Run(m.ctx, "failback", "finish", "--to", authorUser+"@"+m.from.addr))
+	}
+	m.ledger.awaitWrite(m.from.addr)
+	relax()
+	m.requireEqual("the events after the failback", events, m.from.own, inventory.Events)
+	m.requireSameData("after the failback", written)
+	m.ledger.verify(m.from.own, events["event scheduler"] == "ON", 2)
+}
+
+// startFailback overrides one refusal: a read-only source still logs FLUSH statements, and after a
+// restart the emptying of its MEMORY table. The comparison after the failback finds any other change.
+func (m *migration) startFailback() {
+	args := []string{"failback", "start", "--to", authorUser + "@" + m.from.addr}
+	out, err := m.to.Run(m.ctx, args...)
+	if err != nil && strings.Contains(err.Error(), "has committed transactions since the cut-over") {
+		out, err = m.to.Run(m.ctx, append(args, "--force")...)
+	}
+	m.mustRun(out, err)
+}
+
+func (m *migration) execOnCluster(statement string) {
+	m.t.Helper()
+	if _, err := m.admin.ExecContext(m.ctx, statement); err != nil {
+		m.t.Fatalf("%s: %v", statement, err)
+	}
+}
+
+func (m *migration) mustRun(out string, err error) {
+	m.t.Helper()
+	if err != nil {
+		m.t.Fatalf("%v\n%s", err, out)
+	}
+}

@@ -1,0 +1,233 @@
+package migration
+
+import (
+	"bytes"
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+	"unicode/utf8"
+
+	"github.com/go-sql-driver/mysql"
+
+	"github.com/phxsql/phxsql/internal/harness/tablegen"
+	"github.com/phxsql/phxsql/internal/lab/drill/statements"
+	"github.com/phxsql/phxsql/test/e2e/fixture"
+)
+
+// Statements that the load omits. docs/operating/migration-testing.md gives the reasons.
+var (
+	neverOnSource           = regexp.MustCompile(`(?i)PURGE BINARY LOGS|RESET PERSIST`)
+	unsafeInCopy            = regexp.MustCompile(`(?i)MyISAM|` + statements.NonInnoDB)
+	changesAccountsOrEvents = regexp.MustCompile(`(?i)\b(USER|ROLE|PASSWORD|GRANT|EVENT|event_scheduler)\b`)
+)
+
+var forMySQL57 = strings.NewReplacer(
+	"CAST(y AS JSON)", "CAST(id AS JSON)", "x''", "x'00'", // later releases cannot create these values, so the copy refuses them
+	"CHARACTER SET ascii", "CHARACTER SET latin1", // the check refuses the other bytes that it accepts there
+	"DEFAULT ENCRYPTION 'N'", "", // after a RENAME TABLE into a missing database, it loses the table in crash recovery
+)
+
+// sourceLoad runs generated statements on the source server. The server is the oracle: statements
+// that it rejects have no effect, and all others must be replicated to the cluster.
+type sourceLoad struct {
+	t      *testing.T
+	source *migrationSource
+	seed   uint64
+
+	excluded atomic.Pointer[regexp.Regexp]
+	clients  sync.WaitGroup
+	running  sync.RWMutex // held for reading by each session
+	number   int          // the number of the next session
+	drawn    uint64       // the number of tables generated so far
+	changes  []string     // statements that change the generated tables
+	// portable omits the tables whose changes cannot be failed back: those in divided, and those that
+	// the check reports as failback_json.
+	portable []string
+	divided  []string // tables with a stored division, which another release computes with a different precision
+
+	mu  sync.Mutex
+	log bytes.Buffer
+}
+
+const generatedSchema = "generated"
+
+func newSourceLoad(t *testing.T, source *migrationSource, seed uint64) *sourceLoad {
+	l := &sourceLoad{t: t, source: source, seed: seed}
+	dir := fixture.TempDir(t)
+	t.Cleanup(func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if err := os.WriteFile(filepath.Join(dir, "statements.log"), l.log.Bytes(), 0o600); err != nil {
+			t.Error(err)
+		}
+	})
+	t.Cleanup(l.idle)
+	setUp := slices.Concat(statements.Setup, []string{"CREATE DATABASE `" + generatedSchema + "`", tablegen.Settings}, tablegen.TypedValues)
+	if refused := l.execute(-1, steps(setUp...)); refused > 0 {
+		t.Fatalf("the source server refuses its schema:\n%s", &l.log)
+	}
+	l.execute(-1, steps(statements.SourceSetup...))
+	return l
+}
+
+func steps(texts ...string) (all []statements.Step) {
+	for _, text := range texts {
+		all = append(all, statements.Step{Text: text})
+	}
+	return all
+}
+
+func (l *sourceLoad) exclude(matching *regexp.Regexp) { l.excluded.Store(matching) }
+
+// idle waits until all sessions that were started have ended.
+func (l *sourceLoad) idle() { l.clients.Wait() }
+
+// pause waits for the running sessions to end, and holds back new ones.
+func (l *sourceLoad) pause() (resume func()) {
+	l.running.Lock()
+	return l.running.Unlock
+}
+
+// tables creates and fills n generated tables that the source server accepts, and changes rows in
+// the earlier ones.
+func (l *sourceLoad) tables(n int) {
+	l.changeRows(l.source.db, l.changes)
+	for attempts := 0; n > 0; attempts++ {
+		if attempts == 200 {
+			l.t.Fatal("the source server refuses all generated tables")
+		}
+		l.drawn++
+		g := tablegen.Generate(l.seed*1000 + l.drawn)
+		definitions := g.Definitions(generatedSchema)
+		if l.execute(-1, steps(append([]string{tablegen.Settings}, definitions...)...)) == 0 {
+			l.execute(-1, steps(append([]string{tablegen.Settings}, g.Inserts(generatedSchema)...)...))
+			l.changes = append(l.changes, g.Changes(generatedSchema)...)
+			switch text := definitions[len(definitions)-1]; {
+			case strings.Contains(text, "/ 7) STORED"):
+				l.divided = append(l.divided, g.Name)
+			case l.source.series == "5.7" && strings.Contains(text, " JSON") && !strings.Contains(text, "PRIMARY KEY"):
+			default:
+				l.portable = append(l.portable, g.Changes(generatedSchema)...)
+			}
+			n--
+		}
+	}
+}
+
+// changeRows changes the generated tables on a server, which may refuse some statements.
+func (l *sourceLoad) changeRows(db *sql.DB, changes []string) {
+	l.executeOn(db, -2, steps(append([]string{tablegen.Settings}, changes...)...))
+}
+
+// sessions starts n sessions on two concurrent clients.
+func (l *sourceLoad) sessions(n int) {
+	const clients = 2
+	first := l.number
+	l.number += n
+	for client := range clients {
+		l.clients.Go(func() {
+			for number := first + client; number < first+n; number += clients {
+				session := statements.NewSourceSession(l.seed, client, number)
+				l.execute(client, append(steps("USE "+statements.Schema), session.Steps...))
+			}
+		})
+	}
+}
+
+// execute runs steps in a new session, and returns the number of those that failed.
+func (l *sourceLoad) execute(client int, all []statements.Step) (failed int) {
+	return l.executeOn(l.source.db, client, all)
+}
+
+func (l *sourceLoad) executeOn(db *sql.DB, client int, all []statements.Step) (failed int) {
+	l.running.RLock()
+	defer l.running.RUnlock()
+	ctx, cancel := context.WithTimeout(l.t.Context(), time.Minute)
+	defer cancel()
+	conn, err := db.Conn(ctx)
+	if err != nil {
+		l.note(client, "connect", err)
+		return len(all)
+	}
+	var prepared []string
+	for _, step := range all {
+		if l.omits(step.Text) {
+			continue
+		}
+		// MySQL 8.4.2 prints a TIME of 32 hours or more in JSON incorrectly, so it cannot be compared.
+		step.Text = strings.ReplaceAll(step.Text, "TIME'-838:", "TIME'-31:")
+		if l.source.series == "5.7" {
+			step.Text = forMySQL57.Replace(step.Text)
+		}
+		if id := xaPrepare.FindStringSubmatch(step.Text); id != nil {
+			prepared = append(prepared, id[1])
+		}
+		err := executeStep(ctx, conn, step)
+		l.note(client, step.Text, err)
+		if err != nil {
+			failed++
+		}
+	}
+	// Like a transaction manager, resolve what the session has left prepared.
+	for _, id := range prepared {
+		_, err := conn.ExecContext(ctx, "XA ROLLBACK "+id)
+		l.note(client, "XA ROLLBACK "+id, err)
+	}
+	_ = conn.Raw(func(any) error { return driver.ErrBadConn }) // ends the session
+	return failed
+}
+
+var xaPrepare = regexp.MustCompile(`(?i)XA PREPARE ('[^ ;]+)`)
+
+func (l *sourceLoad) omits(text string) bool {
+	if excluded := l.excluded.Load(); excluded != nil && excluded.MatchString(text) {
+		return true
+	}
+	if omit, _ := regexp.MatchString(*migrationOmit, text); omit && *migrationOmit != "" {
+		return true
+	}
+	if l.source.cluster != nil && strings.Contains(text, "DISABLE ON") { // the next promotion enables such an event
+		return true
+	}
+	if strings.Contains(text, "SPATIAL KEY") && !strings.Contains(text, "PRIMARY KEY") { // MySQL's applier cannot find its rows
+		return true
+	}
+	// MySQL's own replication changes the names of these objects; see statements.Letters.
+	return neverOnSource.MatchString(text) || !utf8.ValidString(text) && strings.Contains(text, statements.Letters+".`")
+}
+
+func executeStep(ctx context.Context, conn *sql.Conn, step statements.Step) error {
+	if step.Args == nil {
+		_, err := conn.ExecContext(ctx, step.Text)
+		return err
+	}
+	stmt, err := conn.PrepareContext(ctx, step.Text)
+	if err != nil {
+		return err
+	}
+	_, err = stmt.ExecContext(ctx, step.Args...)
+	return errors.Join(err, stmt.Close())
+}
+
+func (l *sourceLoad) note(client int, text string, err error) {
+	outcome := "ok"
+	if refused, ok := errors.AsType[*mysql.MySQLError](err); ok {
+		outcome = fmt.Sprint(refused.Number)
+	} else if err != nil {
+		outcome = err.Error()
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	fmt.Fprintf(&l.log, "%s %d %s %.2000q\n", time.Now().Format("15:04:05.000"), client, outcome, text)
+}

@@ -1,0 +1,352 @@
+package migration
+
+import (
+	"context"
+	"crypto/sha1"
+	"database/sql"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/go-sql-driver/mysql"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/lab/drill"
+	"github.com/phxsql/phxsql/internal/lab/drill/statements"
+	"github.com/phxsql/phxsql/internal/platform/ticks"
+	"github.com/phxsql/phxsql/test/e2e/fixture"
+)
+
+// This file performs the operator's steps from the manual, and kills processes along the way.
+
+// acceptedFindings are those whose condition the load meets: it does not write to non-InnoDB tables
+// during the copy.
+var acceptedFindings = []string{"not_innodb"}
+
+func (m *migration) importArgs(more ...string) []string {
+	return append([]string{"import", "--from", moverUser + "@" + m.from.addr, "--accept", strings.Join(acceptedFindings, ",")}, more...)
+}
+
+// check requires that nothing stops the import, except for values that each server computes.
+func (m *migration) check() {
+	m.dropInvalidViews()
+	out, err := m.to.Run(m.ctx, m.importArgs("--check")...)
+	if err != nil && (len(m.load.divided) > 0 || strings.Contains(out, "."+statements.Evaluated)) {
+		out, err = m.to.Run(m.ctx, m.importArgs("--check", "--accept", "generated_values")...) // see importAgain
+	}
+	m.mustRun(out, err)
+}
+
+// dropInvalidViews drops the source's views whose tables or columns are gone, as the import asks.
+func (m *migration) dropInvalidViews() (dropped bool) {
+	var list sql.NullString
+	if err := m.from.db.QueryRowContext(m.ctx, "SELECT GROUP_CONCAT(table_name) FROM information_schema.views WHERE table_schema = ?",
+		statements.Schema).Scan(&list); err != nil {
+		m.t.Fatal(err)
+	}
+	for name := range strings.SplitSeq(list.String, ",") {
+		view := statements.Schema + "." + name
+		const errViewInvalid = 1356
+		_, err := m.from.db.ExecContext(m.ctx, "SELECT 1 FROM "+view+" LIMIT 0")
+		if refused, ok := errors.AsType[*mysql.MySQLError](err); ok && refused.Number == errViewInvalid {
+			dropped = m.load.execute(-1, steps("DROP VIEW "+view)) == 0 || dropped
+		}
+	}
+	return dropped
+}
+
+// command is a run of phxsql in the background.
+type command struct {
+	kill context.CancelFunc
+	done chan struct{}
+	out  string
+	err  error
+}
+
+func (m *migration) background(args ...string) *command {
+	ctx, kill := context.WithTimeout(m.ctx, 3*time.Minute)
+	c := &command{kill: kill, done: make(chan struct{})}
+	go func() {
+		defer close(c.done)
+		c.out, c.err = m.to.Run(ctx, args...)
+	}()
+	m.t.Cleanup(func() { kill(); <-c.done })
+	return c
+}
+
+// await returns after a random time of up to delay once cond is true, or when the command ends.
+func (m *migration) await(c *command, cond func() bool, delay time.Duration) {
+	delay = time.Duration(m.random.Int64N(int64(delay)))
+	for !cond() {
+		select {
+		case <-c.done:
+			return
+		case <-time.After(20 * time.Millisecond):
+		}
+	}
+	select {
+	case <-c.done:
+	case <-time.After(delay):
+	}
+}
+
+func (c *command) running() bool {
+	select {
+	case <-c.done:
+		return false
+	default:
+		return true
+	}
+}
+
+func (m *migration) status() (api.FollowStatus, error) {
+	return m.to.API().Following().FollowStatus(m.ctx)
+}
+
+// settledStatus returns the import status, and retries while a member restarts.
+func (m *migration) settledStatus() (st api.FollowStatus) {
+	testenv.EventuallyNil(m.t, "the status of the import", func() (err error) {
+		st, err = m.status()
+		return err
+	})
+	return st
+}
+
+// copy imports until the cluster replicates. It repeats the command only after a kill.
+func (m *migration) copy() {
+	c := m.background(m.importArgs()...)
+	if m.inCopy != noVictim {
+		m.await(c, func() bool {
+			var name string
+			return m.admin.QueryRowContext(m.ctx, "SHOW DATABASES LIKE 'ledger'").Scan(&name) == nil
+		}, time.Second)
+		if m.t.Logf("kill in the copy: %s; the command is running: %t", m.inCopy, c.running()); m.inCopy == victimCommand {
+			c.kill()
+		}
+		m.kill(m.inCopy)
+	}
+	killed := m.inCopy != noVictim
+	for <-c.done; c.err != nil; <-c.done {
+		if strings.Contains(c.err.Error(), "is already replicating") { // the killed attempt had succeeded
+			return
+		}
+		// Since the check, the load may have invalidated a view or prepared a transaction.
+		if m.load.idle(); !m.dropInvalidViews() && !killed && !strings.Contains(c.err.Error(), "nothing was copied: xa_prepared") {
+			m.t.Fatalf("the import fails: %s", lastError(c.err))
+		}
+		killed = false
+		m.t.Logf("the import is repeated after: %s", lastError(c.err))
+		if m.settledStatus().State != api.FollowNobody {
+			return
+		}
+		c = m.background(m.importArgs()...)
+	}
+}
+
+// lastError omits the report and the progress that a command prints before its error.
+func lastError(err error) string {
+	text := err.Error()
+	if i := strings.LastIndex(text, "error: "); i >= 0 {
+		return text[i:]
+	}
+	first, _, _ := strings.Cut(text, "\n")
+	return first
+}
+
+// kill kills a server or an agent, and restarts it as an init system does.
+func (m *migration) kill(v victim) {
+	var err error
+	switch v {
+	case noVictim, victimCommand:
+	case victimSource:
+		defer m.load.pause()() // DDL is not atomic in MySQL 5.7, nor for other engines than InnoDB
+		m.from.kill()
+		m.from.start(m.ctx)
+	case victimAgent:
+		n := m.leader()
+		err = errors.Join(n.KillAll(), n.Start())
+	case victimServer:
+		n := m.leader()
+		testenv.EventuallyNil(m.t, "a server to kill", n.KillServer)
+	}
+	if err != nil {
+		m.t.Fatal(err)
+	}
+}
+
+func (m *migration) leader() (leader *drill.Node) {
+	testenv.Eventually(m.t, "a leader", func() bool {
+		for _, n := range m.to.Nodes {
+			if self, err := n.Self(m.ctx); err == nil && int(self.Lease.Holder) == n.ID {
+				leader = n
+			}
+		}
+		return leader != nil
+	})
+	return leader
+}
+
+// catchUp waits until the cluster has applied what the source server has now. Everything that the
+// load does must replicate without an operator, except for computed rows.
+func (m *migration) catchUp() {
+	arrived := m.ledger.has(fixture.OpenAs(m.t, m.to.Nodes[0].RO, m.to.User, m.to.Password), m.ledger.awaitWrite(m.from.addr))
+	for range ticks.Every(fixture.Timeout(m.t, 3*time.Minute), 250*time.Millisecond) {
+		if st, _ := m.status(); st.Paused != nil { // a member may be restarting
+			if !m.pausedAtComputedRows() {
+				break
+			}
+			m.importAgain()
+			m.catchUp()
+			return
+		}
+		if arrived() == nil {
+			return
+		}
+	}
+	m.t.Fatalf("the cluster does not catch up:\n%s", m.describe())
+}
+
+// pausedAtComputedRows reports a pause at a row that each server has computed by itself, from settings
+// that the binary log does not carry.
+func (m *migration) pausedAtComputedRows() bool {
+	p := m.settledStatus().Paused
+	computed := func(table string) bool { return strings.Contains(string(p.Reason), "Can't find record in '"+table) }
+	return m.reimports < 2 && p != nil && p.RowsDiffer && (computed(statements.Evaluated) || slices.ContainsFunc(m.load.divided, computed))
+}
+
+func (m *migration) awaitConnected() {
+	testenv.Eventually(m.t, "the leader to reach the source server", func() bool {
+		st, err := m.status()
+		return err == nil && (st.Connected || st.State == api.FollowNobody)
+	})
+}
+
+func (m *migration) describe() string {
+	ctx := fixture.Timeout(m.t, 20*time.Second)
+	importStatus, _ := m.to.Run(ctx, "import", "status")
+	status, _ := m.to.Run(ctx, "status")
+	return importStatus + status
+}
+
+// resetPasswords gives the cluster the passwords of mysql_native_password accounts, if its engine
+// lacks that plugin.
+func (m *migration) resetPasswords() {
+	if m.target == "8.4" || !fixture.Engine.Version.AtLeast(9, 0) {
+		return
+	}
+	passwords := map[string]string{}
+	for _, password := range append([]string{sourcePassword}, statements.Passwords...) {
+		once := sha1.Sum([]byte(password))                          //nolint:gosec // see the import
+		passwords[fmt.Sprintf("*%X", sha1.Sum(once[:]))] = password //nolint:gosec // see the import
+	}
+	rows, err := m.from.own.QueryContext(m.ctx,
+		"SELECT CONCAT(user, '@', host), authentication_string FROM mysql.user WHERE plugin = 'mysql_native_password' AND account_locked = 'N'")
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	defer rows.Close()
+	file := filepath.Join(m.t.TempDir(), "password")
+	for rows.Next() {
+		var account, hash string
+		if err := rows.Scan(&account, &hash); err != nil {
+			m.t.Fatal(err)
+		}
+		if password, known := passwords[hash]; known {
+			if err := os.WriteFile(file, []byte(password), 0o600); err != nil {
+				m.t.Fatal(err)
+			}
+			m.mustRun(m.to.Run(m.ctx, "accounts", "reset", account, "--password-file", file))
+		}
+	}
+	if err := rows.Err(); err != nil {
+		m.t.Fatal(err)
+	}
+}
+
+// importAgain is the remedy for rows that the cluster has computed differently, which can happen
+// with generated columns and ALTER TABLE. Clients stop using the cluster's port meanwhile, because
+// after an abort it no longer forwards to the source server.
+func (m *migration) importAgain() {
+	m.reimports++
+	m.load.idle()
+	resume := m.ledger.suspend(m.to.Nodes[0].RW)
+	m.mustRun(m.to.Run(m.ctx, "import", "abort"))
+	m.dropInvalidViews()
+	m.mustRun(m.to.Run(m.ctx, m.importArgs()...))
+	resume()
+	if m.from.cluster == nil {
+		m.ledger.awaitWrite(m.to.Nodes[0].RW)
+	}
+	m.resetPasswords()
+}
+
+// cutOver finishes the import without --force. After a failed attempt, one side must accept writes
+// without intervention.
+func (m *migration) cutOver() {
+	if m.from.cluster != nil {
+		m.mustRun(m.from.cluster.Run(m.ctx, "read-only", "on"))
+	}
+	var refusals []string
+	for pending := m.inCutOver; ; {
+		killed, err := m.finish(pending)
+		if killed {
+			pending = noVictim
+		}
+		if err == nil {
+			break
+		}
+		// The load may hold a lock, or change tables, for longer than the cut-over waits.
+		if refusals = append(refusals, lastError(err)); len(refusals) == 6 {
+			m.t.Fatalf("the cut-over fails:\n%s\n%s", strings.Join(slices.Compact(refusals), "\n"), m.describe())
+		}
+		m.t.Logf("the cut-over is repeated after: %s", lastError(err))
+		if strings.Contains(err.Error(), "rows differ between") || m.pausedAtComputedRows() {
+			m.importAgain()
+		}
+		if m.from.cluster != nil { // the operator has stopped the writes
+			m.awaitConnected()
+			continue
+		}
+		if m.ledger.awaitWrite(m.to.Nodes[0].RW); m.settledStatus().State == api.FollowRuns {
+			m.catchUp()
+		}
+	}
+	m.from.fenced = m.source == "5.7"
+}
+
+// finish runs the command once, and kills a victim unless the cut-over is refused at the outset.
+func (m *migration) finish(v victim) (killed bool, err error) {
+	defer m.ledger.hurry()()
+	if v == victimSource {
+		defer m.load.pause()()
+	}
+	c := m.background("import", "finish")
+	if v != noVictim {
+		m.await(c, func() bool {
+			st, _ := m.status() // a member may be restarting
+			return st.State == api.FollowFinishing
+		}, 100*time.Millisecond)
+		killed = c.running() || c.err == nil
+	}
+	if killed {
+		m.t.Logf("kill in the cut-over: %s; the command is running: %t", v, c.running())
+		switch v {
+		case victimCommand:
+			c.kill()
+		case victimSource:
+			m.from.kill()
+			m.await(c, func() bool { return true }, 2*time.Second)
+			m.from.fenced = m.source == "5.7" && m.settledStatus().State == api.FollowNobody
+			m.from.start(m.ctx)
+		default:
+			m.kill(v)
+		}
+	}
+	<-c.done
+	return killed, c.err
+}

@@ -1,0 +1,156 @@
+package migration
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/harness/mysqltest"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/lab/drill"
+	"github.com/phxsql/phxsql/internal/lab/drill/statements"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
+	"github.com/phxsql/phxsql/paxos"
+	"github.com/phxsql/phxsql/test/e2e/fixture"
+)
+
+// Accounts on the source server. They have the same password.
+const (
+	moverUser      = "mover"  // has the privileges that the manual lists for an import
+	authorUser     = "author" // runs the generated statements
+	sourcePassword = "Source-12345"
+)
+
+// migrationSource is a standalone server or a cluster of one member.
+type migrationSource struct {
+	t      *testing.T
+	series string
+	addr   string
+	db     *sql.DB // as authorUser
+	own    *sql.DB // reads the source's own data, also when a cluster forwards its writes
+
+	server  *mysqltest.Server
+	cluster *drill.Cluster
+	// fenced adds super_read_only to the options of the next start, as the manual asks for MySQL 5.7.
+	fenced bool
+	// scheduler is the state of the event scheduler, which a restart keeps.
+	scheduler string
+}
+
+func startMigrationSource(t *testing.T, series string, gtids bool) *migrationSource {
+	s := &migrationSource{t: t, series: series, scheduler: "ON"}
+	accounts := []string{
+		fmt.Sprintf("CREATE USER %s IDENTIFIED BY '%s', %s IDENTIFIED BY '%[2]s'", moverUser, sourcePassword, authorUser),
+		"GRANT ALL ON *.* TO " + authorUser + " WITH GRANT OPTION",
+		"GRANT SELECT, RELOAD, PROCESS, SHOW VIEW, TRIGGER, EVENT, LOCK TABLES, CREATE TEMPORARY TABLES, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO " + moverUser,
+	}
+	if series == clusterSource {
+		s.cluster = startMigrationTarget(t, "", 1)
+		if err := s.cluster.Exec(t.Context(), accounts...); err != nil {
+			t.Fatal(err)
+		}
+		s.addr, s.own = s.cluster.Nodes[0].RW, fixture.OpenAs(t, s.cluster.Nodes[0].RO, s.cluster.User, s.cluster.Password)
+	} else {
+		s.startServer(gtids)
+		fence := "SYSTEM_VARIABLES_ADMIN, CONNECTION_ADMIN"
+		if series == "5.7" {
+			fence = "SUPER"
+		}
+		s.server.Exec(t, append(accounts, "GRANT "+fence+" ON *.* TO "+moverUser)...)
+		s.addr, s.own = s.server.Addr, s.server.DB
+	}
+	s.db = fixture.OpenAs(t, s.addr, authorUser, sourcePassword)
+	return s
+}
+
+func (s *migrationSource) startServer(gtids bool) {
+	args := []string{"--server-id=77", "--log-bin=source", "--binlog-format=ROW", "--skip-name-resolve", "--loose-mysql-native-password=ON"}
+	if gtids {
+		args = append(args, "--gtid-mode=ON", "--enforce-gtid-consistency=ON")
+	}
+	var err error
+	s.server, err = mysqltest.Launch(s.t.Context(), mysqltest.Options{
+		Template: mysqltest.Template{Engine: mysqltest.Series(s.t, s.series)}, TCP: true, Args: args,
+		Wrap: func(cmd *exec.Cmd) func() {
+			cmd.Args = append(cmd.Args, "--event-scheduler="+s.scheduler)
+			if s.fenced {
+				cmd.Args = append(cmd.Args, "--super-read-only=ON")
+			}
+			return func() {}
+		},
+	})
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	s.t.Cleanup(func() {
+		if s.t.Failed() {
+			s.server.Kill()
+			s.t.Logf("the source server's files are in %s", s.server.Dir)
+			return
+		}
+		s.server.Close()
+	})
+}
+
+func (s *migrationSource) kill() {
+	if s.cluster != nil {
+		if err := s.cluster.Nodes[0].KillAll(); err != nil {
+			s.t.Fatal(err)
+		}
+		return
+	}
+	if err := s.own.QueryRow("SELECT @@event_scheduler").Scan(&s.scheduler); err != nil {
+		s.t.Fatal(err)
+	}
+	// The source's own crash recovery is not under test, and is left little to do. Open tables of other
+	// engines do not survive it, and MySQL 8.0.33 can crash while it recovers from the binary log.
+	s.server.Exec(s.t, "FLUSH LOCAL TABLES", "FLUSH LOCAL ENGINE LOGS, BINARY LOGS")
+	s.server.Kill()
+}
+
+func (s *migrationSource) start(ctx context.Context) {
+	var err error
+	if s.cluster != nil {
+		err = s.cluster.Nodes[0].Start()
+	} else {
+		err = s.server.Restart(ctx)
+	}
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	testenv.EventuallyNil(s.t, "the source server", func() error { return s.own.PingContext(ctx) })
+	if s.server != nil { // it logs the loss of the rows at the first use
+		s.server.Exec(s.t, "SELECT * FROM "+statements.MemoryTable)
+	}
+}
+
+// startMigrationTarget is start for a cluster on a series of MySQL; empty selects the default engine.
+func startMigrationTarget(t *testing.T, series string, members int) *drill.Cluster {
+	mysqld, extra := fixture.Engine, fixture.LongLease
+	if series != "" {
+		mysqld = mysqltest.Series(t, series)
+		extra = fmt.Sprintf("basedir = %q\n%s", mysqld.Basedir, fixture.LongLease)
+	}
+	c, err := drill.New(drill.Options{Dir: fixture.TempDir(t), Program: fixture.Program, Nodes: members, Extra: extra})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.Close)
+	for _, n := range c.Nodes {
+		if err := datadir.Claim(n.Dir(), paxos.NodeID(n.ID)); err != nil {
+			t.Fatal(err)
+		}
+		if err := (mysqltest.Template{Engine: mysqld}).SeedNode(t.Context(), filepath.Join(n.Dir(), drill.DataPart)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := c.Start(fixture.Timeout(t, 2*time.Minute)); err != nil {
+		t.Fatal(err)
+	}
+	fixture.ImportPassword(c, sourcePassword)
+	return c
+}

@@ -1,0 +1,76 @@
+package migration
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/lab/drill"
+	"github.com/phxsql/phxsql/test/e2e/fixture"
+)
+
+// A primary cluster with a reverted disk assigns GTIDs again that its standby has applied. The
+// standby stops, both before and after the primary has passed its position, and keeps its rows.
+func TestStandbyStopsReplicatingFromRevertedPrimary(t *testing.T) {
+	testenv.OnlyLong(t)
+	fixture.Parallel(t)
+	primary, standby := fixture.Start(t, drill.Options{Nodes: 1}), fixture.Start(t, drill.Options{Nodes: 1})
+	ctx, node := fixture.Timeout(t, 10*time.Minute), primary.Nodes[0]
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	insert := func(first, last int) {
+		for n := first; n <= last; n++ {
+			check(primary.Exec(ctx, fmt.Sprintf("INSERT INTO shop.orders VALUES (%d)", n)))
+		}
+	}
+	restart := func(offline func() error) {
+		check(node.Stop(ctx))
+		check(offline())
+		check(node.Start())
+		check(primary.WaitServing(ctx))
+	}
+	replicated := func() (rows string) {
+		db := fixture.OpenAs(t, standby.Nodes[0].RO, "mover", "secret-1")
+		_ = db.QueryRowContext(ctx, "SELECT GROUP_CONCAT(n ORDER BY n) FROM shop.orders").Scan(&rows) // callers wait for a value
+		_ = db.Close()
+		return rows
+	}
+	reports := func(reason string) {
+		testenv.EventuallyNil(t, reason, func() error {
+			if out, _ := standby.Run(ctx, "status"); !strings.Contains(strings.Join(strings.Fields(out), " "), reason) {
+				return fmt.Errorf("status: %s", out)
+			}
+			return nil
+		})
+	}
+	check(primary.Exec(ctx, "CREATE USER mover IDENTIFIED BY 'secret-1'",
+		"GRANT SELECT, RELOAD, PROCESS, SHOW VIEW, TRIGGER, EVENT, LOCK TABLES, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO mover",
+		"CREATE DATABASE shop", "CREATE TABLE shop.orders (n INT PRIMARY KEY)"))
+	fixture.ImportPassword(standby, "secret-1")
+	fixture.MustRun(t, ctx, standby, "import", "--from", "mover@"+node.RW)
+	insert(1, 1)
+	testenv.Eventually(t, "the first row", func() bool { return replicated() == "1" })
+	snapshot := node.Dir() + ".snapshot"
+	restart(exec.CommandContext(ctx, "cp", "-a", node.Dir(), snapshot).Run)
+	insert(2, 4)
+	testenv.Eventually(t, "replication after a restart", func() bool { return replicated() == "1,2,3,4" })
+	restart(func() error {
+		check(os.RemoveAll(node.Dir()))
+		return os.Rename(snapshot, node.Dir())
+	})
+	reports("it lacks transaction")
+	insert(101, 120)
+	reports("and this cluster's of")
+	fixture.MustRun(t, ctx, standby, "import", "finish", "--force")
+	if rows := replicated(); rows != "1,2,3,4" {
+		t.Errorf("the standby has the rows %s", rows)
+	}
+}

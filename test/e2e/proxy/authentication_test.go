@@ -1,0 +1,152 @@
+package proxy
+
+import (
+	"bytes"
+	"context"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/lab/drill"
+	"github.com/phxsql/phxsql/test/e2e/fixture"
+)
+
+// login runs a query as a test account, and returns the client's output.
+func login(ctx context.Context, c *drill.Cluster, addr, user, query string, args ...string) (string, error) {
+	host, port, err := net.SplitHostPort(addr)
+	if err != nil {
+		return "", err
+	}
+	args = append([]string{"--no-defaults", "--protocol=tcp", "-h", host, "-P", port, "-u", user, "-N", "-B", "-e", query}, args...)
+	cmd := fixture.Engine.Command(ctx, "mysql", args...)
+	cmd.Env = append(os.Environ(), "MYSQL_PWD=Xx-12345")
+	out, err := cmd.CombinedOutput()
+	return strings.TrimSpace(string(out)), err
+}
+
+// TestClientAuthenticationOnAllPorts checks that host and TLS restrictions of accounts are enforced
+// on every port, and that one CA file verifies all nodes. A client that cannot do full
+// authentication, because it uses neither TLS nor the public key, can still log in after a
+// switchover and after a restart.
+func TestClientAuthenticationOnAllPorts(t *testing.T) {
+	fixture.Parallel(t)
+	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease + fixture.SmallLog})
+	ctx := fixture.Timeout(t, 4*time.Minute)
+	if err := c.Exec(ctx, "CREATE USER near@'127.0.0.%' IDENTIFIED BY 'Xx-12345'", "CREATE USER far@'10.9.%' IDENTIFIED BY 'Xx-12345'",
+		"CREATE USER inside@localhost IDENTIFIED BY 'Xx-12345'", "CREATE USER safe@'%' IDENTIFIED BY 'Xx-12345' REQUIRE SSL"); err != nil {
+		t.Fatal(err)
+	}
+	fixture.RequireConverged(t, c)
+	checkSharedCA(t, ctx, c, "at first")
+	for _, n := range c.Nodes {
+		for _, addr := range []string{n.RW, n.RO} {
+			for _, user := range []string{"far", "inside"} {
+				if out, err := login(ctx, c, addr, user, "SELECT USER()"); err == nil {
+					t.Errorf("%s could log in at %s: %q", user, addr, out)
+				}
+			}
+			if out, err := login(ctx, c, addr, "safe", "SELECT 1", "--ssl-mode=DISABLED", "--get-server-public-key"); err == nil {
+				t.Errorf("an account that requires TLS could log in without TLS at %s: %q", addr, out)
+			}
+		}
+	}
+	plain := func(when string) {
+		t.Helper()
+		for _, n := range c.Nodes {
+			if out, err := login(ctx, c, n.RW, "near", "SELECT 7", "--ssl-mode=DISABLED"); err != nil || out != "7" {
+				t.Errorf("%s, at node %d: %q, %v", when, n.ID, out, err)
+			}
+		}
+	}
+	if _, err := c.Run(ctx, "switchover"); err != nil {
+		t.Fatal(err)
+	}
+	plain("after a switchover")
+	for _, n := range c.Nodes {
+		if err := n.KillAll(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, n := range c.Nodes {
+		if err := n.Start(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	fixture.RequireConverged(t, c)
+	plain("after a restart of all nodes")
+	checkSharedCA(t, ctx, c, "after a restart of all nodes")
+	listAndEndSessions(t, ctx, c)
+	master, err := c.Master(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	fixture.FillAndPurgeLog(t, c, 20) // the start of every log is purged
+	n := fixture.OtherNode(c, master)
+	fixture.RestartWithDamage(t, n, fixture.OverwriteSystemTablespace)
+	fixture.AwaitRebuilt(t, "data damaged", n, 1)
+	if b, err := os.ReadFile(n.Log()); err != nil || !bytes.Contains(b, []byte(`"copy complete"`)) {
+		t.Errorf("node %d was not cloned: %v", n.ID, err)
+	}
+	fixture.RequireConverged(t, c)
+	checkSharedCA(t, ctx, c, "after a copy of the data")
+}
+
+// checkSharedCA checks that all nodes have the same CA file, and that it verifies each of their
+// ports.
+func checkSharedCA(t *testing.T, ctx context.Context, c *drill.Cluster, when string) {
+	t.Helper()
+	ca := filepath.Join(c.Nodes[0].Dir(), "mysqld", "data", "ca.pem")
+	one, err := os.ReadFile(ca)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, n := range c.Nodes {
+		if b, err := os.ReadFile(filepath.Join(n.Dir(), "mysqld", "data", "ca.pem")); err != nil || !bytes.Equal(b, one) {
+			t.Errorf("%s: node %d has a different CA: %v", when, n.ID, err)
+		}
+		for _, addr := range []string{n.RW, n.RO} {
+			for _, user := range []string{"near", "safe"} {
+				if out, err := login(ctx, c, addr, user, "SELECT USER()", "--ssl-mode=VERIFY_CA", "--ssl-ca="+ca); err != nil || out != user+"@127.0.0.1" {
+					t.Errorf("%s: %s at %s: %q, %v", when, user, addr, out, err)
+				}
+			}
+		}
+	}
+}
+
+// listAndEndSessions lists and ends the session of a client that is connected to one node and
+// served by another.
+func listAndEndSessions(t *testing.T, ctx context.Context, c *drill.Cluster) {
+	t.Helper()
+	for _, n := range c.Nodes {
+		done := make(chan string, 1)
+		go func() {
+			out, _ := login(ctx, c, n.RW, "near", "SELECT SLEEP(60), 'of a test'")
+			done <- out
+		}()
+		name := ""
+		for name == "" {
+			list, err := c.Run(ctx, "sessions")
+			if err != nil {
+				t.Fatal(err)
+			}
+			for line := range strings.Lines(list) {
+				if f := strings.Fields(line); strings.Contains(line, "SLEEP(60)") {
+					if !strings.HasPrefix(f[1], "127.0.0.1:") || f[2] != string(rune('0'+n.ID)) {
+						t.Errorf("node %d: %s", n.ID, line)
+					}
+					name = f[0]
+				}
+			}
+		}
+		if out, err := c.Run(ctx, "sessions", "end", name); err != nil || !strings.Contains(out, "ended session "+name+" of near") {
+			t.Errorf("%q, %v", out, err)
+		}
+		if out := <-done; !strings.Contains(out, "ERROR") {
+			t.Errorf("the client of an ended session got %q", out)
+		}
+	}
+}

@@ -1,0 +1,191 @@
+package proxy
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/go-sql-driver/mysql"
+
+	"github.com/phxsql/phxsql/internal/lab/drill"
+	"github.com/phxsql/phxsql/test/e2e/fixture"
+)
+
+// TestFreshReads checks that a client that writes through one node and immediately reads from
+// another always sees its write, even while masters are killed.
+func TestFreshReads(t *testing.T) {
+	fixture.Parallel(t)
+	c := fixture.Start(t, drill.Options{})
+	snapshotsOfBatchedFollower(t, c)
+	freshReads(t, c, fixture.Size(2, 5))
+	noStaleAnswer(fixture.Timeout(t, 5*time.Minute), t, c)
+}
+
+// freshReads requests fresh reads as drivers do, with a variable that is set on each connection. It
+// kills the master the given number of times.
+func freshReads(t *testing.T, c *drill.Cluster, kills int) {
+	t.Helper()
+	ctx := fixture.Timeout(t, time.Duration(kills+3)*time.Minute)
+	if err := c.Exec(ctx, "CREATE DATABASE IF NOT EXISTS fresh", "CREATE TABLE IF NOT EXISTS fresh.seen (id INT PRIMARY KEY, v BIGINT)"); err != nil {
+		t.Fatal(err)
+	}
+	raiseConnectTimeout(ctx, t, c)
+	requestFresh := func(c *mysql.Config) { c.Params = map[string]string{"@phxsql_reads": "'fresh'"} }
+	for range kills {
+		if err := c.WaitHealthy(ctx); err != nil {
+			t.Fatal(err)
+		}
+		master, err := c.Master(ctx)
+		if err != nil {
+			t.Fatal(err)
+		}
+		stop := make(chan struct{})
+		var running sync.WaitGroup
+		var seen, late atomic.Int64
+		for i, n := range c.Nodes {
+			if n == master {
+				continue
+			}
+			write, err := c.Open(fixture.OtherNode(c, master, n).RW, "fresh")
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer write.Close()
+			read, err := c.Open(n.RO, "fresh", requestFresh)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer read.Close()
+			for w := range 4 {
+				running.Go(func() {
+					for v := 1; ; v++ {
+						select {
+						case <-stop:
+							return
+						default:
+						}
+						switch err := seesOwnWrite(ctx, write, read, 100*i+w, v); {
+						case err == nil:
+							seen.Add(1)
+						case strings.Contains(err.Error(), "stale"):
+							t.Errorf("a read of node %d: %v", n.ID, err)
+						default:
+							if late.Add(1) == 1 {
+								t.Logf("a read of node %d: %v", n.ID, err)
+							}
+						}
+					}
+				})
+			}
+		}
+		wait := func(n int64) {
+			if err := drill.Eventually(ctx, func() error {
+				if seen.Load() < n {
+					return errors.New("too few reads")
+				}
+				return nil
+			}); err != nil {
+				t.Error(err)
+			}
+		}
+		wait(200)
+		if err := master.KillAll(); err != nil {
+			t.Fatal(err)
+		}
+		wait(seen.Load() + 200)
+		close(stop)
+		running.Wait()
+		t.Logf("%d reads saw the last write, %d failed", seen.Load(), late.Load())
+		if err := master.Start(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// seesOwnWrite writes a value through one node and reads it from another.
+func seesOwnWrite(ctx context.Context, write, read *sql.DB, id, v int) error {
+	if _, err := write.ExecContext(ctx, "REPLACE INTO seen VALUES (?, ?)", id, v); err != nil {
+		return fmt.Errorf("write: %w", err)
+	}
+	var got int
+	if err := read.QueryRowContext(ctx, "SELECT v FROM seen WHERE id = ?", id).Scan(&got); err != nil && !errors.Is(err, sql.ErrNoRows) {
+		return fmt.Errorf("read: %w", err)
+	}
+	if got != v {
+		return fmt.Errorf("stale: %d, want %d", got, v)
+	}
+	return nil
+}
+
+// noStaleAnswer checks that a fresh read fails rather than return stale data when freshness cannot
+// be confirmed, and that reads which do not request fresh data still succeed.
+func noStaleAnswer(ctx context.Context, t *testing.T, c *drill.Cluster) {
+	t.Helper()
+	if err := c.WaitHealthy(ctx); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := c.Run(ctx, "config", "set", "proxy.connect_timeout", "3s"); err != nil {
+		t.Fatal(err, out)
+	}
+	master, err := c.Master(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	last := fixture.OtherNode(c, master, master) // a follower, because a master without a quorum stops its mysqld
+	lost := slices.DeleteFunc(slices.Clone(c.Nodes), func(n *drill.Node) bool { return n == last })
+	db, err := c.Open(last.RO, "fresh")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+	conn, err := db.Conn(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	one := func() error {
+		var n int
+		return conn.QueryRowContext(ctx, "SELECT COUNT(*) FROM seen").Scan(&n)
+	}
+	if _, err := conn.ExecContext(ctx, "SET @phxsql_reads = 'fresh'"); err != nil {
+		t.Fatal(err)
+	}
+	if err := one(); err != nil { // after this read, the node knows how stale its data is
+		t.Fatal(err)
+	}
+	for _, n := range lost {
+		if err := n.KillAll(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, x := range []struct {
+		mode string
+		ok   bool
+	}{{"any", true}, {"fresh", false}, {"no such thing", false}, {"1h", true}, {"any", true}} {
+		if _, err := conn.ExecContext(ctx, fmt.Sprintf("SET @phxsql_reads = '%s'", x.mode)); err != nil {
+			t.Errorf("%s: %v", x.mode, err)
+		}
+		if err := drill.Eventually(ctx, func() error { // a master responds until its lease expires
+			if err := one(); (err == nil) != x.ok || err != nil && !strings.Contains(err.Error(), "fresh data") {
+				return fmt.Errorf("without a quorum, a read in mode %q: %w", x.mode, err)
+			}
+			return nil
+		}); err != nil {
+			t.Error(err)
+		}
+	}
+	for _, n := range lost {
+		if err := n.Start(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := c.WaitHealthy(ctx); err != nil {
+		t.Fatal(err)
+	}
+}

@@ -1,0 +1,190 @@
+package proxy
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/go-sql-driver/mysql"
+
+	"github.com/phxsql/phxsql/internal/harness/mysqltest"
+	"github.com/phxsql/phxsql/internal/lab/drill"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/test/e2e/fixture"
+)
+
+// grantServer is a cluster or a stock server with the schemas app_a, app_b and other.
+type grantServer struct {
+	admin *sql.DB
+	open  func(with drill.Setting) *sql.DB
+}
+
+// revokeRoutes are the ways in which a statement can reach the server.
+var revokeRoutes = map[string]func(ctx context.Context, s grantServer, q string) error{
+	"text": func(ctx context.Context, s grantServer, q string) error { return inOneSession(ctx, s.admin, q) },
+	"protocol": func(ctx context.Context, s grantServer, q string) error {
+		prepared, err := s.admin.PrepareContext(ctx, q)
+		if err == nil {
+			defer prepared.Close()
+			_, err = prepared.ExecContext(ctx)
+		}
+		return err
+	},
+	"execute": func(ctx context.Context, s grantServer, q string) error {
+		return inOneSession(ctx, s.admin, "SET @q = "+sqltext.Text(q), "PREPARE p FROM @q", "EXECUTE p")
+	},
+	"routine": func(ctx context.Context, s grantServer, q string) error {
+		return inOneSession(ctx, s.admin, "DROP PROCEDURE IF EXISTS other.p", "CREATE PROCEDURE other.p() "+q, "CALL other.p()")
+	},
+	"tls": func(ctx context.Context, s grantServer, q string) error {
+		db := s.open(func(cfg *mysql.Config) { cfg.TLSConfig, cfg.AllowFallbackToPlaintext = "skip-verify", true })
+		defer db.Close()
+		return inOneSession(ctx, db, q)
+	},
+}
+
+func inOneSession(ctx context.Context, db *sql.DB, statements ...string) error {
+	conn, err := db.Conn(ctx)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	for _, q := range statements {
+		if _, err := conn.ExecContext(ctx, q); err != nil {
+			return fmt.Errorf("%s: %w", q, err)
+		}
+	}
+	return nil
+}
+
+// TestGrantsMatchStockServer runs on one node, which passes TLS through to its server.
+func TestGrantsMatchStockServer(t *testing.T) {
+	fixture.Parallel(t)
+	c := fixture.Start(t, drill.Options{Nodes: 1, Extra: "[engine.options]\nssl_cipher = \"ECDHE-RSA-AES128-GCM-SHA256\"\n"})
+	server := mysqltest.Start(t, mysqltest.Options{Template: mysqltest.Template{Engine: fixture.Engine}})
+	ctx := fixture.Timeout(t, 3*time.Minute)
+	cluster := grantServer{open: func(with drill.Setting) *sql.DB {
+		db, err := c.Open(c.Nodes[0].RW, "", with)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return db
+	}}
+	stock := grantServer{open: func(with drill.Setting) *sql.DB {
+		cfg := mysql.NewConfig()
+		cfg.User, cfg.Net, cfg.Addr = "root", "unix", server.Socket
+		with(cfg)
+		connector, err := mysql.NewConnector(cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return sql.OpenDB(connector)
+	}}
+	for _, s := range []*grantServer{&cluster, &stock} {
+		s.admin = s.open(func(cfg *mysql.Config) { cfg.TLSConfig, cfg.TLS = "false", nil })
+		defer s.admin.Close()
+		for _, schema := range []string{"app_a", "app_b", "other"} {
+			if err := inOneSession(ctx, s.admin, "CREATE DATABASE "+schema, "CREATE TABLE "+schema+".t (a INT PRIMARY KEY)"); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	t.Run("revoking a pattern", func(t *testing.T) { revokePatterns(t, ctx, cluster, stock) })
+	t.Run("SHOW GRANTS", func(t *testing.T) { showGrants(t, ctx, cluster, stock) })
+}
+
+// accessAfter runs a script, sending its last statement by the given route, and returns the queries
+// that a new session of the account may run immediately afterward.
+func (s grantServer) accessAfter(ctx context.Context, script, route string) (allowed []string, err error) {
+	statements := strings.Split("DROP USER IF EXISTS u; CREATE USER u; "+script, "; ")
+	last := len(statements) - 1
+	if err := inOneSession(ctx, s.admin, statements[:last]...); err != nil {
+		return nil, err
+	}
+	if err := revokeRoutes[route](ctx, s, statements[last]); err != nil {
+		return nil, err
+	}
+	db := s.open(func(cfg *mysql.Config) { cfg.User, cfg.Passwd = "u", "" })
+	defer db.Close()
+	for _, schema := range []string{"app_a", "app_b", "other"} {
+		for _, q := range []string{"SELECT * FROM " + schema + ".t", "DELETE FROM " + schema + ".t"} {
+			if inOneSession(ctx, db, q) == nil {
+				allowed = append(allowed, q)
+			}
+		}
+	}
+	return allowed, db.PingContext(ctx)
+}
+
+func revokePatterns(t *testing.T, ctx context.Context, cluster, stock grantServer) {
+	const grant, revoke = "GRANT SELECT ON `app%`.* TO u; ", "REVOKE SELECT ON `app%`.* FROM u"
+	for _, script := range []string{
+		grant + revoke,
+		grant + "/* c */ revoke if exists all on table `app%`.* from u, nobody ignore unknown user",
+		"GRANT SELECT, DELETE ON `app\\_%`.* TO u; REVOKE DELETE ON `app\\_%`.* FROM u",
+		"GRANT SELECT ON app_a.* TO u; " + grant + grant + revoke,
+		grant + "GRANT DELETE ON app_a.* TO u; " + revoke,
+		grant + "GRANT SELECT ON `%\\_b`.* TO u; " + revoke,
+		"GRANT SELECT ON app_a.* TO u; REVOKE SELECT ON app_a.* FROM u; " + grant + revoke,
+	} {
+		want, err := stock.accessAfter(ctx, script, "text")
+		if err != nil {
+			t.Fatal(err)
+		}
+		for route := range revokeRoutes {
+			if got, err := cluster.accessAfter(ctx, script, route); err != nil || !slices.Equal(got, want) {
+				t.Errorf("%s, by %s: allowed are %q (%v), want %q", script, route, got, err, want)
+			}
+		}
+	}
+	// The server does not find these grants under the name that was used to grant them.
+	for _, verb := range []string{"REVOKE", "REVOKE IF EXISTS"} {
+		script := "GRANT SELECT ON `app\\_a`.* TO u; " + verb + " SELECT ON `app\\_a`.* FROM u"
+		for route := range revokeRoutes {
+			if got, err := cluster.accessAfter(ctx, script, route); err == nil && len(got) > 0 {
+				t.Errorf("%s, by %s: it succeeds, but %q is allowed", script, route, got)
+			}
+		}
+	}
+}
+
+// showGrants expects the stock server's column type and bytes, and a warning where a privilege is renamed.
+func showGrants(t *testing.T, ctx context.Context, cluster, stock grantServer) {
+	show := func(s grantServer, privilege string) (grants string, warnings int) {
+		err := inOneSession(ctx, s.admin, "DROP USER IF EXISTS é", "CREATE USER é", "GRANT "+privilege+" ON *.* TO é")
+		if err != nil {
+			t.Fatal(err)
+		}
+		db := s.open(func(cfg *mysql.Config) {
+			cfg.TLSConfig, cfg.TLS, cfg.Params = "false", nil, map[string]string{"character_set_results": "binary"}
+		})
+		defer db.Close()
+		db.SetMaxOpenConns(1)
+		rows, err := db.QueryContext(ctx, "SHOW GRANTS FOR é")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer rows.Close()
+		columns, err := rows.ColumnTypes()
+		if err != nil {
+			t.Fatal(err)
+		}
+		for rows.Next() && rows.Scan(&grants) == nil { // the last row has the dynamic privileges
+		}
+		if err := errors.Join(rows.Err(), db.QueryRowContext(ctx, "SHOW COUNT(*) WARNINGS").Scan(&warnings)); err != nil {
+			t.Fatal(err)
+		}
+		return columns[0].DatabaseTypeName() + " " + grants, warnings
+	}
+	for privilege, wantWarnings := range map[string]int{"PROCESS": 0, "REPLICATION SLAVE": 1} {
+		want, _ := show(stock, privilege)
+		if got, warnings := show(cluster, privilege); got != want || warnings != wantWarnings {
+			t.Errorf("%q with %d warnings, want %q with %d", got, warnings, want, wantWarnings)
+		}
+	}
+}

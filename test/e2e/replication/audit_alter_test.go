@@ -1,0 +1,76 @@
+package replication
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/lab/drill"
+	"github.com/phxsql/phxsql/test/e2e/fixture"
+)
+
+// A consistency check that encounters a blocked ALTER TABLE reports the table as not compared. It
+// neither waits for the statement nor rebuilds a member.
+func TestAuditDuringConcurrentAlter(t *testing.T) {
+	testenv.OnlyLong(t)
+	fixture.Parallel(t)
+	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease})
+	rig := newAlterRig(t, c, testenv.Seed(t, 1))
+	for _, writes := range []bool{false, true} {
+		rig.until(false, func(a alterCase) bool { return !a.fails }, writes, phaseHeld, func(r *alterRound) error {
+			res, err := fixture.AuditNow(t, c, r.ctx)
+			if err != nil {
+				return err
+			}
+			if !res.Incomplete || len(res.Diverged) > 0 || !strings.Contains(strings.ToLower(fmt.Sprint(res.Skipped)), "lock") {
+				return fmt.Errorf("the check returned %+v", res)
+			}
+			t.Log(res.Skipped)
+			return nil
+		})
+	}
+	rig.checkNoRepairs()
+}
+
+// A switchover is refused while a long comparison of an altered table is running. It does not wait
+// for a statement that needs no comparison, or for a member that is down; that member is repaired
+// when it returns.
+func TestSwitchoverAfterAlter(t *testing.T) {
+	testenv.OnlyLong(t)
+	fixture.Parallel(t)
+	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease + "[audit]\nrate = 100\nprove_rate = 100\n"})
+	ctx := fixture.Timeout(t, 5*time.Minute)
+	command := func(args ...string) {
+		t.Helper()
+		if _, err := c.Run(ctx, args...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	execAll(t, ctx, weekSession(t, ctx, c, fixture.Master(t, c, ctx)), "CREATE DATABASE shop", "CREATE TABLE shop.t (id INT PRIMARY KEY) WITH RECURSIVE n AS "+
+		"(SELECT 0 i UNION ALL SELECT i + 1 FROM n WHERE i < 199) SELECT a.i * 200 + b.i id, DATE '2026-07-01' + INTERVAL a.i DAY day FROM n a, n b",
+		"ALTER TABLE shop.t ADD INDEX (day), ADD n INT DEFAULT 7, FORCE")
+	command("switchover")
+
+	m := fixture.Master(t, c, ctx)
+	down := c.Nodes[m.ID%len(c.Nodes)]
+	if err := errors.Join(c.WaitHealthy(ctx), down.Stop(ctx)); err != nil {
+		t.Fatal(err)
+	}
+	execAll(t, ctx, weekSession(t, ctx, c, m), "ALTER TABLE shop.t ADD w INT DEFAULT (WEEK(day))")
+	if out, err := c.Run(ctx, "switchover", "--addr", m.Admin); !strings.Contains(fmt.Sprint(out, err), "altered table shop.t") {
+		t.Fatalf("got %s, %v", out, err)
+	} else {
+		t.Log(out, err)
+	}
+	command("config", "set", "audit.prove_rate", "50000", "--addr", m.Admin)
+	command("config", "set", "audit.rate", "50000", "--addr", m.Admin)
+	command("switchover", "--addr", m.Admin)
+	if err := down.Start(); err != nil {
+		t.Fatal(err)
+	}
+	fixture.AwaitEqualData(t, c, ctx)
+	checkWeekValues(t, ctx, c, "t")
+}

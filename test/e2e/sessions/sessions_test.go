@@ -1,0 +1,224 @@
+package sessions
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/harness/mysqltest"
+	"github.com/phxsql/phxsql/internal/harness/sessiondiff"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/lab/drill"
+	"github.com/phxsql/phxsql/test/e2e/fixture"
+)
+
+// sessionFaultCycle begins with the four batches of the fixed sample.
+const sessionFaultCycle = "switchover,kill-committed,switchover+switchover,mysqld-unread," +
+	"switchover,kill,switchover,mysqld-committed,switchover,switchover+kill-unread,switchover,mysqld+switchover"
+
+// sessionRegressions are the seeds that have found bugs. They join each batch that begins with their fault.
+var sessionRegressions = map[string][]uint64{
+	"switchover": {108675, 112054, 146521, 154881, 166037, 172003, 174553, 178522, 183942, 184305, 198224, 4591459,
+		4591687, 4593075, 1144893904, 1946651783, 2000002186, 3000206663, 3002101074, 3006201708, 4001406533},
+	"mysqld":        {171012},
+	"mysqld-unread": {103904, 103960, 139164},
+}
+
+// sessionLimits keep a busy machine from causing timeouts, or failovers that the plan does not have,
+// when a thousand sessions log in at once. The arguments are the lease and switchover.drain.
+const sessionLimits = `[consensus]
+lease = %q
+[health]
+stall_limit = "30s"
+[proxy]
+connect_timeout = "90s"
+[switchover]
+limit = "80s"
+drain = %q
+`
+
+var (
+	sessionCount  = flag.Int("sessions", 1200, "number of sessions in TestSessionsMatchStockServer")
+	sessionBatch  = flag.Int("sessions-batch", 300, "concurrent sessions per fault")
+	sessionSeed   = flag.Uint64("sessions-seed", 0, "seed of the first session; the others follow consecutively")
+	sessionOnly   = flag.Uint64("sessions-only", 0, "run only 32 copies of the session with this seed")
+	sessionFaults = flag.String("sessions-faults", sessionFaultCycle, "faults of successive batches; + joins two faults, and none is a batch without one")
+	sessionSkip   = flag.String("sessions-skip", "", "omit the statements, functions, triggers, capabilities and COM_ commands that match this `regexp`")
+	sessionShow   = flag.Int("sessions-show", 10, "maximum number of failures to print")
+	sessionShrink = flag.Bool("sessions-shrink", true, "shrink the failures that are printed")
+	sessionDrain  = flag.Duration("sessions-drain", 5*time.Second, "switchover.drain of the cluster")
+)
+
+// TestSessionsMatchStockServer checks that across switchovers and kills a client sees what a stock
+// server would have shown it, or a truthful error.
+func TestSessionsMatchStockServer(t *testing.T) {
+	if *fixture.EngineSeries != "" {
+		// After COM_CHANGE_USER, a stock 8.4.2 keeps the previous account's roles, so it is no oracle.
+		*sessionSkip = cmp.Or(*sessionSkip, "CHANGE_USER")
+	}
+	skip, err := regexp.Compile(cmp.Or(*sessionSkip, "^$"))
+	if err != nil || *sessionBatch < 1 || *sessionCount < 1 {
+		t.Fatalf("-sessions and -sessions-batch must be positive, and -sessions-skip valid (%v)", err)
+	}
+	c := fixture.Start(t, drill.Options{Extra: fmt.Sprintf(sessionLimits, fixture.Size("2s", "5s"), *sessionDrain)})
+	plans, tester := sessionPlans(t, c), sessionTester(t, c)
+	if err := tester.Setup(t.Context(), skip); err != nil {
+		t.Fatal(err)
+	}
+	var report sessiondiff.Report
+	for i, seeds := range slices.Collect(slices.Chunk(sessionSeeds(t), *sessionBatch)) {
+		plan := plans[i%len(plans)]
+		if len(plan) > 0 && *sessionOnly == 0 {
+			seeds = slices.Concat(seeds, sessionRegressions[plan[0].Name])
+		}
+		var sessions []sessiondiff.Session
+		for _, seed := range seeds {
+			sessions = append(sessions, sessiondiff.Generate(seed, skip))
+		}
+		began := time.Now()
+		results, err := tester.Run(fixture.Timeout(t, 8*time.Minute), sessions, plan)
+		if err != nil {
+			t.Error(err)
+			break
+		}
+		for _, f := range report.Add(results) {
+			t.Log(f.Summary())
+		}
+		t.Logf("%d sessions, %d differences; the batch took %.1f s", report.Sessions, report.Differences, time.Since(began).Seconds())
+	}
+	reportSessions(t, tester, &report)
+}
+
+func sessionSeeds(t *testing.T) []uint64 {
+	if *sessionOnly != 0 {
+		return slices.Repeat([]uint64{*sessionOnly}, 32)
+	}
+	seeds := []uint64{*sessionSeed}
+	if *sessionSeed == 0 {
+		seeds[0] = testenv.Seed(t, 1)
+	}
+	for len(seeds) < *sessionCount {
+		seeds = append(seeds, seeds[0]+uint64(len(seeds)))
+	}
+	return seeds
+}
+
+func reportSessions(t *testing.T, tester *sessiondiff.Tester, report *sessiondiff.Report) {
+	failures := report.Failures(*sessionShow)
+	if *sessionShrink && !t.Failed() {
+		if err := tester.Shrink(fixture.Timeout(t, 10*time.Minute), failures); err != nil {
+			t.Error(err)
+		}
+	}
+	for _, f := range failures {
+		t.Log(f.Describe())
+	}
+	t.Log(report)
+	if report.Differences > 0 {
+		t.Errorf("%d sessions differ from the stock server", report.Differences)
+	}
+}
+
+func sessionTester(t *testing.T, c *drill.Cluster) *sessiondiff.Tester {
+	stock := mysqltest.Start(quietOracle{t}, mysqltest.Options{Template: mysqltest.Template{Engine: fixture.Engine}, Args: sessiondiff.OracleArgs})
+	db, err := c.Open(c.Nodes[0].RW, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { db.Close() })
+	db.SetMaxIdleConns(0) // no connection has to survive a fault
+	endpoints := func(ctx context.Context) (all []sessiondiff.Endpoint, err error) {
+		nodes, err := masterFirst(ctx, c)
+		for _, n := range nodes {
+			all = append(all, sessiondiff.Endpoint{Network: "tcp", Address: n.RW})
+		}
+		return all, err
+	}
+	return &sessiondiff.Tester{
+		Target: sessiondiff.Target{DB: db, Endpoints: endpoints},
+		Oracle: sessiondiff.Oracle{DB: stock.DB, Endpoint: sessiondiff.Endpoint{Network: "unix", Address: stock.Socket}},
+	}
+}
+
+// quietOracle keeps the stock server's error log out of the failure report.
+type quietOracle struct{ testing.TB }
+
+func (quietOracle) Failed() bool { return false }
+
+// masterFirst waits until the cluster is healthy and returns its nodes, beginning with the master.
+func masterFirst(ctx context.Context, c *drill.Cluster) (drill.Nodes, error) {
+	if err := c.WaitHealthy(ctx); err != nil {
+		return nil, err
+	}
+	master, err := c.Master(ctx)
+	if err != nil {
+		return nil, err
+	}
+	i := slices.Index(c.Nodes, master)
+	return slices.Concat(c.Nodes[i:], c.Nodes[:i]), nil
+}
+
+func sessionPlans(t *testing.T, c *drill.Cluster) (plans [][]sessiondiff.Fault) {
+	known := regexp.MustCompile(`^(switchover|(kill|mysqld)(-unread|-committed)?)$`)
+	for names := range strings.SplitSeq(*sessionFaults, ",") {
+		var plan []sessiondiff.Fault
+		for name := range strings.SplitSeq(names, "+") {
+			if known.MatchString(name) {
+				plan = append(plan, sessionFault(c, name))
+			} else if name != "none" {
+				t.Fatalf("fault %q does not match %v", name, known)
+			}
+		}
+		plans = append(plans, plan)
+	}
+	return plans
+}
+
+func sessionFault(c *drill.Cluster, name string) sessiondiff.Fault {
+	planned := name == "switchover"
+	return sessiondiff.Fault{Name: name, Planned: planned, Inject: func(ctx context.Context, release func(time.Duration)) error {
+		nodes, err := masterFirst(ctx, c)
+		if err != nil {
+			return err
+		}
+		if planned {
+			release(300 * time.Millisecond)
+			_, err = c.API().Switchover(ctx, fmt.Sprint(nodes[1].ID))
+			return err
+		}
+		if err := errors.Join(killDuringCommands(nodes, name, release), c.Heal()); err != nil {
+			return err
+		}
+		return c.WaitHealthy(ctx)
+	}}
+}
+
+// killDuringCommands kills the master's agent ("kill") or only its server ("mysqld"). With "-unread",
+// the server has not read the commands. With "-committed", their transactions have been sent to the
+// followers but not acknowledged. The delays only make these states likely; no assertion depends on them.
+func killDuringCommands(nodes drill.Nodes, name string, release func(time.Duration)) (err error) {
+	master := nodes[0]
+	victim, moment, _ := strings.Cut(name, "-")
+	if moment == "" {
+		release(150 * time.Millisecond)
+	} else {
+		err = master.PauseServer()
+		release(0)
+	}
+	time.Sleep(150 * time.Millisecond)
+	if moment == "committed" {
+		err = errors.Join(err, nodes[1].Pause(), nodes[2].Pause(), master.ResumeServer())
+		time.Sleep(450 * time.Millisecond)
+	}
+	if victim == "mysqld" {
+		return errors.Join(err, master.KillServer())
+	}
+	return errors.Join(err, master.KillAll())
+}

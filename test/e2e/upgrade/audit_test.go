@@ -1,0 +1,61 @@
+package upgrade
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/lab/drill"
+	"github.com/phxsql/phxsql/test/e2e/fixture"
+)
+
+var previousRelease = flag.String("previous", "", "a phxsql binary of an earlier release, for the tests named DuringUpgrade")
+
+// Members of two releases report no false differences and repair real ones, whichever release the
+// master runs. Once all are upgraded, they also detect a difference that the older checksum misses.
+func TestAuditDuringUpgrade(t *testing.T) {
+	if *previousRelease == "" {
+		testenv.RunBy(t, "test-mixed")
+	}
+	link := filepath.Join(t.TempDir(), "phxsql")
+	if err := os.Symlink(*previousRelease, link); err != nil {
+		t.Fatal(err)
+	}
+	c := fixture.Start(t, drill.Options{Program: link, Extra: fixture.LongLease})
+	ctx := fixture.Timeout(t, 10*time.Minute)
+	err := c.Exec(ctx, "CREATE DATABASE shop",
+		"CREATE TABLE shop.t (id INT PRIMARY KEY, n INT DEFAULT (1), f FLOAT, j JSON, e ENUM('a'), g INT AS (n + 1) STORED)",
+		"INSERT INTO shop.t (id, f, j, e) VALUES (1, 2026026, '[1.5]', 'a'), (2, 0.1, JSON_ARRAY(19.90, NOW()), NULL)")
+	if err := errors.Join(err, os.Remove(link), os.Symlink(fixture.Program, link)); err != nil {
+		t.Fatal(err)
+	}
+	upgrade := func(n *drill.Node) {
+		if err := errors.Join(n.Stop(ctx), n.Start()); err != nil {
+			t.Fatal(err)
+		}
+		fixture.RequireAudit(t, c, 0)
+	}
+	old, first := fixture.Master(t, c, ctx), fixture.SomeFollower(t, c)
+	upgrade(first)
+	fixture.ExecUnlogged(t, ctx, first, "UPDATE shop.t SET n = 5 WHERE id = 1")
+	fixture.RequireAudit(t, c, 1)
+	fixture.RequireAudit(t, c, 0) // an older master does not wait until the follower is back in service
+	if _, err := c.Run(ctx, "switchover", "--to", fmt.Sprint(first.ID)); err != nil {
+		t.Fatal(err)
+	}
+	fixture.RequireAudit(t, c, 0)
+	fixture.ExecUnlogged(t, ctx, old, "UPDATE shop.t SET n = 5 WHERE id = 1")
+	fixture.RequireAudit(t, c, 1)
+	for _, n := range c.Nodes {
+		if n != first {
+			upgrade(n)
+		}
+	}
+	fixture.ExecUnlogged(t, ctx, old, "UPDATE shop.t SET f = 2026027 WHERE id = 1")
+	fixture.RequireAudit(t, c, 1)
+}
