@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
@@ -30,7 +29,7 @@ The accounts are phxsql_agent, phxsql_copy and the account with which mysqld rep
 agent. Client accounts are not affected.`,
 		Args: noArgs,
 	}, io.out, func(ctx context.Context, c *api.Client, _ []string) (api.RotateResult, error) {
-		return c.RotateAccounts(ctx, api.RotateRequest{By: operatorName()})
+		return c.RotateAccounts(ctx, api.RotateRequest{By: c.By})
 	}, renderRotation)
 }
 
@@ -53,7 +52,7 @@ func accountsListCommand(io stdio) *cobra.Command {
 }
 
 func renderAccounts(w io.Writer, list api.AccountList) error {
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	t := newTable(w)
 	fmt.Fprintln(t, "USER\tHOST\tKIND")
 	for _, a := range list.Accounts {
 		kind := "account"
@@ -92,7 +91,7 @@ source server. Without @HOST, it then applies to all accounts that have this nam
 		}
 		st, err := c.Following().FollowStatus(ctx)
 		importing := err == nil && st.State != api.FollowNobody // other errors are reported by the request below
-		return c.ResetAccount(ctx, api.ResetRequest{Account: args[0], Password: text, Admin: admin, OfSource: importing, By: operatorName()})
+		return c.ResetAccount(ctx, api.ResetRequest{Account: args[0], Password: text, Admin: admin, OfSource: importing, By: c.By})
 	}, renderReset)
 	password.flags(cmd)
 	cmd.Flags().BoolVar(&admin, "admin", false, "grant administrator privileges, and create the account if it does not exist")

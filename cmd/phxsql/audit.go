@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
 	"strings"
 	"sync"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
@@ -19,7 +21,7 @@ func auditCommand(io stdio) *cobra.Command {
 
 func auditNowCommand(io stdio) *cobra.Command {
 	var t target
-	var output string
+	var output format
 	var accept []string
 	cmd := &cobra.Command{
 		Use:   "now",
@@ -28,10 +30,10 @@ func auditNowCommand(io stdio) *cobra.Command {
 4 if anything differs or was left out.`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return t.use(output, func(c *api.Client) error {
+			return t.use(func(c *api.Client) error {
 				ctx, stop := context.WithCancel(cmd.Context())
 				var watcher sync.WaitGroup
-				if output != "json" {
+				if output != formatJSON {
 					watcher.Go(func() { showAuditProgress(ctx, c, io) })
 				}
 				began := time.Now()
@@ -39,26 +41,12 @@ func auditNowCommand(io stdio) *cobra.Command {
 				stop()
 				watcher.Wait()
 				if err != nil && cmd.Context().Err() == nil && time.Since(began) > auditResumable {
-					return &hintError{err, api.AuditResumesHint}
+					return hint.Add(err, api.AuditResumesHint)
 				}
 				if err != nil {
 					return err
 				}
-				if output == "json" {
-					err = printJSON(io.out, res)
-				} else {
-					fmt.Fprintf(io.out, "compared %d rows of %d tables on nodes %v in %v\n",
-						res.Rows, res.Tables, res.Nodes, time.Duration(res.Took).Round(time.Millisecond))
-					for _, s := range res.Skipped {
-						fmt.Fprintf(io.out, "not compared: %s\n", singleLine(s))
-					}
-					for _, s := range res.Advice {
-						fmt.Fprintf(io.out, "warning: %s\n  hint: %s\n", s, api.AdviceHint)
-					}
-					for _, d := range res.Diverged {
-						fmt.Fprintf(io.out, "node %d differed from the master in %s: %s; %s\n", d.Node, strings.Join(d.Tables, ", "), d.Where, repairOutcome(d))
-					}
-				}
+				err = output.print(io.out, res, func() { renderAudit(io.out, res) })
 				if err == nil && (len(res.Diverged)+len(res.Advice)+len(res.Skipped) > 0 || res.Incomplete) {
 					return &exitError{exitUnhealthy}
 				}
@@ -71,6 +59,20 @@ func auditNowCommand(io stdio) *cobra.Command {
 	cmd.Flags().StringArrayVar(&accept, "accept-master", nil,
 		"repair the followers in this `schema.table` even if they agree against the master; * for all tables (repeatable)")
 	return cmd
+}
+
+func renderAudit(w io.Writer, res api.AuditResult) {
+	fmt.Fprintf(w, "compared %d rows of %d tables on nodes %v in %v\n",
+		res.Rows, res.Tables, res.Nodes, time.Duration(res.Took).Round(time.Millisecond))
+	for _, s := range res.Skipped {
+		fmt.Fprintf(w, "not compared: %s\n", singleLine(s))
+	}
+	for _, s := range res.Advice {
+		fmt.Fprintf(w, "warning: %s\n  hint: %s\n", s, api.AdviceHint)
+	}
+	for _, d := range res.Diverged {
+		fmt.Fprintf(w, "node %d differed from the master in %s: %s; %s\n", d.Node, strings.Join(d.Tables, ", "), d.Where, d.Outcome())
+	}
 }
 
 const (
@@ -108,19 +110,4 @@ func comparedText(p api.AuditProgress) string {
 		text += fmt.Sprintf(", %d of %d tables", p.Tables, p.TablesTotal)
 	}
 	return text + timeLeft(api.Copy{Remaining: p.Remaining})
-}
-
-// repairOutcome describes how a difference was resolved, or why it was not.
-func repairOutcome(d api.AuditDivergence) string {
-	switch {
-	case d.Failed != "":
-		return "it must be rebuilt: " + d.Failed
-	case d.Outvoted:
-		return "not repaired, because followers agree against the master\n  hint: " + api.OutvotedHint(strings.Join(d.Tables, ","))
-	case d.Undecided:
-		return "not repaired yet: the repair is retried automatically"
-	case d.Kept != "":
-		return fmt.Sprintf("repaired with %d rows from the master; its previous rows are in %s", d.Repaired, d.Kept)
-	}
-	return fmt.Sprintf("repaired with %d rows from the master", d.Repaired)
 }

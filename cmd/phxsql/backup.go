@@ -59,7 +59,7 @@ func transferOptions(w io.Writer) archive.Options {
 func backupListCommand(io stdio) *cobra.Command {
 	var t target
 	var b backupTarget
-	var output string
+	var output format
 	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "Show the restorable time ranges and the sizes of the backups",
@@ -69,18 +69,11 @@ reads it directly and needs no cluster.`,
 		Example: "  phxsql backup list\n  phxsql backup list --from /mnt/backup",
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := checkOutput(output); err != nil {
-				return err
-			}
 			list, err := listBackups(cmd.Context(), &t, &b)
 			if err != nil {
 				return err
 			}
-			if output == "json" {
-				return printJSON(io.out, list)
-			}
-			renderBackups(io.out, list, time.Local)
-			return nil
+			return output.print(io.out, list, func() { renderBackups(io.out, list, time.Local) })
 		},
 	}
 	t.flags(cmd)
@@ -89,14 +82,13 @@ reads it directly and needs no cluster.`,
 	return cmd
 }
 
-func listBackups(ctx context.Context, t *target, b *backupTarget) (api.BackupList, error) {
+func listBackups(ctx context.Context, t *target, b *backupTarget) (list api.BackupList, err error) {
 	if b.from == "" {
-		c, err := t.connect()
-		if err != nil {
-			return api.BackupList{}, err
-		}
-		defer c.Close()
-		return c.Backups(ctx)
+		err = t.use(func(c *api.Client) error {
+			list, err = c.Backups(ctx)
+			return err
+		})
+		return list, err
 	}
 	store, err := b.open(archive.Options{RetryFor: archive.RetryInteractive})
 	if err != nil {
@@ -172,7 +164,7 @@ run it outside the cluster.`,
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if b.from == "" {
-				return &usageError{"no backup target is specified", "use --from with the cluster's backup.target, such as --from /mnt/backup"}
+				return hint.Usage("no backup target is specified", "use --from with the cluster's backup.target, such as --from /mnt/backup")
 			}
 			store, err := b.open(transferOptions(io.err))
 			if err != nil {
@@ -196,7 +188,7 @@ func checkBackups(ctx context.Context, io stdio, store archive.Store, keys archi
 		return err
 	}
 	if len(names) == 0 {
-		return &usageError{"the target has no backups", "specify the target as in the cluster's backup.target setting"}
+		return hint.Usage("the target has no backups", "specify the target as in the cluster's backup.target setting")
 	}
 	damaged := 0
 	for _, name := range names {
@@ -220,12 +212,9 @@ func checkBackups(ctx context.Context, io stdio, store archive.Store, keys archi
 
 // checkArchive reads the backups of one cluster and returns everything that is wrong with them.
 func checkArchive(ctx context.Context, io stdio, a *archive.Archive, keys archive.Keys) ([]error, error) {
-	lastReport := time.Now()
+	printer := progressPrinter{w: io.err, at: time.Now()}
 	v, err := a.Check(ctx, keys, func(done, total int64) {
-		if time.Since(lastReport) > 5*time.Second {
-			lastReport = time.Now()
-			fmt.Fprintf(io.err, "cluster %s: %s of %s\n", a.Cluster, sizeText(done), sizeText(total))
-		}
+		printer.print("", fmt.Sprintf("cluster %s: %s of %s", a.Cluster, sizeText(done), sizeText(total)))
 	})
 	if err != nil {
 		return nil, err
@@ -249,7 +238,7 @@ func backupNowCommand(std stdio) *cobra.Command {
 		Short: "Start a full backup now",
 		Args:  noArgs,
 	}, std.out, func(ctx context.Context, c *api.Client, _ []string) (api.BackupResult, error) {
-		return c.BackupNow(ctx, api.BackupRequest{By: operatorName()})
+		return c.BackupNow(ctx, api.BackupRequest{By: c.By})
 	}, func(w io.Writer, res api.BackupResult) error {
 		_, err := fmt.Fprintf(w, "node %d is taking a full backup: 'phxsql status' shows the progress\n", res.Member)
 		return err
@@ -272,7 +261,7 @@ file: keep two copies, both separate from the backups.`,
 			}
 			f, err := os.OpenFile(args[0], os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 			if errors.Is(err, os.ErrExist) {
-				return &usageError{args[0] + " already exists", "backups encrypted with its key still need it: choose another file"}
+				return hint.Usage(args[0]+" already exists", "backups encrypted with its key still need it: choose another file")
 			}
 			if err != nil {
 				return fmt.Errorf("write the keys: %w", err)

@@ -26,7 +26,7 @@ var errVerifyLost = errors.New("the member that ran the trial restore is no long
 
 func backupVerifyCommand(std stdio) *cobra.Command {
 	var t target
-	var output string
+	var output format
 	var wait bool
 	cmd := &cobra.Command{
 		Use:   "verify",
@@ -39,19 +39,17 @@ With --wait, the exit code is 0 if the backup was restored, 4 if it cannot be re
 trial could not be completed.`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return t.use(output, func(c *api.Client) error {
+			return t.use(func(c *api.Client) error {
 				if wait {
 					return verifyAndWait(cmd.Context(), c, std, output)
 				}
-				res, err := c.VerifyBackup(cmd.Context(), api.BackupRequest{By: operatorName()})
+				res, err := c.VerifyBackup(cmd.Context(), api.BackupRequest{By: c.By})
 				if err != nil {
 					return err
 				}
-				if output == "json" {
-					return printJSON(std.out, res)
-				}
-				_, err = fmt.Fprintf(std.out, "node %d starts a trial restore: 'phxsql status' shows the result\n", res.Member)
-				return err
+				return output.print(std.out, res, func() {
+					fmt.Fprintf(std.out, "node %d starts a trial restore: 'phxsql status' shows the result\n", res.Member)
+				})
 			})
 		},
 	}
@@ -61,9 +59,9 @@ trial could not be completed.`,
 	return cmd
 }
 
-func verifyAndWait(ctx context.Context, c *api.Client, std stdio, output string) error {
+func verifyAndWait(ctx context.Context, c *api.Client, std stdio, output format) error {
 	show := showRestore(std.err)
-	if output == "json" {
+	if output == formatJSON {
 		show = func(restore.Progress) {}
 	}
 	v, err := verifyOnce(ctx, c, show)
@@ -75,7 +73,7 @@ func verifyAndWait(ctx context.Context, c *api.Client, std stdio, output string)
 		return err
 	case v.Error != "":
 		return fmt.Errorf("complete the trial restore: %q", v.Error)
-	case output == "json":
+	case output == formatJSON:
 		err = printJSON(std.out, v)
 	case v.Wrong != "":
 		_, err = fmt.Fprintf(std.out, "the latest backup cannot be restored: %q\n", v.Wrong)
@@ -90,7 +88,7 @@ func verifyAndWait(ctx context.Context, c *api.Client, std stdio, output string)
 
 // verifyOnce requests a trial restore and polls the status for its result.
 func verifyOnce(ctx context.Context, c *api.Client, show func(restore.Progress)) (*api.BackupVerification, error) {
-	request, err := c.VerifyBackup(ctx, api.BackupRequest{By: operatorName()})
+	request, err := c.VerifyBackup(ctx, api.BackupRequest{By: c.By})
 	if err != nil {
 		return nil, err
 	}

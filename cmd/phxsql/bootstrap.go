@@ -10,6 +10,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
 	"github.com/phxsql/phxsql/internal/recovery/restore"
@@ -33,14 +34,14 @@ type origin struct {
 // disks are lost, the target is the only evidence that a cluster existed.
 func (o origin) Check(ctx context.Context) error {
 	if !o.cfg.Bootstrap.Create {
-		return &hintError{errors.New("all hosts are empty, and bootstrap.create is false"), "attach the members' disks, or set it to true to start over"}
+		return hint.Add(errors.New("all hosts are empty, and bootstrap.create is false"), "attach the members' disks, or set it to true to start over")
 	}
 	if b := o.cfg.Bootstrap; b.RestoreFrom == "" {
 		if b.CreationExpired(time.Now()) {
-			return &hintError{
+			return hint.Add(
 				fmt.Errorf("all hosts are empty, and bootstrap.create_until has passed (%s)", b.CreateUntil),
 				"attach the members' disks, or set bootstrap.restore_from; to start over without the data, remove that limit (in the Helm chart: bootstrap.create=true)",
-			}
+			)
 		}
 		if _, err := o.password(); err != nil {
 			return err
@@ -60,10 +61,10 @@ func (o origin) Check(ctx context.Context) error {
 		return fmt.Errorf("look for backups of an earlier cluster: %w", err)
 	}
 	if len(clusters) > 0 {
-		return &hintError{
+		return hint.Add(
 			fmt.Errorf("all hosts are empty, but backup.target holds backups of cluster %s", strings.Join(clusters, ", ")),
 			"give the new cluster an unused backup.target; to recover the data, also set bootstrap.restore_from to the present one",
-		}
+		)
 	}
 	return nil
 }

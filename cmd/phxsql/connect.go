@@ -1,35 +1,29 @@
 package main
 
 import (
-	"cmp"
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"net"
 	"os"
 	"os/user"
 	"path/filepath"
 	"syscall"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/platform/textfile"
 )
 
-// envConfig is the environment variable that names the configuration if --config is omitted.
-const envConfig = "PHXSQL_CONFIG"
-
-// defaultConfigs are searched, in this order, if neither --config nor envConfig is set.
-var defaultConfigs = []string{"node.toml", ".demo", "/etc/phxsql/node.toml"}
-
-// commandCertLifetime is the lifetime of a command's client certificate. A command that runs longer
-// renews it.
-const commandCertLifetime = time.Hour
+// defaultConfigs are searched, in this order, if neither --config nor config.FileVariable is set.
+var defaultConfigs = []string{"node.toml", ".demo", config.PackagedFile}
 
 // target holds the flags that select the cluster to connect to.
 type target struct {
@@ -40,7 +34,7 @@ type target struct {
 
 func (t *target) flags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&t.config, "config", "",
-		"configuration file of a node, or a directory of node*.toml files (default: $"+envConfig+", ./node.toml, ./.demo, /etc/phxsql/node.toml)")
+		"configuration file of a node, or a directory of node*.toml files (default: $"+config.FileVariable+", ./node.toml, ./.demo, /etc/phxsql/node.toml)")
 	cmd.Flags().StringSliceVar(&t.addrs, "addr", nil, "admin address (host:port) of the node to query, instead of the one in the configuration; repeatable")
 	cmd.Flags().StringVar(&t.token, "token-file", "", "file with an admin API token (see 'phxsql token create'), used with --addr instead of a configuration")
 }
@@ -49,23 +43,60 @@ func (t *target) flags(cmd *cobra.Command) {
 func (t *target) connect() (*api.Client, error) {
 	c, err := t.open()
 	if errors.Is(err, fs.ErrPermission) {
-		return nil, &hintError{err,
-			"this command needs read access to a node's configuration and secret: run it with sudo, or as the user that runs the node" + ownerOf(err)}
+		return nil, hint.Add(err,
+			"this command needs read access to a node's configuration and secret: run it with sudo, or as the user that runs the node"+ownerOf(err))
 	}
 	return c, err
 }
 
-// use validates the output format, and then calls f with a client for the cluster.
-func (t *target) use(output string, f func(*api.Client) error) error {
-	if err := checkOutput(output); err != nil {
-		return err
-	}
+// use calls f with a client for the cluster.
+func (t *target) use(f func(*api.Client) error) error {
 	c, err := t.connect()
 	if err != nil {
 		return err
 	}
 	defer c.Close()
 	return f(c)
+}
+
+// apiCommand makes cmd send one request to the admin API and print the response as text or JSON.
+func apiCommand[T any](cmd *cobra.Command, out io.Writer, request func(ctx context.Context, c *api.Client, args []string) (T, error),
+	text func(io.Writer, T) error) *cobra.Command {
+	return apiCommandOn(new(target), cmd, out, request, text)
+}
+
+// apiCommandOn is apiCommand for a command that also needs the flags that select the cluster.
+func apiCommandOn[T any](t *target, cmd *cobra.Command, out io.Writer,
+	request func(ctx context.Context, c *api.Client, args []string) (T, error), text func(io.Writer, T) error) *cobra.Command {
+	var output format
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		return t.use(func(c *api.Client) error {
+			res, err := request(cmd.Context(), c, args)
+			if err != nil {
+				return err
+			}
+			if output == formatJSON {
+				return printJSON(out, res)
+			}
+			return text(out, res)
+		})
+	}
+	t.flags(cmd)
+	outputFlag(cmd, &output)
+	return cmd
+}
+
+// operatorName returns USER@HOST of the user of this command, for the history. The name is not
+// authenticated: the caller's credentials alone authorize a request.
+func operatorName() string {
+	name := os.Getenv("USER")
+	if u, err := user.Current(); err == nil {
+		name = u.Username
+	}
+	if host, err := os.Hostname(); err == nil {
+		name += "@" + host
+	}
+	return name[:min(len(name), 200)]
 }
 
 // ownerOf names the owner of the file that could not be read, or returns "" if the owner is
@@ -106,13 +137,13 @@ func (t *target) open() (*api.Client, error) {
 			addrs = append(addrs, dialable(cs[i].Listen.Admin))
 		}
 	}
-	cred, err := credentialsOf(&cs[0])
+	cred, err := cs[0].CommandCredentials()
 	if err != nil {
 		return nil, err
 	}
 	own := map[string]*tls.Config{}
 	for i := 1; i < len(cs); i++ {
-		if cred, err := credentialsOf(&cs[i]); err == nil { // the first node may be a former member
+		if cred, err := cs[i].CommandCredentials(); err == nil { // the first node may be a former member
 			own[dialable(cs[i].Listen.Admin)] = api.ClientTLS(cred)
 		}
 	}
@@ -143,32 +174,22 @@ func (t *target) configs() ([]config.Config, error) {
 	return cs, nil
 }
 
-// credentialsOf returns a node's credentials, for a command that authenticates as that node.
-func credentialsOf(c *config.Config) (*identity.Credentials, error) {
-	secret, err := identity.LoadSecret(c.Cluster.SecretFile)
-	if err != nil {
-		return nil, err
-	}
-	id := cmp.Or(c.Node.ID, 1) // with bootstrap.members, the node may have no ID yet
-	return secret.CredentialsWith(id, identity.CertOptions{Lifetime: commandCertLifetime, Key: identity.KeyIn(c.Node.DataDir)})
-}
-
 // openWithToken returns a client that authenticates with a token. It needs neither a node's
 // configuration nor the cluster secret.
 func (t *target) openWithToken() (*api.Client, error) {
 	switch {
 	case t.config != "":
-		return nil, &usageError{"--config and --token-file are mutually exclusive", ""}
+		return nil, hint.Usage("--config and --token-file are mutually exclusive", "")
 	case len(t.addrs) == 0:
-		return nil, &usageError{"a token does not contain the address of the cluster", "specify a member's admin address: --addr db1:3309"}
+		return nil, hint.Usage("a token does not contain the address of the cluster", "specify a member's admin address: --addr db1:3309")
 	}
 	text, err := textfile.Read(t.token)
 	if err != nil {
-		return nil, &usageError{err.Error(), "specify a file that contains a token"}
+		return nil, hint.Usage(err.Error(), "specify a file that contains a token")
 	}
 	token, err := identity.ParseAccess(textfile.Trim(text))
 	if err != nil {
-		return nil, &usageError{t.token + ": " + err.Error(), "create one on a member with 'phxsql token create --role look'"}
+		return nil, hint.Usage(t.token+": "+err.Error(), "create one on a member with 'phxsql token create --role look'")
 	}
 	c := api.NewClient(t.addrs, token.ClientConfig())
 	c.By, c.Token = operatorName(), token.String()
@@ -181,7 +202,7 @@ func (t *target) files() ([]string, error) {
 	if t.config != "" {
 		return expand(t.config)
 	}
-	if c := os.Getenv(envConfig); c != "" {
+	if c := os.Getenv(config.FileVariable); c != "" {
 		return expand(c)
 	}
 	_, cwdErr := os.Stat(".") // runuser keeps a directory that the user may be unable to search
@@ -190,8 +211,7 @@ func (t *target) files() ([]string, error) {
 			continue
 		}
 		files, err := expand(c)
-		var usage *usageError
-		if errors.Is(err, fs.ErrNotExist) || errors.As(err, &usage) {
+		if errors.Is(err, fs.ErrNotExist) || hint.IsUsage(err) {
 			continue
 		}
 		return files, err
@@ -199,7 +219,7 @@ func (t *target) files() ([]string, error) {
 	if config.InEnvironment() {
 		return []string{""}, nil
 	}
-	return nil, &usageError{"no node configuration was found", "specify one with --config, or set " + envConfig}
+	return nil, hint.Usage("no node configuration was found", "specify one with --config, or set "+config.FileVariable)
 }
 
 // expand returns path if it is a file, or the node*.toml files in it if it is a directory.
@@ -213,7 +233,7 @@ func expand(path string) ([]string, error) {
 	}
 	files, err := filepath.Glob(filepath.Join(path, "node*.toml"))
 	if err != nil || len(files) == 0 {
-		return nil, &usageError{fmt.Sprintf("no node*.toml was found in %s", path), "specify a configuration file with --config"}
+		return nil, hint.Usage(fmt.Sprintf("no node*.toml was found in %s", path), "specify a configuration file with --config")
 	}
 	return files, nil
 }

@@ -5,7 +5,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/console"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
 func consoleCommand(io stdio) *cobra.Command {
@@ -24,21 +26,18 @@ To open it from another machine, forward the port with SSH, or run the command t
   phxsql console --addr db1:3309 --token-file phxsql.token`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := t.connect()
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			if _, err := c.Status(cmd.Context()); err != nil {
-				return err
-			}
-			g, err := console.Listen(int(port), c)
-			if err != nil {
-				return &hintError{err, "choose another port with --port"}
-			}
-			fmt.Fprintln(io.out, g.Link())
-			fmt.Fprintln(io.err, "The link signs in once, within an hour. Ctrl-C stops the console.")
-			return g.Serve(cmd.Context())
+			return t.use(func(c *api.Client) error {
+				if _, err := c.Status(cmd.Context()); err != nil {
+					return err
+				}
+				g, err := console.Listen(int(port), c)
+				if err != nil {
+					return hint.Add(err, "choose another port with --port")
+				}
+				fmt.Fprintln(io.out, g.Link())
+				fmt.Fprintln(io.err, "The link signs in once, within an hour. Ctrl-C stops the console.")
+				return g.Serve(cmd.Context())
+			})
 		},
 	}
 	t.flags(cmd)

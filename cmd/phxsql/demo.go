@@ -162,7 +162,7 @@ Other clients: use 127.0.0.1, a read-write port, and the user and password in %[
 // printDemoNodes prints the table of nodes, and returns the IDs of the master and of one other
 // node.
 func printDemoNodes(w io.Writer, l demo.Layout, st api.Status) (master, other int) {
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	t := newTable(w)
 	fmt.Fprintln(t, "NODE\tSTATE\tREAD-WRITE\tREAD-ONLY\tADMIN\tPROCESS")
 	master, other = 1, 1
 	for _, m := range st.Members {

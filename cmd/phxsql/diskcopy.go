@@ -8,6 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/cluster/setup"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/recovery/diskcopy"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -56,7 +58,7 @@ command changes nothing.`,
 		for text, addr := range others {
 			id, err := strconv.ParseUint(text, 10, 64)
 			if err != nil {
-				return diskcopy.Result{}, &usageError{fmt.Sprintf("%q is not the ID of a member", text), "use --other ID=HOST:PORT"}
+				return diskcopy.Result{}, hint.Usage(fmt.Sprintf("%q is not the ID of a member", text), "use --other ID=HOST:PORT")
 			}
 			o.Others[paxos.NodeID(id)] = addr
 		}
@@ -66,23 +68,21 @@ command changes nothing.`,
 
 // diskCopyCommand completes a command that changes the data directory of a stopped node.
 func diskCopyCommand(io stdio, cmd *cobra.Command, from *string, change func(config.Config) (diskcopy.Result, error)) *cobra.Command {
-	var path, output string
+	var path string
+	var output format
 	cmd.Flags().StringVar(&path, "config", "", "configuration file of the node")
 	outputFlag(cmd, &output)
 	cmd.Args = noArgs
 	cmd.RunE = func(*cobra.Command, []string) error {
-		if err := checkOutput(output); err != nil {
-			return err
-		}
 		if *from == "" {
-			return &usageError{"--from is required", "'phxsql status' on a running member shows the cluster's ID and the former host"}
+			return hint.Usage("--from is required", "'phxsql status' on a running member shows the cluster's ID and the former host")
 		}
 		cfg, _, err := loadStoppedNode(path)
 		if err != nil {
 			return err
 		}
 		if _, err := os.Stat(cfg.Node.DataDir); err == nil {
-			if err := becomeOwner(cfg.Node.DataDir); err != nil {
+			if err := setup.BecomeOwner(cfg.Node.DataDir); err != nil {
 				return err
 			}
 		}
@@ -90,11 +90,7 @@ func diskCopyCommand(io stdio, cmd *cobra.Command, from *string, change func(con
 		if err != nil {
 			return err
 		}
-		if output == "json" {
-			return printJSON(io.out, res)
-		}
-		fmt.Fprintln(io.out, describeDiskCopy(res, cfg.Node.DataDir))
-		return nil
+		return output.print(io.out, res, func() { fmt.Fprintln(io.out, describeDiskCopy(res, cfg.Node.DataDir)) })
 	}
 	return cmd
 }

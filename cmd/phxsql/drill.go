@@ -8,13 +8,13 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/lab/drill"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
 // exitNotRun is the exit code of a drill that could not be run or checked.
@@ -143,7 +143,7 @@ interrupt exits immediately. Several soak tests can run in parallel, each with i
 
 func runSoak(ctx context.Context, o drillOptions, chunk int, io stdio) error {
 	if chunk < 1 {
-		return &usageError{fmt.Sprintf("--chunk is %d", chunk), "use 1 or more"}
+		return hint.Usage(fmt.Sprintf("--chunk is %d", chunk), "use 1 or more")
 	}
 	first, err := o.plan(io) // validates the flags, which are the same for all drills
 	if err != nil {
@@ -223,7 +223,7 @@ func runControl(ctx context.Context, workloads []string, duration time.Duration,
 }
 
 func listDrill(io stdio) error {
-	t := tabwriter.NewWriter(io.out, 0, 0, 2, ' ', 0)
+	t := newTable(io.out)
 	fmt.Fprintln(t, "FAULT\tFAMILY\tWHAT IT DOES")
 	for _, k := range drill.Kinds {
 		text := k.Make(rand.New(rand.NewPCG(1, 1))).Name
@@ -279,13 +279,13 @@ func (o drillOptions) command() string {
 func (o *drillOptions) plan(io stdio) (drill.Plan, error) {
 	var p drill.Plan
 	if o.nodes != 3 && o.nodes != 5 {
-		return p, &usageError{fmt.Sprintf("--nodes is %d", o.nodes), "use 3 or 5"}
+		return p, hint.Usage(fmt.Sprintf("--nodes is %d", o.nodes), "use 3 or 5")
 	}
 	if o.large < 1<<20 || o.large > drill.LargestTransaction {
-		return p, &usageError{fmt.Sprintf("--large is %s", o.large), "use 1MiB to " + config.Size(drill.LargestTransaction).String()}
+		return p, hint.Usage(fmt.Sprintf("--large is %s", o.large), "use 1MiB to "+config.Size(drill.LargestTransaction).String())
 	}
 	if o.faults < 0 || o.duration < 0 || o.each < 0 {
-		return p, &usageError{"--faults, --for or --each is negative", "omit it"}
+		return p, hint.Usage("--faults, --for or --each is negative", "omit it")
 	}
 	if o.seed == 0 {
 		o.seed = uint64(rand.Uint32()) + 1
@@ -326,8 +326,8 @@ func runOnTarget(ctx context.Context, o drillOptions, io stdio) error {
 	}
 	if !o.confirmed {
 		fmt.Fprintf(io.out, "These faults would be injected into a running cluster:\n\n%s\n", stage)
-		return &usageError{"nothing was done: the cluster of " + o.target + " was not started by the drill",
-			"to allow faults in that cluster, add --break-this-cluster"}
+		return hint.Usage("nothing was done: the cluster of "+o.target+" was not started by the drill",
+			"to allow faults in that cluster, add --break-this-cluster")
 	}
 	o.loopback = true // no network namespaces
 	p, err := o.plan(io)

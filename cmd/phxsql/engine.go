@@ -11,7 +11,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/cluster/setup"
 	"github.com/phxsql/phxsql/internal/mysql/install"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/proc"
 )
 
@@ -51,7 +53,7 @@ machines, then run 'phxsql engine upgrade' once.`,
 		Args:  noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			node := o.localNode()
-			if err := fileOwner(node.Node.DataDir).become(); err != nil {
+			if err := setup.FileOwner(node.Node.DataDir).Become(); err != nil {
 				return err
 			}
 			in, err := findEngine(cmd.Context(), node)
@@ -80,7 +82,7 @@ has a MySQL installation, root runs the program as that user.`,
 // localNode returns the configuration of this machine's node, with the flags applied. If no
 // configuration is readable, the result has no data directory.
 func (o *engineOptions) localNode() *config.Config {
-	c, err := config.LoadNode(cmp.Or(os.Getenv(envConfig), packagedConfig))
+	c, err := config.LoadNode(cmp.Or(os.Getenv(config.FileVariable), config.PackagedFile))
 	if err != nil {
 		c = config.Config{Node: config.Node{DataDir: os.DevNull}}
 	}
@@ -91,7 +93,7 @@ func (o *engineOptions) localNode() *config.Config {
 // seriesOptions selects a series, which may be empty, and prints the progress of downloads.
 func seriesOptions(node *config.Config, series string, io stdio) (install.Options, error) {
 	if install.Series(series) != series {
-		return install.Options{}, &usageError{fmt.Sprintf("--series is %q", series), "specify a series such as 8.4 or 9.7"}
+		return install.Options{}, hint.Usage(fmt.Sprintf("--series is %q", series), "specify a series such as 8.4 or 9.7")
 	}
 	return install.Options{Basedir: node.Engine.Basedir, Series: series, Progress: func(line string) { fmt.Fprintln(io.err, line) }}, nil
 }
@@ -103,9 +105,9 @@ func (o *engineOptions) fetch(ctx context.Context, io stdio) error {
 	case err != nil:
 		return err
 	case o.tarball != "" && o.update:
-		return &usageError{"--tarball and --update are mutually exclusive", ""}
+		return hint.Usage("--tarball and --update are mutually exclusive", "")
 	case o.tarball == "" && o.sha256 != "":
-		return &usageError{"--sha256 requires --tarball", ""}
+		return hint.Usage("--sha256 requires --tarball", "")
 	}
 	tarball := install.Tarball{Reader: io.in, SHA256: o.sha256}
 	if o.tarball != "" && o.tarball != "-" { // before switching users: the service user may be unable to open the file
@@ -116,7 +118,7 @@ func (o *engineOptions) fetch(ctx context.Context, io stdio) error {
 		defer file.Close()
 		tarball.Reader = file
 	}
-	if err := fileOwner(node.Node.DataDir).become(); err != nil {
+	if err := setup.FileOwner(node.Node.DataDir).Become(); err != nil {
 		return err
 	}
 	var in install.Install
@@ -140,12 +142,12 @@ func (o *engineOptions) fetch(ctx context.Context, io stdio) error {
 // exec never runs the service user's programs as root: that user could have replaced them.
 func (o *engineOptions) exec(ctx context.Context, args []string, io stdio) error {
 	if len(args) == 0 {
-		return &usageError{"no program is specified", "for example: phxsql engine exec -- mysql --help"}
+		return hint.Usage("no program is specified", "for example: phxsql engine exec -- mysql --help")
 	}
 	node := o.localNode()
 	in, err := findEngine(ctx, node)
-	if service := fileOwner(node.Node.DataDir); err != nil && rootFor(service) {
-		if err = service.become(); err == nil {
+	if service := setup.FileOwner(node.Node.DataDir); err != nil && service.NeedsSwitch() {
+		if err = service.Become(); err == nil {
 			in, err = findEngine(ctx, node)
 		}
 	}
@@ -172,19 +174,10 @@ func updateEngine(ctx context.Context, o install.Options, io stdio) error {
 func findEngine(ctx context.Context, node *config.Config) (install.Install, error) {
 	in, err := node.FindEngine(ctx)
 	if errors.Is(err, install.ErrNotFound) {
-		return in, &hintError{err, "fetch one with 'phxsql engine fetch', or install MySQL 8.4 or newer"}
+		return in, hint.Add(err, "fetch one with 'phxsql engine fetch', or install MySQL 8.4 or newer")
 	}
 	return in, err
 }
-
-// hintError adds a suggested next step to an error.
-type hintError struct {
-	error
-	hint string
-}
-
-func (e *hintError) Unwrap() error     { return e.error }
-func (e *hintError) ErrorHint() string { return e.hint }
 
 // execProgram replaces this process with another program, which then receives the signals and owns
 // the terminal. If io is not the process's standard streams, as in tests, it runs the program as a

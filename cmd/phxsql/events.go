@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -9,46 +10,20 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
 func eventsCommand(io stdio) *cobra.Command {
 	var t target
-	var output string
+	var output format
 	var follow bool
 	cmd := &cobra.Command{
 		Use:   "events",
 		Short: "Show a node's recent events",
 		Args:  noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := checkOutput(output); err != nil {
-				return err
-			}
-			c, err := t.connect()
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			var after uint64
-			var wait time.Duration
-			for {
-				res, err := c.Events(cmd.Context(), after, wait)
-				if err != nil {
-					if follow && cmd.Context().Err() != nil {
-						return nil
-					}
-					return err
-				}
-				for _, e := range res.Events {
-					if err := printEvent(io.out, e, output); err != nil {
-						return err
-					}
-				}
-				if !follow {
-					return nil
-				}
-				after, wait = res.Last, 30*time.Second
-			}
+			return t.use(func(c *api.Client) error { return printEvents(cmd.Context(), c, io.out, output, follow) })
 		},
 	}
 	t.flags(cmd)
@@ -57,9 +32,33 @@ func eventsCommand(io stdio) *cobra.Command {
 	return cmd
 }
 
+// printEvents prints the recent events and, if follow is set, new ones until ctx ends.
+func printEvents(ctx context.Context, c *api.Client, w io.Writer, output format, follow bool) error {
+	var after uint64
+	var wait time.Duration
+	for {
+		res, err := c.Events(ctx, after, wait)
+		if err != nil {
+			if follow && ctx.Err() != nil {
+				return nil
+			}
+			return err
+		}
+		for _, e := range res.Events {
+			if err := printEvent(w, e, output); err != nil {
+				return err
+			}
+		}
+		if !follow {
+			return nil
+		}
+		after, wait = res.Last, 30*time.Second
+	}
+}
+
 // printEvent writes one event on one line, as text or as a JSON object.
-func printEvent(w io.Writer, e telemetry.Event, output string) error {
-	if output == "json" {
+func printEvent(w io.Writer, e telemetry.Event, output format) error {
+	if output == formatJSON {
 		return json.NewEncoder(w).Encode(e)
 	}
 	var b strings.Builder

@@ -6,7 +6,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/migration/importer"
+	"github.com/phxsql/phxsql/internal/migration/migrate"
 )
 
 // renderReport prints the findings of the pre-migration check in full.
@@ -29,7 +31,7 @@ func renderReport(w io.Writer, r importer.Report) {
 	}
 }
 
-func renderCopied(w io.Writer, done *importDone) {
+func renderCopied(w io.Writer, done *migrate.Result) {
 	fmt.Fprintf(w, "copied: %d tables, %d rows, in %s", done.Tables, done.Rows, shortTime(time.Duration(done.Seconds)))
 	if done.Same > 0 {
 		fmt.Fprintf(w, "; %d rows were already there", done.Same)
@@ -42,4 +44,17 @@ func renderCopied(w io.Writer, done *importDone) {
 	for _, l := range done.LeftOut {
 		fmt.Fprintf(w, "left out: %s\n", singleLine(l))
 	}
+}
+
+func importProgressLine(p importer.Progress, elapsed time.Duration) string {
+	left := ""
+	if p.Rows > 0 && p.Rows < p.About {
+		left = ", about " + shortTime(time.Duration(float64(elapsed)*float64(p.About-p.Rows)/float64(p.Rows))) + " left"
+	}
+	rate := int64(float64(p.Bytes) / elapsed.Seconds())
+	return fmt.Sprintf("rows: %d of about %d, %s written, %s/s%s", p.Rows, p.About, sizeText(p.Bytes), sizeText(rate), left)
+}
+
+func renderReplicating(w io.Writer, st api.FollowStatus) {
+	fmt.Fprintf(w, "the cluster is replicating from %s\n", st.Source)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
 // maxReplacement limits a replacement statement, which is stored in one replicated setting.
@@ -43,7 +44,7 @@ up with the same columns as on the source. If STATEMENT is -, it is read from st
   phxsql import replace - < procedure.sql`,
 			Args: func(_ *cobra.Command, args []string) error {
 				if len(args) != 1 {
-					return &usageError{"one statement is required", "put it in quotes, or use - to read it from standard input"}
+					return hint.Usage("one statement is required", "put it in quotes, or use - to read it from standard input")
 				}
 				return nil
 			},
@@ -63,12 +64,12 @@ func importResumeCommand(io stdio, action string, cmd *cobra.Command) *cobra.Com
 		if err != nil {
 			return st, err
 		}
-		if req.By = operatorName(); req.GTID == "" && before.Paused != nil {
+		if req.By = c.By; req.GTID == "" && before.Paused != nil {
 			req.GTID = before.Paused.GTID
 		}
 		if st, err = c.Following().ResumeFollow(ctx, req); err == nil && st.Paused != nil && st.Paused.GTID == req.GTID {
-			err = &hintError{errors.New("the transaction failed again: " + singleLine(string(st.Paused.Reason))),
-				"the import is still paused; see 'phxsql import status'"}
+			err = hint.Add(errors.New("the transaction failed again: "+singleLine(string(st.Paused.Reason))),
+				"the import is still paused; see 'phxsql import status'")
 		}
 		return st, err
 	}, renderFollow)
@@ -89,9 +90,9 @@ func readReplacement(text string, in io.Reader) (string, error) {
 	}
 	switch {
 	case len(text) > maxReplacement:
-		return "", &usageError{"the statement is longer than " + sizeText(maxReplacement), "skip it, and run it after the cut-over"}
+		return "", hint.Usage("the statement is longer than "+sizeText(maxReplacement), "skip it, and run it after the cut-over")
 	case !utf8.ValidString(text):
-		return "", &usageError{"the statement is not valid UTF-8", "save it as UTF-8"}
+		return "", hint.Usage("the statement is not valid UTF-8", "save it as UTF-8")
 	}
 	return strings.TrimRight(strings.TrimPrefix(text, "\uFEFF"), "; \t\r\n"), nil
 }

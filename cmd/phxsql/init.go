@@ -3,25 +3,19 @@ package main
 import (
 	"fmt"
 	"io"
-	"net"
-	"strconv"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/paxos"
+	"github.com/phxsql/phxsql/internal/cluster/setup"
 )
-
-// defaultPeerPort is the peer port of the default configuration.
-const defaultPeerPort = "3308"
 
 type initOptions struct {
 	target
 	members  string
 	user     string
 	password passwordSource
-	output   string
+	output   format
 }
 
 func initCommand(io stdio) *cobra.Command {
@@ -31,7 +25,7 @@ func initCommand(io stdio) *cobra.Command {
 		Short: "Create a cluster from blank nodes",
 		Long: `Create a cluster from running nodes that belong to no cluster. Run the command once, against any
 one of them. Specify each member as ID=HOST:PORT, with its node.id and the address of its peer
-port. The default port is ` + defaultPeerPort + `. Without IDs, the members are numbered from 1 in the order given.
+port. The default port is ` + setup.DefaultPeerPort + `. Without IDs, the members are numbered from 1 in the order given.
 
 The command also creates the first client account. Its password is read from a file or from
 standard input; otherwise it is generated randomly, printed once and not stored.`,
@@ -43,20 +37,13 @@ standard input; otherwise it is generated randomly, printed once and not stored.
 			if err != nil {
 				return err
 			}
-			c, err := o.connect()
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			res, err := c.Init(cmd.Context(), req)
-			if err != nil {
-				return err
-			}
-			if o.output == "json" {
-				return printJSON(io.out, res)
-			}
-			renderInit(io.out, res)
-			return nil
+			return o.use(func(c *api.Client) error {
+				res, err := c.Init(cmd.Context(), req)
+				if err != nil {
+					return err
+				}
+				return o.output.print(io.out, res, func() { renderInit(io.out, res) })
+			})
 		},
 	}
 	o.flags(cmd)
@@ -69,10 +56,7 @@ standard input; otherwise it is generated randomly, printed once and not stored.
 }
 
 func (o *initOptions) request(in io.Reader) (api.InitRequest, error) {
-	if err := checkOutput(o.output); err != nil {
-		return api.InitRequest{}, err
-	}
-	members, err := parseMembers(o.members)
+	members, err := setup.ParseMembers(o.members)
 	if err != nil {
 		return api.InitRequest{}, err
 	}
@@ -81,36 +65,6 @@ func (o *initOptions) request(in io.Reader) (api.InitRequest, error) {
 		return api.InitRequest{}, err
 	}
 	return api.InitRequest{Members: members, User: o.user, Password: password}, nil
-}
-
-// parseMembers reads "1=host:port,2=host:port" or "host,host".
-func parseMembers(text string) ([]api.InitMember, error) {
-	const hint = "write --members 1=host:port,2=host:port,3=host:port"
-	if text == "" {
-		return nil, &usageError{"the members of the new cluster are not specified", hint}
-	}
-	var ms []api.InitMember
-	named := strings.Contains(text, "=")
-	for i, part := range strings.Split(text, ",") {
-		m := api.InitMember{ID: paxos.NodeID(i + 1), Peer: part}
-		if id, addr, ok := strings.Cut(part, "="); ok {
-			n, err := strconv.ParseUint(id, 10, 31)
-			if err != nil || n == 0 {
-				return nil, &usageError{fmt.Sprintf("%q is not a node ID", id), hint}
-			}
-			m.ID, m.Peer = paxos.NodeID(n), addr
-		} else if named {
-			return nil, &usageError{fmt.Sprintf("member %q has no ID, but other members do", part), hint}
-		}
-		if _, _, err := net.SplitHostPort(m.Peer); err != nil {
-			m.Peer = net.JoinHostPort(strings.Trim(m.Peer, "[]"), defaultPeerPort)
-		}
-		if host, _, err := net.SplitHostPort(m.Peer); err != nil || host == "" {
-			return nil, &usageError{fmt.Sprintf("%q is not an address", part), hint}
-		}
-		ms = append(ms, m)
-	}
-	return ms, nil
 }
 
 func renderInit(w io.Writer, res api.InitResult) {

@@ -1,8 +1,7 @@
 package main
 
 import (
-	"bufio"
-	"encoding/json"
+	"context"
 	"fmt"
 	"io"
 	"strings"
@@ -10,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -17,7 +17,7 @@ type dumpOptions struct {
 	target
 	from, to uint64
 	dir      string
-	output   string
+	output   format
 }
 
 func logCommand(io stdio) *cobra.Command {
@@ -33,18 +33,10 @@ The entries are read from a running node or, with --dir, from the files in a dat
 the order in which they were written and reports any damage.`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := checkOutput(o.output); err != nil {
-				return err
-			}
 			if o.to != 0 && o.from > o.to {
-				return &usageError{fmt.Sprintf("--from %d is after --to %d", o.from, o.to), ""}
+				return hint.Usage(fmt.Sprintf("--from %d is after --to %d", o.from, o.to), "")
 			}
-			w := bufio.NewWriter(io.out)
-			err := o.dump(cmd, entryPrinter(w, o.output))
-			if ferr := w.Flush(); err == nil {
-				err = ferr
-			}
-			return err
+			return printStream(io.out, o.output, printEntry, func(f func(api.LogEntry) error) error { return o.dump(cmd.Context(), f) })
 		},
 	}
 	o.flags(dump)
@@ -55,29 +47,17 @@ the order in which they were written and reports any damage.`,
 	return group("log", "Inspect and search the replicated log", dump, logFindCommand(io))
 }
 
-func (o *dumpOptions) dump(cmd *cobra.Command, f func(api.LogEntry) error) error {
+func (o *dumpOptions) dump(ctx context.Context, f func(api.LogEntry) error) error {
 	from, to := paxos.Instance(o.from), paxos.Instance(o.to)
 	if o.dir != "" {
 		return dumpDir(o.dir, from, to, f)
 	}
-	c, err := o.connect()
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	return c.LogDump(cmd.Context(), from, to, f)
+	return o.use(func(c *api.Client) error { return c.LogDump(ctx, from, to, f) })
 }
 
-// entryPrinter writes a line for each entry.
-func entryPrinter(w io.Writer, output string) func(api.LogEntry) error {
-	if output == "json" {
-		enc := json.NewEncoder(w)
-		return func(e api.LogEntry) error { return enc.Encode(e) }
-	}
-	return func(e api.LogEntry) error {
-		_, err := fmt.Fprintln(w, entryLine(e))
-		return err
-	}
+func printEntry(w io.Writer, e api.LogEntry) error {
+	_, err := fmt.Fprintln(w, entryLine(e))
+	return err
 }
 
 // maxListed is the maximum number of transactions that are listed for one log entry.

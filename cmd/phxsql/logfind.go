@@ -1,8 +1,6 @@
 package main
 
 import (
-	"bufio"
-	"encoding/json"
 	"fmt"
 	"io"
 	"strconv"
@@ -13,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
 type findOptions struct {
@@ -20,7 +19,7 @@ type findOptions struct {
 	from, to     string
 	tables, keys []string
 	gtids        string
-	output       string
+	output       format
 }
 
 func logFindCommand(io stdio) *cobra.Command {
@@ -46,17 +45,9 @@ what could not be searched, for example a period that log.keep has trimmed from 
 			if err != nil {
 				return err
 			}
-			c, err := o.connect()
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			w := bufio.NewWriter(io.out)
-			err = c.FindChanges(cmd.Context(), q, changePrinter(w, o.output))
-			if ferr := w.Flush(); err == nil {
-				err = ferr
-			}
-			return err
+			return o.use(func(c *api.Client) error {
+				return printStream(io.out, o.output, changePrinter(), func(f func(api.LogChange) error) error { return c.FindChanges(cmd.Context(), q, f) })
+			})
 		},
 	}
 	o.flags(find)
@@ -72,7 +63,7 @@ what could not be searched, for example a period that log.keep has trimmed from 
 
 func (o *findOptions) query() (api.LogQuery, error) {
 	q := api.LogQuery{GTIDs: o.gtids, Tables: o.tables, Keys: o.keys}
-	err := checkOutput(o.output)
+	var err error
 	for text, at := range map[*string]*time.Time{&o.from: &q.From, &o.to: &q.To} {
 		if err == nil && *text != "" {
 			*at, err = parseTimestamp(*text, time.Local)
@@ -80,20 +71,16 @@ func (o *findOptions) query() (api.LogQuery, error) {
 	}
 	if err == nil {
 		if wrong := q.Check(); wrong != nil {
-			err = &usageError{wrong.Error(), api.HintOf(wrong)}
+			err = hint.Usage(wrong.Error(), api.HintOf(wrong))
 		}
 	}
 	return q, err
 }
 
 // changePrinter returns a function that prints changes, with a header line for each transaction.
-func changePrinter(w io.Writer, output string) func(api.LogChange) error {
-	if output == "json" {
-		enc := json.NewEncoder(w)
-		return func(c api.LogChange) error { return enc.Encode(c) }
-	}
+func changePrinter() func(io.Writer, api.LogChange) error {
 	last := ""
-	return func(c api.LogChange) error {
+	return func(w io.Writer, c api.LogChange) error {
 		if c.GTID == "" { // a note about the log as a whole
 			_, err := fmt.Fprintln(w, changeLine(c))
 			return err
@@ -186,9 +173,4 @@ func quoteValue(text string) string {
 	}
 	b.WriteByte('\'')
 	return b.String()
-}
-
-// singleLine replaces each run of white space and control characters with a space.
-func singleLine(text string) string {
-	return strings.Join(strings.FieldsFunc(text, func(r rune) bool { return unicode.IsSpace(r) || unicode.IsControl(r) }), " ")
 }

@@ -22,7 +22,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/harness/golden"
-	"github.com/phxsql/phxsql/internal/platform/identity"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -436,7 +436,7 @@ func TestPrintErrorFindsHints(t *testing.T) {
 	for want, err := range map[string]error{
 		"error: no room\n":                     errors.New("no room"),
 		"error: no room\nhint: make some\n":    errors.New("no room (hint: make some)"),
-		"error: a: no room\nhint: buy disks\n": fmt.Errorf("a: %w", &hintError{errors.New("no room"), "buy disks"}),
+		"error: a: no room\nhint: buy disks\n": fmt.Errorf("a: %w", hint.Add(errors.New("no room"), "buy disks")),
 	} {
 		var b bytes.Buffer
 		printError(&b, err)
@@ -475,33 +475,6 @@ func TestClusterSettingsCommands(t *testing.T) {
 	}
 }
 
-func TestRestartOrder(t *testing.T) {
-	st := healthy()
-	todo, err := restartOrder(st)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if last := todo[len(todo)-1]; len(todo) != len(st.Members) || !isMaster(st, last) {
-		t.Errorf("order %+v", todo)
-	}
-	for i := range st.Members {
-		bad := healthy()
-		bad.Members[i].Alive, bad.Members[i].Master = false, false
-		if _, err := restartOrder(bad); err == nil {
-			t.Errorf("no error although member %d is down", bad.Members[i].ID)
-		}
-	}
-	late := healthy()
-	for i := range late.Members {
-		if late.Members[i].State == api.StateFollower {
-			late.Members[i].LagTransactions = rollingLag + 1
-		}
-	}
-	if _, err := restartOrder(late); err == nil {
-		t.Error("no error although the followers lag too much")
-	}
-}
-
 // The check before a restart runs the executable on disk, because that is what would start.
 func TestRestartCheckRunsExecutableOnDisk(t *testing.T) {
 	dir := t.TempDir()
@@ -518,25 +491,6 @@ func TestRestartCheckRunsExecutableOnDisk(t *testing.T) {
 	}
 	if b, _ := os.ReadFile(filepath.Join(dir, "args")); string(b) != "config check --running "+s.config+"\n" {
 		t.Errorf("called with %q", b)
-	}
-}
-
-// A join uses the role of its token. A conflicting --role is an error.
-func TestJoinTakesTheTokensRole(t *testing.T) {
-	for _, c := range []struct {
-		role  string
-		named bool
-		token string
-		want  string // empty: refused
-	}{
-		{"voter", false, "", "voter"}, {"voter", false, "witness", "witness"}, {"learner", true, "", "learner"},
-		{"witness", true, "witness", "witness"}, {"voter", true, "witness", ""},
-	} {
-		o := joinOptions{role: c.role, roleSet: c.named}
-		err := o.useTokenRole(identity.Token{Role: c.token})
-		if (err == nil) != (c.want != "") || err == nil && o.role != c.want {
-			t.Errorf("%+v: %q, %v", c, o.role, err)
-		}
 	}
 }
 

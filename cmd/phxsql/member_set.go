@@ -19,10 +19,9 @@ const memberSetPoll = 250 * time.Millisecond
 
 func memberSetCommand(io stdio) *cobra.Command {
 	var t target
-	var output string
 	var limit time.Duration
 	var ignoreOutage bool
-	cmd := &cobra.Command{
+	cmd := apiCommandOn(&t, &cobra.Command{
 		Use:   "set HOST,...",
 		Short: "Set the hosts of a cluster that manages its own membership",
 		Long: `Set the hosts of a cluster whose nodes have bootstrap.members. The list overrides that key.
@@ -31,25 +30,20 @@ listed hosts have joined and are up. The command returns when none of them is le
 machines can then be stopped.`,
 		Example: "  phxsql member set db1,db2,db3",
 		Args:    oneArg,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			ctx, cancel := context.WithTimeout(cmd.Context(), limit)
-			defer cancel()
-			hosts := config.SplitHosts(args[0])
-			return t.printMembers(ctx, output, io.out, func(c *api.Client) (api.MembersResult, error) {
-				err := api.SetHosts(ctx, c, hosts)
-				if err == nil {
-					return awaitRemovals(ctx, c, hosts)
-				}
-				if cs, _ := t.configs(); ignoreOutage && len(cs) > 0 && slices.Equal(cs[0].Bootstrap.Hosts(), hosts) {
-					fmt.Fprintln(io.err, "the list is unchanged, so this error is ignored:", err)
-					return api.MembersResult{Members: []api.Member{}}, nil
-				}
-				return api.MembersResult{}, err
-			})
-		},
-	}
-	t.flags(cmd)
-	outputFlag(cmd, &output)
+	}, io.out, func(ctx context.Context, c *api.Client, args []string) (api.MembersResult, error) {
+		ctx, cancel := context.WithTimeout(ctx, limit)
+		defer cancel()
+		hosts := config.SplitHosts(args[0])
+		err := api.SetHosts(ctx, c, hosts)
+		if err == nil {
+			return awaitRemovals(ctx, c, hosts)
+		}
+		if cs, _ := t.configs(); ignoreOutage && len(cs) > 0 && slices.Equal(cs[0].Bootstrap.Hosts(), hosts) {
+			fmt.Fprintln(io.err, "the list is unchanged, so this error is ignored:", err)
+			return api.MembersResult{Members: []api.Member{}}, nil
+		}
+		return api.MembersResult{}, err
+	}, renderMembers)
 	cmd.Flags().DurationVar(&limit, "timeout", 4*time.Minute, "maximum time to wait for the removals, which continue afterward")
 	cmd.Flags().BoolVar(&ignoreOutage, "ignore-outage", false, "succeed although the cluster is unavailable, if the list equals bootstrap.members")
 	return cmd

@@ -6,6 +6,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/consensus/replica"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/paxos"
 	"github.com/phxsql/phxsql/vfs"
 	"github.com/phxsql/phxsql/wal"
@@ -48,7 +49,7 @@ func (o *offlineLog) Append(...wal.Record) (wal.LSN, error) { return 0, wal.ErrC
 func dumpDir(dataDir string, from, to paxos.Instance, f func(api.LogEntry) error) error {
 	o := &offlineLog{dir: filepath.Join(dataDir, "log"), states: map[uint8][]byte{}, latest: map[uint64]int{}}
 	if _, err := wal.ReadIdentity(vfs.OS{}, o.dir); err != nil {
-		return &hintError{err, "specify the data directory of a node (node.data_dir)"}
+		return hint.Add(err, "specify the data directory of a node (node.data_dir)")
 	}
 	if err := o.scan(); err != nil {
 		return err

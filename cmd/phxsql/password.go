@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
+	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/textfile"
 )
 
@@ -34,7 +35,7 @@ const maxPassword = 1024
 func (p *passwordSource) read(in io.Reader) (string, error) {
 	switch {
 	case p.file != "" && p.stdin:
-		return "", &usageError{"--password-file and --password-stdin are mutually exclusive", ""}
+		return "", hint.Usage("--password-file and --password-stdin are mutually exclusive", "")
 	case p.file != "":
 		f, err := os.Open(p.file)
 		if err != nil {
@@ -55,9 +56,9 @@ func (p *passwordSource) read(in io.Reader) (string, error) {
 	}
 	switch {
 	case !utf8.ValidString(text) || strings.Contains(text, "\x00"):
-		return "", &usageError{"the password is not UTF-8 text", "save it in the encoding UTF-8"}
+		return "", hint.Usage("the password is not UTF-8 text", "save it in the encoding UTF-8")
 	case text == "" || len(text) > maxPassword || len(b) == 4*maxPassword || strings.Contains(text, "\n"):
-		return "", &usageError{"the password is empty, too long, or more than one line", ""}
+		return "", hint.Usage("the password is empty, too long, or more than one line", "")
 	}
 	return text, nil
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -44,7 +45,7 @@ func progressOf(st api.Status, id paxos.NodeID, role string) progress {
 			m = o
 		}
 	}
-	who := memberName(m)
+	who := m.DisplayName()
 	for _, p := range m.Problems {
 		if m.State == api.StateJoining && slices.Contains(refusals, p.Name) {
 			return progress{step: "refused", line: who + ": " + p.Name, refused: p}
@@ -62,7 +63,7 @@ func progressOf(st api.Status, id paxos.NodeID, role string) progress {
 	case m.Copy != nil:
 		return progress{step: m.Copy.Phase, line: who + ": " + copyLine(*m.Copy) + lagText(m)}
 	case m.Role == role && serves:
-		return progress{step: "done", line: fmt.Sprintf("%s is a %s of cluster %s now: %s", memberName(m), role, st.Cluster, m.State), done: true}
+		return progress{step: "done", line: fmt.Sprintf("%s is a %s of cluster %s now: %s", m.DisplayName(), role, st.Cluster, m.State), done: true}
 	}
 	return progress{step: string(m.State), line: fmt.Sprintf("%s: %s, %s%s", who, orDash(m.Role), m.State, lagText(m))}
 }
@@ -90,15 +91,8 @@ func (p *progressPrinter) print(step, line string) {
 
 // showProgress prints the progress of a joining node until it serves in its role or ctx ends.
 func showProgress(ctx context.Context, w io.Writer, c *api.Client, id paxos.NodeID, role string) error {
-	t := time.NewTicker(progressEvery)
-	defer t.Stop()
 	printer := &progressPrinter{w: w}
-	for {
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-t.C:
-		}
+	for retry.Sleep(ctx, progressEvery) == nil {
 		st, err := c.Status(ctx)
 		if err != nil {
 			continue // the node is starting or stopping
@@ -111,4 +105,5 @@ func showProgress(ctx context.Context, w io.Writer, c *api.Client, id paxos.Node
 			return nil
 		}
 	}
+	return ctx.Err()
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -39,14 +38,14 @@ the whole log is retained.`,
 		Example: "  phxsql readers keep debezium",
 		Args:    oneArg,
 	}, io.out, func(ctx context.Context, c *api.Client, args []string) (api.KeptReader, error) {
-		return api.KeepReader(ctx, c, api.KeepRequest{Name: args[0], By: operatorName()})
+		return api.KeepReader(ctx, c, api.KeepRequest{Name: args[0], By: c.By})
 	}, renderKept))
 	cmd.AddCommand(apiCommand(&cobra.Command{
 		Use:   "forget NAME",
 		Short: "Stop retaining the log for a reader",
 		Args:  oneArg,
 	}, io.out, func(ctx context.Context, c *api.Client, args []string) (api.KeptReader, error) {
-		return api.ForgetReader(ctx, c, api.KeepRequest{Name: args[0], By: operatorName()})
+		return api.ForgetReader(ctx, c, api.KeepRequest{Name: args[0], By: c.By})
 	}, renderForgotten))
 	return cmd
 }
@@ -73,7 +72,7 @@ func readsText(r api.KeptReader) string {
 }
 
 func renderReaders(w io.Writer, list api.ReaderList) error {
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	t := newTable(w)
 	fmt.Fprintln(t, "SESSION\tACCOUNT\tNAME\tAT\tBEHIND\tSINCE")
 	for _, r := range list.Readers {
 		fmt.Fprintf(t, "%s\t%s\t%s\t%s:%d\t%s\t%s\n", r.Session(), tableCell(r.Account), orDash(tableCell(r.Name)), r.File, r.Position,

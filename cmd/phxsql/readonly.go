@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
 func readOnlyCommand(std stdio) *cobra.Command {
@@ -22,12 +23,12 @@ Use it before a planned switchover to a standby cluster. 'phxsql import finish' 
 		ValidArgs: []string{"on", "off"},
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) != 1 || args[0] != "on" && args[0] != "off" {
-				return &usageError{"expected on or off", "'phxsql status' shows whether the cluster is read-only"}
+				return hint.Usage("expected on or off", "'phxsql status' shows whether the cluster is read-only")
 			}
 			return nil
 		},
 	}, std.out, func(ctx context.Context, c *api.Client, args []string) (api.ReadOnlyResult, error) {
-		return setReadOnly(ctx, c, args[0] == "on")
+		return c.SetReadOnly(ctx, api.ReadOnlyRequest{Enabled: new(args[0] == "on"), By: c.By})
 	}, func(w io.Writer, res api.ReadOnlyResult) error {
 		text := "the cluster accepts writes"
 		if res.Enabled {
@@ -36,10 +37,6 @@ Use it before a planned switchover to a standby cluster. 'phxsql import finish' 
 		_, err := fmt.Fprintln(w, text)
 		return err
 	})
-}
-
-func setReadOnly(ctx context.Context, c *api.Client, on bool) (api.ReadOnlyResult, error) {
-	return c.SetReadOnly(ctx, api.ReadOnlyRequest{Enabled: &on, By: operatorName()})
 }
 
 // renderReadOnly adds the mode to the status.

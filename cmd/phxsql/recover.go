@@ -10,6 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/cluster/setup"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/recovery/quorumloss"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -23,7 +25,8 @@ type recoverResult struct {
 }
 
 func recoverCommand(io stdio) *cobra.Command {
-	var path, abandon, output string
+	var path, abandon string
+	var output format
 	var lost []uint
 	cmd := &cobra.Command{
 		Use:   "recover [--abandon-cluster ID --lost MEMBER,...]",
@@ -46,11 +49,8 @@ members behind a network partition: to avoid split-brain, make sure that they ar
   phxsql recover`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := checkOutput(output); err != nil {
-				return err
-			}
 			if (abandon == "") != (len(lost) == 0) {
-				return &usageError{"--abandon-cluster and --lost must be used together", "run 'phxsql recover' without them first, and review its report"}
+				return hint.Usage("--abandon-cluster and --lost must be used together", "run 'phxsql recover' without them first, and review its report")
 			}
 			cfg, file, err := loadStoppedNode(path)
 			if err != nil {
@@ -60,11 +60,7 @@ members behind a network partition: to avoid split-brain, make sure that they ar
 			if err != nil {
 				return err
 			}
-			if output == "json" {
-				return printJSON(io.out, res)
-			}
-			renderRecover(io.out, res, file)
-			return nil
+			return output.print(io.out, res, func() { renderRecover(io.out, res, file) })
 		},
 	}
 	cmd.Flags().StringVar(&path, "config", "", "configuration file of the surviving member")
@@ -81,7 +77,7 @@ func loadStoppedNode(path string) (cfg config.Config, file string, err error) {
 		return cfg, "", err
 	}
 	if len(files) != 1 {
-		return cfg, "", &usageError{fmt.Sprintf("the directory contains the configurations of %d nodes", len(files)), "select one with --config FILE"}
+		return cfg, "", hint.Usage(fmt.Sprintf("the directory contains the configurations of %d nodes", len(files)), "select one with --config FILE")
 	}
 	cfg, err = config.LoadNode(files[0])
 	return cfg, files[0], err
@@ -90,7 +86,7 @@ func loadStoppedNode(path string) (cfg config.Config, file string, err error) {
 // recoverNode inspects the log of a stopped node. If abandon is the ID of its cluster, it creates a
 // new cluster from the node.
 func recoverNode(ctx context.Context, cfg config.Config, abandon string, lost []uint) (res recoverResult, err error) {
-	if err := becomeOwner(cfg.Node.DataDir); err != nil {
+	if err := setup.BecomeOwner(cfg.Node.DataDir); err != nil {
 		return res, err
 	}
 	s, err := quorumloss.Open(cfg)
@@ -115,8 +111,8 @@ func recoverNode(ctx context.Context, cfg config.Config, abandon string, lost []
 		res.Cluster, err = s.ForceNewCluster(gone)
 		return res, err
 	}
-	return res, &usageError{fmt.Sprintf("node %d belongs to cluster %s, not %s", s.Self, s.Members.Cluster, abandon),
-		"run 'phxsql recover' first, and review its report"}
+	return res, hint.Usage(fmt.Sprintf("node %d belongs to cluster %s, not %s", s.Self, s.Members.Cluster, abandon),
+		"run 'phxsql recover' first, and review its report")
 }
 
 func renderRecover(w io.Writer, res recoverResult, path string) {

@@ -6,7 +6,6 @@ import (
 	"io"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
@@ -38,7 +37,7 @@ func renderStatus(w io.Writer, st api.Status, notes ...string) {
 		fmt.Fprintln(w, line)
 	}
 	fmt.Fprintln(w)
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	t := newTable(w)
 	fmt.Fprintln(t, "ID\tNAME\tROLE\tSTATE\tEPOCH\tLEASE\tCHOSEN\tAPPLIED\tLAG\tENGINE\tREAD-WRITE\tREAD-ONLY")
 	for _, m := range st.Members {
 		fmt.Fprintln(t, strings.Join(row(st, m), "\t"))
@@ -50,10 +49,10 @@ func renderStatus(w io.Writer, st api.Status, notes ...string) {
 	renderReadOnly(w, st)
 	for _, m := range st.Members {
 		if m.Copy != nil && m.Alive {
-			fmt.Fprintf(w, "\n%s: %s\n", memberName(m), copyLine(*m.Copy))
+			fmt.Fprintf(w, "\n%s: %s\n", m.DisplayName(), copyLine(*m.Copy))
 		}
 		if m.Audit != nil && m.Alive {
-			fmt.Fprintf(w, "\n%s: consistency check, %s\n", memberName(m), auditProgressText(*m.Audit))
+			fmt.Fprintf(w, "\n%s: consistency check, %s\n", m.DisplayName(), auditProgressText(*m.Audit))
 		}
 	}
 	for _, m := range st.Members {
@@ -63,17 +62,17 @@ func renderStatus(w io.Writer, st api.Status, notes ...string) {
 	}
 	for _, m := range st.Members {
 		if m.Flow != nil && m.Flow.Rate > 0 && m.Alive {
-			fmt.Fprintf(w, "\n%s is throttling commits (%s/s): %s, see flow.max_lag\n", memberName(m), sizeText(m.Flow.Rate), flowReason(*m.Flow))
+			fmt.Fprintf(w, "\n%s is throttling commits (%s/s): %s, see flow.max_lag\n", m.DisplayName(), sizeText(m.Flow.Rate), flowReason(*m.Flow))
 		}
 	}
 	for _, m := range st.Members {
 		if m.ID == st.Self && len(m.Log.HeldBy)+len(m.Log.HeldByReaders) > 0 {
-			fmt.Fprintf(w, "\n%s retains its log (%s) for %s\n", memberName(m), sizeText(m.Log.Bytes), heldFor(st, m.Log))
+			fmt.Fprintf(w, "\n%s retains its log (%s) for %s\n", m.DisplayName(), sizeText(m.Log.Bytes), heldFor(st, m.Log))
 		}
 	}
 	for _, m := range st.Members {
 		if r := m.Repaired; r != nil && m.Alive && st.Time.Sub(r.At) < 24*time.Hour {
-			fmt.Fprintf(w, "\n%s has repaired %d rows that differed from the master, most recently in %s: see phxsql why\n", memberName(m), r.Rows, r.Table)
+			fmt.Fprintf(w, "\n%s has repaired %d rows that differed from the master, most recently in %s: see phxsql why\n", m.DisplayName(), r.Rows, r.Table)
 		}
 	}
 	for _, m := range st.Members {
@@ -89,7 +88,7 @@ func renderStatus(w io.Writer, st api.Status, notes ...string) {
 func renderLogExtent(w io.Writer, st api.Status) {
 	for _, m := range st.Members {
 		if l := m.Log; m.ID == st.Self && !l.Since.IsZero() {
-			fmt.Fprintf(w, "\nthe log of %s reaches back %s (%s of at most %s)\n", memberName(m),
+			fmt.Fprintf(w, "\nthe log of %s reaches back %s (%s of at most %s)\n", m.DisplayName(),
 				shortTime(max(0, st.Time.Sub(l.Since))), sizeText(l.Bytes), sizeText(l.Limit))
 		}
 	}
@@ -106,7 +105,7 @@ func renderVersions(w io.Writer, st api.Status) {
 		if members[m.Version] == nil {
 			versions = append(versions, m.Version)
 		}
-		members[m.Version] = append(members[m.Version], memberName(m))
+		members[m.Version] = append(members[m.Version], m.DisplayName())
 	}
 	if strings.Join(versions, "") == "" {
 		return
@@ -151,14 +150,13 @@ func heldFor(st api.Status, l api.Log) string {
 }
 
 func headline(st api.Status) string {
-	self := name(st, func(m api.MemberStatus) bool { return m.ID == st.Self })
+	self := st.NameOf(st.Self)
 	if st.Cluster == "" {
 		return self + " does not belong to a cluster yet"
 	}
-	master := name(st, func(m api.MemberStatus) bool { return isMaster(st, m) })
 	who := "no master"
-	if master != "" {
-		who = "master " + master
+	if master, ok := st.CurrentMaster(); ok {
+		who = "master " + master.DisplayName()
 	}
 	if c := st.CutOff; c != nil {
 		since := ""
@@ -166,51 +164,19 @@ func headline(st api.Status) string {
 			since = " for " + shortTime(st.Time.Sub(c.Since))
 		}
 		if c.Leader != 0 {
-			leader := name(st, func(m api.MemberStatus) bool { return m.ID == c.Leader })
-			return fmt.Sprintf("cluster %s: %s has not heard from %s%s, which the others follow", st.Cluster, self, leader, since)
+			return fmt.Sprintf("cluster %s: %s has not heard from %s%s, which the others follow", st.Cluster, self, st.NameOf(c.Leader), since)
 		}
 		return fmt.Sprintf("cluster %s: %s cannot reach a quorum%s, and does not know the master", st.Cluster, self, since)
 	}
 	return fmt.Sprintf("cluster %s: %s (says %s)", st.Cluster, who, self)
 }
 
-// isMaster reports whether a member accepts writes, as far as is known. The last status of a failed
-// master remains visible for a moment after its successor has taken over, so the epochs are
-// compared.
-func isMaster(st api.Status, m api.MemberStatus) bool {
-	if !m.Master || !m.Alive {
-		return false
-	}
-	for _, o := range st.Members {
-		if o.Epoch > m.Epoch && o.Alive {
-			return false
-		}
-	}
-	return true
-}
-
-func name(st api.Status, is func(api.MemberStatus) bool) string {
-	for _, m := range st.Members {
-		if is(m) {
-			return memberName(m)
-		}
-	}
-	return ""
-}
-
-func memberName(m api.MemberStatus) string {
-	if m.Name != "" {
-		return m.Name
-	}
-	return fmt.Sprintf("node %d", m.ID)
-}
-
 func row(st api.Status, m api.MemberStatus) []string {
 	cells := []string{
-		strconv.FormatUint(uint64(m.ID), 10), memberName(m), orDash(m.Role), string(m.State), number(m.Epoch), lease(m),
+		strconv.FormatUint(uint64(m.ID), 10), m.DisplayName(), orDash(m.Role), string(m.State), number(m.Epoch), lease(m),
 		number(uint64(m.Log.Chosen)), number(uint64(m.Log.Applied)), lag(m), engineCell(m), orDash(m.RWAddr), orDash(m.ROAddr),
 	}
-	if !m.Alive || m.Master && !isMaster(st, m) { // its last reported status is stale
+	if !m.Alive || m.Master && !st.IsMaster(m) { // its last reported status is stale
 		cells[3] = lastContactText(m)
 		for _, i := range []int{4, 5, 6, 7, 8, 9} {
 			cells[i] = "-"
@@ -262,13 +228,6 @@ func number(n uint64) string {
 	return strconv.FormatUint(n, 10)
 }
 
-func orDash(s string) string {
-	if s == "" {
-		return "-"
-	}
-	return s
-}
-
 // copyLine describes the progress of a member that is loading its data.
 func copyLine(c api.Copy) string {
 	if c.Phase == "proving" {
@@ -301,30 +260,6 @@ func timeLeft(c api.Copy) string {
 	return ", " + shortTime(time.Duration(c.Remaining)) + " left"
 }
 
-// sizeText formats a number of bytes in binary units, with one decimal below 10.
-func sizeText(n int64) string {
-	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
-	f, k := float64(n), 0
-	for f >= 1024 && k < len(units)-1 {
-		f, k = f/1024, k+1
-	}
-	if f < 10 && k > 0 {
-		return strconv.FormatFloat(f, 'f', 1, 64) + " " + units[k]
-	}
-	return strconv.FormatFloat(f, 'f', 0, 64) + " " + units[k]
-}
-
-// shortTime formats a duration compactly, such as 1.5s, 2m03s or 1h30m.
-func shortTime(d time.Duration) string {
-	switch {
-	case d < time.Minute:
-		return strconv.FormatFloat(d.Seconds(), 'f', 1, 64) + "s"
-	case d < time.Hour:
-		return fmt.Sprintf("%dm%02ds", int(d.Minutes()), int(d.Seconds())%60)
-	}
-	return fmt.Sprintf("%dh%02dm", int(d.Hours()), int(d.Minutes())%60)
-}
-
 func renderProblems(w io.Writer, st api.Status) {
 	if isHealthy(st) {
 		return
@@ -338,7 +273,7 @@ func renderProblems(w io.Writer, st api.Status) {
 	for _, m := range st.Members {
 		for _, p := range m.Problems {
 			if !impliedByPartition(st, p) {
-				renderProblem(w, memberName(m), p)
+				renderProblem(w, m.DisplayName(), p)
 			}
 		}
 	}

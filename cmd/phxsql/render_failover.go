@@ -28,10 +28,10 @@ func renderFailover(w io.Writer, st api.Status) {
 	}
 	for _, m := range st.Members {
 		if m.Alive && m.Backlog != nil {
-			lines = append(lines, memberName(m)+" "+m.Backlog.String())
+			lines = append(lines, m.DisplayName()+" "+m.Backlog.String())
 		}
 		if m.Alive && m.ConcurrentAlter != nil {
-			lines = append(lines, memberName(m)+" runs concurrently: "+m.ConcurrentAlter.String())
+			lines = append(lines, m.DisplayName()+" runs concurrently: "+m.ConcurrentAlter.String())
 		}
 	}
 	if len(lines) > 0 {

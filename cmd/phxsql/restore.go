@@ -14,8 +14,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/cluster/setup"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/install"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/platform/textfile"
@@ -86,7 +88,7 @@ func (o *restoreOptions) run(ctx context.Context, io stdio) (err error) {
 		return err
 	}
 	if o.from == "" {
-		return &usageError{"no backup target is specified", "use --from with the cluster's backup.target, such as --from /mnt/backup"}
+		return hint.Usage("no backup target is specified", "use --from with the cluster's backup.target, such as --from /mnt/backup")
 	}
 	store, err := o.open(transferOptions(io.err))
 	if err != nil {
@@ -103,7 +105,8 @@ func (o *restoreOptions) run(ctx context.Context, io stdio) (err error) {
 	if loader != nil {
 		defer loader.Close() //nolint:errcheck // the restore has ended by then
 	}
-	creates := o.dir != "" && !exists(filepath.Join(o.dir, "node.toml"))
+	_, missing := os.Stat(filepath.Join(o.dir, "node.toml"))
+	creates := o.dir != "" && missing != nil
 	path, err := o.node()
 	if err != nil {
 		return err
@@ -151,8 +154,8 @@ func (o *restoreOptions) run(ctx context.Context, io stdio) (err error) {
 // engine returns the installation to restore with. Root continues as the service user, if the node
 // has one.
 func (o *restoreOptions) engine(ctx context.Context, cfg *config.Config, io stdio) (install.Install, error) {
-	if service := serviceOwner(o.config, cfg.Node.DataDir); o.config != "" && rootFor(service) {
-		if err := errors.Join(os.MkdirAll(cfg.Node.DataDir, 0o750), service.chownNodeFiles(cfg), service.become()); err != nil {
+	if service := setup.ServiceOwner(o.config, cfg.Node.DataDir); o.config != "" && service.NeedsSwitch() {
+		if err := errors.Join(os.MkdirAll(cfg.Node.DataDir, 0o750), service.ChownNodeFiles(cfg), service.Become()); err != nil {
 			return install.Install{}, err
 		}
 	}
@@ -200,8 +203,8 @@ func (o *restoreOptions) recoveryTarget() (archive.Moment, error) {
 		}
 	}
 	if n != 1 {
-		return m, &usageError{"exactly one point in time must be specified",
-			"use --latest, --at '2026-12-18 10:42:07', --before GTID or --backup ID; 'phxsql backup list' shows the restorable range"}
+		return m, hint.Usage("exactly one point in time must be specified",
+			"use --latest, --at '2026-12-18 10:42:07', --before GTID or --backup ID; 'phxsql backup list' shows the restorable range")
 	}
 	var err error
 	switch {
@@ -221,24 +224,24 @@ func parseGTID(text string) (gtid.GTID, error) {
 			return g, nil
 		}
 	}
-	return gtid.GTID{}, &usageError{fmt.Sprintf("%q is not a single GTID", text), "use UUID:NUMBER, as shown by @@gtid_executed and 'phxsql log dump'"}
+	return gtid.GTID{}, hint.Usage(fmt.Sprintf("%q is not a single GTID", text), "use UUID:NUMBER, as shown by @@gtid_executed and 'phxsql log dump'")
 }
 
 // node returns the path of the restored node's configuration file. With --dir, it creates the file.
 func (o *restoreOptions) node() (string, error) {
 	if (o.dir == "") == (o.config == "") {
-		return "", &usageError{"the location of the restored node is not specified",
-			"--dir DIR creates a node in a new directory; --config FILE uses an existing node configuration"}
+		return "", hint.Usage("the location of the restored node is not specified",
+			"--dir DIR creates a node in a new directory; --config FILE uses an existing node configuration")
 	}
 	if o.basePort != 0 && o.config != "" || o.basePort < 0 || o.basePort > 65532 {
-		return "", &usageError{fmt.Sprintf("--base-port %d is invalid", o.basePort),
-			"it requires --dir, and must be between 1 and 65532; with --config, the file sets the ports"}
+		return "", hint.Usage(fmt.Sprintf("--base-port %d is invalid", o.basePort),
+			"it requires --dir, and must be between 1 and 65532; with --config, the file sets the ports")
 	}
 	if o.config != "" {
 		return o.config, nil
 	}
 	path := filepath.Join(o.dir, "node.toml")
-	if exists(path) {
+	if _, err := os.Stat(path); err == nil {
 		return path, o.checkPorts(path) // left by an earlier attempt; the data directory is checked later
 	}
 	set := map[string]string{"node.id": "1", "node.data_dir": `"data"`, "cluster.secret_file": `"cluster.secret"`}
@@ -247,7 +250,7 @@ func (o *restoreOptions) node() (string, error) {
 			set["listen."+name] = fmt.Sprintf(`"127.0.0.1:%d"`, o.basePort+n)
 		}
 	}
-	text, err := setKeys(config.Sample, set)
+	text, err := config.SetKeys(config.Sample, set)
 	if err != nil {
 		return "", err
 	}
@@ -255,7 +258,7 @@ func (o *restoreOptions) node() (string, error) {
 		return "", fmt.Errorf("create directory: %w", err)
 	}
 	if entries, err := os.ReadDir(o.dir); err != nil || len(entries) > 0 {
-		return "", &usageError{o.dir + " is not empty", "specify a new directory"}
+		return "", hint.Usage(o.dir+" is not empty", "specify a new directory")
 	}
 	if _, err := identity.CreateSecret(filepath.Join(o.dir, "cluster.secret")); err != nil && !errors.Is(err, os.ErrExist) {
 		return "", err
@@ -293,7 +296,7 @@ func (o *restoreOptions) checkPorts(path string) error {
 	}
 	cfg, err := config.Load(path)
 	if err == nil && cfg.Listen.RW != fmt.Sprintf("127.0.0.1:%d", o.basePort) {
-		return &usageError{path + " already exists and has other ports", "omit --base-port to use them, or specify a new directory"}
+		return hint.Usage(path+" already exists and has other ports", "omit --base-port to use them, or specify a new directory")
 	}
 	return err
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -18,6 +17,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/recovery/restore"
 )
 
@@ -51,8 +51,8 @@ var tablePattern = regexp.MustCompile("^(`(?:[^`]|``)+`|[^`.]+)\\.(`(?:[^`]|``)+
 func parseTable(flag, text string) (table.Name, error) {
 	m := tablePattern.FindStringSubmatch(text)
 	if m == nil {
-		return table.Name{}, &usageError{fmt.Sprintf("%s is %q, which is not a table name", flag, text),
-			"use schema.table, or `a.b`.`c` if a name contains a dot"}
+		return table.Name{}, hint.Usage(fmt.Sprintf("%s is %q, which is not a table name", flag, text),
+			"use schema.table, or `a.b`.`c` if a name contains a dot")
 	}
 	return table.Name{Schema: unquoteName(m[1]), Name: unquoteName(m[2])}, nil
 }
@@ -103,25 +103,21 @@ func (o *restoreOptions) loader(ctx context.Context, io stdio) (*partialRestore,
 func (t *restoreTable) validate(dir string) error {
 	switch noAccount := t.to == "" || t.user == ""; {
 	case t.database != "" && t.table != "":
-		return &usageError{"--table and --database cannot be combined", "use --table schema.table for one table"}
+		return hint.Usage("--table and --database cannot be combined", "use --table schema.table for one table")
 	case t.database != "" && noAccount:
-		return &usageError{"--database needs --to and --user", "--database shop --to db1 --user ann --password-file FILE"}
+		return hint.Usage("--database needs --to and --user", "--database shop --to db1 --user ann --password-file FILE")
 	case t.database == "" && (t.table == "" || t.into == "" || noAccount):
-		return &usageError{"restoring a table requires --table, --into, --to and --user",
-			"--table shop.orders --into shop.orders_old --to db1 --user ann --password-file FILE"}
+		return hint.Usage("restoring a table requires --table, --into, --to and --user",
+			"--table shop.orders --into shop.orders_old --to db1 --user ann --password-file FILE")
 	case dir == "":
-		return &usageError{"restoring a database or a table requires --dir",
-			"specify a directory with space for all data of the cluster; nothing is left there afterward"}
+		return hint.Usage("restoring a database or a table requires --dir",
+			"specify a directory with space for all data of the cluster; nothing is left there afterward")
 	}
 	return nil
 }
 
 func (t *restoreTable) account(io stdio) (c *mysql.Config, err error) {
-	c = mysql.NewConfig()
-	c.User, c.Net, c.Addr, c.TLSConfig, c.Timeout = t.user, "tcp", t.to, "preferred", 10*time.Second
-	if _, _, err := net.SplitHostPort(t.to); err != nil {
-		c.Addr = net.JoinHostPort(strings.Trim(t.to, "[]"), "3306")
-	}
+	c = mysqlConfig(t.user, withMySQLPort(t.to), "preferred")
 	c.Passwd, err = t.password.read(io.in)
 	return c, err
 }
@@ -149,7 +145,7 @@ func (t *restoreTable) tableRestore(io stdio) (*partialRestore, error) {
 func (t *restoreTable) databaseRestore(io stdio) (*partialRestore, error) {
 	from, into := unquoteName(t.database), unquoteName(cmp.Or(t.into, t.database))
 	if slices.Contains([]string{"mysql", "sys", "information_schema", "performance_schema"}, from) {
-		return nil, &usageError{from + " is a system database", "restore a whole cluster to recover accounts and privileges"}
+		return nil, hint.Usage(from+" is a system database", "restore a whole cluster to recover accounts and privileges")
 	}
 	account, err := t.account(io)
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -94,7 +95,7 @@ func TestRestoreCreatesNodeConfig(t *testing.T) {
 			t.Fatal(err)
 		}
 		c, err := config.Load(path)
-		if err != nil || c.Node.DataDir != filepath.Join(o.dir, "data") || !exists(c.Cluster.SecretFile) || c.Listen.Admin != "127.0.0.1:4309" {
+		if err != nil || c.Node.DataDir != filepath.Join(o.dir, "data") || !identity.HasSecret(c.Cluster.SecretFile) || c.Listen.Admin != "127.0.0.1:4309" {
 			t.Errorf("%+v, %v", c.Node, err)
 		}
 	}

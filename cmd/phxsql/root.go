@@ -11,6 +11,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
 // The exit codes.
@@ -27,12 +28,6 @@ type stdio struct {
 	in       io.Reader
 	out, err io.Writer
 }
-
-// usageError reports an invalid command line.
-type usageError struct{ reason, hint string }
-
-func (e *usageError) Error() string     { return e.reason }
-func (e *usageError) ErrorHint() string { return e.hint }
 
 // exitError exits the program with the given code, without a message.
 type exitError struct{ code int }
@@ -60,11 +55,10 @@ func run(ctx context.Context, args []string, io stdio) int {
 }
 
 func exitCode(err error) int {
-	var usage *usageError
 	var faults config.Faults
 	var refused *api.Error
 	switch {
-	case errors.As(err, &usage), errors.As(err, &faults):
+	case hint.IsUsage(err), errors.As(err, &faults):
 		return exitUsage
 	case errors.As(err, &refused) && refused.Status == 0:
 		return exitUnreachable
@@ -111,9 +105,9 @@ To try it, run 'phxsql demo'.`,
 	root.CompletionOptions.HiddenDefaultCmd = true
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		if err.Error() == "unknown flag: --json" && cmd.Flags().Lookup("output") != nil {
-			return &usageError{err.Error(), "use -o json"}
+			return hint.Usage(err.Error(), "use -o json")
 		}
-		return &usageError{err.Error(), "see '" + cmd.CommandPath() + " --help'"}
+		return hint.Usage(err.Error(), "see '"+cmd.CommandPath()+" --help'")
 	})
 	root.SetVersionTemplate("{{.Version}}\n")
 	group := func(title string, commands ...*cobra.Command) {
@@ -153,20 +147,20 @@ func noArgs(cmd *cobra.Command, args []string) error {
 		return nil
 	}
 	cmd.SuggestionsMinimumDistance = 2
-	hint := "see '" + cmd.CommandPath() + " --help'"
+	next := "see '" + cmd.CommandPath() + " --help'"
 	if s := cmd.SuggestionsFor(args[0]); len(s) > 0 {
-		hint = "did you mean '" + cmd.CommandPath() + " " + s[0] + "'?"
+		next = "did you mean '" + cmd.CommandPath() + " " + s[0] + "'?"
 	}
 	if known, ok := missingCommands[cmd.CommandPath()+" "+args[0]]; ok {
-		hint = known
+		next = known
 	}
 	if cmd.Name() == "switchover" {
-		hint = "did you mean '" + cmd.CommandPath() + " --to " + args[0] + "'?"
+		next = "did you mean '" + cmd.CommandPath() + " --to " + args[0] + "'?"
 	}
 	if cmd.HasSubCommands() {
-		return &usageError{fmt.Sprintf("%s has no command %q", cmd.CommandPath(), args[0]), hint}
+		return hint.Usage(fmt.Sprintf("%s has no command %q", cmd.CommandPath(), args[0]), next)
 	}
-	return &usageError{fmt.Sprintf("%s takes no arguments, but got %q", cmd.CommandPath(), args[0]), hint}
+	return hint.Usage(fmt.Sprintf("%s takes no arguments, but got %q", cmd.CommandPath(), args[0]), next)
 }
 
 // oneArg requires exactly one argument.
@@ -174,7 +168,7 @@ func oneArg(cmd *cobra.Command, args []string) error {
 	if len(args) == 1 {
 		return nil
 	}
-	return &usageError{fmt.Sprintf("%s takes one argument, not %d", cmd.CommandPath(), len(args)), "usage: " + cmd.UseLine()}
+	return hint.Usage(fmt.Sprintf("%s takes one argument, not %d", cmd.CommandPath(), len(args)), "usage: "+cmd.UseLine())
 }
 
 // group returns a command that has only subcommands.
@@ -185,16 +179,4 @@ func group(use, short string, sub ...*cobra.Command) *cobra.Command {
 	}
 	cmd.AddCommand(sub...)
 	return cmd
-}
-
-// outputFlag adds -o to a command.
-func outputFlag(cmd *cobra.Command, to *string) {
-	cmd.Flags().StringVarP(to, "output", "o", "text", "output format: text or json")
-}
-
-func checkOutput(o string) error {
-	if o == "text" || o == "json" {
-		return nil
-	}
-	return &usageError{fmt.Sprintf("-o is %q", o), "use text or json"}
 }

@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 )
 
@@ -22,7 +22,7 @@ func secretCommand(io stdio) *cobra.Command {
 		RunE: func(_ *cobra.Command, args []string) error {
 			s, err := identity.CreateSecret(args[0])
 			if errors.Is(err, fs.ErrExist) {
-				return &usageError{args[0] + " already exists", "a cluster secret is never overwritten: choose another file"}
+				return hint.Usage(args[0]+" already exists", "a cluster secret is never overwritten: choose another file")
 			}
 			if err != nil {
 				return err
@@ -61,9 +61,9 @@ func secretsIn(st api.Status) secretStatus {
 		if m.Role == "" {
 			continue // a former member
 		}
-		res.Members = append(res.Members, memberSecrets{memberName(m), m.Secrets})
+		res.Members = append(res.Members, memberSecrets{m.DisplayName(), m.Secrets})
 		if len(m.Secrets) == 0 || !m.Alive {
-			unknown = memberName(m)
+			unknown = m.DisplayName()
 			continue
 		}
 		active[m.Secrets[0]] = true
@@ -83,7 +83,7 @@ func secretsIn(st api.Status) secretStatus {
 }
 
 func renderSecrets(w io.Writer, res secretStatus) error {
-	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	tw := newTable(w)
 	fmt.Fprintln(tw, "MEMBER\tSHOWS\tTAKES ALSO")
 	for _, m := range res.Members {
 		s := append(append([]string{}, m.Secrets...), "", "")

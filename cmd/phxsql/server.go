@@ -11,6 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/agent"
 	"github.com/phxsql/phxsql/internal/cluster/bootstrap"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/proc"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
@@ -29,7 +30,7 @@ cluster by itself.`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if path == "" && !config.InEnvironment() {
-				return &usageError{"no configuration file is specified", "phxsql server --config node.toml; 'phxsql config sample' prints one"}
+				return hint.Usage("no configuration file is specified", "phxsql server --config node.toml; 'phxsql config sample' prints one")
 			}
 			cfg, err := config.LoadNode(path)
 			if err != nil {

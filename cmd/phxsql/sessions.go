@@ -6,12 +6,12 @@ import (
 	"io"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -37,7 +37,7 @@ the client is connected.`,
 		if err != nil {
 			return api.EndResult{}, err
 		}
-		return c.EndSession(ctx, api.EndRequest{Server: member, ID: id, By: operatorName()})
+		return c.EndSession(ctx, api.EndRequest{Server: member, ID: id, By: c.By})
 	}, renderEnded))
 	return cmd
 }
@@ -53,16 +53,13 @@ func parseSession(text string) (paxos.NodeID, uint32, error) {
 	member, err := strconv.ParseUint(m, 10, 32)
 	id, err2 := strconv.ParseUint(s, 10, 32)
 	if !ok || err != nil || err2 != nil || member == 0 || id == 0 {
-		return 0, 0, &usageError{fmt.Sprintf("%q is not a session ID", text), "use MEMBER:ID, as listed by 'phxsql sessions'"}
+		return 0, 0, hint.Usage(fmt.Sprintf("%q is not a session ID", text), "use MEMBER:ID, as listed by 'phxsql sessions'")
 	}
 	return paxos.NodeID(member), uint32(id), nil
 }
 
-// maxStatement is the maximum number of characters of a statement that the table shows.
-const maxStatement = 60
-
 func renderSessions(w io.Writer, list api.SessionList) error {
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	t := newTable(w)
 	fmt.Fprintln(t, "SESSION\tCLIENT\tVIA\tPORT\tTLS\tUSER\tSCHEMA\tTIME\tSTATE\tSTATEMENT")
 	for _, s := range list.Sessions {
 		tls, state := "-", s.State
@@ -83,14 +80,4 @@ func renderSessions(w io.Writer, list api.SessionList) error {
 		fmt.Fprintf(w, "not known: %s\n", why)
 	}
 	return nil
-}
-
-// tableCell fits text from a client into a table cell: it removes line breaks and control
-// characters, and truncates it.
-func tableCell(text string) string {
-	text = singleLine(text)
-	if r := []rune(text); len(r) > maxStatement {
-		return string(r[:maxStatement-1]) + "…"
-	}
-	return text
 }

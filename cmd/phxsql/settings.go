@@ -5,44 +5,20 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"os"
-	"os/user"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
 // settingsCommands returns the subcommands of "config" that connect to the cluster.
 func settingsCommands(io stdio) []*cobra.Command {
 	return []*cobra.Command{configShowCommand(io), configSetCommand(io), configUnsetCommand(io), configHistoryCommand(io)}
-}
-
-// apiCommand makes cmd send one request to the admin API and print the response as text or JSON.
-func apiCommand[T any](cmd *cobra.Command, out io.Writer, request func(ctx context.Context, c *api.Client, args []string) (T, error),
-	text func(io.Writer, T) error) *cobra.Command {
-	var t target
-	var output string
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return t.use(output, func(c *api.Client) error {
-			res, err := request(cmd.Context(), c, args)
-			if err != nil {
-				return err
-			}
-			if output == "json" {
-				return printJSON(out, res)
-			}
-			return text(out, res)
-		})
-	}
-	t.flags(cmd)
-	outputFlag(cmd, &output)
-	return cmd
 }
 
 func configShowCommand(io stdio) *cobra.Command {
@@ -77,7 +53,7 @@ configuration files. 'phxsql config show' lists the keys.`,
 			return api.SettingsResult{}, err
 		}
 		keys = slices.Collect(maps.Keys(set))
-		return c.ChangeSettings(ctx, api.SettingsRequest{Set: set, By: operatorName()})
+		return c.ChangeSettings(ctx, api.SettingsRequest{Set: set, By: c.By})
 	}, renderChanged(&keys))
 }
 
@@ -88,19 +64,19 @@ func settingPairs(args []string) (map[string]string, error) {
 		for _, arg := range args {
 			key, value, ok := strings.Cut(arg, "=")
 			if !ok {
-				return nil, &usageError{fmt.Sprintf("%q is not KEY=VALUE", arg), "use either KEY=VALUE or KEY VALUE for all settings"}
+				return nil, hint.Usage(fmt.Sprintf("%q is not KEY=VALUE", arg), "use either KEY=VALUE or KEY VALUE for all settings")
 			}
 			pairs = append(pairs, key, value)
 		}
 		args = pairs
 	}
 	if len(args) == 0 || len(args)%2 != 0 {
-		return nil, &usageError{"config set requires pairs of a key and a value", "for example: phxsql config set log.limit 16GiB"}
+		return nil, hint.Usage("config set requires pairs of a key and a value", "for example: phxsql config set log.limit 16GiB")
 	}
 	set := map[string]string{}
 	for i := 0; i < len(args); i += 2 {
 		if _, twice := set[args[i]]; twice {
-			return nil, &usageError{args[i] + " is specified twice", ""}
+			return nil, hint.Usage(args[i]+" is specified twice", "")
 		}
 		set[args[i]] = args[i+1]
 	}
@@ -115,7 +91,7 @@ func configUnsetCommand(io stdio) *cobra.Command {
 		Args:  cobra.MinimumNArgs(1),
 	}, io.out, func(ctx context.Context, c *api.Client, args []string) (api.SettingsResult, error) {
 		keys = args
-		return c.ChangeSettings(ctx, api.SettingsRequest{Unset: args, By: operatorName()})
+		return c.ChangeSettings(ctx, api.SettingsRequest{Unset: args, By: c.By})
 	}, renderChanged(&keys))
 }
 
@@ -125,19 +101,6 @@ func configHistoryCommand(io stdio) *cobra.Command {
 	}, io.out, func(ctx context.Context, c *api.Client, _ []string) (api.SettingsHistory, error) {
 		return c.SettingsHistory(ctx)
 	}, renderHistory)
-}
-
-// operatorName returns USER@HOST of the user of this command, for the history. The name is not
-// authenticated: the caller's credentials alone authorize a request.
-func operatorName() string {
-	name := os.Getenv("USER")
-	if u, err := user.Current(); err == nil {
-		name = u.Username
-	}
-	if host, err := os.Hostname(); err == nil {
-		name += "@" + host
-	}
-	return name[:min(len(name), 200)]
 }
 
 // renderChanged prints only the settings with the given keys. An option of mysqld that is no longer
@@ -158,7 +121,7 @@ func renderChanged(keys *[]string) func(io.Writer, api.SettingsResult) error {
 }
 
 func renderSettings(w io.Writer, res api.SettingsResult) error {
-	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	tw := newTable(w)
 	fmt.Fprintln(tw, "KEY\tVALUE\tDEFAULT\tFROM\tCHANGED\tBY")
 	for _, s := range res.Settings {
 		changed := "-"
@@ -186,7 +149,7 @@ func renderHistory(w io.Writer, res api.SettingsHistory) error {
 		_, err := fmt.Fprintln(w, "no setting has been changed")
 		return err
 	}
-	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	tw := newTable(w)
 	fmt.Fprintln(tw, "CHANGED\tINSTANCE\tBY\tCHANGE")
 	for _, c := range res.Changes {
 		var what []string

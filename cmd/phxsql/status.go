@@ -2,9 +2,7 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"io"
-	"os"
 	"strings"
 	"sync"
 	"time"
@@ -27,28 +25,7 @@ func statusCommand(io stdio) *cobra.Command {
 		Short: "Show the members, the master, the log and any problems",
 		Args:  noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := checkOutput(o.output); err != nil {
-				return err
-			}
-			c, err := o.connect()
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			if o.watch {
-				return watchStatus(cmd.Context(), c, o.watchOptions, io.out)
-			}
-			st, err := c.Status(cmd.Context())
-			if err != nil {
-				return err
-			}
-			if err := printStatus(cmd.Context(), io.out, c, st, o.output); err != nil {
-				return err
-			}
-			if o.exitCode && !isHealthy(st) {
-				return &exitError{exitUnhealthy}
-			}
-			return nil
+			return o.use(func(c *api.Client) error { return o.run(cmd.Context(), c, io.out) })
 		},
 	}
 	o.target.flags(cmd)
@@ -57,14 +34,22 @@ func statusCommand(io stdio) *cobra.Command {
 	return cmd
 }
 
-func printStatus(ctx context.Context, w io.Writer, c *api.Client, st api.Status, output string) error {
-	if output == "json" {
-		return printJSON(w, st)
-	}
-	renderStatus(w, st, queryUnreachable(ctx, st, func(ctx context.Context, addr string) (api.Status, error) {
-		return c.At(addr).Status(ctx)
-	})...)
-	return nil
+func (o *statusOptions) run(ctx context.Context, c *api.Client, w io.Writer) error {
+	return o.show(ctx, w, func(w io.Writer) error {
+		st, err := c.Status(ctx)
+		if err != nil {
+			return err
+		}
+		err = o.output.print(w, st, func() {
+			renderStatus(w, st, queryUnreachable(ctx, st, func(ctx context.Context, addr string) (api.Status, error) {
+				return c.At(addr).Status(ctx)
+			})...)
+		})
+		if err == nil && o.exitCode && !o.watch && !isHealthy(st) {
+			return &exitError{exitUnhealthy}
+		}
+		return err
+	})
 }
 
 // unreachableQueryTimeout limits the queries to the members that a partitioned node cannot reach.
@@ -101,29 +86,4 @@ func queryUnreachable(ctx context.Context, st api.Status, ask func(context.Conte
 		}
 	}
 	return lines
-}
-
-func printJSON(w io.Writer, v any) error {
-	e := json.NewEncoder(w)
-	e.SetIndent("", "  ")
-	return e.Encode(v)
-}
-
-func watchStatus(ctx context.Context, c *api.Client, o watchOptions, w io.Writer) error {
-	return o.repeat(ctx, w, func(w io.Writer) error {
-		st, err := c.Status(ctx)
-		if err != nil {
-			return err
-		}
-		return printStatus(ctx, w, c, st, o.output)
-	})
-}
-
-func isTerminal(w io.Writer) bool {
-	f, ok := w.(*os.File)
-	if !ok {
-		return false
-	}
-	fi, err := f.Stat()
-	return err == nil && fi.Mode()&os.ModeCharDevice != 0
 }

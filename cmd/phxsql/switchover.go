@@ -11,30 +11,27 @@ import (
 
 func switchoverCommand(io stdio) *cobra.Command {
 	var t target
-	var to, output string
+	var to string
+	var output format
 	cmd := &cobra.Command{
 		Use:   "switchover [--to NODE]",
 		Short: "Hand the master role over to another member (planned switchover)",
 		Args:  noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return t.use(output, func(c *api.Client) error {
+			return t.use(func(c *api.Client) error {
 				res, err := c.Switchover(cmd.Context(), to)
 				if err != nil {
 					return err
 				}
-				if output == "json" {
-					return printJSON(io.out, res)
-				}
-				who := to
-				if st, err := c.Status(cmd.Context()); err == nil {
-					for _, m := range st.Members {
-						if isMaster(st, m) {
-							who = memberName(m)
+				return output.print(io.out, res, func() {
+					who := orDash(to)
+					if st, err := c.Status(cmd.Context()); err == nil {
+						if m, ok := st.CurrentMaster(); ok {
+							who = m.DisplayName()
 						}
 					}
-				}
-				fmt.Fprintf(io.out, "the master is %s (took %v)\n", orDash(who), time.Duration(res.Took).Round(time.Millisecond))
-				return nil
+					fmt.Fprintf(io.out, "the master is %s (took %v)\n", who, time.Duration(res.Took).Round(time.Millisecond))
+				})
 			})
 		},
 	}

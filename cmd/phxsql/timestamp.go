@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
 var (
@@ -21,7 +23,7 @@ const timestampHint = "use '2026-12-18 10:42:07' in this machine's time zone, or
 // exactly one instant, such as a local time in the hour that daylight saving time repeats.
 func parseTimestamp(text string, local *time.Location) (time.Time, error) {
 	refuse := func(why string) (time.Time, error) {
-		return time.Time{}, &usageError{fmt.Sprintf("%q %s", text, why), timestampHint}
+		return time.Time{}, hint.Usage(fmt.Sprintf("%q %s", text, why), timestampHint)
 	}
 	m := timestampPattern.FindStringSubmatch(strings.TrimSpace(text))
 	if m == nil {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -36,7 +35,7 @@ its --lifetime has elapsed.`,
   phxsql token create --role look --name prometheus > phxsql.token`,
 		Args: noArgs,
 	}, std.out, func(ctx context.Context, c *api.Client, _ []string) (api.TokenResult, error) {
-		req.Lifetime, req.By = api.Seconds(lifetime), operatorName()
+		req.Lifetime, req.By = api.Seconds(lifetime), c.By
 		if lifetime == 0 && api.AccessOf(req.Role) == api.AccessOpen {
 			req.Lifetime = api.Seconds(time.Hour)
 		}
@@ -55,14 +54,6 @@ its --lifetime has elapsed.`,
 		"role of the new node (voter, witness or learner; default: chosen by 'phxsql join'), or admin API role (look, operate or members)")
 	cmd.Flags().StringVar(&req.Name, "name", "", "name of an admin API token in actions.log")
 	return cmd
-}
-
-// localTime formats t in the local time zone. It returns "" for the zero time.
-func localTime(t time.Time) string {
-	if t.IsZero() {
-		return ""
-	}
-	return t.Local().Format(time.DateTime)
 }
 
 func tokenListCommand(std stdio) *cobra.Command {
@@ -84,7 +75,7 @@ func tokenRevokeCommand(std stdio) *cobra.Command {
 		Example: "  phxsql token list\n  phxsql token revoke 0a1b2c3d",
 		Args:    oneArg,
 	}, std.out, func(ctx context.Context, c *api.Client, args []string) (api.TokenInfo, error) {
-		return c.RevokeToken(ctx, api.RevokeRequest{ID: args[0], By: operatorName()})
+		return c.RevokeToken(ctx, api.RevokeRequest{ID: args[0], By: c.By})
 	}, func(w io.Writer, t api.TokenInfo) error {
 		_, err := fmt.Fprintf(w, "token %s is %s\n", t.ID, t.State)
 		return err
@@ -96,7 +87,7 @@ func renderTokens(w io.Writer, res api.TokenList) error {
 		_, err := fmt.Fprintln(w, "there are no tokens")
 		return err
 	}
-	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	tw := newTable(w)
 	fmt.Fprintln(tw, "ID\tROLE\tSTATE\tENDED\tUNTIL\tMADE\tBY\tNAME")
 	for _, t := range res.Tokens {
 		ended := "-"

@@ -6,12 +6,12 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
 )
 
@@ -29,7 +29,7 @@ type topResult struct {
 	Sessions api.ActiveSessions `json:"sessions"`
 }
 
-func topCommand(io stdio) *cobra.Command {
+func topCommand(std stdio) *cobra.Command {
 	var o topOptions
 	cmd := &cobra.Command{
 		Use:   "top",
@@ -42,9 +42,11 @@ wait for a lock, run a statement or have an open transaction. Statements count w
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if o.limit < 1 || o.limit > 100 || o.last <= 0 || o.last > api.HistoryLength {
-				return &usageError{fmt.Sprintf("--limit is %d and --last is %v", o.limit, o.last), "use a limit from 1 to 100, and a period of up to 24h"}
+				return hint.Usage(fmt.Sprintf("--limit is %d and --last is %v", o.limit, o.last), "use a limit from 1 to 100, and a period of up to 24h")
 			}
-			return o.use(o.output, func(c *api.Client) error { return runTop(cmd.Context(), api.Activity{Client: c}, o, io.out) })
+			return o.use(func(c *api.Client) error {
+				return o.show(cmd.Context(), std.out, func(w io.Writer) error { return showTop(cmd.Context(), api.Activity{Client: c}, o, w) })
+			})
 		},
 	}
 	o.target.flags(cmd)
@@ -53,13 +55,6 @@ wait for a lock, run a statement or have an open transaction. Statements count w
 	cmd.Flags().IntVar(&o.limit, "limit", 10, "number of statements, and of sessions")
 	cmd.Flags().BoolVar(&o.system, "system", false, "include statements that only monitor or configure the servers")
 	return cmd
-}
-
-func runTop(ctx context.Context, c api.Activity, o topOptions, w io.Writer) error {
-	if !o.watch {
-		return showTop(ctx, c, o, w)
-	}
-	return o.repeat(ctx, w, func(w io.Writer) error { return showTop(ctx, c, o, w) })
 }
 
 func showTop(ctx context.Context, c api.Activity, o topOptions, w io.Writer) (err error) {
@@ -75,10 +70,10 @@ func showTop(ctx context.Context, c api.Activity, o topOptions, w io.Writer) (er
 	for _, s := range list {
 		total += s.Seconds
 	}
-	if res.Top.Statements = list[:min(len(list), o.limit)]; o.output == "json" {
+	if res.Top.Statements = list[:min(len(list), o.limit)]; o.output == formatJSON {
 		return printJSON(w, res)
 	}
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	t := newTable(w)
 	fmt.Fprintf(t, "Top SQL since %s\n", res.Top.From.Local().Format(time.DateTime))
 	renderTopSQL(t, res.Top.Statements, total)
 	fmt.Fprintf(t, "\nSessions: %d connected, %d running, %d waiting for a lock\n", res.Sessions.Total, res.Sessions.Running, res.Sessions.Waiting)

@@ -31,17 +31,17 @@ nothing and exits with status 1. Transactions that are already reverted are skip
   phxsql undo 6e3b1a5e-7c1d-11f0-8a52-0242ac120002:4711 --yes`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return &usageError{"no transaction is specified", "'phxsql log find' shows the GTIDs of transactions"}
+				return hint.Usage("no transaction is specified", "'phxsql log find' shows the GTIDs of transactions")
 			}
 			q := api.LogQuery{GTIDs: strings.Join(args, ",")}
 			if err := q.Check(); err != nil {
-				return &usageError{err.Error(), api.HintOf(err)}
+				return hint.Usage(err.Error(), api.HintOf(err))
 			}
 			return nil
 		},
 	}, std.out, func(ctx context.Context, c *api.Client, args []string) (api.UndoResult, error) {
 		var err error
-		req.GTIDs, req.By = strings.Join(args, ","), operatorName()
+		req.GTIDs, req.By = strings.Join(args, ","), c.By
 		res, err = c.Undo(ctx, req)
 		return res, err
 	}, func(w io.Writer, res api.UndoResult) error { return renderUndo(w, res, req.Partial) })

@@ -8,11 +8,13 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
 // watchOptions are the flags of a command that can refresh its output.
 type watchOptions struct {
-	output   string
+	output   format
 	watch    bool
 	interval time.Duration
 }
@@ -26,20 +28,24 @@ func (o *watchOptions) flags(cmd *cobra.Command, interval time.Duration) {
 // clearScreen moves the cursor home and erases what follows.
 const clearScreen = "\x1b[H\x1b[J"
 
-// repeat calls show until ctx ends. An error is shown in place of the output.
-func (o *watchOptions) repeat(ctx context.Context, w io.Writer, show func(io.Writer) error) error {
+// show calls render once or, with --watch, until ctx ends. In that case an error is shown in place
+// of the output.
+func (o *watchOptions) show(ctx context.Context, w io.Writer, render func(io.Writer) error) error {
+	if !o.watch {
+		return render(w)
+	}
 	if o.interval < 100*time.Millisecond {
-		return &usageError{fmt.Sprintf("--interval is %v", o.interval), "use at least 100ms"}
+		return hint.Usage(fmt.Sprintf("--interval is %v", o.interval), "use at least 100ms")
 	}
 	tick := time.NewTicker(o.interval)
 	defer tick.Stop()
 	terminal := isTerminal(unescaped(w))
 	for {
 		var screen bytes.Buffer
-		if o.output != "json" {
+		if o.output != formatJSON {
 			fmt.Fprintln(&screen, time.Now().Format("15:04:05"))
 		}
-		if err := show(&screen); ctx.Err() == nil && err != nil {
+		if err := render(&screen); ctx.Err() == nil && err != nil {
 			printError(&screen, err)
 		}
 		if ctx.Err() != nil {
@@ -47,7 +53,7 @@ func (o *watchOptions) repeat(ctx context.Context, w io.Writer, show func(io.Wri
 		}
 		if terminal {
 			fmt.Fprint(unescaped(w), clearScreen)
-		} else if o.output != "json" {
+		} else if o.output != formatJSON {
 			fmt.Fprintln(&screen)
 		}
 		if _, err := screen.WriteTo(w); err != nil {

@@ -1,53 +1,38 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
 
 	"github.com/spf13/cobra"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-func whyCommand(io stdio) *cobra.Command {
-	var t target
-	var output string
+func whyCommand(std stdio) *cobra.Command {
 	var last int
-	cmd := &cobra.Command{
+	cmd := apiCommand(&cobra.Command{
 		Use:   "why [--last N]",
 		Short: "Explain each change of master and its unacknowledged transactions",
 		Long: `Show the most recent failovers and switchovers: which member lost the master role, when and why,
 how long each step took until clients were served again, and which transactions the old master
 rolled back, with evidence that none of them had been acknowledged.`,
-		Args: noArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := checkOutput(output); err != nil {
-				return err
-			}
+		Args: func(cmd *cobra.Command, args []string) error {
 			if last < 1 {
-				return &usageError{fmt.Sprintf("--last is %d", last), "use 1 or more"}
+				return hint.Usage(fmt.Sprintf("--last is %d", last), "use 1 or more")
 			}
-			c, err := t.connect()
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			res, err := c.Why(cmd.Context(), 0)
-			if err != nil {
-				return err
-			}
-			if len(res.Accounts) > last {
-				res.Accounts = res.Accounts[len(res.Accounts)-last:]
-			}
-			if output == "json" {
-				return printJSON(io.out, res)
-			}
-			printWhy(io.out, res, last)
-			return nil
+			return noArgs(cmd, args)
 		},
-	}
-	t.flags(cmd)
-	outputFlag(cmd, &output)
+	}, std.out, func(ctx context.Context, c *api.Client, _ []string) (api.WhyResult, error) {
+		res, err := c.Why(ctx, 0)
+		res.Accounts = res.Accounts[max(0, len(res.Accounts)-last):]
+		return res, err
+	}, func(w io.Writer, res api.WhyResult) error {
+		printWhy(w, res, last)
+		return nil
+	})
 	cmd.Flags().IntVar(&last, "last", 3, "number of master changes to show")
 	return cmd
 }

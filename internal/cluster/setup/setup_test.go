@@ -1,8 +1,6 @@
-package main
+package setup
 
 import (
-	"bufio"
-	"bytes"
 	"errors"
 	"fmt"
 	"os"
@@ -10,14 +8,20 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
+	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/paxos"
 )
 
 // scriptedPrompter answers each prompt with the next line of answers.
-func scriptedPrompter(answers string) prompter {
-	return prompter{bufio.NewReader(strings.NewReader(answers)), new(bytes.Buffer), true}
+func scriptedPrompter(answers string) func(string) string {
+	return func(string) (line string) {
+		line, answers, _ = strings.Cut(answers, "\n")
+		return line
+	}
 }
 
 // All machines of a new cluster run the same command, so each must identify exactly its own entry
@@ -38,7 +42,7 @@ func TestSetupFindsThisMachineAmongTheMembers(t *testing.T) {
 		{"192.0.2.1,192.0.2.2", []string{"192"}, 0},
 		{"db1,db2", []string{"web"}, 0},
 	} {
-		members, err := parseMembers(c.members)
+		members, err := ParseMembers(c.members)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -53,11 +57,11 @@ func TestSetupFindsThisMachineAmongTheMembers(t *testing.T) {
 }
 
 func TestSetupWritesAConfiguration(t *testing.T) {
-	members, err := parseMembers("db1,db2:4308")
+	members, err := ParseMembers("db1,db2:4308")
 	if err != nil {
 		t.Fatal(err)
 	}
-	o := setupOptions{id: 2, bufferPool: "1GiB", dataDir: "/srv/phx"}
+	o := Options{ID: 2, BufferPool: "1GiB", DataDir: "/srv/phx"}
 	text, err := o.nodeConfig(members, machine{})
 	if err != nil {
 		t.Fatal(err)
@@ -77,7 +81,7 @@ func TestSetupWritesAConfiguration(t *testing.T) {
 	if strings.Count(text, "#") != strings.Count(config.Sample, "#") {
 		t.Error("comments are lost")
 	}
-	o.bufferPool = "much"
+	o.BufferPool = "much"
 	if _, err := o.nodeConfig(members, machine{}); err == nil {
 		t.Error("an invalid size was accepted")
 	}
@@ -92,7 +96,7 @@ func TestSetupSizesFromTheMachine(t *testing.T) {
 		{256 * gib, 9 * gib}:    "pool 128GiB, redo 256M",
 		{256 * gib, 4000 * gib}: "pool 128GiB, redo 2048M",
 	} {
-		text, err := (&setupOptions{id: 1}).nodeConfig(nil, hardware)
+		text, err := (&Options{ID: 1}).nodeConfig(nil, hardware)
 		c, parseErr := config.Parse([]byte(text))
 		got := fmt.Sprintf("pool %v, redo %v", c.Engine.BufferPoolSize, c.Engine.Options["innodb_redo_log_capacity"])
 		if err != nil || parseErr != nil || got != want || c.Log != config.Default().Log {
@@ -105,25 +109,24 @@ func TestSetupSizesFromTheMachine(t *testing.T) {
 }
 
 func TestSetupPromptsForMissingOptions(t *testing.T) {
-	var o setupOptions
-	members, err := o.complete(scriptedPrompter("a1,a2,a3\n3\n"))
-	if err != nil || len(members) != 3 || o.id != 3 {
-		t.Errorf("a new cluster: %v, node %d, %v", members, o.id, err)
+	o := Options{Prompt: scriptedPrompter("a1,a2,a3\n3\n")}
+	members, err := o.complete()
+	if err != nil || len(members) != 3 || o.ID != 3 {
+		t.Errorf("a new cluster: %v, node %d, %v", members, o.ID, err)
 	}
-	o = setupOptions{}
-	if members, err = o.complete(scriptedPrompter("\ndb1:3309\nphxsql-join-x\n4\n")); err != nil || members != nil ||
-		o.id != 4 || o.join.token != "phxsql-join-x" {
+	o = Options{Prompt: scriptedPrompter("\ndb1:3309\nphxsql-join-x\n4\n")}
+	if members, err = o.complete(); err != nil || members != nil ||
+		o.ID != 4 || o.Join.Token != "phxsql-join-x" {
 		t.Errorf("an existing cluster: %v, %+v, %v", members, o, err)
 	}
-	for _, o := range []setupOptions{
+	for _, o := range []Options{
 		{},
-		{members: "a1,a2"},
-		{members: "a1,a2", id: 3},
-		{members: "a1", join: joinOptions{seeds: []string{"a2:3309"}}},
-		{join: joinOptions{seeds: []string{"a2:3309"}}},
+		{Members: "a1,a2"},
+		{Members: "a1,a2", ID: 3},
+		{Members: "a1", Join: Join{Seeds: []string{"a2:3309"}}},
+		{Join: Join{Seeds: []string{"a2:3309"}}},
 	} {
-		var usage *usageError
-		if _, err := o.complete(prompter{}); !errors.As(err, &usage) || usage.hint == "" {
+		if _, err := o.complete(); !hint.IsUsage(err) || api.HintOf(err) == "" {
 			t.Errorf("%+v: %v", o, err)
 		}
 	}
@@ -132,7 +135,7 @@ func TestSetupPromptsForMissingOptions(t *testing.T) {
 // An existing configuration may contain an operator's changes, so setup must not overwrite it.
 func TestSetupKeepsAConfiguration(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "node.toml")
-	o := setupOptions{id: 2, join: joinOptions{config: path}}
+	o := Options{ID: 2, Join: Join{Config: path}}
 	if found, err := o.existingConfig(); found || err != nil {
 		t.Errorf("none: %v, %v", found, err)
 	}
@@ -142,9 +145,8 @@ func TestSetupKeepsAConfiguration(t *testing.T) {
 	if found, err := o.existingConfig(); !found || err != nil {
 		t.Errorf("the same node's: %v, %v", found, err)
 	}
-	o.id = 3
-	var usage *usageError
-	if _, err := o.existingConfig(); !errors.As(err, &usage) {
+	o.ID = 3
+	if _, err := o.existingConfig(); !hint.IsUsage(err) {
 		t.Errorf("another node's: %v", err)
 	}
 }
@@ -159,7 +161,7 @@ func TestSetupClaimsTheDataDirectory(t *testing.T) {
 		if err := errors.Join(os.MkdirAll(filepath.Join(data, entry), 0o750), os.WriteFile(path, []byte(text), 0o600)); err != nil {
 			t.Fatal(err)
 		}
-		s := setup{setupOptions: &setupOptions{join: joinOptions{config: path}}, owner: owner{os.Getuid(), os.Getgid()}}
+		s := setup{Options: &Options{Join: Join{Config: path}}, Owner: Owner{os.Getuid(), os.Getgid()}}
 		for range 2 { // setup may be repeated
 			if err := s.claimData(t.Context()); (err == nil) != ours {
 				t.Errorf("with %q: %v", entry, err)
@@ -172,7 +174,7 @@ func TestSetupClaimsTheDataDirectory(t *testing.T) {
 }
 
 func TestUnitFileWithCustomPaths(t *testing.T) {
-	if got := serviceOf(packagedProgram, packagedConfig, "phxsql", "/var/lib/phxsql"); got != unit {
+	if got := serviceOf(packagedProgram, config.PackagedFile, "phxsql", "/var/lib/phxsql"); got != unit {
 		t.Errorf("the default unit differs from the packaged one:\n%s", got)
 	}
 	got := serviceOf("/usr/local/bin/phxsql", "/srv/node.toml", "db", "/home/db")
@@ -194,6 +196,25 @@ func TestServiceReachesItsDataDirectory(t *testing.T) {
 	} {
 		if got := dataDirSettings(dir); !strings.Contains(got, want) {
 			t.Errorf("no %s in\n%s", want, got)
+		}
+	}
+}
+
+// A join uses the role of its token. A conflicting --role is an error.
+func TestJoinTakesTheTokensRole(t *testing.T) {
+	for _, c := range []struct {
+		role  string
+		named bool
+		token string
+		want  string // empty: refused
+	}{
+		{"voter", false, "", "voter"}, {"voter", false, "witness", "witness"}, {"learner", true, "", "learner"},
+		{"witness", true, "witness", "witness"}, {"voter", true, "witness", ""},
+	} {
+		o := Join{Role: c.role, RoleSet: c.named}
+		err := o.useTokenRole(identity.Token{Role: c.token})
+		if (err == nil) != (c.want != "") || err == nil && o.Role != c.want {
+			t.Errorf("%+v: %q, %v", c, o.Role, err)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package main
+package setup
 
 import (
 	"errors"
@@ -15,57 +15,57 @@ import (
 // Files that root creates in a node's data directory would prevent the service from starting.
 // Commands that write there either switch to the service user, or give the files to it.
 
-// owner is a system user and its group.
-type owner struct{ uid, gid int }
+// Owner is a system user and its group.
+type Owner struct{ uid, gid int }
 
-// fileOwner returns root for a file that does not exist.
-func fileOwner(path string) owner {
+// FileOwner returns the owner of a file, or root if the file does not exist.
+func FileOwner(path string) Owner {
 	var st syscall.Stat_t
 	_ = syscall.Stat(path, &st)
-	return owner{int(st.Uid), int(st.Gid)}
+	return Owner{int(st.Uid), int(st.Gid)}
 }
 
-func ownerFrom(u *user.User) (owner, error) {
+func ownerFrom(u *user.User) (Owner, error) {
 	uid, badUser := strconv.Atoi(u.Uid)
 	gid, badGroup := strconv.Atoi(u.Gid)
-	return owner{uid, gid}, errors.Join(badUser, badGroup)
+	return Owner{uid, gid}, errors.Join(badUser, badGroup)
 }
 
-// serviceOwner returns the user that runs a node: the owner of its data directory. If that
+// ServiceOwner returns the user that runs a node: the owner of its data directory. If that
 // directory is missing or belongs to root, it is the user named after the configuration file's
 // group, which setup assigns. The default is root.
-func serviceOwner(configFile, dataDir string) owner {
-	if o := fileOwner(dataDir); o.uid != 0 {
+func ServiceOwner(configFile, dataDir string) Owner {
+	if o := FileOwner(dataDir); o.uid != 0 {
 		return o
 	}
-	file := fileOwner(configFile)
+	file := FileOwner(configFile)
 	group, err := user.LookupGroupId(strconv.Itoa(file.gid))
 	if err != nil || file.uid != 0 { // setup writes only files that belong to root
-		return owner{}
+		return Owner{}
 	}
 	u, err := user.Lookup(group.Name)
 	if err != nil {
-		return owner{}
+		return Owner{}
 	}
 	o, _ := ownerFrom(u) // Linux has numeric IDs
 	return o
 }
 
-// rootFor reports whether this process is root, acting for another user.
-func rootFor(o owner) bool { return os.Geteuid() == 0 && o.uid != 0 }
+// NeedsSwitch reports whether this process is root and o is another user.
+func (o Owner) NeedsSwitch() bool { return os.Geteuid() == 0 && o.uid != 0 }
 
-// becomeOwner switches a root process to the owner of a node's data directory.
-func becomeOwner(dir string) error {
+// BecomeOwner switches a root process to the owner of a node's data directory.
+func BecomeOwner(dir string) error {
 	if _, err := os.Stat(dir); err != nil {
 		return fmt.Errorf("open data directory: %w", err)
 	}
-	return fileOwner(dir).become()
+	return FileOwner(dir).Become()
 }
 
-// become switches a root process to user o, and sets HOME to the directory that holds o's MySQL
+// Become switches a root process to user o, and sets HOME to the directory that holds o's MySQL
 // downloads.
-func (o owner) become() error {
-	if !rootFor(o) {
+func (o Owner) Become() error {
+	if !o.NeedsSwitch() {
 		return nil
 	}
 	err := errors.Join(syscall.Setgroups([]int{o.gid}), syscall.Setgid(o.gid), syscall.Setuid(o.uid))
@@ -78,9 +78,9 @@ func (o owner) become() error {
 	return nil
 }
 
-// chownNodeFiles makes o the owner of what root has prepared for a node: the secret, the data
+// ChownNodeFiles makes o the owner of what root has prepared for a node: the secret, the data
 // directory and the files in it.
-func (o owner) chownNodeFiles(c *config.Config) error {
+func (o Owner) ChownNodeFiles(c *config.Config) error {
 	paths := []string{c.Cluster.SecretFile, c.Node.DataDir + "/."} // the directory may be a symbolic link
 	entries, err := os.ReadDir(c.Node.DataDir)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {

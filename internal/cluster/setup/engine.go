@@ -1,4 +1,4 @@
-package main
+package setup
 
 import (
 	"bytes"
@@ -15,31 +15,32 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
 // findSpecifiedEngine fails before anything is written if MySQL cannot be found or downloaded. A
 // joining node that specifies no installation defers this until it knows the cluster's series.
 func (s *setup) findSpecifiedEngine(ctx context.Context) error {
-	if s.members == nil && (s.join.role == "witness" || s.engine+s.series+s.tarball == "") {
+	if s.members == nil && (s.Join.Role == "witness" || s.Engine+s.Series+s.Tarball == "") {
 		return nil
 	}
-	return s.findEngine(ctx, s.series)
+	return s.findEngine(ctx, s.Series)
 }
 
 // chooseSeries records the series of a new node, which must be the cluster's if it joins one.
 func (s *setup) chooseSeries(ctx context.Context) error {
-	c, err := config.Load(s.join.config)
+	c, err := config.Load(s.Join.Config)
 	switch {
 	case err != nil:
 		return err
-	case s.isMember && s.series != "" && s.series != c.Series():
-		return &usageError{"this node already runs MySQL " + c.Series(), "'phxsql engine upgrade --new-series' upgrades a cluster"}
-	case s.isMember || s.members == nil && s.join.role == "witness":
+	case s.isMember && s.Series != "" && s.Series != c.Series():
+		return hint.Usage("this node already runs MySQL "+c.Series(), "'phxsql engine upgrade --new-series' upgrades a cluster")
+	case s.isMember || s.members == nil && s.Join.Role == "witness":
 		return nil
 	}
 	var cluster []string
 	if s.members == nil {
-		cluster = s.join.clusterSeries(ctx, &c)
+		cluster = s.Join.clusterSeries(ctx, &c)
 	}
 	if s.foundSeries == "" {
 		if err := s.findEngine(ctx, cmp.Or(cluster...)); err != nil {
@@ -49,7 +50,7 @@ func (s *setup) chooseSeries(ctx context.Context) error {
 	if len(cluster) > 0 && !slices.Contains(cluster, s.foundSeries) {
 		return api.WrongSeries(s.foundSeries, cluster[0])
 	}
-	return errors.Join(c.ChooseSeries(s.foundSeries), s.chownNodeFiles(&c))
+	return errors.Join(c.ChooseSeries(s.foundSeries), s.ChownNodeFiles(&c))
 }
 
 // seriesPattern finds the series in the output of 'engine fetch'.
@@ -58,9 +59,9 @@ var seriesPattern = regexp.MustCompile(`\d+\.\d+`)
 // findEngine finds or downloads MySQL as the service user, because an installation that root finds
 // may be in a directory that this user cannot access.
 func (s *setup) findEngine(ctx context.Context, series string) error {
-	cmd := s.asUser(ctx, "engine", "fetch", "--basedir", s.engine, "--series", series)
-	if s.tarball != "" {
-		f, err := os.Open(s.tarball)
+	cmd := s.asUser(ctx, "engine", "fetch", "--basedir", s.Engine, "--series", series)
+	if s.Tarball != "" {
+		f, err := os.Open(s.Tarball)
 		if err != nil {
 			return fmt.Errorf("open tarball: %w", err)
 		}
@@ -68,15 +69,15 @@ func (s *setup) findEngine(ctx context.Context, series string) error {
 		cmd.Args, cmd.Stdin = append(cmd.Args, "--tarball", "-"), f
 	}
 	var out bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, s.io.err
+	cmd.Stdout, cmd.Stderr = &out, s.Err
 	err := cmd.Run()
 	var exit *exec.ExitError
 	switch {
 	case errors.As(err, &exit): // it has printed the reason
-		return &hintError{fmt.Errorf("no suitable MySQL installation is available to user %s", s.user),
-			"see above, or specify an installation that this user can run: --engine DIR"}
+		return hint.Add(fmt.Errorf("no suitable MySQL installation is available to user %s", s.User),
+			"see above, or specify an installation that this user can run: --engine DIR")
 	case errors.Is(err, fs.ErrPermission):
-		return &hintError{fmt.Errorf("user %s cannot run %s", s.user, s.program), "install the package, or copy the program to /usr/local/bin"}
+		return hint.Add(fmt.Errorf("user %s cannot run %s", s.User, s.program), "install the package, or copy the program to /usr/local/bin")
 	case err != nil:
 		return fmt.Errorf("find MySQL: %w", err)
 	}

@@ -1,4 +1,4 @@
-package main
+package setup
 
 import (
 	"bytes"
@@ -18,21 +18,28 @@ import (
 // dataSpace is the free space that is expected in addition to log.limit.
 const dataSpace = 2 << 30
 
+// CheckError means that 'phxsql config check' has failed, and that its output is already printed.
+type CheckError struct{ ExitCode int }
+
+func (e *CheckError) Error() string {
+	return fmt.Sprintf("configuration check: exit status %d", e.ExitCode)
+}
+
 // checkMachine fails if the service user could not run the node on this machine, and warns about
 // conditions that cause problems later.
 func (s *setup) checkMachine(ctx context.Context) error {
-	c, err := config.Load(s.join.config)
+	c, err := config.Load(s.Join.Config)
 	if err != nil {
 		return err
 	}
-	out, err := s.asUser(ctx, "config", "check", s.join.config).CombinedOutput()
+	out, err := s.asUser(ctx, "config", "check", s.Join.Config).CombinedOutput()
 	if err != nil {
 		var exit *exec.ExitError
 		if !errors.As(err, &exit) {
 			return fmt.Errorf("check configuration: %w", err)
 		}
-		_, _ = s.io.err.Write(out) // with the hints of that command
-		return &exitError{exit.ExitCode()}
+		_, _ = s.Err.Write(out) // with the hints of that command
+		return &CheckError{exit.ExitCode()}
 	}
 	s.checkSpace(c.Node.DataDir, c.Log.Limit)
 	s.checkClock()

@@ -1,4 +1,4 @@
-package main
+package setup
 
 import (
 	"cmp"
@@ -13,23 +13,24 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/membership"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/paxos"
 )
 
 // nodeConfig returns the commented sample configuration, filled in for this node. members is nil
 // unless a new cluster is being created.
-func (o *setupOptions) nodeConfig(members []api.InitMember, hardware machine) (string, error) {
+func (o *Options) nodeConfig(members []api.InitMember, hardware machine) (string, error) {
 	set := map[string]string{
-		"node.id": strconv.FormatUint(o.id, 10), "engine.buffer_pool_size": strconv.Quote(cmp.Or(o.bufferPool, hardware.bufferPool().String())),
+		"node.id": strconv.FormatUint(o.ID, 10), "engine.buffer_pool_size": strconv.Quote(cmp.Or(o.BufferPool, hardware.bufferPool().String())),
 	}
-	if o.dataDir != "" {
-		set["node.data_dir"] = strconv.Quote(o.dataDir)
+	if o.DataDir != "" {
+		set["node.data_dir"] = strconv.Quote(o.DataDir)
 	}
-	if o.engine != "" {
-		set["engine.basedir"] = strconv.Quote(o.engine)
+	if o.Engine != "" {
+		set["engine.basedir"] = strconv.Quote(o.Engine)
 	}
 	for _, m := range members {
-		if m.ID != paxos.NodeID(o.id) {
+		if m.ID != paxos.NodeID(o.ID) {
 			continue
 		}
 		host, port, err := net.SplitHostPort(m.Peer)
@@ -37,11 +38,11 @@ func (o *setupOptions) nodeConfig(members []api.InitMember, hardware machine) (s
 			return "", fmt.Errorf("read address of member %d: %w", m.ID, err)
 		}
 		set["advertise.host"] = strconv.Quote(host)
-		if port != defaultPeerPort {
+		if port != DefaultPeerPort {
 			set["listen.peer"] = strconv.Quote(":" + port)
 		}
 	}
-	text, err := setKeys(config.Sample, set)
+	text, err := config.SetKeys(config.Sample, set)
 	if err != nil {
 		return "", err
 	}
@@ -56,36 +57,16 @@ func (o *setupOptions) nodeConfig(members []api.InitMember, hardware machine) (s
 	return text, nil
 }
 
-// setKeys replaces values in TOML text that has one "key = value" per line. It preserves comments.
-func setKeys(text string, set map[string]string) (string, error) {
-	var out strings.Builder
-	section, left := "", len(set)
-	for line := range strings.Lines(text) {
-		if name, ok := strings.CutPrefix(line, "["); ok {
-			section = strings.TrimRight(name, "]\n") + "."
-		}
-		key, _, ok := strings.Cut(line, " = ")
-		if v, named := set[section+key]; ok && named {
-			line, left = key+" = "+v+"\n", left-1
-		}
-		out.WriteString(line)
-	}
-	if left != 0 {
-		return "", errors.New("write configuration: the sample lacks a key")
-	}
-	return out.String(), nil
-}
-
 // existingConfig reports whether the configuration file already exists, in which case setup keeps
 // it. It fails if the file belongs to another node.
-func (o *setupOptions) existingConfig() (found bool, err error) {
-	c, err := config.Load(o.join.config)
+func (o *Options) existingConfig() (found bool, err error) {
+	c, err := config.Load(o.Join.Config)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
-	if err == nil && c.Node.ID != paxos.NodeID(o.id) {
-		err = &usageError{fmt.Sprintf("%s is the configuration of node %d, not of node %d", o.join.config, c.Node.ID, o.id),
-			"remove it if it is no longer needed, or omit --id"}
+	if err == nil && c.Node.ID != paxos.NodeID(o.ID) {
+		err = hint.Usage(fmt.Sprintf("%s is the configuration of node %d, not of node %d", o.Join.Config, c.Node.ID, o.ID),
+			"remove it if it is no longer needed, or omit --id")
 	}
 	return true, err
 }
@@ -93,25 +74,25 @@ func (o *setupOptions) existingConfig() (found bool, err error) {
 // renumberConfig sets the new node ID in the existing configuration, if that belongs to the member
 // that this node replaces on the same machine. It reports whether it changed the file.
 func (s *setup) renumberConfig() (bool, error) {
-	c, err := config.Load(s.join.config)
-	if err != nil || s.join.replace == 0 || c.Node.ID != paxos.NodeID(s.join.replace) {
+	c, err := config.Load(s.Join.Config)
+	if err != nil || s.Join.Replace == 0 || c.Node.ID != paxos.NodeID(s.Join.Replace) {
 		return false, nil //nolint:nilerr // existingConfig reports it
 	}
 	if err := membership.CheckNew(c); err != nil {
-		return false, &hintError{err, "stop the service, and move the data directory away"}
+		return false, hint.Add(err, "stop the service, and move the data directory away")
 	}
-	old, err := os.ReadFile(s.join.config)
+	old, err := os.ReadFile(s.Join.Config)
 	if err != nil {
 		return false, fmt.Errorf("read configuration: %w", err)
 	}
-	text, err := setKeys(string(old), map[string]string{"node.id": strconv.FormatUint(s.id, 10)})
+	text, err := config.SetKeys(string(old), map[string]string{"node.id": strconv.FormatUint(s.ID, 10)})
 	if err != nil {
-		return false, &usageError{"cannot change node.id in " + s.join.config, "change it manually, then repeat the command"}
+		return false, hint.Usage("cannot change node.id in "+s.Join.Config, "change it manually, then repeat the command")
 	}
-	if err := os.WriteFile(s.join.config, []byte(text), 0o640); err != nil {
+	if err := os.WriteFile(s.Join.Config, []byte(text), 0o640); err != nil {
 		return false, fmt.Errorf("write configuration: %w", err)
 	}
-	s.printf("configuration  %s, now with node.id %d", s.join.config, s.id)
+	s.printf("configuration  %s, now with node.id %d", s.Join.Config, s.ID)
 	return true, nil
 }
 

@@ -1,4 +1,4 @@
-package main
+package setup
 
 import (
 	"context"
@@ -15,12 +15,12 @@ const seedTimeout = 5 * time.Second
 
 // clusterSeries returns the MySQL series that the members run, the earliest first. It returns none
 // if the seeds do not respond; the leader checks the series again when it admits the node.
-func (o *joinOptions) clusterSeries(ctx context.Context, cfg *config.Config) []string {
-	cred, err := credentialsOf(cfg)
+func (o *Join) clusterSeries(ctx context.Context, cfg *config.Config) []string {
+	cred, err := cfg.CommandCredentials()
 	if err != nil {
 		return nil
 	}
-	c := api.NewClient(o.seeds, api.ClientTLS(cred))
+	c := api.NewClient(o.Seeds, api.ClientTLS(cred))
 	defer c.Close()
 	ctx, cancel := context.WithTimeout(ctx, seedTimeout)
 	defer cancel()
@@ -40,8 +40,8 @@ func (o *joinOptions) clusterSeries(ctx context.Context, cfg *config.Config) []s
 
 // matchSeries makes the node use an installation of the cluster's series, and refuses a machine
 // that has only others.
-func (o *joinOptions) matchSeries(ctx context.Context, cfg *config.Config) error {
-	if o.role == "witness" {
+func (o *Join) matchSeries(ctx context.Context, cfg *config.Config) error {
+	if o.Role == "witness" {
 		return nil
 	}
 	cluster := o.clusterSeries(ctx, cfg)

@@ -1,4 +1,4 @@
-package main
+package setup
 
 import (
 	"errors"
@@ -14,10 +14,10 @@ func TestServiceOwner(t *testing.T) {
 		t.Skip("needs root, and the user daemon")
 	}
 	service, _ := ownerFrom(u)
-	for what, c := range map[string]struct{ config, data, want owner }{
+	for what, c := range map[string]struct{ config, data, want Owner }{
 		"a node of root":         {},
 		"a node of another user": {data: service, want: service},
-		"a new disk after setup": {config: owner{0, service.gid}, want: service},
+		"a new disk after setup": {config: Owner{0, service.gid}, want: service},
 		"a person's own file":    {config: service},
 	} {
 		data, config := t.TempDir(), filepath.Join(t.TempDir(), "node.toml")
@@ -25,7 +25,7 @@ func TestServiceOwner(t *testing.T) {
 			os.Chown(data, c.data.uid, c.data.gid)); err != nil {
 			t.Fatal(err)
 		}
-		if got := serviceOwner(config, data); got != c.want {
+		if got := ServiceOwner(config, data); got != c.want {
 			t.Errorf("%s: %v, want %v", what, got, c.want)
 		}
 	}

@@ -1,0 +1,139 @@
+package main
+
+import (
+	"bufio"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+	"time"
+	"unicode"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
+
+	"github.com/phxsql/phxsql/internal/platform/hint"
+)
+
+// format is the value of the flag -o.
+type format string
+
+const (
+	formatText format = "text"
+	formatJSON format = "json"
+)
+
+// outputFlag adds -o to a command, and validates it before the command runs.
+func outputFlag(cmd *cobra.Command, f *format) {
+	cmd.Flags().StringVarP((*string)(f), "output", "o", string(formatText), "output format: text or json")
+	cmd.PreRunE = func(*cobra.Command, []string) error {
+		if *f != formatText && *f != formatJSON {
+			return hint.Usage(fmt.Sprintf("-o is %q", *f), "use text or json")
+		}
+		return nil
+	}
+}
+
+// print writes v as JSON, or calls text.
+func (f format) print(w io.Writer, v any, text func()) error {
+	if f == formatJSON {
+		return printJSON(w, v)
+	}
+	text()
+	return nil
+}
+
+func printJSON(w io.Writer, v any) error {
+	e := json.NewEncoder(w)
+	e.SetIndent("", "  ")
+	return e.Encode(v)
+}
+
+// printStream prints the items that produce passes to its argument, with text or as one JSON object
+// per line. The output is buffered.
+func printStream[T any](w io.Writer, f format, text func(io.Writer, T) error, produce func(func(T) error) error) error {
+	buf := bufio.NewWriter(w)
+	enc := json.NewEncoder(buf)
+	err := produce(func(item T) error {
+		if f == formatJSON {
+			return enc.Encode(item)
+		}
+		return text(buf, item)
+	})
+	return cmp.Or(err, buf.Flush())
+}
+
+// newTable returns a writer that aligns tab-separated columns when it is flushed.
+func newTable(w io.Writer) *tabwriter.Writer { return tabwriter.NewWriter(w, 0, 0, 2, ' ', 0) }
+
+// isTerminal reports whether a standard stream is a terminal. /dev/null is a character device, but
+// not a terminal.
+func isTerminal(stream any) bool {
+	f, ok := stream.(*os.File)
+	if !ok {
+		return false
+	}
+	_, err := unix.IoctlGetTermios(int(f.Fd()), unix.TCGETS)
+	return err == nil
+}
+
+func orDash(s string) string {
+	if s == "" {
+		return "-"
+	}
+	return s
+}
+
+// sizeText formats a number of bytes in binary units, with one decimal below 10.
+func sizeText(n int64) string {
+	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
+	f, k := float64(n), 0
+	for f >= 1024 && k < len(units)-1 {
+		f, k = f/1024, k+1
+	}
+	if f < 10 && k > 0 {
+		return strconv.FormatFloat(f, 'f', 1, 64) + " " + units[k]
+	}
+	return strconv.FormatFloat(f, 'f', 0, 64) + " " + units[k]
+}
+
+// shortTime formats a duration compactly, such as 1.5s, 2m03s or 1h30m.
+func shortTime(d time.Duration) string {
+	switch {
+	case d < time.Minute:
+		return strconv.FormatFloat(d.Seconds(), 'f', 1, 64) + "s"
+	case d < time.Hour:
+		return fmt.Sprintf("%dm%02ds", int(d.Minutes()), int(d.Seconds())%60)
+	}
+	return fmt.Sprintf("%dh%02dm", int(d.Hours()), int(d.Minutes())%60)
+}
+
+// localTime formats t in the local time zone. It returns "" for the zero time.
+func localTime(t time.Time) string {
+	if t.IsZero() {
+		return ""
+	}
+	return t.Local().Format(time.DateTime)
+}
+
+// singleLine replaces each run of white space and control characters with a space.
+func singleLine(text string) string {
+	return strings.Join(strings.FieldsFunc(text, func(r rune) bool { return unicode.IsSpace(r) || unicode.IsControl(r) }), " ")
+}
+
+// maxCell is the maximum number of characters in a table cell.
+const maxCell = 60
+
+// tableCell fits text from a client into a table cell: it removes line breaks and control
+// characters, and truncates it.
+func tableCell(text string) string {
+	text = singleLine(text)
+	if r := []rune(text); len(r) > maxCell {
+		return string(r[:maxCell-1]) + "…"
+	}
+	return text
+}

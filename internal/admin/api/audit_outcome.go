@@ -1,0 +1,21 @@
+package api
+
+import (
+	"fmt"
+	"strings"
+)
+
+// Outcome describes how a difference was resolved, or why it was not.
+func (d AuditDivergence) Outcome() string {
+	switch {
+	case d.Failed != "":
+		return "it must be rebuilt: " + d.Failed
+	case d.Outvoted:
+		return "not repaired, because followers agree against the master\n  hint: " + OutvotedHint(strings.Join(d.Tables, ","))
+	case d.Undecided:
+		return "not repaired yet: the repair is retried automatically"
+	case d.Kept != "":
+		return fmt.Sprintf("repaired with %d rows from the master; its previous rows are in %s", d.Repaired, d.Kept)
+	}
+	return fmt.Sprintf("repaired with %d rows from the master", d.Repaired)
+}

@@ -1,0 +1,43 @@
+package api
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// DisplayName returns the member's name, or "node N" if it has none.
+func (m *MemberStatus) DisplayName() string {
+	if m.Name != "" {
+		return m.Name
+	}
+	return fmt.Sprintf("node %d", m.ID)
+}
+
+// NameOf returns the display name of the member with the given ID, which need not be listed.
+func (s *Status) NameOf(id paxos.NodeID) string {
+	member := MemberStatus{ID: id}
+	for _, m := range s.Members {
+		if m.ID == id {
+			member = m
+		}
+	}
+	return member.DisplayName()
+}
+
+// IsMaster reports whether a member accepts writes, as far as is known. The last status of a failed
+// master remains visible for a moment after its successor has taken over, so the epochs are
+// compared.
+func (s *Status) IsMaster(m MemberStatus) bool {
+	return m.Master && m.Alive && !slices.ContainsFunc(s.Members, func(o MemberStatus) bool { return o.Epoch > m.Epoch && o.Alive })
+}
+
+// CurrentMaster returns the member for which IsMaster holds, if there is one.
+func (s *Status) CurrentMaster() (MemberStatus, bool) {
+	i := slices.IndexFunc(s.Members, s.IsMaster)
+	if i < 0 {
+		return MemberStatus{}, false
+	}
+	return s.Members[i], true
+}

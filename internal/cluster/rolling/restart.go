@@ -1,0 +1,233 @@
+// Package rolling restarts or upgrades the members of a cluster one at a time, without downtime. It
+// is a client of the admin API; package restart is the part that runs on each node.
+package rolling
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/retry"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+const (
+	pollInterval = 200 * time.Millisecond // the polling interval for a restarting node
+	// maxLag is the replication lag, in transactions, up to which a node counts as caught up.
+	// Under load, the lag is never zero.
+	maxLag = 1000
+	// switchTries is the number of switchover attempts. A target that lags slightly too much may
+	// qualify a moment later.
+	switchTries = 5
+	// restartedTries, one per second, outlast the longest lease, during which the members that were
+	// just restarted cannot be elected.
+	restartedTries = 65
+)
+
+// Restarted is the result for one node.
+type Restarted struct {
+	Node paxos.NodeID `json:"node"`
+	Name string       `json:"name"`
+	Took api.Seconds  `json:"took_seconds"`
+}
+
+// Result lists the completed restarts, even if a later one has failed.
+type Result struct {
+	Restarted []Restarted  `json:"restarted"`
+	Master    paxos.NodeID `json:"master"`
+	Took      api.Seconds  `json:"took_seconds"`
+}
+
+// Options are the settings of a rolling restart.
+type Options struct {
+	Timeout time.Duration // maximum time for each node to serve again
+	Out     io.Writer     // receives a line for each completed step
+}
+
+// Restart restarts all members in turn, the master last. It refuses to start if that would upgrade
+// a member to a later MySQL series.
+func Restart(ctx context.Context, c *api.Client, o Options) (Result, error) {
+	if engines, err := api.Engines(ctx, c); err == nil { // earlier releases lack the route
+		if err := refuseNewSeries(engines); err != nil {
+			return Result{}, err
+		}
+	}
+	r := restarter{Options: o, client: c}
+	return r.run(ctx)
+}
+
+// restarter is one rolling restart.
+type restarter struct {
+	Options
+	client *api.Client
+	only   map[paxos.NodeID]bool   // nil: all members
+	series map[paxos.NodeID]string // the later MySQL series that a member upgrades to
+}
+
+func (r *restarter) run(ctx context.Context) (res Result, err error) {
+	began := time.Now()
+	defer func() { res.Took = api.Seconds(time.Since(began)) }()
+	st, err := r.client.Status(ctx)
+	if err != nil {
+		return res, err
+	}
+	for _, m := range st.Members {
+		r.client.Also(m.AdminAddr)
+	}
+	todo, err := restartOrder(st)
+	if err != nil {
+		return res, err
+	}
+	if r.only != nil {
+		todo = slices.DeleteFunc(todo, func(m api.MemberStatus) bool { return !r.only[m.ID] })
+	}
+	for _, m := range todo {
+		took, err := r.restartOne(ctx, m)
+		if err != nil {
+			return res, fmt.Errorf("restart %s: %w", m.DisplayName(), err)
+		}
+		res.Restarted = append(res.Restarted, Restarted{m.ID, m.DisplayName(), api.Seconds(took)})
+	}
+	st, err = r.client.Status(ctx)
+	if err != nil {
+		return res, err
+	}
+	masterName := "-"
+	if m, ok := st.CurrentMaster(); ok {
+		res.Master, masterName = m.ID, m.DisplayName()
+	}
+	what := fmt.Sprintf("all %d nodes are", len(todo))
+	if r.only != nil {
+		what = fmt.Sprintf("%d of %d nodes", len(todo), len(st.Members))
+	}
+	fmt.Fprintf(r.Out, "%s restarted (%v); the master is %s\n", what, time.Since(began).Round(100*time.Millisecond), masterName)
+	return res, nil
+}
+
+// restartOrder puts the master last. It refuses an unhealthy cluster, in which a restart could
+// cause a loss of quorum.
+func restartOrder(st api.Status) ([]api.MemberStatus, error) {
+	var bad []string
+	var todo []api.MemberStatus
+	var master *api.MemberStatus
+	for i, m := range st.Members {
+		switch {
+		case st.IsMaster(m):
+			master = &st.Members[i]
+			continue
+		case !isReady(m):
+			state := string(m.State)
+			if !m.Alive {
+				state = "unreachable"
+			}
+			bad = append(bad, m.DisplayName()+" is "+state)
+		}
+		todo = append(todo, m)
+	}
+	if len(bad) > 0 {
+		return nil, api.Refused("not_well", "the cluster is not healthy: "+strings.Join(bad, ", "),
+			"see the problems in 'phxsql status'; repeat the command when the cluster is healthy")
+	}
+	if master == nil {
+		return nil, api.Refused("no_master", "the cluster has no master", "see the problems in 'phxsql status'")
+	}
+	return append(todo, *master), nil
+}
+
+// isReady reports whether a member is serving and has caught up.
+func isReady(m api.MemberStatus) bool {
+	switch m.State {
+	case api.StateFollower:
+		return m.Alive && m.LagTransactions <= maxLag
+	case api.StateWitness, api.StateMaster: // it may have been elected
+		return m.Alive
+	}
+	return false
+}
+
+// restartOne restarts a member and returns when it serves again.
+func (r *restarter) restartOne(ctx context.Context, before api.MemberStatus) (time.Duration, error) {
+	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
+	defer cancel()
+	if err := r.makeFollower(ctx, before); err != nil {
+		return 0, err
+	}
+	if series := r.series[before.ID]; series != "" {
+		if err := api.AllowSeries(ctx, r.client, api.SeriesRequest{Member: before.ID, Series: series}); err != nil {
+			return 0, err
+		}
+	}
+	began := time.Now()
+	if err := r.client.RestartMember(ctx, fmt.Sprint(before.ID)); err != nil {
+		return 0, err
+	}
+	if err := r.awaitReady(ctx, before); err != nil {
+		return 0, err
+	}
+	took := time.Since(began)
+	fmt.Fprintf(r.Out, "%s was restarted (%v)\n", before.DisplayName(), took.Round(100*time.Millisecond))
+	return took, nil
+}
+
+// makeFollower switches over to another member if m is the master.
+func (r *restarter) makeFollower(ctx context.Context, m api.MemberStatus) error {
+	for try := 1; ; try++ {
+		st, err := r.client.Status(ctx)
+		if err != nil {
+			return err
+		}
+		if master, ok := st.CurrentMaster(); !ok || master.ID != m.ID {
+			return nil
+		}
+		res, err := r.client.Switchover(ctx, "")
+		if err == nil {
+			fmt.Fprintf(r.Out, "switched over from %s to another member (%v)\n", m.DisplayName(), time.Duration(res.Took).Round(time.Millisecond))
+			return nil
+		}
+		tries := switchTries
+		if refusal, ok := errors.AsType[*api.Error](err); ok && refusal.Name == "target_restarted" {
+			tries = restartedTries
+		}
+		if try >= tries {
+			return err
+		}
+		if err := retry.Sleep(ctx, time.Second); err != nil {
+			return err
+		}
+	}
+}
+
+// awaitReady waits until the cluster status shows that the member has restarted and is serving.
+func (r *restarter) awaitReady(ctx context.Context, before api.MemberStatus) error {
+	last := "it is unreachable"
+	for {
+		st, err := r.client.Status(ctx)
+		for _, m := range st.Members {
+			if err != nil || m.ID != before.ID || m.Boot == before.Boot {
+				continue
+			}
+			if isReady(m) && m.Log.Chosen+maxLag >= maxChosen(st) {
+				return nil
+			}
+			last = fmt.Sprintf("it is %s, %d transactions behind", m.State, m.LagTransactions)
+		}
+		if retry.Sleep(ctx, pollInterval) != nil {
+			return api.Unavailable("not_back", "it has not returned to service: "+last,
+				"see its log and its problems in 'phxsql status', then repeat the command")
+		}
+	}
+}
+
+// maxChosen returns the highest chosen instance that any member reports.
+func maxChosen(st api.Status) paxos.Instance {
+	var i paxos.Instance
+	for _, m := range st.Members {
+		i = max(i, m.Log.Chosen)
+	}
+	return i
+}

@@ -1,0 +1,104 @@
+package rolling
+
+import (
+	"errors"
+	"slices"
+	"testing"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// healthy returns the status of a master and two followers.
+func healthy() api.Status {
+	return api.Status{Members: []api.MemberStatus{
+		{ID: 1, State: api.StateMaster, Master: true, Alive: true},
+		{ID: 2, State: api.StateFollower, Alive: true},
+		{ID: 3, State: api.StateFollower, Alive: true},
+	}}
+}
+
+func TestRestartOrder(t *testing.T) {
+	st := healthy()
+	todo, err := restartOrder(st)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if last := todo[len(todo)-1]; len(todo) != len(st.Members) || !st.IsMaster(last) {
+		t.Errorf("order %+v", todo)
+	}
+	for i := range st.Members {
+		bad := healthy()
+		bad.Members[i].Alive, bad.Members[i].Master = false, false
+		if _, err := restartOrder(bad); err == nil {
+			t.Errorf("no error although member %d is down", bad.Members[i].ID)
+		}
+	}
+	late := healthy()
+	for i := range late.Members {
+		if late.Members[i].State == api.StateFollower {
+			late.Members[i].LagTransactions = maxLag + 1
+		}
+	}
+	if _, err := restartOrder(late); err == nil {
+		t.Error("no error although the followers lag too much")
+	}
+}
+
+// The plan selects the members to restart, or refuses the upgrade before any restart.
+func TestUpgradePlan(t *testing.T) {
+	st := api.Status{Members: []api.MemberStatus{
+		{ID: 1, Name: "a", State: api.StateMaster, Master: true, Alive: true},
+		{ID: 2, Name: "b", State: api.StateFollower, Alive: true}, {ID: 3, Name: "w", State: api.StateWitness, Alive: true},
+	}}
+	two := func(runs1, next1, runs2, next2 string) []api.MemberEngine {
+		return []api.MemberEngine{{Member: 1, Runs: runs1, Next: next1}, {Member: 2, Runs: runs2, Next: next2}, {Member: 3}}
+	}
+	withLaterSeries := func(next1 string) []api.MemberEngine {
+		engines := two("8.4.2", next1, "8.4.2", "8.4.2")
+		engines[0].Latest, engines[1].Latest = "9.7.4", "9.7.4"
+		return engines
+	}
+	for _, c := range []struct {
+		what    string
+		u       Upgrade
+		engines []api.MemberEngine
+		todo    []paxos.NodeID
+		refused string
+	}{
+		{"nothing new", Upgrade{}, two("9.7.4", "9.7.4", "9.7.4", "9.7.4"), nil, ""},
+		{"a patch", Upgrade{}, two("9.7.4", "9.7.5", "9.7.4", "9.7.5"), []paxos.NodeID{1, 2}, ""},
+		{"the rest of an upgrade", Upgrade{NewSeries: true}, two("8.4.2", "9.7.4", "9.7.4", "9.7.4"), []paxos.NodeID{1}, ""},
+		{"a series", Upgrade{}, two("8.4.2", "9.7.4", "8.4.2", "9.7.4"), nil, "new_series"},
+		{"a series that is wanted", Upgrade{NewSeries: true}, two("8.4.2", "9.7.4", "8.4.2", "9.7.4"), []paxos.NodeID{1, 2}, ""},
+		{"one machine lacks it", Upgrade{NewSeries: true}, two("8.4.2", "8.4.2", "8.4.2", "9.7.4"), nil, "engines_differ"},
+		{"one first", Upgrade{NewSeries: true, First: "b"}, two("8.4.2", "8.4.2", "8.4.2", "9.7.4"), []paxos.NodeID{2}, ""},
+		{"the master first", Upgrade{NewSeries: true, First: "1"}, two("8.4.2", "9.7.4", "8.4.2", "9.7.4"), nil, "is_master"},
+		{"a stranger first", Upgrade{First: "x"}, two("8.4.2", "9.7.4", "8.4.2", "9.7.4"), nil, "unknown_member"},
+		{"an older series", Upgrade{NewSeries: true}, two("9.7.4", "9.5.0", "9.7.4", "9.5.0"), nil, "older_engine"},
+		{"a skipped LTS series", Upgrade{NewSeries: true}, two("8.4.2", "26.7.0", "8.4.2", "26.7.0"), nil, "unsupported_upgrade"},
+		{"a series beside the current one", Upgrade{}, withLaterSeries("8.4.2"), nil, "new_series"},
+		{"a patch, and a series beside it", Upgrade{}, withLaterSeries("8.4.3"), []paxos.NodeID{1}, ""},
+		{"a wanted series beside the current one", Upgrade{NewSeries: true}, withLaterSeries("8.4.2"), []paxos.NodeID{1, 2}, ""},
+		{"a member that does not say", Upgrade{}, []api.MemberEngine{{Member: 1, Problem: "unknown method"}}, nil, "engine_unknown"},
+	} {
+		todo, err := c.u.plan(st, c.engines)
+		var ids []paxos.NodeID
+		for _, e := range todo {
+			ids = append(ids, e.Member)
+		}
+		var refused *api.Error
+		errors.As(err, &refused)
+		if !slices.Equal(ids, c.todo) || (refused == nil) != (c.refused == "") || refused != nil && refused.Name != c.refused {
+			t.Errorf("%s: restarts %v, %v", c.what, ids, err)
+		}
+	}
+}
+
+func TestPlainRestartKeepsTheSeries(t *testing.T) {
+	for next, refused := range map[string]bool{"9.6.0": false, "9.6.1": false, "9.7.4": true, "": false} {
+		if err := refuseNewSeries([]api.MemberEngine{{Member: 1}, {Member: 2, Runs: "9.6.0", Next: next}}); (err != nil) != refused {
+			t.Errorf("with %q installed: %v", next, err)
+		}
+	}
+}

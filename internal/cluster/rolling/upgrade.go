@@ -1,0 +1,129 @@
+package rolling
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/mysql/install"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// Upgrade restarts the members whose machines have a newer MySQL release than the one they run.
+type Upgrade struct {
+	Options
+	First     string // name or ID of the only member to upgrade; empty for all
+	NewSeries bool   // allows an upgrade to a later series
+}
+
+// Run performs the upgrade. It checks all members before it restarts the first one.
+func (u *Upgrade) Run(ctx context.Context, c *api.Client) error {
+	st, err := c.Status(ctx)
+	if err != nil {
+		return err
+	}
+	engines, err := api.Engines(ctx, c)
+	if err != nil {
+		return err
+	}
+	todo, err := u.plan(st, engines)
+	if err != nil {
+		return err
+	}
+	if len(todo) == 0 {
+		fmt.Fprintf(u.Out, "all members already run MySQL %s, the version installed on their machines\n", engines[0].Next)
+		return nil
+	}
+	r := restarter{Options: u.Options, client: c, only: map[paxos.NodeID]bool{}, series: map[paxos.NodeID]string{}}
+	for _, e := range todo {
+		r.only[e.Member] = true
+		if e.Latest != "" && install.NewerSeries(e.Next, e.Runs) { // older releases need no permission
+			r.series[e.Member] = install.Series(e.Next)
+		}
+		fmt.Fprintf(u.Out, "%s: MySQL %s -> %s\n", st.NameOf(e.Member), e.Runs, e.Next)
+	}
+	_, err = r.run(ctx)
+	return err
+}
+
+// plan returns the members to restart.
+func (u *Upgrade) plan(st api.Status, engines []api.MemberEngine) ([]api.MemberEngine, error) {
+	engines = slices.DeleteFunc(slices.Clone(engines), func(e api.MemberEngine) bool { return e.Runs == "" && e.Problem == "" }) // witnesses
+	if u.First != "" {
+		engines = slices.DeleteFunc(engines, func(e api.MemberEngine) bool {
+			return u.First != fmt.Sprint(e.Member) && u.First != st.NameOf(e.Member)
+		})
+		if len(engines) == 0 {
+			return nil, api.NotFound("unknown_member", u.First+" is not a member that runs MySQL", "'phxsql member list' shows the members")
+		}
+		if master, ok := st.CurrentMaster(); ok && master.ID == engines[0].Member {
+			return nil, api.Refused("is_master", u.First+" is the master, which is upgraded last", "specify a follower")
+		}
+	}
+	u.selectLatest(engines)
+	var unknown, older, unsupported, has []string
+	var newest string
+	for _, e := range engines {
+		name := st.NameOf(e.Member)
+		switch {
+		case e.Problem != "":
+			unknown = append(unknown, name+": "+e.Problem)
+		case install.NewerSeries(e.Runs, e.Next):
+			older = append(older, fmt.Sprintf("%s runs %s, but its machine has %s", name, e.Runs, e.Next))
+		}
+		if err := install.CheckUpgrade(e.Runs, e.Next); err != nil {
+			unsupported = append(unsupported, name+": "+err.Error())
+		}
+		has = append(has, name+" "+e.Next)
+		if install.NewerSeries(e.Next, newest) || newest == "" {
+			newest = e.Next
+		}
+	}
+	seriesDiffer := slices.ContainsFunc(engines, func(e api.MemberEngine) bool { return install.NewerSeries(newest, e.Next) })
+	later := slices.ContainsFunc(engines, func(e api.MemberEngine) bool { return install.NewerSeries(e.Next, e.Runs) })
+	switch {
+	case len(unknown) > 0:
+		return nil, api.Refused("engine_unknown", "cannot determine which MySQL version the members would start: "+strings.Join(unknown, "; "),
+			"correct this, and upgrade phxsql on all machines first")
+	case len(older) > 0:
+		return nil, api.Refused("older_engine", "MySQL cannot open data from a later release series: "+strings.Join(older, "; "),
+			"reinstall the newer version; docs/operating/upgrading.md describes how to downgrade")
+	case len(unsupported) > 0:
+		return nil, api.Refused("unsupported_upgrade", strings.Join(unsupported, "; "),
+			"install that series with 'phxsql engine fetch --series', and upgrade to it first")
+	case seriesDiffer:
+		return nil, api.Refused("engines_differ", "the machines have different MySQL release series: "+strings.Join(has, ", "),
+			"install the newest series on all machines first, or test it on one follower with --first")
+	case later && !u.NewSeries:
+		return nil, api.Refused("new_series", "this upgrades to MySQL "+newest+", a later release series: the nodes' data cannot be downgraded",
+			"read its release notes and 'Downgrading' in docs/operating/upgrading.md, then repeat the command with --new-series")
+	}
+	return slices.DeleteFunc(engines, func(e api.MemberEngine) bool { return e.Runs == e.Next }), nil
+}
+
+// selectLatest makes a later series the target where one is installed. Without --new-series, patch
+// releases come first.
+func (u *Upgrade) selectLatest(engines []api.MemberEngine) {
+	if !u.NewSeries && slices.ContainsFunc(engines, func(e api.MemberEngine) bool { return e.Next != e.Runs }) {
+		return
+	}
+	for i, e := range engines {
+		if install.NewerSeries(e.Latest, e.Runs) {
+			engines[i].Next = e.Latest
+		}
+	}
+}
+
+// refuseNewSeries keeps a plain restart from making an upgrade that cannot be undone.
+func refuseNewSeries(engines []api.MemberEngine) error {
+	for _, e := range engines {
+		if install.NewerSeries(e.Next, e.Runs) {
+			return api.Refused("new_series",
+				fmt.Sprintf("a restart would upgrade node %d from MySQL %s to %s, and its data could not be downgraded", e.Member, e.Runs, e.Next),
+				"upgrade with 'phxsql engine upgrade --new-series', or reinstall the series that the node runs")
+		}
+	}
+	return nil
+}

@@ -1,0 +1,142 @@
+package migrate
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/go-sql-driver/mysql"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/migration/acl"
+	"github.com/phxsql/phxsql/internal/migration/importer"
+	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/retry"
+	"github.com/phxsql/phxsql/internal/platform/socket"
+)
+
+// Source specifies the server or cluster to replicate from.
+type Source struct {
+	Config *mysql.Config
+	CA     string   // the PEM certificate that has signed the server's, if it is verified
+	Others []string // addresses of the further members, if the source is a cluster
+}
+
+// NewSource returns a source that connects to the first address that answers.
+func NewSource(config *mysql.Config, others []string) Source {
+	if len(others) > 0 {
+		config.DialFunc = dialFirst(append([]string{config.Addr}, others...))
+	}
+	return Source{Config: config, Others: others}
+}
+
+// startReplication completes req with the source and the position, and sends it.
+func (s Source) startReplication(ctx context.Context, c *api.Client, at importer.Position, req api.FollowStart) (api.FollowStatus, error) {
+	host, port, err := net.SplitHostPort(s.Config.Addr)
+	if err != nil {
+		return api.FollowStatus{}, err
+	}
+	if req.Port, err = strconv.Atoi(port); err != nil {
+		return api.FollowStatus{}, hint.Usage(fmt.Sprintf("%q is not a port number", port), "")
+	}
+	req.Host, req.User, req.Password = host, s.Config.User, s.Config.Passwd
+	req.CA, req.Others, req.By = s.CA, s.Others, c.By
+	if req.GTIDs = at.GTIDs; at.GTIDs == "" {
+		req.File, req.Position = at.File, at.Offset
+	}
+	return c.Following().StartFollow(ctx, req)
+}
+
+// importAccount is an administrator of the cluster that exists only while a command needs it.
+const importAccount = acl.ImportUser
+
+// withTarget calls f with the cluster's read-write port, using a temporary account.
+func withTarget(ctx context.Context, c *api.Client, f func(*importer.Cluster) error) error {
+	st, err := c.Status(ctx)
+	if err != nil {
+		return err
+	}
+	password := rand.Text()
+	if err := createImportAccount(ctx, c, password); err != nil {
+		return err
+	}
+	config := mysql.NewConfig()
+	config.User, config.Passwd, config.TLSConfig, config.Timeout = importAccount, password, "preferred", 10*time.Second
+	config.Net, config.Addr, config.DialFunc = "tcp", "cluster", dialMembers(st.Members)
+	to, err := importer.OpenCluster(config)
+	if err != nil {
+		return err
+	}
+	err = f(to)
+	cleanupCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), dropAccountTimeout)
+	defer cancel()
+	if dropErr := to.DropAccount(cleanupCtx, importAccount); dropErr != nil && err == nil {
+		err = dropErr
+	}
+	return errors.Join(err, to.Close())
+}
+
+// masterWaitTimeout is how long a command waits for a failover, or for the restart of a sole
+// member.
+const masterWaitTimeout = 30 * time.Second
+
+// createImportAccount retries its request while there is no master or the master does not respond.
+func createImportAccount(ctx context.Context, c *api.Client, password string) error {
+	for began := time.Now(); ; {
+		_, err := c.ResetAccount(ctx, api.ResetRequest{Account: importAccount, Password: password, Admin: true, By: c.By})
+		failed, answered := errors.AsType[*api.Error](err)
+		if !answered || failed.Status < http.StatusInternalServerError || time.Since(began) > masterWaitTimeout ||
+			retry.Sleep(ctx, 200*time.Millisecond) != nil {
+			return err
+		}
+		if err := refuseReplicating(ctx, c); err != nil { // a restarted member may not have known this at the first check
+			return err
+		}
+	}
+}
+
+// dropAccountTimeout limits the removal of the account, which also runs after Ctrl-C. If the
+// account is left behind, its random password is not stored anywhere, and the next command reuses
+// the account.
+const dropAccountTimeout = 5 * time.Second
+
+// refuseReplicating returns an error if the cluster replicates from a source server, and so has no master.
+func refuseReplicating(ctx context.Context, c *api.Client) error {
+	st, err := c.Following().FollowStatus(ctx)
+	if refused, ok := errors.AsType[*api.Error](err); ok && refused.Status == http.StatusNotFound {
+		return nil // a node that cannot replicate; --copy-only does not need it
+	}
+	if err == nil && st.State != api.FollowNobody {
+		err = hint.Usage("the cluster is already replicating from "+st.Source, "'phxsql import status' shows its progress; 'phxsql import abort' stops it")
+	}
+	return err
+}
+
+// dialMembers connects to the first member that answers, the master before the others.
+func dialMembers(members []api.MemberStatus) func(context.Context, string, string) (net.Conn, error) {
+	var addrs []string
+	for _, m := range members {
+		if m.Master {
+			addrs = append([]string{m.RWAddr}, addrs...)
+		} else if m.RWAddr != "" {
+			addrs = append(addrs, m.RWAddr)
+		}
+	}
+	return dialFirst(addrs)
+}
+
+// dialTimeout is the connection timeout for one address. It is needed because a machine that is
+// powered off does not refuse connections.
+const dialTimeout = 3 * time.Second
+
+// dialFirst connects to the first address that answers.
+func dialFirst(addrs []string) func(context.Context, string, string) (net.Conn, error) {
+	return func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return socket.DialFirst(ctx, &net.Dialer{Timeout: dialTimeout}, addrs...)
+	}
+}

@@ -1,0 +1,114 @@
+package migrate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/go-sql-driver/mysql"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/migration/importer"
+	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/replication/binlogserver"
+)
+
+// Finish cuts over to the cluster, and then removes the import's bookkeeping from it. If the cluster
+// is not replicating, it does only the latter. onWait is called while the cut-over waits for the
+// comparison of the rows.
+func Finish(ctx context.Context, c *api.Client, req api.FollowFinish, onWait func(*api.FollowCompared)) (res api.FollowResult, err error) {
+	st, err := c.Following().FollowStatus(ctx)
+	if err != nil {
+		return res, err
+	}
+	if st.State != api.FollowNobody {
+		req.By = c.By
+		if res, err = finishWhenCompared(ctx, c.Following(), req, onWait); err != nil {
+			return res, err
+		}
+	}
+	return res, withTarget(ctx, c, func(to *importer.Cluster) error { return importer.Forget(ctx, to) })
+}
+
+// compareStallTimeout is how long the cut-over waits for a comparison that makes no progress.
+const compareStallTimeout = 2 * time.Minute
+
+// finishWhenCompared repeats the request while the rows are being compared. Each refusal takes seconds.
+func finishWhenCompared(ctx context.Context, f api.Following, req api.FollowFinish, onWait func(*api.FollowCompared)) (api.FollowResult, error) {
+	for rows, lastProgress := int64(0), time.Now(); ; {
+		res, err := f.FinishFollow(ctx, req)
+		if refused, ok := errors.AsType[*api.Error](err); !ok || refused.Name != api.NotCompared || time.Since(lastProgress) > compareStallTimeout {
+			return res, err
+		}
+		if st, err := f.FollowStatus(ctx); err == nil && st.Compared != nil {
+			if st.Compared.Rows > rows {
+				rows, lastProgress = st.Compared.Rows, time.Now()
+			}
+			onWait(st.Compared)
+		}
+	}
+}
+
+// Aborted is the result of Abort.
+type Aborted struct {
+	Source  string `json:"source,omitempty"` // empty if the cluster was not replicating
+	Removed int    `json:"removed"`          // the number of objects that were dropped
+}
+
+// Abort stops replication. If remove is set, it also drops everything that the import has created.
+// warn is called with an error that does not prevent the abort.
+func Abort(ctx context.Context, c *api.Client, remove bool, warn func(error)) (done Aborted, err error) {
+	st, err := c.Following().FollowStatus(ctx)
+	if err != nil {
+		return done, err
+	}
+	if st.State != api.FollowNobody {
+		done.Source = st.Source
+		if st, err = c.Following().AbortFollow(ctx, api.FollowAbort{By: c.By}); err != nil {
+			return done, err
+		}
+		if st.Problem != nil {
+			return done, hint.Add(fmt.Errorf("the import is aborted, but %s", st.Problem.Reason), st.Problem.Hint)
+		}
+		if err := withTarget(ctx, c, func(to *importer.Cluster) error { return importer.Adopt(ctx, to) }); err != nil {
+			warn(fmt.Errorf("objects that replication has created were not recorded; drop them before the next import: %w", err))
+		}
+	}
+	if remove {
+		err = withTarget(ctx, c, func(to *importer.Cluster) (err error) {
+			done.Removed, err = importer.Remove(ctx, to)
+			return err
+		})
+	}
+	return done, err
+}
+
+// Reverse makes a former primary cluster replicate from the cluster that has taken over from it.
+// gtids is the other cluster's GTID set at the cut-over. If it is empty, it is read from there.
+func Reverse(ctx context.Context, c *api.Client, source Source, gtids string) (st api.FollowStatus, err error) {
+	if gtids == "" {
+		if gtids, err = cutoverGTIDs(ctx, source.Config); err != nil {
+			return st, err
+		}
+	}
+	return source.startReplication(ctx, c, importer.Position{GTIDs: gtids}, api.FollowStart{Back: true})
+}
+
+// cutoverGTIDs asks a cluster for its GTID set at the time when it took over.
+func cutoverGTIDs(ctx context.Context, source *mysql.Config) (string, error) {
+	other, err := importer.OpenSource(ctx, source)
+	if err != nil {
+		return "", err
+	}
+	defer other.Close() //nolint:errcheck // only read
+	set, err := other.Value(ctx, binlogserver.CutoverQuery)
+	switch {
+	case err != nil:
+		return "", hint.Add(fmt.Errorf("ask %s when it took over: %w", source.Addr, err),
+			"if it runs an older release, pass --gtids as 'phxsql import status' prints them there")
+	case set == "":
+		return "", hint.Add(errors.New(source.Addr+" has not taken over from another cluster"), "run 'phxsql import finish' there first")
+	}
+	return set, nil
+}

@@ -1,0 +1,196 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/migration/failback"
+	"github.com/phxsql/phxsql/internal/migration/importer"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/hint"
+)
+
+// FailbackLink describes the replication from the cluster to the former source server.
+type FailbackLink struct {
+	Addr      string // the cluster's address, as the server reaches it
+	Encrypted bool
+}
+
+// StartFailback makes the former source server a replica of the cluster, and returns when it has
+// caught up. via is the cluster's address, by default the master's. With force, it accepts a server
+// that has committed transactions since the cut-over.
+func StartFailback(ctx context.Context, c *api.Client, s *failback.Server, via string, force bool) (res FailbackLink, err error) {
+	link, err := failbackLink(ctx, c, via)
+	if err != nil {
+		return res, err
+	}
+	r, err := checkFormerSource(ctx, c, s)
+	if err != nil {
+		return res, err
+	}
+	about, password := s.About, link.Password
+	if about.By = c.By; s.NeedsNativePassword() {
+		about.NativeHash, password = wire.BridgedPassword(link.Password)
+	}
+	cutover, err := c.SetFormerSource(ctx, about)
+	if err != nil {
+		return res, err
+	}
+	if s.About.GTIDs && !r.Configured && !force {
+		if err := checkUnchanged(ctx, s, cutover.GTIDs); err != nil {
+			return res, err
+		}
+	}
+	if _, err := api.KeepReader(ctx, c, api.KeepRequest{Name: failback.User, By: c.By}); err != nil {
+		return res, err
+	}
+	from := failback.Position{File: cutover.File, Offset: cutover.Position}
+	if r.Configured {
+		if from, err = s.Pause(ctx); err != nil {
+			return res, err
+		}
+	}
+	var end importer.Position
+	if err := withTarget(ctx, c, func(to *importer.Cluster) (err error) {
+		end, err = to.CreateReplicaAccount(ctx, failback.User, password)
+		return err
+	}); err != nil {
+		return res, err
+	}
+	res.Addr = net.JoinHostPort(link.Host, strconv.Itoa(link.Port))
+	res.Encrypted, err = s.Start(ctx, link, from, failback.Position{File: end.File, Offset: end.Offset})
+	return res, err
+}
+
+// checkFormerSource refuses a server that may have changed since the cut-over, or that replicates from
+// somewhere else.
+func checkFormerSource(ctx context.Context, c *api.Client, s *failback.Server) (failback.Replica, error) {
+	r, err := s.Replica(ctx)
+	switch {
+	case err != nil:
+	case !s.ReadOnly:
+		err = hint.Add(errors.New("the source server is writable, and may have changed since the cut-over"),
+			"if it has not, run SET GLOBAL super_read_only = ON there; otherwise load a dump of the cluster into it")
+	case r.Configured && r.User != failback.User && !readsCluster(ctx, c, s):
+		err = hint.Add(errors.New("the source server is configured as a replica of "+r.Host),
+			"if that has ended, run STOP REPLICA and RESET REPLICA ALL there")
+	}
+	return r, err
+}
+
+func checkUnchanged(ctx context.Context, s *failback.Server, atCutover string) error {
+	others, err := s.CommittedBeyond(ctx, atCutover)
+	if err != nil || others == "" {
+		return err
+	}
+	return hint.Add(errors.New("the source server has committed transactions since the cut-over: "+others),
+		"inspect them with mysqlbinlog --include-gtids (a restart logs the emptying of MEMORY tables); if they change no data that you need, use --force")
+}
+
+// readsCluster reports whether the server is connected to this cluster as a replica.
+func readsCluster(ctx context.Context, c *api.Client, s *failback.Server) bool {
+	list, err := c.Readers(ctx)
+	return err == nil && slices.ContainsFunc(list.Readers, func(r api.Reader) bool { return r.Name == s.About.UUID })
+}
+
+// failbackLink returns the address for the source server, and a new password.
+func failbackLink(ctx context.Context, c *api.Client, via string) (failback.Link, error) {
+	if via == "" {
+		st, err := c.Status(ctx)
+		if err != nil {
+			return failback.Link{}, err
+		}
+		master, ok := st.CurrentMaster()
+		if !ok {
+			return failback.Link{}, hint.Add(errors.New("the cluster has no master"), "see 'phxsql status'; a failback begins after 'phxsql import finish'")
+		}
+		via = master.RWAddr
+	}
+	host, port, _ := net.SplitHostPort(via)
+	n, err := strconv.ParseUint(port, 10, 16)
+	if err != nil || host == "" {
+		return failback.Link{}, hint.Usage(fmt.Sprintf("--via is %q", via), "use HOST:PORT")
+	}
+	return failback.Link{Host: host, Port: int(n), Password: "Fb1-" + rand.Text()}, nil // at most 32 characters
+}
+
+// FinishFailback makes the cluster read-only, and the former source server writable once it has all
+// transactions. If that takes longer than limit, the cluster accepts writes again.
+func FinishFailback(ctx context.Context, c *api.Client, s *failback.Server, limit time.Duration) error {
+	st, err := c.Status(ctx)
+	if err != nil {
+		return err
+	}
+	r, err := s.Replica(ctx)
+	resumed := st.ReadOnly && !s.ReadOnly
+	switch {
+	case err != nil:
+		return err
+	case resumed && !r.Configured:
+		return hint.Add(errors.New("the source server is writable and is no replica"), "if the failback is complete, there is nothing left to do")
+	case resumed && (r.User == failback.User || readsCluster(ctx, c, s)):
+	case !s.ReadOnly:
+		return hint.Add(errors.New("the source server is writable, and may have changed since the cut-over"),
+			"if it has not, run SET GLOBAL super_read_only = ON there")
+	case !r.Running || !readsCluster(ctx, c, s):
+		return hint.Add(errors.New("the source server does not replicate from this cluster: "+cmp.Or(r.Problem, "-")),
+			"see SHOW REPLICA STATUS there, or run 'phxsql failback start'")
+	}
+	end, err := setReadOnly(ctx, c, true)
+	if err == nil {
+		wait, cancel := context.WithTimeout(ctx, limit)
+		defer cancel()
+		err = s.Await(wait, failback.Position{File: end.File, Offset: end.Position})
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute) // Ctrl-C must not leave both sides read-only
+	defer cancel()
+	if err == nil {
+		err = s.MakeWritable(ctx)
+	}
+	switch {
+	case errors.Is(err, failback.ErrUnknownOutcome):
+		return hint.Add(err, "the cluster stays read-only; repeat the command")
+	case err != nil && !st.ReadOnly:
+		_, undone := setReadOnly(ctx, c, false)
+		return errors.Join(err, undone)
+	case err != nil:
+		return err
+	}
+	if err := errors.Join(s.EnableEvents(ctx, end.DisabledEvents), forgetFailback(ctx, c)); err != nil {
+		return hint.Add(err, "the source server accepts writes; repeat the command to complete the failback")
+	}
+	return s.Detach(ctx)
+}
+
+// StopFailback gives up the failback. It reports whether it has dropped the server's account, which
+// is not possible while the cluster is read-only.
+func StopFailback(ctx context.Context, c *api.Client) (dropped bool, err error) {
+	st, err := c.Status(ctx)
+	if err = errors.Join(err, forgetFailback(ctx, c)); err != nil || st.ReadOnly {
+		return false, err
+	}
+	err = withTarget(ctx, c, func(to *importer.Cluster) error { return to.DropAccount(ctx, failback.User) })
+	return err == nil, err
+}
+
+// forgetFailback lets the cluster trim the log that the source server has not read.
+func forgetFailback(ctx context.Context, c *api.Client) error {
+	_, err := api.ForgetReader(ctx, c, api.KeepRequest{Name: failback.User, By: c.By})
+	if refused := new(api.Error); errors.As(err, &refused) && refused.Status == http.StatusNotFound {
+		return nil
+	}
+	return err
+}
+
+func setReadOnly(ctx context.Context, c *api.Client, on bool) (api.ReadOnlyResult, error) {
+	return c.SetReadOnly(ctx, api.ReadOnlyRequest{Enabled: &on, By: c.By})
+}

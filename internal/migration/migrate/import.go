@@ -1,0 +1,197 @@
+// Package migrate runs the steps of a migration on behalf of the operator: the import, its cut-over
+// or abort, and the failback. It is a client of the admin API, and coordinates the packages importer
+// and failback. Package upstream is the part that runs on the nodes.
+package migrate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/migration/filter"
+	"github.com/phxsql/phxsql/internal/migration/importer"
+	"github.com/phxsql/phxsql/internal/platform/hint"
+)
+
+// Options are the settings of an import. All functions are required.
+type Options struct {
+	Source   Source
+	Filter   filter.Filter
+	Workers  int
+	Accept   []string // names of the findings that must not stop the import
+	CopyOnly bool     // do not replicate after the copy
+	NoCopy   bool     // the cluster was restored from backups of the source
+	Verify   bool     // compare all rows after the copy
+
+	OnReport   func(importer.Report) error // called with the findings of the check
+	OnProgress func(p importer.Progress, elapsed time.Duration)
+	OnMessage  func(string)
+	OnCopied   func(*Result) // called when the initial copy is complete
+}
+
+// Result is the outcome of an import.
+type Result struct {
+	importer.Result
+	Seconds api.Seconds       `json:"seconds"`
+	Follow  *api.FollowStatus `json:"follow,omitempty"` // nil with CopyOnly
+}
+
+// BlockedError lists the names of the findings that prevent an import.
+type BlockedError []string
+
+func (e BlockedError) Error() string { return "nothing was copied: " + strings.Join(e, ", ") }
+
+// ErrorHint returns what to do next.
+func (e BlockedError) ErrorHint() string {
+	if slices.Contains(e, "names_taken") { // an import never replaces objects
+		return "apply the hints above"
+	}
+	return "apply the hints above, or continue anyway: --accept " + strings.Join(e, ",")
+}
+
+// Import is an import with an open connection to the source server.
+type Import struct {
+	Options
+	src *importer.Source
+}
+
+// Open connects to the source server.
+func Open(ctx context.Context, o Options) (*Import, error) {
+	src, err := importer.OpenSource(ctx, o.Source.Config)
+	if err != nil {
+		return nil, err
+	}
+	src.Select(o.Filter)
+	return &Import{o, src}, nil
+}
+
+// Close disconnects from the source server.
+func (i *Import) Close() error { return i.src.Close() }
+
+// Check checks the source server and tries its definitions in the cluster, without copying rows.
+// c is nil if there is no cluster yet. The error is a BlockedError if a finding prevents the import.
+func (i *Import) Check(ctx context.Context, c *api.Client) error {
+	if c == nil {
+		return i.check(ctx, nil, importer.Facts{CopyOnly: i.CopyOnly})
+	}
+	facts, err := i.facts(ctx, c)
+	if err != nil {
+		return err
+	}
+	facts.Try = true
+	return withTarget(ctx, c, func(to *importer.Cluster) error { return i.check(ctx, to, facts) })
+}
+
+// Run checks the source server, copies its data and starts replication.
+func (i *Import) Run(ctx context.Context, c *api.Client) (res Result, err error) {
+	if err := refuseReplicating(ctx, c); err != nil {
+		return res, err
+	}
+	if i.NoCopy {
+		err = withTarget(ctx, c, func(to *importer.Cluster) (err error) {
+			res.Position, err = importer.Restored(ctx, i.src, to)
+			return err
+		})
+	} else {
+		err = i.load(ctx, c, &res)
+	}
+	if err != nil || i.CopyOnly {
+		return res, err
+	}
+	var req api.FollowStart
+	req.Include, req.Exclude = i.Filter.Include, i.Filter.Exclude
+	st, err := i.Source.startReplication(ctx, c, res.Position, req)
+	res.Follow = &st
+	return res, err
+}
+
+// load checks the source server and brings its data to all members.
+func (i *Import) load(ctx context.Context, c *api.Client, res *Result) error {
+	facts, err := i.facts(ctx, c)
+	if err != nil {
+		return err
+	}
+	err = withTarget(ctx, c, func(to *importer.Cluster) error {
+		if err := i.check(ctx, to, facts); err != nil {
+			return err
+		}
+		return i.copy(ctx, to, res)
+	})
+	if err != nil || !res.Generated {
+		return err
+	}
+	return i.checkMembers(ctx, c)
+}
+
+// facts collects the inputs of the check from the members' status.
+func (i *Import) facts(ctx context.Context, c *api.Client) (importer.Facts, error) {
+	f := importer.Facts{CopyOnly: i.CopyOnly}
+	st, err := c.Status(ctx)
+	for _, m := range st.Members {
+		if m.DiskFree > 0 && m.State != api.StateWitness && (f.Free == 0 || m.DiskFree < f.Free) {
+			f.Free = m.DiskFree
+		}
+		if host, _, err := net.SplitHostPort(m.RWAddr); err == nil && m.State != api.StateWitness {
+			f.Members = append(f.Members, host)
+		}
+	}
+	return f, err
+}
+
+// check reports the findings, and returns a BlockedError if one of them prevents the import.
+func (i *Import) check(ctx context.Context, to *importer.Cluster, facts importer.Facts) error {
+	r, err := importer.Check(ctx, i.src, to, facts)
+	if err != nil {
+		return err
+	}
+	if err := i.OnReport(r); err != nil {
+		return err
+	}
+	if blockers := r.Blockers(i.Accept); len(blockers) > 0 {
+		return BlockedError(blockers)
+	}
+	return nil
+}
+
+// copy makes the initial copy.
+func (i *Import) copy(ctx context.Context, to *importer.Cluster, res *Result) (err error) {
+	began := time.Now()
+	res.Result, err = importer.Copy(ctx, i.src, to, importer.Options{
+		Workers: i.Workers, Verify: i.Verify, LeaveOut: slices.Contains(i.Accept, importer.AcceptLeftOut),
+		OnProgress: func(p importer.Progress) { i.OnProgress(p, time.Since(began)) }, OnMessage: i.OnMessage,
+	})
+	if err != nil {
+		return err
+	}
+	res.Seconds = api.Seconds(time.Since(began))
+	i.OnCopied(res)
+	if i.CopyOnly {
+		return importer.Finish(ctx, to)
+	}
+	return nil
+}
+
+// checkMembers repairs the followers after a copy. They recompute stored generated columns, without
+// the session settings with which the master has reproduced the source's values.
+func (i *Import) checkMembers(ctx context.Context, c *api.Client) error {
+	st, err := c.Status(ctx)
+	if err != nil || len(st.Members) < 2 {
+		return err
+	}
+	i.OnMessage("checking the stored generated columns on all members")
+	res, err := c.AuditNow(ctx, api.AuditRequest{AcceptMaster: []string{api.AllTables}}) // the master's rows come from the source
+	for _, d := range res.Diverged {
+		if d.Failed != "" || d.Undecided {
+			err = errors.Join(err, fmt.Errorf("node %d differs from the master in %s; %s", d.Node, strings.Join(d.Tables, ", "), d.Outcome()))
+		}
+	}
+	if err != nil {
+		return hint.Add(fmt.Errorf("check the members: %w", err), "run the same command again when 'phxsql status' shows no problem")
+	}
+	return nil
+}
