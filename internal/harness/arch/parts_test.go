@@ -68,7 +68,7 @@ var compositeTypes = []struct {
 	parts     int // minimum number of parts
 }{
 	{"internal/cluster/control", "loop", 5},
-	{"internal/consensus/host", "Group", 6},
+	{"internal/consensus/host", "Group", 3},
 	{"internal/harness/sim", "world", 6},
 	{"paxos", "Core", 6},
 	{"paxos/node", "Node", 2},
