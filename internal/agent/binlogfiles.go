@@ -46,19 +46,19 @@ func (b *binlogReaders) ensureFilesKnown(ctx context.Context) {
 }
 
 // changeSettings is the type of settings.Shared.Change.
-type changeSettings func(ctx context.Context, change func(now *journal.Settings) (entry.Change, error)) (*journal.Settings, error)
+type changeSettings journal.ChangeFunc
 
 func (change changeSettings) beginFile(ctx context.Context, _ paxos.NodeID, w beginFileRequest) (peers.Nothing, error) {
 	_, err := change(ctx, func(now *journal.Settings) (entry.Change, error) {
-		newest := now.Values[journal.FilesKey]
+		newest := journal.FilesKey.Stored(now)
 		if newest.Instance > w.Through {
 			return entry.Change{}, nil
 		}
 		n, err := strconv.ParseUint(newest.Value, 10, 63)
 		if err != nil && newest.Value != "" {
-			return entry.Change{}, api.Refused("bad_file", "the setting "+journal.FilesKey+" is "+newest.Value, "")
+			return entry.Change{}, api.Refused("bad_file", "the setting "+string(journal.FilesKey)+" is "+newest.Value, "")
 		}
-		return entry.Change{By: "phxsql", Set: map[string]string{journal.FilesKey: strconv.FormatUint(n+fileStep, 10)}}, nil
+		return journal.FilesKey.Change("phxsql", n+fileStep)
 	})
 	return peers.Nothing{}, err
 }

@@ -23,7 +23,7 @@ func TestBeginFileDeduplicatesRequests(t *testing.T) {
 		req  beginFileRequest
 		want string
 	}{{beginFileRequest{50}, "1000000"}, {beginFileRequest{60}, "1000000"}, {beginFileRequest{100}, "2000000"}, {beginFileRequest{120}, "2000000"}} {
-		if _, err := change.beginFile(t.Context(), 2, c.req); err != nil || now.Values[journal.FilesKey].Value != c.want {
+		if _, err := change.beginFile(t.Context(), 2, c.req); err != nil || journal.FilesKey.Stored(now).Value != c.want {
 			t.Errorf("for a member at %d: %+v, %v, want %s", c.req.Through, now.Values, err, c.want)
 		}
 	}

@@ -15,17 +15,17 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Config is the configuration of one node.
+// Config is the configuration of one node. A key whose field has the tag scope:"cluster" can also be
+// set cluster-wide.
 type Config struct {
-	Node      Node      `toml:"node"`
-	Listen    Addresses `toml:"listen"`
-	Advertise Advertise `toml:"advertise"`
-	Cluster   Cluster   `toml:"cluster"`
-	Bootstrap Bootstrap `toml:"bootstrap"`
-	Engine    Engine    `toml:"engine"`
-	Consensus Consensus `toml:"consensus"`
-	Health    Health    `toml:"health"`
-	// Keys of the following sections can be set cluster-wide if SharedKeys lists them.
+	Node        Node        `toml:"node"`
+	Listen      Addresses   `toml:"listen"`
+	Advertise   Advertise   `toml:"advertise"`
+	Cluster     Cluster     `toml:"cluster"`
+	Bootstrap   Bootstrap   `toml:"bootstrap"`
+	Engine      Engine      `toml:"engine"`
+	Consensus   Consensus   `toml:"consensus"`
+	Health      Health      `toml:"health"`
 	Log         Log         `toml:"log"`
 	Copy        Copy        `toml:"copy"`
 	Flow        Flow        `toml:"flow"`
@@ -42,42 +42,42 @@ type Config struct {
 type Backup struct {
 	// Target is a directory that all nodes can access, or s3://BUCKET/FOLDER; empty disables
 	// backups.
-	Target string `toml:"target"`
+	Target string `toml:"target" scope:"cluster"`
 	// PublicKey is the key for which backups are encrypted; "none" does not encrypt.
-	PublicKey string `toml:"public_key"`
+	PublicKey string `toml:"public_key" scope:"cluster"`
 	// Keep is the period for which point-in-time recovery is possible.
-	Keep Duration `toml:"keep"`
+	Keep Duration `toml:"keep" scope:"cluster"`
 	// KeepDaily, KeepWeekly and KeepMonthly are the numbers of periods whose first full backup is kept.
-	KeepDaily   int `toml:"keep_daily"`
-	KeepWeekly  int `toml:"keep_weekly"`
-	KeepMonthly int `toml:"keep_monthly"`
+	KeepDaily   int `toml:"keep_daily" scope:"cluster"`
+	KeepWeekly  int `toml:"keep_weekly" scope:"cluster"`
+	KeepMonthly int `toml:"keep_monthly" scope:"cluster"`
 	// Time is the time of day of full backups, "HH:MM" or "HH:MM ZONE"; empty is any.
-	Time string `toml:"time"`
+	Time string `toml:"time" scope:"cluster"`
 	// Member is the ID or name of the member that sends the backups while it is a follower.
-	Member string `toml:"member"`
+	Member string `toml:"member" scope:"cluster"`
 	// StagingDir holds full backups and trial restores temporarily; empty is the data directory.
 	StagingDir string `toml:"staging_dir"`
 	// Interval is the time between two full backups. The log is archived continuously.
-	Interval Duration `toml:"interval"`
+	Interval Duration `toml:"interval" scope:"cluster"`
 	// Verify is the interval between trial restores of the latest backup; 0 disables them.
-	Verify Duration `toml:"verify"`
+	Verify Duration `toml:"verify" scope:"cluster"`
 	// CredentialsFile holds the keys of an object store.
 	CredentialsFile string `toml:"credentials_file"`
 }
 
 // Audit configures the consistency check, which compares the rows of all members.
 type Audit struct {
-	Enabled bool `toml:"enabled"`
+	Enabled bool `toml:"enabled" scope:"cluster"`
 	// Interval is the time between two passes over all tables, counted from the end of the previous
 	// pass, or from when the node became the master.
-	Interval Duration `toml:"interval"`
+	Interval Duration `toml:"interval" scope:"cluster"`
 	// Rate is the number of rows that each member reads per second; see MaxRate.
-	Rate int `toml:"rate"`
+	Rate int `toml:"rate" scope:"cluster"`
 	// ProveRate is the rate at which a member's new data is verified against the master before it
 	// serves reads. The master's value applies.
-	ProveRate int `toml:"prove_rate"`
+	ProveRate int `toml:"prove_rate" scope:"cluster"`
 	// MaxRate is the limit to which both rates rise while commits are not affected.
-	MaxRate int `toml:"max_rate"`
+	MaxRate int `toml:"max_rate" scope:"cluster"`
 }
 
 // Node holds the node's identity and data directory.
@@ -139,9 +139,9 @@ type Engine struct {
 	// FullTextRebuildLimit bounds the tables with FULLTEXT indexes that are rebuilt after a crash.
 	FullTextRebuildLimit Size `toml:"fulltext_rebuild_limit"`
 	// TimeZone is the system time zone of mysqld. The default is the machine's.
-	TimeZone string `toml:"time_zone"`
+	TimeZone string `toml:"time_zone" scope:"cluster"`
 	// RunEvents allows the master to run scheduled events. A restore turns it off.
-	RunEvents bool `toml:"run_events"`
+	RunEvents bool `toml:"run_events" scope:"cluster"`
 	// MaxLogSize is the size at which mysqld's error, slow and general logs are rotated; 0 is never.
 	MaxLogSize Size `toml:"max_log_size"`
 	// Options are additional lines of the option file's [mysqld] section. Names are written with
@@ -154,7 +154,7 @@ type Engine struct {
 type Consensus struct {
 	// Lease is how long a leader may respond to clients after it last heard from a quorum. A
 	// failover after a crash takes slightly longer than that.
-	Lease Duration `toml:"lease"`
+	Lease Duration `toml:"lease" scope:"cluster"`
 	// Heartbeat is how often the leader renews the lease.
 	Heartbeat Duration `toml:"heartbeat"`
 	// ClockError bounds by how much the rate of two members' clocks may differ,
@@ -166,7 +166,7 @@ type Consensus struct {
 type Copy struct {
 	// Rate is the maximum number of bytes per second that this node sends as a donor. It is
 	// throttled, down to a sixteenth, while the clone increases the master's commit latency.
-	Rate Size `toml:"rate"`
+	Rate Size `toml:"rate" scope:"cluster"`
 	// ReplayRate is the assumed number of log bytes per second that a new member applies, until the
 	// rate has been measured. It determines whether cloning is faster than replaying the log.
 	ReplayRate Size `toml:"replay_rate"`
@@ -183,31 +183,31 @@ type Health struct {
 // Log limits the replicated log on the node's disk.
 type Log struct {
 	// Keep is how much of the log is kept even if no member needs it any more.
-	Keep Size `toml:"keep"`
+	Keep Size `toml:"keep" scope:"cluster"`
 	// KeepFor is a duration, or empty; see Period.
-	KeepFor string `toml:"keep_for"`
+	KeepFor string `toml:"keep_for" scope:"cluster"`
 	// Limit is the most that is retained for lagging members; 0 derives it from the volume. The excess
 	// is purged once a majority has applied it, and a member that still needs it is cloned.
-	Limit Size `toml:"limit"`
+	Limit Size `toml:"limit" scope:"cluster"`
 }
 
 // Proxy limits the client ports.
 type Proxy struct {
 	// MaxConnections limits the number of clients on each of the two ports. Further clients get
 	// MySQL's error 1040.
-	MaxConnections int `toml:"max_connections"`
+	MaxConnections int `toml:"max_connections" scope:"cluster"`
 	// ConnectTimeout is how long a new client waits for a master before it gets
 	// an error.
-	ConnectTimeout Duration `toml:"connect_timeout"`
+	ConnectTimeout Duration `toml:"connect_timeout" scope:"cluster"`
 	// ClientAddresses shows mysqld the addresses of clients, instead of localhost for all.
-	ClientAddresses bool `toml:"client_addresses"`
+	ClientAddresses bool `toml:"client_addresses" scope:"cluster"`
 	// TrustedProxies are networks whose connections begin with a PROXY protocol header,
 	// separated by commas.
 	TrustedProxies string `toml:"trusted_proxies"`
 	// RequireTLS refuses clients without TLS.
-	RequireTLS bool `toml:"require_tls"`
+	RequireTLS bool `toml:"require_tls" scope:"cluster"`
 	// LogClients writes logins, refused logins and disconnects to a file on the node.
-	LogClients bool `toml:"log_clients"`
+	LogClients bool `toml:"log_clients" scope:"cluster"`
 	// TLSCert and TLSKey are the PEM files of the certificate that clients see, and of its key. By
 	// default, the cluster's own CA issues a certificate.
 	TLSCert string `toml:"tls_cert"`
@@ -215,7 +215,7 @@ type Proxy struct {
 	// TLSClientCA is the file with the CAs that may issue client certificates.
 	TLSClientCA string `toml:"tls_client_ca"`
 	// Reads is the required freshness of reads on the read-only port: any, fresh, or a duration.
-	Reads string `toml:"reads"`
+	Reads string `toml:"reads" scope:"cluster"`
 	// KeepPasswords stores the passwords of logins in encrypted form, so that clients without TLS
 	// can log in to a server that has just started.
 	KeepPasswords bool `toml:"keep_passwords"`
@@ -224,35 +224,35 @@ type Proxy struct {
 // Switchover configures planned changes of the master.
 type Switchover struct {
 	// Limit is the time after which a switchover is aborted.
-	Limit Duration `toml:"limit"`
+	Limit Duration `toml:"limit" scope:"cluster"`
 	// Drain is how long open transactions may continue after a switchover begins. Their sessions
 	// are then closed.
-	Drain Duration `toml:"drain"`
+	Drain Duration `toml:"drain" scope:"cluster"`
 	// Prefer lists the IDs of the preferred leaders, separated by commas, in order of preference.
-	Prefer string `toml:"prefer"`
+	Prefer string `toml:"prefer" scope:"cluster"`
 }
 
 // Flow configures flow control, which limits the followers' replication lag.
 type Flow struct {
 	// MaxLag is the replication lag of the best failover candidate above which the master throttles
 	// commits; 0 is no limit.
-	MaxLag Duration `toml:"max_lag"`
+	MaxLag Duration `toml:"max_lag" scope:"cluster"`
 }
 
 // Replication configures how transactions reach the followers and are applied.
 type Replication struct {
 	// BatchedApply has a follower apply consecutive transactions as one.
-	BatchedApply bool `toml:"batched_apply"`
+	BatchedApply bool `toml:"batched_apply" scope:"cluster"`
 	// ConcurrentAlter has followers execute a long ALTER TABLE at the same time as the master.
-	ConcurrentAlter bool `toml:"concurrent_alter"`
+	ConcurrentAlter bool `toml:"concurrent_alter" scope:"cluster"`
 	// GroupCommit has commits wait briefly for each other while the master's CPUs are saturated.
-	GroupCommit bool `toml:"group_commit"`
+	GroupCommit bool `toml:"group_commit" scope:"cluster"`
 }
 
 // Admin configures the admin API.
 type Admin struct {
 	// OpenMetrics allows reading the metrics without authentication.
-	OpenMetrics bool `toml:"open_metrics"`
+	OpenMetrics bool `toml:"open_metrics" scope:"cluster"`
 }
 
 // Logging configures the node's own log, written to standard error.

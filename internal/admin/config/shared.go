@@ -18,44 +18,24 @@ import (
 // RunEventsKey is the key of Engine.RunEvents.
 const RunEventsKey = "engine.run_events"
 
-// shared maps each cluster-wide key to a function that returns a pointer to its field.
-var shared = map[string]func(*Config) any{
-	"admin.open_metrics":           func(c *Config) any { return &c.Admin.OpenMetrics },
-	"audit.enabled":                func(c *Config) any { return &c.Audit.Enabled },
-	"audit.interval":               func(c *Config) any { return &c.Audit.Interval },
-	"audit.max_rate":               func(c *Config) any { return &c.Audit.MaxRate },
-	"audit.prove_rate":             func(c *Config) any { return &c.Audit.ProveRate },
-	"audit.rate":                   func(c *Config) any { return &c.Audit.Rate },
-	"backup.interval":              func(c *Config) any { return &c.Backup.Interval },
-	"backup.keep":                  func(c *Config) any { return &c.Backup.Keep },
-	"backup.keep_daily":            func(c *Config) any { return &c.Backup.KeepDaily },
-	"backup.keep_monthly":          func(c *Config) any { return &c.Backup.KeepMonthly },
-	"backup.keep_weekly":           func(c *Config) any { return &c.Backup.KeepWeekly },
-	"backup.member":                func(c *Config) any { return &c.Backup.Member },
-	"backup.time":                  func(c *Config) any { return &c.Backup.Time },
-	"backup.public_key":            func(c *Config) any { return &c.Backup.PublicKey },
-	"backup.target":                func(c *Config) any { return &c.Backup.Target },
-	"backup.verify":                func(c *Config) any { return &c.Backup.Verify },
-	"copy.rate":                    func(c *Config) any { return &c.Copy.Rate },
-	"consensus.lease":              func(c *Config) any { return &c.Consensus.Lease },
-	RunEventsKey:                   func(c *Config) any { return &c.Engine.RunEvents },
-	"engine.time_zone":             func(c *Config) any { return &c.Engine.TimeZone },
-	"flow.max_lag":                 func(c *Config) any { return &c.Flow.MaxLag },
-	"log.keep":                     func(c *Config) any { return &c.Log.Keep },
-	"log.keep_for":                 func(c *Config) any { return &c.Log.KeepFor },
-	"log.limit":                    func(c *Config) any { return &c.Log.Limit },
-	"proxy.max_connections":        func(c *Config) any { return &c.Proxy.MaxConnections },
-	"proxy.connect_timeout":        func(c *Config) any { return &c.Proxy.ConnectTimeout },
-	"proxy.client_addresses":       func(c *Config) any { return &c.Proxy.ClientAddresses },
-	"proxy.log_clients":            func(c *Config) any { return &c.Proxy.LogClients },
-	"proxy.reads":                  func(c *Config) any { return &c.Proxy.Reads },
-	"proxy.require_tls":            func(c *Config) any { return &c.Proxy.RequireTLS },
-	"replication.batched_apply":    func(c *Config) any { return &c.Replication.BatchedApply },
-	"replication.concurrent_alter": func(c *Config) any { return &c.Replication.ConcurrentAlter },
-	"replication.group_commit":     func(c *Config) any { return &c.Replication.GroupCommit },
-	"switchover.limit":             func(c *Config) any { return &c.Switchover.Limit },
-	"switchover.prefer":            func(c *Config) any { return &c.Switchover.Prefer },
-	"switchover.drain":             func(c *Config) any { return &c.Switchover.Drain },
+// shared maps each cluster-wide key to the index path of its field in Config.
+var shared = sharedFields()
+
+func sharedFields() map[string][]int {
+	paths := map[string][]int{}
+	for section := range reflect.TypeFor[Config]().Fields() {
+		for f := range section.Type.Fields() {
+			if f.Tag.Get("scope") == "cluster" {
+				paths[section.Tag.Get("toml")+"."+f.Tag.Get("toml")] = slices.Concat(section.Index, f.Index)
+			}
+		}
+	}
+	return paths
+}
+
+// sharedField returns the field of a key in shared.
+func (c *Config) sharedField(key string) reflect.Value {
+	return reflect.ValueOf(c).Elem().FieldByIndex(shared[key])
 }
 
 // SharedKeys returns the sorted keys that can be set cluster-wide, except for mysqld options; see
@@ -73,23 +53,7 @@ func (c *Config) SharedValue(key string) string {
 	if name, ok := strings.CutPrefix(key, optionPrefix); ok {
 		return c.option(name)
 	}
-	return fmt.Sprint(deref(shared[key](c)))
-}
-
-func deref(p any) any {
-	switch p := p.(type) {
-	case *Size:
-		return *p
-	case *Duration:
-		return *p
-	case *int:
-		return *p
-	case *string:
-		return *p
-	case *bool:
-		return *p
-	}
-	panic(fmt.Sprintf("config: shared key of type %T", p))
+	return fmt.Sprint(c.sharedField(key).Interface())
 }
 
 // Overlay returns the configuration with cluster-wide values in place of its own. The error is of
@@ -104,27 +68,18 @@ func (c Config) Overlay(values map[string]string) (Config, error) {
 			c.setOption(name, values[key])
 			continue
 		}
-		field := shared[key]
-		if field == nil {
+		if shared[key] == nil {
 			why, hint := whyNotShared(key)
 			k.add(false, key, why, hint)
 			continue
 		}
-		if err := setText(field(&c), values[key]); err != nil {
+		if err := setText(c.sharedField(key).Addr().Interface(), values[key]); err != nil {
 			k.add(false, key, err.Error(), "")
 			k.bad[key] = true
 		}
 	}
 	c.checkShared(k)
-	slices.SortStableFunc(k.faults, func(a, b Fault) int {
-		switch {
-		case a.Key < b.Key:
-			return -1
-		case a.Key > b.Key:
-			return 1
-		}
-		return 0
-	})
+	slices.SortStableFunc(k.faults, func(a, b Fault) int { return strings.Compare(a.Key, b.Key) })
 	return c, k.faults.orNil()
 }
 

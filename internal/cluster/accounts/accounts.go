@@ -12,7 +12,6 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/platform/identity"
-	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -54,7 +53,7 @@ type Options struct {
 	Members func() []paxos.Member
 	Master  func() bool // reports whether this node is the master
 	// Change changes the settings in the log. It works only on the leader.
-	Change  func(ctx context.Context, change func(now *journal.Settings) (entry.Change, error)) (*journal.Settings, error)
+	Change  journal.ChangeFunc
 	Stopped <-chan struct{} // closed when this node has stopped
 	Logger  *slog.Logger
 

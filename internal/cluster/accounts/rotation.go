@@ -13,7 +13,6 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
-	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -25,7 +24,7 @@ import (
 // is interrupted at any point is simply repeated.
 
 // RotationKey is the settings key of the rotation nonce.
-const RotationKey = "accounts.rotation"
+const RotationKey journal.Key[string] = "accounts.rotation"
 
 // callRotate asks the leader for a rotation: api.RotateRequest -> api.RotateResult.
 const callRotate = "accounts_rotate"
@@ -51,8 +50,8 @@ func (a *Keeper) Run(ctx context.Context) {
 	for range retry.Every(ctx, accountsEvery) {
 		grants.step(ctx, a, a.o.Journal.Through())
 		s, _ := a.o.Journal.Settings()
-		v, ok := s.Values[RotationKey]
-		if !ok || v.Instance == a.Rotated() {
+		v := RotationKey.Stored(s)
+		if !RotationKey.IsSet(s) || v.Instance == a.Rotated() {
 			continue
 		}
 		err := error(nil)
@@ -117,13 +116,11 @@ func (a *Keeper) RotateAccounts(ctx context.Context, req api.RotateRequest) (api
 // onRotate starts a rotation and returns when all live members have completed it. The others
 // complete it when they return.
 func (a *Keeper) onRotate(ctx context.Context, _ paxos.NodeID, req api.RotateRequest) (api.RotateResult, error) {
-	s, err := a.o.Change(ctx, func(*journal.Settings) (entry.Change, error) {
-		return entry.Change{By: req.By, Set: map[string]string{RotationKey: rand.Text()}}, nil
-	})
+	s, err := RotationKey.Store(ctx, a.o.Change, req.By, rand.Text())
 	if err != nil {
 		return api.RotateResult{}, err
 	}
-	at := s.Values[RotationKey].Instance
+	at := RotationKey.ChangedAt(s)
 	a.o.Logger.Info("account rotation started", telemetry.KeyInstance, uint64(at))
 	ctx, cancel := context.WithTimeout(ctx, rotateTimeout)
 	defer cancel()

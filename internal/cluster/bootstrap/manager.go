@@ -27,9 +27,9 @@ import (
 // releases ignore them.
 const (
 	// HostsKey is the list from 'phxsql member set'. It overrides bootstrap.members.
-	HostsKey = "members.hosts"
+	HostsKey journal.Key[string] = "members.hosts"
 	// completeKey is set once the cluster is replicated and has its first account.
-	completeKey = "members.bootstrapped"
+	completeKey journal.Key[string] = "members.bootstrapped"
 )
 
 const (
@@ -57,8 +57,8 @@ type Options struct {
 	Members     *membership.Service
 	Node        membership.Node
 	Peers       *peers.Peers
-	Settings    func() (*journal.Settings, <-chan struct{})
-	Change      func(ctx context.Context, change func(now *journal.Settings) (entry.Change, error)) (*journal.Settings, error)
+	Settings    journal.WatchFunc
+	Change      journal.ChangeFunc
 	// Password reads the password of the first account.
 	Password func() (string, error)
 	// Reload, if not nil, reads the configuration that a restart would use.
@@ -108,7 +108,7 @@ func (m *Manager) report() api.Discovery {
 	if m.o.Paused() || view.Members.Cluster != d.Cluster {
 		return d // the settings or the members are those of another cluster
 	}
-	if list := s.Values[HostsKey].Value; list != "" {
+	if list := HostsKey.Get(s); list != "" {
 		d.Hosts = strings.Split(list, ",")
 	}
 	for _, x := range view.Members.List {
@@ -142,7 +142,7 @@ func (m *Manager) onSetHosts(ctx context.Context, _ paxos.NodeID, req api.HostsR
 // ReplaceHost updates the committed host list, if there is one, after a member has moved.
 func (m *Manager) ReplaceHost(ctx context.Context, from, to string) error {
 	s, _ := m.o.Settings()
-	hosts := config.SplitHosts(s.Values[HostsKey].Value)
+	hosts := config.SplitHosts(HostsKey.Get(s))
 	i := slices.Index(hosts, from)
 	switch {
 	case i < 0 || from == to:
@@ -155,12 +155,12 @@ func (m *Manager) ReplaceHost(ctx context.Context, from, to string) error {
 	return m.set(ctx, HostsKey, strings.Join(hosts, ","))
 }
 
-func (m *Manager) set(ctx context.Context, key, value string) error {
+func (m *Manager) set(ctx context.Context, key journal.Key[string], value string) error {
 	_, err := m.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
-		if now.Values[key].Value == value {
+		if key.Get(now) == value {
 			return entry.Change{}, nil
 		}
-		return entry.Change{By: "bootstrap", Set: map[string]string{key: value}}, nil
+		return key.Change("bootstrap", value)
 	})
 	return err
 }
@@ -168,9 +168,9 @@ func (m *Manager) set(ctx context.Context, key, value string) error {
 // Forming reports that a new cluster is not replicated yet, or lacks its first account.
 func (m *Manager) Forming() bool { return m.check() == nil && !m.has(completeKey) }
 
-func (m *Manager) has(key string) bool {
+func (m *Manager) has(key journal.Key[string]) bool {
 	s, _ := m.o.Settings()
-	return s.Values[key].Value != ""
+	return key.Get(s) != ""
 }
 
 // Problem returns why the last step failed, if it did.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/subtle"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -22,9 +21,8 @@ import (
 // no release confuses the two. Each member validates them against the part of the log that it has
 // read.
 
-// AccessKey is the settings key prefix for admin API tokens. The token ID follows it, and the value
-// is a tokenRecord.
-const AccessKey = "access."
+// AccessKey is the settings key prefix for admin API tokens. The token ID follows it.
+const AccessKey journal.Prefix[tokenRecord] = "access."
 
 // RPCs to the leader for admin API tokens. Older releases do not support them.
 const (
@@ -98,9 +96,8 @@ func (t *TokenService) Bearer(text string) (api.Caller, error) {
 // bearer validates a token's secret against the stored records.
 func bearer(s *journal.Settings, secret string, now time.Time) (api.Caller, error) {
 	hash := hashToken(secret)
-	var r tokenRecord
-	v, ok := s.Values[AccessKey+tokenID(hash)]
-	if !ok || json.Unmarshal([]byte(v.Value), &r) != nil || subtle.ConstantTimeCompare([]byte(r.Hash), []byte(hash)) != 1 {
+	r, ok := AccessKey.Key(tokenID(hash)).Lookup(s)
+	if !ok || subtle.ConstantTimeCompare([]byte(r.Hash), []byte(hash)) != 1 {
 		return api.Caller{}, api.Unauthenticated("unknown_token", "this node does not know the token",
 			"it was revoked or expired more than a week ago, or it has not reached this node yet: see 'phxsql token list'")
 	}

@@ -21,7 +21,7 @@ import (
 
 // RetiredKey is the setting that holds the IDs of former members, in ascending order and separated
 // by commas. It cannot be set in a configuration file.
-const RetiredKey = "members.retired"
+const RetiredKey journal.Key[string] = "members.retired"
 
 // idSet is a set of current or former member IDs. An ID is never reused, because the logs of other
 // members may contain promises made by its first owner.
@@ -38,7 +38,7 @@ func idsOf(ms paxos.Members, s *journal.Settings) idSet {
 // retired returns the recorded IDs of former members.
 func retired(s *journal.Settings) idSet {
 	used := idSet{}
-	for text := range strings.SplitSeq(s.Values[RetiredKey].Value, ",") {
+	for text := range strings.SplitSeq(RetiredKey.Get(s), ",") {
 		if id, err := strconv.ParseUint(text, 10, 64); err == nil {
 			used[paxos.NodeID(id)] = true
 		}
@@ -201,8 +201,11 @@ func (s *Service) retire(ctx context.Context, gone ...paxos.NodeID) bool {
 		if len(used) == known {
 			return entry.Change{}, nil
 		}
-		c := entry.Change{Set: map[string]string{RetiredKey: used.text()}}
-		return c, trustOf(now).markCompromised(now, c.Set, s.o.Group.Leader().Members, used, s.o.Keys.acceptedSecrets())
+		c, err := RetiredKey.Change("", used.text())
+		if err == nil {
+			err = trustOf(now).markCompromised(now, &c, s.o.Group.Leader().Members, used, s.o.Keys.acceptedSecrets())
+		}
+		return c, err
 	})
 	if err != nil {
 		s.o.Logger.Warn("IDs of former members not recorded", telemetry.KeyMembers, fmt.Sprint(gone), telemetry.KeyError, err)

@@ -17,7 +17,7 @@ func TestAdmission(t *testing.T) {
 		{ID: 1, Role: paxos.Voter, Addr: "db1:3308", Name: "a"}, {ID: 2, Role: paxos.Voter, Addr: "db2:3308", Name: "b"},
 		{ID: 5, Role: paxos.Voter, Addr: "db5:3308", Name: "b"},
 	}}
-	s := &journal.Settings{Values: map[string]journal.Setting{RetiredKey: {Value: "3,7"}}}
+	s := &journal.Settings{Values: map[string]journal.Setting{string(RetiredKey): {Value: "3,7"}}}
 	for _, c := range []struct {
 		req     api.AddRequest
 		refused string // expected error name

@@ -36,8 +36,8 @@ type KeysOptions struct {
 	Group      Group
 	Peers      *peers.Peers
 	// Settings and Change are as in TokenOptions.
-	Settings func() (*journal.Settings, <-chan struct{})
-	Change   func(ctx context.Context, change func(now *journal.Settings) (entry.Change, error)) (*journal.Settings, error)
+	Settings journal.WatchFunc
+	Change   journal.ChangeFunc
 	Logger   *slog.Logger
 }
 
@@ -214,8 +214,8 @@ func (k *Keys) RunRegistration(ctx context.Context) {
 // register records the key of a joining node in the log.
 func (k *Keys) register(ctx context.Context, id paxos.NodeID, key identity.PublicKey) error {
 	_, err := k.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
-		c := entry.Change{Set: map[string]string{}}
-		trustOf(now).register(c.Set, id, key)
+		var c entry.Change
+		trustOf(now).register(&c, id, key)
 		return c, nil
 	})
 	return err

@@ -26,10 +26,10 @@ func TestFormerMemberStaysRejectedAfterRestart(t *testing.T) {
 		t.Fatal(err)
 	}
 	now := &journal.Settings{At: 9, Values: map[string]journal.Setting{
-		NodeKey + "1":  {Value: string(keyOf(t, 1)), Instance: 3},
-		RetiredKey:     {Value: "2", Instance: 7},
-		CompromisedKey: {Value: `{"secrets":["old"],"former":[2]}`, Instance: 7},
-		"log.keep":     {Value: "1GiB", Instance: 9},
+		nodeKeyName(1):         {Value: string(keyOf(t, 1)), Instance: 3},
+		string(RetiredKey):     {Value: "2", Instance: 7},
+		string(CompromisedKey): {Value: `{"secrets":["old"],"former":[2]}`, Instance: 7},
+		"log.keep":             {Value: "1GiB", Instance: 9},
 	}}
 	open := func(log string, read *journal.Settings) *Keys {
 		t.Helper()
@@ -43,7 +43,7 @@ func TestFormerMemberStaysRejectedAfterRestart(t *testing.T) {
 	if k := open("A", now); !k.store() || k.store() {
 		t.Error("the file was not written exactly once")
 	}
-	late := &journal.Settings{At: 5, Values: map[string]journal.Setting{NodeKey + "1": now.Values[NodeKey+"1"]}}
+	late := &journal.Settings{At: 5, Values: map[string]journal.Setting{nodeKeyName(1): now.Values[nodeKeyName(1)]}}
 	for name, c := range map[string]struct {
 		log  string
 		read *journal.Settings

@@ -9,7 +9,6 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/platform/identity"
-	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -62,8 +61,8 @@ type Options struct {
 	Node        Node
 	Members     Members
 	// Settings and Change are as in TokenOptions.
-	Settings func() (*journal.Settings, <-chan struct{})
-	Change   func(ctx context.Context, change func(now *journal.Settings) (entry.Change, error)) (*journal.Settings, error)
+	Settings journal.WatchFunc
+	Change   journal.ChangeFunc
 	Stopped  <-chan struct{} // closed when this node has stopped
 	Logger   *slog.Logger
 	// AdmitEngine refuses the MySQL release of a new member that stores data.

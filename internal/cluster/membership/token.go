@@ -5,10 +5,8 @@ import (
 	"crypto/sha256"
 	"crypto/subtle"
 	"encoding/hex"
-	"encoding/json"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
@@ -48,9 +46,8 @@ type addTokenRequest struct {
 	By       string      `json:"by,omitempty"`
 }
 
-// TokenKey is the settings key prefix for join tokens. The token ID follows it, and the value is a
-// tokenRecord.
-const TokenKey = "token."
+// TokenKey is the settings key prefix for join tokens. The token ID follows it.
+const TokenKey journal.Prefix[tokenRecord] = "token."
 
 // tokenRecord is the stored form of a token. It is sufficient to verify the token, but not to use
 // it.
@@ -74,7 +71,7 @@ func hashToken(secret string) string {
 }
 
 // prefix returns the token's settings key prefix.
-func (r tokenRecord) prefix() string {
+func (r tokenRecord) prefix() journal.Prefix[tokenRecord] {
 	if api.AccessOf(r.Role) != api.AccessOpen {
 		return AccessKey
 	}
@@ -132,12 +129,8 @@ func (r tokenRecord) info(now time.Time) api.TokenInfo {
 
 // set returns c with the record added.
 func (r tokenRecord) set(c entry.Change) (entry.Change, error) {
-	b, err := json.Marshal(r)
-	if err != nil {
-		return c, fmt.Errorf("encode token: %w", err)
-	}
-	c.Set = map[string]string{r.prefix() + tokenID(r.Hash): string(b)}
-	return c, nil
+	err := r.prefix().Key(tokenID(r.Hash)).Set(&c, r)
+	return c, err
 }
 
 // tokensOf returns the join tokens in the settings, oldest first.
@@ -145,11 +138,10 @@ func tokensOf(s *journal.Settings) []tokenRecord { return recordsOf(s, TokenKey)
 
 // recordsOf returns the tokens under a prefix, oldest first. It skips records that a newer release
 // wrote in an unknown format.
-func recordsOf(s *journal.Settings, prefix string) []tokenRecord {
+func recordsOf(s *journal.Settings, prefix journal.Prefix[tokenRecord]) []tokenRecord {
 	var list []tokenRecord
-	for key, v := range s.Values {
-		var r tokenRecord
-		if strings.HasPrefix(key, prefix) && json.Unmarshal([]byte(v.Value), &r) == nil && key == prefix+tokenID(r.Hash) {
+	for id, r := range prefix.All(s) {
+		if id == tokenID(r.Hash) {
 			list = append(list, r)
 		}
 	}
@@ -175,12 +167,11 @@ func addToken(s *journal.Settings, r tokenRecord, now time.Time) (entry.Change, 
 			continue
 		}
 		if spent >= maxSpent || now.After(t.retainUntil()) {
-			c.Unset = append(c.Unset, t.prefix()+tokenID(t.Hash))
+			t.prefix().Key(tokenID(t.Hash)).Unset(&c, s)
 			spent--
 		}
 	}
-	_, joins := s.Values[TokenKey+tokenID(r.Hash)]
-	if _, taken := s.Values[AccessKey+tokenID(r.Hash)]; taken || joins {
+	if id := tokenID(r.Hash); TokenKey.Key(id).IsSet(s) || AccessKey.Key(id).IsSet(s) {
 		return c, api.Unavailable("token_id_taken", "a token with this ID already exists", "try again")
 	}
 	return r.set(c)
@@ -226,8 +217,8 @@ func revokeToken(s *journal.Settings, req api.RevokeRequest, now time.Time) (tok
 
 // DescribeToken describes a change to a token record for display.
 func DescribeToken(value string) string {
-	var r tokenRecord
-	if json.Unmarshal([]byte(value), &r) != nil {
+	r, err := TokenKey.Key("").Decode(value)
+	if err != nil {
 		return "changed"
 	}
 	switch {

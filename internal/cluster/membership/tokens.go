@@ -29,14 +29,14 @@ type TokenOptions struct {
 	Cluster    func() string
 	// Settings returns the settings at the log position that this node has read, and a channel that
 	// is closed when they change.
-	Settings func() (*journal.Settings, <-chan struct{})
+	Settings journal.WatchFunc
 	// Admit returns an error if the node cannot join.
 	Admit func(ctx context.Context, req api.AddRequest) error
 	// Known reports whether a node is a member.
 	Known func(id paxos.NodeID) bool
 	// Change changes the settings, and returns when the change has taken effect. It works only on
 	// the leader.
-	Change func(ctx context.Context, change func(now *journal.Settings) (entry.Change, error)) (*journal.Settings, error)
+	Change journal.ChangeFunc
 	Logger *slog.Logger
 }
 
@@ -102,7 +102,7 @@ func (t *TokenService) Tokens(context.Context) (api.TokenList, error) {
 func (t *TokenService) RevokeToken(ctx context.Context, req api.RevokeRequest) (api.TokenInfo, error) {
 	var res api.TokenInfo
 	s, _ := t.o.Settings()
-	if _, access := s.Values[AccessKey+req.ID]; access {
+	if AccessKey.Key(req.ID).IsSet(s) {
 		err := t.o.Peers.CallLeader(ctx, callRevokeAccess, req, &res)
 		return res, explainOldLeader(err)
 	}
@@ -191,7 +191,7 @@ func (t *TokenService) onRedeem(ctx context.Context, _ paxos.NodeID, req redempt
 	if _, err := t.o.Change(ctx, func(s *journal.Settings) (entry.Change, error) {
 		c, err := useToken(s, token.Secret, now)
 		if err == nil && !t.o.Known(req.Node) {
-			trustOf(s).register(c.Set, req.Node, req.Key)
+			trustOf(s).register(&c, req.Node, req.Key)
 		}
 		return c, markRepeated(err, s, req.Node, req.Key)
 	}); err != nil {

@@ -1,12 +1,10 @@
 package membership
 
 import (
-	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/replication/entry"
@@ -26,9 +24,9 @@ import (
 const (
 	// NodeKey is the key prefix for node keys. The node ID follows it, and the value is an
 	// identity.PublicKey.
-	NodeKey = "member.key."
-	// CompromisedKey holds the secrets that former members know, as a JSON compromisedSecrets.
-	CompromisedKey = "members.known_secrets"
+	NodeKey journal.Prefix[string] = "member.key."
+	// CompromisedKey holds the secrets that former members know.
+	CompromisedKey journal.Key[compromisedSecrets] = "members.known_secrets"
 )
 
 // maxCompromised limits the number of recorded secrets. The newest are kept.
@@ -40,26 +38,20 @@ type compromisedSecrets struct {
 	Former  []paxos.NodeID `json:"former"`  // the former members that Secrets covers, ascending
 }
 
-func compromisedOf(s *journal.Settings) compromisedSecrets {
-	var r compromisedSecrets
-	if json.Unmarshal([]byte(s.Values[CompromisedKey].Value), &r) != nil {
-		return compromisedSecrets{} // none yet
-	}
-	return r
-}
+func nodeKeyName(id paxos.NodeID) string { return string(NodeKey.Key(fmt.Sprint(id))) }
 
 // isTrust reports whether a setting is part of the trust state.
 func isTrust(name string) bool {
-	return name == CompromisedKey || name == RetiredKey || strings.HasPrefix(name, NodeKey)
+	return name == string(CompromisedKey) || name == string(RetiredKey) || NodeKey.Matches(name)
 }
 
-// markCompromised adds to set the update that marks secrets as compromised, if former contains a
+// markCompromised adds to c the update that marks secrets as compromised, if former contains a
 // member that is not yet covered.
-func (t *trust) markCompromised(now *journal.Settings, set map[string]string, ms paxos.Members, former idSet, secrets []string) error {
-	r := compromisedOf(now)
+func (t *trust) markCompromised(now *journal.Settings, c *entry.Change, ms paxos.Members, former idSet, secrets []string) error {
+	r := CompromisedKey.Get(now)
 	changed := false
 	for _, m := range ms.List {
-		if t.keys[m.ID] == "" && set[NodeKey+fmt.Sprint(m.ID)] == "" && !former[m.ID] {
+		if t.keys[m.ID] == "" && c.Set[nodeKeyName(m.ID)] == "" && !former[m.ID] {
 			return nil // wait until all members have a key; see the top of this file
 		}
 	}
@@ -76,12 +68,7 @@ func (t *trust) markCompromised(now *journal.Settings, set map[string]string, ms
 		}
 	}
 	r.Secrets = r.Secrets[max(0, len(r.Secrets)-maxCompromised):]
-	b, err := json.Marshal(r)
-	if err != nil {
-		return fmt.Errorf("encode known secrets: %w", err)
-	}
-	set[CompromisedKey] = string(b)
-	return nil
+	return CompromisedKey.Set(c, r)
 }
 
 // trust is the state against which nodes are authenticated. It is immutable.
@@ -92,11 +79,10 @@ type trust struct {
 }
 
 func trustOf(s *journal.Settings) *trust {
-	t := &trust{keys: map[paxos.NodeID]identity.PublicKey{}, former: retired(s), compromised: compromisedOf(s).Secrets}
-	for name, v := range s.Values {
-		text, ok := strings.CutPrefix(name, NodeKey)
+	t := &trust{keys: map[paxos.NodeID]identity.PublicKey{}, former: retired(s), compromised: CompromisedKey.Get(s).Secrets}
+	for text, value := range NodeKey.All(s) {
 		id, err := strconv.ParseUint(text, 10, 64)
-		if key := identity.PublicKey(v.Value); ok && err == nil && key.Valid() {
+		if key := identity.PublicKey(value); err == nil && key.Valid() {
 			t.keys[paxos.NodeID(id)] = key
 		}
 	}
@@ -128,17 +114,18 @@ func (t *trust) mayUseAPI(ms paxos.Members, id paxos.NodeID, by identity.Proof) 
 // missing returns the change that records the announced keys and the former members that the log
 // still lacks.
 func (t *trust) missing(now *journal.Settings, ms paxos.Members, announced map[paxos.NodeID]identity.PublicKey, secrets []string) (entry.Change, error) {
-	c := entry.Change{Set: map[string]string{}}
+	var c entry.Change
 	for id, key := range announced {
-		t.register(c.Set, id, key)
+		t.register(&c, id, key)
 	}
-	return c, t.markCompromised(now, c.Set, ms, t.former, secrets)
+	err := t.markCompromised(now, &c, ms, t.former, secrets)
+	return c, err
 }
 
-// register adds a node's key to set, unless it is already registered or the node runs an older
+// register adds a node's key to c, unless it is already registered or the node runs an older
 // release and has none.
-func (t *trust) register(set map[string]string, id paxos.NodeID, key identity.PublicKey) {
+func (t *trust) register(c *entry.Change, id paxos.NodeID, key identity.PublicKey) {
 	if key.Valid() && t.keys[id] != key {
-		set[NodeKey+fmt.Sprint(id)] = string(key)
+		c.Assign(nodeKeyName(id), string(key))
 	}
 }

@@ -73,8 +73,9 @@ func TestAuthenticationAfterMemberRemoval(t *testing.T) {
 	}
 
 	members.List = members.List[:2]
-	c := entry.Change{Set: map[string]string{RetiredKey: "3"}}
-	s.apply(t, c, trustOf(&s.Settings).markCompromised(&s.Settings, c.Set, members, idSet{3: true}, []string{"old"}))
+	c := entry.Change{Set: map[string]string{string(RetiredKey): "3"}}
+	marked := trustOf(&s.Settings).markCompromised(&s.Settings, &c, members, idSet{3: true}, []string{"old"})
+	s.apply(t, c, marked)
 	check("after node 3 has left", "a member", 1, proofOf(1, "old"), yes)
 	check("after node 3 has left", "it", 3, proofOf(3, "old"), accepted{peer: true}) // an earlier check rejects its ID
 	for as := paxos.NodeID(1); as < 3; as++ {
@@ -96,7 +97,7 @@ func TestAuthenticationAfterMemberRemoval(t *testing.T) {
 // No member is locked out at any point.
 func TestRollingUpgradeLocksOutNoMember(t *testing.T) {
 	var s testSettings
-	s.apply(t, entry.Change{Set: map[string]string{RetiredKey: "4,7"}}, nil)
+	s.apply(t, entry.Change{Set: map[string]string{string(RetiredKey): "4,7"}}, nil)
 	members := paxos.Members{List: []paxos.Member{{ID: 1}, {ID: 2}, {ID: 3}}}
 	for done := paxos.NodeID(0); done <= 3; done++ {
 		var keyed []paxos.NodeID
@@ -121,7 +122,7 @@ func TestRollingUpgradeLocksOutNoMember(t *testing.T) {
 			}
 		}
 	}
-	if got := compromisedOf(&s.Settings); !slices.Equal(got.Secrets, []string{"old"}) || !slices.Equal(got.Former, []paxos.NodeID{4, 7}) {
+	if got := CompromisedKey.Get(&s.Settings); !slices.Equal(got.Secrets, []string{"old"}) || !slices.Equal(got.Former, []paxos.NodeID{4, 7}) {
 		t.Errorf("%+v", got)
 	}
 	if s.recordMissing(t, members, nil, "new") {

@@ -8,7 +8,6 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -24,8 +23,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Key is the prefix of the settings keys of registered readers. The reader's name follows it.
-const Key = "reader."
+// readerKeys is the prefix of the settings keys of registered readers. The reader's name follows it.
+const readerKeys journal.Prefix[string] = "reader."
 
 const (
 	callKeep   = "reader_keep"   // asks the leader: api.KeepRequest -> api.KeptReader
@@ -50,7 +49,7 @@ type Options struct {
 	Members func() []paxos.Member
 	Live    func() []binlogserver.Reader // returns the readers connected to this node
 	Peers   *peers.Peers
-	Change  func(ctx context.Context, change func(now *journal.Settings) (entry.Change, error)) (*journal.Settings, error)
+	Change  journal.ChangeFunc
 	// Master reports whether this node is the master, which reports lost readers.
 	Master func() bool
 	Record func(events.Event)
@@ -145,10 +144,8 @@ func (k *Kept) refresh(now time.Time) {
 // registered returns the registered readers, with the instance at which each was registered.
 func registered(s *journal.Settings) map[string]paxos.Instance {
 	names := map[string]paxos.Instance{}
-	for key, v := range s.Values {
-		if name, ok := strings.CutPrefix(key, Key); ok {
-			names[name] = v.Instance
-		}
+	for name := range readerKeys.All(s) {
+		names[name] = readerKeys.Key(name).ChangedAt(s)
 	}
 	return names
 }
@@ -254,14 +251,17 @@ func (k *Kept) Forget(ctx context.Context, req api.KeepRequest) (res api.KeptRea
 
 func (k *Kept) onKeep(ctx context.Context, _ paxos.NodeID, req api.KeepRequest) (api.KeptReader, error) {
 	_, err := k.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
-		if _, ok := now.Values[Key+req.Name]; ok {
+		if readerKeys.Key(req.Name).IsSet(now) {
 			return entry.Change{}, nil
 		}
 		if len(registered(now)) >= maxKept {
 			return entry.Change{}, api.Refused("too_many_readers",
 				fmt.Sprintf("the log is already retained for %d readers", maxKept), "remove one with 'phxsql readers forget NAME'")
 		}
-		return entry.Change{By: req.By, Set: map[string]string{Key + req.Name: "kept"}}, k.checkOthers()
+		if err := k.checkOthers(); err != nil {
+			return entry.Change{}, err
+		}
+		return readerKeys.Key(req.Name).Change(req.By, "kept")
 	})
 	return k.lookup(req.Name), err
 }
@@ -279,11 +279,11 @@ func (k *Kept) checkOthers() error {
 func (k *Kept) onForget(ctx context.Context, _ paxos.NodeID, req api.KeepRequest) (api.KeptReader, error) {
 	was := k.lookup(req.Name)
 	_, err := k.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
-		if _, ok := now.Values[Key+req.Name]; !ok {
+		if !readerKeys.Key(req.Name).IsSet(now) {
 			return entry.Change{}, api.NotFound("unknown_reader",
 				fmt.Sprintf("the log is not retained for a reader named %s", req.Name), "'phxsql readers' lists the registered readers")
 		}
-		return entry.Change{By: req.By, Unset: []string{Key + req.Name}}, nil
+		return entry.Change{By: req.By, Unset: []string{string(readerKeys.Key(req.Name))}}, nil
 	})
 	k.poll(time.Now())
 	return was, err

@@ -2,7 +2,6 @@ package settings
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
@@ -16,7 +15,6 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/platform/zoneinfo"
-	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -26,8 +24,8 @@ import (
 // all members agree on. Configuration files can therefore be changed one member at a time, and
 // nothing changes for clients until the last member has the new value.
 
-// commonKey is the settings key of the common options. Its value is a config.Common in JSON.
-const commonKey = "engine.common"
+// CommonKey is the setting with the options of mysqld that all members have in common.
+const CommonKey journal.Key[config.Common] = "engine.common"
 
 const (
 	optionsEvery = time.Second
@@ -41,27 +39,6 @@ const (
 type optionKeeper struct {
 	*Shared
 	loop *control.Control
-}
-
-// set changes a key on behalf of the system, not of an operator. It works only on the leader.
-func (sh *Shared) set(ctx context.Context, key, value string) error {
-	_, err := sh.Change(ctx, func(*journal.Settings) (entry.Change, error) {
-		return entry.Change{Set: map[string]string{key: value}}, nil
-	})
-	return err
-}
-
-// commonOf returns the common options in the log, or nil if there are none yet.
-func commonOf(s *journal.Settings) config.Common {
-	v, ok := s.Values[commonKey]
-	if !ok {
-		return nil
-	}
-	var c config.Common
-	if err := json.Unmarshal([]byte(v.Value), &c); err != nil {
-		return nil
-	}
-	return c
 }
 
 // run reconciles the options until ctx is canceled.
@@ -120,7 +97,7 @@ func (k optionKeeper) agree(ctx context.Context) error {
 		return nil
 	}
 	now, _ := k.o.Journal.Settings()
-	want := agreed(commonOf(now), all, complete)
+	want := agreed(CommonKey.Get(now), all, complete)
 	if want == nil {
 		return nil
 	}
@@ -128,11 +105,8 @@ func (k optionKeeper) agree(ctx context.Context) error {
 	if err := k.validate(ctx, want, sharedValues(now)); err != nil {
 		return err
 	}
-	text, err := json.Marshal(want)
-	if err != nil {
-		return fmt.Errorf("encode common options: %w", err)
-	}
-	return k.set(ctx, commonKey, string(text))
+	_, err := CommonKey.Store(ctx, k.Change, "", want)
+	return err
 }
 
 // validate has mysqld check the options that a member would be started with.
@@ -196,7 +170,7 @@ func (sh *Shared) Problems(master bool) []api.Problem {
 			Reason: "mysqld is not running with the cluster's options yet: " + strings.Join(*left, ", "), Hint: hint})
 	}
 	s, _ := sh.o.Journal.Settings()
-	common := commonOf(s)
+	common := CommonKey.Get(s)
 	if common == nil {
 		return ps
 	}

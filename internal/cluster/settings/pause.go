@@ -2,7 +2,6 @@ package settings
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -21,8 +20,8 @@ import (
 // automatically. The log cannot be changed without a leader, so to end a pause early, every
 // reachable member first disregards it, which lets them elect a leader.
 
-// pauseKey is the settings key of the pause. Its value is a pause in JSON.
-const pauseKey = "switchover.pause"
+// pauseKey is the settings key of the pause.
+const pauseKey journal.Key[pause] = "switchover.pause"
 
 // maxPause bounds a pause. If the master fails during it, the cluster accepts no writes until it
 // ends.
@@ -43,11 +42,10 @@ type pause struct {
 // pauseOf returns the pause in the settings and its log position. ok is false if no pause is in
 // effect.
 func pauseOf(s *journal.Settings, now time.Time) (p pause, at paxos.Instance, ok bool) {
-	v, set := s.Values[pauseKey]
-	if !set || json.Unmarshal([]byte(v.Value), &p) != nil {
+	if p, ok = pauseKey.Lookup(s); !ok {
 		return pause{}, 0, false
 	}
-	return p, v.Instance, now.Before(p.Until) && p.Until.Sub(now) <= maxPause
+	return p, pauseKey.ChangedAt(s), now.Before(p.Until) && p.Until.Sub(now) <= maxPause
 }
 
 // Held reports whether a pause keeps another member the master, so that this node must not take
@@ -121,22 +119,19 @@ func (sh *Shared) onPause(ctx context.Context, _ paxos.NodeID, req api.PauseRequ
 	s, err := sh.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		if length == 0 {
 			c := entry.Change{By: req.By}
-			if _, set := now.Values[pauseKey]; set {
-				c.Unset = []string{pauseKey}
-			}
+			pauseKey.Unset(&c, now)
 			return c, nil
 		}
 		if err := sh.refuseOld("cannot pause", func(an peers.Announcement) bool { return an.Pauses }); err != nil {
 			return entry.Change{}, err
 		}
 		res = api.PauseResult{Master: sh.o.Self, Until: time.Now().Add(length).UTC().Truncate(time.Second)}
-		text, err := json.Marshal(pause{res.Master, res.Until})
-		return entry.Change{By: req.By, Set: map[string]string{pauseKey: string(text)}}, err
+		return pauseKey.Change(req.By, pause{res.Master, res.Until})
 	})
 	if err == nil && length != 0 {
 		// Members learn of a chosen value with a delay, and would take over if the master failed
 		// before that.
-		peers.AskOthers[bool](ctx, sh.o.Peers, callHeard, s.Values[pauseKey].Instance)
+		peers.AskOthers[bool](ctx, sh.o.Peers, callHeard, pauseKey.ChangedAt(s))
 	}
 	return res, err
 }

@@ -16,7 +16,7 @@ func TestPauseExpires(t *testing.T) {
 		`{"master":1,"until":"2026-12-23T12:00:00Z"}`: false,
 		`soon`: false,
 	} {
-		s := &journal.Settings{Values: map[string]journal.Setting{pauseKey: {Value: text, Instance: 7}}}
+		s := &journal.Settings{Values: map[string]journal.Setting{string(pauseKey): {Value: text, Instance: 7}}}
 		p, at, ok := pauseOf(s, now)
 		if ok != want || ok && (p.Master != 1 || at != 7) {
 			t.Errorf("%s: %+v at %d, %v", text, p, at, ok)

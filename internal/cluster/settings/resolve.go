@@ -12,12 +12,9 @@ func Resolve(file config.Config, s *journal.Settings) (config.Config, error) {
 	if s == nil {
 		s = &journal.Settings{}
 	}
-	c, err := file.WithCommon(commonOf(s)).Overlay(sharedValues(s))
+	c, err := file.WithCommon(CommonKey.Get(s)).Overlay(sharedValues(s))
 	if err != nil {
 		c = reconciled(c)
 	}
 	return c, err
 }
-
-// CommonKey is the setting with the options of mysqld that all members have in common.
-const CommonKey = commonKey

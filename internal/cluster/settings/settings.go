@@ -121,7 +121,7 @@ func (sh *Shared) Run(ctx context.Context, loop *control.Control, follow func(*c
 // change.
 func (sh *Shared) reload() <-chan struct{} {
 	s, changed := sh.o.Journal.Settings()
-	c, err := sh.o.File.WithCommon(commonOf(s)).Overlay(sharedValues(s))
+	c, err := sh.o.File.WithCommon(CommonKey.Get(s)).Overlay(sharedValues(s))
 	if err != nil {
 		sh.o.Logger.Warn("settings conflict with this node's configuration file", telemetry.KeyError, err)
 		c = reconciled(c)
@@ -179,7 +179,7 @@ func (sh *Shared) Settings(context.Context) (api.SettingsResult, error) {
 			if own != s.Default && own != s.Value {
 				s.File = own
 			}
-		} else if v, ok := now.log.Values[commonKey]; ok && config.IsCommon(key) {
+		} else if v := CommonKey.Stored(now.log); CommonKey.IsSet(now.log) && config.IsCommon(key) {
 			s.From, s.Instance, s.Changed = "members", v.Instance, &v.Time
 			if own != s.Value && own != "" {
 				s.File = own
@@ -219,11 +219,11 @@ func (sh *Shared) SettingsHistory(context.Context) (api.SettingsHistory, error) 
 			switch {
 			case config.IsShared(key):
 				public = append(public, key)
-			case key == accounts.RotationKey, key == membership.CompromisedKey, strings.HasPrefix(key, membership.NodeKey):
+			case key == string(accounts.RotationKey), key == string(membership.CompromisedKey), membership.NodeKey.Matches(key):
 				set[key] = "new"
 			case sh.o.Describe[key] != nil:
 				set[key] = sh.o.Describe[key](v)
-			case strings.HasPrefix(key, membership.TokenKey), strings.HasPrefix(key, membership.AccessKey):
+			case membership.TokenKey.Matches(key), membership.AccessKey.Matches(key):
 				set[key] = membership.DescribeToken(v)
 			}
 		}
@@ -269,7 +269,7 @@ func (sh *Shared) onSettings(ctx context.Context, _ paxos.NodeID, req api.Settin
 		values := sharedValues(now)
 		maps.Copy(values, c.Set)
 		maps.DeleteFunc(values, func(key, _ string) bool { return slices.Contains(c.Unset, key) })
-		if err := sh.validate(ctx, commonOf(now), values); err != nil {
+		if err := sh.validate(ctx, CommonKey.Get(now), values); err != nil {
 			return c, api.BadRequest("bad_setting", err.Error(), "nothing was changed")
 		}
 		return c, nil
@@ -316,10 +316,7 @@ func settingsChange(file *config.Config, now *journal.Settings, req api.Settings
 	for key := range req.Set {
 		v := overlaid.SharedValue(key) // the canonical form
 		if old, set := now.Values[key]; !set || old.Value != v {
-			if c.Set == nil {
-				c.Set = map[string]string{}
-			}
-			c.Set[key] = v
+			c.Assign(key, v)
 		}
 	}
 	slices.Sort(c.Unset)

@@ -8,10 +8,11 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/platform/zoneinfo"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
 // zonesKey is the settings key that records the release of the time zone data in the tables.
-const zonesKey = "engine.time_zones"
+const zonesKey journal.Key[string] = "engine.time_zones"
 
 const (
 	zonesEvery   = time.Second     // how often the node checks whether it has become the master
@@ -55,7 +56,7 @@ func (k zoneKeeper) fill(ctx context.Context) error {
 		return err
 	}
 	release := zoneinfo.Release()
-	if s, _ := k.o.Journal.Settings(); some && s.Values[zonesKey].Value >= release {
+	if s, _ := k.o.Journal.Settings(); some && zonesKey.Get(s) >= release {
 		return nil
 	}
 	db, err := zoneinfo.Load()
@@ -64,7 +65,7 @@ func (k zoneKeeper) fill(ctx context.Context) error {
 	}
 	// Record the release first. If that failed after the load, the tables would be reloaded over
 	// and over.
-	if err := k.set(ctx, zonesKey, release); err != nil {
+	if _, err := zonesKey.Store(ctx, k.Change, "", release); err != nil {
 		return err
 	}
 	return k.o.Server.Zones.Fill(ctx, db)

@@ -62,13 +62,13 @@ func DescribeFormer(value string) string {
 type Failback struct {
 	journal *journal.Journal
 	peers   *peers.Peers
-	change  func(context.Context, func(*journal.Settings) (entry.Change, error)) (*journal.Settings, error)
+	change  journal.ChangeFunc
 }
 
 // NewFailback returns a Failback and registers its RPC handler. The change function modifies the
 // cluster's replicated settings.
 func NewFailback(j *journal.Journal, p *peers.Peers,
-	change func(context.Context, func(*journal.Settings) (entry.Change, error)) (*journal.Settings, error)) *Failback {
+	change journal.ChangeFunc) *Failback {
 	b := &Failback{j, p, change}
 	peers.Handle(p, callFormer, b.onFormer)
 	return b

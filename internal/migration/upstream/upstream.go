@@ -65,7 +65,7 @@ type Options struct {
 	// Unfit returns why this node could not become the master, or "".
 	Unfit func() string
 	// Change changes the replicated settings. It succeeds only on the leader.
-	Change func(ctx context.Context, change func(now *journal.Settings) (entry.Change, error)) (*journal.Settings, error)
+	Change journal.ChangeFunc
 	// Able returns an error if any member may not support replication from a source. If filtered is
 	// true, members must also support filters.
 	Able func(filtered bool) error

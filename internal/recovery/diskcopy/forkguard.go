@@ -26,7 +26,7 @@ const (
 	pendingFileName = "fork.json"
 	// originalsKey is the replicated setting that lists the IDs of the clusters that this one was
 	// forked from, separated by commas. It cannot be set in a configuration file.
-	originalsKey = "fork.originals"
+	originalsKey journal.Key[string] = "fork.originals"
 
 	pollInterval    = 500 * time.Millisecond
 	recheckInterval = 10 * time.Second // for a target that was rejected
@@ -54,8 +54,8 @@ func (p pendingFork) write(dir string) error {
 // ForkGuardOptions configure a ForkGuard.
 type ForkGuardOptions struct {
 	Dir, Cluster string
-	Settings     func() (*journal.Settings, <-chan struct{})
-	Change       func(ctx context.Context, change func(now *journal.Settings) (entry.Change, error)) (*journal.Settings, error)
+	Settings     journal.WatchFunc
+	Change       journal.ChangeFunc
 	// Target returns the backup target in effect. Open opens a target.
 	Target func() string
 	Open   func(target string) (archive.Store, error)
@@ -92,7 +92,7 @@ func NewForkGuard(o ForkGuardOptions) (*ForkGuard, error) {
 func (k *ForkGuard) Pending() bool { return k.pending.Load() != nil }
 
 func originals(s *journal.Settings) []string {
-	return strings.Fields(strings.ReplaceAll(s.Values[originalsKey].Value, ",", " "))
+	return strings.Fields(strings.ReplaceAll(originalsKey.Get(s), ",", " "))
 }
 
 // Allows reports whether this node may write to a backup target. A fork may do so only after
@@ -103,7 +103,7 @@ func (k *ForkGuard) Allows(target string) bool {
 	}
 	s, _ := k.o.Settings()
 	v := k.verdict.Load()
-	return s.Values[originalsKey].Value == "" || v.target == target && v.err == nil
+	return originalsKey.Get(s) == "" || v.target == target && v.err == nil
 }
 
 // Problem returns the reason why the backup target is rejected, if it is.
@@ -137,14 +137,14 @@ func (k *ForkGuard) separate(ctx context.Context, p *pendingFork) error {
 		if slices.Contains(list, p.From) {
 			return entry.Change{}, nil
 		}
-		c := entry.Change{By: "fork", Set: map[string]string{originalsKey: strings.Join(append(list, p.From), ",")}}
+		c, err := originalsKey.Change("fork", strings.Join(append(list, p.From), ","))
 		for key := range now.Values {
-			if key == "backup.target" || key == bootstrap.HostsKey || strings.HasPrefix(key, membership.TokenKey) {
+			if key == "backup.target" || key == string(bootstrap.HostsKey) || membership.TokenKey.Matches(key) {
 				c.Unset = append(c.Unset, key)
 			}
 		}
 		slices.Sort(c.Unset)
-		return c, nil
+		return c, err
 	})
 	if err == nil {
 		err = datadir.Remove(filepath.Join(k.o.Dir, pendingFileName))

@@ -193,7 +193,7 @@ func TestDataOptions(t *testing.T) {
 	r := &restorer{temporary: true, o: Options{Config: cfg, Logger: slog.New(slog.DiscardHandler), Install: install.Install{Server: "mysqld"}}}
 	r.inventory = openRestorer(t, sampleArchive(t), archive.Moment{}).inventory
 	recorded := &journal.Settings{Values: map[string]journal.Setting{
-		settings.CommonKey: {Value: `{"lower_case_table_names":"1","innodb_page_size":"8192"}`},
+		string(settings.CommonKey): {Value: `{"lower_case_table_names":"1","innodb_page_size":"8192"}`},
 	}}
 	for s, want := range map[*journal.Settings]string{nil: ",", {}: ",", recorded: "1,8192"} {
 		if err := r.prepare(t.Context(), baseBackup{base: journal.Base{Next: 1, Executed: &gtid.Set{}, Settings: s}}); err != nil {

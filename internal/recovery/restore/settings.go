@@ -2,7 +2,6 @@ package restore
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"strings"
 	"time"
@@ -19,7 +18,7 @@ import (
 func Inherited(s *journal.Settings) *journal.Settings {
 	n := &journal.Settings{At: s.At, Values: map[string]journal.Setting{}}
 	for key, v := range s.Values {
-		if (config.IsShared(key) || key == settings.CommonKey) && !strings.HasPrefix(key, "backup.") {
+		if (config.IsShared(key) || key == string(settings.CommonKey)) && !strings.HasPrefix(key, "backup.") {
 			n.Values[key] = v
 		}
 	}
@@ -37,8 +36,8 @@ func adoptDataOptions(options map[string]string, recorded string) error {
 	if recorded == "" {
 		return nil
 	}
-	var common config.Common
-	if err := json.Unmarshal([]byte(recorded), &common); err != nil {
+	common, err := settings.CommonKey.Decode(recorded)
+	if err != nil {
 		return fmt.Errorf("read the server options of the backup: %w", err)
 	}
 	for _, name := range config.MadeWith() {
@@ -79,5 +78,5 @@ func commonValue(s *journal.Settings) string {
 	if s == nil {
 		return ""
 	}
-	return s.Values[settings.CommonKey].Value
+	return settings.CommonKey.Stored(s).Value
 }

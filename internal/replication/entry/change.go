@@ -29,6 +29,14 @@ type Change struct {
 	Unset []string          `json:"unset,omitempty"`
 }
 
+// Assign adds the assignment of an encoded value to the change.
+func (c *Change) Assign(key, value string) {
+	if c.Set == nil {
+		c.Set = map[string]string{}
+	}
+	c.Set[key] = value
+}
+
 // Encode sets the format and returns the encoded change.
 func (c Change) Encode() ([]byte, error) {
 	c.Format = 1

@@ -24,7 +24,7 @@ const fileSize = 128 << 20
 // FilesKey is the setting whose change starts a new file. Its value is the file's number, which is
 // far above that of any earlier file. It is for members that started from a base without file
 // coordinates; see Files.
-const FilesKey = "binlog.file"
+const FilesKey Key[uint64] = "binlog.file"
 
 // FileName returns the name under which clients see a file.
 func FileName(number uint64) string { return fmt.Sprintf("binlog.%06d", number) }
@@ -84,7 +84,7 @@ func (f Files) with(size, epoch uint64, executed *gtid.Set) Files {
 
 // withSettings returns the coordinates after an effective settings change.
 func (f Files) withSettings(c entry.Change, epoch uint64, executed *gtid.Set) Files {
-	n, err := strconv.ParseUint(c.Set[FilesKey], 10, 63)
+	n, err := strconv.ParseUint(c.Set[string(FilesKey)], 10, 63)
 	if err != nil || n <= f.Number {
 		return f
 	}

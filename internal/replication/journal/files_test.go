@@ -187,7 +187,7 @@ func TestFilesKeyStartsNewFile(t *testing.T) {
 	if _, err := late.ReadAt(Position{1, 4}); err == nil {
 		t.Fatal("a member without files reads them")
 	}
-	c := entry.Change{Set: map[string]string{FilesKey: strconv.Itoa(1000)}}
+	c := entry.Change{Set: map[string]string{string(FilesKey): strconv.Itoa(1000)}}
 	text, err := c.Encode()
 	if err != nil {
 		t.Fatal(err)
