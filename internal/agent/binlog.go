@@ -9,7 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/cluster/readers"
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/internal/replication/binlogserver"
 	"github.com/phxsql/phxsql/internal/replication/journal"
@@ -34,7 +34,7 @@ func newBinlogReaders(a *Agent) *binlogReaders {
 	b := &binlogReaders{self: a.cfg.Node.ID, peers: a.peers, journal: a.journal.Journal, caughtUp: a.caughtUp, log: a.component("binlog")}
 	b.Server = binlogserver.New(binlogserver.Options{
 		Journal: b.journal, ServerVersion: a.install.Version.Release(),
-		ServerID: sourceServerID, Agent: mysqld.AgentUser, CaughtUp: b.caughtUp, Logger: b.log,
+		ServerID: sourceServerID, Agent: sqladmin.AgentUser, CaughtUp: b.caughtUp, Logger: b.log,
 		FormerSource: a.failback.FormerSource, SettleGTIDs: a.db.Batches.Settle,
 	})
 	b.kept = readers.New(readers.Options{

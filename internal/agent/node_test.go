@@ -20,7 +20,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/lab/netlab"
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 )
 
@@ -214,7 +214,7 @@ func plantGrants(t *testing.T, ctx context.Context, cfg config.Config, db *sql.D
 	if err != nil {
 		t.Fatal(err)
 	}
-	own, err := sql.Open("mysql", fmt.Sprintf("%s:%s@unix(%s)/", mysqld.AgentUser, strings.TrimSpace(string(secret)), cfg.SocketPath()))
+	own, err := sql.Open("mysql", fmt.Sprintf("%s:%s@unix(%s)/", sqladmin.AgentUser, strings.TrimSpace(string(secret)), cfg.SocketPath()))
 	if err != nil {
 		t.Fatal(err)
 	}

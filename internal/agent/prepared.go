@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
@@ -39,7 +39,7 @@ func (d *localServer) unblockReplication(ctx context.Context, executed *gtid.Set
 	if err != nil || !blocked {
 		return err
 	}
-	if err = d.EvictPrepared(ctx); errors.Is(err, mysqld.ErrBusy) {
+	if err = d.EvictPrepared(ctx); errors.Is(err, sqladmin.ErrBusy) {
 		d.alters.Cancel() // a concurrent ALTER TABLE excludes local changes
 		return nil
 	}

@@ -20,8 +20,8 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/settings"
 	"github.com/phxsql/phxsql/internal/migration/upstream"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/identity"
@@ -51,7 +51,7 @@ type relays struct {
 	tail     *relay.Tails
 	settings *settings.Shared
 
-	inspector   *mysqld.Inspector
+	inspector   *sqladmin.Inspector
 	inputs      *inputs.Master
 	revocations *accounts.Revocations // watches the values that the tail proposes
 }
@@ -133,7 +133,7 @@ func (a *Agent) buildRelays(ctx context.Context) error {
 	}
 	a.sourceLn = ln
 	password := rand.Text()
-	a.db.source = mysqld.Source{Host: "127.0.0.1", Port: ln.Addr().(*net.TCPAddr).Port, User: sourceUser, Password: password}
+	a.db.source = sqladmin.Source{Host: "127.0.0.1", Port: ln.Addr().(*net.TCPAddr).Port, User: sourceUser, Password: password}
 	a.source = relay.NewSource(a.group, a.journal.Journal, relay.SourceOptions{
 		User: sourceUser, Password: password,
 		ServerID: sourceServerID, ServerUUID: deriveUUID(a.secret, "log"), ServerVersion: a.install.Version.Release(),

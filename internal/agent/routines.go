@@ -6,8 +6,8 @@ import (
 	"fmt"
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
@@ -45,9 +45,9 @@ func (d *localServer) removeLeftoverGrants(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	list := make([]mysqld.Routine, len(found))
+	list := make([]sqladmin.Routine, len(found))
 	for i, r := range found {
-		list[i] = mysqld.Routine(r)
+		list[i] = sqladmin.Routine(r)
 	}
 	return d.Repairs.CompleteDrops(ctx, list)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/errant"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
@@ -29,7 +30,7 @@ type localServer struct {
 	retries func(executed *gtid.Set, errno int, message string) bool
 	errant  *errant.Keeper  // nil if there is no log to compare with
 	alters  *alter.Follower // set before the server first starts
-	source  mysqld.Source   // the node's own log, served as a binary log; guarded by role
+	source  sqladmin.Source // the node's own log, served as a binary log; guarded by role
 	uuid    atomic.Pointer[gtid.UUID]
 
 	process atomic.Pointer[serverProcess] // the running process; nil while its exit must not be reported
@@ -142,12 +143,12 @@ func (d *localServer) OwnPrepared(ctx context.Context) error {
 	}
 	l := d.process.Swap(nil)
 	if l == nil {
-		return mysqld.ErrNotRunning
+		return sqladmin.ErrNotRunning
 	}
 	_, err = d.Server.AdoptPrepared(ctx)
 	if d.PID() == 0 {
 		l.exited(d.lastReason())
-		return errors.Join(err, mysqld.ErrNotRunning)
+		return errors.Join(err, sqladmin.ErrNotRunning)
 	}
 	d.owned.Store(err == nil)
 	d.watch(&serverProcess{l.exited})
@@ -320,7 +321,7 @@ func (d *localServer) Observe(ctx context.Context) (control.Observation, error) 
 	case !st.Configured:
 		o.Replica = decide.ReplicaOff
 	case broken != nil && st.SQLErrno != 0 && d.Evicted():
-		return o, errors.Join(mysqld.ErrPreparedLost, d.Server.Kill())
+		return o, errors.Join(sqladmin.ErrPreparedLost, d.Server.Kill())
 	case broken != nil:
 		o.Replica, o.ReplicaError = decide.ReplicaBroken, broken.Error()
 	default:

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/proxy/programs"
 	"github.com/phxsql/phxsql/internal/proxy/state"
 )
@@ -14,7 +15,7 @@ var errNoServer = errors.New("a witness has no server")
 // newPrograms returns the proxy's catalog of stored programs.
 func newPrograms(a *Agent) *programs.Catalog {
 	c := programs.New(programs.Source{
-		Load: func(ctx context.Context) ([]mysqld.Program, error) {
+		Load: func(ctx context.Context) ([]sqladmin.Program, error) {
 			if err := a.db.AwaitExecuted(ctx, a.journal.Executed().String()); err != nil {
 				return nil, err
 			}

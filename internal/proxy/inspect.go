@@ -13,7 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/state"
 )
 
-// Inspector examines sessions of the local server from another connection; see mysqld.Sessions.
+// Inspector examines sessions of the local server from another connection; see sqladmin.Sessions.
 type Inspector interface {
 	Inspect(ctx context.Context) (map[uint32]*state.Inventory, error)
 	UserVariable(ctx context.Context, connection uint32, name string) (string, error)

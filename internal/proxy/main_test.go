@@ -19,7 +19,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/pki"
 	"github.com/phxsql/phxsql/internal/proxy/authcache"
 	"github.com/phxsql/phxsql/internal/proxy/programs"
@@ -257,7 +257,7 @@ func (s *realServer) withTracking(tb testing.TB, opt *Options) {
 		tb.Fatal(err)
 	}
 	tb.Cleanup(func() { db.Close() })
-	sessions := mysqld.SessionsOf(db)
+	sessions := sqladmin.SessionsOf(db)
 	catalog := programs.New(programs.Source{Load: sessions.Programs, CatchUp: func(context.Context) error { return nil }})
 	go catalog.Run(tb.Context())
 	opt.Inspector, opt.Programs = sessions, catalog

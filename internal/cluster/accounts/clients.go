@@ -10,7 +10,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/account"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -61,20 +61,20 @@ func (a *Keeper) onReset(ctx context.Context, _ paxos.NodeID, req api.ResetReque
 	if !a.o.Master() {
 		return api.ResetResult{}, peers.NotMaster()
 	}
-	account, err := a.findAccount(ctx, req)
+	target, err := a.findAccount(ctx, req)
 	switch {
 	case err != nil:
-	case account == mysqld.ClientAccount{}: // an administrator that does not exist
+	case target == account.Client{}: // an administrator that does not exist
 		user, _ := req.Name()
-		account = mysqld.ClientAccount{User: user, Host: "%", Admin: true}
+		target = account.Client{User: user, Host: "%", Admin: true}
 		err = a.o.Clients.Create(ctx, user, req.Password)
 	default:
 		if req.Admin {
-			account.Admin = true
-			err = a.o.Clients.MakeAdmin(ctx, account.User, account.Host)
+			target.Admin = true
+			err = a.o.Clients.MakeAdmin(ctx, target.User, target.Host)
 		}
 		if err == nil {
-			err = a.o.Clients.SetPassword(ctx, account.User, account.Host, req.Password)
+			err = a.o.Clients.SetPassword(ctx, target.User, target.Host, req.Password)
 		}
 	}
 	var refused *mysql.MySQLError
@@ -84,18 +84,18 @@ func (a *Keeper) onReset(ctx context.Context, _ paxos.NodeID, req api.ResetReque
 	if err != nil {
 		return api.ResetResult{}, err
 	}
-	account.Locked = false
-	a.o.Logger.Info("account password changed", telemetry.KeyName, account.User+"@"+account.Host, telemetry.KeyUser, req.By)
-	return api.ResetResult{Account: api.Account(account)}, nil
+	target.Locked = false
+	a.o.Logger.Info("account password changed", telemetry.KeyName, target.User+"@"+target.Host, telemetry.KeyUser, req.By)
+	return api.ResetResult{Account: api.Account(target)}, nil
 }
 
 // findAccount returns the account that a request names, or the zero account if it does not exist
 // and may be created.
-func (a *Keeper) findAccount(ctx context.Context, req api.ResetRequest) (mysqld.ClientAccount, error) {
-	var found []mysqld.ClientAccount
+func (a *Keeper) findAccount(ctx context.Context, req api.ResetRequest) (account.Client, error) {
+	var found []account.Client
 	all, err := a.o.Clients.List(ctx)
 	if err != nil {
-		return mysqld.ClientAccount{}, err
+		return account.Client{}, err
 	}
 	user, host := req.Name()
 	for _, c := range all {
@@ -107,11 +107,11 @@ func (a *Keeper) findAccount(ctx context.Context, req api.ResetRequest) (mysqld.
 	case len(found) == 1:
 		return found[0], nil
 	case len(found) > 1:
-		return mysqld.ClientAccount{}, api.BadRequest("several_accounts", fmt.Sprintf("%d accounts have the name %s", len(found), user),
+		return account.Client{}, api.BadRequest("several_accounts", fmt.Sprintf("%d accounts have the name %s", len(found), user),
 			fmt.Sprintf("specify the host too, such as %s@%s", found[0].User, found[0].Host))
 	case req.Admin && (host == "" || host == "%"):
-		return mysqld.ClientAccount{}, mysqld.CheckUserName(user)
+		return account.Client{}, account.CheckUserName(user)
 	}
-	return mysqld.ClientAccount{}, api.NotFound("no_such_account", "there is no account "+req.Account,
+	return account.Client{}, api.NotFound("no_such_account", "there is no account "+req.Account,
 		"'phxsql accounts list' shows the accounts; --admin creates a new administrator")
 }

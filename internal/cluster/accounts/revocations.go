@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/mysql/account"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
@@ -22,7 +22,7 @@ import (
 // remove the grants that the pattern was expanded into. It sees a statement before the commit is
 // acknowledged, and therefore before the server responds. It is safe for concurrent use.
 type Revocations struct {
-	accounts      *mysqld.Accounts
+	accounts      *account.Clients
 	awaitExecuted func(ctx context.Context, gtids string) error
 	// lock is held while expansions are changed, so that none is added after its REVOKE is complete.
 	lock chan struct{}
@@ -44,7 +44,7 @@ type revocation struct {
 const keepRevocations = time.Minute
 
 // NewRevocations returns the Revocations of a server.
-func NewRevocations(accounts *mysqld.Accounts, awaitExecuted func(ctx context.Context, gtids string) error) *Revocations {
+func NewRevocations(accounts *account.Clients, awaitExecuted func(ctx context.Context, gtids string) error) *Revocations {
 	return &Revocations{accounts: accounts, awaitExecuted: awaitExecuted, lock: make(chan struct{}, 1), pending: map[uint32]*revocation{}}
 }
 

@@ -15,7 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/events"
 	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -35,7 +35,7 @@ func TestStatementsMatchTheExecutions(t *testing.T) {
 	var s statements
 	var all []execution
 	text := strings.Repeat("é", 600)
-	server, now := map[string]mysqld.Digest{}, start
+	server, now := map[string]sqladmin.Digest{}, start
 	for round := range 400 {
 		if now = now.Add(time.Duration(1+rng.IntN(1+rng.IntN(1200))) * time.Second); rng.IntN(100) == 0 {
 			clear(server)
@@ -47,12 +47,12 @@ func TestStatementsMatchTheExecutions(t *testing.T) {
 			}
 			d, ok := server[e.digest]
 			if !ok {
-				d = mysqld.Digest{Digest: e.digest, Text: text, FirstSeen: strconv.Itoa(round)}
+				d = sqladmin.Digest{Digest: e.digest, Text: text, FirstSeen: strconv.Itoa(round)}
 			}
 			d.Count, d.Picoseconds = d.Count+1, d.Picoseconds+uint64(e.seconds*1e12)
 			server[e.digest], all = d, append(all, e)
 		}
-		var digests []mysqld.Digest
+		var digests []sqladmin.Digest
 		for _, d := range server {
 			digests = append(digests, d)
 		}
@@ -99,7 +99,7 @@ func TestStatementsMatchTheExecutions(t *testing.T) {
 
 func TestOverflowAndSystemStatements(t *testing.T) {
 	var s statements
-	overflow := []mysqld.Digest{{Count: 1, FirstSeen: "1"}}
+	overflow := []sqladmin.Digest{{Count: 1, FirstSeen: "1"}}
 	if !s.add(start, overflow) || s.add(start, overflow) {
 		t.Error("only a growing overflow row means that the table is full")
 	}
@@ -107,7 +107,7 @@ func TestOverflowAndSystemStatements(t *testing.T) {
 		"SELECT @@GLOBAL . `gtid_executed`": true, "SELECT `id` FROM `information_schema` . `processlist`": true,
 		"SELECT `WAIT_FOR_EXECUTED_GTID_SET` (...)": true, "SELECT `SLEEP` (?)": false, "SELECT * FROM `shop` . `mysql`": false,
 	} {
-		if identify(mysqld.Digest{Text: text}).System != system || identify(mysqld.Digest{Schema: "shop", Text: text}).System {
+		if identify(sqladmin.Digest{Text: text}).System != system || identify(sqladmin.Digest{Schema: "shop", Text: text}).System {
 			t.Errorf("%s is misclassified", text)
 		}
 	}
@@ -164,13 +164,13 @@ func TestMemoryLimit(t *testing.T) {
 		r.history.add(now, members)
 	}
 	for now, n := start, 0; now.Before(end); now = now.Add(statementResolutions[finest(statementResolutions, now, end)].step) {
-		digests := make([]mysqld.Digest, 2*keptPerStep)
+		digests := make([]sqladmin.Digest, 2*keptPerStep)
 		if end.Sub(now) <= digestsEvery {
-			digests = make([]mysqld.Digest, 2000)
+			digests = make([]sqladmin.Digest, 2000)
 		}
 		for i := range digests {
 			n++
-			digests[i] = mysqld.Digest{Schema: fmt.Sprintf("%64d", n), Digest: fmt.Sprintf("%64d", n), Text: fmt.Sprintf("%1000d", n), Count: 1}
+			digests[i] = sqladmin.Digest{Schema: fmt.Sprintf("%64d", n), Digest: fmt.Sprintf("%64d", n), Text: fmt.Sprintf("%1000d", n), Count: 1}
 		}
 		r.statements.add(now, digests)
 	}

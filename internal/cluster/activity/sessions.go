@@ -11,7 +11,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/sessions"
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/paxos"
@@ -25,7 +25,7 @@ const minReuse, reusePerSession = time.Second, 2 * time.Millisecond
 // callers.
 type sessionCache struct {
 	self    paxos.NodeID
-	server  *mysqld.Sessions
+	server  *sqladmin.Sessions
 	clients func() []proxy.Client
 
 	mu    sync.Mutex
@@ -68,7 +68,7 @@ func (c *sessionCache) read(ctx context.Context) (res api.ActiveSessions, err er
 		return res, err
 	}
 	if locks.Unattributed {
-		res.Incomplete = []string{fmt.Sprintf("member %d: more than %d transactions wait for row locks, so their blockers are not looked up; the oldest other transactions are listed first", c.self, mysqld.MaxRowWaits)}
+		res.Incomplete = []string{fmt.Sprintf("member %d: more than %d transactions wait for row locks, so their blockers are not looked up; the oldest other transactions are listed first", c.self, sqladmin.MaxRowWaits)}
 	}
 	if locks.Approximate {
 		res.Incomplete = []string{fmt.Sprintf("member %d: MySQL cannot list transactions while one runs a statement with a 4-byte character, so idle transactions and some row lock waits are missing", c.self)}

@@ -12,7 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/proxy"
 )
 
@@ -86,7 +86,7 @@ func TestBlockersOnARealServer(t *testing.T) {
 	}
 	defer own.Close()
 	c := &contended{t: t, db: db}
-	c.cache = &sessionCache{self: 1, server: mysqld.SessionsOf(own), clients: func() (all []proxy.Client) {
+	c.cache = &sessionCache{self: 1, server: sqladmin.SessionsOf(own), clients: func() (all []proxy.Client) {
 		for _, id := range c.ids {
 			all = append(all, proxy.Client{Connection: id})
 		}
@@ -128,14 +128,14 @@ func TestBlockersOnARealServer(t *testing.T) {
 	c.end()
 
 	// All waiters for one row are blocked by its holder, which is listed first even above
-	// mysqld.MaxRowWaits.
+	// sqladmin.MaxRowWaits.
 	holder := c.start("BEGIN", update, "DO 1")
-	for _, waiting := range []int{20, mysqld.MaxRowWaits + 1} {
+	for _, waiting := range []int{20, sqladmin.MaxRowWaits + 1} {
 		for len(c.ids) <= waiting {
 			c.start(update)
 		}
 		list := c.await(waiting)
-		if first, many := list.Sessions[0], waiting > mysqld.MaxRowWaits; first.ID != holder ||
+		if first, many := list.Sessions[0], waiting > sqladmin.MaxRowWaits; first.ID != holder ||
 			first.Suspect != many || !many && first.Blocks != waiting || many == (list.Incomplete == nil) {
 			t.Errorf("%d waiting: %+v, %q", waiting, first, list.Incomplete)
 		}
@@ -160,7 +160,7 @@ func TestBlockersOnARealServer(t *testing.T) {
 	}
 	testenv.EventuallyNil(t, "the prepared statement", func() error {
 		digests, err := c.cache.server.Digests(t.Context(), time.Hour)
-		if digests = slices.DeleteFunc(digests, func(d mysqld.Digest) bool {
+		if digests = slices.DeleteFunc(digests, func(d sqladmin.Digest) bool {
 			return d.Count != 1 || d.RowsSent != 3 || !strings.HasPrefix(d.Text, "EXECUTE")
 		}); len(digests) != 1 {
 			return fmt.Errorf("%+v: %w", digests, err)

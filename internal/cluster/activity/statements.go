@@ -10,7 +10,7 @@ import (
 	"unique"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -65,19 +65,19 @@ type digestKey struct{ schema, digest string }
 
 // statements derives the statistics of time ranges from the cumulative ones of one server.
 type statements struct {
-	last  map[digestKey]mysqld.Digest
+	last  map[digestKey]sqladmin.Digest
 	steps [3]series[totals] // for each of statementResolutions
 }
 
 // add records what has changed since the last call. Full means that the server's table has overflowed.
-func (s *statements) add(now time.Time, digests []mysqld.Digest) (full bool) {
+func (s *statements) add(now time.Time, digests []sqladmin.Digest) (full bool) {
 	changed, last := totals{}, s.last
-	s.last = make(map[digestKey]mysqld.Digest, len(digests))
+	s.last = make(map[digestKey]sqladmin.Digest, len(digests))
 	for _, d := range digests {
 		key := digestKey{d.Schema, d.Digest}
 		before := last[key]
 		if before.FirstSeen != d.FirstSeen || before.Count > d.Count {
-			before = mysqld.Digest{}
+			before = sqladmin.Digest{}
 		}
 		if d.Count != before.Count {
 			id := unique.Make(identify(d))
@@ -102,7 +102,7 @@ func (s *statements) add(now time.Time, digests []mysqld.Digest) (full bool) {
 	return full
 }
 
-func identify(d mysqld.Digest) api.Statement {
+func identify(d sqladmin.Digest) api.Statement {
 	if d.Text == "" {
 		return api.Statement{}
 	}
@@ -111,7 +111,7 @@ func identify(d mysqld.Digest) api.Statement {
 }
 
 // difference subtracts modulo 2^64, which a busy server's sum of picoseconds exceeds within days.
-func difference(d, before mysqld.Digest) api.StatementTotals {
+func difference(d, before sqladmin.Digest) api.StatementTotals {
 	return api.StatementTotals{
 		Executions: d.Count - before.Count, Seconds: float64(d.Picoseconds-before.Picoseconds) / 1e12,
 		LockSeconds:  float64(d.LockPicoseconds-before.LockPicoseconds) / 1e12,

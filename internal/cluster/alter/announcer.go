@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
@@ -23,30 +23,30 @@ const (
 
 // Announcer announces the long ALTER TABLE statements of a master, one at a time.
 type Announcer struct {
-	Server *mysqld.Alters
+	Server *sqladmin.Alters
 	Engine string // the server's version
 	// Active reports that this node is the master, and that notices may be written.
 	Active func() bool
 	// Place returns when a notice of kind entry.Alter is chosen.
 	Place func(ctx context.Context, text []byte) error
 	// Refuses, if set, returns a reason for which followers must not start a statement before the log has it.
-	Refuses func(ctx context.Context, l mysqld.TableLock, text string) error
+	Refuses func(ctx context.Context, l sqladmin.TableLock, text string) error
 	Logger  *slog.Logger
 
-	previous []mysqld.TableLock // the result of the last poll
-	refused  map[mysqld.StatementID]bool
+	previous []sqladmin.TableLock // the result of the last poll
+	refused  map[sqladmin.StatementID]bool
 	current  *announced
 }
 
 type announced struct {
-	lock   mysqld.TableLock
+	lock   sqladmin.TableLock
 	notice notice
 	placed time.Time
 }
 
 // Run announces statements until ctx ends.
 func (a *Announcer) Run(ctx context.Context) {
-	a.refused = map[mysqld.StatementID]bool{}
+	a.refused = map[sqladmin.StatementID]bool{}
 	for range retry.Every(ctx, pollInterval) {
 		if !a.Active() && a.current == nil {
 			a.previous = nil
@@ -76,12 +76,12 @@ func (a *Announcer) poll(ctx context.Context) error {
 	if len(locks) == 0 {
 		clear(a.refused)
 	}
-	working := slices.DeleteFunc(slices.Clone(locks), func(l mysqld.TableLock) bool {
-		return a.refused[l.Statement] || !slices.ContainsFunc(previous, func(p mysqld.TableLock) bool { return inSameLongPhase(p, l) })
+	working := slices.DeleteFunc(slices.Clone(locks), func(l sqladmin.TableLock) bool {
+		return a.refused[l.Statement] || !slices.ContainsFunc(previous, func(p sqladmin.TableLock) bool { return inSameLongPhase(p, l) })
 	})
 	if a.current == nil && len(working) > 0 {
 		first := working[0].Statement
-		if err := a.choose(ctx, slices.DeleteFunc(working, func(l mysqld.TableLock) bool { return l.Statement != first })); err != nil {
+		if err := a.choose(ctx, slices.DeleteFunc(working, func(l sqladmin.TableLock) bool { return l.Statement != first })); err != nil {
 			return err
 		}
 	}
@@ -95,20 +95,20 @@ func (a *Announcer) poll(ctx context.Context) error {
 }
 
 // inSameLongPhase reports whether two consecutive polls show one statement in the same long phase.
-func inSameLongPhase(first, second mysqld.TableLock) bool {
-	return stillHeld([]mysqld.TableLock{second}, first) && first.Type == second.Type && first.InPlace() == second.InPlace() &&
-		(second.InPlace() || second.Type == mysqld.LockNoWrite)
+func inSameLongPhase(first, second sqladmin.TableLock) bool {
+	return stillHeld([]sqladmin.TableLock{second}, first) && first.Type == second.Type && first.InPlace() == second.InPlace() &&
+		(second.InPlace() || second.Type == sqladmin.LockNoWrite)
 }
 
 // stillHeld reports whether the statement has a lock of any type on the same table.
-func stillHeld(locks []mysqld.TableLock, l mysqld.TableLock) bool {
-	return slices.ContainsFunc(locks, func(o mysqld.TableLock) bool {
+func stillHeld(locks []sqladmin.TableLock, l sqladmin.TableLock) bool {
+	return slices.ContainsFunc(locks, func(o sqladmin.TableLock) bool {
 		return o.Statement == l.Statement && o.Schema == l.Schema && o.Table == l.Table
 	})
 }
 
 // choose makes the owner of some locks the current statement, if followers can execute it.
-func (a *Announcer) choose(ctx context.Context, owned []mysqld.TableLock) error {
+func (a *Announcer) choose(ctx context.Context, owned []sqladmin.TableLock) error {
 	statement, undescribed := a.Server.Describe(ctx, owned[0])
 	locks, err := a.Server.Locks(ctx)
 	if err != nil || !stillHeld(locks, owned[0]) {
@@ -118,7 +118,7 @@ func (a *Announcer) choose(ctx context.Context, owned []mysqld.TableLock) error 
 	var refusal error
 	for _, l := range owned {
 		n = notice{ID: rand.Text(), Schema: l.Schema, Table: l.Table, InPlace: l.InPlace(),
-			BlocksWrites: l.Type == mysqld.LockNoWrite, Engine: a.Engine, Statement: statement}
+			BlocksWrites: l.Type == sqladmin.LockNoWrite, Engine: a.Engine, Statement: statement}
 		if refusal = undescribed; refusal == nil {
 			_, refusal = planOf(n)
 		}

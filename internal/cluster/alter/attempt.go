@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/relay"
@@ -84,7 +84,7 @@ func (a *attempt) run() error {
 	o.Password = rand.Text()
 	events := a.notice.Statement.Transaction(marker, o.ServerID)
 	servers.Go(func() { _ = relay.ServeTransaction(serving, ln, events, o) }) // after a failure, the statement never starts
-	held, err := a.hold(mysqld.Source{Host: "127.0.0.1", Port: ln.Addr().(*net.TCPAddr).Port, User: o.User, Password: o.Password})
+	held, err := a.hold(sqladmin.Source{Host: "127.0.0.1", Port: ln.Addr().(*net.TCPAddr).Port, User: o.User, Password: o.Password})
 	if err != nil {
 		return a.cause(err)
 	}
@@ -120,16 +120,16 @@ func (a *attempt) prepare() (gtid.GTID, error) {
 }
 
 // hold starts the statement as soon as the server permits.
-func (a *attempt) hold(src mysqld.Source) (*mysqld.HeldAlter, error) {
+func (a *attempt) hold(src sqladmin.Source) (*sqladmin.HeldAlter, error) {
 	for interval := time.Duration(0); ; interval = slowPoll {
 		if err := a.pause(interval); err != nil {
 			return nil, err
 		}
 		held, err := a.f.o.Server.Alters.Hold(a.ctx, a.notice.Schema, a.notice.Table, src)
-		if errors.Is(err, mysqld.ErrNotReplicating) { // the replication source keeps reading briefly after a promotion
+		if errors.Is(err, sqladmin.ErrNotReplicating) { // the replication source keeps reading briefly after a promotion
 			return nil, errCanceled
 		}
-		if !errors.Is(err, mysqld.ErrBusy) {
+		if !errors.Is(err, sqladmin.ErrBusy) {
 			return held, err
 		}
 	}
@@ -150,7 +150,7 @@ func (a *attempt) pause(d time.Duration) error {
 }
 
 // supervise returns nil when the statement has committed, or the reason for rolling it back.
-func (a *attempt) supervise(held *mysqld.HeldAlter, marker gtid.GTID) error {
+func (a *attempt) supervise(held *sqladmin.HeldAlter, marker gtid.GTID) error {
 	var waiting, blocked stopwatch
 	began, preparing, released := time.Now(), a.plan.passPreparation, false
 	for {

@@ -3,7 +3,7 @@
 //
 // The master's Announcer sees the statement's metadata lock and puts a notice into the log. Each
 // Follower executes the statement beside ordinary replication, and holds it before its commit (see
-// mysqld.HeldAlter). When the log brings the master's transaction, the Follower releases its own, and
+// sqladmin.HeldAlter). When the log brings the master's transaction, the Follower releases its own, and
 // the server receives an empty transaction with the master's GTID. In every other case it rolls the
 // statement back, and ordinary replication applies.
 //

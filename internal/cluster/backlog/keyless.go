@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
@@ -32,7 +32,7 @@ type Keyless struct {
 func (k *Keyless) Tables() *api.KeylessTables { return k.tables.Load() }
 
 // Run refreshes the list until ctx ends. While the server does not answer, the list is kept.
-func (k *Keyless) Run(ctx context.Context, server *mysqld.Tables, log *slog.Logger) {
+func (k *Keyless) Run(ctx context.Context, server *sqladmin.Tables, log *slog.Logger) {
 	var due time.Time
 	var before time.Duration
 	for now := range retry.Every(ctx, keylessPeriod) {
@@ -50,7 +50,7 @@ func (k *Keyless) Run(ctx context.Context, server *mysqld.Tables, log *slog.Logg
 	}
 }
 
-func summarize(list []mysqld.TableRows) *api.KeylessTables {
+func summarize(list []sqladmin.TableRows) *api.KeylessTables {
 	if len(list) == 0 {
 		return nil
 	}

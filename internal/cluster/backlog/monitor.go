@@ -10,8 +10,8 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
@@ -41,7 +41,7 @@ type Options struct {
 	State   func() State
 	Journal *journal.Journal
 	Log     journal.Log
-	Replica *mysqld.Replica
+	Replica *sqladmin.Replica
 	Logger  *slog.Logger
 }
 
@@ -105,7 +105,7 @@ func (m *Monitor) measure(ctx context.Context, s State) (r Report, err error) {
 	if s.Alter != m.alter {
 		m.alter, m.alterSince, m.alterRan = s.Alter, time.Now(), false
 	}
-	var appliers []mysqld.Applier
+	var appliers []sqladmin.Applier
 	if s.Alter != nil || s.Lagging {
 		if appliers, err = m.o.Replica.Appliers(ctx); err != nil {
 			return r, err
@@ -141,7 +141,7 @@ func (m *Monitor) measure(ctx context.Context, s State) (r Report, err error) {
 
 // readCommittedAlter describes a concurrent ALTER TABLE that the master has committed. It is now part
 // of the backlog, because the default channel waits for its end.
-func (m *Monitor) readCommittedAlter(ctx context.Context, o *observation, alter mysqld.Applier) error {
+func (m *Monitor) readCommittedAlter(ctx context.Context, o *observation, alter sqladmin.Applier) error {
 	if !alter.WaitsForLock {
 		o.completed, o.total, o.began = alter.Completed, alter.Estimated, m.alterSince
 		return nil
@@ -150,14 +150,14 @@ func (m *Monitor) readCommittedAlter(ctx context.Context, o *observation, alter 
 		o.completed, o.total, o.began = 1, 1, m.alterSince
 	}
 	holder, err := m.o.Replica.LockHolder(ctx, alter.Session)
-	o.lock, o.lockDelay = metadataLock(holder)+heldBy(holder), known(mysqld.LockTolerance)
+	o.lock, o.lockDelay = metadataLock(holder)+heldBy(holder), known(sqladmin.LockTolerance)
 	return err
 }
 
 // splitAlter separates the worker of the concurrent ALTER TABLE from those of the default channel.
-func splitAlter(appliers []mysqld.Applier) (alter mysqld.Applier, others []mysqld.Applier) {
+func splitAlter(appliers []sqladmin.Applier) (alter sqladmin.Applier, others []sqladmin.Applier) {
 	for _, a := range appliers {
-		if a.Channel == mysqld.AlterChannel {
+		if a.Channel == sqladmin.AlterChannel {
 			alter = a
 		} else {
 			others = append(others, a)
@@ -205,7 +205,7 @@ func (m *Monitor) oldest(ctx context.Context, executed *gtid.Set) (*transaction,
 }
 
 // readProgress finds out how far the current transaction is, and whether the applier is blocked.
-func (m *Monitor) readProgress(ctx context.Context, o *observation, appliers []mysqld.Applier) (err error) {
+func (m *Monitor) readProgress(ctx context.Context, o *observation, appliers []sqladmin.Applier) (err error) {
 	if o.current.cause == api.CauseStatement {
 		for _, a := range appliers {
 			if a.Estimated > 0 {
@@ -218,29 +218,29 @@ func (m *Monitor) readProgress(ctx context.Context, o *observation, appliers []m
 			return err
 		}
 		if o.total = o.current.changes; waits {
-			o.lock, o.lockDelay = "a row lock", known(mysqld.LockTolerance)
+			o.lock, o.lockDelay = "a row lock", known(sqladmin.LockTolerance)
 		}
 	}
-	i := slices.IndexFunc(appliers, func(a mysqld.Applier) bool { return a.WaitsForLock })
+	i := slices.IndexFunc(appliers, func(a sqladmin.Applier) bool { return a.WaitsForLock })
 	if i < 0 {
 		return nil
 	}
 	holder, err := m.o.Replica.LockHolder(ctx, appliers[i].Session)
-	o.lock, o.lockDelay = metadataLock(holder)+heldBy(holder), known(mysqld.LockTolerance)
+	o.lock, o.lockDelay = metadataLock(holder)+heldBy(holder), known(sqladmin.LockTolerance)
 	if m.alter != nil { // a promotion kills client sessions, but not the ALTER TABLE
 		o.lock, o.lockDelay = metadataLock(holder)+" while an ALTER TABLE runs", api.Estimate{}
 	}
 	return err
 }
 
-func metadataLock(h mysqld.LockHolder) string {
+func metadataLock(h sqladmin.LockHolder) string {
 	if h.Session == 0 {
 		return "a metadata lock"
 	}
 	return "a metadata lock on " + tableText(h.Table.Schema, h.Table.Name)
 }
 
-func heldBy(h mysqld.LockHolder) string {
+func heldBy(h sqladmin.LockHolder) string {
 	if h.Session == 0 {
 		return ""
 	}

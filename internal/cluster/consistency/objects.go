@@ -68,7 +68,7 @@ func object(kind, view, columns, condition string) source {
 }
 
 // normalized has the expressions that are read in place of some columns. An index that
-// mysqld.SpatialIndexes has hidden counts as visible.
+// sqladmin.SpatialIndexes has hidden counts as visible.
 var normalized = map[string]string{
 	"column_default": "IF(t.extra LIKE '%DEFAULT_GENERATED%' OR t.data_type = 'timestamp', t.column_default IS NULL, t.column_default)",
 	"is_visible": `IF(t.is_visible = 'NO' AND t.index_type = 'SPATIAL' AND EXISTS (SELECT 1 FROM information_schema.tables_extensions x

@@ -13,7 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/events"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -207,7 +207,7 @@ func (a *Auditor) repair(ctx context.Context, r *Round, set *gtid.Set) (res Resu
 		res.Kept = a.Eligibility.overwritten.file()
 		return err
 	})
-	if errors.Is(err, mysqld.ErrBusy) && res.Sums == nil {
+	if errors.Is(err, sqladmin.ErrBusy) && res.Sums == nil {
 		return allLater(r.Chunks, err.Error()), nil
 	}
 	if errors.Is(err, errLong) {

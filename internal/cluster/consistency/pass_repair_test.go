@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -45,7 +45,7 @@ func TestRepairOutcomes(t *testing.T) {
 type notNow struct{ testDatabase }
 
 func (notNow) Repair(context.Context, func(*sql.Conn, func([]string) error) error) error {
-	return fmt.Errorf("repair rows: %w", mysqld.ErrBusy)
+	return fmt.Errorf("repair rows: %w", sqladmin.ErrBusy)
 }
 
 // A member that refuses a repair or misses it is asked again later and not rebuilt. One that did not

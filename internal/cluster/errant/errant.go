@@ -16,8 +16,8 @@ import (
 
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/notify"
 	"github.com/phxsql/phxsql/internal/platform/retry"
@@ -47,7 +47,7 @@ type Options struct {
 	Self    paxos.NodeID
 	Dir     string // the node's data directory
 	Journal *journal.Journal
-	Binlog  *mysqld.Binlog
+	Binlog  *sqladmin.Binlog
 	Peers   *peers.Peers
 	// Server returns the local server's UUID.
 	Server func() gtid.UUID

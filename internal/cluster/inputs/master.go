@@ -7,7 +7,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -15,7 +15,7 @@ import (
 
 // Options holds the dependencies of a Master.
 type Options struct {
-	Server *mysqld.Inspector
+	Server *sqladmin.Inspector
 	// Suspect requests a comparison of tables in which followers may have computed other values.
 	Suspect func(tables []table.Name)
 	// Refuse sends an error to the client of a connection whose commit is refused.
@@ -31,12 +31,12 @@ type Master struct {
 	preparing     chan struct{} // see serializeXA
 
 	mu         sync.Mutex
-	watches    map[uint32]*watch    // by connection
-	scratches  map[string]target    // by name
-	rezoned    map[uint32]bool      // see wasRezoned
-	created    uint64               // counts scratch tables
-	procedures *[]mysqld.ObjectText // those that may number rows; nil if they must be read again
-	changes    uint64               // counts the statements that have made procedures outdated
+	watches    map[uint32]*watch      // by connection
+	scratches  map[string]target      // by name
+	rezoned    map[uint32]bool        // see wasRezoned
+	created    uint64                 // counts scratch tables
+	procedures *[]sqladmin.ObjectText // those that may number rows; nil if they must be read again
+	changes    uint64                 // counts the statements that have made procedures outdated
 }
 
 // target is the table for which a scratch table stands, and the command that needs it.
@@ -48,7 +48,7 @@ type target struct {
 // New returns the Master of a node.
 func New(o Options) *Master {
 	return &Master{
-		o: o, scratchPrefix: mysqld.ScratchPrefix + strings.ToLower(rand.Text()[:8]) + "_",
+		o: o, scratchPrefix: sqladmin.ScratchPrefix + strings.ToLower(rand.Text()[:8]) + "_",
 		dependents: dependentsCache{pending: map[table.Name]announcement{}, running: map[*running]bool{}},
 		preparing:  make(chan struct{}, 1), watches: map[uint32]*watch{}, scratches: map[string]target{}, rezoned: map[uint32]bool{},
 	}
@@ -85,8 +85,8 @@ func (m *Master) forgetProcedures() {
 	m.changes++
 }
 
-// proceduresWithDDL caches mysqld.Inspector.ProceduresWithDDL.
-func (m *Master) proceduresWithDDL(ctx context.Context) ([]mysqld.ObjectText, error) {
+// proceduresWithDDL caches sqladmin.Inspector.ProceduresWithDDL.
+func (m *Master) proceduresWithDDL(ctx context.Context) ([]sqladmin.ObjectText, error) {
 	m.mu.Lock()
 	cached, changes := m.procedures, m.changes
 	m.mu.Unlock()

@@ -6,9 +6,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/replication/relay"
 )
@@ -17,11 +17,11 @@ import (
 // master writes to a scratch table that only it has, and the tail redirects the events to the real table.
 
 func isScratch(schema, name string) bool {
-	return schema == mysqld.ScratchSchema && strings.HasPrefix(name, mysqld.ScratchPrefix)
+	return schema == sqladmin.ScratchSchema && strings.HasPrefix(name, sqladmin.ScratchPrefix)
 }
 
 // logInputs logs the counter or the order of a table that is held. Logging the order ends the hold.
-func (m *Master) logInputs(ctx context.Context, t target, hold *mysqld.TableHold, layout mysqld.Layout, order, counter bool) error {
+func (m *Master) logInputs(ctx context.Context, t target, hold *sqladmin.TableHold, layout sqladmin.Layout, order, counter bool) error {
 	if err := m.o.Server.DropScratchTables(ctx, m.scratchPrefix); err != nil {
 		return fmt.Errorf("drop old scratch tables: %w", err)
 	}
@@ -54,12 +54,12 @@ func (m *Master) targetOf(scratch string) (target, error) {
 	defer m.mu.Unlock()
 	t, ok := m.scratches[scratch]
 	if !ok {
-		return t, fmt.Errorf("table %v is reserved for the node", table.Name{Schema: mysqld.ScratchSchema, Name: scratch})
+		return t, fmt.Errorf("table %v is reserved for the node", table.Name{Schema: sqladmin.ScratchSchema, Name: scratch})
 	}
 	return t, nil
 }
 
-// redirectRows amends the transaction of mysqld.Scratch.LogRows.
+// redirectRows amends the transaction of sqladmin.Scratch.LogRows.
 func (m *Master) redirectRows(scratch rowevent.MapHead, events []byte) (relay.Amendment, error) {
 	t, err := m.targetOf(string(scratch.Name))
 	if err != nil {
@@ -73,7 +73,7 @@ func (m *Master) redirectRows(scratch rowevent.MapHead, events []byte) (relay.Am
 	return relay.Amendment{Events: events, Growth: growth, Rest: r.Rewrite}, err
 }
 
-// redirectCounter amends the statement of mysqld.Scratch.LogCounter.
+// redirectCounter amends the statement of sqladmin.Scratch.LogCounter.
 func (m *Master) redirectCounter(event []byte, text, scratch string) ([]byte, error) {
 	t, err := m.targetOf(scratch)
 	if err != nil {

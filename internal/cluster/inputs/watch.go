@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/charset"
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
@@ -37,7 +37,7 @@ type watch struct {
 	m          *Master
 	connection uint32
 	wanted     []table.Name // tables that are not held yet; like holds, used only by run
-	holds      map[table.Name]*mysqld.TableHold
+	holds      map[table.Name]*sqladmin.TableHold
 	anyTable   bool // the command does not name all tables
 	created    chan newTable
 
@@ -260,7 +260,7 @@ func (w *watch) close() {
 }
 
 // Refuses implements alter.Announcer.Refuses.
-func (m *Master) Refuses(ctx context.Context, l mysqld.TableLock, text string) error {
+func (m *Master) Refuses(ctx context.Context, l sqladmin.TableLock, text string) error {
 	t := table.Name{Schema: l.Schema, Name: l.Table}
 	n, ok := numberingOn(t, text)
 	if !ok {

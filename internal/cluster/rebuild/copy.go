@@ -13,6 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -202,7 +203,7 @@ func (s *Rebuilder) pipeDonor(ctx context.Context, c net.Conn, o offer) error {
 func (s *Rebuilder) CopyStream(ctx context.Context) (net.Conn, error) {
 	return s.account.use(ctx, func() (net.Conn, error) {
 		if s.o.Node.Altering(ctx) { // no ALTER TABLE starts while the account is unlocked
-			return nil, fmt.Errorf("copy data: %w", mysqld.ErrBusy)
+			return nil, fmt.Errorf("copy data: %w", sqladmin.ErrBusy)
 		}
 		if err := s.o.Server.Copies.PrepareDonor(ctx); err != nil {
 			return nil, err

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
@@ -35,7 +35,7 @@ type account struct {
 	last    time.Time    // when the last connection ended
 }
 
-// copyAccount is implemented by mysqld.AgentAccounts.
+// copyAccount is implemented by account.Agents.
 type copyAccount interface {
 	CopiesAllowed() bool
 	AllowCopies(ctx context.Context, on bool) error
@@ -70,7 +70,7 @@ func (a *account) unlock(ctx context.Context) error {
 	defer cancel()
 	err := a.allow(ctx, true)
 	for range retry.Every(ctx, unlockRetryInterval) {
-		if !errors.Is(err, mysqld.ErrBusy) {
+		if !errors.Is(err, sqladmin.ErrBusy) {
 			break
 		}
 		err = a.allow(ctx, true)
@@ -84,7 +84,7 @@ func (a *account) allow(ctx context.Context, on bool) error {
 	}
 	release, ok := a.keep()
 	if !ok {
-		return mysqld.ErrBusy
+		return sqladmin.ErrBusy
 	}
 	defer release()
 	return a.server.AllowCopies(ctx, on)

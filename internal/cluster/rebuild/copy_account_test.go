@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 )
 
 // fakeAccount rejects changes before the time from.
@@ -21,7 +21,7 @@ func (f *fakeAccount) CopiesAllowed() bool { return f.open }
 
 func (f *fakeAccount) AllowCopies(_ context.Context, on bool) error {
 	if time.Now().Before(f.from) {
-		return mysqld.ErrBusy
+		return sqladmin.ErrBusy
 	}
 	f.open = on
 	return nil
@@ -71,7 +71,7 @@ func TestCloneAccountIsLockedWhenIdle(t *testing.T) {
 			t.Error("not locked after the copies")
 		}
 		server.from = time.Now().Add(time.Hour)
-		if _, err := a.use(t.Context(), dial); !errors.Is(err, mysqld.ErrBusy) {
+		if _, err := a.use(t.Context(), dial); !errors.Is(err, sqladmin.ErrBusy) {
 			t.Errorf("an account that cannot be unlocked: %v", err)
 		}
 		if kept != 0 {

@@ -11,6 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/paxos"
@@ -79,7 +80,7 @@ func (c *Clients) localSessions(ctx context.Context) ([]api.Session, error) {
 
 // Describe combines the proxy's and the server's information about a session. x is zero for a
 // session that does not go through the proxy.
-func Describe(server paxos.NodeID, id uint32, x proxy.Client, p mysqld.Process) api.Session {
+func Describe(server paxos.NodeID, id uint32, x proxy.Client, p sqladmin.Process) api.Session {
 	s := api.Session{
 		Server: server, ID: id, Via: paxos.NodeID(x.Via), Port: x.Port, TLS: x.TLS,
 		User: p.User, Schema: p.Schema, Command: p.Command, State: p.State, Seconds: p.Seconds, Statement: rowdata.Value(p.Statement),

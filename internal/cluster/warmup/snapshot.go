@@ -11,14 +11,14 @@ import (
 	"io"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 )
 
 const (
 	// chunkBytes keeps a response within the transport's limit for calls.
 	chunkBytes = 1 << 20
 	// maxEncoded limits a snapshot, compressed or not. It allows for base64 and for names.
-	maxEncoded   = 2 * (mysqld.MaxPageSetBytes + mysqld.MaxRangeBytes)
+	maxEncoded   = 2 * (sqladmin.MaxPageSetBytes + sqladmin.MaxRangeBytes)
 	fetchTimeout = time.Minute
 )
 
@@ -29,7 +29,7 @@ type snapshot struct {
 	data    []byte
 }
 
-func encode(set mysqld.WorkingSet) (*snapshot, error) {
+func encode(set sqladmin.WorkingSet) (*snapshot, error) {
 	var data bytes.Buffer
 	compressor := gzip.NewWriter(&data)
 	documents := json.NewEncoder(compressor)
@@ -39,7 +39,7 @@ func encode(set mysqld.WorkingSet) (*snapshot, error) {
 	return &snapshot{fmt.Sprintf("%x", sha256.Sum256(data.Bytes())), data.Bytes()}, nil
 }
 
-func (s *snapshot) decode() (set mysqld.WorkingSet, err error) {
+func (s *snapshot) decode() (set sqladmin.WorkingSet, err error) {
 	text, err := gzip.NewReader(bytes.NewReader(s.data))
 	if err != nil {
 		return set, fmt.Errorf("decode page set: %w", err)

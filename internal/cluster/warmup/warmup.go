@@ -14,7 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
@@ -31,14 +31,14 @@ const (
 	fillingPercent = 1
 )
 
-// Pool is the local server's buffer pool; see mysqld.BufferPool.
+// Pool is the local server's buffer pool; see sqladmin.BufferPool.
 type Pool interface {
 	Available(ctx context.Context) (bool, error)
 	Turnover(ctx context.Context) (uint64, error)
 	Size(ctx context.Context) (uint64, error)
-	Save(ctx context.Context) (mysqld.PageSet, error)
-	Describe(ctx context.Context, pages mysqld.PageSet) (mysqld.WorkingSet, error)
-	Load(ctx context.Context, set mysqld.WorkingSet) error
+	Save(ctx context.Context) (sqladmin.PageSet, error)
+	Describe(ctx context.Context, pages sqladmin.PageSet) (sqladmin.WorkingSet, error)
+	Load(ctx context.Context, set sqladmin.WorkingSet) error
 }
 
 // Options are the dependencies of a Warmer.
@@ -58,11 +58,11 @@ type Warmer struct {
 	o     Options
 	saved atomic.Pointer[snapshot] // of the local pool; nil while this node follows the master's
 
-	latest   mysqld.PageSet // of the last save; nil before the first
-	turnover uint64         // of the local pool at that time
-	settled  bool           // no page entered the pool between the last two saves
-	loaded   string         // version of the master's snapshot that was loaded last
-	filling  bool           // the last refresh made the local pool grow
+	latest   sqladmin.PageSet // of the last save; nil before the first
+	turnover uint64           // of the local pool at that time
+	settled  bool             // no page entered the pool between the last two saves
+	loaded   string           // version of the master's snapshot that was loaded last
+	filling  bool             // the last refresh made the local pool grow
 }
 
 // New returns a Warmer that does nothing until Run.
@@ -126,8 +126,8 @@ func (w *Warmer) save(ctx context.Context) error {
 	return nil
 }
 
-func intersect(a, b mysqld.PageSet) mysqld.PageSet {
-	both := mysqld.PageSet{}
+func intersect(a, b sqladmin.PageSet) sqladmin.PageSet {
+	both := sqladmin.PageSet{}
 	for name, pages := range a {
 		both[name] = pages.Intersect(b[name])
 	}

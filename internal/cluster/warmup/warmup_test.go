@@ -14,14 +14,14 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/innodb"
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
 // fakePool counts the operations of a Warmer. mysqld's tests cover the real pool.
 type fakePool struct {
 	mu           sync.Mutex
-	pages        mysqld.PageSet
+	pages        sqladmin.PageSet
 	turnover     uint64
 	size, growth uint64 // growth is added by each load
 	unavailable  bool
@@ -35,7 +35,7 @@ func (p *fakePool) with(f func()) {
 	f()
 }
 
-func (p *fakePool) set(pages mysqld.PageSet) {
+func (p *fakePool) set(pages sqladmin.PageSet) {
 	p.with(func() { p.pages, p.turnover = pages, p.turnover+1 })
 }
 
@@ -54,16 +54,16 @@ func (p *fakePool) Size(context.Context) (n uint64, _ error) {
 	return n, nil
 }
 
-func (p *fakePool) Save(context.Context) (pages mysqld.PageSet, _ error) {
+func (p *fakePool) Save(context.Context) (pages sqladmin.PageSet, _ error) {
 	p.with(func() { pages, p.saves = p.pages, p.saves+1 })
 	return pages, nil
 }
 
-func (p *fakePool) Describe(_ context.Context, pages mysqld.PageSet) (mysqld.WorkingSet, error) {
-	return mysqld.WorkingSet{Pages: pages}, nil
+func (p *fakePool) Describe(_ context.Context, pages sqladmin.PageSet) (sqladmin.WorkingSet, error) {
+	return sqladmin.WorkingSet{Pages: pages}, nil
 }
 
-func (p *fakePool) Load(ctx context.Context, set mysqld.WorkingSet) error {
+func (p *fakePool) Load(ctx context.Context, set sqladmin.WorkingSet) error {
 	p.with(func() { p.pages, p.loads, p.size = set.Pages, p.loads+1, p.size+p.growth })
 	return retry.Sleep(ctx, p.loadTime)
 }
@@ -77,16 +77,16 @@ func warmer(pool *fakePool, ask func(Request) Chunk) *Warmer {
 }
 
 // largeSet returns a page set that needs several chunks.
-func largeSet(seed byte) mysqld.PageSet {
+func largeSet(seed byte) sqladmin.PageSet {
 	bitmap := make([]byte, chunkBytes*3/2)
 	rand.NewChaCha8([32]byte{seed}).Read(bitmap)
-	return mysqld.PageSet{"shop/orders": bitmap}
+	return sqladmin.PageSet{"shop/orders": bitmap}
 }
 
 func TestFollowersLoadChangesWithinTheirTimeBudget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		source, fast, slow, disabled := &fakePool{}, &fakePool{}, &fakePool{loadTime: time.Minute}, &fakePool{unavailable: true}
-		source.set(mysqld.PageSet{"shop/orders": {1}})
+		source.set(sqladmin.PageSet{"shop/orders": {1}})
 		master := warmer(source, nil)
 		go master.Run(t.Context())
 		for _, pool := range []*fakePool{fast, slow, disabled} {
@@ -106,9 +106,9 @@ func TestFollowersLoadChangesWithinTheirTimeBudget(t *testing.T) {
 			}
 		}
 		expect(10*time.Minute, [4]int{2, 1, 1, 0}) // an idle cluster does nothing more
-		source.set(mysqld.PageSet{"shop/orders": {1}})
+		source.set(sqladmin.PageSet{"shop/orders": {1}})
 		expect(time.Minute, [4]int{4, 1, 1, 0})
-		source.set(mysqld.PageSet{"shop/orders": {3}})
+		source.set(sqladmin.PageSet{"shop/orders": {3}})
 		expect(time.Minute, [4]int{6, 2, 1, 0})
 		expect(10*time.Minute, [4]int{6, 2, 2, 0})
 		slow.with(func() {
@@ -128,7 +128,7 @@ func TestAFillingPoolDoesNotPause(t *testing.T) {
 		go warmer(filling, master.Answer).Run(t.Context())
 		go warmer(full, master.Answer).Run(t.Context())
 		for _, pages := range []byte{1, 3, 7} {
-			source.set(mysqld.PageSet{"shop/orders": {pages}})
+			source.set(sqladmin.PageSet{"shop/orders": {pages}})
 			<-time.After(2 * time.Minute)
 		}
 		for pool, want := range map[*fakePool]int{filling: 3, full: 1} {
@@ -173,19 +173,19 @@ func TestTransientPagesAreNotLoaded(t *testing.T) {
 	master := warmer(source, nil)
 	follower := warmer(target, master.Answer)
 	for _, bitmap := range [][]byte{{0b011, 1}, {0b110}} {
-		source.set(mysqld.PageSet{"shop/orders": bitmap})
+		source.set(sqladmin.PageSet{"shop/orders": bitmap})
 		if err := errors.Join(master.refresh(t.Context()), follower.refresh(t.Context())); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if want := (mysqld.PageSet{"shop/orders": {0b010}}); target.loads != 1 || !reflect.DeepEqual(target.pages, want) {
+	if want := (sqladmin.PageSet{"shop/orders": {0b010}}); target.loads != 1 || !reflect.DeepEqual(target.pages, want) {
 		t.Errorf("%d loads, of %v; want one, of %v", target.loads, target.pages, want)
 	}
 }
 
 func TestSnapshotsWithAndWithoutKeyRanges(t *testing.T) {
-	want := mysqld.WorkingSet{
-		Pages:  mysqld.PageSet{"shop/orders": {3}},
+	want := sqladmin.WorkingSet{
+		Pages:  sqladmin.PageSet{"shop/orders": {3}},
 		Ranges: map[string][]innodb.IndexRanges{"shop/orders": {{Position: 1, Order: "binary", Ranges: []innodb.Range{{From: []byte{0x80, 0}}}}}},
 	}
 	s, err := encode(want)

@@ -14,7 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/migration/acl"
 	"github.com/phxsql/phxsql/internal/migration/importer"
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -119,7 +119,7 @@ func (m *mirror) withSessions(ctx context.Context, creds login, src *source, do 
 	if err != nil {
 		return err
 	}
-	err = s.source.QueryRowContext(ctx, "SELECT COUNT(*) > 0 FROM mysql.user WHERE user = '"+mysqld.AgentUser+"'").Scan(&s.cluster)
+	err = s.source.QueryRowContext(ctx, "SELECT COUNT(*) > 0 FROM mysql.user WHERE user = '"+sqladmin.AgentUser+"'").Scan(&s.cluster)
 	if err != nil && !denied(err) {
 		return fmt.Errorf("read the source server's accounts: %w", err)
 	}

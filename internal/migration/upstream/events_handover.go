@@ -7,7 +7,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
@@ -60,7 +60,7 @@ func (m *mirror) importedEvents(ctx context.Context, es eventState) (enabled []s
 		return nil, false, err
 	}
 	defer end()
-	events, err := mysqld.ListEvents(ctx, own)
+	events, err := sqladmin.ListEvents(ctx, own)
 	events = slices.DeleteFunc(events, es.owns)
 	for _, e := range events {
 		if m.enabled(e) {
@@ -127,12 +127,12 @@ func (m *mirror) disableImported(ctx context.Context, es eventState) error {
 		return err
 	}
 	defer end()
-	events, err := mysqld.ListEvents(ctx, own)
+	events, err := sqladmin.ListEvents(ctx, own)
 	if err != nil {
 		return err
 	}
-	events = slices.DeleteFunc(events, func(e mysqld.Event) bool { return es.owns(e) || !m.enabled(e) && e.Status != "ENABLED" })
-	return mysqld.AlterEvents(ctx, own, events, func(mysqld.Event) bool { return false })
+	events = slices.DeleteFunc(events, func(e sqladmin.Event) bool { return es.owns(e) || !m.enabled(e) && e.Status != "ENABLED" })
+	return sqladmin.AlterEvents(ctx, own, events, func(sqladmin.Event) bool { return false })
 }
 
 func restoreScheduler(now *journal.Settings) (entry.Change, error) {

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
@@ -28,7 +28,7 @@ type eventState struct {
 // eventName is a schema and a lowercase name.
 type eventName = [2]string
 
-func nameOf(e mysqld.Event) eventName { return eventName{e.Schema, strings.ToLower(e.Name)} }
+func nameOf(e sqladmin.Event) eventName { return eventName{e.Schema, strings.ToLower(e.Name)} }
 
 func eventsOf(s *journal.Settings) (es eventState) {
 	decode(s, eventsKey, &es) // absent: the zero value
@@ -40,4 +40,4 @@ func (es eventState) encode() string {
 	return text
 }
 
-func (es eventState) owns(e mysqld.Event) bool { return slices.Contains(es.Own, nameOf(e)) }
+func (es eventState) owns(e sqladmin.Event) bool { return slices.Contains(es.Own, nameOf(e)) }

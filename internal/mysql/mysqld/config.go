@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/install"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 )
 
 // Config describes one server. Install, Dir and ServerID are required.
@@ -34,7 +35,7 @@ type Config struct {
 	// makes commits durable with or without it.
 	StrictFlush bool
 	// FullTextRebuildLimit is the total size in bytes of the tables that one start rebuilds; see
-	// FullTextIndexes. Zero means DefaultFullTextRebuildLimit.
+	// sqladmin.FullTextIndexes. Zero means DefaultFullTextRebuildLimit.
 	FullTextRebuildLimit int64
 	// Options are additional server options. Options that safety depends on are rejected. An empty
 	// value writes only the option name, except for string options such as sql_mode.
@@ -64,7 +65,7 @@ const (
 	defaultStartTimeout   = 10 * time.Minute
 	// agentConnections is added to MaxConnections, so that the agent can connect when clients have
 	// reached that limit.
-	agentConnections = maxPool + 2
+	agentConnections = sqladmin.MaxConnections + 2
 	// maxSocketPath is the longest path that fits in sun_path with its terminating NUL.
 	maxSocketPath = 107
 )

@@ -6,11 +6,12 @@ import (
 	"maps"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 
 	"github.com/go-sql-driver/mysql"
+
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 )
 
 // commonOptions determine what a statement stores or returns, or which statements are valid. They
@@ -55,7 +56,8 @@ func newRuntimeOptions(options map[string]string, zone string) runtimeOptions {
 // Options manages the server options that can change at run time, including the common ones. It
 // tracks both the desired values and those applied to the running process.
 type Options struct {
-	*agentClient
+	*sqladmin.Client
+	cfg  Config
 	life *supervisor
 
 	mu      sync.Mutex        // guards the fields below
@@ -178,7 +180,7 @@ func (o *Options) Apply(ctx context.Context) (left []string, restart bool, err e
 		left, restart = append(left, "time_zone"), true
 	}
 	now := maps.Clone(told.options)
-	for _, name := range changedOptions(told.options, want.options) {
+	for _, name := range sqladmin.ChangedOptions(told.options, want.options) {
 		value, set := want.options[name]
 		err := o.setGlobal(ctx, name, value, set)
 		var refused *mysql.MySQLError
@@ -209,24 +211,6 @@ const (
 	errUnknownVariable  = 1193 // the option has no system variable
 )
 
-// changedOptions returns the sorted names of the options whose values differ. In this order, the
-// character set precedes the collation, which setting the character set would reset.
-func changedOptions(a, b map[string]string) []string {
-	var names []string
-	for name, va := range a {
-		if vb, in := b[name]; !in || va != vb {
-			names = append(names, name)
-		}
-	}
-	for name := range b {
-		if _, in := a[name]; !in {
-			names = append(names, name)
-		}
-	}
-	slices.Sort(names)
-	return names
-}
-
 // setGlobal sets a global variable, or resets it to its default if set is false.
 func (o *Options) setGlobal(ctx context.Context, name, value string, set bool) error {
 	variable := name
@@ -238,28 +222,9 @@ func (o *Options) setGlobal(ctx context.Context, name, value string, set bool) e
 		if value == "" && !textOptions[name] {
 			value = "ON" // as in an option file
 		}
-		text, args = "?", []any{globalValue(value)}
+		text, args = "?", []any{sqladmin.GlobalValue(value)}
 	}
-	return o.exec(ctx, "change option "+name, "SET GLOBAL "+variable+" = "+text, args...)
-}
-
-// globalValue converts a value in option file syntax to an argument for SET GLOBAL. Numbers may
-// have a K, M or G suffix.
-func globalValue(v string) any {
-	if n, err := strconv.ParseInt(v, 10, 64); err == nil {
-		return n
-	}
-	if f, err := strconv.ParseFloat(v, 64); err == nil && strings.Trim(v, "-.0123456789") == "" {
-		return f
-	}
-	if len(v) > 1 {
-		if shift, unit := map[byte]int{'K': 10, 'M': 20, 'G': 30}[v[len(v)-1]&^0x20]; unit {
-			if n, err := strconv.ParseInt(v[:len(v)-1], 10, 32); err == nil {
-				return n << shift
-			}
-		}
-	}
-	return v
+	return o.Exec(ctx, "change option "+name, "SET GLOBAL "+variable+" = "+text, args...)
 }
 
 // NormalizeOption returns an option name in lowercase, with underscores and without "loose_".

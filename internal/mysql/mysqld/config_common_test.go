@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
 )
 
 // If the time zone, sql_mode and similar options differ between members, a failover changes what is
@@ -15,14 +17,14 @@ func TestApplyCommonOptions(t *testing.T) {
 	cfg.Options = map[string]string{"sql-mode": "ANSI", "default_time_zone": "Europe/Zurich"}
 	s := openServer(t, cfg)
 	s.Options.Configure(cfg.Options, "Asia/Tokyo")
-	start(t, s) // it must start although its time zone tables are empty
+	sqltest.Start(t, s) // it must start although its time zone tables are empty
 	hours := "SELECT TIMESTAMPDIFF(HOUR, UTC_TIMESTAMP(), NOW())"
-	if n := scan[int](t, s, hours); n != 9 {
+	if n := sqltest.Scan[int](t, s, hours); n != 9 {
 		t.Errorf("the server is %d hours off UTC, Tokyo is 9", n)
 	}
 	apply := func(again bool, want ...string) {
 		t.Helper()
-		if left, restart, err := s.Options.Apply(bounded(t)); err != nil || restart != again || !slices.Equal(left, want) {
+		if left, restart, err := s.Options.Apply(sqltest.Context(t)); err != nil || restart != again || !slices.Equal(left, want) {
 			t.Errorf("left %q, restart %v, %v; want %q", left, restart, err, want)
 		}
 	}
@@ -33,7 +35,7 @@ func TestApplyCommonOptions(t *testing.T) {
 	apply(true, "time_zone", "innodb_ft_min_token_size")
 	var mode, set, collation string
 	var packet, precision int
-	if err := s.queryRow(bounded(t), "look", `SELECT @@GLOBAL.sql_mode, @@GLOBAL.character_set_server, @@GLOBAL.collation_server,
+	if err := s.QueryRow(sqltest.Context(t), "look", `SELECT @@GLOBAL.sql_mode, @@GLOBAL.character_set_server, @@GLOBAL.collation_server,
 		@@GLOBAL.max_allowed_packet, @@GLOBAL.div_precision_increment`, &mode, &set, &collation, &packet, &precision); err != nil {
 		t.Fatal(err)
 	}
@@ -43,9 +45,9 @@ func TestApplyCommonOptions(t *testing.T) {
 	if err := s.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	start(t, s)
+	sqltest.Start(t, s)
 	apply(false)
-	if n := scan[int](t, s, hours+" + (@@innodb_ft_min_token_size - 2)"); n != 0 {
+	if n := sqltest.Scan[int](t, s, hours+" + (@@innodb_ft_min_token_size - 2)"); n != 0 {
 		t.Errorf("after a new start: %d hours off UTC", n)
 	}
 	s.Options.Configure(nil, "UTC")
@@ -56,23 +58,23 @@ func TestApplyCommonOptions(t *testing.T) {
 	s.Options.ForAll(map[string]string{"long_query_time": "0.5", "slow_query_log": "", "sql_mode": "ANSI", "back_log": "77"})
 	apply(true, "back_log")
 	look := "SELECT CONCAT_WS(' ', @@GLOBAL.long_query_time, @@GLOBAL.slow_query_log, @@GLOBAL.sql_mode LIKE '%ANSI', @@back_log = 77)"
-	if got := scan[string](t, s, look); got != "0.500000 1 1 0" {
+	if got := sqltest.Scan[string](t, s, look); got != "0.500000 1 1 0" {
 		t.Errorf("the running server has %q", got)
 	}
 	if err := s.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	start(t, s)
+	sqltest.Start(t, s)
 	apply(false)
-	if got := scan[string](t, s, look); got != "0.500000 1 1 1" {
+	if got := sqltest.Scan[string](t, s, look); got != "0.500000 1 1 1" {
 		t.Errorf("after a new start it has %q", got)
 	}
-	if n, err := s.Sessions.Counters(bounded(t), "Questions", "Slow_queries", "Nonsense"); err != nil || n["Questions"] == 0 || len(n) != 2 {
+	if n, err := s.Sessions.Counters(sqltest.Context(t), "Questions", "Slow_queries", "Nonsense"); err != nil || n["Questions"] == 0 || len(n) != 2 {
 		t.Errorf("the counters are %v, %v", n, err)
 	}
 	s.Options.ForAll(nil)
 	apply(true, "back_log")
-	if got := scan[string](t, s, look); !strings.HasPrefix(got, "10.000000 0 ") {
+	if got := sqltest.Scan[string](t, s, look); !strings.HasPrefix(got, "10.000000 0 ") {
 		t.Errorf("after ForAll(nil), it has %q", got)
 	}
 }
@@ -80,7 +82,7 @@ func TestApplyCommonOptions(t *testing.T) {
 // Configure must keep the options that the node adds, such as the server certificate. Without it,
 // the server would generate its own CA, and no client could verify the node.
 func TestConfigureKeepsNodeSpecificOptions(t *testing.T) {
-	o := &Options{agentClient: &agentClient{cfg: Config{Options: map[string]string{"ssl_cert": "/tls/cert.pem", "long_query_time": "1", "SQL-mode": "ANSI"}}}}
+	o := &Options{cfg: Config{Options: map[string]string{"ssl_cert": "/tls/cert.pem", "long_query_time": "1", "SQL-mode": "ANSI"}}}
 	o.Configure(map[string]string{"sql_mode": "", "loose_max_allowed_packet": "32M", "long_query_time": "1", "require_secure_transport": "ON"}, "")
 	want := map[string]string{"ssl_cert": "/tls/cert.pem", "long_query_time": "1", "sql_mode": "", "loose_max_allowed_packet": "32M"}
 	if got := o.configured().Options; !maps.Equal(got, want) {

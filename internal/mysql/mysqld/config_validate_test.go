@@ -4,6 +4,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
 )
 
 // An option that mysqld rejects would take the node down at its next restart, so Validate has
@@ -22,7 +24,7 @@ func TestValidateReportsMysqldErrors(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := testConfig(t)
 			c.Dir, c.Options = filepath.Join(c.Dir, "absent"), tt.options
-			err := c.Validate(bounded(t))
+			err := c.Validate(sqltest.Context(t))
 			if tt.want == "" && err != nil || tt.want != "" && (err == nil || !strings.Contains(err.Error(), tt.want)) {
 				t.Errorf("got %v, want %q", err, tt.want)
 			}
@@ -76,24 +78,24 @@ func TestSessionOptionsDoNotAffectAgent(t *testing.T) {
 		"init_connect": `SET @a = "#x", @b = 'it\'s "#', @c = "\\" `,
 	}
 	s := startServer(t, cfg)
-	if text := scan[string](t, s, "SELECT @@GLOBAL.init_connect"); text != cfg.Options["init_connect"] {
+	if text := sqltest.Scan[string](t, s, "SELECT @@GLOBAL.init_connect"); text != cfg.Options["init_connect"] {
 		t.Errorf("init_connect is %q", text)
 	}
-	if n := scan[int](t, s, "SELECT SLEEP(0.05) + COUNT(*) FROM information_schema.columns a"); n < 1000 {
+	if n := sqltest.Scan[int](t, s, "SELECT SLEEP(0.05) + COUNT(*) FROM information_schema.columns a"); n < 1000 {
 		t.Errorf("a statement of the agent was cut short: %d", n)
 	}
-	if mode := scan[string](t, s, "SELECT @@GLOBAL.sql_mode"); mode != "" {
+	if mode := sqltest.Scan[string](t, s, "SELECT @@GLOBAL.sql_mode"); mode != "" {
 		t.Errorf("sql_mode is %q", mode)
 	}
 	if err := s.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	start(t, s) // with the same password again
-	writable(t, s, true)
-	must(t, s, "CREATE DATABASE d")
-	must(t, s, "CREATE TABLE d.t (id INT PRIMARY KEY)")
-	must(t, s, "INSERT INTO d.t VALUES (1)")
-	if n := scan[int](t, s, "SELECT COUNT(*) FROM d.t"); n != 1 {
+	sqltest.Start(t, s) // with the same password again
+	sqltest.SetWritable(t, s, true)
+	sqltest.Exec(t, s, "CREATE DATABASE d")
+	sqltest.Exec(t, s, "CREATE TABLE d.t (id INT PRIMARY KEY)")
+	sqltest.Exec(t, s, "INSERT INTO d.t VALUES (1)")
+	if n := sqltest.Scan[int](t, s, "SELECT COUNT(*) FROM d.t"); n != 1 {
 		t.Errorf("%d rows: the agent's sessions do not commit", n)
 	}
 }

@@ -2,8 +2,6 @@ package mysqld
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -15,6 +13,9 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 	"golang.org/x/sys/unix"
+
+	"github.com/phxsql/phxsql/internal/mysql/account"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 )
 
 // MySQL's CLONE with DATA DIRECTORY copies another server's data next to the local data, while the
@@ -29,16 +30,6 @@ import (
 //
 // A crash between the two renames leaves no data directory; Open completes the replacement.
 
-// CopyUser is the account that another server uses to clone this one. It has no other privileges,
-// and its password is handed out for each clone.
-const CopyUser = "phxsql_copy"
-
-// copySecret derives the password of CopyUser from the agent's password.
-func copySecret(agent string) string {
-	sum := sha256.Sum256([]byte("copy " + agent))
-	return hex.EncodeToString(sum[:secretSize])
-}
-
 // copyReserve is the disk space that must remain free in addition to the clone.
 const copyReserve = 128 << 20
 
@@ -52,41 +43,29 @@ type Donor struct {
 
 // Copies clones other servers, and prepares this server to be a donor.
 type Copies struct {
-	*agentClient
+	*sqladmin.Client
+	cfg    Config
 	life   *supervisor
 	data   *Data
-	agents *AgentAccounts
+	agents *account.Agents
 }
 
 // Password returns the password that another server needs to clone this one.
-func (c *Copies) Password() string { return copySecret(c.agents.password()) }
+func (c *Copies) Password() string { return c.agents.CopyPassword() }
 
 // donorTimeoutMinutes is how long a donor keeps the state needed to resume a clone after a network
 // failure.
 const donorTimeoutMinutes = 2
 
-// PrepareDonor prepares the server for a clone connection. Call it after AgentAccounts.AllowCopies.
+// PrepareDonor prepares the server for a clone connection. Call it after account.Agents.AllowCopies.
 // It logs in as CopyUser once, so that the server caches the password hash and can authenticate the
 // account on a connection over which it cannot request the full password.
 func (c *Copies) PrepareDonor(ctx context.Context) error {
-	err := c.exec(ctx, "configure the clone's network timeout", "SET GLOBAL clone_donor_timeout_after_network_failure = "+strconv.Itoa(donorTimeoutMinutes))
+	err := c.Exec(ctx, "configure the clone's network timeout", "SET GLOBAL clone_donor_timeout_after_network_failure = "+strconv.Itoa(donorTimeoutMinutes))
 	if err != nil {
 		return err
 	}
-	login := mysql.NewConfig()
-	login.User, login.Passwd = CopyUser, c.Password()
-	login.Net, login.Addr = "unix", c.Socket()
-	login.Timeout = dialTimeout
-	login.Logger = noLog{}
-	connector, err := mysql.NewConnector(login)
-	if err != nil {
-		return fmt.Errorf("log in as %s: %w", CopyUser, err)
-	}
-	conn, err := connector.Connect(ctx)
-	if err != nil {
-		return fmt.Errorf("log in as %s: %w", CopyUser, err)
-	}
-	return conn.Close()
+	return c.TestLogin(ctx, sqladmin.CopyUser, c.Password())
 }
 
 // Size returns the number of bytes cloned so far.
@@ -116,7 +95,7 @@ func (c *Copies) Fetch(ctx context.Context, d Donor) error {
 	}
 	began := time.Now()
 	addr := fmt.Sprintf("%s:%d", d.Host, d.Port)
-	if err = c.exec(ctx, "set the donor", "SET GLOBAL clone_valid_donor_list = ?", addr); err != nil {
+	if err = c.Exec(ctx, "set the donor", "SET GLOBAL clone_valid_donor_list = ?", addr); err != nil {
 		return err
 	}
 	err = c.clone(ctx, d, dir, false)
@@ -140,7 +119,7 @@ func (c *Copies) Fetch(ctx context.Context, d Donor) error {
 // the agent encrypts its own traffic, so tls is needed only for data that the servers refuse to
 // send without it.
 func (c *Copies) clone(ctx context.Context, d Donor, dir string, tls bool) error {
-	conn, err := c.db.Conn(ctx)
+	conn, err := c.DB().Conn(ctx)
 	if err != nil {
 		return fmt.Errorf("clone another server: %w", err)
 	}
@@ -150,9 +129,9 @@ func (c *Copies) clone(ctx context.Context, d Donor, dir string, tls bool) error
 		return fmt.Errorf("clone another server: %w", err)
 	}
 	stop := context.AfterFunc(ctx, func() {
-		bound, cancel := context.WithTimeout(context.Background(), queryTimeout)
+		bound, cancel := context.WithTimeout(context.Background(), sqladmin.QueryTimeout)
 		defer cancel()
-		_, _ = c.db.ExecContext(bound, "KILL ?", id) // the session may have ended already
+		_, _ = c.DB().ExecContext(bound, "KILL ?", id) // the session may have ended already
 	})
 	defer stop()
 	require := "NO SSL"
@@ -160,7 +139,7 @@ func (c *Copies) clone(ctx context.Context, d Donor, dir string, tls bool) error
 		require = "SSL"
 	}
 	_, err = conn.ExecContext(context.WithoutCancel(ctx), fmt.Sprintf(
-		"CLONE INSTANCE FROM '%s'@'%s':%d IDENTIFIED BY ? DATA DIRECTORY = ? REQUIRE %s", CopyUser, d.Host, d.Port, require), d.Password, dir)
+		"CLONE INSTANCE FROM '%s'@'%s':%d IDENTIFIED BY ? DATA DIRECTORY = ? REQUIRE %s", sqladmin.CopyUser, d.Host, d.Port, require), d.Password, dir)
 	if cause := context.Cause(ctx); err != nil && cause != nil {
 		return fmt.Errorf("clone another server: %w", cause)
 	}

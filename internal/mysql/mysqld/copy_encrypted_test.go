@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
 	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
@@ -65,32 +66,32 @@ func TestEncryptedTablesAreCopied(t *testing.T) {
 		s := openServer(t, cfg)
 		write(t, filepath.Join(cfg.Dir, dataName, "mysqld.my"), `{"components": "file://component_keyring_file"}`)
 		write(t, filepath.Join(cfg.Dir, dataName, "component_keyring_file.cnf"), fmt.Sprintf(`{"path": %q, "read_only": false}`, filepath.Join(cfg.Dir, "keyring")))
-		start(t, s)
+		sqltest.Start(t, s)
 		return s
 	}
 	donor, other := server(7), server(8)
-	writable(t, donor, true)
-	must(t, donor, "CREATE DATABASE d")
-	must(t, donor, "CREATE TABLE d.t (id INT PRIMARY KEY) ENCRYPTION = 'Y'")
-	must(t, donor, "INSERT INTO d.t VALUES (1), (2), (3)")
-	if err := donor.Agents.AllowCopies(bounded(t), true); err != nil {
+	sqltest.SetWritable(t, donor, true)
+	sqltest.Exec(t, donor, "CREATE DATABASE d")
+	sqltest.Exec(t, donor, "CREATE TABLE d.t (id INT PRIMARY KEY) ENCRYPTION = 'Y'")
+	sqltest.Exec(t, donor, "INSERT INTO d.t VALUES (1), (2), (3)")
+	if err := donor.Agents.AllowCopies(sqltest.Context(t), true); err != nil {
 		t.Fatal(err)
 	}
-	if err := donor.Copies.PrepareDonor(bounded(t)); err != nil {
+	if err := donor.Copies.PrepareDonor(sqltest.Context(t)); err != nil {
 		t.Fatal(err)
 	}
-	at := Donor{Host: "127.0.0.1", Port: forward(t, donor).Port, Password: donor.Copies.Password(), Bytes: 64 << 20}
-	if err := other.Copies.Fetch(bounded(t), at); err != nil {
+	at := Donor{Host: "127.0.0.1", Port: sqltest.ListenTCP(t, donor), Password: donor.Copies.Password(), Bytes: 64 << 20}
+	if err := other.Copies.Fetch(sqltest.Context(t), at); err != nil {
 		t.Fatal(err)
 	}
 	if err := other.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	if err := other.Copies.Adopt(bounded(t), false); err != nil {
+	if err := other.Copies.Adopt(sqltest.Context(t), false); err != nil {
 		t.Fatal(err)
 	}
-	start(t, other)
-	if n := scan[int](t, other, "SELECT COUNT(*) FROM d.t"); n != 3 {
+	sqltest.Start(t, other)
+	if n := sqltest.Scan[int](t, other, "SELECT COUNT(*) FROM d.t"); n != 3 {
 		t.Errorf("the copy has %d rows", n)
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
 )
 
 // A server clones another through the donor's socket, and keeps running on its own data until it
@@ -12,17 +14,17 @@ import (
 func TestCloneReplacesData(t *testing.T) {
 	t.Parallel()
 	donor := startServer(t, testConfig(t))
-	writable(t, donor, true)
-	must(t, donor, "CREATE DATABASE d")
-	must(t, donor, "CREATE TABLE d.t (id INT PRIMARY KEY)")
-	must(t, donor, "INSERT INTO d.t VALUES (1), (2), (3)")
-	if err := donor.Copies.PrepareDonor(bounded(t)); err == nil {
+	sqltest.SetWritable(t, donor, true)
+	sqltest.Exec(t, donor, "CREATE DATABASE d")
+	sqltest.Exec(t, donor, "CREATE TABLE d.t (id INT PRIMARY KEY)")
+	sqltest.Exec(t, donor, "INSERT INTO d.t VALUES (1), (2), (3)")
+	if err := donor.Copies.PrepareDonor(sqltest.Context(t)); err == nil {
 		t.Error("the clone account is unlocked before AllowCopies")
 	}
-	if err := donor.Agents.AllowCopies(bounded(t), true); err != nil {
+	if err := donor.Agents.AllowCopies(sqltest.Context(t), true); err != nil {
 		t.Fatal(err)
 	}
-	if err := donor.Binlog.SetReadOnly(bounded(t), true); err != nil {
+	if err := donor.Binlog.SetReadOnly(sqltest.Context(t), true); err != nil {
 		t.Fatal(err)
 	}
 	size, err := donor.Data.Size()
@@ -32,37 +34,37 @@ func TestCloneReplacesData(t *testing.T) {
 	cfg := testConfig(t)
 	cfg.ServerID = 8
 	other := startServer(t, cfg)
-	if err := donor.Copies.PrepareDonor(bounded(t)); err != nil {
+	if err := donor.Copies.PrepareDonor(sqltest.Context(t)); err != nil {
 		t.Fatal(err)
 	}
-	at := Donor{Host: "127.0.0.1", Port: forward(t, donor).Port, Password: donor.Copies.Password(), Bytes: 1 << 60}
-	if err := other.Copies.Fetch(bounded(t), at); !errors.Is(err, ErrNoSpace) {
+	at := Donor{Host: "127.0.0.1", Port: sqltest.ListenTCP(t, donor), Password: donor.Copies.Password(), Bytes: 1 << 60}
+	if err := other.Copies.Fetch(sqltest.Context(t), at); !errors.Is(err, ErrNoSpace) {
 		t.Errorf("a copy larger than the disk: %v", err)
 	}
 	at.Bytes = size
-	if err := other.Copies.Fetch(bounded(t), at); err != nil {
+	if err := other.Copies.Fetch(sqltest.Context(t), at); err != nil {
 		t.Fatal(err)
 	}
 	if !other.Copies.Ready() || other.Copies.Size() < 10<<20 {
 		t.Errorf("the copy has %d bytes", other.Copies.Size())
 	}
-	if err := other.Copies.Adopt(bounded(t), false); !errors.Is(err, ErrRunning) {
+	if err := other.Copies.Adopt(sqltest.Context(t), false); !errors.Is(err, ErrRunning) {
 		t.Errorf("a copy under a running server: %v", err)
 	}
 	if err := other.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	if err := other.Copies.Adopt(bounded(t), false); err != nil {
+	if err := other.Copies.Adopt(sqltest.Context(t), false); err != nil {
 		t.Fatal(err)
 	}
-	start(t, other)
-	if got, want := executed(t, other), executed(t, donor); got != want || want == "" {
+	sqltest.Start(t, other)
+	if got, want := sqltest.Executed(t, other), sqltest.Executed(t, donor); got != want || want == "" {
 		t.Errorf("the copy has executed %q, the donor %q", got, want)
 	}
-	if n := scan[int](t, other, "SELECT COUNT(*) FROM d.t"); n != 3 {
+	if n := sqltest.Scan[int](t, other, "SELECT COUNT(*) FROM d.t"); n != 3 {
 		t.Errorf("the copy has %d rows", n)
 	}
-	if a, b := scan[string](t, other, "SELECT @@server_uuid"), scan[string](t, donor, "SELECT @@server_uuid"); a == b {
+	if a, b := sqltest.Scan[string](t, other, "SELECT @@server_uuid"), sqltest.Scan[string](t, donor, "SELECT @@server_uuid"); a == b {
 		t.Error("the copy has the donor's identity")
 	}
 	if _, _, there := other.Data.Replaced(); !there || !other.Data.Unproved() {

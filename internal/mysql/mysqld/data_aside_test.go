@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
+	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
 )
 
 // Data on which the server cannot start is replaced, and kept until the new data is verified. It is
@@ -18,7 +19,7 @@ func TestDamagedDataIsSetAside(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t)
 	s := startServer(t, cfg)
-	if err := s.SetAside(bounded(t)); err == nil {
+	if err := s.SetAside(sqltest.Context(t)); err == nil {
 		t.Error("data were set aside under a running server")
 	}
 	if err := s.Kill(); err != nil {
@@ -29,13 +30,13 @@ func TestDamagedDataIsSetAside(t *testing.T) {
 	if err := os.WriteFile(system, bytes.Repeat([]byte{0x5a}, 12<<20), 0o640); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.Start(bounded(t)); err == nil {
+	if err := s.Start(sqltest.Context(t)); err == nil {
 		t.Fatal("a server runs on damaged data")
 	}
 
 	good := s.cfg.Options
 	s.cfg.Options = map[string]string{"no_such_option": "1"}
-	if err := s.SetAside(bounded(t)); err == nil {
+	if err := s.SetAside(sqltest.Context(t)); err == nil {
 		t.Error("data was set aside for a configuration error")
 	}
 	if _, err := os.Stat(system); err != nil {
@@ -43,24 +44,24 @@ func TestDamagedDataIsSetAside(t *testing.T) {
 	}
 	s.cfg.Options = good
 
-	if err := s.SetAside(bounded(t)); err != nil {
+	if err := s.SetAside(sqltest.Context(t)); err != nil {
 		t.Fatal(err)
 	}
-	start(t, s)
-	if !s.Data.Unproved() || executed(t, s) != "" {
-		t.Errorf("the new data hold %q, unproved %v", executed(t, s), s.Data.Unproved())
+	sqltest.Start(t, s)
+	if !s.Data.Unproved() || sqltest.Executed(t, s) != "" {
+		t.Errorf("the new data hold %q, unproved %v", sqltest.Executed(t, s), s.Data.Unproved())
 	}
 	if err := s.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.SetAside(bounded(t)); err != nil {
+	if err := s.SetAside(sqltest.Context(t)); err != nil {
 		t.Fatal(err)
 	}
 	if _, there := s.Data.Refused(); there {
 		t.Error("unverified data was kept without keep")
 	}
 	copyTemplate := func(ctx context.Context) error { return mysqltest.Template{}.Copy(ctx, s.cfg.path(dataNewName)) }
-	if err := s.cfg.makeFresh(bounded(t), copyTemplate, true); err != nil {
+	if err := s.cfg.makeFresh(sqltest.Context(t), copyTemplate, true); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.cfg.replaceData(dataNewName, true); err != nil {

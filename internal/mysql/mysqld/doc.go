@@ -1,7 +1,8 @@
-// Package mysqld supervises one MySQL server process, and runs SQL on it over its Unix socket.
+// Package mysqld supervises one MySQL server process, and manages its files.
 //
-// It initializes a data directory, starts the server so that no unacknowledged transaction survives
-// (the binary log reset), stops it, and provides the statements that the agent needs. It makes no
+// It initializes or clones a data directory, writes the option file, starts the server so that no
+// unacknowledged transaction survives (the binary log reset), and stops it. Server also provides the
+// components of the packages sqladmin and account, which do not import this package. It makes no
 // decisions and does not know the replicated log: the caller decides when to start, promote or kill
 // the server.
 //
@@ -16,8 +17,6 @@
 //     second supervisor.
 //   - Only Shutdown sends SIGTERM, which would release commits that are waiting for an
 //     acknowledgement.
-//   - This package's writes never enter the binary log, except for those of Accounts, Events, Zones
-//     and ExecuteEmpty, as documented there.
 //
 // The node's directory contains:
 //

@@ -5,6 +5,8 @@ import (
 	"os"
 	"regexp"
 	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 )
 
 const (
@@ -46,7 +48,7 @@ func pickErrors(text string) string {
 	var all, marked []string
 	for line := range strings.Lines(text) {
 		line = strings.TrimSpace(line)
-		if line == "" || strings.Contains(line, "'"+AlterChannel+"'") { // rolling back a HeldAlter logs errors
+		if line == "" || strings.Contains(line, "'"+sqladmin.AlterChannel+"'") { // rolling back a HeldAlter logs errors
 			continue
 		}
 		all = append(all, line)

@@ -2,27 +2,16 @@ package mysqld
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
 )
-
-// AgentUser is the agent's account. It is local to each server, and has all privileges and its own
-// random password.
-const AgentUser = "phxsql_agent"
-
-// agentHost is the only host from which the agent account may log in. All sessions on the Unix
-// socket count as "localhost".
-const agentHost = "localhost"
 
 // initTimeout limits the initialization of a data directory, which takes 3 s on an idle disk.
 const initTimeout = 10 * time.Minute
@@ -165,49 +154,8 @@ func syncFile(path string) error {
 	return errors.Join(f.Sync(), f.Close())
 }
 
-// secretSize is the number of random bytes in a password. In hex they are 32 characters, the
-// longest password that replication accepts.
-const secretSize = 16
-
-// loadSecret returns the password of the agent account, and generates it on first use. Losing the
-// file is harmless, because the next start gives the account the new password.
-func (c Config) loadSecret() (string, error) {
-	path := c.path(secretName)
-	b, err := os.ReadFile(path)
-	if s := strings.TrimSpace(string(b)); err == nil && len(s) == 2*secretSize && isHex(s) {
-		return s, nil
-	}
-	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return "", fmt.Errorf("read the agent's secret: %w", err)
-	}
-	var raw [secretSize]byte
-	_, _ = rand.Read(raw[:]) // never fails
-	s := hex.EncodeToString(raw[:])
-	if err := writeSecret(path, s+"\n"); err != nil {
-		return "", fmt.Errorf("write the agent's secret: %w", err)
-	}
-	return s, nil
-}
-
 // hasSecret reports whether this package has used the directory before.
 func (c Config) hasSecret() bool {
 	_, err := os.Stat(c.path(secretName))
 	return err == nil
-}
-
-func isHex(s string) bool {
-	_, err := hex.DecodeString(s)
-	return err == nil
-}
-
-// writeSecret replaces a file that only its owner may read.
-func writeSecret(path, text string) error {
-	tmp := path + ".tmp"
-	if err := os.Remove(tmp); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return err
-	}
-	if err := os.WriteFile(tmp, []byte(text), 0o600); err != nil {
-		return err
-	}
-	return os.Rename(tmp, path)
 }

@@ -6,12 +6,15 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 )
 
 // Logs rotates the server's error log, slow query log and general query log. It is not safe for
 // concurrent use.
 type Logs struct {
-	*agentClient
+	*sqladmin.Client
+	cfg  Config
 	seen map[string]os.FileInfo // by kind: the file that the server is known to have open
 }
 
@@ -20,7 +23,7 @@ type Logs struct {
 // program, such as logrotate, has moved.
 func (l *Logs) Rotate(ctx context.Context, limit int64) error {
 	var slow, general string
-	err := l.queryRow(ctx, "read the paths of the logs", `SELECT
+	err := l.QueryRow(ctx, "read the paths of the logs", `SELECT
 		IF(@@GLOBAL.slow_query_log AND @@GLOBAL.log_output LIKE '%FILE%', @@GLOBAL.slow_query_log_file, ''),
 		IF(@@GLOBAL.general_log AND @@GLOBAL.log_output LIKE '%FILE%', @@GLOBAL.general_log_file, '')`, &slow, &general)
 	if err != nil {
@@ -41,7 +44,7 @@ func (l *Logs) rotate(ctx context.Context, kind, path string, limit int64) error
 	}
 	now, err := os.Stat(path)
 	if before := l.seen[kind]; err != nil || before != nil && !os.SameFile(before, now) {
-		if err := l.exec(ctx, "reopen "+path, "FLUSH LOCAL "+kind+" LOGS"); err != nil {
+		if err := l.Exec(ctx, "reopen "+path, "FLUSH LOCAL "+kind+" LOGS"); err != nil {
 			return err
 		}
 		now, err = os.Stat(path)

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
 )
 
 func TestLogsAreRotated(t *testing.T) {
@@ -17,16 +19,16 @@ func TestLogsAreRotated(t *testing.T) {
 		"general_log": "ON", "general_log_file": cfg.path("general.log"),
 	}
 	s := startServer(t, cfg)
-	s.db.SetMaxOpenConns(1)
+	s.DB().SetMaxOpenConns(1)
 	logs := []string{s.cfg.path("data/slow.log"), s.cfg.path("general.log"), s.errorLog}
 	// rotate returns the number of logs whose NAME.1 exists, and checks that the server writes to NAME.
 	rotate := func(limit int64, mark string) (rotated int) {
 		t.Helper()
-		if err := s.Logs.Rotate(bounded(t), limit); err != nil {
+		if err := s.Logs.Rotate(sqltest.Context(t), limit); err != nil {
 			t.Fatal(err)
 		}
-		must(t, s, "DO '"+mark+"'")
-		must(t, s, "DO 0") // the slow log is written after the response
+		sqltest.Exec(t, s, "DO '"+mark+"'")
+		sqltest.Exec(t, s, "DO 0") // the slow log is written after the response
 		for _, path := range logs {
 			if text, err := os.ReadFile(path); err != nil || path != s.errorLog && !strings.Contains(string(text), mark) {
 				t.Errorf("%s lacks %q: %v", path, mark, err)
@@ -55,7 +57,7 @@ func TestLogsAreRotated(t *testing.T) {
 	if n := rotate(1, "above the limit"); n != len(logs) {
 		t.Errorf("%d of %d logs were rotated", n, len(logs))
 	}
-	if set := executed(t, s); set != "" {
+	if set := sqltest.Executed(t, s); set != "" {
 		t.Errorf("rotation has written to the binary log: %s", set)
 	}
 }

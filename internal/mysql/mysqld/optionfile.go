@@ -215,3 +215,28 @@ func (c Config) replication(f *optionFile) {
 	}
 	f.set("innodb_flush_log_at_trx_commit", flush)
 }
+
+// maxBinlogSize returns the size at which binary logs and relay logs are rotated. Only whole files
+// are purged, so they must be small on a small volume.
+func (c Config) maxBinlogSize() int64 {
+	const least, most = 16 << 20, 256 << 20
+	if c.VolumeSize == 0 {
+		return most
+	}
+	return min(max(c.VolumeSize/32>>20<<20, least), most)
+}
+
+// schedulerWanted reports whether the configuration lets the scheduler run on a master, which is
+// MySQL's default.
+func (c Config) schedulerWanted() bool {
+	for name, v := range c.Options {
+		if canonical(name) != "event_scheduler" {
+			continue
+		}
+		switch strings.ToUpper(v) {
+		case "OFF", "0", "DISABLED", "FALSE":
+			return false
+		}
+	}
+	return true
+}

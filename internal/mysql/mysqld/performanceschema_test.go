@@ -4,6 +4,8 @@ import (
 	"database/sql"
 	"strings"
 	"testing"
+
+	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
 )
 
 func TestLeanPerformanceSchemaDescribesSessions(t *testing.T) {
@@ -11,7 +13,7 @@ func TestLeanPerformanceSchemaDescribesSessions(t *testing.T) {
 	cfg.PerformanceSchema = PerformanceSchemaLean
 	cfg.Options = map[string]string{"performance_schema_digests_size": "123", "performance_schema_instrument": "transaction=ON"}
 	s := startServer(t, cfg)
-	client := sql.OpenDB(mustConnector(t, s))
+	client := sql.OpenDB(sqltest.Connector(t, s))
 	defer client.Close()
 	for _, q := range []string{"SET @probe = 1", "DO GET_LOCK('probe', 0)", "PREPARE probe FROM 'DO 1'"} {
 		if _, err := client.ExecContext(t.Context(), q); err != nil {
@@ -31,7 +33,7 @@ func TestLeanPerformanceSchemaDescribesSessions(t *testing.T) {
 		"setup_instruments WHERE name = 'transaction' AND enabled = 'YES'",
 		"global_variables WHERE variable_name = 'performance_schema_digests_size' AND variable_value = 123",
 	} {
-		if n := scan[int](t, s, "SELECT COUNT(*) FROM performance_schema."+rows); n != 1 {
+		if n := sqltest.Scan[int](t, s, "SELECT COUNT(*) FROM performance_schema."+rows); n != 1 {
 			t.Errorf("%s: %d rows, want 1", rows, n)
 		}
 	}

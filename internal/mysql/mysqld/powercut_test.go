@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/powerloss"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
@@ -60,30 +61,30 @@ func TestPowerCuts(t *testing.T) {
 		if t.Failed() {
 			t.Fatalf("this was seed %d", seed)
 		}
-		writable(t, s, true)
+		sqltest.SetWritable(t, s, true)
 	}
 }
 
 // powerTables creates the workload's tables and makes them durable.
 func powerTables(t *testing.T, s *Server) {
 	t.Helper()
-	must(t, s, "CREATE DATABASE power")
-	must(t, s, "CREATE TABLE power.commits (id INT AUTO_INCREMENT PRIMARY KEY, writer INT NOT NULL)")
+	sqltest.Exec(t, s, "CREATE DATABASE power")
+	sqltest.Exec(t, s, "CREATE TABLE power.commits (id INT AUTO_INCREMENT PRIMARY KEY, writer INT NOT NULL)")
 	for w := range powerWriters {
-		must(t, s, fmt.Sprintf("CREATE TABLE power.t%d (id INT PRIMARY KEY, v INT NOT NULL, body VARCHAR(2100) NOT NULL, KEY (v))", w))
+		sqltest.Exec(t, s, fmt.Sprintf("CREATE TABLE power.t%d (id INT PRIMARY KEY, v INT NOT NULL, body VARCHAR(2100) NOT NULL, KEY (v))", w))
 		var rows strings.Builder
 		for id := 1; id <= powerRows; id++ {
 			fmt.Fprintf(&rows, ",(%d,0,REPEAT(SHA2(%d * 7, 256), 32))", id, id)
 		}
-		must(t, s, fmt.Sprintf("INSERT INTO power.t%d VALUES %s", w, rows.String()[1:]))
+		sqltest.Exec(t, s, fmt.Sprintf("INSERT INTO power.t%d VALUES %s", w, rows.String()[1:]))
 	}
-	must(t, s, "FLUSH ENGINE LOGS")
+	sqltest.Exec(t, s, "FLUSH ENGINE LOGS")
 }
 
 // powerLoad waits for powerCommits commits, and then calls cut while the writers continue.
 func powerLoad(t *testing.T, s *Server, random *rand.Rand, cut func()) {
 	t.Helper()
-	db := sql.OpenDB(mustConnector(t, s))
+	db := sql.OpenDB(sqltest.Connector(t, s))
 	defer db.Close() //nolint:errcheck // its server is gone
 	ctx, cancel := context.WithTimeout(t.Context(), powerLimit)
 	defer cancel()
@@ -150,29 +151,28 @@ func cutPower(t *testing.T, s *Server, disk *powerloss.Disk, random *rand.Rand) 
 // powerVerify checks every page and every row.
 func powerVerify(t *testing.T, s *Server) {
 	t.Helper()
-	set, err := gtid.ParseSet(executed(t, s))
+	set, err := gtid.ParseSet(sqltest.Executed(t, s))
 	if err != nil {
 		t.Fatal(err)
 	}
 	before := uint64(2 + 2*powerWriters) // statements of powerTables
-	if commits := scan[uint64](t, s, "SELECT COUNT(*) FROM power.commits FORCE INDEX (PRIMARY)"); commits+before != set.Count() {
+	if commits := sqltest.Scan[uint64](t, s, "SELECT COUNT(*) FROM power.commits FORCE INDEX (PRIMARY)"); commits+before != set.Count() {
 		t.Errorf("%d commits have rows, gtid_executed has %d", commits, set.Count()-before)
 	}
 	for w := range powerWriters {
 		table := fmt.Sprintf("power.t%d", w)
-		if n := scan[int](t, s, "SELECT COUNT(*) FROM "+table+" WHERE body <> REPEAT(SHA2(id * 7 + v, 256), 32)"); n != 0 {
+		if n := sqltest.Scan[int](t, s, "SELECT COUNT(*) FROM "+table+" WHERE body <> REPEAT(SHA2(id * 7 + v, 256), 32)"); n != 0 {
 			t.Errorf("%s: %d rows hold something else than what was written", table, n)
 		}
-		if n := scan[int](t, s, "SELECT COUNT(*) FROM "+table); n != powerRows {
+		if n := sqltest.Scan[int](t, s, "SELECT COUNT(*) FROM "+table); n != powerRows {
 			t.Errorf("%s has %d rows, want %d", table, n, powerRows)
 		}
-		changes := scan[int](t, s, "SELECT CAST(SUM(v) AS SIGNED) FROM "+table)
-		if commits := scan[int](t, s, "SELECT COUNT(*) FROM power.commits WHERE writer = ?", w); changes != powerChanges*commits {
+		changes := sqltest.Scan[int](t, s, "SELECT CAST(SUM(v) AS SIGNED) FROM "+table)
+		if commits := sqltest.Scan[int](t, s, "SELECT COUNT(*) FROM power.commits WHERE writer = ?", w); changes != powerChanges*commits {
 			t.Errorf("%s: %d changes of %d commits, want %d of each", table, changes, commits, powerChanges)
 		}
-		row, err := s.namedRow(bounded(t), "CHECK TABLE "+table+" EXTENDED")
-		if err != nil || row["Msg_text"] != "OK" {
-			t.Errorf("check %s: %v, %v", table, row, err)
+		if row := sqltest.Row(t, s, "CHECK TABLE "+table+" EXTENDED"); row["msg_text"] != "OK" {
+			t.Errorf("check %s: %v", table, row)
 		}
 	}
 }
@@ -189,30 +189,29 @@ func TestPowerCutAfterKillLosesNoPages(t *testing.T) {
 	cfg.StartTimeout = powerLimit
 	cfg.Options = map[string]string{"innodb_max_dirty_pages_pct": "0"} // flush pages whenever the server is idle
 	s, disk := powerServer(t, cfg)
-	must(t, s, "CREATE DATABASE late")
-	must(t, s, "CREATE TABLE late.t (id INT PRIMARY KEY, v INT NOT NULL)")
+	sqltest.Exec(t, s, "CREATE DATABASE late")
+	sqltest.Exec(t, s, "CREATE TABLE late.t (id INT PRIMARY KEY, v INT NOT NULL)")
 	disk.Set("late", powerloss.Fault{Fail: true}) // only for the files of this schema
-	must(t, s, "INSERT INTO late.t VALUES (1, 1)")
+	sqltest.Exec(t, s, "INSERT INTO late.t VALUES (1, 1)")
 	select {
 	case <-s.Exited(): // it exits on the failed sync
 	case <-time.After(powerLimit):
 		t.Fatal("the server goes on although it cannot sync what it has written")
 	}
 	disk.Mend()
-	start(t, s)
-	if err := s.Shutdown(bounded(t)); err != nil { // with a checkpoint
+	sqltest.Start(t, s)
+	if err := s.Shutdown(sqltest.Context(t)); err != nil { // with a checkpoint
 		t.Fatal(err)
 	}
 	if err := disk.Cut(nil); err != nil {
 		t.Fatal(err)
 	}
-	start(t, s)
-	if v := scan[int](t, s, "SELECT v FROM late.t WHERE id = 1"); v != 1 {
+	sqltest.Start(t, s)
+	if v := sqltest.Scan[int](t, s, "SELECT v FROM late.t WHERE id = 1"); v != 1 {
 		t.Errorf("the row holds %d", v)
 	}
-	row, err := s.namedRow(bounded(t), "CHECK TABLE late.t EXTENDED")
-	if err != nil || row["Msg_text"] != "OK" {
-		t.Errorf("check: %v, %v", row, err)
+	if row := sqltest.Row(t, s, "CHECK TABLE late.t EXTENDED"); row["msg_text"] != "OK" {
+		t.Errorf("check: %v", row)
 	}
 }
 
@@ -234,7 +233,7 @@ func powerServer(t *testing.T, cfg Config) (*Server, *powerloss.Disk) {
 	if err := syncTree(data); err != nil {
 		t.Fatal(err)
 	}
-	start(t, s)
-	writable(t, s, true)
+	sqltest.Start(t, s)
+	sqltest.SetWritable(t, s, true)
 	return s, d
 }

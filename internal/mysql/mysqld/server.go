@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/phxsql/phxsql/internal/mysql/account"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
@@ -19,40 +21,24 @@ var (
 	ErrDirInUse = errors.New("another phxsql server uses this directory (hint: stop it, or choose another data directory)")
 	// ErrRunning is returned by operations that need a stopped server.
 	ErrRunning = errors.New("mysqld is running")
-	// ErrNotRunning is returned by operations that need a running server.
-	ErrNotRunning = errors.New("mysqld is not running")
 )
 
 // Server is the MySQL server of one directory. Its own methods and those of the supervisor manage
-// the process lifecycle; all other operations belong to its exported components. All methods may be
-// called from any goroutine. Initialize, Start and Shutdown are mutually exclusive; Kill aborts any
-// of them.
+// the process lifecycle; all other operations belong to Admin and the other components. All methods
+// may be called from any goroutine. Initialize, Start and Shutdown are mutually exclusive; Kill aborts
+// any of them.
 type Server struct {
 	*supervisor
-	*agentClient
-	lock  *os.File
-	local *localWriter
-	// evicted is set from EvictPrepared until the next start.
-	evicted atomic.Bool
+	*sqladmin.Admin
+	cfg  Config
+	lock *os.File
 
-	Data      *Data          // the data directory and replaced data
-	Copies    *Copies        // cloning, as recipient and as donor
-	Options   *Options       // options that can change at run time
-	Replica   *Replica       // replication from the node's own log
-	Binlog    *Binlog        // the binary log, read-only mode and semi-sync
-	Sessions  *Sessions      // client sessions
-	Accounts  *Accounts      // client accounts
-	Agents    *AgentAccounts // agent accounts
-	Events    *Events        // scheduled events
-	Zones     *TimeZones
-	Tables    *Tables         // client tables
-	Repairs   *Repairs        // data changes that are local to this server
-	Alters    *Alters         // ALTER TABLE statements that run on the master and its followers at once
-	Spatial   *SpatialIndexes // indexes that are hidden from the applier
-	FullText  *FullTextIndexes
-	Logs      *Logs
-	Batches   *Batches          // transactions that replication applies as one
-	Variables *ApplierVariables // the session variables of replication
+	Data     *Data    // the data directory and replaced data
+	Copies   *Copies  // cloning, as recipient and as donor
+	Options  *Options // options that can change at run time
+	Logs     *Logs    // the error log and the query logs
+	Accounts *account.Clients
+	Agents   *account.Agents
 }
 
 // Open locks the server's directory. It starts no process, and changes only the lock file and the
@@ -102,32 +88,35 @@ func open(cfg Config) (*Server, error) {
 	} else if err != nil && !errors.Is(err, ErrNotInitialized) {
 		return nil, err
 	}
-	agents := &AgentAccounts{}
-	if agents.secret, err = cfg.loadSecret(); err != nil {
-		return nil, err
-	}
-	c := &agentClient{cfg: cfg}
-	if c.db, err = openPool(cfg.path(socketName), agents); err != nil {
-		return nil, err
-	}
 	life := &supervisor{log: cfg.Logger, errorLog: cfg.path(errorLogName)}
-	s := &Server{
-		supervisor: life, agentClient: c, Agents: agents, local: &localWriter{agentClient: c, life: life},
-		Data: &Data{cfg}, Options: &Options{agentClient: c, life: life}, Binlog: &Binlog{agentClient: c},
-		Sessions: &Sessions{c}, Accounts: &Accounts{c}, Events: &Events{c}, Zones: &TimeZones{c}, Tables: &Tables{c},
+	s := &Server{supervisor: life, cfg: cfg, Data: &Data{cfg}}
+	if s.Admin, err = sqladmin.Open(s.adminConfig(), life.forAdmin()); err != nil {
+		return nil, err
 	}
-	s.Logs = &Logs{agentClient: c, seen: map[string]os.FileInfo{}}
-	s.FullText = &FullTextIndexes{agentClient: c, local: s.local}
-	s.Spatial = &SpatialIndexes{server: s}
-	s.Replica = &Replica{agentClient: c, sessions: s.Sessions, spatial: s.Spatial}
-	s.Variables = &ApplierVariables{replica: s.Replica, defaults: &agents.defaults}
-	s.Batches = &Batches{replica: s.Replica}
-	s.Replica.variables, s.Replica.batched = s.Variables, s.Batches
-	agents.agentClient, agents.life, agents.local, agents.replica = c, life, s.local, s.Replica
-	s.Copies = &Copies{agentClient: c, life: life, data: s.Data, agents: agents}
-	s.Repairs = &Repairs{agentClient: c, life: life, local: s.local, replica: s.Replica}
-	s.Alters = &Alters{agentClient: c, life: life, agents: agents, replica: s.Replica}
+	files := account.Files{Secret: cfg.path(secretName), InitFile: cfg.path(accountsName)}
+	if s.Agents, err = account.OpenAgents(s.Admin, life.forAdmin(), files); err != nil {
+		return nil, errors.Join(err, s.DB().Close())
+	}
+	s.Accounts = account.NewClients(s.Client)
+	s.Copies = &Copies{Client: s.Client, cfg: cfg, life: life, data: s.Data, agents: s.Agents}
+	s.Options = &Options{Client: s.Client, cfg: cfg, life: life}
+	s.Logs = &Logs{Client: s.Client, cfg: cfg, seen: map[string]os.FileInfo{}}
 	return s, nil
+}
+
+func (s *Server) adminConfig() sqladmin.Config {
+	return sqladmin.Config{
+		Socket:               s.cfg.path(socketName),
+		DataDir:              s.cfg.path(dataName),
+		ServerID:             s.cfg.ServerID,
+		PerformanceSchema:    s.cfg.PerformanceSchema != PerformanceSchemaOff,
+		OwnsDigests:          s.cfg.PerformanceSchema == PerformanceSchemaLean,
+		EventScheduler:       s.cfg.schedulerWanted(),
+		FullTextRebuildLimit: s.cfg.FullTextRebuildLimit,
+		Password:             func() string { return s.Agents.Password() },
+		CopiesAllowed:        func() bool { return s.Agents.CopiesAllowed() },
+		Logger:               s.cfg.Logger,
+	}
 }
 
 func takeLock(path string) (*os.File, error) {
@@ -152,12 +141,9 @@ func (s *Server) Close() error {
 	if !first {
 		return nil
 	}
-	_ = s.db.Close() // the server is gone, and so are its connections
+	_ = s.DB().Close() // the server is gone, and so are its connections
 	return errors.Join(err, s.lock.Close())
 }
-
-// Agent returns the agent's own account.
-func (s *Server) Agent() (user, password string) { return AgentUser, s.Agents.password() }
 
 // Initialize creates the data directory, with an empty gtid_executed. Unproved means that it will
 // be filled with another member's rows, which must then be verified. An interrupted initialization
@@ -220,10 +206,8 @@ func (s *Server) launch(ctx context.Context, args ...string) (p *process, offset
 	}
 	p, err = s.spawn(ctx, cmd)
 	if err == nil {
-		s.Binlog.resetState()
-		s.Agents.endCopies()
-		s.evicted.Store(false)
-		s.FullText.record = nil
+		s.ResetProcessState()
+		s.Agents.EndCopies()
 	}
 	return p, offset, err
 }
@@ -248,10 +232,9 @@ func (s *Server) Start(ctx context.Context) error {
 	if err := s.run(ctx); err != nil {
 		return err
 	}
-	if err := errors.Join(s.Replica.removeLeftovers(ctx), s.Spatial.showAtStart(ctx), s.FullText.recoverAtStart(ctx)); err != nil {
+	if err := s.Recover(ctx); err != nil {
 		return errors.Join(fmt.Errorf("start mysqld: %w", err), s.Kill())
 	}
-	s.installFunctions(ctx)
 	return nil
 }
 
@@ -275,7 +258,7 @@ func (s *Server) run(ctx context.Context, args ...string) error {
 		return err
 	}
 	s.markReady()
-	s.Batches.silenceGTIDMessages(ctx)
+	s.Batches.SilenceGTIDMessages(ctx)
 	s.cfg.Logger.Info("mysqld started", "pid", p.pid, "took", time.Since(p.start).Round(time.Millisecond))
 	return nil
 }
@@ -314,8 +297,8 @@ func (s *Server) prepareFiles() error {
 	if err := s.cfg.clearSocket(); err != nil {
 		return err
 	}
-	if err := writeSecret(s.cfg.path(accountsName), initScript(s.Agents.password())); err != nil {
-		return fmt.Errorf("write the account file: %w", err)
+	if err := s.Agents.WriteInitFile(); err != nil {
+		return err
 	}
 	if err := os.WriteFile(s.cfg.path(cnfName), []byte(s.Options.configured().runOptionFile()), 0o640); err != nil {
 		return fmt.Errorf("write option file: %w", err)
@@ -342,4 +325,27 @@ func (s *Server) waitReady(ctx context.Context, p *process, offset int64) error 
 		return fmt.Errorf("start mysqld: %w", context.Cause(ctx))
 	}
 	return last
+}
+
+// errWrongServer is returned if the server that responds does not have the required configuration.
+var errWrongServer = errors.New("the server is misconfigured")
+
+// verify checks that a newly started server has the expected server_id and is fenced.
+func (s *Server) verify(ctx context.Context) error {
+	var id uint64
+	var readOnly, semiSync, wait, replicaUpdates int
+	err := s.QueryRow(ctx, "ask mysqld", `SELECT @@GLOBAL.server_id, @@GLOBAL.super_read_only,
+		@@GLOBAL.rpl_semi_sync_source_enabled, @@GLOBAL.rpl_semi_sync_source_wait_no_replica,
+		@@GLOBAL.log_replica_updates`, &id, &readOnly, &semiSync, &wait, &replicaUpdates)
+	if wire.HasCode(err, wire.CodeAccessDenied, errUnknownVariable) {
+		return fmt.Errorf("%w: %w", errWrongServer, err) // the account or a variable is missing
+	}
+	if err != nil {
+		return err
+	}
+	if id != uint64(s.cfg.ServerID) || readOnly != 1 || semiSync != 1 || wait != 1 || replicaUpdates != 0 {
+		return fmt.Errorf("start mysqld: server_id=%d super_read_only=%d semi_sync=%d wait_no_replica=%d log_replica_updates=%d: %w",
+			id, readOnly, semiSync, wait, replicaUpdates, errWrongServer)
+	}
+	return nil
 }

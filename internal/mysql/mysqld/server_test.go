@@ -3,7 +3,6 @@ package mysqld
 import (
 	"bufio"
 	"context"
-	"database/sql/driver"
 	"errors"
 	"fmt"
 	"net"
@@ -15,22 +14,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/go-sql-driver/mysql"
-
+	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
-
-func mustConnector(t *testing.T, s *Server) driver.Connector {
-	t.Helper()
-	c := mysql.NewConfig()
-	c.User, c.Passwd = s.Agent()
-	c.Net, c.Addr, c.Logger = "unix", s.Socket(), noLog{}
-	con, err := mysql.NewConnector(c)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return con
-}
 
 func TestInitializeLeavesNoTrace(t *testing.T) {
 	t.Parallel()
@@ -40,24 +26,24 @@ func TestInitializeLeavesNoTrace(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Close() //nolint:errcheck // the test is over
-	if err := s.Start(bounded(t)); !errors.Is(err, ErrNotInitialized) {
+	if err := s.Start(sqltest.Context(t)); !errors.Is(err, ErrNotInitialized) {
 		t.Fatalf("start without data: %v", err)
 	}
 	// The remains of an interrupted initialization are replaced.
 	if err := os.MkdirAll(filepath.Join(cfg.Dir, dataNewName, "mysql"), 0o750); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.Initialize(bounded(t), false); err != nil {
+	if err := s.Initialize(sqltest.Context(t), false); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.Initialize(bounded(t), false); !errors.Is(err, ErrInitialized) {
+	if err := s.Initialize(sqltest.Context(t), false); !errors.Is(err, ErrInitialized) {
 		t.Fatalf("initialized twice: %v", err)
 	}
-	start(t, s)
-	if set := executed(t, s); set != "" {
+	sqltest.Start(t, s)
+	if set := sqltest.Executed(t, s); set != "" {
 		t.Errorf("gtid_executed = %q, want none", set)
 	}
-	if n := scan[int](t, s, "SELECT COUNT(*) FROM mysql.user WHERE user = 'root' AND account_locked <> 'Y'"); n != 0 {
+	if n := sqltest.Scan[int](t, s, "SELECT COUNT(*) FROM mysql.user WHERE user = 'root' AND account_locked <> 'Y'"); n != 0 {
 		t.Error("root is not locked")
 	}
 	for _, name := range []string{secretName, accountsName} {
@@ -76,7 +62,7 @@ func TestCanceledInitializeIsRedone(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Close() //nolint:errcheck // the test is over
-	ctx, cancel := context.WithCancel(bounded(t))
+	ctx, cancel := context.WithCancel(sqltest.Context(t))
 	go func() {
 		waitUntil(ctx, func() bool {
 			_, err := os.Stat(filepath.Join(cfg.Dir, dataNewName, "ibdata1"))
@@ -90,7 +76,7 @@ func TestCanceledInitializeIsRedone(t *testing.T) {
 	if s.Data.Initialized() {
 		t.Fatal("a partial data directory counts as initialized")
 	}
-	if err := s.Initialize(bounded(t), false); err != nil {
+	if err := s.Initialize(sqltest.Context(t), false); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -147,25 +133,25 @@ func TestStartedServerIsFenced(t *testing.T) {
 		"SELECT @@GLOBAL.sync_binlog":                  "0",
 		"SELECT COUNT(*) FROM information_schema.plugins WHERE plugin_name = 'clone' AND plugin_status = 'ACTIVE'": "1",
 	} {
-		if got := scan[string](t, s, query); got != want {
+		if got := sqltest.Scan[string](t, s, query); got != want {
 			t.Errorf("%s = %s, want %s", query, got, want)
 		}
 	}
-	if _, err := s.db.ExecContext(bounded(t), "CREATE DATABASE d"); err == nil {
+	if _, err := s.DB().ExecContext(sqltest.Context(t), "CREATE DATABASE d"); err == nil {
 		t.Error("a started server takes writes")
 	}
-	writable(t, s, true)
-	must(t, s, "CREATE DATABASE d")
-	if _, err := s.db.ExecContext(bounded(t), "CREATE TABLE d.t (a INT) ENGINE=MyISAM"); err == nil {
+	sqltest.SetWritable(t, s, true)
+	sqltest.Exec(t, s, "CREATE DATABASE d")
+	if _, err := s.DB().ExecContext(sqltest.Context(t), "CREATE TABLE d.t (a INT) ENGINE=MyISAM"); err == nil {
 		t.Error("a nontransactional table was created")
 	}
-	if uuid, err := s.ServerUUID(bounded(t)); err != nil || executed(t, s) != uuid+":1" {
-		t.Errorf("gtid_executed = %s, uuid = %s, %v", executed(t, s), uuid, err)
+	if uuid, err := s.ServerUUID(sqltest.Context(t)); err != nil || sqltest.Executed(t, s) != uuid+":1" {
+		t.Errorf("gtid_executed = %s, uuid = %s, %v", sqltest.Executed(t, s), uuid, err)
 	}
-	if v, err := s.Version(bounded(t)); err != nil || !strings.HasPrefix(v, s.cfg.Install.Version.Release()) {
+	if v, err := s.Version(sqltest.Context(t)); err != nil || !strings.HasPrefix(v, s.cfg.Install.Version.Release()) {
 		t.Errorf("version = %s, %v", v, err)
 	}
-	if err := s.Start(bounded(t)); !errors.Is(err, ErrRunning) {
+	if err := s.Start(sqltest.Context(t)); !errors.Is(err, ErrRunning) {
 		t.Errorf("started twice: %v", err)
 	}
 }
@@ -182,31 +168,31 @@ func TestUnacknowledgedCommitIsRolledBack(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			s := startServer(t, testConfig(t))
-			writable(t, s, true)
-			must(t, s, "CREATE DATABASE d")
-			must(t, s, "CREATE TABLE d.t (a INT PRIMARY KEY)")
-			must(t, s, "INSERT INTO d.t VALUES (1)")
-			must(t, s, "CREATE USER g")
-			must(t, s, "CREATE PROCEDURE d.p() SELECT 1")
-			must(t, s, "GRANT EXECUTE ON PROCEDURE d.p TO g")
-			before := executed(t, s)
-			must(t, s, "SET GLOBAL rpl_semi_sync_source_enabled = ON")
-			background(t, s, tc.query)
+			sqltest.SetWritable(t, s, true)
+			sqltest.Exec(t, s, "CREATE DATABASE d")
+			sqltest.Exec(t, s, "CREATE TABLE d.t (a INT PRIMARY KEY)")
+			sqltest.Exec(t, s, "INSERT INTO d.t VALUES (1)")
+			sqltest.Exec(t, s, "CREATE USER g")
+			sqltest.Exec(t, s, "CREATE PROCEDURE d.p() SELECT 1")
+			sqltest.Exec(t, s, "GRANT EXECUTE ON PROCEDURE d.p TO g")
+			before := sqltest.Executed(t, s)
+			sqltest.Exec(t, s, "SET GLOBAL rpl_semi_sync_source_enabled = ON")
+			sqltest.ExecInBackground(t, s, tc.query)
 			testenv.Eventually(t, "the commit waits", func() bool { return waiting(t, s) == 1 })
-			if got := executed(t, s); got != before {
+			if got := sqltest.Executed(t, s); got != before {
 				t.Errorf("an unconfirmed GTID shows: %s, before %s", got, before)
 			}
 			if err := s.Kill(); err != nil {
 				t.Fatal(err)
 			}
-			start(t, s)
-			if n := scan[int](t, s, tc.check); n != 0 {
+			sqltest.Start(t, s)
+			if n := sqltest.Scan[int](t, s, tc.check); n != 0 {
 				t.Error("the unconfirmed change is there")
 			}
-			if n := scan[int](t, s, "SELECT COUNT(*) FROM d.t WHERE a = 1"); n != 1 {
+			if n := sqltest.Scan[int](t, s, "SELECT COUNT(*) FROM d.t WHERE a = 1"); n != 1 {
 				t.Error("the confirmed row is gone")
 			}
-			if got := executed(t, s); got != before {
+			if got := sqltest.Executed(t, s); got != before {
 				t.Errorf("gtid_executed = %s, want %s", got, before)
 			}
 		})
@@ -216,17 +202,17 @@ func TestUnacknowledgedCommitIsRolledBack(t *testing.T) {
 func TestSetReadOnlyWaitsForPendingCommits(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, testConfig(t))
-	writable(t, s, true)
-	must(t, s, "CREATE DATABASE d")
-	must(t, s, "SET GLOBAL rpl_semi_sync_source_enabled = ON")
-	background(t, s, "CREATE TABLE d.t (a INT)")
+	sqltest.SetWritable(t, s, true)
+	sqltest.Exec(t, s, "CREATE DATABASE d")
+	sqltest.Exec(t, s, "SET GLOBAL rpl_semi_sync_source_enabled = ON")
+	sqltest.ExecInBackground(t, s, "CREATE TABLE d.t (a INT)")
 	testenv.Eventually(t, "the commit waits", func() bool { return waiting(t, s) == 1 })
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
 	if err := s.Binlog.SetReadOnly(ctx, true); !errors.Is(err, context.DeadlineExceeded) {
 		t.Fatalf("super_read_only did not wait: %v", err)
 	}
-	if on, err := s.ReadOnly(bounded(t)); err != nil || on {
+	if on, err := s.ReadOnly(sqltest.Context(t)); err != nil || on {
 		t.Errorf("read only %v, %v while a commit waits", on, err)
 	}
 }
@@ -236,22 +222,22 @@ func TestFlushSyncsRedoLog(t *testing.T) {
 	cfg := testConfig(t)
 	cfg.Options = map[string]string{"innodb_flush_log_at_timeout": "2700"} // no background sync
 	s := startServer(t, cfg)
-	writable(t, s, true)
-	must(t, s, "CREATE DATABASE d")
-	must(t, s, "CREATE TABLE d.t (a INT)")
-	must(t, s, "INSERT INTO d.t VALUES (1)")
-	if err := s.Binlog.SetReadOnly(bounded(t), true); err != nil {
+	sqltest.SetWritable(t, s, true)
+	sqltest.Exec(t, s, "CREATE DATABASE d")
+	sqltest.Exec(t, s, "CREATE TABLE d.t (a INT)")
+	sqltest.Exec(t, s, "INSERT INTO d.t VALUES (1)")
+	if err := s.Binlog.SetReadOnly(sqltest.Context(t), true); err != nil {
 		t.Fatal(err)
 	}
-	must(t, s, "SET GLOBAL innodb_monitor_enable = 'log_lsn%'")
+	sqltest.Exec(t, s, "SET GLOBAL innodb_monitor_enable = 'log_lsn%'")
 	const lsn = "SELECT count FROM information_schema.innodb_metrics WHERE name = ?"
-	before := scan[uint64](t, s, lsn, "log_lsn_current")
-	want := executed(t, s)
-	set, err := s.Flush(bounded(t))
+	before := sqltest.Scan[uint64](t, s, lsn, "log_lsn_current")
+	want := sqltest.Executed(t, s)
+	set, err := s.Flush(sqltest.Context(t))
 	if err != nil || set != want {
 		t.Fatalf("%s, %v, want %s", set, err, want)
 	}
-	if got := scan[uint64](t, s, lsn, "log_lsn_last_flush"); got < before {
+	if got := sqltest.Scan[uint64](t, s, lsn, "log_lsn_last_flush"); got < before {
 		t.Errorf("flushed to %d, written before the flush: %d", got, before)
 	}
 }
@@ -259,17 +245,17 @@ func TestFlushSyncsRedoLog(t *testing.T) {
 func TestStartRestoresDroppedAgentAccount(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, testConfig(t))
-	writable(t, s, true)
-	must(t, s, "DROP USER 'phxsql_agent'@'localhost'")
+	sqltest.SetWritable(t, s, true)
+	sqltest.Exec(t, s, "DROP USER 'phxsql_agent'@'localhost'")
 	if err := s.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	before := s.Agents.secret
-	start(t, s)
-	if err := s.Ping(bounded(t)); err != nil || s.Agents.secret != before {
+	before := s.Agents.Password()
+	sqltest.Start(t, s)
+	if err := s.Ping(sqltest.Context(t)); err != nil || s.Agents.Password() != before {
 		t.Fatal(err)
 	}
-	if err := s.Shutdown(bounded(t)); err != nil {
+	if err := s.Shutdown(sqltest.Context(t)); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.Close(); err != nil {
@@ -283,7 +269,7 @@ func TestStartRestoresDroppedAgentAccount(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer again.Close() //nolint:errcheck // the test is over
-	start(t, again)
+	sqltest.Start(t, again)
 }
 
 func TestCrashIsNoticedAndBacksOff(t *testing.T) {
@@ -295,7 +281,7 @@ func TestCrashIsNoticedAndBacksOff(t *testing.T) {
 	}
 	select {
 	case <-exited:
-	case <-time.After(deadline):
+	case <-time.After(sqltest.Timeout):
 		t.Fatal("the end was not noticed")
 	}
 	if e, ok := s.LastExit(); !ok || e.Wanted || e.Reason != "signal: killed" {
@@ -305,7 +291,7 @@ func TestCrashIsNoticedAndBacksOff(t *testing.T) {
 	if reason := s.Crashes().Reason; !strings.HasPrefix(reason, "signal: killed: by another process") {
 		t.Errorf("the reason is %q", reason)
 	}
-	start(t, s) // there is no delay after the first crash
+	sqltest.Start(t, s) // there is no delay after the first crash
 	s.mu.Lock()
 	s.crashes.Count = 10 // so that the pause outlasts this test
 	s.mu.Unlock()
@@ -314,7 +300,7 @@ func TestCrashIsNoticedAndBacksOff(t *testing.T) {
 	}
 	testenv.Eventually(t, "the next crash counts", func() bool { return s.Crashes().Count == 11 })
 	var loop *CrashLoopError
-	if err := s.Start(bounded(t)); !errors.As(err, &loop) || loop.Count != 11 || loop.Reason == "" {
+	if err := s.Start(sqltest.Context(t)); !errors.As(err, &loop) || loop.Count != 11 || loop.Reason == "" {
 		t.Errorf("no pause in a crash loop: %v", err)
 	}
 	if err := s.Kill(); err != nil {
@@ -341,7 +327,7 @@ func TestFailedStartReportsCause(t *testing.T) {
 	cfg := testConfig(t)
 	cfg.Options = map[string]string{"no_such_option": "1"}
 	s := openServer(t, cfg)
-	err := s.Start(bounded(t))
+	err := s.Start(sqltest.Context(t))
 	if err == nil || !strings.Contains(err.Error(), "unknown variable 'no_such_option=1'") {
 		t.Fatal(err)
 	}
@@ -355,7 +341,7 @@ func TestStartRejectsSocketInUse(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := s.Start(bounded(t)); !errors.Is(err, ErrSocketTaken) {
+	if err := s.Start(sqltest.Context(t)); !errors.Is(err, ErrSocketTaken) {
 		t.Fatal(err)
 	}
 	l.Close()
@@ -371,7 +357,7 @@ func TestStartRejectsSocketInUse(t *testing.T) {
 	if err := os.WriteFile(s.Socket()+".lock", fmt.Appendf(nil, "%d\n", os.Getpid()), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	start(t, s)
+	sqltest.Start(t, s)
 }
 
 // supervise is the helper process of the tests below. It starts the server in dir, prints its PID,
@@ -435,7 +421,7 @@ func TestOrphanIsKilledBeforeTheStart(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t)
 	s := openServer(t, cfg)
-	if err := s.beforeStart(bounded(t)); err != nil {
+	if err := s.beforeStart(sqltest.Context(t)); err != nil {
 		t.Fatal(err)
 	}
 	// Start an unsupervised server, as if the parent death signal had failed.
@@ -448,11 +434,11 @@ func TestOrphanIsKilledBeforeTheStart(t *testing.T) {
 		defer close(reaped)
 		_ = orphan.Wait()
 	}()
-	testenv.Eventually(t, "the orphan answers", func() bool { return s.Ping(bounded(t)) == nil })
-	start(t, s)
+	testenv.Eventually(t, "the orphan answers", func() bool { return s.Ping(sqltest.Context(t)) == nil })
+	sqltest.Start(t, s)
 	select {
 	case <-reaped:
-	case <-time.After(deadline):
+	case <-time.After(sqltest.Timeout):
 		t.Fatal("the orphan lives")
 	}
 	if s.PID() == orphan.Process.Pid {

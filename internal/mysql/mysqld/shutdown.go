@@ -22,7 +22,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	s.work.Lock()
 	defer s.work.Unlock()
 	p := s.current()
-	if p == nil || s.altering() { // a shutdown would first end the sessions that keep the ALTER from committing
+	if p == nil || s.Alters.Holding() { // a shutdown would first end the sessions that keep the ALTER from committing
 		return s.Kill()
 	}
 	ctx, cancel := s.prepareShutdown(ctx, p)
@@ -34,7 +34,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	select {
 	case <-p.exited:
 		if p.err == nil {
-			s.FullText.stoppedCleanly()
+			s.FullText.StoppedCleanly()
 		}
 		return nil
 	case <-ctx.Done():
@@ -51,20 +51,6 @@ func (s *Server) prepareShutdown(ctx context.Context, p *process) (context.Conte
 	settle, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	_ = s.Batches.Settle(settle) // for an earlier release; this one completes the GTID set at the start
-	s.endDumps(ctx)
+	s.Sessions.EndDumps(ctx)
 	return withProgressTimeout(ctx, shutdownStallTimeout, func() resourceUsage { return usageOf(p.pid) })
 }
-
-// endDumps ends the thread that a former master keeps for its disconnected semi-sync replica. With
-// such a thread, mysqld waits 8 s for its replication threads before it stops them. A failure only
-// makes the shutdown slower.
-func (s *Server) endDumps(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	waitUntil(ctx, func() bool {
-		ids, err := s.Sessions.ids(ctx, dumpThreads)
-		return err != nil || len(ids) == 0 || s.Sessions.end(ctx, ids) != nil
-	})
-}
-
-const dumpThreads = "SELECT id FROM information_schema.processlist WHERE command LIKE 'Binlog Dump%'"

@@ -4,27 +4,27 @@ import (
 	"testing"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 // Only a server that cannot have waiting commits is given time to finish its shutdown.
 func TestShutdownDependsOnReadOnlyMode(t *testing.T) {
 	s := startServer(t, testConfig(t))
-	binlog, err := s.namedRow(bounded(t), "SHOW BINARY LOG STATUS")
-	if err != nil {
-		t.Fatal(err)
-	}
+	binlog := sqltest.Row(t, s, "SHOW BINARY LOG STATUS")
 	user, password := s.Agent()
 	reader := s.cfg.Install.Command(t.Context(), "mysqlbinlog", "--no-defaults", "--read-from-remote-server", "--stop-never",
-		"--socket="+s.Socket(), "--user="+user, "--password="+password, binlog["File"])
+		"--socket="+s.Socket(), "--user="+user, "--password="+password, binlog["file"])
 	if err := reader.Start(); err != nil {
 		t.Fatal(err)
 	}
 	go reader.Wait() //nolint:errcheck // the server disconnects it
-	dumps := func() int { return scan[int](t, s, "SELECT COUNT(*) FROM ("+dumpThreads+") d") }
+	dumps := func() int {
+		return sqltest.Scan[int](t, s, "SELECT COUNT(*) FROM information_schema.processlist WHERE command LIKE 'Binlog Dump%'")
+	}
 	testenv.Eventually(t, "a dump thread", func() bool { return dumps() == 1 })
 	for _, fenced := range []bool{false, true} {
-		if err := s.Binlog.SetReadOnly(bounded(t), fenced); err != nil {
+		if err := s.Binlog.SetReadOnly(sqltest.Context(t), fenced); err != nil {
 			t.Fatal(err)
 		}
 		ctx, cancel := s.prepareShutdown(t.Context(), s.current())
@@ -34,7 +34,7 @@ func TestShutdownDependsOnReadOnlyMode(t *testing.T) {
 		cancel()
 	}
 	testenv.Eventually(t, "no dump thread", func() bool { return dumps() == 0 })
-	if err := s.Shutdown(bounded(t)); err != nil {
+	if err := s.Shutdown(sqltest.Context(t)); err != nil {
 		t.Fatal(err)
 	}
 	if exit, _ := s.LastExit(); exit.Reason != "exit status 0" {

@@ -8,6 +8,8 @@ import (
 	"os/exec"
 	"sync"
 	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 )
 
 // supervisor starts and stops server processes, one at a time, and records how they exited.
@@ -22,7 +24,6 @@ type supervisor struct {
 	mu      sync.Mutex // guards the fields below
 	proc    *process   // the last one started; nil before the first
 	ready   bool       // proc has responded
-	held    *process   // the one in which a HeldAlter may be running
 	crashes Crashes
 	closed  bool
 }
@@ -60,19 +61,6 @@ func (s *supervisor) current() *process {
 		return nil
 	}
 	return s.proc
-}
-
-// altering reports whether a HeldAlter may be running.
-func (s *supervisor) altering() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.held != nil && s.held.running()
-}
-
-func (s *supervisor) setAltering(p *process) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.held = p
 }
 
 // close kills the process and prevents further starts. It reports false if it was already called.
@@ -184,4 +172,15 @@ func (s *supervisor) forgetCrashes() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.crashes = Crashes{} // they occurred on the previous data
+}
+
+// forAdmin returns the operations that the packages sqladmin and account may use.
+func (s *supervisor) forAdmin() sqladmin.Supervisor {
+	current := func() *sqladmin.ServerProcess {
+		if p := s.current(); p != nil {
+			return &sqladmin.ServerProcess{Exited: p.exited, Kill: p.kill}
+		}
+		return nil
+	}
+	return sqladmin.Supervisor{Work: &s.work, PID: s.PID, Kill: s.Kill, Current: current}
 }

@@ -2,11 +2,9 @@ package mysqld
 
 import (
 	"context"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
@@ -20,35 +18,6 @@ import (
 //
 // So before promotion, the replica is restarted with a binary log that lists its prepared
 // transactions. This takes a second or two, and is done only if there are any.
-
-// Prepared lists the prepared XA transactions.
-func (s *Server) Prepared(ctx context.Context) ([]binlog.XAID, error) {
-	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
-	defer cancel()
-	rows, err := s.db.QueryContext(ctx, "XA RECOVER CONVERT XID")
-	if err != nil {
-		return nil, fmt.Errorf("list prepared transactions: %w", err)
-	}
-	defer rows.Close() //nolint:errcheck // checked by rows.Err
-	var list []binlog.XAID
-	for rows.Next() {
-		var format int64
-		var global, branch int
-		var text string
-		if err := rows.Scan(&format, &global, &branch, &text); err != nil {
-			return nil, fmt.Errorf("list prepared transactions: %w", err)
-		}
-		data, err := hex.DecodeString(strings.TrimPrefix(text, "0x"))
-		if err != nil || global < 0 || branch < 0 || global+branch != len(data) {
-			return nil, fmt.Errorf("list prepared transactions: %q of %d and %d bytes cannot be read", text, global, branch)
-		}
-		list = append(list, binlog.XAID{Format: int32(format), Global: string(data[:global]), Branch: string(data[global:])})
-	}
-	if err := rows.Err(); err != nil {
-		return nil, fmt.Errorf("list prepared transactions: %w", err)
-	}
-	return list, nil
-}
 
 // errNotQuiesced prevents the restart of a server that may still be written to.
 var errNotQuiesced = errors.New("the server is writable or replicating")
@@ -79,7 +48,7 @@ func (s *Server) AdoptPrepared(ctx context.Context) (restarted bool, err error) 
 		err = s.run(ctx)
 	}
 	if err == nil {
-		err = s.FullText.recoverAtStart(ctx)
+		err = s.FullText.RecoverAtStart(ctx)
 	}
 	if err != nil {
 		return true, fmt.Errorf("adopt prepared transactions: %w", err)

@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/platform/notify"
 	"github.com/phxsql/phxsql/internal/platform/retry"
@@ -23,7 +23,7 @@ import (
 // Source connects a Catalog to the node.
 type Source struct {
 	// Load returns the definitions in the local server, once it has executed all observed statements.
-	Load func(context.Context) ([]mysqld.Program, error)
+	Load func(context.Context) ([]sqladmin.Program, error)
 	// CatchUp returns when all statements that were committed before the call have been observed.
 	CatchUp func(context.Context) error
 }

@@ -5,17 +5,17 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
 func TestEffectsFollowCallsRenamesAndDrops(t *testing.T) {
-	stored := []mysqld.Program{
+	stored := []sqladmin.Program{
 		{Schema: "s", Definition: "CREATE TRIGGER g AFTER INSERT ON t FOR EACH ROW CALL take()"},
 		{Schema: "s", Definition: "CREATE PROCEDURE take() DO GET_LOCK('a', 0)"},
 	}
-	c := New(Source{Load: func(context.Context) ([]mysqld.Program, error) { return stored, nil }})
+	c := New(Source{Load: func(context.Context) ([]sqladmin.Program, error) { return stored, nil }})
 	expect := func(schema, name string, since int64, want statement.Effects, wantComplete bool) {
 		t.Helper()
 		var used statement.NameSet

@@ -8,14 +8,14 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/charset"
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
 // Inventory is what the server shows about a session to another connection.
-type Inventory = mysqld.Inventory
+type Inventory = sqladmin.Inventory
 
 var errInTransaction = &Obstacle{Transaction, "it had an open transaction"}
 

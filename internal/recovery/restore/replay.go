@@ -12,6 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/internal/replication/relay"
@@ -80,12 +81,12 @@ type replay struct {
 }
 
 // serve starts a replication source that serves the archived log to the server.
-func (r *restorer) serve(ctx context.Context, p *replay, fail func(error)) (mysqld.Source, error) {
+func (r *restorer) serve(ctx context.Context, p *replay, fail func(error)) (sqladmin.Source, error) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
-		return mysqld.Source{}, fmt.Errorf("listen for the server: %w", err)
+		return sqladmin.Source{}, fmt.Errorf("listen for the server: %w", err)
 	}
-	src := mysqld.Source{Host: "127.0.0.1", Port: ln.Addr().(*net.TCPAddr).Port, User: "phxsql_source", Password: rand.Text()}
+	src := sqladmin.Source{Host: "127.0.0.1", Port: ln.Addr().(*net.TCPAddr).Port, User: "phxsql_source", Password: rand.Text()}
 	options := relay.SourceOptions{
 		User: src.User, Password: src.Password, ServerID: 1<<32 - 2, ServerUUID: sourceUUID, ServerVersion: r.o.Install.Version.Release(),
 		Workers: p.server.Parallelism(), RewriteCascades: rowevent.RewriteCascades, SpatialIndexes: p.server.Spatial,

@@ -22,7 +22,7 @@ const (
 	renewAfter = 2000
 )
 
-// Batches adds the GTIDs of applied batches to a replica's gtid_executed; see mysqld.Batches.
+// Batches adds the GTIDs of applied batches to a replica's gtid_executed; see sqladmin.Batches.
 type Batches interface {
 	Ledger() *batch.Ledger
 	// Attach begins a stream, and adds the other transactions of the replica's batches to its set.

@@ -23,6 +23,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -35,7 +36,7 @@ type batchRig struct {
 	follower *mysqld.Server
 	dir      string
 	source   *Source
-	from     mysqld.Source
+	from     sqladmin.Source
 	enabled  atomic.Bool
 	rng      *rand.Rand
 
@@ -85,7 +86,7 @@ func newBatchRig(t *testing.T) *batchRig {
 		Logger: slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))})
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
-	b.from = mysqld.Source{Host: "127.0.0.1", Port: ln.Addr().(*net.TCPAddr).Port, User: "repl", Password: "relay-secret"}
+	b.from = sqladmin.Source{Host: "127.0.0.1", Port: ln.Addr().(*net.TCPAddr).Port, User: "repl", Password: "relay-secret"}
 	b.enabled.Store(true)
 	b.source = NewSource(b.log, b.journal, SourceOptions{
 		User: b.from.User, Password: b.from.Password, ServerID: 4242, ServerUUID: gtid.UUID{0xc1}, ServerVersion: mysqltest.Engine(t).Version.Release(),
@@ -355,7 +356,7 @@ func (b *batchRig) checkFailure() {
 		must(b.t, err)
 	}
 	b.restartReplication()
-	var status mysqld.ReplicaStatus
+	var status sqladmin.ReplicaStatus
 	testenv.Eventually(b.t, "replication stops", func() bool {
 		status, err = b.follower.Replica.Status(b.ctx)
 		must(b.t, err)

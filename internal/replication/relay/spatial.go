@@ -12,7 +12,7 @@ import (
 )
 
 // SpatialIndexes keeps a replica from searching SPATIAL indexes, in which it never finds a row; see
-// mysqld.SpatialIndexes. Both changes first wait until the replica has executed the GTID set.
+// sqladmin.SpatialIndexes. Both changes first wait until the replica has executed the GTID set.
 type SpatialIndexes interface {
 	// Hide makes the indexes of these tables invisible, if the replica would search them.
 	Hide(ctx context.Context, executed string, tables []table.Name) error

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
+	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 )
 
@@ -56,4 +57,18 @@ func StartWritable(t testing.TB, cfg mysqld.Config) *mysqld.Server {
 		t.Fatal(err)
 	}
 	return s
+}
+
+// StartComponents implements sqltest.StartComponents.
+func StartComponents(t *testing.T, c sqltest.Config) sqltest.Components {
+	t.Helper()
+	cfg := mysqld.Config{
+		ServerID: cmp.Or(c.ServerID, 7), BufferPool: c.BufferPool, MaxConnections: 50,
+		FullTextRebuildLimit: c.FullTextRebuildLimit, Options: c.Options, StartTimeout: sqltest.Timeout,
+	}
+	if c.LeanPerformanceSchema {
+		cfg.PerformanceSchema = mysqld.PerformanceSchemaLean
+	}
+	s := Start(t, cfg)
+	return sqltest.Components{Process: s, Admin: s.Admin, Accounts: s.Accounts, Agents: s.Agents, Copies: s.Copies}
 }

@@ -1,0 +1,271 @@
+package account
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"fmt"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+)
+
+// SecretSize is the length in bytes of the secret that Rotate accepts.
+const SecretSize = 2 * secretSize
+
+// Agents manages the accounts that agents use on this server, and their passwords.
+type Agents struct {
+	server     *sqladmin.Admin
+	supervisor sqladmin.Supervisor
+	files      Files
+
+	twoPasswords atomic.Bool // the server still accepts the old passwords; see Rotate
+	// copies is non-nil while CopyUser can log in, and holds the function that resumes batches.
+	// Batches are suspended because a member of an earlier release cannot complete the GTID set of
+	// a clone that contains one.
+	copies atomic.Pointer[func()]
+
+	mu     sync.Mutex
+	secret string // password of AgentUser
+}
+
+// Files are the paths of the files that contain the agent's password. Only their owner can read them.
+type Files struct {
+	Secret   string // the password itself
+	InitFile string // the statements that the server executes at every start
+}
+
+// OpenAgents reads the agent's password, or generates it on first use. It does not use the server.
+func OpenAgents(server *sqladmin.Admin, supervisor sqladmin.Supervisor, files Files) (*Agents, error) {
+	secret, err := loadSecret(files.Secret)
+	if err != nil {
+		return nil, err
+	}
+	return &Agents{server: server, supervisor: supervisor, files: files, secret: secret}, nil
+}
+
+// WriteInitFile writes the statements that create the agent accounts at the next start.
+func (a *Agents) WriteInitFile() error { return a.writeInitFile(a.Password()) }
+
+func (a *Agents) writeInitFile(secret string) error {
+	if err := writeSecret(a.files.InitFile, initScript(secret)); err != nil {
+		return fmt.Errorf("write the account file: %w", err)
+	}
+	return nil
+}
+
+// CopyPassword returns the password of CopyUser.
+func (a *Agents) CopyPassword() string { return copySecret(a.Password()) }
+
+// Password returns the password of AgentUser.
+func (a *Agents) Password() string {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.secret
+}
+
+// Rotate changes the passwords of the agent accounts. The password of AgentUser becomes secret,
+// which is SecretSize bytes of lowercase hex, and that of CopyUser is derived from it. The agent
+// can log in throughout: the server accepts both the old and the new passwords until ForgetOld, and
+// the new ones are written to the file for the next start before they are used. Rotate can be
+// interrupted at any point and retried.
+//
+// Nothing is written to the binary log. On a replica, super_read_only is cleared briefly, while
+// read_only stays set. If a client still writes in that window, its commit waits for an
+// acknowledgement that never arrives. Then super_read_only cannot be set again, so the server is
+// killed, and its next start rolls the write back. The caller must ensure that no tail is attached
+// and that the server keeps its role during the call.
+func (a *Agents) Rotate(ctx context.Context, secret string) error {
+	if len(secret) != SecretSize || !isHex(secret) {
+		return fmt.Errorf("rotate passwords: the new password is malformed")
+	}
+	if a.Password() == secret {
+		return nil
+	}
+	return a.change(ctx, "rotate passwords", func(conn *sql.Conn) error {
+		if conn == nil {
+			return a.storePassword(secret)
+		}
+		return a.addPasswords(ctx, conn, secret)
+	})
+}
+
+// ForgetOld makes the server accept only the new passwords. The caller must first wait for logins
+// that began with the old password to finish. A restart also discards the old passwords.
+func (a *Agents) ForgetOld(ctx context.Context) error {
+	if !a.twoPasswords.Load() {
+		return nil
+	}
+	return a.change(ctx, "discard old passwords", func(conn *sql.Conn) error {
+		if conn == nil {
+			a.twoPasswords.Store(false) // the next start discards them
+			return nil
+		}
+		for _, user := range []string{sqladmin.AgentUser, sqladmin.CopyUser} {
+			statement := fmt.Sprintf("ALTER USER '%s'@'%s' DISCARD OLD PASSWORD", user, sqladmin.AgentHost)
+			if err := sqladmin.ExecOn(ctx, conn, "discard an old password", statement); err != nil {
+				return err
+			}
+		}
+		a.twoPasswords.Store(false)
+		return nil
+	})
+}
+
+// CopiesAllowed reports whether CopyUser can log in.
+func (a *Agents) CopiesAllowed() bool { return a.copies.Load() != nil }
+
+// EndCopies records that CopyUser is locked. Call it when a server process starts.
+func (a *Agents) EndCopies() {
+	if resume := a.copies.Swap(nil); resume != nil {
+		(*resume)()
+	}
+}
+
+// AllowCopies unlocks or locks CopyUser. Every start locks it. The conditions described at Rotate
+// apply here too.
+func (a *Agents) AllowCopies(ctx context.Context, on bool) error {
+	if a.CopiesAllowed() == on {
+		return nil
+	}
+	lock := "LOCK"
+	if on {
+		lock = "UNLOCK"
+		defer a.server.Batches.Ledger().Suspend()()
+		if drained, err := a.server.Batches.Drain(ctx); err != nil || !drained {
+			return cmp.Or(err, sqladmin.ErrBusy)
+		}
+	}
+	return a.change(ctx, "allow copies", func(conn *sql.Conn) error {
+		if conn == nil {
+			return sqladmin.ErrNotRunning
+		}
+		err := sqladmin.ExecOn(ctx, conn, strings.ToLower(lock)+" "+sqladmin.CopyUser, "ALTER USER "+copyAccount+" ACCOUNT "+lock)
+		if sqladmin.IsLockTimeout(err) {
+			err = setLocked(ctx, conn, !on)
+		}
+		if err != nil {
+			return err
+		}
+		if a.EndCopies(); on {
+			a.copies.Store(new(a.server.Batches.Ledger().Suspend()))
+		}
+		return nil
+	})
+}
+
+// setLocked updates mysql.user directly, because ALTER USER is blocked while a client holds the
+// backup lock, although cloning still works then. It is only a fallback: FLUSH PRIVILEGES clears
+// the authentication cache, so clients must do a full authentication again.
+func setLocked(ctx context.Context, conn *sql.Conn, locked bool) error {
+	flag := "N"
+	if locked {
+		flag = "Y"
+	}
+	err := sqladmin.ExecOn(ctx, conn, "lock or unlock "+sqladmin.CopyUser,
+		"UPDATE mysql.user SET account_locked = ? WHERE user = ? AND host = ?", flag, sqladmin.CopyUser, sqladmin.AgentHost)
+	if err != nil {
+		return err
+	}
+	return sqladmin.ExecOn(ctx, conn, "lock or unlock "+sqladmin.CopyUser, "FLUSH PRIVILEGES")
+}
+
+// change calls f to change accounts on a connection with binary logging disabled. The connection is
+// nil if the server is not running.
+func (a *Agents) change(ctx context.Context, what string, f func(*sql.Conn) error) error {
+	if !a.supervisor.Work.TryLock() {
+		return fmt.Errorf("%s: %w", what, sqladmin.ErrBusy)
+	}
+	defer a.supervisor.Work.Unlock()
+	err := error(nil)
+	if a.supervisor.PID() == 0 {
+		err = f(nil)
+	} else {
+		err = a.withAccountsWritable(ctx, func(conn *sql.Conn) error {
+			if err := sqladmin.ExecOn(ctx, conn, "limit the wait for locks", sqladmin.ShortLockWait); err != nil {
+				return err
+			}
+			return f(conn)
+		})
+	}
+	if sqladmin.IsLockTimeout(err) {
+		err = fmt.Errorf("%w: %w", sqladmin.ErrBusy, err)
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", what, err)
+	}
+	return nil
+}
+
+// storePassword makes secret the password that the agent uses, now and after the next start.
+func (a *Agents) storePassword(secret string) error {
+	if err := writeSecret(a.files.Secret, secret+"\n"); err != nil {
+		return fmt.Errorf("write the agent's secret: %w", err)
+	}
+	if err := a.writeInitFile(secret); err != nil {
+		return err
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.secret = secret
+	return nil
+}
+
+// withAccountsWritable calls f while accounts can be changed on the running server. The caller
+// holds Supervisor.Work.
+func (a *Agents) withAccountsWritable(ctx context.Context, f func(*sql.Conn) error) error {
+	readOnly, err := a.server.AnyReadOnly(ctx)
+	if err != nil {
+		return err
+	}
+	if readOnly {
+		st, err := a.server.Replica.Status(ctx)
+		if err != nil {
+			return err
+		}
+		if !st.Configured || !st.SQL {
+			return sqladmin.ErrBusy
+		}
+		if busy, err := a.server.Replica.ApplierBusy(ctx); err != nil || busy {
+			return cmp.Or(err, sqladmin.ErrBusy)
+		}
+	}
+	return a.server.WriteLocally(ctx, f)
+}
+
+// addPasswords makes the server accept the new passwords as well, verifies them, and then switches
+// the agent to them.
+func (s *Agents) addPasswords(ctx context.Context, conn *sql.Conn, secret string) error {
+	old := s.Password()
+	for _, a := range []struct{ user, before, after string }{
+		{sqladmin.AgentUser, old, secret}, {sqladmin.CopyUser, copySecret(old), copySecret(secret)},
+	} {
+		if s.accepts(ctx, a.user, a.after) == nil {
+			continue // set by an interrupted rotation; setting it again would discard the old password
+		}
+		err := sqladmin.ExecOn(ctx, conn, "set a new password", fmt.Sprintf(
+			"ALTER USER '%s'@'%s' IDENTIFIED WITH caching_sha2_password BY ? RETAIN CURRENT PASSWORD", a.user, sqladmin.AgentHost), a.after)
+		if err != nil {
+			return err
+		}
+		if err := s.accepts(ctx, a.user, a.after); err != nil {
+			return err
+		}
+	}
+	s.twoPasswords.Store(true)
+	return s.storePassword(secret)
+}
+
+// errAccountLocked is the error code for a login to a locked account with the correct password.
+const errAccountLocked = 3118
+
+// accepts returns nil if an account can log in with a password, or could if it were not locked.
+func (a *Agents) accepts(ctx context.Context, user, password string) error {
+	if err := a.server.TestLogin(ctx, user, password); !wire.HasCode(err, errAccountLocked) {
+		return err
+	}
+	return nil
+}

@@ -1,0 +1,135 @@
+package account
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+)
+
+// ErrUserExists is returned if the account already exists.
+var ErrUserExists = errors.New("the account already exists")
+
+// errCannotUser is the error code of CREATE USER for an existing account.
+const errCannotUser = 1396
+
+// maxUserName is the longest account name that MySQL accepts.
+const maxUserName = 32
+
+// CheckUserName returns an error if name is not allowed for a client account.
+func CheckUserName(name string) error {
+	switch {
+	case name == "":
+		return errors.New("create user: the name is empty")
+	case len(name) > maxUserName:
+		return fmt.Errorf("create user %q: the name is longer than %d characters", name, maxUserName)
+	case name == "root", strings.HasPrefix(name, "mysql."), strings.HasPrefix(name, "phxsql_"):
+		return fmt.Errorf("create user %q: the name is reserved (hint: choose another one)", name)
+	}
+	return nil
+}
+
+// Clients manages client accounts.
+type Clients struct{ server *sqladmin.Client }
+
+// NewClients returns the client accounts of a server.
+func NewClients(server *sqladmin.Client) *Clients { return &Clients{server} }
+
+// Create creates a client account with GRANT OPTION and every privilege that does not endanger the
+// cluster. The statements are written to the binary log, so call it only on the master, with the
+// tail attached. The account's host is '%', because the server sees all clients on its Unix socket.
+// The account stays locked until it is complete, and Create completes one that an interrupted call
+// left behind. If it returns ErrUserExists, nothing was changed.
+func (a *Clients) Create(ctx context.Context, name, password string) error {
+	if err := CheckUserName(name); err != nil {
+		return err
+	}
+	if unfinished, err := a.locked(ctx, name); err != nil {
+		return err
+	} else if unfinished {
+		return a.complete(ctx, name, password)
+	}
+	err := a.server.Exec(ctx, "create user", "CREATE USER ?@'%' IDENTIFIED BY ? ACCOUNT LOCK", name, password)
+	if wire.HasCode(err, errCannotUser) {
+		return fmt.Errorf("create user %q: %w", name, ErrUserExists)
+	}
+	if err != nil {
+		return err
+	}
+	return a.complete(ctx, name, password)
+}
+
+// Any reports whether an unlocked client account exists.
+func (a *Clients) Any(ctx context.Context) (bool, error) {
+	var n int
+	err := a.server.QueryRow(ctx, "count accounts", `SELECT COUNT(*) FROM mysql.user WHERE account_locked = 'N'
+		AND user <> 'root' AND user NOT LIKE 'mysql.%' AND user NOT LIKE 'phxsql\\_%'`, &n)
+	return n > 0, err
+}
+
+// locked reports whether the account exists and is locked.
+func (a *Clients) locked(ctx context.Context, name string) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, sqladmin.QueryTimeout)
+	defer cancel()
+	var n int
+	row := a.server.DB().QueryRowContext(ctx, "SELECT COUNT(*) FROM mysql.user WHERE user = ? AND host = '%' AND account_locked = 'Y'", name)
+	if err := row.Scan(&n); err != nil {
+		return false, fmt.Errorf("look for user %q: %w", name, err)
+	}
+	return n > 0, nil
+}
+
+// complete gives a locked account its privileges, and unlocks it.
+func (a *Clients) complete(ctx context.Context, name, password string) error {
+	if err := a.MakeAdmin(ctx, name, "%"); err != nil {
+		return err
+	}
+	if err := a.createDefiner(ctx); err != nil {
+		return err
+	}
+	return a.server.Exec(ctx, "unlock user", "ALTER USER ?@'%' IDENTIFIED BY ? ACCOUNT UNLOCK", name, password)
+}
+
+// createDefiner creates root@'%' as a locked account. Many containerized MySQL servers have this
+// account, so views and routines in dumps often name it as their definer.
+func (a *Clients) createDefiner(ctx context.Context) error {
+	err := a.server.Exec(ctx, "create a definer", "CREATE USER IF NOT EXISTS 'root'@'%' IDENTIFIED BY ? ACCOUNT LOCK", rand.Text())
+	if err != nil {
+		return err
+	}
+	if err := a.server.Exec(ctx, "create a definer", "GRANT "+strings.Join(rewrite.AdminPrivileges, ", ")+" ON *.* TO 'root'@'%'"); err != nil {
+		return err
+	}
+	return a.server.Exec(ctx, "create a definer", "REVOKE IF EXISTS "+rewrite.SystemRevoked+" ON mysql.* FROM 'root'@'%'")
+}
+
+// knownPrivileges returns the privileges in want that this server version supports.
+func (a *Clients) knownPrivileges(ctx context.Context, want []string) ([]string, error) {
+	ctx, cancel := context.WithTimeout(ctx, sqladmin.QueryTimeout)
+	defer cancel()
+	rows, err := a.server.DB().QueryContext(ctx, "SHOW PRIVILEGES")
+	if err != nil {
+		return nil, fmt.Errorf("list privileges: %w", err)
+	}
+	defer rows.Close() //nolint:errcheck // checked by rows.Err
+	have := map[string]bool{}
+	for rows.Next() {
+		var name, scope, comment string
+		if err := rows.Scan(&name, &scope, &comment); err != nil {
+			return nil, fmt.Errorf("list privileges: %w", err)
+		}
+		have[strings.ToUpper(name)] = true
+	}
+	var known []string
+	for _, w := range want {
+		if have[w] {
+			known = append(known, w)
+		}
+	}
+	return known, rows.Err()
+}

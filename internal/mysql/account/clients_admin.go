@@ -1,0 +1,128 @@
+package account
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+)
+
+// Client is an account that belongs to clients.
+type Client struct {
+	User, Host string
+	Locked     bool // cannot log in; also true for roles
+	Admin      bool // can create accounts and has GRANT OPTION
+}
+
+// isClientAccount is the SQL condition that selects client accounts from mysql.user, aliased as u.
+const isClientAccount = `u.user NOT LIKE 'mysql.%' AND u.user NOT LIKE 'phxsql\\_%'`
+
+// List returns the client accounts.
+func (s *Clients) List(ctx context.Context) ([]Client, error) {
+	ctx, cancel := context.WithTimeout(ctx, sqladmin.QueryTimeout)
+	defer cancel()
+	rows, err := s.server.DB().QueryContext(ctx, `SELECT u.user, u.host, u.account_locked = 'Y', u.create_user_priv = 'Y' AND u.grant_priv = 'Y'
+		FROM mysql.user u WHERE `+isClientAccount+` ORDER BY u.user, u.host`)
+	if err != nil {
+		return nil, fmt.Errorf("list accounts: %w", err)
+	}
+	defer rows.Close() //nolint:errcheck // checked by rows.Err
+	accounts := []Client{}
+	for rows.Next() {
+		var a Client
+		if err := rows.Scan(&a.User, &a.Host, &a.Locked, &a.Admin); err != nil {
+			return nil, fmt.Errorf("list accounts: %w", err)
+		}
+		accounts = append(accounts, a)
+	}
+	return accounts, rows.Err()
+}
+
+// SetPassword changes the password of a client account and unlocks it. Like Create, it writes to
+// the binary log.
+func (a *Clients) SetPassword(ctx context.Context, user, host, password string) error {
+	return a.server.Exec(ctx, "set password", "ALTER USER ?@? IDENTIFIED BY ? ACCOUNT UNLOCK", user, host, password)
+}
+
+// MakeAdmin grants an account the same privileges as Create.
+func (a *Clients) MakeAdmin(ctx context.Context, user, host string) error {
+	dynamic, err := a.knownPrivileges(ctx, rewrite.AdminDynamic)
+	if err != nil {
+		return err
+	}
+	list := strings.Join(slices.Concat(rewrite.AdminPrivileges, dynamic), ", ")
+	if err := a.server.Exec(ctx, "grant privileges", "GRANT "+list+" ON *.* TO ?@? WITH GRANT OPTION", user, host); err != nil {
+		return err
+	}
+	return a.server.Exec(ctx, "revoke privileges", "REVOKE IF EXISTS "+rewrite.SystemRevoked+" ON mysql.* FROM ?@?", user, host)
+}
+
+// RenewAdmins grants the current privileges to administrators that an earlier release created. It
+// identifies them by their partial revokes on the mysql schema. It writes to the binary log.
+func (s *Clients) RenewAdmins(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, sqladmin.QueryTimeout)
+	defer cancel()
+	rows, err := s.server.DB().QueryContext(ctx, `SELECT u.user, u.host FROM mysql.user u WHERE u.create_user_priv = 'Y' AND u.grant_priv = 'Y' AND `+isClientAccount+`
+		AND JSON_CONTAINS(u.user_attributes->'$.Restrictions', '{"Database": "mysql", "Privileges": ["EVENT", "LOCK TABLES", "ALTER ROUTINE"]}')`)
+	if err != nil {
+		return fmt.Errorf("look for administrators: %w", err)
+	}
+	defer rows.Close() //nolint:errcheck // checked by rows.Err
+	var old []Client
+	for rows.Next() {
+		var a Client
+		if err := rows.Scan(&a.User, &a.Host); err != nil {
+			return fmt.Errorf("look for administrators: %w", err)
+		}
+		old = append(old, a)
+	}
+	if err := rows.Err(); err != nil {
+		return fmt.Errorf("look for administrators: %w", err)
+	}
+	for _, a := range old {
+		if err := s.server.Exec(ctx, "grant privileges", "GRANT EVENT, LOCK TABLES, TRIGGER ON mysql.* TO ?@?", a.User, a.Host); err != nil {
+			return err
+		}
+		if err := s.MakeAdmin(ctx, a.User, a.Host); err != nil {
+			return err
+		}
+		s.server.Logger().Info("administrator has the privileges of this release", "name", a.User)
+	}
+	return nil
+}
+
+// OfLocalhost returns the accounts whose host is localhost, except locked accounts and those of the
+// server and the agent.
+func (a *Clients) OfLocalhost(ctx context.Context) ([]string, error) {
+	rows, err := a.server.DB().QueryContext(ctx, `SELECT CONCAT(QUOTE(user), '@', QUOTE(host)) FROM mysql.user WHERE host = 'localhost'
+		AND account_locked = 'N' AND user <> 'root' AND user NOT LIKE 'mysql.%' AND user NOT LIKE 'phxsql\\_%' ORDER BY user`)
+	if err != nil {
+		return nil, fmt.Errorf("list accounts of localhost: %w", err)
+	}
+	defer rows.Close() //nolint:errcheck // checked by rows.Err
+	var all []string
+	for rows.Next() {
+		var name string
+		if err := rows.Scan(&name); err != nil {
+			return nil, fmt.Errorf("list accounts of localhost: %w", err)
+		}
+		all = append(all, name)
+	}
+	return all, rows.Err()
+}
+
+// WantsTLS reports whether a login with this user name needs TLS all the way to the server, because
+// the account requires it (REQUIRE SSL, X509 and similar) or because its authentication plugin
+// treats no other transport as secure.
+func (a *Clients) WantsTLS(ctx context.Context, user string) (bool, error) {
+	var n int
+	row := a.server.DB().QueryRowContext(ctx,
+		"SELECT COUNT(*) FROM mysql.user WHERE user IN (?, '') AND (ssl_type <> '' OR plugin NOT IN ('caching_sha2_password', 'mysql_native_password'))", user)
+	if err := row.Scan(&n); err != nil {
+		return true, fmt.Errorf("read the requirements of user %q: %w", user, err)
+	}
+	return n > 0, nil
+}

@@ -1,0 +1,33 @@
+package account
+
+import (
+	"testing"
+
+	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+)
+
+// A password policy that locks out an ordinary account does not affect the agent's.
+func TestAgentPasswordsDoNotExpire(t *testing.T) {
+	var cfg sqltest.Config
+	cfg.Options = map[string]string{"default_password_lifetime": "90"}
+	s := startServer(t, cfg)
+	sqltest.SetWritable(t, s, true)
+	sqltest.Exec(t, s, "CREATE USER ordinary@localhost IDENTIFIED BY 'secret'")
+	sqltest.Exec(t, s, "UPDATE mysql.user SET password_last_changed = NOW() - INTERVAL 10 YEAR")
+	sqltest.Exec(t, s, "FLUSH PRIVILEGES")
+	login := func(user, password string) error {
+		return sqltest.Connect(t, s, user, password).PingContext(sqltest.Context(t))
+	}
+	const passwordExpired = 1862
+	if err := login("ordinary", "secret"); !wire.HasCode(err, passwordExpired) {
+		t.Errorf("an ordinary account: %v", err)
+	}
+	if err := login(s.Agent()); err != nil {
+		t.Error(err)
+	}
+	if days := sqltest.Scan[int](t, s, "SELECT IFNULL(password_lifetime, 90) FROM mysql.user WHERE user = ?", sqladmin.CopyUser); days != 0 {
+		t.Errorf("the password for clones expires after %d days", days)
+	}
+}

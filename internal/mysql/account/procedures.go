@@ -1,0 +1,126 @@
+package account
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
+)
+
+// procedures returns the statements that create the procedures which package rewrite calls. They
+// are in the mysql schema, where no client can change them.
+func procedures() []string {
+	definitions := map[string]string{
+		rewrite.InstanceLocks["lock"]:   "() SQL SECURITY DEFINER LOCK INSTANCE FOR BACKUP",
+		rewrite.InstanceLocks["unlock"]: "() SQL SECURITY DEFINER UNLOCK INSTANCE",
+		rewrite.GrantProcedure:          grantProcedure(),
+		rewrite.RevokeAllProcedure:      revokeAllProcedure(),
+		rewrite.RevokeDynamicProcedure:  revokeDynamicProcedure(),
+		recordProcedure:                 recordPatternsProcedure(),
+		keepProcedure:                   keepGrantsProcedure(),
+		rewrite.DropUserProcedure:       dropUserProcedure(),
+	}
+	for v, kind := range rewrite.Settable {
+		definitions[rewrite.SetProcedure(v)] = "(v " + kind + ") SQL SECURITY DEFINER" +
+			" IF v IS NULL THEN SET SESSION " + v + " = DEFAULT; ELSE SET SESSION " + v + " = v; END IF"
+	}
+	var lines []string
+	for _, name := range slices.Sorted(maps.Keys(definitions)) {
+		lines = append(lines, "DROP PROCEDURE IF EXISTS mysql."+name, "CREATE DEFINER = "+agentAccount+" PROCEDURE mysql."+name+definitions[name])
+	}
+	return lines
+}
+
+// executeConcat returns statements that execute the concatenation of SQL expressions.
+func executeConcat(expressions ...string) string {
+	return " SET @phxsql = CONCAT(" + strings.Join(expressions, ", ") + "); PREPARE phxsql FROM @phxsql; EXECUTE phxsql; DEALLOCATE PREPARE phxsql;"
+}
+
+// identifierOf returns an SQL expression that quotes the value of another as an identifier.
+func identifierOf(expression string) string {
+	return "CONCAT('`', REPLACE(" + expression + ", '`', '``'), '`')"
+}
+
+// commitAndEnd ends a procedure without an open transaction, as GRANT and REVOKE end.
+const commitAndEnd = " COMMIT AND NO CHAIN NO RELEASE; END"
+
+// whereAccount selects the rows of the account in the variables u and h.
+const whereAccount = " WHERE user = u AND host = h"
+
+// revokeAllProcedure checks all accounts before it changes one, as the server does. A second pass
+// revokes what the agent has expanded from a pattern during the first.
+func revokeAllProcedure() string {
+	const exists = " EXISTS (SELECT 1 FROM mysql.user" + whereAccount + ")"
+	forEach := func(statement string) string {
+		return " SET i = 0; WHILE i < JSON_LENGTH(accounts) DO SET u = JSON_UNQUOTE(JSON_EXTRACT(accounts, CONCAT('$[', i, ']')))," +
+			" h = JSON_UNQUOTE(JSON_EXTRACT(accounts, CONCAT('$[', i + 1, ']'))), i = i + 2; " + statement + "; END WHILE;"
+	}
+	return "(accounts JSON, ignore_unknown BOOL) SQL SECURITY INVOKER BEGIN DECLARE i INT; DECLARE u, h TEXT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin;" +
+		forEach("IF NOT ignore_unknown AND NOT"+exists+
+			" THEN SIGNAL SQLSTATE '42000' SET MYSQL_ERRNO = 1141, MESSAGE_TEXT = 'There is no such grant defined: unknown account'; END IF") +
+		forEach("IF"+exists+" THEN "+revokeAccount()+"; END IF") +
+		forEach("IF EXISTS (SELECT 1 FROM mysql.db"+whereAccount+") THEN "+revokeAccount()+"; END IF") +
+		forEach("IF EXISTS (SELECT 1 FROM (SELECT user, host FROM mysql.db UNION ALL SELECT user, host FROM mysql.tables_priv"+
+			" UNION ALL SELECT user, host FROM mysql.procs_priv) g"+whereAccount+") THEN"+
+			" SIGNAL SQLSTATE 'HY000' SET MYSQL_ERRNO = 1269, MESSAGE_TEXT = 'phxsql: some privileges could not be revoked; see SHOW GRANTS'; END IF") +
+		commitAndEnd
+}
+
+// revokeAccount revokes global privileges first: while they are held, revoking at the schema level
+// would add partial revokes. Of the privileges that the caller lacks on the mysql schema, the server
+// accepts only those that the account holds.
+func revokeAccount() string {
+	restricted := strings.Split(rewrite.SystemRevoked, ", ")
+	others := slices.DeleteFunc(slices.Concat(rewrite.AdminPrivileges, rewrite.AdminDynamic), func(p string) bool { return slices.Contains(restricted, p) })
+	global := "(SELECT CONCAT_WS(', ', '" + strings.Join(others, ", ") + "'"
+	for _, p := range schemaPrivileges {
+		if slices.Contains(restricted, p.name) {
+			global += ", IF(" + p.column + " = 'Y', '" + p.name + "', NULL)"
+		}
+	}
+	global += ") FROM mysql.user" + whereAccount + ")"
+	revoke := func(privileges string) string {
+		return executeConcat("'REVOKE '", privileges, "' ON '", "target", "' FROM '", identifierOf("u"), "'@'", identifierOf("h"))
+	}
+	db := identifierOf("db")
+	// On the mysql schema, ALL would include privileges that the caller lacks.
+	all := func(onSystem string) string { return ", IF(db = 'mysql', '" + onSystem + "', 'ALL')" }
+	return "BEGIN DECLARE target TEXT DEFAULT '*.*'; DECLARE held TEXT; DECLARE targets CURSOR FOR" +
+		" SELECT CONCAT(" + db + ", '.*')" + all("SELECT, LOCK TABLES, EXECUTE, SHOW VIEW, EVENT, TRIGGER") + " FROM mysql.db" + whereAccount +
+		" UNION ALL SELECT CONCAT(" + db + ", '.', " + identifierOf("table_name") + ")" + all("SELECT, SHOW VIEW, TRIGGER") + " FROM mysql.tables_priv" + whereAccount +
+		" UNION ALL SELECT CONCAT(routine_type, ' ', " + db + ", '.', " + identifierOf("routine_name") + ")" + all("EXECUTE") + " FROM mysql.procs_priv" + whereAccount + ";" +
+		// MySQL 8.4 refuses to revoke any restricted privilege by name, but accepts this statement.
+		" DECLARE EXIT HANDLER FOR 3879 BEGIN" + executeConcat("'REVOKE ALL, GRANT OPTION FROM '", identifierOf("u"), "'@'", identifierOf("h")) + " END;" +
+		" DECLARE EXIT HANDLER FOR NOT FOUND BEGIN END; OPEN targets;" +
+		revoke(global) +
+		" LOOP" + revoke("'IF EXISTS GRANT OPTION'") + " FETCH targets INTO target, held;" + revoke("'IF EXISTS ', held") + " END LOOP; END"
+}
+
+// fillers are static privileges that administrators hold without a partial revoke, with their
+// columns in mysql.user.
+var fillers = []struct{ column, name string }{
+	{"drop_role_priv", "DROP ROLE"}, {"create_role_priv", "CREATE ROLE"}, {"show_db_priv", "SHOW DATABASES"},
+	{"repl_client_priv", "REPLICATION CLIENT"}, {"process_priv", "PROCESS"}, {"create_user_priv", "CREATE USER"},
+}
+
+// revokeDynamicProcedure executes the statement. If the server refuses it with error 3879, it adds
+// a static privilege that none of the accounts holds, which changes nothing else.
+func revokeDynamicProcedure() string {
+	filler := "CASE"
+	for _, p := range fillers {
+		filler += " WHEN MAX(" + p.column + " = 'Y') = 0 THEN '" + p.name + "'"
+	}
+	return "(head TEXT, tail TEXT, accounts JSON) SQL SECURITY INVOKER BEGIN DECLARE filler TEXT; DECLARE EXIT HANDLER FOR 3879 BEGIN" +
+		" SET filler = (SELECT " + filler +
+		" END FROM mysql.user, JSON_TABLE(accounts, '$[*]' COLUMNS (i FOR ORDINALITY, name TEXT CHARACTER SET utf8mb4 PATH '$')) j" +
+		" WHERE i % 2 = 1 AND CAST(user AS BINARY) = CAST(name AS BINARY) AND host = JSON_UNQUOTE(JSON_EXTRACT(accounts, CONCAT('$[', i, ']'))));" +
+		" IF filler IS NULL THEN RESIGNAL; END IF;" + executeConcat("head", "', '", "filler", "' '", "tail") + " END;" +
+		executeConcat("head", "' '", "tail") + " END"
+}
+
+func dropUserProcedure() string {
+	return "(u TEXT, h TEXT) SQL SECURITY INVOKER IF CAST(CURRENT_USER() AS BINARY) <> CAST(CONCAT(u, '@', LOWER(h)) AS BINARY) THEN" +
+		executeConcat("'DROP USER IF EXISTS '", identifierOf("u"), "'@'", identifierOf("h")) +
+		" ELSE SIGNAL SQLSTATE '01000' SET MESSAGE_TEXT = 'phxsql: the account that loads the dump is not dropped'; END IF"
+}

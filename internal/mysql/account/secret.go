@@ -1,0 +1,57 @@
+package account
+
+import (
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+)
+
+// secretSize is the number of random bytes in a password. In hex they are 32 characters, the
+// longest password that replication accepts.
+const secretSize = 16
+
+// loadSecret returns the password of the agent account, and generates it on first use. Losing the
+// file is harmless, because the next start gives the account the new password.
+func loadSecret(path string) (string, error) {
+	b, err := os.ReadFile(path)
+	if s := strings.TrimSpace(string(b)); err == nil && len(s) == 2*secretSize && isHex(s) {
+		return s, nil
+	}
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return "", fmt.Errorf("read the agent's secret: %w", err)
+	}
+	var raw [secretSize]byte
+	_, _ = rand.Read(raw[:]) // never fails
+	s := hex.EncodeToString(raw[:])
+	if err := writeSecret(path, s+"\n"); err != nil {
+		return "", fmt.Errorf("write the agent's secret: %w", err)
+	}
+	return s, nil
+}
+
+func isHex(s string) bool {
+	_, err := hex.DecodeString(s)
+	return err == nil
+}
+
+// writeSecret replaces a file that only its owner may read.
+func writeSecret(path, text string) error {
+	tmp := path + ".tmp"
+	if err := os.Remove(tmp); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	if err := os.WriteFile(tmp, []byte(text), 0o600); err != nil {
+		return err
+	}
+	return os.Rename(tmp, path)
+}
+
+// copySecret derives the password of CopyUser from the agent's password.
+func copySecret(agent string) string {
+	sum := sha256.Sum256([]byte("copy " + agent))
+	return hex.EncodeToString(sum[:secretSize])
+}

@@ -1,0 +1,66 @@
+package account
+
+import (
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/batch"
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+)
+
+// agentAccountOptions follows the password in CREATE USER for the agent accounts. It exempts them
+// from user-configured account policies, which could lock the agent out.
+const agentAccountOptions = " REQUIRE NONE WITH MAX_USER_CONNECTIONS 100000 PASSWORD EXPIRE NEVER PASSWORD HISTORY 0" +
+	" PASSWORD REUSE INTERVAL 0 DAY PASSWORD REQUIRE CURRENT OPTIONAL"
+
+const (
+	agentAccount = "'" + sqladmin.AgentUser + "'@'" + sqladmin.AgentHost + "'"
+	copyAccount  = "'" + sqladmin.CopyUser + "'@'" + sqladmin.AgentHost + "'"
+)
+
+// initScript returns the SQL that the server executes at every start, before it accepts
+// connections. It runs despite super_read_only, and adds nothing to the binary log or to a GTID
+// set.
+func initScript(secret string) string {
+	lines := []string{"SET SESSION sql_log_bin = 0", "SET SESSION sql_mode = ''"}
+	lines = append(lines, agentAccounts(secret)...)
+	lines = append(lines, rootAsDefiner()...)
+	lines = append(lines, batch.StartStatements()...)
+	const end = "$$\n" // the server accepts only this delimiter and the semicolon
+	return "delimiter " + end + strings.Join(append(lines, procedures()...), end) + end
+}
+
+// agentAccounts returns statements that recreate the agent accounts. This removes any grants to
+// them and any use of them as roles, also in data cloned from another node. SYSTEM_USER prevents
+// accounts without that privilege from altering them, using them as roles, or naming them as the
+// definer of a routine.
+func agentAccounts(secret string) []string {
+	by := " IDENTIFIED WITH caching_sha2_password BY '" // hex: needs no quoting
+	return []string{
+		"DROP USER IF EXISTS " + copyAccount,
+		"CREATE USER " + copyAccount + by + copySecret(secret) + "'" + agentAccountOptions + " ACCOUNT LOCK", // see AllowCopies
+		"GRANT BACKUP_ADMIN, SYSTEM_USER ON *.* TO " + copyAccount,
+		"DROP USER IF EXISTS " + agentAccount,
+		"CREATE USER " + agentAccount + by + secret + "'" + agentAccountOptions + " ACCOUNT UNLOCK",
+		"GRANT ALL ON *.* TO " + agentAccount + " WITH GRANT OPTION",
+	}
+}
+
+// rootAsDefiner returns statements that lock the all-powerful root account of a new data directory
+// and reduce it to client privileges. Views and routines in a dump can then name root@localhost as
+// their definer. The statements take effect only once; afterward root is an ordinary account.
+func rootAsDefiner() []string {
+	const root = "'root'@'localhost'"
+	lines := []string{"SET @phxsql_root = (SELECT COUNT(*) FROM mysql.global_grants WHERE user = 'root' AND host = 'localhost' AND priv = 'SYSTEM_USER')"}
+	for _, once := range []string{
+		"ALTER USER " + root + " ACCOUNT LOCK",
+		"REVOKE ALL PRIVILEGES, GRANT OPTION FROM " + root,
+		"REVOKE PROXY ON ''@'' FROM " + root,
+		"GRANT " + strings.Join(rewrite.AdminPrivileges, ", ") + " ON *.* TO " + root,
+		"REVOKE " + rewrite.SystemRevoked + " ON mysql.* FROM " + root,
+	} {
+		lines = append(lines, "SET @phxsql = IF(@phxsql_root, '"+strings.ReplaceAll(once, "'", "''")+"', 'DO 0')",
+			"PREPARE phxsql FROM @phxsql", "EXECUTE phxsql", "DEALLOCATE PREPARE phxsql")
+	}
+	return lines
+}

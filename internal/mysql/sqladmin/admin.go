@@ -1,0 +1,169 @@
+// Package sqladmin administers a running MySQL server through SQL, as the agent, over its Unix socket.
+//
+// It controls replication, the binary log and read-only mode, and inspects sessions, locks and tables.
+// It does not start the server: package mysqld does, and provides a Supervisor. It makes no decisions
+// and does not know the replicated log.
+//
+// Its writes never enter the binary log, except for those of Events, TimeZones, Scratch and
+// Binlog.ExecuteEmpty, as documented there.
+package sqladmin
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+)
+
+// The agents' accounts are local to each server; package account creates them.
+const (
+	// AgentUser is the agent's account. It has all privileges and its own random password.
+	AgentUser = "phxsql_agent"
+	// CopyUser is the account that another server uses to clone this one. It has no other privileges,
+	// and its password is handed out for each clone.
+	CopyUser = "phxsql_copy"
+	// AgentHost is the only host from which these accounts may log in. All sessions on the Unix socket
+	// count as "localhost".
+	AgentHost = "localhost"
+)
+
+var (
+	// ErrBusy is returned if the operation conflicts with another one in progress. The caller can
+	// retry.
+	ErrBusy = errors.New("the server is changing roles, cloning, altering a table or waiting for a lock")
+	// ErrNotRunning is returned by operations that need a running server.
+	ErrNotRunning = errors.New("mysqld is not running")
+)
+
+// Config describes the server to administer.
+type Config struct {
+	Socket, DataDir string
+	ServerID        uint32
+	// PerformanceSchema is set if the Performance Schema is enabled.
+	PerformanceSchema bool
+	// OwnsDigests is set if the agent may empty the table of statement digests.
+	OwnsDigests bool
+	// EventScheduler is set if scheduled events run on a master.
+	EventScheduler bool
+	// FullTextRebuildLimit is the total size in bytes of the tables that one start rebuilds.
+	FullTextRebuildLimit int64
+	// Password returns the current password of AgentUser.
+	Password func() string
+	// CopiesAllowed reports whether CopyUser can log in.
+	CopiesAllowed func() bool
+	Logger        *slog.Logger
+}
+
+// Supervisor gives access to the server process.
+type Supervisor struct {
+	// Work is held while the server is started or replaced, and during operations that need it to
+	// keep running with unchanged data.
+	Work *sync.Mutex
+	// PID returns the process ID of the running server, or 0.
+	PID func() int
+	// Kill kills the server and waits until it has exited. It does not acquire Work.
+	Kill func() error
+	// Current returns the process if it is running and ready, otherwise nil.
+	Current func() *ServerProcess
+}
+
+// ServerProcess is one run of the server.
+type ServerProcess struct {
+	Exited <-chan struct{} // closed when the process has exited
+	Kill   func() error    // kills this process, and never a later one
+}
+
+func (p *ServerProcess) running() bool {
+	select {
+	case <-p.Exited:
+		return false
+	default:
+		return true
+	}
+}
+
+// lifecycle is the supervisor, together with the process in which a HeldAlter may be running.
+type lifecycle struct {
+	Supervisor
+	held atomic.Pointer[ServerProcess]
+}
+
+// altering reports whether a HeldAlter may be running.
+func (l *lifecycle) altering() bool {
+	p := l.held.Load()
+	return p != nil && p.running()
+}
+
+func (l *lifecycle) setAltering(p *ServerProcess) { l.held.Store(p) }
+
+// Admin groups the operations on one server by subject. It outlives the server's processes.
+type Admin struct {
+	*Client
+	life  *lifecycle
+	local *localWriter
+	// evicted is set from EvictPrepared until the next start.
+	evicted atomic.Bool
+
+	Replica   *Replica          // replication from the node's own log
+	Batches   *Batches          // transactions that replication applies as one
+	Variables *ApplierVariables // the session variables of replication
+	Spatial   *SpatialIndexes   // indexes that are hidden from the applier
+	Binlog    *Binlog           // the binary log, read-only mode and semi-sync
+	Sessions  *Sessions         // client sessions
+	Events    *Events           // scheduled events
+	Zones     *TimeZones        // the time zone tables
+	Tables    *Tables           // client tables
+	Repairs   *Repairs          // data changes that are local to this server
+	Alters    *Alters           // ALTER TABLE statements that run on the master and its followers at once
+	FullText  *FullTextIndexes  // indexes that are rebuilt after a crash
+}
+
+// Open prepares the connection pool without connecting. The caller must close DB.
+func Open(cfg Config, supervisor Supervisor) (*Admin, error) {
+	defaults := &sessionDefaults{}
+	db, err := openPool(cfg, defaults)
+	if err != nil {
+		return nil, err
+	}
+	c, life := &Client{cfg: cfg, db: db}, &lifecycle{Supervisor: supervisor}
+	s := &Admin{
+		Client: c, life: life, local: &localWriter{Client: c, life: life},
+		Binlog: &Binlog{Client: c}, Sessions: &Sessions{c}, Events: &Events{c}, Zones: &TimeZones{c}, Tables: &Tables{c},
+	}
+	s.FullText = &FullTextIndexes{Client: c, local: s.local}
+	s.Spatial = &SpatialIndexes{server: s}
+	s.Replica = &Replica{Client: c, sessions: s.Sessions, spatial: s.Spatial}
+	s.Variables = &ApplierVariables{replica: s.Replica, defaults: defaults}
+	s.Batches = &Batches{replica: s.Replica}
+	s.Replica.variables, s.Replica.batched = s.Variables, s.Batches
+	s.Repairs = &Repairs{Client: c, life: life, local: s.local, replica: s.Replica}
+	s.Alters = &Alters{Client: c, life: life, defaults: defaults, replica: s.Replica}
+	return s, nil
+}
+
+// ResetProcessState clears the state that belongs to the previous server process. The supervisor calls
+// it when it has launched another one, and holds Supervisor.Work.
+func (s *Admin) ResetProcessState() {
+	s.Binlog.resetState()
+	s.evicted.Store(false)
+	s.FullText.record = nil
+}
+
+// Recover prepares a server that has just started for its role. It removes what an earlier process left
+// unfinished, and installs missing functions. The caller holds Supervisor.Work.
+func (s *Admin) Recover(ctx context.Context) error {
+	if err := errors.Join(s.Replica.removeLeftovers(ctx), s.Spatial.showAtStart(ctx), s.FullText.RecoverAtStart(ctx)); err != nil {
+		return err
+	}
+	s.installFunctions(ctx)
+	return nil
+}
+
+// WriteLocally calls f with a connection that bypasses the binary log. On a replica, it clears
+// super_read_only during the call while read_only stays set, and kills the server if super_read_only
+// cannot be set again. The caller holds Supervisor.Work, and must ensure that there are no other writers.
+func (s *Admin) WriteLocally(ctx context.Context, f func(*sql.Conn) error) error {
+	return s.local.write(ctx, f)
+}

@@ -1,0 +1,241 @@
+package sqladmin
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/retry"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+)
+
+// AlterChannel is the replication channel that executes a HeldAlter. It exists only until Close.
+const AlterChannel = "phxsql_alter"
+
+const (
+	errNoSuchChannel = 3074
+	// lockPoll is the interval at which a HeldAlter looks for a change that it has caused itself.
+	lockPoll = 2 * time.Millisecond
+	// maxSessionTimeout is the maximum of wait_timeout and lock_wait_timeout, in seconds.
+	maxSessionTimeout = 365 * 24 * 3600
+)
+
+// ErrNotReplicating is returned by Hold if the server's applier is not running.
+var ErrNotReplicating = errors.New("the server is not replicating")
+
+// HeldAlter is an ALTER TABLE on a follower that cannot commit until it is released.
+//
+// A replication channel executes it, because an applier is exempt from super_read_only and commits a
+// GTID atomically with DDL. A session holds it back: an open transaction that has read the table blocks
+// the exclusive metadata lock that every ALTER needs to commit. That session must therefore outlive
+// the statement, and Close guarantees this. The methods are not safe for concurrent use.
+type HeldAlter struct {
+	tableLocker
+	life    *lifecycle
+	process *ServerProcess
+	holder  *holder // nil once released
+}
+
+// Hold locks a table, and has the server execute the transaction that src serves, which must alter
+// that table. It returns ErrBusy while the server's accounts or rows are being changed, or while
+// its data may be copied. After success, the caller must call Close.
+func (a *Alters) Hold(ctx context.Context, schema, table string, src Source) (*HeldAlter, error) {
+	if st, err := a.replica.Status(ctx); err != nil || !st.SQL {
+		return nil, cmp.Or(err, ErrNotReplicating)
+	}
+	p, err := a.reserve()
+	if err != nil {
+		return nil, err
+	}
+	db, err := openPool(a.cfg, a.defaults)
+	if err != nil {
+		a.life.setAltering(nil)
+		return nil, err
+	}
+	h := &HeldAlter{tableLocker: tableLocker{&Client{cfg: a.cfg, db: db}, schema, table}, life: a.life, process: p}
+	if h.holder, err = h.lock(ctx, "GRANTED"); err == nil {
+		// A statement that is abandoned could start the channel after Close has removed it.
+		err = h.client.startChannel(context.WithoutCancel(ctx), AlterChannel, src)
+	}
+	if err != nil {
+		h.Close()
+		return nil, err
+	}
+	return h, nil
+}
+
+// Holding reports whether a HeldAlter has not been closed yet.
+func (a *Alters) Holding() bool { return a.life.altering() }
+
+// Exclude makes Hold return ErrBusy until the returned function is first called.
+func (a *Alters) Exclude() (end func()) {
+	add := func(n int) {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		a.excluded += n
+	}
+	add(1)
+	return sync.OnceFunc(func() { add(-1) })
+}
+
+func (a *Alters) reserve() (*ServerProcess, error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if !a.life.Work.TryLock() {
+		return nil, ErrBusy
+	}
+	defer a.life.Work.Unlock()
+	p := a.life.Current()
+	if p == nil || a.life.altering() || a.excluded > 0 || a.cfg.CopiesAllowed() {
+		return nil, ErrBusy
+	}
+	a.life.setAltering(p)
+	return p, nil
+}
+
+// AlterState is the state of a HeldAlter and of the default replication channel.
+type AlterState struct {
+	// Waiting means that the statement waits for the exclusive lock on its table.
+	Waiting bool
+	// ApplierBlocked means that the default channel waits for a metadata lock.
+	ApplierBlocked bool
+}
+
+// State returns an error if the statement has failed, or if either channel has stopped.
+func (h *HeldAlter) State(ctx context.Context) (AlterState, error) {
+	var st AlterState
+	var failure string
+	running := map[string]bool{}
+	err := eachRow(ctx, h.client.db, `SELECT c.CHANNEL_NAME, c.SERVICE_STATE = 'ON', c.LAST_ERROR_MESSAGE,
+			COALESCE(t.PROCESSLIST_STATE LIKE 'Waiting for %lock' OR t.PROCESSLIST_STATE IN ('Waiting for table flush', 'Waiting for GTID to be committed'), 0),
+			EXISTS (SELECT 1 FROM performance_schema.metadata_locks WHERE OWNER_THREAD_ID = t.THREAD_ID AND OBJECT_TYPE = 'TABLE'
+				AND OBJECT_SCHEMA = ? AND OBJECT_NAME = ? AND LOCK_TYPE = 'EXCLUSIVE' AND LOCK_STATUS = 'PENDING')
+		FROM `+coordinators+` c LEFT JOIN performance_schema.threads t ON t.PARENT_THREAD_ID = c.THREAD_ID`,
+		[]any{h.schema, h.table}, func(rows *sql.Rows) error {
+			var channel, message string
+			var on, blocked, waiting bool
+			err := rows.Scan(&channel, &on, &message, &blocked, &waiting)
+			running[channel] = running[channel] || on
+			if channel == AlterChannel {
+				st.Waiting, failure = st.Waiting || waiting, message
+			} else {
+				st.ApplierBlocked = st.ApplierBlocked || blocked
+			}
+			return err
+		})
+	switch {
+	case err != nil:
+		return st, fmt.Errorf("read the state of replication: %w", err)
+	case failure != "" && !running[AlterChannel]:
+		return st, errors.New(h.client.workerError(ctx, AlterChannel, failure))
+	case !running[""]:
+		return st, errors.New("replication has stopped")
+	case h.holder == nil:
+		return st, nil
+	}
+	status, err := h.lockStatus(ctx, h.holder)
+	if err == nil && status == "" {
+		err = errors.New("the session that holds the statement has lost its lock")
+	}
+	return st, err
+}
+
+// PassPreparation grants an in-place ALTER the first of its two exclusive locks, for which it must
+// be waiting. A new session queues behind it, and gets its lock when the ALTER downgrades. A
+// statement that needs only one exclusive lock would commit.
+func (h *HeldAlter) PassPreparation(ctx context.Context) error {
+	next, err := h.lock(ctx, "PENDING")
+	if err != nil {
+		return err
+	}
+	h.holder.close()
+	h.holder = next
+	return nil
+}
+
+// Release lets the statement commit.
+func (h *HeldAlter) Release() {
+	if h.holder != nil {
+		h.holder.close()
+		h.holder = nil
+	}
+}
+
+// Close rolls the statement back unless it has committed, and removes its channel. It keeps the
+// table locked until that succeeds or the server process exits. An unresponsive server is killed,
+// because a server that is shutting down would wait for the statement forever.
+func (h *HeldAlter) Close() {
+	backoff := retry.Backoff{Min: 10 * time.Millisecond, Max: time.Second}
+	var failingSince time.Time
+	for h.process.running() {
+		err := h.removeChannel(context.Background())
+		if err == nil {
+			break
+		}
+		if failingSince.IsZero() {
+			failingSince = time.Now()
+		} else if time.Since(failingSince) > cleanupTimeout {
+			h.client.cfg.Logger.Error("killing mysqld: ALTER TABLE cannot be rolled back", telemetry.KeyError, errors.Join(err, h.process.Kill()))
+		}
+		select {
+		case <-h.process.Exited:
+		case <-time.After(backoff.Next()):
+		}
+	}
+	h.Release()
+	_ = h.client.db.Close()
+	h.life.setAltering(nil)
+}
+
+// removeChannel kills the channel's workers first, because STOP REPLICA would wait for the statement.
+func (h *HeldAlter) removeChannel(ctx context.Context) error {
+	conn, end, err := h.client.Session(ctx)
+	if err != nil {
+		return err
+	}
+	defer end()
+	if !h.process.running() { // the session belongs to the next process, in which the IDs mean other threads
+		return nil
+	}
+	for {
+		var workers []uint64
+		err := eachRow(ctx, conn, `SELECT t.PROCESSLIST_ID FROM `+coordinators+` c
+			JOIN performance_schema.threads t ON t.PARENT_THREAD_ID = c.THREAD_ID WHERE c.CHANNEL_NAME = ? AND t.PROCESSLIST_ID IS NOT NULL`,
+			[]any{AlterChannel}, func(rows *sql.Rows) error {
+				workers = append(workers, 0)
+				return rows.Scan(&workers[len(workers)-1])
+			})
+		if err != nil {
+			return err
+		}
+		if len(workers) == 0 {
+			break
+		}
+		for _, id := range workers {
+			if err := ignoreCode(ExecOn(ctx, conn, "kill applier", "KILL ?", id), errNoSuchThread); err != nil {
+				return err
+			}
+		}
+		_ = retry.Sleep(ctx, 5*lockPoll) // ctx does not end
+	}
+	ctx, cancel := context.WithTimeout(ctx, cleanupTimeout) // in case a worker has only just started
+	defer cancel()
+	err = ExecOn(ctx, conn, "stop channel", "STOP REPLICA FOR CHANNEL ?", AlterChannel)
+	if err == nil {
+		err = ExecOn(ctx, conn, "remove channel", "RESET REPLICA ALL FOR CHANNEL ?", AlterChannel)
+	}
+	return ignoreCode(err, errNoSuchChannel)
+}
+
+// ignoreCode returns nil for the server error with the given number, and otherwise err.
+func ignoreCode(err error, number uint16) error {
+	if wire.HasCode(err, number) {
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,191 @@
+package sqladmin
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/phxsql/phxsql/internal/mysql/queryevent"
+	"github.com/phxsql/phxsql/internal/mysql/table"
+)
+
+// Alters observes ALTER TABLE statements on a master, and executes them on a follower without
+// letting them commit. Both need the Performance Schema.
+type Alters struct {
+	*Client
+	life     *lifecycle
+	defaults *sessionDefaults
+	replica  *Replica
+
+	mu       sync.Mutex // orders Hold and Exclude
+	excluded int
+}
+
+// StatementID identifies a statement during the life of a server process.
+type StatementID struct{ Thread, Event uint64 }
+
+// TableLock is a metadata lock of the kinds that only DDL takes on a table.
+type TableLock struct {
+	Statement     StatementID
+	Connection    uint64
+	Schema, Table string
+	State         string // of the thread
+	Type          string // a LOCK_TYPE of performance_schema.metadata_locks
+}
+
+// The lock types of a TableLock.
+const (
+	LockUpgradable = "SHARED_UPGRADABLE" // permits reads and writes
+	LockNoWrite    = "SHARED_NO_WRITE"   // permits reads
+	LockExclusive  = "EXCLUSIVE"
+)
+
+// InPlace reports whether the statement is between the two exclusive locks of an in-place ALTER.
+func (l TableLock) InPlace() bool {
+	return l.Type != LockExclusive && (l.State == "altering table" || strings.HasPrefix(l.State, "alter table ("))
+}
+
+// lockType is the type of the lock l of the thread t. MySQL 8.4 still shows SHARED_UPGRADABLE after
+// an upgrade. A copying ALTER has upgraded when it copies, or has the tablespace of its temporary table.
+const lockType = `IF(l.LOCK_TYPE = '` + LockUpgradable + `' AND (t.PROCESSLIST_STATE = 'copy to tmp table' OR EXISTS (
+		SELECT 1 FROM performance_schema.metadata_locks s
+		WHERE s.OWNER_THREAD_ID = t.THREAD_ID AND s.OBJECT_TYPE = 'TABLESPACE' AND s.LOCK_TYPE = 'EXCLUSIVE'
+			AND s.OBJECT_NAME LIKE CONCAT('%/#sql-%!_', LOWER(HEX(t.PROCESSLIST_ID)), '%') ESCAPE '!' AND s.OBJECT_NAME NOT LIKE '%/#sql-ib%')),
+	'` + LockNoWrite + `', l.LOCK_TYPE)`
+
+// Locks returns the granted locks, oldest thread first. A statement keeps its lock until it has
+// committed or failed.
+func (a *Alters) Locks(ctx context.Context) ([]TableLock, error) {
+	var locks []TableLock
+	err := eachRow(ctx, a.db, `SELECT t.THREAD_ID, COALESCE(t.PROCESSLIST_ID, 0), COALESCE(t.PROCESSLIST_STATE, ''),
+			(SELECT COALESCE(MAX(EVENT_ID), 0) FROM performance_schema.events_statements_current WHERE THREAD_ID = t.THREAD_ID),
+			l.OBJECT_SCHEMA, l.OBJECT_NAME, `+lockType+`
+		FROM performance_schema.metadata_locks l STRAIGHT_JOIN performance_schema.threads t ON t.THREAD_ID = l.OWNER_THREAD_ID
+		WHERE l.OBJECT_TYPE = 'TABLE' AND l.LOCK_STATUS = 'GRANTED' AND l.LOCK_TYPE IN (?, ?, ?) ORDER BY 1`,
+		[]any{LockUpgradable, LockNoWrite, LockExclusive}, func(rows *sql.Rows) error {
+			var l TableLock
+			err := rows.Scan(&l.Statement.Thread, &l.Connection, &l.State, &l.Statement.Event, &l.Schema, &l.Table, &l.Type)
+			locks = append(locks, l)
+			return err
+		})
+	if err != nil {
+		return nil, fmt.Errorf("list metadata locks: %w", err)
+	}
+	return locks, nil
+}
+
+// Describe reads the statement that owns a lock. The session may move on to another statement
+// during the call, so the result is valid only if Locks still returns the same statement afterward.
+func (a *Alters) Describe(ctx context.Context, l TableLock) (*queryevent.Execution, error) {
+	variables := map[string]string{}
+	err := eachRow(ctx, a.db, "SELECT VARIABLE_NAME, COALESCE(VARIABLE_VALUE, '') FROM performance_schema.variables_by_thread WHERE THREAD_ID = ?",
+		[]any{l.Statement.Thread}, func(rows *sql.Rows) error {
+			var name, value string
+			err := rows.Scan(&name, &value)
+			variables[name] = value
+			return err
+		})
+	if err != nil {
+		return nil, fmt.Errorf("read session variables: %w", err)
+	}
+	e, err := executionOf(variables)
+	if err != nil {
+		return nil, err
+	}
+	if err := a.readCollations(ctx, variables, e); err != nil {
+		return nil, fmt.Errorf("read collations: %w", err)
+	}
+	if err := a.readText(ctx, l.Connection, e); err != nil {
+		return nil, fmt.Errorf("read statement text: %w", err)
+	}
+	return e, e.Validate()
+}
+
+func executionOf(variables map[string]string) (*queryevent.Execution, error) {
+	var errs []error
+	number := func(text string, bits int) uint64 {
+		n, err := strconv.ParseUint(text, 10, bits)
+		errs = append(errs, err)
+		return n
+	}
+	on := func(name string) bool { return variables[name] == "ON" }
+	seconds, micros, _ := strings.Cut(variables["timestamp"], ".")
+	mode, err := queryevent.ParseSQLMode(variables["sql_mode"])
+	e := &queryevent.Execution{
+		Session: uint32(number(variables["pseudo_thread_id"], 32)), Started: int64(number(seconds, 32)*1e6 + number(micros, 20)),
+		SQLMode: mode, TimeZone: variables["time_zone"],
+		AutoIncrement: [2]uint16{uint16(number(variables["auto_increment_increment"], 16)), uint16(number(variables["auto_increment_offset"], 16))},
+		AutoIsNull:    on("sql_auto_is_null"), ForeignKeyChecks: on("foreign_key_checks"), UniqueChecks: on("unique_checks"),
+		ExplicitDefaults: on("explicit_defaults_for_timestamp"), RequirePrimaryKey: on("sql_require_primary_key"),
+		DefaultEncryption: on("default_table_encryption"),
+	}
+	if err = errors.Join(append(errs, err)...); err != nil {
+		return nil, fmt.Errorf("read session variables: %w", err)
+	}
+	if locale := variables["lc_time_names"]; locale != "en_US" { // the binary log has a number that the server does not show
+		return nil, fmt.Errorf("read session variables: lc_time_names is %s", locale)
+	}
+	return e, nil
+}
+
+func (a *Alters) readCollations(ctx context.Context, variables map[string]string, e *queryevent.Execution) error {
+	names := [len(e.Collations)]string{1: variables["collation_connection"], 2: variables["collation_server"], 3: variables["default_collation_for_utf8mb4"]}
+	return eachRow(ctx, a.db, "SELECT ID, COLLATION_NAME, CHARACTER_SET_NAME = ?, IS_DEFAULT = 'Yes' FROM information_schema.COLLATIONS",
+		[]any{variables["character_set_client"]}, func(rows *sql.Rows) error {
+			var id uint16
+			var name string
+			var ofClient, isDefault bool
+			err := rows.Scan(&id, &name, &ofClient, &isDefault)
+			if ofClient {
+				e.ClientCollations = append(e.ClientCollations, id)
+			}
+			for i := range names {
+				if names[i] == name || i == 0 && ofClient && isDefault {
+					e.Collations[i] = id
+				}
+			}
+			return err
+		})
+}
+
+// readText uses SHOW FULL PROCESSLIST, because the tables truncate or convert the text.
+func (a *Alters) readText(ctx context.Context, connection uint64, e *queryevent.Execution) error {
+	conn, end, err := a.Session(ctx)
+	if err != nil {
+		return err
+	}
+	defer end()
+	if _, err := conn.ExecContext(ctx, "SET character_set_results = binary"); err != nil {
+		return err
+	}
+	return eachRow(ctx, conn, "SHOW FULL PROCESSLIST", nil, func(rows *sql.Rows) error {
+		columns, err := rows.Columns() // Percona Server has more than MySQL
+		if err != nil {
+			return err
+		}
+		values := make([]sql.RawBytes, len(columns))
+		into := make([]any, len(columns))
+		for i := range values {
+			into[i] = &values[i]
+		}
+		const id, schema, text = 0, 3, 7
+		if err := rows.Scan(into...); err != nil {
+			return err
+		}
+		if len(values) > text && string(values[id]) == strconv.FormatUint(connection, 10) {
+			e.Schema, e.Text = string(values[schema]), append([]byte(nil), values[text]...)
+		}
+		return nil
+	})
+}
+
+// eachRow calls f for each row of a query, which must finish within QueryTimeout.
+func eachRow(ctx context.Context, q table.Session, query string, args []any, f func(*sql.Rows) error) error {
+	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
+	defer cancel()
+	return table.Inspect(ctx, q, query, args, f)
+}

@@ -1,0 +1,267 @@
+package sqladmin
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+)
+
+// DDLVariables are the session variables that can change the result of DDL, and that MySQL does not log.
+var DDLVariables = []string{
+	"block_encryption_mode", "default_week_format", "div_precision_increment", "innodb_ft_enable_stopword",
+	"innodb_ft_user_stopword_table", "max_sort_length", "old_alter_table", "restrict_fk_on_non_standard_key", "sql_quote_show_create",
+}
+
+// ReadThreads is like DDLVariables, but matters only to a statement that numbers rows.
+const ReadThreads = "innodb_parallel_read_threads"
+
+// ApplierVariables sets the session variables of replication. A thread copies the global values when it
+// starts, so the applier is restarted while those are changed for a moment. It copies InnoDB's only when it
+// first uses one, so these stay changed until the next call; they have no effect on the results of queries.
+type ApplierVariables struct {
+	// Interrupt, if set, ends an ALTER TABLE that has started with the global values.
+	Interrupt func()
+
+	replica  *Replica
+	defaults *sessionDefaults
+
+	restarting sync.RWMutex // hides the restart from Replica.Status
+	mu         sync.Mutex   // serializes restarts with other starts and stops, and guards the fields below
+	requested  map[string]string
+	current    map[string]string // all values of the running applier
+	displaced  map[string]string // the original global values of the overridden variables
+	overridden atomic.Bool       // the applier's values differ from the global ones
+}
+
+// Overridden reports whether the applier uses values that differ from the global ones.
+func (v *ApplierVariables) Overridden() bool { return v.overridden.Load() }
+
+// Use gives the applier these values, and the global values of all other variables. If that changes
+// anything, it first waits until the server has executed the GTID set. An empty value is NULL.
+func (v *ApplierVariables) Use(ctx context.Context, executed string, values map[string]string) error {
+	v.mu.Lock()
+	global, wanted, err := v.resolve(ctx, values)
+	unchanged := maps.Equal(wanted, v.current)
+	v.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	if v.Interrupt != nil && (!unchanged || !maps.Equal(wanted, global)) {
+		v.Interrupt()
+	}
+	if unchanged {
+		return nil
+	}
+	if err := v.replica.AwaitExecuted(ctx, executed); err != nil {
+		return err
+	}
+	return v.restart(ctx, values)
+}
+
+func (v *ApplierVariables) restart(ctx context.Context, values map[string]string) error {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if st, err := v.replica.Status(ctx); err != nil || !st.SQL {
+		return cmp.Or(err, ErrNotReplicating)
+	}
+	v.restarting.Lock()
+	defer v.restarting.Unlock()
+	ctx = context.WithoutCancel(ctx)
+	err := v.replica.stopApplier(ctx)
+	if err != nil { // it may still be running with the former values
+		values = v.requested
+	}
+	start := func() error {
+		ctx, cancel := context.WithTimeout(ctx, cleanupTimeout)
+		defer cancel()
+		return v.startLocked(ctx, values, v.startApplier)
+	}
+	failed := start()
+	if errors.Is(failed, context.DeadlineExceeded) { // the node has stalled, and the applier would stay stopped
+		if failed = v.replica.stopApplier(ctx); failed == nil {
+			failed = start()
+		}
+	}
+	return errors.Join(err, failed)
+}
+
+func (v *ApplierVariables) startApplier(ctx context.Context) error {
+	return v.replica.Exec(ctx, "start the applier", "START REPLICA SQL_THREAD FOR CHANNEL ''")
+}
+
+// resume starts a stopped applier with the values that it had.
+func (v *ApplierVariables) resume(ctx context.Context) error {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.startLocked(ctx, v.requested, v.startApplier)
+}
+
+// start calls f, which starts the applier with the global values.
+func (v *ApplierVariables) start(ctx context.Context, f func(context.Context) error) error {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.startLocked(ctx, nil, f)
+}
+
+func (v *ApplierVariables) startLocked(ctx context.Context, values map[string]string, f func(context.Context) error) (err error) {
+	if err := v.restoreGlobals(ctx); err != nil {
+		return err
+	}
+	global, wanted, err := v.resolve(ctx, values)
+	if err != nil {
+		return err
+	}
+	v.requested, v.current = values, wanted
+	if v.overridden.Store(!maps.Equal(global, wanted)); !v.Overridden() {
+		return f(ctx)
+	}
+	var newest uint64
+	if err := v.replica.QueryRow(ctx, "list sessions",
+		"SELECT MAX(id) FROM information_schema.processlist WHERE user <> 'unauthenticated user'", &newest); err != nil {
+		return err
+	}
+	afterward, own := maps.Clone(global), map[string]string{}
+	v.displaced = map[string]string{}
+	for _, name := range ChangedOptions(global, wanted) {
+		if v.displaced[name] = global[name]; strings.HasPrefix(name, "innodb_") {
+			afterward[name] = wanted[name]
+		} else if agentSessionVariables()[name] == "" {
+			own[name] = global[name]
+		}
+	}
+	defer v.defaults.displace(own)()
+	defer func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+		defer cancel()
+		if !maps.Equal(wanted, afterward) {
+			failed := v.setGlobals(ctx, wanted, afterward)
+			if failed == nil { // otherwise the next start or stop restores them
+				maps.DeleteFunc(v.displaced, func(name, value string) bool { return afterward[name] == value })
+			}
+			err = errors.Join(err, failed, v.endClientsAfter(ctx, newest))
+		}
+		if own["div_precision_increment"] != "" || own["block_encryption_mode"] != "" {
+			err = errors.Join(err, v.closeTables(ctx))
+		}
+	}()
+	if err := v.setGlobals(ctx, global, wanted); err != nil {
+		return err
+	}
+	return f(ctx)
+}
+
+// endClientsAfter ends the sessions that have begun with the applier's values.
+func (v *ApplierVariables) endClientsAfter(ctx context.Context, newest uint64) error {
+	ids, err := v.replica.sessions.ids(ctx, "SELECT id FROM information_schema.processlist WHERE "+isClientSession+" AND id > "+strconv.FormatUint(newest, 10))
+	return errors.Join(err, v.replica.sessions.end(ctx, ids))
+}
+
+// closeTables discards the open tables. Their expressions keep some variables of the session that opened
+// them, and the applier would compute generated columns with those.
+func (v *ApplierVariables) closeTables(ctx context.Context) error {
+	conn, err := v.replica.db.Conn(ctx)
+	if err != nil {
+		return fmt.Errorf("close open tables: %w", err)
+	}
+	defer discard(conn)
+	// Tables that are in use at the timeout are closed when their statements end.
+	if err := table.Exec(ctx, conn, ShortLockWait, "FLUSH LOCAL TABLES"); err != nil && !wire.HasCode(err, wire.CodeLockWaitTimeout) {
+		return fmt.Errorf("close open tables: %w", err)
+	}
+	return nil
+}
+
+// stop calls f, which stops the applier, and restores the global variables.
+func (v *ApplierVariables) stop(ctx context.Context, f func() error) error {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if err := f(); err != nil {
+		return err
+	}
+	return v.restoreGlobals(ctx)
+}
+
+func (v *ApplierVariables) restoreGlobals(ctx context.Context) error {
+	if len(v.displaced) == 0 {
+		return nil
+	}
+	global, _, err := v.resolve(ctx, nil)
+	for name := range v.displaced {
+		if err == nil {
+			err = v.setGlobal(ctx, name, global[name])
+		}
+	}
+	if err == nil {
+		v.displaced = nil
+	}
+	return err
+}
+
+// resolve returns the global values, and a copy of them overridden by values. Variables that this
+// server lacks are omitted. The caller holds mu.
+func (v *ApplierVariables) resolve(ctx context.Context, values map[string]string) (global, wanted map[string]string, err error) {
+	names := append(slices.Clone(DDLVariables), ReadThreads)
+	for name := range values {
+		if !slices.Contains(names, name) {
+			return nil, nil, fmt.Errorf("set variable %q for replication: this release does not support it (hint: upgrade this node)", name)
+		}
+	}
+	if global, err = readVariables(ctx, v.replica.db, "SHOW GLOBAL VARIABLES WHERE Variable_name", names); err != nil {
+		return nil, nil, err
+	}
+	for name, own := range v.displaced {
+		if global[name] == v.current[name] { // otherwise it has been configured meanwhile
+			global[name] = own
+		}
+	}
+	wanted = maps.Clone(global)
+	for name, value := range values {
+		if _, known := global[name]; known {
+			wanted[name] = value
+		}
+	}
+	return global, wanted, nil
+}
+
+func (v *ApplierVariables) setGlobals(ctx context.Context, from, to map[string]string) (err error) {
+	for _, name := range ChangedOptions(from, to) {
+		err = errors.Join(err, v.setGlobal(ctx, name, to[name]))
+	}
+	return err
+}
+
+func (v *ApplierVariables) setGlobal(ctx context.Context, name, text string) error {
+	var value any
+	if text != "" {
+		value = GlobalValue(text)
+	}
+	return v.replica.Exec(ctx, "set "+name, "SET GLOBAL "+name+" = ?", value)
+}
+
+// readVariables appends IN (names) to a query for variable names and values, and returns the
+// result.
+func readVariables(ctx context.Context, db *sql.DB, query string, names []string) (map[string]string, error) {
+	values := map[string]string{}
+	err := eachRow(ctx, db, query+" IN ('"+strings.Join(names, "', '")+"')", nil, func(rows *sql.Rows) error {
+		var name string
+		var value sql.NullString
+		err := rows.Scan(&name, &value)
+		values[name] = value.String
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("read variables: %w", err)
+	}
+	return values, nil
+}

@@ -1,0 +1,40 @@
+package sqladmin
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"testing"
+
+	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
+)
+
+// TestOtherSessionsDoNotKeepTheAppliersVariables logs in and opens a table while the globals are changed.
+func TestOtherSessionsDoNotKeepTheAppliersVariables(t *testing.T) {
+	t.Parallel()
+	s := startServer(t, sqltest.Config{})
+	sqltest.SetWritable(t, s, false)
+	sqltest.Exec(t, s, "SET GLOBAL rpl_semi_sync_source_enabled = OFF")
+	sqltest.Exec(t, s, "CREATE DATABASE d")
+	sqltest.Exec(t, s, "CREATE TABLE d.t (a INT, b DECIMAL(20, 9) AS (a / 3))")
+	sqltest.Exec(t, s, "INSERT INTO d.t (a) VALUES (1)")
+	want := sqltest.Scan[string](t, s, "SELECT b FROM d.t")
+	sqltest.Exec(t, s, "FLUSH LOCAL TABLES")
+	agent, err := openPool(s.cfg, s.Variables.defaults)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer agent.Close()
+	other := sql.OpenDB(sqltest.Connector(t, s))
+	defer other.Close()
+	var during, after string
+	var precision int
+	err = s.Variables.startLocked(sqltest.Context(t), map[string]string{"div_precision_increment": "0"}, func(ctx context.Context) error {
+		return errors.Join(agent.PingContext(ctx), other.QueryRowContext(ctx, "SELECT b FROM d.t").Scan(&during))
+	})
+	err = errors.Join(err, agent.QueryRow("SELECT @@div_precision_increment").Scan(&precision),
+		other.QueryRow("SET div_precision_increment = DEFAULT").Err(), other.QueryRow("SELECT b FROM d.t").Scan(&after))
+	if err != nil || precision != 4 || during == want || after != want {
+		t.Errorf("the agent has precision %d; the column is %s, then %s, want %s; %v", precision, during, after, want, err)
+	}
+}

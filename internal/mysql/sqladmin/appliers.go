@@ -1,0 +1,111 @@
+package sqladmin
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+
+	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+)
+
+// LockTolerance is how long WaitForExecuted lets clients block replication.
+const LockTolerance = waitStep
+
+// coordinators has one row per channel; its workers are the children of that thread. The table of workers
+// is read only while a channel is stopped: mysqld can crash if a query reads it while they exit.
+const coordinators = "performance_schema.replication_applier_status_by_coordinator"
+
+// Applier is a replication thread that executes a transaction. Without the Performance Schema,
+// Channel is empty and there is no progress.
+type Applier struct {
+	Session uint64
+	Channel string
+	// WaitsForLock covers metadata locks and the global read lock.
+	WaitsForLock bool
+	// Completed and Estimated are the work units of a stage that reports its progress.
+	Completed, Estimated uint64
+}
+
+// Appliers lists the replication threads that report progress or wait for a lock.
+func (r *Replica) Appliers(ctx context.Context) ([]Applier, error) {
+	var list []Applier
+	err := r.inspect(ctx, "list replication workers", `SELECT p.id, COALESCE(c.CHANNEL_NAME, ''),
+			COALESCE(p.`+waitsForLock+`, 0), COALESCE(s.WORK_COMPLETED, 0), COALESCE(s.WORK_ESTIMATED, 0)
+		FROM (SELECT id, state FROM information_schema.processlist WHERE `+isApplierSession+`) p
+		LEFT JOIN performance_schema.threads t ON t.PROCESSLIST_ID = p.id
+		LEFT JOIN `+coordinators+` c ON c.THREAD_ID = t.PARENT_THREAD_ID
+		LEFT JOIN performance_schema.events_stages_current s ON s.THREAD_ID = t.THREAD_ID AND s.END_EVENT_ID IS NULL
+		WHERE s.WORK_ESTIMATED > 0 OR p.`+waitsForLock+` ORDER BY p.id`, nil, func(row *sql.Rows) error {
+		var a Applier
+		err := row.Scan(&a.Session, &a.Channel, &a.WaitsForLock, &a.Completed, &a.Estimated)
+		list = append(list, a)
+		return err
+	})
+	return list, err
+}
+
+// AppliedRows returns the number of rows that the largest open transaction of replication has
+// changed, and whether any such transaction waits for a row lock.
+func (r *Replica) AppliedRows(ctx context.Context) (rows uint64, waits bool, err error) {
+	err = r.QueryRow(ctx, "read the progress of replication", `SELECT COALESCE(MAX(trx_rows_modified), 0), COALESCE(MAX(trx_state = 'LOCK WAIT'), 0)
+		FROM information_schema.innodb_trx WHERE trx_mysql_thread_id IN (SELECT id FROM information_schema.processlist WHERE `+isApplierSession+`)`, &rows, &waits)
+	return rows, waits, err
+}
+
+// LockHolder is a session that holds a metadata lock on a table.
+type LockHolder struct {
+	Table   table.Name
+	Session uint64
+}
+
+// LockHolder returns a session that holds a lock on the table for which waiter is waiting. It
+// returns the zero value without the Performance Schema, and for locks on other objects.
+func (r *Replica) LockHolder(ctx context.Context, waiter uint64) (LockHolder, error) {
+	var h LockHolder
+	err := r.inspect(ctx, "find the holder of a lock", `SELECT wanted.OBJECT_SCHEMA, wanted.OBJECT_NAME, holder.PROCESSLIST_ID
+		FROM performance_schema.threads waiter
+		JOIN performance_schema.metadata_locks wanted ON wanted.OWNER_THREAD_ID = waiter.THREAD_ID AND wanted.LOCK_STATUS = 'PENDING'
+		JOIN performance_schema.metadata_locks held USING (OBJECT_TYPE, OBJECT_SCHEMA, OBJECT_NAME)
+		JOIN performance_schema.threads holder ON holder.THREAD_ID = held.OWNER_THREAD_ID
+		WHERE waiter.PROCESSLIST_ID = ? AND holder.PROCESSLIST_ID <> waiter.PROCESSLIST_ID AND wanted.OBJECT_TYPE = 'TABLE' AND held.LOCK_STATUS = 'GRANTED'
+			AND (wanted.LOCK_TYPE = 'EXCLUSIVE' OR held.LOCK_TYPE NOT IN ('SHARED', 'SHARED_HIGH_PRIO', 'SHARED_READ'))
+		ORDER BY holder.PROCESSLIST_ID LIMIT 1`, []any{waiter}, func(row *sql.Rows) error {
+		return row.Scan(&h.Table.Schema, &h.Table.Name, &h.Session)
+	})
+	return h, err
+}
+
+// inspect calls row for each row of a query, which must finish within QueryTimeout.
+func (c *Client) inspect(ctx context.Context, what, query string, args []any, row func(*sql.Rows) error) error {
+	if err := eachRow(ctx, c.db, query, args, row); err != nil {
+		return fmt.Errorf("%s: %w", what, err)
+	}
+	return nil
+}
+
+// VariableColumns waits until the server has executed the GTID set, and returns the generated columns of a
+// table that depend on a variable. A missing table has none; the applier reports it.
+func (r *Replica) VariableColumns(ctx context.Context, executed string, name table.Name) ([]string, error) {
+	if err := r.AwaitExecuted(ctx, executed); err != nil {
+		return nil, err
+	}
+	var ignored, definition string
+	err := r.db.QueryRowContext(ctx, "SHOW CREATE TABLE "+name.Quoted()).Scan(&ignored, &definition)
+	if err != nil && !wire.HasCode(err, wire.CodeNoSuchTable, errUnknownDatabase) {
+		return nil, fmt.Errorf("read the definition of %v: %w", name, err)
+	}
+	return table.VariableColumns(definition), nil
+}
+
+const errUnknownDatabase = 1049
+
+// ApplierBusy reports whether the applier is executing a long statement or waiting for a lock. In
+// either case, super_read_only could not be set again until it finishes. The time of an applier
+// thread counts from the start of the statement on the source, so a long statement is detected
+// immediately.
+func (r *Replica) ApplierBusy(ctx context.Context) (bool, error) {
+	ids, err := r.ids(ctx, "SELECT id FROM information_schema.processlist WHERE "+isApplierSession+
+		" AND ("+waitsForLock+" OR time > 1 AND state NOT LIKE 'Waiting%' AND state NOT LIKE 'Replica has%')")
+	return len(ids) > 0, err
+}

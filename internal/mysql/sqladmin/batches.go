@@ -1,0 +1,208 @@
+package sqladmin
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/batch"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+)
+
+const (
+	// storeEvery is the interval at which gtid_executed is completed while no caller is waiting for it.
+	storeEvery = 250 * time.Millisecond
+	// stalledAfter is how long the applier may commit no batch before its state is examined. It is
+	// shorter than the second for which a worker sleeps after a deadlock.
+	stalledAfter = 250 * time.Millisecond
+	// serialFor is how long batches run serially after a deadlock among workers.
+	serialFor = 10 * time.Minute
+	// settledFor is how long gtid_executed stays complete after Settle.
+	settledFor = 250 * time.Millisecond
+)
+
+// Batches keeps the GTID set of a replica that applies batches complete; see package batch.
+type Batches struct {
+	replica *Replica
+	storing sync.Mutex
+	retries uint64 // the applier's count of retried transactions; used only by Run
+}
+
+// Ledger returns the batches that are in progress.
+func (b *Batches) Ledger() *batch.Ledger { return &b.replica.batches }
+
+// Attach begins a stream for the replica, which has announced a set. It adds to the set the other
+// transactions of the batches that the replica has executed or received.
+func (b *Batches) Attach(ctx context.Context, announced *gtid.Set) (batch.Stream, error) {
+	b.storing.Lock() // the announcement can be older than the GTIDs that were stored last
+	defer b.storing.Unlock()
+	executed, _, err := b.replica.executed(ctx)
+	if err != nil {
+		return 0, err
+	}
+	announced.Union(executed)
+	return b.Ledger().Attach(announced), nil
+}
+
+// store adds the transactions of all committed batches to gtid_executed.
+func (b *Batches) store(ctx context.Context) error {
+	b.storing.Lock()
+	defer b.storing.Unlock()
+	if b.Ledger().Pending() == 0 && !b.Ledger().Failed() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
+	defer cancel()
+	executed, missing, err := b.replica.executed(ctx)
+	if err == nil && !missing.Empty() {
+		err = b.replica.Exec(ctx, "add the GTIDs of batches", "SET GLOBAL gtid_purged = ?", "+"+missing.String())
+	}
+	if err == nil {
+		b.Ledger().Stored(executed)
+	}
+	return err
+}
+
+// Run stores GTIDs and recovers from failed batches until ctx ends.
+func (b *Batches) Run(ctx context.Context) {
+	ledger := b.Ledger()
+	for ctx.Err() == nil {
+		changed := ledger.Changed()
+		if ledger.Pending() == 0 && !ledger.Failed() {
+			await(ctx, changed, nil)
+			continue
+		}
+		err := b.step(ctx)
+		if err != nil {
+			b.replica.cfg.Logger.Debug("GTIDs of batches not stored", telemetry.KeyError, err)
+		}
+		if pause := time.After(storeEvery); err != nil || ledger.Pending() == 0 && ledger.Failed() {
+			await(ctx, nil, pause)
+		} else {
+			for changed = ledger.Changed(); !ledger.Pressed() && await(ctx, changed, pause); {
+				changed = ledger.Changed()
+			}
+		}
+	}
+}
+
+// await reports whether a channel was closed before the timer or ctx ended.
+func await(ctx context.Context, c <-chan struct{}, timer <-chan time.Time) bool {
+	select {
+	case <-c:
+		return true
+	case <-timer:
+	case <-ctx.Done():
+	}
+	return false
+}
+
+func (b *Batches) step(ctx context.Context) error {
+	var late bool
+	if label, ok := b.Ledger().Next(); ok {
+		wait, cancel := context.WithTimeout(ctx, QueryTimeout)
+		defer cancel()
+		var err error
+		if late, err = b.replica.waitOnce(wait, label.String(), stalledAfter); err != nil {
+			return err
+		}
+	}
+	if err := b.store(ctx); err != nil || !late {
+		return err
+	}
+	return errors.Join(b.noteDeadlocks(ctx), b.retrySeparately(ctx))
+}
+
+// noteDeadlocks serializes batches once the applier has retried a transaction. The master's
+// dependencies ignore the gap locks of unique indexes, and those conflict far more often between batches.
+func (b *Batches) noteDeadlocks(ctx context.Context) error {
+	before := b.retries
+	err := b.replica.QueryRow(ctx, "count repeated transactions",
+		"SELECT COALESCE(MAX(COUNT_TRANSACTIONS_RETRIES), 0) FROM performance_schema.replication_applier_status WHERE CHANNEL_NAME = ''", &b.retries)
+	if err == nil && b.retries != 0 && b.retries != before {
+		b.Ledger().Serialize(serialFor)
+	}
+	return err
+}
+
+// mayHaveFailed reports whether replication has stopped at an error that a batch may have caused.
+// Replica.Status does not report such an error, because retrySeparately is about to clear it.
+func (b *Batches) mayHaveFailed(st ReplicaStatus) bool {
+	return st.IO && st.SQLErrno != 0 && b.Ledger().Pending() > 0 && !b.Ledger().Failed()
+}
+
+func (b *Batches) retrySeparately(ctx context.Context) error {
+	return b.replica.restart(ctx, b.mayHaveFailed, func(st ReplicaStatus) {
+		b.replica.cfg.Logger.Warn("replication has stopped; the transactions of its batches are applied separately", "errno", st.SQLErrno)
+		b.Ledger().Fail()
+		if interrupt := b.replica.variables.Interrupt; interrupt != nil {
+			interrupt() // it relies on the transactions that the server has received
+		}
+	})
+}
+
+// Renew waits until the server has executed a set, and restarts replication. Nothing else empties
+// Retrieved_Gtid_Set, which grows by one interval for each batch.
+func (b *Batches) Renew(ctx context.Context, executed string) error {
+	stream := b.Ledger().Stream()
+	for late := true; late && b.Ledger().Stream() == stream; {
+		var err error
+		if late, err = b.replica.waitFor(ctx, executed); err != nil {
+			return err
+		}
+	}
+	return b.replica.restart(ctx, func(st ReplicaStatus) bool { return st.IO && st.SQL && b.Ledger().Stream() == stream }, nil)
+}
+
+// Settle precedes a client's query of gtid_executed, so that the result has no gaps. It suspends batches
+// for a moment, and waits for those in progress unless the applier is blocked, as by that client's
+// global read lock.
+func (b *Batches) Settle(ctx context.Context) error {
+	resume := b.Ledger().Pause()
+	defer func() { time.AfterFunc(settledFor, resume) }()
+	_, err := b.Drain(ctx)
+	return err
+}
+
+// Drain waits while the applier commits batches, and reports whether none is left.
+func (b *Batches) Drain(ctx context.Context) (drained bool, err error) {
+	ledger := b.Ledger()
+	defer ledger.Hurry()()
+	for left := ledger.Pending(); left > 0; left = ledger.Pending() {
+		stalled := time.After(stalledAfter)
+		for changed := ledger.Changed(); ledger.Pending() >= left; changed = ledger.Changed() {
+			if !await(ctx, changed, stalled) {
+				err := b.store(ctx)
+				return ledger.Pending() == 0, err
+			}
+		}
+	}
+	return true, nil
+}
+
+// The codes of the two messages that the server logs for each change of gtid_purged.
+const gtidMessageRules = "IF err_code == 10916 THEN drop. IF err_code == 10917 THEN drop."
+
+// SilenceGTIDMessages keeps the gtid_purged messages out of the error log. They are system
+// messages, which only log_filter_dragnet can remove. An operator's own rules for that filter are
+// left unchanged.
+func (b *Batches) SilenceGTIDMessages(ctx context.Context) {
+	const filter = "log_filter_dragnet"
+	var services string
+	err := b.replica.QueryRow(ctx, "read log_error_services", "SELECT @@GLOBAL.log_error_services", &services)
+	if err == nil && !strings.Contains(services, filter) {
+		separator := "; "
+		if strings.Contains(services, ",") {
+			separator = ", "
+		}
+		if err = b.replica.Exec(ctx, "load "+filter, "SET GLOBAL log_error_services = ?", filter+separator+services); err == nil {
+			err = b.replica.Exec(ctx, "set its rules", "SET GLOBAL dragnet.log_error_filter_rules = ?", gtidMessageRules)
+		}
+	}
+	if err != nil {
+		b.replica.cfg.Logger.Warn("the error log will list the GTIDs of batches", telemetry.KeyError, err)
+	}
+}

@@ -1,0 +1,42 @@
+package sqladmin
+
+import (
+	"context"
+	"sync"
+)
+
+// Binlog manages the server's binary log: whether writes are allowed, whether commits wait for an
+// acknowledgement, and which transactions were logged.
+type Binlog struct {
+	*Client
+
+	mu sync.Mutex
+	// readOnlyAt is the end of the binary log when the current process became read-only.
+	readOnlyAt binlogPosition
+}
+
+// resetState clears the state that belongs to the previous server process.
+func (b *Binlog) resetState() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.readOnlyAt = binlogPosition{}
+}
+
+// Rotate starts a new binary log file. A dump that starts at a file boundary is served immediately;
+// within a file, the server first reads all earlier events, at about 10 ms per MB.
+func (b *Binlog) Rotate(ctx context.Context) error {
+	return b.Exec(ctx, "rotate the binary log", "FLUSH LOCAL BINARY LOGS")
+}
+
+// SetReadOnly sets or clears super_read_only. Setting it waits until no commit is waiting for an
+// acknowledgement, and blocks new writers meanwhile. If ctx ends first, the server may still
+// execute the statement later.
+func (b *Binlog) SetReadOnly(ctx context.Context, on bool) error {
+	if on {
+		if err := b.Exec(ctx, "set super_read_only", "SET GLOBAL super_read_only = ON"); err != nil {
+			return err
+		}
+		return b.recordReadOnlyPosition(ctx)
+	}
+	return b.Exec(ctx, "clear super_read_only", "SET GLOBAL read_only = OFF")
+}

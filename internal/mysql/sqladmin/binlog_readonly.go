@@ -1,0 +1,158 @@
+package sqladmin
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+)
+
+// binlogPosition is a position in the binary log. The zero value is the start of the log.
+type binlogPosition struct {
+	file string
+	pos  uint64
+}
+
+// recordReadOnlyPosition records the end of the binary log now that the server is read-only, so
+// that Logged can skip the earlier part, which may be long.
+func (b *Binlog) recordReadOnlyPosition(ctx context.Context) error {
+	row, err := b.namedRow(ctx, "SHOW BINARY LOG STATUS")
+	if err != nil {
+		return err
+	}
+	pos, err := strconv.ParseUint(row["Position"], 10, 64)
+	if err != nil {
+		return fmt.Errorf("read the end of the binary log: %w", err)
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.readOnlyAt = binlogPosition{row["File"], pos}
+	return nil
+}
+
+// Logged returns the transactions in want that the server has logged since it became read-only, and
+// whose statements all satisfy harmless. Transactions with row events are never included.
+func (b *Binlog) Logged(ctx context.Context, want *gtid.Set, harmless func(statement string) bool) (*gtid.Set, error) {
+	b.mu.Lock()
+	from := b.readOnlyAt
+	b.mu.Unlock()
+	found := &gtid.Set{}
+	files, err := b.files(ctx)
+	for i := len(files) - 1; i >= 0 && err == nil && !found.ContainsSet(want); i-- { // the newest first
+		at := binlogPosition{file: files[i].name, pos: 4}
+		if at.file == from.file {
+			at, i = from, 0
+		}
+		err = b.read(ctx, at, func(g gtid.GTID, ok bool) {
+			if ok && want.Contains(g) {
+				found.Add(g)
+			}
+		}, harmless)
+	}
+	return found, err
+}
+
+func (b *Binlog) files(ctx context.Context) ([]binlogFile, error) {
+	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
+	defer cancel()
+	rows, err := b.db.QueryContext(ctx, "SHOW BINARY LOGS")
+	if err != nil {
+		return nil, fmt.Errorf("list binary logs: %w", err)
+	}
+	defer rows.Close() //nolint:errcheck // checked by rows.Err
+	var files []binlogFile
+	for rows.Next() {
+		var f binlogFile
+		var encrypted string
+		if err := rows.Scan(&f.name, &f.size, &encrypted); err != nil {
+			return nil, fmt.Errorf("list binary logs: %w", err)
+		}
+		files = append(files, f)
+	}
+	return files, rows.Err()
+}
+
+// read calls pass for each transaction from a position to the end of its file, and reports whether
+// all of its statements are harmless.
+func (b *Binlog) read(ctx context.Context, at binlogPosition, pass func(gtid.GTID, bool), harmless func(string) bool) error {
+	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
+	defer cancel()
+	rows, err := b.db.QueryContext(ctx, "SHOW BINLOG EVENTS IN ? FROM ?", at.file, at.pos)
+	if err != nil {
+		return fmt.Errorf("read binary log: %w", err)
+	}
+	defer rows.Close() //nolint:errcheck // checked by rows.Err
+	var txn gtid.GTID
+	open, ok := false, false
+	end := func() {
+		if open {
+			pass(txn, ok)
+		}
+		open, ok = false, true
+	}
+	for rows.Next() {
+		var name, pos, kind, id, endPos, info string
+		if err := rows.Scan(&name, &pos, &kind, &id, &endPos, &info); err != nil {
+			return fmt.Errorf("read binary log: %w", err)
+		}
+		switch {
+		case strings.HasPrefix(kind, "Gtid"):
+			end()
+			text := strings.TrimSuffix(info[strings.IndexByte(info, '\'')+1:], "'")
+			if txn, err = gtid.Parse(text); err != nil {
+				return fmt.Errorf("read binary log: %w", err)
+			}
+			open = true
+		case kind == "Query":
+			sql := withoutUse(info)
+			ok = ok && (sql == "BEGIN" || sql == "COMMIT" || harmless(sql))
+		case kind == "Rotate", kind == "Stop":
+		default:
+			ok = false
+		}
+	}
+	end()
+	return rows.Err()
+}
+
+// withoutUse removes the prefix "use `schema`; " that SHOW BINLOG EVENTS adds to a statement.
+func withoutUse(info string) string {
+	rest, ok := strings.CutPrefix(info, "use `")
+	for ok {
+		var quoted bool
+		if _, rest, ok = strings.Cut(rest, "`"); !ok {
+			break
+		}
+		if rest, quoted = strings.CutPrefix(rest, "`"); !quoted { // a doubled backtick is part of the name
+			return strings.TrimPrefix(rest, "; ")
+		}
+	}
+	return info
+}
+
+// ExecuteEmpty commits an empty transaction for each GTID in set, and writes it to the binary log.
+// The server must be the writable master. GTIDs that it has already executed are unaffected.
+func (b *Binlog) ExecuteEmpty(ctx context.Context, set *gtid.Set) error {
+	readOnly, err := b.AnyReadOnly(ctx)
+	if err != nil {
+		return err
+	}
+	if readOnly {
+		return fmt.Errorf("execute empty transactions: %w", ErrReadOnly)
+	}
+	conn, err := b.db.Conn(ctx)
+	if err != nil {
+		return fmt.Errorf("execute empty transactions: %w", err)
+	}
+	defer discard(conn)
+	for g := range set.All() {
+		for _, q := range []string{"SET gtid_next = '" + g.String() + "'", "BEGIN", "COMMIT"} {
+			if _, err := conn.ExecContext(ctx, q); err != nil {
+				return fmt.Errorf("execute empty transaction %v: %w", g, err)
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,107 @@
+package sqladmin
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+)
+
+func harmlessFlush(q string) bool { return strings.HasPrefix(q, "FLUSH") }
+
+// Statements that a read-only server logs do not wait for an acknowledgement, and Logged finds
+// them. On a writable server commits always wait, even after a delayed ReleaseCommits.
+func TestSemiSyncIsDisabledOnlyWhileReadOnly(t *testing.T) {
+	t.Parallel()
+	s := startServer(t, sqltest.Config{})
+	held := func() *gtid.Set {
+		set, err := gtid.ParseSet(sqltest.Executed(t, s))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return set
+	}
+	if err := s.Binlog.ReleaseCommits(sqltest.Context(t)); err != nil {
+		t.Fatal(err)
+	}
+	sqltest.Exec(t, s, "USE mysql")
+	sqltest.Exec(t, s, "FLUSH STATUS")
+	sqltest.Exec(t, s, "FLUSH BINARY LOGS")
+	sqltest.Exec(t, s, "FLUSH TABLES")
+	set := held()
+	if set.Count() != 2 {
+		t.Fatalf("the server holds %v", set)
+	}
+	found, err := s.Binlog.Logged(sqltest.Context(t), set, harmlessFlush)
+	if err != nil || !found.Equal(set) {
+		t.Errorf("found %v, %v, want %v", found, err, set)
+	}
+	if found, err = s.Binlog.Logged(sqltest.Context(t), set, func(string) bool { return false }); err != nil || !found.Empty() {
+		t.Errorf("found %v, %v, want nothing", found, err)
+	}
+	if err := s.Binlog.HoldCommits(sqltest.Context(t)); err != nil {
+		t.Fatal(err)
+	}
+	sqltest.SetWritable(t, s, false)
+	if err := s.Binlog.ReleaseCommits(sqltest.Context(t)); err != nil { // simulates a delayed statement
+		t.Fatal(err)
+	}
+	if err := s.Binlog.CommitsHeld(sqltest.Context(t)); err != nil {
+		t.Error(err)
+	}
+	sqltest.ExecInBackground(t, s, "CREATE DATABASE d")
+	testenv.Eventually(t, "the commit waits", func() bool { return waiting(t, s) == 1 })
+}
+
+// Empty transactions are written to the master's binary log. Transactions with rows never count as
+// harmless.
+func TestEmptyTransactions(t *testing.T) {
+	t.Parallel()
+	s := startServer(t, sqltest.Config{})
+	set, err := gtid.ParseSet("11111111-1111-1111-1111-111111111111:3-4")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := s.Binlog.ExecuteEmpty(sqltest.Context(t), set); err == nil {
+		t.Error("a read-only server executed empty transactions")
+	}
+	sqltest.SetWritable(t, s, true)
+	sqltest.Exec(t, s, "CREATE DATABASE d")
+	sqltest.Exec(t, s, "CREATE TABLE d.t (a INT PRIMARY KEY)")
+	sqltest.Exec(t, s, "INSERT INTO d.t VALUES (1)")
+	for range 2 {
+		if err := s.Binlog.ExecuteEmpty(sqltest.Context(t), set); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if !strings.Contains(sqltest.Executed(t, s), set.String()) {
+		t.Errorf("the server holds %s", sqltest.Executed(t, s))
+	}
+	all, err := gtid.ParseSet(sqltest.Executed(t, s))
+	if err != nil {
+		t.Fatal(err)
+	}
+	found, err := s.Binlog.Logged(sqltest.Context(t), all, func(q string) bool { return strings.HasPrefix(q, "CREATE") })
+	if err != nil || all.Count() != 5 || found.Count() != 4 {
+		t.Errorf("want all of %v except the row transaction: %v, %v", all, found, err)
+	}
+	// Logged skips everything before the server became read-only, because that part may be long.
+	if err := s.Binlog.SetReadOnly(sqltest.Context(t), true); err != nil {
+		t.Fatal(err)
+	}
+	if found, err = s.Binlog.Logged(sqltest.Context(t), all, func(string) bool { return true }); err != nil || !found.Empty() {
+		t.Errorf("found %v, %v", found, err)
+	}
+}
+
+func TestWithoutUse(t *testing.T) {
+	for info, want := range map[string]string{
+		"use `d`; FLUSH STATUS": "FLUSH STATUS", "FLUSH STATUS": "FLUSH STATUS", "use `a``; b`; DROP TABLE t": "DROP TABLE t", "use `": "use `",
+	} {
+		if got := withoutUse(info); got != want {
+			t.Errorf("%q: %q", info, got)
+		}
+	}
+}

@@ -1,0 +1,188 @@
+package sqladmin
+
+import (
+	"bufio"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/innodb"
+	"github.com/phxsql/phxsql/internal/platform/retry"
+)
+
+// bufferPoolName is InnoDB's list of cached pages, with a line "tablespace ID,page number" for each.
+// The server loads those pages after it starts. It ignores pages that do not exist.
+const bufferPoolName = "ib_buffer_pool"
+
+const (
+	// MaxPageSetBytes limits the bitmaps of a PageSet. It covers 4 TiB of tablespaces; pages beyond
+	// that are omitted.
+	MaxPageSetBytes = 32 << 20
+	// dumpTimeout is how long the server may take to write its list.
+	dumpTimeout = time.Minute
+	// bufferPoolPoll is the interval between checks of a dump or load.
+	bufferPoolPoll = 100 * time.Millisecond
+)
+
+// PageSet maps tablespace names to pages. Unlike tablespace IDs, the names are the same on all members.
+type PageSet map[string]innodb.Bitmap
+
+// BufferPool saves and loads the set of pages that a server caches. Its methods must not be called
+// concurrently.
+type BufferPool struct{ *Client }
+
+// BufferPool returns the server's buffer pool.
+func (s *Admin) BufferPool() BufferPool { return BufferPool{s.Client} }
+
+// Available reports whether Save and Load may be called. The user can disable them, and they must not
+// replace the list while it is being loaded or cloned.
+func (b BufferPool) Available(ctx context.Context) (bool, error) {
+	var available bool
+	err := b.QueryRow(ctx, "check the buffer pool options", `SELECT @@innodb_buffer_pool_load_at_startup AND @@innodb_buffer_pool_filename = '`+bufferPoolName+`'
+		AND NOT EXISTS (SELECT 1 FROM information_schema.processlist WHERE user = '`+CopyUser+`' OR info LIKE 'CLONE %')`,
+		&available)
+	if err != nil || !available {
+		return false, err
+	}
+	loading, err := b.loading(ctx)
+	return !loading, err
+}
+
+func (b BufferPool) loading(ctx context.Context) (bool, error) {
+	var name, status string
+	err := b.QueryRow(ctx, "read the status of the buffer pool", "SHOW GLOBAL STATUS LIKE 'Innodb_buffer_pool_load_status'", &name, &status)
+	return strings.HasPrefix(status, "Loading ") || strings.HasPrefix(status, "Loaded "), err
+}
+
+// Turnover returns a number that changes whenever a page enters the buffer pool.
+func (b BufferPool) Turnover(ctx context.Context) (uint64, error) {
+	counters, err := (&Sessions{b.Client}).Counters(ctx, "Innodb_pages_read", "Innodb_pages_created")
+	return uint64(counters["Innodb_pages_read"] + counters["Innodb_pages_created"]), err
+}
+
+// Size returns the number of pages in the buffer pool.
+func (b BufferPool) Size(ctx context.Context) (uint64, error) {
+	const name = "Innodb_buffer_pool_pages_data"
+	counters, err := (&Sessions{b.Client}).Counters(ctx, name)
+	return uint64(counters[name]), err
+}
+
+func (b BufferPool) listPath() string { return filepath.Join(b.cfg.DataDir, bufferPoolName) }
+
+// Save has the server write the list for its next start, and returns the listed pages of user tables.
+func (b BufferPool) Save(ctx context.Context) (PageSet, error) {
+	ctx, cancel := context.WithTimeout(ctx, dumpTimeout)
+	defer cancel()
+	previous, _ := os.Stat(b.listPath()) // nil if there is none
+	if err := b.Exec(ctx, "dump the buffer pool", "SET GLOBAL innodb_buffer_pool_dump_now = ON"); err != nil {
+		return nil, err
+	}
+	for { // the server renames the complete list into place
+		if current, err := os.Stat(b.listPath()); err == nil && !os.SameFile(previous, current) {
+			break
+		}
+		if err := retry.Sleep(ctx, bufferPoolPoll); err != nil {
+			return nil, fmt.Errorf("wait for the buffer pool dump: %w", err)
+		}
+	}
+	spaces, err := b.tablespaces(ctx)
+	if err != nil {
+		return nil, err
+	}
+	list, err := os.Open(b.listPath())
+	if err != nil {
+		return nil, fmt.Errorf("read the buffer pool dump: %w", err)
+	}
+	defer list.Close()
+	return readPageList(list, spaces)
+}
+
+// Load reads a working set into the buffer pool, now and after the next start. Its pages enter the old
+// end of the LRU list, so they do not displace pages that are in frequent use.
+func (b BufferPool) Load(ctx context.Context, set WorkingSet) error {
+	spaces, err := b.tablespaces(ctx)
+	if err != nil {
+		return err
+	}
+	pages, err := set.locate(ctx, spaces)
+	if err != nil {
+		return err
+	}
+	// The list is not synced: after a power failure, the server ignores a damaged one.
+	list, err := os.OpenFile(b.listPath()+".new", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o640)
+	if err == nil {
+		defer os.Remove(list.Name())
+		err = errors.Join(writePageList(list, pages, spaces), list.Close())
+	}
+	if err == nil {
+		err = os.Rename(list.Name(), b.listPath())
+	}
+	if err != nil {
+		return fmt.Errorf("write the buffer pool list: %w", err)
+	}
+	err = b.Exec(ctx, "load the buffer pool", "SET GLOBAL innodb_buffer_pool_load_now = ON")
+	for loading := true; loading && err == nil; {
+		if err = retry.Sleep(ctx, bufferPoolPoll); err == nil {
+			loading, err = b.loading(ctx)
+		}
+	}
+	return err
+}
+
+type tablespace struct{ name, path string }
+
+// tablespaces returns the user tablespaces by ID. The query opens none of their files.
+func (b BufferPool) tablespaces(ctx context.Context) (map[uint64]tablespace, error) {
+	spaces := map[uint64]tablespace{}
+	const query = "SELECT space, name, path FROM information_schema.innodb_tablespaces_brief WHERE path LIKE '%.ibd' AND name <> 'mysql' AND name NOT LIKE 'mysql/%'"
+	err := b.inspect(ctx, "list tablespaces", query, nil, func(row *sql.Rows) error {
+		var id uint64
+		var space tablespace
+		err := row.Scan(&id, &space.name, &space.path)
+		if !filepath.IsAbs(space.path) {
+			space.path = filepath.Join(b.cfg.DataDir, space.path)
+		}
+		spaces[id] = space
+		return err
+	})
+	return spaces, err
+}
+
+// readPageList returns the listed pages of the given tablespaces.
+func readPageList(r io.Reader, spaces map[uint64]tablespace) (PageSet, error) {
+	pages, free := PageSet{}, MaxPageSetBytes
+	lines := bufio.NewScanner(r)
+	for lines.Scan() {
+		first, second, _ := strings.Cut(lines.Text(), ",")
+		id, idErr := strconv.ParseUint(first, 10, 32)
+		page, pageErr := strconv.ParseUint(second, 10, 32)
+		if err := errors.Join(idErr, pageErr); err != nil {
+			return nil, fmt.Errorf("parse the buffer pool dump: %w", err)
+		}
+		space, ok := spaces[id]
+		bitmap := pages[space.name]
+		if growth := bitmap.Growth(uint32(page)); ok && growth <= free {
+			bitmap.Add(uint32(page))
+			pages[space.name], free = bitmap, free-growth
+		}
+	}
+	return pages, lines.Err()
+}
+
+// writePageList lists the pages of the given tablespaces.
+func writePageList(w io.Writer, pages PageSet, spaces map[uint64]tablespace) error {
+	out := bufio.NewWriter(w)
+	for id, space := range spaces {
+		for page := range pages[space.name].All() {
+			fmt.Fprintf(out, "%d,%d\n", id, page)
+		}
+	}
+	return out.Flush()
+}

@@ -1,0 +1,242 @@
+package sqladmin
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/go-sql-driver/mysql"
+
+	"github.com/phxsql/phxsql/internal/mysql/batch"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+)
+
+const (
+	// QueryTimeout limits statements that normally return immediately.
+	QueryTimeout = 5 * time.Second
+	// dialTimeout bounds a connection to the Unix socket.
+	dialTimeout = 2 * time.Second
+	// idleConnections is the number of connections that stay open, so that the agent keeps access
+	// when clients use up max_connections.
+	idleConnections = 3
+	// MaxConnections limits the pool. It includes nine for a consistency check: one, and two for each
+	// of its parallel readers.
+	MaxConnections = 14
+)
+
+// openPool returns a connection pool for the agent account. The password is read for each new
+// connection, because it can be rotated.
+func openPool(cfg Config, defaults *sessionDefaults) (*sql.DB, error) {
+	c := socketConfig(cfg.Socket, AgentUser, "")
+	err := c.Apply(mysql.BeforeConnect(func(_ context.Context, c *mysql.Config) error {
+		c.Passwd = cfg.Password()
+		return nil
+	}))
+	if err != nil {
+		return nil, fmt.Errorf("prepare connections to mysqld: %w", err)
+	}
+	connector, err := mysql.NewConnector(c)
+	if err != nil {
+		return nil, fmt.Errorf("prepare connections to mysqld: %w", err)
+	}
+	db := sql.OpenDB(agentConnector{connector, defaults})
+	db.SetMaxIdleConns(idleConnections)
+	db.SetMaxOpenConns(MaxConnections)
+	return db, nil
+}
+
+func socketConfig(socket, user, password string) *mysql.Config {
+	c := mysql.NewConfig()
+	c.User, c.Passwd = user, password
+	c.Net, c.Addr = "unix", socket
+	c.Timeout = dialTimeout
+	c.InterpolateParams = true
+	c.Logger = &mysql.NopLogger{} // the error is returned as well
+	c.Params = agentSessionVariables()
+	return c
+}
+
+// Client is the agent's SQL access to the server. Every component that runs SQL embeds it.
+type Client struct {
+	cfg Config
+	db  *sql.DB // connects as AgentUser
+
+	batches batch.Ledger
+}
+
+// Socket is the path of the server's Unix socket.
+func (c *Client) Socket() string { return c.cfg.Socket }
+
+// DB returns the agent's connection pool. Callers must not change the state of its sessions; see
+// Session.
+func (c *Client) DB() *sql.DB { return c.db }
+
+// Logger returns the logger of the server's components.
+func (c *Client) Logger() *slog.Logger { return c.cfg.Logger }
+
+// Agent returns the agent's own account.
+func (c *Client) Agent() (user, password string) { return AgentUser, c.cfg.Password() }
+
+// TestLogin logs in to the server with an account, and disconnects.
+func (c *Client) TestLogin(ctx context.Context, user, password string) error {
+	connector, err := mysql.NewConnector(socketConfig(c.Socket(), user, password))
+	if err != nil {
+		return fmt.Errorf("log in as %s: %w", user, err)
+	}
+	conn, err := connector.Connect(ctx)
+	if err != nil {
+		return fmt.Errorf("log in as %s: %w", user, err)
+	}
+	return conn.Close()
+}
+
+// Exec runs a statement that may take as long as ctx allows.
+func (c *Client) Exec(ctx context.Context, what, query string, args ...any) error {
+	if _, err := c.db.ExecContext(ctx, query, args...); err != nil {
+		return fmt.Errorf("%s: %w", what, err)
+	}
+	return nil
+}
+
+// QueryRow scans the single row of a query, which must finish within QueryTimeout.
+func (c *Client) QueryRow(ctx context.Context, what, query string, into ...any) error {
+	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
+	defer cancel()
+	if err := c.db.QueryRowContext(ctx, query).Scan(into...); err != nil {
+		return fmt.Errorf("%s: %w", what, err)
+	}
+	return nil
+}
+
+// Ping checks that the server responds.
+func (c *Client) Ping(ctx context.Context) error {
+	var x int
+	return c.QueryRow(ctx, "ping mysqld", "SELECT 1", &x)
+}
+
+// GTIDExecuted returns the set of transactions committed in the storage engine, in MySQL's text
+// form without whitespace. It includes the transactions of batches that gtid_executed still lacks.
+func (c *Client) GTIDExecuted(ctx context.Context) (string, error) {
+	set, _, err := c.executed(ctx)
+	if err != nil {
+		return "", err
+	}
+	return set.String(), nil
+}
+
+func (c *Client) executed(ctx context.Context) (all, missing *gtid.Set, err error) {
+	return c.batches.Executed(func() (*gtid.Set, error) {
+		var text string
+		if err := c.QueryRow(ctx, "read gtid_executed", "SELECT @@GLOBAL.gtid_executed", &text); err != nil {
+			return nil, err
+		}
+		return gtid.ParseSet(text)
+	})
+}
+
+// ServerUUID returns the server's own UUID, under which it writes GTIDs.
+func (c *Client) ServerUUID(ctx context.Context) (string, error) {
+	var uuid string
+	err := c.QueryRow(ctx, "read server_uuid", "SELECT @@GLOBAL.server_uuid", &uuid)
+	return uuid, err
+}
+
+// Version returns @@version of the running server.
+func (c *Client) Version(ctx context.Context) (string, error) {
+	var v string
+	err := c.QueryRow(ctx, "read version", "SELECT @@GLOBAL.version", &v)
+	return v, err
+}
+
+// ReadOnly reports whether super_read_only is set and in effect. While SetReadOnly is waiting, the
+// server already shows super_read_only, but not yet read_only.
+func (c *Client) ReadOnly(ctx context.Context) (bool, error) {
+	var on bool
+	err := c.QueryRow(ctx, "read super_read_only", "SELECT @@GLOBAL.super_read_only AND @@GLOBAL.read_only", &on)
+	return on, err
+}
+
+// Flush makes everything durable that the server had committed at the time of the call, including
+// GTIDs. It returns the GTID set executed before the flush; the storage engine has at least that
+// set after a power failure. It waits for the disk, but not for acknowledgements.
+func (s *Admin) Flush(ctx context.Context) (executed string, err error) {
+	if executed, err = s.GTIDExecuted(ctx); err != nil {
+		return "", err
+	}
+	if err := s.flush(ctx); err != nil {
+		return "", err
+	}
+	return executed, nil
+}
+
+// flush makes committed changes durable. After a power failure, the replicated log restores
+// unflushed transactions, but not changes that bypassed the binary log.
+func (c *Client) flush(ctx context.Context) error {
+	return c.Exec(ctx, "flush the engine's log", "FLUSH LOCAL ENGINE LOGS")
+}
+
+// AnyReadOnly reports whether read_only or super_read_only is set.
+func (c *Client) AnyReadOnly(ctx context.Context) (bool, error) {
+	var on bool
+	err := c.QueryRow(ctx, "read super_read_only", "SELECT @@GLOBAL.super_read_only OR @@GLOBAL.read_only", &on)
+	return on, err
+}
+
+// namedRow returns the first row of a query by column name, or nil if there are no rows.
+func (c *Client) namedRow(ctx context.Context, query string) (map[string]string, error) {
+	rows, err := c.db.QueryContext(ctx, query)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", query, err)
+	}
+	defer rows.Close() //nolint:errcheck // checked by rows.Err
+	if !rows.Next() {
+		return nil, rows.Err()
+	}
+	names, err := rows.Columns()
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", query, err)
+	}
+	values := make([]sql.NullString, len(names))
+	into := make([]any, len(names))
+	for i := range values {
+		into[i] = &values[i]
+	}
+	if err := rows.Scan(into...); err != nil {
+		return nil, fmt.Errorf("%s: %w", query, err)
+	}
+	row := make(map[string]string, len(names))
+	for i, name := range names {
+		row[name] = values[i].String
+	}
+	return row, nil
+}
+
+// Session opens a dedicated session as the agent. The end function closes it instead of returning
+// it to the pool, so its settings and open state never affect another user of the pool.
+func (c *Client) Session(ctx context.Context) (session *sql.Conn, end func(), err error) {
+	conn, err := c.db.Conn(ctx)
+	if err != nil {
+		return nil, nil, fmt.Errorf("open session: %w", err)
+	}
+	return conn, func() { discard(conn) }, nil
+}
+
+// agentSessionVariables returns the settings of the agent's sessions. User settings in
+// the option file, such as max_execution_time or autocommit, must not interrupt or change the
+// agent's statements.
+func agentSessionVariables() map[string]string {
+	return map[string]string{
+		"autocommit":            "1",
+		"completion_type":       "'NO_CHAIN'",
+		"max_execution_time":    "0",
+		"sql_mode":              "'STRICT_TRANS_TABLES,NO_ENGINE_SUBSTITUTION'",
+		"sql_quote_show_create": "1",
+		"sql_safe_updates":      "0",
+		"sql_select_limit":      "18446744073709551615",
+		"transaction_isolation": "'REPEATABLE-READ'",
+		"transaction_read_only": "0",
+		"wait_timeout":          "28800",
+	}
+}

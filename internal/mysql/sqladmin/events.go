@@ -1,0 +1,230 @@
+package sqladmin
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/go-sql-driver/mysql"
+
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+)
+
+// Scheduled events run only on the master. Two mechanisms ensure this:
+//
+// The scheduler is off at every start. Enable turns it on and Disable turns it off, which changes
+// no event and writes nothing.
+//
+// A replica stores every replicated event with the status REPLICA_SIDE_DISABLED. Enable restores
+// the status with an ALTER EVENT that is written to the binary log. On each replica that applies
+// this statement, including the old master when it rejoins, the event becomes
+// REPLICA_SIDE_DISABLED. No event is ever changed outside the log.
+//
+// A replica cannot distinguish disabled from enabled events, because both arrive as
+// REPLICA_SIDE_DISABLED. The caller of Enable must supply that information.
+
+// errEventPast holds the error codes for altering an event whose execution time has passed.
+var errEventPast = map[uint16]bool{1544: true, 1588: true, 1589: true}
+
+// charsetName matches the names that are safe to put in a statement without quotes.
+var charsetName = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_-]*$`)
+
+// ErrReadOnly is returned for an attempt to write on a server that is not the master.
+var ErrReadOnly = errors.New("mysqld is read-only")
+
+// Event is a scheduled event, with the settings that ALTER EVENT replaces by those of its session.
+type Event struct {
+	Schema, Name string
+	Status       string // ENABLED, DISABLED, or a replica-side status
+	TimeZone     string
+	// SQLMode and the IDs of the collations are in the form of the binary log.
+	SQLMode               uint64
+	ClientID, CollationID uint16
+
+	definer, sqlMode         string
+	client, collation, dbCol string
+}
+
+// replicated reports whether the event was replicated, and a master has yet to restore its status.
+func (e Event) replicated() bool {
+	return e.Status == "REPLICA_SIDE_DISABLED" || e.Status == "SLAVESIDE_DISABLED"
+}
+
+// Events manages the scheduled events of a server.
+type Events struct{ *Client }
+
+// Enable lets scheduled events run on this server, which must be the writable master with its tail
+// attached. For each replicated event, it writes one statement to the binary log and waits for the
+// acknowledgement. The disabled function selects the events that must stay disabled. Enable can be
+// called again. An event whose time has passed is unchanged. An event that cannot be altered is
+// named in the error, and does not keep the others from running. If the configuration disables the
+// scheduler, it stays off.
+func (e *Events) Enable(ctx context.Context, disabled func(schema, name string) bool) error {
+	return e.restoreStatus(ctx, disabled, e.cfg.EventScheduler)
+}
+
+// RestoreStatus is Enable without starting the scheduler.
+func (e *Events) RestoreStatus(ctx context.Context, disabled func(schema, name string) bool) error {
+	return e.restoreStatus(ctx, disabled, false)
+}
+
+func (e *Events) restoreStatus(ctx context.Context, disabled func(schema, name string) bool, start bool) error {
+	readOnly, err := e.AnyReadOnly(ctx)
+	if err != nil {
+		return err
+	}
+	if readOnly {
+		return fmt.Errorf("enable events: %w", ErrReadOnly)
+	}
+	conn, end, err := e.Session(ctx)
+	if err != nil {
+		return fmt.Errorf("enable events: %w", err)
+	}
+	defer end()
+	events, err := ListEvents(ctx, conn)
+	if err != nil {
+		return err
+	}
+	// If only this server knows that an event is disabled, as after an upgrade, that is logged again.
+	events = slices.DeleteFunc(events, func(e Event) bool { return !e.replicated() && (e.Status != "DISABLED" || disabled(e.Schema, e.Name)) })
+	err = AlterEvents(ctx, conn, events, func(e Event) bool { return e.replicated() && !disabled(e.Schema, e.Name) })
+	if !start {
+		return err
+	}
+	return errors.Join(err, e.Exec(ctx, "start the event scheduler", "SET GLOBAL event_scheduler = ON"))
+}
+
+// Disable prevents further events from starting. A running event continues until super_read_only or
+// KILL stops it.
+func (e *Events) Disable(ctx context.Context) error {
+	return e.Exec(ctx, "stop the event scheduler", "SET GLOBAL event_scheduler = OFF")
+}
+
+// Count returns the number of scheduled events, whatever their status.
+func (e *Events) Count(ctx context.Context) (n int, err error) {
+	err = e.QueryRow(ctx, "count events", "SELECT COUNT(*) FROM information_schema.events", &n)
+	return n, err
+}
+
+// EnableEvents enables the selected events through a client's connection pool.
+func EnableEvents(ctx context.Context, db *sql.DB, selected func(schema, name string) bool) error {
+	conn, err := db.Conn(ctx)
+	if err != nil {
+		return fmt.Errorf("enable events: %w", err)
+	}
+	defer discard(conn)
+	all, err := ListEvents(ctx, conn)
+	if err != nil {
+		return err
+	}
+	all = slices.DeleteFunc(all, func(e Event) bool { return e.Status == "ENABLED" || !selected(e.Schema, e.Name) })
+	return AlterEvents(ctx, conn, all, func(Event) bool { return true })
+}
+
+// ListEvents returns the events of a cluster's server.
+func ListEvents(ctx context.Context, conn *sql.Conn) ([]Event, error) {
+	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
+	defer cancel()
+	rows, err := conn.QueryContext(ctx, `SELECT event_schema, event_name, status, definer, sql_mode, CAST(sql_mode AS UNSIGNED), time_zone,
+		character_set_client, collation_connection, database_collation, client.id, connection.id
+		FROM information_schema.events
+		JOIN information_schema.collations client ON client.character_set_name = character_set_client AND client.is_default = 'Yes'
+		JOIN information_schema.collations connection ON connection.collation_name = collation_connection ORDER BY 1, 2`)
+	if err != nil {
+		return nil, fmt.Errorf("list events: %w", err)
+	}
+	defer rows.Close() //nolint:errcheck // checked by rows.Err
+	var events []Event
+	for rows.Next() {
+		var e Event
+		if err := rows.Scan(&e.Schema, &e.Name, &e.Status, &e.definer, &e.sqlMode, &e.SQLMode, &e.TimeZone,
+			&e.client, &e.collation, &e.dbCol, &e.ClientID, &e.CollationID); err != nil {
+			return nil, fmt.Errorf("list events: %w", err)
+		}
+		events = append(events, e)
+	}
+	return events, rows.Err()
+}
+
+// AlterEvents enables or disables each event. One that cannot be altered does not stop the others.
+// The caller must discard the session, which keeps the settings of the last event.
+func AlterEvents(ctx context.Context, conn *sql.Conn, events []Event, enable func(Event) bool) error {
+	texts, failed := make([]string, len(events)), make([]error, len(events))
+	for i, e := range events { // while the session is still in utf8mb4
+		texts[i], failed[i] = e.Statement(ctx, conn, enable(e))
+	}
+	for i, e := range events {
+		if failed[i] == nil {
+			failed[i] = e.alter(ctx, conn, texts[i])
+		}
+		if failed[i] != nil {
+			failed[i] = fmt.Errorf("alter event %s.%s: %w", e.Schema, e.Name, failed[i])
+		}
+	}
+	return errors.Join(failed...)
+}
+
+// Statement returns the ALTER EVENT that changes only the status, in the event's client character set.
+func (e Event) Statement(ctx context.Context, conn *sql.Conn, enable bool) (string, error) {
+	text, set := e.statement(enable), e.client
+	if strings.HasPrefix(set, "utf8") || !strings.ContainsFunc(text, func(r rune) bool { return r >= utf8.RuneSelf }) {
+		return text, nil
+	}
+	if !charsetName.MatchString(set) {
+		return "", fmt.Errorf("character set %q is not known", set)
+	}
+	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
+	defer cancel()
+	var encoded []byte
+	var whole bool
+	row := conn.QueryRowContext(ctx, "SELECT CAST(CONVERT(? USING "+set+") AS BINARY), CONVERT(CONVERT(? USING "+set+") USING utf8mb4) = CAST(? AS BINARY)",
+		text, text, text)
+	if err := row.Scan(&encoded, &whole); err != nil {
+		return "", fmt.Errorf("convert names to %s: %w", set, err)
+	}
+	if !whole {
+		return "", fmt.Errorf("a name cannot be represented in %s, the character set in which the event was created", set)
+	}
+	return string(encoded), nil
+}
+
+// discard closes a session instead of returning it to the pool.
+func discard(conn *sql.Conn) {
+	_ = conn.Raw(func(any) error { return driver.ErrBadConn })
+	_ = conn.Close()
+}
+
+// statement enables or disables the event and changes nothing else.
+func (e Event) statement(enable bool) string {
+	user, host := e.definer, ""
+	if i := strings.LastIndexByte(e.definer, '@'); i >= 0 {
+		user, host = e.definer[:i], e.definer[i+1:]
+	}
+	status := " DISABLE"
+	if enable {
+		status = " ENABLE"
+	}
+	return "ALTER DEFINER = " + sqltext.Name(user) + "@" + sqltext.Name(host) + " EVENT " + sqltext.Name(e.Schema) + "." + sqltext.Name(e.Name) + status
+}
+
+// alter executes the statement with the event's own session settings. Otherwise the event would
+// inherit the SQL mode, time zone and character sets of the session.
+func (e Event) alter(ctx context.Context, conn *sql.Conn, text string) error {
+	_, err := conn.ExecContext(ctx, `SET SESSION sql_mode = ?, time_zone = ?, character_set_client = ?,
+		collation_connection = ?, collation_database = ?`, e.sqlMode, e.TimeZone, e.client, e.collation, e.dbCol)
+	if err != nil {
+		return err
+	}
+	_, err = conn.ExecContext(ctx, text)
+	var refused *mysql.MySQLError
+	if errors.As(err, &refused) && errEventPast[refused.Number] {
+		return nil
+	}
+	return err
+}

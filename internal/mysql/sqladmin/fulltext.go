@@ -1,0 +1,255 @@
+package sqladmin
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+)
+
+const (
+	// fullTextName is the file in the data directory that holds the fullTextRecord. A clone has none.
+	fullTextName = "phxsql_fulltext.json"
+	// minRebuildSize is the minimum size charged for a table, because each rebuild creates a dozen
+	// files.
+	minRebuildSize = 1 << 20
+)
+
+// FullTextIndexes rebuilds FULLTEXT indexes after a crash or a clone, because InnoDB does not recover
+// them exactly. Searches would miss rows:
+//
+//   - The document ID of a deleted row can be reused while it is still listed as deleted.
+//   - That list is committed before the transaction. If the transaction is rolled back and applied
+//     again, the duplicate entry ends the indexing of its rows.
+//   - A row that commits after the index cache was written, with a lower ID, is not tokenized again.
+//
+// SQL cannot detect that, so each table whose file has changed since the previous start is rebuilt.
+type FullTextIndexes struct {
+	*Client
+	local  *localWriter
+	record *fullTextRecord // of the running server, once it is recovered; guarded by Supervisor.Work
+
+	mu         sync.Mutex
+	unrepaired []fullTextTable
+}
+
+// fullTextRecord is the state of the tables at the last start.
+type fullTextRecord struct {
+	// Clean is set if the server has shut down normally since then.
+	Clean bool `json:"clean"`
+	// Intact has the modification time of each table's file, by fullTextTable.id.
+	Intact     map[string]time.Time `json:"intact"`
+	Unrepaired []string             `json:"unrepaired"`
+}
+
+func (r fullTextRecord) mayBeDamaged(t fullTextTable) bool {
+	return slices.Contains(r.Unrepaired, t.id) || !r.Clean && (t.file == nil || !r.Intact[t.id].Equal(t.file.ModTime()))
+}
+
+// fullTextTable is a table with a FULLTEXT index.
+type fullTextTable struct {
+	name table.Name
+	id   string // a rebuild changes it
+	size int64
+	path string
+	file os.FileInfo // nil in a shared tablespace
+	err  error       // why it was not rebuilt
+}
+
+// Unrepaired returns an error for each table whose searches may miss rows. It does not use the server.
+func (f *FullTextIndexes) Unrepaired() (errs []error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.unrepaired = slices.DeleteFunc(f.unrepaired, func(t fullTextTable) bool { // it has been rebuilt or dropped
+		now, err := os.Stat(t.path)
+		return t.file != nil && (errors.Is(err, os.ErrNotExist) || err == nil && !os.SameFile(now, t.file))
+	})
+	for _, t := range f.unrepaired {
+		errs = append(errs, fmt.Errorf("%v: %w", t.name, t.err))
+	}
+	return errs
+}
+
+// RecoverAtStart runs before anything changes rows. The caller holds Supervisor.Work.
+func (f *FullTextIndexes) RecoverAtStart(ctx context.Context) error {
+	tables, err := f.list(ctx)
+	if err != nil {
+		return err
+	}
+	previous, record := f.load(), &fullTextRecord{Intact: map[string]time.Time{}}
+	var unrepaired []fullTextTable
+	budget := f.cfg.FullTextRebuildLimit
+	for _, t := range tables {
+		if !previous.mayBeDamaged(t) {
+			if t.file != nil {
+				record.Intact[t.id] = t.file.ModTime()
+			}
+			continue
+		}
+		if size := max(t.size, minRebuildSize); size > budget {
+			t.err = fmt.Errorf("its %d MiB exceed what is left of engine.fulltext_rebuild_limit", size>>20)
+		} else if t.err = f.rebuild(ctx, t); t.err == nil {
+			budget -= size
+			continue
+		} else if !wire.IsServerError(t.err) && !errors.Is(t.err, errRebuildUnsafe) && !errors.Is(t.err, table.ErrNoStopwords) {
+			return fmt.Errorf("rebuild the FULLTEXT indexes of %v: %w", t.name, t.err)
+		}
+		f.cfg.Logger.Warn("FULLTEXT indexes were not rebuilt; searches may miss rows", telemetry.KeyName, t.name.String(), telemetry.KeyError, t.err)
+		unrepaired, record.Unrepaired = append(unrepaired, t), append(record.Unrepaired, t.id)
+	}
+	f.mu.Lock()
+	f.unrepaired = unrepaired
+	f.mu.Unlock()
+	f.record = record
+	if f.store() != nil { // the disk may be full; without a record, all tables are rebuilt
+		if err := os.Remove(f.recordPath()); !errors.Is(err, os.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
+}
+
+// StoppedCleanly follows a normal shutdown, which writes the index caches. The caller holds Supervisor.Work.
+func (f *FullTextIndexes) StoppedCleanly() {
+	if f.record != nil {
+		f.record.Clean = true
+		_ = f.store() // a failure causes only needless rebuilds
+	}
+}
+
+func (f *FullTextIndexes) recordPath() string {
+	return filepath.Join(f.cfg.DataDir, fullTextName)
+}
+
+// load returns the zero record if there is no valid one.
+func (f *FullTextIndexes) load() (r fullTextRecord) {
+	if b, err := os.ReadFile(f.recordPath()); err != nil || json.Unmarshal(b, &r) != nil {
+		return fullTextRecord{}
+	}
+	return r
+}
+
+func (f *FullTextIndexes) store() error {
+	b, err := json.Marshal(f.record)
+	if err != nil {
+		return err
+	}
+	return datadir.WriteFile(f.recordPath(), b)
+}
+
+// list returns the smallest table first. Crash recovery has written its changes to the files.
+func (f *FullTextIndexes) list(ctx context.Context) (tables []fullTextTable, err error) {
+	err = table.Each(ctx, f.db, "SELECT DISTINCT table_schema, table_name FROM information_schema.statistics WHERE index_type = 'FULLTEXT'", nil,
+		func(rows *sql.Rows) error {
+			var t fullTextTable
+			err := rows.Scan(&t.name.Schema, &t.name.Name)
+			tables = append(tables, t)
+			return err
+		})
+	for i := 0; err == nil && i < len(tables); i++ {
+		err = f.locate(ctx, &tables[i])
+	}
+	if err != nil {
+		return nil, fmt.Errorf("list FULLTEXT indexes: %w", err)
+	}
+	slices.SortStableFunc(tables, func(a, b fullTextTable) int { return cmp.Compare(a.size, b.size) })
+	return tables, nil
+}
+
+func (f *FullTextIndexes) locate(ctx context.Context, t *fullTextTable) (err error) {
+	if t.id, t.path, err = table.Tablespace(ctx, f.db, t.name); err != nil {
+		return err
+	}
+	if t.path != "" && !filepath.IsAbs(t.path) {
+		t.path = filepath.Join(f.cfg.DataDir, t.path)
+	}
+	if file, err := os.Stat(t.path); err == nil {
+		t.file, t.size = file, file.Size()
+		return nil
+	}
+	return f.db.QueryRowContext(ctx,
+		`SELECT /*+ SET_VAR(information_schema_stats_expiry = 0) */ CONCAT_WS('/', table_schema, table_name, UNIX_TIMESTAMP(create_time)),
+		COALESCE(data_length + index_length, 0) FROM information_schema.tables WHERE table_schema = ? AND table_name = ?`,
+		t.name.Schema, t.name.Name).Scan(&t.id, &t.size)
+}
+
+var errRebuildUnsafe = errors.New("a rebuild on one member could make it differ")
+
+// introducer matches the character set of a literal in an expression of information_schema.
+var introducer = regexp.MustCompile(`\b_([a-z0-9]+)\\'`)
+
+// checkRebuildSafe returns errRebuildUnsafe if ALTER TABLE could change the table. The statement
+// reevaluates expressions, and converts their literals to the character sets of the columns.
+func (f *FullTextIndexes) checkRebuildSafe(ctx context.Context, conn *sql.Conn, name table.Name) error {
+	shown, err := table.ShowCreate(ctx, conn, "TABLE "+name.Quoted())
+	if err != nil {
+		return err
+	}
+	if _, depends := table.ZoneDependence(shown["Create Table"]); depends {
+		return fmt.Errorf("%w: an expression depends on the time zone", errRebuildUnsafe)
+	}
+	if !strings.Contains(shown["Create Table"], "'") {
+		return nil
+	}
+	d, err := table.Describe(ctx, conn, name)
+	if err != nil {
+		return err
+	}
+	expressions, err := (&Inspector{Client: f.Client}).StoredExpressions(ctx, true)
+	for _, e := range expressions {
+		for _, literal := range introducer.FindAllStringSubmatch(e.Text, -1) {
+			if e.Schema == name.Schema && e.Name == name.Name && slices.ContainsFunc(d.Columns, func(c table.Column) bool {
+				return c.Collation != "" && !strings.HasPrefix(c.Collation, literal[1]+"_") && strings.Contains(e.Text, sqltext.Name(c.Name))
+			}) {
+				return fmt.Errorf("%w: an expression has a %s literal, and a column in another character set", errRebuildUnsafe, literal[1])
+			}
+		}
+	}
+	return err
+}
+
+// rebuild copies the table, because InnoDB keeps the list of deleted documents if only indexes are dropped.
+func (f *FullTextIndexes) rebuild(ctx context.Context, t fullTextTable) error {
+	return f.local.write(ctx, func(conn *sql.Conn) error {
+		if err := table.Exec(ctx, conn, lockTimeout(ctx, conn), acceptDefinitions, "SET SESSION foreign_key_checks = OFF"); err != nil {
+			return err
+		}
+		if err := f.checkRebuildSafe(ctx, conn, t.name); err != nil {
+			return err
+		}
+		stopwords, err := table.ReadStopwords(ctx, conn, t.name)
+		if err != nil {
+			return err
+		}
+		statements := []string{fmt.Sprint("SET SESSION innodb_ft_enable_stopword = ", stopwords.Enabled)}
+		if stopwords.Enabled && stopwords.Table != "" {
+			statements = append(statements, "SET SESSION innodb_ft_user_stopword_table = "+sqltext.Text(stopwords.Table))
+		}
+		f.cfg.Logger.Info("rebuilding FULLTEXT indexes after a crash or a clone", telemetry.KeyName, t.name.String(), "bytes", t.size)
+		return table.Exec(ctx, conn, append(statements, "ALTER TABLE "+t.name.Quoted()+" FORCE")...)
+	})
+}
+
+// lockTimeout returns the statement that limits waits for a table. The rollback of an interrupted
+// transaction releases its locks after a while, but a prepared XA transaction does not.
+func lockTimeout(ctx context.Context, conn *sql.Conn) string {
+	if prepared, err := table.Records[map[string]string](ctx, conn, "XA RECOVER"); err != nil || len(prepared) > 0 {
+		return ShortLockWait + ", innodb_lock_wait_timeout = 1"
+	}
+	return "SET SESSION lock_wait_timeout = 60, innodb_lock_wait_timeout = 60"
+}

@@ -1,0 +1,42 @@
+package sqladmin
+
+import (
+	"context"
+	"database/sql"
+	"os"
+	"path/filepath"
+
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+)
+
+// movedFunctions lists the components that provide formerly built-in functions, which older
+// applications need: MD5(), SHA1() and SHA() since MySQL 9.6. INSTALL COMPONENT is not replicated,
+// and clients may not use it.
+var movedFunctions = []string{"component_classic_hashing"}
+
+// installFunctions installs the movedFunctions components that the engine ships and that are not
+// installed yet. It affects only this server, which must be read-only and not replicating. Failures
+// are only logged.
+func (s *Admin) installFunctions(ctx context.Context) {
+	var dir string
+	if err := s.QueryRow(ctx, "read the plugin directory", "SELECT @@GLOBAL.plugin_dir", &dir); err != nil {
+		s.cfg.Logger.Warn("functions not installed", telemetry.KeyError, err)
+		return
+	}
+	for _, name := range movedFunctions {
+		if _, err := os.Stat(filepath.Join(dir, name+".so")); err != nil {
+			continue // built in, or not shipped
+		}
+		urn := "file://" + name
+		var known int
+		err := s.QueryRow(ctx, "look for a component", "SELECT COUNT(*) FROM mysql.component WHERE component_urn = '"+urn+"'", &known)
+		if err == nil && known == 0 {
+			err = s.local.write(ctx, func(conn *sql.Conn) error {
+				return ExecOn(ctx, conn, "install component", "INSTALL COMPONENT '"+urn+"'")
+			})
+		}
+		if err != nil {
+			s.cfg.Logger.Warn("functions not installed", telemetry.KeyName, name, telemetry.KeyError, err)
+		}
+	}
+}

@@ -1,0 +1,211 @@
+package sqladmin
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/table"
+)
+
+const (
+	// blockedPoll is the interval at which an inspection checks whether it is waiting for a lock.
+	blockedPoll = 20 * time.Millisecond
+	// inspectionTimeout is how long an inspection may delay commits for any other reason.
+	inspectionTimeout = 2 * time.Second
+)
+
+// ErrBlocked means that an inspection would have to wait, perhaps for a commit that waits for its caller.
+// An account statement holds the lock on the privilege cache until it is acknowledged, and most queries
+// and all logins need that lock.
+var ErrBlocked = errors.New("the server cannot be inspected now")
+
+// Inspector examines the sessions and tables of a master. It has its own connections, and needs the
+// Performance Schema.
+type Inspector struct {
+	*Client
+	blocked atomic.Int32 // inspections that were abandoned and still wait
+}
+
+// NewInspector returns an inspector that the caller must close. It outlives the server's processes.
+func (a *Alters) NewInspector() (*Inspector, error) {
+	db, err := openPool(a.cfg, a.defaults)
+	if err != nil {
+		return nil, err
+	}
+	db.SetMaxOpenConns(0) // callers limit the tables that they hold
+	return &Inspector{Client: &Client{cfg: a.cfg, db: db}}, nil
+}
+
+// Close closes the connections.
+func (i *Inspector) Close() error { return i.db.Close() }
+
+// Enabled reports whether the server has the Performance Schema.
+func (i *Inspector) Enabled() bool { return i.cfg.PerformanceSchema }
+
+// Connect opens the two connections that Inspect needs, while nothing blocks a login.
+func (i *Inspector) Connect(ctx context.Context) error {
+	conn, err := i.db.Conn(ctx)
+	if err != nil {
+		return fmt.Errorf("connect to inspect sessions: %w", err)
+	}
+	return errors.Join(i.Ping(ctx), conn.Close())
+}
+
+// Inspect returns the result of f, which uses the inspector, or ErrBlocked instead of waiting for a lock.
+// In that case f keeps running until the lock is free.
+func Inspect[T any](ctx context.Context, i *Inspector, f func(context.Context) (T, error)) (result T, err error) {
+	if i.blocked.Load() > 0 && i.waits(ctx) {
+		return result, ErrBlocked
+	}
+	type outcome struct {
+		value T
+		err   error
+	}
+	done := make(chan outcome, 1)
+	go func() {
+		value, err := f(ctx)
+		done <- outcome{value, err}
+	}()
+	for deadline := time.Now().Add(inspectionTimeout); ; {
+		select {
+		case o := <-done:
+			return o.value, o.err
+		case <-time.After(blockedPoll):
+		}
+		if i.waits(ctx) || time.Now().After(deadline) {
+			i.blocked.Add(1)
+			go func() {
+				<-done
+				i.blocked.Add(-1)
+			}()
+			return result, ErrBlocked
+		}
+	}
+}
+
+// waits reports whether a session of the agent waits for the privilege cache or for FLUSH TABLES. SHOW
+// PROCESSLIST waits for neither.
+func (i *Inspector) waits(ctx context.Context) (waits bool) {
+	ctx, cancel := context.WithTimeout(ctx, inspectionTimeout)
+	defer cancel()
+	sessions, err := table.Records[map[string]string](ctx, i.db, "SHOW PROCESSLIST")
+	for _, s := range sessions {
+		waits = waits || s["user"] == AgentUser && (s["state"] == "Waiting for acl cache lock" || s["state"] == "Waiting for table flush")
+	}
+	return waits || err != nil
+}
+
+// SessionVariables returns the values of session variables of a connection. An empty value is NULL.
+func (i *Inspector) SessionVariables(ctx context.Context, connection uint32, names ...string) (map[string]string, error) {
+	var thread uint64
+	if err := i.QueryRow(ctx, "find session", fmt.Sprintf("SELECT PS_THREAD_ID(%d)", connection), &thread); err != nil {
+		return nil, err
+	}
+	values, err := readVariables(ctx, i.db,
+		fmt.Sprintf("SELECT VARIABLE_NAME, VARIABLE_VALUE FROM performance_schema.variables_by_thread WHERE THREAD_ID = %d AND VARIABLE_NAME", thread), names)
+	if err == nil && len(values) == 0 {
+		err = fmt.Errorf("read variables: connection %d has ended", connection)
+	}
+	return values, err
+}
+
+// GlobalVariables returns the values that a new session gets.
+func (i *Inspector) GlobalVariables(ctx context.Context, names ...string) (map[string]string, error) {
+	return readVariables(ctx, i.db, "SHOW GLOBAL VARIABLES WHERE Variable_name", names)
+}
+
+// Activity returns the default schema of a connection, and up to 64 KiB of its current statement.
+func (i *Inspector) Activity(ctx context.Context, connection uint32) (schema, statement string, err error) {
+	err = i.QueryRow(ctx, "read the process list",
+		fmt.Sprintf("SELECT COALESCE(db, ''), COALESCE(info, '') FROM information_schema.processlist WHERE id = %d", connection), &schema, &statement)
+	return schema, statement, err
+}
+
+// Written lists the tables that the open transaction of a connection has changed or locked for a change.
+func (i *Inspector) Written(ctx context.Context, connection uint32) (tables []table.Name, err error) {
+	list, err := i.objectTexts(ctx, fmt.Sprintf(`SELECT OBJECT_SCHEMA, OBJECT_NAME, '' FROM performance_schema.metadata_locks
+		WHERE OBJECT_TYPE = 'TABLE' AND LOCK_TYPE LIKE 'SHARED_WRITE%%' AND OWNER_THREAD_ID = PS_THREAD_ID(%d)`, connection))
+	for _, o := range list {
+		tables = append(tables, table.Name{Schema: o.Schema, Name: o.Name})
+	}
+	return tables, err
+}
+
+// Interrupt ends the current statement of a connection.
+func (i *Inspector) Interrupt(ctx context.Context, connection uint32) error {
+	return ignoreCode(i.Exec(ctx, "kill statement", "KILL QUERY ?", connection), errNoSuchThread)
+}
+
+// Disconnect ends a connection. A commit that waits continues to wait.
+func (i *Inspector) Disconnect(ctx context.Context, connection uint32) error {
+	return (&Sessions{i.Client}).end(ctx, []uint64{uint64(connection)})
+}
+
+// StoredName applies lower_case_table_names.
+func (i *Inspector) StoredName(ctx context.Context, name table.Name) (table.Name, error) {
+	var folds bool
+	if err := i.QueryRow(ctx, "read lower_case_table_names", "SELECT @@lower_case_table_names > 0", &folds); err != nil || !folds {
+		return name, err
+	}
+	return table.Name{Schema: strings.ToLower(name.Schema), Name: strings.ToLower(name.Name)}, nil
+}
+
+// CreateStatement returns the result of SHOW CREATE TABLE, with quoted names.
+func (i *Inspector) CreateStatement(ctx context.Context, name table.Name) (string, error) {
+	var ignored, text string
+	err := i.QueryRow(ctx, "read table definition", "SHOW CREATE TABLE "+name.Quoted(), &ignored, &text)
+	return text, err
+}
+
+// ObjectText is a part of the definition of a table, view or routine.
+type ObjectText struct{ Schema, Name, Text string }
+
+func (i *Inspector) objectTexts(ctx context.Context, query string) (list []ObjectText, err error) {
+	err = table.Each(ctx, i.db, query, nil, func(rows *sql.Rows) error {
+		var o ObjectText
+		err := rows.Scan(&o.Schema, &o.Name, &o.Text)
+		list = append(list, o)
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("read definitions: %w", err)
+	}
+	return list, nil
+}
+
+// StoredExpressions lists the expressions of stored columns, indexes and check constraints,
+// including the generated columns that these may depend on. Quotes in them are escaped with a
+// backslash. With virtual, it lists the expressions of all generated columns.
+func (i *Inspector) StoredExpressions(ctx context.Context, virtual bool) ([]ObjectText, error) {
+	return i.objectTexts(ctx, `SELECT table_schema, table_name, generation_expression FROM information_schema.columns
+		WHERE generation_expression <> '' AND (`+strconv.FormatBool(virtual)+` OR extra LIKE '%STORED%' OR (table_schema, table_name) IN
+			(SELECT s.table_schema, s.table_name FROM information_schema.statistics s JOIN information_schema.columns c
+			USING (table_schema, table_name, column_name) WHERE c.generation_expression <> '')
+			OR (table_schema, table_name) IN (SELECT table_schema, table_name FROM information_schema.table_constraints WHERE constraint_type = 'CHECK'))
+		UNION ALL SELECT table_schema, table_name, check_clause FROM information_schema.check_constraints
+			JOIN information_schema.table_constraints USING (constraint_schema, constraint_name) WHERE constraint_type = 'CHECK'
+		UNION ALL SELECT table_schema, table_name, expression FROM information_schema.statistics WHERE expression IS NOT NULL`)
+}
+
+// Uses lists the texts in which views, routines, triggers and foreign keys refer to other objects.
+func (i *Inspector) Uses(ctx context.Context) ([]ObjectText, error) {
+	const quoted = "CONCAT('`', REPLACE(%s, '`', '``'), '`.`', REPLACE(%s, '`', '``'), '`')"
+	return i.objectTexts(ctx, `SELECT table_schema, table_name, view_definition FROM information_schema.views WHERE table_schema <> 'sys'
+		UNION ALL SELECT routine_schema, routine_name, COALESCE(routine_definition, '') FROM information_schema.routines WHERE routine_schema NOT IN ('mysql', 'sys')
+		UNION ALL SELECT trigger_schema, event_object_table, action_statement FROM information_schema.triggers WHERE trigger_schema <> 'sys'
+		UNION ALL SELECT unique_constraint_schema, referenced_table_name, `+fmt.Sprintf(quoted, "constraint_schema", "table_name")+` FROM information_schema.referential_constraints
+		UNION ALL SELECT constraint_schema, table_name, `+fmt.Sprintf(quoted, "unique_constraint_schema", "referenced_table_name")+` FROM information_schema.referential_constraints`)
+}
+
+// ProceduresWithDDL lists the procedures whose bodies contain ALTER or CREATE.
+func (i *Inspector) ProceduresWithDDL(ctx context.Context) ([]ObjectText, error) {
+	return i.objectTexts(ctx, `SELECT routine_schema, routine_name, routine_definition FROM information_schema.routines
+		WHERE routine_type = 'PROCEDURE' AND routine_schema NOT IN ('mysql', 'sys')
+		AND (LOWER(routine_definition) LIKE '%alter%' OR LOWER(routine_definition) LIKE '%create%')`)
+}

@@ -1,0 +1,51 @@
+package sqladmin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+)
+
+// ServerID returns the server_id of the server's own transactions.
+func (i *Inspector) ServerID() uint32 { return i.cfg.ServerID }
+
+// LockConflicts returns the number of deadlocks and lock wait timeouts in InnoDB.
+func (i *Inspector) LockConflicts(ctx context.Context) (count uint64, err error) {
+	var enabled bool
+	err = i.QueryRow(ctx, "count lock conflicts", `SELECT SUM(count), MIN(status = 'enabled') FROM information_schema.innodb_metrics
+		WHERE name IN ('lock_deadlocks', 'lock_timeouts')`, &count, &enabled)
+	if err == nil && !enabled {
+		err = errors.New("count lock conflicts: the counters are disabled")
+	}
+	return count, err
+}
+
+var undoEntries = regexp.MustCompile(`undo log entries (\d+)\nMySQL thread id (\d+),`)
+
+// UndoRecords returns the number of undo log records of a connection whose commit waits. The table
+// INNODB_TRX has it too, but can be arbitrarily old.
+func (i *Inspector) UndoRecords(ctx context.Context, connection uint32) (int, error) {
+	var ignored, status string
+	if err := i.QueryRow(ctx, "read the InnoDB status", "SHOW ENGINE INNODB STATUS", &ignored, &ignored, &status); err != nil {
+		return 0, err
+	}
+	_, list, complete := strings.Cut(status, "\nLIST OF TRANSACTIONS FOR EACH SESSION:\n")
+	for _, match := range undoEntries.FindAllStringSubmatch(list, -1) {
+		if match[2] == strconv.FormatUint(uint64(connection), 10) {
+			return strconv.Atoi(match[1])
+		}
+	}
+	if !complete || strings.Contains(list, "\n... truncated...\n") || !strings.Contains(list, "\nEND OF INNODB MONITOR OUTPUT\n") {
+		return 0, errors.New("read the InnoDB status: the list of transactions is truncated")
+	}
+	var commits bool // a session is unlisted if it has no changes, but also if it has ended
+	err := i.QueryRow(ctx, "read the process list", fmt.Sprintf(`SELECT COUNT(*) > 0 FROM information_schema.processlist
+		WHERE id = %d AND state RLIKE 'semi-sync|handler commit'`, connection), &commits)
+	if err == nil && !commits {
+		err = fmt.Errorf("read the InnoDB status: connection %d is not committing", connection)
+	}
+	return 0, err
+}

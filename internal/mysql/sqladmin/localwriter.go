@@ -1,0 +1,94 @@
+package sqladmin
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+)
+
+// localWriter writes only to this server, bypassing the binary log and super_read_only.
+type localWriter struct {
+	*Client
+	life *lifecycle
+}
+
+// cleanupTimeout limits steps that must run even after the caller has given up, such as setting
+// super_read_only again.
+const cleanupTimeout = 10 * time.Second
+
+// acceptDefinitions precedes a local ALTER TABLE. The server validates the whole definition again, which
+// stricter settings could reject.
+const acceptDefinitions = "SET SESSION sql_mode = 'ALLOW_INVALID_DATES', innodb_strict_mode = OFF, sql_require_primary_key = OFF, sql_generate_invisible_primary_key = OFF"
+
+// write calls f with a connection that bypasses the binary log and super_read_only. The caller must
+// ensure that there are no other writers meanwhile.
+func (w *localWriter) write(ctx context.Context, f func(*sql.Conn) error) (err error) {
+	if w.life.altering() { // super_read_only could not be set again until it ends
+		return ErrBusy
+	}
+	conn, err := w.db.Conn(ctx)
+	if err != nil {
+		return err
+	}
+	// Binary logging is disabled on this connection, so it must not return to the pool.
+	defer discard(conn)
+	if err := ExecOn(ctx, conn, "disable binary logging", "SET SESSION sql_log_bin = 0"); err != nil {
+		return err
+	}
+	readOnly, err := w.AnyReadOnly(ctx)
+	if err != nil {
+		return err
+	}
+	if readOnly {
+		if err := ExecOn(ctx, conn, "clear super_read_only", "SET GLOBAL super_read_only = OFF"); err != nil {
+			return err
+		}
+		defer func() { err = errors.Join(err, w.restoreReadOnly(ctx, conn)) }()
+	}
+	if err := f(conn); err != nil {
+		return err
+	}
+	return w.flush(ctx)
+}
+
+// restoreReadOnly sets super_read_only again, even if ctx has ended. If that fails, it kills the
+// server.
+func (w *localWriter) restoreReadOnly(ctx context.Context, conn *sql.Conn) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+	defer cancel()
+	err := ExecOn(ctx, conn, "set super_read_only", "SET GLOBAL super_read_only = ON")
+	if err != nil && ctx.Err() == nil { // the connection is closed, as happens when the caller's ctx ends
+		err = w.Exec(ctx, "set super_read_only", "SET GLOBAL super_read_only = ON")
+	}
+	if err == nil {
+		return nil
+	}
+	w.cfg.Logger.Error("killing mysqld: it cannot be made read-only again", telemetry.KeyError, err)
+	return errors.Join(err, w.life.Kill())
+}
+
+// ExecOn executes a statement on one connection. An error begins with what.
+func ExecOn(ctx context.Context, conn *sql.Conn, what, query string, args ...any) error {
+	if _, err := conn.ExecContext(ctx, query, args...); err != nil {
+		return fmt.Errorf("%s: %w", what, err)
+	}
+	return nil
+}
+
+// IsLockTimeout reports whether err is a lock wait timeout.
+func IsLockTimeout(err error) bool {
+	return wire.HasCode(err, errLockWait)
+}
+
+const (
+	// errLockWait is the error code of a lock wait timeout.
+	errLockWait = 1205
+	// ShortLockWait limits the duration of an account change, and thus the time without
+	// super_read_only.
+	ShortLockWait = "SET SESSION lock_wait_timeout = 1"
+)

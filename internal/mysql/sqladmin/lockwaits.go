@@ -1,0 +1,230 @@
+package sqladmin
+
+import (
+	"context"
+	"database/sql"
+	"slices"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+)
+
+// The kinds of locks in a LockWait.
+const (
+	RowLock      = "row"
+	MetadataLock = "metadata"
+	GlobalLock   = "global" // the global read lock and the backup lock
+	UserLock     = "user"   // GET_LOCK
+)
+
+const (
+	// MaxRowWaits is the number of waiting transactions beyond which their blockers are not looked up:
+	// the server would list all pairs of those that wait for one row.
+	MaxRowWaits = 300
+	// maxBlockers limits LockWait.Blockers, and maxMetadataLocks the locks that are read.
+	maxBlockers      = 5
+	maxMetadataLocks = 200_000
+)
+
+// LockWait describes what a session waits for.
+type LockWait struct {
+	Lock string
+	// Object is the name of a metadata lock's table, routine or schema.
+	Object string
+	// Blockers are connection IDs; 0 is a prepared XA transaction without a session. Sessions that are
+	// only ahead in the queue are listed if no holder conflicts.
+	Blockers []uint32
+}
+
+// Contention describes the transactions and lock waits of a server, by connection ID.
+type Contention struct {
+	// Transactions are the ages of the open InnoDB transactions in seconds.
+	Transactions map[uint32]int64
+	Waits        map[uint32]LockWait
+	// Unattributed means that more than MaxRowWaits transactions wait, which have no Blockers.
+	Unattributed bool
+	// Approximate means that the server could not list its transactions, so Transactions is empty and
+	// row lock waits can be missing or lack Blockers.
+	Approximate bool
+}
+
+// Contention returns the lock waits and their blockers. Without the Performance Schema, it finds no
+// metadata locks.
+func (s *Sessions) Contention(ctx context.Context, processes map[uint32]Process) (Contention, error) {
+	c := Contention{Transactions: map[uint32]int64{}, Waits: map[uint32]LockWait{}}
+	err := s.rowWaits(ctx, &c)
+	if c.Approximate = wire.HasCode(err, wire.CodeCannotConvert); c.Approximate {
+		err = s.rowWaitsByThread(ctx, processes, c.Waits)
+	}
+	if err != nil {
+		return c, err
+	}
+	for _, p := range processes {
+		if p.State == "User lock" || strings.HasPrefix(p.State, "Waiting for ") && strings.HasSuffix(p.State, "lock") {
+			return c, s.metadataWaits(ctx, c.Waits)
+		}
+	}
+	return c, nil
+}
+
+// rowWaits matches locks to sessions by transaction ID: the thread ID of an implicit lock is that of
+// the waiter, which has made it explicit.
+func (s *Sessions) rowWaits(ctx context.Context, c *Contention) error {
+	sessionOf := map[uint64]uint32{}
+	err := s.inspect(ctx, "list transactions", `SELECT trx_id, trx_mysql_thread_id, trx_state = 'LOCK WAIT',
+		GREATEST(0, TIMESTAMPDIFF(SECOND, trx_started, CONVERT_TZ(NOW(), @@time_zone, 'SYSTEM'))) FROM information_schema.innodb_trx`,
+		nil, func(row *sql.Rows) error {
+			var (
+				trx   uint64
+				id    uint32
+				waits bool
+				age   int64
+			)
+			err := row.Scan(&trx, &id, &waits, &age)
+			if sessionOf[trx], c.Transactions[id] = id, age; waits {
+				c.Waits[id] = LockWait{Lock: RowLock}
+			}
+			return err
+		})
+	if c.Unattributed = len(c.Waits) > MaxRowWaits; err != nil || len(c.Waits) == 0 || c.Unattributed {
+		return err
+	}
+	return s.rowBlockers(ctx, "requesting_engine_transaction_id, blocking_engine_transaction_id", sessionOf, c.Waits)
+}
+
+// rowWaitsByThread avoids INNODB_TRX, which cannot be read while a transaction runs a statement
+// with a character outside utf8mb3.
+func (s *Sessions) rowWaitsByThread(ctx context.Context, processes map[uint32]Process, waits map[uint32]LockWait) error {
+	mayWait := 0
+	for _, p := range processes {
+		if p.Statement != "" {
+			mayWait++
+		}
+	}
+	if mayWait > MaxRowWaits {
+		return nil
+	}
+	sessionOf, err := s.threads(ctx)
+	if err != nil {
+		return err
+	}
+	return s.rowBlockers(ctx, "COALESCE(requesting_thread_id, 0), COALESCE(blocking_thread_id, 0)", sessionOf, waits)
+}
+
+// rowBlockers reads two columns of data_lock_waits, a waiter's and a blocker's key in sessionOf.
+func (s *Sessions) rowBlockers(ctx context.Context, columns string, sessionOf map[uint64]uint32, waits map[uint32]LockWait) error {
+	ahead := map[uint32][]uint32{}
+	err := s.inspect(ctx, "list row lock waits", "SELECT "+columns+" FROM performance_schema.data_lock_waits", nil, func(row *sql.Rows) error {
+		var waiter, blocker uint64
+		err := row.Scan(&waiter, &blocker)
+		if id, ok := sessionOf[blocker]; ok && sessionOf[waiter] != 0 {
+			ahead[sessionOf[waiter]] = append(ahead[sessionOf[waiter]], id)
+		}
+		return err
+	})
+	for id, all := range ahead {
+		holders := slices.DeleteFunc(slices.Clone(all), func(b uint32) bool { return len(ahead[b]) > 0 })
+		if len(holders) == 0 {
+			holders = all
+		}
+		waits[id] = LockWait{Lock: RowLock, Blockers: firstBlockers(holders, id)}
+	}
+	return err
+}
+
+// threads maps the Performance Schema's thread IDs to connection IDs. A join would search all threads
+// for each lock.
+func (s *Sessions) threads(ctx context.Context) (map[uint64]uint32, error) {
+	sessionOf := map[uint64]uint32{}
+	err := s.inspect(ctx, "list threads",
+		"SELECT thread_id, processlist_id FROM performance_schema.threads WHERE processlist_id IS NOT NULL", nil, func(row *sql.Rows) error {
+			var thread uint64
+			var id uint32
+			err := row.Scan(&thread, &id)
+			sessionOf[thread] = id
+			return err
+		})
+	return sessionOf, err
+}
+
+func firstBlockers(all []uint32, waiter uint32) []uint32 {
+	all = slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(all))), func(id uint32) bool { return id == waiter })
+	return all[:min(len(all), maxBlockers)]
+}
+
+// lockedObject is what a metadata lock protects.
+type lockedObject struct{ kind, schema, name string }
+
+func (o lockedObject) wait() LockWait {
+	switch {
+	case o.kind == "USER LEVEL LOCK": // its name can hold data
+		return LockWait{Lock: UserLock}
+	case o.schema == "" && o.name == "":
+		return LockWait{Lock: GlobalLock}
+	}
+	return LockWait{Lock: MetadataLock, Object: strings.Trim(o.schema+"."+o.name, ".")}
+}
+
+// lockQueue holds the sessions that have or want a lock on one object, by lock type.
+type lockQueue struct{ granted, pending map[string][]uint32 }
+
+func (s *Sessions) metadataWaits(ctx context.Context, waits map[uint32]LockWait) error {
+	sessionOf, err := s.threads(ctx)
+	if err != nil {
+		return err
+	}
+	queues := map[lockedObject]lockQueue{}
+	err = s.inspect(ctx, "list metadata locks",
+		`SELECT object_type, COALESCE(object_schema, ''), COALESCE(object_name, ''), lock_type, lock_status = 'GRANTED', COALESCE(owner_thread_id, 0)
+		FROM performance_schema.metadata_locks WHERE lock_status IN ('GRANTED', 'PENDING') LIMIT ?`, []any{maxMetadataLocks}, func(row *sql.Rows) error {
+			var (
+				o        lockedObject
+				lockType string
+				granted  bool
+				thread   uint64
+			)
+			err := row.Scan(&o.kind, &o.schema, &o.name, &lockType, &granted, &thread)
+			if queues[o].granted == nil {
+				queues[o] = lockQueue{map[string][]uint32{}, map[string][]uint32{}}
+			}
+			byType := queues[o].pending
+			if granted {
+				byType = queues[o].granted
+			}
+			byType[lockType] = append(byType[lockType], sessionOf[thread])
+			return err
+		})
+	for o, q := range queues {
+		for lockType, waiters := range q.pending {
+			for _, id := range waiters {
+				w := o.wait()
+				if w.Blockers = conflicting(q.granted, lockType, id); len(w.Blockers) == 0 {
+					w.Blockers = conflicting(q.pending, lockType, id)
+				}
+				waits[id] = w
+			}
+		}
+	}
+	return err
+}
+
+// conflicting returns some of the other sessions whose lock type is incompatible with the wanted one.
+func conflicting(byType map[string][]uint32, wanted string, waiter uint32) []uint32 {
+	var all []uint32
+	for lockType, ids := range byType {
+		if lockType == "EXCLUSIVE" || wanted == "EXCLUSIVE" || slices.Contains(incompatible[lockType], wanted) || slices.Contains(incompatible[wanted], lockType) {
+			all = append(all, ids[:min(len(ids), maxBlockers+1)]...)
+		}
+	}
+	return firstBlockers(all, waiter)
+}
+
+// incompatible lists each pair of conflicting metadata lock types once. EXCLUSIVE conflicts with all.
+var incompatible = map[string][]string{
+	"INTENTION_EXCLUSIVE": {"SHARED"},
+	"SHARED_UPGRADABLE":   {"SHARED_UPGRADABLE"},
+	"SHARED_READ_ONLY":    {"SHARED_WRITE", "SHARED_WRITE_LOW_PRIO"},
+	"SHARED_NO_WRITE":     {"SHARED_WRITE", "SHARED_WRITE_LOW_PRIO", "SHARED_UPGRADABLE", "SHARED_NO_WRITE"},
+	"SHARED_NO_READ_WRITE": {"SHARED_READ", "SHARED_WRITE", "SHARED_WRITE_LOW_PRIO", "SHARED_UPGRADABLE",
+		"SHARED_READ_ONLY", "SHARED_NO_WRITE", "SHARED_NO_READ_WRITE"},
+}

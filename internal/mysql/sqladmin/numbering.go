@@ -1,0 +1,235 @@
+package sqladmin
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/table"
+)
+
+// Scratch tables exist only on the master, in a schema that clients cannot change. Their binary log
+// events must be redirected to another table before they are proposed.
+const (
+	ScratchSchema = "mysql"
+	ScratchPrefix = "phxsql_scratch_"
+)
+
+// Layout describes the parts of a table definition that determine the values of a new
+// AUTO_INCREMENT column.
+type Layout struct {
+	Exists        bool
+	Keyed         bool   // a primary key, or a unique key in its place, orders the rows
+	AutoIncrement string // the column that has a counter, if any
+	DocumentID    bool   // a column FTS_DOC_ID accepts each value only once
+
+	definitions, values []string // of the columns of a scratch table
+}
+
+// Layout reads the committed definition of a table, and waits for no lock on it.
+func (i *Inspector) Layout(ctx context.Context, name table.Name) (l Layout, err error) {
+	err = eachRow(ctx, i.db, `SELECT column_name, data_type, column_type, COALESCE(collation_name, ''), is_nullable = 'YES', column_key = 'PRI',
+		extra LIKE '%auto_increment%' FROM information_schema.columns WHERE table_schema = ? AND table_name = ? ORDER BY ordinal_position`,
+		[]any{name.Schema, name.Name}, func(rows *sql.Rows) error {
+			var column, dataType, definition, collation string
+			var nullable, key, counter bool
+			err := rows.Scan(&column, &dataType, &definition, &collation, &nullable, &key, &counter)
+			if l.Exists, l.Keyed, l.DocumentID = true, l.Keyed || key, l.DocumentID || column == "FTS_DOC_ID"; counter {
+				l.AutoIncrement = column
+			}
+			if collation != "" {
+				definition += " COLLATE " + sqltext.Name(collation)
+			}
+			value := sqltext.Name(column)
+			l.definitions = append(l.definitions, value+" "+definition+map[bool]string{true: " NULL", false: " NOT NULL"}[nullable])
+			if dataType == "enum" || dataType == "set" { // the catalog cannot show all characters of the members
+				value = "CAST(" + value + " AS UNSIGNED)"
+			}
+			l.values = append(l.values, value)
+			return err
+		})
+	if err != nil {
+		return l, fmt.Errorf("read the columns of %v: %w", name, err)
+	}
+	return l, nil
+}
+
+// KeylessIn lists up to limit tables of a schema that have no key.
+func (i *Inspector) KeylessIn(ctx context.Context, schema string, limit int) (list []table.Name, err error) {
+	err = table.Each(ctx, i.db, `SELECT table_name FROM information_schema.columns WHERE table_schema = ? AND table_name IN
+		(SELECT table_name FROM information_schema.tables WHERE table_schema = ? AND table_type = 'BASE TABLE')
+		GROUP BY table_name HAVING MAX(column_key = 'PRI') = 0 LIMIT ?`, []any{schema, schema, limit}, func(rows *sql.Rows) error {
+		list = append(list, table.Name{Schema: schema})
+		return rows.Scan(&list[len(list)-1].Name)
+	})
+	return list, err
+}
+
+// TableLocks describes the metadata locks on a table from the point of view of one connection.
+type TableLocks struct {
+	Alters   bool // the connection has a lock that only DDL takes
+	Excludes bool // its DDL keeps new writers out
+	Locked   bool // it has locked the table with LOCK TABLES ... WRITE
+	Written  bool // another connection has a lock that permits writes
+	Waits    bool // it waits for a lock that a TableHold blocks
+	Awaited  bool // another connection waits for such a lock
+}
+
+// TableLocks reads the locks on a table.
+func (i *Inspector) TableLocks(ctx context.Context, name table.Name, connection uint32) (c TableLocks, err error) {
+	err = eachRow(ctx, i.db, `SELECT t.PROCESSLIST_ID <=> ?, l.LOCK_STATUS = 'GRANTED', `+lockType+`
+		FROM performance_schema.metadata_locks l LEFT JOIN performance_schema.threads t ON t.THREAD_ID = l.OWNER_THREAD_ID
+		WHERE l.OBJECT_TYPE = 'TABLE' AND l.OBJECT_SCHEMA = ? AND l.OBJECT_NAME = ?`, []any{connection, name.Schema, name.Name}, func(rows *sql.Rows) error {
+		var own, granted bool
+		var kind string
+		err := rows.Scan(&own, &granted, &kind)
+		denied := !granted && (kind == LockExclusive || kind == "SHARED_NO_READ_WRITE")
+		if own {
+			c.Alters = c.Alters || granted && (kind == LockUpgradable || kind == LockNoWrite || kind == LockExclusive)
+			c.Excludes = c.Excludes || granted && kind == LockNoWrite || denied
+			c.Locked, c.Waits = c.Locked || granted && kind == "SHARED_NO_READ_WRITE", c.Waits || denied
+		} else {
+			c.Written, c.Awaited = c.Written || granted && strings.HasPrefix(kind, "SHARED_WRITE"), c.Awaited || denied
+		}
+		return err
+	})
+	if err != nil {
+		return c, fmt.Errorf("list the locks on %v: %w", name, err)
+	}
+	return c, nil
+}
+
+// TableHold is a session that keeps DDL on a table from committing, and can still read the table
+// meanwhile. Its methods are not safe for concurrent use.
+type TableHold struct {
+	tableLocker
+	*holder
+}
+
+// Hold returns when the lock is granted or requested. It fails if the table does not exist, unless a
+// statement that may create it has its lock.
+func (i *Inspector) Hold(ctx context.Context, name table.Name) (*TableHold, error) {
+	h := &TableHold{tableLocker: tableLocker{i.Client, name.Schema, name.Name}}
+	var err error
+	if h.holder, err = h.lock(ctx, ""); err != nil {
+		return nil, err
+	}
+	return h, nil
+}
+
+// Granted reports whether the session has its lock.
+func (h *TableHold) Granted() bool { return h.ended() && h.err == nil }
+
+// Failed reports whether the request has failed, for example because the table was dropped meanwhile.
+func (h *TableHold) Failed() bool { return h.ended() && h.err != nil }
+
+func (h *TableHold) ended() bool {
+	select {
+	case <-h.granted:
+		return true
+	default:
+		return false
+	}
+}
+
+// Close releases the lock, and ends whatever the session still executes.
+func (h *TableHold) Close() {
+	_ = (&Sessions{h.client}).end(context.Background(), []uint64{h.connection}) // otherwise it ends with its socket
+	h.close()
+}
+
+func (h *TableHold) name() table.Name { return table.Name{Schema: h.schema, Name: h.table} }
+
+// HasRows reports whether the table has at least n rows.
+func (h *TableHold) HasRows(ctx context.Context, n int) (has bool, err error) {
+	err = h.conn.QueryRowContext(ctx, "SELECT COUNT(*) >= ? FROM (SELECT 1 FROM "+h.name().Quoted()+" LIMIT ?) x", n, n).Scan(&has)
+	return has, err
+}
+
+// Scratch is a table with the columns of another one, as plain columns without indexes.
+type Scratch struct {
+	hold   *TableHold
+	layout Layout
+	name   string // quoted
+	conn   *sql.Conn
+	end    func()
+}
+
+// NewScratch creates a scratch table, whose name begins with ScratchPrefix. The caller must drop it.
+func (h *TableHold) NewScratch(ctx context.Context, name string, l Layout) (*Scratch, error) {
+	conn, end, err := h.client.Session(ctx)
+	if err != nil {
+		return nil, err
+	}
+	s := &Scratch{hold: h, layout: l, name: ScratchSchema + "." + sqltext.Name(name), conn: conn, end: end}
+	// The time limit ends a deadlock with a backup lock that waits for the DDL that is held.
+	err = table.Exec(ctx, conn, table.Settings+", sql_log_bin = OFF, lock_wait_timeout = 10, innodb_strict_mode = OFF, "+
+		"sql_require_primary_key = OFF, sql_generate_invisible_primary_key = OFF, explicit_defaults_for_timestamp = ON",
+		"CREATE TABLE "+s.name+" ("+strings.Join(l.definitions, ", ")+") ENGINE = InnoDB ROW_FORMAT = DYNAMIC")
+	if err != nil {
+		s.Drop()
+		return nil, fmt.Errorf("create scratch table: %w", err)
+	}
+	return s, nil
+}
+
+// LogCounter logs an ALTER TABLE that gives the scratch table the other one's AUTO_INCREMENT counter.
+func (s *Scratch) LogCounter(ctx context.Context) error {
+	var counter uint64
+	err := table.Exec(ctx, s.hold.conn, "SET information_schema_stats_expiry = 0")
+	if err == nil {
+		err = s.hold.conn.QueryRowContext(ctx, "SELECT COALESCE(auto_increment, 1) FROM information_schema.tables WHERE table_schema = ? AND table_name = ?",
+			s.hold.schema, s.hold.table).Scan(&counter)
+	}
+	if err == nil {
+		err = table.Exec(ctx, s.conn, "SET sql_log_bin = ON", fmt.Sprintf("ALTER TABLE %s AUTO_INCREMENT = %d", s.name, counter))
+	}
+	if err != nil {
+		return fmt.Errorf("log the AUTO_INCREMENT counter: %w", err)
+	}
+	return nil
+}
+
+// LogRows logs the transaction that rowevent.Reinsertion expects. Its commit ends the hold. The rows are
+// locked until then, in case the DDL fails and admits writers.
+func (s *Scratch) LogRows(ctx context.Context) error {
+	insert := "INSERT INTO " + s.name + " SELECT " + strings.Join(s.layout.values, ", ") + " FROM " + s.hold.name().Quoted() + " USE INDEX () FOR SHARE"
+	err := table.Exec(ctx, s.hold.conn,
+		table.Settings+", foreign_key_checks = OFF, binlog_row_image = FULL, binlog_rows_query_log_events = OFF", insert, insert, "COMMIT")
+	if err != nil {
+		return fmt.Errorf("log the rows: %w", err)
+	}
+	return nil
+}
+
+// Drop drops the table in the background, after the hold has ended. If that fails, DropScratchTables does it.
+func (s *Scratch) Drop() {
+	go func() {
+		defer s.end()
+		_ = table.Exec(context.Background(), s.conn, "SET sql_log_bin = OFF, lock_wait_timeout = 3600", "DROP TABLE IF EXISTS "+s.name)
+	}()
+}
+
+// DropScratchTables drops the scratch tables whose names do not begin with keep. A crash can leave
+// scratch tables behind.
+func (i *Inspector) DropScratchTables(ctx context.Context, keep string) error {
+	statements := []string{"SET sql_log_bin = OFF, lock_wait_timeout = 1"}
+	err := eachRow(ctx, i.db, "SELECT table_name FROM information_schema.tables WHERE table_schema = ? AND table_name LIKE ? AND table_name NOT LIKE ?",
+		[]any{ScratchSchema, ScratchPrefix + "%", keep + "%"}, func(rows *sql.Rows) error {
+			var name string
+			err := rows.Scan(&name)
+			statements = append(statements, "DROP TABLE "+ScratchSchema+"."+sqltext.Name(name))
+			return err
+		})
+	if err != nil || len(statements) == 1 {
+		return err
+	}
+	conn, end, err := i.Session(ctx)
+	if err != nil {
+		return err
+	}
+	defer end()
+	return table.Exec(ctx, conn, statements...)
+}

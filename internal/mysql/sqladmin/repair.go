@@ -1,0 +1,147 @@
+package sqladmin
+
+import (
+	"context"
+	"database/sql"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+)
+
+// pendingName is the file with the pending statements of a repair; see Promise. It is in the data
+// directory, because it applies only to that data.
+const pendingName = "phxsql_repair.json"
+
+func (c Config) pending() string { return filepath.Join(c.DataDir, pendingName) }
+
+// Promise durably records pending statements, or clears them if the list is empty. If the repair
+// ends while statements are pending, the server executes them afterward, or at its next start
+// before it is used.
+type Promise func(statements []string) error
+
+// Repairs changes data on this server only, bypassing the binary log.
+type Repairs struct {
+	*Client
+	life    *lifecycle
+	local   *localWriter
+	replica *Replica
+}
+
+// Rows calls f with a session that bypasses the binary log and super_read_only, so that rows can be
+// repaired without a GTID. The server must be a replica, and the caller must ensure that
+// replication is idle. During the call, super_read_only is cleared while read_only stays set; see
+// Admin.WriteLocally. Whether or not f succeeds, none of its statements is still running when Rows returns.
+func (r *Repairs) Rows(ctx context.Context, f func(*sql.Conn, Promise) error) (err error) {
+	if !r.life.Work.TryLock() {
+		return fmt.Errorf("repair rows: %w", ErrBusy)
+	}
+	defer r.life.Work.Unlock()
+	if st, err := r.replica.Status(ctx); err != nil || !st.Configured || !st.SQL || r.life.altering() {
+		return fmt.Errorf("repair rows: %w", errors.Join(err, ErrBusy))
+	}
+	guard, err := r.db.Conn(ctx)
+	if err != nil {
+		return fmt.Errorf("repair rows: %w", err)
+	}
+	defer discard(guard)
+	conn, err := r.db.Conn(ctx)
+	if err != nil {
+		return fmt.Errorf("repair rows: %w", err)
+	}
+	defer discard(conn)
+	var id uint64
+	if err := conn.QueryRowContext(ctx, "SELECT CONNECTION_ID()").Scan(&id); err != nil {
+		return fmt.Errorf("repair rows: %w", err)
+	}
+	for _, c := range []*sql.Conn{conn, guard} {
+		if err := ExecOn(ctx, c, "disable binary logging", "SET SESSION sql_log_bin = 0"); err != nil {
+			return err
+		}
+	}
+	if err := ExecOn(ctx, guard, "clear super_read_only", "SET GLOBAL super_read_only = OFF"); err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, r.local.restoreReadOnly(ctx, guard)) }()
+	if err = f(conn, r.savePending); err == nil {
+		return r.flush(ctx)
+	}
+	end, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+	defer cancel()
+	if _, lost := guard.ExecContext(end, fmt.Sprintf("KILL %d", id)); lost != nil && !wire.HasCode(lost, errNoSuchThread) {
+		err = errors.Join(err, lost)
+	}
+	if broken := r.executePending(end, guard); broken != nil {
+		r.cfg.Logger.Error("killing mysqld: a repair cannot be completed", telemetry.KeyError, broken)
+		err = errors.Join(err, broken, r.life.Kill()) // the next start completes the repair
+	}
+	return fmt.Errorf("repair rows: %w", err)
+}
+
+func (r *Repairs) savePending(statements []string) error {
+	if len(statements) == 0 {
+		return r.clearPending()
+	}
+	b, err := json.Marshal(statements)
+	if err == nil {
+		err = datadir.WriteFile(r.cfg.pending(), b)
+	}
+	if err != nil {
+		return fmt.Errorf("begin repair: %w", err)
+	}
+	return nil
+}
+
+// clearPending makes the repair durable, and then removes the pending statements.
+func (r *Repairs) clearPending() error {
+	if _, err := os.Stat(r.cfg.pending()); errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), cleanupTimeout)
+	defer cancel()
+	err := r.flush(ctx)
+	if err == nil {
+		err = os.Remove(r.cfg.pending())
+	}
+	if err != nil {
+		return fmt.Errorf("end repair: %w", err)
+	}
+	return nil
+}
+
+// executePending executes the pending statements of an unfinished repair, if any.
+func (r *Repairs) executePending(ctx context.Context, conn *sql.Conn) error {
+	b, err := os.ReadFile(r.cfg.pending())
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	var statements []string
+	if err == nil {
+		err = json.Unmarshal(b, &statements)
+	}
+	if err != nil {
+		return fmt.Errorf("end repair: %w", err)
+	}
+	for _, q := range statements {
+		if err := ExecOn(ctx, conn, "end repair", q); err != nil {
+			return err
+		}
+	}
+	return r.savePending(nil)
+}
+
+// Finish executes the pending statements of a repair that was interrupted when the server or the
+// agent exited. Call it after Start, before the server gets a role.
+func (r *Repairs) Finish(ctx context.Context) error {
+	if _, err := os.Stat(r.cfg.pending()); errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	r.life.Work.Lock()
+	defer r.life.Work.Unlock()
+	return r.local.write(ctx, func(conn *sql.Conn) error { return r.executePending(ctx, conn) })
+}

@@ -1,0 +1,72 @@
+package sqladmin
+
+import (
+	"database/sql"
+	"errors"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
+)
+
+// A repair bypasses the binary log and super_read_only of a replica. Its pending statements are
+// executed if it fails, or after the next start if the server was killed during the repair.
+func TestRepairExecutesPendingStatements(t *testing.T) {
+	t.Parallel()
+	source, replica := pair(t)
+	sqltest.Exec(t, source, "CREATE DATABASE d")
+	sqltest.Exec(t, source, "CREATE TABLE d.t (id INT PRIMARY KEY)")
+	caughtUp(t, source, replica)
+	sqltest.Exec(t, replica, "SET GLOBAL innodb_flush_log_at_trx_commit = 0") // a kill loses as much as a power cut
+	before, err := replica.Flush(sqltest.Context(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	repair := func(query string, promise []string, outcome error) error {
+		return replica.Repairs.Rows(sqltest.Context(t), func(conn *sql.Conn, p Promise) error {
+			if err := p(promise); err != nil {
+				return err
+			}
+			if err := ExecOn(t.Context(), conn, "repair", query); err != nil {
+				return err
+			}
+			return outcome
+		})
+	}
+	if err := repair("INSERT INTO d.t VALUES (1)", nil, nil); err != nil {
+		t.Fatal(err)
+	}
+	interrupted := errors.New("interrupted")
+	if err := repair("INSERT INTO d.t VALUES (2)",
+		[]string{"REPLACE INTO d.t VALUES (3)", "REPLACE INTO d.t VALUES (4)"}, interrupted); !errors.Is(err, interrupted) {
+		t.Errorf("the failure is lost: %v", err)
+	}
+	if got := sqltest.Scan[string](t, replica, "SELECT GROUP_CONCAT(id ORDER BY id) FROM d.t"); got != "1,2,3,4" {
+		t.Errorf("the rows are %s", got)
+	}
+	if !sqltest.Scan[bool](t, replica, "SELECT @@GLOBAL.super_read_only") || sqltest.Executed(t, replica) != before {
+		t.Error("the replica is writable, or has another GTID set")
+	}
+	if err := replica.Repairs.savePending([]string{"REPLACE INTO d.t VALUES (5)"}); err != nil {
+		t.Fatal(err)
+	}
+	if err := replica.Kill(); err != nil {
+		t.Fatal(err)
+	}
+	sqltest.Start(t, replica)
+	for range 2 {
+		if err := replica.Repairs.Finish(sqltest.Context(t)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got := sqltest.Scan[string](t, replica, "SELECT GROUP_CONCAT(id ORDER BY id) FROM d.t"); !strings.HasSuffix(got, "4,5") || sqltest.Executed(t, replica) != before {
+		t.Errorf("after a kill the rows are %s", got)
+	}
+	if _, err := os.Stat(replica.cfg.pending()); err == nil {
+		t.Error("the pending statements were not removed")
+	}
+	if err := source.Repairs.Rows(sqltest.Context(t), func(*sql.Conn, Promise) error { return nil }); !errors.Is(err, ErrBusy) {
+		t.Errorf("a repair on a master: %v", err)
+	}
+}

@@ -1,0 +1,301 @@
+package sqladmin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+)
+
+const (
+	// heartbeatSeconds is the heartbeat period requested from the source.
+	heartbeatSeconds = 2
+	// retryCount times one second is longer than any outage.
+	retryCount = 1_000_000_000
+	// waitStep limits each wait statement of WaitForExecuted, so that the session of a canceled
+	// caller ends within that time.
+	waitStep = 2 * time.Second
+)
+
+// Source is where a server replicates from.
+type Source struct {
+	Host     string
+	Port     int
+	User     string
+	Password string
+}
+
+// Replica controls the server's replication from the log of its own node.
+//
+// The user name and password for the source are supplied each time the receiver starts. The server
+// keeps them only in memory, so they appear in no table and in no clone.
+type Replica struct {
+	*Client
+	sessions  *Sessions
+	spatial   *SpatialIndexes
+	variables *ApplierVariables
+	batched   *Batches
+	source    Source // of the last start or login; variables.mu guards it
+}
+
+// Start configures GTID-based replication from the source, and starts the receiver and the applier.
+// It replaces any earlier replication configuration.
+//
+// GTID_ONLY avoids updating the position tables in each transaction, which is a third of the
+// applier's work; the GTID set determines where to resume. It needs REQUIRE_ROW_FORMAT, which is
+// safe because no client account may change the binary log format.
+func (r *Replica) Start(ctx context.Context, src Source) error {
+	if err := r.Stop(ctx, true); err != nil {
+		return err
+	}
+	return r.variables.start(ctx, func(ctx context.Context) error {
+		r.source = src
+		return r.startChannel(ctx, "", src)
+	})
+}
+
+// restart discards the relay logs and restarts replication if wanted accepts its status. Status
+// does not show the interruption. If before is not nil, it is called first.
+func (r *Replica) restart(ctx context.Context, wanted func(ReplicaStatus) bool, before func(ReplicaStatus)) error {
+	v := r.variables
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	st, err := r.status(ctx)
+	if err != nil || !wanted(st) {
+		return err
+	}
+	v.restarting.Lock()
+	defer v.restarting.Unlock()
+	if before != nil {
+		before(st)
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+	defer cancel()
+	err = r.Exec(ctx, "stop replication", "STOP REPLICA FOR CHANNEL ''")
+	if err == nil {
+		err = r.Exec(ctx, "discard the relay logs", "RESET REPLICA FOR CHANNEL ''")
+	}
+	return errors.Join(err, v.startLocked(ctx, nil, func(ctx context.Context) error { return r.startThreads(ctx, "", r.source) }))
+}
+
+// startChannel configures and starts a replication channel. Every statement about replication must
+// name its channel: without one, it would also act on that of a HeldAlter.
+func (r *Client) startChannel(ctx context.Context, channel string, src Source) error {
+	err := r.Exec(ctx, "configure replication", `CHANGE REPLICATION SOURCE TO
+		SOURCE_HOST = ?, SOURCE_PORT = ?,
+		SOURCE_AUTO_POSITION = 1, REQUIRE_ROW_FORMAT = 1, GTID_ONLY = 1, GET_SOURCE_PUBLIC_KEY = 1, SOURCE_SSL = 0,
+		SOURCE_HEARTBEAT_PERIOD = ?, SOURCE_CONNECT_RETRY = 1, SOURCE_RETRY_COUNT = ? FOR CHANNEL ?`,
+		src.Host, src.Port, heartbeatSeconds, retryCount, channel)
+	if err != nil {
+		return err
+	}
+	return r.startThreads(ctx, channel, src)
+}
+
+func (r *Client) startThreads(ctx context.Context, channel string, src Source) error {
+	return r.Exec(ctx, "start replication", "START REPLICA USER = ? PASSWORD = ? FOR CHANNEL ?", src.User, src.Password, channel)
+}
+
+// Login changes the user name and password that the replica uses for its source. The receiver is
+// stopped briefly and reconnects, while the applier keeps running. Nothing is restarted if the
+// server is not a replica or its receiver is not running. Canceling ctx does not leave the receiver
+// stopped.
+func (r *Replica) Login(ctx context.Context, src Source) error {
+	r.variables.mu.Lock()
+	defer r.variables.mu.Unlock()
+	r.source = src
+	st, err := r.Status(ctx)
+	if err != nil || !st.Configured || st.IOState == "No" {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+	defer cancel()
+	if err := r.Exec(ctx, "stop the receiver", "STOP REPLICA IO_THREAD FOR CHANNEL ''"); err != nil {
+		return err
+	}
+	return r.Exec(ctx, "start the receiver", "START REPLICA IO_THREAD USER = ? PASSWORD = ? FOR CHANNEL ''", src.User, src.Password)
+}
+
+// removeLeftovers resets all channels of a server that has just started, if it has the channel of
+// an interrupted HeldAlter, or the name and password that earlier releases stored in a table.
+func (r *Replica) removeLeftovers(ctx context.Context) error {
+	var n int
+	err := r.QueryRow(ctx, "read the replication channels",
+		"SELECT COUNT(*) FROM mysql.slave_master_info WHERE User_name <> '' OR User_password <> '' OR Channel_name <> ''", &n)
+	if err != nil || n == 0 {
+		return err
+	}
+	return r.Exec(ctx, "reset the replication channels", "RESET REPLICA ALL")
+}
+
+// WithoutApplier calls f while the applier is stopped between two transactions.
+func (r *Replica) WithoutApplier(ctx context.Context, f func(context.Context) error) error {
+	r.variables.mu.Lock()
+	err := r.stopApplier(ctx)
+	if r.variables.mu.Unlock(); err == nil {
+		err = f(ctx)
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+	defer cancel()
+	return errors.Join(err, r.variables.resume(ctx))
+}
+
+// stopApplier must be followed by a start even if it fails: the server completes an abandoned STOP REPLICA.
+func (r *Replica) stopApplier(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, cleanupTimeout)
+	defer cancel()
+	return r.Exec(ctx, "stop the applier", "STOP REPLICA SQL_THREAD FOR CHANNEL ''")
+}
+
+// Stop stops replication after the applier has finished its current transactions. With reset, it
+// also removes the source configuration and the relay logs.
+func (r *Replica) Stop(ctx context.Context, reset bool) error {
+	if err := r.variables.stop(ctx, func() error { return r.Exec(ctx, "stop replication", "STOP REPLICA FOR CHANNEL ''") }); err != nil {
+		return err
+	}
+	if err := errors.Join(r.batched.store(ctx), r.spatial.showAtStop(ctx)); err != nil || !reset {
+		return err
+	}
+	return r.Reset(ctx)
+}
+
+// Reset removes the configuration and the relay logs of stopped replication. SHOW REPLICA STATUS is
+// then empty, by which tools recognize a master.
+func (r *Replica) Reset(ctx context.Context) error {
+	if err := r.Exec(ctx, "reset replication", "RESET REPLICA ALL FOR CHANNEL ''"); err != nil {
+		return err
+	}
+	_, err := r.batched.Attach(ctx, &gtid.Set{}) // the batches in the relay logs are lost
+	return err
+}
+
+// ReplicaStatus is the state of replication.
+type ReplicaStatus struct {
+	Configured bool
+	IO, SQL    bool   // whether the two threads run
+	IOState    string // "Yes", "No" or "Connecting"
+	IOErrno    int
+	IOError    string
+	SQLErrno   int
+	SQLError   string
+	// Lag is the replication lag that the server reports, or negative if it is unknown.
+	Lag       time.Duration
+	Retrieved string // GTID set received since the last start
+}
+
+// Err describes why replication has stopped; nil while it runs or is only
+// waiting for its source.
+func (r ReplicaStatus) Err() error {
+	switch {
+	case !r.Configured, r.IO && r.SQL:
+		return nil
+	case !r.SQL && r.SQLErrno != 0:
+		return fmt.Errorf("apply: error %d: %s", r.SQLErrno, r.SQLError)
+	case r.IOState == "No" && r.IOErrno != 0:
+		return fmt.Errorf("receive: error %d: %s", r.IOErrno, r.IOError)
+	case r.IOState == "Connecting" && r.SQL:
+		return nil
+	}
+	return errors.New("replication is stopped")
+}
+
+// Status reads the state of replication.
+func (r *Replica) Status(ctx context.Context) (ReplicaStatus, error) {
+	r.variables.restarting.RLock()
+	defer r.variables.restarting.RUnlock()
+	st, err := r.status(ctx)
+	if r.batched.mayHaveFailed(st) {
+		st.SQL, st.SQLErrno, st.SQLError = true, 0, ""
+	}
+	return st, err
+}
+
+func (r *Replica) status(ctx context.Context) (ReplicaStatus, error) {
+	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
+	defer cancel()
+	row, err := r.namedRow(ctx, "SHOW REPLICA STATUS FOR CHANNEL ''")
+	if err != nil || row == nil {
+		return ReplicaStatus{Lag: -1}, err
+	}
+	st := ReplicaStatus{
+		Configured: true,
+		IOState:    row["Replica_IO_Running"],
+		IO:         row["Replica_IO_Running"] == "Yes",
+		SQL:        row["Replica_SQL_Running"] == "Yes",
+		IOError:    row["Last_IO_Error"],
+		SQLError:   row["Last_SQL_Error"],
+		Retrieved:  row["Retrieved_Gtid_Set"],
+		Lag:        -1,
+	}
+	st.IOErrno, _ = strconv.Atoi(row["Last_IO_Errno"])   // 0 if the column is empty
+	st.SQLErrno, _ = strconv.Atoi(row["Last_SQL_Errno"]) // likewise
+	if n, err := strconv.Atoi(row["Seconds_Behind_Source"]); err == nil {
+		st.Lag = time.Duration(n) * time.Second
+	}
+	if !st.SQL && st.SQLErrno != 0 {
+		st.SQLError = r.workerError(ctx, "", st.SQLError)
+	}
+	return st, nil
+}
+
+// workerError returns the error that stopped a channel. The coordinator's message only refers to the worker,
+// which knows the statement. The table is filled without the Performance Schema, too.
+func (c *Client) workerError(ctx context.Context, channel, coordinator string) (message string) {
+	err := c.db.QueryRowContext(ctx, `SELECT LAST_ERROR_MESSAGE FROM performance_schema.replication_applier_status_by_worker
+		WHERE CHANNEL_NAME = ? AND LAST_ERROR_NUMBER <> 0 ORDER BY LAST_ERROR_TIMESTAMP LIMIT 1`, channel).Scan(&message)
+	if err != nil || message == "" {
+		return coordinator
+	}
+	return message
+}
+
+// WaitForExecuted waits until the server has executed every transaction of the set, or returns
+// ctx's error. Clients can block replication with their locks indefinitely, so all client sessions
+// are killed if no transaction is executed for LockTolerance.
+func (r *Replica) WaitForExecuted(ctx context.Context, set string) error {
+	before := "none" // not a set
+	for {
+		now, err := r.GTIDExecuted(ctx)
+		if err != nil {
+			return err
+		}
+		if now == before {
+			ended, err := r.sessions.KillClients(ctx)
+			if err != nil {
+				return err
+			}
+			r.cfg.Logger.Warn("sessions terminated: they blocked replication", telemetry.KeyCount, ended)
+		}
+		before = now
+		if late, err := r.waitFor(ctx, set); err != nil || !late {
+			return err
+		}
+	}
+}
+
+// AwaitExecuted returns when the server has executed every transaction of the set, or with ctx's
+// error. Unlike WaitForExecuted it kills no sessions.
+func (r *Replica) AwaitExecuted(ctx context.Context, set string) error {
+	for {
+		if late, err := r.waitFor(ctx, set); err != nil || !late {
+			return err
+		}
+	}
+}
+
+// waitFor waits for up to waitStep. Meanwhile, no transaction is held back to form a batch.
+func (r *Replica) waitFor(ctx context.Context, set string) (late bool, err error) {
+	defer r.batches.Hurry()()
+	return r.waitOnce(ctx, set, waitStep)
+}
+
+func (r *Replica) waitOnce(ctx context.Context, set string, limit time.Duration) (late bool, err error) {
+	if err := r.db.QueryRowContext(ctx, "SELECT WAIT_FOR_EXECUTED_GTID_SET(?, ?)", set, limit.Seconds()).Scan(&late); err != nil {
+		return false, fmt.Errorf("wait until the server has executed a GTID set: %w", err)
+	}
+	return late, nil
+}

@@ -1,0 +1,94 @@
+package sqladmin
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Routine names a stored procedure or function, or a library of code for them.
+type Routine struct {
+	Type, Schema, Name string // PROCEDURE, FUNCTION or LIBRARY
+}
+
+func (r Routine) String() string { return strings.ToLower(r.Type) + " " + r.Schema + "." + r.Name }
+
+// same reports whether r and o name the same routine. Routine names are case-insensitive.
+func (r Routine) same(o Routine) bool {
+	return r.Type == o.Type && r.Schema == o.Schema && strings.EqualFold(r.Name, o.Name)
+}
+
+// OrphanedGrants lists the nonexistent routines on which accounts still have grants. DROP DATABASE
+// legitimately leaves such grants on all members. The list is empty if automatic_sp_privileges is
+// off.
+func (s *Repairs) OrphanedGrants(ctx context.Context) ([]Routine, error) {
+	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
+	defer cancel()
+	libraries := "p.routine_type = 'LIBRARY'" // without library support, such grants are ignored
+	if known, err := s.hasLibraries(ctx); err != nil {
+		return nil, err
+	} else if known {
+		libraries = `EXISTS (SELECT 1 FROM information_schema.libraries l WHERE p.routine_type = 'LIBRARY'
+			AND l.library_schema = p.db AND l.library_name = p.routine_name)`
+	}
+	rows, err := s.db.QueryContext(ctx, `SELECT DISTINCT p.routine_type, p.db, p.routine_name COLLATE utf8mb3_bin FROM mysql.procs_priv p
+		WHERE @@GLOBAL.automatic_sp_privileges AND NOT `+libraries+` AND NOT EXISTS (
+			SELECT 1 FROM information_schema.routines r WHERE r.routine_schema = p.db
+			AND r.routine_type = p.routine_type AND r.routine_name = p.routine_name)`)
+	if err != nil {
+		return nil, fmt.Errorf("list grants on routines: %w", err)
+	}
+	defer rows.Close() //nolint:errcheck // checked by rows.Err
+	var list []Routine
+	for rows.Next() {
+		var r Routine
+		if err := rows.Scan(&r.Type, &r.Schema, &r.Name); err != nil {
+			return nil, fmt.Errorf("list grants on routines: %w", err)
+		}
+		list = append(list, r)
+	}
+	return list, rows.Err()
+}
+
+// hasLibraries reports whether the server's version supports libraries.
+func (r *Repairs) hasLibraries(ctx context.Context) (bool, error) {
+	var n int
+	err := r.QueryRow(ctx, "look for libraries", `SELECT COUNT(*) FROM information_schema.tables
+		WHERE table_schema = 'information_schema' AND table_name = 'LIBRARIES'`, &n)
+	return n > 0, err
+}
+
+// CompleteDrops finishes a DROP PROCEDURE, DROP FUNCTION or DROP LIBRARY that a server exit
+// interrupted: it removes the grants on those dropped routines that no longer exist. Nothing is
+// written to the binary log. The server must be running, without replication or clients.
+func (s *Repairs) CompleteDrops(ctx context.Context, dropped []Routine) error {
+	s.life.Work.Lock()
+	defer s.life.Work.Unlock()
+	if s.life.PID() == 0 {
+		return ErrNotRunning
+	}
+	left, err := s.OrphanedGrants(ctx)
+	if err != nil {
+		return err
+	}
+	left = slices.DeleteFunc(left, func(r Routine) bool { return !slices.ContainsFunc(dropped, r.same) })
+	if len(left) == 0 {
+		return nil
+	}
+	err = s.local.write(ctx, func(conn *sql.Conn) error {
+		for _, r := range left {
+			if err := ExecOn(ctx, conn, "remove grants on a dropped routine", `DELETE FROM mysql.procs_priv
+				WHERE db = ? AND routine_type = ? AND routine_name COLLATE utf8mb3_bin = ?`, r.Schema, r.Type, r.Name); err != nil {
+				return err
+			}
+		}
+		return ExecOn(ctx, conn, "read grants again", "FLUSH NO_WRITE_TO_BINLOG PRIVILEGES")
+	})
+	if err != nil {
+		return fmt.Errorf("clean up after dropped routines: %w", err)
+	}
+	s.cfg.Logger.Warn("grants on dropped routines removed", "routines", fmt.Sprint(left))
+	return nil
+}

@@ -1,0 +1,79 @@
+package sqladmin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+)
+
+// A read-only server still writes some statements, such as FLUSH STATUS, to its binary log. Such a
+// commit would wait for an acknowledgement that never arrives, and block replication. Semi-sync is
+// therefore disabled while the server is read-only, and enabled before it accepts writes.
+
+// semiSyncOff disables semi-sync only if the server is read-only when the statement executes, so it
+// is safe even if delayed.
+const semiSyncOff = "SET GLOBAL rpl_semi_sync_source_enabled = IF(@@GLOBAL.super_read_only AND @@GLOBAL.read_only, 0, 1)"
+
+// ReleaseCommits stops commits from waiting for acknowledgements. The server must be read-only, and
+// must have no transactions whose outcome is unknown.
+func (b *Binlog) ReleaseCommits(ctx context.Context) error {
+	return b.Exec(ctx, "switch semi-synchronous replication off", semiSyncOff)
+}
+
+// HoldCommits makes every later commit wait for its acknowledgement.
+func (b *Binlog) HoldCommits(ctx context.Context) error {
+	if err := b.Exec(ctx, "switch semi-synchronous replication on", "SET GLOBAL rpl_semi_sync_source_enabled = ON"); err != nil {
+		return err
+	}
+	return b.CommitsHeld(ctx)
+}
+
+// CommitsHeld returns nil if commits wait for acknowledgements.
+func (b *Binlog) CommitsHeld(ctx context.Context) error {
+	var on bool
+	if err := b.QueryRow(ctx, "read rpl_semi_sync_source_enabled", "SELECT @@GLOBAL.rpl_semi_sync_source_enabled", &on); err != nil {
+		return err
+	}
+	if !on {
+		return errors.New("commits do not wait for acknowledgements")
+	}
+	return nil
+}
+
+// SemiSync holds the server's semi-sync status counters.
+type SemiSync struct {
+	Clients int64 // attached replicas
+	Waiting int64 // sessions that wait for an acknowledgement
+	Yes     int64 // commits that were acknowledged
+	No      int64 // commits that were not acknowledged; must always be 0
+}
+
+// SemiSync reads the server's semi-sync counters.
+func (b *Binlog) SemiSync(ctx context.Context) (SemiSync, error) {
+	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
+	defer cancel()
+	rows, err := b.db.QueryContext(ctx, "SHOW GLOBAL STATUS LIKE 'Rpl\\_semi\\_sync\\_source\\_%'")
+	if err != nil {
+		return SemiSync{}, fmt.Errorf("read semi-sync status: %w", err)
+	}
+	defer rows.Close() //nolint:errcheck // checked by rows.Err
+	var out SemiSync
+	fields := map[string]*int64{
+		"Rpl_semi_sync_source_clients":       &out.Clients,
+		"Rpl_semi_sync_source_wait_sessions": &out.Waiting,
+		"Rpl_semi_sync_source_yes_tx":        &out.Yes,
+		"Rpl_semi_sync_source_no_tx":         &out.No,
+	}
+	for rows.Next() {
+		var name, value string
+		if err := rows.Scan(&name, &value); err != nil {
+			return SemiSync{}, fmt.Errorf("read semi-sync status: %w", err)
+		}
+		if dst := fields[name]; dst != nil {
+			if _, err := fmt.Sscan(value, dst); err != nil {
+				return SemiSync{}, fmt.Errorf("read semi-sync status %s: %w", name, err)
+			}
+		}
+	}
+	return out, rows.Err()
+}

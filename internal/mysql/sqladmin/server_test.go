@@ -1,0 +1,85 @@
+package sqladmin
+
+import (
+	"context"
+	"database/sql"
+	"testing"
+
+	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
+)
+
+// Server is a mysqld.Server as the tests of this package see it.
+type Server struct {
+	*Admin
+	sqltest.Process
+	Accounts clientAccounts
+	Agents   agentAccounts
+}
+
+type clientAccounts interface {
+	Create(ctx context.Context, name, password string) error
+}
+
+type agentAccounts interface {
+	Rotate(ctx context.Context, secret string) error
+	ForgetOld(context.Context) error
+}
+
+const secretA = "00112233445566778899aabbccddeeff"
+
+func startServer(t *testing.T, cfg sqltest.Config) *Server {
+	t.Helper()
+	c := sqltest.StartComponents(t, cfg)
+	return &Server{c.Admin.(*Admin), c.Process, c.Accounts.(clientAccounts), c.Agents.(agentAccounts)}
+}
+
+// forward returns a server as a source of replication.
+func forward(t *testing.T, s *Server) Source {
+	t.Helper()
+	user, password := s.Agent()
+	return Source{Host: "127.0.0.1", Port: sqltest.ListenTCP(t, s), User: user, Password: password}
+}
+
+// pair starts a writable server without semi-sync, and a replica of it.
+func pair(t *testing.T) (source, replica *Server) {
+	t.Helper()
+	source = startServer(t, sqltest.Config{})
+	sqltest.SetWritable(t, source, true)
+	var cfg sqltest.Config
+	cfg.ServerID = 8
+	replica = startServer(t, cfg)
+	if err := replica.Replica.Start(sqltest.Context(t), forward(t, source)); err != nil {
+		t.Fatal(err)
+	}
+	return source, replica
+}
+
+func caughtUp(t *testing.T, source, replica *Server) {
+	t.Helper()
+	if err := replica.Replica.WaitForExecuted(sqltest.Context(t), sqltest.Executed(t, source)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// withClient starts a writable server with the table d.t and a client of it.
+func withClient(t *testing.T) (*Server, *sql.DB) {
+	t.Helper()
+	s := startServer(t, sqltest.Config{})
+	sqltest.SetWritable(t, s, true)
+	sqltest.Exec(t, s, "CREATE DATABASE d")
+	sqltest.Exec(t, s, "CREATE TABLE d.t (a INT PRIMARY KEY)")
+	if err := s.Accounts.Create(sqltest.Context(t), "app", "pw"); err != nil {
+		t.Fatal(err)
+	}
+	return s, sqltest.Connect(t, s, "app", "pw")
+}
+
+// waiting counts the sessions that wait for an acknowledgement.
+func waiting(t *testing.T, s *Server) int64 {
+	t.Helper()
+	st, err := s.Binlog.SemiSync(sqltest.Context(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return st.Waiting
+}

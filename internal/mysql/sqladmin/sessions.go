@@ -1,0 +1,169 @@
+package sqladmin
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"log/slog"
+	"strconv"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/retry"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+)
+
+// errNoSuchThread is the error code of KILL for a session that has ended.
+const errNoSuchThread = 1094
+
+// Sessions inspects and kills client sessions.
+type Sessions struct{ *Client }
+
+// SessionsOf returns the sessions of a server that this process does not manage.
+func SessionsOf(db *sql.DB) *Sessions {
+	return &Sessions{&Client{db: db, cfg: Config{Logger: slog.New(slog.DiscardHandler)}}}
+}
+
+// InTransaction returns the connection IDs of the sessions with an open InnoDB transaction. A
+// transaction that has not accessed any table yet is not included. The result may be 100 ms old.
+func (s *Sessions) InTransaction(ctx context.Context) (map[uint64]bool, error) {
+	ids, err := s.ids(ctx, "SELECT trx_mysql_thread_id FROM information_schema.innodb_trx WHERE trx_mysql_thread_id <> 0")
+	if err != nil {
+		return nil, fmt.Errorf("list open transactions: %w", err)
+	}
+	open := make(map[uint64]bool, len(ids))
+	for _, id := range ids {
+		open[id] = true
+	}
+	return open, nil
+}
+
+// These conditions classify sessions by properties that a client cannot imitate. A client can use
+// any user name except that of an existing localhost account, but its host is never empty and its
+// command is never Daemon.
+const (
+	isApplierSession     = "(user = 'system user' AND COALESCE(host, '') = '')"
+	isReceiverSession    = "(user = 'system user' AND host = 'connecting host')"
+	isReplicationSession = "(" + isApplierSession + " OR " + isReceiverSession + ")"
+	isAgentSession       = "(user = '" + AgentUser + "' AND host = '" + AgentHost + "')"
+	isClientSession      = "NOT (" + isReplicationSession + " OR " + isAgentSession + " OR command = 'Daemon')"
+)
+
+// KillClients kills all sessions except those of the agent and of the server itself, and returns
+// their number. A session that is waiting in a commit keeps waiting, without its client.
+func (s *Sessions) KillClients(ctx context.Context) (int, error) {
+	ids, err := s.ids(ctx, "SELECT id FROM information_schema.processlist WHERE "+isClientSession)
+	if err != nil {
+		return 0, fmt.Errorf("list sessions: %w", err)
+	}
+	return len(ids), s.end(ctx, ids)
+}
+
+// waitsForLock is the SQL condition for a thread that waits for a table, metadata or global lock,
+// but not for a row lock.
+const waitsForLock = "state LIKE 'Waiting for %lock'"
+
+// EndLockWaiters kills the client sessions that have waited at least the given time for a table,
+// metadata or global lock, if replication is also waiting for one. It returns their number. Such
+// sessions keep the locks that they already have, and the server does not notice if a waiting
+// client disconnects. Sessions that hold locks without waiting are not killed.
+func (s *Sessions) EndLockWaiters(ctx context.Context, longer time.Duration) (int, error) {
+	return s.endLockWaiters(ctx, longer, isReplicationSession)
+}
+
+// endLockWaiters implements EndLockWaiters. The SQL condition replication selects the replication
+// threads.
+func (s *Sessions) endLockWaiters(ctx context.Context, longer time.Duration, replication string) (int, error) {
+	ids, err := s.ids(ctx, "SELECT id FROM information_schema.processlist WHERE "+isClientSession+" AND "+waitsForLock+" AND time >= "+
+		strconv.Itoa(int(longer.Seconds()))+
+		" AND EXISTS (SELECT 1 FROM information_schema.processlist WHERE "+replication+" AND "+waitsForLock+")")
+	if err != nil {
+		return 0, fmt.Errorf("list sessions that wait for locks: %w", err)
+	}
+	if len(ids) > 0 {
+		s.cfg.Logger.Warn("sessions terminated: they were deadlocked with replication", telemetry.KeyCount, len(ids))
+	}
+	return len(ids), s.end(ctx, ids)
+}
+
+// end kills sessions, and ignores those that have already ended.
+func (s *Sessions) end(ctx context.Context, ids []uint64) error {
+	for _, id := range ids {
+		ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
+		_, err := s.db.ExecContext(ctx, "KILL CONNECTION ?", id)
+		cancel()
+		if err != nil && !wire.HasCode(err, errNoSuchThread) {
+			return fmt.Errorf("kill session %d: %w", id, err)
+		}
+	}
+	return nil
+}
+
+// Committing counts the sessions that are committing but have not reached the binary log. It
+// excludes sessions that wait for an acknowledgement or for a client's lock.
+func (s *Sessions) Committing(ctx context.Context) (int, error) {
+	ids, err := s.ids(ctx, "SELECT id FROM information_schema.processlist WHERE state = 'waiting for handler commit'")
+	if err != nil {
+		return 0, fmt.Errorf("count commits: %w", err)
+	}
+	return len(ids), nil
+}
+
+func (c *Client) ids(ctx context.Context, query string) ([]uint64, error) {
+	var ids []uint64
+	err := eachRow(ctx, c.db, query, nil, func(row *sql.Rows) error {
+		var id uint64
+		err := row.Scan(&id)
+		ids = append(ids, id)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return ids, nil
+}
+
+// Process is a row of the server's process list.
+type Process struct {
+	User, Schema, Command, State, Statement string
+	Seconds                                 int64
+}
+
+// maxStatement is how much of a running statement Processes returns, in characters.
+const maxStatement = 1000
+
+// Processes returns the server's sessions by connection ID.
+func (s *Sessions) Processes(ctx context.Context) (map[uint32]Process, error) {
+	all := map[uint32]Process{}
+	err := s.inspect(ctx, "list sessions", `SELECT id, COALESCE(user, ''), COALESCE(db, ''), command, COALESCE(state, ''), COALESCE(LEFT(info, ?), ''), time
+		FROM information_schema.processlist`, []any{maxStatement}, func(row *sql.Rows) error {
+		var id uint32
+		var p Process
+		err := row.Scan(&id, &p.User, &p.Schema, &p.Command, &p.State, &p.Statement, &p.Seconds)
+		all[id] = p
+		return err
+	})
+	return all, err
+}
+
+// End kills one session. It is not an error if the session has already ended.
+func (s *Sessions) End(ctx context.Context, id uint64) error {
+	return s.end(ctx, []uint64{id})
+}
+
+// EndDumps ends the thread that a former master keeps for its disconnected semi-sync replica. With
+// such a thread, mysqld waits 8 s for its replication threads before it stops them. A failure only
+// makes the shutdown slower.
+func (s *Sessions) EndDumps(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	backoff := retry.Backoff{Min: 2 * time.Millisecond, Max: 100 * time.Millisecond}
+	for {
+		ids, err := s.ids(ctx, dumpThreads)
+		if err != nil || len(ids) == 0 || s.end(ctx, ids) != nil || retry.Sleep(ctx, backoff.Next()) != nil {
+			return
+		}
+	}
+}
+
+const dumpThreads = "SELECT id FROM information_schema.processlist WHERE command LIKE 'Binlog Dump%'"

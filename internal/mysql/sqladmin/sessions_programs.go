@@ -1,0 +1,68 @@
+package sqladmin
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"fmt"
+
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+)
+
+// Program is a stored routine, a trigger or a view.
+type Program struct {
+	Schema     string
+	Definition string // a CREATE statement
+	SQLMode    string
+
+	kind, name string
+}
+
+// Programs returns the code that a session's statements can invoke, apart from that of the sys schema.
+// It fails if a program is dropped meanwhile.
+func (s *Sessions) Programs(ctx context.Context) ([]Program, error) {
+	programs, err := s.listPrograms(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("list stored programs: %w", err)
+	}
+	for i := range programs {
+		p := &programs[i]
+		if p.kind == "VIEW" {
+			p.Definition = "CREATE VIEW " + sqltext.Name(p.name) + " AS " + p.Definition
+			continue
+		}
+		// The bodies in INFORMATION_SCHEMA lack the escapes in string literals.
+		row, err := s.namedRow(ctx, "SHOW CREATE "+p.kind+" "+sqltext.Name(p.Schema)+"."+sqltext.Name(p.name))
+		if err != nil {
+			return nil, err
+		}
+		p.Definition, p.SQLMode = cmp.Or(row["Create Procedure"], row["Create Function"], row["SQL Original Statement"]), row["sql_mode"]
+		if p.Definition == "" {
+			return nil, fmt.Errorf("read %s %s.%s: the server does not show its definition", p.kind, p.Schema, p.name)
+		}
+	}
+	return programs, nil
+}
+
+func (s *Sessions) listPrograms(ctx context.Context) ([]Program, error) {
+	rows, err := s.db.QueryContext(ctx, `
+		SELECT CAST(routine_type AS BINARY), CAST(routine_schema AS BINARY), CAST(routine_name AS BINARY), NULL
+			FROM information_schema.routines WHERE routine_schema <> 'sys'
+		UNION ALL SELECT 'TRIGGER', trigger_schema, trigger_name, NULL FROM information_schema.triggers WHERE trigger_schema <> 'sys'
+		UNION ALL SELECT 'VIEW', table_schema, table_name, view_definition FROM information_schema.views WHERE table_schema <> 'sys'`)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var programs []Program
+	for rows.Next() {
+		var p Program
+		var definition sql.NullString
+		if err := rows.Scan(&p.kind, &p.Schema, &p.name, &definition); err != nil {
+			return nil, err
+		}
+		p.Definition = definition.String
+		programs = append(programs, p)
+	}
+	return programs, rows.Err()
+}

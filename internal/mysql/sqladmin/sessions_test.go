@@ -1,0 +1,98 @@
+package sqladmin
+
+import (
+	"context"
+	"database/sql"
+	"testing"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
+)
+
+func TestLockWaitersEndIfReplicationWaits(t *testing.T) {
+	t.Parallel()
+	s, db := withClient(t)
+	holder, err := db.Conn(sqltest.Context(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := holder.ExecContext(sqltest.Context(t), "LOCK TABLES d.t READ"); err != nil {
+		t.Fatal(err)
+	}
+	ended := make(chan error, 1)
+	go func() {
+		_, err := db.ExecContext(sqltest.Context(t), "LOCK TABLES d.t WRITE")
+		ended <- err
+	}()
+	testenv.Eventually(t, "the other one waits", func() bool {
+		ids, err := s.ids(sqltest.Context(t), "SELECT id FROM information_schema.processlist WHERE "+waitsForLock)
+		return err == nil && len(ids) == 1
+	})
+	if n, err := s.Sessions.EndLockWaiters(sqltest.Context(t), 0); err != nil || n != 0 {
+		t.Errorf("%d sessions were killed without replication: %v", n, err)
+	}
+	if n, err := s.Sessions.endLockWaiters(sqltest.Context(t), time.Hour, "user = 'app'"); err != nil || n != 0 {
+		t.Errorf("%d sessions that have waited for an hour were ended: %v", n, err)
+	}
+	if n, err := s.Sessions.endLockWaiters(sqltest.Context(t), 0, "user = 'app'"); err != nil || n != 1 {
+		t.Errorf("%d sessions were ended: %v", n, err)
+	}
+	if err := <-ended; err == nil {
+		t.Error("a session that was ended got its lock")
+	}
+	if err := holder.PingContext(sqltest.Context(t)); err != nil {
+		t.Errorf("the lock holder was killed too: %v", err)
+	}
+}
+
+func TestOpenTransactionsAndKill(t *testing.T) {
+	t.Parallel()
+	s, db := withClient(t)
+	connect := func() (*sql.Conn, uint64) {
+		conn, err := db.Conn(sqltest.Context(t))
+		if err != nil {
+			t.Fatal(err)
+		}
+		var id uint64
+		if err := conn.QueryRowContext(sqltest.Context(t), "SELECT CONNECTION_ID()").Scan(&id); err != nil {
+			t.Fatal(err)
+		}
+		return conn, id
+	}
+	busy, busyID := connect()
+	idle, idleID := connect()
+	for _, q := range []string{"START TRANSACTION", "INSERT INTO d.t VALUES (1)"} {
+		if _, err := busy.ExecContext(sqltest.Context(t), q); err != nil {
+			t.Fatal(err)
+		}
+	}
+	testenv.Eventually(t, "the transaction shows", func() bool {
+		open, err := s.Sessions.InTransaction(sqltest.Context(t))
+		return err == nil && open[busyID] && !open[idleID]
+	})
+	all := []*sql.Conn{busy, idle}
+	for _, name := range []string{"event_scheduler", "system user"} { // names of the server's own sessions
+		sqltest.Exec(t, s, "CREATE USER ? IDENTIFIED BY 'pw'", name)
+		conn, err := sqltest.Connect(t, s, name, "pw").Conn(sqltest.Context(t))
+		if err != nil {
+			t.Fatal(err)
+		}
+		all = append(all, conn)
+	}
+	sqltest.Exec(t, s, "SET GLOBAL event_scheduler = ON")
+	if n, err := s.Sessions.KillClients(sqltest.Context(t)); err != nil || n != len(all) {
+		t.Errorf("killed %d, %v", n, err)
+	}
+	if n := sqltest.Scan[int](t, s, "SELECT COUNT(*) FROM information_schema.processlist WHERE command = 'Daemon'"); n != 1 {
+		t.Errorf("%d event schedulers run", n)
+	}
+	for _, conn := range all {
+		if err := conn.PingContext(context.Background()); err == nil {
+			t.Error("a killed session answers")
+		}
+	}
+	if err := s.Ping(sqltest.Context(t)); err != nil {
+		t.Error(err)
+	}
+}

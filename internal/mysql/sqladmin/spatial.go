@@ -1,0 +1,287 @@
+package sqladmin
+
+import (
+	"context"
+	"database/sql"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/platform/retry"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+)
+
+const (
+	// indexRetry is the delay before an index change is retried.
+	indexRetry = 50 * time.Millisecond
+	// indexChangeTimeout bounds one attempt, which changes only metadata.
+	indexChangeTimeout = time.Minute
+)
+
+// SpatialIndexes works around a defect of MySQL's applier. In a table without a key, it searches the
+// first visible index on columns, even a SPATIAL one, in which it finds nothing, and then stops with
+// error 1032. It skips invisible indexes, so they are made invisible on this server alone while it
+// applies changes of such a table.
+//
+// An index is hidden only while the table's SECONDARY_ENGINE_ATTRIBUTE records that, so the record
+// survives a crash and is part of any clone or backup. Starting the server and stopping replication
+// both make hidden indexes visible, so a master never has a hidden index.
+type SpatialIndexes struct {
+	server *Admin
+	// Interrupt, if set before replication starts, asks for the end of a HeldAlter, which excludes
+	// local changes.
+	Interrupt func()
+
+	mu     sync.Mutex   // held during one attempt; Replica.Stop thereby waits for it
+	tables []table.Name // that may have hidden indexes
+	hidden atomic.Bool  // whether there are any such tables
+}
+
+// hiddenRecord is the SECONDARY_ENGINE_ATTRIBUTE of a table with hidden indexes.
+type hiddenRecord struct {
+	Indexes  []string `json:"phxsql_hidden_indexes"`
+	Original string   `json:"original"` // value of the attribute
+}
+
+// Hidden reports whether an index may be hidden.
+func (s *SpatialIndexes) Hidden() bool { return s.hidden.Load() }
+
+// Hide waits until the server has executed the GTID set, and then hides the SPATIAL indexes that the
+// applier would search in these tables. Like replicated DDL, it waits for clients that use a table.
+func (s *SpatialIndexes) Hide(ctx context.Context, executed string, tables []table.Name) error {
+	if err := s.server.Replica.AwaitExecuted(ctx, executed); err != nil {
+		return err
+	}
+	for _, name := range tables {
+		indexes, err := searchedSpatial(ctx, s.server.db, name)
+		if err == nil && len(indexes) > 0 {
+			err = s.retryChange(ctx, func() error { return s.hide(ctx, name, indexes) }, s.evictPrepared)
+		}
+		if err != nil {
+			return fmt.Errorf("hide SPATIAL indexes: %w", err)
+		}
+	}
+	return nil
+}
+
+// Show waits until the server has executed the GTID set, and then shows all hidden indexes.
+func (s *SpatialIndexes) Show(ctx context.Context, executed string) error {
+	if err := s.server.Replica.AwaitExecuted(ctx, executed); err != nil {
+		return err
+	}
+	return s.retryChange(ctx, func() error { return s.show(ctx) }, nil)
+}
+
+// showAtStop shows all hidden indexes once replication has stopped. A promotion may be waiting, so
+// clients that delay it are disconnected.
+func (s *SpatialIndexes) showAtStop(ctx context.Context) error {
+	s.mu.Lock() // any later attempt to hide sees that replication has stopped
+	none := len(s.tables) == 0
+	s.mu.Unlock()
+	if none {
+		return nil
+	}
+	return s.retryChange(ctx, func() error { return s.show(ctx) }, func(ctx context.Context) error {
+		ended, err := s.server.Sessions.KillClients(ctx)
+		s.server.cfg.Logger.Warn("sessions terminated: they blocked replication", telemetry.KeyCount, ended)
+		return err
+	})
+}
+
+// showAtStart shows the indexes that were hidden when the server stopped or its data was copied. The
+// caller holds Supervisor.Work.
+func (s *SpatialIndexes) showAtStart(ctx context.Context) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.tables = nil
+	err := table.Each(ctx, s.server.db, `SELECT table_schema, table_name FROM information_schema.tables_extensions
+		WHERE JSON_CONTAINS_PATH(secondary_engine_attribute, 'one', '$.phxsql_hidden_indexes')`, nil, func(row *sql.Rows) error {
+		var name table.Name
+		err := row.Scan(&name.Schema, &name.Name)
+		s.tables = append(s.tables, name)
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("find hidden indexes: %w", err)
+	}
+	return s.show(ctx)
+}
+
+// retryChange calls change with work and mu held, and retries while other work or a lock wait
+// timeout prevents it. After each timeout it calls blocked, if set, and stops if that returns an
+// error.
+func (s *SpatialIndexes) retryChange(ctx context.Context, change func() error, blocked func(context.Context) error) error {
+	for warned := false; ; {
+		err := ErrBusy
+		if s.server.life.Work.TryLock() {
+			s.mu.Lock()
+			err = change()
+			s.mu.Unlock()
+			s.server.life.Work.Unlock()
+		}
+		if IsLockTimeout(err) && !warned {
+			warned = true
+			s.server.cfg.Logger.Warn("replication waits for a metadata lock on a table with a SPATIAL index and no key", telemetry.KeyError, err)
+		}
+		switch {
+		case IsLockTimeout(err) && blocked != nil:
+			if err := blocked(ctx); err != nil {
+				return err
+			}
+		case errors.Is(err, ErrBusy) && s.server.life.altering() && s.Interrupt != nil:
+			s.Interrupt()
+		case !IsLockTimeout(err) && !errors.Is(err, ErrBusy):
+			return err
+		}
+		if err := retry.Sleep(ctx, indexRetry); err != nil {
+			return err
+		}
+	}
+}
+
+// evictPrepared prevents a deadlock: a prepared XA transaction may hold the lock, and its outcome is not
+// sent before Hide returns.
+func (s *SpatialIndexes) evictPrepared(ctx context.Context) error {
+	if err := s.server.EvictPrepared(ctx); !errors.Is(err, ErrBusy) {
+		return err
+	}
+	return nil
+}
+
+// searchableParts returns the parts of the indexes that the applier considers, in its order.
+func searchableParts(ctx context.Context, db *sql.DB, name table.Name) ([]map[string]string, error) {
+	parts, err := table.Records[map[string]string](ctx, db, "SHOW INDEX FROM "+name.Quoted())
+	skipped := map[string]bool{}
+	for _, p := range parts {
+		if p["visible"] != "YES" || p["expression"] != "" || p["index_type"] == "FULLTEXT" {
+			skipped[p["key_name"]] = true
+		}
+	}
+	return slices.DeleteFunc(parts, func(p map[string]string) bool { return skipped[p["key_name"]] }), err
+}
+
+// searchedSpatial returns the SPATIAL indexes that precede the first index in which the applier can search.
+// MySQL never uses a SPATIAL index on a column without an SRID attribute.
+func searchedSpatial(ctx context.Context, db *sql.DB, name table.Name) ([]string, error) {
+	parts, err := searchableParts(ctx, db, name)
+	if err != nil {
+		return nil, err
+	}
+	var indexes []string
+	for _, p := range parts {
+		if p["index_type"] != "SPATIAL" {
+			break
+		}
+		var srid sql.NullInt64
+		err := db.QueryRowContext(ctx, `SELECT srs_id FROM information_schema.columns
+			WHERE table_schema = ? AND table_name = ? AND column_name = ?`, name.Schema, name.Name, p["column_name"]).Scan(&srid)
+		if err != nil {
+			return nil, err
+		}
+		if srid.Valid {
+			indexes = append(indexes, p["key_name"])
+		}
+	}
+	return indexes, nil
+}
+
+func (s *SpatialIndexes) hide(ctx context.Context, name table.Name, indexes []string) error {
+	if !slices.Contains(s.tables, name) {
+		s.tables = append(s.tables, name)
+	}
+	s.hidden.Store(true) // set before ctx is used: a caller that cancels ctx either sees the flag or prevents the change
+	if st, err := s.server.Replica.Status(ctx); err != nil || !st.IO && !st.SQL {
+		return err // without replication, the server may become the master at any time
+	}
+	record, err := s.record(ctx, name)
+	if err != nil {
+		return err
+	}
+	record.Indexes = slices.Compact(slices.Sorted(slices.Values(append(record.Indexes, indexes...))))
+	attribute, err := json.Marshal(record)
+	if err != nil {
+		return err
+	}
+	return s.alter(ctx, name, setAttribute(string(attribute)), setVisibility(indexes, "INVISIBLE"))
+}
+
+func (s *SpatialIndexes) show(ctx context.Context) error {
+	for ; len(s.tables) > 0; s.tables = s.tables[1:] {
+		name := s.tables[0]
+		record, err := s.record(ctx, name)
+		if err == nil && len(record.Indexes) > 0 {
+			err = s.restore(ctx, name, record)
+		}
+		if err != nil {
+			return fmt.Errorf("show SPATIAL indexes: %w", err)
+		}
+	}
+	s.hidden.Store(false)
+	return nil
+}
+
+// restore undoes hide. A dump of a follower can copy a record, so it may be outdated or edited.
+func (s *SpatialIndexes) restore(ctx context.Context, name table.Name, record hiddenRecord) error {
+	parts, err := table.Records[map[string]string](ctx, s.server.db, "SHOW INDEX FROM "+name.Quoted())
+	if err != nil {
+		return err
+	}
+	var changes []string
+	for _, p := range parts {
+		if p["seq_in_index"] == "1" && slices.Contains(record.Indexes, p["key_name"]) {
+			changes = append(changes, setVisibility([]string{p["key_name"]}, "VISIBLE"))
+		}
+	}
+	if !json.Valid([]byte(record.Original)) {
+		record.Original = ""
+	}
+	return s.alter(ctx, name, append(changes, setAttribute(record.Original))...)
+}
+
+// record reads the attribute of a table. If nothing is hidden, it is returned as Original.
+func (s *SpatialIndexes) record(ctx context.Context, name table.Name) (hiddenRecord, error) {
+	var attribute sql.NullString
+	err := s.server.db.QueryRowContext(ctx, `SELECT secondary_engine_attribute FROM information_schema.tables_extensions
+		WHERE table_schema = ? AND table_name = ?`, name.Schema, name.Name).Scan(&attribute)
+	if err != nil && !errors.Is(err, sql.ErrNoRows) {
+		return hiddenRecord{}, err
+	}
+	var record hiddenRecord
+	if json.Unmarshal([]byte(attribute.String), &record) != nil || len(record.Indexes) == 0 {
+		record = hiddenRecord{Original: attribute.String}
+	}
+	return record, nil
+}
+
+func setVisibility(indexes []string, visibility string) string {
+	var clauses []string
+	for _, index := range indexes {
+		clauses = append(clauses, "ALTER INDEX "+sqltext.Name(index)+" "+visibility)
+	}
+	return strings.Join(clauses, ", ")
+}
+
+func setAttribute(value string) string { return "SECONDARY_ENGINE_ATTRIBUTE = " + sqltext.Text(value) }
+
+// alter executes an ALTER TABLE for each change, because MySQL 8.4 would rebuild the table for both in
+// one. LOCK = NONE refuses any rebuild of a table with a SPATIAL index. The end of ctx is ignored,
+// because an abandoned statement could commit later.
+func (s *SpatialIndexes) alter(ctx context.Context, name table.Name, changes ...string) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), indexChangeTimeout)
+	defer cancel()
+	statements := []string{ShortLockWait, acceptDefinitions}
+	for _, change := range changes {
+		statements = append(statements, "ALTER TABLE "+name.Quoted()+" "+change+", ALGORITHM = INPLACE, LOCK = NONE")
+	}
+	if err := s.server.local.write(ctx, func(conn *sql.Conn) error { return table.Exec(ctx, conn, statements...) }); err != nil {
+		return fmt.Errorf("alter %s: %w", name, err)
+	}
+	return nil
+}

@@ -1,0 +1,95 @@
+package sqladmin
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"strings"
+	"time"
+)
+
+// ErrNoDigests is returned if the server collects no statement statistics.
+var ErrNoDigests = errors.New("statement digests are disabled: see engine.performance_schema")
+
+// maxDigests limits what is read from a server with a larger performance_schema_digests_size.
+const maxDigests = 20_000
+
+// Digest is a row of events_statements_summary_by_digest. Its sums wrap around at 2^64.
+type Digest struct {
+	Schema string
+	// Digest is empty in the row for the statements that did not fit into the table.
+	Digest string
+	// Text is empty unless the statement ran recently.
+	Text string
+	// FirstSeen changes when the sums start again from zero.
+	FirstSeen string
+
+	Count, Picoseconds, LockPicoseconds                     uint64
+	RowsExamined, RowsSent, RowsAffected, Errors, FullScans uint64
+}
+
+// Digests returns the statement statistics, with the texts of the statements that ran within recent.
+// MySQL 8 has no digests of prepared statements in the binary protocol, so they are added as one row.
+func (s *Sessions) Digests(ctx context.Context, recent time.Duration) (all []Digest, err error) {
+	err = s.inspect(ctx, "read statement digests", `SELECT COALESCE(schema_name, ''), COALESCE(digest, ''),
+			IF(last_seen >= NOW() - INTERVAL ? SECOND, COALESCE(LEFT(digest_text, ?), ''), ''), UNIX_TIMESTAMP(first_seen),
+			count_star, sum_timer_wait, sum_lock_time, sum_rows_examined, sum_rows_sent, sum_rows_affected, sum_errors, sum_no_index_used
+		FROM performance_schema.events_statements_summary_by_digest
+		UNION ALL SELECT '', 'prepared', 'EXECUTE (all prepared statements)', 0,
+			count_star, sum_timer_wait, sum_lock_time, sum_rows_examined, sum_rows_sent, sum_rows_affected, sum_errors, sum_no_index_used
+		FROM performance_schema.events_statements_summary_global_by_event_name WHERE @@version LIKE '8.%' AND event_name = 'statement/com/Execute'
+		LIMIT ?`, []any{int64(recent.Seconds()) + 1, maxStatement, maxDigests}, func(row *sql.Rows) error {
+		var d Digest
+		err := row.Scan(&d.Schema, &d.Digest, &d.Text, &d.FirstSeen,
+			&d.Count, &d.Picoseconds, &d.LockPicoseconds, &d.RowsExamined, &d.RowsSent, &d.RowsAffected, &d.Errors, &d.FullScans)
+		all = append(all, d)
+		return err
+	})
+	if err == nil && len(all) == 0 { // the node's own statements would be there
+		err = ErrNoDigests
+	}
+	return all, err
+}
+
+// ResetDigests empties a full digest table, which records no new statements. It does nothing unless
+// Config.OwnsDigests is set, because other tools may rely on its sums.
+func (s *Sessions) ResetDigests(ctx context.Context) error {
+	if !s.cfg.OwnsDigests {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
+	defer cancel()
+	return s.Exec(ctx, "reset statement digests", "TRUNCATE TABLE performance_schema.events_statements_summary_by_digest")
+}
+
+// CurrentStatement is the running statement of a session, or its last one.
+type CurrentStatement struct {
+	Text, Normalized string
+	// Completed and Estimated are the work units of an ALTER TABLE.
+	Completed, Estimated uint64
+}
+
+// CurrentStatements describes the statements of some sessions. It needs the Performance Schema.
+func (s *Sessions) CurrentStatements(ctx context.Context, ids []uint32) (map[uint32]CurrentStatement, error) {
+	all := map[uint32]CurrentStatement{}
+	if len(ids) == 0 {
+		return all, nil
+	}
+	args := []any{maxStatement, maxStatement}
+	for _, id := range ids {
+		args = append(args, id)
+	}
+	err := s.inspect(ctx, "list current statements", `SELECT t.processlist_id, COALESCE(LEFT(e.sql_text, ?), ''), COALESCE(LEFT(e.digest_text, ?), ''),
+			COALESCE(s.work_completed, 0), COALESCE(s.work_estimated, 0)
+		FROM performance_schema.threads t
+		STRAIGHT_JOIN performance_schema.events_statements_current e ON e.thread_id = t.thread_id AND e.nesting_event_level = 0
+		LEFT JOIN performance_schema.events_stages_current s ON s.thread_id = t.thread_id AND s.end_event_id IS NULL
+		WHERE t.processlist_id IN (?`+strings.Repeat(", ?", len(ids)-1)+")", args, func(row *sql.Rows) error {
+		var id uint32
+		var c CurrentStatement
+		err := row.Scan(&id, &c.Text, &c.Normalized, &c.Completed, &c.Estimated)
+		all[id] = c
+		return err
+	})
+	return all, err
+}

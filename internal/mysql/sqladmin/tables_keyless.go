@@ -1,0 +1,35 @@
+package sqladmin
+
+import (
+	"context"
+	"database/sql"
+
+	"github.com/phxsql/phxsql/internal/mysql/table"
+)
+
+// TableRows is a table with its estimated number of rows.
+type TableRows struct {
+	Table table.Name
+	Rows  uint64
+}
+
+// Keyless lists the tables of at least minRows rows that have neither a primary key nor a unique key
+// on NOT NULL columns, the largest first.
+//
+// InnoDB clusters exactly those tables by a hidden index. The query reads the persistent statistics
+// of that index and, unlike information_schema.TABLES, opens no table, so it waits for no metadata
+// lock of a client. It misses tables with STATS_PERSISTENT=0.
+func (t *Tables) Keyless(ctx context.Context, minRows uint64) ([]TableRows, error) {
+	var list []TableRows
+	err := t.inspect(ctx, "list tables without a key", `SELECT /*+ SET_VAR(lock_wait_timeout = 1) */
+			s.database_name, SUBSTRING_INDEX(s.table_name, '#p#', 1) AS name, SUM(s.n_rows) AS total
+		FROM mysql.innodb_table_stats s STRAIGHT_JOIN mysql.innodb_index_stats i USING (database_name, table_name)
+		WHERE (s.n_rows >= ? OR s.table_name LIKE '%#p#%') AND s.table_name NOT LIKE '#sql%' AND i.index_name = 'GEN_CLUST_INDEX' AND i.stat_name = 'size'
+		GROUP BY s.database_name, name HAVING total >= ? ORDER BY total DESC, s.database_name, name`, []any{minRows, minRows}, func(row *sql.Rows) error {
+		var r TableRows
+		err := row.Scan(&r.Table.Schema, &r.Table.Name, &r.Rows)
+		list = append(list, r)
+		return err
+	})
+	return list, err
+}

@@ -1,0 +1,45 @@
+package sqladmin
+
+import (
+	"database/sql"
+	"slices"
+	"testing"
+
+	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
+	"github.com/phxsql/phxsql/internal/mysql/table"
+)
+
+// The queries for the status need no Performance Schema, and do not wait for locked tables.
+func TestKeylessTablesAreFoundWithoutOpeningThem(t *testing.T) {
+	s := startServer(t, sqltest.Config{})
+	client := sql.OpenDB(sqltest.Connector(t, s))
+	defer client.Close()
+	client.SetMaxOpenConns(1)
+	statements := []string{"SET GLOBAL read_only = OFF", "SET sql_log_bin = 0", "CREATE DATABASE `d-é`", "USE `d-é`"}
+	for name, definition := range map[string]string{
+		"`no key é`":    "(a INT, KEY (a))",
+		"nullable":      "(a INT, UNIQUE (a))",
+		"partitioned":   "(a INT) PARTITION BY HASH (a) PARTITIONS 2",
+		"with_primary":  "(a INT PRIMARY KEY)",
+		"with_not_null": "(a INT NOT NULL, UNIQUE (a))",
+	} {
+		statements = append(statements, "CREATE TABLE "+name+definition, "INSERT INTO "+name+" VALUES (1), (2), (3), (4)", "ANALYZE TABLE "+name)
+	}
+	statements = append(statements, "CREATE TABLE small (a INT)", "LOCK TABLES nullable WRITE, partitioned WRITE")
+	if err := table.Exec(t.Context(), client, statements...); err != nil {
+		t.Fatal(err)
+	}
+	var want []TableRows
+	for _, name := range []string{"no key é", "nullable", "partitioned"} {
+		want = append(want, TableRows{table.Name{Schema: "d-é", Name: name}, 4})
+	}
+	if got, err := s.Tables.Keyless(t.Context(), 3); err != nil || !slices.Equal(got, want) {
+		t.Errorf("got %v, %v; want %v", got, err, want)
+	}
+	if list, err := s.Replica.Appliers(t.Context()); err != nil || len(list) > 0 {
+		t.Errorf("Appliers: %v, %v", list, err)
+	}
+	if holder, err := s.Replica.LockHolder(t.Context(), 1); err != nil || holder.Session != 0 {
+		t.Errorf("LockHolder: %v, %v", holder, err)
+	}
+}

@@ -1,0 +1,91 @@
+package sqladmin
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+)
+
+const (
+	// selectivitySample is the number of rows by which indexes are compared.
+	selectivitySample = 2000
+	// moreSelective is how many times more distinct values an index must have to replace the first one.
+	moreSelective = 10
+)
+
+// HideUnselective speeds up the backlog of a server that is being promoted. In a table without a key, the
+// applier scans a range of the first index, however large it is. This hides such indexes in the tables that
+// it changes now, if a later one is much more selective. Stopping replication shows them again.
+//
+// Settled must report that nothing in the backlog depends on the definitions of tables.
+func (s *SpatialIndexes) HideUnselective(ctx context.Context, settled func() bool) error {
+	var tables []table.Name
+	err := eachRow(ctx, s.server.db, `SELECT DISTINCT l.OBJECT_SCHEMA, l.OBJECT_NAME FROM performance_schema.metadata_locks l
+		JOIN performance_schema.threads t ON t.THREAD_ID = l.OWNER_THREAD_ID JOIN `+coordinators+` c ON c.THREAD_ID = t.PARENT_THREAD_ID
+		WHERE l.OBJECT_TYPE = 'TABLE' AND l.LOCK_TYPE = 'SHARED_WRITE' AND l.OBJECT_SCHEMA <> 'mysql'`, nil, func(rows *sql.Rows) error {
+		tables = append(tables, table.Name{})
+		return rows.Scan(&tables[len(tables)-1].Schema, &tables[len(tables)-1].Name)
+	})
+	for _, name := range tables {
+		var indexes []string
+		if err == nil {
+			indexes, err = s.unselective(ctx, name)
+		}
+		if err != nil || len(indexes) == 0 {
+			continue
+		}
+		err = s.retryChange(ctx, func() error {
+			if !settled() {
+				return nil
+			}
+			s.server.cfg.Logger.Info("unselective indexes hidden until the backlog is applied", telemetry.KeyName, name.String())
+			return s.hide(ctx, name, indexes)
+		}, nil)
+	}
+	if err != nil {
+		return fmt.Errorf("hide unselective indexes: %w", err)
+	}
+	return nil
+}
+
+// unselective returns the indexes that precede a much better one, or nothing if the table has a key.
+func (s *SpatialIndexes) unselective(ctx context.Context, name table.Name) ([]string, error) {
+	parts, err := searchableParts(ctx, s.server.db, name)
+	if err != nil {
+		return nil, err
+	}
+	var indexes []string
+	columns, partial := map[string][]string{}, map[string]bool{}
+	for _, p := range parts {
+		index := p["key_name"]
+		if columns[index] == nil {
+			indexes = append(indexes, index)
+		}
+		columns[index] = append(columns[index], sqltext.Name(p["column_name"]))
+		partial[index] = partial[index] || p["non_unique"] != "0" || p["null"] == "YES"
+		if p["index_type"] == "SPATIAL" {
+			return nil, nil
+		}
+	}
+	if len(indexes) < 2 || !partial[indexes[0]] {
+		return nil, nil
+	}
+	distinct := make([]int, len(indexes))
+	for i, index := range indexes {
+		list := strings.Join(columns[index], ", ")
+		query := fmt.Sprintf("SELECT COUNT(*) FROM (SELECT DISTINCT * FROM (SELECT %s FROM %s USE INDEX () LIMIT %d) s) d", list, name.Quoted(), selectivitySample)
+		if err := s.server.QueryRow(ctx, "sample "+name.String(), query, &distinct[i]); err != nil {
+			return nil, err
+		}
+	}
+	if best := slices.Max(distinct); best >= moreSelective*distinct[0] {
+		return indexes[:slices.Index(distinct, best)], nil
+	}
+	return nil, nil
+}

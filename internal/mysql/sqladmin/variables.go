@@ -1,0 +1,44 @@
+package sqladmin
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// ChangedOptions returns the sorted names of the options whose values differ. In this order, the
+// character set precedes the collation, which setting the character set would reset.
+func ChangedOptions(a, b map[string]string) []string {
+	var names []string
+	for name, va := range a {
+		if vb, in := b[name]; !in || va != vb {
+			names = append(names, name)
+		}
+	}
+	for name := range b {
+		if _, in := a[name]; !in {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// GlobalValue converts a value in option file syntax to an argument for SET GLOBAL. Numbers may
+// have a K, M or G suffix.
+func GlobalValue(v string) any {
+	if n, err := strconv.ParseInt(v, 10, 64); err == nil {
+		return n
+	}
+	if f, err := strconv.ParseFloat(v, 64); err == nil && strings.Trim(v, "-.0123456789") == "" {
+		return f
+	}
+	if len(v) > 1 {
+		if shift, unit := map[byte]int{'K': 10, 'M': 20, 'G': 30}[v[len(v)-1]&^0x20]; unit {
+			if n, err := strconv.ParseInt(v[:len(v)-1], 10, 32); err == nil {
+				return n << shift
+			}
+		}
+	}
+	return v
+}

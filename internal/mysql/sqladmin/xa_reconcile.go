@@ -1,0 +1,157 @@
+package sqladmin
+
+import (
+	"context"
+	"database/sql"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+)
+
+// ErrPreparedLost means that the server was killed, because it lacks prepared XA transactions.
+var ErrPreparedLost = errors.New("prepared XA transactions were rolled back; mysqld restarts to receive them again")
+
+// ReconcilePrepared makes the prepared XA transactions of a former master, or of a clone of one, agree
+// with those of the log: the GTID of each XA PREPARE, by identifier. The server must be read-only, and
+// its applier stopped.
+//
+// A transaction without changes is not in the log, so no XA COMMIT or XA ROLLBACK would ever release its locks. It is
+// rolled back.
+//
+// Crash recovery can roll back transactions whose format IDs differ, but keeps their GTIDs; see
+// binlog.PreparedFile. These GTIDs are removed, which leaves the server like any replica that has
+// restarted. That takes effect at the next start, so the server is killed.
+func (s *Admin) ReconcilePrepared(ctx context.Context, logged map[string]gtid.GTID) error {
+	prepared, err := s.Prepared(ctx)
+	if err != nil {
+		return err
+	}
+	lost := maps.Clone(logged)
+	var statements []string
+	for _, x := range prepared {
+		if _, ok := logged[x.String()]; !ok {
+			statements = append(statements, "XA ROLLBACK "+x.String())
+		}
+		delete(lost, x.String())
+	}
+	if len(statements)+len(lost) == 0 {
+		return nil
+	}
+	s.cfg.Logger.Warn("prepared XA transactions differ from the log", "without_changes", len(statements), "lost", len(lost))
+	if len(lost) > 0 {
+		statements = append(statements, removeGTIDs(lost)...)
+	}
+	s.life.Work.Lock()
+	defer s.life.Work.Unlock()
+	if err := s.local.write(ctx, func(conn *sql.Conn) error { return table.Exec(ctx, conn, statements...) }); err != nil {
+		return fmt.Errorf("reconcile prepared XA transactions: %w", err)
+	}
+	if len(lost) > 0 {
+		return errors.Join(ErrPreparedLost, s.life.Kill())
+	}
+	return nil
+}
+
+// removeGTIDs returns statements that remove GTIDs from mysql.gtid_executed, whose intervals can overlap.
+func removeGTIDs(gtids map[string]gtid.GTID) []string {
+	// A rotation makes InnoDB move the GTIDs of its undo logs to the table.
+	statements := []string{"FLUSH NO_WRITE_TO_BINLOG BINARY LOGS", "BEGIN"}
+	for _, g := range gtids {
+		containing := fmt.Sprintf(" WHERE source_uuid = '%s' AND gtid_tag = '%s' AND %d BETWEEN interval_start AND interval_end", g.UUID, g.Tag, g.GNO)
+		statements = append(statements,
+			fmt.Sprintf("INSERT INTO mysql.gtid_executed (source_uuid, gtid_tag, interval_start, interval_end)"+
+				" SELECT * FROM (SELECT source_uuid, gtid_tag, %d, interval_end AS last FROM mysql.gtid_executed%s AND interval_end > %d) AS later"+
+				" ON DUPLICATE KEY UPDATE interval_end = GREATEST(interval_end, later.last)", g.GNO+1, containing, g.GNO),
+			fmt.Sprintf("DELETE FROM mysql.gtid_executed%s AND interval_start = %d", containing, g.GNO),
+			fmt.Sprintf("UPDATE mysql.gtid_executed SET interval_end = %d%s", g.GNO-1, containing))
+	}
+	return append(statements, "COMMIT")
+}
+
+// WaitsForPrepared reports whether the applier waits for a row lock of a prepared XA transaction. It would
+// wait forever, because the outcome follows in the log. A replica can need locks that the master did not:
+// in a table without a key, it locks every row that it passes.
+func (s *Admin) WaitsForPrepared(ctx context.Context) (bool, error) {
+	if prepared, err := s.Prepared(ctx); err != nil || len(prepared) == 0 {
+		return false, err
+	}
+	processes, err := s.Sessions.Processes(ctx)
+	if err != nil {
+		return false, err
+	}
+	c, err := s.Sessions.Contention(ctx, processes)
+	for id, w := range c.Waits {
+		// Without the Performance Schema, the blockers are not known.
+		if processes[id].User == "system user" && w.Lock == RowLock && (slices.Contains(w.Blockers, 0) || !s.cfg.PerformanceSchema) {
+			return true, nil
+		}
+	}
+	return false, err
+}
+
+// EvictPrepared rolls back the prepared XA transactions on this replica alone, to release their locks. It
+// must restart to receive them again: when its applier stops at the first XA COMMIT or XA ROLLBACK, or before a promotion.
+func (s *Admin) EvictPrepared(ctx context.Context) error {
+	if !s.life.Work.TryLock() {
+		return ErrBusy
+	}
+	defer s.life.Work.Unlock()
+	prepared, err := s.Prepared(ctx)
+	if err != nil || len(prepared) == 0 {
+		return err
+	}
+	if st, err := s.Replica.Status(ctx); err != nil || !st.SQL { // the server may become the master at any time
+		return err
+	}
+	return s.local.write(ctx, func(conn *sql.Conn) error {
+		s.cfg.Logger.Warn("prepared XA transactions block replication; mysqld will restart to receive them again (hint: give their tables a primary key)")
+		s.evicted.Store(true)
+		for _, x := range prepared {
+			const errUnknownXID = 1397 // the applier has already committed or rolled it back
+			if _, err := conn.ExecContext(ctx, "XA ROLLBACK "+x.String()); err != nil && !wire.HasCode(err, errUnknownXID) {
+				return fmt.Errorf("roll back prepared XA transaction %v: %w", x, err)
+			}
+		}
+		return nil
+	})
+}
+
+// Evicted reports whether EvictPrepared has rolled anything back since the server started.
+func (s *Admin) Evicted() bool { return s.evicted.Load() }
+
+// Prepared lists the prepared XA transactions.
+func (s *Admin) Prepared(ctx context.Context) ([]binlog.XAID, error) {
+	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
+	defer cancel()
+	rows, err := s.db.QueryContext(ctx, "XA RECOVER CONVERT XID")
+	if err != nil {
+		return nil, fmt.Errorf("list prepared transactions: %w", err)
+	}
+	defer rows.Close() //nolint:errcheck // checked by rows.Err
+	var list []binlog.XAID
+	for rows.Next() {
+		var format int64
+		var global, branch int
+		var text string
+		if err := rows.Scan(&format, &global, &branch, &text); err != nil {
+			return nil, fmt.Errorf("list prepared transactions: %w", err)
+		}
+		data, err := hex.DecodeString(strings.TrimPrefix(text, "0x"))
+		if err != nil || global < 0 || branch < 0 || global+branch != len(data) {
+			return nil, fmt.Errorf("list prepared transactions: %q of %d and %d bytes cannot be read", text, global, branch)
+		}
+		list = append(list, binlog.XAID{Format: int32(format), Global: string(data[:global]), Branch: string(data[global:])})
+	}
+	if err := rows.Err(); err != nil {
+		return nil, fmt.Errorf("list prepared transactions: %w", err)
+	}
+	return list, nil
+}

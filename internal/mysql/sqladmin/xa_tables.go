@@ -1,0 +1,52 @@
+package sqladmin
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+
+	"github.com/phxsql/phxsql/internal/mysql/table"
+)
+
+// WrittenBy lists the tables that the open transaction of a connection may have written.
+func (i *Inspector) WrittenBy(ctx context.Context, connection uint32) (list []table.Name, err error) {
+	err = table.Each(ctx, i.db, fmt.Sprintf(`SELECT DISTINCT object_schema, object_name FROM performance_schema.metadata_locks
+		WHERE object_type = 'TABLE' AND lock_type LIKE 'SHARED\_WRITE%%' AND owner_thread_id = PS_THREAD_ID(%d)`, connection), nil, func(row *sql.Rows) error {
+		list = append(list, table.Name{})
+		return row.Scan(&list[len(list)-1].Schema, &list[len(list)-1].Name)
+	})
+	return list, err
+}
+
+// LacksKey reports whether a table exists and has neither a primary key nor a unique key on NOT NULL columns.
+func (i *Inspector) LacksKey(ctx context.Context, name table.Name) (lacks bool, err error) {
+	err = i.db.QueryRowContext(ctx, `SELECT COALESCE(MAX(column_key = 'PRI') = 0, FALSE) FROM information_schema.columns
+		WHERE table_schema = ? AND table_name = ?`, name.Schema, name.Name).Scan(&lacks)
+	return lacks, err
+}
+
+// SearchesSpatial reports whether a replica would search a SPATIAL index of a table without a key.
+func (i *Inspector) SearchesSpatial(ctx context.Context, name table.Name) (bool, error) {
+	indexes, err := searchedSpatial(ctx, i.db, name)
+	return len(indexes) > 0, err
+}
+
+// LocksRows reports whether a connection has locked rows of a table as UPDATE and DELETE do. INSERT does not.
+func (i *Inspector) LocksRows(ctx context.Context, connection uint32, name table.Name) (locks bool, err error) {
+	err = i.db.QueryRowContext(ctx, `SELECT EXISTS (SELECT 1 FROM performance_schema.data_locks WHERE thread_id = PS_THREAD_ID(?)
+		AND object_schema = ? AND object_name = ? AND lock_type = 'RECORD' AND lock_mode IN ('X', 'X,REC_NOT_GAP'))`, connection, name.Schema, name.Name).Scan(&locks)
+	return locks, err
+}
+
+// MayHavePrepared reports whether a prepared XA transaction may have written a table: there is one, and
+// the table has more writers than the given number. The server does not show who owns the locks.
+func (i *Inspector) MayHavePrepared(ctx context.Context, name table.Name, known int) (bool, error) {
+	prepared, err := table.Records[map[string]string](ctx, i.db, "XA RECOVER")
+	if err != nil || len(prepared) == 0 {
+		return false, err
+	}
+	var writers int
+	err = i.db.QueryRowContext(ctx, `SELECT COUNT(*) FROM performance_schema.metadata_locks WHERE object_type = 'TABLE'
+		AND object_schema = ? AND object_name = ? AND lock_type = 'SHARED_WRITE' AND lock_status = 'GRANTED'`, name.Schema, name.Name).Scan(&writers)
+	return writers > known, err
+}
