@@ -213,11 +213,9 @@ func (f *Follower) Markers() *gtid.Set {
 // Settle waits until the server's data can be copied, and starts no statement until end is called.
 func (f *Follower) Settle(ctx context.Context) (end func(), err error) {
 	end = f.o.Server.Alters.Exclude()
-	for f.Unsettled(ctx) {
-		if err := retry.Sleep(ctx, slowPoll); err != nil {
-			end()
-			return nil, fmt.Errorf("wait for ALTER TABLE: %w", err)
-		}
+	if err := retry.Until(ctx, slowPoll, func() bool { return !f.Unsettled(ctx) }); err != nil {
+		end()
+		return nil, fmt.Errorf("wait for ALTER TABLE: %w", err)
 	}
 	return end, nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -221,8 +222,6 @@ func (a *Auditor) checkExecuted(ctx context.Context, set *gtid.Set) error {
 
 // awaitExecuted waits until the server has executed a set. It does not kill client sessions.
 func awaitExecuted(ctx context.Context, s Database, set *gtid.Set) error {
-	tick := time.NewTicker(2 * time.Millisecond)
-	defer tick.Stop()
 	for {
 		have, err := s.Executed(ctx)
 		if err != nil {
@@ -231,9 +230,7 @@ func awaitExecuted(ctx context.Context, s Database, set *gtid.Set) error {
 		if have.ContainsSet(set) {
 			return nil
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
+		if retry.Sleep(ctx, 2*time.Millisecond) != nil {
 			left := set.Clone()
 			left.Subtract(have)
 			return fmt.Errorf("wait for %d transactions: %w", left.Count(), ctx.Err())

@@ -27,7 +27,7 @@ func (in *Intake) ShutSettled(ctx context.Context, settled func(context.Context)
 		if err := in.Shut(ctx); err != nil {
 			return err
 		}
-		ok, err := pollUntil(ctx, limit, settled)
+		ok, err := retry.Within(ctx, limit, settlePoll, func() (bool, error) { return settled(ctx) })
 		if ok {
 			return nil
 		}
@@ -37,21 +37,6 @@ func (in *Intake) ShutSettled(ctx context.Context, settled func(context.Context)
 		}
 		if err := retry.Sleep(ctx, settleReopen); err != nil {
 			return err
-		}
-	}
-}
-
-// pollUntil reports whether settled returns true within limit.
-func pollUntil(ctx context.Context, limit time.Duration, settled func(context.Context) (bool, error)) (bool, error) {
-	for end := time.Now().Add(limit); ; {
-		if ok, err := settled(ctx); ok || err != nil {
-			return ok, err
-		}
-		if !time.Now().Before(end) {
-			return false, nil
-		}
-		if err := retry.Sleep(ctx, settlePoll); err != nil {
-			return false, err
 		}
 	}
 }

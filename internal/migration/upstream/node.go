@@ -75,15 +75,11 @@ func (n *node) awaitState(ctx context.Context, met func(State) bool) (last State
 
 // awaitMaster waits until a member is the master.
 func (n *node) awaitMaster(ctx context.Context) error {
-	for until := time.Now().Add(masterTimeout); n.o.Peers.Master() == 0; {
-		if time.Now().After(until) {
-			return api.Unavailable("no_master", "the import has ended, but no member is the master yet", "see the problems in 'phxsql status'")
-		}
-		if err := retry.Sleep(ctx, checkInterval/2); err != nil {
-			return err
-		}
+	ok, err := retry.Within(ctx, masterTimeout, checkInterval/2, func() (bool, error) { return n.o.Peers.Master() != 0, nil })
+	if ok || err != nil {
+		return err
 	}
-	return nil
+	return api.Unavailable("no_master", "the import has ended, but no member is the master yet", "see the problems in 'phxsql status'")
 }
 
 // announcements returns the import status that each of the other members last announced.

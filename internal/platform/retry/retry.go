@@ -23,6 +23,30 @@ func Sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
+// Until calls done at once, and then after each interval, until it returns true. It returns ctx.Err()
+// if ctx ends first.
+func Until(ctx context.Context, interval time.Duration, done func() bool) error {
+	for !done() {
+		if err := Sleep(ctx, interval); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Within is like Until, but also stops when done fails or limit has passed. It reports whether done
+// returned true. Reaching the limit is not an error, and does not interrupt a call of done.
+func Within(ctx context.Context, limit, interval time.Duration, done func() (bool, error)) (bool, error) {
+	for end := time.Now().Add(limit); ; {
+		if ok, err := done(); ok || err != nil || !time.Now().Before(end) {
+			return ok, err
+		}
+		if err := Sleep(ctx, interval); err != nil {
+			return false, err
+		}
+	}
+}
+
 // Backoff is a sequence of delays that starts at Min and doubles up to Max. It is not safe for
 // concurrent use.
 type Backoff struct {

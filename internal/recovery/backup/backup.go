@@ -155,14 +155,7 @@ func (b *Backup) serve(ctx context.Context, c config.Backup, cluster string) {
 			return err
 		})
 	})
-	t := time.NewTicker(pollInterval)
-	defer t.Stop()
-	for ctx.Err() == nil && b.o.Config() == c && b.o.Elected() {
-		select {
-		case <-ctx.Done():
-		case <-t.C:
-		}
-	}
+	_ = retry.Until(ctx, pollInterval, func() bool { return b.o.Config() != c || !b.o.Elected() })
 	cancel()
 }
 

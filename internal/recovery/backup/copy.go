@@ -48,7 +48,7 @@ func (s *session) makeCopy(ctx context.Context, v *archive.Inventory) error {
 	if err := s.refillLog(ctx, v, min(base.Next, v.Needed())); err != nil {
 		return err
 	}
-	if err := await(ctx, func() bool { return o.Repaired() >= v.LastRepair() }); err != nil {
+	if err := retry.Until(ctx, pollInterval/4, func() bool { return o.Repaired() >= v.LastRepair() }); err != nil {
 		return err
 	}
 	total, err := o.Size()
@@ -148,20 +148,11 @@ func (f readerFunc) Read(b []byte) (int, error) { return f(b) }
 // awaitThrough waits until the log is archived through instance i, and returns the end of the
 // archived log.
 func (s *session) awaitThrough(ctx context.Context, i paxos.Instance) (archived *archive.Span, err error) {
-	err = await(ctx, func() bool {
+	err = retry.Until(ctx, pollInterval/4, func() bool {
 		archived = s.archived.Load()
 		return archived != nil && archived.Last >= i
 	})
 	return archived, err
-}
-
-func await(ctx context.Context, done func() bool) error {
-	for !done() {
-		if err := retry.Sleep(ctx, pollInterval/4); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // checkFreeSpace verifies that a full backup fits on the staging disk, which holds clones until

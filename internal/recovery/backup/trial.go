@@ -16,6 +16,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/events"
 	"github.com/phxsql/phxsql/internal/cluster/consistency"
 	"github.com/phxsql/phxsql/internal/mysql/install"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
@@ -258,14 +259,7 @@ func (b *Backup) trialDir() string {
 // guardTrial cancels a trial restore when the node stops being a follower, a full backup is needed,
 // or the disk is nearly full.
 func (s *session) guardTrial(ctx context.Context, cancel func(error)) {
-	t := time.NewTicker(pollInterval)
-	defer t.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-t.C:
-		}
+	for retry.Sleep(ctx, pollInterval) == nil {
 		err := s.b.checkFreeSpace(0)
 		switch {
 		case !s.b.o.Trials.Follows():
