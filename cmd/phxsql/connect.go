@@ -17,6 +17,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/platform/textfile"
@@ -96,7 +97,7 @@ func operatorName() string {
 	if host, err := os.Hostname(); err == nil {
 		name += "@" + host
 	}
-	return name[:min(len(name), 200)]
+	return display.Prefix(name, 200)
 }
 
 // ownerOf names the owner of the file that could not be read, or returns "" if the owner is
