@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/hint"
@@ -126,7 +125,7 @@ func TestSetupPromptsForMissingOptions(t *testing.T) {
 		{Members: "a1", Join: Join{Seeds: []string{"a2:3309"}}},
 		{Join: Join{Seeds: []string{"a2:3309"}}},
 	} {
-		if _, err := o.complete(); !hint.IsUsage(err) || api.HintOf(err) == "" {
+		if _, err := o.complete(); !hint.IsUsage(err) || hint.Of(err) == "" {
 			t.Errorf("%+v: %v", o, err)
 		}
 	}
