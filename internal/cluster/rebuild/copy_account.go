@@ -3,7 +3,9 @@ package rebuild
 import (
 	"context"
 	"errors"
+	"maps"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -21,6 +23,11 @@ const (
 	// lockAfter is how long the account stays unlocked after a clone. An interrupted clone resumes
 	// automatically within this time.
 	lockAfter = 2 * time.Minute
+	// abandonedAfter is how long all connections of a clone may be silent before the donor closes them.
+	// mysqld would wait for a frozen recipient until wait_timeout, and serve no other clone meanwhile.
+	// The limit cannot apply to each connection: the one for acknowledgments is silent while files are
+	// transferred.
+	abandonedAfter = 30 * time.Minute
 	// lockCheckInterval is the interval between checks of whether to lock the account.
 	lockCheckInterval = 5 * time.Second
 )
@@ -32,7 +39,13 @@ type account struct {
 
 	mu      sync.Mutex   // held while the account changes
 	streams atomic.Int32 // changed with mu held
-	last    time.Time    // when the last connection ended
+	last    time.Time    // when the last connection began or ended
+	open    map[*stream]bool
+	// sent counts the bytes that the server has sent on all connections. closeAbandoned last saw it
+	// change, to seen, at the time progressed.
+	sent       atomic.Int64
+	seen       int64
+	progressed time.Time
 }
 
 // copyAccount is implemented by account.Agents.
@@ -53,13 +66,38 @@ func (a *account) use(ctx context.Context, dial func() (net.Conn, error)) (net.C
 	if err != nil {
 		return nil, err
 	}
+	s := &stream{Conn: c, sent: &a.sent}
+	s.closed = sync.OnceFunc(func() { a.end(s) })
+	if a.open == nil {
+		a.open = map[*stream]bool{}
+	}
+	a.open[s], a.progressed = true, time.Now()
 	a.streams.Add(1)
-	return &stream{Conn: c, closed: sync.OnceFunc(a.end)}, nil
+	return s, nil
 }
 
-func (a *account) end() {
+// closeAbandoned closes all connections if the server has sent nothing on any of them for
+// abandonedAfter. It returns their number.
+func (a *account) closeAbandoned() int {
+	a.mu.Lock()
+	if sent := a.sent.Load(); sent != a.seen {
+		a.seen, a.progressed = sent, time.Now()
+	}
+	var abandoned []*stream
+	if time.Since(a.progressed) >= abandonedAfter {
+		abandoned = slices.Collect(maps.Keys(a.open))
+	}
+	a.mu.Unlock()
+	for _, s := range abandoned {
+		_ = s.Close() // this also ends the connection to the recipient; see api.Pipe
+	}
+	return len(abandoned)
+}
+
+func (a *account) end(s *stream) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	delete(a.open, s)
 	a.streams.Add(-1)
 	a.last = time.Now()
 }
@@ -102,9 +140,12 @@ func (a *account) lockUnused(ctx context.Context) error {
 	return a.allow(ctx, false)
 }
 
-// watchAccount locks the account after clones, until ctx ends.
+// watchAccount ends abandoned clones and locks the account after clones, until ctx ends.
 func (s *Rebuilder) watchAccount(ctx context.Context) {
 	for range retry.Every(ctx, lockCheckInterval) {
+		if n := s.account.closeAbandoned(); n > 0 {
+			s.o.Logger.Warn("clone connections closed: the recipient is silent", telemetry.KeyCount, n)
+		}
 		if err := s.account.lockUnused(ctx); err != nil {
 			s.o.Logger.Debug("clone account not locked yet", telemetry.KeyError, err)
 		}
@@ -114,7 +155,14 @@ func (s *Rebuilder) watchAccount(ctx context.Context) {
 // stream is a connection that carries a clone.
 type stream struct {
 	net.Conn
+	sent   *atomic.Int64
 	closed func()
+}
+
+func (s *stream) Read(b []byte) (int, error) {
+	n, err := s.Conn.Read(b)
+	s.sent.Add(int64(n))
+	return n, err
 }
 
 func (s *stream) Close() error {

@@ -3,11 +3,14 @@ package rebuild
 import (
 	"context"
 	"errors"
+	"io"
 	"net"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 )
 
@@ -77,5 +80,42 @@ func TestCloneAccountIsLockedWhenIdle(t *testing.T) {
 		if kept != 0 {
 			t.Errorf("the role is kept %d times", kept)
 		}
+	})
+}
+
+// A donor ends a clone when all of its connections are silent, but not while only some are.
+func TestDonorEndsSilentClone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := account{server: &fakeAccount{}, keep: func() (func(), bool) { return func() {}, true }}
+		var forwarding sync.WaitGroup
+		connect := func() (mysqld net.Conn) {
+			local, mysqld := net.Pipe()
+			c, err := a.use(t.Context(), func() (net.Conn, error) { return local, nil })
+			if err != nil {
+				t.Fatal(err)
+			}
+			admin, recipient := net.Pipe()
+			forwarding.Go(func() { _ = api.Pipe(admin, c, nil) })
+			forwarding.Go(func() { _, _ = io.Copy(io.Discard, recipient) })
+			return mysqld
+		}
+		data := connect()
+		connect() // for acknowledgments
+		for range 3 {
+			time.Sleep(abandonedAfter * 2 / 3)
+			if n := a.closeAbandoned(); n != 0 {
+				t.Errorf("%d connections of a running clone were closed", n)
+			}
+			if _, err := io.WriteString(data, "page"); err != nil {
+				t.Error(err)
+			}
+			synctest.Wait()
+			a.closeAbandoned()
+		}
+		time.Sleep(abandonedAfter)
+		if n := a.closeAbandoned(); n != 2 || a.streams.Load() != 0 {
+			t.Errorf("%d silent connections were closed, and %d remain", n, a.streams.Load())
+		}
+		forwarding.Wait()
 	})
 }
