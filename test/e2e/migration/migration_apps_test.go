@@ -23,7 +23,7 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/php"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/netlab"
-	"github.com/phxsql/phxsql/internal/platform/ticks"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
 var migrationApps = flag.Bool("migration-apps", false, "migrate WordPress and MediaWiki; see 'make migration-apps'")
@@ -140,7 +140,7 @@ func (s *site) useDatabase(addr string) {
 
 func (s *site) editUntil(ctx context.Context) {
 	n := 0
-	for range ticks.Every(ctx, 300*time.Millisecond) {
+	for range retry.Every(ctx, 300*time.Millisecond) {
 		n++
 		text := fmt.Sprintf("Edit %d by Zoë 中文 👍 end", n)
 		id, err := s.edit(s, text)

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/testenv"
-	"github.com/phxsql/phxsql/internal/platform/ticks"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
@@ -63,7 +63,7 @@ func (l *writeLedger) write(addr string) {
 	l.gates[addr] = gate
 	l.writers.Go(func() {
 		tick := 0
-		for range ticks.Every(l.ctx, 50*time.Millisecond) {
+		for range retry.Every(l.ctx, 50*time.Millisecond) {
 			if tick++; tick%6 != 1 && !l.hurried.Load() {
 				continue
 			}

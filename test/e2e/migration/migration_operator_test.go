@@ -18,7 +18,7 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/internal/lab/drill/statements"
-	"github.com/phxsql/phxsql/internal/platform/ticks"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
@@ -195,7 +195,7 @@ func (m *migration) leader() (leader *drill.Node) {
 // load does must replicate without an operator, except for computed rows.
 func (m *migration) catchUp() {
 	arrived := m.ledger.has(fixture.OpenAs(m.t, m.to.Nodes[0].RO, m.to.User, m.to.Password), m.ledger.awaitWrite(m.from.addr))
-	for range ticks.Every(fixture.Timeout(m.t, 3*time.Minute), 250*time.Millisecond) {
+	for range retry.Every(fixture.Timeout(m.t, 3*time.Minute), 250*time.Millisecond) {
 		if st, _ := m.status(); st.Paused != nil { // a member may be restarting
 			if !m.pausedAtComputedRows() {
 				break

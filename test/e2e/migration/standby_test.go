@@ -22,7 +22,7 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/internal/lab/netlab"
-	"github.com/phxsql/phxsql/internal/platform/ticks"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
@@ -123,7 +123,7 @@ func startWriter(t *testing.T, addr string) *writer {
 		defer close(w.done)
 		defer db.Close()
 		// A single server accepts more than three members on the same cores can apply.
-		for range ticks.Every(ctx, 2*time.Millisecond) {
+		for range retry.Every(ctx, 2*time.Millisecond) {
 			n := w.acked.Load() + 1
 			_, err := db.ExecContext(ctx, "INSERT INTO orders (n, text) VALUES (?, REPEAT('x', 100))", n)
 			var refused *mysql.MySQLError

@@ -14,7 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
@@ -361,7 +361,7 @@ func refusedComputations(t *testing.T, c *drill.Cluster) {
 			"SELECT 1 FROM information_schema.processlist WHERE info LIKE 'INSERT INTO late%' AND state LIKE 'Waiting%'").Scan(new(int)) == nil
 	})
 	execAll(t, ctx, conn, "ALTER TABLE late ADD m TEXT AS (MONTHNAME(d)) STORED", "UNLOCK TABLES")
-	if err := <-inserted; !errcode.Is(err, 1317) {
+	if err := <-inserted; !wire.HasCode(err, 1317) {
 		t.Errorf("a statement with its own locale was not interrupted: %v", err)
 	}
 

@@ -9,7 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/inputs"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
-	"github.com/phxsql/phxsql/internal/mysql/errcode"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
@@ -50,7 +50,7 @@ func deadlocksInCascades(t *testing.T, c *drill.Cluster) {
 		if _, err := other.ExecContext(ctx, "DO (SELECT k FROM child WHERE id = 1 FOR UPDATE); ROLLBACK"); err != nil && !test.restarts {
 			t.Fatal(err)
 		}
-		if err := <-result; !errcode.Is(err, 1213) {
+		if err := <-result; !wire.HasCode(err, 1213) {
 			t.Errorf("%s: got %v, want a deadlock", test.name, err)
 		}
 		checkResultOnMembers(t, ctx, c, schema,
