@@ -3,7 +3,6 @@ package api
 import (
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/platform/display"
@@ -56,7 +55,7 @@ func (d *Describer) value(le *LogEntry, data []byte) {
 	for _, t := range v.Txns {
 		lt := LogTxn{GTID: t.GTID.String(), Bytes: int(t.Size)}
 		if v.Offset == 0 { // not a later chunk of a transaction
-			lt.Committed = commitTime(rest)
+			lt.Committed, _ = binlog.CommitTime(rest) // zero if the events do not record it
 			rest = rest[min(t.Size, uint64(len(rest))):]
 		}
 		le.Transactions = append(le.Transactions, lt)
@@ -64,20 +63,6 @@ func (d *Describer) value(le *LogEntry, data []byte) {
 	if v.Kind == entry.Chunk {
 		le.Detail = fmt.Sprintf("bytes %d to %d", v.Offset, v.Offset+uint64(len(v.Events)))
 	}
-}
-
-// commitTime returns the commit time of the first transaction in events, or zero if the events do
-// not record it.
-func commitTime(events []byte) time.Time {
-	h, err := binlog.ParseHeader(events)
-	if err != nil || uint64(h.Size) > uint64(len(events)) {
-		return time.Time{}
-	}
-	at, err := binlog.CommitTime(events[:h.Size])
-	if err != nil {
-		return time.Time{}
-	}
-	return at
 }
 
 func describeMembers(data []byte) string {

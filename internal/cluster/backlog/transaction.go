@@ -53,21 +53,21 @@ func (in *inspector) inspect(events io.Reader, always bool) (*transaction, error
 		return nil, err
 	}
 	head := in.buffer[:n]
-	first, err := binlog.ParseHeader(head)
-	if err != nil || int(first.Size) > n {
-		return nil, fmt.Errorf("read GTID event: %w", binlog.ErrMalformed)
+	first, rest, err := binlog.CutGTID(head)
+	if err != nil {
+		return nil, fmt.Errorf("read GTID event: %w", err)
 	}
-	begin, err := binlog.ParseGTID(head[:first.Size])
+	begin, err := binlog.ParseGTID(first)
 	if err != nil {
 		return nil, err
 	}
-	took, statement := masterTime(head[:first.Size], head[first.Size:]), queryevent.IsStatement(head)
+	took, statement := masterTime(first, rest), queryevent.IsStatement(head)
 	long := begin.Length > largeSize || took >= longTime && (statement || begin.Length > smallSize)
 	if !long && !always {
 		return nil, nil
 	}
 	t := &transaction{gtid: begin.GTID, cause: api.CauseLargeTransaction, long: long}
-	if q, ok := queryevent.Parse(head[first.Size:]); statement && ok {
+	if q, ok := queryevent.Parse(rest); statement && ok {
 		t.cause, t.op = api.CauseStatement, describeStatement(sqltext.Head(q.Text, q.Mode, maxTokens), q.Schema)
 	} else {
 		t.op, t.changes = in.countRows(n, events, begin.Length)

@@ -48,7 +48,7 @@ type examination struct {
 // amendment. The parameter begin is the first event.
 func (a *Amender) examine(ctx context.Context, amendment relay.Amendment, logged, begin, rest []byte, whole bool) (relay.Amendment, error) {
 	e := examination{a: a, begin: begin, received: !whole}
-	h, _ := binlog.ParseHeader(begin)
+	h := binlog.Event(begin).Header()
 	recursive := func(m rowevent.MapHead) bool { return a.traitsOf(ctx, m.Schema, m.Name).recursive }
 	if h.ServerID == a.m.o.Server.ServerID() && rowevent.MayCascade(rest, whole, recursive) && a.mayHaveDeadlocked(ctx, begin) {
 		e.tables = mappedTables(rest)
@@ -81,7 +81,7 @@ func (a *Amender) examine(ctx context.Context, amendment relay.Amendment, logged
 }
 
 func mappedTables(events []byte) (tables []table.Name) {
-	for event := range binlog.Events(events) {
+	for event := range binlog.LeadingEvents(events) {
 		if m, ok := rowevent.ReadMapHead(event); ok {
 			tables = append(tables, table.Name{Schema: string(m.Schema), Name: string(m.Name)})
 		}
@@ -108,11 +108,11 @@ func (a *Amender) mayHaveDeadlocked(ctx context.Context, begin []byte) bool {
 // beginning of a transaction, it reports whether they may.
 func (a *Amender) updatesFullText(ctx context.Context, events []byte, whole bool) bool {
 	fullText, updates := false, false
-	for event := range binlog.Events(events) {
+	for event := range binlog.LeadingEvents(events) {
 		if m, ok := rowevent.ReadMapHead(event); ok {
 			fullText = fullText || a.traitsOf(ctx, m.Schema, m.Name).fullText
 		}
-		kind := binlog.Type(event[4])
+		kind := event.Type()
 		updates = updates || kind == binlog.UpdateRows || kind == binlog.PartialUpdateRows
 	}
 	return fullText && (updates || !whole)

@@ -1,7 +1,6 @@
 package upstream
 
 import (
-	"encoding/binary"
 	"fmt"
 	"hash/crc32"
 	"io"
@@ -23,32 +22,27 @@ type tableMaps struct {
 	excluded map[uint64]bool // by table ID
 }
 
-func tableID(body []byte) uint64 { return binary.LittleEndian.Uint64(body) & (1<<48 - 1) }
-
-// tableMap processes a table map event: prefix, then schema and table, each as length u8, name, 0.
+// tableMap processes a table map event.
 func (r *eventReader) tableMap(h binlog.Header, head []byte) error {
 	event, err := r.readWhole(h, head)
 	if err != nil {
 		return err
 	}
-	body := event[binlog.HeaderSize : len(event)-binlog.ChecksumSize]
-	var names [2]string
-	for i, at := 0, rowsPrefix; i < len(names); i++ {
-		if at >= len(body) || at+1+int(body[at]) > len(body) {
-			return fmt.Errorf("read table map: %w", binlog.ErrMalformed)
-		}
-		names[i], at = string(body[at+1:][:body[at]]), at+int(body[at])+2
+	mapped, ok := rowevent.ReadMapHead(event)
+	if !ok {
+		return fmt.Errorf("read table map: %w", binlog.ErrMalformed)
 	}
+	schema, name := string(mapped.Schema), string(mapped.Name)
 	m := &r.txn.maps
-	if !isSystem(names[0]) && r.filter.Table(names[0], names[1]) {
-		r.protect(query{}, names[0], names[1])
+	if !isSystem(schema) && r.filter.Table(schema, name) {
+		r.protect(query{}, schema, name)
 		m.events = append(m.events, event...)
 		return nil
 	}
 	if m.excluded == nil {
 		m.excluded = map[uint64]bool{}
 	}
-	m.excluded[tableID(body)] = true
+	m.excluded[mapped.ID] = true
 	return nil
 }
 
@@ -67,7 +61,7 @@ func (r *eventReader) rows(h binlog.Header, head []byte) error {
 	if t.maps.written = len(m.excluded) == 0; prefix[6]&endsRowsFlag != 0 {
 		t.maps = tableMaps{events: m.events[:0]}
 	}
-	if m.excluded[tableID(prefix)] {
+	if m.excluded[rowevent.TableID(prefix)] {
 		return r.copyEvent(io.Discard, h, append(head, prefix...), 0)
 	}
 	if t.changes = true; !m.written {
@@ -91,7 +85,13 @@ func (r *eventReader) payload(h binlog.Header, head []byte) error {
 	events, sum := spool{dir: r.dir}, crc32.NewIEEE()
 	defer events.reset()
 	_, _ = sum.Write(head) // never fails
-	if err := rowevent.Unpack(&events, io.TeeReader(&r.p, sum), int64(n)); err != nil {
+	var payloads binlog.Decompressor
+	defer payloads.Close()
+	unpacked, err := payloads.Open(io.TeeReader(&r.p, sum), int64(n))
+	if err == nil {
+		_, err = io.Copy(&events, unpacked)
+	}
+	if err != nil {
 		return fmt.Errorf("read compressed transaction: %w", err)
 	}
 	if err := r.verify(h, sum.Sum32()); err != nil {

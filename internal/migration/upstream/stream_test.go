@@ -129,19 +129,18 @@ func transactions(t *testing.T, l *fakeLog) (names []string, events [][]binlog.T
 	var large []byte
 	one := func(tx entry.Txn, b []byte) {
 		var types []binlog.Type
-		first, err := binlog.ParseHeader(b)
+		first, _, err := binlog.Cut(b)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if said, err := binlog.ParseGTID(b[:first.Size]); err != nil || said.GTID != tx.GTID || said.Length != tx.Size || uint64(len(b)) != tx.Size {
+		if said, err := binlog.ParseGTID(first); err != nil || said.GTID != tx.GTID || said.Length != tx.Size || uint64(len(b)) != tx.Size {
 			t.Errorf("%v has %d bytes, but its GTID event is %+v: %v", tx.GTID, len(b), said, err)
 		}
-		for len(b) > 0 {
-			h, err := binlog.ParseHeader(b)
-			if err != nil || !binlog.Verify(b[:h.Size]) {
-				t.Fatalf("%v: invalid event %+v, %v", tx.GTID, h, err)
+		for event, err := range binlog.Events(b) {
+			if err != nil || !binlog.Verify(event) {
+				t.Fatalf("%v: invalid event after %v: %v", tx.GTID, types, err)
 			}
-			types, b = append(types, h.Type), b[h.Size:]
+			types = append(types, event.Type())
 		}
 		names, events = append(names, tx.GTID.String()), append(events, types)
 	}

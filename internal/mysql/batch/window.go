@@ -1,8 +1,6 @@
 package batch
 
 import (
-	"encoding/binary"
-
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
@@ -81,12 +79,9 @@ func (w *Window) parse(events []byte) (t transaction, ok bool) {
 	return t, ok
 }
 
-func cutEvent(events []byte, kind binlog.Type) (event, rest []byte, ok bool) {
-	h, err := binlog.ParseHeader(events)
-	if err != nil || h.Type != kind || int(h.Size) > len(events) {
-		return nil, nil, false
-	}
-	return events[:h.Size], events[h.Size:], true
+func cutEvent(events []byte, kind binlog.Type) (event binlog.Event, rest []byte, ok bool) {
+	event, rest, err := binlog.Cut(events)
+	return event, rest, err == nil && event.Type() == kind
 }
 
 // Output receives the transactions of a window.
@@ -152,8 +147,8 @@ func (w *Window) merge(txns []transaction, slot int, all *gtid.Set) []byte {
 	for i := range txns {
 		b = w.merger.Add(b, txns[i].statements)
 	}
-	le := binary.LittleEndian
-	h := binlog.Header{Timestamp: le.Uint32(last.commitEvent), ServerID: le.Uint32(last.commitEvent[5:])}
+	commit := binlog.Event(last.commitEvent).Header()
+	h := binlog.Header{Timestamp: commit.Timestamp, ServerID: commit.ServerID}
 	w.merged = append(appendRecord(w.merger.End(b), h, slot, all), last.commitEvent...)
 	return w.merged
 }

@@ -1,9 +1,6 @@
 package binlog
 
-import (
-	"encoding/binary"
-	"hash/crc32"
-)
+import "encoding/binary"
 
 // Clock renumbers the logical clock (last_committed and sequence_number) of a stream of
 // transactions, which replicas use to schedule parallel apply. A master restarts at 1 in each
@@ -60,12 +57,11 @@ func (c *Clock) NextAlone(events []byte) (gtid, rest []byte) { return c.next(eve
 func (c *Clock) Next(events []byte) (gtid, rest []byte) { return c.next(events, false) }
 
 func (c *Clock) next(events []byte, alone bool) (gtid, rest []byte) {
-	h, err := ParseHeader(events)
-	if err != nil || int(h.Size) > len(events) {
+	event, rest, err := Cut(events)
+	if err != nil {
 		return nil, events
 	}
-	event := events[:h.Size]
-	return c.Write(event, alone, c.Read(event)), events[h.Size:]
+	return c.Write(event, alone, c.Read(event)), rest
 }
 
 // Read takes the GTID event of the next transaction in the stream. Its result must later be passed to Write.
@@ -127,19 +123,19 @@ func (c *Clock) numberOf(sequence, first, number int64) int64 {
 	return number - 1
 }
 
-func setNumbers(event []byte, after, sequence int64) {
+func setNumbers(event Event, after, sequence int64) {
 	t, _ := ParseGTID(event)                                                        // Read has parsed it
 	if after == t.LastCommitted && sequence == t.SequenceNumber || !Verify(event) { // a corrupt event must keep its bad checksum
 		return
 	}
-	le, end := binary.LittleEndian, len(event)-ChecksumSize
-	if b := event[HeaderSize:end]; Type(event[4]) == GTID {
+	le := binary.LittleEndian
+	if b := event.Body(); event.Type() == GTID {
 		le.PutUint64(b[lastCommittedAt:], uint64(after))
 		le.PutUint64(b[sequenceAt:], uint64(sequence))
 	} else if !putTagged(b, after, sequence) {
 		putTagged(b, 0, 0)
 	}
-	le.PutUint32(event[end:], crc32.ChecksumIEEE(event[:end]))
+	event.UpdateChecksum()
 }
 
 // HasStatements reports whether a valid GTID event has FLAG_MAY_HAVE_SBR set.

@@ -6,15 +6,18 @@ import (
 	"time"
 )
 
-// CommitTime returns the commit time in a GTID or anonymous GTID event. It has microsecond
-// precision, and comes from the clock of the server that wrote the event.
-func CommitTime(event []byte) (time.Time, error) {
-	b, err := body(event, GTID, AnonymousGTID, GTIDTagged)
+// CommitTime returns the commit time in the GTID or anonymous GTID event at the start of events. It
+// has microsecond precision, and comes from the clock of the server that wrote the event.
+func CommitTime(events []byte) (time.Time, error) {
+	event, _, err := Cut(events)
+	if err == nil && !event.Type().IsGTID() && event.Type() != AnonymousGTID {
+		err = errNotGTID
+	}
 	if err != nil {
 		return time.Time{}, fmt.Errorf("read commit time: %w", err)
 	}
-	micros, ok := uint64(0), false
-	if Type(event[4]) != GTIDTagged {
+	b, micros, ok := event.Body(), uint64(0), false
+	if event.Type() != GTIDTagged {
 		if ok = len(b) >= classicFixed+7; ok {
 			micros = binary.LittleEndian.Uint64(b[classicFixed-1:]) >> 8 &^ (1 << 55)
 		}

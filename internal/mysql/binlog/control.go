@@ -3,26 +3,24 @@ package binlog
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // body returns the bytes between the header and the CRC32 of a complete event of one of the given
 // types.
-func body(event []byte, types ...Type) ([]byte, error) {
-	h, err := ParseHeader(event)
-	if err != nil {
-		return nil, err
+func body(b []byte, types ...Type) ([]byte, error) {
+	event, rest, err := Cut(b)
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("parse %v event: %w", types[0], err)
+	case len(rest) > 0:
+		return nil, fmt.Errorf("parse %v event: %d bytes, header says %d: %w", event.Type(), len(b), len(event), ErrMalformed)
+	case !slices.Contains(types, event.Type()):
+		return nil, fmt.Errorf("parse %v event as %v: %w", event.Type(), types[0], ErrMalformed)
 	}
-	if int(h.Size) != len(event) || len(event) < HeaderSize+ChecksumSize {
-		return nil, fmt.Errorf("parse %v event: %d bytes, header says %d: %w", h.Type, len(event), h.Size, ErrMalformed)
-	}
-	for _, t := range types {
-		if h.Type == t {
-			return event[HeaderSize : len(event)-ChecksumSize], nil
-		}
-	}
-	return nil, fmt.Errorf("parse %v event as %v: %w", h.Type, types[0], ErrMalformed)
+	return event.Body(), nil
 }
 
 // MaxFileName is the longest name of a binlog file in bytes.

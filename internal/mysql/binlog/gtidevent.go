@@ -28,33 +28,26 @@ type Transaction struct {
 const mayHaveStatements = 1
 
 // ParseGTID parses a complete event of type GTID or GTIDTagged.
-func ParseGTID(event []byte) (Transaction, error) {
-	h, err := ParseHeader(event)
+func ParseGTID(event Event) (Transaction, error) {
+	b, err := body(event, GTID, GTIDTagged)
 	if err != nil {
 		return Transaction{}, err
 	}
-	if int(h.Size) != len(event) || len(event) < HeaderSize+ChecksumSize {
-		return Transaction{}, fmt.Errorf("parse gtid event: %d bytes, header says %d: %w", len(event), h.Size, ErrMalformed)
-	}
-	body := event[HeaderSize : len(event)-ChecksumSize]
 	var t Transaction
-	switch h.Type {
-	case GTID:
-		t, err = parseClassic(body)
-	case GTIDTagged:
-		t, err = parseTagged(body)
-	default:
-		return Transaction{}, fmt.Errorf("parse gtid event: it is a %v: %w", h.Type, ErrMalformed)
+	if event.Type() == GTID {
+		t, err = parseClassic(b)
+	} else {
+		t, err = parseTagged(b)
 	}
 	if err != nil {
-		return Transaction{}, fmt.Errorf("parse %v event: %w", h.Type, err)
+		return Transaction{}, fmt.Errorf("parse %v event: %w", event.Type(), err)
 	}
 	if t.GTID.GNO < 1 || t.GTID.GNO > gtid.MaxGNO {
-		return Transaction{}, fmt.Errorf("parse %v event: number %d: %w", h.Type, t.GTID.GNO, ErrMalformed)
+		return Transaction{}, fmt.Errorf("parse %v event: number %d: %w", event.Type(), t.GTID.GNO, ErrMalformed)
 	}
 	if t.Length < uint64(len(event)) {
 		return Transaction{}, fmt.Errorf("parse %v event: transaction of %d bytes, the event alone has %d: %w",
-			h.Type, t.Length, len(event), ErrMalformed)
+			event.Type(), t.Length, len(event), ErrMalformed)
 	}
 	return t, nil
 }

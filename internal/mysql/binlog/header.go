@@ -32,6 +32,14 @@ const (
 	GTIDTagged         Type = 42
 )
 
+// IsGTID reports whether the type is that of a GTID event, with or without a tag.
+func (t Type) IsGTID() bool { return t == GTID || t == GTIDTagged }
+
+// IsRows reports whether the type is that of a row event.
+func (t Type) IsRows() bool {
+	return t == WriteRows || t == UpdateRows || t == DeleteRows || t == PartialUpdateRows
+}
+
 func (t Type) String() string {
 	switch t {
 	case Query:
@@ -102,8 +110,16 @@ func ParseHeader(b []byte) (Header, error) {
 	if len(b) < HeaderSize {
 		return Header{}, fmt.Errorf("parse event header: %d bytes: %w", len(b), ErrMalformed)
 	}
+	h := decodeHeader(b)
+	if h.Size < HeaderSize || h.Size > MaxEventSize {
+		return Header{}, fmt.Errorf("parse event header: event of %d bytes: %w", h.Size, ErrMalformed)
+	}
+	return h, nil
+}
+
+func decodeHeader(b []byte) Header {
 	le := binary.LittleEndian
-	h := Header{
+	return Header{
 		Timestamp: le.Uint32(b),
 		Type:      Type(b[4]),
 		ServerID:  le.Uint32(b[5:]),
@@ -111,10 +127,6 @@ func ParseHeader(b []byte) (Header, error) {
 		LogPos:    le.Uint32(b[13:]),
 		Flags:     le.Uint16(b[17:]),
 	}
-	if h.Size < HeaderSize || h.Size > MaxEventSize {
-		return Header{}, fmt.Errorf("parse event header: event of %d bytes: %w", h.Size, ErrMalformed)
-	}
-	return h, nil
 }
 
 // appendTo appends the encoded header.

@@ -17,22 +17,22 @@ const (
 
 // How the events of a transaction payload are compressed.
 const (
-	Zstd          = 0
-	NotCompressed = 255
+	compressionZstd = 0
+	compressionNone = 255
 )
 
-// ParsePayload parses the body of a transaction payload event, and returns the compression type and
+// parsePayload parses the body of a transaction payload event, and returns the compression type and
 // the contained events. Those events have no checksums.
-func ParsePayload(body []byte) (compression uint64, events []byte, err error) {
+func parsePayload(body []byte) (compression uint64, events []byte, err error) {
 	c := wire.Cursor{Rest: body}
-	compression = Zstd
+	compression = compressionZstd
 	for field := c.Lenenc(); field != payloadEnd && !c.Bad; field = c.Lenenc() {
 		value := wire.Cursor{Rest: c.LenencBytes()}
 		if field == payloadCompression {
 			compression = value.Lenenc()
 		}
 	}
-	if c.Bad || compression != Zstd && compression != NotCompressed {
+	if c.Bad || compression != compressionZstd && compression != compressionNone {
 		return 0, nil, fmt.Errorf("read payload: compression of type %d: %w", compression, ErrMalformed)
 	}
 	return compression, c.Rest, nil
@@ -54,7 +54,7 @@ func Pack(b, gtidEvent, others []byte) ([]byte, bool) {
 		return b, false
 	}
 	var fields [16]byte
-	head := appendField(fields[:0], payloadCompression, NotCompressed)
+	head := appendField(fields[:0], payloadCompression, compressionNone)
 	head = append(appendField(head, payloadSize, uint64(size)), payloadEnd)
 	begin := len(b)
 	if b, ok = AppendWithLength(b, gtidEvent, HeaderSize+len(head)+size+ChecksumSize); !ok {
@@ -63,12 +63,10 @@ func Pack(b, gtidEvent, others []byte) ([]byte, bool) {
 	le := binary.LittleEndian
 	b, start := open(b, Header{Timestamp: le.Uint32(b[begin:]), Type: TransactionPayload, ServerID: le.Uint32(b[begin+5:])})
 	b = append(b, head...)
-	for len(others) > 0 {
-		n := le.Uint32(others[9:])
-		at := len(b)
-		b = append(b, others[:n-ChecksumSize]...)
-		le.PutUint32(b[at+9:], n-ChecksumSize)
-		others = others[n:]
+	for event := range LeadingEvents(others) { // packedSize has checked them
+		at, n := len(b), len(event)-ChecksumSize
+		b = append(b, event[:n]...)
+		le.PutUint32(b[at+9:], uint32(n))
 	}
 	return seal(b, start, 0), true
 }
@@ -77,12 +75,11 @@ func Pack(b, gtidEvent, others []byte) ([]byte, bool) {
 // and a commit.
 func packedSize(events []byte) (size int, ok bool) {
 	var last Type
-	for len(events) > 0 {
-		h, err := ParseHeader(events)
-		if err != nil || int(h.Size) > len(events) || h.Size < HeaderSize+ChecksumSize {
+	for event, err := range Events(events) {
+		if err != nil {
 			return 0, false
 		}
-		switch h.Type {
+		switch event.Type() {
 		case Query:
 			ok = size == 0
 		case TableMap, RowsQuery, WriteRows, UpdateRows, DeleteRows, PartialUpdateRows, XID:
@@ -93,9 +90,8 @@ func packedSize(events []byte) (size int, ok bool) {
 		if !ok {
 			return 0, false
 		}
-		last = h.Type
-		size += int(h.Size) - ChecksumSize
-		events = events[h.Size:]
+		last = event.Type()
+		size += len(event) - ChecksumSize
 	}
 	return size, last == XID
 }

@@ -1,7 +1,5 @@
 package binlog
 
-import "iter"
-
 // Splitter finds the event boundaries in a stream that arrives in chunks of any size.
 type Splitter struct {
 	head  [HeaderSize]byte // a partially received header
@@ -48,17 +46,4 @@ func (s *Splitter) Split(b []byte, begin func(h Header, head []byte) error, body
 // Skip advances over b without reporting its events.
 func (s *Splitter) Skip(b []byte) error {
 	return s.Split(b, func(Header, []byte) error { return nil }, func([]byte) error { return nil })
-}
-
-// Events yields the complete events at the start of b.
-func Events(b []byte) iter.Seq[[]byte] {
-	return func(yield func([]byte) bool) {
-		for len(b) > 0 {
-			h, err := ParseHeader(b)
-			if err != nil || int(h.Size) > len(b) || !yield(b[:h.Size]) {
-				return
-			}
-			b = b[h.Size:]
-		}
-	}
 }

@@ -3,7 +3,6 @@ package queryevent
 import (
 	"bytes"
 	"encoding/binary"
-	"hash/crc32"
 	"strings"
 	"unicode/utf8"
 
@@ -101,12 +100,11 @@ func unescapeHead(text []byte, mode sqltext.Mode, again bool) {
 
 // RepairEscapes applies only the escape correction of RepairCharset, which the log of an earlier
 // release may lack. It is idempotent.
-func RepairEscapes(event []byte) {
-	end := len(event) - binlog.ChecksumSize
-	body := event[binlog.HeaderSize:end]
+func RepairEscapes(event binlog.Event) {
+	body := event.Body()
 	if text, mode := queryBytes(body), readStatus(body).mode(); mode.NoBackslashEscapes {
 		unescapeHead(text, mode, true)
-		binary.LittleEndian.PutUint32(event[end:], crc32.ChecksumIEEE(event[:end]))
+		event.UpdateChecksum()
 	}
 }
 
@@ -167,17 +165,13 @@ func routineParts(text string, parameters int, client sqltext.Mode) ([]span, boo
 
 // RepairCharset corrects, in place, the encoding of the statement in a complete event: its
 // character set, and whether a backslash is an escape character.
-func RepairCharset(event []byte) {
-	h, err := binlog.ParseHeader(event)
-	if err != nil || h.Type != binlog.Query || int(h.Size) != len(event) || len(event) < binlog.HeaderSize+binlog.ChecksumSize {
+func RepairCharset(b []byte) {
+	event, ok := First(b)
+	if !ok || len(event) != len(b) {
 		return
 	}
-	end := len(event) - binlog.ChecksumSize
-	body := event[binlog.HeaderSize:end]
+	body := event.Body()
 	text := queryBytes(body)
-	if text == nil {
-		return
-	}
 	escapes := bytes.HasPrefix(text, []byte("CREATE ")) && bytes.IndexByte(text, '\\') >= 0
 	if !escapes && charset.IsASCII(text) || !binlog.Verify(event) {
 		return
@@ -197,5 +191,5 @@ func RepairCharset(event []byte) {
 	default:
 		unescapeHead(text, st.mode(), false)
 	}
-	binary.LittleEndian.PutUint32(event[end:], crc32.ChecksumIEEE(event[:end]))
+	event.UpdateChecksum()
 }

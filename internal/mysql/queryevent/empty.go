@@ -1,7 +1,7 @@
 package queryevent
 
 import (
-	"fmt"
+	"bytes"
 	"strings"
 	"time"
 
@@ -15,62 +15,57 @@ func IsEmpty(events []byte) bool {
 	if len(events) > most {
 		return false
 	}
-	for _, want := range []string{"", "BEGIN", "COMMIT"} {
-		h, err := binlog.ParseHeader(events)
-		if err != nil || int(h.Size) > len(events) {
+	rest := binlog.AfterGTID(events)
+	for _, want := range []string{"BEGIN", "COMMIT"} {
+		event, ok := First(rest)
+		if !ok || !strings.EqualFold(string(queryBytes(event.Body())), want) {
 			return false
 		}
-		if want != "" {
-			if sql, ok := SQL(events); !ok || !strings.EqualFold(sql, want) {
-				return false
-			}
-		}
-		events = events[h.Size:]
+		rest = rest[len(event):]
 	}
-	return len(events) == 0
+	return len(rest) == 0
 }
 
-// EmptyTransaction builds an empty transaction. It has no logical clock, so replicas apply it after
-// all earlier transactions.
-func EmptyTransaction(g gtid.GTID, serverID uint32, now time.Time) []byte {
-	t := binlog.Transaction{GTID: g}
-	head := len(binlog.AppendGTID(nil, t, serverID, now, 0))
-	t.Length = uint64(head + len(Append(Append(nil, "BEGIN", serverID, now, 0), "COMMIT", serverID, now, 0)))
-	b := binlog.AppendGTID(nil, t, serverID, now, 0)
-	b = Append(b, "BEGIN", serverID, now, uint32(len(b)))
-	return Append(b, "COMMIT", serverID, now, uint32(len(b)))
+// EmptyTransaction builds an empty transaction that starts at the given position. It has no logical
+// clock, so replicas apply it after all earlier transactions.
+func EmptyTransaction(g gtid.GTID, serverID uint32, now time.Time, position uint32) []byte {
+	return buildEmpty(binlog.Transaction{GTID: g}, serverID, now, position)
 }
 
-// AppendEmpty appends an empty transaction with the GTID and the logical clock of
-// the one that begins with the event.
-func AppendEmpty(b, event []byte, serverID uint32, now time.Time) ([]byte, error) {
-	h, err := binlog.ParseHeader(event)
+// EmptyReplacement builds an empty transaction with the GTID, the logical clock and the server ID of the
+// one that begins with events. The server ID identifies the logical clock; see binlog.Clock.
+func EmptyReplacement(events []byte, now time.Time) ([]byte, error) {
+	event, _, err := binlog.CutGTID(events)
 	if err != nil {
-		return b, err
+		return nil, err
 	}
-	if int(h.Size) > len(event) {
-		return b, fmt.Errorf("%v event of %d bytes has %d: %w", h.Type, h.Size, len(event), binlog.ErrMalformed)
-	}
-	t, err := binlog.ParseGTID(event[:h.Size])
+	t, err := binlog.ParseGTID(event)
 	if err != nil {
-		return b, err
+		return nil, err
 	}
-	size := func(b []byte) uint32 { return uint32(len(b)) }
-	begin := size(Append(nil, "BEGIN", serverID, now, 0))
-	commit := size(Append(nil, "COMMIT", serverID, now, 0))
+	h := event.Header()
 	if t.GTID.Tag != "" {
 		// The tagged GTID event is copied unchanged, with its original transaction length. Replicas
 		// find the end of a transaction from its events.
-		b = append(b, event[:h.Size]...)
-		b = Append(b, "BEGIN", serverID, now, h.LogPos)
-		return Append(b, "COMMIT", serverID, now, h.LogPos+begin), nil
+		return appendBeginCommit(bytes.Clone(event), h.ServerID, now, h.LogPos), nil
 	}
-	t.Length = 0 // zero is encoded in one byte, as the final length will be
-	head := size(binlog.AppendGTID(nil, t, serverID, now, 0))
-	t.Length = uint64(head + begin + commit)
 	// A replica reports the end positions of events, so the GTID event keeps its original one.
-	at := max(h.LogPos, head) - head
-	b = binlog.AppendGTID(b, t, serverID, now, at)
-	b = Append(b, "BEGIN", serverID, now, at+head)
-	return Append(b, "COMMIT", serverID, now, at+head+begin), nil
+	return buildEmpty(t, h.ServerID, now, max(h.LogPos, emptyGTIDSize)-emptyGTIDSize), nil
+}
+
+// The sizes of the parts of an empty transaction. Its length is encoded in one byte, as zero is.
+var (
+	emptyGTIDSize   = uint32(len(binlog.AppendGTID(nil, binlog.Transaction{}, 0, time.Unix(1, 0), 0)))
+	beginCommitSize = uint32(len(appendBeginCommit(nil, 0, time.Unix(1, 0), 0)))
+)
+
+func buildEmpty(t binlog.Transaction, serverID uint32, now time.Time, position uint32) []byte {
+	t.Length = uint64(emptyGTIDSize + beginCommitSize)
+	return appendBeginCommit(binlog.AppendGTID(nil, t, serverID, now, position), serverID, now, position+emptyGTIDSize)
+}
+
+func appendBeginCommit(b []byte, serverID uint32, now time.Time, position uint32) []byte {
+	start := len(b)
+	b = Append(b, "BEGIN", serverID, now, position)
+	return Append(b, "COMMIT", serverID, now, position+uint32(len(b)-start))
 }

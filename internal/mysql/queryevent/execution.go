@@ -167,17 +167,13 @@ type Logged struct {
 
 // ParseLogged reads such a transaction. The result refers to events.
 func ParseLogged(events []byte) (Logged, bool) {
-	h, err := binlog.ParseHeader(events)
-	if err != nil || int(h.Size) > len(events) {
-		return Logged{}, false
-	}
-	event := events[h.Size:]
+	event, rest, err := binlog.Cut(binlog.AfterGTID(events))
 	query, ok := Parse(event)
-	if h, err = binlog.ParseHeader(event); !ok || err != nil || int(h.Size) != len(event) {
+	if err != nil || !ok || len(rest) > 0 {
 		return Logged{}, false
 	}
-	body := event[binlog.HeaderSize : len(event)-binlog.ChecksumSize]
-	return Logged{Origin: Origin{binary.LittleEndian.Uint32(body), h.Timestamp, crc32.ChecksumIEEE([]byte(query.Text))}, query: query, body: body}, true
+	origin := Origin{Connection(event), event.Header().Timestamp, crc32.ChecksumIEEE([]byte(query.Text))}
+	return Logged{Origin: origin, query: query, body: event.Body()}, true
 }
 
 // Difference names the first thing that distinguishes the logged statement from the execution. If it

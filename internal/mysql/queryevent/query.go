@@ -26,47 +26,68 @@ type Query struct {
 	Collation uint16
 }
 
-// Parse decodes a complete query event.
-func Parse(event []byte) (Query, bool) {
-	text, ok := SQL(event)
+// Parse decodes the query event at the start of events. It reports false if First does.
+func Parse(events []byte) (Query, bool) {
+	event, ok := First(events)
 	if !ok {
 		return Query{}, false
 	}
-	body := event[binlog.HeaderSize:]
-	schema := body[queryFixed+int(binary.LittleEndian.Uint16(body[11:])):][:body[8]]
-	st := readStatus(body)
-	q := Query{Text: text, Schema: string(schema), Mode: st.mode()}
+	schema, text := SplitBody(event.Body())
+	st := readStatus(event.Body())
+	q := Query{Text: string(text), Schema: string(schema), Mode: st.mode()}
 	if st.client != nil {
 		q.Collation = binary.LittleEndian.Uint16(st.client)
 	}
 	return q, true
 }
 
-// SQL returns the text of a query event.
-func SQL(event []byte) (string, bool) {
-	h, err := binlog.ParseHeader(event)
-	if err != nil || h.Type != binlog.Query || int(h.Size) > len(event) || h.Size < binlog.HeaderSize+binlog.ChecksumSize {
+// First returns the query event at the start of events. It reports false if there is none, or if it
+// is incomplete.
+func First(events []byte) (event binlog.Event, ok bool) {
+	event, _, err := binlog.Cut(events)
+	if err != nil || event.Type() != binlog.Query {
+		return nil, false
+	}
+	return event, queryBytes(event.Body()) != nil
+}
+
+// SQL returns the text of the query event at the start of events. It reports false if First does.
+func SQL(events []byte) (string, bool) {
+	event, ok := First(events)
+	if !ok {
 		return "", false
 	}
-	return queryText(event[binlog.HeaderSize : h.Size-binlog.ChecksumSize])
+	return string(queryBytes(event.Body())), true
 }
 
-// queryText returns the text in the body of a query event.
-func queryText(body []byte) (string, bool) {
-	b := queryBytes(body)
-	return string(b), b != nil
+// leadingQuery returns the body of the query event that follows the GTID event of a transaction, or nil
+// if there is none. If events end inside the query event, the body is truncated.
+func leadingQuery(events []byte) (body []byte, truncated bool) {
+	h, body, complete, err := binlog.Peek(binlog.AfterGTID(events))
+	if err != nil || h.Type != binlog.Query {
+		return nil, false
+	}
+	return body, !complete
 }
 
-// queryBytes returns the text in the body of a query event, nil if there is none.
-func queryBytes(body []byte) []byte {
+// SplitBody returns the default schema, which is always in UTF-8, and the text in the body of a query
+// event. Both are nil if the body ends before the text.
+func SplitBody(body []byte) (schema, text []byte) {
 	if len(body) < queryFixed {
-		return nil
+		return nil, nil
 	}
-	at := queryFixed + int(binary.LittleEndian.Uint16(body[11:])) + int(body[8]) + 1
-	if at > len(body) {
-		return nil
+	from := queryFixed + int(binary.LittleEndian.Uint16(body[11:]))
+	to := from + int(body[8])
+	if to >= len(body) {
+		return nil, nil
 	}
-	return body[at:]
+	return body[from:to], body[to+1:]
+}
+
+// queryBytes returns the text in the body of a query event, or nil if there is none.
+func queryBytes(body []byte) []byte {
+	_, text := SplitBody(body)
+	return text
 }
 
 // Append appends a query event without status variables or a default schema.

@@ -21,11 +21,8 @@ type RowSessions struct {
 }
 
 // Read reports false unless a complete query event is a BEGIN with only known status variables.
-func (r *RowSessions) Read(event []byte) (s RowSession, ok bool) {
-	if len(event) < binlog.HeaderSize+binlog.ChecksumSize {
-		return s, false
-	}
-	body := event[binlog.HeaderSize : len(event)-binlog.ChecksumSize]
+func (r *RowSessions) Read(event binlog.Event) (s RowSession, ok bool) {
+	body := event.Body()
 	if string(queryBytes(body)) != "BEGIN" {
 		return s, false
 	}

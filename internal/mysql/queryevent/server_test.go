@@ -20,13 +20,11 @@ func TestParseReadsLoggedMode(t *testing.T) {
 		t.Fatal(err)
 	}
 	var last queryevent.Query
-	for events := file[4:]; len(events) > 0; {
-		h, err := binlog.ParseHeader(events)
+	for event, err := range binlog.Events(file[binlog.MagicSize:]) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		last, _ = queryevent.Parse(events)
-		events = events[h.Size:]
+		last, _ = queryevent.Parse(event)
 	}
 	if m := last.Mode; last.Text != text || last.Schema != "d" || !m.ANSIQuotes || !m.NoBackslashEscapes || m.Encoding != sqltext.ShiftJIS {
 		t.Errorf("the last event is %+v", last)

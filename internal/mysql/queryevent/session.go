@@ -31,12 +31,11 @@ func statusOf(event []byte) []byte {
 	return body[queryFixed:][:binary.LittleEndian.Uint16(body[11:])]
 }
 
-func withStatus(event []byte, status []byte) []byte {
-	h, _ := binlog.ParseHeader(event)
-	old := event[binlog.HeaderSize : len(event)-binlog.ChecksumSize]
+func withStatus(event binlog.Event, status []byte) []byte {
+	old := event.Body()
 	body := slices.Concat(old[:queryFixed], status, old[queryFixed+len(statusOf(event)):])
 	binary.LittleEndian.PutUint16(body[11:], uint16(len(status)))
-	return binlog.AppendEvent(nil, h, body, 0)
+	return binlog.AppendEvent(nil, event.Header(), body, 0)
 }
 
 // HasTimeZone reports whether the event names a time zone. The server adds it only if the statement has
@@ -90,18 +89,8 @@ func cutVariables(status []byte) (own, object []byte) {
 	return status, nil
 }
 
-// First returns the query event at the start of events, which follow a GTID event. It reports false
-// if there is none, or if it is incomplete.
-func First(events []byte) (event []byte, ok bool) {
-	h, err := binlog.ParseHeader(events)
-	if err != nil || h.Type != binlog.Query || int(h.Size) > len(events) || h.Size < binlog.HeaderSize+binlog.ChecksumSize {
-		return nil, false
-	}
-	return events[:h.Size], queryBytes(events[binlog.HeaderSize:h.Size-binlog.ChecksumSize]) != nil
-}
-
 // Begins reports whether the event begins a transaction of row changes.
-func Begins(event []byte) bool {
-	text := queryBytes(event[binlog.HeaderSize : len(event)-binlog.ChecksumSize])
+func Begins(event binlog.Event) bool {
+	text := queryBytes(event.Body())
 	return bytes.EqualFold(text, []byte("BEGIN")) || bytes.HasPrefix(text, []byte("XA START "))
 }

@@ -3,12 +3,10 @@ package rowevent
 import (
 	"bytes"
 	"encoding/binary"
-	"hash/crc32"
 	"hash/maphash"
 	"slices"
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
-	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 const (
@@ -40,14 +38,14 @@ type cascadeRewriter struct {
 	split      binlog.Splitter
 	header     binlog.Header // of the current event
 	buffered   bool          // the current event is gathered in event
-	event      []byte
+	event      binlog.Event
 	events     int  // examined so far
 	mayBeStale bool // the current event may restore a value that a cascade has replaced
 
 	// The current statement.
 	tables  []mappedTable
 	history rowHistory
-	held    []byte // its last row event, which must carry the end flag if all later rows are omitted
+	held    binlog.Event // its last row event, which must carry the end flag if all later rows are omitted
 }
 
 // mappedTable is a table map that is parsed on demand.
@@ -61,7 +59,7 @@ type mappedTable struct {
 func (m *cascadeRewriter) write(b []byte) error { return m.split.Split(b, m.head, m.body) }
 
 func (m *cascadeRewriter) head(h binlog.Header, head []byte) error {
-	relevant := h.Type == binlog.TableMap || isRows(h.Type)
+	relevant := h.Type == binlog.TableMap || h.Type.IsRows()
 	m.header, m.buffered = h, relevant && h.Size >= rowsHeadEnd+binlog.ChecksumSize && h.Size <= maxCollected
 	if !m.buffered || h.Type == binlog.TableMap {
 		if err := m.release(); err != nil {
@@ -72,7 +70,7 @@ func (m *cascadeRewriter) head(h binlog.Header, head []byte) error {
 		m.event = append(slices.Grow(m.event[:0], int(h.Size)), head...)
 		return nil
 	}
-	if m.history = (rowHistory{}); !isRows(h.Type) { // the event may insert a deleted row again
+	if m.history = (rowHistory{}); !h.Type.IsRows() { // the event may insert a deleted row again
 		m.tables = m.tables[:0]
 		if cap(m.event) > 1<<20 {
 			m.event = nil
@@ -88,14 +86,14 @@ func (m *cascadeRewriter) body(b []byte) error {
 	if m.event = append(m.event, b...); len(m.event) < int(m.header.Size) {
 		return nil
 	}
-	body := m.event[binlog.HeaderSize : len(m.event)-binlog.ChecksumSize]
+	body := m.event.Body()
 	if m.header.Type == binlog.TableMap {
-		id := readTableID(&wire.Cursor{Rest: body})
+		id := TableID(body)
 		m.tables = slices.DeleteFunc(m.tables, func(t mappedTable) bool { return t.id == id })
 		m.tables = append(m.tables, mappedTable{id: id, body: bytes.Clone(body)})
 		return m.out(m.event)
 	}
-	r, _ := readRowsHead(m.header.Type, m.event)
+	r, _ := readRowsHead(m.event)
 	err := m.rows(r, body)
 	if r.flags&rowsEnd != 0 {
 		m.tables, m.history = m.tables[:0], rowHistory{}
@@ -143,9 +141,8 @@ func (m *cascadeRewriter) rows(r rowsHead, body []byte) error {
 	if flags&rowsEnd == 0 || m.held == nil {
 		return nil
 	}
-	end := len(m.held) - binlog.ChecksumSize
 	m.held[rowsFlagsAt] |= rowsEnd
-	binary.LittleEndian.PutUint32(m.held[end:], crc32.ChecksumIEEE(m.held[:end]))
+	m.held.UpdateChecksum()
 	return m.release()
 }
 

@@ -21,18 +21,16 @@ func cascades(t testing.TB) (list [][]byte) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for b = b[binlog.MagicSize:]; len(b) > 0; {
-		h, err := binlog.ParseHeader(b)
+	for event, err := range binlog.Events(b[binlog.MagicSize:]) {
 		if err != nil {
 			t.Fatal(err)
 		}
 		switch n := len(list); {
-		case h.Type == binlog.GTID:
+		case event.Type() == binlog.GTID:
 			list = append(list, nil)
-		case n > 0 && h.Type != binlog.Rotate:
-			list[n-1] = append(list[n-1], b[:h.Size]...)
+		case n > 0 && event.Type() != binlog.Rotate:
+			list[n-1] = append(list[n-1], event...)
 		}
-		b = b[h.Size:]
 	}
 	return list
 }
@@ -70,18 +68,16 @@ func (c *changes) Row(raw *RawChange) error {
 func (c *changes) events(t *testing.T, b []byte) {
 	d := NewDecoder(c)
 	defer d.Close()
-	for len(b) > 0 {
-		h, err := binlog.ParseHeader(b)
-		if err != nil || !binlog.Verify(b[:h.Size]) {
-			t.Fatalf("%v event: %v, or its checksum is wrong", h.Type, err)
+	for event, err := range binlog.Events(b) {
+		if err != nil || !binlog.Verify(event) {
+			t.Fatalf("invalid event, or its checksum is wrong: %v", err)
 		}
-		if r, ok := readRowsHead(h.Type, b[:h.Size]); ok {
+		if r, ok := readRowsHead(event); ok {
 			c.flags = r.flags
 		}
-		if err := d.Write(b[:h.Size]); err != nil {
+		if err := d.Write(event); err != nil {
 			t.Fatal(err)
 		}
-		b = b[h.Size:]
 	}
 }
 
@@ -128,16 +124,15 @@ func TestCascadesAreRewrittenInStream(t *testing.T) {
 // stay enabled.
 func TestUnloggedCascadesAreNotRewritten(t *testing.T) {
 	var old []byte
-	for b := cascades(t)[3]; len(b) > 0; {
-		h, err := binlog.ParseHeader(b)
+	for event, err := range binlog.Events(cascades(t)[3]) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		body := bytes.Clone(b[binlog.HeaderSize : h.Size-binlog.ChecksumSize])
-		if _, ok := readRowsHead(h.Type, b[:h.Size]); ok {
+		body := bytes.Clone(event.Body())
+		if _, ok := readRowsHead(event); ok {
 			body[6] &^= rowsCascades
 		}
-		old, b = binlog.AppendEvent(old, h, body, 0), b[h.Size:]
+		old = binlog.AppendEvent(old, event.Header(), body, 0)
 	}
 	if _, ok := RewriteCascades(old); ok {
 		t.Error("they were changed")
@@ -154,12 +149,8 @@ func FuzzMendCascades(f *testing.F) {
 
 // resealed returns the leading whole events with correct checksums.
 func resealed(b []byte) (events []byte) {
-	for len(b) >= binlog.HeaderSize {
-		h, err := binlog.ParseHeader(b)
-		if err != nil || int(h.Size) > len(b) || h.Size < binlog.HeaderSize+binlog.ChecksumSize {
-			break
-		}
-		events, b = binlog.AppendEvent(events, h, b[binlog.HeaderSize:h.Size-binlog.ChecksumSize], 0), b[h.Size:]
+	for event := range binlog.LeadingEvents(b) {
+		events = binlog.AppendEvent(events, event.Header(), event.Body(), 0)
 	}
 	return events
 }

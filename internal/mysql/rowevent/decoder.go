@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
@@ -159,26 +160,16 @@ func (d *Decoder) decode(body []byte) error {
 }
 
 // statement reads a query event.
-//
-//	+------------+----------+-----------+-----------+-----------+-----------+--------+---+------+
-//	| thread u32 | time u32 | size of   | error u16 | size of   | status    | schema | 0 | text |
-//	|            |          | schema u8 |           | status u16| variables |        |   |      |
-//	+------------+----------+-----------+-----------+-----------+-----------+--------+---+------+
 func (d *Decoder) statement(body []byte) error {
-	c := wire.Cursor{Rest: body}
-	c.Bytes(8)
-	schema := int(c.U8())
-	c.U16()
-	c.Bytes(int(c.U16()))
-	name := c.Bytes(schema)
-	if c.U8(); c.Bad {
-		return fmt.Errorf("read statement: truncated: %w", binlog.ErrMalformed)
+	schema, b := queryevent.SplitBody(body)
+	if b == nil {
+		return fmt.Errorf("read statement: %w", binlog.ErrTruncated)
 	}
-	text := string(c.Rest)
+	text := string(b)
 	if text == "BEGIN" || text == "COMMIT" || strings.HasPrefix(text, "SAVEPOINT ") { // changes rolled back to a savepoint are not in the log
 		return nil
 	}
-	return d.h.Statement(string(name), text)
+	return d.h.Statement(string(schema), text)
 }
 
 // prepare reports an XA_PREPARE event as the statement that SHOW BINLOG EVENTS displays for it.

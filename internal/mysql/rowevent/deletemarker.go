@@ -53,7 +53,7 @@ func (m *DeleteMarker) size() int { return int(binary.LittleEndian.Uint32(m.head
 func (m *DeleteMarker) next(b []byte) (n int, flip byte) {
 	checksumAt := m.size() - binlog.ChecksumSize
 	kind := binlog.Type(m.header[4])
-	rows := isRows(kind) && checksumAt >= rowsHeadEnd
+	rows := kind.IsRows() && checksumAt >= rowsHeadEnd
 	switch {
 	case m.at < binlog.HeaderSize:
 		return copy(m.header[m.at:], b), 0

@@ -47,7 +47,7 @@ func (f *GeometryFinder) head(h binlog.Header, _ []byte) error {
 	switch {
 	case h.Type == binlog.TableMap && h.Size <= maxCollected:
 		f.want = int(h.Size) - binlog.HeaderSize - binlog.ChecksumSize
-	case isRows(h.Type) && h.Type != binlog.WriteRows && len(f.mapped) > 0:
+	case h.Type.IsRows() && h.Type != binlog.WriteRows && len(f.mapped) > 0:
 		f.want = rowsHeadEnd - binlog.HeaderSize
 	}
 	return nil
@@ -60,7 +60,7 @@ func (f *GeometryFinder) read(b []byte) error {
 	if f.body = append(f.body, b[:min(len(b), f.want-len(f.body))]...); len(f.body) < f.want {
 		return nil
 	}
-	id := readTableID(&wire.Cursor{Rest: f.body})
+	id := TableID(f.body)
 	if f.kind == binlog.TableMap {
 		if delete(f.mapped, id); hasGeometry(f.body) {
 			if t, err := parseTable(f.body); err == nil && t.key == nil { // the replica reports any damage

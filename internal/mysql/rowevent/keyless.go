@@ -59,7 +59,7 @@ type KeylessRewriter struct {
 	split    binlog.Splitter
 	header   binlog.Header // of the current event
 	buffered bool          // the current event is gathered in event
-	event    []byte
+	event    binlog.Event
 
 	known tableTraits
 
@@ -95,31 +95,29 @@ func (k *KeylessRewriter) Close() { k.expander.payload.close() }
 // MayRewrite reports false if the events of an uncompressed transaction need not be passed to Write.
 func (k *KeylessRewriter) MayRewrite(events []byte) bool {
 	keyless := false
-	for len(events) > 0 {
-		h, err := binlog.ParseHeader(events)
+	for event, err := range binlog.Events(events) {
 		switch {
-		case err != nil || int(h.Size) > len(events):
+		case err != nil:
 			return true
-		case h.Type == binlog.TableMap && !keyless:
-			_, _, t := k.readMap(events[:h.Size])
+		case event.Type() == binlog.TableMap && !keyless:
+			_, _, t := k.readMap(event)
 			keyless = t != nil
-		case keyless && isRows(h.Type) && h.Type != binlog.WriteRows:
+		case keyless && event.Type().IsRows() && event.Type() != binlog.WriteRows:
 			return true
 		}
-		events = events[h.Size:]
 	}
 	return false
 }
 
 func (k *KeylessRewriter) head(h binlog.Header, head []byte) error {
 	k.buffered = h.Size > binlog.HeaderSize && h.Size <= maxCollected &&
-		(h.Type == binlog.TableMap || isRows(h.Type) && len(k.tables) > 0)
+		(h.Type == binlog.TableMap || h.Type.IsRows() && len(k.tables) > 0)
 	if !k.buffered || h.Type == binlog.TableMap {
 		if err := k.flush(false); err != nil {
 			return err
 		}
 	}
-	if !isRows(h.Type) && (h.Type != binlog.TableMap || k.header.Type != binlog.TableMap) { // the statement is over
+	if !h.Type.IsRows() && (h.Type != binlog.TableMap || k.header.Type != binlog.TableMap) { // the statement is over
 		clear(k.tables)
 		k.referenced, k.maps = false, 0
 		k.store.reset(storeBlock)
@@ -154,14 +152,14 @@ func (k *KeylessRewriter) body(b []byte) error {
 
 // readMap reads a table map. It returns the table only if that is known to have no primary key.
 // The server reports a unique key on whole NOT NULL columns as the primary key.
-func (k *KeylessRewriter) readMap(event []byte) (id uint64, flags uint16, keyless *Table) {
+func (k *KeylessRewriter) readMap(event binlog.Event) (id uint64, flags uint16, keyless *Table) {
 	if len(event) < rowsHeadEnd+binlog.ChecksumSize {
 		return 0, 0, nil
 	}
 	if t := k.known.of(event); t.table != nil && t.table.Named && t.table.key == nil && !t.documentID {
 		keyless = t.table
 	}
-	c := wire.Cursor{Rest: eventBody(event)}
+	c := wire.Cursor{Rest: event.Body()}
 	return readTableID(&c), c.U16(), keyless
 }
 
@@ -170,7 +168,7 @@ func isDocumentID(c Column) bool { return c.Name == "FTS_DOC_ID" }
 
 // rows collects the current row event, or passes it on.
 func (k *KeylessRewriter) rows() error {
-	r, ok := readRowsHead(k.header.Type, k.event)
+	r, ok := readRowsHead(k.event)
 	n, end := k.tables[r.table], r.flags&rowsEnd != 0
 	// InnoDB decides from a statement's first event whether to check foreign keys, and a reinserted
 	// row may have no parent. Such a statement has no cascades.
@@ -199,7 +197,7 @@ func (k *KeylessRewriter) rows() error {
 
 // update passes on the current UPDATE event, as one event for each batch of independent rows.
 func (k *KeylessRewriter) update(n *netChange, r rowsHead) error {
-	kind, body := k.header.Type, k.event[binlog.HeaderSize:len(k.event)-binlog.ChecksumSize]
+	kind, body := k.header.Type, k.event.Body()
 	sizes, _ := n.batches(kind, body)
 	if len(sizes) < 2 || !binlog.Verify(k.event) { // the replica reports any damage
 		return k.out(k.event)
@@ -222,7 +220,7 @@ func (k *KeylessRewriter) update(n *netChange, r rowsHead) error {
 
 // collect adds the current event to the net change of its table, if that is useful and possible.
 func (k *KeylessRewriter) collect(n *netChange, r rowsHead) bool {
-	kind, body := k.header.Type, k.event[binlog.HeaderSize:len(k.event)-binlog.ChecksumSize]
+	kind, body := k.header.Type, k.event.Body()
 	first := len(n.rows) == 0
 	if first {
 		if kind == binlog.WriteRows {

@@ -82,24 +82,22 @@ func (m multiset) insert(p pair) bool {
 // apply applies one statement, and returns the number of events that search the table.
 func (m multiset) apply(t *testing.T, events []byte) (scans int) {
 	t.Helper()
-	for len(events) > 0 {
-		h, err := binlog.ParseHeader(events)
-		if err != nil || !binlog.Verify(events[:h.Size]) {
+	for event, err := range binlog.Events(events) {
+		if err != nil || !binlog.Verify(event) {
 			t.Fatalf("invalid event: %v", err)
 		}
-		event := events[:h.Size]
-		events = events[h.Size:]
-		r, ok := readRowsHead(h.Type, event)
+		events = events[len(event):]
+		r, ok := readRowsHead(event)
 		if !ok {
 			continue
 		}
 		if (r.flags&rowsEnd != 0) != (len(events) == 0) {
 			t.Fatalf("flags %#x with %d bytes left", r.flags, len(events))
 		}
-		if h.Type != binlog.WriteRows {
+		if event.Type() != binlog.WriteRows {
 			scans++
 		}
-		err = parseRows(h.Type, event[binlog.HeaderSize:len(event)-binlog.ChecksumSize], map[uint64]*Table{1: pairs}, func(c *RawChange) error {
+		err = parseRows(event.Type(), event[binlog.HeaderSize:len(event)-binlog.ChecksumSize], map[uint64]*Table{1: pairs}, func(c *RawChange) error {
 			if c.Before != nil && !m.remove(pairOf(c.Before)) || c.After != nil && !m.insert(pairOf(c.After)) {
 				return errors.New("missing row or duplicate key")
 			}
@@ -211,10 +209,8 @@ func TestKeylessRewriterSkipsIneligibleEvents(t *testing.T) {
 
 // eventKinds returns the first letter of the kind of each row event.
 func eventKinds(events []byte) (s string) {
-	for len(events) > 0 {
-		h, _ := binlog.ParseHeader(events)
-		s += map[binlog.Type]string{binlog.WriteRows: "I", binlog.UpdateRows: "U", binlog.DeleteRows: "D"}[h.Type]
-		events = events[h.Size:]
+	for event := range binlog.LeadingEvents(events) {
+		s += map[binlog.Type]string{binlog.WriteRows: "I", binlog.UpdateRows: "U", binlog.DeleteRows: "D"}[event.Type()]
 	}
 	return s
 }

@@ -3,7 +3,6 @@ package rowevent
 import (
 	"bytes"
 	"encoding/binary"
-	"hash/crc32"
 	"slices"
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
@@ -19,7 +18,7 @@ type Merger struct {
 	mapped map[uint64]*Table // scratch of Check
 
 	// The statement that is being built.
-	maps    [][]byte
+	maps    []binlog.Event
 	rows    []byte
 	lastRow int // where its last event begins
 	flags   uint16
@@ -38,17 +37,19 @@ func (m *Merger) Check(events []byte) (rowEvents int, ok bool) {
 		m.mapped = map[uint64]*Table{}
 	}
 	clear(m.mapped)
-	size, ended, referenced := 0, false, false
-	for event := range binlog.Events(events) {
-		kind := binlog.Type(event[4])
-		size += len(event)
+	ended, referenced := false, false
+	for event, err := range binlog.Events(events) {
+		if err != nil {
+			return 0, false
+		}
+		kind := event.Type()
 		if head, ok := ReadMapHead(event); ok {
 			traits := m.tables.of(event)
 			if traits.table == nil || !traits.table.Named || traits.documentID {
 				return 0, false
 			}
 			m.mapped[head.ID], ended, referenced = traits.table, false, referenced || event[rowsFlagsAt]&mapReferenced != 0
-		} else if r, ok := readRowsHead(kind, event); ok && kind != binlog.PartialUpdateRows {
+		} else if r, ok := readRowsHead(event); ok && kind != binlog.PartialUpdateRows {
 			t := m.mapped[r.table]
 			if t == nil || kind != binlog.WriteRows && t.key == nil {
 				return 0, false
@@ -62,12 +63,12 @@ func (m *Merger) Check(events []byte) (rowEvents int, ok bool) {
 			return 0, false
 		}
 	}
-	return rowEvents, ended && size == len(events)
+	return rowEvents, ended
 }
 
 // changesKey reports whether an UPDATE event changes a primary key, or cannot be parsed.
-func (m *Merger) changesKey(event []byte) (changed bool) {
-	err := parseRows(binlog.UpdateRows, eventBody(event), m.mapped, func(c *RawChange) error {
+func (m *Merger) changesKey(event binlog.Event) (changed bool) {
+	err := parseRows(binlog.UpdateRows, event.Body(), m.mapped, func(c *RawChange) error {
 		changed = changed || c.changedKeyPart() >= 0
 		return nil
 	})
@@ -82,7 +83,7 @@ func (m *Merger) Add(b, events []byte) []byte {
 		if !fits {
 			b = m.End(b)
 		}
-		for event := range binlog.Events(events[:size]) {
+		for event := range binlog.LeadingEvents(events[:size]) {
 			m.add(event)
 		}
 		events = events[size:]
@@ -93,12 +94,12 @@ func (m *Merger) Add(b, events []byte) []byte {
 // examine returns the size of the first statement, and whether it can join the current one.
 func (m *Merger) examine(events []byte) (size int, fits bool) {
 	fits = !m.closed && len(m.maps) < maxMergedTables
-	for event := range binlog.Events(events) {
+	for event := range binlog.LeadingEvents(events) {
 		size += len(event)
 		if head, ok := ReadMapHead(event); ok {
 			known := m.mapOf(head)
-			fits = fits && (known == nil || bytes.Equal(eventBody(known), eventBody(event)))
-		} else if r, ok := readRowsHead(binlog.Type(event[4]), event); ok {
+			fits = fits && (known == nil || bytes.Equal(known.Body(), event.Body()))
+		} else if r, ok := readRowsHead(event); ok {
 			if fits = fits && mergedFlags(r.flags) == m.flags; r.flags&rowsEnd != 0 {
 				break
 			}
@@ -109,7 +110,7 @@ func (m *Merger) examine(events []byte) (size int, fits bool) {
 
 // mapOf returns a table map of the current statement with the same ID or name. The master gives a table a
 // new ID when it opens it again, and another master uses the same IDs for other tables.
-func (m *Merger) mapOf(head MapHead) []byte {
+func (m *Merger) mapOf(head MapHead) binlog.Event {
 	for _, event := range m.maps {
 		if known, _ := ReadMapHead(event); known.ID == head.ID || bytes.Equal(known.Name, head.Name) && bytes.Equal(known.Schema, head.Schema) {
 			return event
@@ -118,14 +119,14 @@ func (m *Merger) mapOf(head MapHead) []byte {
 	return nil
 }
 
-func (m *Merger) add(event []byte) {
-	if binlog.Type(event[4]) == binlog.TableMap {
-		if !slices.ContainsFunc(m.maps, func(known []byte) bool { return bytes.Equal(eventBody(known), eventBody(event)) }) {
+func (m *Merger) add(event binlog.Event) {
+	if event.Type() == binlog.TableMap {
+		if !slices.ContainsFunc(m.maps, func(known binlog.Event) bool { return bytes.Equal(known.Body(), event.Body()) }) {
 			m.maps = append(m.maps, event)
 		}
 		return
 	}
-	if r, ok := readRowsHead(binlog.Type(event[4]), event); ok {
+	if r, ok := readRowsHead(event); ok {
 		flags := mergedFlags(r.flags)
 		m.closed = m.closed || len(m.rows) > 0 && flags != m.flags
 		m.lastRow, m.flags = len(m.rows), flags
@@ -157,12 +158,7 @@ func mergedFlags(flags uint16) uint16 {
 	return flags &^ rowsEnd
 }
 
-func setFlags(event []byte, flags uint16) {
-	le, end := binary.LittleEndian, len(event)-binlog.ChecksumSize
-	le.PutUint16(event[rowsFlagsAt:], flags)
-	le.PutUint32(event[end:], crc32.ChecksumIEEE(event[:end]))
-}
-
-func eventBody(event []byte) []byte {
-	return event[binlog.HeaderSize : len(event)-binlog.ChecksumSize]
+func setFlags(event binlog.Event, flags uint16) {
+	binary.LittleEndian.PutUint16(event[rowsFlagsAt:], flags)
+	event.UpdateChecksum()
 }

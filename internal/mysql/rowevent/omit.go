@@ -18,7 +18,7 @@ type ColumnOmitter struct {
 	split    binlog.Splitter
 	header   binlog.Header
 	buffered bool
-	event    []byte
+	event    binlog.Event
 	mapped   map[uint64]*omission // the tables without a key since the last Query event
 	known    map[string]*omission // by table map without its ID and flags; nil for a table with a key
 	size     int                  // of the keys of known
@@ -49,7 +49,7 @@ func (o *ColumnOmitter) head(h binlog.Header, head []byte) error {
 	if h.Type == binlog.Query {
 		clear(o.mapped)
 	}
-	searches := isRows(h.Type) && h.Type != binlog.WriteRows
+	searches := h.Type.IsRows() && h.Type != binlog.WriteRows
 	relevant := false
 	for _, m := range o.mapped {
 		if searches && !m.resolved {
@@ -84,11 +84,11 @@ func (o *ColumnOmitter) body(b []byte) error {
 	if o.event = append(o.event, b...); len(o.event) < int(o.header.Size) {
 		return nil
 	}
-	event, body := o.event, o.event[binlog.HeaderSize:len(o.event)-binlog.ChecksumSize]
+	event, body := o.event, o.event.Body()
 	if cap(o.event) > 1<<20 {
 		o.event = nil
 	}
-	id := readTableID(&wire.Cursor{Rest: body})
+	id := TableID(body)
 	if o.header.Type == binlog.TableMap {
 		o.noteMap(id, body)
 	} else if m := o.mapped[id]; m != nil && len(m.omitted) > 0 && binlog.Verify(event) {

@@ -1,22 +1,12 @@
 package rowevent
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
 	"iter"
 
-	"github.com/klauspost/compress/zstd"
-
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
-)
-
-const (
-	// maxWindow limits the zstd window of a compressed transaction.
-	maxWindow = 128 << 20
-	// maxPayloadHeader bounds the fields that precede the events of a payload.
-	maxPayloadHeader = 128
 )
 
 // errSkipPayload ends the decoding of a payload early, without a failure.
@@ -25,10 +15,10 @@ var errSkipPayload = errors.New("skip the rest of the payload")
 // payloadStream decodes a transaction payload while it arrives. The decompressor pulls its input,
 // so it runs as a coroutine that is suspended whenever the input is exhausted.
 type payloadStream struct {
-	zstd   *zstd.Decoder
-	buffer []byte
-	input  []byte
-	err    error
+	payloads binlog.Decompressor
+	buffer   []byte
+	input    []byte
+	err      error
 
 	suspend func(struct{}) bool
 	resume  func() (struct{}, bool)
@@ -66,7 +56,7 @@ func (p *payloadStream) Read(b []byte) (int, error) {
 }
 
 func (p *payloadStream) decode(size int64, emit func([]byte) error) error {
-	events, err := p.open(size)
+	events, err := p.payloads.Open(p, size)
 	if p.buffer == nil {
 		p.buffer = make([]byte, 32<<10)
 	}
@@ -89,26 +79,6 @@ func (p *payloadStream) decode(size int64, emit func([]byte) error) error {
 	return fmt.Errorf("decode payload: %w", err)
 }
 
-// open reads the header fields and returns the uncompressed events.
-func (p *payloadStream) open(size int64) (io.Reader, error) {
-	body, head := io.LimitReader(p, size), make([]byte, min(size, maxPayloadHeader))
-	if _, err := io.ReadFull(body, head); err != nil {
-		return nil, err
-	}
-	compression, first, err := binlog.ParsePayload(head)
-	events := io.MultiReader(bytes.NewReader(first), body)
-	if err != nil || compression == binlog.NotCompressed {
-		return events, err
-	}
-	if p.zstd == nil {
-		p.zstd, err = zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxWindow(maxWindow))
-		if err != nil {
-			return nil, err
-		}
-	}
-	return p.zstd, p.zstd.Reset(events)
-}
-
 // abandon ends the coroutine of an incomplete payload.
 func (p *payloadStream) abandon() {
 	if p.stop != nil {
@@ -118,7 +88,5 @@ func (p *payloadStream) abandon() {
 
 func (p *payloadStream) close() {
 	p.abandon()
-	if p.zstd != nil {
-		p.zstd.Close()
-	}
+	p.payloads.Close()
 }

@@ -18,11 +18,11 @@ type MapHead struct {
 
 // ReadMapHead parses the start of a complete table map event. It reports false for another event
 // type or a truncated event.
-func ReadMapHead(event []byte) (MapHead, bool) {
-	if len(event) < rowsHeadEnd+binlog.ChecksumSize || binlog.Type(event[4]) != binlog.TableMap {
+func ReadMapHead(event binlog.Event) (MapHead, bool) {
+	if len(event) < rowsHeadEnd+binlog.ChecksumSize || event.Type() != binlog.TableMap {
 		return MapHead{}, false
 	}
-	c := wire.Cursor{Rest: event[binlog.HeaderSize : len(event)-binlog.ChecksumSize]}
+	c := wire.Cursor{Rest: event.Body()}
 	m := MapHead{ID: readTableID(&c)}
 	c.U16()
 	m.Schema = c.Bytes(int(c.U8()))

@@ -20,13 +20,11 @@ type SerialDetector struct{ tables tableTraits }
 func (d *SerialDetector) MustRunAlone(events []byte) bool {
 	var keyless []uint64
 	last := binlog.Type(0)
-	for events = Uncompressed(events); len(events) > 0; {
-		h, err := binlog.ParseHeader(events)
-		if err != nil || int(h.Size) > len(events) || h.Type == binlog.TransactionPayload {
+	for event, err := range binlog.Events(binlog.Uncompressed(events)) {
+		if err != nil || event.Type() == binlog.TransactionPayload {
 			return true
 		}
-		event := events[:h.Size]
-		events, last = events[h.Size:], h.Type
+		last = event.Type()
 		if m, ok := ReadMapHead(event); ok {
 			traits := d.tables.of(event)
 			if traits.documentID {
@@ -36,7 +34,7 @@ func (d *SerialDetector) MustRunAlone(events []byte) bool {
 				keyless = append(keyless, m.ID)
 			}
 		}
-		if r, ok := readRowsHead(h.Type, event); ok && h.Type != binlog.WriteRows {
+		if r, ok := readRowsHead(event); ok && event.Type() != binlog.WriteRows {
 			for _, id := range keyless {
 				if id == r.table {
 					return true
@@ -59,7 +57,7 @@ type tableTraits struct {
 	size  int               // of the keys
 }
 
-func (c *tableTraits) of(tableMap []byte) traits {
+func (c *tableTraits) of(tableMap binlog.Event) traits {
 	signature := tableMap[rowsHeadEnd : len(tableMap)-binlog.ChecksumSize]
 	found, known := c.known[string(signature)]
 	if known {
@@ -68,20 +66,9 @@ func (c *tableTraits) of(tableMap []byte) traits {
 	if c.size += len(signature); c.known == nil || c.size > maxKnownMaps {
 		c.known, c.size = map[string]traits{}, len(signature)
 	}
-	if t, err := parseTable(eventBody(tableMap)); err == nil {
+	if t, err := parseTable(tableMap.Body()); err == nil {
 		found = traits{table: t, documentID: slices.ContainsFunc(t.Columns, isDocumentID)}
 	}
 	c.known[string(signature)] = found
 	return found
-}
-
-// Uncompressed returns the events in a transaction payload, with checksums. It returns its input if
-// that is not a payload, is malformed, or expands to more than 16 MiB.
-func Uncompressed(events []byte) []byte {
-	if len(events) > binlog.HeaderSize && binlog.Type(events[4]) == binlog.TransactionPayload {
-		if inner := unpack(events); inner != nil {
-			return inner
-		}
-	}
-	return events
 }

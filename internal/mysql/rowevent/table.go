@@ -127,6 +127,9 @@ func parseTable(body []byte) (*Table, error) {
 	return t, nil
 }
 
+// TableID returns the table ID with which the body of a table map or row event begins.
+func TableID(body []byte) uint64 { return readTableID(&wire.Cursor{Rest: body}) }
+
 func readTableID(c *wire.Cursor) uint64 {
 	low := uint64(c.U32())
 	return low | uint64(c.U16())<<32

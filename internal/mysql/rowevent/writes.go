@@ -15,8 +15,8 @@ import (
 func MayCascade(events []byte, whole bool, recursive func(MapHead) bool) bool {
 	var target MapHead // the first table
 	maps, referenced, others, changes, deletes, ended := 0, false, false, false, !whole, false
-	for event := range binlog.Events(events) {
-		kind := binlog.Type(event[4])
+	for event := range binlog.LeadingEvents(events) {
+		kind := event.Type()
 		if m, ok := ReadMapHead(event); ok {
 			if maps++; ended {
 				return false
@@ -24,7 +24,7 @@ func MayCascade(events []byte, whole bool, recursive func(MapHead) bool) bool {
 				target = m
 			}
 			referenced = referenced || event[rowsFlagsAt]&mapReferenced != 0
-		} else if r, ok := readRowsHead(kind, event); ok {
+		} else if r, ok := readRowsHead(event); ok {
 			if r.flags&rowsCascades == 0 {
 				return false
 			}

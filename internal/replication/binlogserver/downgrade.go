@@ -8,6 +8,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
+	"github.com/phxsql/phxsql/internal/mysql/rowevent"
 )
 
 // The first versions with a feature.
@@ -67,7 +68,7 @@ func (d *downgrader) begin(h binlog.Header, head []byte) error {
 	if h.Size < binlog.HeaderSize+binlog.ChecksumSize {
 		return fmt.Errorf("event of %d bytes: %w", h.Size, binlog.ErrMalformed)
 	}
-	if h.Type == binlog.GTID || h.Type == binlog.GTIDTagged {
+	if h.Type.IsGTID() {
 		d.events, d.ignored = 0, d.ignored[:0]
 	}
 	d.events++
@@ -164,7 +165,7 @@ func (d *downgrader) edit(event []byte) {
 		return
 	case binlog.TableMap:
 		if name := body[rowsHead:]; len(name) > 0 && len(name) > int(name[0]) && d.to.isInternalSchema(string(name[1:1+int(name[0])])) {
-			d.ignored = append(d.ignored, tableID(body))
+			d.ignored = append(d.ignored, rowevent.TableID(body))
 		}
 	case binlog.WriteRows, binlog.UpdateRows, binlog.DeleteRows, binlog.PartialUpdateRows:
 		if flags := &body[rowsHead-2]; *flags&rowsCascades != 0 && d.to.Version < versionLoggedCascades {
@@ -173,7 +174,7 @@ func (d *downgrader) edit(event []byte) {
 	default:
 		return
 	}
-	if slices.Contains(d.ignored, tableID(body)) {
+	if slices.Contains(d.ignored, rowevent.TableID(body)) {
 		event[typeAt] = byte(typeIgnorable)
 		event[flagsAt] |= flagIgnorable
 	}

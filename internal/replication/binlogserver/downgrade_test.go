@@ -33,12 +33,11 @@ func downgrade(t rapid.TB, to FormerSource, stream []byte, part func() int) (eve
 	if len(out) != len(stream) || !bytes.Equal(stream, before) {
 		t.Fatalf("%d bytes have become %d, or the log has been changed", len(stream), len(out))
 	}
-	for len(out) > 0 {
-		h, err := binlog.ParseHeader(out)
-		if err != nil || h.ServerID != 4242 {
-			t.Fatalf("%+v, %v", h, err)
+	for event, err := range binlog.Events(out) {
+		if err != nil || event.Header().ServerID != 4242 {
+			t.Fatalf("event %x: %v", event, err)
 		}
-		events, out = append(events, out[:h.Size]), out[h.Size:]
+		events = append(events, event)
 	}
 	return events
 }

@@ -348,15 +348,13 @@ func (d *dump) open(f journal.Files, pos uint64) error {
 		return d.out.event(binlog.AppendFormatDescription(nil, o.ServerVersion, o.ServerID, time.Time{}, time.Time{}, 0, 0))
 	}
 	d.out.pos = f.Start()
-	for head := journal.FileHead(nil, o.ServerVersion, o.ServerID, f.Previous); len(head) > 0; {
-		h, err := binlog.ParseHeader(head)
+	for event, err := range binlog.Events(journal.FileHead(nil, o.ServerVersion, o.ServerID, f.Previous)) {
+		if err == nil {
+			err = d.out.event(event)
+		}
 		if err != nil {
 			return err
 		}
-		if err := d.out.event(head[:h.Size]); err != nil {
-			return err
-		}
-		head = head[h.Size:]
 	}
 	return nil
 }

@@ -9,6 +9,8 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/queryevent"
+	"github.com/phxsql/phxsql/internal/mysql/rowevent"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
@@ -162,17 +164,13 @@ func (l *listing) info() string {
 		}
 	case binlog.Query:
 		return queryInfo(b)
-	case 19: // table map: id u48, flags u16, then schema and table, each length-prefixed and NUL-terminated
-		if len(b) > 9 && len(b) > 11+int(b[8]) {
-			n := int(b[8])
-			table := b[11+n:]
-			if m := int(b[10+n]); m <= len(table) {
-				return fmt.Sprintf("table_id: %d (%s.%s)", tableID(b), b[9:9+n], table[:m])
-			}
+	case binlog.TableMap:
+		if m, ok := rowevent.ReadMapHead(binlog.AppendEvent(nil, l.head, b, 0)); ok {
+			return fmt.Sprintf("table_id: %d (%s.%s)", m.ID, m.Schema, m.Name)
 		}
-	case 30, 31, 32, 39:
+	case binlog.WriteRows, binlog.UpdateRows, binlog.DeleteRows, binlog.PartialUpdateRows:
 		if len(b) >= 8 {
-			return fmt.Sprintf("table_id: %d", tableID(b))
+			return fmt.Sprintf("table_id: %d", rowevent.TableID(b))
 		}
 	}
 	return ""
@@ -180,13 +178,9 @@ func (l *listing) info() string {
 
 // queryInfo returns the statement, prefixed with its default schema.
 func queryInfo(b []byte) string {
-	schema, text := queryText(b)
+	schema, text := queryevent.SplitBody(b)
 	if len(schema) == 0 || string(text) == "BEGIN" || string(text) == "COMMIT" {
 		return string(text)
 	}
 	return "use `" + string(schema) + "`; " + string(text)
-}
-
-func tableID(b []byte) uint64 {
-	return uint64(binary.LittleEndian.Uint32(b)) | uint64(binary.LittleEndian.Uint16(b[4:]))<<32
 }

@@ -71,14 +71,11 @@ func (s *server) transactions(t *testing.T) (list []entry.Txn, events [][]byte) 
 	if err != nil {
 		t.Fatal(err)
 	}
-	for b = b[binlog.MagicSize:]; len(b) > 0; {
-		h, err := binlog.ParseHeader(b)
+	for event, err := range binlog.Events(b[binlog.MagicSize:]) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		event := b[:h.Size]
-		b = b[h.Size:]
-		switch h.Type {
+		switch event.Type() {
 		case binlog.FormatDescription, binlog.PreviousGTIDs, binlog.Rotate:
 			continue
 		case binlog.GTID, binlog.GTIDTagged:
@@ -89,7 +86,7 @@ func (s *server) transactions(t *testing.T) (list []entry.Txn, events [][]byte) 
 			list, events = append(list, entry.Txn{GTID: tx.GTID}), append(events, nil)
 		}
 		n := len(list) - 1
-		list[n].Size += uint64(h.Size)
+		list[n].Size += uint64(len(event))
 		events[n] = append(events[n], event...)
 	}
 	return list, events

@@ -32,11 +32,8 @@ type Txn struct {
 	Start, End int64 // offsets in the file
 }
 
-// Sanity limits for the size of a GTID event and of a transaction.
-const (
-	maxGTIDEvent = 4 << 10
-	maxTxn       = 1 << 50
-)
+// maxTxn is a sanity limit for the size of a transaction.
+const maxTxn = 1 << 50
 
 // Scan calls f for every complete transaction of a binary log, in order, and returns the size of
 // the file header, which is everything before the first transaction. It stops without an error at
@@ -77,42 +74,33 @@ type scanner struct {
 
 // next consumes one event, or the whole transaction that it starts.
 func (s *scanner) next() (t Txn, found bool, err error) {
-	b, err := s.r.Peek(binlog.HeaderSize)
-	if err != nil {
-		return t, false, io.ErrUnexpectedEOF
-	}
-	h, err := binlog.ParseHeader(b)
+	events := binlog.NewReader(s.r)
+	h, err := events.Next()
 	if err != nil {
 		return t, false, err
 	}
-	size := int64(h.Size)
-	if h.Type == binlog.GTID || h.Type == binlog.GTIDTagged {
-		if size > maxGTIDEvent {
-			return t, false, fmt.Errorf("gtid event of %d bytes: %w", size, binlog.ErrMalformed)
-		}
-		event, err := s.r.Peek(int(size))
-		if err != nil {
-			return t, false, io.ErrUnexpectedEOF
-		}
-		if !binlog.Verify(event) {
-			return t, false, fmt.Errorf("gtid event: checksum: %w", binlog.ErrMalformed)
-		}
-		txn, err := binlog.ParseGTID(event)
-		if err != nil {
-			return t, false, err
-		}
-		if txn.Length > maxTxn {
-			return t, false, fmt.Errorf("transaction of %d bytes: %w", txn.Length, binlog.ErrMalformed)
-		}
-		size = int64(txn.Length)
-		t = Txn{GTID: txn.GTID, Start: s.at, End: s.at + size}
-		found = true
+	if !h.Type.IsGTID() {
+		s.at += int64(h.Size)
+		return t, false, events.Skip()
 	}
-	if n, err := io.CopyN(io.Discard, s.r, size); err != nil {
-		return t, false, fmt.Errorf("%d of %d bytes: %w", n, size, io.ErrUnexpectedEOF)
+	event, err := events.GTIDEvent()
+	if err != nil {
+		return t, false, err
 	}
-	s.at += size
-	return t, found, nil
+	if !binlog.Verify(event) {
+		return t, false, fmt.Errorf("gtid event: checksum: %w", binlog.ErrMalformed)
+	}
+	txn, err := binlog.ParseGTID(event)
+	if err != nil {
+		return t, false, err
+	}
+	if txn.Length > maxTxn {
+		return t, false, fmt.Errorf("transaction of %d bytes: %w", txn.Length, binlog.ErrMalformed)
+	}
+	t = Txn{GTID: txn.GTID, Start: s.at, End: s.at + int64(txn.Length)}
+	s.at = t.End
+	_, err = io.CopyN(io.Discard, s.r, int64(txn.Length)-int64(len(event)))
+	return t, true, err
 }
 
 // Comparison describes the transactions of a binary log that were not chosen.

@@ -2,10 +2,14 @@ package discarded
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
+	"testing/iotest"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
@@ -67,6 +71,17 @@ func TestScanReadsRealBinlog(t *testing.T) {
 		count := 0
 		if _, err := Scan(bytes.NewReader(b[:cut]), func(Txn) error { count++; return nil }); err != nil || count != 3 {
 			t.Errorf("cut at %d: %d transactions, %v", cut, count, err)
+		}
+	}
+}
+
+// A read error must not pass for the end of the file, or the transactions after it would be deleted unseen.
+func TestScanReportsReadErrors(t *testing.T) {
+	b := file(3, 30)
+	for n := binlog.MagicSize; n <= len(b); n += 13 {
+		r := io.MultiReader(bytes.NewReader(b[:n]), iotest.ErrReader(syscall.EIO))
+		if _, err := Scan(r, func(Txn) error { return nil }); !errors.Is(err, syscall.EIO) {
+			t.Fatalf("read error after %d bytes: got %v", n, err)
 		}
 	}
 }

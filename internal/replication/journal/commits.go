@@ -120,23 +120,18 @@ const maxBefore = 16
 // threadOf returns the ID of the connection that committed a transaction. It is in the first
 // statement, which is usually BEGIN (Query_event: slave_proxy_id).
 func threadOf(events io.Reader) (thread uint32, known bool, err error) {
-	var head [binlog.HeaderSize + 4]byte
+	r := binlog.NewReader(events)
 	for range maxBefore {
-		if _, err := io.ReadFull(events, head[:]); err != nil {
+		h, err := r.Next()
+		if err != nil || h.Type == binlog.TransactionPayload {
 			return 0, false, ignoreEOF(err)
 		}
-		h, err := binlog.ParseHeader(head[:])
-		if err != nil {
-			return 0, false, err
-		}
-		switch h.Type {
-		case binlog.Query:
-			return binary.LittleEndian.Uint32(head[binlog.HeaderSize:]), true, nil
-		case binlog.TransactionPayload:
-			return 0, false, nil
-		}
-		if _, err := io.CopyN(io.Discard, events, int64(h.Size)-int64(len(head))); err != nil {
-			return 0, false, ignoreEOF(err)
+		if h.Type == binlog.Query {
+			id, err := r.Body(4)
+			if err != nil || len(id) < 4 {
+				return 0, false, ignoreEOF(err)
+			}
+			return binary.LittleEndian.Uint32(id), true, nil
 		}
 	}
 	return 0, false, nil

@@ -13,25 +13,14 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// maxGTIDEvent exceeds the size of any GTID event, in bytes.
-const maxGTIDEvent = 4096
-
 // CommitTime reads the commit time from the first event of a transaction.
 func CommitTime(events io.Reader) (time.Time, error) {
-	head := make([]byte, binlog.HeaderSize)
-	if _, err := io.ReadFull(events, head); err != nil {
+	r := binlog.NewReader(events)
+	if _, err := r.Next(); err != nil {
 		return time.Time{}, err
 	}
-	h, err := binlog.ParseHeader(head)
+	event, err := r.GTIDEvent()
 	if err != nil {
-		return time.Time{}, err
-	}
-	if h.Type != binlog.GTID && h.Type != binlog.GTIDTagged || h.Size > maxGTIDEvent {
-		return time.Time{}, fmt.Errorf("it begins with a %v event of %d bytes: %w", h.Type, h.Size, binlog.ErrMalformed)
-	}
-	event := make([]byte, h.Size)
-	copy(event, head)
-	if _, err := io.ReadFull(events, event[len(head):]); err != nil {
 		return time.Time{}, err
 	}
 	return binlog.CommitTime(event)

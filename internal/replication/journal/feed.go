@@ -40,11 +40,13 @@ func statementOf(g gtid.GTID, events []byte) (Statement, bool) {
 	if !queryevent.IsStatement(events) {
 		return Statement{}, false
 	}
-	event := secondEvent(events)
-	q, ok := queryevent.Parse(event)
-	h, _ := binlog.ParseHeader(event)
-	committed, _ := binlog.CommitTime(events[:len(events)-len(event)])
-	return Statement{Query: q, GTID: g, Began: time.Unix(int64(h.Timestamp), 0), Committed: committed}, ok
+	event, ok := queryevent.First(binlog.AfterGTID(events))
+	if !ok {
+		return Statement{}, false
+	}
+	q, _ := queryevent.Parse(event)
+	committed, _ := binlog.CommitTime(events)
+	return Statement{Query: q, GTID: g, Began: time.Unix(int64(event.Header().Timestamp), 0), Committed: committed}, true
 }
 
 func (f *StatementFeed) statement(s Statement) {
@@ -55,7 +57,7 @@ func (f *StatementFeed) statement(s Statement) {
 
 // firstChunk handles the start of a transaction that spans several entries.
 func (f *StatementFeed) firstChunk(events []byte) {
-	_, complete := queryevent.SQL(secondEvent(events))
+	_, complete := queryevent.First(binlog.AfterGTID(events))
 	f.large = !complete || queryevent.IsStatement(events)
 }
 
@@ -69,12 +71,4 @@ func (f *StatementFeed) skipped() {
 	if o := f.observer.Load(); o != nil {
 		(*o).Invalidate()
 	}
-}
-
-func secondEvent(events []byte) []byte {
-	h, err := binlog.ParseHeader(events)
-	if err != nil || int(h.Size) > len(events) {
-		return nil
-	}
-	return events[h.Size:]
 }

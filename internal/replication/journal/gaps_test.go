@@ -19,7 +19,7 @@ func TestErrantTransactionDoesNotProvePosition(t *testing.T) {
 	for gno := int64(1); gno <= 50; gno++ {
 		l.Add(memlog.Transactions(1, 1<<20, gno))
 	}
-	empty := queryevent.EmptyTransaction(memlog.GTID(60), 1, time.Unix(1, 0))
+	empty := queryevent.EmptyTransaction(memlog.GTID(60), 1, time.Unix(1, 0), 0)
 	l.Add(&entry.Value{Kind: entry.Transactions, Epoch: 1, Node: 1, Txns: []entry.Txn{{GTID: memlog.GTID(60), Size: uint64(len(empty))}}, Events: empty})
 	if err := j.WaitThrough(t.Context(), l.Chosen()); err != nil {
 		t.Fatal(err)

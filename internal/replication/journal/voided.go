@@ -42,15 +42,15 @@ func (c *Cursor) Voided(g gtid.GTID) bool { return Voided(c.journal).Contains(g)
 
 // emptyReplacement returns an empty transaction in place of the one that begins with events.
 func emptyReplacement(events []byte) ([]byte, error) {
-	h, err := binlog.ParseHeader(events)
+	event, _, err := binlog.CutGTID(events)
 	if err != nil {
 		return nil, err
 	}
-	at, err := binlog.CommitTime(events[:min(int(h.Size), len(events))])
+	at, err := binlog.CommitTime(event)
 	if err != nil {
-		at = time.Unix(int64(h.Timestamp), 0)
+		at = time.Unix(int64(event.Header().Timestamp), 0)
 	}
-	return queryevent.AppendEmpty(nil, events, h.ServerID, at)
+	return queryevent.EmptyReplacement(event, at)
 }
 
 // Missing is a transaction in the log that a server lacks.

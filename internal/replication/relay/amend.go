@@ -42,7 +42,7 @@ func (s *stream) amend(whole bool) error {
 		return nil
 	}
 	events := s.bl.Open()
-	rest := afterGTID(events)
+	rest := binlog.AfterGTID(events)
 	a, err := s.t.o.Amender.Amend(s.ctx, rest, whole)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrRefused, err)

@@ -161,7 +161,7 @@ func (s *stream) advance(n int) error {
 		if err := s.amend(true); err != nil {
 			return err
 		}
-		if first, ok := queryevent.First(afterGTID(s.bl.Open())); ok {
+		if first, ok := queryevent.First(binlog.AfterGTID(s.bl.Open())); ok {
 			s.group.noteWriter(queryevent.Connection(first))
 		}
 		s.bl.EndTxn(s.txn)

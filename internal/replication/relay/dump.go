@@ -364,62 +364,26 @@ func (d *dump) finishTxn(t *entry.Txn) error {
 type eventWriter struct {
 	packets wire.PacketWriter
 	pos     uint64 // the position as the replica computes it: 4 plus the event sizes
-
-	head  [binlog.HeaderSize]byte // partially received event header
-	nhead int
-	left  uint32 // bytes of the event that are not written yet
+	split   binlog.Splitter
 }
 
 // midEvent reports whether an event is only partly written.
-func (o *eventWriter) midEvent() bool { return o.left > 0 || o.nhead > 0 }
+func (o *eventWriter) midEvent() bool { return o.split.Inside() }
 
 func (o *eventWriter) flush() error { return o.packets.W.Flush() }
 
-func (o *eventWriter) write(b []byte) error {
-	for len(b) > 0 {
-		if o.left == 0 {
-			head := b
-			if o.nhead > 0 || len(b) < binlog.HeaderSize {
-				n := copy(o.head[o.nhead:], b)
-				o.nhead += n
-				b = b[n:]
-				if o.nhead < binlog.HeaderSize {
-					return nil
-				}
-				head = o.head[:]
-			}
-			if err := o.begin(head); err != nil {
-				return err
-			}
-			if o.nhead > 0 {
-				o.nhead = 0
-				if err := o.body(o.head[:]); err != nil {
-					return err
-				}
-			}
-			continue
-		}
-		n := min(len(b), int(o.left))
-		if err := o.body(b[:n]); err != nil {
-			return err
-		}
-		b = b[n:]
-	}
-	return nil
-}
+func (o *eventWriter) write(b []byte) error { return o.split.Split(b, o.begin, o.body) }
 
 // begin starts the packet of an event whose header is given.
-func (o *eventWriter) begin(head []byte) error {
-	h, err := binlog.ParseHeader(head)
-	if err != nil {
-		return err
-	}
-	o.left = h.Size
+func (o *eventWriter) begin(h binlog.Header, head []byte) error {
 	o.pos += uint64(h.Size)
 	if err := o.packets.Begin(1 + int(h.Size)); err != nil {
 		return err
 	}
-	return o.packets.Write(markOK)
+	if err := o.packets.Write(markOK); err != nil {
+		return err
+	}
+	return o.body(head)
 }
 
 var markOK = []byte{wire.MarkOK}
@@ -429,6 +393,5 @@ func (o *eventWriter) body(b []byte) error {
 	if err := o.packets.Write(b); err != nil {
 		return fmt.Errorf("write to replica: %w", err)
 	}
-	o.left -= uint32(len(b))
 	return nil
 }

@@ -44,7 +44,7 @@ func (t *Tail) proposeEmpty(set *gtid.Set) error {
 		return t.propose(data, bl.Txns(), semisync.Position{}, size)
 	}
 	for g := range set.All() {
-		events := queryevent.EmptyTransaction(g, t.o.ReplicaID, time.Now())
+		events := queryevent.EmptyTransaction(g, t.o.ReplicaID, time.Now(), 0)
 		if !bl.Started() {
 			bl.Start(t.o.Epoch, t.o.Node, len(events))
 		}

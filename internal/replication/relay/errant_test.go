@@ -31,7 +31,7 @@ func TestErrantTransactionDoesNotSkipEarlierStatements(t *testing.T) {
 	for gno := int64(1); gno <= 5; gno++ {
 		events := statement(gno, "CREATE DATABASE d")
 		if gno == 5 {
-			events = queryevent.EmptyTransaction(memlog.GTID(gno), 1, time.Unix(1, 0))
+			events = queryevent.EmptyTransaction(memlog.GTID(gno), 1, time.Unix(1, 0), 0)
 		}
 		l.Add(&entry.Value{Kind: entry.Transactions, Epoch: 1, Node: 1, Txns: []entry.Txn{{GTID: memlog.GTID(gno), Size: uint64(len(events))}}, Events: events})
 	}

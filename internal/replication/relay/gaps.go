@@ -5,7 +5,6 @@ import (
 	"io"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/replication/entry"
@@ -48,11 +47,7 @@ func (d *dump) shouldSendEmpty(t *entry.Txn, r io.Reader, first []byte) (bool, e
 
 // sendEmpty sends an empty transaction instead of the one that begins with events.
 func (d *dump) sendEmpty(events []byte) error {
-	h, err := binlog.ParseHeader(events)
-	if err != nil {
-		return fmt.Errorf("build empty transaction: %w", err)
-	}
-	empty, err := queryevent.AppendEmpty(nil, events, h.ServerID, time.Now()) // keep the master's server ID; see binlog.Clock
+	empty, err := queryevent.EmptyReplacement(events, time.Now())
 	if err != nil {
 		return fmt.Errorf("build empty transaction: %w", err)
 	}
@@ -68,20 +63,12 @@ func (d *dump) fillTrimmedGaps(forgotten *gtid.Set) error {
 	}
 	d.s.logger.Info("transactions_not_repeated", "count", forgotten.Count(), "reason", "they are trimmed, the replica has later ones")
 	now, id := time.Now(), d.s.o.ServerID
-	var b []byte
 	for g := range forgotten.All() {
-		t := binlog.Transaction{GTID: g}
-		at := uint32(d.out.pos)
-		head := len(binlog.AppendGTID(b[:0], t, id, now, at))
-		body := len(queryevent.Append(queryevent.Append(b[:0], "BEGIN", id, now, 0), "COMMIT", id, now, 0))
-		t.Length = uint64(head + body)
-		b = binlog.AppendGTID(b[:0], t, id, now, at)
-		b = queryevent.Append(b, "BEGIN", id, now, at+uint32(len(b)))
-		b = queryevent.Append(b, "COMMIT", id, now, at+uint32(len(b)))
+		b := queryevent.EmptyTransaction(g, id, now, uint32(d.out.pos))
 		if err := d.out.write(b); err != nil {
 			return err
 		}
-		if err := d.finishTxn(&entry.Txn{GTID: g, Size: t.Length}); err != nil {
+		if err := d.finishTxn(&entry.Txn{GTID: g, Size: uint64(len(b))}); err != nil {
 			return err
 		}
 	}

@@ -419,7 +419,7 @@ func deposedTail(t *testing.T, r *rig) {
 }
 
 // largeTransactions checks that a 200 MB transaction, which includes an event above the packet size
-// limit, is replicated in chunks.
+// limit, is replicated in chunks, although the tail's connection breaks while chunks are pending.
 func largeTransactions(t *testing.T, r *rig, follower *server) {
 	m := r.master
 	m.exec("SET SESSION cte_max_recursion_depth = 1000")
@@ -431,6 +431,7 @@ func largeTransactions(t *testing.T, r *rig, follower *server) {
 	done := make(chan error, 1)
 	go func() { _, err := m.DB.Exec("COMMIT"); done <- err }()
 	testenv.Eventually(t, "chunks wait", func() bool { return r.log.Queued() > 50 })
+	r.killDump()
 	r.log.Hold(false)
 	if err := <-done; err != nil {
 		t.Fatal(err)

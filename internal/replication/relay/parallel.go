@@ -25,7 +25,7 @@ func (d *dump) writeTxn(events []byte) error {
 	}
 	d.limitWorkers()
 	next := d.clock.Next
-	if d.serial.MustRunAlone(afterGTID(events)) {
+	if d.serial.MustRunAlone(binlog.AfterGTID(events)) {
 		next = d.clock.NextAlone
 	}
 	gtid, rest := next(events)
@@ -50,13 +50,4 @@ func (d *dump) limitWorkers() (diskBound bool) {
 		d.clock.Workers = int64(n)
 	}
 	return diskBound
-}
-
-// afterGTID returns the events after the first one, or nil if the first is incomplete.
-func afterGTID(events []byte) []byte {
-	h, err := binlog.ParseHeader(events)
-	if err != nil || int(h.Size) > len(events) {
-		return nil
-	}
-	return events[h.Size:]
 }

@@ -9,19 +9,19 @@ const maxRewriteSize = 16 << 20
 // rewriteCascades rewrites the foreign key cascades of a complete transaction so that a replica can
 // apply them.
 func (d *dump) rewriteCascades(events []byte) []byte {
-	h, err := binlog.ParseHeader(events)
-	if err != nil || int(h.Size) > len(events) || d.s.o.RewriteCascades == nil {
+	gtidEvent, rest, err := binlog.CutGTID(events)
+	if err != nil || d.s.o.RewriteCascades == nil {
 		return events // write reports malformed events
 	}
-	others, ok := d.s.o.RewriteCascades(events[h.Size:])
+	others, ok := d.s.o.RewriteCascades(rest)
 	if !ok {
 		return events
 	}
-	b, ok := binlog.AppendWithLength(nil, events[:h.Size], len(others))
+	b, ok := binlog.AppendWithLength(nil, gtidEvent, len(others))
 	if !ok {
 		// A tagged GTID event keeps its original length field. Replicas detect the end of the
 		// transaction from its events.
-		b = append(b, events[:h.Size]...)
+		b = append(b, gtidEvent...)
 	}
 	return append(b, others...)
 }

@@ -31,8 +31,8 @@ func (s *stream) omitXAWithoutRows() error {
 	if err != nil || !omit {
 		return err
 	}
-	h, _ := binlog.ParseHeader(events) // already validated
-	empty, err := queryevent.AppendEmpty(nil, events, h.ServerID, time.Unix(int64(h.Timestamp), 0))
+	first, _, _ := binlog.Cut(events) // already validated
+	empty, err := queryevent.EmptyReplacement(first, time.Unix(int64(first.Header().Timestamp), 0))
 	if err != nil {
 		return fmt.Errorf("read dump: %w: %w", ErrUnfit, err)
 	}

@@ -194,17 +194,13 @@ func TestSourceSendsOnlyMissingTransactions(t *testing.T) {
 
 // gtidEventOf returns the bytes of the n-th GTID event.
 func gtidEventOf(t *testing.T, f *fakeServer, n int64) []byte {
-	for b := f.events; len(b) > 0; {
-		h, err := binlog.ParseHeader(b)
+	for event, err := range binlog.Events(f.events) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if h.Type == binlog.GTID {
-			if tx, err := binlog.ParseGTID(b[:h.Size]); err == nil && tx.GTID.GNO == n {
-				return b[:h.Size]
-			}
+		if tx, err := binlog.ParseGTID(event); err == nil && tx.GTID.GNO == n {
+			return event
 		}
-		b = b[h.Size:]
 	}
 	t.Fatalf("no GTID event %d", n)
 	return nil

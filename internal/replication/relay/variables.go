@@ -3,6 +3,7 @@ package relay
 import (
 	"context"
 
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 )
 
@@ -23,7 +24,7 @@ func (d *dump) setVariables(events []byte) error {
 		return nil
 	}
 	var values map[string]string
-	if first, ok := queryevent.First(afterGTID(events)); ok {
+	if first, ok := queryevent.First(binlog.AfterGTID(events)); ok {
 		values = queryevent.Variables(first)
 	}
 	if values == nil && !variables.Overridden() {
