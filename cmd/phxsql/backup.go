@@ -125,7 +125,7 @@ func renderBackups(w io.Writer, list api.BackupList, zone *time.Location) {
 		for _, r := range c.Ranges {
 			// Round up to a whole second, so that the printed time is within the restorable range.
 			from := r.From.Add(time.Second - time.Nanosecond).Truncate(time.Second)
-			fmt.Fprintf(w, "  any moment from %s to %s\n", from.In(zone).Format(timestampLayout), r.To.In(zone).Format(timestampLayout))
+			fmt.Fprintf(w, "  restorable to any moment from %s to %s\n", from.In(zone).Format(timestampLayout), r.To.In(zone).Format(timestampLayout))
 		}
 		if len(c.Ranges) > 0 {
 			fmt.Fprintf(w, "  %s\n", trialText(c.Trial, func(t time.Time) string { return "at " + t.In(zone).Format(timestampLayout) }))
@@ -290,7 +290,7 @@ func backupLine(st api.Status, b api.Backup) string {
 	case at.IsZero():
 		s += "the log is not archived in " + b.Target + " yet"
 	default:
-		s += fmt.Sprintf("everything up to %s ago is in %s", shortTime(max(0, st.Time.Sub(at))), b.Target)
+		s += fmt.Sprintf("the log is archived up to %s ago in %s", shortTime(max(0, st.Time.Sub(at))), b.Target)
 	}
 	if t := b.Timeline; t != nil {
 		s += fmt.Sprintf("; timeline %s began %s ago (see phxsql backup list)", t.ID, shortTime(max(0, st.Time.Sub(t.Began))))
@@ -321,7 +321,7 @@ func backupLine(st api.Status, b api.Backup) string {
 func trialText(t *api.BackupTrial, when func(time.Time) string) string {
 	switch {
 	case t == nil:
-		return "none was restored on trial yet"
+		return "none has been restored on trial yet"
 	case t.Wrong == "":
 		return "restored on trial " + when(t.At) + ", and all rows were right"
 	case t.Good.IsZero():

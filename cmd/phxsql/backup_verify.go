@@ -48,7 +48,7 @@ trial could not be completed.`,
 					return err
 				}
 				return output.print(std.out, res, func() {
-					fmt.Fprintf(std.out, "node %d starts a trial restore: 'phxsql status' shows the result\n", res.Member)
+					fmt.Fprintf(std.out, "node %d is starting a trial restore: 'phxsql status' shows the result\n", res.Member)
 				})
 			})
 		},

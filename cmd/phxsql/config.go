@@ -44,7 +44,7 @@ Environment variables apply as they do for the node; if FILE is "", only they ar
 			return checkConfig(cmd.Context(), args[0], running, std.out)
 		},
 	}
-	check.Flags().BoolVar(&running, "running", false, "check for a restart of a running node: do not require free ports, and only warn of what has no effect")
+	check.Flags().BoolVar(&running, "running", false, "check for a restart of a running node: do not require free ports, and only warn about ineffective settings")
 	return group("config", "Show or change cluster settings; print or check a configuration file",
 		append(settingsCommands(std), sample, check)...)
 }
@@ -97,7 +97,7 @@ func checkConfig(ctx context.Context, path string, running bool, out io.Writer) 
 	if noEngine {
 		fmt.Fprintln(out, "MySQL is not installed, so engine.options were not checked ('phxsql engine fetch' downloads it)")
 	}
-	fmt.Fprintf(out, "%s: fine\n", path)
+	fmt.Fprintf(out, "%s: OK\n", path)
 	return nil
 }
 

@@ -55,7 +55,7 @@ func TestConfigCheckValidatesOptionsWithMysqld(t *testing.T) {
 	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX); err != nil {
 		t.Fatal(err)
 	}
-	if code, out, errOut := phxsql(t, "", "config", "check", file); code != 0 || !strings.HasSuffix(out, "node.toml: fine\n") {
+	if code, out, errOut := phxsql(t, "", "config", "check", file); code != 0 || !strings.HasSuffix(out, "node.toml: OK\n") {
 		t.Errorf("while the node is running: exit %d: %s", code, errOut)
 	}
 }

@@ -70,7 +70,7 @@ Repeat it to continue at another member.`,
 			fmt.Fprintln(io.err, "replication is not encrypted: the source server and the cluster have no TLS version in common")
 		}
 		_, err = fmt.Fprintf(io.out, "the source server replicates from %s\n"+
-			"to return to it:  phxsql failback finish\nto give that up:  phxsql failback stop\n", link.Addr)
+			"to fail back:  phxsql failback finish\nto cancel:     phxsql failback stop\n", link.Addr)
 		return err
 	})
 	cmd.Flags().StringVar(&via, "via", "", "HOST:PORT at which the source server reaches the cluster (default: the master's read-write port)")

@@ -44,7 +44,7 @@ func renderFollow(w io.Writer, st api.FollowStatus) error {
 		st.Position, st.Transactions, st.Unapplied, shortTime(time.Duration(st.Lag)))
 	renderCompared(w, st.Compared)
 	if len(st.Skipped) > 0 {
-		fmt.Fprintln(w, "not applied as on the source:")
+		fmt.Fprintln(w, "transactions that were skipped or changed:")
 		for _, s := range st.Skipped {
 			fmt.Fprintf(w, "  %s\n", singleLine(string(s)))
 		}
@@ -104,7 +104,7 @@ func renderCompared(w io.Writer, c *api.FollowCompared) {
 	if c == nil {
 		return
 	}
-	done := "not all are compared yet"
+	done := "not all have been compared yet"
 	if !c.Done.IsZero() {
 		done = "all were compared with the source, most recently at " + c.Done.Local().Format(time.DateTime)
 	}

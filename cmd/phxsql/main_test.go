@@ -91,9 +91,9 @@ func TestStatusOfPartitionedNodeQueriesOtherMembers(t *testing.T) {
 		return healthy(), nil
 	}
 	want := []string{
-		"asked db1:3309: no answer",
-		"asked db2:3309: it is also partitioned",
-		"asked db3:3309: master node2 (says node1)",
+		"queried db1:3309: no response",
+		"queried db2:3309: it is also partitioned",
+		"queried db3:3309: master node2 (reported by node1)",
 		"use that member: phxsql status --addr db3:3309",
 	}
 	if got := queryUnreachable(t.Context(), st, ask); !slices.Equal(got, want) {
@@ -198,7 +198,7 @@ func TestStatusShowsRebuildProgress(t *testing.T) {
 		"node2: verifying its new data against the master: 100 of about 300 rows, 2.0s left\n",
 		"node2: cloning member 3: 300 MiB of about 573 MiB, 91 MiB/s, 3.0s left\n",
 		"node3: has cloned member 1 (5.0 MiB), and is applying the rest of the log\n",
-		"node1 retains its log (3.0 GiB) for member 2 (loading its data), member 3 (unheard 4.0s)\n",
+		"node1 retains its log (3.0 GiB) for member 2 (loading its data), member 3 (no contact for 4.0s)\n",
 	} {
 		if !strings.Contains(b.String(), want) {
 			t.Errorf("no %q in\n%s", want, b.String())
@@ -265,7 +265,7 @@ func TestMembers(t *testing.T) {
 		t.Errorf("exit %d: %q %s", code, out, errOut)
 	}
 	code, out, errOut = phxsql(t, "", "token", "list", "--config", cfg)
-	if code != 0 || !strings.HasPrefix(out, "ID        ROLE     STATE  ENDED                UNTIL ") ||
+	if code != 0 || !strings.HasPrefix(out, "ID        ROLE     STATE  ENDED                EXPIRES ") ||
 		!strings.Contains(out, "\n4e5f6071  witness  valid  -  ") || strings.Contains(out, "phxsql-join") {
 		t.Errorf("exit %d: %q %s", code, out, errOut)
 	}
@@ -404,7 +404,7 @@ func TestConfigCommands(t *testing.T) {
 	if code, out, errOut := phxsql(t, "", "secret", "create", filepath.Join(filepath.Dir(good), "s")); code != 0 || !strings.Contains(out, "fingerprint") {
 		t.Fatalf("exit %d: %s", code, errOut)
 	}
-	if code, out, errOut := phxsql(t, "", "config", "check", "--running", good); code != 0 || !strings.HasSuffix(out, "good.toml: fine\n") {
+	if code, out, errOut := phxsql(t, "", "config", "check", "--running", good); code != 0 || !strings.HasSuffix(out, "good.toml: OK\n") {
 		t.Errorf("exit %d: %s", code, errOut)
 	}
 	if code, _, errOut := phxsql(t, "", "secret", "create", filepath.Join(filepath.Dir(good), "s")); code != exitUsage ||

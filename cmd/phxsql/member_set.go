@@ -67,7 +67,7 @@ func awaitRemovals(ctx context.Context, c *api.Client, hosts []string) (api.Memb
 		}
 		c.Close() // behind a load balancer, the connection may lead to a member that was removed
 		if retry.Sleep(ctx, memberSetPoll) != nil {
-			return res, api.Unavailable("not_removed", "these members are not removed yet: "+strings.Join(left, ", "),
+			return res, api.Unavailable("not_removed", "these members have not been removed yet: "+strings.Join(left, ", "),
 				"keep them running; all listed hosts must be up, see 'phxsql status'")
 		}
 	}

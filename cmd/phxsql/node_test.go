@@ -195,7 +195,7 @@ func failing() Status {
 	st.Problems = []api.Problem{{Name: "no_master", Reason: "no member currently accepts writes", Hint: "see the problems of the members"}}
 	m := &st.Members[1]
 	m.Alive, m.Heard, m.State, m.Master = false, ms(72_000), api.StateUnknown, false
-	m.Problems = []api.Problem{{Name: "unreachable", Reason: "this member has not been heard from recently", Hint: "start its agent"}}
+	m.Problems = []api.Problem{{Name: "unreachable", Reason: "there has been no recent contact with this member", Hint: "start its agent"}}
 	m = &st.Members[2]
 	m.State, m.Log.Applied, m.LagTransactions, m.LagSeconds = api.StatePromoting, 1190, 14, ms(1300)
 	m.Lease = api.Lease{Holder: 3, Remaining: ms(400)}
@@ -208,13 +208,13 @@ func failing() Status {
 func partitioned() Status {
 	st := healthy()
 	st.CutOff = &api.CutOff{Since: st.Time.Add(-10 * time.Second), Hears: []paxos.NodeID{}, OtherVoters: 2, Ask: []string{}}
-	st.Problems = []api.Problem{st.CutOff.Problem(), {Name: "no_master", Reason: "this node knows of no member that accepts writes"}}
+	st.Problems = []api.Problem{st.CutOff.Problem(), {Name: "no_master", Reason: "no member is known to accept writes"}}
 	st.Members[0].Lease.Holder = 0
 	st.Members[0].Problems = []api.Problem{{Name: "no_leader", Reason: "there is no leader"}}
 	for i, heard := range []api.Seconds{ms(10_000), ms(-1000)} {
 		m := &st.Members[i+1]
 		m.Alive, m.Heard, m.State, m.Master = false, heard, api.StateUnknown, false
-		m.Problems = []api.Problem{{Name: "unreachable", Reason: "this member has not been heard from recently"}}
+		m.Problems = []api.Problem{{Name: "unreachable", Reason: "there has been no recent contact with this member"}}
 	}
 	return st
 }

@@ -129,6 +129,6 @@ func describeRaw(d *api.Describer, r wal.Record, chosen paxos.Instance) api.LogE
 	if le.Detail != "" {
 		le.Detail += "; "
 	}
-	le.Detail += "accepted, but not known on this node to be chosen"
+	le.Detail += "accepted, but this node does not know whether it is chosen"
 	return le
 }

@@ -56,7 +56,7 @@ func (p *passwordSource) read(in io.Reader) (string, error) {
 	}
 	switch {
 	case !utf8.ValidString(text) || strings.Contains(text, "\x00"):
-		return "", hint.Usage("the password is not UTF-8 text", "save it in the encoding UTF-8")
+		return "", hint.Usage("the password is not UTF-8 text", "save it as UTF-8")
 	case text == "" || len(text) > maxPassword || len(b) == 4*maxPassword || strings.Contains(text, "\n"):
 		return "", hint.Usage("the password is empty, too long, or more than one line", "")
 	}

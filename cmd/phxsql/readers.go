@@ -64,11 +64,11 @@ func renderForgotten(w io.Writer, r api.KeptReader) error {
 func readsText(r api.KeptReader) string {
 	switch {
 	case r.Reads:
-		return fmt.Sprintf("reads at member %d", r.Server)
+		return fmt.Sprintf("is connected to member %d", r.Server)
 	case r.Seen.IsZero():
-		return "has not read yet"
+		return "has not connected yet"
 	}
-	return "was seen " + shortTime(time.Since(r.Seen)) + " ago"
+	return "was last seen " + shortTime(time.Since(r.Seen)) + " ago"
 }
 
 func renderReaders(w io.Writer, list api.ReaderList) error {
@@ -79,7 +79,7 @@ func renderReaders(w io.Writer, list api.ReaderList) error {
 			sizeText(int64(r.Behind)), shortTime(time.Since(r.Since)))
 	}
 	if len(list.Kept) > 0 {
-		fmt.Fprintln(t, "\nLOG KEPT FOR\tAT\tBEHIND\tIT")
+		fmt.Fprintln(t, "\nLOG KEPT FOR\tAT\tBEHIND\tSTATE")
 	}
 	for _, r := range list.Kept {
 		at, behind, state := "-", "-", readsText(r)
@@ -95,7 +95,7 @@ func renderReaders(w io.Writer, list api.ReaderList) error {
 		return err
 	}
 	for _, why := range list.Silent {
-		fmt.Fprintf(w, "not known: %s\n", why)
+		fmt.Fprintf(w, "incomplete: %s\n", why)
 	}
 	return nil
 }

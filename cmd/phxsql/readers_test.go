@@ -34,13 +34,13 @@ func TestReaders(t *testing.T) {
 	cfg := node(t, readNode{&fakeNode{}})
 	for _, c := range []struct{ args, want string }{
 		{"", "2:4711   cdc@%    orders x  binlog.000007:1234  3.0 MiB  1h30m\n"},
-		{"", "not known: member 3 is silent\n"},
-		{"", "\ncdc           binlog.000007:1234  3.0 MiB  reads at member 2\n"},
-		{"", "was seen 1h00m ago; its position has been trimmed from the log\n"},
-		{"", "has not read yet\n"},
+		{"", "incomplete: member 3 is silent\n"},
+		{"", "\ncdc           binlog.000007:1234  3.0 MiB  is connected to member 2\n"},
+		{"", "was last seen 1h00m ago; its position has been trimmed from the log\n"},
+		{"", "has not connected yet\n"},
 		{"-o json", `"position": 1234,`},
-		{"keep debezium", "the log is now retained for debezium; it has not read yet\n"},
-		{"forget debezium", "the log is no longer retained for debezium; it was seen 1h00m ago\n"},
+		{"keep debezium", "the log is now retained for debezium; it has not connected yet\n"},
+		{"forget debezium", "the log is no longer retained for debezium; it was last seen 1h00m ago\n"},
 	} {
 		args := append([]string{"readers"}, strings.Fields(c.args)...)
 		if code, out, errOut := phxsql(t, "", append(args, "--config", cfg)...); code != exitDone || !strings.Contains(out, c.want) {

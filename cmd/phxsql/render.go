@@ -88,7 +88,7 @@ func renderStatus(w io.Writer, st api.Status, notes ...string) {
 func renderLogExtent(w io.Writer, st api.Status) {
 	for _, m := range st.Members {
 		if l := m.Log; m.ID == st.Self && !l.Since.IsZero() {
-			fmt.Fprintf(w, "\nthe log of %s reaches back %s (%s of at most %s)\n", m.DisplayName(),
+			fmt.Fprintf(w, "\nthe log of %s covers the last %s (%s of at most %s)\n", m.DisplayName(),
 				shortTime(max(0, st.Time.Sub(l.Since))), sizeText(l.Bytes), sizeText(l.Limit))
 		}
 	}
@@ -121,7 +121,7 @@ func flowReason(f api.Flow) string {
 	if f.For != 0 {
 		return fmt.Sprintf("node %d is catching up after receiving new data", f.For)
 	}
-	return fmt.Sprintf("the best follower is %s behind", shortTime(time.Duration(f.Lag)))
+	return fmt.Sprintf("the most up-to-date follower is %s behind", shortTime(time.Duration(f.Lag)))
 }
 
 // heldFor lists the readers and members for which the log is retained, with the reason for each
@@ -164,11 +164,11 @@ func headline(st api.Status) string {
 			since = " for " + shortTime(st.Time.Sub(c.Since))
 		}
 		if c.Leader != 0 {
-			return fmt.Sprintf("cluster %s: %s has not heard from %s%s, which the others follow", st.Cluster, self, st.NameOf(c.Leader), since)
+			return fmt.Sprintf("cluster %s: %s has had no contact with %s%s, although the others follow it", st.Cluster, self, st.NameOf(c.Leader), since)
 		}
 		return fmt.Sprintf("cluster %s: %s cannot reach a quorum%s, and does not know the master", st.Cluster, self, since)
 	}
-	return fmt.Sprintf("cluster %s: %s (says %s)", st.Cluster, who, self)
+	return fmt.Sprintf("cluster %s: %s (reported by %s)", st.Cluster, who, self)
 }
 
 func row(st api.Status, m api.MemberStatus) []string {
@@ -189,7 +189,7 @@ func lastContactText(m api.MemberStatus) string {
 	if m.Heard < 0 {
 		return "no contact yet"
 	}
-	return "unheard " + shortTime(time.Duration(m.Heard))
+	return "no contact for " + shortTime(time.Duration(m.Heard))
 }
 
 func lease(m api.MemberStatus) string {
@@ -216,7 +216,7 @@ func lag(m api.MemberStatus) string {
 func engineCell(m api.MemberStatus) string {
 	state := m.Engine.State
 	if m.Hangs() {
-		state = "hangs"
+		state = "hung"
 	}
 	return orDash(strings.TrimSpace(state + " " + m.Engine.Version))
 }

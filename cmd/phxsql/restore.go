@@ -76,7 +76,7 @@ unused name. With --database, it restores one database, which must be absent or 
 	f.StringVar(&o.series, "series", "", "MySQL series to find or download, such as 8.4; required to restore into a later series than the backup's")
 	f.StringVar(&o.key, "key", "", keyUsage)
 	f.StringVar(&o.dir, "dir", "", "create the node in this new directory")
-	f.IntVar(&o.basePort, "base-port", 0, "with --dir: first of the node's four ports, on loopback only, so that it can run beside another node")
+	f.IntVar(&o.basePort, "base-port", 0, "with --dir: first of the node's four ports, on loopback only, so that it can run alongside another node")
 	f.StringVar(&o.config, "config", "", "restore the node of this configuration file")
 	o.table.flags(cmd)
 	return cmd

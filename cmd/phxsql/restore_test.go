@@ -168,8 +168,8 @@ func TestBackupListTextOutput(t *testing.T) {
 	want := `backups in /mnt/backup
 
 cluster A (this one), copies of the data: 3 (5.0 GiB), log: 1.0 MiB
-  any moment from 2026-12-18 01:00:01 UTC to 2026-12-18 02:00:00 UTC
-  any moment from 2026-12-18 03:00:01 UTC to 2026-12-18 04:00:00 UTC
+  restorable to any moment from 2026-12-18 01:00:01 UTC to 2026-12-18 02:00:00 UTC
+  restorable to any moment from 2026-12-18 03:00:01 UTC to 2026-12-18 04:00:00 UTC
   restored on trial at 2026-12-18 04:00:00 UTC: it is damaged; the last successful trial ended at 2026-12-18 02:00:00 UTC
 
 cluster B, copies of the data: 0 (0 B), log: 0 B
@@ -185,11 +185,11 @@ func TestBackupLine(t *testing.T) {
 	for want, b := range map[string]api.Backup{
 		"backups: the log is not archived in /b yet; there is no full backup yet": {},
 		"backups: the contents of /b are not known yet":                           {Unexamined: true},
-		"backups: everything up to 2.0s ago is in /b; a full backup is in progress, 1.0 GiB of 4.0 GiB": {At: now.Add(-2 * time.Second),
+		"backups: the log is archived up to 2.0s ago in /b; a full backup is in progress, 1.0 GiB of 4.0 GiB": {At: now.Add(-2 * time.Second),
 			Copying: &api.BackupCopy{Bytes: 1 << 30, Total: 4 << 30}},
-		"backups: everything up to 2.0s ago is in /b; the latest full backup is 3h00m old; none was restored on trial yet": {At: now.Add(-2 * time.Second),
+		"backups: the log is archived up to 2.0s ago in /b; the latest full backup is 3h00m old; none has been restored on trial yet": {At: now.Add(-2 * time.Second),
 			Copies: 1, Copied: now.Add(-3 * time.Hour)},
-		"backups: everything up to 2.0s ago is in /b; the latest full backup is 3h00m old; restored on trial 2h00m ago, and all rows were right": {
+		"backups: the log is archived up to 2.0s ago in /b; the latest full backup is 3h00m old; restored on trial 2h00m ago, and all rows were right": {
 			At: now.Add(-2 * time.Second), Copies: 1, Copied: now.Add(-3 * time.Hour),
 			Trial: &api.BackupTrial{At: now.Add(-2 * time.Hour), Good: now.Add(-2 * time.Hour)},
 		},

@@ -84,7 +84,7 @@ func secretsIn(st api.Status) secretStatus {
 
 func renderSecrets(w io.Writer, res secretStatus) error {
 	tw := newTable(w)
-	fmt.Fprintln(tw, "MEMBER\tSHOWS\tTAKES ALSO")
+	fmt.Fprintln(tw, "MEMBER\tPRESENTS\tALSO ACCEPTS")
 	for _, m := range res.Members {
 		s := append(append([]string{}, m.Secrets...), "", "")
 		fmt.Fprintf(tw, "%s\t%s\t%s\n", m.Name, orDash(s[0]), orDash(s[1]))

@@ -77,7 +77,7 @@ func renderSessions(w io.Writer, list api.SessionList) error {
 		return err
 	}
 	for _, why := range list.Silent {
-		fmt.Fprintf(w, "not known: %s\n", why)
+		fmt.Fprintf(w, "incomplete: %s\n", why)
 	}
 	return nil
 }

@@ -31,7 +31,7 @@ func TestSessions(t *testing.T) {
 	}{
 		{"", "1:4711   10.0.0.7:51234  2    rw    yes  app   shop", exitDone},
 		{"", "SELECT * [31mFROM t WHERE aaa", exitDone},
-		{"", "not known: member 3 is silent", exitDone},
+		{"", "incomplete: member 3 is silent", exitDone},
 		{"-o json", `"statement": "SELECT *\n\u001b[31m`, exitDone},
 		{"end 1:4711", "ended session 1:4711 of app from 10.0.0.7:51234", exitDone},
 		{"end 4711", "MEMBER:ID", exitUsage},

@@ -70,12 +70,12 @@ func queryUnreachable(ctx context.Context, st api.Status, ask func(context.Conte
 			other, err := ask(ctx, addr)
 			switch {
 			case err != nil:
-				lines[i] = "asked " + addr + ": no answer"
+				lines[i] = "queried " + addr + ": no response"
 			case other.CutOff != nil:
-				lines[i] = "asked " + addr + ": it is also partitioned"
+				lines[i] = "queried " + addr + ": it is also partitioned"
 			default:
 				serving[i] = true
-				lines[i] = "asked " + addr + ": " + strings.TrimPrefix(headline(other), "cluster "+st.Cluster+": ")
+				lines[i] = "queried " + addr + ": " + strings.TrimPrefix(headline(other), "cluster "+st.Cluster+": ")
 			}
 		})
 	}

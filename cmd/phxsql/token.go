@@ -88,7 +88,7 @@ func renderTokens(w io.Writer, res api.TokenList) error {
 		return err
 	}
 	tw := newTable(w)
-	fmt.Fprintln(tw, "ID\tROLE\tSTATE\tENDED\tUNTIL\tMADE\tBY\tNAME")
+	fmt.Fprintln(tw, "ID\tROLE\tSTATE\tENDED\tEXPIRES\tCREATED\tBY\tNAME")
 	for _, t := range res.Tokens {
 		ended := "-"
 		if t.Ended != nil {

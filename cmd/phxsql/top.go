@@ -135,7 +135,7 @@ func sessionState(s api.ActiveSession) string {
 	case s.Command != "Sleep":
 		facts = append(facts, orDash(s.State))
 	case s.Transaction != nil:
-		facts = append(facts, "idle in a transaction of "+shortTime(time.Duration(*s.Transaction)*time.Second))
+		facts = append(facts, "idle in a transaction for "+shortTime(time.Duration(*s.Transaction)*time.Second))
 	}
 	return strings.Join(facts, ", ")
 }

@@ -57,7 +57,7 @@ func printWhy(w io.Writer, res api.WhyResult, last int) {
 		others = others[len(others)-n:]
 	}
 	if len(others) > 0 {
-		fmt.Fprintln(w, "besides:")
+		fmt.Fprintln(w, "other events:")
 	}
 	for i := range others {
 		fmt.Fprintf(w, "  %s  %s\n", others[i].At.Format("2006-01-02 15:04:05.000"), others[i].Line())

@@ -106,7 +106,7 @@ func unreachableLeader(heard []paxos.NodeID, self paxos.NodeID, leaderless bool,
 // noMaster returns the problem to report when this node knows of no member that accepts writes. It
 // gives few details if the node is cut off or is not a member.
 func noMaster(st api.Status) api.Problem {
-	p := api.Problem{Name: "no_master", Reason: "this node knows of no member that accepts writes",
+	p := api.Problem{Name: "no_master", Reason: "no member is known to accept writes",
 		Hint: "query another member: add --addr HOST:3309 to the command"}
 	if st.CutOff != nil {
 		p.Hint = st.CutOff.Problem().Hint

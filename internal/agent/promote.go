@@ -54,7 +54,7 @@ func noEligibleMember(members []api.MemberStatus) (api.Problem, bool) {
 	}
 	hint := "'phxsql promote NODE --accept-data-loss' makes a member the master anyway; its rows then replace those of all other members"
 	if len(down) > 0 {
-		hint = "bring back " + strings.Join(down, " or ") + ", whose data may be correct. If that is impossible, " + hint
+		hint = "restart " + strings.Join(down, " or ") + ", whose data may be correct. If that is impossible, " + hint
 	}
 	return api.Problem{
 		Name: "no_eligible_member", Hint: hint,

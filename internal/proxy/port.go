@@ -208,7 +208,7 @@ func (pt *port) accept(c net.Conn) {
 	case errors.Is(err, errTooMany):
 		pt.stats.refused.Add(1)
 		pt.proxy.log.Debug("session refused", "port", pt.name, "client", s.addr(), "err", err)
-		f := wire.Error{Code: codeTooMany, State: stateRefused, Message: fmt.Sprintf(tooMany+" (phxsql: this port takes %d, see proxy.max_connections)",
+		f := wire.Error{Code: codeTooMany, State: stateRefused, Message: fmt.Sprintf(tooMany+" (phxsql: the limit of this port is %d, see proxy.max_connections)",
 			pt.proxy.limits.Load().sessions)}
 		_ = s.socket.SetWriteDeadline(time.Now().Add(errorWriteTimeout))
 		_, _ = s.socket.Write(wire.AppendError(nil, 0, f))

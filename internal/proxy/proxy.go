@@ -39,7 +39,7 @@ type Proxy struct {
 // New returns a proxy that has no routes yet; see SetRoute and SetLocal.
 func New(opt Options) (*Proxy, error) {
 	if opt.Socket == "" {
-		return nil, fmt.Errorf("make proxy: no server socket is given")
+		return nil, fmt.Errorf("create proxy: no server socket is specified")
 	}
 	opt = opt.withDefaults()
 	p := &Proxy{opt: opt, log: opt.Logger, done: make(chan struct{}), listeners: map[net.Listener]struct{}{}}

@@ -84,7 +84,7 @@ func (c *Config) checkBootstrap(k *checker) {
 		k.add(addr == "", key, "must not be set with bootstrap.members", "use advertise.host; all members listen on the same ports")
 	}
 	k.add(b.PasswordFile != "" || b.RestoreFrom != "" ||
-		!b.Create, "bootstrap.password_file", "is required to create a cluster", "name a file with the password of bootstrap.user")
+		!b.Create, "bootstrap.password_file", "is required to create a cluster", "specify a file with the password of bootstrap.user")
 	if b.RestoreFrom != "" {
 		_, err := ParseTarget(b.RestoreFrom)
 		k.fault("bootstrap.restore_from", err)

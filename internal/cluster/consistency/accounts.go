@@ -194,7 +194,7 @@ func sortJSON(v any) {
 func encoded(v any) string {
 	b, err := json.Marshal(v)
 	if err != nil {
-		panic(fmt.Sprintf("audit: encode what was decoded: %v", err))
+		panic(fmt.Sprintf("audit: encode a decoded value: %v", err))
 	}
 	return string(b)
 }

@@ -113,7 +113,7 @@ func (p *pass) announce(ctx context.Context, verdicts []Verdict) {
 		ctx, cancel := context.WithTimeout(ctx, prepareLimit)
 		err := p.a.o.Peers.Call(ctx, v.Node, callDiffers, req, nil)
 		if cancel(); err != nil {
-			p.a.o.Logger.Info("member not told of its differences", telemetry.KeyMember, uint64(v.Node), telemetry.KeyError, err)
+			p.a.o.Logger.Info("cannot notify the member of its differences", telemetry.KeyMember, uint64(v.Node), telemetry.KeyError, err)
 		}
 	}
 }

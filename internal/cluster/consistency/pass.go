@@ -221,7 +221,7 @@ func (p *pass) step(ctx context.Context) error {
 	return err
 }
 
-var errPreempted = errors.New("the comparison gave way to a switchover")
+var errPreempted = errors.New("the comparison was interrupted by a switchover")
 
 // compareLarge is compareAll for a chunk that can take long. It ends early if leadership changes, or if
 // a switchover waits for other rounds.

@@ -15,7 +15,7 @@ import (
 // It must not take effect much later, when a better member may have returned.
 const electionTimeout = 30 * time.Second
 
-const cannotApplyHint = "bring back the old master, promote another member, or restore a backup"
+const cannotApplyHint = "restart the old master, promote another member, or restore a backup"
 
 // promotion is an operator's request to promote this node although it is ineligible.
 type promotion struct {
@@ -67,7 +67,7 @@ func (l promoter) refusePromotion(v *decide.View, confirm bool) *api.Error {
 	case !v.Member || v.Role != paxos.Voter:
 		return api.Refused("target_not_voter", "the member cannot lead: it is a witness or a learner", "specify a voting member")
 	case v.Replaceable() || v.Gate == decide.GateOpen:
-		return api.Refused("eligible_member", "the cluster has a master, or a member that can become the master by itself",
+		return api.Refused("eligible_member", "the cluster has a master, or a member that can become the master automatically",
 			"to choose the master, use 'phxsql switchover'")
 	case l.requests.promotion != nil:
 		return api.Refused("busy", "the member is already being promoted", seeStatus)
@@ -94,7 +94,7 @@ func (l promoter) refreshPromotion() {
 	others := decide.View{Peers: l.members.peers}
 	switch {
 	case others.Replaceable():
-		l.endPromotion(api.Refused("eligible_member", "another member has become able to be the master", "see 'phxsql status'"))
+		l.endPromotion(api.Refused("eligible_member", "another member has become eligible as the master", "see 'phxsql status'"))
 	case !l.data.accepted:
 		l.endPromotion(api.Refused("target_not_able", "the state of the member's data has changed", "see its problems in 'phxsql status'"))
 	case l.server.cannotApply():

@@ -109,7 +109,7 @@ func (l *loop) refreshEpoch() {
 	read, newest, node := l.o.Journal.Position()
 	if l.lead.readEpoch(read, newest, node, l.now) {
 		l.report.time.mark(markEpoch, l.now)
-		l.log.Info("epoch begins", telemetry.KeyEpoch, l.lead.epoch.Own, telemetry.KeyInstance, uint64(l.lead.epochAt))
+		l.log.Info("epoch started", telemetry.KeyEpoch, l.lead.epoch.Own, telemetry.KeyInstance, uint64(l.lead.epochAt))
 		l.waitApplied()
 	}
 	if !l.caughtUp {

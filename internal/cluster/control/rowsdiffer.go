@@ -71,7 +71,7 @@ func (l mismatch) trustData() {
 	if l.data.difference() == "" {
 		return
 	}
-	l.log.Warn("this node leads although its rows differed: they are now authoritative", telemetry.KeyReason, l.data.difference())
+	l.log.Warn("this node is the leader although its rows differed: they are now authoritative", telemetry.KeyReason, l.data.difference())
 	if l.data.trustRows(); l.o.Findings != nil {
 		l.o.Findings.Authoritative()
 	}

@@ -43,7 +43,7 @@ func verify(rules ...rule) error {
 func (c *checker) action(a Action) error {
 	if a.Kind().Slow() {
 		if c.slow || c.v.Busy != "" || c.killed {
-			return fmt.Errorf("not allowed: a second slow action at a time")
+			return fmt.Errorf("not allowed: another slow action is running")
 		}
 		c.slow = true
 	}
@@ -64,8 +64,8 @@ func (c *checker) action(a Action) error {
 		c.killed = true
 		return verify(rule{c.closed, "the gate is not closed"})
 	case HandOver:
-		return verify(rule{c.closed, "the gate is not closed"}, rule{v.Lead.Self, "this node does not lead"},
-			rule{a.To != v.Self && a.To != 0, "no other member"}, rule{v.Lead.HandingOver == 0, "already under way"},
+		return verify(rule{c.closed, "the gate is not closed"}, rule{v.Lead.Self, "this node is not the leader"},
+			rule{a.To != v.Self && a.To != 0, "no other member"}, rule{v.Lead.HandingOver == 0, "already in progress"},
 			rule{!e.Dirty || e.State != EngineRunning || c.killed, "the server is dirty and still running"})
 	case AttachTail:
 		return verify(running, clean, c.mayPromote(), rule{v.Tail == TailOff && !e.Writable, "wrong order"})
@@ -91,13 +91,13 @@ func (c *checker) action(a Action) error {
 	case SetAside:
 		return verify(clean, rule{v.Restore.Need == NeedFresh && !v.Restore.Ready, "the data is not damaged"},
 			rule{down(e.State), "the server is not down"},
-			rule{!v.Lead.Self, "this node leads"})
+			rule{!v.Lead.Self, "this node is the leader"})
 	case PlaceLog:
-		return verify(clean, rule{!v.Lead.Self, "this node leads"}, rule{v.Restore.Need == NeedPlace, "the log goes on"})
+		return verify(clean, rule{!v.Lead.Self, "this node is the leader"}, rule{v.Restore.Need == NeedPlace, "the log needs no repositioning"})
 	case DetachTail:
 		return verify(clean)
 	case ProposeEpoch:
-		return verify(rule{v.Lead.Self && v.Lead.Ready, "not the leader"}, rule{a.Number > v.Epoch.Newest, "not a new number"},
+		return verify(rule{v.Lead.Self && v.Lead.Ready, "not the leader"}, rule{a.Number > v.Epoch.Newest, "the epoch number is not new"},
 			rule{v.Epoch.State != EpochProposed, "already proposed"})
 	}
 	return nil
@@ -119,8 +119,8 @@ func (c *checker) open() error {
 	err := verify(c.mayPromote(), rule{v.Lead.Lease, "no lease"}, rule{v.Engine.State == EngineRunning, "the server is not running"},
 		rule{v.Tail == TailAttached && (v.ReadOnly && v.Engine.Fenced || !v.ReadOnly && v.Engine.Writable), "wrong order"},
 		rule{!c.killed, "the server was killed"},
-		rule{v.Lead.HandingOver == 0, "leadership is being handed over"},
-		rule{v.Switch == nil || !v.Switch.Accepted, "a switchover is under way"})
+		rule{v.Lead.HandingOver == 0, "leadership is being transferred"},
+		rule{v.Switch == nil || !v.Switch.Accepted, "a switchover is in progress"})
 	c.closed = false
 	return err
 }

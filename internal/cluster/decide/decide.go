@@ -136,7 +136,7 @@ func (v *View) closeReason() string {
 	case !v.Engine.Applied || v.Engine.Replica != ReplicaOff || !v.Engine.Writable && !v.Engine.Fenced:
 		return "the server is not the master"
 	case v.Lead.HandingOver != 0:
-		return "leadership is being handed over"
+		return "leadership is being transferred"
 	}
 	return ""
 }

@@ -187,7 +187,7 @@ func (v *View) validateSwitchover() (paxos.NodeID, Problem) {
 	case t.Role != paxos.Voter:
 		return 0, Problem{Name: "target_not_voter", Reason: "the target cannot lead: it is a witness or a learner", Hint: "specify a voting member"}
 	case !t.Alive:
-		return 0, Problem{Name: "target_down", Reason: "the target has not been heard from recently",
+		return 0, Problem{Name: "target_down", Reason: "there has been no recent contact with the target",
 			Hint: "start it, or check the network between the members"}
 	case !t.Able:
 		return 0, Problem{Name: "target_not_able", Reason: "the target reports that it cannot lead", Hint: "see its problems in 'phxsql status'"}
@@ -224,7 +224,7 @@ func (v *View) switchOutcome() (bool, Problem) {
 		return true, Problem{Name: "target_declined", Reason: "the target did not take leadership", Hint: "check its log, then retry"}
 	case v.Failed.Action == KindMakeReadOnly && v.Failed.Times > 0:
 		return true, Problem{Name: "cannot_quiesce",
-			Reason: "commits in progress do not finish: " + v.Failed.Reason, Hint: "the quorum may be slow; try again"}
+			Reason: "pending commits did not finish: " + v.Failed.Reason, Hint: "the quorum may be slow; try again"}
 	}
 	return false, Problem{}
 }

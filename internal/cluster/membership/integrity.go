@@ -27,7 +27,7 @@ const (
 )
 
 func lostReason(by paxos.NodeID) string {
-	return fmt.Sprintf("this node's disk is older than member %d remembers, as after the restore of a snapshot", by)
+	return fmt.Sprintf("this node's disk is older than the state that member %d has recorded for it, as after the restore of a snapshot", by)
 }
 
 func conflictError(c replica.Conflict) error {

@@ -57,7 +57,7 @@ func withRole(list []paxos.Member, req roleRequest, self paxos.NodeID) ([]paxos.
 		return nil, api.Refused("no_data", fmt.Sprintf("member %d is a witness and has no data", req.ID),
 			"replace it with a node that stores data: phxsql join --replace")
 	case want == paxos.Learner && req.ID == self:
-		return nil, api.Refused("leads", "the leader cannot give up its own vote", "run 'phxsql switchover' first")
+		return nil, api.Refused("leads", "the leader cannot demote itself", "run 'phxsql switchover' first")
 	}
 	list[k].Role = want
 	return list, nil

@@ -62,7 +62,7 @@ func (p *Peers) Refused() []api.Problem {
 // reports.
 func (p *Peers) Unreachable(id paxos.NodeID) api.Problem {
 	problem := api.Problem{
-		Name: "unreachable", Reason: "this member has not been heard from recently",
+		Name: "unreachable", Reason: "there has been no recent contact with this member",
 		Hint: "start its agent, or check the network between the members",
 	}
 	for _, s := range p.o.Transport.Status().Peers {

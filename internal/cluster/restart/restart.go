@@ -111,7 +111,7 @@ func (r *Restarter) onRestart(ctx context.Context, _ paxos.NodeID, req restartRe
 	case req.ID == r.o.Self:
 		return peers.Nothing{}, api.Refused("leads", fmt.Sprintf("member %d is the leader", req.ID), "run 'phxsql switchover' first")
 	case r.restarting != 0 && r.restarting != req.ID && !r.isBack(r.restarting, r.boot) && time.Now().Before(r.until):
-		return peers.Nothing{}, api.Refused("other_restart", fmt.Sprintf("member %d is restarting", r.restarting), "wait until it is back")
+		return peers.Nothing{}, api.Refused("other_restart", fmt.Sprintf("member %d is restarting", r.restarting), "wait until it has restarted")
 	}
 	if err := r.checkQuorumWithout(ctx, ms, m); err != nil {
 		return peers.Nothing{}, err

@@ -92,7 +92,7 @@ func (r *Retention) Problems(l api.Log, master bool) (ps []api.Problem) {
 	if r.full.Load() {
 		ps = append(ps, r.large(l))
 	}
-	const hint = "end what retains the log (see log_large), or grow the volume"
+	const hint = "remove the cause of the log retention (see log_large), or grow the volume"
 	if r.exhausted.Load() {
 		ps = append(ps, api.Problem{Name: fillsDisk, Reason: "the log exceeds its limit, cannot be purged, and has almost filled its volume", Hint: hint})
 	}

@@ -162,7 +162,7 @@ func agreed(now config.Common, all []config.Common, complete bool) config.Common
 func (sh *Shared) Problems(master bool) []api.Problem {
 	ps := sh.pauseProblem()
 	if left := sh.unapplied.Load(); left != nil && len(*left) > 0 {
-		hint := "it restarts with them automatically when it is its turn"
+		hint := "mysqld restarts with them automatically, one member at a time"
 		if master {
 			hint = "run 'phxsql switchover': the former master then restarts with them; in a single-member cluster, restart the node"
 		}

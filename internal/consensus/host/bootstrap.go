@@ -12,7 +12,7 @@ import (
 )
 
 // ErrNotBlank is returned by Bootstrap if the member already has a membership.
-var ErrNotBlank = errors.New("this member belongs to a group already")
+var ErrNotBlank = errors.New("this member already belongs to a group")
 
 // Bootstrap writes the first membership into the log of a running member that has none. The member
 // then campaigns and gets the membership chosen. Call it on one member only. It resets the

@@ -32,7 +32,7 @@ var ErrNotLeader = errors.New("this member does not lead")
 
 // ErrDiskFull is returned for a proposal while the log disk is full. Earlier proposals wait for
 // free space, and chosen values can still be read.
-var ErrDiskFull = errors.New("the log disk is full, not proposed")
+var ErrDiskFull = errors.New("the value was not proposed, because the log disk is full")
 
 // ErrClosed is returned for operations on a closed host.
 var ErrClosed = errors.New("host is closed")
@@ -134,7 +134,7 @@ func (h *Host) StartObserved(id paxos.Group, cfg paxos.Config, advanced func(pax
 	g := newGroup(h, id, cfg, r)
 	g.advanced = advanced
 	if _, taken := h.groups.LoadOrStore(id, g); taken {
-		return nil, fmt.Errorf("start group %d: it is running already", id)
+		return nil, fmt.Errorf("start group %d: it is already running", id)
 	}
 	h.memory.groups.Add(1)
 	h.wg.Add(1)

@@ -32,14 +32,14 @@ const skewSize = 16
 func WriteSkew(path string, s Skew) error {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {
-		return fmt.Errorf("write skew of clock: %w", err)
+		return fmt.Errorf("write clock skew: %w", err)
 	}
 	defer f.Close()
 	var b [skewSize]byte
 	binary.LittleEndian.PutUint64(b[:], uint64(s.PPM))
 	binary.LittleEndian.PutUint64(b[8:], uint64(s.Ahead))
 	if _, err := f.WriteAt(b[:], 0); err != nil {
-		return fmt.Errorf("write skew of clock: %w", err)
+		return fmt.Errorf("write clock skew: %w", err)
 	}
 	return nil
 }

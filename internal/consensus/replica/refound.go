@@ -17,14 +17,14 @@ import (
 // readers of the log, and replaces memberships that were proposed but not chosen.
 func Refound(log SyncedLog, group wal.Group, ms paxos.Members) error {
 	if err := ms.Check(); err != nil {
-		return fmt.Errorf("found group %d again: %w", group, err)
+		return fmt.Errorf("recreate group %d: %w", group, err)
 	}
 	st, err := Recover(log, group)
 	if err != nil {
-		return fmt.Errorf("found group %d again: %w", group, err)
+		return fmt.Errorf("recreate group %d: %w", group, err)
 	}
 	if st.Chosen == 0 || st.Members.Blank() {
-		return fmt.Errorf("found group %d again: nothing was ever chosen in it", group)
+		return fmt.Errorf("recreate group %d: no value was ever chosen in it", group)
 	}
 	data := ms.Encode()
 	last, ballot := st.Chosen, st.Promised
@@ -48,10 +48,10 @@ func Refound(log SyncedLog, group wal.Group, ms paxos.Members) error {
 	// Reset the guard's state, which applies only to the old membership.
 	recs = append(recs, new(guardRecord).record(group))
 	if _, err := log.Append(recs...); err != nil {
-		return fmt.Errorf("found group %d again: %w", group, err)
+		return fmt.Errorf("recreate group %d: %w", group, err)
 	}
 	if _, err := log.Sync(); err != nil {
-		return fmt.Errorf("found group %d again: %w", group, err)
+		return fmt.Errorf("recreate group %d: %w", group, err)
 	}
 	return nil
 }

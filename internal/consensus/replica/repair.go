@@ -138,7 +138,7 @@ func (r *Replica) rewrite(e *paxos.Entry) {
 func (r *Replica) append(e *paxos.Entry) error {
 	lsn, err := r.log.Append(wal.Record{Group: r.group, Kind: wal.KindEntry, Index: uint64(e.Instance), Payload: paxos.AppendEntry(nil, *e)})
 	if err != nil {
-		return fmt.Errorf("write instance %d of group %d again: %w", e.Instance, r.group, err)
+		return fmt.Errorf("rewrite instance %d of group %d: %w", e.Instance, r.group, err)
 	}
 	r.appended = lsn
 	return nil

@@ -84,7 +84,7 @@ func parseHello(f frame, want frameKind) (Hello, error) {
 		return Hello{}, fmt.Errorf("read hello: %w: %w", err, ErrMalformed)
 	}
 	if h.Version != Version {
-		return Hello{}, fmt.Errorf("read hello: the peer speaks version %d, this node %d (run the same release on all nodes): %w",
+		return Hello{}, fmt.Errorf("read hello: the peer uses protocol version %d, but this node uses %d (run the same release on all nodes): %w",
 			h.Version, Version, ErrVersion)
 	}
 	return h, nil

@@ -169,7 +169,7 @@ func (t *Transport) displace(old *inbound, h Hello) error {
 		case <-time.After(wait):
 		}
 		if old.lastRecv.Load() > start+int64(wait/2) {
-			return fmt.Errorf("admit node %d: a machine at %v is connected under that id (give every machine its own): %w",
+			return fmt.Errorf("admit node %d: a machine at %v is connected under that id (each machine needs a unique ID): %w",
 				h.Node, old.remote, ErrDuplicateNode)
 		}
 	}

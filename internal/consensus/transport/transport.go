@@ -73,11 +73,11 @@ type Options struct {
 func (o *Options) check() error {
 	switch {
 	case o.Node == 0:
-		return errors.New("make transport: node id 0 is invalid")
+		return errors.New("create transport: node id 0 is invalid")
 	case o.Listener == nil || o.Self == nil || o.Admit == nil:
-		return errors.New("make transport: Listener, Self and Admit must be given")
+		return errors.New("create transport: Listener, Self and Admit are required")
 	case (o.Credentials == nil) != o.Insecure:
-		return errors.New("make transport: either Credentials or Insecure must be given")
+		return errors.New("create transport: either Credentials or Insecure is required")
 	}
 	return nil
 }
@@ -327,7 +327,7 @@ func (t *Transport) checkHello(c *conn, h *Hello) error {
 		return err
 	}
 	if h.Node == t.opt.Node {
-		return fmt.Errorf("check hello: node %d is this node's own id (give every machine its own, and check the members' addresses): %w",
+		return fmt.Errorf("check hello: node %d is this node's own id (each machine needs a unique ID; also check the members' addresses): %w",
 			h.Node, ErrDuplicateNode)
 	}
 	return t.opt.Admit(*h)

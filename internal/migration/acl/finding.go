@@ -44,7 +44,7 @@ var findingKinds = []Finding{
 		After: renameHint,
 	},
 	{
-		Name: NotApplied, Blocks: true, What: "accounts that the cluster's server refuses to make equal to the source's",
+		Name: NotApplied, Blocks: true, What: "accounts that the cluster's server cannot make identical to the source's",
 		Do: "change or drop them on the source", After: "compare SHOW GRANTS on both servers, and correct them in the cluster",
 	},
 	{
@@ -59,7 +59,7 @@ var findingKinds = []Finding{
 	},
 	{
 		Name: "dormant_grants", What: "privileges on columns or routines that do not exist, which MySQL keeps but cannot grant",
-		Do: "nothing, unless the object is created again after the cut-over: then grant them again", After: "if the object is created again, grant them again",
+		Do: "no action is needed; if the object is created again after the cut-over, grant them again", After: "if the object is created again, grant them again",
 	},
 	{
 		Name: "root", What: "root can log in to the source from other hosts, but is not imported",

@@ -136,7 +136,7 @@ func FinishFailback(ctx context.Context, c *api.Client, s *failback.Server, limi
 	case err != nil:
 		return err
 	case resumed && !r.Configured:
-		return hint.Add(errors.New("the source server is writable and is no replica"), "if the failback is complete, there is nothing left to do")
+		return hint.Add(errors.New("the source server is writable and is not a replica"), "if the failback is complete, there is nothing left to do")
 	case resumed && (r.User == failback.User || readsCluster(ctx, c, s)):
 	case !s.ReadOnly:
 		return hint.Add(errors.New("the source server is writable, and may have changed since the cut-over"),

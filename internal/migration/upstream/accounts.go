@@ -84,7 +84,7 @@ func (m *mirror) onReset(ctx context.Context, _ paxos.NodeID, req api.ResetReque
 	}
 	var all []api.Account
 	for _, name := range names {
-		m.o.Logger.Info("account has the source's password", telemetry.KeyName, name.String(), telemetry.KeyUser, req.By)
+		m.o.Logger.Info("source password set for account", telemetry.KeyName, name.String(), telemetry.KeyUser, req.By)
 		all = append(all, api.Account{User: name.User, Host: name.Host})
 	}
 	return api.ResetResult{Account: all[0], Others: all[1:]}, nil

@@ -79,7 +79,7 @@ func (f *Replicator) onStart(ctx context.Context, _ paxos.NodeID, req api.Follow
 		return 0, api.BadRequest("bad_filter", err.Error(), "a pattern is db or db.table, where * matches any characters")
 	}
 	if i := slices.IndexFunc(st.Addrs(), f.o.Own); i >= 0 {
-		return 0, api.Refused("own_member", st.Addrs()[i]+" is a port of this cluster", "name the other server")
+		return 0, api.Refused("own_member", st.Addrs()[i]+" is a port of this cluster", "specify the other server")
 	}
 	a, err := f.probeSource(ctx, st, &req)
 	if err != nil {
@@ -100,7 +100,7 @@ func (f *Replicator) onStart(ctx context.Context, _ paxos.NodeID, req api.Follow
 	}
 	return f.change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		if before, ok := Followed(now); ok {
-			return entry.Change{}, api.Refused("follows_already", "the cluster already replicates from "+before.Addr(), "end that first with 'phxsql import abort'")
+			return entry.Change{}, api.Refused("follows_already", "the cluster already replicates from "+before.Addr(), "stop that first with 'phxsql import abort'")
 		}
 		if err := f.o.Able(!st.Filter.Empty()); err != nil {
 			return entry.Change{}, err

@@ -14,7 +14,7 @@ import (
 )
 
 // errDiverged means that the primary cluster no longer has the history that this one replicated.
-var errDiverged = errors.New("the primary cluster has another history than this standby; its disks were probably reverted")
+var errDiverged = errors.New("the history of the primary cluster differs from this standby's; its disks were probably reverted")
 
 const divergedHint = "both clusters keep their data: promote this one with 'phxsql import finish --force', or recreate it and import again"
 
@@ -110,7 +110,7 @@ func (t *transaction) matches(g gtid.GTID, committed time.Time) error {
 	case t.tx.GTID != g:
 		return fmt.Errorf("verify the source's history: it sent %v instead of %v", t.tx.GTID, g)
 	case !t.at.Equal(committed):
-		return fmt.Errorf("%w: its transaction %v is of %s, and this cluster's of %s", errDiverged, g, t.at.UTC().Format(form), committed.UTC().Format(form))
+		return fmt.Errorf("%w: its transaction %v was committed at %s, but this cluster's at %s", errDiverged, g, t.at.UTC().Format(form), committed.UTC().Format(form))
 	}
 	return nil
 }

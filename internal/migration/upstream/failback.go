@@ -129,7 +129,7 @@ func (b *Failback) onFormer(ctx context.Context, _ paxos.NodeID, req api.FormerS
 			return entry.Change{}, errNoCutover
 		case former.UUID != "" && former.UUID != req.UUID:
 			return entry.Change{}, api.Refused("other_source", "the cluster has taken over from another server: "+e.Source+", with the UUID "+former.UUID,
-				"name that server")
+				"specify that server")
 		case e.Lost != "":
 			return entry.Change{}, api.Refused("diverged", "the cut-over was forced, and the source may have transactions that the cluster lacks: "+e.Lost,
 				"load a dump of the cluster into it instead")

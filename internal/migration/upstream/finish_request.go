@@ -100,7 +100,7 @@ func (c *cutover) fencing(ctx context.Context, st State, force bool) (readOnly, 
 			return err
 		} else if replica && !force {
 			return hint.Add(errors.New("the source is a replica and still applies transactions, which the cluster would lose"),
-				"stop writes on its own source, let it catch up, and stop its replication; of a PhxSQL cluster, name the read-write ports")
+				"stop writes on its own source, let it catch up, and stop its replication; for a PhxSQL cluster, specify the read-write ports")
 		}
 		a, err := src.info(ctx)
 		if readOnly, hadReadOnly = a.superRO, a.readOnly; err != nil || readOnly {

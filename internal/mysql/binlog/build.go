@@ -146,7 +146,7 @@ func PreparedFile(serverVersion string, serverID uint32, now time.Time, executed
 		}
 	}
 	if g.GNO == 0 || g.Tag != "" {
-		return nil, errors.New("build binlog of prepared transactions: no GTID without a tag is executed")
+		return nil, errors.New("build binlog of prepared transactions: no untagged GTID has been executed")
 	}
 	for n, x := range prepared {
 		t := Transaction{GTID: g, LastCommitted: int64(n), SequenceNumber: int64(n + 1)}

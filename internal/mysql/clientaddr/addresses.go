@@ -140,7 +140,7 @@ func (a *Addresses) Wrap(cmd *exec.Cmd) (started func()) {
 	set := a.begin()
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
-		set(fmt.Errorf("make a socket pair: %w", err))
+		set(fmt.Errorf("create a socket pair: %w", err))
 		cmd.Args = append(cmd.Args, "--skip-networking")
 		return func() {}
 	}

@@ -66,7 +66,7 @@ func wrap(cmd *exec.Cmd, end *os.File) error {
 func installFilter() (int, error) {
 	arch, ok := map[string]uint32{"amd64": unix.AUDIT_ARCH_X86_64, "arm64": unix.AUDIT_ARCH_AARCH64}[runtime.GOARCH]
 	if !ok {
-		return 0, fmt.Errorf("filter system calls: not known for %s", runtime.GOARCH)
+		return 0, fmt.Errorf("filter system calls: not supported on %s", runtime.GOARCH)
 	}
 	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
 		return 0, fmt.Errorf("set no_new_privs: %w", err)

@@ -29,7 +29,7 @@ type clientConn struct {
 	inode       uint64   // the key in Addresses.replaced
 }
 
-var errWaitEnded = errors.New("the connection is no longer awaited")
+var errWaitEnded = errors.New("the connection was canceled")
 
 // localAddr is this program's end of the TCP connection.
 func (v *clientConn) localAddr() netip.AddrPort { return v.tcp.LocalAddr().(*net.TCPAddr).AddrPort() }
@@ -125,7 +125,7 @@ func (s *server) replaceSocket(n notification, v *clientConn, nonblocking bool) 
 	}
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
-		return fmt.Errorf("make a socket pair: %w", err)
+		return fmt.Errorf("create a socket pair: %w", err)
 	}
 	defer unix.Close(pair[1]) //nolint:errcheck // the server has a copy
 	var stat unix.Stat_t

@@ -109,7 +109,7 @@ func Parse(s string) (GTID, error) {
 	for g := range set.All() {
 		return g, nil
 	}
-	panic("gtid: a set of one has no member")
+	panic("gtid: a set of size 1 is empty")
 }
 
 // ValidTag reports whether s is a tag in its normal form: 1 to 32 lower-case

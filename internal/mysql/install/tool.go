@@ -45,7 +45,7 @@ func EnsureTool(ctx context.Context, name string, o Options) (Tool, error) {
 	}
 	t, ok := toolTrees[name]
 	if !ok {
-		return Tool{}, fmt.Errorf("fetch tool %q: not one that can be fetched", name)
+		return Tool{}, fmt.Errorf("fetch tool %q: it is not available for download", name)
 	}
 	root, err := fetchTree(ctx, o, t, func(root string) error {
 		return newTool(root, name).check(ctx)

@@ -93,7 +93,7 @@ func parseOfferedVersion(uris, name string) (string, error) {
 			return engineTree.manifest([]string{field}).Version, nil
 		}
 	}
-	return "", fmt.Errorf("read what the mirror offers: %q names no %s", firstLine([]byte(uris)), name)
+	return "", fmt.Errorf("read the mirror's package list: %q does not contain %s", firstLine([]byte(uris)), name)
 }
 
 // compareReleases compares names in natural order, so that engine-9.7.4-2 precedes engine-9.7.4-10.

@@ -37,7 +37,7 @@ var messages = [numRules]string{
 	ruleEngine:               "storage engine replaced with InnoDB",
 	ruleRowFormat:            "row format replaced with DYNAMIC",
 	ruleTableOption:          "MariaDB table option ignored",
-	ruleNumbering:            "the table is copied, so that all members number its rows alike",
+	ruleNumbering:            "the table is copied, so that all members number its rows identically",
 	ruleSQLMode:              "obsolete SQL mode ignored",
 	ruleFixedVariable:        "restricted variable keeps its configured value",
 	ruleSettable:             "variable set by a stored procedure",

@@ -27,7 +27,7 @@ func (s Session) CheckChanges(text string) (reason string, err error) {
 			if found, err := s.hasAmbiguousRows(r, calls); err != nil {
 				return "", err
 			} else if found {
-				return fmt.Sprintf("rows of %s differ only in a JSON type, so followers cannot tell them apart; add a primary key to the table first", r.table), nil
+				return fmt.Sprintf("rows of %s differ only in a JSON type, so followers cannot distinguish them; add a primary key to the table first", r.table), nil
 			}
 		}
 	}

@@ -50,7 +50,7 @@ func (t *Tracker) Skip(p Position) {
 // Done records that the oldest value in flight is chosen.
 func (t *Tracker) Done() {
 	if t.head == len(t.pending) {
-		panic("semisync: a value is done that was not proposed")
+		panic("semisync: a completed value was never proposed")
 	}
 	t.advance(t.pending[t.head])
 	t.head++

@@ -43,7 +43,7 @@ var (
 )
 
 // ErrNoNodeID means that a certificate contains no node ID.
-var ErrNoNodeID = errors.New("certificate names no node")
+var ErrNoNodeID = errors.New("certificate has no node ID")
 
 // CertOptions configures how a node's certificates are issued.
 type CertOptions struct {

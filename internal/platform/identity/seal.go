@@ -45,7 +45,7 @@ func (s *Secret) open(label string, sealed []byte) ([]byte, error) {
 		return nil, err
 	}
 	if len(sealed) < a.NonceSize() {
-		return nil, fmt.Errorf("open %s: %d bytes are too few", label, len(sealed))
+		return nil, fmt.Errorf("open %s: %d bytes is too short", label, len(sealed))
 	}
 	plain, err := a.Open(nil, sealed[:a.NonceSize()], sealed[a.NonceSize():], nil)
 	if err != nil {

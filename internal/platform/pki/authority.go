@@ -74,7 +74,7 @@ func keyFrom(seed []byte) (*ecdsa.PrivateKey, error) {
 			return key, nil
 		}
 	}
-	return nil, errors.New("make key of certificate authority: the seed gives none")
+	return nil, errors.New("derive the key of the certificate authority: the seed yields no valid key")
 }
 
 // deterministicSigner produces deterministic ECDSA signatures (RFC 6979).

@@ -36,7 +36,7 @@ func Relax(program string) error {
 	if err := setSlack(agentSlack); err != nil {
 		return err
 	}
-	return fmt.Errorf("execute %s anew: %w", program, Exec(program, os.Args, os.Environ()))
+	return fmt.Errorf("re-execute %s: %w", program, Exec(program, os.Args, os.Environ()))
 }
 
 // Tighten restores the default timer slack for the calling thread and the processes that it starts.

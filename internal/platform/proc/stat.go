@@ -31,7 +31,7 @@ const tick = 10 * time.Millisecond
 func parseStat(b []byte) (Stat, error) {
 	f := bytes.Fields(b[bytes.LastIndexByte(b, ')')+1:])
 	if len(f) < 13 {
-		return Stat{}, fmt.Errorf("read state of process: unknown form: %q", b)
+		return Stat{}, fmt.Errorf("read state of process: unknown format: %q", b)
 	}
 	var n [3]int
 	for i, at := range []int{1, 11, 12} {

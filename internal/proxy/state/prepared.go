@@ -247,7 +247,7 @@ type environment struct {
 func (e *environment) enter(s *settings) error {
 	if s.schema != e.schema {
 		if s.schema == "" {
-			return &Obstacle{RestoreFailed, "it cannot return to having no default schema"}
+			return &Obstacle{RestoreFailed, "its default schema cannot be unset"}
 		}
 		if !charset.IsASCII(s.schema) {
 			if err := e.set(useUTF8); err != nil {

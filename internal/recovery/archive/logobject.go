@@ -66,7 +66,7 @@ func openLog(cluster string, s Span, sealed []byte, keys Keys) (logObject, error
 func decodeLog(cluster string, s Span, b []byte) ([]paxos.Entry, error) {
 	le := binary.LittleEndian
 	if len(b) < logFixedHeader || b[0] != logVersion {
-		return nil, fmt.Errorf("it has no known version (was it written by a newer version of this program?): %w", ErrDamaged)
+		return nil, fmt.Errorf("its version is unknown (was it written by a newer version of this program?): %w", ErrDamaged)
 	}
 	name := int(b[1])
 	if b = b[2:]; len(b) < name+12 || string(b[:name]) != cluster {
@@ -75,7 +75,7 @@ func decodeLog(cluster string, s Span, b []byte) ([]paxos.Entry, error) {
 	first, n := le.Uint64(b[name:]), le.Uint32(b[name+8:])
 	b = b[name+12:]
 	if first != uint64(s.First) || uint64(n) != uint64(s.Last-s.First)+1 || int(n) > len(b)/entryHeadSize {
-		return nil, fmt.Errorf("it holds %d instances from %d on: %w", n, first, ErrDamaged)
+		return nil, fmt.Errorf("it contains %d instances starting at %d: %w", n, first, ErrDamaged)
 	}
 	entries := make([]paxos.Entry, 0, n)
 	for i := range paxos.Instance(n) {

@@ -31,7 +31,7 @@ func (m Moment) String() string {
 	case !m.At.IsZero():
 		return m.At.Format("2006-01-02 15:04:05.999999 MST")
 	}
-	return "the newest one"
+	return "the latest point in time"
 }
 
 // latest reports whether m is the end of the log.
@@ -43,7 +43,7 @@ func (m Moment) excludes(g gtid.GTID, committed time.Time) bool {
 }
 
 // errPastMoment stops the iteration over the transactions of an entry.
-var errPastMoment = errors.New("behind the moment")
+var errPastMoment = errors.New("past the recovery target")
 
 // cutter locates a point in time in the log.
 type cutter struct {

@@ -113,7 +113,7 @@ func (k *ForkGuard) Problem() (api.Problem, bool) {
 		return api.Problem{}, false
 	}
 	return api.Problem{Name: "backup_target_refused", Reason: "this cluster is a fork, and takes no backups: " + v.err.Error(),
-		Hint: "give it a backup.target of its own, or none"}, true
+		Hint: "set a separate backup.target, or unset it"}, true
 }
 
 // Run completes a pending fork and then checks the backup target periodically, until ctx is

@@ -29,7 +29,7 @@ func (s *Server) findExecutedPosition(ctx context.Context, x Session) (executedP
 		return executedPosition{}, err
 	}
 	if len(rows) != 1 || len(rows[0]) != 1 {
-		return executedPosition{}, errors.New("ask what the server has executed: unexpected answer")
+		return executedPosition{}, errors.New("query the executed GTID set: unexpected result")
 	}
 	r := executedPosition{}
 	if r.executed, err = gtid.ParseSet(string(rows[0][0])); err != nil {

@@ -69,7 +69,7 @@ func New(o Options) *Server {
 
 // Errors that end a dump. They are sent to the reader as MySQL errors.
 var (
-	errRequest  = errors.New("the request for a dump cannot be read")
+	errRequest  = errors.New("the dump request is malformed")
 	errMidEvent = errors.New("the position is not the beginning of an event")
 )
 

@@ -63,7 +63,7 @@ func (bl *Builder) Len() int {
 // t.Size.
 func (bl *Builder) EndTxn(t Txn) {
 	if got := uint64(len(bl.buf) - bl.open); got != t.Size {
-		panic(fmt.Sprintf("entry: %v has %d bytes of events, said to have %d", t.GTID, got, t.Size))
+		panic(fmt.Sprintf("entry: %v has %d bytes of events, but declares %d", t.GTID, got, t.Size))
 	}
 	bl.open = len(bl.buf)
 	bl.txns = append(bl.txns, t)
@@ -75,7 +75,7 @@ func (bl *Builder) Txns() []Txn { return bl.txns }
 // Finish completes a Transactions value and returns its bytes, which the caller then owns.
 func (bl *Builder) Finish() []byte {
 	if len(bl.txns) == 0 || bl.open != len(bl.buf) {
-		panic("entry: finish a value that has no or an unfinished transaction")
+		panic("entry: finish a value that is empty or has an incomplete transaction")
 	}
 	binary.LittleEndian.PutUint32(bl.buf[32:], uint32(len(bl.buf)-headerSize))
 	return bl.seal()

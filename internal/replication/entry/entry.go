@@ -128,7 +128,7 @@ func Decode(b []byte) (Value, error) {
 func (v *Value) Decode(b []byte) error {
 	le := binary.LittleEndian
 	if len(b) < headerSize {
-		return fmt.Errorf("decode value: %d bytes are less than a header: %w", len(b), ErrMalformed)
+		return fmt.Errorf("decode value: %d bytes is shorter than a header: %w", len(b), ErrMalformed)
 	}
 	if b[0] != Version {
 		return fmt.Errorf("decode value: version %d, want %d: %w", b[0], Version, ErrMalformed)
@@ -169,7 +169,7 @@ func (v *Value) decodeTable(b []byte, n int) error {
 	}
 	for range n {
 		if len(b) < rowSize || len(b) < rowSize+int(b[rowSize-1]) {
-			return fmt.Errorf("decode value: table cut short: %w", ErrMalformed)
+			return fmt.Errorf("decode value: truncated table: %w", ErrMalformed)
 		}
 		t := Txn{Size: le.Uint64(b[24:])}
 		copy(t.GTID.UUID[:], b)
@@ -193,7 +193,7 @@ func (v *Value) check() error {
 		return fmt.Errorf("check %v: %d transactions, text of %d bytes: %w", v.Kind, len(v.Txns), len(v.Events), ErrMalformed)
 	}
 	if v.Kind != Chunk && (v.Offset != 0 || v.Last) {
-		return fmt.Errorf("check %v: marks of a chunk: %w", v.Kind, ErrMalformed)
+		return fmt.Errorf("check %v: unexpected chunk fields: %w", v.Kind, ErrMalformed)
 	}
 	for i := range v.Txns {
 		g := v.Txns[i].GTID
@@ -232,7 +232,7 @@ func (v *Value) checkTransactions() error {
 		rest -= size
 	}
 	if rest != 0 || len(v.Txns) == 0 {
-		return fmt.Errorf("check transactions: %d bytes of events belong to none: %w", rest, ErrMalformed)
+		return fmt.Errorf("check transactions: %d bytes of events belong to no transaction: %w", rest, ErrMalformed)
 	}
 	return nil
 }

@@ -127,7 +127,7 @@ func DecodeFiles(b []byte) (Files, error) {
 	}
 	f := newFile(s.Number, s.Epoch, previous)
 	if f.Number == 0 || s.End < f.start {
-		return Files{}, errors.New("decode files: no number, or an end before the beginning")
+		return Files{}, errors.New("decode files: the number is missing, or the end precedes the start")
 	}
 	f.End = s.End
 	return f, nil

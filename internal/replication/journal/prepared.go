@@ -41,7 +41,7 @@ func findUndecided(log Log, at checkpoint, have, proof *gtid.Set) (*gtid.Set, er
 	w := walk{log: log, fold: at.fold}
 	for i, end := at.next, log.Chosen(); i <= end && u.gaps.within(); i++ {
 		if err := w.step(i, u.pass); err != nil {
-			return nil, fmt.Errorf("look for decisions at instance %d: %w", i, err)
+			return nil, fmt.Errorf("find XA commits and rollbacks at instance %d: %w", i, err)
 		}
 	}
 	for _, g := range u.open {

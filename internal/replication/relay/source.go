@@ -278,7 +278,7 @@ func (s *Source) query(w *framer, sql string) error {
 		return w.writeResult("@source_binlog_checksum", "CRC32")
 	}
 	s.logger.Warn("replica_query_unknown", "query", display.Clip(sql, maxQuoted))
-	return w.fail(1193, "HY000", "this source answers replicas only and does not know: "+display.Clip(sql, maxQuoted))
+	return w.fail(1193, "HY000", "this source serves only replicas and does not support: "+display.Clip(sql, maxQuoted))
 }
 
 // parseHeartbeatPeriod finds "heartbeat_period = NANOSECONDS" in a SET.
@@ -327,7 +327,7 @@ func (s *Source) checkDivergence(ctx context.Context, set *gtid.Set) error {
 		case <-timer.C:
 		case <-ctx.Done():
 			timer.Stop()
-			return fmt.Errorf("judge replica: the log has not caught up: %w", ctx.Err())
+			return fmt.Errorf("check replica: the log has not caught up: %w", ctx.Err())
 		}
 		timer.Stop()
 	}

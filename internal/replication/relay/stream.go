@@ -131,7 +131,7 @@ func (s *stream) next() error {
 	if h.Flags&binlog.FlagIgnorable != 0 {
 		return s.discard(h)
 	}
-	return fmt.Errorf("read dump: %w: %v event at %s:%d is in no transaction with a GTID", ErrUnfit, h.Type, s.file, h.LogPos)
+	return fmt.Errorf("read dump: %w: %v event at %s:%d is outside a transaction with a GTID", ErrUnfit, h.Type, s.file, h.LogPos)
 }
 
 // header consumes the packet prefix, and parses the event header without consuming it.

@@ -24,10 +24,10 @@ var (
 	ErrNotChosen = errors.New("value not known to be chosen")
 	// ErrServerGone means that the server process is unreachable or has been replaced. Its pending
 	// commits are not acknowledged.
-	ErrServerGone = errors.New("server process gone")
+	ErrServerGone = errors.New("server process has exited")
 	// ErrUnfit means that the server's configuration could lose commits, or that it wrote an event
 	// that cannot be replicated.
-	ErrUnfit = errors.New("server unfit to be master")
+	ErrUnfit = errors.New("server cannot be the master")
 	// ErrDiverged means that the server has transactions that are not in the log, or reused a GTID
 	// of the log for a different transaction. It must be rebuilt.
 	ErrDiverged = errors.New("server holds transactions that the log does not")

@@ -47,7 +47,7 @@ type Found struct {
 }
 
 // errAllFound ends the search when all selected transactions have been found.
-var errAllFound = errors.New("all transactions are found")
+var errAllFound = errors.New("all transactions were found")
 
 // Search calls f for each result, in log order. It returns the transactions of the query that the
 // log does not have.
@@ -172,7 +172,7 @@ func (s *search) report(f Found) error {
 
 // noteOnce reports why rows of a table may be missing, at the first transaction that is affected.
 func (s *search) noteOnce(table, why string) error {
-	text := "rows of " + table + " may be missing from here on: " + why
+	text := "rows of " + table + " may be missing from this point: " + why
 	if s.noted[text] {
 		return nil
 	}

@@ -181,7 +181,7 @@ func retainLogForReader(t *testing.T, c *drill.Cluster, o *externalReplica) {
 		}
 	}
 	if err := drill.Eventually(ctx, func() error {
-		if out, err := c.Run(ctx, "readers"); err != nil || !strings.Contains(out, "reads at member") {
+		if out, err := c.Run(ctx, "readers"); err != nil || !strings.Contains(out, "is connected to member") {
 			return fmt.Errorf("phxsql readers: %w: %s", errors.Join(errors.New("the reader is not connected"), err), out)
 		}
 		return nil

@@ -68,7 +68,7 @@ func TestStandbyStopsReplicatingFromRevertedPrimary(t *testing.T) {
 	})
 	reports("it lacks transaction")
 	insert(101, 120)
-	reports("and this cluster's of")
+	reports("but this cluster's at")
 	fixture.MustRun(t, ctx, standby, "import", "finish", "--force")
 	if rows := replicated(); rows != "1,2,3,4" {
 		t.Errorf("the standby has the rows %s", rows)
