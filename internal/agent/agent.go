@@ -2,26 +2,20 @@ package agent
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"log/slog"
-	"net"
-	"path/filepath"
-	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/accounts"
 	"github.com/phxsql/phxsql/internal/cluster/activity"
+	"github.com/phxsql/phxsql/internal/cluster/backlog"
 	"github.com/phxsql/phxsql/internal/cluster/bootstrap"
 	"github.com/phxsql/phxsql/internal/cluster/consistency"
 	"github.com/phxsql/phxsql/internal/cluster/control"
-	"github.com/phxsql/phxsql/internal/cluster/decide"
 	"github.com/phxsql/phxsql/internal/cluster/eventlog"
-	"github.com/phxsql/phxsql/internal/cluster/flowcontrol"
 	"github.com/phxsql/phxsql/internal/cluster/health"
 	"github.com/phxsql/phxsql/internal/cluster/membership"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
@@ -29,6 +23,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/restart"
 	"github.com/phxsql/phxsql/internal/cluster/retention"
 	"github.com/phxsql/phxsql/internal/cluster/sessions"
+	"github.com/phxsql/phxsql/internal/cluster/settings"
 	"github.com/phxsql/phxsql/internal/cluster/warmup"
 	"github.com/phxsql/phxsql/internal/consensus/host"
 	"github.com/phxsql/phxsql/internal/consensus/transport"
@@ -42,16 +37,12 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/programs"
 	"github.com/phxsql/phxsql/internal/recovery/diskcopy"
 	"github.com/phxsql/phxsql/internal/recovery/undo"
-	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 	"github.com/phxsql/phxsql/wal"
 )
 
 // dataGroup is the Paxos group of the only log that a node replicates.
 const dataGroup paxos.Group = 1
-
-// stopTimeout is how long a stopping node may take to transfer leadership and shut down.
-const stopTimeout = 20 * time.Second
 
 // ErrRestart is returned by Run when the node has shut down cleanly because a restart was
 // requested. The caller starts it again.
@@ -79,129 +70,96 @@ type Options struct {
 	started chan<- *Agent
 }
 
-// Agent is one running node.
+// Agent is one running node. It holds the components that other components or the admin API need;
+// lifecycle.go runs them.
 type Agent struct {
-	cfg        config.Config
-	opt        Options
-	log        *slog.Logger
+	cfg           config.Config
+	opt           Options
+	log           *slog.Logger
+	boot          string               // identifies this run of the node
+	commonOptions func() config.Common // this node's values of the options that affect query results
+	tasks         *tasks
+	running       context.Context // canceled when the node stops
+	stopping      atomic.Bool     // a graceful shutdown has begun
+
+	// The machine and the node's identity.
 	install    install.Install
 	noEngine   error // why no MySQL installation was found; a witness runs without one
 	advertised config.Addresses
-	creds      *identity.Credentials
+	listeners  listeners
 	secret     *identity.Secret
+	creds      *identity.Credentials
 	key        *identity.Key // nil until this node has claimed the data directory
-	boot       string
 
-	listeners [4]net.Listener // rw, ro, peer, admin
+	// The replicated log, and the connections to other nodes.
 	wal       *wal.Log
 	host      *host.Host
 	group     *host.Group
+	bases     rebuild.BaseStore
+	retention *retention.Retention
 	transport *transport.Transport
-	db        *localServer
-	proxy     *proxy.Proxy
-	programs  *programs.Catalog
+	peers     *peers.Peers
+	addresses *peers.AddressCheck
+
+	// The server, and the path of transactions between it and the log.
+	db *localServer
 	relays
-	bases       rebuild.BaseStore
-	base        journal.Base // the journal's starting state
-	retention   *retention.Retention
+
+	// The client ports.
+	frontend frontend
+	proxy    *proxy.Proxy
+	programs *programs.Catalog
+	sessions *sessions.Clients
+	readers  *binlogReaders
+
+	// Failover and switchover.
+	loop        *control.Control
 	canaries    *health.Canaries
-	events      *eventlog.Log
-	auditor     *consistency.Auditor
-	intake      *flowcontrol.Intake
-	running     context.Context // canceled when the node stops
-	salvage     *eventlog.Salvage
-	rebuild     *rebuild.Rebuilder
+	switchovers *switchovers
+	progress    *progress
+	backlog     *backlog.Monitor
+	keyless     backlog.Keyless
+	warmer      *warmup.Warmer
+
+	// Membership.
 	pendingJoin *membership.PendingJoin
 	roster      *membership.Roster
 	members     *membership.Service
-	bootstrap   *bootstrap.Manager
-	addresses   *peers.AddressCheck
 	keys        *membership.Keys
 	tokens      *membership.TokenService
-	accounts    *accounts.Keeper
-	loop        *control.Control
-	peers       *peers.Peers
+	bootstrap   *bootstrap.Manager
 
-	restart *restart.Restarter
+	// Verification and recovery of data.
+	auditor *consistency.Auditor
+	rebuild *rebuild.Rebuilder
+	salvage *eventlog.Salvage
 	backups *backups
 	fork    *diskcopy.ForkGuard
+	changes *undo.Changes
 
-	switchovers *switchovers
-	warmer      *warmup.Warmer
-	progress    *progress
-
-	frontend      frontend
-	commonOptions func() config.Common // this node's values of the options that affect query results
-
-	replicator *upstream.Replicator
-	readOnly   *readOnlyMode
-	failback   *upstream.Failback
-	changes    *undo.Changes
-	sessions   *sessions.Clients
-	readers    *binlogReaders
+	// Administration and migration.
+	settings   *settings.Shared
+	events     *eventlog.Log
 	activity   *activity.Recorder
-
-	stopping atomic.Bool
-	fatal    context.CancelCauseFunc
-	wg       sync.WaitGroup
-}
-
-// Run runs a node until ctx is canceled. It then transfers leadership if the node is the leader,
-// stops mysqld, and returns nil. If the node stops for any other reason, Run returns an error; see
-// ErrRestart.
-func Run(ctx context.Context, cfg config.Config, opt Options) error {
-	a := &Agent{cfg: cfg, commonOptions: sync.OnceValue(cfg.Common), opt: opt, log: opt.Logger.With(telemetry.KeyNode, uint64(cfg.Node.ID)), boot: rand.Text()}
-	a.canaries = health.New(time.Duration(cfg.Health.StallLimit), int64(cfg.Health.MinFree))
-	var err error
-	if a.pendingJoin, err = membership.ReadPendingJoin(cfg.Node.DataDir); err != nil {
-		return err
-	}
-	if err := a.check(ctx); err != nil {
-		return err
-	}
-	// Background work outlives ctx, whose cancellation only requests a shutdown.
-	run, fatal := context.WithCancelCause(context.WithoutCancel(ctx))
-	a.fatal, a.running = fatal, run
-	defer a.close()
-	if err := a.build(run); err != nil {
-		fatal(err)
-		return err
-	}
-	a.start(run)
-	if opt.started != nil {
-		opt.started <- a
-	}
-	if opt.Ready != nil {
-		opt.Ready()
-	}
-	select {
-	case <-ctx.Done():
-		a.log.Info("node stopping")
-		a.shutdown()
-		fatal(control.ErrStopped)
-	case <-a.restart.Asked():
-		a.log.Info("node restarting")
-		a.shutdown()
-		fatal(control.ErrStopped)
-		return ErrRestart
-	case <-run.Done():
-	case <-a.loop.Done():
-	}
-	if err := context.Cause(run); err != nil && !errors.Is(err, control.ErrStopped) {
-		return err
-	}
-	return nil
+	accounts   *accounts.Keeper
+	restart    *restart.Restarter
+	readOnly   *readOnlyMode
+	replicator *upstream.Replicator
+	failback   *upstream.Failback
 }
 
 // check validates the machine, the secret and the MySQL installation before anything is modified.
 func (a *Agent) check(ctx context.Context) error {
+	var err error
+	if a.pendingJoin, err = membership.ReadPendingJoin(a.cfg.Node.DataDir); err != nil {
+		return err
+	}
 	if err := a.cfg.CheckMachine(); err != nil {
 		return err
 	}
 	if err := checkClock(); err != nil {
 		return err
 	}
-	var err error
 	if a.advertised, err = a.cfg.Advertised(); err != nil {
 		return err
 	}
@@ -228,111 +186,4 @@ func (a *Agent) check(ctx context.Context) error {
 		return a.noEngine
 	}
 	return err
-}
-
-// inbound dispatches messages from other nodes to the components that handle them.
-type inbound struct {
-	*host.Host
-	*peers.Peers
-}
-
-// start starts all components. They stop when ctx is canceled.
-func (a *Agent) start(ctx context.Context) {
-	a.roster.Connect()
-	if err := a.transport.Start(inbound{a.host, a.peers}); err != nil {
-		a.fatal(err)
-	}
-	a.startRelays(ctx)
-	a.startEvents(ctx)
-	a.wg.Go(func() { a.loop.Run(ctx) })
-	a.wg.Go(func() { a.roster.Follow(ctx) })
-	a.wg.Go(func() { a.must(a.roster.WatchIntegrity(ctx)) })
-	a.wg.Go(func() { a.keys.Follow(ctx, a.transport.Recheck) })
-	a.wg.Go(func() { a.keys.RunRegistration(ctx) })
-	a.wg.Go(func() { a.keys.FollowSecret(ctx, a.frontend.renew) })
-	a.wg.Go(func() { a.peers.Announce(ctx, a.loop.Moved()) })
-	a.wg.Go(func() { a.retention.Run(ctx) })
-	a.wg.Go(func() { a.host.Scrub(ctx, a.group) })
-	a.wg.Go(func() { a.backups.Run(ctx) })
-	a.wg.Go(func() { a.fork.Run(ctx) })
-	a.wg.Go(func() { a.replicator.Run(ctx) })
-	a.wg.Go(func() { a.accounts.Run(ctx) })
-	a.wg.Go(func() { a.db.errant.Run(ctx) })
-	a.wg.Go(func() { a.auditor.Serve(ctx) })
-	if !a.witness() {
-		go a.canaries.Probe(ctx, filepath.Dir(a.db.Socket()), filepath.Join(a.cfg.Node.DataDir, "log")) // not waited for: it blocks if the disk stalls
-		go a.warmer.Run(ctx)                                                                            // likewise
-		a.wg.Go(func() { a.programs.Run(ctx) })
-		a.wg.Go(func() { announceAlters(ctx, a) })
-		go rotateLogs(ctx, a.db, int64(a.cfg.Engine.MaxLogSize)) // not waited for: it blocks if the disk stalls
-		a.wg.Go(func() { a.canaries.WatchCommits(ctx, localCommits{a}, a.log) })
-	}
-	a.wg.Go(func() { a.intake.Run(ctx) })
-	a.wg.Go(func() { a.activity.Run(ctx) })
-	a.wg.Go(func() { a.members.RunJoin(ctx) })
-	a.wg.Go(func() { a.must(a.bootstrap.Run(ctx)) })
-	a.wg.Go(func() { a.addresses.Run(ctx) })
-	a.wg.Go(func() { a.frontend.sharePasswords(ctx) })
-	a.wg.Go(func() { a.frontend.connLog.run(ctx) })
-	a.wg.Go(func() { a.rebuild.Run(ctx) })
-	a.wg.Go(func() { a.readers.ensureFilesKnown(ctx) })
-	a.wg.Go(func() { a.readers.kept.Run(ctx) })
-	a.wg.Go(func() { a.must(a.proxy.ServeRW(a.listeners[0])) })
-	a.wg.Go(func() { a.must(a.proxy.ServeRO(a.listeners[1])) })
-	srv := a.newAdminServer()
-	a.wg.Go(func() { a.must(srv.Serve(ctx, a.listeners[3])) })
-}
-
-// must stops the node if a component has failed.
-func (a *Agent) must(err error) {
-	if err != nil {
-		a.fatal(err)
-	}
-}
-
-// close stops all components, each before the components that it depends on. mysqld has exited
-// before the log is closed.
-func (a *Agent) close() {
-	a.fatal(control.ErrStopped)
-	if a.proxy != nil {
-		_ = a.proxy.Close()
-	}
-	if a.db != nil {
-		if err := a.db.Close(); err != nil {
-			a.log.Error("server not stopped", telemetry.KeyError, err)
-		} else if a.db.alters != nil {
-			<-a.db.alters.Cancel()
-		}
-	}
-	a.closeRelays()
-	if a.transport != nil {
-		_ = a.transport.Close()
-	}
-	for _, l := range a.listeners {
-		if l != nil {
-			_ = l.Close() // needed for listeners that no component owns yet
-		}
-	}
-	if a.host != nil {
-		a.host.Close()
-	}
-	a.wg.Wait()
-	if a.wal != nil {
-		if err := a.wal.Close(); err != nil {
-			a.log.Error("log not closed", telemetry.KeyError, err)
-		}
-	}
-}
-
-// shutdown stops the node gracefully. On a node that is not the master, it first closes each
-// session at a point where the client loses nothing. A master's sessions are handled by the
-// switchover.
-func (a *Agent) shutdown() {
-	a.stopping.Store(true)
-	if s := a.loop.Last(); s != nil && s.View.Gate != decide.GateOpen {
-		ctx, cancel := context.WithTimeout(context.Background(), a.settings.Now().Switchover.Drain.D())
-		a.proxy.DrainAll(ctx, busySessions(a.db.Server))
-		cancel()
-	}
-	a.loop.Stop(stopTimeout)
 }

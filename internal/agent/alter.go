@@ -20,10 +20,10 @@ func newAlterFollower(ctx context.Context, a *Agent) (*alter.Follower, error) {
 	})
 }
 
-// announceAlters announces long ALTER TABLE statements while this node is the master, until ctx is
-// canceled.
-func announceAlters(ctx context.Context, a *Agent) {
-	announcer := alter.Announcer{
+// newAlterAnnouncer builds the component that announces long ALTER TABLE statements while this node
+// is the master.
+func newAlterAnnouncer(a *Agent) *alter.Announcer {
+	return &alter.Announcer{
 		Server: a.db.Alters, Refuses: a.inputs.Refuses, Engine: a.install.Version.Release(),
 		Active: func() bool {
 			s := a.loop.Last()
@@ -33,5 +33,4 @@ func announceAlters(ctx context.Context, a *Agent) {
 		Place:  func(ctx context.Context, text []byte) error { return a.events.Place(ctx, entry.Alter, text) },
 		Logger: a.component("alter"),
 	}
-	announcer.Run(ctx)
 }

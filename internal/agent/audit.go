@@ -51,7 +51,7 @@ func (a *Agent) auditState() consistency.State {
 	if s == nil {
 		return consistency.State{Unable: "its server is not running"}
 	}
-	_, reads := upstreamNode{a}.leads()
+	_, reads := upstreamEpoch(s)
 	st := consistency.State{Master: s.State() == api.StateMaster, Unproved: s.Unverified}
 	st.Proves = st.Master || reads && !st.Unproved && s.View.Restore.Differs == ""
 	switch {

@@ -3,11 +3,9 @@ package agent
 import (
 	"context"
 	"crypto/rand"
-	"errors"
 	"fmt"
 	"log/slog"
 	"math/big"
-	"net"
 	"path/filepath"
 	"time"
 
@@ -36,27 +34,26 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/freshness"
 	"github.com/phxsql/phxsql/internal/proxy/outcome"
 	"github.com/phxsql/phxsql/internal/recovery/undo"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 	"github.com/phxsql/phxsql/vfs"
 	"github.com/phxsql/phxsql/wal"
 )
 
-// build creates all components. None of them runs until start is called.
+// build creates all components, each after those that its constructor needs. None of them runs until
+// start is called, so a callback may refer to a component that is built later.
 func (a *Agent) build(ctx context.Context) error {
-	if err := a.listen(); err != nil {
+	if err := a.listeners.open(&a.cfg); err != nil {
 		return err
 	}
-	if err := datadir.Claim(a.cfg.Node.DataDir, a.cfg.Node.ID); err != nil {
+	if err := a.claimDirectory(); err != nil {
 		return err
 	}
-	var err error
-	if a.key, err = identity.MakeKey(a.cfg.Node.DataDir); err != nil {
+	base, err := a.buildLog() // the log determines whether this node is a witness
+	if err != nil {
 		return err
 	}
-	if _, err := datadir.CheckDisk(a.cfg.Node.DataDir, time.Duration(a.cfg.Consensus.Lease)/2); err != nil {
-		return err
-	}
-	if err := a.buildLog(); err != nil { // the log determines whether this node is a witness
+	if err := a.buildPeers(); err != nil {
 		return err
 	}
 	if err := checkAndRecordSeries(a); err != nil {
@@ -69,7 +66,7 @@ func (a *Agent) build(ctx context.Context) error {
 	if err := a.buildDatabase(); err != nil {
 		return err
 	}
-	if err := a.buildRelays(ctx); err != nil {
+	if err := a.buildRelays(ctx, base); err != nil {
 		return err
 	}
 	if err := a.buildEvents(); err != nil {
@@ -85,21 +82,35 @@ func (a *Agent) build(ctx context.Context) error {
 		ServerVersion: a.install.Version.Release(), Peers: a.peers, Serves: a.serves, Chosen: a.group.Chosen,
 		SpoolDir: a.cfg.Node.DataDir,
 	})
-	return a.buildPorts()
+	gate, err := a.buildProxy()
+	if err != nil {
+		return err
+	}
+	a.buildControlLoop(gate)
+	a.retention = retention.New(retention.Options{
+		Self: a.cfg.Node.ID, Dir: datadir.LogDir(a.cfg.Node.DataDir), Group: a.group,
+		Journal: a.journal.Journal, Server: a.db.Server, WAL: a.wal, Bases: a.bases, Peers: a.peers.Table, Loop: a.loop,
+		Limits: func() config.Log { return a.settings.Now().Log }, Saved: a.events.Saved,
+		Archived: a.backups.archived, Readers: a.readers.kept.Needs, Logger: a.log,
+	})
+	a.buildMembers()
+	a.replicator = newReplicator(a)
+	a.readOnly = newReadOnlyMode(a)
+	a.activity = newActivity(a)
+	a.warmer = newWarmer(a)
+	return nil
 }
 
-func (a *Agent) listen() error {
-	for i, addr := range []string{a.cfg.Listen.RW, a.cfg.Listen.RO, a.cfg.Listen.Peer, a.cfg.Listen.Admin} {
-		l, err := net.Listen("tcp", addr)
-		if err != nil {
-			if why, next := config.PortFault(addr); why != "" {
-				return hint.Add(errors.New(why), next)
-			}
-			return fmt.Errorf("listen: %w", err)
-		}
-		a.listeners[i] = l
+// claimDirectory binds the data directory to this node, and checks its disk.
+func (a *Agent) claimDirectory() (err error) {
+	if err := datadir.Claim(a.cfg.Node.DataDir, a.cfg.Node.ID); err != nil {
+		return err
 	}
-	return nil
+	if a.key, err = identity.MakeKey(a.cfg.Node.DataDir); err != nil {
+		return err
+	}
+	_, err = datadir.CheckDisk(a.cfg.Node.DataDir, time.Duration(a.cfg.Consensus.Lease)/2)
+	return err
 }
 
 func (a *Agent) buildDatabase() error {
@@ -117,16 +128,15 @@ func (a *Agent) buildDatabase() error {
 
 func (a *Agent) component(name string) *slog.Logger { return a.log.With(telemetry.KeyComponent, name) }
 
-// buildLog opens the replicated log and the peer transport.
-func (a *Agent) buildLog() error {
-	var err error
+// buildLog opens the replicated log and the peer transport. It returns the journal's starting state.
+func (a *Agent) buildLog() (base journal.Base, err error) {
 	a.wal, err = wal.Open(wal.Options{FS: a.canaries.FS(vfs.OS{}),
-		Dir: filepath.Join(a.cfg.Node.DataDir, "log"), Salvage: true, Index: true, Logger: a.component("wal")})
+		Dir: datadir.LogDir(a.cfg.Node.DataDir), Salvage: true, Index: true, Logger: a.component("wal")})
 	if err != nil {
-		return err
+		return base, err
 	}
 	a.transport, err = transport.New(transport.Options{
-		Node: a.cfg.Node.ID, Listener: a.listeners[2], Self: func() transport.Hello { return a.roster.Hello() },
+		Node: a.cfg.Node.ID, Listener: a.listeners.peer, Self: func() transport.Hello { return a.roster.Hello() },
 		Credentials: a.creds, Logger: a.component("transport"),
 		Accepted: func(id paxos.NodeID) { a.host.Reconnected(id) },
 		Locate:   func(id paxos.NodeID) string { return a.peers.Locate(id) },
@@ -142,25 +152,28 @@ func (a *Agent) buildLog() error {
 		},
 	})
 	if err != nil {
-		return err
+		return base, err
 	}
 	a.bases = rebuild.BaseStore{Dir: a.cfg.Node.DataDir, Log: a.wal, Group: wal.Group(dataGroup)}
-	if a.base, err = a.bases.Recover(); err != nil {
-		return err
+	if base, err = a.bases.Recover(); err != nil {
+		return base, err
 	}
 	clock, err := clock(a.log)
 	if err != nil {
-		return err
+		return base, err
 	}
 	a.host = host.New(host.Options{
 		Log: a.wal, Clock: clock, Sender: a.transport, Logger: a.component("host"), Guard: true,
-		Failed: func(err error) { a.fatal(fmt.Errorf("the log has failed: %w", err)) },
+		Failed: func(err error) { a.tasks.cancel(fmt.Errorf("the log has failed: %w", err)) },
 	})
 	pc := paxos.Defaults(a.cfg.Node.ID, randBelow)
 	pc.Lease, pc.Heartbeat, pc.ClockError = time.Duration(a.cfg.Consensus.Lease), time.Duration(a.cfg.Consensus.Heartbeat), a.cfg.Consensus.ClockError
-	if a.group, err = a.host.Start(dataGroup, pc); err != nil {
-		return err
-	}
+	a.group, err = a.host.Start(dataGroup, pc)
+	return base, err
+}
+
+// buildPeers builds the components that know the other members.
+func (a *Agent) buildPeers() error {
 	binding, err := membership.Bind(a.cfg.Node.DataDir, a.group.Leader().Members, a.cfg.Node.ID, a.advertised.Peer, a.cfg.Bootstrap.Members != "")
 	if err != nil {
 		return err
@@ -200,9 +213,10 @@ func (a *Agent) checkMembership() error {
 	return a.roster.Fenced()
 }
 
-func (a *Agent) buildPorts() error {
+// buildProxy builds the proxy, and returns the gate through which the control loop admits its clients.
+func (a *Agent) buildProxy() (*gates, error) {
 	a.frontend.attach(a.db.Server, a.peers, a.transport, a.keys)
-	g := &gates{busy: busySessions(a.db.Server), addr: a.peers.RWAddr, outside: upstreamNode{a}.addr,
+	g := &gates{busy: busySessions(a.db.Server), addr: a.peers.RWAddr, outside: a.journal.upstreamAddr,
 		lease: a.group.LeaseValid, term: func() paxos.Ballot { return a.group.Leader().Term }, serves: a.frontend.publishAuthority}
 	po := proxy.Options{
 		Socket: a.db.Socket(), Gate: g.allows, Key: serverKey(filepath.Join(filepath.Dir(a.db.Socket()), "data", "private_key.pem")),
@@ -220,11 +234,16 @@ func (a *Agent) buildPorts() error {
 	po.Programs, po.Revocations, po.Guard = a.programs, a.revocations, a.inputs
 	p, err := proxy.New(po)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	a.proxy, g.proxy = p, p
 	a.sessions = sessions.New(a.cfg.Node.ID, p, a.db.Server, a.peers)
-	a.progress = newProgress(a.journal, a.db, a.peers, newReadiness(a))
+	return g, nil
+}
+
+// buildControlLoop builds the loop that decides on the server's role.
+func (a *Agent) buildControlLoop(g *gates) {
+	a.backlog, a.progress = newBacklogMonitor(a), newProgress(a.journal, a.db, a.peers)
 	unproved := a.needsVerification()
 	a.loop = control.New(control.Options{
 		Self: a.cfg.Node.ID, Consensus: consensusAdapter{a.group}, Journal: a.journal, Server: a.db, Tail: a.tail, Gate: g, Restorer: a.rebuild,
@@ -245,18 +264,6 @@ func (a *Agent) buildPorts() error {
 		Restarting: a.db.restarting,
 		HasData:    a.db.Data.Initialized() || a.db.Data.Damaged() != nil, Unverified: a.db.Data.Unproved() || unproved, FromLog: unproved,
 	})
-	a.retention = retention.New(retention.Options{
-		Self: a.cfg.Node.ID, Dir: filepath.Join(a.cfg.Node.DataDir, "log"), Group: a.group,
-		Journal: a.journal.Journal, Server: a.db.Server, WAL: a.wal, Bases: a.bases, Peers: a.peers.Table, Loop: a.loop,
-		Limits: func() config.Log { return a.settings.Now().Log }, Saved: a.events.Saved,
-		Archived: a.backups.archived, Readers: a.readers.kept.Needs, Logger: a.log,
-	})
-	a.buildMembers()
-	a.replicator = newReplicator(a)
-	a.readOnly = newReadOnlyMode(a)
-	a.activity = newActivity(a)
-	a.warmer = newWarmer(a)
-	return nil
 }
 
 // buildMembers builds the components that manage membership or operate on individual members.

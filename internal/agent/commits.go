@@ -1,9 +1,17 @@
 package agent
 
-import "context"
+import (
+	"context"
+
+	"github.com/phxsql/phxsql/internal/replication/relay"
+)
 
 // localCommits exposes this node's commits to the health checks.
-type localCommits struct{ *Agent }
+type localCommits struct {
+	db       *localServer
+	tail     *relay.Tails
+	gateOpen func() bool
+}
 
 func (o localCommits) Serves() bool { return o.gateOpen() }
 

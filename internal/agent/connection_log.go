@@ -89,8 +89,8 @@ func (l *connectionLog) line(v proxy.ConnectionEvent) connectionLogLine {
 	return line
 }
 
-// run writes lines until ctx is canceled. The file is created for the first line.
-func (l *connectionLog) run(ctx context.Context) {
+// Run writes lines until ctx is canceled. The file is created for the first line.
+func (l *connectionLog) Run(ctx context.Context) {
 	var file *telemetry.File
 	defer func() {
 		if file != nil {

@@ -34,7 +34,7 @@ func TestConnectionLogDropsOverflowAndEscapesText(t *testing.T) {
 	for range maxQueuedLines + 7 {
 		l.enqueue(v)
 	}
-	go l.run(t.Context())
+	go l.Run(t.Context())
 	var lines []map[string]any
 	testenv.Eventually(t, "all lines", func() bool {
 		lines = linesOf(t, l.path)

@@ -4,6 +4,7 @@
 // It is the only package that knows all components, and none of them imports it. Each component
 // declares the interfaces that it needs; the small types here that embed *Agent implement them.
 //
-// The components own all goroutines, which end when Run returns. The server process exits before
-// the log is closed, and is killed if this process dies for any reason.
+// File build.go creates the components, and lifecycle.go has the order in which they start and stop.
+// Their goroutines end when Run returns, unless a stalled disk blocks them. The server process exits
+// before the log is closed, and is killed if this process dies for any reason.
 package agent

@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"context"
 	"os"
 	"path/filepath"
 	"time"
@@ -38,14 +37,4 @@ func (a *Agent) reporter() control.Reporter {
 		Record: a.events.Record, Loss: a.peers.Loss, Lease: func() time.Duration { return a.settings.Now().Consensus.Lease.D() },
 		Commit: a.journal.AwaitTransaction, SetMaster: a.events.SetMaster, Judge: a.salvage.Judge,
 	}
-}
-
-// startEvents starts the event log and records how the node's previous run ended.
-func (a *Agent) startEvents(ctx context.Context) {
-	a.wg.Go(func() { a.events.Run(ctx) })
-	a.progress.readiness.start(ctx, a)
-	if e, open := a.events.Verdict(); open {
-		a.loop.RowsDiffer(e.Reason) // before the loop's first decision
-	}
-	a.events.Begin()
 }

@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"time"
@@ -11,13 +10,8 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/decide"
 )
 
-// readiness measures what a failover would wait for.
-type readiness struct {
-	*backlog.Monitor
-	keyless backlog.Keyless
-}
-
-func newReadiness(a *Agent) *readiness {
+// newBacklogMonitor builds the component that measures what a failover would wait for.
+func newBacklogMonitor(a *Agent) *backlog.Monitor {
 	state := func() backlog.State {
 		s := a.loop.Last()
 		if s == nil || s.Seen.Executed == nil {
@@ -30,13 +24,7 @@ func newReadiness(a *Agent) *readiness {
 			Lagging: e.Behind > 0 && (s.Lag >= time.Second || s.Seen.Lag >= backlog.NoticeableLag),
 		}
 	}
-	return &readiness{Monitor: backlog.NewMonitor(backlog.Options{State: state,
-		Journal: a.journal.Journal, Log: a.group, Replica: a.db.Replica, Logger: a.log})}
-}
-
-func (r *readiness) start(ctx context.Context, a *Agent) {
-	a.wg.Go(func() { r.Run(ctx) })
-	a.wg.Go(func() { r.keyless.Run(ctx, a.db.Tables, a.log) })
+	return backlog.NewMonitor(backlog.Options{State: state, Journal: a.journal.Journal, Log: a.group, Replica: a.db.Replica, Logger: a.log})
 }
 
 // outageOf describes the current outage as seen by this node.

@@ -9,12 +9,16 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/control"
 	"github.com/phxsql/phxsql/internal/cluster/decide"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/consensus/host"
 	"github.com/phxsql/phxsql/internal/migration/upstream"
+	"github.com/phxsql/phxsql/paxos"
 )
 
 // newReplicator builds the component that replicates from an external source server.
 func newReplicator(a *Agent) *upstream.Replicator {
-	o, started := upstreamNode{a}, time.Now()
+	o := upstreamNode{self: a.cfg.Node.ID, advertised: a.advertised, loop: a.loop, group: a.group, peers: a.peers}
+	started := time.Now()
 	lag := func() time.Duration { return min(o.last().Lag, time.Since(started)) } // it is unbounded while unknown
 	f := upstream.New(upstream.Options{
 		Self: a.cfg.Node.ID, Dir: a.cfg.Node.DataDir, UUID: deriveUUID(a.secret, "follower"), Log: a.intake, Journal: a.journal.Journal,
@@ -28,25 +32,31 @@ func newReplicator(a *Agent) *upstream.Replicator {
 }
 
 // upstreamNode exposes this node's state to the replication from an external source server.
-type upstreamNode struct{ *Agent }
+type upstreamNode struct {
+	self       paxos.NodeID
+	advertised config.Addresses
+	loop       *control.Control
+	group      *host.Group
+	peers      *peers.Peers
+}
 
 // last returns the control loop's latest snapshot, which is empty before the first iteration.
-func (a upstreamNode) last() *control.Snapshot {
-	if s := a.loop.Last(); s != nil {
+func (n upstreamNode) last() *control.Snapshot {
+	if s := n.loop.Last(); s != nil {
 		return s
 	}
 	return &control.Snapshot{}
 }
 
 // replicates reports whether the server is applying the log, or is about to retry.
-func (a upstreamNode) replicates() bool {
-	e := a.last().View.Engine
+func (n upstreamNode) replicates() bool {
+	e := n.last().View.Engine
 	return e.State == decide.EngineRunning && e.Replica != decide.ReplicaOff && (e.Replica != decide.ReplicaBroken || e.Retrying)
 }
 
 // unfit returns why this node could not become the master, or "".
-func (a upstreamNode) unfit() string {
-	s := a.last()
+func (n upstreamNode) unfit() string {
+	s := n.last()
 	if s.View.Candidacy.Able {
 		return ""
 	}
@@ -58,9 +68,9 @@ func (a upstreamNode) unfit() string {
 
 // checkMembersSupportImport rejects an import unless every member is known to support it, and thus
 // not to become the master during it. A member that is down may run an older release.
-func (a upstreamNode) checkMembersSupportImport(filtered bool) error {
-	for _, m := range a.group.Leader().Members.List {
-		if an, up := a.peers.Alive(m.ID); m.ID != a.cfg.Node.ID && (!up || !an.Follows || filtered && !an.Filters) {
+func (n upstreamNode) checkMembersSupportImport(filtered bool) error {
+	for _, m := range n.group.Leader().Members.List {
+		if an, up := n.peers.Alive(m.ID); m.ID != n.self && (!up || !an.Follows || filtered && !an.Filters) {
 			return api.Refused("old_release", fmt.Sprintf("member %d is down, or runs a release that does not support this import", m.ID),
 				"start and upgrade all members first")
 		}
@@ -68,10 +78,11 @@ func (a upstreamNode) checkMembersSupportImport(filtered bool) error {
 	return nil
 }
 
-// leads returns the epoch in which this node appends the source server's transactions to the log.
-// That requires that the node is the leader and that its own server accepts no writes.
-func (a upstreamNode) leads() (uint64, bool) {
-	s := a.loop.Last()
+func (n upstreamNode) leads() (uint64, bool) { return upstreamEpoch(n.loop.Last()) }
+
+// upstreamEpoch returns the epoch in which this node appends the source server's transactions to the
+// log. That requires that the node is the leader and that its own server accepts no writes.
+func upstreamEpoch(s *control.Snapshot) (uint64, bool) {
 	if s == nil {
 		return 0, false
 	}
@@ -81,21 +92,21 @@ func (a upstreamNode) leads() (uint64, bool) {
 		v.Epoch.State == decide.EpochChosen && v.Epoch.Newest == v.Epoch.Own && v.Epoch.Node == v.Self
 }
 
-// addr returns the address of the source server that the cluster replicates from; see
+// upstreamAddr returns the address of the source server that the cluster replicates from; see
 // proxy.Outside.
-func (a upstreamNode) addr() (string, bool) {
-	s, _ := a.journal.Settings()
+func (j journalAdapter) upstreamAddr() (string, bool) {
+	s, _ := j.Settings()
 	st, ok := upstream.Followed(s)
 	return strings.Join(st.Addrs(), ","), ok && st.Host != ""
 }
 
 // isMemberAddr reports whether addr is a client port of a member.
-func (a upstreamNode) isMemberAddr(addr string) bool {
+func (n upstreamNode) isMemberAddr(addr string) bool {
 	port := func(m api.MemberStatus) bool { return addr == m.RWAddr || addr == m.ROAddr }
-	for _, m := range a.group.Leader().Members.List {
-		if an, _, ok := a.peers.Get(m.ID, time.Now()); ok && port(an.Member) {
+	for _, m := range n.group.Leader().Members.List {
+		if an, _, ok := n.peers.Get(m.ID, time.Now()); ok && port(an.Member) {
 			return true
 		}
 	}
-	return addr == a.advertised.RW || addr == a.advertised.RO
+	return addr == n.advertised.RW || addr == n.advertised.RO
 }

@@ -22,11 +22,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/identity"
-	"github.com/phxsql/phxsql/internal/platform/notify"
 	"github.com/phxsql/phxsql/internal/platform/pki"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/proxy"
-	"github.com/phxsql/phxsql/internal/proxy/authcache"
 	"github.com/phxsql/phxsql/internal/proxy/header"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -44,8 +42,7 @@ type frontend struct {
 
 	ports         *pki.Ports        // nil if TLS is passed through to mysqld
 	options       map[string]string // mysqld's options
-	passwords     *authcache.Cache  // nil if caching is disabled
-	reseal        notify.Wakeup     // requests a rewrite of the password file with a new secret
+	passwords     *sharedPasswords
 	addresses     *clientaddr.Addresses
 	connLog       *connectionLog
 	passAddresses atomic.Bool // the cluster setting that lets mysqld see client addresses
@@ -63,17 +60,17 @@ func (d *frontend) open(advertised config.Addresses, witness bool) error {
 
 // attach supplies the components that are built after open.
 func (d *frontend) attach(db *mysqld.Server, p *peers.Peers, t *transport.Transport, k *membership.Keys) {
-	d.db, d.peers, d.transport, d.keys, d.reseal = db, p, t, k, notify.NewWakeup()
+	d.db, d.peers, d.transport, d.keys = db, p, t, k
 	d.connLog = newConnectionLog(filepath.Join(d.cfg.Node.DataDir, "clients.log"), d.cfg.Node.ID, d.log, func(addr string) paxos.NodeID {
 		id, _ := d.memberAt(addr)
 		return id
 	})
-	d.openPasswords()
+	d.passwords = openPasswords(d.cfg, d.secret, p, d.log)
 }
 
 // configureProxy sets the proxy options that the frontend provides.
 func (d *frontend) configureProxy(o *proxy.Options) {
-	o.TLS, o.NeedsTLS, o.Passwords, o.Member = d.security(), d.needsTLS, d.passwords, d.mayBeMember
+	o.TLS, o.NeedsTLS, o.Passwords, o.Member = d.security(), d.needsTLS, d.passwords.cache, d.mayBeMember
 	o.OnConnection = d.connLog.enqueue
 	o.Peer = d.peer
 	o.Inspector, o.Trackers = d.db.Sessions, trackerSettings(d.options)
@@ -161,7 +158,7 @@ func (d *frontend) renew() {
 			d.publishAuthority()
 		}
 	}
-	d.reseal.Send()
+	d.passwords.reseal.Send()
 }
 
 // parseTLSVersions parses mysqld's list of TLS versions. Zero means no limit.

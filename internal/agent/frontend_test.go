@@ -129,23 +129,23 @@ func TestTruncatedCACertificateIsRewritten(t *testing.T) {
 
 // Stored passwords can be loaded again, and the file is unreadable without the secret.
 func TestPasswordsFile(t *testing.T) {
-	d := testFrontend(t, nil)
+	d := &sharedPasswords{path: filepath.Join(t.TempDir(), passwordsFile), secret: testFrontend(t, nil).secret}
 	want := []authcache.Record{{User: "app", Verifier: bytes.Repeat([]byte{1}, 32), Sealed: []byte("sealed")}}
-	if err := d.storePasswords(want); err != nil {
+	if err := d.store(want); err != nil {
 		t.Fatal(err)
 	}
-	got, err := d.loadPasswords()
+	got, err := d.load()
 	if err != nil || len(got) != 1 || got[0].User != "app" || digestOf(got) != digestOf(want) {
 		t.Errorf("%v, %v", got, err)
 	}
-	b, err := os.ReadFile(filepath.Join(d.cfg.Node.DataDir, passwordsFile))
+	b, err := os.ReadFile(d.path)
 	if err != nil || bytes.Contains(b, []byte("app")) {
 		t.Errorf("the file reveals user names: %q, %v", b, err)
 	}
 	if d.secret, err = identity.NewSecret(bytes.Repeat([]byte("x"), 32)); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := d.loadPasswords(); err == nil {
+	if got, err := d.load(); err == nil {
 		t.Errorf("another secret opens it: %v", got)
 	}
 }

@@ -11,18 +11,24 @@ import (
 // rotateEvery is how often the sizes of mysqld's log files are checked.
 const rotateEvery = 5 * time.Second
 
-// rotateLogs limits the size of mysqld's log files until ctx is canceled. It reports only repeated
-// failures, because the server may stop at any time.
-func rotateLogs(ctx context.Context, db *localServer, limit int64) {
+// logRotator limits the size of mysqld's log files.
+type logRotator struct {
+	db    *localServer
+	limit int64 // in bytes
+}
+
+// Run rotates the files until ctx is canceled. It reports only repeated failures, because the server
+// may stop at any time.
+func (r logRotator) Run(ctx context.Context) {
 	failures := 0
 	for range retry.Every(ctx, rotateEvery) {
-		if !db.Running() {
+		if !r.db.Running() {
 			continue
 		}
-		if err := db.Logs.Rotate(ctx, limit); err == nil {
+		if err := r.db.Logs.Rotate(ctx, r.limit); err == nil {
 			failures = 0
 		} else if failures++; failures == 3 {
-			db.log.Warn("log files are not rotated", telemetry.KeyError, err)
+			r.db.log.Warn("log files are not rotated", telemetry.KeyError, err)
 		}
 	}
 }

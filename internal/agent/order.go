@@ -3,8 +3,10 @@ package agent
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/cluster/control"
 	"github.com/phxsql/phxsql/internal/cluster/decide"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/platform/retry"
@@ -15,29 +17,38 @@ import (
 // orderCheckEvery is the interval at which a follower checks for a skipped transaction.
 const orderCheckEvery = 250 * time.Millisecond
 
-// watchOrder reports a server that skips a transaction during replication, until ctx is canceled.
-// It reads the log only if the server lacks a transaction that was chosen one interval ago, and it
-// must find the same gap twice.
-func watchOrder(ctx context.Context, a *Agent) {
+// orderWatcher reports a server that skips a transaction during replication.
+type orderWatcher struct {
+	loop    *control.Control
+	journal journalAdapter
+	source  *relay.Source
+	db      *localServer
+}
+
+func newOrderWatcher(a *Agent) orderWatcher { return orderWatcher{a.loop, a.journal, a.source, a.db} }
+
+// Run watches the server until ctx is canceled. It reads the log only if the server lacks a
+// transaction that was chosen one interval ago, and it must find the same gap twice.
+func (w orderWatcher) Run(ctx context.Context) {
 	var earlier, checked *gtid.Set
 	var suspicion string
 	for range retry.Every(ctx, orderCheckEvery) {
-		s, expected := a.loop.Last(), earlier
-		earlier = a.journal.Executed()
+		s, expected := w.loop.Last(), earlier
+		earlier = w.journal.Executed()
 		if s == nil || s.View.Engine.Replica == decide.ReplicaOff || s.View.Engine.Behind == 0 || expected == nil {
 			suspicion = ""
 			continue
 		}
-		executed, err := a.db.executed(ctx)
+		executed, err := w.db.executed(ctx)
 		if err != nil || executed.ContainsSet(expected) || suspicion == "" && checked != nil && checked.Equal(executed) {
 			continue
 		}
-		err, checked = a.source.CheckOrder(ctx, executed), executed
+		err, checked = w.source.CheckOrder(ctx, executed), executed
 		switch {
 		case !errors.Is(err, relay.ErrSkipped):
 			suspicion = ""
 		case err.Error() == suspicion:
-			a.loop.Skipped(suspicion)
+			w.loop.Skipped(suspicion)
 		default:
 			suspicion = err.Error()
 		}
@@ -47,23 +58,33 @@ func watchOrder(ctx context.Context, a *Agent) {
 // expediteAfter is how long a promotion waits for its backlog before unselective indexes are hidden.
 const expediteAfter = 300 * time.Millisecond
 
-// expediteScans shortens promotions that wait for changes of tables without a key, until ctx ends.
-func expediteScans(ctx context.Context, a *Agent) {
+// scanExpediter shortens promotions that wait for changes of tables without a key.
+type scanExpediter struct {
+	loop   *control.Control
+	source *relay.Source
+	db     *localServer
+	log    *slog.Logger
+}
+
+func newScanExpediter(a *Agent) scanExpediter { return scanExpediter{a.loop, a.source, a.db, a.log} }
+
+// Run expedites promotions until ctx is canceled.
+func (e scanExpediter) Run(ctx context.Context) {
 	waits := func() bool {
-		s := a.loop.Last()
+		s := e.loop.Last()
 		if s == nil || !s.View.Lead.Self || s.View.Outside != decide.OutsideNone || s.View.Engine.Lagging < expediteAfter {
 			return false
 		}
-		executed, err := a.db.allExecuted(ctx)
-		return err == nil && a.source.Settled(executed)
+		executed, err := e.db.allExecuted(ctx)
+		return err == nil && e.source.Settled(executed)
 	}
 	for range retry.Every(ctx, expediteAfter) {
 		if !waits() {
 			continue
 		}
 		attempt, cancel := context.WithTimeout(ctx, 10*expediteAfter)
-		if err := a.db.Spatial.HideUnselective(attempt, waits); err != nil {
-			a.log.Debug("backlog not expedited", telemetry.KeyError, err)
+		if err := e.db.Spatial.HideUnselective(attempt, waits); err != nil {
+			e.log.Debug("backlog not expedited", telemetry.KeyError, err)
 		}
 		cancel()
 	}

@@ -8,11 +8,15 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/platform/identity"
+	"github.com/phxsql/phxsql/internal/platform/notify"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/proxy/authcache"
 	"github.com/phxsql/phxsql/paxos"
@@ -38,23 +42,36 @@ type passwordsMessage struct {
 	Records []authcache.Record `json:"records,omitempty"`
 }
 
-func (d *frontend) openPasswords() {
-	if !d.cfg.Proxy.KeepPasswords {
-		_ = os.Remove(filepath.Join(d.cfg.Node.DataDir, passwordsFile))
-		return
-	}
-	d.passwords = authcache.New()
-	records, err := d.loadPasswords()
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		d.log.Warn("password cache not read", telemetry.KeyError, err, telemetry.KeyHint, "clients without TLS may have to log in with TLS once")
-	}
-	d.passwords.Merge(records)
-	peers.Handle(d.peers, callPasswords, d.onPasswords)
+// sharedPasswords synchronizes the password cache with its file and with the other members.
+type sharedPasswords struct {
+	cache  *authcache.Cache // nil if caching is disabled
+	path   string
+	secret *identity.Secret
+	peers  *peers.Peers
+	log    *slog.Logger
+	reseal notify.Wakeup // requests a rewrite of the file with a new secret
 }
 
-func (d *frontend) onPasswords(_ context.Context, _ paxos.NodeID, m passwordsMessage) (passwordsMessage, error) {
-	d.passwords.Merge(m.Records)
-	records, _ := d.passwords.Records()
+// openPasswords loads the cache from its file, or removes the file if caching is disabled.
+func openPasswords(cfg *config.Config, secret *identity.Secret, others *peers.Peers, log *slog.Logger) *sharedPasswords {
+	p := &sharedPasswords{path: filepath.Join(cfg.Node.DataDir, passwordsFile), secret: secret, peers: others, log: log, reseal: notify.NewWakeup()}
+	if !cfg.Proxy.KeepPasswords {
+		_ = os.Remove(p.path)
+		return p
+	}
+	p.cache = authcache.New()
+	records, err := p.load()
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		log.Warn("password cache not read", telemetry.KeyError, err, telemetry.KeyHint, "clients without TLS may have to log in with TLS once")
+	}
+	p.cache.Merge(records)
+	peers.Handle(others, callPasswords, p.onPasswords)
+	return p
+}
+
+func (p *sharedPasswords) onPasswords(_ context.Context, _ paxos.NodeID, m passwordsMessage) (passwordsMessage, error) {
+	p.cache.Merge(m.Records)
+	records, _ := p.cache.Records()
 	mine := passwordsMessage{Digest: digestOf(records)}
 	if mine.Digest != m.Digest {
 		mine.Records = records
@@ -70,77 +87,71 @@ func digestOf(records []authcache.Record) string {
 	return hex.EncodeToString(h.Sum(nil))
 }
 
-// sharePasswords synchronizes the password cache with the other members and the file, until ctx is
-// canceled.
-func (d *frontend) sharePasswords(ctx context.Context) {
-	if d.passwords == nil {
+// Run synchronizes the cache until ctx is canceled.
+func (p *sharedPasswords) Run(ctx context.Context) {
+	if p.cache == nil {
 		return
 	}
 	stored := ""
 	for {
-		records, changed := d.passwords.Records()
+		records, changed := p.cache.Records()
 		m := passwordsMessage{Digest: digestOf(records)}
 		if m.Digest != stored {
-			if err := d.storePasswords(records); err != nil {
-				d.log.Warn("password cache not stored", telemetry.KeyError, err)
+			if err := p.store(records); err != nil {
+				p.log.Warn("password cache not stored", telemetry.KeyError, err)
 			}
 			stored, m.Records = m.Digest, records
 		}
 		pause := passwordsInterval
-		if !d.exchangePasswords(ctx, m) {
+		if !p.exchange(ctx, m) {
 			pause = passwordsRetryDelay
 		}
-		t := time.NewTimer(pause)
 		select {
 		case <-ctx.Done():
-			t.Stop()
 			return
 		case <-changed:
-			t.Stop()
-		case <-d.reseal:
-			t.Stop()
+		case <-p.reseal:
 			stored = ""
-		case <-t.C:
+		case <-time.After(pause):
 		}
 	}
 }
 
-// exchangePasswords reports whether at least one peer has responded, or there are no peers.
-func (d *frontend) exchangePasswords(ctx context.Context, m passwordsMessage) bool {
+// exchange reports whether at least one peer has responded, or there are no peers.
+func (p *sharedPasswords) exchange(ctx context.Context, m passwordsMessage) bool {
 	ctx, cancel := context.WithTimeout(ctx, passwordsTimeout)
 	defer cancel()
-	answers, failed := peers.AskOthers[passwordsMessage](ctx, d.peers, callPasswords, m)
+	answers, failed := peers.AskOthers[passwordsMessage](ctx, p.peers, callPasswords, m)
 	for _, x := range answers {
-		d.passwords.Merge(x.Records)
+		p.cache.Merge(x.Records)
 	}
 	return len(answers) > 0 || len(failed) == 0
 }
 
-func (d *frontend) storePasswords(records []authcache.Record) error {
+func (p *sharedPasswords) store(records []authcache.Record) error {
 	text, err := json.Marshal(records)
 	if err != nil {
 		return fmt.Errorf("encode passwords: %w", err)
 	}
-	sealed, err := d.secret.Seal(passwordsLabel, text)
+	sealed, err := p.secret.Seal(passwordsLabel, text)
 	if err != nil {
 		return err
 	}
-	path := filepath.Join(d.cfg.Node.DataDir, passwordsFile)
-	if err := os.WriteFile(path+".new", sealed, 0o600); err != nil {
+	if err := os.WriteFile(p.path+".new", sealed, 0o600); err != nil {
 		return fmt.Errorf("write passwords: %w", err)
 	}
-	if err := os.Rename(path+".new", path); err != nil {
+	if err := os.Rename(p.path+".new", p.path); err != nil {
 		return fmt.Errorf("write passwords: %w", err)
 	}
 	return nil
 }
 
-func (d *frontend) loadPasswords() ([]authcache.Record, error) {
-	sealed, err := os.ReadFile(filepath.Join(d.cfg.Node.DataDir, passwordsFile))
+func (p *sharedPasswords) load() ([]authcache.Record, error) {
+	sealed, err := os.ReadFile(p.path)
 	if err != nil {
 		return nil, fmt.Errorf("read passwords: %w", err)
 	}
-	text, err := d.secret.Open(passwordsLabel, sealed)
+	text, err := p.secret.Open(passwordsLabel, sealed)
 	if err != nil {
 		return nil, err
 	}

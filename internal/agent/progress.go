@@ -17,14 +17,13 @@ type appliedRequest struct {
 
 // progress lets members wait for each other's servers to reach a log position.
 type progress struct {
-	journal   journalAdapter
-	db        *localServer
-	peers     *peers.Peers
-	readiness *readiness
+	journal journalAdapter
+	db      *localServer
+	peers   *peers.Peers
 }
 
-func newProgress(j journalAdapter, db *localServer, others *peers.Peers, r *readiness) *progress {
-	p := &progress{j, db, others, r}
+func newProgress(j journalAdapter, db *localServer, others *peers.Peers) *progress {
+	p := &progress{j, db, others}
 	peers.Handle(others, callApplied, p.onApplied)
 	return p
 }

@@ -9,15 +9,12 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/accounts"
 	"github.com/phxsql/phxsql/internal/cluster/consistency"
 	"github.com/phxsql/phxsql/internal/cluster/errant"
 	"github.com/phxsql/phxsql/internal/cluster/flowcontrol"
 	"github.com/phxsql/phxsql/internal/cluster/inputs"
-	"github.com/phxsql/phxsql/internal/cluster/membership"
 	"github.com/phxsql/phxsql/internal/cluster/rebuild"
-	"github.com/phxsql/phxsql/internal/cluster/settings"
 	"github.com/phxsql/phxsql/internal/migration/upstream"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
@@ -27,7 +24,6 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/platform/proc"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
-	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/internal/replication/relay"
 	"github.com/phxsql/phxsql/paxos"
@@ -49,7 +45,7 @@ type relays struct {
 	source   *relay.Source
 	sourceLn net.Listener
 	tail     *relay.Tails
-	settings *settings.Shared
+	intake   *flowcontrol.Intake
 
 	inspector   *sqladmin.Inspector
 	inputs      *inputs.Master
@@ -71,14 +67,19 @@ func (j journalAdapter) Wait(ctx context.Context, through paxos.Instance) error 
 	return j.WaitThrough(ctx, through)
 }
 
+// Run keeps the journal current until ctx is canceled or the log cannot be read.
+func (j journalAdapter) Run(ctx context.Context) error {
+	return fmt.Errorf("the log cannot be read: %w", j.Follow(ctx))
+}
+
 // buildRelays builds the journal, the replication source for the local server, and the tail. The
 // source listens on a private loopback port.
-func (a *Agent) buildRelays(ctx context.Context) error {
+func (a *Agent) buildRelays(ctx context.Context, base journal.Base) error {
 	snapshot, err := a.bases.ReadSnapshot()
 	if err != nil {
 		a.log.Warn("reading the whole log", telemetry.KeyError, err)
 	}
-	a.journal = journalAdapter{journal.FromSnapshot(a.group, a.base, snapshot, a.component("journal"))}
+	a.journal = journalAdapter{journal.FromSnapshot(a.group, base, snapshot, a.component("journal"))}
 	a.db.dropped, a.db.events.disabled = a.journal.Dropped, a.disabledEvents
 	a.db.xa.log = a.journal.Journal
 	a.db.events.allowed = eventsAllowed(a.journal.Journal, a.cfg.Engine.RunEvents)
@@ -105,26 +106,12 @@ func (a *Agent) buildRelays(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	a.settings = settings.New(settings.Options{
-		Self: a.cfg.Node.ID, File: &a.cfg, Own: a.commonOptions, Journal: a.journal.Journal, Group: a.group, Peers: a.peers, Server: a.db.Server,
-		Install: a.install, Witness: a.witness(),
-		Describe: map[string]func(string) string{upstream.Key: upstream.Describe, upstream.FormerKey: upstream.DescribeFormer},
-		Check: func(ctx context.Context, set map[string]string) error {
-			return errors.Join(a.frontend.checkAccounts(ctx, set), a.backups.CheckTarget(ctx, set["backup.target"]))
-		},
-		Logger: a.log,
-	})
-	a.keys, err = membership.NewKeys(membership.KeysOptions{
-		Self: a.cfg.Node.ID, Dir: a.cfg.Node.DataDir, Log: a.wal.Identity(), Key: a.key, Secret: a.secret, SecretFile: a.cfg.Cluster.SecretFile,
-		Group: a.group, Peers: a.peers,
-		Settings: a.journal.Settings, Change: a.settings.Change, Logger: a.log,
-	})
-	if err != nil {
+	if err := a.buildSettings(); err != nil {
 		return err
 	}
 	a.intake = flowcontrol.New(ctx, flowcontrol.Options{
 		Self: a.cfg.Node.ID, Log: a.group, Peers: a.peers.Table, Members: func() []paxos.Member { return a.group.Leader().Members.List },
-		Serves: func() bool { _, reads := upstreamNode{a}.leads(); return reads || a.gateOpen() },
+		Serves: func() bool { _, reads := upstreamEpoch(a.loop.Last()); return reads || a.gateOpen() },
 		MaxLag: func() time.Duration { return a.settings.Now().Flow.MaxLag.D() }, Logger: a.log,
 	})
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -180,41 +167,6 @@ func (a *Agent) caughtUp() (paxos.Instance, bool) {
 	return max(an.Member.Log.Chosen, a.rebuild.Through()), ok && (an.Member.Master || reads)
 }
 
-// startRelays follows the log and serves it to the local server until ctx is canceled.
-func (a *Agent) startRelays(ctx context.Context) {
-	a.wg.Go(func() {
-		if err := a.journal.Follow(ctx); ctx.Err() == nil {
-			a.fatal(fmt.Errorf("the log cannot be read: %w", err))
-		}
-	})
-	a.wg.Go(func() {
-		loop := a.loop
-		if a.witness() {
-			loop = nil
-		}
-		a.settings.Run(ctx, loop, a.applySettings)
-	})
-	a.wg.Go(func() { watchOrder(ctx, a) })
-	a.wg.Go(func() { expediteScans(ctx, a) })
-	a.wg.Go(func() {
-		if err := a.source.Serve(ctx, a.sourceLn); err != nil && ctx.Err() == nil {
-			a.fatal(err)
-		}
-	})
-}
-
-func (a *Agent) closeRelays() {
-	if a.sourceLn != nil {
-		_ = a.sourceLn.Close()
-	}
-	if a.tail != nil {
-		a.tail.Close()
-	}
-	if a.inspector != nil {
-		_ = a.inspector.Close()
-	}
-}
-
 // sourceRefused tells the control loop why the local server cannot replicate from the log.
 func (a *Agent) sourceRefused(err error) {
 	var trimmed *journal.TrimmedError
@@ -222,19 +174,6 @@ func (a *Agent) sourceRefused(err error) {
 		go a.loop.Refused(err.Error())
 	} else if errors.Is(err, relay.ErrSkipped) {
 		go a.loop.Skipped(err.Error())
-	}
-}
-
-// applySettings applies changed settings to this node's components.
-func (a *Agent) applySettings(c *config.Config) {
-	a.proxy.SetLimits(c.Proxy.MaxConnections, c.Proxy.ConnectTimeout.D())
-	if r, err := proxy.ParseReads(c.Proxy.Reads); err == nil { // validated when the configuration was loaded
-		a.proxy.SetReads(r)
-	}
-	a.frontend.applySettings(a.proxy, c)
-	a.rebuild.SetRate(int64(c.Copy.Rate))
-	if err := a.group.SetLease(c.Consensus.Lease.D()); err != nil {
-		a.log.Warn("lease not changed", telemetry.KeyError, err)
 	}
 }
 

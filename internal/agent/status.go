@@ -89,7 +89,7 @@ func (a *Agent) member() api.MemberStatus {
 	if s.View.Engine.Behind > 0 {
 		m.LagSeconds = api.Seconds(lagOf(s.Seen.Lag, s.Lag))
 	}
-	report := a.progress.readiness.Report()
+	report := a.backlog.Report()
 	if m.ConcurrentAlter = report.Alter; m.LagTransactions > 0 {
 		m.Backlog = report.Backlog
 	}
@@ -184,7 +184,7 @@ func (a *Agent) Status(context.Context) (api.Status, error) {
 	}
 	st.Problems = append(st.Problems, mixedVendors(st.Members)...)
 	st.ReadOnly = a.settings.ReadOnly()
-	st.KeylessTables = a.progress.readiness.keyless.Tables()
+	st.KeylessTables = a.keyless.Tables()
 	if st.CutOff != nil {
 		st.Problems = slices.Insert(st.Problems, 0, st.CutOff.Problem())
 	}

@@ -61,7 +61,7 @@ func trialWrite(ctx context.Context, node *Agent) error {
 	name := "trial_" + strings.ToLower(rand.Text()[:16])
 	c := mysql.NewConfig()
 	c.User, c.Passwd = name, rand.Text()+"a1!" // satisfies password policies
-	c.Net, c.Addr, c.TLSConfig, c.Logger = "tcp", node.listeners[0].Addr().String(), "preferred", &mysql.NopLogger{}
+	c.Net, c.Addr, c.TLSConfig, c.Logger = "tcp", node.listeners.rw.Addr().String(), "preferred", &mysql.NopLogger{}
 	if err := node.db.Accounts.Create(ctx, c.User, c.Passwd); err != nil {
 		return err
 	}

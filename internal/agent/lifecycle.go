@@ -1,0 +1,205 @@
+package agent
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/cluster/control"
+	"github.com/phxsql/phxsql/internal/cluster/decide"
+	"github.com/phxsql/phxsql/internal/cluster/health"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/consensus/host"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+)
+
+// stopTimeout is how long a stopping node may take to transfer leadership and shut down.
+const stopTimeout = 20 * time.Second
+
+// Run runs a node until ctx is canceled. It then transfers leadership if the node is the leader,
+// stops mysqld, and returns nil. If the node stops for any other reason, Run returns an error; see
+// ErrRestart.
+func Run(ctx context.Context, cfg config.Config, opt Options) error {
+	a := &Agent{
+		cfg: cfg, opt: opt, log: opt.Logger.With(telemetry.KeyNode, uint64(cfg.Node.ID)), boot: rand.Text(),
+		commonOptions: sync.OnceValue(cfg.Common), tasks: newTasks(ctx),
+		canaries: health.New(time.Duration(cfg.Health.StallLimit), int64(cfg.Health.MinFree)),
+	}
+	a.running = a.tasks.ctx
+	defer a.close()
+	if err := a.check(ctx); err != nil {
+		return err
+	}
+	if err := a.build(a.tasks.ctx); err != nil {
+		a.tasks.cancel(err)
+		return err
+	}
+	a.start()
+	if opt.started != nil {
+		opt.started <- a
+	}
+	if opt.Ready != nil {
+		opt.Ready()
+	}
+	select {
+	case <-ctx.Done():
+		a.log.Info("node stopping")
+		a.shutdown()
+	case <-a.restart.Asked():
+		a.log.Info("node restarting")
+		a.shutdown()
+		return ErrRestart
+	case <-a.tasks.ctx.Done():
+	case <-a.loop.Done():
+	}
+	if err := context.Cause(a.tasks.ctx); !errors.Is(err, control.ErrStopped) {
+		return err
+	}
+	return nil
+}
+
+// inbound dispatches messages from other nodes to the components that handle them.
+type inbound struct {
+	*host.Host
+	*peers.Peers
+}
+
+// start starts all components. Their goroutines run concurrently, so a component can rely only on the
+// synchronous steps above it.
+func (a *Agent) start() {
+	t := a.tasks
+
+	// Connect to the other nodes. The handlers of all peer calls have been registered by build.
+	a.roster.Connect()
+	if err := a.transport.Start(inbound{a.host, a.peers}); err != nil {
+		t.cancel(err)
+	}
+
+	// Read the log, and serve it to the local server.
+	t.startCritical(a.journal.Run)
+	t.start(a.followSettings, newOrderWatcher(a).Run, newScanExpediter(a).Run)
+	t.startCritical(func(ctx context.Context) error { return a.source.Serve(ctx, a.sourceLn) })
+
+	// Restore the state of the previous run. The control loop must know that the data differs before
+	// its first decision, which could otherwise serve that data.
+	t.start(a.events.Run, a.backlog.Run, func(ctx context.Context) { a.keyless.Run(ctx, a.db.Tables, a.log) })
+	if e, open := a.events.Verdict(); open {
+		a.loop.RowsDiffer(e.Reason)
+	}
+	a.events.Begin()
+
+	// The control loop starts mysqld, and gives it a role.
+	t.start(a.loop.Run)
+
+	// Track the members, their keys and their states.
+	t.start(a.roster.Follow)
+	t.startCritical(a.roster.WatchIntegrity)
+	t.start(
+		func(ctx context.Context) { a.keys.Follow(ctx, a.transport.Recheck) },
+		a.keys.RunRegistration,
+		func(ctx context.Context) { a.keys.FollowSecret(ctx, a.frontend.renew) },
+		func(ctx context.Context) { a.peers.Announce(ctx, a.loop.Moved()) },
+	)
+
+	// Maintain the log and the data.
+	t.start(a.retention.Run, func(ctx context.Context) { a.host.Scrub(ctx, a.group) })
+	t.start(a.backups.Run, a.fork.Run, a.replicator.Run, a.accounts.Run, a.db.errant.Run, a.auditor.Serve)
+
+	// Monitor and assist the server. A witness has none.
+	if !a.witness() {
+		t.startDetached(
+			func(ctx context.Context) {
+				a.canaries.Probe(ctx, filepath.Dir(a.db.Socket()), datadir.LogDir(a.cfg.Node.DataDir))
+			},
+			a.warmer.Run,
+			logRotator{a.db, int64(a.cfg.Engine.MaxLogSize)}.Run,
+		)
+		t.start(
+			a.programs.Run,
+			newAlterAnnouncer(a).Run,
+			func(ctx context.Context) { a.canaries.WatchCommits(ctx, localCommits{a.db, a.tail, a.gateOpen}, a.log) },
+		)
+	}
+	t.start(a.intake.Run, a.activity.Run)
+
+	// Join or form the cluster, and clone its data if necessary.
+	t.start(a.members.RunJoin)
+	t.startCritical(a.bootstrap.Run)
+	t.start(a.addresses.Run, a.rebuild.Run)
+
+	// Serve clients, and last the admin API. The client ports stay open until close closes the proxy.
+	t.start(a.frontend.passwords.Run, a.frontend.connLog.Run, a.readers.ensureFilesKnown, a.readers.kept.Run)
+	t.startCritical(
+		func(context.Context) error { return a.proxy.ServeRW(a.listeners.rw) },
+		func(context.Context) error { return a.proxy.ServeRO(a.listeners.ro) },
+	)
+	admin := a.newAdminServer()
+	t.startCritical(func(ctx context.Context) error { return admin.Serve(ctx, a.listeners.admin) })
+}
+
+// shutdown is the graceful part of a stop, during which all components still run. The control loop
+// transfers leadership and shuts mysqld down. On a node that is not the master, each session is first
+// closed at a point where the client loses nothing. A master's sessions are handled by the switchover.
+func (a *Agent) shutdown() {
+	a.stopping.Store(true)
+	if s := a.loop.Last(); s != nil && s.View.Gate != decide.GateOpen {
+		ctx, cancel := context.WithTimeout(context.Background(), a.settings.Now().Switchover.Drain.D())
+		a.proxy.DrainAll(ctx, busySessions(a.db.Server))
+		cancel()
+	}
+	a.loop.Stop(stopTimeout)
+	a.tasks.cancel(control.ErrStopped)
+}
+
+// close ends every run of a node: after shutdown, after a failure, and if build has created only some
+// components. It stops each component before the components that it depends on.
+func (a *Agent) close() {
+	a.tasks.cancel(control.ErrStopped)
+
+	// Disconnect the clients first, so that no response of the server reaches them any more.
+	if a.proxy != nil {
+		_ = a.proxy.Close()
+	}
+
+	// Kill mysqld if it still runs. It must have exited before the log is closed.
+	if a.db != nil {
+		if err := a.db.Close(); err != nil {
+			a.log.Error("server not stopped", telemetry.KeyError, err)
+		} else if a.db.alters != nil {
+			<-a.db.alters.Cancel()
+		}
+	}
+
+	// Close the paths between the server and the log.
+	if a.sourceLn != nil {
+		_ = a.sourceLn.Close()
+	}
+	if a.tail != nil {
+		a.tail.Close()
+	}
+	if a.inspector != nil {
+		_ = a.inspector.Close()
+	}
+
+	// Leave the network, and stop consensus.
+	if a.transport != nil {
+		_ = a.transport.Close()
+	}
+	a.listeners.close() // needed for listeners that no component owns yet
+	if a.host != nil {
+		a.host.Close()
+	}
+
+	// Close the log last, when no component can read it any more.
+	a.tasks.wait()
+	if a.wal != nil {
+		if err := a.wal.Close(); err != nil {
+			a.log.Error("log not closed", telemetry.KeyError, err)
+		}
+	}
+}

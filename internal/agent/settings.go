@@ -1,0 +1,54 @@
+package agent
+
+import (
+	"context"
+	"errors"
+
+	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/cluster/membership"
+	"github.com/phxsql/phxsql/internal/cluster/settings"
+	"github.com/phxsql/phxsql/internal/migration/upstream"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/internal/proxy"
+)
+
+// buildSettings builds the cluster settings, and the registry of node keys that is stored in them.
+func (a *Agent) buildSettings() (err error) {
+	a.settings = settings.New(settings.Options{
+		Self: a.cfg.Node.ID, File: &a.cfg, Own: a.commonOptions, Journal: a.journal.Journal, Group: a.group, Peers: a.peers, Server: a.db.Server,
+		Install: a.install, Witness: a.witness(),
+		Describe: map[string]func(string) string{upstream.Key: upstream.Describe, upstream.FormerKey: upstream.DescribeFormer},
+		Check: func(ctx context.Context, set map[string]string) error {
+			return errors.Join(a.frontend.checkAccounts(ctx, set), a.backups.CheckTarget(ctx, set["backup.target"]))
+		},
+		Logger: a.log,
+	})
+	a.keys, err = membership.NewKeys(membership.KeysOptions{
+		Self: a.cfg.Node.ID, Dir: a.cfg.Node.DataDir, Log: a.wal.Identity(), Key: a.key, Secret: a.secret, SecretFile: a.cfg.Cluster.SecretFile,
+		Group: a.group, Peers: a.peers,
+		Settings: a.journal.Settings, Change: a.settings.Change, Logger: a.log,
+	})
+	return err
+}
+
+// followSettings applies changed settings until ctx is canceled.
+func (a *Agent) followSettings(ctx context.Context) {
+	loop := a.loop
+	if a.witness() {
+		loop = nil // a witness has no server whose options could change
+	}
+	a.settings.Run(ctx, loop, a.applySettings)
+}
+
+// applySettings applies changed settings to this node's components.
+func (a *Agent) applySettings(c *config.Config) {
+	a.proxy.SetLimits(c.Proxy.MaxConnections, c.Proxy.ConnectTimeout.D())
+	if r, err := proxy.ParseReads(c.Proxy.Reads); err == nil { // validated when the configuration was loaded
+		a.proxy.SetReads(r)
+	}
+	a.frontend.applySettings(a.proxy, c)
+	a.rebuild.SetRate(int64(c.Copy.Rate))
+	if err := a.group.SetLease(c.Consensus.Lease.D()); err != nil {
+		a.log.Warn("lease not changed", telemetry.KeyError, err)
+	}
+}

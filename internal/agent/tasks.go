@@ -1,0 +1,51 @@
+package agent
+
+import (
+	"context"
+	"sync"
+)
+
+// tasks runs the components of a node, each in its own goroutine. A component is a function that
+// returns when its context is canceled.
+type tasks struct {
+	ctx context.Context
+	// cancel stops all components. Only the first cause is kept, so the errors with which components
+	// return afterward are ignored.
+	cancel context.CancelCauseFunc
+	wg     sync.WaitGroup
+}
+
+// newTasks returns tasks that outlive ctx, whose cancellation only requests a shutdown.
+func newTasks(ctx context.Context) *tasks {
+	t := &tasks{}
+	t.ctx, t.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
+	return t
+}
+
+// start starts components that wait waits for.
+func (t *tasks) start(components ...func(context.Context)) {
+	for _, run := range components {
+		t.wg.Go(func() { run(t.ctx) })
+	}
+}
+
+// startCritical is like start, but stops the node if a component returns an error.
+func (t *tasks) startCritical(components ...func(context.Context) error) {
+	for _, run := range components {
+		t.start(func(ctx context.Context) {
+			if err := run(ctx); err != nil {
+				t.cancel(err)
+			}
+		})
+	}
+}
+
+// startDetached starts components that wait does not wait for, because a stalled disk blocks them.
+func (t *tasks) startDetached(components ...func(context.Context)) {
+	for _, run := range components {
+		go run(t.ctx)
+	}
+}
+
+// wait returns when the components have returned.
+func (t *tasks) wait() { t.wg.Wait() }

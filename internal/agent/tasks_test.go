@@ -1,0 +1,38 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+)
+
+// A request to stop leaves the components running, so that the node can transfer leadership. The first
+// failure stops them and is the result, and a blocked detached component does not delay that.
+func TestTasksStopAtFirstFailure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		parent, requestStop := context.WithCancel(t.Context())
+		tasks, fail, disk := newTasks(parent), make(chan error), make(chan struct{})
+		defer close(disk)
+		tasks.startDetached(func(context.Context) { <-disk })
+		tasks.startCritical(
+			func(context.Context) error { return nil },
+			func(context.Context) error { return <-fail },
+			func(ctx context.Context) error {
+				<-ctx.Done()
+				return errors.New("a consequence")
+			},
+		)
+		requestStop()
+		synctest.Wait()
+		if err := tasks.ctx.Err(); err != nil {
+			t.Fatalf("stopped without a failure: %v", err)
+		}
+		want := errors.New("the cause")
+		fail <- want
+		tasks.wait()
+		if got := context.Cause(tasks.ctx); !errors.Is(got, want) {
+			t.Errorf("the cause is %v, want %v", got, want)
+		}
+	})
+}
