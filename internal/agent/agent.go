@@ -83,13 +83,14 @@ type Agent struct {
 	stopping      atomic.Bool     // a graceful shutdown has begun
 
 	// The machine and the node's identity.
-	install    install.Install
-	noEngine   error // why no MySQL installation was found; a witness runs without one
-	advertised config.Addresses
-	listeners  listeners
-	secret     *identity.Secret
-	creds      *identity.Credentials
-	key        *identity.Key // nil until this node has claimed the data directory
+	install     install.Install
+	noEngine    error // why no MySQL installation was found; a witness runs without one
+	advertised  config.Addresses
+	listeners   listeners
+	skewedClock bool // a drill can skew the clock that measures leases
+	secret      *identity.Secret
+	creds       *identity.Credentials
+	key         *identity.Key // nil until this node has claimed the data directory
 
 	// The replicated log, and the connections to other nodes.
 	wal       *wal.Log

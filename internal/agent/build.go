@@ -158,8 +158,8 @@ func (a *Agent) buildLog() (base journal.Base, err error) {
 	if base, err = a.bases.Recover(); err != nil {
 		return base, err
 	}
-	clock, err := clock(a.log)
-	if err != nil {
+	var clock func() paxos.Time
+	if clock, a.skewedClock, err = leaseClock(a.log); err != nil {
 		return base, err
 	}
 	a.host = host.New(host.Options{

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/consensus/host"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -38,12 +39,21 @@ func checkClock() error {
 	return nil
 }
 
-// clock returns the clock that measures leases.
-func clock(log *slog.Logger) (func() paxos.Time, error) {
+// leaseClock returns the clock that measures leases, and whether a drill can skew it.
+func leaseClock(log *slog.Logger) (clock func() paxos.Time, skewed bool, err error) {
 	path := os.Getenv(host.EnvSkew)
 	if path == "" {
-		return host.Boottime, nil
+		return host.Boottime, false, nil
 	}
 	log.Warn("the clock is deliberately skewed for a drill", telemetry.KeyFile, path)
-	return host.SkewedClock(path)
+	clock, err = host.SkewedClock(path)
+	return clock, true, err
+}
+
+// skewedClockProblem is reported even while the skew is zero, because it can change at any time.
+var skewedClockProblem = api.Problem{
+	Name: "clock_skewed",
+	Reason: host.EnvSkew + " is set, so a file can skew the clock that measures this node's leases: " +
+		"a deposed master could return stale data",
+	Hint: "unless this is a fault drill, remove the variable from the node's environment and restart the node",
 }

@@ -1,9 +1,36 @@
 package agent
 
-import "testing"
+import (
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/phxsql/phxsql/internal/consensus/host"
+)
 
 func TestClock(t *testing.T) {
 	if err := checkClock(); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestStatusReportsSkewedClock(t *testing.T) {
+	skew := filepath.Join(t.TempDir(), "clock")
+	if err := host.WriteSkew(skew, host.Skew{}); err != nil {
+		t.Fatal(err)
+	}
+	for path, want := range map[string]bool{"": false, skew: true} {
+		t.Setenv(host.EnvSkew, path)
+		n := startNode(t, realConfig(t))
+		st, err := n.client.Status(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if problems := st.Members[0].Problems; slices.Contains(problems, skewedClockProblem) != want {
+			t.Errorf("%s=%s: the problems are %v", host.EnvSkew, path, problems)
+		}
+		if err := n.end(); err != nil {
+			t.Error(err)
+		}
 	}
 }

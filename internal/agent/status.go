@@ -142,6 +142,9 @@ func (a *Agent) member() api.MemberStatus {
 			m.Problems = append(m.Problems, p)
 		}
 	}
+	if a.skewedClock {
+		m.Problems = append(m.Problems, skewedClockProblem)
+	}
 	return m
 }
 
