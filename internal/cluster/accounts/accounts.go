@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/phxsql/phxsql/internal/cluster/peers"
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/account"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
@@ -43,8 +43,8 @@ type Journal interface {
 // Options configures a Keeper.
 type Options struct {
 	Self    paxos.NodeID
-	Clients *mysqld.Accounts      // the client accounts in this node's server
-	Agents  *mysqld.AgentAccounts // the agent's accounts in this node's server
+	Clients *account.Clients // the client accounts in this node's server
+	Agents  *account.Agents  // the agent's accounts in this node's server
 	Role    Role
 	Source  Source
 	Journal Journal

@@ -10,7 +10,8 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/account"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
@@ -71,7 +72,7 @@ func (a *Keeper) Run(ctx context.Context) {
 		}
 		switch {
 		case err == nil, ctx.Err() != nil:
-		case errors.Is(err, mysqld.ErrBusy):
+		case errors.Is(err, sqladmin.ErrBusy):
 			a.o.Logger.Debug("accounts not rotated yet", telemetry.KeyReason, err.Error())
 		default:
 			a.o.Logger.Warn("accounts not rotated yet", telemetry.KeyError, err, telemetry.KeyHint, "retried automatically")
@@ -92,14 +93,14 @@ func (a *Keeper) rotate(ctx context.Context, secret, source string) error {
 // accountSecret derives this node's password from a rotation nonce.
 func (a *Keeper) accountSecret(nonce string) string {
 	key := a.o.Key.Derive(fmt.Sprintf("account of node %d, %s", a.o.Self, nonce))
-	return hex.EncodeToString(key)[:mysqld.SecretSize]
+	return hex.EncodeToString(key)[:account.SecretSize]
 }
 
 // changeAccounts calls f while the server's role is locked.
 func (a *Keeper) changeAccounts(ctx context.Context, f func(context.Context) error) error {
 	release, ok := a.o.Role.Keep()
 	if !ok {
-		return mysqld.ErrBusy
+		return sqladmin.ErrBusy
 	}
 	defer release()
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)

@@ -45,22 +45,19 @@ func (e *Eligibility) disputes(t Table) bool {
 	return len(e.findings.where(func(f finding) bool { return f.Disputed && f.Table == t })) > 0
 }
 
-// arbiter decides for a pass in which tables followers may be repaired.
-type arbiter struct{ *pass }
-
 // accepts reports whether the operator who started the pass has accepted the master's rows of a table.
-func (p arbiter) accepts(t Table) bool {
+func (p *pass) accepts(t Table) bool {
 	return slices.Contains(p.accept, t.String()) || slices.Contains(p.accept, api.AllTables)
 }
 
 // explained reports whether the master's rows of a table prevail even if followers agree against them.
-func (p arbiter) explained(t Table) bool {
+func (p *pass) explained(t Table) bool {
 	return p.accepts(t) || p.a.altered.explains(t) || slices.Contains(p.yielded, t) || slices.Contains(p.yielded, allTables)
 }
 
 // undisputed returns the differences of the second comparison that may be repaired. It records new
 // disputes, and skips the rest of a disputed table.
-func (p arbiter) undisputed(chunks []Chunk, first, second []Difference) ([]Difference, error) {
+func (p *pass) undisputed(chunks []Chunk, first, second []Difference) ([]Difference, error) {
 	stopped := map[Table]bool{}
 	for _, d := range second {
 		chunk := chunks[d.Chunk]
@@ -88,7 +85,7 @@ func (p arbiter) undisputed(chunks []Chunk, first, second []Difference) ([]Diffe
 }
 
 // dispute reports a disputed table.
-func (p arbiter) dispute(chunk Chunk, d *Difference) {
+func (p *pass) dispute(chunk Chunk, d *Difference) {
 	a, name, place := p.a, chunk.Table.String(), d.Place(chunk)
 	for _, node := range d.Wrong {
 		p.res.Diverged = append(p.res.Diverged, api.AuditDivergence{Node: node, Undecided: true, Outvoted: true, Tables: []string{name}, Where: place})
@@ -107,14 +104,14 @@ func (p arbiter) dispute(chunk Chunk, d *Difference) {
 }
 
 // acceptDisputed ends the disputes that the operator has decided for the master.
-func (p arbiter) acceptDisputed() {
+func (p *pass) acceptDisputed() {
 	if list := p.a.Eligibility.findings.remove(func(f finding) bool { return f.Disputed && p.accepts(f.Table) }); len(list) > 0 {
 		p.a.o.Record(events.Event{Kind: events.MasterAccepted, Reason: "an operator has accepted the master's rows in " + summary(list)})
 	}
 }
 
 // dropResolved ends the disputes over tables that a complete pass has found equal on all members.
-func (p arbiter) dropResolved() {
+func (p *pass) dropResolved() {
 	for _, node := range p.a.withData() {
 		if p.nodes[node] < p.rounds {
 			return

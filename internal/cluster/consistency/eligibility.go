@@ -107,7 +107,7 @@ func (p *pass) announce(ctx context.Context, verdicts []Verdict) {
 		var req differsRequest
 		for _, chunk := range v.Where {
 			if !slices.ContainsFunc(req.Findings, func(f finding) bool { return f.Table == chunk.Table }) {
-				req.Findings = append(req.Findings, finding{Table: chunk.Table, Reason: "found by a consistency check", Explained: (arbiter{p}).explained(chunk.Table)})
+				req.Findings = append(req.Findings, finding{Table: chunk.Table, Reason: "found by a consistency check", Explained: p.explained(chunk.Table)})
 			}
 		}
 		ctx, cancel := context.WithTimeout(ctx, prepareLimit)

@@ -74,11 +74,11 @@ func TestDisputes(t *testing.T) {
 		"DDL under another master": {func(p *pass) { p.yielded = []Table{items} }, both, both, true},
 		"accepted":                 {func(p *pass) { p.accept = []string{"s.items"} }, both, both, true},
 		"another table accepted":   {func(p *pass) { p.accept = []string{"s.other"} }, both, both, false},
-		"DDL after a dispute":      {func(p *pass) { (arbiter{p}).dispute(chunks[0], &both[0]); ddl(p) }, one, one, false},
+		"DDL after a dispute":      {func(p *pass) { p.dispute(chunks[0], &both[0]); ddl(p) }, one, one, false},
 	} {
 		p := &pass{a: auditorWith("")}
 		c.prepare(p)
-		left, err := (arbiter{p}).undisputed(chunks, c.first, c.second)
+		left, err := p.undisputed(chunks, c.first, c.second)
 		_, reported := p.a.Eligibility.Problem()
 		if err != nil || (len(left) > 0) != c.repaired || reported == c.repaired {
 			t.Errorf("%s: to repair %v, reported %v, %v", name, left, reported, err)

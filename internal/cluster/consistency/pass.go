@@ -84,7 +84,7 @@ func (a *Auditor) runPass(ctx context.Context, from *checkpoint, req api.AuditRe
 	}
 	p := a.newPass(a.passes.Add(1))
 	p.accept = req.AcceptMaster
-	(arbiter{p}).acceptDisputed()
+	p.acceptDisputed()
 	err := p.run(ctx, from)
 	if err != nil && p.stored && p.leads() && ctx.Err() == nil {
 		a.o.Logger.Warn("audit interrupted", telemetry.KeyError, err, telemetry.KeyHint, api.AuditResumesHint)
@@ -95,7 +95,7 @@ func (a *Auditor) runPass(ctx context.Context, from *checkpoint, req api.AuditRe
 	p.res.Took = api.Seconds(time.Since(began))
 	p.verdicts()
 	if err == nil && from == nil {
-		(arbiter{p}).dropResolved()
+		p.dropResolved()
 	}
 	if err == nil {
 		a.exchange(ctx, callStore, checkpoint{At: time.Now()})
@@ -282,7 +282,7 @@ func (p *pass) compare(ctx context.Context, chunks []Chunk) error {
 	for _, d := range advice {
 		p.advise(again[d.Chunk], &d)
 	}
-	if second, err = (arbiter{p}).undisputed(again, first, second); err != nil {
+	if second, err = p.undisputed(again, first, second); err != nil {
 		return err
 	}
 	verdicts := Confirm(again, first, second)

@@ -78,9 +78,9 @@ func (c *Control) Unverifiable(reason string) { c.l.post(func() { c.l.data.block
 
 // RowsDiffer reports that a consistency check has found that this node's rows differ from the other
 // members'.
-func (c *Control) RowsDiffer(reason string) { c.l.post(func() { mismatch{c.l}.rowsDiffer(reason) }) }
+func (c *Control) RowsDiffer(reason string) { c.l.post(func() { c.l.rowsDiffer(reason) }) }
 
 // Skipped reports that the server has skipped a transaction with row changes. The node stops serving
 // reads and replicating, is not promoted, and is rebuilt from a clone; its old data is kept. This
 // state is not durable: the caller must report the gap again after a restart.
-func (c *Control) Skipped(reason string) { c.l.post(func() { mismatch{c.l}.skipped(reason) }) }
+func (c *Control) Skipped(reason string) { c.l.post(func() { c.l.skipped(reason) }) }

@@ -29,7 +29,7 @@ type promotion struct {
 // that says what is at stake. The promotion continues if ctx ends.
 func (c *Control) Promote(ctx context.Context, confirm bool) (risk string, err error) {
 	p := &promotion{answer: make(chan error, 1)}
-	if err := c.l.ask(ctx, func() { promoter{c.l}.promote(p, confirm) }); err != nil {
+	if err := c.l.ask(ctx, func() { c.l.promote(p, confirm) }); err != nil {
 		return "", err
 	}
 	select {
@@ -43,10 +43,7 @@ func (c *Control) Promote(ctx context.Context, confirm bool) (risk string, err e
 	}
 }
 
-// promoter is the part of the loop that carries out an operator's promotion.
-type promoter struct{ *loop }
-
-func (l promoter) promote(p *promotion, confirm bool) {
+func (l *loop) promote(p *promotion, confirm bool) {
 	l.refresh(time.Now())
 	v := l.view()
 	p.risk, p.deadline = v.Ineligible(), l.now.Add(electionTimeout)
@@ -61,7 +58,7 @@ func (l promoter) promote(p *promotion, confirm bool) {
 	}
 }
 
-func (l promoter) refusePromotion(v *decide.View, confirm bool) *api.Error {
+func (l *loop) refusePromotion(v *decide.View, confirm bool) *api.Error {
 	const seeStatus = "see the problems of the members in 'phxsql status'"
 	switch {
 	case !v.Member || v.Role != paxos.Voter:
@@ -86,7 +83,7 @@ func (l promoter) refusePromotion(v *decide.View, confirm bool) *api.Error {
 }
 
 // refreshPromotion withdraws an operator's decision that no longer applies.
-func (l promoter) refreshPromotion() {
+func (l *loop) refreshPromotion() {
 	p := l.requests.promotion
 	if p == nil || l.server.view.Dirty {
 		return
@@ -108,14 +105,14 @@ func (l promoter) refreshPromotion() {
 }
 
 // promoted records that a forced promotion has taken effect.
-func (l promoter) promoted() {
+func (l *loop) promoted() {
 	if p := l.requests.promotion; p != nil {
 		l.report.record(events.Event{Kind: events.Promoted, Epoch: l.lead.epoch.Own, Reason: "an operator has promoted this member although " + p.risk})
 		l.endPromotion(nil)
 	}
 }
 
-func (l promoter) endPromotion(err error) {
+func (l *loop) endPromotion(err error) {
 	l.requests.promotion.answer <- err
 	l.requests.promote(nil)
 	l.data.withdraw()

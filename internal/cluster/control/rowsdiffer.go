@@ -9,12 +9,9 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// mismatch is the part of the loop that acts on data that is known to differ.
-type mismatch struct{ *loop }
-
 // rowsDiffer records that this node's rows differ from the master's and cannot be repaired. A
 // report about unverified data is ignored as stale, because verification has its own result.
-func (l mismatch) rowsDiffer(reason string) {
+func (l *loop) rowsDiffer(reason string) {
 	switch {
 	case l.clients.gate == decide.GateOpen:
 		l.log.Warn("row differences are ignored: the master is authoritative", telemetry.KeyReason, reason)
@@ -26,7 +23,7 @@ func (l mismatch) rowsDiffer(reason string) {
 
 // skipped implements Control.Skipped. A server that has been made writable has applied the whole
 // log, so a report about it is stale. So is a report about a loss that an operator has accepted.
-func (l mismatch) skipped(reason string) {
+func (l *loop) skipped(reason string) {
 	if l.server.view.Dirty || l.data.accepted || l.data.gap != "" {
 		return
 	}
@@ -37,7 +34,7 @@ func (l mismatch) skipped(reason string) {
 
 // refreshRowsDiffer reads what checks have found. A node whose rows cannot be repaired is rebuilt
 // while there is a donor; otherwise it keeps replicating, in case an operator promotes it.
-func (l mismatch) refreshRowsDiffer() {
+func (l *loop) refreshRowsDiffer() {
 	d := &l.data
 	if l.authoritative() {
 		l.trustData()
@@ -56,16 +53,16 @@ func (l mismatch) refreshRowsDiffer() {
 
 // authoritative reports whether other members must now have this node's data: it is the master, or an
 // operator has made it the leader of a cluster that replicates from another server.
-func (l mismatch) authoritative() bool {
+func (l *loop) authoritative() bool {
 	return l.clients.gate == decide.GateOpen || l.data.accepted && l.lead.view.Self && l.outside.view == decide.OutsideFollowed
 }
 
 // trustData marks the data of a node that has become authoritative as verified and correct.
-func (l mismatch) trustData() {
+func (l *loop) trustData() {
 	how := "no other member has verified data to compare it with"
 	if l.data.accepted {
 		how = "an operator has promoted it without verification"
-		promoter(l).promoted()
+		l.promoted()
 	}
 	l.verified(l.data.generation, how)
 	if l.data.difference() == "" {

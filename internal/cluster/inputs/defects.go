@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -92,7 +92,7 @@ func mappedTables(events []byte) (tables []table.Name) {
 // mayHaveDeadlocked reports false if there has been no lock conflict since the session's previous cascade.
 func (a *Amender) mayHaveDeadlocked(ctx context.Context, begin []byte) bool {
 	server, connection := a.m.o.Server, queryevent.Connection(begin)
-	count, err := mysqld.Inspect(ctx, server, server.LockConflicts)
+	count, err := sqladmin.Inspect(ctx, server, server.LockConflicts)
 	if err != nil {
 		return true
 	}
@@ -134,7 +134,7 @@ func (e *examination) finish(ctx context.Context) (empty bool, err error) {
 	if e.tables == nil {
 		return false, nil
 	}
-	kept, err := mysqld.Inspect(ctx, o.Server, func(ctx context.Context) (int, error) { return o.Server.UndoRecords(ctx, connection) })
+	kept, err := sqladmin.Inspect(ctx, o.Server, func(ctx context.Context) (int, error) { return o.Server.UndoRecords(ctx, connection) })
 	if err != nil || kept >= e.writes.UndoRecords {
 		if err = errors.Join(err, e.failed); err != nil {
 			o.Logger.Warn("a foreign key action was not verified; the tables will be compared",
@@ -149,7 +149,7 @@ func (e *examination) finish(ctx context.Context) (empty bool, err error) {
 	}
 	o.Logger.Info("deadlock in a foreign key action reported", telemetry.KeyName, e.tables[0].String())
 	// A stored program or a text of several statements would continue.
-	_, _ = mysqld.Inspect(ctx, o.Server, func(ctx context.Context) (bool, error) { return true, o.Server.Disconnect(ctx, connection) })
+	_, _ = sqladmin.Inspect(ctx, o.Server, func(ctx context.Context) (bool, error) { return true, o.Server.Disconnect(ctx, connection) })
 	return true, nil
 }
 

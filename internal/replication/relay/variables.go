@@ -7,7 +7,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 )
 
-// Variables are the session variables of a replica's applier; see mysqld.ApplierVariables.
+// Variables are the session variables of a replica's applier; see sqladmin.ApplierVariables.
 type Variables interface {
 	// Use sets these variables for the applier, and resets all others to their global values. If
 	// that changes anything, it first waits until the replica has executed the GTID set.
