@@ -13,6 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/semisync"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/display"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
@@ -229,17 +230,11 @@ var errAhead = errors.New("the reader is ahead of this member's log")
 // await waits until the log has caught up with a reader. The reader may come from a member that was
 // ahead, and this member's knowledge of the others' logs is always slightly stale.
 func (s *Server) await(ctx context.Context, done func() bool) error {
-	limit := time.After(s.o.CatchUpTimeout)
-	for !done() {
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-limit:
-			return errAhead
-		case <-time.After(min(s.o.CatchUpTimeout, 50*time.Millisecond)):
-		}
+	ok, err := retry.Within(ctx, s.o.CatchUpTimeout, min(s.o.CatchUpTimeout, 50*time.Millisecond), func() (bool, error) { return done(), nil })
+	if ok || err != nil {
+		return err
 	}
-	return nil
+	return errAhead
 }
 
 // aheadError returns the client error for a failed await. It is fatal for a replica only if this
