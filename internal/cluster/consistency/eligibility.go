@@ -133,9 +133,5 @@ func awaitRepaired(ctx context.Context, members *peers.Peers, found []api.AuditD
 	pending := func(d api.AuditDivergence) bool {
 		return d.Repaired > 0 && d.Failed == "" && repairing(members, d.Node) != nil
 	}
-	for slices.ContainsFunc(found, pending) {
-		if retry.Sleep(ctx, settlePoll) != nil {
-			return
-		}
-	}
+	_ = retry.Until(ctx, settlePoll, func() bool { return !slices.ContainsFunc(found, pending) })
 }
