@@ -1,0 +1,76 @@
+package ddl
+
+import (
+	"cmp"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/phxsql/phxsql/internal/mysql/charset"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+)
+
+// Name is the name of an object in a statement. Until Statement.Resolve is called, it is in the
+// statement's character set, and an empty Schema stands for the default schema. A database has only
+// a Schema.
+type Name struct {
+	Schema, Name string
+	// From is the index of the name's first token, and To is the index after its last one.
+	From, To int
+}
+
+// readName reads name or schema.name at i. It accepts strings, because a statement that was prepared
+// with ANSI_QUOTES can be logged without that mode.
+func readName(s sqltext.Tokens, i int) (Name, bool) {
+	identifier := func(i int) string {
+		if t := s.At(i); t.IsName() || t.Kind == sqltext.String {
+			return t.Value()
+		}
+		return ""
+	}
+	first := identifier(i)
+	switch {
+	case first == "" || s.Is(i, "if"):
+		return Name{}, false
+	case s.Is(i+1, "."):
+		name := identifier(i + 2)
+		return Name{first, name, i, i + 3}, name != ""
+	}
+	return Name{"", first, i, i + 1}, true
+}
+
+// Resolve fills in the default schema of all object names. If convert is not nil, Resolve first
+// passes the names through it, to convert them to the character set of the default schema's name.
+func (d *Statement) Resolve(defaultSchema string, convert func(string) string) {
+	resolve := func(n *Name) {
+		if n.To == 0 {
+			return
+		}
+		if convert != nil {
+			n.Schema, n.Name = convert(n.Schema), convert(n.Name)
+		}
+		n.Schema = cmp.Or(n.Schema, defaultSchema)
+	}
+	for i := range d.Objects {
+		resolve(&d.Objects[i])
+	}
+	for i := range d.Renames {
+		resolve(&d.Renames[i].Old)
+		resolve(&d.Renames[i].New)
+	}
+	resolve(&d.On)
+	resolve(&d.Exchanged)
+}
+
+// MayBe reports whether a resolved name can refer to a table, or to the database that contains it.
+func (n Name) MayBe(schema, table string) bool {
+	return MayName(n.Schema, schema) && (n.Name == "" || MayName(n.Name, table))
+}
+
+// MayName reports whether an identifier in a statement can refer to name. It ignores case, and an
+// identifier that could not be converted to UTF-8 can refer to any name that is not ASCII.
+func MayName(written, name string) bool {
+	return strings.EqualFold(written, name) || isGarbled(written) && !charset.IsASCII(name)
+}
+
+// isGarbled reports whether a name is invalid UTF-8 or contains the replacement character.
+func isGarbled(name string) bool { return strings.ContainsRune(name, utf8.RuneError) }

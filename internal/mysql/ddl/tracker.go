@@ -1,0 +1,64 @@
+package ddl
+
+import (
+	"slices"
+	"strings"
+	"sync"
+	"time"
+)
+
+// maxTracked limits the number of names in a Tracker. Beyond it, all tables count as changed.
+const maxTracked = 10_000
+
+// Tracker records when DDL has changed which tables, so that a comparison of rows can tell which of
+// its results are outdated. It ignores case, because lower_case_table_names can be set. The zero value
+// is ready for use, and it is safe for concurrent use.
+type Tracker struct {
+	mu     sync.Mutex
+	newest time.Time
+	all    time.Time // any table may have been changed up to this time
+	tables map[tableKey]time.Time
+}
+
+// tableKey is a name in lowercase. An empty table stands for all tables in the schema.
+type tableKey struct{ schema, table string }
+
+func keyOf(schema, table string) tableKey {
+	return tableKey{strings.ToLower(schema), strings.ToLower(table)}
+}
+
+// Record notes a change of the tables or databases with the given resolved names. An empty list, or a
+// name that could not be converted to UTF-8, means that any table may have been changed.
+func (t *Tracker) Record(names []Name, now time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.newest = now
+	garbled := slices.ContainsFunc(names, func(n Name) bool { return isGarbled(n.Schema) || isGarbled(n.Name) })
+	if len(names) == 0 || garbled || len(t.tables) >= maxTracked {
+		t.all, t.tables = now, nil
+		return
+	}
+	if t.tables == nil {
+		t.tables = map[tableKey]time.Time{}
+	}
+	for _, n := range names {
+		t.tables[keyOf(n.Schema, n.Name)] = now
+	}
+}
+
+// Last returns the time of the newest change, or the zero time.
+func (t *Tracker) Last() time.Time {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.newest
+}
+
+// Changed reports whether any recorded change may have affected a table.
+func (t *Tracker) Changed(schema, table string) bool { return !t.LastOf(schema, table).IsZero() }
+
+// LastOf returns the time of the newest change that may have affected a table, or the zero time.
+func (t *Tracker) LastOf(schema, table string) time.Time {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.MaxFunc([]time.Time{t.all, t.tables[keyOf(schema, "")], t.tables[keyOf(schema, table)]}, time.Time.Compare)
+}
