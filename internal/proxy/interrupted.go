@@ -3,7 +3,7 @@ package proxy
 import (
 	"context"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/outcome"
 	"github.com/phxsql/phxsql/internal/proxy/state"
@@ -78,8 +78,7 @@ func (i *interruption) retry(d *dispatcher) error {
 // renamesTables reports whether the command is RENAME TABLE. A tool that swaps tables queues it ahead of
 // blocked writers. At a new master they could run first, and write to the table that is swapped out.
 func renamesTables(d *dispatcher) bool {
-	head := sqltext.Head(d.command.Text, d.command.Mode, 2)
-	return head.Is(0, "rename") && head.Is(1, "table", "tables")
+	return ddl.ParseText(d.command.Text, d.command.Mode).Is(ddl.Rename, ddl.Table)
 }
 
 // abandon ends a detached session. A write that has committed nothing first gets the error that

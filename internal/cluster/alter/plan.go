@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
@@ -28,25 +29,23 @@ type plan struct {
 // planOf returns an error if followers must leave a statement to ordinary replication.
 func planOf(n notice) (plan, error) {
 	s := n.Statement.Tokens()
-	schema, table, clauses := parse(s)
-	if schema == "" {
-		schema = n.Statement.Schema
-	}
+	d := ddl.Parse(s)
+	d.Resolve(n.Statement.Schema, nil)
 	has := func(words ...string) bool {
 		return slices.ContainsFunc(s, func(t sqltext.Token) bool { return t.Is(words...) })
 	}
 	switch {
-	case table == "":
+	case d.Unknown, !d.Is(ddl.Alter, ddl.Table) && d.Kind != ddl.Index:
 		return plan{}, errNotAlter
-	case !sameName(schema, n.Schema) || !sameName(table, n.Table):
+	case !sameName(d.Table().Schema, n.Schema) || !sameName(d.Table().Name, n.Table):
 		return plan{}, errOtherTable
 	case has("exchange", "tablespace"):
 		return plan{}, errors.New("the statement involves a tablespace or another table")
-	case slices.ContainsFunc(clauses, func(c clause) bool { return c.maintenance }):
+	case d.Has(ddl.MaintainPartition): // it is executed like OPTIMIZE TABLE
 		return plan{}, errors.New("the statement is not atomic")
 	case n.InPlace && has("exclusive"): // MySQL 8.4 does not show that lock to the Announcer
 		return plan{}, errors.New("the statement keeps its exclusive lock, so it cannot be held before its commit")
-	case n.InPlace && mayBeInstant(clauses):
+	case n.InPlace && mayBeInstant(d):
 		return plan{}, errors.New("another server could add or drop the columns instantly")
 	}
 	p := plan{passPreparation: n.InPlace}
@@ -55,7 +54,7 @@ func planOf(n notice) (plan, error) {
 		// the values that they refer to.
 		p.commutes = n.Statement.ForeignKeyChecks && !has("foreign", "references", "constraint", "rename")
 	} else {
-		p.commutes = !slices.ContainsFunc(clauses, func(c clause) bool { return !c.keepsRows })
+		p.commutes = !slices.ContainsFunc(d.Clauses, func(c ddl.Clause) bool { return !keepsRows(c) })
 	}
 	return p, nil
 }
@@ -66,63 +65,37 @@ func sameName(written, locked string) bool {
 	return written == locked || strings.ToLower(written) == locked
 }
 
-// clause is what is known about one comma-separated part of a statement.
-type clause struct {
-	keepsRows   bool // it changes neither row images nor which of them the table accepts
-	column      bool // it may add or drop a column
-	maintenance bool // it is executed like OPTIMIZE TABLE
-	notInstant  bool // it rules out ALGORITHM=INSTANT
-}
-
 // mayBeInstant reports whether the choice between the instant and the in-place algorithm depends on
 // the table's physical state, such as its number of row versions, which can differ between members.
-func mayBeInstant(clauses []clause) bool {
-	return slices.ContainsFunc(clauses, func(c clause) bool { return c.column }) &&
-		!slices.ContainsFunc(clauses, func(c clause) bool { return c.notInstant })
+func mayBeInstant(d ddl.Statement) bool {
+	return d.Has(ddl.AddColumn, ddl.DropColumn) && !d.Has(ddl.AddIndex, ddl.AddSearchIndex, ddl.AddUniqueKey, ddl.AddPrimaryKey) &&
+		!slices.ContainsFunc(d.Clauses, func(c ddl.Clause) bool { return rebuilds(c) || c.Op == ddl.Algorithm && c.Name == "inplace" })
 }
 
-// parse returns an empty table name for any other kind of statement.
-func parse(s sqltext.Tokens) (schema, table string, clauses []clause) {
-	object := s.Object()
-	switch {
-	case s.Is(0, "alter") && s.Is(object, "table"):
-		var next int
-		schema, table, next = s.QualifiedName(object + 1)
-		for _, part := range s.From(next).Split(",") {
-			clauses = append(clauses, classify(part))
-		}
-	case s.Is(0, "create", "drop") && s.Is(object, "index"):
-		on := s.Find(object, "on")
-		if on < 0 {
-			return "", "", nil
-		}
-		schema, table, _ = s.QualifiedName(on + 1)
-		clauses = []clause{{keepsRows: s.Is(0, "create") && object == 1 && plainKeyParts(s.From(on))}}
+// keepsRows reports whether a clause changes neither row images nor which of them the table accepts.
+func keepsRows(c ddl.Clause) bool {
+	switch c.Op {
+	case ddl.AddIndex:
+		return plainKeyParts(c.Definition)
+	case ddl.DropIndex:
+		return c.Tokens.Find(0, "partition", "partitioning") < 0 // such options follow without a comma
+	case ddl.Algorithm:
+		return isAlone(c) && (c.Name == "default" || c.Name == "inplace")
+	case ddl.Lock:
+		return isAlone(c) && c.Name != "exclusive"
+	default:
+		return rebuilds(c)
 	}
-	return schema, table, clauses
 }
 
-func classify(s sqltext.Tokens) clause {
-	value := s.Skip(1, "=")
-	option := func(name string, values ...string) bool {
-		return s.Is(0, name) && len(s) == value+1 && slices.Contains(values, s[value].Lower())
-	}
-	switch {
-	case s.Is(0, "optimize", "analyze", "check", "repair") && s.Is(1, "partition"):
-		return clause{maintenance: true}
-	case s.Is(0, "add") && s.Is(1, "index", "key"):
-		return clause{keepsRows: plainKeyParts(s), notInstant: true}
-	case s.Is(0, "add") && s.Is(1, "unique", "primary", "fulltext", "spatial"):
-		return clause{notInstant: true}
-	case s.Is(0, "drop") && s.Is(1, "index", "key") && len(s) == 3:
-		return clause{keepsRows: s[2].Lower() != "primary"}
-	case s.Is(0, "force") && len(s) == 1, option("engine", "innodb"), option("algorithm", "inplace"):
-		return clause{keepsRows: true, notInstant: true}
-	case option("algorithm", "default"), option("lock", "default", "none", "shared"):
-		return clause{keepsRows: true}
-	}
-	return clause{column: s.Is(0, "add", "drop") && !s.Is(1, "partition", "primary", "foreign", "constraint", "check")}
+// rebuilds reports whether a clause only rebuilds the table.
+func rebuilds(c ddl.Clause) bool {
+	s := c.Tokens
+	return s.Is(0, "force") && len(s) == 1 || s.Is(0, "engine") && isAlone(c) && s[len(s)-1].Lower() == "innodb"
 }
+
+// isAlone reports whether a clause consists of one option and its value.
+func isAlone(c ddl.Clause) bool { return len(c.Tokens) == c.Tokens.Skip(1, "=")+1 }
 
 // plainKeyParts reports whether the first list in s consists of columns. An expression adds a hidden
 // column, and can fail for some rows.

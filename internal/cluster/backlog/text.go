@@ -7,6 +7,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
@@ -19,24 +20,17 @@ const (
 // other statements may hold passwords in forms that are not string literals.
 func describeStatement(s sqltext.Tokens, schema string) api.Operation {
 	s = s[:min(len(s), maxTokens)]
-	object := s.Object()
-	if s.Is(0, "optimize", "analyze", "repair", "truncate", "rename") {
-		object = s.Find(1, "table", "tables")
+	d := ddl.Parse(s)
+	op := api.Operation{Kind: kindOf(s.At(0), s.At(max(d.Keyword, 1)))}
+	if d.Kind != ddl.Table && d.Kind != ddl.Index {
+		return op
 	}
-	if object < 0 || !s.Is(object, "table", "tables", "index") {
-		return api.Operation{Kind: kindOf(s.At(0), s.At(max(object, 1)))}
-	}
-	at := s.SkipIfExists(object + 1)
-	if s.Is(object, "index") {
-		at = s.Find(object, "on") + 1
-	}
-	op := api.Operation{Kind: kindOf(s.At(0), s.At(object))}
 	// The logged form of CREATE TABLE ... SELECT names columns after their expressions, literals included.
-	if !s.Is(0, "create") || !s.Is(object, "table") {
+	if !d.Is(ddl.Create, ddl.Table) {
 		op.Statement = printable(withoutLiterals(s))
 	}
-	if qualifier, name, next := s.QualifiedName(at); at > 0 && next > at {
-		op.Table = tableText(cmp.Or(qualifier, schema), name)
+	if t := d.Table(); t.Name != "" {
+		op.Table = tableText(cmp.Or(t.Schema, schema), t.Name)
 	}
 	return op
 }

@@ -22,8 +22,9 @@ func TestDescribeStatement(t *testing.T) {
 		"CREATE TABLE `t` (`secret` varchar(6)) START TRANSACTION": {Kind: "CREATE TABLE", Table: "d.t"},
 		"DROP TABLE IF EXISTS t":                                   {Kind: "DROP TABLE", Table: "d.t", Statement: "DROP TABLE IF EXISTS t"},
 		"ALTER USER u IDENTIFIED WITH x AS 0x7077":                 {Kind: "ALTER USER"},
-		"SET PASSWORD = 'pw'":                                      {Kind: "SET"},
-		"":                                                         {Kind: "statement"},
+		"TRUNCATE t":          {Kind: "TRUNCATE", Table: "d.t", Statement: "TRUNCATE t"},
+		"SET PASSWORD = 'pw'": {Kind: "SET"},
+		"":                    {Kind: "statement"},
 	} {
 		if got := describeStatement(sqltext.Tokenize(text, sqltext.Mode{}), "d"); got != want {
 			t.Errorf("%q:\n got %#v\nwant %#v", text, got, want)

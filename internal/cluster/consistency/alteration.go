@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
@@ -51,73 +52,73 @@ func (t Table) folded() Table {
 
 // alterationsOf returns the effects of ALTER TABLE and RENAME TABLE, in order.
 func alterationsOf(q queryevent.Query) (list []alteration) {
-	head := sqltext.Head(q.Text, q.Mode, 2)
-	if !head.Is(0, "alter", "rename") || !head.Is(1, "table", "tables") {
+	d := ddl.ParseText(q.Text, q.Mode)
+	d.Resolve(foldName(q.Schema, sqltext.UTF8), func(name string) string { return foldName(name, q.Mode.Encoding) })
+	tableOf := func(n ddl.Name) Table { return Table{n.Schema, n.Name} }
+	if d.Kind != ddl.Table || len(d.Objects) == 0 {
 		return nil
 	}
-	nameAt := func(s sqltext.Tokens, i int) (Table, int) {
-		schema, name, next := s.QualifiedName(i)
-		t := Table{foldName(schema, q.Mode.Encoding), foldName(name, q.Mode.Encoding)}
-		if schema == "" {
-			t.Schema = foldName(q.Schema, sqltext.UTF8)
-		}
-		return t, next
+	subject := tableOf(d.Object())
+	if d.Verb == ddl.Alter {
+		list = append(list, alteration{table: subject, risk: statementRisk(d)})
 	}
-	s := sqltext.Tokenize(q.Text, q.Mode)
-	if s.Is(0, "rename") {
-		for _, pair := range s.From(2).Split(",") {
-			from, next := nameAt(pair, 0)
-			to, _ := nameAt(pair, next+1)
-			list = append(list, alteration{table: to, from: from})
-		}
-		return list
+	for _, r := range d.Renames {
+		list = append(list, alteration{table: tableOf(r.New), from: tableOf(r.Old)})
 	}
-	subject, next := nameAt(s, 2)
-	clauses, mayCopy := s.From(next).Split(","), true
-	for _, clause := range clauses {
-		if clause.Is(0, "algorithm") {
-			mayCopy = !clause.Is(clause.Skip(1, "="), "instant", "inplace")
-		}
-	}
-	if list = []alteration{{table: subject}}; mayCopy {
-		list[0].risk = riskGenerated
-	}
-	for _, clause := range clauses {
-		switch {
-		case clause.Is(0, "rename") && !clause.Is(1, "column", "index", "key"):
-			to, _ := nameAt(clause, clause.Skip(clause.Skip(1, "to"), "as"))
-			list = append(list, alteration{table: to, from: subject})
-		case clause.Match(0, "exchange", "partition"):
-			other, _ := nameAt(clause, clause.Find(0, "table")+1)
-			list = append(list, alteration{table: other, from: subject}, alteration{table: subject, from: other})
-		case clause.Is(1, "partition") && clause.Is(0, "add", "drop", "truncate", "coalesce", "reorganize", "rebuild", "analyze", "optimize"):
-			return list // the rest names partitions
-		default:
-			list[0].risk = max(list[0].risk, clauseRisk(clause, mayCopy))
-		}
+	if other := tableOf(d.Exchanged); other != (Table{}) {
+		list = append(list, alteration{table: other, from: subject}, alteration{table: subject, from: other})
 	}
 	return list
 }
 
+// statementRisk classifies ALTER TABLE.
+func statementRisk(d ddl.Statement) (highest risk) {
+	mayCopy := true
+	for _, c := range d.Clauses {
+		if c.Op == ddl.Algorithm {
+			mayCopy = c.Name != "instant" && c.Name != "inplace"
+		}
+	}
+	if d.Unknown {
+		highest = riskValues
+	} else if mayCopy {
+		highest = riskGenerated
+	}
+	for _, c := range d.Clauses {
+		highest = max(highest, clauseRisk(c, mayCopy))
+	}
+	return highest
+}
+
+// harmlessOps and harmlessKeywords identify the clauses of ALTER TABLE that change no values.
+var (
+	harmlessOps = []ddl.Op{
+		ddl.RenameColumn, ddl.DropColumn, ddl.AddIndex, ddl.AddSearchIndex, ddl.AddUniqueKey, ddl.AddForeignKey, ddl.AddCheck,
+		ddl.AlterKey, ddl.DropIndex, ddl.DropPrimaryKey, ddl.DropForeignKey, ddl.DropCheck, ddl.DropConstraint,
+		ddl.RenameTable, ddl.ExchangePartition, ddl.ClearPartition, ddl.ReorganizePartition, ddl.Algorithm, ddl.Lock,
+	}
+	harmlessKeywords = []string{
+		"force", "engine", "comment", "auto_increment", "row_format", "key_block_size", "stats_persistent", "stats_auto_recalc",
+		"stats_sample_pages", "default", "charset", "character", "collate", "enable", "disable", "partition", "remove",
+		"analyze", "optimize",
+	}
+)
+
 // clauseRisk classifies one clause of ALTER TABLE. Only the listed forms count as harmless.
-func clauseRisk(c sqltext.Tokens, mayCopy bool) risk {
+func clauseRisk(c ddl.Clause, mayCopy bool) risk {
 	has := func(words ...string) bool {
-		return slices.ContainsFunc(c, func(t sqltext.Token) bool { return t.Is(words...) })
+		return slices.ContainsFunc(c.Tokens, func(t sqltext.Token) bool { return t.Is(words...) })
 	}
 	switch {
-	case len(c) == 0, c.Is(0, "drop", "rename", "algorithm", "lock", "force", "engine", "comment", "auto_increment", "row_format",
-		"key_block_size", "stats_persistent", "stats_auto_recalc", "stats_sample_pages", "default", "charset", "character", "collate",
-		"enable", "disable", "partition", "remove"):
+	case slices.Contains(harmlessOps, c.Op), c.Tokens.Is(0, harmlessKeywords...):
 		return riskNone
-	case c.Is(0, "add", "alter") && c.Is(1, "index", "key", "unique", "fulltext", "spatial", "foreign", "check", "constraint") && !has("primary"):
-		return riskNone
-	case has("as") || hasExpressionDefault(c):
+	case has("as") || hasExpressionDefault(c.Tokens):
 		return riskExpression
 	case has("primary", "key", "auto_increment", "serial"):
 		return riskValues
-	case c.Is(0, "add", "alter") && !has("current_timestamp", "now", "localtime", "localtimestamp"):
+	case (c.Op == ddl.AddColumn || c.Op == ddl.AlterColumn) && !has("current_timestamp", "now", "localtime", "localtimestamp"):
 		return riskNone // a constant default
-	case c.Is(0, "add", "modify", "change") && !mayCopy:
+	case (c.Op == ddl.AddColumn || c.Op == ddl.ModifyColumn) && !mayCopy:
 		return riskNone // only a copy converts values
 	}
 	return riskValues

@@ -95,6 +95,7 @@ func TestAlteredTablesFollowRenames(t *testing.T) {
 		"": {"ALTER TABLE _t_gho MODIFY v BIGINT", "ALTER TABLE _u_new MODIFY v BIGINT", "RENAME TABLE t TO _t_del, _t_gho TO t, _u_new TO u",
 			"ALTER TABLE _v_gho" + risky},
 		"o.b s.a":     {"ALTER TABLE A RENAME TO o.b," + risky},
+		"s.a s.e":     {"ALTER TABLE a" + risky + ", RENAME = e"},
 		"s.a s.b s.c": {"ALTER TABLE a" + risky, "RENAME TABLES a TO b, b TO c", "RENAME TABLE x TO y", "ALTER USER a"},
 		"s.p s.q":     {"ALTER TABLE q" + risky, "ALTER TABLE p EXCHANGE PARTITION p0 WITH TABLE q WITHOUT VALIDATION", "ALTER TABLE r DROP PARTITION p0, p1"},
 		"s.gr?e":      {"ALTER TABLE `gr\xf6\xdfe`" + risky, "ALTER TABLE größe" + risky},

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
@@ -114,7 +115,7 @@ func createsTable(event []byte) bool {
 		return false
 	}
 	q, ok := queryevent.Parse(event)
-	return ok && sqltext.Head(q.Text, q.Mode, 2).Match(0, "create", "table")
+	return ok && q.DDL().Is(ddl.Create, ddl.Table)
 }
 
 // withSession returns the first event of DDL that numbers no rows, with the variables of its session.
@@ -209,15 +210,18 @@ func (a *Amender) traitsOf(ctx context.Context, schema, name []byte) traits {
 // Fills is set if row events follow, as for CREATE TABLE ... SELECT.
 func (a *Amender) statement(ctx context.Context, event []byte, fills bool) ([]byte, error) {
 	q, _ := queryevent.Parse(event)
-	head := sqltext.Head(q.Text, q.Mode, 64)
-	if head.Is(0, "create", "alter") && head.Is(head.Object(), "view") { // its stored query embeds settings
+	d := q.DDL()
+	if d.Kind == ddl.View && d.Verb != ddl.Drop { // its stored query embeds settings
 		return a.withSession(ctx, event), nil
 	}
-	subject, ok := subjectOf(head)
+	if d.Unknown {
+		clear(a.traits)
+		clear(a.unwritten)
+	}
+	subject, ok := subjectOf(d)
 	if !ok {
 		return nil, nil
 	}
-	subject = table.Name{Schema: cmp.Or(q.ToUTF8(subject.Schema), q.Schema), Name: q.ToUTF8(subject.Name)}
 	if isScratch(subject.Schema, subject.Name) {
 		return a.m.redirectCounter(event, q.Text, subject.Name)
 	}
@@ -233,12 +237,12 @@ func (a *Amender) statement(ctx context.Context, event []byte, fills bool) ([]by
 	w, key := a.m.watchOf(connection), strings.ToLower(subject.Schema+"\x00"+subject.Name)
 	prepared, empty := w.commits(ctx, subject), a.unwritten[key]
 	switch {
-	case head.Is(0, "rename") || head.Is(0, "alter") && containsAny(q.Text, "rename", "exchange", "import"), len(a.unwritten) == maxCached:
+	case len(d.Renames) > 0, d.Has(ddl.ExchangePartition, ddl.TransferTablespace), len(a.unwritten) == maxCached:
 		clear(a.unwritten)
-	case head.Is(0, "create") && head.Is(1, "table") && !head.Is(2, "if") && !fills:
+	case d.Is(ddl.Create, ddl.Table) && !d.Unknown && !d.Temporary && !d.Conditional && !fills:
 		a.unwritten[key] = true
 	}
-	if head.Is(0, "rename") || head.Is(0, "drop") && !head.Is(1, "index") {
+	if d.Verb == ddl.Rename || d.Is(ddl.Drop, ddl.Table) {
 		return nil, nil
 	}
 	values := maps.Clone(a.session(ctx, connection, ddlVariables, []table.Name{subject}))
@@ -269,15 +273,15 @@ func (a *Amender) checkDefinition(ctx context.Context, event []byte, text string
 		}
 		p := pinned[i]
 		differs, err := mysqld.Inspect(ctx, server, func(ctx context.Context) (bool, error) {
-			global, err := server.GlobalVariables(ctx, p.name)
-			session, failed := server.SessionVariables(ctx, queryevent.Connection(event), p.name)
-			return p.differs(session, global), errors.Join(err, failed)
+			global, err := server.GlobalVariables(ctx, p.Name)
+			session, failed := server.SessionVariables(ctx, queryevent.Connection(event), p.Name)
+			return differsFromGlobal(p.Name, session, global), errors.Join(err, failed)
 		})
 		switch {
 		case err != nil && a.m.tracks(queryevent.Connection(event)): // any other session has not set the variable
-			return fmt.Errorf("the definition depends on %s, whose value in the session is unknown: %w", p.name, err)
+			return fmt.Errorf("the definition depends on %s, whose value in the session is unknown: %w", p.Name, err)
 		case err == nil && differs:
-			return fmt.Errorf("%s must have its global value for a definition that depends on it", p.name)
+			return fmt.Errorf("%s must have its global value for a definition that depends on it", p.Name)
 		}
 	}
 	return nil

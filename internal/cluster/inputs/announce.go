@@ -1,7 +1,6 @@
 package inputs
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -11,7 +10,6 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -115,7 +113,7 @@ func (m *Master) announce(q queryevent.Query, g gtid.GTID) (interrupt func(conte
 	if !mayDepend(q.Text) {
 		return nil
 	}
-	name, ok := subjectOf(sqltext.Head(q.Text, q.Mode, 64))
+	name, ok := subjectOf(q.DDL())
 	if !ok {
 		return nil
 	}
@@ -123,7 +121,6 @@ func (m *Master) announce(q queryevent.Query, g gtid.GTID) (interrupt func(conte
 	if !slices.Contains(a.affects[:], true) {
 		return nil
 	}
-	name = table.Name{Schema: cmp.Or(q.ToUTF8(name.Schema), q.Schema), Name: q.ToUTF8(name.Name)}
 	c := &m.dependents
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -162,17 +159,17 @@ func (m *Master) conflicts(ctx context.Context, r *running, name table.Name, a a
 			if !a.affects[i] {
 				continue
 			}
-			global, err := server.GlobalVariables(ctx, p.name)
+			global, err := server.GlobalVariables(ctx, p.Name)
 			if err != nil {
 				return false, err
 			}
 			values := r.assigned
-			if _, assigns := values[p.name]; !assigns {
-				if values, err = server.SessionVariables(ctx, r.connection, p.name); err != nil {
+			if _, assigns := values[p.Name]; !assigns {
+				if values, err = server.SessionVariables(ctx, r.connection, p.Name); err != nil {
 					return false, err
 				}
 			}
-			if p.differs(values, global) {
+			if differsFromGlobal(p.Name, values, global) {
 				return true, nil
 			}
 		}

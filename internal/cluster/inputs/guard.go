@@ -33,7 +33,7 @@ func (m *Master) Concerns(text []byte) bool {
 			return verb == 0 && bytes.IndexByte(text, '@') >= 0 && mentionsNumbering(text) || bytes.Contains(text, []byte("/*+")) && mentionsPinned(text)
 		}
 	}
-	return containsAny(text, "alter", "call", "execute", "prepare", "create", "_increment", "serial", timeZone, pinned[1].name, pinned[2].name)
+	return containsAny(text, "alter", "call", "execute", "prepare", "create", "_increment", "serial", timeZone, pinned[1].Name, pinned[2].Name)
 }
 
 // Admit implements proxy.Guard.
@@ -49,9 +49,7 @@ func (m *Master) Admit(ctx context.Context, c *proxy.GuardedCommand) (done func(
 	}
 	definitions := append(c.Session.Definitions, s.quotedDDL...)
 	if c.Session.Definitions = definitions[max(0, len(definitions)-maxNotes):]; s.executes {
-		for _, text := range c.Session.Definitions {
-			s.expressions = append(s.expressions, readScript(text).expressions...)
-		}
+		s.expressions = append(s.expressions, expressionsOf(c.Session.Definitions...)...)
 	}
 	if c.Query == nil {
 		return nil, nil
@@ -62,7 +60,7 @@ func (m *Master) Admit(ctx context.Context, c *proxy.GuardedCommand) (done func(
 			return nil, refusal(err.Error())
 		}
 		for _, p := range procedures {
-			s.expressions = append(s.expressions, expressionsOfBody(p.Text)...)
+			s.expressions = append(s.expressions, expressionsOf(definitionsIn(p.Text)...)...)
 		}
 	}
 	untrack, err := m.admitPinned(ctx, c, s)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -18,53 +17,27 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// pinnedVariable is a variable on which stored values of expressions can depend, and that the log cannot
-// carry with rows. The server takes it from whichever session opens the table, even to read it, and later
-// sessions and the applier reuse that instance. So only sessions with the global value may use such a table.
-type pinnedVariable struct {
-	name    string
-	affects func(expression sqltext.Tokens) bool
-}
+// pinned lists the variables that must have their global value in a session that uses a table whose
+// expressions depend on them.
+var pinned = table.PinnedVariables
 
-var pinned = [...]pinnedVariable{
-	{"div_precision_increment", func(e sqltext.Tokens) bool {
-		return slices.ContainsFunc(e, func(t sqltext.Token) bool { return t.Is("/") })
-	}},
-	{"block_encryption_mode", func(e sqltext.Tokens) bool { return calls(e, "aes_encrypt", "aes_decrypt") }},
-	{"lc_time_names", func(e sqltext.Tokens) bool {
-		return calls(e, "monthname", "dayname") || calls(e, "date_format", "from_unixtime") &&
-			slices.ContainsFunc(e, func(t sqltext.Token) bool { return isQuoted(t) && localizedFormat.MatchString(t.Text) })
-	}},
-}
-
-// differs compares the value that a session has or assigns with the global one.
-func (p pinnedVariable) differs(session, global variables) bool {
-	return session[p.name] != "default" && !strings.EqualFold(session[p.name], global[p.name])
-}
-
-var localizedFormat = regexp.MustCompile(`%[MWab]`)
-
-func calls(e sqltext.Tokens, functions ...string) bool {
-	for i := range e {
-		if e.Is(i, functions...) && e.Is(i+1, "(") {
-			return true
-		}
-	}
-	return false
+// differsFromGlobal compares the value that a session has or assigns with the global one.
+func differsFromGlobal(name string, session, global variables) bool {
+	return session[name] != "default" && !strings.EqualFold(session[name], global[name])
 }
 
 // affectedBy reports for each variable whether a text defines an expression that depends on it.
 func affectedBy(text string) *[len(pinned)]bool {
 	var affects [len(pinned)]bool
-	expressions := readScript(text).expressions
+	expressions := expressionsOf(text)
 	for i, p := range pinned {
-		affects[i] = slices.ContainsFunc(expressions, p.affects)
+		affects[i] = slices.ContainsFunc(expressions, p.Affects)
 	}
 	return &affects
 }
 
 func mentionsPinned[T string | []byte](text T) bool {
-	return containsAny(text, pinned[0].name, pinned[1].name, pinned[2].name)
+	return containsAny(text, pinned[0].Name, pinned[1].Name, pinned[2].Name)
 }
 
 // dependents has one map for each pinned variable. A key is the qualifiedKey of an object that
@@ -143,7 +116,7 @@ func findDependents(ctx context.Context, server *mysqld.Inspector, virtual bool)
 	for i, p := range pinned {
 		d[i] = map[string]string{}
 		for _, e := range expressions {
-			if p.affects(sqltext.Tokenize(strings.ReplaceAll(e.Text, `\'`, "'"), sqltext.Mode{})) {
+			if p.Affects(sqltext.Tokenize(strings.ReplaceAll(e.Text, `\'`, "'"), sqltext.Mode{})) {
 				d[i][qualifiedKey(e.Schema, e.Name)], found = e.Schema+"."+e.Name, true
 			}
 		}
@@ -224,25 +197,25 @@ func (m *Master) admitPinned(ctx context.Context, c *proxy.GuardedCommand, s scr
 func (m *Master) checkPinned(ctx context.Context, c *proxy.GuardedCommand, s script, uses func(variable int) string) error {
 	for i, p := range pinned {
 		table := "the table that it defines"
-		if !slices.ContainsFunc(s.expressions, p.affects) {
+		if !slices.ContainsFunc(s.expressions, p.Affects) {
 			if table = uses(i); table == "" {
 				continue
 			}
 		}
-		global, err := m.o.Server.GlobalVariables(ctx, p.name)
+		global, err := m.o.Server.GlobalVariables(ctx, p.Name)
 		if err != nil {
 			return refusal(err.Error())
 		}
-		differs := p.differs(s.assigned, global)
-		if _, assigns := s.assigned[p.name]; !assigns {
-			rows, err := c.Query("SELECT 1 FROM DUAL WHERE @@SESSION." + p.name + " <> @@GLOBAL." + p.name + " LIMIT 1")
+		differs := differsFromGlobal(p.Name, s.assigned, global)
+		if _, assigns := s.assigned[p.Name]; !assigns {
+			rows, err := c.Query("SELECT 1 FROM DUAL WHERE @@SESSION." + p.Name + " <> @@GLOBAL." + p.Name + " LIMIT 1")
 			if differs = rows > 0; err != nil {
 				return err
 			}
 		}
 		if differs {
 			return refusal(fmt.Sprintf("%s must have its global value, %s, for this statement: %s has expressions that depend on it, and followers "+
-				"compute them with that value; set it to DEFAULT, or change the option for the whole cluster", p.name, global[p.name], table))
+				"compute them with that value; set it to DEFAULT, or change the option for the whole cluster", p.Name, global[p.Name], table))
 		}
 	}
 	return nil

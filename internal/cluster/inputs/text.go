@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
@@ -55,9 +56,9 @@ func readScript(text string) script {
 	}
 	inProgram := false // the statements that follow may belong to a body
 	for _, t := range statements {
-		switch {
+		switch d := ddl.Parse(t); {
 		case t.DefinesProgram():
-			inProgram, s.definesProcedure = true, s.definesProcedure || t.Is(t.Object(), "procedure")
+			inProgram, s.definesProcedure = true, s.definesProcedure || d.Kind == ddl.Procedure
 		case t.Is(0, "use"):
 			schema = t.At(1).Value()
 		case t.Is(0, "execute"):
@@ -67,17 +68,15 @@ func readScript(text string) script {
 			s.calls = append(s.calls, strings.ToLower(name))
 		case t.Is(0, "set"):
 			s.readSet(t)
-		case t.Is(0, "create", "alter") && t.Is(t.Object(), "table", "index"):
-			if !t.Is(1, "temporary") {
-				s.expressions, s.indexes = append(s.expressions, storedExpressions(t)...), s.indexes || definesIndex(t)
-			}
+		case d.Is(ddl.Create, ddl.Table, ddl.Index) && !d.Temporary, d.Is(ddl.Alter, ddl.Table):
+			s.expressions, s.indexes = append(s.expressions, storedExpressions(t)...), s.indexes || definesIndex(t)
 			if n, ok := rewrite.NumberingOf(statementText(t), ansi); ok {
 				n.Schema = cmp.Or(n.Schema, schema)
 				s.numbered = append(s.numbered, n)
 			}
 		}
 		if !inProgram && t.Is(0, "set", "prepare") {
-			s.readQuotedDDL(t)
+			s.quotedDDL = append(s.quotedDDL, quotedDDL(t)...)
 		}
 		s.quotesNumbering = s.quotesNumbering || !inProgram && t.Is(0, "set", "prepare", "select", "call") &&
 			slices.ContainsFunc(t, func(k sqltext.Token) bool { return isQuoted(k) && mentionsNumbering(k.Text) })
@@ -85,28 +84,34 @@ func readScript(text string) script {
 	return s
 }
 
-func (s *script) readQuotedDDL(t sqltext.Tokens) {
+// quotedDDL returns the strings in a statement that define an expression with a pinned variable.
+func quotedDDL(t sqltext.Tokens) (texts []string) {
 	for _, k := range t {
 		if isQuoted(k) && mayDepend(k.Text) && containsAny(k.Text, "create", "alter") && slices.Contains(affectedBy(k.Value())[:], true) {
-			s.quotedDDL = append(s.quotedDDL, k.Value())
+			texts = append(texts, k.Value())
 		}
 	}
+	return texts
 }
 
-// expressionsOfBody returns the stored expressions that the body of a procedure defines. Its statements
-// can follow keywords such as BEGIN and THEN, or appear in string literals.
-func expressionsOfBody(body string) (expressions []sqltext.Tokens) {
-	var s script
-	for _, t := range statementsOf(body) {
-		if at := t.Find(0, "create", "alter"); at >= 0 {
-			expressions = append(expressions, readScript(statementText(t.From(at))).expressions...)
-		}
-		s.readQuotedDDL(t)
-	}
-	for _, text := range s.quotedDDL {
+// expressionsOf returns the stored expressions that the statements in some texts define.
+func expressionsOf(texts ...string) (expressions []sqltext.Tokens) {
+	for _, text := range texts {
 		expressions = append(expressions, readScript(text).expressions...)
 	}
 	return expressions
+}
+
+// definitionsIn returns the DDL in the body of a procedure. Its statements can follow keywords such as
+// BEGIN and THEN, or appear in string literals.
+func definitionsIn(body string) (texts []string) {
+	for _, t := range statementsOf(body) {
+		if at := t.Find(0, "create", "alter"); at >= 0 {
+			texts = append(texts, statementText(t.From(at)))
+		}
+		texts = append(texts, quotedDDL(t)...)
+	}
+	return texts
 }
 
 // maxTokens limits the tokens kept from a text. Beyond the limit, only the verb of each statement
@@ -165,7 +170,7 @@ func (s *script) assign(name, value string) {
 	}
 	s.setsInsertID = s.setsInsertID || name == "insert_id"
 	if _, assigned := s.assigned[name]; assigned && value == "default" ||
-		!slices.ContainsFunc(pinned[:], func(p pinnedVariable) bool { return p.name == name }) {
+		!slices.ContainsFunc(pinned[:], func(p table.PinnedVariable) bool { return p.Name == name }) {
 		return
 	}
 	if s.assigned == nil {
@@ -206,8 +211,10 @@ func storedExpressions(t sqltext.Tokens) (list []sqltext.Tokens) {
 func alteredTables(text string) (names []table.Name) {
 	t := sqltext.Tokenize(text, ansi)
 	for i, k := range t {
-		if schema, name, _ := t.QualifiedName(i + 2); name != "" && t.Match(i, "alter", "table") {
-			names = append(names, table.Name{Schema: schema, Name: name})
+		if t.Match(i, "alter", "table") {
+			if n := ddl.Parse(t[i:]).Object(); n.Name != "" {
+				names = append(names, table.Name{Schema: n.Schema, Name: n.Name})
+			}
 		} else if isQuoted(k) && containsAny(k.Text, "alter") {
 			names = append(names, alteredTables(k.Value())...)
 		}
@@ -216,20 +223,7 @@ func alteredTables(text string) (names []table.Name) {
 }
 
 // subjectOf returns the first table that a logged statement defines, rebuilds, renames or drops.
-func subjectOf(t sqltext.Tokens) (table.Name, bool) {
-	object, at := t.Object(), 0
-	switch {
-	case t.Is(object, "table", "tables"):
-		at = t.SkipIfExists(object + 1)
-	case t.Is(object, "index"):
-		at = t.Find(object, "on") + 1
-	case t.Is(0, "truncate"):
-		at = t.Skip(1, "table")
-	case t.Is(0, "optimize", "repair", "rename") && t.Is(1, "table", "tables"):
-		at = 2
-	default:
-		return table.Name{}, false
-	}
-	schema, name, _ := t.QualifiedName(at)
-	return table.Name{Schema: schema, Name: name}, true
+func subjectOf(d ddl.Statement) (table.Name, bool) {
+	t := d.Table()
+	return table.Name{Schema: t.Schema, Name: t.Name}, (d.Kind == ddl.Table || d.Kind == ddl.Index) && d.Verb != ddl.Analyze
 }

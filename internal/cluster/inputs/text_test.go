@@ -48,7 +48,7 @@ func TestReadScript(t *testing.T) {
 		"ALTER TABLE t ADD b DOUBLE DEFAULT (a / 3)":          false,
 		"ALTER TABLE t ADD b TEXT AS (CONCAT(a, '/')) STORED": false,
 	} {
-		if s := readScript(text); slices.ContainsFunc(s.expressions, pinned[0].affects) != want {
+		if s := readScript(text); slices.ContainsFunc(s.expressions, pinned[0].Affects) != want {
 			t.Errorf("%s: want %v", text, want)
 		}
 	}

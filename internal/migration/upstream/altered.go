@@ -3,15 +3,14 @@ package upstream
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
-	"strings"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/consistency"
 	"github.com/phxsql/phxsql/internal/migration/importer"
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
 )
 
 // Each server computes the values that table DDL stores, and different releases can compute
@@ -19,9 +18,6 @@ import (
 // complete comparison started.
 
 const (
-	// maxAltered limits the number of tables that are tracked by name. Beyond it, all tables count
-	// as altered.
-	maxAltered = 10_000
 	// maxFinalCompareRows and finalCompareTimeout limit the comparison that runs while writes are
 	// blocked. If either is exceeded, the cut-over fails.
 	maxFinalCompareRows = 500_000
@@ -30,66 +26,31 @@ const (
 
 // alterations records when table DDL was read from the source. It is safe for concurrent use.
 type alterations struct {
-	mu     sync.Mutex
-	epoch  uint64
-	all    time.Time // any table may have been altered before this
-	newest time.Time
-	tables map[consistency.Table]time.Time // by folded name
-}
-
-// folded returns the name in lowercase, because a source with lower_case_table_names ignores case.
-func folded(t consistency.Table) consistency.Table {
-	return consistency.Table{Schema: strings.ToLower(t.Schema), Name: strings.ToLower(t.Name)}
+	tracker ddl.Tracker
+	epoch   atomic.Uint64
 }
 
 // beginEpoch is called when this node starts to read the binary log. In a new epoch, all tables
 // count as altered, because another leader may have read DDL in between.
 func (a *alterations) beginEpoch(epoch uint64) {
-	a.mu.Lock()
-	known := a.epoch == epoch
-	a.epoch = epoch
-	a.mu.Unlock()
-	if !known {
+	if a.epoch.Swap(epoch) != epoch {
 		a.record(nil)
 	}
 }
 
 // record records DDL on the given tables. An empty list means that any table may have been altered.
-func (a *alterations) record(tables []consistency.Table) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.newest = time.Now(); len(tables) == 0 || len(a.tables) >= maxAltered {
-		a.all, a.tables = a.newest, nil
-		return
-	}
-	if a.tables == nil {
-		a.tables = map[consistency.Table]time.Time{}
-	}
-	for _, t := range tables {
-		a.tables[folded(t)] = a.newest
-	}
-}
+func (a *alterations) record(tables []ddl.Name) { a.tracker.Record(tables, time.Now()) }
 
 // last returns when the newest DDL was read.
-func (a *alterations) last() time.Time {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.newest
-}
+func (a *alterations) last() time.Time { return a.tracker.Last() }
 
 // since returns a predicate for the tables that may have been altered at or after t, or nil if
 // there are none.
 func (a *alterations) since(t time.Time) func(consistency.Table) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.newest.Before(t) {
+	if a.last().Before(t) {
 		return nil
 	}
-	all, tables := !a.all.Before(t), maps.Clone(a.tables)
-	return func(table consistency.Table) bool {
-		at, ok := tables[folded(table)]
-		return all || ok && !at.Before(t)
-	}
+	return func(table consistency.Table) bool { return !a.tracker.LastOf(table.Schema, table.Name).Before(t) }
 }
 
 // comparesRows reports whether a cut-over requires that all rows have been compared.

@@ -1,12 +1,12 @@
 package upstream
 
 import (
-	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/cluster/consistency"
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
 )
 
 func TestAlterationsSelectTablesAlteredSinceLastComparison(t *testing.T) {
@@ -18,24 +18,17 @@ func TestAlterationsSelectTablesAlteredSinceLastComparison(t *testing.T) {
 		if !a.since(time.Time{})(table("any")) {
 			t.Error("without a comparison, a table is not selected")
 		}
-		a.record([]consistency.Table{table("before")})
+		a.record([]ddl.Name{{Schema: "Shop", Name: "before"}})
 		covered := later()
 		if a.beginEpoch(1); a.since(covered) != nil {
 			t.Error("a new connection of the same leader selects tables")
 		}
-		a.record([]consistency.Table{table("After")})
+		a.record([]ddl.Name{{Schema: "Shop", Name: "After"}})
 		if is := a.since(covered); !is(table("after")) || is(table("before")) || is(table("any")) {
 			t.Error("want exactly the altered table to be selected")
 		}
 		if a.beginEpoch(3); !a.since(covered)(table("any")) {
 			t.Error("DDL that another leader has read is not accounted for")
-		}
-		covered = later()
-		for i := range maxAltered + 1 {
-			a.record([]consistency.Table{table(strconv.Itoa(i))})
-		}
-		if !a.since(covered)(table("0")) || len(a.tables) > maxAltered {
-			t.Errorf("beyond the limit, a table is forgotten or %d are kept", len(a.tables))
 		}
 	})
 }

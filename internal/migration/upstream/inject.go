@@ -12,6 +12,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
@@ -74,8 +75,7 @@ func (a *applier) inject(ctx context.Context, s Statement) (gtid.GTID, error) {
 	a.injector.last = g.GNO
 	now := time.Now()
 	session := queryevent.Session{Schema: s.Schema, SQLMode: s.SQLMode, TimeZone: s.TimeZone, Client: s.Client, Collation: s.Collation}
-	tokens := sqltext.Tokenize(s.Text, sqltext.Mode{})
-	session.Effective = tokens.Is(0, "alter") && tokens.Is(tokens.Object(), "event") // for journal.Disabled
+	session.Effective = ddl.ParseText(s.Text, sqltext.Mode{}).Is(ddl.Alter, ddl.Event) // for journal.Disabled
 	event := queryevent.AppendIn(nil, session, s.Text, replicaID, now)
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
@@ -74,8 +75,9 @@ func (n *node) foreignKeysAfter(ctx context.Context, r *stream) (foreignKeys, er
 func (r *eventReader) effectOfDrop(q query) (effect query, changes bool, err error) {
 	t := r.txn
 	undecided := t.logGTID.GNO != 0 && !t.skip && t.replacement == ""
+	dropsTables := q.ddl.Is(ddl.Drop, ddl.Table) && !q.ddl.Temporary && !q.ddl.Unknown
 	// With a filter, the cluster may lack the referencing table.
-	if queryevent.ErrorCode(q.event) != errReferenced || !q.s.Match(0, "drop", "table") || !undecided || !r.filter.Empty() {
+	if queryevent.ErrorCode(q.event) != errReferenced || !dropsTables || !undecided || !r.filter.Empty() {
 		return q, true, nil
 	}
 	keys, err := r.foreignKeys()
@@ -84,16 +86,15 @@ func (r *eventReader) effectOfDrop(q query) (effect query, changes bool, err err
 	}
 	var dropped []table.Name
 	explained := false
-	e, names := sqltext.Editor{Text: q.Text}, r.selection(q)
-	changes, err = names.list(&e, q.s.SkipIfExists(2), func(i int) (bool, int, error) {
-		schema, name, next := names.name(i)
-		parent := keys.name(schema, name)
+	e := sqltext.Editor{Text: q.Text}
+	changes, err = r.selection(q).list(&e, func(i int) (bool, error) {
+		parent := keys.name(q.ddl.Objects[i].Schema, q.ddl.Objects[i].Name)
 		if slices.ContainsFunc(keys.children[parent], func(child table.Name) bool { return child != parent && !slices.Contains(dropped, child) }) {
 			explained = true
-			return false, next, nil
+			return false, nil
 		}
 		dropped = append(dropped, parent)
-		return true, next, nil
+		return true, nil
 	})
 	if err != nil || !explained {
 		return q, true, err

@@ -9,6 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/events"
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
@@ -67,9 +68,7 @@ func pauseAt(q query, reason string) *api.FollowPause {
 	return p
 }
 
-func isDefinition(s sqltext.Tokens) bool {
-	return s.Is(0, "create", "alter", "drop", "rename", "truncate", "analyze", "optimize", "repair")
-}
+func isDefinition(s sqltext.Tokens) bool { return ddl.Parse(s).Verb != ddl.NotDDL }
 
 // The errors of a row event that finds different rows than it did on the source.
 const errRowNotFound, errDuplicateKey = 1032, 1062

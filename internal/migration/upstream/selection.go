@@ -6,11 +6,16 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/migration/filter"
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// errCrossesFilter refuses a statement that moves rows between a replicated and an excluded table.
-var errCrossesFilter = errors.New("the statement involves both a replicated table and an excluded one")
+var (
+	// errCrossesFilter refuses a statement that moves rows between a replicated and an excluded table.
+	errCrossesFilter = errors.New("the statement involves both a replicated table and an excluded one")
+	// errUnknownObjects refuses a statement that could change an excluded or a protected object.
+	errUnknownObjects = errors.New("the names of the objects that the statement changes cannot be read")
+)
 
 // isSystem reports whether a schema belongs to each server itself, and is never replicated.
 func isSystem(schema string) bool {
@@ -23,122 +28,78 @@ func isSystem(schema string) bool {
 
 // selection decides which part of one statement is replicated.
 type selection struct {
+	query
 	filter filter.Filter
-	s      sqltext.Tokens
-	schema string                    // the default one
-	named  func(schema, name string) // called for each selected object, and with an empty name for a dropped database
-	utf8   func(string) string       // converts a name from the statement's character set
+	named  func(ddl.Name) // called for each selected object, and for a dropped database
 }
 
-// name reads a possibly qualified name at i.
-func (c selection) name(i int) (schema, name string, next int) {
-	schema, name, next = c.s.QualifiedName(i)
-	return cmp.Or(c.utf8(schema), c.schema), c.utf8(name), next
-}
-
-// table reports whether the table or view named at i is replicated, and returns the index after it.
-func (c selection) table(i int) (selected bool, next int) {
-	schema, name, next := c.name(i)
-	if selected = !isSystem(schema) && c.filter.Table(schema, name); selected && next > i {
-		c.named(schema, name)
+// table reports whether a table or view is replicated.
+func (c selection) table(n ddl.Name) bool {
+	selected := !isSystem(n.Schema) && c.filter.Table(n.Schema, n.Name)
+	if selected {
+		c.named(n)
 	}
-	return selected || next == i, next
+	return selected
 }
 
-func (c selection) database(name string) bool { return !isSystem(name) && c.filter.Schema(name) }
+// together reports whether tables are replicated, and fails if only some of them are.
+func (c selection) together(tables ...ddl.Name) (selected bool, err error) {
+	selected = c.table(tables[0])
+	for _, n := range tables[1:] {
+		if c.table(n) != selected {
+			return false, errCrossesFilter
+		}
+	}
+	return selected, nil
+}
 
 // definition edits a DDL or maintenance statement so that it affects only replicated objects. It
-// reports false if nothing remains. Statements that name no such object are kept.
+// reports false if nothing remains. Statements on other kinds of objects are kept.
 func (c selection) definition(e *sqltext.Editor) (keep bool, err error) {
-	s := c.s
-	object := s.Object()
-	at := s.SkipIfExists(object + 1)
-	switch {
-	case s.Is(0, "truncate"):
-		keep, _ = c.table(s.Skip(1, "table"))
-	case s.Is(0, "rename") && s.Is(1, "table", "tables"):
-		return c.list(e, 2, c.renamed)
-	case s.Is(0, "analyze", "optimize", "repair"):
-		return c.list(e, s.Find(1, "table", "tables")+1, c.listed)
-	case s.Is(0, "drop") && s.Is(object, "table", "tables", "view"):
-		return c.list(e, at, c.listed)
-	case s.Is(0, "alter") && s.Is(object, "table"):
-		return c.altered(at)
-	case s.Is(object, "table", "view"):
-		keep, _ = c.table(at)
-	case s.Is(object, "index"), s.Is(0, "create") && s.Is(object, "trigger"):
-		keep, _ = c.table(s.Find(object, "on") + 1)
-	case s.Is(object, "database", "schema"):
-		if keep = c.database(c.databaseName(at)); keep && s.Is(0, "drop") {
-			c.named(c.databaseName(at), "")
-		}
-	case s.Is(object, "trigger", "procedure", "function", "event"):
-		schema, name, _ := c.name(at)
-		if keep = c.database(schema); keep {
-			c.named(schema, name)
-		}
+	switch d := c.ddl; {
+	case d.Unknown && d.Kind != "":
+		return false, errUnknownObjects
+	case len(d.Objects) == 0:
+		return true, nil
+	case len(d.Objects) > 1:
+		return c.list(e, func(i int) (bool, error) {
+			if d.Verb == ddl.Rename {
+				return c.together(d.Renames[i].Old, d.Renames[i].New)
+			}
+			return c.table(d.Objects[i]), nil
+		})
+	case d.Table().Name != "":
+		return c.together(d.Tables()...)
 	default:
-		keep = true
+		n := d.Object()
+		keep = !isSystem(n.Schema) && c.filter.Schema(n.Schema)
+		if keep && (d.Kind != ddl.Database || d.Verb == ddl.Drop) {
+			c.named(n)
+		}
+		return keep, nil
 	}
-	return keep, nil
 }
 
-// databaseName reads the name at i, which ALTER DATABASE may omit.
-func (c selection) databaseName(i int) string {
-	if c.s.Is(0, "alter") && c.s.Is(i, "default", "character", "charset", "collate", "encryption", "read") {
-		return c.schema
-	}
-	return c.utf8(c.s.At(i).Value())
-}
-
-// list removes the excluded items from the comma-separated list at i.
-func (c selection) list(e *sqltext.Editor, i int, item func(int) (bool, int, error)) (keep bool, err error) {
-	for first := i; ; i++ {
-		selected, next, err := item(i)
+// list removes items from the statement's list of objects, and reports whether any remain. It calls
+// selects with the index of each.
+func (c selection) list(e *sqltext.Editor, selects func(int) (bool, error)) (keep bool, err error) {
+	objects := c.ddl.Objects
+	for i, n := range objects {
+		selected, err := selects(i)
 		if err != nil {
 			return false, err
 		}
-		if i > first && !(keep && selected) {
-			e.Remove(c.s[i-1 : i]) // the comma
+		if i > 0 && !(keep && selected) {
+			e.Remove(c.s[n.From-1 : n.From]) // the comma
+		}
+		end := c.ddl.Next
+		if i+1 < len(objects) {
+			end = objects[i+1].From - 1
 		}
 		if !selected {
-			e.Remove(c.s[i:next])
+			e.Remove(c.s[n.From:end])
 		}
-		if keep, i = keep || selected, next; !c.s.Is(i, ",") {
-			return keep, nil
-		}
-	}
-}
-
-func (c selection) listed(i int) (selected bool, next int, err error) {
-	selected, next = c.table(i)
-	return selected, next, nil
-}
-
-// renamed reads "a TO b".
-func (c selection) renamed(i int) (selected bool, next int, err error) {
-	from, next := c.table(i)
-	to, next := c.table(c.s.Skip(next, "to"))
-	if from != to {
-		return false, next, errCrossesFilter
-	}
-	return from, next, nil
-}
-
-// altered decides an ALTER TABLE, which can name a second table in RENAME or EXCHANGE PARTITION.
-func (c selection) altered(at int) (keep bool, err error) {
-	keep, at = c.table(at)
-	for i := at; i < len(c.s); i++ {
-		other := c.s.Skip(i, "with", "table")
-		if c.s.Match(i, "rename") && !c.s.Is(i+1, "column", "index", "key") {
-			other = max(c.s.Skip(i+1, "to"), c.s.Skip(i+1, "as"))
-		}
-		if other == i {
-			continue
-		}
-		if selected, _ := c.table(other); selected != keep {
-			return false, errCrossesFilter
-		}
+		keep = keep || selected
 	}
 	return keep, nil
 }
@@ -149,7 +110,8 @@ func (c selection) changesOnlyExcluded() bool {
 	for s.Is(i, "low_priority", "high_priority", "delayed", "quick", "ignore") {
 		i++
 	}
-	selected, next := c.table(max(s.Skip(i, "into"), s.Skip(i, "from")))
+	schema, name, next := s.QualifiedName(max(s.Skip(i, "into"), s.Skip(i, "from")))
+	selected := name == "" || c.table(ddl.Name{Schema: cmp.Or(c.ToUTF8(schema), c.Schema), Name: c.ToUTF8(name)})
 	switch {
 	case s.Is(0, "insert", "replace"):
 		return !selected

@@ -3,10 +3,11 @@ package upstream
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/cluster/consistency"
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
@@ -22,11 +23,19 @@ type query struct {
 	queryevent.Query
 	event []byte
 	s     sqltext.Tokens
+	ddl   ddl.Statement // its names are in UTF-8 and have a schema
 }
 
 func parseQuery(event []byte) (query, bool) {
 	parsed, ok := queryevent.Parse(event)
-	return query{parsed, event, sqltext.Head(parsed.Text, parsed.Mode, maxTokens)}, ok
+	return newQuery(parsed, event), ok
+}
+
+func newQuery(parsed queryevent.Query, event []byte) query {
+	s := sqltext.Head(parsed.Text, parsed.Mode, maxTokens)
+	d := ddl.Parse(s)
+	d.Resolve(parsed.Schema, parsed.ToUTF8)
+	return query{parsed, event, s, d}
 }
 
 // statement processes a query event.
@@ -61,7 +70,7 @@ func (r *eventReader) statement(h binlog.Header, head []byte) error {
 
 // storesRows reports whether DDL can compute values, or move rows to a name that is not compared yet.
 func (q query) storesRows() bool {
-	return q.s.Is(0, "create", "alter") && q.s.Is(q.s.Object(), "table") || q.s.Is(0, "rename") && q.s.Is(1, "table", "tables")
+	return q.ddl.Unknown || q.ddl.Kind == ddl.Table && slices.Contains([]ddl.Verb{ddl.Create, ddl.Alter, ddl.Rename}, q.ddl.Verb)
 }
 
 // translate returns the event that members apply in place of a statement, or nil.
@@ -78,8 +87,8 @@ func (r *eventReader) translate(q query) []byte {
 	case event == nil:
 	case needsContext && t.replacement == "":
 		t.refuse(q, "the statement depends on user variables or other session state")
-	case !t.open, q.s.Match(0, "create", "table"): // CREATE TABLE ... SELECT is logged with its rows
-	case q.s.Is(0, "truncate"):
+	case !t.open, q.ddl.Is(ddl.Create, ddl.Table) && !q.ddl.Temporary: // CREATE TABLE ... SELECT is logged with its rows
+	case q.ddl.Verb == ddl.Truncate:
 		t.soleEvent = event
 	default:
 		t.refuse(q, "the statement cannot be applied inside a transaction")
@@ -105,16 +114,15 @@ func (r *eventReader) dataStatement(q query) {
 
 func (r *eventReader) selection(q query) selection {
 	return selection{
-		filter: r.filter, s: q.s, schema: q.Schema,
-		utf8: q.ToUTF8,
-		named: func(schema, name string) {
-			r.protect(q, schema, name)
-			r.txn.named = append(r.txn.named, consistency.Table{Schema: schema, Name: name})
+		query: q, filter: r.filter,
+		named: func(n ddl.Name) {
+			r.protect(q, n.Schema, n.Name)
+			r.txn.named = append(r.txn.named, n)
 		},
 	}
 }
 
-var droppable = []string{"table", "tables", "view", "procedure", "function", "trigger", "event", "database", "schema"}
+var droppable = []ddl.Kind{ddl.Table, ddl.View, ddl.Procedure, ddl.Function, ddl.Trigger, ddl.Event, ddl.Database}
 
 // definition returns a DDL statement in the form that members can apply, or nil if they omit it.
 func (r *eventReader) definition(q query) []byte {
@@ -132,14 +140,14 @@ func (r *eventReader) definition(q query) []byte {
 		return nil
 	}
 	failed := queryevent.ErrorCode(q.event)
-	if object := q.s.Object(); q.s.Is(0, "drop") && q.s.Is(object, droppable...) && (!r.trusted || !r.filter.Empty()) {
+	if q.ddl.Is(ddl.Drop, droppable...) && (!r.trusted || !r.filter.Empty()) {
 		// The cluster may lack an object that was excluded, left out or skipped. MySQL 5.7 also logs a
 		// DROP of which some objects did not exist, with its error.
 		if failed == errUnknownTable || failed == errNotAView {
 			failed = 0
 		}
-		if q.s.SkipIfExists(object+1) == object+1 {
-			e.InsertAfter(q.s[object], "IF EXISTS")
+		if !q.ddl.Conditional {
+			e.InsertAfter(q.s[q.ddl.Keyword], "IF EXISTS")
 		}
 	}
 	text, why := r.rewrite(q, e.String())
@@ -151,7 +159,7 @@ func (r *eventReader) definition(q query) []byte {
 		return nil
 	case failed != 0:
 		t.refuse(q, fmt.Sprintf("the statement failed on the source with error %d after it had taken effect in part", failed))
-	case r.version < rewrite.NewUTF8MB4Default && !q.s.Is(q.s.Object(), "table") && rewrite.ConvertsToUTF8MB4(q.Text, q.Mode):
+	case r.version < rewrite.NewUTF8MB4Default && q.ddl.Kind != ddl.Table && rewrite.ConvertsToUTF8MB4(q.Text, q.Mode):
 		t.refuse(q, "the statement converts to utf8mb4, whose default collation has changed; add COLLATE utf8mb4_general_ci where that matters")
 	}
 	event := queryevent.WithText(q.event, text)
@@ -160,7 +168,7 @@ func (r *eventReader) definition(q query) []byte {
 	} else {
 		queryevent.RepairCharset(event)
 	}
-	if q.s.Match(0, "create", "table") { // for CREATE TABLE ... SELECT, MySQL 5.7 logs defaults that it would refuse
+	if q.ddl.Is(ddl.Create, ddl.Table) { // for CREATE TABLE ... SELECT, MySQL 5.7 logs defaults that it would refuse
 		event = queryevent.AllowingZeroDates(event)
 	}
 	return event

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/cluster/consistency"
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
@@ -33,7 +33,7 @@ type stream struct {
 	history      history        // state of the log when the stream began
 	voidedAt     paxos.Instance // log position of history.voided
 	decision     decision
-	altered      func([]consistency.Table) // called for table DDL
+	altered      func([]ddl.Name) // called for table DDL
 	skipped      func(statement, why string)
 	fresh        bool // the next transaction is the first of this connection
 	barrier      barrier

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/cluster/consistency"
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 )
@@ -48,8 +48,8 @@ type transaction struct {
 	complete  bool // all of it has been read
 	changes   bool // it changes something that is replicated
 	tableDDL  bool
-	named     []consistency.Table // the objects that its statements name
-	context   bool                // session state for the next statement was omitted
+	named     []ddl.Name // the objects that its statements name
+	context   bool       // session state for the next statement was omitted
 	maps      tableMaps
 	soleEvent []byte           // a query event that replaces the whole body
 	omitted   [2]string        // a statement that was omitted, and why

@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
@@ -33,21 +34,20 @@ func ChangesNothing(text string) bool {
 	return s.Is(0, "flush", "analyze", "optimize", "repair", "check") || s.Is(0, "create", "drop") && s.Is(1, "temporary")
 }
 
-// MayAlter reports whether the transaction that begins with events may be an ALTER statement. It is
-// called for every transaction, so it checks first for BEGIN, the usual case.
-func MayAlter(events []byte) bool {
+// DDLOf is Query.DDL for the transaction that begins with events. It returns the zero value if the
+// transaction does not begin with a statement.
+func DDLOf(events []byte) ddl.Statement {
 	h, err := binlog.ParseHeader(events)
 	if err != nil || int(h.Size) > len(events) || h.Type != binlog.GTID && h.Type != binlog.GTIDTagged {
-		return false
+		return ddl.Statement{}
 	}
-	events = events[h.Size:]
-	h, err = binlog.ParseHeader(events)
-	if err != nil || h.Type != binlog.Query || int(h.Size) > len(events) || h.Size < binlog.HeaderSize+binlog.ChecksumSize {
-		return false
-	}
-	text := queryBytes(events[binlog.HeaderSize : h.Size-binlog.ChecksumSize])
-	if bytes.HasPrefix(text, []byte("BEGIN")) {
-		return false
-	}
-	return sqltext.Head(string(text), queryStatus{}.mode(), 1).Is(0, "alter")
+	q, _ := Parse(events[h.Size:])
+	return q.DDL()
+}
+
+// DDL describes the statement as ddl.ParseText does. All object names are in UTF-8 and have a schema.
+func (q Query) DDL() ddl.Statement {
+	d := ddl.ParseText(q.Text, q.Mode)
+	d.Resolve(q.Schema, q.ToUTF8)
+	return d
 }

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
 )
 
 // EventName identifies a scheduled event, in UTF-8. Event names are case-insensitive, so Name is in
@@ -61,34 +61,32 @@ func ReadEventChange(head []byte) (EventChange, bool) {
 // manual, "CREATE EVENT Statement" and "ALTER EVENT Statement"). Schema is the default one.
 func parseEventChange(text, schema string, st queryStatus) (EventChange, bool) {
 	s, _ := tokenize(text, st.mode(), false, headTokens)
-	object := s.Object()
-	at := s.SkipIfExists(object + 1)
-	if s.Is(0, "drop") && s.Is(object, "database", "schema") {
-		_, name, _ := objectName(s, at)
-		name, ok := st.utf8Of(name)
-		return EventChange{Event: EventName{Schema: name}, Schema: true}, ok && name != ""
+	d := ddl.Parse(s)
+	if d.Is(ddl.Drop, ddl.Database) {
+		name, ok := st.utf8Of(d.Object().Schema)
+		return EventChange{Event: EventName{Schema: name}, Schema: true}, ok && !d.Unknown
 	}
-	if !s.Is(object, "event") {
+	if d.Kind != ddl.Event {
 		return EventChange{}, false
 	}
 	s, _ = tokenize(text, st.mode(), false, len(text))
-	name, next, ok := st.eventName(s, at, schema)
-	c := EventChange{Event: name, Dropped: s.Is(0, "drop")}
-	// Without a status, CREATE EVENT enables the event and ALTER EVENT leaves it as it is.
-	clause := s.Find(next, "rename", "enable", "disable", "do")
-	if ok && s.Is(clause, "rename") {
-		c.Renamed, clause, ok = st.eventName(s, s.Skip(clause+1, "to"), schema)
+	d = ddl.Parse(s)
+	name, ok := st.eventName(d.Object(), schema)
+	c, next := EventChange{Event: name, Dropped: d.Verb == ddl.Drop}, d.Next
+	if ok && len(d.Renames) > 0 {
+		c.Renamed, ok = st.eventName(d.Renames[0].New, schema)
+		next = d.Renames[0].New.To
 	}
-	if s.Is(clause, "enable", "disable") {
+	// Without a status, CREATE EVENT enables the event and ALTER EVENT leaves it as it is.
+	if clause := s.Find(next, "enable", "disable", "do"); s.Is(clause, "enable", "disable") {
 		c.Status = strings.ToUpper(s[clause].Text)
 	}
-	return c, ok
+	return c, ok && !d.Unknown
 }
 
-// eventName reads the name of an event at i. Current is the default schema, in UTF-8.
-func (st queryStatus) eventName(s sqltext.Tokens, i int, current string) (event EventName, next int, ok bool) {
-	schema, name, next := objectName(s, i)
-	schema, schemaOK := st.utf8Of(schema)
-	name, nameOK := st.utf8Of(name)
-	return NewEventName(cmp.Or(schema, current), name), next, schemaOK && nameOK && name != ""
+// eventName converts the name of an event to UTF-8. Current is the default schema, in UTF-8.
+func (st queryStatus) eventName(n ddl.Name, current string) (event EventName, ok bool) {
+	schema, schemaOK := st.utf8Of(n.Schema)
+	name, nameOK := st.utf8Of(n.Name)
+	return NewEventName(cmp.Or(schema, current), name), schemaOK && nameOK
 }

@@ -3,6 +3,7 @@ package queryevent
 import (
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
@@ -41,39 +42,20 @@ func tokenize(text string, mode sqltext.Mode, cut bool, limit int) (s sqltext.To
 // its beginning. Names are in the client's character set, and the schema can be empty.
 func parseRoutine(text string, mode sqltext.Mode, cut bool) (Routine, RoutineChange) {
 	s, incomplete := tokenize(text, mode, cut, headTokens)
-	object := s.Object()
+	d := ddl.Parse(s)
 	switch {
 	case len(s) == 0 && incomplete:
 		return Routine{}, RoutineUnreadable
-	case !s.Is(0, "create", "drop"):
+	case d.Verb != ddl.Create && d.Verb != ddl.Drop:
 		return Routine{}, RoutineUntouched
-	case object < 0, s.Is(1, "definer") && !s.Is(2, "="):
-		return Routine{}, RoutineUnreadable
-	case !s.Is(object, "procedure", "function", "library"):
+	case d.Kind != "" && !d.Is(d.Verb, ddl.Procedure, ddl.Function, ddl.Library):
 		return Routine{}, RoutineUntouched
-	}
-	schema, name, next := objectName(s, s.SkipIfExists(object+1))
-	if name == "" || incomplete && next == len(s) {
+	case d.Unknown, incomplete && d.Next == len(s):
 		return Routine{}, RoutineUnreadable
 	}
-	r := Routine{Type: strings.ToUpper(s[object].Text), Schema: schema, Name: name}
-	if s.Is(0, "drop") {
+	r := Routine{Type: strings.ToUpper(string(d.Kind)), Schema: d.Object().Schema, Name: d.Object().Name}
+	if d.Verb == ddl.Drop {
 		return r, RoutineDropped
 	}
 	return r, RoutineCreated
-}
-
-// objectName reads name or schema.name at i; name is empty if there is none. It accepts strings,
-// because a statement that was prepared with ANSI_QUOTES can be logged without that mode.
-func objectName(s sqltext.Tokens, i int) (schema, name string, next int) {
-	if s.Is(i, "if") {
-		return "", "", i
-	}
-	if s.Is(i+1, ".") {
-		schema, i = s.At(i).Value(), i+2
-	}
-	if t := s.At(i); t.IsName() || t.Kind == sqltext.String {
-		name = t.Value()
-	}
-	return schema, name, i + 1
 }

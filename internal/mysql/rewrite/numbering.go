@@ -3,6 +3,7 @@ package rewrite
 import (
 	"slices"
 
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
@@ -14,15 +15,15 @@ import (
 // numbering makes an ALTER TABLE that adds an AUTO_INCREMENT column copy the table. The tokens follow
 // the table name.
 func (r *rewriter) numbering(s sqltext.Tokens) {
-	clauses := s.Split(",")
-	if !slices.ContainsFunc(clauses, func(c sqltext.Tokens) bool { return c.Is(0, "add") && hasAutoIncrement(c) }) {
+	clauses := ddl.Clauses(s)
+	if !slices.ContainsFunc(clauses, func(c ddl.Clause) bool { return c.Op == ddl.AddColumn && hasAutoIncrement(c) }) {
 		return
 	}
 	specified := false
 	for _, c := range clauses {
-		if value := c.Skip(1, "="); c.Is(0, "algorithm") {
-			if specified = true; c.Is(value, "inplace", "default") {
-				r.replace(c[value:value+1], "COPY", ruleNumbering)
+		if value := c.Tokens.Skip(1, "="); c.Op == ddl.Algorithm {
+			if specified = true; c.Tokens.Is(value, "inplace", "default") {
+				r.replace(c.Tokens[value:value+1], "COPY", ruleNumbering)
 			}
 		}
 	}
@@ -33,36 +34,19 @@ func (r *rewriter) numbering(s sqltext.Tokens) {
 }
 
 // hasAutoIncrement reports whether a clause of ALTER TABLE defines an AUTO_INCREMENT column.
-func hasAutoIncrement(c sqltext.Tokens) bool {
-	if !c.Is(0, "add", "modify", "change") {
-		return false
-	}
-	list := c.Skip(1, "column")
-	definitions := []sqltext.Tokens{c.From(list)}
-	if c.Is(list, "(") {
-		definitions = c.From(list + 1).Split(",")
-	} else if c.Is(0, "change") {
-		definitions[0] = c.From(list + 1)
-	}
-	return slices.ContainsFunc(definitions, func(d sqltext.Tokens) bool { // the name, the type, and attributes
-		at := d.Find(2, "auto_increment", "serial")
-		isAttribute := at >= 0 && !d.Is(at-1, "after") && (d.Is(at, "auto_increment") || d.Is(at+1, "default"))
-		return !d.Is(0, "index", "key", "unique", "primary", "foreign", "constraint", "fulltext", "spatial", "check", "partition") &&
-			(d.Is(1, "serial") || isAttribute)
-	})
+func hasAutoIncrement(c ddl.Clause) bool {
+	d := c.Definition // the name, the type, and attributes
+	at := d.Find(2, "auto_increment", "serial")
+	isAttribute := at >= 0 && !d.Is(at-1, "after") && (d.Is(at, "auto_increment") || d.Is(at+1, "default"))
+	return (c.Op == ddl.AddColumn || c.Op == ddl.ModifyColumn) && (d.Is(1, "serial") || isAttribute)
 }
 
-// alterTable returns the name, as written, and the remaining tokens of an ALTER TABLE statement.
-func alterTable(text string, mode sqltext.Mode) (name string, rest sqltext.Tokens) {
+// alterTable returns the tokens of an ALTER TABLE statement, or nil for any other statement.
+func alterTable(text string, mode sqltext.Mode) sqltext.Tokens {
 	if !sqltext.Head(text, mode, 2).Match(0, "alter", "table") {
-		return "", nil
+		return nil
 	}
-	s := sqltext.Head(text, mode, maxTokens)
-	_, _, next := s.QualifiedName(2)
-	for _, t := range s[2:next] {
-		name += t.Text
-	}
-	return name, s.From(next)
+	return sqltext.Head(text, mode, maxTokens)
 }
 
 // Numbering describes an ALTER TABLE that defines an AUTO_INCREMENT column.
@@ -77,13 +61,13 @@ type Numbering struct {
 // NumberingOf parses an ALTER TABLE that defines an AUTO_INCREMENT column. It reports false for any
 // other statement.
 func NumberingOf(text string, mode sqltext.Mode) (n Numbering, ok bool) {
-	name, rest := alterTable(text, mode)
-	n.Schema, n.Table, _ = sqltext.Tokenize(name, mode).QualifiedName(0)
-	for _, c := range rest.Split(",") {
-		n.Copies = n.Copies || c.Is(0, "algorithm") && c.Is(c.Skip(1, "="), "copy")
-		n.Primary = n.Primary || slices.ContainsFunc(c, func(t sqltext.Token) bool { return t.Is("primary", "key", "drop") })
+	d := ddl.Parse(alterTable(text, mode))
+	n.Schema, n.Table = d.Object().Schema, d.Object().Name
+	for _, c := range d.Clauses {
+		n.Copies = n.Copies || c.Op == ddl.Algorithm && c.Name == "copy"
+		n.Primary = n.Primary || slices.ContainsFunc(c.Tokens, func(t sqltext.Token) bool { return t.Is("primary", "key", "drop") })
 		if hasAutoIncrement(c) {
-			ok, n.Adds, n.Column = true, c.Is(0, "add"), c.At(c.Skip(1, "column")).Value()
+			ok, n.Adds, n.Column = true, c.Op == ddl.AddColumn, c.Name
 		}
 	}
 	return n, ok
@@ -92,11 +76,11 @@ func NumberingOf(text string, mode sqltext.Mode) (n Numbering, ok bool) {
 // Prepared is like Session.Rewrite for the text of COM_STMT_PREPARE. Only the AUTO_INCREMENT
 // numbering rule applies.
 func Prepared(text string, mode sqltext.Mode) (rewritten string, warnings []string) {
-	name, rest := alterTable(text, mode)
-	if name == "" {
+	s := alterTable(text, mode)
+	if s == nil {
 		return text, nil
 	}
 	r := newRewriter(text, Context{Mode: mode}, Session{})
-	r.numbering(rest)
+	r.numbering(s.From(ddl.Parse(s).Next))
 	return r.editor.String(), r.warnings
 }

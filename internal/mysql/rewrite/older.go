@@ -1,6 +1,9 @@
 package rewrite
 
-import "github.com/phxsql/phxsql/internal/mysql/sqltext"
+import (
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+)
 
 // Older returns a statement of an older server (see sqltext.ParseVersion) in a form that has the same
 // effect on every later one. It quotes newly reserved words, and removes from table DDL the clauses
@@ -16,7 +19,7 @@ func Older(text string, mode sqltext.Mode, version int) string {
 		if from == to {
 			return text
 		}
-		switch first := s.Is(from-1, "(") || s.Is(0, "alter") && from == afterName(s); {
+		switch first := s.Is(from-1, "(") || s.Is(0, "alter") && from == ddl.Parse(s).Next; {
 		case s.Is(from-1, ","):
 			from--
 		case first && s.Is(to, ","):
@@ -28,21 +31,16 @@ func Older(text string, mode sqltext.Mode, version int) string {
 	}
 }
 
-// afterName returns the index after the name of the object that a statement defines.
-func afterName(s sqltext.Tokens) int {
-	_, _, next := s.QualifiedName(s.SkipIfExists(s.Object() + 1))
-	return next
-}
-
 // nextIgnored returns the range of the first clause that Older removes, or an empty one.
 func nextIgnored(s sqltext.Tokens, version int) (from, to int) {
-	if !s.Is(s.Object(), "table", "index") {
+	d := ddl.Parse(s)
+	if !d.Is(ddl.Create, ddl.Table, ddl.Index) && !d.Is(ddl.Alter, ddl.Table) && !d.Is(ddl.Drop, ddl.Index) {
 		return 0, 0
 	}
-	body, foreign := afterName(s), false
+	body, foreign := d.Next, false
 	for i := body; i < len(s) && !s.Match(i, "select"); i++ {
 		value := s.Skip(i+1, "=")
-		option := i == body || s.Is(i-1, ",") || s.Is(s.Object(), "index")
+		option := i == body || s.Is(i-1, ",") || d.Kind == ddl.Index
 		switch {
 		case option && s.Is(i, "algorithm") && s.Is(value, "inplace", "instant"), option && s.Is(i, "lock") && s.Is(value, "none", "shared"):
 			return i, value + 1

@@ -3,6 +3,7 @@ package rewrite
 import (
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
@@ -27,14 +28,11 @@ func PrintedProgram(text string, mode sqltext.Mode) string {
 
 // printedHeader returns the part of a definition that the server has generated instead of stored.
 func printedHeader(text string, s sqltext.Tokens) sqltext.Tokens {
-	object := s.Object()
-	switch {
-	case !s.Is(0, "create"):
-	case s.Is(object, "event"):
-		return s[:max(s.Find(object, "do"), 0)]
-	case s.Is(object, "procedure", "function"):
-		_, _, parameters := s.QualifiedName(s.SkipIfExists(object + 1))
-		header := s.From(s.SkipParentheses(parameters))
+	switch d := ddl.Parse(s); {
+	case d.Is(ddl.Create, ddl.Event):
+		return s[:max(s.Find(d.Next, "do"), 0)]
+	case d.Is(ddl.Create, ddl.Procedure, ddl.Function):
+		header := s.From(s.SkipParentheses(d.Next))
 		for i, t := range header {
 			if text[t.From-1] == '\n' { // characteristics are indented, and the body is not
 				return header[:i]

@@ -1,6 +1,9 @@
 package rewrite
 
-import "github.com/phxsql/phxsql/internal/mysql/sqltext"
+import (
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+)
 
 // program rewrites the definition of a stored program, given its text up to the first semicolon,
 // and returns the offset of its end. The body does not run now, so only definitions in it change.
@@ -31,14 +34,14 @@ func (r *rewriter) program(head stmt) (end int) {
 
 // bodyStart returns the index of the first token of a stored program's body, or -1.
 func bodyStart(s sqltext.Tokens) int {
-	object := s.Object()
-	_, _, i := s.QualifiedName(s.SkipIfExists(object + 1))
-	switch {
-	case s.Is(object, "event"):
+	d := ddl.Parse(s)
+	i := d.Next
+	switch d.Kind {
+	case ddl.Event:
 		return afterKeyword(s, i, "do")
-	case s.Is(object, "function"):
+	case ddl.Function:
 		return s.Find(i, "return", "begin", "if", "case", "loop", "repeat", "while")
-	case s.Is(object, "trigger"):
+	case ddl.Trigger:
 		if i = s.Skip(afterKeyword(s, i, "each"), "row"); s.Is(i, "follows", "precedes") {
 			i += 2
 		}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
@@ -34,13 +35,13 @@ func (r *rewriter) systemObject(s stmt) (skipped bool) {
 // definesSystemObject reports whether a statement defines the mysql schema, or a single view or
 // stored program in it.
 func definesSystemObject(s sqltext.Tokens, current string) bool {
-	object := s.Object()
-	schema, name, next := s.QualifiedName(s.SkipIfExists(object + 1))
-	if s.Is(object, "database", "schema") {
-		return name == systemSchema
+	d := ddl.Parse(s)
+	if d.Kind == ddl.Database {
+		return d.Object().Schema == systemSchema
 	}
-	return s.Is(object, "view", "procedure", "function", "trigger", "event") && cmp.Or(schema, current) == systemSchema &&
-		(s.Is(0, "create") || s.Is(0, "drop") && next == len(s))
+	single := d.Verb == ddl.Create || d.Verb == ddl.Drop && len(d.Objects) == 1 && d.Next == len(s)
+	return single && !d.Unknown && d.Is(d.Verb, ddl.View, ddl.Procedure, ddl.Function, ddl.Trigger, ddl.Event) &&
+		cmp.Or(d.Object().Schema, current) == systemSchema
 }
 
 // loadsSystemTable matches the statements that dumps contain for a table, and no variants of them.

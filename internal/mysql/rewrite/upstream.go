@@ -1,6 +1,9 @@
 package rewrite
 
-import "github.com/phxsql/phxsql/internal/mysql/sqltext"
+import (
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+)
 
 // Needless is the skip reason for a statement that does not affect replicated data.
 const Needless = "it changes nothing here"
@@ -10,15 +13,14 @@ const Needless = "it changes nothing here"
 // replication on the members.
 func Followed(schema, text string, mode sqltext.Mode) (instead, why string) {
 	s := sqltext.Head(text, mode, maxTokens)
-	defines := s.Is(0, "create", "alter", "drop", "rename")
-	switch {
-	case s.Is(0, "flush"), defines && s.Is(1, "temporary"):
+	switch d := ddl.Parse(s); {
+	case s.Is(0, "flush"), d.Temporary:
 		return "", Needless
-	case s.Is(0, "grant", "revoke"), defines && s.Is(1, "user", "role"), s.Is(0, "set") && s.Is(1, "password", "default"):
+	case s.Is(0, "grant", "revoke"), d.Kind == ddl.Account, s.Is(0, "set") && s.Is(1, "password", "default"):
 		return "", Needless // accounts are reconciled from the source's grant tables
-	case s.Is(0, "install", "uninstall"), s.Is(s.Object(), "function") && s.Is(s.SkipIfExists(s.Object()+1)+1, "returns"):
+	case s.Is(0, "install", "uninstall"), d.Kind == ddl.Function && s.Is(d.Next, "returns"):
 		return "", "members do not load plugins, components or loadable functions"
-	case s.Is(0, "create", "alter"):
+	case d.Verb == ddl.Create, d.Verb == ddl.Alter:
 		text, _ = new(Session).Rewrite(text, Context{Mode: mode, Schema: schema})
 	}
 	return text, ""

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
@@ -31,7 +32,7 @@ func (s Session) CheckDefinitions(text string) (reason string, err error) {
 	}
 	c := &catalog{session: s}
 	c.loadTriggers()
-	createsTrigger := func(s sqltext.Tokens) bool { return s.Is(s.Object(), "trigger") }
+	createsTrigger := func(s sqltext.Tokens) bool { return ddl.Parse(s).Kind == ddl.Trigger }
 	if !slices.ContainsFunc(c.triggers, trigger.runsEarly) && !slices.ContainsFunc(statements, createsTrigger) {
 		return "", c.err
 	}

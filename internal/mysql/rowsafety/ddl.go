@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
@@ -11,12 +12,12 @@ import (
 // mayCloseCycle reports whether a statement defines a stored program or a foreign key action, or drops
 // a primary key.
 func mayCloseCycle(s sqltext.Tokens) bool {
-	object := s.Object()
-	if s.Is(0, "create") && s.Is(object, "trigger", "procedure", "function") {
+	d := ddl.Parse(s)
+	if d.Is(ddl.Create, ddl.Trigger, ddl.Procedure, ddl.Function) || d.Has(ddl.DropPrimaryKey) {
 		return true
 	}
-	for i := 0; i < len(s) && s.Is(object, "table"); i++ {
-		if s.Is(i, "update", "delete") && s.Is(i+1, "cascade", "set") || s.Match(i, "drop", "primary") {
+	for i := 0; i < len(s) && d.Kind == ddl.Table; i++ {
+		if s.Is(i, "update", "delete") && s.Is(i+1, "cascade", "set") {
 			return true
 		}
 	}
@@ -28,74 +29,62 @@ func (c *catalog) apply(s sqltext.Tokens) {
 	if s.Is(0, "use") {
 		c.session.Schema = s.At(1).Value()
 	}
-	object := s.Object()
-	if object < 0 {
-		return
-	}
-	at := s.SkipIfExists(object + 1)
-	n, next := nameAt(s, at, c.session.Schema)
-	switch creates := s.Is(0, "create"); {
-	case s.Is(object, "trigger"):
+	d := ddl.Parse(s)
+	d.Resolve(c.session.Schema, nil)
+	switch n := nameOf(d.Object()); {
+	case d.Unknown: // the server rejects it, or it defines no object that the catalog holds
+	case d.Kind == ddl.Trigger:
 		n.schema = c.table(n).schema
 		named := func(t trigger) bool { return t.name == n }
-		if !creates {
+		if d.Verb != ddl.Create {
 			c.triggers = slices.DeleteFunc(c.triggers, named)
 		} else if !slices.ContainsFunc(c.triggers, named) {
-			table, _ := nameAt(s, next+3, n.schema) // after, for example, BEFORE UPDATE ON
-			n.schema, table = c.table(table).schema, c.table(table)
-			c.triggers = append(c.triggers, trigger{n, table, s.Is(next, "before"), s.At(next + 1).Lower(), readBody(rewrite.Body(s), n.schema)})
+			table := c.table(nameOf(d.On))
+			n.schema = table.schema
+			c.triggers = append(c.triggers, trigger{n, table, s.Is(d.Next, "before"), s.At(d.Next + 1).Lower(), readBody(rewrite.Body(s), n.schema)})
 		}
-	case s.Is(object, "procedure", "function"):
-		if r := (routine{n.lower(), s[object].Lower()}); s.Is(0, "drop") {
+	case d.Kind == ddl.Procedure, d.Kind == ddl.Function:
+		if r := (routine{n.lower(), string(d.Kind)}); d.Verb == ddl.Drop {
 			delete(c.routines, r)
-		} else if creates && c.routines[r] == nil {
+		} else if d.Verb == ddl.Create && c.routines[r] == nil {
 			c.routines[r] = readBody(rewrite.Body(s), n.schema)
 		}
-	case !s.Is(object, "table") || s.Is(1, "temporary"):
-	case s.Is(0, "drop"):
-		for _, r := range references(s.From(at), c.session.Schema) {
-			c.dropTable(c.table(r.table))
+	case d.Temporary:
+	case d.Is(ddl.Drop, ddl.Table):
+		for _, table := range d.Objects {
+			c.dropTable(c.table(nameOf(table)))
 		}
-	case creates:
-		c.alterTable(c.table(n), s.From(next+1).Split(","))
-	default:
-		c.alterTable(c.table(n), s.From(next).Split(","))
+	case len(d.Clauses) > 0:
+		c.alterTable(c.table(nameOf(d.Table())), d.Clauses)
 	}
 }
 
+func nameOf(n ddl.Name) name { return name{n.Schema, n.Name} }
+
 // alterTable applies the clauses of ALTER TABLE, or the definitions of CREATE TABLE.
-func (c *catalog) alterTable(table name, clauses []sqltext.Tokens) {
-	for _, s := range clauses { // the server drops before it adds
-		if s.Match(0, "drop", "primary") {
+func (c *catalog) alterTable(table name, clauses []ddl.Clause) {
+	for _, clause := range clauses { // the server drops before it adds
+		switch clause.Op {
+		case ddl.DropPrimaryKey:
 			c.primaryKeys[table] = nil
-		} else if at := max(s.Skip(0, "drop", "foreign", "key"), s.Skip(0, "drop", "constraint")); at > 0 {
+		case ddl.DropForeignKey, ddl.DropConstraint:
 			c.foreignKeys = slices.DeleteFunc(c.foreignKeys, func(k foreignKey) bool {
-				return k.child == table && strings.EqualFold(k.name, s.At(at).Value())
+				return k.child == table && strings.EqualFold(k.name, clause.Name)
 			})
+		default:
 		}
 	}
-	for _, s := range clauses {
-		if s.Is(0, "drop") {
-			continue
+	for _, clause := range clauses {
+		s, isColumn := clause.Definition, clause.Op == ddl.AddColumn || clause.Op == ddl.ModifyColumn
+		columns := columnList(s, s.Find(0, "("))
+		if isColumn {
+			columns = []string{strings.ToLower(s.At(0).Value())}
 		}
-		s = s.From(s.Skip(s.Skip(0, "add", "column"), "add"))
-		if s.Is(0, "modify") {
-			s = s.From(s.Skip(1, "column"))
-		} else if s.Is(0, "change") {
-			s = s.From(s.Skip(1, "column") + 1)
-		}
-		isColumn := !s.Is(0, "constraint", "primary", "foreign")
-		columns := func(at int) []string {
-			if isColumn {
-				return []string{strings.ToLower(s.At(0).Value())}
-			}
-			return columnList(s, s.Find(at, "("))
-		}
-		if at := s.Find(0, "primary"); at >= 0 {
-			c.primaryKeys[table] = columns(at)
+		if s.Find(0, "primary") >= 0 {
+			c.primaryKeys[table] = columns
 		}
 		if at := s.Find(0, "references"); at >= 0 && (!isColumn || c.inlineKeys) {
-			c.addForeignKey(table, columns(0), s.From(at+1))
+			c.addForeignKey(table, columns, s.From(at+1))
 		}
 	}
 }

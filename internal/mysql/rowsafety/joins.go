@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
@@ -56,7 +57,7 @@ func (c *catalog) loadAncestors(table name, loaded map[name]bool) {
 	}
 	s.Mode.NoBackslashEscapes = false
 	definition, known := sqltext.Tokenize(rows[0][1], s.Mode), len(c.foreignKeys)
-	c.alterTable(table, definition.From(definition.Find(0, "(")+1).Split(","))
+	c.alterTable(table, ddl.Parse(definition).Clauses)
 	for _, k := range slices.Clone(c.foreignKeys[known:]) {
 		if k.onUpdate != "" || k.onDelete != "" {
 			c.loadAncestors(k.parent, loaded)

@@ -1,6 +1,8 @@
 package sqltext
 
-import "strings"
+import (
+	"strings"
+)
 
 // Kind is the class of a token.
 type Kind uint8
@@ -206,7 +208,7 @@ func (s Tokens) Object() int {
 	for i := 1; i < len(s); {
 		switch {
 		case s.Is(i, "or", "replace", "temporary", "unique", "fulltext", "spatial", "aggregate", "undo", "online", "ignore",
-			"json", "relational", "duality", "materialized", "(", ")"):
+			"json", "relational", "duality", "materialized", "external", "(", ")"):
 			i++
 		case s.Is(i, "algorithm", "definer", "sql"): // ALGORITHM = x, DEFINER = user, SQL SECURITY x
 			i += 3

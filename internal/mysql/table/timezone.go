@@ -6,17 +6,24 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
+// zoneFunctions are the functions that read the time zone.
+var zoneFunctions = []string{"from_unixtime", "unix_timestamp", "convert_tz"}
+
 // ZoneDependence reads the output of SHOW CREATE TABLE. It returns the generated columns that convert
 // between a TIMESTAMP and local time, in lowercase, and whether any such column, functional index or CHECK
 // constraint exists.
 func ZoneDependence(definition string) (columns []string, depends bool) {
-	return dependence(definition, "from_unixtime", "unix_timestamp", "convert_tz")
+	return dependence(definition, zoneFunctions...)
 }
 
-// VariableColumns is like ZoneDependence, and also returns the columns that may depend on other variables.
+// VariableColumns is like ZoneDependence, and also returns the columns that may depend on one of the
+// PinnedVariables. It includes every column that formats a date, because the format need not be a literal.
 func VariableColumns(definition string) []string {
-	columns, _ := dependence(definition, "from_unixtime", "unix_timestamp", "convert_tz",
-		"/", "monthname", "dayname", "date_format", "aes_encrypt", "aes_decrypt")
+	operations := zoneFunctions
+	for _, v := range PinnedVariables {
+		operations = slices.Concat(operations, v.operations, v.formatters)
+	}
+	columns, _ := dependence(definition, operations...)
 	return columns
 }
 

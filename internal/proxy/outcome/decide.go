@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
@@ -71,17 +72,19 @@ func Decide(s Statement, d Done) (Verdict, protocol.Result) {
 
 // plainDDL reports whether a statement succeeds with an OK packet without rows or text.
 func plainDDL(t sqltext.Tokens) bool {
-	switch object := t.Object(); {
-	case t.Is(0, "truncate", "rename", "grant"):
+	switch d := ddl.Parse(t); {
+	case d.Unknown:
+		return false
+	case d.Verb == ddl.Truncate, d.Verb == ddl.Rename, t.Is(0, "grant"):
 		return true
 	case t.Is(0, "revoke"):
 		return !contains(t, "if", "ignore")
-	case t.Is(0, "alter") || t.Is(object+1, "if") || t.Is(1, "temporary"):
+	case d.Verb != ddl.Create && d.Verb != ddl.Drop, d.Conditional, d.Temporary:
 		return false
-	case t.Is(object, "table", "tables", "user", "role"):
-		return !contains(t.From(object+1), "select", "table", "values", "random", "start")
+	case d.Kind == ddl.Table, d.Kind == ddl.Account:
+		return !contains(t.From(d.Keyword+1), "select", "table", "values", "random", "start")
 	default:
-		return t.Is(object, "view", "trigger", "procedure", "function")
+		return d.Is(d.Verb, ddl.View, ddl.Trigger, ddl.Procedure, ddl.Function)
 	}
 }
 

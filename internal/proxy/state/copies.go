@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/charset"
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
@@ -14,8 +15,8 @@ const createThenInsert = "use CREATE TABLE, then INSERT ... SELECT"
 
 // tableOfQuery examines CREATE TABLE. With SELECT, the server logs the result of SHOW CREATE TABLE, which
 // is not exact for some columns, and has no table options in the SQL mode ANSI.
-func (r *review) tableOfQuery(t sqltext.Tokens) error {
-	schema, _, at := t.QualifiedName(t.SkipIfExists(2))
+func (r *review) tableOfQuery(t sqltext.Tokens, d ddl.Statement) error {
+	schema, at := d.Object().Schema, d.Next
 	options := t.From(t.SkipParentheses(at))
 	if t.Is(at, "(") && t.Is(at+1, "select", "table", "with", "(") {
 		options = t.From(at)

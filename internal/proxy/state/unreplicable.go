@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/charset"
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
@@ -110,25 +111,23 @@ func (r *review) statements(a *statement.Analysis) error {
 }
 
 func (r *review) statement(t sqltext.Tokens) error {
-	switch object := t.Object(); {
+	switch d := ddl.Parse(t); {
 	case t.Match(0, "xa", "prepare"):
 		return checkFormatID(t[2:])
-	case t.Is(0, "drop"):
-	case t.Match(0, "alter", "table"):
-		return checkTablespace(t)
-	case t.Match(0, "create", "table"):
-		_, _, at := t.QualifiedName(t.SkipIfExists(2))
-		if at = t.Skip(at, "("); t.Is(at, "like") {
+	case d.Verb != ddl.Create && d.Verb != ddl.Alter:
+	case d.Has(ddl.TransferTablespace):
+		return unreplicable("tablespace files cannot be replicated", "load the table from a dump, or with LOAD DATA LOCAL INFILE")
+	case d.Is(ddl.Create, ddl.Table) && !d.Temporary:
+		if at := t.Skip(d.Next, "("); t.Is(at, "like") {
 			return r.tableLike(t.From(at + 1))
 		}
-		return r.tableOfQuery(t)
-	case t.Is(object, "event"):
+		return r.tableOfQuery(t, d)
+	case d.Kind == ddl.Event:
 		return checkSchedule(t)
-	case t.Is(object, "user"):
+	case d.Kind == ddl.Account:
 		return checkCertificate(t, r.c.session.Mode())
-	case t.Is(0, "create") && t.Is(object, "procedure", "function"):
-		schema, _, _ := t.QualifiedName(t.SkipIfExists(object + 1))
-		return r.creatorGrants(cmp.Or(schema, r.c.Schema))
+	case d.Is(ddl.Create, ddl.Procedure, ddl.Function):
+		return r.creatorGrants(cmp.Or(d.Object().Schema, r.c.Schema))
 	}
 	return nil
 }
@@ -148,16 +147,6 @@ func checkFormatID(xid sqltext.Tokens) error {
 		return nil //nolint:nilerr // the server reports it
 	}
 	return unreplicable("an XA transaction with a format ID above 2147483647 cannot be replicated", "roll it back, and use a lower format ID")
-}
-
-func checkTablespace(t sqltext.Tokens) error {
-	_, _, at := t.QualifiedName(2)
-	for _, clause := range t.From(at).Split(",") {
-		if clause.Is(0, "import", "discard") {
-			return unreplicable("tablespace files cannot be replicated", "load the table from a dump, or with LOAD DATA LOCAL INFILE")
-		}
-	}
-	return nil
 }
 
 // checkCertificate examines CREATE USER and ALTER USER, whose REQUIRE values the server logs without escaping.

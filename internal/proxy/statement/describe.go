@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/charset"
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
@@ -102,30 +103,22 @@ func mayListGTIDs(filter sqltext.Tokens) bool {
 }
 
 func (s *Statement) describeDDL(t sqltext.Tokens) {
-	object := t.Object()
-	names := t.From(object + 1)
-	for names.Is(0, "if", "not", "exists") {
-		names = names[1:]
-	}
-	switch {
-	case t.Is(0, "drop") && t.Is(1, "prepare"):
+	switch d := ddl.Parse(t); {
+	case t.Match(0, "drop", "prepare"):
 		s.named(Deallocate, t.At(2))
-	case t.Is(0, "rename", "alter") && t.Find(0, "rename") >= 0:
+	case len(d.Renames) > 0, d.Unknown && (d.Verb == ddl.Rename || d.Verb == ddl.Alter):
 		s.Kind = RenameTable
-	case t.Is(0, "create") && t.Is(1, "temporary"):
-		s.Kind, s.Tables = CreateTemporary, []Table{tableAt(names)}
-	case t.Is(0, "drop") && t.Is(object, "table", "tables"):
+	case d.Verb == ddl.Create && d.Temporary:
+		s.Kind, s.Tables = CreateTemporary, []Table{tableOf(d.Object())}
+	case d.Is(ddl.Drop, ddl.Table):
 		s.Kind = DropTable
-		for _, name := range names.Split(",") {
-			s.Tables = append(s.Tables, tableAt(name))
+		for _, n := range d.Objects {
+			s.Tables = append(s.Tables, tableOf(n))
 		}
 	}
 }
 
-func tableAt(t sqltext.Tokens) Table {
-	schema, name, _ := t.QualifiedName(0)
-	return Table{strings.Clone(schema), strings.Clone(name)}
-}
+func tableOf(n ddl.Name) Table { return Table{strings.Clone(n.Schema), strings.Clone(n.Name)} }
 
 // describeTableLock handles the statements that acquire and release metadata locks.
 func (s *Statement) describeTableLock(t sqltext.Tokens) {

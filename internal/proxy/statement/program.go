@@ -3,6 +3,7 @@ package statement
 import (
 	"slices"
 
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
@@ -13,60 +14,39 @@ type Program struct {
 	Uses    []Name
 }
 
-// maxHead exceeds the number of tokens before the body of a view or a trigger.
-const maxHead = 48
-
 // Programs returns the programs that a DDL statement defines. A renamed table or view is a program
 // that uses its former name. Relevant is also set if the statement can remove a program.
 func Programs(text string, mode sqltext.Mode) (defined []Program, relevant bool) {
-	var head sqltext.Tokens
-	l := sqltext.NewLexer(text, mode)
-	for t := l.Next(); t.Kind != sqltext.End && len(head) < maxHead; t = l.Next() {
-		head = append(head, t)
-	}
-	object := head.Object()
-	name := object + 1
-	for head.Is(name, "if", "not", "exists") {
-		name++
-	}
+	d := ddl.ParseText(text, mode)
+	name := d.Object()
 	switch {
-	case head.Is(0, "drop"):
-		return nil, head.Is(object, "table", "tables", "view", "trigger", "procedure", "function", "database", "schema")
-	case head.Is(0, "rename") && !head.Is(1, "user"), head.Is(0, "alter") && head.Is(object, "table"):
-		defined = renamed(sqltext.Tokenize(text, mode))
-		return defined, len(defined) > 0
-	case head.Is(object, "trigger"):
-		name = head.Find(name, "on") + 1
-	case !head.Is(object, "view", "procedure", "function"):
-		return nil, false
+	case d.Verb == ddl.Drop:
+		return nil, d.Unknown || d.Is(ddl.Drop, ddl.Table, ddl.View, ddl.Trigger, ddl.Procedure, ddl.Function, ddl.Database)
+	case d.Kind == ddl.Table:
+		for _, r := range d.Renames {
+			defined = append(defined, Program{Name: NameOf(r.New.Name), Uses: []Name{NameOf(r.Old.Name)}})
+		}
+		return defined, d.Unknown || len(defined) > 0
+	case d.Kind == ddl.Trigger:
+		name = d.On
+	case !d.Is(d.Verb, ddl.View, ddl.Procedure, ddl.Function):
+		return nil, d.Unknown
 	}
-	p := Program{Name: nameAt(head, name)}
+	p := Program{Name: NameOf(name.Name)}
 	p.Effects, p.Uses = bodyEffects(sqltext.NewLexer(text, mode), nil)
 	// A program starts with an empty diagnostics area. Only a procedure keeps its insert ID, and
 	// every CALL is assumed to change that.
 	p.Effects &^= ReadsDiagnostics | SetsInsertID
 	defined = []Program{p}
-	if head.Is(object, "procedure", "function") {
-		defined = append(defined, Program{callClass(head.Is(object, "procedure"), p.Name == nonASCII), p.Effects, p.Uses})
+	if d.Kind == ddl.Procedure || d.Kind == ddl.Function {
+		defined = append(defined, Program{callClass(d.Kind == ddl.Procedure, p.Name == nonASCII), p.Effects, p.Uses})
 	}
 	return defined, true
 }
 
-func nameAt(t sqltext.Tokens, i int) Name { return NameOf(tableAt(t.From(i)).Name) }
-
-func renamed(t sqltext.Tokens) (programs []Program) {
-	for _, clause := range t.From(2).Split(",") {
-		from, to := nameAt(clause, 0), clause.Find(0, "to")+1
-		if t.Is(0, "alter") {
-			if from, to = nameAt(t, 2), clause.Find(0, "rename")+1; to > 0 && clause.Is(to, "to", "as", "=") {
-				to++
-			}
-		}
-		if to > 0 && !clause.Is(to, "column", "index", "key") {
-			programs = append(programs, Program{Name: nameAt(clause, to), Uses: []Name{from}})
-		}
-	}
-	return programs
+func nameAt(t sqltext.Tokens, i int) Name {
+	_, name, _ := t.QualifiedName(i)
+	return NameOf(name)
 }
 
 // body finds the effects of compound statements. It recognizes statements by their keywords, wherever

@@ -3,15 +3,12 @@ package backup
 import (
 	"bytes"
 	"context"
-	"regexp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/events"
-	"github.com/phxsql/phxsql/internal/mysql/binlog"
-
 	"github.com/phxsql/phxsql/internal/cluster/consistency"
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
 	"github.com/phxsql/phxsql/internal/replication/entry"
@@ -137,7 +134,7 @@ func firstAlter(v entry.Value, table consistency.Table) (time.Time, bool) {
 	for _, t := range v.Txns {
 		events := v.Events[:t.Size]
 		v.Events = v.Events[t.Size:]
-		if queryevent.MayAlter(events) && mayName(events[:len(events)-binlog.ChecksumSize], table) {
+		if mayAlter(queryevent.DDLOf(events), table) {
 			at, err := archive.CommitTime(bytes.NewReader(events))
 			return at, err == nil
 		}
@@ -145,19 +142,8 @@ func firstAlter(v entry.Value, table consistency.Table) (time.Time, bool) {
 	return time.Time{}, false
 }
 
-// mayName reports whether a statement's events contain the keyword TABLE followed by a table's name,
-// and its schema, which may be the default one. It errs on the side of true.
-func mayName(events []byte, table consistency.Table) bool {
-	return regexp.MustCompile(`(?is)\btable\b.*`+wordPattern(table.Name)).Match(events) &&
-		regexp.MustCompile(`(?i)`+strings.TrimPrefix(wordPattern(table.Schema), `\b`)).Match(events)
-}
-
-var plainName = regexp.MustCompile(`^\w+$`)
-
-// wordPattern matches anything for a name whose spelling depends on quoting or the character set.
-func wordPattern(name string) string {
-	if !plainName.MatchString(name) {
-		return ""
-	}
-	return `\b` + name + `\b`
+// mayAlter reports whether a statement may be an ALTER TABLE that changes the table.
+func mayAlter(d ddl.Statement, table consistency.Table) bool {
+	matches := func(n ddl.Name) bool { return n.MayBe(table.Schema, table.Name) }
+	return d.Verb == ddl.Alter && (d.Unknown || d.Kind == ddl.Table && slices.ContainsFunc(d.Tables(), matches))
 }

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
-	"github.com/phxsql/phxsql/internal/replication/rowsearch"
 )
 
 // layout is the definition that a table had when some of its changes were logged.
@@ -26,7 +26,7 @@ type layout struct {
 // match maps the logged columns to the current ones by name.
 func (l *layout) match(t *target) {
 	for _, c := range l.logged.Columns {
-		named := func(written string) bool { return rowsearch.MayName(written, c.Name) }
+		named := func(written string) bool { return ddl.MayName(written, c.Name) }
 		removed, modified := slices.ContainsFunc(l.removed, named), slices.ContainsFunc(l.modified, named) || t.replacedBy != ""
 		var lost error
 		i := t.index(c.Name)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
@@ -21,14 +22,13 @@ func (f *FormerSource) isInternalSchema(name string) bool {
 func (f *FormerSource) isHousekeeping(q queryevent.Query) bool {
 	s := sqltext.Tokenize(q.Text, q.Mode)
 	account := 0
-	switch object := s.Object(); {
-	case s.Is(object, "database", "schema"):
-		return slices.Contains(f.InternalSchemas, s.At(s.SkipIfExists(object+1)).Value())
-	case s.Is(object, "table"):
-		schema, _, next := s.QualifiedName(s.SkipIfExists(object + 1))
-		return slices.Contains(f.InternalSchemas, cmp.Or(schema, q.Schema)) && !s.Is(next, ",")
-	case s.Is(object, "user"):
-		account = s.SkipIfExists(object + 1)
+	switch d := ddl.Parse(s); {
+	case d.Kind == ddl.Database:
+		return slices.Contains(f.InternalSchemas, d.Object().Schema)
+	case d.Is(ddl.Create, ddl.Table), d.Is(ddl.Alter, ddl.Table), d.Is(ddl.Drop, ddl.Table):
+		return !d.Unknown && len(d.Objects) == 1 && slices.Contains(f.InternalSchemas, cmp.Or(d.Object().Schema, q.Schema))
+	case d.Verb != ddl.Rename && s.Is(d.Keyword, "user"):
+		account = d.Next
 	case s.Is(0, "grant", "revoke"):
 		account = s.Find(1, "to", "from") + 1
 	}

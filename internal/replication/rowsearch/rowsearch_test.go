@@ -21,6 +21,8 @@ func TestEffectOfStatements(t *testing.T) {
 		"DROP SCHEMA IF EXISTS `shop`":                                        replaced,
 		"RENAME TABLE a TO b, t TO a":                                         replaced,
 		"ALTER TABLE t ADD x INT, RENAME TO u":                                replaced,
+		"ALTER TABLE u RENAME = t":                                            replaced,
+		"ALTER TABLE t RENAME TO":                                             replaced,
 		"ALTER TABLE t DROP PARTITION p0, p1":                                 replaced,
 		"ALTER TABLE t TRUNCATE PARTITION ALL":                                replaced,
 		"ALTER TABLE u EXCHANGE PARTITION p WITH TABLE t":                     replaced,

@@ -1,11 +1,11 @@
 package rowsearch
 
 import (
+	"cmp"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
-	"github.com/phxsql/phxsql/internal/mysql/charset"
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
@@ -22,14 +22,20 @@ type Effect struct {
 	Removed, Modified []string
 }
 
-// Statement is a tokenized statement from the log.
+// Statement is a parsed statement from the log.
 type Statement struct {
 	schema string
-	// tokenizations holds the tokens for each sql_mode that can affect the result.
-	tokenizations []sqltext.Tokens
+	// readings holds the statement for each sql_mode that can affect the result.
+	readings []reading
 }
 
-// ParseStatement tokenizes a statement that ran with the given default schema.
+// reading is a statement as the server reads it in one sql_mode.
+type reading struct {
+	tokens sqltext.Tokens
+	ddl    ddl.Statement
+}
+
+// ParseStatement parses a statement that ran with the given default schema.
 func ParseStatement(schema, text string) Statement {
 	modes := []sqltext.Mode{{}}
 	if strings.ContainsAny(text, `"\`) {
@@ -37,86 +43,61 @@ func ParseStatement(schema, text string) Statement {
 	}
 	s := Statement{schema: schema}
 	for _, mode := range modes {
-		s.tokenizations = append(s.tokenizations, sqltext.Tokenize(text, mode))
+		tokens := sqltext.Tokenize(text, mode)
+		d := ddl.Parse(tokens)
+		d.Resolve(schema, nil)
+		s.readings = append(s.readings, reading{tokens, d})
 	}
 	return s
-}
-
-// MayName reports whether an identifier in a statement can refer to name. It ignores case, and an
-// identifier that is not UTF-8 can refer to any name that is not ASCII.
-func MayName(written, name string) bool {
-	return strings.EqualFold(written, name) || !utf8.ValidString(written) && !charset.IsASCII([]byte(name))
 }
 
 // EffectOn returns the effect on a table, or on any table if both names are empty. In case of
 // doubt, it reports an effect.
 func (s Statement) EffectOn(schema, table string) Effect {
 	var e Effect
-	for _, tokens := range s.tokenizations {
-		object := tokens.Object()
-		if tokens.Is(0, "drop") && tokens.Is(object, "database", "schema") {
-			if table == "" || slices.ContainsFunc(tokens.From(object+1), func(t sqltext.Token) bool { return MayName(t.Value(), schema) }) {
+	matches := func(n ddl.Name) bool { return table == "" || n.MayBe(schema, table) }
+	for _, r := range s.readings {
+		switch d := r.ddl; {
+		case d.Is(ddl.Drop, ddl.Database):
+			if d.Unknown || matches(d.Object()) {
 				e.Mentioned, e.Replaced = true, true
 			}
-			continue
-		}
-		if at := s.find(tokens, max(object, 0)+1, schema, table); at >= 0 {
-			e.add(tokens, at == object+1)
+		case d.Unknown && s.mentions(r, matches):
+			e.Mentioned, e.Replaced = true, true
+		case slices.ContainsFunc(d.Tables(), matches):
+			e.add(d)
+		case s.mentions(r, matches):
+			e.Mentioned = true
+			e.Written = e.Written || r.tokens.Is(0, "insert", "replace", "update", "delete", "with")
 		}
 	}
 	return e
 }
 
-// find returns the index of the first reference to the table at or after from, or -1.
-func (s Statement) find(tokens sqltext.Tokens, from int, schema, table string) int {
-	for i := from; i < len(tokens); {
-		in, name, next := tokens.QualifiedName(i)
-		if in == "" {
-			in = s.schema
-		}
-		if table == "" || next > i && MayName(in, schema) && MayName(name, table) {
-			return i
+// mentions reports whether any name in a statement matches, in whatever role.
+func (s Statement) mentions(r reading, matches func(ddl.Name) bool) bool {
+	for i := r.ddl.Keyword + 1; i < len(r.tokens); {
+		in, name, next := r.tokens.QualifiedName(i)
+		if next > i && matches(ddl.Name{Schema: cmp.Or(in, s.schema), Name: name}) {
+			return true
 		}
 		i = max(next, i+1)
 	}
-	return -1
+	return false
 }
 
-// add records the effect of a statement that mentions the table, as its subject or elsewhere.
-func (e *Effect) add(tokens sqltext.Tokens, subject bool) {
+// add records the effect of DDL that changes the table.
+func (e *Effect) add(d ddl.Statement) {
 	e.Mentioned = true
-	switch {
-	case tokens.Is(0, "truncate"), tokens.Is(0, "drop", "rename") && tokens.Is(1, "table", "tables"):
-		e.Replaced = true
-	case tokens.Is(0, "insert", "replace", "update", "delete", "with"):
-		e.Written = true
-	case tokens.Is(0, "alter") && tokens.Is(1, "table"):
-		_, _, next := tokens.QualifiedName(2)
-		for _, clause := range tokens.From(next).Split(",") {
-			if subject || clause.Is(0, "exchange") {
-				e.addClause(clause)
-			}
+	e.Replaced = e.Replaced || d.Verb == ddl.Truncate || d.Is(ddl.Drop, ddl.Table) && !d.Temporary || len(d.Renames) > 0 ||
+		d.Has(ddl.ExchangePartition, ddl.ClearPartition, ddl.TransferTablespace)
+	for _, c := range d.Clauses {
+		switch {
+		case c.Op == ddl.ModifyColumn && strings.EqualFold(c.Name, c.NewName):
+			e.Modified = append(e.Modified, c.Name)
+		case c.Op == ddl.ModifyColumn, c.Op == ddl.RenameColumn, c.Op == ddl.DropColumn:
+			e.Removed = append(e.Removed, c.Name)
 		}
-	}
-}
-
-// addClause records the effect of one clause of ALTER TABLE.
-func (e *Effect) addClause(clause sqltext.Tokens) {
-	at := 1
-	if clause.Is(1, "column") {
-		at = 2
-	}
-	column := clause.At(at).Value()
-	switch {
-	case clause.Is(1, "index", "key", "primary", "foreign", "check", "constraint"):
-	case clause.Is(0, "exchange", "truncate", "discard", "import"),
-		clause.Is(0, "drop") && clause.Is(1, "partition"),
-		clause.Is(0, "rename") && at == 1:
-		e.Replaced = true
-	case clause.Is(0, "modify"), clause.Is(0, "change") && strings.EqualFold(column, clause.At(at+1).Value()):
-		e.Modified = append(e.Modified, column)
-	case clause.Is(0, "drop", "rename", "change"):
-		e.Removed = append(e.Removed, column)
 	}
 }
 
