@@ -8,13 +8,11 @@ import (
 	"io"
 	"os"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
-	"github.com/phxsql/phxsql/internal/cluster/bootstrap"
 	"github.com/phxsql/phxsql/internal/cluster/membership"
 	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
@@ -101,21 +99,29 @@ func checkConfig(ctx context.Context, path string, running bool, out io.Writer) 
 	return nil
 }
 
-// checkBinding returns a fault if the data directory belongs to a member on another host.
+// checkBinding returns a fault if the node would refuse the data directory as that of a member at
+// another address.
 func checkBinding(c config.Config) config.Faults {
 	// The other checks report an unreadable directory and a missing address.
 	binding, _ := membership.ReadBinding(c.Node.DataDir)
-	at, _ := c.Advertised()
-	own, host := bootstrap.HostOf(binding.Peer), bootstrap.HostOf(at.Peer)
-	if own == "" || host == "" || strings.EqualFold(own, host) {
+	at, err := c.Advertised()
+	if err != nil || binding.Peer == "" || binding.Peer == at.Peer { // spares the usual case a scan of the log
 		return nil
 	}
 	if blank, _ := datadir.Blank(c.Node.DataDir); blank {
 		return nil
 	}
+	_, st, err := readOfflineLog(c.Node.DataDir)
+	if err != nil {
+		return config.Faults{{Key: "node.data_dir", Reason: "the address has changed, and the membership cannot be read: " + err.Error()}}
+	}
+	own := binding.Foreign(st.Members, c.Node.ID, at.Peer)
+	if own == "" {
+		return nil
+	}
 	return config.Faults{{
-		Key: "node.data_dir", Reason: fmt.Sprintf("belongs to the member at %s, but this node advertises %s", own, host),
-		Hint: "use 'phxsql fork' for a copy, or 'phxsql member move --from " + own + "'; otherwise correct advertise.host",
+		Key: "node.data_dir", Reason: fmt.Sprintf("belongs to the member at %s, but this node advertises %s", own, at.Peer),
+		Hint: membership.ForeignHint(st.Members, c.Node.ID, own, at.Peer),
 	}}
 }
 

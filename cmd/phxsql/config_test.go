@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -10,8 +11,14 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/cluster/membership"
+	"github.com/phxsql/phxsql/internal/consensus/replica"
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
+	"github.com/phxsql/phxsql/paxos"
+	"github.com/phxsql/phxsql/vfs"
+	"github.com/phxsql/phxsql/wal"
 )
 
 // A misspelled key in engine.options must be rejected, or a rolling restart would take the node
@@ -118,5 +125,31 @@ func TestConfigCheckRejectsInvalidEnvironment(t *testing.T) {
 				t.Errorf("exit %d, want %q: %s", code, want, errOut)
 			}
 		})
+	}
+}
+
+// The check must refuse the same addresses as the node does when it starts.
+func TestConfigCheckAgreesWithBind(t *testing.T) {
+	var c config.Config
+	c.Node.ID, c.Node.DataDir = 1, t.TempDir()
+	l, err := wal.Open(wal.Options{FS: vfs.OS{}, Dir: datadir.LogDir(c.Node.DataDir)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ms := paxos.Members{Cluster: "X", List: []paxos.Member{
+		{ID: 1, Role: paxos.Voter, Log: l.Identity(), Addr: "db1:3308"}, {ID: 2, Role: paxos.Voter, Addr: "db2:3308"},
+	}}
+	if err := errors.Join(replica.Install(l, dataGroup, 1, ms), l.Close()); err != nil {
+		t.Fatal(err)
+	}
+	for peer, refused := range map[string]bool{"alias1:3308": false, "db1:3308": false, "alias1:4308": true, "copy1:3308": true} {
+		if err := (membership.Binding{Peer: "alias1:3308"}).Write(c.Node.DataDir); err != nil {
+			t.Fatal(err)
+		}
+		c.Advertise.Peer = peer
+		faults := checkBinding(c)
+		if _, err := membership.Bind(c.Node.DataDir, ms, 1, peer, false); (len(faults) > 0) != refused || (err != nil) != refused {
+			t.Errorf("at %s: the check finds %v, and the node %v; want refused = %v", peer, faults, err, refused)
+		}
 	}
 }

@@ -45,20 +45,27 @@ func (o *offlineLog) Read(wal.Group, uint64) ([]byte, error) { return nil, wal.E
 func (o *offlineLog) Append(...wal.Record) (wal.LSN, error) { return 0, wal.ErrClosed }
 
 // dumpDir calls f for the entries in the log of a data directory, in the order in which they were
-// written, and for each damaged region. It changes nothing and takes no lock.
+// written, and for each damaged region.
 func dumpDir(dataDir string, from, to paxos.Instance, f func(api.LogEntry) error) error {
-	o := &offlineLog{dir: filepath.Join(dataDir, "log"), states: map[uint8][]byte{}, latest: map[uint64]int{}}
-	if _, err := wal.ReadIdentity(vfs.OS{}, o.dir); err != nil {
-		return hint.Add(err, "specify the data directory of a node (node.data_dir)")
-	}
-	if err := o.scan(); err != nil {
-		return err
-	}
-	st, err := replica.Recover(o, dataGroup)
+	o, st, err := readOfflineLog(dataDir)
 	if err != nil {
 		return err
 	}
 	return o.print(st.Chosen, from, to, f)
+}
+
+// readOfflineLog scans the log of a data directory, and returns its state without the entries. It
+// changes nothing and takes no lock.
+func readOfflineLog(dataDir string) (*offlineLog, paxos.State, error) {
+	o := &offlineLog{dir: filepath.Join(dataDir, "log"), states: map[uint8][]byte{}, latest: map[uint64]int{}}
+	if _, err := wal.ReadIdentity(vfs.OS{}, o.dir); err != nil {
+		return nil, paxos.State{}, hint.Add(err, "specify the data directory of a node (node.data_dir)")
+	}
+	if err := o.scan(); err != nil {
+		return nil, paxos.State{}, err
+	}
+	st, err := replica.Recover(o, dataGroup)
+	return o, st, err
 }
 
 // scan is the first pass.

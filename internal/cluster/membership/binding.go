@@ -74,14 +74,14 @@ func Bind(dir string, ms paxos.Members, self paxos.NodeID, peer string, automati
 	if own := b.Foreign(ms, self, peer); own != "" && (b.Peer != "" || automatic) {
 		return b, hint.Add(
 			fmt.Errorf("open data directory %s: it belongs to member %d of cluster %s at %s, but this node advertises %s", dir, self, ms.Cluster, own, peer),
-			foreignHint(ms, self, own, peer))
+			ForeignHint(ms, self, own, peer))
 	}
 	b.Peer = peer
 	return b, b.Write(dir)
 }
 
-// foreignHint says what to do with the data directory of member self at own, which is found at peer.
-func foreignHint(ms paxos.Members, self paxos.NodeID, own, peer string) string {
+// ForeignHint says what to do with the data directory of member self at own, which is found at peer.
+func ForeignHint(ms paxos.Members, self paxos.NodeID, own, peer string) string {
 	for _, m := range ms.List {
 		if m.ID != self && strings.EqualFold(m.Addr, peer) {
 			return fmt.Sprintf("this host is member %d, so disks may have been swapped: attach this one to %s, and that of member %d here", m.ID, hostOf(own), m.ID)
